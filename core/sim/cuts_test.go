@@ -140,11 +140,12 @@ func (r *cutRun) run() {
 	if r.fault == streamed || r.fault == barriers {
 		r.tailAll()
 	}
-	w.Go(func(f func()) { f() }, func(t *Task) {
+	cutter := w.Go(func(f func()) { f() }, func(t *Task) {
 		for !stop && t.Sleep(w.Between(0, 400*time.Millisecond)) {
 			r.cut(t)
 		}
 	}, func() {})
+	defer cutter.Kill()
 	_ = w.Run(w.Now() + 12*time.Second)
 	stop = true
 	faults.Stop()

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/goleak"
+
 	"github.com/pegasuskv/pegasus/core/sim/seeds"
 )
 
@@ -43,7 +45,7 @@ func TestMain(m *testing.M) {
 		seeds.Work(runSeed)
 		return
 	}
-	os.Exit(m.Run())
+	goleak.VerifyTestMain(m) // a goroutine that stays keeps its whole world, and long runs make thousands
 }
 
 func runSeed(seed uint64) report {

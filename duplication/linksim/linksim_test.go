@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"go.uber.org/goleak"
+
 	"github.com/pegasuskv/pegasus/core/sim"
 	"github.com/pegasuskv/pegasus/core/sim/seeds"
 	"github.com/pegasuskv/pegasus/duplication/linksim"
@@ -30,7 +32,7 @@ func TestMain(m *testing.M) {
 		seeds.Work(runSeed)
 		return
 	}
-	os.Exit(m.Run())
+	goleak.VerifyTestMain(m) // a goroutine that stays keeps its whole world, and long runs make thousands
 }
 
 // report is what came of a seed.

@@ -106,7 +106,8 @@ type worker struct {
 
 func start(ctx context.Context, args []string) (*worker, error) {
 	w := &worker{cmd: exec.CommandContext(ctx, os.Args[0], args...)}
-	w.cmd.Env, w.cmd.Stderr = append(os.Environ(), "GOMAXPROCS=2", "GOGC=400"), &w.stderr
+	// A world does one thing at a time: with a second processor each step through a goroutine of Pebble only wakes another thread.
+	w.cmd.Env, w.cmd.Stderr = append(os.Environ(), "GOMAXPROCS=1", "GOGC=400"), &w.stderr
 	out, err := w.cmd.StdoutPipe()
 	if err == nil {
 		w.in, err = w.cmd.StdinPipe()
