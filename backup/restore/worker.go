@@ -234,7 +234,10 @@ func (r *run) setBack() error {
 // look finds the backup, pins it, and sees whether all of it is there.
 func (r *run) look(ctx context.Context, s *store.Store) error {
 	if r.saved.Backup == "" {
-		id, moment, err := r.choose(ctx, s)
+		id, moment, err := r.spec.Choose(ctx, s, r.schedule)
+		if err != nil && id != "" {
+			return r.suggest(ctx, s, id, err)
+		}
 		if err != nil {
 			return err
 		}
@@ -259,37 +262,6 @@ func (r *run) look(ctx context.Context, s *store.Store) error {
 		return r.suggest(ctx, s, r.saved.Backup, err)
 	}
 	return err
-}
-
-// choose is the backup that was asked for, or the newest that has the table.
-func (r *run) choose(ctx context.Context, s *store.Store) (manifest.ID, *archive.Moment, error) {
-	if r.spec.Backup != "" {
-		return r.spec.Backup, nil, nil
-	}
-	if r.spec.AtMicros != 0 {
-		m, moment, err := archive.Locate(ctx, s, r.spec.SourceIn, hlc.Timestamp(r.spec.AtMicros), r.spec.Exact)
-		if err != nil {
-			return "", nil, err
-		}
-		return m.ID, moment, nil
-	}
-	ids, err := s.Backups(ctx)
-	if err != nil {
-		return "", nil, err
-	}
-	for i := len(ids) - 1; i >= 0; i-- {
-		m, err := s.Manifest(ctx, ids[i])
-		if errors.Is(err, store.ErrNoBackup) {
-			continue // removed meanwhile
-		}
-		if err != nil {
-			return "", nil, r.suggest(ctx, s, ids[i], err)
-		}
-		if r.spec.SourceIn(m) != nil && (r.schedule == "" || m.Schedule == r.schedule) {
-			return m.ID, nil, nil
-		}
-	}
-	return "", nil, fmt.Errorf("no backup in %s has a table %s", s, r.spec.SourceName())
 }
 
 // suggest adds an older backup to an error that a damaged one has caused.

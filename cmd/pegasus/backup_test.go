@@ -194,7 +194,7 @@ func TestRestoreVerbs(t *testing.T) {
 		{"start --table back --source users --from URL --backup 2026x", 3, "there is no backup 2026x", ""},
 		{"start --table back --source users --from URL --backup " + string(first.ID)[:25], 0, "restore", `"backup":"` + string(first.ID)},
 		{"start --table back --source users --from URL --dry-run --partitions 4", 0, "back, 4 partitions with 3 replicas", ""},
-		{"start --table back --from URL --dry-run", 3, "has no table back, it has users, visits", ""},
+		{"start --table back --from URL --dry-run", 3, "no backup has the table back, they have users, visits: say which one with --source", ""},
 		{"start --table back --from nowhere", 2, "--from: ", ""},
 		{"start --table users --from URL", 3, "table users exists: restore it under another name", ""},
 		{"start --table back --from URL --partitions 7", 2, "--partitions 7 is not a power of two", ""},
@@ -258,6 +258,17 @@ func TestRestoreRowsPinsItsBackup(t *testing.T) {
 	}
 	if left, err := filepath.Glob(filepath.Join(dir, "pins", "*")); err != nil || len(left) > 0 {
 		t.Errorf("pins are left: %v %v", left, err)
+	}
+}
+
+// Where tables are backed up one by one, the only table of the newest backup is not taken for the one that is wanted.
+func TestRestoreTakesNoOtherTable(t *testing.T) {
+	dir, _, second := newBackups(t)
+	backuptest.Make(t, backuptest.Open(t, dir), backuptest.Table{Name: "visits", Partitions: 1, Rows: backuptest.Rows(2, 5, 10)})
+	for _, line := range []string{"rows --prefix user --into users", "start --table back --source users --dry-run"} {
+		if got := runWith(t, newFake(), "", "restore "+line+" --from file://"+dir); got.code != exitOK || !strings.Contains(got.stdout, string(second.ID)) {
+			t.Errorf("%s: code %d, want backup %s\n%s%s", line, got.code, second.ID, got.stdout, got.stderr)
+		}
 	}
 }
 

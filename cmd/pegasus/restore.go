@@ -16,7 +16,6 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/kv"
 	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
-	"github.com/pegasuskv/pegasus/core/hlc"
 )
 
 func newRestoreCmd(a *app) *cobra.Command {
@@ -94,11 +93,11 @@ The verb starts a job and ends; pegasus job watch follows it, pegasus job cancel
 			if err := a.nameIsFree(ctx, c, spec.Table); err != nil {
 				return fmt.Errorf("%w: restore it under another name, and let pegasus table swap put that in its place", err)
 			}
-			if *dryRun {
-				return a.planRestore(ctx, c, &spec, backup)
-			}
 			if err := a.resolveBackup(ctx, &spec, backup); err != nil {
 				return err
+			}
+			if *dryRun {
+				return a.planRestore(ctx, c, &spec)
 			}
 			j, err := c.CreateJob(ctx, "", restore.Kind, &spec)
 			if err == nil && wait {
@@ -175,20 +174,19 @@ func (a *app) resolveBackup(ctx context.Context, spec *restore.Spec, word string
 	})
 }
 
-// source finds the backup that a spec means, and the rows in it.
-func source(ctx context.Context, s *store.Store, spec *restore.Spec, word string) (m *manifest.Manifest, want restore.Wanted, err error) {
-	if word == "" {
-		word = "latest"
+// source finds the backup that a spec means, as a job would, and the rows in it.
+func source(ctx context.Context, s *store.Store, spec *restore.Spec) (m *manifest.Manifest, want restore.Wanted, err error) {
+	id, moment, err := spec.Choose(ctx, s, "")
+	if errors.Is(err, restore.ErrNoSource) {
+		err = preconditionf("%v", err)
 	}
-	want.HashPrefix = spec.HashPrefix
-	if spec.AtMicros != 0 {
-		m, want.Moment, err = archive.Locate(ctx, s, spec.SourceIn, hlc.Timestamp(spec.AtMicros), spec.Exact)
-	} else {
-		m, err = findBackup(ctx, s, word)
+	if err == nil {
+		m, err = findBackup(ctx, s, string(id))
 	}
 	if err != nil {
 		return nil, want, err
 	}
+	want = restore.Wanted{Moment: moment, HashPrefix: spec.HashPrefix}
 	if want.Table = spec.SourceIn(m); want.Table == nil {
 		_, err = backedUpTable(m, spec.SourceName())
 	}
@@ -198,9 +196,9 @@ func source(ctx context.Context, s *store.Store, spec *restore.Spec, word string
 // restoreRate is what a node is taken to read, write and compare per second, for the estimate.
 const restoreRate = 32 << 20
 
-func (a *app) planRestore(ctx context.Context, c cluster, spec *restore.Spec, word string) error {
+func (a *app) planRestore(ctx context.Context, c cluster, spec *restore.Spec) error {
 	return a.withBackups(ctx, spec.From, func(s *store.Store) error {
-		m, want, err := source(ctx, s, spec, word)
+		m, want, err := source(ctx, s, spec)
 		if err != nil {
 			return err
 		}
@@ -298,8 +296,11 @@ backups see as well. Rows that are in the table stay as they are, unless --overw
 			if err != nil {
 				return err
 			}
+			if err := a.resolveBackup(ctx, &spec, backup); err != nil {
+				return err
+			}
 			return a.withBackups(ctx, spec.From, func(s *store.Store) error {
-				m, want, err := source(ctx, s, &spec, backup)
+				m, want, err := source(ctx, s, &spec)
 				if err != nil {
 					return err
 				}
@@ -325,7 +326,7 @@ backups see as well. Rows that are in the table stay as they are, unless --overw
 	}
 	cmd.Flags().StringVar(&spec.Table, "into", "", "`TABLE` to write to")
 	cmd.Flags().StringVar(&spec.From, "from", "", "`URL` of the folder of backups: hdfs://HOST:PORT/PATH or file:///PATH")
-	cmd.Flags().StringVar(&backup, "backup", "", "`ID` of the backup; without it the newest")
+	cmd.Flags().StringVar(&backup, "backup", "", "`ID` of the backup; without it the newest that has the table")
 	at.flags(cmd)
 	cmd.Flags().StringVar(&spec.Source, "source", "", "`NAME` of the table in the backup; without it that of --into, or the only one")
 	cmd.Flags().StringVar(&prefix, "prefix", "", "rows whose hash key begins with `P`; required, \"\" is all")
