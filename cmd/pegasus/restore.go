@@ -44,7 +44,7 @@ func (p restorePlan) Table() render.Table {
 		{"backup", fmt.Sprintf("%s, table %s", p.Backup, p.Source)},
 		{"as it was at", p.Moment},
 		{"new table", fmt.Sprintf("%s, %d partitions with %d replicas", p.New, p.Partitions, p.Replicas)},
-		{"rows", render.Count(int64(p.Rows))},
+		{"rows in the backup", render.Count(int64(p.Rows))},
 		{"to read", render.Bytes(uint64(p.Bytes))},
 		{"disk needed", fmt.Sprintf("%s of %s free", render.Bytes(uint64(p.Disk)), render.Bytes(p.Free))},
 		{"time", "about " + time.Duration(p.Seconds*float64(time.Second)).Round(time.Second).String()},
@@ -81,9 +81,12 @@ The verb starts a job and ends; pegasus job watch follows it, pegasus job cancel
 			return usagef("--from: %v", err)
 		}
 		if spec.Partitions != 0 {
-			if err := checkCreate(admin.Create{Partitions: int(spec.Partitions), Replicas: int(spec.Replicas)}); err != nil {
+			if err := checkCreate(admin.Create{Partitions: int(spec.Partitions)}); err != nil {
 				return err
 			}
+		}
+		if err := checkReplicas(int(spec.Replicas)); err != nil {
+			return err
 		}
 		spec.HashPrefix = []byte(prefix)
 		if err := at.set(&spec, backup); err != nil {
@@ -224,7 +227,7 @@ func (a *app) planRestore(ctx context.Context, c cluster, spec *restore.Spec) er
 			p.Bytes += log.Bytes()
 		}
 		p.Disk = p.Bytes * int64(p.Replicas+1)
-		nodes, err := c.Nodes(ctx)
+		nodes, err := nodesFor(ctx, c, t.Name, p.Replicas)
 		if err != nil {
 			return err
 		}
@@ -240,6 +243,23 @@ func (a *app) planRestore(ctx context.Context, c cluster, spec *restore.Spec) er
 		}
 		return nil
 	})
+}
+
+// nodesFor returns the nodes that are alive, and refuses a table of a backup that is to have more replicas than that.
+func nodesFor(ctx context.Context, c cluster, table string, replicas int32) (alive []admin.Node, err error) {
+	nodes, err := c.Nodes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range nodes {
+		if n.State == "alive" {
+			alive = append(alive, n)
+		}
+	}
+	if int(replicas) > len(alive) {
+		return nil, preconditionf("table %s is to have %d replicas, and %d nodes are alive: start more, or say --replicas N", table, replicas, len(alive))
+	}
+	return alive, nil
 }
 
 // writtenBack is what `pegasus restore rows` prints.

@@ -24,6 +24,7 @@ func newRestoreClusterCmd(a *app) *cobra.Command {
 	var from, backup string
 	var missing, schedules, wait bool
 	var linksFile string
+	var replicas int32
 	cmd := &cobra.Command{
 		Use: "cluster", Short: "Restore all tables of a backup, under their names", Args: cobra.NoArgs,
 		Long: `Restore all tables of a backup, under their names, as they were at one moment: what a new cluster needs after the old one was lost. One
@@ -42,6 +43,9 @@ paused.`,
 		if err := remote.Check(from); err != nil {
 			return usagef("--from: %v", err)
 		}
+		if err := checkReplicas(int(replicas)); err != nil {
+			return err
+		}
 		return a.withCluster(cmd, func(ctx context.Context, c cluster) error {
 			m, names, err := a.tablesToRestore(ctx, c, from, backup, missing)
 			if err == nil && len(names) == 0 && linksFile == "" && !schedules {
@@ -49,6 +53,11 @@ paused.`,
 			}
 			if err != nil {
 				return err
+			}
+			for _, name := range names {
+				if _, err := nodesFor(ctx, c, name, cmp.Or(replicas, m.Table(name).ReplicaCount)); err != nil {
+					return err
+				}
 			}
 			rest := restOf(m, linksFile, schedules)
 			if *dryRun {
@@ -67,7 +76,7 @@ paused.`,
 			}
 			jobs := jobList{}
 			for _, name := range names {
-				j, err := c.CreateJob(ctx, "", restore.Kind, &restore.Spec{From: from, Backup: m.ID, Source: name, Table: name})
+				j, err := c.CreateJob(ctx, "", restore.Kind, &restore.Spec{From: from, Backup: m.ID, Source: name, Table: name, Replicas: replicas})
 				if err != nil {
 					return fmt.Errorf("table %s, after %d others: %w", name, len(jobs), err)
 				}
@@ -78,6 +87,7 @@ paused.`,
 	}
 	cmd.Flags().StringVar(&from, "from", "", "`URL` of the folder of backups: hdfs://HOST:PORT/PATH or file:///PATH, as the nodes see it")
 	cmd.Flags().StringVar(&backup, "backup", "", "`ID` of the backup; without it the newest, which must have all tables that older ones have")
+	cmd.Flags().Int32Var(&replicas, "replicas", 0, "`N` replicas for every table; without it as many as each had")
 	cmd.Flags().BoolVar(&missing, "missing", false, "leave out tables that the cluster has")
 	cmd.Flags().StringVar(&linksFile, "links", "", "write the links of the lost cluster to this new `FILE`")
 	cmd.Flags().BoolVar(&schedules, "schedules", false, "make the schedules of the lost cluster, paused")

@@ -139,8 +139,12 @@ func checkCreate(spec admin.Create) error {
 	if n := spec.Partitions; n < 2 || n > 1024 || n&(n-1) != 0 {
 		return usagef("--partitions %d is not a power of two from 2 to 1024", n)
 	}
-	if spec.Replicas < 0 || spec.Replicas > 5 {
-		return usagef("--replicas %d is not 0 to 5", spec.Replicas)
+	return checkReplicas(spec.Replicas)
+}
+
+func checkReplicas(n int) error {
+	if n < 0 || n > 5 {
+		return usagef("--replicas %d is not 0 to 5", n)
 	}
 	return nil
 }
@@ -319,7 +323,7 @@ func newTableDropCmd(a *app) *cobra.Command {
 	cmd.Flags().DurationVar(&hold, "hold", 0, "how long the data is kept, 0s = what the cluster says (meta.drop_hold)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.withCluster(cmd, func(ctx context.Context, c cluster) error {
-			table, err := findTable(ctx, c, args[0])
+			table, err := findUnlinked(ctx, c, args[0])
 			if err != nil {
 				return err
 			}
@@ -370,6 +374,22 @@ a gap: points in time after the drop need a backup that is made after the recall
 	return cmd
 }
 
+// findUnlinked returns a table that may lose its name. The control plane refuses others as well, but only after a dry run has passed, or somebody was
+// asked to confirm.
+func findUnlinked(ctx context.Context, c cluster, name string) (admin.Table, error) {
+	table, err := findTable(ctx, c, name)
+	if err != nil {
+		return table, err
+	}
+	links, err := c.Links(ctx)
+	for i := range links {
+		if k := &links[i]; k.TableID == table.ID {
+			return table, preconditionf("table %s is duplicated by link %s, and other clusters know it by this name: pegasus link rm first", name, k.Name)
+		}
+	}
+	return table, err
+}
+
 // findDropped returns the dropped table of an id, or else the only one of a name.
 func findDropped(ctx context.Context, c cluster, which string) (admin.Table, error) {
 	tables, err := c.Tables(ctx, true)
@@ -406,7 +426,7 @@ func newTableRenameCmd(a *app) *cobra.Command {
 	dryRun := dryRunFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.withCluster(cmd, func(ctx context.Context, c cluster) error {
-			if _, err := findTable(ctx, c, args[0]); err != nil {
+			if _, err := findUnlinked(ctx, c, args[0]); err != nil {
 				return err
 			}
 			if err := a.nameIsFree(ctx, c, args[1]); err != nil {
@@ -444,11 +464,11 @@ that had NAME open before still read and write the old table. Stop those that wr
 }
 
 func (a *app) swapTable(ctx context.Context, c cluster, name, by string, dryRun, yes bool) error {
-	old, err := findTable(ctx, c, name)
+	old, err := findUnlinked(ctx, c, name)
 	if err != nil {
 		return err
 	}
-	if _, err := findTable(ctx, c, by); err != nil {
+	if _, err := findUnlinked(ctx, c, by); err != nil {
 		return err
 	}
 	archived, err := archives(ctx, c, name)

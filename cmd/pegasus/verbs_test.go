@@ -387,6 +387,17 @@ func TestEveryVerb(t *testing.T) {
 	walk(newRootCmd(newApp(nil, nil, nil)))
 }
 
+func TestDryRunsKnowOfLinks(t *testing.T) {
+	f := newFake()
+	f.tables = append(f.tables, admin.Table{ID: 3, Name: "back", Status: "available"})
+	f.links = []admin.Link{{LinkPart: admin.LinkPart{Name: "rome"}, TableID: 2}}
+	for _, line := range []string{"drop users", "rename users people", "swap users back", "swap back users"} {
+		if got := runWith(t, f, "", "table "+line+" --dry-run"); got.code != exitPrecondition || !strings.Contains(got.stderr, "duplicated by link rome") {
+			t.Errorf("%s: code %d\n%s%s", line, got.code, got.stdout, got.stderr)
+		}
+	}
+}
+
 // Who swaps a table that is archived learns what its points in time need now.
 func TestSwapOfAnArchivedTable(t *testing.T) {
 	f := newFake()
