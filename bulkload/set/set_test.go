@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -93,6 +94,29 @@ func TestWriteAndVerify(t *testing.T) {
 	}
 	if left := files(t, dir); len(left) != 1 {
 		t.Errorf("left of the set that was replaced: %v", left)
+	}
+}
+
+// Replace removes the files of a set, whole or not. Where there is another one among them it removes nothing.
+func TestReplaceLeavesForeignFiles(t *testing.T) {
+	for names, foreign := range map[string]bool{
+		"data/users.csv":  true,
+		"data/000001.sst": true,
+		"set.json data/00000/000001.sst data/00001/notes": true,
+		"users.csv data/00000/000001.sst":                 false,
+	} {
+		store, dir := openStore(t)
+		for name := range strings.FieldsSeq(names) {
+			if _, err := store.Create(t.Context(), name, blob.Bytes(nil)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		before, opts := files(t, dir), testOptions(t)
+		opts.Replace = true
+		_, err := Write(t.Context(), store, opts, fill)
+		if kept := slices.Equal(files(t, dir), before); kept != foreign || (err != nil) != foreign {
+			t.Errorf("over %s: %v; the folder is as it was: %v", names, err, kept)
+		}
 	}
 }
 

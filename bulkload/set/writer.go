@@ -15,6 +15,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -50,7 +51,8 @@ type Options struct {
 }
 
 // Write makes a set of the rows that fill adds. The manifest comes last and only if fill returned nil; otherwise what was uploaded is
-// removed again. fs.ErrExist if the folder holds a set, or the rest of one, and opts.Replace is false. It returns the manifest.
+// removed again. fs.ErrExist if the folder holds a set, or the rest of one, and opts.Replace is false, or if there are other files
+// where a set has its tables. It returns the manifest.
 func Write(ctx context.Context, store blob.Store, opts Options, fill func(ctx context.Context, w *Writer) error) (_ *Manifest, err error) {
 	opts.LoadID = cmp.Or(opts.LoadID, newUUID())
 	opts.TableBytes = cmp.Or(opts.TableBytes, 64<<20)
@@ -79,7 +81,11 @@ func Write(ctx context.Context, store blob.Store, opts Options, fill func(ctx co
 
 // makeRoom sees to it that the folder holds nothing of a set. The manifest goes first: without it there is no set.
 func makeRoom(ctx context.Context, store blob.Store, replace bool) error {
-	_, err := store.Stat(ctx, ManifestName)
+	tables, err := tablesIn(ctx, store)
+	if err != nil {
+		return err
+	}
+	_, err = store.Stat(ctx, ManifestName)
 	switch {
 	case err == nil && !replace:
 		return fmt.Errorf("%s holds a bulk-load set: choose another folder, or replace it (--replace): %w", store, fs.ErrExist)
@@ -89,19 +95,33 @@ func makeRoom(ctx context.Context, store blob.Store, replace bool) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	for info, err := range store.List(ctx, dataFolder) {
-		if err != nil {
-			return err
-		}
+	for _, name := range tables {
 		if !replace {
 			return fmt.Errorf("%s holds %s and no %s: the rest of a build that was interrupted, or one that is running: choose another folder, or replace it (--replace): %w",
-				store, info.Name, ManifestName, fs.ErrExist)
+				store, name, ManifestName, fs.ErrExist)
 		}
-		if err := store.Remove(ctx, info.Name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := store.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
 	return nil
+}
+
+// tableName is how the tables of a set are named, here and by Spark.
+var tableName = regexp.MustCompile(`^` + dataFolder + `/\d{5}/\d{6}\.sst$`)
+
+// tablesIn lists the tables that builds have left in a folder. Any other file among them is an error: many a folder is called data.
+func tablesIn(ctx context.Context, store blob.Store) (names []string, err error) {
+	for info, err := range store.List(ctx, dataFolder) {
+		if err != nil {
+			return nil, err
+		}
+		if !tableName.MatchString(info.Name) {
+			return nil, fmt.Errorf("%s holds %s, which is not of a bulk-load set: choose another folder: %w", store, info.Name, fs.ErrExist)
+		}
+		names = append(names, info.Name)
+	}
+	return names, nil
 }
 
 // newUUID is a random UUID, version 4.
