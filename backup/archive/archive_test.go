@@ -397,6 +397,23 @@ func TestRetire(t *testing.T) {
 	}
 }
 
+// A backup whose manifest cannot be read may be the oldest of any table.
+func TestRetireBehindADamagedManifest(t *testing.T) {
+	f := newFixture(t)
+	const hours = 3600
+	f.cut -= 10 * hours * 1e6
+	f.segment(f.record(7, 8))
+	needed := f.segment(f.record(8, 6*hours))
+	id := manifest.NewID(f.stamp(5 * hours).Time().UnixMicro())
+	_, err := f.files.Create(t.Context(), "backups/"+string(id)+".json", blob.Bytes([]byte("{}")))
+	must(t, err)
+	if r, err := Retire(t.Context(), f.store, false); err != nil || r.Segments != 1 {
+		t.Errorf("%+v, %v", r, err)
+	}
+	_, err = f.files.Stat(t.Context(), needed)
+	must(t, err)
+}
+
 // cutRecord is that of a barrier, or of a release.
 func (f *fixture) cutRecord(index uint64, c stream.Cut) stream.Record {
 	raw, err := json.Marshal(c)

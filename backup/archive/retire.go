@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/hlc"
 )
@@ -93,6 +94,9 @@ func needed(ctx context.Context, s *store.Store) (since map[int32]hlc.Timestamp,
 		m, err := s.Manifest(ctx, id)
 		if errors.Is(err, store.ErrNoBackup) {
 			continue
+		}
+		if errors.Is(err, manifest.ErrInvalid) { // it may be the oldest of every table that had none so far
+			return since, min(making, hlc.Of(id.Time().Add(-slack))), nil
 		}
 		if err != nil {
 			return nil, 0, err

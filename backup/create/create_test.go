@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -486,6 +487,44 @@ func TestOutlived(t *testing.T) {
 	} {
 		if gone := outlived(own, &row.spec, now); len(gone) != row.gone || len(gone) > 0 && gone[len(gone)-1] != own[row.gone-1] {
 			t.Errorf("%+v: %v are gone, want the oldest %d", row.spec, gone, row.gone)
+		}
+	}
+}
+
+// A backup whose manifest cannot be read stays, with all that it may need, and takes the place of no good one.
+func TestRetireAroundADamagedManifest(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, spec := range []Spec{{Schedule: "nightly", KeepLast: 2}, {Schedule: "nightly", KeepSeconds: 60}} {
+		dir := t.TempDir()
+		files, err := local.Open(dir)
+		must(err)
+		s, err := store.Create(t.Context(), files, backuptest.Owner)
+		must(err)
+		var made []*manifest.Manifest
+		for seed := range uint64(4) {
+			made = append(made, backuptest.Make(t, s, backuptest.Table{Name: "users", Partitions: 1, Rows: backuptest.Rows(seed, 200, 400)}))
+		}
+		damaged := made[2].ID
+		must(os.Truncate(filepath.Join(dir, "backups", string(damaged)+".json"), 100))
+
+		err = retire(t.Context(), s, &spec, damaged.Time().Add(time.Minute))
+		if err == nil || !strings.Contains(err.Error(), string(damaged)) || !strings.Contains(err.Error(), "remove that backup") {
+			t.Errorf("%+v: it is told as %v", spec, err)
+		}
+		left, err := s.Backups(t.Context())
+		must(err)
+		if want := []manifest.ID{made[1].ID, damaged, made[3].ID}; !slices.Equal(left, want) {
+			t.Errorf("%+v: left are %v, want %v", spec, left, want)
+		}
+		for _, m := range made[1:] {
+			if problems, err := s.Verify(t.Context(), m, store.VerifyOptions{Quick: true}); err != nil || len(problems) > 0 {
+				t.Errorf("%+v: %s: %v, %v", spec, m.ID, problems, err)
+			}
 		}
 	}
 }

@@ -158,7 +158,7 @@ func (w *Worker) finish(ctx context.Context, h *job.Handle, spec *Spec, s *store
 		return err
 	}
 	if err := retire(ctx, s, spec, time.Now()); err != nil { // the next run does it
-		said += "; older ones are still there: " + err.Error()
+		said += "; older ones still take space: " + err.Error()
 	}
 	h.Progress(1, 1, "backups", said)
 	return nil
