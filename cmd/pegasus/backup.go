@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -69,10 +70,29 @@ func (a *app) relying(ctx context.Context, s *store.Store, id manifest.ID, why s
 	}
 	if err != nil {
 		fmt.Fprintf(a.stderr, "pegasus: backup %s could not be marked as in use, so it may be removed while it is read: %v\n", id, err)
-		return body()
+		return unlessRemoved(ctx, s, body(), id)
 	}
 	defer func() { err = errors.Join(err, s.Unpin(context.WithoutCancel(ctx), pin)) }()
 	return body()
+}
+
+// removed is an error if one of these backups is known to be gone. Who reads without a pin asks it after something was amiss: a manifest goes before its
+// objects do, so what is missing of a backup that is still there is damage.
+func removed(ctx context.Context, s *store.Store, ids ...manifest.ID) error {
+	for _, id := range ids {
+		if _, err := s.Manifest(ctx, id); errors.Is(err, store.ErrNoBackup) {
+			return fmt.Errorf("%w: it was removed while it was read", err)
+		}
+	}
+	return nil
+}
+
+// unlessRemoved is err, which came of reading backups, or its reason if one of them is gone.
+func unlessRemoved(ctx context.Context, s *store.Store, err error, ids ...manifest.ID) error {
+	if err == nil {
+		return nil
+	}
+	return cmp.Or(removed(ctx, s, ids...), err)
 }
 
 // findBackup reads the manifest of the backup that a word means.

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -149,6 +150,39 @@ func TestBackupVerifyDamage(t *testing.T) {
 	}
 	if notes, err := filepath.Glob(filepath.Join(dir, "damaged", "*", "*")); len(notes) == 0 || err != nil {
 		t.Errorf("nothing tells the next backup of the damage: %v", err)
+	}
+}
+
+// onOutput is called for whatever is printed.
+type onOutput func()
+
+func (f onOutput) Write(p []byte) (int, error) { f(); return len(p), nil }
+
+// A backup that goes while it is read is gone, not damaged.
+func TestBackupRemovedWhileItIsRead(t *testing.T) {
+	dir, first, second := newBackups(t)
+	s := backuptest.Open(t, dir)
+	remove := sync.OnceFunc(func() {
+		removed := s.Remove(t.Context(), first.ID)
+		if _, err := s.Sweep(t.Context(), false); removed != nil || err != nil {
+			t.Error(removed, err)
+		}
+	})
+	var stderr bytes.Buffer
+	a := newApp(strings.NewReader(""), onOutput(remove), &stderr)
+	code := a.run(t.Context(), []string{"backup", "cat", "file://" + dir, string(first.ID), "users"})
+	if code != exitPrecondition || strings.Contains(stderr.String(), "damaged") {
+		t.Errorf("cat: code %d: %s", code, &stderr)
+	}
+	if _, err := a.backupDiff(t.Context(), s, "users", first, second, 0); !errors.Is(err, store.ErrNoBackup) {
+		t.Errorf("diff: %v", err)
+	}
+	var v backupVerdict
+	if err := a.verifyOne(t.Context(), s, first, false, false, &v); !errors.Is(err, store.ErrNoBackup) || len(v.Problems) > 0 {
+		t.Errorf("verify: %d problems, %v", len(v.Problems), err)
+	}
+	if notes, err := filepath.Glob(filepath.Join(dir, "damaged", "*", "*")); len(notes) > 0 || err != nil {
+		t.Errorf("noted as damaged: %v, %v", notes, err)
 	}
 }
 

@@ -56,7 +56,7 @@ partition is read. A partition is fetched to the system's temporary folder ($TMP
 				return err
 			}
 			if len(args) < 4 {
-				return a.backupCat(cmd.Context(), s, t.Partitions, stored.Range{}, *limit)
+				return a.backupCat(cmd.Context(), s, m.ID, t.Partitions, stored.Range{}, *limit)
 			}
 			hash, sort := []byte(args[3]), []byte(*prefix)
 			parts := t.Partitions
@@ -64,13 +64,13 @@ partition is read. A partition is fetched to the system's temporary folder ($TMP
 				i := keys.PartitionOf(keys.Hash(hash), t.PartitionCount)
 				parts = parts[i : i+1]
 			}
-			return a.backupCat(cmd.Context(), s, parts, stored.PrefixRange(hash, sort, 0), *limit)
+			return a.backupCat(cmd.Context(), s, m.ID, parts, stored.PrefixRange(hash, sort, 0), *limit)
 		})
 	}
 	return cmd
 }
 
-func (a *app) backupCat(ctx context.Context, s *store.Store, parts []manifest.Partition, r stored.Range, limit int64) error {
+func (a *app) backupCat(ctx context.Context, s *store.Store, id manifest.ID, parts []manifest.Partition, r stored.Range, limit int64) error {
 	printed := int64(0)
 	for i := range parts {
 		r.AtSeconds = parts[i].Digest.AtSeconds
@@ -97,7 +97,7 @@ func (a *app) backupCat(ctx context.Context, s *store.Store, parts []manifest.Pa
 			return nil
 		}()
 		if err != nil || limit > 0 && printed == limit {
-			return err
+			return unlessRemoved(ctx, s, err, id)
 		}
 	}
 	return nil
@@ -220,7 +220,7 @@ func (a *app) backupDiff(ctx context.Context, s *store.Store, name string, first
 		AtSeconds: max(left.Partitions[0].Digest.AtSeconds, right.Partitions[0].Digest.AtSeconds), Named: named, Progress: func() { bar.Add(1) },
 	})
 	if err != nil {
-		return d, err
+		return d, unlessRemoved(ctx, s, err, first.ID, second.ID)
 	}
 	d.Added, d.Removed, d.Changed, d.Same = r.Added, r.Removed, r.Changed, r.Same
 	for _, k := range r.Keys {

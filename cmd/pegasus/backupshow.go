@@ -175,12 +175,13 @@ func (a *app) backupVerify(ctx context.Context, s *store.Store, ids []manifest.I
 		v := backupVerdict{ID: id}
 		m, err := s.Manifest(ctx, id)
 		switch {
-		case errors.Is(err, store.ErrNoBackup) && len(ids) > 1: // removed meanwhile
-			continue
 		case errors.Is(err, manifest.ErrInvalid):
 			v.Problems, err = []store.Problem{{File: "manifest", What: err.Error()}}, nil
 		case err == nil:
 			err = a.verifyOne(ctx, s, m, quick, deep, &v)
+		}
+		if errors.Is(err, store.ErrNoBackup) && len(ids) > 1 { // removed meanwhile
+			continue
 		}
 		if err == nil && len(v.Problems) > 0 {
 			healthy = false
@@ -220,6 +221,12 @@ func (a *app) verifyOne(ctx context.Context, s *store.Store, m *manifest.Manifes
 	}
 	if err == nil && deep && len(v.Problems) == 0 {
 		v.Problems, err = a.verifyRows(ctx, s, m)
+	}
+	if err != nil || len(v.Problems) > 0 {
+		if gone := removed(ctx, s, m.ID); gone != nil {
+			v.Problems = nil
+			return gone
+		}
 	}
 	if noteErr := s.NoteDamaged(ctx, v.Problems...); noteErr != nil {
 		fmt.Fprintf(a.stderr, "pegasus: what is damaged could not be noted, so later backups may rely on it: delete the files that are named: %v\n", noteErr)
