@@ -39,7 +39,7 @@ type Conn struct {
 	// Of the reading goroutine.
 	in    frames
 	begun bool  // a frame that is not there as a whole
-	room  int64 // of Server.large
+	room  claim // of Server.large
 	slab  []wire.Request
 
 	mu       sync.Mutex  // guards what follows
@@ -53,7 +53,7 @@ type Conn struct {
 }
 
 func newConn(s *Server, nc net.Conn) *Conn {
-	c := &Conn{server: s, nc: nc}
+	c := &Conn{server: s, nc: nc, room: claim{of: s.large}}
 	c.life, c.stop = context.WithCancel(context.Background())
 	c.out.HostPorts = s.opts.HostPorts
 	c.readable.L, c.writable.L = &c.mu, &c.mu
@@ -112,7 +112,7 @@ func (c *Conn) run(head []byte) {
 	var writer sync.WaitGroup
 	writer.Go(c.write)
 	c.explain(c.read())
-	c.server.large.Release(c.room)
+	c.room.release()
 	c.close()
 	writer.Wait()
 }
@@ -161,26 +161,23 @@ func (c *Conn) fill() error {
 	return err
 }
 
-// makeRoom waits until a large frame may come in (R2).
+// makeRoom waits until more of a large frame may come in (R2).
 func (c *Conn) makeRoom() error {
-	if c.room > 0 || c.in.want <= maxChunkBytes {
+	if n := c.in.earned(); n <= maxChunkBytes || c.room.grow(int64(n)) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(c.life, c.server.opts.ReadTimeout)
 	defer cancel()
-	n := min(int64(c.in.want), c.server.opts.MaxOutstandingBytes)
-	if err := c.server.large.Acquire(ctx, n); err != nil {
+	if err := c.room.await(ctx, int64(c.in.want)); err != nil {
 		return fmt.Errorf("too many large requests at once: %w", err)
 	}
-	c.room = n
 	c.readDeadline(true) // the frame has all of its time from here on
 	return nil
 }
 
 // ended is called when a frame is there as a whole: from now on hold counts it.
 func (c *Conn) ended() {
-	c.server.large.Release(c.room)
-	c.room = 0
+	c.room.release()
 	if c.begun {
 		c.begun = false
 		c.readDeadline(false)

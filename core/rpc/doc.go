@@ -13,7 +13,8 @@
 // the connection and one of the server. At a bound the connection is not read until it falls; the client feels that as back-pressure. A
 // connection that holds next to nothing is read all the same, so that none starves because of others: 16 KiB each, and one request in any
 // case. Whoever makes large answers asks Conn.Full first. Frames above 64 KiB that are coming in have a bound of their own, as large as the
-// server's: one that it has no room for waits with its first bytes.
+// server's. They count by twice what has arrived of them; once half of the bound is taken so, further ones wait until the other half has room
+// for their whole length.
 //
 // (R3) A client that does not read its answers is cut off after WriteTimeout, one that stops within a frame or an HTTP request after
 // ReadTimeout.

@@ -72,12 +72,15 @@ func (f *frames) grow() {
 	f.adapt()
 	size := max(f.chunk, len(f.buf)+minRoomBytes)
 	if f.want > size {
-		size = min(f.want, max(maxChunkBytes, 2*len(f.buf)))
+		size = f.earned()
 	}
 	next := make([]byte, len(f.buf), size)
 	copy(next, f.buf)
 	f.buf, f.reads = next, 0
 }
+
+// earned is how large a chunk the frame that has begun may get, by what has arrived of it.
+func (f *frames) earned() int { return min(f.want, max(maxChunkBytes, 2*len(f.buf))) }
 
 // adapt makes chunks larger while single reads fill them, and smaller again when many small ones do: an idle connection holds little.
 func (f *frames) adapt() {

@@ -13,7 +13,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
 	"github.com/pegasuskv/pegasus/core/wire"
@@ -70,8 +69,8 @@ func (o *ServerOptions) setDefaults() {
 type Server struct {
 	opts ServerOptions
 
-	held     atomic.Int64        // bytes, of all connections (R2)
-	large    *semaphore.Weighted // bytes of large frames that come in, of all connections (R2)
+	held     atomic.Int64 // bytes, of all connections (R2)
+	large    *room        // for large frames that come in, of all connections (R2)
 	requests atomic.Int64
 	refused  atomic.Int64
 	noise    noise
@@ -85,7 +84,7 @@ type Server struct {
 // NewServer returns a server. Serve runs it, once.
 func NewServer(opts ServerOptions) *Server {
 	opts.setDefaults()
-	return &Server{opts: opts, large: semaphore.NewWeighted(opts.MaxOutstandingBytes), noise: noise{limit: rate.Sometimes{Interval: time.Second}}, conns: make(map[net.Conn]*Conn)}
+	return &Server{opts: opts, large: newRoom(opts.MaxOutstandingBytes), noise: noise{limit: rate.Sometimes{Interval: time.Second}}, conns: make(map[net.Conn]*Conn)}
 }
 
 // Stats are the counters of a server.

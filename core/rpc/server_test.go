@@ -152,6 +152,7 @@ func TestLargeFramesWaitForRoom(t *testing.T) {
 	inBubble(t, ServerOptions{Handler: &echo{}, MaxOutstandingBytes: 300 << 10}, func(b *bubble) {
 		slow, next, small := b.connect(), b.connect(), b.connect()
 		slow.Write(large[:100<<10])
+		synctest.Wait() // until it has taken its room
 		written := make(chan int, 1)
 		go func() {
 			n, _ := next.Write(large)
@@ -173,6 +174,48 @@ func TestLargeFramesWaitForRoom(t *testing.T) {
 			t.Errorf("%d bytes of the second one were taken", n)
 		}
 		response(t, next)
+	})
+}
+
+// TestStalledFramesHoldUpNobody: what a frame announces takes no room from others (R2).
+func TestStalledFramesHoldUpNobody(t *testing.T) {
+	huge := request(wire.RPCPut, 1, &wire.UpdateRequest{Value: make([]byte, 31<<20)})
+	inBubble(t, ServerOptions{Handler: &echo{}, MaxFrameBytes: 32 << 20}, func(b *bubble) {
+		for range 16 {
+			go b.connect().Write(huge[:100])
+			go b.connect().Write(huge[:1<<20])
+		}
+		time.Sleep(time.Second)
+		nc, began := b.connect(), time.Now()
+		nc.Write(request(wire.RPCPut, 1, &wire.UpdateRequest{Value: make([]byte, 1<<20)}))
+		if waited := time.Since(began); waited > 0 {
+			b.t.Errorf("a request has waited for %s", waited)
+			return
+		}
+		response(b.t, nc)
+	})
+}
+
+// TestLargeFramesAllGetIn: frames that have used up the room with their beginnings do not wait for each other, and give all of it back.
+func TestLargeFramesAllGetIn(t *testing.T) {
+	large := request(wire.RPCPut, 1, &wire.UpdateRequest{Value: make([]byte, 400<<10)})
+	inBubble(t, ServerOptions{Handler: &echo{}, MaxOutstandingBytes: 1 << 20}, func(b *bubble) {
+		var conns []net.Conn
+		for range 20 {
+			nc := b.connect()
+			conns = append(conns, nc)
+			go func() {
+				nc.Write(large[:100<<10])
+				time.Sleep(time.Millisecond)
+				nc.Write(large[100<<10:])
+			}()
+		}
+		for _, nc := range conns {
+			response(b.t, nc)
+		}
+		if r := b.server.large; !r.growing.TryAcquire(r.halfBytes) || !r.whole.TryAcquire(r.halfBytes) {
+			b.t.Error("room is still taken")
+		}
 	})
 }
 
