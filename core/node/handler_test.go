@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unsafe"
 
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -206,6 +207,34 @@ func TestRole(t *testing.T) {
 	table.NeedsRole = false
 	f.SetTables([]metaapi.Table{table})
 	want("once it needs none", wire.ErrOK)
+}
+
+// later is t, which is of time.Now, after its two clocks have moved apart. Package time has no way to make such a one.
+func later(t time.Time, wall, mono time.Duration) time.Time {
+	t = t.Add(wall)
+	(*struct{ _, mono time.Duration })(unsafe.Pointer(&t)).mono += mono - wall
+	return t
+}
+
+func TestRoleEndsByEitherClock(t *testing.T) {
+	p, told := policy{role: new(role)}, time.Now()
+	p.role.extend(told.Add(10 * time.Second))
+	for name, c := range map[string]struct {
+		wall, mono time.Duration
+		over       bool
+	}{
+		"suspended for a moment": {5 * time.Second, time.Second, false},
+		"suspended for long":     {time.Hour, time.Second, true},
+		"wall clock set back":    {-time.Hour, 11 * time.Second, true},
+	} {
+		now := later(told, c.wall, c.mono)
+		if now.Sub(told) != c.mono || now.Round(0).Sub(told) != c.wall {
+			t.Fatal("time.Time is not laid out as it was")
+		}
+		if got := p.over(now); got != c.over {
+			t.Errorf("%s: over is %v", name, got)
+		}
+	}
 }
 
 // "RPC name not known at all: ERR_HANDLER_NOT_FOUND", whatever else is on.

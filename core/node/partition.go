@@ -60,13 +60,15 @@ func (r *role) extend(until time.Time) {
 	}
 }
 
-// over says whether the table's writes must not be taken, or not be acknowledged, any more.
+// over says whether the table's writes must not be taken, or not be acknowledged, any more. Either clock ends a role: the monotonic one stands
+// still while the machine is suspended, and the wall clock, which Round(0) leaves to compare by, may be set back. If that is set forward, writes are refused
+// until the role is extended.
 func (p *policy) over(now time.Time) bool {
 	if p.role == nil {
 		return false
 	}
 	until := p.role.until.Load()
-	return until == nil || !now.Before(*until)
+	return until == nil || !now.Before(*until) || !now.Round(0).Before(*until)
 }
 
 // newPolicy reads a table's settings. What cannot be read of them is logged and counts as absent.
