@@ -90,7 +90,8 @@ func TestText(t *testing.T) {
 	}{
 		"plain":            {"a.csv", plain, Options{}, want},
 		"compressed":       {"a.csv.gz", zipped(plain), Options{}, want},
-		"carriage returns": {"a.csv", strings.ReplaceAll(plain, "\n", "\r\n"), Options{}, want},
+		"carriage returns": {"a.csv", strings.ReplaceAll(plain, "\n", "\r\n"), Options{}, strings.ReplaceAll(want, "\n", "\r\n")},
+		"mixed line ends":  {"a.csv", "hash_key,\"x\r\n\",value\r\n\r\n\n\"a\nb\",\"\r\n\",\"\n\r\r\n\"\"\r\"\r\nb\"ad\r\nc,,\"\r\nd\"", Options{}, "5:a\nb/=\n\r\r\n\"\r 11:c/=\r\nd 10!"},
 		"mark of UTF-8":    {"a.csv", "\ufeff" + plain, Options{}, want},
 		"UTF-16":           {"a.csv", inUTF16(plain), Options{}, want},
 		"upper case":       {"A.CSV", "VALUE,Hash Key,SORT-KEY\n1,2,3\n", Options{}, "2:2/3=1"},

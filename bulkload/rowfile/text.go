@@ -90,6 +90,7 @@ func decoded(from *bufio.Reader) (*bufio.Reader, error) {
 type csvReader struct {
 	io.Closer
 	csv     *csv.Reader
+	raw     bytes.Buffer    // what csv has taken in and not made records of
 	columns [fieldCount]int // -1: there is none
 	trim    bool
 	at      int64
@@ -119,10 +120,10 @@ func newCSVReader(f io.Closer, text *bufio.Reader, opts Options) (*csvReader, er
 	if r.columns, err = findColumns(header, opts); err != nil {
 		return nil, err
 	}
-	r.csv = csv.NewReader(text)
+	r.csv = csv.NewReader(io.TeeReader(text, &r.raw))
 	r.csv.Comma, r.csv.ReuseRecord = separator, true
 	if !opts.NoHeader && len(header) > 0 {
-		_, err = r.csv.Read()
+		_, err = r.record()
 	}
 	return r, err
 }
@@ -233,9 +234,34 @@ func noColumn(field int, name string, header []string, opts Options) error {
 
 func (r *csvReader) line() int64 { return r.at + r.skipped }
 
+// record reads a record, with the line ends within its quotes as the file has them: package csv makes line feeds of all.
+func (r *csvReader) record() ([]string, error) {
+	from := r.csv.InputOffset()
+	record, err := r.csv.Read()
+	raw := r.raw.Next(int(r.csv.InputOffset() - from))
+	if cr := bytes.IndexByte(raw, '\r'); err == nil && cr >= 0 && cr < len(raw)-len("\r\n") {
+		restoreLineEnds(record, bytes.TrimLeft(raw, "\r\n")) // without the empty lines before it
+	}
+	return record, err
+}
+
+// restoreLineEnds puts in place of the line feeds of a record the line ends of its text, one after the other.
+func restoreLineEnds(record []string, raw []byte) {
+	for i, field := range record {
+		lines := strings.Split(field, "\n")
+		for j := range len(lines) - 1 {
+			var line []byte
+			if line, raw, _ = bytes.Cut(raw, []byte("\n")); bytes.HasSuffix(line, []byte("\r")) {
+				lines[j] += "\r"
+			}
+		}
+		record[i] = strings.Join(lines, "\n")
+	}
+}
+
 func (r *csvReader) read(got *fields) error {
 	for {
-		record, err := r.csv.Read()
+		record, err := r.record()
 		var wrong *csv.ParseError
 		if errors.As(err, &wrong) {
 			if errors.Is(err, csv.ErrFieldCount) && strings.TrimSpace(strings.Join(record, "")) == "" {
