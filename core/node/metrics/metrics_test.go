@@ -121,6 +121,26 @@ func TestTablesSumTheirReplicas(t *testing.T) {
 	}
 }
 
+// Nothing is left of a table, whether it goes before its last replica or after it.
+func TestTablesThatAreGone(t *testing.T) {
+	for _, tableFirst := range []bool{false, true} {
+		name := "temp"
+		g := NewRegistry(func(int32) string { return name })
+		g.Replica(p20).Done(Get, time.Millisecond, 10)
+		if !tableFirst {
+			g.Forget(p20)
+		}
+		name = ""
+		g.Keep(func(int32) bool { return false })
+		if tableFirst {
+			g.Forget(p20)
+		}
+		if text := scrape(t, g); text != "" {
+			t.Errorf("table first: %v: left is\n%s", tableFirst, text)
+		}
+	}
+}
+
 // (M4) A percentile or a rate covers the last one to two windows; totals cover the replica's life.
 func TestWindows(t *testing.T) {
 	g, now := newTestRegistry(), time.Unix(1000, 0)

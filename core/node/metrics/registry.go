@@ -51,7 +51,7 @@ func (g *Registry) Forget(p keys.PartitionID) {
 		return
 	}
 	delete(g.replicas, p)
-	if !known { // the table is gone with it
+	if !known { // the table has gone first: Keep is not called again for that
 		return
 	}
 	if g.gone[p.Table] == nil {
