@@ -5,7 +5,9 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"os"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -72,7 +74,21 @@ func serve(ctx context.Context, cfg config.Server, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
+	watching, stop := context.WithCancel(context.WithoutCancel(ctx)) // a node that is stopping waits for its disks too
+	defer stop()
+	go func() {
+		if err := srv.WatchDisks(watching); err != nil {
+			crash(log, err)
+		}
+	}()
 	err = srv.Run(ctx)
 	log.Info("stopping")
 	return errors.Join(err, srv.Close())
+}
+
+// crash ends the process and closes nothing.
+func crash(log *slog.Logger, why error) {
+	time.AfterFunc(time.Second, func() { os.Exit(exitFailed) }) // the log may be on a disk that hangs
+	log.Error("stopping at once", "error", why)
+	os.Exit(exitFailed)
 }
