@@ -94,11 +94,13 @@ func (l *leading) tellRoles(now time.Time) map[int32]int64 {
 		if !t.NeedsRole {
 			continue
 		}
-		if until := l.roleOf(now, t); until.After(now) {
+		// Either clock ends a role, as at the nodes: the monotonic one stands still while the machine is suspended.
+		until := l.roleOf(now, t)
+		if left := min(until.Sub(now), until.Round(0).Sub(now)); left > 0 {
 			if out == nil {
 				out = map[int32]int64{}
 			}
-			out[id] = until.Sub(now).Milliseconds()
+			out[id] = left.Milliseconds()
 		}
 	}
 	return out
