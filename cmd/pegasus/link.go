@@ -171,22 +171,20 @@ func (a *app) withPlans(cmd *cobra.Command, path string, all, checkTopics bool, 
 	})
 }
 
-// planSites are the clusters that are planned for. own is the one of --meta, nil if it does not matter and is not in the file.
+// planSites are the clusters that are planned for. own is the one of --meta, nil with all: whatever answers there may have the id of
+// a cluster of the file, and be another one.
 func planSites(ctx context.Context, f *links.File, c cluster, all bool) (sites []*links.Cluster, own *links.Cluster, err error) {
-	info, err := c.Info(ctx)
-	if err == nil {
-		own = f.Cluster(info.ID)
-	}
 	if all {
 		for i := range f.Clusters {
 			sites = append(sites, &f.Clusters[i])
 		}
-		return sites, own, nil
+		return sites, nil, nil
 	}
+	info, err := c.Info(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	if own == nil {
+	if own = f.Cluster(info.ID); own == nil {
 		return nil, nil, preconditionf("the cluster of --meta has id %d (%s), and the file has no cluster with it: add it there, or name another with --meta", info.ID, info.Name)
 	}
 	return []*links.Cluster{own}, own, nil

@@ -284,3 +284,20 @@ func TestLinkPlanLooksAtKafka(t *testing.T) {
 	l.write(linksText)
 	l.want("paris", "plan -f FILE", 3, "topic pegasus.paris.users of Kafka k", "--no-kafka-check")
 }
+
+// --meta has a default, and most clusters have id 1: --all is about the clusters that the file names.
+func TestLinkApplyAllBesideAnotherCluster(t *testing.T) {
+	l, stranger := newLinked(t, linksText), newFake()
+	var out bytes.Buffer
+	a := newApp(strings.NewReader(""), &out, &out)
+	a.connect = func(keys config.ClientKeys) (cluster, error) {
+		if f := map[string]*fake{"10.1.0.1:34601": l.paris, "10.2.0.1:34601": l.rome}[keys.Meta[0]]; f != nil {
+			return f, nil
+		}
+		return stranger, nil
+	}
+	code := a.run(t.Context(), strings.Fields("link apply --all --no-kafka-check -f "+l.file))
+	if code != exitOK || len(stranger.links) != 0 || len(l.paris.links) != 1 {
+		t.Errorf("code %d, %d links at the cluster of --meta, %d at paris\n%s", code, len(stranger.links), len(l.paris.links), &out)
+	}
+}
