@@ -37,6 +37,8 @@ type failoverView struct {
 	Fence time.Duration `json:"fence_ns,omitempty"`
 	// Others is what is to become of the other clusters that got rows of the lost one.
 	Others []string `json:"others,omitempty"`
+	// ToCome is what else could be had of the lost cluster, or could have been; "" = nothing is known of.
+	ToCome string `json:"to_come,omitempty"`
 
 	torn bool // there is to be a Point
 }
@@ -65,6 +67,9 @@ func (v failoverView) Table() render.Table {
 		if v.Fence > 0 {
 			t.Note += fmt.Sprintf(" Clients could write here after %s: until then %s may take writes, and the fence is strict.", v.Fence.Round(time.Second), v.Lost)
 		}
+		if v.ToCome != "" {
+			t.Note += " More can be had: " + v.ToCome + "."
+		}
 		t.Note += " Nothing was done."
 	} else {
 		t.Note += fmt.Sprintf(" This cluster takes writes since %s after the command.\nWhen %s is back it takes none: pegasus link failback %s brings it up to date.",
@@ -78,7 +83,7 @@ func (v failoverView) Table() render.Table {
 
 func newLinkFailoverCmd(a *app) *cobra.Command {
 	var why string
-	var force bool
+	var force, now bool
 	var dryRun, yes *bool
 	cmd := &cobra.Command{
 		Use:   "failover LINK",
@@ -99,13 +104,14 @@ Where three clusters exchange a table, do this at both that are left. With the s
 	cmd.Flags().StringVar(&why, "why", "", "the reason, shown by status")
 	access := accessFlags(cmd, "this cluster's nodes, if they ask for one")
 	cmd.Flags().BoolVar(&force, "force", false, "also if the source still answers")
+	cmd.Flags().BoolVar(&now, "now", false, "go without what is still to come: a backlog in Kafka, what waits behind a pause, a bulk load")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.withCluster(cmd, func(ctx context.Context, c cluster) error {
 			f, err := a.openFailover(ctx, c, args[0], why, *access)
 			if err != nil {
 				return err
 			}
-			err = a.failover(ctx, f, force, *dryRun, *yes)
+			err = a.failover(ctx, f, force, now, *dryRun, *yes)
 			return errors.Join(err, f.end.nodes.Close())
 		})
 	}
@@ -155,10 +161,10 @@ func (f *failoverOf) lost() *handover.Table {
 // lookPatience is how long a source may take to show that it is there.
 const lookPatience = 2 * time.Second
 
-// settleLimit bounds how long what Kafka still has is waited for.
+// settleLimit bounds how long a source is waited for that goes on sending.
 const settleLimit = 6 * time.Second
 
-func (a *app) failover(ctx context.Context, f *failoverOf, force, dryRun, yes bool) error {
+func (a *app) failover(ctx context.Context, f *failoverOf, force, now, dryRun, yes bool) error {
 	began, name := time.Now(), f.end.link.Name
 	look, cancel := context.WithTimeout(ctx, lookPatience)
 	defer cancel()
@@ -168,11 +174,18 @@ func (a *app) failover(ctx context.Context, f *failoverOf, force, dryRun, yes bo
 	if err := f.settlePoint(ctx); err != nil {
 		return err
 	}
-	held, err := handover.Settle(ctx, settleLimit, f.held)
+	held, err := a.drain(ctx, f, !now && !dryRun)
 	if err != nil {
 		return err
 	}
-	v := failoverView{Link: name, Lost: f.from.Name, DryRun: dryRun, Partitions: held}
+	toCome, err := f.toCome(ctx, began)
+	if err != nil {
+		return err
+	}
+	if toCome != "" && !now && !dryRun {
+		return preconditionf("%s. --now goes without it", toCome)
+	}
+	v := failoverView{Link: name, Lost: f.from.Name, DryRun: dryRun, Partitions: held, ToCome: toCome}
 	if p := f.end.link.Point; p != nil {
 		v.Point = later(p.At, p.To)
 		v.torn = v.Point.IsZero()
@@ -287,6 +300,9 @@ func (a *app) takeOver(ctx context.Context, f *failoverOf) error {
 	lost := f.lost()
 	lost.Seed = k.Seed
 	if err := lost.End(ctx, f.end.nodes, f.end.table.ID, f.end.table.Partitions); err != nil {
+		return err
+	}
+	if err := a.endLoads(ctx, f); err != nil {
 		return err
 	}
 	if err := a.outlast(ctx, f); err != nil {

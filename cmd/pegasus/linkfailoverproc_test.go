@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 )
@@ -108,7 +109,7 @@ func TestLinkFailoverOfOneInThreeWithProcesses(t *testing.T) {
 	equal(t, 35, two, lost)
 	lost.nodes[0].kill()
 
-	if out := one.must("failover", "l31", "--yes"); !strings.Contains(out, "failover l23 there") {
+	if out := one.must("failover", "l31", "--yes", "--now"); !strings.Contains(out, "failover l23 there") {
 		t.Error(out)
 	}
 	if out := two.must("failover", "l23", "--yes"); !strings.Contains(out, "gave site3 up as well") {
@@ -130,4 +131,54 @@ func TestLinkFailoverOfOneInThreeWithProcesses(t *testing.T) {
 	}
 	lost.set(50, 60, "after it")
 	equal(t, 55, sites...)
+}
+
+// A failover does not drop in silence what is still on its way: records behind a pause, and a load. Told to go without the load, it ends that for good.
+func TestLinkFailoverWithMoreToComeWithProcesses(t *testing.T) {
+	t.Parallel()
+	sites, file := linkSites(t, 1, 2, 2)
+	a, b := sites[0], sites[1]
+	addLink(t, file, "{name: one, table: users, from: site1, to: site2, kafka: k, direction: standby, replication_factor: 1}")
+	a.set(0, 5, "shipped")
+	a.does("apply", "-f", file, "--all")
+	a.runs("one")
+	b.runs("one")
+	until := func(s *linkSite, what string, ok func(admin.Link) bool) {
+		t.Helper()
+		eventually(t, what, func(context.Context) error {
+			k, err := s.status("one")
+			if err == nil && !ok(k) {
+				err = fmt.Errorf("in: %+v, out: %+v", k.In, k.Out)
+			}
+			return err
+		})
+	}
+	refused := func(why string) {
+		t.Helper()
+		if code, out := b.link("failover", "one", "--yes"); code != exitPrecondition || !strings.Contains(out, why) {
+			t.Fatalf("code %d, no %q in\n%s", code, why, out)
+		}
+	}
+
+	b.must("pause", "one", "--why", "a test")
+	until(b, "the pause", func(k admin.Link) bool { return k.In.State == "paused" })
+	url := writeUsers(t, 2, 10)
+	a.loadUsers(url)
+	loaded := time.Now()
+	if err := os.RemoveAll(strings.TrimPrefix(url, "file://")); err != nil {
+		t.Fatal(err)
+	}
+	until(a, "the load in Kafka", func(k admin.Link) bool { return k.Out.Reached.After(loaded) })
+	a.nodes[0].kill()
+	refused("pegasus link resume one")
+	b.must("resume", "one")
+	until(b, "the load", func(k admin.Link) bool { return k.In.State == "loading" })
+	refused("bulk load")
+
+	b.must("failover", "one", "--yes", "--now")
+	a.nodes[0].start()
+	a.does("failback", "one", "--yes")
+	b.followed(0)
+	equal(t, 5, b)
+	b.must("verify", "-f", file)
 }

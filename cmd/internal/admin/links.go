@@ -206,6 +206,7 @@ type LinkReport struct {
 	Why             string `json:"why,omitempty"`
 	Index           uint64 `json:"index,omitempty"`
 	ReadIndex       uint64 `json:"read_index,omitempty"`
+	QueuedBytes     int    `json:"queued_bytes,omitempty"`
 	ReachedMicros   uint64 `json:"reached_micros,omitempty"`
 	LagMS           int64  `json:"lag_ms,omitempty"`
 	BehindEntries   uint64 `json:"behind_entries,omitempty"`

@@ -91,6 +91,8 @@ type LinkReport struct {
 	Index uint64 `json:"index,omitempty"`
 	// ReadIndex is up to where the log, or the topic, has been read: what lies between the two is on its way. 0 = not known.
 	ReadIndex uint64 `json:"read_index,omitempty"`
+	// QueuedBytes were read from the topic and are not stored yet. SideIn only.
+	QueuedBytes int `json:"queued_bytes,omitempty"`
 	// ReachedMicros is the clock (microseconds since 1970) of the source up to which everything has got here: also an idle source moves it.
 	ReachedMicros uint64 `json:"reached_micros,omitempty"`
 	// LagMS is the age of what has not got here yet, in milliseconds. Where clocks of two clusters are compared it is off by their difference.
