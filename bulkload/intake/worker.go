@@ -265,6 +265,9 @@ func (w *Worker) prepare(ctx context.Context, h *job.Handle, spec *Spec, s *save
 		if err := w.awaitServed(ctx, s.Table); err != nil {
 			return err
 		}
+		if now, err := w.Cluster.Table(spec.Table); err == nil && now.ID != s.Table {
+			return fmt.Errorf("another table has taken the place of %s during the load: start it again", spec.Table)
+		}
 	}
 	return h.Decide(ctx, stateIngesting, ingestWithin, "all partitions take the load in", s)
 }

@@ -37,6 +37,7 @@ type control struct {
 
 	mu      sync.Mutex // guards what follows
 	renamed bool       // the table is not "users" any more
+	swapped bool       // another table is
 	gone    bool       // another cluster has its clients
 	stored  map[string]job.Job
 	board   *job.Board
@@ -71,6 +72,9 @@ func (p *control) Table(name string) (intake.Table, error) {
 	defer p.mu.Unlock()
 	if name != "users" || p.renamed {
 		return intake.Table{}, intake.ErrNoTable
+	}
+	if p.swapped {
+		return intake.Table{ID: tableID + 1, Partitions: p.c.partitions}, nil
 	}
 	return intake.Table{ID: tableID, Partitions: p.c.partitions}, nil
 }
@@ -619,4 +623,22 @@ func (n *calling) Ask(ctx context.Context, node keys.NodeID, q *load.Query) (*lo
 		n.call()
 	}
 	return n.Nodes.Ask(ctx, node, q)
+}
+
+// A load does not say that a table has its rows when another one has taken its place.
+func TestTableIsSwappedDuringALoad(t *testing.T) {
+	c := newTableCluster(t, 2)
+	url, _ := writeSet(t, "l1", 2, 50)
+	p := c.with(func(p *control, nodes load.Nodes) load.Nodes {
+		return &calling{Nodes: nodes, step: load.Seal, call: func() {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.swapped = true
+		}}
+	})
+	p.create("j1", url)
+	if j := p.end("j1"); j.Phase != job.Failed || !strings.Contains(j.Why, "taken the place") || len(c.rows()) != 0 {
+		t.Fatalf("%s: %s, and there are %d rows", j.Phase, j.Why, len(c.rows()))
+	}
+	c.clean()
 }
