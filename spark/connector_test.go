@@ -214,16 +214,6 @@ func makeData(t *testing.T, dir, remote string) (first table) {
 	return first
 }
 
-// makeEvents makes a backup of a table with one partition.
-func makeEvents(t *testing.T, root string, n int) {
-	t.Helper()
-	s, err := store.Create(t.Context(), open(t, root), backuptest.Owner)
-	if err != nil {
-		t.Fatal(err)
-	}
-	backuptest.Make(t, s, backuptest.Table{Name: "events", Partitions: 1, Rows: backuptest.Rows(1, n, 89)}) // and 11 of keys
-}
-
 func TestConnector(t *testing.T) {
 	dir := t.TempDir()
 	remote := *folder
@@ -232,8 +222,7 @@ func TestConnector(t *testing.T) {
 	}
 	first := makeData(t, dir, remote)
 	if *speed > 0 {
-		makeEvents(t, "file://"+dir+"/speed", *speed)
-		runMaven(t, dir, "-Dgroups=speed", "-Djit=-XX:+TieredCompilation")
+		measureSpeed(t, dir, *speed)
 		return
 	}
 	runMaven(t, dir, "-DexcludedGroups="+excluded())

@@ -159,3 +159,14 @@ func TestCovered(t *testing.T) {
 		t.Errorf("%s, want 25s", got)
 	}
 }
+
+func TestSparkFigures(t *testing.T) {
+	const read = "    connector_test.go:1: report: read all columns: 400000 rows per second and core\n"
+	if _, err := sparkFigures(read); err == nil {
+		t.Error("there are figures without a rate of the exporter")
+	}
+	got, err := sparkFigures(read + "report: the exporter: 1000000 rows per second and core\n")
+	if err != nil || len(got) != 3 || !got[0].met() || got[2].Value != 0.4 || got[2].met() {
+		t.Errorf("got %+v, %v; want a rate that meets its target, and a ratio of 0.4 that does not", got, err)
+	}
+}

@@ -19,8 +19,7 @@ the nodes' syncs, on the same disk, wait for all of it at once.
 
 Backups hash with SHA-256 what they store, since it is named by that, and bulk loads what they fetch. On processors without instructions for SHA-256 that is a
 large part of what they cost. A restore decodes every row, writes and syncs it three times, and reads all of them again to compare the new table with the backup, where a
-plain copy writes the files once and syncs nothing. On one disk the synced copies alone take twice the time of the plain one, and on two processors the 40 ms of
-their time that each MiB takes are the narrower bound: some 50 MiB/s.`}
+plain copy writes the files once and syncs nothing. All three replicas share one disk and the processors here, so the figure with one replica stands beside it.`}
 
 // lakeRows are about remote files.
 var lakeRows = []row{
@@ -305,8 +304,13 @@ func (l *lake) restore() ([]Figure, error) {
 	if err != nil {
 		return nil, err
 	}
+	_, single, err := l.job("restore", "start", "--table", "single", "--source", lakeTable, "--from", l.url(backups), "--replicas", "1")
+	if err != nil {
+		return nil, err
+	}
 	return []Figure{
 		{What: "speed, with three replicas and up to the comparison of all rows", Value: float64(l.lake.data) / mebibyte / took.Seconds(), Unit: "MiB/s"},
 		{What: "speed, by that of one plain copy of the files out of HDFS", Value: plain.Seconds() / took.Seconds(), Unit: "x", Target: 0.7, Bound: atLeast},
+		{What: "the same with one replica", Value: plain.Seconds() / single.Seconds(), Unit: "x"},
 	}, nil
 }

@@ -20,7 +20,7 @@ import (
 
 var linkGroup = &group{Title: "Linked clusters", About: `Two clusters of three nodes each, linked through Kafka (one broker). All of them run on the machine named above: the source and the load
 generator have one half of its processors, the target and Kafka the other, so that a datacentre does not compute on those of another. They share the
-disk. (When "a target that was away" and "changing sides" were measured, all of them still shared all processors.) Tables have 16 partitions at both
+disk. Tables have 16 partitions at both
 sides. Load comes at a fixed rate, and latencies count from when an operation was due. Peak is the highest rate of single writes that the source, Kafka and
 the target hold together with the target not falling behind. How long a row takes to arrive is asked for by rows of its own, in each partition: from the
 source's answer until a read at the target finds it.`}
@@ -35,8 +35,8 @@ var linkRows = []row{
 }
 
 func (o *linkOptions) register(flags *flag.FlagSet) {
-	flags.DurationVar(&o.hold, "link-hold", time.Minute, "how long the rows link-peak and link-multiput hold their rate")
-	flags.DurationVar(&o.backlog, "link-backlog", time.Minute, "how long the row link-backlog keeps the target away")
+	flags.DurationVar(&o.hold, "link-hold", time.Minute, "how long the row link-peak holds its rate; link-multiput does five times as long")
+	flags.DurationVar(&o.backlog, "link-backlog", 10*time.Minute, "how long the row link-backlog keeps the target away")
 	flags.StringVar(&o.profiles, "link-profiles", "", "folder for CPU profiles of the first node of each linked cluster; none without it")
 }
 
@@ -274,11 +274,12 @@ const (
 )
 
 func measureLinkMultiPut(p *pair) ([]Figure, error) {
+	hold := 5 * p.links.hold // long enough for compactions to have their part
 	stop := p.watch(watchEvery)
 	began := time.Now()
 	m, err := p.load(linkedTable, bench.Options{
 		Workload: string(bench.MultiPut), Clients: linkClients, KeysPerOp: keysOfMultiPut, ValueBytes: valueBytes, KeySpace: 2_000,
-		Rate: multiPutRate / keysOfMultiPut, Duration: p.links.hold, WarmUp: linkWarmUp, Seed: 1,
+		Rate: multiPutRate / keysOfMultiPut, Duration: hold, WarmUp: linkWarmUp, Seed: 1,
 	})
 	end := time.Now()
 	all, watchErr := stop()
@@ -290,7 +291,7 @@ func measureLinkMultiPut(p *pair) ([]Figure, error) {
 	// What arrived is what was written less what the target fell behind by.
 	arrived := m.perSecond(true) * (1 - max(0, last-first).Seconds()/end.Sub(began).Seconds())
 	return []Figure{
-		{What: fmt.Sprintf("keys written and arrived, for %s", p.links.hold), Value: arrived, Unit: "keys/s", Target: 30_000, Bound: atLeast},
+		{What: fmt.Sprintf("keys written and arrived, for %s", hold), Value: arrived, Unit: "keys/s", Target: 30_000, Bound: atLeast},
 		{What: "how far the target is behind in the first quarter", Value: first.Seconds() * 1000, Unit: "ms"},
 		{What: "and in the last one", Value: last.Seconds() * 1000, Unit: "ms", Target: float64(keptUp.Milliseconds())},
 	}, nil

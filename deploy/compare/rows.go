@@ -57,7 +57,7 @@ func mixed(readPercent int) bench.Options {
 }
 
 // rows in the order of the page.
-var rows = slices.Concat(clusterRows, linkRows, lakeRows)
+var rows = slices.Concat(clusterRows, linkRows, lakeRows, sparkRows)
 
 // clusterRows are about one cluster, most of them beside another system.
 var clusterRows = []row{

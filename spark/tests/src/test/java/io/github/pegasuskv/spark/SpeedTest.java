@@ -29,7 +29,7 @@ class SpeedTest {
             action.run();
             best = Math.min(best, (cpuNanos() - start) / 1e9);
         }
-        System.out.printf("report: %s: %,.0f rows per second and core%n", what, rows / best);
+        System.out.printf("report: %s: %.0f rows per second and core%n", what, rows / best);
     }
 
     @Test

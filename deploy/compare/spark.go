@@ -1,0 +1,62 @@
+package main
+
+import (
+	"fmt"
+	"os/exec"
+	"regexp"
+	"strconv"
+)
+
+var sparkGroup = &group{Title: "Spark", About: `The connector in Spark's local mode, on a backup of one partition in local files. Rows have 100 bytes. What counts is the processor time of the whole
+process, copying and hashing of the files included, in the best of four rounds. The exporter is that of ` + "`pegasus backup export --as parquet`" + `, on the same
+backup: it writes the rows as well, which Spark does not here.`}
+
+// sparkRows are about the connector.
+var sparkRows = []row{{name: "spark", what: "Spark", special: measureSpark, group: sparkGroup}}
+
+const sparkTableRows = 2_000_000
+
+var reportedRate = regexp.MustCompile(`report: (.+): (\d+) rows per second and core`)
+
+// measureSpark has the connector's tests measure, which know how to make a backup and to start a Spark.
+func measureSpark(r *runner, w *row) (*Special, error) {
+	got := &Special{Command: "make bench ROWS=" + w.name, Load1: load1()}
+	began, err := usedWith(nil)
+	if err != nil {
+		return nil, err
+	}
+	cmd := exec.CommandContext(r.ctx, "go", "test", "-count=1", "-v", "-run", "^TestConnector$", "./spark", "-spark.rows", strconv.Itoa(sparkTableRows))
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w: %s", cmd, err, out)
+	}
+	now, err := usedWith(nil)
+	if err != nil {
+		return nil, err
+	}
+	got.OthersPercent = now.othersPercent(began)
+	got.Figures, err = sparkFigures(string(out))
+	return got, err
+}
+
+// sparkFigures reads what the tests have printed.
+func sparkFigures(out string) ([]Figure, error) {
+	const read, exported = "read all columns", "the exporter"
+	var figures []Figure
+	rates := map[string]float64{}
+	for _, m := range reportedRate.FindAllStringSubmatch(out, -1) {
+		rate, err := strconv.ParseFloat(m[2], 64)
+		if err != nil {
+			return nil, err
+		}
+		f := Figure{What: m[1], Value: rate, Unit: "rows/s and core"}
+		if f.What == read {
+			f.Target, f.Bound = 300_000, atLeast
+		}
+		figures, rates[f.What] = append(figures, f), rate
+	}
+	if rates[read] == 0 || rates[exported] == 0 {
+		return nil, fmt.Errorf("want the rates of %q and %q in the output of the connector's tests: %s", read, exported, out)
+	}
+	return append(figures, Figure{What: read + ", by " + exported, Value: rates[read] / rates[exported], Unit: "x", Target: 0.5, Bound: atLeast}), nil
+}
