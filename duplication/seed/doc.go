@@ -10,6 +10,8 @@
 //	(S4) The seed replaces. A row of the target that the source does not have, of an origin O and at or below what the source has seen of O, was
 //	     deleted there: it is removed, on condition of its timetag, and no stream passes that on. Everything else goes by the larger
 //	     timetag. A row that the target does not have, at or below what the target has seen of O, was deleted at the target: it is not taken.
+//	(S5) A backup decides nothing. A row is taken from it only where the source, asked now, gives the same number for it (docs/formats/digest.md): so one
+//	     that is old, damaged or of another table costs time, and no row that was deleted since is ever stored.
 //
 // A table that was restored on its own cluster is an older state under new timetags. It has decided about everything up to the restore, whoever wrote it:
 // in a first seed from it that time stands in the place of the vector of every origin, and in one to it nothing up to then is taken that it lacks.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"log/slog"
 	"math"
 	"slices"
@@ -65,6 +66,10 @@ type Options struct {
 	// Prefixes of hash keys that the link takes: all.
 	Prefixes [][]byte
 
+	// Backup yields the rows of a backup of the source partition in key order, each valid until the next, and ends after an error. The first seed of a
+	// link takes from it what the source still has, and does without it after an error. None.
+	Backup iter.Seq2[export.Row, error]
+
 	// Existing is about the first seed of a link: Refuse.
 	Existing Existing
 	// OneWay: the target's clients do not write. It has deleted nothing by itself then, so all of the source's rows are taken.
@@ -97,6 +102,7 @@ type Progress struct {
 	Rows     uint64 // of the source that were looked at
 	Bytes    uint64 // of these rows
 	Same     uint64 // rows in ranges that were found equal, and not moved
+	Spared   uint64 // rows that came out of Options.Backup
 	Put      uint64 // were sent; those that the target had meanwhile are among them
 	Removed  uint64
 	Replaced uint64
@@ -106,8 +112,12 @@ type Progress struct {
 // String is for people.
 func (p Progress) String() string {
 	perSecond := float64(p.Rows) / max(p.Elapsed.Seconds(), 1e-3)
-	return fmt.Sprintf("%d rows (%d bytes) in %s, %.0f rows/s: %d put, %d removed, %d replaced, %d found equal beforehand",
+	text := fmt.Sprintf("%d rows (%d bytes) in %s, %.0f rows/s: %d put, %d removed, %d replaced, %d found equal beforehand",
 		p.Rows, p.Bytes, p.Elapsed.Round(time.Millisecond), perSecond, p.Put, p.Removed, p.Replaced, p.Same)
+	if p.Spared > 0 {
+		text += fmt.Sprintf("; %d came out of a backup", p.Spared)
+	}
+	return text
 }
 
 // ErrExisting: the target has rows, and is to be empty for a first seed.
@@ -154,6 +164,7 @@ type seeder struct {
 	yielded  int64         // see stream.Seeding
 	shipped  hlc.Timestamp // what the source has of them
 	rules    rules
+	backup   *backup // nil: all rows come from the source's nodes
 	resumed  bool
 	began    time.Time
 	stored   time.Time // when the state was stored last
@@ -533,6 +544,11 @@ func (s *seeder) move(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if s.opts.Backup != nil && s.seeding.First { // later ones move a difference, which is not worth a whole backup
+		next, stop := iter.Pull2(s.opts.Backup)
+		defer stop()
+		s.backup = &backup{next: next}
+	}
 	for _, r := range spans {
 		if err := s.moveSpan(ctx, r); err != nil {
 			return err
@@ -622,16 +638,11 @@ func (s *seeder) compare(ctx context.Context, source *export.Digests) (out []spa
 
 // moveSpan walks over the rows of the source and, in step, over those of the holders.
 func (s *seeder) moveSpan(ctx context.Context, r span) error {
-	source, err := s.opts.Source.Rows(ctx, export.RowsQuery{
-		Partition: s.from(), Filter: export.Filter{From: r.from, To: r.to, Prefixes: s.opts.Prefixes},
-	})
+	source, err := s.frames(ctx, r)
 	if err != nil {
 		return err
 	}
 	defer source.Close()
-	if err := s.goesOn(source.Header()); err != nil {
-		return err
-	}
 	targets := make([]*export.Cursor, len(s.holders))
 	for i, q := range s.holders {
 		rows, err := s.opts.Target.Rows(ctx, export.RowsQuery{Partition: q, Filter: s.targetFilter(r), Numbers: true})
@@ -644,6 +655,32 @@ func (s *seeder) moveSpan(ctx context.Context, r span) error {
 	return s.walk(ctx, r, source, targets)
 }
 
+// frames opens the source's rows of a span. The caller closes them.
+func (s *seeder) frames(ctx context.Context, r span) (frames, error) {
+	if s.backup == nil {
+		return s.sourceRows(ctx, s.query(r))
+	}
+	v := &viaBackup{ctx: ctx, seeder: s, left: r}
+	return v, v.begin()
+}
+
+func (s *seeder) query(r span) export.RowsQuery {
+	return export.RowsQuery{Partition: s.from(), Filter: export.Filter{From: r.from, To: r.to, Prefixes: s.opts.Prefixes}}
+}
+
+// sourceRows asks the source's nodes for rows that the seed may take. The caller closes them.
+func (s *seeder) sourceRows(ctx context.Context, q export.RowsQuery) (*export.Rows, error) {
+	rows, err := s.opts.Source.Rows(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.goesOn(rows.Header()); err != nil {
+		rows.Close()
+		return nil, err
+	}
+	return rows, nil
+}
+
 // goesOn says whether rows of a snapshot may be added to what the seed has: the stream must not have been made anew since.
 func (s *seeder) goesOn(h *export.Header) error {
 	at, ok := h.Stream(s.opts.Stream)
@@ -653,7 +690,7 @@ func (s *seeder) goesOn(h *export.Header) error {
 	return nil
 }
 
-func (s *seeder) walk(ctx context.Context, r span, source *export.Rows, targets []*export.Cursor) error {
+func (s *seeder) walk(ctx context.Context, r span, source frames, targets []*export.Cursor) error {
 	for ended := false; !ended; {
 		work := make([]changes, len(s.holders))
 		covered := r.to
@@ -696,11 +733,13 @@ func (s *seeder) walk(ctx context.Context, r span, source *export.Rows, targets 
 	return nil
 }
 
+func rowBytes(r *export.Row) int { return len(r.Key) + len(r.Data) + mutation.ValueHeaderBytes }
+
 // pace counts a frame and keeps to the budget.
 func (s *seeder) pace(ctx context.Context, f *export.Frame) error {
 	n := 0
 	for i := range f.Rows {
-		n += len(f.Rows[i].Key) + len(f.Rows[i].Data) + mutation.ValueHeaderBytes
+		n += rowBytes(&f.Rows[i])
 	}
 	s.progress.Rows += uint64(len(f.Rows))
 	s.progress.Bytes += uint64(n)
