@@ -2,10 +2,8 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -14,7 +12,6 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/cmd/internal/linkplan"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
-	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/duplication/verify"
@@ -40,7 +37,7 @@ the source.
 
 What was written up to the moment that both sides have everything of is compared; what is on its way is looked at again until it
 has arrived, for --patience. Exit code 10: something differs, or could not be decided, as where the link is behind for more
-than 10 s. Both sides read all their rows once.`,
+than 10 s. Both sides read all their rows once. With verify_every in the file of links the target does this again and again by itself.`,
 		Example: `  pegasus link verify users-to-rome
   pegasus link verify -f links.yaml
   pegasus link verify users-to-rome -f links.yaml --repair   # the target gets the source's rows`,
@@ -65,13 +62,11 @@ than 10 s. Both sides read all their rows once.`,
 	return cmd
 }
 
-// comparison is one direction of a link: what is received at the target, and how the target is reached.
+// comparison is one direction of a link.
 type comparison struct {
-	name   string
-	way    string // from which cluster to which, as far as that is known
-	in     *links.InboundConfig
-	table  string // at the target
-	target direct.Options
+	name string
+	way  string // from which cluster to which, as far as that is known
+	link verify.Link
 }
 
 func (a *app) verify(cmd *cobra.Command, name string, f *verifyFlags) error {
@@ -116,7 +111,7 @@ func (a *app) comparisons(cmd *cobra.Command, name string, f *verifyFlags) (list
 			if p.Receive == nil || name != "" && p.Link.Name != name {
 				continue
 			}
-			list = append(list, comparison{p.Link.Name, "from " + p.Receive.Source.Name + " to " + c.Name, p.Receive, p.Table, direct.To(c)})
+			list = append(list, comparison{p.Link.Name, "from " + p.Receive.Source.Name + " to " + c.Name, verify.Link{In: p.Receive, Table: p.Table, Target: direct.To(c)}})
 		}
 	}
 	if len(list) == 0 {
@@ -140,49 +135,24 @@ func (a *app) comparisonAt(cmd *cobra.Command, name string, f *verifyFlags) (out
 			return err
 		}
 		target, err := linkplan.Reach(admin.Remote{Name: "of --meta", Meta: a.client.Meta}, *f.access)
-		out = comparison{name, "from " + in.Source.Name, in, k.Table, target}
+		out = comparison{name, "from " + in.Source.Name, verify.Link{In: in, Table: k.Table, Target: target}}
 		return err
 	})
 	return out, err
 }
 
-func (a *app) compare(ctx context.Context, c *comparison, f *verifyFlags) (_ *verify.Report, err error) {
-	source, err := direct.Open(ctx, direct.To(&c.in.Source))
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, source.Close()) }()
-	target, err := direct.Open(ctx, c.target)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, target.Close()) }()
-	from, err := source.Table(ctx, c.in.SourceTable)
-	if err != nil {
-		return nil, err
-	}
-	to, err := target.Table(ctx, c.table)
-	if err != nil {
-		return nil, err
-	}
+func (a *app) compare(ctx context.Context, c *comparison, f *verifyFlags) (*verify.Report, error) {
 	bar := a.progress("compare "+c.name, 0)
 	defer bar.Done()
 	seen := uint64(0)
 	opts := verify.Options{
-		Source: verify.Side{Reader: source, Table: from.ID, Partitions: from.Partitions}, Target: verify.Side{Reader: target, Table: to.ID, Partitions: to.Partitions},
-		OneWay: !c.in.Both, Parallel: *f.parallel, Patience: *f.patience, MaxNamed: *f.named,
+		Parallel: *f.parallel, Patience: *f.patience, MaxNamed: *f.named,
 		Progress: func(p verify.Progress) {
 			bar.Add(int64(p.Rows - seen))
 			seen = p.Rows
 		},
 	}
-	for _, p := range c.in.HashKeyPrefixes {
-		opts.Prefixes = append(opts.Prefixes, []byte(p))
-	}
-	if *f.repair && !*f.dryRun {
-		opts.Repair = target
-	}
-	return verify.Run(ctx, opts)
+	return c.link.Compare(ctx, opts, *f.repair && !*f.dryRun)
 }
 
 // verified is one link with what was found.
@@ -243,20 +213,11 @@ func (v verifyView) Table() render.Table {
 			if d.Repaired {
 				fixed = " (repaired)"
 			}
-			add("  "+diffKey(d.Key), d.Why+fixed)
+			add("  "+d.Name(), d.Why+fixed)
 		}
 		for _, d := range r.Open {
-			add("  "+diffKey(d.Key), "undecided: "+d.Why)
+			add("  "+d.Name(), "undecided: "+d.Why)
 		}
 	}
 	return t
-}
-
-// diffKey is hash key and sort key, for people.
-func diffKey(key []byte) string {
-	hashKey, sortKey, err := keys.Split(key)
-	if err != nil {
-		return fmt.Sprintf("%x", key)
-	}
-	return strconv.QuoteToASCII(string(hashKey)) + " " + strconv.QuoteToASCII(string(sortKey))
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -11,15 +12,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/create"
+	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/transport/tlstest"
 	"github.com/pegasuskv/pegasus/duplication/direct"
+	"github.com/pegasuskv/pegasus/duplication/verify"
 )
 
 // With processes and a Kafka between them: two tables that a link made equal are found equal, what is planted is named, and repaired; nobody gets at
-// rows without the token, and nodes that show no certificate of the authority that the file names are not believed.
+// rows without the token, and nodes that show no certificate of the authority that the file names are not believed. The seed goes by a backup.
 func TestLinkVerifyWithProcesses(t *testing.T) {
 	t.Parallel()
 	sites, file := linkSites(t, 1, 4, 8)
@@ -47,13 +51,21 @@ func TestLinkVerifyWithProcesses(t *testing.T) {
 	if err := os.WriteFile(file, withToken, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	addLink(t, file, "{name: one, table: users, from: site1, to: site2, kafka: k, replication_factor: 1}")
+	backups := "file://" + filepath.Join(t.TempDir(), "backups")
+	addLink(t, file, fmt.Sprintf("{name: one, table: users, from: site1, to: site2, kafka: k, replication_factor: 1, seed_from: %q}", backups))
 	a.set(0, 300, "before")
+	if j := a.job(create.Kind, create.Spec{To: backups, Tables: []string{"users"}}); j.Phase != "done" {
+		t.Fatalf("%+v", j)
+	}
+	a.set(100, 120, "after the backup")
 	a.does("apply", "-f", file, "--all")
 	b.runs("one")
 	a.set(300, 400, "live")
 	a.delete(0, 10)
 	equal(t, 390, a, b)
+	if log, err := os.ReadFile(b.nodes[0].log); err != nil || !bytes.Contains(log, []byte("came out of a backup")) {
+		t.Errorf("no seed has used the backup: %v", err)
+	}
 	if out := a.must("verify", "-f", file); !strings.Contains(out, "equal") {
 		t.Error(out)
 	}
@@ -106,6 +118,19 @@ func TestLinkVerifyWithProcesses(t *testing.T) {
 	if code, out := a.link("verify", "one", "-f", file); code != exitUnhealthy || !strings.Contains(out, "DIFFERENT: 1 keys") || !strings.Contains(out, `"h042" "s"`) {
 		t.Errorf("code %d: %s", code, out)
 	}
+	if err := os.WriteFile(file, bytes.Replace(text, []byte("seed_from:"), []byte("verify_every: 1h, seed_from:"), 1), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	a.does("apply", "-f", file, "--all")
+	eventually(t, "a comparison in the background", func(ctx context.Context) error {
+		if got := metric(ctx, b.nodes[0].data, `pegasus_link_verify_different_keys{link="one"}`); got != "1" {
+			return fmt.Errorf("%q keys differ", got)
+		}
+		return nil
+	})
+	if jobs, err := b.control().Jobs(t.Context()); err != nil || len(jobs) != 1 || jobs[0].Phase != "failed" || !strings.Contains(jobs[0].Why, `"h042" "s"`) {
+		t.Errorf("%+v %v, want one job that names the key", jobs, err)
+	}
 	if code, out := a.link("verify", "one", "-f", file, "--repair", "--dry-run"); code != exitUnhealthy {
 		t.Errorf("a dry run: code %d: %s", code, out)
 	}
@@ -113,5 +138,26 @@ func TestLinkVerifyWithProcesses(t *testing.T) {
 		t.Errorf("repair: code %d: %s", code, out)
 	}
 	equal(t, 390, a, b)
-	t.Log(a.must("verify", "-f", file))
+	if j := b.job(verify.Kind, verify.Spec{Link: "one"}); j.Phase != "done" || !strings.Contains(j.Why, "390 rows") {
+		t.Errorf("%+v", j)
+	}
+}
+
+func (s *linkSite) control() *admin.HTTP { return &admin.HTTP{Members: s.metas, Timeout: time.Minute} }
+
+// job has the site do a job, and returns how it has ended.
+func (s *linkSite) job(kind string, spec any) admin.Job {
+	s.t.Helper()
+	j, err := s.control().CreateJob(s.t.Context(), "", kind, spec)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	id := j.ID
+	eventually(s.t, "the end of job "+id, func(ctx context.Context) (err error) {
+		if j, err = s.control().Job(ctx, id); err == nil && !j.Ended() {
+			err = errors.New(j.Why)
+		}
+		return err
+	})
+	return j
 }

@@ -27,3 +27,6 @@ func (s *Service) Leaders(q *metaapi.LeadersQuery) (*metaapi.LeadersReply, error
 	}
 	return reply, nil
 }
+
+// Leading says whether this member leads the control plane, and has begun to.
+func (s *Service) Leading() bool { return s.view(func(*leading) outcome { return done }).ok() }

@@ -120,6 +120,21 @@ groups:
           summary: "{{ $value }} partitions of {{ $labels.name }} ({{ $labels.side }}) are {{ $labels.state }}"
           action: "pegasus link status; docs/duplication.md says what to do in each state"
 
+      - alert: PegasusLinkDiffers
+        expr: max by (link) (pegasus_link_verify_different_keys) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $value }} keys differ between the tables of link {{ $labels.link }}"
+          action: "pegasus link verify names them and mends them with --repair; the alert ends with the next comparison in the background"
+
+      - alert: PegasusLinkNotVerified
+        expr: pegasus_link_verify_age_seconds > 3 * pegasus_link_verify_every_seconds
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: "the tables of link {{ $labels.link }} were not compared for {{ $value | humanizeDuration }}"
+          action: "pegasus link status: only a link that runs is compared; pegasus job ls says why a comparison failed, or how far it is"
+
       - alert: PegasusLinkFenced
         expr: max by (link) (pegasus_link_role_seconds) < 0
         for: 10s

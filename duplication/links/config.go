@@ -47,6 +47,18 @@ type InboundConfig struct {
 	Both bool `json:"both,omitempty"`
 	// HashKeyPrefixes are the rows that the stream takes, empty = all: a seed leaves the others alone.
 	HashKeyPrefixes []string `json:"hash_key_prefixes,omitempty"`
+	// SeedFrom is the address of a folder with backups of the source, "" = none.
+	SeedFrom string `json:"seed_from,omitempty"`
+	// VerifyEveryMS is the pause between two comparisons with the source, 0 = there are none.
+	VerifyEveryMS int64 `json:"verify_every_ms,omitempty"`
+}
+
+// Prefixes are HashKeyPrefixes.
+func (c *InboundConfig) Prefixes() (list [][]byte) {
+	for _, p := range c.HashKeyPrefixes {
+		list = append(list, []byte(p))
+	}
+	return list
 }
 
 // ParseStreamConfig reads what Encode made of a StreamConfig.

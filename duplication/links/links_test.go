@@ -114,6 +114,8 @@ func TestComplaints(t *testing.T) {
 		"to itself":         {strings.Replace(link(""), "to: rome", "to: paris", 1), `links[0].to: "paris" is where the rows come from`},
 		"range":             {link(", min_in_sync: 4"), "links[0].min_in_sync: 4, want 1 to 3"},
 		"topic":             {link(", topic: a/b"), `"a/b" is no name of a topic`},
+		"verify at once":    {link(", verify_every: 1s"), "links[0].verify_every: 1s, want 1m0s to 120h"},
+		"seed from a path":  {link(", seed_from: /backups"), `links[0].seed_from: "/backups" is no address of remote files`},
 		"cuts for nobody":   {link(", cut_every: 1s"), "links[0].cut_every: needs mode: consistent"},
 		"cuts all the time": {link(", mode: consistent, cut_every: 1ms"), "links[0].cut_every: 1ms, want 1s to 1h"},
 		"kafka of nowhere":  {strings.Replace(beside(link("")), "at: rome", "at: roma", 1), `kafka[0].at: there is no cluster "roma"`},

@@ -16,6 +16,8 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
+
+	"github.com/pegasuskv/pegasus/core/blob"
 )
 
 // MaxFileBytes bounds a file of links.
@@ -270,6 +272,12 @@ func (c *checker) link(at string, x *Link, names map[string]string) {
 	between(c, at+".retain_bytes", x.RetainBytes, 1<<20, 1<<50)
 	between(c, at+".retain_time", x.RetainTime, time.Minute, 365*24*time.Hour)
 	between(c, at+".rate_bytes", x.RateBytes, 0, 1<<40)
+	if x.VerifyEvery != 0 {
+		between(c, at+".verify_every", x.VerifyEvery, time.Minute, 5*24*time.Hour) // what a job has found is kept for a week: the next has to end by then
+	}
+	if err := blob.CheckURL(x.SeedFrom); x.SeedFrom != "" && err != nil {
+		c.add(at+".seed_from", "%v", err)
+	}
 	c.topic(at+".topic", x.Topic)
 	if x.BothWays() && x.Mode == Consistent {
 		c.add(at+".mode", "consistent goes one way only: rows that come from the other side belong to no consistent point")

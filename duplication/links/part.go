@@ -75,6 +75,7 @@ func (f *File) sourcePart(x *Link) Part {
 
 func (f *File) targetPart(x *Link) Part {
 	p := Part{Link: x, Table: x.RemoteTable, Remote: f.cluster(x.From), RemoteTable: x.Table, Receive: f.receive(x, x.From, x.Table, x.Kafka, x.Topic)}
+	p.Receive.SeedFrom, p.Receive.VerifyEveryMS = x.SeedFrom, x.VerifyEvery.Milliseconds() // not on the way back: one comparison sees both sides
 	if x.BothWays() {
 		p.Publish = f.publish(x, x.ReverseKafka, x.ReverseTopic)
 	}

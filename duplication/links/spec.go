@@ -99,6 +99,11 @@ type Link struct {
 	HashKeyPrefixes []string `yaml:"hash_key_prefixes"`
 	// RateBytes bounds what is published per second and node. 0 = unbounded.
 	RateBytes Size `yaml:"rate_bytes"`
+
+	// SeedFrom is the address of a folder with backups of From, as the nodes of To see it: their first seed takes from there what has not changed since.
+	SeedFrom string `yaml:"seed_from,omitempty"`
+	// VerifyEvery is the pause between two comparisons of the tables, which To makes in the background. 0 = there are none.
+	VerifyEvery time.Duration `yaml:"verify_every,omitempty"`
 }
 
 // BothWays says whether rows go from To to From as well.

@@ -49,6 +49,7 @@ func all(t *testing.T) *prometheus.Registry {
 		Cuts(func() []checkpoint.RegularStatus {
 			return []checkpoint.RegularStatus{{Table: 2, Counted: 9, Failed: 1, Last: time.Now(), Paused: 1500 * time.Millisecond}}
 		}),
+		Verifications(func() []Verified { return []Verified{{Link: "u", Every: time.Hour, At: time.Now(), Different: 2}} }),
 		Listeners(func() map[string]rpc.Stats { return map[string]rpc.Stats{"data": {Conns: 8}} }),
 	)
 	return reg
@@ -80,6 +81,7 @@ func TestValues(t *testing.T) {
 		`pegasus_log_batch_seconds_count{synced="yes"} 1`,
 		`pegasus_peer_dropped_messages_total{node="2"} 6`,
 		`pegasus_peer_connected{node="2"} 1`,
+		`pegasus_link_verify_different_keys{link="u"} 2`,
 		"pegasus_raft_groups 2",
 		"pegasus_raft_groups_without_leader 1",
 		"pegasus_raft_unapplied_entries 3",

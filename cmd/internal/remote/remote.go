@@ -39,13 +39,8 @@ func open(ctx context.Context, url string, mustExist bool, keys config.HDFS, log
 	})
 }
 
-// Check says whether an address names remote files.
-func Check(url string) error {
-	if strings.HasPrefix(url, "file:///") || strings.HasPrefix(url, "hdfs://") {
-		return nil
-	}
-	return fmt.Errorf("%q is no address of remote files: use hdfs://HOST:PORT/PATH or file:///PATH", url)
-}
+// Check says whether an address is one that Open takes.
+func Check(url string) error { return blob.CheckURL(url) }
 
 // Destroy removes an open folder with everything in it. The caller closes the store.
 func Destroy(ctx context.Context, files blob.Store) error {

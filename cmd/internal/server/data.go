@@ -119,6 +119,7 @@ func (s *Server) runControl(ctx context.Context, g *errgroup.Group) {
 		g.Go(func() error { return s.runMeta(ctx) })
 		g.Go(func() error { return s.member.Run(ctx) })
 		g.Go(func() error { return s.regular.Run(ctx) })
+		g.Go(func() error { return s.verifier.run(ctx) })
 	}
 	if n := s.data.Load(); n != nil {
 		g.Go(func() error { return n.Run(ctx) })

@@ -54,11 +54,15 @@ func (f *farRoutes) ask(ctx context.Context, metas []string, table string) (*wir
 
 // control asks the control plane of this cluster as an operator does, with a timeout for each question.
 func (s *Server) control(timeout time.Duration) *admin.HTTP {
-	c := &admin.HTTP{Timeout: timeout}
+	return &admin.HTTP{Members: s.metas(), Timeout: timeout}
+}
+
+// metas are the addresses that clients have of this cluster's control plane.
+func (s *Server) metas() (list []string) {
 	for _, m := range s.cfg.Meta.Members {
-		c.Members = append(c.Members, m.Client)
+		list = append(list, m.Client)
 	}
-	return c
+	return list
 }
 
 // askPeer asks the cluster at metas what it says of this one.

@@ -25,6 +25,7 @@ func (s *Server) registerMetrics() {
 	if s.meta != nil {
 		s.registry.MustRegister(
 			metrics.Schedules(s.meta.Schedules), metrics.Rehearsals(s.meta.LastProven), metrics.Roles(s.meta.Roles), metrics.Cuts(s.regular.Status),
+			metrics.Verifications(s.verifier.status),
 		)
 	}
 }

@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"os"
 	"strings"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/time/rate"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/applier"
@@ -24,6 +26,8 @@ type seeder struct {
 	status func() []applier.JobStatus
 	tables func(id int32) *metaapi.Table
 	seeded func(table int32, link string, partition int32)
+	// fetching bounds what all seeds read of backups, nil does not.
+	fetching *rate.Limiter
 
 	mu   sync.Mutex // guards runs, and what is in them
 	runs map[seedKey]*seedRun
@@ -64,11 +68,15 @@ const (
 func newSeeder(s *Server, appliers *applier.Manager, tables func(id int32) *metaapi.Table) *seeder {
 	return &seeder{
 		s: s, log: s.log.With("part", "seeds"), status: appliers.Status, seeded: appliers.Recheck, tables: tables, runs: map[seedKey]*seedRun{}, far: map[string]*direct.Cluster{},
+		fetching: s.backupLimit(),
 	}
 }
 
 // run begins and ends seeds until ctx ends.
 func (d *seeder) run(ctx context.Context) error {
+	if err := os.RemoveAll(d.s.path(seedScratch)); err != nil {
+		d.log.Warn("what the seeds of an earlier process have fetched stays", "error", err)
+	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
 		for {
@@ -189,14 +197,12 @@ func (d *seeder) seed(ctx context.Context, r *seedRun, j *applier.JobStatus) (se
 		Yield: j.Yield, Number: j.Seed, Lost: lost.keep,
 		Source: source, Target: own, Of: j.Job.Source, Sources: j.Shape.Sources, Stream: links.StreamName(c.Kafka.Name, c.Topic),
 		Table: j.Table, Targets: j.Shape.Targets, Existing: existing(c), OneWay: !c.Both, Keep: d.others(j), Logger: d.log,
+		Prefixes: c.Prefixes(), Backup: d.backupOf(ctx, c, j.Job.Source.Partition),
 		Progress: func(p seed.Progress) {
 			d.mu.Lock()
 			defer d.mu.Unlock()
 			r.progress = p
 		},
-	}
-	for _, p := range c.HashKeyPrefixes {
-		opts.Prefixes = append(opts.Prefixes, []byte(p))
 	}
 	result, err := seed.Run(ctx, opts)
 	if lost.rows > 0 {
@@ -234,15 +240,7 @@ func (d *seeder) clusters(ctx context.Context, c *links.InboundConfig) (source, 
 	d.reach.Lock()
 	defer d.reach.Unlock()
 	if d.own == nil {
-		var metas []string
-		for _, m := range d.s.cfg.Meta.Members {
-			metas = append(metas, m.Client)
-		}
-		files := d.s.cfg.TLS
-		if d.own, err = direct.Open(ctx, direct.Options{
-			Name: d.s.cfg.Cluster.Name, Metas: metas, Token: d.s.exportOptions().Token, Logger: d.log,
-			TLS: links.TLS{CAFile: files.CAFile, CertFile: files.CertFile, KeyFile: files.KeyFile},
-		}); err != nil {
+		if d.own, err = direct.Open(ctx, d.s.self(d.log)); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -255,6 +253,15 @@ func (d *seeder) clusters(ctx context.Context, c *links.InboundConfig) (source, 
 		d.far[key] = source
 	}
 	return source, d.own, nil
+}
+
+// self says how the nodes of this cluster are reached.
+func (s *Server) self(log *slog.Logger) direct.Options {
+	files := s.cfg.TLS
+	return direct.Options{
+		Name: s.cfg.Cluster.Name, Metas: s.metas(), Token: s.exportOptions().Token, Logger: log,
+		TLS: links.TLS{CAFile: files.CAFile, CertFile: files.CertFile, KeyFile: files.KeyFile},
+	}
 }
 
 // linkSeeding is the state of a partition whose rows are being brought.

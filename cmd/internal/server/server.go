@@ -42,6 +42,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/pace"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/transport"
+	"github.com/pegasuskv/pegasus/duplication/verify"
 )
 
 // Build describes the running build.
@@ -69,6 +70,7 @@ type Server struct {
 	loads         *node.Loads
 	jobs          map[string]*job.BackgroundRunner
 	cuts          *node.Cuts
+	verifier      *verifier           // nil without the meta role
 	regular       *checkpoint.Regular // nil without the meta role
 	backups       *create.Node
 	backupKey     *store.Key  // nil: backups are not encrypted
@@ -284,9 +286,10 @@ func (s *Server) openMeta() (err error) {
 	if err != nil {
 		return err
 	}
+	s.verifier = &verifier{s: s}
 	s.jobs = map[string]*job.BackgroundRunner{
 		create.Kind: s.backupJobs(), intake.Kind: s.bulkloadJobs(), intake.FollowKind: s.bulkloadJobs(), restore.Kind: s.restoreJobs(),
-		restore.RehearsalKind: s.rehearsalJobs(),
+		restore.RehearsalKind: s.rehearsalJobs(), verify.Kind: s.verifier.jobs(),
 	}
 	s.meta, err = meta.New(meta.Options{
 		Store: metagroup.Store{Host: s.host}, ClusterName: s.cfg.Cluster.Name, ClusterID: uint8(s.cfg.Cluster.ID),

@@ -1,0 +1,68 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"os"
+
+	"github.com/pegasuskv/pegasus/backup/restore"
+	"github.com/pegasuskv/pegasus/backup/rows"
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/duplication/links"
+)
+
+// seedScratch is the folder of the data directory that seeds fetch backups to.
+const seedScratch = "seeds"
+
+// backupOf is seed.Options.Backup for a partition of a link's source, nil where the link names no backups.
+func (d *seeder) backupOf(ctx context.Context, c *links.InboundConfig, partition int32) iter.Seq2[export.Row, error] {
+	if c.SeedFrom == "" {
+		return nil
+	}
+	return func(yield func(export.Row, error) bool) {
+		p, err := d.fetch(ctx, c, partition)
+		if err != nil {
+			yield(export.Row{}, fmt.Errorf("seed_from: %w", err))
+			return
+		}
+		defer p.Close()
+		for row, err := range p.Rows(ctx, rows.Range{Stored: true}) {
+			if !yield(export.Row{Key: row.Key, Value: row.Value}, err) {
+				return
+			}
+		}
+	}
+}
+
+// fetch brings a partition of the newest backup of the source's table here. It takes no pin: the folder is another cluster's, and a seed can do without it.
+func (d *seeder) fetch(ctx context.Context, c *links.InboundConfig, partition int32) (*rows.Partition, error) {
+	files, err := d.s.openSet(ctx, c.SeedFrom)
+	if err != nil {
+		return nil, err
+	}
+	defer files.Close()
+	s, err := store.Open(ctx, blob.Metered(files, blob.Meter{ReadLimit: d.fetching}))
+	if err != nil {
+		return nil, err
+	}
+	s = s.WithKey(d.s.backupKey)
+	id, _, err := (&restore.Spec{Source: c.SourceTable}).Choose(ctx, s, "")
+	if err != nil {
+		return nil, err
+	}
+	m, err := s.Manifest(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	t := m.Table(c.SourceTable)
+	if t == nil || t.PartitionCount != c.SourcePartitions {
+		return nil, fmt.Errorf("table %s of backup %s does not have the source's %d partitions: make a new backup there", c.SourceTable, id, c.SourcePartitions)
+	}
+	if err := os.MkdirAll(d.s.path(seedScratch), 0o755); err != nil {
+		return nil, err
+	}
+	return rows.Fetch(ctx, s, &t.Partitions[partition], d.s.path(seedScratch))
+}

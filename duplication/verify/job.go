@@ -1,0 +1,146 @@
+package verify
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/job"
+)
+
+// Kind is that of jobs that compare what a link has brought with its source, in the background.
+const Kind = "verify"
+
+// Spec is what is asked of such a job.
+type Spec struct {
+	Link string `json:"link"` // by which this cluster receives
+}
+
+// found is what a job remembers once it knows whether the tables are equal.
+type found struct {
+	Different int `json:"different"` // keys
+}
+
+const (
+	// compareWithin is how long a comparison may take.
+	compareWithin = 7 * 24 * time.Hour
+	// namedByJob is how many keys a job names: what it says is a row of the control plane.
+	namedByJob = 5
+)
+
+// Worker does these jobs. One ends well if the tables are equal. It reads one pair of partitions at a time and changes nothing; under a new leader of the
+// control plane it begins anew.
+type Worker struct {
+	// Find returns what this cluster receives by a link. Required.
+	Find func(ctx context.Context, link string) (*Link, error)
+}
+
+var _ job.Worker = (*Worker)(nil)
+
+// Check implements job.Worker.
+func (w *Worker) Check(raw json.RawMessage) error {
+	_, err := linkOf(raw)
+	return err
+}
+
+func linkOf(raw json.RawMessage) (string, error) {
+	var spec Spec
+	err := json.Unmarshal(raw, &spec)
+	if err == nil && spec.Link == "" {
+		err = errors.New("a verification needs link")
+	}
+	return spec.Link, err
+}
+
+// Run implements job.Worker.
+func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
+	name, err := linkOf(h.Spec())
+	if err != nil {
+		return err
+	}
+	if err := h.Enter(ctx, "comparing", compareWithin, "link "+name+": both sides read their rows", nil); err != nil {
+		return err
+	}
+	k, err := w.Find(ctx, name)
+	if err != nil {
+		return err
+	}
+	r, err := k.Compare(ctx, Options{Parallel: 1, MaxNamed: namedByJob, Progress: func(p Progress) {
+		h.Progress(int64(p.Pairs), int64(p.AllPairs), "pairs", fmt.Sprintf("link %s: %d rows were compared", name, p.Rows))
+	}}, false)
+	if err != nil {
+		return fmt.Errorf("link %s: %w", name, err)
+	}
+	if r.Different == 0 && !r.Equal() {
+		return fmt.Errorf("link %s: too much was on its way to tell: pegasus link why %s", name, name)
+	}
+	said := summary(name, r)
+	if err := h.Enter(ctx, "compared", time.Minute, said, found{r.Different}); err != nil {
+		return err
+	}
+	if r.Different > 0 {
+		return errors.New(said)
+	}
+	h.Progress(int64(r.Rows), int64(r.Rows), "rows", said)
+	return nil
+}
+
+func summary(link string, r *Report) string {
+	if r.Different == 0 {
+		return fmt.Sprintf("link %s: equal in what was written up to %s; each side has read %d rows, %d bytes, in %s", link, r.AsOf, r.Rows, r.Bytes, r.Elapsed.Round(time.Millisecond))
+	}
+	var names []string
+	for i := range r.Differences {
+		names = append(names, fmt.Sprintf("%.100s", r.Differences[i].Name()))
+	}
+	return fmt.Sprintf("link %s: %d keys differ, such as %s: pegasus link verify %s says how, and mends them with --repair", link, r.Different, strings.Join(names, ", "), link)
+}
+
+// Undo implements job.Worker.
+func (w *Worker) Undo(context.Context, *job.Handle) error { return nil }
+
+// History is what the jobs of one link have come to.
+type History struct {
+	Running   bool
+	Ended     time.Time // the newest one, however it did; zero = there is none
+	Compared  time.Time // the newest one that came to a verdict has ended; zero = there is none
+	Different int       // keys, by that verdict
+}
+
+// Histories returns the History of each link that has jobs among these, which are of any kind, newest first.
+func Histories(jobs []*job.Job) map[string]History {
+	all := map[string]History{}
+	for _, j := range jobs {
+		if j.Kind != Kind {
+			continue
+		}
+		if link, err := linkOf(j.Spec); err == nil {
+			all[link] = all[link].withOlder(j)
+		}
+	}
+	return all
+}
+
+func (h History) withOlder(j *job.Job) History {
+	if !j.Ended() {
+		h.Running = true
+		return h
+	}
+	ended := time.Unix(j.EndUnix, 0)
+	if h.Ended.IsZero() {
+		h.Ended = ended
+	}
+	var f found
+	if h.Compared.IsZero() && json.Unmarshal(j.Data, &f) == nil {
+		h.Compared, h.Different = ended, f.Different
+	}
+	return h
+}
+
+// Due says whether the next job is to begin. The pause counts from the end of the last one, so that a large table is not read without rest.
+func (h History) Due(now time.Time, pause time.Duration) bool {
+	return !h.Running && now.Sub(h.Ended) >= pause
+}
