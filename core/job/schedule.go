@@ -39,7 +39,26 @@ func (s *Schedule) Check() error {
 	if len(strings.Fields(s.Cron)) != 5 || !gronx.IsValid(s.Cron) {
 		return fmt.Errorf("schedule %s: %.100q is no cron expression: want minute, hour, day of the month, month and day of the week, such as \"0 2 * * *\"", s.Name, s.Cron)
 	}
+	if !hasDay(s.Cron) {
+		return fmt.Errorf("schedule %s: %.100q would never be due: no year has such a day", s.Name, s.Cron)
+	}
 	return nil
+}
+
+// hasDay says whether any day fits a valid expression. In 28 years each date falls on each day of the week.
+func hasDay(cron string) bool {
+	segments, err := gronx.Segments("* * " + strings.Join(strings.Fields(cron)[2:], " "))
+	if err != nil {
+		return false
+	}
+	g := gronx.New()
+	for day := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC); day.Year() < 2028; day = day.AddDate(0, 0, 1) {
+		g.C.SetRef(day)
+		if due, err := g.SegmentsDue(segments); err == nil && due {
+			return true
+		}
+	}
+	return false
 }
 
 // Due is the newest moment up to now for which no job was begun, false if there is none. Of several that were missed, because the schedule was

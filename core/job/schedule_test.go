@@ -42,3 +42,15 @@ func TestScheduleIsDue(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestScheduleThatIsNeverDue(t *testing.T) {
+	for cron, good := range map[string]bool{
+		"0 0 31 2 *": false, "0 0 30,31 FEB *": false, "* * 31 4,6,9,11 *": false,
+		"0 0 29 2 *": true, "59 23 31 2,3 *": true, "0 0 L 2 *": true, "0 0 * 2 1#5": true, "* * * * *": true,
+		"0 0 31 2 1": true, // the 31st, or a Monday
+	} {
+		if err := (&Schedule{Name: "a", Cron: cron}).Check(); (err == nil) != good {
+			t.Errorf("%q: %v", cron, err)
+		}
+	}
+}
