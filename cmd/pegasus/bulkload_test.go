@@ -60,3 +60,18 @@ func TestBulkloadVerbs(t *testing.T) {
 		t.Errorf("%v: %s", err, reasons)
 	}
 }
+
+func TestCheckOfASetForAnotherTable(t *testing.T) {
+	input := filepath.Join(t.TempDir(), "rows.csv")
+	if err := os.WriteFile(input, []byte(someRows), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	for table, warned := range map[string]bool{"users": false, "orders": true} {
+		url := "file://" + t.TempDir()
+		runWith(t, nil, "", "bulkload build -p 4 -i "+input+" --table "+table+" --to "+url)
+		got := runWith(t, newFake(), "", "bulkload check --table users "+url)
+		if got.code != exitOK || strings.Contains(got.stdout, "was built for table") != warned {
+			t.Errorf("a set for %s: %+v", table, got)
+		}
+	}
+}

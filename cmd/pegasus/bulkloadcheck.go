@@ -61,6 +61,10 @@ func (a *app) bulkloadCheck(ctx context.Context, c cluster, url, table string) e
 	default:
 		add("table", doctor.OK, fmt.Sprintf("%d partitions", t.Partitions), "")
 	}
+	if m != nil && m.Table.Name != "" && m.Table.Name != table {
+		add("name", doctor.Warn, fmt.Sprintf("the set was built for table %q, not for %q", m.Table.Name, table),
+			"it can be loaded, and that cannot be undone: make sure that set and table are the right ones")
+	}
 	if err := checkCluster(ctx, c, m, &t, add); err != nil {
 		return err
 	}
