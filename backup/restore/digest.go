@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/engine/digest"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/load"
 )
 
 // Question asks the leader of a partition for the digest of its rows from a key on.
@@ -115,4 +116,29 @@ func (r *run) askDigest(ctx context.Context, q *Question) (digest.Digest, []byte
 		case <-time.After(time.Second):
 		}
 	}
+}
+
+// madeDigest adds up what makers have said of the rows that they wrote, without Bytes. Partitions store it with the files that it is of, so it does not
+// matter who has made those, or who has asked for them.
+func (r *run) madeDigest(ctx context.Context) (made digest.Digest, err error) {
+	states, err := (&load.Driver{Nodes: r.w.Nodes, Load: r.h.ID(), Table: r.saved.Table}).States(ctx)
+	if err != nil {
+		return made, err
+	}
+	for i := range states {
+		sum, err := sumOf(states[i].Sum)
+		if err != nil {
+			return made, fmt.Errorf("partition %d: %w", i, err)
+		}
+		made = made.Merge(digest.Digest{Sum: sum, Rows: states[i].Rows})
+	}
+	return made, nil
+}
+
+// sumOf reads a load.Files.Sum, which is empty before the first row.
+func sumOf(text string) (digest.Sum, error) {
+	if text == "" {
+		return digest.Sum{}, nil
+	}
+	return digest.ParseSum(text)
 }

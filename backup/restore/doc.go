@@ -6,6 +6,7 @@
 // the one that was stored at the cut, and only when they are equal clients may use the table.
 //
 //	(R1) A table is served once its digest is equal to the stored one, or never: after a failure or a cancel it is gone with its data.
+//	     One of another moment, or of a part of the rows, is held to the digest of what the makers wrote, and what they read to the stored one.
 //	(R2) Rows keep their data and expiry. On the cluster that made the backup all of them get one new timetag, that of the restore: else what other
 //	     clusters have of the table would win against them once it is linked again. Elsewhere they keep their own. Tombstones, rows that had
 //	     expired at the cut, and the records of the old replicas stay behind.

@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/engine/digest"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/load"
 )
@@ -183,7 +184,7 @@ func (m *maker) source(ctx context.Context, from *store.Store, p *manifest.Parti
 	if err != nil {
 		return nil, fmt.Errorf("open partition %d of the backup: %w", p.Index, err)
 	}
-	if m.log == nil && len(m.want.HashPrefix) == 0 {
+	if !m.want.partly() {
 		return one, nil
 	}
 	// The digest of the whole table will not do in the end.
@@ -347,6 +348,11 @@ func (m *maker) wanted(key []byte) bool {
 // file writes one file, from the current row on, and says whether there is another row.
 func (m *maker) file(c *rows.Cursor, n *notes) (more bool, err error) {
 	count, tag, last, held := uint64(0), n.Made.MaxTimetag, []byte(nil), int64(0)
+	before, err := sumOf(n.Made.Sum)
+	if err != nil {
+		return false, err
+	}
+	h := digest.NewHasher(digest.Options{Stored: true, Content: m.want.Timetag != 0})
 	f, err := m.stage.MakeFile(m.order.Load, func(w *engine.TableWriter) error {
 		for more = true; more && w.EstimatedBytes() < tableBytes; more = m.next(c) {
 			row := c.Row()
@@ -355,6 +361,11 @@ func (m *maker) file(c *rows.Cursor, n *notes) (more bool, err error) {
 			}
 			if err := w.Add(row.Key, row.Value); err != nil {
 				return err
+			}
+			if m.want.partly() {
+				if err := h.Add(row.Key, row.Value); err != nil {
+					return err
+				}
 			}
 			count++
 			tag = max(tag, row.Value.Timetag)
@@ -367,6 +378,9 @@ func (m *maker) file(c *rows.Cursor, n *notes) (more bool, err error) {
 		return false, err
 	}
 	m.progress(held)
+	if m.want.partly() {
+		n.Made.Sum = before.Add(h.Digest().Sum).String()
+	}
 	n.Made.Files, n.Made.Rows, n.Made.MaxTimetag, n.Last = append(n.Made.Files, f), n.Made.Rows+count, tag, last
 	return more, nil
 }

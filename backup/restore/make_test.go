@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/blob/local"
 	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/engine/digest"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/load"
@@ -108,6 +109,28 @@ func TestMakeGoesOn(t *testing.T) {
 		}
 		if made.Rows != 0 {
 			t.Errorf("%d rows are missing", made.Rows)
+		}
+	}
+}
+
+// The digest of what was written is the same after a failure in between.
+func TestDigestOfAMakerGoesOn(t *testing.T) {
+	defer func(bytes uint64) { tableBytes = bytes }(tableBytes)
+	tableBytes = 100_000
+	rows, want := map[string]mutation.Value{}, digest.NewHasher(digest.Options{})
+	for key, v := range backuptest.Rows(1, 500, 1000) {
+		key := keys.Encode([]byte("p"), []byte(key))
+		rows[string(key)] = v
+		if err := want.Add(key, v); err != nil {
+			t.Fatal(err)
+		}
+	}
+	o, s := orderFor(t, rows), &stage{dir: t.TempDir(), fail: 3}
+	o.Spec = append([]byte(`{"hash_prefix":"cA==",`), o.Spec[1:]...) // p
+	for attempt := range 3 {
+		made, err := Make(openLocal, nil, slog.New(slog.DiscardHandler))(t.Context(), s, o, func(int64, int64) {})
+		if (err != nil) != (attempt == 0) || err == nil && made.Sum != want.Digest().Sum.String() {
+			t.Fatalf("attempt %d: digest %s, want %s: %v", attempt, made.Sum, want.Digest(), err)
 		}
 	}
 }

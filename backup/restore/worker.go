@@ -208,14 +208,14 @@ func (r *run) fill(ctx context.Context, s *store.Store) error {
 	if err := r.h.Enter(ctx, "bringing rows", makeWithin, "nodes write the new table as it was at "+Describe(r.saved.Backup, r.saved.Moment), &r.saved); err != nil {
 		return err
 	}
-	rows, err := r.load(ctx, id)
+	err = r.load(ctx, id)
 	if errors.Is(err, load.ErrRefused) {
 		return r.suggest(ctx, s, r.saved.Backup, err)
 	}
 	if err != nil {
 		return err
 	}
-	return r.compare(ctx, t.Partitions, rows)
+	return r.compare(ctx, t.Partitions)
 }
 
 // setBack gives the rows a new timetag where the cluster brings back its own (R2): it is a step back in time, and clusters that the table is linked with
@@ -282,8 +282,8 @@ func (r *run) suggest(ctx context.Context, s *store.Store, bad manifest.ID, err 
 	return fmt.Errorf("%w; the newest older backup whose files are all there is %s", err, good)
 }
 
-// load has the nodes make the files and take them in. It returns how many rows they have.
-func (r *run) load(ctx context.Context, table int32) (rows uint64, err error) {
+// load has the nodes make the files and take them in.
+func (r *run) load(ctx context.Context, table int32) error {
 	d := &load.Driver{Nodes: r.w.Nodes, Load: r.h.ID(), Table: table}
 	o := order{From: r.spec.From, Backup: r.saved.Backup, Source: r.source.Name, HashPrefix: r.spec.HashPrefix, Timetag: r.timetag}
 	if r.saved.Moment != nil {
@@ -291,12 +291,12 @@ func (r *run) load(ctx context.Context, table int32) (rows uint64, err error) {
 	}
 	spec, err := json.Marshal(&o)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	if _, err := d.Start(ctx, true, 0); err != nil {
-		return 0, err
+		return err
 	}
-	rows, err = d.Make(ctx, Kind, spec, func(completed, total int64, trouble string) {
+	_, err = d.Make(ctx, Kind, spec, func(completed, total int64, trouble string) {
 		why := "fetching from " + r.spec.From + " and writing"
 		if trouble != "" {
 			why += "; trying again after: " + trouble
@@ -304,24 +304,29 @@ func (r *run) load(ctx context.Context, table int32) (rows uint64, err error) {
 		r.h.Progress(completed, total, "bytes", why)
 	})
 	if err != nil {
-		return 0, err
+		return err
 	}
 	if err := d.Seal(ctx); err != nil {
-		return 0, err
+		return err
 	}
 	now, err := d.Clock(ctx)
 	if err != nil {
-		return 0, err
+		return err
 	}
-	return rows, d.Ingest(ctx, now)
+	return d.Ingest(ctx, now)
 }
 
-// compare holds the new table to the stored digest (R1), and one of a part of the rows to their number: makers have compared the partitions of
-// the backup then.
-func (r *run) compare(ctx context.Context, partitions int32, rows uint64) error {
+// compare holds the new table to the stored digest (R1), and one of another moment, or of a part of the rows, to that of what makers wrote: they have
+// compared the partitions of the backup then.
+func (r *run) compare(ctx context.Context, partitions int32) (err error) {
 	want, content := r.source.Digest()
 	if r.timetag != 0 {
 		want = content
+	}
+	if r.partly() {
+		if want, err = r.madeDigest(ctx); err != nil {
+			return err
+		}
 	}
 	got, err := r.tableDigest(ctx, partitions, func(rows uint64) {
 		r.h.Progress(int64(rows), int64(want.Rows), "rows", "comparing the new table with the backup")
@@ -329,8 +334,8 @@ func (r *run) compare(ctx context.Context, partitions int32, rows uint64) error 
 	switch {
 	case err != nil:
 		return err
-	case r.partly() && got.Rows != rows:
-		return fmt.Errorf("the new table has %d rows, and %d were made: it is removed", got.Rows, rows)
+	case r.partly() && (got.Rows != want.Rows || got.Sum != want.Sum):
+		return fmt.Errorf("the new table has %d rows with the digest %s, and %d with %s were made: it is removed", got.Rows, got.Sum, want.Rows, want.Sum)
 	case !r.partly() && got != want:
 		return fmt.Errorf("the new table has the digest %s, the backup says %s: it is removed", got, want)
 	}

@@ -24,7 +24,7 @@ const (
 	Look   Step = "look"   // nothing but a Reply
 	Start  Step = "start"  // with Timetag and MaxTouchedBytes
 	Make   Step = "make"   // begin to make the files here, or say how far it is; with Kind, Spec, and the Timetag and Index that the leader has
-	Made   Step = "made"   // with Files, MaxTimetag and Rows, and the Timetag and Index that they were made for
+	Made   Step = "made"   // with Files, MaxTimetag, Rows and Sum, and the Timetag and Index that they were made for
 	Seal   Step = "seal"   // with the Timetag that all partitions have
 	Ingest Step = "ingest" // with Decided
 	Cancel Step = "cancel" //
@@ -70,6 +70,8 @@ type Files struct {
 	Files      []File      `json:"files,omitempty"` // they do not overlap
 	MaxTimetag hlc.Timetag `json:"max_timetag,omitempty"`
 	Rows       uint64      `json:"rows,omitempty"`
+	// Sum is a digest of the rows, if their maker has one. It is kept with the State, for who drives the load.
+	Sum string `json:"sum,omitempty"`
 }
 
 // ReadQuery asks for a part of a staged file.

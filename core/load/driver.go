@@ -270,7 +270,7 @@ func (d *Driver) make(ctx context.Context, p keys.PartitionID, kind string, spec
 			}
 			continue
 		}
-		start.Files, start.MaxTimetag, start.Rows = files.Files, files.MaxTimetag, files.Rows
+		start.Files, start.MaxTimetag, start.Rows, start.Sum = files.Files, files.MaxTimetag, files.Rows, files.Sum
 		reply, _, err = d.atLeader(ctx, p, Query{Step: Made, Load: start})
 		if errors.Is(err, ErrRestarted) {
 			continue

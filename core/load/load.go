@@ -84,6 +84,7 @@ type State struct {
 	Made  bool   `json:"made,omitempty"`
 	Files []File `json:"files,omitempty"` // until Ended
 	Rows  uint64 `json:"rows,omitempty"`  // of Files
+	Sum   string `json:"sum,omitempty"`   // see Files.Sum
 	// MaxTimetag is at or above that of every row in the files.
 	MaxTimetag hlc.Timetag   `json:"max_timetag,omitempty"`
 	Decided    hlc.Timestamp `json:"decided,omitempty"` // when the load was decided: it belongs to the state at this moment and later

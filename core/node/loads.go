@@ -226,7 +226,7 @@ func (l *Loads) step(ctx context.Context, here Loader, q *load.Query, reply *loa
 	case load.Start:
 		here.StartLoad(q.Load, done)
 	case load.Made:
-		here.MadeLoad(q.Load, load.Files{Files: q.Load.Files, MaxTimetag: q.Load.MaxTimetag, Rows: q.Load.Rows}, done)
+		here.MadeLoad(q.Load, load.Files{Files: q.Load.Files, MaxTimetag: q.Load.MaxTimetag, Rows: q.Load.Rows, Sum: q.Load.Sum}, done)
 	case load.Seal:
 		here.SealLoad(id, q.Load.Timetag, done)
 	case load.Ingest:

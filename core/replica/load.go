@@ -255,7 +255,7 @@ func (g *Group) MadeLoad(start load.State, files load.Files, done func(load.Stat
 		}
 	}
 	g.proposeLoad(load.State{
-		ID: start.ID, Phase: made, Timetag: start.Timetag, Index: start.Index, Files: files.Files, MaxTimetag: files.MaxTimetag, Rows: files.Rows,
+		ID: start.ID, Phase: made, Timetag: start.Timetag, Index: start.Index, Files: files.Files, MaxTimetag: files.MaxTimetag, Rows: files.Rows, Sum: files.Sum,
 	}, done, nil)
 }
 
@@ -364,7 +364,7 @@ func (a *applier) setLoad(name string, raw []byte) error {
 			return nil
 		}
 		if known && !over { // once more, with a larger timetag: what was kept so far is still needed, and files have to be made anew
-			s.Timetag, s.Made, s.Files, s.Rows, s.MaxTimetag = want.Timetag, false, nil, 0, 0
+			s.Timetag, s.Made, s.Files, s.Rows, s.Sum, s.MaxTimetag = want.Timetag, false, nil, 0, "", 0
 		} else {
 			s = load.State{
 				ID: name, Phase: load.Started, Timetag: want.Timetag, From: want.From, ByReference: want.ByReference,
@@ -375,7 +375,7 @@ func (a *applier) setLoad(name string, raw []byte) error {
 		if !known || s.Phase != load.Started || !s.SameStart(&want) {
 			return nil
 		}
-		s.Made, s.Files, s.Rows, s.MaxTimetag = true, want.Files, want.Rows, max(want.MaxTimetag, s.Timetag)
+		s.Made, s.Files, s.Rows, s.Sum, s.MaxTimetag = true, want.Files, want.Rows, want.Sum, max(want.MaxTimetag, s.Timetag)
 	case load.Sealed:
 		if !known || s.Phase != load.Started || !s.Made || s.Timetag != want.Timetag {
 			return nil

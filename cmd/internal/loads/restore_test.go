@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/blob/local"
+	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -99,6 +100,8 @@ type restoring struct {
 	proven  []string // tables that a rehearsal has restored
 	// hold, if it is not nil, keeps nodes from bringing rows until it is closed.
 	hold chan struct{}
+	// spoil, if it is not "", is a folder in which the makers' files are changed: see spoiling.
+	spoil string
 }
 
 func newRestoring(t *testing.T, partitions int32) *restoring {
@@ -113,7 +116,15 @@ func newRestoring(t *testing.T, partitions int32) *restoring {
 		}
 		return openLocal(ctx, url)
 	}
-	c := newCluster(t, partitions, map[string]load.Maker{restore.Kind: restore.Make(held, nil, slog.New(slog.DiscardHandler))})
+	maker := restore.Make(held, nil, slog.New(slog.DiscardHandler))
+	c := newCluster(t, partitions, map[string]load.Maker{
+		restore.Kind: func(ctx context.Context, s load.Stage, o load.Order, progress func(int64, int64)) (load.Files, error) {
+			if r.spoil != "" {
+				s = spoiling{s, filepath.Join(r.spoil, o.Partition.String())}
+			}
+			return maker(ctx, s, o, progress)
+		},
+	})
 	r.control = &newTable{c: c, self: backuptest.Owner}
 	w := restore.Worker{Cluster: r.control, Nodes: c.control(), Open: openLocal, Logger: slog.New(slog.DiscardHandler)}
 	r.runners = []*job.BackgroundRunner{job.Background(&w), job.Background(&restore.Rehearser{Worker: w, Proven: func(_ context.Context, table string) error {
@@ -395,5 +406,39 @@ func TestCancelRestore(t *testing.T) {
 	}
 	if pins, err := r.store.Pins(t.Context()); err != nil || len(pins) > 0 {
 		t.Errorf("pins are left: %v %v", pins, err)
+	}
+}
+
+// spoiling stages files that are sound and have the rows that their maker wrote, with other values.
+type spoiling struct {
+	load.Stage
+	path string
+}
+
+func (s spoiling) MakeFile(id string, write func(*engine.TableWriter) error) (load.File, error) {
+	right, err := engine.NewTableWriter(nil, s.path)
+	if err == nil {
+		err = errors.Join(write(right), right.Close())
+	}
+	if err != nil {
+		return load.File{}, err
+	}
+	return s.Stage.MakeFile(id, func(w *engine.TableWriter) error {
+		return engine.ReadTable(nil, s.path, func(key []byte, v mutation.Value) error {
+			v.Data = make([]byte, len(v.Data))
+			return w.Add(key, v)
+		})
+	})
+}
+
+// A part of a table has no stored digest, and is compared all the same.
+func TestRestoreOfAPartFindsAWrongValue(t *testing.T) {
+	r := newRestoring(t, 2)
+	r.spoil = t.TempDir()
+	rows := map[string]mutation.Value{string(keys.Encode([]byte("alice"), nil)): {Data: []byte("right")}}
+	backuptest.Make(t, r.store, backuptest.Table{Name: "users", Partitions: 2, Rows: rows})
+	j := r.run(restore.Spec{HashPrefix: []byte("a")}, nothing)
+	if j.Phase != job.Failed || !strings.Contains(j.Why, "has 1 rows with the digest") || r.control.is() != "removed" {
+		t.Errorf("%s: %s; the table is %s", j.Phase, j.Why, r.control.is())
 	}
 }
