@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -14,24 +15,35 @@ import (
 // backupFlags say what is backed up, and where to.
 type backupFlags struct {
 	spec create.Spec
+	to   []string // the first is that of spec
 	rate string
 }
 
 func (b *backupFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&b.spec.Tables, "tables", nil, "`NAME,...` of the tables")
 	cmd.Flags().BoolVar(&b.spec.All, "cluster", false, "all tables")
-	cmd.Flags().StringVar(&b.spec.To, "to", "", "`URL` of the folder: hdfs://HOST:PORT/PATH or file:///PATH, as the nodes see it")
+	cmd.Flags().StringArrayVar(&b.to, "to", nil, "`URL` of the folder: hdfs://HOST:PORT/PATH or file:///PATH, as the nodes see it")
 	cmd.Flags().StringVar(&b.rate, "rate", "0", "`SIZE` that each node writes per second at most; 0: what its backup.bytes_per_second says")
 	_ = cmd.MarkFlagRequired("to") // the flag is there
 }
 
-func (b *backupFlags) check() error {
+// check reads the flags, which may name so many folders.
+func (b *backupFlags) check(folders int) error {
 	if b.spec.All == (len(b.spec.Tables) > 0) {
 		return usagef("say --tables NAME,... or --cluster")
 	}
-	if err := remote.Check(b.spec.To); err != nil {
-		return usagef("--to: %v", err)
+	for i, to := range b.to {
+		if err := remote.Check(to); err != nil {
+			return usagef("--to: %v", err)
+		}
+		if i >= folders {
+			return usagef("--to is given %d times: a schedule that makes backups takes two folders, all else one", len(b.to))
+		}
+		if i > 0 && strings.TrimRight(to, "/") == strings.TrimRight(b.to[0], "/") {
+			return usagef("--to names %s twice", to)
+		}
 	}
+	b.spec.To = b.to[0] // the flag is required
 	size, err := bytesize.Parse(b.rate)
 	if err != nil {
 		return usagef("--rate: %v", err)
@@ -63,7 +75,7 @@ backup in it has yet. The verb starts a job and ends; pegasus job watch follows 
 	}
 	dryRun := dryRunFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := b.check(); err != nil {
+		if err := b.check(1); err != nil {
 			return err
 		}
 		return a.withCluster(cmd, func(ctx context.Context, c cluster) error { return a.backupCreate(ctx, c, &b, *dryRun, wait) })

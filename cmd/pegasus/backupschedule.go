@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/core/job"
 )
 
 func newBackupScheduleCmd(a *app) *cobra.Command {
@@ -30,7 +31,10 @@ func newScheduleSetCmd(a *app) *cobra.Command {
 		Long: `Make a schedule of backups, or change it. --cron is minute, hour, day of the month, month and day of the week, in UTC.
 A backup begins after the one before it has ended. Of those that were missed, because the schedule was paused or the cluster
 was down, the newest is made up for at once. A backup is removed when neither --keep nor --keep-for keeps it; with neither of
-them all of them stay. For a second destination make a second schedule.
+them all of them stay.
+
+--to may be given twice. The second folder has jobs of its own, and is listed as NAME-2: neither waits for the other. What set, pause,
+resume and rm do to NAME they do to both.
 
 With --rehearse the schedule makes no backups: it restores the newest ones in the folder of --to, as pegasus backup rehearse does.`,
 		Example: `  pegasus backup schedule set nightly --cron "0 2 * * *" --cluster --to hdfs://namenode:8020/backups/east --keep 14
@@ -39,8 +43,17 @@ With --rehearse the schedule makes no backups: it restores the newest ones in th
 	}
 	dryRun := dryRunFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := b.check(); err != nil {
+		folders := 2
+		if rehearse {
+			folders = 1
+		}
+		if err := b.check(folders); err != nil {
 			return err
+		}
+		for _, name := range []string{args[0], args[0] + secondSuffix}[:len(b.to)] {
+			if err := (&job.Schedule{Name: name, Cron: cron}).Check(); err != nil {
+				return usagef("%v", err)
+			}
 		}
 		b.spec.Schedule, b.spec.KeepSeconds = args[0], int64(keepFor/time.Second)
 		kind, spec, how := create.Kind, any(&b.spec), "back up %s to %s"
@@ -55,8 +68,22 @@ With --rehearse the schedule makes no backups: it restores the newest ones in th
 			if err != nil {
 				return err
 			}
-			return a.change(*dryRun, fmt.Sprintf("schedule %s: at %q "+how, args[0], cron, what, b.spec.To), func() error {
-				return c.PutSchedule(ctx, args[0], kind, cron, spec)
+			old, err := findSchedule(ctx, c, args[0])
+			if err != nil {
+				return err
+			}
+			second, err := old.planSecond(&b)
+			if err != nil {
+				return err
+			}
+			return a.change(*dryRun, fmt.Sprintf("schedule %s: at %q "+how+"%s", args[0], cron, what, b.spec.To, second), func() error {
+				if err := c.PutSchedule(ctx, args[0], kind, cron, spec); err != nil {
+					return err
+				}
+				if err := old.setSecond(ctx, c, &b, cron); err != nil {
+					return fmt.Errorf("schedule %s is set but for its second folder, set it again: %w", args[0], err)
+				}
+				return nil
 			})
 		})
 	}
@@ -67,6 +94,68 @@ With --rehearse the schedule makes no backups: it restores the newest ones in th
 	cmd.Flags().BoolVar(&rehearse, "rehearse", false, "restore the newest backups to scratch tables, and make none")
 	_ = cmd.MarkFlagRequired("cron") // the flag is there
 	return cmd
+}
+
+// secondSuffix ends the name under which the control plane has the second folder of a schedule. There it is a schedule like any other, so that jobs,
+// failures and the age of the last good backup are its own. Its spec names the first one, and so do its backups.
+const secondSuffix = "-2"
+
+// schedulePair is what the control plane has of a schedule, nil for what it has not.
+type schedulePair struct {
+	first, second *admin.Schedule
+	taken         bool // another schedule has the name of the second
+}
+
+func findSchedule(ctx context.Context, c cluster, name string) (p schedulePair, err error) {
+	all, err := c.Schedules(ctx)
+	for _, s := range all {
+		switch {
+		case s.Name == name:
+			p.first = &s
+		case s.Name == name+secondSuffix && isSecond(&s):
+			p.second = &s
+		case s.Name == name+secondSuffix:
+			p.taken = true
+		}
+	}
+	return p, err
+}
+
+func isSecond(s *admin.Schedule) bool {
+	var spec create.Spec
+	return s.Kind == create.Kind && json.Unmarshal(s.Spec, &spec) == nil && s.Name == spec.Schedule+secondSuffix
+}
+
+// planSecond says in words what setSecond would do, or why the schedule cannot be set.
+func (p schedulePair) planSecond(b *backupFlags) (string, error) {
+	switch name := b.spec.Schedule; {
+	case p.first != nil && isSecond(p.first):
+		return "", preconditionf("%s is the second folder of schedule %s: set that", name, strings.TrimSuffix(name, secondSuffix))
+	case len(b.to) > 1 && p.taken:
+		return "", preconditionf("the second folder would be listed as %s, which is another schedule: remove that, or take another name", name+secondSuffix)
+	case len(b.to) > 1:
+		return fmt.Sprintf(", and as %s to %s", name+secondSuffix, b.to[1]), nil
+	case p.second != nil:
+		return ", and remove its second folder's schedule " + p.second.Name, nil
+	}
+	return "", nil
+}
+
+// setSecond makes, changes or removes the schedule of the second folder. A new one is paused if the first is.
+func (p schedulePair) setSecond(ctx context.Context, c cluster, b *backupFlags, cron string) error {
+	name, spec := b.spec.Schedule+secondSuffix, b.spec
+	if len(b.to) == 1 {
+		if p.second == nil {
+			return nil
+		}
+		return c.RemoveSchedule(ctx, name)
+	}
+	spec.To = b.to[1]
+	err := c.PutSchedule(ctx, name, create.Kind, cron, &spec)
+	if err == nil && p.second == nil && p.first != nil && p.first.Paused != "" {
+		err = c.PauseSchedule(ctx, name, p.first.Paused)
+	}
+	return err
 }
 
 // scheduleList is what `pegasus backup schedule ls` prints.
@@ -168,22 +257,31 @@ func newScheduleRmCmd(a *app) *cobra.Command {
 	}, func(ctx context.Context, c cluster, name string) error { return c.RemoveSchedule(ctx, name) })
 }
 
-// scheduleChange completes a verb that changes one schedule.
+// scheduleChange completes a verb that changes one schedule, with its second folder.
 func scheduleChange(a *app, cmd *cobra.Command, do func(ctx context.Context, c cluster, name string) error) *cobra.Command {
 	cmd.Args = cobra.ExactArgs(1)
 	dryRun := dryRunFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.withCluster(cmd, func(ctx context.Context, c cluster) error {
-			all, err := c.Schedules(ctx)
+			p, err := findSchedule(ctx, c, args[0])
 			if err != nil {
 				return err
 			}
-			for _, s := range all {
-				if s.Name == args[0] {
-					return a.change(*dryRun, cmd.Name()+" schedule "+args[0], func() error { return do(ctx, c, args[0]) })
-				}
+			if p.first == nil {
+				return preconditionf("there is no schedule %s: pegasus backup schedule ls", args[0])
 			}
-			return preconditionf("there is no schedule %s: pegasus backup schedule ls", args[0])
+			what := cmd.Name() + " schedule " + args[0]
+			if p.second != nil {
+				what += " and " + p.second.Name
+			}
+			return a.change(*dryRun, what, func() error {
+				if p.second != nil { // before the first, so that the verb can be repeated
+					if err := do(ctx, c, p.second.Name); err != nil {
+						return err
+					}
+				}
+				return do(ctx, c, args[0])
+			})
 		})
 	}
 	return cmd
