@@ -76,14 +76,14 @@ func Reply(ctx context.Context, r Rows, q *Question) (*Answer, error) {
 const digestsAtOnce = 16
 
 // tableDigest adds up the digests of all partitions of the new table, asking leaders until each has answered. progress is told of rows.
-func (r *run) tableDigest(ctx context.Context, partitions int32, progress func(rows uint64)) (digest.Digest, error) {
+func (r *run) tableDigest(ctx context.Context, partitions int32, of digest.Options, progress func(rows uint64)) (digest.Digest, error) {
 	var mu sync.Mutex // guards sum
 	var sum digest.Digest
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(digestsAtOnce)
 	for i := range partitions {
 		g.Go(func() error {
-			q := &Question{Partition: keys.PartitionID{Table: r.saved.Table, Index: i}, AtSeconds: seconds(r.source, r.saved.Moment), Content: r.timetag != 0}
+			q := &Question{Partition: keys.PartitionID{Table: r.saved.Table, Index: i}, AtSeconds: of.AtSeconds, Content: of.Content}
 			for more := true; more; more = q.From != nil {
 				part, next, err := r.askDigest(ctx, q)
 				if err != nil {

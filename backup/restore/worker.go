@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/core/engine/digest"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/load"
@@ -66,6 +67,8 @@ type saved struct {
 	Moment *archive.Moment `json:"moment,omitempty"` // nil: as it is in the backup
 	Begun  hlc.Timestamp   `json:"begun,omitempty"`  // the timestamp of rows that get a new one
 	Table  int32           `json:"table,omitempty"`
+	// Started says that all partitions have agreed on the timetag of an import.
+	Started bool `json:"started,omitempty"`
 	// Equal says that the digests were: only the table is to be opened.
 	Equal bool `json:"equal,omitempty"`
 
@@ -296,7 +299,12 @@ func (r *run) load(ctx context.Context, table int32) error {
 	if _, err := d.Start(ctx, true, 0); err != nil {
 		return err
 	}
-	_, err = d.Make(ctx, Kind, spec, func(completed, total int64, trouble string) {
+	return r.takeIn(ctx, d, Kind, spec)
+}
+
+// takeIn brings a load that was started to its end. kind and spec say what makes its files.
+func (r *run) takeIn(ctx context.Context, d *load.Driver, kind string, spec json.RawMessage) error {
+	_, err := d.Make(ctx, kind, spec, func(completed, total int64, trouble string) {
 		why := "fetching from " + r.spec.From + " and writing"
 		if trouble != "" {
 			why += "; trying again after: " + trouble
@@ -328,7 +336,8 @@ func (r *run) compare(ctx context.Context, partitions int32) (err error) {
 			return err
 		}
 	}
-	got, err := r.tableDigest(ctx, partitions, func(rows uint64) {
+	of := digest.Options{AtSeconds: seconds(r.source, r.saved.Moment), Content: r.timetag != 0}
+	got, err := r.tableDigest(ctx, partitions, of, func(rows uint64) {
 		r.h.Progress(int64(rows), int64(want.Rows), "rows", "comparing the new table with the backup")
 	})
 	switch {

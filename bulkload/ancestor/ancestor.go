@@ -49,7 +49,9 @@ const (
 type Table struct {
 	Name       string
 	Partitions int32
-	Bytes      int64 // of all files of its valid checkpoints
+	Replicas   int32             // 0: the backup does not say
+	Envs       map[string]string // as far as the backup has them
+	Bytes      int64             // of all files of its valid checkpoints
 	files      blob.Store
 	folder     string
 	parts      []part // by index
@@ -123,7 +125,9 @@ func choose(found map[string]string, name string) (string, error) {
 // read reads what describes the table.
 func (t *Table) read(ctx context.Context) error {
 	var app struct {
-		Partitions int32 `json:"partition_count"`
+		Partitions int32             `json:"partition_count"`
+		Replicas   int32             `json:"max_replica_count"`
+		Envs       map[string]string `json:"envs"`
 	}
 	if err := t.json(ctx, "meta/app_metadata", &app); err != nil {
 		return err
@@ -131,6 +135,7 @@ func (t *Table) read(ctx context.Context) error {
 	if app.Partitions < 1 || app.Partitions > maxPartitions {
 		return fmt.Errorf("%w: %s/%s/meta/app_metadata: partition_count is %d", ErrBackup, t.files, t.folder, app.Partitions)
 	}
+	t.Replicas, t.Envs = app.Replicas, app.Envs
 	t.Partitions, t.parts = app.Partitions, make([]part, app.Partitions)
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallelCopies)

@@ -1,9 +1,6 @@
 package ancestor
 
 import (
-	"crypto/md5"
-	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +11,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/pegasuskv/pegasus/bulkload/ancestor/ancestortest"
 	"github.com/pegasuskv/pegasus/bulkload/build"
 	"github.com/pegasuskv/pegasus/bulkload/set"
 	"github.com/pegasuskv/pegasus/bulkload/sst"
@@ -25,45 +23,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// The formats that MakeBackup.java writes, each in a partition: the values of every second one have version 1.
-const formats = 7
-
-// newBackup lets RocksDB write databases, and lays them out as a backup. It returns the folder of the databases, and that of the table.
-func newBackup(t *testing.T) (made, table string) {
-	t.Helper()
-	made, table = t.TempDir(), filepath.Join(t.TempDir(), "1700000000000", "users_2")
-	if _, err := services.RocksDB(t.Context(), "testdata/MakeBackup.java", made); err != nil {
-		t.Fatal(err)
-	}
-	write(t, filepath.Join(table, "meta", "app_metadata"), fmt.Sprintf(`{"app_name":"users","partition_count":%d}`, formats))
-	for i := range formats {
-		const folder = "chkpt_127.0.0.1_34801"
-		write(t, filepath.Join(table, fmt.Sprint(i), "current_checkpoint"), folder)
-		var listed struct {
-			Files []file `json:"files"`
-		}
-		checkpoint := filepath.Join(made, fmt.Sprint(i), "checkpoint")
-		entries, err := os.ReadDir(checkpoint)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, entry := range entries {
-			data, err := os.ReadFile(filepath.Join(checkpoint, entry.Name()))
-			if err != nil {
-				t.Fatal(err)
-			}
-			sum := md5.Sum(data)
-			listed.Files = append(listed.Files, file{entry.Name(), int64(len(data)), hex.EncodeToString(sum[:])})
-			write(t, filepath.Join(table, fmt.Sprint(i), folder, entry.Name()), string(data))
-		}
-		text, err := json.Marshal(listed)
-		if err != nil {
-			t.Fatal(err)
-		}
-		write(t, filepath.Join(table, fmt.Sprint(i), folder, "backup_metadata"), string(text))
-	}
-	return made, table
-}
+const formats = ancestortest.Formats
 
 func write(t *testing.T, path, content string) {
 	t.Helper()
@@ -83,7 +43,11 @@ func open(t *testing.T, dir string) blob.Store {
 
 // What RocksDB finds in its databases is what is read of them, in every format: rows of several levels, overwritten, deleted and ingested.
 func TestBackup(t *testing.T) {
-	made, folder := newBackup(t)
+	made := t.TempDir()
+	if _, err := services.RocksDB(t.Context(), "testdata/MakeBackup.java", made); err != nil {
+		t.Fatal(err)
+	}
+	folder := ancestortest.LayOut(t, made)
 	for _, root := range []string{filepath.Dir(folder), folder} { // the backup, and the table's part of it
 		table, err := Find(t.Context(), open(t, root), "users")
 		if err != nil || table.Name != "users" || table.Partitions != formats {

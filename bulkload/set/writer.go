@@ -107,6 +107,30 @@ func makeRoom(ctx context.Context, store blob.Store, replace bool) error {
 	return nil
 }
 
+// Remove removes the set of a load, and no other. None is a success. The manifest goes last, so that it can be repeated.
+func Remove(ctx context.Context, store blob.Store, loadID string) error {
+	m, err := Read(ctx, store)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if m.LoadID != loadID {
+		return fmt.Errorf("%s holds load %s, not %s", store, m.LoadID, loadID)
+	}
+	tables, err := tablesIn(ctx, store)
+	if err != nil {
+		return err
+	}
+	for _, name := range append(tables, ManifestName) {
+		if err := store.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
 // tableName is how the tables of a set are named, here and by Spark.
 var tableName = regexp.MustCompile(`^` + dataFolder + `/\d{5}/\d{6}\.sst$`)
 

@@ -218,20 +218,27 @@ const besideBytes = 192 << 20
 
 // buildSet builds and prints. reading is the bar that the source moves.
 func (a *app) buildSet(ctx context.Context, f *buildFlags, source build.Source, reading *progress.Bar, bad *badRows) error {
-	writing := a.progress("writing rows", 0)
-	f.build.Sorting, f.build.Written = func(int64) { reading.Done() }, writing.Add
-	// The collector would else let garbage grow to the size of what is being sorted.
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(int64(f.build.MemoryBytes) + besideBytes))
 	began := time.Now()
-	return a.withSet(ctx, f.to, true, func(files blob.Store) error {
-		report, err := build.Build(ctx, source, files, f.build)
-		reading.Done()
-		writing.Done()
-		if err = errors.Join(err, bad.close()); err != nil {
-			return err
-		}
-		return a.out.Print(built{setInfoOf(f.to, report.Manifest), report.Duplicates, bad.count, bad.made(), time.Since(began).Seconds()})
+	report, err := a.writeSet(ctx, f.to, f.build, source, reading)
+	if err = errors.Join(err, bad.close()); err != nil {
+		return err
+	}
+	return a.out.Print(built{setInfoOf(f.to, report.Manifest), report.Duplicates, bad.count, bad.made(), time.Since(began).Seconds()})
+}
+
+// writeSet builds a set in the folder to, and shows how that gets on.
+func (a *app) writeSet(ctx context.Context, to string, opts build.Options, source build.Source, reading *progress.Bar) (report build.Report, err error) {
+	writing := a.progress("writing rows", 0)
+	opts.Sorting, opts.Written = func(int64) { reading.Done() }, writing.Add
+	// The collector would else let garbage grow to the size of what is being sorted.
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(int64(opts.MemoryBytes) + besideBytes))
+	err = a.withSet(ctx, to, true, func(files blob.Store) (err error) {
+		report, err = build.Build(ctx, source, files, opts)
+		return err
 	})
+	reading.Done()
+	writing.Done()
+	return report, err
 }
 
 // tryRows reads all rows.

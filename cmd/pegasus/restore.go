@@ -55,6 +55,7 @@ func newRestoreStartCmd(a *app) *cobra.Command {
 	var spec restore.Spec
 	var backup, prefix string
 	var at moment
+	var old importFlags
 	var wait bool
 	cmd := &cobra.Command{
 		Use: "start", Short: "Restore a table of a backup as a new table", Args: cobra.NoArgs,
@@ -67,18 +68,22 @@ time, one moment of all partitions, which is some seconds earlier at most; the j
 partition as it was at that time by the clock of its own leader, so writes to several partitions within the difference of two clocks may be there in part.
 Where something is missing, the job says what, and which moments can be had.
 
+--from-pegasus takes a cold backup of Apache Pegasus 2.x. This machine first converts it to a bulk-load set below --via, which the nodes read, and
+remove when the job ends.
+
 The verb starts a job and ends; pegasus job watch follows it, pegasus job cancel stops it.`,
 		Example: `  pegasus restore start --table users2 --source users --from hdfs://namenode:8020/backups/east --wait
   pegasus restore start --table users2 --source users --from hdfs://namenode:8020/backups/east --partitions 64 --dry-run
-  pegasus restore start --table users2 --source users --from hdfs://namenode:8020/backups/east --at 2026-12-01T10:14:59Z`,
+  pegasus restore start --table users2 --source users --from hdfs://namenode:8020/backups/east --at 2026-12-01T10:14:59Z
+  pegasus restore start --table users --from-pegasus hdfs://nn:8020/backup/onebox/1700000000000 --via hdfs://nn:8020/loads`,
 	}
 	dryRun := dryRunFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if spec.Table == "" {
 			return usagef("say what the new table is to be called: --table NAME")
 		}
-		if err := remote.Check(spec.From); err != nil {
-			return usagef("--from: %v", err)
+		if err := old.check(cmd, spec.From); err != nil {
+			return err
 		}
 		if spec.Partitions != 0 {
 			if err := checkCreate(admin.Create{Partitions: int(spec.Partitions)}); err != nil {
@@ -95,6 +100,9 @@ The verb starts a job and ends; pegasus job watch follows it, pegasus job cancel
 		return a.withCluster(cmd, func(ctx context.Context, c cluster) error {
 			if err := a.nameIsFree(ctx, c, spec.Table); err != nil {
 				return fmt.Errorf("%w: restore it under another name, and let pegasus table swap put that in its place", err)
+			}
+			if old.from != "" {
+				return a.importTable(ctx, c, &old, &spec, *dryRun, wait)
 			}
 			if err := a.resolveBackup(ctx, &spec, backup); err != nil {
 				return err
@@ -116,6 +124,7 @@ The verb starts a job and ends; pegasus job watch follows it, pegasus job cancel
 	cmd.Flags().StringVar(&spec.From, "from", "", "`URL` of the folder of backups: hdfs://HOST:PORT/PATH or file:///PATH, as the nodes see it")
 	cmd.Flags().StringVar(&backup, "backup", "", "`ID` of the backup; without it the newest that has the table")
 	at.flags(cmd)
+	old.add(cmd)
 	cmd.Flags().StringVar(&spec.Source, "source", "", "`NAME` of the table in the backup; without it the one called as the new table, or the only one")
 	cmd.Flags().Int32Var(&spec.Partitions, "partitions", 0, "`N` partitions, a power of two; without it as many as the old table had")
 	cmd.Flags().Int32Var(&spec.Replicas, "replicas", 0, "`N` replicas; without it as many as the old table had")

@@ -289,7 +289,7 @@ func (s *Server) openMeta() (err error) {
 	s.verifier = &verifier{s: s}
 	s.jobs = map[string]*job.BackgroundRunner{
 		create.Kind: s.backupJobs(), intake.Kind: s.bulkloadJobs(), intake.FollowKind: s.bulkloadJobs(), restore.Kind: s.restoreJobs(),
-		restore.RehearsalKind: s.rehearsalJobs(), verify.Kind: s.verifier.jobs(),
+		restore.RehearsalKind: s.rehearsalJobs(), restore.ImportKind: s.importJobs(), verify.Kind: s.verifier.jobs(),
 	}
 	s.meta, err = meta.New(meta.Options{
 		Store: metagroup.Store{Host: s.host}, ClusterName: s.cfg.Cluster.Name, ClusterID: uint8(s.cfg.Cluster.ID),
