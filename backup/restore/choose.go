@@ -59,15 +59,20 @@ func (s *Spec) named(ctx context.Context, from *store.Store, ids []manifest.ID) 
 	named := *s
 	named.Source = s.Table
 	others := map[string]bool{}
+	var damaged error
 	for _, id := range slices.Backward(ids) {
 		m, err := from.Manifest(ctx, id)
-		if errors.Is(err, store.ErrNoBackup) || errors.Is(err, manifest.ErrInvalid) {
-			continue // a damaged one is told of where it would be taken
-		}
-		if err != nil {
+		switch {
+		case errors.Is(err, store.ErrNoBackup):
+			continue
+		case errors.Is(err, manifest.ErrInvalid):
+			if len(others) > 0 || s.AtMicros != 0 { // else it is the one that Choose takes, and tells of
+				damaged = err
+			}
+			continue
+		case err != nil:
 			return nil, err
-		}
-		if m.Table(s.Table) != nil {
+		case m.Table(s.Table) != nil:
 			return &named, nil
 		}
 		for i := range m.Tables {
@@ -77,6 +82,9 @@ func (s *Spec) named(ctx context.Context, from *store.Store, ids []manifest.ID) 
 	names := slices.Sorted(maps.Keys(others))
 	if len(names) > 1 {
 		return nil, fmt.Errorf("%w %s, they have %s: say which one with --source", ErrNoSource, s.Table, strings.Join(names, ", "))
+	}
+	if len(names) == 1 && damaged != nil {
+		return nil, fmt.Errorf("%w %s, unless a damaged one does (%w): say --source %s if that is the one", ErrNoSource, s.Table, damaged, names[0])
 	}
 	if len(names) == 1 {
 		named.Source = names[0]

@@ -1,0 +1,37 @@
+package restore
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/pegasuskv/pegasus/backup/backuptest"
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/core/blob/local"
+)
+
+// A damaged backup may be the one that has the table: the only table of the others is not taken for it.
+func TestChooseBesideADamagedBackup(t *testing.T) {
+	dir := t.TempDir()
+	files, err := local.Open(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer files.Close()
+	s, err := store.Create(t.Context(), files, backuptest.Owner)
+	if err != nil {
+		t.Fatal(err)
+	}
+	users := backuptest.Make(t, s, backuptest.Table{Name: "users", Partitions: 1, Rows: backuptest.Rows(1, 5, 10)})
+	visits := backuptest.Make(t, s, backuptest.Table{Name: "visits", Partitions: 1, Rows: backuptest.Rows(2, 5, 10)})
+	if err := os.Truncate(filepath.Join(dir, "backups", string(users.ID)+".json"), 10); err != nil {
+		t.Fatal(err)
+	}
+	if id, _, err := (&Spec{Table: "users"}).Choose(t.Context(), s, ""); !errors.Is(err, ErrNoSource) {
+		t.Errorf("backup %q is taken for users: %v", id, err)
+	}
+	if id, _, err := (&Spec{Table: "users", Source: "visits"}).Choose(t.Context(), s, ""); err != nil || id != visits.ID {
+		t.Errorf("with a source: backup %q, %v", id, err)
+	}
+}
