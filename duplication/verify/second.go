@@ -125,7 +125,7 @@ func (v *verifier) look(ctx context.Context, p pair, list [][]byte) (open []unde
 		l := looked{
 			source: [2]*export.Row{s[0].rows[string(key)], s[1].rows[string(key)]}, target: [2]*export.Row{t[0].rows[string(key)], t[1].rows[string(key)]},
 			// Of the one that lacks something the header counts that goes with the rows that are judged: source[1] and target[0].
-			sourceHas: s[1].header, targetHas: t[0].header, at: later(s[1].header, t[1].header),
+			sourceHas: s[1].header, targetHas: t[0].header, at: later(s[1].header, t[1].header), oneWay: v.opts.OneWay,
 		}
 		verdict, why := l.judge()
 		d := Difference{Key: key, Source: rowOf(l.source[1]), Target: rowOf(l.target[0]), Why: why}
@@ -160,6 +160,7 @@ type looked struct {
 	source, target       [2]*export.Row
 	sourceHas, targetHas *export.Header
 	at                   uint32
+	oneWay               bool
 }
 
 // judge decides by V2 and V3.
@@ -187,6 +188,9 @@ func (l *looked) judge() (verdict, string) {
 	}
 	if !stood {
 		return unknown, "it changes"
+	}
+	if lacking == l.sourceHas && !l.oneWay && lacking.Vector()[l.targetHas.Cluster] == 0 {
+		return unknown, "the source has not been seeded from the target yet"
 	}
 	at := newer.Timetag.Timestamp()
 	has, known := lacks(lacking, newer.Timetag.Cluster(), l)

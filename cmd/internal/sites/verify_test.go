@@ -81,6 +81,19 @@ func TestVerifyOneWayAfterBothWays(t *testing.T) {
 	}
 }
 
+// Both ways, what the seed back has yet to bring is no difference, and a repair does not remove it.
+func TestVerifyBeforeTheSeedBack(t *testing.T) {
+	a, b := newSite(t, 1, 1), newSite(t, 2, 1)
+	b.load(0, 10, value)
+	b.closed()
+	a.closed()
+	seedAll(t, a, b, func(o *seed.Options) { o.Existing = seed.Merge })
+	r := compare(t, a, b, func(o *verify.Options) { o.Repair, o.Settle, o.Patience = b.client, time.Millisecond, time.Millisecond })
+	if r.Different != 0 || r.Undecided != 10 {
+		t.Errorf("%d keys differ, %d were repaired, %d are undecided", r.Different, r.Repaired, r.Undecided)
+	}
+}
+
 // One byte, one row that is missing, one that is back from the dead: each is found and named, and nothing else.
 func TestVerifyFindsWhatIsPlanted(t *testing.T) {
 	rows := verifyRows(t)
@@ -109,7 +122,7 @@ func TestVerifyFindsWhatIsPlanted(t *testing.T) {
 			b.put(stray, "written at the target")
 			b.closed()
 			settle(t, a, b)
-			r = compare(t, a, b, nil)
+			r = compare(t, a, b, func(o *verify.Options) { o.OneWay = true })
 			want := map[string]bool{string(flipped): true, string(dropped): true, string(risen): true, string(stray): true}
 			for _, d := range r.Differences {
 				if !want[string(d.Key)] {
@@ -121,7 +134,7 @@ func TestVerifyFindsWhatIsPlanted(t *testing.T) {
 			if len(want) != 0 || r.Different != 4 || r.Equal() {
 				t.Errorf("not found: %v; %+v", want, r)
 			}
-			r = compare(t, a, b, func(o *verify.Options) { o.Repair = b.client })
+			r = compare(t, a, b, func(o *verify.Options) { o.OneWay, o.Repair = true, b.client })
 			if !r.Equal() || r.Repaired != 4 {
 				t.Errorf("repair: %+v", r)
 			}
