@@ -102,6 +102,15 @@ func summary(link string, r *Report) string {
 // Undo implements job.Worker.
 func (w *Worker) Undo(context.Context, *job.Handle) error { return nil }
 
+// Whose is the link that a job compares, "" for one of another kind.
+func Whose(j *job.Job) string {
+	if j.Kind != Kind {
+		return ""
+	}
+	link, _ := linkOf(j.Spec) // Check has read it
+	return link
+}
+
 // History is what the jobs of one link have come to.
 type History struct {
 	Running   bool
@@ -114,10 +123,7 @@ type History struct {
 func Histories(jobs []*job.Job) map[string]History {
 	all := map[string]History{}
 	for _, j := range jobs {
-		if j.Kind != Kind {
-			continue
-		}
-		if link, err := linkOf(j.Spec); err == nil {
+		if link := Whose(j); link != "" {
 			all[link] = all[link].withOlder(j)
 		}
 	}

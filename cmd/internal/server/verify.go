@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -64,8 +65,16 @@ func (v *verifier) step(ctx context.Context) (seen []metrics.Verified, err error
 		return nil, nil
 	}
 	own := v.s.control(settingsTimeout)
+	jobs := v.s.meta.Jobs().List() // first: none of them is of a link that is newer than the list
 	all, err := own.Links(ctx)
-	histories := verify.Histories(v.s.meta.Jobs().List())
+	if err != nil {
+		return nil, err
+	}
+	jobs, pointless := verificationsOf(all, jobs)
+	for _, id := range pointless {
+		err = errors.Join(err, own.CancelJob(ctx, id, "its link was removed, or its source given up"))
+	}
+	histories := verify.Histories(jobs)
 	for i := range all {
 		k := &all[i]
 		every, h := verifyEvery(k), histories[k.Name]
@@ -82,6 +91,25 @@ func (v *verifier) step(ctx context.Context) (seen []metrics.Verified, err error
 		}
 	}
 	return seen, err
+}
+
+// verificationsOf returns the jobs that compare these links, without those of earlier links of the same names. Pointless are the ids of jobs that still run
+// though nothing keeps their tables equal any more.
+func verificationsOf(all []admin.Link, jobs []*job.Job) (theirs []*job.Job, pointless []string) {
+	for _, j := range jobs {
+		name := verify.Whose(j)
+		if name == "" {
+			continue
+		}
+		i := slices.IndexFunc(all, func(k admin.Link) bool { return k.Name == name && k.Created.Unix() <= j.CreateUnix })
+		if i >= 0 {
+			theirs = append(theirs, j)
+		}
+		if j.Phase == job.Running && (i < 0 || all[i].GivenUp != "") {
+			pointless = append(pointless, j.ID)
+		}
+	}
+	return theirs, pointless
 }
 
 // verifyEvery is 0 for a link that is not verified here. Of one that cannot be read the appliers tell.
