@@ -410,7 +410,7 @@ func (e *exporter) writeRows(ctx context.Context, out *exportAnswer, s *source, 
 		return err
 	}
 	if len(q.Keys) > 0 {
-		return e.writeKeys(ctx, x, s, q)
+		return e.writeKeys(ctx, out, x, s, q)
 	}
 	next, err := e.walk(ctx, s, &q.Filter,
 		func(key []byte, v mutation.Value) error { return x.Add(key, v, q.Numbers) },
@@ -431,7 +431,7 @@ func (e *exporter) writeRows(ctx context.Context, out *exportAnswer, s *source, 
 }
 
 // writeKeys is writeRows for rows that are named.
-func (e *exporter) writeKeys(ctx context.Context, x *export.Writer, s *source, q *export.RowsQuery) error {
+func (e *exporter) writeKeys(ctx context.Context, out *exportAnswer, x *export.Writer, s *source, q *export.RowsQuery) error {
 	for _, key := range q.Keys {
 		if bytes.Compare(key, q.From) < 0 {
 			continue
@@ -443,7 +443,9 @@ func (e *exporter) writeKeys(ctx context.Context, x *export.Writer, s *source, q
 			}
 		}
 		if err == nil && x.Buffered() >= export.FrameBytes {
-			_, err = x.Flush(append(bytes.Clone(key), 0))
+			if err = out.patience(); err == nil {
+				_, err = x.Flush(append(bytes.Clone(key), 0))
+			}
 		}
 		if err != nil {
 			return errors.Join(err, x.Fail(err))
