@@ -146,7 +146,11 @@ func (h History) withOlder(j *job.Job) History {
 	return h
 }
 
-// Due says whether the next job is to begin. The pause counts from the end of the last one, so that a large table is not read without rest.
+// Due says whether the next job is to begin. The pause counts from the end of the last one, so that a large table is not read without rest. After one
+// without a verdict it is an hour at most.
 func (h History) Due(now time.Time, pause time.Duration) bool {
+	if !h.Compared.Equal(h.Ended) {
+		pause = min(pause, time.Hour)
+	}
 	return !h.Running && now.Sub(h.Ended) >= pause
 }

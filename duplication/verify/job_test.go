@@ -19,6 +19,9 @@ func TestHistories(t *testing.T) {
 		of("mended", job.Failed, 100, `{"different":3}`),
 		{Kind: "backup", Phase: job.Running, Spec: []byte(`{"link":"new"}`)},
 	})
+	if later, day := time.Unix(300, 0).Add(time.Hour), 24*time.Hour; !all["unlike"].Due(later, day) || all["mended"].Due(later, day) {
+		t.Error("want another job after an hour where the last one came to no verdict, and only there")
+	}
 	for link, want := range map[string]struct {
 		History
 		due bool

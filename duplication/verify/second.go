@@ -125,7 +125,7 @@ func (v *verifier) look(ctx context.Context, p pair, list [][]byte) (open []unde
 		l := looked{
 			source: [2]*export.Row{s[0].rows[string(key)], s[1].rows[string(key)]}, target: [2]*export.Row{t[0].rows[string(key)], t[1].rows[string(key)]},
 			// Of the one that lacks something the header counts that goes with the rows that are judged: source[1] and target[0].
-			sourceHas: s[1].header, targetHas: t[0].header, at: later(s[1].header, t[1].header), oneWay: v.opts.OneWay,
+			sourceHas: s[1].header, targetHas: t[0].header, at: later(s[1].header, t[1].header), oneWay: v.opts.OneWay, others: v.others,
 		}
 		verdict, why := l.judge()
 		d := Difference{Key: key, Source: rowOf(l.source[1]), Target: rowOf(l.target[0]), Why: why}
@@ -161,13 +161,14 @@ type looked struct {
 	sourceHas, targetHas *export.Header
 	at                   uint32
 	oneWay               bool
+	others               origins
 }
 
 // judge decides by V2 and V3.
 func (l *looked) judge() (verdict, string) {
 	for _, s := range l.source {
 		for _, t := range l.target {
-			if same(s, t, l.at) {
+			if same(s, t, l.at) || l.others.won(s, t) {
 				return equal, ""
 			}
 		}

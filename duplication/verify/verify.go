@@ -130,6 +130,7 @@ type verifier struct {
 	reversed bool // drive is the target
 	at       uint32
 	limits   map[[2]int32]hlc.Timestamp // by pair: drive's partition, other's
+	others   origins                    // see otherSources
 	results  chan result
 	report   Report
 	progress Progress
@@ -257,11 +258,12 @@ func (v *verifier) readFrontier(ctx context.Context, goals map[pair]hlc.Timestam
 	if err != nil {
 		return false, err
 	}
+	source, target := drive, other
 	if v.reversed {
-		v.forget(other, drive[0].Cluster)
-	} else {
-		v.forget(drive, other[0].Cluster)
+		source, target = other, drive
 	}
+	v.forget(source, target[0].Cluster)
+	v.others = otherSources(source, target)
 	v.limits = map[[2]int32]hlc.Timestamp{}
 	v.report.AsOf, reached = hlc.MaxTimestamp, true
 	for _, p := range v.pairs() {
@@ -286,6 +288,34 @@ func (v *verifier) forget(source []*export.Header, target uint8) {
 	for _, h := range source {
 		h.Inbound = slices.DeleteFunc(h.Inbound, func(in export.Inbound) bool { return in.Source.Cluster == target })
 	}
+}
+
+// origins is a set of clusters.
+type origins map[uint8]bool
+
+// otherSources are the clusters that the target gets rows of, and the source does not.
+func otherSources(source, target []*export.Header) origins {
+	others := origins{}
+	for _, h := range target {
+		for i := range h.Inbound {
+			others[h.Inbound[i].Source.Cluster] = true
+		}
+		for i := range h.Seeds { // a first one brings rows before there is a position
+			others[h.Seeds[i].Source.Cluster] = true
+		}
+	}
+	for _, h := range source {
+		delete(others, h.Cluster)
+		for i := range h.Inbound {
+			delete(others, h.Inbound[i].Source.Cluster)
+		}
+	}
+	return others
+}
+
+// won says whether the target's row is of one of these clusters, and rightly stands in the place of the source's (V4). Either may be nil.
+func (o origins) won(source, target *export.Row) bool {
+	return target != nil && o[target.Timetag.Cluster()] && (source == nil || source.Timetag < target.Timetag)
 }
 
 // pause waits, or returns ctx's error.
@@ -557,7 +587,10 @@ func (v *verifier) list(ctx context.Context, p *part) (suspects []suspect, err e
 		} else {
 			y = nil
 		}
-		if !same(x, y, v.at) {
+		if v.reversed {
+			x, y = y, x
+		}
+		if !same(x, y, v.at) && !v.others.won(x, y) {
 			if suspects = append(suspects, suspect{p.pair, bytes.Clone(key)}); len(suspects) > v.opts.MaxSuspects {
 				return suspects, nil
 			}

@@ -81,6 +81,31 @@ func TestVerifyOneWayAfterBothWays(t *testing.T) {
 	}
 }
 
+// (V4) What a target has of another source is no difference, and a repair leaves it alone.
+func TestVerifyOfOneOfTwoSources(t *testing.T) {
+	a, b, c := newSite(t, 1, 2), newSite(t, 2, 1), newSite(t, 3, 1)
+	a.load(0, 20, value)
+	b.load(10, 30, func(int) string { return "of b" })
+	b.put(rowKey(0), "")
+	for _, source := range []*site{a, b} {
+		source.closed()
+		seedAll(t, source, c, func(o *seed.Options) { o.Existing, o.OneWay = seed.Merge, true })
+	}
+	want := c.digest()
+	older, _ := a.stored(rowKey(15))
+	c.force(rowKey(15), &older) // b's write of it is lost
+	for different, source := range []*site{a, b} {
+		source.closed()
+		r := compare(t, source, c, func(o *verify.Options) { o.OneWay, o.Repair, o.Settle = true, c.client, time.Millisecond })
+		if r.Different != different || !r.Equal() {
+			t.Errorf("%d keys differ, want %d; %d are undecided", r.Different, different, r.Undecided)
+		}
+	}
+	if got := c.digest(); got != want {
+		t.Errorf("%v after the repairs, want %v", got, want)
+	}
+}
+
 // Both ways, what the seed back has yet to bring is no difference, and a repair does not remove it.
 func TestVerifyBeforeTheSeedBack(t *testing.T) {
 	a, b := newSite(t, 1, 1), newSite(t, 2, 1)
