@@ -14,20 +14,23 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/handover"
 )
 
-// drain returns what the target holds of a lost source once nothing more arrives. With wait a backlog is applied first, however long it is.
-func (a *app) drain(ctx context.Context, f *failoverOf, wait bool) ([]handover.Origin, error) {
-	began := time.Now()
+// stallLimit is for how long a backlog is waited for of which nothing is applied.
+const stallLimit = 20 * time.Second
+
+// drain returns what the target holds of a lost source once nothing more arrives. With wait a backlog is applied first, however long it is, as long as that
+// gets on: toCome tells of one that is left.
+func (a *app) drain(ctx context.Context, f *failoverOf, holds func(context.Context) ([]handover.Origin, error), wait bool) ([]handover.Origin, error) {
+	began, k := time.Now(), &f.end.link
+	last, moved := backlogMark(k, began), began
 	for first := true; ; first = false {
-		round := time.Now()
-		held, err := handover.Settle(ctx, settleLimit, f.held)
+		held, arriving, err := f.settle(ctx, holds)
 		if err != nil {
 			return nil, err
 		}
-		arriving := time.Since(round) >= settleLimit
-		if f.end.link, err = f.end.control.Link(ctx, f.end.link.Name); err != nil {
-			return nil, err
+		if mark := backlogMark(k, began); mark != last {
+			last, moved = mark, time.Now()
 		}
-		if !wait || !hasBacklog(&f.end.link, began, arriving) {
+		if !wait || !hasBacklog(k, began, arriving) || time.Since(moved) >= stallLimit {
 			return held, nil
 		}
 		if first {
@@ -36,15 +39,54 @@ func (a *app) drain(ctx context.Context, f *failoverOf, wait bool) ([]handover.O
 	}
 }
 
-// hasBacklog says whether a target is applying what was written before a moment: a source that goes on sending is not waited for. arriving: records have
+// settle waits a while for the target to come to rest, and looks at the link anew. arriving: it has not.
+func (f *failoverOf) settle(ctx context.Context, holds func(context.Context) ([]handover.Origin, error)) (held []handover.Origin, arriving bool, err error) {
+	began := time.Now()
+	if err := f.settlePoint(ctx); err != nil {
+		return nil, false, err
+	}
+	between := time.Now()
+	if held, err = handover.Settle(ctx, settleLimit, holds); err != nil {
+		return nil, false, err
+	}
+	arriving = between.Sub(began) >= pointLimit || time.Since(between) >= settleLimit
+	f.end.link, err = f.end.control.Link(ctx, f.end.link.Name)
+	return held, arriving, err
+}
+
+// reportsBehind are the reports of the partitions that may lack something of what was written before a moment.
+func reportsBehind(k *admin.Link, before time.Time) []admin.LinkReport {
+	if k.In == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(k.In.Reports), func(r admin.LinkReport) bool { return r.ReachedMicros >= uint64(before.UnixMicro()) })
+}
+
+// backlogMark is a number that changes when something is applied in a partition that is behind a moment.
+func backlogMark(k *admin.Link, before time.Time) (mark uint64) {
+	for _, r := range reportsBehind(k, before) {
+		mark += r.Index + r.Bytes
+	}
+	return mark
+}
+
+// hasBacklog says whether a target has yet to apply what was written before a moment: a source that goes on sending is not waited for. arriving: records have
 // come without a rest. What lies behind the last consistent point is no backlog, it is never applied.
 func hasBacklog(k *admin.Link, before time.Time, arriving bool) bool {
-	if k.In == nil || k.Point != nil || k.GivenUp != "" {
+	if k.GivenUp != "" || k.Paused != "" {
 		return false
 	}
-	return slices.ContainsFunc(k.In.Reports, func(r admin.LinkReport) bool {
-		getsOn := r.State == admin.LinkRunning || r.State == string(applier.TargetBusy)
-		return getsOn && (arriving || r.QueuedBytes > 0) && r.ReachedMicros < uint64(before.UnixMicro())
+	if p := k.Point; p != nil { // a step that is under way is ended in any case
+		return (arriving || p.More || !p.To.IsZero()) && later(p.At, p.To).Before(before)
+	}
+	return slices.ContainsFunc(reportsBehind(k, before), func(r admin.LinkReport) bool {
+		switch applier.State(r.State) {
+		case applier.Starting, applier.TargetUnreachable, applier.TargetBusy: // the trouble is here, and says nothing about Kafka
+			return true
+		case applier.Running:
+			return arriving || r.QueuedBytes > 0
+		}
+		return r.QueuedBytes > 0 // what was read is stored, also when Kafka is lost
 	})
 }
 
@@ -55,8 +97,11 @@ func (f *failoverOf) toCome(ctx context.Context, before time.Time) (string, erro
 		return "", nil
 	case k.Paused != "":
 		return fmt.Sprintf("link %s is paused here, and Kafka may have more of %s: pegasus link resume %s applies it", k.Name, f.from.Name, k.Name), nil
+	case hasBacklog(k, before, false) && k.Point != nil:
+		return fmt.Sprintf("the table is not at the last consistent point of %s yet: pegasus link status %s says what it waits for (if Kafka is lost as well, "+
+			"apply the link here with mode: fresh)", f.from.Name, k.Name), nil
 	case hasBacklog(k, before, false):
-		return fmt.Sprintf("what Kafka has of %s is still being applied", f.from.Name), nil
+		return fmt.Sprintf("what Kafka has of %s is still being applied: pegasus link status %s says whether it gets on", f.from.Name, k.Name), nil
 	}
 	loads, err := f.loads(ctx)
 	if err != nil || len(loads) == 0 {

@@ -171,10 +171,7 @@ func (a *app) failover(ctx context.Context, f *failoverOf, force, now, dryRun, y
 	if admin.Reach(look, f.from.Meta) == nil && !force && !dryRun {
 		return preconditionf("cluster %s answers: pegasus link switch %s loses nothing. --force, if its clients cannot reach it", f.from.Name, name)
 	}
-	if err := f.settlePoint(ctx); err != nil {
-		return err
-	}
-	held, err := a.drain(ctx, f, !now && !dryRun)
+	held, err := a.drain(ctx, f, f.held, !now && !dryRun)
 	if err != nil {
 		return err
 	}
@@ -321,7 +318,7 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// A target that goes by consistent points gets to the newest one that Kafka has within pointLimit, and is there if nothing has changed for
+// A target that goes by consistent points is watched for pointLimit at a time, and is at the newest one that Kafka has if nothing has changed for
 // pointSettled: nodes and the control plane tell each other once a second.
 const (
 	pointSettled = 4 * time.Second
