@@ -15,12 +15,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/deploy/dev/services"
 	"github.com/pegasuskv/pegasus/duplication/kafka"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/duplication/links"
@@ -359,6 +361,8 @@ func TestLinkOneWayWithProcesses(t *testing.T) {
 		return err
 	})
 
+	evaluatedWritesArrive(t, a, b, 150)
+
 	// Removed, the target is a table of its own again.
 	b.must("rm", "one", "--yes")
 	eventually(t, "write at what was a target", func(ctx context.Context) error {
@@ -366,10 +370,91 @@ func TestLinkOneWayWithProcesses(t *testing.T) {
 	})
 }
 
-// Both sides are written to, the same keys as well, and nodes of both are killed meanwhile: both end with the same rows.
+// evaluatedWritesArrive has the source work out values and times to live: the target, which has so many rows, gets what came out, and its own default_ttl
+// has no say.
+func evaluatedWritesArrive(t *testing.T, a, b *linkSite, rows int) {
+	t.Helper()
+	ctx, hash := t.Context(), []byte("evaluated")
+	succeed(t, b.client.SetTableEnvs(ctx, "users", map[string]string{"default_ttl": "1000000"}))
+	succeed(t, a.client.SetTableEnvs(ctx, "users", map[string]string{"default_ttl": "7200"}))
+	eventually(t, "the partition knows of default_ttl", func(ctx context.Context) error {
+		succeed(t, a.table.Set(ctx, hash, []byte("put"), []byte("v")))
+		ttl, err := a.table.TTL(ctx, hash, []byte("put"))
+		if err == nil && (ttl <= time.Hour || ttl > 2*time.Hour) {
+			err = fmt.Errorf("a row lives for %s", ttl)
+		}
+		return err
+	})
+	succeed(t, a.table.MultiSet(ctx, hash, []client.KeyValue{
+		{SortKey: []byte("multi"), Value: []byte("v")}, {SortKey: []byte("count"), Value: []byte("40")}, {SortKey: []byte("checked"), Value: []byte("old")},
+	}))
+	for range 2 {
+		_, err := a.table.Incr(ctx, hash, []byte("count"), 1)
+		succeed(t, err)
+	}
+	isOld := client.Check{SortKey: []byte("checked"), Type: client.CheckBytesEqual, Operand: []byte("old")}
+	_, err := a.table.CheckAndSet(ctx, hash, isOld, isOld.SortKey, []byte("new"))
+	succeed(t, err)
+	if _, err := a.table.CheckAndSet(ctx, hash, isOld, isOld.SortKey, []byte("refused")); !errors.Is(err, client.ErrConditionFailed) {
+		t.Fatalf("a check that does not hold: %v", err)
+	}
+	equal(t, rows+4, a, b) // with the second at which each expires
+	for key, want := range map[string]string{"put": "v", "multi": "v", "count": "42", "checked": "new"} {
+		got, err := b.table.Get(ctx, hash, []byte(key))
+		succeed(t, err)
+		if ttl, err := b.table.TTL(ctx, hash, []byte(key)); err != nil || string(got) != want || ttl <= time.Hour || ttl > 2*time.Hour {
+			t.Errorf("%s is %q for %s at the target, want %q for two hours: %v", key, got, ttl, want, err)
+		}
+	}
+
+	succeed(t, a.client.DeleteTableEnvs(ctx, "users", "default_ttl"))
+	eventually(t, "a row that lives for ever does so at the target", func(ctx context.Context) error {
+		succeed(t, a.table.Set(ctx, hash, []byte("put"), []byte("v")))
+		ttl, err := b.table.TTL(ctx, hash, []byte("put"))
+		if err == nil && ttl != client.NoTTL {
+			err = fmt.Errorf("it lives for %s", ttl)
+		}
+		return err
+	})
+}
+
+// succeed ends the test at an error.
+func succeed(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// keepWriting writes new rows, up to a hundred a second, until stop is called. That says how many there are: each was acknowledged.
+func (s *linkSite) keepWriting() (stop func() int) {
+	ctx, ending, rows := s.t.Context(), make(chan struct{}), 0
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for pace := time.Tick(10 * time.Millisecond); ctx.Err() == nil; <-pace {
+			if err := s.table.Set(ctx, fmt.Appendf(nil, "%s-%d", s.name, rows), []byte("s"), []byte("load")); err != nil {
+				s.t.Logf("write again: %v", err)
+				continue
+			}
+			rows++
+			select {
+			case <-ending:
+				return
+			default:
+			}
+		}
+	})
+	s.t.Cleanup(wg.Wait)
+	return func() int { close(ending); wg.Wait(); return rows }
+}
+
+// Both sides are written to, the same keys as well. Meanwhile nodes of both are killed, and the real Kafka between them is stopped and killed: both end with
+// the same rows, and no seed had to bring them.
 func TestLinkBothWaysWithProcesses(t *testing.T) {
 	t.Parallel()
-	sites, file := linkSites(t, 3, 4, 8)
+	kafka := services.RunKafka(t, services.KafkaOptions{})
+	broker := kafka.Brokers[0]
+	sites, file, _ := linkSitesAt(t, kafka.Addresses[0], 3, 4, 8)
 	a, b := sites[0], sites[1]
 	addLink(t, file, "{name: both, table: users, from: site1, to: site2, kafka: k, direction: both, replication_factor: 1}")
 	a.does("apply", "-f", file, "--all")
@@ -389,10 +474,20 @@ func TestLinkBothWaysWithProcesses(t *testing.T) {
 			}
 		}
 	}
+	stopA, stopB := a.keepWriting(), b.keepWriting()
 	write(1)
-	a.killOne(0, func() { write(2) })
-	b.killOne(1, func() { write(3) })
-	write(4)
+	succeed(t, broker.Pause()) // what the node has sent lands after its death, beside what the next leaders send
+	write(2)
+	a.killOne(0, func() { write(3) })
+	succeed(t, broker.Resume())
+	b.killOne(1, func() { write(4) })
+	a.runs("both")
+	b.runs("both")
+	succeed(t, broker.Kill())
+	succeed(t, broker.Start())
+	write(5)
+	succeed(t, kafka.Ready(t.Context()))
+	loaded := stopA() + stopB()
 	a.set(1000, 1100, "only a")
 	b.set(2000, 2100, "only b")
 	eventually(t, "what has lost to be counted", func(context.Context) error { // each time that a partition changes its leader this begins anew
@@ -411,9 +506,18 @@ func TestLinkBothWaysWithProcesses(t *testing.T) {
 		}
 		return nil
 	})
-	equal(t, 230, a, b)
-	a.runs("both")
-	b.runs("both")
+	equal(t, 230+loaded, a, b)
+	for _, s := range sites {
+		s.runs("both")
+		for _, p := range s.nodes {
+			log, err := os.ReadFile(p.log)
+			succeed(t, err)
+			if line := regexp.MustCompile(`.*state=(gap|regression|recreated).*`).Find(log); line != nil {
+				t.Errorf("node %d of %s has lost its place in the stream: %s", p.id, s.name, line)
+			}
+		}
+	}
+	t.Logf("report: %d rows were written while two nodes and a real broker were killed", loaded)
 }
 
 // Kafka is away, and the source takes writes all the same: the target gets them later. Away for longer than the source may keep its log, the
