@@ -2,17 +2,17 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	backuprows "github.com/pegasuskv/pegasus/backup/rows"
@@ -22,19 +22,24 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/deploy/dev/services"
 )
 
 // writer writes numbered rows, one after the other, and remembers how far it is.
 type writer struct {
 	table *client.Table
 	name  string
-	value []byte // incompressible
+	value []byte           // incompressible
+	pace  <-chan time.Time // a row for each tick, nil = as fast as it goes
 	begun atomic.Int64
 	acked atomic.Int64
 }
 
 func (w *writer) run(ctx context.Context, t *testing.T) {
 	for n := int64(1); ctx.Err() == nil; n++ {
+		if w.pace != nil {
+			<-w.pace
+		}
 		w.begun.Store(n)
 		for ctx.Err() == nil {
 			if err := w.table.Set(ctx, fmt.Appendf(nil, "%s-%d", w.name, n), []byte("s"), w.value); err == nil {
@@ -47,13 +52,37 @@ func (w *writer) run(ctx context.Context, t *testing.T) {
 	}
 }
 
-// A backup of two tables under load, whose coordinator and one of whose nodes are killed while the files are on their way: what was acknowledged
-// before it began is in it, and nothing that was written after the cut. The next backup stores little.
-// BACKUP_TEST_TO names another folder than one of files, such as hdfs://127.0.0.1:8020/test.
+// pauseMidBlock stops the DataNode while a block is being written to it. Blocks that are open already may have been given up, and do not count.
+func pauseMidBlock(t *testing.T, h *services.HDFS) {
+	t.Helper()
+	open := func() []string {
+		names, err := filepath.Glob(filepath.Join(h.DataDirs[0], "current", "BP-*", "current", "rbw", "blk_*"))
+		succeed(t, err)
+		return names
+	}
+	old := open()
+	writing := func() bool {
+		return slices.ContainsFunc(open(), func(name string) bool { return !slices.Contains(old, name) })
+	}
+	for began := time.Now(); time.Since(began) < patience; time.Sleep(2 * time.Millisecond) {
+		if !writing() {
+			continue
+		}
+		if succeed(t, h.DataNodes[0].Pause()); writing() {
+			return
+		}
+		succeed(t, h.DataNodes[0].Resume())
+	}
+	t.Fatal("no block is written to the DataNode")
+}
+
+// A backup of two tables under load to a real HDFS. The DataNode, the node that coordinates it and the NameNode are killed while the files are on their way:
+// it verifies, what was acknowledged before it began is in it, and nothing that was written after the cut.
 func TestBackupWithProcesses(t *testing.T) {
 	t.Parallel()
+	hdfs := services.RunHDFS(t, services.HDFSOptions{})
 	nodes, metas := processes(t)
-	to := cmp.Or(os.Getenv("BACKUP_TEST_TO"), "file://"+filepath.Join(t.TempDir(), "backups"))
+	to := "hdfs://" + hdfs.Address + "/backups"
 	var writers []*writer
 	ctx, stop := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
@@ -62,7 +91,7 @@ func TestBackupWithProcesses(t *testing.T) {
 	for i, table := range []string{"orders", "users"} {
 		c, tbl := openTable(t, metas, table, 4)
 		defer c.Close()
-		w := &writer{table: tbl, name: table, value: make([]byte, 1500)}
+		w := &writer{table: tbl, name: table, value: make([]byte, 1500), pace: time.Tick(10 * time.Millisecond)}
 		_, _ = rand.NewChaCha8([32]byte{byte(i)}).Read(w.value)
 		writers = append(writers, w)
 		wg.Go(func() { w.run(ctx, t) })
@@ -80,7 +109,7 @@ func TestBackupWithProcesses(t *testing.T) {
 		code = run(t.Context(), args, &stdout, &stderr)
 		return code, stdout.String() + stderr.String()
 	}
-	code, out := backup("--tables", "users,orders", "--rate", "256KiB", "-o", "json")
+	code, out := backup("--tables", "users,orders", "--rate", "48KiB", "-o", "json") // some seconds, on any machine
 	if code != exitOK {
 		t.Fatalf("code %d: %s", code, out)
 	}
@@ -100,6 +129,8 @@ func TestBackupWithProcesses(t *testing.T) {
 	}
 	eventually(t, "the cut", at(func() bool { return j.State == "storing" && j.Completed > 0 }))
 	after := []int64{writers[0].begun.Load(), writers[1].begun.Load()}
+	pauseMidBlock(t, hdfs)
+	succeed(t, hdfs.DataNodes[0].Kill())
 	info, err := look.Info(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -112,11 +143,25 @@ func TestBackupWithProcesses(t *testing.T) {
 	}
 	killed.kill()
 	t.Logf("node %d, which led the control plane, is killed at %d of %d bytes", killed.id, j.Completed, j.Total)
+	stop() // the daemons need the processors to start
+	succeed(t, hdfs.DataNodes[0].Start())
+	pauseMidBlock(t, hdfs)
+	succeed(t, hdfs.NameNode.Kill())
+	succeed(t, hdfs.DataNodes[0].Resume())
+	if eventually(t, "the job", at(func() bool { return true })); j.Ended() {
+		t.Fatalf("ended before the NameNode was killed: %+v", j)
+	}
+	t.Logf("the NameNode is killed at %d of %d bytes", j.Completed, j.Total)
+	succeed(t, hdfs.NameNode.Start())
 	eventually(t, "the end of the backup", at(func() bool { return false }))
 	if j.Phase != "done" {
 		t.Fatalf("%+v", j)
 	}
 	killed.start()
+	var said bytes.Buffer
+	if code := run(t.Context(), []string{"backup", "verify", to, "latest"}, &said, &said); code != exitOK {
+		t.Errorf("verify: code %d: %s", code, &said)
+	}
 	files, err := remote.Open(t.Context(), to, config.HDFS{}, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -142,8 +187,6 @@ func TestBackupWithProcesses(t *testing.T) {
 		t.Logf("report: table %s: %d rows in the backup, %d were acknowledged before it was asked for, %d begun when the cut was seen", w.name, last, before[i], after[i])
 	}
 	t.Logf("report: %s", j.Why)
-	stop()
-	wg.Wait()
 }
 
 // rowsOf reads a table of a backup: rows 1 to the number that is returned, each once, and no other; the digests must agree.
