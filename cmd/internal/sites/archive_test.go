@@ -48,6 +48,7 @@ type archived struct {
 	sink   *archive.Archive // of who publishes
 	loads  *node.Loads
 	linked bool
+	far    *farSite // whose writes come over a link, nil = there is none
 }
 
 func newArchived(t *testing.T, partitions int32) *archived {
@@ -184,6 +185,11 @@ type moment struct {
 func (o *oracle) now() moment {
 	o.busy.Lock()
 	defer o.busy.Unlock()
+	return o.moment()
+}
+
+// moment is now for a caller that holds busy.
+func (o *oracle) moment() moment {
 	time.Sleep(time.Millisecond)
 	m := moment{at: hlc.Of(time.Now()), rows: maps.Clone(o.rows)}
 	time.Sleep(time.Millisecond)
@@ -245,7 +251,11 @@ func (o *oracle) write(a *archived, rng *rand.Rand, key []byte, value string) {
 	default:
 		w.Mutations = []mutation.Mutation{put}
 	}
-	a.of(key).Propose(w)
+	if a.far != nil && w.Evaluate == nil && rng.IntN(4) == 0 {
+		done <- a.far.write(w.Mutations[0])()
+	} else {
+		a.of(key).Propose(w)
+	}
 	if err := <-done; err != nil && (wrote || !errors.Is(err, replica.ErrNoLease)) { // what writes nothing is a read, and a leader that was held up refuses it
 		a.t.Errorf("write: %v", err)
 	}
@@ -318,7 +328,7 @@ func (a *archived) replay(m *manifest.Manifest, moment *archive.Moment, partitio
 }
 
 // Any moment comes back as the clients knew it, whoever led meanwhile, whatever failed, and into any partition count, with bulk loads among the writes, some
-// of which another cluster has taken in first. PEGASUS_MOMENTS says how many.
+// of which another cluster has taken in first, and with writes that come over a link: at once, late, or too late to count. PEGASUS_MOMENTS says how many.
 func TestAnyMomentComesBack(t *testing.T) {
 	count := 10
 	if text := os.Getenv("PEGASUS_MOMENTS"); text != "" {
@@ -337,6 +347,11 @@ func anyMomentComesBack(t *testing.T, linked bool, count int) {
 	a.describe(metaapi.TableAvailable)
 	stop := a.publish(50 * time.Millisecond)
 	o := &oracle{rows: map[string]known{}}
+	now := o.now
+	if linked {
+		a.far = newFarSite(a.site)
+		now = func() moment { return a.far.lagging(o) }
+	}
 	seed := rand.Uint64()
 	t.Logf("loads are drawn from %d", seed)
 	l := &loader{a: a, o: o, rng: rand.New(rand.NewPCG(seed, 1))}
@@ -358,7 +373,7 @@ func anyMomentComesBack(t *testing.T, linked bool, count int) {
 		l.step()
 		a.sweep()
 		time.Sleep(time.Duration(rand.IntN(300)) * time.Millisecond)
-		moments = append(moments, o.now())
+		moments = append(moments, now())
 	}
 	end()
 	clients.Wait()
