@@ -4,10 +4,14 @@
 //	     partition receives rows from has closed that time, and once every cluster that the partition ships to has what the tombstone's origin
 //	     wrote up to it: those that lack the deletion would bring the row back with a seed.
 //
-// What is not known keeps everything: a link that stands still keeps the tombstones that are younger than it.
+// What is not known keeps everything: a link that stands still keeps the tombstones that are younger than it. So does one that was removed, for a
+// week: added again it brings what its source wrote meanwhile, and where that met no tombstone here and one elsewhere, clusters would differ for good.
 package collect
 
 import (
+	"slices"
+	"time"
+
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -28,11 +32,15 @@ type Partition struct {
 	Sources           []Source
 	Stored            []stream.Stored
 	Seeds             []stream.Seeding
+	Now               time.Time // by the wall clock
 }
 
+// absence is how long a cluster whose link was removed is expected back, from the last time that it has closed.
+const absence = 7 * 24 * time.Hour
+
 // Of describes a partition of a table by what its leader holds. An error is about how a link is configured.
-func Of(t *metaapi.Table, index int32, stored []stream.Stored, seeds []stream.Seeding) (*Partition, error) {
-	p := &Partition{Index: index, Partitions: t.PartitionCount, Stored: stored, Seeds: seeds}
+func Of(t *metaapi.Table, index int32, stored []stream.Stored, seeds []stream.Seeding, now time.Time) (*Partition, error) {
+	p := &Partition{Index: index, Partitions: t.PartitionCount, Stored: stored, Seeds: seeds, Now: now}
 	for i := range t.Inbound {
 		in, err := links.ParseInboundConfig(t.Inbound[i].Config)
 		if err != nil {
@@ -50,11 +58,14 @@ func (p *Partition) Incoming() hlc.Timestamp {
 			return 0
 		}
 	}
-	closed := map[stream.PartitionOf]hlc.Timestamp{}
+	low, closed := hlc.MaxTimestamp, map[stream.PartitionOf]hlc.Timestamp{}
 	for _, s := range p.Stored {
 		closed[s.Source] = s.Closed
+		removed := !slices.ContainsFunc(p.Sources, func(k Source) bool { return k.Cluster == s.Source.Cluster })
+		if removed && p.Now.Sub(s.Closed.Time()) < absence {
+			low = min(low, s.Closed)
+		}
 	}
-	low := hlc.MaxTimestamp
 	for _, s := range p.Sources {
 		for _, i := range (position.Shape{Sources: s.Partitions, Targets: p.Partitions}).Held(p.Index) {
 			low = min(low, closed[stream.PartitionOf{Cluster: s.Cluster, Table: s.Table, Partition: i}])

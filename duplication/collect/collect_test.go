@@ -2,6 +2,7 @@ package collect
 
 import (
 	"testing"
+	"time"
 
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/hlc"
@@ -35,6 +36,11 @@ func TestBound(t *testing.T) {
 	replaced, removed := here(50, 60), here(50, 60)
 	replaced.Seeds = []stream.Seeding{{Source: stream.PartitionOf{Cluster: 2, Table: 6, Partition: 1}}}
 	removed.Seeds = []stream.Seeding{{Source: of(3, 1)}}
+	away := func(d time.Duration) *Partition {
+		p := here(50, 60)
+		p.Stored, p.Now = append(p.Stored, stream.Stored{Source: of(3, 1), Closed: 20}), hlc.Timestamp(20).Time().Add(d)
+		return p
+	}
 	alone := &Partition{Index: 0, Partitions: 1}
 	for name, c := range map[string]struct {
 		p       *Partition
@@ -52,6 +58,8 @@ func TestBound(t *testing.T) {
 		"a seed under way":                      {seeding, []Target{there(80, 90, 100)}, 1, 0},
 		"a seed of a table that was made anew":  {replaced, []Target{there(80, 90, 100)}, 1, 50},
 		"a seed whose link was removed":         {removed, []Target{there(80, 90, 100)}, 1, 0},
+		"a source that may come back":           {away(absence - time.Second), []Target{there(80, 90, 100)}, 1, 20},
+		"a source that has stayed away":         {away(absence), []Target{there(80, 90, 100)}, 1, 50},
 		"a link that was removed":               {alone, nil, 1, hlc.MaxTimestamp},
 	} {
 		if got := Bound(c.p, c.targets, c.origin); got != c.want {

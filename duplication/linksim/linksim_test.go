@@ -97,6 +97,13 @@ func TestOneSeed(t *testing.T) {
 	}
 }
 
+// In this run a cluster deletes rows while it neither receives nor publishes, and then gets older writes of them with a seed.
+func TestTombstonesOutlastARemovedLink(t *testing.T) {
+	if r := linksim.Run(linksim.Plan{Seed: 851}); r.Err != nil {
+		t.Error(r.Err)
+	}
+}
+
 // A seed that runs twice does the same.
 func TestSameSeedSameRun(t *testing.T) {
 	a, b := linksim.Run(linksim.Plan{Seed: 3}), linksim.Run(linksim.Plan{Seed: 3})

@@ -123,7 +123,7 @@ func (x *world) collectable(s *site, p *sim.Process, id keys.PartitionID, origin
 	if t < 0 || g < 0 {
 		return 0
 	}
-	here, err := collect.Of(&tables[t], id.Index, groups[g].Positions(), groups[g].Seeds())
+	here, err := collect.Of(&tables[t], id.Index, groups[g].Positions(), groups[g].Seeds(), p.Node().Wall())
 	if err != nil {
 		x.Fail(CheckStream, "%v", err)
 		return 0

@@ -158,7 +158,7 @@ func (c *collector) collectable(id keys.PartitionID, origin uint8) hlc.Timestamp
 	if !asked {
 		return 0
 	}
-	p, err := collect.Of(t, id.Index, g.Positions(), g.Seeds())
+	p, err := collect.Of(t, id.Index, g.Positions(), g.Seeds(), time.Now())
 	if err != nil {
 		return 0 // the link says so itself
 	}
