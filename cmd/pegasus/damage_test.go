@@ -69,7 +69,7 @@ func flipBits(t *testing.T, name string) {
 	}
 }
 
-// metric reads a metric of a node, named with its labels; "" if there is none.
+// metric reads a metric of a node whose name and labels match a regular expression, "" if there is none.
 func metric(ctx context.Context, addr, name string) string {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/metrics", nil)
 	if err != nil {
@@ -84,7 +84,7 @@ func metric(ctx context.Context, addr, name string) string {
 	if err != nil {
 		return err.Error()
 	}
-	m := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(name) + ` (\S+)$`).FindSubmatch(body)
+	m := regexp.MustCompile(`(?m)^` + name + ` (\S+)$`).FindSubmatch(body)
 	if m == nil {
 		return ""
 	}

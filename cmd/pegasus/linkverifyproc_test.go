@@ -123,7 +123,7 @@ func TestLinkVerifyWithProcesses(t *testing.T) {
 	}
 	a.does("apply", "-f", file, "--all")
 	eventually(t, "a comparison in the background", func(ctx context.Context) error {
-		if got := metric(ctx, b.nodes[0].data, `pegasus_link_verify_different_keys{link="one"}`); got != "1" {
+		if got := metric(ctx, b.nodes[0].data, `pegasus_link_verify_different_keys\{link="one"\}`); got != "1" {
 			return fmt.Errorf("%q keys differ", got)
 		}
 		return nil
