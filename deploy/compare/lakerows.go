@@ -19,7 +19,7 @@ the nodes' syncs, on the same disk, wait for all of it at once.
 
 Backups hash with SHA-256 what they store, since it is named by that, and bulk loads what they fetch. On processors without instructions for SHA-256 that is a
 large part of what they cost. A restore decodes every row, writes and syncs it three times, and reads all of them again to compare the new table with the backup, where a
-plain copy writes the files once and syncs nothing. All three replicas share one disk and the processors here, so the figure with one replica stands beside it.`}
+plain copy writes the files once and syncs nothing. All three replicas share one disk and the processors here.`}
 
 // lakeRows are about remote files.
 var lakeRows = []row{

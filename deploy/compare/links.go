@@ -20,7 +20,7 @@ import (
 
 var linkGroup = &group{Title: "Linked clusters", About: `Two clusters of three nodes each, linked through Kafka (one broker). All of them run on the machine named above: the source and the load
 generator have one half of its processors, the target and Kafka the other, so that a datacentre does not compute on those of another. They share the
-disk. Tables have 16 partitions at both
+disk. (When "a target that was away" and "changing sides" were measured, all of them still shared all processors.) Tables have 16 partitions at both
 sides. Load comes at a fixed rate, and latencies count from when an operation was due. Peak is the highest rate of single writes that the source, Kafka and
 the target hold together with the target not falling behind. How long a row takes to arrive is asked for by rows of its own, in each partition: from the
 source's answer until a read at the target finds it.`}
