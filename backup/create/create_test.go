@@ -45,16 +45,28 @@ type fakeCluster struct {
 	silent map[keys.NodeID]bool
 	cuts   int
 	asked  map[keys.PartitionID]keys.NodeID // who stored it last
+	until  map[string]time.Time             // when the lease on each checkpoint directory ends
 	rowsAt uint64                           // that checkpoints tell
 
 	open func(context.Context, string) (blob.Store, error) // for the job
+
+	voters []keys.NodeID
+	// checkpoint writes the files of a partition.
+	checkpoint func(dir string, partition int32)
+	// The board is stepped every tick, for at most timeout.
+	tick, timeout time.Duration
 }
 
 func newFakeCluster(t *testing.T) *fakeCluster {
+	return newFakeClusterWith(t, NodeOptions{Open: openLocal})
+}
+
+func newFakeClusterWith(t *testing.T, opts NodeOptions) *fakeCluster {
 	c := &fakeCluster{
 		t: t, dir: t.TempDir(), nodes: map[keys.NodeID]*Node{}, silent: map[keys.NodeID]bool{}, asked: map[keys.PartitionID]keys.NodeID{},
-		open: openLocal,
+		open: openLocal, until: map[string]time.Time{}, voters: []keys.NodeID{1, 2, 3}, tick: 5 * time.Millisecond, timeout: 2 * time.Minute,
 	}
+	c.checkpoint = func(dir string, partition int32) { backuptest.Checkpoint(t, dir, c.stored[partition]) }
 	for range partitions {
 		c.stored = append(c.stored, map[string]mutation.Value{})
 	}
@@ -65,7 +77,8 @@ func newFakeCluster(t *testing.T) *fakeCluster {
 	var wg sync.WaitGroup
 	t.Cleanup(func() { stop(); wg.Wait() })
 	for id := keys.NodeID(1); id <= 3; id++ {
-		n := NewNode(NodeOptions{Checkpoints: kept{c, id}, Open: openLocal})
+		opts.Checkpoints = kept{c, id}
+		n := NewNode(opts)
 		c.nodes[id] = n
 		wg.Go(func() { _ = n.Run(ctx) })
 	}
@@ -82,7 +95,7 @@ func (c *fakeCluster) Settings(context.Context) (Settings, error) {
 func (c *fakeCluster) Tables([]string) (manifest.Cluster, []Table, error) {
 	t := Table{Table: manifest.Table{ID: 7, Name: "users", PartitionCount: partitions, ReplicaCount: 3, Envs: map[string]string{}}}
 	for range partitions {
-		t.Voters = append(t.Voters, []keys.NodeID{1, 2, 3})
+		t.Voters = append(t.Voters, c.voters)
 	}
 	return backuptest.Owner, []Table{t}, nil
 }
@@ -98,7 +111,11 @@ func (c *fakeCluster) Barrier(_ context.Context, list []keys.PartitionID, b chec
 	for i, p := range list {
 		places[i] = checkpoint.Place{Index: 7, Term: 1, Time: b.Time + 1, Epoch: 1}
 		for id := range c.nodes {
-			backuptest.Checkpoint(c.t, c.checkpointDir(id, p, b.Cut), c.stored[p.Index])
+			dir := c.checkpointDir(id, p, b.Cut)
+			c.checkpoint(dir, p.Index)
+			c.mu.Lock()
+			c.until[dir] = time.Now().Add(b.Keep)
+			c.mu.Unlock()
 		}
 	}
 	return places, nil
@@ -143,11 +160,23 @@ type kept struct {
 
 func (k kept) Checkpoint(p keys.PartitionID, cut string) (Checkpoint, error) {
 	dir := k.c.checkpointDir(k.node, p, cut)
+	k.c.mu.Lock()
+	defer k.c.mu.Unlock()
+	if !time.Now().Before(k.c.until[dir]) {
+		return Checkpoint{}, errors.New("the checkpoint has expired")
+	}
 	_, err := os.Stat(dir)
 	return Checkpoint{Dir: dir, Ready: err == nil, RowsAt: k.c.rowsAt, Index: 7, Term: 1, Epoch: 1}, err
 }
 
-func (k kept) Keep(keys.PartitionID, string, time.Duration) {}
+func (k kept) Keep(p keys.PartitionID, cut string, d time.Duration) {
+	dir := k.c.checkpointDir(k.node, p, cut)
+	k.c.mu.Lock()
+	defer k.c.mu.Unlock()
+	if time.Now().Before(k.c.until[dir]) {
+		k.c.until[dir] = time.Now().Add(d)
+	}
+}
 
 func (k kept) Drop(p keys.PartitionID, cut string) {
 	_ = os.RemoveAll(k.c.checkpointDir(k.node, p, cut))
@@ -171,10 +200,11 @@ func (c *fakeCluster) backup(to string, look func(b *job.Board, j *job.Job)) *jo
 		}
 	})
 	defer r.Wait()
-	for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {
+	defer b.Drop()
+	for began := time.Now(); ; time.Sleep(c.tick) {
 		b.Step(time.Now())
 		j, err := b.Get("b")
-		if err != nil || time.Since(began) > 2*time.Minute {
+		if err != nil || time.Since(began) > c.timeout {
 			c.t.Fatalf("%+v, %v", j, err)
 		}
 		if j.Ended() {

@@ -17,16 +17,20 @@ import (
 )
 
 const (
-	askEvery   = 250 * time.Millisecond
-	askTimeout = 5 * time.Second
-	// readyWithin is how long the nodes may take to make their checkpoints, and to say so.
-	readyWithin = time.Minute
+	// Nodes are polled every askEvery, slowing to askAtLeastEvery while partitions take long.
+	askEvery, askAtLeastEvery = 250 * time.Millisecond, 10 * time.Second
+	askTimeout                = 5 * time.Second
+	// lastCopyPatience multiplies Worker.Patience for a silent node that may have the only checkpoint.
+	lastCopyPatience = 10
 	// perNode is how many partitions a node stores at a time.
 	perNode = 2
 	// triesInARow is how often a node may fail to store a partition before another one tries.
 	triesInARow = 2
 	// stalledAfter is how long nothing may get on before the job fails.
 	stalledAfter = 30 * time.Minute
+	// maxFutile is how many attempts may fail without getting further than earlier ones, once
+	// stalledAfter has passed.
+	maxFutile = 6
 )
 
 // part is one partition on its way into the folder.
@@ -37,10 +41,18 @@ type part struct {
 	bytes  int64                  // of the checkpoint that is stored
 	at     keys.NodeID            // who stores it, 0 = nobody yet
 	done   int64                  // bytes that have found their place
+	work   int64                  // Part.WorkBytes, as last reported
 	stored *Stored
 
 	most   map[keys.NodeID]int64 // done, at its highest: an attempt begins at 0 again
 	failed map[keys.NodeID]int   // attempts
+}
+
+func (p *part) assign(node keys.NodeID) {
+	p.at, p.done, p.bytes = node, 0, 0
+	for _, f := range p.there[node] {
+		p.bytes += f.Bytes
+	}
 }
 
 // drive brings all partitions of a cut into the folder.
@@ -53,13 +65,17 @@ type drive struct {
 
 	heard map[keys.NodeID]time.Time // when a node answered last
 	why   string                    // what went wrong last
-	moved time.Time                 // when something got on last
+	moved time.Time                 // when an attempt last got further than those before it
+
+	worked   time.Time // when a node last did any work, even if it repeated a failed attempt
+	finished time.Time // when the last partition was stored
+	futile   int       // failed attempts since moved
 }
 
 // store returns the partitions of a cut, in order, once all of them are in the folder.
 func (w *Worker) store(ctx context.Context, h *job.Handle, spec *Spec, s *store.Store, state *saved) ([]*part, error) {
 	d := &drive{
-		w: w, h: h, byID: map[keys.PartitionID]*part{}, heard: map[keys.NodeID]time.Time{}, moved: time.Now(),
+		w: w, h: h, byID: map[keys.PartitionID]*part{}, heard: map[keys.NodeID]time.Time{},
 		ask: Question{
 			Job: h.ID(), Cut: state.Cut.ID, To: spec.To, BytesPerSecond: spec.BytesPerSecond, AtSeconds: keys.ExpiryNow(state.Cut.Time.Time()),
 		},
@@ -78,15 +94,37 @@ func (w *Worker) store(ctx context.Context, h *job.Handle, spec *Spec, s *store.
 	if err := d.recheck(ctx, s); err != nil {
 		return nil, err
 	}
-	for d.left() > 0 {
-		if err := d.step(ctx); err != nil {
-			return nil, err
-		}
-		if err := sleep(ctx, askEvery); err != nil {
-			return nil, err
+	left := d.left()
+	err = d.run(ctx, state.voters())
+	if d.left() < left {
+		state.Cuts = 0
+	}
+	return d.parts, err
+}
+
+// run polls the nodes until every partition is stored.
+func (d *drive) run(ctx context.Context, voters map[keys.PartitionID][]keys.NodeID) error {
+	for _, p := range d.parts {
+		if p.last != nil {
+			p.last.usable = false // recheck has run: a later find must not adopt unchecked files
 		}
 	}
-	return d.parts, nil
+	now := time.Now()
+	d.moved, d.worked, d.finished = now, now, now
+	for d.left() > 0 {
+		if err := d.step(ctx); err != nil {
+			return err
+		}
+		if d.unknown() { // a node that was written off hours ago may be back
+			if err := d.find(ctx, voters); err != nil {
+				return err
+			}
+		}
+		if err := sleep(ctx, min(max(time.Since(d.finished)/100, askEvery), askAtLeastEvery)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func sleep(ctx context.Context, d time.Duration) error {
@@ -194,12 +232,17 @@ func unpin(ctx context.Context, s *store.Store, job string) error {
 func (d *drive) find(ctx context.Context, voters map[keys.PartitionID][]keys.NodeID) error {
 	asked := map[keys.NodeID][]keys.PartitionID{}
 	for _, p := range d.parts {
+		if p.stored != nil {
+			continue
+		}
 		for _, node := range voters[p.id] {
 			asked[node] = append(asked[node], p.id)
 		}
 	}
 	d.ask.Step = StepLook
-	for began := time.Now(); len(asked) > 0 && (time.Since(began) < d.w.Patience || d.unknown() && time.Since(began) < readyWithin); {
+	within := lastCopyPatience * d.w.Patience
+	for began := time.Now(); len(asked) > 0 && (time.Since(began) < d.w.Patience || d.unknown() && time.Since(began) < within); {
+		within = lastCopyPatience * d.w.Patience
 		var mu sync.Mutex
 		wait := map[keys.NodeID][]keys.PartitionID{}
 		d.w.askAll(ctx, asked, d.ask, func(node keys.NodeID, list []keys.PartitionID, a *Answer, err error) {
@@ -217,10 +260,12 @@ func (d *drive) find(ctx context.Context, voters map[keys.PartitionID][]keys.Nod
 					p := d.byID[id]
 					p.there[node] = found.Files
 					if same, ok := p.last.still(found, d.ask.AtSeconds); ok {
-						p.stored = same
+						p.stored, p.at = same, 0
+					} else if found.Started && p.stored == nil && p.at == 0 {
+						p.assign(node)
 					}
-				case !found.Gone:
-					wait[node] = append(wait[node], id)
+				case !found.Gone: // the node is still writing the checkpoint
+					wait[node], within = append(wait[node], id), stalledAfter
 				}
 			}
 		})
@@ -257,7 +302,7 @@ func (d *drive) recheck(ctx context.Context, s *store.Store) error {
 
 // unknown says whether a partition has no checkpoint yet.
 func (d *drive) unknown() bool {
-	return slices.ContainsFunc(d.parts, func(p *part) bool { return len(p.there) == 0 })
+	return slices.ContainsFunc(d.parts, func(p *part) bool { return p.stored == nil && len(p.there) == 0 })
 }
 
 func (d *drive) left() (n int) {
@@ -303,10 +348,7 @@ func choose(parts []*part) error {
 				best, most = node, shared
 			}
 		}
-		p.at, p.done, p.bytes = best, 0, 0
-		for _, f := range p.there[best] {
-			p.bytes += f.Bytes
-		}
+		p.assign(best)
 		load[best] += p.bytes + 1
 	}
 	return nil
@@ -326,6 +368,7 @@ func (d *drive) step(ctx context.Context) error {
 	d.ask.Step = StepStore
 	var mu sync.Mutex
 	var failed error
+	futile := d.futile
 	d.w.askAll(ctx, asked, d.ask, func(node keys.NodeID, list []keys.PartitionID, a *Answer, err error) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -341,18 +384,27 @@ func (d *drive) step(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if failed == nil && time.Since(d.moved) > stalledAfter {
+	if failed == nil && d.stalled(d.futile > futile) {
 		failed = fmt.Errorf("nothing was stored for %s: %s", stalledAfter, d.why)
 	}
 	d.tell()
 	return failed
 }
 
+// stalled reports whether the nodes do nothing, or only repeat work that keeps failing.
+func (d *drive) stalled(justFailed bool) bool {
+	return time.Since(d.moved) > stalledAfter && (time.Since(d.worked) > stalledAfter || justFailed && d.futile >= maxFutile)
+}
+
 // take takes in what a node says of a partition.
 func (d *drive) take(p *part, node keys.NodeID, a *Part) error {
-	if a.Error != "" {
-		d.why = fmt.Sprintf("partition %s on node %d: %s", p.id, node, a.Error)
+	if trouble := cmp.Or(a.Error, a.Retrying); trouble != "" {
+		d.why = fmt.Sprintf("partition %s on node %d: %s", p.id, node, trouble)
 	}
+	if a.WorkBytes > p.work {
+		d.worked = time.Now()
+	}
+	p.work = a.WorkBytes
 	switch {
 	case a.Beyond:
 		return errors.New(d.why)
@@ -361,12 +413,14 @@ func (d *drive) take(p *part, node keys.NodeID, a *Part) error {
 		p.at = 0
 	case a.Stored != nil:
 		p.stored, p.done, d.moved = a.Stored, p.bytes, time.Now()
+		d.finished, d.futile = d.moved, 0
 	default:
 		if p.done = a.Bytes; p.done > p.most[node] {
-			p.most[node], d.moved = p.done, time.Now()
+			p.most[node], d.moved, d.futile = p.done, time.Now(), 0
 		}
 		if a.Error != "" {
 			p.failed[node]++
+			d.futile++
 			if p.failed[node]%triesInARow == 0 { // its checkpoint may have rotted
 				p.at = 0
 			}

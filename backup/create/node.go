@@ -41,6 +41,8 @@ type Question struct {
 	To             string             `json:"to,omitempty"`
 	BytesPerSecond int64              `json:"bytes_per_second,omitempty"`
 	AtSeconds      uint32             `json:"at_seconds,omitempty"` // of the digests
+	// RenewOnly makes StepLook renew the leases without describing the checkpoints.
+	RenewOnly bool `json:"renew_only,omitempty"`
 }
 
 // Answer has one element for each partition that was asked for, in order.
@@ -63,6 +65,13 @@ type Part struct {
 	Error  string  `json:"error,omitempty"`  // of the last attempt to store it
 	Beyond bool    `json:"beyond,omitempty"` // of trying again: it takes an operator
 	Stored *Stored `json:"stored,omitempty"` // it is done
+	// Started, in an answer to StepLook, means that this node is storing the partition or has stored it.
+	Started bool `json:"started,omitempty"`
+	// WorkBytes counts what the current attempt has sent or digested. Unlike Bytes, it also grows
+	// within a file and after the last file.
+	WorkBytes int64 `json:"work_bytes,omitempty"`
+	// Retrying is the storage error that the current attempt is retrying.
+	Retrying string `json:"retrying,omitempty"`
 }
 
 // File of a checkpoint.
@@ -109,8 +118,6 @@ type NodeOptions struct {
 }
 
 const (
-	// keepFor is for how long a checkpoint is kept from the last time that a job has asked for it.
-	keepFor = 10 * time.Minute
 	// forgottenAfter ends what no job has asked for: its coordinator is gone, and will begin again if it lives.
 	forgottenAfter = time.Minute
 	// burstsPerSecond is how finely a bounded rate is spread.
@@ -142,6 +149,15 @@ type task struct {
 	asked  time.Time // last
 	part   Part
 	ended  bool
+}
+
+// forgotten reports whether the job has stopped asking for the task. A result lasts as long as its
+// checkpoint, so that a new coordinator does not repeat hours of work.
+func (t *task) forgotten() bool {
+	if t.part.Stored != nil {
+		return time.Since(t.asked) > keepFor
+	}
+	return time.Since(t.asked) > forgottenAfter
 }
 
 // folder is where the partitions of a job go.
@@ -182,7 +198,7 @@ func (n *Node) Run(ctx context.Context) error {
 				n.give(func(taskID, *task) bool { return true })
 				return nil
 			case <-time.After(time.Second):
-				n.give(func(_ taskID, t *task) bool { return time.Since(t.asked) > forgottenAfter })
+				n.give(func(_ taskID, t *task) bool { return t.forgotten() })
 				n.closeFolders()
 			}
 		}
@@ -237,7 +253,10 @@ func (n *Node) Serve(_ context.Context, q *Question) (*Answer, error) {
 	for i, p := range q.Partitions {
 		switch q.Step {
 		case StepLook:
-			a.Parts[i] = n.look(p, q.Cut)
+			if !q.RenewOnly {
+				a.Parts[i] = n.look(p, q.Cut)
+			}
+			a.Parts[i].Started = n.renew(taskID{q.Job, q.Cut, p})
 		case StepStore:
 			a.Parts[i] = n.store(p, q)
 		case StepEnd:
@@ -276,12 +295,24 @@ func (n *Node) running() bool {
 	return n.start != nil
 }
 
+// renew extends the lease on a checkpoint and on the result of storing it. It reports whether this
+// node has started to store it.
+func (n *Node) renew(id taskID) (started bool) {
+	n.opts.Checkpoints.Keep(id.partition, id.cut, keepFor)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	t := n.tasks[id]
+	if t != nil && t.part.Stored != nil {
+		t.asked = time.Now()
+	}
+	return t != nil
+}
+
 func (n *Node) look(p keys.PartitionID, cut string) Part {
 	c, err := n.opts.Checkpoints.Checkpoint(p, cut)
 	if err != nil {
 		return Part{Gone: true, Error: err.Error()}
 	}
-	n.opts.Checkpoints.Keep(p, cut, keepFor)
 	part := Part{Ready: c.Ready, Epoch: c.Epoch, Index: c.Index, Term: c.Term, HLC: c.HLC, RowsAt: c.RowsAt}
 	if !c.Ready {
 		return part
@@ -329,11 +360,7 @@ func (n *Node) store(p keys.PartitionID, q *Question) Part {
 	n.tasks[id] = t
 	n.start(func() {
 		defer cancel()
-		stored, err := n.storeCheckpoint(ctx, to, c, q, p, func(bytes int64) {
-			n.mu.Lock()
-			t.part.Bytes += bytes
-			n.mu.Unlock()
-		})
+		stored, err := n.storeCheckpoint(ctx, to, c, q, p, reporter{&n.mu, &t.part})
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		t.ended, t.part.Stored = true, stored
@@ -342,6 +369,32 @@ func (n *Node) store(p keys.PartitionID, q *Question) Part {
 		}
 	})
 	return t.part
+}
+
+// reporter updates the status of a running task.
+type reporter struct {
+	mu   *sync.Mutex // guards part
+	part *Part
+}
+
+func (r reporter) placed(bytes int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.part.Bytes += bytes
+}
+
+func (r reporter) worked(bytes int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.part.WorkBytes += bytes
+}
+
+func (r reporter) retrying(err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.part.Retrying = ""; err != nil {
+		r.part.Retrying = err.Error()
+	}
 }
 
 // beyond says whether it is no use to try again.
@@ -354,7 +407,8 @@ func beyond(err error) bool {
 	return false
 }
 
-func (n *Node) storeCheckpoint(ctx context.Context, to *folder, c Checkpoint, q *Question, p keys.PartitionID, progress func(int64)) (*Stored, error) {
+func (n *Node) storeCheckpoint(ctx context.Context, to *folder, c Checkpoint, q *Question, p keys.PartitionID, report reporter) (*Stored, error) {
+	ctx = blob.OnRetry(ctx, report.retrying)
 	w, err := n.writer(ctx, to, q)
 	if err != nil {
 		return nil, err
@@ -368,11 +422,13 @@ func (n *Node) storeCheckpoint(ctx context.Context, to *folder, c Checkpoint, q 
 	}}
 	g, ctx := errgroup.WithContext(ctx) // the rows are read while files wait for the network
 	g.Go(func() (err error) {
-		out.Partition.Files, out.Uploaded, err = w.Upload(ctx, c.Dir, store.UploadOptions{Hashes: &n.hashes, Share: share, AtOnce: atOnce, Progress: progress})
+		out.Partition.Files, out.Uploaded, err = w.Upload(ctx, c.Dir, store.UploadOptions{
+			Hashes: &n.hashes, Share: share, AtOnce: atOnce, Progress: report.placed, Sending: report.worked,
+		})
 		return err
 	})
 	g.Go(func() (err error) {
-		out.Partition.Digest, err = digestOf(ctx, c.Dir, q.AtSeconds, share)
+		out.Partition.Digest, err = digestOf(ctx, c.Dir, q.AtSeconds, share, report.worked)
 		return err
 	})
 	if err := g.Wait(); err != nil {
@@ -389,13 +445,13 @@ func (n *Node) share(q *Question) *pace.Share {
 	return n.opts.Background
 }
 
-func digestOf(ctx context.Context, dir string, atSeconds uint32, share *pace.Share) (manifest.Digest, error) {
+func digestOf(ctx context.Context, dir string, atSeconds uint32, share *pace.Share, progress func(int64)) (manifest.Digest, error) {
 	r, err := rows.Open(dir)
 	if err != nil {
 		return manifest.Digest{}, err
 	}
 	defer r.Close()
-	return r.PacedDigest(ctx, atSeconds, share)
+	return r.DigestWithProgress(ctx, atSeconds, share, progress)
 }
 
 // writer opens the folder of a job, once for all of its partitions.

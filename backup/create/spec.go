@@ -68,7 +68,7 @@ type saved struct {
 	Owner  manifest.Cluster `json:"owner"`
 	Tables []Table          `json:"tables"`
 	Cut    *checkpoint.Cut  `json:"cut"`
-	Cuts   int              `json:"cuts"` // made so far
+	Cuts   int              `json:"cuts"` // made since a partition was last stored
 }
 
 // BackupOf is the backup that a job of kind Kind makes, "" before its cut was made.
@@ -96,6 +96,17 @@ func (s *saved) voters() map[keys.PartitionID][]keys.NodeID {
 	for i := range s.Tables {
 		for p, nodes := range s.Tables[i].Voters {
 			all[keys.PartitionID{Table: s.Tables[i].ID, Index: int32(p)}] = nodes
+		}
+	}
+	return all
+}
+
+// byNode lists the partitions of which each node may have a checkpoint.
+func (s *saved) byNode() map[keys.NodeID][]keys.PartitionID {
+	all := map[keys.NodeID][]keys.PartitionID{}
+	for p, nodes := range s.voters() {
+		for _, node := range nodes {
+			all[node] = append(all[node], p)
 		}
 	}
 	return all

@@ -47,7 +47,7 @@ const (
 	cutWithin   = stalledAfter + 10*time.Minute
 	// awayFor is more than a store of remote files tries before it gives a call up.
 	awayFor = 10 * time.Minute
-	// maxCuts bounds how often a backup begins anew because checkpoints were lost.
+	// maxCuts bounds how many cuts in a row may lose their checkpoints before any partition is stored.
 	maxCuts = 5
 )
 
@@ -77,10 +77,14 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 			return err
 		}
 	}
+	var held leases
+	held.hold(ctx, w, h.ID(), state)
+	defer held.stop()
+	ctx = blob.OnRetry(ctx, h.Retrying)
 	away := time.Time{} // since when the remote files have been unavailable
 	for {
 		began := time.Now()
-		err := w.attempt(ctx, h, &spec, state)
+		err := w.attempt(ctx, h, &spec, state, &held)
 		switch {
 		case errors.Is(err, errLost) && state.Cuts < maxCuts:
 			w.Logger.Info("a backup begins anew with another cut", "job", h.ID(), "error", err)
@@ -93,6 +97,7 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 			if time.Since(away) > stalledAfter {
 				return err
 			}
+			h.Retrying(nil)
 			h.Progress(0, 0, "bytes", "waiting for the remote files: "+err.Error())
 			if stop := sleep(ctx, w.Patience); stop != nil {
 				return stop
@@ -104,7 +109,7 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 }
 
 // attempt makes a cut, or goes on with the one that there is.
-func (w *Worker) attempt(ctx context.Context, h *job.Handle, spec *Spec, state *saved) error {
+func (w *Worker) attempt(ctx context.Context, h *job.Handle, spec *Spec, state *saved, held *leases) error {
 	files, err := w.Open(ctx, spec.To)
 	if err != nil {
 		return err
@@ -114,6 +119,7 @@ func (w *Worker) attempt(ctx context.Context, h *job.Handle, spec *Spec, state *
 		if err := w.cut(ctx, h, spec, files, state); err != nil {
 			return err
 		}
+		held.hold(ctx, w, h.ID(), state)
 	}
 	s, err := store.Create(ctx, files, state.Owner)
 	if err != nil {
@@ -222,13 +228,7 @@ func (w *Worker) end(ctx context.Context, id string, state *saved) {
 	if state.Cut == nil {
 		return
 	}
-	byNode := map[keys.NodeID][]keys.PartitionID{}
-	for p, nodes := range state.voters() {
-		for _, node := range nodes {
-			byNode[node] = append(byNode[node], p)
-		}
-	}
-	w.askAll(ctx, byNode, Question{Step: StepEnd, Job: id, Cut: state.Cut.ID}, func(node keys.NodeID, _ []keys.PartitionID, _ *Answer, err error) {
+	w.askAll(ctx, state.byNode(), Question{Step: StepEnd, Job: id, Cut: state.Cut.ID}, func(node keys.NodeID, _ []keys.PartitionID, _ *Answer, err error) {
 		if err != nil {
 			w.Logger.Info("a node keeps the checkpoints of a backup for some more minutes", "node", node, "error", err)
 		}

@@ -98,15 +98,27 @@ func (p *Partition) Digest(ctx context.Context, atSeconds uint32) (manifest.Dige
 
 // PacedDigest is Digest with a share of the processors, nil for no bound.
 func (p *Partition) PacedDigest(ctx context.Context, atSeconds uint32, share *pace.Share) (manifest.Digest, error) {
+	return p.DigestWithProgress(ctx, atSeconds, share, func(int64) {})
+}
+
+// DigestWithProgress is PacedDigest, and periodically reports how many more bytes it has read.
+// Tombstones and expired rows count as progress, although the digest excludes them.
+func (p *Partition) DigestWithProgress(ctx context.Context, atSeconds uint32, share *pace.Share, progress func(bytes int64)) (manifest.Digest, error) {
 	sums := digest.NewHasher(digest.Options{AtSeconds: atSeconds})
 	next, began := uint32(0), time.Now()
-	for row, err := range p.Rows(ctx, Range{AtSeconds: atSeconds}) {
-		if err == nil && sums.Digest().Rows%restEvery == 0 {
+	var seen, unreported int64
+	for row, err := range p.Rows(ctx, Range{Stored: true}) {
+		unreported += int64(len(row.Key) + len(row.Value.Data))
+		if err == nil && seen%restEvery == 0 {
+			progress(unreported)
 			err = share.RestWork(ctx, time.Since(began))
-			began = time.Now()
+			began, unreported = time.Now(), 0
 		}
 		if err != nil {
 			return manifest.Digest{}, err
+		}
+		if seen++; !row.Value.Live(atSeconds) {
+			continue
 		}
 		if _, err := sums.AddRow(row.Key, row.Value); err != nil {
 			return manifest.Digest{}, err

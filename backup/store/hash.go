@@ -147,13 +147,17 @@ func CheckContent(f *manifest.File, from io.Reader) error {
 // checked yields a file, and an error instead of its end if it is not the content that was expected.
 type checked struct {
 	io.ReadCloser
-	proof proof
-	name  string
+	proof    proof
+	name     string
+	progress func(bytes int64) // may be nil
 }
 
 func (r *checked) Read(p []byte) (int, error) {
 	n, err := r.ReadCloser.Read(p)
 	_, _ = r.proof.Write(p[:n])
+	if r.progress != nil {
+		r.progress(int64(n))
+	}
 	if err == io.EOF {
 		if err := r.proof.result(); err != nil {
 			return n, fmt.Errorf("%s: %w", r.name, err)

@@ -143,6 +143,10 @@ func (s *Store) Commit(ctx context.Context, pin string, m *manifest.Manifest) er
 	if err != nil {
 		return fmt.Errorf("manifest of backup %s: %w", m.ID, err)
 	}
+	if len(data) > manifest.MaxBytes {
+		return fmt.Errorf("manifest of backup %s has %d bytes, and readers accept %d: back up fewer tables at a time",
+			m.ID, len(data), manifest.MaxBytes)
+	}
 	ctx, cancel, err := s.under(ctx, pin)
 	if err != nil {
 		return err

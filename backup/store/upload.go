@@ -49,6 +49,9 @@ type UploadOptions struct {
 	Share *pace.Share
 	// Progress is told of bytes that have found their place, stored or there already. It is called by several goroutines.
 	Progress func(bytes int64)
+	// Sending is told of bytes as Upload hands them to the storage, repeated attempts included. It is
+	// called by several goroutines.
+	Sending func(bytes int64)
 }
 
 // Uploaded says what an upload came to.
@@ -162,7 +165,7 @@ func (w *Writer) file(ctx context.Context, from string, opts UploadOptions) (man
 		if err != nil {
 			return nil, err
 		}
-		return &checked{ReadCloser: content, proof: quick(&f), name: from}, nil
+		return &checked{ReadCloser: content, proof: quick(&f), name: from, progress: opts.Sending}, nil
 	})
 	return f, err
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 )
@@ -36,6 +37,7 @@ type Handle struct {
 	seq      int64
 	change   *change   // not durable yet
 	progress *progress // newest that was told
+	retrying error     // see Retrying
 }
 
 type change struct {
@@ -107,6 +109,16 @@ func (h *Handle) Progress(completed, total int64, unit, why string) {
 	h.progress = &progress{completed: completed, total: total, unit: unit, why: why}
 }
 
+// Retrying shows, next to the job's progress, an error that the worker is retrying. nil clears it.
+func (h *Handle) Retrying(err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.retrying = err
+}
+
+// retryingNote separates Job.Why from the error given to Retrying.
+const retryingNote = "; retrying after: "
+
 // fold brings what was told into the job; all of it when last.
 func (h *Handle) fold(j *Job, last bool) {
 	h.mu.Lock()
@@ -130,6 +142,10 @@ func (h *Handle) fold(j *Job, last bool) {
 		j.Progress(p.completed, p.total, p.unit, p.why)
 		j.ProgressUnix = j.now.Unix()
 		h.progress = nil
+	}
+	j.Why, _, _ = strings.Cut(j.Why, retryingNote)
+	if h.retrying != nil && !last {
+		j.Why += retryingNote + h.retrying.Error()
 	}
 }
 
