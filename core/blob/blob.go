@@ -16,6 +16,9 @@ var (
 	ErrUnavailable = errors.New("remote files are unavailable")
 	// ErrFull: a quota or the space is used up. It takes an operator.
 	ErrFull = errors.New("no space is left, or a quota is reached")
+	// ErrReadOnly: the storage serves reads and refuses all writes. The error also wraps fs.ErrPermission
+	// if that is permanent (a snapshot, a read-only mount), or ErrUnavailable if it may pass (safe mode).
+	ErrReadOnly = errors.New("the storage is read-only")
 	// ErrCorrupt: the storage gave bytes that are not what was written, on every copy it has.
 	ErrCorrupt = errors.New("the stored bytes are damaged")
 )
@@ -47,6 +50,13 @@ type Store interface {
 
 	// Close ends what the store does in the background and releases its connections. Every later call gets fs.ErrClosed.
 	Close() error
+}
+
+// Renamer is a Store that can rename a file without needing space or quota.
+type Renamer interface {
+	// Rename atomically gives a file another name in the same folder. The error is fs.ErrNotExist if
+	// from is missing and fs.ErrExist if to is taken, though a file created during the call may be replaced.
+	Rename(ctx context.Context, from, to string) error
 }
 
 // Info tells of one file.

@@ -14,5 +14,6 @@
 //	     the next user of the folder removes those that a dead process has left.
 //
 // The Store errs with fs.ErrExist, fs.ErrNotExist, fs.ErrPermission, fs.ErrInvalid (a name or a range that cannot be), fs.ErrClosed,
-// errors.ErrUnsupported (what the folder is cannot be used at all), ErrFull, ErrCorrupt and ErrUnavailable: use errors.Is.
+// errors.ErrUnsupported (what the folder is cannot be used at all), ErrFull, ErrReadOnly, ErrCorrupt and
+// ErrUnavailable: use errors.Is.
 package blob

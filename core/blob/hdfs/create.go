@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"strings"
 	"sync"
 	"time"
 
@@ -32,6 +33,9 @@ func (s *Store) Create(ctx context.Context, name string, content blob.Content) (
 	}
 	defer done()
 	info, err := s.create(ctx, name, content)
+	if errors.Is(err, blob.ErrFull) { // abandoned temporary files count against the quota
+		s.stale.Do(func() { s.active.Go(func() { s.removeStale(time.Now()) }) })
+	}
 	if err != nil {
 		return blob.Info{}, s.failed("create", name, err)
 	}
@@ -41,6 +45,9 @@ func (s *Store) Create(ctx context.Context, name string, content blob.Content) (
 }
 
 func (s *Store) create(ctx context.Context, name string, content blob.Content) (info blob.Info, err error) {
+	if strings.Contains(s.opts.root, "/.snapshot/") { // HDFS refuses these with several different exceptions
+		return blob.Info{}, errSnapshot
+	}
 	// Spares the writing; the rename decides.
 	err = s.do(ctx, "create", name, func(c *client) error {
 		_, err := c.Stat(s.path(name))

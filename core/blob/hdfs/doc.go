@@ -7,6 +7,7 @@
 //	return nil for a file that was cut                         from the start under a new temporary name; an error is final for it
 //	Close may return "replicating" on a healthy cluster        it is repeated while it says so, for one deadline, if nothing failed
 //	a wrong length or content is possible after all that       length and checksum are asked of the DataNodes before the rename
+//	DataNodes acknowledge a block before it is on disk         the last packet of each block asks them to sync (sync.go)
 //	Client.Rename replaces what is there                       the NameNode's own rename is called, which refuses (rpc.go)
 //	the reply to a rename may be lost                          the file's id tells whether it was ours that arrived
 //	calls to the NameNode and to DataNodes have no deadline    each read and write of a connection has one (conn.go)

@@ -18,10 +18,13 @@ func (e permanentError) Unwrap() error { return e.error }
 
 func permanent(err error) error { return permanentError{err} }
 
+var errSnapshot = fmt.Errorf("%w: %w: it is an HDFS snapshot", fs.ErrPermission, blob.ErrReadOnly)
+
 // meanings are the exceptions of servers that another attempt would not change. All others are worth one.
 var meanings = map[string]error{
 	"AccessControlException":                fs.ErrPermission,
 	"AuthorizationException":                fs.ErrPermission,
+	"SnapshotAccessControlException":        errSnapshot,
 	"FileAlreadyExistsException":            fs.ErrExist,
 	"ParentNotDirectoryException":           fs.ErrExist,
 	"FileNotFoundException":                 fs.ErrNotExist,
@@ -55,6 +58,9 @@ func translate(err error) (_ error, again bool) {
 		text, _, _ := strings.Cut(remote.Message(), "\n") // a Java stack follows
 		class := remote.Exception()[strings.LastIndexAny(remote.Exception(), ".$")+1:]
 		err = fmt.Errorf("%s: %s", class, text)
+		if strings.Contains(text, "in safe mode") { // an HA NameNode wraps it in a RetriableException
+			return fmt.Errorf("%w: HDFS is in safe mode (see hdfs dfsadmin -safemode get)", blob.ErrReadOnly), true
+		}
 		meaning := meanings[class]
 		for part, m := range texts {
 			if strings.Contains(text, part) {

@@ -239,7 +239,7 @@ func (s *Store) connect() (_ *client, err error) {
 			c.logout()
 		}
 	}()
-	options.NamenodeDialFunc, options.DatanodeDialFunc = s.dialer(&c.broken), s.dialer(nil)
+	options.NamenodeDialFunc, options.DatanodeDialFunc = s.dialer(&c.broken), s.dialDataNode
 	if c.Client, err = hdfs.NewClient(options); err != nil {
 		return nil, err
 	}
@@ -266,11 +266,17 @@ func (s *Store) connect() (_ *client, err error) {
 
 // retry repeats an attempt until it succeeds, fails for good, or HDFS has not come round for a while.
 func (s *Store) retry(ctx context.Context, op, name string, attempt func() error) error {
-	start := time.Now()
+	var start time.Time // of the first failure: the attempt before it may have made progress for hours
 	for n, wait := 1, firstWait; ; n, wait = n+1, min(2*wait, maxWait) {
 		err := attempt()
 		if err == nil {
+			if n > 1 {
+				blob.ReportRetry(ctx, nil)
+			}
 			return nil
+		}
+		if n == 1 {
+			start = time.Now()
 		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -278,6 +284,9 @@ func (s *Store) retry(ctx context.Context, op, name string, attempt func() error
 		err, again := translate(err)
 		switch {
 		case !again:
+			if n > 1 { // HDFS answers again
+				blob.ReportRetry(ctx, nil)
+			}
 			return s.opts.denied(err)
 		case errors.Is(err, blob.ErrCorrupt):
 			if n >= corruptAttempts {
@@ -286,6 +295,7 @@ func (s *Store) retry(ctx context.Context, op, name string, attempt func() error
 		case n >= minAttempts && time.Since(start) > s.opts.RetryFor:
 			return fmt.Errorf("%w: tried %d times in %v: %w", blob.ErrUnavailable, n, time.Since(start).Round(time.Second), err)
 		}
+		blob.ReportRetry(ctx, s.failed(op, name, err))
 		s.opts.Logger.Warn("a call to HDFS is repeated", "op", op, "file", s.opts.shown+"/"+name, "attempt", n, "err", err)
 		select {
 		case <-ctx.Done():
@@ -461,6 +471,34 @@ func (s *Store) Remove(ctx context.Context, name string) error {
 		return s.failed("remove", name, err)
 	}
 	s.prune(ctx, path.Dir(name))
+	return nil
+}
+
+// Rename implements blob.Renamer.
+func (s *Store) Rename(ctx context.Context, from, to string) error {
+	ctx, done, err := s.begin(ctx, errors.Join(blob.CheckName(from), blob.CheckName(to)))
+	if err != nil {
+		return s.failed("rename", from, err)
+	}
+	defer done()
+	var id uint64 // tells whether an attempt whose reply was lost has succeeded
+	err = s.do(ctx, "rename", from, func(c *client) error {
+		if id == 0 {
+			file, err := s.file(c, from)
+			if err != nil {
+				return err
+			}
+			id = statusOf(file.Stat()).GetFileId()
+		}
+		again, err := s.rename(c, s.path(from), to, id)
+		if again || errors.Is(err, errGone) {
+			return fs.ErrNotExist
+		}
+		return err
+	})
+	if err != nil {
+		return s.failed("rename", from, err)
+	}
 	return nil
 }
 

@@ -90,6 +90,8 @@ func (s *Store) failed(op, name string, err error) error {
 		err = fs.ErrNotExist
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		err = fmt.Errorf("%w: %w", blob.ErrFull, err)
+	case errors.Is(err, syscall.EROFS):
+		err = fmt.Errorf("%w: %w", fs.ErrPermission, blob.ErrReadOnly)
 	case errors.Is(err, syscall.EXDEV), errors.Is(err, syscall.EPERM) && op == "create":
 		err = fmt.Errorf("%w: %w: the folder must lie on one file system, which supports hard links", errors.ErrUnsupported, err)
 	}
@@ -389,6 +391,24 @@ func (s *Store) Remove(ctx context.Context, name string) error {
 		if os.Remove(s.path(folder)) != nil {
 			break
 		}
+	}
+	return nil
+}
+
+// Rename implements blob.Renamer.
+func (s *Store) Rename(ctx context.Context, from, to string) error {
+	err := s.begin(ctx, errors.Join(blob.CheckName(from), blob.CheckName(to)))
+	if err == nil && exists(s.path(to)) {
+		err = fs.ErrExist
+	}
+	if err == nil {
+		err = os.Rename(s.path(from), s.path(to))
+	}
+	if err == nil {
+		err = syncDir(filepath.Dir(s.path(to)))
+	}
+	if err != nil {
+		return s.failed("rename", from, err)
 	}
 	return nil
 }

@@ -3,11 +3,9 @@ package services
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"encoding/xml"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
 	"os"
@@ -41,8 +39,9 @@ type HDFS struct {
 	// DataAddresses are where each DataNode takes and gives blocks, host:port.
 	DataAddresses []string
 
-	web string // the NameNode's HTTP address
-	jvm []string
+	web      string   // the NameNode's HTTP address
+	dataWebs []string // those of the DataNodes
+	jvm      []string
 }
 
 // StartHDFS starts an HDFS and waits until it takes files (Ready). On failure nothing is left running. The caller calls Close.
@@ -65,6 +64,11 @@ func StartHDFS(ctx context.Context, opts HDFSOptions) (_ *HDFS, err error) {
 	if opts.KDC != nil {
 		jvm = slices.Insert(jvm, 1, "-Djava.security.krb5.conf="+opts.KDC.Config)
 	}
+	metrics := filepath.Join(opts.Dir, "metrics")
+	if err := writeMetricsPeriod(metrics); err != nil {
+		return nil, err
+	}
+	jvm[len(jvm)-1] += ":" + metrics // the class path
 	h, err := newHDFS(opts, jvm)
 	if err != nil {
 		return nil, err
@@ -161,6 +165,7 @@ func newHDFS(opts HDFSOptions, jvm []string) (*HDFS, error) {
 		if err := writeConfiguration(file, settings); err != nil {
 			return nil, err
 		}
+		h.dataWebs = append(h.dataWebs, settings["dfs.datanode.http.address"])
 		h.DataDirs = append(h.DataDirs, data)
 		h.DataAddresses = append(h.DataAddresses, settings["dfs.datanode.address"])
 		h.DataNodes = append(h.DataNodes, &Daemon{
@@ -284,30 +289,11 @@ var asker = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 func (h *HDFS) state(ctx context.Context) (state string, live int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	ask, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+h.web+"/jmx?qry=Hadoop:service=NameNode,name=FSNamesystemState", nil)
-	if err != nil {
-		return "", 0, err
-	}
-	answer, err := asker.Do(ask)
-	if err != nil {
-		return "", 0, err
-	}
-	defer answer.Body.Close()
-	data, err := io.ReadAll(answer.Body)
-	if err != nil {
-		return "", 0, err
-	}
-	var beans struct {
-		Beans []struct {
-			FSState          string
-			NumLiveDataNodes int
-		} `json:"beans"`
-	}
-	// An early answer has no such bean.
-	if err := json.Unmarshal(data, &beans); err != nil || len(beans.Beans) == 0 {
-		return "", 0, fmt.Errorf("the NameNode does not show its state yet: %.200s", data)
-	}
-	return beans.Beans[0].FSState, beans.Beans[0].NumLiveDataNodes, nil
+	bean, err := readBean[struct {
+		FSState          string
+		NumLiveDataNodes int
+	}](ctx, h.web, "service=NameNode,name=FSNamesystemState")
+	return bean.FSState, bean.NumLiveDataNodes, err
 }
 
 // Java runs a tool of Hadoop, such as org.apache.hadoop.hdfs.tools.DFSAdmin, and returns what it printed.
