@@ -95,6 +95,9 @@ func (a *Archive) keepLoads(ctx context.Context, t *table, seg *segment) error {
 		for i := range g.loads {
 			if l := &g.loads[i]; len(l.Files) > 0 {
 				if err := a.keepLoad(ctx, t, l, &seg.stored); err != nil {
+					if errors.Is(err, blob.ErrFull) { // the pin would keep gc from making room
+						err = errors.Join(err, a.unpin(ctx, t.store, l))
+					}
 					return fmt.Errorf("keep the files of load %s in partition %d: %w", l.ID, l.partition, err)
 				}
 			}

@@ -104,12 +104,16 @@ func (r *run) tableDigest(ctx context.Context, partitions int32, of digest.Optio
 
 // askDigest asks until there is an answer, or ctx ends.
 func (r *run) askDigest(ctx context.Context, q *Question) (digest.Digest, []byte, error) {
-	for {
+	for failed := false; ; failed = true {
 		a, err := r.w.Cluster.Digest(ctx, q)
 		if err == nil {
+			if failed {
+				r.h.Retrying(nil)
+			}
 			sum, err := digest.ParseSum(a.Sum)
 			return digest.Digest{Sum: sum, Rows: a.Rows, Bytes: a.Bytes}, a.Next, err
 		}
+		r.h.Retrying(fmt.Errorf("digest of partition %s: %w", q.Partition, err))
 		select {
 		case <-ctx.Done():
 			return digest.Digest{}, nil, fmt.Errorf("%w; digest of partition %s: %w", context.Cause(ctx), q.Partition, err)

@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
@@ -31,10 +30,11 @@ type Open func(ctx context.Context, url string) (blob.Store, error)
 
 // Make returns the load.Maker of restores. key is that of encrypted backups, nil for none.
 func Make(open Open, key *store.Key, logger *slog.Logger) load.Maker {
-	var shared indexes
+	var cache metadataCache
 	return func(ctx context.Context, s load.Stage, o load.Order, progress func(completed, total int64)) (load.Files, error) {
-		m := &maker{stage: s, order: &o, tell: progress, logger: logger, indexes: shared.enter(o.Load)}
-		defer shared.leave(o.Load)
+		shared, release := cache.acquire(&o)
+		defer release()
+		m := &maker{stage: s, order: &o, tell: progress, logger: logger, shared: shared}
 		files, err := m.makeFiles(ctx, open, key)
 		if hopeless(err) {
 			err = fmt.Errorf("%w: %w", load.ErrRefused, err)
@@ -54,35 +54,6 @@ func hopeless(err error) bool {
 	return errors.As(err, &gap)
 }
 
-// indexes are those of log archives, by the restores that need them here, for as long as a partition of theirs is being made.
-type indexes struct {
-	mu     sync.Mutex // guards what follows
-	of     map[string]*archive.Indexes
-	makers map[string]int
-}
-
-func (x *indexes) enter(load string) *archive.Indexes {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.makers[load] == 0 {
-		if x.of == nil {
-			x.of, x.makers = map[string]*archive.Indexes{}, map[string]int{}
-		}
-		x.of[load] = new(archive.Indexes)
-	}
-	x.makers[load]++
-	return x.of[load]
-}
-
-func (x *indexes) leave(load string) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.makers[load]--; x.makers[load] == 0 {
-		delete(x.makers, load)
-		delete(x.of, load)
-	}
-}
-
 // maker makes the files of one partition.
 type maker struct {
 	stage load.Stage
@@ -91,8 +62,8 @@ type maker struct {
 	log   *archive.History // nil: the rows are as they are in the backup
 	at    uint32           // when rows have to be live, since keys.EpochUnixSeconds; 0 = at the cut
 
-	logger  *slog.Logger
-	indexes *archive.Indexes
+	logger *slog.Logger
+	shared *metadata
 
 	notes notes
 	fs    engine.FS
@@ -123,18 +94,14 @@ func (m *maker) makeFiles(ctx context.Context, open Open, key *store.Key) (_ loa
 		return load.Files{}, err
 	}
 	from = from.WithKey(key)
-	backup, err := from.Manifest(ctx, m.want.Backup)
+	t, err := m.shared.table(ctx, from, &m.want)
 	if err != nil {
 		return load.Files{}, err
-	}
-	t := backup.Table(m.want.Source)
-	if t == nil {
-		return load.Files{}, fmt.Errorf("%w: backup %s has no table %s", load.ErrRefused, backup.ID, m.want.Source)
 	}
 	sources := t.Sources(o.Partition.Index, o.Partitions)
 	if m.want.At != 0 {
 		m.at = seconds(t, &m.want.Moment)
-		if m.log, err = m.indexes.Find(ctx, from, t.ID, sources, m.want.Moment); err != nil {
+		if m.log, err = m.shared.indexes.Find(ctx, from, t.ID, sources, m.want.Moment); err != nil {
 			return load.Files{}, err
 		}
 		m.total += m.log.Bytes()
@@ -255,7 +222,9 @@ func (m *maker) whole(f *manifest.File, path string) bool {
 func (m *maker) fetchFile(ctx context.Context, from *store.Store, f *manifest.File, path string) (err error) {
 	defer func() {
 		if errors.Is(err, store.ErrDamaged) || errors.Is(err, blob.ErrCorrupt) {
-			err = errors.Join(err, from.NoteDamaged(ctx, from.Problem(f, err.Error())))
+			if noteErr := from.NoteDamaged(ctx, from.Problem(f, err.Error())); noteErr != nil {
+				m.logger.Warn("could not record a damaged file in the backup folder", "object", f.Object, "error", noteErr)
+			}
 		}
 	}()
 	in, err := from.Object(ctx, f)

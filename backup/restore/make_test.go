@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"path/filepath"
 	"strings"
@@ -162,5 +163,37 @@ func BenchmarkMake(b *testing.B) {
 		if err != nil || made.Rows != 100_000 {
 			b.Fatalf("%d rows: %v", made.Rows, err)
 		}
+	}
+}
+
+// manifestReads counts how often a manifest is opened.
+type manifestReads struct {
+	blob.Store
+	n *int
+}
+
+func (s manifestReads) Open(ctx context.Context, name string, offset, bytes int64) (io.ReadCloser, error) {
+	if strings.HasPrefix(name, "backups/") {
+		*s.n++
+	}
+	return s.Store.Open(ctx, name, offset, bytes)
+}
+
+func TestManifestIsReadOncePerNode(t *testing.T) {
+	o, reads, rows := orderFor(t, backuptest.Rows(1, 100, 10)), 0, uint64(0)
+	maker := Make(func(ctx context.Context, url string) (blob.Store, error) {
+		files, err := openLocal(ctx, url)
+		return manifestReads{files, &reads}, err
+	}, nil, slog.New(slog.DiscardHandler))
+	o.Partitions = 4
+	for o.Partition.Index = range o.Partitions {
+		made, err := maker(t.Context(), &stage{dir: t.TempDir()}, o, func(int64, int64) {})
+		if err != nil {
+			t.Fatal(err)
+		}
+		rows += made.Rows
+	}
+	if reads != 1 || rows != 100 {
+		t.Errorf("%d rows after %d reads of the manifest", rows, reads)
 	}
 }

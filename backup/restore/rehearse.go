@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/job"
 )
 
@@ -127,7 +128,7 @@ func (w *Rehearser) Run(ctx context.Context, h *job.Handle) error {
 			return err
 		}
 	}
-	if err := r.withStore(ctx, func(ctx context.Context, s *store.Store) error { return w.all(ctx, r, spec, s) }); err != nil {
+	if err := r.patiently(ctx, func(ctx context.Context, s *store.Store) error { return w.all(ctx, r, spec, s) }); err != nil {
 		return err
 	}
 	if n := len(r.saved.Failed); n > 0 {
@@ -147,6 +148,9 @@ func (w *Rehearser) all(ctx context.Context, r *run, spec *RehearsalSpec, s *sto
 		unlike := r.fill(ctx, s)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
+		}
+		if errors.Is(unlike, blob.ErrUnavailable) && r.saved.Table != 0 { // no verdict on the backup
+			return unlike
 		}
 		if err := w.clean(ctx, r, s); err != nil {
 			return err

@@ -54,9 +54,10 @@ type Worker struct {
 
 var _ job.Worker = (*Worker)(nil)
 
-// How long the states may last.
+// How long the states may last. Looking grows with the size of the backup and its log, so it is
+// bounded by the deadlines of the single storage calls and by maxOutage.
 const (
-	lookWithin = time.Hour
+	lookWithin = store.PinFor
 	makeWithin = store.PinFor
 	openWithin = time.Hour
 )
@@ -85,7 +86,7 @@ type run struct {
 	spec  Spec
 	saved saved
 
-	backup *manifest.Manifest
+	backup *store.Borrowed
 	source *manifest.Table
 	// timetag is for every row: see setBack. 0 = they keep their own.
 	timetag hlc.Timetag
@@ -123,7 +124,7 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 		}
 	}
 	if !r.saved.Equal {
-		if err := r.withStore(ctx, r.bring); err != nil {
+		if err := r.patiently(ctx, r.bring); err != nil {
 			return err
 		}
 	}
@@ -178,6 +179,38 @@ func (r *run) withStore(ctx context.Context, fn func(context.Context, *store.Sto
 	return fn(ctx, s.WithKey(r.w.Key))
 }
 
+const (
+	// maxOutage is how long the storage may be unavailable before a job that has made a table fails.
+	maxOutage   = 30 * time.Minute
+	outageRetry = 5 * time.Second
+)
+
+// patiently is withStore, repeated while the storage is unavailable: a new leader must not discard
+// hours of work because of a short outage. Before there is a table, a wrong address fails at once.
+func (r *run) patiently(ctx context.Context, fn func(context.Context, *store.Store) error) error {
+	ctx = blob.OnRetry(ctx, r.h.Retrying)
+	var since time.Time
+	for {
+		began := time.Now()
+		err := r.withStore(ctx, func(ctx context.Context, s *store.Store) error {
+			r.h.Retrying(nil)
+			return fn(ctx, s)
+		})
+		if since.IsZero() || time.Since(began) > maxOutage { // the storage was back in between
+			since = time.Now()
+		}
+		if !errors.Is(err, blob.ErrUnavailable) || r.saved.Table == 0 || time.Since(since) > maxOutage {
+			return err
+		}
+		r.h.Retrying(err)
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(outageRetry):
+		}
+	}
+}
+
 // bring makes the table and fills it, up to its opening.
 func (r *run) bring(ctx context.Context, s *store.Store) error {
 	if err := r.fill(ctx, s); err != nil {
@@ -213,7 +246,7 @@ func (r *run) fill(ctx context.Context, s *store.Store) error {
 	}
 	err = r.load(ctx, id)
 	if errors.Is(err, load.ErrRefused) {
-		return r.suggest(ctx, s, r.saved.Backup, err)
+		return r.suggest(ctx, s, r.saved.Backup, r.backup.Explain(ctx, err))
 	}
 	if err != nil {
 		return err
@@ -228,7 +261,7 @@ func (r *run) setBack() error {
 		return nil
 	}
 	self, err := r.w.Cluster.Self()
-	if err == nil && self.UUID == r.backup.Cluster.UUID && r.saved.Begun != 0 {
+	if err == nil && self.UUID == r.backup.Manifest.Cluster.UUID && r.saved.Begun != 0 {
 		r.timetag = hlc.NewTimetag(r.saved.Begun, self.ID, false)
 	}
 	return err
@@ -249,11 +282,15 @@ func (r *run) look(ctx context.Context, s *store.Store) error {
 			return err
 		}
 	}
-	m, err := s.Rely(ctx, r.h.ID(), "restore into table "+r.spec.Table, r.saved.Backup)
+	b, err := s.Borrow(ctx, r.h.ID(), "restore into table "+r.spec.Table, r.saved.Backup)
 	if err != nil {
 		return r.suggest(ctx, s, r.saved.Backup, err)
 	}
-	if r.backup, r.source = m, r.spec.SourceIn(m); r.source == nil {
+	m := b.Manifest
+	if b.Unpinned != nil {
+		r.w.Logger.Warn("restoring without a pin: do not remove the backup meanwhile", "job", r.h.ID(), "backup", m.ID, "error", b.Unpinned)
+	}
+	if r.backup, r.source = b, r.spec.SourceIn(m); r.source == nil {
 		return fmt.Errorf("backup %s has no table %s", m.ID, r.spec.SourceName())
 	}
 	only := *m
@@ -306,6 +343,9 @@ func (r *run) load(ctx context.Context, table int32) error {
 func (r *run) takeIn(ctx context.Context, d *load.Driver, kind string, spec json.RawMessage) error {
 	_, err := d.Make(ctx, kind, spec, func(completed, total int64, trouble string) {
 		why := "fetching from " + r.spec.From + " and writing"
+		if r.backup != nil && r.backup.Unpinned != nil {
+			why += "; the folder accepts no pin, so do not remove the backup meanwhile"
+		}
 		if trouble != "" {
 			why += "; trying again after: " + trouble
 		}

@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/blob"
@@ -62,4 +64,28 @@ func TestSearchHasTime(t *testing.T) {
 			<-looked
 		}
 	}
+}
+
+// A leader that takes over a running restore during an outage waits, says why, and gives up in the end.
+func TestResumedRestoreWaitsForTheStorage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := job.Background(&Worker{
+			Cluster: noTable{}, Logger: slog.New(slog.DiscardHandler),
+			Open: func(context.Context, string) (blob.Store, error) { return nil, blob.ErrUnavailable },
+		})
+		defer r.Wait()
+		board := job.NewBoard(job.Options{Store: jobRows{}, Runners: map[string]job.Runner{Kind: r}})
+		board.Load([]*job.Job{{
+			ID: "j", Kind: Kind, Phase: job.Running, DeadlineUnix: time.Now().Add(makeWithin).Unix(),
+			Spec: []byte(`{"from":"file:///backups","table":"users"}`), Data: []byte(`{"backup":"b","table":3}`),
+		}})
+		for _, want := range []job.Phase{job.Running, job.Failed} {
+			for began := time.Now(); time.Since(began) < maxOutage*2/3; time.Sleep(time.Minute) {
+				board.Step(time.Now())
+			}
+			if j, _ := board.Get("j"); j.Phase != want || strings.Count(j.Why, blob.ErrUnavailable.Error()) != 1 {
+				t.Errorf("the job is %s, want %s: %s", j.Phase, want, j.Why)
+			}
+		}
+	})
 }

@@ -15,17 +15,18 @@ import (
 )
 
 // Copy copies a backup into another folder, which must belong to the same cluster: Create it with the cluster of from.Root. What is there is
-// not sent again, and a backup of that ID that is there already is left as it is.
+// not sent again, and a backup of that ID that is there already is left as it is. The source may be read-only.
 func Copy(ctx context.Context, from *Store, id manifest.ID, to *Store, opts UploadOptions) (_ Uploaded, err error) {
 	if _, err := to.Manifest(ctx, id); !errors.Is(err, ErrNoBackup) {
 		return Uploaded{}, err
 	}
 	job := "copy-" + rand.Text()
-	m, err := from.Rely(ctx, job, "copy to "+to.String(), id)
+	source, err := from.Borrow(ctx, job, "copy to "+to.String(), id)
 	if err != nil {
 		return Uploaded{}, err
 	}
-	defer func() { err = errors.Join(err, from.Unpin(context.WithoutCancel(ctx), job)) }()
+	defer func() { err = errors.Join(err, source.Return(ctx)) }()
+	m := source.Manifest
 	if err := to.Pin(ctx, job, "copy from "+from.String()); err != nil {
 		return Uploaded{}, err
 	}
@@ -36,7 +37,7 @@ func Copy(ctx context.Context, from *Store, id manifest.ID, to *Store, opts Uplo
 	}
 	sum, err := w.copyFiles(ctx, from, m, opts)
 	if err != nil {
-		return Uploaded{}, fmt.Errorf("copy backup %s to %s: %w", id, to, err)
+		return Uploaded{}, fmt.Errorf("copy backup %s to %s: %w", id, to, source.Explain(ctx, err))
 	}
 	if err := to.Commit(ctx, job, m); !errors.Is(err, fs.ErrExist) {
 		return sum, err

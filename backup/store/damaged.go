@@ -23,7 +23,8 @@ func (s *Store) NoteDamaged(ctx context.Context, found ...Problem) error {
 			continue
 		}
 		note := &manifest.Damaged{Format: manifest.Format, FoundUnixMs: time.Now().UnixMilli(), What: p.What}
-		if err := s.write(ctx, path.Join(damagedFolder, p.object), note); err != nil && !errors.Is(err, fs.ErrExist) {
+		write := func(ctx context.Context) error { return s.write(ctx, path.Join(damagedFolder, p.object), note) }
+		if err := unlessReadOnly(ctx, write); err != nil && !errors.Is(err, fs.ErrExist) {
 			return err
 		}
 	}
@@ -64,7 +65,7 @@ func (s *Store) forgive(ctx context.Context, good map[string]bool) {
 			return
 		}
 		if good[strings.TrimPrefix(info.Name, damagedFolder+"/")] {
-			_ = s.files.Remove(ctx, info.Name)
+			_ = unlessReadOnly(ctx, func(ctx context.Context) error { return s.files.Remove(ctx, info.Name) })
 		}
 	}
 }

@@ -28,6 +28,8 @@ const (
 	sweepFor     = 12 * time.Hour
 	// pinSlack is how much the clocks of two machines may differ before a sweep takes the objects of a job that still runs.
 	pinSlack = time.Hour
+	// maxMarks keeps a file of marks readable (manifest.MaxBytes). The rest is left to the next sweep.
+	maxMarks = 4 << 20
 )
 
 // ErrPinned: a job relies on the backup.
@@ -95,7 +97,7 @@ func (s *Store) Pins(ctx context.Context) ([]manifest.Pin, error) {
 //   - Then the manifests are read: what those jobs have committed is among them. Marked objects that none of them names are removed.
 //
 // So a sweep waits for jobs by coming back later, and never for a time. It may die at any step and run several times at once. dryRun changes
-// nothing.
+// nothing. In a folder too full for marks, objects are removed by way of renaming them: see trash.go.
 func (s *Store) Sweep(ctx context.Context, dryRun bool) (SweepResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, sweepFor)
 	defer cancel()
@@ -117,6 +119,8 @@ type sweep struct {
 	read   map[manifest.ID]bool // manifests whose objects are in needed
 	kept   map[string]bool      // likewise, files of KeptFolder
 	needed map[string]bool
+
+	trash []trashed // that other sweeps have left
 }
 
 func (w *sweep) run(ctx context.Context) error {
@@ -133,6 +137,9 @@ func (w *sweep) run(ctx context.Context) error {
 		return err
 	}
 	unneeded, err := w.unneeded(ctx)
+	if err == nil && !w.dryRun {
+		err = w.settle(ctx, w.trash)
+	}
 	if err != nil || len(unneeded) == 0 {
 		return err
 	}
@@ -141,7 +148,12 @@ func (w *sweep) run(ctx context.Context) error {
 	}
 	name := time.Now().UTC().Format("20060102T150405Z-") + strings.ToLower(rand.Text()[:8])
 	marks := &manifest.Marks{Format: manifest.Format, CreatedUnixMs: time.Now().UnixMilli(), Objects: slices.Sorted(maps.Keys(unneeded))}
-	if err := w.store.write(ctx, path.Join(marksFolder, name, marksFile), marks); err != nil {
+	marks.Objects = marks.Objects[:min(len(marks.Objects), maxMarks)]
+	err = w.store.write(ctx, path.Join(marksFolder, name, marksFile), marks)
+	if errors.Is(err, blob.ErrFull) {
+		return w.removeUnmarked(ctx, unneeded)
+	}
+	if err != nil {
 		return err
 	}
 	return w.proceed(ctx, markSet{name: name, files: map[string]bool{marksFile: true}})
@@ -280,6 +292,9 @@ func (w *sweep) waiting(ctx context.Context, set markSet) ([]string, error) {
 	}
 	if !set.files[waitsFile] {
 		err := w.store.write(ctx, set.file(waitsFile), &manifest.Waits{Format: manifest.Format, Pins: now})
+		if errors.Is(err, blob.ErrFull) {
+			return now, nil // without the record, each sweep waits for all pins that it finds
+		}
 		if err == nil || !errors.Is(err, fs.ErrExist) {
 			return now, err
 		}
@@ -322,7 +337,7 @@ func (w *sweep) remove(ctx context.Context, set markSet, objects []string) error
 	w.result.RemovedBytes += swept.FreeBytes
 	swept.AtUnixMs = time.Now().UnixMilli()
 	err := w.store.write(ctx, set.file(sweptFile), &swept)
-	if errors.Is(err, fs.ErrExist) {
+	if errors.Is(err, fs.ErrExist) || errors.Is(err, blob.ErrFull) { // a later sweep records it
 		return nil
 	}
 	return err
@@ -448,6 +463,10 @@ func (w *sweep) unneeded(ctx context.Context) (map[string]int64, error) {
 			return nil, err
 		}
 		object := strings.TrimPrefix(info.Name, objectsFolder+"/")
+		if t, ok := parseTrashed(object, info.Bytes); ok {
+			w.trash = append(w.trash, t)
+			continue
+		}
 		if _, err := manifest.CheckObject(object); err != nil {
 			return nil, fmt.Errorf("%s: %w: move it away", w.store.address(info.Name), err)
 		}

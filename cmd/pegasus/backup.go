@@ -60,20 +60,15 @@ func (a *app) withBackups(ctx context.Context, url string, body func(s *store.St
 
 // relying runs body while a backup is marked as in use: nothing removes it then. Who may not write to the folder reads all the same.
 func (a *app) relying(ctx context.Context, s *store.Store, id manifest.ID, why string, body func() error) (err error) {
-	pin := "read-" + rand.Text()
-	_, err = s.Rely(ctx, pin, why, id)
-	if errors.Is(err, store.ErrNoBackup) {
+	b, err := s.Borrow(ctx, "read-"+rand.Text(), why, id)
+	if err != nil {
 		return err
 	}
-	if ctx.Err() != nil {
-		return errors.Join(ctx.Err(), s.Unpin(context.WithoutCancel(ctx), pin))
+	defer func() { err = errors.Join(err, b.Return(ctx)) }()
+	if b.Unpinned != nil {
+		fmt.Fprintf(a.stderr, "pegasus: backup %s could not be marked as in use, so it may be removed while it is read: %v\n", id, b.Unpinned)
 	}
-	if err != nil {
-		fmt.Fprintf(a.stderr, "pegasus: backup %s could not be marked as in use, so it may be removed while it is read: %v\n", id, err)
-		return unlessRemoved(ctx, s, body(), id)
-	}
-	defer func() { err = errors.Join(err, s.Unpin(context.WithoutCancel(ctx), pin)) }()
-	return body()
+	return b.Explain(ctx, body())
 }
 
 // removed is an error if one of these backups is known to be gone. Who reads without a pin asks it after something was amiss: a manifest goes before its
