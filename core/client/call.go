@@ -77,7 +77,13 @@ func (t *Table) insist(ctx context.Context, deadline time.Time, q *request, f *f
 		if err := t.prepare(ctx, q, f, v); err != nil {
 			return t.failed(q, f, v, err)
 		}
-		f = t.try(ctx, deadline, q)
+		next := t.try(ctx, deadline, q)
+		if next != nil && v.outcome == ErrBusy && !time.Now().Before(deadline) && contextOver(next.cause) {
+			// The deadline interrupted the last retry, but overload is why the operation failed.
+			q.unknown = q.unknown || decide(next.code, q.class, limited, false).unknown
+			return t.failed(q, f, v, context.DeadlineExceeded)
+		}
+		f = next
 	}
 	return nil
 }

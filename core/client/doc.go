@@ -49,9 +49,9 @@
 //	NO_LEADER                          no      yes      yes   yes          yes          ErrUnavailable
 //	NOT_SENT                           no      yes      yes   yes          yes          ErrUnavailable
 //	ERR_NOT_ENOUGH_MEMBER              no      no       yes   yes          yes          ErrUnavailable
-//	ERR_BUSY                           no      no       3     3            3            ErrBusy
-//	ERR_CAPACITY_EXCEEDED              no      no       3     3            3            ErrBusy
-//	QUEUE_FULL                         no      no       3     3            3            ErrBusy
+//	ERR_BUSY                           no      no       yes   yes          yes          ErrBusy
+//	ERR_CAPACITY_EXCEEDED              no      no       yes   yes          yes          ErrBusy
+//	QUEUE_FULL                         no      no       yes   yes          yes          ErrBusy
 //	CONNECTION_LOST                    maybe   yes      yes   yes*         no           ErrUnavailable
 //	NO_ANSWER                          maybe   yes      yes   yes*         no           ErrUnavailable
 //	ERR_TIMEOUT                        maybe   yes      yes   yes*         no           ErrUnavailable

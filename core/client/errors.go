@@ -25,7 +25,7 @@ var (
 	ErrInvalid = errors.New("invalid request")
 	// ErrTooLarge: the request is larger than the server takes.
 	ErrTooLarge = errors.New("request too large")
-	// ErrBusy: refused by throttling or by a full queue, also after the repetitions that the retry table allows.
+	// ErrBusy: refused by throttling or by a full queue, on every attempt until the context ended.
 	ErrBusy = errors.New("busy")
 	// ErrUnavailable: no leader of the partition, or no leading meta server, could be reached in time.
 	ErrUnavailable = errors.New("unavailable")

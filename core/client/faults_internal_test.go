@@ -151,14 +151,27 @@ func eventually(t testing.TB, holds func() bool, format string, args ...any) {
 	}
 }
 
-func TestLimitedRepetitions(t *testing.T) {
+func TestBusyIsRetried(t *testing.T) {
 	cluster, tab := setUp(t, Options{})
-	for class, do := range operations {
-		f := &first{n: 1000, action: clienttest.Answer(wire.ErrBusy)}
-		cluster.SetFault(f.fault)
-		if err := do(t.Context(), tab); !errors.Is(err, ErrBusy) || errors.Is(err, ErrOutcomeUnknown) || f.seen.Load() != 1+some {
-			t.Errorf("class %d: %v after %d attempts, want %d", class, err, f.seen.Load(), 1+some)
+	for _, code := range []wire.ErrorCode{wire.ErrBusy, wire.ErrCapacityExceeded} {
+		for class, do := range operations {
+			f := &first{n: some + 1, action: clienttest.Answer(code)}
+			cluster.SetFault(f.fault)
+			if err := do(t.Context(), tab); err != nil {
+				t.Errorf("%s, class %d: %v after %d attempts", code, class, err, f.seen.Load())
+			}
 		}
+	}
+}
+
+func TestBusyUntilTheContextEnds(t *testing.T) {
+	cluster, tab := setUp(t, Options{})
+	f := &first{n: 1000, action: clienttest.Answer(wire.ErrBusy)}
+	cluster.SetFault(f.fault)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+	defer cancel()
+	if err := operations[once](ctx, tab); !errors.Is(err, ErrBusy) || !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("got %v, want ErrBusy and the deadline", err)
 	}
 }
 

@@ -54,7 +54,7 @@ const (
 // Numbers of repetitions in a rule.
 const (
 	never   = 0
-	some    = 3       // it may pass, and insisting would make an overload worse
+	some    = 3       // for unknown codes, which may or may not be transient
 	forever = 1 << 30 // until the context ends
 )
 
@@ -83,10 +83,10 @@ var rules = map[Code]rule{
 
 	// The replica is where it should be, and can't take the request just now.
 	Code(wire.ErrNotEnoughMember):  {notDone, false, forever, ErrUnavailable, "too few replicas of the partition are up"},
-	Code(wire.ErrBusy):             {notDone, false, some, ErrBusy, "throttled by the table's settings, or the node's queues are full"},
-	Code(wire.ErrCapacityExceeded): {notDone, false, some, ErrBusy, "the node's queues are full: send less at once"},
+	Code(wire.ErrBusy):             {notDone, false, forever, ErrBusy, "throttled by the table's settings, or the node's queues are full"},
+	Code(wire.ErrCapacityExceeded): {notDone, false, forever, ErrBusy, "the node's queues are full: send less at once"},
 
-	CodeQueueFull: {notDone, false, some, ErrBusy, "the node does not keep up: send less at once"},
+	CodeQueueFull: {notDone, false, forever, ErrBusy, "the node does not keep up: send less at once"},
 
 	// Nobody knows what the server did.
 	CodeLost:                     {maybeDone, true, forever, ErrUnavailable, "the connection broke before the answer came"},
