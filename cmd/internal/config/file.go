@@ -1,6 +1,7 @@
 package config
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -8,18 +9,23 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/parser"
+	"github.com/goccy/go-yaml/token"
 )
 
 // file is a YAML file that was read: its values, and the line that each key stands on.
 type file struct {
 	path   string
+	fields map[string]Field // by key
 	values map[string]any
 	lines  map[string]int
 }
 
 // readFile reads and parses a configuration file. An empty path is an empty file.
-func readFile(path string) (*file, error) {
-	f := &file{path: path, values: map[string]any{}, lines: map[string]int{}}
+func readFile(path string, fields []Field) (*file, error) {
+	f := &file{path: path, fields: map[string]Field{}, values: map[string]any{}, lines: map[string]int{}}
+	for _, field := range fields {
+		f.fields[field.Key] = field
+	}
 	if path == "" {
 		return f, nil
 	}
@@ -31,6 +37,11 @@ func readFile(path string) (*file, error) {
 }
 
 func (f *file) parse(raw []byte) error {
+	if bytes.IndexByte(raw, 0) >= 0 {
+		return fmt.Errorf("%s: the file is UTF-16 or binary: save it as UTF-8", f.path)
+	}
+	raw = bytes.TrimPrefix(raw, []byte("\uFEFF"))
+	raw = bytes.ReplaceAll(raw, []byte("\r\n"), []byte("\n"))
 	doc, err := parser.ParseBytes(raw, 0)
 	if err != nil {
 		return fmt.Errorf("%s: %w", f.path, err)
@@ -69,7 +80,7 @@ func (f *file) entry(entry *ast.MappingValueNode, prefix string, into map[string
 		into[name] = section
 		return f.section(entry.Value, key, section)
 	}
-	value, err := plain(entry.Value)
+	value, err := valueOf(f.fields[key], entry.Value)
 	if err != nil {
 		return fmt.Errorf("%s:%d: %s: %w", f.path, lineOf(entry.Value), key, err)
 	}
@@ -79,11 +90,40 @@ func (f *file) entry(entry *ast.MappingValueNode, prefix string, into map[string
 	return nil
 }
 
+// valueOf reads the value of a key. Text keeps its spelling where YAML would infer a number or a
+// boolean: 007 is not 7. The word null unsets an optional key, and is text everywhere else.
+func valueOf(field Field, node ast.Node) (any, error) {
+	if field.Kind != "text" && field.Kind != "list" {
+		return plain(node)
+	}
+	if list, ok := node.(*ast.SequenceNode); ok {
+		return listOf(list, verbatim)
+	}
+	if node.Type() == ast.NullType && (!field.Required || field.Default != "") {
+		return nil, nil
+	}
+	return verbatim(node)
+}
+
+// verbatim is plain without type inference for scalars.
+func verbatim(node ast.Node) (any, error) {
+	written := node.GetToken()
+	switch node.Type() {
+	case ast.IntegerType, ast.FloatType, ast.BoolType, ast.InfinityType, ast.NanType:
+		return written.Value, nil
+	case ast.NullType:
+		if written.Type != token.ImplicitNullType && written.Value != "~" {
+			return written.Value, nil
+		}
+	}
+	return plain(node)
+}
+
 // plain turns a scalar or a sequence into the Go value that it stands for.
 func plain(node ast.Node) (any, error) {
 	switch n := node.(type) {
 	case *ast.SequenceNode:
-		return plainList(n)
+		return listOf(n, plain)
 	case *ast.NullNode:
 		return nil, nil
 	case *ast.LiteralNode:
@@ -97,10 +137,10 @@ func plain(node ast.Node) (any, error) {
 	}
 }
 
-func plainList(node *ast.SequenceNode) (any, error) {
+func listOf(node *ast.SequenceNode, read func(ast.Node) (any, error)) (any, error) {
 	list := make([]any, 0, len(node.Values))
 	for _, item := range node.Values {
-		value, err := plain(item)
+		value, err := read(item)
 		if err != nil {
 			return nil, err
 		}

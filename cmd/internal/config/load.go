@@ -35,7 +35,7 @@ type Origins map[string]string
 // the error; cfg is then not to be used.
 func Load(cfg any, path string, flags *pflag.FlagSet) (Origins, error) {
 	fields := Fields(cfg)
-	f, err := readFile(path)
+	f, err := readFile(path, fields)
 	if err != nil {
 		return nil, err
 	}
