@@ -6,7 +6,9 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -22,6 +24,8 @@ func newServerCmd(a *app) *cobra.Command {
 		Short: "Run a node: a member of the control plane, a data server, or both",
 		Long: `Run a node until it is told to stop. On the first interrupt or SIGTERM it stops accepting, hands its leaderships to other
 nodes and closes; a second one ends it at once, which the cluster takes like any crash.
+
+On SIGHUP it reloads the log level, rates and certificates, and logs the changed keys that need a restart.
 
 Every key of docs/config.md is also a flag, such as --log.level=debug.`,
 		Example: `  pegasus server --config deploy/local/node1.yaml
@@ -40,7 +44,7 @@ Every key of docs/config.md is also a flag, such as --log.level=debug.`,
 			if dryRun {
 				return settingsOf(cfg, origins).Table().Write(a.stdout)
 			}
-			return serve(cmd.Context(), cfg, newLogger(a.stderr, cfg.Log))
+			return serve(cmd, cfg, a.stderr)
 		},
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "read and check the configuration, print it, and start nothing")
@@ -56,10 +60,14 @@ func withoutFile(cmd *cobra.Command) string {
 	return ", without a --config FILE"
 }
 
-// newLogger returns the logger of a node. The configuration is valid.
-func newLogger(out io.Writer, cfg config.Log) *slog.Logger {
-	var level slog.Level
+// logLevel is the level of a valid configuration.
+func logLevel(cfg config.Log) (level slog.Level) {
 	_ = level.UnmarshalText([]byte(strings.ToUpper(cfg.Level))) // Validate accepted it
+	return level
+}
+
+// newLogger returns the logger of a node.
+func newLogger(out io.Writer, cfg config.Log, level slog.Leveler) *slog.Logger {
 	opts := &slog.HandlerOptions{Level: level}
 	if cfg.Format == "json" {
 		return slog.New(slog.NewJSONHandler(out, opts))
@@ -67,8 +75,14 @@ func newLogger(out io.Writer, cfg config.Log) *slog.Logger {
 	return slog.New(slog.NewTextHandler(out, opts))
 }
 
-// serve runs a node until ctx ends.
-func serve(ctx context.Context, cfg config.Server, log *slog.Logger) error {
+// serve runs a node until the command's context ends.
+func serve(cmd *cobra.Command, cfg config.Server, stderr io.Writer) error {
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP) // before the stores are opened, which can take long
+	defer signal.Stop(hangups)
+	level := new(slog.LevelVar)
+	level.Set(logLevel(cfg.Log))
+	ctx, log := cmd.Context(), newLogger(stderr, cfg.Log, level)
 	log.Info("starting", "cluster", cfg.Cluster.Name, "node", cfg.Node.ID, "roles", cfg.Node.Roles, "version", version())
 	srv, err := server.Open(ctx, cfg, log, server.Build{Version: version(), Commit: currentVersion().Revision})
 	if err != nil {
@@ -81,9 +95,34 @@ func serve(ctx context.Context, cfg config.Server, log *slog.Logger) error {
 			crash(log, err)
 		}
 	}()
+	go func() {
+		for {
+			select {
+			case <-watching.Done():
+				return
+			case <-hangups:
+				reload(cmd, srv, level, log)
+			}
+		}
+	}()
 	err = srv.Run(ctx)
 	log.Info("stopping")
 	return errors.Join(err, srv.Close())
+}
+
+// reload reads the configuration again. An invalid one changes nothing.
+func reload(cmd *cobra.Command, srv *server.Server, level *slog.LevelVar, log *slog.Logger) {
+	cfg, _, err := loadServer(cmd)
+	if err == nil {
+		err = cfg.Validate()
+	}
+	if err != nil {
+		log.Error("configuration not reloaded: the previous one stays in effect", "error", err)
+		return
+	}
+	level.Set(min(level.Level(), slog.LevelInfo)) // the outcome is logged at every log.level
+	srv.Reload(cfg)
+	level.Set(logLevel(cfg.Log))
 }
 
 // crash ends the process and closes nothing.

@@ -43,10 +43,16 @@ const (
 // and never so far apart that the receiver takes the sender for stalled.
 func snapshotPace(bytesPerSecond int64) (chunkBytes int, limiter *rate.Limiter) {
 	if bytesPerSecond <= 0 {
-		return snapshotChunkBytes, rate.NewLimiter(rate.Inf, 0)
+		return snapshotChunkBytes, rate.NewLimiter(rate.Inf, snapshotChunkBytes)
 	}
 	chunkBytes = int(min(max(bytesPerSecond/8, snapshotMinChunkBytes), snapshotChunkBytes))
 	return chunkBytes, rate.NewLimiter(rate.Limit(bytesPerSecond), chunkBytes)
+}
+
+// SetSnapshotRate changes Options.SnapshotBytesPerSecond, also for transfers in progress.
+func (t *Transport) SetSnapshotRate(bytesPerSecond int64) {
+	_, paced := snapshotPace(bytesPerSecond)
+	t.limiter.SetLimit(paced.Limit())
 }
 
 // check says what is wrong with a header, wherever it comes from.

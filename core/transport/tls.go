@@ -51,6 +51,17 @@ func (c *certs) current() (*material, error) {
 	return c.parsed, err
 }
 
+// ReloadTLS reads the TLS files without waiting for the next handshake, and reports why they are
+// unusable. The previous ones then stay in use.
+func (t *Transport) ReloadTLS() error {
+	if t.certs == nil {
+		return nil
+	}
+	t.certs.mu.Lock()
+	defer t.certs.mu.Unlock()
+	return t.certs.reload()
+}
+
 // reload is called with mu held.
 func (c *certs) reload() error {
 	files, err := readAll(c.opts.CertFile, c.opts.KeyFile, c.opts.CAFile)

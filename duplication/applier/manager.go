@@ -67,6 +67,16 @@ type run struct {
 // budgetBurst is what may be brought at once out of a budget that was not used: bytes.
 const budgetBurst = 1 << 20
 
+func budgetLimit(bytesPerSecond int64) rate.Limit {
+	if bytesPerSecond <= 0 {
+		return rate.Inf
+	}
+	return rate.Limit(bytesPerSecond)
+}
+
+// SetRate changes the BytesPerSecond option, also for running appliers.
+func (m *Manager) SetRate(bytesPerSecond int64) { m.budget.SetLimit(budgetLimit(bytesPerSecond)) }
+
 // What all appliers of a node hold together, and what one may hold in any case, in bytes; beside these an answer of Kafka each.
 const (
 	nodeBytes = 128 << 20
@@ -85,9 +95,7 @@ func NewManager(opts ManagerOptions) *Manager {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
 	m := &Manager{opts: opts, wake: make(chan struct{}, 1), runs: map[key]*run{}}
-	if opts.BytesPerSecond > 0 {
-		m.budget = rate.NewLimiter(rate.Limit(opts.BytesPerSecond), budgetBurst)
-	}
+	m.budget = rate.NewLimiter(budgetLimit(opts.BytesPerSecond), budgetBurst)
 	return m
 }
 

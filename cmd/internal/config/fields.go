@@ -28,6 +28,8 @@ type Field struct {
 	Allowed string
 	// Required is true for a key that has no default and must be set.
 	Required bool
+	// Reloadable is true for a key that a running node applies on SIGHUP.
+	Reloadable bool
 
 	value reflect.Value
 	tag   reflect.StructTag
@@ -61,10 +63,14 @@ func newField(key string, value reflect.Value, tag reflect.StructTag) Field {
 	if flag == "" {
 		flag = key
 	}
+	desc, reloadable := tag.Get("desc"), tag.Get("reload") != ""
+	if reloadable {
+		desc += " Reloaded on SIGHUP."
+	}
 	return Field{
 		Key: key, Env: EnvName(key), Flag: flag, Short: tag.Get("short"),
-		Kind: kindOf(value), Default: text(value), Desc: tag.Get("desc"), Example: tag.Get("example"),
-		Allowed: allowed(tag), Required: tag.Get("required") != "",
+		Kind: kindOf(value), Default: text(value), Desc: desc, Example: tag.Get("example"),
+		Allowed: allowed(tag), Required: tag.Get("required") != "", Reloadable: reloadable,
 		value: value, tag: tag,
 	}
 }

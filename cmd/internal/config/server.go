@@ -96,7 +96,7 @@ type Storage struct {
 	LogMemtableBytes Size `key:"log_memtable_bytes" min:"4MiB" desc:"Memtable of the raft log store."`
 	LogCacheBytes    Size `key:"log_cache_bytes" min:"1MiB" desc:"Memory for the newest raft entries of all replicas together: what followers and apply read."`
 
-	ScrubBytesPerSecond Size          `key:"scrub_bytes_per_second" desc:"Speed at which this node reads through its files for damage that nobody has met yet; 0 does not."`
+	ScrubBytesPerSecond Size          `key:"scrub_bytes_per_second" reload:"true" desc:"Speed at which this node reads through its files for damage that nobody has met yet; 0 does not."`
 	ScrubPause          time.Duration `key:"scrub_pause" min:"1s" desc:"Time between the end of one such reading and the next."`
 
 	SlowSync time.Duration `key:"slow_sync" min:"10ms" desc:"A node whose raft log takes this long to write, or longer, gives its leaderships to other nodes, until it has not for half a minute."`
@@ -104,27 +104,27 @@ type Storage struct {
 
 // Snapshot bounds the transfer of whole replicas.
 type Snapshot struct {
-	BytesPerSecond Size `key:"bytes_per_second" min:"1MiB" desc:"Speed at which this node sends snapshots, all together."`
+	BytesPerSecond Size `key:"bytes_per_second" reload:"true" min:"1MiB" desc:"Speed at which this node sends snapshots, all together."`
 	Parallel       int  `key:"parallel" min:"1" max:"64" desc:"Snapshots that this node sends at the same time."`
 }
 
 // Backup bounds what backups take of the node.
 type Backup struct {
 	KeyFile        string `key:"key_file" example:"/etc/pegasus/backup.key" desc:"Key that backups are encrypted with, and that restores need: made by pegasus backup key, the same file on every node. Without it the rows are lost. None: backups are not encrypted. It is read at start."`
-	BytesPerSecond Size   `key:"bytes_per_second" desc:"What the node writes to remote files for all backups together, and reads from them for all restores together. 0: as fast as it goes."`
+	BytesPerSecond Size   `key:"bytes_per_second" reload:"true" desc:"What the node writes to remote files for all backups together, and reads from them for all restores together. 0: as fast as it goes."`
 }
 
 // Export bounds what other clusters read and write directly on the data listener, beside what Kafka brings them.
 type Export struct {
 	TokenFile        string   `key:"token_file" example:"/etc/pegasus/link.token" desc:"File with the token that other clusters have to show on the data listener to seed from this cluster, to verify or to repair: the token of this cluster in their links file. It is read anew for each request. None: whoever reaches the listener may."`
 	CertificateNames []string `key:"certificate_names" example:"[links.rome.example]" desc:"Names of certificates that do in place of the token: of other clusters, signed by an authority in tls.ca_file."`
-	BytesPerSecond   Size     `key:"bytes_per_second" min:"64KiB" desc:"What the node reads for all seeds and verifications together."`
+	BytesPerSecond   Size     `key:"bytes_per_second" reload:"true" min:"64KiB" desc:"What the node reads for all seeds and verifications together."`
 	Parallel         int      `key:"parallel" min:"1" max:"256" desc:"Such requests that the node answers at the same time; the next one is told to come back."`
 }
 
 // Loads bound what bulk loads and restores cost a node, beside the work of clients.
 type Loads struct {
-	BytesPerSecond Size `key:"bytes_per_second" min:"1MiB" desc:"What this node reads per second of remote files to make the files of loads, and again as much of files that other nodes have made."`
+	BytesPerSecond Size `key:"bytes_per_second" reload:"true" min:"1MiB" desc:"What this node reads per second of remote files to make the files of loads, and again as much of files that other nodes have made."`
 	Parallel       int  `key:"parallel" min:"1" max:"64" desc:"Partitions that this node makes files for at the same time, and partitions that it copies files for."`
 }
 
@@ -134,7 +134,7 @@ type Limits struct {
 	FrameBytes           Size          `key:"frame_bytes" min:"64KiB" max:"1GiB" desc:"Largest frame of the clients' protocol; a connection that announces a larger one is closed. Must exceed limits.write_request_bytes."`
 	Connections          int           `key:"connections" min:"10" desc:"Connections that a listener holds at the same time; more are closed at once."`
 	BackgroundPercent    int           `key:"background_percent" min:"1" max:"100" desc:"Share of this machine's processors that the work of backups and bulk loads may take, so that clients do not feel it: less where other work wants them as well. Merging the rows of a load with older ones may take as much again. 100: no limit."`
-	LinkBytesPerSecond   Size          `key:"link_bytes_per_second" desc:"What this node applies per second of what links bring, in bytes of keys and values, beside the work of clients. 0: as fast as it goes."`
+	LinkBytesPerSecond   Size          `key:"link_bytes_per_second" reload:"true" desc:"What this node applies per second of what links bring, in bytes of keys and values, beside the work of clients. 0: as fast as it goes."`
 	ConnectionQueueBytes Size          `key:"connection_queue_bytes" min:"64KiB" desc:"Requests not answered and answers not sent of one connection. At this bound nothing more is read from it until the client reads."`
 	ListenerQueueBytes   Size          `key:"listener_queue_bytes" min:"1MiB" desc:"The same over all connections of a listener."`
 	PartitionQueueBytes  Size          `key:"partition_queue_bytes" min:"1MiB" desc:"Writes of one partition that wait for its raft group. More are refused as busy."`
@@ -165,9 +165,9 @@ type HTTP struct {
 
 // Log holds what is logged, and how.
 type Log struct {
-	Level       string        `key:"level" oneof:"debug info warn error" desc:"Least severity that is logged."`
+	Level       string        `key:"level" reload:"true" oneof:"debug info warn error" desc:"Least severity that is logged."`
 	Format      string        `key:"format" oneof:"text json" desc:"One line of text or one JSON object per log line, on standard error."`
-	SlowRequest time.Duration `key:"slow_request" min:"0s" desc:"Requests that take longer are logged with the time of each stage; 0s logs none. A table's replica.slow_query_threshold goes before it."`
+	SlowRequest time.Duration `key:"slow_request" reload:"true" min:"0s" desc:"Requests that take longer are logged with the time of each stage; 0s logs none. A table's replica.slow_query_threshold goes before it."`
 }
 
 // DefaultServer returns the configuration of a node before anything was set: what is required is empty.

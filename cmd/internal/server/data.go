@@ -51,7 +51,7 @@ func (s *Server) openData() (err error) {
 		Handler: node.HandlerOptions{
 			MaxWriteBytes: int(s.cfg.Limits.WriteRequestBytes), SlowRequest: s.cfg.Log.SlowRequest, Registerer: s.registry,
 		},
-		Reclaim: s.reclaim, Starved: s.starved, SyncLatency: s.syncLatency, SlowSync: s.cfg.Storage.SlowSync, Ready: s.startedUp, Settings: settings{s.cfg}, OnTables: s.links.setTables, OnGoals: s.links.appliers.Reach, LinkReports: s.links.reports, Export: s.exportOptions(), Pprof: s.cfg.HTTP.Pprof, Rand: rand.Uint64, Logger: s.log,
+		Reclaim: s.reclaim, Starved: s.starved, SyncLatency: s.syncLatency, SlowSync: s.cfg.Storage.SlowSync, Ready: s.startedUp, Settings: settings{&s.live}, OnTables: s.links.setTables, OnGoals: s.links.appliers.Reach, LinkReports: s.links.reports, Export: s.exportOptions(), Pprof: s.cfg.HTTP.Pprof, Rand: rand.Uint64, Logger: s.log,
 	})
 	s.data.Store(n)
 	s.inbound = node.NewInbound(node.InboundOptions{
@@ -229,7 +229,7 @@ func (s *Server) metaHTTP() http.Handler {
 	}
 	mux.HandleFunc("GET "+clock.Path, clock.Serve)
 	mux.Handle("GET /metrics", metrics.Handler(promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError}), s.metaMetrics()))
-	for _, p := range node.SettingsPages(settings{s.cfg}) {
+	for _, p := range node.SettingsPages(settings{&s.live}) {
 		mux.Handle("GET "+p.Path, p.Handler)
 	}
 	s.meta.Routes(mux)

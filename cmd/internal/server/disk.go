@@ -112,12 +112,8 @@ type scrubber struct {
 
 // runScrub runs until ctx ends.
 func (s *Server) runScrub(ctx context.Context) error {
-	perSecond := int(s.cfg.Storage.ScrubBytesPerSecond)
-	if perSecond <= 0 {
-		return nil
-	}
-	r := &scrubber{s: s, metrics: metrics.NewScrub(s.registry), limit: rate.NewLimiter(rate.Limit(perSecond), perSecond)}
-	for {
+	r := &scrubber{s: s, metrics: metrics.NewScrub(s.registry), limit: s.newLimiter(scrubRate)}
+	for r.enabled(ctx) {
 		r.round(ctx)
 		timer := time.NewTimer(s.cfg.Storage.ScrubPause)
 		select {
@@ -127,7 +123,21 @@ func (s *Server) runScrub(ctx context.Context) error {
 		case <-timer.C:
 		}
 	}
+	return nil
 }
+
+// enabled waits while the scrub rate is 0, which a reload may change. It is false once ctx ends.
+func (r *scrubber) enabled(ctx context.Context) bool {
+	for r.off() && ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+		case <-time.After(time.Second):
+		}
+	}
+	return ctx.Err() == nil
+}
+
+func (r *scrubber) off() bool { return r.limit.Limit() == rate.Inf }
 
 // round reads everything once. A replica that is damaged is quarantined by that; so is one whose log is.
 func (r *scrubber) round(ctx context.Context) {
@@ -146,7 +156,7 @@ func (r *scrubber) round(ctx context.Context) {
 	if ctx.Err() == nil {
 		r.note(r.s.logs.Scrub(wait), "store", "raft log")
 	}
-	if ctx.Err() == nil {
+	if ctx.Err() == nil && !r.off() {
 		r.metrics.Round()
 	}
 }
@@ -165,7 +175,7 @@ func (r *scrubber) note(err error, what, which string) {
 
 // wait is WaitN for any number of bytes, none included.
 func (r *scrubber) wait(ctx context.Context, bytes int) error {
-	if ctx.Err() != nil {
+	if ctx.Err() != nil || r.off() {
 		return context.Canceled
 	}
 	for bytes > 0 {

@@ -51,6 +51,7 @@ type Build struct{ Version, Commit string }
 // Server is one node.
 type Server struct {
 	cfg   config.Server
+	live  liveConfig
 	log   *slog.Logger
 	build Build
 
@@ -93,6 +94,7 @@ type Server struct {
 // for, for a minute or until ctx ends; ctx bounds nothing else. On failure whatever was opened is closed.
 func Open(ctx context.Context, cfg config.Server, log *slog.Logger, build Build) (_ *Server, err error) {
 	s := &Server{cfg: cfg, log: log, build: build, started: time.Now(), fatal: make(chan error, 1), killed: make(chan struct{}), truncated: make(chan struct{}, 1), registry: prometheus.NewRegistry()}
+	s.live.cfg = cfg
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.Close())
@@ -118,7 +120,11 @@ func Open(ctx context.Context, cfg config.Server, log *slog.Logger, build Build)
 		return nil, err
 	}
 	s.registerMetrics()
-	return s, s.openData()
+	if err := s.openData(); err != nil {
+		return nil, err
+	}
+	s.onReload(s.applyRates)
+	return s, nil
 }
 
 func (s *Server) listen(ctx context.Context) error {

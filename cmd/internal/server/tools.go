@@ -14,13 +14,13 @@ import (
 	"github.com/pegasuskv/pegasus/core/node/metrics"
 )
 
-// settings shows the configuration to tools. None of it changes while the process runs.
-type settings struct{ cfg config.Server }
+// settings shows the configuration in effect to tools.
+type settings struct{ live *liveConfig }
 
 // List implements node.Settings.
 func (s settings) List() []node.Setting {
 	var out []node.Setting
-	for _, f := range config.Fields(s.cfg) {
+	for _, f := range config.Fields(s.live.get()) {
 		section := f.Key[:strings.LastIndexByte(f.Key, '.')]
 		out = append(out, node.Setting{Name: f.Key, Section: section, Type: f.Kind, Description: f.Desc, Value: f.Value()})
 	}
@@ -29,7 +29,7 @@ func (s settings) List() []node.Setting {
 
 // Set implements node.Settings.
 func (s settings) Set(name, _ string) error {
-	return fmt.Errorf("%s cannot be changed while the node runs", name)
+	return fmt.Errorf("%s cannot be changed while the node runs, except through its configuration file and SIGHUP", name)
 }
 
 // metaMetrics is whose numbers the JSON form of the metrics shows on the control plane's port.
@@ -70,7 +70,7 @@ func (s *Server) metaEntities() []metrics.Entity {
 // metaCommand answers, on the control plane's port, the remote commands that are about the process. It counts nothing under the old names.
 func (s *Server) metaCommand(name string, args []string) (string, bool) {
 	none := func() []metrics.PerfCounter { return []metrics.PerfCounter{} }
-	for _, c := range append(command.PerfCounters(none, time.Now), node.ConfigDump(settings{s.cfg})) {
+	for _, c := range append(command.PerfCounters(none, time.Now), node.ConfigDump(settings{&s.live})) {
 		if slices.Contains(c.Names, name) {
 			return c.Run(args), true
 		}
