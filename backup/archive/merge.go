@@ -9,7 +9,10 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
@@ -24,6 +27,8 @@ const (
 	settled = 10 * time.Minute
 	// mergeEvery is the pause between two looks for something to merge.
 	mergeEvery = 10 * time.Minute
+	// mergeGrace is how long nodes keep the segments that a merged one replaces.
+	mergeGrace = 10 * time.Minute
 )
 
 // Merged says what Merge came to.
@@ -36,12 +41,40 @@ type Merged struct {
 // them all. Nothing is left out, but for what was stored twice. It may be stopped, and run several times at once: a segment goes only after another one
 // has all of it, so who reads the archive finds it there, and looks again when one is gone.
 func Merge(ctx context.Context, s *store.Store, table int32, now time.Time) (Merged, error) {
-	var done Merged
-	var failed error
+	return new(merger).run(ctx, s, table, now)
+}
+
+// merger merges the segments of one table, pass after pass. If it is lost, the next one merges the
+// replaced segments again, which costs space but no records.
+type merger struct {
+	grace   time.Duration // for which replaced segments are kept
+	pending []replacement // oldest first
+}
+
+// replacement is a merged segment whose sources still exist.
+type replacement struct {
+	merged  named // no name if the sources had no records
+	sources []named
+	at      time.Time
+}
+
+func (m *merger) run(ctx context.Context, s *store.Store, table int32, now time.Time) (done Merged, failed error) {
+	began := time.Now()
+	failed = m.removeReplaced(ctx, s, now, &done)
+	skip := map[string]bool{}
+	for _, r := range m.pending {
+		skip[r.merged.name] = true
+		for _, source := range r.sources {
+			skip[source.name] = true
+		}
+	}
 	hours := map[time.Time][]named{}
 	for info, err := range s.Files().List(ctx, tableFolder(table)) {
 		if err != nil {
 			return done, err
+		}
+		if skip[info.Name] {
+			continue
 		}
 		segment, err := parseName(info.Name, info.Bytes)
 		if err != nil {
@@ -53,18 +86,45 @@ func Merge(ctx context.Context, s *store.Store, table int32, now time.Time) (Mer
 	}
 	for _, small := range hours {
 		for _, some := range together(small) {
-			into, err := merge(ctx, s, table, some)
+			merged, err := merge(ctx, s, table, some)
+			if err == nil {
+				at := now.Add(time.Since(began))
+				m.pending = append(m.pending, replacement{merged, some, at})
+				err = m.removeReplaced(ctx, s, at, &done)
+			}
 			if ctx.Err() != nil {
 				return done, context.Cause(ctx)
 			}
-			if err != nil { // the others can be merged all the same
-				failed = cmp.Or(failed, err)
-				continue
-			}
-			done.Segments, done.Into = done.Segments+len(some), done.Into+into
+			failed = cmp.Or(failed, err) // the others can be merged all the same
 		}
 	}
 	return done, failed
+}
+
+// removeReplaced completes the replacements whose grace period is over. One that fails is forgotten,
+// and its remaining segments are merged again.
+func (m *merger) removeReplaced(ctx context.Context, s *store.Store, now time.Time, done *Merged) error {
+	for len(m.pending) > 0 && now.Sub(m.pending[0].at) >= m.grace {
+		r := m.pending[0]
+		m.pending = m.pending[1:]
+		if r.merged.name != "" {
+			_, err := readWhole(ctx, s, r.merged)
+			if errors.Is(err, ErrDamaged) || errors.Is(err, blob.ErrCorrupt) { // readers must use the sources
+				err = errors.Join(err, s.Files().Remove(ctx, r.merged.name))
+			}
+			if err != nil {
+				return fmt.Errorf("read a merged segment back: %w", err)
+			}
+			done.Into++
+		}
+		for _, old := range r.sources {
+			if err := s.Files().Remove(ctx, old.name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+			done.Segments++
+		}
+	}
+	return nil
 }
 
 // together are the segments of an hour that become one each.
@@ -85,71 +145,77 @@ func together(small []named) (list [][]named) {
 	return list
 }
 
-// merge writes what segments have into one, and removes them.
-func merge(ctx context.Context, s *store.Store, table int32, some []named) (into int, err error) {
-	found, err := (*Indexes)(nil).all(ctx, s, some)
-	if err != nil {
-		return 0, err
+// merge writes the records of several segments into a new one. It opens each of them once.
+func merge(ctx context.Context, s *store.Store, table int32, some []named) (named, error) {
+	sources := make([]wholeSegment, len(some))
+	g, readCtx := errgroup.WithContext(ctx)
+	g.SetLimit(readAtOnce)
+	for i := range some {
+		g.Go(func() (err error) {
+			sources[i], err = readWhole(readCtx, s, some[i])
+			return err
+		})
 	}
-	partitions, parts := int32(0), map[int32][]piece{}
-	for i, ix := range found {
-		partitions = max(partitions, ix.Partitions)
-		for _, r := range ix.Runs {
-			parts[r.Partition] = append(parts[r.Partition], piece{r, some[i].name, ix.KeyID})
+	if err := g.Wait(); err != nil {
+		return named{}, err
+	}
+	partitions, parts, content := int32(0), map[int32][]piece{}, map[string][]byte{}
+	for i, source := range sources {
+		partitions, content[some[i].name] = max(partitions, source.Partitions), source.data
+		for _, r := range source.Runs {
+			parts[r.Partition] = append(parts[r.Partition], piece{r, some[i].name, source.KeyID})
 		}
 	}
 	var runs []*growing
 	for i := range partitions {
-		joined, err := join(ctx, s, parts[i])
+		joined, err := join(s, parts[i], content)
 		if err != nil {
-			return 0, err
+			return named{}, err
 		}
 		runs = append(runs, joined...)
 	}
-	if len(runs) > 0 {
-		data, from, to, err := encode(s, table, partitions, runs)
-		if err != nil {
-			return 0, err
-		}
-		if _, err := s.Files().Create(ctx, segmentName(table, 0, from, to), data.content()); err != nil {
-			return 0, err
-		}
-		into = 1
+	if len(runs) == 0 {
+		return named{}, nil
 	}
-	for _, old := range some {
-		if err := s.Files().Remove(ctx, old.name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return into, err
-		}
+	data, from, to, err := encode(s, table, partitions, runs)
+	if err != nil {
+		return named{}, err
 	}
-	return into, nil
+	name := segmentName(table, 0, from, to)
+	info, err := s.Files().Create(ctx, name, data.content())
+	return named{name: name, from: from, to: to, bytes: info.Bytes}, err
 }
 
-// join brings the runs of a partition into order, each record once, and makes longer ones of them.
-func join(ctx context.Context, s *store.Store, pieces []piece) (runs []*growing, err error) {
+// join orders the runs of a partition, drops duplicate records, and makes longer runs. content has the
+// bytes of each segment.
+func join(s *store.Store, pieces []piece, content map[string][]byte) (runs []*growing, _ error) {
 	inOrder(pieces)
 	last := place{}
-	err = each(ctx, s, pieces, func(_ *piece, records []stream.Record) error {
-		for i := range records {
-			r := &records[i]
-			if placeOf(r.Position).compare(last) <= 0 {
-				continue
-			}
-			last = placeOf(r.Position)
-			if n := len(runs); n > 0 && len(runs[n-1].data) < runBytes {
-				if follows, err := runs[n-1].add(r); follows || err != nil {
-					if err != nil {
-						return err
-					}
-					continue
-				}
-			}
-			g := new(growing)
-			if _, err := g.add(r); err != nil {
-				return err
-			}
-			runs = append(runs, g)
+	for _, p := range pieces {
+		records, err := decodeRun(s, p.segment, p.keyID, &p.run, content[p.segment][p.Offset:p.Offset+p.Bytes])
+		if err != nil {
+			return nil, err
 		}
-		return nil
-	})
-	return runs, err
+		for i := range records {
+			if at := placeOf(records[i].Position); at.compare(last) > 0 {
+				if runs, err = appendRecord(runs, &records[i]); err != nil {
+					return nil, err
+				}
+				last = at
+			}
+		}
+	}
+	return runs, nil
+}
+
+// appendRecord adds a record to the last run, or starts a new one.
+func appendRecord(runs []*growing, r *stream.Record) ([]*growing, error) {
+	if n := len(runs); n > 0 && len(runs[n-1].data) < runBytes {
+		if follows, err := runs[n-1].add(r); follows || err != nil {
+			return runs, err
+		}
+	}
+	g := new(growing)
+	_, err := g.add(r)
+	return append(runs, g), err
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -243,4 +244,60 @@ func (l *randomLog) check(f found) {
 	if want := l.states[f.record]; !maps.Equal(got, want) {
 		l.t.Errorf("as of record %d: %v, want %v", f.record, got, want)
 	}
+}
+
+// wideSegments stores small segments of one hour that each have a run of every partition.
+func (f *fixture) wideSegments(count uint64, partitions int32) (names []string) {
+	f.cut = hlc.Of(f.cut.Time().Truncate(time.Hour))
+	for i := range count {
+		tab := &table{}
+		for p := range partitions {
+			r := f.record(7+i, 8+i)
+			r.Partition, r.Partitions = p, partitions
+			must(f.t, tab.add(&r))
+		}
+		data, from, to, err := encode(f.store, 1, partitions, tab.runs)
+		must(f.t, err)
+		names = append(names, segmentName(1, 1, from, to))
+		_, err = f.files.Create(f.t.Context(), names[i], data.content())
+		must(f.t, err)
+	}
+	return names
+}
+
+func TestMergeOpensEachSegmentOnce(t *testing.T) {
+	f := newFixture(t)
+	names := f.wideSegments(10, 256)
+	counted := &opened{Store: f.files, times: map[string]int{}}
+	s, err := store.Open(t.Context(), counted)
+	must(t, err)
+	if done, err := Merge(t.Context(), s, 1, time.Now().Add(3*time.Hour)); err != nil || done != (Merged{len(names), 1}) {
+		t.Fatalf("%+v, %v", done, err)
+	}
+	for name, times := range counted.times {
+		if times != 1 {
+			t.Errorf("%s was opened %d times", name, times)
+		}
+	}
+}
+
+// Replaced segments outlive the grace period, and a merged segment that was damaged during it.
+func TestMergeKeepsReplacedSegments(t *testing.T) {
+	f := newFixture(t)
+	sources := len(f.wideSegments(10, 2))
+	m, now := &merger{grace: mergeGrace}, time.Now().Add(3*time.Hour)
+	pass := func(after time.Duration, wantErr error, wantSegments int) {
+		t.Helper()
+		now = now.Add(after)
+		_, err := m.run(t.Context(), f.store, 1, now)
+		left, _ := filepath.Glob(filepath.Join(f.dir, Folder, "1", "*", "*"))
+		if !errors.Is(err, wantErr) || len(left) != wantSegments {
+			t.Fatalf("%d segments and error %v, want %d and %v", len(left), err, wantSegments, wantErr)
+		}
+	}
+	pass(0, nil, sources+1)
+	pass(mergeGrace/2, nil, sources+1)
+	must(t, os.Truncate(filepath.Join(f.dir, m.pending[0].merged.name), 100))
+	pass(mergeGrace, ErrDamaged, sources+1) // merged again
+	pass(2*mergeGrace, nil, 1)
 }

@@ -94,7 +94,10 @@ func (h *History) replay(ctx context.Context, fs engine.FS, dir string, partitio
 			return err
 		}
 		rest := slices.DeleteFunc(again.parts[partition], func(p piece) bool { return p.Last.compare(r.last) <= 0 })
-		err = each(ctx, h.store, rest, run)
+		before := r.last
+		if err = each(ctx, h.store, rest, run); r.last != before {
+			tries = 0 // a long replay may meet any number of merges
+		}
 	}
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"io/fs"
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
@@ -191,11 +192,43 @@ func trailer(index []byte) []byte {
 
 // readIndex reads the end of a segment of so many bytes.
 func readIndex(ctx context.Context, files blob.Store, name string, size int64) (*index, error) {
+	return decodeIndex(files, name, size, func(from, to int64) ([]byte, error) { return readRange(ctx, files, name, from, to) })
+}
+
+// wholeSegment is a segment in memory.
+type wholeSegment struct {
+	*index
+	data []byte
+}
+
+// readWhole reads a segment in one request, and checks all of its checksums.
+func readWhole(ctx context.Context, s *store.Store, segment named) (wholeSegment, error) {
+	data, err := readRange(ctx, s.Files(), segment.name, 0, segment.bytes)
+	if errors.Is(err, fs.ErrInvalid) { // it has become shorter
+		err = fmt.Errorf("%w: %w", ErrDamaged, err)
+	}
+	if err != nil {
+		return wholeSegment{}, err
+	}
+	ix, err := decodeIndex(s.Files(), segment.name, segment.bytes, func(from, to int64) ([]byte, error) { return data[from:to], nil })
+	if err != nil {
+		return wholeSegment{}, err
+	}
+	for _, r := range ix.Runs {
+		if err := r.check(s, segment.name, data[r.Offset:r.Offset+r.Bytes]); err != nil {
+			return wholeSegment{}, err
+		}
+	}
+	return wholeSegment{ix, data}, nil
+}
+
+// decodeIndex finds the index of a segment, whose bytes read returns.
+func decodeIndex(files fmt.Stringer, name string, size int64, read func(from, to int64) ([]byte, error)) (*index, error) {
 	damaged := func(what string) error { return fmt.Errorf("%s/%s: %w: %s", files, name, ErrDamaged, what) }
 	if size < int64(headerBytes+trailerBytes) {
 		return nil, damaged(fmt.Sprintf("it has %d bytes", size))
 	}
-	tail, err := readRange(ctx, files, name, max(0, size-tailBytes), size)
+	tail, err := read(max(0, size-tailBytes), size)
 	if err != nil {
 		return nil, err
 	}
@@ -210,7 +243,7 @@ func readIndex(ctx context.Context, files blob.Store, name string, size int64) (
 	}
 	raw := tail[:len(tail)-trailerBytes]
 	if int64(len(raw)) < n {
-		if raw, err = readRange(ctx, files, name, end-n, end); err != nil {
+		if raw, err = read(end-n, end); err != nil {
 			return nil, err
 		}
 	}
@@ -253,13 +286,28 @@ func readRun(ctx context.Context, s *store.Store, name, keyID string, r *run) ([
 	if err != nil {
 		return nil, err
 	}
-	damaged := func(err error) error {
-		return fmt.Errorf("%s/%s: %w: partition %d: %w", s, name, ErrDamaged, r.Partition, err)
+	if err := r.check(s, name, data); err != nil {
+		return nil, err
 	}
+	return decodeRun(s, name, keyID, r, data)
+}
+
+func (r *run) damaged(s *store.Store, segment string, err error) error {
+	return fmt.Errorf("%s/%s: %w: partition %d: %w", s, segment, ErrDamaged, r.Partition, err)
+}
+
+// check compares the stored bytes of a run with its checksum.
+func (r *run) check(s *store.Store, segment string, data []byte) error {
 	if got := crc32.Checksum(data, castagnoli); got != r.CRC32C {
-		return nil, damaged(fmt.Errorf("its checksum is %08x, the index says %08x", got, r.CRC32C))
+		return r.damaged(s, segment, fmt.Errorf("its checksum is %08x, the index says %08x", got, r.CRC32C))
 	}
-	if data, err = s.Unseal(data, keyID, name); err != nil {
+	return nil
+}
+
+// decodeRun returns the records in the checked bytes of a run. They may alias data.
+func decodeRun(s *store.Store, name, keyID string, r *run, data []byte) ([]stream.Record, error) {
+	data, err := s.Unseal(data, keyID, name)
+	if err != nil {
 		return nil, err
 	}
 	var records []stream.Record
@@ -269,11 +317,11 @@ func readRun(ctx context.Context, s *store.Store, name, keyID string, r *run) ([
 			n = binary.BigEndian.Uint32(rest.Next(4))
 		}
 		if int64(n) > int64(rest.Len()) {
-			return nil, damaged(errors.New("a record is longer than what is left"))
+			return nil, r.damaged(s, name, errors.New("a record is longer than what is left"))
 		}
 		record, err := stream.Decode(rest.Next(int(n)))
 		if err != nil {
-			return nil, damaged(err)
+			return nil, r.damaged(s, name, err)
 		}
 		records = append(records, record)
 	}

@@ -117,6 +117,9 @@ type table struct {
 	store *store.Store // nil: not open. Who has set busy uses it
 	err   error        // what keeps the segment from being written
 	since time.Time
+
+	lastErr   error // the newest error of writing or merging; it stays after recovery
+	lastErrAt time.Time
 }
 
 // waiting is a call of Publish that was not answered.
@@ -169,6 +172,7 @@ func (a *Archive) table(w stream.Wanted, source stream.Source) (*table, error) {
 
 // tend merges the small segments of a table from time to time, until ctx ends.
 func (a *Archive) tend(ctx context.Context, t *table) error {
+	m := &merger{grace: mergeGrace}
 	for {
 		select {
 		case <-ctx.Done():
@@ -180,12 +184,15 @@ func (a *Archive) tend(ctx context.Context, t *table) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		done, err := a.merge(ctx, t)
+		done, err := a.merge(ctx, t, m)
 		if ctx.Err() == nil {
 			a.countMerge(done, err)
 		}
 		<-a.merging
 		if err != nil && ctx.Err() == nil {
+			a.mu.Lock()
+			t.lastErr, t.lastErrAt = fmt.Errorf("merge segments: %w", err), time.Now()
+			a.mu.Unlock()
 			a.opts.Logger.Info("small segments of a log archive stay for now", "table", t.id, "folder", t.config.To, "error", err)
 		}
 		if done.Segments > 0 {
@@ -194,7 +201,7 @@ func (a *Archive) tend(ctx context.Context, t *table) error {
 	}
 }
 
-func (a *Archive) merge(ctx context.Context, t *table) (done Merged, err error) {
+func (a *Archive) merge(ctx context.Context, t *table, m *merger) (done Merged, err error) {
 	files, err := a.opts.Open(ctx, t.config.To)
 	if err != nil {
 		return done, err
@@ -204,7 +211,7 @@ func (a *Archive) merge(ctx context.Context, t *table) (done Merged, err error) 
 	if err != nil {
 		return done, err
 	}
-	return Merge(ctx, s.WithKey(a.opts.Key), t.id, time.Now())
+	return m.run(ctx, s.WithKey(a.opts.Key), t.id, time.Now())
 }
 
 // sink is that of one partition.
@@ -395,6 +402,7 @@ func (a *Archive) write(ctx context.Context, t *table) {
 	s := &segment{runs: t.runs, waiting: t.waiting, reset: map[int32]bool{}}
 	t.runs, t.waiting, t.bytes, t.now, t.writing = nil, nil, 0, false, s
 	a.mu.Unlock()
+	ctx = blob.OnRetry(ctx, func(err error) { a.trouble(t, err) })
 	var err error
 	for retry := minRetry; len(s.runs) > 0; retry = min(2*retry, maxRetry) {
 		if err = a.try(ctx, t, s); err == nil || ctx.Err() != nil {
@@ -434,13 +442,15 @@ type segment struct {
 }
 
 // leaveOut takes out of a segment what was reset before its data was made: nobody asks for it any more, and the files of its loads may be gone.
+// Once its data is made, a segment can only be abandoned as a whole.
 func (a *Archive) leaveOut(ctx context.Context, t *table, s *segment) {
-	if s.name != "" {
-		return
-	}
 	var given []waiting
 	var gone []*growing
 	a.mu.Lock()
+	if s.name != "" && slices.ContainsFunc(s.runs, func(g *growing) bool { return !s.reset[g.Partition] }) {
+		a.mu.Unlock()
+		return
+	}
 	given, s.waiting = split(s.waiting, func(w *sink) bool { return s.reset[w.partition] })
 	s.runs = slices.DeleteFunc(s.runs, func(g *growing) bool {
 		if s.reset[g.Partition] {
@@ -512,5 +522,20 @@ func (a *Archive) trouble(t *table, err error) {
 	if err == nil && t.err != nil {
 		a.opts.Logger.Info("a log archive takes records again", "table", t.id, "folder", t.config.To)
 	}
-	t.err = err
+	if t.err = err; err != nil {
+		t.lastErr, t.lastErrAt = err, time.Now()
+	}
+}
+
+// LastError returns the newest storage error of a table's stream on this node, even if the archive has
+// recovered since. It is nil if there was none.
+func (a *Archive) LastError(table int32, stream string) (at time.Time, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, t := range a.tables {
+		if t.id == table && StreamPrefix+t.config.To == stream && t.lastErrAt.After(at) {
+			at, err = t.lastErrAt, t.lastErr
+		}
+	}
+	return at, err
 }

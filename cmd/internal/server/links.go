@@ -245,6 +245,9 @@ func (l *linker) published(st *stream.Status) metaapi.LinkReport {
 		State: st.State, Why: st.Why, Index: st.Confirmed.Scanned, ReadIndex: st.Read, ReachedMicros: uint64(st.Reached), LagMS: st.Lag.Milliseconds(),
 		Bytes: st.Bytes, Records: st.Records,
 	}
+	if at, err := l.archive.LastError(st.Source.Table, st.Name); err != nil {
+		r.LastError, r.LastErrorUnixMS = err.Error(), at.UnixMilli()
+	}
 	if st.State == stream.StateGap { // it is the target that has to do something about it
 		r.State, r.Why = metaapi.LinkRunning, ""
 		r.LastError, r.LastErrorUnixMS = st.Why, st.Since.UnixMilli()
