@@ -53,6 +53,7 @@ precondition does not hold, 10 when they found something unhealthy.`,
 	inGroup(root, groupNode, newServerCmd(a), newDemoCmd(a), newConfigCmd(a), newDoctorCmd(a), newDebugCmd(a), newVersionCmd(a))
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return kv.FlagError(err) })
 	sayWhatIsWanted(root)
+	refuseEmptyFlags(root)
 	foldHelp(root)
 	a.completeArguments(root)
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json", "yaml"}, cobra.ShellCompDirectiveNoFileComp)) // the flag is there
