@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"path/filepath"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,6 +30,10 @@ type Row struct {
 // Put writes a row and says whether it did: it may leave alone what is there. It is called by several goroutines and may be repeated.
 type Put func(ctx context.Context, r Row) (written bool, err error)
 
+// ErrTooLarge is returned by a Put for a row that exceeds the cluster's limit for one write, as a
+// bulk-loaded row can. WriteBack restores all other rows, and then fails with it.
+var ErrTooLarge = errors.New("too large for one write")
+
 // Written counts rows that were written back.
 type Written struct {
 	Rows    int64 `json:"rows"`    // that were written
@@ -37,6 +44,8 @@ type Written struct {
 const (
 	// putsAtOnce is how many rows are written at a time.
 	putsAtOnce = 64
+	// maxNamed is how many oversized rows an error names.
+	maxNamed = 20
 )
 
 // Wanted are the rows that are written back.
@@ -65,7 +74,7 @@ func WriteBack(ctx context.Context, s *store.Store, want Wanted, work string, pu
 			return w.written(), err
 		}
 	}
-	return w.written(), nil
+	return w.written(), w.oversized.err()
 }
 
 // writing is one WriteBack.
@@ -76,6 +85,33 @@ type writing struct {
 	progress func(rows int64)
 
 	wrote, kept, expired atomic.Int64
+	oversized            oversized
+}
+
+// oversized collects the rows that were refused for their size.
+type oversized struct {
+	mu           sync.Mutex // guards what follows
+	rows         int
+	largestBytes int
+	named        []string
+}
+
+func (o *oversized) add(r Row) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.rows++
+	o.largestBytes = max(o.largestBytes, len(r.HashKey)+len(r.SortKey)+len(r.Value))
+	if o.rows <= maxNamed {
+		o.named = append(o.named, fmt.Sprintf("%.100q %.100q", r.HashKey, r.SortKey))
+	}
+}
+
+func (o *oversized) err() error {
+	if o.rows == 0 {
+		return nil
+	}
+	return fmt.Errorf("%d rows of up to %d bytes are %w and were not restored, among them (hash key, sort key) %s",
+		o.rows, o.largestBytes, ErrTooLarge, strings.Join(o.named, ", "))
 }
 
 func (w *writing) written() Written {
@@ -117,6 +153,10 @@ func (w *writing) partition(ctx context.Context, p *rows.Partition, atSeconds ui
 
 func (w *writing) row(ctx context.Context, row Row) error {
 	done, err := w.put(ctx, row)
+	if errors.Is(err, ErrTooLarge) {
+		w.oversized.add(row)
+		return nil
+	}
 	if err != nil {
 		return err
 	}

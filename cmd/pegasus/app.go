@@ -12,10 +12,12 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/term"
+	"golang.org/x/time/rate"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/progress"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/core/blob"
 )
 
 // app is what the verbs of one command line share: the streams, the client's configuration, and the ways to a cluster, which
@@ -47,7 +49,7 @@ func (a *app) run(ctx context.Context, args []string) int {
 	root.SetIn(a.stdin)
 	root.SetOut(a.stdout)
 	root.SetErr(a.stderr)
-	ran, err := root.ExecuteContextC(ctx)
+	ran, err := root.ExecuteContextC(blob.OnRetry(ctx, a.retryNotice()))
 	if err == nil {
 		return exitOK
 	}
@@ -64,6 +66,16 @@ func (a *app) run(ctx context.Context, args []string) int {
 		return exitUsage
 	}
 	return exitCode(err)
+}
+
+// retryNotice returns a function that says, now and then, why a command is waiting for remote storage.
+func (a *app) retryNotice() func(error) {
+	sometimes := &rate.Sometimes{Interval: 30 * time.Second}
+	return func(err error) {
+		if err != nil && a.out.Out != nil { // a server has no printer, and logs its retries
+			sometimes.Do(func() { fmt.Fprintf(a.stderr, "pegasus: retrying after: %v\n", err) })
+		}
+	}
 }
 
 // begin reads the client's configuration for the verb that is about to run.

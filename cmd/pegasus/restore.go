@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/kv"
 	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/core/client"
 )
 
 func newRestoreCmd(a *app) *cobra.Command {
@@ -300,7 +301,7 @@ func newRestoreRowsCmd(a *app) *cobra.Command {
 	var spec restore.Spec
 	var backup, prefix string
 	var at moment
-	var overwrite bool
+	var overwrite, all bool
 	cmd := &cobra.Command{
 		Use: "rows", Short: "Write rows of a backup back into a table that is in use", Args: cobra.NoArgs,
 		Long: `Write rows of a backup back into a table that is in use, such as a range that was deleted by mistake: as ordinary writes, which links and
@@ -310,8 +311,11 @@ backups see as well. Rows that are in the table stay as they are, unless --overw
 	}
 	dryRun, yes := dryRunFlag(cmd), yesFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if spec.Table == "" || !cmd.Flags().Changed("prefix") {
-			return usagef("say --into TABLE and --prefix P")
+		if spec.Table == "" || all == cmd.Flags().Changed("prefix") {
+			return usagef("say --into TABLE and --prefix P, or --all in place of --prefix")
+		}
+		if !all && prefix == "" {
+			fmt.Fprintln(a.stderr, `pegasus: --prefix "" selects ALL rows; it is deprecated, use --all`)
 		}
 		if err := remote.Check(spec.From); err != nil {
 			return usagef("--from: %v", err)
@@ -346,6 +350,10 @@ backups see as well. Rows that are in the table stay as they are, unless --overw
 					written, err = restore.WriteBack(ctx, s, want, "", putBack(into, overwrite, *dryRun), bar.Add)
 					return err
 				})
+				if errors.Is(err, restore.ErrTooLarge) {
+					return fmt.Errorf("%w. All other rows are done (%d written). Raise limits.write_request_bytes on the nodes and run this again, "+
+						"or use pegasus restore start --prefix, which has no such limit", err, written.Rows)
+				}
 				if err != nil {
 					return fmt.Errorf("after %d rows, run it again to go on: %w", written.Rows, err)
 				}
@@ -358,16 +366,24 @@ backups see as well. Rows that are in the table stay as they are, unless --overw
 	cmd.Flags().StringVar(&backup, "backup", "", "`ID` of the backup; without it the newest that has the table")
 	at.flags(cmd)
 	cmd.Flags().StringVar(&spec.Source, "source", "", "`NAME` of the table in the backup; without it that of --into, or the only one")
-	cmd.Flags().StringVar(&prefix, "prefix", "", "rows whose hash key begins with `P`; required, \"\" is all")
+	cmd.Flags().StringVar(&prefix, "prefix", "", "rows whose hash key begins with `P`; this or --all is required")
+	cmd.Flags().BoolVar(&all, "all", false, "all rows of the table")
 	cmd.Flags().BoolVar(&overwrite, "overwrite", false, "write over rows that are in the table")
 	return cmd
 }
 
-// putBack writes a row if the table lacks it. Rows without a hash key have no conditional writes: they are looked for before.
+// putBack writes a row if the table lacks it. Where a conditional write is impossible, because the row
+// has no hash key or leaves no room for the condition, it reads first.
 func putBack(into kv.Store, overwrite, dryRun bool) restore.Put {
 	return func(ctx context.Context, r restore.Row) (bool, error) {
+		if !overwrite && !dryRun && len(r.HashKey) > 0 {
+			done, err := into.CheckAndSet(ctx, kv.CheckAndSet{Hash: r.HashKey, Check: r.SortKey, If: "not_exist", Set: r.SortKey, Value: r.Value, TTL: r.TTL})
+			if !errors.Is(err, client.ErrTooLarge) {
+				return done.Done, err
+			}
+		}
 		key := kv.Key{Hash: r.HashKey, Sort: r.SortKey}
-		if !overwrite && (dryRun || len(r.HashKey) == 0) {
+		if !overwrite {
 			if _, err := into.Get(ctx, key); !errors.Is(err, kv.ErrNotFound) {
 				return false, err
 			}
@@ -375,10 +391,10 @@ func putBack(into kv.Store, overwrite, dryRun bool) restore.Put {
 		if dryRun {
 			return true, nil
 		}
-		if overwrite || len(r.HashKey) == 0 {
-			return true, into.Set(ctx, key, r.Value, r.TTL)
+		err := into.Set(ctx, key, r.Value, r.TTL)
+		if errors.Is(err, client.ErrTooLarge) {
+			return false, restore.ErrTooLarge
 		}
-		done, err := into.CheckAndSet(ctx, kv.CheckAndSet{Hash: r.HashKey, Check: r.SortKey, If: "not_exist", Set: r.SortKey, Value: r.Value, TTL: r.TTL})
-		return done.Done, err
+		return true, err
 	}
 }
