@@ -12,7 +12,7 @@ import (
 )
 
 func newClusterCmd(a *app) *cobra.Command {
-	return family("cluster", "Look at the cluster as a whole", newClusterInfoCmd(a), newClusterHealthCmd(a))
+	return family("cluster", "Look at the cluster as a whole", newClusterInfoCmd(a), newClusterHealthCmd(a), newClusterMemberCmd(a))
 }
 
 // infoView shows admin.Info.
@@ -30,6 +30,8 @@ func (i infoView) Table() render.Table {
 		switch {
 		case m.Leader:
 			state += ", leader"
+		case !m.Votes():
+			state += ", " + m.Role
 		case !m.Alive:
 			state += ", dead"
 		}
@@ -80,6 +82,9 @@ func (h healthView) Table() render.Table {
 	for _, problem := range h.Problems {
 		rows = append(rows, []string{"problem", problem})
 	}
+	for _, warning := range h.Warnings {
+		rows = append(rows, []string{"warning", warning})
+	}
 	return render.Table{Rows: rows}
 }
 
@@ -94,16 +99,17 @@ func newClusterHealthCmd(a *app) *cobra.Command {
 		Use:        "health",
 		SuggestFor: []string{"status", "check"},
 		Short:      "Is everything well? Ends with 10 when it is not",
-		Long: `Look at every node and every partition, and say what is wrong. Ends with 10 when something is. With --wait it looks again
-until everything is well or the time is over.`,
+		Long: `Probe every node, and check that every partition and the control plane have all their replicas up and caught up.
+Exits with status 10 if not. With --wait it repeats the check until the cluster is healthy or the time is over.`,
 		Example: "  pegasus cluster health\n  pegasus cluster health --wait 30s",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withCluster(cmd, func(ctx context.Context, c cluster) error {
-				health, err := a.awaitHealth(ctx, c, wait)
+				survey, err := a.surveyUntil(ctx, c, wait, func(s *admin.Survey) bool { return s.Health().Healthy })
 				if err != nil {
 					return err
 				}
+				health := survey.Health()
 				if err := a.out.Print(healthView{health}); err != nil {
 					return err
 				}
@@ -118,35 +124,19 @@ until everything is well or the time is over.`,
 	return cmd
 }
 
-// awaitHealth looks until the cluster is healthy, or wait is over: then it returns what it saw last.
-func (a *app) awaitHealth(ctx context.Context, c cluster, wait time.Duration) (admin.Health, error) {
+// surveyUntil repeats a survey until it is good or wait is over, and returns the last one.
+func (a *app) surveyUntil(ctx context.Context, c cluster, wait time.Duration, good func(*admin.Survey) bool) (*admin.Survey, error) {
 	end := a.waiting("waiting for the cluster")
 	defer end()
 	deadline := time.Now().Add(wait)
 	for {
-		health, err := look(ctx, c)
-		if (err == nil && health.Healthy) || ctx.Err() != nil || !time.Now().Before(deadline) {
-			return health, err
+		survey, err := admin.TakeSurvey(ctx, c)
+		if (err == nil && good(survey)) || ctx.Err() != nil || !time.Now().Before(deadline) {
+			return survey, err
 		}
 		select {
 		case <-ctx.Done():
 		case <-time.After(a.poll):
 		}
 	}
-}
-
-func look(ctx context.Context, c cluster) (admin.Health, error) {
-	info, err := c.Info(ctx)
-	if err != nil {
-		return admin.Health{}, err
-	}
-	nodes, err := c.Nodes(ctx)
-	if err != nil {
-		return admin.Health{}, err
-	}
-	partitions, err := c.Partitions(ctx, "")
-	if err != nil {
-		return admin.Health{}, err
-	}
-	return admin.Judge(info, nodes, partitions), nil
 }

@@ -124,6 +124,9 @@ func (f *fake) Info(context.Context) (admin.Info, error) { return f.info, f.fail
 
 func (f *fake) Partitions(_ context.Context, table string) ([]admin.Partition, error) {
 	list := slices.Clone(f.partitions)
+	for i := range list {
+		list[i].Replicas = slices.Clone(list[i].Replicas)
+	}
 	return slices.DeleteFunc(list, func(p admin.Partition) bool { return table != "" && p.Table != table }), f.fail
 }
 
@@ -140,6 +143,26 @@ func (f *fake) Drain(_ context.Context, node uint32, drain bool) error {
 
 func (f *fake) Remove(_ context.Context, node uint32, force bool) error {
 	return f.note("remove %d %t", node, force)
+}
+
+func (f *fake) Probe(context.Context, string) (admin.NodeStatus, error) {
+	return admin.NodeStatus{}, f.fail
+}
+
+func (f *fake) AddMember(_ context.Context, node uint32, dryRun bool) error {
+	if dryRun {
+		return f.fail
+	}
+	f.info.Metas = append(f.info.Metas, admin.Meta{Node: node, Role: "voter", Alive: true})
+	return f.note("add member %d", node)
+}
+
+func (f *fake) RemoveMember(_ context.Context, node uint32, dryRun bool) error {
+	if dryRun {
+		return f.fail
+	}
+	f.info.Metas = slices.DeleteFunc(f.info.Metas, func(m admin.Meta) bool { return m.Node == node })
+	return f.note("remove member %d", node)
 }
 
 func (f *fake) Recoveries(_ context.Context, table string) ([]admin.Recovery, error) {

@@ -17,7 +17,7 @@ import (
 
 func newNodeCmd(a *app) *cobra.Command {
 	return family("node", "List nodes, take load off them, remove them",
-		newNodeLsCmd(a), newNodeDrainCmd(a), newNodeUndrainCmd(a), newNodeRemoveCmd(a))
+		newNodeLsCmd(a), newNodeSafeToStopCmd(a), newNodeDrainCmd(a), newNodeUndrainCmd(a), newNodeRemoveCmd(a))
 }
 
 // nodeList is what `pegasus node ls` prints.
@@ -89,18 +89,26 @@ func newNodeLsCmd(a *app) *cobra.Command {
 	}
 }
 
-// findNode returns the node whose id is written in text.
-func findNode(ctx context.Context, c cluster, text string) (admin.Node, error) {
+func parseNodeID(text string) (uint32, error) {
 	id, err := strconv.ParseUint(text, 10, 32)
 	if err != nil || id == 0 {
-		return admin.Node{}, usagef("%q is not a node id: pegasus node ls shows them", text)
+		return 0, usagef("%q is not a node id: pegasus node ls shows them", text)
+	}
+	return uint32(id), nil
+}
+
+// findNode returns the node whose id is written in text.
+func findNode(ctx context.Context, c cluster, text string) (admin.Node, error) {
+	id, err := parseNodeID(text)
+	if err != nil {
+		return admin.Node{}, err
 	}
 	nodes, err := c.Nodes(ctx)
 	if err != nil {
 		return admin.Node{}, err
 	}
 	for _, n := range nodes {
-		if n.ID == uint32(id) {
+		if n.ID == id {
 			return n, nil
 		}
 	}
@@ -236,6 +244,9 @@ every copy is gone.`,
 		info, err := c.Info(ctx)
 		if err != nil {
 			return err
+		}
+		if slices.ContainsFunc(info.Metas, func(m admin.Meta) bool { return m.Node == n.ID }) {
+			fmt.Fprintf(a.stderr, "node %d stays a member of the control plane until you run: pegasus cluster member remove %[1]d\n", n.ID)
 		}
 		question := fmt.Sprintf("remove node %d (%s) from cluster %s", n.ID, n.Addr, info.Name)
 		if err := a.confirm(ctx, *yes, question, strconv.Itoa(int(n.ID))); err != nil {

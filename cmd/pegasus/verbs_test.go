@@ -115,6 +115,13 @@ func TestVerbs(t *testing.T) {
 		{"node remove 3 --yes", 3, "holds 4 replicas", ""},
 
 		{"cluster info", 0, "10.0.0.1:34601, leader", ""},
+		{"cluster member ls", 0, "leader", ""},
+		{"cluster member add 4", 0, "node 4", "add member 4"},
+		{"cluster member add 4 --dry-run", 0, "would: add node 4", ""},
+		{"cluster member remove 3", exitPrecondition, "--yes", ""},
+		{"cluster member remove 3 --yes", 0, "node 3", "remove member 3"},
+		{"node safe-to-stop 1", 0, "safe to stop", ""},
+		{"node safe-to-stop 9", exitPrecondition, "there is no node 9", ""},
 		{"cluster health", 0, "verdict        healthy", ""},
 
 		{"kv set users alice name Alice", 0, "", ""},
@@ -358,7 +365,7 @@ func TestWaitForHealth(t *testing.T) {
 
 // Verbs that print take -o, verbs that change something take --dry-run, and every verb says how to use it.
 func TestEveryVerb(t *testing.T) {
-	reading := strings.Fields(`cat check count describe diff doctor engine explain get health info lint log ls mget plan print scan shell show
+	reading := strings.Fields(`cat check count describe diff doctor engine explain get health info lint log ls mget plan print safe-to-stop scan shell show
 		spark status trace ttl verify version watch why`)
 	var walk func(cmd *cobra.Command)
 	walk = func(cmd *cobra.Command) {

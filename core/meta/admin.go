@@ -57,6 +57,7 @@ type apiMeta struct {
 	Client string      `json:"client"`
 	Leader bool        `json:"leader"`
 	Alive  bool        `json:"alive"`
+	Role   MemberRole  `json:"role"`
 }
 
 type apiCluster struct {
@@ -66,6 +67,7 @@ type apiCluster struct {
 	Created time.Time         `json:"created"`
 	Leader  string            `json:"meta_leader"`
 	Metas   []apiMeta         `json:"metas"`
+	Removed []keys.NodeID     `json:"removed_metas,omitempty"`
 	Level   string            `json:"level"`           // as it was set
 	Acting  string            `json:"effective_level"` // lower where too few nodes are alive
 	Knobs   map[string]string `json:"knobs"`
@@ -79,9 +81,11 @@ func (l *leading) apiCluster() apiCluster {
 		Name: c.Name, ID: c.ID, UUID: c.UUID, Created: time.Unix(c.CreateUnix, 0).UTC(), Leader: l.s.selfAddr(),
 		Level: l.state.settings.Level.String(), Acting: l.level().String(), Knobs: map[string]string{}, Version: l.version, Left: l.balanceCount(),
 	}
-	for _, m := range l.s.opts.Members {
+	members, removed := l.s.opts.Membership.Members()
+	out.Removed = removed
+	for _, m := range members {
 		self := m.Node == l.s.opts.Self
-		out.Metas = append(out.Metas, apiMeta{Node: m.Node, Client: m.ClientAddr, Leader: self, Alive: self || l.memberAlive(m.Node)})
+		out.Metas = append(out.Metas, apiMeta{Node: m.Node, Client: m.ClientAddr, Leader: self, Alive: self || l.memberAlive(m.Node), Role: m.Role})
 	}
 	for _, k := range knobs {
 		out.Knobs[k.Name] = l.knob(k.Name)

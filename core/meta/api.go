@@ -21,6 +21,8 @@ func (s *Service) Routes(mux *http.ServeMux) {
 	s.toolRoutes(mux)
 	mux.HandleFunc("GET /api/v1/cluster", s.get(func(l *leading, _ *http.Request) (any, outcome) { return l.apiCluster(), done }))
 	mux.HandleFunc("PUT /api/v1/cluster/level", s.change(apiSetLevel))
+	mux.HandleFunc("PUT /api/v1/cluster/members/{node}", s.memberAPI(s.opts.Membership.Add))
+	mux.HandleFunc("DELETE /api/v1/cluster/members/{node}", s.memberAPI(s.opts.Membership.Remove))
 	mux.HandleFunc("PUT /api/v1/knobs/{name}", s.change(apiSetKnob))
 
 	mux.HandleFunc("GET /api/v1/tables", s.get(func(l *leading, r *http.Request) (any, outcome) {

@@ -107,7 +107,7 @@ type pair struct{ key, value string }
 
 func (l *leading) describe() []pair {
 	var members []string
-	for _, m := range l.s.opts.Members {
+	for _, m := range l.s.memberAddrs() {
 		members = append(members, m.ClientAddr)
 	}
 	leaders, replicas := l.spread()

@@ -133,6 +133,8 @@ func (l *leading) judge(hb *metaapi.Heartbeat) verdict {
 	switch {
 	case hb.ClusterName != c.Name:
 		return refuse("this is cluster %q, the node is configured for %q: correct cluster.name or meta.members", c.Name, hb.ClusterName)
+	case hb.ClusterID != 0 && hb.ClusterID != c.ID:
+		return refuse("this cluster has id %d, the node is configured for %d: correct cluster.id", c.ID, hb.ClusterID)
 	case hb.ClusterUUID != "" && hb.ClusterUUID != c.UUID:
 		return refuse("the node's data belongs to another cluster of the name %q (uuid %s, here %s): use an empty node.data_dir", c.Name, hb.ClusterUUID, c.UUID)
 	case hb.Node == 0 || hb.Incarnation == "":

@@ -25,7 +25,7 @@ func (l *leading) reply(now time.Time, hb *metaapi.Heartbeat, v verdict) *metaap
 		l.absorb(now, hb)
 		reply.Taken = hb.Number
 	}
-	reply.Nodes = l.addressBook()
+	reply.Nodes, reply.Metas = l.addressBook(), l.s.memberAddrs()
 	if hb.TablesVersion != l.tables { // not "<": after the state was rebuilt the versions start anew
 		reply.Tables = l.tableList()
 	}

@@ -65,6 +65,8 @@ type Options struct {
 	// AskPeer asks the control plane at other addresses by which links it has given this cluster up, and by which this one may take writes. nil =
 	// nobody ever gives it up.
 	AskPeer func(ctx context.Context, metas []string) (PeerWord, error)
+	// Membership supplies the current members and changes them. nil: Members, all of them voters.
+	Membership Membership
 	// MemberAlive says whether another member of the control plane is heard. nil: by its heartbeats as a data node.
 	MemberAlive func(keys.NodeID) bool
 	// Rebuild makes this member's group anew, with these rows, as the first member of a group that the others join. nil = not possible.
@@ -97,6 +99,9 @@ func (o *Options) setDefaults() {
 	o.MaxTransfers = cmp.Or(o.MaxTransfers, 8)
 	o.LeaderSlack = cmp.Or(o.LeaderSlack, 2)
 	o.LeaderSlackPercent = cmp.Or(o.LeaderSlackPercent, 10)
+	if o.Membership == nil {
+		o.Membership = fixedMembers(o.Members)
+	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -263,11 +268,8 @@ func (s *Service) settle() {
 
 // leader returns the meta member that leads, nil when it is not known.
 func (s *Service) leader() *MetaMember {
-	id := s.opts.Store.Status().Leader
-	for i := range s.opts.Members {
-		if s.opts.Members[i].Node == id && id != 0 {
-			return &s.opts.Members[i]
-		}
+	if m, ok := s.opts.Membership.Leader(s.opts.Store.Status().Leader); ok {
+		return &m
 	}
 	return nil
 }

@@ -113,3 +113,13 @@ func rowKind(name string) string {
 	}
 	return name
 }
+
+// ReadCluster reads the cluster identity from the rows of any member. It is the zero Cluster until
+// the first leader has stored one.
+func ReadCluster(get func(key []byte) (mutation.Value, bool, error)) (Cluster, error) {
+	v, found, err := get(rowKey(rowCluster))
+	if err != nil || !found {
+		return Cluster{}, err
+	}
+	return decodeRow[Cluster](v.Data)
+}

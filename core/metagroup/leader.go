@@ -21,14 +21,19 @@ func (m *Member) Join(_ context.Context, q *metaapi.Join) (*metaapi.JoinReply, e
 	switch {
 	case q.ClusterName != m.opts.Cluster:
 		return nil, fmt.Errorf("this is cluster %q, node %d is configured for %q", m.opts.Cluster, q.Node, q.ClusterName)
-	case !m.configured(q.Node):
-		return nil, fmt.Errorf("node %d is not among the meta.members of node %d, which leads: correct its configuration and restart it", q.Node, m.opts.Self)
 	case g == nil || !g.Status().Serving:
 		return nil, fmt.Errorf("node %d does not lead the control plane", m.opts.Self)
 	case q.Member < lowestDrawn:
 		return nil, fmt.Errorf("member number %d is not one to join under", q.Member)
 	}
 	st := g.Status()
+	v, err := m.localView()
+	if err != nil {
+		return nil, err
+	}
+	if !v.wants(q.Node) {
+		return nil, fmt.Errorf("node %d is not a member of the control plane: run pegasus cluster member add %[1]d", q.Node)
+	}
 	waits := func(err error, format string, args ...any) (*metaapi.JoinReply, error) {
 		text := fmt.Sprintf(format, args...)
 		if err != nil {
@@ -36,7 +41,7 @@ func (m *Member) Join(_ context.Context, q *metaapi.Join) (*metaapi.JoinReply, e
 		}
 		return &metaapi.JoinReply{Waits: text}, nil
 	}
-	if old, ok := m.leaves(q, st.Members); ok {
+	if old, ok := leaves(q, v, st.Members); ok {
 		if why := m.mayLive(old); why != "" {
 			return waits(nil, "member %d on node %d is to be removed, but %s", old.Number, old.Node, why)
 		}
@@ -50,14 +55,10 @@ func (m *Member) Join(_ context.Context, q *metaapi.Join) (*metaapi.JoinReply, e
 	return &metaapi.JoinReply{Joined: true}, nil
 }
 
-func (m *Member) configured(node keys.NodeID) bool {
-	return node == m.opts.Self || slices.ContainsFunc(m.opts.Peers, func(p Peer) bool { return p.Node == node })
-}
-
-// leaves is a member that has to go before the new one comes: another one of its node, or one whose node the configuration names no longer.
-func (m *Member) leaves(q *metaapi.Join, members []replica.Member) (replica.Member, bool) {
+// leaves is a member that has to go before the new one comes: another one of its node, or one whose node is no longer wanted.
+func leaves(q *metaapi.Join, v view, members []replica.Member) (replica.Member, bool) {
 	for _, o := range members {
-		if o.Number != q.Member && (o.Node == q.Node || !m.configured(o.Node)) {
+		if o.Number != q.Member && (o.Node == q.Node || !v.wants(o.Node)) {
 			return o, true
 		}
 	}
@@ -78,7 +79,7 @@ func (m *Member) mayLive(o replica.Member) string {
 	return ""
 }
 
-// tend makes learners voters, where this member leads.
+// tend evicts removed members and promotes learners, where this member leads.
 func (m *Member) tend() {
 	g := m.opts.Host.Find()
 	if g == nil {
@@ -87,6 +88,9 @@ func (m *Member) tend() {
 	st := g.Status()
 	if !st.Serving {
 		return
+	}
+	if err := m.evict(g, st); err != nil {
+		m.log.Info("a member of the control plane cannot be removed yet", "error", err)
 	}
 	for _, o := range st.Members {
 		if !o.Learner {
@@ -148,9 +152,4 @@ func (m *Member) Rebuild(rows []meta.Row) error {
 	m.confirmed = true
 	m.mu.Unlock()
 	return nil
-}
-
-func sorted(members []replica.Member) []replica.Member {
-	slices.SortFunc(members, func(a, b replica.Member) int { return int(int64(a.Node) - int64(b.Node)) })
-	return members
 }

@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -66,8 +68,9 @@ func (h HostOf) Failed() (keys.ReplicaID, string, bool) {
 
 // Peer is another member, as the configuration names it.
 type Peer struct {
-	Node keys.NodeID
-	Addr string // node-to-node
+	Node       keys.NodeID
+	Addr       string // node-to-node
+	ClientAddr string // of its meta listener
 }
 
 // MemberOptions configure a Member. Zero values take the default named behind the field; what has none is required, but Peers.
@@ -83,6 +86,11 @@ type MemberOptions struct {
 	// StartSequence is that of the log store when it was opened, LogSequence the present one.
 	StartSequence uint64
 	LogSequence   func() uint64
+
+	// These are optional. Online membership changes need the last three.
+	ClusterID            uint8  // members with another one are refused
+	PeerAddr, ClientAddr string // of this member
+	Reconfigurer         Reconfigurer
 
 	Patience    time.Duration // so long after the start all members are waited for where a majority would do: 500ms
 	NodeTimeout time.Duration // a member not heard for this long may be replaced: 5s
@@ -116,9 +124,10 @@ type Member struct {
 	log   *slog.Logger
 	start time.Time
 
-	stepping sync.Mutex // held by Step and Rebuild; guards number and answers
-	number   uint64     // to join under, 0 = none was drawn
-	answers  map[keys.NodeID]*metaapi.RollCallReply
+	stepping  sync.Mutex // held by Step and Rebuild; guards the fields down to the blank line
+	number    uint64     // to join under, 0 = none was drawn
+	answers   map[keys.NodeID]*metaapi.RollCallReply
+	unsettled bool // a member was missing at the last step, or is joining or leaving
 
 	mu        sync.Mutex // guards what follows
 	roll      *roll
@@ -129,6 +138,10 @@ type Member struct {
 	confirmed bool
 	sequence  uint64 // of the log store when the replica's life began: at the start, or when it was made
 	waits     string
+
+	configured, learned map[keys.NodeID]metaapi.NodeAddr // from meta.members, and from other members
+	serving             keys.NodeID                      // the leader at the last roll call, 0 = none answered
+	retired             bool                             // an operator has removed this node from the control plane
 }
 
 // NewMember returns a member that takes part in nothing before its first Step.
@@ -138,17 +151,19 @@ func NewMember(opts MemberOptions) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Member{
+	m := &Member{
 		opts: opts, log: opts.Logger, start: opts.Now(), roll: r, heard: map[uint64]time.Time{}, nodes: map[keys.NodeID]time.Time{},
-		sequence: opts.StartSequence, waits: "the other members have not been asked yet",
-	}, nil
+		sequence: opts.StartSequence, waits: "the other members have not been asked yet", learned: map[keys.NodeID]metaapi.NodeAddr{},
+	}
+	m.SetPeers(opts.Peers)
+	return m, nil
 }
 
-// Ready says why this member does not take part in the group yet, nil when it does.
+// Ready says why this member does not take part in the group yet; nil when it does, or was removed.
 func (m *Member) Ready() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.confirmed {
+	if m.confirmed || m.retired {
 		return nil
 	}
 	return fmt.Errorf("this member of the control plane waits: %s", m.waits)
@@ -158,20 +173,24 @@ func (m *Member) Ready() error {
 func (m *Member) Alive(node keys.NodeID) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	return m.alive(node)
+}
+
+func (m *Member) alive(node keys.NodeID) bool {
 	at, ok := m.nodes[node]
 	return ok && m.opts.Now().Sub(at) < m.opts.NodeTimeout
 }
 
 const (
 	callInterval = time.Second
-	waitInterval = 100 * time.Millisecond // until it is confirmed
+	waitInterval = 100 * time.Millisecond // until it is confirmed, and while the group is unsettled
 )
 
 // Run steps until ctx ends.
 func (m *Member) Run(ctx context.Context) error {
 	for {
 		pause := waitInterval
-		if m.Step(ctx) {
+		if m.Step(ctx) && !m.unsettled {
 			pause = callInterval
 		}
 		select {
@@ -182,27 +201,52 @@ func (m *Member) Run(ctx context.Context) error {
 	}
 }
 
-// Step asks the others once and does what follows. It says whether this member takes part.
+// Step asks the others once and does what follows. It says whether this member is Ready.
 func (m *Member) Step(ctx context.Context) bool {
 	m.stepping.Lock()
 	defer m.stepping.Unlock()
 	self, confIndex, broken := m.describe()
-	answers := m.ask(ctx, self)
+	answers, refusals := m.ask(ctx, self, m.contacts(m.newestView(m.answers)))
 	m.answers = answers
-	if self.Confirmed {
-		m.tend()
+	v := m.newestView(answers)
+	m.unsettled = self.Confirmed && (len(absent(without(v.voters(), self.Node), answers, true)) > 0 ||
+		len(v.voters()) < len(v.members) || slices.ContainsFunc(v.nodes(), v.removes))
+	if retired := m.absorb(self, confIndex, v); retired {
 		return true
 	}
-	others := make([]keys.NodeID, len(m.opts.Peers))
-	for i, p := range m.opts.Peers {
-		others[i] = p.Node
+	if self.Confirmed {
+		m.tend()
+		return m.Ready() == nil
 	}
-	verdict, why := judge(self, confIndex, others, answers, m.opts.Now().Sub(m.start) < m.opts.Patience)
+	verdict, why := judge(self, confIndex, v, m.contacts(v), answers, m.opts.Now().Sub(m.start) < m.opts.Patience)
 	if broken != "" {
 		verdict, why = rulingJoin, broken
 	}
-	m.obey(ctx, verdict, why, self, answers)
+	m.obey(ctx, verdict, strings.Join(append([]string{why}, refusals...), "; "), self, v)
 	return m.Ready() == nil
+}
+
+// absorb takes addresses, the leader and this member's own removal from the last answers.
+func (m *Member) absorb(self *metaapi.RollCall, confIndex uint64, v view) (retired bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.serving = 0
+	for _, node := range slices.Sorted(maps.Keys(m.answers)) {
+		a := m.answers[node]
+		m.learn(a.Addrs)
+		if a.Serving {
+			m.serving = node
+		}
+		if m.confirmed && (a.Epoch == self.Epoch || confIndex == 0) && removed(self, confIndex, a) {
+			m.confirmed, m.sequence, m.waits = false, self.LogSequence, "it was removed from the group"
+		}
+	}
+	retired = !m.confirmed && v.removes(self.Node) && !slices.Contains(v.nodes(), self.Node)
+	if retired && !m.retired {
+		m.log.Warn("this node was removed from the control plane: stop it, or drop meta from node.roles")
+	}
+	m.retired = retired
+	return retired
 }
 
 // describe is this member in its own words. broken is why its replica does not run, "" where it does or there is none.
@@ -210,7 +254,7 @@ func (m *Member) describe() (self *metaapi.RollCall, confIndex uint64, broken st
 	m.mu.Lock()
 	self = &metaapi.RollCall{
 		ClusterName: m.opts.Cluster, Node: m.opts.Self, Member: uint64(m.opts.Self), Incarnation: m.opts.Incarnation,
-		LogSequence: m.sequence, Confirmed: m.confirmed,
+		LogSequence: m.sequence, Confirmed: m.confirmed, ClusterID: m.opts.ClusterID, Addr: m.ownAddr(),
 	}
 	m.mu.Unlock()
 	g := m.opts.Host.Find()
@@ -236,24 +280,35 @@ func (m *Member) describe() (self *metaapi.RollCall, confIndex uint64, broken st
 	return self, st.ConfIndex, ""
 }
 
-// ask calls all other members at once.
-func (m *Member) ask(ctx context.Context, self *metaapi.RollCall) map[keys.NodeID]*metaapi.RollCallReply {
+// ask calls the nodes at once. It returns their answers, and the reasons of those that refused.
+func (m *Member) ask(ctx context.Context, self *metaapi.RollCall, nodes []keys.NodeID) (map[keys.NodeID]*metaapi.RollCallReply, []string) {
 	ctx, cancel := context.WithTimeout(ctx, m.opts.CallTimeout)
 	defer cancel()
-	var mu sync.Mutex // guards answers
+	var mu sync.Mutex // guards answers and refusals
+	var refusals []string
 	answers := map[keys.NodeID]*metaapi.RollCallReply{}
-	call := func(p Peer) {
+	call := func(p metaapi.NodeAddr) {
 		reply := new(metaapi.RollCallReply)
-		if err := m.opts.Caller.Call(ctx, p.Addr, metaapi.PathRollCall, self, reply); err != nil {
-			m.log.Debug("member of the control plane does not answer", "node", p.Node, "addr", p.Addr, "error", err)
+		if err := m.opts.Caller.Call(ctx, p.PeerAddr, metaapi.PathRollCall, self, reply); err != nil {
+			m.log.Debug("member of the control plane does not answer", "node", p.Node, "addr", p.PeerAddr, "error", err)
 			return
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		answers[p.Node] = reply
+		switch {
+		case reply.Refused != "":
+			refusals = append(refusals, reply.Refused)
+		case reply.Node != p.Node:
+			refusals = append(refusals, fmt.Sprintf("%s is node %d, not node %d: correct meta.members", p.PeerAddr, reply.Node, p.Node))
+		default:
+			answers[p.Node] = reply
+		}
 	}
 	var wg sync.WaitGroup
-	for _, p := range m.opts.Peers {
+	for _, p := range m.addrs(nodes) {
+		if p.PeerAddr == "" {
+			continue
+		}
 		if m.opts.AskInTurn {
 			call(p)
 		} else {
@@ -261,7 +316,8 @@ func (m *Member) ask(ctx context.Context, self *metaapi.RollCall) map[keys.NodeI
 		}
 	}
 	wg.Wait()
-	return answers
+	slices.Sort(refusals)
+	return answers, refusals
 }
 
 // RollCall answers another member. The answer is about what was known before the call; what the call says is remembered.
@@ -269,7 +325,14 @@ func (m *Member) RollCall(_ context.Context, q *metaapi.RollCall) (*metaapi.Roll
 	if q.ClusterName != m.opts.Cluster {
 		return nil, fmt.Errorf("this is cluster %q, node %d is configured for %q", m.opts.Cluster, q.Node, q.ClusterName)
 	}
-	reply := &metaapi.RollCallReply{Node: m.opts.Self, Member: uint64(m.opts.Self)}
+	if own := m.opts.ClusterID; own != 0 && q.ClusterID != 0 && own != q.ClusterID {
+		why := fmt.Sprintf("node %d has cluster.id %d, node %d has %d: correct the wrong one", m.opts.Self, own, q.Node, q.ClusterID)
+		return &metaapi.RollCallReply{Refused: why}, nil
+	}
+	v, _ := m.localView() // a broken replica still answers for its roll
+	reply := &metaapi.RollCallReply{
+		Node: m.opts.Self, Member: uint64(m.opts.Self), Configured: v.configured, Roster: v.roster, Addrs: m.addrs(v.nodes()),
+	}
 	if g := m.opts.Host.Find(); g != nil {
 		st := g.Status()
 		reply.Member, reply.Formed, reply.ConfIndex, reply.Serving, reply.Epoch = g.ID().Member, true, st.ConfIndex, st.Serving, st.Epoch
@@ -282,7 +345,10 @@ func (m *Member) RollCall(_ context.Context, q *metaapi.RollCall) (*metaapi.Roll
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	reply.Complete = m.roll.Complete
+	reply.Complete, reply.Confirmed = m.roll.Complete, m.confirmed
+	if q.Addr.PeerAddr != "" && (q.Confirmed || !m.alive(q.Node)) { // a duplicate node.id must not displace a live member
+		m.learned[q.Node] = q.Addr
+	}
 	if known, ok := m.roll.Members[q.Member]; ok {
 		reply.Known = &known
 	}
@@ -313,7 +379,7 @@ func (m *Member) remember(q *metaapi.RollCall) error {
 }
 
 // obey carries a ruling out.
-func (m *Member) obey(ctx context.Context, verdict ruling, why string, self *metaapi.RollCall, answers map[keys.NodeID]*metaapi.RollCallReply) {
+func (m *Member) obey(ctx context.Context, verdict ruling, why string, self *metaapi.RollCall, v view) {
 	switch verdict {
 	case rulingWait:
 		m.wait(why)
@@ -324,14 +390,14 @@ func (m *Member) obey(ctx context.Context, verdict ruling, why string, self *met
 		m.mu.Unlock()
 		m.log.Info("this member of the control plane takes part", "member", self.Member)
 	case rulingForm:
-		if err := m.form(); err != nil {
+		if err := m.form(v.configured); err != nil {
 			m.wait(err.Error())
 		}
 	case rulingJoin:
-		m.wait(why)
-		if err := m.join(ctx, why, self, answers); err != nil {
-			m.wait(fmt.Sprintf("%s; it is to come back as a new member: %v", why, err))
+		if err := m.join(ctx, why, self); err != nil {
+			why = fmt.Sprintf("%s; it is to come back as a new member: %v", why, err)
 		}
+		m.wait(why)
 	}
 }
 
@@ -345,14 +411,14 @@ func (m *Member) wait(why string) {
 }
 
 // form makes the replica of a new group. It waits at its gate: the others must have heard of it before it promises anything.
-func (m *Member) form() error {
-	members := []replica.Member{{Number: uint64(m.opts.Self), Node: m.opts.Self}}
-	for _, p := range m.opts.Peers {
-		members = append(members, replica.Member{Number: uint64(p.Node), Node: p.Node})
+func (m *Member) form(nodes []keys.NodeID) error {
+	var members []replica.Member
+	for _, node := range nodes {
+		members = append(members, replica.Member{Number: uint64(node), Node: node})
 	}
 	return m.make(replica.Spec{
 		ID:      keys.ReplicaID{Partition: Partition, Member: uint64(m.opts.Self)},
-		Initial: sorted(members), Table: json.RawMessage("{}"), Campaign: m.opts.Campaign, Gated: true,
+		Initial: members, Table: json.RawMessage("{}"), Campaign: m.opts.Campaign, Gated: true,
 	}, true)
 }
 
@@ -375,9 +441,9 @@ func (m *Member) make(spec replica.Spec, complete bool) error {
 
 // join has the leader make this node a member under a new number; then what is on the disk of the old one goes, and an empty replica waits
 // to be fed.
-func (m *Member) join(ctx context.Context, why string, self *metaapi.RollCall, answers map[keys.NodeID]*metaapi.RollCallReply) error {
-	addr := m.leader(answers)
-	if addr == "" {
+func (m *Member) join(ctx context.Context, why string, self *metaapi.RollCall) error {
+	leader, ok := m.Leader(0)
+	if !ok {
 		return errors.New("no member that answers leads. If a majority of the control plane's disks is lost for good: pegasus unsafe rebuild-meta")
 	}
 	if m.number == 0 {
@@ -391,7 +457,7 @@ func (m *Member) join(ctx context.Context, why string, self *metaapi.RollCall, a
 	defer cancel()
 	reply := new(metaapi.JoinReply)
 	q := &metaapi.Join{ClusterName: m.opts.Cluster, Node: m.opts.Self, Member: m.number, Why: why}
-	if err := m.opts.Caller.Call(ctx, addr, metaapi.PathJoin, q, reply); err != nil {
+	if err := m.opts.Caller.Call(ctx, leader.PeerAddr, metaapi.PathJoin, q, reply); err != nil {
 		return err
 	}
 	if !reply.Joined {
@@ -405,16 +471,6 @@ func (m *Member) join(ctx context.Context, why string, self *metaapi.RollCall, a
 	spec := replica.Spec{ID: keys.ReplicaID{Partition: Partition, Member: m.number}, Table: json.RawMessage("{}"), Gated: true}
 	m.number = 0
 	return m.make(spec, false)
-}
-
-// leader is the address of the member that leads, "" when no answer comes from it.
-func (m *Member) leader(answers map[keys.NodeID]*metaapi.RollCallReply) string {
-	for _, p := range m.opts.Peers {
-		if a := answers[p.Node]; a != nil && a.Serving {
-			return p.Addr
-		}
-	}
-	return ""
 }
 
 // Numbers of members that join a running group are drawn at random: nobody has to remember which ones were used. They are above those of a

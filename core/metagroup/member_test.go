@@ -28,6 +28,7 @@ type world struct {
 	members []replica.Member // the configuration, once a leader has changed it
 	conf    uint64
 	draws   byte
+	roster  metaapi.Roster
 }
 
 // machine is one node with its disk.
@@ -40,6 +41,8 @@ type machine struct {
 	sequence uint64
 	replica  *fakeGroup // on disk, nil = none
 	failed   string
+	lists    []keys.NodeID // its meta.members; nil = all nodes
+	cluster  uint8
 }
 
 type fakeGroup struct {
@@ -191,7 +194,7 @@ func (m *machine) start() {
 	m.w.t.Helper()
 	var peers []Peer
 	for _, o := range m.w.nodes {
-		if o.id != m.id {
+		if o.id != m.id && (m.lists == nil || slices.Contains(m.lists, o.id)) {
 			peers = append(peers, Peer{Node: o.id, Addr: fmt.Sprint(o.id)})
 		}
 	}
@@ -203,6 +206,7 @@ func (m *machine) start() {
 	var err error
 	m.member, err = NewMember(MemberOptions{
 		Cluster: "c", Self: m.id, Peers: peers, Host: m, Caller: m.w, Files: m, Incarnation: m.inc,
+		ClusterID: m.cluster, PeerAddr: fmt.Sprint(m.id), Reconfigurer: m,
 		StartSequence: m.sequence, LogSequence: func() uint64 { return m.sequence },
 		Now: func() time.Time { return m.w.now }, Rand: bytes.NewReader(bytes.Repeat([]byte{m.w.draws}, 64)),
 	})

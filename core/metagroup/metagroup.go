@@ -101,3 +101,12 @@ func (s Store) Scan(prefix []byte, fn func(key, value []byte) error) error {
 		return nil
 	})
 }
+
+// Cluster returns the cluster identity that the local replica has applied, the zero one if none.
+func (s Store) Cluster() (cluster meta.Cluster, err error) {
+	err = s.readApplied(func(v replica.View) error {
+		cluster, err = meta.ReadCluster(v.Get)
+		return err
+	})
+	return cluster, err
+}

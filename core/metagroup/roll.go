@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"slices"
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -92,19 +93,28 @@ const (
 
 // judge decides what becomes of a member by what the others say (the answers by node; those that did not answer are missing).
 // confIndex is that of the configuration on its own disk, patient that it shall wait for all answers where a majority would do.
-func judge(self *metaapi.RollCall, confIndex uint64, others []keys.NodeID, answers map[keys.NodeID]*metaapi.RollCallReply, patient bool) (ruling, string) {
-	for _, id := range others {
-		if a := answers[id]; a != nil && a.Formed {
+func judge(self *metaapi.RollCall, confIndex uint64, v view, others []keys.NodeID, answers map[keys.NodeID]*metaapi.RollCallReply, patient bool) (ruling, string) {
+	for _, id := range slices.Sorted(maps.Keys(answers)) {
+		if a := answers[id]; a.Formed {
 			if why := contradiction(self, confIndex, a); why != "" {
 				return rulingJoin, why
 			}
 		}
 	}
+	if len(others) == 0 && patient {
+		return rulingWait, "a moment for members that meta.members does not name to call"
+	}
 	if self.Formed {
-		return judgeFormed(others, answers, patient)
+		return judgeFormed(self.Node, v, others, answers, patient)
 	}
 	if missing := absent(others, answers, false); len(missing) > 0 {
 		return rulingWait, fmt.Sprintf("whether the group of the control plane is new, and this member with it, is known only when all of its members have answered; missing: nodes %v", missing)
+	}
+	for _, id := range others {
+		if theirs := answers[id].Configured; len(theirs) > 0 && !slices.Equal(theirs, v.configured) {
+			return rulingWait, fmt.Sprintf("meta.members names nodes %v here and %v on node %d: a new cluster needs the same list everywhere",
+				v.configured, theirs, id)
+		}
 	}
 	return rulingForm, ""
 }
@@ -132,22 +142,36 @@ func contradiction(self *metaapi.RollCall, confIndex uint64, a *metaapi.RollCall
 		return fmt.Sprintf("node %d remembers another disk: the disk was replaced by an older one", a.Node)
 	case self.Formed && a.Known != nil && older(self, a.Known):
 		return fmt.Sprintf("its log store is at sequence %d, node %d remembers %d: the disk is an old copy", self.LogSequence, a.Node, a.Known.LogSequence)
-	case self.Formed && !member && a.ConfIndex > confIndex && (confIndex > 0 || a.Serving):
+	case self.Formed && removed(self, confIndex, a):
 		return fmt.Sprintf("node %d knows that it was removed from the group", a.Node)
 	}
 	return ""
 }
 
-func judgeFormed(others []keys.NodeID, answers map[keys.NodeID]*metaapi.RollCallReply, patient bool) (ruling, string) {
-	all := len(others) + 1
-	missing := absent(others, answers, true)
-	switch present := all - len(missing); {
-	case len(missing) == 0, present > all/2 && !patient:
-		return rulingConfirm, ""
-	case present > all/2:
+// removed says whether an answer proves that the member has left raft's configuration.
+func removed(self *metaapi.RollCall, confIndex uint64, a *metaapi.RollCallReply) bool {
+	listed := slices.ContainsFunc(a.Members, func(m metaapi.Member) bool { return m.Number == self.Member })
+	return !listed && a.ConfIndex >= confIndex && (confIndex > 0 || a.Serving)
+}
+
+// judgeFormed confirms a replica once a majority of raft's voters has not contradicted it. An old
+// copy of a disk may know too few voters, so half of all expected members must have answered too.
+func judgeFormed(self keys.NodeID, v view, others []keys.NodeID, answers map[keys.NodeID]*metaapi.RollCallReply, patient bool) (ruling, string) {
+	voters, expected := v.voters(), v.expected()
+	if len(voters) == 0 { // a learner that was never fed
+		voters = expected
+	}
+	if missing := absent(without(voters, self), answers, true); 2*len(missing) >= len(voters) {
+		return rulingWait, fmt.Sprintf("a majority of the control plane's voters %v must say that this disk is not an old copy; missing: nodes %v",
+			voters, missing)
+	}
+	if missing := absent(without(expected, self), answers, false); 2*len(missing) > len(expected) {
+		return rulingWait, fmt.Sprintf("nodes %v of meta.members do not answer: start them, or list only the voters %v", missing, voters)
+	}
+	if missing := absent(others, answers, true); len(missing) > 0 && patient {
 		return rulingWait, fmt.Sprintf("a moment for nodes %v to answer", missing)
 	}
-	return rulingWait, fmt.Sprintf("a majority of the control plane's members must say that this disk is not an old copy; missing: nodes %v", missing)
+	return rulingConfirm, ""
 }
 
 // absent lists the nodes that have not answered, or only as members without a replica where one is asked for.

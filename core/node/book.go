@@ -17,28 +17,29 @@ import (
 // bookFile holds the address book as a JSON list of metaapi.NodeAddr.
 const bookFile = "nodes.json"
 
+// metasFile holds the members of the control plane in the same form.
+const metasFile = "metas.json"
+
 // AddressBook knows where nodes listen: from the configuration, from the control plane, and from its file, so that groups find each other
 // after a restart without a control plane (N7). It is a transport.Resolver and safe for concurrent use.
 type AddressBook struct {
 	files Files
 
-	mu    sync.RWMutex // guards nodes
+	mu    sync.RWMutex // guards what follows
 	nodes map[keys.NodeID]metaapi.NodeAddr
+	// The members of the control plane, as it reported them last and as they are configured.
+	metas, configuredMetas []metaapi.NodeAddr
 }
 
 // OpenAddressBook reads the book. What is configured goes before what the file says.
 func OpenAddressBook(files Files, configured []metaapi.NodeAddr) (*AddressBook, error) {
 	b := &AddressBook{files: files, nodes: map[keys.NodeID]metaapi.NodeAddr{}}
-	data, err := files.Read(bookFile)
-	var known []metaapi.NodeAddr
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-	case err != nil:
-		return nil, fmt.Errorf("read address book: %w", err)
-	default:
-		if err := json.Unmarshal(data, &known); err != nil {
-			return nil, fmt.Errorf("address book %s is damaged (it may be deleted, the control plane sends it again): %w", bookFile, err)
-		}
+	known, err := readAddrs(files, bookFile)
+	if err != nil {
+		return nil, err
+	}
+	if b.metas, err = readAddrs(files, metasFile); err != nil {
+		return nil, err
 	}
 	for _, n := range append(known, configured...) {
 		b.nodes[n.Node] = b.merged(n)
@@ -85,9 +86,73 @@ func (b *AddressBook) learn(nodes []metaapi.NodeAddr) error {
 		return nil
 	}
 	all := slices.SortedFunc(maps.Values(b.nodes), func(x, y metaapi.NodeAddr) int { return cmp.Compare(x.Node, y.Node) })
-	data, err := json.Marshal(all)
+	return writeAddrs(b.files, bookFile, all)
+}
+
+func writeAddrs(files Files, name string, addrs []metaapi.NodeAddr) error {
+	data, err := json.Marshal(addrs)
 	if err != nil {
 		return err
 	}
-	return b.files.Replace(bookFile, append(data, '\n'))
+	return files.Replace(name, append(data, '\n'))
+}
+
+func readAddrs(files Files, name string) (addrs []metaapi.NodeAddr, err error) {
+	data, err := files.Read(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read address book: %w", err)
+	}
+	if err := json.Unmarshal(data, &addrs); err != nil {
+		return nil, fmt.Errorf("address book %s is damaged (it may be deleted, the control plane sends it again): %w", name, err)
+	}
+	return addrs, nil
+}
+
+// ConfigureMetas sets the members of the control plane that the configuration names.
+func (b *AddressBook) ConfigureMetas(metas []metaapi.NodeAddr) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.configuredMetas = metas
+	for _, m := range metas {
+		b.nodes[m.Node] = b.merged(metaapi.NodeAddr{Node: m.Node, PeerAddr: m.PeerAddr})
+	}
+}
+
+// Metas lists the members of the control plane: the configured ones, then any others that it has
+// reported. ClientAddr is the address of the meta listener.
+func (b *AddressBook) Metas() []metaapi.NodeAddr {
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	all := slices.Clone(b.configuredMetas)
+	for _, m := range b.metas {
+		if !slices.ContainsFunc(all, func(a metaapi.NodeAddr) bool { return a.Node == m.Node }) {
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
+// metaPeers extends a list of node-to-node addresses by those of Metas.
+func (b *AddressBook) metaPeers(initial []string) []string {
+	addrs := slices.Clone(initial)
+	for _, m := range b.Metas() {
+		if !slices.Contains(addrs, m.PeerAddr) {
+			addrs = append(addrs, m.PeerAddr)
+		}
+	}
+	return addrs
+}
+
+// learnMetas stores the current members, so that a node with an outdated configuration finds them.
+func (b *AddressBook) learnMetas(metas []metaapi.NodeAddr) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(metas) == 0 || slices.Equal(metas, b.metas) {
+		return nil
+	}
+	b.metas = metas
+	return writeAddrs(b.files, metasFile, metas)
 }

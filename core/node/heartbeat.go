@@ -31,7 +31,7 @@ func (n *Node) Beat(ctx context.Context) error {
 	hb := n.report()
 	n.silent = true
 	var last error
-	for range 2 * len(n.opts.Metas) {
+	for range 2 * len(n.opts.Book.metaPeers(n.opts.Metas)) {
 		addr := n.nextMeta()
 		reply, sent := new(metaapi.HeartbeatReply), n.opts.Clock()
 		err := n.call(ctx, addr, n.differ.Tell(hb), reply)
@@ -139,7 +139,8 @@ func (n *Node) nextMeta() string {
 		return n.leader
 	}
 	n.asked++
-	return n.opts.Metas[n.asked%len(n.opts.Metas)]
+	metas := n.opts.Book.metaPeers(n.opts.Metas)
+	return metas[n.asked%len(metas)]
 }
 
 // leaderIn is the address that a refusal names, "" when it names none.
@@ -203,7 +204,7 @@ func (n *Node) report() *metaapi.Heartbeat {
 		ClientAddr: n.opts.ClientAddr, PeerAddr: n.opts.PeerAddr, Labels: n.opts.Labels, Version: n.opts.Version,
 		StartUnixMS: n.started.UnixMilli(), LogSequence: sequence, ClockMicros: uint64(n.opts.Clock().UnixMicro()),
 		Disks: n.lastDisks, Draining: n.draining, Impaired: n.impaired, Slow: n.onlySlow, TablesVersion: n.tablesVersion, Replicas: []metaapi.ReplicaReport{},
-		CanHold: true, Number: n.number,
+		CanHold: true, Number: n.number, ClusterID: n.opts.ClusterID,
 	}
 	n.mu.Unlock()
 	here := map[keys.PartitionID]bool{}
@@ -262,13 +263,21 @@ func (n *Node) take(reply *metaapi.HeartbeatReply) error {
 		}
 		return n.refuse(err)
 	}
-	if err := n.opts.Identity.join(reply.ClusterUUID); err != nil {
+	if own := n.opts.ClusterID; own != 0 && reply.ClusterID != 0 && own != reply.ClusterID { // older leaders do not check
+		return n.refuse(fmt.Errorf("%w: the cluster has id %d, this node is configured for %d: correct cluster.id",
+			metaapi.ErrRefused, reply.ClusterID, own))
+	}
+	err := n.opts.Identity.join(reply.ClusterUUID)
+	if err == nil {
+		err = n.opts.Identity.BindClusterID(reply.ClusterID)
+	}
+	if err != nil {
 		if errors.Is(err, ErrForeign) {
 			return n.refuse(err)
 		}
 		n.log.Warn("cluster identity cannot be written, trying again with the next heartbeat", "error", err)
 	}
-	if err := n.opts.Book.learn(reply.Nodes); err != nil {
+	if err := errors.Join(n.opts.Book.learn(reply.Nodes), n.opts.Book.learnMetas(reply.Metas)); err != nil {
 		n.log.Warn("address book cannot be written: after a restart without the control plane this node may not find the others", "error", err)
 	}
 	if reply.ClusterID != 0 {

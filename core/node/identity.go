@@ -23,6 +23,7 @@ type identityRecord struct {
 	Node        keys.NodeID `json:"node"`
 	Incarnation string      `json:"incarnation"` // made with the data directory
 	ClusterUUID string      `json:"cluster_uuid,omitempty"`
+	ClusterID   uint8       `json:"cluster_id,omitempty"` // 0 until the cluster has confirmed it
 }
 
 // Identity is who a data directory belongs to. It is safe for concurrent use.
@@ -107,4 +108,35 @@ func (id *Identity) join(uuid string) error {
 		return nil
 	}
 	return fmt.Errorf("%w: to cluster %s, not %s, which has the same name", ErrForeign, id.rec.ClusterUUID, uuid)
+}
+
+// CheckClusterID returns ErrForeign if the data directory is bound to another cluster id.
+func (id *Identity) CheckClusterID(clusterID uint8) error {
+	id.mu.Lock()
+	defer id.mu.Unlock()
+	return id.rec.checkClusterID(clusterID)
+}
+
+func (r *identityRecord) checkClusterID(clusterID uint8) error {
+	if r.ClusterID != 0 && clusterID != 0 && r.ClusterID != clusterID {
+		return fmt.Errorf("%w: to the cluster with id %d, not %d: correct cluster.id, which can never change",
+			ErrForeign, r.ClusterID, clusterID)
+	}
+	return nil
+}
+
+// BindClusterID records the id that the cluster has confirmed; another one than before is ErrForeign.
+// The configured id is not recorded, so that a typo at the first start can be corrected.
+func (id *Identity) BindClusterID(clusterID uint8) error {
+	id.mu.Lock()
+	defer id.mu.Unlock()
+	if id.rec.ClusterID != 0 || clusterID == 0 {
+		return id.rec.checkClusterID(clusterID)
+	}
+	id.rec.ClusterID = clusterID
+	err := id.write()
+	if err != nil {
+		id.rec.ClusterID = 0 // so that it is tried again
+	}
+	return err
 }

@@ -244,7 +244,7 @@ func (in *Inbound) mayLookUp(table int32) error {
 // askMeta asks the leader of the control plane where one is known, else one member after the other.
 func (in *Inbound) askMeta(ctx context.Context, table int32) (*metaapi.LeadersReply, error) {
 	var err error
-	for range 2 * len(in.opts.Metas) {
+	for range 2 * len(in.metas()) {
 		addr := in.nextMeta()
 		reply := new(metaapi.LeadersReply)
 		if err = in.call(ctx, addr, metaapi.PathLeaders, &metaapi.LeadersQuery{Table: table}, reply); err == nil {
@@ -265,6 +265,14 @@ func (in *Inbound) call(ctx context.Context, addr, path string, req, resp any) e
 	return in.opts.Peers.Call(ctx, addr, path, req, resp)
 }
 
+// metas includes members that joined the control plane later, if the book tracks them.
+func (in *Inbound) metas() []string {
+	if book, ok := in.opts.Book.(*AddressBook); ok {
+		return book.metaPeers(in.opts.Metas)
+	}
+	return in.opts.Metas
+}
+
 func (in *Inbound) nextMeta() string {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -272,7 +280,8 @@ func (in *Inbound) nextMeta() string {
 		return in.meta
 	}
 	in.asked++
-	return in.opts.Metas[in.asked%len(in.opts.Metas)]
+	metas := in.metas()
+	return metas[in.asked%len(metas)]
 }
 
 func (in *Inbound) setMeta(addr string) {

@@ -19,6 +19,7 @@ import (
 // Options configure a Node. Zero values take the default named behind the field; what has none is required.
 type Options struct {
 	Cluster    string
+	ClusterID  uint8 // the node joins no cluster with another id: any
 	Node       keys.NodeID
 	ClientAddr string            // IPv4:port of the data listener that clients are told
 	PeerAddr   string            // host:port of the node-to-node listener

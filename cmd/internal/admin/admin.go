@@ -38,6 +38,11 @@ type Cluster interface {
 	Drain(ctx context.Context, node uint32, drain bool) error
 	// Remove forgets a node that is drained, or dead for good; with force also one that partitions without a quorum need.
 	Remove(ctx context.Context, node uint32, force bool) error
+	// AddMember and RemoveMember start a change of the control plane's members; dryRun only checks it.
+	AddMember(ctx context.Context, node uint32, dryRun bool) error
+	RemoveMember(ctx context.Context, node uint32, dryRun bool) error
+	// Probe asks the node at the address of a meta or data listener for its own state.
+	Probe(ctx context.Context, addr string) (NodeStatus, error)
 }
 
 // Control is the whole control plane.
@@ -85,6 +90,8 @@ type Info struct {
 	UUID   string `json:"uuid,omitempty"`
 	Leader string `json:"meta_leader"` // address for clients
 	Metas  []Meta `json:"metas"`
+	// RemovedMetas are the nodes that operators have removed from the control plane.
+	RemovedMetas []uint32 `json:"removed_metas,omitempty"`
 	// Level is what the control plane does by itself, as it was set; Acting is lower where too few nodes are alive for it.
 	Level   string    `json:"level,omitempty"`
 	Acting  string    `json:"effective_level,omitempty"`
@@ -97,7 +104,12 @@ type Meta struct {
 	Client string `json:"client"`
 	Leader bool   `json:"leader"`
 	Alive  bool   `json:"alive"`
+	// Role is voter, learner, or joining for a node that is not in the raft group. Older leaders send none.
+	Role string `json:"role,omitempty"`
 }
+
+// Votes says whether the member counts towards the quorum.
+func (m Meta) Votes() bool { return m.Role == "" || m.Role == "voter" }
 
 // Replica is one copy of a partition.
 type Replica struct {

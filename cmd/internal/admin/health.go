@@ -68,13 +68,15 @@ type Health struct {
 	Healthy     bool     `json:"healthy"`
 	Nodes       int      `json:"nodes"`
 	DeadNodes   int      `json:"dead_nodes"`
-	Metas       int      `json:"metas"`
+	Metas       int      `json:"metas"` // voters
 	DeadMetas   int      `json:"dead_metas"`
 	Tables      int      `json:"tables"`
 	Partitions  int      `json:"partitions"`
 	Degraded    int      `json:"degraded_partitions"`
 	Unavailable int      `json:"unavailable_partitions"`
 	Problems    []string `json:"problems"`
+	// Warnings need attention, but do not make the cluster unhealthy.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // maxProblems bounds the list of problems: a cluster that has more has one cause behind them.
@@ -82,11 +84,16 @@ const maxProblems = 20
 
 // Judge sums a cluster up.
 func Judge(info Info, nodes []Node, partitions []Partition) Health {
-	h := Health{Cluster: info.Name, Nodes: len(nodes), Metas: len(info.Metas), Partitions: len(partitions), Problems: []string{}}
+	h := Health{Cluster: info.Name, Nodes: len(nodes), Partitions: len(partitions), Problems: []string{}}
 	for _, m := range info.Metas {
+		if !m.Votes() {
+			h.complain("meta member %d (%s) does not vote yet (%s): see its /readyz, or run pegasus cluster member remove %[1]d", m.Node, m.Client, m.Role)
+			continue
+		}
+		h.Metas++
 		if !m.Alive {
 			h.DeadMetas++
-			h.complain("meta member %d (%s) takes no part: it is dead, or still starting", m.Node, m.Client)
+			h.complain("meta member %d (%s) takes no part: it is dead, or still starting; if it is gone for good: pegasus cluster member remove %[1]d", m.Node, m.Client)
 		}
 	}
 	if len(nodes) == 0 {
@@ -129,6 +136,10 @@ func (h *Health) complain(format string, args ...any) {
 	case len(h.Problems) == maxProblems:
 		h.Problems = append(h.Problems, "and more: pegasus partition ls --down")
 	}
+}
+
+func (h *Health) warn(format string, args ...any) {
+	h.Warnings = append(h.Warnings, fmt.Sprintf(format, args...))
 }
 
 func because(reason string) string {

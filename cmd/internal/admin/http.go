@@ -157,7 +157,7 @@ func ask(ctx context.Context, method, target string, payload []byte, answer any)
 		return lost(method, err)
 	}
 	if resp.StatusCode == http.StatusNotFound && !json.Valid(raw) {
-		return &RefusedError{Status: resp.StatusCode, Message: resp.Request.URL.Host + " is no member of the control plane: --meta takes the addresses of listen.meta"}
+		return &RefusedError{Status: resp.StatusCode, Message: resp.Request.URL.Host + " is no member of the control plane: --meta takes the addresses of listen.meta (or its release is too old for this command)"}
 	}
 	if resp.StatusCode != http.StatusOK {
 		return refusal(resp.StatusCode, raw)
@@ -302,4 +302,18 @@ func (h *HTTP) Remove(ctx context.Context, node uint32, force bool) error {
 		path += "?force=true"
 	}
 	return h.call(ctx, http.MethodDelete, path, nil, nil)
+}
+
+func memberPath(node uint32, dryRun bool) string {
+	return fmt.Sprintf("%s/cluster/members/%d?dry_run=%t", root, node, dryRun)
+}
+
+// AddMember implements Cluster.
+func (h *HTTP) AddMember(ctx context.Context, node uint32, dryRun bool) error {
+	return h.call(ctx, http.MethodPut, memberPath(node, dryRun), nil, nil)
+}
+
+// RemoveMember implements Cluster.
+func (h *HTTP) RemoveMember(ctx context.Context, node uint32, dryRun bool) error {
+	return h.call(ctx, http.MethodDelete, memberPath(node, dryRun), nil, nil)
 }

@@ -38,7 +38,7 @@ type Server struct {
 // Cluster names the cluster that the node belongs to.
 type Cluster struct {
 	Name string `key:"name" required:"true" example:"fra1" desc:"Name of the cluster, the same on all of its nodes: nodes of another name are refused. Lower-case letters, digits and hyphens."`
-	ID   int    `key:"id" min:"1" max:"127" desc:"Number of the cluster among all that may ever exchange data. It is part of every row's timetag and decides between writes of the same instant, so no two of these clusters may share it, and it is never changed."`
+	ID   int    `key:"id" min:"1" max:"127" desc:"Number of the cluster among all that may ever exchange data. It is part of every row's timetag and decides between writes of the same instant, so no two of these clusters may share it, and it is never changed: a node with another id is refused."`
 }
 
 // Node is what this one process is.
@@ -67,7 +67,7 @@ type Advertise struct {
 
 // Meta is the control plane as its members and all other nodes see it.
 type Meta struct {
-	Members     []Member      `key:"members" required:"true" desc:"The members of the control plane, the same list on every node. One or three, or five."`
+	Members     []Member      `key:"members" reload:"true" required:"true" desc:"The members of the control plane, the same list on every node. One, three or five. It forms a new cluster and tells nodes where to find a running one; change the members of that with pegasus cluster member."`
 	Replicas    int           `key:"replicas" min:"1" max:"5" desc:"Replicas of a new table that does not say how many it wants."`
 	NodeTimeout time.Duration `key:"node_timeout" min:"1s" desc:"A node that was not heard for this long counts as dead: it gets no new replicas."`
 	RepairDelay time.Duration `key:"repair_delay" min:"0s" desc:"How long a node must be dead before its replicas are made anew elsewhere. Longer than a restart takes, or every restart copies data."`

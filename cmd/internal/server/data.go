@@ -43,7 +43,7 @@ func (s *Server) openData() (err error) {
 	}
 	s.links = newLinker(s)
 	n, err := node.New(node.Options{
-		Cluster: s.cfg.Cluster.Name, Node: keys.NodeID(s.cfg.Node.ID),
+		Cluster: s.cfg.Cluster.Name, ClusterID: uint8(s.cfg.Cluster.ID), Node: keys.NodeID(s.cfg.Node.ID),
 		ClientAddr: client, PeerAddr: s.cfg.PeerAddr(),
 		Labels: s.cfg.Labels(), Version: s.build.Version, Commit: s.build.Commit, DataDirs: s.dataDirs(),
 		Host: node.ReplicaHost{Host: s.host}, Caller: s.transport, Metas: metas, Identity: s.identity, Book: s.book, LogSequence: s.logs.Sequence,
@@ -87,6 +87,9 @@ func (s *Server) exportOptions() node.ExportOptions {
 // startedUp says whether this node takes part in elections: shortly after its start it must not vote, and a member of the control plane not
 // before the others have confirmed it.
 func (s *Server) startedUp() error {
+	if s.stopping.Load() {
+		return errors.New("shutting down")
+	}
 	if time.Since(s.started) < s.host.StartupWait() {
 		return errors.New("just started: does not vote yet")
 	}
@@ -118,6 +121,7 @@ func (s *Server) runControl(ctx context.Context, g *errgroup.Group) {
 	if s.meta != nil {
 		g.Go(func() error { return s.runMeta(ctx) })
 		g.Go(func() error { return s.member.Run(ctx) })
+		g.Go(func() error { return s.bindClusterID(ctx) })
 		g.Go(func() error { return s.regular.Run(ctx) })
 		g.Go(func() error { return s.verifier.run(ctx) })
 	}
@@ -156,7 +160,7 @@ func (s *Server) runListeners(ctx context.Context, g *errgroup.Group) {
 			Meta: s.meta, Providers: s.cfg.Providers(), Open: s.openRemote, Logger: s.log.With("part", "tools"),
 			Go: func(f func(context.Context)) { g.Go(func() error { f(ctx); return nil }) },
 		})
-		srv := s.newRPC("meta", tools, s.metaHTTP())
+		srv := s.newRPC("meta", tools, s.withStatus(s.metaHTTP()))
 		g.Go(func() error { return srv.Serve(ctx, s.metaLn) })
 	}
 	n := s.data.Load()
@@ -166,7 +170,7 @@ func (s *Server) runListeners(ctx context.Context, g *errgroup.Group) {
 	// The handler answers what the listener has taken in until the listener is done.
 	handlerCtx, stopHandler := context.WithCancel(context.WithoutCancel(ctx))
 	g.Go(func() error { return n.Handler().Run(handlerCtx) })
-	srv := s.newRPC("data", n.Handler(), n.HTTP(s.registry))
+	srv := s.newRPC("data", n.Handler(), s.withStatus(n.HTTP(s.registry)))
 	g.Go(func() error {
 		defer stopHandler()
 		return srv.Serve(ctx, s.dataLn)

@@ -57,14 +57,6 @@ func (s *Server) control(timeout time.Duration) *admin.HTTP {
 	return &admin.HTTP{Members: s.metas(), Timeout: timeout}
 }
 
-// metas are the addresses that clients have of this cluster's control plane.
-func (s *Server) metas() (list []string) {
-	for _, m := range s.cfg.Meta.Members {
-		list = append(list, m.Client)
-	}
-	return list
-}
-
 // askPeer asks the cluster at metas what it says of this one.
 func (s *Server) askPeer(ctx context.Context, metas []string) (meta.PeerWord, error) {
 	word, err := (&admin.HTTP{Members: metas, Timeout: time.Second}).PeerWord(ctx, uint8(s.cfg.Cluster.ID))

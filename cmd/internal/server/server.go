@@ -87,6 +87,7 @@ type Server struct {
 	started                time.Time
 	fatal                  chan error
 	killed                 chan struct{}
+	stopping               atomic.Bool
 	killOnce               sync.Once
 }
 
@@ -221,7 +222,10 @@ func (s *Server) certificates() *transport.TLSOptions {
 // openGroups opens the replicas. Transport and host need each other: the handler passes on once the host is there.
 func (s *Server) openGroups() (err error) {
 	files := node.Dir(s.cfg.Node.DataDir)
-	if s.identity, err = node.OpenIdentity(files, s.cfg.Cluster.Name, keys.NodeID(s.cfg.Node.ID), rand.Text); err != nil {
+	if s.identity, err = node.OpenIdentity(files, s.cfg.Cluster.Name, keys.NodeID(s.cfg.Node.ID), rand.Text); err == nil {
+		err = s.identity.CheckClusterID(uint8(s.cfg.Cluster.ID))
+	}
+	if err != nil {
 		return fmt.Errorf("node.data_dir: %s: %w", s.cfg.Node.DataDir, err)
 	}
 	var configured []metaapi.NodeAddr
@@ -231,9 +235,10 @@ func (s *Server) openGroups() (err error) {
 	if s.book, err = node.OpenAddressBook(files, configured); err != nil {
 		return err
 	}
+	s.onReload(s.applyMembers)
 	handler := &lateHandler{}
 	s.transport = transport.New(transport.Options{
-		Self: keys.NodeID(s.cfg.Node.ID), ClusterName: s.cfg.Cluster.Name, Incarnation: s.identity.Incarnation(), Handler: handler, Resolver: s.book,
+		Self: keys.NodeID(s.cfg.Node.ID), ClusterName: s.cfg.Cluster.Name, Incarnation: s.identity.Incarnation(), Handler: handler, Resolver: resolver{s},
 		TLS: s.certificates(), QueueBytes: int(s.cfg.Limits.PeerQueueBytes), SnapshotBytesPerSecond: int64(s.cfg.Snapshot.BytesPerSecond),
 		SnapshotSends: s.cfg.Snapshot.Parallel, SnapshotReceives: s.cfg.Snapshot.Parallel, Logger: s.log,
 	})
@@ -276,16 +281,14 @@ func (s *Server) openMeta() (err error) {
 		return nil
 	}
 	var known []meta.MetaMember
-	var peers []metagroup.Peer
 	for _, m := range s.cfg.Meta.Members {
 		known = append(known, meta.MetaMember{Node: keys.NodeID(m.ID), ClientAddr: m.Client, PeerAddr: m.Peer})
-		if m.ID != s.cfg.Node.ID {
-			peers = append(peers, metagroup.Peer{Node: keys.NodeID(m.ID), Addr: m.Peer})
-		}
 	}
+	self, peers := splitMembers(s.cfg)
 	s.member, err = metagroup.NewMember(metagroup.MemberOptions{
 		Cluster: s.cfg.Cluster.Name, Self: keys.NodeID(s.cfg.Node.ID), Peers: peers, Campaign: s.cfg.Meta.Members[0].ID == s.cfg.Node.ID,
 		Host: metagroup.HostOf{Host: s.host}, Caller: s.transport, Files: node.Dir(s.cfg.Node.DataDir), Incarnation: s.identity.Incarnation(),
+		ClusterID: uint8(s.cfg.Cluster.ID), PeerAddr: self.Peer, ClientAddr: self.Client, Reconfigurer: metagroup.Store{Host: s.host},
 		StartSequence: s.startSequence, LogSequence: s.logs.Sequence,
 		Patience: s.host.StartupWait(), NodeTimeout: s.cfg.Meta.NodeTimeout, Rand: rand.Reader, Logger: s.log.With("part", "meta"),
 	})
@@ -299,7 +302,7 @@ func (s *Server) openMeta() (err error) {
 	}
 	s.meta, err = meta.New(meta.Options{
 		Store: metagroup.Store{Host: s.host}, ClusterName: s.cfg.Cluster.Name, ClusterID: uint8(s.cfg.Cluster.ID),
-		Self: keys.NodeID(s.cfg.Node.ID), Members: known,
+		Self: keys.NodeID(s.cfg.Node.ID), Members: known, Membership: s.member,
 		NodeTimeout: s.cfg.Meta.NodeTimeout, RepairDelay: s.cfg.Meta.RepairDelay, DropHold: s.cfg.Meta.DropHold, Replicas: s.cfg.Meta.Replicas,
 		MemberAlive: s.member.Alive, Rebuild: s.member.Rebuild, Envs: envs.Rules(), MoreCommands: s.metaCommand, Elsewhere: s.far.ask, AskPeer: s.askPeer, Jobs: runners(s.jobs), Version: s.build.Version, Commit: s.build.Commit, Logger: s.log.With("part", "meta"),
 	})
@@ -345,6 +348,7 @@ func (s *Server) Run(ctx context.Context) error {
 	var err error
 	select {
 	case <-ctx.Done():
+		s.stopping.Store(true)
 		s.handOff(base)
 	case err = <-s.fatal:
 	case <-s.killed:

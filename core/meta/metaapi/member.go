@@ -22,6 +22,9 @@ type RollCall struct {
 	Confirmed   bool   `json:"confirmed,omitempty"` // it takes part in the group
 	// Epoch of its replica's group: it is higher in a group that was rebuilt.
 	Epoch uint64 `json:"epoch,omitempty"`
+	// ClusterID is the caller's cluster.id, and Addr its own entry in meta.members. Older nodes send neither.
+	ClusterID uint8    `json:"cluster_id,omitempty"`
+	Addr      NodeAddr `json:"addr,omitzero"`
 }
 
 // RollCallReply is what another member knows of the one that called.
@@ -40,6 +43,24 @@ type RollCallReply struct {
 	// Leader is the node that leads as far as it knows, 0 = unknown; Serving that it leads itself and holds a lease.
 	Leader  keys.NodeID `json:"leader,omitempty"`
 	Serving bool        `json:"serving,omitempty"`
+	// Refused is why the caller does not belong to this cluster. The reply then says nothing else.
+	Refused string `json:"refused,omitempty"`
+	// Confirmed: the answering member takes part in the group.
+	Confirmed bool `json:"confirmed,omitempty"`
+	// Configured lists the nodes of its meta.members in ascending order. Older nodes leave it empty.
+	Configured []keys.NodeID `json:"configured,omitempty"`
+	// Addrs are the addresses of Members, as far as it knows them.
+	Addrs []NodeAddr `json:"addrs,omitempty"`
+	// Roster is the one that it has applied.
+	Roster Roster `json:"roster,omitzero"`
+}
+
+// Roster is the membership that operators have asked for. From the first online change on, it
+// replaces meta.members as the list of nodes that may join the control plane.
+type Roster struct {
+	Revision uint64        `json:"revision"` // counts changes; 0 = there is no roster
+	Members  []NodeAddr    `json:"members"`
+	Removed  []keys.NodeID `json:"removed,omitempty"`
 }
 
 // KnownMember is what is remembered of a member that had a replica.

@@ -88,6 +88,7 @@ type Disk struct {
 type Heartbeat struct {
 	ClusterName string            `json:"cluster_name"`
 	ClusterUUID string            `json:"cluster_uuid,omitempty"` // "" until the node has learned it
+	ClusterID   uint8             `json:"cluster_id,omitempty"`   // as configured; 0 = unknown
 	Node        keys.NodeID       `json:"node"`
 	Incarnation string            `json:"incarnation"` // random, made when the data directory was made
 	ClientAddr  string            `json:"client_addr"` // IPv4:port of the data listener that clients are told
@@ -252,4 +253,6 @@ type HeartbeatReply struct {
 	// Hold lists replicas of this node that must not run (send or answer raft messages, serve clients), because the node's disk was lost
 	// or set back in time since they last ran: their votes may be forgotten. They are kept until a Remove order, as a last resort.
 	Hold []keys.ReplicaID `json:"hold,omitempty"`
+	// Metas are the current members of the control plane, with the address of their meta listener as ClientAddr.
+	Metas []NodeAddr `json:"metas,omitempty"`
 }

@@ -1,0 +1,57 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+)
+
+// StatusPath serves a NodeStatus on the meta and data listeners of every node.
+const StatusPath = "/statusz"
+
+// NodeStatus is what a node says about itself. Of an older node only NotReady is known.
+type NodeStatus struct {
+	Cluster        string        `json:"cluster"`
+	Node           uint32        `json:"node"`
+	NotReady       string        `json:"not_ready,omitempty"` // the reason that /readyz gives
+	MetaMembers    []uint32      `json:"meta_members"`        // the ids in its meta.members, ascending
+	ElectionMillis int64         `json:"election_timeout_ms"`
+	Groups         []GroupStatus `json:"groups"`
+}
+
+func (s NodeStatus) detailed() bool { return s.Node != 0 }
+
+// GroupID names a raft group. The zero value is the control plane.
+type GroupID struct {
+	Table int32 `json:"table_id"`
+	Index int32 `json:"index"`
+}
+
+// GroupStatus is the state of one replica. Only a serving leader lists nodes.
+type GroupStatus struct {
+	GroupID
+	HasLeader bool     `json:"has_leader"`
+	Serving   bool     `json:"serving,omitempty"`
+	Voters    []uint32 `json:"voters,omitempty"`
+	Lagging   []uint32 `json:"lagging,omitempty"`
+}
+
+// probeTimeout is how long a node may take to answer before it counts as down.
+const probeTimeout = 3 * time.Second
+
+// Probe implements Cluster.
+func (h *HTTP) Probe(ctx context.Context, addr string) (status NodeStatus, err error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	err = ask(ctx, http.MethodGet, "http://"+addr+StatusPath, nil, &status)
+	var refused *RefusedError
+	if !errors.As(err, &refused) || refused.Status != http.StatusNotFound {
+		return status, err
+	}
+	err = ask(ctx, http.MethodGet, "http://"+addr+"/readyz", nil, nil)
+	if errors.As(err, &refused) {
+		return NodeStatus{NotReady: "see http://" + addr + "/readyz"}, nil
+	}
+	return NodeStatus{}, err
+}

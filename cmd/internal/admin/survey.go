@@ -1,0 +1,261 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// Survey is the control plane's picture of a cluster, corrected by a probe of every node. The
+// picture alone rests on heartbeats, and shows a stopped node as alive for meta.node_timeout.
+type Survey struct {
+	info       Info
+	nodes      []Node
+	partitions []Partition
+	control    Partition // the control plane's own group
+
+	statuses map[uint32]NodeStatus // of the nodes that answered
+	down     map[uint32]outage
+	groups   map[GroupID]map[uint32]GroupStatus // by the node that reported
+}
+
+// outage is why a node failed its probe.
+type outage struct{ state, reason string }
+
+// probesAtOnce bounds the connections of a survey.
+const probesAtOnce = 64
+
+// TakeSurvey asks the control plane, and then every node that it believes to be alive.
+func TakeSurvey(ctx context.Context, c Cluster) (s *Survey, err error) {
+	s = &Survey{statuses: map[uint32]NodeStatus{}, down: map[uint32]outage{}, groups: map[GroupID]map[uint32]GroupStatus{}}
+	if s.info, err = c.Info(ctx); err != nil {
+		return nil, err
+	}
+	if s.nodes, err = c.Nodes(ctx); err != nil {
+		return nil, err
+	}
+	if s.partitions, err = c.Partitions(ctx, ""); err != nil {
+		return nil, err
+	}
+	s.probe(ctx, c)
+	s.correct()
+	return s, ctx.Err()
+}
+
+func (s *Survey) probe(ctx context.Context, c Cluster) {
+	addrs := map[uint32]string{}
+	for _, m := range s.info.Metas {
+		if m.Alive {
+			addrs[m.Node] = m.Client
+		}
+	}
+	for _, n := range s.nodes {
+		if n.State == "alive" {
+			addrs[n.ID] = n.Addr
+		}
+	}
+	var mu sync.Mutex // guards s
+	var probes errgroup.Group
+	probes.SetLimit(probesAtOnce)
+	for node, addr := range addrs {
+		probes.Go(func() error {
+			status, err := c.Probe(ctx, addr)
+			mu.Lock()
+			defer mu.Unlock()
+			s.record(node, status, err)
+			return nil
+		})
+	}
+	_ = probes.Wait() // a failed probe is a result
+}
+
+func (s *Survey) record(node uint32, status NodeStatus, err error) {
+	if err == nil && status.detailed() && (status.Node != node || status.Cluster != s.info.Name) {
+		err = fmt.Errorf("node %d of cluster %s answers at its address", status.Node, status.Cluster)
+	}
+	if err != nil {
+		s.down[node] = outage{"unreachable", err.Error()}
+		return
+	}
+	s.statuses[node] = status
+	if status.NotReady != "" {
+		s.down[node] = outage{"not ready", status.NotReady}
+	}
+	for _, g := range status.Groups {
+		if s.groups[g.GroupID] == nil {
+			s.groups[g.GroupID] = map[uint32]GroupStatus{}
+		}
+		s.groups[g.GroupID][node] = g
+	}
+}
+
+func (s *Survey) passed(node uint32) bool {
+	status, answered := s.statuses[node]
+	return answered && status.NotReady == ""
+}
+
+// correct applies the probes. They can only make the picture worse.
+func (s *Survey) correct() {
+	for i := range s.nodes {
+		if o, down := s.down[s.nodes[i].ID]; down {
+			s.nodes[i].State, s.nodes[i].Reason = o.state, o.reason
+		}
+	}
+	s.control.Serving = true
+	for i := range s.info.Metas {
+		m := &s.info.Metas[i]
+		m.Alive = m.Alive && s.passed(m.Node)
+		r := Replica{Node: m.Node, Role: "follower", Alive: m.Alive}
+		if m.Leader {
+			r.Role = "leader"
+		}
+		if m.Votes() {
+			s.control.Replicas = append(s.control.Replicas, r)
+		}
+	}
+	s.correctGroup(&s.control)
+	for i := range s.partitions {
+		s.correctGroup(&s.partitions[i])
+	}
+}
+
+func (s *Survey) correctGroup(p *Partition) {
+	reports := s.groups[GroupID{p.TableID, p.Index}]
+	var leader GroupStatus
+	for _, g := range reports {
+		if g.Serving {
+			leader = g
+		}
+	}
+	serving := leader.Serving
+	for i := range p.Replicas {
+		r := &p.Replicas[i]
+		r.Alive = r.Alive && s.passed(r.Node)
+		detailed := s.statuses[r.Node].detailed()
+		serving = serving || r.Role == "leader" && r.Alive && !detailed
+		if leader.Serving {
+			r.Behind = slices.Contains(leader.Lagging, r.Node)
+		}
+		switch {
+		case !r.Alive || r.Broken != "" || r.Role == "learner":
+		case detailed && !reports[r.Node].HasLeader:
+			r.Broken = "its replica follows no leader"
+		case leader.Serving && !slices.Contains(leader.Voters, r.Node):
+			r.Broken = "its replica no longer votes"
+		case r.Behind:
+			r.Broken = "its replica is catching up"
+		}
+	}
+	p.Serving = p.Serving && serving
+}
+
+// Health judges the cluster.
+func (s *Survey) Health() Health {
+	h := Judge(s.info, s.nodes, s.partitions)
+	if !s.control.Serving {
+		h.complain("the control plane has no serving leader")
+	}
+	for _, r := range s.control.Replicas {
+		if r.Broken != "" {
+			h.complain("meta member %d: %s", r.Node, r.Broken)
+		}
+	}
+	s.judgeConfigs(&h)
+	h.Healthy = len(h.Problems) == 0
+	return h
+}
+
+// judgeConfigs compares what the nodes are configured with. Differences that a rolling change passes
+// through are warnings; a meta.members that promises a member which does not exist is a problem.
+func (s *Survey) judgeConfigs(h *Health) {
+	var members, outdated []uint32
+	for _, m := range s.info.Metas {
+		members = append(members, m.Node)
+	}
+	slices.Sort(members)
+	known := slices.Concat(members, s.info.RemovedMetas)
+	timeouts := map[int64]bool{}
+	for _, node := range slices.Sorted(maps.Keys(s.statuses)) {
+		status := s.statuses[node]
+		if !status.detailed() {
+			continue
+		}
+		timeouts[status.ElectionMillis] = true
+		if !slices.Equal(status.MetaMembers, members) {
+			outdated = append(outdated, node)
+		}
+		for _, id := range status.MetaMembers {
+			if !slices.Contains(known, id) {
+				known = append(known, id)
+				h.complain("meta.members of node %d names node %d, which is not in the control plane: pegasus cluster member add %[2]d", node, id)
+			}
+		}
+	}
+	if len(outdated) > 0 {
+		h.warn("meta.members on nodes %v differs from the control plane's members %v: update it and send SIGHUP, "+
+			"or change the members with pegasus cluster member", outdated, members)
+	}
+	if h.Metas%2 == 0 && h.Metas > 0 {
+		h.warn("the control plane has %d voters, which tolerate no more failures than %d", h.Metas, h.Metas-1)
+	}
+	if len(timeouts) > 1 {
+		h.warn("election timeouts differ between nodes (%v ms): align raft.tick and raft.election_ticks", slices.Sorted(maps.Keys(timeouts)))
+	}
+}
+
+// StopVerdict says whether every raft group keeps its quorum without some nodes.
+type StopVerdict struct {
+	Nodes    []uint32 `json:"nodes"`
+	Safe     bool     `json:"safe"`
+	Problems []string `json:"problems"`
+}
+
+// Has says whether the cluster has a node, in any role.
+func (s *Survey) Has(node uint32) bool {
+	return slices.Contains(s.info.RemovedMetas, node) ||
+		slices.ContainsFunc(s.nodes, func(n Node) bool { return n.ID == node }) ||
+		slices.ContainsFunc(s.info.Metas, func(m Meta) bool { return m.Node == node })
+}
+
+// SafeToStop judges stopping the nodes together.
+func (s *Survey) SafeToStop(nodes []uint32) StopVerdict {
+	found := Health{Problems: []string{}}
+	if why := s.control.quorumWithout(nodes); why != "" {
+		found.complain("the control plane %s", why)
+	}
+	for _, p := range s.partitions {
+		if why := p.quorumWithout(nodes); why != "" {
+			found.complain("partition %d of %s %s", p.Index, p.Table, why)
+		}
+	}
+	return StopVerdict{Nodes: nodes, Safe: len(found.Problems) == 0, Problems: found.Problems}
+}
+
+// quorumWithout says why the group cannot spare the nodes, "" if it can or has no voter on them.
+func (p Partition) quorumWithout(nodes []uint32) string {
+	voters, working, affected, others := 0, 0, false, ""
+	for _, r := range p.Replicas {
+		switch {
+		case r.Role == "learner":
+			continue
+		case slices.Contains(nodes, r.Node):
+			affected = true
+		case r.problem() == "":
+			working++
+		default:
+			others += "; " + r.problem()
+		}
+		voters++
+	}
+	switch {
+	case affected && working <= voters/2:
+		return fmt.Sprintf("would keep %d of %d voters and needs %d%s", working, voters, voters/2+1, others)
+	case affected && !p.Serving:
+		return "has no serving leader"
+	}
+	return ""
+}

@@ -1,0 +1,81 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// surveyed is a three-node cluster that its control plane believes to be healthy.
+type surveyed struct {
+	Cluster
+	statuses map[string]*NodeStatus // by address
+}
+
+func newSurveyed() surveyed {
+	c, all := surveyed{statuses: map[string]*NodeStatus{}}, []uint32{1, 2, 3}
+	for _, node := range all {
+		control := GroupStatus{HasLeader: true, Serving: node == 1, Voters: all}
+		partition := control
+		partition.Table = 1
+		c.statuses[fmt.Sprint(node)] = &NodeStatus{Node: node, MetaMembers: all, Groups: []GroupStatus{control, partition}}
+	}
+	return c
+}
+
+func (surveyed) Info(context.Context) (Info, error) {
+	return Info{Metas: []Meta{{Node: 1, Alive: true, Leader: true}, {Node: 2, Alive: true}, {Node: 3, Alive: true}}}, nil
+}
+
+func (surveyed) Nodes(context.Context) ([]Node, error) {
+	return []Node{{ID: 1, Addr: "1", State: "alive"}, {ID: 2, Addr: "2", State: "alive"}, {ID: 3, Addr: "3", State: "alive"}}, nil
+}
+
+func (surveyed) Partitions(context.Context, string) ([]Partition, error) {
+	replicas := []Replica{{Node: 1, Alive: true, Role: "leader"}, {Node: 2, Alive: true}, {Node: 3, Alive: true}}
+	return []Partition{{Table: "t", TableID: 1, Wanted: 3, Serving: true, Replicas: replicas}}, nil
+}
+
+func (c surveyed) Probe(_ context.Context, addr string) (NodeStatus, error) {
+	if status := c.statuses[addr]; status != nil {
+		return *status, nil
+	}
+	return NodeStatus{}, errors.New("connection refused")
+}
+
+func TestSurveySeesWhatHeartbeatsMiss(t *testing.T) {
+	type nodes = map[string]*NodeStatus
+	for name, test := range map[string]struct {
+		fault   func(nodes)
+		problem string
+	}{
+		"none":           {func(nodes) {}, ""},
+		"older release":  {func(n nodes) { n["1"] = &NodeStatus{} }, ""},
+		"stopped":        {func(n nodes) { delete(n, "3") }, "unreachable: connection refused"},
+		"stopping":       {func(n nodes) { n["3"].NotReady = "shutting down" }, "not ready: shutting down"},
+		"another node":   {func(n nodes) { n["3"].Node = 7 }, "answers at its address"},
+		"cut off":        {func(n nodes) { n["3"].Groups[1].HasLeader = false }, "follows no leader"},
+		"lagging":        {func(n nodes) { n["1"].Groups[1].Lagging = []uint32{3} }, "node 3: its replica is catching up"},
+		"lagging member": {func(n nodes) { n["1"].Groups[0].Lagging = []uint32{3} }, "member 3: its replica is catching up"},
+		"no lease":       {func(n nodes) { n["1"].Groups[1].Serving = false }, "no leader serves"},
+	} {
+		c := newSurveyed()
+		test.fault(c.statuses)
+		s, err := TakeSurvey(t.Context(), c)
+		if err != nil {
+			t.Fatal(err)
+		}
+		well := test.problem == ""
+		if h := s.Health(); h.Healthy != well || !strings.Contains(strings.Join(h.Problems, "\n"), test.problem) {
+			t.Errorf("%s: problems %q, want %q", name, h.Problems, test.problem)
+		}
+		if v := s.SafeToStop([]uint32{2}); v.Safe != well {
+			t.Errorf("%s: %+v", name, v)
+		}
+		if s.SafeToStop([]uint32{2, 3}).Safe {
+			t.Errorf("%s: two of three nodes are safe to stop", name)
+		}
+	}
+}

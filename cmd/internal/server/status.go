@@ -1,0 +1,55 @@
+package server
+
+import (
+	"net/http"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/admin"
+	"github.com/pegasuskv/pegasus/core/replica"
+)
+
+// withStatus adds the page that health checks probe to the HTTP side of a listener.
+func (s *Server) withStatus(next http.Handler) http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("/", next)
+	mux.HandleFunc("GET "+admin.StatusPath, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, s.status()) })
+	return mux
+}
+
+// status is the state of this node right now; the control plane's picture of it is seconds old.
+func (s *Server) status() admin.NodeStatus {
+	cfg := s.live.get()
+	status := admin.NodeStatus{
+		Cluster: cfg.Cluster.Name, Node: cfg.Node.ID, ElectionMillis: cfg.Raft.Tick.Milliseconds() * int64(cfg.Raft.ElectionTicks),
+	}
+	ready := s.startedUp
+	if n := s.data.Load(); n != nil {
+		ready = n.Ready
+	}
+	if err := ready(); err != nil {
+		status.NotReady = err.Error()
+	}
+	for _, m := range cfg.Meta.Members {
+		status.MetaMembers = append(status.MetaMembers, m.ID)
+	}
+	slices.Sort(status.MetaMembers)
+	s.host.Each(func(g *replica.Group) { status.Groups = append(status.Groups, groupStatus(g.Status())) })
+	return status
+}
+
+func groupStatus(st replica.Status) admin.GroupStatus {
+	out := admin.GroupStatus{
+		GroupID: admin.GroupID{Table: st.ID.Partition.Table, Index: st.ID.Partition.Index},
+		Serving: st.Serving, HasLeader: st.Leader != 0 && st.Quarantined == "",
+	}
+	for _, m := range st.Members {
+		if !st.Serving || m.Learner {
+			continue
+		}
+		out.Voters = append(out.Voters, uint32(m.Node))
+		if slices.Contains(st.Lagging, m.Number) {
+			out.Lagging = append(out.Lagging, uint32(m.Node))
+		}
+	}
+	return out
+}

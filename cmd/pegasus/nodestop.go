@@ -1,0 +1,65 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/admin"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+)
+
+// stopView shows admin.StopVerdict.
+type stopView struct{ admin.StopVerdict }
+
+func (v stopView) Table() render.Table {
+	verdict := "safe to stop"
+	if !v.Safe {
+		verdict = "not safe to stop"
+	}
+	rows := [][]string{{"verdict", verdict}}
+	for _, problem := range v.Problems {
+		rows = append(rows, []string{"problem", problem})
+	}
+	return render.Table{Rows: rows}
+}
+
+func newNodeSafeToStopCmd(a *app) *cobra.Command {
+	var wait time.Duration
+	cmd := &cobra.Command{
+		Use:   "safe-to-stop NODE...",
+		Short: "Check that the cluster stays available without these nodes",
+		Long: `Probe every node, and check that the control plane and each partition keep a majority of caught-up voters if the
+given nodes stop together. Exits with status 10 if not. The check reserves nothing: run one restart at a time.`,
+		Example: "  pegasus node safe-to-stop 3 --wait 10m",
+		Args:    cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			nodes := make([]uint32, len(args))
+			for i, arg := range args {
+				if nodes[i], err = parseNodeID(arg); err != nil {
+					return err
+				}
+			}
+			return a.withCluster(cmd, func(ctx context.Context, c cluster) error { return a.safeToStop(ctx, c, nodes, wait) })
+		},
+	}
+	cmd.Flags().DurationVar(&wait, "wait", 0, "wait up to this long for it to become safe")
+	return cmd
+}
+
+func (a *app) safeToStop(ctx context.Context, c cluster, nodes []uint32, wait time.Duration) error {
+	survey, err := a.surveyUntil(ctx, c, wait, func(s *admin.Survey) bool { return s.SafeToStop(nodes).Safe })
+	if err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(nodes, func(node uint32) bool { return !survey.Has(node) }); i >= 0 {
+		return preconditionf("there is no node %d: pegasus node ls", nodes[i])
+	}
+	verdict := survey.SafeToStop(nodes)
+	if err := a.out.Print(stopView{verdict}); err != nil || verdict.Safe {
+		return err
+	}
+	return errUnhealthy
+}

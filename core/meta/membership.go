@@ -1,0 +1,99 @@
+package meta
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/wire"
+)
+
+// MemberRole is the place of a node in the control plane's raft group.
+type MemberRole string
+
+// The roles.
+const (
+	MemberVoter   MemberRole = "voter"
+	MemberLearner MemberRole = "learner" // catching up
+	MemberJoining MemberRole = "joining" // wanted, but not in raft's configuration
+)
+
+// MemberStatus is a member of the control plane with its role.
+type MemberStatus struct {
+	MetaMember
+	Role MemberRole
+}
+
+// ErrMembershipRefused is wrapped when a membership change is unsafe or invalid. Nothing was done.
+var ErrMembershipRefused = errors.New("membership change refused")
+
+// Membership reports and changes the members of the control plane. It must not call the Service.
+type Membership interface {
+	// Members lists the members by node id, and the nodes that operators have removed.
+	Members() (members []MemberStatus, removed []keys.NodeID)
+	// Leader returns the member to send callers to, given the leader that the local replica knows.
+	Leader(byRaft keys.NodeID) (MetaMember, bool)
+	// Add and Remove durably record a change, which the leader then completes in the background.
+	// Both are idempotent. With dryRun they only check it.
+	Add(ctx context.Context, node keys.NodeID, dryRun bool) error
+	Remove(ctx context.Context, node keys.NodeID, dryRun bool) error
+}
+
+// fixedMembers is the Membership of a service that was given only Options.Members.
+type fixedMembers []MetaMember
+
+var errFixedMembers = fmt.Errorf("%w: this control plane has fixed members", ErrMembershipRefused)
+
+func (f fixedMembers) Add(context.Context, keys.NodeID, bool) error    { return errFixedMembers }
+func (f fixedMembers) Remove(context.Context, keys.NodeID, bool) error { return errFixedMembers }
+
+func (f fixedMembers) Members() (members []MemberStatus, removed []keys.NodeID) {
+	for _, m := range f {
+		members = append(members, MemberStatus{MetaMember: m, Role: MemberVoter})
+	}
+	return members, nil
+}
+
+func (f fixedMembers) Leader(byRaft keys.NodeID) (MetaMember, bool) {
+	for _, m := range f {
+		if m.Node == byRaft && byRaft != 0 {
+			return m, true
+		}
+	}
+	return MetaMember{}, false
+}
+
+// memberAddrs lists the members whose addresses are known.
+func (s *Service) memberAddrs() (addrs []metaapi.NodeAddr) {
+	members, _ := s.opts.Membership.Members()
+	for _, m := range members {
+		if m.ClientAddr != "" {
+			addrs = append(addrs, metaapi.NodeAddr{Node: m.Node, PeerAddr: m.PeerAddr, ClientAddr: m.ClientAddr})
+		}
+	}
+	return addrs
+}
+
+// memberAPI serves a membership change on the leader.
+func (s *Service) memberAPI(change func(context.Context, keys.NodeID, bool) error) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		node, err := pathNode(r)
+		if err != nil {
+			s.respond(w, r, nil, failed(wire.ErrInvalidParameters, "%v", err))
+			return
+		}
+		out := s.view(func(*leading) outcome { return done })
+		if out.ok() {
+			err = change(r.Context(), node, r.FormValue("dry_run") == "true")
+		}
+		if errors.Is(err, ErrMembershipRefused) {
+			out = failed(wire.ErrInvalidState, "%v", err)
+		} else if err != nil { // changes are idempotent, so the caller may retry
+			out = failed(wire.ErrServiceNotActive, "%v", err)
+		}
+		s.respond(w, r, nil, out)
+	}
+}
