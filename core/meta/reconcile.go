@@ -275,7 +275,7 @@ func (l *leading) reconcileTables(tx *tx) {
 		case tx.full():
 			return
 		case t.Status == metaapi.TableDropped:
-			l.expireTable(tx, t)
+			l.reconcileDropped(tx, t)
 		case !l.state.placed(t):
 			l.placeTable(tx, t)
 		case t.Status == metaapi.TableCreating && t.Filling == "" && l.serves(t):

@@ -24,6 +24,8 @@ type Stream struct {
 	CutEveryMS int64 `json:"cut_every_ms,omitempty"`
 	// Standing: it was asked for by itself and not by a link, and stays until it is removed by name.
 	Standing bool `json:"standing,omitempty"`
+	// Draining: the table is dropped, and nodes still publish the rest of its log to this stream.
+	Draining bool `json:"draining,omitempty"`
 	// Config is the feature's own, which the core passes on unread.
 	Config json.RawMessage `json:"config,omitempty"`
 }
