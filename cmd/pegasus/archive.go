@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -62,14 +63,10 @@ their log up to --retain-bytes and --retain-time; past either, moments are lost 
 				if err != nil {
 					return err
 				}
-				err = c.PutStream(ctx, args[0], admin.LinkStream{
+				return a.startArchive(ctx, c, args[0], admin.LinkStream{
 					Name: archive.StreamPrefix + to, RetainBytes: uint64(size), RetainSeconds: int64(retainTime / time.Second),
 					CutEveryMS: cutEvery.Milliseconds(), Config: config,
 				})
-				if err != nil {
-					return err
-				}
-				return a.awaitArchive(ctx, c, args[0], archive.StreamPrefix+to)
 			})
 		})
 	}
@@ -81,41 +78,24 @@ their log up to --retain-bytes and --retain-time; past either, moments are lost 
 	return cmd
 }
 
-const (
-	// archiveBegins is how long the partitions of a table may take until all of them are in the archive.
-	archiveBegins = 30 * time.Second
-	archiveLook   = 300 * time.Millisecond
-)
-
-// awaitArchive returns once every partition has written to the archive: a backup that is made from then on is one that it leads on from.
-func (a *app) awaitArchive(ctx context.Context, c cluster, table, name string) error {
-	defer a.waiting("waiting for the first segments")()
-	for began := time.Now(); ; {
-		list, err := archives(ctx, c, table)
-		if err != nil {
-			return err
-		}
-		i := slices.IndexFunc(list, func(s admin.Stream) bool { return s.Name == name })
-		if i < 0 {
-			return fmt.Errorf("the archive was stopped meanwhile")
-		}
-		out := &list[i].Out
-		if !out.Reached.IsZero() && out.States[admin.LinkRunning] == out.Partitions {
-			return nil
-		}
-		if time.Since(began) > archiveBegins {
-			why := out.State
-			if out.Worst != nil && out.Worst.Why != "" {
-				why = out.Worst.Why
-			}
-			return fmt.Errorf("not all partitions are archived yet, and the nodes go on trying: %s. See pegasus archive status", why)
-		}
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(archiveLook):
-		}
+// startArchive starts or changes an archive and waits until it runs. A new one is removed again if the
+// folder refuses it, so that nodes do not retain their log for it.
+func (a *app) startArchive(ctx context.Context, c cluster, table string, s admin.LinkStream) error {
+	before, err := archives(ctx, c, table)
+	if err != nil {
+		return err
 	}
+	if err := c.PutStream(ctx, table, s); err != nil {
+		return err
+	}
+	err = a.awaitArchive(ctx, c, table, s.Name)
+	if !errors.Is(err, errFolderRefuses) || slices.ContainsFunc(before, func(old admin.Stream) bool { return old.Name == s.Name }) {
+		return err
+	}
+	if undoErr := c.RemoveStream(ctx, table, s.Name); undoErr != nil {
+		return errors.Join(err, undoErr)
+	}
+	return fmt.Errorf("%w. The archive was not started: fix that, or choose another folder", err)
 }
 
 // archives lists the log archives, of one table where it is named.
@@ -144,8 +124,16 @@ func (l archiveList) Table() render.Table {
 		if !s.Out.Reached.IsZero() {
 			reached = stamp(s.Out.Reached)
 		}
+		table := s.Table
+		if s.Dropped {
+			table += " (dropped)"
+			notes = append(notes, fmt.Sprintf("%s: the last writes to dropped table %d are not archived yet", s.Table, s.TableID))
+		}
+		if s.Out.State == admin.StreamNoTable {
+			notes = append(notes, s.Table+": the next table with this name will be archived, unless you run pegasus archive stop "+s.Table)
+		}
 		t.Rows = append(t.Rows, []string{
-			s.Table, strings.TrimPrefix(s.Name, archive.StreamPrefix), stateText(&s.Out), lagText(&s.Out, true), reached, render.Bytes(s.Out.Bytes),
+			table, strings.TrimPrefix(s.Name, archive.StreamPrefix), stateText(&s.Out), lagText(&s.Out, true), reached, render.Bytes(s.Out.Bytes),
 			retentionText(s.Out.Retention),
 		})
 		if w := s.Out.Worst; w != nil && w.Why != "" {
@@ -163,7 +151,7 @@ func newArchiveStatusCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "status [TABLE]", Short: "Show how log archives are. Ends with 10 when one does not run", Args: cobra.MaximumNArgs(1),
 		Long: `Show how log archives are. LAG is the age of what is not in the folder yet: so much is lost if the datacentre is. Ends with 10 when an
-archive does not run.`,
+archive is failing, or is lagging by more than 30 seconds. The last storage error stays visible after recovery.`,
 		Example: "  pegasus archive status\n  pegasus archive status users -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			table := strings.Join(args, "")
@@ -178,7 +166,9 @@ archive does not run.`,
 				if err := a.out.Print(list); err != nil {
 					return err
 				}
-				if slices.ContainsFunc(list, func(s admin.Stream) bool { return s.Out.State != admin.LinkRunning }) {
+				if slices.ContainsFunc(list, func(s admin.Stream) bool {
+					return s.Out.State != admin.LinkRunning && s.Out.State != admin.StreamNoTable
+				}) {
 					return errUnhealthy
 				}
 				return nil
@@ -198,10 +188,10 @@ again needs a new backup for the moments from then on.`,
 	dryRun := dryRunFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.withCluster(cmd, func(ctx context.Context, c cluster) error {
-			if _, err := findTable(ctx, c, args[0]); err != nil {
-				return err
-			}
 			list, err := archives(ctx, c, args[0])
+			if err == nil && (len(list) == 0 || args[0] == "") { // an archive can outlive its table
+				_, err = findTable(ctx, c, args[0])
+			}
 			if err != nil {
 				return err
 			}
@@ -209,7 +199,11 @@ again needs a new backup for the moments from then on.`,
 			if len(list) == 0 {
 				return preconditionf("table %s is not archived there: pegasus archive status", args[0])
 			}
-			for _, s := range list {
+			if !*dryRun {
+				a.awaitFlushed(ctx, c, list)
+			}
+			slices.SortFunc(list, func(x, y admin.Stream) int { return strings.Compare(x.Name, y.Name) })
+			for _, s := range slices.CompactFunc(list, func(x, y admin.Stream) bool { return x.Name == y.Name }) {
 				what := fmt.Sprintf("archive table %s to %s no more", s.Table, strings.TrimPrefix(s.Name, archive.StreamPrefix))
 				if err := a.change(*dryRun, what, func() error { return c.RemoveStream(ctx, s.Table, s.Name) }); err != nil {
 					return err

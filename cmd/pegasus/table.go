@@ -164,6 +164,7 @@ func (a *app) createTable(ctx context.Context, c cluster, spec admin.Create, wai
 	if err := a.out.Print(done{What: what, Made: &table}); err != nil {
 		return err
 	}
+	a.noteArchives(ctx, c, table.Name)
 	return a.awaitServing(ctx, c, table, wait)
 }
 
@@ -337,7 +338,13 @@ func newTableDropCmd(a *app) *cobra.Command {
 					return err
 				}
 			}
-			return a.change(*dryRun, what, func() error { return c.DropTable(ctx, table.Name, hold) })
+			return a.change(*dryRun, what, func() error {
+				if err := c.DropTable(ctx, table.Name, hold); err != nil {
+					return err
+				}
+				a.awaitDrained(ctx, c, table.ID)
+				return nil
+			})
 		})
 	}
 	return cmd
@@ -433,7 +440,11 @@ func newTableRenameCmd(a *app) *cobra.Command {
 				return err
 			}
 			return a.change(*dryRun, fmt.Sprintf("rename table %s to %s", args[0], args[1]), func() error {
-				return c.RenameTable(ctx, args[0], args[1])
+				if err := c.RenameTable(ctx, args[0], args[1]); err != nil {
+					return err
+				}
+				a.noteArchives(ctx, c, args[1])
+				return nil
 			})
 		})
 	}
@@ -475,6 +486,7 @@ func (a *app) swapTable(ctx context.Context, c cluster, name, by string, dryRun,
 	if err != nil {
 		return err
 	}
+	archived = slices.DeleteFunc(archived, func(s admin.Stream) bool { return !s.Live() })
 	what := fmt.Sprintf("put table %s in the place of %s, and drop the old one (id %d)", by, name, old.ID)
 	if len(archived) > 0 {
 		what += "; its log archive goes on with the new rows, and needs a backup of them for points in time"
@@ -488,6 +500,7 @@ func (a *app) swapTable(ctx context.Context, c cluster, name, by string, dryRun,
 		if err := c.SwapTable(ctx, name, by); err != nil {
 			return err
 		}
+		a.awaitDrained(ctx, c, old.ID)
 		for i := range archived {
 			if err := a.awaitArchive(ctx, c, name, archived[i].Name); err != nil {
 				return fmt.Errorf("table %s is in its place, but: %w", by, err)

@@ -32,6 +32,9 @@ func (s *Service) CutTables() (list []checkpoint.Table) {
 			for i := range t.Streams {
 				every = oftenest(every, t.Streams[i].CutEveryMS)
 			}
+			if l.wantsFinalCut(t) {
+				list = append(list, checkpoint.Table{ID: id, Partitions: t.PartitionCount, Every: finalCutEvery})
+			}
 			if every > 0 && t.Status == metaapi.TableAvailable {
 				list = append(list, checkpoint.Table{ID: id, Partitions: t.PartitionCount, Every: time.Duration(every) * time.Millisecond})
 			}

@@ -24,17 +24,6 @@ func (s *Service) Proven(ctx context.Context, table string) error {
 	})
 }
 
-// forgetProven is for a name that no table has any more.
-func (tx *tx) forgetProven(table string) {
-	set := tx.state().settings
-	if _, known := set.Proven[table]; !known {
-		return
-	}
-	set.Proven = maps.Clone(set.Proven)
-	delete(set.Proven, table)
-	tx.putSettings(set)
-}
-
 // LastProven says of tables when a backup of theirs could be restored last. It is empty on members that do not lead.
 func (s *Service) LastProven() (last map[string]time.Time) {
 	s.view(func(l *leading) outcome {

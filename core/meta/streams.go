@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
@@ -12,17 +13,8 @@ import (
 
 // streamRoutes adds what is about streams that stand by themselves: no link asks for them.
 func (s *Service) streamRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("GET /api/v1/streams", s.get(func(l *leading, _ *http.Request) (any, outcome) {
-		list := []apiStream{}
-		for _, id := range l.state.tableIDs() {
-			t := l.state.tables[id]
-			for _, stream := range standing(t) {
-				if t.Status != metaapi.TableDropped {
-					list = append(list, l.apiStream(t, &stream))
-				}
-			}
-		}
-		return map[string]any{"streams": list}, done
+	mux.HandleFunc("GET /api/v1/streams", s.get(func(l *leading, r *http.Request) (any, outcome) {
+		return map[string]any{"streams": l.apiStreams(r.URL.Query().Get("all") == "true")}, done
 	}))
 	mux.HandleFunc("PUT /api/v1/tables/{table}/streams", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *linkStream) (any, outcome) { return nil, tx.putStream(r.PathValue("table"), q) })
@@ -40,13 +32,52 @@ type apiStream struct {
 	TableID int32  `json:"table_id"`
 	linkStream
 	Out *apiLinkSide `json:"out"`
+	// Dropped: the table is dropped, and the rest of its log is still being published.
+	Dropped bool `json:"dropped,omitempty"`
+}
+
+// States of a standing stream that no node reports.
+const (
+	streamLagging = "lagging"
+	streamNoTable = "no table"
+)
+
+// maxStreamLag is the lag beyond which a standing stream no longer counts as running. A healthy
+// archive lags by two or three seconds.
+const maxStreamLag = 30 * time.Second
+
+// apiStreams lists the standing streams of live tables. all adds those that drain or wait for a table.
+func (l *leading) apiStreams(all bool) []apiStream {
+	list := []apiStream{}
+	for _, id := range l.state.tableIDs() {
+		t := l.state.tables[id]
+		for _, s := range standing(t) {
+			if t.Status != metaapi.TableDropped || all && s.Draining {
+				list = append(list, l.apiStream(t, &s))
+			}
+		}
+	}
+	for _, name := range sortedKeys(l.state.settings.Vacated) {
+		if !all || l.state.tableByName(name) != nil {
+			continue
+		}
+		for _, s := range l.state.settings.Vacated[name] {
+			waiting := l.apiStream(&metaapi.Table{Name: name}, &s)
+			waiting.Out.State, waiting.Out.Retention = streamNoTable, nil
+			list = append(list, waiting)
+		}
+	}
+	return list
 }
 
 func (l *leading) apiStream(t *metaapi.Table, s *metaapi.Stream) apiStream {
 	out := l.linkSide(t, metaapi.SideOut, s.Name, t.PartitionCount, false)
 	out.Generation, out.Paused, out.Retention = s.Generation, s.Paused, l.retention(t, s, out)
+	if out.State == metaapi.LinkRunning && out.LagMS > maxStreamLag.Milliseconds() {
+		out.State = streamLagging
+	}
 	return apiStream{
-		Table: t.Name, TableID: t.ID, Out: out,
+		Table: t.Name, TableID: t.ID, Out: out, Dropped: s.Draining,
 		linkStream: linkStream{Name: s.Name, RetainBytes: s.RetainBytes, RetainSeconds: s.RetainSeconds, CutEveryMS: s.CutEveryMS, Config: s.Config},
 	}
 }
@@ -105,45 +136,39 @@ func (tx *tx) putStream(table string, q *linkStream) outcome {
 // nextGeneration is the same for all streams of one change.
 func (tx *tx) nextGeneration() uint32 {
 	set := tx.state().settings
-	set.LastGeneration = max(set.LastGeneration+1, uint32(max(0, tx.now.Unix())))
+	generation := set.nextGeneration(tx.now)
 	tx.putSettings(set)
+	return generation
+}
+
+func (set *settings) nextGeneration(now time.Time) uint32 {
+	set.LastGeneration = max(set.LastGeneration+1, uint32(max(0, now.Unix())))
 	return set.LastGeneration
 }
 
-// inherited are the streams of a table that takes the place of another one: its own, and those that the other one publishes by itself, which begin
-// anew. Whoever archives a table by its name goes on doing so.
-func (tx *tx) inherited(t, from *metaapi.Table) []metaapi.Stream {
-	list := slices.Clone(t.Streams)
-	for _, s := range tx.anew(standing(from)) {
-		if !slices.ContainsFunc(list, func(o metaapi.Stream) bool { return o.Name == s.Name }) {
-			list = append(list, s)
-		}
-	}
-	sortStreams(list)
-	return list
-}
-
-// anew are streams that begin behind what was published before: readers see a gap.
-func (tx *tx) anew(list []metaapi.Stream) []metaapi.Stream {
-	list = slices.Clone(list)
-	for i := range list {
-		list[i].Generation = tx.nextGeneration()
-	}
-	return list
-}
-
-// removeStream ends a stream that stands by itself. One that is gone is a success.
+// removeStream ends a standing stream of a table name: for the table that has the name, for dropped
+// ones that still drain, and for future ones. One that is gone is a success.
 func (tx *tx) removeStream(table, name string) outcome {
 	old, out := tx.named(table)
-	if !out.ok() {
+	if out.code == wire.ErrBusyCreating {
 		return out
 	}
-	next := *old
-	next.Streams = slices.DeleteFunc(slices.Clone(old.Streams), func(s metaapi.Stream) bool { return s.Standing && s.Name == name })
-	if len(next.Streams) == len(old.Streams) {
-		return done
+	meant := func(s metaapi.Stream) bool { return s.Standing && s.Name == name }
+	if set := tx.state().settings; slices.ContainsFunc(set.Vacated[table], meant) {
+		set.remember(table, slices.DeleteFunc(slices.Clone(set.Vacated[table]), meant))
+		tx.putSettings(set)
+		out = done
 	}
-	tx.putTable(&next)
-	tx.l.s.log.Info("a table publishes a stream no more", "table", table, "stream", name)
-	return done
+	for _, id := range tx.state().tableIDs() {
+		if t := tx.state().tables[id]; t.Name == table && tx.endDrains(t, func(s *metaapi.Stream) bool { return meant(*s) }) {
+			out = done
+		}
+	}
+	if old != nil && slices.ContainsFunc(old.Streams, meant) {
+		next := *old
+		next.Streams = slices.DeleteFunc(slices.Clone(old.Streams), meant)
+		tx.putTable(&next)
+		tx.l.s.log.Info("a table publishes a stream no more", "table", table, "stream", name)
+	}
+	return out
 }

@@ -73,12 +73,14 @@ func (tx *tx) createTable(name string, o wire.CreateAppOptions, by filling) (id 
 	set := tx.state().settings
 	id = set.NextTable
 	set.NextTable++
-	tx.putSettings(set)
-	tx.putTable(&metaapi.Table{
+	t := &metaapi.Table{
 		ID: id, Name: name, Status: metaapi.TableCreating, PartitionCount: o.PartitionCount, ReplicaCount: o.ReplicaCount,
 		Envs: o.Envs, CreateUnix: tx.now.Unix(), AppType: o.AppType, AtomicIdempotent: o.AtomicIdempotent,
 		Filling: by.job, RestoredMicros: by.restoredMicros,
-	})
+	}
+	set.inherit(t, set.Vacated[name], tx.now)
+	tx.putSettings(set)
+	tx.putTable(t)
 	tx.l.s.log.Info("create table", "table", name, "id", id, "partitions", o.PartitionCount, "replicas", o.ReplicaCount)
 	return id, done
 }
@@ -200,8 +202,11 @@ func (tx *tx) dropTable(name string, o wire.DropAppOptions) outcome {
 	}
 	t := *old
 	t.Status, t.DropUnix, t.DropExpireUnix = metaapi.TableDropped, tx.now.Unix(), tx.now.Unix()+hold
+	startDrain(&t)
+	set := tx.state().settings
+	set.vacate(old)
+	tx.putSettings(set)
 	tx.putTable(&t)
-	tx.forgetProven(name)
 	tx.l.s.log.Info("drop table", "table", t.Name, "id", t.ID, "recall_until", time.Unix(t.DropExpireUnix, 0).UTC())
 	return done
 }
@@ -229,7 +234,10 @@ func (tx *tx) recallTable(id int32, newName string) (*metaapi.Table, outcome) {
 	t.Status, t.DropUnix, t.DropExpireUnix = metaapi.TableCreating, 0, 0             // until every partition is seen to serve
 	t.Linked, t.ReadOnly, t.Turn, t.NeedsRole, t.Inbound = false, "", "", false, nil // it has missed what its peers did meanwhile
 	// An archive must not lead across the time in which the table was not there, and another one may have had its name.
-	t.Streams = tx.anew(standing(old))
+	t.Streams = nil
+	set := tx.state().settings
+	set.inherit(&t, append(standing(old), set.Vacated[t.Name]...), tx.now)
+	tx.putSettings(set)
 	tx.putTable(&t)
 	tx.l.s.log.Info("recall table", "table", t.Name, "id", t.ID)
 	return &t, done
@@ -262,8 +270,11 @@ func (tx *tx) renameTable(oldName, newName string) outcome {
 	}
 	t := *old
 	t.Name = newName
+	set := tx.state().settings
+	set.inherit(&t, set.Vacated[newName], tx.now)
+	set.vacate(old)
+	tx.putSettings(set)
 	tx.putTable(&t)
-	tx.forgetProven(oldName)
 	tx.l.s.log.Info("rename table", "table", oldName, "to", newName, "id", t.ID)
 	return done
 }
@@ -289,7 +300,11 @@ func (tx *tx) swapTables(name, by string) outcome {
 	}
 	gone, here := *old, *next
 	gone.Name, here.Name = by, name
-	here.Streams = tx.inherited(next, old)
+	set := tx.state().settings
+	set.inherit(&here, standing(old), tx.now)
+	set.remember(by, standing(next))
+	tx.putSettings(set)
+	startDrain(&gone)
 	gone.Status, gone.DropUnix = metaapi.TableDropped, tx.now.Unix()
 	gone.DropExpireUnix = gone.DropUnix + int64(tx.l.s.opts.DropHold/time.Second)
 	tx.putTable(&gone)

@@ -92,12 +92,19 @@ func (l *linker) wake() {
 
 // table finds a table that is not dropped.
 func (l *linker) table(id int32) *metaapi.Table {
-	list := *l.tables.Load()
-	i := slices.IndexFunc(list, func(t metaapi.Table) bool { return t.ID == id && t.Status != metaapi.TableDropped })
-	if i < 0 {
-		return nil
+	if t := l.anyTable(id); t != nil && t.Status != metaapi.TableDropped {
+		return t
 	}
-	return &list[i]
+	return nil
+}
+
+// anyTable also finds a dropped table, whose streams may still drain.
+func (l *linker) anyTable(id int32) *metaapi.Table {
+	list := *l.tables.Load()
+	if i := slices.IndexFunc(list, func(t metaapi.Table) bool { return t.ID == id }); i >= 0 {
+		return &list[i]
+	}
+	return nil
 }
 
 // leads says whether this node leads a partition.
@@ -117,7 +124,7 @@ func (l *linker) partitions() (list []stream.Partition) {
 		if id == metagroup.Partition {
 			return
 		}
-		if t := l.table(id.Table); t != nil {
+		if t := l.anyTable(id.Table); t != nil {
 			list = append(list, stream.Partition{
 				Source: stream.Source{Cluster: uint8(l.s.cfg.Cluster.ID), Table: id.Table, Partition: id.Index, Partitions: t.PartitionCount}, Log: g,
 			})
@@ -127,11 +134,14 @@ func (l *linker) partitions() (list []stream.Partition) {
 }
 
 func (l *linker) wanted(table int32) (list []stream.Wanted) {
-	t := l.table(table)
+	t := l.anyTable(table)
 	if t == nil {
 		return nil
 	}
 	for _, s := range t.Streams {
+		if t.Status == metaapi.TableDropped && !s.Draining {
+			continue
+		}
 		list = append(list, stream.Wanted{Name: s.Name, Generation: s.Generation, Paused: s.Paused, Config: s.Config, Cuts: s.CutEveryMS > 0})
 	}
 	return list
