@@ -112,6 +112,8 @@ type NodeOptions struct {
 	Open           func(ctx context.Context, url string) (blob.Store, error) // a folder of remote files
 	BytesPerSecond int64                                                     // that all backups together write from here, 0 = as fast as it goes
 	Key            *store.Key                                                // encrypts the backups, nil does not
+	// Limit replaces BytesPerSecond if it is not nil. Its rate may be changed at any time.
+	Limit *rate.Limiter
 	// Background is the share of the processors that reading and storing may take, unless a job says how fast it is to be. nil is no bound.
 	Background *pace.Share
 	Logger     *slog.Logger
@@ -172,7 +174,8 @@ func NewNode(opts NodeOptions) *Node {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Node{opts: opts, limit: limiter(opts.BytesPerSecond), jobs: map[string]*folder{}, tasks: map[taskID]*task{}}
+	limit := cmp.Or(opts.Limit, limiter(opts.BytesPerSecond))
+	return &Node{opts: opts, limit: limit, jobs: map[string]*folder{}, tasks: map[taskID]*task{}}
 }
 
 func limiter(bytesPerSecond int64) *rate.Limiter {

@@ -53,7 +53,7 @@ func (s *Server) openBackups() {
 		s.transport.Handle(path, h)
 	}
 	s.backups = create.NewNode(create.NodeOptions{
-		Checkpoints: checkpoints{s}, Open: s.openRemote, BytesPerSecond: int64(s.cfg.Backup.BytesPerSecond), Key: s.backupKey,
+		Checkpoints: checkpoints{s}, Open: s.openRemote, Limit: s.backupLimit(), Key: s.backupKey,
 		Background: s.background, Logger: s.log.With("part", "backup"),
 	})
 	s.transport.Handle(pathBackup, transport.HandleCall(func(ctx context.Context, _ keys.NodeID, q *create.Question) (*create.Answer, error) {

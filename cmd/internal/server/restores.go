@@ -57,13 +57,8 @@ func (s *Server) readPaced() restore.Open {
 	}
 }
 
-// backupLimit is backup.bytes_per_second, nil for no bound.
-func (s *Server) backupLimit() *rate.Limiter {
-	if n := int64(s.cfg.Backup.BytesPerSecond); n > 0 {
-		return rate.NewLimiter(rate.Limit(n), 1<<20)
-	}
-	return nil
-}
+// backupLimit returns a new limiter that follows backup.bytes_per_second.
+func (s *Server) backupLimit() *rate.Limiter { return s.newLimiter(backupRate) }
 
 // digest answers out of a snapshot, so that nobody waits for the reading.
 func (s *Server) digest(ctx context.Context, q *restore.Question) (*restore.Answer, error) {
