@@ -112,7 +112,11 @@ func (w *Importer) fill(ctx context.Context, r *run) error {
 			return err
 		}
 	}
-	want, err := w.Sets.Digest(ctx, spec.From)
+	var want digest.Digest
+	err := r.throughOutage(ctx, func(ctx context.Context) (err error) {
+		want, err = w.Sets.Digest(ctx, spec.From)
+		return err
+	})
 	if err != nil {
 		return err
 	}

@@ -185,17 +185,25 @@ const (
 	outageRetry = 5 * time.Second
 )
 
-// patiently is withStore, repeated while the storage is unavailable: a new leader must not discard
-// hours of work because of a short outage. Before there is a table, a wrong address fails at once.
+// patiently is withStore under throughOutage.
 func (r *run) patiently(ctx context.Context, fn func(context.Context, *store.Store) error) error {
+	return r.throughOutage(ctx, func(ctx context.Context) error {
+		return r.withStore(ctx, func(ctx context.Context, s *store.Store) error {
+			r.h.Retrying(nil)
+			return fn(ctx, s)
+		})
+	})
+}
+
+// throughOutage repeats attempt while the storage is unavailable: a new leader must not discard
+// hours of work because of a short outage. Before there is a table, a wrong address fails at once.
+func (r *run) throughOutage(ctx context.Context, attempt func(context.Context) error) error {
+	defer r.h.Retrying(nil)
 	ctx = blob.OnRetry(ctx, r.h.Retrying)
 	var since time.Time
 	for {
 		began := time.Now()
-		err := r.withStore(ctx, func(ctx context.Context, s *store.Store) error {
-			r.h.Retrying(nil)
-			return fn(ctx, s)
-		})
+		err := attempt(ctx)
 		if since.IsZero() || time.Since(began) > maxOutage { // the storage was back in between
 			since = time.Now()
 		}
