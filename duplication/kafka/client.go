@@ -17,18 +17,10 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 )
 
-const (
-	// requestTimeout bounds a request; a broker waits half of it for its replicas.
-	requestTimeout = 10 * time.Second
-	dialTimeout    = 5 * time.Second
-	// metadataTTL is how long a client believes that a broker leads a partition, at most; it is half as long on average.
-	metadataTTL = time.Second
-)
-
 // Client is a connection to one Kafka for one topic. It connects when it is used. It is safe for concurrent use.
 type Client struct {
 	kafka     *kafka.Client
-	transport *kafka.Transport
+	transport *transport
 	topic     string
 	brokers   string // for people
 	produces  joiner[batchFor, error]
@@ -66,12 +58,11 @@ func Open(k links.Kafka, topic string) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("log in to Kafka %s: %w", k.Name, err)
 	}
-	transport := &kafka.Transport{
-		Dial: k.TLS.Dialer(), DialTimeout: dialTimeout, SASL: login,
-		ClientID: "pegasus", MetadataTTL: metadataTTL, MetadataTopics: []string{topic},
+	transport := &transport{
+		dialer: dialer{dial: k.TLS.Dialer(), login: login, stall: stallTimeout}, bootstrap: k.Brokers, topic: topic,
 	}
 	c := &Client{
-		kafka:     &kafka.Client{Addr: kafka.TCP(k.Brokers...), Timeout: requestTimeout, Transport: transport},
+		kafka:     &kafka.Client{Addr: kafka.TCP(k.Brokers...), Transport: transport},
 		transport: transport, topic: topic, brokers: fmt.Sprint(k.Brokers), gaps: map[int]gap{},
 	}
 	c.produces.ask, c.fetches.ask = c.produce, c.fetch
@@ -80,7 +71,7 @@ func Open(k links.Kafka, topic string) (*Client, error) {
 
 // Close closes the connections that are not in use; those in use close after it.
 func (c *Client) Close() error {
-	c.transport.CloseIdleConnections()
+	c.transport.close()
 	return nil
 }
 
@@ -139,12 +130,10 @@ var (
 
 // roundTrip makes a request of the library's protocol.
 func (c *Client) roundTrip(ctx context.Context, request kafka.Request) (kafka.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.kafka.Timeout)
-	defer cancel()
 	return c.transport.RoundTrip(ctx, c.kafka.Addr, request)
 }
 
-// reached asks for what the transport knows of the topic: its partitions, in order. Where it knows nothing it gives the true reason; the library's
+// reached asks for what the transport knows of the topic: its partitions. Where it knows nothing it gives the true reason; the library's
 // requests would say "topic not found".
 func (c *Client) reached(ctx context.Context) ([]metadata.ResponsePartition, error) {
 	answer, err := c.roundTrip(ctx, &metadata.Request{TopicNames: []string{c.topic}})

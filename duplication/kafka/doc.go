@@ -32,4 +32,9 @@
 // that is not the one it has read before (ErrRecreated).
 //
 // What a lost connection costs is time, never records: everything here is tried again until its context ends.
+//
+// # Timeouts
+//
+// A request fails when it stops moving bytes (stallTimeout), never because it is slow. Resending a
+// slow request would only add load to the link that made it slow.
 package kafka

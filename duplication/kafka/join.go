@@ -30,7 +30,7 @@ const (
 
 // joiner makes one request of several. Q is what one partition asks, A what it is answered. It is safe for concurrent use.
 type joiner[Q, A any] struct {
-	// ask makes a request to one broker, in bounded time. It returns an answer for each question, or why there is none for any.
+	// ask makes a request to one broker, and fails if it stalls. It returns an answer for each question, or why there is none for any.
 	ask func(ctx context.Context, questions []Q) ([]A, error)
 
 	mu   sync.Mutex             // guards what follows, and all joints
@@ -163,7 +163,7 @@ func (c *Client) produce(ctx context.Context, batches []batchFor) ([]error, erro
 		parts[i] = rawproduce.RequestPartition{Partition: int32(b.partition), RecordSet: protocol.RawRecordSet{Reader: bytes.NewReader(b.data)}}
 	}
 	answer, err := c.roundTrip(ctx, &rawproduce.Request{
-		Acks: int16(kafka.RequireAll), Timeout: int32((c.kafka.Timeout / 2).Milliseconds()),
+		Acks: int16(kafka.RequireAll), Timeout: c.transport.brokerTimeoutMS(),
 		Topics: []rawproduce.RequestTopic{{Topic: c.topic, Partitions: parts}},
 	})
 	if err != nil {

@@ -54,7 +54,7 @@ func fake(t *testing.T, o embedded.Options) (*embedded.Kafka, *Client) {
 	return k, open(t, links.Kafka{Name: "fake", Brokers: k.Addresses}, topic)
 }
 
-func open(t *testing.T, k links.Kafka, topic string) *Client {
+func open(t testing.TB, k links.Kafka, topic string) *Client {
 	t.Helper()
 	c, err := Open(k, topic)
 	if err != nil {
@@ -64,7 +64,7 @@ func open(t *testing.T, k links.Kafka, topic string) *Client {
 	return c
 }
 
-func ensure(t *testing.T, c *Client, want TopicSpec) {
+func ensure(t testing.TB, c *Client, want TopicSpec) {
 	t.Helper()
 	if found, err := c.EnsureTopic(t.Context(), want); err != nil || len(found) > 0 {
 		t.Fatalf("make the topic: %v, %v", found, err)
@@ -72,7 +72,7 @@ func ensure(t *testing.T, c *Client, want TopicSpec) {
 }
 
 // run starts a sink, which ends with the test.
-func run(t *testing.T, c *Client, p int, o SinkOptions) *Sink {
+func run(t testing.TB, c *Client, p int, o SinkOptions) *Sink {
 	t.Helper()
 	s, err := c.Sink(p, o)
 	if err != nil {

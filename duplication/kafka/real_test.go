@@ -20,6 +20,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
+	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/duplication/links"
 )
 
@@ -123,8 +124,8 @@ func underLoad(t *testing.T, k links.Kafka, topic string, timeout time.Duration,
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	writer, reading := open(t, k, topic), open(t, k, topic)
-	ensure(t, writer, want)
-	writer.kafka.Timeout, reading.kafka.Timeout = timeout, timeout
+	ensure(t, open(t, k, topic), want)
+	writer.transport.stall, reading.transport.stall = timeout, timeout
 	var logs [4]*growingLog
 	var last [4]atomic.Uint64
 	var results [4]result
@@ -287,6 +288,8 @@ func loginTest(t *testing.T, k *services.Kafka) {
 		}
 		take(t, c.Source(SourceOptions{Of: of(0), Group: "pegasus"}), 0, 20)
 	}
+	stopped, _ := fake(t, embedded.Options{})
+	_ = stopped.Close()
 	noCA := filepath.Join(passwords, "empty.pem")
 	if err := os.WriteFile(noCA, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -295,15 +298,15 @@ func loginTest(t *testing.T, k *services.Kafka) {
 		k    links.Kafka
 		want string
 	}{
-		"wrong password":     {with(func(k *links.Kafka) { k.SASL.Password = file("wrong", "wrong") }), "Authentication failed"},
-		"no such file":       {with(func(k *links.Kafka) { k.SASL.Password = links.Secret{File: "/nowhere"} }), "/nowhere"},
-		"no such variable":   {with(func(k *links.Kafka) { k.SASL.Password = links.Secret{Env: "NO_SUCH_VARIABLE"} }), "NO_SUCH_VARIABLE is not set"},
-		"unknown authority":  {with(func(k *links.Kafka) { k.TLS.CAFile = noCA }), "holds no certificate"},
-		"another name":       {with(func(k *links.Kafka) { k.TLS.ServerName = "kafka.example" }), "kafka.example"},
-		"TLS without SASL":   {with(func(k *links.Kafka) { k.SASL = links.SASL{} }), "EOF"},
-		"SASL without TLS":   {with(func(k *links.Kafka) { k.TLS = links.TLS{} }), "TLS"},
-		"nobody listens":     {links.Kafka{Brokers: []string{"127.0.0.1:1"}}, "connection refused"},
-		"broker of no Kafka": {links.Kafka{Brokers: []string{"nowhere.invalid:9092"}}, "nowhere.invalid"},
+		"wrong password":    {with(func(k *links.Kafka) { k.SASL.Password = file("wrong", "wrong") }), "Authentication failed"},
+		"no such file":      {with(func(k *links.Kafka) { k.SASL.Password = links.Secret{File: "/nowhere"} }), "/nowhere"},
+		"no such variable":  {with(func(k *links.Kafka) { k.SASL.Password = links.Secret{Env: "NO_SUCH_VARIABLE"} }), "NO_SUCH_VARIABLE is not set"},
+		"unknown authority": {with(func(k *links.Kafka) { k.TLS.CAFile = noCA }), "holds no certificate"},
+		"another name":      {with(func(k *links.Kafka) { k.TLS.ServerName = "kafka.example" }), "kafka.example"},
+		"TLS without SASL":  {with(func(k *links.Kafka) { k.SASL = links.SASL{} }), "EOF"},
+		"SASL without TLS":  {with(func(k *links.Kafka) { k.TLS = links.TLS{} }), "TLS"},
+		"nobody listens":    {links.Kafka{Brokers: stopped.Addresses}, "connection refused"},
+		"unusable address":  {links.Kafka{Brokers: []string{"no-port"}}, "missing port"},
 	} {
 		s := run(t, open(t, c.k, "t"), 0, SinkOptions{})
 		s.Publish(log(0, 1, 1, 10), func(error) {})

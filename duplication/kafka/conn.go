@@ -1,0 +1,166 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/segmentio/kafka-go"
+	"github.com/segmentio/kafka-go/protocol"
+	"github.com/segmentio/kafka-go/protocol/apiversions"
+	"github.com/segmentio/kafka-go/protocol/fetch"
+	"github.com/segmentio/kafka-go/protocol/saslauthenticate"
+	"github.com/segmentio/kafka-go/protocol/saslhandshake"
+	"github.com/segmentio/kafka-go/sasl"
+)
+
+// errStalled reports a request that was aborted because no byte moved in either direction.
+var errStalled = errors.New("no progress")
+
+// A proxy or tunnel acknowledges bytes long before the broker has them, which hides their progress.
+// A request therefore earns one extra stall timeout per graceBytes sent, up to maxGrace of them.
+const (
+	graceBytes = 128 << 10
+	maxGrace   = 3
+)
+
+// conn is a connection to a broker. It carries one request at a time, and is unusable after an error.
+type conn struct {
+	wire      *protocol.Conn
+	meter     *meteredConn
+	socket    net.Conn // beneath TLS
+	stall     time.Duration
+	idleSince time.Time // guarded by the pool
+}
+
+func newConn(c net.Conn, stall time.Duration) *conn {
+	meter := &meteredConn{Conn: c}
+	if secure, ok := c.(*tls.Conn); ok {
+		c = secure.NetConn()
+	}
+	return &conn{wire: protocol.NewConn(meter, "pegasus"), meter: meter, socket: c, stall: stall}
+}
+
+// close bypasses TLS, whose closing alert would block on a stalled broker.
+func (c *conn) close() { _ = c.socket.Close() }
+
+// exchange sends a request and reads its response, however long that takes while bytes move.
+func (c *conn) exchange(ctx context.Context, request kafka.Request) (response kafka.Response, err error) {
+	var longPoll time.Duration
+	if f, ok := request.(*fetch.Request); ok {
+		longPoll = time.Duration(f.MaxWaitTime) * time.Millisecond
+	}
+	c.meter.sent.Store(0)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		response, err = c.wire.RoundTrip(request)
+	}()
+	if cause := c.watch(ctx, done, longPoll); cause != nil {
+		c.close()
+		<-done
+		return nil, cause
+	}
+	return response, cmp.Or(err, c.meter.readErr)
+}
+
+// watch returns nil once done is closed, or the reason to abort the request.
+func (c *conn) watch(ctx context.Context, done <-chan struct{}, longPoll time.Duration) error {
+	type counters struct{ sent, unacknowledged, received int64 }
+	var last counters
+	moved := time.Now()
+	tick := time.NewTicker(c.stall / 16)
+	defer tick.Stop()
+	for {
+		select {
+		case <-done:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-tick.C:
+		}
+		now := counters{c.meter.sent.Load(), unacknowledged(c.socket), c.meter.received.Load()}
+		limit := longPoll + c.stall*time.Duration(1+min(now.sent/graceBytes, maxGrace))
+		if now != last {
+			last, moved = now, time.Now()
+		} else if time.Since(moved) >= limit {
+			return fmt.Errorf("%w for %s: check the broker and the network to it", errStalled, limit)
+		}
+	}
+}
+
+// negotiate selects the newest version of each request that both sides support.
+func (c *conn) negotiate(ctx context.Context) error {
+	response, err := c.exchange(ctx, &apiversions.Request{})
+	if err != nil {
+		return err
+	}
+	offer := response.(*apiversions.Response)
+	versions := map[protocol.ApiKey]int16{}
+	for _, api := range offer.ApiKeys {
+		key := protocol.ApiKey(api.ApiKey)
+		versions[key] = key.SelectVersion(api.MinVersion, api.MaxVersion)
+	}
+	c.wire.SetVersions(versions)
+	return codeError(offer.ErrorCode, "")
+}
+
+// authenticate logs in with SASL.
+func (c *conn) authenticate(ctx context.Context, login sasl.Mechanism) error {
+	response, err := c.exchange(ctx, &saslhandshake.Request{Mechanism: login.Name()})
+	if err != nil {
+		return err
+	}
+	if err := codeError(response.(*saslhandshake.Response).ErrorCode, ""); err != nil {
+		return err
+	}
+	session, token, err := login.Start(ctx)
+	for done := false; err == nil && !done; {
+		if token, err = c.challenge(ctx, token); err == nil {
+			done, token, err = session.Next(ctx, token)
+		}
+	}
+	return err
+}
+
+// challenge sends a SASL token and returns the broker's.
+func (c *conn) challenge(ctx context.Context, token []byte) ([]byte, error) {
+	response, err := c.exchange(ctx, &saslauthenticate.Request{AuthBytes: token})
+	if errors.Is(err, io.EOF) { // some brokers reject credentials by disconnecting
+		return nil, kafka.SASLAuthenticationFailed
+	}
+	if err != nil {
+		return nil, err
+	}
+	reply := response.(*saslauthenticate.Response)
+	return reply.AuthBytes, codeError(reply.ErrorCode, reply.ErrorMessage)
+}
+
+// meteredConn counts the bytes that pass through a connection.
+type meteredConn struct {
+	net.Conn
+	sent, received atomic.Int64
+	// readErr is kept because the decoder mistakes a failed read for a truncated record batch.
+	readErr error
+}
+
+func (m *meteredConn) Read(p []byte) (int, error) {
+	n, err := m.Conn.Read(p)
+	m.received.Add(int64(n))
+	if n == 0 && err != nil {
+		m.readErr = err
+	}
+	return n, err
+}
+
+func (m *meteredConn) Write(p []byte) (int, error) {
+	n, err := m.Conn.Write(p)
+	m.sent.Add(int64(n))
+	return n, err
+}

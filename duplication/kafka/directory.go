@@ -1,0 +1,111 @@
+package kafka
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"github.com/segmentio/kafka-go/protocol"
+	"github.com/segmentio/kafka-go/protocol/metadata"
+)
+
+// directory keeps the metadata of one topic current. Readers never wait for a refresh except the
+// first, so one unresponsive broker does not delay requests to the others.
+type directory struct {
+	pool      *pool
+	bootstrap []string
+	topic     string
+
+	ready  chan struct{} // closed once latest is set
+	wake   chan struct{} // triggers an early refresh
+	latest atomic.Pointer[listing]
+}
+
+// listing is the immutable result of a refresh.
+type listing struct {
+	err      error  // set only while no refresh has succeeded yet
+	from     string // address of the broker that responded
+	response *metadata.Response
+	routes   protocol.Cluster
+}
+
+func newDirectory(p *pool, bootstrap []string, topic string) *directory {
+	return &directory{pool: p, bootstrap: bootstrap, topic: topic, ready: make(chan struct{}), wake: make(chan struct{})}
+}
+
+// run refreshes the metadata until ctx ends. It stays with one bootstrap broker until that fails.
+func (d *directory) run(ctx context.Context) {
+	l, broker := d.query(ctx, rand.IntN(len(d.bootstrap)))
+	d.latest.Store(l)
+	close(d.ready)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-d.wake:
+		case <-time.After(metadataInterval):
+		}
+		d.pool.expire()
+		if l, broker = d.query(ctx, broker); l.err == nil || d.latest.Load().err != nil {
+			d.latest.Store(l)
+		}
+	}
+}
+
+// query tries each bootstrap broker once, starting at an index, and returns the index to use next.
+func (d *directory) query(ctx context.Context, broker int) (*listing, int) {
+	failed := new(listing)
+	for range d.bootstrap {
+		addr := d.bootstrap[broker]
+		response, err := d.pool.exchange(ctx, addr, &metadata.Request{TopicNames: []string{d.topic}})
+		if err == nil {
+			m := response.(*metadata.Response)
+			return &listing{from: addr, response: m, routes: routesOf(m)}, broker
+		}
+		failed.err, broker = err, (broker+1)%len(d.bootstrap)
+	}
+	return failed, broker
+}
+
+// get returns the latest metadata.
+func (d *directory) get(ctx context.Context) (*listing, error) {
+	select {
+	case <-d.ready:
+		l := d.latest.Load()
+		return l, l.err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// awaitTopic waits, for at most one stall timeout, until a newly created topic is listed.
+func (d *directory) awaitTopic(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, d.pool.stall)
+	defer cancel()
+	for wait := time.Millisecond; ctx.Err() == nil && len(d.latest.Load().routes.Topics[d.topic].Partitions) == 0; {
+		select {
+		case d.wake <- struct{}{}:
+		default:
+		}
+		wait = pause(ctx, wait)
+	}
+}
+
+// routesOf extracts what requests need to choose their broker.
+func routesOf(m *metadata.Response) protocol.Cluster {
+	routes := protocol.Cluster{
+		Controller: m.ControllerID, Brokers: map[int32]protocol.Broker{}, Topics: map[string]protocol.Topic{},
+	}
+	for _, b := range m.Brokers {
+		routes.Brokers[b.NodeID] = protocol.Broker{ID: b.NodeID, Host: b.Host, Port: b.Port}
+	}
+	for _, t := range m.Topics {
+		leaders := map[int32]protocol.Partition{}
+		for _, p := range t.Partitions {
+			leaders[p.PartitionIndex] = protocol.Partition{ID: p.PartitionIndex, Leader: p.LeaderID}
+		}
+		routes.Topics[t.Name] = protocol.Topic{Name: t.Name, Partitions: leaders}
+	}
+	return routes
+}
