@@ -1,11 +1,9 @@
 package links
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"slices"
 	"strconv"
@@ -14,7 +12,6 @@ import (
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
 
 	"github.com/pegasuskv/pegasus/core/blob"
@@ -54,12 +51,9 @@ func Parse(name string, data []byte) (_ *File, err error) {
 	if len(data) > MaxFileBytes {
 		return nil, &Error{File: name, Problem: fmt.Sprintf("%d bytes, more than %d", len(data), MaxFileBytes)}
 	}
-	doc, err := parser.ParseBytes(data, 0)
-	if err != nil {
-		return nil, syntaxError(name, err)
-	}
 	f := new(File)
-	if err := yaml.NewDecoder(bytes.NewReader(data), yaml.Strict()).Decode(f); err != nil && !errors.Is(err, io.EOF) {
+	doc, err := decodeFile(data, f)
+	if err != nil {
 		return nil, syntaxError(name, err)
 	}
 	c := checker{name: name, doc: doc, file: f}

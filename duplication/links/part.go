@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/goccy/go-yaml"
+	"github.com/pegasuskv/pegasus/internal/yamltext"
 )
 
 // Part is what one cluster has to do for a link: publish, receive, or both.
@@ -130,13 +130,13 @@ func (f *File) kafka(name string) *Kafka {
 
 // Spec is the link as the file has it, its defaults filled in, as JSON with the names of the file.
 func (l *Link) Spec() (json.RawMessage, error) {
-	text, err := yaml.Marshal(l)
+	text, err := yamltext.Marshal(l)
 	if err != nil {
 		return nil, fmt.Errorf("write link %s: %w", l.Name, err)
 	}
-	raw, err := yaml.YAMLToJSON(text)
+	raw, err := yamltext.ToJSON(text)
 	if err != nil {
 		return nil, fmt.Errorf("write link %s: %w", l.Name, err)
 	}
-	return json.RawMessage(strings.TrimSpace(string(raw))), nil
+	return raw, nil
 }

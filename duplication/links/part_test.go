@@ -47,7 +47,7 @@ links:
 		t.Errorf("%+v %+v", there, back)
 	}
 	spec, err := f.Links[2].Spec()
-	if err != nil || !strings.Contains(string(spec), `"retain_bytes": "10GiB"`) || !strings.Contains(string(spec), `"linger": "50ms"`) {
+	if err != nil || !strings.Contains(string(spec), `"retain_bytes":"10GiB"`) || !strings.Contains(string(spec), `"linger":"50ms"`) {
 		t.Errorf("%s %v", spec, err)
 	}
 	if c := f.Cluster(2); c == nil || c.Name != "rome" || f.Cluster(9) != nil {

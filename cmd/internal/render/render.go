@@ -11,7 +11,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/goccy/go-yaml"
+	"github.com/pegasuskv/pegasus/internal/yamltext"
 )
 
 // The forms.
@@ -79,7 +79,7 @@ func (p Printer) yaml(value any) error {
 	if err != nil {
 		return err
 	}
-	text, err := yaml.JSONToYAML(raw)
+	text, err := yamltext.FromJSON(raw)
 	if err != nil {
 		return fmt.Errorf("write as YAML: %w", err)
 	}

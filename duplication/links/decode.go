@@ -1,0 +1,62 @@
+package links
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/goccy/go-yaml"
+	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/lexer"
+	"github.com/goccy/go-yaml/parser"
+	"github.com/goccy/go-yaml/token"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
+	"github.com/pegasuskv/pegasus/internal/yamltext"
+)
+
+// typedKeys are the integer and duration fields. The values of all others are read as written.
+var typedKeys = []string{
+	"id", "replication_factor", "min_in_sync",
+	"cut_every", "fence_timeout", "linger", "retain_time", "verify_every",
+}
+
+// decodeFile reads the first document into f, and returns the syntax tree of all non-empty documents.
+func decodeFile(data []byte, f *File) (*ast.File, error) {
+	tokens, err := tokenize(data)
+	if err != nil {
+		return nil, err
+	}
+	tree, err := parser.Parse(tokens, 0)
+	if err != nil {
+		return nil, err
+	}
+	tree.Docs = slices.DeleteFunc(tree.Docs, func(d *ast.DocumentNode) bool {
+		return d.Body == nil || d.Body.Type() == ast.DirectiveType || d.Body.Type() == ast.NullType
+	})
+	if len(tree.Docs) == 0 {
+		return tree, nil
+	}
+	return tree, yaml.NodeToValue(yamltext.Keep(tree.Docs[0].Body, typedKeys...), f, yaml.Strict())
+}
+
+// tokenize accepts UTF-8, and UTF-16 with a byte order mark. The lexer would silently replace the
+// bytes of any other encoding, and a prefix would then match no row.
+func tokenize(data []byte) (token.Tokens, error) {
+	data, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
+	if err != nil {
+		return nil, err
+	}
+	tokens := lexer.Tokenize(string(bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n"))))
+	if utf8.Valid(data) {
+		return tokens, nil
+	}
+	for _, t := range tokens {
+		if t.Type != token.CommentType && strings.ContainsRune(t.Value, utf8.RuneError) {
+			return nil, &Error{Line: t.Position.Line, Column: t.Position.Column, Problem: "invalid UTF-8: save the file as UTF-8"}
+		}
+	}
+	return tokens, nil
+}
