@@ -179,7 +179,7 @@ func invalidManifest(format string, args ...any) error {
 	return fmt.Errorf("%w: %s: %w", ErrInvalid, ManifestName, fmt.Errorf(format, args...))
 }
 
-func (m *Manifest) check() error {
+func (m *Manifest) checkNames() error {
 	for _, name := range []struct{ key, value string }{{"load_id", m.LoadID}, {"table.name", m.Table.Name}} {
 		if name.value == "" || len(name.value) > maxNameBytes {
 			return invalidManifest("%s has %d bytes: want 1 to %d", name.key, len(name.value), maxNameBytes)
@@ -187,6 +187,13 @@ func (m *Manifest) check() error {
 	}
 	if len(m.ClusterUUID) > maxNameBytes {
 		return invalidManifest("cluster_uuid has %d bytes: want at most %d", len(m.ClusterUUID), maxNameBytes)
+	}
+	return nil
+}
+
+func (m *Manifest) check() error {
+	if err := m.checkNames(); err != nil {
+		return err
 	}
 	if _, err := m.Digest(); err != nil {
 		return invalidManifest("content_digest: %w", err)

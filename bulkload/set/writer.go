@@ -33,6 +33,8 @@ const (
 	dataFolder = "data"
 	// uploading is how many tables wait in the scratch folder or are on their way, beside those that are being written.
 	uploading = 4
+	// removeTimeout bounds the removal of one file after a failed build.
+	removeTimeout = time.Minute
 )
 
 // MaxRowBytes is the largest row, key and value: the most that a cluster can be configured to take in one write.
@@ -45,7 +47,7 @@ type Options struct {
 	ClusterUUID string // the only cluster that may load it, "" = any
 	Table       Table
 	Scratch     string            // folder for tables that are being written; "" is the system's for temporary files
-	TableBytes  uint64            // a table is closed when it has grown to this; 0: 64 MiB
+	TableBytes  uint64            // a table is closed when it has grown to this, or more in a very large set; 0: 64 MiB
 	Replace     bool              // remove the set, or the rest of one, that is there
 	Uploaded    func(bytes int64) // told of each table that was uploaded, from several goroutines; may be nil
 }
@@ -59,6 +61,9 @@ func Write(ctx context.Context, store blob.Store, opts Options, fill func(ctx co
 	if n := opts.Table.PartitionCount; n < 1 || n > MaxPartitions {
 		return nil, fmt.Errorf("partition count %d: want 1 to %d", n, MaxPartitions)
 	}
+	if err := (&Manifest{LoadID: opts.LoadID, ClusterUUID: opts.ClusterUUID, Table: opts.Table}).checkNames(); err != nil {
+		return nil, err
+	}
 	if err := makeRoom(ctx, store, opts.Replace); err != nil {
 		return nil, err
 	}
@@ -68,6 +73,7 @@ func Write(ctx context.Context, store blob.Store, opts Options, fill func(ctx co
 	}
 	defer os.RemoveAll(scratch)
 	w := &Writer{store: store, opts: opts, scratch: scratch, partitions: make([]partition, opts.Table.PartitionCount)}
+	w.budget = newBudget(MaxManifestBytes, opts.Table.PartitionCount)
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, w.undo(context.WithoutCancel(ctx)))
@@ -161,6 +167,7 @@ type Writer struct {
 	store   blob.Store
 	opts    Options
 	scratch string
+	budget  *budget
 	upload  func(f File, path string) error // in the background; waits while too many are on their way
 
 	mu         sync.Mutex // guards what follows
@@ -203,10 +210,11 @@ func (w *Writer) put(ctx context.Context, f File, path string) error {
 
 // undo removes what was uploaded.
 func (w *Writer) undo(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
 	for _, name := range w.uploaded {
-		if err := w.store.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		ctx, cancel := context.WithTimeout(ctx, removeTimeout)
+		err := w.store.Remove(ctx, name)
+		cancel()
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("remove what was written: %w", err)
 		}
 	}
@@ -256,11 +264,12 @@ type PartitionWriter struct {
 
 // table is one that is being written.
 type table struct {
-	rows *engine.TableWriter
-	file *os.File
-	buf  *bufio.Writer
-	sum  hash.Hash
-	info File
+	rows  *engine.TableWriter
+	file  *os.File
+	buf   *bufio.Writer
+	sum   hash.Hash
+	info  File
+	limit uint64 // bytes at which it is closed
 }
 
 // Write takes what Pebble has written.
@@ -295,7 +304,7 @@ func (p *PartitionWriter) Add(key []byte, expireTS uint32, data []byte) error {
 	}
 	p.table.info.Rows++
 	p.last = append(p.last[:0], key...)
-	if p.table.rows.EstimatedBytes() >= p.w.opts.TableBytes {
+	if p.table.rows.EstimatedBytes() >= p.table.limit {
 		return p.end()
 	}
 	return nil
@@ -310,6 +319,7 @@ func (p *PartitionWriter) begin(first []byte) error {
 	}
 	t := &table{file: f, buf: bufio.NewWriterSize(f, 256<<10), sum: sha256.New(), info: File{Name: name, FirstKey: bytes.Clone(first)}}
 	t.rows = engine.StreamTable(t, name)
+	t.limit = p.w.budget.tableBytes(p.w.opts.TableBytes)
 	p.table = t
 	return nil
 }
@@ -327,6 +337,9 @@ func (p *PartitionWriter) end() error {
 	}
 	t.info.LastKey = bytes.Clone(p.last)
 	t.info.SHA256 = hex.EncodeToString(t.sum.Sum(nil))
+	if err := p.w.budget.charge(t.info); err != nil {
+		return err
+	}
 	p.w.mu.Lock()
 	files := &p.w.partitions[p.index].files
 	*files = append(*files, t.info)

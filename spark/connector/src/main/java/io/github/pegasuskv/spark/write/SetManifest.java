@@ -13,6 +13,7 @@ import java.util.List;
 final class SetManifest {
     static final String NAME = "set.json";
     static final int MAX_PARTITIONS = 1 << 16;
+    static final int MAX_BYTES = 64 << 20;
     private static final ObjectMapper JSON = JsonMapper.builder().propertyNamingStrategy(PropertyNamingStrategies.SNAKE_CASE).build();
 
     public int format = 2;
@@ -56,6 +57,16 @@ final class SetManifest {
 
     /** The content of set.json. */
     byte[] encode() throws JsonProcessingException {
-        return Seal.add(JSON.writerWithDefaultPrettyPrinter().writeValueAsBytes(this));
+        byte[] content = Seal.add(JSON.writerWithDefaultPrettyPrinter().writeValueAsBytes(this));
+        checkSize(content.length);
+        return content;
+    }
+
+    /** Rejects a manifest that no cluster would read. */
+    static void checkSize(long bytes) {
+        if (bytes > MAX_BYTES) {
+            throw new IllegalArgumentException(NAME + " would have more than " + MAX_BYTES
+                + " bytes: split the rows into several sets, or build for fewer partitions");
+        }
     }
 }

@@ -198,6 +198,7 @@ public final class SetWriter {
         set.rows = digest.rows();
         set.bytes = digest.bytes();
         set.contentDigest = digest.sum();
+        set.encode(); // checks the size before an existing set is replaced
         return set;
     }
 

@@ -24,14 +24,13 @@ import org.rocksdb.SstFileWriter;
 
 /** Writes the sorted tables of one partition: each on this machine first, then to remote files. Rows come in the order of their keys. */
 final class TableWriter implements Closeable {
-    /** The content of a table, uncompressed. */
-    private static final long TABLE_BYTES = 64L << 20;
     private static final int CHUNK_BYTES = 1 << 20;
 
     private final FileSystem files;
     private final org.apache.hadoop.fs.Path remote;
     private final String prefix;
     private final Path local;
+    private final ManifestBudget budget;
     private final EnvOptions env = new EnvOptions();
     private final BloomFilter filter = new BloomFilter(10, false);
     private final Options options;
@@ -42,12 +41,13 @@ final class TableWriter implements Closeable {
     private long tableBytes;
 
     /** Tables go to the folder remote, with names that begin with prefix; local is a file that it may use. */
-    TableWriter(FileSystem files, org.apache.hadoop.fs.Path remote, String prefix, Path local) {
+    TableWriter(FileSystem files, org.apache.hadoop.fs.Path remote, String prefix, Path local, ManifestBudget budget) {
         RocksDB.loadLibrary();
         this.files = files;
         this.remote = remote;
         this.prefix = prefix;
         this.local = local;
+        this.budget = budget;
         this.options = new Options().setCompressionType(CompressionType.SNAPPY_COMPRESSION)
             .setTableFormatConfig(new BlockBasedTableConfig().setFormatVersion(2).setChecksumType(ChecksumType.kCRC32c)
                 .setFilterPolicy(filter));
@@ -69,7 +69,7 @@ final class TableWriter implements Closeable {
         lastKey = key;
         table.rows++;
         tableBytes += key.length + value.length;
-        if (tableBytes >= TABLE_BYTES) {
+        if (tableBytes >= budget.tableBytes()) {
             finishTable();
         }
     }
@@ -92,6 +92,7 @@ final class TableWriter implements Closeable {
         writer = null;
         table.lastKey = Hex.of(lastKey);
         table.name = prefix + String.format("-%06d.sst", written.size() + 1);
+        budget.charge(table);
         upload();
         Files.delete(local);
         written.add(table);

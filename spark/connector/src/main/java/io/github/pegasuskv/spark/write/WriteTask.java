@@ -120,7 +120,7 @@ final class WriteTask implements MapPartitionsFunction<Row, byte[]> {
         org.apache.hadoop.fs.Path remote = new org.apache.hadoop.fs.Path(folder);
         String prefix = String.format("%05d-%d", partition, TaskContext.get().taskAttemptId());
         Path local = Files.createTempFile(Task.localFolder(), "pegasus-" + prefix + "-", ".sst");
-        return new TableWriter(FileSystem.get(remote.toUri(), conf.value()), remote, prefix, local);
+        return new TableWriter(FileSystem.get(remote.toUri(), conf.value()), remote, prefix, local, new ManifestBudget(partitions));
     }
 
     private static String describe(byte[] key) {

@@ -1,0 +1,70 @@
+package set
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/blob"
+)
+
+// With tables of a fixed 64 MiB this manifest would be full at 8 TB.
+func TestManifestHolds100TB(t *testing.T) {
+	b := newBudget(MaxManifestBytes, 4096)
+	f := File{Name: "data/00000/000001.sst", SHA256: strings.Repeat("0", 64), FirstKey: make(Key, 64), LastKey: make(Key, 64)}
+	for total := int64(0); total < 100e12; total += f.Bytes {
+		f.Bytes = int64(b.tableBytes(64 << 20))
+		if err := b.charge(f); err != nil || f.Bytes > MaxFileBytes {
+			t.Fatalf("after %d bytes, with tables of %d: %v", total, f.Bytes, err)
+		}
+	}
+}
+
+func TestFullManifestStopsTheBuildAtOnce(t *testing.T) {
+	store, dir := openStore(t)
+	opts := testOptions(t)
+	opts.TableBytes = 1
+	_, err := Write(t.Context(), store, opts, func(ctx context.Context, w *Writer) error {
+		w.budget = newBudget(headerBytes+1000, 2)
+		err := fill(ctx, w)
+		if err == nil {
+			t.Error("all rows were accepted")
+		}
+		return err
+	})
+	if err == nil || !strings.Contains(err.Error(), "set.json is full") || len(files(t, dir)) > 0 {
+		t.Errorf("got %v, and files %v", err, files(t, dir))
+	}
+}
+
+func TestBadNameIsRejectedBeforeTheBuild(t *testing.T) {
+	store, _ := openStore(t)
+	opts := testOptions(t)
+	opts.LoadID = strings.Repeat("x", maxNameBytes+1)
+	_, err := Write(t.Context(), store, opts, func(context.Context, *Writer) error { return errors.New("rows were read") })
+	if !errors.Is(err, ErrInvalid) {
+		t.Errorf("got %v", err)
+	}
+}
+
+type slowRemoval struct{ blob.Store }
+
+func (s slowRemoval) Remove(ctx context.Context, name string) error {
+	time.Sleep(removeTimeout * 3 / 4)
+	return errors.Join(ctx.Err(), s.Store.Remove(ctx, name))
+}
+
+func TestSlowCleanupFinishes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, dir := openStore(t)
+		_, err := Write(t.Context(), slowRemoval{store}, testOptions(t), func(ctx context.Context, w *Writer) error {
+			return errors.Join(fill(ctx, w), errors.New("bad input"))
+		})
+		if left := files(t, dir); len(left) > 0 || errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("left %v: %v", left, err)
+		}
+	})
+}
