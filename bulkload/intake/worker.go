@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"sync"
 	"time"
 
@@ -66,11 +67,13 @@ const (
 
 	checkWithin  = 10 * time.Minute
 	startWithin  = 10 * time.Minute
-	stageWithin  = 7 * 24 * time.Hour
+	stageWithin  = 7 * 24 * time.Hour // without progress
 	ingestWithin = time.Hour
 	// attemptWithin is after how long it is looked again whether the table is still there.
 	attemptWithin = time.Minute
-	lookAgain     = 200 * time.Millisecond
+	// renewEvery is the least time between two renewals of stageWithin.
+	renewEvery = time.Hour
+	lookAgain  = 200 * time.Millisecond
 )
 
 // saved is what a job remembers. Once it is there, and Checking is not set, the partitions may know the load.
@@ -135,7 +138,19 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 			return err
 		}
 	}
-	return w.ingest(ctx, h, &spec, s, d)
+	err = w.ingest(ctx, h, &spec, s, d)
+	if spec.Follow == nil && w.replaced(&spec, s) {
+		// An unfinished ingest is still retried, so that the old table is whole if it is recalled.
+		return fmt.Errorf("%w: another table has taken the place of %s since the load was decided, and lacks its rows: "+
+			"start the load again", cmp.Or(err, job.ErrHopeless), spec.Table)
+	}
+	return err
+}
+
+// replaced reports whether the table's name now belongs to another table than the one being loaded.
+func (w *Worker) replaced(spec *Spec, s *saved) bool {
+	now, err := w.Cluster.Table(spec.Table)
+	return err == nil && now.ID != s.Table
 }
 
 // check looks whether the load can be done. done says that it was, before (I2).
@@ -249,6 +264,9 @@ func (w *Worker) prepare(ctx context.Context, h *job.Handle, spec *Spec, s *save
 	err := w.stage(ctx, h, spec, s, d)
 	// It starts over where others had started it once more, and where it has to come to an end since another cluster has decided.
 	for errors.Is(err, load.ErrRestarted) || spec.Follow != nil && errors.Is(err, load.ErrOverrun) {
+		if errors.Is(err, load.ErrOverrun) { // with the same limit a busy partition would start over forever
+			spec.MaxTouchedBytes = 2 * min(spec.MaxTouchedBytes, math.MaxInt64/2)
+		}
 		if err = w.start(ctx, h, spec, d); err == nil {
 			err = w.stage(ctx, h, spec, s, d)
 		}
@@ -265,7 +283,7 @@ func (w *Worker) prepare(ctx context.Context, h *job.Handle, spec *Spec, s *save
 		if err := w.awaitServed(ctx, s.Table); err != nil {
 			return err
 		}
-		if now, err := w.Cluster.Table(spec.Table); err == nil && now.ID != s.Table {
+		if w.replaced(spec, s) {
 			return fmt.Errorf("another table has taken the place of %s during the load: start it again", spec.Table)
 		}
 	}
@@ -312,12 +330,19 @@ func (w *Worker) stage(ctx context.Context, h *job.Handle, spec *Spec, s *saved,
 func (w *Worker) make(ctx context.Context, h *job.Handle, spec *Spec, s *saved, d *load.Driver) (rows uint64, err error) {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
+	renewed, renewedAt := time.Now(), int64(0)
 	return d.Make(ctx, Kind, h.Spec(), func(completed, total int64, trouble string) {
 		why := "the nodes read the set, check it, and make files of it"
 		if trouble != "" {
 			why += "; trying again after: " + trouble
 		}
 		h.Progress(completed, total, "bytes", why)
+		if s.Decided == 0 && completed > renewedAt && time.Since(renewed) > renewEvery {
+			renewed, renewedAt = time.Now(), completed
+			if err := h.Enter(ctx, stateStaging, stageWithin, why, nil); err != nil {
+				stop(err)
+			}
+		}
 		if spec.Follow != nil || s.Decided != 0 {
 			return
 		}

@@ -50,6 +50,8 @@ type Reply struct {
 	// Trouble is why the last attempt to copy them has failed.
 	Trouble      string `json:"trouble,omitempty"`
 	TouchedBytes int64  `json:"touched_bytes,omitempty"`
+	// FilesLost reports that no other member has one of the missing files either.
+	FilesLost bool `json:"files_lost,omitempty"`
 
 	Making *Making `json:"making,omitempty"`
 

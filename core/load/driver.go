@@ -36,7 +36,7 @@ type Driver struct {
 	Cluster uint8  // whose timetag the rows get
 	From    string // see State
 
-	Parallel int           // partitions that files are made for, at a time: 16
+	Parallel int           // partitions that files are made for, at a time: 4 per node, at least 16
 	Pause    time.Duration // between two questions about the same thing: 200 ms
 	Patience time.Duration // a replica that does not answer for this long is left behind if a majority has the files: 5 s
 }
@@ -190,18 +190,70 @@ type Progress func(completed, total int64, trouble string)
 // Make has one replica of each partition make its files, and the others copy them. It returns the rows of all of them.
 func (d *Driver) Make(ctx context.Context, kind string, spec json.RawMessage, progress Progress) (rows uint64, err error) {
 	sum := &sums{of: map[int32]Making{}, troubles: map[int32]error{}, tell: progress}
-	err = d.each(ctx, cmp.Or(d.Parallel, 16), func(ctx context.Context, p keys.PartitionID) error {
-		state, members, err := d.make(ctx, p, kind, spec, sum)
-		if err == nil {
-			err = d.spread(ctx, p, members, sum)
-		}
-		if err != nil {
-			return err
+	leaders, err := d.Nodes.Leaders(d.Table)
+	if err != nil {
+		return 0, err
+	}
+	nodes := len(slices.Compact(slices.Sorted(slices.Values(leaders))))
+	parallel := cmp.Or(d.Parallel, max(16, 4*nodes))
+
+	ctx, stop := context.WithCancelCause(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() { stop(d.awaitOverrun(ctx)) })
+	defer watcher.Wait()
+	defer stop(nil)
+
+	err = d.each(ctx, parallel, func(ctx context.Context, p keys.PartitionID) error {
+		_, err := d.stage(ctx, p, kind, spec, sum)
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	// The first partitions may have been staged hours ago, and have moved to other nodes since.
+	err = d.each(ctx, parallel, func(ctx context.Context, p keys.PartitionID) error {
+		reply, _, err := d.atLeader(ctx, p, Query{Step: Look})
+		state := reply.state()
+		if err == nil && (!state.Made || reply.Missing > 0) {
+			state, err = d.stage(ctx, p, kind, spec, sum)
 		}
 		sum.add(state.Rows)
-		return nil
+		return err
 	})
 	return sum.rows, err
+}
+
+// overrunPauses is the interval between two checks for an overrun, in units of Driver.Pause.
+const overrunPauses = 150
+
+// awaitOverrun returns ErrOverrun once a partition has had too many concurrent writes, or why ctx
+// ended. Seal would find that out too, but only after all files were made.
+func (d *Driver) awaitOverrun(ctx context.Context) error {
+	for {
+		if err := sleep(ctx, overrunPauses*d.pause()); err != nil {
+			return err
+		}
+		states, _ := d.States(ctx) // staging runs into the same error, and reports it
+		if p := slices.IndexFunc(states, func(s State) bool { return s.Phase == Overrun }); p >= 0 {
+			return fmt.Errorf("partition %d: %w", p, ErrOverrun)
+		}
+	}
+}
+
+// errFilesLost reports that all replicas that had the staged files have left the partition.
+var errFilesLost = errors.New("no member has the staged files any more")
+
+// stage gets the files of one partition to its members, and makes them again if they are lost.
+func (d *Driver) stage(ctx context.Context, p keys.PartitionID, kind string, spec json.RawMessage, sum *sums) (State, error) {
+	for again := false; ; again = true {
+		state, err := d.make(ctx, p, kind, spec, again, sum)
+		if err == nil {
+			err = d.spread(ctx, p, sum)
+		}
+		if !errors.Is(err, errFilesLost) {
+			return state, err
+		}
+	}
 }
 
 // sums add up what partitions say.
@@ -243,15 +295,15 @@ func (s *sums) note(p int32, m *Making, err error) {
 	s.tell(completed, total, trouble)
 }
 
-// make has the files of a partition made, and stored with its state.
-func (d *Driver) make(ctx context.Context, p keys.PartitionID, kind string, spec json.RawMessage, sum *sums) (State, []keys.NodeID, error) {
+// make has the files of a partition made, and stored with its state; with again, even if they were before.
+func (d *Driver) make(ctx context.Context, p keys.PartitionID, kind string, spec json.RawMessage, again bool, sum *sums) (State, error) {
 	for turn := int(p.Index); ; turn++ {
 		reply, leader, err := d.atLeader(ctx, p, Query{Step: Look})
-		if err != nil || reply.Load.Made || reply.Load.Phase != Started {
+		if err != nil || reply.Load.Made && !again || reply.Load.Phase != Started {
 			if err == nil && reply.Load.Phase != Started && !reply.Load.Made {
 				err = fmt.Errorf("partition %d: %w", p.Index, cmp.Or(phaseError(reply.Load.Phase), ErrUnknown))
 			}
-			return reply.state(), reply.members(), err
+			return reply.state(), err
 		}
 		// Those that do not lead come first: the leader has the clients' work.
 		nodes := slices.DeleteFunc(slices.Clone(reply.Members), func(n keys.NodeID) bool { return n == leader && len(reply.Members) > 1 })
@@ -259,14 +311,14 @@ func (d *Driver) make(ctx context.Context, p keys.PartitionID, kind string, spec
 		start := State{ID: d.Load, Timetag: reply.Load.Timetag, Index: reply.Load.Index}
 		files, err := d.makeAt(ctx, nodes[turn%len(nodes)], &Query{Step: Make, Partition: p, Load: start, Kind: kind, Spec: spec}, sum)
 		if why := context.Cause(ctx); why != nil {
-			return State{}, nil, fmt.Errorf("%w; partition %d: %w", why, p.Index, cmp.Or(err, why))
+			return State{}, fmt.Errorf("%w; partition %d: %w", why, p.Index, cmp.Or(err, why))
 		}
 		if isFinal(err) {
-			return State{}, nil, fmt.Errorf("partition %d: %w", p.Index, err)
+			return State{}, fmt.Errorf("partition %d: %w", p.Index, err)
 		}
 		if err != nil { // another replica may do better
 			if err := sleep(ctx, d.pause()); err != nil {
-				return State{}, nil, err
+				return State{}, err
 			}
 			continue
 		}
@@ -275,7 +327,7 @@ func (d *Driver) make(ctx context.Context, p keys.PartitionID, kind string, spec
 		if errors.Is(err, ErrRestarted) {
 			continue
 		}
-		return reply.state(), reply.members(), err
+		return reply.state(), err
 	}
 }
 
@@ -286,13 +338,6 @@ func (r *Reply) state() State {
 	return r.Load
 }
 
-func (r *Reply) members() []keys.NodeID {
-	if r == nil {
-		return nil
-	}
-	return r.Members
-}
-
 func phaseError(p Phase) error {
 	if p == Overrun {
 		return ErrOverrun
@@ -300,17 +345,27 @@ func phaseError(p Phase) error {
 	return nil
 }
 
+// maxPatience bounds the wait for a node that has worked on the files of a partition for long.
+const maxPatience = 10 * time.Minute
+
 // makeAt has a node make the files, and waits for that. It gives up a node that does not begin at once, or has had trouble for a while
-// and got no further.
+// and got no further. Another replica has to start from the beginning, so that while grows to a tenth
+// of the time that the node has worked: a restart or a short outage does not discard hours.
 func (d *Driver) makeAt(ctx context.Context, node keys.NodeID, q *Query, sum *sums) (Files, error) {
 	var trouble error // since the node has got further last
 	var since time.Time
+	began, patience, completed := time.Now(), d.patience(), int64(0)
 	for begun, least := false, int64(math.MaxInt64); ; {
 		reply, err := d.ask(ctx, node, q)
 		switch {
 		case err == nil && reply.Making != nil:
 			// What is left counts: an attempt that goes on from an earlier one begins to count anew.
-			if m := reply.Making; m.Done || !begun || m.Total > 0 && m.Total-m.Completed < least {
+			m := reply.Making
+			advanced := m.Total > 0 && m.Total-m.Completed < least || m.Total == 0 && m.Completed > completed
+			if completed = max(completed, m.Completed); advanced {
+				patience = max(patience, min(time.Since(began)/10, maxPatience))
+			}
+			if m.Done || !begun || advanced {
 				trouble = nil
 				if begun = true; m.Total > 0 {
 					least = m.Total - m.Completed
@@ -330,7 +385,7 @@ func (d *Driver) makeAt(ctx context.Context, node keys.NodeID, q *Query, sum *su
 			}
 			trouble = err
 			sum.note(q.Partition.Index, nil, trouble)
-			if !begun || time.Since(since) > d.patience() {
+			if !begun || time.Since(since) > patience {
 				return Files{}, err
 			}
 		}
@@ -343,16 +398,20 @@ func (d *Driver) makeAt(ctx context.Context, node keys.NodeID, q *Query, sum *su
 // spread waits until the members of a partition have its files; they copy them by themselves. Who does not answer is left behind, and has to copy
 // them later, as long as a majority has them. Who answers and cannot copy them is waited for, and named: left behind it would stop at the ingest, and
 // vote no more.
-func (d *Driver) spread(ctx context.Context, p keys.PartitionID, members []keys.NodeID, sum *sums) error {
+func (d *Driver) spread(ctx context.Context, p keys.PartitionID, sum *sums) error {
 	defer sum.note(p.Index, nil, nil)
-	lacking := slices.Clone(members)
 	heard := map[keys.NodeID]time.Time{}
-	for _, n := range members {
-		heard[n] = time.Now()
-	}
 	for {
+		leader, _, err := d.atLeader(ctx, p, Query{Step: Look})
+		if err != nil {
+			return err
+		}
+		members := leader.Members // they may change while files are copied
 		var last error
-		lacking = slices.DeleteFunc(lacking, func(n keys.NodeID) bool {
+		lacking := slices.DeleteFunc(slices.Clone(members), func(n keys.NodeID) bool {
+			if heard[n].IsZero() {
+				heard[n] = time.Now()
+			}
 			reply, err := d.ask(ctx, n, &Query{Step: Look, Partition: p, Load: State{ID: d.Load}})
 			if err != nil {
 				last = fmt.Errorf("node %d: %w", n, err)
@@ -366,6 +425,9 @@ func (d *Driver) spread(ctx context.Context, p keys.PartitionID, members []keys.
 		})
 		if len(lacking) == 0 {
 			return nil
+		}
+		if leader.FilesLost && leader.Load.Phase == Started && len(lacking) == len(members) {
+			return errFilesLost
 		}
 		silent := !slices.ContainsFunc(lacking, func(n keys.NodeID) bool { return time.Since(heard[n]) < d.patience() })
 		if silent && 2*len(lacking) < len(members) {

@@ -114,7 +114,7 @@ type copying struct {
 // ending is a load that this node may end, as the leader of the partition.
 type ending struct {
 	busy  bool
-	since time.Time // it is ingested here
+	since time.Time // it was ingested here, or a member was last seen copying its files
 	again time.Time // the next look at the other members
 }
 
@@ -129,7 +129,7 @@ const (
 	loadChunk = 1 << 20
 	// loadGone is how long a replica that cannot go on without its files looks for a member that has them.
 	loadGone = time.Minute
-	// loadKeep is how long staged files are kept for members that have not taken them in.
+	// loadKeep is how long staged files are kept for members that are away, or cannot copy them.
 	loadKeep    = time.Hour
 	loadEndLook = 2 * time.Second
 	// loadCallTimeout bounds a call; what takes longer is asked for again.
@@ -199,7 +199,7 @@ func (l *Loads) serve(ctx context.Context, q *load.Query) *load.Reply {
 	reply.TouchedBytes = here.TouchedBytes()
 	if missing, missErr := here.Missing(q.Load.ID, reply.Load.Files); missErr == nil {
 		if reply.Missing = len(missing); reply.Missing > 0 {
-			reply.Trouble = l.trouble(loadKey{q.Partition, q.Load.ID})
+			reply.Trouble, reply.FilesLost = l.trouble(loadKey{q.Partition, q.Load.ID})
 		}
 	} else {
 		err = errors.Join(err, missErr)
@@ -286,6 +286,10 @@ func (l *Loads) make(here Loader, q *load.Query) (*load.Making, error) {
 	if m.ended && m.err != nil {
 		delete(l.makings, key)
 		return nil, m.err
+	}
+	if missing, err := here.Missing(key.load, m.state.Result.Files); err == nil && len(missing) > 0 {
+		delete(l.makings, key)
+		return nil, load.ErrMissing
 	}
 	state := m.state
 	return &state, nil
@@ -490,21 +494,31 @@ func (l *Loads) end(ctx context.Context, g *errgroup.Group, here Loader, id stri
 		return
 	}
 	g.Go(func() error {
-		if !here.AwaitsFiles(id) && (late || l.allIngested(ctx, here, id)) {
+		ingested, copying := l.askMembers(ctx, here, id)
+		if !here.AwaitsFiles(id) && (ingested || late && !copying) {
 			here.EndLoad(id, func(load.State, error) {}) // if it fails, the next look does it
 		}
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		e.busy = false
+		if e.busy = false; copying {
+			e.since = now
+		}
 		return nil
 	})
 }
 
-func (l *Loads) allIngested(ctx context.Context, here Loader, id string) bool {
-	return !slices.ContainsFunc(here.Status().Members, func(m replica.Member) bool {
+// askMembers reports whether all members have ingested a load, and whether any is still copying its
+// files. A node that was away needs hours to copy a terabyte.
+func (l *Loads) askMembers(ctx context.Context, here Loader, id string) (ingested, copying bool) {
+	ingested = true
+	for _, m := range here.Status().Members {
 		reply, err := l.Ask(ctx, m.Node, &load.Query{Step: load.Look, Partition: here.ID().Partition, Load: load.State{ID: id}})
-		return err != nil || reply.Load.Phase != load.Ingested && reply.Load.Phase != load.Ended
-	})
+		if err != nil || reply.Load.Phase != load.Ingested && reply.Load.Phase != load.Ended {
+			ingested = false
+			copying = copying || err == nil && reply.Missing > 0 && reply.Trouble == ""
+		}
+	}
+	return ingested, copying
 }
 
 // claimCopy says whether files are to be looked for now; endCopy follows then.
@@ -549,13 +563,14 @@ func (l *Loads) endCopy(here Loader, key loadKey, lacking bool, pause time.Durat
 }
 
 // trouble is why files cannot be copied yet, in one line; "" where nothing is known to be in the way.
-func (l *Loads) trouble(key loadKey) string {
+// lost reports that no other member has them.
+func (l *Loads) trouble(key loadKey) (reason string, lost bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if c := l.copying[key]; c != nil && c.err != nil {
-		return strings.ReplaceAll(c.err.Error(), "\n", "; ")
+		return strings.ReplaceAll(c.err.Error(), "\n", "; "), errors.Is(c.err, errNobodyHas)
 	}
-	return ""
+	return "", false
 }
 
 // errNobodyHas: every other member was asked, and none has a file.
