@@ -30,6 +30,9 @@ SECONDS   ?= 5s
 FAILOVERS ?= 25
 # More flags of `compare run` for it, such as COMPARE="--port 22000", or COMPARE="--data 1GiB" for smaller backups, restores and bulk loads.
 COMPARE   ?=
+# How much data `make drill` loads, and more flags for it, such as DRILL="-dir /mnt/big".
+SIZE      ?= 1GiB
+DRILL     ?=
 # The job that `make demo-spark` shows.
 SPARKJOB  := mvn -q -B -ntp -f spark/pom.xml test -Dtest=RoundTripTest -Dsurefire.failIfNoSpecifiedTests=false -Dpegasus.from={backups} -Dpegasus.to={set}
 # Tests that take very many steps, one after the other, by name, and their packages.
@@ -71,18 +74,23 @@ test: tools check ## install what is missing, then check and run all tests, simu
 	@# one more than processors.
 	@# Simulations run without the race detector: they do one thing at a time, and ten times as much of it, with little to keep. So does Maven, which
 	@# waits for much.
+	@# A failed stage does not stop the later ones, but fails the target even if it reported no failed test.
 	more=$$(( $$(getconf _NPROCESSORS_ONLN) + 1 )); \
-	{ go test -race -p $$more $(TESTFLAGS) -skip '$(STEPPED)' $(PATIENT) $$(go list ./... | grep -Ev '/(cmd/pegasus|cmd/internal/torture|cmd/internal/overload|core/sim|duplication/linksim|spark)$$') || true; \
-	  GOGC=400 go test $(TESTFLAGS) ./spark ./core/sim ./duplication/linksim || true; \
-	  go test -p $$more $(TESTFLAGS) -run '$(STEPPED)' $(STEPPEDIN) || true; \
-	  go test -race -p 1 -parallel $$more $(TESTFLAGS) ./cmd/pegasus ./cmd/internal/torture ./cmd/internal/overload; } | go run ./cmd/internal/testreport -budget 30m
+	raced=$$(go list ./... | grep -Ev '/(cmd/pegasus|cmd/internal/torture|cmd/internal/overload|core/sim|duplication/linksim|spark|test/drill|test/compat)$$'); \
+	{ failed=0; \
+	  go test -race -p $$more $(TESTFLAGS) -skip '$(STEPPED)' $(PATIENT) $$raced || failed=1; \
+	  GOGC=400 go test $(TESTFLAGS) ./spark ./core/sim ./duplication/linksim || failed=1; \
+	  go test -p $$more $(TESTFLAGS) -run '$(STEPPED)' $(STEPPEDIN) || failed=1; \
+	  go test -race -p 1 -parallel $$more $(TESTFLAGS) ./cmd/pegasus ./cmd/internal/torture ./cmd/internal/overload || failed=1; \
+	  go test -p 1 $(TESTFLAGS) ./test/... || failed=1; \
+	  exit $$failed; } | go run ./cmd/internal/testreport -budget 30m
 
 .PHONY: check
 check: format lint layers ## gofmt, vet, staticcheck and the layers: seconds, before each commit
 
 .PHONY: format
 format:
-	@unformatted=$$(gofmt -l backup bulkload cmd core deploy duplication spark *.go); if [ -n "$$unformatted" ]; then echo "run gofmt -w on:"; echo "$$unformatted"; exit 1; fi
+	@unformatted=$$(gofmt -l */ *.go); if [ -n "$$unformatted" ]; then echo "run gofmt -w on:"; echo "$$unformatted"; exit 1; fi
 
 .PHONY: lint
 lint: ## vet and staticcheck
@@ -134,6 +142,10 @@ sim-links: ## simulate linked clusters from SEEDS seeds, from SEED on
 torture: ## break a cluster of real processes for MINUTES (default 20) by SEED (0 = by the clock), and check what clients saw
 	go run ./cmd/internal/torture -minutes $(MINUTES) -seed $(SEED)
 
+.PHONY: drill
+drill: build ## lose and rebuild a site with SIZE of data (default 1GiB), on real Kafka, HDFS and Spark
+	go run ./test/drill -pegasus $(BIN) -size $(SIZE) $(DRILL)
+
 .PHONY: mutants
 mutants: ## plant faults into a copy of the tree, and see that the checkers find them (MUTANTS="skip-the-sync")
 	go run ./cmd/internal/mutants $(MUTANTS)
@@ -163,7 +175,7 @@ soak: ## the full counts of all that breaks things, for hours (SOAKSEEDS, LINKSE
 
 .PHONY: fuzz
 fuzz: ## run each fuzz target for FUZZTIME (default 1m)
-	@grep -rl --include='*_test.go' '^func Fuzz' backup bulkload cmd core duplication | while read -r file; do \
+	@grep -rl --include='*_test.go' '^func Fuzz' backup bulkload cmd core duplication internal | while read -r file; do \
 		for target in $$(sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\).*/\1/p' "$$file"); do \
 			echo "== $$(dirname "$$file") $$target"; \
 			go test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) ./"$$(dirname "$$file")"; \

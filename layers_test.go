@@ -85,7 +85,9 @@ github.com/tink-crypto/... is imported only by backup/store
 github.com/spf13/cobra is imported only by cmd/...
 github.com/spf13/viper is imported only by cmd/...
 duplication/kafka/embedded is imported only by cmd/...
-deploy/... is imported only by deploy/...
+deploy/... is imported only by deploy/..., test/...
+test/... is imported only by test/...
+internal/yamltext imports only nothing
 `
 
 func TestLayers(t *testing.T) {
@@ -331,7 +333,7 @@ func importedOnlyBy(subject string, objects []string) func(pkg) []string {
 // isOurs says whether a path belongs to this module: what readPackages shortened has one of its top directories in front.
 func isOurs(path string) bool {
 	top, _, _ := strings.Cut(path, "/")
-	return slices.Contains([]string{"core", "cmd", "duplication", "backup", "bulkload", "deploy"}, top)
+	return slices.Contains([]string{"core", "cmd", "duplication", "backup", "bulkload", "deploy", "internal", "spark", "test"}, top)
 }
 
 func matchesAny(patterns []string, path string) bool {

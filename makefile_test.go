@@ -1,8 +1,10 @@
 package pegasus_test
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -40,6 +42,37 @@ func TestSteppedTestsAreRun(t *testing.T) {
 	for name := range strings.SplitSeq(string(names[1]), "|") {
 		if in := strings.Fields(found[name]); len(in) != 1 || !slices.Contains(strings.Fields(string(folders[1])), in[0]) {
 			t.Errorf("%s is in %q: want one of %s", name, in, folders[1])
+		}
+	}
+}
+
+// A go command that dies without reporting a failed test, for instance out of memory, fails `make test`.
+func TestSilentFailureFailsMakeTest(t *testing.T) {
+	// The stand-in for go logs its calls and fails the one numbered $FAIL. Its report always passes.
+	const fakeGo = `#!/bin/sh
+[ "$1" = run ] && exec cat
+echo "$1" | tee -a "$0.calls"
+[ "$(wc -l <"$0.calls")" -ne "$FAIL" ]
+`
+	makeTest := func(fail int) (calls int, err error) {
+		dir := t.TempDir()
+		if err := os.WriteFile(filepath.Join(dir, "go"), []byte(fakeGo), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		cmd := exec.Command("make", "--old-file=tools", "--old-file=check", "test")
+		cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), fmt.Sprint("FAIL=", fail)}
+		out, err := cmd.CombinedOutput()
+		t.Logf("%s", out)
+		log, _ := os.ReadFile(filepath.Join(dir, "go.calls"))
+		return len(strings.Fields(string(log))), err
+	}
+	calls, err := makeTest(0)
+	if err != nil || calls < 2 {
+		t.Fatalf("without a failure: %d calls of go, %v", calls, err)
+	}
+	for fail := 1; fail <= calls; fail++ {
+		if _, err := makeTest(fail); err == nil {
+			t.Errorf("make test passed although call %d of go failed", fail)
 		}
 	}
 }

@@ -253,9 +253,9 @@ func verifySets(t *testing.T, dir string) {
 // excluded are the tests that do not run: Python reaches Spark through a server that is not published for each release.
 func excluded() string {
 	if *version == "" {
-		return "speed,roundtrip"
+		return "speed,roundtrip,drill"
 	}
-	return "speed,roundtrip,connect"
+	return "speed,roundtrip,drill,connect"
 }
 
 // runMaven compiles the connector and runs its tests on a real Spark.

@@ -1,0 +1,61 @@
+// Drill rehearses the loss of a site, with real pegasus processes at their default settings and real
+// Kafka, HDFS and Spark. Clients write throughout, and an oracle checks every row against what they
+// were told. It reports the duration of each step and the peak memory of each process.
+//
+// Run it with `make drill`; docs/testing.md describes the steps.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/bytesize"
+)
+
+type options struct {
+	binary, sparkPOM, dir string
+	size                  bytesize.Size
+	partitions            int
+	stall                 time.Duration
+}
+
+func main() {
+	o := options{size: 1 << 30}
+	flag.StringVar(&o.binary, "pegasus", "bin/pegasus", "the pegasus `binary`")
+	flag.StringVar(&o.sparkPOM, "spark", "spark/pom.xml", "the Maven `project` of the Spark connector")
+	flag.StringVar(&o.dir, "dir", os.TempDir(), "`directory` with free space for five times the size")
+	flag.Func("size", "`bytes` to load (default 1GiB)", func(s string) error { return o.size.UnmarshalText([]byte(s)) })
+	flag.IntVar(&o.partitions, "partitions", 16, "partitions of the table")
+	flag.DurationVar(&o.stall, "stall", 5*time.Minute, "fail a step that makes no progress for this long")
+	flag.Parse()
+	if flag.NArg() > 0 || o.size < valueBytes || o.stall <= 0 {
+		fmt.Fprintln(os.Stderr, "drill: want no arguments, a -size of at least 4KiB and a positive -stall")
+		os.Exit(2)
+	}
+	if err := runInTempDir(o); err != nil {
+		fmt.Fprintln(os.Stderr, "drill:", err)
+		os.Exit(1)
+	}
+}
+
+func runInTempDir(o options) error {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	parent, err := filepath.Abs(o.dir)
+	if err != nil {
+		return err
+	}
+	if o.dir, err = os.MkdirTemp(parent, "pegasus-drill-"); err != nil {
+		return err
+	}
+	if err := run(ctx, o, os.Stdout); err != nil {
+		return fmt.Errorf("%w\nlogs and data are kept in %s: remove it when you are done", err, o.dir)
+	}
+	return os.RemoveAll(o.dir)
+}

@@ -1,0 +1,245 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/pegasuskv/pegasus/deploy/dev/services"
+	"github.com/pegasuskv/pegasus/test/internal/site"
+)
+
+const (
+	table, restoredTable = "drill", "restored"
+
+	// Paths in HDFS.
+	setPath      = "/drill/set"
+	backupsPath  = "/drill/backups"
+	snapshotName = "before-the-loss"
+	snapshotPath = backupsPath + "/.snapshot/" + snapshotName
+
+	fsShell  = "org.apache.hadoop.fs.FsShell"
+	dfsAdmin = "org.apache.hadoop.hdfs.tools.DFSAdmin"
+)
+
+type step struct {
+	name string
+	run  func(context.Context) error
+}
+
+func (d *drill) steps() []step {
+	return []step{
+		{"start Kafka and HDFS", d.startServices},
+		{"start both sites", d.startSites},
+		{"build the bulk-load set", d.buildSet},
+		{"load it at east", d.load},
+		{"link west, and sync it", func(ctx context.Context) error { return d.link(ctx, d.west) }},
+		{"back up east, with a log archive", d.backUp},
+		{"take an HDFS snapshot", d.snapshot},
+		{"destroy east, and start it empty", d.destroy},
+		{"link east, and refill it", func(ctx context.Context) error { return d.link(ctx, d.east) }},
+		{"restore a point in time", d.restore},
+		{"check the restored table", d.checkRestored},
+		{"count with Spark", d.count},
+		{"link verify", d.verify},
+		{"check both sites", d.checkSites},
+	}
+}
+
+func (d *drill) url(path string) string { return "hdfs://" + d.hdfs.Address + path }
+func (d *drill) linksFile() string      { return filepath.Join(d.dir, "links.yaml") }
+func (d *drill) pointInTime() string    { return d.point.to.UTC().Format(time.RFC3339Nano) }
+
+// hadoop runs a short administrative command.
+func (d *drill) hadoop(ctx context.Context, class string, args ...string) error {
+	ctx, cancel := context.WithTimeout(ctx, d.stall)
+	defer cancel()
+	_, err := d.hdfs.Java(ctx, class, append([]string{"-fs", d.url("")}, args...)...)
+	return err
+}
+
+func (d *drill) startServices(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, 20*time.Minute) // the first start downloads the jars
+	defer cancel()
+	// The test services declare a daemon dead within seconds. These are the defaults of Kafka and HDFS.
+	d.kafka, err = services.StartKafka(ctx, services.KafkaOptions{
+		Dir:        filepath.Join(d.dir, "kafka"),
+		Properties: map[string]string{"broker.session.timeout.ms": "9000", "broker.heartbeat.interval.ms": "2000"},
+	})
+	if err != nil {
+		return err
+	}
+	d.onClose(func() { _ = d.kafka.Close() })
+	d.hdfs, err = services.StartHDFS(ctx, services.HDFSOptions{
+		Dir: filepath.Join(d.dir, "hdfs"), Measured: d.size >= 1<<30,
+		Properties: map[string]string{
+			"dfs.namenode.heartbeat.recheck-interval": "300000", "dfs.namenode.stale.datanode.interval": "30000",
+		},
+	})
+	if err != nil {
+		return err
+	}
+	d.onClose(func() { _ = d.hdfs.Close() })
+	for _, daemon := range []*services.Daemon{d.kafka.Brokers[0], d.hdfs.NameNode, d.hdfs.DataNodes[0]} {
+		d.usage.daemons[daemon.Name] = daemon.Pid()
+	}
+	return nil
+}
+
+func (d *drill) startSites(ctx context.Context) (err error) {
+	if d.east, err = d.newSite(ctx, "east", 1); err != nil {
+		return err
+	}
+	if d.west, err = d.newSite(ctx, "west", 2); err != nil {
+		return err
+	}
+	if err := site.WriteLinks(d.linksFile(), table, d.kafka.Addresses[0], d.east, d.west); err != nil {
+		return err
+	}
+	return d.startWriter(ctx, d.east)
+}
+
+func (d *drill) newSite(ctx context.Context, name string, id int) (*site.Site, error) {
+	s, err := site.New(d.binary, d.dir, name, id)
+	if err != nil {
+		return nil, err
+	}
+	d.onClose(s.Kill)
+	return s, d.startEmpty(ctx, s, name)
+}
+
+// startEmpty starts a site without data and creates the table. label names the process in the report.
+func (d *drill) startEmpty(ctx context.Context, s *site.Site, label string) error {
+	if err := s.Start(ctx); err != nil {
+		return err
+	}
+	d.usage.daemons[label] = s.Pid()
+	return s.Run(ctx, nil, "table", "create", table, "--partitions", fmt.Sprint(d.partitions))
+}
+
+func (d *drill) buildSet(ctx context.Context) error {
+	cmd := d.east.Command(ctx, "bulkload", "build", "--input", "/dev/stdin", "--format", "csv",
+		"--table", table, "--to", d.url(setPath), "--scratch", d.dir)
+	cmd.Stdin = newCSVReader(d.oracle.loadedRows)
+	_, err := d.runTool(ctx, "bulkload build", 1<<20, cmd)
+	return err
+}
+
+func (d *drill) load(ctx context.Context) error {
+	if err := d.runJob(ctx, d.east, "bulkload", "start", d.url(setPath), "--table", table); err != nil {
+		return err
+	}
+	if err := d.startWriter(ctx, d.east); err != nil {
+		return err
+	}
+	return d.hadoop(ctx, fsShell, "-rm", "-r", "-skipTrash", setPath)
+}
+
+// link applies the links file, waits until the empty site is filled, and sends a writer there.
+func (d *drill) link(ctx context.Context, empty *site.Site) error {
+	if err := d.east.Run(ctx, nil, "link", "apply", "-f", d.linksFile(), "--all"); err != nil {
+		return err
+	}
+	now := time.Now()
+	for _, s := range []*site.Site{empty, d.east, d.west} { // first the site whose status shows the progress
+		if err := d.awaitLink(ctx, s, now); err != nil {
+			return err
+		}
+	}
+	return d.startWriter(ctx, empty)
+}
+
+func (d *drill) backUp(ctx context.Context) error {
+	if err := d.east.Run(ctx, nil, "archive", "start", table, "--to", d.url(backupsPath)); err != nil {
+		return err
+	}
+	if err := d.awaitArchive(ctx, d.east, time.Now()); err != nil {
+		return err
+	}
+	return d.runJob(ctx, d.east, "backup", "create", "--tables", table, "--to", d.url(backupsPath))
+}
+
+// snapshot chooses the point in time, and freezes the backups with writes on both sides of it.
+func (d *drill) snapshot(ctx context.Context) error {
+	if err := d.hadoop(ctx, dfsAdmin, "-allowSnapshot", backupsPath); err != nil {
+		return err
+	}
+	d.point.from = time.Now()
+	if err := d.awaitLink(ctx, d.east, d.point.from); err != nil {
+		return err
+	}
+	d.point.to = time.Now().Truncate(time.Microsecond)
+	if err := d.awaitArchive(ctx, d.east, d.point.to.Add(time.Second)); err != nil {
+		return err
+	}
+	return d.hadoop(ctx, fsShell, "-createSnapshot", backupsPath, snapshotName)
+}
+
+// destroy kills east under its writer, wipes its disk, and starts it with the same configuration.
+func (d *drill) destroy(ctx context.Context) error {
+	duplicated := time.Now()
+	if err := d.awaitLink(ctx, d.west, duplicated); err != nil {
+		return err
+	}
+	d.usage.sampleDaemons()
+	delete(d.usage.daemons, d.east.Name)
+	d.east.Kill()
+	d.stopWriter[d.east]()
+	d.notef("%d writes were not yet reported as duplicated, and may be lost", d.oracle.lose(d.east.Name, duplicated))
+	if err := os.RemoveAll(d.east.DataDir); err != nil {
+		return err
+	}
+	return d.startEmpty(ctx, d.east, "east, rebuilt")
+}
+
+func (d *drill) restore(ctx context.Context) error {
+	return d.runJob(ctx, d.east, "restore", "start", "--table", restoredTable, "--source", table,
+		"--from", d.url(snapshotPath), "--exact", d.pointInTime())
+}
+
+func (d *drill) checkRestored(ctx context.Context) (err error) {
+	d.restored, err = d.check(ctx, d.east, restoredTable, d.point)
+	return err
+}
+
+func (d *drill) count(ctx context.Context) error {
+	out, err := d.runTool(ctx, "Spark", 1<<20, exec.Command("mvn", "-q", "-B", "-ntp", "-f", d.sparkPOM, "test",
+		"-Dtest=DrillTest", "-Dsurefire.failIfNoSpecifiedTests=false", "-Dspark.local.dir="+d.dir,
+		"-Dpegasus.from="+d.url(snapshotPath), "-Dpegasus.at="+d.pointInTime(),
+		fmt.Sprint("-Dpegasus.rows=", d.restored.rows), fmt.Sprint("-Dpegasus.checksum=", d.restored.checksum)))
+	if err == nil && !strings.Contains(out, fmt.Sprintf("counted %d rows", d.restored.rows)) {
+		err = fmt.Errorf("the Spark job did not run:\n%s", out)
+	}
+	return err
+}
+
+func (d *drill) verify(ctx context.Context) error {
+	_, err := d.runTool(ctx, "link verify", 1<<10, d.east.Command(ctx, "link", "verify", "-f", d.linksFile()))
+	return err
+}
+
+// checkSites stops the writers, and requires all their acknowledged writes at both sites.
+func (d *drill) checkSites(ctx context.Context) error {
+	for _, stop := range d.stopWriter {
+		stop()
+	}
+	now := time.Now()
+	for _, s := range []*site.Site{d.east, d.west} {
+		if err := d.awaitLink(ctx, s, now); err != nil {
+			return err
+		}
+		if _, err := d.check(ctx, s, table, window{from: now}); err != nil {
+			return err
+		}
+	}
+	for _, w := range d.writers {
+		if w.acked <= w.failed { // the oracle accepts any outcome of a failed write
+			return fmt.Errorf("too few writes succeeded: %s", w)
+		}
+	}
+	return nil
+}
