@@ -75,7 +75,7 @@ core/placement itself never imports os, net, net/http, sync
 
 github.com/cockroachdb/pebble/... is imported only by core/engine/..., core/logstore, core/sim
 go.etcd.io/raft/v3/... is imported only by core/replica/..., core/logstore, core/transport
-github.com/segmentio/kafka-go/... is imported only by duplication/kafka/..., deploy/dev/services
+github.com/segmentio/kafka-go/... is imported only by duplication/kafka/..., deploy/dev/services, test/compat
 github.com/twmb/franz-go/... is imported only by duplication/kafka/embedded
 github.com/colinmarc/hdfs/... is imported only by core/blob/hdfs
 go.etcd.io/gofail/... is imported only by cmd/internal/torture
@@ -84,7 +84,7 @@ github.com/parquet-go/... is imported only by backup/export, bulkload/rowfile
 github.com/tink-crypto/... is imported only by backup/store
 github.com/spf13/cobra is imported only by cmd/...
 github.com/spf13/viper is imported only by cmd/...
-duplication/kafka/embedded is imported only by cmd/...
+duplication/kafka/embedded is imported only by cmd/..., test/compat
 deploy/... is imported only by deploy/..., test/...
 test/... is imported only by test/...
 internal/yamltext imports only nothing

@@ -1,0 +1,76 @@
+package main
+
+import (
+	"bytes"
+	"compress/gzip"
+	"go/token"
+	"go/types"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"golang.org/x/exp/apidiff"
+	"golang.org/x/tools/go/gcexportdata"
+)
+
+const module = "github.com/pegasuskv/pegasus"
+
+// apiBreaks returns the incompatible changes from a recording to the module in dir.
+func apiBreaks(t *testing.T, recording, dir string) (breaks []string) {
+	t.Helper()
+	r, err := gzip.NewReader(bytes.NewReader(readFile(t, recording)))
+	must(t, err)
+	released, err := gcexportdata.ReadBundle(r, token.NewFileSet(), map[string]*types.Package{})
+	must(t, err)
+	current, err := loadAPI(dir)
+	must(t, err)
+	report := apidiff.ModuleChanges(
+		&apidiff.Module{Path: module, Packages: released}, &apidiff.Module{Path: module, Packages: current})
+	for _, c := range report.Changes {
+		if !c.Compatible {
+			breaks = append(breaks, c.Message)
+		}
+	}
+	return breaks
+}
+
+func TestGoAPI(t *testing.T) {
+	eachRelease(t, func(t *testing.T, dir string) {
+		for _, b := range apiBreaks(t, filepath.Join(dir, apiFile), root) {
+			t.Errorf("%s: keep the released form, and add the new one beside it", b)
+		}
+	})
+}
+
+func TestPlantedAPIBreaks(t *testing.T) {
+	const released = `package p
+const Limit = 1
+type Options struct{ Size int }
+type Store interface{ Close() }
+func Open(name string) {}
+`
+	dir := t.TempDir()
+	write := func(name, text string) { must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644)) }
+	write("go.mod", "module "+module+"\n")
+	write("p.go", released)
+	recording := filepath.Join(dir, apiFile)
+	must(t, recordAPI(dir, recording))
+	for _, c := range []struct {
+		from, to string
+		breaks   bool
+	}{
+		{"Size int", "Size, Added int", false},
+		{"Size int", "Size int; Incomparable []int", true},
+		{"func Open", "func open", true},
+		{"name string", "name string, more ...int", true},
+		{"Close()", "Close(); Sync()", true},
+		{"= 1", "= 2", true},
+		{"package p", "package main", true},
+	} {
+		write("p.go", strings.Replace(released, c.from, c.to, 1)+"func main() {}\n")
+		if found := apiBreaks(t, recording, dir); (len(found) > 0) != c.breaks {
+			t.Errorf("from %q to %q: found %q", c.from, c.to, found)
+		}
+	}
+}

@@ -1,0 +1,54 @@
+package main
+
+import (
+	"context"
+	"log"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/pegasuskv/pegasus/test/internal/site"
+)
+
+const (
+	root         = "../.."
+	firstRelease = "testdata/4b8daba"
+)
+
+// binary is the pegasus command of the current tree.
+var binary string
+
+func TestMain(m *testing.M) {
+	dir, err := os.MkdirTemp("", "pegasus-compat-")
+	if err != nil {
+		log.Panic(err)
+	}
+	defer os.RemoveAll(dir)
+	if binary, err = site.Build(context.Background(), dir); err != nil {
+		log.Panic(err)
+	}
+	m.Run()
+}
+
+// eachRelease runs a subtest for each recording.
+func eachRelease(t *testing.T, test func(t *testing.T, dir string)) {
+	releases, err := os.ReadDir("testdata")
+	must(t, err)
+	for _, r := range releases {
+		t.Run(r.Name(), func(t *testing.T) { test(t, filepath.Join("testdata", r.Name())) })
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func readFile(t *testing.T, name string) []byte {
+	t.Helper()
+	data, err := os.ReadFile(name)
+	must(t, err)
+	return data
+}

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// missingNames returns the names of a recording that are gone.
+func missingNames(t *testing.T, dir string, tree fs.FS, help helpFunc) []string {
+	t.Helper()
+	current, err := publicNames(tree, help)
+	must(t, err)
+	released := strings.Split(strings.TrimSpace(string(readFile(t, filepath.Join(dir, namesFile)))), "\n")
+	return slices.DeleteFunc(released, func(name string) bool { return slices.Contains(current, name) })
+}
+
+func TestPublicNames(t *testing.T) {
+	eachRelease(t, func(t *testing.T, dir string) {
+		for _, name := range missingNames(t, dir, os.DirFS(root), helpOf(binary)) {
+			t.Errorf("%s is gone: released names may be deprecated, but must keep working", name)
+		}
+	})
+}
+
+// editedFS changes files as they are read.
+type editedFS struct {
+	fs.FS
+	edit *strings.Replacer
+}
+
+func (e editedFS) ReadFile(name string) ([]byte, error) {
+	text, err := fs.ReadFile(e.FS, name)
+	return []byte(e.edit.Replace(string(text))), err
+}
+
+func TestPlantedRemovals(t *testing.T) {
+	removals := map[string]string{ // text that is removed: the name that must be missed
+		"  failback ":               "command pegasus link failback",
+		"--max-writes":              "flag pegasus bulkload start --max-writes",
+		", ls":                      "alias pegasus link status = ls",
+		"`cluster.id`":              "config-key cluster.id number",
+		"`default_ttl`":             "table-env default_ttl",
+		"`pegasus_table_bytes`":     "metric pegasus_table_bytes",
+		`yaml:"linger"`:             "links-key linger",
+		"exitUnhealthy":             "exit-code Unhealthy 10",
+		"PUT /api/v1/cluster/level": "route PUT /api/v1/cluster/level",
+		`json:"deadline_unix"`:      "json-field admin deadline_unix",
+		`"asof"`:                    "spark-option read asof",
+	}
+	var pairs []string
+	for text := range removals {
+		pairs = append(pairs, text, "")
+	}
+	edit := strings.NewReplacer(pairs...)
+	missing := missingNames(t, firstRelease, editedFS{os.DirFS(root), edit}, func(command []string) (string, error) {
+		text, err := helpOf(binary)(command)
+		return edit.Replace(text), err
+	})
+	for text, name := range removals {
+		if !slices.Contains(missing, name) {
+			t.Errorf("without %s, %q was not missed", text, name)
+		}
+	}
+}
