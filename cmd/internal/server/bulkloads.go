@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/pegasuskv/pegasus/bulkload/intake"
 	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/core/blob"
@@ -22,7 +20,7 @@ func (s *Server) openSet(ctx context.Context, url string) (blob.Store, error) {
 
 // pacedSets is openSet for who reads much. All that it opens share one limit.
 func (s *Server) pacedSets() intake.Open {
-	limit := rate.NewLimiter(rate.Limit(s.cfg.Load.BytesPerSecond), 1<<20)
+	limit := s.newLimiter(loadRate)
 	return func(ctx context.Context, url string) (blob.Store, error) {
 		files, err := s.openSet(ctx, url)
 		if err != nil {
@@ -34,7 +32,7 @@ func (s *Server) pacedSets() intake.Open {
 
 // paceRows bounds how fast the rows of sets become files.
 func (s *Server) paceRows() intake.Pace {
-	limit := rate.NewLimiter(rate.Limit(s.cfg.Load.BytesPerSecond), 1<<20)
+	limit := s.newLimiter(loadRate)
 	return func(ctx context.Context, bytes int, took time.Duration) error {
 		if err := s.background.Rest(ctx, took); err != nil {
 			return err
