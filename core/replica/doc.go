@@ -26,6 +26,7 @@
 // while the machine is suspended, and is shorter than the election time-out by one tick and the drift bound. It is checked again after
 // the value was read. A leader gives it up for the rest of its term before it lets another member campaign. A replica that was opened
 // from disk neither votes nor campaigns for one whole election time-out, since it does not remember whose heartbeat it answered.
+// Nodes may differ in their timing: the time-out that counts is the one each follower had when it answered (promise.go).
 //
 // (P4) The engine's directory is the truth about what was applied. A snapshot's index, term and configuration are read from the
 // checkpoint itself; the swap is the replacement of one pointer file, and the log is brought to the engine at start. A replica

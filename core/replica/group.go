@@ -470,6 +470,7 @@ func (g *Group) send(m *raftpb.Message, out *outbox) {
 		return // who cannot go on applying must not lead
 	}
 	if node, ok := (*g.nodes.Load())[m.GetTo()]; ok && node != 0 {
+		g.host.statePromise(m)
 		out.add(node, transport.Envelope{Group: g.id.Partition, Msg: m, Stamp: g.lease.stamp(m, g.host.opts.Lease)})
 	}
 }

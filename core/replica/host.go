@@ -141,6 +141,9 @@ type Host struct {
 	clock      *hlc.Clock
 	leaseNanos int64
 
+	startupWait    time.Duration
+	oldPromiseEnds atomic.Int64 // monotonic ns, see forgetOldPromise; 0 = nothing to forget
+
 	dirs, targets []*dataDir // the home directory first; those that new replicas are made in
 
 	mu       sync.RWMutex // guards what follows, up to where
@@ -209,7 +212,7 @@ func OpenHost(opts HostOptions) (*Host, error) {
 	if err := errors.Join(h.fs.MkdirAll(opts.Dir, 0o755), h.syncDir(filepath.Dir(opts.Dir))); err != nil {
 		return nil, fmt.Errorf("open replica host: %w", err)
 	}
-	if err := h.openDirs(); err != nil {
+	if err := errors.Join(h.loadPromise(), h.openDirs()); err != nil {
 		return nil, fmt.Errorf("open replica host: %w", err)
 	}
 	if err := h.openAll(); err != nil {
@@ -225,7 +228,7 @@ func (h *Host) noVoteUntil() int64 {
 
 // StartupWait is how long after OpenHost replicas that were opened from disk neither vote nor campaign (P3): readiness waits for it.
 func (h *Host) StartupWait() time.Duration {
-	return h.opts.TickInterval * time.Duration(h.opts.ElectionTicks+1)
+	return h.startupWait
 }
 
 func (h *Host) orphanLife() int64 {
@@ -380,6 +383,7 @@ func (h *Host) Tick() {
 
 // StepMaintain truncates the logs of all groups as far as they may be. It may be called at any time.
 func (h *Host) StepMaintain() {
+	h.forgetOldPromise()
 	for _, g := range h.all() {
 		g.maintain()
 	}

@@ -18,7 +18,7 @@ import (
 // until is read without a lock, everything else is guarded by Group.mu. All times are those of HostOptions.Lease.
 type lease struct {
 	until atomic.Int64     // 0 = none
-	acks  map[uint64]int64 // member -> when the newest heartbeat was sent that it answered
+	acks  map[uint64]int64 // member -> until when it has promised to elect no other leader
 	since int64            // when this member became leader
 	given bool             // handed over in this term: no lease any more
 	echo  map[uint64]int64 // leader -> stamp of its newest heartbeat, to be sent back
@@ -47,8 +47,8 @@ func (l *lease) observe(g *Group, m *raftpb.Message, stamp int64) {
 		clear(l.echo)
 		l.echo[m.GetFrom()] = stamp
 	case raftpb.MsgHeartbeatResp:
-		if st.RaftState == raft.StateLeader && stamp >= l.since && stamp > l.acks[m.GetFrom()] {
-			l.acks[m.GetFrom()] = stamp
+		if st.RaftState == raft.StateLeader && stamp >= l.since {
+			l.acks[m.GetFrom()] = max(l.acks[m.GetFrom()], stamp+g.host.promiseIn(m))
 		}
 	}
 }
@@ -72,27 +72,27 @@ func (g *Group) renewLease(now int64) {
 		return
 	}
 	var buf [8]int64
-	stamps := buf[:0]
+	ends := buf[:0]
 	for _, m := range g.conf.Members {
 		switch {
 		case m.Learner:
 		case m.Number == g.id.Member:
-			stamps = append(stamps, now)
+			ends = append(ends, now+g.host.leaseNanos)
 		default:
-			stamps = append(stamps, g.lease.acks[m.Number])
+			ends = append(ends, g.lease.acks[m.Number])
 		}
 	}
-	if len(stamps) == 0 {
+	if len(ends) == 0 {
 		g.lease.until.Store(0)
 		return
 	}
-	slices.Sort(stamps)
-	quorum := stamps[(len(stamps)-1)/2] // at least a majority sent an answer to a heartbeat of this time or later
+	slices.Sort(ends)
+	quorum := ends[(len(ends)-1)/2] // the promises of a majority last this long
 	if quorum == 0 {
 		g.lease.until.Store(0)
 		return
 	}
-	if g.lease.until.Swap(quorum+g.host.leaseNanos) == 0 {
+	if g.lease.until.Swap(quorum) == 0 {
 		g.host.changed() // only now does this leader serve
 	}
 }

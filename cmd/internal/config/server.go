@@ -74,10 +74,10 @@ type Meta struct {
 	DropHold    time.Duration `key:"drop_hold" min:"0s" desc:"How long the data of a dropped table is kept, to be recalled, when the drop does not say."`
 }
 
-// Raft holds the timing of the raft groups. All nodes of a cluster must agree on it.
+// Raft holds the timing of the raft groups.
 type Raft struct {
-	Tick              time.Duration `key:"tick" min:"10ms" max:"10s" desc:"Length of a tick, the unit that elections and heartbeats are counted in. The same on every node."`
-	ElectionTicks     int           `key:"election_ticks" min:"3" max:"100" desc:"Ticks without a leader's heartbeat before a follower asks to be elected (randomised up to twice of it). The same on every node: leases rely on it."`
+	Tick              time.Duration `key:"tick" min:"10ms" max:"10s" desc:"Length of a tick, the unit that elections and heartbeats are counted in. It should be the same on every node."`
+	ElectionTicks     int           `key:"election_ticks" min:"3" max:"100" desc:"Ticks without a leader's heartbeat before a follower asks to be elected (randomised up to twice of it). It should be the same on every node; while it differs, leases follow the shorter time-out."`
 	HeartbeatTicks    int           `key:"heartbeat_ticks" min:"1" max:"50" desc:"Ticks between a leader's heartbeats."`
 	LeaseDriftPercent int           `key:"lease_drift_percent" min:"1" max:"50" desc:"By how much the monotonic clocks of two nodes may run at different speeds. A leader's lease is shorter than the election time-out by this share, and by one tick."`
 	RetainLogBytes    Size          `key:"retain_log_bytes" min:"1MiB" desc:"Raft log kept per replica for followers that fell behind; one that needs more gets a snapshot."`
