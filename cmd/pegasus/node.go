@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -202,11 +203,31 @@ func (a *app) waitEmpty(ctx context.Context, c cluster, n admin.Node) error {
 		case <-time.After(a.poll):
 		}
 		now, err := findNode(ctx, c, strconv.Itoa(int(n.ID)))
+		if err == nil {
+			err = drainStuck(ctx, c, n.ID)
+		}
+		if errors.Is(err, admin.ErrNoLeader) { // a drain of hours outlasts elections
+			continue
+		}
 		if err != nil {
 			return err
 		}
 		bar.Add(int64(left - now.Replicas))
 		left = now.Replicas
+	}
+	return nil
+}
+
+// drainStuck fails when nothing moves any more and a replica on the node fits nowhere else.
+func drainStuck(ctx context.Context, c cluster, node uint32) error {
+	partitions, err := c.Partitions(ctx, "")
+	if err != nil || slices.ContainsFunc(partitions, func(p admin.Partition) bool { return p.Operator != "" }) {
+		return err
+	}
+	for _, p := range partitions {
+		if p.NoSpace && slices.ContainsFunc(p.Replicas, func(r admin.Replica) bool { return r.Node == node }) {
+			return fmt.Errorf("node %d stays draining, but partition %d of %s cannot leave it: %s", node, p.Index, p.Table, p.Waiting)
+		}
 	}
 	return nil
 }

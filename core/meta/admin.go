@@ -186,6 +186,8 @@ type apiPartition struct {
 	// Operator is the change under way, Waiting what it waits for.
 	Operator string `json:"operator,omitempty"`
 	Waiting  string `json:"waiting,omitempty"`
+	// NoSpace: the partition needs a replica that is too large for every node.
+	NoSpace bool `json:"no_space,omitempty"`
 }
 
 // apiPartitions lists the partitions of a table, or (name "") of all that are not dropped; down leaves out the healthy ones.
@@ -220,6 +222,8 @@ func (l *leading) apiPartition(t *metaapi.Table, p *partition) apiPartition {
 	}
 	if p.Operator != nil {
 		out.Operator = p.Operator.String()
+	} else if why := l.tooLarge[p.ID]; why != "" {
+		out.Waiting, out.NoSpace = why, true
 	}
 	for i := range p.Members {
 		m := &p.Members[i]

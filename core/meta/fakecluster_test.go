@@ -29,6 +29,8 @@ type fakeCluster struct {
 	boot int64
 	// lossy decides what the network between nodes and metas loses and delays; nil = nothing.
 	lossy *rand.Rand
+	// amend changes what a node reports about a replica; nil = nothing.
+	amend func(n *fakeNode, r *metaapi.ReplicaReport)
 }
 
 // fakeNode is a data node. Its disk survives a restart.
@@ -342,7 +344,11 @@ func (c *fakeCluster) heartbeat(n *fakeNode) *metaapi.Heartbeat {
 		CanHold: !n.simple, TablesVersion: n.tables, Links: n.links, Draining: n.draining, Impaired: n.impaired, Disks: n.disks,
 	}
 	for _, rid := range slices.SortedFunc(maps.Keys(n.disk.replicas), func(a, b keys.ReplicaID) int { return comparePartitions(a.Partition, b.Partition) }) {
-		hb.Replicas = append(hb.Replicas, c.report(n, rid))
+		r := c.report(n, rid)
+		if c.amend != nil {
+			c.amend(n, &r)
+		}
+		hb.Replicas = append(hb.Replicas, r)
 	}
 	return hb
 }

@@ -35,6 +35,7 @@ type partitionSeen struct {
 	confIndex uint64
 	epoch     uint64
 	applied   uint64 // the highest index that any of its replicas said to have applied
+	copy      copySeen
 }
 
 // Heartbeat takes what a node says of itself and answers with orders. done is called once, possibly before Heartbeat returns: at once
@@ -341,6 +342,9 @@ func (l *leading) absorbReport(from keys.NodeID, r *metaapi.ReplicaReport) {
 		l.parts[p.ID] = seen
 	}
 	seen.applied = max(seen.applied, r.Applied)
+	if r.RefusedBytes > 0 {
+		seen.copy.refusedBytes, seen.copy.refused = r.RefusedBytes, l.s.opts.Now()
+	}
 	if len(r.Members) > 0 && (r.Epoch > seen.epoch || r.Epoch == seen.epoch && r.ConfIndex > seen.confIndex) {
 		seen.members, seen.confIndex, seen.epoch = r.Members, r.ConfIndex, r.Epoch
 	}

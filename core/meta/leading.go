@@ -46,6 +46,7 @@ type leading struct {
 	tables     uint64                       // version of the tables, as nodes are told
 	steps      map[keys.PartitionID]offer
 	waiting    map[keys.PartitionID]string // why operators wait
+	tooLarge   map[keys.PartitionID]string // why partitions without an operator wait for disk space
 	dirty      bool                        // something was heard or written since reconcile looked
 	reconciled time.Time
 	planned    time.Time

@@ -100,7 +100,7 @@ func (l *leading) orderCreate(id keys.NodeID, p *partition, has bool, reply *met
 		if m.Node != id || m.Confirmed || l.state.lost(m) {
 			continue
 		}
-		c := metaapi.CreateReplica{Partition: p.ID, Member: m.Number, Table: *l.state.tables[p.ID.Table]}
+		c := metaapi.CreateReplica{Partition: p.ID, Member: m.Number, Table: *l.state.tables[p.ID.Table], SizeBytes: l.sizeOf(p)}
 		if slices.ContainsFunc(p.Initial, func(i metaapi.Member) bool { return i.Number == m.Number }) {
 			c.Initial = p.Initial
 		}

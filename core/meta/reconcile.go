@@ -178,8 +178,8 @@ func (l *leading) advance(now time.Time, planner func() *planner, p *partition) 
 		p.setOperator(nil, now) // a learner that it has added is settled by the next plan
 		return true
 	}
-	if now.Unix()-p.Since > int64(l.s.opts.OperatorExpiry/time.Second) {
-		l.s.log.Warn("give up an operator that does not end", "operator", op.String(), "waits", l.waiting[p.ID])
+	if l.stalledFor(now, p) > l.s.opts.OperatorExpiry {
+		l.s.log.Warn("give up an operator that makes no progress", "operator", op.String(), "waits", l.waiting[p.ID])
 		p.setOperator(nil, now)
 		return true
 	}
@@ -238,6 +238,7 @@ func (l *leading) plan(tx *tx) {
 	l.planned = tx.now
 	topology, rules := l.topology(), l.rules()
 	rules.Balance = rules.Balance && tx.now.Sub(l.unrest) >= l.s.opts.BalanceAfter
+	l.noteTooLarge(tx.now, topology, rules)
 	pause := tx.now.Sub(l.moved) < l.s.opts.TransferPause
 	for _, op := range placement.Plan(topology, rules) {
 		if tx.full() {

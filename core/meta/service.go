@@ -40,7 +40,7 @@ type Options struct {
 	BalanceAfter   time.Duration // how long leaders must have stayed where they are before balance goes on: 10s
 	TransferPause  time.Duration // how long leaders are left alone after some were moved for balance: 5s
 	TableRest      time.Duration // how long balance leaves a new table alone: 30s
-	OperatorExpiry time.Duration // an operator that has not ended by then is given up, to be planned anew: 6h
+	OperatorExpiry time.Duration // an operator without progress for this long is given up, to be planned anew: 6h
 	DropHold       time.Duration // how long a dropped table can be recalled: 7 days
 
 	Replicas      int    // of a new table that does not say: 3

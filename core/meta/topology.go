@@ -47,6 +47,7 @@ func (l *leading) topologyNode(n *node) placement.Node {
 		out.Leaving = seen.hb.Draining
 		out.Impaired, out.Slow = seen.hb.Impaired, seen.hb.Slow
 		out.Full = l.full(seen.hb.Disks)
+		out.Disks = slices.DeleteFunc(slices.Clone(seen.hb.Disks), func(d metaapi.Disk) bool { return d.NoReplicas })
 	}
 	return out
 }
@@ -62,32 +63,20 @@ func (l *leading) full(disks []metaapi.Disk) bool {
 func (l *leading) topologyPartition(p *partition) placement.Partition {
 	out := placement.Partition{
 		ID: p.ID, Want: int(l.state.tables[p.ID.Table].ReplicaCount),
-		Leader: l.servingLeader(p), NextMember: p.NextMember, Operator: p.Operator, Vacated: l.vacated(p),
+		Leader: l.servingLeader(p), NextMember: p.NextMember, Operator: p.Operator, Vacated: p.Vacated, SizeBytes: l.sizeOf(p),
 	}
 	for i := range p.Members {
 		m := &p.Members[i]
 		r := l.report(p.ID, m)
+		// A replica without room for the snapshot it needs never catches up. Removing it frees its space.
+		useless := r != nil && (r.Quarantined != "" || r.RefusedBytes > 0 && l.lagging(p, m, r))
 		out.Members = append(out.Members, placement.Member{
 			Member:  m.Member,
-			Lost:    l.state.lost(m) || r != nil && r.Quarantined != "" || l.unmade(p, m),
+			Lost:    l.state.lost(m) || useless || l.unmade(p, m),
 			Lagging: l.lagging(p, m, r),
 		})
 	}
 	return out
-}
-
-// vacated is the node that a replica has left, if its disks have room for another one of that size.
-func (l *leading) vacated(p *partition) keys.NodeID {
-	seen, size := l.seen[p.Vacated], uint64(0)
-	for i := range p.Members {
-		if r := l.report(p.ID, &p.Members[i]); r != nil {
-			size = max(size, r.SizeBytes)
-		}
-	}
-	if seen == nil || slices.ContainsFunc(seen.hb.Disks, func(d metaapi.Disk) bool { return d.AvailableBytes < size+d.CapacityBytes/20 }) {
-		return 0
-	}
-	return p.Vacated
 }
 
 // unmade says whether a member of a new group was not made in time, and its node cannot make it now: that may stay so for ever.

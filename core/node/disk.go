@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"math"
 
 	"golang.org/x/sys/unix"
 
@@ -16,6 +17,18 @@ func DiskUsage(dir string) (metaapi.Disk, error) {
 	}
 	return metaapi.Disk{Dir: dir, CapacityBytes: st.Blocks * uint64(st.Bsize), AvailableBytes: st.Bavail * uint64(st.Bsize)}, nil
 }
+
+// DiskRoom is how many bytes may be written to a directory before a node with the default reserve
+// refuses writes. It is unlimited if the usage cannot be read.
+func DiskRoom(dir string) uint64 {
+	d, err := DiskUsage(dir)
+	if err != nil {
+		return math.MaxUint64
+	}
+	return d.AvailableBytes - min(d.AvailableBytes, defaultReserve(d.CapacityBytes))
+}
+
+func defaultReserve(capacity uint64) uint64 { return min(capacity/20, maxReserveBytes) }
 
 const (
 	// A disk is nearly full below a twentieth of it, or below this much.
@@ -57,7 +70,7 @@ func (w *diskWatch) look() (disks []metaapi.Disk, changed bool, err error) {
 func (w *diskWatch) needed(capacity uint64) uint64 {
 	reserve := w.reserve
 	if reserve == 0 {
-		reserve = min(capacity/20, maxReserveBytes)
+		reserve = defaultReserve(capacity)
 	}
 	if w.full {
 		reserve = uint64(float64(reserve) * returnFactor)

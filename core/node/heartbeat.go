@@ -233,7 +233,7 @@ func reportOf(st *replica.Status) metaapi.ReplicaReport {
 	r := metaapi.ReplicaReport{
 		Partition: st.ID.Partition, Member: st.ID.Member, Role: metaapi.Role(st.Role), Term: st.Term, Leader: st.Leader, Applied: st.Applied,
 		Serving: st.Serving, ConfIndex: st.ConfIndex, Epoch: st.Epoch, Lagging: st.Lagging, Quarantined: st.Quarantined,
-		SizeBytes: st.SizeBytes, LogBytes: st.LogBytes,
+		SizeBytes: st.SizeBytes, LogBytes: st.LogBytes, ReceivedBytes: st.ReceivedBytes, RefusedBytes: st.RefusedBytes,
 	}
 	if r.Role == metaapi.RoleLeader || st.Leader == 0 {
 		r.Members = reportedMembers(st)

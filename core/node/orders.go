@@ -72,7 +72,7 @@ func (n *Node) create(c metaapi.CreateReplica) {
 	if g := n.opts.Host.Find(c.Partition); g != nil && g.ID() == id {
 		return
 	}
-	spec := replica.Spec{ID: id, Campaign: len(c.Initial) > 0 && c.Initial[0].Number == c.Member}
+	spec := replica.Spec{ID: id, SizeBytes: c.SizeBytes, Campaign: len(c.Initial) > 0 && c.Initial[0].Number == c.Member}
 	for _, m := range c.Initial {
 		spec.Initial = append(spec.Initial, replica.Member(m))
 	}

@@ -121,7 +121,7 @@ func (v *view) bestMove(p *Partition) candidate {
 			continue
 		}
 		for _, to := range v.order {
-			if !v.takes(to) || p.on(to) != nil || v.busy(to) {
+			if !v.takes(to) || p.on(to) != nil || v.busy(to) || !v.fits(p, to, balanceFreePercent) {
 				continue
 			}
 			g := v.moveGain(p, racks, m.Node, to)
@@ -150,7 +150,7 @@ func (v *view) moveGain(p *Partition, racks map[string]int, from, to keys.NodeID
 func (v *view) bestTransfer(p *Partition) candidate {
 	var best candidate
 	leader := p.member(p.Leader)
-	if leader == nil {
+	if leader == nil || v.find(p, v.catchingUp) != nil {
 		return best
 	}
 	for i := range p.Members {
@@ -166,6 +166,9 @@ func (v *view) bestTransfer(p *Partition) candidate {
 	}
 	return best
 }
+
+// catchingUp says that the member may be receiving a snapshot, which a new leader would start over.
+func (v *view) catchingUp(m *Member) bool { return m.Lagging && !m.Lost && v.alive(m.Node) }
 
 // beyondSlack says whether the leaders of two nodes differ by so much that moving one is worth the interruption.
 func (v *view) beyondSlack(table int32, from, to keys.NodeID) bool {

@@ -201,8 +201,9 @@ func newcomer(p *Partition, node keys.NodeID) *metaapi.Member {
 
 // target is the best node for a new replica of p, counted as if the member leaving were not there; 0 when there is none now.
 func (v *view) target(p *Partition, leaving uint64) keys.NodeID {
-	takes := v.taking(func(id keys.NodeID) bool { return p.on(id) == nil })
-	if n := v.nodes[p.Vacated]; n != nil && n.takesAtNeed(true) && p.on(n.ID) == nil && !slices.ContainsFunc(v.order, takes) {
+	takes := v.taking(func(id keys.NodeID) bool { return p.on(id) == nil && v.fits(p, id, repairFreePercent) })
+	if n := v.nodes[p.Vacated]; n != nil && n.takesAtNeed(true) && p.on(n.ID) == nil &&
+		v.fits(p, n.ID, repairFreePercent) && !slices.ContainsFunc(v.order, takes) {
 		takes = func(id keys.NodeID) bool { return id == n.ID }
 	}
 	return v.best(p.ID.Table, v.racks(p, leaving), func(id keys.NodeID) bool { return takes(id) && !v.busy(id) })

@@ -27,6 +27,8 @@ type Node struct {
 	Impaired string
 	// Slow: it is impaired by the speed of its disk alone. New tables and lost replicas do not wait for it where too few others are left.
 	Slow bool
+	// Disks are those that can take new replicas. With none known, every replica is taken to fit.
+	Disks []metaapi.Disk
 }
 
 // takes says whether the node may be given a new replica.
@@ -68,6 +70,8 @@ type Partition struct {
 	Operator *Operator
 	// Vacated is the node of a voter that was removed and not replaced yet, 0 = none. It has the room that the replica took.
 	Vacated keys.NodeID
+	// SizeBytes is the disk space that a new replica needs, 0 = unknown.
+	SizeBytes uint64
 }
 
 func (p *Partition) member(number uint64) *Member {
@@ -143,6 +147,8 @@ type view struct {
 	load  load
 	// incoming counts the replicas that each node is taking in.
 	incoming map[keys.NodeID]int
+	// incomingBytes is their total size.
+	incomingBytes map[keys.NodeID]uint64
 	// unlimited leaves out the limit of incoming, to learn whether it is what stands in the way.
 	unlimited bool
 	// empty: a new table is placed.
@@ -179,6 +185,7 @@ func (l load) addLeader(table int32, node keys.NodeID, n int) {
 
 func newView(t *Topology, rules Rules) *view {
 	v := &view{rules: rules, nodes: make(map[keys.NodeID]*Node, len(t.Nodes)), load: newLoad(), incoming: map[keys.NodeID]int{}}
+	v.incomingBytes = map[keys.NodeID]uint64{}
 	for i := range t.Nodes {
 		v.nodes[t.Nodes[i].ID] = &t.Nodes[i]
 		v.order = append(v.order, t.Nodes[i].ID)
@@ -203,6 +210,7 @@ func (v *view) count(p *Partition) {
 		}
 		if m.Learner {
 			v.incoming[m.Node]++
+			v.incomingBytes[m.Node] += p.SizeBytes
 		}
 	}
 	if op != nil {
@@ -215,6 +223,7 @@ func (v *view) expect(p *Partition, m *metaapi.Member) {
 	if m != nil && p.member(m.Number) == nil {
 		v.load.addReplica(p.ID.Table, m.Node, 1)
 		v.incoming[m.Node]++
+		v.incomingBytes[m.Node] += p.SizeBytes
 	}
 }
 

@@ -230,6 +230,7 @@ func (g *Group) Status() Status {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	st.Members = append(st.Members, g.conf.Members...)
+	st.ReceivedBytes, st.RefusedBytes = g.intake.received.Load(), g.refusedBytes()
 	st.ConfIndex, st.Epoch = g.conf.Index, g.conf.Epoch
 	if m, ok := g.conf.find(g.id.Member); s.role != raft.StateLeader && (!ok || m.Learner) {
 		st.Role = "learner"

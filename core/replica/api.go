@@ -117,6 +117,10 @@ type Status struct {
 	Quarantined string
 	SizeBytes   uint64
 	LogBytes    uint64
+	// ReceivedBytes counts the snapshot data that has arrived since the replica was opened.
+	ReceivedBytes uint64
+	// RefusedBytes is the size of a snapshot that was just refused for lack of disk space, 0 = none.
+	RefusedBytes uint64
 }
 
 // Member of a group.

@@ -158,10 +158,15 @@ func (h *Host) Dirs() (paths []string) {
 	return paths
 }
 
-// place chooses where a new replica is made: where the fewest are. Reserved groups stay at home, as near to the log as they can be.
-func (h *Host) place(id keys.ReplicaID) (*dataDir, error) {
+// place chooses where a new replica is made: where the fewest are, among the directories with room for it.
+// Reserved groups stay at home, as near to the log as they can be.
+func (h *Host) place(id keys.ReplicaID, sizeBytes uint64) (*dataDir, error) {
 	if h.opts.Reserved(id.Partition) {
 		return h.dirs[0], nil
+	}
+	fits := map[*dataDir]bool{}
+	for _, d := range h.targets {
+		fits[d] = d.lost == "" && sizeBytes <= h.opts.Room(d.path)
 	}
 	h.mu.RLock()
 	defer h.mu.RUnlock()
@@ -171,7 +176,7 @@ func (h *Host) place(id keys.ReplicaID) (*dataDir, error) {
 	}
 	var best *dataDir
 	for _, d := range h.targets {
-		if d.takes() && (best == nil || count[d] < count[best]) {
+		if d.takes() && (best == nil || fits[d] && !fits[best] || fits[d] == fits[best] && count[d] < count[best]) {
 			best = d
 		}
 	}
@@ -186,6 +191,13 @@ func (h *Host) HasPlace() bool {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return slices.ContainsFunc(h.targets, (*dataDir).takes)
+}
+
+// TakesReplicas says whether new replicas of tables are made in one of Dirs.
+func (h *Host) TakesReplicas(dir string) bool {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	return slices.ContainsFunc(h.targets, func(d *dataDir) bool { return d.path == dir && d.takes() })
 }
 
 // placed notes where a replica is.

@@ -233,7 +233,7 @@ func TestFullDisk(t *testing.T) {
 	if r := put(g, key(1), "refused"); !errors.Is(r.Err, ErrDiskFull) {
 		t.Fatalf("a write on a full disk got %v", r.Err)
 	}
-	if _, err := g.beginReceive(); !errors.Is(err, ErrDiskFull) {
+	if _, err := g.beginReceive(0); !errors.Is(err, ErrDiskFull) {
 		t.Fatalf("a snapshot for a full disk got %v", err)
 	}
 	heir := g.id.Member%3 + 1

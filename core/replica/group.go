@@ -87,6 +87,8 @@ type Group struct {
 
 	port port
 
+	intake intake
+
 	hold   hold
 	cuts   cutCheckpoints
 	hidden atomic.Int64 // monotonic ns until which ReadOld shows nothing, 0 = it does
@@ -336,6 +338,7 @@ func (g *Group) tick(now int64, due []completion) []completion {
 	due = append(due, g.prop.expire(now)...)
 	g.watchTransfer()
 	g.expireSnapshot(now)
+	g.abortUselessTransfers()
 	g.expireHold(now)
 	return due
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -79,6 +80,10 @@ type HostOptions struct {
 	// Reserved names the groups that may write to a disk that is nearly full: little, and so that it can be helped. None.
 	Reserved func(keys.PartitionID) bool
 
+	SnapshotSends int // snapshots that are sent at a time, not counting those of Reserved groups: 2
+	// Room is how many bytes may still be written to a directory before its disk counts as full: unlimited
+	Room func(dir string) uint64
+
 	Workers  int // raft workers and appliers: a quarter of the CPUs, at least 1
 	Openers  int // replicas that OpenHost opens at a time: 8
 	OnChange func()
@@ -101,6 +106,10 @@ func (o *HostOptions) setDefaults() {
 	o.Workers = cmp.Or(o.Workers, max(1, runtime.NumCPU()/4))
 	o.Openers = cmp.Or(o.Openers, 8)
 	o.MaxSkew = cmp.Or(o.MaxSkew, 2*time.Second)
+	o.SnapshotSends = cmp.Or(o.SnapshotSends, 2)
+	if o.Room == nil {
+		o.Room = func(string) uint64 { return math.MaxUint64 }
+	}
 	if o.FS == nil {
 		o.FS = engine.OSFS
 	}
@@ -153,14 +162,16 @@ type Host struct {
 	creating map[keys.PartitionID]bool
 	where    map[keys.ReplicaID]*dataDir // the directory that each replica is in
 
-	raft, apply []*scheduler
-	cutting     *scheduler // groups with a checkpoint to finish
-	ingests     *ingests
-	out         []outbox
-	jobs        chan job
-	dirSeq      atomic.Uint64
-	cluster     atomic.Uint32
-	diskFull    atomic.Bool
+	raft, apply     []*scheduler
+	cutting         *scheduler // groups with a checkpoint to finish
+	ingests         *ingests
+	out             []outbox
+	jobs            chan job
+	sends           chan job     // transfers can take hours, so other jobs never queue behind them
+	sending, making atomic.Int32 // snapshots, queued or in progress
+	dirSeq          atomic.Uint64
+	cluster         atomic.Uint32
+	diskFull        atomic.Bool
 }
 
 // job is work that takes long: making or sending a snapshot, or restoring the log that came with one.
@@ -198,6 +209,7 @@ func OpenHost(opts HostOptions) (*Host, error) {
 		creating: map[keys.PartitionID]bool{},
 		where:    map[keys.ReplicaID]*dataDir{},
 		jobs:     make(chan job, maxJobs),
+		sends:    make(chan job, maxJobs),
 		out:      make([]outbox, opts.Workers),
 		cutting:  newScheduler(), ingests: newIngests(),
 	}
@@ -317,11 +329,24 @@ func (h *Host) wakeApply(g *Group) {
 }
 
 func (h *Host) queueJob(j job) bool {
+	queue := h.jobs
+	if j.send != nil && !h.opts.Reserved(j.group.id.Partition) {
+		queue = h.sends
+	}
 	select {
-	case h.jobs <- j:
+	case queue <- j:
+		h.countJob(j, +1)
 		return true
 	default:
 		return false
+	}
+}
+
+func (h *Host) countJob(j job, n int32) {
+	if j.make {
+		h.making.Add(n)
+	} else if j.send != nil {
+		h.sending.Add(n)
 	}
 }
 
@@ -353,16 +378,19 @@ func (h *Host) StepApply(shard int) bool {
 
 // StepJob does one long job if there is one.
 func (h *Host) StepJob(ctx context.Context) bool {
-	select {
-	case j := <-h.jobs:
-		h.do(ctx, j)
-		return true
-	default:
-		return false
+	for _, queue := range []chan job{h.jobs, h.sends} {
+		select {
+		case j := <-queue:
+			h.do(ctx, j)
+			return true
+		default:
+		}
 	}
+	return false
 }
 
 func (h *Host) do(ctx context.Context, j job) {
+	defer h.countJob(j, -1)
 	switch {
 	case j.make:
 		j.group.makeSnapshot()
@@ -392,7 +420,7 @@ func (h *Host) StepMaintain() {
 // Shards is the number of raft workers and of appliers.
 func (h *Host) Shards() int { return len(h.raft) }
 
-// snapshotWorkers bounds how many snapshots a node makes or sends at a time.
+// snapshotWorkers bounds how many snapshots a node makes or installs at a time.
 const snapshotWorkers = 2
 
 // maintainEvery is the pause between two looks at what of the logs is still needed.
@@ -406,7 +434,10 @@ func (h *Host) Run(ctx context.Context) error {
 		g.Go(func() error { return h.apply[i].run(ctx, func() bool { return h.StepApply(i) }) })
 	}
 	for range snapshotWorkers {
-		g.Go(func() error { return h.runJobs(ctx) })
+		g.Go(func() error { return h.runJobs(ctx, h.jobs) })
+	}
+	for range h.opts.SnapshotSends {
+		g.Go(func() error { return h.runJobs(ctx, h.sends) })
 	}
 	g.Go(func() error { return h.cutting.run(ctx, h.stepCuts) })
 	g.Go(func() error { return h.ingests.run(ctx) })
@@ -437,12 +468,12 @@ func (h *Host) abandonCheckpoints() {
 	}
 }
 
-func (h *Host) runJobs(ctx context.Context) error {
+func (h *Host) runJobs(ctx context.Context, queue <-chan job) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case j := <-h.jobs:
+		case j := <-queue:
 			h.do(ctx, j)
 		}
 	}
@@ -496,7 +527,7 @@ func (h *Host) BeginSnapshot(_ keys.NodeID, sh transport.SnapshotHeader) (string
 	if g == nil || g.id.Member != sh.ToMember {
 		return "", fmt.Errorf("receive snapshot: no member %d of partition %s here", sh.ToMember, sh.Group)
 	}
-	return g.beginReceive()
+	return g.beginReceive(uint64(sh.TotalBytes))
 }
 
 // FinishSnapshot implements transport.Handler.

@@ -51,6 +51,8 @@ type Spec struct {
 	Epoch uint64
 	// Gated makes the replica wait for Group.Admit.
 	Gated bool
+	// SizeBytes is how large the replica will be once it has caught up, 0 = unknown. It guides the choice of a disk.
+	SizeBytes uint64
 }
 
 // ErrExists is returned by Create if the node already has a member of that group.
@@ -98,7 +100,7 @@ func (h *Host) Create(spec Spec) error {
 
 // make makes the files of a replica where there is a place for it, and opens it.
 func (h *Host) make(spec Spec) (*Group, error) {
-	d, err := h.place(spec.ID)
+	d, err := h.place(spec.ID, spec.SizeBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -642,6 +644,7 @@ func (g *Group) close() error {
 	g.opened.Load().Interrupt() // who holds the locks may be waiting for room on the disk, which may come of this removal only
 	g.mu.Lock()
 	g.rn = nil
+	g.abortUselessTransfers()
 	g.mu.Unlock()
 	g.applyMu.Lock()
 	defer g.applyMu.Unlock()

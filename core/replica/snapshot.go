@@ -20,23 +20,29 @@ import (
 
 // snapshots of a group, going out and coming in. Guarded by Group.mu unless said otherwise.
 type snapshots struct {
-	out        *outgoing
-	generating bool
-	pin        uint64 // while generating: what of the log is truncated at most
-	feeding    []*feeding
-	receiving  bool
-	incoming   map[uint64]string // index -> directory, offered to raft in this round
+	out             *outgoing
+	generating      bool
+	pin             uint64 // while generating: what of the log is truncated at most
+	feeding         []*feeding
+	retryAt, warnAt int64 // monotonic ns, see transferFailed
+	receiving       bool
+	incoming        map[uint64]string // index -> directory, offered to raft in this round
 }
 
 // feeding is a member on its way from a snapshot to the end of the log.
 type feeding struct {
 	member uint64
 	index  uint64 // what is behind it is still needed: the snapshot's, then what the member has confirmed
-	moved  int64  // monotonic ns: when the snapshot had arrived, or index grew last; 0 while the snapshot is being sent
+	moved  int64  // monotonic ns: when the snapshot had arrived, or the member was last heard; 0 while the snapshot is being sent
 	keep   int64  // bytes of the log at most
+
+	term  uint64                  // in which the snapshot is sent
+	abort context.CancelCauseFunc // of the transfer, nil until it starts
+	acked int64                   // lease.acks of the member when moved was set
 }
 
-// feedingNanos is how long the log is kept for a member that gets no further behind its snapshot. It writes the log that came along meanwhile.
+// feedingNanos is how long the log is kept for a member that is silent after its snapshot. One that
+// answers heartbeats may take any time to install it, and the log that came along.
 const feedingNanos = int64(120e9)
 
 // outgoing is a checkpoint that members are fed from.
@@ -53,11 +59,14 @@ const snapshotLifeNanos = int64(10e9)
 
 // outgoingSnapshot returns what raft should send, or nil and starts making it.
 func (g *Group) outgoingSnapshot() *raftpb.Snapshot {
+	if !g.maySend(0) {
+		return nil
+	}
 	first, err := g.log.FirstIndex()
 	if out := g.snaps.out; err == nil && out != nil && out.index+1 >= first {
 		return &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: new(out.index), Term: new(out.term), ConfState: out.state}}
 	}
-	if !g.snaps.generating {
+	if !g.snaps.generating && g.maySend(g.host.making.Load()) {
 		// What the checkpoint will need of the log: streams only move forwards, and one that starts needs what comes later.
 		g.snaps.generating, g.snaps.pin = true, min(g.streams.Load().held(), g.applied.Load())
 		if !g.host.queueJob(job{group: g, make: true}) {
@@ -125,7 +134,7 @@ func (s *snapshots) send(g *Group, m *raftpb.Message) {
 		g.reportSnapshot(to, false)
 		return
 	}
-	f := &feeding{member: to, index: index}
+	f := &feeding{member: to, index: index, term: m.GetTerm()}
 	if !g.host.queueJob(job{group: g, send: m, node: node, out: s.out, feeding: f}) {
 		g.reportSnapshot(to, false)
 		return
@@ -171,6 +180,9 @@ func (g *Group) neededByFed() uint64 {
 			if at > f.index {
 				f.index, f.moved = at, now
 			}
+			if acked := g.lease.acks[f.member]; acked != f.acked {
+				f.acked, f.moved = acked, now
+			}
 			behind, keep := int64(g.log.BytesAfter(f.index)), int64(g.host.opts.LogKeepBytes)
 			if !member || now-f.moved > feedingNanos || g.host.diskFull.Load() || behind > f.keep || at >= f.index && behind <= keep {
 				return true
@@ -187,6 +199,12 @@ func (g *Group) reportSnapshot(to uint64, ok bool) {
 }
 
 func (g *Group) sendSnapshot(ctx context.Context, j job) {
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	g.mu.Lock()
+	j.feeding.abort = abort
+	g.abortUselessTransfers()
+	g.mu.Unlock()
 	bytes, err := g.transfer(ctx, j)
 	g.mu.Lock()
 	keep := int64(g.log.BytesAfter(j.feeding.index)) + max(bytes, int64(g.host.opts.LogKeepBytes))
@@ -195,10 +213,10 @@ func (g *Group) sendSnapshot(ctx context.Context, j job) {
 	if j.out.refs == 0 && g.snaps.out != j.out {
 		g.host.removeDir(j.out.dir)
 	}
-	g.mu.Unlock()
 	if err != nil {
-		g.logger.Warn("send snapshot", "member", j.send.GetTo(), "node", j.node, "index", j.out.index, "error", err)
+		g.transferFailed(j, err)
 	}
+	g.mu.Unlock()
 	g.reportSnapshot(j.send.GetTo(), err == nil)
 }
 
@@ -229,7 +247,8 @@ func (g *Group) transfer(ctx context.Context, j job) (bytes int64, err error) {
 }
 
 // beginReceive makes room for a snapshot, one at a time.
-func (g *Group) beginReceive() (string, error) {
+func (g *Group) beginReceive(size uint64) (string, error) {
+	room, claimed := g.diskRoom()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
@@ -242,17 +261,22 @@ func (g *Group) beginReceive() (string, error) {
 	case g.snaps.receiving:
 		return "", fmt.Errorf("receive snapshot of %s: another one is being received", g.id)
 	}
+	if err := g.checkRoom(size, room, claimed); err != nil {
+		return "", err
+	}
 	g.snaps.receiving = true
 	dir := g.newDir("db")
 	if err := g.host.fs.MkdirAll(dir, 0o755); err != nil {
 		g.snaps.receiving = false
 		return "", err
 	}
+	g.intake.pending.Store(int64(size))
 	return dir, nil
 }
 
 // endReceive checks what has arrived against the message that announced it and offers it to raft.
 func (g *Group) endReceive(from keys.NodeID, h transport.SnapshotHeader, dir string, err error) {
+	g.intake.pending.Store(0)
 	m := &raftpb.Message{}
 	if err == nil {
 		err = proto.Unmarshal(h.Msg, m)
@@ -387,7 +411,7 @@ func (g *Group) swapEngine(dir string) error {
 // expireSnapshot removes a checkpoint that nobody asked for lately. It runs under Group.mu.
 func (g *Group) expireSnapshot(now int64) {
 	out := g.snaps.out
-	if out == nil || out.refs > 0 || now-out.madeAt < snapshotLifeNanos {
+	if out == nil || out.refs > 0 || now-out.madeAt < max(snapshotLifeNanos, g.host.orphanLife()) {
 		return
 	}
 	g.snaps.dropOut(g)

@@ -87,10 +87,12 @@ type Options struct {
 	// SnapshotBytesPerSecond bounds all snapshots together that this node sends. Default: unbounded.
 	SnapshotBytesPerSecond int64
 	// SnapshotSends and SnapshotReceives bound how many run at once: a further send waits, a further receive is refused with
-	// ReasonBusy. Default 2 each.
+	// ReasonBusy. Default 2 each. The control plane's group has one more slot of its own.
 	SnapshotSends, SnapshotReceives int
-	// MaxSnapshotBytes bounds one incoming snapshot. Default 1 TiB.
+	// MaxSnapshotBytes bounds one incoming snapshot. Default 16 TiB.
 	MaxSnapshotBytes int64
+	// OnSnapshotProgress, when set, is told the size of each received chunk. It must not block.
+	OnSnapshotProgress func(h SnapshotHeader, bytes int)
 
 	// DialTimeout bounds the making of a TCP connection. Default 1 s.
 	DialTimeout time.Duration

@@ -197,7 +197,7 @@ func (t *Transport) newCallClient() *http.Client {
 			DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 				ctx, release := t.bound(ctx)
 				defer release()
-				return t.dial(ctx, addr)
+				return t.dial(ctx, t.opts.Dial, addr)
 			},
 			MaxIdleConnsPerHost: 4,
 			IdleConnTimeout:     idleTimeout / 2, // before the server does it: then no request meets a connection that is closing

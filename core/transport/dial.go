@@ -15,10 +15,12 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
+type dialFunc = func(ctx context.Context, addr string) (net.Conn, error)
+
 // dial makes a connection to an address, with TLS when that is on.
-func (t *Transport) dial(ctx context.Context, addr string) (net.Conn, error) {
+func (t *Transport) dial(ctx context.Context, connect dialFunc, addr string) (net.Conn, error) {
 	dialCtx, cancel := context.WithTimeout(ctx, t.opts.DialTimeout)
-	raw, err := t.opts.Dial(dialCtx, addr)
+	raw, err := connect(dialCtx, addr)
 	cancel()
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w", addr, err)
@@ -45,17 +47,22 @@ func (t *Transport) dialTLS(ctx context.Context, raw net.Conn, addr string) (net
 }
 
 // dialStream makes a connection to a node and takes it through the handshake. What is returned has no deadline.
-func (t *Transport) dialStream(ctx context.Context, node keys.NodeID, stream string) (net.Conn, error) {
+// flags name headers to set in the handshake.
+func (t *Transport) dialStream(ctx context.Context, node keys.NodeID, stream string, flags ...string) (net.Conn, error) {
 	addr, ok := t.opts.Resolver.PeerAddr(node)
 	if !ok {
 		return nil, fmt.Errorf("dial node %d: %w", node, ErrUnknownNode)
 	}
-	conn, err := t.dial(ctx, addr)
+	connect := t.opts.Dial
+	if stream == snapshotStream {
+		connect = t.dialSnapshot
+	}
+	conn, err := t.dial(ctx, connect, addr)
 	if err != nil {
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	err = t.shakeHands(conn, addr, node, stream)
+	err = t.shakeHands(conn, addr, node, stream, flags)
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}
@@ -67,11 +74,14 @@ func (t *Transport) dialStream(ctx context.Context, node keys.NodeID, stream str
 }
 
 // shakeHands is the dialing side of the handshake.
-func (t *Transport) shakeHands(conn net.Conn, addr string, node keys.NodeID, stream string) error {
+func (t *Transport) shakeHands(conn net.Conn, addr string, node keys.NodeID, stream string, flags []string) error {
 	if err := conn.SetDeadline(time.Now().Add(t.opts.HandshakeTimeout)); err != nil {
 		return fmt.Errorf("handshake with node %d at %s: %w", node, addr, err)
 	}
 	req := t.upgradeRequest(addr, node, stream)
+	for _, name := range flags {
+		req.Header.Set(name, "1")
+	}
 	// A node that refuses our certificate says so and closes; then the write may fail first, but the reason is there to be read.
 	writeErr := req.Write(conn)
 	answer, err := readAnswer(conn, req)

@@ -30,6 +30,7 @@ const (
 	headerProtocol    = "Pegasus-Protocol"
 	headerIncarnation = "Pegasus-Incarnation"
 	headerChecksum    = "Pegasus-Checksum"
+	headerControl     = "Pegasus-Control-Plane" // on a snapshot stream of the control plane's group
 	maxRefusalBytes   = 16 << 10
 	maxHeaderBytes    = 16 << 10
 	maxNameBytes      = 1 << 10

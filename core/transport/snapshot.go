@@ -25,10 +25,12 @@ import (
 // result, while the sender may still be sending.
 
 const (
-	snapshotChunkBytes     = 256 << 10
-	snapshotMinChunkBytes  = 4 << 10
-	snapshotMaxChunkBytes  = 1 << 20 // that a receiver takes
-	snapshotMaxFiles       = 1 << 16
+	snapshotChunkBytes    = 256 << 10
+	snapshotMinChunkBytes = 4 << 10
+	snapshotMaxChunkBytes = 1 << 20 // that a receiver takes
+	snapshotMaxFiles      = 1 << 18
+	// snapshotSyncBytes bounds what one sync has to write, so that a huge file does not look like a stall.
+	snapshotSyncBytes      = 64 << 20
 	snapshotMaxNameBytes   = 255
 	snapshotMaxHeaderBytes = 16 << 20
 	snapshotMaxResultBytes = 4 << 10

@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -27,11 +28,15 @@ func (t *Transport) serveSnapshot(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
+	slots := t.receives
+	if r.Header.Get(headerControl) != "" {
+		slots = t.controlReceives
+	}
 	select {
-	case t.receives <- struct{}{}:
-		defer func() { <-t.receives }()
+	case slots <- struct{}{}:
+		defer func() { <-slots }()
 	default:
-		writeRefusal(w, refused(ReasonBusy, "this node is receiving %d snapshots already", cap(t.receives)))
+		writeRefusal(w, refused(ReasonBusy, "this node is receiving %d snapshots already", cap(slots)))
 		return
 	}
 	conn, err := t.upgrade(w, h, snapshotStream)
@@ -87,8 +92,26 @@ func (rc *snapshotReceiver) receive() error {
 		return err
 	}
 	err = rc.receiveInto(dir)
-	rc.t.opts.Handler.FinishSnapshot(rc.from, rc.header, dir, err)
+	rc.keepAlive(func() { rc.t.opts.Handler.FinishSnapshot(rc.from, rc.header, dir, err) })
 	return err
+}
+
+// keepAlive repeats the last progress frame while work runs whose duration grows with the snapshot.
+func (rc *snapshotReceiver) keepAlive(work func()) {
+	var repeating sync.WaitGroup
+	defer repeating.Wait()
+	done := make(chan struct{})
+	defer close(done)
+	repeating.Go(func() {
+		for err := error(nil); err == nil; err = rc.answer(progressFrame(rc.synced)) {
+			select {
+			case <-done:
+				return
+			case <-time.After(rc.t.opts.StallTimeout / 3):
+			}
+		}
+	})
+	work()
 }
 
 func (rc *snapshotReceiver) readHeader() error {
@@ -143,8 +166,8 @@ func (rc *snapshotReceiver) receiveFile(index int, f FileInfo, path string) erro
 }
 
 // fill writes the chunks of a file until its end frame, and compares length and hash.
-func (rc *snapshotReceiver) fill(file io.Writer, index int, f FileInfo) error {
-	sum, offset := sha256.New(), int64(0)
+func (rc *snapshotReceiver) fill(file File, index int, f FileInfo) error {
+	sum, offset, synced := sha256.New(), int64(0), int64(0)
 	for offset < f.Bytes {
 		data, err := rc.readChunk(index, offset, f.Bytes-offset)
 		if err != nil {
@@ -155,6 +178,15 @@ func (rc *snapshotReceiver) fill(file io.Writer, index int, f FileInfo) error {
 		}
 		sum.Write(data)
 		offset += int64(len(data))
+		if progress := rc.t.opts.OnSnapshotProgress; progress != nil {
+			progress(rc.header, len(data))
+		}
+		if offset-synced >= snapshotSyncBytes {
+			if err := file.Sync(); err != nil {
+				return fmt.Errorf("sync at %d: %w", offset, err)
+			}
+			synced = offset
+		}
 	}
 	payload, err := rc.expect(kindSnapshotFile)
 	if err != nil {

@@ -38,13 +38,17 @@ func (t *Transport) sendSnapshot(ctx context.Context, to keys.NodeID, h Snapshot
 	if err := h.check(t.opts.MaxSnapshotBytes); err != nil {
 		return err
 	}
+	slots, flags := t.sends, []string(nil)
+	if h.Group == (keys.PartitionID{}) {
+		slots, flags = t.controlSends, []string{headerControl}
+	}
 	select {
-	case t.sends <- struct{}{}:
-		defer func() { <-t.sends }()
+	case slots <- struct{}{}:
+		defer func() { <-slots }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	conn, err := t.dialStream(ctx, to, snapshotStream)
+	conn, err := t.dialStream(ctx, to, snapshotStream, flags...)
 	if err != nil {
 		return err
 	}

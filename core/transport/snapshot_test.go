@@ -517,3 +517,46 @@ func TestSnapshotCancelled(t *testing.T) {
 		}
 	})
 }
+
+// slowFinish is a handler that needs an hour to verify a snapshot.
+type slowFinish struct{ Handler }
+
+func (h slowFinish) FinishSnapshot(from keys.NodeID, header SnapshotHeader, dir string, err error) {
+	time.Sleep(time.Hour)
+	h.Handler.FinishSnapshot(from, header, dir, err)
+}
+
+// A transfer may take a day, and the control plane's snapshot overtakes it.
+func TestSnapshotThatTakesADay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const bytesPerSecond = 160
+		received := 0
+		nodes := memNodes(t, newMemNet(), 2, func(o *Options) {
+			o.SnapshotBytesPerSecond, o.SnapshotSends, o.SnapshotReceives = bytesPerSecond, 1, 1
+			o.Handler = slowFinish{o.Handler}
+			o.OnSnapshotProgress = func(_ SnapshotHeader, bytes int) { received += bytes }
+		})
+		h, dir := makeSnapshot(t, 24*3600*bytesPerSecond)
+		sent := make(chan error, 1)
+		go func() { sent <- nodes[0].SendSnapshot(t.Context(), 2, h, dir) }()
+		time.Sleep(time.Minute)
+		if err := nodes[0].SendSnapshot(t.Context(), 2, SnapshotHeader{}, dir); err != nil || len(sent) > 0 {
+			t.Errorf("the control plane's snapshot did not go first: error %v", err)
+		}
+		if err := <-sent; err != nil || int64(received) != h.TotalBytes {
+			t.Errorf("%d of %d bytes reported, error %v", received, h.TotalBytes, err)
+		}
+	})
+}
+
+func TestSnapshotRateChangesMidway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := memNodes(t, newMemNet(), 2, func(o *Options) { o.SnapshotBytesPerSecond = 1000 })
+		h, dir := makeSnapshot(t, 1_000_000)
+		time.AfterFunc(10*time.Second, func() { nodes[0].SetSnapshotRate(1_000_000) })
+		began := time.Now()
+		if err := nodes[0].SendSnapshot(t.Context(), 2, h, dir); err != nil || time.Since(began) > time.Minute {
+			t.Errorf("after %v of simulated time: %v", time.Since(began), err)
+		}
+	})
+}

@@ -25,17 +25,19 @@ const maxPeers = 4096
 
 // Transport is a node's end of all node-to-node connections. Its methods may be called from several goroutines at once.
 type Transport struct {
-	opts  Options
-	log   *slog.Logger
-	certs *certs // nil without TLS
-	alarm *alarm
-	mux   *http.ServeMux
-	calls *http.Client
+	opts         Options
+	log          *slog.Logger
+	certs        *certs // nil without TLS
+	alarm        *alarm
+	mux          *http.ServeMux
+	calls        *http.Client
+	dialSnapshot dialFunc
 
 	// sends and receives hold a token for every snapshot that is under way; limiter paces the chunks of all that are sent.
-	sends, receives chan struct{}
-	limiter         *rate.Limiter
-	chunkBytes      int
+	sends, receives               chan struct{}
+	controlSends, controlReceives chan struct{} // for the control plane, which must not wait hours for a table
+	limiter                       *rate.Limiter
+	chunkBytes                    int
 
 	// ended is cancelled when Serve ends: what others have asked for (Call, SendSnapshot) hangs on it beside their own context.
 	ended context.Context
@@ -56,11 +58,16 @@ type Transport struct {
 
 // New returns a transport that accepts and dials nothing until Serve runs; what is sent before that waits in the queues.
 func New(opts Options) *Transport {
+	dialSnapshot := opts.Dial
 	opts = opts.withDefaults()
+	if dialSnapshot == nil { // a hiccup that ends a raft connection must not restart a long transfer
+		dialSnapshot = tcp.Dial(opts.StallTimeout)
+	}
 	t := &Transport{
 		opts: opts, log: opts.Logger, mux: http.NewServeMux(),
 		alarm: newAlarm(opts.Handler.Unreachable, opts.Clock),
 		sends: make(chan struct{}, opts.SnapshotSends), receives: make(chan struct{}, opts.SnapshotReceives),
+		controlSends: make(chan struct{}, 1), controlReceives: make(chan struct{}, 1), dialSnapshot: dialSnapshot,
 		refusals: rate.Sometimes{First: 3, Interval: 10 * time.Second},
 		newPeers: make(chan struct{}, 1),
 		peers:    map[keys.NodeID]*peer{}, inbound: map[keys.NodeID]inbound{},
@@ -83,7 +90,7 @@ func (o Options) withDefaults() Options {
 	orDefault(&o.MaxConns, 1024)
 	orDefault(&o.SnapshotSends, 2)
 	orDefault(&o.SnapshotReceives, 2)
-	orDefault(&o.MaxSnapshotBytes, 1<<40)
+	orDefault(&o.MaxSnapshotBytes, 16<<40)
 	orDefault(&o.DialTimeout, time.Second)
 	orDefault(&o.HandshakeTimeout, 3*time.Second)
 	orDefault(&o.WriteTimeout, 3*time.Second)

@@ -135,6 +135,8 @@ type Partition struct {
 	// Operator is the change of members that is under way, Waiting what it, or a needed one, waits for; "" for neither.
 	Operator string `json:"operator,omitempty"`
 	Waiting  string `json:"waiting,omitempty"`
+	// NoSpace: the partition needs a replica that is too large for every node.
+	NoSpace bool `json:"no_space,omitempty"`
 }
 
 // Node is a node.

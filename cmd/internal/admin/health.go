@@ -41,6 +41,9 @@ func (p Partition) Problems() []string {
 	}
 	if voters < p.Wanted {
 		problems = append(problems, fmt.Sprintf("%d of %d replicas", voters, p.Wanted))
+		if p.NoSpace {
+			problems = append(problems, p.Waiting)
+		}
 	}
 	return problems
 }

@@ -45,7 +45,7 @@ func (s *Server) openData() (err error) {
 	n, err := node.New(node.Options{
 		Cluster: s.cfg.Cluster.Name, ClusterID: uint8(s.cfg.Cluster.ID), Node: keys.NodeID(s.cfg.Node.ID),
 		ClientAddr: client, PeerAddr: s.cfg.PeerAddr(),
-		Labels: s.cfg.Labels(), Version: s.build.Version, Commit: s.build.Commit, DataDirs: s.dataDirs(),
+		Labels: s.cfg.Labels(), Version: s.build.Version, Commit: s.build.Commit, DataDirs: s.dataDirs(), DiskUsage: s.diskUsage,
 		Host: node.ReplicaHost{Host: s.host}, Caller: s.transport, Metas: metas, Identity: s.identity, Book: s.book, LogSequence: s.logs.Sequence,
 		StartSequence: s.startSequence,
 		Handler: node.HandlerOptions{

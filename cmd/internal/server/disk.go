@@ -13,6 +13,8 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/metrics"
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/logstore"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/replica"
 )
 
@@ -32,6 +34,16 @@ func (s *Server) dataDirs() []string {
 	dirs := slices.Clone(s.host.Dirs())
 	dirs[0] = s.cfg.Node.DataDir
 	return dirs
+}
+
+// diskUsage reports on one of dataDirs.
+func (s *Server) diskUsage(dir string) (metaapi.Disk, error) {
+	disk, err := node.DiskUsage(dir)
+	if dir == s.cfg.Node.DataDir {
+		dir = s.path("replicas")
+	}
+	disk.NoReplicas = !s.host.TakesReplicas(dir)
+	return disk, err
 }
 
 // engineOf is for work that takes long, or waits for room on the disk, which may come of the removal of this replica only: the engine may be closed

@@ -241,6 +241,7 @@ func (s *Server) openGroups() (err error) {
 		Self: keys.NodeID(s.cfg.Node.ID), ClusterName: s.cfg.Cluster.Name, Incarnation: s.identity.Incarnation(), Handler: handler, Resolver: resolver{s},
 		TLS: s.certificates(), QueueBytes: int(s.cfg.Limits.PeerQueueBytes), SnapshotBytesPerSecond: int64(s.cfg.Snapshot.BytesPerSecond),
 		SnapshotSends: s.cfg.Snapshot.Parallel, SnapshotReceives: s.cfg.Snapshot.Parallel, Logger: s.log,
+		OnSnapshotProgress: func(h transport.SnapshotHeader, bytes int) { s.host.SnapshotProgress(h, bytes) },
 	})
 	s.host, err = replica.OpenHost(replica.HostOptions{
 		Dir: s.path("replicas"), Dirs: s.replicaDirs(), Node: keys.NodeID(s.cfg.Node.ID), Shared: s.shared, Log: s.logs, Transport: s.transport, Logger: s.log,
@@ -248,7 +249,7 @@ func (s *Server) openGroups() (err error) {
 		LeaseDrift: float64(s.cfg.Raft.LeaseDriftPercent) / 100, LogKeepBytes: uint64(s.cfg.Raft.RetainLogBytes),
 		MaxWriteBytes: int(s.cfg.Limits.WriteRequestBytes), MaxQueuedBytes: int(s.cfg.Limits.PartitionQueueBytes),
 		Reserved: func(p keys.PartitionID) bool { return p == metagroup.Partition }, OnChange: s.changed, Wall: wall,
-		Gated: true,
+		Gated: true, SnapshotSends: s.cfg.Snapshot.Parallel, Room: node.DiskRoom,
 		Collectable: func(p keys.PartitionID, origin uint8) hlc.Timestamp {
 			if s.links == nil {
 				return 0

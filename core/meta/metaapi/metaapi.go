@@ -69,6 +69,9 @@ type ReplicaReport struct {
 	Quarantined string `json:"quarantined,omitempty"`
 	SizeBytes   uint64 `json:"size_bytes,omitempty"`
 	LogBytes    uint64 `json:"log_bytes,omitempty"`
+	// ReceivedBytes grows while a snapshot arrives. RefusedBytes is the size of one that does not fit on the disk.
+	ReceivedBytes uint64 `json:"received_bytes,omitempty"`
+	RefusedBytes  uint64 `json:"refused_bytes,omitempty"`
 }
 
 // ID of the replica.
@@ -81,6 +84,7 @@ type Disk struct {
 	Dir            string `json:"dir"`
 	CapacityBytes  uint64 `json:"capacity_bytes"`
 	AvailableBytes uint64 `json:"available_bytes"`
+	NoReplicas     bool   `json:"no_replicas,omitempty"` // new replicas of tables go to other directories
 }
 
 // Heartbeat is sent by every node with a data role to the meta leader: every second, and at once after a change of leadership,
@@ -187,6 +191,7 @@ type CreateReplica struct {
 	Member    uint64           `json:"member"`
 	Initial   []Member         `json:"initial,omitempty"`
 	Table     Table            `json:"table"`
+	SizeBytes uint64           `json:"size_bytes,omitempty"` // of the other replicas
 }
 
 // RemoveReplica orders a node to delete a replica and its data.

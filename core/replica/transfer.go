@@ -1,0 +1,113 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"go.etcd.io/raft/v3"
+
+	"github.com/pegasuskv/pegasus/core/transport"
+)
+
+// A snapshot transfer can take hours. This file decides when one may start and when it is given up.
+
+const (
+	// refusalPause is how long a leader waits after a receiver has refused its snapshot.
+	refusalPause = int64(time.Second)
+	// refusalMemory is how long a receiver reports that a snapshot did not fit.
+	refusalMemory = int64(30 * time.Second)
+	// failureLogEvery bounds how often a group warns of failed transfers.
+	failureLogEvery = int64(time.Minute)
+)
+
+// maySend says whether a transfer could start now, with so many others about to. One that had to
+// queue would pin its checkpoint and the log all the while. It runs under Group.mu.
+func (g *Group) maySend(ahead int32) bool {
+	h := g.host
+	free := h.opts.Reserved(g.id.Partition) || int(h.sending.Load()+ahead) < h.opts.SnapshotSends
+	return free && h.opts.Mono() >= g.snaps.retryAt
+}
+
+// transferFailed logs a failure and delays the next attempt. It runs under Group.mu.
+func (g *Group) transferFailed(j job, err error) {
+	now := g.host.opts.Mono()
+	if errors.As(err, new(*transport.RefusedError)) || errors.As(err, new(*transport.RemoteError)) {
+		g.snaps.retryAt = now + refusalPause
+	}
+	log := g.logger.Debug
+	if now >= g.snaps.warnAt {
+		log, g.snaps.warnAt = g.logger.Warn, now+failureLogEvery
+	}
+	log("send snapshot", "member", j.send.GetTo(), "node", j.node, "index", j.out.index, "error", err)
+}
+
+// abortUselessTransfers ends transfers that the receiver would discard, and that meanwhile block the
+// one it needs, and those whose pinned log has filled the disk. It runs under Group.mu.
+func (g *Group) abortUselessTransfers() {
+	for _, f := range g.snaps.feeding {
+		_, member := g.conf.find(f.member)
+		switch s := g.soft.Load(); {
+		case f.abort == nil || f.moved != 0:
+		case g.closed.Load():
+			f.abort(ErrClosed)
+		case s.role != raft.StateLeader || s.term != f.term:
+			f.abort(errors.New("the sender lost its leadership"))
+		case !member:
+			f.abort(errors.New("the receiver was removed from the group"))
+		case g.host.diskFull.Load() && g.log.BytesAfter(f.index) > g.host.opts.LogKeepBytes:
+			f.abort(fmt.Errorf("%w: the log written during the transfer cannot be kept; raise snapshot.bytes_per_second", ErrDiskFull))
+		}
+	}
+}
+
+// intake accounts for the snapshots that a replica receives.
+type intake struct {
+	received atomic.Uint64 // bytes, over all transfers
+	pending  atomic.Int64  // bytes that the current transfer has yet to write
+
+	refused      uint64 // size of the last snapshot that did not fit; guarded by Group.mu
+	refusedUntil int64  // monotonic ns; guarded by Group.mu
+}
+
+// SnapshotProgress is for transport.Options.OnSnapshotProgress.
+func (h *Host) SnapshotProgress(sh transport.SnapshotHeader, bytes int) {
+	if g := h.Group(sh.Group); g != nil && g.id.Member == sh.ToMember {
+		g.intake.received.Add(uint64(bytes))
+		g.intake.pending.Add(-int64(bytes))
+	}
+}
+
+// diskRoom returns the room on the replica's disk, and how much of it other transfers will take.
+func (g *Group) diskRoom() (room, claimed uint64) {
+	dir := filepath.Dir(g.dir)
+	for _, other := range g.host.all() {
+		if filepath.Dir(other.dir) == dir {
+			claimed += uint64(max(0, other.intake.pending.Load()))
+		}
+	}
+	return g.host.opts.Room(dir), claimed
+}
+
+// checkRoom refuses a snapshot that would fill the disk, before a byte is copied. It runs under Group.mu.
+func (g *Group) checkRoom(size, room, claimed uint64) error {
+	g.intake.refused = 0
+	if g.host.opts.Reserved(g.id.Partition) || size+claimed <= room {
+		return nil
+	}
+	if size > room && room > 0 { // a disk that is full already says nothing about this replica
+		g.intake.refused, g.intake.refusedUntil = size, g.host.opts.Mono()+refusalMemory
+	}
+	return fmt.Errorf("receive snapshot of %s: %w: it has %d bytes, %s has room for %d: free space or add a node",
+		g.id, ErrDiskFull, size, filepath.Dir(g.dir), room-min(room, claimed))
+}
+
+// refusedBytes is Status.RefusedBytes. It runs under Group.mu.
+func (g *Group) refusedBytes() uint64 {
+	if g.intake.refused == 0 || g.host.opts.Mono() >= g.intake.refusedUntil {
+		return 0
+	}
+	return g.intake.refused
+}
