@@ -90,7 +90,7 @@ func (m *Member) tend() {
 		return
 	}
 	if err := m.evict(g, st); err != nil {
-		m.log.Info("a member of the control plane cannot be removed yet", "error", err)
+		m.log.Debug("a member of the control plane cannot be removed yet", "error", err)
 	}
 	for _, o := range st.Members {
 		if !o.Learner {

@@ -14,6 +14,7 @@
 //	     so a topology that nothing else changes comes to rest.
 //	     Leaders are moved only where two nodes differ by more than Rules.LeaderSlack: an even cluster moves nothing.
 //	(O6) Nothing is balanced while a node is silent or a partition waits for repair.
+//	(O7) A replica is planned only for a node that has the disk space for it and for those already on their way.
 //
 // The caller owes: members as the newest applied configuration has them, member numbers that are never given out twice
 // (Partition.NextMember), and steps that are handed to the leader guarded by the index of the configuration they were judged by.

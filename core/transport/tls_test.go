@@ -179,3 +179,11 @@ func TestTLSFilesMustBeGoodAtStart(t *testing.T) {
 func peerSerial(conn net.Conn) int64 {
 	return conn.(*tls.Conn).ConnectionState().PeerCertificates[0].SerialNumber.Int64()
 }
+
+func TestReloadTLSNamesAnUnusableFile(t *testing.T) {
+	opts, _ := options(t, 1, newAddressBook())
+	opts.TLS = &TLSOptions{CertFile: t.TempDir() + "/node.crt"}
+	if err := New(opts).ReloadTLS(); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("got %v", err)
+	}
+}

@@ -44,7 +44,7 @@ func (f *file) parse(raw []byte) error {
 	raw = bytes.ReplaceAll(raw, []byte("\r\n"), []byte("\n"))
 	doc, err := parser.ParseBytes(raw, 0)
 	if err != nil {
-		return fmt.Errorf("%s: %w", f.path, err)
+		return fmt.Errorf("%s%s: %w", f.path, invisibleCause(raw), err)
 	}
 	if len(doc.Docs) > 1 {
 		return fmt.Errorf("%s: holds %d YAML documents, want one", f.path, len(doc.Docs))
@@ -53,6 +53,19 @@ func (f *file) parse(raw []byte) error {
 		return nil // nothing but comments
 	}
 	return f.section(doc.Docs[0].Body, "", f.values)
+}
+
+// invisibleCause names the first character that looks like a space but is none to YAML.
+func invisibleCause(raw []byte) string {
+	for i, line := range strings.Split(string(raw), "\n") {
+		switch line, _, _ = strings.Cut(line, "#"); {
+		case strings.Contains(line, "\u00A0"):
+			return fmt.Sprintf(" (line %d has a no-break space: use a plain one)", i+1)
+		case strings.HasPrefix(strings.TrimLeft(line, " "), "\t"):
+			return fmt.Sprintf(" (line %d is indented with a tab: use spaces)", i+1)
+		}
+	}
+	return ""
 }
 
 // section fills into with the keys below a mapping. Sections that hold nothing but comments are left out.

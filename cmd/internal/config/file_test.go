@@ -36,3 +36,14 @@ func TestFileSavedOnWindows(t *testing.T) {
 		t.Errorf("UTF-16: %v", err)
 	}
 }
+
+func TestInvisibleCharactersAreNamed(t *testing.T) {
+	for content, want := range map[string]string{
+		"cluster:\n\tname: a\n":               "line 2 is indented with a tab",
+		"cluster:\n  id: 1\n  name:\u00A0a\n": "line 3 has a no-break space",
+	} {
+		if _, _, err := load(t, content); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
