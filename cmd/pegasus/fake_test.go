@@ -252,6 +252,10 @@ func (f *fake) RemoveLink(_ context.Context, name string) error {
 	return f.note("remove link %s", name)
 }
 
+func (f *fake) ResolveLink(context.Context, string, string, string, string) error {
+	return errors.ErrUnsupported
+}
+
 func (f *fake) SeedLink(_ context.Context, name, _, why string) error {
 	return f.note("seed link %s: %s", name, why)
 }

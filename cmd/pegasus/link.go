@@ -21,7 +21,8 @@ import (
 func newLinkCmd(a *app) *cobra.Command {
 	cmd := family("link", "Duplicate tables to other clusters: describe it in a file, apply that, watch it",
 		newLinkLintCmd(a), newLinkDiffCmd(a), newLinkPlanCmd(a), newLinkApplyCmd(a), newLinkStatusCmd(a), newLinkWhyCmd(a), newLinkTraceCmd(a),
-		newLinkPauseCmd(a), newLinkResumeCmd(a), newLinkSeedCmd(a), newLinkVerifyCmd(a), newLinkSwitchCmd(a), newLinkFailoverCmd(a), newLinkFailbackCmd(a), newLinkRmCmd(a), newLinkUnlinkCmd(a), newLinkForgetCmd(a))
+		newLinkPauseCmd(a), newLinkResumeCmd(a), newLinkSeedCmd(a), newLinkVerifyCmd(a), newLinkSwitchCmd(a), newLinkFailoverCmd(a), newLinkFailbackCmd(a), newLinkRmCmd(a), newLinkUnlinkCmd(a), newLinkForgetCmd(a),
+		newLinkResolveCmd(a), newLinkUndeleteCmd(a))
 	cmd.Long = `One file describes which tables go from which cluster to which, and through which Kafka. It is applied, unchanged, at each cluster
 that it names, and each takes its part: apply does so at the cluster of --meta, apply --all at all of them.`
 	cmd.Example = `  pegasus link lint -f links.yaml           # is the file well-formed?
@@ -402,14 +403,18 @@ func newLinkSeedCmd(a *app) *cobra.Command {
 		Short: "Have a target get everything that its source has once more",
 		Long: `Have a target get everything that its source has once more. Partitions without a gap do not need it: a link seeds by itself where it
 begins, and where records are missing. It is for a link that stands in front of a record that cannot be read, and for a target that
-is not trusted. Both tables are compared, and only what differs is moved. The link goes on behind the rows that it got.`,
+is not trusted. Both tables are compared, and only what differs is moved. The link goes on behind the rows that it got.
+
+This can DELETE rows at the target: those that the source has seen and no longer has. The nodes save them
+first; pegasus link undelete restores them.`,
 		Example: `  pegasus link seed users-to-rome --why "somebody else wrote to the topic"`,
 		Args:    cobra.ExactArgs(1),
 	}
 	dryRun := dryRunFlag(cmd)
 	cmd.Flags().StringVar(&why, "why", "", "the reason, shown in the log")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.linkVerb(cmd, args[0], *dryRun, "seed what link "+args[0]+" brings once more", func(ctx context.Context, c cluster) error {
+		what := "resync link " + args[0] + ", which can delete rows here that its source has deleted (" + savedHint("TABLE") + ")"
+		return a.linkVerb(cmd, args[0], *dryRun, what, func(ctx context.Context, c cluster) error {
 			return c.SeedLink(ctx, args[0], operator(), why)
 		})
 	}
@@ -433,7 +438,7 @@ pegasus link unlink ends that.`,
 	dryRun, yes = dryRunFlag(cmd), yesFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.linkVerb(cmd, args[0], *dryRun, "remove link "+args[0]+" here", func(ctx context.Context, c cluster) error {
-			if err := a.confirm(ctx, *yes, "remove link "+args[0]+" here; added again it begins with a seed", args[0]); err != nil {
+			if err := a.confirm(ctx, *yes, "remove link "+args[0]+" here; added again it begins with a resync, which can delete rows at its target", args[0]); err != nil {
 				return err
 			}
 			return c.RemoveLink(ctx, args[0])

@@ -65,7 +65,7 @@ func reportsBehind(k *admin.Link, before time.Time) []admin.LinkReport {
 // backlogMark is a number that changes when something is applied in a partition that is behind a moment.
 func backlogMark(k *admin.Link, before time.Time) (mark uint64) {
 	for _, r := range reportsBehind(k, before) {
-		mark += r.Index + r.Bytes
+		mark += r.Index + r.ReadIndex + r.Bytes
 	}
 	return mark
 }
@@ -76,18 +76,32 @@ func hasBacklog(k *admin.Link, before time.Time, arriving bool) bool {
 	if k.GivenUp != "" || k.Paused != "" {
 		return false
 	}
+	if k.In != nil && len(k.In.Reports) == 0 || slices.ContainsFunc(reportsBehind(k, before), unread) {
+		return true
+	}
 	if p := k.Point; p != nil { // a step that is under way is ended in any case
 		return (arriving || p.More || !p.To.IsZero()) && later(p.At, p.To).Before(before)
 	}
 	return slices.ContainsFunc(reportsBehind(k, before), func(r admin.LinkReport) bool {
 		switch applier.State(r.State) {
-		case applier.Starting, applier.TargetUnreachable, applier.TargetBusy: // the trouble is here, and says nothing about Kafka
+		case applier.TargetBusy: // the trouble is here, and says nothing about Kafka
 			return true
 		case applier.Running:
 			return arriving || r.QueuedBytes > 0
 		}
 		return r.QueuedBytes > 0 // what was read is stored, also when Kafka is lost
 	})
+}
+
+// unread reports whether a partition has yet to find out what Kafka holds, as after a restart.
+func unread(r admin.LinkReport) bool {
+	switch applier.State(r.State) {
+	case admin.LinkUnreported, applier.Starting, applier.TargetUnreachable:
+		return true
+	case applier.Running, applier.Silent:
+		return r.Unread
+	}
+	return false
 }
 
 // toCome says what the target could still get of what a lost source wrote before a moment, and how; "" = nothing is known of.

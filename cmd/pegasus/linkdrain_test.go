@@ -79,3 +79,25 @@ func TestDrainWaitsWhileItGetsOn(t *testing.T) {
 		})
 	}
 }
+
+// A target that has just restarted shows no further point, because it has not read Kafka yet.
+func TestRestartedTargetHasBacklog(t *testing.T) {
+	for name, c := range map[string]struct {
+		reports []admin.LinkReport
+		want    bool
+	}{
+		"no node reports":   {nil, true},
+		"unreported":        {[]admin.LinkReport{{State: admin.LinkUnreported}}, true},
+		"starting":          {[]admin.LinkReport{{State: "starting"}}, true},
+		"before the end":    {[]admin.LinkReport{{State: "running", Unread: true}}, true},
+		"at the end":        {[]admin.LinkReport{{State: "running"}}, false},
+		"Kafka is lost too": {[]admin.LinkReport{{State: "source-unreachable", Unread: true}}, false},
+	} {
+		for _, point := range []*admin.Point{nil, {At: time.UnixMicro(5)}} {
+			k := &admin.Link{In: &admin.LinkSide{Reports: c.reports}, Point: point}
+			if got := hasBacklog(k, time.UnixMicro(10), false); got != c.want {
+				t.Errorf("%s, point %v: %t", name, point, got)
+			}
+		}
+	}
+}

@@ -439,8 +439,9 @@ can be asked at either cluster, and done again when it was interrupted.`,
 				return preconditionf("link %s goes one way. Turn it round in its file (from: %s, to: %s, direction: standby, on_existing: merge), apply that with --all, and do this again",
 					args[0], serving.name, back.name)
 			}
-			return a.change(*dryRun, "bring cluster "+back.name+" up to date with "+serving.name, func() error {
-				question := fmt.Sprintf("replace what differs in table %s of cluster %s by what %s has", back.link.Table, back.name, serving.name)
+			question := fmt.Sprintf("bring cluster %s up to date with %s: DELETE or roll back the rows of table %s that %s never received (%s)",
+				back.name, serving.name, back.link.Table, serving.name, savedHint(back.link.Table))
+			return a.change(*dryRun, question, func() error {
 				if err := a.confirm(ctx, *yes, question, args[0]); err != nil {
 					return err
 				}

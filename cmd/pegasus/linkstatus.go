@@ -321,6 +321,7 @@ func (a *app) printStatus(ctx context.Context, c cluster, name string) (healthy 
 		if err != nil {
 			return false, err
 		}
+		defer a.printChoices(statusList{k})
 		return statusList{k}.healthy(), a.out.Print(linkDetail{k})
 	}
 	list, err := c.Links(ctx)
@@ -328,6 +329,7 @@ func (a *app) printStatus(ctx context.Context, c cluster, name string) (healthy 
 		return false, err
 	}
 	l := append(statusList{}, list...)
+	defer a.printChoices(l)
 	return l.healthy(), a.out.Print(l)
 }
 

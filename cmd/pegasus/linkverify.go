@@ -46,7 +46,7 @@ than 10 s. Both sides read all their rows once. With verify_every in the file of
 	f := verifyFlags{
 		file:     linkFile(cmd),
 		access:   accessFlags(cmd, "the target's nodes, where there is no -f"),
-		repair:   cmd.Flags().Bool("repair", false, "make the target's rows that differ what the source's are"),
+		repair:   cmd.Flags().Bool("repair", false, "make the target's rows that differ what the source's are; this can DELETE rows (see link undelete)"),
 		patience: cmd.Flags().Duration("patience", time.Minute, "how long what is on its way is waited for"),
 		parallel: cmd.Flags().Int("parallel", 4, "pairs of partitions that are compared at the same time"),
 		named:    cmd.Flags().Int("named", 100, "differences that are named"),
@@ -81,7 +81,7 @@ func (a *app) verify(cmd *cobra.Command, name string, f *verifyFlags) error {
 		if err != nil {
 			return classify(fmt.Errorf("verify link %s: %w", list[i].name, err))
 		}
-		view = append(view, verified{Link: list[i].name, Way: list[i].way, Report: *r, Behind: behind(began, r)})
+		view = append(view, verified{Link: list[i].name, Way: list[i].way, Report: *r, Behind: behind(began, r), table: list[i].link.Table})
 	}
 	if err := a.out.Print(view); err != nil {
 		return err
@@ -162,6 +162,8 @@ type verified struct {
 	Report verify.Report `json:"report"`
 	// Behind is how old what was compared was when the comparison began, if that is more than behindLimit: the rest could not be decided.
 	Behind time.Duration `json:"behind_ns,omitempty"`
+
+	table string // at the target
 }
 
 // behindLimit is how far a link may be behind for the comparison to count, as seen by the clock of this machine.
@@ -208,6 +210,12 @@ func (v verifyView) Table() render.Table {
 		}
 		add(v[i].Link, strings.TrimSpace(v[i].Way+" "+verdict))
 		add("", fmt.Sprintf("%d rows in %s%s; %d looked at twice", r.Rows, r.Elapsed.Round(time.Millisecond), asOf, r.Suspects))
+		if r.Removable > 0 {
+			add("", fmt.Sprintf("--repair DELETES %d of these rows at the target (%s)", r.Removable, savedHint(v[i].table)))
+		}
+		if r.Protected > 0 {
+			add("", fmt.Sprintf("--repair keeps %d rows, of which the target may hold the last copy: see pegasus link resolve --help", r.Protected))
+		}
 		for _, d := range r.Differences {
 			fixed := ""
 			if d.Repaired {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/links"
 )
 
@@ -55,8 +56,8 @@ func (v whyView) Table() render.Table {
 			head = "held up at: " + d.Stage
 		}
 		add := func(name, text string) {
-			if text != "" {
-				t.Rows = append(t.Rows, []string{name, text})
+			for line := range strings.Lines(text) {
+				t.Rows, name = append(t.Rows, []string{name, strings.TrimSuffix(line, "\n")}), ""
 			}
 		}
 		add(d.From+" to "+d.To, fmt.Sprintf("%s, lag %.1f s", head, float64(d.LagMS)/1000))
@@ -74,30 +75,6 @@ func (v whyView) Table() render.Table {
 	return t
 }
 
-// cures say at which stage a state holds a link up, and what to do.
-var cures = map[string][2]string{
-	"failing":            {stageBroker, "reach the brokers from the source's nodes, or mend the topic, as the reason says"},
-	"waiting":            {stageLog, "the leader of the partition has just changed: nothing, it passes"},
-	"catching-up":        {stageLog, "nothing, as long as it gets on: the link has been held up for longer than the source keeps its log. Else reach the log archive: pegasus archive status"},
-	"source-unreachable": {stageBroker, "reach the brokers from the target's nodes: addresses, TLS, login, firewalls"},
-	"no-topic":           {stageBroker, "apply the link at the source, which makes the topic: pegasus link status there"},
-	"unseeded":           {stageSeed, "a seed is to come: reach the source's nodes and their token; on_existing, if the table has rows"},
-	"seeding":            {stageSeed, "nothing, rows are on their way. export.bytes_per_second of the source's nodes bounds it"},
-	"loading":            {stageLoad, "nothing, it passes: pegasus bulkload watch at the target. load.bytes_per_second of its nodes bounds it"},
-	"gap":                {stageSeed, "nothing, a seed begins by itself. Raise retain_bytes, retain_time or the topic's retention if it comes again"},
-	"regression":         {stageSeed, "nothing, a seed begins by itself"},
-	"recreated":          {stageSeed, "nothing for a topic; for a table that was made anew: pegasus link apply"},
-	"unreadable":         {stageFetch, "upgrade the target if the source is newer; else somebody else writes to the topic"},
-	"wrong-shape":        {stageFetch, "pegasus link apply -f FILE"},
-	"misconfigured":      {stageFetch, "pegasus link apply -f FILE"},
-	"target-busy":        {stageApply, "the target's nodes do not keep up: look at their disks and CPU, and at limits.link_bytes_per_second"},
-	"target-unreachable": {stageApply, "pegasus cluster health at the target: a partition has no leader"},
-	"not-linked":         {stageApply, "nothing, the table's partitions hear of the link within seconds"},
-	"clock-skew":         {stageApply, "set the clocks: the source's is ahead of the target's"},
-	"silent":             {stageLog, "look at the source's cluster: is it up, and is the link there neither paused nor removed?"},
-	admin.LinkUnreported: {stageLog, "pegasus cluster health: a partition has no leader, or its node has just started"},
-}
-
 // enoughLagMS is the lag up to which a link keeps up: an idle one has about a second, and reports are a second old.
 const enoughLagMS = 3000
 
@@ -109,13 +86,13 @@ func diagnose(out, in *admin.LinkSide) (d linkDiagnosis) {
 			continue
 		}
 		if s.State == admin.LinkPaused {
-			d.Stage, d.What, d.Fix = stageLog, "it is paused: "+s.Paused, "pegasus link resume LINK, at the cluster where it is paused"
+			d.Stage, d.What, d.Fix = stageLog, "it is paused: "+s.Paused, "pegasus link resume {link} --meta {source}"
 			if s == in {
-				d.Stage = stageApply
+				d.Stage, d.Fix = stageApply, "pegasus link resume {link} --meta {target}"
 			}
 		} else {
-			cure := cures[s.State]
-			d.Stage, d.What, d.Fix = cmp.Or(cure[0], stageApply), fmt.Sprintf("partition %d is %s: %s", s.Worst.Partition, s.State, s.Worst.Why), cure[1]
+			cure := cureOf(s.Worst)
+			d.Stage, d.What, d.Fix = cmp.Or(cure.stage, stageApply), fmt.Sprintf("partition %d is %s: %s", s.Worst.Partition, s.State, s.Worst.Why), cure.fix
 		}
 		d.LagMS = s.LagMS
 		return d
@@ -223,12 +200,20 @@ func (a *app) why(ctx context.Context, c cluster, name string) (_ whyView, err e
 	defer func() { err = errors.Join(err, control.Close()) }()
 	there, asked := control.Link(ctx, name)
 	var v whyView
-	add := func(from, to string, source, target admin.Link) {
+	add := func(from, to string, source, target admin.Link, sourceMetas, targetMetas []string) {
 		d := diagnose(source.Out, target.In)
+		d.Fix = strings.NewReplacer(
+			"{link}", name, "{source}", strings.Join(sourceMetas, ","), "{target}", strings.Join(targetMetas, ","),
+		).Replace(d.Fix)
+		if target.In != nil && target.In.State == metaapi.LinkDiverged {
+			d = diagnose(nil, target.In)
+			d.Fix = divergedChoices(target, targetMetas)
+		}
 		if refused(source) {
 			d.Stage, d.What, d.Fix = stageWrite, roleText(source), unfence(to)
 		}
-		if p := target.Point; p != nil && d.LagMS < behindMS(target) {
+		onlyLags := d.Stage == "" || d.Behind != nil && !refused(source)
+		if p := target.Point; p != nil && onlyLags && d.LagMS < behindMS(target) {
 			d.Stage, d.What, d.Fix = "", "every stage keeps up; "+pointText(target), ""
 		} else if p != nil && p.Waits != "" {
 			d.What += "; the next consistent point waits: " + p.Waits
@@ -240,10 +225,10 @@ func (a *app) why(ctx context.Context, c cluster, name string) (_ whyView, err e
 		v = append(v, d)
 	}
 	if here.Stream != nil {
-		add(info.Name, far.Name, here, there)
+		add(info.Name, far.Name, here, there, a.client.Meta, far.Meta)
 	}
 	if here.Inbound != nil {
-		add(far.Name, info.Name, there, here)
+		add(far.Name, info.Name, there, here, far.Meta, a.client.Meta)
 	}
 	return v, nil
 }

@@ -155,6 +155,16 @@ func (m *moment) set(spec *restore.Spec, backup string) error {
 	if backup != "" {
 		return usagef("say %s or --backup: the newest backup before that time is taken", flag)
 	}
+	t, err := parseTime(flag, at)
+	if err != nil {
+		return err
+	}
+	spec.AtMicros = uint64(t.UnixMicro())
+	return nil
+}
+
+// parseTime reads the value of a flag that takes a time, or how long ago that was.
+func parseTime(flag, at string) (time.Time, error) {
 	t, err := time.Parse(time.RFC3339Nano, at)
 	if err != nil { // as stamp prints it
 		t, err = time.ParseInLocation(time.DateTime, at, time.Local)
@@ -163,10 +173,9 @@ func (m *moment) set(spec *restore.Spec, backup string) error {
 		t, err = time.Now().Add(-ago), nil
 	}
 	if err != nil || t.UnixMicro() <= 0 {
-		return usagef("%s %s: want a time such as 2026-12-01T10:14:59Z or \"2026-12-01 10:14:59\" (%s), or how long ago, such as 10m", flag, at, time.Now().Format("MST"))
+		return t, usagef("%s %s: want a time such as 2026-12-01T10:14:59Z or \"2026-12-01 10:14:59\" (%s), or how long ago, such as 10m", flag, at, time.Now().Format("MST"))
 	}
-	spec.AtMicros = uint64(t.UnixMicro())
-	return nil
+	return t, nil
 }
 
 // resolveBackup puts the whole ID into the spec. Only a word that is none needs the folder: the nodes may reach it where this machine does not.

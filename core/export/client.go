@@ -18,6 +18,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
 )
@@ -56,7 +57,7 @@ type Client struct {
 // NewClient returns a client. It has nothing to be closed but what Options bring along.
 func NewClient(opts Options) *Client {
 	if opts.HTTP == nil {
-		opts.HTTP = &http.Client{Transport: &http.Transport{DialContext: opts.Dial, MaxIdleConnsPerHost: 8, IdleConnTimeout: 30 * time.Second}}
+		opts.HTTP = &http.Client{Transport: &http.Transport{DialContext: withStallTimeout(opts.Dial), MaxIdleConnsPerHost: 8, IdleConnTimeout: 30 * time.Second}}
 	}
 	if opts.Patience == 0 {
 		opts.Patience = time.Minute
@@ -84,11 +85,16 @@ type RefusedError struct {
 	Addr    string
 	Status  int
 	Message string
+
+	busy bool // the node works on as many requests as it may
 }
 
 func (e *RefusedError) Error() string {
 	return fmt.Sprintf("node %s answers %d: %s", e.Addr, e.Status, e.Message)
 }
+
+// errToken is wrapped if Options.Token fails. Retrying would only hide that.
+var errToken = errors.New("read the token of the link")
 
 // patience spreads attempts over time.
 type patience struct {
@@ -110,9 +116,15 @@ func (p *patience) wait(ctx context.Context, err error) error {
 	if ctx.Err() != nil || errors.As(err, &refused) && refused.Status < 500 || errors.As(err, &certificate) || errors.As(err, &file) {
 		return err
 	}
+	if errors.Is(err, errToken) {
+		return err
+	}
 	now := p.c.opts.Clock()
 	if p.since.IsZero() {
 		p.since, p.pause = now, 50*time.Millisecond
+	}
+	if refused != nil && refused.busy { // other seeds may keep a node busy for hours
+		p.since = now
 	}
 	if now.Sub(p.since) > p.c.opts.Patience {
 		return fmt.Errorf("given up after %s: %w", p.c.opts.Patience, err)
@@ -190,7 +202,7 @@ func (c *Client) send(ctx context.Context, addr, path string, query url.Values, 
 	if c.opts.Token != nil {
 		token, err := c.opts.Token()
 		if err != nil {
-			return nil, fmt.Errorf("read the token of the link: %w", err)
+			return nil, fmt.Errorf("%w: %w", errToken, err)
 		}
 		if token != "" {
 			req.Header.Set("Authorization", "Bearer "+token)
@@ -230,7 +242,7 @@ func (c *Client) failed(p Partition, addr string, resp *http.Response) error {
 		if resp.StatusCode == http.StatusNotFound {
 			f.Error = "no such address: is this the data port of a node that is new enough?"
 		}
-		return &RefusedError{Addr: addr, Status: resp.StatusCode, Message: f.Error}
+		return &RefusedError{Addr: addr, Status: resp.StatusCode, Message: f.Error, busy: resp.Header.Get("Retry-After") != ""}
 	}
 	if f.Leader == addr {
 		f.Leader = ""
@@ -404,6 +416,9 @@ func (r *Rows) check(h *Header) error {
 		r.header = h
 		return nil
 	}
+	if !h.Continues(r.header) {
+		return &RefusedError{Status: http.StatusConflict, Message: fmt.Sprintf("%v: the partition has lost history", ErrChanged)}
+	}
 	for _, s := range r.header.Streams {
 		if now, ok := h.Stream(s.Name); !ok || now.Generation != s.Generation || now.Epoch != s.Epoch || now.Compare(s.Position) < 0 {
 			return &RefusedError{Status: http.StatusConflict, Message: fmt.Sprintf("%v: stream %s", ErrChanged, s.Name)}
@@ -468,4 +483,16 @@ func (r *Rows) Close() {
 		_ = r.body.Close() // nothing is lost by it
 		r.body, r.reader = nil, nil
 	}
+}
+
+// Head returns the current header of a partition, without rows. A *Client will do for r.
+func Head(ctx context.Context, r interface {
+	Rows(context.Context, RowsQuery) (*Rows, error)
+}, p Partition) (*Header, error) {
+	rows, err := r.Rows(ctx, RowsQuery{Partition: p, Filter: Filter{From: keys.OwnPrefix, To: keys.OwnPrefix}, Numbers: true})
+	if err != nil {
+		return nil, err
+	}
+	rows.Close()
+	return rows.Header(), nil
 }

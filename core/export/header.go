@@ -23,6 +23,12 @@ type Header struct {
 	// ReadOnly says why clients may not write as of the snapshot, "" = they may: where it is set, Closed covers all that they wrote, unless Loading.
 	ReadOnly string `json:"read_only,omitempty"`
 
+	// Incarnation tells the table from every other one that has had its name or id, in this cluster or
+	// in an earlier one with the same configuration. It is opaque. "" = the node is too old to say.
+	Incarnation string `json:"incarnation,omitempty"`
+	// Holes are those of the partition's own log.
+	Holes stream.Holes `json:"holes,omitempty"`
+
 	// Restored is when the table was set back to an older state, 0 = it was not: its rows have that moment in their timetags.
 	Restored hlc.Timestamp `json:"restored,omitempty"`
 
@@ -76,8 +82,8 @@ func (h *Header) Stream(name string) (StreamAt, bool) {
 
 // Vector is, for each cluster of which that can be said, the timestamp up to which the snapshot has everything that the cluster's clients
 // wrote to keys of this partition (X3), of another cluster as far as its link takes them: see VectorFor. A cluster whose partitions are not all
-// known is left out, and so is one of which a seed that has not ended is to bring rows: what came of it by other ways meanwhile was left to that
-// seed.
+// known is left out. One whose rows an unfinished seed is to bring stays where it was before that seed:
+// what came of it by other ways meanwhile was left to the seed. For exceptions see Histories.
 func (h *Header) Vector() map[uint8]hlc.Timestamp {
 	v := map[uint8]hlc.Timestamp{}
 	if h.Closed != 0 {
@@ -85,7 +91,7 @@ func (h *Header) Vector() map[uint8]hlc.Timestamp {
 	}
 	newest, held := h.newest(), map[uint8][]Inbound{}
 	for _, in := range h.Inbound {
-		if c := in.Source.Cluster; c != h.Cluster && in.Source.Table == newest[c] {
+		if c := in.Source.Cluster; c != h.Cluster && in.Source.Table == newest[c] && !h.reshaped(&in) {
 			held[c] = append(held[c], in)
 		}
 	}
@@ -103,7 +109,9 @@ func (h *Header) Vector() map[uint8]hlc.Timestamp {
 			clear(v)
 		}
 		for _, o := range s.Vector {
-			delete(v, o.Cluster)
+			if v[o.Cluster] = min(v[o.Cluster], s.HeldOf(o.Cluster)); v[o.Cluster] == 0 {
+				delete(v, o.Cluster)
+			}
 		}
 	}
 	return v
@@ -123,8 +131,16 @@ func (h *Header) VectorFor(prefixes [][]byte) map[uint8]hlc.Timestamp {
 // replaced says whether another table of the same cluster was seeded since: the link is with that one now.
 func (h *Header) replaced(s *stream.Seeding) bool {
 	return slices.ContainsFunc(h.Seeds, func(o stream.Seeding) bool {
-		return o.Done && o.Source.Cluster == s.Source.Cluster && o.Source.Table != s.Source.Table && o.Begun > s.Begun
+		return o.Done && o.Source.Cluster == s.Source.Cluster && o.Begun > s.Begun &&
+			(o.Source.Table != s.Source.Table || o.Partitions != s.Partitions)
 	})
+}
+
+// reshaped reports whether a position is left from a table whose successor has the same id and
+// another partition count.
+func (h *Header) reshaped(in *Inbound) bool {
+	i := slices.IndexFunc(h.Seeds, func(s stream.Seeding) bool { return s.Source == in.Source })
+	return i >= 0 && h.replaced(&h.Seeds[i])
 }
 
 // Receives is the table of a cluster that rows are received from, 0 = none.

@@ -67,6 +67,9 @@ type linkKept struct {
 	LongestRoleMS int64 `json:"longest_role_ms,omitempty"`
 	// Seed is the number of the newest seed that what comes in needs. See metaapi.Inbound.
 	Seed int64 `json:"seed,omitempty"`
+	// Resolution is an operator's decision. It is valid for the seed ResolutionSeed alone.
+	Resolution     metaapi.Resolution `json:"resolution,omitempty"`
+	ResolutionSeed int64              `json:"resolution_seed,omitempty"`
 
 	// Point is what the table is brought to, or was brought to last. PointBefore is the moment of the one before it, 0 = the table was not
 	// consistent. Finished: the source was given up, and the step that was under way has ended; PointBefore is where the table is then.
@@ -255,7 +258,7 @@ func (e *linkEdit) putLink(k link) outcome {
 			return done
 		}
 		if k.Inbound == nil || old.Inbound == nil || old.Remote != k.Remote || old.Inbound.Source != k.Inbound.Source {
-			k.Point, k.PointBefore = nil, 0
+			k.Point, k.PointBefore, k.Resolution = nil, 0, ""
 		}
 		e.note("link", k.Name, "change", what)
 		e.touched[old.TableID] = true
@@ -440,6 +443,7 @@ func (e *linkEdit) derive(t *metaapi.Table) (*metaapi.Table, outcome) {
 		}
 		received[k.Remote] = name
 		in := metaapi.Inbound{Link: name, Cluster: e.remotes[k.Remote].ID, Paused: k.Paused, Config: k.Inbound.Config, Yield: k.Yield, Seed: k.Seed}
+		in.Resolution = k.resolution()
 		switch {
 		case k.finishing():
 			in.Paused = "" // whoever paused it did not mean a table between two points

@@ -2,6 +2,7 @@ package meta
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -335,5 +336,35 @@ func TestLinksAfterRebuild(t *testing.T) {
 	c.ok("PUT", "/api/v1/links", set(rome, outbound("a", "rome", "")))
 	if now := c.table("u").Streams[0].Generation; now != generation {
 		t.Errorf("the same stream: generation %d, was %d", now, generation)
+	}
+}
+
+func TestResolutionCountsForOneSeed(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", set(rome, outbound("a", "rome", ""),
+		`{"name":"b","table":"v","remote":"rome","read_only":"a target","inbound":{"source":"v"}}`))
+	c.refused("POST", "/api/v1/links/b/resolve", `{"resolution":""}`, 400, "keep or discard")
+	c.refused("POST", "/api/v1/links/a/resolve", `{"resolution":"keep"}`, 409, "at its target")
+	before := c.table("v").Inbound[0]
+	c.ok("POST", "/api/v1/links/b/resolve", `{"resolution":"discard"}`)
+	if in := c.table("v").Inbound[0]; in.Resolution != metaapi.ResolveDiscard || in.Seed <= before.Seed {
+		t.Errorf("%+v", in)
+	}
+	c.ok("POST", "/api/v1/links/b/seed", `{}`)
+	if in := c.table("v").Inbound[0]; in.Resolution != "" {
+		t.Errorf("the next seed: %+v", in)
+	}
+}
+
+func TestStreamsAreRenewedOnce(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", set(rome, outbound("a", "rome", "")))
+	c.refused("POST", "/api/v1/links/a/renew", `{"generation":4294967295}`, 400, "ahead")
+	seen := c.table("u").Streams[0].Generation + 100 // in the history that was lost
+	for range 2 {
+		c.ok("POST", "/api/v1/links/a/renew", fmt.Sprintf(`{"generation":%d}`, seen))
+		if got := c.table("u").Streams[0].Generation; got != seen+1 {
+			t.Errorf("generation %d, want %d", got, seen+1)
+		}
 	}
 }

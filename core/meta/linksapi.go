@@ -76,6 +76,12 @@ func (s *Service) linkRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("POST /api/v1/links/{link}/seed", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *because) (any, outcome) { return nil, tx.seedLink(r.PathValue("link"), q) })
 	}))
+	mux.HandleFunc("POST /api/v1/links/{link}/resolve", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+		return act(r, func(tx *tx, q *resolveBody) (any, outcome) { return nil, tx.resolveLink(r.PathValue("link"), q) })
+	}))
+	mux.HandleFunc("POST /api/v1/links/{link}/renew", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+		return act(r, func(tx *tx, q *renewBody) (any, outcome) { return nil, tx.renewStreams(r.PathValue("link"), q) })
+	}))
 	mux.HandleFunc("DELETE /api/v1/tables/{table}/linked", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return func(tx *tx) (any, outcome) { return nil, tx.unlinkTable(r.PathValue("table")) }, nil
 	}))
@@ -238,6 +244,8 @@ func linkRank(state string) int {
 		return 1
 	case linkUnreported:
 		return 2
+	case metaapi.LinkDiverged: // the one state that never passes by itself
+		return 4
 	}
 	return 3
 }

@@ -39,6 +39,8 @@ type ExportOptions struct {
 	Parallel int
 	// MaxTime is how long one answer goes on: a snapshot keeps what was overwritten since from being dropped. 1 min.
 	MaxTime time.Duration
+	// Saver keeps the rows that seeds and repairs remove or replace. None: they are not kept.
+	Saver RowSaver
 	// Await calls start, and returns when done was called, or with an error when there is no more to wait for. Default: it blocks the goroutine until
 	// ctx ends. A simulation lets the others go on.
 	Await func(ctx context.Context, start func(done func())) error
@@ -73,18 +75,27 @@ type exporter struct {
 	// writes is the same for requests that write. They are apart, and short: a seed reads for as long as it writes.
 	writes chan struct{}
 	heads  chan struct{} // and for those that read no rows
+	// lookups is the same for reads of row hashes and of named keys. A seed keeps one open for each target
+	// partition while it holds a slot at its source, so two clusters that seed each other would deadlock
+	// if these took slots too.
+	lookups chan struct{}
 }
 
 func newExporter(n *Node, opts ExportOptions) *exporter {
 	opts.setDefaults()
-	return &exporter{n: n, opts: opts, pace: rate.NewLimiter(rate.Limit(opts.BytesPerSecond), paceBurst), slots: make(chan struct{}, opts.Parallel), writes: make(chan struct{}, writesPerRead*opts.Parallel), heads: make(chan struct{}, headsAtOnce)}
+	return &exporter{
+		n: n, opts: opts, pace: rate.NewLimiter(rate.Limit(opts.BytesPerSecond), paceBurst),
+		slots: make(chan struct{}, opts.Parallel), writes: make(chan struct{}, writesPerRead*opts.Parallel),
+		heads: make(chan struct{}, headsAtOnce), lookups: make(chan struct{}, lookupsAtOnce),
+	}
 }
 
 func (e *exporter) pages() []Page {
 	return []Page{
-		{export.PathRows, "Rows of a partition, for other clusters (POST).", e.guard(e.slots, e.serveRows)},
+		{export.PathRows, "Rows of a partition, for other clusters (POST).", e.guard(e.lookups, e.serveRows)},
 		{export.PathDigests, "Digests over ranges of a partition, for other clusters (POST).", e.guard(e.slots, e.serveDigests)},
 		{export.PathHeads, "Where the partitions of a table stand that this node leads, for other clusters (POST).", e.guard(e.heads, e.serveHeads)},
+		{export.PathSaved, "Rows that seeds and repairs have removed on this node (POST).", e.guard(e.lookups, e.serveSaved)},
 	}
 }
 
@@ -98,6 +109,8 @@ const (
 	writesPerRead = 4
 	// headsAtOnce is how many are served at the same time that ask where partitions stand.
 	headsAtOnce = 16
+	// lookupsAtOnce bounds exporter.lookups. Each holds about one frame.
+	lookupsAtOnce = 1024
 	// maxQueryBytes bounds the body of a request.
 	maxQueryBytes = 32 << 20
 	// exportWriteTimeout is how long a reader may take for one frame.
@@ -117,20 +130,28 @@ func (e *exporter) guard(slots chan struct{}, serve func(w http.ResponseWriter, 
 			refuseExport(w, http.StatusUnauthorized, export.Failure{Error: err.Error()})
 			return
 		}
-		select {
-		case slots <- struct{}{}:
-			defer func() { <-slots }()
-		default:
-			w.Header().Set("Retry-After", "1")
-			refuseExport(w, http.StatusServiceUnavailable, export.Failure{Error: fmt.Sprintf("%d such requests are under way at this node, as many as are allowed", cap(slots))})
+		if !takeSlot(w, slots) {
 			return
 		}
+		defer func() { <-slots }()
 		ctx, cancel := context.WithCancel(r.Context())
 		defer cancel()
 		if err := serve(w, r.WithContext(ctx)); err != nil {
 			e.answerError(w, err)
 		}
 	})
+}
+
+// takeSlot takes a slot, or tells the caller to come back.
+func takeSlot(w http.ResponseWriter, slots chan struct{}) bool {
+	select {
+	case slots <- struct{}{}:
+		return true
+	default:
+		w.Header().Set("Retry-After", "1")
+		refuseExport(w, http.StatusServiceUnavailable, export.Failure{Error: fmt.Sprintf("%d such requests are under way at this node, as many as are allowed", cap(slots))})
+		return false
+	}
 }
 
 var errToken = errors.New("the token is missing or wrong: the link's token must be the one that this cluster's nodes are configured with, or its " +
@@ -272,6 +293,9 @@ func (s *source) describe(n *Node) error {
 		Partition: s.id.Index, Partitions: table.PartitionCount, Linked: table.Linked, ReadOnly: table.ReadOnly, Restored: hlc.Timestamp(table.RestoredMicros),
 		Applied: c.Applied.Index, HLC: c.Applied.HLC, Closed: c.Closed, Loading: c.Loading, Follows: c.Follows, SweptTo: c.SweptTo, Now: keys.ExpiryNow(n.opts.Clock()),
 	}
+	// Table ids repeat in a new cluster, and in a control plane that was rolled back.
+	s.header.Incarnation = fmt.Sprintf("%s/%d/%d", n.opts.Identity.ClusterUUID(), s.id.Table, table.CreateUnix)
+	s.header.Holes = c.Holes
 	for _, st := range c.Streams {
 		// X2: every record up to the index of the snapshot is contained, sent or not.
 		at := st.Progress.Sent
@@ -393,6 +417,12 @@ func (e *exporter) serveRows(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer s.close()
+	if !q.Numbers && len(q.Keys) == 0 {
+		if !takeSlot(w, e.slots) {
+			return nil
+		}
+		defer func() { <-e.slots }()
+	}
 	w.Header().Set("Content-Type", "application/octet-stream")
 	out := &exportAnswer{w: w, control: http.NewResponseController(w)}
 	if err := e.writeRows(r.Context(), out, s, q); err != nil {
@@ -464,8 +494,10 @@ type exportAnswer struct {
 func (a *exportAnswer) Write(p []byte) (int, error) { return a.w.Write(p) }
 
 // patience gives the reader its time for the next frame.
-func (a *exportAnswer) patience() error {
-	err := a.control.SetWriteDeadline(time.Now().Add(exportWriteTimeout))
+func (a *exportAnswer) patience() error { return a.allow(exportWriteTimeout) }
+
+func (a *exportAnswer) allow(d time.Duration) error {
+	err := a.control.SetWriteDeadline(time.Now().Add(d))
 	if errors.Is(err, http.ErrNotSupported) {
 		return nil
 	}

@@ -236,7 +236,7 @@ func TestExportIsGuarded(t *testing.T) {
 		return func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+token) }
 	}
 	q := export.RowsQuery{Partition: exported}
-	for _, path := range []string{export.PathRows, export.PathDigests, export.PathApply, export.PathSeed, export.PathRepair} {
+	for _, path := range []string{export.PathRows, export.PathDigests, export.PathApply, export.PathSeed, export.PathRepair, export.PathSaved} {
 		if rec := ask(web, path, q.Partition); rec.Code != http.StatusUnauthorized {
 			t.Errorf("%s without a token: %d", path, rec.Code)
 		}
@@ -259,6 +259,9 @@ func TestExportIsGuarded(t *testing.T) {
 	w.exports.slots <- struct{}{}
 	if rec := ask(web, export.PathRows, q, shows("secret")); rec.Code != http.StatusServiceUnavailable || rec.Header().Get("Retry-After") == "" {
 		t.Errorf("at the bound: %d %s", rec.Code, rec.Body)
+	}
+	if rec := ask(web, export.PathRows, export.RowsQuery{Partition: exported, Numbers: true}, shows("secret")); rec.Code != http.StatusOK {
+		t.Errorf("seeds into this node wait for seeds out of it: %d %s", rec.Code, rec.Body)
 	}
 	<-w.exports.slots
 	for _, bad := range []string{`{`, `{"table":2,"partition":1,"speed":1}`, `{"table":2,"partition":1,"of":2,"is":5}`, `{"table":2,"partition":1,"from":"Yg==","to":"YQ=="}`} {
@@ -433,5 +436,34 @@ func TestSeedsAndRepairsReachTheReplica(t *testing.T) {
 	})
 	if rec := ask(web, export.PathSeed, export.SeedQuery{Partition: exported, Seeding: seed}); rec.Code != http.StatusBadRequest || len(r.received) > 0 {
 		t.Errorf("the end of an older seed: %d, %q", rec.Code, r.received) // it would set the position back
+	}
+}
+
+type fakeSaver struct {
+	RowSaver
+	rows []export.Row
+	err  error
+}
+
+func (s *fakeSaver) Save(_ int32, rows []export.Row) error {
+	s.rows = rows
+	return s.err
+}
+
+func TestNoRowIsRemovedUnsaved(t *testing.T) {
+	saver := &fakeSaver{err: errors.New("no space left")}
+	_, r, web := exporting(t, ExportOptions{Saver: saver})
+	var b mutation.Builder
+	b.Add(&mutation.Batch{Mutations: []mutation.Mutation{
+		{Op: mutation.OpSweep, Key: exportKey(3), Timetag: hlc.NewTimetag(1003, 1, false)},
+		{Op: mutation.OpSweep, Key: exportKey(4), Timetag: hlc.NewTimetag(5, 1, false)}, // overwritten since
+	}})
+	path, body := export.PathApply+"?table=2&partition=1&source=3.1.0", b.Seal(mutation.KindData, 0, 0, 0)
+	if rec := ask(web, path, body); rec.Code == http.StatusOK || len(r.received) > 0 {
+		t.Errorf("%d %s, proposed: %v", rec.Code, rec.Body, r.received)
+	}
+	saver.err = nil
+	if rec := ask(web, path, body); rec.Code != http.StatusOK || len(saver.rows) != 1 || string(saver.rows[0].Data) != "value 3" {
+		t.Errorf("%d %s, saved: %v", rec.Code, rec.Body, saver.rows)
 	}
 }

@@ -75,9 +75,8 @@ func (e *exporter) serveApply(w http.ResponseWriter, r *http.Request) error {
 	}
 	removals := takeRemovals(&entry)
 	if len(removals) > 0 {
-		result, err := wait(r.Context(), e, func(done func(replica.RepairResult)) { g.Repair(removals, done) })
-		if err = cmp.Or(err, result.Err); err != nil {
-			return refused(err)
+		if _, err := e.repair(r.Context(), g, removals); err != nil {
+			return err
 		}
 	}
 	result, err := wait(r.Context(), e, func(done func(replica.ReceivedResult)) {
@@ -193,9 +192,9 @@ func (e *exporter) serveRepair(w http.ResponseWriter, r *http.Request) error {
 			return badQuery{fmt.Errorf("row %x: %w", q.Rows[i].Key, err)}
 		}
 	}
-	result, err := wait(r.Context(), e, func(done func(replica.RepairResult)) { g.Repair(rows, done) })
-	if err = cmp.Or(err, result.Err); err != nil {
-		return refused(err)
+	result, err := e.repair(r.Context(), g, rows)
+	if err != nil {
+		return err
 	}
 	answerJSON(w, export.RepairAnswer{Done: result.Done, Changed: result.Changed})
 	return nil

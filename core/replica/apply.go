@@ -336,6 +336,7 @@ func (a *applier) mutations(e *raftpb.Entry) (dropped bool, err error) {
 	if entry.HLC <= a.applied.HLC { // (P1)
 		return false, fmt.Errorf("broken promise: timestamp %d after %d", entry.HLC, a.applied.HLC)
 	}
+	a.noteTerm(entry)
 	if entry.Kind == mutation.KindSweep {
 		return false, a.sweep(entry)
 	}
@@ -411,6 +412,7 @@ func (a *applier) ownPut(name string, value []byte) error {
 		return a.setCut(value)
 	}
 	if rest, ok := strings.CutPrefix(name, ownLoad); ok {
+		defer a.noteLoad()
 		return a.setLoad(rest, value)
 	}
 	a.batch.PutOwn(name, value)

@@ -231,7 +231,7 @@ func (p *proposer) receive(r *Received, muts []mutation.Mutation) (finish func()
 	newest := hlc.Timestamp(0)
 	for i := range muts {
 		m := &muts[i]
-		if port.outdated(r, m) {
+		if port.outdated(r, m, p.g.host.ClusterID()) {
 			result.Lost++
 			continue
 		}

@@ -32,6 +32,11 @@ func SeedMutation(s *stream.Seeding) mutation.Mutation {
 // regard to it is applied. The error is ErrGivenUp where the seed comes too late, and ErrOvertaken where a newer state is stored.
 func (g *Group) StoreSeed(s *stream.Seeding, done func(error)) {
 	w := &Write{Mutations: []mutation.Mutation{SeedMutation(s)}, Done: func(r Result) { done(r.Err) }}
+	if s.Done && s.Lost {
+		w.Mutations = append(w.Mutations, mutation.Mutation{
+			Op: mutation.OpOwnPut, Key: keys.Own(stream.OwnResync), Value: []byte(s.Source.String()),
+		})
+	}
 	if err := g.admit(w); err != nil {
 		done(err)
 		return
@@ -106,7 +111,8 @@ type Contents struct {
 	Streams []stream.State
 	Inbound []stream.Stored
 	Seeds   []stream.Seeding
-	SweptTo uint32 // see SweptTo
+	Holes   stream.Holes // of the own log
+	SweptTo uint32       // see SweptTo
 }
 
 // ContentsOf reads the own records of a snapshot.
@@ -131,7 +137,7 @@ func ContentsOf(snap *engine.Snapshot) (c Contents, err error) {
 	if err != nil {
 		return c, err
 	}
-	c.Table, c.Streams, c.Inbound = p.table, p.streams, p.stored()
+	c.Table, c.Streams, c.Inbound, c.Holes = p.table, p.streams, p.stored(), p.history.Holes
 	if l, active := p.active(); active {
 		c.Follows = l.ByReference
 	}
@@ -144,14 +150,14 @@ func (g *Group) Seeds() []stream.Seeding { return slices.Collect(maps.Values(g.s
 
 // outdated says whether a seed decides about a received mutation (S4). What a seed brings is looked at only by others that have ended: two that
 // are under way would each leave to the other what both have, and nobody would bring it.
-func (p *portState) outdated(r *Received, m *mutation.Mutation) bool {
+func (p *portState) outdated(r *Received, m *mutation.Mutation, self uint8) bool {
 	seeded := r.To == (stream.Position{})
 	for src := range p.seeds {
 		s := p.seeds[src]
-		if seeded && (src == r.Source || !s.Done) {
+		if seeded && (src.Cluster == r.Source.Cluster || !s.Done) {
 			continue
 		}
-		if s.Covers(m.Key, m.Timetag) {
+		if s.Covers(m.Key, m.Timetag) && (m.Timetag.Timestamp() <= s.Restored || !p.inHole(m, self)) {
 			return true
 		}
 	}
@@ -221,7 +227,7 @@ func (p *proposer) repair(rows []Repair, done func(RepairResult)) (finish func()
 		v, found, err := p.stored(r.Key)
 		same := false
 		if err == nil {
-			same, err = r.meets(v, found)
+			same, err = r.Meets(v, found)
 		}
 		switch {
 		case err != nil:
@@ -240,8 +246,8 @@ func (p *proposer) repair(rows []Repair, done func(RepairResult)) (finish func()
 	return p.appendRepair(puts, removals, newest, epoch, result, done)
 }
 
-// meets says whether what is stored is what it is said to be.
-func (r *Repair) meets(v mutation.Value, found bool) (bool, error) {
+// Meets says whether what is stored is what it is said to be.
+func (r *Repair) Meets(v mutation.Value, found bool) (bool, error) {
 	switch {
 	case r.IfTag != nil:
 		return found && v.Timetag == *r.IfTag, nil

@@ -32,6 +32,7 @@ const (
 // portState is what the own records of streams, positions and the table say, in memory. It is never changed in place.
 type portState struct {
 	table     metaapi.Table
+	history   history
 	streams   []stream.State // by name
 	positions map[stream.PartitionOf]advance
 	seeds     map[stream.PartitionOf]stream.Seeding
@@ -236,6 +237,9 @@ func (p *portState) read(e ownReader) error {
 	if p.table, err = parseTable(raw); err != nil {
 		return err
 	}
+	if p.history, err = readHistory(e); err != nil {
+		return err
+	}
 	err = e.OwnRange(ownStream, func(name string, raw []byte) error {
 		s, err := decodeStream(name[len(ownStream):], raw)
 		p.streams = append(p.streams, s)
@@ -294,7 +298,7 @@ const noHold = 1<<64 - 1
 func (p *portState) clone() *portState {
 	return &portState{
 		table: p.table, streams: slices.Clone(p.streams), positions: maps.Clone(p.positions), seeds: maps.Clone(p.seeds),
-		loads: maps.Clone(p.loads), loading: p.loading, ingested: slices.Clone(p.ingested),
+		loads: maps.Clone(p.loads), loading: p.loading, ingested: slices.Clone(p.ingested), history: p.history,
 	}
 }
 

@@ -3,6 +3,7 @@ package stream
 import (
 	"bytes"
 	"fmt"
+	"slices"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -91,6 +92,10 @@ func (c *Cutter) cut(index, term uint64, data []byte) ([]Record, error) {
 	if c.entry.Term != term || c.entry.Kind != mutation.KindData && (c.entry.Kind != mutation.KindSweep || !c.opts.Removals) {
 		return nil, nil
 	}
+	if c.opts.Origin != 0 && asksForResync(&c.entry) {
+		c.prev = Position{Generation: c.sent.Generation, Epoch: c.sent.Epoch, Index: index}
+		return nil, nil
+	}
 	if c.opts.Cuts && isCut(&c.entry) {
 		return c.whole(index, data), nil
 	}
@@ -120,6 +125,15 @@ func (c *Cutter) cut(index, term uint64, data []byte) ([]Record, error) {
 		c.prev = at
 	}
 	return records, nil
+}
+
+var resyncKey = keys.Own(OwnResync)
+
+// asksForResync reports whether an entry writes OwnResync, which is the last mutation of its batch.
+func asksForResync(e *mutation.Entry) bool {
+	return slices.ContainsFunc(e.Batches, func(b mutation.Batch) bool {
+		return len(b.Mutations) > 0 && bytes.Equal(b.Mutations[len(b.Mutations)-1].Key, resyncKey)
+	})
 }
 
 // whole is the record of the entry of a cut, as it is in the log.

@@ -48,6 +48,8 @@ type Seeding struct {
 	Version int64 `json:"version,omitempty"`
 	// First: no seed of this source was ever done here before.
 	First bool `json:"first,omitempty"`
+
+	Lineage
 }
 
 // Origin is up to where everything of one cluster's own clients is held.

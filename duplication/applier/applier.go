@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/pprof"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
+	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
@@ -69,6 +71,9 @@ type Options struct {
 	// Load has the target take in a bulk load that the source has taken in, from the same set. It is called until the target partitions take part;
 	// ended says that nobody is at it any more. ErrNoLoad: that cannot be, and the rows have to come with a seed, as they do without a Load.
 	Load func(ctx context.Context, l *stream.Load) (ended bool, err error)
+	// Head returns the current header of the source partition. nil = a source that was rolled back is
+	// noticed only where its records show it.
+	Head func(ctx context.Context) (*export.Header, error)
 	// Yield and Seed are those of the seed that the target needs at least, see metaapi.Inbound: 0.
 	Yield, Seed int64
 	// Budget bounds what is applied, in bytes of keys and values per second; appliers may share it. nil = unbounded.
@@ -131,7 +136,9 @@ type Applier struct {
 	newest   mark            // of the last record taken; its clock is 0 as long as none was
 	sparse   int             // records since every lane was brought along
 	halted   bool            // in front of a record, or before the first: nothing is read on before the lanes were placed anew (A3)
-	broken   stream.Position // where a regression was seen: what leads on from there is of another log, though nothing shows it any more
+	blocked  *blockage       // nil = no record has stopped the applier
+	closed   []hlc.Timestamp // of the target partitions when the lanes were placed
+	checked  hlc.Timestamp   // of the last record that Head was called for
 	until    time.Time
 	retry    backoff
 	commitAt time.Time
@@ -163,6 +170,13 @@ type Applier struct {
 type mark struct {
 	at    stream.Position
 	clock hlc.Timestamp
+}
+
+// blockage is a record that stops the applier. Reading the records before it once more is no
+// recovery: the state lasts until the applier gets past it, or a seed moves the target.
+type blockage struct {
+	trouble
+	after stream.Position // of the last record taken
 }
 
 type committing struct {
@@ -306,11 +320,18 @@ func (a *Applier) StepRead(ctx context.Context) time.Duration {
 		return 0
 	}
 	if t != (trouble{}) {
+		a.blocked = &blockage{t, a.read.at}
 		return a.halt(t)
+	}
+	if a.blocked != nil && a.read.at.Compare(a.blocked.after) <= 0 {
+		t = a.blocked.trouble
+	} else {
+		a.blocked = nil
 	}
 	a.retry = backoff{}
 	a.mu.Lock()
-	if a.stop = (trouble{}); len(records) > 0 {
+	a.status.Unread = hasMore(a.source, records)
+	if a.stop = t; len(records) > 0 {
 		a.heard = a.opts.Clock()
 	}
 	if !a.ran { // a link begins before its topic does: what it met until now is no error
@@ -346,8 +367,11 @@ func (a *Applier) place(ctx context.Context) time.Duration {
 	if err != nil {
 		return a.halt(trouble{WrongShape, err.Error()})
 	}
-	if a.stop.state == Regression && splitter.Resume() == a.broken {
-		return a.halt(a.stop)
+	if a.moved(held) {
+		a.blocked = nil
+	}
+	if a.blocked != nil && a.blocked.state == Regression { // what follows may not show the fork any more
+		return a.halt(a.blocked.trouble)
 	}
 	if a.source, err = a.opts.Open(splitter.Resume()); err != nil {
 		return a.tryAgain(trouble{SourceUnreachable, err.Error()})
@@ -355,6 +379,21 @@ func (a *Applier) place(ctx context.Context) time.Duration {
 	a.splitter, a.reader, a.newest, a.commit, a.sparse = splitter, stream.NewReader(splitter.Resume()), mark{}, nil, 0
 	a.start(held)
 	return 0
+}
+
+// moved reports whether a seed, or another applier, has moved a target partition.
+func (a *Applier) moved(held map[int32]stream.Stored) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.ContainsFunc(a.lanes, func(l *lane) bool { return held[l.target].Position != l.stored })
+}
+
+// hasMore reports whether a topic may have records after those that Next has just returned.
+func hasMore(s Source, returned []stream.Record) bool {
+	if exact, ok := s.(interface{ Behind() int64 }); ok {
+		return exact.Behind() != 0
+	}
+	return len(returned) > 0
 }
 
 // needsSeed says why a target partition that has a position cannot go on from there, "" = it can.
@@ -382,8 +421,10 @@ func (a *Applier) start(held map[int32]stream.Stored) {
 	a.placed, a.bytes = true, 0
 	a.read, a.heard = mark{at: a.reader.Last()}, a.opts.Clock()
 	a.cuts, a.noted = nil, stream.Position{}
+	a.closed, a.checked, a.status.Unread = nil, 0, true
 	for i, l := range a.lanes {
 		stored := held[l.target]
+		a.closed = append(a.closed, stored.Closed)
 		l.stored, l.newest, l.items, l.until, l.trouble, l.paid = stored.Position, stored.Newest, nil, time.Time{}, trouble{}, false
 		if i == 0 || stored.Closed < a.read.clock {
 			a.read.clock = stored.Closed
@@ -415,7 +456,7 @@ func (a *Applier) tryAgain(t trouble) time.Duration {
 func (a *Applier) halt(t trouble) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.halted = true
+	a.halted, a.status.blocked = true, a.blocked != nil
 	return a.wait(t, a.opts.RecheckEvery)
 }
 
@@ -450,17 +491,20 @@ func (a *Applier) takeOne(ctx context.Context, r *stream.Record) trouble {
 		return trouble{Recreated, err.Error()}
 	case err != nil:
 		return trouble{Gap, err.Error()}
-	case !taken:
-		return a.regressed(r)
-	case r.Kind == stream.KindLoad:
+	}
+	if t := a.forked(ctx, r, taken); !taken || t != (trouble{}) {
+		return t
+	}
+	switch r.Kind {
+	case stream.KindLoad:
 		if t := a.follow(ctx, r); t != (trouble{}) {
 			return t
 		}
 		fallthrough
-	case r.Kind == stream.KindHandOver:
+	case stream.KindHandOver:
 		a.enqueue(r, nil, 0, a.splitter.CatchUp(r.Position))
 		return trouble{}
-	case r.Kind == stream.KindCut:
+	case stream.KindCut:
 		return a.takeCut(r)
 	}
 	if err := a.decode(r); err != nil {
@@ -495,21 +539,6 @@ func (a *Applier) foreign(r *stream.Record) trouble {
 		return trouble{WrongShape, fmt.Sprintf("record %s is of a table with %d partitions, the link says %d: apply the link again", r.Position, r.Partitions, a.opts.Shape.Sources)}
 	}
 	return trouble{}
-}
-
-// regressed looks at a record that S1 drops. Along a log entries get no older: one that is not after the last and yet younger is of another
-// log that goes under the same epoch.
-func (a *Applier) regressed(r *stream.Record) trouble {
-	if r.Kind != stream.KindEntry || a.newest.clock == 0 || r.Generation != a.newest.at.Generation || r.Epoch != a.newest.at.Epoch {
-		return trouble{}
-	}
-	h, err := mutation.ParseHeader(r.Body)
-	if err != nil || h.HLC <= a.newest.clock {
-		return trouble{}
-	}
-	a.broken = a.reader.Last()
-	return trouble{Regression, fmt.Sprintf("record %s was written at %s, after record %s was at %s: the source's log has lost entries and goes on under the same epoch",
-		r.Position, h.HLC, a.newest.at, a.newest.clock)}
 }
 
 // decode reads a record's entry, and refuses what no source publishes: it would write this cluster's own records, or rows without an origin.

@@ -13,17 +13,18 @@ import (
 
 // Job is one applier that belongs on this node.
 type Job struct {
-	Link      string
-	Table     int32 // that receives
-	TableName string
-	Source    stream.PartitionOf
-	Shape     position.Shape
-	Paused    string              // by whom and why, "" = it is not
-	Config    links.InboundConfig // of the link
-	Err       error               // why it cannot run as it is
-	Yield     int64               // see Options
-	Seed      int64               // see Options
-	config    string              // Config as it came: another one needs another applier
+	Link       string
+	Table      int32 // that receives
+	TableName  string
+	Source     stream.PartitionOf
+	Shape      position.Shape
+	Paused     string              // by whom and why, "" = it is not
+	Config     links.InboundConfig // of the link
+	Err        error               // why it cannot run as it is
+	Yield      int64               // see Options
+	Seed       int64               // see Options
+	Resolution metaapi.Resolution  // of that seed
+	config     string              // Config as it came: another one needs another applier
 }
 
 // key tells the jobs of a node apart.
@@ -37,7 +38,8 @@ func (j *Job) key() key { return key{j.Table, j.Link, j.Source.Partition} }
 
 // same says whether an applier of one job does for the other.
 func (j *Job) same(o *Job) bool {
-	return j.Source == o.Source && j.Shape == o.Shape && j.Paused == o.Paused && j.Yield == o.Yield && j.Seed == o.Seed && j.config == o.config
+	return j.Source == o.Source && j.Shape == o.Shape && j.Paused == o.Paused && j.Yield == o.Yield && j.Seed == o.Seed && j.config == o.config &&
+		j.Resolution == o.Resolution
 }
 
 // Jobs lists the appliers that belong on a node: that of source partition p where target partition p mod M is led.
@@ -57,7 +59,7 @@ func Jobs(tables []metaapi.Table, leads func(keys.PartitionID) bool) []Job {
 
 func jobsOf(t *metaapi.Table, in *metaapi.Inbound, leads func(keys.PartitionID) bool) []Job {
 	job := Job{Link: in.Link, Table: t.ID, TableName: t.Name, Paused: in.Paused, Yield: in.Yield, Seed: in.Seed, config: string(in.Config)}
-	job.Source = stream.PartitionOf{Cluster: in.Cluster}
+	job.Source, job.Resolution = stream.PartitionOf{Cluster: in.Cluster}, in.Resolution
 	job.Shape = position.Shape{Sources: 1, Targets: max(1, t.PartitionCount)}
 	if c, err := parseConfig(in.Config); err != nil {
 		job.Err = err

@@ -143,6 +143,9 @@ func (a *Applier) StepScout(ctx context.Context) time.Duration {
 	}
 	if err == nil {
 		err = a.look(records)
+		a.mu.Lock()
+		a.status.Unread = err == nil && len(a.cuts) < maxCuts && hasMore(s.source, records)
+		a.mu.Unlock()
 	}
 	if err != nil { // the same
 		s.source = nil

@@ -74,6 +74,10 @@ type Status struct {
 	Cuts        []Cut
 	LastError   string // the newest one, also if it passed
 	LastErrorAt time.Time
+	// Unread: the applier has not seen the end of the topic, so Kafka may hold more than it knows of.
+	Unread bool
+
+	blocked bool // it has stopped at a record, and not for an error of the topic
 }
 
 // recreatedSettle is how long a topic that was made anew may have, to turn out to lack nothing.
@@ -85,7 +89,7 @@ func (s *Status) WantsSeed(now time.Time) bool {
 	case Unseeded, Gap, Regression:
 		return true
 	case Recreated: // S1 may find that nothing is missing
-		return now.Sub(s.Since) > recreatedSettle
+		return s.blocked || now.Sub(s.Since) > recreatedSettle
 	}
 	return false
 }

@@ -82,7 +82,7 @@ func (p *Partition) replaced(source stream.PartitionOf) bool {
 		if s.Cluster != source.Cluster {
 			continue
 		}
-		if s.Table == source.Table {
+		if s.Table == source.Table && source.Partition < s.Partitions {
 			return false
 		}
 		linked = true
@@ -101,6 +101,12 @@ func (t Target) Has(p *Partition, origin uint8) hlc.Timestamp {
 	}
 	low := hlc.MaxTimestamp
 	for _, q := range (position.Shape{Sources: p.Partitions, Targets: int32(len(t))}).Holders(p.Index) {
+		// Its vector has jumped over what the origin has lost. It may have to get those deletes from here.
+		if slices.ContainsFunc(t[q].Seeds, func(s stream.Seeding) bool {
+			return s.Source.Cluster == origin && s.LostAt != 0 && p.Now.Sub(s.LostAt.Time()) < absence
+		}) {
+			return 0
+		}
 		low = min(low, t[q].Vector()[origin])
 	}
 	return low

@@ -499,10 +499,11 @@ func closeRecord(r *protocol.Record) {
 
 // earlier says whether a record is of a table whose place the source's table took, such as one that was restored: tables are numbered as they are made.
 // Generations grow as well, from one table to the next, so its records are below all others wherever places are compared.
+// A rebuilt cluster numbers its tables from the start, and only the generation tells.
 func (s *Source) earlier(r *stream.Record) bool {
 	of := r.Of()
 	of.Table = s.opts.Of.Table
-	return of == s.opts.Of && r.Table < of.Table
+	return of == s.opts.Of && (r.Table < of.Table || r.Generation < s.opts.After.Generation)
 }
 
 func (s *Source) decode(value []byte, offset int64) (stream.Record, error) {

@@ -13,6 +13,10 @@
 //	(S5) A backup decides nothing. A row is taken from it only where the source, asked now, gives the same number for it (docs/formats/digest.md): so one
 //	     that is old, damaged or of another table costs time, and no row that was deleted since is ever stored.
 //
+// Both halves of S4 stop at the holes of a log (stream.S6). If the target holds history that the source
+// has lost, a target that accepts writes keeps its rows and has its peers resync from it. One that
+// only follows the source stops with ErrDiverged until the operator decides. See lineage.go.
+//
 // A table that was restored on its own cluster is an older state under new timetags. It has decided about everything up to the restore, whoever wrote it:
 // in a first seed from it that time stands in the place of the vector of every origin, and in one to it nothing up to then is taken that it lacks.
 //

@@ -7,6 +7,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/core/stream"
 )
 
 // rules decide key by key (S4).
@@ -18,6 +19,19 @@ type rules struct {
 	overruled func(origin uint8) hlc.Timestamp
 	// deleted is, by origin, up to where the target has seen everything.
 	deleted func(origin uint8) hlc.Timestamp
+	// histories are the exceptions to removable and deleted (S6).
+	histories stream.Histories
+	// sourceSeeds and targetSeeds may show that a side has seen a row all the same, see stream.Former.
+	sourceSeeds, targetSeeds []stream.Seeding
+}
+
+// covered reports whether a side that has seen everything up to bound has seen a row. A bound of 0
+// covers nothing, not even rows without an origin, whose timetag is 0.
+func (r *rules) covered(row *export.Row, bound hlc.Timestamp, seeds []stream.Seeding) bool {
+	if stream.Witnessed(seeds, row.Key, row.Timetag) {
+		return true
+	}
+	return bound != 0 && row.Timetag.Timestamp() <= bound && !r.histories.Miss(row.Key, row.Timetag)
 }
 
 type action int
@@ -34,17 +48,13 @@ func (r *rules) decide(src, dst *export.Row) (action, error) {
 	switch {
 	case src == nil:
 		origin, at := dst.Timetag.Cluster(), dst.Timetag.Timestamp()
-		if dst.Timetag.Deleted() || at > max(r.removable(origin), r.overruled(origin)) {
-			return leave, nil
-		}
-		// A load's rows have the timetag 0, and no origin: without a bound that speaks of them nothing is known about them.
-		if r.removable(origin) == 0 && r.overruled(origin) == 0 {
+		overruled := r.overruled(origin) != 0 && at <= r.overruled(origin)
+		if dst.Timetag.Deleted() || !overruled && !r.covered(dst, r.removable(origin), r.sourceSeeds) {
 			return leave, nil
 		}
 		return remove, nil
 	case dst == nil:
-		origin := src.Timetag.Cluster()
-		if bound := r.deleted(origin); bound != 0 && src.Timetag.Timestamp() <= bound {
+		if r.covered(src, r.deleted(src.Timetag.Cluster()), r.targetSeeds) {
 			return leave, nil
 		}
 		return put, nil

@@ -6,9 +6,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"iter"
 	"log/slog"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -16,10 +16,10 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
-	"github.com/pegasuskv/pegasus/core/engine/digest"
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/position"
@@ -81,6 +81,12 @@ type Options struct {
 	Yield int64
 	// Number of the seed that the target's control plane asks for, see stream.Seeding. One that was begun under another number is not gone on with.
 	Number int64
+	// Resolution is the operator's decision for the seed of that Number, see ErrDiverged. None.
+	Resolution metaapi.Resolution
+	// Forked says that the stream has shown two histories under the same positions.
+	Forked bool
+	// Renew has the source restart its stream in a generation above the given one. None.
+	Renew func(ctx context.Context, above uint32) error
 	// Lost is told of rows of the target that give way and that the source never had, before they do; of some it may be told again. After an error
 	// they stay. None.
 	Lost func([]export.Row) error
@@ -89,7 +95,7 @@ type Options struct {
 	InTurn bool
 
 	BytesPerSecond int           // of rows read from the source: unbounded
-	ResumeWithin   time.Duration // an interrupted seed that began longer ago begins anew: 6 h
+	ResumeWithin   time.Duration // an interrupted seed that began longer ago begins anew: 72 h
 	StoreEvery     time.Duration // between two notes of how far it has come, which an interrupted seed goes on from: 5 s
 	Clock          func() time.Time
 	Logger         *slog.Logger // discards
@@ -163,6 +169,7 @@ type seeder struct {
 	yields   uint8         // the target's cluster, if its rows give way
 	yielded  int64         // see stream.Seeding
 	shipped  hlc.Timestamp // what the source has of them
+	lineage  *lineage
 	rules    rules
 	backup   *backup // nil: all rows come from the source's nodes
 	resumed  bool
@@ -186,7 +193,7 @@ const (
 
 func newSeeder(opts Options) *seeder {
 	opts.Existing = cmp.Or(opts.Existing, Refuse)
-	opts.ResumeWithin = cmp.Or(opts.ResumeWithin, 6*time.Hour)
+	opts.ResumeWithin = cmp.Or(opts.ResumeWithin, 72*time.Hour)
 	opts.StoreEvery = cmp.Or(opts.StoreEvery, 5*time.Second)
 	if opts.Clock == nil {
 		opts.Clock = time.Now
@@ -212,7 +219,7 @@ func (s *seeder) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	source, err := s.head(ctx, s.opts.Source, s.from())
+	source, err := export.Head(ctx, s.opts.Source, s.from())
 	if err != nil {
 		return err
 	}
@@ -220,6 +227,7 @@ func (s *seeder) run(ctx context.Context) error {
 		return fmt.Errorf("its cluster has id %d and the table %d partitions, the link says %d and %d: apply the link again",
 			source.Cluster, source.Partitions, s.opts.Of.Cluster, s.opts.Sources)
 	}
+	s.lineage = compareLineage(&s.opts, source, heads)
 	if err := s.yield(source, heads); err != nil {
 		return err
 	}
@@ -234,6 +242,9 @@ func (s *seeder) run(ctx context.Context) error {
 		return err
 	}
 	s.seeding.Done, s.seeding.First, s.seeding.Next = true, false, nil
+	if s.lineage.resolution != "" {
+		s.seeding.Resolved = s.opts.Number
+	}
 	return s.store(ctx)
 }
 
@@ -241,7 +252,7 @@ func (s *seeder) run(ctx context.Context) error {
 // by for a while, says nothing about this one.
 func (s *seeder) vector(source *export.Header, target uint8) map[uint8]hlc.Timestamp {
 	v := source.VectorFor(s.opts.Prefixes)
-	if source.Receives(target) != s.opts.Table {
+	if source.Receives(target) != s.opts.Table || slices.ContainsFunc(s.lineage.heads, source.HoldsPredecessor) {
 		delete(v, target)
 	}
 	return v
@@ -275,36 +286,26 @@ func (s *seeder) yield(source *export.Header, heads []*export.Header) error {
 
 // yieldedAt is the Yield of the newest seed that has ended at a holder, whatever was begun there since.
 func (s *seeder) yieldedAt(h *export.Header) int64 {
-	i := slices.IndexFunc(h.Seeds, func(k stream.Seeding) bool { return k.Source == s.opts.Of })
+	last := h.LastSeed(s.lineage.source) // a new table at the source does not undo a failback
 	switch {
-	case i < 0:
+	case last == nil && h.HoldsPredecessor(s.lineage.source):
+		return s.opts.Yield
+	case last == nil:
 		return 0
-	case h.Seeds[i].Done:
-		return h.Seeds[i].Yield
+	case last.Done:
+		return last.Yield
 	}
-	return h.Seeds[i].Yielded
+	return last.Yielded
 }
 
 func (s *seeder) from() export.Partition {
 	return export.Partition{Table: s.opts.Of.Table, Partition: s.opts.Of.Partition}
 }
 
-// nowhere is a range without rows: what is asked for is the header.
-var nowhere = export.Filter{From: keys.OwnPrefix, To: keys.OwnPrefix}
-
-func (s *seeder) head(ctx context.Context, r Reader, p export.Partition) (*export.Header, error) {
-	rows, err := r.Rows(ctx, export.RowsQuery{Partition: p, Filter: nowhere})
-	if err != nil {
-		return nil, err
-	}
-	rows.Close()
-	return rows.Header(), nil
-}
-
 func (s *seeder) heads(ctx context.Context) ([]*export.Header, error) {
 	var out []*export.Header
 	for _, q := range s.holders {
-		h, err := s.head(ctx, s.opts.Target, q)
+		h, err := export.Head(ctx, s.opts.Target, q)
 		if err != nil {
 			return nil, err
 		}
@@ -327,8 +328,11 @@ func (s *seeder) begin(ctx context.Context, source *export.Header, heads []*expo
 		return fmt.Errorf("%w: apply the link at both clusters", ErrOtherRows)
 	}
 	at := out.Position
-	first, restored := s.first(heads), hlc.Timestamp(0)
-	if first && s.opts.Existing == Restored {
+	if err := s.checkLineage(ctx, at); err != nil {
+		return err
+	}
+	first, restored := s.first(heads) || s.lineage.intended, hlc.Timestamp(0)
+	if first && !s.rejoins() && s.opts.Existing == Restored {
 		if restored = source.Restored; restored == 0 && heads[0].Restored == 0 {
 			return ErrNotRestored
 		}
@@ -336,16 +340,16 @@ func (s *seeder) begin(ctx context.Context, source *export.Header, heads []*expo
 	old := s.interrupted(heads)
 	if old != nil && old.Restored == restored && s.mayResume(old, at) {
 		s.seeding, s.resumed = *old, true
-		s.seeding.Newest = at
+		s.seeding.Newest, s.seeding.Lineage = at, s.record()
 		s.setRules(heads)
 		return nil
 	}
 	s.seeding = stream.Seeding{
 		Source: s.opts.Of, Partitions: s.opts.Sources, Prefixes: s.opts.Prefixes,
 		Position: at, Newest: at, Closed: source.Closed, Vector: stream.VectorOf(s.vector(source, heads[0].Cluster)), Restored: restored, First: first,
-		Yield: s.opts.Yield, Yielded: s.yielded, Number: s.opts.Number,
+		Yield: s.opts.Yield, Yielded: s.yielded, Number: s.opts.Number, Lineage: s.record(),
 	}
-	if begun := s.firstBegun(heads); begun != 0 {
+	if begun := s.firstBegun(heads); begun != 0 && !s.rejoins() {
 		s.seeding.Begun = begun // what came since is of this link, and of attempts that did not end
 		s.setRules(heads)
 		return nil
@@ -354,7 +358,7 @@ func (s *seeder) begin(ctx context.Context, source *export.Header, heads []*expo
 	for _, h := range heads {
 		s.seeding.Begun = max(s.seeding.Begun, h.HLC)
 	}
-	if s.seeding.First && s.opts.Existing == Refuse {
+	if s.initial() && s.opts.Existing == Refuse {
 		if err := s.refuseExisting(ctx); err != nil {
 			return err
 		}
@@ -402,6 +406,9 @@ func (s *seeder) interrupted(heads []*export.Header) *stream.Seeding {
 func (s *seeder) mayResume(old *stream.Seeding, at stream.Position) bool {
 	samePrefixes := slices.EqualFunc(old.Prefixes, s.opts.Prefixes, bytes.Equal)
 	age := s.opts.Clock().Sub(max(old.Begun, old.Closed).Time())
+	if s.lineage.replaced || s.lineage.source.Forgot(old.Closed) {
+		return false
+	}
 	return old.Position.Generation == at.Generation && old.Position.Epoch == at.Epoch && old.Position.Compare(at) <= 0 &&
 		old.Partitions == s.opts.Sources && old.Yield == s.opts.Yield && old.Number == s.opts.Number && samePrefixes && age < s.opts.ResumeWithin
 }
@@ -413,6 +420,9 @@ func (s *seeder) first(heads []*export.Header) bool {
 		return i < 0 || h.Seeds[i].First
 	})
 }
+
+// initial reports whether the seed is the one that Options.Existing is about.
+func (s *seeder) initial() bool { return s.seeding.First && !s.rejoins() }
 
 // filter is the rows of a target partition that the seed is about.
 func (s *seeder) filter() export.Filter {
@@ -440,8 +450,13 @@ func (s *seeder) refuseExisting(ctx context.Context) error {
 
 func (s *seeder) setRules(heads []*export.Header) {
 	none := func(uint8) hlc.Timestamp { return 0 }
-	first := s.seeding.First
+	first, discards := s.initial(), s.discards()
+	histories := slices.Clone(s.seeding.Histories)
+	for _, h := range heads {
+		histories = append(histories, h.Histories()...)
+	}
 	s.rules = rules{
+		histories: histories,
 		removable: s.seeding.Bound,
 		overruled: func(origin uint8) hlc.Timestamp {
 			bound := hlc.Timestamp(0)
@@ -449,6 +464,8 @@ func (s *seeder) setRules(heads []*export.Header) {
 				bound = hlc.MaxTimestamp
 			}
 			switch { // where rows are refused, what is there are tombstones and expired rows
+			case discards && !slices.Contains(s.opts.Keep, origin):
+				bound = max(bound, s.seeding.Begun, s.seeding.Bound(origin))
 			case !first || s.opts.Existing == Merge || s.opts.Existing == Restored || slices.Contains(s.opts.Keep, origin):
 			case origin != s.opts.Of.Cluster:
 				bound = max(bound, s.seeding.Begun)
@@ -460,14 +477,17 @@ func (s *seeder) setRules(heads []*export.Header) {
 		deleted: none,
 	}
 	switch {
-	case first && s.opts.Existing == Merge:
+	case !first:
+		s.rules.sourceSeeds = s.lineage.source.Witnesses(heads...)
+	case s.opts.Existing == Merge:
 		s.rules.removable = none
-	case first && s.opts.Existing == Restored: // what the table that one of them replaces had seen does not count
+	case s.opts.Existing == Restored: // what the table that one of them replaces had seen does not count
 		s.rules.removable = func(uint8) hlc.Timestamp { return s.seeding.Restored }
 		s.rules.deleted = func(uint8) hlc.Timestamp { return heads[0].Restored }
+		s.rules.histories = nil
 		return
 	}
-	if first || s.opts.OneWay || s.yields != 0 {
+	if first || discards || s.opts.OneWay || s.yields != 0 {
 		return // the target has deleted nothing, or nothing that counts
 	}
 	seen := map[uint8]hlc.Timestamp{}
@@ -484,6 +504,9 @@ func (s *seeder) setRules(heads []*export.Header) {
 			}
 		}
 	}
+	maps.DeleteFunc(seen, func(_ uint8, closed hlc.Timestamp) bool { return closed == 0 })
+	s.rules.targetSeeds = []stream.Seeding{s.seeding}
+	s.seeding.Held = stream.VectorOf(seen)
 	s.rules.deleted = func(origin uint8) hlc.Timestamp { return seen[origin] }
 }
 
@@ -532,385 +555,5 @@ func (s *seeder) store(ctx context.Context) error {
 		g.Go(func() error { return s.opts.Target.Seed(ctx, q, &s.seeding) })
 	}
 	s.stored = s.opts.Clock()
-	return g.Wait()
-}
-
-// span is a range of keys, nil = open.
-type span struct{ from, to []byte }
-
-// move brings the rows, those of ranges that differ.
-func (s *seeder) move(ctx context.Context) error {
-	spans, err := s.differing(ctx)
-	if err != nil {
-		return err
-	}
-	if s.opts.Backup != nil && s.seeding.First { // later ones move a difference, which is not worth a whole backup
-		next, stop := iter.Pull2(s.opts.Backup)
-		defer stop()
-		s.backup = &backup{next: next}
-	}
-	for _, r := range spans {
-		if err := s.moveSpan(ctx, r); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// differing are the ranges in which the two sides do not hold the same. An empty target is not compared.
-func (s *seeder) differing(ctx context.Context) ([]span, error) {
-	all := []span{{from: s.seeding.Next}}
-	empty := true
-	for _, q := range s.holders {
-		rows, err := s.opts.Target.Rows(ctx, export.RowsQuery{Partition: q, Filter: s.targetFilter(all[0]), Numbers: true})
-		if err != nil {
-			return nil, err
-		}
-		f, err := rows.Next()
-		rows.Close()
-		if err != nil && !errors.Is(err, io.EOF) {
-			return nil, err
-		}
-		empty = empty && (err != nil || len(f.Rows) == 0)
-	}
-	if empty {
-		return all, nil
-	}
-	source, err := s.opts.Source.Digests(ctx, export.DigestsQuery{
-		Partition: s.from(), Filter: export.Filter{From: s.seeding.Next, Prefixes: s.opts.Prefixes}, Stored: true, RangeRows: rangeRows, Classes: s.opts.Targets,
-	})
-	if err != nil {
-		return nil, err
-	}
-	return s.compare(ctx, source)
-}
-
-func (s *seeder) targetFilter(r span) export.Filter {
-	f := s.filter()
-	f.From, f.To = r.from, r.to
-	return f
-}
-
-// compare asks the holders for the digests of the source's ranges, some at a time.
-func (s *seeder) compare(ctx context.Context, source *export.Digests) (out []span, err error) {
-	from := s.seeding.Next
-	for ranges := source.Ranges; len(ranges) > 0; {
-		n := min(len(ranges), export.MaxBounds)
-		part := ranges[:n]
-		ranges = ranges[n:]
-		equal := make([]bool, n)
-		for i := range equal {
-			equal[i] = true
-		}
-		for _, q := range s.holders {
-			f := s.filter()
-			f.From, f.To = from, part[n-1].To
-			query := export.DigestsQuery{Partition: q, Filter: f, Stored: true, RangeRows: math.MaxInt32}
-			for i := range part[:n-1] {
-				query.Bounds = append(query.Bounds, part[i].To)
-			}
-			d, err := s.opts.Target.Digests(ctx, query)
-			if err != nil {
-				return nil, err
-			}
-			if len(d.Ranges) != n {
-				return nil, fmt.Errorf("%d digests for %d ranges of partition %s", len(d.Ranges), n, q.ID())
-			}
-			for i := range part {
-				equal[i] = equal[i] && part[i].Of(q.Partition) == d.Ranges[i].Of(0)
-			}
-		}
-		for i := range part {
-			if equal[i] {
-				for _, sum := range part[i].Sums {
-					s.progress.Same += sum.Rows
-				}
-			} else if k := len(out); k > 0 && bytes.Equal(out[k-1].to, from) && from != nil {
-				out[k-1].to = part[i].To
-			} else {
-				out = append(out, span{from, part[i].To})
-			}
-			from = part[i].To
-		}
-	}
-	return out, nil
-}
-
-// moveSpan walks over the rows of the source and, in step, over those of the holders.
-func (s *seeder) moveSpan(ctx context.Context, r span) error {
-	source, err := s.frames(ctx, r)
-	if err != nil {
-		return err
-	}
-	defer source.Close()
-	targets := make([]*export.Cursor, len(s.holders))
-	for i, q := range s.holders {
-		rows, err := s.opts.Target.Rows(ctx, export.RowsQuery{Partition: q, Filter: s.targetFilter(r), Numbers: true})
-		if err != nil {
-			return err
-		}
-		targets[i] = export.NewCursor(rows)
-		defer targets[i].Close()
-	}
-	return s.walk(ctx, r, source, targets)
-}
-
-// frames opens the source's rows of a span. The caller closes them.
-func (s *seeder) frames(ctx context.Context, r span) (frames, error) {
-	if s.backup == nil {
-		return s.sourceRows(ctx, s.query(r))
-	}
-	v := &viaBackup{ctx: ctx, seeder: s, left: r}
-	return v, v.begin()
-}
-
-func (s *seeder) query(r span) export.RowsQuery {
-	return export.RowsQuery{Partition: s.from(), Filter: export.Filter{From: r.from, To: r.to, Prefixes: s.opts.Prefixes}}
-}
-
-// sourceRows asks the source's nodes for rows that the seed may take. The caller closes them.
-func (s *seeder) sourceRows(ctx context.Context, q export.RowsQuery) (*export.Rows, error) {
-	rows, err := s.opts.Source.Rows(ctx, q)
-	if err != nil {
-		return nil, err
-	}
-	if err := s.goesOn(rows.Header()); err != nil {
-		rows.Close()
-		return nil, err
-	}
-	return rows, nil
-}
-
-// goesOn says whether rows of a snapshot may be added to what the seed has: the stream must not have been made anew since.
-func (s *seeder) goesOn(h *export.Header) error {
-	at, ok := h.Stream(s.opts.Stream)
-	if !ok || at.Generation != s.seeding.Position.Generation || at.Epoch != s.seeding.Position.Epoch {
-		return fmt.Errorf("%w: stream %q", export.ErrChanged, s.opts.Stream)
-	}
-	return nil
-}
-
-func (s *seeder) walk(ctx context.Context, r span, source frames, targets []*export.Cursor) error {
-	for ended := false; !ended; {
-		work := make([]changes, len(s.holders))
-		covered := r.to
-		for range windowFrames {
-			f, err := source.Next()
-			if errors.Is(err, io.EOF) {
-				covered, ended = r.to, true
-				break
-			}
-			if err != nil {
-				return err
-			}
-			if err := s.pace(ctx, f); err != nil {
-				return err
-			}
-			covered = f.Covered
-			if err := s.match(ctx, f, r, targets, work); err != nil {
-				return err
-			}
-			if f.Covered == nil {
-				covered, ended = r.to, true
-				break
-			}
-		}
-		if err := s.change(ctx, work); err != nil {
-			return err
-		}
-		s.seeding.Next = covered
-		if at, ok := source.Newest().Stream(s.opts.Stream); ok {
-			s.seeding.Newest = at.Position
-		}
-		s.progress.Elapsed = s.opts.Clock().Sub(s.began)
-		s.opts.Progress(s.progress)
-		if !ended && s.opts.Clock().Sub(s.stored) >= s.opts.StoreEvery {
-			if err := s.store(ctx); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func rowBytes(r *export.Row) int { return len(r.Key) + len(r.Data) + mutation.ValueHeaderBytes }
-
-// pace counts a frame and keeps to the budget.
-func (s *seeder) pace(ctx context.Context, f *export.Frame) error {
-	n := 0
-	for i := range f.Rows {
-		n += rowBytes(&f.Rows[i])
-	}
-	s.progress.Rows += uint64(len(f.Rows))
-	s.progress.Bytes += uint64(n)
-	for n > 0 && s.limit.Limit() != rate.Inf {
-		step := min(n, limitBurst)
-		if err := s.limit.WaitN(ctx, step); err != nil {
-			return err
-		}
-		n -= step
-	}
-	return nil
-}
-
-// changes of one holder.
-type changes struct {
-	lost    [][]byte            // keys of rows that the source never had
-	puts    []mutation.Mutation // and removals
-	repairs []export.Repair
-}
-
-// match pairs the rows of a frame with those of the holders up to where it covers.
-func (s *seeder) match(ctx context.Context, f *export.Frame, r span, targets []*export.Cursor, work []changes) error {
-	to := f.Covered
-	if to == nil {
-		to = r.to
-	}
-	shape := s.opts.Targets
-	at := map[int32]int{}
-	for i, q := range s.holders {
-		at[q.Partition] = i
-	}
-	for i := range f.Rows {
-		row := &f.Rows[i]
-		q := keys.PartitionOf(keys.RouteHash(row.Key), shape)
-		h, ok := at[q]
-		if !ok {
-			return fmt.Errorf("row %x belongs to partition %d of the target: it is none of source partition %d of %d", row.Key, q, s.opts.Of.Partition, s.opts.Sources)
-		}
-		if err := s.before(ctx, h, targets[h], row.Key, &work[h]); err != nil {
-			return err
-		}
-		dst, err := targets[h].Take(row.Key)
-		if err != nil {
-			return err
-		}
-		if err := s.add(&work[h], row, dst); err != nil {
-			return err
-		}
-	}
-	for h := range targets {
-		if err := s.before(ctx, h, targets[h], to, &work[h]); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// before takes the rows of a holder below a key, which the source does not have. There may be any number of them, so some are changed on the way.
-func (s *seeder) before(ctx context.Context, holder int, c *export.Cursor, key []byte, w *changes) error {
-	for {
-		row, err := c.Peek()
-		if err != nil || row == nil || key != nil && bytes.Compare(row.Key, key) >= 0 {
-			return err
-		}
-		c.Skip()
-		if err := s.add(w, nil, row); err != nil {
-			return err
-		}
-		if len(w.puts) >= maxChanges {
-			if err := s.changeOne(ctx, s.holders[holder], w); err != nil {
-				return err
-			}
-			*w = changes{}
-		}
-	}
-}
-
-func (s *seeder) add(w *changes, src, dst *export.Row) error {
-	do, err := s.rules.decide(src, dst)
-	if do != leave && dst != nil && s.yields != 0 && dst.Timetag.Cluster() == s.yields && dst.Timetag.Timestamp() > s.shipped {
-		w.lost = append(w.lost, dst.Key)
-	}
-	switch do {
-	case put:
-		w.puts = append(w.puts, putOf(src))
-		s.progress.Put++
-	case remove:
-		w.puts = append(w.puts, mutation.Mutation{Op: mutation.OpSweep, Key: dst.Key, Timetag: dst.Timetag})
-		s.progress.Removed++
-	case replace:
-		w.repairs = append(w.repairs, export.Repair{
-			Key: src.Key, Was: digest.Sum(dst.Data).String(), Put: &export.Stored{ExpireTS: src.ExpireTS, Timetag: src.Timetag, Data: src.Data},
-		})
-		s.progress.Replaced++
-	case leave:
-	}
-	return err
-}
-
-// change makes the changes of all holders, and returns when all are applied.
-func (s *seeder) change(ctx context.Context, work []changes) error {
-	g, ctx := s.together(ctx)
-	for h := range work {
-		g.Go(func() error { return s.changeOne(ctx, s.holders[h], &work[h]) })
-	}
-	return g.Wait()
-}
-
-// tellLost hands rows over that are about to give way.
-func (s *seeder) tellLost(ctx context.Context, q export.Partition, lost [][]byte) error {
-	for len(lost) > 0 && s.opts.Lost != nil {
-		n := min(len(lost), export.MaxKeys)
-		rows, err := s.opts.Target.Rows(ctx, export.RowsQuery{Partition: q, Keys: lost[:n]})
-		if err != nil {
-			return err
-		}
-		lost = lost[n:]
-		if err := s.tellAll(rows); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (s *seeder) tellAll(rows *export.Rows) error {
-	defer rows.Close()
-	for {
-		f, err := rows.Next()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err == nil {
-			err = s.opts.Lost(f.Rows)
-		}
-		if err != nil {
-			return fmt.Errorf("keep rows that give way: %w", err)
-		}
-	}
-}
-
-func (s *seeder) changeOne(ctx context.Context, q export.Partition, w *changes) error {
-	if err := s.tellLost(ctx, q, w.lost); err != nil {
-		return err
-	}
-	g, ctx := s.together(ctx)
-	g.SetLimit(4) // requests to one partition
-	for len(w.puts) > 0 {
-		n, size := 0, 0
-		for n < len(w.puts) && size < applyBytes {
-			size += len(w.puts[n].Key) + len(w.puts[n].Value) + mutation.ValueHeaderBytes
-			n++
-		}
-		batch := &mutation.Batch{Mutations: w.puts[:n:n]}
-		w.puts = w.puts[n:]
-		g.Go(func() error {
-			_, err := s.opts.Target.Apply(ctx, q, s.opts.Of, batch)
-			return err
-		})
-	}
-	for len(w.repairs) > 0 {
-		n, size := 0, 0
-		for n < min(len(w.repairs), 256) && size < applyBytes {
-			size += len(w.repairs[n].Put.Data)
-			n++
-		}
-		part := w.repairs[:n:n]
-		w.repairs = w.repairs[n:]
-		g.Go(func() error {
-			_, err := s.opts.Target.Repair(ctx, export.RepairQuery{Partition: q, Rows: part})
-			return err
-		})
-	}
 	return g.Wait()
 }

@@ -17,6 +17,7 @@
 //	(V3) What a reader does not see is equal to nothing: tombstones and expired rows are not compared, as of a time that neither side's
 //	     sweep has passed.
 //	(V4) What the target has of another source, of which this one gets nothing, is no difference where it is the newer row.
+//	(V5) A repair removes or rolls back a row only if the source's history covers it (stream.S6).
 //
 // A row whose side can't say that it has everything stays undecided until it can, or patience ends; that is said, and is no success.
 //

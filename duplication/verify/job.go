@@ -25,8 +25,9 @@ type found struct {
 }
 
 const (
-	// compareWithin is how long a comparison may take.
-	compareWithin = 7 * 24 * time.Hour
+	// compareWithin is no practical limit: a comparison takes as long as its table needs, and each
+	// of its requests fails by itself when it makes no progress.
+	compareWithin = 365 * 24 * time.Hour
 	// namedByJob is how many keys a job names: what it says is a row of the control plane.
 	namedByJob = 5
 )

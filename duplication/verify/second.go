@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine/digest"
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/stream"
 )
 
 const (
@@ -131,13 +132,28 @@ func (v *verifier) look(ctx context.Context, p pair, list [][]byte) (open []unde
 		d := Difference{Key: key, Source: rowOf(l.source[1]), Target: rowOf(l.target[0]), Why: why}
 		switch verdict {
 		case differ:
+			if d.Protected = v.lastCopy(s[1].header, t[0].header, l.source[1], l.target[0]); d.Protected {
+				d.Why = "the source's history does not cover the target's row of " + d.Target.Timetag.String()
+			}
 			found = append(found, &d)
 		case unknown:
 			open = append(open, undecided{suspect{p, key}, d})
 		case equal:
 		}
 	}
-	return open, v.take(ctx, p, found)
+	return open, v.take(ctx, p, s[1].header, found)
+}
+
+// lastCopy reports whether the target's row t is one that the source has lost or never had (V5).
+// s is the source's row. Either may be nil.
+func (v *verifier) lastCopy(source, target *export.Header, s, t *export.Row) bool {
+	if t == nil || s != nil && s.Timetag >= t.Timetag || stream.Witnessed(source.Witnesses(target), t.Key, t.Timetag) {
+		return false
+	}
+	bound := source.VectorFor(v.opts.Prefixes)[t.Timetag.Cluster()]
+	return bound == 0 || t.Timetag.Timestamp() > bound ||
+		target.Outlived(source) || !v.opts.OneWay && source.Outlived(target) ||
+		source.Histories().Miss(t.Key, t.Timetag) || target.Histories().Miss(t.Key, t.Timetag)
 }
 
 func rowOf(r *export.Row) *Row {
@@ -245,15 +261,21 @@ func explain(s, t *export.Row, side string, at uint32) string {
 	return fmt.Sprintf("the source %s, the target %s, and the %s should have the newer one by now", state(s), state(t), side)
 }
 
-// take counts differences, repairs them if that is wanted, and names the first ones.
-func (v *verifier) take(ctx context.Context, p pair, found []*Difference) error {
-	if v.opts.Repair != nil && len(found) > 0 {
-		if err := v.repair(ctx, p, found); err != nil {
+// take counts differences, repairs them if that is wanted, and names the first ones. judged is
+// the header of the source by which they were found.
+func (v *verifier) take(ctx context.Context, p pair, judged *export.Header, found []*Difference) error {
+	repairable := slices.DeleteFunc(slices.Clone(found), func(d *Difference) bool { return d.Protected })
+	v.report.Protected += len(found) - len(repairable)
+	if v.opts.Repair != nil && len(repairable) > 0 {
+		if err := v.repair(ctx, p, judged, repairable); err != nil {
 			return err
 		}
 	}
 	for _, d := range found {
 		v.report.Different++
+		if !d.Protected && (d.Source == nil || d.Source.Timetag.Deleted()) {
+			v.report.Removable++
+		}
 		if d.Repaired {
 			v.report.Repaired++
 		}
@@ -265,7 +287,7 @@ func (v *verifier) take(ctx context.Context, p pair, found []*Difference) error 
 }
 
 // repair gives the target the source's rows, each while it is what was compared.
-func (v *verifier) repair(ctx context.Context, p pair, found []*Difference) error {
+func (v *verifier) repair(ctx context.Context, p pair, judged *export.Header, found []*Difference) error {
 	var list [][]byte
 	for _, d := range found {
 		list = append(list, d.Key)
@@ -273,6 +295,9 @@ func (v *verifier) repair(ctx context.Context, p pair, found []*Difference) erro
 	source, err := fetch(ctx, v.opts.Source.Reader, v.source(p), list, false)
 	if err != nil {
 		return err
+	}
+	if !source.header.Continues(judged) {
+		return export.ErrChanged
 	}
 	for len(found) > 0 {
 		n, size := 0, 0

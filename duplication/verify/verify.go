@@ -87,6 +87,8 @@ type Difference struct {
 	// Why is a sentence.
 	Why      string `json:"why"`
 	Repaired bool   `json:"repaired,omitempty"`
+	// Protected: the target may hold the last copy of its row, and a repair leaves it alone (V5).
+	Protected bool `json:"protected,omitempty"`
 }
 
 // Report of a comparison.
@@ -99,6 +101,9 @@ type Report struct {
 	Different int           `json:"different"`
 	Repaired  int           `json:"repaired"`
 	Undecided int           `json:"undecided"`
+	// Of the different keys: Protected counts those of V5, Removable those whose row a repair deletes.
+	Protected int `json:"protected,omitempty"`
+	Removable int `json:"removable,omitempty"`
 	// Truncated: there were more suspects than Options.MaxSuspects, and not everything was compared.
 	Truncated   bool          `json:"truncated,omitempty"`
 	Differences []Difference  `json:"differences,omitempty"` // the first Options.MaxNamed
@@ -205,16 +210,11 @@ func (v *verifier) run(ctx context.Context) error {
 	return v.secondLook(ctx, suspects)
 }
 
-// nowhere is a range without rows: what is asked for is the header.
-var nowhere = export.Filter{From: keys.OwnPrefix, To: keys.OwnPrefix}
-
 func (s *Side) head(ctx context.Context, partition int32) (*export.Header, error) {
-	rows, err := s.Reader.Rows(ctx, export.RowsQuery{Partition: export.Partition{Table: s.Table, Partition: partition}, Filter: nowhere})
+	h, err := export.Head(ctx, s.Reader, export.Partition{Table: s.Table, Partition: partition})
 	if err != nil {
 		return nil, err
 	}
-	rows.Close()
-	h := rows.Header()
 	if h.Partitions != s.Partitions {
 		return nil, fmt.Errorf("table %d has %d partitions, %d were expected", s.Table, h.Partitions, s.Partitions)
 	}
@@ -344,12 +344,7 @@ func lower(a, b hlc.Timestamp) hlc.Timestamp {
 // received is up to where h has everything that the clients of from's cluster wrote to keys that the two have in common, 0 = not known.
 func received(h, from *export.Header) hlc.Timestamp {
 	src := stream.PartitionOf{Cluster: from.Cluster, Table: from.Table, Partition: from.Partition}
-	for i := range h.Inbound {
-		if h.Inbound[i].Source == src {
-			return h.Inbound[i].Closed
-		}
-	}
-	return 0
+	return h.Received(src).Closed
 }
 
 func (v *verifier) pairs() (out []pair) {
@@ -553,6 +548,7 @@ func (v *verifier) list(ctx context.Context, p *part) (suspects []suspect, err e
 		return nil, err
 	}
 	defer b.Close()
+	at := max(v.at, keys.ExpiryNow(v.opts.Clock())) // in a long comparison rows expire, and each side sweeps them in its own time
 	for {
 		x, err := a.Peek()
 		if err != nil {
@@ -590,7 +586,7 @@ func (v *verifier) list(ctx context.Context, p *part) (suspects []suspect, err e
 		if v.reversed {
 			x, y = y, x
 		}
-		if !same(x, y, v.at) && !v.others.won(x, y) {
+		if !same(x, y, at) && !v.others.won(x, y) {
 			if suspects = append(suspects, suspect{p.pair, bytes.Clone(key)}); len(suspects) > v.opts.MaxSuspects {
 				return suspects, nil
 			}

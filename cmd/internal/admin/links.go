@@ -24,6 +24,8 @@ type Links interface {
 	RemoveLink(ctx context.Context, name string) error
 	// SeedLink has a target get everything that its source has once more. Rows that are the same are not moved.
 	SeedLink(ctx context.Context, name, by, why string) error
+	// ResolveLink has a target keep or discard the rows that its source has lost.
+	ResolveLink(ctx context.Context, name, resolution, by, why string) error
 	// TurnLink says who serves the clients of the link's table.
 	TurnLink(ctx context.Context, name string, q TurnQuery) error
 	// UnlinkTable lets a table without links delete rows for good again.
@@ -168,6 +170,12 @@ const (
 	LinkUnreported = "unreported"
 )
 
+// LinkPeerDiverged is the state of a cluster that has lost rows, while the link is diverged at its standby.
+const LinkPeerDiverged = "peer-diverged"
+
+// SeedFails precedes the error of a partition's seed in LinkReport.Why.
+const SeedFails = "; the seed fails: "
+
 // LinkSide sums up the partitions of one side.
 type LinkSide struct {
 	Name          string         `json:"name"`
@@ -207,6 +215,7 @@ type LinkReport struct {
 	Index           uint64 `json:"index,omitempty"`
 	ReadIndex       uint64 `json:"read_index,omitempty"`
 	QueuedBytes     int    `json:"queued_bytes,omitempty"`
+	Unread          bool   `json:"unread,omitempty"`
 	ReachedMicros   uint64 `json:"reached_micros,omitempty"`
 	LagMS           int64  `json:"lag_ms,omitempty"`
 	BehindEntries   uint64 `json:"behind_entries,omitempty"`
@@ -310,6 +319,17 @@ func (h *HTTP) RemoveLink(ctx context.Context, name string) error {
 // SeedLink implements Links.
 func (h *HTTP) SeedLink(ctx context.Context, name, by, why string) error {
 	return h.call(ctx, http.MethodPost, linkPath(name, "seed"), map[string]any{"by": by, "why": why}, nil)
+}
+
+// ResolveLink implements Links.
+func (h *HTTP) ResolveLink(ctx context.Context, name, resolution, by, why string) error {
+	body := map[string]any{"resolution": resolution, "by": by, "why": why}
+	return h.call(ctx, http.MethodPost, linkPath(name, "resolve"), body, nil)
+}
+
+// RenewLink has a source that was rolled back restart its streams, above a generation.
+func (h *HTTP) RenewLink(ctx context.Context, name string, generation uint32) error {
+	return h.call(ctx, http.MethodPost, linkPath(name, "renew"), map[string]any{"generation": generation}, nil)
 }
 
 // UnlinkTable implements Links.

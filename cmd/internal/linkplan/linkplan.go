@@ -246,6 +246,10 @@ func (p *Planner) receive(ctx context.Context, out *Plan, s, remote *site, part 
 	}
 	if !isKnown {
 		p.existing(ctx, out, s, remote, part)
+		warnOfDeletes(out, s, part)
+	} else if remote.err == nil && far.Created.After(old.Changed) {
+		out.note(name, "table %s of %s was created after this link: %s keeps its rows, see pegasus link status there",
+			part.RemoteTable, remote.cluster.Name, s.cluster.Name)
 	}
 	return &admin.LinkInbound{Source: part.RemoteTable, Config: links.Encode(&config), Points: config.Mode == links.Consistent}
 }
@@ -295,12 +299,34 @@ func (p *Planner) existing(ctx context.Context, out *Plan, s, remote *site, part
 		case !rows(remote, part.RemoteTable):
 		case back != "":
 			out.fail(part.Link.Name, "%s, and both sides have rows: on_existing: restored has it decide about what was written up to then, at both sides. If the other side is right, drop this one, create it anew, and use refuse", back)
+		case remote.receives(ctx, part.Link.Name):
+			out.note(part.Link.Name, "%s still has this link: the rows of both sides are merged, and the last write wins", remote.cluster.Name)
 		default:
 			out.fail(part.Link.Name, "%s has rows at %s as well as at %s: on_existing: merge keeps the younger of each", part.Link.Table, s.cluster.Name, remote.cluster.Name)
 		}
 		return
 	}
 	out.fail(part.Link.Name, "table %s has rows at %s: on_existing: replace removes those that %s does not have, merge keeps them", part.Table, s.cluster.Name, remote.cluster.Name)
+}
+
+// receives reports whether a cluster is known to receive rows by a link.
+func (s *site) receives(ctx context.Context, link string) bool {
+	list, err := s.control.Links(ctx)
+	return err == nil && slices.ContainsFunc(list, func(k admin.Link) bool { return k.Name == link && k.Inbound != nil })
+}
+
+// warnOfDeletes notes which rows the first seed of a new link can delete.
+func warnOfDeletes(out *Plan, s *site, part *links.Part) {
+	which := ""
+	switch on := part.Link.OnExisting; {
+	case on == links.Replace || on == links.Restored:
+		which = fmt.Sprintf("that %s does not have (on_existing: %s)", part.Remote.Name, on)
+	case s.tables[part.Table].Linked:
+		which = fmt.Sprintf("that clients of %s have deleted", part.Remote.Name)
+	default:
+		return
+	}
+	out.note(part.Link.Name, "the resync can DELETE rows here %s. They are saved: pegasus link undelete %s", which, part.Table)
 }
 
 // setBack says which of a link's tables was restored, "" if none was: the other one may still have what it was restored to get rid of. linked: that

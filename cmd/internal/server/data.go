@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/clock"
+	"github.com/pegasuskv/pegasus/cmd/internal/saved"
 	"github.com/pegasuskv/pegasus/cmd/internal/tooljobs"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -72,6 +73,7 @@ func (s *Server) openData() (err error) {
 // exportOptions bound what other clusters read directly.
 func (s *Server) exportOptions() node.ExportOptions {
 	o := node.ExportOptions{CertificateNames: s.cfg.Export.CertificateNames, BytesPerSecond: int(s.cfg.Export.BytesPerSecond), Parallel: s.cfg.Export.Parallel}
+	o.Saver = saved.NewStore(s.path(removedDir), s.log)
 	if path := s.cfg.Export.TokenFile; path != "" {
 		o.Token = func() (string, error) {
 			data, err := os.ReadFile(path)

@@ -168,7 +168,7 @@ func (l *linker) receive(job applier.Job) (opts applier.Options, end func(), err
 		Open: func(after stream.Position) (applier.Source, error) {
 			return t.client.Source(kafka.SourceOptions{Of: job.Source, After: after, Group: group}), nil
 		},
-		StateOf: stateOf, Target: target{l.s.inbound, job.Table}, Load: l.follow(job),
+		StateOf: stateOf, Target: target{l.s.inbound, job.Table}, Load: l.follow(job), Head: l.seeds.sourceHead(job),
 	}, t.close, nil
 }
 

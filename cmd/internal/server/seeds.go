@@ -2,9 +2,11 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
+	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/applier"
 	"github.com/pegasuskv/pegasus/duplication/direct"
@@ -61,6 +64,8 @@ const (
 	seedLook    = time.Second
 	seedRetry   = 2 * time.Second // doubled from one failure to the next
 	seedMaxWait = time.Minute
+	// seedRecheck is how often a diverged partition compares the headers of both sides again.
+	seedRecheck = 5 * time.Second
 	// seedSettle is how long an applier may take to go on from a seed that has ended.
 	seedSettle = 12 * time.Second
 )
@@ -118,7 +123,7 @@ func (d *seeder) step(ctx context.Context, g *errgroup.Group) {
 		j, is := wanted[k]
 		switch {
 		case is && r.number != j.Seed: // another one is asked for by now
-			if r.done = false; r.cancel != nil {
+			if r.done, r.err, r.pause = false, nil, 0; r.cancel != nil {
 				r.cancel()
 				busy++
 			}
@@ -164,6 +169,11 @@ func (d *seeder) start(ctx context.Context, g *errgroup.Group, r *seedRun, j app
 			r.done, r.err, r.pause = true, nil, 0
 			d.seeded(j.Table, j.Link, j.Job.Source.Partition)
 			log.Info("seeded a partition", "what", result.Progress.String(), "position", result.Position.String(), "resumed", result.Resumed)
+		case undecided(err) != "":
+			if undecided(r.err) == "" {
+				log.Error("link stopped until an operator decides: pegasus link why "+j.Link, "error", err)
+			}
+			r.err, r.pause = err, seedRecheck
 		case !ended:
 			r.err, r.pause = err, min(max(2*r.pause, seedRetry), seedMaxWait)
 			log.Warn("a partition cannot be seeded, trying again", "error", err, "pause", r.pause)
@@ -190,23 +200,23 @@ func (d *seeder) seed(ctx context.Context, r *seedRun, j *applier.JobStatus) (se
 	if _, err := own.Table(ctx, j.TableName); err != nil {
 		return seed.Result{}, err
 	}
-	lost := lostRows{
-		dir: d.s.path("lost"), name: fmt.Sprintf("%s.%s.%d.jsonl", j.Link, time.Unix(j.Yield, 0).UTC().Format("20060102T150405Z"), j.Job.Source.Partition),
-	}
+	name := fmt.Sprintf("%s.%s.%d.jsonl", j.Link, time.Unix(j.Yield, 0).UTC().Format("20060102T150405Z"), j.Job.Source.Partition)
+	lost := lostRows{path: filepath.Join(d.s.path(lostDir), name)}
 	opts := seed.Options{
 		Yield: j.Yield, Number: j.Seed, Lost: lost.keep,
+		Resolution: j.Resolution, Forked: j.Status.State == applier.Regression, Renew: renew(&j.Job),
 		Source: source, Target: own, Of: j.Job.Source, Sources: j.Shape.Sources, Stream: links.StreamName(c.Kafka.Name, c.Topic),
 		Table: j.Table, Targets: j.Shape.Targets, Existing: existing(c), OneWay: !c.Both, Keep: d.others(j), Logger: d.log,
 		Prefixes: c.Prefixes(), Backup: d.backupOf(ctx, c, j.Job.Source.Partition),
 		Progress: func(p seed.Progress) {
 			d.mu.Lock()
 			defer d.mu.Unlock()
-			r.progress = p
+			r.progress, r.err = p, nil
 		},
 	}
 	result, err := seed.Run(ctx, opts)
 	if lost.rows > 0 {
-		d.log.Warn("rows that the other cluster never got gave way to what it has, and are kept in a file", "link", j.Link, "rows", lost.rows, "file", lost.path())
+		d.log.Warn("rows that the other cluster never got gave way to what it has, and are kept in a file", "link", j.Link, "rows", lost.rows, "file", lost.path)
 	}
 	return result, err
 }
@@ -275,16 +285,19 @@ func (d *seeder) report(r *metaapi.LinkReport) {
 	switch {
 	case run == nil || r.State == metaapi.LinkRunning || r.State == metaapi.LinkPaused:
 		return
+	case undecided(run.err) != "":
+		r.State, r.Why, r.LastError = undecided(run.err), errors.Unwrap(run.err).Error(), ""
+		return
 	}
 	r.Ahead = true // some rows are newer than others
 	switch {
-	case run.cancel != nil:
+	case run.cancel != nil && run.err == nil: // a retry counts once it makes progress
 		run.progress.Elapsed = time.Since(run.began)
 		r.Why, r.State = strings.Join([]string{r.Why, run.progress.String()}, "; "), linkSeeding
 	case run.done:
 		r.State, r.Why = linkSeeding, "seeded, about to go on"
 	case run.err != nil:
-		r.Why += "; the seed fails: " + run.err.Error()
+		r.Why += admin.SeedFails + run.err.Error()
 		r.LastError, r.LastErrorUnixMS = run.err.Error(), run.failed.UnixMilli()
 	default:
 		r.State = linkSeeding

@@ -29,6 +29,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/envs"
 	"github.com/pegasuskv/pegasus/cmd/internal/metrics"
+	"github.com/pegasuskv/pegasus/cmd/internal/saved"
 	"github.com/pegasuskv/pegasus/core/checkpoint"
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/hlc"
@@ -200,7 +201,7 @@ func makeDataDir(dir string) error {
 	} else if err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(filepath.Clean(dir)))
+	return saved.SyncDir(filepath.Dir(filepath.Clean(dir)))
 }
 
 // stopOn ends the node: a log that could not be written must not be written again as if nothing had happened.

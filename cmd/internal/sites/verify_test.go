@@ -160,8 +160,16 @@ func TestVerifyFindsWhatIsPlanted(t *testing.T) {
 				t.Errorf("not found: %v; %+v", want, r)
 			}
 			r = compare(t, a, b, func(o *verify.Options) { o.OneWay, o.Repair = true, b.client })
-			if !r.Equal() || r.Repaired != 4 {
+			if r.Equal() || r.Repaired != 3 || r.Protected != 1 || b.live(stray) == "" { // the source has never had it
 				t.Errorf("repair: %+v", r)
+			}
+			a.put(stray, "deleted and forgotten at the source")
+			eventually(t, func() bool { x, _ := a.stored(stray); y, _ := b.stored(stray); return x.Timetag == y.Timetag })
+			a.force(stray, nil)
+			settle(t, a, b)
+			r = compare(t, a, b, func(o *verify.Options) { o.OneWay, o.Repair = true, b.client })
+			if !r.Equal() || r.Repaired != 1 || r.Removable != 1 {
+				t.Errorf("repair of a row that the source has had: %+v", r)
 			}
 			if r = compare(t, a, b, nil); !r.Equal() || r.Different != 0 || a.digest() != b.digest() {
 				t.Errorf("after the repair: %+v", r)

@@ -41,7 +41,18 @@ type Inbound struct {
 	// Seed is the number of the newest seed that the link needs: what the table got of the source by an earlier one is not gone on from. It grows
 	// when the link is added, also if there was one of its name before, and when somebody asks for a seed. 0 = any will do.
 	Seed int64 `json:"seed,omitempty"`
+	// Resolution is what the seed of that number does with rows that the source has lost, "" = undecided.
+	Resolution Resolution `json:"resolution,omitempty"`
 }
+
+// Resolution is an operator's decision about rows that a target holds and its source has lost.
+type Resolution string
+
+// The resolutions.
+const (
+	ResolveKeep    Resolution = "keep"    // the rows stay, and return to the source if the link has a way back
+	ResolveDiscard Resolution = "discard" // the target becomes a copy of the source
+)
 
 // Turn is whose turn it is to serve the clients of a table that is linked with another cluster's.
 type Turn string
@@ -76,6 +87,8 @@ const (
 	LinkPaused  = "paused"
 	// LinkCatchingUp is said of a partition that publishes what its log is not kept for any more.
 	LinkCatchingUp = "catching-up"
+	// LinkDiverged is said of a target whose source has lost history. It waits for a Resolution.
+	LinkDiverged = "diverged"
 )
 
 // LinkReport is what a node says about one partition of a stream, or of what a link brings.
@@ -95,6 +108,8 @@ type LinkReport struct {
 	ReadIndex uint64 `json:"read_index,omitempty"`
 	// QueuedBytes were read from the topic and are not stored yet. SideIn only.
 	QueuedBytes int `json:"queued_bytes,omitempty"`
+	// Unread: the target has not seen the end of the topic, so Kafka may hold more. SideIn only.
+	Unread bool `json:"unread,omitempty"`
 	// ReachedMicros is the clock (microseconds since 1970) of the source up to which everything has got here: also an idle source moves it.
 	ReachedMicros uint64 `json:"reached_micros,omitempty"`
 	// LagMS is the age of what has not got here yet, in milliseconds. Where clocks of two clusters are compared it is off by their difference.

@@ -1,0 +1,160 @@
+package saved
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/kv"
+	"github.com/pegasuskv/pegasus/core/export"
+)
+
+// writers is how many rows are written at the same time.
+const writers = 64
+
+// Restore writes the saved rows of a table back. Repeating it does no harm.
+type Restore struct {
+	Client *export.Client
+	Nodes  []string // addresses of their data listeners
+	Table  int32
+	// Since leaves out rows that were removed earlier.
+	Since time.Time
+	// Overwrite replaces current values. Without it only absent keys are written.
+	Overwrite bool
+	// Progress is called once for each row, on the goroutine of Run. It may be nil.
+	Progress func()
+}
+
+// Report counts saved rows.
+type Report struct {
+	Rows     int64    `json:"rows"`
+	Restored int64    `json:"restored"`
+	Present  int64    `json:"present"` // skipped: the key has a value
+	Expired  int64    `json:"expired"` // skipped
+	Minutes  []Minute `json:"minutes"` // in ascending order
+}
+
+// Minute counts the rows that were removed in one minute.
+type Minute struct {
+	Start time.Time `json:"start"`
+	Rows  int64     `json:"rows"`
+}
+
+func (r *Report) count(removed time.Time) {
+	start := removed.Truncate(time.Minute)
+	i, found := slices.BinarySearchFunc(r.Minutes, start, func(m Minute, t time.Time) int { return m.Start.Compare(t) })
+	if !found {
+		r.Minutes = slices.Insert(r.Minutes, i, Minute{Start: start})
+	}
+	r.Minutes[i].Rows++
+	r.Rows++
+}
+
+type file struct {
+	node    string
+	started time.Time
+}
+
+// Run writes the rows to a table, or only counts them if that is nil.
+func (r *Restore) Run(ctx context.Context, to kv.Store) (Report, error) {
+	report := Report{Minutes: []Minute{}}
+	files, err := r.files(ctx)
+	if err != nil {
+		return report, err
+	}
+	for _, f := range files {
+		if err := r.restoreFile(ctx, f, to, &report); err != nil {
+			return report, fmt.Errorf("restore %s%s of node %s: %w", prefix(r.Table), f.started.Format(nameLayout), f.node, err)
+		}
+	}
+	return report, nil
+}
+
+// files are in the order in which, of a key that is in several, the newest file wins.
+func (r *Restore) files(ctx context.Context) (files []file, err error) {
+	for _, node := range r.Nodes {
+		list, err := r.Client.SavedFiles(ctx, node, r.Table)
+		if err != nil {
+			return nil, err
+		}
+		for _, started := range list {
+			if started.Add(FileSpan).After(r.Since) {
+				files = append(files, file{node, started})
+			}
+		}
+	}
+	slices.SortFunc(files, func(a, b file) int { return a.started.Compare(b.started) })
+	if !r.Overwrite {
+		slices.Reverse(files)
+	}
+	return files, nil
+}
+
+func (r *Restore) restoreFile(ctx context.Context, f file, to kv.Store, report *Report) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(writers)
+	body, err := r.Client.OpenSaved(ctx, f.node, export.SavedQuery{Table: r.Table, File: f.started})
+	if err != nil {
+		return cmp.Or(g.Wait(), err)
+	}
+	defer body.Close()
+	for row, err := range Read(body) {
+		if err != nil {
+			return cmp.Or(g.Wait(), err)
+		}
+		if row.Removed.Before(r.Since) {
+			continue
+		}
+		if report.count(row.Removed); r.Progress != nil {
+			r.Progress()
+		}
+		switch {
+		case !row.Expires.IsZero() && time.Until(row.Expires) <= 0:
+			report.Expired++
+		case to != nil:
+			g.Go(func() error { return r.write(ctx, to, &row, report) })
+		}
+	}
+	return g.Wait()
+}
+
+func (r *Restore) write(ctx context.Context, to kv.Store, row *Row, report *Report) (err error) {
+	key, ttl := kv.Key{Hash: row.HashKey, Sort: row.SortKey}, time.Duration(0)
+	if !row.Expires.IsZero() {
+		ttl = max(time.Until(row.Expires).Round(time.Second), time.Second)
+	}
+	written := true
+	if r.Overwrite {
+		err = to.Set(ctx, key, row.Value, ttl)
+	} else {
+		written, err = setIfAbsent(ctx, to, key, row.Value, ttl)
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("write row %q %q: %w", key.Hash, key.Sort, err)
+	case written:
+		atomic.AddInt64(&report.Restored, 1)
+	default:
+		atomic.AddInt64(&report.Present, 1)
+	}
+	return nil
+}
+
+func setIfAbsent(ctx context.Context, to kv.Store, key kv.Key, value []byte, ttl time.Duration) (bool, error) {
+	if len(key.Hash) == 0 { // the protocol has no conditional write for such rows
+		if _, err := to.Get(ctx, key); !errors.Is(err, kv.ErrNotFound) {
+			return false, err
+		}
+		return true, to.Set(ctx, key, value, ttl)
+	}
+	checked, err := to.CheckAndSet(ctx, kv.CheckAndSet{
+		Hash: key.Hash, Check: key.Sort, If: "not_exist", Set: key.Sort, Value: value, TTL: ttl,
+	})
+	return checked.Done, err
+}

@@ -1,0 +1,77 @@
+package saved
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/export"
+)
+
+const (
+	// FileSpan is how long rows are appended to one file, from the time in its name.
+	FileSpan = 10 * time.Second
+	// nameLayout follows the table's prefix in the name of a file.
+	nameLayout = "20060102T150405.000000Z.jsonl"
+)
+
+// Store is the folder of one node: a node.RowSaver. It never deletes a file. It is safe for
+// concurrent use.
+type Store struct {
+	dir string
+	log *slog.Logger
+
+	mu     sync.Mutex          // guards opened, and orders appends
+	opened map[int32]time.Time // by table: when its current file was started
+}
+
+// NewStore returns the store in a folder, which is created with the first row.
+func NewStore(dir string, log *slog.Logger) *Store {
+	return &Store{dir: dir, log: log, opened: map[int32]time.Time{}}
+}
+
+func prefix(table int32) string { return fmt.Sprintf("table-%d.", table) }
+
+func (s *Store) path(table int32, started time.Time) string {
+	return filepath.Join(s.dir, prefix(table)+started.UTC().Format(nameLayout))
+}
+
+// Save returns once the rows are durable.
+func (s *Store) Save(table int32, rows []export.Row) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := time.Now()
+	if now.Sub(s.opened[table]) >= FileSpan {
+		s.opened[table] = now
+		s.log.Warn("a resync or repair removes rows; pegasus link undelete restores them",
+			"table", table, "file", s.path(table, now))
+	}
+	return Append(s.path(table, s.opened[table]), rows, now)
+}
+
+// List returns the start times of a table's files, oldest first.
+func (s *Store) List(table int32) (files []time.Time, err error) {
+	entries, err := os.ReadDir(s.dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		rest, ok := strings.CutPrefix(e.Name(), prefix(table))
+		if started, err := time.Parse(nameLayout, rest); ok && err == nil {
+			files = append(files, started)
+		}
+	}
+	return files, err
+}
+
+// Open opens a file that List has named.
+func (s *Store) Open(table int32, started time.Time) (io.ReadCloser, error) {
+	return os.Open(s.path(table, started))
+}

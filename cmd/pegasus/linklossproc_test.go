@@ -1,0 +1,156 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/pegasuskv/pegasus/core/client"
+)
+
+func (s *linkSite) dataDir() string { return filepath.Join(filepath.Dir(s.nodes[0].config), "data1") }
+
+// rebuild starts a site of one node on an empty disk. Tables in before are created ahead of its own.
+func (s *linkSite) rebuild(partitions int, before ...string) {
+	s.t.Helper()
+	s.killOne(0, func() { succeed(s.t, os.RemoveAll(s.dataDir())) })
+	for _, name := range before {
+		eventually(s.t, "create "+name, func(ctx context.Context) error {
+			_, err := s.client.CreateTable(ctx, name, client.TableSpec{Partitions: 2, Replicas: 1, IfNotExists: true})
+			return err
+		})
+	}
+	s.open(partitions)
+}
+
+// reaches waits until all partitions that the site receives by a link are in a state.
+func (s *linkSite) reaches(name, state string) {
+	s.t.Helper()
+	eventually(s.t, "link "+name+" is "+state, func(context.Context) error {
+		k, err := s.status(name)
+		if err == nil && (k.In.Partitions == 0 || k.In.States[state] != k.In.Partitions) {
+			err = fmt.Errorf("%v, worst %+v", k.In.States, k.In.Worst)
+		}
+		return err
+	})
+}
+
+// obey runs the command in a message that contains a word, as it is printed.
+func obey(t *testing.T, message, word, file string, more ...string) {
+	t.Helper()
+	for _, line := range regexp.MustCompile(`(?m)pegasus (.*)$`).FindAllStringSubmatch(message, -1) {
+		if !strings.Contains(line[1], word) {
+			continue
+		}
+		var out strings.Builder
+		args := append(strings.Fields(strings.ReplaceAll(line[1], "FILE", file)), more...)
+		if code := run(t.Context(), args, &out, &out); code != exitOK {
+			t.Fatalf("%s: code %d\n%s", line[0], code, &out)
+		}
+		return
+	}
+	t.Fatalf("no command with %q in:\n%s", word, message)
+}
+
+func editFile(t *testing.T, file, from, to string) {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	succeed(t, err)
+	if !strings.Contains(string(text), from) {
+		t.Fatalf("%s has no %q", file, from)
+	}
+	succeed(t, os.WriteFile(file, []byte(strings.Replace(string(text), from, to, 1)), 0o600))
+}
+
+func TestActiveSiteIsRefilledWithProcesses(t *testing.T) {
+	t.Parallel()
+	sites, file := linkSites(t, 1, 2, 4)
+	a, b := sites[0], sites[1]
+	addLink(t, file, "{name: both, table: users, from: site1, to: site2, direction: both, kafka: k, replication_factor: 1}")
+	a.does("apply", "-f", file, "--all")
+	a.set(0, 30, "of a")
+	b.set(30, 50, "of b")
+	equal(t, 50, a, b)
+
+	a.rebuild(2)
+	a.set(50, 55, "before the link is back")
+	a.does("apply", "-f", file, "--all")
+	equal(t, 55, a, b)
+	a.runs("both")
+	b.runs("both")
+
+	image := filepath.Join(t.TempDir(), "image")
+	a.killOne(0, func() { succeed(t, os.CopyFS(image, os.DirFS(a.dataDir()))) })
+	a.set(55, 80, "after the image")
+	a.delete(0, 10)
+	equal(t, 70, a, b)
+	b.killOne(0, func() { // no applier sees the fork happen, and the new log overtakes the lost one
+		a.killOne(0, func() {
+			succeed(t, os.RemoveAll(a.dataDir()))
+			succeed(t, os.Rename(image, a.dataDir()))
+		})
+		a.set(100, 200, "after the rollback")
+	})
+	equal(t, 170, a, b)
+	a.runs("both")
+	b.runs("both")
+	a.set(200, 205, "live")
+	equal(t, 175, a, b)
+}
+
+func TestDivergedLinkWithProcesses(t *testing.T) {
+	t.Parallel()
+	sites, file := linkSites(t, 1, 2, 4)
+	a, b := sites[0], sites[1]
+	addLink(t, file, "{name: one, table: users, from: site1, to: site2, kafka: k, replication_factor: 1, on_existing: replace}")
+	if out := a.does("apply", "-f", file, "--all"); !strings.Contains(out, "can DELETE rows") {
+		t.Errorf("no warning: %s", out)
+	}
+	a.set(0, 40, "v")
+	equal(t, 40, a, b)
+
+	a.rebuild(2, "other") // a new table id: on_existing must not apply a second time
+	a.does("apply", "-f", file, "--all")
+	b.reaches("one", "diverged")
+	equal(t, 40, b)
+	code, status := b.link("status")
+	if code != exitUnhealthy {
+		t.Errorf("status exits with %d", code)
+	}
+	if code, out := a.link("resolve", "one", "--discard", "--yes"); code != exitPrecondition {
+		t.Errorf("at the source: code %d, %s", code, out)
+	}
+	if code, out := b.link("resolve", "one", "--discard"); code != exitPrecondition || !strings.Contains(out, "DELETE") {
+		t.Errorf("without confirmation: code %d, %s", code, out)
+	}
+	obey(t, status, "--discard", file, "--yes")
+	b.runs("one")
+	equal(t, 0, a, b)
+
+	a.set(0, 1, "newer")
+	if out := b.must("undelete", "users", "--since", "0s", "--yes"); !strings.Contains(out, "no saved rows") {
+		t.Errorf("--since is ignored: %s", out)
+	}
+	b.must("undelete", "users", "--dry-run")
+	equal(t, 1, a, b)
+	if out := b.must("undelete", "users", "--yes"); !strings.Contains(out, "Restored 39 rows") {
+		t.Error(out)
+	}
+	equal(t, 40, a, b)
+
+	a.rebuild(2) // a lower table id, and the last decision must not count again
+	editFile(t, file, "on_existing: replace", "direction: standby")
+	a.does("apply", "-f", file, "--all")
+	b.reaches("one", "diverged")
+	a.reaches("one", "peer-diverged")
+	equal(t, 40, b)
+	_, why := a.link("why", "one")
+	obey(t, why, "--keep", file)
+	equal(t, 40, a, b)
+	a.set(40, 45, "live")
+	equal(t, 45, a, b)
+}

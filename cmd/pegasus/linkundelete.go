@@ -1,0 +1,182 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/admin"
+	"github.com/pegasuskv/pegasus/cmd/internal/linkplan"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/cmd/internal/saved"
+	"github.com/pegasuskv/pegasus/duplication/direct"
+)
+
+// undeleteFlags are those of `pegasus link undelete`.
+type undeleteFlags struct {
+	since, into            *string
+	overwrite, dryRun, yes *bool
+	access                 *linkplan.Access
+}
+
+func newLinkUndeleteCmd(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "undelete TABLE",
+		Short: "Restore rows that a resync or a repair has removed",
+		Long: `Restore rows that a resync, a failback or link verify --repair has removed. Run this at the cluster
+that removed them (--meta): its nodes keep them under removed/ in their data directories.
+
+The rows are written as new writes with their remaining TTL, so links duplicate them. If the table is
+read-only here, they are written at the source of its link. Keys that have a value keep it, unless
+--overwrite is given.
+
+A resync also removes rows that clients deleted on purpose. Use --dry-run to see when rows were
+removed, and --since to restore only those of one incident.`,
+		Example: "  pegasus link undelete users --dry-run\n  pegasus link undelete users --since 2h",
+		Args:    cobra.ExactArgs(1),
+	}
+	f := undeleteFlags{
+		since:     cmd.Flags().String("since", "", "only rows removed since `TIME`, such as 2026-12-01T10:14:59Z, or 2h for two hours ago"),
+		into:      cmd.Flags().String("into", "", "write the rows to another `TABLE` of this cluster"),
+		overwrite: cmd.Flags().Bool("overwrite", false, "replace current values, including those written after the removal"),
+		dryRun:    dryRunFlag(cmd), yes: yesFlag(cmd), access: accessFlags(cmd, "this cluster's nodes, if they ask for one"),
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		r := &saved.Restore{Overwrite: *f.overwrite}
+		if cmd.Flags().Changed("since") {
+			if r.Since, err = parseTime("--since", *f.since); err != nil {
+				return err
+			}
+		}
+		return a.withCluster(cmd, func(ctx context.Context, c cluster) error { return a.undelete(ctx, c, args[0], r, &f) })
+	}
+	return cmd
+}
+
+// undeleteView is what `pegasus link undelete` prints.
+type undeleteView struct {
+	saved.Report
+	Into   string `json:"into"`
+	DryRun bool   `json:"dry_run,omitempty"`
+}
+
+func (v undeleteView) Table() render.Table {
+	t := render.Table{Columns: []string{"REMOVED IN THE MINUTE OF", "ROWS"}, Right: []int{1}, Empty: "no saved rows match"}
+	for _, m := range v.Minutes {
+		t.Rows = append(t.Rows, []string{m.Start.UTC().Format(time.RFC3339), render.Count(m.Rows)})
+	}
+	switch {
+	case len(t.Rows) == 0:
+	case v.DryRun:
+		t.Note = fmt.Sprintf("These rows would be written to %s; %d of them have expired. Nothing was done.", v.Into, v.Expired)
+	default:
+		t.Note = fmt.Sprintf("Restored %d rows to %s. Skipped: %d expired, %d whose key has a value (see --overwrite).",
+			v.Restored, v.Into, v.Expired, v.Present)
+	}
+	return t
+}
+
+func (a *app) undelete(ctx context.Context, c cluster, name string, r *saved.Restore, f *undeleteFlags) (err error) {
+	table, err := findTable(ctx, c, name)
+	if err != nil {
+		return err
+	}
+	to, err := a.undeleteTarget(ctx, c, table, *f.into)
+	if err != nil {
+		return err
+	}
+	reach, err := linkplan.Reach(admin.Remote{Name: "of --meta", Meta: a.client.Meta}, *f.access)
+	if err != nil {
+		return err
+	}
+	nodes, err := direct.Open(ctx, reach)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, nodes.Close()) }()
+	r.Client, r.Table = nodes.Client, table.ID
+	down, err := addLiveNodes(ctx, c, r)
+	if err != nil {
+		return err
+	}
+	v := undeleteView{Into: to.text, DryRun: *f.dryRun}
+	if v.Report, err = r.Run(ctx, nil); err == nil && !v.DryRun && v.Rows > 0 {
+		v.Report, err = a.writeBack(ctx, r, to, v.Rows, *f.yes)
+	}
+	if err != nil {
+		return err
+	}
+	if err = a.out.Print(v); err == nil && len(down) > 0 {
+		err = fmt.Errorf("nodes %v are down, and the rows that they have saved are missing: repeat this when they are back", down)
+	}
+	return err
+}
+
+// addLiveNodes has r read from every node that is up, and returns the ids of the others.
+func addLiveNodes(ctx context.Context, c cluster, r *saved.Restore) (down []uint32, err error) {
+	nodes, err := c.Nodes(ctx)
+	for _, n := range nodes {
+		if n.State == "alive" {
+			r.Nodes = append(r.Nodes, n.Addr)
+		} else {
+			down = append(down, n.ID)
+		}
+	}
+	return down, err
+}
+
+// undeleteTarget is the table that rows are written to.
+type undeleteTarget struct {
+	metas       []string
+	table, text string
+}
+
+func (a *app) undeleteTarget(ctx context.Context, c cluster, t admin.Table, into string) (undeleteTarget, error) {
+	if into != "" || t.ReadOnly == "" {
+		name := cmp.Or(into, t.Name)
+		_, err := findTable(ctx, c, name)
+		return undeleteTarget{a.client.Meta, name, "table " + name}, err
+	}
+	list, err := c.Links(ctx)
+	if err != nil {
+		return undeleteTarget{}, err
+	}
+	list = slices.DeleteFunc(list, func(k admin.Link) bool { return k.TableID != t.ID || k.Inbound == nil })
+	if len(list) != 1 {
+		return undeleteTarget{}, preconditionf("table %s is read-only here and has %d sources: name another table with --into", t.Name, len(list))
+	}
+	source, err := remoteOf(ctx, c, list[0].RemoteID)
+	name := list[0].Inbound.Source
+	return undeleteTarget{source.Meta, name, "table " + name + " of cluster " + source.Name}, err
+}
+
+// writeBack asks for confirmation, and restores so many rows.
+func (a *app) writeBack(ctx context.Context, r *saved.Restore, to undeleteTarget, rows int64, yes bool) (_ saved.Report, err error) {
+	question := fmt.Sprintf("write %d saved rows to %s", rows, to.text)
+	if r.Overwrite {
+		question += ", OVERWRITING their current values"
+	}
+	if err := a.confirm(ctx, yes, question, to.table); err != nil {
+		return saved.Report{}, err
+	}
+	cfg := a.client
+	cfg.Meta = to.metas
+	c, err := a.connect(cfg)
+	if err != nil {
+		return saved.Report{}, err
+	}
+	defer func() { err = errors.Join(err, c.Close()) }()
+	store, err := c.Open(ctx, to.table)
+	if err != nil {
+		return saved.Report{}, err
+	}
+	bar := a.progress("restore rows", rows)
+	defer bar.Done()
+	r.Progress = func() { bar.Add(1) }
+	return r.Run(ctx, store)
+}

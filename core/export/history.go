@@ -1,0 +1,96 @@
+package export
+
+import (
+	"slices"
+
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/stream"
+)
+
+// Histories are the exceptions to Vector: the holes of the partition's own log, and those of the
+// logs that it receives (stream.S6).
+func (h *Header) Histories() stream.Histories {
+	all := stream.Histories{{Cluster: h.Cluster, Partition: h.Partition, Partitions: h.Partitions, Holes: h.Holes}}
+	for i := range h.Seeds {
+		for _, o := range h.Seeds[i].Histories {
+			if o.Cluster == h.Seeds[i].Source.Cluster {
+				all = append(all, o)
+			}
+		}
+	}
+	return all
+}
+
+// Forgot reports whether the partition's log has lost the entry with a timestamp. The caller must
+// have seen that entry before it asked for the header.
+func (h *Header) Forgot(ts hlc.Timestamp) bool { return ts > h.HLC || h.Holes.Exclude(ts) }
+
+// Continues reports whether the partition still has everything that an earlier header described.
+func (h *Header) Continues(earlier *Header) bool {
+	return h.Is(earlier.Incarnation) && !h.Forgot(earlier.HLC)
+}
+
+// Is reports whether the table is of an incarnation. The empty one, which was recorded before
+// incarnations were, matches any table.
+func (h *Header) Is(incarnation string) bool {
+	return incarnation == "" || incarnation == h.Incarnation
+}
+
+// LastSeed is the newest seed that brought keys of the partition peer from peer's cluster, whichever
+// table had them then. It is nil if there is none.
+func (h *Header) LastSeed(peer *Header) (last *stream.Seeding) {
+	for i := range h.Seeds {
+		s := &h.Seeds[i]
+		step := max(1, gcd(s.Partitions, peer.Partitions))
+		if s.Source.Cluster == peer.Cluster && s.Source.Partition%step == peer.Partition%step &&
+			(last == nil || s.Begun > last.Begun) {
+			last = s
+		}
+	}
+	return last
+}
+
+// HoldsPredecessor reports whether the partition was last seeded from a table that peer's has replaced.
+func (h *Header) HoldsPredecessor(peer *Header) bool {
+	if s := h.LastSeed(peer); s != nil {
+		return s.Source.Table != peer.Table || s.Partitions != peer.Partitions || !peer.Is(s.Incarnation)
+	}
+	// A successor with the same id and more partitions overwrites the record with its first seed.
+	return slices.ContainsFunc(h.Seeds, func(s stream.Seeding) bool {
+		return s.Source.Cluster == peer.Cluster && s.Replaced != 0
+	})
+}
+
+// Received is what the partition holds of another cluster's partition, zero if nothing.
+func (h *Header) Received(of stream.PartitionOf) Inbound {
+	if i := slices.IndexFunc(h.Inbound, func(in Inbound) bool { return in.Source == of }); i >= 0 {
+		return h.Inbound[i]
+	}
+	return Inbound{}
+}
+
+// Outlived reports whether the partition holds history that peer has lost, and has not completed
+// a seed from peer since. It does not depend on the order in which the headers were read.
+func (h *Header) Outlived(peer *Header) bool {
+	if h.HoldsPredecessor(peer) {
+		return true
+	}
+	s := h.LastSeed(peer)
+	return s != nil &&
+		(s.Lost && !s.Done || peer.Holes.Exclude(s.Closed) || peer.Holes.Exclude(h.Received(s.Source).Closed))
+}
+
+// Witnesses are the partition's seeds that stream.Witnessed may use to judge the rows of another
+// cluster's partitions. A seed from a table that has been replaced since says nothing about them.
+func (h *Header) Witnesses(peers ...*Header) []stream.Seeding {
+	return slices.DeleteFunc(slices.Clone(h.Seeds), func(s stream.Seeding) bool {
+		origin := &Header{Cluster: s.Source.Cluster, Partition: s.Source.Partition, Partitions: s.Partitions}
+		return slices.ContainsFunc(peers, func(peer *Header) bool {
+			if peer.Cluster == origin.Cluster {
+				return peer.Incarnation != s.Incarnation
+			}
+			last := peer.LastSeed(origin)
+			return last != nil && last.Incarnation != s.Incarnation
+		})
+	})
+}

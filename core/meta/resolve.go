@@ -1,0 +1,85 @@
+package meta
+
+import (
+	"math"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/wire"
+)
+
+// What the two control planes of a link do after its source has lost history.
+
+// resolveBody is an operator's decision about rows that a target has and its source has lost.
+type resolveBody struct {
+	Resolution metaapi.Resolution `json:"resolution"`
+	because
+}
+
+// resolveLink requests one seed that carries out the decision.
+func (tx *tx) resolveLink(name string, q *resolveBody) outcome {
+	old, out := tx.l.linkNamed(name)
+	switch {
+	case !out.ok():
+		return out
+	case q.Resolution != metaapi.ResolveKeep && q.Resolution != metaapi.ResolveDiscard:
+		return failed(wire.ErrInvalidParameters, "resolution %q: want keep or discard", q.Resolution)
+	case old.Inbound == nil:
+		return failed(wire.ErrInvalidState, "link %q brings nothing to this cluster: ask at its target", name)
+	case q.Resolution == metaapi.ResolveDiscard && (old.serving() || old.GivenUp != ""):
+		return failed(wire.ErrInvalidState, "link %q: this cluster accepts writes, so its rows cannot be discarded", name)
+	}
+	e := tx.editLinks()
+	k := *old
+	k.Seed = e.number()
+	k.Resolution, k.ResolutionSeed = q.Resolution, k.Seed
+	return e.change(&k, "resolve", string(q.Resolution)+", "+q.reason())
+}
+
+// resolution is the decision that the link's current seed carries out, "" = none.
+func (k *link) resolution() metaapi.Resolution {
+	if k.ResolutionSeed != k.Seed {
+		return ""
+	}
+	return k.Resolution
+}
+
+// renewBody is a target's report that this cluster reuses positions of a stream generation.
+type renewBody struct {
+	Generation uint32 `json:"generation"`
+}
+
+// renewStreams moves all streams of a link's table to a later generation, log archives included:
+// they have forked as well. Repeating the request changes nothing.
+func (tx *tx) renewStreams(name string, q *renewBody) outcome {
+	k, out := tx.l.linkNamed(name)
+	if !out.ok() {
+		return out
+	}
+	old := tx.state().tables[k.TableID]
+	switch {
+	case old == nil || k.Stream == nil:
+		return failed(wire.ErrInvalidState, "link %q publishes nothing at this cluster: ask at its source", name)
+	case int64(q.Generation) > min(tx.now.Unix()+maxGenerationLead, math.MaxUint32-2):
+		return failed(wire.ErrInvalidParameters, "generation %d is more than a day ahead of this cluster's clock", q.Generation)
+	case !slices.ContainsFunc(old.Streams, func(s metaapi.Stream) bool {
+		return s.Name == k.Stream.Name && s.Generation <= q.Generation
+	}):
+		return done
+	}
+	e := tx.editLinks()
+	e.last = max(e.last, q.Generation)
+	t := *old
+	t.Streams = slices.Clone(old.Streams)
+	for i := range t.Streams {
+		t.Streams[i].Generation = uint32(e.number())
+	}
+	e.stage([]*metaapi.Table{&t})
+	tx.l.s.log.Warn("table was rolled back and restarts its streams; if it has a log archive, take a new backup",
+		"table", t.Name, "reported_by", k.Remote)
+	return done
+}
+
+// maxGenerationLead is how far, in seconds, a reported generation may be ahead of the clock that
+// generations follow. It keeps a wrong request from using up the numbers.
+const maxGenerationLead = 24 * 60 * 60

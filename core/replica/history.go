@@ -1,0 +1,75 @@
+package replica
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/core/stream"
+)
+
+// ownHistory names the metadata key that holds a history as JSON. It is part of the on-disk format.
+const ownHistory = "history"
+
+// history lists the holes of the partition's own log. Every table keeps one, because a disk image
+// may be older than the table's first link. In data from a release without it, the log before the
+// upgrade counts as having no holes.
+type history struct {
+	Term  uint64       `json:"term"` // of the newest entry with a timestamp
+	Holes stream.Holes `json:"holes"`
+}
+
+func readHistory(e ownReader) (h history, err error) {
+	raw, found, err := e.Own(ownHistory)
+	if err != nil || !found {
+		return h, err
+	}
+	if err := json.Unmarshal(raw, &h); err != nil {
+		return h, fmt.Errorf("record %q: %w", ownHistory, err)
+	}
+	return h, nil
+}
+
+func (a *applier) setHistory(h history) {
+	a.edit().history = h
+	a.batch.PutOwn(ownHistory, mustJSON(h))
+}
+
+// noteTerm records the hole before the first entry of a term. It runs before the entry is applied.
+func (a *applier) noteTerm(e *mutation.Entry) {
+	if a.port.history.Term == e.Term {
+		return
+	}
+	hole := stream.Hole{After: a.applied.HLC, Before: e.HLC}
+	if len(e.Batches) > 0 {
+		hole.Before = e.Batches[0].TS
+	}
+	a.setHistory(history{Term: e.Term, Holes: a.port.history.Holes.Add(hole)})
+}
+
+// noteLoad ends the newest hole before the timetag of the active load, and before the closed
+// timestamp that the load holds back. That timetag is chosen before the load's first entry is.
+func (a *applier) noteLoad() {
+	l, active := a.port.active()
+	h := a.port.history
+	if !active || l.ByReference || l.Timetag == 0 || len(h.Holes) == 0 {
+		return
+	}
+	if last, closed := len(h.Holes)-1, l.Timetag.Timestamp()-1; h.Holes[last:].Contain(closed) {
+		h.Holes = slices.Clone(h.Holes)
+		h.Holes[last].Before = closed
+		a.setHistory(h)
+	}
+}
+
+// inHole reports whether a received mutation was written in a hole that this partition knows of
+// (S6). self is the id of its cluster.
+func (p *portState) inHole(m *mutation.Mutation, self uint8) bool {
+	for _, s := range p.seeds {
+		if s.Histories.Miss(m.Key, m.Timetag) {
+			return true
+		}
+	}
+	return m.Timetag.Cluster() == self && p.history.Holes.Contain(m.Timetag.Timestamp())
+}

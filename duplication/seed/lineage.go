@@ -1,0 +1,220 @@
+package seed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/stream"
+)
+
+// ErrDiverged means that the source has lost writes which the target holds, and that the target
+// accepts no writes of its own. The seed deletes nothing until Options.Resolution is set.
+var ErrDiverged = errors.New("the source has lost history that the target holds")
+
+// ErrPeerDiverged is ErrDiverged as the opposite direction of the link sees it: this cluster has
+// lost the writes, and is refilled only if the operator decides to keep them.
+var ErrPeerDiverged = errors.New("this cluster has lost history that its standby holds")
+
+// lineage is how the history of the source relates to the history that the target holds.
+type lineage struct {
+	source *export.Header
+	heads  []*export.Header // of the holders, read before source
+
+	lost     bool // the target holds writes that the source has lost
+	replaced bool // the source's table is not the one that the target was seeded from
+	// intended: the source was restored on purpose, and on_existing says that the restore wins.
+	intended bool
+	// resolution is the operator's decision, unless an earlier seed has carried it out.
+	resolution metaapi.Resolution
+}
+
+// compareLineage compares the headers of both sides.
+func compareLineage(opts *Options, source *export.Header, heads []*export.Header) *lineage {
+	l := &lineage{source: source, heads: heads}
+	readded := false
+	for _, h := range heads {
+		last := h.LastSeed(source)
+		l.replaced = l.replaced || h.HoldsPredecessor(source)
+		l.lost = l.lost || h.Outlived(source) || source.Forgot(h.Received(opts.Of).Closed)
+		readded = readded || last == nil || last.Number < opts.Number
+		if last == nil || last.Resolved < opts.Number {
+			l.resolution = opts.Resolution
+		}
+	}
+	// "replace" may be left in the file from the day on which the link was made, so it counts only
+	// for a link that was added again.
+	wins := opts.Existing == Restored || opts.Existing == Replace && readded
+	l.intended = l.replaced && source.Restored != 0 && wins && l.resolution == ""
+	l.lost = l.lost && !l.intended
+	return l
+}
+
+// follower reports whether the target only follows the source. Such a target cannot tell a disaster
+// from a source that was emptied on purpose, so the operator has to.
+func (s *seeder) follower() bool { return s.opts.OneWay || s.lineage.heads[0].ReadOnly != "" }
+
+// discards reports whether the operator has confirmed that the target becomes a copy of the source.
+func (s *seeder) discards() bool {
+	return s.lineage.resolution == metaapi.ResolveDiscard && s.follower()
+}
+
+// rejoins reports whether the two clusters shared this table before one of them lost it. Its rows
+// are then not what on_existing is about.
+func (s *seeder) rejoins() bool {
+	l := s.lineage
+	if l.lost || l.resolution != "" {
+		return true
+	}
+	back := l.source.LastSeed(l.heads[0])
+	return s.opts.Existing == Merge && !s.opts.OneWay &&
+		(l.source.HoldsPredecessor(l.heads[0]) || back != nil && back.LostAt != 0)
+}
+
+// checkLineage returns an error if the seed must not run, or not yet.
+func (s *seeder) checkLineage(ctx context.Context, at stream.Position) error {
+	l := s.lineage
+	if err := s.renewForked(ctx, at); err != nil {
+		return err
+	}
+	switch {
+	case l.resolution != "":
+	case l.lost && s.follower():
+		return ErrDiverged
+	case s.peerUndecided():
+		return ErrPeerDiverged
+	}
+	for _, h := range l.heads {
+		// The hole is recorded with the first entry after it, and closed timestamps never go back.
+		in := h.Received(s.opts.Of)
+		recovered := in.Closed != 0 && in.Position.Epoch < at.Epoch
+		if (l.lost || recovered) && !l.source.Loading && l.source.Closed <= in.Closed {
+			return fmt.Errorf("the source has logged nothing after %s yet: if this persists, check its clock", in.Closed)
+		}
+	}
+	return nil
+}
+
+// peerUndecided reports whether the source is a standby whose own seed stops with ErrDiverged.
+func (s *seeder) peerUndecided() bool {
+	l := s.lineage
+	if l.source.ReadOnly == "" || s.follower() {
+		return false
+	}
+	return slices.ContainsFunc(l.heads, l.source.Outlived)
+}
+
+// renewForked has the source start a new stream generation if it reuses positions of the history
+// that it has lost. Otherwise the topic would hold two different records for one position.
+func (s *seeder) renewForked(ctx context.Context, at stream.Position) error {
+	l := s.lineage
+	if s.opts.Renew == nil || !l.lost && !s.opts.Forked {
+		return nil
+	}
+	for _, h := range l.heads {
+		in, last := h.Received(s.opts.Of), h.LastSeed(l.source)
+		if !s.opts.Forked && last != nil && last.Lost && last.Position == in.Position && !l.source.Forgot(in.Closed) {
+			continue // an interrupted attempt has moved this holder to the new history
+		}
+		held := in.Position
+		if held.Generation < at.Generation || held.Generation == at.Generation && held.Epoch < at.Epoch {
+			continue
+		}
+		if err := s.opts.Renew(ctx, held.Generation); err != nil {
+			return fmt.Errorf("the source was rolled back, and cannot be told to restart its stream: %w", err)
+		}
+		return fmt.Errorf("the source was rolled back: %w", export.ErrChanged)
+	}
+	return nil
+}
+
+// record is what the holders store about the source's history.
+func (s *seeder) record() stream.Lineage {
+	l := s.lineage
+	r := stream.Lineage{Incarnation: l.source.Incarnation, Histories: l.source.Histories(), Lost: l.lost, Former: s.former()}
+	now := l.source.HLC
+	for _, h := range l.heads {
+		now = max(now, h.HLC)
+		if last := h.LastSeed(l.source); last != nil {
+			r.LostAt, r.Replaced = max(r.LostAt, last.LostAt), max(r.Replaced, last.Replaced)
+			r.Resolved = max(r.Resolved, last.Resolved)
+		}
+	}
+	if l.resolution != "" {
+		r.Resolved = 0 // until all holders are done
+	}
+	if l.lost {
+		r.LostAt = now
+	}
+	if l.replaced {
+		r.Replaced = now
+	}
+	if r.Replaced != 0 {
+		own := &r.Histories[0]
+		own.Holes = append(slices.Clone(own.Holes), stream.Hole{Before: r.Replaced + 1})
+	}
+	return r
+}
+
+// former is what all holders had received of the history that the source has lost.
+func (s *seeder) former() *stream.Former {
+	all := &stream.Former{UpTo: hlc.MaxTimestamp}
+	for _, h := range s.lineage.heads {
+		f := s.formerAt(h)
+		if f == nil || f.UpTo == 0 {
+			return nil
+		}
+		all.UpTo = min(all.UpTo, f.UpTo)
+		for _, hole := range f.Holes {
+			if !slices.Contains(all.Holes, hole) {
+				all.Holes = append(all.Holes, hole)
+			}
+		}
+	}
+	return all
+}
+
+func (s *seeder) formerAt(h *export.Header) *stream.Former {
+	source := s.lineage.source
+	last, replaced := h.LastSeed(source), h.HoldsPredecessor(source)
+	switch {
+	case last == nil || s.lineage.intended || last.Partitions != source.Partitions || !last.Brings(s.opts.Prefixes):
+		return nil
+	case !replaced && (!h.Outlived(source) || last.Lost && !last.Done):
+		return last.Former
+	}
+	f := &stream.Former{UpTo: h.Received(last.Source).Closed}
+	if len(last.Histories) > 0 {
+		f.Holes = last.Histories[0].Holes
+	}
+	if replaced { // from its start on, the new table has rows of its own
+		f.UpTo = min(f.UpTo, source.Holes.Start())
+	}
+	for i := range h.Seeds { // rows of the stream may have been left to an unfinished seed
+		if o := &h.Seeds[i]; !o.Done && o.Bound(source.Cluster) != 0 && o.Source.Cluster != source.Cluster {
+			f.UpTo = min(f.UpTo, o.HeldOf(source.Cluster))
+		}
+	}
+	return f
+}
+
+// checkRow looks at a row of a holder that is newer than what the source has. Headers show a loss
+// only if it includes a closed timestamp; the writes after the last one show here.
+func (s *seeder) checkRow(ctx context.Context, holder int, dst *export.Row) error {
+	l, ts := s.lineage, dst.Timetag.Timestamp()
+	if l.lost || dst.Timetag.Cluster() != l.source.Cluster || !l.source.Holes.Exclude(ts) {
+		return nil
+	}
+	if closed := l.heads[holder].Received(s.opts.Of).Closed; closed == 0 || ts <= closed {
+		return nil
+	}
+	l.lost, s.seeding.Lost, s.seeding.LostAt = true, true, l.source.HLC
+	if err := s.store(ctx); err != nil {
+		return err
+	}
+	return s.checkLineage(ctx, s.seeding.Position)
+}
