@@ -1,4 +1,4 @@
-// Package linksim runs two or three clusters that are linked with each other in both directions, in one process and from one seed: whole
+// Package linksim runs two or three clusters that are linked with each other, in one process and from one seed: whole
 // clusters of core/sim, each with clocks of its own that are up to ten seconds off, and between them the production code of publishers, appliers,
 // seeds and the collection of tombstones, over topics that deliver late and twice.
 //
@@ -8,11 +8,16 @@
 //
 //   - converged: the digests of all tables are equal, tombstones and expired rows aside, with timetags; and no write is missing that a cluster has
 //     acknowledged (model.go), but of one that was lost.
+//   - kept: no row disappears from a cluster that had it, unless a client deleted or overwrote it, it
+//     expired, or the operator confirmed the loss (kept.go).
 //   - stream: no applier stops at a gap, an unreadable record, or the like, unless something was done that gives a reason. No position goes back but
 //     by a seed.
 //   - those of core/sim: invariants of the product, digests of replicas, leases, leaders.
 //
-// In many runs the first cluster is lost (failover.go), dead or writing on: the others give it up, and from the moment at which a partition has
+// Three of four seeds have a disaster (disaster.go): the first cluster is rebuilt, restored from an old
+// backup, rolled back, or gets another table, and is linked again: active-active, standby or one way.
+//
+// In many of the other runs the first cluster is lost (failover.go), dead or writing on: the others give it up, and from the moment at which a partition has
 // confirmed that it takes nothing more of that cluster, it must not. They get from each other what they have of it. Mostly it comes back, and then
 // all are equal in the end; else those that are left are.
 //

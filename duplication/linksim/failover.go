@@ -98,7 +98,7 @@ func (x *world) uneven() string {
 func (x *world) comeBack() {
 	l := x.lost
 	x.Trace.Printf("cluster %d is back", l.id)
-	l.readOnly = "another cluster took over"
+	l.readOnly, l.mayLose = "another cluster took over", true
 	var to []*way
 	for _, w := range x.ways {
 		if w.to == l {
@@ -117,7 +117,7 @@ func (x *world) giveWay(to []*way) {
 	l := x.lost
 	if len(to) == 0 {
 		x.Trace.Printf("cluster %d takes writes again", l.id)
-		x.lost, x.res.Back, l.readOnly = nil, true, ""
+		x.lost, x.res.Back, l.readOnly, l.mayLose = nil, true, "", false
 		l.Described()
 		return
 	}

@@ -30,6 +30,9 @@ type way struct {
 	yield, seed int64 // see metaapi.Inbound
 	// upset: something has given a reason for a seed.
 	upset bool
+
+	noticed    bool // the operator has seen it diverged
+	resolution metaapi.Resolution
 }
 
 func (w *way) String() string { return fmt.Sprintf("%d to %d", w.from.id, w.to.id) }
@@ -40,11 +43,11 @@ func (x *world) number() int64 {
 	return x.last
 }
 
-// link links each cluster with each other, both ways.
+// link links each cluster with each other.
 func (x *world) link() {
 	for _, from := range x.sites {
 		for _, to := range x.sites {
-			if from != to {
+			if from != to && (x.direction != links.OneWay || from == x.sites[0]) {
 				x.ways = append(x.ways, &way{from: from, to: to, seed: x.number(), upset: true})
 			}
 		}
@@ -61,6 +64,9 @@ func (x *world) described() {
 // describe completes what a cluster's nodes are told of its table.
 func (x *world) describe(s *site, t *metaapi.Table) {
 	t.Linked, t.ReadOnly = true, s.readOnly
+	if s.unlinked || t.Name != s.table.Name {
+		return
+	}
 	if !s.out.removed {
 		t.Streams = []metaapi.Stream{{Name: streamName, Generation: s.out.generation, Paused: s.out.paused, RetainSeconds: s.out.retainSeconds}}
 	}
@@ -72,6 +78,7 @@ func (x *world) describe(s *site, t *metaapi.Table) {
 		config := links.InboundConfig{SourceTable: w.from.table.Name, SourceTableID: w.from.table.ID, SourcePartitions: w.from.table.Partitions, Both: true, OnExisting: links.Merge}
 		t.Inbound = append(t.Inbound, metaapi.Inbound{
 			Link: w.String(), Cluster: w.from.id, Paused: w.paused, Yield: w.yield, Seed: w.seed, Config: links.Encode(&config),
+			Resolution: w.resolution,
 		})
 	}
 }
@@ -95,6 +102,9 @@ func (x *world) unseeded(w *way) string {
 
 // upset has operators and Kafka do something to the links of most runs.
 func (x *world) upset() {
+	if x.disaster {
+		x.planDisaster()
+	}
 	if x.Chance(0.3) {
 		return
 	}
@@ -108,14 +118,14 @@ func (x *world) upset() {
 		k, w := kinds[x.Rand.IntN(len(kinds))], x.ways[x.Rand.IntN(len(x.ways))]
 		x.res.Upset += k.name + " " + w.String() + ", "
 		x.After(x.Between(0, 8*time.Second), func() {
-			if x.lost != nil || x.quiet || w.held() {
+			if x.lost != nil || x.struck || x.quiet || w.held() {
 				return
 			}
 			x.Trace.Printf("link %s: %s", w, k.name)
 			k.do(w, x.later)
 		})
 	}
-	if x.Chance(0.5) {
+	if !x.disaster && x.Chance(0.5) {
 		x.After(x.Between(2*time.Second, 8*time.Second), x.lose)
 	}
 }

@@ -114,7 +114,7 @@ func TestSameSeedSameRun(t *testing.T) {
 
 // A cluster that was given up writes on, and comes back; nothing that it sent meanwhile is taken, and in the end all are equal.
 func TestFailoverAndBack(t *testing.T) {
-	for seed := uint64(1002); seed < 1040; seed++ {
+	for seed := uint64(1003); seed < 1200; seed += 4 {
 		r := linksim.Run(linksim.Plan{Seed: seed})
 		if r.Err != nil {
 			t.Fatalf("seed %d: %v", seed, r.Err)

@@ -55,7 +55,7 @@ func (m *model) note(s *site, g *sim.Group, w *mutation.Mutation) {
 	})
 }
 
-// checkModel compares the rows of a cluster with what each has acknowledged. What a cluster had alone that was given up may be gone.
+// checkModel compares the rows of a cluster with what each has acknowledged. What a cluster had alone that was given up, or struck by a disaster, may be gone.
 func (x *world) checkModel(s *site) {
 	rows, err := s.Rows(s.table)
 	if err != nil {
@@ -64,7 +64,7 @@ func (x *world) checkModel(s *site) {
 	}
 	now := keys.ExpiryNow(s.All()[0].Wall().Add(2 * maxOffset)) // of any cluster
 	for _, from := range x.sites {
-		if x.res.Lost && from == x.sites[0] {
+		if (x.res.Lost || x.struck) && from == x.sites[0] {
 			continue
 		}
 		for _, key := range slices.Sorted(maps.Keys(x.model.rows[from.id])) {

@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/applier"
 	"github.com/pegasuskv/pegasus/duplication/collect"
+	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/duplication/position"
 )
 
@@ -23,6 +24,7 @@ import (
 const (
 	CheckConverged = "converged"
 	CheckStream    = "stream"
+	CheckKept      = "kept"
 )
 
 // Plan is one run.
@@ -73,6 +75,10 @@ type site struct {
 	exports  *export.Client
 	// has is what other clusters are known to have, by the id of the cluster: see collect.
 	has map[uint8]collect.Target
+
+	had      map[string]sim.Row // its live rows when checkKept saw them last
+	mayLose  bool               // the operator has confirmed that it may lose rows
+	unlinked bool               // its table is being replaced
 }
 
 type world struct {
@@ -90,6 +96,11 @@ type world struct {
 	last  int64         // of the numbers that control planes gave
 	model *model
 
+	direction links.Direction // of all links; the first cluster is their source
+	disaster  bool            // the run has one, and no failover
+	struck    bool            // it has happened
+	restarted hlc.Timestamp   // when the first cluster came back from a rollback
+
 	pending int    // things that have to come to their end
 	missing string // what the last one waits for
 }
@@ -99,7 +110,7 @@ func Run(p Plan) *Result {
 	res := &Result{}
 	sim.InWorld(p.Seed, p.Verbose, func(w *sim.World) {
 		x := &world{World: w, res: res, seen: map[pair]stream.Position{}, ended: map[pair]bool{}, model: newModel()}
-		res.Trace = w.Trace
+		res.Trace, x.disaster = w.Trace, p.Seed%4 != 3
 		defer x.end()
 		x.run()
 		res.Err = w.Err()
@@ -129,12 +140,7 @@ func (x *world) run() {
 	x.quiet = true
 	x.link()
 	for _, s := range x.sites {
-		s.OnStart(x.started(s))
-		for _, n := range s.All() {
-			if n.Process != nil {
-				x.started(s)(n.Process)
-			}
-		}
+		x.attach(s)
 	}
 	before := x.Chance(0.2) // there is something to be seeded
 	if before {
@@ -148,6 +154,7 @@ func (x *world) run() {
 		w.upset = false
 	}
 	x.watch()
+	x.watchRows()
 	for _, s := range x.sites {
 		s.faults.Start(s.Cluster)
 	}
@@ -155,7 +162,11 @@ func (x *world) run() {
 		x.writeAll()
 	}
 	x.upset()
-	if x.Run(x.Now()+x.Between(8*time.Second, 15*time.Second)) != nil {
+	busy := x.Between(8*time.Second, 15*time.Second)
+	if x.disaster {
+		busy += 6 * time.Second // clients write while the cluster is refilled
+	}
+	if x.Run(x.Now()+busy) != nil {
 		return
 	}
 	x.settle()
@@ -169,7 +180,10 @@ var faults = []string{
 
 func (x *world) open() {
 	clusters := 2 + x.Rand.IntN(3)/2
-	x.res.Clusters = clusters
+	x.res.Clusters, x.direction = clusters, links.Both
+	if x.disaster && clusters == 2 {
+		x.direction = []links.Direction{links.Both, links.Both, links.Standby, links.OneWay}[x.Rand.IntN(4)]
+	}
 	counts := make([]int32, clusters)
 	for i := range counts {
 		counts[i] = []int32{2, 4, 8}[x.Rand.IntN(3)]
@@ -180,15 +194,13 @@ func (x *world) open() {
 		o.ClockOffset = x.Between(-maxOffset, maxOffset)
 		s := &site{id: o.ID, table: &sim.Table{Name: "t", Partitions: counts[i]}, out: outgoing{generation: 1}, has: map[uint8]collect.Target{}}
 		x.Trace.Printf("cluster %d: %+v, %d partitions", s.id, o, counts[i])
-		s.Cluster = sim.NewCluster(x.World, o)
+		x.boot(s, o)
 		for range counts[i] {
 			s.topics = append(s.topics, &topic{})
 		}
-		s.DescribeTables(func(t *metaapi.Table) { x.describe(s, t) })
-		s.CollectTombstones(func(p *sim.Process, id keys.PartitionID, origin uint8) hlc.Timestamp {
-			return x.collectable(s, p, id, origin)
-		})
-		s.exports = s.Exports(x.fault)
+		if i > 0 && x.direction != links.Both {
+			s.readOnly = "it is a target"
+		}
 		var kinds []string
 		for _, k := range faults {
 			if x.Chance(0.4) {
@@ -198,6 +210,26 @@ func (x *world) open() {
 		s.faults = sim.NewFaults(x.World, kinds...)
 		x.sites = append(x.sites, s)
 		s.CreateTable(s.table)
+	}
+}
+
+// boot starts a cluster on empty disks.
+func (x *world) boot(s *site, o sim.Options) {
+	s.Cluster = sim.NewCluster(x.World, o)
+	s.DescribeTables(func(t *metaapi.Table) { x.describe(s, t) })
+	s.CollectTombstones(func(p *sim.Process, id keys.PartitionID, origin uint8) hlc.Timestamp {
+		return x.collectable(s, p, id, origin)
+	})
+	s.exports = s.Exports(x.fault)
+}
+
+// attach runs publishers and appliers on all present and future processes of a cluster.
+func (x *world) attach(s *site) {
+	s.OnStart(x.started(s))
+	for _, n := range s.All() {
+		if n.Process != nil {
+			x.started(s)(n.Process)
+		}
 	}
 }
 
@@ -240,6 +272,14 @@ func (x *world) linked() (string, bool) {
 
 func (s *site) leader(partition int32) (*sim.Group, *sim.Process) {
 	return s.Leader(keys.PartitionID{Table: s.table.ID, Index: partition})
+}
+
+// leaderFor is the leader of a key's partition, nil if there is none or the table is not there yet.
+func (s *site) leaderFor(t *sim.Table, key []byte) (*sim.Group, *sim.Process) {
+	if t.ID == 0 {
+		return nil, nil
+	}
+	return s.Leader(keys.PartitionID{Table: t.ID, Index: keys.PartitionOf(keys.RouteHash(key), t.Partitions)})
 }
 
 // source is a partition of a cluster, as the others name it.
@@ -318,9 +358,12 @@ func (x *world) write(s *site) {
 	}
 	x.After(x.Between(2*time.Millisecond, 40*time.Millisecond), func() { x.write(s) })
 	hashKey := fmt.Appendf(nil, "hot%d", x.Rand.IntN(hotKeys))
+	if x.disaster && x.Chance(0.2) { // most of these are written once: nothing excuses their loss
+		hashKey = fmt.Appendf(nil, "cold%d", x.Rand.IntN(10*hotKeys))
+	}
 	m := mutation.Mutation{Op: mutation.OpPut, Key: keys.Encode(hashKey, []byte("s")), Value: fmt.Appendf(nil, "%d.%d", s.id, x.res.Writes)}
-	g, proc := s.leader(keys.PartitionOf(keys.RouteHash(m.Key), s.table.Partitions))
-	if g == nil {
+	g, proc := s.leaderFor(s.table, m.Key)
+	if g == nil || s.unlinked || x.disaster && s.readOnly != "" {
 		return
 	}
 	switch x.Rand.IntN(10) {
@@ -346,7 +389,9 @@ func (x *world) settle() {
 	x.done, x.quiet = true, true
 	for _, s := range x.sites {
 		s.faults.Stop()
-		s.Heal()
+		if !x.struck || s != x.sites[0] { // the disaster ends in its own time
+			s.Heal()
+		}
 	}
 	if !x.await("links that are as they should be", convergeLimit, x.mended) {
 		return
@@ -357,6 +402,18 @@ func (x *world) settle() {
 		}
 	}
 	began := x.Now()
+	// A seed that ends may call for others, so a round counts only if none has ended during it.
+	for seeds := -1; seeds != x.res.Seeds; {
+		if seeds = x.res.Seeds; !x.catchUp() {
+			return
+		}
+	}
+	x.res.Converged = x.Now() - began
+	x.compare()
+}
+
+// catchUp waits until every partition has what the others have logged so far.
+func (x *world) catchUp() bool {
 	ends := map[stream.PartitionOf]uint64{}
 	ready := x.await("the ends of all logs", settleLimit, func() (string, bool) {
 		for _, s := range x.rest() {
@@ -373,11 +430,12 @@ func (x *world) settle() {
 		}
 		return "", true
 	})
-	if !ready || !x.Await(CheckConverged, convergeLimit, "what was written to be everywhere", func() (string, bool) { return x.arrived(ends) }) {
-		return
-	}
-	x.res.Converged = x.Now() - began
-	x.compare()
+	return ready && x.Await(CheckConverged, convergeLimit, "what was written to be everywhere", func() (string, bool) {
+		if why, ok := x.mended(); !ok {
+			return why, false
+		}
+		return x.arrived(ends)
+	})
 }
 
 // arrived says whether every holder has the logs up to some index.
@@ -389,6 +447,10 @@ func (x *world) arrived(ends map[stream.PartitionOf]uint64) (string, bool) {
 		}
 		if at, _, _ := g.Position(p.source); at.Generation != p.from.out.generation || at.Index < ends[p.source] {
 			return fmt.Sprintf("partition %d of cluster %d has %s of partition %s, want entry %d; %s", p.holder, p.to.id, at, p.source, ends[p.source], x.states()), false
+		}
+		// After a rollback an index may be one of the lost history.
+		if _, closed, _ := g.Position(p.source); p.from == x.sites[0] && closed < x.restarted {
+			return fmt.Sprintf("cluster %d has nothing new of partition %s; %s", p.to.id, p.source, x.states()), false
 		}
 	}
 	return "", true
@@ -408,6 +470,9 @@ func (x *world) states() (text string) {
 
 // compare compares what all clusters hold, at a moment before the first and behind the last time to live.
 func (x *world) compare() {
+	for _, s := range x.rest() {
+		x.checkKept(s)
+	}
 	one := x.rest()[0]
 	for _, at := range []uint32{1, keys.ExpiryNow(one.All()[0].Wall()), 1 << 31} {
 		first, err := one.Digest(one.table, at)

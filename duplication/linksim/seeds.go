@@ -2,6 +2,7 @@ package linksim
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -10,7 +11,9 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/sim"
+	"github.com/pegasuskv/pegasus/duplication/applier"
 	"github.com/pegasuskv/pegasus/duplication/collect"
+	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/duplication/seed"
 )
 
@@ -47,6 +50,8 @@ func (as *appliers) seed(w *way, r *run) {
 	opts := seed.Options{
 		Source: w.from.exports, Target: w.to.exports, Of: j.Source, Sources: j.Shape.Sources, Stream: streamName, Table: j.Table, Targets: j.Shape.Targets,
 		Existing: seed.Merge, Yield: j.Yield, Number: j.Seed, InTurn: true, Clock: as.proc.Node().Wall,
+		OneWay: x.direction == links.OneWay, Resolution: j.Resolution, Forked: r.Status().State == applier.Regression,
+		Renew: func(_ context.Context, above uint32) error { x.renew(w.from, above); return nil },
 	}
 	for _, o := range x.sites {
 		if o != w.from && o != w.to {
@@ -58,6 +63,9 @@ func (as *appliers) seed(w *way, r *run) {
 		return
 	}
 	r.seeding, r.seedAt = nil, as.proc.Node().Steady().Add(seedSettle)
+	if errors.Is(err, seed.ErrDiverged) {
+		x.diverged(w)
+	}
 	if err != nil {
 		r.seedAt = as.proc.Node().Steady().Add(x.Between(100*time.Millisecond, 2*time.Second))
 		x.Trace.Printf("node %d: seed of partition %s at cluster %d: %v", as.proc.Node().ID, j.Source, w.to.id, err)
@@ -66,6 +74,13 @@ func (as *appliers) seed(w *way, r *run) {
 	x.res.Seeds++
 	x.Trace.Printf("node %d: partition %s is seeded at cluster %d: %s, at %s", as.proc.Node().ID, j.Source, w.to.id, result.Progress, result.Position)
 	r.Recheck()
+}
+
+// head asks a cluster for the header of a partition, for some seconds at most.
+func (x *world) head(s *site, partition export.Partition) (*export.Header, error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	x.After(5*time.Second, cancel)
+	return export.Head(ctx, s.exports, partition)
 }
 
 // Times of the collection of tombstones.
@@ -120,7 +135,7 @@ func (x *world) collectable(s *site, p *sim.Process, id keys.PartitionID, origin
 	tables, groups := p.Tables(), p.Groups()
 	t := slices.IndexFunc(tables, func(t metaapi.Table) bool { return t.ID == id.Table })
 	g := slices.IndexFunc(groups, func(g *sim.Group) bool { return g.ID().Partition == id })
-	if t < 0 || g < 0 {
+	if t < 0 || g < 0 || s.unlinked {
 		return 0
 	}
 	here, err := collect.Of(&tables[t], id.Index, groups[g].Positions(), groups[g].Seeds(), p.Node().Wall())

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/sim"
@@ -207,8 +208,13 @@ func (as *appliers) look() {
 		return slices.ContainsFunc(groups, func(g *sim.Group) bool { return g.ID().Partition == id })
 	})
 	for _, j := range jobs {
-		if j.Paused == "" {
+		if j.Paused == "" && j.Table == as.site.table.ID {
 			wanted[j.Source] = j
+		}
+	}
+	for _, r := range as.running { // their order has no effect
+		if r.job.Table != as.site.table.ID || r.job.Source.Table != as.x.sites[r.job.Source.Cluster-1].table.ID {
+			as.stop(r)
 		}
 	}
 	for _, w := range as.x.ways {
@@ -261,7 +267,11 @@ func (x *world) checkState(w *way, s applier.Status) {
 		if w.upset {
 			return
 		}
-	case applier.Regression, applier.Unreadable, applier.WrongShape, applier.NoTopic, applier.NotLinked:
+	case applier.Regression:
+		if x.struck && w.from == x.sites[0] {
+			return
+		}
+	case applier.Unreadable, applier.WrongShape, applier.NoTopic, applier.NotLinked:
 	default:
 		return
 	}
@@ -274,9 +284,12 @@ func (as *appliers) start(from *site, j *applier.Job) {
 	r.Applier = applier.New(applier.Options{
 		Source: src, Shape: j.Shape, Yield: j.Yield, Seed: j.Seed,
 		Open: func(after stream.Position) (applier.Source, error) {
-			return x.read(from.topics[src.Partition], after), nil
+			return x.read(from.topics[src.Partition], src.Table, after), nil
 		},
-		Target:   &target{x: x, site: as.site},
+		Head: func(context.Context) (*export.Header, error) {
+			return x.head(from, export.Partition{Table: src.Table, Partition: src.Partition})
+		},
+		Target:   &target{x: x, site: as.site, table: j.Table},
 		MaxBytes: 2<<10 + x.Rand.IntN(64<<10), AdvanceBytes: 1 + x.Rand.IntN(4<<10), Window: 1 + x.Rand.IntN(5),
 		RetryMax: 500 * time.Millisecond, Clock: as.proc.Node().Steady,
 	})
@@ -312,11 +325,12 @@ type cancelKey struct{}
 type reading struct {
 	x     *world
 	topic *topic
+	table int32 // records of others are passed over
 	next  int
 }
 
 // read begins at the first record that is wanted, or anywhere before.
-func (x *world) read(t *topic, after stream.Position) *reading {
+func (x *world) read(t *topic, table int32, after stream.Position) *reading {
 	i := slices.IndexFunc(t.records, func(r stream.Record) bool { return r.Compare(after) > 0 })
 	if i < 0 {
 		i = len(t.records)
@@ -324,7 +338,7 @@ func (x *world) read(t *topic, after stream.Position) *reading {
 	if x.Chance(0.2) {
 		i = x.Rand.IntN(i + 1)
 	}
-	return &reading{x: x, topic: t, next: max(i, t.first)}
+	return &reading{x: x, topic: t, table: table, next: max(i, t.first)}
 }
 
 // Next implements applier.Source.
@@ -336,7 +350,7 @@ func (r *reading) Next(context.Context) ([]stream.Record, error) {
 	n := min(len(r.topic.records)-r.next, 1+r.x.Rand.IntN(200))
 	out := slices.Clone(r.topic.records[r.next : r.next+n])
 	r.next += n
-	return out, nil
+	return slices.DeleteFunc(out, func(o stream.Record) bool { return o.Table != r.table }), nil
 }
 
 // Offset implements applier.Source.
@@ -347,8 +361,9 @@ func (r *reading) Commit(context.Context, int64) error { return nil }
 
 // target is the way to the leaders of a cluster's partitions.
 type target struct {
-	x    *world
-	site *site
+	x     *world
+	site  *site
+	table int32
 }
 
 var (
@@ -359,7 +374,7 @@ var (
 // call has fn run at the leader of a partition, and waits until it has answered. Calls and answers take a while, and may be lost or doubled.
 func (t *target) call(ctx context.Context, partition int32, fn func(g *sim.Group, answer func())) error {
 	x, task := t.x, t.x.Task()
-	g, proc := t.site.leader(partition)
+	g, proc := t.site.Leader(keys.PartitionID{Table: t.table, Index: partition})
 	if g == nil {
 		return errNobody
 	}
