@@ -2,6 +2,7 @@ package links
 
 import (
 	"bytes"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -50,13 +51,21 @@ func tokenize(data []byte) (token.Tokens, error) {
 		return nil, err
 	}
 	tokens := lexer.Tokenize(string(bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n"))))
-	if utf8.Valid(data) {
-		return tokens, nil
-	}
+	validUTF8 := utf8.Valid(data)
 	for _, t := range tokens {
-		if t.Type != token.CommentType && strings.ContainsRune(t.Value, utf8.RuneError) {
-			return nil, &Error{Line: t.Position.Line, Column: t.Position.Column, Problem: "invalid UTF-8: save the file as UTF-8"}
+		problem := ""
+		switch {
+		case !validUTF8 && t.Type != token.CommentType && strings.ContainsRune(t.Value, utf8.RuneError):
+			problem = "invalid UTF-8: save the file as UTF-8"
+		case t.Type == token.StringType && strayNoBreakSpace.MatchString(t.Value):
+			problem = "no-break space (U+00A0): replace it with an ordinary space, or quote the value"
+		default:
+			continue
 		}
+		return nil, &Error{Line: t.Position.Line, Column: t.Position.Column, Problem: problem}
 	}
 	return tokens, nil
 }
+
+// strayNoBreakSpace matches what text pasted from a web page has in place of YAML's separators.
+var strayNoBreakSpace = regexp.MustCompile(`(^-?|:)\x{a0}|\x{a0}$`)

@@ -73,6 +73,11 @@ links:
 	if err == nil || !strings.Contains(err.Error(), "links.yaml:12:") || !strings.Contains(err.Error(), "UTF-8") {
 		t.Errorf("Latin-1 in a value: %v", err)
 	}
+	for from, to := range map[string]string{"name: main": "name:\u00a0main", "[zürich]": "[a,\u00a0b]"} {
+		if _, err := parse(t, strings.Replace(text, from, to, 1)); err == nil || !strings.Contains(err.Error(), "no-break") {
+			t.Errorf("%q: %v", to, err)
+		}
+	}
 	if _, err := parse(t, "# z\xfcrich\n"+text); err != nil {
 		t.Errorf("Latin-1 in a comment: %v", err)
 	}
