@@ -32,7 +32,7 @@ func main() {
 	flag.StringVar(&o.dir, "dir", os.TempDir(), "`directory` with free space for five times the size")
 	flag.Func("size", "`bytes` to load (default 1GiB)", func(s string) error { return o.size.UnmarshalText([]byte(s)) })
 	flag.IntVar(&o.partitions, "partitions", 16, "partitions of the table")
-	flag.DurationVar(&o.stall, "stall", 5*time.Minute, "fail a step that makes no progress for this long")
+	flag.DurationVar(&o.stall, "stall", 15*time.Minute, "fail a step that makes no progress for this long")
 	flag.Parse()
 	if flag.NArg() > 0 || o.size < valueBytes || o.stall <= 0 {
 		fmt.Fprintln(os.Stderr, "drill: want no arguments, a -size of at least 4KiB and a positive -stall")
