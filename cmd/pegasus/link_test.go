@@ -231,7 +231,7 @@ func TestLinkVerbs(t *testing.T) {
 		{"pause u --dry-run", 0, "would: pause link u", ""},
 		{"pause x", 3, "there is no link x", ""},
 		{"resume u", 0, "done: resume link u", "resume u"},
-		{"seed u --why lost", 0, "done: seed what link u brings", "seed link u: lost"},
+		{"seed u --why lost", 0, "done: resync link u, which can delete rows", "seed link u: lost"},
 		{"rm u --yes", 0, "done: remove link u", "remove link u"},
 		{"rm u", 3, "add --yes", ""},
 		{"rm u --dry-run", 0, "would: remove", ""},
