@@ -200,7 +200,7 @@ func (c *fakeCluster) backup(to string, look func(b *job.Board, j *job.Job)) *jo
 		}
 	})
 	defer r.Wait()
-	defer b.Drop()
+	defer func() { b.Drop()() }()
 	for began := time.Now(); ; time.Sleep(c.tick) {
 		b.Step(time.Now())
 		j, err := b.Get("b")

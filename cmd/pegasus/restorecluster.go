@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/goccy/go-yaml"
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
@@ -18,6 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/cmd/internal/remote"
+	"github.com/pegasuskv/pegasus/internal/yamltext"
 )
 
 func newRestoreClusterCmd(a *app) *cobra.Command {
@@ -117,7 +117,7 @@ func (a *app) restoreLinks(m *manifest.Manifest, file string) error {
 	if file == "" || len(m.Links) == 0 {
 		return nil
 	}
-	text, err := yaml.JSONToYAML(m.Links)
+	text, err := yamltext.FromJSON(m.Links)
 	if err != nil {
 		return fmt.Errorf("links of backup %s: %w", m.ID, err)
 	}
