@@ -218,7 +218,8 @@ func (d *drill) count(ctx context.Context) error {
 }
 
 func (d *drill) verify(ctx context.Context) error {
-	_, err := d.runTool(ctx, "link verify", 1<<10, d.east.Command(ctx, "link", "verify", "-f", d.linksFile()))
+	cmd := d.east.Command(ctx, "link", "verify", "-f", d.linksFile(), "--named", "3")
+	_, err := d.runTool(ctx, "link verify", 1<<10, cmd)
 	return err
 }
 
