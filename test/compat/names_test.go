@@ -9,13 +9,20 @@ import (
 	"testing"
 )
 
+// moved lists JSON fields whose type is now in another package, which users cannot observe.
+var moved = strings.NewReplacer(
+	"json-field server ", "json-field saved ",
+)
+
 // missingNames returns the names of a recording that are gone.
 func missingNames(t *testing.T, dir string, tree fs.FS, help helpFunc) []string {
 	t.Helper()
 	current, err := publicNames(tree, help)
 	must(t, err)
 	released := strings.Split(strings.TrimSpace(string(readFile(t, filepath.Join(dir, namesFile)))), "\n")
-	return slices.DeleteFunc(released, func(name string) bool { return slices.Contains(current, name) })
+	return slices.DeleteFunc(released, func(name string) bool {
+		return slices.Contains(current, name) || slices.Contains(current, moved.Replace(name))
+	})
 }
 
 func TestPublicNames(t *testing.T) {
