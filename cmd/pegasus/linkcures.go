@@ -67,3 +67,29 @@ func cureOf(r *admin.LinkReport) cure {
 	}
 	return cures[r.State]
 }
+
+// failbackFix is the cure for a link that has failed over.
+func failbackFix(target *admin.Link) string {
+	const failback = "once both clusters are up with the link applied: pegasus link failback {link} --meta {target}"
+	if target.Stream == nil {
+		return "swap from and to in the file, with direction: standby, mode: fresh and on_existing: merge. Then, " + failback
+	}
+	return failback
+}
+
+// diagnoseRoles finds what neither end sees alone: that one of them has forgotten a switch or a
+// failover, because it was rebuilt or rolled back.
+func diagnoseRoles(d *linkDiagnosis, source, target *admin.Link) {
+	standby := target.Stream != nil && source.ReadOnly+target.ReadOnly != ""
+	switchFix := "choose one, for example: pegasus link switch {link} --to " + target.Remote + " --meta {source}"
+	switch {
+	case target.AwaitsFailback:
+		d.Stage, d.What = stageApply, target.Remote+" took over, and has lost its state since"
+		d.Fix = divergedChoices(*target, []string{"{target}"})
+	case d.Stage != "" || source.GivenUp != "" || source.AwaitsFailback || target.Stream == nil:
+	case !source.Writable() && !target.Writable():
+		d.Stage, d.What, d.Fix = stageWrite, "neither cluster accepts writes", switchFix
+	case standby && source.Writable() && target.Writable():
+		d.Stage, d.What, d.Fix = stageWrite, "both clusters of a standby link accept writes", switchFix
+	}
+}

@@ -79,6 +79,11 @@ func TestLinkWhyCuresWithProcesses(t *testing.T) {
 	obey(t, b.remedy("does not publish"), "apply", file)
 	cured()
 
+	b.must("rm", "one", "--yes")
+	editFile(t, file, "kafka: k,", "kafka: k, on_existing: merge,")
+	obey(t, a.remedy("missing at one end"), "apply", file)
+	cured()
+
 	spoil(t, b)
 	obey(t, b.remedy("is unreadable"), "seed", file)
 	cured()

@@ -169,7 +169,7 @@ func (a *app) failover(ctx context.Context, f *failoverOf, force, now, dryRun, y
 	look, cancel := context.WithTimeout(ctx, lookPatience)
 	defer cancel()
 	if admin.Reach(look, f.from.Meta) == nil && !force && !dryRun {
-		return preconditionf("cluster %s answers: pegasus link switch %s loses nothing. --force, if its clients cannot reach it", f.from.Name, name)
+		return preconditionf("cluster %s answers: pegasus link switch %s loses nothing. --force, if its clients cannot reach it or it has lost its rows", f.from.Name, name)
 	}
 	held, err := a.drain(ctx, f, f.held, !now && !dryRun)
 	if err != nil {
@@ -436,7 +436,7 @@ can be asked at either cluster, and done again when it was interrupted.`,
 				return preconditionf("neither %s nor %s was given up by link %s: there is nothing to bring back", back.name, serving.name, args[0])
 			}
 			if back.link.Inbound == nil {
-				return preconditionf("link %s goes one way. Turn it round in its file (from: %s, to: %s, direction: standby, on_existing: merge), apply that with --all, and do this again",
+				return preconditionf("link %s goes one way. Turn it round in its file (from: %s, to: %s, direction: standby, mode: fresh, on_existing: merge), apply that with --all, and do this again",
 					args[0], serving.name, back.name)
 			}
 			question := fmt.Sprintf("bring cluster %s up to date with %s: DELETE or roll back the rows of table %s that %s never received (%s)",
@@ -520,6 +520,9 @@ func (a *app) awaitSeeds(ctx context.Context, to, from *linkEnd, yield int64) er
 		bar.Add(int64(max(0, done-seen)))
 		if seen = max(seen, done); err == nil && done == len(heads) {
 			return nil
+		}
+		if k, err := to.control.Link(ctx, to.link.Name); err == nil && k.In != nil && k.In.State == metaapi.LinkDiverged {
+			return preconditionf("%s holds rows that %s has lost: decide as pegasus link why %s says, and repeat this", to.name, from.name, k.Name)
 		}
 		select {
 		case <-ctx.Done():

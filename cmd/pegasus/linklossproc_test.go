@@ -154,3 +154,49 @@ func TestDivergedLinkWithProcesses(t *testing.T) {
 	a.set(40, 45, "live")
 	equal(t, 45, a, b)
 }
+
+// The site that took over is rebuilt before the failback. `link why` leads back to service.
+func TestForgottenFailoverWithProcesses(t *testing.T) {
+	t.Parallel()
+	sites, file := linkSites(t, 1, 2, 2)
+	a, b := sites[0], sites[1]
+	addLink(t, file, "{name: one, table: users, from: site1, to: site2, kafka: k, replication_factor: 1, direction: standby}")
+	a.does("apply", "-f", file, "--all")
+	a.set(0, 10, "v")
+	failOver := func() {
+		a.runs("one")
+		b.runs("one")
+		equal(t, 10, a, b)
+		a.killOne(0, func() {
+			if code, out := b.link("resolve", "one", "--discard", "--yes"); code != exitPrecondition {
+				t.Errorf("discard for a source that is down: code %d, %s", code, out)
+			}
+			b.does("failover", "one", "--yes")
+		})
+		eventually(t, "the source hears of the failover", func(context.Context) error {
+			if k, err := a.status("one"); err != nil || !k.AwaitsFailback {
+				return fmt.Errorf("%+v, %v", k, err)
+			}
+			return nil
+		})
+	}
+	failOver()
+	obey(t, a.remedy("failed over"), "failback", file, "--yes")
+	editFile(t, file, "standby", "one-way")
+	if code, out := a.link("apply", "-f", file, "--all"); code != exitPrecondition || !strings.Contains(out, "link switch") {
+		t.Errorf("one-way while the target serves: code %d, %s", code, out)
+	}
+	editFile(t, file, "one-way", "standby")
+	a.does("switch", "one", "--to", "site1")
+
+	failOver()
+	b.rebuild(2)
+	a.does("apply", "-f", file, "--all")
+	obey(t, b.remedy("has lost its state"), "--keep", file)
+	a.runs("one")
+	b.runs("one")
+	_, command, _ := strings.Cut(a.remedy("neither cluster"), "pegasus link ")
+	a.does(strings.Fields(command)...)
+	a.set(10, 15, "v")
+	equal(t, 15, a, b)
+}

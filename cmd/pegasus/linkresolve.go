@@ -42,7 +42,7 @@ The decision holds for one resync. If the source loses history again, the link s
 			if err != nil {
 				return err
 			}
-			if err := checkResolvable(ctx, c, k); err != nil {
+			if err := a.checkResolvable(ctx, c, k, *discard); err != nil {
 				return err
 			}
 			resolution, what := metaapi.ResolveKeep, fmt.Sprintf("resync table %s and keep the rows that %s has lost", k.Table, k.Remote)
@@ -62,7 +62,7 @@ The decision holds for one resync. If the source loses history again, the link s
 }
 
 // checkResolvable refuses a decision at the wrong end of a link, and one that would stay pending.
-func checkResolvable(ctx context.Context, c cluster, k admin.Link) error {
+func (a *app) checkResolvable(ctx context.Context, c cluster, k admin.Link, discard bool) error {
 	table, err := findTable(ctx, c, k.Table)
 	switch {
 	case err != nil:
@@ -72,6 +72,20 @@ func checkResolvable(ctx context.Context, c cluster, k admin.Link) error {
 			"if link %s is diverged at %s, run this there (--meta)", k.Table, k.Name, k.Remote)
 	case k.Paused != "":
 		return preconditionf("link %s is paused here: run pegasus link resume %s first", k.Name, k.Name)
+	case discard && table.ReadOnly == "":
+		return preconditionf("table %s accepts writes here, so its rows cannot be discarded", k.Table)
+	case !discard && !k.AwaitsFailback:
+		return nil
+	}
+	far, err := remoteOf(ctx, c, k.RemoteID)
+	if err != nil {
+		return err
+	}
+	switch there, err := a.linkAt(ctx, far, k.Name); {
+	case err != nil:
+		return preconditionf("cluster %s must be up and have link %s for this decision: %w", k.Remote, k.Name, err)
+	case k.AwaitsFailback && there.GivenUp != "":
+		return preconditionf("cluster %s has taken over: run pegasus link failback %s", k.Remote, k.Name)
 	}
 	return nil
 }

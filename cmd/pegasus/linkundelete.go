@@ -66,7 +66,7 @@ type undeleteView struct {
 }
 
 func (v undeleteView) Table() render.Table {
-	t := render.Table{Columns: []string{"REMOVED IN THE MINUTE OF", "ROWS"}, Right: []int{1}, Empty: "no saved rows match"}
+	t := render.Table{Columns: []string{"REMOVED IN THE MINUTE OF", "ROWS"}, Right: []int{1}, Empty: "no saved rows match at this cluster (--meta)"}
 	for _, m := range v.Minutes {
 		t.Rows = append(t.Rows, []string{m.Start.UTC().Format(time.RFC3339), render.Count(m.Rows)})
 	}
@@ -139,7 +139,10 @@ type undeleteTarget struct {
 func (a *app) undeleteTarget(ctx context.Context, c cluster, t admin.Table, into string) (undeleteTarget, error) {
 	if into != "" || t.ReadOnly == "" {
 		name := cmp.Or(into, t.Name)
-		_, err := findTable(ctx, c, name)
+		to, err := findTable(ctx, c, name)
+		if err == nil && to.ReadOnly != "" {
+			err = preconditionf("--into %s: the table is read-only: %s", name, to.ReadOnly)
+		}
 		return undeleteTarget{a.client.Meta, name, "table " + name}, err
 	}
 	list, err := c.Links(ctx)

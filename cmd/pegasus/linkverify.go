@@ -55,7 +55,9 @@ than 10 s. Both sides read all their rows once. With verify_every in the file of
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		name := ""
 		if len(args) > 0 {
-			name = args[0]
+			if name = args[0]; name == "" {
+				return usagef("the name of the link is empty: leave it out to compare all links of the file")
+			}
 		}
 		return a.verify(cmd, name, &f)
 	}

@@ -191,24 +191,10 @@ func (a *app) why(ctx context.Context, c cluster, name string) (_ whyView, err e
 	if err != nil {
 		return nil, err
 	}
-	cfg := a.client
-	cfg.Meta, cfg.Timeout = far.Meta, lookPatience
-	control, err := a.connect(cfg)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, control.Close()) }()
-	there, asked := control.Link(ctx, name)
+	there, asked := a.linkAt(ctx, far, name)
 	var v whyView
 	add := func(from, to string, source, target admin.Link, sourceMetas, targetMetas []string) {
 		d := diagnose(source.Out, target.In)
-		d.Fix = strings.NewReplacer(
-			"{link}", name, "{source}", strings.Join(sourceMetas, ","), "{target}", strings.Join(targetMetas, ","),
-		).Replace(d.Fix)
-		if target.In != nil && target.In.State == metaapi.LinkDiverged {
-			d = diagnose(nil, target.In)
-			d.Fix = divergedChoices(target, targetMetas)
-		}
 		if refused(source) {
 			d.Stage, d.What, d.Fix = stageWrite, roleText(source), unfence(to)
 		}
@@ -218,6 +204,24 @@ func (a *app) why(ctx context.Context, c cluster, name string) (_ whyView, err e
 		} else if p != nil && p.Waits != "" {
 			d.What += "; the next consistent point waits: " + p.Waits
 		}
+		var refusal *admin.RefusedError
+		switch {
+		case target.In != nil && target.In.State == metaapi.LinkDiverged:
+			d = diagnose(nil, target.In)
+			d.Fix = divergedChoices(target, targetMetas)
+		case target.GivenUp != "" && target.Paused == "", target.AwaitsFailback && source.GivenUp != "":
+			d.Stage, d.What, d.Fix = stageApply, "the link has failed over", failbackFix(&target)
+		case asked == nil:
+			diagnoseRoles(&d, &source, &target)
+		case d.Stage != "":
+		case errors.As(asked, &refusal):
+			d.Stage, d.What, d.Fix = stageApply, "the link is missing at one end", applyAll
+		default:
+			d.Stage, d.Fix = stageApply, "start cluster "+far.Name+", or run this where its control plane can be reached"
+		}
+		d.Fix = strings.NewReplacer(
+			"{link}", name, "{source}", strings.Join(sourceMetas, ","), "{target}", strings.Join(targetMetas, ","),
+		).Replace(d.Fix)
 		d.Link, d.From, d.To, d.Broker = name, from, to, brokerFromHere(ctx, source, target)
 		if asked != nil {
 			d.What = strings.TrimPrefix(fmt.Sprintf("%s. Cluster %s: %v", d.What, far.Name, asked), ". ")
@@ -231,6 +235,18 @@ func (a *app) why(ctx context.Context, c cluster, name string) (_ whyView, err e
 		add(far.Name, info.Name, there, here, far.Meta, a.client.Meta)
 	}
 	return v, nil
+}
+
+// linkAt asks another cluster for its part of a link.
+func (a *app) linkAt(ctx context.Context, far admin.Remote, name string) (admin.Link, error) {
+	cfg := a.client
+	cfg.Meta, cfg.Timeout = far.Meta, lookPatience
+	control, err := a.connect(cfg)
+	if err != nil {
+		return admin.Link{}, err
+	}
+	k, err := control.Link(ctx, name)
+	return k, errors.Join(err, control.Close())
 }
 
 // unfence says how clients may write again where a strict fence is closed.

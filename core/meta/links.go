@@ -237,6 +237,10 @@ func (e *linkEdit) putLink(k link) outcome {
 		return failed(out.code, "link %q: %s", k.Name, out.hint)
 	}
 	old := e.links[k.Name]
+	if old != nil && old.Turn == metaapi.TurnServing && old.GivenUp == "" && old.Stream != nil && k.Stream == nil {
+		return failed(wire.ErrInvalidState, "link %q: this cluster accepts the table's writes, and would stop duplicating them: "+
+			"first run pegasus link switch %s --to %s", k.Name, k.Name, old.Remote)
+	}
 	if old != nil {
 		k.linkKept = old.linkKept
 	} else {

@@ -89,32 +89,33 @@ func (s *Service) linkRoutes(mux *http.ServeMux) {
 
 // apiLink is a link as it stands here.
 type apiLink struct {
-	Name     string          `json:"name"`
-	Table    string          `json:"table"`
-	TableID  int32           `json:"table_id"`
-	Remote   string          `json:"remote"`
-	RemoteID uint8           `json:"remote_id"`
-	Spec     json.RawMessage `json:"spec,omitempty"`
-	Stream   *linkStream     `json:"stream,omitempty"`  // as it was applied
-	Inbound  *linkInbound    `json:"inbound,omitempty"` // as it was applied
-	ReadOnly string          `json:"read_only,omitempty"`
-	Far      string          `json:"remote_table,omitempty"` // "" = as here
-	RoleMS   int64           `json:"role_ms,omitempty"`
-	Paused   string          `json:"paused,omitempty"` // by whom and why
-	PausedAt time.Time       `json:"paused_at,omitzero"`
-	Turn     metaapi.Turn    `json:"turn,omitempty"`     // who serves the table's clients, "" = as the link was applied
-	TurnWhy  string          `json:"turn_why,omitempty"` // by whom and why
-	TurnedAt time.Time       `json:"turned_at,omitzero"`
-	GivenUp  string          `json:"given_up,omitempty"`  // by whom and why the other cluster was
-	GivenUps int64           `json:"given_ups,omitempty"` // number of the newest time that it was
-	Yield    int64           `json:"yield,omitempty"`     // number of the newest time after which this cluster gave way
-	Role     *apiRole        `json:"role,omitempty"`      // of a strict fence
-	Seed     int64           `json:"seed,omitempty"`      // number of the newest seed that what comes in needs
-	Point    *apiPoint       `json:"point,omitempty"`     // of a target that goes by consistent points
-	Created  time.Time       `json:"created"`
-	Changed  time.Time       `json:"changed"`
-	Out      *apiLinkSide    `json:"out,omitempty"` // what is published here
-	In       *apiLinkSide    `json:"in,omitempty"`  // what is received here
+	Name           string          `json:"name"`
+	Table          string          `json:"table"`
+	TableID        int32           `json:"table_id"`
+	Remote         string          `json:"remote"`
+	RemoteID       uint8           `json:"remote_id"`
+	Spec           json.RawMessage `json:"spec,omitempty"`
+	Stream         *linkStream     `json:"stream,omitempty"`  // as it was applied
+	Inbound        *linkInbound    `json:"inbound,omitempty"` // as it was applied
+	ReadOnly       string          `json:"read_only,omitempty"`
+	Far            string          `json:"remote_table,omitempty"` // "" = as here
+	RoleMS         int64           `json:"role_ms,omitempty"`
+	Paused         string          `json:"paused,omitempty"` // by whom and why
+	PausedAt       time.Time       `json:"paused_at,omitzero"`
+	Turn           metaapi.Turn    `json:"turn,omitempty"`     // who serves the table's clients, "" = as the link was applied
+	TurnWhy        string          `json:"turn_why,omitempty"` // by whom and why
+	TurnedAt       time.Time       `json:"turned_at,omitzero"`
+	GivenUp        string          `json:"given_up,omitempty"`        // by whom and why the other cluster was
+	GivenUps       int64           `json:"given_ups,omitempty"`       // number of the newest time that it was
+	Yield          int64           `json:"yield,omitempty"`           // number of the newest time after which this cluster gave way
+	AwaitsFailback bool            `json:"awaits_failback,omitempty"` // the other cluster took over, and nothing of it is applied
+	Role           *apiRole        `json:"role,omitempty"`            // of a strict fence
+	Seed           int64           `json:"seed,omitempty"`            // number of the newest seed that what comes in needs
+	Point          *apiPoint       `json:"point,omitempty"`           // of a target that goes by consistent points
+	Created        time.Time       `json:"created"`
+	Changed        time.Time       `json:"changed"`
+	Out            *apiLinkSide    `json:"out,omitempty"` // what is published here
+	In             *apiLinkSide    `json:"in,omitempty"`  // what is received here
 }
 
 // apiLinkSide sums up what nodes report of one side of a link. Counts begin anew where the partition's leader changes.
@@ -168,7 +169,7 @@ func (l *leading) apiLink(k *link, detail bool) apiLink {
 		out.TurnedAt = time.Unix(k.TurnUnix, 0).UTC()
 	}
 	out.GivenUp, out.GivenUps, out.Yield, out.Seed, out.Role, out.RoleMS = k.GivenUp, k.GivenUps, k.Yield, k.Seed, l.apiRole(k), k.RoleMS
-	out.Point = l.apiPoint(k)
+	out.Point, out.AwaitsFailback = l.apiPoint(k), k.Owed > k.Yield
 	if k.PausedUnix != 0 {
 		out.PausedAt = time.Unix(k.PausedUnix, 0).UTC()
 	}

@@ -26,13 +26,14 @@ func (tx *tx) resolveLink(name string, q *resolveBody) outcome {
 		return failed(wire.ErrInvalidParameters, "resolution %q: want keep or discard", q.Resolution)
 	case old.Inbound == nil:
 		return failed(wire.ErrInvalidState, "link %q brings nothing to this cluster: ask at its target", name)
-	case q.Resolution == metaapi.ResolveDiscard && (old.serving() || old.GivenUp != ""):
+	case q.Resolution == metaapi.ResolveDiscard && (old.serving() || old.Turn == metaapi.TurnServing):
 		return failed(wire.ErrInvalidState, "link %q: this cluster accepts writes, so its rows cannot be discarded", name)
 	}
 	e := tx.editLinks()
 	k := *old
 	k.Seed = e.number()
 	k.Resolution, k.ResolutionSeed = q.Resolution, k.Seed
+	k.Owed = min(k.Owed, k.Yield) // a source that has forgotten its failover never asks for the failback
 	return e.change(&k, "resolve", string(q.Resolution)+", "+q.reason())
 }
 

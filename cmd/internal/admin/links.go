@@ -140,7 +140,13 @@ type Link struct {
 	Changed  time.Time `json:"changed"`
 	Out      *LinkSide `json:"out,omitempty"` // what is published here
 	In       *LinkSide `json:"in,omitempty"`  // what is received here
+
+	// AwaitsFailback: the other cluster took over, and nothing of it is applied here before a failback.
+	AwaitsFailback bool `json:"awaits_failback,omitempty"`
 }
+
+// Writable reports whether the link lets clients write at this cluster.
+func (k *Link) Writable() bool { return k.Turn == TurnServing || k.Turn == "" && k.ReadOnly == "" }
 
 // Role is how the strict fence of a link stands; nil = it has none.
 type Role struct {

@@ -300,7 +300,8 @@ func (p *Planner) existing(ctx context.Context, out *Plan, s, remote *site, part
 		case back != "":
 			out.fail(part.Link.Name, "%s, and both sides have rows: on_existing: restored has it decide about what was written up to then, at both sides. If the other side is right, drop this one, create it anew, and use refuse", back)
 		case remote.receives(ctx, part.Link.Name):
-			out.note(part.Link.Name, "%s still has this link: the rows of both sides are merged, and the last write wins", remote.cluster.Name)
+			out.note(part.Link.Name, "%s still has this link: the rows of both sides are merged and the last write wins, "+
+				"unless a failback rolls back those here", remote.cluster.Name)
 		default:
 			out.fail(part.Link.Name, "%s has rows at %s as well as at %s: on_existing: merge keeps the younger of each", part.Link.Table, s.cluster.Name, remote.cluster.Name)
 		}
