@@ -279,7 +279,7 @@ func (tx *tx) removeNode(id keys.NodeID, force bool) outcome {
 		return failed(wire.ErrInvalidState, "node %d is alive and holds %d replicas: drain it first", id, held)
 	}
 	if down := tx.l.needing(id); down > 0 && !force {
-		return failed(wire.ErrInvalidState, "%d partitions have lost their quorum and a replica on node %d: start it again, or give up what it has with pegasus unsafe recover; --force removes it all the same", down, id)
+		return failed(wire.ErrInvalidState, "%d partitions have lost their quorum and a replica on node %d: start it again, or give up what it has with pegasus unsafe recover; --force removes it all the same. Dropped tables that can still be recalled count too", down, id)
 	}
 	n.Removed, n.Draining = true, false
 	tx.putNode(n)
