@@ -105,7 +105,7 @@ func (x *world) upset() {
 	if x.disaster {
 		x.planDisaster()
 	}
-	if x.Chance(0.3) {
+	if !x.failover && x.Chance(0.3) {
 		return
 	}
 	kinds := []struct {
@@ -125,7 +125,7 @@ func (x *world) upset() {
 			k.do(w, x.later)
 		})
 	}
-	if !x.disaster && x.Chance(0.5) {
+	if x.failover || !x.disaster && x.Chance(0.5) {
 		x.After(x.Between(2*time.Second, 8*time.Second), x.lose)
 	}
 }

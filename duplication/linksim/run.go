@@ -98,6 +98,7 @@ type world struct {
 
 	direction links.Direction // of all links; the first cluster is their source
 	disaster  bool            // the run has one, and no failover
+	failover  bool            // the run has one for certain
 	struck    bool            // it has happened
 	restarted hlc.Timestamp   // when the first cluster came back from a rollback
 
@@ -110,7 +111,7 @@ func Run(p Plan) *Result {
 	res := &Result{}
 	sim.InWorld(p.Seed, p.Verbose, func(w *sim.World) {
 		x := &world{World: w, res: res, seen: map[pair]stream.Position{}, ended: map[pair]bool{}, model: newModel()}
-		res.Trace, x.disaster = w.Trace, p.Seed%4 != 3
+		res.Trace, x.disaster, x.failover = w.Trace, p.Seed%4 != 3, p.Seed%8 == 7
 		defer x.end()
 		x.run()
 		res.Err = w.Err()
