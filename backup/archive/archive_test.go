@@ -140,9 +140,9 @@ func TestMomentsOutsideAreNamed(t *testing.T) {
 	wants(f.stamp(12), fmt.Sprintf("lacks what partition 0 wrote between %s and %s", f.stamp(11), f.stamp(13)), "up to "+f.stamp(11).String())
 	wants(f.cut-1, "before the oldest backup", string(f.base.ID))
 	must(t, os.RemoveAll(filepath.Join(f.dir, Folder)))
-	wants(f.stamp(12), fmt.Sprintf("from %s, that of backup %s", f.cut, f.base.ID), "up to "+f.cut.String())
+	wants(f.stamp(12), "has no log archive of the table", "--backup "+string(f.base.ID))
 	f.segment(f.record(7, 8))
-	wants(f.stamp(9), "ends at "+f.stamp(8).String())
+	wants(f.stamp(9), "ends at "+f.stamp(8).String(), "--at "+f.stamp(8).String(), "--exact "+f.stamp(8).String())
 }
 
 // Where the newest backup before a moment is damaged, an older one leads there with more of the log.

@@ -46,9 +46,14 @@ type GapError struct {
 	Last hlc.Timestamp
 	// Next is when the entries begin that are there behind the gap. 0 = there are none: the archive ends at Last.
 	Next hlc.Timestamp
+
+	noLog bool // the folder has no segment of the table at all
 }
 
 func (e *GapError) Error() string {
+	if e.noLog {
+		return "the folder has no log archive of the table"
+	}
 	if e.Next == 0 {
 		return fmt.Sprintf("the log archive ends at %s in partition %d", e.Last, e.Partition)
 	}

@@ -51,10 +51,15 @@ func locate(ctx context.Context, s *store.Store, in func(*manifest.Manifest) *ma
 		if !errors.As(err, &gap) {
 			return base, h, err
 		}
+		if gap.noLog = lacksLog(ctx, s, in(base).ID); gap.noLog {
+			return nil, nil, fmt.Errorf("%w: %s: %w; --backup %s restores it as it was at %s, and pegasus archive start "+
+				"keeps future moments", ErrOutside, at, gap, base.ID, cutOf(base))
+		}
+		last := max(gap.Last, cutOf(base))
 		err = fmt.Errorf("%w: %s: %w; before it any moment from %s, that of backup %s, up to %s will do", ErrOutside, at, gap,
-			cutOf(base), base.ID, max(gap.Last, cutOf(base)))
+			cutOf(base), base.ID, last)
 		if gap.Next == 0 {
-			return nil, nil, err
+			return nil, nil, fmt.Errorf("%w: use --at %s for the last cut, or --exact %[2]s for the writes after it too", err, last)
 		}
 		after, afterErr := first(ctx, s, ids[split:], in)
 		if afterErr != nil || after == nil {
@@ -70,6 +75,14 @@ func locate(ctx context.Context, s *store.Store, in func(*manifest.Manifest) *ma
 		return nil, nil, fmt.Errorf("%w: no backup in %s has the table", ErrOutside, s)
 	}
 	return nil, nil, fmt.Errorf("%w: %s is before the oldest backup that has it, %s of %s", ErrOutside, at, oldest.ID, cutOf(oldest))
+}
+
+// lacksLog reports whether the folder is known to have no segment of a table.
+func lacksLog(ctx context.Context, s *store.Store, table int32) bool {
+	for range s.Files().List(ctx, tableFolder(table)) {
+		return false
+	}
+	return true
 }
 
 func cutOf(m *manifest.Manifest) hlc.Timestamp { return hlc.Timestamp(m.CutMicros) }
