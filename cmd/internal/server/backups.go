@@ -27,6 +27,11 @@ const settingsTimeout = 10 * time.Second
 // pathBackup is the call of a backup's job to the nodes that have its partitions, on the node-to-node listener.
 const pathBackup = "/internal/v1/backup"
 
+// openExisting opens a folder for a reader. Unlike openRemote, it does not create a missing one.
+func (s *Server) openExisting(ctx context.Context, url string) (blob.Store, error) {
+	return remote.OpenExisting(ctx, url, s.cfg.HDFS, s.log.With("part", "backup"))
+}
+
 func (s *Server) openRemote(ctx context.Context, url string) (blob.Store, error) {
 	return remote.Open(ctx, url, s.cfg.HDFS, s.log.With("part", "backup"))
 }

@@ -261,6 +261,9 @@ func (l *linker) published(st *stream.Status) metaapi.LinkReport {
 	if st.State == stream.StateGap { // it is the target that has to do something about it
 		r.State, r.Why = metaapi.LinkRunning, ""
 		r.LastError, r.LastErrorUnixMS = st.Why, st.Since.UnixMilli()
+		if strings.HasPrefix(st.Name, archive.StreamPrefix) {
+			r.LastError = "the log has a gap: " + st.Gap.Reason + "; make a backup, unless one was made since"
+		}
 	}
 	if st.State == stream.StateFailing {
 		r.LastError, r.LastErrorUnixMS = st.Why, st.Since.UnixMilli()

@@ -28,7 +28,7 @@ func (s *Server) restoreJobs() *job.BackgroundRunner {
 }
 
 func (s *Server) restorer() restore.Worker {
-	return restore.Worker{Cluster: restored{s}, Nodes: s.loads, Open: s.openRemote, Key: s.backupKey, Logger: s.log.With("part", "restore")}
+	return restore.Worker{Cluster: restored{s}, Nodes: s.loads, Open: s.openExisting, Key: s.backupKey, Logger: s.log.With("part", "restore")}
 }
 
 // rehearsalJobs is the runner of rehearsals, on the control plane's leader.
@@ -49,7 +49,7 @@ func (s *Server) openRestores() {
 func (s *Server) readPaced() restore.Open {
 	limit := s.backupLimit()
 	return func(ctx context.Context, url string) (blob.Store, error) {
-		files, err := s.openRemote(ctx, url)
+		files, err := s.openExisting(ctx, url)
 		if err != nil {
 			return nil, err
 		}
