@@ -89,7 +89,12 @@ func (a *app) startArchive(ctx context.Context, c cluster, table string, s admin
 		return err
 	}
 	err = a.awaitArchive(ctx, c, table, s.Name)
-	if !errors.Is(err, errFolderRefuses) || slices.ContainsFunc(before, func(old admin.Stream) bool { return old.Name == s.Name }) {
+	existed := slices.ContainsFunc(before, func(old admin.Stream) bool { return old.Name == s.Name })
+	if err == nil && !existed {
+		fmt.Fprintf(a.stderr, "pegasus: point-in-time recovery starts at the next backup: %s\n",
+			backupCommand(table, strings.TrimPrefix(s.Name, archive.StreamPrefix)))
+	}
+	if !errors.Is(err, errFolderRefuses) || existed {
 		return err
 	}
 	if undoErr := c.RemoveStream(ctx, table, s.Name); undoErr != nil {
@@ -99,9 +104,8 @@ func (a *app) startArchive(ctx context.Context, c cluster, table string, s admin
 }
 
 // archives lists the log archives, of one table where it is named.
-func archives(ctx context.Context, c cluster, table string) (list archiveList, err error) {
+func archives(ctx context.Context, c cluster, table string) (list []admin.Stream, err error) {
 	all, err := c.Streams(ctx)
-	list = archiveList{} // also where there are none: [] for who reads JSON
 	for _, s := range all {
 		if strings.HasPrefix(s.Name, archive.StreamPrefix) && (table == "" || s.Table == table) {
 			list = append(list, s)
@@ -111,7 +115,7 @@ func archives(ctx context.Context, c cluster, table string) (list archiveList, e
 }
 
 // archiveList is what `pegasus archive status` prints.
-type archiveList []admin.Stream
+type archiveList []archiveStatus
 
 func (l archiveList) Table() render.Table {
 	t := render.Table{
@@ -132,8 +136,20 @@ func (l archiveList) Table() render.Table {
 		if s.Out.State == admin.StreamNoTable {
 			notes = append(notes, s.Table+": the next table with this name will be archived, unless you run pegasus archive stop "+s.Table)
 		}
+		state, to := stateText(&s.Out), archiveFolder(&s.Stream)
+		switch s.Base {
+		case baseMissing:
+			state += ", needs backup"
+			notes = append(notes, s.Table+": current writes cannot be restored, because the folder has no backup of "+
+				"this table from after the archive began or last had a gap: "+backupCommand(s.Table, to))
+		case baseUnknown:
+			state += ", backup unchecked"
+			notes = append(notes, fmt.Sprintf("%s: this machine cannot check for a backup (%s). If none was made since "+
+				"the archive began at %s, current writes cannot be restored: %s",
+				s.Table, s.BaseError, stamp(time.Unix(int64(s.Out.Generation), 0)), backupCommand(s.Table, to)))
+		}
 		t.Rows = append(t.Rows, []string{
-			table, strings.TrimPrefix(s.Name, archive.StreamPrefix), stateText(&s.Out), lagText(&s.Out, true), reached, render.Bytes(s.Out.Bytes),
+			table, to, state, lagText(&s.Out, true), reached, render.Bytes(s.Out.Bytes),
 			retentionText(s.Out.Retention),
 		})
 		if w := s.Out.Worst; w != nil && w.Why != "" {
@@ -149,9 +165,12 @@ func (l archiveList) Table() render.Table {
 
 func newArchiveStatusCmd(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "status [TABLE]", Short: "Show how log archives are. Ends with 10 when one does not run", Args: cobra.MaximumNArgs(1),
+		Use: "status [TABLE]", Short: "Show how log archives are. Ends with 10 when one does not run or needs a backup", Args: cobra.MaximumNArgs(1),
 		Long: `Show how log archives are. LAG is the age of what is not in the folder yet: so much is lost if the datacentre is. Ends with 10 when an
-archive is failing, or is lagging by more than 30 seconds. The last storage error stays visible after recovery.`,
+archive is failing, or is lagging by more than 30 seconds. The last storage error stays visible after recovery.
+
+It also ends with 10 when the folder has no backup that the current log can be replayed on. This
+machine reads the folder for that; if it cannot, a note says so and the exit status is unaffected.`,
 		Example: "  pegasus archive status\n  pegasus archive status users -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			table := strings.Join(args, "")
@@ -163,12 +182,11 @@ archive is failing, or is lagging by more than 30 seconds. The last storage erro
 				if table != "" && len(list) == 0 {
 					return preconditionf("table %s is not archived: pegasus archive start %s --to URL", table, table)
 				}
-				if err := a.out.Print(list); err != nil {
+				checked := a.checkBases(ctx, list)
+				if err := a.out.Print(checked); err != nil {
 					return err
 				}
-				if slices.ContainsFunc(list, func(s admin.Stream) bool {
-					return s.Out.State != admin.LinkRunning && s.Out.State != admin.StreamNoTable
-				}) {
+				if slices.ContainsFunc(checked, archiveStatus.unhealthy) {
 					return errUnhealthy
 				}
 				return nil
@@ -179,10 +197,15 @@ archive is failing, or is lagging by more than 30 seconds. The last storage erro
 
 func newArchiveStopCmd(a *app) *cobra.Command {
 	var to string
+	var force bool
 	cmd := &cobra.Command{
 		Use: "stop TABLE", Short: "Archive the log of a table no more", Args: cobra.ExactArgs(1),
-		Long: `Archive the log of a table no more. Moments up to now can still be restored, as long as the backup before them is kept. One that is started
-again needs a new backup for the moments from then on.`,
+		Long: `Stop archiving the log of a table. The command, and its dry run, first wait up to 30 seconds until all
+writes so far are in the folder. If they are not, it ends with 3 and the archive stays; --force stops
+it anyway and discards the unarchived log.
+
+What is archived can be restored as long as the backup before it is kept. No final cut is made, so the
+last writes need restore start --exact rather than --at. A restarted archive needs a new backup.`,
 		Example: "  pegasus archive stop users",
 	}
 	dryRun := dryRunFlag(cmd)
@@ -199,12 +222,20 @@ again needs a new backup for the moments from then on.`,
 			if len(list) == 0 {
 				return preconditionf("table %s is not archived there: pegasus archive status", args[0])
 			}
-			if !*dryRun {
-				a.awaitFlushed(ctx, c, list)
+			behind, err := a.awaitFlushed(ctx, c, list)
+			if len(behind) == 0 && err != nil {
+				return err
+			}
+			if len(behind) > 0 && !force {
+				return preconditionf("the archive of table %s was not stopped, because it may lack the latest writes: %v. "+
+					"Fix that and run this again, or add --force to discard the unarchived log", args[0], err)
 			}
 			slices.SortFunc(list, func(x, y admin.Stream) int { return strings.Compare(x.Name, y.Name) })
 			for _, s := range slices.CompactFunc(list, func(x, y admin.Stream) bool { return x.Name == y.Name }) {
-				what := fmt.Sprintf("archive table %s to %s no more", s.Table, strings.TrimPrefix(s.Name, archive.StreamPrefix))
+				what := fmt.Sprintf("archive table %s to %s no more", s.Table, archiveFolder(&s))
+				if reached, lost := behind[s.Name]; lost {
+					what += ", and discard its unarchived log: " + lostWrites(reached) + " cannot be restored from it"
+				}
 				if err := a.change(*dryRun, what, func() error { return c.RemoveStream(ctx, s.Table, s.Name) }); err != nil {
 					return err
 				}
@@ -213,5 +244,13 @@ again needs a new backup for the moments from then on.`,
 		})
 	}
 	cmd.Flags().StringVar(&to, "to", "", "only the archive in the folder `URL`")
+	cmd.Flags().BoolVar(&force, "force", false, "stop even if the latest writes cannot be archived, and discard their log")
 	return cmd
+}
+
+func lostWrites(reached time.Time) string {
+	if reached.IsZero() {
+		return "an unknown number of writes"
+	}
+	return "writes after " + stamp(reached)
 }

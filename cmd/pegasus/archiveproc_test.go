@@ -45,6 +45,12 @@ func TestArchiveWithProcesses(t *testing.T) {
 		}
 	}
 	pegasus(exitOK, "archive start users --cut-every 200ms --to "+folder)
+	pegasus(exitUnhealthy, "archive status") // there is no backup yet
+	typo := filepath.Join(t.TempDir(), "typo")
+	pegasus(exitFailed, "restore start --table back --wait --from file://"+typo)
+	if _, err := os.Stat(typo); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("a restore has created the folder that it reads: %v", err)
+	}
 	write(0, 200, "old")
 	pegasus(exitOK, "backup create --tables users --wait --to "+folder)
 	write(100, 300, "new")

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/core/blob"
@@ -21,7 +20,10 @@ const (
 	archivePoll = 300 * time.Millisecond
 )
 
-var errFolderRefuses = errors.New("the nodes cannot write to the folder")
+var (
+	errFolderRefuses = errors.New("the nodes cannot write to the folder")
+	errArchiveBehind = errors.New("not all partitions are archived yet")
+)
 
 // pollArchives waits until no archive is pending, and prints the first storage error that it sees.
 func (a *app) pollArchives(ctx context.Context, c cluster, pending func(*admin.Stream) bool) error {
@@ -41,7 +43,7 @@ func (a *app) pollArchives(ctx context.Context, c cluster, pending func(*admin.S
 		case needsOperator(why):
 			return fmt.Errorf("%w: %s", errFolderRefuses, why)
 		case time.Since(began) > archiveWait:
-			return fmt.Errorf("not all partitions are archived yet, and the nodes go on trying: %s. See pegasus archive status", why)
+			return fmt.Errorf("%w, and the nodes go on trying: %s. See pegasus archive status", errArchiveBehind, why)
 		case !told && worst != nil && worst.LastError == why:
 			fmt.Fprintf(a.stderr, "pegasus: the nodes are retrying after: %s\n", why)
 			told = true
@@ -86,15 +88,28 @@ func (a *app) awaitDrained(ctx context.Context, c cluster, table int32) {
 }
 
 // awaitFlushed waits until archives that are about to be stopped have what was written up to now.
-func (a *app) awaitFlushed(ctx context.Context, c cluster, list archiveList) {
+// If some do not get there, behind says by stream name how far they reach, and err says why.
+func (a *app) awaitFlushed(ctx context.Context, c cluster, list []admin.Stream) (behind map[string]time.Time, err error) {
 	now := time.Now()
-	err := a.pollArchives(ctx, c, func(s *admin.Stream) bool {
+	pending := func(s *admin.Stream) bool {
 		listed := slices.ContainsFunc(list, func(o admin.Stream) bool { return o.TableID == s.TableID && o.Name == s.Name })
 		return listed && (s.Dropped || s.Live() && s.Out.Reached.Before(now))
-	})
-	if err != nil {
-		fmt.Fprintf(a.stderr, "pegasus: stopping although the latest writes may not be archived: %v\n", err)
 	}
+	why := a.pollArchives(ctx, c, pending)
+	if !errors.Is(why, errFolderRefuses) && !errors.Is(why, errArchiveBehind) {
+		return nil, why
+	}
+	current, err := archives(ctx, c, "")
+	if current = slices.DeleteFunc(current, func(s admin.Stream) bool { return !pending(&s) }); err != nil || len(current) == 0 {
+		return nil, err
+	}
+	behind = map[string]time.Time{}
+	for _, s := range current {
+		if reached, seen := behind[s.Name]; !seen || s.Out.Reached.Before(reached) {
+			behind[s.Name] = s.Out.Reached
+		}
+	}
+	return behind, why
 }
 
 // noteArchives tells whoever has just given a table its name that the name is archived. It is advice,
@@ -103,9 +118,8 @@ func (a *app) noteArchives(ctx context.Context, c cluster, table string) {
 	list, _ := archives(ctx, c, table)
 	for _, s := range list {
 		if s.Live() {
-			to := strings.TrimPrefix(s.Name, archive.StreamPrefix)
 			fmt.Fprintf(a.stderr, "pegasus: the log of table %s is archived. Point-in-time recovery needs a backup of it "+
-				"under this name: pegasus backup create --tables %s --to %s\n", table, table, to)
+				"under this name: %s\n", table, backupCommand(table, archiveFolder(&s)))
 		}
 	}
 }

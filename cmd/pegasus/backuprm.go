@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -64,7 +65,8 @@ func (a *app) backupRm(ctx context.Context, s *store.Store, ids []manifest.ID, d
 type swept struct {
 	DryRun bool `json:"dry_run,omitempty"`
 	store.SweepResult
-	Archive archive.Retired `json:"archive"`
+	Archive   archive.Retired  `json:"archive"`
+	Temporary sweptTemporaries `json:"temporary"`
 }
 
 func (s swept) Table() render.Table {
@@ -76,10 +78,14 @@ func (s swept) Table() render.Table {
 	if s.Archive.Segments > 0 {
 		t.Rows[0][0] += fmt.Sprintf("; %s segments of log archives, %s", render.Count(s.Archive.Segments), render.Bytes(uint64(s.Archive.Bytes)))
 	}
+	if s.Temporary.Removed > 0 {
+		t.Rows[0][0] += fmt.Sprintf("; %s temporary files", render.Count(int64(s.Temporary.Removed)))
+	}
 	if s.Waiting > 0 {
 		t.Note = fmt.Sprintf("%s objects wait for jobs that may need them: %s. Run it again when they have ended",
 			render.Count(int64(s.Waiting)), strings.Join(s.WaitingFor, ", "))
 	}
+	t.Note = strings.TrimSpace(t.Note + "\n" + s.Temporary.note())
 	return t
 }
 
@@ -88,14 +94,23 @@ func newBackupGCCmd(a *app) *cobra.Command {
 		Use:   "gc URL",
 		Short: "Free the space that no backup needs",
 		Long: `Free the space of backups that were removed, and what jobs have left that died. Backups, restores and copies may go on meanwhile:
-what they may need stays until the next run. Log archives keep what is younger than the oldest backup of their table.`,
+what they may need stays until the next run. Log archives keep what is younger than the oldest backup of their table.
+
+Temporary files of killed writers are removed once they are --tmp-age old; younger ones are listed.
+Removing one that is in use damages nothing, but that file has to be written again.`,
 		Example: `  pegasus backup gc hdfs://namenode:8020/backups/east --dry-run`,
 		Args:    cobra.ExactArgs(1),
 	}
 	dryRun := dryRunFlag(cmd)
+	tmpAge := cmd.Flags().Duration("tmp-age", time.Hour, "remove temporary files that are `TIME` old; 0 = all")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *tmpAge < 0 {
+			return usagef("--tmp-age %s: want 0 or more", *tmpAge)
+		}
 		return a.withBackups(cmd.Context(), args[0], func(s *store.Store) error {
 			done := a.waiting("sweeping")
+			// This goes first because it frees quota. If it fails, the rest is still swept.
+			temporary, tmpErr := sweepTemporaries(cmd.Context(), s.Files(), *tmpAge, *dryRun)
 			retired, err := archive.Retire(cmd.Context(), s, *dryRun) // it lets go of objects
 			result := store.SweepResult{}
 			if err == nil {
@@ -105,7 +120,7 @@ what they may need stays until the next run. Log archives keep what is younger t
 			if err != nil {
 				return err
 			}
-			return a.out.Print(swept{*dryRun, result, retired})
+			return errors.Join(a.out.Print(swept{*dryRun, result, retired, temporary}), tmpErr)
 		})
 	}
 	return cmd

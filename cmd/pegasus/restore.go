@@ -108,6 +108,9 @@ The verb starts a job and ends; pegasus job watch follows it, pegasus job cancel
 			if err := a.resolveBackup(ctx, &spec, backup); err != nil {
 				return err
 			}
+			if spec.AtMicros == 0 && backup == "" {
+				a.noteUnusedLog(ctx, c, &spec)
+			}
 			if *dryRun {
 				return a.planRestore(ctx, c, &spec)
 			}
@@ -286,6 +289,7 @@ type writtenBack struct {
 	DryRun bool        `json:"dry_run,omitempty"`
 	Backup manifest.ID `json:"backup"`
 	Moment string      `json:"moment"` // of the rows
+	Source string      `json:"source"`
 	Into   string      `json:"table"`
 	restore.Written
 }
@@ -295,8 +299,8 @@ func (w writtenBack) Table() render.Table {
 	if w.DryRun {
 		verb = "dry run, would write"
 	}
-	t := render.Table{Rows: [][]string{{fmt.Sprintf("%s %s rows into %s, as they were at %s; %s were there and stay, %s have expired since", verb,
-		render.Count(w.Rows), w.Into, w.Moment, render.Count(w.Kept), render.Count(w.Expired))}}}
+	t := render.Table{Rows: [][]string{{fmt.Sprintf("%s %s rows into %s from table %s of the backup, as they were at %s; %s were there and stay, %s have expired since", verb,
+		render.Count(w.Rows), w.Into, w.Source, w.Moment, render.Count(w.Kept), render.Count(w.Expired))}}}
 	switch {
 	case w.Written == restore.Written{}:
 		t.Note = "The backup has no such rows. If it was made after they were lost, take an older one: --backup ID"
@@ -324,6 +328,9 @@ backups see as well. Rows that are in the table stay as they are, unless --overw
 			return usagef("say --into TABLE and --prefix P, or --all in place of --prefix")
 		}
 		if !all && prefix == "" {
+			if overwrite {
+				return usagef(`--prefix "" with --overwrite would roll back the whole table: give a prefix, or say --all`)
+			}
 			fmt.Fprintln(a.stderr, `pegasus: --prefix "" selects ALL rows; it is deprecated, use --all`)
 		}
 		if err := remote.Check(spec.From); err != nil {
@@ -347,7 +354,7 @@ backups see as well. Rows that are in the table stay as they are, unless --overw
 					return err
 				}
 				if overwrite && !*dryRun {
-					question := fmt.Sprintf("write over newer rows of table %s", spec.Table)
+					question := fmt.Sprintf("write over newer rows of table %s with those of table %s in backup %s", spec.Table, want.Table.Name, m.ID)
 					if err := a.confirm(ctx, *yes, question, spec.Table); err != nil {
 						return err
 					}
@@ -366,7 +373,7 @@ backups see as well. Rows that are in the table stay as they are, unless --overw
 				if err != nil {
 					return fmt.Errorf("after %d rows, run it again to go on: %w", written.Rows, err)
 				}
-				return a.out.Print(writtenBack{*dryRun, m.ID, restore.Describe(m.ID, want.Moment), spec.Table, written})
+				return a.out.Print(writtenBack{*dryRun, m.ID, restore.Describe(m.ID, want.Moment), want.Table.Name, spec.Table, written})
 			})
 		})
 	}

@@ -69,6 +69,7 @@ func TestRestoreFromUnwritableHDFS(t *testing.T) {
 	o.must(exitOK, "", "table drop users --yes --hold 1s")
 	o.await(exitOK, "no table", "archive status")
 	o.await(exitOK, "", "restore start --dry-run --table users --exact "+at+" --from "+folder)
+	o.must(exitPrecondition, "use --at ", "restore start --dry-run --table users --at 0s --from "+folder)
 
 	restoreFrom := func(url, table string) {
 		t.Helper()
@@ -81,7 +82,11 @@ func TestRestoreFromUnwritableHDFS(t *testing.T) {
 	hadoop(dfsadmin, "-allowSnapshot /b")
 	hadoop(shell, "-createSnapshot /b s")
 	restoreFrom(folder+"/.snapshot/s", "users")
-	o.await(exitOK, "running", "archive status users") // it has followed the name
+	o.must(exitFailed, "does not exist", "restore start --wait --table typo --from "+folder+"/.snapshot/typo")
+	o.await(exitUnhealthy, "running, needs backup", "archive status users") // it has followed the name
+	o.await(exitUnhealthy, "was ingested; make a backup", "archive status users")
+	o.must(exitOK, "", "backup create --tables users --wait --to "+folder)
+	o.await(exitOK, `"base_backup": "present"`, "archive status users -o json")
 	restoreFrom(asReader, "as_reader")
 	o.must(exitOK, "", "backup rehearse --wait --from "+asReader)
 
@@ -111,6 +116,7 @@ func TestRestoreFromUnwritableHDFS(t *testing.T) {
 	}
 	restoreFrom(folder, "over_quota")
 	o.await(exitUnhealthy, "quota", "archive status")
+	o.must(exitPrecondition, "--force", "archive stop users")
 }
 
 // A bulk-loaded row that exceeds the limit of a write does not keep the other rows from coming back.

@@ -105,6 +105,9 @@ func (l *lake) archive() ([]Figure, error) {
 	if _, err := l.verb("archive", "start", table, "--to", l.url(backups)); err != nil {
 		return nil, err
 	}
+	if _, err := l.backUp(table, true); err != nil { // archive status is unhealthy without one
+		return nil, err
+	}
 	o := l.writes(liveRate)
 	o.KeySpace = 10_000
 	var lags []*Measure
