@@ -159,7 +159,7 @@ const drainTimeout = 2 * time.Second
 func (s *Server) runListeners(ctx context.Context, g *errgroup.Group) {
 	if s.meta != nil {
 		tools := tooljobs.New(tooljobs.Options{
-			Meta: s.meta, Providers: s.cfg.Providers(), Open: s.openRemote, Logger: s.log.With("part", "tools"),
+			Meta: s.meta, Providers: s.cfg.Providers(), Open: s.openExisting, Logger: s.log.With("part", "tools"),
 			Go: func(f func(context.Context)) { g.Go(func() error { f(ctx); return nil }) },
 		})
 		srv := s.newRPC("meta", tools, s.withStatus(s.metaHTTP()))
