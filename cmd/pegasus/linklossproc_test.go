@@ -2,15 +2,12 @@ package main
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
 )
@@ -91,17 +88,6 @@ func TestActiveSiteIsRefilledWithProcesses(t *testing.T) {
 	a.set(55, 80, "after the image")
 	a.delete(0, 10)
 	equal(t, 70, a, b)
-	// A restarted target finds a fork only by a closed timestamp of the lost history: see the limits in
-	// docs/site-recovery.md. AsOf is the lowest one that both sites hold.
-	written := time.Now()
-	eventually(t, "the lost history to be closed at the survivor", func(context.Context) error {
-		var v verifyView
-		_, out := b.link("verify", "both", "-o", "json")
-		if json.NewDecoder(strings.NewReader(out)).Decode(&v) != nil || v[0].Report.AsOf.Time().Before(written) {
-			return errors.New(out)
-		}
-		return nil
-	})
 	b.killOne(0, func() { // no applier sees the fork happen, and the new log overtakes the lost one
 		a.killOne(0, func() {
 			succeed(t, os.RemoveAll(a.dataDir()))

@@ -41,7 +41,7 @@ func (a *applier) noteTerm(e *mutation.Entry) {
 	if a.port.history.Term == e.Term {
 		return
 	}
-	hole := stream.Hole{After: a.applied.HLC, Before: e.HLC}
+	hole := stream.Hole{After: a.applied.HLC, Before: e.HLC, Index: a.index}
 	if len(e.Batches) > 0 {
 		hole.Before = e.Batches[0].TS
 	}

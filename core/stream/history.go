@@ -16,6 +16,8 @@ import (
 type Hole struct {
 	After  hlc.Timestamp `json:"after"`
 	Before hlc.Timestamp `json:"before"`
+	// Index is the raft index of the first entry after it, 0 = not known.
+	Index uint64 `json:"index,omitempty"`
 	// Merged is set if the interval stands for several holes and the entries between them.
 	Merged bool `json:"merged,omitempty"`
 }

@@ -137,7 +137,7 @@ type Applier struct {
 	sparse   int             // records since every lane was brought along
 	halted   bool            // in front of a record, or before the first: nothing is read on before the lanes were placed anew (A3)
 	blocked  *blockage       // nil = no record has stopped the applier
-	closed   []hlc.Timestamp // of the target partitions when the lanes were placed
+	held     []stream.Stored // by the target partitions when the lanes were placed
 	checked  hlc.Timestamp   // of the last record that Head was called for
 	until    time.Time
 	retry    backoff
@@ -421,10 +421,10 @@ func (a *Applier) start(held map[int32]stream.Stored) {
 	a.placed, a.bytes = true, 0
 	a.read, a.heard = mark{at: a.reader.Last()}, a.opts.Clock()
 	a.cuts, a.noted = nil, stream.Position{}
-	a.closed, a.checked, a.status.Unread = nil, 0, true
+	a.held, a.checked, a.status.Unread = nil, 0, true
 	for i, l := range a.lanes {
 		stored := held[l.target]
-		a.closed = append(a.closed, stored.Closed)
+		a.held = append(a.held, stored)
 		l.stored, l.newest, l.items, l.until, l.trouble, l.paid = stored.Position, stored.Newest, nil, time.Time{}, trouble{}, false
 		if i == 0 || stored.Closed < a.read.clock {
 			a.read.clock = stored.Closed

@@ -44,6 +44,7 @@ func TestForkIsFoundAfterARestart(t *testing.T) {
 		"it was rolled back":            {now + minute, stream.Hole{After: now - 100, Before: now + minute}, nil, applier.Regression},
 		"a backlog of the lost history": {now + minute, stream.Hole{Before: now + 2*minute}, nil, applier.Running},
 		"lost history after a seed":     {now - minute, stream.Hole{Before: now - 100}, nil, applier.Regression},
+		"no closed timestamp was lost":  {now + minute, stream.Hole{After: now + 100, Before: now + minute, Index: 11}, nil, applier.Unseeded},
 		"the source is gone":            {now + minute, stream.Hole{}, errors.New("no route"), applier.Running},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -104,6 +104,15 @@ func TestTombstonesOutlastARemovedLink(t *testing.T) {
 	}
 }
 
+// 388: a rollback loses no closed timestamp. 390: a table is swapped while a third cluster's seed runs.
+func TestRareDisasters(t *testing.T) {
+	for _, seed := range []uint64{388, 390} {
+		if r := linksim.Run(linksim.Plan{Seed: seed}); r.Err != nil {
+			t.Errorf("seed %d: %v", seed, r.Err)
+		}
+	}
+}
+
 // A seed that runs twice does the same.
 func TestSameSeedSameRun(t *testing.T) {
 	a, b := linksim.Run(linksim.Plan{Seed: 3}), linksim.Run(linksim.Plan{Seed: 3})

@@ -264,7 +264,7 @@ func (as *appliers) stop(r *run) {
 func (x *world) checkState(w *way, s applier.Status) {
 	switch s.State {
 	case applier.Gap, applier.Recreated, applier.Unseeded:
-		if w.upset {
+		if w.upset = w.upset || s.Why == applier.WhyInDoubt; w.upset {
 			return
 		}
 	case applier.Regression:

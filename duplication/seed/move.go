@@ -126,12 +126,13 @@ func (s *seeder) moveSpan(ctx context.Context, r span) error {
 	}
 	defer source.Close()
 	targets := make([]*export.Cursor, len(s.holders))
+	s.reading = make([]*export.Rows, len(s.holders))
 	for i, q := range s.holders {
 		rows, err := s.opts.Target.Rows(ctx, export.RowsQuery{Partition: q, Filter: s.targetFilter(r), Numbers: true})
 		if err != nil {
 			return err
 		}
-		targets[i] = export.NewCursor(rows)
+		targets[i], s.reading[i] = export.NewCursor(rows), rows
 		defer targets[i].Close()
 	}
 	return s.walk(ctx, r, source, targets)
@@ -301,6 +302,12 @@ func (s *seeder) before(ctx context.Context, holder int, c *export.Cursor, key [
 
 func (s *seeder) add(ctx context.Context, holder int, w *changes, src, dst *export.Row) error {
 	do, err := s.rules.decide(src, dst)
+	if do == remove && s.rules.histories != nil {
+		// Another seed may have brought the row since this one began, together with the hole that it is in.
+		current := s.rules
+		current.histories = s.reading[holder].Newest().Histories()
+		do, err = current.decide(src, dst)
+	}
 	if do != leave && dst != nil && s.yields != 0 && dst.Timetag.Cluster() == s.yields && dst.Timetag.Timestamp() > s.shipped {
 		w.lost = append(w.lost, dst.Key)
 	}

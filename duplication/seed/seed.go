@@ -171,7 +171,8 @@ type seeder struct {
 	shipped  hlc.Timestamp // what the source has of them
 	lineage  *lineage
 	rules    rules
-	backup   *backup // nil: all rows come from the source's nodes
+	reading  []*export.Rows // by holder: the rows of the span at hand
+	backup   *backup        // nil: all rows come from the source's nodes
 	resumed  bool
 	began    time.Time
 	stored   time.Time // when the state was stored last
