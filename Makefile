@@ -37,9 +37,9 @@ DRILL     ?=
 SPARKJOB  := mvn -q -B -ntp -f spark/pom.xml test -Dtest=RoundTripTest -Dsurefire.failIfNoSpecifiedTests=false -Dpegasus.from={backups} -Dpegasus.to={set}
 # Tests that take very many steps, one after the other, by name, and their packages.
 STEPPED   := ^(TestFailoverAtEveryWrite|TestRandomHistories|TestCrashAtAnyWriteOrSync|TestEachWriteAndSyncFails|TestEachWriteFindsNoRoomOnce|TestRandomChangesAgainstModel|TestCrashAtEachSync|TestCrashAtRandom|TestFaultAtEachWrite|TestNoRoomAtEachWrite|TestRandomOps|TestFaultAtReads|TestLostWritesOfTheWriteAheadLog|TestScrubFindsStaleBlocks|TestFlippedBits|TestEntriesAgainstMemoryStorage|TestSchedules|TestSchedulesFindPlantedFaults|TestVerifyFindsWhatIsPlanted|TestSeedIsKilled)$$
-STEPPEDIN := ./backup/store ./cmd/internal/sites ./core/engine ./core/logstore ./core/meta
+STEPPEDIN := ./backup/store ./test/sites ./core/engine ./core/logstore ./core/meta
 # Packages that wait much, for services and processes. They come first, so that no one waits for them alone.
-PATIENT   := ./duplication/kafka ./core/blob/hdfs ./cmd/internal/sites
+PATIENT   := ./duplication/kafka ./core/blob/hdfs ./test/sites
 # What `check` has vetted is not vetted again.
 TESTFLAGS := -vet=off -count=1 -timeout 30m -json
 
@@ -76,14 +76,14 @@ test: tools check ## install what is missing, then check and run all tests, simu
 	@# waits for much.
 	@# A failed stage does not stop the later ones, but fails the target even if it reported no failed test.
 	more=$$(( $$(getconf _NPROCESSORS_ONLN) + 1 )); \
-	raced=$$(go list ./... | grep -Ev '/(cmd/pegasus|cmd/internal/torture|cmd/internal/overload|core/sim|duplication/linksim|spark|test/drill|test/compat)$$'); \
+	raced=$$(go list ./... | grep -Ev '/(cmd/pegasus|test/torture|test/overload|core/sim|duplication/linksim|spark|test/drill|test/compat)$$'); \
 	{ failed=0; \
 	  go test -race -p $$more $(TESTFLAGS) -skip '$(STEPPED)' $(PATIENT) $$raced || failed=1; \
 	  GOGC=400 go test $(TESTFLAGS) ./spark ./core/sim ./duplication/linksim || failed=1; \
 	  go test -p $$more $(TESTFLAGS) -run '$(STEPPED)' $(STEPPEDIN) || failed=1; \
-	  go test -race -p 1 -parallel $$more $(TESTFLAGS) ./cmd/pegasus ./cmd/internal/torture ./cmd/internal/overload || failed=1; \
-	  go test -p 1 $(TESTFLAGS) ./test/... || failed=1; \
-	  exit $$failed; } | go run ./cmd/internal/testreport -budget 30m
+	  go test -race -p 1 -parallel $$more $(TESTFLAGS) ./cmd/pegasus ./test/torture ./test/overload || failed=1; \
+	  go test -p 1 $(TESTFLAGS) ./test/compat ./test/drill || failed=1; \
+	  exit $$failed; } | go run ./test/testreport -budget 30m
 
 .PHONY: check
 check: format lint layers ## gofmt, vet, staticcheck and the layers: seconds, before each commit
@@ -140,7 +140,7 @@ sim-links: ## simulate linked clusters from SEEDS seeds, from SEED on
 
 .PHONY: torture
 torture: ## break a cluster of real processes for MINUTES (default 20) by SEED (0 = by the clock), and check what clients saw
-	go run ./cmd/internal/torture -minutes $(MINUTES) -seed $(SEED)
+	go run ./test/torture -minutes $(MINUTES) -seed $(SEED)
 
 .PHONY: drill
 drill: build ## lose and rebuild a site with SIZE of data (default 1GiB), on real Kafka, HDFS and Spark
@@ -148,29 +148,29 @@ drill: build ## lose and rebuild a site with SIZE of data (default 1GiB), on rea
 
 .PHONY: mutants
 mutants: ## plant faults into a copy of the tree, and see that the checkers find them (MUTANTS="skip-the-sync")
-	go run ./cmd/internal/mutants $(MUTANTS)
+	go run ./test/mutants $(MUTANTS)
 
 .PHONY: bench-failover
 bench-failover: ## kill the leader under load TRIES times (default 100): for how long its partitions took no writes, and why
-	go run ./cmd/internal/torture -failover $(TRIES)
+	go run ./test/torture -failover $(TRIES)
 
 .PHONY: overload
 overload: ## ask more of a cluster of real processes than it can carry, and check what it promises for that
-	go run ./cmd/internal/overload -seconds 20s
+	go run ./test/overload -seconds 20s
 
 .PHONY: soak
 soak: ## the full counts of all that breaks things, for hours (SOAKSEEDS, LINKSEEDS, VERIFYROWS, KAFKAROUNDS, ... in the Makefile)
 	$(MAKE) torture MINUTES=30
-	go run ./cmd/internal/torture -loads 5
-	go run ./cmd/internal/torture -follows 5
+	go run ./test/torture -loads 5
+	go run ./test/torture -follows 5
 	$(MAKE) sim SEEDS=$(SOAKSEEDS)
 	$(MAKE) sim-links SEEDS=$(LINKSEEDS)
 	$(MAKE) overload
-	PEGASUS_MOMENTS=100 go test -count=1 -timeout 30m -v -run '^TestAnyMomentComesBack$$' ./cmd/internal/sites
+	PEGASUS_MOMENTS=100 go test -count=1 -timeout 30m -v -run '^TestAnyMomentComesBack$$' ./test/sites
 	PEGASUS_BACKUP_SCHEDULES=1000 go test -count=1 -timeout 30m -v -run '^TestSchedules$$' ./backup/store
 	go test -count=1 -timeout 30m -v -run '^TestMergesThatDie$$' ./backup/archive -merge.seeds 500
 	go test -count=1 -v ./spark -spark.version 3.5.9
-	PEGASUS_VERIFY_ROWS=$(VERIFYROWS) go test -count=1 -timeout 120m -v -run 'TestVerifyFindsWhatIsPlanted/.4_8.' ./cmd/internal/sites
+	PEGASUS_VERIFY_ROWS=$(VERIFYROWS) go test -count=1 -timeout 120m -v -run 'TestVerifyFindsWhatIsPlanted/.4_8.' ./test/sites
 	PEGASUS_KAFKA_ROUNDS=$(KAFKAROUNDS) go test -race -count=1 -timeout 120m -v -run '^TestRealKafka' ./duplication/kafka
 
 .PHONY: fuzz

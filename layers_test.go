@@ -78,7 +78,7 @@ go.etcd.io/raft/v3/... is imported only by core/replica/..., core/logstore, core
 github.com/segmentio/kafka-go/... is imported only by duplication/kafka/..., deploy/dev/services, test/compat
 github.com/twmb/franz-go/... is imported only by duplication/kafka/embedded
 github.com/colinmarc/hdfs/... is imported only by core/blob/hdfs
-go.etcd.io/gofail/... is imported only by cmd/internal/torture
+go.etcd.io/gofail/... is imported only by test/torture
 github.com/jcmturner/... is imported only by core/blob/hdfs
 github.com/parquet-go/... is imported only by backup/export, bulkload/rowfile
 github.com/tink-crypto/... is imported only by backup/store

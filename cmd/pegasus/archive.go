@@ -14,10 +14,10 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/manifest"
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/bytesize"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 func newArchiveCmd(a *app) *cobra.Command {

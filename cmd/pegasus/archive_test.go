@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // expectOutput runs a command on a fake cluster. It must exit with code and print all of want.

@@ -12,7 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // Whether an archive's folder has a base: a backup that its current log can be replayed on.

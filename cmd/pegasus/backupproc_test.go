@@ -17,12 +17,12 @@ import (
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	backuprows "github.com/pegasuskv/pegasus/backup/rows"
 	"github.com/pegasuskv/pegasus/backup/store"
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // writer writes numbered rows, one after the other, and remembers how far it is.

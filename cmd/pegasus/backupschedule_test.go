@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // onANode starts a cluster of one node. pegasus carries out a line there, which has to end with code and say want, and returns all that it has said.

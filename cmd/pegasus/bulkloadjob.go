@@ -7,9 +7,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/bulkload/intake"
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/core/bytesize"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 func newBulkloadStartCmd(a *app) *cobra.Command {

@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/bulkload/set"
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/core/blob/local"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // writeUsers makes a set of rows user-0 to user-(n-1) with the sort key s.

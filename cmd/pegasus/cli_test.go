@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/cmd/internal/config"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 func TestExitCodesBeforeAVerb(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/cmd/internal/kv"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // cluster is what the verbs need of a running cluster. Tests fake it.

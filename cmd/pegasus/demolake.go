@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/bulkload/intake"
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // job runs a command line that waits for a job.

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // confine starts a node anew, with nothing, on a disk of its own that has room for so many bytes: a file system in memory, which nobody but

@@ -3,8 +3,8 @@ package main
 import (
 	"strings"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // cure says at which stage a state holds a link up, and what to do. A command in fix runs to the end

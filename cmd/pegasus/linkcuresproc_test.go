@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/duplication/seed"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // remedy waits until `link why` names a cause for link one, and returns its remedy.

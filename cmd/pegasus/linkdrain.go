@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/bulkload/intake"
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/duplication/applier"
 	"github.com/pegasuskv/pegasus/duplication/handover"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // stallLimit is for how long a backlog is waited for of which nothing is applied.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // A source is lost with writes that were never shipped. The target takes over within seconds; the source is back and takes no writes before it has

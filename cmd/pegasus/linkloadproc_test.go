@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/bulkload/intake"
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // loadUsers loads a set into the site's table, and returns once it is there.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // A table changes its side under load, and back: no increment is lost, and clients that only know the old side follow by themselves.

@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/create"
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/transport/tlstest"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/verify"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // With processes and a Kafka between them: two tables that a link made equal are found equal, what is planted is named, and repaired; nobody gets at

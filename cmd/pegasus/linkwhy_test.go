@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // The slow stage is the one before which most entries wait, unless a state says it outright.

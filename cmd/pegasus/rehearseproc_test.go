@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // The newest backups of two tables are rehearsed while the node is killed that leads it. Both can be restored, the age of that is a metric, and no

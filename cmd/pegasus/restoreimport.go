@@ -18,12 +18,12 @@ import (
 	"github.com/pegasuskv/pegasus/bulkload/ancestor"
 	"github.com/pegasuskv/pegasus/bulkload/build"
 	"github.com/pegasuskv/pegasus/bulkload/set"
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/meta"
 	"github.com/pegasuskv/pegasus/core/node/env"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // importFlags are those of `pegasus restore start` for a backup of Apache Pegasus.

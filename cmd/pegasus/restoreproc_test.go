@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // A table is backed up, a range of it is deleted, and all comes back: as a new table of another shape, while the node is killed that leads the

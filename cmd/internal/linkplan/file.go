@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // FileOf writes the file of links again that a cluster has applied, as JSON, which YAML can read; nil if it has no links. What only the file knew is

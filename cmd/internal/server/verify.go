@@ -8,11 +8,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/admin"
 	"github.com/pegasuskv/pegasus/cmd/internal/metrics"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/duplication/verify"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // verifyLook is how often the control plane's leader looks whether a link is to be verified.

@@ -1,9 +1,9 @@
 // Program torture runs a cluster of real processes under load, breaks it in every way that it knows, and checks what clients saw.
 //
-//	go run ./cmd/internal/torture -minutes 20 -seed 7     # faults, and a checked history
-//	go run ./cmd/internal/torture -failover 100           # for how long a partition takes no writes after kill -9 of its leader
-//	go run ./cmd/internal/torture -loads 5                # kill -9 of all nodes at each step of a bulk load
-//	go run ./cmd/internal/torture -follows 5              # the same to a cluster that takes in what a linked one has loaded
+//	go run ./test/torture -minutes 20 -seed 7     # faults, and a checked history
+//	go run ./test/torture -failover 100           # for how long a partition takes no writes after kill -9 of its leader
+//	go run ./test/torture -loads 5                # kill -9 of all nodes at each step of a bulk load
+//	go run ./test/torture -follows 5              # the same to a cluster that takes in what a linked one has loaded
 //
 // What it breaks, and how, is in docs/testing.md. It works in a directory of its own, which it keeps when something was wrong.
 package main

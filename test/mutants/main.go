@@ -1,8 +1,8 @@
 // Command mutants plants faults into a copy of the tree, one after the other, and has the checker named for each of them find it.
 //
-//	go run ./cmd/internal/mutants             all of them
-//	go run ./cmd/internal/mutants NAME...     these
-//	go run ./cmd/internal/mutants -table      the table of docs/testing.md
+//	go run ./test/mutants             all of them
+//	go run ./test/mutants NAME...     these
+//	go run ./test/mutants -table      the table of docs/testing.md
 //
 // A mutant is a file in testdata, see mutant.go. It exits with 1 when one does not apply, does not build, or was not caught.
 package main
@@ -145,7 +145,7 @@ var (
 // command is how the checker is run, and what to make of how it ended.
 func (m *mutant) command() (args []string, caught func(out func() string, err error) (string, error)) {
 	if m.Torture != "" {
-		return []string{"run", "./cmd/internal/torture", "-minutes", m.Torture}, m.tortured
+		return []string{"run", "./test/torture", "-minutes", m.Torture}, m.tortured
 	}
 	dir := "./core/sim"
 	if m.Links {

@@ -25,7 +25,7 @@ import (
 //	@@ end
 //
 // with more edits behind. "caught by" names checkers of the simulation, or words of a problem that torture reports.
-const mutantsDir = "cmd/internal/mutants/testdata"
+const mutantsDir = "test/mutants/testdata"
 
 // mutant is a fault to be planted.
 type mutant struct {

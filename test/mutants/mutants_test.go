@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-const root = "../../.."
+const root = "../.."
 
 // Every mutant fits the tree as it is: code that moves takes its planted faults along.
 func TestMutantsApply(t *testing.T) {
@@ -45,7 +45,7 @@ func TestTheTableIsPublished(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !strings.Contains(string(page), tableOf(mutants)) {
-		t.Errorf("docs/testing.md lacks this table (go run ./cmd/internal/mutants -table):\n%s", tableOf(mutants))
+		t.Errorf("docs/testing.md lacks this table (go run ./test/mutants -table):\n%s", tableOf(mutants))
 	}
 }
 
