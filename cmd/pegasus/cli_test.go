@@ -107,7 +107,7 @@ func TestExplain(t *testing.T) {
 		"config explain raft":      "raft.election_ticks",
 		"config explain":           "protocol.host_ports",
 		"config explain tick":      "did you mean raft.tick?",
-		"config explain nonsense":  "docs/config.md lists all keys",
+		"config explain nonsense":  "docs/reference/config.md lists all keys",
 	} {
 		if got := runWith(t, newFake(), "", line); !strings.Contains(got.stdout+got.stderr, want) {
 			t.Errorf("%s: no %q in:\n%s%s", line, want, got.stdout, got.stderr)

@@ -181,7 +181,7 @@ func explainKey(key string) (explanation, error) {
 	if near := config.Nearest(key, allKeys()); near != "" {
 		return explanation{}, usagef("unknown key %s, did you mean %s?", key, near)
 	}
-	return explanation{}, usagef("unknown key %s: docs/config.md lists all keys", key)
+	return explanation{}, usagef("unknown key %s: docs/reference/config.md lists all keys", key)
 }
 
 // finding is one complaint about a configuration file.

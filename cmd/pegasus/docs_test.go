@@ -133,7 +133,7 @@ func TestKeysInDocuments(t *testing.T) {
 
 // The bounds in limits.md are the defaults.
 func TestLimitsAreTheDefaults(t *testing.T) {
-	page, err := os.ReadFile("../../docs/limits.md")
+	page, err := os.ReadFile("../../docs/reference/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}

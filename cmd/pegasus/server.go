@@ -27,7 +27,7 @@ nodes and closes; a second one ends it at once, which the cluster takes like any
 
 On SIGHUP it reloads the log level, rates and certificates, and logs the changed keys that need a restart.
 
-Every key of docs/config.md is also a flag, such as --log.level=debug.`,
+Every key of docs/reference/config.md is also a flag, such as --log.level=debug.`,
 		Example: `  pegasus server --config deploy/local/node1.yaml
   pegasus server --config /etc/pegasus/node.yaml --dry-run     # only look at the configuration`,
 		Args: cobra.NoArgs,

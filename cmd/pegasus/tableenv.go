@@ -13,7 +13,7 @@ import (
 )
 
 func newTableEnvCmd(a *app) *cobra.Command {
-	return family("env", "Show and change the settings of a table (docs/envs.md lists them)",
+	return family("env", "Show and change the settings of a table (docs/reference/envs.md lists them)",
 		newEnvGetCmd(a), newEnvSetCmd(a), newEnvUnsetCmd(a))
 }
 

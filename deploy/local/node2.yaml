@@ -1,5 +1,5 @@
 # Node 2 of a three node cluster on one machine: make cluster-up. Paths are relative to the root of the repository.
-# Every key is described in docs/config.md, or by: pegasus config explain KEY
+# Every key is described in docs/reference/config.md, or by: pegasus config explain KEY
 cluster:
   name: local
   id: 1

@@ -23,9 +23,9 @@ var re = regexp.MustCompile
 
 // The three pages under docs are generated from the code, and their own tests keep them current.
 var rules = []rule{
-	{kind: "config-key", files: re(`^docs/config\.md$`), name: re("(?m)^\\| `(\\S+)` \\| (\\w+)")},
-	{kind: "table-env", files: re(`^docs/envs\.md$`), name: re("(?m)^\\| `(\\S+)`")},
-	{kind: "metric", files: re(`^docs/metrics\.md$`), name: re("(?m)^\\| `(\\S+)`")},
+	{kind: "config-key", files: re(`^docs/(reference/)?config\.md$`), name: re("(?m)^\\| `(\\S+)` \\| (\\w+)")},
+	{kind: "table-env", files: re(`^docs/(reference/)?envs\.md$`), name: re("(?m)^\\| `(\\S+)`")},
+	{kind: "metric", files: re(`^docs/(reference/)?metrics\.md$`), name: re("(?m)^\\| `(\\S+)`")},
 	{kind: "links-key", files: re(`^duplication/links/.*\.go$`), name: re(`yaml:"(\w+)`)},
 	{kind: "exit-code", files: re(`^cmd/pegasus/.*\.go$`), name: re(`(?m)^\s*exit([A-Z]\w+) += (\d+)`)},
 	{

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-var update = flag.Bool("update", false, "rewrite the generated page docs/config.md")
+var update = flag.Bool("update", false, "rewrite the generated page docs/reference/config.md")
 
 const smallest = `
 cluster:

@@ -9,7 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta"
 )
 
-var update = flag.Bool("update", false, "rewrite the generated page docs/envs.md")
+var update = flag.Bool("update", false, "rewrite the generated page docs/reference/envs.md")
 
 func TestDocsAreUpToDate(t *testing.T) {
 	path := filepath.Join("..", "..", "..", "docs", "envs.md")

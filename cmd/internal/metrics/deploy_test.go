@@ -15,7 +15,7 @@ import (
 	"github.com/goccy/go-yaml"
 )
 
-var update = flag.Bool("update", false, "rewrite the generated page docs/metrics.md")
+var update = flag.Bool("update", false, "rewrite the generated page docs/reference/metrics.md")
 
 const root = "../../.."
 
