@@ -299,7 +299,7 @@ func TestNearest(t *testing.T) {
 
 // The page is made from the structs; run the test with -update after a change.
 func TestDocsAreUpToDate(t *testing.T) {
-	path := filepath.Join("..", "..", "..", "docs", "config.md")
+	path := filepath.Join("..", "..", "..", "docs", "reference", "config.md")
 	if *update {
 		if err := os.WriteFile(path, []byte(Docs()), 0o644); err != nil {
 			t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 var update = flag.Bool("update", false, "rewrite the generated page docs/reference/envs.md")
 
 func TestDocsAreUpToDate(t *testing.T) {
-	path := filepath.Join("..", "..", "..", "docs", "envs.md")
+	path := filepath.Join("..", "..", "..", "docs", "reference", "envs.md")
 	if *update {
 		if err := os.WriteFile(path, []byte(Docs()), 0o644); err != nil {
 			t.Fatal(err)

@@ -161,7 +161,7 @@ func TestDocsAreUpToDate(t *testing.T) {
 	for _, name := range order {
 		fmt.Fprintf(&page, "| `%s` | %s |\n", name, names[name])
 	}
-	path := filepath.Join(root, "docs", "metrics.md")
+	path := filepath.Join(root, "docs", "reference", "metrics.md")
 	if *update {
 		if err := os.WriteFile(path, []byte(page.String()), 0o644); err != nil {
 			t.Fatal(err)
