@@ -14,6 +14,7 @@ import (
 	"github.com/golang/snappy"
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
+	"github.com/zeebo/xxh3"
 )
 
 var (
@@ -77,7 +78,7 @@ func checksum(kind byte, data []byte) (uint32, error) {
 		return uint32(xxhash.Sum64(data)), nil
 	case 4:
 		last := len(data) - 1
-		return uint32(xxh3(data[:last])) ^ uint32(data[last])*0x6b9083d9, nil
+		return uint32(xxh3.Hash(data[:last])) ^ uint32(data[last])*0x6b9083d9, nil
 	}
 	return 0, corrupt("checksum of kind %d", kind)
 }

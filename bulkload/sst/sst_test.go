@@ -7,6 +7,8 @@ import (
 	"io"
 	"testing"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
@@ -92,7 +94,7 @@ func TestXXH3(t *testing.T) {
 		0: 0x2d06800538d394c2, 1: 0xc44bdff4074eecdb, 6: 0xa6584d1d9a6ae704, 12: 0x5ace6a511c10894b, 24: 0xeb173b2aa3b5397a,
 		80: 0xabb472edd4e038cf, 195: 0x40437244a90b7535, 300: 0xd44052f5a3485425,
 	} {
-		if got := xxh3(data[:n]); got != want {
+		if got := xxh3.Hash(data[:n]); got != want {
 			t.Errorf("%d bytes: %x, want %x", n, got, want)
 		}
 	}
