@@ -17,7 +17,7 @@ const module = "github.com/pegasuskv/pegasus"
 
 // layers is the table. A row reads SUBJECT VERB OBJECTS; a name that ends in /... stands for everything below it as well.
 //
-//	A imports only B, C        of this module, A's own code imports nothing else (tests may, to set a stage)
+//	A imports only B, C        of this module, A's own code imports nothing else but internal/retry (tests may)
 //	A never imports B, C       neither A's code nor its tests
 //	A itself never imports B   A's own code does not (tests may)
 //	A is imported only by B, C nobody else's code imports A (tests may)
@@ -84,10 +84,12 @@ github.com/parquet-go/... is imported only by backup/export, bulkload/rowfile
 github.com/tink-crypto/... is imported only by backup/store
 github.com/spf13/cobra is imported only by cmd/...
 github.com/spf13/viper is imported only by cmd/...
-duplication/kafka/embedded is imported only by cmd/..., test/compat
+duplication/kafka/embedded is imported only by cmd/..., test/...
 deploy/... is imported only by deploy/..., test/...
 test/... is imported only by test/...
 internal/yamltext imports only nothing
+internal/retry imports only nothing
+github.com/cenkalti/backoff/... is imported only by internal/retry
 `
 
 func TestLayers(t *testing.T) {
@@ -297,7 +299,7 @@ func importsOnly(subject string, objects []string) func(pkg) []string {
 			return nil
 		}
 		return slices.DeleteFunc(slices.Clone(p.code), func(path string) bool {
-			return !isOurs(path) || matchesAny(objects, path)
+			return !isOurs(path) || path == "internal/retry" || matchesAny(objects, path)
 		})
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // StreamPrefix begins the name of every stream whose sink is an archive. The folder's address follows.
@@ -174,10 +175,8 @@ func (a *Archive) table(w stream.Wanted, source stream.Source) (*table, error) {
 func (a *Archive) tend(ctx context.Context, t *table) error {
 	m := &merger{grace: mergeGrace}
 	for {
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, mergeEvery/2+rand.N(mergeEvery)) != nil { // not for all tables at the same time
 			return ctx.Err()
-		case <-time.After(mergeEvery/2 + rand.N(mergeEvery)): // not for all tables at the same time
 		}
 		select {
 		case a.merging <- struct{}{}:
@@ -404,18 +403,16 @@ func (a *Archive) write(ctx context.Context, t *table) {
 	a.mu.Unlock()
 	ctx = blob.OnRetry(ctx, func(err error) { a.trouble(t, err) })
 	var err error
-	for retry := minRetry; len(s.runs) > 0; retry = min(2*retry, maxRetry) {
+	var backoff retry.Backoff
+	for len(s.runs) > 0 {
 		if err = a.try(ctx, t, s); err == nil || ctx.Err() != nil {
 			break
 		}
 		a.trouble(t, err)
-		if s.stored.Swap(0) > 0 { // it gets on
-			retry = minRetry
+		if s.stored.Swap(0) > 0 { // the attempt made progress
+			backoff.Reset()
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(retry):
-		}
+		_ = retry.Sleep(ctx, backoff.Next(minRetry, maxRetry))
 	}
 	if err == nil {
 		a.trouble(t, nil)

@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 const (
@@ -120,20 +121,11 @@ func (d *drive) run(ctx context.Context, voters map[keys.PartitionID][]keys.Node
 				return err
 			}
 		}
-		if err := sleep(ctx, min(max(time.Since(d.finished)/100, askEvery), askAtLeastEvery)); err != nil {
+		if err := retry.Sleep(ctx, min(max(time.Since(d.finished)/100, askEvery), askAtLeastEvery)); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(d):
-		return nil
-	}
 }
 
 // backedUp is a partition in an earlier backup.
@@ -270,7 +262,7 @@ func (d *drive) find(ctx context.Context, voters map[keys.PartitionID][]keys.Nod
 			}
 		})
 		if asked = wait; len(asked) > 0 {
-			if err := sleep(ctx, askEvery); err != nil {
+			if err := retry.Sleep(ctx, askEvery); err != nil {
 				return err
 			}
 		}

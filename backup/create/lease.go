@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 const (
@@ -39,7 +40,7 @@ func (l *leases) hold(ctx context.Context, w *Worker, job string, state *saved) 
 					w.Logger.Info("could not renew the checkpoints of a backup", "job", job, "node", node, "error", err)
 				}
 			})
-			if sleep(ctx, renewEvery) != nil {
+			if retry.Sleep(ctx, renewEvery) != nil {
 				return
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/checkpoint"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Cluster is what a job needs of the cluster.
@@ -99,7 +100,7 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 			}
 			h.Retrying(nil)
 			h.Progress(0, 0, "bytes", "waiting for the remote files: "+err.Error())
-			if stop := sleep(ctx, w.Patience); stop != nil {
+			if stop := retry.Sleep(ctx, w.Patience); stop != nil {
 				return stop
 			}
 		default:

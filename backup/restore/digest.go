@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine/digest"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/load"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Question asks the leader of a partition for the digest of its rows from a key on.
@@ -114,10 +115,8 @@ func (r *run) askDigest(ctx context.Context, q *Question) (digest.Digest, []byte
 			return digest.Digest{Sum: sum, Rows: a.Rows, Bytes: a.Bytes}, a.Next, err
 		}
 		r.h.Retrying(fmt.Errorf("digest of partition %s: %w", q.Partition, err))
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, time.Second) != nil {
 			return digest.Digest{}, nil, fmt.Errorf("%w; digest of partition %s: %w", context.Cause(ctx), q.Partition, err)
-		case <-time.After(time.Second):
 		}
 	}
 }

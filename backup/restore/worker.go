@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/load"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Table is what a new table is to be like.
@@ -211,10 +212,8 @@ func (r *run) throughOutage(ctx context.Context, attempt func(context.Context) e
 			return err
 		}
 		r.h.Retrying(err)
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(outageRetry):
+		if err := retry.Sleep(ctx, outageRetry); err != nil {
+			return err
 		}
 	}
 }

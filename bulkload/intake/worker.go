@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/load"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Table is a table as a load needs to know it.
@@ -303,10 +304,8 @@ func (w *Worker) start(ctx context.Context, h *job.Handle, spec *Spec, d *load.D
 			return err
 		}
 		h.Progress(0, 0, "", "waiting: "+err.Error())
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(lookAgain):
+		if err := retry.Sleep(ctx, lookAgain); err != nil {
+			return err
 		}
 	}
 }
@@ -370,10 +369,8 @@ func (w *Worker) awaitServed(ctx context.Context, table int32) error {
 		if err == nil || errors.Is(err, errElsewhere) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, lookAgain) != nil {
 			return fmt.Errorf("%w: %w", context.Cause(ctx), err)
-		case <-time.After(lookAgain):
 		}
 	}
 }

@@ -23,6 +23,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Barrier is what every leader is asked for.
@@ -85,19 +86,10 @@ func (o *Options) setDefaults() {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	if o.Sleep == nil {
-		o.Sleep = sleep
+		o.Sleep = retry.Sleep
 	}
 	if o.ID == nil {
 		o.ID = newID
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(d):
-		return nil
 	}
 }
 
@@ -124,9 +116,8 @@ func Make(ctx context.Context, leaders Leaders, opts Options) (*Cut, error) {
 	if len(opts.Partitions) == 0 {
 		return nil, errors.New("make a cut: of no partition")
 	}
-	hold, pause := opts.Hold, opts.Pause
 	for n := 1; ; n++ {
-		cut, err := attempt(ctx, leaders, &opts, min(hold, maxHold))
+		cut, err := attempt(ctx, leaders, &opts, retry.Nth(n, opts.Hold, maxHold))
 		if err == nil {
 			cut.Attempts = n
 			return cut, nil
@@ -135,10 +126,9 @@ func Make(ctx context.Context, leaders Leaders, opts Options) (*Cut, error) {
 		if n == opts.Attempts {
 			return nil, fmt.Errorf("make a cut of %d partitions, %d times: %w", len(opts.Partitions), n, err)
 		}
-		if stop := opts.Sleep(ctx, min(pause, maxPause)); stop != nil {
+		if stop := opts.Sleep(ctx, retry.Nth(n, opts.Pause, maxPause)); stop != nil {
 			return nil, fmt.Errorf("make a cut: %w; the last attempt failed: %w", stop, err)
 		}
-		hold, pause = 2*hold, 2*pause
 	}
 }
 

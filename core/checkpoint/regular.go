@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Table is one that is cut again and again.
@@ -89,7 +90,7 @@ func (r *Regular) Run(ctx context.Context) error {
 		for _, t := range r.turns(time.Now()) {
 			g.Go(func() error { r.cut(ctx, t); return nil }) // waits while as many as may are under way
 		}
-		_ = sleep(ctx, lookEvery)
+		_ = retry.Sleep(ctx, lookEvery)
 	}
 	_ = g.Wait()
 	return ctx.Err()

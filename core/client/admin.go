@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // TableSpec is what a new table shall be like.
@@ -91,9 +92,9 @@ func (c *Client) awaitTable(ctx context.Context, name string, made time.Time) (*
 		if err == nil {
 			t.router.renew(t.router.current.Load())
 		}
-		if end := sleep(ctx, pause(n)); end != nil {
+		if retry.Sleep(ctx, pause(n)) != nil {
 			return nil, &Error{
-				Op: "create_table", Table: name, Partition: -1, Outcome: ErrUnavailable, Cause: because(err, end),
+				Op: "create_table", Table: name, Partition: -1, Outcome: ErrUnavailable, Cause: because(err, ctx.Err()),
 				Hint: "the table was made, and not all of its partitions have a leader yet",
 			}
 		}

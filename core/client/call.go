@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // request is one request to one partition of a table, with what its attempts have in common.
@@ -107,12 +108,14 @@ func (t *Table) prepare(ctx context.Context, q *request, f *failure, v verdict) 
 		return err
 	}
 	if !v.refresh {
-		return sleep(ctx, pause(q.attempt))
+		_ = retry.Sleep(ctx, pause(q.attempt))
+		return ctx.Err()
 	}
 	if t.moved(q, f.route) {
 		return nil
 	}
-	return sleep(ctx, pauseForLeader(q.attempt))
+	_ = retry.Sleep(ctx, pauseForLeader(q.attempt))
+	return ctx.Err()
 }
 
 // moved says whether the request goes elsewhere by the current route than by old.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Options of Open. Only Metas is required.
@@ -192,7 +193,7 @@ func (c *Client) queryRoute(ctx context.Context, name string) (*route, error) {
 		case code != Code(wire.ErrBusyCreating):
 			return nil, metaError("open_table", name, c.metas.knownLeader(), code, "")
 		}
-		if err := sleep(ctx, pause(n)); err != nil {
+		if retry.Sleep(ctx, pause(n)) != nil {
 			return nil, metaError("open_table", name, c.metas.knownLeader(), code, "")
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 const (
@@ -80,7 +81,7 @@ func (m *metas) ask(ctx context.Context, op string, q *question) (*reply, error)
 			return nil, m.failed(ctx, op, r, n)
 		}
 		m.log.Debug("no meta server leads, asking again", "asked", r.addr, "code", r.code, "error", r.err)
-		if sleep(ctx, pauseForLeader(n+2)) != nil {
+		if retry.Sleep(ctx, pauseForLeader(n+2)) != nil {
 			return nil, m.failed(ctx, op, r, n)
 		}
 	}
@@ -282,7 +283,7 @@ func (m *metas) command(ctx context.Context, op string, q *question) (*reply, er
 				return nil, commandError(op, r, v, n)
 			}
 		}
-		if err := sleep(ctx, pauseForLeader(n+2)); err != nil {
+		if retry.Sleep(ctx, pauseForLeader(n+2)) != nil {
 			return nil, m.failed(ctx, op, r, n)
 		}
 	}

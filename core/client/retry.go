@@ -1,11 +1,11 @@
 package client
 
 import (
-	"math/rand/v2"
 	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Code is why an attempt failed: the name of a server's answer ("ERR_BUSY"), of a status in an answer ("STATUS_IO_ERROR"), or one of
@@ -191,20 +191,12 @@ const (
 
 // pause is how long to wait after the nth failed attempt: it doubles from firstPause to maxPause, and half of it is random so that
 // callers that failed together do not come back together.
-func pause(n int) time.Duration { return pauseUpTo(maxPause, n) }
+func pause(n int) time.Duration { return retry.Jitter(retry.Nth(n, firstPause, maxPause)) }
 
 // pauseForLeader is pause where a new leader is waited for: it grows no further than electionPause at first.
 func pauseForLeader(n int) time.Duration {
 	if n > electionPauses {
 		return pause(n)
 	}
-	return pauseUpTo(electionPause, n)
-}
-
-func pauseUpTo(most time.Duration, n int) time.Duration {
-	d := most
-	if n < 8 {
-		d = min(most, firstPause<<(n-1))
-	}
-	return d/2 + rand.N(d/2+1)
+	return retry.Jitter(retry.Nth(n, firstPause, electionPause))
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 const (
@@ -106,7 +107,8 @@ func (r *router) renew(stale *route) *flight {
 
 // fly is the life of one flight.
 func (r *router) fly(ctx context.Context, f *flight, wait time.Duration) {
-	f.err = sleep(ctx, wait)
+	_ = retry.Sleep(ctx, wait)
+	f.err = ctx.Err()
 	if f.err == nil {
 		f.err = r.refresh(ctx)
 	}
@@ -146,21 +148,6 @@ func (f *flight) await(ctx context.Context, patience time.Duration) error {
 			return f.err
 		}
 		return nil
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// sleep waits for d, or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return ctx.Err()
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
 	case <-t.C:
 		return nil
 	case <-ctx.Done():

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // ScanOptions of Scan, ScanAll, ScanSplits and Count. The zero ScanOptions takes all rows with their values.
@@ -353,8 +354,8 @@ func (c *cursor) restart(ctx context.Context) error {
 	if c.restarts == 1 {
 		return nil
 	}
-	if err := sleep(ctx, pause(c.restarts)); err != nil {
-		return &Error{Op: c.op, Table: c.table.name, Partition: c.index, Addr: c.node.addr, Attempt: c.restarts, Cause: err}
+	if retry.Sleep(ctx, pause(c.restarts)) != nil {
+		return &Error{Op: c.op, Table: c.table.name, Partition: c.index, Addr: c.node.addr, Attempt: c.restarts, Cause: ctx.Err()}
 	}
 	return nil
 }

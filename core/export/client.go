@@ -21,6 +21,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Leaders finds the data port of the node that leads a partition. Known may be what was found before and is not right any more, "" = nothing.
@@ -72,7 +73,7 @@ func NewClient(opts Options) *Client {
 		opts.Clock = time.Now
 	}
 	if opts.Sleep == nil {
-		opts.Sleep = sleep
+		opts.Sleep = retry.Sleep
 	}
 	return &Client{opts: opts, known: map[Partition]string{}}
 }
@@ -98,9 +99,9 @@ var errToken = errors.New("read the token of the link")
 
 // patience spreads attempts over time.
 type patience struct {
-	c     *Client
-	since time.Time
-	pause time.Duration
+	c       *Client
+	since   time.Time
+	backoff retry.Backoff
 }
 
 func (c *Client) patience() *patience { return &patience{c: c} }
@@ -121,7 +122,7 @@ func (p *patience) wait(ctx context.Context, err error) error {
 	}
 	now := p.c.opts.Clock()
 	if p.since.IsZero() {
-		p.since, p.pause = now, 50*time.Millisecond
+		p.since = now
 	}
 	if refused != nil && refused.busy { // other seeds may keep a node busy for hours
 		p.since = now
@@ -130,23 +131,10 @@ func (p *patience) wait(ctx context.Context, err error) error {
 		return fmt.Errorf("given up after %s: %w", p.c.opts.Patience, err)
 	}
 	p.c.opts.Logger.Debug("asking again", "error", err)
-	pause := p.pause
-	p.pause = min(2*p.pause, p.c.opts.MaxPause)
-	if p.c.opts.Sleep(ctx, pause) != nil {
+	if p.c.opts.Sleep(ctx, p.backoff.Next(50*time.Millisecond, p.c.opts.MaxPause)) != nil {
 		return err
 	}
 	return nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-t.C:
-		return nil
-	}
 }
 
 // leader is where a partition is led, as far as it is known.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Nodes reaches the replicas of tables.
@@ -43,16 +44,6 @@ type Driver struct {
 
 func (d *Driver) pause() time.Duration    { return cmp.Or(d.Pause, 200*time.Millisecond) }
 func (d *Driver) patience() time.Duration { return cmp.Or(d.Patience, 5*time.Second) }
-
-// sleep waits for a moment. It returns why ctx ended, if it did.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(d):
-		return nil
-	}
-}
 
 // each calls fn for every partition of the table, some at a time.
 func (d *Driver) each(ctx context.Context, parallel int, fn func(context.Context, keys.PartitionID) error) error {
@@ -101,7 +92,7 @@ func (d *Driver) atLeader(ctx context.Context, p keys.PartitionID, q Query) (*Re
 		if isFinal(err) {
 			return nil, 0, fmt.Errorf("partition %d: %w", p.Index, err)
 		}
-		if why := sleep(ctx, d.pause()); why != nil {
+		if why := retry.Sleep(ctx, d.pause()); why != nil {
 			return nil, 0, fmt.Errorf("%w; %s partition %d: %w", why, q.Step, p.Index, err)
 		}
 	}
@@ -171,7 +162,7 @@ func (d *Driver) Start(ctx context.Context, own bool, maxTouchedBytes int64) (hl
 		}
 		took := time.Since(began)
 		// Partitions that have started stamp above the timetag. All clocks have to get there, or each attempt would put them further ahead.
-		if err := sleep(ctx, ahead); err != nil {
+		if err := retry.Sleep(ctx, ahead); err != nil {
 			return 0, err
 		}
 		ahead = min(2*ahead, max(maxAhead, 2*took))
@@ -230,7 +221,7 @@ const overrunPauses = 150
 // ended. Seal would find that out too, but only after all files were made.
 func (d *Driver) awaitOverrun(ctx context.Context) error {
 	for {
-		if err := sleep(ctx, overrunPauses*d.pause()); err != nil {
+		if err := retry.Sleep(ctx, overrunPauses*d.pause()); err != nil {
 			return err
 		}
 		states, _ := d.States(ctx) // staging runs into the same error, and reports it
@@ -317,7 +308,7 @@ func (d *Driver) make(ctx context.Context, p keys.PartitionID, kind string, spec
 			return State{}, fmt.Errorf("partition %d: %w", p.Index, err)
 		}
 		if err != nil { // another replica may do better
-			if err := sleep(ctx, d.pause()); err != nil {
+			if err := retry.Sleep(ctx, d.pause()); err != nil {
 				return State{}, err
 			}
 			continue
@@ -389,7 +380,7 @@ func (d *Driver) makeAt(ctx context.Context, node keys.NodeID, q *Query, sum *su
 				return Files{}, err
 			}
 		}
-		if why := sleep(ctx, d.pause()); why != nil {
+		if why := retry.Sleep(ctx, d.pause()); why != nil {
 			return Files{}, cmp.Or(trouble, why)
 		}
 	}
@@ -434,7 +425,7 @@ func (d *Driver) spread(ctx context.Context, p keys.PartitionID, sum *sums) erro
 			return nil
 		}
 		sum.note(p.Index, nil, last)
-		if why := sleep(ctx, d.pause()); why != nil {
+		if why := retry.Sleep(ctx, d.pause()); why != nil {
 			return fmt.Errorf("%w; partition %d waits for nodes %v to copy its files: %w", why, p.Index, lacking, cmp.Or(last, ErrMissing))
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/node/command"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Options configure a Node. Zero values take the default named behind the field; what has none is required.
@@ -292,7 +293,7 @@ func (n *Node) runHeartbeats(ctx context.Context) error {
 		if err := n.Beat(ctx); err != nil {
 			return err
 		}
-		if !pause(ctx, minHeartbeatPause) {
+		if retry.Sleep(ctx, minHeartbeatPause) != nil {
 			return nil
 		}
 		interval := n.opts.HeartbeatInterval
@@ -310,18 +311,6 @@ func (n *Node) runHeartbeats(ctx context.Context) error {
 
 // minHeartbeatPause keeps a node whose groups all elect leaders at once from sending nothing but heartbeats.
 const minHeartbeatPause = 50 * time.Millisecond
-
-// pause waits for d. It returns false when ctx ended before.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
-	}
-}
 
 func (n *Node) runOrders(ctx context.Context) error {
 	for {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/tcp"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // ClientOptions is how a Client works; 0 means the default.
@@ -57,7 +57,7 @@ type Client struct {
 	waiters sync.Pool               // of *waiter
 
 	mu      sync.Mutex // guards what follows, and the making of sessions
-	backoff time.Duration
+	backoff retry.Backoff
 	retryAt time.Time // no dialling before it
 	lastErr error     // why the last session ended
 	closed  bool
@@ -206,11 +206,8 @@ func (c *Client) ended(err error, answered bool) {
 	defer c.mu.Unlock()
 	c.lastErr = err
 	if answered {
-		c.backoff, c.retryAt = 0, time.Time{}
+		c.backoff, c.retryAt = retry.Backoff{}, time.Time{}
 		return
 	}
-	c.backoff = min(max(2*c.backoff, c.opts.MinBackoff), c.opts.MaxBackoff)
-	// Half of the pause is random, so that the clients of a server that comes back do not arrive together.
-	pause := c.backoff/2 + rand.N(c.backoff/2+1)
-	c.retryAt = time.Now().Add(pause)
+	c.retryAt = time.Now().Add(retry.Jitter(c.backoff.Next(c.opts.MinBackoff, c.opts.MaxBackoff)))
 }

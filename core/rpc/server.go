@@ -16,6 +16,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Handler answers requests.
@@ -126,11 +127,11 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 }
 
 func (s *Server) accept(ctx context.Context, ln net.Listener, web *web) error {
-	var pause time.Duration
+	var backoff retry.Backoff
 	for {
 		nc, err := ln.Accept()
 		if err == nil {
-			pause = 0
+			backoff.Reset()
 			s.admit(nc, web)
 			continue
 		}
@@ -138,16 +139,9 @@ func (s *Server) accept(ctx context.Context, ln net.Listener, web *web) error {
 			return err
 		}
 		// Most likely out of file descriptors: they come back as connections close.
-		pause = min(max(2*pause, 5*time.Millisecond), time.Second)
+		pause := backoff.Next(5*time.Millisecond, time.Second)
 		s.opts.Logger.Warn("accept failed, trying again", "error", err, "pause", pause)
-		sleep(ctx, pause)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
+		_ = retry.Sleep(ctx, pause)
 	}
 }
 

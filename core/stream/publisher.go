@@ -12,6 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Log is what a publisher needs of a partition: a replica.Group. All methods may be called from several goroutines.
@@ -127,7 +128,7 @@ type Publisher struct {
 	caughtUp  bool
 	full      bool      // the sink has to confirm something before more is handed over
 	notBefore time.Time // for the rate, or until the next try
-	retry     time.Duration
+	backoff   retry.Backoff
 	failed    error // of the sink, until something is confirmed
 	logFailed error // of reading the log, until it succeeds
 	broken    error // the next entry can't be read
@@ -347,7 +348,7 @@ func (p *Publisher) confirm(now time.Time) {
 		p.confirmed, p.reached = s.progress, max(p.reached, s.hlc)
 		p.records += s.records
 		p.bytes += uint64(s.bytes)
-		p.failed, p.retry, p.oldest = nil, 0, 0
+		p.failed, p.backoff, p.oldest = nil, retry.Backoff{}, 0
 	}
 	if p.confirmed != before {
 		p.opts.Log.ConfirmStream(p.opts.Name, p.opts.Generation, p.confirmed)
@@ -361,8 +362,7 @@ func (p *Publisher) confirm(now time.Time) {
 func (p *Publisher) fail(now time.Time, err error) {
 	p.end()
 	p.failed = err
-	p.retry = min(max(2*p.retry, minRetry), maxRetry)
-	p.notBefore = now.Add(p.retry)
+	p.notBefore = now.Add(p.backoff.Next(minRetry, maxRetry))
 }
 
 // end gives up what is not confirmed.
@@ -398,7 +398,8 @@ func (p *Publisher) follow() (why string) {
 		return ""
 	}
 	p.end()
-	p.term, p.confirmed, p.reached, p.oldest, p.notBefore, p.failed, p.retry = term, st.Progress, 0, 0, time.Time{}, nil, 0
+	p.term, p.confirmed, p.reached, p.oldest, p.notBefore, p.failed = term, st.Progress, 0, 0, time.Time{}, nil
+	p.backoff.Reset()
 	p.pastSince = time.Time{}
 	return ""
 }

@@ -3,6 +3,8 @@ package transport
 import (
 	"context"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 type wallClock struct{}
@@ -19,16 +21,14 @@ func (wallClock) Timer(d time.Duration) (<-chan time.Time, func() bool) {
 type backoff struct {
 	min, max time.Duration
 	rand     func() float64
-	base     time.Duration // of the pause before, 0 after reset
+	retry.Backoff
 }
 
 func (b *backoff) next() time.Duration {
-	b.base = min(max(2*b.base, b.min), b.max)
-	half := b.base / 2
-	return b.base - half + time.Duration(b.rand()*float64(half))
+	base := b.Next(b.min, b.max)
+	half := base / 2
+	return base - half + time.Duration(b.rand()*float64(half))
 }
-
-func (b *backoff) reset() { b.base = 0 }
 
 // pause waits for d, cut short by kick or by the end of ctx; kicked says which.
 func pause(ctx context.Context, clock Clock, d time.Duration, kick <-chan struct{}) (kicked bool) {

@@ -170,7 +170,7 @@ func (p *peer) session(ctx context.Context) {
 		p.rest(ctx) // it did not live long enough to be worth another at once
 		return
 	}
-	p.backoff.reset()
+	p.backoff.Reset()
 }
 
 func closeIfAny(conn net.Conn) {
@@ -226,7 +226,7 @@ func (p *peer) dropQueued() {
 // rest pauses before the next dial. A node that dials us is up: then neither this pause nor the ones before count.
 func (p *peer) rest(ctx context.Context) {
 	if pause(ctx, p.t.opts.Clock, p.backoff.next(), p.kick) {
-		p.backoff.reset()
+		p.backoff.Reset()
 	}
 }
 

@@ -492,7 +492,7 @@ func TestBackoffDoublesToItsBound(t *testing.T) {
 				t.Errorf("random %v, pause %d: %s, want %dms", v.rand, i, got, want)
 			}
 		}
-		b.reset()
+		b.Reset()
 		if got := b.next(); got > 10*time.Millisecond {
 			t.Errorf("after reset: %s", got)
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/position"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Source is the topic partition of one source partition. Only one goroutine uses it.
@@ -140,7 +141,7 @@ type Applier struct {
 	held     []stream.Stored // by the target partitions when the lanes were placed
 	checked  hlc.Timestamp   // of the last record that Head was called for
 	until    time.Time
-	retry    backoff
+	backoff  retry.Backoff
 	commitAt time.Time
 	commit   *committing // an offset that waits until everything before it is stored
 	ran      bool        // it has read on at least once
@@ -188,14 +189,6 @@ type committing struct {
 type trouble struct {
 	state State
 	why   string
-}
-
-// backoff is the pause after failures in a row.
-type backoff struct{ pause time.Duration }
-
-func (b *backoff) next(o *Options) time.Duration {
-	b.pause = min(max(2*b.pause, o.RetryMin), o.RetryMax)
-	return b.pause
 }
 
 // Idle is what a step returns that has nothing to do before something else has happened.
@@ -328,7 +321,7 @@ func (a *Applier) StepRead(ctx context.Context) time.Duration {
 	} else {
 		a.blocked = nil
 	}
-	a.retry = backoff{}
+	a.backoff = retry.Backoff{}
 	a.mu.Lock()
 	a.status.Unread = hasMore(a.source, records)
 	if a.stop = t; len(records) > 0 {
@@ -449,7 +442,7 @@ func (a *Applier) sourceFailed(err error) time.Duration {
 func (a *Applier) tryAgain(t trouble) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.wait(t, a.retry.next(&a.opts))
+	return a.wait(t, a.backoff.Next(a.opts.RetryMin, a.opts.RetryMax))
 }
 
 // halt stops reading until the next look at what the target partitions hold. What is queued goes on (A3).

@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/position"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // lane is what waits for one target partition. Applier.mu guards it.
@@ -25,7 +26,7 @@ type lane struct {
 	window  int             // advances that are sent at a time: fewer while the target is busy
 	paid    bool            // the budget was charged for what is sent next
 	until   time.Time       // nothing is sent before
-	retry   backoff
+	backoff retry.Backoff
 	trouble trouble
 }
 
@@ -178,7 +179,7 @@ func (a *Applier) answered(l *lane, parcels []parcel, results []Result) {
 		}
 		a.count(l, p, r)
 		a.settle(l, r.Stored)
-		l.trouble, l.retry, l.window = trouble{}, backoff{}, min(l.window+1, a.opts.Window)
+		l.trouble, l.backoff, l.window = trouble{}, retry.Backoff{}, min(l.window+1, a.opts.Window)
 	}
 }
 
@@ -219,7 +220,7 @@ func (a *Applier) failed(l *lane, err error) {
 		a.again() // the next look at what is stored says more
 		return
 	}
-	pause := l.retry.next(&a.opts)
+	pause := l.backoff.Next(a.opts.RetryMin, a.opts.RetryMax)
 	t := trouble{TargetUnreachable, err.Error()}
 	switch {
 	case errors.Is(err, ErrBusy):

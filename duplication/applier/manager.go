@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Misconfigured is the state of a job that cannot run as its link says.
@@ -61,7 +62,7 @@ type run struct {
 	unwanted bool      // it ends, or is done anew as another job says
 	status   Status    // without an applier
 	after    time.Time // it is not started before
-	retry    time.Duration
+	backoff  retry.Backoff
 }
 
 // budgetBurst is what may be brought at once out of a budget that was not used: bytes.
@@ -170,13 +171,12 @@ func (m *Manager) start(ctx context.Context, g *errgroup.Group, r *run, now time
 	}
 	opts, end, err := m.opts.Start(r.job)
 	if err != nil {
-		r.retry = min(max(2*r.retry, m.opts.Interval), m.opts.RetryMax)
-		r.after = now.Add(r.retry)
+		r.after = now.Add(r.backoff.Next(m.opts.Interval, m.opts.RetryMax))
 		r.wait(Misconfigured, err.Error(), now)
 		r.status.LastError, r.status.LastErrorAt = err.Error(), now
 		return
 	}
-	r.retry = 0
+	r.backoff.Reset()
 	opts.Source, opts.Shape, opts.Budget, opts.Clock = r.job.Source, r.job.Shape, m.budget, m.opts.Clock
 	opts.Yield, opts.Seed = r.job.Yield, r.job.Seed
 	opts.Points = r.job.Config.Mode == links.Consistent

@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Options of Open. Metas is required.
@@ -101,10 +102,8 @@ func (c *Cluster) Heads(ctx context.Context, t Table, refresh bool) ([]export.He
 			return heads, err
 		}
 		waits = err
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, 50*time.Millisecond) != nil {
 			return nil, err
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

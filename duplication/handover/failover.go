@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/position"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Origin is what a target holds of one partition of a lost source.
@@ -89,10 +90,8 @@ func Settle(ctx context.Context, limit time.Duration, held func(context.Context)
 		if time.Since(since) >= settled || time.Since(began) >= limit {
 			return last, nil
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, settlePoll) != nil {
 			return nil, ctx.Err()
-		case <-time.After(settlePoll):
 		}
 	}
 }

@@ -177,15 +177,4 @@ func (c *Client) explain(ctx context.Context, doing string, err error) error {
 	return fmt.Errorf("%s of topic %s at %s: %w", doing, c.topic, c.brokers, err)
 }
 
-// pause waits before the next try, or until ctx ends. It returns the wait after that.
-func pause(ctx context.Context, wait time.Duration) time.Duration {
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-	return min(2*wait, maxPause)
-}
-
 const minPause, maxPause = 50 * time.Millisecond, 2 * time.Second

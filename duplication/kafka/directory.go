@@ -8,6 +8,8 @@ import (
 
 	"github.com/segmentio/kafka-go/protocol"
 	"github.com/segmentio/kafka-go/protocol/metadata"
+
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // directory keeps the metadata of one topic current. Readers never wait for a refresh except the
@@ -83,12 +85,13 @@ func (d *directory) get(ctx context.Context) (*listing, error) {
 func (d *directory) awaitTopic(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, d.pool.stall)
 	defer cancel()
-	for wait := time.Millisecond; ctx.Err() == nil && len(d.latest.Load().routes.Topics[d.topic].Partitions) == 0; {
+	var backoff retry.Backoff
+	for ctx.Err() == nil && len(d.latest.Load().routes.Topics[d.topic].Partitions) == 0 {
 		select {
 		case d.wake <- struct{}{}:
 		default:
 		}
-		wait = pause(ctx, wait)
+		_ = retry.Sleep(ctx, backoff.Next(time.Millisecond, maxPause))
 	}
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // growingLog is a partition's log of puts, of which ever more is applied. It keeps what publishers have confirmed.
@@ -94,7 +95,7 @@ func follow(ctx context.Context, s *Source, last *atomic.Uint64) (r result) {
 			}
 		}
 		if err != nil {
-			pause(ctx, minPause)
+			_ = retry.Sleep(ctx, minPause)
 		}
 		for i := range records {
 			before := reader.Last()
@@ -185,7 +186,7 @@ func do(f func() error) step { return func(context.Context) error { return f() }
 
 // wait is a step that lets time go by.
 func wait(d time.Duration) step {
-	return func(ctx context.Context) error { pause(ctx, d); return ctx.Err() }
+	return func(ctx context.Context) error { _ = retry.Sleep(ctx, d); return ctx.Err() }
 }
 
 // rounds repeats steps: once, or as often as `make soak` says.
@@ -215,15 +216,15 @@ func lead4ever(ctx context.Context, c *Client, g *growingLog, seed uint64) {
 			all.Go(func() { _ = sink.Run(reign) })
 			all.Go(func() { // in place of OnApplied
 				for reign.Err() == nil {
-					pause(reign, 10*time.Millisecond)
+					_ = retry.Sleep(reign, 10*time.Millisecond)
 					p.Wake()
 				}
 			})
 			_ = p.Run(reign)
 		})
-		pause(ctx, time.Duration(500+rng.IntN(2500))*time.Millisecond)
+		_ = retry.Sleep(ctx, time.Duration(500+rng.IntN(2500))*time.Millisecond)
 		overlap := time.Duration(rng.IntN(300)) * time.Millisecond
-		all.Go(func() { pause(ctx, overlap); end() })
+		all.Go(func() { _ = retry.Sleep(ctx, overlap); end() })
 	}
 	all.Wait()
 }

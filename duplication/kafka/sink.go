@@ -11,6 +11,7 @@ import (
 	"github.com/segmentio/kafka-go"
 
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // SinkOptions say how records are sent. The zero value takes the defaults.
@@ -232,7 +233,7 @@ func (s *Sink) sendOne(ctx context.Context, records [][]byte) error {
 		return fmt.Errorf("encode %d records: %w", len(records), err)
 	}
 	b := batch{data: data, count: len(records)}
-	wait := minPause
+	var backoff retry.Backoff
 	for {
 		err := s.request(ctx, &b)
 		if err == nil {
@@ -257,7 +258,7 @@ func (s *Sink) sendOne(ctx context.Context, records [][]byte) error {
 			return err
 		}
 		s.note(err)
-		wait = pause(ctx, wait)
+		_ = retry.Sleep(ctx, backoff.Next(minPause, maxPause))
 	}
 }
 

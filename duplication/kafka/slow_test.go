@@ -25,6 +25,7 @@ import (
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // serve handles connections on a loopback port until the test ends, and returns the address.
@@ -162,7 +163,7 @@ func TestMetadataSlowerThanItsRefreshInterval(t *testing.T) {
 	t.Parallel()
 	k, c := fake(t, embedded.Options{})
 	k.Cluster.ControlKey(int16(kmsg.Metadata), func(kmsg.Request) (kmsg.Response, error, bool) {
-		k.Cluster.SleepControl(func() { pause(t.Context(), 3*metadataInterval) })
+		k.Cluster.SleepControl(func() { _ = retry.Sleep(t.Context(), 3*metadataInterval) })
 		return nil, nil, false
 	})
 	if _, err := c.CheckNew(t.Context(), spec()); err != nil {

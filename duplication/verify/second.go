@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 const (
@@ -47,7 +48,7 @@ func (v *verifier) secondLook(ctx context.Context, suspects []suspect) error {
 		for _, o := range open {
 			suspects = append(suspects, o.suspect)
 		}
-		if err := pause(ctx, lookPause); err != nil {
+		if err := retry.Sleep(ctx, lookPause); err != nil {
 			return err
 		}
 	}

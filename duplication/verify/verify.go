@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/position"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Reader reads partitions. A *export.Client is one.
@@ -242,7 +243,7 @@ func (v *verifier) frontier(ctx context.Context) error {
 		if err != nil || reached || !v.opts.Clock().Before(deadline) {
 			return err
 		}
-		if err := pause(ctx, lookPause); err != nil {
+		if err := retry.Sleep(ctx, lookPause); err != nil {
 			return err
 		}
 	}
@@ -316,18 +317,6 @@ func otherSources(source, target []*export.Header) origins {
 // won says whether the target's row is of one of these clusters, and rightly stands in the place of the source's (V4). Either may be nil.
 func (o origins) won(source, target *export.Row) bool {
 	return target != nil && o[target.Timetag.Cluster()] && (source == nil || source.Timetag < target.Timetag)
-}
-
-// pause waits, or returns ctx's error.
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-t.C:
-		return nil
-	}
 }
 
 // later is a time at which neither side has removed rows yet as expired, and at which both agree what has expired.

@@ -10,17 +10,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/test/internal/site"
 )
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(d):
-		return nil
-	}
-}
 
 // status is one observation of something that the drill waits for.
 type status struct {
@@ -48,7 +40,7 @@ func (d *drill) await(ctx context.Context, observe func() (status, error)) error
 			printed = time.Now()
 			d.notef("%.160s %s", s.progress, s.detail)
 		}
-		if err := sleep(ctx, min(200*time.Millisecond+time.Since(began)/20, 3*time.Second)); err != nil {
+		if err := retry.Sleep(ctx, min(200*time.Millisecond+time.Since(began)/20, 3*time.Second)); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 const (
@@ -37,7 +38,7 @@ func (w *writer) run(ctx context.Context) {
 	inserted := 0
 	// A failed write may still take effect after a later one, so its row is not written again.
 	uncertain := map[int]bool{}
-	for sleep(ctx, writeInterval) == nil {
+	for retry.Sleep(ctx, writeInterval) == nil {
 		slot, remove := firstNew+inserted, false
 		switch choice := random.IntN(4); {
 		case choice == 0 && !w.spareLoaded:

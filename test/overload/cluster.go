@@ -14,6 +14,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 const (
@@ -91,10 +93,8 @@ func (c *cluster) awaitReady(ctx context.Context) error {
 	defer cancel()
 	for _, addr := range c.datas {
 		for !ready(ctx, addr) {
-			select {
-			case <-ctx.Done():
+			if retry.Sleep(ctx, 50*time.Millisecond) != nil {
 				return fmt.Errorf("the node at %s is not ready after %s", addr, readyTimeout)
-			case <-time.After(50 * time.Millisecond):
 			}
 		}
 	}

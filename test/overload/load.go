@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 const (
@@ -124,7 +125,7 @@ func (o *outcome) watch(ctx context.Context, dir string) error {
 		return err
 	}
 	for began := time.Now(); err == nil && ctx.Err() == nil; began = time.Now() {
-		pause(ctx, 10*time.Millisecond)
+		_ = retry.Sleep(ctx, 10*time.Millisecond)
 		_, err = f.WriteAt([]byte{1}, 0)
 		err = errors.Join(err, f.Sync())
 		o.stopped = max(o.stopped, time.Since(began))
@@ -179,7 +180,7 @@ func (t *table) writes(ctx context.Context, inFlight int, key func(*rand.Rand) [
 			for ctx.Err() == nil {
 				if err := t.put(context.Background(), key(rnd), value, o); err != nil {
 					t.follow(ctx, err)
-					pause(ctx, time.Duration(rnd.Int64N(2*int64(refusedPause))))
+					_ = retry.Sleep(ctx, time.Duration(rnd.Int64N(2*int64(refusedPause))))
 				}
 			}
 		})
@@ -197,13 +198,6 @@ func (t *table) follow(ctx context.Context, err error) {
 // errMoved is the answer of a node that does not lead a partition.
 const errMoved = codeError(wire.ErrInvalidState)
 
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-}
-
 // insist is putRow for a single row, which follows its leader.
 func (t *table) insist(ctx context.Context, hashKey, sortKey, value []byte, o *outcome) error {
 	for {
@@ -211,7 +205,7 @@ func (t *table) insist(ctx context.Context, hashKey, sortKey, value []byte, o *o
 		if !errors.Is(err, errMoved) || ctx.Err() != nil {
 			return err
 		}
-		pause(ctx, refusedPause)
+		_ = retry.Sleep(ctx, refusedPause)
 		t.follow(ctx, err)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // The loads that are broken.
@@ -143,7 +144,7 @@ func (c *cluster) outlive(ctx context.Context, table *client.Table, name string,
 		if j.Ended() {
 			return deaths, fmt.Errorf("%s: %s", j.Phase, j.Why)
 		}
-		if !rest(ctx, 20*time.Millisecond) {
+		if retry.Sleep(ctx, 20*time.Millisecond) != nil {
 			return deaths, fmt.Errorf("%w; the job is at: %s: %s, last error %w", context.Cause(ctx), j.State, j.Why, err)
 		}
 	}
@@ -186,7 +187,7 @@ func overwrite(ctx context.Context, table *client.Table, name string, written ma
 	for i := 0; i < loadRows && ctx.Err() == nil; i += writtenEvery {
 		value := "written during " + name
 		for ctx.Err() == nil && table.Set(ctx, loadRow(i), rowSort, []byte(value)) != nil {
-			rest(ctx, 10*time.Millisecond)
+			_ = retry.Sleep(ctx, 10*time.Millisecond)
 		}
 		written[i] = value
 	}

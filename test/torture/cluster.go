@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // metaMembers is the number of nodes that are members of the control plane as well.
@@ -176,7 +177,7 @@ func eventually(ctx context.Context, limit time.Duration, try func(ctx context.C
 	defer cancel()
 	for {
 		err := try(ctx)
-		if err == nil || !rest(ctx, 50*time.Millisecond) {
+		if err == nil || retry.Sleep(ctx, 50*time.Millisecond) != nil {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // The failover that is measured.
@@ -91,7 +92,7 @@ func (c *cluster) failOver(ctx context.Context, cl *client.Client, p *probes) (*
 		if time.Since(f.killed) > failoverTime {
 			return nil, fmt.Errorf("some of the partitions %v took no write for %s", f.led, failoverTime)
 		}
-		if !rest(ctx, time.Millisecond) {
+		if retry.Sleep(ctx, time.Millisecond) != nil {
 			return nil, ctx.Err()
 		}
 	}
@@ -112,7 +113,7 @@ func (c *cluster) whole(ctx context.Context) error {
 		if bad {
 			since = time.Now()
 		}
-		if !rest(ctx, 50*time.Millisecond) {
+		if retry.Sleep(ctx, 50*time.Millisecond) != nil {
 			return errors.Join(errors.New("the cluster does not become whole"), err)
 		}
 	}

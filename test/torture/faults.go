@@ -15,6 +15,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // card is one fault of a deck: it is done, holds for a while, and is undone. do returns when that has happened, or soon after ctx has ended.
@@ -116,9 +117,9 @@ func killSome(n int) func(context.Context, *run, *rand.Rand) string {
 	return func(ctx context.Context, r *run, rng *rand.Rand) string {
 		victims := r.some(rng, n)
 		r.kill(victims...)
-		rest(ctx, between(rng, 0, 1500*time.Millisecond))
+		_ = retry.Sleep(ctx, between(rng, 0, 1500*time.Millisecond))
 		r.up(victims...)
-		rest(ctx, time.Second)
+		_ = retry.Sleep(ctx, time.Second)
 		return names(victims...)
 	}
 }
@@ -127,7 +128,7 @@ func killAll(ctx context.Context, r *run, rng *rand.Rand) string {
 	r.kill(r.cluster.nodes...)
 	r.allDown()
 	r.up(r.cluster.nodes...)
-	rest(ctx, 3*time.Second)
+	_ = retry.Sleep(ctx, 3*time.Second)
 	return ""
 }
 
@@ -142,7 +143,7 @@ func restartOne(ctx context.Context, r *run, rng *rand.Rand) string {
 	}
 	took := time.Since(began)
 	r.up(n)
-	rest(ctx, time.Second)
+	_ = retry.Sleep(ctx, time.Second)
 	return fmt.Sprintf("%s, stopped in %s", names(n), took.Round(time.Millisecond))
 }
 
@@ -151,7 +152,7 @@ func stopOne(ctx context.Context, r *run, rng *rand.Rand) string {
 	n, d := r.pick(rng), between(rng, 300*time.Millisecond, 3*time.Second)
 	n.pause()
 	r.paused()
-	rest(ctx, d)
+	_ = retry.Sleep(ctx, d)
 	n.resume()
 	r.mended()
 	return fmt.Sprintf("%s for %s", names(n), d.Round(time.Millisecond))
@@ -164,11 +165,11 @@ func stopInBursts(ctx context.Context, r *run, rng *rand.Rand) string {
 		for _, n := range nodes {
 			n.pause()
 		}
-		rest(ctx, between(rng, 50*time.Millisecond, 250*time.Millisecond))
+		_ = retry.Sleep(ctx, between(rng, 50*time.Millisecond, 250*time.Millisecond))
 		for _, n := range nodes {
 			n.resume()
 		}
-		rest(ctx, between(rng, 20*time.Millisecond, 100*time.Millisecond))
+		_ = retry.Sleep(ctx, between(rng, 20*time.Millisecond, 100*time.Millisecond))
 	}
 	r.mended()
 	r.paused()
@@ -207,9 +208,9 @@ func (r *run) crash(ctx context.Context, rng *rand.Rand, point string, nodes []*
 		n.disarm(hold)
 		n.spare()
 	}
-	rest(ctx, between(rng, 0, time.Second))
+	_ = retry.Sleep(ctx, between(rng, 0, time.Second))
 	r.up(r.cluster.nodes...)
-	rest(ctx, time.Second)
+	_ = retry.Sleep(ctx, time.Second)
 	return point + " " + reached
 }
 
@@ -289,7 +290,7 @@ func (r *run) leadingMeta(ctx context.Context) *node {
 func (r *run) blow(ctx context.Context, rng *rand.Rand, now weather, where ...direction) string {
 	d := between(rng, time.Second, 5*time.Second)
 	r.cluster.network.set(now, where...)
-	rest(ctx, d)
+	_ = retry.Sleep(ctx, d)
 	r.cluster.network.set(weather{}, where...)
 	r.mended()
 	if len(where) == 0 {
@@ -351,7 +352,7 @@ func swizzle(ctx context.Context, r *run, rng *rand.Rand) string {
 		for _, link := range links {
 			r.cluster.network.set(weather{cut: cut}, link...)
 			r.mended()
-			rest(ctx, between(rng, 200*time.Millisecond, 1200*time.Millisecond))
+			_ = retry.Sleep(ctx, between(rng, 200*time.Millisecond, 1200*time.Millisecond))
 		}
 	}
 	return names(nodes...)
@@ -370,7 +371,7 @@ func (r *run) shift(ctx context.Context, n *node, by time.Duration) {
 func jump(ctx context.Context, r *run, rng *rand.Rand) string {
 	n, by := r.pick(rng), between(rng, -time.Hour, time.Hour)
 	r.shift(ctx, n, by)
-	rest(ctx, between(rng, time.Second, 6*time.Second))
+	_ = retry.Sleep(ctx, between(rng, time.Second, 6*time.Second))
 	r.shift(context.WithoutCancel(ctx), n, 0)
 	return fmt.Sprintf("%s by %s and back", names(n), by.Round(time.Second))
 }
@@ -379,7 +380,7 @@ func strobe(ctx context.Context, r *run, rng *rand.Rand) string {
 	n := r.pick(rng)
 	for range 20 {
 		r.shift(ctx, n, between(rng, -500*time.Millisecond, 500*time.Millisecond))
-		rest(ctx, between(rng, 20*time.Millisecond, 200*time.Millisecond))
+		_ = retry.Sleep(ctx, between(rng, 20*time.Millisecond, 200*time.Millisecond))
 	}
 	r.shift(context.WithoutCancel(ctx), n, 0)
 	return names(n)
@@ -469,7 +470,7 @@ func drainNode(ctx context.Context, r *run, rng *rand.Rand) string {
 		return r.cluster.admin.Drain(ctx, n.id, on)
 	}
 	err := drain(ctx, true)
-	rest(ctx, between(rng, 2*time.Second, 6*time.Second))
+	_ = retry.Sleep(ctx, between(rng, 2*time.Second, 6*time.Second))
 	return outcome(names(n), errors.Join(err, r.insist(ctx, func(ctx context.Context) error { return drain(ctx, false) })))
 }
 

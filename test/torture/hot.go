@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Of the hot rows.
@@ -77,7 +78,7 @@ func (h *hot) close() (err error) {
 
 // run does rounds until ctx ends, and waits for the last one.
 func (h *hot) run(ctx context.Context) {
-	for rest(ctx, hotPause) {
+	for retry.Sleep(ctx, hotPause) == nil {
 		h.once()
 	}
 }

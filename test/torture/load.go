@@ -14,6 +14,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // The keys of a generation.
@@ -241,7 +242,7 @@ func (l *load) read(ctx context.Context, g *generation, in input) {
 			g.record(clients, in, call, out, nil)
 			return
 		}
-		if !rest(ctx, 50*time.Millisecond) {
+		if retry.Sleep(ctx, 50*time.Millisecond) != nil {
 			l.complain(fmt.Sprintf("%s was not readable for %s: %v", in.key, readTime, err))
 			return
 		}

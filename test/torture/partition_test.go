@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // cutting is a cluster of three whose links can be cut, with a table.
@@ -109,7 +110,7 @@ func mustRefuse(t *testing.T, what string, err error, value string) {
 func stills(ctx context.Context, d time.Duration) (n int) {
 	for end := time.Now().Add(d); time.Now().Before(end); {
 		began := time.Now()
-		if !rest(ctx, 10*time.Millisecond) {
+		if retry.Sleep(ctx, 10*time.Millisecond) != nil {
 			return n
 		}
 		if time.Since(began) > 200*time.Millisecond {

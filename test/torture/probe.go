@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // probes write to each partition of a table all the time: how long a partition takes no write is how long it is unavailable.
@@ -52,7 +53,7 @@ func (p *probes) run(ctx context.Context) {
 	for i := range p.ok {
 		work.Go(func() {
 			key := keyIn(i, len(p.ok))
-			for n := 0; rest(ctx, p.pause); n++ {
+			for n := 0; retry.Sleep(ctx, p.pause) == nil; n++ {
 				p.probe(ctx, i, key, n)
 			}
 		})

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // network stands between the nodes: each one's address, as the others know it, is a listener here. Which node dials is in the first
@@ -229,7 +231,7 @@ func (w *network) lag(now *weather) time.Duration {
 
 // deliver hands a chunk over as the weather wants it. It returns false when the connection is over.
 func (w *network) deliver(ctx context.Context, c chunk, to net.Conn, sky *atomic.Pointer[weather]) bool {
-	if !rest(ctx, time.Until(c.due)) {
+	if retry.Sleep(ctx, time.Until(c.due)) != nil {
 		return false
 	}
 	if sky.Load().cut {
@@ -239,7 +241,7 @@ func (w *network) deliver(ctx context.Context, c chunk, to net.Conn, sky *atomic
 		}
 	}
 	now := sky.Load()
-	if w.hits(now.stall, &w.counts.stalls) && !rest(ctx, stallTime) {
+	if w.hits(now.stall, &w.counts.stalls) && retry.Sleep(ctx, stallTime) != nil {
 		return false
 	}
 	if w.hits(now.reset, &w.counts.resets) {
@@ -310,19 +312,4 @@ func (w *network) set(now weather, where ...direction) {
 	close(w.opened)
 	w.opened = make(chan struct{})
 	w.mu.Unlock()
-}
-
-// rest waits for d. It returns false when ctx ended before.
-func rest(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Options of a run.
@@ -126,7 +127,7 @@ func (r *run) suffer(ctx context.Context) {
 	var playing sync.WaitGroup
 	playing.Go(func() {
 		defer stop()
-		for wait := r.opts.Duration; rest(breaking, wait) && !r.enough(); wait = time.Second {
+		for wait := r.opts.Duration; retry.Sleep(breaking, wait) == nil && !r.enough(); wait = time.Second {
 		}
 	})
 	for i, d := range decks() {
@@ -151,7 +152,7 @@ func (r *run) play(ctx context.Context, d deck, rng *rand.Rand) {
 	for {
 		rng.Shuffle(len(d.cards), func(i, j int) { d.cards[i], d.cards[j] = d.cards[j], d.cards[i] })
 		for _, c := range d.cards {
-			if !rest(ctx, d.pause+time.Duration(rng.Int64N(int64(d.vary)))) {
+			if retry.Sleep(ctx, d.pause+time.Duration(rng.Int64N(int64(d.vary)))) != nil {
 				return
 			}
 			r.take(ctx, d, c, rng)
@@ -177,7 +178,7 @@ func (r *run) take(ctx context.Context, d deck, c card, rng *rand.Rand) {
 
 // calmDown stops the faults now and then.
 func (r *run) calmDown(ctx context.Context) {
-	for rest(ctx, r.opts.CalmEvery) {
+	for retry.Sleep(ctx, r.opts.CalmEvery) == nil {
 		r.calm.Lock()
 		if r.recover(context.WithoutCancel(ctx)) {
 			r.load.rotate(context.WithoutCancel(ctx))

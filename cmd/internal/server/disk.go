@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // replicaDirs are node.data_dirs as the replicas see them: node.data_dir stands for the directory of replicas in it.
@@ -141,10 +142,7 @@ func (s *Server) runScrub(ctx context.Context) error {
 // enabled waits while the scrub rate is 0, which a reload may change. It is false once ctx ends.
 func (r *scrubber) enabled(ctx context.Context) bool {
 	for r.off() && ctx.Err() == nil {
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Second):
-		}
+		_ = retry.Sleep(ctx, time.Second)
 	}
 	return ctx.Err() == nil
 }

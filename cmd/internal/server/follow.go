@@ -23,6 +23,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/duplication/position"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // follow has this cluster take in the bulk loads of a job's source, each by one job, whichever partition's stream brings it first.
@@ -156,10 +157,8 @@ func readFarPage(ctx context.Context, far *direct.Cluster, f *intake.Followed, q
 	rows, err := far.Rows(ctx, q)
 	for ; err == nil && rows.Header().Closed < f.Timetag.Timestamp(); rows, err = far.Rows(ctx, q) {
 		rows.Close()
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, farLook) != nil {
 			return nil, nil, context.Cause(ctx)
-		case <-time.After(farLook):
 		}
 	}
 	if err != nil {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 const (
@@ -32,10 +34,8 @@ func watchDisk(ctx context.Context, dir string, probe func(dir string)) error {
 	busy := make(chan struct{}, 1) // holds a token while a probe is under way
 	// Pauses are counted, and no clock is read: that the whole process has stood still says nothing of its disk.
 	for waited := time.Duration(0); waited < hangLimit; {
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, probeEvery) != nil {
 			return nil
-		case <-time.After(probeEvery):
 		}
 		select {
 		case busy <- struct{}{}:

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/ports"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // How long, and how often, a listener is tried whose port an outgoing connection of some process holds. Most connections are short, and
@@ -43,10 +44,8 @@ func bind(ctx context.Context, key, addr string, patience time.Duration, log *sl
 			log.Warn("port is held by an outgoing connection, waiting for it", "key", key, "address", addr, "at_most", patience, "advice", ports.Reserve(port))
 			told = true
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, bindPause) != nil {
 			return nil, fmt.Errorf("%s: wait for %s: %w", key, addr, ctx.Err())
-		case <-time.After(bindPause):
 		}
 	}
 }

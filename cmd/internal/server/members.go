@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/metagroup"
 	"github.com/pegasuskv/pegasus/core/node"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // applyMembers passes meta.members on, at the start and after a reload.
@@ -78,10 +79,8 @@ func (s *Server) bindClusterID(ctx context.Context) error {
 			}
 			s.log.Debug("cluster id not recorded yet", "error", err)
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, bindPoll) != nil {
 			return nil
-		case <-time.After(bindPoll):
 		}
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/duplication/seed"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // seeder brings the rows that appliers wait for, from the source's nodes: where a link begins, and where its stream has a gap.
@@ -86,10 +87,8 @@ func (d *seeder) run(ctx context.Context) error {
 	g.Go(func() error {
 		for {
 			d.step(ctx, g)
-			select {
-			case <-ctx.Done():
+			if retry.Sleep(ctx, seedLook) != nil {
 				return nil
-			case <-time.After(seedLook):
 			}
 		}
 	})

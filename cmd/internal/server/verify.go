@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/duplication/verify"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // verifyLook is how often the control plane's leader looks whether a link is to be verified.
@@ -44,10 +45,8 @@ func (v *verifier) find(ctx context.Context, name string) (*verify.Link, error) 
 // run goes on until ctx ends.
 func (v *verifier) run(ctx context.Context) error {
 	for {
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, verifyLook) != nil {
 			return nil
-		case <-time.After(verifyLook):
 		}
 		seen, err := v.step(ctx)
 		if err != nil && ctx.Err() == nil {

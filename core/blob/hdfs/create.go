@@ -18,6 +18,7 @@ import (
 	"github.com/colinmarc/hdfs/v2"
 
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 const (
@@ -186,7 +187,7 @@ func (u *unit) writeChunk(chunk []byte) error {
 // close completes the file. The library's "replicating" only says: not yet.
 func (u *unit) close(ctx context.Context) error {
 	start := time.Now()
-	for wait := firstCloseWait; ; wait = min(2*wait, lastCloseWait) {
+	for n := 1; ; n++ {
 		err := u.store.call(ctx, u.closeOnce)
 		if !errors.Is(err, errReplicating) {
 			return err
@@ -195,10 +196,8 @@ func (u *unit) close(ctx context.Context) error {
 		if took := time.Since(start); took > u.store.opts.CallTimeout {
 			return fmt.Errorf("HDFS had all bytes of the file and had not completed it %v later", took.Round(time.Second))
 		}
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(wait):
+		if err := retry.Sleep(ctx, retry.Nth(n, firstCloseWait, lastCloseWait)); err != nil {
+			return err
 		}
 	}
 }

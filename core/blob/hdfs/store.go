@@ -18,6 +18,7 @@ import (
 	"github.com/colinmarc/hdfs/v2"
 
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // temporaryDir is below the root; names that begin with a dot are nobody else's.
@@ -267,7 +268,7 @@ func (s *Store) connect() (_ *client, err error) {
 // retry repeats an attempt until it succeeds, fails for good, or HDFS has not come round for a while.
 func (s *Store) retry(ctx context.Context, op, name string, attempt func() error) error {
 	var start time.Time // of the first failure: the attempt before it may have made progress for hours
-	for n, wait := 1, firstWait; ; n, wait = n+1, min(2*wait, maxWait) {
+	for n := 1; ; n++ {
 		err := attempt()
 		if err == nil {
 			if n > 1 {
@@ -297,10 +298,9 @@ func (s *Store) retry(ctx context.Context, op, name string, attempt func() error
 		}
 		blob.ReportRetry(ctx, s.failed(op, name, err))
 		s.opts.Logger.Warn("a call to HDFS is repeated", "op", op, "file", s.opts.shown+"/"+name, "attempt", n, "err", err)
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(wait/2 + rand.N(wait)):
+		wait := retry.Nth(n, firstWait, maxWait)
+		if err := retry.Sleep(ctx, wait/2+rand.N(wait)); err != nil {
+			return err
 		}
 	}
 }

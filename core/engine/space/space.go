@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // IsFull says whether an error means that the disk, or what this user may have of it, is full. An fsync that fails so has failed like any
@@ -79,7 +81,7 @@ func (w *Waiter) Pause() {
 	if n == 0 || w.state.Load() != working {
 		return
 	}
-	timer := time.NewTimer(min(maxPause, minPause<<min(n-1, 10)))
+	timer := time.NewTimer(retry.Nth(int(n), minPause, maxPause))
 	defer timer.Stop()
 	select {
 	case <-timer.C:
