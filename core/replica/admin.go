@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/hlc"
 )
 
 // ErrStaleOrder: an order was given for another configuration than the applied one, or another change is under way. Nothing was done.
@@ -143,36 +144,46 @@ func (g *Group) TransferLeader(to uint64) error {
 	if !ok || m.Learner || to == g.id.Member {
 		return fmt.Errorf("transfer leadership of %s to member %d: it is no other voter", g.id.Partition, to)
 	}
-	g.lease.given = true
-	g.lease.until.Store(0)
-	g.transferring, g.transferTicks = true, 0
+	g.lease.surrender()
+	g.handover.begin(0)
 	g.rn.TransferLeader(to)
 	return nil
 }
 
-// watchTransfer repeats a transfer that was aborted, to whichever voter is up to date: without a lease this leader serves slowly. One that was chosen
-// last may be unable to lead, so it has another go only where there is no other one.
-func (g *Group) watchTransfer() {
-	if !g.transferring || g.soft.Load().role != raft.StateLeader || g.rn.BasicStatus().LeadTransferee != 0 {
+// handover retries a leadership transfer until it succeeds, because a leader without a lease serves
+// slowly. Group.mu guards it.
+type handover struct {
+	wanted bool   // the lease was surrendered in this term
+	ticks  int    // without a transfer in progress, since the last attempt
+	last   uint64 // target of the last retry
+}
+
+func (h *handover) begin(ticks int) { h.wanted, h.ticks = true, ticks }
+func (h *handover) end()            { h.wanted = false }
+
+// tick retries once per election timeout, with the most up-to-date active voter. The last target
+// may be unable to lead, so it is chosen again only if there is no other.
+func (h *handover) tick(rn *raft.RawNode, self uint64, electionTicks int) {
+	if !h.wanted || rn.BasicStatus().LeadTransferee != 0 {
 		return
 	}
-	if g.transferTicks++; g.transferTicks < g.host.opts.ElectionTicks {
+	if h.ticks++; h.ticks < electionTicks {
 		return
 	}
 	var best, match uint64
-	g.rn.WithProgress(func(id uint64, typ raft.ProgressType, pr tracker.Progress) {
-		if id == g.id.Member || typ != raft.ProgressTypePeer || !pr.RecentActive {
+	rn.WithProgress(func(id uint64, typ raft.ProgressType, pr tracker.Progress) {
+		if id == self || typ != raft.ProgressTypePeer || !pr.RecentActive {
 			return
 		}
-		if best == 0 || best == g.transferee || id != g.transferee && pr.Match >= match {
+		if best == 0 || best == h.last || id != h.last && pr.Match >= match {
 			best, match = id, pr.Match
 		}
 	})
 	if best == 0 {
-		return // maybe raft has just begun to count anew who is heard: the next tick knows more
+		return // raft may just have reset RecentActive
 	}
-	g.transferTicks, g.transferee = 0, best
-	g.rn.TransferLeader(best)
+	h.ticks, h.last = 0, best
+	rn.TransferLeader(best)
 }
 
 // Table returns the JSON table descriptor that is stored with the replica.
@@ -230,7 +241,7 @@ func (g *Group) Status() Status {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	st.Members = append(st.Members, g.conf.Members...)
-	st.ReceivedBytes, st.RefusedBytes = g.intake.received.Load(), g.refusedBytes()
+	st.ReceivedBytes, st.RefusedBytes = g.intake.received.Load(), g.intake.refusedBytes(g.host.opts.Mono())
 	st.ConfIndex, st.Epoch = g.conf.Index, g.conf.Epoch
 	if m, ok := g.conf.find(g.id.Member); s.role != raft.StateLeader && (!ok || m.Learner) {
 		st.Role = "learner"
@@ -263,7 +274,9 @@ func roleName(r raft.StateType) string {
 // maintain truncates the log up to what is certainly not needed any more.
 func (g *Group) maintain() {
 	g.tickStreams()
-	g.tendCheckpoints()
+	if g.checkpoints.expire(hlc.Of(g.host.opts.Wall()), g.host.opts.Mono()) {
+		g.host.cutting.push(g)
+	}
 	if err := g.log.Check(); err != nil {
 		g.quarantine(err)
 	}
@@ -290,20 +303,15 @@ func (g *Group) maintain() {
 	}
 }
 
-// durableApplied is what a crash would leave.
+// durableApplied is the applied state that a crash would leave.
 func (g *Group) durableApplied() (engine.Applied, error) {
-	g.engMu.RLock()
-	defer g.engMu.RUnlock()
-	if g.eng == nil {
-		return engine.Applied{}, ErrClosed
-	}
-	return g.eng.DurableApplied()
+	return withEngine(g, (*engine.Engine).DurableApplied)
 }
 
 // truncationIndex is the one place where it is decided what of the log may go: what is durably in the engine, not needed by a stream, nor by
 // a snapshot under way or the member that it has fed, nor by a member that is a little behind.
 func (g *Group) truncationIndex(durable uint64) uint64 {
-	index := min(durable, g.heldTo(durable))
+	index := min(durable, g.streams.heldTo(durable))
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.snaps.generating {
@@ -336,20 +344,10 @@ type Queues struct {
 
 // Queues looks at what waits.
 func (g *Group) Queues() Queues {
-	var q Queues
-	g.inboxMu.Lock()
-	q.Inbox = len(g.inbox)
-	g.inboxMu.Unlock()
+	q := Queues{Inbox: g.inbox.len(), Reads: g.reads.len()}
 	p := g.prop
 	p.mu.Lock()
 	q.Writes, q.WriteBytes, q.Inflight, q.Orphans = p.writes, p.bytes, len(p.inflight), len(p.orphans)
 	p.mu.Unlock()
-	r := &g.reads
-	r.mu.Lock()
-	q.Reads = len(r.waiting) + len(r.known)
-	for _, asked := range r.asked {
-		q.Reads += len(asked)
-	}
-	r.mu.Unlock()
 	return q
 }

@@ -32,12 +32,7 @@ type applyTask struct {
 // tick, and applies them as one batch.
 func (g *Group) enqueueApply(t applyTask) {
 	s := g.soft.Load()
-	g.taskMu.Lock()
-	g.tasks = append(g.tasks, t.split()...)
-	g.taskBytes += t.bytes()
-	wake := s.role == raft.StateLeader || g.taskBytes >= lazyApplyBytes || t.snapshot != nil || t.changesConf()
-	g.taskMu.Unlock()
-	if wake {
+	if waiting := g.tasks.push(t); s.role == raft.StateLeader || waiting >= lazyApplyBytes || t.snapshot != nil || t.changesConf() {
 		g.host.wakeApply(g)
 	}
 }
@@ -61,18 +56,8 @@ func (t *applyTask) changesConf() bool {
 	return false
 }
 
-// applyLeftovers wakes the applier for what a follower has let gather.
-func (g *Group) applyLeftovers() {
-	g.taskMu.Lock()
-	left := len(g.tasks) > 0
-	g.taskMu.Unlock()
-	if left {
-		g.host.wakeApply(g)
-	}
-}
-
-// applyTasks carries out everything that waits, up to the first ingest, unless that may be carried out as well. Only the host calls it: its applier, or who
-// takes in loads while aside is set.
+// applyTasks carries out everything that waits, up to the first ingest, unless that may be carried out as well. Only the host calls it: its applier, or its
+// ingest worker.
 func (g *Group) applyTasks(ingest bool) {
 	var due []completion
 	defer func() {
@@ -83,31 +68,28 @@ func (g *Group) applyTasks(ingest bool) {
 	}()
 	g.applyMu.Lock()
 	defer g.applyMu.Unlock()
-	if g.hold.stands() { // what comes waits in tasks; who ends the hold wakes the applier
+	if g.barrier.paused() { // what comes waits in tasks; who ends the hold wakes the applier
 		return
 	}
-	g.taskMu.Lock()
-	tasks := g.tasks
-	g.tasks, g.taskBytes = nil, 0
-	g.taskMu.Unlock()
+	tasks := g.tasks.take()
 	for len(tasks) > 0 {
 		if g.closed.Load() {
 			return
 		}
-		if g.hold.stands() {
-			g.putBack(tasks)
+		if g.barrier.paused() {
+			g.tasks.putBack(tasks)
 			break
 		}
 		var err error
 		var rest []applyTask
 		n, may := 1, true
 		if tasks[0].ingest {
-			if may, err = g.mayIngest(tasks[0].entries[0]); err == nil && (!may || g.lacksRoom()) {
-				g.putBack(tasks)
+			if may, err = g.mayIngest(tasks[0].entries[0]); err == nil && (!may || g.ingest.backingOff(g.host.opts.Mono())) {
+				g.tasks.putBack(tasks)
 				break
 			}
 			if err == nil && !ingest {
-				g.putBack(tasks)
+				g.tasks.putBack(tasks)
 				g.host.ingests.put(g)
 				break
 			}
@@ -119,8 +101,11 @@ func (g *Group) applyTasks(ingest bool) {
 			rest, due, err = g.applyEntries(tasks[:n], due)
 		}
 		if tasks[0].ingest && space.IsFull(err) {
-			g.awaitRoom(err)
-			g.putBack(tasks)
+			if g.ingest.awaitRoom(g.host.opts.Mono()) {
+				g.logger.Warn("no room to take in a load: applying stops until there is some", "error", err)
+				g.stepAside()
+			}
+			g.tasks.putBack(tasks)
 			break
 		}
 		if err != nil {
@@ -128,7 +113,7 @@ func (g *Group) applyTasks(ingest bool) {
 			return
 		}
 		if tasks[0].ingest {
-			g.roomAt.Store(0)
+			g.ingest.foundRoom()
 		}
 		tasks = tasks[n:]
 		if len(rest) > 0 {
@@ -136,16 +121,6 @@ func (g *Group) applyTasks(ingest bool) {
 		}
 	}
 	g.reads.applied(g.applied.Load())
-}
-
-// putBack keeps tasks for later, before those that have come meanwhile.
-func (g *Group) putBack(tasks []applyTask) {
-	g.taskMu.Lock()
-	defer g.taskMu.Unlock()
-	g.tasks = slices.Concat(tasks, g.tasks)
-	for i := range tasks {
-		g.taskBytes += tasks[i].bytes()
-	}
 }
 
 // applyBatchBytes bounds what is applied as one batch, beyond the first task.
@@ -172,9 +147,8 @@ type applier struct {
 	changes []appliedChange
 	index   uint64     // of the entry at hand
 	term    uint64     // likewise
-	touched bool       // rows were kept for a load
-	port    *portState // after everything before it
-	edited  bool       // port is a copy that is not the group's yet
+	meta    *metadata  // after everything before it
+	edited  bool       // meta is a copy that is not the group's yet
 	barrier *storedCut // that the newest entry holds, see cut.go
 }
 
@@ -187,7 +161,7 @@ type appliedChange struct {
 func (g *Group) applyEntries(tasks []applyTask, due []completion) (rest []applyTask, _ []completion, err error) {
 	g.engMu.RLock()
 	defer g.engMu.RUnlock()
-	a := &applier{g: g, eng: g.eng, batch: g.eng.NewBatch(), applied: g.eng.Applied(), port: g.streams.Load()}
+	a := &applier{g: g, eng: g.eng, batch: g.eng.NewBatch(), applied: g.eng.Applied(), meta: g.meta.Load()}
 	defer func() { a.batch.Close() }()
 	done := g.doneScratch[:0]
 	for i := 0; i < len(tasks); i++ {
@@ -217,7 +191,7 @@ func (g *Group) applyEntries(tasks []applyTask, due []completion) (rest []applyT
 	}
 	due = g.prop.applied(done, g.host.opts.Mono(), due)
 	g.reportApplied(tasks, len(a.changes) > 0)
-	g.tellApplied()
+	g.streams.notify()
 	return rest, due, nil
 }
 
@@ -246,7 +220,7 @@ func (g *Group) reportApplied(tasks []applyTask, changed bool) {
 	if len(responses) == 0 {
 		return
 	}
-	g.collect(responses...)
+	g.inbox.add(responses...)
 	s := g.soft.Load()
 	if changed || g.unreported >= unreportedBytes || s.role == raft.StateLeader && !s.ready {
 		g.unreported = 0
@@ -391,7 +365,7 @@ func (a *applier) mutation(m *mutation.Mutation) error {
 // wrote before.
 func (a *applier) delete(m *mutation.Mutation) {
 	a.touch(m.Key, mutation.Value{Timetag: m.Timetag})
-	if a.port.table.Linked {
+	if a.meta.table.Linked {
 		a.batch.Put(m.Key, mutation.Value{Timetag: m.Timetag})
 		return
 	}
@@ -465,9 +439,8 @@ func (a *applier) sweepRow(m *mutation.Mutation, now uint32) error {
 	}
 	// A seed removes such rows, or a repair.
 	a.g.rowsAt = a.index
-	if _, loading := a.port.active(); loading { // the ingest would bring it back
-		a.batch.DeleteOwn(ownTouched + string(m.Key))
-		a.g.gathered = nil
+	if _, loading := a.meta.loads.active(); loading {
+		a.g.touched.remove(a.batch, m.Key)
 	}
 	return nil
 }
@@ -483,17 +456,17 @@ func (a *applier) flushBatch() error {
 }
 
 func (a *applier) commit() error {
-	a.countTouched()
+	a.g.touched.save(a.batch)
 	a.batch.SetApplied(a.applied)
 	if !a.eng.Fits(a.batch) {
-		a.g.finishCheckpoints() // it would wait for that
+		a.g.checkpoints.finish() // it would wait for that
 	}
 	if err := a.eng.Commit(a.batch); err != nil {
 		return fmt.Errorf("commit to the engine: %w", err)
 	}
 	if a.edited {
-		a.g.streams.Store(a.port)
-		a.g.noteFloor(a.applied.Index)
+		a.g.meta.Store(a.meta)
+		a.g.streams.noteFloor(a.applied.Index, a.meta.streams.held())
 		a.edited = false
 	}
 	return nil

@@ -6,28 +6,26 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
-	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
-// A cut is one moment of many partitions (C1). Each leader logs a barrier and then stands: it neither applies nor publishes what is behind it,
-// so reads see the state before, and writes wait. Once all of them were heard to stand, each is asked whether it still does: then at one moment
-// nobody had seen anything from behind a barrier, and nothing before a barrier can follow from it. Followers do not stand, but show
-// nothing to clients until the cut is over (ReadOld).
+// A consistent cut is one state across partitions (C1). Each leader logs a barrier and pauses: it
+// neither applies nor publishes later entries, so reads see the state before and writes wait. Once
+// all leaders have paused, each confirms that it still is. So at one instant no client had seen
+// anything after a barrier, and nothing before a barrier can depend on it. Followers do not pause,
+// but refuse stale reads (ReadOld) until the cut is over.
 //
-// Where a checkpoint is wanted, every voter makes one as it applies the barrier. The entry is an own record, in a batch of its own; drawn in
-// docs/formats/engine.md.
+// If a checkpoint is requested, every voter takes one as it applies the barrier. The entry holds a
+// single metadata key; see docs/formats/engine.md. The state is in barrier and checkpoints; this
+// file connects them to the log.
 
 const (
 	ownCut    = stream.CutRecord
@@ -70,92 +68,12 @@ type storedCut struct {
 	KeepUntil  hlc.Timestamp `json:"keep_until,omitempty"`
 }
 
-// hold is the barrier that this leader stands at, or will.
-type hold struct {
-	standing atomic.Bool // the barrier is applied, and nothing behind it is
-
-	mu    sync.Mutex // guards what follows
-	cut   string     // "" = none
-	term  uint64
-	until int64 // monotonic ns
-	place Place // once it stands
-	since int64 // monotonic ns
-	why   error // why it does not stand, though the barrier is applied
-}
-
-func (h *hold) stands() bool { return h.standing.Load() }
-
-func (h *hold) begin(cut string, term uint64, until int64) error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.cut != "" {
-		return fmt.Errorf("%w: %s", ErrCutting, h.cut)
-	}
-	h.cut, h.term, h.until, h.place, h.why = cut, term, until, Place{}, ErrNotStanding
-	return nil
-}
-
-// reach notes that the barrier is applied. What was given up meanwhile, or is of another term, holds nobody.
-func (h *hold) reach(cut string, place Place, now int64, refused error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	switch {
-	case h.cut != cut || h.term != place.Term:
-	case refused != nil:
-		h.why = refused
-	default:
-		h.place, h.since = place, now
-		h.standing.Store(true)
-	}
-}
-
-// at is where the leader stands for a cut.
-func (h *hold) at(cut string) (Place, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	switch {
-	case h.cut != cut:
-		return Place{}, fmt.Errorf("%w of cut %s", ErrNotStanding, cut)
-	case !h.standing.Load():
-		return Place{}, fmt.Errorf("cut %s: %w", cut, h.why)
-	}
-	return h.place, nil
-}
-
-// end gives a barrier up, whichever it is if cut is "". ok says whether there was one, and stood for how long the leader stood.
-func (h *hold) end(cut string, now int64) (stood time.Duration, ok bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.cut == "" || cut != "" && cut != h.cut {
-		return 0, false
-	}
-	h.cut = ""
-	if h.standing.Swap(false) {
-		stood = time.Duration(now - h.since)
-	}
-	return stood, true
-}
-
-func (h *hold) expired(now int64) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.cut != "" && now >= h.until
-}
-
-func (g *Group) endHold(cut string) (stood time.Duration) {
-	stood, ok := g.hold.end(cut, g.host.opts.Mono())
+func (g *Group) endBarrier(cut string) (stood time.Duration) {
+	stood, ok := g.barrier.end(cut, g.host.opts.Mono())
 	if ok {
 		g.host.wakeApply(g)
 	}
 	return stood
-}
-
-// expireHold has a leader go on that was not released in time. Nothing is logged: a cut that nobody called counted does not count.
-func (g *Group) expireHold(now int64) {
-	if g.hold.expired(now) {
-		g.logger.Warn("a cut was not released in time, going on")
-		g.endHold("")
-	}
 }
 
 // Clock is a timestamp above everything that this leader has stamped.
@@ -193,7 +111,7 @@ func (g *Group) Barrier(b Barrier, done func(Place, error)) {
 		fail(err)
 		return
 	}
-	if err := g.hold.begin(b.Cut, g.soft.Load().term, g.host.opts.Mono()+int64(b.Hold)); err != nil {
+	if err := g.barrier.begin(b.Cut, g.soft.Load().term, g.host.opts.Mono()+int64(b.Hold)); err != nil {
 		fail(err)
 		return
 	}
@@ -203,19 +121,19 @@ func (g *Group) Barrier(b Barrier, done func(Place, error)) {
 		record.KeepUntil = hlc.Of(g.host.opts.Wall().Add(b.Keep))
 	}
 	err := g.logCut(record, func(r Result) {
-		place, err := g.hold.at(b.Cut)
+		place, err := g.barrier.at(b.Cut)
 		if r.Err != nil {
 			err = r.Err
 		}
 		if err != nil {
-			g.endHold(b.Cut)
+			g.endBarrier(b.Cut)
 			fail(err)
 			return
 		}
 		done(place, nil)
 	})
 	if err != nil {
-		g.endHold(b.Cut)
+		g.endBarrier(b.Cut)
 		fail(err)
 	}
 }
@@ -237,7 +155,7 @@ func (g *Group) logCut(record storedCut, done func(Result)) error {
 // ConfirmBarrier says whether this leader has stood at the barrier without a break up to a moment after the call, and nobody led beside it. done
 // is called exactly once, on any goroutine; it must not block.
 func (g *Group) ConfirmBarrier(cut string, done func(error)) {
-	if _, err := g.hold.at(cut); err != nil {
+	if _, err := g.barrier.at(cut); err != nil {
 		done(err)
 		return
 	}
@@ -255,7 +173,7 @@ func (g *Group) ConfirmBarrier(cut string, done func(error)) {
 // may be asked as well as who stands. done is called exactly once, on any goroutine, when the entry is applied, with how long the leader stood; it
 // must not block.
 func (g *Group) ReleaseBarrier(cut string, counted bool, done func(stood time.Duration, err error)) {
-	stood := g.endHold(cut)
+	stood := g.endBarrier(cut)
 	err := g.logCut(storedCut{Cut: stream.Cut{ID: cut, Released: true, Counted: counted}}, func(r Result) { done(stood, r.Err) })
 	if err != nil {
 		done(stood, err)
@@ -280,26 +198,28 @@ func (g *Group) atCut(a *applier) {
 		if !c.Counted {
 			g.DropCheckpoint(c.ID)
 		}
-		g.flushCheckpoints()
+		g.checkpoints.flush()
 		g.host.cutting.push(g)
-		g.hidden.Store(0)
+		g.barrier.reveal()
 		return
 	}
 	place := Place{Index: a.applied.Index, Term: a.applied.Term, Time: a.applied.HLC, Epoch: epochOf(g.conf)}
 	// Other partitions may have taken in the load that this one is about to: the cut would hold a part of it. It does not count, and is
 	// tried again. Who stands with a load that is not sealed keeps it from being decided.
-	if s, loading := a.port.active(); loading && ingestible(s.Phase) {
-		g.hold.reach(c.ID, place, 0, fmt.Errorf("%w: load %s is about to be ingested", ErrCutting, s.ID))
+	if s, loading := a.meta.loads.active(); loading && ingestible(s.Phase) {
+		g.barrier.reach(c.ID, place, 0, fmt.Errorf("%w: load %s is about to be ingested", ErrCutting, s.ID))
 		return
 	}
-	if c.Checkpoint {
-		g.beginCheckpoint(a.eng, c, place)
+	if m, ok := g.conf.find(g.id.Member); c.Checkpoint && ok && !m.Learner && c.KeepUntil > hlc.Of(g.host.opts.Wall()) {
+		g.checkpoints.finish() // an engine makes one at a time
+		cp := Checkpoint{Cut: c.ID, Place: place, Dir: filepath.Join(g.dir, cutPrefix+c.ID), Until: c.KeepUntil, RowsAt: g.rowsAt}
+		g.checkpoints.begin(a.eng, cp, g.host.opts.Mono())
 	}
 	if s := g.soft.Load(); s.role == raft.StateLeader && s.term == place.Term {
-		g.hold.reach(c.ID, place, g.host.opts.Mono(), nil)
+		g.barrier.reach(c.ID, place, g.host.opts.Mono(), nil)
 	}
-	if !g.hold.stands() {
-		g.hidden.Store(g.host.opts.Mono() + int64(MaxHold))
+	if !g.barrier.paused() {
+		g.barrier.hide(g.host.opts.Mono())
 	}
 }
 
@@ -309,7 +229,7 @@ func (g *Group) ReadOld(fn func(View) error) error {
 	if err := g.ReadApplied(fn); err != nil {
 		return err
 	}
-	if until := g.hidden.Load(); until != 0 && g.host.opts.Mono() < until { // set before anything behind the barrier is applied
+	if g.barrier.hides(g.host.opts.Mono) { // checked after the read: it is set before later entries are applied
 		return ErrNotReady
 	}
 	return nil
@@ -327,167 +247,22 @@ type Checkpoint struct {
 	RowsAt uint64
 }
 
-// cutCheckpoints are the checkpoints that a replica keeps at barriers.
-type cutCheckpoints struct {
-	finishing sync.Mutex // held while files are made; taken before mu
-
-	mu   sync.Mutex // guards list and what is in it
-	list []*cutCheckpoint
-}
-
-type cutCheckpoint struct {
-	Checkpoint
-	making  *engine.Checkpointing // its files are to be made; nil once somebody does
-	made    bool
-	err     error // why there are no files
-	dropped bool  // who makes the files removes them
-	begun   int64 // monotonic ns
-}
-
-// maxCheckpoints bounds what a replica keeps at a time: each holds files that compactions have replaced.
-const maxCheckpoints = 8
-
-// beginCheckpoint fixes the state of this moment. The applier calls it. The files are made once the cut is released: other leaders that stand
-// wait for the same disks.
-func (g *Group) beginCheckpoint(eng *engine.Engine, c *storedCut, place Place) {
-	if m, ok := g.conf.find(g.id.Member); !ok || m.Learner || c.KeepUntil <= hlc.Of(g.host.opts.Wall()) {
-		return
-	}
-	g.finishCheckpoints() // an engine makes one at a time
-	cp := &cutCheckpoint{Checkpoint: Checkpoint{Cut: c.ID, Place: place, Dir: filepath.Join(g.dir, cutPrefix+c.ID), Until: c.KeepUntil, RowsAt: g.rowsAt}}
-	cp.begun = g.host.opts.Mono()
-	if cp.SweptTo, cp.err = SweptTo(eng); cp.err == nil && g.keepsTooMany() {
-		cp.err = fmt.Errorf("%w: this replica keeps %d checkpoints", ErrBusy, maxCheckpoints)
-	}
-	if cp.err == nil {
-		cp.making, cp.err = eng.BeginCheckpoint(cp.Dir)
-	}
-	if cp.err != nil {
-		g.logger.Warn("no checkpoint at a barrier", "cut", c.ID, "error", cp.err)
-	}
-	g.cuts.mu.Lock()
-	defer g.cuts.mu.Unlock()
-	g.cuts.list = append(g.cuts.list, cp)
-}
-
-func (g *Group) keepsTooMany() bool {
-	g.cuts.mu.Lock()
-	defer g.cuts.mu.Unlock()
-	return len(g.cuts.list) >= maxCheckpoints
-}
-
-// flushCheckpoints begins to flush what the files will be made of, whose turn may come later: nobody stands any more.
-func (g *Group) flushCheckpoints() {
-	g.cuts.mu.Lock()
-	defer g.cuts.mu.Unlock()
-	for _, cp := range g.cuts.list {
-		if cp.making != nil {
-			cp.making.Flush()
-		}
-	}
-}
-
-// finishCheckpoints makes the files of what was begun, or waits for who does.
-func (g *Group) finishCheckpoints() {
-	g.cuts.finishing.Lock()
-	defer g.cuts.finishing.Unlock()
-	for cp, making := g.claimCheckpoint(); cp != nil; cp, making = g.claimCheckpoint() {
-		err := making.Finish()
-		if err != nil && !g.closed.Load() {
-			g.logger.Warn("no checkpoint at a barrier", "cut", cp.Cut, "error", err)
-		}
-		g.cuts.mu.Lock()
-		cp.made, cp.err = err == nil, err
-		dropped := cp.dropped
-		g.cuts.mu.Unlock()
-		if dropped {
-			g.host.removeDir(cp.Dir)
-		}
-	}
-}
-
-// claimCheckpoint takes over the making of one, nil if there is none to make.
-func (g *Group) claimCheckpoint() (*cutCheckpoint, *engine.Checkpointing) {
-	g.cuts.mu.Lock()
-	defer g.cuts.mu.Unlock()
-	for _, cp := range g.cuts.list {
-		if making := cp.making; making != nil {
-			cp.making = nil
-			return cp, making
-		}
-	}
-	return nil, nil
-}
-
-// abandonCheckpoints gives up those that nobody makes yet: the engine is about to be closed, and waits for who is at work in it.
-func (g *Group) abandonCheckpoints() {
-	for cp, making := g.claimCheckpoint(); cp != nil; cp, making = g.claimCheckpoint() {
-		making.Abandon()
-		g.cuts.mu.Lock()
-		cp.err = ErrClosed
-		g.cuts.mu.Unlock()
-	}
-}
-
-// Checkpoint returns what this replica keeps of a cut. made is false while its files are being made.
+// Checkpoint returns this replica's checkpoint of a cut. made is false while its files are written.
 func (g *Group) Checkpoint(cut string) (cp Checkpoint, made bool, err error) {
-	g.cuts.mu.Lock()
-	defer g.cuts.mu.Unlock()
-	for _, c := range g.cuts.list {
-		if c.Cut == cut && !c.dropped {
-			return c.Checkpoint, c.made, c.err
-		}
+	if c, ok := g.checkpoints.find(cut); ok {
+		return c.Checkpoint, c.made, c.err
 	}
 	return cp, false, fmt.Errorf("%w: %s in partition %s", ErrNoCheckpoint, cut, g.id.Partition)
 }
 
-// KeepCheckpoint keeps a checkpoint for longer: for d from now.
+// KeepCheckpoint keeps a checkpoint for at least d from now.
 func (g *Group) KeepCheckpoint(cut string, d time.Duration) {
-	until := hlc.Of(g.host.opts.Wall().Add(d))
-	g.cuts.mu.Lock()
-	defer g.cuts.mu.Unlock()
-	for _, c := range g.cuts.list {
-		if c.Cut == cut {
-			c.Until = max(c.Until, until)
-		}
-	}
+	g.checkpoints.keep(cut, hlc.Of(g.host.opts.Wall().Add(d)))
 }
 
 // DropCheckpoint removes the checkpoint of a cut. Removing what is not there is no error.
 func (g *Group) DropCheckpoint(cut string) {
-	g.dropCheckpoints(func(c *cutCheckpoint) bool { return c.Cut == cut })
-}
-
-// tendCheckpoints removes those whose time is over, and has those made that nobody released.
-func (g *Group) tendCheckpoints() {
-	now, over := hlc.Of(g.host.opts.Wall()), g.host.opts.Mono()-int64(MaxHold)
-	g.dropCheckpoints(func(c *cutCheckpoint) bool { return c.Until <= now })
-	g.cuts.mu.Lock()
-	defer g.cuts.mu.Unlock()
-	if slices.ContainsFunc(g.cuts.list, func(c *cutCheckpoint) bool { return c.making != nil && c.begun <= over }) {
-		g.host.cutting.push(g)
-	}
-}
-
-func (g *Group) dropCheckpoints(which func(*cutCheckpoint) bool) {
-	var dirs []string
-	g.cuts.mu.Lock()
-	g.cuts.list = slices.DeleteFunc(g.cuts.list, func(c *cutCheckpoint) bool {
-		c.dropped = c.dropped || which(c)
-		if c.dropped && c.making != nil {
-			c.making.Abandon()
-			c.making, c.err = nil, ErrNoCheckpoint
-		}
-		if !c.dropped || !c.made && c.err == nil {
-			return false
-		}
-		dirs = append(dirs, c.Dir)
-		return true
-	})
-	g.cuts.mu.Unlock()
-	for _, dir := range dirs {
-		g.host.removeDir(dir)
-	}
+	g.checkpoints.drop(func(c *cutCheckpoint) bool { return c.Cut == cut })
 }
 
 // checkpointsAtOnce bounds how many checkpoints of a cut a node makes at the same time: each waits for the disk several times.
@@ -497,7 +272,7 @@ const checkpointsAtOnce = 8
 // it after each StepApply.
 func (h *Host) StepCuts() {
 	for _, g := range h.all() {
-		g.finishCheckpoints()
+		g.checkpoints.finish()
 	}
 }
 
@@ -508,7 +283,7 @@ func (h *Host) stepCuts() bool {
 	making.SetLimit(checkpointsAtOnce)
 	for i, g := range groups {
 		making.Go(func() error {
-			g.finishCheckpoints()
+			g.checkpoints.finish()
 			return nil
 		})
 		groups[i] = nil

@@ -13,7 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
-func barrier(g *Group, b Barrier) (Place, error) {
+func logBarrier(g *Group, b Barrier) (Place, error) {
 	type heard struct {
 		place Place
 		err   error
@@ -71,11 +71,11 @@ func TestLeaderStandsAtABarrier(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	place, err := barrier(g, Barrier{Cut: "a1", Time: at + 1000, Hold: MaxHold, Checkpoint: true, Keep: time.Minute})
+	place, err := logBarrier(g, Barrier{Cut: "a1", Time: at + 1000, Hold: MaxHold, Checkpoint: true, Keep: time.Minute})
 	if err != nil || place.Time <= at+1000 || place.Index < 20 {
 		t.Fatalf("barrier at %+v: %v", place, err)
 	}
-	if _, err := barrier(g, Barrier{Cut: "a2", Hold: MaxHold}); !errors.Is(err, ErrCutting) {
+	if _, err := logBarrier(g, Barrier{Cut: "a2", Hold: MaxHold}); !errors.Is(err, ErrCutting) {
 		t.Fatalf("a second cut at the same time: %v", err)
 	}
 	written := make(chan Result, 200)
@@ -136,7 +136,7 @@ func TestBarrierThatIsNotReleasedOrDoesNotCount(t *testing.T) {
 	if r := put(g, key(1), "x"); r.Err != nil {
 		t.Fatal(r.Err)
 	}
-	if _, err := barrier(g, Barrier{Cut: "late", Hold: MaxHold, Checkpoint: true, Keep: 300 * time.Millisecond}); err != nil {
+	if _, err := logBarrier(g, Barrier{Cut: "late", Hold: MaxHold, Checkpoint: true, Keep: 300 * time.Millisecond}); err != nil {
 		t.Fatal(err)
 	}
 	if r := put(g, key(1), "y"); r.Err != nil { // it goes on by itself
@@ -147,7 +147,7 @@ func TestBarrierThatIsNotReleasedOrDoesNotCount(t *testing.T) {
 	}
 	waitFor(t, "the checkpoint to be removed in time", func() bool { _, _, err := g.Checkpoint("late"); return errors.Is(err, ErrNoCheckpoint) })
 
-	if _, err := barrier(g, Barrier{Cut: "failed", Hold: MaxHold, Checkpoint: true, Keep: time.Hour}); err != nil {
+	if _, err := logBarrier(g, Barrier{Cut: "failed", Hold: MaxHold, Checkpoint: true, Keep: time.Hour}); err != nil {
 		t.Fatal(err)
 	}
 	if err := release(g, "failed", false); err != nil {
@@ -160,7 +160,7 @@ func TestBarrierThatIsNotReleasedOrDoesNotCount(t *testing.T) {
 		})
 	}
 	for _, b := range []Barrier{{Cut: "Ä", Hold: time.Second}, {Cut: "a"}, {Cut: "a", Hold: time.Hour}, {Cut: "a", Hold: time.Second, Time: 1 << 55}} {
-		if _, err := barrier(g, b); err == nil {
+		if _, err := logBarrier(g, b); err == nil {
 			t.Errorf("barrier %+v was taken", b)
 		}
 	}
@@ -171,7 +171,7 @@ func TestLeaderIsReplacedWhileItStands(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create(3)
 	g := c.leader()
-	if _, err := barrier(g, Barrier{Cut: "a", Hold: MaxHold}); err != nil {
+	if _, err := logBarrier(g, Barrier{Cut: "a", Hold: MaxHold}); err != nil {
 		t.Fatal(err)
 	}
 	written := make(chan Result, 1)
@@ -204,7 +204,7 @@ func TestCheckpointsAndRestart(t *testing.T) {
 	c := newCluster(t, 1)
 	c.create(1)
 	g := c.leader()
-	if _, err := barrier(g, Barrier{Cut: "a", Hold: MaxHold, Checkpoint: true, Keep: time.Hour}); err != nil {
+	if _, err := logBarrier(g, Barrier{Cut: "a", Hold: MaxHold, Checkpoint: true, Keep: time.Hour}); err != nil {
 		t.Fatal(err)
 	}
 	if err := release(g, "a", true); err != nil {
@@ -245,7 +245,7 @@ func TestPauseAtABarrier(t *testing.T) {
 	}()
 	for i := range 10 {
 		id := fmt.Sprintf("c%d", i)
-		if _, err := barrier(g, Barrier{Cut: id, Hold: MaxHold, Checkpoint: true, Keep: time.Minute}); err != nil {
+		if _, err := logBarrier(g, Barrier{Cut: id, Hold: MaxHold, Checkpoint: true, Keep: time.Minute}); err != nil {
 			t.Fatal(err)
 		}
 		if err := errors.Join(confirmed(g, id), release(g, id, i%2 == 0)); err != nil {
@@ -265,7 +265,7 @@ func TestNoCutThroughALoad(t *testing.T) {
 	tag := startLoad(t, g, "l1")
 	f := makeFile(t, g, "l1", tag, 50)
 	stand := func(id string) error {
-		_, err := barrier(g, Barrier{Cut: id, Hold: MaxHold, Checkpoint: true, Keep: time.Minute})
+		_, err := logBarrier(g, Barrier{Cut: id, Hold: MaxHold, Checkpoint: true, Keep: time.Minute})
 		return errors.Join(err, release(g, id, true))
 	}
 	if err := stand("a1"); err != nil {
@@ -298,7 +298,7 @@ func TestRemovalsChangeRows(t *testing.T) {
 	ts := hlc.Of(time.Now())
 	receive(g, 0, 5, theirs(key(1), ts, "one"), theirs(key(2), ts, "two"))
 	rowsAt := func(cut string) uint64 {
-		_, err := barrier(g, Barrier{Cut: cut, Hold: MaxHold, Checkpoint: true, Keep: time.Minute})
+		_, err := logBarrier(g, Barrier{Cut: cut, Hold: MaxHold, Checkpoint: true, Keep: time.Minute})
 		if err := errors.Join(err, release(g, cut, true)); err != nil {
 			t.Fatal(err)
 		}
@@ -329,7 +329,7 @@ func TestStopWhileACheckpointIsBegun(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := barrier(g, Barrier{Cut: fmt.Sprintf("c%d", i), Time: at, Hold: MaxHold, Checkpoint: true, Keep: time.Minute}); err != nil {
+		if _, err := logBarrier(g, Barrier{Cut: fmt.Sprintf("c%d", i), Time: at, Hold: MaxHold, Checkpoint: true, Keep: time.Minute}); err != nil {
 			t.Fatal(err)
 		}
 		g.host.ingests.ingested.push(g)

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -252,16 +251,6 @@ func (h *Host) writeRegistry(reg *registry) error {
 
 // smallBytes bounds what is read of a file of this package.
 const smallBytes = 1 << 20
-
-func (h *Host) readSmall(path string) (string, error) {
-	f, err := h.fs.Open(path)
-	if err != nil {
-		return "", err
-	}
-	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, smallBytes))
-	return string(data), err
-}
 
 // dirsText lists directories for a message.
 func dirsText(dirs []*dataDir) string {

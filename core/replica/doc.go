@@ -1,43 +1,72 @@
-// Package replica runs raft groups: one Group is one member of one partition's group, a Host runs all groups of a node.
+// Package replica runs raft groups. A Group is one member of one partition's group; a Host runs all
+// groups of a node.
 //
-// # How a write moves
+// # The write path
 //
-//	Propose: latch -> evaluate over the overlay -> stamp and append to the open entry          (caller's goroutine)
-//	worker:  seal the entry, raft proposes it, appends leave for the followers at once          (Host.StepRaft)
-//	log:     one synced batch for all groups of the node, then the replies that rely on it      (logstore.Store.Step)
-//	worker:  a quorum has synced: the entry is committed
-//	applier: one unsynced engine batch per run of committed entries, then Done                  (Host.StepApply)
+//	Propose  latch, evaluate over the overlay, stamp, append to the open entry  (caller)
+//	worker   finalize the entry, propose it, send it to followers at once       (Host.StepRaft)
+//	log      one synced batch for all groups, then the replies that need it     (logstore.Store.Step)
+//	worker   a quorum has synced: the entry is committed                        (Host.StepRaft)
+//	applier  one unsynced engine batch per run of committed entries, then Done  (Host.StepApply)
 //
-// The applier stops a group at the ingest of a load, which waits for the disk, and goes on with the others. Host.StepIngests carries it out.
+// The ingest of a bulk load waits for the disk, so the applier hands that group to Host.StepIngests
+// and continues with the others.
 //
-// Nothing here starts a goroutine outside Host.Run, reads a clock or a random source that was not given: a test can step a whole
-// cluster. A Group is driven by at most one worker and at most one applier at a time.
+// Only Host.Run starts goroutines, and clocks and randomness are parameters, so a test can step a
+// whole cluster. At most one worker and one applier drive a Group at a time.
 //
-// # Promises
+// # Components
 //
-// (P1) One place per group stamps and appends (proposer.mu): the timetags of own writes and the timestamps of entries never
-// decrease along the log; apply asserts it. A new leader starts above everything in its log, because it evaluates nothing before
-// it has applied an entry of its own term, and every applied batch carries the largest timestamp as an own record.
+// Group drives raft and the engine. Other state belongs to components, which have no pointer to the
+// group; the proposer, which is the group's write path, is the exception.
 //
-// (P2) No stale evaluation is applied: an entry carries the term in which it was evaluated, apply drops it where that differs
-// from the term of the raft entry. Nothing is forwarded to another leader. Whether an entry is dropped depends on the entry alone.
+//	barrier, checkpoints     the pause at a consistent cut, and the checkpoints taken there
+//	loadSet                  the phases of bulk loads (applied state)
+//	staging, touchedSet      a load's files, and the writes concurrent with it
+//	ingestState              why the replica is stopped at an ingest
+//	streamSet                positions and gaps of outgoing streams (applied state)
+//	streamTracker            acknowledgements from sinks, and log retention
+//	linkPolicy               which rows from other clusters may be applied (applied state)
+//	lease, readIndexes       linearizable reads
+//	handover                 retries of a leadership transfer
+//	inbox, applyQueue, appendQueue
 //
-// (P3) A lease is counted from the moment at which the heartbeat that a quorum answered was sent, on a monotonic clock that goes on
-// while the machine is suspended, and is shorter than the election time-out by one tick and the drift bound. It is checked again after
-// the value was read. A leader gives it up for the rest of its term before it lets another member campaign. A replica that was opened
-// from disk neither votes nor campaigns for one whole election time-out, since it does not remember whose heartbeat it answered.
-// Nodes may differ in their timing: the time-out that counts is the one each follower had when it answered (promise.go).
+// To add a feature such as partition split, give it a type of its own:
 //
-// (P4) The engine's directory is the truth about what was applied. A snapshot's index, term and configuration are read from the
-// checkpoint itself; the swap is the replacement of one pointer file, and the log is brought to the engine at start. A replica
-// whose two stores do not fit together is quarantined with the reason; it never panics the process.
+//  1. Put replicated state in metadata: read it in metadata.read, copy it in applier.edit, and route
+//     its metadata key in applier.ownPut. Write the transitions as a pure function like loadSet.step.
+//  2. Put volatile state in a field of Group that names its lock. Pass it its dependencies in
+//     newGroup, and reset it in Group.loadMetadata (new engine) and Group.stepDown as needed.
+//  3. Add a method of Group that proposes the entry with proposer.appendAlone.
 //
-// (P5) Nothing leaves a replica whose memory may have gaps: behind the gate (see Group.Admit) it sends no message and takes none in.
+// # Invariants
 //
-// (C1) A leader that stands at the barrier of a cut applies nothing behind it and shows nothing of it, until it is released, gives up or loses the
-// leadership; it confirms the barrier only if it has stood without a break. See cut.go.
+// The package maintains P1 to P4 and C1 of docs/architecture.md, as follows.
 //
-// # What the caller owes
+// P1: proposer.mu covers stamping and appending, and apply asserts the order. Every applied batch
+// stores its largest timestamp, and a new leader starts above it.
 //
-// Done callbacks and HostOptions callbacks must not block and must not call back into the group. A replica id is never used twice.
+// P2: an entry carries the term of its evaluation, and apply drops it if the raft entry has another
+// term. That depends on the entry alone. Proposals are never forwarded to another leader.
+//
+// P3: a lease counts from when the heartbeat that a quorum answered was sent, on a monotonic clock
+// that includes suspended time. It is shorter than the election timeout by one tick and the drift
+// bound, and is checked again after the read. A leader surrenders it for the rest of the term before
+// a transfer. A replica opened from disk neither votes nor campaigns for one election timeout,
+// because it has forgotten whose heartbeat it answered. Where nodes differ in timing, each
+// follower's own timeout counts (promise.go).
+//
+// P4: the engine's directory determines what was applied. Installing a snapshot replaces one pointer
+// file, and the log is reconciled with the engine at startup. A replica whose log and engine
+// disagree is quarantined with the reason; the process continues.
+//
+// C1: a paused leader applies and shows nothing after the barrier until it is released, times out or
+// loses leadership. It confirms the barrier only if the pause was uninterrupted (cut.go).
+//
+// (replica.P5) A replica that may have forgotten votes or entries neither sends nor accepts messages
+// until Group.Admit.
+//
+// # Caller obligations
+//
+// Done and HostOptions callbacks must neither block nor call the group. A replica id is never reused.
 package replica

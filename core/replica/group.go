@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -17,7 +16,6 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
-	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/transport"
@@ -31,93 +29,81 @@ type soft struct {
 	ready  bool // leader, and an entry of its own term is applied
 }
 
-// inMessage waits for the worker of a group: a message from the network, or raft's own replies after a storage write.
-type inMessage struct {
-	msg   *raftpb.Message
-	stamp int64 // of the heartbeat, see lease.go
-	from  keys.NodeID
-	local bool
-	// dir holds the files of a received snapshot (msg is its MsgSnap).
-	dir string
-}
-
 // Group is one member of one partition's raft group. All methods are safe for concurrent use.
+//
+// It drives raft and the engine, and connects components that own the rest of the state; see the
+// package documentation. Lock order: applyMu, restoring, engMu, mu, then the components' own locks.
 type Group struct {
 	id     keys.ReplicaID
 	host   *Host
 	dir    string
 	log    *logstore.Log
 	logger *slog.Logger
-	prop   *proposer
 
-	// mu guards the raft state and everything down to the next blank line.
-	mu             sync.Mutex
+	// Components that synchronize themselves.
+	prop        *proposer
+	inbox       inbox
+	tasks       applyQueue
+	reads       readIndexes
+	barrier     barrier
+	checkpoints checkpoints
+	ingest      ingestState
+	staging     staging
+	streams     *streamTracker
+	meta        atomic.Pointer[metadata] // streams, loads and link policy, as applied
+
+	mu             sync.Mutex // guards the fields down to the next blank line
 	rn             *raft.RawNode
 	conf           conf
 	lease          lease
-	reads          readIndexes
+	handover       handover
 	snaps          snapshots
-	heldAppends    []heldAppend // wait for the installation of a snapshot, or for room in the log queue
-	installs       uint64       // snapshots that raft has handed out
-	transferring   bool
-	transferTicks  int
-	transferee     uint64   // member that watchTransfer has chosen last
+	intake         intake
+	appends        appendQueue
 	readErr        error    // of the log, met by raft in this round
 	proposedConfAt uint64   // applied index when a configuration change was proposed, 0 = none in flight
-	beats          []uint64 // members whose answer to a heartbeat was stepped in this round
-	eager          int      // ticks for which the member that is to lead a new group stands for election again and again
+	beats          []uint64 // members whose heartbeat response was stepped in this round
+	eager          int      // ticks for which the first leader of a new group keeps campaigning
 
-	inboxMu sync.Mutex // guards inbox
-	inbox   []inMessage
-	spare   []inMessage // the worker's, swapped with inbox
-	ticks   atomic.Int32
-
-	taskMu    sync.Mutex // guards tasks and taskBytes
-	tasks     []applyTask
-	taskBytes int
-
-	applyMu     sync.Mutex // held while tasks are applied; guards what follows
+	applyMu     sync.Mutex // held while tasks are applied; guards the fields down to the next blank line
+	touched     touchedSet
 	scratch     mutation.Entry
 	doneScratch []appliedEntry
 	answers     []inMessage
-	unreported  int    // bytes that were applied since raft was woken for it
-	rowsAt      uint64 // index of the newest entry that may have changed a row, other than removing one that had expired
-
-	gathered *gathered
-
-	port port
-
-	intake intake
-
-	hold   hold
-	cuts   cutCheckpoints
-	hidden atomic.Int64 // monotonic ns until which ReadOld shows nothing, 0 = it does
+	unreported  int    // bytes applied since raft was last woken to hear of it
+	rowsAt      uint64 // index of the newest entry that may have changed a row, other than sweeping it
 
 	restoring sync.Mutex // held while the log of a snapshot is written, see held.go
 
 	engMu  sync.RWMutex // guards the engine being swapped
 	eng    *engine.Engine
-	opened atomic.Pointer[engine.Engine] // the newest one, for who must not wait for engMu
+	opened atomic.Pointer[engine.Engine] // the newest one, for callers that must not wait for engMu
 
 	soft        atomic.Pointer[soft]
 	nodes       atomic.Pointer[memberNodes]
 	applied     atomic.Uint64
 	appliedTerm atomic.Uint64
 	table       atomic.Pointer[[]byte] // JSON of the table descriptor
-	streams     atomic.Pointer[portState]
+	ticks       atomic.Int32
 	raftQueued  atomic.Bool
 	applyQueued atomic.Bool
 	closed      atomic.Bool
 	broken      atomic.Pointer[error]
 	noVoteUntil int64 // monotonic ns (P3); set before the group runs
 	gate        atomic.Int32
+}
 
-	touched atomic.Int64               // see TouchedBytes; changed by who applies
-	lacking atomic.Pointer[load.State] // see LackingLoad
-	halfway atomic.Bool                // the engine has rows of an ingest that was cut short: it shows no state that ever was
-	staged  atomic.Bool                // there may be staged files
-	aside   atomic.Bool                // an ingest is next, and carried out beside the applier, which leaves the group alone
-	roomAt  atomic.Int64               // monotonic ns: when an ingest that found no room is tried again, 0 = there is none
+// newGroup wires up the components of a group that has no engine yet.
+func newGroup(h *Host, id keys.ReplicaID, dir string) *Group {
+	g := &Group{id: id, host: h, dir: dir, log: h.opts.Log.Log(id)}
+	g.logger = h.opts.Logger.With("table", id.Partition.Table, "partition", id.Partition.Index, "member", id.Member)
+	g.prop = newProposer(g)
+	g.checkpoints = checkpoints{logger: g.logger, remove: h.removeDir, closed: g.closed.Load}
+	g.staging = staging{disk: h.disk, dir: dir}
+	g.touched = touchedSet{staging: &g.staging}
+	g.streams = newStreamTracker(g.log, g.Entries)
+	g.appends = appendQueue{try: h.opts.Log.TryAppend}
+	return g
 }
 
 var _ Doer = (*Group)(nil)
@@ -191,21 +177,9 @@ func (g *Group) heardFrom(member uint64, node keys.NodeID) {
 
 // deliver puts messages into the inbox of the group and wakes it.
 func (g *Group) deliver(msgs ...inMessage) {
-	g.collect(msgs...)
+	g.inbox.add(msgs...)
 	g.host.wakeRaft(g)
 }
-
-// collect puts messages into the inbox of the group, to be read when it is woken next.
-func (g *Group) collect(msgs ...inMessage) {
-	g.inboxMu.Lock()
-	if len(g.inbox)+len(msgs) <= maxInbox || msgs[0].local {
-		g.inbox = append(g.inbox, msgs...)
-	} // else raft treats them as lost and sends again
-	g.inboxMu.Unlock()
-}
-
-// maxInbox bounds what waits for a worker; messages from the network beyond it are dropped, raft repeats them.
-const maxInbox = 4096
 
 // process is one round of a group: what came in, time, reads, proposals, and what raft wants done. Only the host's worker calls it.
 func (g *Group) process(out *outbox) {
@@ -222,18 +196,18 @@ func (g *Group) process(out *outbox) {
 		return
 	}
 	g.readErr = nil
-	g.flushHeld()
+	g.appends.flush()
 	now := g.host.opts.Mono()
-	g.stepInbox(now)
+	g.inbox.drain(func(in *inMessage) { g.step(in, now) })
 	due = g.tick(now, due)
 	due = g.becomeReady(due)
-	g.startReads(now)
+	g.startReads()
 	due = g.propose(now, due)
 	for g.rn.HasReady() {
 		due = g.handleReady(g.rn.Ready(), now, out, due)
 	}
 	g.beats = g.beats[:0]
-	g.snaps.dropIncoming(g)
+	g.intake.dropOffered(g.host.disk)
 	g.renewLease(g.host.opts.Lease())
 }
 
@@ -243,18 +217,6 @@ func (g *Group) raftFailure(panicked any) error {
 		return fmt.Errorf("read raft log: %w", err)
 	}
 	return fmt.Errorf("raft: %v\n%s", panicked, debug.Stack())
-}
-
-func (g *Group) stepInbox(now int64) {
-	g.inboxMu.Lock()
-	msgs := g.inbox
-	g.inbox = g.spare[:0]
-	g.inboxMu.Unlock()
-	for i := range msgs {
-		g.step(&msgs[i], now)
-		msgs[i] = inMessage{}
-	}
-	g.spare = msgs
 }
 
 func (g *Group) step(in *inMessage, now int64) {
@@ -272,7 +234,7 @@ func (g *Group) step(in *inMessage, now int64) {
 	}
 	g.heardFrom(m.GetFrom(), in.from)
 	if in.dir != "" {
-		g.snaps.offer(m.GetSnapshot().GetMetadata().GetIndex(), in.dir)
+		g.intake.offer(m.GetSnapshot().GetMetadata().GetIndex(), in.dir)
 	}
 	if m.GetType() == raftpb.MsgHeartbeatResp {
 		g.beats = append(g.beats, m.GetFrom())
@@ -280,7 +242,9 @@ func (g *Group) step(in *inMessage, now int64) {
 	if err := g.rn.Step(m); err != nil {
 		return // only of a member that is not in the configuration (any more)
 	}
-	g.lease.observe(g, m, in.stamp)
+	if in.stamp != 0 {
+		g.lease.observe(m, g.rn.BasicStatus(), in.stamp, g.host.promiseIn(m))
+	}
 }
 
 func (g *Group) stepLocal(m *raftpb.Message) {
@@ -309,7 +273,7 @@ func (g *Group) acceptable(m *raftpb.Message, now int64) bool {
 	}
 	switch m.GetType() {
 	case raftpb.MsgTimeoutNow:
-		return now >= g.noVoteUntil && !g.stuck()
+		return now >= g.noVoteUntil && !g.ingest.stuck()
 	case raftpb.MsgVote, raftpb.MsgPreVote:
 		return now >= g.noVoteUntil
 	case raftpb.MsgApp, raftpb.MsgAppResp, raftpb.MsgSnap, raftpb.MsgVoteResp, raftpb.MsgPreVoteResp,
@@ -324,7 +288,9 @@ func (g *Group) tick(now int64, due []completion) []completion {
 	if n == 0 {
 		return due
 	}
-	g.applyLeftovers()
+	if !g.tasks.empty() { // what a follower has let accumulate
+		g.host.wakeApply(g)
+	}
 	if g.mute() {
 		return due
 	}
@@ -336,10 +302,15 @@ func (g *Group) tick(now int64, due []completion) []completion {
 	g.standEarly()
 	g.reads.expire(now)
 	due = append(due, g.prop.expire(now)...)
-	g.watchTransfer()
+	if g.soft.Load().role == raft.StateLeader {
+		g.handover.tick(g.rn, g.id.Member, g.host.opts.ElectionTicks)
+	}
 	g.expireSnapshot(now)
 	g.abortUselessTransfers()
-	g.expireHold(now)
+	if g.barrier.expired(now) { // nothing is logged: a cut is invalid unless its release says otherwise
+		g.logger.Warn("a cut was not released in time, going on")
+		g.endBarrier("")
+	}
 	return due
 }
 
@@ -382,7 +353,7 @@ func (g *Group) becomeReady(due []completion) []completion {
 }
 
 func (g *Group) propose(now int64, due []completion) []completion {
-	for len(g.heldAppends) == 0 { // else the log is behind: what is proposed waits in its bounded queue
+	for g.appends.empty() { // else the log is behind: what is proposed waits in its bounded queue
 		e := g.prop.next(now)
 		if e == nil {
 			return due
@@ -404,7 +375,7 @@ func (g *Group) handleReady(rd raft.Ready, now int64, out *outbox, due []complet
 			}
 		}
 	}
-	g.reads.confirmed(g, rd.ReadStates)
+	g.reads.confirmed(rd.ReadStates, g.applied.Load)
 	for _, m := range rd.Messages {
 		switch m.GetTo() {
 		case raft.LocalAppendThread:
@@ -438,7 +409,7 @@ func (g *Group) observeSoft(rd raft.Ready, now int64, due []completion) []comple
 	if next.role == raft.StateLeader && (old.role != raft.StateLeader || next.term != old.term) {
 		next.ready = false
 		g.lease.reset(g.host.opts.Lease())
-		g.transferring = false
+		g.handover.end()
 		g.logger.Info("became leader", "term", next.term)
 		// gofail: var crashAsNewLeader struct{}
 		// crash()
@@ -450,10 +421,10 @@ func (g *Group) observeSoft(rd raft.Ready, now int64, due []completion) []comple
 }
 
 func (g *Group) stepDown(next *soft, now int64, due []completion) []completion {
-	g.lease.until.Store(0)
+	g.lease.revoke()
 	next.ready = false
 	g.proposedConfAt = 0
-	g.endHold("")
+	g.endBarrier("")
 	err := g.notLeader(next.leader)
 	g.reads.fail(err)
 	g.logger.Info("stepped down", "term", next.term, "leader", next.leader)
@@ -469,7 +440,7 @@ func (g *Group) send(m *raftpb.Message, out *outbox) {
 		g.snaps.send(g, m)
 		return
 	}
-	if g.idle(m) || g.stuck() && (m.GetType() == raftpb.MsgPreVote || m.GetType() == raftpb.MsgVote) {
+	if g.idle(m) || g.ingest.stuck() && (m.GetType() == raftpb.MsgPreVote || m.GetType() == raftpb.MsgVote) {
 		return // who cannot go on applying must not lead
 	}
 	if node, ok := (*g.nodes.Load())[m.GetTo()]; ok && node != 0 {
@@ -507,56 +478,11 @@ func (g *Group) storeAppend(m *raftpb.Message) {
 		meta := snap.GetMetadata()
 		w.Reset = &logstore.Position{Index: meta.GetIndex(), Term: meta.GetTerm()}
 		w.Sync = true
-		g.installs++
-		g.heldAppends = append(g.heldAppends, heldAppend{Write: w, install: g.installs})
-		g.enqueueApply(applyTask{snapshotDir: g.snaps.take(meta.GetIndex()), snapshot: meta, install: g.installs})
+		install := g.appends.pushInstall(w)
+		g.enqueueApply(applyTask{snapshotDir: g.intake.take(meta.GetIndex()), snapshot: meta, install: install})
 		return
 	}
-	g.heldAppends = append(g.heldAppends, heldAppend{Write: w})
-	g.flushHeld()
-}
-
-// heldAppend is a write of the log that waits for its turn. install is the number of the snapshot that it sets the log to, until that is
-// installed; 0 for others.
-type heldAppend struct {
-	logstore.Write
-	install uint64
-}
-
-// beginInstall forgets what a snapshot makes void: it goes on from the state that the snapshot replaces. False: a newer one has made this one
-// void. The caller holds mu.
-func (g *Group) beginInstall(number uint64) bool {
-	i := slices.IndexFunc(g.heldAppends, func(h heldAppend) bool { return h.install == number })
-	if i < 0 {
-		return false
-	}
-	g.heldAppends = slices.Delete(g.heldAppends, 0, i)
-	return true
-}
-
-// endInstall lets go of what waited for a snapshot. held: the log is there already. The caller holds mu.
-func (g *Group) endInstall(number uint64, held bool) {
-	if !g.beginInstall(number) {
-		return
-	}
-	w := &g.heldAppends[0]
-	w.install = 0
-	if held {
-		w.Reset = nil
-	}
-	g.flushHeld()
-}
-
-// flushHeld hands on what waits, in order, as far as the log queue has room; every round tries again. A leader proposes nothing
-// meanwhile, and a follower is sent no more than raft lets a leader have under way, so what waits is bounded.
-func (g *Group) flushHeld() {
-	n := 0
-	for n < len(g.heldAppends) && g.heldAppends[n].install == 0 && g.host.opts.Log.TryAppend(g.heldAppends[n].Write) {
-		n++
-	}
-	rest := copy(g.heldAppends, g.heldAppends[n:])
-	clear(g.heldAppends[rest:])
-	g.heldAppends = g.heldAppends[:rest]
+	g.appends.push(w)
 }
 
 // stored is called by the log store after the sync: only now may the replies leave that rely on it.
@@ -624,8 +550,8 @@ func (g *Group) Failure() error {
 // shut makes every later call fail and ends every waiting one.
 func (g *Group) shut(err error) {
 	g.closed.Store(true)
-	g.lease.until.Store(0)
-	g.endHold("")
+	g.lease.revoke()
+	g.endBarrier("")
 	due := g.prop.stop(err, 0)
 	due = append(due, g.prop.expire(1)...)
 	g.reads.fail(err)
@@ -658,6 +584,16 @@ func (g *Group) refusal() error {
 	return ErrNoLease
 }
 
+// withEngine runs fn while the engine can be neither swapped nor closed.
+func withEngine[T any](g *Group, fn func(*engine.Engine) (T, error)) (zero T, _ error) {
+	g.engMu.RLock()
+	defer g.engMu.RUnlock()
+	if g.eng == nil {
+		return zero, ErrClosed
+	}
+	return fn(g.eng)
+}
+
 func (g *Group) engineGet(key []byte) (mutation.Value, bool, error) {
 	g.engMu.RLock()
 	defer g.engMu.RUnlock()
@@ -666,5 +602,3 @@ func (g *Group) engineGet(key []byte) (mutation.Value, bool, error) {
 	}
 	return g.eng.Get(key)
 }
-
-func readIndexContext(seq uint64) []byte { return binary.BigEndian.AppendUint64(nil, seq) }

@@ -260,7 +260,7 @@ func (g *Group) installHeld(dir string, number uint64) {
 		return
 	}
 	g.mu.Lock()
-	g.endInstall(number, true)
+	g.appends.endInstall(number, true)
 	g.mu.Unlock()
 	g.host.wakeRaft(g)
 }
@@ -269,20 +269,21 @@ func (g *Group) installHeld(dir string, number uint64) {
 func (g *Group) hardStateOf(number uint64) (*raftpb.HardState, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !g.beginInstall(number) {
+	w := g.appends.beginInstall(number)
+	if w == nil {
 		return nil, false
 	}
-	if hs := g.heldAppends[0].HardState; hs != nil {
-		return hs, true
+	if w.HardState != nil {
+		return w.HardState, true
 	}
 	return g.log.HardState(), true
 }
 
 // heldBy is what streams hold in the checkpoint that e is.
 func heldBy(e *engine.Engine) (uint64, error) {
-	p, err := readPort(e)
+	p, err := readMetadata(e)
 	if err != nil {
 		return 0, err
 	}
-	return p.held(), nil
+	return p.streams.held(), nil
 }

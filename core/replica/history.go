@@ -32,27 +32,27 @@ func readHistory(e ownReader) (h history, err error) {
 }
 
 func (a *applier) setHistory(h history) {
-	a.edit().history = h
+	a.edit().links.history = h
 	a.batch.PutOwn(ownHistory, mustJSON(h))
 }
 
 // noteTerm records the hole before the first entry of a term. It runs before the entry is applied.
 func (a *applier) noteTerm(e *mutation.Entry) {
-	if a.port.history.Term == e.Term {
+	if a.meta.links.history.Term == e.Term {
 		return
 	}
 	hole := stream.Hole{After: a.applied.HLC, Before: e.HLC, Index: a.index}
 	if len(e.Batches) > 0 {
 		hole.Before = e.Batches[0].TS
 	}
-	a.setHistory(history{Term: e.Term, Holes: a.port.history.Holes.Add(hole)})
+	a.setHistory(history{Term: e.Term, Holes: a.meta.links.history.Holes.Add(hole)})
 }
 
 // noteLoad ends the newest hole before the timetag of the active load, and before the closed
 // timestamp that the load holds back. That timetag is chosen before the load's first entry is.
 func (a *applier) noteLoad() {
-	l, active := a.port.active()
-	h := a.port.history
+	l, active := a.meta.loads.active()
+	h := a.meta.links.history
 	if !active || l.ByReference || l.Timetag == 0 || len(h.Holes) == 0 {
 		return
 	}
@@ -61,15 +61,4 @@ func (a *applier) noteLoad() {
 		h.Holes[last].Before = closed
 		a.setHistory(h)
 	}
-}
-
-// inHole reports whether a received mutation was written in a hole that this partition knows of
-// (S6). self is the id of its cluster.
-func (p *portState) inHole(m *mutation.Mutation, self uint8) bool {
-	for _, s := range p.seeds {
-		if s.Histories.Miss(m.Key, m.Timetag) {
-			return true
-		}
-	}
-	return m.Timetag.Cluster() == self && p.history.Holes.Contain(m.Timetag.Timestamp())
 }

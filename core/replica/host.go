@@ -145,8 +145,8 @@ func (o *HostOptions) setDefaults() {
 
 // Host runs the groups of a node. Its methods are safe for concurrent use; the Step functions are for one goroutine each.
 type Host struct {
-	opts       HostOptions
-	fs         engine.FS
+	opts HostOptions
+	*disk
 	clock      *hlc.Clock
 	leaseNanos int64
 
@@ -169,7 +169,6 @@ type Host struct {
 	jobs            chan job
 	sends           chan job     // transfers can take hours, so other jobs never queue behind them
 	sending, making atomic.Int32 // snapshots, queued or in progress
-	dirSeq          atomic.Uint64
 	cluster         atomic.Uint32
 	diskFull        atomic.Bool
 }
@@ -202,7 +201,7 @@ func OpenHost(opts HostOptions) (*Host, error) {
 	}
 	h := &Host{
 		opts:     opts,
-		fs:       opts.FS,
+		disk:     &disk{fs: opts.FS, logger: opts.Logger},
 		clock:    hlc.NewClock(opts.Wall),
 		groups:   map[keys.PartitionID]*Group{},
 		failed:   map[keys.ReplicaID]string{},
@@ -368,7 +367,7 @@ func (h *Host) StepApply(shard int) bool {
 	groups := h.apply[shard].take()
 	for i, g := range groups {
 		g.applyQueued.Store(false)
-		if !g.aside.Load() {
+		if !g.ingest.isQueued() {
 			g.applyTasks(false)
 		}
 		groups[i] = nil
@@ -464,7 +463,7 @@ func (h *Host) Run(ctx context.Context) error {
 
 func (h *Host) abandonCheckpoints() {
 	for _, g := range h.all() {
-		g.abandonCheckpoints()
+		g.checkpoints.abandon()
 	}
 }
 

@@ -2,9 +2,7 @@ package replica
 
 import (
 	"context"
-	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"go.etcd.io/raft/v3"
@@ -31,11 +29,7 @@ func (l *lease) reset(now int64) {
 }
 
 // observe learns from a message that raft has just accepted.
-func (l *lease) observe(g *Group, m *raftpb.Message, stamp int64) {
-	if stamp == 0 {
-		return
-	}
-	st := g.rn.BasicStatus()
+func (l *lease) observe(m *raftpb.Message, st raft.BasicStatus, stamp, promise int64) {
 	if m.GetTerm() != st.GetTerm() {
 		return
 	}
@@ -48,7 +42,7 @@ func (l *lease) observe(g *Group, m *raftpb.Message, stamp int64) {
 		l.echo[m.GetFrom()] = stamp
 	case raftpb.MsgHeartbeatResp:
 		if st.RaftState == raft.StateLeader && stamp >= l.since {
-			l.acks[m.GetFrom()] = max(l.acks[m.GetFrom()], stamp+g.host.promiseIn(m))
+			l.acks[m.GetFrom()] = max(l.acks[m.GetFrom()], stamp+promise)
 		}
 	}
 }
@@ -64,41 +58,56 @@ func (l *lease) stamp(m *raftpb.Message, clock func() int64) int64 {
 	return 0
 }
 
-// renewLease computes the lease from the answers of a quorum.
-func (g *Group) renewLease(now int64) {
-	s := g.soft.Load()
-	if s.role != raft.StateLeader || !s.ready || g.lease.given || g.closed.Load() {
-		g.lease.until.Store(0)
-		return
-	}
+// renew extends the lease to the time that a majority of the voters has promised; own is the
+// leader's promise. It reports whether the leader had no lease before and has one now.
+func (l *lease) renew(members []Member, self uint64, own int64) (acquired bool) {
 	var buf [8]int64
 	ends := buf[:0]
-	for _, m := range g.conf.Members {
+	for _, m := range members {
 		switch {
 		case m.Learner:
-		case m.Number == g.id.Member:
-			ends = append(ends, now+g.host.leaseNanos)
+		case m.Number == self:
+			ends = append(ends, own)
 		default:
-			ends = append(ends, g.lease.acks[m.Number])
+			ends = append(ends, l.acks[m.Number])
 		}
 	}
-	if len(ends) == 0 {
-		g.lease.until.Store(0)
-		return
+	if l.given || len(ends) == 0 {
+		l.revoke()
+		return false
 	}
 	slices.Sort(ends)
-	quorum := ends[(len(ends)-1)/2] // the promises of a majority last this long
-	if quorum == 0 {
-		g.lease.until.Store(0)
-		return
-	}
-	if g.lease.until.Swap(quorum) == 0 {
+	quorum := ends[(len(ends)-1)/2]
+	return l.until.Swap(quorum) == 0 && quorum != 0
+}
+
+// revoke ends the lease until it is renewed. It needs no lock.
+func (l *lease) revoke() { l.until.Store(0) }
+
+// surrender ends the lease for the rest of the term (P3).
+func (l *lease) surrender() {
+	l.given = true
+	l.revoke()
+}
+
+// valid needs no lock.
+func (l *lease) valid(clock func() int64) bool {
+	until := l.until.Load()
+	return until != 0 && clock() < until
+}
+
+func (l *lease) promisedBy(member uint64) int64 { return l.acks[member] }
+
+func (g *Group) renewLease(now int64) {
+	if s := g.soft.Load(); s.role != raft.StateLeader || !s.ready || g.closed.Load() {
+		g.lease.revoke()
+	} else if g.lease.renew(g.conf.Members, g.id.Member, now+g.host.leaseNanos) {
 		g.host.changed() // only now does this leader serve
 	}
 }
 
 func (g *Group) leaseCheck() error {
-	if until := g.lease.until.Load(); until != 0 && g.host.opts.Lease() < until && !g.closed.Load() {
+	if g.lease.valid(g.host.opts.Lease) && !g.closed.Load() {
 		return nil
 	}
 	return g.refusal()
@@ -131,7 +140,7 @@ func (g *Group) ReadApplied(fn func(View) error) error {
 	switch {
 	case g.eng == nil || g.closed.Load():
 		return ErrClosed
-	case g.halfway.Load():
+	case g.ingest.isPartial():
 		return ErrNotReady
 	}
 	return fn(view{g.eng})
@@ -183,151 +192,27 @@ func (g *Group) answerUnderLease(done func(Result), outcome error) {
 	}
 }
 
-// readIndexes are the reads that wait for a quorum to confirm the leader.
-type readIndexes struct {
-	mu      sync.Mutex // guards all; may be taken with Group.mu held
-	waiting []readWaiter
-	asked   map[uint64][]readWaiter
-	seq     uint64
-	known   []readWaiter // index is known, wait for it to be applied
-}
-
-type readWaiter struct {
-	done     func(error)
-	leads    bool // asks only whether this member still leads
-	index    uint64
-	deadline int64
-}
-
 // Confirm calls done once a quorum has confirmed that this member leads and all that was committed before is applied: what ReadApplied
 // shows from then on is linearizable. done is called exactly once, on any goroutine; it must not block and not call the group.
 func (g *Group) Confirm(done func(error)) { g.confirm(readWaiter{done: done}) }
 
 func (g *Group) confirm(w readWaiter) {
-	g.reads.mu.Lock()
-	err := error(nil)
-	switch {
-	case g.closed.Load(): // set before what waits is answered for the last time
-		err = ErrClosed
-	case len(g.reads.waiting) >= maxReadWaiters:
-		err = ErrBusy
-	}
-	if err != nil {
-		g.reads.mu.Unlock()
+	w.deadline = g.host.opts.Mono() + g.host.orphanLife()
+	if err := g.reads.add(w, g.closed.Load); err != nil {
 		w.done(err)
 		return
 	}
-	w.deadline = g.host.opts.Mono() + g.host.orphanLife()
-	g.reads.waiting = append(g.reads.waiting, w)
-	g.reads.mu.Unlock()
 	g.host.wakeRaft(g)
 }
 
-// maxReadWaiters bounds the reads of a group that wait for a round with the quorum.
-const maxReadWaiters = 8192
-
-// startReads asks the quorum once for all reads that wait. It runs under Group.mu.
-func (g *Group) startReads(_ int64) {
-	r := &g.reads
-	r.mu.Lock()
-	if len(r.waiting) == 0 {
-		r.mu.Unlock()
-		return
-	}
-	if s := g.soft.Load(); s.role != raft.StateLeader {
-		r.mu.Unlock()
-		r.fail(g.notLeader(s.leader))
-		return
-	}
-	r.seq++
-	if r.asked == nil {
-		r.asked = map[uint64][]readWaiter{}
-	}
-	r.asked[r.seq] = r.waiting
-	r.waiting = nil
-	seq := r.seq
-	r.mu.Unlock()
-	g.rn.ReadIndex(readIndexContext(seq))
-}
-
-// confirmed takes over the indexes that raft has learned.
-func (r *readIndexes) confirmed(g *Group, states []raft.ReadState) {
-	if len(states) == 0 {
-		return
-	}
-	r.mu.Lock()
-	for _, st := range states {
-		if len(st.RequestCtx) != 8 {
-			continue
-		}
-		seq := be64(st.RequestCtx)
-		for _, w := range r.asked[seq] {
-			if !w.leads {
-				w.index = st.Index
-			}
-			r.known = append(r.known, w)
-		}
-		delete(r.asked, seq)
-	}
-	r.mu.Unlock()
-	r.applied(g.applied.Load())
-}
-
-// applied answers the reads whose index is applied. Their callbacks only pass the word on.
-func (r *readIndexes) applied(index uint64) {
-	r.mu.Lock()
-	if len(r.known) == 0 {
-		r.mu.Unlock()
-		return
-	}
-	var ready []readWaiter
-	r.known = slices.DeleteFunc(r.known, func(w readWaiter) bool {
-		if w.index <= index {
-			ready = append(ready, w)
-		}
-		return w.index <= index
-	})
-	r.mu.Unlock()
-	for _, w := range ready {
-		w.done(nil)
-	}
-}
-
-func (r *readIndexes) fail(err error) {
-	r.mu.Lock()
-	all := slices.Concat(r.waiting, r.known)
-	for _, seq := range slices.Sorted(maps.Keys(r.asked)) {
-		all = append(all, r.asked[seq]...)
-	}
-	r.waiting, r.known, r.asked = nil, nil, nil
-	r.mu.Unlock()
-	for _, w := range all {
-		w.done(err)
-	}
-}
-
-// expire gives up on reads that no quorum confirmed in time.
-func (r *readIndexes) expire(now int64) {
-	r.mu.Lock()
-	var late []readWaiter
-	drop := func(w readWaiter) bool {
-		if now >= w.deadline {
-			late = append(late, w)
-			return true
-		}
-		return false
-	}
-	r.waiting = slices.DeleteFunc(r.waiting, drop)
-	r.known = slices.DeleteFunc(r.known, drop)
-	for _, seq := range slices.Sorted(maps.Keys(r.asked)) {
-		if ws := slices.DeleteFunc(r.asked[seq], drop); len(ws) == 0 {
-			delete(r.asked, seq)
-		} else {
-			r.asked[seq] = ws
-		}
-	}
-	r.mu.Unlock()
-	for _, w := range late {
-		w.done(ErrNoLease)
+// startReads asks the quorum once for all waiting reads. It runs under Group.mu.
+func (g *Group) startReads() {
+	s := g.soft.Load()
+	switch seq := g.reads.ask(); {
+	case seq == 0:
+	case s.role != raft.StateLeader:
+		g.reads.fail(g.notLeader(s.leader))
+	default:
+		g.rn.ReadIndex(readIndexContext(seq))
 	}
 }

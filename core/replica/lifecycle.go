@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/engine/space"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
@@ -80,7 +81,7 @@ func (h *Host) Create(spec Spec) error {
 		return fmt.Errorf("create replica %s: %w", spec.ID, err)
 	}
 	g.noVoteUntil = 0 // it has promised nothing to anybody yet
-	g.hidden.Store(0)
+	g.barrier.reveal()
 	g.gate.Store(gateOf(spec.Gated))
 	if spec.Campaign {
 		g.eager = eagerTicks
@@ -360,9 +361,7 @@ func (h *Host) quarantineOlder(a, b *Group) *Group {
 
 // open opens a replica whose directory has a CURRENT, and brings its log to what the engine says (P4).
 func (h *Host) open(id keys.ReplicaID, dir string) (_ *Group, err error) {
-	g := &Group{id: id, host: h, dir: dir, log: h.opts.Log.Log(id)}
-	g.logger = h.opts.Logger.With("table", id.Partition.Table, "partition", id.Partition.Index, "member", id.Member)
-	g.prop = newProposer(g)
+	g := newGroup(h, id, dir)
 	current, err := h.readCurrent(dir)
 	if err != nil {
 		return nil, err
@@ -378,7 +377,7 @@ func (h *Host) open(id keys.ReplicaID, dir string) (_ *Group, err error) {
 	if g.conf, err = readConf(g.eng); err != nil {
 		return nil, err
 	}
-	if err := g.loadTable(); err != nil {
+	if err := g.loadMetadata(); err != nil {
 		return nil, err
 	}
 	applied := g.eng.Applied()
@@ -390,7 +389,7 @@ func (h *Host) open(id keys.ReplicaID, dir string) (_ *Group, err error) {
 	g.rowsAt = applied.Index
 	g.appliedTerm.Store(applied.Term)
 	g.noVoteUntil = h.noVoteUntil()
-	g.hidden.Store(h.opts.Mono() + int64(MaxHold)) // a barrier may lie behind it that others still stand at
+	g.barrier.hide(h.opts.Mono()) // a barrier may lie behind it that others still stand at
 	g.gate.Store(gateOf(h.opts.Gated))
 	if err := g.newRaft(applied.Index); err != nil {
 		return nil, err
@@ -420,7 +419,8 @@ func (g *Group) openEngine(dir string) (*engine.Engine, error) {
 	return e, err
 }
 
-func (g *Group) loadTable() error {
+// loadMetadata initializes the components from a newly opened engine. Nothing is applied meanwhile.
+func (g *Group) loadMetadata() error {
 	raw, ok, err := g.eng.Own(ownTable)
 	if err != nil {
 		return err
@@ -428,7 +428,19 @@ func (g *Group) loadTable() error {
 	if ok {
 		g.table.Store(&raw)
 	}
-	return g.loadPort()
+	m, err := readMetadata(g.eng)
+	if err != nil {
+		return err
+	}
+	g.meta.Store(m)
+	g.streams.noteFloor(g.eng.Applied().Index, m.streams.held())
+	if err := g.touched.open(g.eng); err != nil {
+		return err
+	}
+	s, _ := m.loads.active()
+	g.ingest.setPartial(s.Phase == load.Ingesting)
+	g.staging.markUsed() // until a sweep has looked
+	return nil
 }
 
 // reconcile brings the log and the HardState to the applied state. The engine may be ahead after a snapshot was swapped in and the log
@@ -529,34 +541,6 @@ func (h *Host) writeCurrent(dir, name string) error {
 	return h.writeSmall(dir, currentName, []byte(name+"\n"))
 }
 
-// writeSmall replaces a file atomically and durably.
-func (h *Host) writeSmall(dir, name string, data []byte) error {
-	tmp := filepath.Join(dir, name+".tmp")
-	f, err := h.fs.Create(tmp)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return fmt.Errorf("write %s: %w", tmp, err)
-	}
-	if err := h.fs.Rename(tmp, filepath.Join(dir, name)); err != nil {
-		return err
-	}
-	return h.syncDir(dir)
-}
-
-func (h *Host) syncDir(dir string) error {
-	d, err := h.fs.OpenDir(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
-
 // sweepDir removes what a crash left behind, and keeps new directory names clear of old ones.
 func (h *Host) sweepDir(dir, current string) error {
 	names, err := h.fs.List(dir)
@@ -574,21 +558,6 @@ func (h *Host) sweepDir(dir, current string) error {
 		}
 	}
 	return nil
-}
-
-func (h *Host) raiseDirSeq(n uint64) {
-	for {
-		old := h.dirSeq.Load()
-		if old >= n || h.dirSeq.CompareAndSwap(old, n) {
-			return
-		}
-	}
-}
-
-func (h *Host) removeDir(dir string) {
-	if err := h.fs.RemoveAll(dir); err != nil {
-		h.opts.Logger.Warn("remove directory", "dir", dir, "error", err)
-	}
 }
 
 // Remove deletes a replica and its data. Removing what is not there is no error.
@@ -648,7 +617,7 @@ func (g *Group) close() error {
 	g.mu.Unlock()
 	g.applyMu.Lock()
 	defer g.applyMu.Unlock()
-	g.abandonCheckpoints()
+	g.checkpoints.abandon()
 	g.restoring.Lock()
 	defer g.restoring.Unlock()
 	g.engMu.Lock()

@@ -2,25 +2,15 @@ package replica
 
 import (
 	"cmp"
-	"context"
-	"encoding/binary"
-	"encoding/json"
 	"fmt"
-	"path/filepath"
 	"slices"
-	"strings"
-	"sync/atomic"
-	"time"
 
 	"go.etcd.io/raft/v3"
-	"go.etcd.io/raft/v3/raftpb"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/load"
-	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
 )
@@ -36,83 +26,16 @@ const (
 )
 
 // Load is what this replica has applied of a load, false if it does not know it.
-func (g *Group) Load(id string) (load.State, bool) {
-	s, ok := g.streams.Load().loads[id]
-	return s, ok
-}
+func (g *Group) Load(id string) (load.State, bool) { return g.meta.Load().loads.get(id) }
 
 // ActiveLoad is the load that is between its start and its ingest, as this replica has applied it; false if there is none.
-func (g *Group) ActiveLoad() (load.State, bool) {
-	p := g.streams.Load()
-	return p.active()
-}
+func (g *Group) ActiveLoad() (load.State, bool) { return g.meta.Load().loads.active() }
 
 // IngestedLoad is a load that other members may still need files of, as this replica has applied it; false if there is none.
-func (g *Group) IngestedLoad() (load.State, bool) {
-	p := g.streams.Load()
-	if len(p.ingested) == 0 {
-		return load.State{}, false
-	}
-	return p.loads[p.ingested[0]], true
-}
+func (g *Group) IngestedLoad() (load.State, bool) { return g.meta.Load().loads.firstIngested() }
 
 // TouchedBytes is how much was written to the partition since its active load has started, as this replica has applied it.
-func (g *Group) TouchedBytes() int64 { return g.touched.Load() }
-
-func (p *portState) active() (load.State, bool) {
-	s, ok := p.loads[p.loading]
-	return s, ok
-}
-
-func parseLoad(name string, raw []byte) (s load.State, err error) {
-	if err = json.Unmarshal(raw, &s); err == nil && s.ID != name {
-		err = fmt.Errorf("it is of load %q", s.ID)
-	}
-	if err != nil {
-		return s, fmt.Errorf("record of load %q: %w", name, err)
-	}
-	return s, nil
-}
-
-// readLoad takes in an own record.
-func (p *portState) readLoad(name string, raw []byte) error {
-	s, err := parseLoad(name[len(ownLoad):], raw)
-	if err == nil {
-		p.putLoad(s)
-	}
-	return err
-}
-
-func (p *portState) putLoad(s load.State) {
-	p.loads[s.ID] = s
-	p.ingested = slices.DeleteFunc(p.ingested, func(id string) bool { return id == s.ID })
-	if s.Phase == load.Ingested {
-		p.ingested = append(p.ingested, s.ID)
-	}
-	if s.Phase.Active() {
-		p.loading = s.ID
-	} else if p.loading == s.ID {
-		p.loading = ""
-	}
-}
-
-// openLoads takes over what an engine says that was opened.
-func (g *Group) openLoads(p *portState) error {
-	raw, _, err := g.eng.Own(ownTouchedBytes)
-	if err != nil {
-		return err
-	}
-	touched := int64(0)
-	if len(raw) == 8 {
-		touched = int64(binary.BigEndian.Uint64(raw))
-	}
-	g.touched.Store(touched)
-	g.gathered = nil // it belongs to another engine
-	s, _ := p.active()
-	g.halfway.Store(s.Phase == load.Ingesting)
-	g.staged.Store(true) // until somebody has looked
-	return nil
-}
+func (g *Group) TouchedBytes() int64 { return g.touched.size() }
 
 // Newer says of each of some keys, which ascend, whether what lies there is newer than the rows of a load by reference. What this replica has not applied
 // yet is kept apart (see touch), once it knows the load. Snapshots of other members are not installed meanwhile.
@@ -144,40 +67,6 @@ func (g *Group) Newer(id string, sorted [][]byte) (newer []bool, err error) {
 		newer[i] = v.Timetag > s.Timetag
 	}
 	return newer, nil
-}
-
-// lacks is the timetag of a load by reference that was given up, and whose rows no seed of the source partition has brought since; 0 = there is none.
-func (p *portState) lacks(src stream.PartitionOf) hlc.Timetag {
-	for _, l := range p.loads {
-		if l.Phase != load.Forgone || l.Timetag.Cluster() != src.Cluster {
-			continue
-		}
-		if seed := p.seeds[src]; !seed.Done || seed.Closed < l.Timetag.Timestamp() {
-			return l.Timetag
-		}
-	}
-	return 0
-}
-
-// follows completes what is stored of a source partition with the loads of its cluster that this partition follows (L4).
-func (p *portState) follows(s *stream.Stored) {
-	closed := s.Closed
-	if s.Lacks = p.lacks(s.Source); s.Lacks != 0 {
-		s.Closed = min(s.Closed, s.Lacks.Timestamp()-1)
-	}
-	for _, l := range p.loads {
-		at := l.Timetag.Timestamp()
-		if !l.ByReference || l.Phase == load.Forgone || l.Timetag.Cluster() != s.Source.Cluster {
-			continue
-		}
-		if l.Phase.Active() {
-			s.Closed = min(s.Closed, at-1)
-		}
-		if l.Phase.Active() || closed < at {
-			s.Loads = append(s.Loads, l.Timetag)
-		}
-	}
-	slices.Sort(s.Loads)
 }
 
 // StartLoad proposes that the partition takes part in a load. *load.LateError, if something was stamped at or above its timetag (L1), unless it is
@@ -300,7 +189,7 @@ func (g *Group) proposeLoad(want load.State, done func(load.State, error), check
 			done(load.State{}, r.Err)
 			return
 		}
-		done(g.outcome(&want))
+		done(g.loadOutcome(&want))
 	})
 	if err != nil {
 		done(load.State{}, fmt.Errorf("load %s in partition %s: %w", want.ID, g.id.Partition, err))
@@ -309,27 +198,9 @@ func (g *Group) proposeLoad(want load.State, done func(load.State, error), check
 	g.host.wakeRaft(g)
 }
 
-// outcome compares what was wanted of a load with what is stored.
-func (g *Group) outcome(want *load.State) (load.State, error) {
-	p := g.streams.Load()
-	s, ok := p.loads[want.ID]
-	err := error(nil)
-	switch {
-	case want.Phase == cancelled:
-		if ok && s.Phase != load.Forgone {
-			err = fmt.Errorf("it is %s", s.Phase)
-		}
-	case !ok && want.Phase == load.Started:
-		err = fmt.Errorf("%w: %s", load.ErrOther, p.loading)
-	case !ok:
-		err = load.ErrLost
-	case s.Phase == load.Overrun:
-		err = load.ErrOverrun
-	case s.Phase == load.Started && (want.Phase == made && (!s.Made || !s.SameStart(want)) || want.Phase == load.Sealed):
-		err = load.ErrRestarted
-	case want.Phase == made && !s.Made:
-		err = fmt.Errorf("it is %s, and its files are not known", s.Phase)
-	}
+// loadOutcome compares a proposed step of a load with what was applied.
+func (g *Group) loadOutcome(want *load.State) (load.State, error) {
+	s, err := g.meta.Load().loads.outcome(want)
 	if err != nil {
 		err = fmt.Errorf("load %s in partition %s: %w", want.ID, g.id.Partition, err)
 	}
@@ -350,70 +221,29 @@ func (p *proposer) appendLoad(kind mutation.Kind, s load.State, check func() err
 	})
 }
 
-// setLoad applies a step of a load, or nothing where it does not follow what is stored.
+// setLoad applies a step of a load.
 func (a *applier) setLoad(name string, raw []byte) error {
 	want, err := parseLoad(name, raw)
 	if err != nil {
 		return err
 	}
-	s, known := a.port.loads[name]
-	switch want.Phase {
-	case load.Started:
-		over := s.ByReference && s.Phase == load.Overrun // it starts over
-		if other, busy := a.port.active(); busy && other.ID != name || known && !over && (s.Phase != load.Started || s.Timetag >= want.Timetag) {
-			return nil
-		}
-		if known && !over { // once more, with a larger timetag: what was kept so far is still needed, and files have to be made anew
-			s.Timetag, s.Made, s.Files, s.Rows, s.Sum, s.MaxTimetag = want.Timetag, false, nil, 0, "", 0
-		} else {
-			s = load.State{
-				ID: name, Phase: load.Started, Timetag: want.Timetag, From: want.From, ByReference: want.ByReference,
-				MaxTouchedBytes: want.MaxTouchedBytes, Index: a.index,
-			}
-		}
-	case made:
-		if !known || s.Phase != load.Started || !s.SameStart(&want) {
-			return nil
-		}
-		s.Made, s.Files, s.Rows, s.Sum, s.MaxTimetag = true, want.Files, want.Rows, want.Sum, max(want.MaxTimetag, s.Timetag)
-	case load.Sealed:
-		if !known || s.Phase != load.Started || !s.Made || s.Timetag != want.Timetag {
-			return nil
-		}
-		s.Phase = load.Sealed
-	case load.Ended:
-		if !known || s.Phase != load.Ingested {
-			return nil
-		}
-		s.Phase, s.Files = load.Ended, nil
-	case cancelled:
-		if !known || !s.Phase.Active() {
-			return nil
-		}
-		if !s.ByReference {
-			a.forgetLoad(name)
-			return nil
-		}
-		a.forgetTouched()
-		s.Phase, s.Made, s.Files, s.Index = load.Forgone, false, nil, a.index
-	default:
-		return fmt.Errorf("record of load %q: unknown phase %q", name, want.Phase)
+	s, effect, err := a.meta.loads.step(want, a.index)
+	if effect != ignore && want.Phase == cancelled {
+		a.g.touched.forget(a.batch)
 	}
-	a.storeLoad(s)
-	return nil
+	switch effect {
+	case store:
+		a.storeLoad(s)
+	case forget:
+		a.edit().loads.forget(name)
+		a.batch.DeleteOwn(ownLoad + name)
+	}
+	return err
 }
 
 func (a *applier) storeLoad(s load.State) {
-	a.edit().putLoad(s)
+	a.edit().loads.put(s)
 	a.batch.PutOwn(ownLoad+s.ID, mustJSON(s))
-}
-
-func (a *applier) forgetLoad(id string) {
-	p := a.edit()
-	delete(p.loads, id)
-	p.loading = ""
-	a.batch.DeleteOwn(ownLoad + id)
-	a.forgetTouched()
 }
 
 // IngestLoad proposes the ingest of a sealed load, which was decided at a moment: the entry is stamped above it. Until it is applied nothing is
@@ -430,13 +260,13 @@ func (g *Group) IngestLoad(id string, decided hlc.Timestamp, done func(load.Stat
 		return
 	case s.Phase != load.Sealed:
 		g.answerUnderLease(func(r Result) { // who leads has heard of everything
-			done(load.State{}, fmt.Errorf("ingest load %s into partition %s: %w", id, g.id.Partition, cmp.Or(r.Err, g.unsealed(id))))
+			done(load.State{}, fmt.Errorf("ingest load %s into partition %s: %w", id, g.id.Partition, cmp.Or(r.Err, g.meta.Load().loads.unsealed(id))))
 		}, nil)
 		return
 	case !g.soft.Load().ready: // the leader's ingest would wait here behind what follows
 		err = g.refusal()
 	default:
-		if err = g.lacks(&s); err == nil {
+		if err = g.staging.complete(&s); err == nil {
 			err = g.gatherTouched(&s)
 		}
 		if err == nil {
@@ -451,7 +281,7 @@ func (g *Group) IngestLoad(id string, decided hlc.Timestamp, done func(load.Stat
 					done(load.State{}, r.Err)
 					return
 				}
-				done(g.outcome(&load.State{ID: s.ID, Phase: load.Ingested}))
+				done(g.loadOutcome(&load.State{ID: s.ID, Phase: load.Ingested}))
 			}); err != nil {
 				return func() {}
 			}
@@ -461,19 +291,6 @@ func (g *Group) IngestLoad(id string, decided hlc.Timestamp, done func(load.Stat
 	if err != nil {
 		done(load.State{}, fmt.Errorf("ingest load %s into partition %s: %w", id, g.id.Partition, err))
 	}
-}
-
-// unsealed is why a load that is not sealed cannot be ingested.
-func (g *Group) unsealed(id string) error {
-	switch s, known := g.Load(id); {
-	case !known:
-		return load.ErrLost
-	case s.Phase == load.Overrun:
-		return load.ErrOverrun
-	case s.Phase == load.Started:
-		return load.ErrUnsealed
-	}
-	return ErrBusy // it has changed a moment ago
 }
 
 // appendIngest appends an ingest; the caller holds all latches.
@@ -545,56 +362,8 @@ func (t applyTask) split() (tasks []applyTask) {
 	return tasks
 }
 
-func isIngest(e *raftpb.Entry) bool {
-	return isNormal(e) && mutation.KindOf(e.GetData()) == mutation.KindIngest
-}
-
-// mayIngest says whether the files of an ingest are here. If not, the replica stops in front of it, until they are staged, and does not
-// stand for election.
-func (g *Group) mayIngest(e *raftpb.Entry) (bool, error) {
-	s, err := ingestOf(e, &g.scratch)
-	if err != nil {
-		return false, err
-	}
-	s, ok := g.Load(s.ID)
-	if !ok || !ingestible(s.Phase) || g.scratch.Term != e.GetTerm() || g.lacks(&s) == nil {
-		g.lacking.Store(nil)
-		return true, nil
-	}
-	if g.lacking.Swap(&s) == nil {
-		g.logger.Warn("files of a load are missing here: applying stops until they are staged", "load", s.ID, "index", e.GetIndex())
-		g.stepAside()
-	}
-	return false, nil
-}
-
-// roomPauseNanos is the pause between two attempts of an ingest that finds no room: what is started over may be much work.
-const roomPauseNanos = int64(1e9)
-
-// awaitRoom has an ingest wait that has found no room on the disk. It can be repeated, and nodes of one size are full at the same time: if replicas stopped
-// for good there, a partition could lose all of them at one entry.
-func (g *Group) awaitRoom(err error) {
-	if g.roomAt.Swap(g.host.opts.Mono()+roomPauseNanos) == 0 {
-		g.logger.Warn("no room to take in a load: applying stops until there is some", "error", err)
-		g.stepAside()
-	}
-}
-
-func (g *Group) lacksRoom() bool { return g.host.opts.Mono() < g.roomAt.Load() }
-
-// stuck says whether the next entry is an ingest that waits for files or for room.
-func (g *Group) stuck() bool { return g.lacking.Load() != nil || g.roomAt.Load() != 0 }
-
-// ingestible says whether an ingest has an effect on a load.
-func ingestible(p load.Phase) bool { return p == load.Sealed || p == load.Ingesting }
-
-// LackingLoad is the load whose ingest waits for its files on this replica, false if none does.
-func (g *Group) LackingLoad() (load.State, bool) {
-	if s := g.lacking.Load(); s != nil {
-		return *s, true
-	}
-	return load.State{}, false
-}
+// LackingLoad returns the load whose ingest waits for its files on this replica, if there is one.
+func (g *Group) LackingLoad() (load.State, bool) { return g.ingest.lackingLoad() }
 
 // GiveUpLoad stops this replica for good, if it waits for files: they are nowhere any more, so it has to be made anew from its peers.
 func (g *Group) GiveUpLoad(reason error) {
@@ -608,92 +377,9 @@ func (g *Group) stepAside() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.soft.Load().role == raft.StateLeader && len(g.conf.state().GetVoters()) > 1 {
-		g.lease.given = true // (P3)
-		g.lease.until.Store(0)
-		g.transferring, g.transferTicks = true, g.host.opts.ElectionTicks
+		g.lease.surrender()
+		g.handover.begin(g.host.opts.ElectionTicks)
 	}
-}
-
-// ingestOf reads the entry of an ingest.
-func ingestOf(e *raftpb.Entry, entry *mutation.Entry) (s load.State, err error) {
-	if err := mutation.Decode(e.GetData(), entry); err != nil {
-		return s, err
-	}
-	if len(entry.Batches) != 1 || len(entry.Batches[0].Mutations) != 1 {
-		return s, fmt.Errorf("an ingest of %d batches, want one with one mutation", len(entry.Batches))
-	}
-	m := &entry.Batches[0].Mutations[0]
-	name, ok := strings.CutPrefix(string(m.Key), string(keys.Own(ownLoad)))
-	if !ok || m.Op != mutation.OpOwnPut {
-		return s, fmt.Errorf("an ingest with operation %d on key %x", m.Op, m.Key)
-	}
-	return parseLoad(name, m.Value)
-}
-
-// ingests are the groups with a load to take in. That waits for the disk several times, and the other groups of the applier would wait with it. So it is
-// done beside the applier, one group after the other: all at once they would only wait for each other, and their clients for all of them.
-type ingests struct {
-	leaders   *scheduler // clients wait for them
-	followers *scheduler
-	ingested  *scheduler   // to be made durable
-	taken     atomic.Int32 // loads that were taken in since the last look
-}
-
-func newIngests() *ingests {
-	return &ingests{leaders: newScheduler(), followers: newScheduler(), ingested: newScheduler()}
-}
-
-// put has an ingest carried out, which is the next thing that the group has to apply.
-func (i *ingests) put(g *Group) {
-	g.aside.Store(true)
-	if g.soft.Load().role == raft.StateLeader {
-		i.leaders.push(g)
-	} else {
-		i.followers.push(g)
-	}
-}
-
-func (i *ingests) run(ctx context.Context) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return i.leaders.run(ctx, func() bool { return i.leaders.each((*Group).takeIn) }) })
-	g.Go(func() error { return i.followers.run(ctx, func() bool { return i.followers.each((*Group).takeIn) }) })
-	g.Go(func() error { return every(ctx, settleEvery, i.settle) })
-	return g.Wait()
-}
-
-// settleEvery is the pause between two looks for ingests to be made durable.
-const settleEvery = 2 * time.Second
-
-// settle makes ingests durable once no more of them come: it would hold up those for which clients wait.
-func (i *ingests) settle() {
-	if i.taken.Swap(0) == 0 {
-		i.ingested.each((*Group).settle)
-	}
-}
-
-// StepIngests takes in the loads that StepApply has stopped at. Who steps a host calls it after each StepApply.
-func (h *Host) StepIngests() {
-	h.ingests.leaders.each((*Group).takeIn)
-	h.ingests.followers.each((*Group).takeIn)
-	h.ingests.ingested.each((*Group).settle)
-}
-
-// takeIn applies what waits, with an ingest at its head.
-func (g *Group) takeIn() {
-	g.applyTasks(true)
-	g.aside.Store(false)
-	g.host.wakeApply(g)
-	if g.lacksRoom() {
-		return
-	}
-	g.host.ingests.taken.Add(1)
-	g.host.ingests.ingested.push(g)
-}
-
-// settle makes an ingest durable. A start would take the files in once more, above themselves, and compactions write all of it anew.
-func (g *Group) settle() {
-	g.finishCheckpoints() // a flush would wait for them
-	_ = g.flush()         // an engine that fails at it says so itself
 }
 
 // flush makes durable what is applied.
@@ -706,81 +392,12 @@ func (g *Group) flush() error {
 	return g.eng.Flush()
 }
 
-// ingest makes the rows of staged files visible, and over them what was written since the load has started. It may be repeated after a crash
-// at any place, or where there was no room: the engine keeps the files' rows, and stands before the entry until all is there.
-func (a *applier) ingest(want load.State, at hlc.Timestamp) (err error) {
-	g := a.g
-	s, known := a.port.loads[want.ID]
-	if !known || !ingestible(s.Phase) {
-		a.applied.HLC = at
-		return nil
-	}
-	first := g.host.opts.Mono()
-	s.Phase = load.Ingesting
-	a.storeLoad(s)
-	if err := a.flushBatch(); err != nil {
-		return err
-	}
-	g.finishCheckpoints() // a flush would wait for them
-	var files []string
-	for _, f := range s.Files {
-		files = append(files, filepath.Join(g.loadDir(s.ID), stagedName(f.XXH64)))
-	}
-	touched, err := a.takeTouched(&s)
-	if err != nil {
-		return err
-	}
-	defer func() {
-		touched.close()
-		if err != nil {
-			g.removeTables(touched.tables) // the next attempt writes them anew
-		}
-	}()
-	begun, err := a.eng.BeginIngest(files) // nothing is left to be flushed while reads wait
-	if err != nil {
-		return err
-	}
-	// gofail: var crashBeforeIngest struct{}
-	// crash()
-
-	began := g.host.opts.Mono()
-	// The engine is only swapped by who applies, and closed by who waits for that: it is the same one after the change of locks.
-	g.engMu.RUnlock()
-	g.engMu.Lock()
-	defer func() {
-		g.engMu.Unlock()
-		g.engMu.RLock()
-	}()
-	if err := begun.Finish(); err != nil {
-		return err
-	}
-	g.halfway.Store(true) // until what was written since lies above it, should that fail
-	// gofail: var crashAmidIngest struct{}
-	// crash()
-	if err := a.putTouched(touched); err != nil {
-		return err
-	}
-	s.Phase, s.Decided, s.Index = load.Ingested, want.Decided, a.index
-	a.storeLoad(s)
-	a.forgetTouched()
-	a.breakStreams(&want)
-	a.applied.Index, a.applied.Term, a.applied.HLC = a.index, a.term, at
-	a.applied.MaxTimetag = max(a.applied.MaxTimetag, s.MaxTimetag)
-	if err := a.flushBatch(); err != nil {
-		return err
-	}
-	g.halfway.Store(false)
-	now := g.host.opts.Mono()
-	g.logger.Info("load ingested", "load", s.ID, "files", len(s.Files), "index", a.index, "reads_waited", time.Duration(now-began), "writes_waited", time.Duration(now-first))
-	return nil
-}
-
 // breakStreams declares a gap in streams: the rows of the ingest at hand are not in the log, so readers have to be seeded. Those of a link carry
 // where the rows are from instead, if that is known, and leave out what came from another cluster; those of an archive carry the files of all loads but
 // of those whose rows have timetags of their own: as stream.Cutter has it.
 func (a *applier) breakStreams(l *load.State) {
-	for i, s := range a.port.streams {
-		if carried := l.ByReference || l.From != ""; a.port.standing(s.Name) && l.Made && l.Timetag != 0 || !a.port.standing(s.Name) && carried {
+	for i, s := range a.meta.streams {
+		if carried := l.ByReference || l.From != ""; a.meta.standing(s.Name) && l.Made && l.Timetag != 0 || !a.meta.standing(s.Name) && carried {
 			continue
 		}
 		next := startStream(s.Name, s.Generation, a.epoch(), a.index)
@@ -790,16 +407,11 @@ func (a *applier) breakStreams(l *load.State) {
 	}
 }
 
-// standing says whether a stream is one that was asked for by itself: a log archive.
-func (p *portState) standing(name string) bool {
-	return slices.ContainsFunc(p.table.Streams, func(t metaapi.Stream) bool { return t.Name == name && t.Standing })
-}
-
 // AwaitsFiles says whether a log archive has not come to the ingest of a load yet, whose files it needs then. A stream that does not get on is broken off
 // once more log is held for it than its table allows for.
 func (g *Group) AwaitsFiles(id string) bool {
-	p := g.streams.Load()
-	s, known := p.loads[id]
+	p := g.meta.Load()
+	s, known := p.loads.get(id)
 	return known && s.Phase == load.Ingested && slices.ContainsFunc(p.streams, func(st stream.State) bool {
 		return p.standing(st.Name) && st.Progress.Scanned < s.Index
 	})

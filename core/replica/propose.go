@@ -480,7 +480,7 @@ func (p *proposer) lead(term uint64, newest hlc.Timestamp) {
 // resetOverlay leaves what is applied.
 func (p *proposer) resetOverlay() {
 	clear(p.overlay)
-	p.readOnly = p.g.streams.Load().table.ReadOnly != ""
+	p.readOnly = p.g.meta.Load().table.ReadOnly != ""
 }
 
 // stop closes the proposer at step-down. What was not handed to raft has failed for certain; what was is kept until its fate is known.

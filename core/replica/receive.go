@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 
+	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
@@ -108,53 +108,7 @@ func (g *Group) admitReceived(r *Received) ([]mutation.Mutation, error) {
 	case g.host.diskFull.Load():
 		return nil, ErrDiskFull
 	}
-	table := g.streams.Load().table
-	if !table.Linked {
-		return nil, fmt.Errorf("receive for %s: %w", g.id.Partition, ErrNotLinked)
-	}
-	limit := hlc.Of(g.host.opts.Wall().Add(g.host.opts.MaxSkew))
-	var muts []mutation.Mutation
-	seen := map[string]int{}
-	size := 0
-	for bi := range r.Batches {
-		for i := range r.Batches[bi].Mutations {
-			m := &r.Batches[bi].Mutations[i]
-			if err := g.checkMutation(m, table.PartitionCount); err != nil {
-				return nil, fmt.Errorf("receive for %s from %s: key %x: %w", g.id.Partition, r.Source, m.Key, err)
-			}
-			if ts := m.Timetag.Timestamp(); ts > limit {
-				return nil, fmt.Errorf("receive for %s from %s: timetag %s: %w by more than %s: look at the clocks of both clusters",
-					g.id.Partition, r.Source, m.Timetag, ErrClockSkew, g.host.opts.MaxSkew)
-			}
-			if size += len(m.Key) + len(m.Value); size > maxReceivedBytes {
-				return nil, fmt.Errorf("receive for %s from %s: %w: more than %d bytes", g.id.Partition, r.Source, ErrTooLarge, maxReceivedBytes)
-			}
-			at, again := seen[string(m.Key)]
-			if !again {
-				seen[string(m.Key)] = len(muts)
-				muts = append(muts, *m)
-			} else if m.Timetag > muts[at].Timetag {
-				muts[at] = *m
-			}
-		}
-	}
-	return muts, nil
-}
-
-// checkMutation refuses what no cluster sends: an entry that holds it could not be applied.
-func (g *Group) checkMutation(m *mutation.Mutation, partitions int32) error {
-	if _, _, err := keys.Split(m.Key); err != nil {
-		return err
-	}
-	switch {
-	case m.Op != mutation.OpPut && m.Op != mutation.OpDelete:
-		return fmt.Errorf("operation %d, want a put or a delete", m.Op)
-	case m.Timetag.Deleted() != (m.Op == mutation.OpDelete):
-		return fmt.Errorf("operation %d with timetag %s", m.Op, m.Timetag)
-	case partitions > 0 && keys.PartitionOf(keys.RouteHash(m.Key), partitions) != g.id.Partition.Index:
-		return fmt.Errorf("the row belongs to partition %d", keys.PartitionOf(keys.RouteHash(m.Key), partitions))
-	}
-	return nil
+	return checkReceived(r, &g.meta.Load().table, g.id.Partition, g.host.opts.Wall(), g.host.opts.MaxSkew)
 }
 
 // stripesOf are the latches to take, in the one order in which several are ever taken: those of the rows, as clients' writes take them, and one for
@@ -194,31 +148,14 @@ func (p *proposer) receive(r *Received, muts []mutation.Mutation) (finish func()
 	if err != nil {
 		return fail(err)
 	}
-	from, to, set := r.From, r.To, r.Set
-	if r.End {
-		from, to, set = stored.to, stored.to.End(), !stored.to.Ended() || r.Seed > stored.refused // else it changes nothing
-		if stored.to.Ended() {
-			from = stored.from
-		}
+	meta := p.g.meta.Load()
+	result, next, err := meta.links.judge(r, stored, &meta.loads)
+	if err != nil {
+		return fail(err)
 	}
-	port := p.g.streams.Load()
-	if seeds := r.Set || r.To == (stream.Position{}) && !r.End; seeds && stored.refuses(port.seeds[r.Source].Number) {
-		return fail(ErrGivenUp)
-	}
-	if tag := port.lacks(r.Source); tag != 0 && to != (stream.Position{}) && !set {
-		return fail(fmt.Errorf("%w: those of the load of %s", ErrUnseeded, tag))
-	}
-	result := ReceivedResult{Outcome: stream.Apply, Stored: stored.to}
 	done := func(res Result) {
 		result.Err = res.Err
 		r.Done(result)
-	}
-	moves := to != (stream.Position{})
-	if moves && !set {
-		result.Outcome = stream.Judge(stored.to, from, to)
-	}
-	if seed, ok := port.seeds[r.Source]; ok && !seed.Done && moves && !set && !r.End {
-		result.Outcome, result.Stored = stream.Refuse, stream.Position{}
 	}
 	if result.Outcome != stream.Apply {
 		return p.answerRead(done, nil, epoch, hit)
@@ -231,7 +168,7 @@ func (p *proposer) receive(r *Received, muts []mutation.Mutation) (finish func()
 	newest := hlc.Timestamp(0)
 	for i := range muts {
 		m := &muts[i]
-		if port.outdated(r, m, p.g.host.ClusterID()) {
+		if meta.links.outdated(r, m, p.g.host.ClusterID()) {
 			result.Lost++
 			continue
 		}
@@ -256,12 +193,8 @@ func (p *proposer) receive(r *Received, muts []mutation.Mutation) (finish func()
 		}
 		hit = hit || proposed
 	}
-	if moves {
-		result.Stored = to
-		next := advance{from: from, to: to, closed: max(stored.closed, r.Closed), set: set, refused: stored.refused}
-		if r.End {
-			next.refused = max(next.refused, r.Seed)
-		}
+	if next.to != (stream.Position{}) {
+		result.Stored = next.to
 		winners = append(winners, mutation.Mutation{
 			Op: mutation.OpOwnPut, Key: keys.Own(string(ownNameFrom(r.Source))), Value: appendAdvance(nil, next),
 		})
@@ -284,7 +217,7 @@ func (p *proposer) position(src stream.PartitionOf) (a advance, proposed bool, e
 		return a, true, err
 	}
 	// As of rows: an entry leaves the overlay only after what it stored can be seen.
-	return p.g.streams.Load().positions[src], false, nil
+	return p.g.meta.Load().links.positions[src], false, nil
 }
 
 // largestTag is at or above the timetag of everything that is stored or proposed, under whichever key. The caller holds latches, and has found that
@@ -293,12 +226,7 @@ func (p *proposer) largestTag() (hlc.Timetag, error) {
 	p.mu.Lock()
 	tagged := p.tagged
 	p.mu.Unlock()
-	p.g.engMu.RLock()
-	defer p.g.engMu.RUnlock()
-	if p.g.eng == nil {
-		return 0, ErrClosed
-	}
-	return max(tagged, p.g.eng.Applied().MaxTimetag), nil
+	return withEngine(p.g, func(e *engine.Engine) (hlc.Timetag, error) { return max(tagged, e.Applied().MaxTimetag), nil })
 }
 
 // timetag is that of the row, tombstone or expired row under a key, stored or proposed.
@@ -321,27 +249,14 @@ func (p *proposer) timetag(key []byte) (t hlc.Timetag, found, proposed bool, err
 // Position is what is stored for a source partition: up to where it was received, and its closed timestamp; false if nothing was.
 // It is read from what this replica has applied.
 func (g *Group) Position(src stream.PartitionOf) (at stream.Position, closed hlc.Timestamp, ok bool) {
-	a, ok := g.streams.Load().positions[src]
+	a, ok := g.meta.Load().links.positions[src]
 	return a.to, a.closed, ok
 }
 
 // Positions are all that is stored for source partitions, ordered by cluster, table and partition.
-func (g *Group) Positions() []stream.Stored { return g.streams.Load().stored() }
-
-func (p *portState) stored() []stream.Stored {
-	var out []stream.Stored
-	for src, a := range p.positions {
-		s := stream.Stored{Source: src, Position: a.to, Closed: a.closed}
-		if seed, ok := p.seeds[src]; ok && seed.Done {
-			s.Yield, s.Seed, s.Newest = seed.Yield, seed.Number, seed.Newest
-		} else {
-			s.Seeding = ok
-		}
-		p.follows(&s)
-		out = append(out, s)
-	}
-	slices.SortFunc(out, func(a, b stream.Stored) int { return comparePartitions(a.Source, b.Source) })
-	return out
+func (g *Group) Positions() []stream.Stored {
+	m := g.meta.Load()
+	return m.links.stored(&m.loads)
 }
 
 func comparePartitions(s, t stream.PartitionOf) int {

@@ -298,9 +298,9 @@ func TestAbortedTransferFindsAnHeir(t *testing.T) {
 		}
 	}
 	none := heard() == 0
-	g.lease.given, g.transferring, g.transferTicks = true, true, g.host.opts.ElectionTicks-1
-	g.lease.until.Store(0)
-	g.watchTransfer()
+	g.lease.surrender()
+	g.handover.begin(g.host.opts.ElectionTicks - 1)
+	g.handover.tick(g.rn, g.id.Member, g.host.opts.ElectionTicks)
 	g.mu.Unlock()
 	if !none {
 		t.Fatal("raft has not begun to count anew")

@@ -55,7 +55,7 @@ func (p *proposer) storeSeed(s *stream.Seeding, w *Write) (finish func()) {
 			err = ErrGivenUp
 		}
 	}
-	if err == nil && p.g.streams.Load().seeds[s.Source].Version > s.Version {
+	if err == nil && p.g.meta.Load().links.overtaken(s) {
 		err = ErrOvertaken
 	}
 	if err != nil {
@@ -80,12 +80,9 @@ func (a *applier) setSeed(name string, raw []byte) error {
 	if err != nil {
 		return err
 	}
-	p := a.edit()
-	if p.seeds[s.Source].Version > s.Version { // both were proposed before one of them was applied
-		return nil
+	if a.edit().links.putSeed(s) {
+		a.batch.PutOwn(ownSeed+name, raw)
 	}
-	p.seeds[s.Source] = s
-	a.batch.PutOwn(ownSeed+name, raw)
 	return nil
 }
 
@@ -133,35 +130,21 @@ func ContentsOf(snap *engine.Snapshot) (c Contents, err error) {
 	if found && len(raw) == 4 {
 		c.SweptTo = binary.BigEndian.Uint32(raw)
 	}
-	p, err := readPort(snap)
+	p, err := readMetadata(snap)
 	if err != nil {
 		return c, err
 	}
-	c.Table, c.Streams, c.Inbound, c.Holes = p.table, p.streams, p.stored(), p.history.Holes
-	if l, active := p.active(); active {
+	c.Table, c.Streams, c.Inbound, c.Holes = p.table, p.streams, p.links.stored(&p.loads), p.links.history.Holes
+	if l, active := p.loads.active(); active {
 		c.Follows = l.ByReference
 	}
-	c.Seeds = slices.SortedFunc(maps.Values(p.seeds), func(s, t stream.Seeding) int { return comparePartitions(s.Source, t.Source) })
+	c.Seeds = slices.SortedFunc(maps.Values(p.links.seeds), func(s, t stream.Seeding) int { return comparePartitions(s.Source, t.Source) })
 	return c, nil
 }
 
 // Seeds are the seeds that the partition has got or is getting, as this replica has applied them, in no particular order.
-func (g *Group) Seeds() []stream.Seeding { return slices.Collect(maps.Values(g.streams.Load().seeds)) }
-
-// outdated says whether a seed decides about a received mutation (S4). What a seed brings is looked at only by others that have ended: two that
-// are under way would each leave to the other what both have, and nobody would bring it.
-func (p *portState) outdated(r *Received, m *mutation.Mutation, self uint8) bool {
-	seeded := r.To == (stream.Position{})
-	for src := range p.seeds {
-		s := p.seeds[src]
-		if seeded && (src.Cluster == r.Source.Cluster || !s.Done) {
-			continue
-		}
-		if s.Covers(m.Key, m.Timetag) && (m.Timetag.Timestamp() <= s.Restored || !p.inHole(m, self)) {
-			return true
-		}
-	}
-	return false
+func (g *Group) Seeds() []stream.Seeding {
+	return slices.Collect(maps.Values(g.meta.Load().links.seeds))
 }
 
 // Repair replaces a row while it is what it is said to be.

@@ -18,15 +18,13 @@ import (
 	"github.com/pegasuskv/pegasus/core/transport"
 )
 
-// snapshots of a group, going out and coming in. Guarded by Group.mu unless said otherwise.
+// snapshots are the snapshots that a leader sends. Group.mu guards them.
 type snapshots struct {
 	out             *outgoing
 	generating      bool
 	pin             uint64 // while generating: what of the log is truncated at most
 	feeding         []*feeding
 	retryAt, warnAt int64 // monotonic ns, see transferFailed
-	receiving       bool
-	incoming        map[uint64]string // index -> directory, offered to raft in this round
 }
 
 // feeding is a member on its way from a snapshot to the end of the log.
@@ -68,7 +66,7 @@ func (g *Group) outgoingSnapshot() *raftpb.Snapshot {
 	}
 	if !g.snaps.generating && g.maySend(g.host.making.Load()) {
 		// What the checkpoint will need of the log: streams only move forwards, and one that starts needs what comes later.
-		g.snaps.generating, g.snaps.pin = true, min(g.streams.Load().held(), g.applied.Load())
+		g.snaps.generating, g.snaps.pin = true, min(g.meta.Load().streams.held(), g.applied.Load())
 		if !g.host.queueJob(job{group: g, make: true}) {
 			g.snaps.generating = false
 		}
@@ -130,7 +128,7 @@ func (s *snapshots) send(g *Group, m *raftpb.Message) {
 		return
 	}
 	if !s.out.has(to) { // it was added later, and would refuse what it gets
-		s.dropOut(g)
+		s.dropOut(g.host.disk)
 		g.reportSnapshot(to, false)
 		return
 	}
@@ -149,9 +147,9 @@ func (o *outgoing) has(member uint64) bool {
 }
 
 // dropOut has the next member that asks get a new checkpoint. Transfers of the old one go on, and the last of them removes it.
-func (s *snapshots) dropOut(g *Group) {
+func (s *snapshots) dropOut(d *disk) {
 	if s.out.refs == 0 {
-		g.host.removeDir(s.out.dir)
+		d.removeDir(s.out.dir)
 	}
 	s.out = nil
 }
@@ -180,7 +178,7 @@ func (g *Group) neededByFed() uint64 {
 			if at > f.index {
 				f.index, f.moved = at, now
 			}
-			if acked := g.lease.acks[f.member]; acked != f.acked {
+			if acked := g.lease.promisedBy(f.member); acked != f.acked {
 				f.acked, f.moved = acked, now
 			}
 			behind, keep := int64(g.log.BytesAfter(f.index)), int64(g.host.opts.LogKeepBytes)
@@ -258,16 +256,16 @@ func (g *Group) beginReceive(size uint64) (string, error) {
 		return "", fmt.Errorf("receive snapshot of %s: this replica waits to be confirmed", g.id)
 	case g.host.diskFull.Load() && !g.host.opts.Reserved(g.id.Partition):
 		return "", fmt.Errorf("receive snapshot of %s: %w", g.id, ErrDiskFull)
-	case g.snaps.receiving:
+	case g.intake.receiving:
 		return "", fmt.Errorf("receive snapshot of %s: another one is being received", g.id)
 	}
 	if err := g.checkRoom(size, room, claimed); err != nil {
 		return "", err
 	}
-	g.snaps.receiving = true
+	g.intake.receiving = true
 	dir := g.newDir("db")
 	if err := g.host.fs.MkdirAll(dir, 0o755); err != nil {
-		g.snaps.receiving = false
+		g.intake.receiving = false
 		return "", err
 	}
 	g.intake.pending.Store(int64(size))
@@ -285,7 +283,7 @@ func (g *Group) endReceive(from keys.NodeID, h transport.SnapshotHeader, dir str
 		err = g.checkReceived(m, dir)
 	}
 	g.mu.Lock()
-	g.snaps.receiving = false
+	g.intake.receiving = false
 	g.mu.Unlock()
 	if err != nil {
 		g.logger.Warn("receive snapshot", "from", from, "error", err)
@@ -312,27 +310,6 @@ func (g *Group) checkReceived(m *raftpb.Message, dir string) error {
 	return nil
 }
 
-func (s *snapshots) offer(index uint64, dir string) {
-	if s.incoming == nil {
-		s.incoming = map[uint64]string{}
-	}
-	s.incoming[index] = dir
-}
-
-func (s *snapshots) take(index uint64) string {
-	dir := s.incoming[index]
-	delete(s.incoming, index)
-	return dir
-}
-
-// dropIncoming removes snapshots that raft did not want.
-func (s *snapshots) dropIncoming(g *Group) {
-	for index, dir := range s.incoming {
-		delete(s.incoming, index)
-		g.host.removeDir(dir)
-	}
-}
-
 // installSnapshot swaps the engine. The pointer file is the moment of truth: before it the old state counts, after it the new one, and
 // the log is brought to it, now or at the next start (P4). It runs on the applier, so nothing is being applied meanwhile. See held.go for the
 // log that may come along.
@@ -341,7 +318,7 @@ func (g *Group) installSnapshot(t applyTask) error {
 		return fmt.Errorf("install snapshot %d: its files are gone", t.snapshot.GetIndex())
 	}
 	g.mu.Lock()
-	g.beginInstall(t.install)
+	g.appends.beginInstall(t.install)
 	g.mu.Unlock()
 	if err := g.swapEngine(t.snapshotDir); err != nil {
 		return fmt.Errorf("install snapshot %d: %w", t.snapshot.GetIndex(), err)
@@ -356,7 +333,7 @@ func (g *Group) installSnapshot(t applyTask) error {
 	g.applied.Store(applied.Index)
 	g.rowsAt = applied.Index
 	g.appliedTerm.Store(applied.Term)
-	if err := g.loadTable(); err != nil {
+	if err := g.loadMetadata(); err != nil {
 		return err
 	}
 	held, err := g.host.hasHeld(t.snapshotDir)
@@ -369,19 +346,19 @@ func (g *Group) installSnapshot(t applyTask) error {
 	g.conf = c
 	g.learnNodes()
 	if !held {
-		g.endInstall(t.install, false)
+		g.appends.endInstall(t.install, false)
 	}
 	g.mu.Unlock()
 	if held && !g.host.queueJob(job{group: g, dir: t.snapshotDir, install: t.install}) {
 		g.installHeld(t.snapshotDir, t.install)
 	}
-	g.tellApplied()
+	g.streams.notify()
 	return nil
 }
 
 func (g *Group) swapEngine(dir string) error {
-	g.abandonCheckpoints() // who reads the engine may be waiting for them
-	g.restoring.Lock()     // of an earlier one that is void: not while it is at work, with the engine that it belongs to
+	g.checkpoints.abandon() // who reads the engine may be waiting for them
+	g.restoring.Lock()      // of an earlier one that is void: not while it is at work, with the engine that it belongs to
 	defer g.restoring.Unlock()
 	g.engMu.Lock()
 	defer g.engMu.Unlock()
@@ -414,7 +391,7 @@ func (g *Group) expireSnapshot(now int64) {
 	if out == nil || out.refs > 0 || now-out.madeAt < max(snapshotLifeNanos, g.host.orphanLife()) {
 		return
 	}
-	g.snaps.dropOut(g)
+	g.snaps.dropOut(g.host.disk)
 }
 
 // inspect reads what a checkpoint says of itself, and up to which index its streams need no log.

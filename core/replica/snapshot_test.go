@@ -94,8 +94,8 @@ func TestLogIsKeptBehindASnapshot(t *testing.T) {
 	})
 	fed.mu.Lock()
 	defer fed.mu.Unlock()
-	if fed.installs != 1 {
-		t.Errorf("it took %d snapshots", fed.installs)
+	if fed.appends.installs != 1 {
+		t.Errorf("it took %d snapshots", fed.appends.installs)
 	}
 }
 

@@ -5,23 +5,18 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
-	"sync"
 
 	"go.etcd.io/raft/v3"
 
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/hlc"
-	"github.com/pegasuskv/pegasus/core/load"
-	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
-// What a partition publishes and receives. Everything that decides what becomes of an entry is applied state: the table descriptor, one own
-// record for each outgoing stream, one for each source partition that something was received of. The records are drawn in
-// docs/formats/engine.md.
+// The applied state of a partition's streams: one metadata key for each outgoing stream, and one
+// for each source partition. docs/formats/engine.md describes the records.
 
 // Prefixes of the names of own records. They are part of the on-disk format.
 const (
@@ -29,43 +24,23 @@ const (
 	ownFrom   = "from/"   // + stream.PartitionOf: position, see appendAdvance
 )
 
-// portState is what the own records of streams, positions and the table say, in memory. It is never changed in place.
-type portState struct {
-	table     metaapi.Table
-	history   history
-	streams   []stream.State // by name
-	positions map[stream.PartitionOf]advance
-	seeds     map[stream.PartitionOf]stream.Seeding
-	loads     map[string]load.State // by id
-	loading   string                // id of the load that is active, "" = none
-	ingested  []string              // ids of loads that have not ended
+// streamSet is the applied state of the outgoing streams, sorted by name.
+type streamSet []stream.State
+
+func (set streamSet) find(name string) (int, bool) {
+	return slices.BinarySearchFunc(set, name, func(s stream.State, name string) int { return strings.Compare(s.Name, name) })
 }
 
-// port is the group's side of streams that is no applied state.
-type port struct {
-	mu        sync.Mutex              // guards all
-	confirmed map[string]confirmation // by stream: to be proposed
-	onApplied []func()                // replaced when it grows, never changed in place
-	ticking   bool                    // an entry of ours is under way
-	tickedAt  int64                   // monotonic ns of the newest one
-	term      uint64                  // in which this member leads, as of the last look
-	idleSince int64                   // monotonic ns of the newest entry of ours in term, or of the first look
-	givenUp   map[string]givenUp      // by stream: gaps to be declared
-	oldest    map[string]oldestHeld   // by stream
-	floors    floors
-}
+// noHold is what held returns without streams: none of the log is needed.
+const noHold = 1<<64 - 1
 
-type confirmation struct {
-	generation uint32
-	progress   stream.Progress
-}
-
-// givenUp says that a leader could not get an entry that a stream has to publish.
-type givenUp struct {
-	generation uint32
-	term       uint64 // in which it led
-	index      uint64
-	reason     string
+// held is the index up to which no stream needs the log.
+func (set streamSet) held() uint64 {
+	index := uint64(noHold)
+	for i := range set {
+		index = min(index, set[i].Released())
+	}
+	return index
 }
 
 // storedStream is the JSON of a stream's own record. In an entry that declares a gap, Gap holds nothing but the reason: which entry that is, and
@@ -206,110 +181,6 @@ func parseFrom(name string) (stream.PartitionOf, error) {
 	return src, nil
 }
 
-// parseTable reads a table descriptor. A replica without one has the zero value.
-func parseTable(raw []byte) (t metaapi.Table, err error) {
-	if len(raw) == 0 {
-		return t, nil
-	}
-	if err := json.Unmarshal(raw, &t); err != nil {
-		return t, fmt.Errorf("read table descriptor: %w", err)
-	}
-	return t, nil
-}
-
-// ownReader is an engine, or a snapshot of one.
-type ownReader interface {
-	Own(name string) ([]byte, bool, error)
-	OwnRange(prefix string, fn func(name string, val []byte) error) error
-}
-
-// readPort reads the own records of an engine.
-func readPort(e ownReader) (*portState, error) {
-	p := &portState{positions: map[stream.PartitionOf]advance{}, seeds: map[stream.PartitionOf]stream.Seeding{}, loads: map[string]load.State{}}
-	return p, p.read(e)
-}
-
-func (p *portState) read(e ownReader) error {
-	raw, _, err := e.Own(ownTable)
-	if err != nil {
-		return err
-	}
-	if p.table, err = parseTable(raw); err != nil {
-		return err
-	}
-	if p.history, err = readHistory(e); err != nil {
-		return err
-	}
-	err = e.OwnRange(ownStream, func(name string, raw []byte) error {
-		s, err := decodeStream(name[len(ownStream):], raw)
-		p.streams = append(p.streams, s)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	err = e.OwnRange(ownSeed, func(name string, raw []byte) error {
-		s, err := parseSeed(name[len(ownSeed):], raw)
-		p.seeds[s.Source] = s
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	if err := e.OwnRange(ownLoad, p.readLoad); err != nil {
-		return err
-	}
-	return e.OwnRange(ownFrom, func(name string, raw []byte) error {
-		src, err := parseFrom(name[len(ownFrom):])
-		if err == nil {
-			p.positions[src], err = parseAdvance(raw)
-		}
-		return err
-	})
-}
-
-// loadPort takes over what an engine says that was opened. Nothing is being applied meanwhile.
-func (g *Group) loadPort() error {
-	p, err := readPort(g.eng)
-	if err != nil {
-		return err
-	}
-	g.streams.Store(p)
-	g.noteFloor(g.eng.Applied().Index)
-	return g.openLoads(p)
-}
-
-// find returns the place of a stream in the list.
-func (p *portState) find(name string) (int, bool) {
-	return slices.BinarySearchFunc(p.streams, name, func(s stream.State, name string) int { return strings.Compare(s.Name, name) })
-}
-
-// held is the index up to which no stream needs the log; all of it, where there is no stream.
-func (p *portState) held() uint64 {
-	index := uint64(noHold)
-	for i := range p.streams {
-		index = min(index, p.streams[i].Released())
-	}
-	return index
-}
-
-const noHold = 1<<64 - 1
-
-func (p *portState) clone() *portState {
-	return &portState{
-		table: p.table, streams: slices.Clone(p.streams), positions: maps.Clone(p.positions), seeds: maps.Clone(p.seeds),
-		loads: maps.Clone(p.loads), loading: p.loading, ingested: slices.Clone(p.ingested), history: p.history,
-	}
-}
-
-// edit returns the applier's copy of the port, which becomes the group's with the next commit.
-func (a *applier) edit() *portState {
-	if !a.edited {
-		a.port, a.edited = a.port.clone(), true
-	}
-	return a.port
-}
-
 // setTable applies a descriptor: streams that it names for the first time, or in a new generation, start behind this entry, and those that it
 // does not name end.
 func (a *applier) setTable(raw []byte) error {
@@ -324,7 +195,7 @@ func (a *applier) setTable(raw []byte) error {
 		if slices.ContainsFunc(next, func(s stream.State) bool { return s.Name == named.Name }) {
 			continue
 		}
-		i, ok := p.find(named.Name)
+		i, ok := p.streams.find(named.Name)
 		if ok && p.streams[i].Generation >= named.Generation {
 			next = append(next, p.streams[i])
 			continue
@@ -337,7 +208,7 @@ func (a *applier) setTable(raw []byte) error {
 	old := p.streams
 	p.streams = next
 	for _, s := range old {
-		if _, ok := p.find(s.Name); !ok {
+		if _, ok := p.streams.find(s.Name); !ok {
 			a.batch.DeleteOwn(ownStream + s.Name)
 		}
 	}
@@ -369,11 +240,11 @@ func (a *applier) setStream(name string, raw []byte) error {
 	if err != nil {
 		return err
 	}
-	i, ok := a.port.find(name)
-	if !ok || a.port.streams[i].Generation != want.Generation {
+	i, ok := a.meta.streams.find(name)
+	if !ok || a.meta.streams[i].Generation != want.Generation {
 		return nil
 	}
-	s := a.port.streams[i]
+	s := a.meta.streams[i]
 	progress := follows(want.Progress, s.Progress) && want.Progress.Scanned < a.index
 	if progress {
 		s.Progress = want.Progress
@@ -408,7 +279,7 @@ func follows(p, old stream.Progress) bool {
 
 // breakStreams has every stream go on in the epoch of c, behind a gap: what the other members had, and sinks may have, is lost.
 func breakStreams(e *engine.Engine, b *engine.Batch, c conf) error {
-	p, err := readPort(e)
+	p, err := readMetadata(e)
 	if err != nil {
 		return err
 	}
@@ -430,10 +301,9 @@ func (a *applier) setPosition(name string, raw []byte) error {
 	if err != nil {
 		return err
 	}
-	if stored := a.port.positions[src].to; !next.set && stored != next.from { // (S2)
-		return fmt.Errorf("broken promise: position of %s advances from %s to %s, but %s is stored", src, next.from, next.to, stored)
+	if err := a.edit().links.advance(src, next); err != nil {
+		return err
 	}
-	a.edit().positions[src] = next
 	a.batch.PutOwn(ownFrom+name, raw)
 	return nil
 }
@@ -445,7 +315,7 @@ func (g *Group) Serving() (term uint64, ok bool) {
 }
 
 // Streams are the outgoing streams of the partition, by name, as this replica has applied them.
-func (g *Group) Streams() []stream.State { return slices.Clone(g.streams.Load().streams) }
+func (g *Group) Streams() []stream.State { return slices.Clone(g.meta.Load().streams) }
 
 // Entries returns applied entries from an index on, at least one and no more than maxBytes of data beyond the first; none when nothing more is
 // applied. It fails with stream.ErrTruncated if the log starts behind from.
@@ -479,50 +349,20 @@ func (g *Group) Entries(from uint64, maxBytes int) ([]stream.LogEntry, error) {
 // other reasons.
 func (g *Group) LogBytesBehind(index uint64) uint64 { return g.log.BytesAfter(index) }
 
-// ConfirmStream says up to where a sink has confirmed what it was sent. It is kept in memory, and becomes the progress of the stream with the
-// next entry that a leader proposes once a second. What is behind the newest known, or of another generation, is ignored.
+// ConfirmStream records how far a sink has acknowledged a stream. The leader's next tick entry makes
+// that the stream's progress. Older positions and other generations are ignored.
 func (g *Group) ConfirmStream(name string, generation uint32, p stream.Progress) {
-	if p.Sent.Generation != generation || p.Scanned > g.applied.Load() {
-		return
+	if p.Sent.Generation == generation && p.Scanned <= g.applied.Load() {
+		g.streams.confirm(name, confirmation{generation: generation, progress: p})
 	}
-	g.port.mu.Lock()
-	defer g.port.mu.Unlock()
-	if old, ok := g.port.confirmed[name]; ok {
-		if old.generation > generation || old.generation == generation &&
-			(old.progress.Sent.Compare(p.Sent) > 0 || old.progress.Scanned > p.Scanned) {
-			return
-		}
-	}
-	if g.port.confirmed == nil {
-		g.port.confirmed = map[string]confirmation{}
-	}
-	g.port.confirmed[name] = confirmation{generation: generation, progress: p}
 }
 
-// GiveUpStream says that a leader can't get an entry that a stream has to publish: the log does not hold it, and no archive gives it back. The next entry
-// that is proposed once a second declares a gap, if the member leads in the same term and the stream has not passed the entry by then.
+// GiveUpStream reports that neither the log nor an archive has an entry that a stream must publish.
+// The next tick entry declares a gap, unless the term has changed or the stream has passed the entry.
 func (g *Group) GiveUpStream(name string, generation uint32, index uint64, reason string) {
-	g.port.mu.Lock()
-	defer g.port.mu.Unlock()
-	if g.port.givenUp == nil {
-		g.port.givenUp = map[string]givenUp{}
-	}
-	g.port.givenUp[name] = givenUp{generation: generation, term: g.soft.Load().term, index: index, reason: reason}
+	g.streams.giveUp(name, givenUp{generation: generation, term: g.soft.Load().term, index: index, reason: reason})
 }
 
-// OnApplied has fn called after each batch of entries was applied, on the goroutine that applies: it must not block and not call the group.
-// It stays for as long as the group is open.
-func (g *Group) OnApplied(fn func()) {
-	g.port.mu.Lock()
-	defer g.port.mu.Unlock()
-	g.port.onApplied = append(slices.Clip(g.port.onApplied), fn)
-}
-
-func (g *Group) tellApplied() {
-	g.port.mu.Lock()
-	fns := g.port.onApplied
-	g.port.mu.Unlock()
-	for _, fn := range fns {
-		fn()
-	}
-}
+// OnApplied registers fn for the life of the group. The applier calls it after each batch of
+// entries; it must neither block nor call the group.
+func (g *Group) OnApplied(fn func()) { g.streams.subscribe(fn) }

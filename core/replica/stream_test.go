@@ -221,7 +221,7 @@ func TestLogIsHeldForAStream(t *testing.T) {
 	upTo := g.applied.Load()
 	g.ConfirmStream("kafka/a", 1, stream.Progress{Sent: place1(upTo), Scanned: upTo})
 	waitFor(t, "the progress", func() bool { return state(t, g, "kafka/a").Progress.Scanned == upTo })
-	if got := g.heldTo(upTo); got != 1 {
+	if got := g.streams.heldTo(upTo); got != 1 {
 		t.Fatalf("the state of %d holds the log from %d, want 1", upTo, got)
 	}
 	waitFor(t, "the log to be truncated", func() bool {
@@ -300,9 +300,9 @@ func TestStreamsFreeAFullDisk(t *testing.T) {
 	half := g.applied.Load() / 2
 	g.ConfirmStream("kafka/a", 1, stream.Progress{Sent: place1(half), Scanned: half})
 	waitFor(t, "the progress", func() bool { return state(t, g, "kafka/a").Progress.Scanned == half })
-	g.port.mu.Lock()
-	g.port.idleSince -= fullNanos
-	g.port.mu.Unlock()
+	g.streams.mu.Lock()
+	g.streams.idleSince -= fullNanos
+	g.streams.mu.Unlock()
 	waitFor(t, "a gap", func() bool { return state(t, g, "kafka/a").Gap != nil })
 }
 

@@ -12,7 +12,7 @@ import (
 // linked no more has no use for tombstones. The function is for one goroutine and one pass: what may go is asked for once per origin.
 func (g *Group) Sweepable(now uint32) func(v mutation.Value) bool {
 	gone := func(v mutation.Value) bool { return !v.Live(now) }
-	if !g.streams.Load().table.Linked {
+	if !g.meta.Load().table.Linked {
 		return gone
 	}
 	collectable := g.collectable()
@@ -36,7 +36,7 @@ func (g *Group) collectable() func(t hlc.Timetag) bool {
 // keepUncollectable takes the removals out that must not be proposed: a table may have been linked since the rows were looked at. rows is
 // changed.
 func (g *Group) keepUncollectable(rows []mutation.Mutation) []mutation.Mutation {
-	if !g.streams.Load().table.Linked {
+	if !g.meta.Load().table.Linked {
 		return rows
 	}
 	collectable := g.collectable()
@@ -44,4 +44,4 @@ func (g *Group) keepUncollectable(rows []mutation.Mutation) []mutation.Mutation 
 }
 
 // Linked says whether deletes leave tombstones, as this replica has applied it.
-func (g *Group) Linked() bool { return g.streams.Load().table.Linked }
+func (g *Group) Linked() bool { return g.meta.Load().table.Linked }

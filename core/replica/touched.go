@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"path/filepath"
+	"sync/atomic"
 
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/hlc"
@@ -11,38 +12,117 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
-// touch keeps a write to a row while a load is active.
+// touchedSet tracks the rows written while a load is active. Each write is stored a second time
+// under a metadata key, so that the ingest can put it back above the load's rows.
+type touchedSet struct {
+	staging *staging // for rows that do not fit in memory
+
+	bytes atomic.Int64 // keys and values written since the load started; changed under Group.applyMu
+
+	// Guarded by Group.applyMu.
+	unsaved  bool      // bytes has changed since it was put in a batch
+	gathered *gathered // nil unless it has every write since it was begun
+}
+
+// open reads the stored byte count of a newly opened engine.
+func (t *touchedSet) open(eng ownReader) error {
+	raw, _, err := eng.Own(ownTouchedBytes)
+	if err != nil {
+		return err
+	}
+	n := int64(0)
+	if len(raw) == 8 {
+		n = int64(be64(raw))
+	}
+	t.bytes.Store(n)
+	t.unsaved, t.gathered = false, nil // they belong to another engine
+	return nil
+}
+
+func (t *touchedSet) size() int64 { return t.bytes.Load() }
+
+// count adds a write to the byte count and returns the total.
+func (t *touchedSet) count(key []byte, v mutation.Value) int64 {
+	return t.bytes.Add(int64(len(key) + len(v.Data)))
+}
+
+// put stores the copy of a write.
+func (t *touchedSet) put(eng *engine.Engine, b *engine.Batch, key []byte, v mutation.Value) {
+	t.unsaved = true
+	b.PutOwn(ownTouched+string(key), mutation.AppendValue(nil, v))
+	g := t.gathered
+	if g == nil {
+		return
+	}
+	if g.bytes += len(key) + len(v.Data); g.bytes > touchedBatchBytes || v.Timetag <= g.than {
+		t.gathered = nil
+		return
+	}
+	g.since.put(eng, key, v)
+}
+
+// remove deletes the copy of a row, which the ingest would otherwise bring back.
+func (t *touchedSet) remove(b *engine.Batch, key []byte) {
+	b.DeleteOwn(ownTouched + string(key))
+	t.gathered = nil
+}
+
+// save stores the byte count, once per batch.
+func (t *touchedSet) save(b *engine.Batch) {
+	if t.unsaved {
+		b.PutOwn(ownTouchedBytes, binary.BigEndian.AppendUint64(nil, uint64(t.size())))
+		t.unsaved = false
+	}
+}
+
+// forget deletes all copies.
+func (t *touchedSet) forget(b *engine.Batch) {
+	b.DeleteOwnRange(ownTouched)
+	b.DeleteOwn(ownTouchedBytes)
+	t.bytes.Store(0)
+	t.unsaved, t.gathered = false, nil
+}
+
+// beginGather starts collecting writes in memory. It returns nil if an earlier attempt has them all.
+func (t *touchedSet) beginGather(s *load.State) *gathered {
+	if t.gathered.complete(s) {
+		return nil
+	}
+	t.gathered = &gathered{load: s.ID, than: s.Timetag}
+	return t.gathered
+}
+
+// take returns the rows that were gathered for a load, or reads them now.
+func (t *touchedSet) take(eng *engine.Engine, s *load.State) (*touchedRows, error) {
+	g := t.gathered
+	t.gathered = nil
+	if !g.complete(s) {
+		return t.read(eng, s)
+	}
+	g.read.batches = append(g.read.batches, g.since.batches...)
+	return g.read, nil
+}
+
+func (t *touchedSet) removeTables(paths []string) {
+	for _, path := range paths {
+		_ = t.staging.disk.fs.Remove(path) // else it goes with the directory
+	}
+}
+
+// touch records a write to a row if a load is active, and fails the load if there are too many.
 func (a *applier) touch(key []byte, v mutation.Value) {
-	s, active := a.port.active()
+	s, active := a.meta.loads.active()
 	if !active || s.Timetag == 0 || s.Phase == load.Overrun {
 		return
 	}
-	if sum := a.g.touched.Add(int64(len(key) + len(v.Data))); s.Phase == load.Started && sum > s.MaxTouchedBytes {
+	if sum := a.g.touched.count(key, v); s.Phase == load.Started && sum > s.MaxTouchedBytes {
 		a.g.logger.Warn("more is written during a load than it allows for", "load", s.ID, "bytes", sum)
-		a.forgetTouched()
+		a.g.touched.forget(a.batch)
 		s.Phase = load.Overrun
 		a.storeLoad(s)
 		return
 	}
-	a.touched = true
-	a.batch.PutOwn(ownTouched+string(key), mutation.AppendValue(nil, v))
-	a.gather(key, v)
-}
-
-// countTouched stores how much was written, once for a batch.
-func (a *applier) countTouched() {
-	if a.touched {
-		a.batch.PutOwn(ownTouchedBytes, binary.BigEndian.AppendUint64(nil, uint64(a.g.touched.Load())))
-		a.touched = false
-	}
-}
-
-func (a *applier) forgetTouched() {
-	a.batch.DeleteOwnRange(ownTouched)
-	a.batch.DeleteOwn(ownTouchedBytes)
-	a.g.touched.Store(0)
-	a.touched = false
-	a.g.gathered = nil
+	a.g.touched.put(a.eng, a.batch, key, v)
 }
 
 // touchedBatchBytes of touched rows are written to memory again, which does not wait for the disk; more of them would not fit there, and become tables.
@@ -84,59 +164,22 @@ func (t *gathered) complete(s *load.State) bool {
 	return t != nil && t.read != nil && t.load == s.ID && t.than == s.Timetag
 }
 
-// gatherTouched reads the touched rows, unless an earlier attempt has, and has applying add what comes from here on.
+// gatherTouched reads the touched rows ahead of the ingest, while writes continue.
 func (g *Group) gatherTouched(s *load.State) error {
-	mine := &gathered{load: s.ID, than: s.Timetag}
 	g.applyMu.Lock()
-	known := g.gathered.complete(s)
-	if !known {
-		g.gathered = mine
-	}
+	mine := g.touched.beginGather(s)
 	g.applyMu.Unlock()
-	if known {
+	if mine == nil {
 		return nil
 	}
-	read, err := g.readTouched(s)
+	read, err := withEngine(g, func(e *engine.Engine) (*touchedRows, error) { return g.touched.read(e, s) })
 	if err != nil {
 		return err
 	}
 	g.applyMu.Lock()
 	defer g.applyMu.Unlock()
-	mine.read = read // nobody takes it if there is another one by now
+	mine.read = read // unused if another attempt has replaced it
 	return nil
-}
-
-func (g *Group) readTouched(s *load.State) (*touchedRows, error) {
-	g.engMu.RLock()
-	defer g.engMu.RUnlock()
-	if g.eng == nil {
-		return nil, ErrClosed
-	}
-	return g.touchedOf(g.eng, s)
-}
-
-// gather adds a touched row to those that were gathered.
-func (a *applier) gather(key []byte, v mutation.Value) {
-	t := a.g.gathered
-	if t == nil {
-		return
-	}
-	if t.bytes += len(key) + len(v.Data); t.bytes > touchedBatchBytes || v.Timetag <= t.than {
-		a.g.gathered = nil
-		return
-	}
-	t.since.put(a.eng, key, v)
-}
-
-// takeTouched returns what was gathered for a load, or reads it now.
-func (a *applier) takeTouched(s *load.State) (*touchedRows, error) {
-	t := a.g.gathered
-	a.g.gathered = nil
-	if !t.complete(s) {
-		return a.g.touchedOf(a.eng, s)
-	}
-	t.read.batches = append(t.read.batches, t.since.batches...)
-	return t.read, nil
 }
 
 // putTouched makes touched rows visible.
@@ -156,15 +199,15 @@ func (a *applier) putTouched(t *touchedRows) error {
 	return nil
 }
 
-// touchedOf reads the touched rows that are newer than a load.
-func (g *Group) touchedOf(eng *engine.Engine, s *load.State) (t *touchedRows, err error) {
-	t = &touchedRows{}
-	if g.touched.Load() > touchedBatchBytes {
-		t.tables, err = g.writeTouched(eng, s)
-		return t, err
+// read returns the touched rows that are newer than a load. It needs no lock.
+func (t *touchedSet) read(eng *engine.Engine, s *load.State) (rows *touchedRows, err error) {
+	rows = &touchedRows{}
+	if t.size() > touchedBatchBytes {
+		rows.tables, err = t.writeTables(eng, s)
+		return rows, err
 	}
-	return t, eachTouched(eng, s.Timetag, func(key []byte, v mutation.Value) error {
-		t.put(eng, key, v)
+	return rows, eachTouched(eng, s.Timetag, func(key []byte, v mutation.Value) error {
+		rows.put(eng, key, v)
 		return nil
 	})
 }
@@ -184,8 +227,8 @@ func eachTouched(eng *engine.Engine, than hlc.Timetag, fn func(key []byte, v mut
 // touchedTableBytes bounds a table of touched rows.
 const touchedTableBytes = 64 << 20
 
-// writeTouched writes the touched rows that are newer than the load into tables.
-func (g *Group) writeTouched(eng *engine.Engine, s *load.State) (paths []string, err error) {
+// writeTables writes the touched rows that are newer than the load into tables.
+func (t *touchedSet) writeTables(eng *engine.Engine, s *load.State) (paths []string, err error) {
 	var w *engine.TableWriter
 	closeOne := func() error {
 		if w == nil {
@@ -194,11 +237,11 @@ func (g *Group) writeTouched(eng *engine.Engine, s *load.State) (paths []string,
 		defer func() { w = nil }()
 		return w.Close()
 	}
-	fs, dir, attempt := g.host.fs, g.loadDir(s.ID), g.host.dirSeq.Add(1) // another one may still be at it
-	if err := fs.MkdirAll(dir, 0o755); err != nil {                      // a load without files has none
+	fs, dir, attempt := t.staging.disk.fs, t.staging.loadDir(s.ID), t.staging.disk.dirSeq.Add(1) // another one may still be at it
+	if err := fs.MkdirAll(dir, 0o755); err != nil {                                              // a load without files has none
 		return nil, err
 	}
-	g.staged.Store(true)
+	t.staging.markUsed()
 	err = eachTouched(eng, s.Timetag, func(key []byte, v mutation.Value) error {
 		if w != nil && w.EstimatedBytes() > touchedTableBytes {
 			if err := closeOne(); err != nil {
@@ -219,14 +262,8 @@ func (g *Group) writeTouched(eng *engine.Engine, s *load.State) (paths []string,
 		err = closeErr
 	}
 	if err != nil {
-		g.removeTables(paths)
+		t.removeTables(paths)
 		return nil, fmt.Errorf("write touched rows: %w", err)
 	}
 	return paths, nil
-}
-
-func (g *Group) removeTables(paths []string) {
-	for _, path := range paths {
-		_ = g.host.fs.Remove(path) // else it goes with the directory
-	}
 }

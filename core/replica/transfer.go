@@ -63,13 +63,45 @@ func (g *Group) abortUselessTransfers() {
 	}
 }
 
-// intake accounts for the snapshots that a replica receives.
+// intake is the state of the snapshots that a replica receives.
 type intake struct {
 	received atomic.Uint64 // bytes, over all transfers
 	pending  atomic.Int64  // bytes that the current transfer has yet to write
 
-	refused      uint64 // size of the last snapshot that did not fit; guarded by Group.mu
-	refusedUntil int64  // monotonic ns; guarded by Group.mu
+	// Guarded by Group.mu.
+	receiving    bool              // there is at most one transfer
+	offered      map[uint64]string // index -> directory; empty between raft rounds
+	refused      uint64            // size of the last snapshot that did not fit
+	refusedUntil int64             // monotonic ns
+}
+
+// offer keeps the directory of a received snapshot while raft decides whether to install it.
+func (in *intake) offer(index uint64, dir string) {
+	if in.offered == nil {
+		in.offered = map[uint64]string{}
+	}
+	in.offered[index] = dir
+}
+
+func (in *intake) take(index uint64) string {
+	dir := in.offered[index]
+	delete(in.offered, index)
+	return dir
+}
+
+// dropOffered removes the snapshots that raft did not take.
+func (in *intake) dropOffered(d *disk) {
+	for index := range in.offered {
+		d.removeDir(in.take(index))
+	}
+}
+
+// refusedBytes is Status.RefusedBytes.
+func (in *intake) refusedBytes(now int64) uint64 {
+	if now >= in.refusedUntil {
+		return 0
+	}
+	return in.refused
 }
 
 // SnapshotProgress is for transport.Options.OnSnapshotProgress.
@@ -102,12 +134,4 @@ func (g *Group) checkRoom(size, room, claimed uint64) error {
 	}
 	return fmt.Errorf("receive snapshot of %s: %w: it has %d bytes, %s has room for %d: free space or add a node",
 		g.id, ErrDiskFull, size, filepath.Dir(g.dir), room-min(room, claimed))
-}
-
-// refusedBytes is Status.RefusedBytes. It runs under Group.mu.
-func (g *Group) refusedBytes() uint64 {
-	if g.intake.refused == 0 || g.host.opts.Mono() >= g.intake.refusedUntil {
-		return 0
-	}
-	return g.intake.refused
 }

@@ -1,0 +1,237 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/load"
+	"github.com/pegasuskv/pegasus/core/mutation"
+)
+
+// ingestState says why a replica is stopped at the ingest of a load, if it is. The goroutine that
+// applies writes it; any goroutine may read it.
+type ingestState struct {
+	lacking atomic.Pointer[load.State] // the next entry ingests this load, whose files are missing
+	roomAt  atomic.Int64               // monotonic ns: when to retry an ingest that found the disk full; 0 = none did
+	partial atomic.Bool                // the engine has a load's rows without the later writes: it must not be read
+	queued  atomic.Bool                // the host's ingest worker has the group; the applier leaves it alone
+}
+
+// awaitFiles notes that the files of s are missing, or with nil that none are. It reports whether
+// nothing was missing before.
+func (i *ingestState) awaitFiles(s *load.State) (first bool) { return i.lacking.Swap(s) == nil }
+
+func (i *ingestState) lackingLoad() (load.State, bool) {
+	if s := i.lacking.Load(); s != nil {
+		return *s, true
+	}
+	return load.State{}, false
+}
+
+// roomPauseNanos is the pause between two attempts of an ingest that finds no room: what is started over may be much work.
+const roomPauseNanos = int64(1e9)
+
+// awaitRoom schedules another attempt after a full disk, and reports whether this was the first.
+// Nodes of one size fill up together, so quarantining here could cost a partition all its replicas.
+func (i *ingestState) awaitRoom(now int64) (first bool) {
+	return i.roomAt.Swap(now+roomPauseNanos) == 0
+}
+
+func (i *ingestState) foundRoom() { i.roomAt.Store(0) }
+
+// backingOff reports whether the next attempt is not due yet.
+func (i *ingestState) backingOff(now int64) bool { return now < i.roomAt.Load() }
+
+// stuck reports whether the replica waits for files or disk space. It must not lead meanwhile.
+func (i *ingestState) stuck() bool { return i.lacking.Load() != nil || i.roomAt.Load() != 0 }
+
+func (i *ingestState) setPartial(partial bool) { i.partial.Store(partial) }
+func (i *ingestState) isPartial() bool         { return i.partial.Load() }
+func (i *ingestState) setQueued(queued bool)   { i.queued.Store(queued) }
+func (i *ingestState) isQueued() bool          { return i.queued.Load() }
+
+// mayIngest says whether the files of an ingest are here. If not, the replica stops in front of it, until they are staged, and does not
+// stand for election.
+func (g *Group) mayIngest(e *raftpb.Entry) (bool, error) {
+	s, err := ingestOf(e, &g.scratch)
+	if err != nil {
+		return false, err
+	}
+	s, ok := g.Load(s.ID)
+	if !ok || !ingestible(s.Phase) || g.scratch.Term != e.GetTerm() || g.staging.complete(&s) == nil {
+		g.ingest.awaitFiles(nil)
+		return true, nil
+	}
+	if g.ingest.awaitFiles(&s) {
+		g.logger.Warn("files of a load are missing here: applying stops until they are staged", "load", s.ID, "index", e.GetIndex())
+		g.stepAside()
+	}
+	return false, nil
+}
+
+// ingestible says whether an ingest has an effect on a load.
+func ingestible(p load.Phase) bool { return p == load.Sealed || p == load.Ingesting }
+
+func isIngest(e *raftpb.Entry) bool {
+	return isNormal(e) && mutation.KindOf(e.GetData()) == mutation.KindIngest
+}
+
+// ingestOf reads the entry of an ingest.
+func ingestOf(e *raftpb.Entry, entry *mutation.Entry) (s load.State, err error) {
+	if err := mutation.Decode(e.GetData(), entry); err != nil {
+		return s, err
+	}
+	if len(entry.Batches) != 1 || len(entry.Batches[0].Mutations) != 1 {
+		return s, fmt.Errorf("an ingest of %d batches, want one with one mutation", len(entry.Batches))
+	}
+	m := &entry.Batches[0].Mutations[0]
+	name, ok := strings.CutPrefix(string(m.Key), string(keys.Own(ownLoad)))
+	if !ok || m.Op != mutation.OpOwnPut {
+		return s, fmt.Errorf("an ingest with operation %d on key %x", m.Op, m.Key)
+	}
+	return parseLoad(name, m.Value)
+}
+
+// ingests are the groups with a load to take in. That waits for the disk several times, and the other groups of the applier would wait with it. So it is
+// done beside the applier, one group after the other: all at once they would only wait for each other, and their clients for all of them.
+type ingests struct {
+	leaders   *scheduler // clients wait for them
+	followers *scheduler
+	ingested  *scheduler   // to be made durable
+	taken     atomic.Int32 // loads that were taken in since the last look
+}
+
+func newIngests() *ingests {
+	return &ingests{leaders: newScheduler(), followers: newScheduler(), ingested: newScheduler()}
+}
+
+// put has an ingest carried out, which is the next thing that the group has to apply.
+func (i *ingests) put(g *Group) {
+	g.ingest.setQueued(true)
+	if g.soft.Load().role == raft.StateLeader {
+		i.leaders.push(g)
+	} else {
+		i.followers.push(g)
+	}
+}
+
+func (i *ingests) run(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return i.leaders.run(ctx, func() bool { return i.leaders.each((*Group).takeIn) }) })
+	g.Go(func() error { return i.followers.run(ctx, func() bool { return i.followers.each((*Group).takeIn) }) })
+	g.Go(func() error { return every(ctx, settleEvery, i.settle) })
+	return g.Wait()
+}
+
+// settleEvery is the pause between two looks for ingests to be made durable.
+const settleEvery = 2 * time.Second
+
+// settle makes ingests durable once no more of them come: it would hold up those for which clients wait.
+func (i *ingests) settle() {
+	if i.taken.Swap(0) == 0 {
+		i.ingested.each((*Group).settle)
+	}
+}
+
+// StepIngests takes in the loads that StepApply has stopped at. Who steps a host calls it after each StepApply.
+func (h *Host) StepIngests() {
+	h.ingests.leaders.each((*Group).takeIn)
+	h.ingests.followers.each((*Group).takeIn)
+	h.ingests.ingested.each((*Group).settle)
+}
+
+// takeIn applies what waits, with an ingest at its head.
+func (g *Group) takeIn() {
+	g.applyTasks(true)
+	g.ingest.setQueued(false)
+	g.host.wakeApply(g)
+	if g.ingest.backingOff(g.host.opts.Mono()) {
+		return
+	}
+	g.host.ingests.taken.Add(1)
+	g.host.ingests.ingested.push(g)
+}
+
+// settle makes an ingest durable. A start would take the files in once more, above themselves, and compactions write all of it anew.
+func (g *Group) settle() {
+	g.checkpoints.finish() // a flush would wait for them
+	_ = g.flush()          // an engine that fails at it says so itself
+}
+
+// ingest makes the rows of staged files visible, and over them what was written since the load has started. It may be repeated after a crash
+// at any place, or where there was no room: the engine keeps the files' rows, and stands before the entry until all is there.
+func (a *applier) ingest(want load.State, at hlc.Timestamp) (err error) {
+	g := a.g
+	s, known := a.meta.loads.get(want.ID)
+	if !known || !ingestible(s.Phase) {
+		a.applied.HLC = at
+		return nil
+	}
+	first := g.host.opts.Mono()
+	s.Phase = load.Ingesting
+	a.storeLoad(s)
+	if err := a.flushBatch(); err != nil {
+		return err
+	}
+	g.checkpoints.finish() // a flush would wait for them
+	var files []string
+	for _, f := range s.Files {
+		files = append(files, g.staging.path(s.ID, f.XXH64))
+	}
+	touched, err := g.touched.take(a.eng, &s)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		touched.close()
+		if err != nil {
+			g.touched.removeTables(touched.tables) // the next attempt writes them anew
+		}
+	}()
+	begun, err := a.eng.BeginIngest(files) // nothing is left to be flushed while reads wait
+	if err != nil {
+		return err
+	}
+	// gofail: var crashBeforeIngest struct{}
+	// crash()
+
+	began := g.host.opts.Mono()
+	// The engine is only swapped by who applies, and closed by who waits for that: it is the same one after the change of locks.
+	g.engMu.RUnlock()
+	g.engMu.Lock()
+	defer func() {
+		g.engMu.Unlock()
+		g.engMu.RLock()
+	}()
+	if err := begun.Finish(); err != nil {
+		return err
+	}
+	g.ingest.setPartial(true) // until what was written since lies above it, should that fail
+	// gofail: var crashAmidIngest struct{}
+	// crash()
+	if err := a.putTouched(touched); err != nil {
+		return err
+	}
+	s.Phase, s.Decided, s.Index = load.Ingested, want.Decided, a.index
+	a.storeLoad(s)
+	a.g.touched.forget(a.batch)
+	a.breakStreams(&want)
+	a.applied.Index, a.applied.Term, a.applied.HLC = a.index, a.term, at
+	a.applied.MaxTimetag = max(a.applied.MaxTimetag, s.MaxTimetag)
+	if err := a.flushBatch(); err != nil {
+		return err
+	}
+	g.ingest.setPartial(false)
+	now := g.host.opts.Mono()
+	g.logger.Info("load ingested", "load", s.ID, "files", len(s.Files), "index", a.index, "reads_waited", time.Duration(now-began), "writes_waited", time.Duration(now-first))
+	return nil
+}

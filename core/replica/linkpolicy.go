@@ -1,0 +1,214 @@
+package replica
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/load"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/core/stream"
+)
+
+// linkPolicy is the applied state of what a partition receives from other clusters. It decides which
+// received records and rows may be applied. It is part of metadata, so it needs no lock.
+type linkPolicy struct {
+	positions map[stream.PartitionOf]advance        // each continues from the one it replaces, unless it is set (S2)
+	seeds     map[stream.PartitionOf]stream.Seeding // Version never decreases
+	history   history                               // holes of the partition's own log (S6)
+}
+
+func newLinkPolicy() linkPolicy {
+	return linkPolicy{positions: map[stream.PartitionOf]advance{}, seeds: map[stream.PartitionOf]stream.Seeding{}}
+}
+
+func (p *linkPolicy) clone() linkPolicy {
+	return linkPolicy{positions: maps.Clone(p.positions), seeds: maps.Clone(p.seeds), history: p.history}
+}
+
+// advance stores the next position of a source. The leader has judged it against everything earlier
+// in the log, so a mismatch is a bug.
+func (p *linkPolicy) advance(src stream.PartitionOf, next advance) error {
+	if stored := p.positions[src].to; !next.set && stored != next.from { // (S2)
+		return fmt.Errorf("broken promise: position of %s advances from %s to %s, but %s is stored", src, next.from, next.to, stored)
+	}
+	p.positions[src] = next
+	return nil
+}
+
+// overtaken reports whether a newer state of the seed is stored.
+func (p *linkPolicy) overtaken(s *stream.Seeding) bool { return p.seeds[s.Source].Version > s.Version }
+
+// putSeed stores the state of a seed, unless a newer one was proposed before this one was applied.
+func (p *linkPolicy) putSeed(s stream.Seeding) bool {
+	if p.overtaken(&s) {
+		return false
+	}
+	p.seeds[s.Source] = s
+	return true
+}
+
+// judge decides whether r follows the position that is stored or proposed for its source (S2). next
+// is the position record to write if r is applied; its to is zero if r moves no position.
+func (p *linkPolicy) judge(r *Received, stored advance, loads *loadSet) (result ReceivedResult, next advance, err error) {
+	from, to, set := r.From, r.To, r.Set
+	if r.End {
+		from, to, set = stored.to, stored.to.End(), !stored.to.Ended() || r.Seed > stored.refused // else it changes nothing
+		if stored.to.Ended() {
+			from = stored.from
+		}
+	}
+	if seeds := r.Set || r.To == (stream.Position{}) && !r.End; seeds && stored.refuses(p.seeds[r.Source].Number) {
+		return result, next, ErrGivenUp
+	}
+	if tag := p.lacks(r.Source, loads); tag != 0 && to != (stream.Position{}) && !set {
+		return result, next, fmt.Errorf("%w: those of the load of %s", ErrUnseeded, tag)
+	}
+	result = ReceivedResult{Outcome: stream.Apply, Stored: stored.to}
+	moves := to != (stream.Position{})
+	if moves && !set {
+		result.Outcome = stream.Judge(stored.to, from, to)
+	}
+	if seed, ok := p.seeds[r.Source]; ok && !seed.Done && moves && !set && !r.End {
+		result.Outcome, result.Stored = stream.Refuse, stream.Position{}
+	}
+	next = advance{from: from, to: to, closed: max(stored.closed, r.Closed), set: set, refused: stored.refused}
+	if r.End {
+		next.refused = max(next.refused, r.Seed)
+	}
+	return result, next, nil
+}
+
+// outdated reports whether a seed supersedes a received mutation (S4). Rows that a seed brings are
+// checked only against finished seeds: two running seeds would each leave shared rows to the other.
+func (p *linkPolicy) outdated(r *Received, m *mutation.Mutation, self uint8) bool {
+	seeded := r.To == (stream.Position{})
+	for src := range p.seeds {
+		s := p.seeds[src]
+		if seeded && (src.Cluster == r.Source.Cluster || !s.Done) {
+			continue
+		}
+		if s.Covers(m.Key, m.Timetag) && (m.Timetag.Timestamp() <= s.Restored || !p.inHole(m, self)) {
+			return true
+		}
+	}
+	return false
+}
+
+// inHole reports whether a received mutation was written in a hole that this partition knows of
+// (S6). self is the id of its cluster.
+func (p *linkPolicy) inHole(m *mutation.Mutation, self uint8) bool {
+	for _, s := range p.seeds {
+		if s.Histories.Miss(m.Key, m.Timetag) {
+			return true
+		}
+	}
+	return m.Timetag.Cluster() == self && p.history.Holes.Contain(m.Timetag.Timestamp())
+}
+
+// lacks returns the timetag of an aborted load by reference whose rows no seed of the source
+// partition has brought since, or 0.
+func (p *linkPolicy) lacks(src stream.PartitionOf, loads *loadSet) hlc.Timetag {
+	for l := range loads.all() {
+		if l.Phase != load.Forgone || l.Timetag.Cluster() != src.Cluster {
+			continue
+		}
+		if seed := p.seeds[src]; !seed.Done || seed.Closed < l.Timetag.Timestamp() {
+			return l.Timetag
+		}
+	}
+	return 0
+}
+
+// follows completes what is stored of a source partition with the loads of its cluster that this partition follows (L4).
+func (p *linkPolicy) follows(s *stream.Stored, loads *loadSet) {
+	closed := s.Closed
+	if s.Lacks = p.lacks(s.Source, loads); s.Lacks != 0 {
+		s.Closed = min(s.Closed, s.Lacks.Timestamp()-1)
+	}
+	for l := range loads.all() {
+		at := l.Timetag.Timestamp()
+		if !l.ByReference || l.Phase == load.Forgone || l.Timetag.Cluster() != s.Source.Cluster {
+			continue
+		}
+		if l.Phase.Active() {
+			s.Closed = min(s.Closed, at-1)
+		}
+		if l.Phase.Active() || closed < at {
+			s.Loads = append(s.Loads, l.Timetag)
+		}
+	}
+	slices.Sort(s.Loads)
+}
+
+// stored lists the positions of all source partitions, in order.
+func (p *linkPolicy) stored(loads *loadSet) []stream.Stored {
+	var out []stream.Stored
+	for src, a := range p.positions {
+		s := stream.Stored{Source: src, Position: a.to, Closed: a.closed}
+		if seed, ok := p.seeds[src]; ok && seed.Done {
+			s.Yield, s.Seed, s.Newest = seed.Yield, seed.Number, seed.Newest
+		} else {
+			s.Seeding = ok
+		}
+		p.follows(&s, loads)
+		out = append(out, s)
+	}
+	slices.SortFunc(out, func(a, b stream.Stored) int { return comparePartitions(a.Source, b.Source) })
+	return out
+}
+
+// checkReceived validates received rows without reading the engine. Of several mutations of one key
+// it returns the one with the largest timetag.
+func checkReceived(r *Received, table *metaapi.Table, id keys.PartitionID, now time.Time, maxSkew time.Duration) ([]mutation.Mutation, error) {
+	if !table.Linked {
+		return nil, fmt.Errorf("receive for %s: %w", id, ErrNotLinked)
+	}
+	limit := hlc.Of(now.Add(maxSkew))
+	var muts []mutation.Mutation
+	seen := map[string]int{}
+	size := 0
+	for bi := range r.Batches {
+		for i := range r.Batches[bi].Mutations {
+			m := &r.Batches[bi].Mutations[i]
+			if err := checkMutation(m, id, table.PartitionCount); err != nil {
+				return nil, fmt.Errorf("receive for %s from %s: key %x: %w", id, r.Source, m.Key, err)
+			}
+			if ts := m.Timetag.Timestamp(); ts > limit {
+				return nil, fmt.Errorf("receive for %s from %s: timetag %s: %w by more than %s: look at the clocks of both clusters",
+					id, r.Source, m.Timetag, ErrClockSkew, maxSkew)
+			}
+			if size += len(m.Key) + len(m.Value); size > maxReceivedBytes {
+				return nil, fmt.Errorf("receive for %s from %s: %w: more than %d bytes", id, r.Source, ErrTooLarge, maxReceivedBytes)
+			}
+			at, again := seen[string(m.Key)]
+			if !again {
+				seen[string(m.Key)] = len(muts)
+				muts = append(muts, *m)
+			} else if m.Timetag > muts[at].Timetag {
+				muts[at] = *m
+			}
+		}
+	}
+	return muts, nil
+}
+
+// checkMutation refuses what no cluster sends: an entry that holds it could not be applied.
+func checkMutation(m *mutation.Mutation, id keys.PartitionID, partitions int32) error {
+	if _, _, err := keys.Split(m.Key); err != nil {
+		return err
+	}
+	switch {
+	case m.Op != mutation.OpPut && m.Op != mutation.OpDelete:
+		return fmt.Errorf("operation %d, want a put or a delete", m.Op)
+	case m.Timetag.Deleted() != (m.Op == mutation.OpDelete):
+		return fmt.Errorf("operation %d with timetag %s", m.Op, m.Timetag)
+	case partitions > 0 && keys.PartitionOf(keys.RouteHash(m.Key), partitions) != id.Index:
+		return fmt.Errorf("the row belongs to partition %d", keys.PartitionOf(keys.RouteHash(m.Key), partitions))
+	}
+	return nil
+}

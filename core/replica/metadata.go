@@ -1,0 +1,94 @@
+package replica
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+)
+
+// metadata is the applied state that decides what becomes of an entry, as stored in the replica's
+// metadata keys (docs/formats/engine.md). A published value is immutable: the applier edits a copy
+// and publishes it after the engine has committed the matching batch.
+type metadata struct {
+	table   metaapi.Table
+	streams streamSet
+	links   linkPolicy
+	loads   loadSet
+}
+
+// edit returns the applier's copy of the metadata, which the next commit publishes.
+func (a *applier) edit() *metadata {
+	if m := a.meta; !a.edited {
+		a.meta = &metadata{table: m.table, streams: slices.Clone(m.streams), links: m.links.clone(), loads: m.loads.clone()}
+		a.edited = true
+	}
+	return a.meta
+}
+
+// parseTable reads a table descriptor. A replica without one has the zero value.
+func parseTable(raw []byte) (t metaapi.Table, err error) {
+	if len(raw) == 0 {
+		return t, nil
+	}
+	if err := json.Unmarshal(raw, &t); err != nil {
+		return t, fmt.Errorf("read table descriptor: %w", err)
+	}
+	return t, nil
+}
+
+// ownReader is an engine, or a snapshot of one.
+type ownReader interface {
+	Own(name string) ([]byte, bool, error)
+	OwnRange(prefix string, fn func(name string, val []byte) error) error
+}
+
+func readMetadata(e ownReader) (*metadata, error) {
+	p := &metadata{links: newLinkPolicy(), loads: newLoadSet()}
+	return p, p.read(e)
+}
+
+func (p *metadata) read(e ownReader) error {
+	raw, _, err := e.Own(ownTable)
+	if err != nil {
+		return err
+	}
+	if p.table, err = parseTable(raw); err != nil {
+		return err
+	}
+	if p.links.history, err = readHistory(e); err != nil {
+		return err
+	}
+	err = e.OwnRange(ownStream, func(name string, raw []byte) error {
+		s, err := decodeStream(name[len(ownStream):], raw)
+		p.streams = append(p.streams, s)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	err = e.OwnRange(ownSeed, func(name string, raw []byte) error {
+		s, err := parseSeed(name[len(ownSeed):], raw)
+		p.links.seeds[s.Source] = s
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if err := e.OwnRange(ownLoad, p.loads.read); err != nil {
+		return err
+	}
+	return e.OwnRange(ownFrom, func(name string, raw []byte) error {
+		src, err := parseFrom(name[len(ownFrom):])
+		if err == nil {
+			p.links.positions[src], err = parseAdvance(raw)
+		}
+		return err
+	})
+}
+
+// standing says whether a stream is one that was asked for by itself: a log archive.
+func (p *metadata) standing(name string) bool {
+	return slices.ContainsFunc(p.table.Streams, func(t metaapi.Stream) bool { return t.Name == name && t.Standing })
+}

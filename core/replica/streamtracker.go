@@ -1,0 +1,298 @@
+package replica
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/core/stream"
+)
+
+// streamTracker is the volatile state of a partition's outgoing streams: what sinks have
+// acknowledged, and how much log each stream retains. It decides what the next tick entry carries
+// (tick.go); only applying that entry changes the streamSet.
+type streamTracker struct {
+	log     retainedLog
+	entries func(from uint64, maxBytes int) ([]stream.LogEntry, error) // applied entries only
+
+	mu        sync.Mutex              // guards what follows
+	confirmed map[string]confirmation // by stream; only moves forwards
+	givenUp   map[string]givenUp      // by stream: gaps to declare; void in another term
+	oldest    map[string]oldestHeld   // by stream: a cache
+	floors    floors
+	onApplied []func() // replaced when it grows, never changed in place
+	ticking   bool     // a tick entry is in flight; there is at most one
+	tickedAt  int64    // monotonic ns of the newest tick entry
+	term      uint64   // of the last beginTick
+	idleSince int64    // monotonic ns of the newest tick entry in term, or of the first beginTick in it
+}
+
+// retainedLog is what a streamTracker needs to know of the raft log.
+type retainedLog interface {
+	FirstIndex() (uint64, error)
+	BytesAfter(index uint64) uint64
+}
+
+// tickTime is the leader's situation when a tick entry is considered.
+type tickTime struct {
+	term     uint64
+	mono     int64
+	wall     time.Time
+	diskFull bool
+}
+
+type confirmation struct {
+	generation uint32
+	progress   stream.Progress
+}
+
+// givenUp says that a leader could not get an entry that a stream has to publish.
+type givenUp struct {
+	generation uint32
+	term       uint64 // in which it led
+	index      uint64
+	reason     string
+}
+
+func newStreamTracker(log retainedLog, entries func(uint64, int) ([]stream.LogEntry, error)) *streamTracker {
+	return &streamTracker{
+		log: log, entries: entries,
+		confirmed: map[string]confirmation{}, givenUp: map[string]givenUp{}, oldest: map[string]oldestHeld{},
+	}
+}
+
+func (t *streamTracker) confirm(name string, c confirmation) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	old, ok := t.confirmed[name]
+	if !ok || c.generation > old.generation || c.generation == old.generation && follows(c.progress, old.progress) {
+		t.confirmed[name] = c
+	}
+}
+
+func (t *streamTracker) giveUp(name string, u givenUp) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.givenUp[name] = u
+}
+
+func (t *streamTracker) subscribe(fn func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.onApplied = append(slices.Clip(t.onApplied), fn)
+}
+
+func (t *streamTracker) notify() {
+	t.mu.Lock()
+	fns := t.onApplied
+	t.mu.Unlock()
+	for _, fn := range fns {
+		fn()
+	}
+}
+
+// noteFloor records that, in the state at applied, no stream needs the log up to held.
+func (t *streamTracker) noteFloor(applied, held uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.floors.note(applied, held)
+}
+
+// heldTo is the index up to which no stream needs the log, whichever state a crash restores.
+func (t *streamTracker) heldTo(durable uint64) uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.floors.at(durable)
+}
+
+func (t *streamTracker) endTick() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.ticking = false
+}
+
+// beginTick returns the stream records for the next tick entry, or false if none is due. After
+// true, the caller must call endTick.
+func (t *streamTracker) beginTick(state *metadata, at tickTime) ([]mutation.Mutation, bool) {
+	term, now := at.term, at.mono
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.ticking || t.tickedAt != 0 && now-t.tickedAt < tickApartNanos {
+		return nil, false
+	}
+	if t.term != term {
+		t.term, t.idleSince = term, now
+	}
+	gone := func(name string) bool { _, ok := state.streams.find(name); return !ok }
+	maps.DeleteFunc(t.confirmed, func(name string, _ confirmation) bool { return gone(name) })
+	maps.DeleteFunc(t.oldest, func(name string, _ oldestHeld) bool { return gone(name) })
+	maps.DeleteFunc(t.givenUp, func(name string, u givenUp) bool { return gone(name) || u.term != term })
+	var muts []mutation.Mutation
+	freed := false
+	for i := range state.streams {
+		s := state.streams[i]
+		value := []byte(nil)
+		if c, ok := t.confirmed[s.Name]; ok && c.generation == s.Generation && follows(c.progress, s.Progress) {
+			held := t.log.BytesAfter(s.Released())
+			s.Progress = c.progress
+			freed = freed || held > t.log.BytesAfter(s.Released())+leastFreed
+			value = encodeStream(s)
+		}
+		if t.release(&s, state, at) {
+			freed = true
+			value = encodeStream(s)
+		}
+		if value != nil {
+			muts = append(muts, mutation.Mutation{Op: mutation.OpOwnPut, Key: keys.Own(ownStream + s.Name), Value: value})
+		}
+	}
+	if at.diskFull && !freed { // which frees some of it
+		return nil, false
+	}
+	t.ticking, t.tickedAt, t.idleSince = true, now, now
+	return muts, true
+}
+
+// oldestHeld remembers when the first entry was written that a stream still needs.
+type oldestHeld struct {
+	scanned uint64
+	at      hlc.Timestamp // 0 = there is none
+}
+
+// leastRetained is the smallest share of RetainBytes: sizes of logs are estimates, and what is under way to the sink must not make a gap.
+const leastRetained = 1 << 20
+
+// release stops retaining the log for a stream that is over its limits. It records in s that the
+// stream continues from a log archive, or has a gap. The caller holds mu.
+func (t *streamTracker) release(s *stream.State, state *metadata, at tickTime) bool {
+	if u, ok := t.givenUp[s.Name]; ok && u.generation == s.Generation && u.index > s.Progress.Scanned {
+		s.Gap = &stream.Gap{Reason: u.reason}
+		return true
+	}
+	why := t.overdue(s, &state.table, at)
+	if why == "" {
+		return false
+	}
+	if since := t.lackingSince(s); since != 0 && t.archived(s, state, at) {
+		s.Archived = &stream.Archived{Reason: why, Since: since}
+	} else {
+		s.Gap = &stream.Gap{Reason: why}
+	}
+	return true
+}
+
+// lackingSince is the stamp of the first entry that a sink lacks, or an earlier one; 0 if it is not known. The caller holds mu.
+func (t *streamTracker) lackingSince(s *stream.State) hlc.Timestamp {
+	if s.Archived != nil {
+		return s.Archived.Since
+	}
+	return t.oldestHeld(s.Name, s.Progress.Scanned)
+}
+
+// archived reports whether a log archive has, or will get, the entries that s still needs. Whether
+// it reaches back far enough shows only when it is read. The caller holds mu.
+func (t *streamTracker) archived(s *stream.State, state *metadata, at tickTime) bool {
+	return !state.standing(s.Name) && slices.ContainsFunc(state.streams, func(a stream.State) bool {
+		return state.standing(a.Name) && a.LeadsOn(s.Progress.Sent.Epoch, s.Progress.Scanned+1) && t.overdue(&a, &state.table, at) == ""
+	})
+}
+
+// overdue returns why the log can no longer be retained for a stream, or "". The caller holds mu.
+func (t *streamTracker) overdue(s *stream.State, table *metaapi.Table, at tickTime) string {
+	i := slices.IndexFunc(table.Streams, func(named metaapi.Stream) bool { return named.Name == s.Name })
+	if i < 0 {
+		return ""
+	}
+	limits, released := &table.Streams[i], s.Released()
+	if first, err := t.log.FirstIndex(); err == nil && first > released+1 {
+		return fmt.Sprintf("the log of the member that leads begins at entry %d", first)
+	}
+	held, most := t.log.BytesAfter(released), max(limits.RetainBytes/uint64(max(1, table.PartitionCount)), leastRetained)
+	if limits.RetainBytes > 0 && held > most {
+		return fmt.Sprintf("%d bytes of the log were held for it, of at most %d", held, most)
+	}
+	if at.diskFull && held > leastRetained && at.mono-t.idleSince > fullNanos {
+		return fmt.Sprintf("the disk is full, and %d bytes of the log were held for it", held)
+	}
+	if limits.RetainSeconds <= 0 {
+		return ""
+	}
+	if first := t.oldestHeld(s.Name, released); first != 0 {
+		if age := at.wall.Sub(first.Time()); age.Seconds() > float64(limits.RetainSeconds) {
+			return fmt.Sprintf("the log was held for it for %d seconds, of at most %d", int64(age.Seconds()), limits.RetainSeconds)
+		}
+	}
+	return ""
+}
+
+// oldestHeld is the stamp of the first entry after scanned, 0 if none was applied. The caller holds mu.
+func (t *streamTracker) oldestHeld(name string, scanned uint64) hlc.Timestamp {
+	if known, ok := t.oldest[name]; ok && known.scanned == scanned && known.at != 0 {
+		return known.at
+	}
+	at := hlc.Timestamp(0)
+	for from := scanned + 1; at == 0; from++ { // past raft's own entries
+		entries, err := t.entries(from, 0)
+		if err != nil || len(entries) == 0 {
+			return 0
+		}
+		if len(entries[0].Data) > 0 {
+			h, err := mutation.ParseHeader(entries[0].Data)
+			if err != nil {
+				return 0 // the publisher names it
+			}
+			at = h.HLC
+		}
+	}
+	t.oldest[name] = oldestHeld{scanned: scanned, at: at}
+	return at
+}
+
+// floors remember which index streams needed the log from, at each state of the engine that a crash may still bring back: the log is truncated
+// by what the durable state says.
+type floors struct {
+	marks []floor // ascending by index
+}
+
+type floor struct {
+	applied uint64 // from this index on
+	held    uint64 // no stream needs what is at or below
+}
+
+// maxFloors bounds the marks. With half of them the log is kept a little longer.
+const maxFloors = 1024
+
+func (f *floors) note(applied, held uint64) {
+	if n := len(f.marks); n > 0 && f.marks[n-1].held == held {
+		return
+	}
+	f.marks = append(f.marks, floor{applied: applied, held: held})
+	if len(f.marks) > maxFloors { // of two neighbours the first is the lower bound, but a stream that starts lowers it
+		kept := f.marks[:1]
+		for i := 1; i+1 < len(f.marks); i += 2 {
+			m := f.marks[i]
+			m.held = min(m.held, f.marks[i+1].held)
+			kept = append(kept, m)
+		}
+		f.marks = kept
+	}
+}
+
+// at is the floor of the state at applied, and forgets those of states before.
+func (f *floors) at(applied uint64) uint64 {
+	i := 0
+	for i+1 < len(f.marks) && f.marks[i+1].applied <= applied {
+		i++
+	}
+	if len(f.marks) == 0 || f.marks[0].applied > applied {
+		return 0
+	}
+	f.marks = slices.Delete(f.marks, 0, i)
+	return f.marks[0].held
+}
