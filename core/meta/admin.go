@@ -42,10 +42,10 @@ func newAPITable(t *metaapi.Table) apiTable {
 	return out
 }
 
-func (l *leading) apiTables(withDropped bool) []apiTable {
+func (s *state) apiTables(withDropped bool) []apiTable {
 	list := []apiTable{}
-	for _, id := range l.state.tableIDs() {
-		if t := l.state.tables[id]; withDropped || t.Status != metaapi.TableDropped {
+	for _, id := range s.tableIDs() {
+		if t := s.tables[id]; withDropped || t.Status != metaapi.TableDropped {
 			list = append(list, newAPITable(t))
 		}
 	}
@@ -79,27 +79,18 @@ func (l *leading) apiCluster() apiCluster {
 	c := l.state.cluster
 	out := apiCluster{
 		Name: c.Name, ID: c.ID, UUID: c.UUID, Created: time.Unix(c.CreateUnix, 0).UTC(), Leader: l.s.selfAddr(),
-		Level: l.state.settings.Level.String(), Acting: l.level().String(), Knobs: map[string]string{}, Version: l.version, Left: l.balanceCount(),
+		Level: l.state.settings.Level.String(), Acting: l.nodes.level().String(), Knobs: map[string]string{}, Version: l.parts.routingVersion(), Left: l.balancer.balanceCount(),
 	}
-	members, removed := l.s.opts.Membership.Members()
+	members, removed := l.opts.Membership.Members()
 	out.Removed = removed
 	for _, m := range members {
-		self := m.Node == l.s.opts.Self
-		out.Metas = append(out.Metas, apiMeta{Node: m.Node, Client: m.ClientAddr, Leader: self, Alive: self || l.memberAlive(m.Node), Role: m.Role})
+		self := m.Node == l.opts.Self
+		out.Metas = append(out.Metas, apiMeta{Node: m.Node, Client: m.ClientAddr, Leader: self, Alive: self || l.nodes.memberAlive(m.Node), Role: m.Role})
 	}
 	for _, k := range knobs {
-		out.Knobs[k.Name] = l.knob(k.Name)
+		out.Knobs[k.Name] = l.state.knob(k.Name)
 	}
 	return out
-}
-
-// memberAlive says whether another member of the control plane is heard: by its group, or else by its heartbeats as a data node.
-func (l *leading) memberAlive(id keys.NodeID) bool {
-	if f := l.s.opts.MemberAlive; f != nil {
-		return f(id)
-	}
-	n := l.state.nodes[id]
-	return n == nil || l.alive(id)
 }
 
 type apiNode struct {
@@ -126,7 +117,7 @@ type apiNode struct {
 
 func (l *leading) apiNodes() []apiNode {
 	list := []apiNode{}
-	byNode := l.countsOf(nil)
+	byNode := l.parts.countsOf(nil)
 	for _, id := range l.state.nodeIDs() {
 		if n := l.state.nodes[id]; !n.Removed {
 			list = append(list, l.apiNode(n, byNode[id]))
@@ -140,7 +131,7 @@ func (l *leading) apiNode(n *node, c counts) apiNode {
 		ID: n.ID, Addr: n.ClientAddr, PeerAddr: n.PeerAddr, State: "alive", Draining: n.Draining, Labels: n.Labels, Leaders: c.leaders,
 		Replicas: c.total(), Version: n.Version, Started: time.UnixMilli(n.StartUnixMS).UTC(), Life: n.Generation, Wiped: n.Wiped,
 	}
-	seen := l.seen[n.ID]
+	seen := l.nodes.last(n.ID)
 	if seen != nil && seen.heard {
 		out.LastHeard, out.Impaired = seen.at.UTC(), seen.hb.Impaired
 		for _, d := range seen.hb.Disks {
@@ -148,17 +139,10 @@ func (l *leading) apiNode(n *node, c counts) apiNode {
 			out.FreeBytes += d.AvailableBytes
 		}
 	}
-	if !l.alive(n.ID) {
-		out.State, out.Reason = "dead", "no heartbeat for "+l.silence(seen)
+	if !l.nodes.alive(n.ID) {
+		out.State, out.Reason = "dead", "no heartbeat for "+l.nodes.silence(seen)
 	}
 	return out
-}
-
-func (l *leading) silence(seen *nodeSeen) string {
-	if seen == nil {
-		return "as long as this meta leader leads"
-	}
-	return l.s.opts.Now().Sub(seen.at).Round(time.Second).String()
 }
 
 type apiReplica struct {
@@ -194,7 +178,7 @@ type apiPartition struct {
 func (l *leading) apiPartitions(name string, down bool) ([]apiPartition, outcome) {
 	list := []apiPartition{}
 	if name != "" {
-		if _, out := l.tableNamed(name); !out.ok() {
+		if _, out := l.state.tableNamed(name); !out.ok() {
 			return nil, out
 		}
 	}
@@ -211,23 +195,23 @@ func (l *leading) apiPartitions(name string, down bool) ([]apiPartition, outcome
 }
 
 func (l *leading) apiPartition(t *metaapi.Table, p *partition) apiPartition {
-	h := l.healthOf(t, p)
+	h := l.parts.healthOf(t, p)
 	out := apiPartition{
 		Table: t.Name, TableID: t.ID, Index: p.ID.Index, Wanted: int(t.ReplicaCount), Serving: h.writable, Healthy: h.healthy,
-		ConfIndex: p.ConfIndex, Waiting: l.waiting[p.ID], Replicas: []apiReplica{},
+		ConfIndex: p.ConfIndex, Waiting: l.balancer.waitsFor(p.ID), Replicas: []apiReplica{},
 	}
-	seen := l.parts[p.ID]
+	seen := l.parts.last(p.ID)
 	if seen != nil {
 		out.Term = seen.term
 	}
 	if p.Operator != nil {
 		out.Operator = p.Operator.String()
-	} else if why := l.tooLarge[p.ID]; why != "" {
+	} else if why := l.balancer.lacksSpace(p.ID); why != "" {
 		out.Waiting, out.NoSpace = why, true
 	}
 	for i := range p.Members {
 		m := &p.Members[i]
-		r := l.report(p.ID, m)
+		r := l.nodes.report(p.ID, m)
 		out.Replicas = append(out.Replicas, l.apiReplica(p, m, r))
 		if r != nil {
 			out.SizeBytes, out.LogBytes = max(out.SizeBytes, r.SizeBytes), max(out.LogBytes, r.LogBytes)
@@ -237,12 +221,12 @@ func (l *leading) apiPartition(t *metaapi.Table, p *partition) apiPartition {
 }
 
 func (l *leading) apiReplica(p *partition, m *member, r *metaapi.ReplicaReport) apiReplica {
-	out := apiReplica{Node: m.Node, Member: m.Number, Role: "follower", Alive: l.alive(m.Node), Addr: l.address(m.Node).String()}
-	seen := l.parts[p.ID]
+	out := apiReplica{Node: m.Node, Member: m.Number, Role: "follower", Alive: l.nodes.alive(m.Node), Addr: l.state.address(m.Node).String()}
+	seen := l.parts.last(p.ID)
 	switch {
 	case m.Learner:
 		out.Role = "learner"
-	case l.ledBy(p) == m.Node && seen.leader == m.Number:
+	case l.parts.ledBy(p) == m.Node && seen.leader == m.Number:
 		out.Role = "leader"
 	}
 	out.Behind = seen != nil && slices.Contains(seen.lagging, m.Number)
@@ -263,7 +247,7 @@ func (tx *tx) drainNode(id keys.NodeID, on bool) outcome {
 	if out.ok() && n.Draining != on {
 		n.Draining = on
 		tx.putNode(n)
-		tx.l.s.log.Info("drain node", "node", id, "on", on)
+		tx.l.log.Info("drain node", "node", id, "on", on)
 	}
 	return out
 }
@@ -275,23 +259,23 @@ func (tx *tx) removeNode(id keys.NodeID, force bool) outcome {
 	if !out.ok() {
 		return out
 	}
-	if held := tx.l.holds(id); tx.l.alive(id) && held > 0 {
+	if held := tx.l.state.holds(id); tx.l.nodes.alive(id) && held > 0 {
 		return failed(wire.ErrInvalidState, "node %d is alive and holds %d replicas: drain it first", id, held)
 	}
-	if down := tx.l.needing(id); down > 0 && !force {
+	if down := tx.l.parts.needing(id); down > 0 && !force {
 		return failed(wire.ErrInvalidState, "%d partitions have lost their quorum and a replica on node %d: start it again, or give up what it has with pegasus unsafe recover; --force removes it all the same. Dropped tables that can still be recalled count too", down, id)
 	}
 	n.Removed, n.Draining = true, false
 	tx.putNode(n)
-	tx.l.s.log.Info("remove node", "node", id)
+	tx.l.log.Info("remove node", "node", id)
 	return done
 }
 
 // needing counts the partitions without a quorum that have a voter on a node.
-func (l *leading) needing(id keys.NodeID) int {
+func (pt *partitionTracker) needing(id keys.NodeID) int {
 	n := 0
-	for _, p := range l.state.partitions {
-		if l.hasNoQuorum(p) && slices.ContainsFunc(p.Members, func(m member) bool { return m.Node == id && !m.Learner && !l.state.lost(&m) }) {
+	for _, p := range pt.state.partitions {
+		if pt.hasNoQuorum(p) && slices.ContainsFunc(p.Members, func(m member) bool { return m.Node == id && !m.Learner && !pt.state.lost(&m) }) {
 			n++
 		}
 	}
@@ -299,9 +283,9 @@ func (l *leading) needing(id keys.NodeID) int {
 }
 
 // holds counts the members on a node, those of dropped tables as well.
-func (l *leading) holds(id keys.NodeID) int {
+func (s *state) holds(id keys.NodeID) int {
 	n := 0
-	for _, p := range l.state.partitions {
+	for _, p := range s.partitions {
 		for _, m := range p.all() {
 			if m.Node == id {
 				n++

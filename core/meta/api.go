@@ -26,7 +26,7 @@ func (s *Service) Routes(mux *http.ServeMux) {
 	mux.HandleFunc("PUT /api/v1/knobs/{name}", s.change(apiSetKnob))
 
 	mux.HandleFunc("GET /api/v1/tables", s.get(func(l *leading, r *http.Request) (any, outcome) {
-		return map[string]any{"tables": l.apiTables(r.FormValue("dropped") == "true")}, done
+		return map[string]any{"tables": l.state.apiTables(r.FormValue("dropped") == "true")}, done
 	}))
 	mux.HandleFunc("POST /api/v1/tables", s.createTableAPI)
 	mux.HandleFunc("POST /api/v1/tables/recall", s.change(apiRecall))
@@ -236,7 +236,7 @@ func apiSetKnob(r *http.Request) (func(*tx) (any, outcome), error) {
 }
 
 func apiTableNamed(l *leading, r *http.Request) (any, outcome) {
-	t, out := l.tableNamed(r.PathValue("table"))
+	t, out := l.state.tableNamed(r.PathValue("table"))
 	if !out.ok() {
 		return nil, out
 	}

@@ -40,7 +40,7 @@ func BenchmarkIdle(b *testing.B) {
 	})
 	b.Run("plan", func(b *testing.B) {
 		for b.Loop() {
-			s.lead.planned = time.Time{}
+			s.lead.balancer.planned = time.Time{}
 			s.Step(c.now)
 		}
 	})

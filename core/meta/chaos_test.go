@@ -86,12 +86,12 @@ func (c *fakeCluster) calm(tables int) {
 	}
 	for _, p := range l.state.sortedPartitions() {
 		t := l.state.tables[p.ID.Table]
-		if h := l.healthOf(t, p); t.Status != metaapi.TableAvailable || !h.healthy || p.Operator != nil || len(p.Members) != int(t.ReplicaCount) {
+		if h := l.parts.healthOf(t, p); t.Status != metaapi.TableAvailable || !h.healthy || p.Operator != nil || len(p.Members) != int(t.ReplicaCount) {
 			c.t.Errorf("at rest %s of a %s table has %d members of %d, operator %v, health %+v, waiting %q",
-				p.ID, t.Status, len(p.Members), t.ReplicaCount, p.Operator, h, l.waiting[p.ID])
+				p.ID, t.Status, len(p.Members), t.ReplicaCount, p.Operator, h, l.balancer.waiting[p.ID])
 		}
 	}
-	if b := l.balanceCount(); b.Total != 0 {
+	if b := l.balancer.balanceCount(); b.Total != 0 {
 		c.t.Errorf("at rest %+v are outstanding", b)
 	}
 	c.checkReplicas(l)
@@ -99,11 +99,11 @@ func (c *fakeCluster) calm(tables int) {
 
 func (c *fakeCluster) settled() bool {
 	l := c.leader().lead
-	if l == nil || l.balanceCount().Total != 0 {
+	if l == nil || l.balancer.balanceCount().Total != 0 {
 		return false
 	}
 	for _, p := range l.state.partitions {
-		if p.Operator != nil || !l.healthOf(l.state.tables[p.ID.Table], p).healthy {
+		if p.Operator != nil || !l.parts.healthOf(l.state.tables[p.ID.Table], p).healthy {
 			return false
 		}
 	}

@@ -1,11 +1,9 @@
 package meta
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -14,8 +12,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-func (l *leading) tableNamed(name string) (*metaapi.Table, outcome) {
-	if t := l.state.tableByName(name); t != nil {
+func (s *state) tableNamed(name string) (*metaapi.Table, outcome) {
+	if t := s.tableByName(name); t != nil {
 		return t, done
 	}
 	return nil, failed(wire.ErrAppNotExist, "there is no table %q", name)
@@ -35,7 +33,7 @@ func appInfo(t *metaapi.Table) wire.AppInfo {
 	}
 }
 
-func (l *leading) listApps(q *wire.ListAppsRequest) (wire.Message, outcome) {
+func (s *state) listApps(q *wire.ListAppsRequest) (wire.Message, outcome) {
 	match := func(string) bool { return true }
 	if q.AppNamePattern != nil && q.MatchType != nil {
 		if match = matcher(*q.AppNamePattern, *q.MatchType); match == nil {
@@ -43,8 +41,8 @@ func (l *leading) listApps(q *wire.ListAppsRequest) (wire.Message, outcome) {
 		}
 	}
 	resp := &wire.ListAppsResponse{Err: wire.ErrOK}
-	for _, id := range l.state.tableIDs() {
-		info := appInfo(l.state.tables[id])
+	for _, id := range s.tableIDs() {
+		info := appInfo(s.tables[id])
 		if (q.Status == wire.AppStatusInvalid || q.Status == info.Status) && match(info.AppName) {
 			resp.Infos = append(resp.Infos, info)
 		}
@@ -69,18 +67,6 @@ func matcher(pattern string, how wire.MatchType) func(string) bool {
 	return nil
 }
 
-// sortedNodes lists the nodes of the cluster, live ones first.
-func (l *leading) sortedNodes() []*node {
-	var list []*node
-	for _, id := range l.state.nodeIDs() {
-		if n := l.state.nodes[id]; !n.Removed {
-			list = append(list, n)
-		}
-	}
-	slices.SortStableFunc(list, func(a, b *node) int { return cmp.Compare(rank(l.alive(a.ID)), rank(l.alive(b.ID))) })
-	return list
-}
-
 func rank(first bool) int {
 	if first {
 		return 0
@@ -88,15 +74,15 @@ func rank(first bool) int {
 	return 1
 }
 
-func (l *leading) listNodes(q *wire.ListNodesRequest) *wire.ListNodesResponse {
+func (lv *liveness) listNodes(q *wire.ListNodesRequest) *wire.ListNodesResponse {
 	resp := &wire.ListNodesResponse{Err: wire.ErrOK}
-	for _, n := range l.sortedNodes() {
+	for _, n := range lv.sortedNodes() {
 		status := wire.NodeStatusUnalive
-		if l.alive(n.ID) {
+		if lv.alive(n.ID) {
 			status = wire.NodeStatusAlive
 		}
 		if q.Status == wire.NodeStatusInvalid || q.Status == status {
-			resp.Infos = append(resp.Infos, wire.NodeInfo{Status: status, Node: l.address(n.ID)})
+			resp.Infos = append(resp.Infos, wire.NodeInfo{Status: status, Node: lv.state.address(n.ID)})
 		}
 	}
 	return resp
@@ -110,14 +96,14 @@ func (l *leading) describe() []pair {
 	for _, m := range l.s.memberAddrs() {
 		members = append(members, m.ClientAddr)
 	}
-	leaders, replicas := l.spread()
+	leaders, replicas := l.parts.spread()
 	return []pair{
 		{"meta_servers", strings.Join(members, ",")},
 		{"primary_meta_server", l.s.selfAddr()},
 		{"zookeeper_hosts", "none (raft)"},
 		{"zookeeper_root", "none (raft)"},
 		{"meta_function_level", l.state.settings.Level.String()},
-		{"balance_operation_count", l.balanceCount().json()},
+		{"balance_operation_count", l.balancer.balanceCount().json()},
 		{"primary_replica_count_stddev", fmt.Sprintf("%.2f", stddev(leaders))},
 		{"total_replica_count_stddev", fmt.Sprintf("%.2f", stddev(replicas))},
 	}
@@ -148,8 +134,8 @@ type balanceCount struct {
 	Total   int `json:"total"`
 }
 
-func (l *leading) balanceCount() balanceCount {
-	moves, transfers := placement.Outstanding(l.topology(), l.rules())
+func (b *balancer) balanceCount() balanceCount {
+	moves, transfers := placement.Outstanding(b.topology(), b.rules())
 	return balanceCount{MovePri: transfers, CopySec: moves, Total: moves + transfers}
 }
 
@@ -164,13 +150,13 @@ type counts struct{ leaders, followers, learners int }
 func (c counts) total() int { return c.leaders + c.followers + c.learners }
 
 // countsOf counts the replicas of each node, of one table or (nil) of all that are not dropped.
-func (l *leading) countsOf(t *metaapi.Table) map[keys.NodeID]counts {
+func (pt *partitionTracker) countsOf(t *metaapi.Table) map[keys.NodeID]counts {
 	byNode := map[keys.NodeID]counts{}
-	for _, p := range l.state.sortedPartitions() {
-		if t != nil && p.ID.Table != t.ID || l.state.tables[p.ID.Table].Status == metaapi.TableDropped && t == nil {
+	for _, p := range pt.state.sortedPartitions() {
+		if t != nil && p.ID.Table != t.ID || pt.state.tables[p.ID.Table].Status == metaapi.TableDropped && t == nil {
 			continue
 		}
-		leader := l.ledBy(p)
+		leader := pt.ledBy(p)
 		for i := range p.Members {
 			m := &p.Members[i]
 			c := byNode[m.Node]
@@ -189,10 +175,10 @@ func (l *leading) countsOf(t *metaapi.Table) map[keys.NodeID]counts {
 }
 
 // spread lists the leaders and replicas of each live node.
-func (l *leading) spread() (leaders, replicas []int) {
-	byNode := l.countsOf(nil)
-	for id := range l.state.nodes {
-		if l.alive(id) {
+func (pt *partitionTracker) spread() (leaders, replicas []int) {
+	byNode := pt.countsOf(nil)
+	for id := range pt.state.nodes {
+		if pt.nodes.alive(id) {
 			leaders, replicas = append(leaders, byNode[id].leaders), append(replicas, byNode[id].total())
 		}
 	}
@@ -226,7 +212,7 @@ func (tx *tx) setLevel(level Level) (old Level, _ outcome) {
 	}
 	set.Level = level
 	tx.putSettings(set)
-	tx.l.s.log.Info("change the meta level", "from", old, "to", level)
+	tx.l.log.Info("change the meta level", "from", old, "to", level)
 	return old, done
 }
 
@@ -244,6 +230,6 @@ func (tx *tx) setKnob(k *Knob, value string) error {
 	}
 	set.Knobs = all
 	tx.putSettings(set)
-	tx.l.s.log.Info("set a knob", "name", k.Name, "value", value)
+	tx.l.log.Info("set a knob", "name", k.Name, "value", value)
 	return nil
 }

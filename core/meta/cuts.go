@@ -32,7 +32,7 @@ func (s *Service) CutTables() (list []checkpoint.Table) {
 			for i := range t.Streams {
 				every = oftenest(every, t.Streams[i].CutEveryMS)
 			}
-			if l.wantsFinalCut(t) {
+			if l.links.wantsFinalCut(t) {
 				list = append(list, checkpoint.Table{ID: id, Partitions: t.PartitionCount, Every: finalCutEvery})
 			}
 			if every > 0 && t.Status == metaapi.TableAvailable {

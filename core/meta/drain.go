@@ -37,12 +37,12 @@ func (l *leading) reconcileDropped(tx *tx, t *metaapi.Table) {
 	}
 	age := tx.now.Sub(time.Unix(t.DropUnix, 0))
 	tx.endDrains(t, func(s *metaapi.Stream) bool {
-		if idle, cut := l.drainProgress(t, s); idle && (cut && age > finalCutUntil || age > lateCutUntil) {
-			l.s.log.Info("the log of a dropped table is drained", "table", t.Name, "id", t.ID, "stream", s.Name)
+		if idle, cut := l.links.drainProgress(t, s); idle && (cut && age > finalCutUntil || age > lateCutUntil) {
+			l.log.Info("the log of a dropped table is drained", "table", t.Name, "id", t.ID, "stream", s.Name)
 			return true
 		}
 		if s.RetainSeconds > 0 && int64(age.Seconds()) > s.RetainSeconds && tx.now.Unix() >= t.DropExpireUnix {
-			l.s.log.Error("the last writes to a dropped table were never archived", "table", t.Name, "id", t.ID, "stream", s.Name)
+			l.log.Error("the last writes to a dropped table were never archived", "table", t.Name, "id", t.ID, "stream", s.Name)
 			return true
 		}
 		return false
@@ -65,20 +65,20 @@ func (tx *tx) endDrains(t *metaapi.Table, which func(*metaapi.Stream) bool) (end
 }
 
 // drainProgress reports whether the sink has all that was logged, and whether it has the final cut.
-func (l *leading) drainProgress(t *metaapi.Table, s *metaapi.Stream) (idle, cut bool) {
-	out := l.linkSide(t, metaapi.SideOut, s.Name, t.PartitionCount, false)
+func (lm *linkMonitor) drainProgress(t *metaapi.Table, s *metaapi.Stream) (idle, cut bool) {
+	out := lm.linkSide(t, metaapi.SideOut, s.Name, t.PartitionCount, false)
 	idle = out.States[metaapi.LinkRunning] == out.Partitions && out.BehindEntries == 0
 	return idle, !out.Reached.Before(time.Unix(t.DropUnix, 0).Add(finalCutFrom))
 }
 
 // wantsFinalCut reports whether a dropped table is to be cut now.
-func (l *leading) wantsFinalCut(t *metaapi.Table) bool {
-	age := l.s.opts.Now().Sub(time.Unix(t.DropUnix, 0))
+func (lm *linkMonitor) wantsFinalCut(t *metaapi.Table) bool {
+	age := lm.opts.Now().Sub(time.Unix(t.DropUnix, 0))
 	if t.Status != metaapi.TableDropped || age < finalCutFrom || age > lateCutUntil {
 		return false
 	}
 	return slices.ContainsFunc(t.Streams, func(s metaapi.Stream) bool {
-		idle, cut := l.drainProgress(t, &s)
+		idle, cut := lm.drainProgress(t, &s)
 		return s.Draining && (age < finalCutUntil || idle && !cut)
 	})
 }

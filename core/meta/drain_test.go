@@ -76,7 +76,7 @@ func TestLaggingArchiveIsNotRunning(t *testing.T) {
 	c, u := newArchivedCluster(t)
 	for lagMS, want := range map[int64]string{2000: metaapi.LinkRunning, 76000: streamLagging} {
 		c.reportArchive(&u, metaapi.LinkReport{State: metaapi.LinkRunning, LagMS: lagMS})
-		if got := c.leader().lead.apiStreams(false)[0].Out.State; got != want {
+		if got := c.leader().lead.links.apiStreams(false)[0].Out.State; got != want {
 			t.Errorf("%d ms behind: %s, want %s", lagMS, got, want)
 		}
 	}

@@ -94,7 +94,7 @@ func envBytes(envs map[string]string) int {
 }
 
 // checkEnvBytes says whether a table's environment may become next, which is old now. One that shrinks always may.
-func (l *leading) checkEnvBytes(old, next map[string]string) outcome {
+func (s *state) checkEnvBytes(old, next map[string]string) outcome {
 	before, after := envBytes(old), envBytes(next)
 	if after <= before {
 		return done
@@ -103,7 +103,7 @@ func (l *leading) checkEnvBytes(old, next map[string]string) outcome {
 		return failed(wire.ErrInvalidParameters, "app_envs of %d bytes: at most %d for one table", after, maxEnvBytes)
 	}
 	all := after - before
-	for _, t := range l.state.tables {
+	for _, t := range s.tables {
 		all += envBytes(t.Envs)
 	}
 	if all > maxAllEnvBytes {

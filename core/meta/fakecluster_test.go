@@ -330,7 +330,7 @@ func (c *fakeCluster) checkList(hb *metaapi.Heartbeat, reply *metaapi.HeartbeatR
 	for i := range hb.Replicas {
 		want[hb.Replicas[i].ID()] = &hb.Replicas[i]
 	}
-	if got := l.seen[hb.Node].reports; reply.Taken != hb.Number || !reflect.DeepEqual(got, want) {
+	if got := l.nodes.seen[hb.Node].reports; reply.Taken != hb.Number || !reflect.DeepEqual(got, want) {
 		c.t.Errorf("node %d: heartbeat %d was taken as number %d with %d replicas, it has %d", hb.Node, hb.Number, reply.Taken, len(got), len(want))
 	}
 }

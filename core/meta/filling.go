@@ -72,7 +72,7 @@ func (s *Service) Unfill(ctx context.Context, job, name string) error {
 		t := *old
 		t.Status, t.DropUnix, t.DropExpireUnix = metaapi.TableDropped, tx.now.Unix(), tx.now.Unix()
 		tx.putTable(&t)
-		tx.l.s.log.Info("remove a table that was not filled", "table", t.Name, "id", t.ID, "job", job)
+		tx.l.log.Info("remove a table that was not filled", "table", t.Name, "id", t.ID, "job", job)
 		return done
 	})
 }

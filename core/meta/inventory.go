@@ -28,7 +28,7 @@ func (s *Service) Inventory(names []string) (*Inventory, error) {
 	var inv *Inventory
 	var err error
 	out := s.view(func(l *leading) outcome {
-		inv, err = l.inventory(names)
+		inv, err = l.state.inventory(names)
 		return done
 	})
 	if !out.ok() {
@@ -54,7 +54,7 @@ func (s *Service) HasTable(id int32) (has bool, err error) {
 func (s *Service) TurnOf(id int32) (turn metaapi.Turn, err error) {
 	out := s.view(func(l *leading) outcome {
 		if t := l.state.tables[id]; t != nil {
-			if turn = t.Turn; l.held(t).Turn != turn {
+			if turn = t.Turn; l.startup.held(t).Turn != turn {
 				err = errors.New("it is not known yet whether another cluster has taken the table over")
 			}
 		}
@@ -66,25 +66,25 @@ func (s *Service) TurnOf(id int32) (turn metaapi.Turn, err error) {
 	return turn, err
 }
 
-func (l *leading) inventory(names []string) (*Inventory, error) {
-	inv := &Inventory{Cluster: l.state.cluster}
+func (s *state) inventory(names []string) (*Inventory, error) {
+	inv := &Inventory{Cluster: s.cluster}
 	if len(names) == 0 {
-		for _, id := range l.state.tableIDs() {
-			if t := l.state.tables[id]; t.Status == metaapi.TableAvailable {
+		for _, id := range s.tableIDs() {
+			if t := s.tables[id]; t.Status == metaapi.TableAvailable {
 				names = append(names, t.Name)
 			}
 		}
 	}
 	for _, name := range names {
-		t := l.state.tableByName(name)
+		t := s.tableByName(name)
 		if t == nil || t.Status != metaapi.TableAvailable {
 			return nil, fmt.Errorf("there is no table %q that clients may use", name)
 		}
 		entry := InventoryTable{Table: *t}
-		for _, p := range l.state.partitionsOf(t) {
+		for _, p := range s.partitionsOf(t) {
 			var voters []keys.NodeID
 			for i := range p.Members {
-				if m := &p.Members[i]; !m.Learner && !l.state.lost(m) {
+				if m := &p.Members[i]; !m.Learner && !s.lost(m) {
 					voters = append(voters, m.Node)
 				}
 			}

@@ -94,25 +94,25 @@ func splitList(v string) []string {
 }
 
 // knob is the value in effect.
-func (l *leading) knob(name string) string {
-	if v, ok := l.state.settings.Knobs[name]; ok {
+func (s *state) knob(name string) string {
+	if v, ok := s.settings.Knobs[name]; ok {
 		return v
 	}
 	return findKnob(name).Default
 }
 
 // The values were checked when they were stored.
-func (l *leading) knobInt(name string) int {
-	n, _ := strconv.Atoi(l.knob(name))
+func (s *state) knobInt(name string) int {
+	n, _ := strconv.Atoi(s.knob(name))
 	return n
 }
 
-func (l *leading) knobBool(name string) bool     { return l.knob(name) == "true" }
-func (l *leading) knobList(name string) []string { return splitList(l.knob(name)) }
+func (s *state) knobBool(name string) bool     { return s.knob(name) == "true" }
+func (s *state) knobList(name string) []string { return splitList(s.knob(name)) }
 
-func (l *leading) knobInts(name string) []int {
+func (s *state) knobInts(name string) []int {
 	var list []int
-	for _, f := range splitList(l.knob(name)) {
+	for _, f := range splitList(s.knob(name)) {
 		n, _ := strconv.Atoi(f)
 		list = append(list, n)
 	}

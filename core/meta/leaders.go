@@ -14,7 +14,7 @@ func (s *Service) Leaders(q *metaapi.LeadersQuery) (*metaapi.LeadersReply, error
 		t := l.state.tables[q.Table]
 		if known = t != nil; known {
 			for _, p := range l.state.partitionsOf(t) {
-				reply.Nodes = append(reply.Nodes, l.routeOf(p).primary)
+				reply.Nodes = append(reply.Nodes, l.parts.routeOf(p).primary)
 			}
 		}
 		return done

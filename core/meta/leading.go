@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"maps"
 	"slices"
 	"time"
@@ -27,36 +28,38 @@ type fenceRow struct {
 	Term   uint64      `json:"term"`
 }
 
-// leading is everything that exists only while this member leads. It is made anew at each take-over.
+// tenure is what all components of one leadership share. Service.mu guards it and them.
+type tenure struct {
+	state    *state // changed only by a tx that has become durable
+	opts     *Options
+	log      *slog.Logger
+	since    time.Time            // of the take-over
+	warnings map[string]time.Time // see warn
+}
+
+// leading exists only while this member leads, and is rebuilt at each take-over. It serializes
+// writes, runs reconcile and assembles answers. Everything learned from heartbeats and from other
+// clusters belongs to its components, each of which knows only components listed before it.
 type leading struct {
+	*tenure
 	s     *Service
 	term  uint64
 	fence []byte // value of the fence row
-	since time.Time
-	state *state
 
-	queue  []*command
-	flight *tx // the write under way, nil = none
+	nodes    *liveness
+	parts    *partitionTracker
+	balancer *balancer
+	links    *linkMonitor
+	leases   *writeLeases
+	startup  *startupFence
 
-	seen       map[keys.NodeID]*nodeSeen
-	parts      map[keys.PartitionID]*partitionSeen
-	missing    map[keys.ReplicaID]time.Time // confirmed replicas that their nodes do not report, since when
-	waiters    map[int32][]func(error)      // of tables whose partitions are not all stored yet
-	version    uint64                       // of the routing, grows with each change
-	tables     uint64                       // version of the tables, as nodes are told
-	steps      map[keys.PartitionID]offer
-	waiting    map[keys.PartitionID]string // why operators wait
-	tooLarge   map[keys.PartitionID]string // why partitions without an operator wait for disk space
-	dirty      bool                        // something was heard or written since reconcile looked
+	queue      []*command
+	flight     *tx                     // the write under way, nil = none
+	waiters    map[int32][]func(error) // of tables whose partitions are not all stored yet
+	tables     uint64                  // version of the tables, as nodes are told
+	dirty      bool                    // something was heard or written since reconcile looked
 	reconciled time.Time
-	planned    time.Time
-	moved      time.Time // when leaders were last moved for balance
-	unrest     time.Time // when a leader changed last without an operator having asked for it
 	counted    time.Time // when sequences were stored last
-	warnings   map[string]time.Time
-	unheard    map[string]bool // other clusters that may have taken tables over, see held
-	// By link: until when the other cluster lets this one take writes, and until when this one lets the other.
-	roles, granted map[string]time.Time
 }
 
 // command is a change that somebody asked for. It is evaluated when no other write is under way, so it sees what is durable.
@@ -157,19 +160,14 @@ func (s *Service) begin(term uint64, fence []byte, st *state) {
 	f, _ := decodeRow[fenceRow](fence)
 	now := s.opts.Now()
 	s.gathered = nil
+	t := &tenure{state: st, opts: &s.opts, log: s.log, since: now, warnings: map[string]time.Time{}}
+	nodes := newLiveness(t, s.noted)
+	parts := newPartitionTracker(t, nodes, f.Number<<32)
 	s.lead = &leading{
-		s: s, term: term, fence: fence, since: now, state: st, unrest: now, dirty: true,
-		seen: map[keys.NodeID]*nodeSeen{}, parts: map[keys.PartitionID]*partitionSeen{}, waiters: map[int32][]func(error){},
-		missing: map[keys.ReplicaID]time.Time{},
-		version: f.Number << 32, tables: f.Number << 32,
-		steps: map[keys.PartitionID]offer{}, waiting: map[keys.PartitionID]string{}, warnings: map[string]time.Time{},
-		roles: map[string]time.Time{}, granted: map[string]time.Time{},
+		tenure: t, s: s, term: term, fence: fence, dirty: true, tables: f.Number << 32, waiters: map[int32][]func(error){},
+		nodes: nodes, parts: parts, balancer: newBalancer(t, nodes, parts), links: &linkMonitor{t, nodes, parts},
+		leases: newWriteLeases(t), startup: newStartupFence(st, s.opts.AskPeer != nil),
 	}
-	for id := range st.nodes {
-		s.lead.seen[id] = &nodeSeen{at: now}
-	}
-	s.lead.unheard = s.lead.peersToHear()
-	s.lead.assumeGranted()
 	s.board.Load(slices.Collect(maps.Values(st.jobs)))
 	s.log.Info("lead the control plane", "term", term, "tables", len(st.tables), "nodes", len(st.nodes))
 }
@@ -323,14 +321,14 @@ func (tx *tx) putTable(t *metaapi.Table) {
 	tx.stage(tableRow(t.ID), put(tableRow(t.ID), encodeRow(t)), func(st *state) {
 		st.tables[t.ID] = t
 		tx.l.tables++
-		tx.l.version++
+		tx.l.parts.changed()
 	})
 }
 
 func (tx *tx) putPartition(p *partition) {
 	tx.stage(partitionRow(p.ID), put(partitionRow(p.ID), encodeRow(p)), func(st *state) {
 		st.partitions[p.ID] = p
-		tx.l.version++
+		tx.l.parts.changed()
 	})
 }
 

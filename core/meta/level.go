@@ -52,24 +52,24 @@ func (l Level) known() bool {
 }
 
 // level is what meta may do now: the set level, or freezed where so few nodes are alive that repair would bury the rest.
-func (l *leading) level() Level {
-	set := l.state.settings.Level
-	if set <= Freezed || !l.tooFewAlive() {
+func (lv *liveness) level() Level {
+	set := lv.state.settings.Level
+	if set <= Freezed || !lv.tooFewAlive() {
 		return set
 	}
 	return Freezed
 }
 
-func (l *leading) tooFewAlive() bool {
+func (lv *liveness) tooFewAlive() bool {
 	alive, all := 0, 0
-	for id, n := range l.state.nodes {
+	for id, n := range lv.state.nodes {
 		if n.Removed {
 			continue
 		}
 		all++
-		if l.alive(id) {
+		if lv.alive(id) {
 			alive++
 		}
 	}
-	return all > 0 && alive*100 < all*l.knobInt(knobLivePercentage)
+	return all > 0 && alive*100 < all*lv.state.knobInt(knobLivePercentage)
 }

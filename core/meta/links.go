@@ -392,7 +392,7 @@ func (e *linkEdit) stage(tables []*metaapi.Table) {
 		if k := e.links[name]; st.links[name] != k {
 			tx.putLink(k)
 			if old := st.links[name]; old == nil || old.RoleMS == 0 { // until now it needed nobody's word
-				extend(tx.l.roles, name, tx.now.Add(k.roleTime()))
+				tx.l.leases.begin(k, tx.now)
 			}
 		}
 	}
@@ -410,7 +410,7 @@ func (e *linkEdit) stage(tables []*metaapi.Table) {
 		tx.putSettings(set)
 	}
 	for _, c := range e.changes {
-		tx.l.s.log.Info("links: "+c.Action+" "+c.Kind, "name", c.Name, "what", c.What)
+		tx.l.log.Info("links: "+c.Action+" "+c.Kind, "name", c.Name, "what", c.What)
 	}
 }
 
@@ -523,8 +523,8 @@ func (e *linkEdit) generation(t *metaapi.Table, s *metaapi.Stream) uint32 {
 }
 
 // linkNamed finds a link.
-func (l *leading) linkNamed(name string) (*link, outcome) {
-	if k := l.state.links[name]; k != nil {
+func (s *state) linkNamed(name string) (*link, outcome) {
+	if k := s.links[name]; k != nil {
 		return k, done
 	}
 	return nil, failed(wire.ErrObjectNotFound, "there is no link %q", name)
@@ -532,7 +532,7 @@ func (l *leading) linkNamed(name string) (*link, outcome) {
 
 // pauseLink stops or starts this cluster's part of a link; by is "" to start it.
 func (tx *tx) pauseLink(name, by string) outcome {
-	old, out := tx.l.linkNamed(name)
+	old, out := tx.l.state.linkNamed(name)
 	if !out.ok() || (old.Paused == "") == (by == "") {
 		return out
 	}
@@ -563,7 +563,7 @@ type turnBody struct {
 
 // turnLink says who serves the clients of the link's table.
 func (tx *tx) turnLink(name string, q *turnBody) outcome {
-	old, out := tx.l.linkNamed(name)
+	old, out := tx.l.state.linkNamed(name)
 	switch {
 	case !out.ok() || old.Turn == q.Turn && old.Owed >= q.Owed && (q.Turn != metaapi.TurnLeaving || old.TurnRun == q.Run):
 		return out
@@ -577,10 +577,10 @@ func (tx *tx) turnLink(name string, q *turnBody) outcome {
 		return failed(wire.ErrInvalidState, "link %q is %s here since %s (%s): somebody else turns it", name, cmp.Or(string(old.Turn), "as it was applied"),
 			time.Unix(old.TurnUnix, 0).UTC().Format(time.DateTime), old.TurnWhy)
 	case q.Turn == metaapi.TurnServing && old.finishing():
-		return failed(wire.ErrInvalidState, "link %q: the table is on its way to a consistent point: %s. If it cannot get there, apply the link with mode: fresh", name, tx.l.pointOf(old).waits)
-	case q.Turn == metaapi.TurnServing && old.GivenUp != "" && tx.l.grantedFor(old, tx.now) > 0:
+		return failed(wire.ErrInvalidState, "link %q: the table is on its way to a consistent point: %s. If it cannot get there, apply the link with mode: fresh", name, tx.l.links.pointOf(old).waits)
+	case q.Turn == metaapi.TurnServing && old.GivenUp != "" && tx.l.leases.grantedFor(old, tx.now) > 0:
 		return failed(wire.ErrInvalidState, "link %q has a strict fence, and cluster %q may take writes for another %s: wait until then",
-			name, old.Remote, tx.l.grantedFor(old, tx.now).Round(time.Millisecond))
+			name, old.Remote, tx.l.leases.grantedFor(old, tx.now).Round(time.Millisecond))
 	}
 	e := tx.editLinks()
 	k := *old
@@ -612,7 +612,7 @@ func (e *linkEdit) change(k *link, action, what string) outcome {
 
 // seedLink has a link bring everything once more, beside what it brings anyway.
 func (tx *tx) seedLink(name string, q *because) outcome {
-	old, out := tx.l.linkNamed(name)
+	old, out := tx.l.state.linkNamed(name)
 	switch {
 	case !out.ok():
 		return out
@@ -643,7 +643,7 @@ type giveUpBody struct {
 
 // giveUp takes nothing more of what the other cluster sends, or hears it again.
 func (tx *tx) giveUp(name string, q *giveUpBody) outcome {
-	old, out := tx.l.linkNamed(name)
+	old, out := tx.l.state.linkNamed(name)
 	switch {
 	case !out.ok() || (old.GivenUp != "") == q.GivenUp:
 		return out
@@ -671,7 +671,7 @@ type yieldBody struct {
 
 // yieldTo has this cluster give way to the other, which had given it up: what its clients wrote that the other never got is replaced.
 func (tx *tx) yieldTo(name string, q *yieldBody) outcome {
-	old, out := tx.l.linkNamed(name)
+	old, out := tx.l.state.linkNamed(name)
 	switch {
 	case !out.ok():
 		return out
@@ -690,7 +690,7 @@ func (tx *tx) yieldTo(name string, q *yieldBody) outcome {
 
 // removeLink removes this cluster's part of a link.
 func (tx *tx) removeLink(name string) outcome {
-	k, out := tx.l.linkNamed(name)
+	k, out := tx.l.state.linkNamed(name)
 	if !out.ok() {
 		return out
 	}
@@ -712,7 +712,7 @@ func (tx *tx) forgetRemote(name string) outcome {
 		}
 	}
 	tx.delete(remoteRow(name), func(st *state) { delete(st.remotes, name) })
-	tx.l.s.log.Info("forget a remote cluster", "name", name)
+	tx.l.log.Info("forget a remote cluster", "name", name)
 	return done
 }
 
@@ -731,6 +731,6 @@ func (tx *tx) unlinkTable(name string) outcome {
 	t := *old
 	t.Linked, t.ReadOnly, t.Turn, t.NeedsRole, t.Streams, t.Inbound = false, "", "", false, standing(old), nil
 	tx.putTable(&t)
-	tx.l.s.log.Info("a table is linked no more", "table", name)
+	tx.l.log.Info("a table is linked no more", "table", name)
 	return done
 }

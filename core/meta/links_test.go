@@ -247,7 +247,7 @@ func TestLinksStatus(t *testing.T) {
 		}
 		return r
 	}
-	leader := c.leader().lead.parts[keys.PartitionID{Table: u, Index: 1}].node
+	leader := c.leader().lead.parts.seen[keys.PartitionID{Table: u, Index: 1}].node
 	for id, n := range c.nodes {
 		n.links = []metaapi.LinkReport{out(1, "gap", func(r *metaapi.LinkReport) { r.ReachedMicros = 99 })}
 		if id == leader {

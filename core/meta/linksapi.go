@@ -36,13 +36,13 @@ func (s *Service) linkRoutes(mux *http.ServeMux) {
 		if err != nil {
 			return nil, failed(wire.ErrInvalidParameters, "cluster id: %v", err)
 		}
-		return PeerWord{GivenUp: l.givenUp(uint8(id)), Roles: l.grantRoles(uint8(id))}, done
+		return PeerWord{GivenUp: l.state.givenUp(uint8(id)), Roles: l.leases.grantRoles(uint8(id))}, done
 	}))
 	mux.HandleFunc("PUT /api/v1/links", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *linksBody) (any, outcome) { return tx.applyLinks(q) })
 	}))
 	mux.HandleFunc("GET /api/v1/links/{link}", s.get(func(l *leading, r *http.Request) (any, outcome) {
-		k, out := l.linkNamed(r.PathValue("link"))
+		k, out := l.state.linkNamed(r.PathValue("link"))
 		if !out.ok() {
 			return nil, out
 		}
@@ -168,8 +168,8 @@ func (l *leading) apiLink(k *link, detail bool) apiLink {
 	if out.Turn, out.TurnWhy = k.Turn, k.TurnWhy; k.TurnUnix != 0 {
 		out.TurnedAt = time.Unix(k.TurnUnix, 0).UTC()
 	}
-	out.GivenUp, out.GivenUps, out.Yield, out.Seed, out.Role, out.RoleMS = k.GivenUp, k.GivenUps, k.Yield, k.Seed, l.apiRole(k), k.RoleMS
-	out.Point, out.AwaitsFailback = l.apiPoint(k), k.Owed > k.Yield
+	out.GivenUp, out.GivenUps, out.Yield, out.Seed, out.Role, out.RoleMS = k.GivenUp, k.GivenUps, k.Yield, k.Seed, l.leases.apiRole(k), k.RoleMS
+	out.Point, out.AwaitsFailback = l.links.apiPoint(k), k.Owed > k.Yield
 	if k.PausedUnix != 0 {
 		out.PausedAt = time.Unix(k.PausedUnix, 0).UTC()
 	}
@@ -178,24 +178,32 @@ func (l *leading) apiLink(k *link, detail bool) apiLink {
 		return out
 	}
 	if k.Stream != nil {
-		out.Out = l.linkSide(t, metaapi.SideOut, k.Stream.Name, t.PartitionCount, detail)
+		out.Out = l.links.linkSide(t, metaapi.SideOut, k.Stream.Name, t.PartitionCount, detail)
 		for _, s := range t.Streams {
 			if s.Name == k.Stream.Name {
 				out.Out.Generation, out.Out.Paused = s.Generation, s.Paused
-				out.Out.Retention = l.retention(t, &s, out.Out)
+				out.Out.Retention = l.links.retention(t, &s, out.Out)
 			}
 		}
 	}
 	if k.Inbound != nil {
-		out.In = l.linkSide(t, metaapi.SideIn, k.Name, 0, detail)
+		out.In = l.links.linkSide(t, metaapi.SideIn, k.Name, 0, detail)
 		out.In.Paused = k.Paused
 	}
 	return out
 }
 
+// linkMonitor combines the nodes' reports on streams into lag, retention, consistent points
+// (points.go) and the progress of drains (drain.go). It keeps no state of its own.
+type linkMonitor struct {
+	*tenure
+	nodes *liveness
+	parts *partitionTracker
+}
+
 // linkSide sums up one side. partitions is how many there must be, 0 = as the reports say.
-func (l *leading) linkSide(t *metaapi.Table, side metaapi.LinkSide, name string, partitions int32, detail bool) *apiLinkSide {
-	reports := l.linkReports(t, side, name)
+func (lm *linkMonitor) linkSide(t *metaapi.Table, side metaapi.LinkSide, name string, partitions int32, detail bool) *apiLinkSide {
+	reports := lm.linkReports(t, side, name)
 	for _, r := range reports {
 		partitions = max(partitions, r.Partitions, r.Partition+1)
 	}
@@ -252,21 +260,21 @@ func linkRank(state string) int {
 }
 
 // linkReports is, of each partition of one side, what the node says that leads it, or else the one that got furthest.
-func (l *leading) linkReports(t *metaapi.Table, side metaapi.LinkSide, name string) map[int32]*apiLinkReport {
+func (lm *linkMonitor) linkReports(t *metaapi.Table, side metaapi.LinkSide, name string) map[int32]*apiLinkReport {
 	out := map[int32]*apiLinkReport{}
-	now := l.s.opts.Now()
-	for _, id := range l.state.nodeIDs() {
-		seen := l.seen[id]
-		if seen == nil || !seen.heard || !l.alive(id) {
+	now := lm.opts.Now()
+	for _, id := range lm.state.nodeIDs() {
+		seen := lm.nodes.last(id)
+		if seen == nil || !seen.heard || !lm.nodes.alive(id) {
 			continue
 		}
 		for i := range seen.hb.Links {
 			r := &seen.hb.Links[i]
-			if r.Side != side || r.Name != name || r.Partition.Table != t.ID || r.Partition.Index < 0 || r.Partition.Index >= l.s.opts.MaxPartitions {
+			if r.Side != side || r.Name != name || r.Partition.Table != t.ID || r.Partition.Index < 0 || r.Partition.Index >= lm.opts.MaxPartitions {
 				continue
 			}
 			here := keys.PartitionID{Table: t.ID, Index: r.Partition.Index % max(1, t.PartitionCount)}
-			led := l.parts[here]
+			led := lm.parts.last(here)
 			got := &apiLinkReport{LinkReport: *r, Partition: r.Partition.Index, Node: id, Led: led != nil && led.node == id}
 			got.LagMS += now.Sub(seen.at).Milliseconds()
 			old := out[r.Partition.Index]
@@ -279,12 +287,12 @@ func (l *leading) linkReports(t *metaapi.Table, side metaapi.LinkSide, name stri
 }
 
 // retention is what is left of a stream's budgets.
-func (l *leading) retention(t *metaapi.Table, s *metaapi.Stream, side *apiLinkSide) *apiRetention {
+func (lm *linkMonitor) retention(t *metaapi.Table, s *metaapi.Stream, side *apiLinkSide) *apiRetention {
 	out := &apiRetention{}
 	if s.RetainBytes > 0 {
 		held := map[keys.NodeID]uint64{}
 		most := uint64(0)
-		for _, r := range l.linkReports(t, metaapi.SideOut, s.Name) {
+		for _, r := range lm.linkReports(t, metaapi.SideOut, s.Name) {
 			held[r.Node] += r.HeldBytes
 			most = max(most, held[r.Node])
 		}

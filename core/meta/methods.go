@@ -42,25 +42,25 @@ var methods = map[string]method{
 		return nil, tx.propose(q)
 	}),
 
-	wire.RPCListApps: query(func(l *leading, q *wire.ListAppsRequest) (wire.Message, outcome) { return l.listApps(q) }),
+	wire.RPCListApps: query(func(l *leading, q *wire.ListAppsRequest) (wire.Message, outcome) { return l.state.listApps(q) }),
 	wire.RPCListNodes: query(func(l *leading, q *wire.ListNodesRequest) (wire.Message, outcome) {
-		return l.listNodes(q), done
+		return l.nodes.listNodes(q), done
 	}),
 	wire.RPCClusterInfo: query(func(l *leading, _ *wire.ClusterInfoRequest) (wire.Message, outcome) {
 		return l.clusterInfo(), done
 	}),
 	wire.RPCDDDDiagnose: query(func(l *leading, q *wire.DDDDiagnoseRequest) (wire.Message, outcome) {
-		return l.diagnose(q.PID), done
+		return l.parts.diagnose(q.PID), done
 	}),
 	wire.RPCGetMaxReplicaCount: query(func(l *leading, q *wire.GetMaxReplicaCountRequest) (wire.Message, outcome) {
-		t, out := l.tableNamed(q.AppName)
+		t, out := l.state.tableNamed(q.AppName)
 		if t == nil {
 			return nil, out
 		}
 		return &wire.GetMaxReplicaCountResponse{Err: wire.ErrOK, MaxReplicaCount: t.ReplicaCount}, done
 	}),
 	wire.RPCGetAtomicIdempotent: query(func(l *leading, q *wire.GetAtomicIdempotentRequest) (wire.Message, outcome) {
-		t, out := l.tableNamed(q.AppName)
+		t, out := l.state.tableNamed(q.AppName)
 		if t == nil {
 			return nil, out
 		}

@@ -22,17 +22,19 @@ func (l *leading) reply(now time.Time, hb *metaapi.Heartbeat, v verdict) *metaap
 		return reply
 	}
 	if !v.overtaken {
-		l.absorb(now, hb)
+		l.dirty = true
+		l.parts.absorbNode(hb.Node, l.nodes.absorb(now, hb))
 		reply.Taken = hb.Number
 	}
-	reply.Nodes, reply.Metas = l.addressBook(), l.s.memberAddrs()
+	reply.Nodes, reply.Metas = l.state.addressBook(), l.s.memberAddrs()
 	if hb.TablesVersion != l.tables { // not "<": after the state was rebuilt the versions start anew
 		reply.Tables = l.tableList()
 	}
-	reply.Roles, reply.Goals = l.tellRoles(now), l.goals()
+	reply.Roles, reply.Goals = l.leases.tellRoles(now), l.state.goals()
 	l.order(hb.Node, reply)
-	seen := l.seen[hb.Node]
-	if seen.barred = len(reply.Hold) > 0 && !hb.CanHold; seen.barred {
+	barred := len(reply.Hold) > 0 && !hb.CanHold
+	l.nodes.bar(hb.Node, barred)
+	if barred {
 		reason := fmt.Sprintf("%d replicas of node %d must not run, %s among them, because its disk was lost or set back (%s): they are being removed from their groups, start the node again in a moment",
 			len(reply.Hold), hb.Node, reply.Hold[0], l.state.nodes[hb.Node].Wiped)
 		return &metaapi.HeartbeatReply{ClusterUUID: reply.ClusterUUID, ClusterID: reply.ClusterID, Refused: reason, RefusedForNow: true}
@@ -40,10 +42,10 @@ func (l *leading) reply(now time.Time, hb *metaapi.Heartbeat, v verdict) *metaap
 	return reply
 }
 
-func (l *leading) addressBook() []metaapi.NodeAddr {
+func (s *state) addressBook() []metaapi.NodeAddr {
 	var book []metaapi.NodeAddr
-	for _, id := range l.state.nodeIDs() {
-		if n := l.state.nodes[id]; !n.Removed {
+	for _, id := range s.nodeIDs() {
+		if n := s.nodes[id]; !n.Removed {
 			book = append(book, metaapi.NodeAddr{Node: id, PeerAddr: n.PeerAddr, ClientAddr: n.ClientAddr})
 		}
 	}
@@ -53,21 +55,21 @@ func (l *leading) addressBook() []metaapi.NodeAddr {
 func (l *leading) tableList() []metaapi.Table {
 	list := make([]metaapi.Table, 0, len(l.state.tables))
 	for _, id := range l.state.tableIDs() {
-		list = append(list, l.held(l.state.tables[id]))
+		list = append(list, l.startup.held(l.state.tables[id]))
 	}
 	return list
 }
 
 // order adds what the node has to do (M4).
 func (l *leading) order(id keys.NodeID, reply *metaapi.HeartbeatReply) {
-	seen := l.seen[id]
+	seen := l.nodes.last(id)
 	if seen == nil {
 		return
 	}
 	has := map[keys.PartitionID]bool{}
 	for rid := range seen.reports {
 		has[rid.Partition] = true
-		switch l.fate(rid, seen.reports[rid]) {
+		switch l.parts.fate(rid, seen.reports[rid]) {
 		case fateRemove:
 			reply.Remove = append(reply.Remove, metaapi.RemoveReplica{Partition: rid.Partition, Member: rid.Member})
 		case fateHold:
@@ -81,8 +83,8 @@ func (l *leading) order(id keys.NodeID, reply *metaapi.HeartbeatReply) {
 		if m := p.member(p.Recover); p.Recover != 0 && m != nil && m.Node == id {
 			reply.Recover = append(reply.Recover, metaapi.RecoverReplica{Partition: p.ID, Member: p.Recover, Epoch: p.Epoch})
 		}
-		if o, ok := l.steps[p.ID]; ok && l.ledBy(p) == id && l.parts[p.ID].leader == o.leader {
-			reply.Steps = append(reply.Steps, o.step)
+		if step, ok := l.balancer.stepFor(p, id); ok {
+			reply.Steps = append(reply.Steps, step)
 		}
 	}
 }
@@ -100,20 +102,12 @@ func (l *leading) orderCreate(id keys.NodeID, p *partition, has bool, reply *met
 		if m.Node != id || m.Confirmed || l.state.lost(m) {
 			continue
 		}
-		c := metaapi.CreateReplica{Partition: p.ID, Member: m.Number, Table: *l.state.tables[p.ID.Table], SizeBytes: l.sizeOf(p)}
+		c := metaapi.CreateReplica{Partition: p.ID, Member: m.Number, Table: *l.state.tables[p.ID.Table], SizeBytes: l.parts.sizeOf(p)}
 		if slices.ContainsFunc(p.Initial, func(i metaapi.Member) bool { return i.Number == m.Number }) {
 			c.Initial = p.Initial
 		}
 		reply.Create = append(reply.Create, c)
 	}
-}
-
-// ledBy is the node whose leader of p serves, 0 = none.
-func (l *leading) ledBy(p *partition) keys.NodeID {
-	if seen := l.parts[p.ID]; seen != nil && seen.serving && l.alive(seen.node) {
-		return seen.node
-	}
-	return 0
 }
 
 // fate is what becomes of a replica that a node reports.
@@ -125,19 +119,19 @@ const (
 	fateRemove
 )
 
-func (l *leading) fate(rid keys.ReplicaID, r *metaapi.ReplicaReport) fate {
-	p := l.state.partitions[rid.Partition]
+func (pt *partitionTracker) fate(rid keys.ReplicaID, r *metaapi.ReplicaReport) fate {
+	p := pt.state.partitions[rid.Partition]
 	if p == nil {
-		return l.fateOfStray(rid)
+		return pt.fateOfStray(rid)
 	}
 	if m := p.member(rid.Member); m != nil {
-		if l.state.lost(m) {
+		if pt.state.lost(m) {
 			return fateHold
 		}
 		return fateRun
 	}
 	if r.Epoch < p.Epoch { // it was given up; the others may not be well yet
-		if l.ledBy(p) == 0 {
+		if pt.ledBy(p) == 0 {
 			return fateHold
 		}
 		return fateRemove
@@ -146,29 +140,29 @@ func (l *leading) fate(rid keys.ReplicaID, r *metaapi.ReplicaReport) fate {
 	case len(p.Members) == 0: // no node that was heard had a replica when the control plane was rebuilt
 		return fateRun
 	case rid.Member >= p.NextMember:
-		l.warn(l.s.opts.Now(), "number "+rid.String(), "a replica has a member number that was never given out: it is left alone", "replica", rid.String())
+		pt.warn(pt.opts.Now(), "number "+rid.String(), "a replica has a member number that was never given out: it is left alone", "replica", rid.String())
 		return fateRun
-	case p.outdatedBy(r), l.heardOf(rid):
+	case p.outdatedBy(r), pt.heardOf(rid):
 		return fateRun
 	}
 	return fateRemove
 }
 
 // heardOf says whether the newest configuration heard of has the member, although the stored one does not.
-func (l *leading) heardOf(rid keys.ReplicaID) bool {
-	seen, p := l.parts[rid.Partition], l.state.partitions[rid.Partition]
+func (pt *partitionTracker) heardOf(rid keys.ReplicaID) bool {
+	seen, p := pt.seen[rid.Partition], pt.state.partitions[rid.Partition]
 	return seen != nil && seen.confIndex > p.ConfIndex &&
 		slices.ContainsFunc(seen.members, func(m metaapi.Member) bool { return m.Number == rid.Member })
 }
 
 // fateOfStray is about replicas of partitions that have no row: their table is gone for good, unless nothing was ever known of it (M6).
-func (l *leading) fateOfStray(rid keys.ReplicaID) fate {
-	table, set := rid.Partition.Table, &l.state.settings
+func (pt *partitionTracker) fateOfStray(rid keys.ReplicaID) fate {
+	table, set := rid.Partition.Table, &pt.state.settings
 	switch {
-	case table == 0 || l.state.tables[table] != nil:
+	case table == 0 || pt.state.tables[table] != nil:
 		return fateRun
 	case table >= set.NextTable, table < set.Rebuilt.Before && !slices.Contains(set.Rebuilt.IDs, table):
-		l.warn(l.s.opts.Now(), "table "+rid.String(), "a replica belongs to a table that is not known here: it is left alone", "replica", rid.String())
+		pt.warn(pt.opts.Now(), "table "+rid.String(), "a replica belongs to a table that is not known here: it is left alone", "replica", rid.String())
 		return fateRun
 	}
 	return fateRemove
@@ -180,13 +174,14 @@ const (
 	maxWarnings = 1000
 )
 
-func (l *leading) warn(now time.Time, key, msg string, args ...any) {
-	if last, ok := l.warnings[key]; ok && now.Sub(last) < warnEvery {
+// warn logs a warning unless one with the same key was logged recently.
+func (tn *tenure) warn(now time.Time, key, msg string, args ...any) {
+	if last, ok := tn.warnings[key]; ok && now.Sub(last) < warnEvery {
 		return
 	}
-	if len(l.warnings) >= maxWarnings {
-		clear(l.warnings)
+	if len(tn.warnings) >= maxWarnings {
+		clear(tn.warnings)
 	}
-	l.warnings[key] = now
-	l.s.log.Warn(msg, args...)
+	tn.warnings[key] = now
+	tn.log.Warn(msg, args...)
 }

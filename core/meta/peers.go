@@ -3,6 +3,7 @@ package meta
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -41,10 +42,10 @@ type PeerWord struct {
 }
 
 // givenUp are the links by which this cluster has given another one up.
-func (l *leading) givenUp(cluster uint8) map[string]GivenUp {
+func (s *state) givenUp(cluster uint8) map[string]GivenUp {
 	out := map[string]GivenUp{}
-	for name, k := range l.state.links {
-		if k.GivenUp != "" && l.state.remotes[k.Remote].ID == cluster {
+	for name, k := range s.links {
+		if k.GivenUp != "" && s.remotes[k.Remote].ID == cluster {
 			out[name] = GivenUp{Number: k.GivenUps, Why: k.GivenUp}
 		}
 	}
@@ -56,34 +57,43 @@ func (k *link) serving() bool {
 	return k.Stream != nil && (k.Turn == metaapi.TurnServing || k.Turn == "" && k.ReadOnly == "")
 }
 
-// peersToHear are the clusters that have to be heard after a start.
-func (l *leading) peersToHear() map[string]bool {
-	out := map[string]bool{}
-	if l.s.opts.AskPeer != nil {
-		for _, k := range l.state.links {
-			if k.serving() {
-				out[k.Remote] = true
-			}
-		}
-	}
-	return out
+// startupFence keeps linked tables read-only after a cluster start, until each remote cluster that
+// could have taken them over has answered.
+type startupFence struct {
+	state   *state
+	unheard map[string]bool // by remote cluster; only shrinks
 }
 
-// hear takes note that a cluster needs to be waited for no more; all of them, where name is "".
+func newStartupFence(st *state, canAsk bool) *startupFence {
+	f := &startupFence{state: st, unheard: map[string]bool{}}
+	for _, k := range st.links {
+		if canAsk && k.serving() {
+			f.unheard[k.Remote] = true
+		}
+	}
+	return f
+}
+
+// lift stops waiting for a cluster, or for all if name is "". It reports whether anything changed.
+func (f *startupFence) lift(name string) bool {
+	before := len(f.unheard)
+	maps.DeleteFunc(f.unheard, func(remote string, _ bool) bool { return name == "" || remote == name })
+	return len(f.unheard) < before
+}
+
+func (f *startupFence) waitsFor() []string { return sortedKeys(f.unheard) }
+
+// hear lifts the startup fence for a cluster, or for all if name is "".
 func (l *leading) hear(name string) {
-	if len(l.unheard) == 0 || name != "" && !l.unheard[name] {
-		return
+	if l.startup.lift(name) {
+		l.tables++ // nodes get the table list again
 	}
-	if delete(l.unheard, name); name == "" {
-		l.unheard = nil
-	}
-	l.tables++ // nodes are told anew
 }
 
 // held is a table as nodes are told of it: read-only while it is not known whether another cluster has taken it over.
-func (l *leading) held(t *metaapi.Table) metaapi.Table {
-	for _, name := range l.state.linksOf(t.ID) {
-		if k := l.state.links[name]; k.serving() && l.unheard[k.Remote] {
+func (f *startupFence) held(t *metaapi.Table) metaapi.Table {
+	for _, name := range f.state.linksOf(t.ID) {
+		if k := f.state.links[name]; k.serving() && f.unheard[k.Remote] {
 			c := *t
 			c.Inbound = slices.Clone(t.Inbound)
 			for i := range c.Inbound { // what comes meanwhile would be mixed with what is to give way
@@ -112,8 +122,8 @@ func (s *Service) peers() (list []peer) {
 		return nil
 	}
 	if s.opts.Now().Sub(l.since) > openAnyway {
-		if len(l.unheard) > 0 {
-			s.log.Warn("open for writes without having heard whether another cluster has taken tables over", "clusters", sortedKeys(l.unheard))
+		if unheard := l.startup.waitsFor(); len(unheard) > 0 {
+			s.log.Warn("open for writes without having heard whether another cluster has taken tables over", "clusters", unheard)
 		}
 		l.hear("")
 	}
@@ -171,7 +181,7 @@ func (s *Service) askPeer(ctx context.Context, p peer) {
 	s.mu.Lock()
 	defer s.unlock()
 	if s.lead != nil {
-		s.lead.holdRoles(p.roles, asked, word.Roles)
+		s.lead.leases.holdRoles(p.roles, asked, word.Roles)
 		s.lead.hear(p.name)
 	}
 }

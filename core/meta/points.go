@@ -24,12 +24,12 @@ type pointState struct {
 }
 
 // pointOf compares what nodes report with the point that they were told.
-func (l *leading) pointOf(k *link) (s pointState) {
-	t := l.state.tables[k.TableID]
+func (lm *linkMonitor) pointOf(k *link) (s pointState) {
+	t := lm.state.tables[k.TableID]
 	if t == nil {
 		return s
 	}
-	reports := l.linkReports(t, metaapi.SideIn, k.Name)
+	reports := lm.linkReports(t, metaapi.SideIn, k.Name)
 	partitions, point := int32(0), k.Point
 	for _, r := range reports {
 		partitions = max(partitions, r.Partitions)
@@ -101,13 +101,13 @@ func (k *link) finishing() bool {
 }
 
 // reconcilePoints picks the next point where a step has ended, and stops to take anything where it was the last one.
-func (l *leading) reconcilePoints(tx *tx) {
-	for _, name := range sortedKeys(l.state.links) {
-		k := l.state.links[name]
+func (lm *linkMonitor) reconcilePoints(tx *tx) {
+	for _, name := range sortedKeys(lm.state.links) {
+		k := lm.state.links[name]
 		if !k.goesByPoints() || k.GivenUp != "" && !k.finishing() || tx.full() {
 			continue
 		}
-		s, next := l.pointOf(k), *k
+		s, next := lm.pointOf(k), *k
 		switch {
 		case s.reached && k.finishing():
 			next.Finished, next.PointBefore = true, 0
@@ -126,9 +126,9 @@ func (l *leading) reconcilePoints(tx *tx) {
 }
 
 // goals are the points that nodes are to go to.
-func (l *leading) goals() (list []metaapi.LinkGoal) {
-	for _, name := range sortedKeys(l.state.links) {
-		if k := l.state.links[name]; k.goesByPoints() && k.Point != nil {
+func (s *state) goals() (list []metaapi.LinkGoal) {
+	for _, name := range sortedKeys(s.links) {
+		if k := s.links[name]; k.goesByPoints() && k.Point != nil {
 			list = append(list, metaapi.LinkGoal{Table: k.TableID, Link: name, LinkPoint: *k.Point})
 		}
 	}
@@ -156,14 +156,14 @@ func moment(micros uint64) time.Time {
 	return time.UnixMicro(int64(micros)).UTC()
 }
 
-func (l *leading) apiPoint(k *link) *apiPoint {
+func (lm *linkMonitor) apiPoint(k *link) *apiPoint {
 	if !k.goesByPoints() {
 		return nil
 	}
 	if k.GivenUp != "" && k.Finished { // nobody reports it any more
 		return &apiPoint{At: moment(k.PointBefore)}
 	}
-	s := l.pointOf(k)
+	s := lm.pointOf(k)
 	out := &apiPoint{More: s.next != nil, Waits: s.waits, Ending: k.finishing()}
 	switch {
 	case k.Point == nil:

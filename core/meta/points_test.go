@@ -25,7 +25,7 @@ const byPoints = `{"name":"a","table":"u","remote":"rome","inbound":{"source":"u
 // beats has nodes report, and hear, a few times.
 func (f *follower) beats() {
 	for range 4 {
-		goal := f.leader().lead.goals()
+		goal := f.leader().lead.state.goals()
 		reports := []metaapi.LinkReport{}
 		for p := range f.cuts {
 			r := metaapi.LinkReport{
@@ -46,7 +46,7 @@ func (f *follower) beats() {
 
 func (f *follower) status() *apiPoint {
 	l := f.leader().lead
-	return l.apiPoint(l.state.links["a"])
+	return l.links.apiPoint(l.state.links["a"])
 }
 
 func cutAt(id string, micros uint64, counts bool) metaapi.LinkCut {

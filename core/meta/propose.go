@@ -19,11 +19,11 @@ type wish struct {
 func (tx *tx) propose(q *wire.ProposeBalancerRequest) outcome {
 	w := wish{partition: q.GPID}
 	for _, a := range q.ActionList {
-		n := tx.l.nodeAt(a.Node)
+		n := tx.l.state.nodeAt(a.Node)
 		if n == nil {
 			return failed(wire.ErrInvalidParameters, "there is no node at %s", a.Node)
 		}
-		if a.Target != 0 && tx.l.nodeAt(a.Target) == nil {
+		if a.Target != 0 && tx.l.state.nodeAt(a.Target) == nil {
 			return failed(wire.ErrInvalidParameters, "there is no node at %s", a.Target)
 		}
 		switch a.Type {
@@ -47,16 +47,16 @@ func (tx *tx) grant(w wish) outcome {
 	if p == nil || tx.state().tables[w.partition.Table].Status != metaapi.TableAvailable {
 		return failed(wire.ErrInvalidParameters, "there is no partition %s of an available table", w.partition)
 	}
-	if tx.l.level() < Steady {
-		return failed(wire.ErrStateFreezed, "the meta level is %s", tx.l.level())
+	if tx.l.nodes.level() < Steady {
+		return failed(wire.ErrStateFreezed, "the meta level is %s", tx.l.nodes.level())
 	}
 	if p.Operator != nil {
 		return failed(wire.ErrInvalidParameters, "partition %s has an operator already: %s", p.ID, p.Operator)
 	}
-	if tx.l.ledBy(p) == 0 {
+	if tx.l.parts.ledBy(p) == 0 {
 		return failed(wire.ErrInvalidParameters, "partition %s has no leader that serves", p.ID)
 	}
-	op, err := tx.l.operatorFor(p, w)
+	op, err := tx.l.balancer.operatorFor(p, w)
 	if err != nil {
 		return failed(wire.ErrInvalidParameters, "%v", err)
 	}
@@ -64,13 +64,13 @@ func (tx *tx) grant(w wish) outcome {
 	return done
 }
 
-func (l *leading) operatorFor(p *partition, w wish) (*placement.Operator, error) {
+func (b *balancer) operatorFor(p *partition, w wish) (*placement.Operator, error) {
 	op := &placement.Operator{Partition: p.ID, Kind: placement.KindManual, Why: "asked for by an operator"}
 	if w.come != 0 {
 		if on(p, w.come) != nil {
 			return nil, fmt.Errorf("node %d holds a replica of %s already", w.come, p.ID)
 		}
-		if !l.alive(w.come) {
+		if !b.nodes.alive(w.come) {
 			return nil, fmt.Errorf("node %d is not alive", w.come)
 		}
 		op.Add = &metaapi.Member{Number: p.NextMember, Node: w.come, Learner: true}
@@ -86,7 +86,7 @@ func (l *leading) operatorFor(p *partition, w wish) (*placement.Operator, error)
 		return op, nil
 	}
 	m := on(p, w.lead)
-	if m == nil || m.Learner || !l.usable(m) {
+	if m == nil || m.Learner || !b.nodes.usable(m) {
 		return nil, fmt.Errorf("node %d holds no voter of %s that could lead", w.lead, p.ID)
 	}
 	op.Transfer = m.Number
@@ -103,29 +103,29 @@ func on(p *partition, id keys.NodeID) *member {
 }
 
 // diagnose lists the partitions that cannot heal by themselves: so many voters are lost or dead that the rest is no majority.
-func (l *leading) diagnose(id keys.PartitionID) *wire.DDDDiagnoseResponse {
+func (pt *partitionTracker) diagnose(id keys.PartitionID) *wire.DDDDiagnoseResponse {
 	resp := &wire.DDDDiagnoseResponse{Err: wire.ErrOK}
-	for _, p := range l.state.sortedPartitions() {
-		t := l.state.tables[p.ID.Table]
+	for _, p := range pt.state.sortedPartitions() {
+		t := pt.state.tables[p.ID.Table]
 		wanted := (id.Table == -1 || id.Table == p.ID.Table) && (id.Index == -1 || id.Table == -1 || id.Index == p.ID.Index)
-		if !wanted || t.Status != metaapi.TableAvailable || !l.healthOf(t, p).dead {
+		if !wanted || t.Status != metaapi.TableAvailable || !pt.healthOf(t, p).dead {
 			continue
 		}
-		info := wire.DDDPartitionInfo{Config: l.configuration(t, p), Reason: "too few voters are left for a majority"}
+		info := wire.DDDPartitionInfo{Config: pt.configuration(t, p), Reason: "too few voters are left for a majority"}
 		for i := range p.Members {
-			info.Dropped = append(info.Dropped, l.dddNode(p, &p.Members[i]))
+			info.Dropped = append(info.Dropped, pt.nodes.dddNode(p, &p.Members[i]))
 		}
 		resp.Partitions = append(resp.Partitions, info)
 	}
 	return resp
 }
 
-func (l *leading) dddNode(p *partition, m *member) wire.DDDNodeInfo {
-	info := wire.DDDNodeInfo{Node: l.address(m.Node), IsAlive: l.alive(m.Node), Ballot: 1}
-	if seen := l.seen[m.Node]; seen != nil && !info.IsAlive {
+func (lv *liveness) dddNode(p *partition, m *member) wire.DDDNodeInfo {
+	info := wire.DDDNodeInfo{Node: lv.state.address(m.Node), IsAlive: lv.alive(m.Node), Ballot: 1}
+	if seen := lv.seen[m.Node]; seen != nil && !info.IsAlive {
 		info.DropTimeMS = seen.at.UnixMilli()
 	}
-	if r := l.report(p.ID, m); r != nil && !l.state.lost(m) {
+	if r := lv.report(p.ID, m); r != nil && !lv.state.lost(m) {
 		info.IsCollected, info.Ballot = true, int64(r.Term)
 		info.LastCommittedDecree, info.LastPreparedDecree = int64(r.Applied), int64(r.Applied)
 	}

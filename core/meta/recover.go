@@ -42,28 +42,28 @@ type apiGone struct {
 func apiRecoveries(l *leading, r *http.Request) (any, outcome) {
 	name := r.FormValue("table")
 	if name != "" {
-		if _, out := l.tableNamed(name); !out.ok() {
+		if _, out := l.state.tableNamed(name); !out.ok() {
 			return nil, out
 		}
 	}
 	list := []apiRecovery{}
 	for _, p := range l.state.sortedPartitions() {
 		t := l.state.tables[p.ID.Table]
-		if (name == "" || t.Name == name) && l.hasNoQuorum(p) {
-			list = append(list, l.recovery(t, p))
+		if (name == "" || t.Name == name) && l.parts.hasNoQuorum(p) {
+			list = append(list, l.parts.recovery(t, p))
 		}
 	}
 	return map[string]any{"partitions": list}, done
 }
 
 // troubleOf is why a member cannot help its group now, "" when it can.
-func (l *leading) troubleOf(p *partition, m *member) string {
-	r := l.report(p.ID, m)
+func (lv *liveness) troubleOf(p *partition, m *member) string {
+	r := lv.report(p.ID, m)
 	switch {
-	case l.state.lost(m):
+	case lv.state.lost(m):
 		return "its disk was lost or set back"
-	case !l.alive(m.Node):
-		return "node silent for " + l.silence(l.seen[m.Node])
+	case !lv.alive(m.Node):
+		return "node silent for " + lv.silence(lv.seen[m.Node])
 	case r == nil:
 		return "its node does not have it"
 	case r.Quarantined != "":
@@ -73,15 +73,15 @@ func (l *leading) troubleOf(p *partition, m *member) string {
 }
 
 // hasNoQuorum says whether no leader serves p and too few of its voters are well to elect one.
-func (l *leading) hasNoQuorum(p *partition) bool {
-	if l.ledBy(p) != 0 || p.Recover != 0 {
+func (pt *partitionTracker) hasNoQuorum(p *partition) bool {
+	if pt.ledBy(p) != 0 || p.Recover != 0 {
 		return false
 	}
 	voters, well := 0, 0
 	for i := range p.Members {
 		if m := &p.Members[i]; !m.Learner {
 			voters++
-			if l.troubleOf(p, m) == "" {
+			if pt.nodes.troubleOf(p, m) == "" {
 				well++
 			}
 		}
@@ -89,21 +89,21 @@ func (l *leading) hasNoQuorum(p *partition) bool {
 	return well < voters/2+1
 }
 
-func (l *leading) recovery(t *metaapi.Table, p *partition) apiRecovery {
+func (pt *partitionTracker) recovery(t *metaapi.Table, p *partition) apiRecovery {
 	out := apiRecovery{Partition: p.ID.String(), Table: t.Name, Index: p.ID.Index, Lost: []apiGone{}}
-	keep, r := l.bestCopy(p)
+	keep, r := pt.nodes.bestCopy(p)
 	if keep == nil {
 		out.Why = "no node that is heard has a copy that can be used"
 	} else {
-		out.Node, out.Member, out.OnHold = keep.Node, keep.Number, l.state.lost(keep)
+		out.Node, out.Member, out.OnHold = keep.Node, keep.Number, pt.state.lost(keep)
 		out.LastIndex, out.Newest = r.LastIndex, time.UnixMicro(int64(r.NewestMicros)).UTC()
-		if seen := l.parts[p.ID]; seen != nil && seen.applied > r.LastIndex {
+		if seen := pt.seen[p.ID]; seen != nil && seen.applied > r.LastIndex {
 			out.MissingEntries = seen.applied - r.LastIndex
 		}
 	}
 	for _, m := range p.all() {
 		if keep == nil || m.Number != keep.Number {
-			out.Lost = append(out.Lost, apiGone{Node: m.Node, Member: m.Number, Why: cmp.Or(l.troubleOf(p, m), "given up")})
+			out.Lost = append(out.Lost, apiGone{Node: m.Node, Member: m.Number, Why: cmp.Or(pt.nodes.troubleOf(p, m), "given up")})
 		}
 	}
 	return out
@@ -116,12 +116,12 @@ type copied struct {
 }
 
 // bestCopy is the member to carry on: of those that are well the one whose log reaches furthest, else of those on hold.
-func (l *leading) bestCopy(p *partition) (*member, *metaapi.ReplicaReport) {
+func (lv *liveness) bestCopy(p *partition) (*member, *metaapi.ReplicaReport) {
 	var list []copied
 	for i := range p.Members {
 		m := &p.Members[i]
-		r := l.report(p.ID, m)
-		if r != nil && l.alive(m.Node) && r.LastIndex > 0 && (r.Quarantined == "" || l.state.lost(m)) {
+		r := lv.report(p.ID, m)
+		if r != nil && lv.alive(m.Node) && r.LastIndex > 0 && (r.Quarantined == "" || lv.state.lost(m)) {
 			list = append(list, copied{m, r})
 		}
 	}
@@ -129,7 +129,7 @@ func (l *leading) bestCopy(p *partition) (*member, *metaapi.ReplicaReport) {
 		return nil, nil
 	}
 	held := func(c copied) int {
-		if l.state.lost(c.m) {
+		if lv.state.lost(c.m) {
 			return 1
 		}
 		return 0
@@ -166,7 +166,7 @@ func apiRecover(r *http.Request) (func(*tx) (any, outcome), error) {
 	}
 	return func(tx *tx) (any, outcome) {
 		for i, id := range ids { // all or none
-			if out := tx.l.mayRecover(id, q.Partitions[i].Member); !out.ok() {
+			if out := tx.l.parts.mayRecover(id, q.Partitions[i].Member); !out.ok() {
 				return nil, out
 			}
 		}
@@ -177,15 +177,15 @@ func apiRecover(r *http.Request) (func(*tx) (any, outcome), error) {
 	}, nil
 }
 
-func (l *leading) mayRecover(id keys.PartitionID, number uint64) outcome {
-	p := l.state.partitions[id]
+func (pt *partitionTracker) mayRecover(id keys.PartitionID, number uint64) outcome {
+	p := pt.state.partitions[id]
 	switch {
 	case p == nil:
 		return failed(wire.ErrObjectNotFound, "there is no partition %s", id)
-	case !l.hasNoQuorum(p):
+	case !pt.hasNoQuorum(p):
 		return failed(wire.ErrInvalidState, "partition %s has not lost its quorum, or is being recovered: nothing was done", id)
 	}
-	if keep, _ := l.bestCopy(p); keep == nil || keep.Number != number {
+	if keep, _ := pt.nodes.bestCopy(p); keep == nil || keep.Number != number {
 		return failed(wire.ErrInvalidState, "member %d is not the best copy of partition %s any more: look again, nothing was done", number, id)
 	}
 	return done
@@ -194,41 +194,29 @@ func (l *leading) mayRecover(id keys.PartitionID, number uint64) outcome {
 // recover gives up all members of a partition but the best copy.
 func (tx *tx) recover(id keys.PartitionID) {
 	l, p := tx.l, tx.state().partitions[id]
-	keep, _ := l.bestCopy(p)
+	keep, _ := l.nodes.bestCopy(p)
 	m := *keep
 	m.Learner, m.Lost, m.Confirmed, m.Generation = false, false, true, tx.state().generation(m.Node)
 	c := p.clone()
 	c.setOperator(nil, tx.now)
 	c.Members, c.ConfIndex, c.Initial, c.Recover = []member{m}, 0, nil, m.Number
-	c.Epoch = max(p.Epoch, l.epochOf(id)) + 1
+	c.Epoch = max(p.Epoch, l.nodes.epochOf(id)) + 1
 	tx.putPartition(c)
-	delete(l.parts, id)
-	l.s.log.Warn("recover a partition by force", "partition", id.String(), "member", m.Number, "node", m.Node, "epoch", c.Epoch)
-}
-
-// epochOf is the highest epoch that any replica of a partition reports.
-func (l *leading) epochOf(id keys.PartitionID) (epoch uint64) {
-	for _, seen := range l.seen {
-		for rid, r := range seen.reports {
-			if rid.Partition == id {
-				epoch = max(epoch, r.Epoch)
-			}
-		}
-	}
-	return epoch
+	l.parts.forget(id)
+	l.log.Warn("recover a partition by force", "partition", id.String(), "member", m.Number, "node", m.Node, "epoch", c.Epoch)
 }
 
 // recovered notes that a node has carried the order out.
-func (l *leading) recovered(p *partition) bool {
+func (pt *partitionTracker) recovered(p *partition) bool {
 	if p.Recover == 0 {
 		return false
 	}
 	if m := p.member(p.Recover); m != nil {
-		if r := l.report(p.ID, m); r == nil || r.Epoch < p.Epoch {
+		if r := pt.nodes.report(p.ID, m); r == nil || r.Epoch < p.Epoch {
 			return false
 		}
 	}
-	l.s.log.Warn("a partition was recovered by force", "partition", p.ID.String(), "epoch", p.Epoch)
+	pt.log.Warn("a partition was recovered by force", "partition", p.ID.String(), "epoch", p.Epoch)
 	p.Recover = 0
 	return true
 }

@@ -99,7 +99,7 @@ func serverStat(s *Service, _ []string, reply func(string)) {
 	var text string
 	out := s.view(func(l *leading) outcome {
 		text = fmt.Sprintf("leader: term %d, level %s, %d tables, %d of %d nodes alive, %d partitions, %d operators",
-			l.term, l.level(), len(l.state.tables), l.aliveNodes(), len(l.sortedNodes()), len(l.state.partitions), l.operators())
+			l.term, l.nodes.level(), len(l.state.tables), l.nodes.aliveNodes(), len(l.nodes.sortedNodes()), len(l.state.partitions), l.state.operators())
 		return done
 	})
 	if !out.ok() {
@@ -108,9 +108,9 @@ func serverStat(s *Service, _ []string, reply func(string)) {
 	reply(text)
 }
 
-func (l *leading) operators() int {
+func (s *state) operators() int {
 	n := 0
-	for _, p := range l.state.partitions {
+	for _, p := range s.partitions {
 		if p.Operator != nil {
 			n++
 		}
@@ -127,7 +127,7 @@ func dump(s *Service, _ []string, reply func(string)) {
 			Tables     any          `json:"tables"`
 			Nodes      []*node      `json:"nodes"`
 			Partitions []*partition `json:"partitions"`
-		}{l.state.cluster, l.state.settings, l.tableList(), l.sortedNodes(), l.state.sortedPartitions()})
+		}{l.state.cluster, l.state.settings, l.tableList(), l.nodes.sortedNodes(), l.state.sortedPartitions()})
 		return done
 	})
 	reply(cmp.Or(text, errorText(out.hint)))
@@ -139,7 +139,7 @@ func balanceOperations(s *Service, args []string, reply func(string)) {
 		return
 	}
 	var c balanceCount
-	if out := s.view(func(l *leading) outcome { c = l.balanceCount(); return done }); !out.ok() {
+	if out := s.view(func(l *leading) outcome { c = l.balancer.balanceCount(); return done }); !out.ok() {
 		reply(errorText(out.hint))
 		return
 	}
@@ -182,7 +182,7 @@ func knobCommand(k Knob) func(*Service, []string, func(string)) {
 
 func (s *Service) askKnob(k Knob, reply func(string)) {
 	var value string
-	if out := s.view(func(l *leading) outcome { value = l.knob(k.Name); return done }); !out.ok() {
+	if out := s.view(func(l *leading) outcome { value = l.state.knob(k.Name); return done }); !out.ok() {
 		reply(errorText(out.hint))
 		return
 	}

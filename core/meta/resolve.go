@@ -18,7 +18,7 @@ type resolveBody struct {
 
 // resolveLink requests one seed that carries out the decision.
 func (tx *tx) resolveLink(name string, q *resolveBody) outcome {
-	old, out := tx.l.linkNamed(name)
+	old, out := tx.l.state.linkNamed(name)
 	switch {
 	case !out.ok():
 		return out
@@ -53,7 +53,7 @@ type renewBody struct {
 // renewStreams moves all streams of a link's table to a later generation, log archives included:
 // they have forked as well. Repeating the request changes nothing.
 func (tx *tx) renewStreams(name string, q *renewBody) outcome {
-	k, out := tx.l.linkNamed(name)
+	k, out := tx.l.state.linkNamed(name)
 	if !out.ok() {
 		return out
 	}
@@ -76,7 +76,7 @@ func (tx *tx) renewStreams(name string, q *renewBody) outcome {
 		t.Streams[i].Generation = uint32(e.number())
 	}
 	e.stage([]*metaapi.Table{&t})
-	tx.l.s.log.Warn("table was rolled back and restarts its streams; if it has a log archive, take a new backup",
+	tx.l.log.Warn("table was rolled back and restarts its streams; if it has a log archive, take a new backup",
 		"table", t.Name, "reported_by", k.Remote)
 	return done
 }

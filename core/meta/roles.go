@@ -36,30 +36,42 @@ func extend(m map[string]time.Time, name string, until time.Time) {
 }
 
 // grantRoles gives a cluster that asks the word that it may take writes: by link, for how many milliseconds.
-func (l *leading) grantRoles(cluster uint8) map[string]int64 {
+func (w *writeLeases) grantRoles(cluster uint8) map[string]int64 {
 	out := map[string]int64{}
-	now := l.s.opts.Now()
-	for name, k := range l.state.links {
-		if k.RoleMS > 0 && k.GivenUp == "" && l.state.remotes[k.Remote].ID == cluster {
+	now := w.opts.Now()
+	for name, k := range w.state.links {
+		if k.RoleMS > 0 && k.GivenUp == "" && w.state.remotes[k.Remote].ID == cluster {
 			out[name] = k.RoleMS
-			extend(l.granted, name, now.Add(k.roleTime()))
+			extend(w.granted, name, now.Add(k.roleTime()))
 		}
 	}
 	return out
 }
 
-// assumeGranted takes it that a former leader has just given its word.
-func (l *leading) assumeGranted() {
-	for name, k := range l.state.links {
-		if k.LongestRoleMS > 0 {
-			l.granted[name] = l.since.Add(time.Duration(k.LongestRoleMS) * time.Millisecond)
-		}
-	}
+// writeLeases is the state of the strict fences of all links.
+type writeLeases struct {
+	*tenure
+	held    map[string]time.Time // by link: until when this cluster may accept writes; only grows
+	granted map[string]time.Time // by link: until when the remote cluster may; only grows
 }
 
+// newWriteLeases assumes that the previous leader has just granted every lease (meta.M9).
+func newWriteLeases(t *tenure) *writeLeases {
+	w := &writeLeases{tenure: t, held: map[string]time.Time{}, granted: map[string]time.Time{}}
+	for name, k := range t.state.links {
+		if k.LongestRoleMS > 0 {
+			w.granted[name] = t.since.Add(time.Duration(k.LongestRoleMS) * time.Millisecond)
+		}
+	}
+	return w
+}
+
+// begin gives a link that has needed no lease so far its first one.
+func (w *writeLeases) begin(k *link, now time.Time) { extend(w.held, k.Name, now.Add(k.roleTime())) }
+
 // grantedFor is how long the other cluster may still take writes by this one's word (M9).
-func (l *leading) grantedFor(k *link, now time.Time) time.Duration {
-	until, ok := l.granted[k.Name]
+func (w *writeLeases) grantedFor(k *link, now time.Time) time.Duration {
+	until, ok := w.granted[k.Name]
 	if !ok {
 		return 0
 	}
@@ -68,10 +80,10 @@ func (l *leading) grantedFor(k *link, now time.Time) time.Duration {
 }
 
 // holdRoles takes in what another cluster has answered to a question that was asked at a time.
-func (l *leading) holdRoles(links []string, asked time.Time, granted map[string]int64) {
+func (w *writeLeases) holdRoles(links []string, asked time.Time, granted map[string]int64) {
 	for _, name := range links {
-		if k := l.state.links[name]; k != nil && granted[name] > 0 {
-			extend(l.roles, name, asked.Add(min(k.roleTime(), time.Duration(granted[name])*time.Millisecond)))
+		if k := w.state.links[name]; k != nil && granted[name] > 0 {
+			extend(w.held, name, asked.Add(min(k.roleTime(), time.Duration(granted[name])*time.Millisecond)))
 		}
 	}
 }
@@ -80,22 +92,22 @@ func (l *leading) holdRoles(links []string, asked time.Time, granted map[string]
 const roleHearsay = 3 * time.Second
 
 // roleUntil is the end of a link's role as far as it is known: for people, not for nodes.
-func (l *leading) roleUntil(name string) time.Time {
-	if until, ok := l.roles[name]; ok {
+func (w *writeLeases) roleUntil(name string) time.Time {
+	if until, ok := w.held[name]; ok {
 		return until
 	}
-	return l.since.Add(roleHearsay)
+	return w.since.Add(roleHearsay)
 }
 
 // tellRoles is how long nodes may take writes of the tables that need a role, in milliseconds. One that is missing takes none.
-func (l *leading) tellRoles(now time.Time) map[int32]int64 {
+func (w *writeLeases) tellRoles(now time.Time) map[int32]int64 {
 	var out map[int32]int64
-	for id, t := range l.state.tables {
+	for id, t := range w.state.tables {
 		if !t.NeedsRole {
 			continue
 		}
 		// Either clock ends a role, as at the nodes: the monotonic one stands still while the machine is suspended.
-		until := l.roleOf(now, t)
+		until := w.roleOf(now, t)
 		if left := min(until.Sub(now), until.Round(0).Sub(now)); left > 0 {
 			if out == nil {
 				out = map[int32]int64{}
@@ -108,18 +120,18 @@ func (l *leading) tellRoles(now time.Time) map[int32]int64 {
 
 // roleOf is how long clients may write to a table: as long as every link that needs a role has it. Without any, as after the control plane was
 // rebuilt, nobody can give it.
-func (l *leading) roleOf(now time.Time, t *metaapi.Table) (until time.Time) {
+func (w *writeLeases) roleOf(now time.Time, t *metaapi.Table) (until time.Time) {
 	first := true
-	for _, name := range l.state.linksOf(t.ID) {
-		k, role := l.state.links[name], l.roles[name]
+	for _, name := range w.state.linksOf(t.ID) {
+		k, role := w.state.links[name], w.held[name]
 		if !k.needsRole() {
 			continue
 		}
 		if first || role.Before(until) {
 			until, first = role, false
 		}
-		if k.serving() && l.roleUntil(name).Before(now) {
-			l.warn(now, "role "+name, "clients' writes are refused: the other cluster does not confirm that this one may take them",
+		if k.serving() && w.roleUntil(name).Before(now) {
+			w.warn(now, "role "+name, "clients' writes are refused: the other cluster does not confirm that this one may take them",
 				"link", name, "table", t.Name, "cluster", k.Remote)
 		}
 	}
@@ -137,14 +149,14 @@ type apiRole struct {
 	GrantedMS int64 `json:"granted_ms"`
 }
 
-func (l *leading) apiRole(k *link) *apiRole {
-	now, until := l.s.opts.Now(), l.roles[k.Name]
-	granted := l.grantedFor(k, now)
+func (w *writeLeases) apiRole(k *link) *apiRole {
+	now, until := w.opts.Now(), w.held[k.Name]
+	granted := w.grantedFor(k, now)
 	if k.RoleMS == 0 && granted == 0 {
 		return nil
 	}
 	return &apiRole{
-		Serving: k.needsRole() && k.serving(), Until: until.UTC(), Holds: l.roleUntil(k.Name).After(now), GrantedMS: int64(math.Ceil(float64(granted) / float64(time.Millisecond))),
+		Serving: k.needsRole() && k.serving(), Until: until.UTC(), Holds: w.roleUntil(k.Name).After(now), GrantedMS: int64(math.Ceil(float64(granted) / float64(time.Millisecond))),
 	}
 }
 
@@ -167,7 +179,7 @@ func (s *Service) Roles() (list []Role) {
 		if !k.needsRole() || !k.serving() {
 			continue
 		}
-		list = append(list, Role{Link: name, Left: s.lead.roleUntil(name).Sub(now)})
+		list = append(list, Role{Link: name, Left: s.lead.leases.roleUntil(name).Sub(now)})
 	}
 	return list
 }

@@ -52,7 +52,7 @@ func (p *fencedPair) ask(context.Context, []string) (word PeerWord, err error) {
 		return word, errors.New("no route")
 	}
 	if out := p.target.leader().view(func(l *leading) outcome {
-		word = PeerWord{GivenUp: l.givenUp(2), Roles: l.grantRoles(2)}
+		word = PeerWord{GivenUp: l.state.givenUp(2), Roles: l.leases.grantRoles(2)}
 		return done
 	}); !out.ok() || p.rand.IntN(10) == 0 {
 		return word, errors.New("no answer") // it may have been given all the same
@@ -93,7 +93,7 @@ func (p *fencedPair) takeOver() bool {
 		return false
 	}
 	if l := p.target.leader().lead; l != nil && p.forgetful {
-		clear(l.granted)
+		clear(l.leases.granted)
 	}
 	status, _ := p.target.request(leader, "POST", "/api/v1/links/a/turn", `{"turn":"serving","if":[""]}`)
 	return status == http.StatusOK
@@ -150,7 +150,7 @@ func TestRoles(t *testing.T) {
 	p.calm = true
 	c := p.source
 	role := func() *apiRole {
-		return c.leader().lead.apiRole(c.leader().lead.state.links["a"])
+		return c.leader().lead.leases.apiRole(c.leader().lead.state.links["a"])
 	}
 	if r := role(); !r.Holds || !r.Serving {
 		t.Errorf("at once after the link was made: %+v", r)

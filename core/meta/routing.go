@@ -19,18 +19,18 @@ type route struct {
 
 // routeOf says where a partition is. Clients give up on a whole table when one partition has no primary, so there always is one: the
 // leader, else the last leader heard of, else a voter that is alive, which will send them here again.
-func (l *leading) routeOf(p *partition) route {
-	r := route{ballot: 1, primary: l.ledBy(p)}
+func (pt *partitionTracker) routeOf(p *partition) route {
+	r := route{ballot: 1, primary: pt.ledBy(p)}
 	r.serving = r.primary != 0
-	if seen := l.parts[p.ID]; seen != nil {
+	if seen := pt.seen[p.ID]; seen != nil {
 		r.ballot = max(1, int64(seen.term))
-		if r.primary == 0 && l.votes(p, seen.leader) {
+		if r.primary == 0 && pt.state.votes(p, seen.leader) {
 			r.primary = seen.node
 		}
 	}
 	for i := range p.Members {
 		m := &p.Members[i]
-		if m.Learner || m.Node == r.primary || !l.usable(m) {
+		if m.Learner || m.Node == r.primary || !pt.nodes.usable(m) {
 			continue
 		}
 		if r.primary == 0 {
@@ -46,17 +46,14 @@ func (l *leading) routeOf(p *partition) route {
 }
 
 // votes says whether the number is that of a voter whose data is not lost.
-func (l *leading) votes(p *partition, number uint64) bool {
+func (s *state) votes(p *partition, number uint64) bool {
 	m := p.member(number)
-	return m != nil && m != p.Joining && !m.Learner && !l.state.lost(m)
+	return m != nil && m != p.Joining && !m.Learner && !s.lost(m)
 }
 
-// usable says whether a member's replica exists and is heard of.
-func (l *leading) usable(m *member) bool { return m.Confirmed && !l.state.lost(m) && l.alive(m.Node) }
-
 // warmedUp says whether enough was heard since the take-over to tell clients where a table is.
-func (l *leading) warmedUp(t *metaapi.Table) bool {
-	return l.s.opts.Now().Sub(l.since) > l.s.opts.NodeTimeout+time.Second || l.serves(t)
+func (pt *partitionTracker) warmedUp(t *metaapi.Table) bool {
+	return pt.opts.Now().Sub(pt.since) > pt.opts.NodeTimeout+time.Second || pt.serves(t)
 }
 
 // queryCfg says where a table is, nil while it waits to hear that from another cluster.
@@ -71,13 +68,13 @@ func (l *leading) queryCfg(q *wire.QueryCfgRequest) *wire.QueryCfgResponse {
 		return unopened(t)
 	case t.Turn == metaapi.TurnGone && !q.Here:
 		return l.s.elsewhere(t.ID, q.PartitionIndices)
-	case !l.warmedUp(t):
+	case !l.parts.warmedUp(t):
 		return &wire.QueryCfgResponse{Err: wire.ErrServiceNotActive, IsStateful: true}
 	}
 	resp := &wire.QueryCfgResponse{Err: wire.ErrOK, AppID: t.ID, PartitionCount: t.PartitionCount, IsStateful: true}
 	all := l.state.partitionsOf(t)
 	for _, p := range choose(all, q.PartitionIndices) {
-		resp.Partitions = append(resp.Partitions, l.configuration(t, p))
+		resp.Partitions = append(resp.Partitions, l.parts.configuration(t, p))
 	}
 	return resp
 }
@@ -110,18 +107,18 @@ func choose(all []*partition, indices []int32) []*partition {
 	return list
 }
 
-func (l *leading) configuration(t *metaapi.Table, p *partition) wire.PartitionConfiguration {
-	r := l.routeOf(p)
-	c := wire.PartitionConfiguration{PID: p.ID, Ballot: r.ballot, MaxReplicaCount: t.ReplicaCount, Primary: l.address(r.primary)}
+func (pt *partitionTracker) configuration(t *metaapi.Table, p *partition) wire.PartitionConfiguration {
+	r := pt.routeOf(p)
+	c := wire.PartitionConfiguration{PID: p.ID, Ballot: r.ballot, MaxReplicaCount: t.ReplicaCount, Primary: pt.state.address(r.primary)}
 	for _, id := range r.secondaries {
-		c.Secondaries = append(c.Secondaries, l.address(id))
+		c.Secondaries = append(c.Secondaries, pt.state.address(id))
 	}
 	return c
 }
 
 // address is what clients are told of a node, 0 when it is not known.
-func (l *leading) address(id keys.NodeID) wire.Address {
-	n := l.state.nodes[id]
+func (s *state) address(id keys.NodeID) wire.Address {
+	n := s.nodes[id]
 	if n == nil {
 		return 0
 	}
@@ -130,9 +127,9 @@ func (l *leading) address(id keys.NodeID) wire.Address {
 }
 
 // nodeAt finds a node by the address that clients are told.
-func (l *leading) nodeAt(a wire.Address) *node {
-	for _, id := range l.state.nodeIDs() {
-		if n := l.state.nodes[id]; !n.Removed && l.address(id) == a && a != 0 {
+func (s *state) nodeAt(a wire.Address) *node {
+	for _, id := range s.nodeIDs() {
+		if n := s.nodes[id]; !n.Removed && s.address(id) == a && a != 0 {
 			return n
 		}
 	}
@@ -159,32 +156,32 @@ type health struct {
 	liveVoters int
 }
 
-func (l *leading) healthOf(t *metaapi.Table, p *partition) health {
-	h := health{writable: l.ledBy(p) != 0}
+func (pt *partitionTracker) healthOf(t *metaapi.Table, p *partition) health {
+	h := health{writable: pt.ledBy(p) != 0}
 	h.readable = h.writable
 	voters := 0
-	seen := l.parts[p.ID]
+	seen := pt.seen[p.ID]
 	for i := range p.Members {
 		m := &p.Members[i]
 		if m.Learner {
 			continue
 		}
 		voters++
-		if l.usable(m) && (seen == nil || !slices.Contains(seen.lagging, m.Number)) {
+		if pt.nodes.usable(m) && (seen == nil || !slices.Contains(seen.lagging, m.Number)) {
 			h.liveVoters++
 		}
 	}
 	h.healthy = h.writable && h.liveVoters >= int(t.ReplicaCount)
-	h.dead = !h.writable && l.quorumLost(p, voters)
+	h.dead = !h.writable && pt.nodes.quorumLost(p, voters)
 	return h
 }
 
 // quorumLost says whether so many voters are lost or dead that the rest is no majority.
-func (l *leading) quorumLost(p *partition, voters int) bool {
+func (lv *liveness) quorumLost(p *partition, voters int) bool {
 	usable := 0
 	for i := range p.Members {
 		m := &p.Members[i]
-		if !m.Learner && !l.state.lost(m) && l.alive(m.Node) {
+		if !m.Learner && !lv.state.lost(m) && lv.alive(m.Node) {
 			usable++
 		}
 	}

@@ -296,7 +296,7 @@ func (c *fakeCluster) showNodes() string {
 	}
 	for _, id := range l.state.nodeIDs() {
 		n := l.state.nodes[id]
-		line := fmt.Sprintf("node %d life %d alive %t", id, n.Generation, l.alive(id))
+		line := fmt.Sprintf("node %d life %d alive %t", id, n.Generation, l.nodes.alive(id))
 		if n.Draining {
 			line += " draining"
 		}
@@ -328,7 +328,7 @@ func (c *fakeCluster) showPartitions() string {
 	l := c.leader().lead
 	var out []string
 	for _, p := range l.state.sortedPartitions() {
-		line := p.ID.String() + " led by " + strconv.Itoa(int(l.ledBy(p)))
+		line := p.ID.String() + " led by " + strconv.Itoa(int(l.parts.ledBy(p)))
 		for i := range p.Members {
 			line += " " + l.memberText(&p.Members[i])
 		}
@@ -357,7 +357,7 @@ func (c *fakeCluster) showLeaders() string {
 	l := c.leader().lead
 	counts, terms := map[keys.NodeID]int{}, uint64(0)
 	for _, p := range l.state.sortedPartitions() {
-		counts[l.ledBy(p)]++
+		counts[l.parts.ledBy(p)]++
 		terms += c.groups[p.ID].term
 	}
 	var out []string

@@ -47,7 +47,7 @@ type apiSchedule struct {
 
 // putSchedule makes a schedule, or changes it: what it has done stays.
 func (tx *tx) putSchedule(c *job.Schedule) (any, outcome) {
-	runner := tx.l.s.opts.Jobs[c.Kind]
+	runner := tx.l.opts.Jobs[c.Kind]
 	if runner == nil {
 		return nil, failed(wire.ErrInvalidParameters, "there are no jobs of kind %q", c.Kind)
 	}
@@ -59,7 +59,7 @@ func (tx *tx) putSchedule(c *job.Schedule) (any, outcome) {
 	if old == nil && len(st.schedules) >= maxSchedules {
 		return nil, failed(wire.ErrInvalidParameters, "there are %d schedules already", maxSchedules)
 	}
-	c.DoneUnix = tx.l.s.opts.Now().Unix()
+	c.DoneUnix = tx.l.opts.Now().Unix()
 	c.MadeUnix = c.DoneUnix
 	if old != nil {
 		c.MadeUnix, c.Paused, c.LastJob, c.GoodJob, c.GoodUnix = old.MadeUnix, old.Paused, old.LastJob, old.GoodJob, old.GoodUnix

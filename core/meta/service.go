@@ -160,7 +160,7 @@ func New(opts Options) (*Service, error) {
 		return nil, err
 	}
 	opts.setDefaults()
-	s := &Service{opts: opts, log: opts.Logger, start: opts.Now(), wake: make(chan struct{}, 1), farWake: make(chan struct{}, 1)}
+	s := &Service{opts: opts, log: opts.Logger, start: opts.Now(), noted: map[keys.NodeID]noted{}, wake: make(chan struct{}, 1), farWake: make(chan struct{}, 1)}
 	s.board = job.NewBoard(job.Options{Store: jobStore{s}, Runners: opts.Jobs, Wake: s.poke})
 	return s, nil
 }

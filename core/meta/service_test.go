@@ -175,8 +175,8 @@ func TestOvertakenHeartbeats(t *testing.T) {
 	if r := beat(); r.Refused != "" || len(r.Remove) > 0 {
 		t.Errorf("%+v", r)
 	}
-	if l := c.leader().lead; l.state.nodes[1].Generation != 1 || len(l.seen[1].reports) != 2 {
-		t.Errorf("an overtaken heartbeat was believed: life %d, %d replicas", l.state.nodes[1].Generation, len(l.seen[1].reports))
+	if l := c.leader().lead; l.state.nodes[1].Generation != 1 || len(l.nodes.seen[1].reports) != 2 {
+		t.Errorf("an overtaken heartbeat was believed: life %d, %d replicas", l.state.nodes[1].Generation, len(l.nodes.seen[1].reports))
 	}
 	c.kill(n)
 	c.start(n)
@@ -210,12 +210,12 @@ func TestDifferences(t *testing.T) {
 		hb.Base, hb.Replicas = base, nil
 		return hb
 	}
-	known := func() int { return len(c.leader().lead.seen[1].reports) }
+	known := func() int { return len(c.leader().lead.nodes.seen[1].reports) }
 	refused := func(what string, hb *metaapi.Heartbeat, want int) {
 		t.Helper()
 		hb.LogSequence += 1000
 		r, l := say(hb), c.leader().lead
-		if !r.Resend || r.Taken != 0 || len(r.Nodes) > 0 || known() != want || l.seen[1].hb.Number == hb.Number || l.sequence(1) >= hb.LogSequence {
+		if !r.Resend || r.Taken != 0 || len(r.Nodes) > 0 || known() != want || l.nodes.seen[1].hb.Number == hb.Number || l.nodes.sequence(1) >= hb.LogSequence {
 			t.Fatalf("%s: answered %+v, %d replicas are known, want %d", what, r, known(), want)
 		}
 	}
@@ -580,7 +580,7 @@ func TestEnvsAreBounded(t *testing.T) {
 	}
 	leading := c.leader().lead
 	for id := int32(1000); ; id++ { // other tables, stored as they are
-		if leading.checkEnvBytes(nil, map[string]string{"k": big}).ok() {
+		if leading.state.checkEnvBytes(nil, map[string]string{"k": big}).ok() {
 			leading.state.tables[id] = &metaapi.Table{ID: id, Envs: map[string]string{"k": big}}
 			continue
 		}
@@ -754,7 +754,7 @@ func TestLargeTable(t *testing.T) {
 	if l := c.leader().lead; l.state.tables[1].Status != metaapi.TableAvailable {
 		t.Error("not available")
 	}
-	byNode := c.leader().lead.countsOf(nil)
+	byNode := c.leader().lead.parts.countsOf(nil)
 	for id, n := range byNode {
 		if n.total() != 256 || n.leaders < 85 || n.leaders > 86 {
 			t.Errorf("node %d has %+v", id, n)
@@ -784,7 +784,7 @@ func TestPlantedFaults(t *testing.T) {
 			p.Initial = []metaapi.Member{{Number: 1, Node: p.Members[0].Node}}
 		}
 		clear(c.nodes[1].disk.replicas)
-		clear(c.leader().lead.seen[1].reports)
+		clear(c.leader().lead.nodes.seen[1].reports)
 		c.step(5 * time.Second)
 	}) {
 		t.Error("a replica was made twice, and nobody noticed")

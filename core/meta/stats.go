@@ -30,18 +30,18 @@ func (s *Service) Stats() Stats {
 }
 
 func (l *leading) stats() Stats {
-	out := Stats{Leads: true, Term: l.term, Operators: l.operators(), NodesAlive: l.aliveNodes()}
-	out.NodesDead = len(l.sortedNodes()) - out.NodesAlive
-	for _, t := range l.availableTables() {
-		out.Tables = append(out.Tables, l.tableStats(t))
+	out := Stats{Leads: true, Term: l.term, Operators: l.state.operators(), NodesAlive: l.nodes.aliveNodes()}
+	out.NodesDead = len(l.nodes.sortedNodes()) - out.NodesAlive
+	for _, t := range l.state.availableTables() {
+		out.Tables = append(out.Tables, l.parts.tableStats(t))
 	}
 	return out
 }
 
-func (l *leading) tableStats(t *metaapi.Table) TableStats {
+func (pt *partitionTracker) tableStats(t *metaapi.Table) TableStats {
 	out := TableStats{ID: t.ID, Name: t.Name}
-	for _, p := range l.state.partitionsOf(t) {
-		h := l.healthOf(t, p)
+	for _, p := range pt.state.partitionsOf(t) {
+		h := pt.healthOf(t, p)
 		switch {
 		case h.dead:
 			out.Dead++

@@ -14,7 +14,7 @@ import (
 // streamRoutes adds what is about streams that stand by themselves: no link asks for them.
 func (s *Service) streamRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("GET /api/v1/streams", s.get(func(l *leading, r *http.Request) (any, outcome) {
-		return map[string]any{"streams": l.apiStreams(r.URL.Query().Get("all") == "true")}, done
+		return map[string]any{"streams": l.links.apiStreams(r.URL.Query().Get("all") == "true")}, done
 	}))
 	mux.HandleFunc("PUT /api/v1/tables/{table}/streams", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *linkStream) (any, outcome) { return nil, tx.putStream(r.PathValue("table"), q) })
@@ -47,22 +47,22 @@ const (
 const maxStreamLag = 30 * time.Second
 
 // apiStreams lists the standing streams of live tables. all adds those that drain or wait for a table.
-func (l *leading) apiStreams(all bool) []apiStream {
+func (lm *linkMonitor) apiStreams(all bool) []apiStream {
 	list := []apiStream{}
-	for _, id := range l.state.tableIDs() {
-		t := l.state.tables[id]
+	for _, id := range lm.state.tableIDs() {
+		t := lm.state.tables[id]
 		for _, s := range standing(t) {
 			if t.Status != metaapi.TableDropped || all && s.Draining {
-				list = append(list, l.apiStream(t, &s))
+				list = append(list, lm.apiStream(t, &s))
 			}
 		}
 	}
-	for _, name := range sortedKeys(l.state.settings.Vacated) {
-		if !all || l.state.tableByName(name) != nil {
+	for _, name := range sortedKeys(lm.state.settings.Vacated) {
+		if !all || lm.state.tableByName(name) != nil {
 			continue
 		}
-		for _, s := range l.state.settings.Vacated[name] {
-			waiting := l.apiStream(&metaapi.Table{Name: name}, &s)
+		for _, s := range lm.state.settings.Vacated[name] {
+			waiting := lm.apiStream(&metaapi.Table{Name: name}, &s)
 			waiting.Out.State, waiting.Out.Retention = streamNoTable, nil
 			list = append(list, waiting)
 		}
@@ -70,9 +70,9 @@ func (l *leading) apiStreams(all bool) []apiStream {
 	return list
 }
 
-func (l *leading) apiStream(t *metaapi.Table, s *metaapi.Stream) apiStream {
-	out := l.linkSide(t, metaapi.SideOut, s.Name, t.PartitionCount, false)
-	out.Generation, out.Paused, out.Retention = s.Generation, s.Paused, l.retention(t, s, out)
+func (lm *linkMonitor) apiStream(t *metaapi.Table, s *metaapi.Stream) apiStream {
+	out := lm.linkSide(t, metaapi.SideOut, s.Name, t.PartitionCount, false)
+	out.Generation, out.Paused, out.Retention = s.Generation, s.Paused, lm.retention(t, s, out)
 	if out.State == metaapi.LinkRunning && out.LagMS > maxStreamLag.Milliseconds() {
 		out.State = streamLagging
 	}
@@ -129,7 +129,7 @@ func (tx *tx) putStream(table string, q *linkStream) outcome {
 		sortStreams(next.Streams)
 	}
 	tx.putTable(&next)
-	tx.l.s.log.Info("a table publishes a stream", "table", table, "stream", q.Name, "generation", s.Generation)
+	tx.l.log.Info("a table publishes a stream", "table", table, "stream", q.Name, "generation", s.Generation)
 	return done
 }
 
@@ -168,7 +168,7 @@ func (tx *tx) removeStream(table, name string) outcome {
 		next := *old
 		next.Streams = slices.DeleteFunc(slices.Clone(old.Streams), meant)
 		tx.putTable(&next)
-		tx.l.s.log.Info("a table publishes a stream no more", "table", table, "stream", name)
+		tx.l.log.Info("a table publishes a stream no more", "table", table, "stream", name)
 	}
 	return out
 }

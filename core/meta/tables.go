@@ -59,7 +59,7 @@ type filling struct {
 // createTable makes a table (its partitions follow), or finds the one that is there already.
 func (tx *tx) createTable(name string, o wire.CreateAppOptions, by filling) (id int32, _ outcome) {
 	if o.ReplicaCount == 0 {
-		o.ReplicaCount = int32(tx.l.s.opts.Replicas)
+		o.ReplicaCount = int32(tx.l.opts.Replicas)
 	}
 	if o.AppType == "" {
 		o.AppType = appType
@@ -81,13 +81,13 @@ func (tx *tx) createTable(name string, o wire.CreateAppOptions, by filling) (id 
 	set.inherit(t, set.Vacated[name], tx.now)
 	tx.putSettings(set)
 	tx.putTable(t)
-	tx.l.s.log.Info("create table", "table", name, "id", id, "partitions", o.PartitionCount, "replicas", o.ReplicaCount)
+	tx.l.log.Info("create table", "table", name, "id", id, "partitions", o.PartitionCount, "replicas", o.ReplicaCount)
 	return id, done
 }
 
 func (tx *tx) checkNewTable(name string, o wire.CreateAppOptions) outcome {
 	s := tx.l.s
-	if out := tx.l.frozen(); !out.ok() {
+	if out := tx.l.state.frozen(); !out.ok() {
 		return out
 	}
 	if err := CheckTableName(name); err != nil {
@@ -96,7 +96,7 @@ func (tx *tx) checkNewTable(name string, o wire.CreateAppOptions) outcome {
 	if n := o.PartitionCount; n < 2 || n > s.opts.MaxPartitions || bits.OnesCount32(uint32(n)) != 1 {
 		return failed(wire.ErrInvalidParameters, "partition count %d: want a power of two from 2 to %d", n, s.opts.MaxPartitions)
 	}
-	if out := tx.l.checkReplicas(o.ReplicaCount); !out.ok() {
+	if out := tx.l.nodes.checkReplicas(o.ReplicaCount); !out.ok() {
 		return out
 	}
 	if o.AppType != appType {
@@ -107,35 +107,25 @@ func (tx *tx) checkNewTable(name string, o wire.CreateAppOptions) outcome {
 			return failed(wire.ErrInvalidParameters, "%v", err)
 		}
 	}
-	return tx.l.checkEnvBytes(nil, o.Envs)
+	return tx.l.state.checkEnvBytes(nil, o.Envs)
 }
 
 // frozen refuses what the meta level does not allow.
-func (l *leading) frozen() outcome {
-	if level := l.state.settings.Level; level <= Freezed {
+func (s *state) frozen() outcome {
+	if level := s.settings.Level; level <= Freezed {
 		return failed(wire.ErrStateFreezed, "the meta level is %s", level)
 	}
 	return done
 }
 
-func (l *leading) checkReplicas(n int32) outcome {
-	if n < 1 || int(n) > l.s.opts.MaxReplicas {
-		return failed(wire.ErrInvalidParameters, "replica count %d: want 1 to %d", n, l.s.opts.MaxReplicas)
+func (lv *liveness) checkReplicas(n int32) outcome {
+	if n < 1 || int(n) > lv.opts.MaxReplicas {
+		return failed(wire.ErrInvalidParameters, "replica count %d: want 1 to %d", n, lv.opts.MaxReplicas)
 	}
-	if alive := l.aliveNodes(); int(n) > alive {
+	if alive := lv.aliveNodes(); int(n) > alive {
 		return failed(wire.ErrInvalidParameters, "replica count %d: only %d nodes are alive", n, alive)
 	}
 	return done
-}
-
-func (l *leading) aliveNodes() int {
-	n := 0
-	for id := range l.state.nodes {
-		if l.alive(id) {
-			n++
-		}
-	}
-	return n
 }
 
 func (tx *tx) sameTable(t *metaapi.Table, o wire.CreateAppOptions) (int32, outcome) {
@@ -180,7 +170,7 @@ func (tx *tx) named(name string) (*metaapi.Table, outcome) {
 }
 
 func (tx *tx) dropTable(name string, o wire.DropAppOptions) outcome {
-	old, out := tx.l.tableNamed(name)
+	old, out := tx.l.state.tableNamed(name)
 	switch {
 	case !out.ok() && o.SuccessIfNotExist:
 		return done
@@ -193,7 +183,7 @@ func (tx *tx) dropTable(name string, o wire.DropAppOptions) outcome {
 		return failed(wire.ErrInvalidState, "table %q is duplicated by link %s: pegasus link rm first",
 			name, strings.Join(names, ", "))
 	}
-	hold := int64(tx.l.s.opts.DropHold / time.Second)
+	hold := int64(tx.l.opts.DropHold / time.Second)
 	if o.ReserveSeconds > 0 {
 		hold = o.ReserveSeconds
 	}
@@ -207,7 +197,7 @@ func (tx *tx) dropTable(name string, o wire.DropAppOptions) outcome {
 	set.vacate(old)
 	tx.putSettings(set)
 	tx.putTable(&t)
-	tx.l.s.log.Info("drop table", "table", t.Name, "id", t.ID, "recall_until", time.Unix(t.DropExpireUnix, 0).UTC())
+	tx.l.log.Info("drop table", "table", t.Name, "id", t.ID, "recall_until", time.Unix(t.DropExpireUnix, 0).UTC())
 	return done
 }
 
@@ -239,7 +229,7 @@ func (tx *tx) recallTable(id int32, newName string) (*metaapi.Table, outcome) {
 	set.inherit(&t, append(standing(old), set.Vacated[t.Name]...), tx.now)
 	tx.putSettings(set)
 	tx.putTable(&t)
-	tx.l.s.log.Info("recall table", "table", t.Name, "id", t.ID)
+	tx.l.log.Info("recall table", "table", t.Name, "id", t.ID)
 	return &t, done
 }
 
@@ -275,7 +265,7 @@ func (tx *tx) renameTable(oldName, newName string) outcome {
 	set.vacate(old)
 	tx.putSettings(set)
 	tx.putTable(&t)
-	tx.l.s.log.Info("rename table", "table", oldName, "to", newName, "id", t.ID)
+	tx.l.log.Info("rename table", "table", oldName, "to", newName, "id", t.ID)
 	return done
 }
 
@@ -306,10 +296,10 @@ func (tx *tx) swapTables(name, by string) outcome {
 	tx.putSettings(set)
 	startDrain(&gone)
 	gone.Status, gone.DropUnix = metaapi.TableDropped, tx.now.Unix()
-	gone.DropExpireUnix = gone.DropUnix + int64(tx.l.s.opts.DropHold/time.Second)
+	gone.DropExpireUnix = gone.DropUnix + int64(tx.l.opts.DropHold/time.Second)
 	tx.putTable(&gone)
 	tx.putTable(&here)
-	tx.l.s.log.Info("swap tables", "table", name, "id", here.ID, "dropped", gone.ID, "recall_until", time.Unix(gone.DropExpireUnix, 0).UTC())
+	tx.l.log.Info("swap tables", "table", name, "id", here.ID, "dropped", gone.ID, "recall_until", time.Unix(gone.DropExpireUnix, 0).UTC())
 	return done
 }
 
@@ -365,7 +355,7 @@ func (tx *tx) changeEnvs(table string, edit func(envs map[string]string) outcome
 	maps.Copy(envs, old.Envs)
 	out := edit(envs)
 	if out.ok() && !maps.Equal(envs, old.Envs) {
-		if out := tx.l.checkEnvBytes(old.Envs, envs); !out.ok() {
+		if out := tx.l.state.checkEnvBytes(old.Envs, envs); !out.ok() {
 			return out
 		}
 		t := *old
@@ -430,16 +420,16 @@ func (tx *tx) setReplicas(name string, n int32) (old int32, _ outcome) {
 		return t.ReplicaCount, failed(wire.ErrInvalidState, "table %q is %s", name, t.Status)
 	}
 	old = t.ReplicaCount
-	if out := tx.l.frozen(); !out.ok() {
+	if out := tx.l.state.frozen(); !out.ok() {
 		return old, out
 	}
-	if out := tx.l.checkReplicas(n); !out.ok() || n == old {
+	if out := tx.l.nodes.checkReplicas(n); !out.ok() || n == old {
 		return old, out
 	}
 	c := *t
 	c.ReplicaCount = n
 	tx.putTable(&c)
-	tx.l.s.log.Info("change replica count", "table", name, "from", old, "to", n)
+	tx.l.log.Info("change replica count", "table", name, "from", old, "to", n)
 	return old, done
 }
 

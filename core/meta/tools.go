@@ -72,14 +72,14 @@ func (s *Service) toolRoutes(mux *http.ServeMux) {
 		return l.toolApps(r.Form.Has("detail")), done
 	}))
 	mux.HandleFunc("/meta/app", s.tool([]string{"name", "detail"}, func(l *leading, r *http.Request) (object, outcome) {
-		t, out := l.toolTable(r)
+		t, out := l.state.toolTable(r)
 		if !out.ok() {
 			return nil, out
 		}
 		return l.toolApp(t, r.Form.Has("detail")), done
 	}))
 	mux.HandleFunc("/meta/app_envs", s.tool([]string{"name"}, func(l *leading, r *http.Request) (object, outcome) {
-		t, out := l.toolTable(r)
+		t, out := l.state.toolTable(r)
 		if !out.ok() {
 			return nil, out
 		}
@@ -93,11 +93,11 @@ func (s *Service) toolRoutes(mux *http.ServeMux) {
 	// What this version has none of.
 	mux.HandleFunc("/meta/backup_policy", s.tool([]string{"name"}, func(*leading, *http.Request) (object, outcome) { return object{}, done }))
 	mux.HandleFunc("/meta/app/duplication", s.tool([]string{"name"}, func(l *leading, r *http.Request) (object, outcome) {
-		_, out := l.toolTable(r)
+		_, out := l.state.toolTable(r)
 		return object{}, out
 	}))
 	mux.HandleFunc("/meta/app/query_bulk_load", s.tool([]string{"name"}, func(l *leading, r *http.Request) (object, outcome) {
-		_, out := l.toolTable(r)
+		_, out := l.state.toolTable(r)
 		return object{{"error", string(wire.ErrInvalidState)}, {"app_status", "BLS_INVALID"}}, out
 	}))
 	for path, instead := range map[string]string{
@@ -140,21 +140,21 @@ func (s *Service) tool(known []string, page func(*leading, *http.Request) (objec
 	}
 }
 
-func (l *leading) toolTable(r *http.Request) (*metaapi.Table, outcome) {
+func (s *state) toolTable(r *http.Request) (*metaapi.Table, outcome) {
 	name := r.Form.Get("name")
 	if name == "" {
 		return nil, failed(wire.ErrInvalidParameters, "name is required")
 	}
-	return l.tableNamed(name)
+	return s.tableNamed(name)
 }
 
 func (l *leading) toolNodes(detail bool) object {
-	byNode := l.countsOf(nil)
+	byNode := l.parts.countsOf(nil)
 	details, alive := object{}, 0
-	nodes := l.sortedNodes()
+	nodes := l.nodes.sortedNodes()
 	for _, n := range nodes {
 		status := "UNALIVE"
-		if l.alive(n.ID) {
+		if l.nodes.alive(n.ID) {
 			status = "ALIVE"
 			alive++
 		}
@@ -179,10 +179,10 @@ func toolTime(unix int64) string {
 	return time.Unix(unix, 0).UTC().Format("2006-01-02_15:04:05")
 }
 
-func (l *leading) availableTables() []*metaapi.Table {
+func (s *state) availableTables() []*metaapi.Table {
 	var list []*metaapi.Table
-	for _, id := range l.state.tableIDs() {
-		if t := l.state.tables[id]; t.Status == metaapi.TableAvailable {
+	for _, id := range s.tableIDs() {
+		if t := s.tables[id]; t.Status == metaapi.TableAvailable {
 			list = append(list, t)
 		}
 	}
@@ -190,7 +190,7 @@ func (l *leading) availableTables() []*metaapi.Table {
 }
 
 func (l *leading) toolApps(detail bool) object {
-	tables := l.availableTables()
+	tables := l.state.availableTables()
 	general, healthy := object{}, object{}
 	var all tally
 	for _, t := range tables {
@@ -199,7 +199,7 @@ func (l *leading) toolApps(detail bool) object {
 			"partition_count", strconv.Itoa(int(t.PartitionCount)), "replica_count", strconv.Itoa(int(t.ReplicaCount)), "is_stateful", "true",
 			"create_time", toolTime(t.CreateUnix), "drop_time", toolTime(t.DropUnix), "drop_expire", toolTime(t.DropExpireUnix),
 			"envs_count", strconv.Itoa(len(t.Envs))))
-		n := l.tally(t)
+		n := l.parts.tally(t)
 		all.add(n)
 		healthy = append(healthy, row("app_id", id, "app_name", t.Name, "partition_count", strconv.Itoa(int(t.PartitionCount)),
 			"fully_healthy", strconv.Itoa(n.healthy), "unhealthy", strconv.Itoa(n.unhealthy),
@@ -228,10 +228,10 @@ func (a *tally) add(b tally) {
 	}
 }
 
-func (l *leading) tally(t *metaapi.Table) tally {
+func (pt *partitionTracker) tally(t *metaapi.Table) tally {
 	var n tally
-	for _, p := range l.state.partitionsOf(t) {
-		h := l.healthOf(t, p)
+	for _, p := range pt.state.partitionsOf(t) {
+		h := pt.healthOf(t, p)
 		if h.healthy {
 			n.healthy++
 		} else {
@@ -255,7 +255,7 @@ func (l *leading) toolApp(t *metaapi.Table, detail bool) object {
 	if !detail {
 		return o
 	}
-	n := l.tally(t)
+	n := l.parts.tally(t)
 	return append(o, field{"replicas", l.toolReplicas(t)}, field{"nodes", l.toolHolders(t)}, field{"healthy", object{
 		{"fully_healthy_partition_count", strconv.Itoa(n.healthy)}, {"unhealthy_partition_count", strconv.Itoa(n.unhealthy)},
 		{"write_unhealthy_partition_count", strconv.Itoa(n.unwritable)}, {"read_unhealthy_partition_count", strconv.Itoa(n.unreadable)},
@@ -265,29 +265,29 @@ func (l *leading) toolApp(t *metaapi.Table, detail bool) object {
 func (l *leading) toolReplicas(t *metaapi.Table) object {
 	list := object{}
 	for _, p := range l.state.partitionsOf(t) {
-		r := l.routeOf(p)
+		r := l.parts.routeOf(p)
 		primary, count := "-", len(r.secondaries)
 		if r.serving {
-			primary = l.address(r.primary).String()
+			primary = l.state.address(r.primary).String()
 			count++
 		}
 		list = append(list, row("pidx", strconv.Itoa(int(p.ID.Index)), "ballot", strconv.FormatInt(r.ballot, 10),
-			"replica_count", fmt.Sprintf("%d/%d", count, t.ReplicaCount), "primary", primary, "secondaries", "["+l.addresses(r.secondaries)+"]"))
+			"replica_count", fmt.Sprintf("%d/%d", count, t.ReplicaCount), "primary", primary, "secondaries", "["+l.state.addresses(r.secondaries)+"]"))
 	}
 	return list
 }
 
-func (l *leading) addresses(ids []keys.NodeID) string {
+func (s *state) addresses(ids []keys.NodeID) string {
 	var list []string
 	for _, id := range ids {
-		list = append(list, l.address(id).String())
+		list = append(list, s.address(id).String())
 	}
 	return strings.Join(list, ",")
 }
 
 func (l *leading) toolHolders(t *metaapi.Table) object {
 	list := object{}
-	byNode := l.countsOf(t)
+	byNode := l.parts.countsOf(t)
 	var sum counts
 	line := func(name string, c counts) field {
 		return row("node", name, "primary", strconv.Itoa(c.leaders), "secondary", strconv.Itoa(c.followers),
@@ -295,7 +295,7 @@ func (l *leading) toolHolders(t *metaapi.Table) object {
 	}
 	for _, id := range l.state.nodeIDs() {
 		if c := byNode[id]; c.total() > 0 {
-			list = append(list, line(l.address(id).String(), c))
+			list = append(list, line(l.state.address(id).String(), c))
 			sum.leaders += c.leaders
 			sum.followers += c.followers
 		}

@@ -99,16 +99,16 @@ func TestGivenUp(t *testing.T) {
 	c := newLinkCluster(t)
 	c.ok("PUT", "/api/v1/links", set(rome, standby))
 	l := c.leader().lead
-	l.unheard = map[string]bool{"rome": true}
-	if u := l.held(l.state.tableByName("u")); u.ReadOnly == "" || u.Inbound[0].Paused == "" {
+	l.startup.unheard = map[string]bool{"rome": true}
+	if u := l.startup.held(l.state.tableByName("u")); u.ReadOnly == "" || u.Inbound[0].Paused == "" {
 		t.Errorf("before rome was heard: %+v", u)
 	}
-	if v := l.held(l.state.tableByName("v")); v.ReadOnly != "" {
+	if v := l.startup.held(l.state.tableByName("v")); v.ReadOnly != "" {
 		t.Errorf("a table without a link waits: %+v", v)
 	}
 	before := l.tables
 	l.hear("rome")
-	if u := l.held(l.state.tableByName("u")); u.ReadOnly != "" || l.tables == before {
+	if u := l.startup.held(l.state.tableByName("u")); u.ReadOnly != "" || l.tables == before {
 		t.Errorf("after it was: %+v", u)
 	}
 

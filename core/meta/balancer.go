@@ -1,0 +1,154 @@
+package meta
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/placement"
+)
+
+// balancer plans operators with package placement, and turns stored ones into steps for nodes.
+type balancer struct {
+	*tenure
+	nodes *liveness
+	parts *partitionTracker
+
+	steps    map[keys.PartitionID]offer  // rebuilt by each reconcile
+	waiting  map[keys.PartitionID]string // why an operator waits; rebuilt by each reconcile
+	tooLarge map[keys.PartitionID]string // why a partition waits for disk space; rebuilt by each plan
+	planned  time.Time
+	moved    time.Time // when leaders were last moved for balance
+}
+
+func newBalancer(t *tenure, nodes *liveness, parts *partitionTracker) *balancer {
+	return &balancer{tenure: t, nodes: nodes, parts: parts, steps: map[keys.PartitionID]offer{}, waiting: map[keys.PartitionID]string{}}
+}
+
+// reset forgets the decisions of the previous reconcile.
+func (b *balancer) reset() {
+	clear(b.steps)
+	clear(b.waiting)
+}
+
+func (b *balancer) waitsFor(id keys.PartitionID) string   { return b.waiting[id] }
+func (b *balancer) lacksSpace(id keys.PartitionID) string { return b.tooLarge[id] }
+
+// stepFor returns the step of p for a node, if the leader that it was decided for still serves there.
+func (b *balancer) stepFor(p *partition, id keys.NodeID) (metaapi.Step, bool) {
+	o, ok := b.steps[p.ID]
+	return o.step, ok && b.parts.ledBy(p) == id && b.parts.last(p.ID).leader == o.leader
+}
+
+// advance asks placement what the operator of p needs.
+func (b *balancer) advance(now time.Time, planner func() *planner, p *partition) (changed bool) {
+	op := p.Operator
+	if op == nil {
+		return false
+	}
+	if b.nodes.level() < Lively && (op.Kind == placement.KindMove || op.Kind == placement.KindTransfer) && !joined(p, op) {
+		p.setOperator(nil, now) // a learner that it has added is settled by the next plan
+		return true
+	}
+	if b.parts.stalledFor(now, p) > b.opts.OperatorExpiry {
+		b.log.Warn("give up an operator that makes no progress", "operator", op.String(), "waits", b.waiting[p.ID])
+		p.setOperator(nil, now)
+		return true
+	}
+	if b.nodes.level() < Steady {
+		b.waiting[p.ID] = "the meta level is " + b.nodes.level().String()
+		return false
+	}
+	d := planner().next(p.ID)
+	switch d.Verdict {
+	case placement.Done:
+		b.log.Info("operator ends", "operator", op.String())
+		p.setOperator(nil, now)
+		return true
+	case placement.Changed:
+		b.log.Info("operator changes", "operator", op.String(), "to", d.Replacement.String())
+		p.setOperator(d.Replacement, now)
+		return true
+	case placement.Waiting:
+		b.waiting[p.ID] = d.Why
+	case placement.Stepping:
+		b.offer(p, d.Step)
+	}
+	return false
+}
+
+// joined says whether the operator's new member votes already, so that stopping halfway would leave one too many.
+func joined(p *partition, op *placement.Operator) bool {
+	if op.Add == nil {
+		return false
+	}
+	m := p.member(op.Add.Number)
+	return m != nil && m != p.Joining && !m.Learner
+}
+
+// offer is a step for the leader that it was judged for.
+type offer struct {
+	step   metaapi.Step
+	leader uint64
+}
+
+// offer makes a step an order to the leader. A member is added only once its node has made the replica.
+func (b *balancer) offer(p *partition, step metaapi.Step) {
+	if step.Kind == metaapi.StepAddLearner && (p.Joining == nil || !p.Joining.Confirmed) {
+		b.waiting[p.ID] = fmt.Sprintf("node %d has not made its replica yet", step.Member.Node)
+		return
+	}
+	step.ConfIndex = p.ConfIndex
+	b.steps[p.ID] = offer{step: step, leader: b.parts.last(p.ID).leader}
+}
+
+// plan looks for new operators, once in a while.
+func (b *balancer) plan(tx *tx) {
+	if tx.now.Sub(b.planned) < b.opts.PlanEvery || tx.full() {
+		return
+	}
+	b.planned = tx.now
+	topology, rules := b.topology(), b.rules()
+	rules.Balance = rules.Balance && b.parts.calmFor(tx.now) >= b.opts.BalanceAfter
+	b.noteTooLarge(tx.now, topology, rules)
+	pause := tx.now.Sub(b.moved) < b.opts.TransferPause
+	for _, op := range placement.Plan(topology, rules) {
+		if tx.full() {
+			return
+		}
+		if op.Kind == placement.KindTransfer {
+			if pause {
+				continue
+			}
+			b.moved = tx.now
+		}
+		if !tx.staged(partitionRow(op.Partition)) {
+			tx.startOperator(b.state.partitions[op.Partition], op)
+		}
+	}
+}
+
+// noteTooLarge records for operators which partitions wait for disk space.
+func (b *balancer) noteTooLarge(now time.Time, t *placement.Topology, rules placement.Rules) {
+	b.tooLarge = map[keys.PartitionID]string{}
+	for _, p := range placement.TooLarge(t, rules) {
+		why := fmt.Sprintf("no node has disk space for another replica of %d MiB: free space or add a node", (p.SizeBytes-1)>>20+1)
+		b.tooLarge[p.ID] = why
+		b.warn(now, "too large", "a partition cannot get the replica it needs", "partition", p.ID.String(), "reason", why)
+	}
+}
+
+// placeTable gives the next partitions of a new table their members.
+func (b *balancer) placeTable(tx *tx, t *metaapi.Table) {
+	first := int32(len(b.state.partitionsOf(t)))
+	last := min(t.PartitionCount, first+int32(maxRows-len(tx.muts)))
+	nodes, err := placement.Place(b.topology(), b.rules(), t.ID, first, last, int(t.ReplicaCount))
+	if err != nil {
+		b.warn(tx.now, "place "+t.Name, "a new table waits for nodes", "table", t.Name, "err", err)
+		return
+	}
+	for i, list := range nodes {
+		tx.putPartition(b.state.newPartition(keys.PartitionID{Table: t.ID, Index: first + int32(i)}, list))
+	}
+}

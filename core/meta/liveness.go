@@ -1,0 +1,204 @@
+package meta
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+)
+
+// liveness is what this leader has heard from the nodes. It decides which nodes are alive, and
+// whether a heartbeat comes from the node it claims to (heartbeat.go).
+type liveness struct {
+	*tenure
+	seen  map[keys.NodeID]*nodeSeen // a known node counts as heard at the take-over
+	noted map[keys.NodeID]noted     // the Service's: it outlives a leadership
+}
+
+func newLiveness(t *tenure, noted map[keys.NodeID]noted) *liveness {
+	lv := &liveness{tenure: t, seen: map[keys.NodeID]*nodeSeen{}, noted: noted}
+	for id := range t.state.nodes {
+		lv.seen[id] = &nodeSeen{at: t.since}
+	}
+	return lv
+}
+
+// nodeSeen is what this leader has heard from a node.
+type nodeSeen struct {
+	at      time.Time // of the last heartbeat, or of the take-over
+	heard   bool      // at least once by this leader
+	barred  bool      // it was refused for replicas that must not run
+	hb      metaapi.Heartbeat
+	list    []*metaapi.ReplicaReport // complete, as of hb: what was left out of it is from an earlier one
+	reports map[keys.ReplicaID]*metaapi.ReplicaReport
+}
+
+// noted is the log sequence of a node in one of its lives.
+type noted struct {
+	generation uint32
+	sequence   uint64
+}
+
+// last returns what was last heard from a node, or nil. Callers must not change it.
+func (lv *liveness) last(id keys.NodeID) *nodeSeen { return lv.seen[id] }
+
+// bar records whether a node was refused for replicas that must not run.
+func (lv *liveness) bar(id keys.NodeID, barred bool) { lv.seen[id].barred = barred }
+
+// absorb records a heartbeat and returns the node's complete list of replicas.
+func (lv *liveness) absorb(now time.Time, hb *metaapi.Heartbeat) *nodeSeen {
+	seen := lv.seen[hb.Node]
+	if seen == nil {
+		seen = &nodeSeen{}
+		lv.seen[hb.Node] = seen
+	}
+	lv.noted[hb.Node] = noted{lv.state.generation(hb.Node), max(lv.sequence(hb.Node), hb.LogSequence)}
+	seen.at, seen.heard, seen.hb = now, true, *hb
+	seen.list = merged(seen.list, hb)
+	seen.reports = make(map[keys.ReplicaID]*metaapi.ReplicaReport, len(seen.list))
+	for _, r := range seen.list {
+		seen.reports[r.ID()] = r
+	}
+	return seen
+}
+
+// merged is the complete list: that of a heartbeat, or the one that it is based on with the differences.
+func merged(before []*metaapi.ReplicaReport, hb *metaapi.Heartbeat) []*metaapi.ReplicaReport {
+	if hb.Base != 0 && len(hb.Replicas) == 0 && len(hb.Gone) == 0 {
+		return before
+	}
+	told := make(map[keys.ReplicaID]bool, len(hb.Replicas)+len(hb.Gone))
+	for _, id := range hb.Gone {
+		told[id] = true
+	}
+	for i := range hb.Replicas {
+		told[hb.Replicas[i].ID()] = true
+	}
+	var list []*metaapi.ReplicaReport
+	if hb.Base != 0 {
+		for _, r := range before {
+			if !told[r.ID()] {
+				list = append(list, r)
+			}
+		}
+	}
+	for i := range hb.Replicas {
+		list = append(list, &hb.Replicas[i])
+	}
+	return list
+}
+
+// completes says whether hb and what is known of its node are a complete list. They must be of the same process: numbers start anew with
+// each.
+func (lv *liveness) completes(hb *metaapi.Heartbeat) bool {
+	if hb.Base == 0 {
+		return true
+	}
+	seen := lv.seen[hb.Node]
+	return seen != nil && seen.heard && seen.hb.Number == hb.Base && seen.hb.Incarnation == hb.Incarnation && seen.hb.StartUnixMS == hb.StartUnixMS
+}
+
+// sequence is the largest log sequence that the node is known to have reached in its present life.
+func (lv *liveness) sequence(id keys.NodeID) uint64 {
+	known := lv.state.sequences[id]
+	if seen := lv.seen[id]; seen != nil && seen.heard {
+		known = max(known, seen.hb.LogSequence)
+	}
+	if noted, ok := lv.noted[id]; ok && noted.generation == lv.state.generation(id) {
+		known = max(known, noted.sequence)
+	}
+	return known
+}
+
+// report is what the member's node says about its replica, nil for nothing.
+func (lv *liveness) report(id keys.PartitionID, m *member) *metaapi.ReplicaReport {
+	if seen := lv.seen[m.Node]; seen != nil {
+		return seen.reports[keys.ReplicaID{Partition: id, Member: m.Number}]
+	}
+	return nil
+}
+
+// alive says whether the node's heartbeats arrive.
+func (lv *liveness) alive(id keys.NodeID) bool {
+	n, seen := lv.state.nodes[id], lv.seen[id]
+	return n != nil && !n.Removed && seen != nil && lv.opts.Now().Sub(seen.at) < lv.opts.NodeTimeout
+}
+
+// fresh says whether this leader has heard the node so lately that steps may count on it: a node that has just died is not given a
+// leader, and nobody is removed in the belief that it will carry on.
+func (lv *liveness) fresh(id keys.NodeID) bool {
+	return lv.alive(id) && lv.seen[id].heard && !lv.seen[id].barred && lv.opts.Now().Sub(lv.seen[id].at) <= lv.opts.NodeTimeout/2
+}
+
+// gone says whether the node's replicas are to be replaced.
+func (lv *liveness) gone(id keys.NodeID) bool {
+	n, seen := lv.state.nodes[id], lv.seen[id]
+	if n == nil || n.Removed {
+		return true
+	}
+	return seen != nil && lv.opts.Now().Sub(seen.at) > max(lv.repairDelay(), lv.opts.NodeTimeout)
+}
+
+// usable says whether a member's replica exists and is heard of.
+func (lv *liveness) usable(m *member) bool {
+	return m.Confirmed && !lv.state.lost(m) && lv.alive(m.Node)
+}
+
+func (lv *liveness) aliveNodes() int {
+	n := 0
+	for id := range lv.state.nodes {
+		if lv.alive(id) {
+			n++
+		}
+	}
+	return n
+}
+
+// sortedNodes lists the nodes of the cluster, live ones first.
+func (lv *liveness) sortedNodes() []*node {
+	var list []*node
+	for _, id := range lv.state.nodeIDs() {
+		if n := lv.state.nodes[id]; !n.Removed {
+			list = append(list, n)
+		}
+	}
+	slices.SortStableFunc(list, func(a, b *node) int { return cmp.Compare(rank(lv.alive(a.ID)), rank(lv.alive(b.ID))) })
+	return list
+}
+
+func (lv *liveness) silence(seen *nodeSeen) string {
+	if seen == nil {
+		return "as long as this meta leader leads"
+	}
+	return lv.opts.Now().Sub(seen.at).Round(time.Second).String()
+}
+
+// memberAlive says whether another member of the control plane is heard: by its group, or else by its heartbeats as a data node.
+func (lv *liveness) memberAlive(id keys.NodeID) bool {
+	if f := lv.opts.MemberAlive; f != nil {
+		return f(id)
+	}
+	n := lv.state.nodes[id]
+	return n == nil || lv.alive(id)
+}
+
+// epochOf is the highest epoch that any replica of a partition reports.
+func (lv *liveness) epochOf(id keys.PartitionID) (epoch uint64) {
+	for _, seen := range lv.seen {
+		for rid, r := range seen.reports {
+			if rid.Partition == id {
+				epoch = max(epoch, r.Epoch)
+			}
+		}
+	}
+	return epoch
+}
+
+func (tn *tenure) repairDelay() time.Duration {
+	if ms := tn.state.knobInt(knobAssignDelay); ms >= 0 {
+		return time.Duration(ms) * time.Millisecond
+	}
+	return tn.opts.RepairDelay
+}

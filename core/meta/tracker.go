@@ -1,0 +1,206 @@
+package meta
+
+import (
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+)
+
+// partitionTracker is what this leader has heard about the partitions: leaders, configurations and
+// missing replicas. Routing, health and the fate of reported replicas follow from it.
+type partitionTracker struct {
+	*tenure
+	nodes *liveness
+
+	seen    map[keys.PartitionID]*partitionSeen // terms and configurations only move forwards (meta.M7)
+	missing map[keys.ReplicaID]time.Time        // since when a confirmed replica is not reported
+	version uint64                              // of the routing; grows with each change
+	unrest  time.Time                           // last change of a leader that no operator asked for
+}
+
+func newPartitionTracker(t *tenure, nodes *liveness, version uint64) *partitionTracker {
+	return &partitionTracker{
+		tenure: t, nodes: nodes, version: version, unrest: t.since,
+		seen: map[keys.PartitionID]*partitionSeen{}, missing: map[keys.ReplicaID]time.Time{},
+	}
+}
+
+// partitionSeen is what this leader has heard about a partition.
+type partitionSeen struct {
+	leader  uint64 // member that was the last to lead, by term; 0 = none heard of
+	node    keys.NodeID
+	term    uint64
+	serving bool
+	lagging []uint64
+	// members is the newest configuration heard of, made by the entry at confIndex.
+	members   []metaapi.Member
+	confIndex uint64
+	epoch     uint64
+	applied   uint64 // the highest index that any of its replicas said to have applied
+	copy      copySeen
+}
+
+// last returns what was last heard about a partition, or nil. Callers must not change it.
+func (pt *partitionTracker) last(id keys.PartitionID) *partitionSeen { return pt.seen[id] }
+
+func (pt *partitionTracker) forget(id keys.PartitionID)          { delete(pt.seen, id) }
+func (pt *partitionTracker) changed()                            { pt.version++ }
+func (pt *partitionTracker) routingVersion() uint64              { return pt.version }
+func (pt *partitionTracker) calmFor(now time.Time) time.Duration { return now.Sub(pt.unrest) }
+
+// absorbNode evaluates all reports of a node, including unchanged ones: their meaning also depends
+// on the stored rows.
+func (pt *partitionTracker) absorbNode(id keys.NodeID, node *nodeSeen) {
+	for _, r := range node.list {
+		pt.absorbReport(id, r)
+	}
+	pt.noticeSilentLeaders(id, node)
+}
+
+// absorbReport takes in what a replica says. Members that are lost are not believed: their memory may have gaps. One that is not stored
+// is believed if it knows a newer configuration, as after a rebuild without its node.
+func (pt *partitionTracker) absorbReport(from keys.NodeID, r *metaapi.ReplicaReport) {
+	p := pt.state.partitions[r.Partition]
+	if p == nil {
+		return
+	}
+	m := p.member(r.Member)
+	if r.Epoch < p.Epoch || m == nil && !p.outdatedBy(r) || m != nil && (m.Node != from || pt.state.lost(m)) || r.Quarantined != "" {
+		return
+	}
+	seen := pt.seen[p.ID]
+	if seen == nil {
+		seen = &partitionSeen{}
+		pt.seen[p.ID] = seen
+	}
+	seen.applied = max(seen.applied, r.Applied)
+	if r.RefusedBytes > 0 {
+		seen.copy.refusedBytes, seen.copy.refused = r.RefusedBytes, pt.opts.Now()
+	}
+	if len(r.Members) > 0 && (r.Epoch > seen.epoch || r.Epoch == seen.epoch && r.ConfIndex > seen.confIndex) {
+		seen.members, seen.confIndex, seen.epoch = r.Members, r.ConfIndex, r.Epoch
+	}
+	if r.Role == metaapi.RoleLeader && r.Term >= seen.term {
+		pt.newLeader(p.ID, seen, from, r)
+	}
+}
+
+func (pt *partitionTracker) newLeader(id keys.PartitionID, seen *partitionSeen, from keys.NodeID, r *metaapi.ReplicaReport) {
+	if seen.leader != r.Member && pt.state.partitions[id].Operator == nil {
+		pt.unrest = pt.opts.Now()
+	}
+	if seen.leader != r.Member || seen.serving != r.Serving || seen.term != r.Term {
+		pt.version++
+		pt.log.Debug("leader", "table", id.Table, "partition", id.Index, "node", from, "term", r.Term, "serving", r.Serving)
+	}
+	seen.leader, seen.node, seen.term, seen.serving, seen.lagging = r.Member, from, r.Term, r.Serving, r.Lagging
+}
+
+// noticeSilentLeaders finds the partitions that a node led and does not report to lead any more.
+func (pt *partitionTracker) noticeSilentLeaders(from keys.NodeID, node *nodeSeen) {
+	for id, seen := range pt.seen {
+		if seen.node != from || !seen.serving {
+			continue
+		}
+		r := node.reports[keys.ReplicaID{Partition: id, Member: seen.leader}]
+		if r == nil || r.Role != metaapi.RoleLeader || !r.Serving {
+			seen.serving = false
+			pt.version++
+		}
+	}
+}
+
+// ledBy is the node whose leader of p serves, 0 = none.
+func (pt *partitionTracker) ledBy(p *partition) keys.NodeID {
+	if seen := pt.seen[p.ID]; seen != nil && seen.serving && pt.nodes.alive(seen.node) {
+		return seen.node
+	}
+	return 0
+}
+
+// serves says whether every partition of the table has a leader that serves.
+func (pt *partitionTracker) serves(t *metaapi.Table) bool {
+	for _, p := range pt.state.partitionsOf(t) {
+		if pt.ledBy(p) == 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// servingLeader is the member that leads p and serves, 0 = none. A leader with a configuration that is not stored yet is taken as none:
+// it would be judged by an old one.
+func (pt *partitionTracker) servingLeader(p *partition) uint64 {
+	seen := pt.seen[p.ID]
+	if pt.ledBy(p) == 0 || seen.confIndex != p.ConfIndex || seen.epoch != p.Epoch {
+		return 0
+	}
+	return seen.leader
+}
+
+// lagging says whether a member is not caught up: by what its leader says, and for a learner also by what it says itself.
+func (pt *partitionTracker) lagging(p *partition, m *member, r *metaapi.ReplicaReport) bool {
+	if seen := pt.seen[p.ID]; seen != nil && slices.Contains(seen.lagging, m.Number) {
+		return true
+	}
+	return m.Learner && (r == nil || r.Applied < p.ConfIndex)
+}
+
+// adopt takes over a newer configuration.
+func (pt *partitionTracker) adopt(p *partition) bool {
+	seen := pt.seen[p.ID]
+	if seen == nil || seen.epoch < p.Epoch || seen.epoch == p.Epoch && seen.confIndex <= p.ConfIndex {
+		return false
+	}
+	members := make([]member, 0, len(seen.members))
+	for _, m := range seen.members {
+		members = append(members, pt.state.adoptMember(p, m))
+	}
+	if p.Joining != nil && slices.ContainsFunc(members, func(m member) bool { return m.Number == p.Joining.Number }) {
+		p.Joining = nil
+	}
+	p.noteVacated(members, int(pt.state.tables[p.ID.Table].ReplicaCount))
+	p.Members, p.ConfIndex, p.Epoch = members, seen.confIndex, seen.epoch
+	p.dropInitial()
+	return true
+}
+
+// confirm notes which replicas their nodes have.
+func (pt *partitionTracker) confirm(p *partition) (changed bool) {
+	for _, m := range p.all() {
+		if !m.Confirmed && !pt.state.lost(m) && pt.nodes.report(p.ID, m) != nil {
+			m.Confirmed, changed = true, true
+		}
+	}
+	if changed {
+		p.dropInitial()
+	}
+	return changed
+}
+
+// noticeLost notes confirmed replicas that their nodes, which are heard, have not had for a while.
+func (pt *partitionTracker) noticeLost(now time.Time, p *partition) (changed bool) {
+	for _, m := range p.all() {
+		seen := pt.nodes.last(m.Node)
+		if !m.Confirmed || pt.state.lost(m) || seen == nil || !seen.heard {
+			continue
+		}
+		rid := keys.ReplicaID{Partition: p.ID, Member: m.Number}
+		if seen.reports[rid] != nil {
+			delete(pt.missing, rid)
+			continue
+		}
+		since, ok := pt.missing[rid]
+		switch {
+		case !ok:
+			pt.missing[rid] = now
+		case now.Sub(since) >= pt.opts.LostAfter:
+			pt.log.Warn("a replica is lost: its node does not have it any more", "replica", rid.String(), "node", m.Node)
+			delete(pt.missing, rid)
+			m.Lost, changed = true, true
+		}
+	}
+	return changed
+}
