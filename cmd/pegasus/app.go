@@ -23,6 +23,7 @@ import (
 // app is what the verbs of one command line share: the streams, the client's configuration, and the ways to a cluster, which
 // tests replace.
 type app struct {
+	root           func(*app) *cobra.Command
 	stdin          io.Reader
 	stdout, stderr io.Writer
 
@@ -38,13 +39,14 @@ type app struct {
 	poll time.Duration
 }
 
-func newApp(stdin io.Reader, stdout, stderr io.Writer) *app {
-	return &app{stdin: stdin, stdout: stdout, stderr: stderr, connect: connect, poll: time.Second}
+// makeApp returns an App that runs the command tree built by root.
+func makeApp(root func(*app) *cobra.Command, stdin io.Reader, stdout, stderr io.Writer) *app {
+	return &app{root: root, stdin: stdin, stdout: stdout, stderr: stderr, connect: connect, poll: time.Second}
 }
 
 // run carries out one command line and returns its exit code.
 func (a *app) run(ctx context.Context, args []string) int {
-	root := newRootCmd(a)
+	root := a.root(a)
 	root.SetArgs(args)
 	root.SetIn(a.stdin)
 	root.SetOut(a.stdout)

@@ -52,7 +52,7 @@ func (a *app) withBackups(ctx context.Context, url string, body func(s *store.St
 	}
 	for _, precondition := range backupPreconditions {
 		if errors.Is(err, precondition) {
-			return &codeError{exitPrecondition, err}
+			return withCode(exitPrecondition, err)
 		}
 	}
 	return err

@@ -21,7 +21,7 @@ func onANode(t *testing.T) (pegasus func(line string, code int, want string) str
 			args = append(args, strings.ReplaceAll(arg, "␣", " "))
 		}
 		var stdout, stderr bytes.Buffer
-		got := run(t.Context(), args, &stdout, &stderr)
+		got := newApp(strings.NewReader(""), &stdout, &stderr).run(t.Context(), args)
 		said := stdout.String() + stderr.String()
 		if got != code || !strings.Contains(said, want) {
 			t.Fatalf("%s: code %d, want %d with %q\n%s", line, got, code, want, said)

@@ -40,7 +40,7 @@ func (a *app) withSet(ctx context.Context, url string, write bool, body func(fil
 	}
 	for _, precondition := range []error{set.ErrInvalid, ancestor.ErrBackup, fs.ErrNotExist, fs.ErrExist} {
 		if errors.Is(err, precondition) {
-			return &codeError{exitPrecondition, err}
+			return withCode(exitPrecondition, err)
 		}
 	}
 	return err

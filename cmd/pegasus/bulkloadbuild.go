@@ -173,7 +173,7 @@ func (a *app) bulkloadBuild(cmd *cobra.Command, f *buildFlags) error {
 	}
 	files, err := findInputs(cmd.Context(), f.inputs, a.client.HDFS)
 	if errors.Is(err, fs.ErrNotExist) {
-		return &codeError{exitPrecondition, err}
+		return withCode(exitPrecondition, err)
 	} else if err != nil {
 		return err
 	}

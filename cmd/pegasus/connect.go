@@ -25,18 +25,18 @@ func classify(err error) error {
 		return err
 	}
 	if kv.IsUsage(err) {
-		return &codeError{exitUsage, err}
+		return withCode(exitUsage, err)
 	}
 	var refused *admin.RefusedError
 	if errors.As(err, &refused) && refused.Status < http.StatusInternalServerError {
-		return &codeError{exitPrecondition, err}
+		return withCode(exitPrecondition, err)
 	}
 	for _, precondition := range []error{
 		kv.ErrNotFound, kv.ErrConditionFailed, client.ErrTableNotFound, client.ErrTableExists, client.ErrDenied, client.ErrDisabled, client.ErrDiskFull,
 		archive.ErrOutside,
 	} {
 		if errors.Is(err, precondition) {
-			return &codeError{exitPrecondition, err}
+			return withCode(exitPrecondition, err)
 		}
 	}
 	return err

@@ -64,6 +64,7 @@ type demo struct {
 
 // demoCluster is a cluster of three nodes with one table.
 type demoCluster struct {
+	root func(*app) *cobra.Command // builds the commands that the demo runs
 	name       string
 	id         int
 	partitions int
@@ -94,7 +95,7 @@ const demoNodes = 3
 func newDemo(a *app, rows int) *demo {
 	return &demo{
 		out: a.stdout, progress: a.progress, terminal: isTerminal(a.stdout), rows: rows,
-		demoCluster: &demoCluster{name: "paris", id: 1, partitions: 8}, second: &demoCluster{name: "rome", id: 2, partitions: 4},
+		demoCluster: &demoCluster{root: a.root, name: "paris", id: 1, partitions: 8}, second: &demoCluster{root: a.root, name: "rome", id: 2, partitions: 4},
 	}
 }
 

@@ -163,7 +163,7 @@ func (d *demo) cutOff(ctx context.Context) (string, error) {
 // command runs a verb at the cluster as an operator does, and returns what it printed.
 func (c *demoCluster) command(ctx context.Context, args ...string) ([]byte, error) {
 	var stdout, stderr bytes.Buffer
-	if code := newApp(strings.NewReader(""), &stdout, &stderr).run(ctx, append(args, "--meta", strings.Join(c.metas, ","))); code != exitOK {
+	if code := makeApp(c.root, strings.NewReader(""), &stdout, &stderr).run(ctx, append(args, "--meta", strings.Join(c.metas, ","))); code != exitOK {
 		return nil, fmt.Errorf("pegasus %s ended with %d: %s%s", strings.Join(args[:2], " "), code, stdout.String(), stderr.String())
 	}
 	return stdout.Bytes(), nil

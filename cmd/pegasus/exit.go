@@ -25,6 +25,9 @@ type codeError struct {
 func (e *codeError) Error() string { return e.err.Error() }
 func (e *codeError) Unwrap() error { return e.err }
 
+// withCode gives err an exit code.
+func withCode(code int, err error) error { return &codeError{code, err} }
+
 func usagef(format string, args ...any) error {
 	return &codeError{exitUsage, fmt.Errorf(format, args...)}
 }

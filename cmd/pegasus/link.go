@@ -49,7 +49,7 @@ func readLinks(path string) (*links.File, error) {
 	}
 	f, err := links.Parse(path, data)
 	if err != nil {
-		return nil, &codeError{exitPrecondition, err}
+		return nil, withCode(exitPrecondition, err)
 	}
 	if len(f.Clusters) == 0 {
 		return nil, preconditionf("%s describes no cluster: is it the right file?", path)

@@ -282,7 +282,7 @@ func (a *app) switchLink(ctx context.Context, source, target *linkEnd, within ti
 
 func behindError(err error) error {
 	if errors.Is(err, handover.ErrBehind) {
-		return &codeError{exitPrecondition, err}
+		return withCode(exitPrecondition, err)
 	}
 	return err
 }

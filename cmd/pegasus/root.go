@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"io"
 	"slices"
 	"strings"
 
@@ -18,6 +19,12 @@ const (
 	groupNode    = "node"
 )
 
+// newApp returns the application for one command line.
+func newApp(stdin io.Reader, stdout, stderr io.Writer) *app {
+	return makeApp(newRootCmd, stdin, stdout, stderr)
+}
+
+// newRootCmd returns the command tree.
 func newRootCmd(a *app) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "pegasus",
