@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/restore"
 	"github.com/pegasuskv/pegasus/core/client"
 )
 
@@ -44,15 +46,15 @@ func TestArchiveWithProcesses(t *testing.T) {
 			})
 		}
 	}
-	pegasus(exitOK, "archive start users --cut-every 200ms --to "+folder)
-	pegasus(exitUnhealthy, "archive status") // there is no backup yet
+	pegasus(app.ExitOK, "archive start users --cut-every 200ms --to "+folder)
+	pegasus(app.ExitUnhealthy, "archive status") // there is no backup yet
 	typo := filepath.Join(t.TempDir(), "typo")
-	pegasus(exitFailed, "restore start --table back --wait --from file://"+typo)
+	pegasus(app.ExitFailed, "restore start --table back --wait --from file://"+typo)
 	if _, err := os.Stat(typo); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a restore has created the folder that it reads: %v", err)
 	}
 	write(0, 200, "old")
-	pegasus(exitOK, "backup create --tables users --wait --to "+folder)
+	pegasus(app.ExitOK, "backup create --tables users --wait --to "+folder)
 	write(100, 300, "new")
 	nodes[0].kill()
 	write(300, 400, "new")
@@ -65,8 +67,8 @@ func TestArchiveWithProcesses(t *testing.T) {
 	if err := os.WriteFile(set+".csv", []byte(csv), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	pegasus(exitOK, "bulkload build --table users --input "+set+".csv --to file://"+set)
-	pegasus(exitOK, "bulkload start file://"+set+" --table users --wait")
+	pegasus(app.ExitOK, "bulkload build --table users --input "+set+".csv --to file://"+set)
+	pegasus(app.ExitOK, "bulkload start file://"+set+" --table users --wait")
 	nodes[1].kill() // while leaders write the load's files into the archive
 	nodes[1].start()
 	written := time.Now() // the clocks of the nodes are those of one machine
@@ -75,10 +77,10 @@ func TestArchiveWithProcesses(t *testing.T) {
 		var stdout, stderr bytes.Buffer
 		at = time.Now().Add(-3 * time.Second).UTC().Format(time.RFC3339Nano)
 		line := "--meta " + strings.Join(metas, ",") + " restore start --table back --source users --dry-run -o json --from " + folder + " --at " + at
-		if code := run(t.Context(), strings.Fields(line), &stdout, &stderr); code != exitOK {
+		if code := run(t.Context(), strings.Fields(line), &stdout, &stderr); code != app.ExitOK {
 			return errors.New(stderr.String())
 		}
-		var plan restorePlan
+		var plan restore.RestorePlan
 		if err := json.Unmarshal(stdout.Bytes(), &plan); err != nil || plan.At.Before(written) {
 			return fmt.Errorf("the newest cut is of %s, the last write of %s: %v", plan.At, written, err)
 		}
@@ -88,7 +90,7 @@ func TestArchiveWithProcesses(t *testing.T) {
 	write(0, 150, "")
 	write(150, 450, "wrong")
 	began := time.Now()
-	pegasus(exitOK, "restore start --table back --source users --partitions 8 --wait --from "+folder+" --at "+at)
+	pegasus(app.ExitOK, "restore start --table back --source users --partitions 8 --wait --from "+folder+" --at "+at)
 	t.Logf("report: restored after %v", time.Since(began))
 	check := func(name string) {
 		t.Helper()
@@ -111,16 +113,16 @@ func TestArchiveWithProcesses(t *testing.T) {
 		}
 	}
 	check("back")
-	pegasus(exitOK, "restore rows --yes --prefix user --overwrite --into users --from "+folder+" --exact "+at)
+	pegasus(app.ExitOK, "restore rows --yes --prefix user --overwrite --into users --from "+folder+" --exact "+at)
 	check("users")
-	pegasus(exitOK, "backup gc "+folder)
-	pegasus(exitOK, "backup verify "+folder)
-	if text := pegasus(exitFailed, "restore start --table back2 --source users --wait --from "+folder+" --at 2100-01-01T00:00:00Z"); !strings.Contains(text, "the log archive ends at") {
+	pegasus(app.ExitOK, "backup gc "+folder)
+	pegasus(app.ExitOK, "backup verify "+folder)
+	if text := pegasus(app.ExitFailed, "restore start --table back2 --source users --wait --from "+folder+" --at 2100-01-01T00:00:00Z"); !strings.Contains(text, "the log archive ends at") {
 		t.Error(text)
 	}
 	eventually(t, "the archive to run everywhere", func(context.Context) error {
 		var stdout, stderr bytes.Buffer
-		if code := run(t.Context(), []string{"--meta", strings.Join(metas, ","), "archive", "status"}, &stdout, &stderr); code != exitOK {
+		if code := run(t.Context(), []string{"--meta", strings.Join(metas, ","), "archive", "status"}, &stdout, &stderr); code != app.ExitOK {
 			return errors.New(stdout.String() + stderr.String())
 		}
 		t.Log("report:\n" + stdout.String())
@@ -135,5 +137,5 @@ func TestArchiveWithProcesses(t *testing.T) {
 		}
 		return errors.New("none has counted")
 	})
-	pegasus(exitOK, "archive stop users")
+	pegasus(app.ExitOK, "archive stop users")
 }

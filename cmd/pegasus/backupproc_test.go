@@ -17,6 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	backuprows "github.com/pegasuskv/pegasus/backup/rows"
 	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/core/client"
@@ -110,7 +111,7 @@ func TestBackupWithProcesses(t *testing.T) {
 		return code, stdout.String() + stderr.String()
 	}
 	code, out := backup("--tables", "users,orders", "--rate", "48KiB", "-o", "json") // some seconds, on any machine
-	if code != exitOK {
+	if code != app.ExitOK {
 		t.Fatalf("code %d: %s", code, out)
 	}
 	look := &admin.HTTP{Members: metas, Timeout: patience}
@@ -159,7 +160,7 @@ func TestBackupWithProcesses(t *testing.T) {
 	}
 	killed.start()
 	var said bytes.Buffer
-	if code := run(t.Context(), []string{"backup", "verify", to, "latest"}, &said, &said); code != exitOK {
+	if code := run(t.Context(), []string{"backup", "verify", to, "latest"}, &said, &said); code != app.ExitOK {
 		t.Errorf("verify: code %d: %s", code, &said)
 	}
 	files, err := remote.Open(t.Context(), to, config.HDFS{}, nil)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
 	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/core/blob"
@@ -47,14 +49,14 @@ func TestBuildFromHDFS(t *testing.T) {
 		code int
 		out  string
 	}{
-		{"build -i ROOT/exports/users -i ROOT/exports/more.csv --table users -p 4 --to ROOT/loads/users", exitOK, fmt.Sprint(rows + 1)},
-		{"verify ROOT/loads/users", exitOK, fmt.Sprint(rows + 1)},
-		{"build -i ROOT/typo/users.csv --table users -p 4 --to ROOT/loads/none", exitPrecondition, "/typo"},
-		{"build -i ROOT/typo/users.csv --table users -p 4 --to ROOT/loads/none", exitPrecondition, "/typo"}, // the first one has not made it
+		{"build -i ROOT/exports/users -i ROOT/exports/more.csv --table users -p 4 --to ROOT/loads/users", app.ExitOK, fmt.Sprint(rows + 1)},
+		{"verify ROOT/loads/users", app.ExitOK, fmt.Sprint(rows + 1)},
+		{"build -i ROOT/typo/users.csv --table users -p 4 --to ROOT/loads/none", app.ExitPrecondition, "/typo"},
+		{"build -i ROOT/typo/users.csv --table users -p 4 --to ROOT/loads/none", app.ExitPrecondition, "/typo"}, // the first one has not made it
 	} {
-		got := runWith(t, newFake(), "", "bulkload "+strings.ReplaceAll(step.line, "ROOT", root)+" -o json")
-		if got.code != step.code || !strings.Contains(got.stdout+got.stderr, step.out) {
-			t.Errorf("%s: code %d, want %d with %q\n%s%s", step.line, got.code, step.code, step.out, got.stdout, got.stderr)
+		got := clitest.Run(t, clitest.NewFake(), "", "bulkload "+strings.ReplaceAll(step.line, "ROOT", root)+" -o json")
+		if got.Code != step.code || !strings.Contains(got.Stdout+got.Stderr, step.out) {
+			t.Errorf("%s: code %d, want %d with %q\n%s%s", step.line, got.Code, step.code, step.out, got.Stdout, got.Stderr)
 		}
 	}
 }

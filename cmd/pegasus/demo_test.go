@@ -4,13 +4,16 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 )
 
 // TestDemo runs the demonstration as a visitor does, with fewer rows.
 func TestDemo(t *testing.T) {
 	t.Parallel()
 	var stdout, stderr bytes.Buffer
-	if code := newApp(strings.NewReader(""), &stdout, &stderr).run(t.Context(), []string{"demo", "--rows", "200"}); code != exitOK {
+	if code := cli.New(strings.NewReader(""), &stdout, &stderr).Run(t.Context(), []string{"demo", "--rows", "200"}); code != app.ExitOK {
 		t.Fatalf("ended with %d: %s%s", code, &stdout, &stderr)
 	}
 	_, told, _ := strings.Cut(stdout.String(), "What was seen:")

@@ -8,6 +8,8 @@ import (
 
 	"github.com/colinmarc/hdfs/v2"
 
+	"github.com/pegasuskv/pegasus/cmd/internal/cli"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
 )
 
@@ -20,7 +22,7 @@ func TestDemoSpark(t *testing.T) {
 		"-Dpegasus.from={backups}", "-Dpegasus.to={set}"}
 	var stdout, stderr bytes.Buffer
 	args := append([]string{"demo", "spark", "--rows", "2000", "--remote", "hdfs://" + h.Address + "/tmp", "--"}, job...)
-	if code := newApp(strings.NewReader(""), &stdout, &stderr).run(t.Context(), args); code != exitOK {
+	if code := cli.New(strings.NewReader(""), &stdout, &stderr).Run(t.Context(), args); code != app.ExitOK {
 		t.Fatalf("ended with %d: %s%s", code, &stdout, &stderr)
 	}
 	_, told, _ := strings.Cut(stdout.String(), "What was seen:")

@@ -9,18 +9,18 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/duplication/seed"
-	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/link"
 )
 
 // remedy waits until `link why` names a cause for link one, and returns its remedy.
 func (s *linkSite) remedy(cause string) string {
 	s.t.Helper()
-	var v whyView
+	var v link.WhyView
 	eventually(s.t, "link why to name "+cause, func(context.Context) error {
 		v = nil
 		code, out := s.link("why", "one", "-o", "json")
-		if json.NewDecoder(strings.NewReader(out)).Decode(&v) != nil || code != exitUnhealthy || !strings.Contains(v[0].What, cause) {
+		if json.NewDecoder(strings.NewReader(out)).Decode(&v) != nil || code != app.ExitUnhealthy || !strings.Contains(v[0].What, cause) {
 			return fmt.Errorf("code %d: %s", code, out)
 		}
 		return nil
@@ -96,16 +96,9 @@ func TestLinkWhyCuresWithProcesses(t *testing.T) {
 	cured()
 
 	// The remaining states print one of the commands above, or one that only looks.
-	for state, c := range cures {
-		if strings.Contains(c.fix, "pegasus ") && state != "unreadable" {
-			obey(t, strings.NewReplacer("{source}", a.metas[0], "{target}", b.metas[0]).Replace(c.fix), "", file)
+	for state, c := range link.Cures {
+		if strings.Contains(c.Fix, "pegasus ") && state != "unreadable" {
+			obey(t, strings.NewReplacer("{source}", a.metas[0], "{target}", b.metas[0]).Replace(c.Fix), "", file)
 		}
-	}
-}
-
-func TestFailingSeedDecidesTheCure(t *testing.T) {
-	got := cureOf(&admin.LinkReport{State: "gap", Why: "records are missing" + admin.SeedFails + seed.ErrExisting.Error()})
-	if !strings.Contains(got.fix, "on_existing") {
-		t.Error(got)
 	}
 }

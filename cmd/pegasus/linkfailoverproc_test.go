@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/link"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -25,7 +27,7 @@ func TestLinkFailoverWithProcesses(t *testing.T) {
 	a.runs("one")
 	b.runs("one")
 	equal(t, 50, a, b)
-	if code, out := b.link("failover", "one", "--yes"); code != exitPrecondition || !strings.Contains(out, "link switch one") {
+	if code, out := b.link("failover", "one", "--yes"); code != app.ExitPrecondition || !strings.Contains(out, "link switch one") {
 		t.Fatalf("a source that answers is given up: code %d\n%s", code, out)
 	}
 
@@ -37,7 +39,7 @@ func TestLinkFailoverWithProcesses(t *testing.T) {
 	if out := b.must("failover", "one", "--dry-run"); !strings.Contains(out, "Nothing was done") {
 		t.Error(out)
 	}
-	var v failoverView
+	var v link.FailoverView
 	out := b.must("failover", "one", "--yes", "--why", "a test", "-o", "json")
 	if err := json.Unmarshal([]byte(out[strings.Index(out, "{"):]), &v); err != nil || len(v.Partitions) != 4 || v.Writable <= 0 {
 		t.Errorf("%v\n%s", err, out)
@@ -119,7 +121,7 @@ func TestLinkFailoverOfOneInThreeWithProcesses(t *testing.T) {
 	one.set(40, 50, "meanwhile")
 
 	lost.nodes[0].start()
-	if code, out := lost.link("failback", "l31", "--yes"); code != exitPrecondition || !strings.Contains(out, "is paused at cluster site1") {
+	if code, out := lost.link("failback", "l31", "--yes"); code != app.ExitPrecondition || !strings.Contains(out, "is paused at cluster site1") {
 		t.Errorf("code %d\n%s", code, out)
 	}
 	one.must("resume", "l31")
@@ -155,7 +157,7 @@ func TestLinkFailoverWithMoreToComeWithProcesses(t *testing.T) {
 	}
 	refused := func(why string) {
 		t.Helper()
-		if code, out := b.link("failover", "one", "--yes"); code != exitPrecondition || !strings.Contains(out, why) {
+		if code, out := b.link("failover", "one", "--yes"); code != app.ExitPrecondition || !strings.Contains(out, why) {
 			t.Fatalf("code %d, no %q in\n%s", code, why, out)
 		}
 	}

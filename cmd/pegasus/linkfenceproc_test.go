@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/link"
 	"github.com/pegasuskv/pegasus/core/client"
 )
 
@@ -183,10 +185,10 @@ func TestLinkStrictFenceWithProcesses(t *testing.T) {
 	if !last.Before(first) || last.Before(cut) {
 		t.Errorf("the source took a write %s before the target did, and refuses them with %v", first.Sub(last), refusal)
 	}
-	if code, out := a.link("status"); code != exitUnhealthy || !strings.Contains(out, "WRITES ARE REFUSED") {
+	if code, out := a.link("status"); code != app.ExitUnhealthy || !strings.Contains(out, "WRITES ARE REFUSED") {
 		t.Errorf("status: code %d\n%s", code, out)
 	}
-	if code, out := a.link("why", "one"); code != exitUnhealthy || !strings.Contains(out, "held up at: "+stageWrite) {
+	if code, out := a.link("why", "one"); code != app.ExitUnhealthy || !strings.Contains(out, "held up at: "+link.StageWrite) {
 		t.Errorf("why: code %d\n%s", code, out)
 	}
 

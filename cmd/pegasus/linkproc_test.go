@@ -19,6 +19,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pegasuskv/pegasus/cmd/internal/cli"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
@@ -155,7 +157,7 @@ func (s *linkSite) open(partitions int) {
 func (s *linkSite) link(args ...string) (int, string) {
 	s.t.Helper()
 	var out bytes.Buffer
-	code := newApp(strings.NewReader(""), &out, &out).run(s.t.Context(), slices.Concat([]string{"link"}, args, []string{"--meta", strings.Join(s.metas, ",")}))
+	code := cli.New(strings.NewReader(""), &out, &out).Run(s.t.Context(), slices.Concat([]string{"link"}, args, []string{"--meta", strings.Join(s.metas, ",")}))
 	return code, out.String()
 }
 
@@ -163,7 +165,7 @@ func (s *linkSite) link(args ...string) (int, string) {
 func (s *linkSite) must(args ...string) string {
 	s.t.Helper()
 	code, out := s.link(args...)
-	if code != exitOK {
+	if code != app.ExitOK {
 		s.t.Fatalf("pegasus link %s at %s: code %d\n%s", strings.Join(args, " "), s.name, code, out)
 	}
 	return out
@@ -200,10 +202,10 @@ func (s *linkSite) does(args ...string) (out string) {
 	s.t.Helper()
 	eventually(s.t, "pegasus link "+strings.Join(args, " ")+" at "+s.name, func(context.Context) error {
 		code, said := s.link(args...)
-		if code != exitOK && code != exitPrecondition {
+		if code != app.ExitOK && code != app.ExitPrecondition {
 			s.t.Fatalf("pegasus link %s at %s: code %d\n%s", strings.Join(args, " "), s.name, code, said)
 		}
-		if out = said; code != exitOK {
+		if out = said; code != app.ExitOK {
 			return errors.New(said)
 		}
 		return nil
@@ -319,7 +321,7 @@ func TestLinkOneWayWithProcesses(t *testing.T) {
 	a.set(0, 50, "before") // the seed brings them
 	t.Log(a.must("plan", "-f", file, "--all"))
 	a.does("apply", "-f", file, "--all")
-	if code, out := b.link("diff", "-f", file, "--all"); code != exitOK {
+	if code, out := b.link("diff", "-f", file, "--all"); code != app.ExitOK {
 		t.Errorf("applied, and differs: %s", out)
 	}
 	a.runs("one")
@@ -597,7 +599,7 @@ func TestLinkCatchesUpWithProcesses(t *testing.T) {
 	pegasus := func(line string) {
 		t.Helper()
 		var out bytes.Buffer
-		if code := run(t.Context(), append(strings.Fields(line), "--to", folder, "--meta", strings.Join(a.metas, ",")), &out, &out); code != exitOK {
+		if code := run(t.Context(), append(strings.Fields(line), "--to", folder, "--meta", strings.Join(a.metas, ",")), &out, &out); code != app.ExitOK {
 			t.Fatalf("%s: code %d\n%s", line, code, &out)
 		}
 	}
@@ -702,7 +704,7 @@ func TestLinkMeshWithProcesses(t *testing.T) {
 	}
 	for _, s := range sites {
 		eventually(t, "all links are well at "+s.name, func(context.Context) error {
-			if code, out := s.link("status"); code != exitOK {
+			if code, out := s.link("status"); code != app.ExitOK {
 				return fmt.Errorf("code %d\n%s", code, out)
 			}
 			return nil

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/link"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -28,7 +30,7 @@ func TestLinkSwitchWithProcesses(t *testing.T) {
 		t.Error("the standby takes a write")
 	}
 	eventually(t, "both directions keep up", func(context.Context) error {
-		if code, out := b.link("why", "one"); code != exitOK || strings.Count(out, "every stage keeps up") != 2 || !strings.Contains(out, "as it has to be") {
+		if code, out := b.link("why", "one"); code != app.ExitOK || strings.Count(out, "every stage keeps up") != 2 || !strings.Contains(out, "as it has to be") {
 			return fmt.Errorf("code %d\n%s", code, out)
 		}
 		return nil
@@ -45,13 +47,13 @@ func TestLinkSwitchWithProcesses(t *testing.T) {
 		return err
 	})
 	a.set(3, 4, "does not arrive")
-	if code, out := a.link("trace", "one", "h003", "s"); code != exitUnhealthy || !strings.Contains(out, "on its way to site2") {
+	if code, out := a.link("trace", "one", "h003", "s"); code != app.ExitUnhealthy || !strings.Contains(out, "on its way to site2") {
 		t.Errorf("code %d\n%s", code, out)
 	}
 	b.must("resume", "one")
 	b.runs("one")
 	eventually(t, "what a switch would do", func(context.Context) error { // site2 catches up first
-		if code, out := a.link("switch", "one", "--dry-run"); code != exitOK || !strings.Contains(out, "have site2 take the writes") {
+		if code, out := a.link("switch", "one", "--dry-run"); code != app.ExitOK || !strings.Contains(out, "have site2 take the writes") {
 			return fmt.Errorf("code %d\n%s", code, out)
 		}
 		return nil
@@ -72,7 +74,7 @@ func TestLinkSwitchWithProcesses(t *testing.T) {
 	}
 	for _, to := range []string{"site2", "site1", "site2"} {
 		time.Sleep(300 * time.Millisecond)
-		var v switchView
+		var v link.SwitchView
 		out := b.does("switch", "one", "-o", "json")
 		if err := json.Unmarshal([]byte(out[max(0, strings.Index(out, "{")):]), &v); err != nil || v.To != to || v.Gap <= 0 {
 			t.Fatalf("%v\n%s", err, out)

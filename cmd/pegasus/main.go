@@ -12,9 +12,16 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 )
 
+// buildVersion is set by the linker: -X main.buildVersion=VERSION.
+var buildVersion string
+
 func main() {
+	app.BuildVersion = buildVersion
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	// The first signal asks to end in order. The second one finds no handler any more, and ends the process at once.
 	context.AfterFunc(ctx, stop)
@@ -23,5 +30,5 @@ func main() {
 
 // run carries out one command line and returns its exit code.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	return newApp(os.Stdin, stdout, stderr).run(ctx, args)
+	return cli.New(os.Stdin, stdout, stderr).Run(ctx, args)
 }

@@ -27,7 +27,7 @@ var rules = []rule{
 	{kind: "table-env", files: re(`^docs/(reference/)?envs\.md$`), name: re("(?m)^\\| `(\\S+)`")},
 	{kind: "metric", files: re(`^docs/(reference/)?metrics\.md$`), name: re("(?m)^\\| `(\\S+)`")},
 	{kind: "links-key", files: re(`^duplication/links/.*\.go$`), name: re(`yaml:"(\w+)`)},
-	{kind: "exit-code", files: re(`^cmd/pegasus/.*\.go$`), name: re(`(?m)^\s*exit([A-Z]\w+) += (\d+)`)},
+	{kind: "exit-code", files: re(`^cmd/(pegasus|internal/cli/app)/.*\.go$`), name: re(`(?m)^\s*[eE]xit([A-Z]\w+) += (\d+)`)},
 	{
 		kind: "route", files: re(`^(core|cmd/internal/(server|clock|tooljobs))/.*\.go$`),
 		name: re(`(?:Handle(?:Func)?\(|\{|[pP]ath\w*(?::| +=) +)"((?:[A-Z]+ )?/[^"]*)"`),
@@ -42,10 +42,19 @@ var rules = []rule{
 	},
 }
 
+// packageOf names the package of a file. The commands were released as one package, and still count as
+// one: their directories must not stand in for packages of the same name, such as backup/restore.
+func packageOf(file string) string {
+	if strings.HasPrefix(file, "cmd/internal/cli/") {
+		return "pegasus"
+	}
+	return path.Base(path.Dir(file))
+}
+
 func (r rule) find(file, text string) (names []string) {
 	prefix := r.kind + " "
 	if r.perPackage {
-		prefix += path.Base(path.Dir(file)) + " "
+		prefix += packageOf(file) + " "
 	}
 	if r.within != nil {
 		text = r.within.FindString(text)

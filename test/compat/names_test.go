@@ -53,7 +53,7 @@ func TestPlantedRemovals(t *testing.T) {
 		"`default_ttl`":             "table-env default_ttl",
 		"`pegasus_table_bytes`":     "metric pegasus_table_bytes",
 		`yaml:"linger"`:             "links-key linger",
-		"exitUnhealthy":             "exit-code Unhealthy 10",
+		"ExitUnhealthy":             "exit-code Unhealthy 10",
 		"PUT /api/v1/cluster/level": "route PUT /api/v1/cluster/level",
 		`json:"deadline_unix"`:      "json-field admin deadline_unix",
 		`"asof"`:                    "spark-option read asof",

@@ -1,0 +1,148 @@
+// Package app holds what commands share: the streams and client configuration (App), the connection
+// to a cluster, exit codes, common flags, confirmation prompts, and access to jobs, backups and
+// bulk-load datasets. It imports no command package.
+package app
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/term"
+	"golang.org/x/time/rate"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/config"
+	"github.com/pegasuskv/pegasus/cmd/internal/progress"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/core/blob"
+)
+
+// App is what the verbs of one command line share: the streams, the client's configuration, and the ways to a cluster, which
+// tests replace.
+type App struct {
+	Root           func(*App) *cobra.Command
+	Stdin          io.Reader
+	Stdout, Stderr io.Writer
+
+	// Client and out are set before a verb runs.
+	Client config.ClientKeys
+	Out    render.Printer
+	// Began is set when the arguments were found to be well-formed and a verb runs: errors before that are errors of usage.
+	Began bool
+
+	// Connect makes a connection to the cluster that the configuration names.
+	Connect func(config.ClientKeys) (Cluster, error)
+	// Poll is the pause between two looks at something that is waited for.
+	Poll time.Duration
+}
+
+// New returns an App that runs the command tree built by root.
+func New(root func(*App) *cobra.Command, stdin io.Reader, stdout, stderr io.Writer) *App {
+	return &App{Root: root, Stdin: stdin, Stdout: stdout, Stderr: stderr, Connect: connect, Poll: time.Second}
+}
+
+// Run carries out one command line and returns its exit code.
+func (a *App) Run(ctx context.Context, args []string) int {
+	root := a.Root(a)
+	root.SetArgs(args)
+	root.SetIn(a.Stdin)
+	root.SetOut(a.Stdout)
+	root.SetErr(a.Stderr)
+	ran, err := root.ExecuteContextC(blob.OnRetry(ctx, a.retryNotice()))
+	if err == nil {
+		return ExitOK
+	}
+	if err == ErrUnhealthy { // the verb has said it all
+		return ExitUnhealthy
+	}
+	what := Explained(err)
+	if ctx.Err() != nil && what != Interrupted { // the interrupt is why, and the error what it was waiting for
+		what = Interrupted + ": " + what
+	}
+	fmt.Fprintf(a.Stderr, "pegasus: %s\n", what)
+	if !a.Began {
+		fmt.Fprintf(a.Stderr, "See: %s --help\n", ran.CommandPath())
+		return ExitUsage
+	}
+	return ExitCode(err)
+}
+
+// retryNotice returns a function that says, now and then, why a command is waiting for remote storage.
+func (a *App) retryNotice() func(error) {
+	sometimes := &rate.Sometimes{Interval: 30 * time.Second}
+	return func(err error) {
+		if err != nil && a.Out.Out != nil { // a server has no printer, and logs its retries
+			sometimes.Do(func() { fmt.Fprintf(a.Stderr, "pegasus: retrying after: %v\n", err) })
+		}
+	}
+}
+
+// Begin reads the client's configuration for the verb that is about to run.
+func (a *App) Begin(cmd *cobra.Command) error {
+	cfg := config.DefaultClient()
+	if _, err := config.Load(&cfg, clientFile(), cmd.Flags()); err != nil {
+		return err
+	}
+	if err := cfg.Validate(); err != nil {
+		return err
+	}
+	a.Client = cfg.Client
+	a.Out = render.Printer{Out: a.Stdout, Form: cfg.Client.Output}
+	a.Began = true
+	return nil
+}
+
+// clientFile is the client's configuration file, "" when there is none. One that is named must exist; the one in the user's
+// configuration directory may.
+func clientFile() string {
+	if named := os.Getenv(config.EnvClientFile); named != "" {
+		return named
+	}
+	dir, err := os.UserConfigDir()
+	if err != nil {
+		return ""
+	}
+	path := filepath.Join(dir, "pegasus", "client.yaml")
+	if _, err := os.Stat(path); err != nil {
+		return ""
+	}
+	return path
+}
+
+// Interactive says whether there is a person to ask.
+func (a *App) Interactive() bool { return IsTerminal(a.Stdin) && IsTerminal(a.Stderr) }
+
+// IsTerminal says whether a stream is one that a person looks at.
+func IsTerminal(stream any) bool {
+	f, ok := stream.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}
+
+// Progress returns a bar for something that may take longer than two seconds: nil, which shows nothing, where no person looks at
+// the errors' stream.
+func (a *App) Progress(what string, total int64) *progress.Bar {
+	if !IsTerminal(a.Stderr) {
+		return nil
+	}
+	return progress.New(a.Stderr, what, total)
+}
+
+// Waiting shows a spinner while something is waited for, until the returned function is called.
+func (a *App) Waiting(what string) (end func()) {
+	bar := a.Progress(what, 0)
+	if bar == nil {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var turning errgroup.Group
+	turning.Go(func() error { bar.Spin(ctx); return nil })
+	return func() {
+		cancel()
+		_ = turning.Wait() // Spin returns no error
+	}
+}

@@ -1,0 +1,110 @@
+package app
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/pegasuskv/pegasus/backup/manifest"
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/cmd/internal/remote"
+)
+
+// backupPreconditions are what a folder of backups may not fulfil.
+var backupPreconditions = []error{store.ErrNoStore, store.ErrForeign, store.ErrNoBackup, store.ErrPinned, store.ErrNoKey, os.ErrNotExist}
+
+// WithBackups runs a verb's body with a folder of backups.
+func (a *App) WithBackups(ctx context.Context, url string, body func(s *store.Store) error) error {
+	key, err := store.ReadKey(a.Client.BackupKeyFile)
+	if err != nil {
+		return Preconditionf("%v", err)
+	}
+	files, err := remote.OpenExisting(ctx, url, a.Client.HDFS, nil)
+	if err == nil {
+		var s *store.Store
+		if s, err = store.Open(ctx, files); err == nil {
+			err = body(s.WithKey(key))
+		}
+		err = errors.Join(err, files.Close())
+	}
+	var coded *CodeError
+	if errors.As(err, &coded) {
+		return coded
+	}
+	for _, precondition := range backupPreconditions {
+		if errors.Is(err, precondition) {
+			return WithCode(ExitPrecondition, err)
+		}
+	}
+	return err
+}
+
+// WithPin runs body while a backup is marked as in use: nothing removes it then. Who may not write to the folder reads all the same.
+func (a *App) WithPin(ctx context.Context, s *store.Store, id manifest.ID, why string, body func() error) (err error) {
+	b, err := s.Borrow(ctx, "read-"+rand.Text(), why, id)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, b.Return(ctx)) }()
+	if b.Unpinned != nil {
+		fmt.Fprintf(a.Stderr, "pegasus: backup %s could not be marked as in use, so it may be removed while it is read: %v\n", id, b.Unpinned)
+	}
+	return b.Explain(ctx, body())
+}
+
+// FindBackup reads the manifest of the backup that a word means.
+func FindBackup(ctx context.Context, s *store.Store, word string) (*manifest.Manifest, error) {
+	ids, err := FindBackups(ctx, s, word)
+	if err != nil {
+		return nil, err
+	}
+	return s.Manifest(ctx, ids[0])
+}
+
+// FindBackups resolves words to IDs.
+func FindBackups(ctx context.Context, s *store.Store, words ...string) ([]manifest.ID, error) {
+	ids, err := s.Backups(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var found []manifest.ID
+	for _, word := range words {
+		if word == "" {
+			return nil, Usagef("the ID of a backup is empty: pegasus backup ls %s", s)
+		}
+		if word == "latest" && len(ids) > 0 {
+			found = append(found, ids[len(ids)-1])
+			continue
+		}
+		var like []manifest.ID
+		for _, id := range ids {
+			if strings.HasPrefix(string(id), word) {
+				like = append(like, id)
+			}
+		}
+		switch len(like) {
+		case 0:
+			return nil, Preconditionf("there is no backup %s in %s: pegasus backup ls %s", word, s, s)
+		case 1:
+			found = append(found, like[0])
+		default:
+			return nil, Usagef("%s is the beginning of %d backups, %s and %s among them", word, len(like), like[0], like[1])
+		}
+	}
+	return found, nil
+}
+
+// BackedUpTable returns a table of a backup.
+func BackedUpTable(m *manifest.Manifest, name string) (*manifest.Table, error) {
+	if t := m.Table(name); t != nil {
+		return t, nil
+	}
+	names := make([]string, len(m.Tables))
+	for i, t := range m.Tables {
+		names[i] = t.Name
+	}
+	return nil, Preconditionf("backup %s has no table %s, it has %s", m.ID, name, strings.Join(names, ", "))
+}

@@ -1,0 +1,38 @@
+package app
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/kv"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// Cluster is what the verbs need of a running cluster. Tests fake it.
+type Cluster interface {
+	admin.Tables
+	admin.Cluster
+	admin.Links
+	admin.Failover
+	admin.Jobs
+	admin.Schedules
+	admin.Streams
+	admin.Unsafe
+	// Open opens a table for reading and writing rows.
+	Open(ctx context.Context, table string) (kv.Store, error)
+	Close() error
+}
+
+// WithCluster runs a verb's body with a connection that is closed behind it.
+func (a *App) WithCluster(cmd *cobra.Command, body func(ctx context.Context, c Cluster) error) error {
+	c, err := a.Connect(a.Client)
+	if err != nil {
+		return err
+	}
+	err = body(cmd.Context(), c)
+	if closed := c.Close(); err == nil {
+		err = closed
+	}
+	return Classify(err)
+}

@@ -1,0 +1,128 @@
+package app
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// DryRunFlag adds --dry-run to a verb that changes something.
+func DryRunFlag(cmd *cobra.Command) *bool {
+	return cmd.Flags().Bool("dry-run", false, "say what would be done, and do nothing")
+}
+
+// YesFlag adds --yes to a verb that asks before it does something that is hard to undo.
+func YesFlag(cmd *cobra.Command) *bool {
+	return cmd.Flags().BoolP("yes", "y", false, "do not ask")
+}
+
+// Confirm asks a person to type a word before something is done that is hard to undo. Where there is nobody to ask, --yes must
+// have been given. An interrupt is a no.
+func (a *App) Confirm(ctx context.Context, yes bool, question, word string) error {
+	if yes {
+		return nil
+	}
+	if !a.Interactive() {
+		return Preconditionf("%s: add --yes to do it without being asked", question)
+	}
+	return a.Ask(ctx, question, word)
+}
+
+// Ask lets a person type the word.
+func (a *App) Ask(ctx context.Context, question, word string) error {
+	fmt.Fprintf(a.Stderr, "%s. Type %s to go on: ", question, word)
+	answer := make(chan string, 1)
+	go func() { // ends with the process when nobody answers: a read from a terminal cannot be interrupted
+		line, _ := bufio.NewReader(a.Stdin).ReadString('\n') // what was typed before an error is not the word, or it is
+		answer <- strings.TrimSpace(line)
+	}()
+	select {
+	case <-ctx.Done():
+		fmt.Fprintln(a.Stderr)
+	case typed := <-answer:
+		if typed == word {
+			return nil
+		}
+	}
+	return Preconditionf("not confirmed, nothing was done")
+}
+
+// Group is a verb that only holds others: called alone it prints its help, called with an unknown one it says so.
+func Group(use, short string, verbs ...*cobra.Command) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:                        use,
+		Short:                      short,
+		SuggestionsMinimumDistance: 2,
+		Args:                       NoSuchCommand,
+		RunE:                       func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(verbs...)
+	return cmd
+}
+
+// NoSuchCommand refuses arguments of a verb that only holds others: the first is one that does not exist.
+func NoSuchCommand(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	meant := ""
+	if near := verbsLike(cmd, args[0]); len(near) > 0 {
+		meant = ", did you mean " + strings.Join(near, " or ") + "?"
+	}
+	return Usagef("unknown command %q for %q%s", args[0], cmd.CommandPath(), meant)
+}
+
+// verbsLike finds the verbs that a word may mean: those that others call so, one level below as well, or else those with a similar name.
+func verbsLike(cmd *cobra.Command, word string) []string {
+	var paths []string
+	known := func(verb *cobra.Command) {
+		if verb.Name() == word || slices.Contains(verb.SuggestFor, word) {
+			paths = append(paths, verb.CommandPath())
+		}
+	}
+	for _, verb := range cmd.Commands() {
+		known(verb)
+		for _, below := range verb.Commands() {
+			known(below)
+		}
+	}
+	if len(paths) > 0 {
+		return paths
+	}
+	for _, name := range cmd.SuggestionsFor(word) {
+		paths = append(paths, cmd.CommandPath()+" "+name)
+	}
+	return paths
+}
+
+// Done is what a verb prints that changed something, or would have.
+type Done struct {
+	DryRun bool         `json:"dry_run,omitempty"`
+	What   string       `json:"what"`
+	Made   *admin.Table `json:"table,omitempty"`
+}
+
+func (d Done) Table() render.Table {
+	verb := "done"
+	if d.DryRun {
+		verb = "dry run, would"
+	}
+	return render.Table{Rows: [][]string{{verb + ": " + d.What}}}
+}
+
+// Change does something, or says what it would do.
+func (a *App) Change(dryRun bool, what string, do func() error) error {
+	if !dryRun {
+		if err := do(); err != nil {
+			return err
+		}
+	}
+	return a.Out.Print(Done{DryRun: dryRun, What: what})
+}

@@ -1,0 +1,62 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+)
+
+// Exit codes. Scripts rely on them.
+const (
+	ExitOK           = 0
+	ExitFailed       = 1
+	ExitUsage        = 2
+	ExitPrecondition = 3  // nothing was done: what was asked does not fit the state of the cluster or the machine
+	ExitUnhealthy    = 10 // it worked, and what it looked at is not well
+)
+
+// CodeError is an error that decides the exit code.
+type CodeError struct {
+	code int
+	err  error
+}
+
+func (e *CodeError) Error() string { return e.err.Error() }
+func (e *CodeError) Unwrap() error { return e.err }
+
+// WithCode gives err an exit code.
+func WithCode(code int, err error) error { return &CodeError{code, err} }
+
+func Usagef(format string, args ...any) error {
+	return &CodeError{ExitUsage, fmt.Errorf(format, args...)}
+}
+
+func Preconditionf(format string, args ...any) error {
+	return &CodeError{ExitPrecondition, fmt.Errorf(format, args...)}
+}
+
+// ErrUnhealthy ends a verb whose output says already what is wrong.
+var ErrUnhealthy = &CodeError{ExitUnhealthy, errors.New("unhealthy")}
+
+// ExitCode is the code of an error that a verb returned.
+func ExitCode(err error) int {
+	var coded *CodeError
+	switch {
+	case err == nil:
+		return ExitOK
+	case errors.As(err, &coded):
+		return coded.code
+	}
+	return ExitFailed
+}
+
+const Interrupted = "interrupted"
+
+// Explained is what is printed for an error; what errors.Join put together is indented below the first line.
+func Explained(err error) string {
+	if err == context.Canceled { // and no error around it, which may say what is half done
+		return Interrupted
+	}
+	return strings.ReplaceAll(err.Error(), "\n", "\n  ")
+}

@@ -1,0 +1,29 @@
+package app
+
+import (
+	"github.com/pegasuskv/pegasus/cmd/internal/doctor"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+)
+
+// Findings is all that `pegasus doctor` found.
+type Findings []doctor.Finding
+
+func (d Findings) Table() render.Table {
+	t := render.Table{Columns: []string{"CHECK", "VERDICT", "FOUND"}}
+	for _, f := range d {
+		t.Rows = append(t.Rows, []string{f.Check, string(f.Verdict), f.Found})
+		if f.Advice != "" {
+			t.Rows = append(t.Rows, []string{"", "", "-> " + f.Advice})
+		}
+	}
+	return t
+}
+
+func (d Findings) Has(verdict doctor.Verdict) bool {
+	for _, f := range d {
+		if f.Verdict == verdict {
+			return true
+		}
+	}
+	return false
+}

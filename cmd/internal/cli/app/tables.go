@@ -1,0 +1,62 @@
+package app
+
+import (
+	"context"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+func TableNames(ctx context.Context, c admin.Tables) ([]string, error) {
+	tables, err := c.Tables(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	names := make([]string, len(tables))
+	for i, t := range tables {
+		names[i] = t.Name
+	}
+	return names, nil
+}
+
+// CheckCreate finds what any cluster would refuse.
+func CheckCreate(spec admin.Create) error {
+	if n := spec.Partitions; n < 2 || n > 1024 || n&(n-1) != 0 {
+		return Usagef("--partitions %d is not a power of two from 2 to 1024", n)
+	}
+	return CheckReplicas(spec.Replicas)
+}
+
+func CheckReplicas(n int) error {
+	if n < 0 || n > 5 {
+		return Usagef("--replicas %d is not 0 to 5", n)
+	}
+	return nil
+}
+
+// NameIsFree says why a table cannot have a name.
+func (a *App) NameIsFree(ctx context.Context, c Cluster, name string) error {
+	tables, err := c.Tables(ctx, false)
+	if slices.ContainsFunc(tables, func(t admin.Table) bool { return t.Name == name }) {
+		return Preconditionf("table %s exists", name)
+	}
+	return err
+}
+
+// FindTable returns the table of a name that is not dropped.
+func FindTable(ctx context.Context, c Cluster, name string) (admin.Table, error) {
+	tables, err := c.Tables(ctx, false)
+	if err != nil {
+		return admin.Table{}, err
+	}
+	for _, t := range tables {
+		if t.Name == name {
+			return t, nil
+		}
+	}
+	return admin.Table{}, noTable(name)
+}
+
+func noTable(name string) error {
+	return Preconditionf("table %s does not exist: pegasus table ls", name)
+}

@@ -1,0 +1,247 @@
+// Package archive implements `pegasus archive`: continuous log archiving for point-in-time recovery.
+package archive
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/manifest"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/remote"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/core/bytesize"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+func Command(a *app.App) *cobra.Command {
+	return app.Group("archive", "Keep the log of tables beside their backups, for points in time", newArchiveStartCmd(a), newArchiveStatusCmd(a), newArchiveStopCmd(a))
+}
+
+func newArchiveStartCmd(a *app.App) *cobra.Command {
+	var to, retain string
+	var retainTime, cutEvery time.Duration
+	cmd := &cobra.Command{
+		Use: "start TABLE", Short: "Archive the log of a table, or change for how long nodes wait for the folder", Args: cobra.ExactArgs(1),
+		Long: `Have the nodes write what a table's clients write to a folder of backups, every few seconds. The verb ends when all partitions do. With a
+backup that is made after that, pegasus restore start --at TIME brings the table back as it was at any moment since. Where the folder takes nothing, nodes keep
+their log up to --retain-bytes and --retain-time; past either, moments are lost up to the next backup.`,
+		Example: `  pegasus archive start users --to hdfs://namenode:8020/backups/east
+  pegasus backup create --tables users --to hdfs://namenode:8020/backups/east`,
+	}
+	dryRun := app.DryRunFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := remote.Check(to); err != nil {
+			return app.Usagef("--to: %v", err)
+		}
+		size, err := bytesize.Parse(retain)
+		if err != nil {
+			return app.Usagef("--retain-bytes: %v", err)
+		}
+		if retainTime < time.Minute {
+			return app.Usagef("--retain-time %s: want 1m or more", retainTime)
+		}
+		if cutEvery != 0 && cutEvery < 100*time.Millisecond {
+			return app.Usagef("--cut-every %s: want 100ms or more, or 0 for never", cutEvery)
+		}
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+			if _, err := app.FindTable(ctx, c, args[0]); err != nil {
+				return err
+			}
+			return a.Change(*dryRun, fmt.Sprintf("archive the log of table %s to %s", args[0], to), func() error {
+				info, err := c.Info(ctx)
+				if err != nil {
+					return err
+				}
+				config, err := json.Marshal(archive.Config{To: to, Owner: manifest.Cluster{UUID: info.UUID, ID: uint8(info.ID), Name: info.Name}})
+				if err != nil {
+					return err
+				}
+				return startArchive(ctx, a, c, args[0], admin.LinkStream{
+					Name: archive.StreamPrefix + to, RetainBytes: uint64(size), RetainSeconds: int64(retainTime / time.Second),
+					CutEveryMS: cutEvery.Milliseconds(), Config: config,
+				})
+			})
+		})
+	}
+	cmd.Flags().StringVar(&to, "to", "", "`URL` of the folder of backups: hdfs://HOST:PORT/PATH or file:///PATH, as the nodes see it")
+	cmd.Flags().StringVar(&retain, "retain-bytes", "10GiB", "`SIZE` of log that a node keeps at most while the folder takes nothing")
+	cmd.Flags().DurationVar(&retainTime, "retain-time", 24*time.Hour, "`TIME` for which it does")
+	cmd.Flags().DurationVar(&cutEvery, "cut-every", 5*time.Second, "`TIME` between two moments that the table can be brought back to as a whole; 0 = none")
+	_ = cmd.MarkFlagRequired("to") // the flag is there
+	return cmd
+}
+
+// startArchive starts or changes an archive and waits until it runs. A new one is removed again if the
+// folder refuses it, so that nodes do not retain their log for it.
+func startArchive(ctx context.Context, a *app.App, c app.Cluster, table string, s admin.LinkStream) error {
+	before, err := app.Archives(ctx, c, table)
+	if err != nil {
+		return err
+	}
+	if err := c.PutStream(ctx, table, s); err != nil {
+		return err
+	}
+	err = a.AwaitArchive(ctx, c, table, s.Name)
+	existed := slices.ContainsFunc(before, func(old admin.Stream) bool { return old.Name == s.Name })
+	if err == nil && !existed {
+		fmt.Fprintf(a.Stderr, "pegasus: point-in-time recovery starts at the next backup: %s\n",
+			app.BackupCommand(table, strings.TrimPrefix(s.Name, archive.StreamPrefix)))
+	}
+	if !errors.Is(err, app.ErrFolderRefuses) || existed {
+		return err
+	}
+	if undoErr := c.RemoveStream(ctx, table, s.Name); undoErr != nil {
+		return errors.Join(err, undoErr)
+	}
+	return fmt.Errorf("%w. The archive was not started: fix that, or choose another folder", err)
+}
+
+// archiveList is what `pegasus archive status` prints.
+type archiveList []archiveStatus
+
+func (l archiveList) Table() render.Table {
+	t := render.Table{
+		Columns: []string{"TABLE", "TO", "STATE", "LAG", "REACHES TO", "WRITTEN", "RETENTION LEFT"}, Right: []int{3, 5},
+		Empty: "nothing is archived: pegasus archive start TABLE --to URL",
+	}
+	var notes []string
+	for _, s := range l {
+		reached := "-"
+		if !s.Out.Reached.IsZero() {
+			reached = app.Stamp(s.Out.Reached)
+		}
+		table := s.Table
+		if s.Dropped {
+			table += " (dropped)"
+			notes = append(notes, fmt.Sprintf("%s: the last writes to dropped table %d are not archived yet", s.Table, s.TableID))
+		}
+		if s.Out.State == admin.StreamNoTable {
+			notes = append(notes, s.Table+": the next table with this name will be archived, unless you run pegasus archive stop "+s.Table)
+		}
+		state, to := app.StateText(&s.Out), app.ArchiveFolder(&s.Stream)
+		switch s.Base {
+		case baseMissing:
+			state += ", needs backup"
+			notes = append(notes, s.Table+": current writes cannot be restored, because the folder has no backup of "+
+				"this table from after the archive began or last had a gap: "+app.BackupCommand(s.Table, to))
+		case baseUnknown:
+			state += ", backup unchecked"
+			notes = append(notes, fmt.Sprintf("%s: this machine cannot check for a backup (%s). If none was made since "+
+				"the archive began at %s, current writes cannot be restored: %s",
+				s.Table, s.BaseError, app.Stamp(time.Unix(int64(s.Out.Generation), 0)), app.BackupCommand(s.Table, to)))
+		}
+		t.Rows = append(t.Rows, []string{
+			table, to, state, app.LagText(&s.Out, true), reached, render.Bytes(s.Out.Bytes),
+			app.RetentionText(s.Out.Retention),
+		})
+		if w := s.Out.Worst; w != nil && w.Why != "" {
+			notes = append(notes, s.Table+": held back by partition "+strconv.Itoa(int(w.Partition))+": "+w.Why)
+		}
+		if text := app.LastError(&s.Out); text != "-" {
+			notes = append(notes, s.Table+": last error: "+text)
+		}
+	}
+	t.Note = strings.Join(notes, "\n")
+	return t
+}
+
+func newArchiveStatusCmd(a *app.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "status [TABLE]", Short: "Show how log archives are. Ends with 10 when one does not run or needs a backup", Args: cobra.MaximumNArgs(1),
+		Long: `Show how log archives are. LAG is the age of what is not in the folder yet: so much is lost if the datacentre is. Ends with 10 when an
+archive is failing, or is lagging by more than 30 seconds. The last storage error stays visible after recovery.
+
+It also ends with 10 when the folder has no backup that the current log can be replayed on. This
+machine reads the folder for that; if it cannot, a note says so and the exit status is unaffected.`,
+		Example: "  pegasus archive status\n  pegasus archive status users -o json",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			table := strings.Join(args, "")
+			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+				list, err := app.Archives(ctx, c, table)
+				if err != nil {
+					return err
+				}
+				if table != "" && len(list) == 0 {
+					return app.Preconditionf("table %s is not archived: pegasus archive start %s --to URL", table, table)
+				}
+				checked := checkBases(ctx, a, list)
+				if err := a.Out.Print(checked); err != nil {
+					return err
+				}
+				if slices.ContainsFunc(checked, archiveStatus.unhealthy) {
+					return app.ErrUnhealthy
+				}
+				return nil
+			})
+		},
+	}
+}
+
+func newArchiveStopCmd(a *app.App) *cobra.Command {
+	var to string
+	var force bool
+	cmd := &cobra.Command{
+		Use: "stop TABLE", Short: "Archive the log of a table no more", Args: cobra.ExactArgs(1),
+		Long: `Stop archiving the log of a table. The command, and its dry run, first wait up to 30 seconds until all
+writes so far are in the folder. If they are not, it ends with 3 and the archive stays; --force stops
+it anyway and discards the unarchived log.
+
+What is archived can be restored as long as the backup before it is kept. No final cut is made, so the
+last writes need restore start --exact rather than --at. A restarted archive needs a new backup.`,
+		Example: "  pegasus archive stop users",
+	}
+	dryRun := app.DryRunFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+			list, err := app.Archives(ctx, c, args[0])
+			if err == nil && (len(list) == 0 || args[0] == "") { // an archive can outlive its table
+				_, err = app.FindTable(ctx, c, args[0])
+			}
+			if err != nil {
+				return err
+			}
+			list = slices.DeleteFunc(list, func(s admin.Stream) bool { return to != "" && s.Name != archive.StreamPrefix+to })
+			if len(list) == 0 {
+				return app.Preconditionf("table %s is not archived there: pegasus archive status", args[0])
+			}
+			behind, err := a.AwaitFlushed(ctx, c, list)
+			if len(behind) == 0 && err != nil {
+				return err
+			}
+			if len(behind) > 0 && !force {
+				return app.Preconditionf("the archive of table %s was not stopped, because it may lack the latest writes: %v. "+
+					"Fix that and run this again, or add --force to discard the unarchived log", args[0], err)
+			}
+			slices.SortFunc(list, func(x, y admin.Stream) int { return strings.Compare(x.Name, y.Name) })
+			for _, s := range slices.CompactFunc(list, func(x, y admin.Stream) bool { return x.Name == y.Name }) {
+				what := fmt.Sprintf("archive table %s to %s no more", s.Table, app.ArchiveFolder(&s))
+				if reached, lost := behind[s.Name]; lost {
+					what += ", and discard its unarchived log: " + lostWrites(reached) + " cannot be restored from it"
+				}
+				if err := a.Change(*dryRun, what, func() error { return c.RemoveStream(ctx, s.Table, s.Name) }); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	cmd.Flags().StringVar(&to, "to", "", "only the archive in the folder `URL`")
+	cmd.Flags().BoolVar(&force, "force", false, "stop even if the latest writes cannot be archived, and discard their log")
+	return cmd
+}
+
+func lostWrites(reached time.Time) string {
+	if reached.IsZero() {
+		return "an unknown number of writes"
+	}
+	return "writes after " + app.Stamp(reached)
+}

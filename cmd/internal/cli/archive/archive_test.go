@@ -1,0 +1,99 @@
+package archive_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// expectOutput runs a command on a fake cluster. It must exit with code and print all of want.
+func expectOutput(t *testing.T, f *clitest.Fake, line string, code int, want ...string) {
+	t.Helper()
+	got := clitest.Run(t, f, "", line)
+	for _, part := range want {
+		if text := got.Stdout + got.Stderr; got.Code != code || !strings.Contains(text, part) {
+			t.Errorf("%s: exit code %d, want %d and %q:\n%s", line, got.Code, code, part, text)
+		}
+	}
+}
+
+// archivedFake has an archive of table users that has just begun at the given time.
+func archivedFake(url string, table int32, began time.Time) *clitest.Fake {
+	f := clitest.NewFake()
+	f.StreamList = []admin.Stream{{
+		Table: "users", TableID: table, LinkStream: admin.LinkStream{Name: archive.StreamPrefix + url},
+		Out: admin.LinkSide{State: admin.LinkRunning, Generation: uint32(began.Unix()), Reached: began},
+	}}
+	return f
+}
+
+func TestArchiveStopKeepsUnarchivedLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, dropped := range []bool{false, true} {
+			f := archivedFake("file://"+t.TempDir(), 2, time.Now().Add(-time.Minute))
+			f.StreamList[0].Dropped, f.StreamList[0].Out.Worst = dropped, &admin.LinkReport{Why: "HDFS is in safe mode"}
+			expectOutput(t, f, "archive stop users", app.ExitPrecondition, "safe mode", "--force")
+			expectOutput(t, f, "archive stop users --dry-run", app.ExitPrecondition, "--force")
+			expectOutput(t, f, "archive stop users --dry-run --force", app.ExitOK, "discard its unarchived log")
+			if len(f.Calls) != 0 {
+				t.Fatalf("the archive was changed: %q", f.Calls)
+			}
+			expectOutput(t, f, "archive stop users --force", app.ExitOK, "discard its unarchived log")
+			if len(f.Calls) != 1 {
+				t.Fatalf("calls with --force: %q", f.Calls)
+			}
+		}
+	})
+}
+
+func TestArchiveNeedsABase(t *testing.T) {
+	dir, first, _ := clitest.NewBackups(t)
+	url, before, after := "file://"+dir, first.ID.Time(), time.Now().Add(time.Minute)
+	command := "pegasus backup create --tables users --to " + url
+	expectOutput(t, clitest.NewFake(), "archive start users --to "+url, app.ExitOK, command)
+	expectOutput(t, archivedFake(url, 1, before), "archive status -o json", app.ExitOK, `"base_backup": "present"`)
+	expectOutput(t, archivedFake(url+"x", 1, before), "archive status", app.ExitOK, "cannot check", command)
+	expectOutput(t, clitest.NewFake(), "archive status -o json", app.ExitOK, "[]")
+
+	restarted, inherited, broken := archivedFake(url, 1, after), archivedFake(url, 9, before), archivedFake(url, 1, before.Add(-time.Hour))
+	broken.StreamList[0].Out.Reached = after
+	broken.StreamList[0].Out.LastError = &admin.LinkReport{LastError: "a gap", LastErrorUnixMS: after.UnixMilli()}
+	for _, f := range []*clitest.Fake{restarted, inherited, broken} {
+		expectOutput(t, f, "archive status", app.ExitUnhealthy, "running, needs backup", command)
+		expectOutput(t, f, "archive status -o json", app.ExitUnhealthy, `"base_backup": "missing"`, `"state": "running"`)
+	}
+}
+
+func TestGCRemovesTemporaries(t *testing.T) {
+	dir, _, _ := clitest.NewBackups(t)
+	for name, age := range map[string]time.Duration{"OLD": 2 * time.Hour, "YOUNG": time.Minute} {
+		file := filepath.Join(dir, ".tmp", name)
+		clitest.Succeed(t, os.WriteFile(file, nil, 0o600))
+		clitest.Succeed(t, os.Chtimes(file, time.Time{}, time.Now().Add(-age)))
+	}
+	gc := "backup gc file://" + dir
+	expectOutput(t, nil, gc+" --tmp-age -1s", app.ExitUsage, "--tmp-age")
+	expectOutput(t, nil, gc+" --tmp-age 0 --dry-run", app.ExitOK, "; 2 temporary files")
+	expectOutput(t, nil, gc, app.ExitOK, "; 1 temporary files", ".tmp/YOUNG", "--tmp-age 0")
+	expectOutput(t, nil, gc+" --tmp-age 0", app.ExitOK, "; 1 temporary files")
+	expectOutput(t, nil, "backup verify file://"+dir, app.ExitOK, "good")
+}
+
+func TestRestoreSaysWhatItTakes(t *testing.T) {
+	dir, _, _ := clitest.NewBackups(t)
+	f, from := archivedFake("file://"+dir, 1, time.Now()), " --from file://"+dir
+	rows := "restore rows --source visits --into users" + from
+	expectOutput(t, f, rows+" --prefix ∅ --overwrite --yes", app.ExitUsage, "--all")
+	expectOutput(t, f, rows+" --prefix ∅", app.ExitOK, "deprecated", "from table visits")
+	expectOutput(t, f, rows+" --all --dry-run -o json", app.ExitOK, `"source": "visits"`)
+	expectOutput(t, f, rows+" --all --overwrite", app.ExitPrecondition, "table visits")
+	expectOutput(t, f, "restore start --table back --source users --dry-run"+from, app.ExitOK, "newest backup only")
+}

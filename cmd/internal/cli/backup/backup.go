@@ -1,0 +1,148 @@
+// Package backup implements `pegasus backup`.
+package backup
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/backup/manifest"
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+)
+
+func Command(a *app.App) *cobra.Command {
+	cmd := app.Group("backup", "Make, list, verify, rehearse, compare, copy, export and remove backups",
+		newBackupCreateCmd(a), newBackupScheduleCmd(a), newBackupRehearseCmd(a), newBackupLsCmd(a), newBackupShowCmd(a), newBackupVerifyCmd(a), newBackupRmCmd(a), newBackupGCCmd(a),
+		newBackupCatCmd(a), newBackupDiffCmd(a), newBackupCopyCmd(a), newBackupExportCmd(a), newBackupKeyCmd(a))
+	cmd.Long = `Backups are kept in a folder of remote files: URL is hdfs://HOST:PORT/PATH or file:///PATH. All verbs but create, schedule
+and rehearse need that folder only, not a cluster. ID names a backup; its first characters will do if no other begins so, and "latest" is
+the newest. Encrypted backups need their key: --key-file FILE, or client.backup_key_file.`
+	return cmd
+}
+
+// removed is an error if one of these backups is known to be gone. Who reads without a pin asks it after something was amiss: a manifest goes before its
+// objects do, so what is missing of a backup that is still there is damage.
+func removed(ctx context.Context, s *store.Store, ids ...manifest.ID) error {
+	for _, id := range ids {
+		if _, err := s.Manifest(ctx, id); errors.Is(err, store.ErrNoBackup) {
+			return fmt.Errorf("%w: it was removed while it was read", err)
+		}
+	}
+	return nil
+}
+
+// unlessRemoved is err, which came of reading backups, or its reason if one of them is gone.
+func unlessRemoved(ctx context.Context, s *store.Store, err error, ids ...manifest.ID) error {
+	if err == nil {
+		return nil
+	}
+	return cmp.Or(removed(ctx, s, ids...), err)
+}
+
+// backupRow is a backup in a list.
+type backupRow struct {
+	ID       manifest.ID `json:"id"`
+	Cut      time.Time   `json:"cut"`
+	Seconds  float64     `json:"seconds"` // from the cut to the manifest
+	Tables   []string    `json:"tables"`
+	Rows     uint64      `json:"rows"`
+	Bytes    int64       `json:"bytes"`     // of all its files
+	OwnBytes int64       `json:"own_bytes"` // that no older backup has stored
+	Error    string      `json:"error,omitempty"`
+}
+
+type backupList []backupRow
+
+func (l backupList) Table() render.Table {
+	t := render.Table{
+		Columns: []string{"ID", "CUT", "TOOK", "TABLES", "ROWS", "SIZE", "NEW"}, Right: []int{2, 4, 5, 6},
+		Empty: "no backups",
+	}
+	for _, b := range l {
+		if b.Error != "" {
+			t.Rows = append(t.Rows, []string{string(b.ID), app.Stamp(b.Cut), "", b.Error, "", "", ""})
+			continue
+		}
+		tables := strings.Join(b.Tables, " ")
+		if len(b.Tables) > 3 {
+			tables = fmt.Sprintf("%s and %d more", strings.Join(b.Tables[:3], " "), len(b.Tables)-3)
+		}
+		t.Rows = append(t.Rows, []string{
+			string(b.ID), app.Stamp(b.Cut), fmt.Sprintf("%.0fs", b.Seconds), tables, render.Count(int64(b.Rows)),
+			render.Bytes(uint64(b.Bytes)), render.Bytes(uint64(b.OwnBytes)),
+		})
+	}
+	return t
+}
+
+func newBackupLsCmd(a *app.App) *cobra.Command {
+	return &cobra.Command{
+		Use:     "ls URL",
+		Short:   "List the backups in a folder, oldest first",
+		Long:    `List the backups in a folder, oldest first. SIZE is what a restore reads, NEW what no older backup has stored already.`,
+		Example: `  pegasus backup ls hdfs://namenode:8020/backups/east`,
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.WithBackups(cmd.Context(), args[0], func(s *store.Store) error { return backupLs(cmd.Context(), a, s) })
+		},
+	}
+}
+
+func backupLs(ctx context.Context, a *app.App, s *store.Store) error {
+	ids, err := s.Backups(ctx)
+	if err != nil {
+		return err
+	}
+	bar := a.Progress("reading manifests", int64(len(ids)))
+	defer bar.Done()
+	list, seen, damaged := backupList{}, map[string]bool{}, false
+	for _, id := range ids {
+		m, err := s.Manifest(ctx, id)
+		switch {
+		case errors.Is(err, store.ErrNoBackup): // removed meanwhile
+		case errors.Is(err, manifest.ErrInvalid):
+			list, damaged = append(list, backupRow{ID: id, Cut: id.Time(), Error: err.Error()}), true
+		case err != nil:
+			return err
+		default:
+			list = append(list, backupRowOf(m, seen))
+		}
+		bar.Add(1)
+	}
+	if err := a.Out.Print(list); err != nil || !damaged {
+		return err
+	}
+	return app.ErrUnhealthy
+}
+
+// backupRowOf adds what the backup stores to seen.
+func backupRowOf(m *manifest.Manifest, seen map[string]bool) backupRow {
+	cut := time.UnixMicro(m.CutMicros).UTC()
+	row := backupRow{ID: m.ID, Cut: cut, Seconds: time.UnixMilli(m.CompletedUnixMs).Sub(cut).Seconds()}
+	for _, t := range m.Tables {
+		row.Tables = append(row.Tables, t.Name)
+		full, _ := t.Digest()
+		row.Rows += full.Rows
+	}
+	for f := range m.Files {
+		row.Bytes += f.Bytes
+		stored := f.Object
+		if stored == "" { // a small file, in the manifest
+			sum := sha256.Sum256(f.Inline)
+			stored = string(sum[:])
+		}
+		if !seen[stored] {
+			seen[stored] = true
+			row.OwnBytes += f.Bytes
+		}
+	}
+	return row
+}

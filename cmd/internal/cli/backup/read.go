@@ -1,0 +1,305 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/backup/diff"
+	"github.com/pegasuskv/pegasus/backup/export"
+	"github.com/pegasuskv/pegasus/backup/manifest"
+	stored "github.com/pegasuskv/pegasus/backup/rows"
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/remote"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/cmd/internal/shell"
+	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/core/keys"
+)
+
+// backedUpRow is a row that `pegasus backup cat` prints.
+type backedUpRow struct {
+	Hash    render.Text `json:"hash_key"`
+	Sort    render.Text `json:"sort_key"`
+	Value   render.Text `json:"value"`
+	Written time.Time   `json:"written"`
+	Expires *time.Time  `json:"expires,omitempty"`
+}
+
+func newBackupCatCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "cat URL ID TABLE [HASH]",
+		Short: "Print rows of a backup",
+		Long: `Print the rows of a table as they were at the backup's time; with HASH those of one hash key only, for which one
+partition is read. A partition is fetched to the system's temporary folder ($TMPDIR) while it is read.`,
+		Example: `  pegasus backup cat hdfs://namenode:8020/backups/east latest users alice
+  pegasus backup cat hdfs://namenode:8020/backups/east latest users --limit 10 -o json`,
+		Args: cobra.RangeArgs(3, 4),
+	}
+	limit := cmd.Flags().Int64("limit", 0, "end after this many rows; 0: all")
+	prefix := cmd.Flags().String("sort-prefix", "", "only sort keys that start with this, with HASH")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) < 4 && *prefix != "" {
+			return app.Usagef("--sort-prefix goes with HASH")
+		}
+		return a.WithBackups(cmd.Context(), args[0], func(s *store.Store) error {
+			m, err := app.FindBackup(cmd.Context(), s, args[1])
+			if err != nil {
+				return err
+			}
+			t, err := app.BackedUpTable(m, args[2])
+			if err != nil {
+				return err
+			}
+			if len(args) < 4 {
+				return backupCat(cmd.Context(), a, s, m.ID, t.Partitions, stored.Range{}, *limit)
+			}
+			hash, sort := []byte(args[3]), []byte(*prefix)
+			parts := t.Partitions
+			if len(hash) > 0 { // rows without a hash key are spread by their sort keys
+				i := keys.PartitionOf(keys.Hash(hash), t.PartitionCount)
+				parts = parts[i : i+1]
+			}
+			return backupCat(cmd.Context(), a, s, m.ID, parts, stored.PrefixRange(hash, sort, 0), *limit)
+		})
+	}
+	return cmd
+}
+
+func backupCat(ctx context.Context, a *app.App, s *store.Store, id manifest.ID, parts []manifest.Partition, r stored.Range, limit int64) error {
+	printed := int64(0)
+	for i := range parts {
+		r.AtSeconds = parts[i].Digest.AtSeconds
+		err := func() error {
+			done := a.Waiting(fmt.Sprintf("fetching partition %d", parts[i].Index))
+			open, err := stored.Fetch(ctx, s, &parts[i], "")
+			done()
+			if err != nil {
+				return err
+			}
+			defer open.Close()
+			for row, err := range open.Rows(ctx, r) {
+				if err != nil {
+					return err
+				}
+				if limit > 0 && printed == limit {
+					return nil
+				}
+				if err := printBackedUp(a, row); err != nil {
+					return err
+				}
+				printed++
+			}
+			return nil
+		}()
+		if err != nil || limit > 0 && printed == limit {
+			return unlessRemoved(ctx, s, err, id)
+		}
+	}
+	return nil
+}
+
+func printBackedUp(a *app.App, row stored.Row) error {
+	hash, sort, err := keys.Split(row.Key)
+	if err != nil {
+		return err
+	}
+	out := backedUpRow{Hash: hash, Sort: sort, Value: row.Value.Data, Written: row.Value.Timetag.Timestamp().Time()}
+	if e := row.Value.ExpireTS; e != 0 {
+		t := time.Unix(int64(e)+keys.EpochUnixSeconds, 0).UTC()
+		out.Expires = &t
+	}
+	return a.Out.Line(out, shell.Quote(hash)+"  "+shell.Quote(sort)+"  "+shell.Quote(row.Value.Data))
+}
+
+// backupDiff is what is different in a table.
+type backupDiff struct {
+	Name    string       `json:"table"`
+	Added   int64        `json:"added"`
+	Removed int64        `json:"removed"`
+	Changed int64        `json:"changed"`
+	Same    int64        `json:"same"`
+	Keys    []changedKey `json:"keys"`
+	Only    manifest.ID  `json:"only_in,omitempty"` // the backup that alone has the table
+}
+
+type changedKey struct {
+	Change diff.Change `json:"change"`
+	Hash   render.Text `json:"hash_key"`
+	Sort   render.Text `json:"sort_key"`
+}
+
+type backupDiffs []backupDiff
+
+func (l backupDiffs) Table() render.Table {
+	t := render.Table{}
+	for _, d := range l {
+		if d.Only != "" {
+			t.Rows = append(t.Rows, []string{fmt.Sprintf("%s: only in %s", d.Name, d.Only)})
+			continue
+		}
+		t.Rows = append(t.Rows, []string{fmt.Sprintf("%s: %s added, %s removed, %s changed, %s the same", d.Name,
+			render.Count(d.Added), render.Count(d.Removed), render.Count(d.Changed), render.Count(d.Same))})
+		for _, k := range d.Keys {
+			t.Rows = append(t.Rows, []string{fmt.Sprintf("  %-7s  %s  %s", k.Change, shell.Quote(k.Hash), shell.Quote(k.Sort))})
+		}
+	}
+	return t
+}
+
+func newBackupDiffCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "diff URL ID ID [TABLE]",
+		Short: "Compare two backups, and name the keys that differ",
+		Long: `Compare two backups, and name the keys that differ in data or expiry: what was added, removed and changed in the second.
+Rows that had expired at the later of both times count as gone. Partitions whose digests are equal are not read.`,
+		Example: `  pegasus backup diff hdfs://namenode:8020/backups/east 20261201 latest users`,
+		Args:    cobra.RangeArgs(3, 4),
+	}
+	named := cmd.Flags().Int("named", 20, "keys that are named, per table")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return a.WithBackups(cmd.Context(), args[0], func(s *store.Store) error {
+			first, err := app.FindBackup(cmd.Context(), s, args[1])
+			if err != nil {
+				return err
+			}
+			second, err := app.FindBackup(cmd.Context(), s, args[2])
+			if err != nil {
+				return err
+			}
+			var diffs backupDiffs
+			for _, name := range tablesOfBoth(first, second, args[3:]) {
+				d, err := BackupDiff(cmd.Context(), a, s, name, first, second, *named)
+				if err != nil {
+					return err
+				}
+				diffs = append(diffs, d)
+			}
+			return a.Out.Print(diffs)
+		})
+	}
+	return cmd
+}
+
+func tablesOfBoth(a, b *manifest.Manifest, asked []string) []string {
+	if len(asked) > 0 {
+		return asked
+	}
+	var names []string
+	for _, t := range a.Tables {
+		names = append(names, t.Name)
+	}
+	for _, t := range b.Tables {
+		if a.Table(t.Name) == nil {
+			names = append(names, t.Name)
+		}
+	}
+	return names
+}
+
+func BackupDiff(ctx context.Context, a *app.App, s *store.Store, name string, first, second *manifest.Manifest, named int) (backupDiff, error) {
+	d := backupDiff{Name: name, Keys: []changedKey{}}
+	left, right := first.Table(name), second.Table(name)
+	switch {
+	case left == nil && right == nil:
+		return d, app.Preconditionf("neither backup has a table %s", name)
+	case left == nil:
+		d.Only = second.ID
+		return d, nil
+	case right == nil:
+		d.Only = first.ID
+		return d, nil
+	}
+	bar := a.Progress("comparing "+name, 0)
+	defer bar.Done()
+	r, err := diff.Tables(ctx, diff.Side{Store: s, Table: left}, diff.Side{Store: s, Table: right}, diff.Options{
+		AtSeconds: max(left.Partitions[0].Digest.AtSeconds, right.Partitions[0].Digest.AtSeconds), Named: named, Progress: func() { bar.Add(1) },
+	})
+	if err != nil {
+		return d, unlessRemoved(ctx, s, err, first.ID, second.ID)
+	}
+	d.Added, d.Removed, d.Changed, d.Same = r.Added, r.Removed, r.Changed, r.Same
+	for _, k := range r.Keys {
+		hash, sort, err := keys.Split(k.Encoded)
+		if err != nil {
+			return d, err
+		}
+		d.Keys = append(d.Keys, changedKey{k.Change, hash, sort})
+	}
+	return d, nil
+}
+
+func newBackupExportCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "export URL ID [TABLE...]",
+		Short: "Write tables of a backup as RocksDB directories or Parquet files",
+		Long: `Write tables of a backup, all without TABLE, in an open format. TO is a local folder or an address of remote files.
+
+  rocksdb   TO/TABLE/PARTITION/ is a directory that RocksDB's tools open; docs/formats/engine.md draws keys and values
+  parquet   TO/TABLE/part-00000.parquet, one per partition: hash_key, sort_key, value, expires_at, written_at, cluster`,
+		Example: `  pegasus backup export hdfs://namenode:8020/backups/east latest users --as parquet --to hdfs://namenode:8020/lake/users
+  pegasus backup export hdfs://namenode:8020/backups/east latest users --as rocksdb --to /tmp/users`,
+		Args: cobra.MinimumNArgs(2),
+	}
+	as := cmd.Flags().String("as", "", "`FORMAT`: rocksdb or parquet")
+	to := cmd.Flags().String("to", "", "`FOLDER` or address to write to; it must not hold these tables yet")
+	dryRun := app.DryRunFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		write := map[string]exporter{"rocksdb": export.RocksDB, "parquet": export.Parquet}[*as]
+		if write == nil || *to == "" {
+			return app.Usagef("say --as rocksdb or --as parquet, and where --to")
+		}
+		return a.WithBackups(cmd.Context(), args[0], func(s *store.Store) error {
+			m, err := app.FindBackup(cmd.Context(), s, args[1])
+			if err != nil {
+				return err
+			}
+			what := fmt.Sprintf("export %s of %s as %s to %s", strings.Join(tablesOfBoth(m, m, args[2:]), ", "), m.ID, *as, *to)
+			return a.Change(*dryRun, what, func() error {
+				return a.WithPin(cmd.Context(), s, m.ID, "export to "+*to, func() error { return exportBackup(cmd.Context(), a, s, m, args[2:], write, *to) })
+			})
+		})
+	}
+	return cmd
+}
+
+type exporter func(context.Context, *store.Store, *manifest.Table, blob.Store, export.Options) error
+
+func exportBackup(ctx context.Context, a *app.App, s *store.Store, m *manifest.Manifest, tables []string, write exporter, url string) error {
+	if !strings.Contains(url, "://") {
+		path, err := filepath.Abs(url)
+		if err != nil {
+			return err
+		}
+		url = "file://" + path
+	}
+	to, err := remote.Open(ctx, url, a.Client.HDFS, nil)
+	if err != nil {
+		return err
+	}
+	defer to.Close()
+	for _, name := range tablesOfBoth(m, m, tables) {
+		t, err := app.BackedUpTable(m, name)
+		if err != nil {
+			return err
+		}
+		bytes := int64(0)
+		for _, p := range t.Partitions {
+			for _, f := range p.Files {
+				bytes += f.Bytes
+			}
+		}
+		bar := a.Progress("exporting "+name, bytes)
+		err = write(ctx, s, t, to, export.Options{Progress: bar.Add})
+		bar.Done()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

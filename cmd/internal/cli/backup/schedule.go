@@ -1,0 +1,289 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/backup/create"
+	"github.com/pegasuskv/pegasus/backup/restore"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+func newBackupScheduleCmd(a *app.App) *cobra.Command {
+	return app.Group("schedule", "Make backups again and again, remove old ones, and rehearse their restore",
+		newScheduleSetCmd(a), newScheduleLsCmd(a), newSchedulePauseCmd(a), newScheduleResumeCmd(a), newScheduleRmCmd(a))
+}
+
+func newScheduleSetCmd(a *app.App) *cobra.Command {
+	var b backupFlags
+	var cron string
+	var keepFor time.Duration
+	var rehearse bool
+	cmd := &cobra.Command{
+		Use: "set NAME", Short: "Make or change a schedule of backups", Args: cobra.ExactArgs(1),
+		Long: `Make a schedule of backups, or change it. --cron is minute, hour, day of the month, month and day of the week, in UTC.
+A backup begins after the one before it has ended. Of those that were missed, because the schedule was paused or the cluster
+was down, the newest is made up for at once. A backup is removed when neither --keep nor --keep-for keeps it; with neither of
+them all of them stay.
+
+--to may be given twice. The second folder has jobs of its own, and is listed as NAME-2: neither waits for the other. What set, pause,
+resume and rm do to NAME they do to both.
+
+With --rehearse the schedule makes no backups: it restores the newest ones in the folder of --to, as pegasus backup rehearse does.`,
+		Example: `  pegasus backup schedule set nightly --cron "0 2 * * *" --cluster --to hdfs://namenode:8020/backups/east --keep 14
+  pegasus backup schedule set hourly --cron "15 * * * *" --tables orders --to hdfs://nn:8020/backups/orders --keep-for 72h
+  pegasus backup schedule set proof --cron "0 6 * * 0" --rehearse --cluster --to hdfs://namenode:8020/backups/east`,
+	}
+	dryRun := app.DryRunFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		folders := 2
+		if rehearse {
+			folders = 1
+		}
+		if err := b.check(folders); err != nil {
+			return err
+		}
+		for _, name := range []string{args[0], args[0] + secondSuffix}[:len(b.to)] {
+			if err := (&job.Schedule{Name: name, Cron: cron}).Check(); err != nil {
+				return app.Usagef("%v", err)
+			}
+		}
+		b.spec.Schedule, b.spec.KeepSeconds = args[0], int64(keepFor/time.Second)
+		kind, spec, how := create.Kind, any(&b.spec), "back up %s to %s"
+		if rehearse {
+			if b.spec.KeepLast != 0 || keepFor != 0 || b.spec.BytesPerSecond != 0 {
+				return app.Usagef("--keep, --keep-for and --rate are about making backups, and --rehearse makes none")
+			}
+			kind, spec, how = restore.RehearsalKind, &restore.RehearsalSpec{From: b.spec.To, Tables: b.spec.Tables}, "rehearse the restore of %s from %s"
+		}
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+			what, err := b.what(ctx, c)
+			if err != nil {
+				return err
+			}
+			old, err := findSchedule(ctx, c, args[0])
+			if err != nil {
+				return err
+			}
+			second, err := old.planSecond(&b)
+			if err != nil {
+				return err
+			}
+			return a.Change(*dryRun, fmt.Sprintf("schedule %s: at %q "+how+"%s", args[0], cron, what, b.spec.To, second), func() error {
+				if err := c.PutSchedule(ctx, args[0], kind, cron, spec); err != nil {
+					return err
+				}
+				if err := old.setSecond(ctx, c, &b, cron); err != nil {
+					return fmt.Errorf("schedule %s is set but for its second folder, set it again: %w", args[0], err)
+				}
+				return nil
+			})
+		})
+	}
+	b.add(cmd)
+	cmd.Flags().StringVar(&cron, "cron", "", "`EXPRESSION` that says when, in UTC")
+	cmd.Flags().IntVar(&b.spec.KeepLast, "keep", 0, "keep the newest `N` backups of this schedule")
+	cmd.Flags().DurationVar(&keepFor, "keep-for", 0, "keep those that are younger than `TIME`, such as 720h")
+	cmd.Flags().BoolVar(&rehearse, "rehearse", false, "restore the newest backups to scratch tables, and make none")
+	_ = cmd.MarkFlagRequired("cron") // the flag is there
+	return cmd
+}
+
+// secondSuffix ends the name under which the control plane has the second folder of a schedule. There it is a schedule like any other, so that jobs,
+// failures and the age of the last good backup are its own. Its spec names the first one, and so do its backups.
+const secondSuffix = "-2"
+
+// schedulePair is what the control plane has of a schedule, nil for what it has not.
+type schedulePair struct {
+	first, second *admin.Schedule
+	taken         bool // another schedule has the name of the second
+}
+
+func findSchedule(ctx context.Context, c app.Cluster, name string) (p schedulePair, err error) {
+	all, err := c.Schedules(ctx)
+	for _, s := range all {
+		switch {
+		case s.Name == name:
+			p.first = &s
+		case s.Name == name+secondSuffix && isSecond(&s):
+			p.second = &s
+		case s.Name == name+secondSuffix:
+			p.taken = true
+		}
+	}
+	return p, err
+}
+
+func isSecond(s *admin.Schedule) bool {
+	var spec create.Spec
+	return s.Kind == create.Kind && json.Unmarshal(s.Spec, &spec) == nil && s.Name == spec.Schedule+secondSuffix
+}
+
+// planSecond says in words what setSecond would do, or why the schedule cannot be set.
+func (p schedulePair) planSecond(b *backupFlags) (string, error) {
+	switch name := b.spec.Schedule; {
+	case p.first != nil && isSecond(p.first):
+		return "", app.Preconditionf("%s is the second folder of schedule %s: set that", name, strings.TrimSuffix(name, secondSuffix))
+	case len(b.to) > 1 && p.taken:
+		return "", app.Preconditionf("the second folder would be listed as %s, which is another schedule: remove that, or take another name", name+secondSuffix)
+	case len(b.to) > 1:
+		return fmt.Sprintf(", and as %s to %s", name+secondSuffix, b.to[1]), nil
+	case p.second != nil:
+		return ", and remove its second folder's schedule " + p.second.Name, nil
+	}
+	return "", nil
+}
+
+// setSecond makes, changes or removes the schedule of the second folder. A new one is paused if the first is.
+func (p schedulePair) setSecond(ctx context.Context, c app.Cluster, b *backupFlags, cron string) error {
+	name, spec := b.spec.Schedule+secondSuffix, b.spec
+	if len(b.to) == 1 {
+		if p.second == nil {
+			return nil
+		}
+		return c.RemoveSchedule(ctx, name)
+	}
+	spec.To = b.to[1]
+	err := c.PutSchedule(ctx, name, create.Kind, cron, &spec)
+	if err == nil && p.second == nil && p.first != nil && p.first.Paused != "" {
+		err = c.PauseSchedule(ctx, name, p.first.Paused)
+	}
+	return err
+}
+
+// scheduleList is what `pegasus backup schedule ls` prints.
+type scheduleList []admin.Schedule
+
+func (l scheduleList) Table() render.Table {
+	t := render.Table{
+		Columns: []string{"SCHEDULE", "CRON (UTC)", "WHAT", "FOLDER", "KEEP", "NEXT", "LAST GOOD", "LAST JOB"},
+		Empty:   "no schedules: pegasus backup schedule set NAME",
+	}
+	for _, s := range l {
+		what, to, kept := scheduled(&s)
+		next := app.Stamp(time.Unix(s.NextUnix, 0))
+		if s.Paused != "" {
+			next = "paused: " + s.Paused
+		}
+		good := "never"
+		if s.GoodUnix != 0 {
+			good = render.Age(time.Since(time.Unix(s.GoodUnix, 0))) + " ago"
+		}
+		t.Rows = append(t.Rows, []string{s.Name, s.Cron, what, to, kept, next, good, s.LastJob})
+	}
+	return t
+}
+
+// scheduled says what the jobs of a schedule do, with which folder, and what they keep.
+func scheduled(s *admin.Schedule) (what, folder, kept string) {
+	if s.Kind == restore.RehearsalKind {
+		var spec restore.RehearsalSpec
+		_ = json.Unmarshal(s.Spec, &spec) // as it was checked
+		return "rehearse " + tablesOf(&create.Spec{Tables: spec.Tables, All: len(spec.Tables) == 0}), spec.From, ""
+	}
+	var spec create.Spec
+	_ = json.Unmarshal(s.Spec, &spec) // as it was checked
+	return tablesOf(&spec), spec.To, keeps(&spec)
+}
+
+func tablesOf(spec *create.Spec) string {
+	if spec.All {
+		return "all tables"
+	}
+	return strings.Join(spec.Tables, ", ")
+}
+
+func keeps(spec *create.Spec) string {
+	var kept []string
+	if spec.KeepLast > 0 {
+		kept = append(kept, fmt.Sprint(spec.KeepLast))
+	}
+	if spec.KeepSeconds > 0 {
+		kept = append(kept, (time.Duration(spec.KeepSeconds) * time.Second).String())
+	}
+	if len(kept) == 0 {
+		return "all"
+	}
+	return strings.Join(kept, ", ")
+}
+
+func newScheduleLsCmd(a *app.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "ls", Aliases: []string{"list"}, Short: "List the schedules of backups", Args: cobra.NoArgs,
+		Example: "  pegasus backup schedule ls",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+				all, err := c.Schedules(ctx)
+				if err != nil {
+					return err
+				}
+				list := scheduleList{}
+				for _, s := range all {
+					if s.Kind == create.Kind || s.Kind == restore.RehearsalKind {
+						list = append(list, s)
+					}
+				}
+				return a.Out.Print(list)
+			})
+		},
+	}
+}
+
+func newSchedulePauseCmd(a *app.App) *cobra.Command {
+	var reason string
+	cmd := scheduleChange(a, &cobra.Command{
+		Use: "pause NAME", Short: "Make no backups for a while", Example: "  pegasus backup schedule pause nightly --reason \"HDFS is moved\"",
+	}, func(ctx context.Context, c app.Cluster, name string) error { return c.PauseSchedule(ctx, name, reason) })
+	cmd.Flags().StringVar(&reason, "reason", "by an operator", "why, for those who look at it later")
+	return cmd
+}
+
+func newScheduleResumeCmd(a *app.App) *cobra.Command {
+	return scheduleChange(a, &cobra.Command{
+		Use: "resume NAME", Short: "Go on with a schedule that was paused", Example: "  pegasus backup schedule resume nightly",
+	}, func(ctx context.Context, c app.Cluster, name string) error { return c.PauseSchedule(ctx, name, "") })
+}
+
+func newScheduleRmCmd(a *app.App) *cobra.Command {
+	return scheduleChange(a, &cobra.Command{
+		Use: "rm NAME", Short: "Remove a schedule; its backups stay", Example: "  pegasus backup schedule rm nightly",
+	}, func(ctx context.Context, c app.Cluster, name string) error { return c.RemoveSchedule(ctx, name) })
+}
+
+// scheduleChange completes a verb that changes one schedule, with its second folder.
+func scheduleChange(a *app.App, cmd *cobra.Command, do func(ctx context.Context, c app.Cluster, name string) error) *cobra.Command {
+	cmd.Args = cobra.ExactArgs(1)
+	dryRun := app.DryRunFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+			p, err := findSchedule(ctx, c, args[0])
+			if err != nil {
+				return err
+			}
+			if p.first == nil {
+				return app.Preconditionf("there is no schedule %s: pegasus backup schedule ls", args[0])
+			}
+			what := cmd.Name() + " schedule " + args[0]
+			if p.second != nil {
+				what += " and " + p.second.Name
+			}
+			return a.Change(*dryRun, what, func() error {
+				if p.second != nil { // before the first, so that the verb can be repeated
+					if err := do(ctx, c, p.second.Name); err != nil {
+						return err
+					}
+				}
+				return do(ctx, c, args[0])
+			})
+		})
+	}
+	return cmd
+}

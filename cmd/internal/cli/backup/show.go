@@ -1,0 +1,290 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/manifest"
+	stored "github.com/pegasuskv/pegasus/backup/rows"
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+)
+
+// BackupView is what `pegasus backup show` prints.
+type BackupView struct {
+	ID         manifest.ID          `json:"id"`
+	Cluster    manifest.Cluster     `json:"cluster"`
+	Cut        time.Time            `json:"cut"`
+	Completed  time.Time            `json:"completed"`
+	Encryption *manifest.Encryption `json:"encryption,omitempty"`
+	Tables     []BackupTable        `json:"tables"`
+	Links      json.RawMessage      `json:"links,omitempty"`
+	Schedules  []manifest.Schedule  `json:"schedules,omitempty"`
+}
+
+type BackupTable struct {
+	Name       string            `json:"name"`
+	ID         int32             `json:"id"`
+	Partitions int32             `json:"partitions"`
+	Replicas   int32             `json:"replicas"`
+	Linked     bool              `json:"linked"`
+	Envs       map[string]string `json:"envs"`
+	Rows       uint64            `json:"rows"`
+	Bytes      int64             `json:"bytes"`
+	Full       string            `json:"digest"`
+	Content    string            `json:"content_digest"`
+}
+
+func (v BackupView) Table() render.Table {
+	t := render.Table{Columns: []string{"TABLE", "PARTITIONS", "REPLICAS", "ROWS", "SIZE", "DIGEST", "ENVS"}, Right: []int{1, 2, 3, 4}}
+	for _, one := range v.Tables {
+		envs := ""
+		for _, name := range slices.Sorted(maps.Keys(one.Envs)) {
+			envs += name + "=" + one.Envs[name] + " "
+		}
+		t.Rows = append(t.Rows, []string{
+			one.Name, strconv.Itoa(int(one.Partitions)), strconv.Itoa(int(one.Replicas)), render.Count(int64(one.Rows)),
+			render.Bytes(uint64(one.Bytes)), one.Full, cmp.Or(envs, "-"),
+		})
+	}
+	t.Note = fmt.Sprintf("backup %s of cluster %s (%s), as of %s", v.ID, v.Cluster.Name, v.Cluster.UUID, app.Stamp(v.Cut))
+	if v.Encryption != nil {
+		t.Note += ", encrypted with key " + v.Encryption.KeyID
+	}
+	if len(v.Links) > 0 || len(v.Schedules) > 0 {
+		t.Note += "; it has the links and schedules of the cluster as well: -o yaml shows them"
+	}
+	return t
+}
+
+func newBackupShowCmd(a *app.App) *cobra.Command {
+	return &cobra.Command{
+		Use:     "show URL ID",
+		Short:   "Show what is in a backup",
+		Example: `  pegasus backup show hdfs://namenode:8020/backups/east latest`,
+		Args:    cobra.ExactArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.WithBackups(cmd.Context(), args[0], func(s *store.Store) error {
+				m, err := app.FindBackup(cmd.Context(), s, args[1])
+				if err != nil {
+					return err
+				}
+				return a.Out.Print(backupViewOf(m))
+			})
+		},
+	}
+}
+
+func backupViewOf(m *manifest.Manifest) BackupView {
+	v := BackupView{
+		ID: m.ID, Cluster: m.Cluster, Cut: time.UnixMicro(m.CutMicros).UTC(), Completed: time.UnixMilli(m.CompletedUnixMs).UTC(), Encryption: m.Encryption,
+		Links: m.Links, Schedules: m.Schedules,
+	}
+	for _, t := range m.Tables {
+		full, content := t.Digest()
+		one := BackupTable{
+			Name: t.Name, ID: t.ID, Partitions: t.PartitionCount, Replicas: t.ReplicaCount, Linked: t.Linked, Envs: t.Envs,
+			Rows: full.Rows, Full: full.Sum.String(), Content: content.Sum.String(),
+		}
+		for _, p := range t.Partitions {
+			for _, f := range p.Files {
+				one.Bytes += f.Bytes
+			}
+		}
+		v.Tables = append(v.Tables, one)
+	}
+	return v
+}
+
+// verdict is what `pegasus backup verify` found in one backup.
+type BackupVerdict struct {
+	ID       manifest.ID     `json:"id"`
+	Bytes    int64           `json:"bytes"` // that were looked at
+	Problems []store.Problem `json:"problems"`
+	Good     manifest.ID     `json:"older_good,omitempty"` // newest older backup whose files are all there
+}
+
+type backupVerdicts []BackupVerdict
+
+func (l backupVerdicts) Table() render.Table {
+	t := render.Table{}
+	for _, v := range l {
+		if len(v.Problems) == 0 {
+			t.Rows = append(t.Rows, []string{fmt.Sprintf("%s: good, %s", v.ID, render.Bytes(uint64(v.Bytes)))})
+			continue
+		}
+		for _, p := range v.Problems {
+			where := fmt.Sprintf("table %s partition %d file %s", p.Table, p.Partition, p.File)
+			if p.Table == "" {
+				where = p.File
+			}
+			t.Rows = append(t.Rows, []string{fmt.Sprintf("%s: %s: %s", v.ID, where, p.What)})
+		}
+		older := "there is no older backup whose files are all there"
+		if v.Good != "" {
+			older = "the newest older backup whose files are all there is " + string(v.Good)
+		}
+		t.Rows = append(t.Rows, []string{fmt.Sprintf("%s: %d files are damaged; %s", v.ID, len(v.Problems), older)})
+	}
+	return t
+}
+
+func newBackupVerifyCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "verify URL [ID...]",
+		Short: "Read backups and find what is damaged",
+		Long: `Read every file of backups and compare it with what was written: damaged, missing, cut and swapped files are named, with exit
+code 10. They are noted in the folder, so that the next backup stores them anew. Without an ID every backup is verified.`,
+		Example: `  pegasus backup verify hdfs://namenode:8020/backups/east latest
+  pegasus backup verify hdfs://namenode:8020/backups/east latest --rows   # compares the digests of all rows as well
+  pegasus backup verify hdfs://namenode:8020/backups/east --quick         # only whether everything is there, in its size`,
+		Args: cobra.MinimumNArgs(1),
+	}
+	quick := cmd.Flags().Bool("quick", false, "look for the files and their sizes only")
+	deep := cmd.Flags().Bool("rows", false, "read the rows as well, and compare their digests with those of the cut")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return a.WithBackups(cmd.Context(), args[0], func(s *store.Store) error {
+			ids, err := app.FindBackups(cmd.Context(), s, args[1:]...)
+			if err == nil && len(args) == 1 {
+				ids, err = s.Backups(cmd.Context())
+			}
+			if err != nil {
+				return err
+			}
+			return backupVerify(cmd.Context(), a, s, ids, *quick, *deep)
+		})
+	}
+	return cmd
+}
+
+func backupVerify(ctx context.Context, a *app.App, s *store.Store, ids []manifest.ID, quick, deep bool) error {
+	verdicts, healthy := backupVerdicts{}, true
+	var damaged []string // addresses
+	for _, id := range ids {
+		v := BackupVerdict{ID: id}
+		m, err := s.Manifest(ctx, id)
+		switch {
+		case errors.Is(err, manifest.ErrInvalid):
+			v.Problems, err = []store.Problem{{File: "manifest", What: err.Error()}}, nil
+		case err == nil:
+			err = VerifyOne(ctx, a, s, m, quick, deep, &v)
+		}
+		if errors.Is(err, store.ErrNoBackup) && len(ids) > 1 { // removed meanwhile
+			continue
+		}
+		if err == nil && len(v.Problems) > 0 {
+			healthy = false
+			for _, p := range v.Problems {
+				damaged = append(damaged, p.Object)
+			}
+			v.Good, err = s.NewestGood(ctx, id, "", func(object string) bool {
+				return slices.ContainsFunc(damaged, func(address string) bool { return strings.HasSuffix(address, "/"+object) })
+			})
+		}
+		if err != nil {
+			if len(v.Problems) > 0 {
+				verdicts = append(verdicts, v)
+			}
+			if len(verdicts) > 0 { // it took long to find
+				err = errors.Join(err, a.Out.Print(verdicts))
+			}
+			return err
+		}
+		verdicts = append(verdicts, v)
+	}
+	if err := a.Out.Print(verdicts); err != nil || healthy {
+		return err
+	}
+	return app.ErrUnhealthy
+}
+
+// VerifyOne looks at a backup whose manifest is good.
+func VerifyOne(ctx context.Context, a *app.App, s *store.Store, m *manifest.Manifest, quick, deep bool, v *BackupVerdict) (err error) {
+	objects, inline := store.VerifiedBytes(m)
+	v.Bytes = objects + inline
+	bar := a.Progress("verifying "+string(m.ID), objects)
+	v.Problems, err = s.Verify(ctx, m, store.VerifyOptions{Quick: quick, Progress: bar.Add})
+	bar.Done()
+	if err == nil {
+		err = verifyLoads(ctx, a, s, m, quick, v)
+	}
+	if err == nil && deep && len(v.Problems) == 0 {
+		v.Problems, err = verifyRows(ctx, a, s, m)
+	}
+	if err != nil || len(v.Problems) > 0 {
+		if gone := removed(ctx, s, m.ID); gone != nil {
+			v.Problems = nil
+			return gone
+		}
+	}
+	if noteErr := s.NoteDamaged(ctx, v.Problems...); noteErr != nil {
+		fmt.Fprintf(a.Stderr, "pegasus: what is damaged could not be noted, so later backups may rely on it: delete the files that are named: %v\n", noteErr)
+	}
+	return err
+}
+
+// verifyLoads looks at what moments behind a backup need besides the log: the files of bulk loads.
+func verifyLoads(ctx context.Context, a *app.App, s *store.Store, m *manifest.Manifest, quick bool, v *BackupVerdict) error {
+	loads, err := archive.Loads(ctx, s, m)
+	if err != nil {
+		return err
+	}
+	objects, _ := store.VerifiedBytes(loads)
+	if objects == 0 {
+		return nil
+	}
+	bar := a.Progress("verifying the loads behind "+string(m.ID), objects)
+	defer bar.Done()
+	problems, err := s.Verify(ctx, loads, store.VerifyOptions{Quick: quick, Progress: bar.Add})
+	for _, p := range problems {
+		p.File += " of a bulk load behind the backup"
+		v.Problems = append(v.Problems, p)
+	}
+	v.Bytes += objects
+	return err
+}
+
+// verifyRows opens every partition and compares its digest.
+func verifyRows(ctx context.Context, a *app.App, s *store.Store, m *manifest.Manifest) ([]store.Problem, error) {
+	var problems []store.Problem
+	for _, t := range m.Tables {
+		bar := a.Progress("reading the rows of "+t.Name, int64(t.PartitionCount))
+		for i := range t.Partitions {
+			what, err := rowsProblem(ctx, s, &t.Partitions[i])
+			if err != nil {
+				return nil, err
+			}
+			if what != "" {
+				problems = append(problems, store.Problem{Table: t.Name, Partition: int32(i), File: "rows", What: what})
+			}
+			bar.Add(1)
+		}
+		bar.Done()
+	}
+	return problems, nil
+}
+
+func rowsProblem(ctx context.Context, s *store.Store, p *manifest.Partition) (what string, err error) {
+	open, err := stored.Fetch(ctx, s, p, "")
+	if err != nil {
+		return "", err
+	}
+	defer open.Close()
+	d, err := open.Digest(ctx, p.Digest.AtSeconds)
+	if err != nil || d == p.Digest {
+		return "", err
+	}
+	return fmt.Sprintf("its rows have the digest %s (%d rows), the manifest says %s (%d)", d.Full, d.Rows, p.Digest.Full, p.Digest.Rows), nil
+}

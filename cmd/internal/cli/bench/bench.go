@@ -1,0 +1,188 @@
+// Package bench implements `pegasus bench`, the load generator.
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/core/bench"
+	"github.com/pegasuskv/pegasus/core/client"
+)
+
+// benchPlan is what `pegasus bench` was asked to do.
+type benchPlan struct {
+	bench.Options
+	table      string
+	partitions int
+	clients    int // of the SDK: connections to each node
+	fill       bool
+}
+
+func Command(a *app.App) *cobra.Command {
+	var plan benchPlan
+	cmd := &cobra.Command{
+		Use:   "bench [WORKLOAD]",
+		Short: "Put load on a cluster and report latencies and throughput",
+		Long: `Put load on a cluster and report latencies and throughput. Each of --clients sends its next operation when the last one was
+answered. The workloads are ` + strings.Join(bench.Workloads(), ", ") + `. The table is made when it does not
+exist, and stays: drop it with pegasus table drop. Workloads that read are filled first (--fill=false: the rows are there).`,
+		Example: `  pegasus bench                                   # writes, 64 clients, 30 s
+  pegasus bench read --clients 256 --value-bytes 256
+  pegasus bench mixed --read-percent 95 --distribution zipf -o json > run.json`,
+		Args: cobra.MaximumNArgs(1),
+	}
+	dryRun := app.DryRunFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		plan.Workload = strings.Join(args, "")
+		if err := plan.check(cmd.Flags()); err != nil {
+			return err
+		}
+		if *dryRun {
+			return a.Out.Print(app.Done{DryRun: true, What: plan.String()})
+		}
+		return app.Classify(runBench(cmd.Context(), a, plan))
+	}
+	plan.addFlags(cmd)
+	return cmd
+}
+
+// addFlags sets defaults as well: those of package bench.
+func (p *benchPlan) addFlags(cmd *cobra.Command) {
+	flags, d := cmd.Flags(), bench.Options{}.WithDefaults()
+	flags.StringVar(&p.table, "table", "bench", "table to work on")
+	flags.IntVar(&p.partitions, "partitions", 16, "partitions of the table, when it must be made")
+	flags.IntVar(&p.clients, "connections", 1, "connections to each node")
+	flags.BoolVar(&p.fill, "fill", true, "write the rows first that the workload reads")
+	flags.IntVarP(&p.Clients, "clients", "c", d.Clients, "clients that send side by side")
+	flags.Float64Var(&p.Rate, "rate", 0, "operations per second of all clients together, and latencies from when each was due; 0 = as many as go")
+	flags.IntVar(&p.ValueBytes, "value-bytes", d.ValueBytes, "size of a value")
+	flags.Int64Var(&p.KeySpace, "keys", d.KeySpace, "number of different hash keys")
+	flags.StringVar((*string)(&p.Distribution), "distribution", string(d.Distribution), "of the keys: uniform or zipf")
+	flags.DurationVarP(&p.Duration, "duration", "d", d.Duration, "how long is measured")
+	flags.DurationVar(&p.WarmUp, "warm-up", 3*time.Second, "how long load is put on before it is measured")
+	flags.IntVar(&p.ReadPercent, "read-percent", 50, "reads among the operations of mixed")
+	flags.IntVar(&p.KeysPerOp, "keys-per-op", d.KeysPerOp, "rows of one multi_put")
+	flags.IntVar(&p.ScanRows, "scan-rows", d.ScanRows, "rows of one scan")
+	flags.Uint64Var(&p.Seed, "seed", 1, "of keys and values: the same seed gives the same operations")
+}
+
+// check completes the plan. The options of package bench take 0 for a default, which nobody means who writes it.
+func (p *benchPlan) check(flags *pflag.FlagSet) error {
+	for _, name := range []string{"clients", "connections", "value-bytes", "keys", "duration", "keys-per-op", "scan-rows", "partitions"} {
+		if text := flags.Lookup(name).Value.String(); text == "0" || text == "0s" {
+			return app.Usagef("--%s %s: want more than that", name, text)
+		}
+	}
+	if p.clients < 0 || p.clients > maxConnections {
+		return app.Usagef("--connections %d: want 1 to %d", p.clients, maxConnections)
+	}
+	p.Options = p.WithDefaults()
+	if err := p.Validate(); err != nil {
+		return app.Usagef("%w", err)
+	}
+	return nil
+}
+
+// maxConnections bounds --connections.
+const maxConnections = 1024
+
+// String says what the plan comes to.
+func (p benchPlan) String() string {
+	return fmt.Sprintf("put the workload %s on table %s: %d clients, values of %d bytes, %d keys (%s), for %s after %s",
+		p.Workload, p.table, p.Clients, p.ValueBytes, p.KeySpace, p.Distribution, p.Duration, p.WarmUp)
+}
+
+func runBench(ctx context.Context, a *app.App, plan benchPlan) (err error) {
+	driver, end, err := openBench(ctx, a, plan)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, end()) }()
+	if plan.fill && reads(plan.Workload) {
+		if err := fillBench(ctx, a, driver, plan.Options); err != nil {
+			return err
+		}
+	}
+	if app.IsTerminal(a.Stderr) {
+		plan.Progress = func(p bench.Progress) { fmt.Fprintln(a.Stderr, p) }
+	}
+	result, err := bench.Run(ctx, driver, plan.Options)
+	if err != nil {
+		return err
+	}
+	return printBench(a, result)
+}
+
+// reads says whether a workload looks for rows that must be there.
+func reads(workload string) bool {
+	return workload == string(bench.Read) || workload == string(bench.Scan) || workload == bench.Mixed
+}
+
+func fillBench(ctx context.Context, a *app.App, driver bench.Driver, opts bench.Options) error {
+	bar := a.Progress("filling", opts.KeySpace)
+	defer bar.Done()
+	opts.Progress = func(p bench.Progress) { bar.Add(int64(p.OpsPerSecond * opts.Interval.Seconds())) }
+	result, err := bench.Fill(ctx, driver, opts)
+	if err != nil {
+		return err
+	}
+	if n := result.Total.Errors; len(n) > 0 {
+		return fmt.Errorf("fill the table: operations failed: %v", n)
+	}
+	return ctx.Err()
+}
+
+func printBench(a *app.App, result *bench.Result) error {
+	if a.Out.Form == render.FormTable {
+		return result.WriteTable(a.Stdout)
+	}
+	return a.Out.Print(benchView{result})
+}
+
+// benchView lets a result be printed as YAML, too.
+type benchView struct{ *bench.Result }
+
+// Table is never asked for: a result writes its own.
+func (benchView) Table() render.Table { return render.Table{} }
+
+// openBench opens the table once for each client of the SDK. The caller calls end when the run is over.
+func openBench(ctx context.Context, a *app.App, plan benchPlan) (_ bench.Driver, end func() error, err error) {
+	var clients []*client.Client
+	closeAll := func() error {
+		var errs []error
+		for _, c := range clients {
+			errs = append(errs, c.Close())
+		}
+		return errors.Join(errs...)
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, closeAll())
+		}
+	}()
+	var tables []*client.Table
+	for range plan.clients {
+		c, err := app.OpenSDK(ctx, client.Options{Metas: a.Client.Meta, Timeout: plan.Timeout})
+		if err != nil {
+			return nil, nil, err
+		}
+		clients = append(clients, c)
+		t, err := c.Table(ctx, plan.table)
+		if errors.Is(err, client.ErrTableNotFound) {
+			t, err = c.CreateTable(ctx, plan.table, client.TableSpec{Partitions: plan.partitions})
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+		tables = append(tables, t)
+	}
+	return bench.Pegasus(tables...), closeAll, nil
+}

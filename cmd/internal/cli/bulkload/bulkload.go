@@ -1,0 +1,81 @@
+// Package bulkload implements `pegasus bulkload`.
+package bulkload
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/bulkload/set"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/core/blob"
+)
+
+func Command(a *app.App) *cobra.Command {
+	cmd := app.Group("bulkload", "Build sets of rows, and load them into tables, all of a set or nothing",
+		newBulkloadBuildCmd(a), newBulkloadVerifyCmd(a), newBulkloadCheckCmd(a), newBulkloadStartCmd(a), newBulkloadStatusCmd(a),
+		newBulkloadWatchCmd(a), newBulkloadCancelCmd(a))
+	cmd.Long = `A bulk load takes a set of sorted tables from a folder of remote files into a table of the cluster. URL is hdfs://HOST:PORT/PATH or
+file:///PATH.`
+	return cmd
+}
+
+// SetInfo is what is printed of a set.
+type SetInfo struct {
+	Set        string `json:"set"`
+	Name       string `json:"table"`
+	LoadID     string `json:"load_id"`
+	Partitions int32  `json:"partitions"`
+	Files      int    `json:"files"`
+	FileBytes  int64  `json:"file_bytes"`
+	Rows       uint64 `json:"rows"`
+	Digest     string `json:"content_digest"`
+}
+
+func setInfoOf(url string, m *set.Manifest) SetInfo {
+	return SetInfo{
+		Set: url, Name: m.Table.Name, LoadID: m.LoadID, Partitions: m.Table.PartitionCount, Files: m.Files(), FileBytes: m.FileBytes(),
+		Rows: m.Rows, Digest: m.ContentDigest,
+	}
+}
+
+func (i SetInfo) lines() [][]string {
+	return [][]string{
+		{"set", i.Set}, {"table", i.Name}, {"load id", i.LoadID}, {"partitions", fmt.Sprint(i.Partitions)},
+		{"files", fmt.Sprintf("%d, %s", i.Files, render.Bytes(uint64(i.FileBytes)))}, {"rows", render.Count(int64(i.Rows))},
+		{"content digest", i.Digest},
+	}
+}
+
+func (i SetInfo) Table() render.Table { return render.Table{Rows: i.lines()} }
+
+func newBulkloadVerifyCmd(a *app.App) *cobra.Command {
+	var opts set.VerifyOptions
+	cmd := &cobra.Command{
+		Use:   "verify URL",
+		Short: "Read every row of a set, and compare it with the set's manifest",
+		Long: `Read every row of a set, and compare what is found with the set's manifest: hashes, order, partitions, counts and digest. It needs no
+cluster. Whatever is wrong names its file, and the exit code is 3.`,
+		Example: "  pegasus bulkload verify hdfs://namenode:8020/loads/users",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.WithSet(cmd.Context(), args[0], false, func(files blob.Store) error {
+				m, err := set.Read(cmd.Context(), files)
+				if err != nil {
+					return err
+				}
+				bar := a.Progress("verifying", m.FileBytes())
+				opts.Progress = bar.Add
+				err = set.Verify(cmd.Context(), files, m, opts)
+				bar.Done()
+				if err != nil {
+					return err
+				}
+				return a.Out.Print(setInfoOf(args[0], m))
+			})
+		},
+	}
+	cmd.Flags().StringVar(&opts.Scratch, "scratch", "", "folder for copies of files while they are read (default: that for temporary files)")
+	return cmd
+}

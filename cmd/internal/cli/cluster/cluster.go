@@ -1,0 +1,144 @@
+// Package cluster implements `pegasus cluster`, `node`, `partition` and `unsafe`.
+package cluster
+
+import (
+	"context"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+func Command(a *app.App) *cobra.Command {
+	return app.Group("cluster", "Look at the cluster as a whole", newClusterInfoCmd(a), newClusterHealthCmd(a), newClusterMemberCmd(a))
+}
+
+// infoView shows admin.Info.
+type infoView struct{ admin.Info }
+
+func (i infoView) Table() render.Table {
+	level := i.Level
+	if i.Acting != "" && i.Acting != i.Level {
+		level += ", acting as " + i.Acting
+	}
+	rows := [][]string{{"cluster", i.Name}, {"id", strconv.Itoa(int(i.ID))}, {"uuid", i.UUID}, {"level", level}}
+	for _, m := range i.Metas {
+		what := "meta member " + strconv.Itoa(int(m.Node))
+		state := m.Client
+		switch {
+		case m.Leader:
+			state += ", leader"
+		case !m.Votes():
+			state += ", " + m.Role
+		case !m.Alive:
+			state += ", dead"
+		}
+		rows = append(rows, []string{what, state})
+	}
+	return render.Table{Rows: rows}
+}
+
+func newClusterInfoCmd(a *app.App) *cobra.Command {
+	return &cobra.Command{
+		Use:     "info",
+		Short:   "Print the cluster's name, id and the members of its control plane",
+		Example: "  pegasus cluster info",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+				info, err := c.Info(ctx)
+				if err != nil {
+					return err
+				}
+				return a.Out.Print(infoView{info})
+			})
+		},
+	}
+}
+
+// healthView shows admin.Health.
+type healthView struct{ admin.Health }
+
+func (h healthView) Table() render.Table {
+	verdict := "healthy"
+	if !h.Healthy {
+		verdict = "unhealthy"
+	}
+	rows := [][]string{
+		{"cluster", h.Cluster}, {"verdict", verdict},
+		{"nodes", of(h.Nodes-h.DeadNodes, h.Nodes, "alive")},
+		{"control plane", of(h.Metas-h.DeadMetas, h.Metas, "alive")},
+		{"tables", strconv.Itoa(h.Tables)},
+		{"partitions", of(h.Partitions-h.Degraded-h.Unavailable, h.Partitions, "healthy")},
+	}
+	if h.Degraded > 0 {
+		rows = append(rows, []string{"degraded", strconv.Itoa(h.Degraded)})
+	}
+	if h.Unavailable > 0 {
+		rows = append(rows, []string{"unavailable", strconv.Itoa(h.Unavailable)})
+	}
+	for _, problem := range h.Problems {
+		rows = append(rows, []string{"problem", problem})
+	}
+	for _, warning := range h.Warnings {
+		rows = append(rows, []string{"warning", warning})
+	}
+	return render.Table{Rows: rows}
+}
+
+// of is "2 of 3 alive".
+func of(good, all int, what string) string {
+	return strconv.Itoa(good) + " of " + strconv.Itoa(all) + " " + what
+}
+
+func newClusterHealthCmd(a *app.App) *cobra.Command {
+	var wait time.Duration
+	cmd := &cobra.Command{
+		Use:        "health",
+		SuggestFor: []string{"status", "check"},
+		Short:      "Is everything well? Ends with 10 when it is not",
+		Long: `Probe every node, and check that every partition and the control plane have all their replicas up and caught up.
+Exits with status 10 if not. With --wait it repeats the check until the cluster is healthy or the time is over.`,
+		Example: "  pegasus cluster health\n  pegasus cluster health --wait 30s",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+				survey, err := surveyUntil(ctx, a, c, wait, func(s *admin.Survey) bool { return s.Health().Healthy })
+				if err != nil {
+					return err
+				}
+				health := survey.Health()
+				if err := a.Out.Print(healthView{health}); err != nil {
+					return err
+				}
+				if !health.Healthy {
+					return app.ErrUnhealthy
+				}
+				return nil
+			})
+		},
+	}
+	cmd.Flags().DurationVar(&wait, "wait", 0, "wait so long for the cluster to become healthy")
+	return cmd
+}
+
+// surveyUntil repeats a survey until it is good or wait is over, and returns the last one.
+func surveyUntil(ctx context.Context, a *app.App, c app.Cluster, wait time.Duration, good func(*admin.Survey) bool) (*admin.Survey, error) {
+	end := a.Waiting("waiting for the cluster")
+	defer end()
+	deadline := time.Now().Add(wait)
+	for {
+		survey, err := admin.TakeSurvey(ctx, c)
+		if (err == nil && good(survey)) || ctx.Err() != nil || !time.Now().Before(deadline) {
+			return survey, err
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(a.Poll):
+		}
+	}
+}

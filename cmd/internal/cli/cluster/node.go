@@ -1,0 +1,282 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+func NodeCommand(a *app.App) *cobra.Command {
+	return app.Group("node", "List nodes, take load off them, remove them",
+		newNodeLsCmd(a), newNodeSafeToStopCmd(a), newNodeDrainCmd(a), newNodeUndrainCmd(a), newNodeRemoveCmd(a))
+}
+
+// nodeList is what `pegasus node ls` prints.
+type nodeList []admin.Node
+
+func (l nodeList) Table() render.Table {
+	t := render.Table{
+		Columns: []string{"NODE", "ADDRESS", "STATE", "LEADERS", "REPLICAS", "FREE", "DISK", "LABELS", "UP", "VERSION"},
+		Right:   []int{0, 3, 4, 5, 6, 8}, Empty: "no nodes",
+	}
+	for _, n := range l {
+		t.Rows = append(t.Rows, []string{
+			strconv.Itoa(int(n.ID)), n.Addr, nodeState(n), strconv.Itoa(n.Leaders), strconv.Itoa(n.Replicas),
+			render.Bytes(n.FreeBytes), render.Bytes(n.DiskBytes), labelText(n.Labels), upTime(n), n.Version,
+		})
+	}
+	return t
+}
+
+func nodeState(n admin.Node) string {
+	state := n.State
+	if n.Draining {
+		state += ", draining"
+	}
+	if n.State == "alive" && n.Impaired != "" {
+		state += ", leads nothing: " + n.Impaired
+	}
+	if n.Reason != "" {
+		state += " (" + n.Reason + ")"
+	}
+	return state
+}
+
+func upTime(n admin.Node) string {
+	if n.State != "alive" || n.Started.IsZero() {
+		return "-"
+	}
+	return render.Age(time.Since(n.Started))
+}
+
+func labelText(labels map[string]string) string {
+	if len(labels) == 0 {
+		return "-"
+	}
+	var pairs []string
+	for _, name := range slices.Sorted(maps.Keys(labels)) {
+		pairs = append(pairs, name+"="+labels[name])
+	}
+	return strings.Join(pairs, ",")
+}
+
+func newNodeLsCmd(a *app.App) *cobra.Command {
+	return &cobra.Command{
+		Use:        "ls",
+		Aliases:    []string{"list"},
+		SuggestFor: []string{"status"},
+		Short:      "List nodes",
+		Example:    "  pegasus node ls -o json",
+		Args:       cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+				nodes, err := c.Nodes(ctx)
+				if err != nil {
+					return err
+				}
+				return a.Out.Print(append(nodeList{}, nodes...))
+			})
+		},
+	}
+}
+
+func parseNodeID(text string) (uint32, error) {
+	id, err := strconv.ParseUint(text, 10, 32)
+	if err != nil || id == 0 {
+		return 0, app.Usagef("%q is not a node id: pegasus node ls shows them", text)
+	}
+	return uint32(id), nil
+}
+
+// findNode returns the node whose id is written in text.
+func findNode(ctx context.Context, c app.Cluster, text string) (admin.Node, error) {
+	id, err := parseNodeID(text)
+	if err != nil {
+		return admin.Node{}, err
+	}
+	nodes, err := c.Nodes(ctx)
+	if err != nil {
+		return admin.Node{}, err
+	}
+	for _, n := range nodes {
+		if n.ID == id {
+			return n, nil
+		}
+	}
+	return admin.Node{}, app.Preconditionf("there is no node %d: pegasus node ls", id)
+}
+
+// nodeVerb makes a verb that does something to one node. what describes it before it is done; it may refuse.
+func nodeVerb(a *app.App, cmd *cobra.Command, what func(ctx context.Context, c app.Cluster, n admin.Node) (string, error), do func(ctx context.Context, c app.Cluster, n admin.Node) error) *cobra.Command {
+	cmd.Args = cobra.ExactArgs(1)
+	dryRun := app.DryRunFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+			n, err := findNode(ctx, c, args[0])
+			if err != nil {
+				return err
+			}
+			text, err := what(ctx, c, n)
+			if err != nil {
+				return err
+			}
+			return a.Change(*dryRun, text, func() error { return do(ctx, c, n) })
+		})
+	}
+	return cmd
+}
+
+func newNodeDrainCmd(a *app.App) *cobra.Command {
+	var wait bool
+	cmd := nodeVerb(a, &cobra.Command{
+		Use:   "drain NODE",
+		Short: "Move every leader and replica off a node, and give it no new ones",
+		Long: `Move every leader and replica off a node, and give it no new ones, as long as the other nodes can hold them. With --wait the
+command ends when the node is empty, and refuses where it never would be; interrupting it changes nothing about the drain.`,
+		Example: "  pegasus node drain 3 --dry-run\n  pegasus node drain 3 --wait",
+	}, func(ctx context.Context, c app.Cluster, n admin.Node) (string, error) {
+		stay, err := homeless(ctx, c, n.ID)
+		if err != nil {
+			return "", err
+		}
+		text := fmt.Sprintf("drain node %d (%s): move %d leaders and %d replicas", n.ID, n.Addr, n.Leaders, max(0, n.Replicas-stay))
+		switch {
+		case stay == 0:
+			return text, nil
+		case wait:
+			return "", app.Preconditionf("node %d would never be empty: %d of its replicas have no other node to go to. Add a node first; without --wait its leaders move, and the replicas that can", n.ID, stay)
+		}
+		return fmt.Sprintf("%s; %d replicas stay until there is another node for them", text, stay), nil
+	}, func(ctx context.Context, c app.Cluster, n admin.Node) error {
+		if err := c.Drain(ctx, n.ID, true); err != nil || !wait {
+			return err
+		}
+		return waitEmpty(ctx, a, c, n)
+	})
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the node holds nothing any more")
+	return cmd
+}
+
+// homeless counts the replicas of a node that cannot go elsewhere: their partitions want more replicas than there are other nodes.
+func homeless(ctx context.Context, c app.Cluster, node uint32) (int, error) {
+	nodes, err := c.Nodes(ctx)
+	if err != nil {
+		return 0, err
+	}
+	partitions, err := c.Partitions(ctx, "")
+	if err != nil {
+		return 0, err
+	}
+	others, count := 0, 0
+	for _, n := range nodes {
+		if n.ID != node && n.State == "alive" && !n.Draining {
+			others++
+		}
+	}
+	for _, p := range partitions {
+		here := slices.ContainsFunc(p.Replicas, func(r admin.Replica) bool { return r.Node == node })
+		if here && p.Wanted > others {
+			count++
+		}
+	}
+	return count, nil
+}
+
+// waitEmpty waits until a draining node holds no replicas.
+func waitEmpty(ctx context.Context, a *app.App, c app.Cluster, n admin.Node) error {
+	bar := a.Progress("draining", int64(n.Replicas))
+	defer bar.Done()
+	for left := n.Replicas; left > 0; {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(a.Poll):
+		}
+		now, err := findNode(ctx, c, strconv.Itoa(int(n.ID)))
+		if err == nil {
+			err = drainStuck(ctx, c, n.ID)
+		}
+		if errors.Is(err, admin.ErrNoLeader) { // a drain of hours outlasts elections
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		bar.Add(int64(left - now.Replicas))
+		left = now.Replicas
+	}
+	return nil
+}
+
+// drainStuck fails when nothing moves any more and a replica on the node fits nowhere else.
+func drainStuck(ctx context.Context, c app.Cluster, node uint32) error {
+	partitions, err := c.Partitions(ctx, "")
+	if err != nil || slices.ContainsFunc(partitions, func(p admin.Partition) bool { return p.Operator != "" }) {
+		return err
+	}
+	for _, p := range partitions {
+		if p.NoSpace && slices.ContainsFunc(p.Replicas, func(r admin.Replica) bool { return r.Node == node }) {
+			return fmt.Errorf("node %d stays draining, but partition %d of %s cannot leave it: %s", node, p.Index, p.Table, p.Waiting)
+		}
+	}
+	return nil
+}
+
+func newNodeUndrainCmd(a *app.App) *cobra.Command {
+	return nodeVerb(a, &cobra.Command{
+		Use:     "undrain NODE",
+		Short:   "Let a node that was drained have replicas again",
+		Example: "  pegasus node undrain 3",
+	}, func(_ context.Context, _ app.Cluster, n admin.Node) (string, error) {
+		if !n.Draining {
+			return "", app.Preconditionf("node %d is not drained", n.ID)
+		}
+		return fmt.Sprintf("let node %d (%s) have replicas again", n.ID, n.Addr), nil
+	}, func(ctx context.Context, c app.Cluster, n admin.Node) error { return c.Drain(ctx, n.ID, false) })
+}
+
+func newNodeRemoveCmd(a *app.App) *cobra.Command {
+	var force bool
+	var yes *bool
+	cmd := nodeVerb(a, &cobra.Command{
+		Use:   "remove NODE",
+		Short: "Forget a node that is empty, or dead for good",
+		Long: `Forget a node that is empty, or dead for good. A dead node's replicas are made anew elsewhere. A node with this id is
+refused until it comes with an empty data directory. As long as partitions that have lost their quorum have a replica on the
+node it is not removed: start it again, or give up what it has with pegasus unsafe recover. --force is for partitions of which
+every copy is gone.`,
+		Example: "  pegasus node drain 3 --wait && pegasus node remove 3",
+	}, func(_ context.Context, _ app.Cluster, n admin.Node) (string, error) {
+		if n.State == "alive" && n.Replicas > 0 {
+			return "", app.Preconditionf("node %d is alive and holds %d replicas: pegasus node drain %d --wait", n.ID, n.Replicas, n.ID)
+		}
+		return fmt.Sprintf("remove node %d (%s, %s)", n.ID, n.Addr, n.State), nil
+	}, func(ctx context.Context, c app.Cluster, n admin.Node) error {
+		info, err := c.Info(ctx)
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(info.Metas, func(m admin.Meta) bool { return m.Node == n.ID }) {
+			fmt.Fprintf(a.Stderr, "node %d stays a member of the control plane until you run: pegasus cluster member remove %[1]d\n", n.ID)
+		}
+		question := fmt.Sprintf("remove node %d (%s) from cluster %s", n.ID, n.Addr, info.Name)
+		if err := a.Confirm(ctx, *yes, question, strconv.Itoa(int(n.ID))); err != nil {
+			return err
+		}
+		return c.Remove(ctx, n.ID, force)
+	})
+	cmd.Flags().BoolVar(&force, "force", false, "also if partitions that have lost their quorum need the node")
+	yes = app.YesFlag(cmd)
+	return cmd
+}

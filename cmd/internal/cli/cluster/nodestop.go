@@ -1,0 +1,66 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// stopView shows admin.StopVerdict.
+type stopView struct{ admin.StopVerdict }
+
+func (v stopView) Table() render.Table {
+	verdict := "safe to stop"
+	if !v.Safe {
+		verdict = "not safe to stop"
+	}
+	rows := [][]string{{"verdict", verdict}}
+	for _, problem := range v.Problems {
+		rows = append(rows, []string{"problem", problem})
+	}
+	return render.Table{Rows: rows}
+}
+
+func newNodeSafeToStopCmd(a *app.App) *cobra.Command {
+	var wait time.Duration
+	cmd := &cobra.Command{
+		Use:   "safe-to-stop NODE...",
+		Short: "Check that the cluster stays available without these nodes",
+		Long: `Probe every node, and check that the control plane and each partition keep a majority of caught-up voters if the
+given nodes stop together. Exits with status 10 if not. The check reserves nothing: run one restart at a time.`,
+		Example: "  pegasus node safe-to-stop 3 --wait 10m",
+		Args:    cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			nodes := make([]uint32, len(args))
+			for i, arg := range args {
+				if nodes[i], err = parseNodeID(arg); err != nil {
+					return err
+				}
+			}
+			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error { return safeToStop(ctx, a, c, nodes, wait) })
+		},
+	}
+	cmd.Flags().DurationVar(&wait, "wait", 0, "wait up to this long for it to become safe")
+	return cmd
+}
+
+func safeToStop(ctx context.Context, a *app.App, c app.Cluster, nodes []uint32, wait time.Duration) error {
+	survey, err := surveyUntil(ctx, a, c, wait, func(s *admin.Survey) bool { return s.SafeToStop(nodes).Safe })
+	if err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(nodes, func(node uint32) bool { return !survey.Has(node) }); i >= 0 {
+		return app.Preconditionf("there is no node %d: pegasus node ls", nodes[i])
+	}
+	verdict := survey.SafeToStop(nodes)
+	if err := a.Out.Print(stopView{verdict}); err != nil || verdict.Safe {
+		return err
+	}
+	return app.ErrUnhealthy
+}

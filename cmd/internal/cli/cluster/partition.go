@@ -1,0 +1,124 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+func PartitionCommand(a *app.App) *cobra.Command {
+	return app.Group("partition", "Look at partitions: who holds them, which are down or slow", newPartitionLsCmd(a))
+}
+
+// partitionView adds the verdict to a partition.
+type partitionView struct {
+	admin.Partition
+	State    string   `json:"state"`
+	Problems []string `json:"problems,omitempty"`
+}
+
+// partitionList is what `pegasus partition ls` prints.
+type partitionList []partitionView
+
+func (l partitionList) Table() render.Table {
+	t := render.Table{
+		Columns: []string{"TABLE", "PARTITION", "STATE", "LEADER", "FOLLOWERS", "SIZE", "LOG", "REMARKS"},
+		Right:   []int{5, 6}, Empty: "no such partitions",
+	}
+	for _, p := range l {
+		leader, others := holders(p.Partition)
+		t.Rows = append(t.Rows, []string{
+			p.Partition.Table, fmt.Sprintf("%d.%d", p.TableID, p.Index), p.State, leader, others,
+			render.Bytes(p.SizeBytes), render.Bytes(p.LogBytes), remarks(p),
+		})
+	}
+	return t
+}
+
+// remarks says what is wrong with a partition, and what is being done about it.
+func remarks(p partitionView) string {
+	all := p.Problems
+	if p.Operator != "" {
+		all = append(slices.Clone(all), "under way: "+p.Operator)
+	}
+	if p.Waiting != "" {
+		all = append(slices.Clone(all), "waiting: "+p.Waiting)
+	}
+	return strings.Join(all, ", ")
+}
+
+// holders names the nodes of a partition: its leader, and the rest with what is special about them.
+func holders(p admin.Partition) (leader, others string) {
+	leader = "-"
+	var rest []string
+	for _, r := range p.Replicas {
+		node := strconv.Itoa(int(r.Node))
+		switch {
+		case r.Role == "leader":
+			leader = node
+			continue
+		case r.Broken != "":
+			node += " broken"
+		case !r.Alive:
+			node += " dead"
+		case r.Role == "learner":
+			node += " learner"
+		case r.Behind:
+			node += " behind"
+		}
+		rest = append(rest, node)
+	}
+	if len(rest) == 0 {
+		return leader, "-"
+	}
+	return leader, strings.Join(rest, ", ")
+}
+
+func newPartitionLsCmd(a *app.App) *cobra.Command {
+	var down, slow bool
+	cmd := &cobra.Command{
+		Use:     "ls [TABLE]",
+		Aliases: []string{"list"},
+		Short:   "List partitions, or only those that are down or slow",
+		Example: "  pegasus partition ls users\n  pegasus partition ls --down        # whose leader is missing, or that lack replicas\n  pegasus partition ls --slow        # with a replica that lags behind",
+		Args:    cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+				partitions, err := c.Partitions(ctx, strings.Join(args, ""))
+				if err != nil {
+					return err
+				}
+				return a.Out.Print(viewsOf(partitions, down, slow))
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&down, "down", false, "only partitions that do not serve or lack replicas")
+	cmd.Flags().BoolVar(&slow, "slow", false, "only partitions with a replica that lags behind")
+	return cmd
+}
+
+// viewsOf picks partitions; with both filters those that pass either.
+func viewsOf(partitions []admin.Partition, down, slow bool) partitionList {
+	list := partitionList{}
+	for _, p := range partitions {
+		isDown := p.State() != admin.Healthy
+		if (!down && !slow) || (down && isDown) || (slow && p.Slow()) {
+			list = append(list, partitionView{p, p.State(), p.Problems()})
+		}
+	}
+	slices.SortStableFunc(list, func(x, y partitionView) int {
+		if x.TableID != y.TableID {
+			return int(x.TableID - y.TableID)
+		}
+		return int(x.Index - y.Index)
+	})
+	return list
+}

@@ -1,0 +1,228 @@
+package demo
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/bulkload/intake"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// job runs a command line that waits for a job.
+func (c *demoCluster) job(ctx context.Context, args ...string) (j admin.Job, err error) {
+	out, err := c.command(ctx, append(args, "--wait", "-o", "json")...)
+	if err != nil {
+		return j, err
+	}
+	return j, json.Unmarshal(out, &j)
+}
+
+func (d *demo) backups() string { return "file://" + filepath.Join(d.dir, "backups") }
+
+// backup backs the table up while clients write to it. From then on its log is archived as well.
+func (d *demo) backup(ctx context.Context) (string, error) {
+	if _, err := d.command(ctx, "archive", "start", "demo", "--to", d.backups()); err != nil {
+		return "", err
+	}
+	w := d.watchWrites(ctx)
+	defer w.stop()
+	began := time.Now()
+	if _, err := d.job(ctx, "backup", "create", "--tables", "demo", "--to", d.backups()); err != nil {
+		return "", err
+	}
+	took := time.Since(began)
+	all := w.stop()
+	return fmt.Sprintf("took %s; %d writes meanwhile, the slowest took %s", took.Round(time.Millisecond), len(all), slices.Max(all).Round(time.Millisecond)), nil
+}
+
+// demoLost is the beginning of the hash keys that are deleted by mistake: of a hundred rows.
+const demoLost = "user00001"
+
+// restoreLost deletes a range, and has it back as of the second before: beside the live table, compared, then in its place.
+func (d *demo) restoreLost(ctx context.Context) (string, error) {
+	before := time.Now().UTC().Format(time.RFC3339Nano)
+	_ = app.Pause(ctx, time.Second)
+	lost := 0
+	for i := range d.rows {
+		if !bytes.HasPrefix(demoKey(i), []byte(demoLost)) {
+			continue
+		}
+		if err := d.table.Delete(ctx, demoKey(i), []byte("name")); err != nil {
+			return "", err
+		}
+		lost++
+	}
+	restore := []string{"restore", "start", "--table", "demo_back", "--source", "demo", "--from", d.backups(), "--exact", before}
+	err := retry(ctx, demoLimit, func(ctx context.Context) error { // until the log has got there
+		_, err := d.command(ctx, append(restore, "--dry-run")...)
+		return err
+	})
+	if err != nil {
+		return "", err
+	}
+	began := time.Now()
+	if _, err := d.job(ctx, restore...); err != nil {
+		return "", err
+	}
+	took := time.Since(began)
+	back, err := d.client.Table(ctx, "demo_back")
+	if err != nil {
+		return "", err
+	}
+	missing, err := difference(ctx, back, d.table)
+	if err == nil && missing != lost {
+		err = fmt.Errorf("the restored table has %d rows that the live one lacks, %d were deleted", missing, lost)
+	}
+	if err != nil {
+		return "", err
+	}
+	if _, err := d.command(ctx, "archive", "stop", "demo"); err != nil {
+		return "", err
+	}
+	if _, err := d.command(ctx, "table", "swap", "demo", "demo_back", "--yes"); err != nil {
+		return "", err
+	}
+	// The nodes hear of the swap with their next heartbeat, and send clients to the new table from then on.
+	err = retry(ctx, demoLimit, func(ctx context.Context) error {
+		return spread(ctx, 32, d.rows, func(ctx context.Context, i int) error { return d.expect(ctx, i) })
+	})
+	return fmt.Sprintf("%d rows were gone; restored and compared in %s, swapped: all %d are there", lost, took.Round(time.Millisecond), d.rows), err
+}
+
+// difference counts the rows of one table whose keys another one lacks.
+func difference(ctx context.Context, a, b *client.Table) (n int, err error) {
+	has := map[string]bool{}
+	for r, err := range b.ScanAll(ctx, client.ScanOptions{Parallel: 2}) {
+		if err != nil {
+			return 0, err
+		}
+		has[fmt.Sprintf("%q %q", r.HashKey, r.SortKey)] = true
+	}
+	for r, err := range a.ScanAll(ctx, client.ScanOptions{Parallel: 2}) {
+		if err != nil {
+			return 0, err
+		}
+		if !has[fmt.Sprintf("%q %q", r.HashKey, r.SortKey)] {
+			n++
+		}
+	}
+	return n, nil
+}
+
+// demoLoaded is how many rows are loaded in bulk for each one that was written.
+const demoLoaded = 50
+
+// bulkload builds a set out of a CSV file and loads it into the linked table. The other cluster hears of it, and takes in the same set.
+func (d *demo) bulkload(ctx context.Context) (string, error) {
+	file, set := filepath.Join(d.dir, "rows.csv"), "file://"+filepath.Join(d.dir, "set")
+	rows := demoLoaded * d.rows
+	if err := writeCSV(file, rows); err != nil {
+		return "", err
+	}
+	began := time.Now()
+	if _, err := d.command(ctx, "bulkload", "build", "--input", file, "--table", "demo", "--to", set); err != nil {
+		return "", err
+	}
+	built := time.Since(began)
+	w := d.watchWrites(ctx)
+	_ = app.Pause(ctx, time.Second)
+	before := w.stop()
+	w = d.watchWrites(ctx)
+	defer w.stop()
+	began = time.Now()
+	if _, err := d.job(ctx, "bulkload", "start", set, "--table", "demo"); err != nil {
+		return "", err
+	}
+	took, during := time.Since(began), w.stop()
+	began = time.Now()
+	if err := d.second.follow(ctx); err != nil {
+		return "", err
+	}
+	followed := time.Since(began)
+	if _, err := d.untilEqual(ctx); err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("%d rows built in %s, loaded in %s; %s took the same set in %s later; p99 of writes %s before, %s meanwhile, none refused", rows,
+		built.Round(time.Millisecond), took.Round(time.Millisecond), d.second.name, followed.Round(time.Millisecond),
+		percentile99(before), percentile99(during)), nil
+}
+
+// follow waits for the end of the job by which the cluster takes in another one's load.
+func (c *demoCluster) follow(ctx context.Context) error {
+	return retry(ctx, demoLimit, func(ctx context.Context) error {
+		out, err := c.command(ctx, "bulkload", "status", "-o", "json")
+		if err != nil {
+			return err
+		}
+		var jobs []admin.Job
+		if err := json.Unmarshal(out, &jobs); err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(jobs, func(j admin.Job) bool { return j.Kind == intake.FollowKind && j.Phase == string(job.Done) }) {
+			return fmt.Errorf("%s has not taken the load in: %+v", c.name, jobs)
+		}
+		return nil
+	})
+}
+
+func percentile99(all []time.Duration) time.Duration {
+	slices.Sort(all)
+	return all[len(all)*99/100].Round(10 * time.Microsecond)
+}
+
+func writeCSV(path string, rows int) (err error) {
+	f, err := os.Create(path)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	w := bufio.NewWriter(f)
+	fmt.Fprintln(w, "hash_key,sort_key,value")
+	for i := range rows {
+		fmt.Fprintf(w, "loaded%08d,name,%020d\n", i, i)
+	}
+	return w.Flush()
+}
+
+// writes is a client that writes row after row until it is stopped, and remembers how long each took.
+type writes struct {
+	cancel context.CancelFunc
+	done   chan []time.Duration
+}
+
+func (d *demo) watchWrites(ctx context.Context) *writes {
+	ctx, cancel := context.WithCancel(ctx)
+	w := &writes{cancel: cancel, done: make(chan []time.Duration, 1)}
+	table := d.table
+	go func() {
+		all := make([]time.Duration, 0, 1024)
+		for i := 0; ctx.Err() == nil || len(all) == 0; i++ {
+			began := time.Now()
+			if err := table.Set(context.WithoutCancel(ctx), fmt.Appendf(nil, "watched%d", i%100), []byte("name"), []byte("x")); err == nil {
+				all = append(all, time.Since(began))
+			} else if ctx.Err() != nil {
+				break
+			}
+		}
+		w.done <- all
+		close(w.done)
+	}()
+	return w
+}
+
+// stop ends the client and returns what it has measured, nil the second time.
+func (w *writes) stop() []time.Duration {
+	w.cancel()
+	return <-w.done
+}

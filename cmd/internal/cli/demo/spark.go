@@ -1,0 +1,157 @@
+package demo
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os/exec"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/backup"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/bulkload"
+	"github.com/pegasuskv/pegasus/cmd/internal/config"
+	"github.com/pegasuskv/pegasus/cmd/internal/remote"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+)
+
+func newDemoSparkCmd(a *app.App) *cobra.Command {
+	rows, folder := 20000, ""
+	cmd := &cobra.Command{
+		Use:   "spark --remote URL -- COMMAND...",
+		Short: "Show the way of rows from one cluster through Spark to another",
+		Long: `Start a cluster of three nodes in this process, load rows into a table and back it up to remote files. Have COMMAND, a job of
+Spark, read the backup and write a bulk-load set: in its arguments {backups} stands for the folder of the backup, and {set} for
+that of the set. Then start a second cluster, load the set into a table of another partition count, and compare digest and
+number of its rows with what Spark says of the set. At last everything is stopped and removed, also the remote files.
+
+` + "`make demo-spark`" + ` does all of it with an HDFS and a Spark of its own.`,
+		Example:           "  pegasus demo spark --remote hdfs://namenode:8020/tmp -- spark-submit --jars pegasus-spark.jar job.py {backups} {set}",
+		Args:              cobra.MinimumNArgs(1),
+		PersistentPreRunE: func(*cobra.Command, []string) error { a.Began = true; return nil },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if rows < 1 {
+				return app.Usagef("--rows: %d is not a number of rows", rows)
+			}
+			if err := remote.Check(folder); err != nil {
+				return app.Usagef("--remote: %v", err)
+			}
+			return (&sparkDemo{demo: newDemo(a, rows), remote: folder, spark: args}).run(cmd.Context())
+		},
+	}
+	cmd.Flags().IntVar(&rows, "rows", rows, "rows to load")
+	cmd.Flags().StringVar(&folder, "remote", "", "`URL` of a folder that the nodes and Spark reach: hdfs://HOST:PORT/PATH or file:///PATH")
+	_ = cmd.MarkFlagRequired("remote") // the flag is there
+	return cmd
+}
+
+// sparkDemo is the demonstration whose rows take the way through Spark.
+type sparkDemo struct {
+	*demo
+	remote string // folder of this run
+	spark  []string
+	set    bulkload.SetInfo // as Spark has written it
+}
+
+func (d *sparkDemo) run(ctx context.Context) (err error) {
+	steps := []demoStep{
+		{fmt.Sprintf("start the cluster paris of %d nodes", demoNodes), d.start},
+		{"create table demo, 8 partitions of 3 replicas", d.create},
+		{fmt.Sprintf("load %d rows of 100 bytes", d.rows), d.load},
+		{"pegasus backup create, to " + d.remote, d.backUp},
+		{"Spark reads the backup, changes rows, and writes a set", d.throughSpark},
+		{"pegasus bulkload verify: the set", d.verifySet},
+		{"start the cluster rome, its table has 4 partitions", d.startRome},
+		{"pegasus bulkload start: rome takes the set", d.loadSet},
+		{"back rome up, compare it with what Spark says", d.compare},
+	}
+	d.remote = strings.TrimSuffix(d.remote, "/") + "/pegasus-demo-" + strconv.FormatInt(time.Now().UnixNano(), 36)
+	files, err := remote.Open(ctx, d.remote, config.HDFS{}, nil)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), demoLimit)
+		defer cancel()
+		err = errors.Join(err, remote.Destroy(ctx, files), files.Close())
+	}()
+	return d.show(ctx, steps)
+}
+
+func (d *sparkDemo) backUp(ctx context.Context) (string, error) {
+	began := time.Now()
+	t, err := d.backedUp(ctx, d.demoCluster)
+	return fmt.Sprintf("%s rows in %s", render.Count(int64(t.Rows)), time.Since(began).Round(time.Millisecond)), err
+}
+
+// backedUp backs the table of a cluster up, and returns what the backup says of it.
+func (d *sparkDemo) backedUp(ctx context.Context, c *demoCluster) (t backup.BackupTable, err error) {
+	url := d.remote + "/" + c.name
+	if _, err := c.job(ctx, "backup", "create", "--tables", "demo", "--to", url); err != nil {
+		return t, err
+	}
+	out, err := c.command(ctx, "backup", "show", url, "latest", "-o", "json")
+	if err != nil {
+		return t, err
+	}
+	var b backup.BackupView
+	if err := json.Unmarshal(out, &b); err != nil {
+		return t, err
+	}
+	return b.Tables[0], nil
+}
+
+// colors are what programs send to terminals, and some to everybody.
+var colors = regexp.MustCompile(`\x1b\[[0-9;]*m`)
+
+// throughSpark runs the job and tells the last line that it prints.
+func (d *sparkDemo) throughSpark(ctx context.Context) (string, error) {
+	folders := strings.NewReplacer("{backups}", d.remote+"/"+d.name, "{set}", d.remote+"/set")
+	args := make([]string, len(d.spark))
+	for i, arg := range d.spark {
+		args[i] = folders.Replace(arg)
+	}
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // so that it ends what it has started
+	cmd.WaitDelay = demoLimit
+	began := time.Now()
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w\n%s", strings.Join(args, " "), err, out)
+	}
+	lines := bytes.Split(bytes.TrimSpace(colors.ReplaceAll(out, nil)), []byte("\n"))
+	return fmt.Sprintf("%s; %s with its start", lines[len(lines)-1], time.Since(began).Round(time.Second)), nil
+}
+
+// verifySet reads all that Spark has written.
+func (d *sparkDemo) verifySet(ctx context.Context) (string, error) {
+	out, err := d.command(ctx, "bulkload", "verify", d.remote+"/set", "-o", "json")
+	if err != nil {
+		return "", err
+	}
+	err = json.Unmarshal(out, &d.set)
+	return fmt.Sprintf("%s rows for %d partitions in %d files, %s", render.Count(int64(d.set.Rows)), d.set.Partitions, d.set.Files,
+		render.Bytes(uint64(d.set.FileBytes))), err
+}
+
+func (d *sparkDemo) loadSet(ctx context.Context) (string, error) {
+	began := time.Now()
+	_, err := d.second.job(ctx, "bulkload", "start", d.remote+"/set", "--table", "demo")
+	return "loaded in " + time.Since(began).Round(time.Millisecond).String(), err
+}
+
+func (d *sparkDemo) compare(ctx context.Context) (string, error) {
+	t, err := d.backedUp(ctx, d.second)
+	if err == nil && (t.Rows != d.set.Rows || t.Content != d.set.Digest) {
+		err = fmt.Errorf("rome has %d rows with digest %s, Spark has written %d with %s", t.Rows, t.Content, d.set.Rows, d.set.Digest)
+	}
+	return fmt.Sprintf("equal: %s rows, digest %s", render.Count(int64(t.Rows)), t.Content), err
+}

@@ -1,0 +1,95 @@
+package link
+
+import (
+	"strings"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// cure says at which stage a state holds a link up, and what to do. A command in fix runs to the end
+// of its line. {link}, {source} and {target} stand for the link and the --meta of its two ends.
+type cure struct{ stage, Fix string }
+
+const (
+	applyAll   = "pegasus link apply -f FILE --all"
+	autoResync = "nothing: a resync starts by itself"
+)
+
+// Cures are by state.
+var Cures = map[string]cure{
+	"failing":     {stageBroker, "make the brokers reachable from the source's nodes, or correct the topic, as the reason says"},
+	"waiting":     {stageLog, "nothing: the partition has just changed its leader"},
+	"catching-up": {stageLog, "nothing while the lag falls. Otherwise check the log archive: pegasus archive status --meta {source}"},
+
+	"source-unreachable": {stageBroker, "make the brokers reachable from the target's nodes: addresses, TLS, login, firewalls"},
+	"no-topic":           {stageBroker, "the source creates the topic once it has the link: " + applyAll},
+	"silent":             {stageLog, "start the source's cluster if it is down. If it lacks the link or has a new table: " + applyAll},
+	"wrong-shape":        {stageFetch, "the source has a new table: " + applyAll},
+	"misconfigured":      {stageFetch, "correct what the reason names, on the target's nodes or in the file, then: " + applyAll},
+	"unreadable": {stageFetch, "upgrade the target if the source is newer. If the source has a new table: " + applyAll +
+		"\nIf another program writes to the topic, stop it, then: pegasus link seed {link} --meta {target}"},
+
+	"unseeded":   {stageSeed, autoResync},
+	"regression": {stageSeed, autoResync},
+	"recreated":  {stageSeed, autoResync},
+	"gap":        {stageSeed, autoResync + ". If this recurs, raise retain_bytes, retain_time or the topic's retention"},
+	"seeding":    {stageSeed, "nothing: rows are being copied, within export.bytes_per_second of the source's nodes"},
+	"loading":    {stageLoad, "nothing: the target repeats a bulk load, within load.bytes_per_second. Follow it there with bulkload watch"},
+
+	metaapi.LinkDiverged:   {stageSeed, ""}, // see divergedChoices
+	admin.LinkPeerDiverged: {stageSeed, "resolve the opposite direction of the link"},
+
+	"target-busy":        {stageApply, "the target's nodes do not keep up: check their disks, CPU and limits.link_bytes_per_second"},
+	"target-unreachable": {stageApply, "start the target's nodes that are down: pegasus cluster health --meta {target}"},
+	"not-linked":         {stageApply, "nothing: the table's partitions learn of the link within seconds"},
+	"clock-skew":         {stageApply, "set the clocks: the source's is ahead of the target's"},
+	admin.LinkUnreported: {stageLog, "wait for a node that has just started, and start those that cluster health shows as down"},
+}
+
+// seedFixes are for a resync that fails, by a part of its error. The first match counts.
+var seedFixes = []struct{ cause, fix string }{
+	{"the token", "the token is missing or wrong. Put the content of the source's export.token_file on the target's nodes, " +
+		"name it as the source's token in the file, then: " + applyAll},
+	{"on_existing", "set on_existing in the file as the reason says, then: " + applyAll},
+	{"apply the link", applyAll},
+	{"", "remove the cause that the reason names; the target's nodes must reach the source's. The resync is retried"},
+}
+
+// cureOf is the cure for the partition that holds a link up.
+func cureOf(r *admin.LinkReport) cure {
+	if _, cause, fails := strings.Cut(r.Why, admin.SeedFails); fails {
+		for _, f := range seedFixes {
+			if strings.Contains(cause, f.cause) {
+				return cure{stageSeed, f.fix}
+			}
+		}
+	}
+	return Cures[r.State]
+}
+
+// failbackFix is the cure for a link that has failed over.
+func failbackFix(target *admin.Link) string {
+	const failback = "once both clusters are up with the link applied: pegasus link failback {link} --meta {target}"
+	if target.Stream == nil {
+		return "swap from and to in the file, with direction: standby, mode: fresh and on_existing: merge. Then, " + failback
+	}
+	return failback
+}
+
+// diagnoseRoles finds what neither end sees alone: that one of them has forgotten a switch or a
+// failover, because it was rebuilt or rolled back.
+func diagnoseRoles(d *linkDiagnosis, source, target *admin.Link) {
+	standby := target.Stream != nil && source.ReadOnly+target.ReadOnly != ""
+	switchFix := "choose one, for example: pegasus link switch {link} --to " + target.Remote + " --meta {source}"
+	switch {
+	case target.AwaitsFailback:
+		d.Stage, d.What = stageApply, target.Remote+" took over, and has lost its state since"
+		d.Fix = divergedChoices(*target, []string{"{target}"})
+	case d.Stage != "" || source.GivenUp != "" || source.AwaitsFailback || target.Stream == nil:
+	case !source.Writable() && !target.Writable():
+		d.Stage, d.What, d.Fix = StageWrite, "neither cluster accepts writes", switchFix
+	case standby && source.Writable() && target.Writable():
+		d.Stage, d.What, d.Fix = StageWrite, "both clusters of a standby link accept writes", switchFix
+	}
+}

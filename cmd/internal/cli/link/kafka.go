@@ -1,0 +1,72 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/pegasuskv/pegasus/duplication/kafka"
+	"github.com/pegasuskv/pegasus/duplication/links"
+)
+
+// kafkaPatience bounds the look at one topic.
+const kafkaPatience = 15 * time.Second
+
+// checkTopic looks from here at the topic that a stream goes to. A topic that is not there is none to complain about, if the source can make it.
+func checkTopic(ctx context.Context, c *links.StreamConfig, partitions int) (warnings []string, err error) {
+	if err := secretsHere(&c.Kafka); err != nil {
+		return []string{fmt.Sprintf("Kafka %s was not looked at: %v. That need not be so on the nodes", c.Kafka.Name, err)}, nil
+	}
+	client, err := kafka.Open(c.Kafka, c.Topic)
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, kafkaPatience)
+	defer cancel()
+	spec := topicSpec(c, partitions)
+	found, err := client.CheckTopic(ctx, spec)
+	if errors.Is(err, kafka.ErrDeleted) {
+		found, err = client.CheckNew(ctx, spec)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("topic %s of Kafka %s: %w (--no-kafka-check, if only the nodes can reach it)", c.Topic, c.Kafka.Name, err)
+	}
+	var refused []error
+	for _, f := range found {
+		text := fmt.Sprintf("topic %s: %s", c.Topic, f)
+		if f.Refused {
+			refused = append(refused, errors.New(text))
+		} else {
+			warnings = append(warnings, text)
+		}
+	}
+	return warnings, errors.Join(refused...)
+}
+
+func topicSpec(c *links.StreamConfig, partitions int) kafka.TopicSpec {
+	return kafka.TopicSpec{Partitions: partitions, ReplicationFactor: c.ReplicationFactor, MinInSync: c.MinInSync, BatchBytes: int(c.BatchBytes)}
+}
+
+// secretsHere says which of the files and variables that a Kafka needs is not on this machine.
+func secretsHere(k *links.Kafka) error {
+	for _, path := range []string{k.TLS.CAFile, k.TLS.CertFile, k.TLS.KeyFile} {
+		if path == "" {
+			continue
+		}
+		f, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		if err := f.Close(); err != nil {
+			return err
+		}
+	}
+	if k.SASL.Password.Set() {
+		_, err := k.SASL.Password.Read()
+		return err
+	}
+	return nil
+}

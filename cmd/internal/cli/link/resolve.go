@@ -1,0 +1,128 @@
+package link
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+func newLinkResolveCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "resolve LINK --keep|--discard",
+		Short: "Restart a diverged link: keep or delete the rows that its source has lost",
+		Long: `Restart a link in state diverged. Its source was rebuilt, rolled back or given another table, and
+the target may hold the last copy of some rows. Run this at the target (--meta).
+
+--keep keeps these rows. A standby link then copies them back to the source. A one-way link cannot:
+to refill its source, first apply the link with direction: standby.
+
+--discard makes the target a copy of the source. It DELETES the rows that the source lacks and rolls
+back newer ones. The nodes save them first; pegasus link undelete restores them.
+
+The decision holds for one resync. If the source loses history again, the link stops again.`,
+		Example: "  pegasus link resolve users-to-rome --keep --meta 10.2.0.1:34601",
+		Args:    cobra.ExactArgs(1),
+	}
+	dryRun, yes := app.DryRunFlag(cmd), app.YesFlag(cmd)
+	keep := cmd.Flags().Bool("keep", false, "keep the rows that the source has lost")
+	discard := cmd.Flags().Bool("discard", false, "delete the rows that the source does not have")
+	why := cmd.Flags().String("why", "", "the reason, shown in the log")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *keep == *discard {
+			return app.Usagef("choose one of --keep and --discard")
+		}
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+			k, err := c.Link(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			if err := checkResolvable(ctx, a, c, k, *discard); err != nil {
+				return err
+			}
+			resolution, what := metaapi.ResolveKeep, fmt.Sprintf("resync table %s and keep the rows that %s has lost", k.Table, k.Remote)
+			if *discard {
+				resolution = metaapi.ResolveDiscard
+				what = fmt.Sprintf("resync table %s and DELETE every row here that %s does not have (%s)", k.Table, k.Remote, savedHint(k.Table))
+			}
+			return a.Change(*dryRun, what, func() error {
+				if err := a.Confirm(ctx, *yes || *keep, what, k.Name); err != nil {
+					return err
+				}
+				return c.ResolveLink(ctx, k.Name, string(resolution), operator(), *why)
+			})
+		})
+	}
+	return cmd
+}
+
+// checkResolvable refuses a decision at the wrong end of a link, and one that would stay pending.
+func checkResolvable(ctx context.Context, a *app.App, c app.Cluster, k admin.Link, discard bool) error {
+	table, err := app.FindTable(ctx, c, k.Table)
+	switch {
+	case err != nil:
+		return err
+	case k.Inbound == nil || k.Stream != nil && table.ReadOnly == "":
+		return app.Preconditionf("table %s accepts writes here and keeps its rows without a decision: "+
+			"if link %s is diverged at %s, run this there (--meta)", k.Table, k.Name, k.Remote)
+	case k.Paused != "":
+		return app.Preconditionf("link %s is paused here: run pegasus link resume %s first", k.Name, k.Name)
+	case discard && table.ReadOnly == "":
+		return app.Preconditionf("table %s accepts writes here, so its rows cannot be discarded", k.Table)
+	case !discard && !k.AwaitsFailback:
+		return nil
+	}
+	far, err := remoteOf(ctx, c, k.RemoteID)
+	if err != nil {
+		return err
+	}
+	switch there, err := linkAt(ctx, a, far, k.Name); {
+	case err != nil:
+		return app.Preconditionf("cluster %s must be up and have link %s for this decision: %w", k.Remote, k.Name, err)
+	case k.AwaitsFailback && there.GivenUp != "":
+		return app.Preconditionf("cluster %s has taken over: run pegasus link failback %s", k.Remote, k.Name)
+	}
+	return nil
+}
+
+// savedHint tells an operator that deleted rows can be restored.
+func savedHint(table string) string {
+	return "deleted rows are saved: pegasus link undelete " + table
+}
+
+// divergedChoices names the commands that restart a link. k is its part at the target, and metas
+// are the addresses of the target's control plane.
+func divergedChoices(k admin.Link, metas []string) string {
+	command := func(flag string) string {
+		return fmt.Sprintf("pegasus link resolve %s %s --meta %s", k.Name, flag, strings.Join(metas, ","))
+	}
+	keep := "to keep the rows and copy them back to " + k.Remote
+	if k.Stream == nil {
+		keep = fmt.Sprintf("to keep the rows (to copy them back to %s, first apply the link with direction: standby)", k.Remote)
+	}
+	return fmt.Sprintf("%s has lost rows, so the link has stopped and its target keeps them. Choose:\n"+
+		"  %s:\n    %s\n  to DELETE the rows that %s does not have:\n    %s",
+		k.Remote, keep, command("--keep"), k.Remote, command("--discard"))
+}
+
+// printChoices follows the status of links with the commands for each diverged one.
+func printChoices(a *app.App, list statusList) {
+	if a.Out.Form != render.FormTable {
+		return
+	}
+	for _, k := range list {
+		switch {
+		case k.In == nil:
+		case k.In.States[metaapi.LinkDiverged] > 0:
+			fmt.Fprintf(a.Stdout, "\n%s: %s\n", k.Name, divergedChoices(k, a.Client.Meta))
+		case k.In.States[admin.LinkPeerDiverged] > 0:
+			fmt.Fprintf(a.Stdout, "\n%s: waits for a decision at %s. For the choices: pegasus link why %s\n", k.Name, k.Remote, k.Name)
+		}
+	}
+}

@@ -1,0 +1,314 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// statusList is what `pegasus link status` prints.
+type statusList []admin.Link
+
+func (l statusList) Table() render.Table {
+	t := render.Table{
+		Columns: []string{"LINK", "TABLE", "WAY", "STATE", "LAG", "BYTES", "RECORDS", "CONFLICTS", "RETENTION LEFT"},
+		Right:   []int{4, 5, 6, 7}, Empty: "no links: pegasus link apply -f FILE",
+	}
+	var notes []string
+	for _, k := range l {
+		for _, text := range []string{turnText(k), roleText(k), pointText(k)} {
+			if text != "" {
+				notes = append(notes, k.Name+": "+text)
+			}
+		}
+		for _, s := range []*admin.LinkSide{k.Out, k.In} {
+			if s == nil {
+				continue
+			}
+			way := "to " + k.Remote
+			if s == k.In {
+				way = "from " + k.Remote
+			}
+			state := app.StateText(s)
+			if k.Paused != "" && s.State == admin.LinkRunning { // the nodes have yet to hear of it
+				state = "pausing"
+			}
+			t.Rows = append(t.Rows, []string{
+				k.Name, k.Table, way, state, app.LagText(s, s == k.Out), render.Bytes(s.Bytes), render.Count(int64(s.Records)), render.Count(int64(s.Conflicts)),
+				app.RetentionText(s.Retention),
+			})
+			for _, text := range linkRemarks(k, s) {
+				notes = append(notes, k.Name+" "+way+": "+text)
+			}
+		}
+	}
+	t.Note = strings.Join(notes, "\n")
+	return t
+}
+
+// linkRemarks say what holds a side back, who paused it, and what went wrong last. They may be long, and have lines of their own.
+func linkRemarks(k admin.Link, s *admin.LinkSide) (list []string) {
+	if text := heldBack(k, s); text != "-" {
+		list = append(list, "held back by "+text)
+	}
+	if text := pausedText(k); text != "-" {
+		list = append(list, "paused by "+text)
+	}
+	if text := app.LastError(s); text != "-" {
+		list = append(list, "last error: "+text)
+	}
+	return list
+}
+
+// turnText says who serves the table's clients, where somebody has turned that.
+func turnText(k admin.Link) string {
+	at := " since " + app.Stamp(k.TurnedAt) + " (" + k.TurnWhy + ")"
+	text := ""
+	switch k.Turn {
+	case admin.TurnLeaving:
+		text = "leaving" + at + ": nobody takes writes until the switch has ended. If it was interrupted: pegasus link switch " + k.Name
+	case admin.TurnLeft:
+		text = "left" + at + ": " + k.Remote + " has everything and is to take writes. If it does not: pegasus link switch " + k.Name
+	case admin.TurnGone:
+		text = "gone" + at + ": " + k.Remote + " serves the clients of this cluster"
+	case admin.TurnServing:
+		text = "serving" + at
+	}
+	if k.GivenUp != "" {
+		text += "; " + k.Remote + " was given up: once it is back, pegasus link failback " + k.Name
+	}
+	return text
+}
+
+// refused says whether a strict fence has clients' writes refused.
+func refused(k admin.Link) bool { return k.Role != nil && k.Role.Serving && !k.Role.Holds }
+
+// roleText says what a strict fence does to clients' writes.
+func roleText(k admin.Link) string {
+	switch {
+	case k.Role == nil || !k.Role.Serving:
+		return ""
+	case k.Role.Holds:
+		return "the fence is strict: " + k.Remote + " lets clients write here until " + app.Stamp(k.Role.Until) + ", and is asked every second"
+	case k.Role.Until.IsZero():
+		return "CLIENTS' WRITES ARE REFUSED: the fence is strict, and " + k.Remote + " does not say that it has not taken over"
+	}
+	return "CLIENTS' WRITES ARE REFUSED since " + app.Stamp(k.Role.Until) + ": the fence is strict, and " + k.Remote + " does not say that it has not taken over"
+}
+
+// behindMS is the lag from which on a link is said to be behind. One that goes by consistent points is so by a cut and a step in any case.
+func behindMS(k admin.Link) int64 {
+	if k.Point != nil {
+		return 30000
+	}
+	return 5000
+}
+
+// pointText says at which consistent point a target is.
+func pointText(k admin.Link) string {
+	p := k.Point
+	if p == nil {
+		return ""
+	}
+	text := "the table is at no consistent point yet"
+	if !p.At.IsZero() {
+		text = "consistent point " + app.StampMillis(p.At)
+	}
+	if !p.To.IsZero() {
+		text += ", on its way to " + app.StampMillis(p.To)
+	}
+	if k.In != nil && (k.In.LagMS > behindMS(k) || p.At.IsZero()) && p.Waits != "" {
+		text += "; " + p.Waits
+	}
+	return text
+}
+
+// heldBack names the partition that is behind, and why: none where all run and keep up.
+func heldBack(k admin.Link, s *admin.LinkSide) string {
+	w := s.Worst
+	if w == nil || w.State == admin.LinkPaused || w.State == admin.LinkRunning && w.LagMS < behindMS(k) {
+		return "-"
+	}
+	text := "partition " + strconv.Itoa(int(w.Partition))
+	if w.Node != 0 {
+		text += " on node " + strconv.Itoa(int(w.Node))
+	}
+	switch {
+	case w.Why != "":
+		text += ": " + w.Why
+	case w.State == admin.LinkRunning && s == k.In: // nothing is wrong here
+		text += ": nothing newer comes: how is the link at " + k.Remote + "?"
+	}
+	return text
+}
+
+func pausedText(k admin.Link) string {
+	if k.Paused == "" {
+		return "-"
+	}
+	return k.Paused + " (" + app.Stamp(k.PausedAt) + ")"
+}
+
+// healthy says whether nothing but pauses holds the links back.
+func (l statusList) healthy() bool {
+	for _, k := range l {
+		if refused(k) {
+			return false
+		}
+		for _, s := range []*admin.LinkSide{k.Out, k.In} {
+			if s == nil {
+				continue
+			}
+			for state, n := range s.States {
+				if n > 0 && state != admin.LinkRunning && state != admin.LinkPaused {
+					return false
+				}
+			}
+			if len(s.States) == 0 {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// linkDetail is what `pegasus link status LINK` prints.
+type linkDetail struct{ admin.Link }
+
+func (d linkDetail) Table() render.Table {
+	rows := statusList{d.Link}.Table()
+	out := [][]string{}
+	for i, row := range rows.Rows {
+		if i > 0 {
+			out = append(out, []string{"", ""})
+		}
+		for j, cell := range row {
+			out = append(out, []string{strings.ToLower(rows.Columns[j]), cell})
+		}
+	}
+	for _, s := range []*admin.LinkSide{d.Out, d.In} {
+		if s == nil {
+			continue
+		}
+		var states []string
+		for _, state := range slices.Sorted(maps.Keys(s.States)) {
+			states = append(states, fmt.Sprintf("%d %s", s.States[state], state))
+		}
+		out = append(out, []string{"", ""}, []string{s.Name, strings.Join(states, ", ")})
+		for _, r := range s.Reports {
+			out = append(out, []string{"  partition " + strconv.Itoa(int(r.Partition)), reportText(r)})
+		}
+	}
+	return render.Table{Rows: out, Note: rows.Note}
+}
+
+func reportText(r admin.LinkReport) string {
+	parts := []string{r.State}
+	if r.Node != 0 {
+		parts = append(parts, fmt.Sprintf("node %d", r.Node))
+	}
+	if r.ReachedMicros != 0 {
+		parts = append(parts, fmt.Sprintf("lag %.1f s", float64(r.LagMS)/1000), fmt.Sprintf("up to entry %d", r.Index))
+	}
+	if r.BehindEntries > 0 {
+		parts = append(parts, fmt.Sprintf("%d entries to go", r.BehindEntries))
+	}
+	if r.HeldBytes > 0 {
+		parts = append(parts, render.Bytes(r.HeldBytes)+" of log held")
+	}
+	if r.Why != "" {
+		parts = append(parts, r.Why)
+	}
+	if r.LastError != "" && r.LastError != r.Why {
+		parts = append(parts, "last error: "+r.LastError)
+	}
+	return strings.Join(parts, ", ")
+}
+
+func newLinkStatusCmd(a *app.App) *cobra.Command {
+	var watch bool
+	var every time.Duration
+	cmd := &cobra.Command{
+		Use:     "status [LINK]",
+		Aliases: []string{"ls", "list"},
+		Short:   "Show how links are. Ends with 10 when one is neither running nor paused",
+		Long: `Show how a cluster's part of its links is: the state of the partition that holds each back, the lag (true also where nothing is
+written), what was carried since the partitions' present leaders began, how long the source can still wait, who paused it, and
+what went wrong last. With a LINK each of its partitions is shown. Ends with 10 when a link is neither running nor paused, or when a
+strict fence has clients' writes refused.`,
+		Example: "  pegasus link status\n  pegasus link status users-to-rome -o json\n  pegasus link status --watch",
+		Args:    cobra.MaximumNArgs(1),
+	}
+	cmd.Flags().BoolVar(&watch, "watch", false, "look again and again, until interrupted")
+	cmd.Flags().DurationVar(&every, "every", 2*time.Second, "with --watch: the pause between two looks")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if every <= 0 {
+			return app.Usagef("--every %s: want more than 0s", every)
+		}
+		name := ""
+		if len(args) > 0 {
+			name = args[0]
+		}
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+			if !watch {
+				healthy, err := printStatus(ctx, a, c, name)
+				if err == nil && !healthy {
+					err = app.ErrUnhealthy
+				}
+				return err
+			}
+			return watchStatus(ctx, a, c, name, every)
+		})
+	}
+	return cmd
+}
+
+func printStatus(ctx context.Context, a *app.App, c app.Cluster, name string) (healthy bool, err error) {
+	if name != "" {
+		k, err := c.Link(ctx, name)
+		if err != nil {
+			return false, err
+		}
+		defer printChoices(a, statusList{k})
+		return statusList{k}.healthy(), a.Out.Print(linkDetail{k})
+	}
+	list, err := c.Links(ctx)
+	if err != nil {
+		return false, err
+	}
+	l := append(statusList{}, list...)
+	defer printChoices(a, l)
+	return l.healthy(), a.Out.Print(l)
+}
+
+// watchStatus prints the status again and again. An interrupt is its regular end, and a cluster that does not answer is news as well.
+func watchStatus(ctx context.Context, a *app.App, c app.Cluster, name string, every time.Duration) error {
+	for {
+		if a.Out.Form == render.FormTable {
+			fmt.Fprintf(a.Stdout, "\n%s\n", app.Stamp(time.Now()))
+		}
+		if _, err := printStatus(ctx, a, c, name); err != nil && ctx.Err() == nil {
+			var refused *admin.RefusedError
+			if errors.As(err, &refused) {
+				return err
+			}
+			fmt.Fprintf(a.Stderr, "pegasus: %s\n", app.Explained(err))
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(every):
+		}
+	}
+}

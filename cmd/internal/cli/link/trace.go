@@ -1,0 +1,223 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/cmd/internal/shell"
+	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// traceStep is one station of a row.
+type traceStep struct {
+	At   string `json:"at"`
+	What string `json:"what"`
+}
+
+// traceView is what `pegasus link trace` prints.
+type traceView struct {
+	Steps   []traceStep `json:"steps"`
+	Verdict string      `json:"verdict"`
+	Arrived bool        `json:"arrived"` // both sides have the same
+}
+
+func (v traceView) Table() render.Table {
+	t := render.Table{Note: v.Verdict}
+	for _, s := range v.Steps {
+		t.Rows = append(t.Rows, []string{s.At, s.What})
+	}
+	return t
+}
+
+func newLinkTraceCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "trace LINK HASHKEY [SORTKEY]",
+		Short: "Follow one row through all stages of a link. Ends with 10 when the sides differ",
+		Long: `Follow one row through all stages of a link: what each cluster has under the key and who wrote it when, whether that was published, and
+whether the other side has what was written up to then. It can be asked at either cluster. Bytes that are no text are written as in
+pegasus kv: \x00. Ends with 10 when the two sides do not have the same row.`,
+		Example: "  pegasus link trace users-to-rome user17 name",
+		Args:    cobra.RangeArgs(2, 3),
+	}
+	access := accessFlags(cmd, "both clusters' nodes, where the one that the links name is not here")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		var parts [2][]byte
+		for i, text := range args[1:] {
+			raw, err := shell.Unescape(text)
+			if err != nil {
+				return app.Usagef("key %q: %v", text, err)
+			}
+			parts[i] = raw
+		}
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) (err error) {
+			ends, err := findLinkEnds(ctx, a, c, args[0], "", *access)
+			if err != nil {
+				return err
+			}
+			defer func() { err = errors.Join(err, ends.close()) }()
+			v, err := ends.trace(ctx, keys.Encode(parts[0], parts[1]))
+			if err == nil {
+				err = a.Out.Print(v)
+			}
+			if err == nil && !v.Arrived {
+				err = app.ErrUnhealthy
+			}
+			return err
+		})
+	}
+	return cmd
+}
+
+// held is what a cluster has under a key.
+type heldRow struct {
+	end       *linkEnd
+	partition int32
+	row       *export.Row // nil = nothing
+	header    *export.Header
+}
+
+func (e *linkEnd) lookUp(ctx context.Context, key []byte) (h heldRow, err error) {
+	h = heldRow{end: e, partition: keys.PartitionOf(keys.RouteHash(key), e.table.Partitions)}
+	rows, err := e.nodes.Rows(ctx, export.RowsQuery{Partition: export.Partition{Table: e.table.ID, Partition: h.partition}, Keys: [][]byte{key}})
+	if err != nil {
+		return h, err
+	}
+	defer rows.Close()
+	h.header = rows.Header()
+	for {
+		f, err := rows.Next()
+		if errors.Is(err, io.EOF) {
+			return h, nil
+		}
+		if err != nil {
+			return h, err
+		}
+		if len(f.Rows) > 0 {
+			h.row = &f.Rows[0]
+		}
+	}
+}
+
+// tag is that of the row, 0 without one.
+func (h *heldRow) tag() hlc.Timetag {
+	if h.row == nil {
+		return 0
+	}
+	return h.row.Timetag
+}
+
+const traceTime = "2006-01-02 15:04:05.000"
+
+// trace looks the key up at both clusters, and follows the newer of the two rows.
+func (l *linkEnds) trace(ctx context.Context, key []byte) (v traceView, err error) {
+	from, err := l.here.lookUp(ctx, key)
+	if err != nil {
+		return v, err
+	}
+	to, err := l.there.lookUp(ctx, key)
+	if err != nil {
+		return v, err
+	}
+	if to.tag() > from.tag() {
+		from, to = to, from
+	}
+	names := map[uint8]string{l.here.id: l.here.name, l.there.id: l.there.name}
+	v.Steps = append(v.Steps, from.step(names))
+	if from.tag() != to.tag() {
+		v.Steps = append(v.Steps, from.published(), to.received(&from))
+	}
+	v.Steps = append(v.Steps, to.step(names))
+	v.Arrived = from.tag() == to.tag()
+	v.Verdict = verdictOf(&from, &to)
+	return v, nil
+}
+
+// step says what the cluster has.
+func (h *heldRow) step(names map[uint8]string) traceStep {
+	s := traceStep{At: fmt.Sprintf("%s, partition %d", h.end.name, h.partition), What: "nothing, not even a deletion"}
+	if h.row == nil {
+		return s
+	}
+	tag := h.row.Timetag
+	by := names[tag.Cluster()]
+	if by == "" {
+		by = fmt.Sprintf("cluster %d", tag.Cluster())
+	}
+	what := fmt.Sprintf("%d bytes, written", len(h.row.Data))
+	if tag.Deleted() {
+		what = "deleted"
+	}
+	s.What = fmt.Sprintf("%s at %s by %s", what, tag.Timestamp().Time().UTC().Format(traceTime), by)
+	if !h.row.Live(h.header.Now) && !tag.Deleted() {
+		s.What += ", expired since"
+	}
+	return s
+}
+
+// published says whether the row has left for Kafka.
+func (h *heldRow) published() traceStep {
+	s := traceStep{At: "published", What: "this cluster publishes nothing by the link"}
+	out := h.end.link.Out
+	if out == nil {
+		return s
+	}
+	for _, r := range out.Reports {
+		if r.Partition != h.partition {
+			continue
+		}
+		up := time.UnixMicro(int64(r.ReachedMicros)).UTC()
+		s.What = fmt.Sprintf("up to %s (%s)", up.Format(traceTime), strings.TrimSuffix(r.State+", "+r.Why, ", "))
+		if at := h.tag().Timestamp().Time(); up.Before(at) {
+			s.What = "not yet: " + s.What
+		}
+	}
+	return s
+}
+
+// complete says whether the cluster has everything that the other one's clients wrote up to the row.
+func (h *heldRow) complete(from *heldRow) (closed hlc.Timestamp, ok bool) {
+	for _, in := range h.header.Inbound {
+		if in.Source.Cluster == from.end.id && in.Source.Table == from.end.table.ID && in.Source.Partition == from.partition {
+			return in.Closed, in.Closed >= from.tag().Timestamp()
+		}
+	}
+	return 0, false
+}
+
+// received says up to where the other cluster's partition was received.
+func (h *heldRow) received(from *heldRow) traceStep {
+	s := traceStep{At: "received", What: fmt.Sprintf("nothing of partition %d of %s yet", from.partition, from.end.name)}
+	if closed, _ := h.complete(from); closed != 0 {
+		s.What = fmt.Sprintf("partition %d of %s up to %s", from.partition, from.end.name, closed.Time().UTC().Format(traceTime))
+	}
+	if in := h.end.link.In; in != nil && in.State != admin.LinkRunning && in.Worst != nil {
+		s.What += fmt.Sprintf("; %s: %s", in.State, in.Worst.Why)
+	}
+	return s
+}
+
+func verdictOf(from, to *heldRow) string {
+	_, complete := to.complete(from)
+	switch {
+	case from.row == nil:
+		return "No cluster has the row, or remembers that it was deleted."
+	case from.tag() == to.tag():
+		return "Both clusters have it."
+	case from.tag().Cluster() != from.end.id:
+		return fmt.Sprintf("The newer one is of cluster %d: links carry only what their own source's clients wrote, so it comes to %s from there.", from.tag().Cluster(), to.end.name)
+	case complete:
+		return fmt.Sprintf("%s has everything that was written up to then, and not this: pegasus link verify %s --repair", to.end.name, to.end.link.Name)
+	}
+	return fmt.Sprintf("It is on its way to %s: pegasus link why %s, if it stays.", to.end.name, to.end.link.Name)
+}

@@ -1,0 +1,234 @@
+package link
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/linkplan"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/duplication/direct"
+	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/duplication/verify"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// verifyFlags are those of `pegasus link verify`.
+type verifyFlags struct {
+	file           *string
+	access         *linkplan.Access
+	repair, dryRun *bool
+	patience       *time.Duration
+	parallel       *int
+	named          *int
+}
+
+func newLinkVerifyCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "verify [LINK]",
+		Short: "Compare a table with its copy while both are written, and name the keys that differ",
+		Long: `Compare a table with its copy while both are written, and name the keys that differ. With -f FILE the clusters are those of
+the file; without LINK then every link of the file is compared. Without a file it is asked at the target (--meta), which knows
+the source.
+
+What was written up to the moment that both sides have everything of is compared; what is on its way is looked at again until it
+has arrived, for --patience. Exit code 10: something differs, or could not be decided, as where the link is behind for more
+than 10 s. Both sides read all their rows once. With verify_every in the file of links the target does this again and again by itself.`,
+		Example: `  pegasus link verify users-to-rome
+  pegasus link verify -f links.yaml
+  pegasus link verify users-to-rome -f links.yaml --repair   # the target gets the source's rows`,
+		Args: cobra.MaximumNArgs(1),
+	}
+	f := verifyFlags{
+		file:     linkFile(cmd),
+		access:   accessFlags(cmd, "the target's nodes, where there is no -f"),
+		repair:   cmd.Flags().Bool("repair", false, "make the target's rows that differ what the source's are; this can DELETE rows (see link undelete)"),
+		patience: cmd.Flags().Duration("patience", time.Minute, "how long what is on its way is waited for"),
+		parallel: cmd.Flags().Int("parallel", 4, "pairs of partitions that are compared at the same time"),
+		named:    cmd.Flags().Int("named", 100, "differences that are named"),
+		dryRun:   app.DryRunFlag(cmd),
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		name := ""
+		if len(args) > 0 {
+			if name = args[0]; name == "" {
+				return app.Usagef("the name of the link is empty: leave it out to compare all links of the file")
+			}
+		}
+		return runVerify(a, cmd, name, &f)
+	}
+	return cmd
+}
+
+// comparison is one direction of a link.
+type comparison struct {
+	name string
+	way  string // from which cluster to which, as far as that is known
+	link verify.Link
+}
+
+func runVerify(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) error {
+	list, err := comparisons(a, cmd, name, f)
+	if err != nil {
+		return err
+	}
+	view := verifyView{}
+	for i := range list {
+		began := time.Now()
+		r, err := compare(cmd.Context(), a, &list[i], f)
+		if err != nil {
+			return app.Classify(fmt.Errorf("verify link %s: %w", list[i].name, err))
+		}
+		view = append(view, verified{Link: list[i].name, Way: list[i].way, Report: *r, Behind: behind(began, r), table: list[i].link.Table})
+	}
+	if err := a.Out.Print(view); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(view, func(v verified) bool { return !v.Report.Equal() || v.Behind > 0 }) {
+		return app.ErrUnhealthy
+	}
+	return nil
+}
+
+// comparisons are the links that are meant.
+func comparisons(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (list []comparison, err error) {
+	if *f.file == "" {
+		if name == "" {
+			return nil, app.Usagef("which link? LINK, or -f FILE for all of a file")
+		}
+		one, err := comparisonAt(a, cmd, name, f)
+		return []comparison{one}, err
+	}
+	file, err := readLinks(*f.file)
+	if err != nil {
+		return nil, err
+	}
+	for i := range file.Clusters {
+		c := &file.Clusters[i]
+		for _, p := range file.Parts(c.Name) {
+			if p.Receive == nil || name != "" && p.Link.Name != name {
+				continue
+			}
+			list = append(list, comparison{p.Link.Name, "from " + p.Receive.Source.Name + " to " + c.Name, verify.Link{In: p.Receive, Table: p.Table, Target: direct.To(c)}})
+		}
+	}
+	if len(list) == 0 {
+		return nil, app.Preconditionf("%s describes no such link: %q", *f.file, name)
+	}
+	return list, nil
+}
+
+// comparisonAt asks the target for what it receives.
+func comparisonAt(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (out comparison, err error) {
+	err = a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+		k, err := c.Link(ctx, name)
+		if err != nil {
+			return err
+		}
+		if k.Inbound == nil {
+			return app.Preconditionf("nothing is received here by link %s: ask at its target (--meta), or give the file of links (-f)", name)
+		}
+		in, err := links.ParseInboundConfig(k.Inbound.Config)
+		if err != nil {
+			return err
+		}
+		target, err := linkplan.Reach(admin.Remote{Name: "of --meta", Meta: a.Client.Meta}, *f.access)
+		out = comparison{name, "from " + in.Source.Name, verify.Link{In: in, Table: k.Table, Target: target}}
+		return err
+	})
+	return out, err
+}
+
+func compare(ctx context.Context, a *app.App, c *comparison, f *verifyFlags) (*verify.Report, error) {
+	bar := a.Progress("compare "+c.name, 0)
+	defer bar.Done()
+	seen := uint64(0)
+	opts := verify.Options{
+		Parallel: *f.parallel, Patience: *f.patience, MaxNamed: *f.named,
+		Progress: func(p verify.Progress) {
+			bar.Add(int64(p.Rows - seen))
+			seen = p.Rows
+		},
+	}
+	return c.link.Compare(ctx, opts, *f.repair && !*f.dryRun)
+}
+
+// verified is one link with what was found.
+type verified struct {
+	Link   string        `json:"link"`
+	Way    string        `json:"way"`
+	Report verify.Report `json:"report"`
+	// Behind is how old what was compared was when the comparison began, if that is more than behindLimit: the rest could not be decided.
+	Behind time.Duration `json:"behind_ns,omitempty"`
+
+	table string // at the target
+}
+
+// behindLimit is how far a link may be behind for the comparison to count, as seen by the clock of this machine.
+const behindLimit = 10 * time.Second
+
+// behind is how far what was compared lay in the past, 0 up to behindLimit.
+func behind(began time.Time, r *verify.Report) time.Duration {
+	if r.AsOf == 0 {
+		return 0
+	}
+	if d := began.Sub(r.AsOf.Time()); d > behindLimit {
+		return d
+	}
+	return 0
+}
+
+// verifyView is what `pegasus link verify` prints.
+type verifyView []verified
+
+// Table implements render.Tabular.
+func (v verifyView) Table() render.Table {
+	t := render.Table{}
+	add := func(cells ...string) { t.Rows = append(t.Rows, cells) }
+	for i := range v {
+		r := &v[i].Report
+		verdict := "equal"
+		switch {
+		case r.Truncated:
+			verdict = fmt.Sprintf("DIFFERENT: more keys than are looked at, %d differ for certain", r.Different)
+		case r.Different > r.Repaired:
+			verdict = fmt.Sprintf("DIFFERENT: %d keys", r.Different-r.Repaired)
+		case r.Undecided > 0:
+			verdict = fmt.Sprintf("UNDECIDED: %d keys have not arrived within the patience", r.Undecided)
+		}
+		if r.Repaired > 0 {
+			verdict += fmt.Sprintf(", %d repaired", r.Repaired)
+		}
+		asOf := ""
+		if r.AsOf != 0 {
+			asOf = ", written up to " + r.AsOf.String()
+		}
+		if v[i].Behind > 0 {
+			verdict += fmt.Sprintf(", BUT BEHIND: what was written in the last %s has not arrived, and was not compared: pegasus link status", render.Age(v[i].Behind))
+		}
+		add(v[i].Link, strings.TrimSpace(v[i].Way+" "+verdict))
+		add("", fmt.Sprintf("%d rows in %s%s; %d looked at twice", r.Rows, r.Elapsed.Round(time.Millisecond), asOf, r.Suspects))
+		if r.Removable > 0 {
+			add("", fmt.Sprintf("--repair DELETES %d of these rows at the target (%s)", r.Removable, savedHint(v[i].table)))
+		}
+		if r.Protected > 0 {
+			add("", fmt.Sprintf("--repair keeps %d rows, of which the target may hold the last copy: see pegasus link resolve --help", r.Protected))
+		}
+		for _, d := range r.Differences {
+			fixed := ""
+			if d.Repaired {
+				fixed = " (repaired)"
+			}
+			add("  "+d.Name(), d.Why+fixed)
+		}
+		for _, d := range r.Open {
+			add("  "+d.Name(), "undecided: "+d.Why)
+		}
+	}
+	return t
+}

@@ -1,0 +1,59 @@
+package link
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/duplication/verify"
+)
+
+func TestLinkVerifyNamesWhatDiffers(t *testing.T) {
+	view := verifyView{
+		{Link: "a", Report: verify.Report{Rows: 5, Elapsed: time.Second}},
+		{Link: "b", Report: verify.Report{Rows: 5, Different: 2, Repaired: 1, Differences: []verify.Difference{
+			{Key: keys.Encode([]byte("user"), []byte{1}), Why: "damaged", Repaired: true}, {Key: []byte{9}, Why: "lost"},
+		}}},
+		{Link: "c", Report: verify.Report{Undecided: 1, Open: []verify.Difference{{Key: keys.Encode([]byte("late"), nil), Why: "on its way"}}}},
+		{Link: "d", Report: verify.Report{Truncated: true}},
+		{Link: "e", Way: "from paris to rome", Behind: 90 * time.Second},
+	}
+	var lines []string
+	for _, row := range view.Table().Rows {
+		lines = append(lines, strings.Join(row, "|"))
+	}
+	got := strings.Join(lines, "\n")
+	want := `a|equal
+|5 rows in 1s; 0 looked at twice
+b|DIFFERENT: 1 keys, 1 repaired
+|5 rows in 0s; 0 looked at twice
+  "user" "\x01"|damaged (repaired)
+  09|lost
+c|UNDECIDED: 1 keys have not arrived within the patience
+|0 rows in 0s; 0 looked at twice
+  "late" ""|undecided: on its way
+d|DIFFERENT: more keys than are looked at, 0 differ for certain
+|0 rows in 0s; 0 looked at twice
+e|from paris to rome equal, BUT BEHIND: what was written in the last 1m has not arrived, and was not compared: pegasus link status
+|0 rows in 0s; 0 looked at twice`
+	if got != want {
+		t.Errorf("%s\nwant\n%s", got, want)
+	}
+}
+
+func TestLinkVerifySeesThatALinkIsBehind(t *testing.T) {
+	began := time.UnixMicro(1_000_000_000)
+	asOf := func(ago time.Duration) *verify.Report {
+		return &verify.Report{AsOf: hlc.Timestamp(began.Add(-ago).UnixMicro())}
+	}
+	if d := behind(began, asOf(time.Minute)); d != time.Minute {
+		t.Errorf("a minute behind: %s", d)
+	}
+	for _, r := range []*verify.Report{asOf(behindLimit), asOf(-time.Second), {}} {
+		if d := behind(began, r); d != 0 {
+			t.Errorf("%+v: %s behind", r, d)
+		}
+	}
+}

@@ -1,0 +1,52 @@
+package link
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/pegasuskv/pegasus/duplication/seed"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// The slow stage is the one before which most entries wait, unless a state says it outright.
+func TestDiagnose(t *testing.T) {
+	side := func(state string, r admin.LinkReport) *admin.LinkSide {
+		r.State = state
+		return &admin.LinkSide{State: state, LagMS: r.LagMS, Paused: "ann", Worst: &r, Reports: []admin.LinkReport{r}}
+	}
+	out := func(confirmed, read, written uint64) *admin.LinkSide {
+		return side(admin.LinkRunning, admin.LinkReport{Index: confirmed, ReadIndex: read, BehindEntries: written - confirmed, Node: 3})
+	}
+	in := func(applied, read uint64) *admin.LinkSide {
+		return side(admin.LinkRunning, admin.LinkReport{Index: applied, ReadIndex: read, LagMS: 9000, Node: 5})
+	}
+	for name, c := range map[string]struct {
+		out, in    *admin.LinkSide
+		stage, fix string
+	}{
+		"keeps up":             {out(10, 10, 10), side(admin.LinkRunning, admin.LinkReport{LagMS: 900}), "", ""},
+		"the log is read late": {out(100, 110, 900), in(95, 98), stageLog, "node 3"},
+		"Kafka is slow":        {out(100, 880, 900), in(95, 98), stageProduce, "brokers"},
+		"the topic grows":      {out(880, 890, 900), in(95, 98), stageFetch, "node 5"},
+		"rows pile up":         {out(880, 890, 900), in(95, 878), stageApply, "disks"},
+		"Kafka is away":        {side("failing", admin.LinkReport{Why: "no route"}), in(1, 1), stageBroker, "brokers"},
+		"out of the archive":   {side("catching-up", admin.LinkReport{Why: "the log was held"}), in(1, 1), stageLog, "archive status"},
+		"no clocks agree":      {out(10, 10, 10), in(10, 10), "", "clocks"},
+		"a load is carried":    {out(10, 10, 10), side("loading", admin.LinkReport{Why: "the bulk load from hdfs://"}), stageLoad, "bulkload watch"},
+		"paused there":         {out(10, 10, 10), side(admin.LinkPaused, admin.LinkReport{}), stageApply, "resume"},
+		"a word from later":    {out(10, 10, 10), side("bored", admin.LinkReport{}), stageApply, ""},
+		"no answer":            {nil, in(1, 1), "", ""},
+		"no answers":           {nil, nil, "", ""},
+	} {
+		if d := diagnose(c.out, c.in); d.Stage != c.stage || !strings.Contains(d.Fix, c.fix) || d.What == "" {
+			t.Errorf("%s: %+v", name, d)
+		}
+	}
+}
+
+func TestFailingSeedDecidesTheCure(t *testing.T) {
+	got := cureOf(&admin.LinkReport{State: "gap", Why: "records are missing" + admin.SeedFails + seed.ErrExisting.Error()})
+	if !strings.Contains(got.Fix, "on_existing") {
+		t.Error(got)
+	}
+}

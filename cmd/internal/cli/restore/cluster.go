@@ -1,0 +1,243 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/backup/manifest"
+	"github.com/pegasuskv/pegasus/backup/restore"
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/remote"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/yamltext"
+)
+
+func newRestoreClusterCmd(a *app.App) *cobra.Command {
+	var from, backup string
+	var missing, schedules, wait bool
+	var linksFile string
+	var replicas int32
+	cmd := &cobra.Command{
+		Use: "cluster", Short: "Restore all tables of a backup, under their names", Args: cobra.NoArgs,
+		Long: `Restore all tables of a backup, under their names, as they were at one moment: what a new cluster needs after the old one was lost. One
+job is started for each table. Where the newest backup lacks tables that older ones have, since it is one of some tables only or they were
+dropped, the verb names them, and wants to be told which backup to take.
+
+A backup that was made with --cluster has the links and the schedules of the lost cluster as well. They do not come back by themselves: --links
+writes the links to a file, to be looked at and applied with pegasus link apply once the tables are there, and --schedules makes the schedules,
+paused.`,
+		Example: `  pegasus restore cluster --from hdfs://namenode:8020/backups/east --dry-run
+  pegasus restore cluster --from hdfs://namenode:8020/backups/east --wait
+  pegasus restore cluster --from hdfs://namenode:8020/backups/east --links links.yaml --schedules --wait`,
+	}
+	dryRun := app.DryRunFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := remote.Check(from); err != nil {
+			return app.Usagef("--from: %v", err)
+		}
+		if err := app.CheckReplicas(int(replicas)); err != nil {
+			return err
+		}
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+			m, names, err := tablesToRestore(ctx, a, c, from, backup, missing)
+			if err == nil && len(names) == 0 && linksFile == "" && !schedules {
+				err = app.Preconditionf("the cluster has all tables of %s", m.ID)
+			}
+			if err != nil {
+				return err
+			}
+			for _, name := range names {
+				if _, err := nodesFor(ctx, c, name, cmp.Or(replicas, m.Table(name).ReplicaCount)); err != nil {
+					return err
+				}
+			}
+			rest := restOf(m, linksFile, schedules)
+			if *dryRun {
+				return a.Change(true, fmt.Sprintf("restore %s of %s%s", cmp.Or(strings.Join(names, ", "), "no table"), m.ID, rest), nil)
+			}
+			if err := restoreLinks(a, m, linksFile); err != nil {
+				return err
+			}
+			if schedules {
+				if err := restoreSchedules(ctx, c, m); err != nil {
+					return err
+				}
+			}
+			if rest != "" {
+				fmt.Fprintf(a.Stderr, "backup %s%s\n", m.ID, rest)
+			}
+			jobs := app.JobList{}
+			for _, name := range names {
+				j, err := c.CreateJob(ctx, "", restore.Kind, &restore.Spec{From: from, Backup: m.ID, Source: name, Table: name, Replicas: replicas})
+				if err != nil {
+					return fmt.Errorf("table %s, after %d others: %w", name, len(jobs), err)
+				}
+				jobs = append(jobs, j)
+			}
+			return followAll(ctx, a, c, jobs, wait)
+		})
+	}
+	cmd.Flags().StringVar(&from, "from", "", "`URL` of the folder of backups: hdfs://HOST:PORT/PATH or file:///PATH, as the nodes see it")
+	cmd.Flags().StringVar(&backup, "backup", "", "`ID` of the backup; without it the newest, which must have all tables that older ones have")
+	cmd.Flags().Int32Var(&replicas, "replicas", 0, "`N` replicas for every table; without it as many as each had")
+	cmd.Flags().BoolVar(&missing, "missing", false, "leave out tables that the cluster has")
+	cmd.Flags().StringVar(&linksFile, "links", "", "write the links of the lost cluster to this new `FILE`")
+	cmd.Flags().BoolVar(&schedules, "schedules", false, "make the schedules of the lost cluster, paused")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all tables are there")
+	return cmd
+}
+
+// restOf says what becomes of that which a backup has beside tables, "" if it has nothing.
+func restOf(m *manifest.Manifest, linksFile string, schedules bool) (text string) {
+	switch {
+	case len(m.Links) > 0 && linksFile != "":
+		text += fmt.Sprintf("; its links are written to %s: correct the addresses, then pegasus link apply -f %s", linksFile, linksFile)
+	case len(m.Links) > 0:
+		text += "; it has links too, which --links FILE writes to a file"
+	}
+	switch n := len(m.Schedules); {
+	case n > 0 && schedules:
+		text += fmt.Sprintf("; its %d schedules are made, paused", n)
+	case n > 0:
+		text += fmt.Sprintf("; it has %d schedules too, which --schedules makes", n)
+	}
+	return text
+}
+
+// restoreLinks writes the links of a backup to a file, and leaves one alone that is there.
+func restoreLinks(a *app.App, m *manifest.Manifest, file string) error {
+	if file == "" || len(m.Links) == 0 {
+		return nil
+	}
+	text, err := yamltext.FromJSON(m.Links)
+	if err != nil {
+		return fmt.Errorf("links of backup %s: %w", m.ID, err)
+	}
+	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	if err != nil {
+		return app.Preconditionf("--links: %v", err)
+	}
+	_, err = fmt.Fprintf(f, "# Links of cluster %s as of %s. The cluster that was lost is the first: give it its new addresses, and its token if others need one.\n%s",
+		m.Cluster.Name, app.Stamp(m.ID.Time()), text)
+	return errors.Join(err, f.Close())
+}
+
+// restoreSchedules makes those that the cluster lacks. They are paused: what they name is the lost cluster's, its folder of backups above all, which takes
+// no backups of another one.
+func restoreSchedules(ctx context.Context, c app.Cluster, m *manifest.Manifest) error {
+	there, err := c.Schedules(ctx)
+	if err != nil {
+		return err
+	}
+	for _, s := range m.Schedules {
+		if slices.ContainsFunc(there, func(o admin.Schedule) bool { return o.Name == s.Name }) {
+			continue
+		}
+		if err := c.PutSchedule(ctx, s.Name, s.Kind, s.Cron, s.Spec); err != nil {
+			return fmt.Errorf("schedule %s: %w", s.Name, err)
+		}
+		why := cmp.Or(s.Paused, fmt.Sprintf("restored from %s: set it anew with a folder of this cluster", m.ID))
+		if err := c.PauseSchedule(ctx, s.Name, why); err != nil {
+			return fmt.Errorf("pause schedule %s: %w", s.Name, err)
+		}
+	}
+	return nil
+}
+
+// tablesToRestore are those of a backup. The cluster must have none of them, unless only missing ones are wanted.
+func tablesToRestore(ctx context.Context, a *app.App, c app.Cluster, from, backup string, missing bool) (m *manifest.Manifest, names []string, err error) {
+	there, err := app.TableNames(ctx, c)
+	if err != nil {
+		return nil, nil, err
+	}
+	has := map[string]bool{}
+	for _, name := range there {
+		has[name] = true
+	}
+	err = a.WithBackups(ctx, from, func(s *store.Store) error {
+		m, err = app.FindBackup(ctx, s, cmp.Or(backup, "latest"))
+		if err != nil {
+			return err
+		}
+		if backup == "" {
+			if err := lacksNothing(ctx, s, m); err != nil {
+				return err
+			}
+		}
+		for _, t := range m.Tables {
+			switch {
+			case !has[t.Name]:
+				names = append(names, t.Name)
+			case !missing:
+				return app.Preconditionf("the cluster has a table %s: --missing restores the others", t.Name)
+			}
+		}
+		return nil
+	})
+	return m, names, err
+}
+
+// lacksNothing refuses the newest backup if older ones have more tables: whoever has lost a cluster would take what it has for all.
+func lacksNothing(ctx context.Context, s *store.Store, newest *manifest.Manifest) error {
+	ids, err := s.Backups(ctx)
+	if err != nil {
+		return err
+	}
+	last := map[string]manifest.ID{} // tables that it lacks -> newest backup that has them
+	for _, id := range ids {
+		m, err := s.Manifest(ctx, id)
+		if errors.Is(err, store.ErrNoBackup) || errors.Is(err, manifest.ErrInvalid) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		for _, t := range m.Tables {
+			if newest.Table(t.Name) == nil {
+				last[t.Name] = id
+			}
+		}
+	}
+	if len(last) == 0 {
+		return nil
+	}
+	var lost []string
+	for _, name := range slices.Sorted(maps.Keys(last)) {
+		lost = append(lost, fmt.Sprintf("%s (last in %s)", name, last[name]))
+	}
+	return app.Preconditionf("the newest backup, %s, lacks tables that older ones have: %s. Say which one to take with --backup ID; --missing brings the others after that",
+		newest.ID, strings.Join(lost, ", "))
+}
+
+// followAll waits for jobs if asked to, and prints how they are. One that did not end well is an error.
+func followAll(ctx context.Context, a *app.App, c app.Cluster, jobs []admin.Job, wait bool) error {
+	failed := 0
+	for i := range jobs {
+		if !wait {
+			continue
+		}
+		j, err := a.FollowJob(ctx, c, jobs[i].ID)
+		if err != nil {
+			return err
+		}
+		if jobs[i] = j; j.Phase != "done" {
+			failed++
+		}
+	}
+	if err := a.Out.Print(app.JobList(jobs)); err != nil {
+		return err
+	}
+	if failed > 0 {
+		return fmt.Errorf("%d of %d tables were not restored: pegasus job show JOB says why", failed, len(jobs))
+	}
+	return nil
+}

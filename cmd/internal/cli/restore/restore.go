@@ -1,0 +1,403 @@
+// Package restore implements `pegasus restore`.
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/manifest"
+	"github.com/pegasuskv/pegasus/backup/restore"
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/kv"
+	"github.com/pegasuskv/pegasus/cmd/internal/remote"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+func Command(a *app.App) *cobra.Command {
+	return app.Group("restore", "Bring tables and rows back from a backup", newRestoreStartCmd(a), newRestoreRowsCmd(a), newRestoreClusterCmd(a))
+}
+
+// RestorePlan is what `pegasus restore start --dry-run` prints.
+type RestorePlan struct {
+	Backup     manifest.ID `json:"backup"`
+	At         time.Time   `json:"at"` // when the rows are as they will be
+	Moment     string      `json:"moment"`
+	Cut        time.Time   `json:"cut"`
+	Source     string      `json:"source"`
+	New        string      `json:"table"`
+	Partitions int32       `json:"partitions"`
+	Replicas   int32       `json:"replicas"`
+	Rows       uint64      `json:"rows"`
+	Bytes      int64       `json:"bytes"` // to read, at least: a partition is read by each new one that gets rows of it
+	Disk       int64       `json:"disk"`  // that all nodes need together while it runs
+	Free       uint64      `json:"free"`  // that they have
+	Seconds    float64     `json:"seconds"`
+}
+
+func (p RestorePlan) Table() render.Table {
+	return render.Table{Rows: [][]string{
+		{"backup", fmt.Sprintf("%s, table %s", p.Backup, p.Source)},
+		{"as it was at", p.Moment},
+		{"new table", fmt.Sprintf("%s, %d partitions with %d replicas", p.New, p.Partitions, p.Replicas)},
+		{"rows in the backup", render.Count(int64(p.Rows))},
+		{"to read", render.Bytes(uint64(p.Bytes))},
+		{"disk needed", fmt.Sprintf("%s of %s free", render.Bytes(uint64(p.Disk)), render.Bytes(p.Free))},
+		{"time", "about " + time.Duration(p.Seconds*float64(time.Second)).Round(time.Second).String()},
+	}}
+}
+
+func newRestoreStartCmd(a *app.App) *cobra.Command {
+	var spec restore.Spec
+	var backup, prefix string
+	var at moment
+	var old importFlags
+	var wait bool
+	cmd := &cobra.Command{
+		Use: "start", Short: "Restore a table of a backup as a new table", Args: cobra.NoArgs,
+		Long: `Restore a table of a backup as a new table, of any name and partition count, on this or any other cluster. The nodes read the folder
+themselves. The new table serves nobody before the digest of its rows is equal to that of the backup; if it is not, or a file is
+damaged or missing, the job fails, says which and which older backup is good, and the table is gone.
+
+With --at the table comes back as it was then, out of the newest backup before and the log archive (pegasus archive): at the newest cut up to that
+time, one moment of all partitions, which is some seconds earlier at most; the job says which. --exact brings back what was written after it, too: each
+partition as it was at that time by the clock of its own leader, so writes to several partitions within the difference of two clocks may be there in part.
+Where something is missing, the job says what, and which moments can be had.
+
+--from-pegasus takes a cold backup of Apache Pegasus 2.x. This machine first converts it to a bulk-load set below --via, which the nodes read, and
+remove when the job ends.
+
+The verb starts a job and ends; pegasus job watch follows it, pegasus job cancel stops it.`,
+		Example: `  pegasus restore start --table users2 --source users --from hdfs://namenode:8020/backups/east --wait
+  pegasus restore start --table users2 --source users --from hdfs://namenode:8020/backups/east --partitions 64 --dry-run
+  pegasus restore start --table users2 --source users --from hdfs://namenode:8020/backups/east --at 2026-12-01T10:14:59Z
+  pegasus restore start --table users --from-pegasus hdfs://nn:8020/backup/onebox/1700000000000 --via hdfs://nn:8020/loads`,
+	}
+	dryRun := app.DryRunFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if spec.Table == "" {
+			return app.Usagef("say what the new table is to be called: --table NAME")
+		}
+		if err := old.check(cmd, spec.From); err != nil {
+			return err
+		}
+		if spec.Partitions != 0 {
+			if err := app.CheckCreate(admin.Create{Partitions: int(spec.Partitions)}); err != nil {
+				return err
+			}
+		}
+		if err := app.CheckReplicas(int(spec.Replicas)); err != nil {
+			return err
+		}
+		spec.HashPrefix = []byte(prefix)
+		if err := at.set(&spec, backup); err != nil {
+			return err
+		}
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+			if err := a.NameIsFree(ctx, c, spec.Table); err != nil {
+				return fmt.Errorf("%w: restore it under another name, and let pegasus table swap put that in its place", err)
+			}
+			if old.from != "" {
+				return importTable(ctx, a, c, &old, &spec, *dryRun, wait)
+			}
+			if err := resolveBackup(ctx, a, &spec, backup); err != nil {
+				return err
+			}
+			if spec.AtMicros == 0 && backup == "" {
+				a.NoteUnusedLog(ctx, c, &spec)
+			}
+			if *dryRun {
+				return planRestore(ctx, a, c, &spec)
+			}
+			j, err := c.CreateJob(ctx, "", restore.Kind, &spec)
+			if err == nil && wait {
+				j, err = a.WatchJob(ctx, c, j.ID)
+			}
+			if err != nil {
+				return err
+			}
+			return a.Out.Print(app.JobInfo(j))
+		})
+	}
+	cmd.Flags().StringVar(&spec.Table, "table", "", "`NAME` of the new table")
+	cmd.Flags().StringVar(&spec.From, "from", "", "`URL` of the folder of backups: hdfs://HOST:PORT/PATH or file:///PATH, as the nodes see it")
+	cmd.Flags().StringVar(&backup, "backup", "", "`ID` of the backup; without it the newest that has the table")
+	at.flags(cmd)
+	old.add(cmd)
+	cmd.Flags().StringVar(&spec.Source, "source", "", "`NAME` of the table in the backup; without it the one called as the new table, or the only one")
+	cmd.Flags().Int32Var(&spec.Partitions, "partitions", 0, "`N` partitions, a power of two; without it as many as the old table had")
+	cmd.Flags().Int32Var(&spec.Replicas, "replicas", 0, "`N` replicas; without it as many as the old table had")
+	cmd.Flags().StringVar(&prefix, "prefix", "", "only rows whose hash key begins with `P`")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the table is there")
+	return cmd
+}
+
+// moment is --at or --exact.
+type moment struct{ at, exact string }
+
+func (m *moment) flags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&m.at, "at", "", "as of the newest cut up to `TIME`, such as 2026-12-01T10:14:59Z, or \"2026-12-01 10:14:59\" in the time zone of this machine, or so long ago, such as 10m")
+	cmd.Flags().StringVar(&m.exact, "exact", "", "as of exactly `TIME`: partitions may differ by the clocks of their leaders")
+	cmd.MarkFlagsMutuallyExclusive("at", "exact", "backup")
+}
+
+// set puts the moment into a spec. It goes without --backup.
+func (m *moment) set(spec *restore.Spec, backup string) error {
+	flag, at := "--at", m.at
+	if spec.Exact = m.exact != ""; spec.Exact {
+		flag, at = "--exact", m.exact
+	}
+	if at == "" {
+		return nil
+	}
+	if backup != "" {
+		return app.Usagef("say %s or --backup: the newest backup before that time is taken", flag)
+	}
+	t, err := app.ParseTime(flag, at)
+	if err != nil {
+		return err
+	}
+	spec.AtMicros = uint64(t.UnixMicro())
+	return nil
+}
+
+// resolveBackup puts the whole ID into the spec. Only a word that is none needs the folder: the nodes may reach it where this machine does not.
+func resolveBackup(ctx context.Context, a *app.App, spec *restore.Spec, word string) error {
+	if word == "" || word == "latest" {
+		return nil
+	}
+	if id, err := manifest.ParseID(word); err == nil {
+		spec.Backup = id
+		return nil
+	}
+	return a.WithBackups(ctx, spec.From, func(s *store.Store) error {
+		ids, err := app.FindBackups(ctx, s, word)
+		if err == nil {
+			spec.Backup = ids[0]
+		}
+		return err
+	})
+}
+
+// source finds the backup that a spec means, as a job would, and the rows in it.
+func source(ctx context.Context, s *store.Store, spec *restore.Spec) (m *manifest.Manifest, want restore.Wanted, err error) {
+	id, moment, err := spec.Choose(ctx, s, "")
+	if errors.Is(err, restore.ErrNoSource) {
+		err = app.Preconditionf("%v", err)
+	}
+	if err == nil {
+		m, err = app.FindBackup(ctx, s, string(id))
+	}
+	if err != nil {
+		return nil, want, err
+	}
+	want = restore.Wanted{Moment: moment, HashPrefix: spec.HashPrefix}
+	if want.Table = spec.SourceIn(m); want.Table == nil {
+		_, err = app.BackedUpTable(m, spec.SourceName())
+	}
+	return m, want, err
+}
+
+// restoreRate is what a node is taken to read, write and compare per second, for the estimate.
+const restoreRate = 32 << 20
+
+func planRestore(ctx context.Context, a *app.App, c app.Cluster, spec *restore.Spec) error {
+	return a.WithBackups(ctx, spec.From, func(s *store.Store) error {
+		m, want, err := source(ctx, s, spec)
+		if err != nil {
+			return err
+		}
+		t := want.Table
+		full, _ := t.Digest()
+		p := RestorePlan{
+			Backup: m.ID, At: m.ID.Time(), Cut: m.ID.Time(), Source: t.Name, New: spec.Table, Partitions: spec.Partitions, Replicas: spec.Replicas, Rows: full.Rows,
+			Moment: restore.Describe(m.ID, want.Moment),
+		}
+		if p.Partitions == 0 {
+			p.Partitions = t.PartitionCount
+		}
+		if p.Replicas == 0 {
+			p.Replicas = t.ReplicaCount
+		}
+		p.Bytes = spec.Bytes(t)
+		if want.Moment != nil {
+			p.At = want.Moment.At.Time()
+			log, err := archive.Find(ctx, s, t.ID, t.Sources(0, 1), *want.Moment)
+			if err != nil {
+				return err
+			}
+			p.Bytes += log.Bytes()
+		}
+		p.Disk = p.Bytes * int64(p.Replicas+1)
+		nodes, err := nodesFor(ctx, c, t.Name, p.Replicas)
+		if err != nil {
+			return err
+		}
+		for _, n := range nodes {
+			p.Free += n.FreeBytes
+		}
+		p.Seconds = float64(p.Bytes) / float64(restoreRate*max(len(nodes), 1))
+		if err := a.Out.Print(p); err != nil {
+			return err
+		}
+		if uint64(p.Disk) > p.Free {
+			return app.Preconditionf("the nodes have too little free disk")
+		}
+		return nil
+	})
+}
+
+// nodesFor returns the nodes that are alive, and refuses a table of a backup that is to have more replicas than that.
+func nodesFor(ctx context.Context, c app.Cluster, table string, replicas int32) (alive []admin.Node, err error) {
+	nodes, err := c.Nodes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range nodes {
+		if n.State == "alive" {
+			alive = append(alive, n)
+		}
+	}
+	if int(replicas) > len(alive) {
+		return nil, app.Preconditionf("table %s is to have %d replicas, and %d nodes are alive: start more, or say --replicas N", table, replicas, len(alive))
+	}
+	return alive, nil
+}
+
+// writtenBack is what `pegasus restore rows` prints.
+type writtenBack struct {
+	DryRun bool        `json:"dry_run,omitempty"`
+	Backup manifest.ID `json:"backup"`
+	Moment string      `json:"moment"` // of the rows
+	Source string      `json:"source"`
+	Into   string      `json:"table"`
+	restore.Written
+}
+
+func (w writtenBack) Table() render.Table {
+	verb := "wrote"
+	if w.DryRun {
+		verb = "dry run, would write"
+	}
+	t := render.Table{Rows: [][]string{{fmt.Sprintf("%s %s rows into %s from table %s of the backup, as they were at %s; %s were there and stay, %s have expired since", verb,
+		render.Count(w.Rows), w.Into, w.Source, w.Moment, render.Count(w.Kept), render.Count(w.Expired))}}}
+	switch {
+	case w.Written == restore.Written{}:
+		t.Note = "The backup has no such rows. If it was made after they were lost, take an older one: --backup ID"
+	case w.Kept > 0:
+		t.Note = "To put back what was changed as well: --overwrite"
+	}
+	return t
+}
+
+func newRestoreRowsCmd(a *app.App) *cobra.Command {
+	var spec restore.Spec
+	var backup, prefix string
+	var at moment
+	var overwrite, all bool
+	cmd := &cobra.Command{
+		Use: "rows", Short: "Write rows of a backup back into a table that is in use", Args: cobra.NoArgs,
+		Long: `Write rows of a backup back into a table that is in use, such as a range that was deleted by mistake: as ordinary writes, which links and
+backups see as well. Rows that are in the table stay as they are, unless --overwrite says otherwise. This machine reads the folder.`,
+		Example: `  pegasus restore rows --prefix user0 --from hdfs://namenode:8020/backups/east --into users --dry-run
+  pegasus restore rows --prefix user0 --from hdfs://namenode:8020/backups/east --into users --at 10m`,
+	}
+	dryRun, yes := app.DryRunFlag(cmd), app.YesFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if spec.Table == "" || all == cmd.Flags().Changed("prefix") {
+			return app.Usagef("say --into TABLE and --prefix P, or --all in place of --prefix")
+		}
+		if !all && prefix == "" {
+			if overwrite {
+				return app.Usagef(`--prefix "" with --overwrite would roll back the whole table: give a prefix, or say --all`)
+			}
+			fmt.Fprintln(a.Stderr, `pegasus: --prefix "" selects ALL rows; it is deprecated, use --all`)
+		}
+		if err := remote.Check(spec.From); err != nil {
+			return app.Usagef("--from: %v", err)
+		}
+		spec.HashPrefix = []byte(prefix)
+		if err := at.set(&spec, backup); err != nil {
+			return err
+		}
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+			into, err := c.Open(ctx, spec.Table)
+			if err != nil {
+				return err
+			}
+			if err := resolveBackup(ctx, a, &spec, backup); err != nil {
+				return err
+			}
+			return a.WithBackups(ctx, spec.From, func(s *store.Store) error {
+				m, want, err := source(ctx, s, &spec)
+				if err != nil {
+					return err
+				}
+				if overwrite && !*dryRun {
+					question := fmt.Sprintf("write over newer rows of table %s with those of table %s in backup %s", spec.Table, want.Table.Name, m.ID)
+					if err := a.Confirm(ctx, *yes, question, spec.Table); err != nil {
+						return err
+					}
+				}
+				bar := a.Progress("writing back", 0)
+				defer bar.Done()
+				var written restore.Written
+				err = a.WithPin(ctx, s, m.ID, "write rows back into table "+spec.Table, func() (err error) {
+					written, err = restore.WriteBack(ctx, s, want, "", putBack(into, overwrite, *dryRun), bar.Add)
+					return err
+				})
+				if errors.Is(err, restore.ErrTooLarge) {
+					return fmt.Errorf("%w. All other rows are done (%d written). Raise limits.write_request_bytes on the nodes and run this again, "+
+						"or use pegasus restore start --prefix, which has no such limit", err, written.Rows)
+				}
+				if err != nil {
+					return fmt.Errorf("after %d rows, run it again to go on: %w", written.Rows, err)
+				}
+				return a.Out.Print(writtenBack{*dryRun, m.ID, restore.Describe(m.ID, want.Moment), want.Table.Name, spec.Table, written})
+			})
+		})
+	}
+	cmd.Flags().StringVar(&spec.Table, "into", "", "`TABLE` to write to")
+	cmd.Flags().StringVar(&spec.From, "from", "", "`URL` of the folder of backups: hdfs://HOST:PORT/PATH or file:///PATH")
+	cmd.Flags().StringVar(&backup, "backup", "", "`ID` of the backup; without it the newest that has the table")
+	at.flags(cmd)
+	cmd.Flags().StringVar(&spec.Source, "source", "", "`NAME` of the table in the backup; without it that of --into, or the only one")
+	cmd.Flags().StringVar(&prefix, "prefix", "", "rows whose hash key begins with `P`; this or --all is required")
+	cmd.Flags().BoolVar(&all, "all", false, "all rows of the table")
+	cmd.Flags().BoolVar(&overwrite, "overwrite", false, "write over rows that are in the table")
+	return cmd
+}
+
+// putBack writes a row if the table lacks it. Where a conditional write is impossible, because the row
+// has no hash key or leaves no room for the condition, it reads first.
+func putBack(into kv.Store, overwrite, dryRun bool) restore.Put {
+	return func(ctx context.Context, r restore.Row) (bool, error) {
+		if !overwrite && !dryRun && len(r.HashKey) > 0 {
+			done, err := into.CheckAndSet(ctx, kv.CheckAndSet{Hash: r.HashKey, Check: r.SortKey, If: "not_exist", Set: r.SortKey, Value: r.Value, TTL: r.TTL})
+			if !errors.Is(err, client.ErrTooLarge) {
+				return done.Done, err
+			}
+		}
+		key := kv.Key{Hash: r.HashKey, Sort: r.SortKey}
+		if !overwrite {
+			if _, err := into.Get(ctx, key); !errors.Is(err, kv.ErrNotFound) {
+				return false, err
+			}
+		}
+		if dryRun {
+			return true, nil
+		}
+		err := into.Set(ctx, key, r.Value, r.TTL)
+		if errors.Is(err, client.ErrTooLarge) {
+			return false, restore.ErrTooLarge
+		}
+		return true, err
+	}
+}

@@ -1,0 +1,23 @@
+package restore
+
+import (
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/backup/restore"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+)
+
+// A time may be copied out of a table that was printed.
+func TestMomentIsTakenAsPrinted(t *testing.T) {
+	cut := time.Date(2026, 12, 1, 10, 14, 59, 0, time.UTC)
+	for _, text := range []string{app.Stamp(cut), "2026-12-01T10:14:59Z", "2026-12-01T12:14:59+02:00"} {
+		var spec restore.Spec
+		if err := (&moment{at: text}).set(&spec, ""); err != nil || spec.AtMicros != uint64(cut.UnixMicro()) {
+			t.Errorf("%s: %d, %v", text, spec.AtMicros, err)
+		}
+	}
+	if err := (&moment{at: "2026-12-01T10:14:59"}).set(new(restore.Spec), ""); err == nil {
+		t.Error("a time that says neither its zone nor that it is one of here is taken")
+	}
+}

@@ -1,0 +1,187 @@
+package restore_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/pegasuskv/pegasus/backup/backuptest"
+	"github.com/pegasuskv/pegasus/backup/manifest"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
+	"github.com/pegasuskv/pegasus/cmd/internal/config"
+	"github.com/pegasuskv/pegasus/cmd/internal/kv"
+	"github.com/pegasuskv/pegasus/cmd/internal/linkplan"
+	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+func TestRestoreVerbs(t *testing.T) {
+	dir, first, _ := clitest.NewBackups(t)
+	url := "file://" + dir
+	for _, row := range []struct {
+		line string
+		code int
+		out  string // in stdout, or in stderr when the code is not 0
+		call string
+	}{
+		{"start --table back --source users --from URL", 0, "restore", `"table":"back"`},
+		{"start --table back --source users --from URL --backup 2026x", 3, "there is no backup 2026x", ""},
+		{"start --table back --source users --from URL --backup " + string(first.ID)[:25], 0, "restore", `"backup":"` + string(first.ID)},
+		{"start --table back --source users --from URL --dry-run --partitions 4", 0, "back, 4 partitions with 3 replicas", ""},
+		{"start --table back --from URL --dry-run", 3, "no backup has the table back, they have users, visits: say which one with --source", ""},
+		{"start --table back --from nowhere", 2, "--from: ", ""},
+		{"start --table users --from URL", 3, "table users exists: restore it under another name", ""},
+		{"start --table back --from URL --partitions 7", 2, "--partitions 7 is not a power of two", ""},
+		{"start --table back", 2, "--from: ", ""},
+		{"cluster --from URL --dry-run", 3, "the cluster has a table users: --missing", ""},
+		{"cluster --from URL --missing --dry-run", 0, "would: restore visits of", ""},
+		{"cluster --from URL --missing", 0, "restore", `"source":"visits","table":"visits"`},
+		{"cluster --from URL --missing --replicas 1", 0, "restore", `"table":"visits","replicas":1`},
+		{"cluster --from URL --missing --replicas 4", 3, "visits is to have 4 replicas, and 3 nodes are alive", ""},
+		{"cluster --from URL --missing --replicas -1", 2, "--replicas -1 is not 0 to 5", ""},
+		{"start --table back --source users --from URL --dry-run --replicas 4", 3, "say --replicas N", ""},
+		{"rows --prefix user0000 --into users --from URL --dry-run", 0, "would write 29 rows", ""},
+		{"rows --prefix user0000 --into users --from URL", 0, "wrote 29 rows", ""},
+		{"rows --prefix nobody --into users --from URL", 0, "take an older one: --backup ID", ""},
+		{"rows --into users --from URL", 2, "--prefix P", ""},
+		{"rows --prefix user0000 --into nothing --from URL", 3, "", ""},
+	} {
+		f := clitest.NewFake()
+		got := clitest.Run(t, f, "", "restore "+strings.Replace(row.line, "URL", url, 1))
+		text := got.Stdout
+		if row.code != app.ExitOK {
+			text = got.Stderr
+		}
+		if calls := strings.Join(f.Calls, "\n"); got.Code != row.code || !strings.Contains(text, row.out) || !strings.Contains(calls, row.call) || row.call == "" && calls != "" {
+			t.Errorf("%s: code %d, want %d with %q and the call %s\n%s%s%s", row.line, got.Code, row.code, row.out, row.call, got.Stdout, got.Stderr, calls)
+		}
+	}
+}
+
+// watching is a cluster that calls put before it writes a row.
+type watching struct {
+	*clitest.Fake
+	put func()
+}
+
+type watchedStore struct {
+	kv.Store
+	put func()
+}
+
+func (w watching) Open(ctx context.Context, table string) (kv.Store, error) {
+	s, err := w.Fake.Open(ctx, table)
+	return watchedStore{s, w.put}, err
+}
+
+func (w watchedStore) CheckAndSet(ctx context.Context, set kv.CheckAndSet) (kv.Checked, error) {
+	w.put()
+	return w.Store.CheckAndSet(ctx, set)
+}
+
+// Nobody removes a backup whose rows are being written back.
+func TestRestoreRowsPinsItsBackup(t *testing.T) {
+	dir, _, second := clitest.NewBackups(t)
+	var stdout, stderr bytes.Buffer
+	a := cli.New(strings.NewReader(""), &stdout, &stderr)
+	put := sync.OnceFunc(func() {
+		if got := clitest.Run(t, nil, "", "backup rm --yes file://"+dir+" "+string(second.ID)); got.Code != app.ExitPrecondition || !strings.Contains(got.Stderr, "write rows back") {
+			t.Errorf("removed meanwhile: code %d\n%s%s", got.Code, got.Stdout, got.Stderr)
+		}
+	})
+	a.Connect = func(config.ClientKeys) (app.Cluster, error) { return watching{clitest.NewFake(), put}, nil }
+	code := a.Run(t.Context(), strings.Fields("restore rows --prefix user0000 --into users --from file://"+dir))
+	if code != app.ExitOK || !strings.Contains(stdout.String(), "wrote 29 rows") {
+		t.Errorf("code %d\n%s%s", code, stdout.String(), stderr.String())
+	}
+	if left, err := filepath.Glob(filepath.Join(dir, "pins", "*")); err != nil || len(left) > 0 {
+		t.Errorf("pins are left: %v %v", left, err)
+	}
+}
+
+// Where tables are backed up one by one, the only table of the newest backup is not taken for the one that is wanted.
+func TestRestoreTakesNoOtherTable(t *testing.T) {
+	dir, _, second := clitest.NewBackups(t)
+	backuptest.Make(t, backuptest.Open(t, dir), backuptest.Table{Name: "visits", Partitions: 1, Rows: backuptest.Rows(2, 5, 10)})
+	for _, line := range []string{"rows --prefix user --into users", "start --table back --source users --dry-run"} {
+		if got := clitest.Run(t, clitest.NewFake(), "", "restore "+line+" --from file://"+dir); got.Code != app.ExitOK || !strings.Contains(got.Stdout, string(second.ID)) {
+			t.Errorf("%s: code %d, want backup %s\n%s%s", line, got.Code, second.ID, got.Stdout, got.Stderr)
+		}
+	}
+}
+
+// The newest backup may be one of some tables only: it is not taken for the whole cluster.
+func TestRestoreClusterOfSomeTables(t *testing.T) {
+	dir, _, second := clitest.NewBackups(t)
+	line := "restore cluster --missing --dry-run --from file://" + dir
+	backuptest.Make(t, backuptest.Open(t, dir), backuptest.Table{Name: "visits", Partitions: 1})
+	if got := clitest.Run(t, clitest.NewFake(), "", line); got.Code != app.ExitPrecondition || !strings.Contains(got.Stderr, "users (last in "+string(second.ID)) {
+		t.Errorf("code %d\n%s%s", got.Code, got.Stdout, got.Stderr)
+	}
+	if got := clitest.Run(t, clitest.NewFake(), "", line+" --backup latest"); got.Code != app.ExitOK || !strings.Contains(got.Stdout, "would: restore visits of") {
+		t.Errorf("code %d\n%s%s", got.Code, got.Stdout, got.Stderr)
+	}
+}
+
+// What a backup of a whole cluster has beside tables comes back as a file of links that can be applied again, and as schedules that are paused.
+func TestRestoreLinksAndSchedules(t *testing.T) {
+	dir, _, second := clitest.NewBackups(t)
+	text := strings.Replace(clitest.LinksText, "kafka: k}", "kafka: k, direction: both, retain_time: 48h}", 1)
+	text = strings.Replace(text, `["127.0.0.1:1"]`, `["127.0.0.1:1"], sasl: {mechanism: PLAIN, user: p, password: {env: KAFKA_PASSWORD}}, tls: {ca_file: /ca.pem}`, 1)
+	l := clitest.NewLinked(t, text)
+	l.Paris.ClusterInfo.Metas = []admin.Meta{{Client: "10.1.0.1:34601"}}
+	l.Want("paris", "apply -f FILE --no-kafka-check", 0)
+	raw, err := linkplan.FileOf(l.Paris.ClusterInfo, l.Paris.LinkList, l.Paris.RemoteList)
+	if err != nil {
+		t.Fatal(err)
+	}
+	second.Links = raw
+	for _, name := range []string{"hourly", "nightly"} { // the cluster has the second one
+		second.Schedules = append(second.Schedules, manifest.Schedule{Name: name, Kind: "backup", Cron: "0 * * * *", Spec: []byte(`{"to":"file:///old","all":true}`)})
+	}
+	sealed, err := manifest.Encode(second)
+	if err == nil {
+		err = os.WriteFile(filepath.Join(dir, "backups", string(second.ID)+".json"), sealed, 0o644)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	f, file := clitest.NewFake(), filepath.Join(t.TempDir(), "links.yaml")
+	line := "restore cluster --missing --from file://" + dir
+	if got := clitest.Run(t, f, "", line+" --dry-run"); got.Code != app.ExitOK || !strings.Contains(got.Stdout, "--links FILE") || !strings.Contains(got.Stdout, "2 schedules too") {
+		t.Errorf("code %d\n%s%s", got.Code, got.Stdout, got.Stderr)
+	}
+	if got := clitest.Run(t, f, "", line+" --schedules --links "+file); got.Code != app.ExitOK {
+		t.Fatalf("code %d\n%s%s", got.Code, got.Stdout, got.Stderr)
+	}
+	calls := strings.Join(f.Calls, "\n")
+	if !strings.Contains(calls, `schedule hourly backup "0 * * * *" {"to":"file:///old","all":true}`) || !strings.Contains(calls, `pause schedule hourly "restored from`) ||
+		strings.Contains(calls, "schedule nightly") {
+		t.Error(calls)
+	}
+	written, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	back, err := links.Parse(file, written)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, written)
+	}
+	want, err := links.Parse("before", []byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if fmt.Sprintf("%+v", back) != fmt.Sprintf("%+v", want) {
+		t.Errorf("%+v\nwant %+v\n%s", back, want, written)
+	}
+	if got := clitest.Run(t, f, "", line+" --links "+file); got.Code != app.ExitPrecondition {
+		t.Errorf("a file is written over: code %d", got.Code)
+	}
+}

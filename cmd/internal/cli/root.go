@@ -1,0 +1,143 @@
+// Package cli assembles the pegasus command tree and applies the rules that hold for every command.
+//
+// Each area (table, link, backup, ...) is a package below this one. Areas share code through package
+// app and do not import each other; only demo, which runs their commands, decodes their output types.
+package cli
+
+import (
+	"errors"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/archive"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/backup"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/bench"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/bulkload"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/cluster"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/debug"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/demo"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/job"
+	kvcmd "github.com/pegasuskv/pegasus/cmd/internal/cli/kv"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/link"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/restore"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/server"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/table"
+	"github.com/pegasuskv/pegasus/cmd/internal/config"
+	"github.com/pegasuskv/pegasus/cmd/internal/kv"
+)
+
+// Groups of verbs in the help.
+const (
+	groupCluster = "cluster"
+	groupData    = "data"
+	groupNode    = "node"
+)
+
+// New returns the application for one command line.
+func New(stdin io.Reader, stdout, stderr io.Writer) *app.App {
+	return app.New(Root, stdin, stdout, stderr)
+}
+
+// Root returns the command tree.
+func Root(a *app.App) *cobra.Command {
+	root := &cobra.Command{
+		Use:   "pegasus",
+		Short: "A strongly consistent, persistent key-value store",
+		Long: `Pegasus is a strongly consistent, persistent key-value store: tables of hash partitions, each partition a raft group.
+
+Verbs that talk to a cluster ask the control plane at --meta (or PEGASUS_CLIENT_META); the default is the cluster of
+make cluster-up. They end with 0 when it worked, 1 when it failed, 2 when they were called wrongly, 3 when a
+precondition does not hold, 10 when they found something unhealthy.`,
+		Example: `  pegasus table create users --partitions 8       # a table
+  pegasus kv set users alice name "Alice A."      # a row: hash key alice, sort key name
+  pegasus kv get users alice name
+  pegasus kv shell users                          # the same, interactively
+  pegasus cluster health                          # is everything well?`,
+		Version:                    app.Version(),
+		SuggestionsMinimumDistance: 2,
+		SilenceErrors:              true,
+		SilenceUsage:               true,
+		// Without a verb the help is printed, and that is not a mistake.
+		Args:              app.NoSuchCommand,
+		RunE:              func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error { return a.Begin(cmd) },
+	}
+	root.AddGroup(
+		&cobra.Group{ID: groupData, Title: "Data:"},
+		&cobra.Group{ID: groupCluster, Title: "Cluster:"},
+		&cobra.Group{ID: groupNode, Title: "Node and machine:"},
+	)
+	config.AddFlags(root.PersistentFlags(), config.DefaultClient())
+	inGroup(root, groupData,
+		table.Command(a), kvcmd.Command(a), backup.Command(a), restore.Command(a), archive.Command(a), bulkload.Command(a), bench.Command(a))
+	inGroup(root, groupCluster, cluster.Command(a), cluster.NodeCommand(a), cluster.PartitionCommand(a), link.Command(a), job.Command(a), cluster.UnsafeCommand(a))
+	inGroup(root, groupNode, server.Command(a), demo.Command(a), server.ConfigCommand(a), server.DoctorCommand(a), debug.Command(a), newVersionCmd(a))
+	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return kv.FlagError(err) })
+	sayWhatIsWanted(root)
+	refuseEmptyFlags(root)
+	foldHelp(root)
+	completeArguments(a, root)
+	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json", "yaml"}, cobra.ShellCompDirectiveNoFileComp)) // the flag is there
+	return root
+}
+
+// sayWhatIsWanted makes every verb that is called with the wrong number of arguments say which it wants, by their names.
+func sayWhatIsWanted(cmd *cobra.Command) {
+	for _, verb := range cmd.Commands() {
+		sayWhatIsWanted(verb)
+	}
+	check := cmd.Args
+	if check == nil || cmd.HasSubCommands() {
+		return
+	}
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		err := check(cmd, args)
+		var coded *app.CodeError
+		if err == nil || errors.As(err, &coded) {
+			return err
+		}
+		name := strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")
+		wanted := strings.TrimPrefix(cmd.Use, cmd.Name())
+		if wanted == "" {
+			return app.Usagef("%s takes no arguments, and got %s", name, strings.Join(args, " "))
+		}
+		return app.Usagef("%s wants%s, and got %d of them", name, wanted, len(args))
+	}
+}
+
+// helpColumns is the width of a verb's description.
+const helpColumns = 118
+
+// foldHelp breaks the descriptions of all verbs into lines of one width. Lines that begin with a space stay as they are.
+func foldHelp(cmd *cobra.Command) {
+	for _, verb := range cmd.Commands() {
+		foldHelp(verb)
+	}
+	var lines []string
+	open := false // the last line may be continued
+	for line := range strings.Lines(cmd.Long) {
+		line = strings.TrimRight(line, " \n")
+		if line == "" || line[0] == ' ' {
+			lines, open = append(lines, line), false
+			continue
+		}
+		for word := range strings.FieldsSeq(line) {
+			if last := len(lines) - 1; open && len(lines[last])+1+len(word) <= helpColumns {
+				lines[last] += " " + word
+				continue
+			}
+			lines, open = append(lines, word), true
+		}
+	}
+	cmd.Long = strings.Join(lines, "\n")
+}
+
+func inGroup(root *cobra.Command, group string, verbs ...*cobra.Command) {
+	for _, verb := range verbs {
+		verb.GroupID = group
+		root.AddCommand(verb)
+	}
+}

@@ -1,0 +1,276 @@
+package server
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/config"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+)
+
+func ConfigCommand(a *app.App) *cobra.Command {
+	return app.Group("config", "Show, explain and check the configuration of a node",
+		newConfigPrintCmd(a), newConfigExplainCmd(a), newConfigLintCmd(a), newConfigDocsCmd(a))
+}
+
+// addServerFlags adds --config and the flag of every key.
+func addServerFlags(cmd *cobra.Command) {
+	cmd.Flags().String("config", os.Getenv(config.EnvServerFile), "configuration `FILE` in YAML (or the variable "+config.EnvServerFile+")")
+	config.AddFlags(cmd.Flags(), config.DefaultServer())
+}
+
+// loadServer reads a node's configuration from the file, the environment and the flags of cmd. It is not validated.
+func loadServer(cmd *cobra.Command) (config.Server, config.Origins, error) {
+	path, err := cmd.Flags().GetString("config")
+	if err != nil {
+		return config.Server{}, nil, err
+	}
+	cfg := config.DefaultServer()
+	origins, err := config.Load(&cfg, path, cmd.Flags())
+	return cfg, origins, err
+}
+
+// setting is one key with its value and where that came from.
+type setting struct {
+	Key    string `json:"key"`
+	Value  string `json:"value"`
+	Origin string `json:"origin"`
+}
+
+type settings []setting
+
+func (s settings) Table() render.Table {
+	t := render.Table{Columns: []string{"KEY", "VALUE", "FROM"}}
+	for _, one := range s {
+		t.Rows = append(t.Rows, []string{one.Key, one.Value, one.Origin})
+	}
+	return t
+}
+
+func newConfigPrintCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "print",
+		Short: "Print every value that a node would run with, and where it came from",
+		Example: `  pegasus config print --config deploy/local/node1.yaml
+  PEGASUS_RAFT_TICK=50ms pegasus config print -o json`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			cfg, origins, err := loadServer(cmd)
+			if err != nil {
+				return err
+			}
+			return a.Out.Print(settingsOf(cfg, origins))
+		},
+	}
+	addServerFlags(cmd)
+	return cmd
+}
+
+func settingsOf(cfg config.Server, origins config.Origins) settings {
+	var all settings
+	for _, f := range config.Fields(cfg) {
+		all = append(all, setting{f.Key, f.Value(), origins[f.Key]})
+	}
+	return all
+}
+
+// explanation is a key as `pegasus config explain` describes it.
+type explanation struct {
+	Key     string `json:"key"`
+	What    string `json:"what"`
+	Kind    string `json:"kind"`
+	Default string `json:"default"`
+	Allowed string `json:"allowed,omitempty"`
+	Example string `json:"example,omitempty"`
+	Env     string `json:"env"`
+	Flag    string `json:"flag"`
+}
+
+func (e explanation) Table() render.Table {
+	rows := [][]string{{"key", e.Key}, {"what", e.What}, {"kind", e.Kind}, {"default", e.Default}}
+	if e.Allowed != "" {
+		rows = append(rows, []string{"allowed", e.Allowed})
+	}
+	if e.Example != "" {
+		rows = append(rows, []string{"example", e.Example})
+	}
+	rows = append(rows, []string{"environment", e.Env}, []string{"flag", e.Flag})
+	return render.Table{Rows: rows}
+}
+
+func newConfigExplainCmd(a *app.App) *cobra.Command {
+	return &cobra.Command{
+		Use:     "explain [KEY|SECTION]",
+		Short:   "Say what a key does, its default, and how to set it; or list the keys of a section, or all",
+		Example: "  pegasus config explain raft.tick\n  pegasus config explain raft\n  pegasus config explain",
+		Args:    cobra.MaximumNArgs(1),
+		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
+			return allKeys(), cobra.ShellCompDirectiveNoFileComp
+		},
+		RunE: func(_ *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return a.Out.Print(sectionOf(""))
+			}
+			if section := sectionOf(args[0]); len(section) > 0 {
+				return a.Out.Print(section)
+			}
+			e, err := explainKey(args[0])
+			if err != nil {
+				return err
+			}
+			return a.Out.Print(e)
+		},
+	}
+}
+
+// section is the keys below a name.
+type section []explanation
+
+func (s section) Table() render.Table {
+	t := render.Table{Columns: []string{"KEY", "DEFAULT", "WHAT"}}
+	for _, e := range s {
+		t.Rows = append(t.Rows, []string{e.Key, e.Default, e.What})
+	}
+	return t
+}
+
+// sectionOf lists the keys of a section, of "" all keys.
+func sectionOf(name string) section {
+	var keys section
+	for _, f := range allFields() {
+		if name == "" || strings.HasPrefix(f.Key, strings.ToLower(name)+".") {
+			keys = append(keys, explanationOf(f))
+		}
+	}
+	return keys
+}
+
+func explanationOf(f config.Field) explanation {
+	e := explanation{f.Key, f.Desc, f.Kind, f.Default, f.Allowed, f.Example, f.Env, "--" + f.Flag}
+	if f.Required && f.Default == "" {
+		e.Default = "none, must be set"
+	}
+	return e
+}
+
+func allFields() []config.Field {
+	return slices.Concat(config.Fields(config.DefaultServer()), config.Fields(config.DefaultClient()))
+}
+
+func allKeys() []string {
+	var keys []string
+	for _, f := range allFields() {
+		keys = append(keys, f.Key)
+	}
+	return keys
+}
+
+func explainKey(key string) (explanation, error) {
+	for _, f := range allFields() {
+		if f.Key == strings.ToLower(key) {
+			return explanationOf(f), nil
+		}
+	}
+	if ending := slices.DeleteFunc(allKeys(), func(k string) bool { return !strings.HasSuffix(k, "."+strings.ToLower(key)) }); len(ending) > 0 {
+		return explanation{}, app.Usagef("unknown key %s, did you mean %s?", key, strings.Join(ending, " or "))
+	}
+	if near := config.Nearest(key, allKeys()); near != "" {
+		return explanation{}, app.Usagef("unknown key %s, did you mean %s?", key, near)
+	}
+	return explanation{}, app.Usagef("unknown key %s: docs/reference/config.md lists all keys", key)
+}
+
+// finding is one complaint about a configuration file.
+type finding struct {
+	File string `json:"file"`
+	What string `json:"what"`
+}
+
+type findings []finding
+
+func (f findings) Table() render.Table {
+	t := render.Table{Empty: "no complaints"}
+	for _, one := range f {
+		t.Rows = append(t.Rows, []string{one.File + ":", one.What})
+	}
+	return t
+}
+
+func newConfigLintCmd(a *app.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "lint FILE...",
+		Short: "Find everything that is wrong with configuration files",
+		Long: `Find everything that is wrong with configuration files: unknown keys, values that cannot be read, values that do not fit
+together. Variables of the environment count, as they would for a node. Ends with 1 when there is a complaint.`,
+		Example: "  pegasus config lint deploy/local/*.yaml",
+		Args:    cobra.MinimumNArgs(1),
+		RunE: func(_ *cobra.Command, paths []string) error {
+			all := findings{}
+			for _, path := range paths {
+				all = append(all, lint(path)...)
+			}
+			if err := a.Out.Print(all); err != nil {
+				return err
+			}
+			if len(all) > 0 {
+				return fmt.Errorf("%s in %s", counted(len(all), "complaint"), counted(len(paths), "file"))
+			}
+			return nil
+		},
+	}
+}
+
+// counted is "1 file" or "2 files".
+func counted(n int, what string) string {
+	if n != 1 {
+		what += "s"
+	}
+	return fmt.Sprintf("%d %s", n, what)
+}
+
+func lint(path string) findings {
+	cfg := config.DefaultServer()
+	_, err := config.Load(&cfg, path, nil)
+	if err == nil {
+		err = cfg.Validate()
+	}
+	var found findings
+	for _, complaint := range flatten(err) {
+		found = append(found, finding{path, strings.TrimPrefix(complaint.Error(), path+":")})
+	}
+	return found
+}
+
+// flatten returns the single errors that errors.Join put together.
+func flatten(err error) []error {
+	if err == nil {
+		return nil
+	}
+	joined, ok := err.(interface{ Unwrap() []error })
+	if !ok {
+		return []error{err}
+	}
+	var all []error
+	for _, e := range joined.Unwrap() {
+		all = append(all, flatten(e)...)
+	}
+	return all
+}
+
+func newConfigDocsCmd(a *app.App) *cobra.Command {
+	return &cobra.Command{
+		Use:    "docs",
+		Short:  "Print the page that documents every key",
+		Hidden: true,
+		Args:   cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) error {
+			_, err := fmt.Fprint(a.Stdout, config.Docs())
+			return err
+		},
+	}
+}

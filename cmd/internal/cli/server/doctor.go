@@ -1,0 +1,119 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/clock"
+	"github.com/pegasuskv/pegasus/cmd/internal/config"
+	"github.com/pegasuskv/pegasus/cmd/internal/doctor"
+)
+
+func DoctorCommand(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "doctor",
+		Short: "Is this machine fit for a node? Disk, memory, limits, ports, clock",
+		Long: `Look at this machine with the eyes of the node that a configuration describes: what a small durable write costs, open
+files, memory, free space, ports, and the clock against the members of the control plane. Without a configuration file
+the defaults are looked at, with the working directory for the data. Nothing is changed. Ends with 10 when a check fails.`,
+		Example: `  pegasus doctor
+  pegasus doctor --config /etc/pegasus/node.yaml -o json`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			cfg, _, err := loadServer(cmd)
+			if err != nil {
+				return err
+			}
+			return examine(cmd.Context(), a, cfg)
+		},
+	}
+	addServerFlags(cmd)
+	return cmd
+}
+
+func examine(ctx context.Context, a *app.App, cfg config.Server) error {
+	var found app.Findings
+	bar := a.Progress("checking", 0)
+	doctor.Run(ctx, checksOf(cfg), func(f doctor.Finding) { found = append(found, f); bar.Add(1) })
+	bar.Done()
+	if err := a.Out.Print(found); err != nil {
+		return err
+	}
+	if found.Has(doctor.Fail) {
+		return app.ErrUnhealthy
+	}
+	return nil
+}
+
+func checksOf(cfg config.Server) []doctor.Check {
+	dir := cfg.Node.DataDir
+	if dir == "" {
+		dir = filepath.Join(".", "pegasus-data")
+	}
+	checks := []doctor.Check{
+		configuration(cfg),
+		doctor.DataDir(dir),
+		doctor.Space(dir),
+		doctor.Fsync(dir),
+		doctor.OpenFiles(filesNeeded(cfg)),
+		doctor.Memory(memoryNeeded(cfg)),
+	}
+	for _, dir := range cfg.Node.DataDirs {
+		checks = append(checks, doctor.DataDir(dir), doctor.Space(dir))
+	}
+	checks = append(checks, portChecks(cfg)...)
+	for _, m := range cfg.Meta.Members {
+		if m.ID != cfg.Node.ID {
+			checks = append(checks, doctor.Clock("node "+fmt.Sprint(m.ID), cfg.Clock.MaxSkew, func(ctx context.Context) (time.Time, error) {
+				return clock.Ask(ctx, m.Client)
+			}))
+		}
+	}
+	return checks
+}
+
+// configuration is the check of the configuration itself.
+func configuration(cfg config.Server) doctor.Check {
+	return func(context.Context) doctor.Finding {
+		f := doctor.Finding{Check: "configuration", Verdict: doctor.OK, Found: "no complaints"}
+		if complaints := flatten(cfg.Validate()); len(complaints) > 0 {
+			f.Verdict, f.Found = doctor.Warn, fmt.Sprintf("%d complaints, the first: %v", len(complaints), complaints[0])
+			f.Advice = "see all of them: pegasus config lint FILE"
+		}
+		return f
+	}
+}
+
+// filesNeeded is the most files that a node has open: data files, connections of up to three listeners, and the rest.
+func filesNeeded(cfg config.Server) uint64 {
+	const rest = 512 // logs, manifests, raft log store, the node-to-node listener
+	return uint64(cfg.Storage.TableCacheFiles + 2*cfg.Limits.Connections + rest)
+}
+
+// memoryNeeded is what a node's bounded memories take when they are full.
+func memoryNeeded(cfg config.Server) uint64 {
+	s := cfg.Storage
+	return uint64(s.CacheBytes + s.MemtableBytes + s.LogMemtableBytes + s.LogCacheBytes)
+}
+
+func portChecks(cfg config.Server) []doctor.Check {
+	listeners := [][2]string{{"listen.peer", cfg.Listen.Peer}}
+	if cfg.HasRole(config.RoleMeta) {
+		listeners = append(listeners, [2]string{"listen.meta", cfg.Listen.Meta})
+	}
+	if cfg.HasRole(config.RoleData) {
+		listeners = append(listeners, [2]string{"listen.data", cfg.Listen.Data})
+	}
+	var checks []doctor.Check
+	var addresses []string
+	for _, l := range listeners {
+		checks = append(checks, doctor.Port(l[0], l[1]))
+		addresses = append(addresses, l[1])
+	}
+	return append(checks, doctor.OutgoingPorts(addresses...))
+}

@@ -1,0 +1,136 @@
+// Package server implements the commands for a node's own machine: `pegasus server`, `config` and
+// `doctor`.
+package server
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/config"
+	"github.com/pegasuskv/pegasus/cmd/internal/server"
+)
+
+func Command(a *app.App) *cobra.Command {
+	var dryRun bool
+	cmd := &cobra.Command{
+		Use:   "server",
+		Short: "Run a node: a member of the control plane, a data server, or both",
+		Long: `Run a node until it is told to stop. On the first interrupt or SIGTERM it stops accepting, hands its leaderships to other
+nodes and closes; a second one ends it at once, which the cluster takes like any crash.
+
+On SIGHUP it reloads the log level, rates and certificates, and logs the changed keys that need a restart.
+
+Every key of docs/reference/config.md is also a flag, such as --log.level=debug.`,
+		Example: `  pegasus server --config deploy/local/node1.yaml
+  pegasus server --config /etc/pegasus/node.yaml --dry-run     # only look at the configuration`,
+		Args: cobra.NoArgs,
+		// A node reads nothing of the client's configuration: a mistake there must not keep it from starting.
+		PersistentPreRunE: func(*cobra.Command, []string) error { a.Began = true; return nil },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			cfg, origins, err := loadServer(cmd)
+			if err == nil {
+				err = cfg.Validate()
+			}
+			if err != nil {
+				return app.Usagef("configuration%s:\n%w", withoutFile(cmd), err)
+			}
+			if dryRun {
+				return settingsOf(cfg, origins).Table().Write(a.Stdout)
+			}
+			return serve(cmd, cfg, a.Stderr)
+		},
+	}
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "read and check the configuration, print it, and start nothing")
+	addServerFlags(cmd)
+	return cmd
+}
+
+// withoutFile says so when no file of configuration was named, which is why most of it is missing.
+func withoutFile(cmd *cobra.Command) string {
+	if cmd.Flag("config").Value.String() != "" {
+		return ""
+	}
+	return ", without a --config FILE"
+}
+
+// logLevel is the level of a valid configuration.
+func logLevel(cfg config.Log) (level slog.Level) {
+	_ = level.UnmarshalText([]byte(strings.ToUpper(cfg.Level))) // Validate accepted it
+	return level
+}
+
+// newLogger returns the logger of a node.
+func newLogger(out io.Writer, cfg config.Log, level slog.Leveler) *slog.Logger {
+	opts := &slog.HandlerOptions{Level: level}
+	if cfg.Format == "json" {
+		return slog.New(slog.NewJSONHandler(out, opts))
+	}
+	return slog.New(slog.NewTextHandler(out, opts))
+}
+
+// serve runs a node until the command's context ends.
+func serve(cmd *cobra.Command, cfg config.Server, stderr io.Writer) error {
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP) // before the stores are opened, which can take long
+	defer signal.Stop(hangups)
+	level := new(slog.LevelVar)
+	level.Set(logLevel(cfg.Log))
+	ctx, log := cmd.Context(), newLogger(stderr, cfg.Log, level)
+	log.Info("starting", "cluster", cfg.Cluster.Name, "node", cfg.Node.ID, "roles", cfg.Node.Roles, "version", app.Version())
+	srv, err := server.Open(ctx, cfg, log, server.Build{Version: app.Version(), Commit: app.CurrentVersion().Revision})
+	if err != nil {
+		return err
+	}
+	watching, stop := context.WithCancel(context.WithoutCancel(ctx)) // a node that is stopping waits for its disks too
+	defer stop()
+	go func() {
+		if err := srv.WatchDisks(watching); err != nil {
+			crash(log, err)
+		}
+	}()
+	go func() {
+		for {
+			select {
+			case <-watching.Done():
+				return
+			case <-hangups:
+				reload(cmd, srv, level, log)
+			}
+		}
+	}()
+	err = srv.Run(ctx)
+	log.Info("stopping")
+	return errors.Join(err, srv.Close())
+}
+
+// reload reads the configuration again. An invalid one changes nothing.
+func reload(cmd *cobra.Command, srv *server.Server, level *slog.LevelVar, log *slog.Logger) {
+	cfg, _, err := loadServer(cmd)
+	if err == nil {
+		err = cfg.Validate()
+	}
+	if err != nil {
+		log.Error("configuration not reloaded: the previous one stays in effect", "error", err)
+		return
+	}
+	level.Set(min(level.Level(), slog.LevelInfo)) // the outcome is logged at every log.level
+	srv.Reload(cfg)
+	level.Set(logLevel(cfg.Log))
+}
+
+// crash ends the process and closes nothing.
+func crash(log *slog.Logger, why error) {
+	time.AfterFunc(time.Second, func() { os.Exit(app.ExitFailed) }) // the log may be on a disk that hangs
+	log.Error("stopping at once", "error", why)
+	os.Exit(app.ExitFailed)
+}

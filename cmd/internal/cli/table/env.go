@@ -1,0 +1,106 @@
+package table
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+)
+
+func newTableEnvCmd(a *app.App) *cobra.Command {
+	return app.Group("env", "Show and change the settings of a table (docs/reference/envs.md lists them)",
+		newEnvGetCmd(a), newEnvSetCmd(a), newEnvUnsetCmd(a))
+}
+
+// envs are the settings of a table.
+type envs map[string]string
+
+func (e envs) Table() render.Table {
+	t := render.Table{Columns: []string{"ENV", "VALUE"}, Empty: "no settings"}
+	for _, name := range slices.Sorted(maps.Keys(e)) {
+		t.Rows = append(t.Rows, []string{name, e[name]})
+	}
+	return t
+}
+
+func newEnvGetCmd(a *app.App) *cobra.Command {
+	return &cobra.Command{
+		Use:     "get TABLE [NAME...]",
+		Aliases: []string{"ls"},
+		Short:   "Print the settings of a table, or some of them",
+		Example: "  pegasus table env get users\n  pegasus table env get users default_ttl",
+		Args:    cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+				table, err := app.FindTable(ctx, c, args[0])
+				if err != nil {
+					return err
+				}
+				found := envs{}
+				maps.Copy(found, table.Envs)
+				for _, name := range args[1:] {
+					if _, set := table.Envs[name]; !set {
+						return fmt.Errorf("%s is not set on table %s", name, table.Name)
+					}
+				}
+				if len(args) > 1 {
+					maps.DeleteFunc(found, func(name, _ string) bool { return !slices.Contains(args[1:], name) })
+				}
+				return a.Out.Print(found)
+			})
+		},
+	}
+}
+
+func newEnvSetCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "set TABLE NAME=VALUE...",
+		Short: "Set settings of a table, all or none",
+		Example: `  pegasus table env set users default_ttl=86400
+  pegasus table env set users replica.write_throttling=20K*reject*0`,
+		Args: cobra.MinimumNArgs(2),
+	}
+	dryRun := app.DryRunFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		set, err := parseEnvs(args[1:])
+		if err != nil {
+			return err
+		}
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+			table, err := app.FindTable(ctx, c, args[0])
+			if err != nil {
+				return err
+			}
+			what := fmt.Sprintf("set %s on table %s", strings.Join(args[1:], " "), table.Name)
+			return a.Change(*dryRun, what, func() error { return c.SetEnvs(ctx, table.Name, set) })
+		})
+	}
+	return cmd
+}
+
+func newEnvUnsetCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "unset TABLE NAME...",
+		Short:   "Take settings off a table; those that are not set are no error",
+		Example: "  pegasus table env unset users default_ttl",
+		Args:    cobra.MinimumNArgs(2),
+	}
+	dryRun := app.DryRunFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+			table, err := app.FindTable(ctx, c, args[0])
+			if err != nil {
+				return err
+			}
+			what := fmt.Sprintf("unset %s on table %s", strings.Join(args[1:], " "), table.Name)
+			return a.Change(*dryRun, what, func() error { return c.UnsetEnvs(ctx, table.Name, args[1:]) })
+		})
+	}
+	return cmd
+}

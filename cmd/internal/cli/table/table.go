@@ -1,0 +1,463 @@
+// Package table implements `pegasus table`.
+package table
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+func Command(a *app.App) *cobra.Command {
+	return app.Group("table", "Create, list, change, drop and recall tables",
+		newTableLsCmd(a), newTableCreateCmd(a), newTableDescribeCmd(a), newTableDropCmd(a), newTableRecallCmd(a),
+		newTableRenameCmd(a), newTableSwapCmd(a), newTableReplicasCmd(a), newTableEnvCmd(a))
+}
+
+// tableList is what `pegasus table ls` prints.
+type tableList []admin.Table
+
+func (l tableList) Table() render.Table {
+	t := render.Table{
+		Columns: []string{"ID", "NAME", "STATUS", "PARTITIONS", "REPLICAS", "ENVS", "CREATED", "EXPIRES"},
+		Right:   []int{0, 3, 4, 5}, Empty: "no tables: pegasus table create NAME",
+	}
+	for _, one := range l {
+		t.Rows = append(t.Rows, []string{
+			strconv.Itoa(int(one.ID)), one.Name, one.Status, strconv.Itoa(one.Partitions), strconv.Itoa(one.Replicas),
+			strconv.Itoa(len(one.Envs)), app.Stamp(one.Created), stampOf(one.Expires),
+		})
+	}
+	return t
+}
+
+func stampOf(t *time.Time) string {
+	if t == nil {
+		return "-"
+	}
+	return app.Stamp(*t)
+}
+
+func newTableLsCmd(a *app.App) *cobra.Command {
+	var all bool
+	cmd := &cobra.Command{
+		Use:     "ls",
+		Aliases: []string{"list"},
+		Short:   "List tables",
+		Example: "  pegasus table ls\n  pegasus table ls --all -o json      # and those that were dropped and can be recalled",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+				tables, err := c.Tables(ctx, all)
+				if err != nil {
+					return err
+				}
+				return a.Out.Print(append(tableList{}, tables...))
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&all, "all", false, "list dropped tables as well, as long as their data is kept")
+	return cmd
+}
+
+func newTableCreateCmd(a *app.App) *cobra.Command {
+	var spec admin.Create
+	var envs []string
+	var wait time.Duration
+	cmd := &cobra.Command{
+		Use:   "create NAME",
+		Short: "Create a table, and wait until all of its partitions serve",
+		Long: `Create a table, and wait until all of its partitions serve. The number of partitions is a power of two; about eight per
+node spread the load well.`,
+		Example: `  pegasus table create users --partitions 16
+  pegasus table create sessions --partitions 8 --env default_ttl=3600
+  pegasus table create users --partitions 16 --if-not-exists   # for scripts`,
+		Args: cobra.ExactArgs(1),
+	}
+	dryRun := app.DryRunFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		spec.Name = args[0]
+		var err error
+		if spec.Envs, err = parseEnvs(envs); err == nil {
+			err = app.CheckCreate(spec)
+		}
+		if err != nil {
+			return err
+		}
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error { return createTable(ctx, a, c, spec, wait, *dryRun) })
+	}
+	cmd.Flags().IntVarP(&spec.Partitions, "partitions", "p", 8, "number of partitions, a power of two")
+	cmd.Flags().IntVarP(&spec.Replicas, "replicas", "r", 0, "replicas of each partition, 0 = the cluster's default")
+	cmd.Flags().StringArrayVarP(&envs, "env", "e", nil, "setting of the table, `NAME=VALUE`; may be repeated")
+	cmd.Flags().DurationVar(&wait, "wait", 30*time.Second, "how long to wait until all partitions serve, 0s = not at all")
+	cmd.Flags().BoolVar(&spec.IfNotExists, "if-not-exists", false, "it is no error when the same table exists already")
+	return cmd
+}
+
+func createTable(ctx context.Context, a *app.App, c app.Cluster, spec admin.Create, wait time.Duration, dryRun bool) error {
+	if dryRun {
+		if err := a.NameIsFree(ctx, c, spec.Name); err != nil && !spec.IfNotExists {
+			return err
+		}
+		return a.Out.Print(app.Done{DryRun: true, What: fmt.Sprintf("create table %s with %d partitions", spec.Name, spec.Partitions)})
+	}
+	table, err := c.CreateTable(ctx, spec)
+	if err != nil {
+		return err
+	}
+	what := fmt.Sprintf("table %s has id %d, %d partitions, %d replicas", table.Name, table.ID, table.Partitions, table.Replicas)
+	if err := a.Out.Print(app.Done{What: what, Made: &table}); err != nil {
+		return err
+	}
+	a.NoteArchives(ctx, c, table.Name)
+	return awaitServing(ctx, a, c, table, wait)
+}
+
+// awaitServing waits until every partition of a table has a leader that takes requests, and the control plane calls it available.
+func awaitServing(ctx context.Context, a *app.App, c app.Cluster, table admin.Table, wait time.Duration) error {
+	end := a.Waiting("waiting for leaders")
+	defer end()
+	for deadline := time.Now().Add(wait); ; {
+		if wait == 0 {
+			return nil
+		}
+		serving, available, err := servingOf(ctx, c, table)
+		if err != nil || available && serving == table.Partitions {
+			return err
+		}
+		if !time.Now().Before(deadline) {
+			return fmt.Errorf("table %s was made, and %d of its %d partitions serve after %s: pegasus partition ls %s", table.Name, serving, table.Partitions, wait, table.Name)
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(a.Poll / 4):
+		}
+	}
+}
+
+// servingOf counts the partitions of a table that serve, and says whether it is beyond being created.
+func servingOf(ctx context.Context, c app.Cluster, table admin.Table) (serving int, available bool, err error) {
+	partitions, err := c.Partitions(ctx, table.Name)
+	if err != nil {
+		return 0, false, err
+	}
+	for _, p := range partitions {
+		if p.Serving {
+			serving++
+		}
+	}
+	tables, err := c.Tables(ctx, false)
+	creating := slices.ContainsFunc(tables, func(t admin.Table) bool { return t.ID == table.ID && t.Status == "creating" })
+	return serving, !creating, err
+}
+
+// parseEnvs reads NAME=VALUE pairs.
+func parseEnvs(pairs []string) (map[string]string, error) {
+	envs := map[string]string{}
+	for _, pair := range pairs {
+		name, value, ok := strings.Cut(pair, "=")
+		if !ok || name == "" {
+			return nil, app.Usagef("%q is not NAME=VALUE", pair)
+		}
+		envs[name] = value
+	}
+	return envs, nil
+}
+
+// tableFields lends its fields to tableDetail, under a name that leaves the method Table free.
+type tableFields = admin.Table
+
+// tableDetail is what `pegasus table describe` prints.
+type tableDetail struct {
+	tableFields
+	States    map[string]int    `json:"partition_states"`
+	SizeBytes uint64            `json:"size_bytes"`
+	List      []admin.Partition `json:"partition_list"`
+}
+
+func (d tableDetail) Table() render.Table {
+	rows := [][]string{
+		{"name", d.Name}, {"id", strconv.Itoa(int(d.ID))}, {"status", d.Status},
+		{"partitions", strconv.Itoa(d.Partitions)}, {"replicas", strconv.Itoa(d.Replicas)},
+		{"created", app.Stamp(d.Created)}, {"size", render.Bytes(d.SizeBytes)},
+	}
+	for _, state := range []string{admin.Healthy, admin.Degraded, admin.Unavailable} {
+		rows = append(rows, []string{state + " partitions", strconv.Itoa(d.States[state])})
+	}
+	if d.Linked {
+		rows = append(rows, []string{"linked", "deletes leave tombstones: pegasus link status"})
+	}
+	if d.ReadOnly != "" {
+		rows = append(rows, []string{"read only", d.ReadOnly})
+	}
+	for _, name := range slices.Sorted(maps.Keys(d.Envs)) {
+		rows = append(rows, []string{"env " + name, d.Envs[name]})
+	}
+	return render.Table{Rows: rows}
+}
+
+func newTableDescribeCmd(a *app.App) *cobra.Command {
+	return &cobra.Command{
+		Use:     "describe NAME",
+		Aliases: []string{"info"},
+		Short:   "Show a table: settings, size, the state of its partitions",
+		Example: "  pegasus table describe users",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+				table, err := app.FindTable(ctx, c, args[0])
+				if err != nil {
+					return err
+				}
+				partitions, err := c.Partitions(ctx, table.Name)
+				if err != nil {
+					return err
+				}
+				return a.Out.Print(describe(table, partitions))
+			})
+		},
+	}
+}
+
+func describe(table admin.Table, partitions []admin.Partition) tableDetail {
+	d := tableDetail{tableFields: table, States: map[string]int{}, List: partitions}
+	for _, p := range partitions {
+		d.States[p.State()]++
+		d.SizeBytes += p.SizeBytes
+	}
+	return d
+}
+
+func newTableDropCmd(a *app.App) *cobra.Command {
+	var hold time.Duration
+	cmd := &cobra.Command{
+		Use:        "drop NAME",
+		SuggestFor: []string{"delete", "del", "rm", "remove"},
+		Short:      "Drop a table; its data is kept for a while, to be recalled",
+		Example:    "  pegasus table drop users\n  pegasus table drop scratch --hold 1h --yes",
+		Args:       cobra.ExactArgs(1),
+	}
+	dryRun, yes := app.DryRunFlag(cmd), app.YesFlag(cmd)
+	cmd.Flags().DurationVar(&hold, "hold", 0, "how long the data is kept, 0s = what the cluster says (meta.drop_hold)")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+			table, err := findUnlinked(ctx, c, args[0])
+			if err != nil {
+				return err
+			}
+			info, err := c.Info(ctx)
+			if err != nil {
+				return err
+			}
+			what := fmt.Sprintf("drop table %s (id %d, %d partitions) of cluster %s", table.Name, table.ID, table.Partitions, info.Name)
+			if !*dryRun {
+				if err := a.Confirm(ctx, *yes, what, table.Name); err != nil {
+					return err
+				}
+			}
+			return a.Change(*dryRun, what, func() error {
+				if err := c.DropTable(ctx, table.Name, hold); err != nil {
+					return err
+				}
+				a.AwaitDrained(ctx, c, table.ID)
+				return nil
+			})
+		})
+	}
+	return cmd
+}
+
+func newTableRecallCmd(a *app.App) *cobra.Command {
+	var as string
+	cmd := &cobra.Command{
+		Use:   "recall ID|NAME",
+		Short: "Bring a dropped table back, with its data",
+		Long: `Bring a dropped table back, with its data. Where several tables of a name were dropped, it takes the id of one. A log archive of it goes on behind
+a gap: points in time after the drop need a backup that is made after the recall.`,
+		Example: "  pegasus table ls --all                     # shows the ids\n  pegasus table recall users\n  pegasus table recall 7 --as users_old",
+		Args:    cobra.ExactArgs(1),
+	}
+	dryRun := app.DryRunFlag(cmd)
+	cmd.Flags().StringVar(&as, "as", "", "its new name, \"\" = the old one")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+			dropped, err := findDropped(ctx, c, args[0])
+			if err != nil {
+				return err
+			}
+			name := as
+			if name == "" {
+				name = dropped.Name
+			}
+			return a.Change(*dryRun, fmt.Sprintf("recall table %d as %s", dropped.ID, name), func() error {
+				_, err := c.RecallTable(ctx, dropped.ID, as)
+				return err
+			})
+		})
+	}
+	return cmd
+}
+
+// findUnlinked returns a table that may lose its name. The control plane refuses others as well, but only after a dry run has passed, or somebody was
+// asked to confirm.
+func findUnlinked(ctx context.Context, c app.Cluster, name string) (admin.Table, error) {
+	table, err := app.FindTable(ctx, c, name)
+	if err != nil {
+		return table, err
+	}
+	links, err := c.Links(ctx)
+	for i := range links {
+		if k := &links[i]; k.TableID == table.ID {
+			return table, app.Preconditionf("table %s is duplicated by link %s, and other clusters know it by this name: pegasus link rm first", name, k.Name)
+		}
+	}
+	return table, err
+}
+
+// findDropped returns the dropped table of an id, or else the only one of a name.
+func findDropped(ctx context.Context, c app.Cluster, which string) (admin.Table, error) {
+	tables, err := c.Tables(ctx, true)
+	if err != nil {
+		return admin.Table{}, err
+	}
+	var named []admin.Table
+	for _, t := range tables {
+		switch dropped := t.Status == "dropped"; {
+		case strconv.Itoa(int(t.ID)) == which && !dropped:
+			return t, app.Preconditionf("table %d (%s) is not dropped, it is %s", t.ID, t.Name, t.Status)
+		case strconv.Itoa(int(t.ID)) == which:
+			return t, nil
+		case t.Name == which && dropped:
+			named = append(named, t)
+		}
+	}
+	switch len(named) {
+	case 0:
+		return admin.Table{}, app.Preconditionf("there is no data of a dropped table %s: pegasus table ls --all", which)
+	case 1:
+		return named[0], nil
+	}
+	return admin.Table{}, app.Preconditionf("%d tables of the name %s were dropped, give the id of one: pegasus table ls --all", len(named), which)
+}
+
+func newTableRenameCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "rename OLD NEW",
+		Short:   "Give a table another name; clients that use the old one get an error",
+		Example: "  pegasus table rename users people",
+		Args:    cobra.ExactArgs(2),
+	}
+	dryRun := app.DryRunFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+			if _, err := findUnlinked(ctx, c, args[0]); err != nil {
+				return err
+			}
+			if err := a.NameIsFree(ctx, c, args[1]); err != nil {
+				return err
+			}
+			return a.Change(*dryRun, fmt.Sprintf("rename table %s to %s", args[0], args[1]), func() error {
+				if err := c.RenameTable(ctx, args[0], args[1]); err != nil {
+					return err
+				}
+				a.NoteArchives(ctx, c, args[1])
+				return nil
+			})
+		})
+	}
+	return cmd
+}
+
+func newTableSwapCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "swap NAME BY",
+		Short: "Put a table in the place of another one, such as a restored one",
+		Long: `Put the table BY in the place of the table NAME, in one step: clients of NAME get the rows of BY from then on. The old table is dropped, under
+the name BY; pegasus table recall brings it back while its data is kept. A log archive goes on with the new table: the verb ends when it does, and a
+backup that is made after that is one for points in time. Nodes hear of the swap with their next heartbeat, a second at most: until then clients
+that had NAME open before still read and write the old table. Stop those that write if that second matters.`,
+		Example: "  pegasus table swap users users_restored",
+		Args:    cobra.ExactArgs(2),
+	}
+	dryRun, yes := app.DryRunFlag(cmd), app.YesFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if args[0] == args[1] {
+			return app.Usagef("table %s cannot take its own place", args[0])
+		}
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+			return swapTable(ctx, a, c, args[0], args[1], *dryRun, *yes)
+		})
+	}
+	return cmd
+}
+
+func swapTable(ctx context.Context, a *app.App, c app.Cluster, name, by string, dryRun, yes bool) error {
+	old, err := findUnlinked(ctx, c, name)
+	if err != nil {
+		return err
+	}
+	if _, err := findUnlinked(ctx, c, by); err != nil {
+		return err
+	}
+	archived, err := app.Archives(ctx, c, name)
+	if err != nil {
+		return err
+	}
+	archived = slices.DeleteFunc(archived, func(s admin.Stream) bool { return !s.Live() })
+	what := fmt.Sprintf("put table %s in the place of %s, and drop the old one (id %d)", by, name, old.ID)
+	if len(archived) > 0 {
+		what += "; its log archive goes on with the new rows, and needs a backup of them for points in time"
+	}
+	if !dryRun {
+		if err := a.Confirm(ctx, yes, what, name); err != nil {
+			return err
+		}
+	}
+	return a.Change(dryRun, what, func() error {
+		if err := c.SwapTable(ctx, name, by); err != nil {
+			return err
+		}
+		a.AwaitDrained(ctx, c, old.ID)
+		for i := range archived {
+			if err := a.AwaitArchive(ctx, c, name, archived[i].Name); err != nil {
+				return fmt.Errorf("table %s is in its place, but: %w", by, err)
+			}
+		}
+		return nil
+	})
+}
+
+func newTableReplicasCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "replicas NAME COUNT",
+		Short:   "Change how many replicas each partition of a table has",
+		Example: "  pegasus table replicas users 5 --dry-run",
+		Args:    cobra.ExactArgs(2),
+	}
+	dryRun := app.DryRunFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		count, err := strconv.Atoi(args[1])
+		if err != nil || count < 1 || count > 5 {
+			return app.Usagef("%q is not a number of replicas from 1 to 5", args[1])
+		}
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+			table, err := app.FindTable(ctx, c, args[0])
+			if err != nil {
+				return err
+			}
+			what := fmt.Sprintf("change table %s from %d to %d replicas", table.Name, table.Replicas, count)
+			return a.Change(*dryRun, what, func() error { return c.SetReplicas(ctx, table.Name, count) })
+		})
+	}
+	return cmd
+}
