@@ -90,6 +90,22 @@ test/... is imported only by test/...
 internal/yamltext imports only nothing
 internal/retry imports only nothing
 github.com/cenkalti/backoff/... is imported only by internal/retry
+
+cmd/internal/cli/app itself never imports cmd/internal/cli/...
+cmd/internal/cli/archive is imported only by cmd/internal/cli
+cmd/internal/cli/backup is imported only by cmd/internal/cli, cmd/internal/cli/demo
+cmd/internal/cli/bench is imported only by cmd/internal/cli
+cmd/internal/cli/bulkload is imported only by cmd/internal/cli, cmd/internal/cli/demo
+cmd/internal/cli/cluster is imported only by cmd/internal/cli
+cmd/internal/cli/debug is imported only by cmd/internal/cli
+cmd/internal/cli/demo is imported only by cmd/internal/cli
+cmd/internal/cli/job is imported only by cmd/internal/cli
+cmd/internal/cli/kv is imported only by cmd/internal/cli
+cmd/internal/cli/link is imported only by cmd/internal/cli, cmd/internal/cli/demo
+cmd/internal/cli/restore is imported only by cmd/internal/cli
+cmd/internal/cli/server is imported only by cmd/internal/cli
+cmd/internal/cli/table is imported only by cmd/internal/cli
+cmd/internal/cli/clitest is imported only by nothing
 `
 
 func TestLayers(t *testing.T) {
