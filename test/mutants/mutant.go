@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -16,7 +15,6 @@ import (
 //	caught by: invariants, durable
 //	with: sim 300                                 seeds of the simulation; or links 20, of that of linked clusters; or torture 2, in minutes
 //	faults: crash of all, restart                 of the simulation, where not the seed shall choose them
-//	found: `durable`, 7 seeds                     by what, and after how much, when it was tried last
 //	@@ file core/logstore/step.go
 //	@@ old
 //	lines that must be there exactly once
@@ -36,7 +34,6 @@ type mutant struct {
 	Links    bool   // it is that of linked clusters
 	Faults   string // its faults, with commas between them, "" = as the seeds choose
 	Torture  string // minutes, "" = the simulation must catch it
-	Found    string // for people, "" = it was not tried since it was written
 	Edits    []edit
 }
 
@@ -98,8 +95,7 @@ func (m *mutant) head(line string) (err error) {
 		m.What = value
 	case "caught by":
 		m.CaughtBy = strings.Split(value, ", ")
-	case "found":
-		m.Found = value
+	case "found": // a note for people
 	case "faults":
 		m.Faults = strings.ReplaceAll(value, ", ", ",")
 	case "with":
@@ -178,7 +174,7 @@ func (e *edit) in(text string) (string, error) {
 // tableOf is the table of docs/testing.md.
 func tableOf(mutants []mutant) string {
 	var b strings.Builder
-	b.WriteString("| planted fault | what it does | must be caught by | was caught by, after |\n|---|---|---|---|\n")
+	b.WriteString("| Planted fault | Effect | Must be caught by |\n|---|---|---|\n")
 	for _, m := range mutants {
 		by := "simulation: `" + strings.Join(m.CaughtBy, "` or `") + "`"
 		if m.Links {
@@ -187,7 +183,7 @@ func tableOf(mutants []mutant) string {
 		if m.Torture != "" {
 			by = "torture: \"" + strings.Join(m.CaughtBy, "\" or \"") + "\""
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", m.Name, m.What, by, cmp.Or(m.Found, "not tried yet"))
+		fmt.Fprintf(&b, "| %s | %s | %s |\n", m.Name, m.What, by)
 	}
 	return b.String()
 }
