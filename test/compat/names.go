@@ -33,7 +33,7 @@ var rules = []rule{
 		name: re(`(?:Handle(?:Func)?\(|\{|[pP]ath\w*(?::| +=) +)"((?:[A-Z]+ )?/[^"]*)"`),
 	},
 	{
-		kind: "json-field", files: re(`^(backup|bulkload|cmd|core|duplication|test/(torture|overload))/.*\.go$`),
+		kind: "json-field", files: re(`^(backup|bulkload|cmd|core|duplication|internal|test/(torture|overload))/.*\.go$`),
 		name: re(`json:"(\w+)`), perPackage: true,
 	},
 	{
