@@ -37,7 +37,7 @@ func TestVerbs(t *testing.T) {
 		{"job watch", 1, "restore job r1: failed", ""}, // the newest
 		{"job watch r1", 1, "restore job r1: failed: a file is missing", ""},
 		{"job cancel b1 --reason late", 0, "done: cancel backup job b1", `cancel job b1 "late"`},
-		{"job cancel b1 --wait", 3, "could not be cancelled any more", `cancel job b1 ""`},
+		{"job cancel b1 --wait", 3, "completed before it could be cancelled", `cancel job b1 ""`},
 		{"job cancel b1 --dry-run", 0, "would: cancel", ""},
 		{"backup create --tables users --to file:///b", 0, "backup-1", `create job backup {"to":"file:///b","tables":["users"]}`},
 		{"backup create --cluster --to file:///b --dry-run", 0, "would: back up all tables to file:///b", ""},
@@ -66,7 +66,7 @@ func TestVerbs(t *testing.T) {
 		{"bulkload start file:///s --table nothing", 3, "table nothing does not exist", ""},
 		{"bulkload start /s --table users", 2, "is no address of remote files", ""},
 		{"bulkload check file:///nowhere --table nothing", 3, "the set cannot be loaded now", ""},
-		{"bulkload watch", 3, "there is no such job yet", ""},
+		{"bulkload watch", 3, "there is no bulk load to watch", ""},
 		{"bulkload status", 0, "no jobs", ""},
 		{"table create orders -p 8 -e default_ttl=5", 0, "table orders has id 9", "create orders 8 0 map[default_ttl:5]"},
 		{"table create orders --dry-run", 0, "dry run, would: create table orders with 8 partitions", ""},
@@ -291,7 +291,7 @@ func TestTableThatNeverServes(t *testing.T) {
 	f := clitest.NewFake()
 	f.Leaderless = true
 	got := clitest.Run(t, f, "", "table create orders --wait 20ms")
-	if got.Code != app.ExitFailed || !strings.Contains(got.Stderr, "was made, and 0 of its 8 partitions serve after 20ms") {
+	if got.Code != app.ExitFailed || !strings.Contains(got.Stderr, "stopped waiting after 20ms: creation of table orders continues, with 0 of 8 partitions serving") {
 		t.Errorf("code %d: %s", got.Code, got.Stderr)
 	}
 	if got := clitest.Run(t, f, "", "table create orders --wait 0s"); got.Code != app.ExitOK {

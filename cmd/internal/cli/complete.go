@@ -15,23 +15,19 @@ import (
 // completePatience is how long a person waits at a line that is being completed.
 const completePatience = time.Second
 
-// completeArguments gives every verb below cmd whose first argument is a table or a link the names of the cluster's, and the flags with few
-// values these.
+// completeArguments completes a first argument that is a table or a link, and the values of --if.
 func completeArguments(a *app.App, cmd *cobra.Command) {
-	for _, verb := range cmd.Commands() {
-		completeArguments(a, verb)
-		_, args, _ := strings.Cut(verb.Use, " ")
-		first, _, _ := strings.Cut(strings.Trim(args, "[]"), " ")
-		ofTable := cmd.Name() == "table" && (first == "NAME" || first == "OLD") && verb.Name() != "create"
-		if first == "TABLE" || ofTable {
-			verb.ValidArgsFunction = completeFirst(a, tableNames)
-		}
-		if first == "LINK" {
-			verb.ValidArgsFunction = completeFirst(a, linkNames)
-		}
-		if verb.Flags().Lookup("if") != nil {
-			_ = verb.RegisterFlagCompletionFunc("if", cobra.FixedCompletions(kv.Conditions, cobra.ShellCompDirectiveNoFileComp)) // the flag is there
-		}
+	_, args, _ := strings.Cut(cmd.Use, " ")
+	first, _, _ := strings.Cut(strings.Trim(args, "[]"), " ")
+	ofTable := (first == "NAME" || first == "OLD") && cmd.Parent().Name() == "table" && cmd.Name() != "create"
+	if first == "TABLE" || ofTable {
+		cmd.ValidArgsFunction = completeFirst(a, tableNames)
+	}
+	if first == "LINK" {
+		cmd.ValidArgsFunction = completeFirst(a, linkNames)
+	}
+	if cmd.Flags().Lookup("if") != nil {
+		_ = cmd.RegisterFlagCompletionFunc("if", cobra.FixedCompletions(kv.Conditions, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 	}
 }
 

@@ -10,10 +10,10 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 )
 
-// MayBeEmpty lists the flags that accept an empty value, as "--flag" for all commands or as
+// mayBeEmpty lists the flags that accept an empty value, as "--flag" for all commands or as
 // "command --flag". Every other flag refuses one, so that an unset variable in a script cannot select
 // the default backup, time, table or rows.
-var MayBeEmpty = []string{
+var mayBeEmpty = []string{
 	// Free text.
 	"--why", "--reason",
 	// Optional settings that select no data.
@@ -24,18 +24,16 @@ var MayBeEmpty = []string{
 	"table recall --as", "restore rows --prefix",
 }
 
-// refuseEmptyFlags makes an empty flag value a usage error in cmd and all of its subcommands.
+// refuseEmptyFlags makes an empty flag value a usage error.
 func refuseEmptyFlags(cmd *cobra.Command) {
-	for _, sub := range cmd.Commands() {
-		refuseEmptyFlags(sub)
-	}
 	checkArgs := cmd.Args
 	if checkArgs == nil {
 		checkArgs = cobra.ArbitraryArgs
 	}
 	cmd.Args = cobra.MatchAll(func(cmd *cobra.Command, _ []string) (err error) {
 		cmd.Flags().Visit(func(f *pflag.Flag) {
-			if err == nil && hasEmptyValue(f) && !AcceptsEmpty(cmd, f) {
+			_, typed := f.Value.(aliasValue) // name the alias rather than the flag that it set
+			if (err == nil || typed) && hasEmptyValue(f) && !acceptsEmpty(cmd, f) {
 				err = app.Usagef("--%s has an empty value: give it one, or leave the flag out", f.Name)
 			}
 		})
@@ -50,11 +48,11 @@ func hasEmptyValue(f *pflag.Flag) bool {
 	return f.Value.String() == ""
 }
 
-func AcceptsEmpty(cmd *cobra.Command, f *pflag.Flag) bool {
+func acceptsEmpty(cmd *cobra.Command, f *pflag.Flag) bool {
 	// Configuration keys have their own validation, and an empty value overrides the file's.
 	if strings.Contains(f.Name, ".") || cmd.Root().PersistentFlags().Lookup(f.Name) == f {
 		return true
 	}
 	command := strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")
-	return slices.Contains(MayBeEmpty, "--"+f.Name) || slices.Contains(MayBeEmpty, command+" --"+f.Name)
+	return slices.Contains(mayBeEmpty, "--"+f.Name) || slices.Contains(mayBeEmpty, command+" --"+f.Name)
 }

@@ -76,19 +76,19 @@ precondition does not hold, 10 when they found something unhealthy.`,
 	inGroup(root, groupCluster, cluster.Command(a), cluster.NodeCommand(a), cluster.PartitionCommand(a), link.Command(a), job.Command(a), cluster.UnsafeCommand(a))
 	inGroup(root, groupNode, server.Command(a), demo.Command(a), server.ConfigCommand(a), server.DoctorCommand(a), debug.Command(a), newVersionCmd(a))
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return kv.FlagError(err) })
-	sayWhatIsWanted(root)
-	refuseEmptyFlags(root)
-	foldHelp(root)
-	completeArguments(a, root)
+	walk(root, func(cmd *cobra.Command) {
+		makeRegular(a, cmd)
+		sayWhatIsWanted(cmd)
+		refuseEmptyFlags(cmd)
+		foldHelp(cmd)
+		completeArguments(a, cmd)
+	})
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json", "yaml"}, cobra.ShellCompDirectiveNoFileComp)) // the flag is there
 	return root
 }
 
 // sayWhatIsWanted makes every verb that is called with the wrong number of arguments say which it wants, by their names.
 func sayWhatIsWanted(cmd *cobra.Command) {
-	for _, verb := range cmd.Commands() {
-		sayWhatIsWanted(verb)
-	}
 	check := cmd.Args
 	if check == nil || cmd.HasSubCommands() {
 		return
@@ -113,9 +113,6 @@ const helpColumns = 118
 
 // foldHelp breaks the descriptions of all verbs into lines of one width. Lines that begin with a space stay as they are.
 func foldHelp(cmd *cobra.Command) {
-	for _, verb := range cmd.Commands() {
-		foldHelp(verb)
-	}
 	var lines []string
 	open := false // the last line may be continued
 	for line := range strings.Lines(cmd.Long) {
@@ -139,5 +136,13 @@ func inGroup(root *cobra.Command, group string, verbs ...*cobra.Command) {
 	for _, verb := range verbs {
 		verb.GroupID = group
 		root.AddCommand(verb)
+	}
+}
+
+// walk visits a command and all commands below it, parents first.
+func walk(cmd *cobra.Command, visit func(*cobra.Command)) {
+	visit(cmd)
+	for _, sub := range cmd.Commands() {
+		walk(sub, visit)
 	}
 }

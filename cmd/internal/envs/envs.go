@@ -4,6 +4,7 @@ package envs
 
 import (
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/meta"
@@ -66,4 +67,14 @@ func Docs() string {
 		fmt.Fprintf(&page, "| `%s` | %s | %s | %s |\n", e.Name, limitation, e.Effect, what)
 	}
 	return page.String()
+}
+
+// WarnNoEffect writes a warning for each of these envs that is stored but has no effect.
+func WarnNoEffect(w io.Writer, set map[string]string) {
+	for _, e := range meta.Envs(Rules()) {
+		if _, ok := set[e.Name]; ok && e.Effect == meta.NoEffect {
+			fmt.Fprintf(w, "pegasus: env %s has no effect (%s); it is stored for compatibility with Apache Pegasus\n",
+				e.Name, e.Note)
+		}
+	}
 }

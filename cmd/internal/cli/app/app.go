@@ -39,6 +39,9 @@ type App struct {
 	Connect func(config.ClientKeys) (Cluster, error)
 	// Poll is the pause between two looks at something that is waited for.
 	Poll time.Duration
+	// WaitTimeout is --wait-timeout, or 0 if it was not given. It counts from firstWait.
+	WaitTimeout time.Duration
+	firstWait   time.Time
 }
 
 // New returns an App that runs the command tree built by root.

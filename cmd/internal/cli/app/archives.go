@@ -24,38 +24,31 @@ const (
 
 var (
 	ErrFolderRefuses = errors.New("the nodes cannot write to the folder")
-	errArchiveBehind = errors.New("not all partitions are archived yet")
 )
 
 // pollArchives waits until no archive is pending, and prints the first storage error that it sees.
 func (a *App) pollArchives(ctx context.Context, c Cluster, pending func(*admin.Stream) bool) error {
 	defer a.Waiting("waiting for the log archive")()
 	told := false
-	for began := time.Now(); ; {
+	return a.Await(ctx, archivePoll, archiveWait, func() (string, error) {
 		list, err := Archives(ctx, c, "")
 		i := slices.IndexFunc(list, func(s admin.Stream) bool { return pending(&s) })
 		if err != nil || i < 0 {
-			return err
+			return "", err
 		}
 		why, worst := list[i].Out.State, list[i].Out.Worst
 		if worst != nil && worst.Why != "" {
 			why = worst.Why
 		}
-		switch {
-		case needsOperator(why):
-			return fmt.Errorf("%w: %s", ErrFolderRefuses, why)
-		case time.Since(began) > archiveWait:
-			return fmt.Errorf("%w, and the nodes go on trying: %s. See pegasus archive status", errArchiveBehind, why)
-		case !told && worst != nil && worst.LastError == why:
+		if needsOperator(why) {
+			return "", fmt.Errorf("%w: %s", ErrFolderRefuses, why)
+		}
+		if !told && worst != nil && worst.LastError == why {
 			fmt.Fprintf(a.Stderr, "pegasus: the nodes are retrying after: %s\n", why)
 			told = true
 		}
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(archivePoll):
-		}
-	}
+		return "not all partitions are archived yet (" + why + "). Archiving continues; follow it with: pegasus archive status", nil
+	})
 }
 
 // needsOperator reports whether waiting cannot cure a storage error. Nodes report errors as text.
@@ -98,7 +91,7 @@ func (a *App) AwaitFlushed(ctx context.Context, c Cluster, list []admin.Stream) 
 		return listed && (s.Dropped || s.Live() && s.Out.Reached.Before(now))
 	}
 	why := a.pollArchives(ctx, c, pending)
-	if !errors.Is(why, ErrFolderRefuses) && !errors.Is(why, errArchiveBehind) {
+	if !errors.Is(why, ErrFolderRefuses) && !errors.Is(why, errWaitOver) {
 		return nil, why
 	}
 	current, err := Archives(ctx, c, "")

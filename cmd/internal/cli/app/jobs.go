@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -63,66 +61,14 @@ func (i JobInfo) Table() render.Table {
 	return render.Table{Columns: []string{"", ""}, Rows: rows}
 }
 
-// JobOf is the job that is meant: the newest of a kind where none is named.
-func JobOf(ctx context.Context, c Cluster, args []string, kind func(admin.Job) bool) (string, error) {
-	if len(args) > 0 {
-		return args[0], nil
-	}
-	jobs, err := JobsOf(ctx, c, kind)
-	if err != nil {
-		return "", err
-	}
-	if len(jobs) == 0 {
-		return "", Preconditionf("there is no such job yet: pegasus job ls")
-	}
-	return jobs[0].ID, nil
-}
-
-// JobsOf are the jobs of a kind, newest first.
-func JobsOf(ctx context.Context, c Cluster, kind func(admin.Job) bool) ([]admin.Job, error) {
+// JobsOf returns the jobs of some kinds, or all jobs if no kind is given, newest first.
+func JobsOf(ctx context.Context, c Cluster, kinds ...string) (JobList, error) {
 	all, err := c.Jobs(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var jobs []admin.Job
-	for _, j := range all {
-		if kind(j) {
-			jobs = append(jobs, j)
-		}
-	}
+	jobs := slices.DeleteFunc(append(JobList{}, all...), func(j admin.Job) bool {
+		return len(kinds) > 0 && !slices.Contains(kinds, j.Kind)
+	})
 	slices.SortStableFunc(jobs, func(i, j admin.Job) int { return cmp.Compare(j.CreateUnix, i.CreateUnix) })
-	return jobs, nil
-}
-
-func JobCancelCommand(a *App) *cobra.Command {
-	var reason string
-	var wait bool
-	cmd := &cobra.Command{
-		Use: "cancel JOB", Short: "Stop a job and remove what it has left", Args: cobra.ExactArgs(1),
-		Example: "  pegasus job cancel backup-20261201T101500-7f3a --reason \"wrong table\" --wait",
-	}
-	dryRun := DryRunFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.WithCluster(cmd, func(ctx context.Context, c Cluster) error {
-			j, err := c.Job(ctx, args[0])
-			if err != nil {
-				return err
-			}
-			return a.Change(*dryRun, fmt.Sprintf("cancel %s job %s, which is at: %s", j.Kind, j.ID, j.State), func() error {
-				if err := c.CancelJob(ctx, j.ID, reason); err != nil || !wait {
-					return err
-				}
-				j, err := a.FollowJob(ctx, c, j.ID)
-				if err == nil && j.Phase == "done" {
-					return Preconditionf("job %s could not be cancelled any more: %s", j.ID, j.Why)
-				}
-				return err
-			})
-		})
-	}
-	cmd.Flags().StringVar(&reason, "reason", "", "why, for those who look at the job later")
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the job has ended")
-	return cmd
+	return jobs, err
 }
 
 // WatchJob follows a job to its end. One that did not end well is an error.
@@ -141,44 +87,58 @@ const StillFor = 5
 // leaderlessFor is how long a watch goes on without a control plane that leads: the job does too, and is seen again when there is one.
 const leaderlessFor = 2 * time.Minute
 
-// FollowJob shows how a job gets on until it has ended, however it ends.
-func (a *App) FollowJob(ctx context.Context, c Cluster, id string) (admin.Job, error) {
+// FollowJob shows the progress of a job until it ends, whatever its outcome.
+func (a *App) FollowJob(ctx context.Context, c Cluster, id string) (j admin.Job, err error) {
 	bar := a.Progress(id, 0)
 	defer func() { bar.Done() }()
-	seen, still, why := int64(0), 0, ""
-	answered, told := time.Now(), false
-	for total := int64(0); ; {
-		j, err := c.Job(ctx, id)
+	var seen, total int64
+	note := func(text string) { // a line above a new bar
+		bar.Done()
+		if text != "" {
+			fmt.Fprintf(a.Stderr, "%s: %s\n", id, text)
+		}
+		bar, seen = a.Progress(id, total), 0
+	}
+	pending := fmt.Sprintf("job %s continues; follow it with: pegasus job watch %[1]s", id)
+	still, why, answered, told := 0, "", time.Now(), false
+	err = a.Await(ctx, a.Poll, 0, func() (string, error) {
+		j, err = c.Job(ctx, id)
 		if errors.Is(err, admin.ErrNoLeader) && ctx.Err() == nil && time.Since(answered) < leaderlessFor {
 			if !told {
-				bar.Done()
-				fmt.Fprintf(a.Stderr, "%s: %s; the job goes on when one does\n", id, admin.ErrNoLeader)
-				bar, total, seen, told = a.Progress(id, 0), 0, 0, true
+				note(admin.ErrNoLeader.Error() + "; the job resumes after the election")
 			}
-			continue // the call has waited already
+			told = true
+			return pending, nil
 		}
 		if err != nil || j.Ended() {
-			return j, err
+			return "", err
 		}
 		answered, told = time.Now(), false
-		if j.Total != total { // only now it is known
-			bar.Done()
-			bar, total, seen = a.Progress(id, j.Total), j.Total, 0
+		if j.Total != total {
+			total = j.Total
+			note("")
 		}
 		if still++; j.Completed != seen || j.Why != why {
 			still, why = 0, j.Why
 		}
 		if still == StillFor {
-			bar.Done()
-			fmt.Fprintf(a.Stderr, "%s: %s\n", id, firstLine(why))
-			bar, seen = a.Progress(id, j.Total), 0
+			note(firstLine(why))
 		}
 		bar.Add(j.Completed - seen)
 		seen = j.Completed
-		select {
-		case <-ctx.Done():
-			return j, fmt.Errorf("job %s goes on: %w", id, ctx.Err())
-		case <-time.After(a.Poll):
-		}
+		return pending, nil
+	})
+	return j, err
+}
+
+// RunJob creates a job, follows it if wait is set, and prints it.
+func (a *App) RunJob(ctx context.Context, c Cluster, kind string, spec any, wait bool) error {
+	j, err := c.CreateJob(ctx, "", kind, spec)
+	if err == nil && wait {
+		j, err = a.WatchJob(ctx, c, j.ID)
 	}
+	if err != nil {
+		return err
+	}
+	return a.Out.Print(JobInfo(j))
 }

@@ -30,7 +30,8 @@ func newArchiveStartCmd(a *app.App) *cobra.Command {
 	var to, retain string
 	var retainTime, cutEvery time.Duration
 	cmd := &cobra.Command{
-		Use: "start TABLE", Short: "Archive the log of a table, or change for how long nodes wait for the folder", Args: cobra.ExactArgs(1),
+		Annotations: map[string]string{app.Waits: "archive"},
+		Use:         "start TABLE", Short: "Archive the log of a table, or change for how long nodes wait for the folder", Args: cobra.ExactArgs(1),
 		Long: `Have the nodes write what a table's clients write to a folder of backups, every few seconds. The verb ends when all partitions do. With a
 backup that is made after that, pegasus restore start --at TIME brings the table back as it was at any moment since. Where the folder takes nothing, nodes keep
 their log up to --retain-bytes and --retain-time; past either, moments are lost up to the next backup.`,
@@ -156,7 +157,7 @@ func (l archiveList) Table() render.Table {
 
 func newArchiveStatusCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "status [TABLE]", Short: "Show how log archives are. Ends with 10 when one does not run or needs a backup", Args: cobra.MaximumNArgs(1),
+		Use: "status [TABLE]", Aliases: []string{"ls", "show"}, Short: "Show how log archives are. Ends with 10 when one does not run or needs a backup", Args: cobra.MaximumNArgs(1),
 		Long: `Show how log archives are. LAG is the age of what is not in the folder yet: so much is lost if the datacentre is. Ends with 10 when an
 archive is failing, or is lagging by more than 30 seconds. The last storage error stays visible after recovery.
 

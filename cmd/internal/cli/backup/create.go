@@ -94,12 +94,5 @@ func backupCreate(ctx context.Context, a *app.App, c app.Cluster, b *backupFlags
 	if dryRun {
 		return a.Change(true, fmt.Sprintf("back up %s to %s", what, b.spec.To), nil)
 	}
-	j, err := c.CreateJob(ctx, "", create.Kind, &b.spec)
-	if err == nil && wait {
-		j, err = a.WatchJob(ctx, c, j.ID)
-	}
-	if err != nil {
-		return err
-	}
-	return a.Out.Print(app.JobInfo(j))
+	return a.RunJob(ctx, c, create.Kind, &b.spec, wait)
 }

@@ -36,14 +36,7 @@ The verb starts a job and ends; pegasus job watch follows it, pegasus job cancel
 			if *dryRun {
 				return planRehearsal(ctx, a, &spec)
 			}
-			j, err := c.CreateJob(ctx, "", restore.RehearsalKind, &spec)
-			if err == nil && wait {
-				j, err = a.WatchJob(ctx, c, j.ID)
-			}
-			if err != nil {
-				return err
-			}
-			return a.Out.Print(app.JobInfo(j))
+			return a.RunJob(ctx, c, restore.RehearsalKind, &spec, wait)
 		})
 	}
 	cmd.Flags().StringVar(&spec.From, "from", "", "`URL` of the folder of backups: hdfs://HOST:PORT/PATH or file:///PATH, as the nodes see it")

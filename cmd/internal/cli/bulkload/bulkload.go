@@ -13,9 +13,12 @@ import (
 )
 
 func Command(a *app.App) *cobra.Command {
+	jobs := app.JobCommands{
+		App: a, Parent: "bulkload", Noun: "bulk load", Kinds: jobKinds, Example: "bulkload-20261201T101500-7f3a",
+	}
 	cmd := app.Group("bulkload", "Build sets of rows, and load them into tables, all of a set or nothing",
-		newBulkloadBuildCmd(a), newBulkloadVerifyCmd(a), newBulkloadCheckCmd(a), newBulkloadStartCmd(a), newBulkloadStatusCmd(a),
-		newBulkloadWatchCmd(a), newBulkloadCancelCmd(a))
+		newBulkloadBuildCmd(a), newBulkloadVerifyCmd(a), newBulkloadCheckCmd(a), newBulkloadStartCmd(a),
+		jobs.Status(), jobs.Watch(), jobs.Cancel("The table is left unchanged. A load that has committed runs to completion."))
 	cmd.Long = `A bulk load takes a set of sorted tables from a folder of remote files into a table of the cluster. URL is hdfs://HOST:PORT/PATH or
 file:///PATH.`
 	return cmd

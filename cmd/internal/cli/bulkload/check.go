@@ -127,7 +127,7 @@ func checkCluster(ctx context.Context, c app.Cluster, m *set.Manifest, t *admin.
 			add("cluster", doctor.OK, info.Name, "")
 		}
 	}
-	jobs, err := app.JobsOf(ctx, c, isBulkload)
+	jobs, err := app.JobsOf(ctx, c, jobKinds...)
 	if err != nil {
 		return err
 	}

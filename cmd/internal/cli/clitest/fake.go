@@ -277,14 +277,14 @@ func (f *Fake) Open(_ context.Context, table string) (kv.Store, error) {
 
 func (f *Fake) Close() error { return nil }
 
-// result is what one command line came to.
-type result struct {
+// Result is what one command line came to.
+type Result struct {
 	Code           int
 	Stdout, Stderr string
 }
 
 // Run carries out a command line against f; input is what stdin holds.
-func Run(t *testing.T, f *Fake, input, line string) result {
+func Run(t *testing.T, f *Fake, input, line string) Result {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
 	a := cli.New(strings.NewReader(input), &stdout, &stderr)
@@ -300,7 +300,7 @@ func Run(t *testing.T, f *Fake, input, line string) result {
 		args[i] = strings.NewReplacer("␣", " ", "∅", "").Replace(args[i]) // within an argument; an empty one
 	}
 	code := a.Run(context.Background(), args)
-	return result{code, stdout.String(), stderr.String()}
+	return Result{code, stdout.String(), stderr.String()}
 }
 
 func (f *Fake) Jobs(context.Context) ([]admin.Job, error) { return f.JobList, f.fail }

@@ -47,7 +47,7 @@ func (l *Linked) Write(text string) {
 }
 
 // run carries out a link verb at a cluster; FILE stands for the file.
-func (l *Linked) run(at, line string) result {
+func (l *Linked) run(at, line string) Result {
 	l.t.Helper()
 	var stdout, stderr bytes.Buffer
 	a := cli.New(strings.NewReader(""), &stdout, &stderr)
@@ -62,7 +62,7 @@ func (l *Linked) run(at, line string) result {
 	}
 	meta := map[string]string{"paris": "10.1.0.1:34601", "rome": "10.2.0.1:34601"}[at]
 	code := a.Run(context.Background(), strings.Fields("link "+strings.ReplaceAll(line, "FILE", l.File)+" --meta "+meta))
-	return result{code, stdout.String(), stderr.String()}
+	return Result{code, stdout.String(), stderr.String()}
 }
 
 // Want runs a verb that ends with code and says all of the texts.

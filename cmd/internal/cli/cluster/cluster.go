@@ -45,6 +45,7 @@ func (i infoView) Table() render.Table {
 func newClusterInfoCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use:     "info",
+		Aliases: []string{"show"},
 		Short:   "Print the cluster's name, id and the members of its control plane",
 		Example: "  pegasus cluster info",
 		Args:    cobra.NoArgs,
@@ -127,18 +128,13 @@ Exits with status 10 if not. With --wait it repeats the check until the cluster 
 }
 
 // surveyUntil repeats a survey until it is good or wait is over, and returns the last one.
-func surveyUntil(ctx context.Context, a *app.App, c app.Cluster, wait time.Duration, good func(*admin.Survey) bool) (*admin.Survey, error) {
-	end := a.Waiting("waiting for the cluster")
-	defer end()
-	deadline := time.Now().Add(wait)
-	for {
-		survey, err := admin.TakeSurvey(ctx, c)
-		if (err == nil && good(survey)) || ctx.Err() != nil || !time.Now().Before(deadline) {
-			return survey, err
+func surveyUntil(ctx context.Context, a *app.App, c app.Cluster, wait time.Duration, good func(*admin.Survey) bool) (survey *admin.Survey, err error) {
+	defer a.Waiting("waiting for the cluster")()
+	_ = a.Await(ctx, a.Poll, wait, func() (string, error) { // the last survey is the result, even after a timeout
+		if survey, err = admin.TakeSurvey(ctx, c); wait <= 0 || err == nil && good(survey) {
+			return "", nil
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(a.Poll):
-		}
-	}
+		return "the cluster is unhealthy", nil
+	})
+	return survey, err
 }

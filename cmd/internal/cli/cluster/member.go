@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -116,7 +115,7 @@ func (m memberChange) command(a *app.App, cmd *cobra.Command) *cobra.Command {
 				if err := a.Confirm(ctx, m.yes == nil || *m.yes, what, args[0]); err != nil {
 					return err
 				}
-				if err := m.start(c, ctx, node, false); err != nil || *wait == 0 {
+				if err := m.start(c, ctx, node, false); err != nil || *wait <= 0 {
 					return err
 				}
 				return m.await(ctx, a, c, node, *wait)
@@ -129,17 +128,14 @@ func (m memberChange) command(a *app.App, cmd *cobra.Command) *cobra.Command {
 // await waits for raft's configuration to show the change. The leader may change meanwhile.
 func (m memberChange) await(ctx context.Context, a *app.App, c app.Cluster, node uint32, wait time.Duration) error {
 	defer a.Waiting("waiting for the control plane")()
-	for deadline := time.Now().Add(wait); ; {
-		info, err := c.Info(ctx)
-		if err == nil && m.complete(info.Metas, node) {
-			return nil
+	return a.Await(ctx, a.Poll, wait, func() (string, error) {
+		const pending = "the membership change is recorded and continues; follow it with: pegasus cluster health"
+		switch info, err := c.Info(ctx); {
+		case err != nil:
+			return pending + "\n" + err.Error(), nil
+		case m.complete(info.Metas, node):
+			return "", nil
 		}
-		if ctx.Err() != nil || time.Now().After(deadline) {
-			return errors.Join(errors.New("the change is recorded but not complete, and continues: see pegasus cluster health"), err)
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(a.Poll):
-		}
-	}
+		return pending, nil
+	})
 }

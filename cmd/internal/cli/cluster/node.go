@@ -193,30 +193,25 @@ func homeless(ctx context.Context, c app.Cluster, node uint32) (int, error) {
 	return count, nil
 }
 
-// waitEmpty waits until a draining node holds no replicas.
+// waitEmpty waits until a draining node has no replicas.
 func waitEmpty(ctx context.Context, a *app.App, c app.Cluster, n admin.Node) error {
 	bar := a.Progress("draining", int64(n.Replicas))
 	defer bar.Done()
-	for left := n.Replicas; left > 0; {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(a.Poll):
-		}
+	left := n.Replicas
+	return a.Await(ctx, a.Poll, 0, func() (string, error) {
 		now, err := findNode(ctx, c, strconv.Itoa(int(n.ID)))
 		if err == nil {
 			err = drainStuck(ctx, c, n.ID)
 		}
-		if errors.Is(err, admin.ErrNoLeader) { // a drain of hours outlasts elections
-			continue
+		if err == nil {
+			bar.Add(int64(left - now.Replicas))
+			left = now.Replicas
 		}
-		if err != nil {
-			return err
+		if left == 0 || err != nil && !errors.Is(err, admin.ErrNoLeader) { // a drain of hours outlasts elections
+			return "", err
 		}
-		bar.Add(int64(left - now.Replicas))
-		left = now.Replicas
-	}
-	return nil
+		return fmt.Sprintf("node %d continues to drain its last %d replicas; follow it with: pegasus node ls", n.ID, left), nil
+	})
 }
 
 // drainStuck fails when nothing moves any more and a replica on the node fits nowhere else.

@@ -22,6 +22,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/server"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 func Command(a *app.App) *cobra.Command {
@@ -223,7 +224,7 @@ func (c *demoCluster) start(ctx context.Context, dir string) (string, error) {
 		}
 		c.nodes = append(c.nodes, n)
 	}
-	err = retry(ctx, demoLimit, func(ctx context.Context) (err error) {
+	err = keepTrying(ctx, demoLimit, func(ctx context.Context) (err error) {
 		if c.client == nil {
 			if c.client, err = client.Open(ctx, client.Options{Metas: c.metas, Timeout: demoLimit}); err != nil {
 				c.client = nil
@@ -239,8 +240,8 @@ func (c *demoCluster) start(ctx context.Context, dir string) (string, error) {
 	return "ready after " + time.Since(began).Round(time.Millisecond).String(), err
 }
 
-// retry repeats try until it succeeds or the limit has passed.
-func retry(ctx context.Context, limit time.Duration, try func(context.Context) error) error {
+// keepTrying repeats try until it succeeds or the limit has passed.
+func keepTrying(ctx context.Context, limit time.Duration, try func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for {
@@ -248,17 +249,15 @@ func retry(ctx context.Context, limit time.Duration, try func(context.Context) e
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, 50*time.Millisecond) != nil {
 			return err
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }
 
 func (c *demoCluster) create(ctx context.Context) (string, error) {
 	began := time.Now()
-	err := retry(ctx, demoLimit, func(ctx context.Context) (err error) {
+	err := keepTrying(ctx, demoLimit, func(ctx context.Context) (err error) {
 		c.table, err = c.client.CreateTable(ctx, "demo", client.TableSpec{Partitions: c.partitions, Replicas: 3, IfNotExists: true})
 		return err
 	})
@@ -397,10 +396,10 @@ func (d *demo) kill(ctx context.Context) (string, error) {
 			}
 		})
 	}
-	_ = app.Pause(ctx, time.Second)
+	_ = retry.Sleep(ctx, time.Second)
 	victim.srv.Kill()
 	err = victim.end()
-	_ = app.Pause(ctx, 4*time.Second)
+	_ = retry.Sleep(ctx, 4*time.Second)
 	stopLoad()
 	wg.Wait()
 	mu.Lock()

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/bulkload/intake"
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // job runs a command line that waits for a job.
@@ -52,7 +52,7 @@ const demoLost = "user00001"
 // restoreLost deletes a range, and has it back as of the second before: beside the live table, compared, then in its place.
 func (d *demo) restoreLost(ctx context.Context) (string, error) {
 	before := time.Now().UTC().Format(time.RFC3339Nano)
-	_ = app.Pause(ctx, time.Second)
+	_ = retry.Sleep(ctx, time.Second)
 	lost := 0
 	for i := range d.rows {
 		if !bytes.HasPrefix(demoKey(i), []byte(demoLost)) {
@@ -64,7 +64,7 @@ func (d *demo) restoreLost(ctx context.Context) (string, error) {
 		lost++
 	}
 	restore := []string{"restore", "start", "--table", "demo_back", "--source", "demo", "--from", d.backups(), "--exact", before}
-	err := retry(ctx, demoLimit, func(ctx context.Context) error { // until the log has got there
+	err := keepTrying(ctx, demoLimit, func(ctx context.Context) error { // until the log has got there
 		_, err := d.command(ctx, append(restore, "--dry-run")...)
 		return err
 	})
@@ -94,7 +94,7 @@ func (d *demo) restoreLost(ctx context.Context) (string, error) {
 		return "", err
 	}
 	// The nodes hear of the swap with their next heartbeat, and send clients to the new table from then on.
-	err = retry(ctx, demoLimit, func(ctx context.Context) error {
+	err = keepTrying(ctx, demoLimit, func(ctx context.Context) error {
 		return spread(ctx, 32, d.rows, func(ctx context.Context, i int) error { return d.expect(ctx, i) })
 	})
 	return fmt.Sprintf("%d rows were gone; restored and compared in %s, swapped: all %d are there", lost, took.Round(time.Millisecond), d.rows), err
@@ -136,7 +136,7 @@ func (d *demo) bulkload(ctx context.Context) (string, error) {
 	}
 	built := time.Since(began)
 	w := d.watchWrites(ctx)
-	_ = app.Pause(ctx, time.Second)
+	_ = retry.Sleep(ctx, time.Second)
 	before := w.stop()
 	w = d.watchWrites(ctx)
 	defer w.stop()
@@ -160,7 +160,7 @@ func (d *demo) bulkload(ctx context.Context) (string, error) {
 
 // follow waits for the end of the job by which the cluster takes in another one's load.
 func (c *demoCluster) follow(ctx context.Context) error {
-	return retry(ctx, demoLimit, func(ctx context.Context) error {
+	return keepTrying(ctx, demoLimit, func(ctx context.Context) error {
 		out, err := c.command(ctx, "bulkload", "status", "-o", "json")
 		if err != nil {
 			return err

@@ -22,6 +22,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/link"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // demoLimit is how long the demonstration waits for something to become so: machines may be busy.
@@ -98,7 +99,7 @@ func (d *demo) measureLag(ctx context.Context) (string, error) {
 			if time.Since(written) > demoLimit {
 				return "", fmt.Errorf("row %s has not arrived within %s", key, demoLimit)
 			}
-			_ = app.Pause(ctx, time.Millisecond)
+			_ = retry.Sleep(ctx, time.Millisecond)
 		}
 		lags = append(lags, time.Since(written))
 	}
@@ -174,7 +175,7 @@ func (c *demoCluster) command(ctx context.Context, args ...string) ([]byte, erro
 // switchOver has the second cluster take the writes, while a client counts that was only ever told of the first.
 func (d *demo) switchOver(ctx context.Context) (string, error) {
 	turn := []string{"link", "switch", "demo", "--to", d.second.name}
-	err := retry(ctx, demoLimit, func(ctx context.Context) error { // until the other side is no more than a moment behind
+	err := keepTrying(ctx, demoLimit, func(ctx context.Context) error { // until the other side is no more than a moment behind
 		_, err := d.command(ctx, append(turn, "--dry-run")...)
 		return err
 	})
@@ -203,7 +204,7 @@ func (d *demo) switchOver(ctx context.Context) (string, error) {
 	if err == nil {
 		err = json.Unmarshal(out, &v)
 	}
-	_ = app.Pause(ctx, 200*time.Millisecond)
+	_ = retry.Sleep(ctx, 200*time.Millisecond)
 	stop()
 	if err := errors.Join(err, g.Wait()); err != nil {
 		return "", err
@@ -217,7 +218,7 @@ func (d *demo) switchOver(ctx context.Context) (string, error) {
 
 // untilEqual compares the tables row by row until they are equal, and returns how many rows they have.
 func (d *demo) untilEqual(ctx context.Context) (rows int, err error) {
-	err = retry(ctx, demoLimit, func(context.Context) error { // a scan has the time it needs, also at the end
+	err = keepTrying(ctx, demoLimit, func(context.Context) error { // a scan has the time it needs, also at the end
 		here, err := sumOf(ctx, d.table)
 		if err != nil {
 			return err

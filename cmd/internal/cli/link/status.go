@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // statusList is what `pegasus link status` prints.
@@ -305,10 +306,8 @@ func watchStatus(ctx context.Context, a *app.App, c app.Cluster, name string, ev
 			}
 			fmt.Fprintf(a.Stderr, "pegasus: %s\n", app.Explained(err))
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, every) != nil {
 			return nil
-		case <-time.After(every):
 		}
 	}
 }

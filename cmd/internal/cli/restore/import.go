@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/bulkload/build"
 	"github.com/pegasuskv/pegasus/bulkload/set"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/envs"
 	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/blob"
@@ -114,6 +115,7 @@ func planImport(ctx context.Context, a *app.App, c app.Cluster, old *ancestor.Ta
 			delete(spec.Envs, key)
 		}
 	}
+	envs.WarnNoEffect(a.Stderr, spec.Envs)
 	_, err := nodesFor(ctx, c, spec.Table, spec.Replicas)
 	return spec, err
 }

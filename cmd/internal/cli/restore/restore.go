@@ -22,7 +22,13 @@ import (
 )
 
 func Command(a *app.App) *cobra.Command {
-	return app.Group("restore", "Bring tables and rows back from a backup", newRestoreStartCmd(a), newRestoreRowsCmd(a), newRestoreClusterCmd(a))
+	jobs := app.JobCommands{
+		App: a, Parent: "restore", Noun: "restore", Example: "restore-20261201T101500-7f3a",
+		Kinds: []string{restore.Kind, restore.ImportKind},
+	}
+	return app.Group("restore", "Bring tables and rows back from a backup",
+		newRestoreStartCmd(a), newRestoreRowsCmd(a), newRestoreClusterCmd(a),
+		jobs.Status(), jobs.Watch(), jobs.Cancel("The partly restored table is removed. A restore that has committed runs to completion."))
 }
 
 // RestorePlan is what `pegasus restore start --dry-run` prints.
@@ -116,14 +122,7 @@ The verb starts a job and ends; pegasus job watch follows it, pegasus job cancel
 			if *dryRun {
 				return planRestore(ctx, a, c, &spec)
 			}
-			j, err := c.CreateJob(ctx, "", restore.Kind, &spec)
-			if err == nil && wait {
-				j, err = a.WatchJob(ctx, c, j.ID)
-			}
-			if err != nil {
-				return err
-			}
-			return a.Out.Print(app.JobInfo(j))
+			return a.RunJob(ctx, c, restore.Kind, &spec, wait)
 		})
 	}
 	cmd.Flags().StringVar(&spec.Table, "table", "", "`NAME` of the new table")

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/envs"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 )
 
@@ -18,10 +19,10 @@ func newTableEnvCmd(a *app.App) *cobra.Command {
 		newEnvGetCmd(a), newEnvSetCmd(a), newEnvUnsetCmd(a))
 }
 
-// envs are the settings of a table.
-type envs map[string]string
+// envList are the settings of a table.
+type envList map[string]string
 
-func (e envs) Table() render.Table {
+func (e envList) Table() render.Table {
 	t := render.Table{Columns: []string{"ENV", "VALUE"}, Empty: "no settings"}
 	for _, name := range slices.Sorted(maps.Keys(e)) {
 		t.Rows = append(t.Rows, []string{name, e[name]})
@@ -42,7 +43,7 @@ func newEnvGetCmd(a *app.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				found := envs{}
+				found := envList{}
 				maps.Copy(found, table.Envs)
 				for _, name := range args[1:] {
 					if _, set := table.Envs[name]; !set {
@@ -77,6 +78,7 @@ func newEnvSetCmd(a *app.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			envs.WarnNoEffect(a.Stderr, set)
 			what := fmt.Sprintf("set %s on table %s", strings.Join(args[1:], " "), table.Name)
 			return a.Change(*dryRun, what, func() error { return c.SetEnvs(ctx, table.Name, set) })
 		})

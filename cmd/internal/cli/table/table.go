@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/envs"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -104,6 +105,7 @@ node spread the load well.`,
 }
 
 func createTable(ctx context.Context, a *app.App, c app.Cluster, spec admin.Create, wait time.Duration, dryRun bool) error {
+	envs.WarnNoEffect(a.Stderr, spec.Envs)
 	if dryRun {
 		if err := a.NameIsFree(ctx, c, spec.Name); err != nil && !spec.IfNotExists {
 			return err
@@ -122,27 +124,20 @@ func createTable(ctx context.Context, a *app.App, c app.Cluster, spec admin.Crea
 	return awaitServing(ctx, a, c, table, wait)
 }
 
-// awaitServing waits until every partition of a table has a leader that takes requests, and the control plane calls it available.
+// awaitServing waits until every partition of a table has a leader and the table is available.
 func awaitServing(ctx context.Context, a *app.App, c app.Cluster, table admin.Table, wait time.Duration) error {
-	end := a.Waiting("waiting for leaders")
-	defer end()
-	for deadline := time.Now().Add(wait); ; {
-		if wait == 0 {
-			return nil
-		}
+	if wait <= 0 {
+		return nil
+	}
+	defer a.Waiting("waiting for leaders")()
+	return a.Await(ctx, a.Poll/4, wait, func() (string, error) {
 		serving, available, err := servingOf(ctx, c, table)
 		if err != nil || available && serving == table.Partitions {
-			return err
+			return "", err
 		}
-		if !time.Now().Before(deadline) {
-			return fmt.Errorf("table %s was made, and %d of its %d partitions serve after %s: pegasus partition ls %s", table.Name, serving, table.Partitions, wait, table.Name)
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(a.Poll / 4):
-		}
-	}
+		return fmt.Sprintf("creation of table %s continues, with %d of %d partitions serving; "+
+			"follow it with: pegasus partition ls %[1]s", table.Name, serving, table.Partitions), nil
+	})
 }
 
 // servingOf counts the partitions of a table that serve, and says whether it is beyond being created.

@@ -1,0 +1,9 @@
+package cli
+
+// For the external tests.
+var (
+	MayBeEmpty   = mayBeEmpty
+	AcceptsEmpty = acceptsEmpty
+	MakeRegular  = makeRegular
+	Walk         = walk
+)
