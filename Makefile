@@ -212,4 +212,4 @@ services-down: ## stop them
 
 .PHONY: docs
 docs: ## write the generated pages anew
-	go test ./cmd/internal/cli ./cmd/internal/config ./cmd/internal/envs ./cmd/internal/metrics -run Docs -update
+	go test ./cmd/internal/cli ./cmd/internal/config ./cmd/internal/envs ./cmd/internal/metrics ./test/openapi -run Docs -update
