@@ -7,27 +7,11 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// The types below are the JSON of /api/v1. Fields are only ever added.
-
-type apiTable struct {
-	ID         int32             `json:"id"`
-	Name       string            `json:"name"`
-	Status     string            `json:"status"` // creating, available or dropped
-	Partitions int               `json:"partitions"`
-	Replicas   int               `json:"replicas"`
-	Envs       map[string]string `json:"envs,omitempty"`
-	Created    time.Time         `json:"created"`
-	Dropped    *time.Time        `json:"dropped,omitempty"`
-	Expires    *time.Time        `json:"expires,omitempty"` // of a dropped one: its data is deleted then
-	Linked     bool              `json:"linked,omitempty"`  // deletes leave tombstones
-	ReadOnly   string            `json:"read_only,omitempty"`
-	Restored   *time.Time        `json:"restored,omitempty"` // when it was set back to an older state
-}
-
-func newAPITable(t *metaapi.Table) apiTable {
-	out := apiTable{
+func newAPITable(t *metaapi.Table) admin.Table {
+	out := admin.Table{
 		ID: t.ID, Name: t.Name, Status: string(t.Status), Partitions: int(t.PartitionCount), Replicas: int(t.ReplicaCount), Envs: t.Envs,
 		Created: time.Unix(t.CreateUnix, 0).UTC(), Linked: t.Linked, ReadOnly: t.ReadOnly,
 	}
@@ -42,8 +26,8 @@ func newAPITable(t *metaapi.Table) apiTable {
 	return out
 }
 
-func (s *state) apiTables(withDropped bool) []apiTable {
-	list := []apiTable{}
+func (s *state) apiTables(withDropped bool) []admin.Table {
+	list := []admin.Table{}
 	for _, id := range s.tableIDs() {
 		if t := s.tables[id]; withDropped || t.Status != metaapi.TableDropped {
 			list = append(list, newAPITable(t))
@@ -52,40 +36,22 @@ func (s *state) apiTables(withDropped bool) []apiTable {
 	return list
 }
 
-type apiMeta struct {
-	Node   keys.NodeID `json:"node"`
-	Client string      `json:"client"`
-	Leader bool        `json:"leader"`
-	Alive  bool        `json:"alive"`
-	Role   MemberRole  `json:"role"`
-}
-
-type apiCluster struct {
-	Name    string            `json:"name"`
-	ID      uint8             `json:"id"`
-	UUID    string            `json:"uuid"`
-	Created time.Time         `json:"created"`
-	Leader  string            `json:"meta_leader"`
-	Metas   []apiMeta         `json:"metas"`
-	Removed []keys.NodeID     `json:"removed_metas,omitempty"`
-	Level   string            `json:"level"`           // as it was set
-	Acting  string            `json:"effective_level"` // lower where too few nodes are alive
-	Knobs   map[string]string `json:"knobs"`
-	Version uint64            `json:"routing_version"` // grows with each change of routing
-	Left    balanceCount      `json:"balance_operations"`
-}
-
-func (l *leading) apiCluster() apiCluster {
+func (l *leading) apiCluster() admin.InfoDetail {
 	c := l.state.cluster
-	out := apiCluster{
-		Name: c.Name, ID: c.ID, UUID: c.UUID, Created: time.Unix(c.CreateUnix, 0).UTC(), Leader: l.s.selfAddr(),
-		Level: l.state.settings.Level.String(), Acting: l.nodes.level().String(), Knobs: map[string]string{}, Version: l.parts.routingVersion(), Left: l.balancer.balanceCount(),
+	out := admin.InfoDetail{
+		Info: admin.Info{
+			Name: c.Name, ID: c.ID, UUID: c.UUID, Created: time.Unix(c.CreateUnix, 0).UTC(), Leader: l.s.selfAddr(),
+			Level: l.state.settings.Level.String(), Acting: l.nodes.level().String(),
+		},
+		Knobs: map[string]string{}, Version: l.parts.routingVersion(), Left: l.balancer.balanceCount(),
 	}
 	members, removed := l.opts.Membership.Members()
-	out.Removed = removed
+	for _, id := range removed {
+		out.RemovedMetas = append(out.RemovedMetas, uint32(id))
+	}
 	for _, m := range members {
 		self := m.Node == l.opts.Self
-		out.Metas = append(out.Metas, apiMeta{Node: m.Node, Client: m.ClientAddr, Leader: self, Alive: self || l.nodes.memberAlive(m.Node), Role: m.Role})
+		out.Metas = append(out.Metas, admin.Meta{Node: uint32(m.Node), Client: m.ClientAddr, Leader: self, Alive: self || l.nodes.memberAlive(m.Node), Role: string(m.Role)})
 	}
 	for _, k := range knobs {
 		out.Knobs[k.Name] = l.state.knob(k.Name)
@@ -93,30 +59,8 @@ func (l *leading) apiCluster() apiCluster {
 	return out
 }
 
-type apiNode struct {
-	ID        keys.NodeID       `json:"id"`
-	Addr      string            `json:"addr"`
-	PeerAddr  string            `json:"peer_addr"`
-	State     string            `json:"state"` // alive or dead
-	Draining  bool              `json:"draining,omitempty"`
-	Labels    map[string]string `json:"labels,omitempty"`
-	Leaders   int               `json:"leaders"`
-	Replicas  int               `json:"replicas"`
-	Version   string            `json:"version,omitempty"`
-	Started   time.Time         `json:"started,omitzero"`
-	LastHeard time.Time         `json:"last_heard,omitzero"`
-	DiskBytes uint64            `json:"disk_bytes,omitempty"`
-	FreeBytes uint64            `json:"free_bytes,omitempty"`
-	// Life counts the node's disks: it grows when the node comes with a new one, or with an older state of one. Wiped says why.
-	Life   uint32 `json:"life"`
-	Wiped  string `json:"wiped,omitempty"`
-	Reason string `json:"reason,omitempty"` // why it is not alive
-	// Impaired says why the node leads nothing although it is alive.
-	Impaired string `json:"impaired,omitempty"`
-}
-
-func (l *leading) apiNodes() []apiNode {
-	list := []apiNode{}
+func (l *leading) apiNodes() []admin.NodeDetail {
+	list := []admin.NodeDetail{}
 	byNode := l.parts.countsOf(nil)
 	for _, id := range l.state.nodeIDs() {
 		if n := l.state.nodes[id]; !n.Removed {
@@ -126,11 +70,11 @@ func (l *leading) apiNodes() []apiNode {
 	return list
 }
 
-func (l *leading) apiNode(n *node, c counts) apiNode {
-	out := apiNode{
-		ID: n.ID, Addr: n.ClientAddr, PeerAddr: n.PeerAddr, State: "alive", Draining: n.Draining, Labels: n.Labels, Leaders: c.leaders,
-		Replicas: c.total(), Version: n.Version, Started: time.UnixMilli(n.StartUnixMS).UTC(), Life: n.Generation, Wiped: n.Wiped,
-	}
+func (l *leading) apiNode(n *node, c counts) admin.NodeDetail {
+	out := admin.NodeDetail{PeerAddr: n.PeerAddr, Life: n.Generation, Node: admin.Node{
+		ID: uint32(n.ID), Addr: n.ClientAddr, State: "alive", Draining: n.Draining, Labels: n.Labels, Leaders: c.leaders,
+		Replicas: c.total(), Version: n.Version, Started: time.UnixMilli(n.StartUnixMS).UTC(), Wiped: n.Wiped,
+	}}
 	seen := l.nodes.last(n.ID)
 	if seen != nil && seen.heard {
 		out.LastHeard, out.Impaired = seen.at.UTC(), seen.hb.Impaired
@@ -145,38 +89,9 @@ func (l *leading) apiNode(n *node, c counts) apiNode {
 	return out
 }
 
-type apiReplica struct {
-	Node   keys.NodeID `json:"node"`
-	Addr   string      `json:"addr"`
-	Member uint64      `json:"member"`
-	Role   string      `json:"role"` // leader, follower, learner
-	Alive  bool        `json:"alive"`
-	Behind bool        `json:"behind,omitempty"`
-	Broken string      `json:"broken,omitempty"` // why the replica does not run
-}
-
-type apiPartition struct {
-	Table     string       `json:"table"`
-	TableID   int32        `json:"table_id"`
-	Index     int32        `json:"index"`
-	Wanted    int          `json:"replicas_wanted"`
-	Serving   bool         `json:"serving"`
-	Healthy   bool         `json:"healthy"`
-	Term      uint64       `json:"term"`
-	ConfIndex uint64       `json:"conf_index"`
-	Replicas  []apiReplica `json:"replicas"`
-	SizeBytes uint64       `json:"size_bytes"`
-	LogBytes  uint64       `json:"log_bytes"`
-	// Operator is the change under way, Waiting what it waits for.
-	Operator string `json:"operator,omitempty"`
-	Waiting  string `json:"waiting,omitempty"`
-	// NoSpace: the partition needs a replica that is too large for every node.
-	NoSpace bool `json:"no_space,omitempty"`
-}
-
 // apiPartitions lists the partitions of a table, or (name "") of all that are not dropped; down leaves out the healthy ones.
-func (l *leading) apiPartitions(name string, down bool) ([]apiPartition, outcome) {
-	list := []apiPartition{}
+func (l *leading) apiPartitions(name string, down bool) ([]admin.PartitionDetail, outcome) {
+	list := []admin.PartitionDetail{}
 	if name != "" {
 		if _, out := l.state.tableNamed(name); !out.ok() {
 			return nil, out
@@ -194,12 +109,12 @@ func (l *leading) apiPartitions(name string, down bool) ([]apiPartition, outcome
 	return list, done
 }
 
-func (l *leading) apiPartition(t *metaapi.Table, p *partition) apiPartition {
+func (l *leading) apiPartition(t *metaapi.Table, p *partition) admin.PartitionDetail {
 	h := l.parts.healthOf(t, p)
-	out := apiPartition{
-		Table: t.Name, TableID: t.ID, Index: p.ID.Index, Wanted: int(t.ReplicaCount), Serving: h.writable, Healthy: h.healthy,
-		ConfIndex: p.ConfIndex, Waiting: l.balancer.waitsFor(p.ID), Replicas: []apiReplica{},
-	}
+	out := admin.PartitionDetail{Healthy: h.healthy, ConfIndex: p.ConfIndex, Replicas: []admin.ReplicaDetail{}, Partition: admin.Partition{
+		Table: t.Name, TableID: t.ID, Index: p.ID.Index, Wanted: int(t.ReplicaCount), Serving: h.writable,
+		Waiting: l.balancer.waitsFor(p.ID),
+	}}
 	seen := l.parts.last(p.ID)
 	if seen != nil {
 		out.Term = seen.term
@@ -220,8 +135,10 @@ func (l *leading) apiPartition(t *metaapi.Table, p *partition) apiPartition {
 	return out
 }
 
-func (l *leading) apiReplica(p *partition, m *member, r *metaapi.ReplicaReport) apiReplica {
-	out := apiReplica{Node: m.Node, Member: m.Number, Role: "follower", Alive: l.nodes.alive(m.Node), Addr: l.state.address(m.Node).String()}
+func (l *leading) apiReplica(p *partition, m *member, r *metaapi.ReplicaReport) admin.ReplicaDetail {
+	out := admin.ReplicaDetail{Member: m.Number, Replica: admin.Replica{
+		Node: uint32(m.Node), Role: "follower", Alive: l.nodes.alive(m.Node), Addr: l.state.address(m.Node).String(),
+	}}
 	seen := l.parts.last(p.ID)
 	switch {
 	case m.Learner:

@@ -8,12 +8,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"strconv"
 
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // Routes adds the HTTP side of a meta to mux: /meta/..., /envs/list and /api/v1/...
@@ -26,7 +28,7 @@ func (s *Service) Routes(mux *http.ServeMux) {
 	mux.HandleFunc("PUT /api/v1/knobs/{name}", s.change(apiSetKnob))
 
 	mux.HandleFunc("GET /api/v1/tables", s.get(func(l *leading, r *http.Request) (any, outcome) {
-		return map[string]any{"tables": l.state.apiTables(r.FormValue("dropped") == "true")}, done
+		return admin.TableList{Tables: l.state.apiTables(r.FormValue("dropped") == "true")}, done
 	}))
 	mux.HandleFunc("POST /api/v1/tables", s.createTableAPI)
 	mux.HandleFunc("POST /api/v1/tables/recall", s.change(apiRecall))
@@ -39,12 +41,12 @@ func (s *Service) Routes(mux *http.ServeMux) {
 
 	mux.HandleFunc("GET /api/v1/partitions", s.get(func(l *leading, r *http.Request) (any, outcome) {
 		list, out := l.apiPartitions(r.FormValue("table"), r.FormValue("down") == "true")
-		return map[string]any{"partitions": list}, out
+		return admin.PartitionList[admin.PartitionDetail]{Partitions: list}, out
 	}))
 	mux.HandleFunc("POST /api/v1/partitions/{partition}/operator", s.change(apiOperate))
 
 	mux.HandleFunc("GET /api/v1/nodes", s.get(func(l *leading, _ *http.Request) (any, outcome) {
-		return map[string]any{"nodes": l.apiNodes()}, done
+		return admin.NodeList[admin.NodeDetail]{Nodes: l.apiNodes()}, done
 	}))
 	mux.HandleFunc("PUT /api/v1/nodes/{node}/draining", s.change(apiDrain))
 	mux.HandleFunc("DELETE /api/v1/nodes/{node}", s.change(apiRemoveNode))
@@ -59,7 +61,7 @@ func (s *Service) Routes(mux *http.ServeMux) {
 	mux.HandleFunc("POST /api/v1/unsafe/recover", s.change(apiRecover))
 
 	mux.HandleFunc("GET /api/v1/jobs", s.get(func(l *leading, _ *http.Request) (any, outcome) {
-		return map[string]any{"jobs": l.s.board.List()}, done
+		return admin.JobList[*job.Job]{Jobs: l.s.board.List()}, done
 	}))
 	mux.HandleFunc("POST /api/v1/jobs", s.createJobAPI)
 	mux.HandleFunc("GET /api/v1/jobs/{job}", s.get(apiJob))
@@ -147,12 +149,6 @@ var httpStatus = map[wire.ErrorCode]int{
 	wire.ErrTimeout:           http.StatusGatewayTimeout,
 }
 
-// apiError is the body of a failed call.
-type apiError struct {
-	Error string         `json:"error"`
-	Code  wire.ErrorCode `json:"code"`
-}
-
 // respond writes an answer; a member that does not lead sends the caller on to the one that does.
 func (s *Service) respond(w http.ResponseWriter, r *http.Request, body any, out outcome) {
 	if out.code == wire.ErrForwardToOthers && s.redirect(w, r) {
@@ -160,7 +156,7 @@ func (s *Service) respond(w http.ResponseWriter, r *http.Request, body any, out 
 	}
 	status := cmp.Or(httpStatus[out.code], http.StatusInternalServerError)
 	if !out.ok() {
-		body = apiError{Error: cmp.Or(out.hint, string(out.code)), Code: out.code}
+		body = admin.Failure{Error: cmp.Or(out.hint, string(out.code)), Code: string(out.code)}
 	}
 	if body == nil {
 		body = struct{}{}
@@ -209,9 +205,11 @@ func act[Q any](r *http.Request, run func(tx *tx, q *Q) (any, outcome)) (func(*t
 	return func(tx *tx) (any, outcome) { return run(tx, q) }, nil
 }
 
+// count32 narrows a count without wrapping, so that range checks still reject a huge one.
+func count32(n int) int32 { return int32(min(max(n, math.MinInt32), math.MaxInt32)) }
+
 func apiSetLevel(r *http.Request) (func(*tx) (any, outcome), error) {
-	type body struct{ Level string }
-	return act(r, func(tx *tx, q *body) (any, outcome) {
+	return act(r, func(tx *tx, q *admin.SetLevel) (any, outcome) {
 		level, err := ParseLevel(q.Level)
 		if err != nil {
 			return nil, failed(wire.ErrInvalidParameters, "%v", err)
@@ -226,8 +224,7 @@ func apiSetKnob(r *http.Request) (func(*tx) (any, outcome), error) {
 	if k == nil {
 		return nil, fmt.Errorf("there is no knob %q", r.PathValue("name"))
 	}
-	type body struct{ Value string }
-	return act(r, func(tx *tx, q *body) (any, outcome) {
+	return act(r, func(tx *tx, q *admin.SetKnob) (any, outcome) {
 		if err := tx.setKnob(k, q.Value); err != nil {
 			return nil, failed(wire.ErrInvalidParameters, "%v", err)
 		}
@@ -243,24 +240,15 @@ func apiTableNamed(l *leading, r *http.Request) (any, outcome) {
 	return newAPITable(t), done
 }
 
-// createBody is the body of POST /api/v1/tables.
-type createBody struct {
-	Name        string            `json:"name"`
-	Partitions  int32             `json:"partitions"`
-	Replicas    int32             `json:"replicas"` // 0 = the cluster's default
-	Envs        map[string]string `json:"envs"`
-	IfNotExists bool              `json:"if_not_exists"`
-}
-
 func (s *Service) createTableAPI(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxBodyBytes)
-	var q createBody
+	var q admin.Create
 	if err := readBody(r, &q); err != nil {
 		s.respond(w, r, nil, failed(wire.ErrInvalidParameters, "%v", err))
 		return
 	}
 	req := &wire.CreateAppRequest{AppName: q.Name, Options: wire.CreateAppOptions{
-		PartitionCount: q.Partitions, ReplicaCount: q.Replicas, SuccessIfExist: q.IfNotExists, AppType: appType, IsStateful: true, Envs: q.Envs,
+		PartitionCount: count32(q.Partitions), ReplicaCount: count32(q.Replicas), SuccessIfExist: q.IfNotExists, AppType: appType, IsStateful: true, Envs: q.Envs,
 	}}
 	answers := make(chan outcome, 1)
 	s.create(req, func(_ int32, out outcome) { answers <- out })
@@ -280,11 +268,7 @@ func (s *Service) createTableAPI(w http.ResponseWriter, r *http.Request) {
 }
 
 func apiRecall(r *http.Request) (func(*tx) (any, outcome), error) {
-	type body struct {
-		ID   int32
-		Name string // "" = the old one
-	}
-	return act(r, func(tx *tx, q *body) (any, outcome) {
+	return act(r, func(tx *tx, q *admin.Recall) (any, outcome) {
 		t, out := tx.recallTable(q.ID, q.Name)
 		if !out.ok() {
 			return nil, out
@@ -306,29 +290,24 @@ func apiDrop(r *http.Request) (func(*tx) (any, outcome), error) {
 }
 
 func apiRename(r *http.Request) (func(*tx) (any, outcome), error) {
-	type body struct{ Name string }
-	return act(r, func(tx *tx, q *body) (any, outcome) { return nil, tx.renameTable(r.PathValue("table"), q.Name) })
+	return act(r, func(tx *tx, q *admin.Rename) (any, outcome) { return nil, tx.renameTable(r.PathValue("table"), q.Name) })
 }
 
 func apiSwap(r *http.Request) (func(*tx) (any, outcome), error) {
-	type body struct{ By string }
-	return act(r, func(tx *tx, q *body) (any, outcome) { return nil, tx.swapTables(r.PathValue("table"), q.By) })
+	return act(r, func(tx *tx, q *admin.Swap) (any, outcome) { return nil, tx.swapTables(r.PathValue("table"), q.By) })
 }
 
 func apiSetReplicas(r *http.Request) (func(*tx) (any, outcome), error) {
-	type body struct{ Replicas int32 }
-	return act(r, func(tx *tx, q *body) (any, outcome) {
-		_, out := tx.setReplicas(r.PathValue("table"), q.Replicas)
+	return act(r, func(tx *tx, q *admin.SetReplicas) (any, outcome) {
+		_, out := tx.setReplicas(r.PathValue("table"), count32(q.Replicas))
 		return nil, out
 	})
 }
 
 func apiUpdateEnvs(r *http.Request) (func(*tx) (any, outcome), error) {
-	type body struct {
-		Set   map[string]string
-		Unset []string
-	}
-	return act(r, func(tx *tx, q *body) (any, outcome) { return nil, tx.editEnvs(r.PathValue("table"), q.Set, q.Unset) })
+	return act(r, func(tx *tx, q *admin.EditEnvs) (any, outcome) {
+		return nil, tx.editEnvs(r.PathValue("table"), q.Set, q.Unset)
+	})
 }
 
 // apiOperate asks for a new leader (lead), or for a replica to come, to go, or both (a move).
@@ -337,9 +316,8 @@ func apiOperate(r *http.Request) (func(*tx) (any, outcome), error) {
 	if err != nil {
 		return nil, err
 	}
-	type body struct{ Lead, Add, Remove keys.NodeID }
-	return act(r, func(tx *tx, q *body) (any, outcome) {
-		return nil, tx.grant(wish{partition: id, lead: q.Lead, come: q.Add, goes: q.Remove})
+	return act(r, func(tx *tx, q *admin.Operate) (any, outcome) {
+		return nil, tx.grant(wish{partition: id, lead: keys.NodeID(q.Lead), come: keys.NodeID(q.Add), goes: keys.NodeID(q.Remove)})
 	})
 }
 
@@ -356,8 +334,7 @@ func apiDrain(r *http.Request) (func(*tx) (any, outcome), error) {
 	if err != nil {
 		return nil, err
 	}
-	type body struct{ Draining bool }
-	return act(r, func(tx *tx, q *body) (any, outcome) { return nil, tx.drainNode(id, q.Draining) })
+	return act(r, func(tx *tx, q *admin.Drain) (any, outcome) { return nil, tx.drainNode(id, q.Draining) })
 }
 
 func apiRemoveNode(r *http.Request) (func(*tx) (any, outcome), error) {
@@ -380,10 +357,7 @@ func apiJob(l *leading, r *http.Request) (any, outcome) {
 // createJobAPI starts a job. The caller may choose its id: whoever asks again after a lost answer then gets the same job.
 func (s *Service) createJobAPI(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxBodyBytes)
-	var q struct {
-		ID, Kind string
-		Spec     json.RawMessage
-	}
+	var q admin.NewJob
 	if err := readBody(r, &q); err != nil {
 		s.respond(w, r, nil, failed(wire.ErrInvalidParameters, "%v", err))
 		return
@@ -426,7 +400,7 @@ func (s *Service) newJobID(kind string) string {
 
 func (s *Service) cancelJobAPI(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxBodyBytes)
-	var q struct{ Reason string }
+	var q admin.Reason
 	if err := readBody(r, &q); err != nil {
 		s.respond(w, r, nil, failed(wire.ErrInvalidParameters, "%v", err))
 		return

@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/placement"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 func (s *state) tableNamed(name string) (*metaapi.Table, outcome) {
@@ -103,7 +104,7 @@ func (l *leading) describe() []pair {
 		{"zookeeper_hosts", "none (raft)"},
 		{"zookeeper_root", "none (raft)"},
 		{"meta_function_level", l.state.settings.Level.String()},
-		{"balance_operation_count", l.balancer.balanceCount().json()},
+		{"balance_operation_count", balanceJSON(l.balancer.balanceCount())},
 		{"primary_replica_count_stddev", fmt.Sprintf("%.2f", stddev(leaders))},
 		{"total_replica_count_stddev", fmt.Sprintf("%.2f", stddev(replicas))},
 	}
@@ -126,20 +127,12 @@ func (l *leading) clusterInfo() *wire.ClusterInfoResponse {
 	return resp
 }
 
-// balanceCount is what placement.Outstanding says. Copying a leader and copying a follower are one thing here.
-type balanceCount struct {
-	MovePri int `json:"move_pri"`
-	CopyPri int `json:"copy_pri"`
-	CopySec int `json:"copy_sec"`
-	Total   int `json:"total"`
-}
-
-func (b *balancer) balanceCount() balanceCount {
+func (b *balancer) balanceCount() admin.BalanceCount {
 	moves, transfers := placement.Outstanding(b.topology(), b.rules())
-	return balanceCount{MovePri: transfers, CopySec: moves, Total: moves + transfers}
+	return admin.BalanceCount{MovePri: transfers, CopySec: moves, Total: moves + transfers}
 }
 
-func (c balanceCount) json() string {
+func balanceJSON(c admin.BalanceCount) string {
 	text, _ := json.MarshalIndent(c, "", "  ")
 	return string(text)
 }

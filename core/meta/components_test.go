@@ -6,6 +6,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // testTenure has node 1, and a strictly fenced link "a" by which this cluster serves table 1.
@@ -13,9 +14,9 @@ func testTenure(now *time.Time) *tenure {
 	st := newState()
 	st.nodes[1] = &node{ID: 1}
 	st.tables[1] = &metaapi.Table{ID: 1, NeedsRole: true}
-	st.remotes["rome"] = &otherCluster{Name: "rome", ID: 2}
+	st.remotes["rome"] = &admin.Remote{Name: "rome", ID: 2}
 	k := &link{}
-	k.Name, k.Remote, k.Stream, k.RoleMS, k.LongestRoleMS, k.TableID = "a", "rome", &linkStream{}, 10_000, 10_000, 1
+	k.Name, k.Remote, k.Stream, k.RoleMS, k.LongestRoleMS, k.TableID = "a", "rome", &admin.LinkStream{}, 10_000, 10_000, 1
 	st.links["a"] = k
 	opts := &Options{Now: func() time.Time { return *now }}
 	opts.setDefaults()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 func newArchivedCluster(t *testing.T) (linkCluster, metaapi.Table) {
@@ -64,7 +65,7 @@ func TestArchiveFollowsTheName(t *testing.T) {
 	}
 	rename("u", "old", 1)
 	rename("old", "older", 1)
-	if text := c.ok("GET", "/api/v1/streams?all=true", ""); strings.Count(text, streamNoTable) != 2 {
+	if text := c.ok("GET", "/api/v1/streams?all=true", ""); strings.Count(text, admin.StreamNoTable) != 2 {
 		t.Error(text)
 	}
 	c.ok("DELETE", "/api/v1/tables/old/streams?name=archive/x", "")

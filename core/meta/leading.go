@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/placement"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // claim is a take-over under way: the fence row is written, then everything is loaded.
@@ -348,7 +349,7 @@ func (tx *tx) putJob(j *job.Job) {
 	tx.stage(jobRow(j.ID), put(jobRow(j.ID), encodeRow(j)), func(st *state) { st.jobs[j.ID] = j })
 }
 
-func (tx *tx) putRemote(r *otherCluster) {
+func (tx *tx) putRemote(r *admin.Remote) {
 	tx.stage(remoteRow(r.Name), put(remoteRow(r.Name), encodeRow(r)), func(st *state) { st.remotes[r.Name] = r })
 }
 

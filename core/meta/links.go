@@ -13,33 +13,12 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// otherCluster is the row of another cluster. Its row outlives its links: rows that it wrote carry its id.
-type otherCluster struct {
-	Name string   `json:"name"`
-	ID   uint8    `json:"id"` // 1..127
-	Meta []string `json:"meta"`
-	// Config is the feature's own; see metaapi.Stream.
-	Config json.RawMessage `json:"config,omitempty"`
-}
-
-// link is the row of this cluster's part of a link. What is raw JSON is the feature's own, and is stored unread.
+// link is the row of this cluster's part of a link. Raw JSON in it belongs to the feature.
 type link struct {
-	Name   string `json:"name"`
-	Table  string `json:"table"`
-	Remote string `json:"remote"`
-	// Spec is the whole link as it was asked for, to be compared with what is asked for later.
-	Spec    json.RawMessage `json:"spec,omitempty"`
-	Stream  *linkStream     `json:"stream,omitempty"`  // what the table publishes for it
-	Inbound *linkInbound    `json:"inbound,omitempty"` // what the table receives by it
-	// ReadOnly is why clients may not write to the table, "" = they may. A table takes writes as long as one of its links allows them.
-	ReadOnly string `json:"read_only,omitempty"`
-	// RemoteTable is the table's name at the other cluster, "" = the same.
-	RemoteTable string `json:"remote_table,omitempty"`
-	// RoleMS is how long a cluster takes the table's writes without hearing from the other one that it may, in milliseconds; 0 = for ever.
-	RoleMS int64 `json:"role_ms,omitempty"`
-
+	admin.LinkPart
 	linkKept
 }
 
@@ -78,37 +57,10 @@ type linkKept struct {
 	Finished    bool               `json:"finished,omitempty"`
 }
 
-// linkStream asks for a stream. Links of a table that name the same one share it, and must ask for the same.
-type linkStream struct {
-	Name          string          `json:"name"`
-	Carries       string          `json:"carries,omitempty"`
-	RetainBytes   uint64          `json:"retain_bytes,omitempty"` // 0 = unbounded
-	RetainSeconds int64           `json:"retain_seconds,omitempty"`
-	CutEveryMS    int64           `json:"cut_every_ms,omitempty"` // see metaapi.Stream
-	Config        json.RawMessage `json:"config,omitempty"`
-}
-
-// linkInbound asks for what comes in. Source names the table at the other cluster: a table receives each once.
-type linkInbound struct {
-	Source string          `json:"source"`
-	Config json.RawMessage `json:"config,omitempty"`
-	// Points: the table goes from one consistent point of the source's to the next. See points.go.
-	Points bool `json:"points,omitempty"`
-}
-
-// linksBody is a set of remotes and links to be made or changed. Those that it does not name stay as they are.
+// linksBody is an admin.LinkSet whose links may also have the fields of linkKept, which are ignored.
 type linksBody struct {
-	DryRun  bool           `json:"dry_run,omitempty"` // only say what would change
-	Remotes []otherCluster `json:"remotes,omitempty"`
-	Links   []link         `json:"links,omitempty"`
-}
-
-// apiLinkChange is one difference between what is and what is asked for.
-type apiLinkChange struct {
-	Kind   string `json:"kind"` // remote, link or table
-	Name   string `json:"name"`
-	Action string `json:"action"`         // add, change or remove
-	What   string `json:"what,omitempty"` // in words
+	admin.LinkSet
+	Links []link `json:"links"`
 }
 
 // maxRole bounds link.RoleMS: a failover waits that long.
@@ -131,23 +83,23 @@ func (s *state) linksOf(table int32) (names []string) {
 // linkEdit is a change of links under way: what there will be, and how that differs.
 type linkEdit struct {
 	tx      *tx
-	remotes map[string]*otherCluster
+	remotes map[string]*admin.Remote
 	links   map[string]*link
 	touched map[int32]bool // tables whose links change
-	changes []apiLinkChange
+	changes []admin.LinkChange
 	last    uint32 // the highest generation given
 }
 
 func (tx *tx) editLinks() *linkEdit {
 	st := tx.state()
 	return &linkEdit{
-		tx: tx, remotes: maps.Clone(st.remotes), links: maps.Clone(st.links), touched: map[int32]bool{}, changes: []apiLinkChange{},
+		tx: tx, remotes: maps.Clone(st.remotes), links: maps.Clone(st.links), touched: map[int32]bool{}, changes: []admin.LinkChange{},
 		last: st.settings.LastGeneration,
 	}
 }
 
 func (e *linkEdit) note(kind, name, action, what string) {
-	e.changes = append(e.changes, apiLinkChange{kind, name, action, what})
+	e.changes = append(e.changes, admin.LinkChange{Kind: kind, Name: name, Action: action, What: what})
 }
 
 // applyLinks makes and changes remotes and links, all of them or none, together with what the tables are told.
@@ -167,10 +119,10 @@ func (tx *tx) applyLinks(q *linksBody) (any, outcome) {
 		return nil, failed(wire.ErrInvalidParameters, "%d links and %d remote clusters: at most %d each", len(e.links), len(e.remotes), maxLinks)
 	}
 	out := e.finish(q.DryRun)
-	return map[string]any{"changes": e.changes}, out
+	return admin.ChangeList{Changes: e.changes}, out
 }
 
-func (e *linkEdit) putRemote(r *otherCluster) outcome {
+func (e *linkEdit) putRemote(r *admin.Remote) outcome {
 	compact(&r.Config)
 	if out := e.checkRemote(r); !out.ok() {
 		return out
@@ -191,7 +143,7 @@ func (e *linkEdit) putRemote(r *otherCluster) outcome {
 }
 
 // checkRemote refuses an id that is another cluster's: rows would be taken for those of the wrong one.
-func (e *linkEdit) checkRemote(r *otherCluster) outcome {
+func (e *linkEdit) checkRemote(r *admin.Remote) outcome {
 	self := e.tx.state().cluster.ID
 	switch {
 	case checkLinkName(r.Name) != nil:
@@ -549,20 +501,8 @@ func (tx *tx) pauseLink(name, by string) outcome {
 	return e.finish(false)
 }
 
-// turn is a change of who serves the clients of a link's table.
-type turnBody struct {
-	Turn metaapi.Turn `json:"turn"`
-	// If lists the turns from which it may be changed, "" among them for a link that nobody has turned yet. What it is already may be repeated.
-	If []metaapi.Turn `json:"if"`
-	// Run names a switch. What one has leaving no other one changes, unless that has it leaving anew.
-	Run string `json:"run,omitempty"`
-	// Owed, if not 0, says that the other cluster took over without this one: see linkKept.
-	Owed int64 `json:"owed,omitempty"`
-	because
-}
-
 // turnLink says who serves the clients of the link's table.
-func (tx *tx) turnLink(name string, q *turnBody) outcome {
+func (tx *tx) turnLink(name string, q *admin.TurnQuery) outcome {
 	old, out := tx.l.state.linkNamed(name)
 	switch {
 	case !out.ok() || old.Turn == q.Turn && old.Owed >= q.Owed && (q.Turn != metaapi.TurnLeaving || old.TurnRun == q.Run):
@@ -584,7 +524,7 @@ func (tx *tx) turnLink(name string, q *turnBody) outcome {
 	}
 	e := tx.editLinks()
 	k := *old
-	k.Turn, k.TurnRun, k.TurnUnix, k.TurnWhy, k.Owed = q.Turn, q.Run, tx.now.Unix(), q.reason(), max(k.Owed, q.Owed)
+	k.Turn, k.TurnRun, k.TurnUnix, k.TurnWhy, k.Owed = q.Turn, q.Run, tx.now.Unix(), attribution(q.By, q.Why), max(k.Owed, q.Owed)
 	if q.Owed > 0 {
 		e.hearAgain(&k)
 	}
@@ -611,7 +551,7 @@ func (e *linkEdit) change(k *link, action, what string) outcome {
 }
 
 // seedLink has a link bring everything once more, beside what it brings anyway.
-func (tx *tx) seedLink(name string, q *because) outcome {
+func (tx *tx) seedLink(name string, q *admin.Because) outcome {
 	old, out := tx.l.state.linkNamed(name)
 	switch {
 	case !out.ok():
@@ -622,27 +562,16 @@ func (tx *tx) seedLink(name string, q *because) outcome {
 	e := tx.editLinks()
 	k := *old
 	k.Seed = e.number()
-	return e.change(&k, "seed", q.reason())
+	return e.change(&k, "seed", attribution(q.By, q.Why))
 }
 
-// because is who wants something, and why.
-type because struct {
-	By  string `json:"by,omitempty"`
-	Why string `json:"why,omitempty"`
-}
-
-func (b *because) reason() string {
-	return strings.TrimSuffix(cmp.Or(b.By, "an operator")+": "+b.Why, ": ")
-}
-
-// giveUpBody says that the cluster which a link receives from is lost, or that it is back.
-type giveUpBody struct {
-	GivenUp bool `json:"given_up"`
-	because
+// attribution says who wants something, and why.
+func attribution(by, why string) string {
+	return strings.TrimSuffix(cmp.Or(by, "an operator")+": "+why, ": ")
 }
 
 // giveUp takes nothing more of what the other cluster sends, or hears it again.
-func (tx *tx) giveUp(name string, q *giveUpBody) outcome {
+func (tx *tx) giveUp(name string, q *admin.GiveUp) outcome {
 	old, out := tx.l.state.linkNamed(name)
 	switch {
 	case !out.ok() || (old.GivenUp != "") == q.GivenUp:
@@ -656,21 +585,15 @@ func (tx *tx) giveUp(name string, q *giveUpBody) outcome {
 	e := tx.editLinks()
 	k := *old
 	if q.GivenUp { // what this one owed it as well: it gives way once it is back
-		k.GivenUp, k.GivenUps, k.Finished, k.Owed = q.reason(), max(k.GivenUps+1, k.Owed+1, tx.now.Unix()), false, 0
+		k.GivenUp, k.GivenUps, k.Finished, k.Owed = attribution(q.By, q.Why), max(k.GivenUps+1, k.Owed+1, tx.now.Unix()), false, 0
 	} else {
 		e.hearAgain(&k)
 	}
-	return e.change(&k, "given up", cmp.Or(k.GivenUp, "no more, "+q.reason()))
-}
-
-// yieldBody names the time that this cluster was given up.
-type yieldBody struct {
-	Number int64 `json:"number"` // GivenUps of the other cluster
-	because
+	return e.change(&k, "given up", cmp.Or(k.GivenUp, "no more, "+attribution(q.By, q.Why)))
 }
 
 // yieldTo has this cluster give way to the other, which had given it up: what its clients wrote that the other never got is replaced.
-func (tx *tx) yieldTo(name string, q *yieldBody) outcome {
+func (tx *tx) yieldTo(name string, q *admin.Yield) outcome {
 	old, out := tx.l.state.linkNamed(name)
 	switch {
 	case !out.ok():
@@ -685,7 +608,7 @@ func (tx *tx) yieldTo(name string, q *yieldBody) outcome {
 	k := *old
 	k.Yield = q.Number
 	e.hearAgain(&k)
-	return e.change(&k, "yield", q.reason())
+	return e.change(&k, "yield", attribution(q.By, q.Why))
 }
 
 // removeLink removes this cluster's part of a link.

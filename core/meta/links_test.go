@@ -10,6 +10,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // linkCluster is a cluster with two tables, u and v, of four partitions each.
@@ -204,7 +205,7 @@ func TestLinksPause(t *testing.T) {
 		t.Errorf("%+v", u)
 	}
 	c.ok("PUT", "/api/v1/links", set("", strings.Replace(outbound("a", "rome", ""), `"fresh"`, `"other"`, 1))) // stays paused
-	var got apiLink
+	var got admin.Link
 	if err := json.Unmarshal([]byte(c.ok("GET", "/api/v1/links/a", "")), &got); err != nil || got.Paused != "ann: a new broker" || got.PausedAt.IsZero() || string(got.Spec) != `{"mode":"other"}` {
 		t.Errorf("%+v %v", got, err)
 	}
@@ -229,7 +230,7 @@ func TestLinksPause(t *testing.T) {
 func TestLinksStatus(t *testing.T) {
 	c := newLinkCluster(t)
 	c.ok("PUT", "/api/v1/links", set(rome, outbound("a", "rome", ""), `{"name":"b","table":"v","remote":"rome","inbound":{"source":"v"}}`))
-	side := func(name string) (k apiLink) {
+	side := func(name string) (k admin.Link) {
 		c.step(2 * time.Second)
 		if err := json.Unmarshal([]byte(c.ok("GET", "/api/v1/links/"+name, "")), &k); err != nil {
 			t.Fatal(err)
@@ -332,7 +333,7 @@ func TestLinksAfterRebuild(t *testing.T) {
 		t.Errorf("%+v %+v", got.out.Problems, got.state.settings)
 	}
 	l := c.leader().lead
-	l.state.links, l.state.remotes, l.state.settings = map[string]*link{}, map[string]*otherCluster{}, got.state.settings
+	l.state.links, l.state.remotes, l.state.settings = map[string]*link{}, map[string]*admin.Remote{}, got.state.settings
 	c.ok("PUT", "/api/v1/links", set(rome, outbound("a", "rome", "")))
 	if now := c.table("u").Streams[0].Generation; now != generation {
 		t.Errorf("the same stream: generation %d, was %d", now, generation)

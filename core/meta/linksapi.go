@@ -2,7 +2,6 @@ package meta
 
 import (
 	"cmp"
-	"encoding/json"
 	"net/http"
 	"strconv"
 	"time"
@@ -10,26 +9,27 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // linkRoutes adds what is about links and remote clusters.
 func (s *Service) linkRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("GET /api/v1/remotes", s.get(func(l *leading, _ *http.Request) (any, outcome) {
-		list := []*otherCluster{}
+		list := []admin.Remote{}
 		for _, name := range sortedKeys(l.state.remotes) {
-			list = append(list, l.state.remotes[name])
+			list = append(list, *l.state.remotes[name])
 		}
-		return map[string]any{"remotes": list}, done
+		return admin.RemoteList{Remotes: list}, done
 	}))
 	mux.HandleFunc("DELETE /api/v1/remotes/{remote}", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return func(tx *tx) (any, outcome) { return nil, tx.forgetRemote(r.PathValue("remote")) }, nil
 	}))
 	mux.HandleFunc("GET /api/v1/links", s.get(func(l *leading, _ *http.Request) (any, outcome) {
-		list := []apiLink{}
+		list := []admin.Link{}
 		for _, name := range sortedKeys(l.state.links) {
 			list = append(list, l.apiLink(l.state.links[name], false))
 		}
-		return map[string]any{"links": list}, done
+		return admin.LinkList{Links: list}, done
 	}))
 	mux.HandleFunc("GET /api/v1/given-up/{id}", s.get(func(l *leading, r *http.Request) (any, outcome) {
 		id, err := strconv.ParseUint(r.PathValue("id"), 10, 8)
@@ -52,8 +52,7 @@ func (s *Service) linkRoutes(mux *http.ServeMux) {
 		return func(tx *tx) (any, outcome) { return nil, tx.removeLink(r.PathValue("link")) }, nil
 	}))
 	mux.HandleFunc("POST /api/v1/links/{link}/pause", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		type body struct{ By, Why string }
-		return act(r, func(tx *tx, q *body) (any, outcome) {
+		return act(r, func(tx *tx, q *admin.Because) (any, outcome) {
 			by := cmp.Or(q.By, "an operator")
 			if q.Why != "" {
 				by += ": " + q.Why
@@ -65,110 +64,37 @@ func (s *Service) linkRoutes(mux *http.ServeMux) {
 		return func(tx *tx) (any, outcome) { return nil, tx.pauseLink(r.PathValue("link"), "") }, nil
 	}))
 	mux.HandleFunc("POST /api/v1/links/{link}/turn", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		return act(r, func(tx *tx, q *turnBody) (any, outcome) { return nil, tx.turnLink(r.PathValue("link"), q) })
+		return act(r, func(tx *tx, q *admin.TurnQuery) (any, outcome) { return nil, tx.turnLink(r.PathValue("link"), q) })
 	}))
 	mux.HandleFunc("POST /api/v1/links/{link}/given-up", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		return act(r, func(tx *tx, q *giveUpBody) (any, outcome) { return nil, tx.giveUp(r.PathValue("link"), q) })
+		return act(r, func(tx *tx, q *admin.GiveUp) (any, outcome) { return nil, tx.giveUp(r.PathValue("link"), q) })
 	}))
 	mux.HandleFunc("POST /api/v1/links/{link}/yield", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		return act(r, func(tx *tx, q *yieldBody) (any, outcome) { return nil, tx.yieldTo(r.PathValue("link"), q) })
+		return act(r, func(tx *tx, q *admin.Yield) (any, outcome) { return nil, tx.yieldTo(r.PathValue("link"), q) })
 	}))
 	mux.HandleFunc("POST /api/v1/links/{link}/seed", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		return act(r, func(tx *tx, q *because) (any, outcome) { return nil, tx.seedLink(r.PathValue("link"), q) })
+		return act(r, func(tx *tx, q *admin.Because) (any, outcome) { return nil, tx.seedLink(r.PathValue("link"), q) })
 	}))
 	mux.HandleFunc("POST /api/v1/links/{link}/resolve", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		return act(r, func(tx *tx, q *resolveBody) (any, outcome) { return nil, tx.resolveLink(r.PathValue("link"), q) })
+		return act(r, func(tx *tx, q *admin.Resolve) (any, outcome) { return nil, tx.resolveLink(r.PathValue("link"), q) })
 	}))
 	mux.HandleFunc("POST /api/v1/links/{link}/renew", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		return act(r, func(tx *tx, q *renewBody) (any, outcome) { return nil, tx.renewStreams(r.PathValue("link"), q) })
+		return act(r, func(tx *tx, q *admin.Renew) (any, outcome) { return nil, tx.renewStreams(r.PathValue("link"), q) })
 	}))
 	mux.HandleFunc("DELETE /api/v1/tables/{table}/linked", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return func(tx *tx) (any, outcome) { return nil, tx.unlinkTable(r.PathValue("table")) }, nil
 	}))
 }
 
-// apiLink is a link as it stands here.
-type apiLink struct {
-	Name           string          `json:"name"`
-	Table          string          `json:"table"`
-	TableID        int32           `json:"table_id"`
-	Remote         string          `json:"remote"`
-	RemoteID       uint8           `json:"remote_id"`
-	Spec           json.RawMessage `json:"spec,omitempty"`
-	Stream         *linkStream     `json:"stream,omitempty"`  // as it was applied
-	Inbound        *linkInbound    `json:"inbound,omitempty"` // as it was applied
-	ReadOnly       string          `json:"read_only,omitempty"`
-	Far            string          `json:"remote_table,omitempty"` // "" = as here
-	RoleMS         int64           `json:"role_ms,omitempty"`
-	Paused         string          `json:"paused,omitempty"` // by whom and why
-	PausedAt       time.Time       `json:"paused_at,omitzero"`
-	Turn           metaapi.Turn    `json:"turn,omitempty"`     // who serves the table's clients, "" = as the link was applied
-	TurnWhy        string          `json:"turn_why,omitempty"` // by whom and why
-	TurnedAt       time.Time       `json:"turned_at,omitzero"`
-	GivenUp        string          `json:"given_up,omitempty"`        // by whom and why the other cluster was
-	GivenUps       int64           `json:"given_ups,omitempty"`       // number of the newest time that it was
-	Yield          int64           `json:"yield,omitempty"`           // number of the newest time after which this cluster gave way
-	AwaitsFailback bool            `json:"awaits_failback,omitempty"` // the other cluster took over, and nothing of it is applied
-	Role           *apiRole        `json:"role,omitempty"`            // of a strict fence
-	Seed           int64           `json:"seed,omitempty"`            // number of the newest seed that what comes in needs
-	Point          *apiPoint       `json:"point,omitempty"`           // of a target that goes by consistent points
-	Created        time.Time       `json:"created"`
-	Changed        time.Time       `json:"changed"`
-	Out            *apiLinkSide    `json:"out,omitempty"` // what is published here
-	In             *apiLinkSide    `json:"in,omitempty"`  // what is received here
-}
-
-// apiLinkSide sums up what nodes report of one side of a link. Counts begin anew where the partition's leader changes.
-type apiLinkSide struct {
-	Name       string `json:"name"` // of the stream, or of the link
-	Generation uint32 `json:"generation,omitempty"`
-	Paused     string `json:"paused,omitempty"`
-	// State is that of the partition which holds it back; States counts the partitions in each, linkUnreported among them.
-	State      string         `json:"state"`
-	States     map[string]int `json:"states"`
-	Partitions int            `json:"partitions"` // of the source; 0 = not known yet
-	LagMS      int64          `json:"lag_ms"`     // the largest
-	// Reached is the clock of the source up to which everything has got here, in all partitions; zero = not known.
-	Reached       time.Time        `json:"reached,omitzero"`
-	Bytes         uint64           `json:"bytes"`
-	Records       uint64           `json:"records"`
-	Mutations     uint64           `json:"mutations"`
-	Conflicts     uint64           `json:"conflicts"`
-	BehindEntries uint64           `json:"behind_entries,omitempty"`
-	HeldBytes     uint64           `json:"held_bytes,omitempty"` // of log, on all nodes
-	Retention     *apiRetention    `json:"retention,omitempty"`
-	Worst         *apiLinkReport   `json:"worst,omitempty"`      // the partition that holds it back
-	LastError     *apiLinkReport   `json:"last_error,omitempty"` // the partition with the newest
-	Reports       []*apiLinkReport `json:"reports,omitempty"`    // of all partitions, where one link is asked for
-}
-
-// apiRetention is how much more may pile up before the source gives log up that was not published; 0 = nothing is left, absent = unbounded.
-type apiRetention struct {
-	BytesLeft   *int64 `json:"bytes_left,omitempty"` // on the node with the least
-	SecondsLeft *int64 `json:"seconds_left,omitempty"`
-}
-
-// apiLinkReport is a report, and where it comes from.
-type apiLinkReport struct {
-	metaapi.LinkReport
-	Partition int32       `json:"partition"`      // its number: here on the side that publishes, at the source on the other
-	Node      keys.NodeID `json:"node,omitempty"` // 0 = no node reports the partition
-	Led       bool        `json:"-"`              // by the partition's leader
-}
-
-// linkUnreported is the state of a partition of which no node says anything.
-const linkUnreported = "unreported"
-
-func (l *leading) apiLink(k *link, detail bool) apiLink {
-	out := apiLink{
-		Name: k.Name, Table: k.Table, TableID: k.TableID, Remote: k.Remote, RemoteID: l.state.remotes[k.Remote].ID, Spec: k.Spec,
-		Stream: k.Stream, Inbound: k.Inbound, ReadOnly: k.ReadOnly, Far: k.RemoteTable,
+func (l *leading) apiLink(k *link, detail bool) admin.Link {
+	out := admin.Link{
+		LinkPart: k.LinkPart, TableID: k.TableID, RemoteID: l.state.remotes[k.Remote].ID,
 		Paused: k.Paused, Created: time.Unix(k.CreatedUnix, 0).UTC(), Changed: time.Unix(k.ChangedUnix, 0).UTC(),
 	}
 	if out.Turn, out.TurnWhy = k.Turn, k.TurnWhy; k.TurnUnix != 0 {
 		out.TurnedAt = time.Unix(k.TurnUnix, 0).UTC()
 	}
-	out.GivenUp, out.GivenUps, out.Yield, out.Seed, out.Role, out.RoleMS = k.GivenUp, k.GivenUps, k.Yield, k.Seed, l.leases.apiRole(k), k.RoleMS
+	out.GivenUp, out.GivenUps, out.Yield, out.Seed, out.Role = k.GivenUp, k.GivenUps, k.Yield, k.Seed, l.leases.apiRole(k)
 	out.Point, out.AwaitsFailback = l.links.apiPoint(k), k.Owed > k.Yield
 	if k.PausedUnix != 0 {
 		out.PausedAt = time.Unix(k.PausedUnix, 0).UTC()
@@ -202,20 +128,20 @@ type linkMonitor struct {
 }
 
 // linkSide sums up one side. partitions is how many there must be, 0 = as the reports say.
-func (lm *linkMonitor) linkSide(t *metaapi.Table, side metaapi.LinkSide, name string, partitions int32, detail bool) *apiLinkSide {
+func (lm *linkMonitor) linkSide(t *metaapi.Table, side metaapi.LinkSide, name string, partitions int32, detail bool) *admin.LinkSide {
 	reports := lm.linkReports(t, side, name)
 	for _, r := range reports {
 		partitions = max(partitions, r.Partitions, r.Partition+1)
 	}
-	out := &apiLinkSide{Name: name, Partitions: int(partitions), States: map[string]int{}, State: linkUnreported}
+	out := &admin.LinkSide{Name: name, Partitions: int(partitions), States: map[string]int{}, State: admin.LinkUnreported}
 	for i := range partitions {
 		r := reports[i]
 		if r == nil {
-			r = &apiLinkReport{Partition: i, LinkReport: metaapi.LinkReport{Side: side, Name: name, State: linkUnreported, Why: "no node has reported it lately"}}
+			r = &admin.LinkReport{Partition: i, Side: string(side), Name: name, State: admin.LinkUnreported, Why: "no node has reported it lately"}
 		}
-		out.add(r)
+		addReport(out, r)
 		if detail {
-			out.Reports = append(out.Reports, r)
+			out.Reports = append(out.Reports, *r)
 		}
 	}
 	if out.Worst != nil {
@@ -224,7 +150,7 @@ func (lm *linkMonitor) linkSide(t *metaapi.Table, side metaapi.LinkSide, name st
 	return out
 }
 
-func (s *apiLinkSide) add(r *apiLinkReport) {
+func addReport(s *admin.LinkSide, r *admin.LinkReport) {
 	s.States[r.State]++
 	s.LagMS = max(s.LagMS, r.LagMS)
 	s.Bytes, s.Records, s.Mutations, s.Conflicts = s.Bytes+r.Bytes, s.Records+r.Records, s.Mutations+r.Mutations, s.Conflicts+r.Conflicts
@@ -251,7 +177,7 @@ func linkRank(state string) int {
 		return 0
 	case metaapi.LinkPaused:
 		return 1
-	case linkUnreported:
+	case admin.LinkUnreported:
 		return 2
 	case metaapi.LinkDiverged: // the one state that never passes by itself
 		return 4
@@ -260,8 +186,9 @@ func linkRank(state string) int {
 }
 
 // linkReports is, of each partition of one side, what the node says that leads it, or else the one that got furthest.
-func (lm *linkMonitor) linkReports(t *metaapi.Table, side metaapi.LinkSide, name string) map[int32]*apiLinkReport {
-	out := map[int32]*apiLinkReport{}
+func (lm *linkMonitor) linkReports(t *metaapi.Table, side metaapi.LinkSide, name string) map[int32]*admin.LinkReport {
+	out := map[int32]*admin.LinkReport{}
+	byLeader := map[int32]bool{}
 	now := lm.opts.Now()
 	for _, id := range lm.state.nodeIDs() {
 		seen := lm.nodes.last(id)
@@ -274,23 +201,34 @@ func (lm *linkMonitor) linkReports(t *metaapi.Table, side metaapi.LinkSide, name
 				continue
 			}
 			here := keys.PartitionID{Table: t.ID, Index: r.Partition.Index % max(1, t.PartitionCount)}
-			led := lm.parts.last(here)
-			got := &apiLinkReport{LinkReport: *r, Partition: r.Partition.Index, Node: id, Led: led != nil && led.node == id}
+			p := lm.parts.last(here)
+			got, led := newLinkReport(r, id), p != nil && p.node == id
 			got.LagMS += now.Sub(seen.at).Milliseconds()
-			old := out[r.Partition.Index]
-			if old == nil || got.Led && !old.Led || got.Led == old.Led && got.ReachedMicros > old.ReachedMicros {
-				out[r.Partition.Index] = got
+			old, oldLed := out[got.Partition], byLeader[got.Partition]
+			if old == nil || led && !oldLed || led == oldLed && got.ReachedMicros > old.ReachedMicros {
+				out[got.Partition], byLeader[got.Partition] = got, led
 			}
 		}
 	}
 	return out
 }
 
+// newLinkReport converts a report in a heartbeat for the API.
+func newLinkReport(r *metaapi.LinkReport, node keys.NodeID) *admin.LinkReport {
+	return &admin.LinkReport{
+		Side: string(r.Side), Name: r.Name, Partition: r.Partition.Index, Partitions: r.Partitions, Node: uint32(node),
+		State: r.State, Why: r.Why, Index: r.Index, ReadIndex: r.ReadIndex, QueuedBytes: r.QueuedBytes, Unread: r.Unread,
+		ReachedMicros: r.ReachedMicros, LagMS: r.LagMS, BehindEntries: r.BehindEntries, HeldBytes: r.HeldBytes,
+		Bytes: r.Bytes, Records: r.Records, Mutations: r.Mutations, Conflicts: r.Conflicts, SinceUnixMS: r.SinceUnixMS,
+		LastError: r.LastError, LastErrorUnixMS: r.LastErrorUnixMS, Point: r.Point, Ahead: r.Ahead, Cuts: r.Cuts,
+	}
+}
+
 // retention is what is left of a stream's budgets.
-func (lm *linkMonitor) retention(t *metaapi.Table, s *metaapi.Stream, side *apiLinkSide) *apiRetention {
-	out := &apiRetention{}
+func (lm *linkMonitor) retention(t *metaapi.Table, s *metaapi.Stream, side *admin.LinkSide) *admin.Retention {
+	out := &admin.Retention{}
 	if s.RetainBytes > 0 {
-		held := map[keys.NodeID]uint64{}
+		held := map[uint32]uint64{}
 		most := uint64(0)
 		for _, r := range lm.linkReports(t, metaapi.SideOut, s.Name) {
 			held[r.Node] += r.HeldBytes

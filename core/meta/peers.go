@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // A cluster that was away may have been given up meanwhile: the other end of a link has taken its table over. So who leads the control plane asks the
@@ -27,19 +28,11 @@ const (
 	youngProcess = time.Minute
 )
 
-// GivenUp is that another cluster has given this one up.
-type GivenUp struct {
-	Number int64  `json:"number"` // grows from one time to the next
-	Why    string `json:"why"`
-}
+// GivenUp records that another cluster has fenced this one off.
+type GivenUp = admin.GivenUp
 
-// PeerWord is what a cluster says of another one that asks.
-type PeerWord struct {
-	// GivenUp are the links by which it has given that one up.
-	GivenUp map[string]GivenUp `json:"links"`
-	// Roles are the links with a strict fence by which that one may take writes, and for how many milliseconds after it asked. To answer binds: see (M9).
-	Roles map[string]int64 `json:"roles,omitempty"`
-}
+// PeerWord is a cluster's answer to a remote cluster. Answering grants write leases (meta.M9).
+type PeerWord = admin.PeerWord
 
 // givenUp are the links by which this cluster has given another one up.
 func (s *state) givenUp(cluster uint8) map[string]GivenUp {
@@ -191,9 +184,9 @@ func (s *Service) giveWay(ctx context.Context, link, cluster string, g GivenUp) 
 	ended := make(chan outcome, 1)
 	var out outcome
 	s.command(func(tx *tx) {
-		out = tx.turnLink(link, &turnBody{
+		out = tx.turnLink(link, &admin.TurnQuery{
 			Turn: metaapi.TurnGone, If: metaapi.AnyTurn, Owed: g.Number,
-			because: because{By: "cluster " + cluster, Why: "it took over while this one was away (" + g.Why + ")"},
+			By: "cluster " + cluster, Why: "it took over while this one was away (" + g.Why + ")",
 		})
 	}, func(o outcome) { ended <- o })
 	select {

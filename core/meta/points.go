@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // A target whose link asks for it (linkInbound.Points) goes from one consistent point of the source's table to the next. Its nodes report the cuts that they
@@ -67,7 +68,7 @@ func (lm *linkMonitor) pointOf(k *link) (s pointState) {
 	return s
 }
 
-func stateOf(r *apiLinkReport) string {
+func stateOf(r *admin.LinkReport) string {
 	if r.Why != "" {
 		return r.State + ", " + r.Why
 	}
@@ -75,7 +76,7 @@ func stateOf(r *apiLinkReport) string {
 }
 
 // lastCut names the partition in which the newest cut is the oldest: it holds the next point back.
-func lastCut(reports map[int32]*apiLinkReport, partitions int32) string {
+func lastCut(reports map[int32]*admin.LinkReport, partitions int32) string {
 	slowest, oldest := int32(-1), uint64(0)
 	for i := range partitions {
 		newest := uint64(0)
@@ -135,20 +136,6 @@ func (s *state) goals() (list []metaapi.LinkGoal) {
 	return list
 }
 
-// apiPoint is how a target stands that goes from one consistent point of its source to the next.
-type apiPoint struct {
-	// At is the point that the table is at, or was at before the step that is under way; by the source's clock. Zero = none yet, or none since a
-	// partition was seeded.
-	At time.Time `json:"at,omitzero"`
-	// To is the point that it is brought to: zero = it is there. A failover ends this step first.
-	To time.Time `json:"to,omitzero"`
-	// More: a further one is there already.
-	More  bool   `json:"more,omitempty"`
-	Waits string `json:"waits,omitempty"` // which partition is waited for, and why
-	// Ending: the source was given up, and the step that is under way is the last.
-	Ending bool `json:"ending,omitempty"`
-}
-
 func moment(micros uint64) time.Time {
 	if micros == 0 {
 		return time.Time{}
@@ -156,15 +143,15 @@ func moment(micros uint64) time.Time {
 	return time.UnixMicro(int64(micros)).UTC()
 }
 
-func (lm *linkMonitor) apiPoint(k *link) *apiPoint {
+func (lm *linkMonitor) apiPoint(k *link) *admin.Point {
 	if !k.goesByPoints() {
 		return nil
 	}
 	if k.GivenUp != "" && k.Finished { // nobody reports it any more
-		return &apiPoint{At: moment(k.PointBefore)}
+		return &admin.Point{At: moment(k.PointBefore)}
 	}
 	s := lm.pointOf(k)
-	out := &apiPoint{More: s.next != nil, Waits: s.waits, Ending: k.finishing()}
+	out := &admin.Point{More: s.next != nil, Waits: s.waits, Ending: k.finishing()}
 	switch {
 	case k.Point == nil:
 	case s.exact:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // follower is a target of two source partitions whose nodes do what they are told.
@@ -44,7 +45,7 @@ func (f *follower) beats() {
 	}
 }
 
-func (f *follower) status() *apiPoint {
+func (f *follower) status() *admin.Point {
 	l := f.leader().lead
 	return l.links.apiPoint(l.state.links["a"])
 }

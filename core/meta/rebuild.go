@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // Row is a row of the control plane as its group stores it.
@@ -42,41 +43,13 @@ func (s *Service) gather(now time.Time, hb *metaapi.Heartbeat) {
 	}
 }
 
-// apiRebuild is what rebuilding the control plane from the nodes would come to.
-type apiRebuild struct {
-	Node keys.NodeID `json:"node"` // the member that answers
-	// Leader is the node that leads the control plane, 0 = none: with one there is nothing to rebuild.
-	Leader keys.NodeID       `json:"leader,omitempty"`
-	UUID   string            `json:"uuid,omitempty"`
-	Nodes  []apiRebuiltNode  `json:"nodes"`
-	Tables []apiRebuiltTable `json:"tables"`
-	// Problems are what would be lost, or is not as it should be.
-	Problems []string `json:"problems"`
-	// Refused is why it can not be done at all, "" when it can.
-	Refused string `json:"refused,omitempty"`
-}
-
-type apiRebuiltNode struct {
-	ID       keys.NodeID `json:"id"`
-	Addr     string      `json:"addr"`
-	Replicas int         `json:"replicas"`
-}
-
-type apiRebuiltTable struct {
-	ID         int32  `json:"id"`
-	Name       string `json:"name"`
-	Status     string `json:"status"`
-	Partitions int    `json:"partitions"`
-	Found      int    `json:"found"` // partitions of which a replica was heard
-}
-
 // rebuilder makes rows from what nodes say.
 type rebuilder struct {
 	now   time.Time
 	opts  *Options
 	hbs   []*metaapi.Heartbeat // by node
 	state *state
-	out   apiRebuild
+	out   admin.Rebuild
 	found map[keys.PartitionID]bool
 }
 
@@ -89,7 +62,7 @@ const (
 // rebuildFrom is the state that the heartbeats show.
 func rebuildFrom(now time.Time, opts *Options, list map[keys.NodeID]gathered) *rebuilder {
 	r := &rebuilder{now: now, opts: opts, state: newState(), found: map[keys.PartitionID]bool{}}
-	r.out = apiRebuild{Node: opts.Self, Nodes: []apiRebuiltNode{}, Tables: []apiRebuiltTable{}, Problems: []string{}}
+	r.out = admin.Rebuild{Node: uint32(opts.Self), Nodes: []admin.RebuiltNode{}, Tables: []admin.RebuiltTable{}, Problems: []string{}}
 	for _, id := range slices.Sorted(maps.Keys(list)) {
 		if g := list[id]; now.Sub(g.at) < opts.NodeTimeout {
 			r.hbs = append(r.hbs, g.hb)
@@ -141,7 +114,7 @@ func (r *rebuilder) nodes() {
 			Version: hb.Version, StartUnixMS: hb.StartUnixMS, FirstSeenUnix: r.now.Unix(),
 		}
 		r.state.sequences[hb.Node] = hb.LogSequence
-		r.out.Nodes = append(r.out.Nodes, apiRebuiltNode{ID: hb.Node, Addr: hb.ClientAddr, Replicas: len(hb.Replicas)})
+		r.out.Nodes = append(r.out.Nodes, admin.RebuiltNode{ID: uint32(hb.Node), Addr: hb.ClientAddr, Replicas: len(hb.Replicas)})
 	}
 }
 
@@ -217,7 +190,7 @@ func (r *rebuilder) partitions() {
 	}
 	for _, id := range r.state.tableIDs() {
 		t := r.state.tables[id]
-		row := apiRebuiltTable{ID: id, Name: t.Name, Status: string(t.Status), Partitions: int(t.PartitionCount)}
+		row := admin.RebuiltTable{ID: id, Name: t.Name, Status: string(t.Status), Partitions: int(t.PartitionCount)}
 		for i := range t.PartitionCount {
 			if r.partition(keys.PartitionID{Table: id, Index: i}, best, highest) {
 				row.Found++
@@ -312,7 +285,7 @@ func (s *Service) rebuildAPI(w http.ResponseWriter, req *http.Request) {
 	r := rebuildFrom(s.opts.Now(), &s.opts, s.gathered)
 	s.unlock()
 	if m := s.leader(); m != nil {
-		r.out.Leader = m.Node
+		r.out.Leader = uint32(m.Node)
 		r.out.Refused = fmt.Sprintf("node %d leads the control plane: there is nothing to rebuild", m.Node)
 	} else if s.opts.Rebuild == nil {
 		r.out.Refused = "this member cannot be rebuilt"
@@ -325,9 +298,7 @@ func (s *Service) rebuildAPI(w http.ResponseWriter, req *http.Request) {
 		s.respond(w, req, nil, failed(wire.ErrInvalidState, "%s", r.out.Refused))
 		return
 	}
-	var q struct {
-		Tables []int32 `json:"tables"` // what the operator was shown
-	}
+	var q admin.ConfirmRebuild
 	req.Body = http.MaxBytesReader(w, req.Body, maxBodyBytes)
 	if err := readBody(req, &q); err != nil {
 		s.respond(w, req, nil, failed(wire.ErrInvalidParameters, "%v", err))

@@ -10,33 +10,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
-
-// apiRecovery is what recovering a partition by force would keep, and what it would lose.
-type apiRecovery struct {
-	Partition string `json:"partition"`
-	Table     string `json:"table"`
-	Index     int32  `json:"index"`
-	// Node and Member hold the copy that is kept; 0 where there is none, Why says why then.
-	Node   keys.NodeID `json:"node,omitempty"`
-	Member uint64      `json:"member,omitempty"`
-	Why    string      `json:"why,omitempty"`
-	// OnHold: the copy's disk was set back in time, it is the last resort.
-	OnHold bool `json:"on_hold,omitempty"`
-	// The log of the copy reaches to LastIndex; Newest is the time of its newest applied entry. What was acknowledged and is not in it is lost.
-	LastIndex uint64    `json:"last_index,omitempty"`
-	Newest    time.Time `json:"newest,omitzero"`
-	// MissingEntries are known to be lost: others were heard to have applied them. More may be.
-	MissingEntries uint64    `json:"missing_entries,omitempty"`
-	Lost           []apiGone `json:"lost"`
-}
-
-// apiGone is a member that is given up.
-type apiGone struct {
-	Node   keys.NodeID `json:"node"`
-	Member uint64      `json:"member"`
-	Why    string      `json:"why"`
-}
 
 // apiRecoveries lists the partitions that have lost their quorum.
 func apiRecoveries(l *leading, r *http.Request) (any, outcome) {
@@ -46,14 +21,14 @@ func apiRecoveries(l *leading, r *http.Request) (any, outcome) {
 			return nil, out
 		}
 	}
-	list := []apiRecovery{}
+	list := []admin.Recovery{}
 	for _, p := range l.state.sortedPartitions() {
 		t := l.state.tables[p.ID.Table]
 		if (name == "" || t.Name == name) && l.parts.hasNoQuorum(p) {
 			list = append(list, l.parts.recovery(t, p))
 		}
 	}
-	return map[string]any{"partitions": list}, done
+	return admin.PartitionList[admin.Recovery]{Partitions: list}, done
 }
 
 // troubleOf is why a member cannot help its group now, "" when it can.
@@ -89,13 +64,13 @@ func (pt *partitionTracker) hasNoQuorum(p *partition) bool {
 	return well < voters/2+1
 }
 
-func (pt *partitionTracker) recovery(t *metaapi.Table, p *partition) apiRecovery {
-	out := apiRecovery{Partition: p.ID.String(), Table: t.Name, Index: p.ID.Index, Lost: []apiGone{}}
+func (pt *partitionTracker) recovery(t *metaapi.Table, p *partition) admin.Recovery {
+	out := admin.Recovery{Partition: p.ID.String(), Table: t.Name, Index: p.ID.Index, Lost: []admin.Gone{}}
 	keep, r := pt.nodes.bestCopy(p)
 	if keep == nil {
 		out.Why = "no node that is heard has a copy that can be used"
 	} else {
-		out.Node, out.Member, out.OnHold = keep.Node, keep.Number, pt.state.lost(keep)
+		out.Node, out.Member, out.OnHold = uint32(keep.Node), keep.Number, pt.state.lost(keep)
 		out.LastIndex, out.Newest = r.LastIndex, time.UnixMicro(int64(r.NewestMicros)).UTC()
 		if seen := pt.seen[p.ID]; seen != nil && seen.applied > r.LastIndex {
 			out.MissingEntries = seen.applied - r.LastIndex
@@ -103,7 +78,7 @@ func (pt *partitionTracker) recovery(t *metaapi.Table, p *partition) apiRecovery
 	}
 	for _, m := range p.all() {
 		if keep == nil || m.Number != keep.Number {
-			out.Lost = append(out.Lost, apiGone{Node: m.Node, Member: m.Number, Why: cmp.Or(pt.nodes.troubleOf(p, m), "given up")})
+			out.Lost = append(out.Lost, admin.Gone{Node: uint32(m.Node), Member: m.Number, Why: cmp.Or(pt.nodes.troubleOf(p, m), "given up")})
 		}
 	}
 	return out
@@ -141,16 +116,8 @@ func (lv *liveness) bestCopy(p *partition) (*member, *metaapi.ReplicaReport) {
 	return best.m, best.r
 }
 
-// recoverBody is the body of POST /api/v1/unsafe/recover: what an operator was shown and agrees to.
-type recoverBody struct {
-	Partitions []struct {
-		Partition string `json:"partition"`
-		Member    uint64 `json:"member"`
-	} `json:"partitions"`
-}
-
 func apiRecover(r *http.Request) (func(*tx) (any, outcome), error) {
-	var q recoverBody
+	var q admin.Recover
 	if err := readBody(r, &q); err != nil {
 		return nil, err
 	}

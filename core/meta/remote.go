@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // remoteCommand answers the RPC of remote commands.
@@ -138,14 +139,14 @@ func balanceOperations(s *Service, args []string, reply func(string)) {
 		reply(errorText("want at most one of total, move_pri, copy_pri, copy_sec, detail"))
 		return
 	}
-	var c balanceCount
+	var c admin.BalanceCount
 	if out := s.view(func(l *leading) outcome { c = l.balancer.balanceCount(); return done }); !out.ok() {
 		reply(errorText(out.hint))
 		return
 	}
 	fields := map[string]int{"total": c.Total, "move_pri": c.MovePri, "copy_pri": c.CopyPri, "copy_sec": c.CopySec}
 	if len(args) == 0 || args[0] == "detail" {
-		reply(c.json())
+		reply(balanceJSON(c))
 		return
 	}
 	n, ok := fields[args[0]]

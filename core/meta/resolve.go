@@ -6,18 +6,13 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // What the two control planes of a link do after its source has lost history.
 
-// resolveBody is an operator's decision about rows that a target has and its source has lost.
-type resolveBody struct {
-	Resolution metaapi.Resolution `json:"resolution"`
-	because
-}
-
 // resolveLink requests one seed that carries out the decision.
-func (tx *tx) resolveLink(name string, q *resolveBody) outcome {
+func (tx *tx) resolveLink(name string, q *admin.Resolve) outcome {
 	old, out := tx.l.state.linkNamed(name)
 	switch {
 	case !out.ok():
@@ -34,7 +29,7 @@ func (tx *tx) resolveLink(name string, q *resolveBody) outcome {
 	k.Seed = e.number()
 	k.Resolution, k.ResolutionSeed = q.Resolution, k.Seed
 	k.Owed = min(k.Owed, k.Yield) // a source that has forgotten its failover never asks for the failback
-	return e.change(&k, "resolve", string(q.Resolution)+", "+q.reason())
+	return e.change(&k, "resolve", string(q.Resolution)+", "+attribution(q.By, q.Why))
 }
 
 // resolution is the decision that the link's current seed carries out, "" = none.
@@ -45,14 +40,9 @@ func (k *link) resolution() metaapi.Resolution {
 	return k.Resolution
 }
 
-// renewBody is a target's report that this cluster reuses positions of a stream generation.
-type renewBody struct {
-	Generation uint32 `json:"generation"`
-}
-
 // renewStreams moves all streams of a link's table to a later generation, log archives included:
 // they have forked as well. Repeating the request changes nothing.
-func (tx *tx) renewStreams(name string, q *renewBody) outcome {
+func (tx *tx) renewStreams(name string, q *admin.Renew) outcome {
 	k, out := tx.l.state.linkNamed(name)
 	if !out.ok() {
 		return out

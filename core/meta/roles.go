@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // Where a link has a strict fence, a cluster takes its table's writes only while it holds its role: the other cluster's word, good for link.RoleMS
@@ -138,24 +139,13 @@ func (w *writeLeases) roleOf(now time.Time, t *metaapi.Table) (until time.Time) 
 	return until
 }
 
-// apiRole is how the strict fence of a link stands.
-type apiRole struct {
-	// Serving: this cluster takes the table's writes, as long as Until lies ahead.
-	Serving bool `json:"serving"`
-	// Until is how long the other cluster's word is good, by this one's clock; zero = the leader of the control plane has not heard it yet.
-	Until time.Time `json:"until,omitzero"`
-	Holds bool      `json:"holds"` // Until lies ahead
-	// GrantedMS is how long the other cluster may still take writes by this one's word: a failover waits for its end.
-	GrantedMS int64 `json:"granted_ms"`
-}
-
-func (w *writeLeases) apiRole(k *link) *apiRole {
+func (w *writeLeases) apiRole(k *link) *admin.Role {
 	now, until := w.opts.Now(), w.held[k.Name]
 	granted := w.grantedFor(k, now)
 	if k.RoleMS == 0 && granted == 0 {
 		return nil
 	}
-	return &apiRole{
+	return &admin.Role{
 		Serving: k.needsRole() && k.serving(), Until: until.UTC(), Holds: w.roleUntil(k.Name).After(now), GrantedMS: int64(math.Ceil(float64(granted) / float64(time.Millisecond))),
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 func extendRole(m map[int32]time.Time, table int32, until time.Time) {
@@ -149,7 +150,7 @@ func TestRoles(t *testing.T) {
 	p := newFencedPair(t, 1)
 	p.calm = true
 	c := p.source
-	role := func() *apiRole {
+	role := func() *admin.Role {
 		return c.leader().lead.leases.apiRole(c.leader().lead.state.links["a"])
 	}
 	if r := role(); !r.Holds || !r.Serving {

@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/meta/transcript"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 var testEnvs = []EnvRule{
@@ -376,12 +377,12 @@ func (c *fakeCluster) recoveries(now bool) string {
 		return c.request(c.metaLeader(), method, path, string(raw))
 	}
 	status, text := ask(http.MethodGet, "/api/v1/unsafe/recover", nil)
-	var plan struct{ Partitions []apiRecovery }
+	var plan struct{ Partitions []admin.Recovery }
 	if err := json.Unmarshal([]byte(text), &plan); err != nil || status != http.StatusOK {
 		return fmt.Sprintf("%d %s", status, text)
 	}
 	var out []string
-	body := recoverBody{}
+	body := admin.Recover{}
 	for _, p := range plan.Partitions {
 		line := fmt.Sprintf("%s keeps %d@%d to %d, misses %d %s", p.Partition, p.Member, p.Node, p.LastIndex, p.MissingEntries, p.Why)
 		if p.OnHold {

@@ -1,13 +1,13 @@
 package meta
 
 import (
-	"encoding/json"
 	"errors"
 	"net/http"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // maxSchedules bounds the schedules of a cluster.
@@ -15,34 +15,26 @@ const maxSchedules = 1000
 
 func (s *Service) scheduleRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("GET /api/v1/schedules", s.get(func(l *leading, _ *http.Request) (any, outcome) {
-		list := []apiSchedule{}
+		list := []admin.ScheduleDetail{}
 		for _, name := range sortedKeys(l.state.schedules) {
 			c := l.state.schedules[name]
-			list = append(list, apiSchedule{Schedule: c, NextUnix: max(0, c.Next(s.opts.Now()).Unix())})
+			list = append(list, admin.ScheduleDetail{Schedule: c, NextUnix: max(0, c.Next(s.opts.Now()).Unix())})
 		}
-		return map[string]any{"schedules": list}, done
+		return admin.ScheduleList[admin.ScheduleDetail]{Schedules: list}, done
 	}))
 	mux.HandleFunc("PUT /api/v1/schedules/{schedule}", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		type body struct {
-			Kind, Cron string
-			Spec       json.RawMessage
-		}
-		return act(r, func(tx *tx, q *body) (any, outcome) {
+		return act(r, func(tx *tx, q *admin.NewSchedule) (any, outcome) {
 			return tx.putSchedule(&job.Schedule{Name: r.PathValue("schedule"), Kind: q.Kind, Cron: q.Cron, Spec: q.Spec})
 		})
 	}))
 	mux.HandleFunc("PUT /api/v1/schedules/{schedule}/paused", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		type body struct{ Reason string } // "" = go on
-		return act(r, func(tx *tx, q *body) (any, outcome) { return nil, tx.pauseSchedule(r.PathValue("schedule"), q.Reason) })
+		return act(r, func(tx *tx, q *admin.Reason) (any, outcome) {
+			return nil, tx.pauseSchedule(r.PathValue("schedule"), q.Reason)
+		})
 	}))
 	mux.HandleFunc("DELETE /api/v1/schedules/{schedule}", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return func(tx *tx) (any, outcome) { return nil, tx.removeSchedule(r.PathValue("schedule")) }, nil
 	}))
-}
-
-type apiSchedule struct {
-	*job.Schedule
-	NextUnix int64 `json:"next_unix"`
 }
 
 // putSchedule makes a schedule, or changes it: what it has done stays.

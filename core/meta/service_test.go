@@ -428,15 +428,18 @@ func TestEveryMethodRefuses(t *testing.T) {
 
 // request sends an HTTP request to a member that steps by itself, as Run does.
 func (c *fakeCluster) request(id keys.NodeID, method, path, body string) (int, string) {
-	w := httptest.NewRecorder()
+	w, r := httptest.NewRecorder(), httptest.NewRequest(method, path, strings.NewReader(body))
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)
-		c.metas[id].HTTP().ServeHTTP(w, httptest.NewRequest(method, path, strings.NewReader(body)))
+		c.metas[id].HTTP().ServeHTTP(w, r)
 	}()
 	for {
 		select {
 		case <-answered:
+			if err := conforms(r, w); err != nil {
+				c.t.Errorf("%s %s differs from openapi.yaml: %v", method, path, err)
+			}
 			return w.Code, w.Header().Get("Location") + strings.TrimSpace(w.Body.String())
 		case <-time.After(time.Millisecond):
 			c.stepMetas()
@@ -455,6 +458,7 @@ func TestAPI(t *testing.T) {
 		{"POST", "/api/v1/tables", `{"name":"t","partitions":4,"replicas":3,"envs":{"default_ttl":"60"}}`, 200, `"status":"creating"`},
 		{"POST", "/api/v1/tables", `{"name":"t","partitions":4}`, 409, `ERR_BUSY_CREATING`},
 		{"POST", "/api/v1/tables", `{"name":"t","partitoins":4}`, 400, `unknown field`},
+		{"POST", "/api/v1/tables", `{"name":"u","partitions":4294967300}`, 400, `partition count`},
 		{"POST", "/api/v1/tables", `{"name":"t/u","partitions":4}`, 400, `only letters`},
 		{"STEP", "", "", 0, ""},
 		{"POST", "/api/v1/tables", `{"name":"t","partitions":4,"envs":{"default_ttl":"60"},"if_not_exists":true}`, 200, `"id":1`},
@@ -466,10 +470,12 @@ func TestAPI(t *testing.T) {
 		{"PUT", "/api/v1/tables/t/replicas", `{"replicas":9}`, 400, `want 1 to 5`},
 		{"PUT", "/api/v1/tables/t/replicas", `{"replicas":2}`, 200, `{}`},
 		{"PUT", "/api/v1/tables/t/name", `{"name":"u"}`, 200, `{}`},
-		{"GET", "/api/v1/partitions?table=u", "", 200, `"table":"u","table_id":1,"index":0,"replicas_wanted":2,"serving":true,"healthy":true`},
+		{"GET", "/api/v1/partitions?table=u", "", 200, `"table":"u","table_id":1,"index":0,"replicas_wanted":2,"serving":true`},
+		{"GET", "/api/v1/partitions?table=u", "", 200, `"healthy":true,"term":2,"conf_index":1},{"table":"u","table_id":1,"index":1,`},
 		{"GET", "/api/v1/partitions?down=true", "", 200, `{"partitions":[]}`},
 		{"GET", "/api/v1/partitions?table=none", "", 404, ``},
-		{"GET", "/api/v1/nodes", "", 200, `"id":1,"addr":"10.0.0.1:34801","peer_addr":"node1:34701","state":"alive"`},
+		{"GET", "/api/v1/nodes", "", 200, `"id":1,"addr":"10.0.0.1:34801","state":"alive"`},
+		{"GET", "/api/v1/nodes", "", 200, `"peer_addr":"node1:34701","life":1},{"id":2,`},
 		{"PUT", "/api/v1/nodes/1/draining", `{"draining":true}`, 200, `{}`},
 		{"GET", "/api/v1/nodes", "", 200, `"draining":true`},
 		{"DELETE", "/api/v1/nodes/1", "", 409, `drain it first`},

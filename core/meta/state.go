@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/placement"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // Cluster is the identity of the cluster, made once by the first leader.
@@ -144,7 +145,7 @@ type state struct {
 	nodes      map[keys.NodeID]*node
 	sequences  map[keys.NodeID]uint64 // log sequences as they are stored
 	jobs       map[string]*job.Job
-	remotes    map[string]*otherCluster
+	remotes    map[string]*admin.Remote
 	links      map[string]*link
 	schedules  map[string]*job.Schedule
 }
@@ -152,7 +153,7 @@ type state struct {
 func newState() *state {
 	return &state{
 		tables: map[int32]*metaapi.Table{}, partitions: map[keys.PartitionID]*partition{}, nodes: map[keys.NodeID]*node{},
-		sequences: map[keys.NodeID]uint64{}, jobs: map[string]*job.Job{}, remotes: map[string]*otherCluster{}, links: map[string]*link{},
+		sequences: map[keys.NodeID]uint64{}, jobs: map[string]*job.Job{}, remotes: map[string]*admin.Remote{}, links: map[string]*link{},
 		schedules: map[string]*job.Schedule{},
 	}
 }
@@ -176,7 +177,7 @@ func (s *state) load(name string, value []byte) (err error) {
 	case rowJobs:
 		err = loadInto(value, func(j *job.Job) { s.jobs[j.ID] = j })
 	case rowRemotes:
-		err = loadInto(value, func(r *otherCluster) { s.remotes[r.Name] = r })
+		err = loadInto(value, func(r *admin.Remote) { s.remotes[r.Name] = r })
 	case rowLinks:
 		err = loadInto(value, func(k *link) { s.links[k.Name] = k })
 	case rowSchedules:

@@ -9,15 +9,16 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // streamRoutes adds what is about streams that stand by themselves: no link asks for them.
 func (s *Service) streamRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("GET /api/v1/streams", s.get(func(l *leading, r *http.Request) (any, outcome) {
-		return map[string]any{"streams": l.links.apiStreams(r.URL.Query().Get("all") == "true")}, done
+		return admin.StreamList{Streams: l.links.apiStreams(r.URL.Query().Get("all") == "true")}, done
 	}))
 	mux.HandleFunc("PUT /api/v1/tables/{table}/streams", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		return act(r, func(tx *tx, q *linkStream) (any, outcome) { return nil, tx.putStream(r.PathValue("table"), q) })
+		return act(r, func(tx *tx, q *admin.LinkStream) (any, outcome) { return nil, tx.putStream(r.PathValue("table"), q) })
 	}))
 	mux.HandleFunc("DELETE /api/v1/tables/{table}/streams", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return func(tx *tx) (any, outcome) {
@@ -26,29 +27,16 @@ func (s *Service) streamRoutes(mux *http.ServeMux) {
 	}))
 }
 
-// apiStream is a stream that stands by itself, as it is.
-type apiStream struct {
-	Table   string `json:"table"`
-	TableID int32  `json:"table_id"`
-	linkStream
-	Out *apiLinkSide `json:"out"`
-	// Dropped: the table is dropped, and the rest of its log is still being published.
-	Dropped bool `json:"dropped,omitempty"`
-}
-
-// States of a standing stream that no node reports.
-const (
-	streamLagging = "lagging"
-	streamNoTable = "no table"
-)
+// streamLagging is the state of a standing stream beyond maxStreamLag.
+const streamLagging = "lagging"
 
 // maxStreamLag is the lag beyond which a standing stream no longer counts as running. A healthy
 // archive lags by two or three seconds.
 const maxStreamLag = 30 * time.Second
 
 // apiStreams lists the standing streams of live tables. all adds those that drain or wait for a table.
-func (lm *linkMonitor) apiStreams(all bool) []apiStream {
-	list := []apiStream{}
+func (lm *linkMonitor) apiStreams(all bool) []admin.Stream {
+	list := []admin.Stream{}
 	for _, id := range lm.state.tableIDs() {
 		t := lm.state.tables[id]
 		for _, s := range standing(t) {
@@ -63,22 +51,22 @@ func (lm *linkMonitor) apiStreams(all bool) []apiStream {
 		}
 		for _, s := range lm.state.settings.Vacated[name] {
 			waiting := lm.apiStream(&metaapi.Table{Name: name}, &s)
-			waiting.Out.State, waiting.Out.Retention = streamNoTable, nil
+			waiting.Out.State, waiting.Out.Retention = admin.StreamNoTable, nil
 			list = append(list, waiting)
 		}
 	}
 	return list
 }
 
-func (lm *linkMonitor) apiStream(t *metaapi.Table, s *metaapi.Stream) apiStream {
+func (lm *linkMonitor) apiStream(t *metaapi.Table, s *metaapi.Stream) admin.Stream {
 	out := lm.linkSide(t, metaapi.SideOut, s.Name, t.PartitionCount, false)
 	out.Generation, out.Paused, out.Retention = s.Generation, s.Paused, lm.retention(t, s, out)
 	if out.State == metaapi.LinkRunning && out.LagMS > maxStreamLag.Milliseconds() {
 		out.State = streamLagging
 	}
-	return apiStream{
-		Table: t.Name, TableID: t.ID, Out: out, Dropped: s.Draining,
-		linkStream: linkStream{Name: s.Name, RetainBytes: s.RetainBytes, RetainSeconds: s.RetainSeconds, CutEveryMS: s.CutEveryMS, Config: s.Config},
+	return admin.Stream{
+		Table: t.Name, TableID: t.ID, Out: *out, Dropped: s.Draining,
+		LinkStream: admin.LinkStream{Name: s.Name, RetainBytes: s.RetainBytes, RetainSeconds: s.RetainSeconds, CutEveryMS: s.CutEveryMS, Config: s.Config},
 	}
 }
 
@@ -97,7 +85,7 @@ func sortStreams(list []metaapi.Stream) {
 }
 
 // putStream has a table publish a stream, or changes for how long its log is kept for it. The same again changes nothing.
-func (tx *tx) putStream(table string, q *linkStream) outcome {
+func (tx *tx) putStream(table string, q *admin.LinkStream) outcome {
 	compact(&q.Config)
 	old, out := tx.named(table)
 	switch {

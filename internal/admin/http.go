@@ -185,10 +185,7 @@ func lost(method string, err error) error {
 
 // refusal reads the body of an answer that says no.
 func refusal(status int, raw []byte) error {
-	var body struct {
-		Error string `json:"error"`
-		Code  string `json:"code"`
-	}
+	var body Failure
 	if json.Unmarshal(raw, &body) != nil || body.Error == "" {
 		body.Error = fmt.Sprintf("answer %d %s", status, http.StatusText(status))
 	}
@@ -211,9 +208,7 @@ func nodePath(id uint32, more ...string) string {
 
 // Tables implements Tables.
 func (h *HTTP) Tables(ctx context.Context, dropped bool) ([]Table, error) {
-	var answer struct {
-		Tables []Table `json:"tables"`
-	}
+	var answer TableList
 	err := h.call(ctx, http.MethodGet, root+"/tables?dropped="+strconv.FormatBool(dropped), nil, &answer)
 	return answer.Tables, err
 }
@@ -236,33 +231,33 @@ func (h *HTTP) DropTable(ctx context.Context, name string, hold time.Duration) e
 
 // RecallTable implements Tables.
 func (h *HTTP) RecallTable(ctx context.Context, id int32, name string) (t Table, err error) {
-	err = h.call(ctx, http.MethodPost, root+"/tables/recall", map[string]any{"id": id, "name": name}, &t)
+	err = h.call(ctx, http.MethodPost, root+"/tables/recall", Recall{ID: id, Name: name}, &t)
 	return t, err
 }
 
 // RenameTable implements Tables.
 func (h *HTTP) RenameTable(ctx context.Context, from, to string) error {
-	return h.call(ctx, http.MethodPut, tablePath(from, "name"), map[string]string{"name": to}, nil)
+	return h.call(ctx, http.MethodPut, tablePath(from, "name"), Rename{to}, nil)
 }
 
 // SwapTable implements Tables.
 func (h *HTTP) SwapTable(ctx context.Context, name, by string) error {
-	return h.call(ctx, http.MethodPut, tablePath(name, "swap"), map[string]string{"by": by}, nil)
+	return h.call(ctx, http.MethodPut, tablePath(name, "swap"), Swap{by}, nil)
 }
 
 // SetReplicas implements Tables.
 func (h *HTTP) SetReplicas(ctx context.Context, table string, replicas int) error {
-	return h.call(ctx, http.MethodPut, tablePath(table, "replicas"), map[string]int{"replicas": replicas}, nil)
+	return h.call(ctx, http.MethodPut, tablePath(table, "replicas"), SetReplicas{replicas}, nil)
 }
 
 // SetEnvs implements Tables.
 func (h *HTTP) SetEnvs(ctx context.Context, table string, envs map[string]string) error {
-	return h.call(ctx, http.MethodPost, tablePath(table, "envs"), map[string]any{"set": envs}, nil)
+	return h.call(ctx, http.MethodPost, tablePath(table, "envs"), EditEnvs{Set: envs}, nil)
 }
 
 // UnsetEnvs implements Tables.
 func (h *HTTP) UnsetEnvs(ctx context.Context, table string, names []string) error {
-	return h.call(ctx, http.MethodPost, tablePath(table, "envs"), map[string]any{"unset": names}, nil)
+	return h.call(ctx, http.MethodPost, tablePath(table, "envs"), EditEnvs{Unset: names}, nil)
 }
 
 // Info implements Cluster.
@@ -273,18 +268,14 @@ func (h *HTTP) Info(ctx context.Context) (info Info, err error) {
 
 // Partitions implements Cluster.
 func (h *HTTP) Partitions(ctx context.Context, table string) ([]Partition, error) {
-	var answer struct {
-		Partitions []Partition `json:"partitions"`
-	}
+	var answer PartitionList[Partition]
 	err := h.call(ctx, http.MethodGet, root+"/partitions?table="+url.QueryEscape(table), nil, &answer)
 	return answer.Partitions, err
 }
 
 // Nodes implements Cluster.
 func (h *HTTP) Nodes(ctx context.Context) ([]Node, error) {
-	var answer struct {
-		Nodes []Node `json:"nodes"`
-	}
+	var answer NodeList[Node]
 	err := h.call(ctx, http.MethodGet, root+"/nodes", nil, &answer)
 	slices.SortFunc(answer.Nodes, func(a, b Node) int { return int(int64(a.ID) - int64(b.ID)) })
 	return answer.Nodes, err
@@ -292,7 +283,7 @@ func (h *HTTP) Nodes(ctx context.Context) ([]Node, error) {
 
 // Drain implements Cluster.
 func (h *HTTP) Drain(ctx context.Context, node uint32, drain bool) error {
-	return h.call(ctx, http.MethodPut, nodePath(node, "draining"), map[string]bool{"draining": drain}, nil)
+	return h.call(ctx, http.MethodPut, nodePath(node, "draining"), Drain{drain}, nil)
 }
 
 // Remove implements Cluster.

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/url"
 )
@@ -43,9 +44,7 @@ func (j *Job) Ended() bool { return j.Phase == "done" || j.Phase == "failed" || 
 
 // Jobs implements Jobs.
 func (h *HTTP) Jobs(ctx context.Context) ([]Job, error) {
-	var answer struct {
-		Jobs []Job `json:"jobs"`
-	}
+	var answer JobList[Job]
 	err := h.call(ctx, http.MethodGet, root+"/jobs", nil, &answer)
 	return answer.Jobs, err
 }
@@ -58,11 +57,15 @@ func (h *HTTP) Job(ctx context.Context, id string) (j Job, err error) {
 
 // CreateJob implements Jobs.
 func (h *HTTP) CreateJob(ctx context.Context, id, kind string, spec any) (j Job, err error) {
-	err = h.call(ctx, http.MethodPost, root+"/jobs", map[string]any{"id": id, "kind": kind, "spec": spec}, &j)
+	raw, err := json.Marshal(spec)
+	if err != nil {
+		return j, fmt.Errorf("encode request: %w", err)
+	}
+	err = h.call(ctx, http.MethodPost, root+"/jobs", NewJob{ID: id, Kind: kind, Spec: raw}, &j)
 	return j, err
 }
 
 // CancelJob implements Jobs.
 func (h *HTTP) CancelJob(ctx context.Context, id, reason string) error {
-	return h.call(ctx, http.MethodPost, root+"/jobs/"+url.PathEscape(id)+"/cancel", map[string]string{"reason": reason}, nil)
+	return h.call(ctx, http.MethodPost, root+"/jobs/"+url.PathEscape(id)+"/cancel", Reason{reason}, nil)
 }

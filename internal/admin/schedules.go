@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/url"
 )
@@ -32,9 +33,7 @@ type Schedule struct {
 
 // Schedules implements Schedules.
 func (h *HTTP) Schedules(ctx context.Context) ([]Schedule, error) {
-	var answer struct {
-		Schedules []Schedule `json:"schedules"`
-	}
+	var answer ScheduleList[Schedule]
 	err := h.call(ctx, http.MethodGet, root+"/schedules", nil, &answer)
 	return answer.Schedules, err
 }
@@ -43,12 +42,16 @@ func schedulePath(name string) string { return root + "/schedules/" + url.PathEs
 
 // PutSchedule implements Schedules.
 func (h *HTTP) PutSchedule(ctx context.Context, name, kind, cron string, spec any) error {
-	return h.call(ctx, http.MethodPut, schedulePath(name), map[string]any{"kind": kind, "cron": cron, "spec": spec}, nil)
+	raw, err := json.Marshal(spec)
+	if err != nil {
+		return fmt.Errorf("encode request: %w", err)
+	}
+	return h.call(ctx, http.MethodPut, schedulePath(name), NewSchedule{Kind: kind, Cron: cron, Spec: raw}, nil)
 }
 
 // PauseSchedule implements Schedules.
 func (h *HTTP) PauseSchedule(ctx context.Context, name, reason string) error {
-	return h.call(ctx, http.MethodPut, schedulePath(name)+"/paused", map[string]string{"reason": reason}, nil)
+	return h.call(ctx, http.MethodPut, schedulePath(name)+"/paused", Reason{reason}, nil)
 }
 
 // RemoveSchedule implements Schedules.

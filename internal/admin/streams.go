@@ -15,27 +15,9 @@ type Streams interface {
 	RemoveStream(ctx context.Context, table, name string) error
 }
 
-// Stream is one of them, as it stands.
-type Stream struct {
-	Table   string `json:"table"`
-	TableID int32  `json:"table_id"`
-	LinkStream
-	Out LinkSide `json:"out"`
-	// Dropped: the table is dropped, and the rest of its log is still being published.
-	Dropped bool `json:"dropped,omitempty"`
-}
-
-// StreamNoTable is the state of a stream that waits for the next table with its table's name.
-const StreamNoTable = "no table"
-
-// Live reports whether the stream belongs to a table that exists and is not dropped.
-func (s *Stream) Live() bool { return !s.Dropped && s.Out.State != StreamNoTable }
-
 // Streams implements Streams.
 func (h *HTTP) Streams(ctx context.Context) ([]Stream, error) {
-	var answer struct {
-		Streams []Stream `json:"streams"`
-	}
+	var answer StreamList
 	err := h.call(ctx, http.MethodGet, root+"/streams?all=true", nil, &answer)
 	return answer.Streams, err
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"time"
 )
 
 // Unsafe gives up what is lost for good, so that what is left serves again.
@@ -21,83 +20,20 @@ type Unsafe interface {
 	RebuildMeta(ctx context.Context, plan Rebuild) error
 }
 
-// Recovery is what recovering a partition by force would keep, and what it would lose.
-type Recovery struct {
-	Partition string `json:"partition"`
-	Table     string `json:"table"`
-	Index     int32  `json:"index"`
-	// Node and Member hold the copy that is kept; 0 where there is none, Why says why then.
-	Node   uint32 `json:"node,omitempty"`
-	Member uint64 `json:"member,omitempty"`
-	Why    string `json:"why,omitempty"`
-	// OnHold: the copy's disk was set back in time, it is the last resort.
-	OnHold bool `json:"on_hold,omitempty"`
-	// The log of the copy reaches to LastIndex, Newest is the time of its newest applied entry: what was acknowledged later is lost.
-	LastIndex uint64    `json:"last_index,omitempty"`
-	Newest    time.Time `json:"newest,omitzero"`
-	// MissingEntries are known to be lost: others had applied them. More may be.
-	MissingEntries uint64 `json:"missing_entries,omitempty"`
-	Lost           []Gone `json:"lost"`
-}
-
-// Gone is a member that is given up.
-type Gone struct {
-	Node   uint32 `json:"node"`
-	Member uint64 `json:"member"`
-	Why    string `json:"why"`
-}
-
 // Recoveries implements Unsafe.
 func (h *HTTP) Recoveries(ctx context.Context, table string) ([]Recovery, error) {
-	var answer struct {
-		Partitions []Recovery `json:"partitions"`
-	}
+	var answer PartitionList[Recovery]
 	err := h.call(ctx, http.MethodGet, root+"/unsafe/recover?table="+url.QueryEscape(table), nil, &answer)
 	return answer.Partitions, err
 }
 
 // Recover implements Unsafe.
 func (h *HTTP) Recover(ctx context.Context, list []Recovery) error {
-	type choice struct {
-		Partition string `json:"partition"`
-		Member    uint64 `json:"member"`
-	}
-	var body struct {
-		Partitions []choice `json:"partitions"`
-	}
+	var body Recover
 	for _, r := range list {
-		body.Partitions = append(body.Partitions, choice{r.Partition, r.Member})
+		body.Partitions = append(body.Partitions, Survivor{r.Partition, r.Member})
 	}
 	return h.call(ctx, http.MethodPost, root+"/unsafe/recover", body, nil)
-}
-
-// Rebuild is what rebuilding the control plane from the nodes would come to, as one of its members sees it.
-type Rebuild struct {
-	Addr   string         `json:"addr"` // of the member
-	Node   uint32         `json:"node"`
-	Leader uint32         `json:"leader,omitempty"`
-	UUID   string         `json:"uuid,omitempty"`
-	Nodes  []RebuiltNode  `json:"nodes"`
-	Tables []RebuiltTable `json:"tables"`
-	// Problems are what would be lost, or is not as it should be; Refused is why it can not be done at all.
-	Problems []string `json:"problems"`
-	Refused  string   `json:"refused,omitempty"`
-}
-
-// RebuiltNode is a data node that is heard.
-type RebuiltNode struct {
-	ID       uint32 `json:"id"`
-	Addr     string `json:"addr"`
-	Replicas int    `json:"replicas"`
-}
-
-// RebuiltTable is a table that nodes describe. Found counts the partitions of which there is a replica.
-type RebuiltTable struct {
-	ID         int32  `json:"id"`
-	Name       string `json:"name"`
-	Status     string `json:"status"`
-	Partitions int    `json:"partitions"`
-	Found      int    `json:"found"`
 }
 
 const rebuildPath = root + "/unsafe/rebuild-meta"
@@ -133,7 +69,7 @@ func (h *HTTP) RebuildMeta(ctx context.Context, plan Rebuild) error {
 	for _, t := range plan.Tables {
 		tables = append(tables, t.ID)
 	}
-	payload, err := json.Marshal(map[string]any{"tables": tables})
+	payload, err := json.Marshal(ConfirmRebuild{tables})
 	if err != nil {
 		return err
 	}

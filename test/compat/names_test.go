@@ -12,6 +12,7 @@ import (
 // moved lists JSON fields whose type is now in another package, which users cannot observe.
 var moved = strings.NewReplacer(
 	"json-field server ", "json-field saved ",
+	"json-field meta ", "json-field admin ",
 )
 
 // missingNames returns the names of a recording that are gone.

@@ -1,0 +1,316 @@
+package admin
+
+import (
+	"encoding/json"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/job"
+)
+
+// The bodies of /api/v1, for both core/meta and the client. Their comments become the descriptions
+// in docs/reference/openapi.yaml. The server sends the Detail types; the CLI prints the type that
+// each embeds.
+
+// Failure is the body of every response with a status of 400 or above.
+type Failure struct {
+	Error string `json:"error"` // for people; the wording may change
+	Code  string `json:"code"`  // for programs, such as ERR_APP_NOT_EXIST
+}
+
+// Info describes a cluster.
+type Info struct {
+	Name         string    `json:"name"`
+	ID           uint8     `json:"id"` // 1 to 127, unique among linked clusters
+	UUID         string    `json:"uuid,omitempty"`
+	Leader       string    `json:"meta_leader"` // client address of the control plane's leader
+	Metas        []Meta    `json:"metas"`
+	RemovedMetas []uint32  `json:"removed_metas,omitempty"`   // nodes removed from the control plane
+	Level        string    `json:"level,omitempty"`           // stopped, blind, freezed, steady or lively
+	Acting       string    `json:"effective_level,omitempty"` // lower than level if too few nodes are alive
+	Created      time.Time `json:"created,omitzero"`
+}
+
+// InfoDetail describes a cluster, with its settings and balance.
+type InfoDetail struct {
+	Info
+	Knobs   map[string]string `json:"knobs"`           // settings that can change at run time
+	Version uint64            `json:"routing_version"` // grows with each change of routing
+	Left    BalanceCount      `json:"balance_operations"`
+}
+
+// BalanceCount is the number of moves left until the cluster is balanced.
+type BalanceCount struct {
+	MovePri int `json:"move_pri"` // leadership transfers
+	CopyPri int `json:"copy_pri"` // always 0
+	CopySec int `json:"copy_sec"` // replica moves
+	Total   int `json:"total"`
+}
+
+// Meta is a member of the control plane.
+type Meta struct {
+	Node   uint32 `json:"node"`
+	Client string `json:"client"` // address for clients
+	Leader bool   `json:"leader"`
+	Alive  bool   `json:"alive"`
+	Role   string `json:"role,omitempty"` // voter, learner or joining; absent in old releases
+}
+
+// Votes says whether the member counts towards the quorum.
+func (m Meta) Votes() bool { return m.Role == "" || m.Role == "voter" }
+
+// SetLevel sets how much the control plane does on its own.
+type SetLevel struct {
+	Level string `json:"level"` // stopped, blind, freezed, steady or lively
+}
+
+// SetKnob changes a run-time setting of the control plane.
+type SetKnob struct {
+	Value string `json:"value"`
+}
+
+// Node is a data node.
+type Node struct {
+	ID        uint32            `json:"id"`
+	Addr      string            `json:"addr"`
+	State     string            `json:"state"`              // alive or dead
+	Draining  bool              `json:"draining,omitempty"` // its replicas are being moved away
+	Labels    map[string]string `json:"labels,omitempty"`
+	Leaders   int               `json:"leaders"`
+	Replicas  int               `json:"replicas"`
+	Version   string            `json:"version,omitempty"`
+	Started   time.Time         `json:"started,omitzero"`
+	LastHeard time.Time         `json:"last_heard,omitzero"`
+	DiskBytes uint64            `json:"disk_bytes,omitempty"`
+	FreeBytes uint64            `json:"free_bytes,omitempty"`
+	Reason    string            `json:"reason,omitempty"`   // why it is not alive
+	Impaired  string            `json:"impaired,omitempty"` // why a live node leads nothing, such as a full disk
+	Wiped     string            `json:"wiped,omitempty"`    // why its disk counts as replaced or rolled back
+}
+
+// NodeDetail is a data node, with its peer address and generation.
+type NodeDetail struct {
+	Node
+	PeerAddr string `json:"peer_addr"`
+	Life     uint32 `json:"life"` // generation; grows when its disk is replaced or rolled back
+}
+
+// Drain starts or stops moving replicas off a node.
+type Drain struct {
+	Draining bool `json:"draining"`
+}
+
+// Table is a table.
+type Table struct {
+	ID         int32             `json:"id"`
+	Name       string            `json:"name"`
+	Status     string            `json:"status"` // creating, available or dropped
+	Partitions int               `json:"partitions"`
+	Replicas   int               `json:"replicas"`
+	Envs       map[string]string `json:"envs,omitempty"` // table settings
+	Created    time.Time         `json:"created"`
+	Dropped    *time.Time        `json:"dropped,omitempty"`
+	Expires    *time.Time        `json:"expires,omitempty"`   // when a dropped table's data is deleted
+	Linked     bool              `json:"linked,omitempty"`    // deletes leave tombstones for other clusters
+	ReadOnly   string            `json:"read_only,omitempty"` // why clients may not write; absent if they may
+	// When the table was restored. It overrides other clusters for rows written up to then.
+	Restored *time.Time `json:"restored,omitempty"`
+}
+
+// Create describes a new table.
+type Create struct {
+	Name        string            `json:"name"`
+	Partitions  int               `json:"partitions"`    // a power of two, at least 2
+	Replicas    int               `json:"replicas"`      // 0 = the cluster's default
+	Envs        map[string]string `json:"envs"`          // table settings
+	IfNotExists bool              `json:"if_not_exists"` // succeed if an identical table exists
+}
+
+// Recall names a dropped table to bring back.
+type Recall struct {
+	ID   int32  `json:"id"`
+	Name string `json:"name"` // empty = its old name
+}
+
+// Rename gives a table a new name.
+type Rename struct {
+	Name string `json:"name"`
+}
+
+// Swap names the table that replaces another.
+type Swap struct {
+	By string `json:"by"`
+}
+
+// SetReplicas sets a table's replica count.
+type SetReplicas struct {
+	Replicas int `json:"replicas"`
+}
+
+// EditEnvs changes table settings atomically.
+type EditEnvs struct {
+	Set   map[string]string `json:"set,omitempty"`
+	Unset []string          `json:"unset,omitempty"`
+}
+
+// Partition is one partition of a table.
+type Partition struct {
+	Table     string    `json:"table"`
+	TableID   int32     `json:"table_id"`
+	Index     int32     `json:"index"`
+	Wanted    int       `json:"replicas_wanted"`
+	Serving   bool      `json:"serving"` // its leader accepts requests
+	Replicas  []Replica `json:"replicas"`
+	SizeBytes uint64    `json:"size_bytes"`
+	LogBytes  uint64    `json:"log_bytes"`
+	Operator  string    `json:"operator,omitempty"` // the membership change in progress
+	Waiting   string    `json:"waiting,omitempty"`  // what that change, or a needed one, waits for
+	NoSpace   bool      `json:"no_space,omitempty"` // no node has disk space for a missing replica
+}
+
+// PartitionDetail is one partition of a table, with its raft state.
+type PartitionDetail struct {
+	Partition
+	Replicas  []ReplicaDetail `json:"replicas"`
+	Healthy   bool            `json:"healthy"`    // it serves, and all its replicas are alive and caught up
+	Term      uint64          `json:"term"`       // raft term of the newest leader
+	ConfIndex uint64          `json:"conf_index"` // log index of its current membership
+}
+
+// Replica is one copy of a partition.
+type Replica struct {
+	Node   uint32 `json:"node"`
+	Addr   string `json:"addr"`
+	Role   string `json:"role"` // leader, follower or learner
+	Alive  bool   `json:"alive"`
+	Behind bool   `json:"behind,omitempty"` // it lags behind the leader
+	Broken string `json:"broken,omitempty"` // why it does not run; absent if it does
+}
+
+// ReplicaDetail is a Replica with its raft member number.
+type ReplicaDetail struct {
+	Replica
+	Member uint64 `json:"member"`
+}
+
+// Operate asks for a new leader, a new replica, the removal of one, or a move (add and remove).
+type Operate struct {
+	Lead   uint32 `json:"lead"`   // id of the node that is to lead
+	Add    uint32 `json:"add"`    // id of the node that gets a replica
+	Remove uint32 `json:"remove"` // id of the node that loses its replica
+}
+
+// Recovery is what an unsafe recovery of a partition would keep and lose.
+type Recovery struct {
+	Partition      string    `json:"partition"`
+	Table          string    `json:"table"`
+	Index          int32     `json:"index"`
+	Node           uint32    `json:"node,omitempty"` // has the surviving replica; absent if none survives
+	Member         uint64    `json:"member,omitempty"`
+	Why            string    `json:"why,omitempty"`             // why no replica survives
+	OnHold         bool      `json:"on_hold,omitempty"`         // the surviving replica's disk was rolled back
+	LastIndex      uint64    `json:"last_index,omitempty"`      // end of the surviving log; later writes are lost
+	Newest         time.Time `json:"newest,omitzero"`           // time of its newest applied entry
+	MissingEntries uint64    `json:"missing_entries,omitempty"` // lower bound on the entries lost
+	Lost           []Gone    `json:"lost"`
+}
+
+// Gone is a member that an unsafe recovery discards.
+type Gone struct {
+	Node   uint32 `json:"node"`
+	Member uint64 `json:"member"`
+	Why    string `json:"why"`
+}
+
+// Recover confirms the surviving replicas of an unsafe recovery.
+type Recover struct {
+	Partitions []Survivor `json:"partitions"`
+}
+
+// Survivor names the replica that a partition continues from.
+type Survivor struct {
+	Partition string `json:"partition"` // TABLE_ID.INDEX
+	Member    uint64 `json:"member"`
+}
+
+// Rebuild is one member's plan for rebuilding the control plane from the data nodes.
+type Rebuild struct {
+	Addr     string         `json:"addr,omitempty"`   // of the member; set by the client
+	Node     uint32         `json:"node"`             // the member that answers
+	Leader   uint32         `json:"leader,omitempty"` // if there is a leader, there is nothing to rebuild
+	UUID     string         `json:"uuid,omitempty"`
+	Nodes    []RebuiltNode  `json:"nodes"`
+	Tables   []RebuiltTable `json:"tables"`
+	Problems []string       `json:"problems"`          // what would be lost or inconsistent
+	Refused  string         `json:"refused,omitempty"` // why a rebuild is impossible
+}
+
+// RebuiltNode is a data node that sends heartbeats.
+type RebuiltNode struct {
+	ID       uint32 `json:"id"`
+	Addr     string `json:"addr"`
+	Replicas int    `json:"replicas"`
+}
+
+// RebuiltTable is a table that the data nodes describe.
+type RebuiltTable struct {
+	ID         int32  `json:"id"`
+	Name       string `json:"name"`
+	Status     string `json:"status"`
+	Partitions int    `json:"partitions"`
+	Found      int    `json:"found"` // partitions that have a replica
+}
+
+// ConfirmRebuild confirms a Rebuild.
+type ConfirmRebuild struct {
+	Tables []int32 `json:"tables"` // ids of the tables in the plan, ascending
+}
+
+// NewJob starts a job.
+type NewJob struct {
+	ID   string          `json:"id"` // optional; makes the request idempotent
+	Kind string          `json:"kind"`
+	Spec json.RawMessage `json:"spec"` // depends on the kind
+}
+
+// NewSchedule starts jobs periodically.
+type NewSchedule struct {
+	Kind string          `json:"kind"`
+	Cron string          `json:"cron"` // five fields, in UTC
+	Spec json.RawMessage `json:"spec"` // of each job
+}
+
+// Reason says why a job is cancelled or a schedule is paused.
+type Reason struct {
+	Reason string `json:"reason"`
+}
+
+// TableList lists tables by id.
+type TableList struct {
+	Tables []Table `json:"tables"`
+}
+
+// NodeList lists data nodes.
+type NodeList[T Node | NodeDetail] struct {
+	Nodes []T `json:"nodes"`
+}
+
+// PartitionList lists partitions.
+type PartitionList[T Partition | PartitionDetail | Recovery] struct {
+	Partitions []T `json:"partitions"`
+}
+
+// JobList lists jobs, newest first. The server sends job.Job, of which Job is a subset.
+type JobList[T any] struct {
+	Jobs []T `json:"jobs"`
+}
+
+// ScheduleList lists schedules. The server sends ScheduleDetail, of which Schedule is a subset.
+type ScheduleList[T any] struct {
+	Schedules []T `json:"schedules"`
+}
+
+// ScheduleDetail is a stored schedule with its next run.
+type ScheduleDetail struct {
+	*job.Schedule
+	NextUnix int64 `json:"next_unix"`
+}

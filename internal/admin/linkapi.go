@@ -1,0 +1,277 @@
+package admin
+
+import (
+	"encoding/json"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+)
+
+// The bodies of /api/v1 for links and streams. Remote, LinkPart, LinkStream and LinkInbound are also
+// part of the control plane's stored rows.
+
+// Turn is the switchover state of a link at one cluster; "" = as the link was applied.
+type Turn = metaapi.Turn
+
+// The switchover states.
+const (
+	TurnLeaving = metaapi.TurnLeaving
+	TurnLeft    = metaapi.TurnLeft
+	TurnGone    = metaapi.TurnGone
+	TurnServing = metaapi.TurnServing
+)
+
+// States of a LinkSide that do not come from a feature.
+const (
+	LinkRunning    = metaapi.LinkRunning
+	LinkPaused     = metaapi.LinkPaused
+	LinkUnreported = "unreported" // no node reports the partition
+	// LinkPeerDiverged is the state of a cluster that has lost rows while its standby is diverged.
+	LinkPeerDiverged = "peer-diverged"
+	// StreamNoTable is the state of a stream that waits for the next table with its table's name.
+	StreamNoTable = "no table"
+)
+
+// SeedFails precedes the error of a partition's initial sync in LinkReport.Why.
+const SeedFails = "; the seed fails: "
+
+// LinkSet is a set of remote clusters and links to create or update. Others stay unchanged.
+type LinkSet struct {
+	DryRun  bool       `json:"dry_run,omitempty"` // only report what would change
+	Remotes []Remote   `json:"remotes"`
+	Links   []LinkPart `json:"links"`
+}
+
+// Remote is another cluster. It outlives its links, because rows that it wrote carry its id.
+type Remote struct {
+	Name   string          `json:"name"`
+	ID     uint8           `json:"id"`               // 1 to 127
+	Meta   []string        `json:"meta"`             // addresses of its control plane
+	Config json.RawMessage `json:"config,omitempty"` // stored for the duplication feature
+}
+
+// LinkPart is one cluster's part of a link.
+type LinkPart struct {
+	Name    string          `json:"name"`
+	Table   string          `json:"table"`
+	Remote  string          `json:"remote"`            // name of the remote cluster
+	Spec    json.RawMessage `json:"spec,omitempty"`    // the whole link as it was applied
+	Stream  *LinkStream     `json:"stream,omitempty"`  // what the table publishes
+	Inbound *LinkInbound    `json:"inbound,omitempty"` // what the table receives
+	// Why clients may not write. A table accepts writes if any of its links allows them.
+	ReadOnly    string `json:"read_only,omitempty"`
+	RemoteTable string `json:"remote_table,omitempty"` // name at the remote cluster, if it differs
+	RoleMS      int64  `json:"role_ms,omitempty"`      // length of the write lease; 0 = no strict fence
+}
+
+// LinkStream is a stream that a table publishes. Links that name the same stream share it.
+type LinkStream struct {
+	Name          string          `json:"name"`
+	Carries       string          `json:"carries,omitempty"`        // the filter; changing it causes a resync
+	RetainBytes   uint64          `json:"retain_bytes,omitempty"`   // log retained per node; 0 = unbounded
+	RetainSeconds int64           `json:"retain_seconds,omitempty"` // 0 = unbounded
+	CutEveryMS    int64           `json:"cut_every_ms,omitempty"`   // interval of consistent cuts; 0 = none
+	Config        json.RawMessage `json:"config,omitempty"`         // stored for the sink
+}
+
+// LinkInbound is what a table receives.
+type LinkInbound struct {
+	Source string          `json:"source"`           // the table at the remote cluster
+	Config json.RawMessage `json:"config,omitempty"` // stored for the duplication feature
+	Points bool            `json:"points,omitempty"` // apply from one consistent cut to the next
+}
+
+// LinkChange is one difference between the stored and the requested links.
+type LinkChange struct {
+	Kind   string `json:"kind"` // remote, link or table
+	Name   string `json:"name"`
+	Action string `json:"action"` // add, change or remove
+	What   string `json:"what,omitempty"`
+}
+
+// Link is the status of this cluster's part of a link.
+type Link struct {
+	LinkPart
+	TableID  int32     `json:"table_id"`
+	RemoteID uint8     `json:"remote_id"`
+	Paused   string    `json:"paused,omitempty"` // who paused it, and why
+	PausedAt time.Time `json:"paused_at,omitzero"`
+	Turn     Turn      `json:"turn,omitempty"`     // switchover state: leaving, left, gone or serving
+	TurnWhy  string    `json:"turn_why,omitempty"` // who changed that, and why
+	TurnedAt time.Time `json:"turned_at,omitzero"`
+	GivenUp  string    `json:"given_up,omitempty"`  // who fenced off the remote cluster, and why
+	GivenUps int64     `json:"given_ups,omitempty"` // number of the newest such failover; it grows
+	Yield    int64     `json:"yield,omitempty"`     // newest failover that this cluster rolled back for
+	Role     *Role     `json:"role,omitempty"`
+	Seed     int64     `json:"seed,omitempty"` // number of the newest sync that was requested
+	Point    *Point    `json:"point,omitempty"`
+	Created  time.Time `json:"created"`
+	Changed  time.Time `json:"changed"`
+	Out      *LinkSide `json:"out,omitempty"` // what is published here
+	In       *LinkSide `json:"in,omitempty"`  // what is received here
+	// The remote cluster took over, and its writes are not applied here until a failback.
+	AwaitsFailback bool `json:"awaits_failback,omitempty"`
+}
+
+// Writable reports whether the link lets clients write at this cluster.
+func (k *Link) Writable() bool { return k.Turn == TurnServing || k.Turn == "" && k.ReadOnly == "" }
+
+// Role is the write lease of a link with a strict fence.
+type Role struct {
+	Serving bool      `json:"serving"`        // this cluster accepts writes while the lease lasts
+	Until   time.Time `json:"until,omitzero"` // end of the lease; absent until it is first granted
+	Holds   bool      `json:"holds"`          // the lease is valid
+	// Time left on the remote cluster's lease. A failover waits for it.
+	GrantedMS int64 `json:"granted_ms"`
+}
+
+// Point is the progress of a target that applies consistent cuts. Times are the source's.
+type Point struct {
+	At     time.Time `json:"at,omitzero"`      // the last cut reached; absent if not consistent
+	To     time.Time `json:"to,omitzero"`      // the cut being applied; absent if none is
+	More   bool      `json:"more,omitempty"`   // a later cut is available
+	Waits  string    `json:"waits,omitempty"`  // which partition is waited for, and why
+	Ending bool      `json:"ending,omitempty"` // the source is fenced off, and this step is the last
+}
+
+// LinkSide sums up one direction of a link. Counters restart when a leader changes.
+type LinkSide struct {
+	Name          string         `json:"name"` // of the stream or link
+	Generation    uint32         `json:"generation,omitempty"`
+	Paused        string         `json:"paused,omitempty"`
+	State         string         `json:"state"`            // of the worst partition
+	States        map[string]int `json:"states"`           // number of partitions in each state
+	Partitions    int            `json:"partitions"`       // of the source; 0 = not known yet
+	LagMS         int64          `json:"lag_ms"`           // the largest of all partitions
+	Reached       time.Time      `json:"reached,omitzero"` // source time up to which everything has arrived
+	Bytes         uint64         `json:"bytes"`
+	Records       uint64         `json:"records"`
+	Mutations     uint64         `json:"mutations"`
+	Conflicts     uint64         `json:"conflicts"`                // mutations that lost to a newer write
+	BehindEntries uint64         `json:"behind_entries,omitempty"` // log entries not published yet
+	HeldBytes     uint64         `json:"held_bytes,omitempty"`     // log retained, on all nodes
+	Retention     *Retention     `json:"retention,omitempty"`
+	Worst         *LinkReport    `json:"worst,omitempty"`      // the partition that holds the link back
+	LastError     *LinkReport    `json:"last_error,omitempty"` // the partition with the newest error
+	Reports       []LinkReport   `json:"reports,omitempty"`    // all partitions, if a single link is requested
+}
+
+// Retention is how much more may accumulate before unpublished log is discarded; absent = unbounded.
+type Retention struct {
+	BytesLeft   *int64 `json:"bytes_left,omitempty"` // on the node with the least
+	SecondsLeft *int64 `json:"seconds_left,omitempty"`
+}
+
+// LinkReport is the status of one partition of a stream or link.
+type LinkReport struct {
+	Side            string            `json:"side"` // out or in
+	Name            string            `json:"name"`
+	Partition       int32             `json:"partition"` // index at the source
+	Partitions      int32             `json:"partitions,omitempty"`
+	State           string            `json:"state"`
+	Why             string            `json:"why,omitempty"`          // what a state other than running waits for
+	Index           uint64            `json:"index,omitempty"`        // log index published or applied
+	ReadIndex       uint64            `json:"read_index,omitempty"`   // log index read
+	QueuedBytes     int               `json:"queued_bytes,omitempty"` // read from Kafka and not stored yet
+	Unread          bool              `json:"unread,omitempty"`       // Kafka may have more records
+	ReachedMicros   uint64            `json:"reached_micros,omitempty"`
+	LagMS           int64             `json:"lag_ms,omitempty"`
+	BehindEntries   uint64            `json:"behind_entries,omitempty"`
+	HeldBytes       uint64            `json:"held_bytes,omitempty"`
+	Bytes           uint64            `json:"bytes,omitempty"`
+	Records         uint64            `json:"records,omitempty"`
+	Mutations       uint64            `json:"mutations,omitempty"`
+	Conflicts       uint64            `json:"conflicts,omitempty"`
+	SinceUnixMS     int64             `json:"since_unix_ms,omitempty"`
+	LastError       string            `json:"last_error,omitempty"`
+	LastErrorUnixMS int64             `json:"last_error_unix_ms,omitempty"`
+	Node            uint32            `json:"node,omitempty"`  // absent if no node reports the partition
+	Point           string            `json:"point,omitempty"` // id of the newest consistent cut reached
+	Ahead           bool              `json:"ahead,omitempty"` // it has rows from after that cut
+	Cuts            []metaapi.LinkCut `json:"cuts,omitempty"`  // some later cuts
+}
+
+// Stream is a stream that belongs to no link, such as a log archive.
+type Stream struct {
+	Table   string `json:"table"`
+	TableID int32  `json:"table_id"`
+	LinkStream
+	Out     LinkSide `json:"out"`
+	Dropped bool     `json:"dropped,omitempty"` // the rest of a dropped table's log is being published
+}
+
+// Live reports whether the stream belongs to a table that exists and is not dropped.
+func (s *Stream) Live() bool { return !s.Dropped && s.Out.State != StreamNoTable }
+
+// Because says who asks for a change, and why.
+type Because struct {
+	By  string `json:"by"`
+	Why string `json:"why"`
+}
+
+// TurnQuery changes the switchover state of a link.
+type TurnQuery struct {
+	Turn Turn   `json:"turn"` // leaving, left, gone or serving
+	If   []Turn `json:"if"`   // states that may be changed; "" = as applied
+	// Identifies a switchover. Only that one may end the state leaving that it has set.
+	Run  string `json:"run,omitempty"`
+	By   string `json:"by"`
+	Why  string `json:"why"`
+	Owed int64  `json:"owed,omitempty"` // number of a failover that this cluster has missed
+}
+
+// GiveUp fences off the remote cluster of a link, or ends that.
+type GiveUp struct {
+	GivenUp bool `json:"given_up"`
+	Because
+}
+
+// Yield rolls back the writes that the remote cluster never received.
+type Yield struct {
+	Number int64 `json:"number"` // given_ups of the link at the remote cluster
+	Because
+}
+
+// Resolve decides about rows that a target has and its source has lost.
+type Resolve struct {
+	Resolution metaapi.Resolution `json:"resolution"` // keep or discard
+	Because
+}
+
+// Renew reports that a source reuses the positions of a stream generation.
+type Renew struct {
+	Generation uint32 `json:"generation"`
+}
+
+// PeerWord is a cluster's answer to a remote cluster. Asking renews that cluster's write leases,
+// and so delays a failover from it (meta.M9).
+type PeerWord struct {
+	GivenUp map[string]GivenUp `json:"links"`           // links by which it is fenced off
+	Roles   map[string]int64   `json:"roles,omitempty"` // lease by link, in milliseconds from the request
+}
+
+// GivenUp records that a cluster was fenced off.
+type GivenUp struct {
+	Number int64  `json:"number"` // grows with each failover
+	Why    string `json:"why"`
+}
+
+// RemoteList lists remote clusters by name.
+type RemoteList struct {
+	Remotes []Remote `json:"remotes"`
+}
+
+// LinkList lists links by name.
+type LinkList struct {
+	Links []Link `json:"links"`
+}
+
+// ChangeList lists what was, or would be, changed.
+type ChangeList struct {
+	Changes []LinkChange `json:"changes"`
+}
+
+// StreamList lists streams.
+type StreamList struct {
+	Streams []Stream `json:"streams"`
+}
