@@ -11,6 +11,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // A cluster that was away may have been given up meanwhile: the other end of a link has taken its table over. So who leads the control plane asks the
@@ -149,10 +150,8 @@ func (s *Service) watchPeers(ctx context.Context) error {
 			g.Go(func() error { s.askPeer(ask, p); return nil })
 		}
 		_ = g.Wait() // nobody fails
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, pause) != nil {
 			return nil
-		case <-time.After(pause):
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Caller makes control calls to other nodes; a *transport.Transport is one.
@@ -193,10 +194,8 @@ func (m *Member) Run(ctx context.Context) error {
 		if m.Step(ctx) && !m.unsettled {
 			pause = callInterval
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, pause) != nil {
 			return nil
-		case <-time.After(pause):
 		}
 	}
 }

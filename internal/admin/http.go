@@ -15,6 +15,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // RefusedError is an answer of the control plane that says no: nothing was done.
@@ -78,10 +80,8 @@ func (h *HTTP) call(ctx context.Context, method, path string, body, answer any) 
 		if !reached && rounds >= unreachableRounds {
 			return fmt.Errorf("%w\n%w", ErrUnreachable, err)
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, retryPause) != nil {
 			return fmt.Errorf("%w: %w", ErrNoLeader, err)
-		case <-time.After(retryPause):
 		}
 	}
 }
@@ -121,10 +121,8 @@ func Reach(ctx context.Context, members []string) error {
 		if rounds >= unreachableRounds {
 			return fmt.Errorf("%w\n%w", ErrUnreachable, errors.Join(errs...))
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, retryPause) != nil {
 			return ctx.Err()
-		case <-time.After(retryPause):
 		}
 	}
 }
