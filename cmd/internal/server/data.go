@@ -125,7 +125,7 @@ func (s *Server) runControl(ctx context.Context, g *errgroup.Group) {
 		g.Go(func() error { return s.member.Run(ctx) })
 		g.Go(func() error { return s.bindClusterID(ctx) })
 		g.Go(func() error { return s.regular.Run(ctx) })
-		g.Go(func() error { return s.verifier.run(ctx) })
+		g.Go(func() error { return s.verifier.Run(ctx) })
 	}
 	if n := s.data.Load(); n != nil {
 		g.Go(func() error { return n.Run(ctx) })

@@ -11,6 +11,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/duplication/direct"
+	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -55,6 +57,17 @@ func (f *farRoutes) ask(ctx context.Context, metas []string, table string) (*wir
 // control asks the control plane of this cluster as an operator does, with a timeout for each question.
 func (s *Server) control(timeout time.Duration) *admin.HTTP {
 	return &admin.HTTP{Members: s.metas(), Timeout: timeout}
+}
+
+// self returns a function that says how a part of this node reaches the nodes of its own cluster.
+func (s *Server) self(part string) func() direct.Options {
+	return func() direct.Options {
+		files := s.cfg.TLS
+		return direct.Options{
+			Name: s.cfg.Cluster.Name, Metas: s.metas(), Token: s.exportOptions().Token, Logger: s.log.With("part", part),
+			TLS: links.TLS{CAFile: files.CAFile, CertFile: files.CertFile, KeyFile: files.KeyFile},
+		}
+	}
 }
 
 // askPeer asks the cluster at metas what it says of this one.

@@ -83,11 +83,7 @@ func (s *Server) farLoads(ctx context.Context, f *intake.Followed, want intake.W
 	if err != nil {
 		return nil, err
 	}
-	far, _, err := s.links.seeds.clusters(ctx, c)
-	if err != nil {
-		return nil, err
-	}
-	table, err := far.Table(ctx, c.SourceTable)
+	far, table, err := s.links.seeds.Source(ctx, c)
 	if err != nil {
 		return nil, err
 	}

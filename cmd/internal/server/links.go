@@ -5,15 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/time/rate"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/cmd/internal/metrics"
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/metagroup"
@@ -21,7 +24,9 @@ import (
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/applier"
+	"github.com/pegasuskv/pegasus/duplication/collect"
 	"github.com/pegasuskv/pegasus/duplication/kafka"
+	"github.com/pegasuskv/pegasus/duplication/seed"
 )
 
 // linker is what a node does for links: where it leads, it publishes what tables are to publish, and receives what they are to receive. It
@@ -33,8 +38,9 @@ type linker struct {
 	publishers *stream.Manager
 	archive    *archive.Archive
 	appliers   *applier.Manager
-	seeds      *seeder
-	tombstones *collector
+	seeds      *seed.Scheduler
+	fetching   *rate.Limiter // bounds what all syncs read of backups; nil = no limit
+	tombstones *collect.Collector
 }
 
 func newLinker(s *Server) *linker {
@@ -63,8 +69,14 @@ func newLinker(s *Server) *linker {
 		Jobs:  func() []applier.Job { return applier.Jobs(*l.tables.Load(), l.leads) },
 		Start: l.receive, BytesPerSecond: int64(s.cfg.Limits.LinkBytesPerSecond), Logger: s.log.With("part", "appliers"),
 	})
-	l.seeds = newSeeder(s, l.appliers, l.table)
-	l.tombstones = newCollector(s, l.table)
+	l.fetching = s.backupLimit()
+	l.seeds = &seed.Scheduler{
+		Appliers: l.appliers, Table: l.table, Self: s.self("seeds"), Backup: l.backupOf,
+		SaveRolledBack: s.saveRolledBack, Logger: s.log.With("part", "seeds"),
+	}
+	l.tombstones = &collect.Collector{
+		Control: s.control, Tables: func() []metaapi.Table { return *l.tables.Load() }, Logger: s.log.With("part", "tombstones"),
+	}
 	s.registry.MustRegister(metrics.Links(l.reports), metrics.Archives(l.archive.Merges))
 	return l
 }
@@ -74,8 +86,13 @@ func (l *linker) run(ctx context.Context, g *errgroup.Group) {
 	g.Go(func() error { return l.publishers.Run(ctx) })
 	g.Go(func() error { return l.archive.Run(ctx) })
 	g.Go(func() error { return l.appliers.Run(ctx) })
-	g.Go(func() error { return l.seeds.run(ctx) })
-	g.Go(func() error { return l.tombstones.run(ctx) })
+	g.Go(func() error {
+		if err := os.RemoveAll(l.s.path(seedScratch)); err != nil {
+			l.s.log.Warn("cannot remove the backup files that an earlier sync fetched", "error", err)
+		}
+		return l.seeds.Run(ctx)
+	})
+	g.Go(func() error { return l.tombstones.Run(ctx) })
 }
 
 // setTables takes in what the control plane says of tables.
@@ -105,6 +122,15 @@ func (l *linker) anyTable(id int32) *metaapi.Table {
 		return &list[i]
 	}
 	return nil
+}
+
+// collectable returns the timestamp up to which a partition may remove tombstones of an origin.
+func (l *linker) collectable(id keys.PartitionID, origin uint8) hlc.Timestamp {
+	t, g := l.table(id.Table), l.s.host.Group(id)
+	if t == nil || g == nil {
+		return 0
+	}
+	return l.tombstones.Collectable(t, id.Index, g, origin)
 }
 
 // leads says whether this node leads a partition.
@@ -168,7 +194,7 @@ func (l *linker) receive(job applier.Job) (opts applier.Options, end func(), err
 		Open: func(after stream.Position) (applier.Source, error) {
 			return t.client.Source(kafka.SourceOptions{Of: job.Source, After: after, Group: group}), nil
 		},
-		StateOf: stateOf, Target: target{l.s.inbound, job.Table}, Load: l.follow(job), Head: l.seeds.sourceHead(job),
+		StateOf: stateOf, Target: target{l.s.inbound, job.Table}, Load: l.follow(job), Head: l.seeds.SourceHead(job),
 	}, t.close, nil
 }
 
@@ -240,7 +266,7 @@ func applierError(err error) error {
 func (l *linker) reports() []metaapi.LinkReport {
 	list := l.appliers.Reports()
 	for i := range list {
-		l.seeds.report(&list[i])
+		l.seeds.Report(&list[i])
 		l.loading(&list[i])
 	}
 	for _, st := range l.publishers.Status() {

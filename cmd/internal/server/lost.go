@@ -1,7 +1,7 @@
 package server
 
 import (
-	"sync"
+	"path/filepath"
 	"time"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/saved"
@@ -14,18 +14,8 @@ const (
 	removedDir = "removed" // rows that any resync or repair has removed, see package saved
 )
 
-// lostRows is the file of one failback and source partition. It is created with the first row.
-type lostRows struct {
-	path string
-
-	mu   sync.Mutex // guards rows, and orders appends
-	rows int
-}
-
-// keep writes rows, and returns when they are on disk.
-func (l *lostRows) keep(rows []export.Row) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.rows += len(rows)
-	return saved.Append(l.path, rows, time.Time{})
+// saveRolledBack is seed.Scheduler.SaveRolledBack.
+func (s *Server) saveRolledBack(name string, rows []export.Row) (string, error) {
+	path := filepath.Join(s.path(lostDir), name)
+	return path, saved.Append(path, rows, time.Time{})
 }

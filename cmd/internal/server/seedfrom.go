@@ -18,12 +18,12 @@ import (
 const seedScratch = "seeds"
 
 // backupOf is seed.Options.Backup for a partition of a link's source, nil where the link names no backups.
-func (d *seeder) backupOf(ctx context.Context, c *links.InboundConfig, partition int32) iter.Seq2[export.Row, error] {
+func (l *linker) backupOf(ctx context.Context, c *links.InboundConfig, partition int32) iter.Seq2[export.Row, error] {
 	if c.SeedFrom == "" {
 		return nil
 	}
 	return func(yield func(export.Row, error) bool) {
-		p, err := d.fetch(ctx, c, partition)
+		p, err := l.fetchBackup(ctx, c, partition)
 		if err != nil {
 			yield(export.Row{}, fmt.Errorf("seed_from: %w", err))
 			return
@@ -37,18 +37,18 @@ func (d *seeder) backupOf(ctx context.Context, c *links.InboundConfig, partition
 	}
 }
 
-// fetch brings a partition of the newest backup of the source's table here. It takes no pin: the folder is another cluster's, and a seed can do without it.
-func (d *seeder) fetch(ctx context.Context, c *links.InboundConfig, partition int32) (*rows.Partition, error) {
-	files, err := d.s.openSet(ctx, c.SeedFrom)
+// fetchBackup brings a partition of the newest backup of the source's table here. It takes no pin: the folder is another cluster's, and a seed can do without it.
+func (l *linker) fetchBackup(ctx context.Context, c *links.InboundConfig, partition int32) (*rows.Partition, error) {
+	files, err := l.s.openSet(ctx, c.SeedFrom)
 	if err != nil {
 		return nil, err
 	}
 	defer files.Close()
-	s, err := store.Open(ctx, blob.Metered(files, blob.Meter{ReadLimit: d.fetching}))
+	s, err := store.Open(ctx, blob.Metered(files, blob.Meter{ReadLimit: l.fetching}))
 	if err != nil {
 		return nil, err
 	}
-	s = s.WithKey(d.s.backupKey)
+	s = s.WithKey(l.s.backupKey)
 	id, _, err := (&restore.Spec{Source: c.SourceTable}).Choose(ctx, s, "")
 	if err != nil {
 		return nil, err
@@ -61,8 +61,8 @@ func (d *seeder) fetch(ctx context.Context, c *links.InboundConfig, partition in
 	if t == nil || t.PartitionCount != c.SourcePartitions {
 		return nil, fmt.Errorf("table %s of backup %s does not have the source's %d partitions: make a new backup there", c.SourceTable, id, c.SourcePartitions)
 	}
-	if err := os.MkdirAll(d.s.path(seedScratch), 0o755); err != nil {
+	if err := os.MkdirAll(l.s.path(seedScratch), 0o755); err != nil {
 		return nil, err
 	}
-	return rows.Fetch(ctx, s, &t.Partitions[partition], d.s.path(seedScratch))
+	return rows.Fetch(ctx, s, &t.Partitions[partition], l.s.path(seedScratch))
 }

@@ -72,7 +72,7 @@ type Server struct {
 	loads         *node.Loads
 	jobs          map[string]*job.BackgroundRunner
 	cuts          *node.Cuts
-	verifier      *verifier           // nil without the meta role
+	verifier      *verify.Scheduler   // nil without the meta role
 	regular       *checkpoint.Regular // nil without the meta role
 	backups       *create.Node
 	backupKey     *store.Key  // nil: backups are not encrypted
@@ -255,7 +255,7 @@ func (s *Server) openGroups() (err error) {
 			if s.links == nil {
 				return 0
 			}
-			return s.links.tombstones.collectable(p, origin)
+			return s.links.collectable(p, origin)
 		},
 	})
 	if err != nil {
@@ -297,10 +297,13 @@ func (s *Server) openMeta() (err error) {
 	if err != nil {
 		return err
 	}
-	s.verifier = &verifier{s: s}
+	s.verifier = &verify.Scheduler{
+		Control: s.control, Self: s.self("verify"), Logger: s.log,
+		Leading: func() bool { return s.meta.Leading() }, Jobs: func() []*job.Job { return s.meta.Jobs().List() },
+	}
 	s.jobs = map[string]*job.BackgroundRunner{
 		create.Kind: s.backupJobs(), intake.Kind: s.bulkloadJobs(), intake.FollowKind: s.bulkloadJobs(), restore.Kind: s.restoreJobs(),
-		restore.RehearsalKind: s.rehearsalJobs(), restore.ImportKind: s.importJobs(), verify.Kind: s.verifier.jobs(),
+		restore.RehearsalKind: s.rehearsalJobs(), restore.ImportKind: s.importJobs(), verify.Kind: job.Background(&verify.Worker{Find: s.verifier.Find}),
 	}
 	s.meta, err = meta.New(meta.Options{
 		Store: metagroup.Store{Host: s.host}, ClusterName: s.cfg.Cluster.Name, ClusterID: uint8(s.cfg.Cluster.ID),

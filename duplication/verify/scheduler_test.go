@@ -1,4 +1,4 @@
-package server
+package verify
 
 import (
 	"slices"
@@ -6,13 +6,12 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/job"
-	"github.com/pegasuskv/pegasus/duplication/verify"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 func TestVerificationsEndWithTheirLink(t *testing.T) {
 	of := func(link string, phase job.Phase, created int64) *job.Job {
-		return &job.Job{ID: link, Kind: verify.Kind, Phase: phase, CreateUnix: created, Spec: []byte(`{"link":"` + link + `"}`)}
+		return &job.Job{ID: link, Kind: Kind, Phase: phase, CreateUnix: created, Spec: []byte(`{"link":"` + link + `"}`)}
 	}
 	jobs := []*job.Job{
 		of("anew", job.Running, 200), of("lost", job.Running, 200),

@@ -1,0 +1,150 @@
+package collect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/duplication/direct"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
+)
+
+// Collector polls the targets of a node's linked tables for what they have applied, and derives
+// which tombstones may be removed (S3). Set all exported fields before Run.
+type Collector struct {
+	// Control returns a client of this cluster's control plane.
+	Control func(timeout time.Duration) *admin.HTTP
+	// Tables returns the tables that this node knows.
+	Tables func() []metaapi.Table
+	Logger *slog.Logger
+
+	clusters direct.Pool
+
+	mu      sync.Mutex                  // guards targets
+	targets map[int32]map[string]Target // by table and link; nil = the target has never answered
+}
+
+const (
+	pollEvery   = 30 * time.Second
+	pollTimeout = 5 * time.Second // of one target
+)
+
+// Run polls until ctx ends.
+func (c *Collector) Run(ctx context.Context) error {
+	linked := func(t metaapi.Table) bool { return t.Linked && t.Status == metaapi.TableAvailable }
+	for {
+		if slices.ContainsFunc(c.Tables(), linked) {
+			if err := c.poll(ctx); err != nil {
+				c.Logger.Debug("keeping tombstones: cannot read the progress of other clusters", "error", err)
+			}
+		}
+		if retry.Sleep(ctx, pollEvery) != nil {
+			return c.clusters.Close()
+		}
+	}
+}
+
+var errUnreachable = errors.New("the remote cluster did not answer")
+
+// poll reads the links from the control plane, and the progress of each from its target.
+func (c *Collector) poll(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, pollEvery)
+	defer cancel()
+	control := c.Control(pollEvery)
+	list, err := control.Links(ctx)
+	if err != nil {
+		return err
+	}
+	remotes, err := control.Remotes(ctx)
+	if err != nil {
+		return err
+	}
+	by := map[string]admin.Remote{}
+	for _, r := range remotes {
+		by[r.Name] = r
+	}
+	next := map[int32]map[string]Target{}
+	var errs []error
+	down := map[string]bool{} // clusters that did not answer are tried once per poll
+	for _, k := range list {
+		if next[k.TableID] == nil {
+			next[k.TableID] = map[string]Target{}
+		}
+		if k.Stream == nil {
+			continue
+		}
+		heads, err := Target(nil), errUnreachable
+		if !down[k.Remote] {
+			heads, err = c.pollTarget(ctx, &k, by[k.Remote])
+		}
+		if err != nil {
+			down[k.Remote] = true
+			errs = append(errs, fmt.Errorf("link %s: %w", k.Name, err))
+			heads = c.known(k.TableID)[k.Name]
+		}
+		next[k.TableID][k.Name] = heads
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.targets = next
+	return errors.Join(errs...)
+}
+
+// known returns the targets of a table by link, nil before the first poll that saw the table.
+func (c *Collector) known(table int32) map[string]Target {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.targets[table]
+}
+
+func (c *Collector) pollTarget(ctx context.Context, k *admin.Link, r admin.Remote) (Target, error) {
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
+	opts, err := direct.Reach(r, direct.Access{})
+	if err != nil {
+		return nil, err
+	}
+	opts.Logger = c.Logger
+	far, err := c.clusters.Get(ctx, fmt.Sprintf("%v %s", r.Meta, r.Config), opts)
+	if err != nil {
+		return nil, err
+	}
+	name := cmp.Or(k.RemoteTable, k.Table)
+	if k.Inbound != nil {
+		name = k.Inbound.Source
+	}
+	t, err := far.Table(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return far.Heads(ctx, t, false)
+}
+
+// Replica is the leader of a partition, as the collector needs it.
+type Replica interface {
+	Positions() []stream.Stored
+	Seeds() []stream.Seeding
+}
+
+// Collectable returns the timestamp up to which a partition may remove tombstones of an origin.
+func (c *Collector) Collectable(t *metaapi.Table, partition int32, r Replica, origin uint8) hlc.Timestamp {
+	targets := c.known(t.ID)
+	if targets == nil || len(t.Streams) == 0 && len(t.Inbound) == 0 {
+		return 0 // a table without links keeps them all, in case a link is added again
+	}
+	p, err := Of(t, partition, r.Positions(), r.Seeds(), time.Now())
+	if err != nil {
+		return 0 // the link's status reports the error
+	}
+	return Bound(p, slices.Collect(maps.Values(targets)), origin)
+}

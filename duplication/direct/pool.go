@@ -1,0 +1,72 @@
+package direct
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// Access names local credential files. They replace the ones in the links file, which are on the
+// nodes.
+type Access struct {
+	TokenFile string // the export token of the cluster's nodes
+	CAFile    string // the CA that signed their certificates
+}
+
+// Reach returns the options for a remote cluster that the control plane has stored.
+func Reach(r admin.Remote, a Access) (Options, error) {
+	c := links.Cluster{Name: r.Name, Meta: r.Meta}
+	if len(r.Config) > 0 {
+		if err := json.Unmarshal(r.Config, &c); err != nil {
+			return Options{}, fmt.Errorf("read the stored connection settings of cluster %s: %w", r.Name, err)
+		}
+	}
+	if a.TokenFile != "" {
+		c.Token = links.Secret{File: a.TokenFile}
+	}
+	if a.CAFile != "" {
+		c.TLS = links.TLS{CAFile: a.CAFile, ServerName: c.TLS.ServerName}
+	}
+	return To(&c), nil
+}
+
+// Pool keeps connections to clusters open. It is safe for concurrent use, and its zero value is
+// ready.
+type Pool struct {
+	mu   sync.Mutex // guards open; held while a cluster is dialled
+	open map[string]*Cluster
+}
+
+// Get returns the connection stored under key, which must change whenever opts do. The pool owns it.
+func (p *Pool) Get(ctx context.Context, key string, opts Options) (*Cluster, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if c := p.open[key]; c != nil {
+		return c, nil
+	}
+	c, err := Open(ctx, opts)
+	if err != nil {
+		return nil, err
+	}
+	if p.open == nil {
+		p.open = map[string]*Cluster{}
+	}
+	p.open[key] = c
+	return c, nil
+}
+
+// Close closes all connections.
+func (p *Pool) Close() (err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, c := range p.open {
+		err = errors.Join(err, c.Close())
+	}
+	p.open = nil
+	return err
+}

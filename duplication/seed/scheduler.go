@@ -1,0 +1,301 @@
+package seed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/duplication/applier"
+	"github.com/pegasuskv/pegasus/duplication/direct"
+	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
+)
+
+// Scheduler runs the syncs that a node's appliers wait for: the initial sync of a link, and a resync
+// after a gap in its stream. Set all exported fields before Run.
+type Scheduler struct {
+	Appliers *applier.Manager
+	// Table returns a table of this cluster, or nil if it does not exist.
+	Table func(id int32) *metaapi.Table
+	// Self says how to reach this cluster's nodes.
+	Self func() direct.Options
+	// Backup returns Options.Backup for a source partition.
+	Backup func(ctx context.Context, c *links.InboundConfig, partition int32) iter.Seq2[export.Row, error]
+	// SaveRolledBack durably appends rows that a failback rolls back to a file, and returns its path.
+	SaveRolledBack func(name string, rows []export.Row) (path string, err error)
+	Logger         *slog.Logger
+
+	clusters direct.Pool
+
+	mu    sync.Mutex // guards tasks and their fields
+	tasks map[taskKey]*task
+}
+
+type taskKey struct {
+	table     int32
+	link      string
+	partition int32
+}
+
+// task is the sync of one source partition: running, finished, or waiting for a retry.
+type task struct {
+	cancel       context.CancelFunc // nil = not running
+	number       int64              // see metaapi.Inbound
+	began, ended time.Time          // of the last attempt
+	progress     Progress
+	err          error         // of the last attempt
+	pause        time.Duration // between ended and the next attempt
+	backoff      retry.Backoff
+	done         bool
+}
+
+const (
+	// syncsAtOnce bounds the partitions that a node syncs at the same time.
+	syncsAtOnce        = 4
+	scheduleEvery      = time.Second
+	minRetry, maxRetry = 2 * time.Second, time.Minute
+	// divergedRecheck is how often a diverged partition compares the headers of both sides again.
+	divergedRecheck = 5 * time.Second
+	// resumeWithin is how long an applier may take to resume after a finished sync.
+	resumeWithin = 12 * time.Second
+	// headTimeout bounds an applier's request for its source's history; the stream waits meanwhile.
+	headTimeout = 5 * time.Second
+	// renewTimeout bounds a request to the source's control plane.
+	renewTimeout = 10 * time.Second
+)
+
+// Run starts and stops syncs until ctx ends.
+func (s *Scheduler) Run(ctx context.Context) error {
+	var running sync.WaitGroup
+	for {
+		s.step(ctx, &running)
+		if retry.Sleep(ctx, scheduleEvery) != nil {
+			running.Wait()
+			_ = s.clusters.Close() // no write is pending
+			return nil
+		}
+	}
+}
+
+// step stops the syncs that no applier needs any more, and starts the ones that are due.
+func (s *Scheduler) step(ctx context.Context, running *sync.WaitGroup) {
+	now := time.Now()
+	wanted := map[taskKey]applier.JobStatus{}
+	for _, j := range s.Appliers.Status() {
+		if j.Status.WantsSeed(now) {
+			wanted[taskKey{j.Table, j.Link, j.Job.Source.Partition}] = j
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.tasks == nil {
+		s.tasks = map[taskKey]*task{}
+	}
+	busy := 0
+	for k, t := range s.tasks {
+		j, is := wanted[k]
+		switch {
+		case is && t.number != j.Seed: // a newer sync was requested
+			t.done, t.err, t.pause, t.backoff = false, nil, 0, retry.Backoff{}
+			if t.cancel != nil {
+				t.cancel()
+				busy++
+			}
+		case is && t.cancel != nil:
+			busy++
+		case is:
+		case t.cancel != nil:
+			t.cancel()
+		default:
+			delete(s.tasks, k)
+		}
+	}
+	for k, j := range wanted {
+		t := s.tasks[k]
+		if t == nil {
+			t = &task{number: j.Seed}
+			s.tasks[k] = t
+		}
+		if busy < syncsAtOnce && t.cancel == nil && !t.done && now.Sub(t.ended) >= t.pause {
+			busy++
+			ctx, cancel := context.WithCancel(ctx)
+			t.cancel, t.number, t.began, t.progress = cancel, j.Seed, now, Progress{}
+			running.Go(func() { s.attempt(ctx, t, &j) })
+		}
+		if t.done && now.Sub(t.ended) >= resumeWithin { // the applier needs another one
+			t.done = false
+		}
+	}
+}
+
+// attempt syncs a partition and records the outcome in t.
+func (s *Scheduler) attempt(ctx context.Context, t *task, j *applier.JobStatus) {
+	result, err := s.sync(ctx, t, j)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	stopped := ctx.Err() != nil
+	t.cancel()
+	t.cancel, t.ended = nil, time.Now()
+	log := s.Logger.With("link", j.Link, "table", j.TableName, "source", j.Job.Source.String())
+	switch {
+	case err == nil:
+		t.done, t.err, t.pause, t.backoff = true, nil, 0, retry.Backoff{}
+		s.Appliers.Recheck(j.Table, j.Link, j.Job.Source.Partition)
+		log.Info("seeded a partition", "what", result.Progress.String(), "position", result.Position.String(), "resumed", result.Resumed)
+	case divergedState(err) != "":
+		if divergedState(t.err) == "" {
+			log.Error("link stopped until an operator decides: pegasus link why "+j.Link, "error", err)
+		}
+		t.err, t.pause = err, divergedRecheck
+	case !stopped:
+		t.err, t.pause = err, t.backoff.Next(minRetry, maxRetry)
+		log.Warn("a partition cannot be seeded, trying again", "error", err, "pause", t.pause)
+	}
+}
+
+func (s *Scheduler) sync(ctx context.Context, t *task, j *applier.JobStatus) (Result, error) {
+	c := &j.Config
+	own, err := s.clusters.Get(ctx, "", s.Self())
+	if err != nil {
+		return Result{}, err
+	}
+	source, far, err := s.Source(ctx, c)
+	if err != nil {
+		return Result{}, err
+	}
+	if far.ID != c.SourceTableID {
+		return Result{}, fmt.Errorf("table %s of cluster %s has id %d, and had %d when the link was applied: it was made anew, apply the link again",
+			c.SourceTable, c.Source.Name, far.ID, c.SourceTableID)
+	}
+	if _, err := own.Table(ctx, j.TableName); err != nil {
+		return Result{}, err
+	}
+	name := fmt.Sprintf("%s.%s.%d.jsonl", j.Link, time.Unix(j.Yield, 0).UTC().Format("20060102T150405Z"), j.Job.Source.Partition)
+	var rolledBack struct {
+		sync.Mutex // orders appends
+		rows       int
+		path       string
+	}
+	result, err := Run(ctx, Options{
+		Source: source, Of: j.Job.Source, Sources: j.Shape.Sources, Stream: links.StreamName(c.Kafka.Name, c.Topic),
+		Target: own, Table: j.Table, Targets: j.Shape.Targets, Existing: existing(c), OneWay: !c.Both, Keep: s.others(j),
+		Yield: j.Yield, Number: j.Seed, Resolution: j.Resolution, Forked: j.Status.State == applier.Regression,
+		Prefixes: c.Prefixes(), Backup: s.Backup(ctx, c, j.Job.Source.Partition), Logger: s.Logger,
+		Lost: func(rows []export.Row) (err error) {
+			rolledBack.Lock()
+			defer rolledBack.Unlock()
+			rolledBack.rows += len(rows)
+			rolledBack.path, err = s.SaveRolledBack(name, rows)
+			return err
+		},
+		Renew: func(ctx context.Context, above uint32) error {
+			return (&admin.HTTP{Members: c.Source.Meta, Timeout: renewTimeout}).RenewLink(ctx, j.Link, above)
+		},
+		Progress: func(p Progress) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			t.progress, t.err = p, nil
+		},
+	})
+	if rolledBack.rows > 0 {
+		s.Logger.Warn("rows that the other cluster never got gave way to what it has, and are kept in a file",
+			"link", j.Link, "rows", rolledBack.rows, "file", rolledBack.path)
+	}
+	return result, err
+}
+
+// existing returns the policy for rows that the target already has. A two-way link starts with rows
+// on at most one side, which its plan has checked: the sync back finds the rows that the first one
+// copied.
+func existing(c *links.InboundConfig) Existing {
+	if c.Both && c.OnExisting == links.Refuse {
+		return Merge
+	}
+	return Existing(c.OnExisting)
+}
+
+// others returns the clusters from which the table receives rows over other links.
+func (s *Scheduler) others(j *applier.JobStatus) (ids []uint8) {
+	if t := s.Table(j.Table); t != nil {
+		for _, in := range t.Inbound {
+			if in.Cluster != j.Job.Source.Cluster {
+				ids = append(ids, in.Cluster)
+			}
+		}
+	}
+	return ids
+}
+
+// Source returns the connection to a link's source, which the scheduler owns, and the source table.
+func (s *Scheduler) Source(ctx context.Context, c *links.InboundConfig) (*direct.Cluster, direct.Table, error) {
+	opts := direct.To(&c.Source)
+	opts.Logger = s.Logger
+	source, err := s.clusters.Get(ctx, fmt.Sprintf("%+v", c.Source), opts)
+	if err != nil {
+		return nil, direct.Table{}, err
+	}
+	table, err := source.Table(ctx, c.SourceTable)
+	return source, table, err
+}
+
+// SourceHead returns applier.Options.Head for a job.
+func (s *Scheduler) SourceHead(job applier.Job) func(context.Context) (*export.Header, error) {
+	return func(ctx context.Context) (*export.Header, error) {
+		ctx, cancel := context.WithTimeout(ctx, headTimeout)
+		defer cancel()
+		source, _, err := s.Source(ctx, &job.Config)
+		if err != nil {
+			return nil, err
+		}
+		return export.Head(ctx, source, export.Partition{Table: job.Source.Table, Partition: job.Source.Partition})
+	}
+}
+
+// divergedState returns the link state for an error that needs an operator's decision, "" for others.
+func divergedState(err error) string {
+	switch {
+	case errors.Is(err, ErrDiverged):
+		return metaapi.LinkDiverged
+	case errors.Is(err, ErrPeerDiverged):
+		return admin.LinkPeerDiverged
+	}
+	return ""
+}
+
+// stateSeeding is the state of a partition that is being synced.
+const stateSeeding = "seeding"
+
+// Report adds the state of a partition's sync to its applier's report.
+func (s *Scheduler) Report(r *metaapi.LinkReport) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t := s.tasks[taskKey{r.Partition.Table, r.Name, r.Partition.Index}]
+	switch {
+	case t == nil || r.State == metaapi.LinkRunning || r.State == metaapi.LinkPaused:
+		return
+	case divergedState(t.err) != "":
+		r.State, r.Why, r.LastError = divergedState(t.err), errors.Unwrap(t.err).Error(), ""
+		return
+	}
+	r.Ahead = true // some rows are newer than others
+	switch {
+	case t.cancel != nil && t.err == nil: // a retry counts once it makes progress
+		t.progress.Elapsed = time.Since(t.began)
+		r.State, r.Why = stateSeeding, r.Why+"; "+t.progress.String()
+	case t.done:
+		r.State, r.Why = stateSeeding, "seeded, about to go on"
+	case t.err != nil:
+		r.Why += admin.SeedFails + t.err.Error()
+		r.LastError, r.LastErrorUnixMS = t.err.Error(), t.ended.UnixMilli()
+	default:
+		r.State = stateSeeding
+		r.Why += "; its seed waits for others to end"
+	}
+}
