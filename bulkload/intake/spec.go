@@ -82,3 +82,12 @@ func partitionLoad(id string) string {
 	sum := sha256.Sum256([]byte(id))
 	return "x-" + hex.EncodeToString(sum[:16])
 }
+
+// FollowedLink returns the link over which a job ingests another cluster's load, "" for other jobs.
+func FollowedLink(kind string, spec json.RawMessage) string {
+	var s Spec
+	if kind != FollowKind || json.Unmarshal(spec, &s) != nil || s.Follow == nil {
+		return ""
+	}
+	return s.Follow.Link
+}

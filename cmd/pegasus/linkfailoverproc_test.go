@@ -1,11 +1,14 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -58,7 +61,7 @@ func TestLinkFailoverWithProcesses(t *testing.T) {
 	if err != nil || k.Turn != "gone" || !strings.Contains(k.TurnWhy, "a test") {
 		t.Errorf("%v, turn %s, %s", err, k.Turn, k.TurnWhy)
 	}
-	t.Log(a.must("failback", "one", "--yes"))
+	a.abandon("failback", "one", "--yes")
 	kept, err := filepath.Glob(filepath.Join(filepath.Dir(a.nodes[0].config), "data1", "lost", "one.*"))
 	lines := 0
 	for _, path := range kept {
@@ -73,7 +76,11 @@ func TestLinkFailoverWithProcesses(t *testing.T) {
 	}
 	a.runs("one")
 	b.runs("one")
-	b.does("switch", "one") // back to the old source, which has everything
+	b.does("switch", "one", "--dry-run")
+	b.abandon("switch", "one") // back to the old source, which has everything
+	if k, err := a.status("one"); err != nil || k.Turn != admin.TurnServing {
+		t.Errorf("site1 is %q after the switchover: %v", k.Turn, err)
+	}
 	if out := b.must("verify", "-f", file); !strings.Contains(out, "equal") {
 		t.Error(out)
 	}
@@ -114,7 +121,7 @@ func TestLinkFailoverOfOneInThreeWithProcesses(t *testing.T) {
 	if out := one.must("failover", "l31", "--yes", "--now"); !strings.Contains(out, "failover l23 there") {
 		t.Error(out)
 	}
-	if out := two.must("failover", "l23", "--yes"); !strings.Contains(out, "gave site3 up as well") {
+	if out := two.must("failover", "l23", "--yes"); !strings.Contains(out, "failed over from site3 too") {
 		t.Error(out)
 	}
 	equal(t, 35, one, two)
@@ -177,10 +184,35 @@ func TestLinkFailoverWithMoreToComeWithProcesses(t *testing.T) {
 	until(b, "the load", func(k admin.Link) bool { return k.In.State == "loading" })
 	refused("bulk load")
 
-	b.must("failover", "one", "--yes", "--now")
+	b.abandon("failover", "one", "--yes", "--now")
 	a.nodes[0].start()
 	a.does("failback", "one", "--yes")
 	b.followed(0)
 	equal(t, 5, b)
 	b.must("verify", "-f", file)
+}
+
+// abandon runs a link command as a process, kills it with SIGKILL as soon as it has started its job,
+// and waits for the job to succeed without it.
+func (s *linkSite) abandon(args ...string) {
+	s.t.Helper()
+	meta := "--meta=" + strings.Join(s.metas, ",")
+	cmd := exec.CommandContext(s.t.Context(), program(s.t), slices.Concat([]string{"link"}, args, []string{meta})...)
+	stderr, err := cmd.StderrPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	line, _ := bufio.NewReader(stderr).ReadString('\n')
+	_ = cmd.Process.Kill()
+	_ = cmd.Wait()
+	var id string
+	if _, err := fmt.Sscanf(line, "job %s runs", &id); err != nil {
+		s.t.Fatalf("pegasus link %s started no job: %s", args[0], line)
+	}
+	if out, err := exec.CommandContext(s.t.Context(), program(s.t), "job", "watch", id, meta).CombinedOutput(); err != nil {
+		s.t.Fatalf("job %s: %v\n%s", id, err, out)
+	}
 }

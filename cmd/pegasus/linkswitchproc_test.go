@@ -53,7 +53,7 @@ func TestLinkSwitchWithProcesses(t *testing.T) {
 	b.must("resume", "one")
 	b.runs("one")
 	eventually(t, "what a switch would do", func(context.Context) error { // site2 catches up first
-		if code, out := a.link("switch", "one", "--dry-run"); code != app.ExitOK || !strings.Contains(out, "have site2 take the writes") {
+		if code, out := a.link("switch", "one", "--dry-run"); code != app.ExitOK || !strings.Contains(out, "from site1 to site2") {
 			return fmt.Errorf("code %d\n%s", code, out)
 		}
 		return nil

@@ -1,18 +1,32 @@
-// Package handover turns a linked table over from one cluster to the other, so that nothing that was acknowledged is missing where writes go
-// on.
+// Package handover moves the writes of a linked table between clusters: switchover, failover and
+// failback. All three are a Job, which the control plane runs as a durable job (Worker) for the CLI
+// and the admin API, and which linksim runs on simulated time.
 //
-//	source   serving --- leaving --------------------------- left ----------- gone      its clients are sent to the target
-//	                      | every partition logs that it is    ^               ^
-//	                      | read-only, and closes the moment   |               |
-//	target   read-only    +--> has everything up to there -----+--> serving ---+
+// A switchover loses no acknowledged write. The names are those of the stored switchover state:
 //
-// The steps are stored by the control planes of both clusters, and each may be repeated: who is interrupted begins again, and goes on where it
-// was. A source that is leaving belongs to the run that has it leaving: another run takes it over, and the first one can neither open it again nor go on.
+//	source   serving --- leaving ------------------------ left ---------- gone   (redirects clients)
+//	                      | each partition logs that it    ^              ^
+//	                      | is read-only                   |              |
+//	target   read-only    +--> applies the log up to there +--> serving --+
+//
+// A draining source belongs to one run. If another run takes it over, the first can neither reopen
+// it nor continue.
+//
+// A failover applies the backlog in Kafka, fences off the source, ends its streams in every
+// partition, and opens the target. It loses the writes that the source had not published. A failback
+// resyncs the returned cluster, which rolls those writes back, and then lifts the fence.
 //
 // # Invariants
 //
-//	(T1) The target opens only after every partition of the source has logged that it takes no more writes, and the target has everything up to
-//	     those entries.
-//	(T2) Before the target is told to open, the source is left: then it does not open again by itself. Before that, whatever goes wrong opens it
-//	     again.
+// (handover.T1) In a switchover the target opens only after every partition of the source has
+// logged that it is read-only, and the target has applied everything up to those entries.
+//
+// (handover.T2) The source is marked drained ("left") before the target opens, and never reopens by
+// itself after that. Any earlier failure reopens it.
+//
+// (handover.T3) A job stores each step before it begins, and every step can be repeated.
+//
+// (handover.T4) A job may resume days later, so it checks that its purpose still holds. A resumed
+// switchover only finishes or undoes a drain. A resumed failover does not fence a source that
+// answers. A failover or failback stops if a later failover has replaced it.
 package handover

@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/position"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Side is the table of the link at one of its two clusters.
@@ -184,7 +185,7 @@ func drain(ctx context.Context, opts *Options, before metaapi.Turn) (r Report, e
 		if err == nil {
 			return r, opts.Source.Turn(ctx, metaapi.TurnLeft, metaapi.TurnLeaving)
 		}
-		if serr := sleep(ctx); serr != nil {
+		if serr := retry.Sleep(ctx, poll); serr != nil {
 			return r, fmt.Errorf("%w: %w", serr, err)
 		}
 	}
@@ -200,18 +201,9 @@ func await(ctx context.Context, s Side, ok func(h *export.Header) error) ([]expo
 		if err == nil {
 			return heads, nil
 		}
-		if serr := sleep(ctx); serr != nil {
+		if serr := retry.Sleep(ctx, poll); serr != nil {
 			return nil, fmt.Errorf("%w: %w", serr, err)
 		}
-	}
-}
-
-func sleep(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(poll):
-		return nil
 	}
 }
 

@@ -1,16 +1,21 @@
 package linksim
 
 import (
+	"context"
+	"encoding/json"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/sim"
+	"github.com/pegasuskv/pegasus/duplication/handover"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// lose has the first cluster be lost, for good or for a while: dead, or cut off so that it does not notice. The others give it up.
+// lose takes the first cluster away, dead or only partitioned, and fails over at the others.
 func (x *world) lose() {
 	l := x.sites[0]
-	missing := func(w *way) bool { return w.held() || w.from == l && x.unseeded(w) != "" } // who lacks rows cannot take over
+	missing := func(w *way) bool { return w.held() || w.from == l && x.unseeded(w) != "" } // a target that lacks rows cannot take over
 	switch {
 	case x.quiet:
 		return
@@ -26,111 +31,137 @@ func (x *world) lose() {
 		}
 	}
 	x.Trace.Printf("cluster %d is lost", l.id)
-	for _, w := range x.ways {
-		if w.from == l {
-			x.later(x.Between(0, 3*time.Second), func() { x.giveUp(w) })
-		}
-	}
-}
-
-// giveUp has a cluster take nothing more of the lost one.
-func (x *world) giveUp(w *way) {
-	w.paused, w.upset = "the source was given up", true
-	w.to.Described()
-	x.when(func() string { return x.endStream(w) }, x.level)
-}
-
-// endStream has the partitions of a target confirm that they take nothing more of a source, and says who has not.
-func (x *world) endStream(w *way) (missing string) {
-	for _, p := range w.pairs() {
-		if x.ended[p] {
-			continue
-		}
-		missing = "the end of partition " + p.source.String()
-		if g, proc := p.to.leader(p.holder); g != nil {
-			proc.Do(func() {
-				g.Receive(&sim.Received{Source: p.source, End: true, Seed: w.seed, Done: func(r sim.ReceivedResult) {
-					x.ended[p] = x.ended[p] || r.Err == nil
-				}})
+	left := len(x.sites) - 1
+	for _, s := range x.sites[1:] {
+		spec := handover.Spec{Link: linkName(s, l), Now: x.Chance(0.5)}
+		x.later(x.Between(0, time.Second), func() {
+			x.operate(s, handover.KindFailover, spec, func() {
+				if left--; left == 0 && x.Chance(0.7) {
+					x.later(x.Between(0, 5*time.Second), x.comeBack)
+				}
 			})
-		}
-	}
-	return missing
-}
-
-// level has those that are left get what the others have of the lost cluster, once none of them takes more of it.
-func (x *world) level() {
-	for _, w := range x.ways {
-		if w.from == x.lost && slices.ContainsFunc(w.pairs(), func(p pair) bool { return !x.ended[p] }) {
-			return
-		}
-	}
-	if x.alone { // two have got there at once
-		return
-	}
-	x.alone = true
-	for _, w := range x.ways {
-		if w.from != x.lost && w.to != x.lost {
-			w.seed, w.upset = x.number(), true
-			w.to.Described()
-		}
-	}
-	x.Trace.Printf("cluster %d was given up by all others", x.lost.id)
-	if x.Chance(0.7) {
-		x.later(x.Between(0, 5*time.Second), func() { x.when(x.uneven, x.comeBack) })
+		})
 	}
 }
 
-// uneven says whether those that are left still get something from each other.
-func (x *world) uneven() string {
-	for _, w := range x.ways {
-		if w.from == x.lost || w.to == x.lost {
-			continue
-		}
-		if why := x.unseeded(w); why != "" {
-			return why
-		}
-	}
-	return ""
-}
-
-// comeBack has the lost cluster hear that it was given up. It takes no writes, and gives way to one of the others after the other, which then hear it again.
+// comeBack starts the lost cluster, which learns of the failover before it accepts any write.
 func (x *world) comeBack() {
 	l := x.lost
 	x.Trace.Printf("cluster %d is back", l.id)
-	l.readOnly, l.mayLose = "another cluster took over", true
-	var to []*way
+	x.returned, l.mayLose = true, true
 	for _, w := range x.ways {
 		if w.to == l {
-			w.paused, w.upset = "until it has given way", true
-			to = append(to, w)
+			w.turn, w.awaitsFailback, w.upset = admin.TurnGone, true, true
 		}
 	}
-	l.Described()
+	l.turned(x)
 	for _, n := range l.All() {
 		n.Start()
 	}
-	x.giveWay(to)
+	x.onEachLink(handover.KindFailback, "", x.sites[1:], func() {
+		x.onEachLink(handover.KindSwitchover, handover.Both, x.sites[1:], func() {
+			x.Trace.Printf("cluster %d accepts writes again", l.id)
+			x.lost, x.res.Back, l.mayLose = nil, true, false
+		})
+	})
 }
 
-func (x *world) giveWay(to []*way) {
-	l := x.lost
-	if len(to) == 0 {
-		x.Trace.Printf("cluster %d takes writes again", l.id)
-		x.lost, x.res.Back, l.readOnly, l.mayLose = nil, true, "", false
-		l.Described()
+// onEachLink runs a job for the link between the lost cluster and each peer in turn, at either end.
+func (x *world) onEachLink(kind, to string, peers []*site, done func()) {
+	if len(peers) == 0 {
+		done()
 		return
 	}
-	w := to[0]
-	w.paused, w.yield = "", x.number()
-	l.Described()
-	x.when(func() string { return x.unseeded(w) }, func() {
-		back := x.ways[slices.IndexFunc(x.ways, func(b *way) bool { return b.from == l && b.to == w.from })]
-		for _, p := range back.pairs() {
-			delete(x.ended, p)
+	at := []*site{x.lost, peers[0]}[x.Rand.IntN(2)]
+	x.operate(at, kind, handover.Spec{Link: linkName(x.lost, peers[0]), To: to}, func() { x.onEachLink(kind, to, peers[1:], done) })
+}
+
+// operate runs a job of package handover until it succeeds, as an operator would repeat it.
+func (x *world) operate(at *site, kind string, spec handover.Spec, done func()) {
+	x.pending++
+	(&runner{x: x, at: at, kind: kind, spec: spec, done: done}).start()
+}
+
+// runner is the control plane's leader that runs a job. It is killed at random, and the job resumes
+// from what it had stored. It implements handover.Journal and handover.Clock.
+type runner struct {
+	x    *world
+	at   *site
+	kind string
+	spec handover.Spec
+	done func()
+
+	stored []byte
+	task   *sim.Task
+}
+
+var errKilled = errors.New("the job's process was killed")
+
+func (r *runner) start() {
+	x := r.x
+	j := &handover.Job{Kind: r.kind, Spec: r.spec, Here: r.at.remote(), Network: network{x, r}, Journal: r, Clock: r}
+	if r.stored != nil {
+		if err := json.Unmarshal(r.stored, &j.State); err != nil {
+			x.Fail(CheckStream, "read the state of a %s: %v", r.kind, err)
 		}
-		back.paused, back.seed = "", x.number()
-		back.to.Described()
-		x.when(func() string { return x.unseeded(back) }, func() { x.giveWay(to[1:]) })
+	}
+	var err error
+	ended := false
+	task := x.Go(func(step func()) { step() }, func(t *sim.Task) {
+		r.task = t
+		err = j.Run(context.Background())
+	}, func() {
+		if ended = true; err != nil {
+			r.Retrying(err)
+			r.stored = nil
+			x.After(200*time.Millisecond, r.start)
+			return
+		}
+		x.pending--
+		r.done()
 	})
+	x.jobs = append(x.jobs, task)
+	if !x.quiet && x.Chance(0.5) {
+		x.After(x.Between(0, 3*time.Second), func() {
+			if !ended {
+				x.res.Resumed++
+				task.Kill()
+				r.start()
+			}
+		})
+	}
+}
+
+// roundTrip lets a request take its time, and fails if the job was killed meanwhile.
+func (r *runner) roundTrip(ctx context.Context) error {
+	return r.Sleep(ctx, r.x.Between(0, 20*time.Millisecond))
+}
+
+func (r *runner) Enter(ctx context.Context, state string, _ time.Duration, why string, data any) (err error) {
+	if err = r.roundTrip(ctx); err == nil {
+		r.x.Trace.Printf("cluster %d: %s of link %s: %s: %s", r.at.id, r.kind, r.spec.Link, state, why)
+		r.stored, err = json.Marshal(data)
+	}
+	return err
+}
+
+func (r *runner) Decide(ctx context.Context, state string, within time.Duration, why string, data any) error {
+	return r.Enter(ctx, state, within, why, data)
+}
+
+func (r *runner) Progress(_, _ int64, _, why string) { r.x.missing = r.kind + ": " + why }
+
+func (r *runner) Retrying(err error) {
+	if err != nil {
+		r.Progress(0, 0, "", err.Error())
+	}
+}
+
+func (r *runner) Now() time.Time { return time.Unix(0, 0).Add(r.x.Now()) }
+
+func (r *runner) Sleep(_ context.Context, d time.Duration) error {
+	if !r.task.Sleep(d) {
+		return errKilled
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package linksim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // What control planes say of links, and what operators do to them.
@@ -31,11 +33,30 @@ type way struct {
 	// upset: something has given a reason for a seed.
 	upset bool
 
+	// The state of a failover at the target: see admin.Link.
+	turn           admin.Turn
+	givenUp        string
+	givenUps       int64
+	awaitsFailback bool
+
 	noticed    bool // the operator has seen it diverged
 	resolution metaapi.Resolution
 }
 
 func (w *way) String() string { return fmt.Sprintf("%d to %d", w.from.id, w.to.id) }
+
+func (w *way) config() links.InboundConfig {
+	t := w.from.table
+	return links.InboundConfig{SourceTable: t.Name, SourceTableID: t.ID, SourcePartitions: t.Partitions, Both: true, OnExisting: links.Merge}
+}
+
+// stopped says why the target applies nothing, "" if it does.
+func (w *way) stopped() string {
+	if w.awaitsFailback {
+		return "until the failback"
+	}
+	return cmp.Or(w.paused, w.givenUp)
+}
 
 // number is what a control plane numbers seeds with.
 func (x *world) number() int64 {
@@ -75,9 +96,9 @@ func (x *world) describe(s *site, t *metaapi.Table) {
 		if w.to != s || w.removed {
 			continue
 		}
-		config := links.InboundConfig{SourceTable: w.from.table.Name, SourceTableID: w.from.table.ID, SourcePartitions: w.from.table.Partitions, Both: true, OnExisting: links.Merge}
+		config := w.config()
 		t.Inbound = append(t.Inbound, metaapi.Inbound{
-			Link: w.String(), Cluster: w.from.id, Paused: w.paused, Yield: w.yield, Seed: w.seed, Config: links.Encode(&config),
+			Link: w.String(), Cluster: w.from.id, Paused: w.stopped(), Yield: w.yield, Seed: w.seed, Config: links.Encode(&config),
 			Resolution: w.resolution,
 		})
 	}
@@ -167,7 +188,7 @@ func (x *world) mended() (string, bool) {
 
 // held says whether somebody keeps a way from going on.
 func (w *way) held() bool {
-	return w.removed || w.paused != "" || w.from.out.removed || w.from.out.paused != ""
+	return w.removed || w.stopped() != "" || w.from.out.removed || w.from.out.paused != ""
 }
 
 // pause stops what a target receives, for a while.

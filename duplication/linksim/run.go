@@ -49,6 +49,7 @@ type Result struct {
 	Upset     string // what was done to links, "" = nothing
 	Lost      bool   // one cluster was given up
 	Back      bool   // and has come back
+	Resumed   int    // jobs that were killed and resumed
 	// Converged is how long after the last fault and the last write all clusters were equal.
 	Converged time.Duration
 	Rows      uint64
@@ -91,7 +92,6 @@ type world struct {
 	quiet bool          // no faults of topics and calls any more
 	done  bool          // no writes
 	lost  *site         // a cluster that is given up, or is to be; nil = none
-	alone bool          // those that are left level what they have of it, or have done so
 	ended map[pair]bool // have confirmed that they take nothing more of it
 	last  int64         // of the numbers that control planes gave
 	model *model
@@ -101,6 +101,9 @@ type world struct {
 	failover  bool            // the run has one for certain
 	struck    bool            // it has happened
 	restarted hlc.Timestamp   // when the first cluster came back from a rollback
+
+	returned bool        // the lost cluster answers again
+	jobs     []*sim.Task // all attempts of switchovers, failovers and failbacks
 
 	pending int    // things that have to come to their end
 	missing string // what the last one waits for
@@ -120,6 +123,9 @@ func Run(p Plan) *Result {
 }
 
 func (x *world) end() {
+	for _, t := range x.jobs {
+		t.Kill()
+	}
 	for _, s := range x.sites {
 		x.res.Crashes += s.Stats.Crashes
 		s.End()
@@ -166,6 +172,9 @@ func (x *world) run() {
 	busy := x.Between(8*time.Second, 15*time.Second)
 	if x.disaster {
 		busy += 6 * time.Second // clients write while the cluster is refilled
+	}
+	if x.failover {
+		busy += 8 * time.Second // a failover waits for a source that keeps sending
 	}
 	if x.Run(x.Now()+busy) != nil {
 		return

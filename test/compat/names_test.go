@@ -13,6 +13,15 @@ import (
 var moved = strings.NewReplacer(
 	"json-field server ", "json-field saved ",
 	"json-field meta ", "json-field admin ",
+	"json-field pegasus behind_ns", "json-field handover behind_ns",
+	"json-field pegasus back_behind_ns", "json-field handover back_behind_ns",
+	"json-field pegasus lost", "json-field handover lost",
+	"json-field pegasus writable_after_ns", "json-field handover writable_after_ns",
+	"json-field pegasus complete_up_to", "json-field handover complete_up_to",
+	"json-field pegasus consistent_point", "json-field handover consistent_point",
+	"json-field pegasus fence_ns", "json-field handover fence_ns",
+	"json-field pegasus others", "json-field handover others",
+	"json-field pegasus to_come", "json-field handover to_come",
 )
 
 // missingNames returns the names of a recording that are gone.

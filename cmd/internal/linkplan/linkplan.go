@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -190,29 +189,6 @@ func reached(c *links.Cluster) json.RawMessage {
 		panic(fmt.Sprintf("encode plain fields: %v", err))
 	}
 	return raw
-}
-
-// Access names files here, in place of those that the file of links names: these are on the nodes.
-type Access struct {
-	TokenFile string // the token of the cluster's nodes
-	CAFile    string // the authority that has signed their certificates
-}
-
-// Reach is how a remote cluster is reached that a control plane knows.
-func Reach(r admin.Remote, a Access) (direct.Options, error) {
-	c := links.Cluster{Name: r.Name, Meta: r.Meta}
-	if len(r.Config) > 0 {
-		if err := json.Unmarshal(r.Config, &c); err != nil {
-			return direct.Options{}, fmt.Errorf("how cluster %s is reached: %w", r.Name, err)
-		}
-	}
-	if a.TokenFile != "" {
-		c.Token = links.Secret{File: a.TokenFile}
-	}
-	if a.CAFile != "" {
-		c.TLS = links.TLS{CAFile: a.CAFile, ServerName: c.TLS.ServerName}
-	}
-	return direct.To(&c), nil
 }
 
 func (p *Planner) publish(ctx context.Context, out *Plan, part *links.Part, table admin.Table) *admin.LinkStream {

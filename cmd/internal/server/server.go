@@ -43,6 +43,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/pace"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/transport"
+	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/verify"
 )
 
@@ -304,6 +305,9 @@ func (s *Server) openMeta() (err error) {
 	s.jobs = map[string]*job.BackgroundRunner{
 		create.Kind: s.backupJobs(), intake.Kind: s.bulkloadJobs(), intake.FollowKind: s.bulkloadJobs(), restore.Kind: s.restoreJobs(),
 		restore.RehearsalKind: s.rehearsalJobs(), restore.ImportKind: s.importJobs(), verify.Kind: job.Background(&verify.Worker{Find: s.verifier.Find}),
+	}
+	for _, kind := range []string{handover.KindSwitchover, handover.KindFailover, handover.KindFailback} {
+		s.jobs[kind] = s.handoverJobs(kind)
 	}
 	s.meta, err = meta.New(meta.Options{
 		Store: metagroup.Store{Host: s.host}, ClusterName: s.cfg.Cluster.Name, ClusterID: uint8(s.cfg.Cluster.ID),

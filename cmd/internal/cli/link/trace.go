@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -50,7 +51,7 @@ pegasus kv: \x00. Ends with 10 when the two sides do not have the same row.`,
 		Example: "  pegasus link trace users-to-rome user17 name",
 		Args:    cobra.RangeArgs(2, 3),
 	}
-	access := accessFlags(cmd, "both clusters' nodes, where the one that the links name is not here")
+	access := accessFlags(cmd, bothClusters)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var parts [2][]byte
 		for i, text := range args[1:] {
@@ -60,13 +61,9 @@ pegasus kv: \x00. Ends with 10 when the two sides do not have the same row.`,
 			}
 			parts[i] = raw
 		}
-		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) (err error) {
-			ends, err := findLinkEnds(ctx, a, c, args[0], "", *access)
-			if err != nil {
-				return err
-			}
-			defer func() { err = errors.Join(err, ends.close()) }()
-			v, err := ends.trace(ctx, keys.Encode(parts[0], parts[1]))
+		j := &handover.Job{Spec: handover.Spec{Link: args[0]}}
+		return withHandover(a, cmd, j, access, func(ctx context.Context, h handoverCmd) error {
+			v, err := h.trace(ctx, keys.Encode(parts[0], parts[1]))
 			if err == nil {
 				err = a.Out.Print(v)
 			}
@@ -81,15 +78,19 @@ pegasus kv: \x00. Ends with 10 when the two sides do not have the same row.`,
 
 // held is what a cluster has under a key.
 type heldRow struct {
-	end       *linkEnd
+	end       *handover.Site
 	partition int32
 	row       *export.Row // nil = nothing
 	header    *export.Header
 }
 
-func (e *linkEnd) lookUp(ctx context.Context, key []byte) (h heldRow, err error) {
-	h = heldRow{end: e, partition: keys.PartitionOf(keys.RouteHash(key), e.table.Partitions)}
-	rows, err := e.nodes.Rows(ctx, export.RowsQuery{Partition: export.Partition{Table: e.table.ID, Partition: h.partition}, Keys: [][]byte{key}})
+func lookUp(ctx context.Context, network *handover.Live, e *handover.Site, key []byte) (h heldRow, err error) {
+	h = heldRow{end: e, partition: keys.PartitionOf(keys.RouteHash(key), e.Table.Partitions)}
+	nodes, err := network.Cluster(ctx, e.Remote)
+	if err != nil {
+		return h, err
+	}
+	rows, err := nodes.Rows(ctx, export.RowsQuery{Partition: export.Partition{Table: e.Table.ID, Partition: h.partition}, Keys: [][]byte{key}})
 	if err != nil {
 		return h, err
 	}
@@ -120,19 +121,23 @@ func (h *heldRow) tag() hlc.Timetag {
 const traceTime = "2006-01-02 15:04:05.000"
 
 // trace looks the key up at both clusters, and follows the newer of the two rows.
-func (l *linkEnds) trace(ctx context.Context, key []byte) (v traceView, err error) {
-	from, err := l.here.lookUp(ctx, key)
+func (h handoverCmd) trace(ctx context.Context, key []byte) (v traceView, err error) {
+	here, there, err := h.Sites(ctx)
 	if err != nil {
 		return v, err
 	}
-	to, err := l.there.lookUp(ctx, key)
+	from, err := lookUp(ctx, h.network, here, key)
+	if err != nil {
+		return v, err
+	}
+	to, err := lookUp(ctx, h.network, there, key)
 	if err != nil {
 		return v, err
 	}
 	if to.tag() > from.tag() {
 		from, to = to, from
 	}
-	names := map[uint8]string{l.here.id: l.here.name, l.there.id: l.there.name}
+	names := map[uint8]string{here.ID: here.Name, there.ID: there.Name}
 	v.Steps = append(v.Steps, from.step(names))
 	if from.tag() != to.tag() {
 		v.Steps = append(v.Steps, from.published(), to.received(&from))
@@ -145,7 +150,7 @@ func (l *linkEnds) trace(ctx context.Context, key []byte) (v traceView, err erro
 
 // step says what the cluster has.
 func (h *heldRow) step(names map[uint8]string) traceStep {
-	s := traceStep{At: fmt.Sprintf("%s, partition %d", h.end.name, h.partition), What: "nothing, not even a deletion"}
+	s := traceStep{At: fmt.Sprintf("%s, partition %d", h.end.Name, h.partition), What: "nothing, not even a deletion"}
 	if h.row == nil {
 		return s
 	}
@@ -168,7 +173,7 @@ func (h *heldRow) step(names map[uint8]string) traceStep {
 // published says whether the row has left for Kafka.
 func (h *heldRow) published() traceStep {
 	s := traceStep{At: "published", What: "this cluster publishes nothing by the link"}
-	out := h.end.link.Out
+	out := h.end.Link.Out
 	if out == nil {
 		return s
 	}
@@ -188,7 +193,7 @@ func (h *heldRow) published() traceStep {
 // complete says whether the cluster has everything that the other one's clients wrote up to the row.
 func (h *heldRow) complete(from *heldRow) (closed hlc.Timestamp, ok bool) {
 	for _, in := range h.header.Inbound {
-		if in.Source.Cluster == from.end.id && in.Source.Table == from.end.table.ID && in.Source.Partition == from.partition {
+		if in.Source.Cluster == from.end.ID && in.Source.Table == from.end.Table.ID && in.Source.Partition == from.partition {
 			return in.Closed, in.Closed >= from.tag().Timestamp()
 		}
 	}
@@ -197,11 +202,11 @@ func (h *heldRow) complete(from *heldRow) (closed hlc.Timestamp, ok bool) {
 
 // received says up to where the other cluster's partition was received.
 func (h *heldRow) received(from *heldRow) traceStep {
-	s := traceStep{At: "received", What: fmt.Sprintf("nothing of partition %d of %s yet", from.partition, from.end.name)}
+	s := traceStep{At: "received", What: fmt.Sprintf("nothing of partition %d of %s yet", from.partition, from.end.Name)}
 	if closed, _ := h.complete(from); closed != 0 {
-		s.What = fmt.Sprintf("partition %d of %s up to %s", from.partition, from.end.name, closed.Time().UTC().Format(traceTime))
+		s.What = fmt.Sprintf("partition %d of %s up to %s", from.partition, from.end.Name, closed.Time().UTC().Format(traceTime))
 	}
-	if in := h.end.link.In; in != nil && in.State != admin.LinkRunning && in.Worst != nil {
+	if in := h.end.Link.In; in != nil && in.State != admin.LinkRunning && in.Worst != nil {
 		s.What += fmt.Sprintf("; %s: %s", in.State, in.Worst.Why)
 	}
 	return s
@@ -214,10 +219,10 @@ func verdictOf(from, to *heldRow) string {
 		return "No cluster has the row, or remembers that it was deleted."
 	case from.tag() == to.tag():
 		return "Both clusters have it."
-	case from.tag().Cluster() != from.end.id:
-		return fmt.Sprintf("The newer one is of cluster %d: links carry only what their own source's clients wrote, so it comes to %s from there.", from.tag().Cluster(), to.end.name)
+	case from.tag().Cluster() != from.end.ID:
+		return fmt.Sprintf("The newer one is of cluster %d: links carry only what their own source's clients wrote, so it comes to %s from there.", from.tag().Cluster(), to.end.Name)
 	case complete:
-		return fmt.Sprintf("%s has everything that was written up to then, and not this: pegasus link verify %s --repair", to.end.name, to.end.link.Name)
+		return fmt.Sprintf("%s has everything that was written up to then, and not this: pegasus link verify %s --repair", to.end.Name, to.end.Link.Name)
 	}
-	return fmt.Sprintf("It is on its way to %s: pegasus link why %s, if it stays.", to.end.name, to.end.link.Name)
+	return fmt.Sprintf("It is on its way to %s: pegasus link why %s, if it stays.", to.end.Name, to.end.Link.Name)
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/linkplan"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/cmd/internal/saved"
 	"github.com/pegasuskv/pegasus/duplication/direct"
@@ -22,7 +21,7 @@ import (
 type undeleteFlags struct {
 	since, into            *string
 	overwrite, dryRun, yes *bool
-	access                 *linkplan.Access
+	access                 *direct.Access
 }
 
 func newLinkUndeleteCmd(a *app.App) *cobra.Command {
@@ -91,7 +90,7 @@ func undelete(ctx context.Context, a *app.App, c app.Cluster, name string, r *sa
 	if err != nil {
 		return err
 	}
-	reach, err := linkplan.Reach(admin.Remote{Name: "of --meta", Meta: a.Client.Meta}, *f.access)
+	reach, err := direct.Reach(admin.Remote{Name: "of --meta", Meta: a.Client.Meta}, *f.access)
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/linkplan"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/links"
@@ -21,7 +20,7 @@ import (
 // verifyFlags are those of `pegasus link verify`.
 type verifyFlags struct {
 	file           *string
-	access         *linkplan.Access
+	access         *direct.Access
 	repair, dryRun *bool
 	patience       *time.Duration
 	parallel       *int
@@ -137,7 +136,7 @@ func comparisonAt(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (
 		if err != nil {
 			return err
 		}
-		target, err := linkplan.Reach(admin.Remote{Name: "of --meta", Meta: a.Client.Meta}, *f.access)
+		target, err := direct.Reach(admin.Remote{Name: "of --meta", Meta: a.Client.Meta}, *f.access)
 		out = comparison{name, "from " + in.Source.Name, verify.Link{In: in, Table: k.Table, Target: target}}
 		return err
 	})

@@ -241,7 +241,7 @@ func why(ctx context.Context, a *app.App, c app.Cluster, name string) (_ WhyView
 // linkAt asks another cluster for its part of a link.
 func linkAt(ctx context.Context, a *app.App, far admin.Remote, name string) (admin.Link, error) {
 	cfg := a.Client
-	cfg.Meta, cfg.Timeout = far.Meta, lookPatience
+	cfg.Meta, cfg.Timeout = far.Meta, peerTimeout
 	control, err := a.Connect(cfg)
 	if err != nil {
 		return admin.Link{}, err
@@ -285,3 +285,6 @@ func brokerFromHere(ctx context.Context, source, target admin.Link) string {
 	}
 	return fmt.Sprintf("answers within %s, the topic is as it has to be", took)
 }
+
+// peerTimeout is how long the other cluster may take to answer a diagnosis.
+const peerTimeout = 2 * time.Second

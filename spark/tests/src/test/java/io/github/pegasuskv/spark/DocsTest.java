@@ -14,10 +14,10 @@ import java.util.regex.Pattern;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
-/** Runs the examples of docs/spark.md, with the addresses of the tests' data. */
+/** Runs the examples of docs/guides/spark.md, with the addresses of the tests' data. */
 class DocsTest {
     private static List<String> examples(String language) throws IOException {
-        String text = Files.readString(Path.of("../../docs/spark.md"));
+        String text = Files.readString(Path.of("../../docs/guides/spark.md"));
         Matcher m = Pattern.compile("```" + language + "\n(.*?)```", Pattern.DOTALL).matcher(text);
         List<String> examples = new ArrayList<>();
         while (m.find()) {

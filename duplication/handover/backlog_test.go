@@ -1,14 +1,11 @@
-package link
+package handover
 
 import (
 	"context"
-	"io"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -32,7 +29,7 @@ func TestHasBacklog(t *testing.T) {
 
 // drainingTarget is a cluster whose link is a function of time.
 type drainingTarget struct {
-	app.Cluster
+	Control
 	link func() admin.Link
 }
 
@@ -67,14 +64,14 @@ func TestDrainWaitsWhileItGetsOn(t *testing.T) {
 				}
 				return k
 			}}
-			f := &failoverOf{end: &linkEnd{control: target, link: target.link()}}
+			f := &failover{Job: &Job{Journal: &journal{}}, target: &Site{control: target, Link: target.link()}}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 			defer cancel()
-			_, err := drain(ctx, &app.App{Stderr: io.Discard}, f, func(context.Context) ([]handover.Origin, error) { return nil, nil }, true)
+			_, err := f.drain(ctx, func(context.Context) ([]Origin, error) { return nil, nil })
 			if took := time.Since(began); err != nil || took < c.getsOn || took > c.getsOn+time.Minute {
 				t.Errorf("%s: waited for %s: %v", name, took, err)
 			}
-			if left, err := f.toCome(ctx, began); err != nil || (left == "") != (c.getsOn == whole) {
+			if left, err := f.backlog(ctx, began); err != nil || (left == "") != (c.getsOn == whole) {
 				t.Errorf("%s: to come: %q, %v", name, left, err)
 			}
 		})

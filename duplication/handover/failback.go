@@ -1,0 +1,171 @@
+package handover
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/duplication/position"
+)
+
+type failback struct {
+	*Job
+	returned, serving *Site
+}
+
+func (f *failback) steps() ([]step, func(context.Context) error) {
+	return []step{
+		{name: "checking", what: "checking both clusters", do: f.check},
+		{name: "rolling-back", what: "resyncing the cluster that has returned", do: f.rollBack, retried: true},
+		{name: "rejoining", what: "resuming duplication from the cluster that has returned", do: f.rejoin, retried: true},
+	}, f.reload
+}
+
+// FailbackPlan names the cluster whose unreplicated writes a failback rolls back, its table, and the
+// cluster that keeps accepting writes.
+type FailbackPlan struct {
+	Returned, Table, Serving string
+	Reverts                  int64 // see Spec
+}
+
+// PlanFailback checks the preconditions of a failback and changes nothing.
+func (j *Job) PlanFailback(ctx context.Context) (FailbackPlan, error) {
+	plan := *j
+	f := &failback{Job: &plan}
+	if err := f.reload(ctx); err != nil {
+		return FailbackPlan{}, err
+	}
+	err := f.check(ctx)
+	return FailbackPlan{f.returned.Name, f.returned.Link.Table, f.serving.Name, f.State.Fence}, err
+}
+
+func (f *failback) reload(ctx context.Context) (err error) {
+	if f.returned, f.serving, err = f.Sites(ctx); err != nil {
+		return err
+	}
+	// Each may have failed over from the other. The later failover counts.
+	a, b := &f.returned.Link, &f.serving.Link
+	if f.State.Serving == f.returned.ID || f.State.Serving == 0 && a.GivenUp != "" && (b.GivenUp == "" || a.GivenUps > b.GivenUps) {
+		f.returned, f.serving = f.serving, f.returned
+	}
+	return f.superseded()
+}
+
+// superseded fails if there was another failover since the job began (handover.T4).
+func (f *failback) superseded() error {
+	fence, other := cmp.Or(f.State.Fence, f.Reverts), &f.returned.Link
+	if fence != 0 && (f.serving.Link.GivenUps != fence || other.GivenUp != "" && other.GivenUps > fence) {
+		return stopf("link %s has failed over again since this failback began: repeat pegasus link failback %s", f.Link, f.Link)
+	}
+	return nil
+}
+
+func (f *failback) check(ctx context.Context) error {
+	returned, serving := f.returned, f.serving
+	if f.resumed && f.Reverts == 0 { // the latest failover may be another one by now
+		return stopf("the failback was interrupted before it changed anything: repeat it")
+	}
+	if serving.Link.GivenUp == "" {
+		return refusef("link %s has not failed over at %s or %s: there is nothing to fail back", f.Link, returned.Name, serving.Name)
+	}
+	if returned.Link.Inbound == nil {
+		return refusef("link %s is one-way: reverse it in the links file (from: %s, to: %s, direction: standby, mode: fresh, on_existing: merge), apply that with --all, and repeat the failback",
+			f.Link, serving.Name, returned.Name)
+	}
+	for _, end := range []*Site{returned, serving} {
+		if end.Link.Paused != "" {
+			return refusef("link %s is paused at cluster %s: run pegasus link resume %s there", f.Link, end.Name, f.Link)
+		}
+	}
+	f.State.Serving, f.State.Fence = serving.ID, serving.Link.GivenUps
+	return f.checkReconciled(ctx)
+}
+
+// checkReconciled refuses to roll back writes that another surviving cluster may have received.
+func (f *failback) checkReconciled(ctx context.Context) error {
+	others, err := f.serving.otherSources(ctx, f.returned.ID)
+	if err != nil {
+		return err
+	}
+	heads, err := f.serving.Heads(ctx, false)
+	for _, k := range others {
+		for _, h := range heads {
+			if slices.ContainsFunc(h.Seeds, func(s stream.Seeding) bool { return s.Source.Cluster == k.RemoteID && (!s.Done || s.Number < k.Seed) }) {
+				return refusef("cluster %s is still resyncing the writes of %s that %s received: wait until link %s is running there, or remove it if %s is lost too",
+					f.serving.Name, f.returned.Name, k.Remote, k.Name, k.Remote)
+			}
+		}
+	}
+	return err
+}
+
+// rollBack makes the returned cluster read-only and resyncs it from the serving one.
+func (f *failback) rollBack(ctx context.Context) error {
+	if f.serving.Link.GivenUp == "" { // another job has done this, and the writes may have moved since
+		return nil
+	}
+	if err := f.returned.Turn(ctx, metaapi.TurnGone, metaapi.AnyTurn...); err != nil {
+		return err
+	}
+	if err := f.serving.Turn(ctx, metaapi.TurnServing, metaapi.AnyTurn...); err != nil { // if its failover did not finish
+		return err
+	}
+	if err := f.returned.control.Yield(ctx, f.Link, f.State.Fence, f.By, f.Why); err != nil {
+		return err
+	}
+	return f.awaitResync(ctx, f.returned, f.serving, f.State.Fence)
+}
+
+// rejoin lifts the fence, and waits until the serving cluster applies the other one's stream again.
+func (f *failback) rejoin(ctx context.Context) error {
+	if err := f.serving.control.GiveUp(ctx, f.Link, false, f.By, "failback"); err != nil {
+		return err
+	}
+	return f.awaitResync(ctx, f.serving, f.returned, 0)
+}
+
+func (f *failback) awaitResync(ctx context.Context, to, from *Site, yield int64) error {
+	return f.until(ctx, controlPoll, func() (bool, error) {
+		for _, end := range []*Site{to, from} {
+			if err := end.reload(ctx); err != nil {
+				return false, err
+			}
+		}
+		if err := f.superseded(); err != nil {
+			return false, err
+		}
+		heads, err := to.Heads(ctx, true)
+		if err != nil {
+			return false, err
+		}
+		done := 0
+		for i := range heads {
+			if resynced(&heads[i], to, from, yield) {
+				done++
+			}
+		}
+		f.Journal.Progress(int64(done), int64(len(heads)), "partitions", fmt.Sprintf("resyncing %s from %s", to.Name, from.Name))
+		if in := to.Link.In; done < len(heads) && in != nil && in.State == metaapi.LinkDiverged {
+			return false, refusef("%s has rows that %s has lost: resolve that as pegasus link why %s says, and repeat the failback", to.Name, from.Name, f.Link)
+		}
+		return done == len(heads), nil
+	})
+}
+
+// resynced reports whether a partition has been synced from every partition that has rows for it.
+func resynced(h *export.Header, to, from *Site, yield int64) bool {
+	shape := position.Shape{Sources: from.Table.Partitions, Targets: to.Table.Partitions}
+	for _, p := range shape.Held(h.Partition) {
+		of := stream.PartitionOf{Cluster: from.ID, Table: from.Table.ID, Partition: p}
+		in := slices.IndexFunc(h.Inbound, func(in export.Inbound) bool { return in.Source == of })
+		seed := slices.IndexFunc(h.Seeds, func(s stream.Seeding) bool { return s.Source == of })
+		if in < 0 || h.Inbound[in].Position.Ended() || seed < 0 || !h.Seeds[seed].Done || h.Seeds[seed].Yield < yield {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,266 @@
+package handover
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
+)
+
+// The kinds of job. They share Spec, State and Job.
+const (
+	KindSwitchover = "switchover"
+	KindFailover   = "failover"
+	KindFailback   = "failback"
+)
+
+// Both is the Spec.To that lets both clusters of an active-active link accept writes again.
+const Both = "both"
+
+// Spec is the request for a job.
+type Spec struct {
+	Link string `json:"link"`
+	// To is the cluster that accepts writes after a switchover, or Both. "" = the read-only one.
+	To string `json:"to,omitempty"`
+	// WithinMS is how long a switchover may reject writes before it is undone; 0 = 10 s.
+	WithinMS int64 `json:"within_ms,omitempty"`
+	// Force fails over although the source answers.
+	Force bool `json:"force,omitempty"`
+	// Now fails over without applying the backlog, which is lost.
+	Now bool `json:"now,omitempty"`
+	// Reverts is the failover that a failback reverts: the link's "given_ups" at the cluster that took
+	// over. 0 = the latest one when the job starts.
+	Reverts int64  `json:"reverts,omitempty"`
+	By      string `json:"by,omitempty"`
+	Why     string `json:"why,omitempty"`
+}
+
+// State is the data that a job stores with each step. After the last one it is the result.
+type State struct {
+	Step  string    `json:"step,omitempty"` // the next one
+	Began time.Time `json:"began,omitzero"`
+	// Serving is the id of the cluster that accepts the writes after a failback.
+	Serving uint8 `json:"serving,omitempty"`
+	// Fence is the number of the failover that the job makes or reverts: admin.Link.GivenUps.
+	Fence int64 `json:"fence,omitempty"`
+	// Refused is set if the job failed because a precondition did not hold.
+	Refused    bool              `json:"refused,omitempty"`
+	Switchover *SwitchoverReport `json:"switchover,omitempty"`
+	Failover   *FailoverReport   `json:"failover,omitempty"`
+}
+
+// Journal stores a job's state and shows its progress; a *job.Handle is one.
+type Journal interface {
+	Enter(ctx context.Context, state string, within time.Duration, why string, data any) error
+	Decide(ctx context.Context, state string, within time.Duration, why string, data any) error
+	Progress(completed, total int64, unit, why string)
+	Retrying(err error)
+}
+
+// Clock is the time of a simulation, in which a job also starts no goroutines.
+type Clock interface {
+	Now() time.Time
+	Sleep(ctx context.Context, d time.Duration) error
+}
+
+// Job is one switchover, failover or failback.
+type Job struct {
+	Kind string
+	Spec
+	// State is the zero value for a new job, and what the Journal stored last to resume one.
+	State State
+
+	// Here is the cluster at which the job runs. For a failover it is the link's target.
+	Here    admin.Remote
+	Network Network
+	Journal Journal
+	// LoadLink returns the link whose bulk load a job of the cluster ingests, "" for other jobs.
+	LoadLink func(kind string, spec json.RawMessage) string
+	Clock    Clock // nil = real time
+
+	// resumed is set unless this is the first attempt of a new job. Then an unknown time has passed,
+	// in which operators may have moved the writes themselves (handover.T4).
+	resumed bool
+}
+
+// step is a part of a job. It can be repeated after an interruption at any point (handover.T3).
+type step struct {
+	name, what string
+	// decided: the job cannot be cancelled from here on, as no cluster might accept writes then.
+	decided bool
+	// retried: errors other than a *stopError repeat the step.
+	retried bool
+	do      func(ctx context.Context) error
+}
+
+const (
+	// stepWithin bounds a step that can be cancelled. A failback may copy the whole table.
+	stepWithin         = 30 * 24 * time.Hour
+	minRetry, maxRetry = 200 * time.Millisecond, 5 * time.Second
+	stepDone           = "done"
+)
+
+// Run carries out the job, from j.State.Step on.
+func (j *Job) Run(ctx context.Context) error {
+	var steps []step
+	var reload func(context.Context) error // reads the state that the steps work on
+	switch j.Kind {
+	case KindSwitchover:
+		steps, reload = (&switchover{Job: j}).steps()
+	case KindFailover:
+		steps, reload = (&failover{Job: j}).steps()
+	case KindFailback:
+		steps, reload = (&failback{Job: j}).steps()
+	}
+	if j.resumed = j.State.Step != ""; !j.resumed {
+		j.State.Began = j.now()
+	} else if i := slices.IndexFunc(steps, func(s step) bool { return s.name == j.State.Step }); i >= 0 {
+		steps = steps[i:]
+	} else if j.State.Step == stepDone {
+		return nil
+	} else {
+		return stopf("the %s is at step %q, which this release does not know: repeat the command", j.Kind, j.State.Step)
+	}
+	for _, s := range steps {
+		if err := j.run(ctx, s, reload); err != nil {
+			return j.fail(ctx, err)
+		}
+	}
+	j.State.Step = stepDone
+	j.Journal.Progress(0, 0, "", j.Kind+" of link "+j.Link+" is complete")
+	return j.Journal.Enter(ctx, stepDone, stepWithin, "complete", &j.State)
+}
+
+func (j *Job) run(ctx context.Context, s step, reload func(context.Context) error) error {
+	enter := j.Journal.Enter
+	if s.decided {
+		enter = j.Journal.Decide
+	}
+	j.State.Step = s.name
+	j.Journal.Progress(0, 0, "", s.what)
+	if err := enter(ctx, s.name, stepWithin, s.what, &j.State); err != nil {
+		return err
+	}
+	defer j.Journal.Retrying(nil)
+	for backoff := (retry.Backoff{}); ; j.resumed = true {
+		err := reload(ctx)
+		if err == nil {
+			err = s.do(ctx)
+		}
+		var stop *stopError
+		var refused *admin.RefusedError
+		if err == nil || !s.retried || errors.As(err, &stop) || errors.As(err, &refused) && refused.Status == http.StatusNotFound {
+			return err
+		}
+		j.Journal.Retrying(err)
+		if j.sleep(ctx, backoff.Next(minRetry, maxRetry)) != nil {
+			return err
+		}
+	}
+}
+
+// fail stores why the job ends, unless it was only interrupted.
+func (j *Job) fail(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return err
+	}
+	j.State.Refused = IsRefused(err)
+	if err := j.Journal.Enter(ctx, j.State.Step, stepWithin, err.Error(), &j.State); err != nil {
+		return err
+	}
+	return &stopError{err, j.State.Refused}
+}
+
+func (j *Job) now() time.Time {
+	if j.Clock != nil {
+		return j.Clock.Now()
+	}
+	return time.Now()
+}
+
+func (j *Job) since(t time.Time) time.Duration { return j.now().Sub(t) }
+
+func (j *Job) sleep(ctx context.Context, d time.Duration) error {
+	if j.Clock != nil {
+		return j.Clock.Sleep(ctx, d)
+	}
+	return retry.Sleep(ctx, d)
+}
+
+// until polls until done reports true or fails.
+func (j *Job) until(ctx context.Context, every time.Duration, done func() (bool, error)) error {
+	for {
+		if ok, err := done(); ok || err != nil {
+			return err
+		}
+		if err := j.sleep(ctx, every); err != nil {
+			return err
+		}
+	}
+}
+
+// stopError ends a job: another attempt would not help, or would not be safe.
+type stopError struct {
+	error
+	refused bool // a precondition does not hold
+}
+
+func (e *stopError) Unwrap() error        { return e.error }
+func (e *stopError) Is(target error) bool { return target == job.ErrHopeless }
+
+func stopf(format string, args ...any) error   { return &stopError{fmt.Errorf(format, args...), false} }
+func refusef(format string, args ...any) error { return &stopError{fmt.Errorf(format, args...), true} }
+
+// IsRefused reports whether err says that a precondition of a job does not hold.
+func IsRefused(err error) bool {
+	var stop *stopError
+	var refused *admin.RefusedError
+	return errors.As(err, &stop) && stop.refused || errors.Is(err, ErrBehind) ||
+		errors.As(err, &refused) && refused.Status < http.StatusInternalServerError
+}
+
+// Worker runs jobs of one kind on the leader of the control plane: a job.Worker.
+type Worker struct {
+	// New returns a job with its Kind and surroundings set, and a function that releases them.
+	New func() (j *Job, release func() error)
+}
+
+// Check implements job.Worker.
+func (Worker) Check(spec json.RawMessage) error {
+	var s Spec
+	d := json.NewDecoder(strings.NewReader(string(spec)))
+	d.DisallowUnknownFields() // a misspelled "to" would switch in the other direction
+	if err := d.Decode(&s); err != nil {
+		return fmt.Errorf("read the spec: %w", err)
+	}
+	if s.Link == "" || s.WithinMS < 0 {
+		return errors.New(`the spec needs a "link", and "within_ms" must not be negative`)
+	}
+	return nil
+}
+
+// Run implements job.Worker.
+func (w Worker) Run(ctx context.Context, h *job.Handle) error {
+	j, release := w.New()
+	defer func() { _ = release() }() // closing connections does not change the outcome
+	j.Journal = h
+	err := json.Unmarshal(h.Spec(), &j.Spec)
+	if data := h.Data(); err == nil && data != nil {
+		err = json.Unmarshal(data, &j.State)
+	}
+	if err != nil {
+		return stopf("read job %s: %w", h.ID(), err)
+	}
+	return j.Run(ctx)
+}
+
+// Undo implements job.Worker. A job that can be cancelled has nothing to undo.
+func (Worker) Undo(context.Context, *job.Handle) error { return nil }

@@ -1,0 +1,190 @@
+package handover
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/duplication/direct"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// Control is the part of a cluster's admin API that a job uses.
+type Control interface {
+	admin.Failover
+	Link(ctx context.Context, name string) (admin.Link, error)
+	Links(ctx context.Context) ([]admin.Link, error)
+	Remotes(ctx context.Context) ([]admin.Remote, error)
+	TurnLink(ctx context.Context, name string, q admin.TurnQuery) error
+	SeedLink(ctx context.Context, name, by, why string) error
+	Jobs(ctx context.Context) ([]admin.Job, error)
+	CancelJob(ctx context.Context, id, reason string) error
+}
+
+// Nodes are the data nodes of a cluster; a *direct.Cluster is one.
+type Nodes interface {
+	Ender
+	Table(ctx context.Context, name string) (direct.Table, error)
+	Heads(ctx context.Context, t direct.Table, refresh bool) ([]export.Header, error)
+}
+
+// Network reaches clusters: Live does over TCP, and linksim simulates it.
+type Network interface {
+	Control(cluster admin.Remote) Control
+	Nodes(ctx context.Context, cluster admin.Remote) (Nodes, error)
+	// Answers reports whether the cluster's control plane accepts connections.
+	Answers(ctx context.Context, cluster admin.Remote) bool
+}
+
+// Live is the real Network. The caller closes it.
+type Live struct {
+	Timeout time.Duration // of a request to a control plane
+	// Reach returns the credentials for a cluster's nodes.
+	Reach func(cluster admin.Remote) (direct.Options, error)
+	direct.Pool
+}
+
+// Control implements Network.
+func (l *Live) Control(cluster admin.Remote) Control {
+	return &admin.HTTP{Members: cluster.Meta, Timeout: l.Timeout}
+}
+
+// Nodes implements Network.
+func (l *Live) Nodes(ctx context.Context, cluster admin.Remote) (Nodes, error) {
+	return l.Cluster(ctx, cluster)
+}
+
+// Cluster returns the connection to a cluster's nodes, which l owns.
+func (l *Live) Cluster(ctx context.Context, cluster admin.Remote) (*direct.Cluster, error) {
+	opts, err := l.Reach(cluster)
+	if err != nil {
+		return nil, err
+	}
+	return l.Get(ctx, fmt.Sprintf("%v %s", cluster.Meta, cluster.Config), opts)
+}
+
+// answerTimeout is how long a cluster may take to show that it is up.
+const answerTimeout = 2 * time.Second
+
+// Answers implements Network.
+func (l *Live) Answers(ctx context.Context, cluster admin.Remote) bool {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	return admin.Reach(ctx, cluster.Meta) == nil
+}
+
+// Site is one end of a job's link. It implements Side.
+type Site struct {
+	admin.Remote
+	Link  admin.Link // as of the last reload
+	Table direct.Table
+
+	control Control
+	nodes   Nodes           // nil before reachNodes
+	turn    admin.TurnQuery // who changes the switchover state, why, and in which run
+}
+
+// open reads a cluster's part of the link.
+func (j *Job) open(ctx context.Context, cluster admin.Remote) (*Site, error) {
+	s := &Site{Remote: cluster, control: j.Network.Control(cluster), turn: admin.TurnQuery{By: j.By, Why: j.Why}}
+	s.Link.Name = j.Link
+	return s, s.reload(ctx)
+}
+
+// Sites returns both ends of the link.
+func (j *Job) Sites(ctx context.Context) (here, there *Site, err error) {
+	if here, err = j.open(ctx, j.Here); err == nil {
+		there, err = j.openPeer(ctx, here)
+	}
+	return here, there, err
+}
+
+// openPeer opens the other end of the link, and reaches the nodes of both clusters. Each cluster's
+// credentials are in the other's description of it.
+func (j *Job) openPeer(ctx context.Context, here *Site) (*Site, error) {
+	far, err := RemoteOf(ctx, here.control, here.Link.RemoteID)
+	if err != nil {
+		return nil, err
+	}
+	there, err := j.open(ctx, far)
+	if err != nil {
+		return nil, err
+	}
+	back, err := RemoteOf(ctx, there.control, here.ID)
+	if err != nil {
+		return nil, err
+	}
+	here.Config = back.Config
+	if err := here.reachNodes(ctx, j.Network); err != nil {
+		return nil, err
+	}
+	return there, there.reachNodes(ctx, j.Network)
+}
+
+func (s *Site) reload(ctx context.Context) error {
+	k, err := s.control.Link(ctx, s.Link.Name)
+	if err != nil {
+		return fmt.Errorf("cluster %s: %w", s.Name, err)
+	}
+	s.Link = k
+	return nil
+}
+
+func (s *Site) reachNodes(ctx context.Context, network Network) (err error) {
+	if s.nodes, err = network.Nodes(ctx, s.Remote); err == nil {
+		s.Table, err = s.nodes.Table(ctx, s.Link.Table)
+	}
+	return err
+}
+
+// RemoteOf returns a cluster's description of another one.
+func RemoteOf(ctx context.Context, c Control, id uint8) (admin.Remote, error) {
+	list, err := c.Remotes(ctx)
+	if err != nil {
+		return admin.Remote{}, err
+	}
+	i := slices.IndexFunc(list, func(r admin.Remote) bool { return r.ID == id })
+	if i < 0 {
+		return admin.Remote{}, refusef("no remote cluster has id %d: run pegasus link apply -f FILE --all", id)
+	}
+	return list[i], nil
+}
+
+// otherSources returns the links over which the table receives rows from clusters that are not
+// fenced off, other than the one with the given id.
+func (s *Site) otherSources(ctx context.Context, except uint8) ([]admin.Link, error) {
+	list, err := s.control.Links(ctx)
+	return slices.DeleteFunc(list, func(k admin.Link) bool {
+		return k.TableID != s.Link.TableID || k.RemoteID == except || k.Inbound == nil || k.GivenUp != ""
+	}), err
+}
+
+// draining reports whether a switchover from this cluster has begun and not finished.
+func (s *Site) draining() bool { return metaapi.Turn(s.Link.Turn).Leaves() }
+
+// Now implements Side.
+func (s *Site) Now(ctx context.Context) (metaapi.Turn, error) {
+	err := s.reload(ctx)
+	return metaapi.Turn(s.Link.Turn), err
+}
+
+// Turn implements Side.
+func (s *Site) Turn(ctx context.Context, turn metaapi.Turn, from ...metaapi.Turn) error {
+	q := s.turn
+	q.Turn = admin.Turn(turn)
+	for _, f := range from {
+		q.If = append(q.If, admin.Turn(f))
+	}
+	if err := s.control.TurnLink(ctx, s.Link.Name, q); err != nil {
+		return fmt.Errorf("cluster %s: %w", s.Name, err)
+	}
+	return nil
+}
+
+// Heads implements Side.
+func (s *Site) Heads(ctx context.Context, refresh bool) ([]export.Header, error) {
+	return s.nodes.Heads(ctx, s.Table, refresh)
+}

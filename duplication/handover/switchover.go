@@ -1,0 +1,176 @@
+package handover
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// SwitchoverReport describes a switchover, or the plan for one.
+type SwitchoverReport struct {
+	Link   string `json:"link"`
+	From   string `json:"from"`
+	To     string `json:"to"`
+	DryRun bool   `json:"dry_run,omitempty"`
+	// Behind and BackBehind are the lags of both directions before the switchover.
+	Behind     time.Duration `json:"behind_ns"`
+	BackBehind time.Duration `json:"back_behind_ns"`
+	Report
+	// Unneeded is set if To accepted the writes already.
+	Unneeded bool `json:"unneeded,omitempty"`
+}
+
+// ErrNoDirection is wrapped if both clusters accept writes and Spec.To is empty.
+var ErrNoDirection = errors.New("both clusters accept writes")
+
+type switchover struct {
+	*Job
+	source, target *Site
+}
+
+func (s *switchover) steps() ([]step, func(context.Context) error) {
+	do := s.switchOver
+	if s.To == Both {
+		do = s.openBoth
+	}
+	return []step{
+		{name: "checking", what: "checking the lag of both directions", do: s.check},
+		{name: "switching", what: "moving the writes", do: do, decided: true, retried: true},
+	}, s.reload
+}
+
+// PlanSwitchover checks the preconditions of a switchover and changes nothing.
+func (j *Job) PlanSwitchover(ctx context.Context) (*SwitchoverReport, error) {
+	plan := *j
+	s := &switchover{Job: &plan}
+	if err := s.reload(ctx); err != nil {
+		return nil, err
+	}
+	err := s.check(ctx)
+	return s.State.Switchover, err
+}
+
+// reload reads both ends of the link. It reads this cluster first, which is enough to see that a
+// failover from an unreachable peer has replaced the switchover.
+func (s *switchover) reload(ctx context.Context) (err error) {
+	unfenced := func(end *Site) error {
+		if end.Link.GivenUp != "" {
+			return refusef("cluster %s has failed over, and the other cluster must be resynced first: run pegasus link failback %s", end.Name, s.Link)
+		}
+		return nil
+	}
+	if s.source, err = s.open(ctx, s.Here); err != nil {
+		return err
+	}
+	if err := unfenced(s.source); err != nil {
+		return err
+	}
+	if s.target, err = s.openPeer(ctx, s.source); err != nil {
+		return err
+	}
+	if r := s.State.Switchover; r != nil && r.To == s.source.Name {
+		s.source, s.target = s.target, s.source
+	}
+	return cmp.Or(unfenced(s.source), unfenced(s.target))
+}
+
+// direction returns the cluster that hands over and the one that takes over.
+func direction(a, b *Site, to string) (source, target *Site, err error) {
+	if to != "" && to != a.Name && to != b.Name {
+		return nil, nil, refusef("link %s connects %s and %s, not %s: correct --to", a.Link.Name, a.Name, b.Name, to)
+	}
+	if b.draining() {
+		a, b = b, a
+	}
+	switch {
+	case a.draining() && to == a.Name:
+		return nil, nil, refusef("a switchover to %s is unfinished: finish it first, with --to %s", b.Name, b.Name)
+	case a.draining():
+	case to == "" && a.Link.Writable() && b.Link.Writable():
+		return nil, nil, fmt.Errorf("%w: choose the one that keeps them, with --to %s or --to %s", ErrNoDirection, a.Name, b.Name)
+	case to == a.Name || to == "" && b.Link.Writable():
+		a, b = b, a
+	}
+	return a, b, nil
+}
+
+// check fixes the direction, and refuses a switchover that cannot succeed.
+func (s *switchover) check(ctx context.Context) (err error) {
+	if s.To == Both {
+		if why := cmp.Or(s.source.Link.ReadOnly, s.target.Link.ReadOnly); why != "" {
+			return refusef("only one cluster of link %s accepts writes (%s): apply the link with direction: both first", s.Link, why)
+		}
+		return nil
+	}
+	if s.source, s.target, err = direction(s.source, s.target, s.To); err != nil {
+		return err
+	}
+	if s.source.Link.Inbound == nil || s.target.Link.Inbound == nil {
+		return refusef("link %s is one-way, so writes at %s would not be duplicated back: apply it with direction: standby first", s.Link, s.target.Name)
+	}
+	r := &SwitchoverReport{Link: s.Link, From: s.source.Name, To: s.target.Name, Unneeded: s.switched()}
+	if s.State.Switchover = r; r.Unneeded {
+		return nil
+	}
+	if in, err := links.ParseInboundConfig(s.target.Link.Inbound.Config); err != nil {
+		return err
+	} else if len(in.HashKeyPrefixes) > 0 {
+		return refusef("link %s duplicates only some rows (hash_key_prefixes): clients would miss the others at %s", s.Link, s.target.Name)
+	}
+	r.Behind, r.BackBehind, err = Check(ctx, s.options())
+	if s.source.draining() { // clients are waiting: Run finishes or undoes the earlier switchover
+		return nil
+	}
+	return err
+}
+
+func (s *switchover) switched() bool {
+	return s.source.Link.Turn == admin.TurnGone && s.target.Link.Turn == admin.TurnServing
+}
+
+func (s *switchover) options() Options {
+	return Options{
+		Source: s.source, Target: s.target, Within: time.Duration(s.WithinMS) * time.Millisecond,
+		Tell: func(what string) { s.Journal.Progress(0, 0, "", what) },
+	}
+}
+
+// switchOver ends when one of the two clusters accepts the writes. It never starts to drain the
+// source on a later attempt (handover.T4).
+func (s *switchover) switchOver(ctx context.Context) error {
+	if s.switched() {
+		return nil
+	}
+	if s.resumed && !s.source.draining() {
+		return stopf("the switchover was interrupted, and %s has kept the writes: repeat pegasus link switch %s", s.source.Name, s.Link)
+	}
+	s.source.turn.Run = rand.Text()
+	report, err := Run(ctx, s.options())
+	if err == nil {
+		s.State.Switchover.Report = report
+	} else if s.source.reload(ctx) == nil && !s.source.draining() && !s.switched() || errors.Is(err, errLeaves) {
+		return &stopError{error: err} // it was undone
+	}
+	return err
+}
+
+// openBoth returns an active-active link to the state in which it was applied.
+func (s *switchover) openBoth(ctx context.Context) error {
+	if s.resumed && s.since(s.State.Began) > resumeWithin {
+		return stopf("the job was interrupted for too long: repeat pegasus link switch %s --to both", s.Link)
+	}
+	if err := s.source.Turn(ctx, "", metaapi.AnyTurn...); err != nil {
+		return err
+	}
+	return s.target.Turn(ctx, "", metaapi.AnyTurn...)
+}
+
+// resumeWithin is how long a job may be retried that cannot tell whether an operator has acted since.
+const resumeWithin = time.Minute

@@ -1,0 +1,161 @@
+package linksim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/duplication/direct"
+	"github.com/pegasuskv/pegasus/duplication/handover"
+	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// network is the handover.Network of one job.
+type network struct {
+	x   *world
+	job *runner
+}
+
+func (n network) cluster(r admin.Remote) cluster { return cluster{n, n.x.sites[r.ID-1]} }
+
+func (n network) Control(r admin.Remote) handover.Control { return n.cluster(r) }
+
+func (n network) Nodes(_ context.Context, r admin.Remote) (handover.Nodes, error) {
+	return n.cluster(r), nil
+}
+
+func (n network) Answers(_ context.Context, r admin.Remote) bool {
+	return n.cluster(r).site != n.x.lost || n.x.returned
+}
+
+func (s *site) remote() admin.Remote { return admin.Remote{Name: fmt.Sprint(s.id), ID: s.id} }
+
+func linkName(a, b *site) string { return fmt.Sprintf("%d-%d", min(a.id, b.id), max(a.id, b.id)) }
+
+// turned makes a cluster read-only while any of its links sends the clients elsewhere.
+func (s *site) turned(x *world) {
+	s.readOnly = ""
+	if slices.ContainsFunc(x.ways, func(w *way) bool { return w.to == s && w.turn == admin.TurnGone }) {
+		s.readOnly = "another cluster took over"
+	}
+	s.Described()
+}
+
+// cluster is a site as a job sees it: its real nodes, and a model of its control plane's links.
+type cluster struct {
+	network
+	site *site
+}
+
+var errNoAnswer = errors.New("no answer")
+
+// call runs a request against the inbound direction of a link. The request or its answer may be lost.
+func (c cluster) call(ctx context.Context, name string, fn func(w *way)) error {
+	if err := c.job.roundTrip(ctx); err != nil {
+		return err
+	}
+	if !c.Answers(ctx, c.site.remote()) || c.x.fault().Lost {
+		return errNoAnswer
+	}
+	for _, w := range c.x.ways {
+		if w.to == c.site && (name == "" || name == linkName(w.from, w.to)) {
+			fn(w)
+		}
+	}
+	if c.x.fault().Lost {
+		return errNoAnswer
+	}
+	return c.job.roundTrip(ctx)
+}
+
+func (c cluster) change(ctx context.Context, name string, fn func(w *way)) error {
+	return c.call(ctx, name, func(w *way) {
+		fn(w)
+		w.upset = true
+		w.to.turned(c.x)
+	})
+}
+
+func (w *way) link() admin.Link {
+	config := w.config()
+	config.Source.ID = w.from.id
+	return admin.Link{
+		LinkPart: admin.LinkPart{
+			Name: linkName(w.from, w.to), Table: w.to.table.Name, Remote: w.from.remote().Name,
+			Inbound: &admin.LinkInbound{Config: links.Encode(&config)},
+		},
+		TableID: w.to.table.ID, RemoteID: w.from.id, Paused: w.paused, Turn: w.turn, GivenUp: w.givenUp, GivenUps: w.givenUps, Seed: w.seed,
+	}
+}
+
+func (c cluster) Link(ctx context.Context, name string) (k admin.Link, err error) {
+	err = c.call(ctx, name, func(w *way) { k = w.link() })
+	return k, err
+}
+
+func (c cluster) Links(ctx context.Context) (list []admin.Link, err error) {
+	err = c.call(ctx, "", func(w *way) { list = append(list, w.link()) })
+	return list, err
+}
+
+func (c cluster) Remotes(ctx context.Context) (list []admin.Remote, err error) {
+	err = c.call(ctx, "", func(w *way) { list = append(list, w.from.remote()) })
+	return list, err
+}
+
+func (c cluster) TurnLink(ctx context.Context, name string, q admin.TurnQuery) error {
+	return c.change(ctx, name, func(w *way) { w.turn = q.Turn })
+}
+
+func (c cluster) SeedLink(ctx context.Context, name, _, _ string) error {
+	return c.change(ctx, name, func(w *way) { w.seed = c.x.number() })
+}
+
+func (c cluster) GiveUp(ctx context.Context, name string, givenUp bool, _, _ string) error {
+	return c.change(ctx, name, func(w *way) {
+		if givenUp && w.givenUp == "" {
+			w.givenUp, w.givenUps = "the source is fenced off", c.x.number()
+		} else if !givenUp && w.givenUp != "" {
+			w.givenUp, w.seed = "", c.x.number()
+			for _, p := range w.pairs() {
+				delete(c.x.ended, p)
+			}
+		}
+	})
+}
+
+func (c cluster) Yield(ctx context.Context, name string, number int64, _, _ string) error {
+	return c.change(ctx, name, func(w *way) { w.yield, w.awaitsFailback = max(w.yield, number), false })
+}
+
+// Jobs and CancelJob: the simulation has no bulk loads.
+func (cluster) Jobs(context.Context) ([]admin.Job, error)       { return nil, nil }
+func (cluster) CancelJob(context.Context, string, string) error { return errors.ErrUnsupported }
+
+func (c cluster) Table(context.Context, string) (direct.Table, error) {
+	return direct.Table{Name: c.site.table.Name, ID: c.site.table.ID, Partitions: c.site.table.Partitions}, nil
+}
+
+func (c cluster) Heads(ctx context.Context, _ direct.Table, _ bool) ([]export.Header, error) {
+	if err := c.job.roundTrip(ctx); err != nil {
+		return nil, err
+	}
+	if heads := c.x.heads(c.site); heads != nil {
+		return heads, nil
+	}
+	return nil, errNoAnswer
+}
+
+// End tells the checker "stream" of each partition that has confirmed the end of a stream.
+func (c cluster) End(ctx context.Context, q export.EndQuery) error {
+	err := c.site.exports.End(ctx, q)
+	for _, w := range c.x.ways {
+		if err == nil && w.to == c.site && w.from.id == q.Source.Cluster {
+			c.x.ended[pair{w, q.Source, q.Partition.Partition}] = true
+		}
+	}
+	return err
+}
