@@ -77,13 +77,11 @@ func TestRowsMakeSense(t *testing.T) {
 	seen := map[string]bool{}
 	for i := range rows {
 		r := &rows[i]
-		for _, other := range []string{r.likeOf, r.paired} {
-			if other != "" && !seen[other] {
-				t.Errorf("row %s refers to %s, which is not before it", r.name, other)
-			}
+		if r.likeOf != "" && !seen[r.likeOf] {
+			t.Errorf("row %s refers to %s, which is not before it", r.name, r.likeOf)
 		}
-		if seen[r.name] || (r.target == "") != (r.met == nil) {
-			t.Errorf("row %s: named twice, or a target without a verdict", r.name)
+		if seen[r.name] {
+			t.Errorf("row %s is named twice", r.name)
 		}
 		if (r.special == nil) != (r.group == nil) {
 			t.Errorf("row %s: a special row without a group, or another with one", r.name)
@@ -107,8 +105,8 @@ func TestPage(t *testing.T) {
 		Ours: []*Measure{run(1000, 4), run(3000, 6), run(2000, 5)}, Rivals: []*Measure{run(500, 10), run(400, 20), run(600, 30)}})
 	f.put(&Comparison{Row: "spread", Ours: []*Measure{run(4000, 1)}})
 	f.put(&Comparison{Row: "hotkey", Ours: []*Measure{run(1000, 1)}})
-	f.putSpecial(&Special{Row: "idle", Figures: []Figure{{What: "CPU", Value: 50, Unit: "%", Target: 40}, {What: "refused", Value: 0, Unit: "writes", Bound: atMost},
-		{What: "speed", Value: 0.5, Unit: "x", Target: 0.7, Bound: atLeast}}})
+	f.putSpecial(&Special{Row: "idle", Figures: []Figure{{What: "CPU", Value: 50, Unit: "%"}, {What: "refused", Value: 0, Unit: "writes"},
+		{What: "speed", Value: 0.5, Unit: "x"}}})
 	path := filepath.Join(dir, "figures.json")
 	if err := f.write(path); err != nil {
 		t.Fatal(err)
@@ -125,8 +123,9 @@ func TestPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"| writes, 64 clients | >= 2.5x, p99 <= 0.6x | 4.00x, p99 0.25x | met |", "1,000 to 3,000", "A CPU",
-		"0.25x (1,000/s) | **missed** |", "<= 40.0 % | 50.0 % | **missed** |", "<= 0.00 writes | 0.00 writes | met |", ">= 0.70 x | 0.50 x | **missed** |", "## Idle, and after a crash\n\n| what",
+		"| writes, 64 clients | etcd | 500 | 400 to 600 | 1.00 | 20.00 | 4.00x | 0 |", "1,000 to 3,000", "1. 0 x A CPU",
+		"| writes, 64 clients | 1 |", "| CPU | 50.0 % |", "| refused | 0.00 writes |", "| speed | 0.50 x |",
+		"## Idle cost and recovery\n\n| Scenario",
 		"Not measured yet:",
 	} {
 		if !strings.Contains(string(raw), want) {
@@ -166,7 +165,7 @@ func TestSparkFigures(t *testing.T) {
 		t.Error("there are figures without a rate of the exporter")
 	}
 	got, err := sparkFigures(read + "report: the exporter: 1000000 rows per second and core\n")
-	if err != nil || len(got) != 3 || !got[0].met() || got[2].Value != 0.4 || got[2].met() {
-		t.Errorf("got %+v, %v; want a rate that meets its target, and a ratio of 0.4 that does not", got, err)
+	if err != nil || len(got) != 3 || got[0].Value != 400_000 || got[2].Value != 0.4 {
+		t.Errorf("got %+v, %v; want a rate of 400,000 and a ratio of 0.4", got, err)
 	}
 }

@@ -27,8 +27,7 @@ type Comparison struct {
 	Ours    []*Measure `json:"ours"`
 	Rivals  []*Measure `json:"rivals,omitempty"`
 
-	rows        bool    // the unit is rows
-	PairedRatio float64 `json:"-"` // to the row that this one is paired with
+	rows bool // the unit is rows
 }
 
 // Special is a row of named figures.
@@ -44,33 +43,9 @@ type Special struct {
 
 // Figure is one line of a Special.
 type Figure struct {
-	What   string  `json:"what"`
-	Value  float64 `json:"value"`
-	Unit   string  `json:"unit"`
-	Target float64 `json:"target,omitempty"`
-	// Bound says what Target is: atMost, atLeast, or "" for atMost, and for no target at all where that is 0.
-	Bound string `json:"bound,omitempty"`
-}
-
-// The bounds of a Figure.
-const (
-	atMost  = "<="
-	atLeast = ">="
-)
-
-// bound is what Target is, "" if there is none.
-func (f *Figure) bound() string {
-	if f.Bound == "" && f.Target > 0 {
-		return atMost
-	}
-	return f.Bound
-}
-
-func (f *Figure) met() bool {
-	if f.bound() == atLeast {
-		return f.Value >= f.Target
-	}
-	return f.Value <= f.Target
+	What  string  `json:"what"`
+	Value float64 `json:"value"`
+	Unit  string  `json:"unit"`
 }
 
 func readFigures(path string) (*Figures, error) {
@@ -116,18 +91,6 @@ func (f *Figures) comparison(r *row) *Comparison {
 	for _, c := range f.Comparisons {
 		if c.Row == r.name {
 			c.rows = r.rowsPerSecond
-			if other := f.named(r.paired); other != nil && other.Us() > 0 {
-				c.PairedRatio = c.Us() / other.Us()
-			}
-			return c
-		}
-	}
-	return nil
-}
-
-func (f *Figures) named(row string) *Comparison {
-	for _, c := range f.Comparisons {
-		if c.Row == row {
 			return c
 		}
 	}
@@ -160,11 +123,6 @@ func (c *Comparison) throughput(m *Measure) float64 { return m.perSecond(c.rows)
 
 // Ratio of the medians, 0 without a rival.
 func (c *Comparison) Ratio() float64 { return quotient(c.Us(), c.Rival()) }
-
-// P99Ratio of the medians of p99.
-func (c *Comparison) P99Ratio() float64 {
-	return quotient(median(c.Ours, p99), median(c.Rivals, p99))
-}
 
 func quotient(a, b float64) float64 {
 	if b == 0 {

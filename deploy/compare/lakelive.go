@@ -84,12 +84,12 @@ func (l *lake) background() ([]Figure, error) {
 	before, backup, between, loading, after := seen[1], seen[2], seen[3], seen[4], seen[5]
 	figures := []Figure{
 		{What: fmt.Sprintf("p99 of %d writes/s before a backup", liveRate), Value: before.P99, Unit: "ms"},
-		{What: "p99 during the backup, by that before", Value: quotient(backup.P99, before.P99), Unit: "x", Target: 1.5},
+		{What: "p99 during the backup, relative to before", Value: quotient(backup.P99, before.P99), Unit: "x"},
 		{What: "speed of the backup meanwhile", Value: float64(l.lake.data) / mebibyte / backup.Seconds, Unit: "MiB/s"},
 		{What: fmt.Sprintf("p99 of %d writes/s before a bulk load", liveRate), Value: between.P99, Unit: "ms"},
-		{What: "p99 during the load, by that before", Value: quotient(loading.P99, between.P99), Unit: "x", Target: 1.5},
-		{What: "p99 in the 30 s after it, by that before", Value: quotient(after.P99, between.P99), Unit: "x", Target: 1.5},
-		{What: "writes refused during the load and after it", Value: float64(loading.Errors + after.Errors), Unit: "writes", Bound: atMost},
+		{What: "p99 during the load, relative to before", Value: quotient(loading.P99, between.P99), Unit: "x"},
+		{What: "p99 in the 30 s after it, relative to before", Value: quotient(after.P99, between.P99), Unit: "x"},
+		{What: "writes refused during the load and after it", Value: float64(loading.Errors + after.Errors), Unit: "writes"},
 		{What: "speed of the load meanwhile", Value: float64(l.lake.data) / mebibyte / loading.Seconds, Unit: "MiB/s"},
 	}
 	more, err := l.archive()
@@ -128,9 +128,9 @@ func (l *lake) archive() ([]Figure, error) {
 	})
 	longest := func(m *Measure) float64 { return m.Max }
 	return []Figure{
-		{What: fmt.Sprintf("lag of a log archive at %d writes/s, p99", liveRate), Value: quantile(values(lags, longest), 0.99), Unit: "s", Target: 5},
-		{What: fmt.Sprintf("writes wait for a cut, p50 of %d", cuts), Value: quantile(values(pauses, longest), 0.5), Unit: "ms"},
-		{What: fmt.Sprintf("writes wait for a cut, p99 of %d", cuts), Value: quantile(values(pauses, longest), 0.99), Unit: "ms", Target: 50},
+		{What: fmt.Sprintf("lag of a log archive at %d writes/s, p99", liveRate), Value: quantile(values(lags, longest), 0.99), Unit: "s"},
+		{What: fmt.Sprintf("write pause for a cut, p50 of %d", cuts), Value: quantile(values(pauses, longest), 0.5), Unit: "ms"},
+		{What: fmt.Sprintf("write pause for a cut, p99 of %d", cuts), Value: quantile(values(pauses, longest), 0.99), Unit: "ms"},
 	}, err
 }
 
@@ -224,7 +224,7 @@ func (l *lake) restoreAt() ([]Figure, error) {
 		bytes, alone = bytes+n, alone+took.Seconds()
 	}
 	return []Figure{
-		{What: fmt.Sprintf("replay of %.0f MiB of log, all partitions", bytes/mebibyte), Value: bytes / mebibyte / covered(replays).Seconds(), Unit: "MiB/s", Target: 80, Bound: atLeast},
+		{What: fmt.Sprintf("replay of %.0f MiB of log, all partitions", bytes/mebibyte), Value: bytes / mebibyte / covered(replays).Seconds(), Unit: "MiB/s"},
 		{What: "the same for one partition, while others are replayed beside it", Value: bytes / mebibyte / alone, Unit: "MiB/s"},
 	}, nil
 }

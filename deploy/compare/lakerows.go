@@ -11,24 +11,26 @@ import (
 	"github.com/pegasuskv/pegasus/core/bench"
 )
 
-var lakeGroup = &group{Title: "Backups, restores, bulk loads", About: `A cluster of three nodes and an HDFS with one NameNode and one DataNode, all on the machine named above: they share its cores and its disk. Rows have
-1,000 bytes that do not compress well; the command says how large the table was. Speeds are those of nodes whose work for backups and loads is not
-paced, and Hadoop's own copies are the best of ` + "`hdfs dfs -put` or `-get` with `-t 1`, `4` and `8`" + `. What clients feel was measured with the default pacing, at a fixed
-rate of writes; latencies count from when a write was due. The DataNode then syncs every 8 MiB: otherwise the kernel gathers 2 GB of what it writes, and
-the nodes' syncs, on the same disk, wait for all of it at once.
+var lakeGroup = &group{Title: "Backups, restores, bulk loads", About: `Three nodes and an HDFS with one NameNode and one DataNode share one machine's cores and disk. Rows
+have 1,000 incompressible bytes, and the command gives the table's size. Speeds are unthrottled. Plain
+copies are the best of Hadoop's own put or get with 1, 4 and 8 threads.
 
-Backups hash with SHA-256 what they store, since it is named by that, and bulk loads what they fetch. On processors without instructions for SHA-256 that is a
-large part of what they cost. A restore decodes every row, writes and syncs it three times, and reads all of them again to compare the new table with the backup, where a
-plain copy writes the files once and syncs nothing. All three replicas share one disk and the processors here.`}
+The effect on writes is measured with default throttling at a fixed write rate, and latency counts from
+when a write was due. The DataNode then syncs every 8 MiB; otherwise the kernel buffers 2 GB, and the
+nodes' syncs on the same disk wait for all of it.
+
+Backups and bulk loads hash their files with SHA-256, a large cost on processors without SHA
+instructions. A restore decodes every row, writes and syncs it three times, and rereads it for
+verification, whereas a plain copy writes once and never syncs.`}
 
 // lakeRows are about remote files.
 var lakeRows = []row{
-	{name: "build", what: "building a set", special: measureBuild, group: lakeGroup},
+	{name: "build", what: "building a dataset", special: measureBuild, group: lakeGroup},
 	{name: "bulkload", what: "bulk load", special: measureBulkload, group: lakeGroup},
 	{name: "backup", what: "backup", special: measureBackup, group: lakeGroup},
 	{name: "restore", what: "restore", special: measureRestore, group: lakeGroup},
-	{name: "restore-at", what: "restore to a moment", special: measureRestoreAt, group: lakeGroup},
-	{name: "background", what: "writes beside them", special: measureBackground, group: lakeGroup},
+	{name: "restore-at", what: "point-in-time recovery", special: measureRestoreAt, group: lakeGroup},
+	{name: "background", what: "effect on writes", special: measureBackground, group: lakeGroup},
 }
 
 // withLake runs a measurement on a lake of its own.
@@ -64,9 +66,9 @@ func (l *lake) build() ([]Figure, error) {
 		if _, err := l.buildSet(sorted); err != nil {
 			return nil, err
 		}
-		f := Figure{What: "from sorted CSV", Unit: "MiB/s and core", Target: 40, Bound: atLeast}
+		f := Figure{What: "from sorted CSV", Unit: "MiB/s and core"}
 		if !sorted {
-			f.What, f.Target = "from CSV in no order", 20
+			f.What = "from unsorted CSV"
 		}
 		f.Value = float64(l.lake.data) / (1 << 20) / (endedCPU() - before)
 		figures = append(figures, f)
@@ -123,9 +125,9 @@ func (l *lake) bulkload() ([]Figure, error) {
 	}
 	return []Figure{
 		{What: "speed", Value: float64(l.lake.data) / mebibyte / took.Seconds(), Unit: "MiB/s"},
-		{What: "speed, by that of three plain copies of the set out of HDFS at once", Value: plain.Seconds() / took.Seconds(), Unit: "x", Target: 0.5, Bound: atLeast},
-		{What: "reads wait for a replica to take it in, p99", Value: quantile(waits, 0.99), Unit: "ms", Target: 100},
-		{What: "between the first partition that shows it and the last", Value: ms, Unit: "ms"},
+		{What: "speed relative to three plain copies of the set out of HDFS at once", Value: plain.Seconds() / took.Seconds(), Unit: "x"},
+		{What: "read pause during ingest, p99", Value: quantile(waits, 0.99), Unit: "ms"},
+		{What: "time between the first and last partition's ingest", Value: ms, Unit: "ms"},
 	}, nil
 }
 
@@ -205,10 +207,10 @@ func (l *lake) backup() ([]Figure, error) {
 	}
 	figures := []Figure{
 		{What: "speed", Value: first.newBytes / mebibyte / first.took.Seconds(), Unit: "MiB/s"},
-		{What: "speed, by that of a plain copy of its files into HDFS", Value: plain.Seconds() / first.took.Seconds(), Unit: "x", Target: 0.7, Bound: atLeast},
-		{What: "the second one of an idle table, written", Value: idle.newBytes / mebibyte, Unit: "MiB", Target: 1},
-		{What: "the second one of an idle table", Value: idle.took.Seconds(), Unit: "s", Target: 5},
-		{What: "after every leader has moved: written again", Value: 100 * moved / first.bytes, Unit: "%", Target: 1},
+		{What: "speed relative to a plain copy of its files into HDFS", Value: plain.Seconds() / first.took.Seconds(), Unit: "x"},
+		{What: "second backup of an idle table: uploaded", Value: idle.newBytes / mebibyte, Unit: "MiB"},
+		{What: "second backup of an idle table: duration", Value: idle.took.Seconds(), Unit: "s"},
+		{What: "uploaded again after every leader has moved", Value: 100 * moved / first.bytes, Unit: "%"},
 	}
 	for _, d := range []bench.Distribution{bench.Uniform, bench.Zipf} {
 		written, err := l.update(d)
@@ -220,7 +222,7 @@ func (l *lake) backup() ([]Figure, error) {
 			return nil, err
 		}
 		figures = append(figures, Figure{
-			What: fmt.Sprintf("after %d %s updates, 1 %% of the rows: written, of all bytes", written, d), Value: 100 * next.newBytes / next.bytes, Unit: "%",
+			What: fmt.Sprintf("after %d %s updates, 1 %% of the rows: share of bytes uploaded", written, d), Value: 100 * next.newBytes / next.bytes, Unit: "%",
 		})
 	}
 	return figures, nil
@@ -309,8 +311,8 @@ func (l *lake) restore() ([]Figure, error) {
 		return nil, err
 	}
 	return []Figure{
-		{What: "speed, with three replicas and up to the comparison of all rows", Value: float64(l.lake.data) / mebibyte / took.Seconds(), Unit: "MiB/s"},
-		{What: "speed, by that of one plain copy of the files out of HDFS", Value: plain.Seconds() / took.Seconds(), Unit: "x", Target: 0.7, Bound: atLeast},
+		{What: "speed with three replicas, including verification", Value: float64(l.lake.data) / mebibyte / took.Seconds(), Unit: "MiB/s"},
+		{What: "speed relative to one plain copy of the files out of HDFS", Value: plain.Seconds() / took.Seconds(), Unit: "x"},
 		{What: "the same with one replica", Value: plain.Seconds() / single.Seconds(), Unit: "x"},
 	}, nil
 }

@@ -18,20 +18,21 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 )
 
-var linkGroup = &group{Title: "Linked clusters", About: `Two clusters of three nodes each, linked through Kafka (one broker). All of them run on the machine named above: the source and the load
-generator have one half of its processors, the target and Kafka the other, so that a datacentre does not compute on those of another. They share the
-disk. (When "a target that was away" and "changing sides" were measured, all of them still shared all processors.) Tables have 16 partitions at both
-sides. Load comes at a fixed rate, and latencies count from when an operation was due. Peak is the highest rate of single writes that the source, Kafka and
-the target hold together with the target not falling behind. How long a row takes to arrive is asked for by rows of its own, in each partition: from the
-source's answer until a read at the target finds it.`}
+var linkGroup = &group{Title: "Linked clusters", About: `Two clusters of three nodes, with 16 partitions each, are linked through one Kafka broker on one
+machine and disk. The source and the load generator have half of the processors, and the target and
+Kafka the other half; in the catch-up and switchover rows they shared all processors.
+
+Load arrives at a fixed rate, and latency counts from when an operation was due. Peak is the highest
+rate of single writes at which the target keeps up. Lag is measured with probe rows in each partition,
+from the source's acknowledgement until a read at the target finds them.`}
 
 // linkRows are about two linked clusters. The first one finds the peak that the others are parts of.
 var linkRows = []row{
 	{name: "link-peak", what: "linked clusters", special: onPair("one-way", measureLinkPeak), group: linkGroup},
-	{name: "link-backlog", what: "a target that was away", special: onPair("one-way", measureLinkBacklog), group: linkGroup},
-	{name: "link-cost", what: "what a link costs its source", special: onPair("one-way", measureLinkCost), group: linkGroup},
+	{name: "link-backlog", what: "catch-up after an outage", special: onPair("one-way", measureLinkBacklog), group: linkGroup},
+	{name: "link-cost", what: "cost to the source", special: onPair("one-way", measureLinkCost), group: linkGroup},
 	{name: "link-multiput", what: "multi_put of 100 keys into a linked table", special: onPair("one-way", measureLinkMultiPut), group: linkGroup},
-	{name: "link-switch", what: "changing sides", special: onPair("standby", measureLinkSwitch), group: linkGroup},
+	{name: "link-switch", what: "switchover and failover", special: onPair("standby", measureLinkSwitch), group: linkGroup},
 }
 
 func (o *linkOptions) register(flags *flag.FlagSet) {
@@ -147,8 +148,8 @@ func measureLinkPeak(p *pair) ([]Figure, error) {
 	sorted := values(took, func(m *Measure) float64 { return m.Max })
 	return []Figure{
 		{What: fmt.Sprintf("%s, held for %s", peakFigure, p.links.hold), Value: peak, Unit: "writes/s"},
-		{What: "from the answer at the source to readable at the target at 50 % of peak, p50", Value: quantile(sorted, 0.5), Unit: "ms", Target: 50},
-		{What: "the same, p99", Value: quantile(sorted, 0.99), Unit: "ms", Target: 250},
+		{What: "lag at 50 % of peak, p50", Value: quantile(sorted, 0.5), Unit: "ms"},
+		{What: "the same, p99", Value: quantile(sorted, 0.99), Unit: "ms"},
 	}, nil
 }
 
@@ -202,8 +203,8 @@ func measureLinkBacklog(p *pair) ([]Figure, error) {
 	}
 	written := (p.links.backlog + linkWarmUp).Seconds()
 	return []Figure{
-		{What: fmt.Sprintf("written meanwhile, in %s at 30 %% of peak", p.links.backlog), Value: float64(m.Ops), Unit: "rows"},
-		{What: "applied while writes go on, by the rate at which it was written", Value: written / took.Seconds(), Unit: "x", Target: 3, Bound: atLeast},
+		{What: fmt.Sprintf("backlog written in %s at 30 %% of peak", p.links.backlog), Value: float64(m.Ops), Unit: "rows"},
+		{What: "catch-up rate under load, relative to the write rate", Value: written / took.Seconds(), Unit: "x"},
 	}, nil
 }
 
@@ -240,10 +241,10 @@ func measureLinkCost(p *pair) ([]Figure, error) {
 		return nil, err
 	}
 	return []Figure{
-		{What: fmt.Sprintf("CPU seconds of its nodes for a write at 30 %% of peak, by those without a link, median of %d pairs", p.pairs), Value: cpu, Unit: "x", Target: 1.15},
-		{What: "p99 of a write, likewise", Value: slow, Unit: "x", Target: 1.15},
-		{What: "CPU seconds with Kafka dead", Value: deadCPU, Unit: "x", Target: 1.15},
-		{What: "p99 with Kafka dead", Value: deadSlow, Unit: "x", Target: 1.15},
+		{What: fmt.Sprintf("CPU per write at 30 %% of peak, relative to no link, median of %d pairs", p.pairs), Value: cpu, Unit: "x"},
+		{What: "write p99, relative to no link", Value: slow, Unit: "x"},
+		{What: "CPU with Kafka down, relative to no link", Value: deadCPU, Unit: "x"},
+		{What: "write p99 with Kafka down, relative to no link", Value: deadSlow, Unit: "x"},
 	}, nil
 }
 
@@ -269,7 +270,7 @@ func (p *pair) cost(rate float64) (cpu, slow float64, err error) {
 
 const (
 	keysOfMultiPut = 100
-	// multiPutRate is what is offered, in keys per second: a little more than the target, so that it can be met.
+	// multiPutRate is what is offered, in keys per second.
 	multiPutRate = 33_000
 )
 
@@ -291,9 +292,9 @@ func measureLinkMultiPut(p *pair) ([]Figure, error) {
 	// What arrived is what was written less what the target fell behind by.
 	arrived := m.perSecond(true) * (1 - max(0, last-first).Seconds()/end.Sub(began).Seconds())
 	return []Figure{
-		{What: fmt.Sprintf("keys written and arrived, for %s", hold), Value: arrived, Unit: "keys/s", Target: 30_000, Bound: atLeast},
-		{What: "how far the target is behind in the first quarter", Value: first.Seconds() * 1000, Unit: "ms"},
-		{What: "and in the last one", Value: last.Seconds() * 1000, Unit: "ms", Target: float64(keptUp.Milliseconds())},
+		{What: fmt.Sprintf("keys written and replicated, over %s", hold), Value: arrived, Unit: "keys/s"},
+		{What: "lag in the first quarter of the run", Value: first.Seconds() * 1000, Unit: "ms"},
+		{What: "lag in the last quarter", Value: last.Seconds() * 1000, Unit: "ms"},
 	}, nil
 }
 
@@ -326,9 +327,9 @@ func measureLinkSwitch(p *pair) ([]Figure, error) {
 		return quantile(values(all, func(m *Measure) float64 { return m.Max }), 1)
 	}
 	return []Figure{
-		{What: fmt.Sprintf("link switch under load: no cluster takes writes, longest of %d", switches), Value: most(told), Unit: "s", Target: 2},
-		{What: "the same, as the slowest client sees it", Value: most(seen), Unit: "s", Target: 2},
-		{What: "link failover after kill -9 of all nodes of the other cluster: from the command to a write in every partition", Value: writable.Seconds(), Unit: "s", Target: 10},
+		{What: fmt.Sprintf("switchover under load: write pause, longest of %d", switches), Value: most(told), Unit: "s"},
+		{What: "the same, at the slowest client", Value: most(seen), Unit: "s"},
+		{What: "failover after kill -9 of the source: from the command to a write in every partition", Value: writable.Seconds(), Unit: "s"},
 	}, nil
 }
 

@@ -37,7 +37,7 @@ func runPage(args []string, stderr io.Writer) error {
 }
 
 func writePage(f *Figures, path string) error {
-	t, err := template.New("page").Funcs(template.FuncMap{"num": number, "systems": systemNames}).Parse(pageText)
+	t, err := template.New("page").Funcs(template.FuncMap{"inc": func(i int) int { return i + 1 }}).Parse(pageText)
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,6 @@ func writePage(f *Figures, path string) error {
 // page is what the template shows.
 type page struct {
 	Machines []string
-	Targets  []string // lines of the table of targets
 	Rates    []string
 	Costs    []string
 	Groups   []*groupPart
@@ -99,40 +98,13 @@ func (p *page) addComparison(c *Comparison, r *row) {
 		p.Missing = append(p.Missing, r.what)
 		return
 	}
-	p.machine(&c.Machine)
-	if r.target != "" {
-		p.Targets = append(p.Targets, targetLine(c, r))
-	}
 	p.Rates = append(p.Rates, rateLine(r, systemNames(r.us), c.Ours, c, ""))
 	p.Costs = append(p.Costs, costLine(r, systemNames(r.us), c.Ours))
 	if len(c.Rivals) > 0 {
 		p.Rates = append(p.Rates, rateLine(r, systemNames(r.rival), c.Rivals, c, fmt.Sprintf("%.2fx", c.Ratio())))
 		p.Costs = append(p.Costs, costLine(r, systemNames(r.rival), c.Rivals))
 	}
-	p.Runs = append(p.Runs, runLine(c, r))
-}
-
-func targetLine(c *Comparison, r *row) string {
-	found := ""
-	switch {
-	case c.PairedRatio > 0:
-		found = fmt.Sprintf("%.2fx (%s/s)", c.PairedRatio, number(c.Us()))
-	case len(c.Rivals) > 0:
-		found = fmt.Sprintf("%.2fx, p99 %.2fx", c.Ratio(), c.P99Ratio())
-	default:
-		found = number(c.Us()) + "/s"
-	}
-	if r.name == "multiput" {
-		found = fmt.Sprintf("%s keys/s (%.1fx etcd)", number(c.Us()), c.Ratio())
-	}
-	return fmt.Sprintf("| %s | %s | %s | %s |", r.what, r.target, found, verdict(r.met(c)))
-}
-
-func verdict(met bool) string {
-	if met {
-		return "met"
-	}
-	return "**missed**"
+	p.Runs = append(p.Runs, p.runLine(c, r))
 }
 
 func rateLine(r *row, system string, all []*Measure, c *Comparison, ratio string) string {
@@ -157,7 +129,7 @@ func costLine(r *row, system string, all []*Measure) string {
 	return fmt.Sprintf("| %s | %s | %s | %.1f | %.1f | %d MiB |", r.what, system, syncs, median(all, cpuPerMillion), median(all, loadCPUPerMillion), memory>>20)
 }
 
-func runLine(c *Comparison, r *row) string {
+func (p *page) runLine(c *Comparison, r *row) string {
 	others, load := 0.0, 0.0
 	for _, m := range slices.Concat(c.Ours, c.Rivals) {
 		others, load = max(others, m.OthersPercent+m.StolenPercent), max(load, m.Load1)
@@ -166,8 +138,8 @@ func runLine(c *Comparison, r *row) string {
 	if len(c.Rivals) > 0 {
 		shape = c.Rivals[0].Shape.String()
 	}
-	return fmt.Sprintf("| %s | %s | %s | %s | %.0f %% | %.1f | `%s` |",
-		r.what, c.Machine.At.Format("2006-01-02 15:04"), c.Machine.Revision, shape, others, load, c.Command)
+	return fmt.Sprintf("| %s | %d | %s | %s | %.0f %% | %.1f | `%s` |",
+		r.what, p.machine(&c.Machine), c.Machine.Revision, shape, others, load, c.Command)
 }
 
 func (p *page) addSpecial(s *Special, r *row) {
@@ -175,22 +147,16 @@ func (p *page) addSpecial(s *Special, r *row) {
 		p.Missing = append(p.Missing, r.what)
 		return
 	}
-	p.machine(&s.Machine)
 	part := p.group(r.group)
 	for _, f := range s.Figures {
-		target := ""
-		if bound := f.bound(); bound != "" {
-			target = fmt.Sprintf("%s %s %s", bound, number(f.Target), f.Unit)
-			p.Targets = append(p.Targets, fmt.Sprintf("| %s: %s | %s | %s %s | %s |", r.what, f.What, target, number(f.Value), f.Unit, verdict(f.met())))
-		}
-		part.Lines = append(part.Lines, fmt.Sprintf("| %s | %s | %s %s | %s |", r.what, f.What, number(f.Value), f.Unit, target))
+		part.Lines = append(part.Lines, fmt.Sprintf("| %s | %s | %s %s |", r.what, f.What, number(f.Value), f.Unit))
 	}
-	p.Runs = append(p.Runs, fmt.Sprintf("| %s | %s | %s | | %.0f %% | %.1f | `%s` |",
-		r.what, s.Machine.At.Format("2006-01-02 15:04"), s.Machine.Revision, s.OthersPercent, s.Load1, s.Command))
+	p.Runs = append(p.Runs, fmt.Sprintf("| %s | %d | %s | | %.0f %% | %.1f | `%s` |",
+		r.what, p.machine(&s.Machine), s.Machine.Revision, s.OthersPercent, s.Load1, s.Command))
 }
 
-// machine adds a description if it is a new one: rows may be measured on different days.
-func (p *page) machine(m *Machine) {
+// machine returns the number of a machine in the page's list, adding it if it is new.
+func (p *page) machine(m *Machine) int {
 	text := fmt.Sprintf("%d x %s, %d GiB of memory, %s, Linux %s; Go %s, etcd %s", m.CPUs, m.CPU, (m.Memory+1<<29)>>30, m.Disk, m.Kernel, m.Go, m.Etcd)
 	if m.Redis != "" { // it was not installed where no row needed it
 		text += ", Redis " + m.Redis
@@ -198,6 +164,7 @@ func (p *page) machine(m *Machine) {
 	if !slices.Contains(p.Machines, text) {
 		p.Machines = append(p.Machines, text)
 	}
+	return slices.Index(p.Machines, text) + 1
 }
 
 func systemNames(system string) string {

@@ -25,11 +25,6 @@ type row struct {
 	likeOf string
 	// rowsPerSecond is the unit of the throughput, rather than operations.
 	rowsPerSecond bool
-	// paired names the row whose figure this one is compared with, where there is no rival.
-	paired string
-	// targets, all of them of this line: "" where there is none.
-	target string
-	met    func(c *Comparison) bool
 	// special rows measure something else than throughput, and are shown together with those of their group.
 	special func(*runner, *row) (*Special, error)
 	group   *group
@@ -38,7 +33,7 @@ type row struct {
 // group is a section of the page. About, if not "", says how its rows are measured.
 type group struct{ Title, About string }
 
-var idleGroup = &group{Title: "Idle, and after a crash"}
+var idleGroup = &group{Title: "Idle cost and recovery"}
 
 const (
 	valueBytes  = 256
@@ -61,25 +56,19 @@ var rows = slices.Concat(clusterRows, linkRows, lakeRows, sparkRows)
 
 // clusterRows are about one cluster, most of them beside another system.
 var clusterRows = []row{
-	{name: "write64", what: "writes, 64 clients", us: systemPegasus, rival: systemEtcd, tune: true, bench: writes(64, valueBytes),
-		target: ">= 2.5x, p99 <= 0.6x", met: func(c *Comparison) bool { return c.Ratio() >= 2.5 && c.P99Ratio() <= 0.6 }},
-	{name: "write2048", what: "writes, 2,048 clients", us: systemPegasus, rival: systemEtcd, tune: true, bench: writes(2048, valueBytes),
-		target: ">= 4x, p99 <= 1x", met: func(c *Comparison) bool { return c.Ratio() >= 4 && c.P99Ratio() <= 1 }},
+	{name: "write64", what: "writes, 64 clients", us: systemPegasus, rival: systemEtcd, tune: true, bench: writes(64, valueBytes)},
+	{name: "write2048", what: "writes, 2,048 clients", us: systemPegasus, rival: systemEtcd, tune: true, bench: writes(2048, valueBytes)},
 	{name: "multiput", what: "multi_put of 100 keys, 64 clients, keys/s", us: systemPegasus, rival: systemEtcd, likeOf: "write64", rowsPerSecond: true,
-		bench:  bench.Options{Workload: string(bench.MultiPut), Clients: 64, KeysPerOp: 100, ValueBytes: valueBytes, KeySpace: 2_000},
-		target: ">= 150,000 keys/s", met: func(c *Comparison) bool { return c.Us() >= 150_000 }},
+		bench: bench.Options{Workload: string(bench.MultiPut), Clients: 64, KeysPerOp: 100, ValueBytes: valueBytes, KeySpace: 2_000}},
 	{name: "read256", what: "linearizable reads, 256 clients", us: systemPegasus, rival: systemEtcd, tune: true,
-		bench:  bench.Options{Workload: string(bench.Read), Clients: 256, ValueBytes: valueBytes, KeySpace: readKeys},
-		target: ">= 5x", met: func(c *Comparison) bool { return c.Ratio() >= 5 }},
-	{name: "redis-write64", what: "one node, one replica: writes, 64 clients", us: systemPegasusOne, rival: systemRedis, tune: true, bench: writes(64, valueBytes),
-		target: ">= 0.5x", met: func(c *Comparison) bool { return c.Ratio() >= 0.5 }},
+		bench: bench.Options{Workload: string(bench.Read), Clients: 256, ValueBytes: valueBytes, KeySpace: readKeys}},
+	{name: "redis-write64", what: "one node, one replica: writes, 64 clients", us: systemPegasusOne, rival: systemRedis, tune: true, bench: writes(64, valueBytes)},
 	{name: "redis-read64", what: "one node, one replica: reads, 64 clients", us: systemPegasusOne, rival: systemRedis, tune: true,
 		bench: bench.Options{Workload: string(bench.Read), Clients: 64, ValueBytes: valueBytes, KeySpace: readKeys}},
 	{name: "spread", what: "one partition, many hash keys: puts, 64 clients", us: systemPegasus, onePartition: true, bench: spread(10_000)},
-	{name: "hotkey", what: "one hash key: puts, 64 clients", us: systemPegasus, onePartition: true, bench: spread(1), paired: "spread",
-		target: ">= 0.5x of the line above", met: func(c *Comparison) bool { return c.PairedRatio >= 0.5 }},
+	{name: "hotkey", what: "one hash key: puts, 64 clients", us: systemPegasus, onePartition: true, bench: spread(1)},
 	{name: "incr", what: "one hash key: incr, 64 clients", us: systemPegasus, onePartition: true,
-		bench: bench.Options{Workload: string(bench.Incr), Clients: 64, KeySpace: 1}, paired: "spread", target: "printed", met: always},
+		bench: bench.Options{Workload: string(bench.Incr), Clients: 64, KeySpace: 1}},
 	{name: "mixed50", what: "half reads, half writes, 256 clients", us: systemPegasus, rival: systemEtcd, likeOf: "write64", bench: mixed(50)},
 	{name: "mixed95", what: "95 % reads, 256 clients", us: systemPegasus, rival: systemEtcd, likeOf: "read256", bench: mixed(95)},
 	{name: "write1k", what: "writes of 1 KiB, 64 clients", us: systemPegasus, rival: systemEtcd, likeOf: "write64", bench: writes(64, 1<<10)},
@@ -93,8 +82,6 @@ var clusterRows = []row{
 	{name: "idle", what: "1,024 partitions x 3 replicas on 3 nodes, idle", us: systemPegasus, special: measureIdle, group: idleGroup},
 	{name: "failover", what: "leader killed with kill -9 under load", us: systemPegasus, special: measureFailover, group: idleGroup},
 }
-
-func always(*Comparison) bool { return true }
 
 func spread(keySpace int64) bench.Options {
 	o := writes(64, valueBytes)

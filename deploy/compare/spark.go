@@ -7,9 +7,9 @@ import (
 	"strconv"
 )
 
-var sparkGroup = &group{Title: "Spark", About: `The connector in Spark's local mode, on a backup of one partition in local files. Rows have 100 bytes. What counts is the processor time of the whole
-process, copying and hashing of the files included, in the best of four rounds. The exporter is that of ` + "`pegasus backup export --as parquet`" + `, on the same
-backup: it writes the rows as well, which Spark does not here.`}
+var sparkGroup = &group{Title: "Spark", About: `The connector runs in Spark's local mode, on a one-partition backup of 100-byte rows in local files.
+Rates are per CPU second of the whole process, including copying and hashing, in the best of four
+rounds. The exporter is the Parquet export of the same backup, which also writes the rows.`}
 
 // sparkRows are about the connector.
 var sparkRows = []row{{name: "spark", what: "Spark", special: measureSpark, group: sparkGroup}}
@@ -50,13 +50,10 @@ func sparkFigures(out string) ([]Figure, error) {
 			return nil, err
 		}
 		f := Figure{What: m[1], Value: rate, Unit: "rows/s and core"}
-		if f.What == read {
-			f.Target, f.Bound = 300_000, atLeast
-		}
 		figures, rates[f.What] = append(figures, f), rate
 	}
 	if rates[read] == 0 || rates[exported] == 0 {
 		return nil, fmt.Errorf("want the rates of %q and %q in the output of the connector's tests: %s", read, exported, out)
 	}
-	return append(figures, Figure{What: read + ", by " + exported, Value: rates[read] / rates[exported], Unit: "x", Target: 0.5, Bound: atLeast}), nil
+	return append(figures, Figure{What: read + ", relative to " + exported, Value: rates[read] / rates[exported], Unit: "x"}), nil
 }

@@ -39,11 +39,11 @@ func measureIdle(r *runner, w *row) (*Special, error) {
 	}
 	p := s.procs[1]
 	p.stop()
-	if err := got.restart(r.ctx, p, "a node restarts to serving, after a stop"); err != nil {
+	if err := got.restart(r.ctx, p, "node restart until serving, after a stop"); err != nil {
 		return nil, err
 	}
 	p.kill()
-	return got, got.restart(r.ctx, p, "a node restarts to serving, after kill -9")
+	return got, got.restart(r.ctx, p, "node restart until serving, after kill -9")
 }
 
 func (s *Special) idle(ctx context.Context, pids []int) error {
@@ -69,8 +69,8 @@ func (s *Special) idle(ctx context.Context, pids []int) error {
 	m.between(before, after)
 	s.OthersPercent = m.OthersPercent + m.StolenPercent
 	s.Figures = append(s.Figures,
-		Figure{What: "CPU of all three processes", Value: 100 * m.ServerCPU / seconds, Unit: "% of one core", Target: 40},
-		Figure{What: "memory of all three processes", Value: float64(memory) / (1 << 30), Unit: "GiB", Target: 1.5})
+		Figure{What: "CPU of all three processes", Value: 100 * m.ServerCPU / seconds, Unit: "% of one core"},
+		Figure{What: "memory of all three processes", Value: float64(memory) / (1 << 30), Unit: "GiB"})
 	return nil
 }
 
@@ -82,7 +82,7 @@ func (s *Special) restart(ctx context.Context, p *process, what string) error {
 	if err := p.await(ctx); err != nil {
 		return err
 	}
-	s.Figures = append(s.Figures, Figure{What: what, Value: time.Since(began).Seconds(), Unit: "s", Target: 15})
+	s.Figures = append(s.Figures, Figure{What: what, Value: time.Since(began).Seconds(), Unit: "s"})
 	return nil
 }
 
@@ -144,8 +144,8 @@ func measureFailover(r *runner, w *row) (*Special, error) {
 	got.OthersPercent = 100 * (after.stolen - machine.stolen) / (time.Since(began).Seconds() * float64(runtime.NumCPU()))
 	all := values(worst, func(m *Measure) float64 { return m.Max })
 	got.Figures = []Figure{
-		{What: fmt.Sprintf("unavailability, p50 of %d kills", len(all)), Value: quantile(all, 0.5), Unit: "s", Target: 1},
-		{What: fmt.Sprintf("unavailability, p99 of %d kills", len(all)), Value: quantile(all, 0.99), Unit: "s", Target: 2.5},
+		{What: fmt.Sprintf("unavailability, p50 of %d kills", len(all)), Value: quantile(all, 0.5), Unit: "s"},
+		{What: fmt.Sprintf("unavailability, p99 of %d kills", len(all)), Value: quantile(all, 0.99), Unit: "s"},
 		{What: "unavailability, worst", Value: all[len(all)-1], Unit: "s"},
 	}
 	return got, nil
