@@ -1,0 +1,220 @@
+package manual_test
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pegasuskv/pegasus/test/internal/site"
+)
+
+var prebuilt = flag.String("pegasus", "", "absolute path of the binary to test (default: build one)")
+
+type action = func(*sandbox)
+
+// preconditions are what each page expects its reader to have.
+var preconditions = map[string][]action{
+	"docs/getting-started.md":           nil,
+	"docs/guides/deploy.md":             {configure(3), useDocumentedConfig},
+	"docs/guides/tables.md":             {paris},
+	"docs/guides/clients.md":            {paris, users},
+	"docs/guides/duplication.md":        {paris, rome},
+	"docs/guides/backup.md":             {paris, users},
+	"docs/guides/restore.md":            {paris, rome, users, archived},
+	"docs/guides/bulkload.md":           {paris, users},
+	"docs/guides/spark.md":              {paris, users},
+	"docs/guides/monitoring.md":         {paris, users},
+	"docs/runbooks/site-lost.md":        {paris, rome, users, linked("standby")},
+	"docs/runbooks/bad-write.md":        {paris, rome, users, linked("both"), archived},
+	"docs/runbooks/node-replacement.md": {configure(4), threeNodes, users},
+	"docs/runbooks/quorum-lost.md":      {configure(3), threeNodes, users},
+	"docs/runbooks/upgrade.md":          {configure(3), threeNodes, users},
+}
+
+// events are what pages ask for with <!-- test: EVENT -->.
+var events = map[string]action{
+	"time passes": noteTime,
+	"alice is overwritten and bob deleted": func(s *sandbox) {
+		s.sh("pegasus kv set users bob name Bob")
+		noteTime(s)
+		s.sh("pegasus kv del users bob name", "pegasus kv set users alice name Mistake")
+		s.sh("pegasus kv get users bob name --meta 10.2.0.1:34601 # repeat until it exits with 3")
+		s.sh("pegasus kv get users alice name --meta 10.2.0.1:34601 # repeat until it prints Mistake")
+	},
+	"paris is lost":    func(s *sandbox) { s.sites["paris"].Kill() },
+	"paris is back":    func(s *sandbox) { s.must(s.sites["paris"].Start(s.t.Context())) },
+	"paris is rebuilt": rebuildParis,
+	"the link diverges again": func(s *sandbox) {
+		s.sh("pegasus link status --meta $ROME # repeat until it succeeds")
+		rebuildParis(s)
+		s.sh("pegasus table create users --partitions 4", "pegasus link apply -f links.yaml --all",
+			"pegasus link status --meta $ROME # repeat until it prints diverged and exits with 10")
+	},
+	"meta.members is updated": func(s *sandbox) {
+		s.writeConfig(1, 1, 2, 4)
+		s.writeConfig(2, 1, 2, 4)
+	},
+	"two nodes lose their disks": func(s *sandbox) {
+		s.sh("ssh node2 systemctl kill pegasus", "ssh node3 systemctl kill pegasus", "rm -r node2 node3",
+			"ssh node2 systemctl start pegasus", "ssh node3 systemctl start pegasus")
+	},
+}
+
+func paris(s *sandbox) {
+	s.startSite("paris", 1)
+	s.sh("PEGASUS_CLIENT_META=10.1.0.1:34601")
+}
+
+func rome(s *sandbox) { s.startSite("rome", 2) }
+
+func rebuildParis(s *sandbox) {
+	paris := s.sites["paris"]
+	paris.Kill()
+	s.must(os.RemoveAll(paris.DataDir))
+	s.must(paris.Start(s.t.Context()))
+}
+
+func (s *sandbox) startSite(name string, id int) {
+	started, err := site.New(s.binary, s.dir, name, id)
+	s.must(err)
+	s.t.Cleanup(started.Kill)
+	s.must(started.Start(s.t.Context()))
+	s.sites[name], s.replace[fmt.Sprintf("10.%d.0.1:34601", id)] = started, started.Meta
+}
+
+// configure writes the configuration of nodes 1 to n. Node 4 is to replace node 3.
+func configure(n int) action {
+	return func(s *sandbox) {
+		for id := 1; id <= n; id++ {
+			s.writeConfig(id, 1, 2, max(id, 3))
+		}
+	}
+}
+
+func (s *sandbox) writeConfig(id int, members ...int) {
+	text := fmt.Sprintf(`cluster: {name: paris, id: 1}
+node: {id: %d, data_dir: node%[1]d}
+listen: {meta: "10.1.0.%[1]d:34601", data: "10.1.0.%[1]d:34801", peer: "10.1.0.%[1]d:34701"}
+meta:
+  members:
+`, id)
+	for _, member := range members {
+		text += fmt.Sprintf("    - {id: %d, client: \"10.1.0.%[1]d:34601\", peer: \"10.1.0.%[1]d:34701\"}\n", member)
+	}
+	s.write(fmt.Sprintf("node%d.yaml", id), text)
+}
+
+func useDocumentedConfig(s *sandbox) { s.sh("ln -sf node.yaml node1.yaml") }
+
+func threeNodes(s *sandbox) {
+	s.sh("for n in 1 2 3; do ssh node$n systemctl start pegasus; done", "pegasus cluster health --wait 1m")
+}
+
+func users(s *sandbox) {
+	s.sh("pegasus table create users --partitions 4", "pegasus kv set users alice name Alice")
+}
+
+func archived(s *sandbox) {
+	s.sh("pegasus archive start users --to hdfs://namenode:8020/backups/paris --cut-every 1s",
+		"pegasus backup create --cluster --to hdfs://namenode:8020/backups/paris --wait")
+}
+
+// noteTime makes the present the point in time that pages restore, and waits until it is archived.
+func noteTime(s *sandbox) {
+	now := time.Now().UTC().Format(time.RFC3339Nano)
+	s.replace["2026-12-01T10:14:59Z"] = now
+	s.sh("pegasus restore start --table probe --source users --from hdfs://namenode:8020/backups/paris --dry-run" +
+		" --exact " + now + " # repeat until it succeeds")
+}
+
+func linked(direction string) action {
+	return func(s *sandbox) {
+		s.write("links.yaml", `clusters:
+  - {name: paris, id: 1, meta: ["10.1.0.1:34601"]}
+  - {name: rome, id: 2, meta: ["10.2.0.1:34601"]}
+kafka:
+  - {name: at-rome, brokers: ["kafka1.rome:9092"]}
+links:
+  - {name: users, table: users, from: paris, to: rome, kafka: at-rome, direction: `+direction+"}\n")
+		s.sh("pegasus table create users --partitions 8 --meta 10.2.0.1:34601",
+			"pegasus link apply -f links.yaml --all",
+			"pegasus link status --meta 10.2.0.1:34601 # repeat until it succeeds",
+			"pegasus link status # repeat until it succeeds")
+	}
+}
+
+func TestCommands(t *testing.T) {
+	binary := *prebuilt
+	if binary == "" {
+		var err error
+		if binary, err = site.Build(t.Context(), t.TempDir()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	manual := files(t, `^docs/(getting-started|guides/.*|runbooks/.*)\.md$`)
+	var pages errgroup.Group
+	pages.SetLimit(5) // pages mostly wait, so more of them run at once than t.Parallel would allow
+	ran, skipped := 0, 0
+	// The runbooks take longest, and sort last.
+	for _, page := range slices.Backward(slices.Sorted(maps.Keys(manual))) {
+		steps, n, err := parse(manual[page])
+		actions, ok := preconditions[page]
+		if err != nil || !ok || len(steps) == 0 {
+			t.Errorf("%s: %d steps, listed in preconditions: %t, error: %v", page, len(steps), ok, err)
+			continue
+		}
+		ran, skipped = ran+len(steps), skipped+n
+		pages.Go(func() error {
+			t.Run(strings.ReplaceAll(strings.TrimPrefix(page, "docs/"), "/", "-"), func(t *testing.T) {
+				s := newSandbox(t, binary)
+				for _, prepare := range actions {
+					prepare(s)
+				}
+				if err := s.runPage(steps); err != nil {
+					t.Errorf("%s: %v", page, err)
+				}
+			})
+			return nil
+		})
+	}
+	t.Run("planted", func(t *testing.T) { testPlantedMistakes(t, binary) })
+	_ = pages.Wait() // the subtests report their failures
+	t.Logf("report: %d steps in %d pages, %d blocks not run", ran, len(manual), skipped)
+	if skipped > 3 {
+		t.Errorf("%d blocks are not run, want at most 3", skipped)
+	}
+}
+
+// testPlantedMistakes shows that a wrong page fails.
+func testPlantedMistakes(t *testing.T, binary string) {
+	s := newSandbox(t, binary)
+	paris(s)
+	users(s)
+	for block, want := range map[string]string{
+		"```sh\npegasus kv fetch users alice name":                 "exit status 2, want 0",
+		"```sh\npegasus kv get users alice name --no-such-flag":    "exit status 2, want 0",
+		"```sh\npegasus kv get users bob name":                     "exit status 3, want 0",
+		"```sh\npegasus kv get users alice name # exits with 3":    "exit status 0, want 3",
+		"```sh\npegasus kv get users alice name # prints Ali":      `the output lacks "Ali"`,
+		"```sh\npegasus kv get users alice name # prints Al, Bob":  "malformed annotation",
+		"```sh\n(\nset -e\npegasus kv get users bob name\ntrue\n)": "exit status 3, want 0",
+		"```sh\necho 10.9.0.1":                                     "no stand-in for 10.9.0.1",
+		"```\npegasus table ls":                                    "unknown block language",
+		"<!-- test: nothing -->\n```sh\ntrue":                      "unknown event",
+	} {
+		steps, _, err := parse(block + "\n```\n")
+		if err == nil {
+			err = s.runPage(steps)
+		}
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %q", block, err, want)
+		}
+	}
+}

@@ -1,0 +1,215 @@
+package manual_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
+	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/test/internal/site"
+)
+
+// stepTimeout bounds a command with all its repetitions. It is generous, for a busy machine.
+const stepTimeout = 2 * time.Minute
+
+// sandbox is the machine on which a page runs: a directory, a range of ports, and its processes.
+type sandbox struct {
+	t        *testing.T
+	dir      string
+	binary   string
+	basePort int
+	group    int               // the process group of all commands, and of what they leave running
+	replace  map[string]string // literal substitutions
+	sites    map[string]*site.Site
+}
+
+// makefile stands in for the real one, which would rebuild the binary and start a JVM.
+const makefile = `cluster-up cluster-wipe:
+	@deploy/local/cluster $(subst cluster-,,$@)
+services-up:
+	@mkdir -p .run/services && echo KAFKA_BROKERS=kafka1.rome:9092 >.run/services/addresses.env
+services-down:
+`
+
+// ssh stands in for "ssh nodeN systemctl VERB pegasus", with a local process for each node.
+const ssh = `#!/bin/bash
+set -e
+node=$1 verb=$3
+[[ $2 == systemctl && ${!#} == pegasus ]]
+start() { pegasus server --config $node.yaml >>$node.log 2>&1 & echo $! >$node.pid; }
+stop() {
+	kill -$1 $(<$node.pid)
+	until [[ $(ps -o stat= -p $(<$node.pid)) =~ ^(Z|$) ]]; do sleep 0.05; done
+}
+case $verb in
+start) start ;;
+disable) stop TERM ;;
+kill) stop KILL ;;
+restart) stop TERM; start ;;
+reload) kill -HUP $(<$node.pid) ;;
+*) exit 2 ;;
+esac
+`
+
+func newSandbox(t *testing.T, binary string) *sandbox {
+	s := &sandbox{t: t, dir: t.TempDir(), binary: binary, sites: map[string]*site.Site{}}
+	s.basePort = freePorts(t)
+	broker, err := embedded.Start(embedded.Options{Brokers: 3})
+	s.must(err)
+	t.Cleanup(func() { s.must(broker.Close()) })
+	s.replace = map[string]string{
+		"kafka1.rome:9092": broker.Addresses[0],
+		"/etc/pegasus":     s.dir,
+		"/var/lib/pegasus": s.dir,
+	}
+	s.startProcessGroup()
+	s.write("Makefile", makefile)
+	s.write("bin/ssh", ssh)
+	s.must(os.Symlink(binary, filepath.Join(s.dir, "bin/pegasus")))
+	for _, name := range []string{"cluster", "node1.yaml", "node2.yaml", "node3.yaml"} {
+		s.write("deploy/local/"+name, read(t, "deploy/local/"+name))
+	}
+	s.write("variables", "")
+	return s
+}
+
+// startProcessGroup starts a leader that kills its group when its input closes, even if the test is killed.
+func (s *sandbox) startProcessGroup() {
+	leader := exec.Command("bash", "-c", "read; kill -KILL 0")
+	leader.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	input, err := leader.StdinPipe()
+	s.must(err)
+	s.must(leader.Start())
+	s.group = leader.Process.Pid
+	s.t.Cleanup(func() {
+		s.must(input.Close())
+		_ = leader.Wait() // it kills itself
+	})
+}
+
+var nextPorts atomic.Int64
+
+func init() { nextPorts.Store(rand.Int64N(1000)) }
+
+// freePorts returns the base of 300 ports, below those of package site and the ephemeral range.
+func freePorts(t *testing.T) int {
+search:
+	for range 30 {
+		base := 10200 + 300*int(nextPorts.Add(1)%30)
+		for i := range 3 * 12 {
+			l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", base+i/12*100+i%12))
+			if err != nil {
+				continue search
+			}
+			l.Close()
+		}
+		return base
+	}
+	t.Fatal("no free ports")
+	return 0
+}
+
+var (
+	hostAddress = regexp.MustCompile(`10\.1\.0\.(\d):34([678])01`)
+	defaultPort = regexp.MustCompile(`\b34[678][01](\d\b|\$)`)
+	hdfsURL     = regexp.MustCompile(`hdfs://(\w+)(:8020)?`)
+)
+
+// localize replaces the addresses and paths of the manual with those of the sandbox.
+func (s *sandbox) localize(text string) string {
+	for from, to := range s.replace {
+		text = strings.ReplaceAll(text, from, to)
+	}
+	text = hostAddress.ReplaceAllString(text, "127.0.0.1:34${2}0$1")
+	text = defaultPort.ReplaceAllStringFunc(text, func(port string) string {
+		return fmt.Sprint(s.basePort/100+int(port[2]-'6'), port[3:])
+	})
+	return hdfsURL.ReplaceAllString(text, "file://"+s.dir+"/hdfs/$1")
+}
+
+func (s *sandbox) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *sandbox) write(name, text string) {
+	name = filepath.Join(s.dir, name)
+	s.must(os.MkdirAll(filepath.Dir(name), 0o755))
+	s.must(os.WriteFile(name, []byte(s.localize(text)), 0o755))
+}
+
+var foreignAddress = regexp.MustCompile(`\b10\.\d+\.\d+\.\d+|\.rome:\d+|hdfs://`)
+
+// prologue carries variables over from one step to the next, as in one shell.
+const prologue = "source ~/variables || exit 99; set -a; trap 'export -p >~/variables' EXIT\n"
+
+// run executes a step and checks its outcome.
+func (s *sandbox) run(step step) error {
+	command := s.localize(step.command)
+	if address := foreignAddress.FindString(command); address != "" {
+		return fmt.Errorf("line %d: the sandbox has no stand-in for %s", step.line, address)
+	}
+	ctx, cancel := context.WithTimeout(s.t.Context(), stepTimeout)
+	defer cancel()
+	for {
+		cmd := exec.CommandContext(ctx, "bash", "-c", prologue+command)
+		cmd.Dir, cmd.WaitDelay = s.dir, time.Second
+		cmd.Env = []string{
+			"PATH=" + s.dir + "/bin:" + os.Getenv("PATH"), "HOME=" + s.dir, "TMPDIR=" + s.dir,
+			// Never the CLI's default, where a developer's own cluster may run.
+			s.localize("PEGASUS_CLIENT_META=10.1.0.1:34601,10.1.0.2:34601,10.1.0.3:34601"),
+		}
+		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pgid: s.group}
+		output, err := cmd.CombinedOutput()
+		if cmd.ProcessState != nil {
+			err = step.check(cmd.ProcessState.ExitCode(), string(output))
+		}
+		if err == nil {
+			s.t.Logf("$ %s\n%s", step.command, output)
+			return nil
+		}
+		if deadline, _ := ctx.Deadline(); !step.repeat || time.Until(deadline) < 10*time.Second ||
+			retry.Sleep(ctx, 250*time.Millisecond) != nil {
+			return fmt.Errorf("line %d: %w\n$ %s\n%s", step.line, err, command, output)
+		}
+	}
+}
+
+// sh runs commands of the test's own, which may be annotated like those of a page.
+func (s *sandbox) sh(lines ...string) {
+	s.t.Helper()
+	steps, err := commands(lines, 0)
+	s.must(err)
+	for _, step := range steps {
+		s.must(s.run(step))
+	}
+}
+
+// runPage runs the steps of a page and stops at the first failure.
+func (s *sandbox) runPage(steps []step) error {
+	for _, step := range steps {
+		if step.event == "" {
+			if err := s.run(step); err != nil {
+				return err
+			}
+		} else if event, ok := events[step.event]; ok {
+			event(s)
+		} else {
+			return fmt.Errorf("line %d: unknown event %q", step.line, step.event)
+		}
+	}
+	return nil
+}
