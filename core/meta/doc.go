@@ -1,36 +1,69 @@
-// Package meta is the control plane: which tables exist, which node holds what, who leads, and what is to be done about it. It runs in
-// every process with the meta role; the one whose group leads decides, the others say who that is.
-//
-// How data moves:
+// Package meta is the control plane. It knows which tables exist, which node has which replica and
+// which replica leads, and it decides what must change. It runs in every process with the meta
+// role; the raft leader decides, and the other members redirect to it.
 //
 //	heartbeat -> observed state (memory)  \
-//	                                       > reconcile -> rows of the group -> orders in heartbeat replies
+//	                                       > reconcile -> stored rows -> orders in heartbeat replies
 //	client RPC, HTTP -> command queue     /
 //
-// The state is rows of the group (Store), loaded when this member begins to lead and dropped when it ceases. Everything else in memory
-// is what heartbeats told; a new leader learns it again. Each decision follows from rows and observations alone, so the death of a
-// leader between any two writes costs nothing but time.
+// Durable state is the rows of the group (Store), loaded when a member becomes leader. Everything
+// else comes from heartbeats, and a new leader learns it again. Decisions depend only on these two,
+// so losing the leader between any two writes costs only time. DESIGN.md gives the reasons.
 //
-// What is promised:
+// # Components
 //
-//	(M1) One writer: every write is fenced by the row that the writer put down when it took over. A leader that was deposed, however
-//	     late it learns of it, changes nothing.
-//	(M2) Memory shows what is durable: a change becomes visible when its write is confirmed. After a write with unknown outcome
-//	     the state is loaded anew, behind a new fence.
-//	(M3) A replica that a node once had is never made from the initial members again. A member belongs to one life (generation) of
-//	     its node; when the node comes back with another disk, or an older state of it, all its members are lost. A member whose
-//	     replica was confirmed and is missing is lost. Lost members are removed and replaced under new numbers.
-//	(M4) Orders are repeated until reports show that they were carried out; each is safe to repeat, and steps name the
-//	     configuration that they were judged by.
-//	(M5) A member number and a table id are given out once.
-//	(M6) A replica is ordered away only if the newest configuration heard of and the pending operator lack it, or its table is gone for
-//	     good. A learner whose addition was given up may go although the addition still takes place: it counts as lost then.
-//	     Never a voter: a promotion names the configuration in which meta has seen the learner.
-//	(M7) A client that asks is told the newest leader by term. A configuration is the newest by its index.
-//	(M8) What tables publish and receive follows from links: both change in one write. A stream's generation is given out once. Which
-//	     ids other clusters have is checked before anything of them is stored. What links are made of beyond that is the features', and
-//	     is stored unread.
+// A leader's volatile state belongs to components. Each knows only those listed before it.
 //
-// The caller owes: a Store that fails a fenced write when the fence row differs, a Step at least every second (Run does it), and
-// callbacks that do not block. All methods of Service are safe for concurrent use.
+//	liveness          which nodes are alive; admission of heartbeats
+//	partitionTracker  leaders, configurations, routing and health of partitions
+//	balancer          operators and their steps, planned by package placement
+//	linkMonitor       lag, retention and consistent points of links and streams
+//	writeLeases       the strict fences of links
+//	startupFence      linked tables that stay read-only after a cluster start
+//
+// To add one, create it in Service.begin, and call it from leading.reconcile if it writes rows. The
+// bodies of /api/v1 are declared in internal/admin, and its routes are described in test/openapi.
+//
+// # Invariants
+//
+// (meta.M1) There is one writer. Every write is conditional on the fence row that its leader wrote
+// at the take-over, so a deposed leader changes nothing.
+//
+// (meta.M2) Memory shows only durable state. After a write with an unknown outcome, the leader
+// writes a new fence and reloads the state.
+//
+// (meta.M3) A replica that a node once had is never recreated from the initial members. A member
+// belongs to one generation of its node, and is lost if the node's disk is replaced or rolled back,
+// or if its confirmed replica disappears. Lost members are replaced under new numbers.
+//
+// (meta.M4) Orders are idempotent, and are repeated until reports show their effect. A step names
+// the configuration that it was decided for.
+//
+// (meta.M5) Member numbers and table ids are never reused.
+//
+// (meta.M6) A replica is deleted only if neither the newest known configuration nor the pending
+// operator has it, or if its table has expired. A learner whose addition was aborted may be deleted
+// although the addition still commits, and then counts as lost. This cannot happen to a voter: a
+// promotion names the configuration in which meta saw the learner.
+//
+// (meta.M7) Clients are told the leader with the newest term. The newest configuration is the one
+// with the highest index.
+//
+// (meta.M8) A link, and the streams that its table publishes and receives, change in one write.
+// Stream generations are never reused. Ids of remote clusters are checked before anything of them
+// is stored. The rest of a link's configuration belongs to the features, and is stored unread.
+//
+// (meta.M9) A cluster that has fenced off another accepts no writes until every write lease that it
+// granted has expired, by its own clock and with a margin for drift. A new leader assumes that a
+// lease was granted at its take-over.
+//
+// (meta.M10) A consistent point is durable before any node applies records after the previous one,
+// and all records up to it have been seen in a Kafka that outlives the source. So a step can always
+// be finished. Once the source is fenced off no further point is chosen, and the table accepts
+// writes when the last step has ended.
+//
+// # Caller obligations
+//
+// The Store must fail a fenced write if the fence row differs. Step must run at least once a second
+// (Run does that), and callbacks must not block. All methods of Service are safe for concurrent use.
 package meta

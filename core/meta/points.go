@@ -8,13 +8,10 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// A target whose link asks for it (linkInbound.Points) goes from one consistent point of the source's table to the next. Its nodes report the cuts that they
-// have found ahead in the streams; the control plane picks one that counts and that all partitions have, stores it, and tells the nodes to go
-// there and no further. Once every partition says that it is there the next one is picked.
-//
-// (M10) A point is durable before any node applies something behind the one before it, and every record up to it has been seen in a Kafka that outlives
-// the source. So whatever dies, the step can be finished. When the source is given up no further point is picked, and the table opens once the
-// last step has ended.
+// A target with LinkInbound.Points advances from one consistent cut of the source's table to the
+// next. Its nodes report the cuts that they find ahead in the streams. The control plane stores a
+// valid one that all partitions have, and tells the nodes to apply up to it. Once every partition
+// has reached it, the next one is chosen. See meta.M10.
 
 // pointState is how a target stands to its consistent point.
 type pointState struct {

@@ -8,15 +8,12 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// Where a link has a strict fence, a cluster takes its table's writes only while it holds its role: the other cluster's word, good for link.RoleMS
-// from the moment that it was asked for. Nodes are told with each heartbeat how much of that is left, and refuse writes by themselves
-// afterwards, whoever they are cut off from.
+// With a strict fence, a cluster accepts a table's writes only while it holds a write lease ("role")
+// from the remote cluster, valid for link.RoleMS from the request. Each heartbeat reply tells a node
+// the time left, so the node stops accepting writes even if it is partitioned. See meta.M9.
 //
-//	source   asks ---> role until asked + RoleMS ---> nodes: until their heartbeat + what was left
-//	target   gives its word, remembers its end ---> is told to take over: gives it no more, and opens once the last one has ended
-//
-// (M9) A cluster that has given another one up takes no writes before every word that it gave that one has ended, by its own clock, with roleDrift
-// to spare. A new leader knows of no word, and waits as if one had been given when it began.
+//	source  requests a lease, valid until request + RoleMS; nodes count from their heartbeat
+//	target  grants it and remembers its end; at a failover it waits for that end
 
 // roleDrift is the part of a role's time by which the clocks of two clusters may run apart in it: one tenth.
 const roleDrift = 10

@@ -1,4 +1,5 @@
-// Package metagroup is the control plane's own raft group as package meta wants it: the rows of meta are rows of a replica like others.
+// Package metagroup runs the control plane's own raft group: it implements meta.Store on an ordinary
+// replica, and manages the group's members. See DESIGN.md.
 package metagroup
 
 import (

@@ -1,28 +1,37 @@
-// Package node is the data server: it answers clients on the rows of the replicas that a node has, and keeps those replicas as the
-// control plane wants them.
+// Package node is the data server. It serves clients from the node's replicas, and creates and
+// removes replicas as the control plane orders.
 //
-//	rpc.Conn -> Handler.Serve: decode -> checks -> point read under the lease, answered at once     (connection's goroutine)
-//	                                            -> proposal, answered by its callback               (replica's goroutines)
-//	                                            -> longer read, or a read without a lease           (bounded pools, Handler.Run)
-//	                                            -> a throttle's wait, then one of the above         (Handler.Run)
-//	Node: heartbeat to the leader of the control plane -> orders, tables, addresses                 (Node.Run)
+//	Handler.Serve: decode -> checks -> point read under the lease    (connection's goroutine)
+//	                                -> proposal, with a callback     (replica's goroutines)
+//	                                -> long read, or without a lease (bounded pools, Handler.Run)
+//	                                -> throttle delay, then as above (Handler.Run)
+//	Node: heartbeat to the control plane -> orders, tables, addresses (Node.Run)
 //
-// What a call means is in package kv, table settings in env, throttles in throttle, counters in metrics, remote commands in command.
+// Subpackages define the semantics of requests (kv), table settings (env), throttles (throttle),
+// counters (metrics) and remote commands (command). Clocks and randomness are parameters, and each
+// Run is a loop around step functions that a test can call. DESIGN.md gives the reasons.
 //
-// What the package promises:
+// # Invariants
 //
-//   - (N1) Every request ends in exactly one Reply or Drop. Dropped are CLEAR_SCANNER always, and what an operator's switch or a table's
-//     setting says is to be met with silence.
-//   - (N2) Handler.Serve never blocks: it waits for no disk but that of a point read, for no other node, and for no queue.
-//   - (N3) Whatever waits is bounded: queued reads, delayed requests, scans between two calls. At the bound of the first two the client
-//     is told that the server is busy; the oldest scan gives way.
-//   - (N4) A read is answered only by a leader that held the lease, or was confirmed by a quorum, after the row was read; except for a
-//     request that says itself that any replica may answer.
-//   - (N5) Checks have one order, that of the protocol: clients tell a moved partition from a busy server by the first that fails.
-//   - (N6) Orders may be repeated, lost and late: each is checked against what is there, and one that no longer fits does nothing.
-//   - (N7) Nothing about a node that runs depends on the control plane being there, and addresses and tables outlive a restart without it.
-//   - (N8) After a start no replica takes part in its group before the control plane has said that the disk is not older than it was seen
-//     (replica's P5). Those that it puts on hold never do.
+// (node.N1) Every request ends in exactly one Reply or Drop. Dropped are CLEAR_SCANNER, and the
+// requests that an operator's switch or a table setting says to ignore.
 //
-// Everything can be stepped: clocks and randomness are given, and each Run is a loop around step functions.
+// (node.N2) Handler.Serve waits for no other node, no queue, and no disk except in a point read.
+//
+// (node.N3) Queued reads, delayed requests and open scans are bounded. At the first two bounds the
+// client gets a busy error; at the third the oldest scan is closed.
+//
+// (node.N4) A read is answered only by a leader that held the lease, or was confirmed by a quorum,
+// after reading the row. The exception is a request that allows any replica to answer.
+//
+// (node.N5) Checks run in the protocol's order, because clients tell a moved partition from a busy
+// server by the first one that fails.
+//
+// (node.N6) Orders may be repeated, lost or late. One that no longer fits the state does nothing.
+//
+// (node.N7) A running node does not depend on the control plane. Addresses and tables survive a
+// restart without it.
+//
+// (node.N8) After a start, no replica joins its group until the control plane has confirmed that the
+// disk was not rolled back (replica.P5). Replicas that it quarantines never do.
 package node

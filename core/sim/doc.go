@@ -1,25 +1,28 @@
-// Package sim runs a whole cluster in one process from one seed: the production code of replica, meta, log store, engine and of the data
-// server's dealings with the control plane, over a simulated network, simulated clocks and disks that forget what was not synced.
+// Package sim runs a whole cluster deterministically in one process, from one seed. It uses the
+// production code of replica, meta, logstore, engine and the data server's control loop, over a
+// simulated network, simulated clocks, and disks that lose unsynced data.
 //
-//	World     time, an event queue, the only source of randomness, the trace
-//	Cluster   nodes (machines: disk, clocks) and the Network between them
-//	Process   one run of a node: the product's step functions, each called by an event
-//	Actor     what acts on a cluster: Load (clients), Faults, or what a feature adds through Plan.Actors
-//	checks    look on all the time; Run ends with an audit of everything that clients were told
+//	World     time, the event queue, the only source of randomness, the trace
+//	Cluster   machines (disk, clocks) and the Network between them
+//	Process   one run of a node: events call the product's step functions
+//	Actor     Load (clients), Faults, or a feature's own through Plan.Actors
 //
-// A run goes: start, create a table, clients and faults for some ten to twenty-five simulated seconds, take every fault away, wait until
-// the cluster is whole again, read every row, compare all replicas, look for an order of the clients' operations.
+// A run creates a table, then runs clients and faults for about 10 to 25 simulated seconds, with
+// checkers watching throughout. It then ends all faults, waits for the cluster to heal, reads every
+// row, compares all replicas, and checks the clients' history for linearizability.
 //
-// Promises:
+// Not simulated are connections and framing (transport, rpc), the decoding of client requests, and
+// races between goroutines. Tests with real processes cover those; see docs/testing.md.
 //
-// (V1) A seed that runs twice gives the same trace, whatever else the machine does: nothing of the product runs as a goroutine of its own,
-// reads a clock or a random source but the world's. Pebble's goroutines are waited for: memtables are flushed on command only, and
-// compactions are off.
-// (V2) A crash keeps what was synced and nothing else, of files as of directories.
-// (V3) A failure names the checker that found it and the command that repeats it.
+// A process can run one world at a time, because a world replaces crypto/rand.Reader, from which
+// raft draws its election timeouts.
 //
-// What is not simulated: connections and their framing (transport, rpc), the handler that decodes the clients' requests, anything that
-// needs two goroutines at the same moment. Real processes are tortured for that, see docs/testing.md.
+// # Invariants
 //
-// raft draws election times from crypto/rand.Reader, which is replaced while a world runs: one world at a time in a process.
+// (sim.V1) A seed always gives the same trace. Product code starts no goroutines, and uses only the
+// world's clocks and randomness. Pebble flushes only on command, is waited for, and does not compact.
+//
+// (sim.V2) A crash keeps exactly what was synced, for both files and directories.
+//
+// (sim.V3) A failure names the checker that found it and the command that reproduces it.
 package sim

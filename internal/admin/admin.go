@@ -1,7 +1,7 @@
-// Package admin is what the operator's verbs need of the control plane: its answers, a judgement of them, and HTTP, the client of its
-// JSON API (/api/v1 on the meta listeners).
+// Package admin declares the bodies of the admin API (/api/v1 on the meta listeners), for both the
+// server in core/meta and the client, HTTP. It also judges a cluster's health from the responses.
 //
-// The types are the bodies of that API. Their fields are what scripts read, and are only ever added to.
+// Scripts read these fields, so they are only ever added. Run make docs after a change.
 package admin
 
 import (

@@ -1,5 +1,5 @@
-// Package metaapi is what nodes and the control plane say to each other: plain structs, sent as JSON on the node-to-node listener.
-// Fields are only ever added; a reader ignores what it does not know.
+// Package metaapi declares the messages between nodes and the control plane, sent as JSON on the
+// peer listener. Fields are only ever added, and readers ignore those that they do not know.
 package metaapi
 
 import (

@@ -1,7 +1,7 @@
-// Package command answers remote commands: short words with arguments that tools send to a server, answered with text.
+// Package command serves remote commands: a name and arguments from a tool, answered with text.
+// Commands are registered before serving starts, and Run is safe for concurrent use.
 //
-// The set of commands is fixed before serving starts; Run is safe for concurrent use and never fails: whatever is wrong with a command is
-// said in the answer (C1), because tools print the answer and look at nothing else.
+// (command.C1) Run never fails. Errors are part of the text, which is all that tools look at.
 package command
 
 import (

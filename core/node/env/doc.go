@@ -1,8 +1,8 @@
-// Package env reads table environment variables: the settings that a table carries and that nodes act upon.
+// Package env parses table environment variables, the settings of a table that nodes act on. The
+// control plane calls Check before it stores one, and nodes call Parse.
 //
-// Check is what a control plane asks before it stores a pair; Parse is what a node makes of a table's pairs. Both read a value by the
-// same rule (E1), so that a value that was accepted is never one that a node does not understand.
+// (env.E1) Check and Parse read a value by the same rule, so nodes understand every accepted value.
 //
-// (E2) Parse never fails as a whole: a pair that it cannot read is reported and counts as absent, all others take effect. A node
-// whose build is older than the value must go on serving.
+// (env.E2) Parse never fails as a whole. It reports an unreadable setting and treats it as absent,
+// because a node that is older than the value must keep serving.
 package env

@@ -1,18 +1,23 @@
-// Package kv holds what every data call means, without sockets, goroutines or a clock of its own.
+// Package kv defines the semantics of each data request. It has no sockets, goroutines or clock, and
+// knows nothing of leaders or leases: the caller decides whether a replica may answer.
 //
-// A read takes the rows of a partition at one moment (Rows, or a replica.Reader for single rows) and fills the response. A write
-// is resolved to mutations: puts and deletes with an absolute expiry, at most one per key. Whoever calls decides whether the replica
-// may answer at all; nothing in here knows of leaders, leases or connections.
+// A read fills its response from one state of a partition (Rows, or a replica.Reader for single
+// rows). A write resolves to puts and deletes with an absolute expiry. The request's bytes must stay
+// unchanged until it is answered, except for scans, which copy what they keep.
 //
-// What the package promises:
+// # Invariants
 //
-//   - (K1) A row that is deleted (a tombstone) does not exist for any call: it is neither returned nor counted against a limit, and
-//     it is not the "further record" that makes an answer incomplete. An expired row is not returned, but it is counted.
-//   - (K2) The result of a write holds at most one mutation per key, in the state that the request's order leaves behind.
-//   - (K3) A write that fails its validation or its check has no mutations at all.
-//   - (K4) No answer aliases the storage that it was read from: it stays valid after the iterator is closed. It may alias the request.
-//   - (K5) Every walk over rows is bounded by rows touched, by bytes returned and by time; only the time bound covers tombstones.
-//   - (K6) A scan context is used by one call at a time, its id is random, never negative, never 0, and never used twice.
+// (kv.K1) Tombstones are invisible: they are not returned, count against no limit, and do not make
+// a response incomplete. Expired rows are not returned, but do count.
 //
-// A request's bytes must stay untouched until the call has been answered, except for scans, which copy what they keep.
+// (kv.K2) A write yields at most one mutation per key: the last in the request's order.
+//
+// (kv.K3) A write that fails validation or its check yields no mutations.
+//
+// (kv.K4) A response never aliases storage, so it outlives the iterator. It may alias the request.
+//
+// (kv.K5) Every iteration is bounded by rows visited, bytes returned and time. Only the time limit
+// covers tombstones.
+//
+// (kv.K6) One request at a time uses a scan context. Its id is random, positive and never reused.
 package kv

@@ -1,7 +1,12 @@
-// Package metrics counts what the replicas of a node are asked to do, and shows it in two forms: to Prometheus by table, and by replica
-// in the JSON form that tools of the protocol's origin read.
+// Package metrics counts the requests to a node's replicas. It exports them by table to Prometheus,
+// and by replica in the JSON format that the tools of Apache Pegasus read.
 //
-// (M1) Counting is lock-free and allocates nothing: one call of Replica.Done per request. (M2) Nothing here decides anything: who counts
-// nothing is served the same. (M3) What Prometheus sees of a table never goes back when a replica leaves the node: its counts are kept
-// with the table. (M4) A percentile or a rate covers the last one to two windows between calls of Roll; totals cover the replica's life.
+// (metrics.M1) Counting, one call of Replica.Done per request, takes no lock and does not allocate.
+//
+// (metrics.M2) Metrics never affect how a request is served.
+//
+// (metrics.M3) A table's Prometheus counters do not decrease when a replica leaves the node.
+//
+// (metrics.M4) Percentiles and rates cover the last one to two windows between calls of Roll. Totals
+// cover the life of the replica.
 package metrics

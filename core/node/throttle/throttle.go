@@ -1,8 +1,10 @@
-// Package throttle counts what a partition is asked to do in a second, and says what becomes of the next request.
+// Package throttle limits a partition's requests per second. Its types are safe for concurrent use
+// and never block: the caller does the waiting.
 //
-// (T1) A Window counts in whole seconds of the clock it is given: the count starts anew with each, and what was rejected does not
-// count. (T2) A Bucket is paid afterwards, since the size of an answer is not known before: it lets a request through while anything
-// is left, and goes below zero. Both are safe for concurrent use and never wait; waiting is the caller's business.
+// (throttle.T1) A Window restarts its count at each whole second. Rejected requests do not count.
+//
+// (throttle.T2) A Bucket is charged after the response, whose size is not known before. It admits a
+// request while its balance is positive, and may go below zero.
 package throttle
 
 import (

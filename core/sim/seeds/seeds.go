@@ -1,4 +1,4 @@
-// Package seeds runs simulations from many seeds, in as many processes as there are CPUs: each world needs a process for itself.
+// Package seeds runs simulations for many seeds, in one process per CPU: worlds cannot share one.
 package seeds
 
 import (
