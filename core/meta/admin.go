@@ -151,7 +151,7 @@ func (l *leading) apiReplica(p *partition, m *member, r *metaapi.ReplicaReport) 
 	case l.state.lost(m):
 		out.Broken = "its data is lost"
 	case !m.Confirmed:
-		out.Broken = "not made yet"
+		out.Broken = "not created yet"
 	case r != nil:
 		out.Broken = r.Quarantined
 	}
@@ -180,7 +180,7 @@ func (tx *tx) removeNode(id keys.NodeID, force bool) outcome {
 		return failed(wire.ErrInvalidState, "node %d is alive and holds %d replicas: drain it first", id, held)
 	}
 	if down := tx.l.parts.needing(id); down > 0 && !force {
-		return failed(wire.ErrInvalidState, "%d partitions have lost their quorum and a replica on node %d: start it again, or give up what it has with pegasus unsafe recover; --force removes it all the same. Dropped tables that can still be recalled count too", down, id)
+		return failed(wire.ErrInvalidState, "%d partitions (including those of dropped tables) have lost their quorum and have a replica on node %d: restart the node, or run pegasus unsafe recover and lose the writes that only it has; --force removes it anyway", down, id)
 	}
 	n.Removed, n.Draining = true, false
 	tx.putNode(n)

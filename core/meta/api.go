@@ -129,7 +129,7 @@ func wait[T any](ctx context.Context, answers <-chan T) (T, error) {
 		return a, nil
 	case <-ctx.Done():
 		var none T
-		return none, fmt.Errorf("no answer in time, look before you try again: %w", ctx.Err())
+		return none, fmt.Errorf("timed out, check the state before you retry: %w", ctx.Err())
 	}
 }
 

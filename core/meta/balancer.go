@@ -52,7 +52,7 @@ func (b *balancer) advance(now time.Time, planner func() *planner, p *partition)
 		return true
 	}
 	if b.parts.stalledFor(now, p) > b.opts.OperatorExpiry {
-		b.log.Warn("give up an operator that makes no progress", "operator", op.String(), "waits", b.waiting[p.ID])
+		b.log.Warn("aborting an operator that makes no progress", "operator", op.String(), "waits", b.waiting[p.ID])
 		p.setOperator(nil, now)
 		return true
 	}
@@ -96,7 +96,7 @@ type offer struct {
 // offer makes a step an order to the leader. A member is added only once its node has made the replica.
 func (b *balancer) offer(p *partition, step metaapi.Step) {
 	if step.Kind == metaapi.StepAddLearner && (p.Joining == nil || !p.Joining.Confirmed) {
-		b.waiting[p.ID] = fmt.Sprintf("node %d has not made its replica yet", step.Member.Node)
+		b.waiting[p.ID] = fmt.Sprintf("node %d has not created its replica yet", step.Member.Node)
 		return
 	}
 	step.ConfIndex = p.ConfIndex

@@ -10,7 +10,7 @@ import (
 // minCutEvery is the shortest time between two cuts of a table that may be asked for.
 const minCutEvery = 100 * time.Millisecond
 
-const cutsBadly = "a table is cut every 100 ms at most, or never: cut_every_ms 0"
+const cutsBadly = "cut_every_ms must be at least 100, or 0 for no consistent cuts"
 
 func cutsWell(everyMS int64) bool { return everyMS == 0 || everyMS >= minCutEvery.Milliseconds() }
 

@@ -24,7 +24,7 @@ func TestTablesAreCutForTheirStreams(t *testing.T) {
 	}
 	every(0)
 	archived := func(ms int) string { return fmt.Sprintf(`{"name":"archive/x","cut_every_ms":%d}`, ms) }
-	c.refused("PUT", "/api/v1/tables/u/streams", archived(5), 400, "every 100 ms at most")
+	c.refused("PUT", "/api/v1/tables/u/streams", archived(5), 400, "must be at least 100")
 	c.ok("PUT", "/api/v1/tables/u/streams", archived(5000))
 	every(5 * time.Second)
 	c.ok("PUT", "/api/v1/links", set(rome, strings.Replace(outbound("k", "rome", ""), `"stream":{`, `"stream":{"cut_every_ms":2000,`, 1)))

@@ -94,7 +94,7 @@ func (s *Service) lookElsewhere(ctx context.Context) error {
 			resp, err := s.opts.Elsewhere(ask, t.metas, t.name)
 			cancel()
 			if err != nil {
-				s.log.Debug("a cluster that has taken a table over does not say where it is", "table", t.name, "at", t.metas, "error", err)
+				s.log.Debug("cannot get the routing of a table from the cluster that took it over", "table", t.name, "at", t.metas, "error", err)
 				continue
 			}
 			s.mu.Lock()

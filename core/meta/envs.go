@@ -37,10 +37,10 @@ type Env struct {
 }
 
 const (
-	noteStorage    = "the storage engine sizes itself within the node's budgets"
-	noteCompaction = "compactions run by themselves"
-	noteAccess     = "there is no access control by table: accepting the key would suggest that there is"
-	noteLinks      = "set by the duplication of the system that this protocol comes from; links are configured by files here"
+	noteStorage    = "the storage engine sizes itself within the node's memory limits"
+	noteCompaction = "compactions run automatically"
+	noteAccess     = "there is no per-table access control, so the key would give a false sense of security"
+	noteLinks      = "used by duplication in Apache Pegasus; configure links with pegasus link apply"
 )
 
 // envEffects classifies keys by their name, or by a prefix that ends in a dot. The first match counts; what is not listed is effective.
@@ -52,8 +52,8 @@ var envEffects = []struct {
 	{"rocksdb.", NoEffect, noteStorage},
 	{"replica.rocksdb_block_cache_enabled", NoEffect, noteStorage},
 	{"manual_compact.", NoEffect, noteCompaction},
-	{"business.info", NoEffect, "for people"},
-	{"user_specified_compaction", Refused, "rules that delete or change rows during compaction are not carried out"},
+	{"business.info", NoEffect, "a free-form note"},
+	{"user_specified_compaction", Refused, "rules that delete or change rows during compaction are not supported"},
 	{"replica_access_controller.", Refused, noteAccess},
 	{"duplication.", Refused, noteLinks},
 }
@@ -115,7 +115,7 @@ func (s *state) checkEnvBytes(old, next map[string]string) outcome {
 // checkEnv says whether a pair may be stored in a table.
 func (s *Service) checkEnv(key, value string) error {
 	if !utf8.ValidString(value) {
-		return fmt.Errorf("app_env '%s' is not text in UTF-8", key)
+		return fmt.Errorf("app_env '%s' is not valid UTF-8", key)
 	}
 	for _, r := range s.opts.Envs {
 		if r.Name != key {

@@ -21,7 +21,7 @@ type NewTable struct {
 // Fill makes a table for a job to fill (metaapi.Table.Filling), and returns its id once all of its partitions have members. Called again by the same
 // job it returns the same table.
 func (s *Service) Fill(ctx context.Context, job string, t NewTable) (id int32, err error) {
-	err = s.ask(ctx, fmt.Sprintf("make table %s", t.Name), func(tx *tx) outcome {
+	err = s.ask(ctx, fmt.Sprintf("create table %s", t.Name), func(tx *tx) outcome {
 		if old := tx.state().tableByName(t.Name); old != nil && old.Filling == job {
 			id = old.ID
 			return done
@@ -72,7 +72,7 @@ func (s *Service) Unfill(ctx context.Context, job, name string) error {
 		t := *old
 		t.Status, t.DropUnix, t.DropExpireUnix = metaapi.TableDropped, tx.now.Unix(), tx.now.Unix()
 		tx.putTable(&t)
-		tx.l.log.Info("remove a table that was not filled", "table", t.Name, "id", t.ID, "job", job)
+		tx.l.log.Info("removing a table that its job did not finish filling", "table", t.Name, "id", t.ID, "job", job)
 		return done
 	})
 }

@@ -115,7 +115,7 @@ func (lv *liveness) judge(hb *metaapi.Heartbeat) verdict {
 		return refuse("a heartbeat needs a node id and an incarnation")
 	}
 	if _, err := wire.ParseAddress(hb.ClientAddr); err != nil {
-		return refuse("clients cannot be told %q: advertise.data must be an IPv4 address and a port", hb.ClientAddr)
+		return refuse("cannot advertise %q to clients: advertise.data must be an IPv4 address and a port", hb.ClientAddr)
 	}
 	n := lv.state.nodes[hb.Node]
 	if n == nil && !lv.state.allowed(hb.ClientAddr) {
@@ -140,9 +140,9 @@ func holdsReplicas(hb *metaapi.Heartbeat) bool { return hb.Base != 0 || len(hb.R
 // judgeRemoved is about a node that was removed: it may come back with nothing.
 func (lv *liveness) judgeRemoved(n *node, hb *metaapi.Heartbeat) verdict {
 	if n.Incarnation == hb.Incarnation || holdsReplicas(hb) {
-		return refuse("node %d was removed from the cluster: it can come back with an empty data directory", n.ID)
+		return refuse("node %d was removed from the cluster: it can rejoin with an empty data directory", n.ID)
 	}
-	return verdict{store: func(tx *tx) { lv.rebirth(tx, n, hb, "it came back after it was removed") }}
+	return verdict{store: func(tx *tx) { lv.rebirth(tx, n, hb, "it rejoined after it was removed") }}
 }
 
 // judgeStranger is about another incarnation under a known id: a node with a new disk, or a second machine with the same id.
@@ -154,10 +154,10 @@ func (lv *liveness) judgeStranger(n *node, hb *metaapi.Heartbeat) verdict {
 		return v
 	}
 	if holdsReplicas(hb) {
-		return refuse("node id %d is known with incarnation %s, this data directory has incarnation %s and holds %d replicas of another life: use the right data directory, or an empty one",
+		return refuse("node id %d is known with incarnation %s, but this data directory has incarnation %s and holds %d replicas from it: use the right data directory, or an empty one",
 			n.ID, n.Incarnation, hb.Incarnation, len(hb.Replicas))
 	}
-	return verdict{store: func(tx *tx) { lv.rebirth(tx, n, hb, "it came with a new, empty disk") }}
+	return verdict{store: func(tx *tx) { lv.rebirth(tx, n, hb, "it started with a new, empty disk") }}
 }
 
 // judgeRestart is about a new process of a known incarnation, which may have an old copy of the disk.
@@ -214,7 +214,7 @@ func (lv *liveness) rebirth(tx *tx, old *node, hb *metaapi.Heartbeat, why string
 	n.Generation++
 	n.Removed = false
 	n.Wiped, n.WipedUnix = why, tx.now.Unix()
-	lv.log.Warn("treat node as wiped: its replicas are removed and made anew", "node", n.ID, "addr", hb.ClientAddr, "reason", why)
+	lv.log.Warn("treating node as wiped: its replicas will be removed and rebuilt", "node", n.ID, "addr", hb.ClientAddr, "reason", why)
 	lv.admit(tx, hb, &n)
 	sequences := maps.Clone(lv.state.sequences)
 	sequences[n.ID] = hb.LogSequence

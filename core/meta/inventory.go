@@ -78,7 +78,7 @@ func (s *state) inventory(names []string) (*Inventory, error) {
 	for _, name := range names {
 		t := s.tableByName(name)
 		if t == nil || t.Status != metaapi.TableAvailable {
-			return nil, fmt.Errorf("there is no table %q that clients may use", name)
+			return nil, fmt.Errorf("there is no available table %q", name)
 		}
 		entry := InventoryTable{Table: *t}
 		for _, p := range s.partitionsOf(t) {

@@ -33,16 +33,16 @@ type Knob struct {
 func Knobs() []Knob { return slices.Clone(knobs) }
 
 var knobs = []Knob{
-	{knobLivePercentage, "50", "percentage of nodes that must be alive for repair and balance to go on", number(0, 100)},
-	{knobAssignDelay, "-1", "milliseconds a node must be dead before its replicas are made anew; -1 = as configured", number(-1, 1<<40)},
-	{knobBlackList, "", "comma list of node addresses that get no new replicas", anyList},
-	{knobBalancerInTurn, "false", "accepted without effect: balance always looks at all tables together", boolean},
+	{knobLivePercentage, "50", "percentage of nodes that must be alive for repair and balancing to run", number(0, 100)},
+	{knobAssignDelay, "-1", "milliseconds a node must be dead before its replicas are rebuilt elsewhere; -1 = as configured", number(-1, 1<<40)},
+	{knobBlackList, "", "comma-separated node addresses that get no new replicas", anyList},
+	{knobBalancerInTurn, "false", "has no effect: balancing always considers all tables together", boolean},
 	{knobOnlyPrimary, "false", "balance leaders only", boolean},
 	{knobOnlyMovePrimary, "false", "balance leaders only", boolean},
-	{knobIgnoredApps, "", "comma list of table ids that balance leaves alone", numberList},
-	{knobFlowControl, "true", "bound the replicas that a node takes in at once", boolean},
-	{knobMaxIncoming, "4", "replicas that a node takes in at once", number(1, 1000)},
-	{knobAllowList, "", "comma list of the node addresses that may join; empty = any", anyList},
+	{knobIgnoredApps, "", "comma-separated ids of tables that are not balanced", numberList},
+	{knobFlowControl, "true", "limit the number of replicas that a node receives at once", boolean},
+	{knobMaxIncoming, "4", "number of replicas that a node receives at once", number(1, 1000)},
+	{knobAllowList, "", "comma-separated node addresses that may join; empty = any", anyList},
 }
 
 func findKnob(name string) *Knob {
@@ -83,7 +83,7 @@ func anyList(v string) error {
 func numberList(v string) error {
 	for _, f := range splitList(v) {
 		if _, err := strconv.ParseInt(f, 10, 32); err != nil {
-			return fmt.Errorf("want a comma list of numbers")
+			return fmt.Errorf("want comma-separated numbers")
 		}
 	}
 	return nil

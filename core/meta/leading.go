@@ -196,7 +196,7 @@ func (s *Service) stopLeading(why string) {
 }
 
 // errOutcomeUnknown is what a command gets whose write was under way when leadership was lost.
-var errOutcomeUnknown = errors.New("outcome unknown: this meta member lost its leadership while it wrote")
+var errOutcomeUnknown = errors.New("outcome unknown: this meta member lost its leadership during the write")
 
 func (s *Service) answer(done func(error), err error) {
 	if done != nil {
@@ -225,7 +225,7 @@ func (s *Service) checkIdentity(c Cluster) error {
 func (s *Service) newCluster(now time.Time) (Cluster, error) {
 	var raw [16]byte
 	if _, err := io.ReadFull(s.opts.Rand, raw[:]); err != nil {
-		return Cluster{}, fmt.Errorf("make cluster uuid: %w", err)
+		return Cluster{}, fmt.Errorf("generate cluster uuid: %w", err)
 	}
 	raw[6], raw[8] = raw[6]&0x0F|0x40, raw[8]&0x3F|0x80 // a random UUID
 	h := hex.EncodeToString(raw[:])

@@ -134,7 +134,7 @@ func (e *linkEdit) putRemote(r *admin.Remote) outcome {
 	case !slices.Equal(old.Meta, r.Meta):
 		e.note("remote", r.Name, "change", fmt.Sprintf("addresses %s, were %s", strings.Join(r.Meta, ", "), strings.Join(old.Meta, ", ")))
 	case !bytes.Equal(old.Config, r.Config):
-		e.note("remote", r.Name, "change", "how it is reached")
+		e.note("remote", r.Name, "change", "connection settings")
 	default:
 		return done
 	}
@@ -162,12 +162,12 @@ func (e *linkEdit) checkRemote(r *admin.Remote) outcome {
 	}
 	for _, name := range sortedKeys(e.remotes) {
 		if o := e.remotes[name]; o.ID == r.ID && name != r.Name {
-			return failed(wire.ErrInvalidState, "remote cluster %q: id %d is that of %q, and rows of the two could not be told apart. If %q is another name for the same cluster, or nothing of it is left: pegasus link forget %s",
+			return failed(wire.ErrInvalidState, "remote cluster %q: id %d belongs to %q, and rows of the two could not be told apart. If %q is another name for the same cluster, or none of its rows remain, run pegasus link forget %s",
 				r.Name, r.ID, name, name, name)
 		}
 	}
 	if old := e.remotes[r.Name]; old != nil && old.ID != r.ID {
-		return failed(wire.ErrInvalidState, "remote cluster %q is known with id %d, and not %d: a cluster keeps its id for life", r.Name, old.ID, r.ID)
+		return failed(wire.ErrInvalidState, "remote cluster %q is known with id %d, not %d: a cluster's id never changes", r.Name, old.ID, r.ID)
 	}
 	return done
 }
@@ -205,7 +205,7 @@ func (e *linkEdit) putLink(k link) outcome {
 	if old == nil {
 		what := fmt.Sprintf("table %s, %s", k.Table, k.ways())
 		if k.ReadOnly != "" {
-			what += "; clients do not write here"
+			what += "; read-only for clients here"
 		}
 		e.note("link", k.Name, "add", what)
 	} else {
@@ -250,13 +250,13 @@ func (e *linkEdit) checkLink(k *link) outcome {
 	case k.Stream == nil && k.Inbound == nil:
 		return failed(wire.ErrInvalidParameters, "link %q neither publishes nor receives anything here", k.Name)
 	case k.Stream != nil && (k.Stream.Name == "" || k.Stream.RetainSeconds < 0):
-		return failed(wire.ErrInvalidParameters, "link %q: a stream needs a name, and retains its log for 0 seconds or more", k.Name)
+		return failed(wire.ErrInvalidParameters, "link %q: a stream needs a name and a retention of 0 seconds or more", k.Name)
 	case k.Stream != nil && !cutsWell(k.Stream.CutEveryMS):
 		return failed(wire.ErrInvalidParameters, "link %q: %s", k.Name, cutsBadly)
 	case k.Inbound != nil && k.Inbound.Source == "":
-		return failed(wire.ErrInvalidParameters, "link %q: what is received needs a source", k.Name)
+		return failed(wire.ErrInvalidParameters, "link %q: the inbound side needs a source", k.Name)
 	case k.RoleMS < 0 || k.RoleMS > maxRole.Milliseconds():
-		return failed(wire.ErrInvalidParameters, "link %q: a role of %d ms, want 0 to %d", k.Name, k.RoleMS, maxRole.Milliseconds())
+		return failed(wire.ErrInvalidParameters, "link %q: write lease of %d ms, want 0 to %d", k.Name, k.RoleMS, maxRole.Milliseconds())
 	}
 	return done
 }
@@ -301,9 +301,9 @@ func (k *link) differs(n *link) string {
 	add(k.ways() != n.ways(), n.ways()+", was "+k.ways())
 	if a, b := k.Stream, n.Stream; a != nil && b != nil {
 		add(a.Name != b.Name, fmt.Sprintf("stream %s, was %s", b.Name, a.Name))
-		add(a.Name == b.Name && a.Carries != b.Carries, "other rows are taken: the target is seeded anew")
-		add(a.RetainBytes != b.RetainBytes || a.RetainSeconds != b.RetainSeconds, "how much log is retained")
-		add(a.CutEveryMS != b.CutEveryMS, "how often the table is cut")
+		add(a.Name == b.Name && a.Carries != b.Carries, "the filter changes: the target will resync")
+		add(a.RetainBytes != b.RetainBytes || a.RetainSeconds != b.RetainSeconds, "log retention")
+		add(a.CutEveryMS != b.CutEveryMS, "interval of consistent cuts")
 	}
 	if len(list) == 0 {
 		before, _ := json.Marshal([]any{k.Stream, k.Inbound, k.ReadOnly, k.RemoteTable, k.RoleMS, k.Spec})
@@ -395,7 +395,7 @@ func (e *linkEdit) derive(t *metaapi.Table) (*metaapi.Table, outcome) {
 			continue
 		}
 		if other := received[k.Remote]; other != "" { // what is missing in one of its tables would be taken for deleted there
-			return nil, failed(wire.ErrInvalidState, "link %q: table %q receives a table of %s by link %q already, and takes one of each cluster", name, t.Name, k.Remote, other)
+			return nil, failed(wire.ErrInvalidState, "link %q: table %q already receives a table of %s by link %q, and can receive only one from each cluster", name, t.Name, k.Remote, other)
 		}
 		received[k.Remote] = name
 		in := metaapi.Inbound{Link: name, Cluster: e.remotes[k.Remote].ID, Paused: k.Paused, Config: k.Inbound.Config, Yield: k.Yield, Seed: k.Seed}
@@ -404,9 +404,9 @@ func (e *linkEdit) derive(t *metaapi.Table) (*metaapi.Table, outcome) {
 		case k.finishing():
 			in.Paused = "" // whoever paused it did not mean a table between two points
 		case k.GivenUp != "":
-			in.Paused = "cluster " + k.Remote + " was given up: " + k.GivenUp
+			in.Paused = "cluster " + k.Remote + " was fenced off: " + k.GivenUp
 		case k.Owed > k.Yield:
-			in.Paused = "cluster " + k.Remote + " took over while this one was away, and is right where the two differ: pegasus link failback " + name
+			in.Paused = "cluster " + k.Remote + " took over while this cluster was unreachable; a failback rolls back the writes that it never received: pegasus link failback " + name
 		}
 		next.Inbound = append(next.Inbound, in)
 	}
@@ -414,7 +414,7 @@ func (e *linkEdit) derive(t *metaapi.Table) (*metaapi.Table, outcome) {
 		next.ReadOnly = ""
 	}
 	if next.Turn != "" {
-		next.ReadOnly = "another cluster takes its clients, or has them: pegasus link status"
+		next.ReadOnly = "writes are moving, or have moved, to another cluster: see pegasus link status"
 	}
 	for _, name := range sortedKeys(users) {
 		s, out := e.stream(t, name, users[name])
@@ -512,14 +512,14 @@ func (tx *tx) turnLink(name string, q *admin.TurnQuery) outcome {
 	case !slices.Contains(metaapi.AnyTurn, q.Turn):
 		return failed(wire.ErrInvalidParameters, "turn %q: want leaving, left, gone or serving", q.Turn)
 	case old.Turn == metaapi.TurnLeaving && q.Turn != metaapi.TurnLeaving && q.Run != "" && q.Run != old.TurnRun:
-		return failed(wire.ErrInvalidState, "another switch of link %q has begun since (%s), and goes on", name, old.TurnWhy)
+		return failed(wire.ErrInvalidState, "another switchover of link %q has started since (%s) and is in progress", name, old.TurnWhy)
 	case !slices.Contains(q.If, old.Turn) && old.Turn != q.Turn:
-		return failed(wire.ErrInvalidState, "link %q is %s here since %s (%s): somebody else turns it", name, cmp.Or(string(old.Turn), "as it was applied"),
+		return failed(wire.ErrInvalidState, "link %q is %s here since %s (%s): another switchover or failover has changed it", name, cmp.Or(string(old.Turn), "as it was applied"),
 			time.Unix(old.TurnUnix, 0).UTC().Format(time.DateTime), old.TurnWhy)
 	case q.Turn == metaapi.TurnServing && old.finishing():
-		return failed(wire.ErrInvalidState, "link %q: the table is on its way to a consistent point: %s. If it cannot get there, apply the link with mode: fresh", name, tx.l.links.pointOf(old).waits)
+		return failed(wire.ErrInvalidState, "link %q: the table has not reached its consistent point: %s. If it cannot, apply the link with mode: fresh", name, tx.l.links.pointOf(old).waits)
 	case q.Turn == metaapi.TurnServing && old.GivenUp != "" && tx.l.leases.grantedFor(old, tx.now) > 0:
-		return failed(wire.ErrInvalidState, "link %q has a strict fence, and cluster %q may take writes for another %s: wait until then",
+		return failed(wire.ErrInvalidState, "link %q has a strict fence, and the write lease of cluster %q lasts another %s: retry after that",
 			name, old.Remote, tx.l.leases.grantedFor(old, tx.now).Round(time.Millisecond))
 	}
 	e := tx.editLinks()
@@ -557,7 +557,7 @@ func (tx *tx) seedLink(name string, q *admin.Because) outcome {
 	case !out.ok():
 		return out
 	case old.Inbound == nil:
-		return failed(wire.ErrInvalidState, "link %q brings nothing to this cluster: ask at its target", name)
+		return failed(wire.ErrInvalidState, "link %q does not write to this cluster: run the command at its target", name)
 	}
 	e := tx.editLinks()
 	k := *old
@@ -577,9 +577,9 @@ func (tx *tx) giveUp(name string, q *admin.GiveUp) outcome {
 	case !out.ok() || (old.GivenUp != "") == q.GivenUp:
 		return out
 	case old.Inbound == nil:
-		return failed(wire.ErrInvalidState, "link %q brings nothing to this cluster: ask at its target", name)
+		return failed(wire.ErrInvalidState, "link %q does not write to this cluster: run the command at its target", name)
 	case q.GivenUp && old.RoleMS > 0 && old.serving():
-		return failed(wire.ErrInvalidState, "link %q has a strict fence, and this cluster takes the table's writes itself: cluster %q may have been told to take over. If you know that it was not, and that it is lost: apply the link here with fence: best-effort, and do this again",
+		return failed(wire.ErrInvalidState, "link %q has a strict fence, and this cluster accepts the table's writes: cluster %q may have been told to take over. If you know that it was not, and that it is lost, apply the link here with fence: best-effort and retry",
 			name, old.Remote)
 	}
 	e := tx.editLinks()
@@ -599,7 +599,7 @@ func (tx *tx) yieldTo(name string, q *admin.Yield) outcome {
 	case !out.ok():
 		return out
 	case old.Inbound == nil || old.Turn != metaapi.TurnGone:
-		return failed(wire.ErrInvalidState, "link %q: only a cluster whose clients the other one serves gives way, by a link that brings rows back", name)
+		return failed(wire.ErrInvalidState, "link %q: cannot roll back: this needs a link that receives rows, and clients that the other cluster serves", name)
 	}
 	if old.Yield >= q.Number {
 		return done
@@ -631,7 +631,7 @@ func (tx *tx) forgetRemote(name string) outcome {
 	}
 	for _, link := range sortedKeys(tx.state().links) {
 		if tx.state().links[link].Remote == name {
-			return failed(wire.ErrInvalidState, "remote cluster %q is one end of link %q: pegasus link rm %s first", name, link, link)
+			return failed(wire.ErrInvalidState, "remote cluster %q is used by link %q: run pegasus link rm %s first", name, link, link)
 		}
 	}
 	tx.delete(remoteRow(name), func(st *state) { delete(st.remotes, name) })
@@ -646,7 +646,7 @@ func (tx *tx) unlinkTable(name string) outcome {
 		return out
 	}
 	if names := tx.state().linksOf(old.ID); len(names) > 0 {
-		return failed(wire.ErrInvalidState, "table %q is duplicated by link %s: pegasus link rm first", name, strings.Join(names, ", "))
+		return failed(wire.ErrInvalidState, "table %q is duplicated by link %s: run pegasus link rm first", name, strings.Join(names, ", "))
 	}
 	if !old.Linked {
 		return done
@@ -654,6 +654,6 @@ func (tx *tx) unlinkTable(name string) outcome {
 	t := *old
 	t.Linked, t.ReadOnly, t.Turn, t.NeedsRole, t.Streams, t.Inbound = false, "", "", false, standing(old), nil
 	tx.putTable(&t)
-	tx.l.log.Info("a table is linked no more", "table", name)
+	tx.l.log.Info("table unlinked", "table", name)
 	return done
 }

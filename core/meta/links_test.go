@@ -71,7 +71,7 @@ func TestLinksApply(t *testing.T) {
 		t.Fatal("a dry run changed something")
 	}
 	inbound := `{"name":"b","table":"v","remote":"rome","read_only":"it is filled by link b","inbound":{"source":"v","config":{"topic":"v"}}}`
-	if done := c.ok("PUT", "/api/v1/links", set(rome, outbound("a", "rome", ""), inbound)); !strings.Contains(done, "from rome; clients do not write here") {
+	if done := c.ok("PUT", "/api/v1/links", set(rome, outbound("a", "rome", ""), inbound)); !strings.Contains(done, "from rome; read-only for clients here") {
 		t.Errorf("it is not said that clients are shut out: %s", done)
 	}
 	u, v := c.table("u"), c.table("v")
@@ -137,8 +137,8 @@ func TestLinksRefused(t *testing.T) {
 		want   string
 	}{
 		{set(`{"name":"self","id":7,"meta":["a:1"]}`), 400, "id 7 is this cluster's own"},
-		{set(`{"name":"other","id":2,"meta":["a:1"]}`), 409, `id 2 is that of "rome"`},
-		{set(`{"name":"rome","id":4,"meta":["a:1"]}`), 409, "known with id 2, and not 4"},
+		{set(`{"name":"other","id":2,"meta":["a:1"]}`), 409, `id 2 belongs to "rome"`},
+		{set(`{"name":"rome","id":4,"meta":["a:1"]}`), 409, "known with id 2, not 4"},
 		{set(`{"name":"x","id":128,"meta":["a:1"]}`), 400, "want 1 to 127"},
 		{set(`{"name":"x","id":5,"meta":["a"]}`), 400, "not HOST:PORT"},
 		{set(`{"name":"x","id":5}`), 400, "no addresses"},
@@ -154,7 +154,7 @@ func TestLinksRefused(t *testing.T) {
 	} {
 		c.refused("PUT", "/api/v1/links", r.body, r.status, r.want)
 	}
-	c.refused("DELETE", "/api/v1/remotes/rome", "", 409, "one end of link")
+	c.refused("DELETE", "/api/v1/remotes/rome", "", 409, "is used by link")
 	c.refused("DELETE", "/api/v1/remotes/oslo", "", 404, "no remote cluster")
 	c.refused("DELETE", "/api/v1/tables/u", "", 409, "duplicated by link a")
 	c.refused("PUT", "/api/v1/tables/u/name", `{"name":"w"}`, 409, "duplicated by link a")
@@ -226,7 +226,7 @@ func TestLinksPause(t *testing.T) {
 	}
 }
 
-// The state of a link is that of the partition that holds it back, as the node says that leads it.
+// The state of a link belongs to the partition that holds it back, as the node says that leads it.
 func TestLinksStatus(t *testing.T) {
 	c := newLinkCluster(t)
 	c.ok("PUT", "/api/v1/links", set(rome, outbound("a", "rome", ""), `{"name":"b","table":"v","remote":"rome","inbound":{"source":"v"}}`))
@@ -313,7 +313,7 @@ func TestSeedNumbers(t *testing.T) {
 		t.Errorf("number %d after a rebuild, was %d", rebuilt, third)
 	}
 	c.ok("PUT", "/api/v1/links", set(rome, outbound("a", "rome", "")))
-	c.refused("POST", "/api/v1/links/a/seed", `{}`, 409, "ask at its target")
+	c.refused("POST", "/api/v1/links/a/seed", `{}`, 409, "run the command at its target")
 }
 
 // A control plane that was rebuilt goes on with what the tables publish, and gives out no generation twice.
@@ -329,7 +329,7 @@ func TestLinksAfterRebuild(t *testing.T) {
 	opts := c.options(1)
 	opts.setDefaults()
 	got := rebuildFrom(c.now, &opts, list)
-	if len(got.out.Problems) != 1 || !strings.Contains(got.out.Problems[0], "pegasus link apply makes them known again") || got.state.settings.LastGeneration != generation {
+	if len(got.out.Problems) != 1 || !strings.Contains(got.out.Problems[0], "run pegasus link apply to restore them") || got.state.settings.LastGeneration != generation {
 		t.Errorf("%+v %+v", got.out.Problems, got.state.settings)
 	}
 	l := c.leader().lead

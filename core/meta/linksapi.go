@@ -137,7 +137,7 @@ func (lm *linkMonitor) linkSide(t *metaapi.Table, side metaapi.LinkSide, name st
 	for i := range partitions {
 		r := reports[i]
 		if r == nil {
-			r = &admin.LinkReport{Partition: i, Side: string(side), Name: name, State: admin.LinkUnreported, Why: "no node has reported it lately"}
+			r = &admin.LinkReport{Partition: i, Side: string(side), Name: name, State: admin.LinkUnreported, Why: "no node has reported it recently"}
 		}
 		addReport(out, r)
 		if detail {

@@ -170,7 +170,7 @@ func (lv *liveness) sortedNodes() []*node {
 
 func (lv *liveness) silence(seen *nodeSeen) string {
 	if seen == nil {
-		return "as long as this meta leader leads"
+		return "the whole term of this meta leader"
 	}
 	return lv.opts.Now().Sub(seen.at).Round(time.Second).String()
 }

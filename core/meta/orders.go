@@ -18,7 +18,7 @@ func (l *leading) reply(now time.Time, hb *metaapi.Heartbeat, v verdict) *metaap
 	reply := &metaapi.HeartbeatReply{ClusterUUID: l.state.cluster.UUID, ClusterID: l.state.cluster.ID, TablesVersion: l.tables}
 	if v.refused != "" {
 		reply.Refused, reply.RefusedForNow = v.refused, v.forNow
-		l.warn(now, "refused "+v.refused, "refuse a node", "node", hb.Node, "addr", hb.ClientAddr, "reason", v.refused)
+		l.warn(now, "refused "+v.refused, "node refused", "node", hb.Node, "addr", hb.ClientAddr, "reason", v.refused)
 		return reply
 	}
 	if !v.overtaken {
@@ -35,7 +35,7 @@ func (l *leading) reply(now time.Time, hb *metaapi.Heartbeat, v verdict) *metaap
 	barred := len(reply.Hold) > 0 && !hb.CanHold
 	l.nodes.bar(hb.Node, barred)
 	if barred {
-		reason := fmt.Sprintf("%d replicas of node %d must not run, %s among them, because its disk was lost or set back (%s): they are being removed from their groups, start the node again in a moment",
+		reason := fmt.Sprintf("%d replicas of node %d must not run, %s among them, because its disk was lost or rolled back (%s): they are being removed from their groups; restart the node shortly",
 			len(reply.Hold), hb.Node, reply.Hold[0], l.state.nodes[hb.Node].Wiped)
 		return &metaapi.HeartbeatReply{ClusterUUID: reply.ClusterUUID, ClusterID: reply.ClusterID, Refused: reason, RefusedForNow: true}
 	}
@@ -140,7 +140,7 @@ func (pt *partitionTracker) fate(rid keys.ReplicaID, r *metaapi.ReplicaReport) f
 	case len(p.Members) == 0: // no node that was heard had a replica when the control plane was rebuilt
 		return fateRun
 	case rid.Member >= p.NextMember:
-		pt.warn(pt.opts.Now(), "number "+rid.String(), "a replica has a member number that was never given out: it is left alone", "replica", rid.String())
+		pt.warn(pt.opts.Now(), "number "+rid.String(), "ignoring a replica whose member number was never assigned", "replica", rid.String())
 		return fateRun
 	case p.outdatedBy(r), pt.heardOf(rid):
 		return fateRun
@@ -162,7 +162,7 @@ func (pt *partitionTracker) fateOfStray(rid keys.ReplicaID) fate {
 	case table == 0 || pt.state.tables[table] != nil:
 		return fateRun
 	case table >= set.NextTable, table < set.Rebuilt.Before && !slices.Contains(set.Rebuilt.IDs, table):
-		pt.warn(pt.opts.Now(), "table "+rid.String(), "a replica belongs to a table that is not known here: it is left alone", "replica", rid.String())
+		pt.warn(pt.opts.Now(), "table "+rid.String(), "ignoring a replica of an unknown table", "replica", rid.String())
 		return fateRun
 	}
 	return fateRemove

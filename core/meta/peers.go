@@ -93,7 +93,7 @@ func (f *startupFence) held(t *metaapi.Table) metaapi.Table {
 			for i := range c.Inbound { // what comes meanwhile would be mixed with what is to give way
 				c.Inbound[i].Paused = cmp.Or(c.Inbound[i].Paused, "this cluster has just started")
 			}
-			c.Turn, c.ReadOnly = metaapi.TurnLeaving, "this cluster has just started, and asks cluster "+k.Remote+" whether it has taken the table over"
+			c.Turn, c.ReadOnly = metaapi.TurnLeaving, "this cluster has just started and is asking cluster "+k.Remote+" whether it has taken the table over"
 			return c
 		}
 	}
@@ -117,7 +117,7 @@ func (s *Service) peers() (list []peer) {
 	}
 	if s.opts.Now().Sub(l.since) > openAnyway {
 		if unheard := l.startup.waitsFor(); len(unheard) > 0 {
-			s.log.Warn("open for writes without having heard whether another cluster has taken tables over", "clusters", unheard)
+			s.log.Warn("accepting writes without knowing whether another cluster has taken tables over; a failback may roll these writes back", "clusters", unheard)
 		}
 		l.hear("")
 	}
@@ -162,7 +162,7 @@ func (s *Service) askPeer(ctx context.Context, p peer) {
 	asked := s.opts.Now()
 	word, err := s.opts.AskPeer(ctx, p.metas)
 	if err != nil {
-		s.log.Debug("another cluster does not say whether it has given this one up", "cluster", p.name, "error", err)
+		s.log.Debug("cannot ask a remote cluster whether it has fenced this one off", "cluster", p.name, "error", err)
 		return
 	}
 	for _, name := range p.links {
@@ -185,16 +185,16 @@ func (s *Service) giveWay(ctx context.Context, link, cluster string, g GivenUp) 
 	s.command(func(tx *tx) {
 		out = tx.turnLink(link, &admin.TurnQuery{
 			Turn: metaapi.TurnGone, If: metaapi.AnyTurn, Owed: g.Number,
-			By: "cluster " + cluster, Why: "it took over while this one was away (" + g.Why + ")",
+			By: "cluster " + cluster, Why: "it took over while this cluster was unreachable (" + g.Why + ")",
 		})
 	}, func(o outcome) { ended <- o })
 	select {
 	case o := <-ended:
 		if !o.ok() || !out.ok() {
-			s.log.Warn("another cluster has taken a table over, and this one could not be closed to clients yet", "link", link, "reason", o.hint+out.hint)
+			s.log.Warn("another cluster has taken a table over, and this cluster could not stop accepting its writes yet", "link", link, "reason", o.hint+out.hint)
 			return
 		}
-		s.log.Warn("another cluster has taken a table over while this one was away: pegasus link failback", "link", link, "cluster", cluster)
+		s.log.Warn("another cluster took a table over while this one was unreachable: run pegasus link failback, which rolls back writes that were not replicated", "link", link, "cluster", cluster)
 	case <-ctx.Done():
 	}
 }

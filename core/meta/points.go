@@ -34,7 +34,7 @@ func (lm *linkMonitor) pointOf(k *link) (s pointState) {
 	}
 	switch {
 	case partitions == 0:
-		s.waits = "no node reports anything yet"
+		s.waits = "no node has reported yet"
 		return s
 	case point != nil && len(point.Places) != int(partitions): // the source's table was made anew
 		point = nil
@@ -47,7 +47,7 @@ func (lm *linkMonitor) pointOf(k *link) (s pointState) {
 		case r == nil:
 			s.reached, s.exact, s.waits = false, false, fmt.Sprintf("no node reports partition %d", i)
 		case point != nil && r.Point != point.ID:
-			s.reached, s.exact, s.waits = false, false, fmt.Sprintf("partition %d is not there yet: %s", i, stateOf(r))
+			s.reached, s.exact, s.waits = false, false, fmt.Sprintf("partition %d has not reached the point: %s", i, stateOf(r))
 		default:
 			cuts[i], s.exact = r.Cuts, s.exact && !r.Ahead
 		}
@@ -87,7 +87,7 @@ func lastCut(reports map[int32]*admin.LinkReport, partitions int32) string {
 	if oldest == 0 {
 		return fmt.Sprintf("partition %d has no further cut in its stream yet: %s", slowest, stateOf(reports[slowest]))
 	}
-	return fmt.Sprintf("partition %d has no cut behind %s in its stream yet: %s", slowest, time.UnixMicro(int64(oldest)).UTC().Format("15:04:05.000"), stateOf(reports[slowest]))
+	return fmt.Sprintf("partition %d has no cut after %s in its stream yet: %s", slowest, time.UnixMicro(int64(oldest)).UTC().Format("15:04:05.000"), stateOf(reports[slowest]))
 }
 
 // goesByPoints says whether the link brings its table from one consistent point to the next.

@@ -68,18 +68,18 @@ func TestPoints(t *testing.T) {
 		{cutAt("c1", 11, true), cutAt("c2", 22, true), cutAt("c3", 31, false)},
 	}
 	f.beats()
-	if s := f.status(); f.point != "c3" || s.At.UnixMicro() != 31 || !s.To.IsZero() || !strings.Contains(s.Waits, "partition 1 has no cut behind") {
+	if s := f.status(); f.point != "c3" || s.At.UnixMicro() != 31 || !s.To.IsZero() || !strings.Contains(s.Waits, "partition 1 has no cut after") {
 		t.Errorf("%s is reached, %+v", f.point, s)
 	}
 	f.stuck = true
 	f.cuts[1] = append(f.cuts[1], cutAt("c4", 39, false), cutAt("c5", 50, true))
 	f.beats()
-	if s := f.status(); s.At.UnixMicro() != 31 || s.To.UnixMicro() != 40 || !strings.Contains(s.Waits, "partition 1 is not there yet") {
+	if s := f.status(); s.At.UnixMicro() != 31 || s.To.UnixMicro() != 40 || !strings.Contains(s.Waits, "partition 1 has not reached the point") {
 		t.Errorf("on the way: %+v", s)
 	}
 	f.cuts[0] = append(f.cuts[0], cutAt("c5", 50, true))
 	f.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true,"why":"under water"}`)
-	f.refused("POST", "/api/v1/links/a/turn", `{"turn":"serving","if":[""]}`, http.StatusConflict, "partition 1 is not there yet")
+	f.refused("POST", "/api/v1/links/a/turn", `{"turn":"serving","if":[""]}`, http.StatusConflict, "partition 1 has not reached the point")
 	f.store.elect(2) // what is decided outlives the leader
 	f.step(time.Second)
 	f.beats()

@@ -54,7 +54,7 @@ func (tx *tx) grant(w wish) outcome {
 		return failed(wire.ErrInvalidParameters, "partition %s has an operator already: %s", p.ID, p.Operator)
 	}
 	if tx.l.parts.ledBy(p) == 0 {
-		return failed(wire.ErrInvalidParameters, "partition %s has no leader that serves", p.ID)
+		return failed(wire.ErrInvalidParameters, "partition %s has no serving leader", p.ID)
 	}
 	op, err := tx.l.balancer.operatorFor(p, w)
 	if err != nil {
@@ -65,7 +65,7 @@ func (tx *tx) grant(w wish) outcome {
 }
 
 func (b *balancer) operatorFor(p *partition, w wish) (*placement.Operator, error) {
-	op := &placement.Operator{Partition: p.ID, Kind: placement.KindManual, Why: "asked for by an operator"}
+	op := &placement.Operator{Partition: p.ID, Kind: placement.KindManual, Why: "requested by an operator"}
 	if w.come != 0 {
 		if on(p, w.come) != nil {
 			return nil, fmt.Errorf("node %d holds a replica of %s already", w.come, p.ID)

@@ -11,7 +11,7 @@ const provenFor = 100 * 24 * time.Hour
 
 // Proven takes note that a backup of a table could be restored just now.
 func (s *Service) Proven(ctx context.Context, table string) error {
-	return s.ask(ctx, "note the rehearsal of table "+table, func(tx *tx) outcome {
+	return s.ask(ctx, "record the restore test of table "+table, func(tx *tx) outcome {
 		set := tx.state().settings
 		set.Proven = maps.Clone(set.Proven)
 		if set.Proven == nil {

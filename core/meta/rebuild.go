@@ -69,7 +69,7 @@ func rebuildFrom(now time.Time, opts *Options, list map[keys.NodeID]gathered) *r
 		}
 	}
 	if len(r.hbs) == 0 {
-		r.out.Refused = "no data node is heard: start them, and look again after a few seconds"
+		r.out.Refused = "no data node is sending heartbeats: start the nodes and retry after a few seconds"
 		return r
 	}
 	r.cluster()
@@ -125,7 +125,7 @@ func (r *rebuilder) tables() {
 		for i := range hb.Tables {
 			raw, err := json.Marshal(&hb.Tables[i])
 			if err != nil || hb.Tables[i].ID < 1 || hb.Tables[i].PartitionCount < 1 {
-				r.problem("node %d describes table %d in a way that can not be used", hb.Node, hb.Tables[i].ID)
+				r.problem("node %d has an invalid descriptor of table %d", hb.Node, hb.Tables[i].ID)
 				continue
 			}
 			if votes[hb.Tables[i].ID] == nil {
@@ -142,10 +142,10 @@ func (r *rebuilder) tables() {
 			continue
 		}
 		if len(texts) > 1 {
-			r.problem("nodes describe table %d in %d different ways, %q with %d partitions is what most say: check its settings", id, len(texts), t.Name, t.PartitionCount)
+			r.problem("nodes describe table %d in %d different ways; most say %q with %d partitions: check its settings", id, len(texts), t.Name, t.PartitionCount)
 		}
 		if other := r.state.tableByName(t.Name); other != nil && t.Status != metaapi.TableDropped {
-			r.problem("tables %d and %d are both called %q: table %d is called %q from now on", other.ID, id, t.Name, id, fmt.Sprintf("%s_%d", t.Name, id))
+			r.problem("tables %d and %d are both named %q: table %d is renamed to %q", other.ID, id, t.Name, id, fmt.Sprintf("%s_%d", t.Name, id))
 			t.Name = fmt.Sprintf("%s_%d", t.Name, id)
 		}
 		r.state.tables[id] = t
@@ -163,7 +163,7 @@ func (r *rebuilder) links(t *metaapi.Table) {
 		r.state.settings.LastGeneration = max(r.state.settings.LastGeneration, uint32(t.Inbound[i].Seed))
 	}
 	if len(t.Streams)+len(t.Inbound) > len(standing(t)) {
-		r.problem("table %q is duplicated, and its links are not known any more: they go on, pegasus link apply makes them known again", t.Name)
+		r.problem("table %q is duplicated, and its link definitions are lost: duplication continues; run pegasus link apply to restore them", t.Name)
 	}
 }
 
@@ -210,7 +210,7 @@ func (r *rebuilder) tableFor(id keys.PartitionID) {
 		}
 		r.state.tables[id.Table] = t
 		r.state.settings.NextTable = max(r.state.settings.NextTable, id.Table+1+spareTables)
-		r.problem("table %d has replicas, and no node describes it: it is called %q, its settings are lost", t.ID, t.Name)
+		r.problem("table %d has replicas but no descriptor: it is named %q, and its settings are lost", t.ID, t.Name)
 	}
 	for id.Index >= t.PartitionCount && id.Index < r.opts.MaxPartitions {
 		t.PartitionCount *= 2
@@ -222,7 +222,7 @@ func (r *rebuilder) partition(id keys.PartitionID, best map[keys.PartitionID]*me
 	r.state.partitions[id] = p
 	rep := best[id]
 	if rep == nil {
-		r.problem("partition %s: no node has a replica of it, its data is lost unless one comes back that has", id)
+		r.problem("partition %s: no node has a replica of it; its data is lost unless a node with one returns", id)
 		return false
 	}
 	p.Epoch, p.ConfIndex = rep.Epoch, rep.ConfIndex
@@ -234,7 +234,7 @@ func (r *rebuilder) partition(id keys.PartitionID, best map[keys.PartitionID]*me
 		}
 	}
 	if heard < p.voters()/2+1 {
-		r.problem("partition %s: only %d of its %d voters are heard: pegasus unsafe recover, unless their nodes come back", id, heard, p.voters())
+		r.problem("partition %s: only %d of its %d voters are reachable: restart their nodes, or run pegasus unsafe recover, which may lose writes", id, heard, p.voters())
 	}
 	return true
 }
@@ -305,7 +305,7 @@ func (s *Service) rebuildAPI(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	if ids := r.state.tableIDs(); !slices.Equal(ids, q.Tables) {
-		s.respond(w, req, nil, failed(wire.ErrInvalidState, "the nodes show tables %v by now, and not %v: look again, nothing was done", ids, q.Tables))
+		s.respond(w, req, nil, failed(wire.ErrInvalidState, "the nodes now report tables %v, not %v: nothing was done; review the plan again", ids, q.Tables))
 		return
 	}
 	s.log.Warn("rebuild the control plane from the nodes", "nodes", len(r.hbs), "tables", len(r.state.tables), "problems", strings.Join(r.out.Problems, "; "))

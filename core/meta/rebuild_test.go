@@ -160,18 +160,18 @@ func TestRebuildFromNodes(t *testing.T) {
 		change func(map[keys.NodeID]gathered)
 		want   string
 	}{
-		"nobody heard": {func(m map[keys.NodeID]gathered) { clear(m) }, "no data node is heard"},
+		"nobody heard": {func(m map[keys.NodeID]gathered) { clear(m) }, "no data node is sending heartbeats"},
 		"old heartbeats": {func(m map[keys.NodeID]gathered) {
 			for id, g := range m {
 				m[id] = gathered{c.now.Add(-time.Minute), g.hb}
 			}
-		}, "no data node is heard"},
+		}, "no data node is sending heartbeats"},
 		"two clusters": {func(m map[keys.NodeID]gathered) {
 			hb := *m[1].hb
 			hb.ClusterUUID = "other"
 			m[1] = gathered{c.now, &hb}
 		}, "different clusters"},
-		"majority missing": {func(m map[keys.NodeID]gathered) { delete(m, 1); delete(m, 2) }, "only 1 of its 3 voters are heard"},
+		"majority missing": {func(m map[keys.NodeID]gathered) { delete(m, 1); delete(m, 2) }, "only 1 of its 3 voters are reachable"},
 		"tables disagree": {func(m map[keys.NodeID]gathered) {
 			hb := *m[1].hb
 			hb.Tables = slices.Clone(hb.Tables)

@@ -166,7 +166,7 @@ func (l *leading) expireTable(tx *tx, t *metaapi.Table) {
 	if tx.now.Unix() < t.DropExpireUnix || len(tx.muts) > 0 { // one write of its own: a table goes as a whole
 		return
 	}
-	l.log.Info("forget a dropped table: its data is removed", "table", t.Name, "id", t.ID)
+	l.log.Info("retention of a dropped table has expired: deleting its data", "table", t.Name, "id", t.ID)
 	tx.delete(tableRow(t.ID), func(st *state) {
 		delete(st.tables, t.ID)
 		l.tables++

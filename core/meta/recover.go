@@ -36,7 +36,7 @@ func (lv *liveness) troubleOf(p *partition, m *member) string {
 	r := lv.report(p.ID, m)
 	switch {
 	case lv.state.lost(m):
-		return "its disk was lost or set back"
+		return "its disk was lost or rolled back"
 	case !lv.alive(m.Node):
 		return "node silent for " + lv.silence(lv.seen[m.Node])
 	case r == nil:
@@ -68,7 +68,7 @@ func (pt *partitionTracker) recovery(t *metaapi.Table, p *partition) admin.Recov
 	out := admin.Recovery{Partition: p.ID.String(), Table: t.Name, Index: p.ID.Index, Lost: []admin.Gone{}}
 	keep, r := pt.nodes.bestCopy(p)
 	if keep == nil {
-		out.Why = "no node that is heard has a copy that can be used"
+		out.Why = "no reachable node has a usable replica"
 	} else {
 		out.Node, out.Member, out.OnHold = uint32(keep.Node), keep.Number, pt.state.lost(keep)
 		out.LastIndex, out.Newest = r.LastIndex, time.UnixMicro(int64(r.NewestMicros)).UTC()
@@ -78,7 +78,7 @@ func (pt *partitionTracker) recovery(t *metaapi.Table, p *partition) admin.Recov
 	}
 	for _, m := range p.all() {
 		if keep == nil || m.Number != keep.Number {
-			out.Lost = append(out.Lost, admin.Gone{Node: uint32(m.Node), Member: m.Number, Why: cmp.Or(pt.nodes.troubleOf(p, m), "given up")})
+			out.Lost = append(out.Lost, admin.Gone{Node: uint32(m.Node), Member: m.Number, Why: cmp.Or(pt.nodes.troubleOf(p, m), "discarded")})
 		}
 	}
 	return out
@@ -153,7 +153,7 @@ func (pt *partitionTracker) mayRecover(id keys.PartitionID, number uint64) outco
 		return failed(wire.ErrInvalidState, "partition %s has not lost its quorum, or is being recovered: nothing was done", id)
 	}
 	if keep, _ := pt.nodes.bestCopy(p); keep == nil || keep.Number != number {
-		return failed(wire.ErrInvalidState, "member %d is not the best copy of partition %s any more: look again, nothing was done", number, id)
+		return failed(wire.ErrInvalidState, "member %d is no longer the best replica of partition %s: nothing was done; review the plan again", number, id)
 	}
 	return done
 }
@@ -170,7 +170,7 @@ func (tx *tx) recover(id keys.PartitionID) {
 	c.Epoch = max(p.Epoch, l.nodes.epochOf(id)) + 1
 	tx.putPartition(c)
 	l.parts.forget(id)
-	l.log.Warn("recover a partition by force", "partition", id.String(), "member", m.Number, "node", m.Node, "epoch", c.Epoch)
+	l.log.Warn("recovering a partition by force; writes that the surviving replica lacks are lost", "partition", id.String(), "member", m.Number, "node", m.Node, "epoch", c.Epoch)
 }
 
 // recovered notes that a node has carried the order out.

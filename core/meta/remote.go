@@ -36,7 +36,7 @@ func init() {
 		"server-stat": {"server-stat: the state of the control plane in one line", serverStat},
 		"meta.dump":   {"meta.dump: tables, partitions and nodes as JSON", dump},
 		"meta.lb.get_balance_operation_count": {
-			"meta.lb.get_balance_operation_count [total | move_pri | copy_pri | copy_sec | detail]: what balance has left to do", balanceOperations,
+			"meta.lb.get_balance_operation_count [total | move_pri | copy_pri | copy_sec | detail]: remaining balancing operations", balanceOperations,
 		},
 	}
 	for _, alias := range []string{"h", "H", "Help"} {

@@ -20,7 +20,7 @@ func (tx *tx) resolveLink(name string, q *admin.Resolve) outcome {
 	case q.Resolution != metaapi.ResolveKeep && q.Resolution != metaapi.ResolveDiscard:
 		return failed(wire.ErrInvalidParameters, "resolution %q: want keep or discard", q.Resolution)
 	case old.Inbound == nil:
-		return failed(wire.ErrInvalidState, "link %q brings nothing to this cluster: ask at its target", name)
+		return failed(wire.ErrInvalidState, "link %q does not write to this cluster: run the command at its target", name)
 	case q.Resolution == metaapi.ResolveDiscard && (old.serving() || old.Turn == metaapi.TurnServing):
 		return failed(wire.ErrInvalidState, "link %q: this cluster accepts writes, so its rows cannot be discarded", name)
 	}
@@ -50,7 +50,7 @@ func (tx *tx) renewStreams(name string, q *admin.Renew) outcome {
 	old := tx.state().tables[k.TableID]
 	switch {
 	case old == nil || k.Stream == nil:
-		return failed(wire.ErrInvalidState, "link %q publishes nothing at this cluster: ask at its source", name)
+		return failed(wire.ErrInvalidState, "link %q publishes nothing at this cluster: run the command at its source", name)
 	case int64(q.Generation) > min(tx.now.Unix()+maxGenerationLead, math.MaxUint32-2):
 		return failed(wire.ErrInvalidParameters, "generation %d is more than a day ahead of this cluster's clock", q.Generation)
 	case !slices.ContainsFunc(old.Streams, func(s metaapi.Stream) bool {

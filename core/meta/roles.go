@@ -129,7 +129,7 @@ func (w *writeLeases) roleOf(now time.Time, t *metaapi.Table) (until time.Time) 
 			until, first = role, false
 		}
 		if k.serving() && w.roleUntil(name).Before(now) {
-			w.warn(now, "role "+name, "clients' writes are refused: the other cluster does not confirm that this one may take them",
+			w.warn(now, "role "+name, "client writes are rejected: the remote cluster has not renewed the write lease",
 				"link", name, "table", t.Name, "cluster", k.Remote)
 		}
 	}

@@ -86,7 +86,7 @@ func (s *Service) notActive() outcome {
 	if m := s.leader(); m != nil && m.Node != s.opts.Self {
 		return failed(wire.ErrForwardToOthers, "ask the meta leader at %s", m.ClientAddr)
 	}
-	return failed(wire.ErrForwardToOthers, "no meta leader is known: there may be none right now")
+	return failed(wire.ErrForwardToOthers, "no meta leader is known; an election may be in progress")
 }
 
 // write runs as a command: answer is called inside it, and what it returns is sent once the write is durable.
@@ -133,7 +133,7 @@ func (s *Service) outcomeOf(err error) outcome {
 	case errors.Is(err, errDropped):
 		return failed(wire.ErrAppDropped, "%v", err)
 	}
-	return failed(wire.ErrTimeout, "%v: look before you try again", err)
+	return failed(wire.ErrTimeout, "%v: check the state before you retry", err)
 }
 
 // createApp is a command that answers only when all partitions are stored.

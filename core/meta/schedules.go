@@ -118,7 +118,7 @@ func (s *Service) runSchedule(c *job.Schedule, now time.Time) {
 		if _, err := s.board.Get(id); errors.Is(err, job.ErrNotFound) {
 			s.board.Create(now, id, c.Kind, c.Spec, func(_ *job.Job, err error) {
 				if err != nil {
-					s.log.Warn("a schedule cannot begin its job", "schedule", c.Name, "job", id, "error", err)
+					s.log.Warn("a schedule cannot start its job", "schedule", c.Name, "job", id, "error", err)
 				}
 			})
 			return // noted once it is there

@@ -298,7 +298,7 @@ func TestRefusals(t *testing.T) {
 	c.step(10 * time.Second)
 	hb := c.heartbeat(c.nodes[1])
 	hb.Incarnation, hb.Replicas = "other", []metaapi.ReplicaReport{{Partition: keys.PartitionID{Table: 1}, Member: 1}}
-	if r, _ := c.metas[1].HeartbeatWait(context.Background(), hb); !strings.Contains(r.Refused, "holds 1 replicas of another life") {
+	if r, _ := c.metas[1].HeartbeatWait(context.Background(), hb); !strings.Contains(r.Refused, "holds 1 replicas from it") {
 		t.Errorf("%+v", r)
 	}
 }
@@ -501,7 +501,7 @@ func TestAPI(t *testing.T) {
 		{"POST", "/api/v1/tables", `{"name":"w","partitions":4}`, 200, `"id":2`},
 		{"STEP", "", "", 0, ""},
 		{"PUT", "/api/v1/tables/v/swap", `{"by":"none"}`, 404, `there is no table`},
-		{"PUT", "/api/v1/tables/v/swap", `{"by":"v"}`, 400, `its own place`},
+		{"PUT", "/api/v1/tables/v/swap", `{"by":"v"}`, 400, `replace itself`},
 		{"PUT", "/api/v1/tables/v/swap", `{"by":"w"}`, 200, `{}`},
 		{"GET", "/api/v1/tables/v", "", 200, `"id":2`},
 		{"GET", "/api/v1/tables/w", "", 404, ``},

@@ -183,7 +183,7 @@ func (s *state) load(name string, value []byte) (err error) {
 	case rowSchedules:
 		err = loadInto(value, func(c *job.Schedule) { s.schedules[c.Name] = c })
 	default:
-		return fmt.Errorf("row %q is of no kind that this build knows: upgrade this node", name)
+		return fmt.Errorf("row %q is of an unknown kind: upgrade this node", name)
 	}
 	if err != nil {
 		return fmt.Errorf("row %q: %w", name, err)

@@ -92,7 +92,7 @@ func (tx *tx) putStream(table string, q *admin.LinkStream) outcome {
 	case !out.ok():
 		return out
 	case q.Name == "" || q.RetainSeconds < 0:
-		return failed(wire.ErrInvalidParameters, "a stream needs a name, and retains its log for 0 seconds or more")
+		return failed(wire.ErrInvalidParameters, "a stream needs a name and a retention of 0 seconds or more")
 	case !cutsWell(q.CutEveryMS):
 		return failed(wire.ErrInvalidParameters, cutsBadly)
 	}
@@ -117,7 +117,7 @@ func (tx *tx) putStream(table string, q *admin.LinkStream) outcome {
 		sortStreams(next.Streams)
 	}
 	tx.putTable(&next)
-	tx.l.log.Info("a table publishes a stream", "table", table, "stream", q.Name, "generation", s.Generation)
+	tx.l.log.Info("stream added to a table", "table", table, "stream", q.Name, "generation", s.Generation)
 	return done
 }
 
@@ -156,7 +156,7 @@ func (tx *tx) removeStream(table, name string) outcome {
 		next := *old
 		next.Streams = slices.DeleteFunc(slices.Clone(old.Streams), meant)
 		tx.putTable(&next)
-		tx.l.log.Info("a table publishes a stream no more", "table", table, "stream", name)
+		tx.l.log.Info("stream removed from a table", "table", table, "stream", name)
 	}
 	return out
 }

@@ -177,10 +177,10 @@ func (tx *tx) dropTable(name string, o wire.DropAppOptions) outcome {
 	case !out.ok():
 		return out
 	case tx.beingFilled(old):
-		return failed(wire.ErrBusyCreating, "table %q is being filled by job %s: pegasus job cancel first", name, old.Filling)
+		return failed(wire.ErrBusyCreating, "table %q is being filled by job %s: run pegasus job cancel first", name, old.Filling)
 	}
 	if names := tx.state().linksOf(old.ID); len(names) > 0 {
-		return failed(wire.ErrInvalidState, "table %q is duplicated by link %s: pegasus link rm first",
+		return failed(wire.ErrInvalidState, "table %q is duplicated by link %s: run pegasus link rm first",
 			name, strings.Join(names, ", "))
 	}
 	hold := int64(tx.l.opts.DropHold / time.Second)
@@ -206,7 +206,7 @@ func (tx *tx) recallTable(id int32, newName string) (*metaapi.Table, outcome) {
 	old := tx.state().tables[id]
 	switch {
 	case old == nil || old.Status == metaapi.TableDropped && tx.now.Unix() >= old.DropExpireUnix:
-		return nil, failed(wire.ErrAppNotExist, "there is no dropped table with id %d, or its time is over", id)
+		return nil, failed(wire.ErrAppNotExist, "there is no dropped table with id %d, or its retention has expired", id)
 	case old.Status == metaapi.TableCreating:
 		return nil, failed(wire.ErrBusyCreating, "table %q is being created", old.Name)
 	case old.Filling != "":
@@ -252,7 +252,7 @@ func (tx *tx) renameTable(oldName, newName string) outcome {
 		return out
 	}
 	if names := tx.state().linksOf(old.ID); len(names) > 0 {
-		return failed(wire.ErrInvalidState, "table %q is duplicated by link %s, which other clusters know by this name: pegasus link rm first, and apply it again with the new name",
+		return failed(wire.ErrInvalidState, "table %q is duplicated by link %s, and other clusters know it by this name: run pegasus link rm first, then apply the link with the new name",
 			oldName, strings.Join(names, ", "))
 	}
 	if out := tx.freeName(newName); !out.ok() {
@@ -281,11 +281,11 @@ func (tx *tx) swapTables(name, by string) outcome {
 		return out
 	}
 	if old.ID == next.ID {
-		return failed(wire.ErrInvalidParameters, "table %q cannot take its own place", name)
+		return failed(wire.ErrInvalidParameters, "table %q cannot replace itself", name)
 	}
 	for _, t := range []*metaapi.Table{old, next} {
 		if names := tx.state().linksOf(t.ID); len(names) > 0 {
-			return failed(wire.ErrInvalidState, "table %q is duplicated by link %s: pegasus link rm first", t.Name, strings.Join(names, ", "))
+			return failed(wire.ErrInvalidState, "table %q is duplicated by link %s: run pegasus link rm first", t.Name, strings.Join(names, ", "))
 		}
 	}
 	gone, here := *old, *next
@@ -369,7 +369,7 @@ func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys
 
 func (s *Service) setEnvs(envs map[string]string, names, values []string) outcome {
 	if len(names) == 0 || len(names) != len(values) {
-		return failed(wire.ErrInvalidParameters, "%d keys and %d values: want as many of both, at least one", len(names), len(values))
+		return failed(wire.ErrInvalidParameters, "%d keys and %d values: want the same number of each, at least one", len(names), len(values))
 	}
 	for i, name := range names {
 		if err := s.checkEnv(name, values[i]); err != nil {

@@ -102,7 +102,7 @@ func (s *Service) toolRoutes(mux *http.ServeMux) {
 	}))
 	for path, instead := range map[string]string{
 		"/meta/app/start_bulk_load":  "use pegasus bulkload start, or bulk-load start of admin-cli",
-		"/meta/app/start_compaction": "files are compacted as they need it; the table settings manual_compact.* say which are accepted",
+		"/meta/app/start_compaction": "compactions run automatically; the table settings manual_compact.* are accepted and have no effect",
 		"/meta/app/usage_scenario":   "set rocksdb.usage_scenario in the table's settings",
 	} {
 		mux.HandleFunc("POST "+path, func(w http.ResponseWriter, _ *http.Request) {

@@ -197,7 +197,7 @@ func (pt *partitionTracker) noticeLost(now time.Time, p *partition) (changed boo
 		case !ok:
 			pt.missing[rid] = now
 		case now.Sub(since) >= pt.opts.LostAfter:
-			pt.log.Warn("a replica is lost: its node does not have it any more", "replica", rid.String(), "node", m.Node)
+			pt.log.Warn("replica lost: its node no longer reports it", "replica", rid.String(), "node", m.Node)
 			delete(pt.missing, rid)
 			m.Lost, changed = true, true
 		}

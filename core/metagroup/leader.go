@@ -24,7 +24,7 @@ func (m *Member) Join(_ context.Context, q *metaapi.Join) (*metaapi.JoinReply, e
 	case g == nil || !g.Status().Serving:
 		return nil, fmt.Errorf("node %d does not lead the control plane", m.opts.Self)
 	case q.Member < lowestDrawn:
-		return nil, fmt.Errorf("member number %d is not one to join under", q.Member)
+		return nil, fmt.Errorf("member number %d is not valid for joining", q.Member)
 	}
 	st := g.Status()
 	v, err := m.localView()
@@ -43,9 +43,9 @@ func (m *Member) Join(_ context.Context, q *metaapi.Join) (*metaapi.JoinReply, e
 	}
 	if old, ok := leaves(q, v, st.Members); ok {
 		if why := m.mayLive(old); why != "" {
-			return waits(nil, "member %d on node %d is to be removed, but %s", old.Number, old.Node, why)
+			return waits(nil, "member %d on node %d must be removed first, but %s", old.Number, old.Node, why)
 		}
-		m.log.Warn("remove a member of the control plane: its node comes back with another disk", "member", old.Number, "node", old.Node, "reason", q.Why)
+		m.log.Warn("removing a member of the control plane: its node has returned with another disk", "member", old.Number, "node", old.Node, "reason", q.Why)
 		return waits(g.RemoveMember(old.Number, st.ConfIndex), "member %d on node %d is being removed", old.Number, old.Node)
 	}
 	if !slices.ContainsFunc(st.Members, func(o replica.Member) bool { return o.Number == q.Member }) {
@@ -71,10 +71,10 @@ func (m *Member) mayLive(o replica.Member) string {
 	defer m.mu.Unlock()
 	now := m.opts.Now()
 	if at, ok := m.heard[o.Number]; ok && now.Sub(at) < m.opts.NodeTimeout {
-		return fmt.Sprintf("it was heard %v ago: is another machine using this node.id?", now.Sub(at).Round(100_000_000))
+		return fmt.Sprintf("it was seen %v ago: is another machine using this node.id?", now.Sub(at).Round(100_000_000))
 	}
 	if up := now.Sub(m.start); up < m.opts.NodeTimeout {
-		return "the leader has just started and would not have heard it yet"
+		return "the leader has just started and cannot tell yet whether it is alive"
 	}
 	return ""
 }
@@ -99,7 +99,7 @@ func (m *Member) tend() {
 		err := g.Promote(o.Number, st.ConfIndex)
 		switch {
 		case err == nil:
-			m.log.Info("a member of the control plane has caught up and votes", "member", o.Number, "node", o.Node)
+			m.log.Info("a member of the control plane has caught up and is now a voter", "member", o.Number, "node", o.Node)
 		case !errors.Is(err, replica.ErrBehind) && !errors.Is(err, replica.ErrStaleOrder):
 			m.log.Debug("promote a member of the control plane", "member", o.Number, "error", err)
 		}

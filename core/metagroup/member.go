@@ -154,7 +154,7 @@ func NewMember(opts MemberOptions) (*Member, error) {
 	}
 	m := &Member{
 		opts: opts, log: opts.Logger, start: opts.Now(), roll: r, heard: map[uint64]time.Time{}, nodes: map[keys.NodeID]time.Time{},
-		sequence: opts.StartSequence, waits: "the other members have not been asked yet", learned: map[keys.NodeID]metaapi.NodeAddr{},
+		sequence: opts.StartSequence, waits: "the other members have not been contacted yet", learned: map[keys.NodeID]metaapi.NodeAddr{},
 	}
 	m.SetPeers(opts.Peers)
 	return m, nil
@@ -167,7 +167,7 @@ func (m *Member) Ready() error {
 	if m.confirmed || m.retired {
 		return nil
 	}
-	return fmt.Errorf("this member of the control plane waits: %s", m.waits)
+	return fmt.Errorf("this member of the control plane is waiting: %s", m.waits)
 }
 
 // Alive says whether a member on another node was heard lately, and takes part.
@@ -387,14 +387,14 @@ func (m *Member) obey(ctx context.Context, verdict ruling, why string, self *met
 		m.mu.Lock()
 		m.confirmed = true
 		m.mu.Unlock()
-		m.log.Info("this member of the control plane takes part", "member", self.Member)
+		m.log.Info("this member of the control plane is active", "member", self.Member)
 	case rulingForm:
 		if err := m.form(v.configured); err != nil {
 			m.wait(err.Error())
 		}
 	case rulingJoin:
 		if err := m.join(ctx, why, self); err != nil {
-			why = fmt.Sprintf("%s; it is to come back as a new member: %v", why, err)
+			why = fmt.Sprintf("%s; it must rejoin as a new member: %v", why, err)
 		}
 		m.wait(why)
 	}
@@ -404,7 +404,7 @@ func (m *Member) wait(why string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.waits != why {
-		m.log.Info("this member of the control plane waits", "reason", why)
+		m.log.Info("this member of the control plane is waiting", "reason", why)
 	}
 	m.waits = why
 }
@@ -432,9 +432,9 @@ func (m *Member) make(spec replica.Spec, complete bool) error {
 		err = m.opts.Host.Create(spec)
 	}
 	if err != nil {
-		return fmt.Errorf("make the replica of the control plane: %w", err)
+		return fmt.Errorf("create the replica of the control plane: %w", err)
 	}
-	m.log.Info("replica of the control plane made", "replica", spec.ID.String(), "new_group", complete)
+	m.log.Info("replica of the control plane created", "replica", spec.ID.String(), "new_group", complete)
 	return nil
 }
 
@@ -443,7 +443,7 @@ func (m *Member) make(spec replica.Spec, complete bool) error {
 func (m *Member) join(ctx context.Context, why string, self *metaapi.RollCall) error {
 	leader, ok := m.Leader(0)
 	if !ok {
-		return errors.New("no member that answers leads. If a majority of the control plane's disks is lost for good: pegasus unsafe rebuild-meta")
+		return errors.New("no reachable member is the leader. If a majority of the control plane's disks is permanently lost, run pegasus unsafe rebuild-meta")
 	}
 	if m.number == 0 {
 		number, err := drawNumber(m.opts.Rand)
@@ -482,7 +482,7 @@ const (
 func drawNumber(rand io.Reader) (uint64, error) {
 	var raw [8]byte
 	if _, err := io.ReadFull(rand, raw[:]); err != nil {
-		return 0, fmt.Errorf("draw a member number: %w", err)
+		return 0, fmt.Errorf("generate a member number: %w", err)
 	}
 	return lowestDrawn + binary.LittleEndian.Uint64(raw[:])%(highestDrawn-lowestDrawn), nil
 }

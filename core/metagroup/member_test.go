@@ -324,7 +324,7 @@ func TestAllRestart(t *testing.T) {
 	w.nodes[1].start()
 	w.nodes[2].start()
 	w.nodes[2].member.Step(t.Context())
-	w.waits(2, "a moment for nodes [3]") // node 1 has answered
+	w.waits(2, "waiting briefly for nodes [3]") // node 1 has answered
 	w.run(2)
 	w.expect("a majority", 1, 2)
 	w.nodes[3].start()
@@ -348,7 +348,7 @@ func TestTwoWipedMembersWait(t *testing.T) {
 	w.nodes[3].start()
 	w.run(20)
 	w.expect("two wiped ones and a good one")
-	w.waits(1, "the disk was lost; it is to come back as a new member: no member that answers leads")
+	w.waits(1, "the disk was lost; it must rejoin as a new member: no reachable member is the leader")
 	w.waits(1, "pegasus unsafe rebuild-meta")
 	w.waits(3, "missing: nodes [1 2]")
 }
@@ -360,7 +360,7 @@ func TestWipedMemberComesBackUnderANewNumber(t *testing.T) {
 	w.nodes[2].start()
 	w.run(1)
 	w.expect("at once", 1, 3)
-	w.waits(2, "was heard")
+	w.waits(2, "was seen")
 	w.run(10)
 	w.expect("later", 1, 2, 3)
 	g := w.nodes[2].replica

@@ -102,13 +102,13 @@ func judge(self *metaapi.RollCall, confIndex uint64, v view, others []keys.NodeI
 		}
 	}
 	if len(others) == 0 && patient {
-		return rulingWait, "a moment for members that meta.members does not name to call"
+		return rulingWait, "waiting briefly for calls from members that meta.members does not list"
 	}
 	if self.Formed {
 		return judgeFormed(self.Node, v, others, answers, patient)
 	}
 	if missing := absent(others, answers, false); len(missing) > 0 {
-		return rulingWait, fmt.Sprintf("whether the group of the control plane is new, and this member with it, is known only when all of its members have answered; missing: nodes %v", missing)
+		return rulingWait, fmt.Sprintf("all members must answer before a new control plane is created; missing: nodes %v", missing)
 	}
 	for _, id := range others {
 		if theirs := answers[id].Configured; len(theirs) > 0 && !slices.Equal(theirs, v.configured) {
@@ -123,7 +123,7 @@ func judge(self *metaapi.RollCall, confIndex uint64, v view, others []keys.NodeI
 func contradiction(self *metaapi.RollCall, confIndex uint64, a *metaapi.RollCallReply) string {
 	if a.Epoch != self.Epoch && self.Formed && confIndex > 0 { // a learner that was never fed knows no epoch
 		if a.Epoch > self.Epoch {
-			return fmt.Sprintf("the group of node %d was made anew since, when the control plane was rebuilt", a.Node)
+			return fmt.Sprintf("node %d belongs to a newer group: the control plane was rebuilt", a.Node)
 		}
 		return "" // it is the other one that has to join
 	}
@@ -133,11 +133,11 @@ func contradiction(self *metaapi.RollCall, confIndex uint64, a *metaapi.RollCall
 	}
 	switch {
 	case !self.Formed && a.Known != nil:
-		return fmt.Sprintf("node %d remembers it as a member that had a replica: the disk was lost", a.Node)
+		return fmt.Sprintf("node %d remembers that this member had a replica: the disk was lost", a.Node)
 	case !self.Formed && !member:
 		return fmt.Sprintf("the group of node %d has no such member", a.Node)
 	case !self.Formed && !a.Complete:
-		return fmt.Sprintf("node %d has not been there from the beginning and cannot tell a new member from one that has lost its disk", a.Node)
+		return fmt.Sprintf("node %d is not a founding member and cannot tell a new member from one that has lost its disk", a.Node)
 	case self.Formed && a.Known != nil && a.Known.Incarnation != self.Incarnation:
 		return fmt.Sprintf("node %d remembers another disk: the disk was replaced by an older one", a.Node)
 	case self.Formed && a.Known != nil && older(self, a.Known):
@@ -162,14 +162,14 @@ func judgeFormed(self keys.NodeID, v view, others []keys.NodeID, answers map[key
 		voters = expected
 	}
 	if missing := absent(without(voters, self), answers, true); 2*len(missing) >= len(voters) {
-		return rulingWait, fmt.Sprintf("a majority of the control plane's voters %v must say that this disk is not an old copy; missing: nodes %v",
+		return rulingWait, fmt.Sprintf("a majority of the control plane's voters %v must confirm that this disk is not an old copy; missing: nodes %v",
 			voters, missing)
 	}
 	if missing := absent(without(expected, self), answers, false); 2*len(missing) > len(expected) {
 		return rulingWait, fmt.Sprintf("nodes %v of meta.members do not answer: start them, or list only the voters %v", missing, voters)
 	}
 	if missing := absent(others, answers, true); len(missing) > 0 && patient {
-		return rulingWait, fmt.Sprintf("a moment for nodes %v to answer", missing)
+		return rulingWait, fmt.Sprintf("waiting briefly for nodes %v to answer", missing)
 	}
 	return rulingConfirm, ""
 }

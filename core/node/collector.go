@@ -9,14 +9,14 @@ type nodeCollector struct{ n *Node }
 
 var (
 	descReplicas   = prometheus.NewDesc("pegasus_replicas", "Replicas of this node by role.", []string{"role"}, nil)
-	descQuarantine = prometheus.NewDesc("pegasus_quarantined_replicas", "Replicas that do not run, and are to be rebuilt from others.", nil, nil)
+	descQuarantine = prometheus.NewDesc("pegasus_quarantined_replicas", "Replicas that have stopped and must be rebuilt from their peers.", nil, nil)
 	descTableBytes = prometheus.NewDesc("pegasus_table_bytes", "Size of the replicas of a table on this node.", []string{"table"}, nil)
 	descLogBytes   = prometheus.NewDesc("pegasus_raft_log_bytes", "Size of the raft logs of a table's replicas on this node.", []string{"table"}, nil)
 	descDiskTotal  = prometheus.NewDesc("pegasus_disk_capacity_bytes", "Size of the disk of a data directory.", []string{"dir"}, nil)
 	descDiskFree   = prometheus.NewDesc("pegasus_disk_available_bytes", "Free space of the disk of a data directory.", []string{"dir"}, nil)
 	descDiskFull   = prometheus.NewDesc("pegasus_disk_full", "1 while writes are refused because a disk is nearly full.", nil, nil)
-	descDiskSlow   = prometheus.NewDesc("pegasus_disk_slow", "1 while leaderships are given away because the disk of the raft log is slow.", nil, nil)
-	descJoined     = prometheus.NewDesc("pegasus_node_joined", "1 once the control plane has taken a heartbeat of this process.", nil, nil)
+	descDiskSlow   = prometheus.NewDesc("pegasus_disk_slow", "1 while the node transfers its leaderships away because the raft log's disk is slow.", nil, nil)
+	descJoined     = prometheus.NewDesc("pegasus_node_joined", "1 once the control plane has accepted a heartbeat from this process.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.

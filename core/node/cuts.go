@@ -184,7 +184,7 @@ func (c *Cuts) askNode(ctx context.Context, node keys.NodeID, q *cutQuery) (*cut
 		return nil, err
 	}
 	if q.Step == cutBarrier && len(reply.Places) != len(q.Partitions) {
-		return nil, fmt.Errorf("it answered for %d partitions, asked for %d", len(reply.Places), len(q.Partitions))
+		return nil, fmt.Errorf("response covers %d partitions, want %d", len(reply.Places), len(q.Partitions))
 	}
 	return reply, nil
 }
@@ -224,7 +224,7 @@ func (c *Cuts) serve(ctx context.Context, q *cutQuery) *cutReply {
 		case q.Step == cutRelease:
 			here.ReleaseBarrier(q.Cut, q.Counted, func(stood time.Duration, err error) { answers <- answer{at: i, stood: stood, err: err} })
 		default:
-			done(fmt.Errorf("no step %q of a cut: upgrade the nodes of this cluster to one version", q.Step))
+			done(fmt.Errorf("unknown step %q of a cut: upgrade all nodes of this cluster to the same version", q.Step))
 		}
 	}
 	reply := &cutReply{Places: make([]replica.Place, len(q.Partitions))}

@@ -94,8 +94,8 @@ func (e *exporter) pages() []Page {
 	return []Page{
 		{export.PathRows, "Rows of a partition, for other clusters (POST).", e.guard(e.lookups, e.serveRows)},
 		{export.PathDigests, "Digests over ranges of a partition, for other clusters (POST).", e.guard(e.slots, e.serveDigests)},
-		{export.PathHeads, "Where the partitions of a table stand that this node leads, for other clusters (POST).", e.guard(e.heads, e.serveHeads)},
-		{export.PathSaved, "Rows that seeds and repairs have removed on this node (POST).", e.guard(e.lookups, e.serveSaved)},
+		{export.PathHeads, "Log positions of the partitions of a table that this node leads, for other clusters (POST).", e.guard(e.heads, e.serveHeads)},
+		{export.PathSaved, "Rows that resyncs and repairs have removed on this node (POST).", e.guard(e.lookups, e.serveSaved)},
 	}
 }
 
@@ -122,7 +122,7 @@ func (e *exporter) guard(slots chan struct{}, serve func(w http.ResponseWriter, 
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodPost {
 			w.Header().Set("Allow", http.MethodPost)
-			refuseExport(w, http.StatusMethodNotAllowed, export.Failure{Error: "POST the question as JSON"})
+			refuseExport(w, http.StatusMethodNotAllowed, export.Failure{Error: "POST the request as JSON"})
 			return
 		}
 		if err := e.authorised(r); err != nil {
@@ -149,13 +149,13 @@ func takeSlot(w http.ResponseWriter, slots chan struct{}) bool {
 		return true
 	default:
 		w.Header().Set("Retry-After", "1")
-		refuseExport(w, http.StatusServiceUnavailable, export.Failure{Error: fmt.Sprintf("%d such requests are under way at this node, as many as are allowed", cap(slots))})
+		refuseExport(w, http.StatusServiceUnavailable, export.Failure{Error: fmt.Sprintf("this node is at its limit of %d concurrent requests of this kind", cap(slots))})
 		return false
 	}
 }
 
-var errToken = errors.New("the token is missing or wrong: the link's token must be the one that this cluster's nodes are configured with, or its " +
-	"certificate one that an authority of theirs has signed, with a name in their export.certificate_names")
+var errToken = errors.New("the token is missing or wrong: the link's token must match the one configured on this cluster's nodes, or its " +
+	"certificate must be signed by one of their authorities and have a name in their export.certificate_names")
 
 func (e *exporter) authorised(r *http.Request) error {
 	if e.opts.Token == nil || e.certified(r.TLS) {
@@ -163,7 +163,7 @@ func (e *exporter) authorised(r *http.Request) error {
 	}
 	want, err := e.opts.Token()
 	if err != nil {
-		e.n.log.Error("the token that other clusters have to show cannot be read, nobody is let in", "error", err)
+		e.n.log.Error("cannot read the export token; requests from other clusters are refused", "error", err)
 		return errors.New("this node cannot read its token")
 	}
 	if want == "" {
@@ -216,7 +216,7 @@ func readQuery(r *http.Request, into any) error {
 	d := json.NewDecoder(http.MaxBytesReader(nil, r.Body, maxQueryBytes))
 	d.DisallowUnknownFields()
 	if err := d.Decode(into); err != nil {
-		return badQuery{fmt.Errorf("read the question: %w", err)}
+		return badQuery{fmt.Errorf("read the request: %w", err)}
 	}
 	return nil
 }

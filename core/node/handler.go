@@ -122,10 +122,10 @@ func (h *Handler) register(r prometheus.Registerer) {
 		r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) }))
 	}
 	r.MustRegister(h.registry, h.failures)
-	gauge("pegasus_queued_reads", "Reads over many rows that wait for a goroutine.", h.reads.Len)
-	gauge("pegasus_queued_quorum_reads", "Reads without a lease that wait for a goroutine.", h.waits.Len)
-	gauge("pegasus_delayed_requests", "Requests that a throttle makes wait.", h.delays.Len)
-	gauge("pegasus_scan_contexts", "Scans that wait for their next call.", h.contexts.Len)
+	gauge("pegasus_queued_reads", "Multi-row reads waiting for a worker.", h.reads.Len)
+	gauge("pegasus_queued_quorum_reads", "Reads without a lease waiting for a worker.", h.waits.Len)
+	gauge("pegasus_delayed_requests", "Requests being delayed by a throttle.", h.delays.Len)
+	gauge("pegasus_scan_contexts", "Open scans waiting for their next request.", h.contexts.Len)
 }
 
 // Serve implements rpc.Handler.

@@ -56,7 +56,7 @@ func (n *Node) Beat(ctx context.Context) error {
 			return nil
 		}
 		n.wait(err)
-		n.log.Debug("heartbeat not taken", "addr", addr, "error", err)
+		n.log.Debug("heartbeat not accepted", "addr", addr, "error", err)
 	}
 	n.warnAlone(last)
 	return nil
@@ -77,7 +77,7 @@ func (n *Node) warnAlone(err error) {
 		return
 	}
 	n.warnAt = now.Add(warnEvery)
-	n.log.Warn("no member of the control plane takes this node's heartbeats: it serves what it has, and gets no new replicas", "error", err)
+	n.log.Warn("no member of the control plane accepts this node's heartbeats: it keeps serving its replicas, but gets no new ones", "error", err)
 }
 
 // detailAfter is after how many heartbeats that nobody took a node tells all that it knows.
@@ -180,9 +180,9 @@ func (n *Node) housekeep() {
 
 func (n *Node) setDiskFull(full bool) {
 	if full {
-		n.log.Error("a disk is full, or nearly: writes are refused until there is room again, reads go on, leaderships move to other nodes", "disks", fmt.Sprint(n.disks.dirs))
+		n.log.Error("a disk is full or nearly full: writes are refused until space is freed; reads continue, and leaders move to other nodes", "disks", fmt.Sprint(n.disks.dirs))
 	} else {
-		n.log.Info("the disks have room again: writes are accepted")
+		n.log.Info("the disks have free space again: writes are accepted")
 	}
 	n.handler.SetDiskFull(full)
 	n.opts.Host.SetDiskFull(full)
@@ -300,8 +300,8 @@ func (n *Node) take(reply *metaapi.HeartbeatReply) error {
 }
 
 // errWiped is why a replica is held.
-var errWiped = errors.New("the disk of this node was lost or set back in time since the replica last ran, so it may have forgotten what it promised: " +
-	"it is removed from its group and made anew")
+var errWiped = errors.New("this node's disk was lost or rolled back since the replica last ran, so it may have forgotten votes and acknowledged writes: " +
+	"it will be removed from its group and rebuilt")
 
 // openGate lets replicas take part in their groups, but for those whose memory may have gaps, and those that are to be removed.
 func (n *Node) openGate(reply *metaapi.HeartbeatReply) {

@@ -35,7 +35,7 @@ type Identity struct {
 }
 
 // ErrForeign is wrapped when a data directory belongs to another node or another cluster than it is used for.
-var ErrForeign = errors.New("data directory belongs to somebody else")
+var ErrForeign = errors.New("data directory belongs to another node or cluster")
 
 // OpenIdentity reads who a data directory belongs to, or writes it when the directory is new: then incarnation is called for the name of
 // this copy of the node. A directory of another node or cluster is ErrForeign.

@@ -37,7 +37,7 @@ func (n *Node) lookAtSpeed(now time.Time) {
 	n.impaired, n.onlySlow = n.whyImpaired()
 	switch {
 	case changed && n.slow.slow:
-		n.log.Error("the disk of the raft log is slow: the leaderships of this node move to others until it is not", "took", worst, "limit", n.slow.limit)
+		n.log.Error("the disk of the raft log is slow: leaders move to other nodes until it recovers", "took", worst, "limit", n.slow.limit)
 	case changed:
 		n.log.Info("the disk of the raft log is no longer slow", "watched", slowHold)
 	}
@@ -49,7 +49,7 @@ func (n *Node) whyImpaired() (why string, onlySlow bool) {
 	case n.disks.full:
 		return "its disk is full", false
 	case !n.opts.Host.HasPlace():
-		return "none of its data directories can be used for new replicas: look at its disks and its log, then restart it", false
+		return "none of its data directories can be used for new replicas: check its disks and its log, then restart it", false
 	case n.slow.slow:
 		return fmt.Sprintf("its disk is slow: a write of the raft log took more than %s", n.slow.limit), true
 	}

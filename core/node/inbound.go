@@ -324,7 +324,7 @@ func (in *Inbound) askPositions(ctx context.Context, node keys.NodeID, target ke
 		return nil, err
 	}
 	if len(reply.Partitions) != 1 {
-		return nil, fmt.Errorf("node %d answered for %d partitions, asked for one", node, len(reply.Partitions))
+		return nil, fmt.Errorf("node %d answered for %d partitions, want one", node, len(reply.Partitions))
 	}
 	p := &reply.Partitions[0]
 	return p.Stored, p.Refusal.err()

@@ -197,7 +197,7 @@ func encodeResults(results []DeliveryResult) ([]byte, error) {
 func parseResults(data []byte, want int) ([]DeliveryResult, error) {
 	var reply resultsReply
 	if err := json.Unmarshal(data, &reply); err != nil {
-		return nil, fmt.Errorf("decode what became of deliveries: %w", err)
+		return nil, fmt.Errorf("decode delivery results: %w", err)
 	}
 	if len(reply.Results) != want {
 		return nil, fmt.Errorf("%d results of %d deliveries", len(reply.Results), want)
@@ -253,9 +253,9 @@ func parseDeliveries(data []byte) (target keys.PartitionID, list []Delivery, err
 	be := binary.BigEndian
 	switch {
 	case len(data) < deliveriesHead || data[0] != deliveriesMagic:
-		return target, nil, fmt.Errorf("deliveries: %d bytes that are none", len(data))
+		return target, nil, fmt.Errorf("deliveries: %d bytes in an unknown format", len(data))
 	case data[1] != deliveriesVersion:
-		return target, nil, fmt.Errorf("deliveries: format version %d, this node reads %d: upgrade the nodes of this cluster to one version", data[1], deliveriesVersion)
+		return target, nil, fmt.Errorf("deliveries: format version %d, this node reads %d: upgrade all nodes of this cluster to the same version", data[1], deliveriesVersion)
 	}
 	target = keys.PartitionID{Table: int32(be.Uint32(data[2:])), Index: int32(be.Uint32(data[6:]))}
 	count := be.Uint32(data[10:])

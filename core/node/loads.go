@@ -242,7 +242,7 @@ func (l *Loads) step(ctx context.Context, here Loader, q *load.Query, reply *loa
 	case load.Cancel:
 		here.CancelLoad(id, done)
 	default:
-		return fmt.Errorf("no step %q of a load: upgrade the nodes of this cluster to one version", q.Step)
+		return fmt.Errorf("unknown step %q of a load: upgrade all nodes of this cluster to the same version", q.Step)
 	}
 	select {
 	case o := <-ch:
@@ -255,14 +255,14 @@ func (l *Loads) step(ctx context.Context, here Loader, q *load.Query, reply *loa
 // make begins to make the files of a partition here, or says how far that is. An error is told once; asked again, it begins again.
 func (l *Loads) make(here Loader, q *load.Query) (*load.Making, error) {
 	if l.opts.Makers[q.Kind] == nil {
-		return nil, fmt.Errorf("this node cannot make files of kind %q: upgrade the nodes of this cluster to one version", q.Kind)
+		return nil, fmt.Errorf("this node cannot build files of kind %q: upgrade all nodes of this cluster to the same version", q.Kind)
 	}
 	s, known := here.Load(q.Load.ID)
 	if !known || s.Phase != load.Started {
 		return nil, load.ErrUnknown
 	}
 	if !s.SameStart(&q.Load) {
-		return nil, fmt.Errorf("%w: not as the leader has started it", load.ErrUnknown) // one of the two is behind
+		return nil, fmt.Errorf("%w: this replica has another start of the load than the leader", load.ErrUnknown) // one of the two is behind
 	}
 	key := loadKey{q.Partition, q.Load.ID}
 	l.mu.Lock()
@@ -273,7 +273,7 @@ func (l *Loads) make(here Loader, q *load.Query) (*load.Making, error) {
 			if m.cancel != nil {
 				m.cancel()
 			}
-			return nil, errors.New("the files of an earlier start are still being made")
+			return nil, errors.New("the files of an earlier start are still being built")
 		}
 		m = nil
 	}
@@ -368,7 +368,7 @@ func (l *Loads) runMaking(ctx context.Context, m *making) {
 	l.mu.Unlock()
 	files, err := l.makeFiles(ctx, m)
 	if err != nil && ctx.Err() == nil {
-		l.opts.Logger.Warn("files of a load cannot be made here", "load", m.key.load, "partition", m.key.partition.String(), "error", err)
+		l.opts.Logger.Warn("cannot build the files of a load on this node", "load", m.key.load, "partition", m.key.partition.String(), "error", err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -244,9 +244,9 @@ func (n *Node) Ready() error {
 	case refused != nil:
 		return refused
 	case !joined && waits != nil:
-		return fmt.Errorf("waiting for the control plane to confirm that this node's disk is the one it had: %w", waits)
+		return fmt.Errorf("waiting for the control plane to confirm that this node's disk was not replaced or rolled back: %w", waits)
 	case !joined:
-		return errors.New("waiting for the control plane to confirm that this node's disk is the one it had")
+		return errors.New("waiting for the control plane to confirm that this node's disk was not replaced or rolled back")
 	case n.opts.Ready != nil:
 		return n.opts.Ready()
 	}

@@ -401,7 +401,7 @@ func TestHeartbeatTellsDifferences(t *testing.T) {
 		w.clock.Advance(500 * time.Millisecond)
 	}
 	w.meta.down = false
-	if n := strings.Count(lines.String(), "no member of the control plane takes this node's heartbeats"); n != 1 {
+	if n := strings.Count(lines.String(), "no member of the control plane accepts this node's heartbeats"); n != 1 {
 		t.Errorf("%d lines in the log say that nobody takes heartbeats:\n%s", n, &lines)
 	}
 	told("after it was away for long", 0, 1, 2)
@@ -561,7 +561,7 @@ func TestGate(t *testing.T) {
 	if got := strings.Join(good.gate, ", "); got != "confirm" {
 		t.Errorf("the good replica: %s", got)
 	}
-	if len(old.gate) != 1 || !strings.HasPrefix(old.gate[0], "hold: the disk of this node was lost") {
+	if len(old.gate) != 1 || !strings.HasPrefix(old.gate[0], "hold: this node's disk was lost") {
 		t.Errorf("the old replica: %v", old.gate)
 	}
 	if len(leaving.gate) != 0 {

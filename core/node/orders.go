@@ -88,10 +88,10 @@ func (n *Node) create(c metaapi.CreateReplica) {
 	}
 	switch {
 	case errors.Is(err, replica.ErrExists):
-		n.log.Warn("order to make a replica that this node has as another member: waiting for the order to remove that one",
+		n.log.Warn("cannot create a replica until this node's other member of the partition is removed",
 			"replica", id.String(), "error", err)
 	case err != nil:
-		n.log.Error("replica not made, it will be ordered again", "replica", id.String(), "error", err)
+		n.log.Error("replica not created, it will be ordered again", "replica", id.String(), "error", err)
 	default:
 		n.log.Info("replica made", "replica", id.String(), "table", c.Table.Name)
 	}

@@ -23,10 +23,10 @@ import (
 
 func (e *exporter) writingPages() []Page {
 	return []Page{
-		{export.PathApply, "Rows of a seed (POST).", e.guard(e.writes, e.serveApply)},
-		{export.PathSeed, "The state of a seed (POST).", e.guard(e.writes, e.serveSeed)},
-		{export.PathEnd, "Has a partition take nothing more of another cluster's stream (POST).", e.guard(e.writes, e.serveEnd)},
-		{export.PathRepair, "Replaces rows while they are what they are said to be (POST).", e.guard(e.writes, e.serveRepair)},
+		{export.PathApply, "Rows of an initial sync or resync (POST).", e.guard(e.writes, e.serveApply)},
+		{export.PathSeed, "The state of an initial sync or resync (POST).", e.guard(e.writes, e.serveSeed)},
+		{export.PathEnd, "Fences a partition off from another cluster's stream (POST).", e.guard(e.writes, e.serveEnd)},
+		{export.PathRepair, "Replaces rows if they still have the expected content (POST).", e.guard(e.writes, e.serveRepair)},
 	}
 }
 
@@ -212,7 +212,7 @@ func repairOf(r *export.Repair) (out replica.Repair, err error) {
 	if r.Put != nil {
 		v := r.Put.Value()
 		if v.Timetag > hlc.NewTimetag(hlc.MaxTimestamp, hlc.MaxClusterID, true) {
-			return out, errors.New("its timetag can't be")
+			return out, errors.New("invalid timetag")
 		}
 		out.Put = &v
 	}

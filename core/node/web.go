@@ -81,8 +81,8 @@ func (n *Node) pages(gatherer prometheus.Gatherer) []Page {
 		{"/version", "Version of this build.", http.HandlerFunc(n.serveVersion)},
 		{"/recentStartTime", "When this node started.", http.HandlerFunc(n.serveStart)},
 		{"/metrics", "Metrics for Prometheus; as JSON with ?with_metric_fields, types, ids, attributes, metrics or detail.", metrics.Handler(text, n.metricsSource())},
-		{"/healthz", "Whether this node runs.", http.HandlerFunc(serveHealth)},
-		{"/readyz", "Whether this node takes part.", http.HandlerFunc(n.serveReady)},
+		{"/healthz", "Liveness: whether the process runs.", http.HandlerFunc(serveHealth)},
+		{"/readyz", "Readiness: whether this node participates in the cluster.", http.HandlerFunc(n.serveReady)},
 		{"/replica/data_version", "Format of the rows of a table: ?app_id=ID.", http.HandlerFunc(n.serveDataVersion)},
 		{"/replica/duplication", "Duplication of a table's replicas: ?appid=ID.", http.HandlerFunc(n.serveDuplication)},
 		{"/replica/manual_compaction", "Manual compaction of a table's replicas: ?app_id=ID.", http.HandlerFunc(n.serveCompaction)},
@@ -253,7 +253,7 @@ func storageMetrics(g Group) (out []metrics.Metric) {
 		out = []metrics.Metric{
 			metrics.Gauge("rdb_total_sst_files", "Files", "The number of the replica's files", m.TableFiles),
 			metrics.Gauge("rdb_total_sst_size_mb", "MegaBytes", "The size of the replica's files", int64(m.TableBytes/mega)),
-			metrics.Gauge("rdb_memtable_mem_usage_bytes", "Bytes", "The size of what is not in files yet", m.UnflushedBytes),
+			metrics.Gauge("rdb_memtable_mem_usage_bytes", "Bytes", "The size of the data not yet flushed to files", m.UnflushedBytes),
 		}
 		return nil
 	})
@@ -290,7 +290,7 @@ func (n *Node) serverEntity(roles map[string]int64) metrics.Entity {
 func MemoryMetric() metrics.Metric {
 	var memory runtime.MemStats
 	runtime.ReadMemStats(&memory)
-	return metrics.Gauge("resident_mem_usage_mb", "MegaBytes", "The memory that the process has of the system", int64((memory.Sys-memory.HeapReleased)/mega))
+	return metrics.Gauge("resident_mem_usage_mb", "MegaBytes", "The memory that the process has obtained from the operating system", int64((memory.Sys-memory.HeapReleased)/mega))
 }
 
 func (n *Node) diskEntities() []metrics.Entity {

@@ -128,7 +128,7 @@ func (v *view) bestMove(p *Partition) candidate {
 			if !g.worth() || best.op != nil && !g.better(best.gain) && !(g == best.gain && best.op.Remove == p.Leader) {
 				continue
 			}
-			why := fmt.Sprintf("node %d holds more than node %d", m.Node, to)
+			why := fmt.Sprintf("node %d has more replicas than node %d", m.Node, to)
 			best = candidate{op: &Operator{Partition: p.ID, Kind: KindMove, Add: newcomer(p, to), Remove: m.Number, Why: why}, gain: g}
 		}
 	}
@@ -160,7 +160,7 @@ func (v *view) bestTransfer(p *Partition) candidate {
 		}
 		g := v.transferGain(p.ID.Table, leader.Node, m.Node)
 		if g.worth() && v.beyondSlack(p.ID.Table, leader.Node, m.Node) && (best.op == nil || g.better(best.gain)) {
-			why := fmt.Sprintf("node %d leads more than node %d", leader.Node, m.Node)
+			why := fmt.Sprintf("node %d has more leaders than node %d", leader.Node, m.Node)
 			best = candidate{op: &Operator{Partition: p.ID, Kind: KindTransfer, Transfer: m.Number, Why: why}, gain: g}
 		}
 	}

@@ -116,7 +116,7 @@ func (v *view) nextTransfer(p *Partition, to uint64) Decision {
 	case m == nil || p.Leader == to || !v.canLead(m):
 		return Decision{Verdict: Done}
 	case p.Leader == 0:
-		return waiting("no leader serves")
+		return waiting("no serving leader")
 	}
 	return stepping(metaapi.StepTransferLeader, p, m.Member)
 }
@@ -134,7 +134,7 @@ func (v *view) nextAdd(p *Partition, op *Operator) (d Decision, joined bool) {
 	case !v.nodes[op.Add.Node].works() && (m == nil || m.Lagging): // it could not take in the rest
 		return giveUp(p, op), false
 	case p.Leader == 0:
-		return waiting("no leader serves"), false
+		return waiting("no serving leader"), false
 	case m == nil:
 		return stepping(metaapi.StepAddLearner, p, *op.Add), false
 	case m.Lagging || !v.alive(m.Node):
@@ -183,7 +183,7 @@ func (v *view) nextRemove(p *Partition, number uint64) Decision {
 	case m == nil:
 		return Decision{Verdict: Done}
 	case p.Leader == 0:
-		return waiting("no leader serves")
+		return waiting("no serving leader")
 	case m.Learner:
 		return stepping(metaapi.StepRemove, p, m.Member)
 	case !v.majorityAfter(p, m, -1):
@@ -194,7 +194,7 @@ func (v *view) nextRemove(p *Partition, number uint64) Decision {
 	if heir := v.heir(p); heir != nil {
 		return stepping(metaapi.StepTransferLeader, p, heir.Member)
 	}
-	return waiting("member %d leads and nobody can take over", number)
+	return waiting("member %d is the leader and no other can take over", number)
 }
 
 // majorityAfter says whether the healthy voters still are a majority once m has become a voter (+1) or has left (-1): O2.

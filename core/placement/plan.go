@@ -134,17 +134,17 @@ func (v *view) drainingVoter(m *Member) bool { return !m.Learner && v.draining(m
 // much may have been copied already; else it goes.
 func (v *view) settleLearner(p *Partition, m *Member) *Operator {
 	add := m.Member // a copy: operators outlive the topology
-	op := &Operator{Partition: p.ID, Kind: KindGrow, Add: &add, Why: fmt.Sprintf("learner %d was left behind, a voter is missing", m.Number)}
+	op := &Operator{Partition: p.ID, Kind: KindGrow, Add: &add, Why: fmt.Sprintf("learner %d is left over, and a voter is missing", m.Number)}
 	usable := !m.Lost && v.nodes[m.Node] != nil && v.nodes[m.Node].takesAtNeed(true) // it has much of it already
 	if usable && p.voters() < p.Want {
 		return op
 	}
 	if old := v.find(p, v.goneVoter); usable && old != nil && p.voters() == p.Want {
 		op.Kind, op.Remove = KindRepair, old.Number
-		op.Why = fmt.Sprintf("learner %d was left behind, node %d of member %d is gone", m.Number, old.Node, old.Number)
+		op.Why = fmt.Sprintf("learner %d is left over, and node %d of member %d is gone", m.Number, old.Node, old.Number)
 		return op
 	}
-	return v.remove(p, KindRepair, m, fmt.Sprintf("learner %d was left behind", m.Number))
+	return v.remove(p, KindRepair, m, fmt.Sprintf("learner %d is left over", m.Number))
 }
 
 func (v *view) remove(p *Partition, kind Kind, m *Member, why string) *Operator {

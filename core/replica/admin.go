@@ -14,10 +14,10 @@ import (
 )
 
 // ErrStaleOrder: an order was given for another configuration than the applied one, or another change is under way. Nothing was done.
-var ErrStaleOrder = errors.New("order for another configuration")
+var ErrStaleOrder = errors.New("order is for another configuration")
 
 // ErrNoQuorum: the change would leave a group whose majority is not heard. Nothing was done.
-var ErrNoQuorum = errors.New("no majority would be left")
+var ErrNoQuorum = errors.New("the remaining voters would have no quorum")
 
 // ErrBehind: a learner has not caught up yet.
 var ErrBehind = errors.New("member is behind")
@@ -78,17 +78,17 @@ func (g *Group) checkChange(kind confKind, m *Member, confIndex uint64) error {
 	switch kind {
 	case confAddLearner:
 		if known || m.Number == 0 || m.Node == 0 {
-			return fmt.Errorf("%w: it is a member already, or has no number or node", ErrStaleOrder)
+			return fmt.Errorf("%w: already a member, or its number or node is missing", ErrStaleOrder)
 		}
 	case confPromote:
 		if !known || !old.Learner {
-			return fmt.Errorf("%w: it is no learner", ErrStaleOrder)
+			return fmt.Errorf("%w: not a learner", ErrStaleOrder)
 		}
 		*m = old
 		return g.caughtUp(m.Number)
 	case confRemove:
 		if !known || m.Number == g.id.Member {
-			return fmt.Errorf("%w: it is no member, or the leader itself", ErrStaleOrder)
+			return fmt.Errorf("%w: not a member, or the leader itself", ErrStaleOrder)
 		}
 		*m = old
 		return g.quorumWithout(m.Number)
@@ -109,7 +109,7 @@ func (g *Group) quorumWithout(member uint64) error {
 		}
 	})
 	if heard <= voters/2 {
-		return fmt.Errorf("%w: %d of the %d voters that would remain are heard", ErrNoQuorum, heard, voters)
+		return fmt.Errorf("%w: only %d of the %d remaining voters are active", ErrNoQuorum, heard, voters)
 	}
 	return nil
 }
@@ -142,7 +142,7 @@ func (g *Group) TransferLeader(to uint64) error {
 	}
 	m, ok := g.conf.find(to)
 	if !ok || m.Learner || to == g.id.Member {
-		return fmt.Errorf("transfer leadership of %s to member %d: it is no other voter", g.id.Partition, to)
+		return fmt.Errorf("transfer leadership of %s to member %d: not another voter of the group", g.id.Partition, to)
 	}
 	g.lease.surrender()
 	g.handover.begin(0)
@@ -281,7 +281,7 @@ func (g *Group) maintain() {
 		g.quarantine(err)
 	}
 	if err := g.sweepLoads(); err != nil {
-		g.logger.Warn("look for staged files that are not needed any more", "error", err)
+		g.logger.Warn("cannot clean up staged files", "error", err)
 	}
 	truncated, _ := g.log.Truncated()
 	o := &g.host.opts

@@ -102,7 +102,7 @@ func (g *Group) applyTasks(ingest bool) {
 		}
 		if tasks[0].ingest && space.IsFull(err) {
 			if g.ingest.awaitRoom(g.host.opts.Mono()) {
-				g.logger.Warn("no room to take in a load: applying stops until there is some", "error", err)
+				g.logger.Warn("no disk space to ingest a load: the replica stops applying until space is freed", "error", err)
 				g.stepAside()
 			}
 			g.tasks.putBack(tasks)
@@ -337,7 +337,7 @@ func (a *applier) mutations(e *raftpb.Entry) (dropped bool, err error) {
 
 func (a *applier) mutation(m *mutation.Mutation) error {
 	if own := m.Op == mutation.OpOwnPut || m.Op == mutation.OpOwnDelete; own != keys.IsOwn(m.Key) {
-		return fmt.Errorf("operation %d on key %x: rows and own records are mixed up", m.Op, m.Key)
+		return fmt.Errorf("operation %d on key %x: row and metadata keys are mixed up", m.Op, m.Key)
 	}
 	if m.Timetag > a.applied.MaxTimetag {
 		a.applied.MaxTimetag = m.Timetag
@@ -356,7 +356,7 @@ func (a *applier) mutation(m *mutation.Mutation) error {
 	case mutation.OpOwnDelete:
 		a.batch.DeleteOwn(string(m.Key[len(keys.OwnPrefix):]))
 	case mutation.OpSweep:
-		return fmt.Errorf("a removal by the sweep among client writes")
+		return fmt.Errorf("sweep operation in an entry of client writes")
 	}
 	return nil
 }

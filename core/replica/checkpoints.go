@@ -45,7 +45,7 @@ func (s *checkpoints) begin(eng *engine.Engine, c Checkpoint, now int64) {
 		cp.making, cp.err = eng.BeginCheckpoint(cp.Dir)
 	}
 	if cp.err != nil {
-		s.logger.Warn("no checkpoint at a barrier", "cut", c.Cut, "error", cp.err)
+		s.logger.Warn("cannot take a checkpoint at a barrier", "cut", c.Cut, "error", cp.err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -107,7 +107,7 @@ func (s *checkpoints) finish() {
 	for cp, making := s.claim(); cp != nil; cp, making = s.claim() {
 		err := making.Finish()
 		if err != nil && !s.closed() {
-			s.logger.Warn("no checkpoint at a barrier", "cut", cp.Cut, "error", err)
+			s.logger.Warn("cannot take a checkpoint at a barrier", "cut", cp.Cut, "error", err)
 		}
 		s.mu.Lock()
 		cp.made, cp.err = err == nil, err

@@ -36,9 +36,9 @@ const (
 
 var (
 	// ErrNotStanding: this leader does not stand at the barrier that was asked for: the cut does not count.
-	ErrNotStanding = errors.New("not standing at the barrier")
+	ErrNotStanding = errors.New("not paused at the barrier")
 	// ErrCutting: this leader stands, or is about to, for another cut. Nothing was done.
-	ErrCutting = errors.New("another cut is under way")
+	ErrCutting = errors.New("another cut is in progress")
 	// ErrNoCheckpoint: this replica has no checkpoint of that cut.
 	ErrNoCheckpoint = errors.New("no checkpoint of that cut")
 )
@@ -94,9 +94,9 @@ func (g *Group) checkBarrier(b *Barrier) error {
 	case !cutID.MatchString(b.Cut):
 		return fmt.Errorf("id %q of a cut: want lower-case letters and digits", b.Cut)
 	case b.Hold <= 0 || b.Hold > MaxHold:
-		return fmt.Errorf("stand for %s: want at most %s", b.Hold, MaxHold)
+		return fmt.Errorf("pause of %s: want at most %s", b.Hold, MaxHold)
 	case b.Time > limit:
-		return fmt.Errorf("its time is %s: %w by more than %s: look at the clocks of the nodes", b.Time, ErrClockSkew, g.host.opts.MaxSkew)
+		return fmt.Errorf("cut timestamp %s: %w by more than %s: check the clocks of the nodes", b.Time, ErrClockSkew, g.host.opts.MaxSkew)
 	case b.Checkpoint && g.host.diskFull.Load():
 		return ErrDiskFull
 	}

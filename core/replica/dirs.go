@@ -59,11 +59,11 @@ func (h *Host) openDirs() error {
 		d := &dataDir{path: path}
 		err := h.openDir(path, reg)
 		if deniedBySystem(err) {
-			return fmt.Errorf("data directory %s cannot be used, and not for its own fault (look at ulimit -n, owners, free space): %w", path, err)
+			return fmt.Errorf("data directory %s is unusable for a reason outside the data (check ulimit -n, file owners and free space): %w", path, err)
 		}
 		if err != nil {
 			d.lost = err.Error()
-			h.opts.Logger.Error("a data directory is not used: its replicas are to be rebuilt from their peers", "dir", path, "error", err)
+			h.opts.Logger.Error("data directory is not in use: its replicas will be rebuilt from their peers", "dir", path, "error", err)
 		}
 		h.dirs, h.targets = append(h.dirs, d), append(h.targets, d)
 	}
@@ -78,12 +78,12 @@ func (h *Host) openDir(path string, reg *registry) error {
 	case err == nil && known && strings.TrimSpace(got) == want:
 		return nil
 	case err == nil:
-		return errors.New("it belongs to another node, or was away while its replicas were made anew: to use it, empty it and make a file named " + replacedName + " in it")
+		return errors.New("the directory belongs to another node, or was absent while its replicas were rebuilt: to use it, empty it and create a file named " + replacedName + " in it")
 	case !isNotExist(err):
 		return err
 	}
 	if _, err := h.fs.Stat(filepath.Join(path, replacedName)); known && err != nil {
-		return fmt.Errorf("it was in use, and is empty or gone: mount its disk, or, if that is lost, make a file named %s in it", replacedName)
+		return fmt.Errorf("the directory was in use and is now empty or missing: mount its disk or, if the disk is lost, create a file named %s in it", replacedName)
 	}
 	return h.adoptDir(path, reg)
 }
@@ -102,7 +102,7 @@ func (h *Host) adoptDir(path string, reg *registry) error {
 	}
 	for _, name := range names {
 		if _, err := parseReplicaDir(name); err == nil {
-			return fmt.Errorf("it has no %s file, but %s: empty it to use it", markerName, name)
+			return fmt.Errorf("the directory has no %s file but contains %s: empty it to use it", markerName, name)
 		}
 	}
 	name := rand.Text()
@@ -220,7 +220,7 @@ func (h *Host) failedDir(d *dataDir, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	d.shunned = true
-	h.opts.Logger.Error("a data directory is not used for new replicas any more, until the node is restarted", "dir", d.path, "error", err)
+	h.opts.Logger.Error("data directory gets no new replicas until the node is restarted", "dir", d.path, "error", err)
 }
 
 func (h *Host) readRegistry() (*registry, error) {

@@ -308,7 +308,7 @@ func (g *Group) tick(now int64, due []completion) []completion {
 	g.expireSnapshot(now)
 	g.abortUselessTransfers()
 	if g.barrier.expired(now) { // nothing is logged: a cut is invalid unless its release says otherwise
-		g.logger.Warn("a cut was not released in time, going on")
+		g.logger.Warn("cut was not released in time; resuming writes")
 		g.endBarrier("")
 	}
 	return due
@@ -534,7 +534,7 @@ func (g *Group) quarantine(err error) {
 	if !g.broken.CompareAndSwap(nil, &err) {
 		return
 	}
-	g.logger.Error("replica quarantined: it stops here and is to be rebuilt from its peers", "error", err)
+	g.logger.Error("replica quarantined: it has stopped and will be rebuilt from its peers", "error", err)
 	g.shut(ErrClosed)
 	g.host.changed()
 }

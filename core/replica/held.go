@@ -80,7 +80,7 @@ func readFrame(r io.Reader) ([]byte, error) {
 	}
 	n, sum := binary.BigEndian.Uint32(head[:]), binary.BigEndian.Uint32(head[4:])
 	if n > maxHeldEntryBytes {
-		return nil, fmt.Errorf("a frame of %d bytes, at most %d are written", n, maxHeldEntryBytes)
+		return nil, fmt.Errorf("frame of %d bytes exceeds the limit of %d", n, maxHeldEntryBytes)
 	}
 	payload := make([]byte, n)
 	if _, err := io.ReadFull(r, payload); err != nil {
@@ -189,7 +189,7 @@ func (g *Group) copyHeld(r io.Reader, hs *raftpb.HardState) error {
 	}
 	applied := g.eng.Applied()
 	if head.last > applied.Index {
-		return fmt.Errorf("%s: it ends at entry %d, the engine stands at %d", heldName, head.last, applied.Index)
+		return fmt.Errorf("%s: ends at entry %d, but the engine has applied %d", heldName, head.last, applied.Index)
 	}
 	if term, err := g.log.Term(head.last); head.last < applied.Index || err == nil && term == applied.Term {
 		return nil // only the removal of the file was cut short
@@ -222,7 +222,7 @@ func readHeld(r io.Reader, next, last uint64) (chunk []*raftpb.Entry, err error)
 			return nil, fmt.Errorf("%s: entry %d: %w", heldName, next, err)
 		}
 		if e.GetIndex() != next {
-			return nil, fmt.Errorf("%s: entry %d in the place of %d", heldName, e.GetIndex(), next)
+			return nil, fmt.Errorf("%s: found entry %d, want %d", heldName, e.GetIndex(), next)
 		}
 		chunk = append(chunk, e)
 		size += len(raw)

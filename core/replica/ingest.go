@@ -72,7 +72,7 @@ func (g *Group) mayIngest(e *raftpb.Entry) (bool, error) {
 		return true, nil
 	}
 	if g.ingest.awaitFiles(&s) {
-		g.logger.Warn("files of a load are missing here: applying stops until they are staged", "load", s.ID, "index", e.GetIndex())
+		g.logger.Warn("files of a load are missing: the replica stops applying until they are staged", "load", s.ID, "index", e.GetIndex())
 		g.stepAside()
 	}
 	return false, nil

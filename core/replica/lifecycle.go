@@ -257,7 +257,7 @@ func (h *Host) findReplicas() (found map[keys.ReplicaID][]*dataDir, err error) {
 			if err == nil {
 				found[id] = append(found[id], d)
 			} else if name != markerName {
-				h.opts.Logger.Warn("stray entry among the replicas, left alone", "dir", d.path, "name", name, "error", err)
+				h.opts.Logger.Warn("ignoring an unknown entry in the replica directory", "dir", d.path, "name", name, "error", err)
 			}
 		}
 	}
@@ -280,7 +280,7 @@ func (h *Host) oneOf(id keys.ReplicaID, dirs []*dataDir) *dataDir {
 			h.removeDir(h.replicaDirIn(d, id))
 			continue
 		}
-		h.opts.Logger.Error("a replica is in two data directories, the second is left alone", "replica", id.String(), "dir", pick.path, "second", d.path)
+		h.opts.Logger.Error("replica exists in two data directories; ignoring the second", "replica", id.String(), "dir", pick.path, "second", d.path)
 	}
 	return pick
 }
@@ -307,7 +307,7 @@ func (h *Host) removeStrayLogs(known map[keys.ReplicaID]bool) error {
 func (h *Host) openExisting(id keys.ReplicaID, dir string) error {
 	if _, err := h.readCurrent(dir); errors.Is(err, errNoCurrent) && h.opts.Log.Log(id).HardState() == nil {
 		// Creation writes CURRENT before the log. With a log the file was lost, or a removal was cut short, which will be ordered again.
-		h.opts.Logger.Info("remove a replica whose creation was cut short", "replica", id.String())
+		h.opts.Logger.Info("removing a replica whose creation was interrupted", "replica", id.String())
 		h.removeDir(dir)
 		h.forgetPlace(id)
 		return nil
@@ -316,10 +316,10 @@ func (h *Host) openExisting(id keys.ReplicaID, dir string) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if deniedBySystem(err) {
-		return fmt.Errorf("replica %s does not open, and not for its own fault (look at ulimit -n, owners, free space): %w", id, err)
+		return fmt.Errorf("cannot open replica %s for a reason outside the data (check ulimit -n, file owners and free space): %w", id, err)
 	}
 	if err != nil {
-		h.opts.Logger.Error("replica quarantined: it does not open and is to be rebuilt from its peers", "replica", id.String(), "error", err)
+		h.opts.Logger.Error("replica quarantined: it does not open and will be rebuilt from its peers", "replica", id.String(), "error", err)
 		h.failed[id] = err.Error()
 		return nil
 	}
@@ -354,7 +354,7 @@ func (h *Host) quarantineOlder(a, b *Group) *Group {
 	if err := b.close(); err != nil {
 		why += ": " + err.Error()
 	}
-	h.opts.Logger.Error("replica quarantined: a node has one member of a group at most", "replica", b.id.String(), "running", a.id.String())
+	h.opts.Logger.Error("replica quarantined: a node can have only one member of a group", "replica", b.id.String(), "running", a.id.String())
 	h.failed[b.id] = why
 	return a
 }
@@ -469,7 +469,7 @@ func (h *Host) reconcile(g *Group, dir string, applied engine.Applied) error {
 	hs := g.log.HardState()
 	if hs == nil {
 		if applied.Index > firstIndex { // the log is written before anything is applied
-			return fmt.Errorf("engine has applied up to %d, and there is no log: what it held is lost", applied.Index)
+			return fmt.Errorf("engine has applied up to %d, but there is no log: its entries are lost", applied.Index)
 		}
 		hs = &raftpb.HardState{}
 	}
@@ -573,7 +573,7 @@ func (h *Host) Remove(id keys.ReplicaID) error {
 	h.mu.Unlock()
 	if g != nil {
 		if err := g.close(); err != nil {
-			h.opts.Logger.Warn("close a replica that is being removed", "replica", id.String(), "error", err)
+			h.opts.Logger.Warn("cannot close a replica that is being removed", "replica", id.String(), "error", err)
 		}
 	}
 	// The directory first, and durably: a log without a directory is removed at the next start, a directory without its log would be

@@ -66,7 +66,7 @@ func (p *linkPolicy) judge(r *Received, stored advance, loads *loadSet) (result 
 		return result, next, ErrGivenUp
 	}
 	if tag := p.lacks(r.Source, loads); tag != 0 && to != (stream.Position{}) && !set {
-		return result, next, fmt.Errorf("%w: those of the load of %s", ErrUnseeded, tag)
+		return result, next, fmt.Errorf("%w: rows of the bulk load with timetag %s", ErrUnseeded, tag)
 	}
 	result = ReceivedResult{Outcome: stream.Apply, Stored: stored.to}
 	moves := to != (stream.Position{})
@@ -179,7 +179,7 @@ func checkReceived(r *Received, table *metaapi.Table, id keys.PartitionID, now t
 				return nil, fmt.Errorf("receive for %s from %s: key %x: %w", id, r.Source, m.Key, err)
 			}
 			if ts := m.Timetag.Timestamp(); ts > limit {
-				return nil, fmt.Errorf("receive for %s from %s: timetag %s: %w by more than %s: look at the clocks of both clusters",
+				return nil, fmt.Errorf("receive for %s from %s: timetag %s: %w by more than %s: check the clocks of both clusters",
 					id, r.Source, m.Timetag, ErrClockSkew, maxSkew)
 			}
 			if size += len(m.Key) + len(m.Value); size > maxReceivedBytes {

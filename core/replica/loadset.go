@@ -111,7 +111,7 @@ func (l *loadSet) step(want load.State, index uint64) (load.State, loadEffect, e
 
 func parseLoad(name string, raw []byte) (s load.State, err error) {
 	if err = json.Unmarshal(raw, &s); err == nil && s.ID != name {
-		err = fmt.Errorf("it is of load %q", s.ID)
+		err = fmt.Errorf("record belongs to load %q", s.ID)
 	}
 	if err != nil {
 		return s, fmt.Errorf("record of load %q: %w", name, err)
@@ -139,7 +139,7 @@ func (l *loadSet) outcome(want *load.State) (load.State, error) {
 	switch {
 	case want.Phase == cancelled:
 		if ok && s.Phase != load.Forgone {
-			err = fmt.Errorf("it is %s", s.Phase)
+			err = fmt.Errorf("the load is %s", s.Phase)
 		}
 	case !ok && want.Phase == load.Started:
 		err = fmt.Errorf("%w: %s", load.ErrOther, l.activeID)
@@ -150,7 +150,7 @@ func (l *loadSet) outcome(want *load.State) (load.State, error) {
 	case s.Phase == load.Started && (want.Phase == made && (!s.Made || !s.SameStart(want)) || want.Phase == load.Sealed):
 		err = load.ErrRestarted
 	case want.Phase == made && !s.Made:
-		err = fmt.Errorf("it is %s, and its files are not known", s.Phase)
+		err = fmt.Errorf("the load is %s, and its files are not known", s.Phase)
 	}
 	return s, err
 }

@@ -21,13 +21,13 @@ var ErrClockSkew = errors.New("a received mutation is ahead of this node's clock
 var ErrNotLinked = errors.New("the table is not linked")
 
 // ErrUnseeded: rows of the source are missing here that its stream does not bring any more, see stream.Stored.Lacks. Nothing was done.
-var ErrUnseeded = errors.New("rows are missing that only a seed brings")
+var ErrUnseeded = errors.New("rows are missing that only a resync can supply")
 
 // ErrGivenUp: a seed was asked for before its source was given up, see Received.Seed. Nothing was done.
-var ErrGivenUp = errors.New("the source was given up after its seed was asked for")
+var ErrGivenUp = errors.New("the source was fenced off after this resync was requested")
 
 // ErrOvertaken: a newer state of the seed is stored. Nothing was done.
-var ErrOvertaken = errors.New("a newer state of the seed is stored")
+var ErrOvertaken = errors.New("a newer state of the resync is stored")
 
 // Received is the part of a record of another cluster that belongs to this partition.
 type Received struct {

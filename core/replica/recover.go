@@ -34,7 +34,7 @@ func (h *Host) recover(id keys.ReplicaID, epoch uint64) error {
 		delete(h.creating, id.Partition)
 		h.mu.Unlock()
 	}()
-	h.opts.Logger.Warn("recover a replica: from now on it is the only voter of its group", "replica", id.String(), "epoch", epoch)
+	h.opts.Logger.Warn("recovering a replica as the only voter of its group; writes that it lacks are lost", "replica", id.String(), "epoch", epoch)
 	err = g.close()
 	if err == nil {
 		err = h.rewriteConf(g, epoch)
@@ -61,7 +61,7 @@ func (h *Host) takeOut(id keys.ReplicaID, epoch uint64) (*Group, error) {
 	defer h.mu.Unlock()
 	g := h.groups[id.Partition]
 	if g == nil || g.id != id || h.creating[id.Partition] {
-		return nil, errors.New("it is not open on this node")
+		return nil, errors.New("the replica is not open on this node")
 	}
 	g.mu.Lock()
 	c := g.conf
@@ -70,7 +70,7 @@ func (h *Host) takeOut(id keys.ReplicaID, epoch uint64) (*Group, error) {
 	case c.Epoch >= epoch:
 		return nil, nil
 	case c.Index == 0:
-		return nil, errors.New("it has never had any data")
+		return nil, errors.New("the replica has never had any data")
 	}
 	h.drop(id.Partition)
 	h.creating[id.Partition] = true

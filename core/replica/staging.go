@@ -77,7 +77,7 @@ func (s *staging) put(id string, want *load.File, write func(path string) (load.
 		return f, err
 	}
 	if want != nil && got != *want {
-		return f, fmt.Errorf("it has %d bytes and the hash %s, want %d bytes", got.Bytes, got.XXH64, want.Bytes)
+		return f, fmt.Errorf("file has %d bytes and hash %s, want %d bytes", got.Bytes, got.XXH64, want.Bytes)
 	}
 	if err := s.disk.fs.Rename(path, s.path(id, got.XXH64)); err != nil {
 		return got, err

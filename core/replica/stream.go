@@ -260,7 +260,7 @@ func (a *applier) setStream(name string, raw []byte) error {
 		s = next
 	case want.Archived != nil && want.Archived.UpTo == 0:
 		s.Archived = &stream.Archived{Reason: want.Archived.Reason, UpTo: a.index, Since: want.Archived.Since}
-		a.g.logger.Info("the log is let go for a stream, which gets it from the log archive", "stream", name, "reason", s.Archived.Reason,
+		a.g.logger.Info("log no longer retained for a stream, which continues from the log archive", "stream", name, "reason", s.Archived.Reason,
 			"from", s.Progress.Scanned+1, "to", a.index)
 	case !progress:
 		return nil

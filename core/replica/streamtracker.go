@@ -211,21 +211,21 @@ func (t *streamTracker) overdue(s *stream.State, table *metaapi.Table, at tickTi
 	}
 	limits, released := &table.Streams[i], s.Released()
 	if first, err := t.log.FirstIndex(); err == nil && first > released+1 {
-		return fmt.Sprintf("the log of the member that leads begins at entry %d", first)
+		return fmt.Sprintf("the leader's log begins at entry %d", first)
 	}
 	held, most := t.log.BytesAfter(released), max(limits.RetainBytes/uint64(max(1, table.PartitionCount)), leastRetained)
 	if limits.RetainBytes > 0 && held > most {
-		return fmt.Sprintf("%d bytes of the log were held for it, of at most %d", held, most)
+		return fmt.Sprintf("%d bytes of log were retained for the stream, above the limit of %d", held, most)
 	}
 	if at.diskFull && held > leastRetained && at.mono-t.idleSince > fullNanos {
-		return fmt.Sprintf("the disk is full, and %d bytes of the log were held for it", held)
+		return fmt.Sprintf("the disk is full, and %d bytes of log were retained for the stream", held)
 	}
 	if limits.RetainSeconds <= 0 {
 		return ""
 	}
 	if first := t.oldestHeld(s.Name, released); first != 0 {
 		if age := at.wall.Sub(first.Time()); age.Seconds() > float64(limits.RetainSeconds) {
-			return fmt.Sprintf("the log was held for it for %d seconds, of at most %d", int64(age.Seconds()), limits.RetainSeconds)
+			return fmt.Sprintf("the log was retained for the stream for %d seconds, above the limit of %d", int64(age.Seconds()), limits.RetainSeconds)
 		}
 	}
 	return ""

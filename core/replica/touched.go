@@ -116,7 +116,7 @@ func (a *applier) touch(key []byte, v mutation.Value) {
 		return
 	}
 	if sum := a.g.touched.count(key, v); s.Phase == load.Started && sum > s.MaxTouchedBytes {
-		a.g.logger.Warn("more is written during a load than it allows for", "load", s.ID, "bytes", sum)
+		a.g.logger.Warn("concurrent writes exceed the limit of a load", "load", s.ID, "bytes", sum)
 		a.g.touched.forget(a.batch)
 		s.Phase = load.Overrun
 		a.storeLoad(s)

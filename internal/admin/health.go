@@ -28,7 +28,7 @@ func (p Partition) State() string {
 func (p Partition) Problems() []string {
 	var problems []string
 	if !p.Serving {
-		problems = append(problems, "no leader serves")
+		problems = append(problems, "no serving leader")
 	}
 	voters := 0
 	for _, r := range p.Replicas {
@@ -55,7 +55,7 @@ func (r Replica) problem() string {
 	case !r.Alive:
 		return fmt.Sprintf("node %d is dead", r.Node)
 	case r.Role == "learner":
-		return fmt.Sprintf("node %d is being filled", r.Node)
+		return fmt.Sprintf("node %d is catching up as a learner", r.Node)
 	}
 	return ""
 }
@@ -96,7 +96,7 @@ func Judge(info Info, nodes []Node, partitions []Partition) Health {
 		h.Metas++
 		if !m.Alive {
 			h.DeadMetas++
-			h.complain("meta member %d (%s) takes no part: it is dead, or still starting; if it is gone for good: pegasus cluster member remove %[1]d", m.Node, m.Client)
+			h.complain("meta member %d (%s) is dead or still starting; if it is permanently gone, run pegasus cluster member remove %[1]d", m.Node, m.Client)
 		}
 	}
 	if len(nodes) == 0 {
@@ -107,7 +107,7 @@ func Judge(info Info, nodes []Node, partitions []Partition) Health {
 			h.DeadNodes++
 			h.complain("node %d (%s) is %s%s", n.ID, n.Addr, n.State, because(n.Reason))
 		} else if n.Impaired != "" {
-			h.complain("node %d (%s) leads nothing: %s", n.ID, n.Addr, n.Impaired)
+			h.complain("node %d (%s) cannot lead partitions: %s", n.ID, n.Addr, n.Impaired)
 		}
 	}
 	tables := map[int32]bool{}

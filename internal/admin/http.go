@@ -29,13 +29,13 @@ type RefusedError struct {
 func (e *RefusedError) Error() string { return e.Message }
 
 // ErrOutcomeUnknown is wrapped when a change was sent and its answer was lost: it may have been done.
-var ErrOutcomeUnknown = errors.New("outcome unknown: look before you try again")
+var ErrOutcomeUnknown = errors.New("outcome unknown: check the state before you retry")
 
 // ErrUnreachable is wrapped when nobody answers at any address of the control plane.
 var ErrUnreachable = errors.New("no member of the control plane can be reached: is the cluster up, and is --meta right?")
 
 // ErrNoLeader is wrapped when members answer, and none leads until the time of the call is over. A change was not made.
-var ErrNoLeader = errors.New("no member of the control plane leads")
+var ErrNoLeader = errors.New("the control plane has no leader")
 
 // retryPause is the pause between two rounds over the members. After unreachableRounds in which no connection could be made to any of
 // them nothing but a long wait would follow, and the user should hear of it.
@@ -155,7 +155,7 @@ func ask(ctx context.Context, method, target string, payload []byte, answer any)
 		return lost(method, err)
 	}
 	if resp.StatusCode == http.StatusNotFound && !json.Valid(raw) {
-		return &RefusedError{Status: resp.StatusCode, Message: resp.Request.URL.Host + " is no member of the control plane: --meta takes the addresses of listen.meta (or its release is too old for this command)"}
+		return &RefusedError{Status: resp.StatusCode, Message: resp.Request.URL.Host + " is not a member of the control plane: --meta takes the addresses of listen.meta (or its release is too old for this command)"}
 	}
 	if resp.StatusCode != http.StatusOK {
 		return refusal(resp.StatusCode, raw)
@@ -164,7 +164,7 @@ func ask(ctx context.Context, method, target string, payload []byte, answer any)
 		return nil
 	}
 	if err := json.Unmarshal(raw, answer); err != nil {
-		return fmt.Errorf("read answer of %s: %w", target, err)
+		return fmt.Errorf("read response of %s: %w", target, err)
 	}
 	return nil
 }
@@ -185,7 +185,7 @@ func lost(method string, err error) error {
 func refusal(status int, raw []byte) error {
 	var body Failure
 	if json.Unmarshal(raw, &body) != nil || body.Error == "" {
-		body.Error = fmt.Sprintf("answer %d %s", status, http.StatusText(status))
+		body.Error = fmt.Sprintf("HTTP status %d %s", status, http.StatusText(status))
 	}
 	if status == http.StatusGatewayTimeout {
 		return fmt.Errorf("%w: %s", ErrOutcomeUnknown, body.Error)

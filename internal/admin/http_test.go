@@ -155,7 +155,7 @@ func TestNobodyLeads(t *testing.T) {
 	m := newMember(t, refuse(503, "ERR_FORWARD_TO_OTHERS", "nobody leads"))
 	h := plane(m)
 	h.Timeout = time.Second
-	if err := h.RenameTable(context.Background(), "t", "u"); err == nil || !strings.Contains(err.Error(), "no member of the control plane leads") || !strings.Contains(err.Error(), m.addr()) {
+	if err := h.RenameTable(context.Background(), "t", "u"); err == nil || !strings.Contains(err.Error(), "the control plane has no leader") || !strings.Contains(err.Error(), m.addr()) {
 		t.Errorf("got %v", err)
 	}
 	if n := len(m.seen()); n < 2 {
@@ -172,9 +172,9 @@ func TestHealthy(t *testing.T) {
 		what   string
 	}{
 		"good":      {func(*Partition) {}, Healthy, ""},
-		"no leader": {func(p *Partition) { p.Serving = false }, Unavailable, "no leader serves"},
+		"no leader": {func(p *Partition) { p.Serving = false }, Unavailable, "no serving leader"},
 		"dead node": {func(p *Partition) { p.Replicas[1].Alive = false }, Degraded, "node 2 is dead, 1 of 2 replicas"},
-		"learner":   {func(p *Partition) { p.Replicas[1].Role = "learner" }, Degraded, "node 2 is being filled, 1 of 2 replicas"},
+		"learner":   {func(p *Partition) { p.Replicas[1].Role = "learner" }, Degraded, "node 2 is catching up as a learner, 1 of 2 replicas"},
 		"broken":    {func(p *Partition) { p.Replicas[1].Broken = "checksum" }, Degraded, "node 2: checksum, 1 of 2 replicas"},
 		"too few":   {func(p *Partition) { p.Replicas = p.Replicas[:1] }, Degraded, "1 of 2 replicas"},
 		"behind":    {func(p *Partition) { p.Replicas[1].Behind = true }, Healthy, ""},
@@ -196,7 +196,7 @@ func TestClusterWithoutNodesIsNotHealthy(t *testing.T) {
 
 func TestImpairedNodeIsNamed(t *testing.T) {
 	nodes := []Node{{ID: 1, State: "alive"}, {ID: 2, Addr: "a:1", State: "alive", Impaired: "its disk is full"}}
-	if h := Judge(Info{Name: "c"}, nodes, nil); len(h.Problems) != 1 || h.Problems[0] != "node 2 (a:1) leads nothing: its disk is full" {
+	if h := Judge(Info{Name: "c"}, nodes, nil); len(h.Problems) != 1 || h.Problems[0] != "node 2 (a:1) cannot lead partitions: its disk is full" {
 		t.Errorf("%q", h.Problems)
 	}
 }
@@ -234,7 +234,7 @@ func TestNotTheControlPlane(t *testing.T) {
 	other := httptest.NewServer(http.NotFoundHandler())
 	defer other.Close()
 	h := &HTTP{Members: []string{strings.TrimPrefix(other.URL, "http://")}, Timeout: time.Hour}
-	if _, err := h.Nodes(context.Background()); err == nil || !strings.Contains(err.Error(), "is no member of the control plane") {
+	if _, err := h.Nodes(context.Background()); err == nil || !strings.Contains(err.Error(), "is not a member of the control plane") {
 		t.Errorf("%v", err)
 	}
 }

@@ -59,7 +59,7 @@ func TestSurveySeesWhatHeartbeatsMiss(t *testing.T) {
 		"cut off":        {func(n nodes) { n["3"].Groups[1].HasLeader = false }, "follows no leader"},
 		"lagging":        {func(n nodes) { n["1"].Groups[1].Lagging = []uint32{3} }, "node 3: its replica is catching up"},
 		"lagging member": {func(n nodes) { n["1"].Groups[0].Lagging = []uint32{3} }, "member 3: its replica is catching up"},
-		"no lease":       {func(n nodes) { n["1"].Groups[1].Serving = false }, "no leader serves"},
+		"no lease":       {func(n nodes) { n["1"].Groups[1].Serving = false }, "no serving leader"},
 	} {
 		c := newSurveyed()
 		test.fault(c.statuses)

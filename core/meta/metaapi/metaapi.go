@@ -18,7 +18,7 @@ type NotLeaderError struct{ Leader string }
 
 func (e *NotLeaderError) Error() string {
 	if e.Leader == "" {
-		return "this meta member is not the leader, and knows of none"
+		return "this meta member is not the leader, and no leader is known"
 	}
 	return "this meta member is not the leader, ask " + e.Leader
 }

@@ -30,7 +30,7 @@ func ServerInfo(info Info) Command {
 // ServerStat answers server-stat with whatever one line says how the server is.
 func ServerStat(stat func() string) Command {
 	return Command{
-		Names: []string{"server-stat"}, Help: "How the server is, in one line.",
+		Names: []string{"server-stat"}, Help: "Server status in one line.",
 		Run: func([]string) string { return stat() },
 	}
 }
@@ -54,7 +54,7 @@ func PerfCounters(counters func() []metrics.PerfCounter, clock func() time.Time)
 		}}
 	}
 	return []Command{
-		variant("perf-counters", "Counters of these names, or all.", func(name, arg string) bool { return name == arg }),
+		variant("perf-counters", "Counters with these names, or all.", func(name, arg string) bool { return name == arg }),
 		variant("perf-counters-by-substr", "Counters whose name contains one of the arguments.", strings.Contains),
 		variant("perf-counters-by-prefix", "Counters whose name starts with one of the arguments.", strings.HasPrefix),
 		variant("perf-counters-by-postfix", "Counters whose name ends with one of the arguments.", strings.HasSuffix),

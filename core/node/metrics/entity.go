@@ -70,7 +70,7 @@ func (r *Replica) metrics() []Metric {
 		Counter("dup_requests", "Requests", "The number of requests from duplication", 0),
 		Counter("read_capacity_units", "CapacityUnits", "The capacity units of reads", r.readUnits.Load()),
 		Counter("write_capacity_units", "CapacityUnits", "The capacity units of writes", r.writeUnits.Load()),
-		Counter("read_expired_values", "Values", "The number of expired rows that reads came across", r.Hidden.Expired.Load()),
+		Counter("read_expired_values", "Values", "The number of expired rows that reads skipped", r.Hidden.Expired.Load()),
 		Counter("read_filtered_values", "Values", "The number of rows that a read's filters left out", r.Hidden.Filtered.Load()),
 		Counter("abnormal_read_requests", "Requests", "The number of slow or large reads", r.Abnormal.Load()),
 		Counter("backup_requests", "Requests", "The number of requests that any replica may answer", r.Backup.Load()),

@@ -141,11 +141,11 @@ func (g *Registry) totals() map[int32]*tableTotals {
 
 var (
 	descDuration = prometheus.NewDesc("pegasus_request_duration_seconds",
-		"Time from a request's arrival to its answer.", []string{"table", "op"}, nil)
+		"Time from a request's arrival to its response.", []string{"table", "op"}, nil)
 	descBytes = prometheus.NewDesc("pegasus_request_bytes_total",
-		"Bytes of keys and values carried by requests and answers.", []string{"table", "op"}, nil)
+		"Bytes of keys and values in requests and responses.", []string{"table", "op"}, nil)
 	descErrors = prometheus.NewDesc("pegasus_request_errors_total",
-		"Requests that were answered with an error of routing or overload.", []string{"table", "op"}, nil)
+		"Requests that failed with a routing or overload error.", []string{"table", "op"}, nil)
 	descUnits = prometheus.NewDesc("pegasus_capacity_units_total",
 		"Requests in units of 4 KiB, at least one each.", []string{"table", "class"}, nil)
 	descThrottled = prometheus.NewDesc("pegasus_throttled_requests_total",
