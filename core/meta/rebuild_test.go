@@ -184,7 +184,7 @@ func TestRebuildFromNodes(t *testing.T) {
 				hb.Tables = hb.Tables[1:]
 				m[id] = gathered{c.now, &hb}
 			}
-		}, `it is called "unknown_1"`},
+		}, `it is named "unknown_1"`},
 		"partition missing": {func(m map[keys.NodeID]gathered) {
 			for id, g := range m {
 				hb := *g.hb
