@@ -216,10 +216,27 @@ paths:
                   description: optional; makes the request idempotent
                   type: string
                 kind:
+                  enum:
+                  - backup
+                  - bulkload
+                  - failback
+                  - failover
+                  - import
+                  - rehearsal
+                  - restore
+                  - switchover
+                  - verify
                   type: string
                 spec:
-                  description: depends on the kind
-                  nullable: true
+                  anyOf:
+                  - $ref: "#/components/schemas/create.Spec"
+                  - $ref: "#/components/schemas/intake.Spec"
+                  - $ref: "#/components/schemas/handover.Spec"
+                  - $ref: "#/components/schemas/restore.ImportSpec"
+                  - $ref: "#/components/schemas/restore.RehearsalSpec"
+                  - $ref: "#/components/schemas/restore.Spec"
+                  - $ref: "#/components/schemas/verify.Spec"
+                  description: "By kind. backup: create.Spec; bulkload: intake.Spec; failback: handover.Spec; failover: handover.Spec; import: restore.ImportSpec; rehearsal: restore.RehearsalSpec; restore: restore.Spec; switchover: handover.Spec; verify: verify.Spec."
               type: object
       responses:
         "200":
@@ -1143,10 +1160,27 @@ paths:
                   description: five fields, in UTC
                   type: string
                 kind:
+                  enum:
+                  - backup
+                  - bulkload
+                  - failback
+                  - failover
+                  - import
+                  - rehearsal
+                  - restore
+                  - switchover
+                  - verify
                   type: string
                 spec:
-                  description: of each job
-                  nullable: true
+                  anyOf:
+                  - $ref: "#/components/schemas/create.Spec"
+                  - $ref: "#/components/schemas/intake.Spec"
+                  - $ref: "#/components/schemas/handover.Spec"
+                  - $ref: "#/components/schemas/restore.ImportSpec"
+                  - $ref: "#/components/schemas/restore.RehearsalSpec"
+                  - $ref: "#/components/schemas/restore.Spec"
+                  - $ref: "#/components/schemas/verify.Spec"
+                  description: "By kind. backup: create.Spec; bulkload: intake.Spec; failback: handover.Spec; failover: handover.Spec; import: restore.ImportSpec; rehearsal: restore.RehearsalSpec; restore: restore.Spec; switchover: handover.Spec; verify: verify.Spec."
               type: object
       responses:
         "200":
@@ -3009,4 +3043,134 @@ components:
           type: array
       required:
       - tables
+      type: object
+    create.Spec:
+      properties:
+        all:
+          type: boolean
+        bytes_per_second:
+          format: int64
+          type: integer
+        keep_last:
+          format: int64
+          type: integer
+        keep_seconds:
+          format: int64
+          type: integer
+        schedule:
+          type: string
+        tables:
+          items:
+            type: string
+          type: array
+        to:
+          type: string
+      type: object
+    handover.Spec:
+      properties:
+        by:
+          type: string
+        force:
+          type: boolean
+        link:
+          type: string
+        now:
+          type: boolean
+        reverts:
+          format: int64
+          type: integer
+        to:
+          type: string
+        why:
+          type: string
+        within_ms:
+          format: int64
+          type: integer
+      type: object
+    intake.Followed:
+      properties:
+        link:
+          type: string
+        load:
+          type: string
+        timetag:
+          format: int64
+          type: integer
+      required:
+      - link
+      - load
+      - timetag
+      type: object
+    intake.Spec:
+      properties:
+        follow:
+          $ref: "#/components/schemas/intake.Followed"
+        from:
+          type: string
+        max_touched_bytes:
+          format: int64
+          type: integer
+        table:
+          type: string
+      type: object
+    restore.ImportSpec:
+      properties:
+        envs:
+          additionalProperties:
+            type: string
+          type: object
+        from:
+          type: string
+        partitions:
+          format: int64
+          type: integer
+        replicas:
+          format: int64
+          type: integer
+        table:
+          type: string
+      type: object
+    restore.RehearsalSpec:
+      properties:
+        from:
+          type: string
+        replicas:
+          format: int64
+          type: integer
+        schedule:
+          type: string
+        tables:
+          items:
+            type: string
+          type: array
+      type: object
+    restore.Spec:
+      properties:
+        at_micros:
+          format: int64
+          type: integer
+        backup:
+          type: string
+        exact:
+          type: boolean
+        from:
+          type: string
+        hash_prefix:
+          format: byte
+          type: string
+        partitions:
+          format: int64
+          type: integer
+        replicas:
+          format: int64
+          type: integer
+        source:
+          type: string
+        table:
+          type: string
+      type: object
+    verify.Spec:
+      properties:
+        link:
+          type: string
       type: object

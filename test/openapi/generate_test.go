@@ -1,10 +1,12 @@
 package openapi
 
 import (
+	"encoding"
 	"encoding/json"
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"maps"
 	"net/http"
 	"path/filepath"
 	"reflect"
@@ -94,6 +96,9 @@ func (g *generator) add(r route) {
 	if r.request != nil {
 		body := g.object(reflect.TypeOf(r.request))
 		body.Required = nil // the server takes zero for an absent field
+		if spec := body.Properties["spec"]; spec != nil {
+			g.describeJobs(body.Properties["kind"].Value, spec.Value)
+		}
 		op.RequestBody = &openapi3.RequestBodyRef{Value: openapi3.NewRequestBody().WithJSONSchema(body)}
 	}
 	success := openapi3.NewObjectSchema().NewRef()
@@ -117,6 +122,29 @@ func (g *generator) add(r route) {
 	g.doc.AddOperation(path, method, op)
 }
 
+// describeJobs lists the kinds of job, and the schemas that their specs have.
+func (g *generator) describeJobs(kind, spec *openapi3.Schema) {
+	var pairs []string
+	for _, name := range slices.Sorted(maps.Keys(jobSpecs)) {
+		t := reflect.TypeOf(jobSpecs[name])
+		ref := g.schema(t)
+		g.doc.Components.Schemas[schemaName(t)].Value.Required = nil // each job checks its own
+		kind.Enum, pairs = append(kind.Enum, name), append(pairs, name+": "+schemaName(t))
+		if !slices.ContainsFunc(spec.AnyOf, func(r *openapi3.SchemaRef) bool { return r.Ref == ref.Ref }) {
+			spec.AnyOf = append(spec.AnyOf, ref)
+		}
+	}
+	spec.Nullable, spec.Description = false, "By kind. "+strings.Join(pairs, "; ")+"."
+}
+
+// schemaName qualifies the types of features, whose names repeat, by their package.
+func schemaName(t reflect.Type) string {
+	if strings.HasPrefix(t.PkgPath(), module+"core/") || t.PkgPath() == module+"internal/admin" {
+		return t.Name()
+	}
+	return t.String()
+}
+
 func (g *generator) parameter(p *openapi3.Parameter, key string) *openapi3.Parameter {
 	about, ok := parameters[key]
 	if !ok {
@@ -134,12 +162,16 @@ func (g *generator) schema(t reflect.Type) *openapi3.SchemaRef {
 		return openapi3.NewSchema().WithNullable().NewRef()
 	case kind == reflect.Pointer:
 		return g.schema(t.Elem())
-	case kind == reflect.String:
+	case kind == reflect.String, t.Implements(reflect.TypeFor[encoding.TextMarshaler]()):
 		return openapi3.NewStringSchema().NewRef()
 	case kind == reflect.Bool:
 		return openapi3.NewBoolSchema().NewRef()
 	case kind >= reflect.Int && kind <= reflect.Uint64:
 		return openapi3.NewInt64Schema().NewRef()
+	case kind == reflect.Float64:
+		return openapi3.NewFloat64Schema().NewRef()
+	case kind == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
+		return openapi3.NewBytesSchema().NewRef()
 	case kind == reflect.Slice:
 		return (&openapi3.Schema{Type: &openapi3.Types{"array"}, Items: g.schema(t.Elem())}).NewRef()
 	case kind == reflect.Map:
@@ -150,8 +182,8 @@ func (g *generator) schema(t reflect.Type) *openapi3.SchemaRef {
 	case t.Name() == "" || strings.Contains(t.Name(), "["):
 		return g.object(t).NewRef()
 	}
-	g.doc.Components.Schemas[t.Name()] = g.object(t).NewRef()
-	return openapi3.NewSchemaRef("#/components/schemas/"+t.Name(), nil)
+	g.doc.Components.Schemas[schemaName(t)] = g.object(t).NewRef()
+	return openapi3.NewSchemaRef("#/components/schemas/"+schemaName(t), nil)
 }
 
 func (g *generator) object(t reflect.Type) *openapi3.Schema {

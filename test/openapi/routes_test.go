@@ -1,7 +1,12 @@
 package openapi
 
 import (
+	"github.com/pegasuskv/pegasus/backup/create"
+	"github.com/pegasuskv/pegasus/backup/restore"
+	"github.com/pegasuskv/pegasus/bulkload/intake"
 	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/duplication/handover"
+	"github.com/pegasuskv/pegasus/duplication/verify"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -75,6 +80,19 @@ var routes = []route{
 	{"POST /api/v1/unsafe/recover", admin.Recover{}, nil, "Restart partitions from one replica each; writes that it lacks are lost"},
 	{"GET /api/v1/unsafe/rebuild-meta", nil, admin.Rebuild{}, "Plan a rebuild of the control plane from the data nodes"},
 	{"POST /api/v1/unsafe/rebuild-meta", admin.ConfirmRebuild{}, admin.Rebuild{}, "Rebuild the control plane; links, jobs and schedules are lost"},
+}
+
+// jobSpecs has the type of the spec of each kind of job that an operator can start.
+var jobSpecs = map[string]any{
+	create.Kind:             create.Spec{},
+	restore.Kind:            restore.Spec{},
+	restore.ImportKind:      restore.ImportSpec{},
+	restore.RehearsalKind:   restore.RehearsalSpec{},
+	intake.Kind:             intake.Spec{},
+	verify.Kind:             verify.Spec{},
+	handover.KindSwitchover: handover.Spec{},
+	handover.KindFailover:   handover.Spec{},
+	handover.KindFailback:   handover.Spec{},
 }
 
 // parameters has the type and description of each path ({name}) and query (?name) parameter.
