@@ -30,10 +30,14 @@ const (
 )
 
 // GivenUp records that another cluster has fenced this one off.
-type GivenUp = admin.GivenUp
+type GivenUp admin.GivenUp
 
-// PeerWord is a cluster's answer to a remote cluster. Answering grants write leases (meta.M9).
-type PeerWord = admin.PeerWord
+// PeerWord is a cluster's answer to a remote cluster. Answering grants write leases (meta.M9). It
+// repeats admin.PeerWord, because an alias would change the released type.
+type PeerWord struct {
+	GivenUp map[string]GivenUp `json:"links"`           // links by which the asker is fenced off
+	Roles   map[string]int64   `json:"roles,omitempty"` // lease by link, in milliseconds from the request
+}
 
 // givenUp are the links by which this cluster has given another one up.
 func (s *state) givenUp(cluster uint8) map[string]GivenUp {
