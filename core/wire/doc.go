@@ -1,22 +1,27 @@
-// Package wire holds the client protocol: its frames, its messages and their names. It does no I/O.
+// Package wire has the frames, messages and RPC names of the Apache Pegasus client protocol. It does
+// no I/O.
 //
-// A client sends request frames and gets response frames, in any order, matched by their sequence number. A frame holds a thrift
-// message in TBinary; docs/formats/wire.md draws both. Six types of the protocol are declared as structs and are none on the wire: blob,
-// error_code, task_code, gpid, rpc_address and host_port stand under the type byte of a struct with neither field headers nor a stop.
+// A client sends request frames and receives response frames in any order, matched by sequence
+// number. A frame holds a Thrift message in TBinary; docs/formats/wire.md shows both. Six types are
+// declared as structs but have neither field headers nor a stop byte on the wire: blob, error_code,
+// task_code, gpid, rpc_address and host_port.
 //
-// What the package promises:
+// The messages and their codecs are generated from schema/*.thrift. Decoded byte slices alias the
+// frame, so keeping a slice keeps the frame.
 //
-// (W1) No input makes it panic, nor allocate more than a fixed multiple of the input's length.
+// # Invariants
 //
-// (W2) What was encoded decodes to the same message, and a message has one encoding.
+// (wire.W1) No input causes a panic, or allocates more than a fixed multiple of its length.
 //
-// (W3) A field that is absent, or has another type than it should, is its zero value. A field that is not known is passed over, unless it is
-// one of the six types: then the message cannot be read.
+// (wire.W2) An encoded message decodes to the same message, and a message has one encoding.
 //
-// (W4) An answer holds every field that is not optional, also next to an error: clients read them unconditionally.
+// (wire.W3) A field that is absent or has the wrong type decodes to its default. An unknown field is
+// skipped, unless it has one of the six types: then the message cannot be read.
 //
-// (W5) Fields named HP... are written only where Writer.HostPorts is true; they are read always. Left nil they are filled from the address
-// that they repeat.
+// (wire.W4) A response has every required field, even with an error: clients always read them.
 //
-// Decoded byte slices alias the frame: who keeps a slice keeps the frame.
+// (wire.W5) Fields named HP... are always read, and written only if Writer.HostPorts is set. If nil,
+// they are filled from the address that they repeat.
 package wire
+
+//go:generate go run ./internal/codecgen

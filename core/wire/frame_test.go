@@ -185,10 +185,15 @@ func TestUnknownFieldsAreSkipped(t *testing.T) {
 	w.string(105, "x")
 	w.field(106, typeStruct)
 	(&ScanRequest{ContextID: 3}).Encode(&w)
-	w.strings(107, []string{"a", "b"})
-	w.set(108, typeI32, 1)
+	w.list(107, typeString, 2)
+	for _, s := range []string{"a", "b"} {
+		w.rawString(s)
+	}
+	w.field(108, typeSet)
+	w.rawList(typeI32, 1)
 	w.rawI32(1)
-	w.mapping(109, typeString, typeI64, 1)
+	w.field(109, typeMap)
+	w.rawMapping(typeString, typeI64, 1)
 	w.rawString("k")
 	w.rawI64(1)
 	(&ScanRequest{ContextID: 77}).Encode(&w)

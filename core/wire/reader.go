@@ -196,54 +196,6 @@ func (r *Reader) count(minBytes int) int {
 	return n
 }
 
-func (r *Reader) blobs() [][]byte {
-	list := make([][]byte, r.list(typeStruct, 4))
-	for i := range list {
-		list[i] = r.rawBytes()
-	}
-	return list
-}
-
-func (r *Reader) strings() []string {
-	list := make([]string, r.list(typeString, 4))
-	for i := range list {
-		list[i] = string(r.rawBytes())
-	}
-	return list
-}
-
-func (r *Reader) i32s() []int32 {
-	list := make([]int32, r.list(typeI32, 4))
-	for i := range list {
-		list[i] = r.rawI32()
-	}
-	return list
-}
-
-func (r *Reader) errorCodes() []ErrorCode {
-	list := make([]ErrorCode, r.list(typeStruct, 4))
-	for i := range list {
-		list[i] = r.rawErrorCode()
-	}
-	return list
-}
-
-func (r *Reader) addresses() []Address {
-	list := make([]Address, r.list(typeStruct, 8))
-	for i := range list {
-		list[i] = Address(r.rawI64())
-	}
-	return list
-}
-
-func (r *Reader) hostPorts() []HostPort {
-	list := make([]HostPort, r.list(typeStruct, 7))
-	for i := range list {
-		list[i] = r.rawHostPort()
-	}
-	return list
-}
-
 // The raw methods read a value that has no field header in front.
 
 func (r *Reader) rawByte() byte {

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// schema is the interface definition of every message, for the oracle to work from. A field is ID TYPE NAME; its type may be
+// schema describes every message for the oracle, independently of schema/*.thrift and its generator.
+// A field is ID TYPE NAME; its type may be
 //
 //	blob err gpid addr   raw pseudo-structs under the type byte of a struct
 //	hp:X []hp:X          written only on demand; repeats field X

@@ -145,53 +145,6 @@ func (w *Writer) list(id int16, typ byte, n int) {
 	w.rawList(typ, n)
 }
 
-// set writes the header of a set field; n elements must follow.
-func (w *Writer) set(id int16, typ byte, n int) {
-	w.field(id, typeSet)
-	w.rawList(typ, n)
-}
-
-// mapping writes the header of a map field; n pairs must follow.
-func (w *Writer) mapping(id int16, key, value byte, n int) {
-	w.field(id, typeMap)
-	w.rawMapping(key, value, n)
-}
-
-func (w *Writer) blobs(id int16, v [][]byte) {
-	w.list(id, typeStruct, len(v))
-	for _, b := range v {
-		w.rawBytes(b)
-	}
-}
-
-func (w *Writer) strings(id int16, v []string) {
-	w.list(id, typeString, len(v))
-	for _, s := range v {
-		w.rawString(s)
-	}
-}
-
-func (w *Writer) i32s(id int16, v []int32) {
-	w.list(id, typeI32, len(v))
-	for _, n := range v {
-		w.rawI32(n)
-	}
-}
-
-func (w *Writer) errorCodes(id int16, v []ErrorCode) {
-	w.list(id, typeStruct, len(v))
-	for _, e := range v {
-		w.rawString(string(e))
-	}
-}
-
-func (w *Writer) addresses(id int16, v []Address) {
-	w.list(id, typeStruct, len(v))
-	for _, a := range v {
-		w.rawI64(int64(a))
-	}
-}
-
 // The raw methods write a value without a field header.
 
 func (w *Writer) rawBool(v bool) {

@@ -1,0 +1,243 @@
+// Data RPCs: what a node answers about the rows of one partition.
+
+// KeyRequest is the argument of GET, REMOVE and TTL (an encoded key) and of SORTKEY_COUNT (a hash key). On the wire it is a bare blob.
+struct KeyRequest {
+  0: blob Key
+}
+
+// ClearScannerRequest is the argument of CLEAR_SCANNER, a bare i64. It is never answered.
+struct ClearScannerRequest {
+  0: i64 ContextID
+}
+
+// UpdateRequest is the argument of PUT. Key is an encoded key.
+struct UpdateRequest {
+  1: blob Key
+  2: blob Value
+  3: i32 ExpireTSSeconds // seconds since 2016-01-01T00:00:00Z, unsigned; 0 = never
+}
+
+// UpdateResponse answers PUT, REMOVE and MULTI_PUT.
+struct UpdateResponse {
+  1: i32 Error
+  2: i32 AppID
+  3: i32 PartitionIndex
+  4: i64 Decree
+  5: string Server // host:port, for information only
+}
+
+// KeyValue is one row. Key is a sort key in MULTI_PUT and MULTI_GET, an encoded key in scans.
+struct KeyValue {
+  1: blob Key
+  2: blob Value
+  3: optional i32 ExpireTSSeconds // only in a scan that asked for it
+}
+
+// MultiPutRequest is the argument of MULTI_PUT.
+struct MultiPutRequest {
+  1: blob HashKey
+  2: list<KeyValue> KVs // keys are sort keys; the last of equal ones wins
+  3: i32 ExpireTSSeconds // of every row
+}
+
+// MultiRemoveRequest is the argument of MULTI_REMOVE.
+struct MultiRemoveRequest {
+  1: blob HashKey
+  2: list<blob> SortKeys
+  3: i64 MaxCount // obsolete, ignored
+}
+
+// MultiRemoveResponse answers MULTI_REMOVE. Count is the number of sort keys asked for, whether they existed or not.
+struct MultiRemoveResponse {
+  1: i32 Error
+  2: i64 Count
+  3: i32 AppID
+  4: i32 PartitionIndex
+  5: i64 Decree
+  6: string Server
+}
+
+// IncrRequest is the argument of INCR. Key is an encoded key.
+struct IncrRequest {
+  1: blob Key
+  2: i64 Increment
+  3: i32 ExpireTSSeconds // 0 keeps the stored expiry, below 0 clears it
+}
+
+// IncrResponse answers INCR. On an overflow NewValue is the old value.
+struct IncrResponse {
+  1: i32 Error
+  2: i64 NewValue
+  3: i32 AppID
+  4: i32 PartitionIndex
+  5: i64 Decree
+  6: string Server
+}
+
+// CheckAndSetRequest is the argument of CHECK_AND_SET.
+struct CheckAndSetRequest {
+  1: blob HashKey
+  2: blob CheckSortKey
+  3: CheckType CheckType
+  4: blob CheckOperand
+  5: bool SetDiffSortKey // false: the row that was checked is set, and SetSortKey is ignored
+  6: blob SetSortKey
+  7: blob SetValue
+  8: i32 SetExpireTSSeconds
+  9: bool ReturnCheckValue
+}
+
+// CheckAndSetResponse answers CHECK_AND_SET. CheckValue is the value before the write.
+struct CheckAndSetResponse {
+  1: i32 Error
+  2: bool CheckValueReturned
+  3: bool CheckValueExist
+  4: blob CheckValue
+  5: i32 AppID
+  6: i32 PartitionIndex
+  7: i64 Decree
+  8: string Server
+}
+
+// Mutate is one change of a CHECK_AND_MUTATE.
+struct Mutate {
+  1: MutateOperation Operation
+  2: blob SortKey
+  3: blob Value // empty for a delete
+  4: i32 SetExpireTSSeconds
+}
+
+// CheckAndMutateRequest is the argument of CHECK_AND_MUTATE.
+struct CheckAndMutateRequest {
+  1: blob HashKey
+  2: blob CheckSortKey
+  3: CheckType CheckType
+  4: blob CheckOperand
+  5: list<Mutate> MutateList // applied in order, atomically
+  6: bool ReturnCheckValue
+}
+
+// CheckAndMutateResponse answers CHECK_AND_MUTATE. CheckValue is the value before the write.
+struct CheckAndMutateResponse {
+  1: i32 Error
+  2: bool CheckValueReturned
+  3: bool CheckValueExist
+  4: blob CheckValue
+  5: i32 AppID
+  6: i32 PartitionIndex
+  7: i64 Decree
+  8: string Server
+}
+
+// ReadResponse answers GET.
+struct ReadResponse {
+  1: i32 Error
+  2: blob Value
+  3: i32 AppID
+  4: i32 PartitionIndex
+  6: string Server
+}
+
+// TTLResponse answers TTL. TTLSeconds is -1 for a row that never expires.
+struct TTLResponse {
+  1: i32 Error
+  2: i32 TTLSeconds
+  3: i32 AppID
+  4: i32 PartitionIndex
+  6: string Server
+}
+
+// CountResponse answers SORTKEY_COUNT. Count is -1 when the time limit stopped the count.
+struct CountResponse {
+  1: i32 Error
+  2: i64 Count
+  3: i32 AppID
+  4: i32 PartitionIndex
+  6: string Server
+}
+
+// MultiGetRequest is the argument of MULTI_GET: a point form where SortKeys is not empty, else a range form.
+struct MultiGetRequest {
+  1: blob HashKey
+  2: list<blob> SortKeys
+  3: i32 MaxKVCount // <= 0: only the server's own limit
+  4: i32 MaxKVSize // bytes; <= 0: no limit
+  5: bool NoValue
+  6: blob StartSortKey
+  7: blob StopSortKey // empty: to the end of the hash key
+  8: bool StartInclusive
+  9: bool StopInclusive
+  10: FilterType SortKeyFilterType
+  11: blob SortKeyFilterPattern
+  12: bool Reverse
+}
+
+// MultiGetResponse answers MULTI_GET. Keys are sort keys.
+struct MultiGetResponse {
+  1: i32 Error
+  2: list<KeyValue> KVs
+  3: i32 AppID
+  4: i32 PartitionIndex
+  6: string Server
+}
+
+// FullKey is one key of a BATCH_GET.
+struct FullKey {
+  1: blob HashKey
+  2: blob SortKey
+}
+
+// BatchGetRequest is the argument of BATCH_GET.
+struct BatchGetRequest {
+  1: list<FullKey> Keys
+}
+
+// FullData is one row that a BATCH_GET found.
+struct FullData {
+  1: blob HashKey
+  2: blob SortKey
+  3: blob Value
+}
+
+// BatchGetResponse answers BATCH_GET: the rows found, in the order asked for.
+struct BatchGetResponse {
+  1: i32 Error
+  2: list<FullData> Data
+  3: i32 AppID
+  4: i32 PartitionIndex
+  6: string Server
+}
+
+// GetScannerRequest is the argument of GET_SCANNER. Start and stop are encoded keys.
+struct GetScannerRequest {
+  1: blob StartKey
+  2: blob StopKey
+  3: bool StartInclusive
+  4: bool StopInclusive
+  5: i32 BatchSize
+  6: bool NoValue
+  7: FilterType HashKeyFilterType
+  8: blob HashKeyFilterPattern
+  9: FilterType SortKeyFilterType
+  10: blob SortKeyFilterPattern
+  11: optional bool ValidatePartitionHash // nil = true
+  12: bool ReturnExpireTS (omit = "zero")
+  13: bool FullScan (omit = "zero")
+  14: bool OnlyReturnCount (omit = "zero")
+}
+
+// ScanRequest is the argument of SCAN.
+struct ScanRequest {
+  1: i64 ContextID
+}
+
+// ScanResponse answers GET_SCANNER and SCAN. Keys are encoded keys.
+struct ScanResponse {
+  1: i32 Error
+  2: list<KeyValue> KVs
+  3: i64 ContextID // >= 0: more to come; ScanCompleted: the end
+  4: i32 AppID
+  5: i32 PartitionIndex
+  6: string Server
+  7: optional i32 KVCount // only where only the count was asked for
+}
