@@ -74,6 +74,7 @@ func newSandbox(t *testing.T, binary string) *sandbox {
 		"/var/lib/pegasus": s.dir,
 	}
 	s.startProcessGroup()
+	t.Cleanup(s.showLogs)
 	s.write("Makefile", makefile)
 	s.write("bin/ssh", ssh)
 	s.must(os.Symlink(binary, filepath.Join(s.dir, "bin/pegasus")))
@@ -96,6 +97,20 @@ func (s *sandbox) startProcessGroup() {
 		s.must(input.Close())
 		_ = leader.Wait() // it kills itself
 	})
+}
+
+// showLogs reports the end of each node's log if the test has failed.
+func (s *sandbox) showLogs() {
+	if !s.t.Failed() {
+		return
+	}
+	for _, pattern := range []string{"*.log", ".run/*.log"} {
+		logs, _ := filepath.Glob(filepath.Join(s.dir, pattern)) // the patterns are valid
+		for _, name := range logs {
+			text, _ := os.ReadFile(name)
+			s.t.Logf("%s ends with:\n%s", name, text[max(0, len(text)-8000):])
+		}
+	}
 }
 
 var nextPorts atomic.Int64
