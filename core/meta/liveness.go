@@ -90,8 +90,8 @@ func merged(before []*metaapi.ReplicaReport, hb *metaapi.Heartbeat) []*metaapi.R
 	return list
 }
 
-// completes says whether hb and what is known of its node are a complete list. They must be of the same process: numbers start anew with
-// each.
+// completes reports whether hb is a full heartbeat, or is based on the last one accepted from the
+// same process.
 func (lv *liveness) completes(hb *metaapi.Heartbeat) bool {
 	if hb.Base == 0 {
 		return true
@@ -126,8 +126,8 @@ func (lv *liveness) alive(id keys.NodeID) bool {
 	return n != nil && !n.Removed && seen != nil && lv.opts.Now().Sub(seen.at) < lv.opts.NodeTimeout
 }
 
-// fresh says whether this leader has heard the node so lately that steps may count on it: a node that has just died is not given a
-// leader, and nobody is removed in the belief that it will carry on.
+// fresh reports whether a node was heard recently enough for steps to rely on it. A node that has
+// just died must get no leader, and must not be counted on when another member is removed.
 func (lv *liveness) fresh(id keys.NodeID) bool {
 	return lv.alive(id) && lv.seen[id].heard && !lv.seen[id].barred && lv.opts.Now().Sub(lv.seen[id].at) <= lv.opts.NodeTimeout/2
 }
@@ -175,7 +175,8 @@ func (lv *liveness) silence(seen *nodeSeen) string {
 	return lv.opts.Now().Sub(seen.at).Round(time.Second).String()
 }
 
-// memberAlive says whether another member of the control plane is heard: by its group, or else by its heartbeats as a data node.
+// memberAlive reports whether another member of the control plane is alive, according to its group
+// or else to its heartbeats as a data node.
 func (lv *liveness) memberAlive(id keys.NodeID) bool {
 	if f := lv.opts.MemberAlive; f != nil {
 		return f(id)

@@ -59,8 +59,8 @@ func (pt *partitionTracker) absorbNode(id keys.NodeID, node *nodeSeen) {
 	pt.noticeSilentLeaders(id, node)
 }
 
-// absorbReport takes in what a replica says. Members that are lost are not believed: their memory may have gaps. One that is not stored
-// is believed if it knows a newer configuration, as after a rebuild without its node.
+// absorbReport records the report of a replica. Lost members are ignored. A member that is not
+// stored counts if it has a newer configuration, as after a rebuild without its node.
 func (pt *partitionTracker) absorbReport(from keys.NodeID, r *metaapi.ReplicaReport) {
 	p := pt.state.partitions[r.Partition]
 	if p == nil {
@@ -130,8 +130,8 @@ func (pt *partitionTracker) serves(t *metaapi.Table) bool {
 	return true
 }
 
-// servingLeader is the member that leads p and serves, 0 = none. A leader with a configuration that is not stored yet is taken as none:
-// it would be judged by an old one.
+// servingLeader is the member that leads p and serves, or 0. It is also 0 until the leader's
+// configuration is stored, because steps would be decided from an old one.
 func (pt *partitionTracker) servingLeader(p *partition) uint64 {
 	seen := pt.seen[p.ID]
 	if pt.ledBy(p) == 0 || seen.confIndex != p.ConfIndex || seen.epoch != p.Epoch {

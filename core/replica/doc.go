@@ -41,30 +41,33 @@
 //
 // # Invariants
 //
-// The package maintains P1 to P4 and C1 of docs/architecture.md, as follows.
+// (replica.P1) Timestamps of entries, and timetags of local writes, never decrease along the log.
+// One lock (proposer.mu) covers stamping and appending, and apply asserts the order. A new leader
+// starts above its whole log: every applied batch stores its largest timestamp.
 //
-// P1: proposer.mu covers stamping and appending, and apply asserts the order. Every applied batch
-// stores its largest timestamp, and a new leader starts above it.
+// (replica.P2) An evaluation is applied only in the term in which it was made. An entry carries
+// that term, and apply drops it if the raft entry has another; this depends on the entry alone. A
+// new leader evaluates nothing before it has applied an entry of its own term, and proposals are
+// never forwarded.
 //
-// P2: an entry carries the term of its evaluation, and apply drops it if the raft entry has another
-// term. That depends on the entry alone. Proposals are never forwarded to another leader.
+// (replica.P3) At most one member holds a lease. A lease counts from when the heartbeat that a
+// quorum answered was sent, on a monotonic clock that includes suspended time. It is shorter than
+// the election timeout by one tick and the drift bound, and is checked again after the read. A
+// leader surrenders it for the rest of the term before a transfer. A replica opened from disk
+// neither votes nor campaigns for one election timeout, because it has forgotten whose heartbeat it
+// answered. Where nodes differ in timing, each follower's own timeout counts (promise.go).
 //
-// P3: a lease counts from when the heartbeat that a quorum answered was sent, on a monotonic clock
-// that includes suspended time. It is shorter than the election timeout by one tick and the drift
-// bound, and is checked again after the read. A leader surrenders it for the rest of the term before
-// a transfer. A replica opened from disk neither votes nor campaigns for one election timeout,
-// because it has forgotten whose heartbeat it answered. Where nodes differ in timing, each
-// follower's own timeout counts (promise.go).
+// (replica.P4) The engine's directory determines what was applied. A snapshot's index, term and
+// configuration are read from the checkpoint itself. Installing one replaces a single pointer file,
+// and the log is reconciled with the engine at startup. A replica whose log and engine disagree is
+// quarantined with the reason; the process continues.
 //
-// P4: the engine's directory determines what was applied. Installing a snapshot replaces one pointer
-// file, and the log is reconciled with the engine at startup. A replica whose log and engine
-// disagree is quarantined with the reason; the process continues.
+// (replica.P5) A replica that may have forgotten votes or entries neither sends nor accepts
+// messages until Group.Admit.
 //
-// C1: a paused leader applies and shows nothing after the barrier until it is released, times out or
-// loses leadership. It confirms the barrier only if the pause was uninterrupted (cut.go).
-//
-// (replica.P5) A replica that may have forgotten votes or entries neither sends nor accepts messages
-// until Group.Admit.
+// For C1 of docs/architecture.md, a paused leader applies and shows nothing after the barrier until
+// it is released, times out or loses leadership. It confirms the barrier only if the pause was
+// uninterrupted (cut.go).
 //
 // # Caller obligations
 //

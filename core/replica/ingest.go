@@ -37,7 +37,8 @@ func (i *ingestState) lackingLoad() (load.State, bool) {
 	return load.State{}, false
 }
 
-// roomPauseNanos is the pause between two attempts of an ingest that finds no room: what is started over may be much work.
+// roomPauseNanos is the delay before an ingest is retried on a full disk. Each attempt can be
+// costly.
 const roomPauseNanos = int64(1e9)
 
 // awaitRoom schedules another attempt after a full disk, and reports whether this was the first.
@@ -59,8 +60,8 @@ func (i *ingestState) isPartial() bool         { return i.partial.Load() }
 func (i *ingestState) setQueued(queued bool)   { i.queued.Store(queued) }
 func (i *ingestState) isQueued() bool          { return i.queued.Load() }
 
-// mayIngest says whether the files of an ingest are here. If not, the replica stops in front of it, until they are staged, and does not
-// stand for election.
+// mayIngest reports whether the files of an ingest are staged. Until they are, the replica stops
+// before the entry and does not campaign.
 func (g *Group) mayIngest(e *raftpb.Entry) (bool, error) {
 	s, err := ingestOf(e, &g.scratch)
 	if err != nil {
@@ -101,13 +102,14 @@ func ingestOf(e *raftpb.Entry, entry *mutation.Entry) (s load.State, err error) 
 	return parseLoad(name, m.Value)
 }
 
-// ingests are the groups with a load to take in. That waits for the disk several times, and the other groups of the applier would wait with it. So it is
-// done beside the applier, one group after the other: all at once they would only wait for each other, and their clients for all of them.
+// ingests queues the groups whose next entry is an ingest. An ingest waits for the disk several
+// times, so it runs outside the applier. Ingests run one at a time, because concurrent ones would
+// make the clients of each wait for all.
 type ingests struct {
 	leaders   *scheduler // clients wait for them
 	followers *scheduler
 	ingested  *scheduler   // to be made durable
-	taken     atomic.Int32 // loads that were taken in since the last look
+	taken     atomic.Int32 // ingests since the last settle
 }
 
 func newIngests() *ingests {
@@ -142,7 +144,7 @@ func (i *ingests) settle() {
 	}
 }
 
-// StepIngests takes in the loads that StepApply has stopped at. Who steps a host calls it after each StepApply.
+// StepIngests runs the ingests that StepApply has stopped at. Call it after each StepApply.
 func (h *Host) StepIngests() {
 	h.ingests.leaders.each((*Group).takeIn)
 	h.ingests.followers.each((*Group).takeIn)
@@ -161,14 +163,16 @@ func (g *Group) takeIn() {
 	g.host.ingests.ingested.push(g)
 }
 
-// settle makes an ingest durable. A start would take the files in once more, above themselves, and compactions write all of it anew.
+// settle makes an ingest durable. Otherwise a restart would ingest the files again, and compactions
+// would rewrite all of them.
 func (g *Group) settle() {
 	g.checkpoints.finish() // a flush would wait for them
 	_ = g.flush()          // an engine that fails at it says so itself
 }
 
-// ingest makes the rows of staged files visible, and over them what was written since the load has started. It may be repeated after a crash
-// at any place, or where there was no room: the engine keeps the files' rows, and stands before the entry until all is there.
+// ingest makes the rows of the staged files visible, and puts the writes made since the load
+// started above them. It can be repeated after a crash or a full disk, because the applied index
+// advances only at the end.
 func (a *applier) ingest(want load.State, at hlc.Timestamp) (err error) {
 	g := a.g
 	s, known := a.meta.loads.get(want.ID)
@@ -194,7 +198,7 @@ func (a *applier) ingest(want load.State, at hlc.Timestamp) (err error) {
 	defer func() {
 		touched.close()
 		if err != nil {
-			g.touched.removeTables(touched.tables) // the next attempt writes them anew
+			g.touched.removeTables(touched.tables) // the next attempt writes them again
 		}
 	}()
 	begun, err := a.eng.BeginIngest(files) // nothing is left to be flushed while reads wait
@@ -205,7 +209,7 @@ func (a *applier) ingest(want load.State, at hlc.Timestamp) (err error) {
 	// crash()
 
 	began := g.host.opts.Mono()
-	// The engine is only swapped by who applies, and closed by who waits for that: it is the same one after the change of locks.
+	// Only the applier swaps the engine, and close waits for it: the engine survives the lock upgrade.
 	g.engMu.RUnlock()
 	g.engMu.Lock()
 	defer func() {

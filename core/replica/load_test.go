@@ -173,7 +173,9 @@ func TestLoadTakesItsPlaceBetweenWrites(t *testing.T) {
 	c.equalDigests()
 	for _, m := range c.groups() {
 		flush(t, m)
-		waitFor(t, "the staged files to go", func() bool { return errors.Is(m.staging.complete(&load.State{ID: "l1", Files: []load.File{f}}), load.ErrMissing) })
+		waitFor(t, "the staged files to go", func() bool {
+			return errors.Is(m.staging.complete(&load.State{ID: "l1", Files: []load.File{f}}), load.ErrMissing)
+		})
 	}
 	if s, err := step(func(done func(load.State, error)) { g.StartLoad(load.State{ID: "l1", Timetag: tag}, done) }); err != nil || s.Phase != load.Ended {
 		t.Errorf("started after its end: %+v %v", s, err)

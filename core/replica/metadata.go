@@ -88,7 +88,7 @@ func (p *metadata) read(e ownReader) error {
 	})
 }
 
-// standing says whether a stream is one that was asked for by itself: a log archive.
+// standing reports whether a stream belongs to no link, as a log archive does.
 func (p *metadata) standing(name string) bool {
 	return slices.ContainsFunc(p.table.Streams, func(t metaapi.Stream) bool { return t.Name == name && t.Standing })
 }

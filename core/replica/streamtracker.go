@@ -165,7 +165,8 @@ type oldestHeld struct {
 	at      hlc.Timestamp // 0 = there is none
 }
 
-// leastRetained is the smallest share of RetainBytes: sizes of logs are estimates, and what is under way to the sink must not make a gap.
+// leastRetained is the smallest share of RetainBytes. Log sizes are estimates, and records in
+// flight to the sink must not cause a gap.
 const leastRetained = 1 << 20
 
 // release stops retaining the log for a stream that is over its limits. It records in s that the
@@ -187,7 +188,8 @@ func (t *streamTracker) release(s *stream.State, state *metadata, at tickTime) b
 	return true
 }
 
-// lackingSince is the stamp of the first entry that a sink lacks, or an earlier one; 0 if it is not known. The caller holds mu.
+// lackingSince is at most the timestamp of the first entry that a sink lacks; 0 if unknown. The
+// caller holds mu.
 func (t *streamTracker) lackingSince(s *stream.State) hlc.Timestamp {
 	if s.Archived != nil {
 		return s.Archived.Since
@@ -254,8 +256,8 @@ func (t *streamTracker) oldestHeld(name string, scanned uint64) hlc.Timestamp {
 	return at
 }
 
-// floors remember which index streams needed the log from, at each state of the engine that a crash may still bring back: the log is truncated
-// by what the durable state says.
+// floors record how much log the streams need in each engine state that a crash may restore. The
+// log is truncated according to the durable state.
 type floors struct {
 	marks []floor // ascending by index
 }

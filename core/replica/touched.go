@@ -125,10 +125,12 @@ func (a *applier) touch(key []byte, v mutation.Value) {
 	a.g.touched.put(a.eng, a.batch, key, v)
 }
 
-// touchedBatchBytes of touched rows are written to memory again, which does not wait for the disk; more of them would not fit there, and become tables.
+// touchedBatchBytes of touched rows are rewritten through the memtable, which does not wait for the
+// disk. More become SSTables.
 const touchedBatchBytes = 8 << 20
 
-// touchedRows are the touched rows that are newer than a load, for its ingest to put above the load's: the tables first, then the batches in their order.
+// touchedRows are the touched rows that are newer than a load. The ingest puts them above the
+// load's rows: first the tables, then the batches in order.
 type touchedRows struct {
 	tables  []string
 	batches []*engine.Batch
@@ -140,7 +142,7 @@ func (t *touchedRows) close() {
 	}
 }
 
-// put adds a row behind all that is there.
+// put appends a row.
 func (t *touchedRows) put(eng *engine.Engine, key []byte, v mutation.Value) {
 	n := len(t.batches)
 	if n == 0 || t.batches[n-1].Bytes() >= applyBatchBytes {
@@ -150,7 +152,8 @@ func (t *touchedRows) put(eng *engine.Engine, key []byte, v mutation.Value) {
 	t.batches[n-1].Put(key, v)
 }
 
-// gathered are touched rows that a leader has read before its ingest, while writes went on. Followers read them during the ingest: nobody waits for them.
+// gathered holds the touched rows that a leader reads ahead of its ingest, while writes continue.
+// Followers read them during the ingest, because no client waits for them.
 type gathered struct {
 	load  string
 	than  hlc.Timetag
