@@ -16,7 +16,7 @@ func TestDemo(t *testing.T) {
 	if code := cli.New(strings.NewReader(""), &stdout, &stderr).Run(t.Context(), []string{"demo", "--rows", "200"}); code != app.ExitOK {
 		t.Fatalf("ended with %d: %s%s", code, &stdout, &stderr)
 	}
-	_, told, _ := strings.Cut(stdout.String(), "What was seen:")
+	_, told, _ := strings.Cut(stdout.String(), "Summary:")
 	for line := range strings.Lines(told) {
 		if line = strings.TrimSpace(line); line != "" {
 			t.Log(line)

@@ -25,7 +25,7 @@ func TestDemoSpark(t *testing.T) {
 	if code := cli.New(strings.NewReader(""), &stdout, &stderr).Run(t.Context(), args); code != app.ExitOK {
 		t.Fatalf("ended with %d: %s%s", code, &stdout, &stderr)
 	}
-	_, told, _ := strings.Cut(stdout.String(), "What was seen:")
+	_, told, _ := strings.Cut(stdout.String(), "Summary:")
 	t.Log(told)
 	if !regexp.MustCompile(`2000 rows read, 1[78]\d\d of them changed and written`).MatchString(told) || !strings.Contains(told, "equal: 1 ") {
 		t.Error("this is not what was to be seen")

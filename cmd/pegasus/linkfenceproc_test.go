@@ -185,10 +185,10 @@ func TestLinkStrictFenceWithProcesses(t *testing.T) {
 	if !last.Before(first) || last.Before(cut) {
 		t.Errorf("the source took a write %s before the target did, and refuses them with %v", first.Sub(last), refusal)
 	}
-	if code, out := a.link("status"); code != app.ExitUnhealthy || !strings.Contains(out, "WRITES ARE REFUSED") {
+	if code, out := a.link("status"); code != app.ExitUnhealthy || !strings.Contains(out, "WRITES ARE REJECTED") {
 		t.Errorf("status: code %d\n%s", code, out)
 	}
-	if code, out := a.link("why", "one"); code != app.ExitUnhealthy || !strings.Contains(out, "held up at: "+link.StageWrite) {
+	if code, out := a.link("why", "one"); code != app.ExitUnhealthy || !strings.Contains(out, "blocked at: "+link.StageWrite) {
 		t.Errorf("why: code %d\n%s", code, out)
 	}
 

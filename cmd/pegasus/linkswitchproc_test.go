@@ -30,12 +30,12 @@ func TestLinkSwitchWithProcesses(t *testing.T) {
 		t.Error("the standby takes a write")
 	}
 	eventually(t, "both directions keep up", func(context.Context) error {
-		if code, out := b.link("why", "one"); code != app.ExitOK || strings.Count(out, "every stage keeps up") != 2 || !strings.Contains(out, "as it has to be") {
+		if code, out := b.link("why", "one"); code != app.ExitOK || strings.Count(out, "every stage keeps up") != 2 || !strings.Contains(out, "configured correctly") {
 			return fmt.Errorf("code %d\n%s", code, out)
 		}
 		return nil
 	})
-	if out := b.must("trace", "one", "h003", "s"); !strings.Contains(out, "Both clusters have it") || strings.Count(out, "written") != 2 {
+	if out := b.must("trace", "one", "h003", "s"); !strings.Contains(out, "Both clusters have the same version") || strings.Count(out, "written") != 2 {
 		t.Error(out)
 	}
 	b.must("pause", "one")
@@ -47,7 +47,7 @@ func TestLinkSwitchWithProcesses(t *testing.T) {
 		return err
 	})
 	a.set(3, 4, "does not arrive")
-	if code, out := a.link("trace", "one", "h003", "s"); code != app.ExitUnhealthy || !strings.Contains(out, "on its way to site2") {
+	if code, out := a.link("trace", "one", "h003", "s"); code != app.ExitUnhealthy || !strings.Contains(out, "in transit to site2") {
 		t.Errorf("code %d\n%s", code, out)
 	}
 	b.must("resume", "one")

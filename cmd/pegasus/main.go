@@ -1,9 +1,5 @@
-// Pegasus is the one binary of the project: a node of a cluster (pegasus server), and every verb that an operator or a curious
-// user needs around it. pegasus --help lists them.
-//
-// Every verb that prints data takes -o table|json|yaml; every verb that changes something takes --dry-run. The exit code is 0 when
-// it worked, 1 when it failed, 2 when it was called wrongly, 3 when a precondition does not hold, 10 when it found something
-// unhealthy.
+// Pegasus is the project's single binary: it runs a node (pegasus server) and all operator commands.
+// The commands are in cmd/internal/cli, and docs/reference/cli.md describes them.
 package main
 
 import (
@@ -23,12 +19,12 @@ var buildVersion string
 func main() {
 	app.BuildVersion = buildVersion
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	// The first signal asks to end in order. The second one finds no handler any more, and ends the process at once.
+	// The first signal starts a graceful shutdown. The second has no handler, and kills the process.
 	context.AfterFunc(ctx, stop)
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
-// run carries out one command line and returns its exit code.
+// run executes one command line and returns its exit code.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return cli.New(os.Stdin, stdout, stderr).Run(ctx, args)
 }

@@ -62,7 +62,7 @@ func TestRestoreFromUnwritableHDFS(t *testing.T) {
 	folder, asReader := "hdfs://"+hdfs.Address+"/b", "hdfs://reader@"+hdfs.Address+"/b"
 
 	o.must(app.ExitFailed, "permission denied to user reader. The archive was not started", "archive start users --to "+asReader)
-	o.must(app.ExitOK, "nothing is archived", "archive status")
+	o.must(app.ExitOK, "no table is archived", "archive status")
 	o.must(app.ExitOK, "", "archive start users --to "+folder)
 	o.must(app.ExitOK, "", "backup create --tables users --wait --to "+folder)
 	o.await(app.ExitOK, "", "kv set users k s last-write")

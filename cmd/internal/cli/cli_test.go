@@ -22,13 +22,13 @@ func TestExitCodesBeforeAVerb(t *testing.T) {
 		"nonsense":                     `unknown command "nonsense"`,
 		"table nonsense":               `unknown command "nonsense" for "pegasus table"`,
 		"version --nonsense":           "unknown flag: --nonsense",
-		"version extra":                "version takes no arguments, and got extra",
+		"version extra":                "version takes no arguments, but got extra",
 		"put a b":                      "did you mean pegasus kv set?",
 		"kv delete a b c":              "did you mean pegasus kv del?",
 		"cluster helth":                "did you mean pegasus cluster health?",
 		"table delete users":           "did you mean pegasus table drop?",
 		"table ls --meta=":             "client.meta: is not set",
-		"version -o xml":               `client.output: "xml" is none of table, json, yaml`,
+		"version -o xml":               `client.output: "xml" is not one of table, json, yaml`,
 		"version --timeout 5":          `client.timeout: "5" is not a duration`,
 		"version --meta nowhere":       `client.meta: "nowhere" is not HOST:PORT`,
 		"config explain raft.tik":      "did you mean raft.tick?",
@@ -80,7 +80,7 @@ func TestLint(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := clitest.Run(t, clitest.NewFake(), "", "config lint "+path)
-	if got.Code != app.ExitFailed || !strings.Contains(got.Stderr, "3 complaints in 1 file") {
+	if got.Code != app.ExitFailed || !strings.Contains(got.Stderr, "3 problems in 1 file") {
 		t.Errorf("code %d: %s", got.Code, got.Stderr)
 	}
 	for _, key := range []string{"cluster.name", "node.data_dir", "meta.members"} {

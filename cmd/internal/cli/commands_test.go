@@ -47,7 +47,7 @@ func TestVerbs(t *testing.T) {
 			`schedule nightly backup "0 2 * * *" {"to":"file:///b","all":true,"schedule":"nightly","keep_last":7,"keep_seconds":172800}`},
 		{"backup schedule set proof --cron 0␣6␣*␣*␣0 --cluster --rehearse --to file:///b", 0, `at "0 6 * * 0" rehearse the restore of all tables from file:///b`,
 			`schedule proof rehearsal "0 6 * * 0" {"from":"file:///b"}`},
-		{"backup schedule set proof --cron 0␣6␣*␣*␣0 --cluster --rehearse --keep 3 --to file:///b", 2, "--rehearse makes none", ""},
+		{"backup schedule set proof --cron 0␣6␣*␣*␣0 --cluster --rehearse --keep 3 --to file:///b", 2, "do not apply to --rehearse", ""},
 		{"backup schedule ls", 0, "all tables  file:///b  7", ""},
 		{"backup schedule pause nightly --reason move", 0, "done: pause schedule nightly", `pause schedule nightly "move"`},
 		{"backup schedule resume nightly", 0, "done: resume schedule nightly", `pause schedule nightly ""`},
@@ -58,24 +58,24 @@ func TestVerbs(t *testing.T) {
 			`stream users archive/file:///b 10737418240 3600 {"to":"file:///b","owner":{"uuid":"u-1","id":1,"name":"test"}}`},
 		{"archive start nothing --to file:///b", 3, "table nothing does not exist", ""},
 		{"archive start users --to /b", 2, "is no address of remote files", ""},
-		{"archive status", 0, "nothing is archived", ""},
+		{"archive status", 0, "no table is archived", ""},
 		{"archive status users", 3, "table users is not archived", ""},
-		{"archive stop users", 3, "table users is not archived there", ""},
+		{"archive stop users", 3, "table users has no such archive", ""},
 		{"bulkload start file:///s --table users", 0, "bulkload-1", `create job bulkload {"from":"file:///s","table":"users"}`},
 		{"bulkload start file:///s --table users --dry-run", 0, "would: load file:///s into table users", ""},
 		{"bulkload start file:///s --table nothing", 3, "table nothing does not exist", ""},
 		{"bulkload start /s --table users", 2, "is no address of remote files", ""},
-		{"bulkload check file:///nowhere --table nothing", 3, "the set cannot be loaded now", ""},
+		{"bulkload check file:///nowhere --table nothing", 3, "the dataset cannot be loaded now", ""},
 		{"bulkload watch", 3, "there is no bulk load to watch", ""},
 		{"bulkload status", 0, "no jobs", ""},
 		{"table create orders -p 8 -e default_ttl=5", 0, "table orders has id 9", "create orders 8 0 map[default_ttl:5]"},
 		{"table create orders --dry-run", 0, "dry run, would: create table orders with 8 partitions", ""},
-		{"table create users --dry-run", 3, "table users exists", ""},
+		{"table create users --dry-run", 3, "table users already exists", ""},
 		{"table create orders -p 7", 2, "--partitions 7 is not a power of two", ""},
 		{"table create orders -p 1", 2, "--partitions 1", ""},
 		{"table create orders -r 9", 2, "--replicas 9", ""},
 		{"table create orders -e nonsense", 2, "is not NAME=VALUE", ""},
-		{"table create", 2, "table create wants NAME, and got 0 of them", ""},
+		{"table create", 2, "table create needs the arguments NAME, but got 0", ""},
 		{"table describe users", 0, "env default_ttl         60", ""},
 		{"table describe nothing", 3, "table nothing does not exist", ""},
 		{"table drop users --yes --hold 1h", 0, "done: drop table users", "drop users 1h0m0s"},
@@ -85,14 +85,14 @@ func TestVerbs(t *testing.T) {
 		{"table recall 5 --as back", 0, "recall table 5 as back", `recall 5 "back"`},
 		{"table recall 5 --dry-run", 0, "would: recall table 5 as old", ""},
 		{"table recall 2", 3, "is not dropped, it is available", ""},
-		{"table recall 99", 3, "there is no data", ""},
+		{"table recall 99", 3, "there is no retained dropped table", ""},
 		{"table recall old", 0, "recall table 5 as old", `recall 5 ""`},
-		{"table recall users", 3, "there is no data of a dropped table users", ""},
+		{"table recall users", 3, "there is no retained dropped table users", ""},
 		{"table swap users nothing --yes", 3, "table nothing does not exist", ""},
-		{"table swap users users", 2, "its own place", ""},
+		{"table swap users users", 2, "swapped with itself", ""},
 		{"table rename users people", 0, "done: rename", "rename users people"},
 		{"table rename users people --dry-run", 0, "would: rename table users to people", ""},
-		{"table rename users users", 3, "table users exists", ""},
+		{"table rename users users", 3, "table users already exists", ""},
 		{"table replicas users 5", 0, "from 3 to 5", "replicas users 5"},
 		{"table replicas users 5 --dry-run", 0, "would: change", ""},
 		{"table replicas users six", 2, "from 1 to 5", ""},
@@ -106,7 +106,7 @@ func TestVerbs(t *testing.T) {
 		{"table env unset users a --dry-run", 0, "would: unset a", ""},
 
 		{"partition ls", 0, "users  2.0        healthy  1       2, 3", ""},
-		{"partition ls --down", 0, "no such partitions", ""},
+		{"partition ls --down", 0, "no matching partitions", ""},
 
 		{"node ls", 0, "alive        1         4  60.0 GiB  100 GiB  rack=r1", ""},
 		{"node drain 3", 0, "move 1 leaders and 0 replicas; 4 replicas stay until", "drain 3 true"},
@@ -115,7 +115,7 @@ func TestVerbs(t *testing.T) {
 		{"node drain 9", 3, "there is no node 9", ""},
 		{"node drain three", 2, "is not a node id", ""},
 		{"node undrain 3", 3, "is not drained", ""},
-		{"node remove 3 --yes", 3, "holds 4 replicas", ""},
+		{"node remove 3 --yes", 3, "has 4 replicas", ""},
 
 		{"cluster info", 0, "10.0.0.1:34601, leader", ""},
 		{"cluster member ls", 0, "leader", ""},
@@ -131,8 +131,8 @@ func TestVerbs(t *testing.T) {
 		{"kv set users alice name Alice --dry-run", 0, "would set alice name in partition", ""},
 		{"kv get users bob name", 0, "Bob", ""},
 		{"kv get users no row", 3, "not found", ""},
-		{"kv get users bob", 2, "get wants TABLE HASH SORT, and got 2 of them", ""},
-		{"kv get", 2, "get wants TABLE HASH SORT", ""},
+		{"kv get users bob", 2, "get needs the arguments TABLE HASH SORT, but got 2", ""},
+		{"kv get", 2, "get needs the arguments TABLE HASH SORT", ""},
 		{"kv get nothing a b", 3, "table not found", ""},
 		{"kv cas users bob name x --if not_exist", 3, "the condition does not hold", ""},
 		{"kv count users", 0, "1", ""},
@@ -218,7 +218,7 @@ func TestRemoveDeadNode(t *testing.T) {
 	}
 }
 
-// Every verb that prints prints what parses, in both forms for scripts.
+// Every command that prints prints what parses, in both forms for scripts.
 func TestFormsParse(t *testing.T) {
 	for _, line := range []string{
 		"table ls", "table describe users", "table create x", "table drop users --dry-run", "table env get users", "partition ls", "node ls",
@@ -327,7 +327,7 @@ func TestUnsafeRecover(t *testing.T) {
 		t.Errorf("without --yes: %+v %v", r, f.Calls)
 	}
 	if r := clitest.Run(t, f, "", "unsafe recover --yes"); r.Code != app.ExitFailed || !slices.Equal(f.Calls, []string{"recover 2.1/7"}) || !strings.Contains(r.Stdout, "1 of 2") ||
-		!strings.Contains(r.Stderr, "1 partitions have no copy") {
+		!strings.Contains(r.Stderr, "1 partitions have no usable replica") {
 		t.Errorf("%+v %v", r, f.Calls)
 	}
 }
@@ -366,7 +366,7 @@ func TestWaitForHealth(t *testing.T) {
 	}
 }
 
-// Verbs that print take -o, verbs that change something take --dry-run, and every verb says how to use it.
+// Verbs that print take -o, commands that change something take --dry-run, and every command says how to use it.
 func TestEveryVerb(t *testing.T) {
 	reading := strings.Fields(`cat check count describe diff doctor engine explain get health info lint log ls mget plan print safe-to-stop scan shell show
 		spark status trace ttl verify version watch why`)
@@ -391,7 +391,7 @@ func TestEveryVerb(t *testing.T) {
 			}
 		}
 		if cmd.Flag("dry-run") == nil && !slices.Contains(reading, cmd.Name()) {
-			t.Errorf("%s has no --dry-run, and its name is none of those of verbs that change nothing", path)
+			t.Errorf("%s has no --dry-run, and its name is not one of those of verbs that change nothing", path)
 		}
 	}
 	walk(cli.Root(cli.New(nil, nil, nil)))
@@ -415,7 +415,7 @@ func TestSwapOfAnArchivedTable(t *testing.T) {
 	if err := f.PutStream(t.Context(), "users", admin.LinkStream{Name: "archive/file:///b"}); err != nil {
 		t.Fatal(err)
 	}
-	if got := clitest.Run(t, f, "", "table swap users back --yes"); got.Code != app.ExitOK || !strings.Contains(got.Stdout, "needs a backup of them") {
+	if got := clitest.Run(t, f, "", "table swap users back --yes"); got.Code != app.ExitOK || !strings.Contains(got.Stdout, "needs a new backup") {
 		t.Errorf("code %d\n%s%s", got.Code, got.Stdout, got.Stderr)
 	}
 }

@@ -34,7 +34,7 @@ func refuseEmptyFlags(cmd *cobra.Command) {
 		cmd.Flags().Visit(func(f *pflag.Flag) {
 			_, typed := f.Value.(aliasValue) // name the alias rather than the flag that it set
 			if (err == nil || typed) && hasEmptyValue(f) && !acceptsEmpty(cmd, f) {
-				err = app.Usagef("--%s has an empty value: give it one, or leave the flag out", f.Name)
+				err = app.Usagef("--%s has an empty value: give it a value, or omit the flag", f.Name)
 			}
 		})
 		return err

@@ -29,7 +29,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/kv"
 )
 
-// Groups of verbs in the help.
+// Groups of commands in the help.
 const (
 	groupCluster = "cluster"
 	groupData    = "data"
@@ -46,21 +46,24 @@ func Root(a *app.App) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "pegasus",
 		Short: "A strongly consistent, persistent key-value store",
-		Long: `Pegasus is a strongly consistent, persistent key-value store: tables of hash partitions, each partition a raft group.
+		Long: `Pegasus is a strongly consistent, persistent key-value store. Tables are split into
+hash partitions, and each partition is replicated by raft.
 
-Verbs that talk to a cluster ask the control plane at --meta (or PEGASUS_CLIENT_META); the default is the cluster of
-make cluster-up. They end with 0 when it worked, 1 when it failed, 2 when they were called wrongly, 3 when a
-precondition does not hold, 10 when they found something unhealthy.`,
-		Example: `  pegasus table create users --partitions 8       # a table
-  pegasus kv set users alice name "Alice A."      # a row: hash key alice, sort key name
+Commands connect to the control plane at --meta (or PEGASUS_CLIENT_META). The default is the local
+cluster that make cluster-up starts.
+
+Exit status: 0 success, 1 failure, 2 usage error, 3 unmet precondition, 10 a check found a problem
+or --wait-timeout expired. New users should start with docs/getting-started.md.`,
+		Example: `  pegasus table create users --partitions 8       # create a table
+  pegasus kv set users alice name "Alice A."      # write a row: hash key alice, sort key name
   pegasus kv get users alice name
   pegasus kv shell users                          # the same, interactively
-  pegasus cluster health                          # is everything well?`,
+  pegasus cluster health                          # check the cluster`,
 		Version:                    app.Version(),
 		SuggestionsMinimumDistance: 2,
 		SilenceErrors:              true,
 		SilenceUsage:               true,
-		// Without a verb the help is printed, and that is not a mistake.
+		// Without a command the help is printed, and that is not a mistake.
 		Args:              app.NoSuchCommand,
 		RunE:              func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error { return a.Begin(cmd) },
@@ -87,7 +90,7 @@ precondition does not hold, 10 when they found something unhealthy.`,
 	return root
 }
 
-// sayWhatIsWanted makes every verb that is called with the wrong number of arguments say which it wants, by their names.
+// sayWhatIsWanted makes every command that is called with the wrong number of arguments say which it wants, by their names.
 func sayWhatIsWanted(cmd *cobra.Command) {
 	check := cmd.Args
 	if check == nil || cmd.HasSubCommands() {
@@ -102,16 +105,16 @@ func sayWhatIsWanted(cmd *cobra.Command) {
 		name := strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")
 		wanted := strings.TrimPrefix(cmd.Use, cmd.Name())
 		if wanted == "" {
-			return app.Usagef("%s takes no arguments, and got %s", name, strings.Join(args, " "))
+			return app.Usagef("%s takes no arguments, but got %s", name, strings.Join(args, " "))
 		}
-		return app.Usagef("%s wants%s, and got %d of them", name, wanted, len(args))
+		return app.Usagef("%s needs the arguments%s, but got %d", name, wanted, len(args))
 	}
 }
 
-// helpColumns is the width of a verb's description.
-const helpColumns = 118
+// helpColumns is the width of a command's description.
+const helpColumns = 100
 
-// foldHelp breaks the descriptions of all verbs into lines of one width. Lines that begin with a space stay as they are.
+// foldHelp breaks the descriptions of all commands into lines of one width. Lines that begin with a space stay as they are.
 func foldHelp(cmd *cobra.Command) {
 	var lines []string
 	open := false // the last line may be continued

@@ -1,4 +1,5 @@
-// Package clock asks a process for its time, and answers such questions: one machine's clock is compared with another's.
+// Package clock serves and requests the current time of a process, to measure the clock skew
+// between machines.
 package clock
 
 import (

@@ -2,19 +2,19 @@ package config
 
 import "time"
 
-// Client is the configuration of every verb that talks to a running cluster.
+// Client is the configuration of every command that talks to a running cluster.
 type Client struct {
 	Client ClientKeys `key:"client"`
 }
 
 // ClientKeys are the keys of Client. They have a section of their own, so that a server's and a client's variables never mix.
 type ClientKeys struct {
-	Meta    []string      `key:"meta" flag:"meta" usage:"control plane to ask, 'HOST:PORT,...'" required:"true" desc:"Addresses of the control plane's members, each HOST:PORT; any that answers will do. The default is the cluster of make cluster-up."`
-	Timeout time.Duration `key:"timeout" flag:"timeout" usage:"how long one request may take" min:"1ms" desc:"How long one request may take before it counts as failed."`
-	Output  string        `key:"output" flag:"output" short:"o" usage:"'FORM' of the output: table, json or yaml" oneof:"table json yaml" desc:"Form of what is printed."`
+	Meta    []string      `key:"meta" flag:"meta" usage:"control plane addresses, 'HOST:PORT,...'" required:"true" desc:"Addresses of control plane members, each HOST:PORT. One reachable member is enough. The default is the cluster that make cluster-up starts."`
+	Timeout time.Duration `key:"timeout" flag:"timeout" usage:"timeout of one request" min:"1ms" desc:"Timeout of one request."`
+	Output  string        `key:"output" flag:"output" short:"o" usage:"output 'FORMAT': table, json or yaml" oneof:"table json yaml" desc:"Output format of commands that print data."`
 	HDFS    HDFS          `key:"hdfs"`
 
-	BackupKeyFile string `key:"backup_key_file" flag:"key-file" example:"/etc/pegasus/backup.key" desc:"Key of encrypted backups, as the nodes' backup.key_file."`
+	BackupKeyFile string `key:"backup_key_file" flag:"key-file" example:"/etc/pegasus/backup.key" desc:"File with the key of encrypted backups, the same as backup.key_file on the nodes."`
 }
 
 // DefaultClient returns the configuration before anything was set.

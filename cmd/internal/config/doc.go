@@ -1,13 +1,21 @@
-// Package config is the configuration of a process: one struct per role (Server, Client), whose fields are the keys.
+// Package config loads and validates the configuration of a process. Each role has a struct
+// (Server, Client) whose fields are the keys.
 //
-// A value comes from the first of these that has it: a flag, the environment, the YAML file, the default. Load says for each
-// key which one it was (Origins), so that a complaint and `pegasus config print` can name the line or the variable.
+// A value comes from the first of these that sets it: a flag, the environment, the YAML file, the
+// default. Load returns the source of each key (Origins), so that errors and `pegasus config print`
+// can name the line or variable. The caller owns the structs, which are not safe for concurrent
+// use.
 //
-// (F1) Every key is one exported field; documentation, environment name, flag, range and check all come from its tags, so they
-// cannot disagree. (F2) A name that is not a key is an error, in the file and in the environment alike, and names the nearest
-// key. (F3) A number without a unit is never taken for a duration. (F4) Validate reports every complaint, each starting with its
-// key. (F5) The package knows nothing of what the values are used for: turning them into options of other packages is up to the
-// command.
+// (config.F1) Each key is one exported field. Its documentation, environment variable, flag, range
+// and validation all come from its tags, so they cannot disagree.
 //
-// The caller owns the structs; nothing here is safe for concurrent use, and nothing needs to be.
+// (config.F2) An unknown key in the file or the environment is an error, which suggests the nearest
+// key.
+//
+// (config.F3) A number without a unit is never accepted as a duration.
+//
+// (config.F4) Validate reports every problem, each prefixed with its key.
+//
+// (config.F5) The package does not know how values are used. The command converts them to the
+// options of other packages.
 package config

@@ -8,33 +8,35 @@ import (
 // docsHead explains what holds for all keys.
 const docsHead = `# Configuration
 
-<!-- Made from the structs of cmd/internal/config by "pegasus config docs". Do not edit: change the tags there. -->
+<!-- Generated from the struct tags in cmd/internal/config by "make docs". Do not edit. -->
 
-A process takes each value from the first of these that has it: a flag, the environment, the YAML file, the default.
+Each value comes from the first of these that sets it: a flag, the environment, the YAML file, the
+default.
 
-| form | of the key node.data_dir |
+| source | example for node.data_dir |
 |---|---|
 | flag | --node.data_dir=/var/lib/pegasus |
 | environment | PEGASUS_NODE_DATA_DIR=/var/lib/pegasus |
 | file (--config, or the variable PEGASUS_CONFIG) | node: {data_dir: /var/lib/pegasus} |
 
-- A name that is not a key is an error, in the file and among variables that start with PEGASUS_; the error names the nearest key.
-- A *size* is a number of bytes, or has a unit: 64MiB. Units are KiB, MiB, GiB and TiB.
-- A *duration* always has a unit: 250ms, 10s, 1h30m.
-- A *list* is a YAML list; in the environment and as a flag its items are separated by commas.
-- *Members* are, in the file, a list of {id: 1, client: "HOST:PORT", peer: "HOST:PORT"}, elsewhere ID@CLIENT/PEER separated by commas.
+- An unknown key is an error, both in the file and in a variable that starts with PEGASUS_.
+- A *size* is a number of bytes, or a number with KiB, MiB, GiB or TiB: 64MiB.
+- A *duration* needs a unit: 250ms, 10s, 1h30m.
+- A *list* is a YAML list in the file, and comma-separated in a variable or flag.
+- *Members* are a list of {id: 1, client: "HOST:PORT", peer: "HOST:PORT"} in the file, and a
+  comma-separated list of ID@CLIENT/PEER in a variable or flag.
 
-Three commands help: "pegasus config print" shows every value and where it came from, "pegasus config explain KEY" says what a key
-does, "pegasus config lint FILE" finds everything that is wrong with a file.
+"pegasus config print" shows each effective value and its source, "pegasus config explain KEY"
+describes a key, and "pegasus config lint FILE" validates a file.
 `
 
 // Docs is the page that documents every key, in Markdown.
 func Docs() string {
 	var page strings.Builder
 	page.WriteString(docsHead)
-	writeRole(&page, "Server", "Keys of a node, `pegasus server`.", Fields(DefaultServer()))
-	writeRole(&page, "Client", "Keys of every command that talks to a running cluster. The file is "+
-		"`pegasus/client.yaml` in the user's configuration directory, or what PEGASUS_CLIENT_CONFIG names.", Fields(DefaultClient()))
+	writeRole(&page, "Server", "Keys of `pegasus server`.", Fields(DefaultServer()))
+	writeRole(&page, "Client", "Keys of the commands that connect to a cluster. The file is "+
+		"`pegasus/client.yaml` in the user's configuration directory, or the one that PEGASUS_CLIENT_CONFIG names.", Fields(DefaultClient()))
 	return page.String()
 }
 
@@ -44,7 +46,7 @@ func writeRole(page *strings.Builder, title, intro string, fields []Field) {
 	for _, f := range fields {
 		if name, _, _ := strings.Cut(f.Key, "."); name != section {
 			section = name
-			fmt.Fprintf(page, "\n### %s\n\n| key | kind | default | allowed | what it does |\n|---|---|---|---|---|\n", section)
+			fmt.Fprintf(page, "\n### %s\n\n| key | kind | default | allowed | description |\n|---|---|---|---|---|\n", section)
 		}
 		fmt.Fprintf(page, "| `%s` | %s | %s | %s | %s |\n", f.Key, f.Kind, docsDefault(f), f.Allowed, docsDesc(f))
 	}

@@ -47,7 +47,7 @@ func (f *file) parse(raw []byte) error {
 		return fmt.Errorf("%s%s: %w", f.path, invisibleCause(raw), err)
 	}
 	if len(doc.Docs) > 1 {
-		return fmt.Errorf("%s: holds %d YAML documents, want one", f.path, len(doc.Docs))
+		return fmt.Errorf("%s: contains %d YAML documents, want one", f.path, len(doc.Docs))
 	}
 	if len(doc.Docs) == 0 || doc.Docs[0].Body == nil {
 		return nil // nothing but comments

@@ -2,11 +2,11 @@ package config
 
 // HDFS says how remote files at hdfs:// addresses are reached: by nodes for the server's keys, by the verbs for the client's.
 type HDFS struct {
-	ConfDir         string `key:"conf_dir" example:"/etc/hadoop/conf" desc:"Hadoop configuration directory, with core-site.xml and hdfs-site.xml: it names the NameNodes of a nameservice. Default: $HADOOP_CONF_DIR."`
-	User            string `key:"user" example:"pegasus" desc:"Who asks HDFS where there is no Kerberos. Default: $HADOOP_USER_NAME, else the user of the process."`
+	ConfDir         string `key:"conf_dir" example:"/etc/hadoop/conf" desc:"Hadoop configuration directory with core-site.xml and hdfs-site.xml, which define the NameNodes of a nameservice. Default: $HADOOP_CONF_DIR."`
+	User            string `key:"user" example:"pegasus" desc:"HDFS user name when Kerberos is not used. Default: $HADOOP_USER_NAME, or else the user of the process."`
 	Principal       string `key:"principal" example:"pegasus@EXAMPLE.COM" desc:"Kerberos principal to log in as, with its keytab."`
 	Keytab          string `key:"keytab" example:"/etc/pegasus/pegasus.keytab" desc:"Keytab of the principal."`
-	CredentialCache string `key:"credential_cache" example:"/tmp/krb5cc_1000" desc:"Kerberos credential cache that something else keeps fresh, instead of a keytab. It is read anew at each connection."`
-	KerberosConfig  string `key:"kerberos_config" example:"/etc/krb5.conf" desc:"Configuration of Kerberos. Default: $KRB5_CONFIG, else /etc/krb5.conf."`
-	Replication     int    `key:"replication" min:"0" max:"10" desc:"Copies that HDFS keeps of new files. 0: what HDFS says."`
+	CredentialCache string `key:"credential_cache" example:"/tmp/krb5cc_1000" desc:"Kerberos credential cache that another process renews, instead of a keytab. It is reread for each connection."`
+	KerberosConfig  string `key:"kerberos_config" example:"/etc/krb5.conf" desc:"Kerberos configuration file. Default: $KRB5_CONFIG, or else /etc/krb5.conf."`
+	Replication     int    `key:"replication" min:"0" max:"10" desc:"HDFS replication factor of new files. 0: the HDFS default."`
 }

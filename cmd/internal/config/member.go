@@ -46,7 +46,7 @@ func checkAddress(address string) error {
 		return fmt.Errorf("%q: port %q is not a number from 1 to 65535", address, port)
 	}
 	if host == "" || isWildcard(host) {
-		return fmt.Errorf("%q names no host that others could reach", address)
+		return fmt.Errorf("%q has no host that other nodes can reach", address)
 	}
 	return nil
 }

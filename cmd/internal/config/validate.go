@@ -53,7 +53,7 @@ func (c *complaints) checkOneOf(f Field) {
 	}
 	for _, value := range given {
 		if !slices.Contains(set, value) {
-			c.add(f.Key, "%q is none of %s", value, strings.Join(set, ", "))
+			c.add(f.Key, "%q is not one of %s", value, strings.Join(set, ", "))
 		}
 	}
 }
@@ -119,7 +119,7 @@ var clusterName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]*[a-z0-9])?$`)
 
 func (s Server) checkIdentity(found *complaints) {
 	if name := s.Cluster.Name; name != "" && (len(name) > 63 || !clusterName.MatchString(name)) {
-		found.add("cluster.name", "%q is not a name of lower-case letters, digits and inner hyphens, at most 63", name)
+		found.add("cluster.name", "%q is not a valid name: use at most 63 lower-case letters, digits and inner hyphens", name)
 	}
 	if len(s.Node.Roles) == 0 {
 		found.add("node.roles", "is empty: want meta, data or both")
@@ -133,7 +133,7 @@ func (s Server) checkIdentity(found *complaints) {
 		case dirs[clean]:
 			found.add("node.data_dirs", "%s is given twice", dir)
 		case strings.HasPrefix(clean, filepath.Clean(s.Node.DataDir)+string(filepath.Separator)):
-			found.add("node.data_dirs", "%s is inside node.data_dir: name that itself, or a directory of another disk", dir)
+			found.add("node.data_dirs", "%s is inside node.data_dir: list node.data_dir itself, or a directory on another disk", dir)
 		}
 		dirs[clean] = true
 	}
@@ -180,7 +180,7 @@ func (c *complaints) checkListener(name, listen, advertise string) {
 		c.add("listen."+name, "%q: port %q is not a number from 1 to 65535", listen, port)
 	}
 	if isWildcard(host) && advertise == "" {
-		c.add("advertise."+name, "is not set, and listen.%s is the wildcard address %s that others cannot dial", name, listen)
+		c.add("advertise."+name, "is not set, and listen.%s is the wildcard address %s, which others cannot connect to", name, listen)
 	}
 }
 
@@ -197,7 +197,7 @@ func (s Server) checkDistinct(found *complaints) {
 
 func (c *complaints) checkUnused(key, address string, used map[string]string) {
 	if other, taken := used[address]; taken {
-		c.add(key, "%s is the address of %s already", address, other)
+		c.add(key, "%s is already used by %s", address, other)
 	}
 	used[address] = key
 }
@@ -221,7 +221,7 @@ func (s Server) checkMembers(found *complaints) {
 		self = self || m.ID == s.Node.ID
 	}
 	if n := len(s.Meta.Members); n > 0 && n%2 == 0 {
-		found.add(key, "%d members bear the loss of no more than %d would: use an odd number", n, n-1)
+		found.add(key, "%d members tolerate no more failures than %d: use an odd number", n, n-1)
 	}
 	if len(s.Meta.Members) > 0 && self != s.HasRole(RoleMeta) {
 		found.add(key, "%s", selfComplaint(self, s.Node.ID))
@@ -238,13 +238,13 @@ func selfComplaint(listed bool, id uint32) string {
 func (s Server) checkTiming(found *complaints) {
 	r := s.Raft
 	if 3*r.HeartbeatTicks > r.ElectionTicks {
-		found.add("raft.heartbeat_ticks", "%d: an election time-out of %d ticks must hold three heartbeats, or one lost message starts an election", r.HeartbeatTicks, r.ElectionTicks)
+		found.add("raft.heartbeat_ticks", "%d: an election timeout of %d ticks must span three heartbeats, or one lost message triggers an election", r.HeartbeatTicks, r.ElectionTicks)
 		return
 	}
 	// What is left of the election time-out after drift and a tick must outlast a heartbeat and its answer, or no lease is ever valid.
 	lease := r.ElectionTicks*(100-r.LeaseDriftPercent)/100 - 1
 	if lease <= r.HeartbeatTicks {
-		found.add("raft.election_ticks", "%d ticks less %d %% drift and a tick leave a lease of %d, which raft.heartbeat_ticks (%d) does not renew in time",
+		found.add("raft.election_ticks", "%d ticks minus %d %% drift and one tick leave a lease of %d, too short for raft.heartbeat_ticks (%d) to renew",
 			r.ElectionTicks, r.LeaseDriftPercent, lease, r.HeartbeatTicks)
 	}
 }
@@ -254,7 +254,7 @@ func (s Server) checkLimits(found *complaints) {
 	const frameExtra = 64 << 10
 	l := s.Limits
 	if l.FrameBytes < l.WriteRequestBytes+frameExtra {
-		found.add("limits.frame_bytes", "%s does not hold a write of limits.write_request_bytes (%s) and 64KiB around it", l.FrameBytes, l.WriteRequestBytes)
+		found.add("limits.frame_bytes", "%s is too small: it must fit limits.write_request_bytes (%s) plus 64KiB", l.FrameBytes, l.WriteRequestBytes)
 	}
 }
 
@@ -262,9 +262,9 @@ func (s Server) checkTLS(found *complaints) {
 	t := s.TLS
 	any := t.CertFile != "" || t.KeyFile != "" || t.CAFile != ""
 	if any && !t.Enabled() {
-		found.add("tls", "only some of tls.cert_file, tls.key_file and tls.ca_file are set: all three or none")
+		found.add("tls", "only some of tls.cert_file, tls.key_file and tls.ca_file are set: set all three or none")
 	}
 	if len(s.Export.CertificateNames) > 0 && (s.Export.TokenFile == "" || !t.Enabled()) {
-		found.add("export.certificate_names", "it needs export.token_file, without which everybody is let in, and the files of tls")
+		found.add("export.certificate_names", "needs the tls files and export.token_file; without a token, every client is allowed")
 	}
 }

@@ -17,7 +17,7 @@ func Clock(member string, maxSkew time.Duration, ask func(ctx context.Context) (
 		theirs, err := ask(ctx)
 		took := time.Since(start)
 		if err != nil {
-			return finding(check, Unknown, err.Error()).advise("this is well as long as the member does not run yet")
+			return finding(check, Unknown, err.Error()).advise("this is expected if the member has not been started yet")
 		}
 		offset := theirs.Sub(start.Add(took / 2))
 		return clockFinding(check, offset, took/2, maxSkew)
@@ -32,9 +32,9 @@ func clockFinding(check string, offset, uncertainty, maxSkew time.Duration) Find
 	found := fmt.Sprintf("%s %s, give or take %s", render.Latency(offset), direction, render.Latency(uncertainty))
 	switch {
 	case offset-uncertainty > maxSkew:
-		return finding(check, Fail, found).advise(fmt.Sprintf("more than clock.max_skew (%s): synchronise the clocks (chrony or ntpd) before the node starts", maxSkew))
+		return finding(check, Fail, found).advise(fmt.Sprintf("the skew exceeds clock.max_skew (%s): synchronize the clocks (chrony or ntpd) before starting the node", maxSkew))
 	case offset-uncertainty > maxSkew/2:
-		return finding(check, Warn, found).advise("more than half of clock.max_skew: see whether chrony or ntpd runs")
+		return finding(check, Warn, found).advise("the skew exceeds half of clock.max_skew: check that chrony or ntpd is running")
 	}
 	return finding(check, OK, found)
 }

@@ -32,7 +32,7 @@ func DataDir(dir string) Check {
 		const check = "data directory"
 		at, err := nearestExisting(dir)
 		if err != nil {
-			return finding(check, Fail, err.Error()).advise("create " + filepath.Dir(dir) + ": a node makes its own directory, never the parent, lest a disk that is not mounted be filled in silence")
+			return finding(check, Fail, err.Error()).advise("create " + filepath.Dir(dir) + ": a node creates its data directory but not the parent, so that a missing mount is noticed")
 		}
 		probe, err := os.CreateTemp(at, ".pegasus-doctor-*")
 		if err != nil {
@@ -64,7 +64,7 @@ func nearestExisting(dir string) (string, error) {
 }
 
 // File systems that cannot keep the promise of a write that was acknowledged.
-var doubtful = map[int64]string{0x01021994: "tmpfs, whose files are gone after a restart", 0x6969: "NFS, whose fsync depends on the server"}
+var doubtful = map[int64]string{0x01021994: "tmpfs, which loses its files on reboot", 0x6969: "NFS, whose fsync depends on the server"}
 
 func fileSystem(check, dir string) Finding {
 	var stat unix.Statfs_t
@@ -102,9 +102,9 @@ func spaceFinding(check, dir string, free, total uint64) Finding {
 	found := fmt.Sprintf("%s free of %s (%d %%) at %s", render.Bytes(free), render.Bytes(total), percent, dir)
 	switch {
 	case percent < freeFailPercent:
-		return finding(check, Fail, found).advise("free some space: a node on a full disk refuses writes")
+		return finding(check, Fail, found).advise("free disk space: a node with a full disk rejects writes")
 	case percent < freeWarnPercent:
-		return finding(check, Warn, found).advise("compactions and snapshots need room: keep a fifth of the disk free")
+		return finding(check, Warn, found).advise("compactions and snapshots need free space: keep a fifth of the disk free")
 	}
 	return finding(check, OK, found)
 }
@@ -119,7 +119,7 @@ func Fsync(dir string) Check {
 		}
 		took, err := measureFsync(ctx, at)
 		if err != nil {
-			return finding(check, Fail, err.Error()).advise("the disk does not take writes: look at the kernel log")
+			return finding(check, Fail, err.Error()).advise("the disk rejects writes: check the kernel log")
 		}
 		return fsyncFinding(check, took)
 	}
@@ -131,9 +131,9 @@ func fsyncFinding(check string, took []time.Duration) Finding {
 	found := fmt.Sprintf("%d writes of 4 KiB: median %s, p99 %s", len(took), render.Latency(median), render.Latency(p99))
 	switch {
 	case p99 >= fsyncFail:
-		return finding(check, Fail, found).advise("the disk is too slow or shared with something busy: use a local SSD of its own")
+		return finding(check, Fail, found).advise("the disk is too slow or is shared with a busy workload: use a dedicated local SSD")
 	case p99 >= fsyncWarn:
-		return finding(check, Warn, found).advise("writes will be as slow as that: use an SSD with power-loss protection")
+		return finding(check, Warn, found).advise("every write will take at least this long: use an SSD with power-loss protection")
 	}
 	return finding(check, OK, found)
 }

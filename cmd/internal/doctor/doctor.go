@@ -1,7 +1,9 @@
-// Package doctor looks at a machine with the eyes of a node: is what the node needs there, and is it fast enough?
+// Package doctor checks whether a machine has the resources that a node needs. Each check returns a
+// verdict, a finding and advice.
 //
-// Each check has a verdict, what it found, and what to do about it. (D1) A check changes nothing that lasts: the file that it
-// writes is gone when it returns. (D2) A check that cannot tell says so; it never passes for a good one.
+// (doctor.D1) A check leaves no lasting change: it removes any file that it writes.
+//
+// (doctor.D2) An inconclusive check says so, and is never reported as passed.
 package doctor
 
 import (

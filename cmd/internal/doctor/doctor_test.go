@@ -37,7 +37,7 @@ func TestDataDir(t *testing.T) {
 	expect(t, DataDir(file)(ctx), Fail, "not a directory")
 	left, err := os.ReadDir(dir)
 	if err != nil || len(left) != 1 {
-		t.Errorf("left behind: %v, %v (D1)", left, err)
+		t.Errorf("left behind: %v, %v (doctor.D1)", left, err)
 	}
 }
 
@@ -48,7 +48,7 @@ func TestFsync(t *testing.T) {
 		t.Errorf("found %+v", f)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 0 {
-		t.Errorf("left behind: %v, %v (D1)", left, err)
+		t.Errorf("left behind: %v, %v (doctor.D1)", left, err)
 	}
 	for worst, verdict := range map[time.Duration]Verdict{time.Millisecond: OK, 20 * time.Millisecond: Warn, time.Second: Fail} {
 		expect(t, fsyncFinding("fsync", []time.Duration{worst, worst}), verdict, "p99")
@@ -111,8 +111,8 @@ func TestPort(t *testing.T) {
 
 func TestOutgoingPorts(t *testing.T) {
 	given := ports.Range{First: 32768, Last: 60999}
-	expect(t, outgoingFinding("outgoing ports", given, []string{"127.0.0.1:34601", "127.0.0.1:8080", "127.0.0.1:34801"}), Warn, "may be 34601 34801 of")
-	expect(t, outgoingFinding("outgoing ports", given, []string{"127.0.0.1:8080"}), OK, "none of them")
+	expect(t, outgoingFinding("outgoing ports", given, []string{"127.0.0.1:34601", "127.0.0.1:8080", "127.0.0.1:34801"}), Warn, "contains the node's 34601 34801")
+	expect(t, outgoingFinding("outgoing ports", given, []string{"127.0.0.1:8080"}), OK, "none of the node's ports")
 	if f := OutgoingPorts("127.0.0.1:8080")(context.Background()); f.Verdict == Fail {
 		t.Errorf("%+v", f)
 	}

@@ -34,7 +34,7 @@ func OpenFiles(needed uint64) Check {
 		}
 		found := fmt.Sprintf("limit %d, the node needs up to %d (data files and connections)", limit.Cur, needed)
 		if limit.Cur < needed {
-			return finding(check, Fail, found).advise("raise it: ulimit -n, or LimitNOFILE= in the systemd unit; or lower storage.table_cache_files and limits.connections")
+			return finding(check, Fail, found).advise("raise the limit (ulimit -n, or LimitNOFILE= in the systemd unit), or lower storage.table_cache_files and limits.connections")
 		}
 		return finding(check, OK, found)
 	}
@@ -57,7 +57,7 @@ func memoryFinding(check string, budget, total uint64) Finding {
 	found := fmt.Sprintf("%s, the node's caches and memtables take %s (%d %%)", render.Bytes(total), render.Bytes(budget), percent)
 	switch {
 	case percent >= memoryFailPercent:
-		return finding(check, Fail, found).advise("lower storage.cache_bytes and storage.memtable_bytes, or the node will be killed for want of memory")
+		return finding(check, Fail, found).advise("lower storage.cache_bytes and storage.memtable_bytes, or the node will run out of memory")
 	case percent >= memoryWarnPercent:
 		return finding(check, Warn, found).advise("leave half of the memory for requests in flight and the page cache: lower storage.cache_bytes")
 	}
@@ -115,9 +115,9 @@ func Port(key, address string) Check {
 // heldFinding says who holds a port.
 func heldFinding(check, address string) Finding {
 	if ports.HolderOf(portOf(address)) == ports.Connection {
-		return finding(check, Warn, address+" is held by an outgoing connection").advise("a node that starts waits a minute for it; see outgoing ports")
+		return finding(check, Warn, address+" is held by an outgoing connection").advise("a starting node waits up to a minute for it; see the check of outgoing ports")
 	}
-	return finding(check, Warn, address+" is in use").advise("if the node runs already, all is well; else find the other process: ss -ltnp")
+	return finding(check, Warn, address+" is in use").advise("this is expected if the node is running; otherwise find the process with ss -ltnp")
 }
 
 // portOf is the port of an address, 0 when it has none.
@@ -147,10 +147,10 @@ func outgoingFinding(check string, given ports.Range, addresses []string) Findin
 			at = append(at, port)
 		}
 	}
-	found := fmt.Sprintf("%d to %d are given to outgoing connections", given.First, given.Last)
+	found := fmt.Sprintf("the ephemeral port range is %d to %d", given.First, given.Last)
 	if len(at) == 0 {
-		return finding(check, OK, found+", none of them is the node's")
+		return finding(check, OK, found+", and contains none of the node's ports")
 	}
-	return finding(check, Warn, fmt.Sprintf("%s, and so may be %s of the node", found, strings.Trim(fmt.Sprint(at), "[]"))).
-		advise("a node that restarts may find its port taken; keep it free: " + ports.Reserve(at...))
+	return finding(check, Warn, fmt.Sprintf("%s, and contains the node's %s", found, strings.Trim(fmt.Sprint(at), "[]"))).
+		advise("a restarting node may find its port taken; reserve it: " + ports.Reserve(at...))
 }

@@ -1,5 +1,6 @@
-// Package envs joins what two parts of a node know of the settings of tables: the data server, how values are read; the control plane,
-// which settings it takes, and with what effect. The control plane gets its rules from here, and the documentation its page.
+// Package envs combines the data server's parsers for table settings (envs) with the control
+// plane's knowledge of their effect. It provides the control plane's validation rules, the CLI's
+// warnings and docs/reference/envs.md.
 package envs
 
 import (
@@ -22,32 +23,32 @@ func Rules() []meta.EnvRule {
 
 // effects says what nodes make of the settings that they act upon.
 var effects = map[string]string{
-	"default_ttl":                                 "time to live, in seconds, of rows that are written without one; 0 = they live for ever",
-	"replica.deny_client_request":                 "turns requests away: all, only reads or only writes; timeout leaves them without an answer, reconfig makes clients ask for the route again",
-	"replica.write_throttling":                    "writes per second, over the whole table: above the first number they are delayed, above the second refused as busy",
-	"replica.write_throttling_by_size":            "likewise, in bytes per second",
-	"replica.read_throttling":                     "reads per second, likewise",
-	"replica.read_throttling_by_size":             "bytes read per second, likewise",
-	"replica.backup_request_throttling":           "reads per second that clients send to followers as well, likewise",
-	"replica.slow_query_threshold":                "requests that take longer, in milliseconds, are logged with the time of each stage; it goes before log.slow_request",
-	"replica.rocksdb_iteration_threshold_time_ms": "longest time that one read of a range may take before it answers with what it has; 0 = no limit",
-	"replica.split.validate_partition_hash":       "scans leave out rows that do not belong to their partition",
+	"default_ttl":                                 "time to live, in seconds, of rows written without one; 0 = no expiry",
+	"replica.deny_client_request":                 "denies all requests, reads or writes; timeout leaves them unanswered, and reconfig makes clients refresh their routes",
+	"replica.write_throttling":                    "writes per second for the whole table: delayed above the delay threshold, rejected as busy above the reject threshold",
+	"replica.write_throttling_by_size":            "like replica.write_throttling, in bytes written per second",
+	"replica.read_throttling":                     "like replica.write_throttling, in reads per second",
+	"replica.read_throttling_by_size":             "like replica.write_throttling, in bytes read per second",
+	"replica.backup_request_throttling":           "like replica.write_throttling, for backup requests (hedged reads sent to followers)",
+	"replica.slow_query_threshold":                "requests slower than this many milliseconds are logged with the time of each stage; overrides log.slow_request",
+	"replica.rocksdb_iteration_threshold_time_ms": "time limit of one range read, after which it returns a partial result; 0 = no limit",
+	"replica.split.validate_partition_hash":       "scans skip rows that do not belong to their partition",
 }
 
-const docsHead = `# Settings of tables
+const docsHead = `# Table settings (envs)
 
-<!-- Made by a test in cmd/internal/envs from the rules of the control plane. Do not edit. -->
+<!-- Generated from the control plane's rules by "make docs". Do not edit. -->
 
-A table carries settings, its *envs*: ` + "`pegasus table env set users default_ttl=3600`" + `. Names and values are those of Apache Pegasus, so
-that its tools and scripts go on working; what nodes here do with them is this:
+Set an env with ` + "`pegasus table env set users default_ttl=3600`" + `. Names and values are those of
+Apache Pegasus, so its tools and scripts keep working. Each env has one of three effects:
 
-- **effective**: nodes act upon it, within seconds.
-- **no effect**: it is taken, stored and shown, and changes nothing: the reason stands beside it.
-- **refused**: taking it would promise something that does not happen.
+- **effective**: nodes apply it within seconds.
+- **no effect**: it is stored and shown but changes nothing. The CLI warns when you set it.
+- **refused**: it is rejected, because accepting it would imply a feature that does not exist.
 
-Any other name is refused, and so is a value that the rule does not allow.
+Unknown names and invalid values are rejected too.
 
-| env | value | effect | what it does |
+| env | value | effect | description |
 |---|---|---|---|
 `
 

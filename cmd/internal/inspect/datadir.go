@@ -36,7 +36,7 @@ type DataDir struct {
 func Open(path string) (_ *DataDir, err error) {
 	lock, err := os.Open(filepath.Join(path, lockName))
 	if err != nil {
-		return nil, fmt.Errorf("%s is no data directory of a node: %w", path, err)
+		return nil, fmt.Errorf("%s is not the data directory of a node: %w", path, err)
 	}
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return nil, errors.Join(fmt.Errorf("%s is %w: stop it first", path, ErrInUse), lock.Close())

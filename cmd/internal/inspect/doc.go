@@ -1,6 +1,9 @@
-// Package inspect reads the data directory of a node that does not run: raft logs and rows, as they are on disk.
+// Package inspect reads the raft logs and rows in the data directory of a stopped node.
 //
-// (N1) A directory that a node is using is refused. (N2) Rows are opened for reading only. The log store replays what was not in
-// its files yet, as a start of the node would; it changes nothing beyond that. (N3) What is damaged is named and skipped over:
-// one bad replica hides no other.
+// (inspect.N1) A directory that a node is using is rejected.
+//
+// (inspect.N2) Rows are opened read-only. The log store replays its unflushed writes, as it does
+// when a node starts, and changes nothing else.
+//
+// (inspect.N3) Damage is reported and skipped, so one bad replica does not hide the others.
 package inspect

@@ -13,8 +13,8 @@ import (
 
 func checkCommands() []*Command {
 	return []*Command{{
-		Name: "cas", Args: "HASH SORT VALUE", Short: "Write a row if a condition holds: check and set", min: 3, max: 3, changes: true,
-		Long: "Write a row if a condition holds for it, or for another row of its hash key; nothing can come between. Ends with 3 when\n" +
+		Name: "cas", Args: "HASH SORT VALUE", Short: "Write a row if a condition holds (check-and-set)", min: 3, max: 3, changes: true,
+		Long: "Atomically check a condition and write a row. The condition applies to that row, or to another row\nof its hash key. Exits with status 3 if\n" +
 			"the condition does not hold. The conditions are:\n  " + wrapped(Conditions),
 		Example: []string{"cas alice lock me --if not_exist --ttl 10s", "cas alice stock 4 --if int_equal --operand 5", "cas alice name Al --if exist --check-sort id"},
 		flags:   checkFlags,
@@ -25,8 +25,8 @@ func checkCommands() []*Command {
 func checkFlags(f *pflag.FlagSet) {
 	ttlFlag(f)
 	f.String("if", "", "the condition")
-	f.String("operand", "", "what the condition compares with")
-	f.String("check-sort", "", "sort key of the row to check, where that is another one")
+	f.String("operand", "", "value that the condition compares with")
+	f.String("check-sort", "", "sort key of the row to check (default: the row to write)")
 }
 
 // wrapped puts names into lines of a help text.
@@ -77,13 +77,13 @@ func compares(condition string) bool {
 func (in *input) checkAndSet() (CheckAndSet, error) {
 	c := CheckAndSet{Hash: in.args[0], Check: in.args[1], Set: in.args[1], Value: in.args[2], If: in.flag("if")}
 	if c.If == "" {
-		return c, usagef("--if is missing, it names the condition: %s", strings.Join(Conditions, ", "))
+		return c, usagef("--if is required; the conditions are: %s", strings.Join(Conditions, ", "))
 	}
 	if !slices.Contains(Conditions, c.If) {
-		return c, usagef("--if %q is none of %s", c.If, strings.Join(Conditions, ", "))
+		return c, usagef("--if %q is not one of %s", c.If, strings.Join(Conditions, ", "))
 	}
 	if compares(c.If) != in.given("operand") {
-		return c, usagef("--operand is what the conditions match_..., bytes_... and int_... compare with, and only those; --if is %s", c.If)
+		return c, usagef("--operand is required for the conditions match_..., bytes_... and int_..., and not allowed for others; --if is %s", c.If)
 	}
 	other, err := in.bytes("check-sort")
 	if err != nil {

@@ -39,7 +39,7 @@ type Env struct {
 	In    io.Reader // the standard input, nil where the commands come from it
 }
 
-// Command is one verb on rows.
+// Command is one command on rows.
 type Command struct {
 	Name    string
 	Args    string // as the help shows them, without the table
@@ -57,9 +57,9 @@ type Command struct {
 
 // AddFlags adds the command's flags.
 func (c *Command) AddFlags(flags *pflag.FlagSet) {
-	flags.BoolP("escaped", "e", false, `read escapes in the arguments: \xNN, \n, \t, \\`)
+	flags.BoolP("escaped", "e", false, `interpret escapes in the arguments: \xNN, \n, \t, \\`)
 	if c.changes {
-		flags.Bool("dry-run", false, "say what would be done, and do nothing")
+		flags.Bool("dry-run", false, "show what would change, without changing anything")
 	}
 	if c.flags != nil {
 		c.flags(flags)
@@ -69,7 +69,7 @@ func (c *Command) AddFlags(flags *pflag.FlagSet) {
 // CheckArgs says whether the number of arguments (without the table) is right.
 func (c *Command) CheckArgs(args []string) error {
 	if len(args) < c.min || (c.max >= 0 && len(args) > c.max) {
-		return usagef("%s wants %s", c.Name, c.Args)
+		return usagef("%s needs the arguments %s", c.Name, c.Args)
 	}
 	return nil
 }
@@ -167,13 +167,13 @@ func (in *input) ttl() (time.Duration, error) {
 		return 0, err
 	}
 	if d%time.Second != 0 {
-		return 0, usagef("--ttl %s: rows live for whole seconds", d)
+		return 0, usagef("--ttl %s: the TTL must be whole seconds", d)
 	}
 	return d, nil
 }
 
 func ttlFlag(flags *pflag.FlagSet) {
-	flags.Duration("ttl", 0, "time to live, in whole seconds such as 90s or 24h; 0s = for ever, or the table's default_ttl")
+	flags.Duration("ttl", 0, "time to live in whole seconds, such as 90s or 24h; 0s = the table's default_ttl, or no expiry")
 }
 
 // positiveTTL is --ttl where a negative one has no meaning.
@@ -185,7 +185,7 @@ func (in *input) positiveTTL() (time.Duration, error) {
 	return d, err
 }
 
-// Commands lists the verbs on rows, in the order of the help.
+// Commands lists the commands on rows, in the order of the help.
 func Commands() []*Command {
 	return slices.Concat(readCommands(), writeCommands(), checkCommands())
 }

@@ -84,7 +84,7 @@ func TestLines(t *testing.T) {
 	}
 }
 
-// Scripts must get every byte (K1).
+// Scripts must get every byte (kv.K1).
 func TestJSON(t *testing.T) {
 	for _, row := range []struct{ line, want string }{
 		{"get alice name", "{\n  \"value\": \"Alice A.\"\n}\n"},
@@ -108,20 +108,20 @@ func TestJSON(t *testing.T) {
 
 func TestMistakes(t *testing.T) {
 	for _, row := range []struct{ line, want string }{
-		{"get alice", "get wants HASH SORT"},
+		{"get alice", "get needs the arguments HASH SORT"},
 		{"nonsense", "unknown command nonsense"},
 		{"get a b --nonsense", "unknown flag: --nonsense"},
 		{"set a b c --ttl 1500ms", "whole seconds"},
 		{"set a b c --ttl -1s", "is negative"},
 		{"set a b", "either VALUE or --file"},
 		{"set a b c --file x", "either VALUE or --file"},
-		{"set a b --file -", "the standard input is where the lines come from"},
+		{"set a b --file -", "standard input is in use for commands"},
 		{"del a", "either SORT... or --all"},
 		{"del a b --all", "either SORT... or --all"},
 		{"mset a b c d", `"d" has none`},
-		{"incr a b five", `"five" is not a whole number`},
-		{"cas a b c", "--if is missing"},
-		{"cas a b c --if equal", `--if "equal" is none of`},
+		{"incr a b five", `"five" is not a 64-bit integer`},
+		{"cas a b c", "--if is required"},
+		{"cas a b c --if equal", `--if "equal" is not one of`},
 		{"put a b c", "unknown command put, did you mean set?"},
 		{"incr a b -5", "write -- before a negative number"},
 		{"set a b c --ttl 60", "want a number with its unit"},
@@ -129,11 +129,11 @@ func TestMistakes(t *testing.T) {
 		{"cas a b c --if int_less", "--operand"},
 		{"cas a b c --if exist --operand x", "--operand"},
 		{"scan --start a", "--start bounds the sort keys of one hash key"},
-		{"scan a --hash-prefix b", "leave out HASH"},
-		{"scan a --sort-prefix b --sort-contains c", "do not go together"},
-		{`set 'a\q' b c -e`, "is no escape"},
+		{"scan a --hash-prefix b", "omit HASH"},
+		{"scan a --sort-prefix b --sort-contains c", "cannot be combined"},
+		{`set 'a\q' b c -e`, "is not a valid escape"},
 		{"get " + strings.Repeat("x", 65535) + " b", "at most 65534"},
-		{"use", "use wants TABLE"},
+		{"use", "use needs the argument TABLE"},
 		{"help nonsense", "no help for nonsense"},
 	} {
 		s, store, _ := session(t, render.FormTable)
@@ -163,7 +163,7 @@ func TestOutcomes(t *testing.T) {
 	}
 }
 
-// A dry run of each command that changes rows changes none (K2).
+// A dry run of each command that changes rows changes none (kv.K2).
 func TestDryRuns(t *testing.T) {
 	s, store, out := session(t, render.FormTable, people...)
 	before := store.Len()

@@ -15,13 +15,14 @@ func readCommands() []*Command {
 	return []*Command{
 		{
 			Name: "get", Others: []string{"read", "show"}, Args: "HASH SORT", Short: "Print the value of a row", min: 2, max: 2,
-			Long:    "Print the value of a row. Bytes that are not printable are escaped; --raw prints them as they are, for a file or a pipe.",
+			Long: `Print the value of a row. Unprintable bytes are escaped; --raw prints them unchanged,
+for a file or a pipe.`,
 			Example: []string{"get alice name", "get alice photo --raw > photo.jpg"},
-			flags:   func(f *pflag.FlagSet) { f.Bool("raw", false, "print the bytes of the value and nothing else") },
+			flags:   func(f *pflag.FlagSet) { f.Bool("raw", false, "print only the raw bytes of the value") },
 			run:     get,
 		},
 		{
-			Name: "ttl", Args: "HASH SORT", Short: "Print how long a row has to live", min: 2, max: 2,
+			Name: "ttl", Args: "HASH SORT", Short: "Print the remaining time to live of a row", min: 2, max: 2,
 			Example: []string{"ttl alice session"},
 			run:     ttl,
 		},
@@ -31,16 +32,17 @@ func readCommands() []*Command {
 			run:     multiGet,
 		},
 		{
-			Name: "scan", Others: []string{"list", "ls", "keys", "range", "hgetall"}, Args: "[HASH]", Short: "Print the rows of a hash key in order, or those of the whole table", min: 0, max: 1,
-			Long: "Print the rows of a hash key in order of their sort keys; without a hash key all rows of the table, in no order.\n" +
-				"With -o json each row is a line of its own.",
+			Name: "scan", Others: []string{"list", "ls", "keys", "range", "hgetall"}, Args: "[HASH]", Short: "Print the rows of a hash key, or of the whole table", min: 0, max: 1,
+			Long: "Print the rows of a hash key in sort key order. Without a hash key, print all rows of the table, unordered.\n" +
+				"With -o json, each row is one line (JSON Lines).",
 			Example: []string{"scan alice", "scan alice --start a --stop c", "scan --sort-prefix 2024- --limit 10", "scan --keys-only"},
 			flags:   scanFlags,
 			run:     scan,
 		},
 		{
-			Name: "count", Others: []string{"size", "dbsize", "hlen"}, Args: "[HASH]", Short: "Count the rows of a hash key, or those of the whole table", min: 0, max: 1,
-			Long:    "Count the rows of a hash key, or those of the whole table. The nodes read all of them to count them.",
+			Name: "count", Others: []string{"size", "dbsize", "hlen"}, Args: "[HASH]", Short: "Count the rows of a hash key, or of the whole table", min: 0, max: 1,
+			Long: `Count the rows of a hash key, or of the whole table. The nodes read every row to
+count it.`,
 			Example: []string{"count alice", "count --hash-prefix al"},
 			flags:   rangeFlags,
 			run:     count,
@@ -88,15 +90,15 @@ func multiGet(ctx context.Context, env *Env, in *input) error {
 func rangeFlags(f *pflag.FlagSet) {
 	f.String("start", "", "first sort key (with HASH)")
 	f.String("stop", "", "sort key to stop before (with HASH)")
-	f.String("hash-prefix", "", "only hash keys that start with this")
-	f.String("sort-prefix", "", "only sort keys that start with this")
-	f.String("sort-contains", "", "only sort keys that contain this")
+	f.String("hash-prefix", "", "only hash keys with this prefix")
+	f.String("sort-prefix", "", "only sort keys with this prefix")
+	f.String("sort-contains", "", "only sort keys that contain this text")
 }
 
 func scanFlags(f *pflag.FlagSet) {
 	rangeFlags(f)
-	f.Int64("limit", 0, "stop after so many rows, 0 = no limit")
-	f.Bool("keys-only", false, "leave out the values")
+	f.Int64("limit", 0, "stop after this many rows; 0 = no limit")
+	f.Bool("keys-only", false, "omit the values")
 }
 
 // scanOf reads rangeFlags.
@@ -111,7 +113,7 @@ func (in *input) scanOf() (Scan, error) {
 			return s, err
 		}
 		if raw != nil && s.Hash == nil {
-			return s, usagef("--%s bounds the sort keys of one hash key: give HASH", name)
+			return s, usagef("--%s bounds the sort keys of one hash key: specify HASH", name)
 		}
 		*into = raw
 	}
@@ -134,9 +136,9 @@ func (in *input) filters(s *Scan) error {
 			return err
 		case pattern == nil:
 		case f.into.Match != MatchNone:
-			return usagef("--sort-prefix and --sort-contains do not go together")
+			return usagef("--sort-prefix and --sort-contains cannot be combined")
 		case f.flag == "hash-prefix" && s.Hash != nil:
-			return usagef("--hash-prefix is for the whole table: leave out HASH")
+			return usagef("--hash-prefix scans the whole table: omit HASH")
 		default:
 			*f.into = Filter{f.match, pattern}
 		}

@@ -28,10 +28,10 @@ type Session struct {
 
 // The words that are not Commands.
 var sessionWords = []struct{ name, args, short string }{
-	{"use", "TABLE", "Work on another table"},
+	{"use", "TABLE", "Select a table"},
 	{"tables", "", "List the tables"},
 	{"help", "[COMMAND]", "List the commands, or explain one"},
-	{"exit", "", "End the session, as Ctrl-D does"},
+	{"exit", "", "Exit the shell (or press Ctrl-D)"},
 }
 
 // Use opens a table for the lines that follow.
@@ -62,7 +62,7 @@ func (s *Session) Run(ctx context.Context, words []string) error {
 		return s.help(args)
 	case "use":
 		if len(args) != 1 {
-			return usagef("use wants TABLE")
+			return usagef("use needs the argument TABLE")
 		}
 		return s.Use(ctx, args[0])
 	case "tables":
@@ -73,7 +73,7 @@ func (s *Session) Run(ctx context.Context, words []string) error {
 		return unknown(name)
 	}
 	if s.store == nil {
-		return usagef("no table yet: use TABLE, tables lists them")
+		return usagef("no table is selected: type use TABLE, or tables to list them")
 	}
 	return s.execute(ctx, command, args)
 }
@@ -85,7 +85,7 @@ func unknown(name string) error {
 			return usagef("unknown command %s, did you mean %s?", name, c.Name)
 		}
 	}
-	return usagef("unknown command %s: help lists them", name)
+	return usagef("unknown command %s: type help to list the commands", name)
 }
 
 func (s *Session) execute(ctx context.Context, command *Command, args []string) error {
@@ -160,7 +160,7 @@ func (s *Session) helpAll() error {
 	for _, word := range sessionWords {
 		fmt.Fprintf(w, "%s %s\t%s\n", word.name, word.args, word.short)
 	}
-	fmt.Fprint(w, "\nWords are cut at spaces. Quotes keep them: \"...\" reads escapes such as \\n and \\x00, '...' reads none.\n")
+	fmt.Fprint(w, "\nSpaces separate words, except inside quotes. \"...\" interprets escapes such as \\n and \\x00; '...' does not.\n")
 	return w.Flush()
 }
 

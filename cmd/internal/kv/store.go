@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Store is an open table, as the verbs need it: one method per operation of the store. Byte slices that a method returns belong
+// Store is an open table, as the commands need it: one method per operation of the store. Byte slices that a method returns belong
 // to the caller. Durations are whole seconds; 0 is no time to live.
 type Store interface {
 	// Name is the table's.

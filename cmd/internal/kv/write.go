@@ -14,35 +14,35 @@ func writeCommands() []*Command {
 	return []*Command{
 		{
 			Name: "set", Others: []string{"put", "write", "insert", "hset"}, Args: "HASH SORT [VALUE]", Short: "Write a row", min: 2, max: 3, changes: true, silent: true,
-			Long:    "Write a row. The value is the last argument, or with --file what a file holds, byte for byte.",
+			Long:    "Write a row. The value is the last argument, or the exact content of --file.",
 			Example: []string{`set alice name "Alice A."`, "set alice session 4711 --ttl 30m", `set alice flags '\x01\xff' --escaped`, "set alice photo --file photo.jpg"},
 			flags: func(f *pflag.FlagSet) {
 				ttlFlag(f)
-				f.String("file", "", "take the value from this file, - is the standard input")
+				f.String("file", "", "read the value from this file; - is standard input")
 			},
 			run: set,
 		},
 		{
-			Name: "mset", Args: "HASH SORT VALUE [SORT VALUE]...", Short: "Write several rows of a hash key, all or none", min: 3, max: -1, changes: true, silent: true,
+			Name: "mset", Args: "HASH SORT VALUE [SORT VALUE]...", Short: "Write several rows of a hash key atomically", min: 3, max: -1, changes: true, silent: true,
 			Example: []string{"mset alice name Alice city Fes"},
 			flags:   ttlFlag,
 			run:     multiSet,
 		},
 		{
-			Name: "del", Others: []string{"delete", "rm", "remove", "hdel"}, Args: "HASH [SORT]...", Short: "Delete rows of a hash key, all or none", min: 1, max: -1, changes: true, silent: true,
-			Long: "Delete rows of a hash key, all or none. With --all every row of it, some hundred at a time, and print how many there were;\n" +
-				"rows that are written meanwhile may stay or go.",
+			Name: "del", Others: []string{"delete", "rm", "remove", "hdel"}, Args: "HASH [SORT]...", Short: "Delete rows of a hash key atomically", min: 1, max: -1, changes: true, silent: true,
+			Long: "Delete rows of a hash key atomically. --all deletes every row of the hash key and prints the count.\n" +
+				"It works in batches and is not atomic: rows written meanwhile may or may not be deleted.",
 			Example: []string{"del alice session", "del alice name city --dry-run", "del alice --all"},
 			flags:   func(f *pflag.FlagSet) { f.Bool("all", false, "delete all rows of the hash key") },
 			run:     del,
 		},
 		{
-			Name: "incr", Others: []string{"add", "incrby", "inc"}, Args: "HASH SORT [BY]", Short: "Add to a counter, and print the sum", min: 2, max: 3, changes: true,
-			Long: "Add to a counter, and print the sum. A row that does not exist counts from 0; one that is no number is an error.\n" +
-				"Write -- before a negative number. When the answer is lost, the outcome is unknown: it is never sent again.",
+			Name: "incr", Others: []string{"add", "incrby", "inc"}, Args: "HASH SORT [BY]", Short: "Add to a counter and print the new value", min: 2, max: 3, changes: true,
+			Long: "Add to a counter and print the new value. A missing row counts as 0, and a non-numeric value is an error.\n" +
+				"Write -- before a negative number. The request is never retried: if the response is lost, the outcome is unknown.",
 			Example: []string{"incr alice visits", "incr alice credit -- -5"},
 			flags: func(f *pflag.FlagSet) {
-				f.Duration("ttl", 0, "time to live from now on; 0s keeps what the row has, a negative one makes it live for ever")
+				f.Duration("ttl", 0, "new time to live; 0s keeps the current one, and a negative value removes the expiry")
 			},
 			run: incr,
 		},
@@ -68,14 +68,14 @@ func set(ctx context.Context, env *Env, in *input) error {
 func (in *input) value(env *Env) ([]byte, error) {
 	name := in.flag("file")
 	if (len(in.args) == 3) == (name != "") {
-		return nil, usagef("set wants HASH SORT and either VALUE or --file FILE")
+		return nil, usagef("set needs HASH SORT and either VALUE or --file FILE")
 	}
 	if name == "" {
 		return in.args[2], nil
 	}
 	if name == "-" {
 		if env.In == nil {
-			return nil, usagef("--file -: the standard input is where the lines come from, name a file")
+			return nil, usagef("--file -: standard input is in use for commands, so name a file")
 		}
 		return readValue(env.In)
 	}
@@ -96,7 +96,7 @@ func readValue(from io.Reader) ([]byte, error) {
 		return nil, fmt.Errorf("read the value: %w", err)
 	}
 	if len(value) > maxFileBytes {
-		return nil, fmt.Errorf("read the value: it has more than %d bytes", maxFileBytes)
+		return nil, fmt.Errorf("read the value: it is larger than %d bytes", maxFileBytes)
 	}
 	return value, nil
 }
@@ -108,7 +108,7 @@ func multiSet(ctx context.Context, env *Env, in *input) error {
 	}
 	hash, pairs := in.args[0], in.args[1:]
 	if len(pairs)%2 != 0 {
-		return usagef("mset wants a value for each sort key, %q has none", pairs[len(pairs)-1])
+		return usagef("mset needs a value for each sort key, but %q has none", pairs[len(pairs)-1])
 	}
 	var rows []Row
 	var sorts [][]byte
@@ -127,7 +127,7 @@ func del(ctx context.Context, env *Env, in *input) error {
 	all := in.flag("all") == "true"
 	switch {
 	case all == (len(sorts) > 0):
-		return usagef("del wants HASH and either SORT... or --all")
+		return usagef("del needs HASH and either SORT... or --all")
 	case in.dryRun() && all:
 		return wouldDo(env, "delete all rows of", hash)
 	case in.dryRun():
@@ -153,7 +153,7 @@ func incr(ctx context.Context, env *Env, in *input) error {
 	by := int64(1)
 	if len(in.args) == 3 {
 		if by, err = strconv.ParseInt(string(in.args[2]), 10, 64); err != nil {
-			return usagef("%q is not a whole number of 64 bits", in.args[2])
+			return usagef("%q is not a 64-bit integer", in.args[2])
 		}
 	}
 	if in.dryRun() {

@@ -24,7 +24,7 @@ func FileOf(self admin.Info, known []admin.Link, remotes []admin.Remote) (json.R
 		c := links.Cluster{Name: r.Name, ID: r.ID, Meta: r.Meta}
 		if len(r.Config) > 0 {
 			if err := json.Unmarshal(r.Config, &c); err != nil { // see reached
-				return nil, fmt.Errorf("how cluster %s is reached: %w", r.Name, err)
+				return nil, fmt.Errorf("connection settings of cluster %s: %w", r.Name, err)
 			}
 		}
 		f.Clusters = append(f.Clusters, c)

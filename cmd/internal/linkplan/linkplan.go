@@ -1,8 +1,10 @@
-// Package linkplan works out what applying a file of links would change at each of its clusters, and what stands against it.
+// Package linkplan computes what applying a links file would change at each cluster, and which
+// errors prevent it.
 //
-// A file describes the whole topology. Each cluster takes its part: what its tables publish, and what they receive. What a target has to know
-// of a source's table, its id and how many partitions it has, is asked of the source; where that does not answer, what the target was told
-// before stays.
+// The file describes the whole topology, and each cluster stores its own part: the streams that its
+// tables publish and receive. A target needs the ID and partition count of the source table, which
+// the planner requests from the source. If the source is unreachable, the target keeps the values
+// that it has.
 package linkplan
 
 import (
@@ -88,7 +90,7 @@ func (p *Planner) site(ctx context.Context, c *links.Cluster) *site {
 		return s
 	}
 	if s.info.ID != c.ID {
-		s.err = fmt.Errorf("the cluster at %s has id %d, and the file says that %s has id %d: correct the file", strings.Join(c.Meta, ", "), s.info.ID, c.Name, c.ID)
+		s.err = fmt.Errorf("the cluster at %s has id %d, but the file says that %s has id %d: correct the file", strings.Join(c.Meta, ", "), s.info.ID, c.Name, c.ID)
 		return s
 	}
 	for _, o := range p.sites {
@@ -128,7 +130,7 @@ func (p *Planner) Plan(ctx context.Context, c *links.Cluster) (*Plan, error) {
 	}
 	for _, k := range have {
 		if !slices.ContainsFunc(parts, func(part links.Part) bool { return part.Link.Name == k.Name }) {
-			out.note(k.Name, "it is not in the file, and stays as it is: pegasus link rm %s, if it shall go", k.Name)
+			out.note(k.Name, "the link is not in the file, and is left unchanged; to remove it: pegasus link rm %s", k.Name)
 		}
 	}
 	return out, p.compare(ctx, out, s, known)
@@ -216,9 +218,9 @@ func (p *Planner) receive(ctx context.Context, out *Plan, s, remote *site, part 
 	if remote.err == nil {
 		config.SourceTableID, config.SourcePartitions = far.ID, int32(far.Partitions)
 	} else if !p.remembered(&config, old) {
-		out.fail(name, "%v: what the target has to know of its table is not known", remote.err)
+		out.fail(name, "%v: the target needs the ID and partition count of the source table", remote.err)
 	} else {
-		out.note(name, "%v: what is known of its table is kept", remote.err)
+		out.note(name, "%v: keeping the last known ID and partition count of the source table", remote.err)
 	}
 	if !isKnown {
 		p.existing(ctx, out, s, remote, part)
@@ -251,7 +253,7 @@ func (p *Planner) existing(ctx context.Context, out *Plan, s, remote *site, part
 	back, linked := setBack(s, remote, part)
 	switch on := part.Link.OnExisting; {
 	case on == links.Restored && back == "" && remote.err == nil:
-		out.fail(part.Link.Name, "on_existing: restored is for a table that was restored, and neither was: use refuse or merge")
+		out.fail(part.Link.Name, "on_existing: restored needs a restored table, and neither side has one: use refuse or merge")
 		return
 	case on == links.Merge && part.Receive.Both && back != "" && !linked: // it may be left in the file from before
 	case on != links.Refuse:
@@ -263,7 +265,7 @@ func (p *Planner) existing(ctx context.Context, out *Plan, s, remote *site, part
 		}
 		has, err := s.control.HasRows(ctx, table)
 		if err != nil {
-			out.fail(part.Link.Name, "whether %s has rows at %s could not be seen: %v", table, s.cluster.Name, err)
+			out.fail(part.Link.Name, "could not check whether %s has rows at %s: %v", table, s.cluster.Name, err)
 		}
 		return has
 	}
@@ -274,16 +276,16 @@ func (p *Planner) existing(ctx context.Context, out *Plan, s, remote *site, part
 		switch {
 		case !rows(remote, part.RemoteTable):
 		case back != "":
-			out.fail(part.Link.Name, "%s, and both sides have rows: on_existing: restored has it decide about what was written up to then, at both sides. If the other side is right, drop this one, create it anew, and use refuse", back)
+			out.fail(part.Link.Name, "%s, and both sides have rows. With on_existing: restored, it overwrites the writes made up to then on both sides. If the other side is correct, drop and recreate this table, and use refuse", back)
 		case remote.receives(ctx, part.Link.Name):
-			out.note(part.Link.Name, "%s still has this link: the rows of both sides are merged and the last write wins, "+
+			out.note(part.Link.Name, "%s still has this link: the rows of both sides are merged by last-write-wins, "+
 				"unless a failback rolls back those here", remote.cluster.Name)
 		default:
-			out.fail(part.Link.Name, "%s has rows at %s as well as at %s: on_existing: merge keeps the younger of each", part.Link.Table, s.cluster.Name, remote.cluster.Name)
+			out.fail(part.Link.Name, "%s has rows at %s as well as at %s: set on_existing: merge to keep the newer version of each (last-write-wins)", part.Link.Table, s.cluster.Name, remote.cluster.Name)
 		}
 		return
 	}
-	out.fail(part.Link.Name, "table %s has rows at %s: on_existing: replace removes those that %s does not have, merge keeps them", part.Table, s.cluster.Name, remote.cluster.Name)
+	out.fail(part.Link.Name, "table %s has rows at %s: on_existing: replace DELETES those that %s does not have, and merge keeps them", part.Table, s.cluster.Name, remote.cluster.Name)
 }
 
 // receives reports whether a cluster is known to receive rows by a link.
@@ -370,5 +372,5 @@ func (p *Planner) Apply(ctx context.Context, plan *Plan) ([]admin.LinkChange, er
 			return s.control.ApplyLinks(ctx, plan.Set)
 		}
 	}
-	return nil, fmt.Errorf("cluster %s was never asked", plan.Cluster)
+	return nil, fmt.Errorf("cluster %s was not queried", plan.Cluster)
 }

@@ -7,9 +7,9 @@ import (
 )
 
 var (
-	archiveMerged = counter("pegasus_archive_merged_segments_total", "Small segments of log archives that this node has replaced by larger ones.")
-	archiveInto   = counter("pegasus_archive_merged_into_total", "Segments of log archives that this node has made out of smaller ones.")
-	archiveFailed = counter("pegasus_archive_merge_failures_total", "Attempts to merge segments that failed; they are made again.")
+	archiveMerged = counter("pegasus_archive_merged_segments_total", "Small log archive segments that this node has replaced by merging.")
+	archiveInto   = counter("pegasus_archive_merged_into_total", "Log archive segments that this node has created by merging smaller ones.")
+	archiveFailed = counter("pegasus_archive_merge_failures_total", "Failed attempts to merge log archive segments. They are retried.")
 )
 
 // Archives shows how the merging of log archives gets on.

@@ -10,10 +10,10 @@ import (
 )
 
 var (
-	cutAge    = gauge("pegasus_cut_age_seconds", "Age of the newest moment at which all partitions of a table were cut together, of those that are cut regularly. From the control plane's leader only.", "table")
-	cutEvery  = gauge("pegasus_cut_interval_seconds", "How often a table is to be cut.", "table")
-	cutTotal  = counter("pegasus_cuts_total", "Regular cuts of a table, and attempts that failed.", "table", "counted")
-	cutPauses = counter("pegasus_cut_pause_seconds_total", "Time that writes to a table have waited for regular cuts that counted.", "table")
+	cutAge    = gauge("pegasus_cut_age_seconds", "Age of the newest consistent cut of a table that has periodic cuts. Reported by the control plane leader only.", "table")
+	cutEvery  = gauge("pegasus_cut_interval_seconds", "Configured interval between the consistent cuts of a table.", "table")
+	cutTotal  = counter("pegasus_cuts_total", "Attempts at a periodic consistent cut of a table. The label counted tells valid cuts from failed attempts.", "table", "counted")
+	cutPauses = counter("pegasus_cut_pause_seconds_total", "Time that writes to a table were paused for valid periodic cuts.", "table")
 )
 
 // Cuts shows how the regular cuts of tables do.

@@ -139,13 +139,14 @@ func TestUnknownMetricIsFound(t *testing.T) {
 
 const docsHead = `# Metrics
 
-<!-- Made by a test in cmd/internal/metrics from the source. Do not edit. -->
+<!-- Generated from the source by "make docs". Do not edit. -->
 
-` + "`GET /metrics`" + ` on the data port of every node (on the meta port of nodes without the data role) answers in Prometheus' text format. With a
-query parameter of the JSON form of Apache Pegasus it answers in that form. Beside these there are the usual ones of the Go runtime and
-the process. ` + "`deploy/prometheus/rules.yaml`" + ` has alerts, ` + "`deploy/grafana/pegasus.json`" + ` a dashboard.
+Every node serves ` + "`GET /metrics`" + ` in the Prometheus text format, on its data port (or on its meta port if
+it has no data role). A request with a query parameter of Apache Pegasus's JSON format gets that format.
+The standard Go runtime and process metrics are exported too. Alerts are in
+` + "`deploy/prometheus/rules.yaml`" + `, and a dashboard is in ` + "`deploy/grafana/pegasus.json`" + `.
 
-| metric | what it is |
+| metric | description |
 |---|---|
 `
 

@@ -1,6 +1,9 @@
-// Package metrics shows Prometheus what the parts of a node that know nothing of Prometheus say of themselves: log store, engines, raft
-// groups, connections to other nodes, listeners.
+// Package metrics exports to Prometheus the statistics of components that do not depend on it: the
+// log store, engines, raft groups, peer connections and listeners.
 //
-// (V1) Collecting reads counters and takes no lock for longer than a read of them; nothing in a node waits for it. (V2) Every name is
-// listed in docs/reference/metrics.md, which a test compares with the descriptions here.
+// (metrics.V1) Collection only reads counters, and holds no lock for longer than that. Nothing in a
+// node waits for it.
+//
+// (metrics.V2) Every metric is listed in docs/reference/metrics.md, which a test compares with the
+// descriptions here.
 package metrics

@@ -8,18 +8,18 @@ import (
 
 var (
 	cacheBytes   = gauge("pegasus_block_cache_bytes", "Bytes in the block cache of all replicas.")
-	cacheHits    = counter("pegasus_block_cache_hits_total", "Blocks that were found in the cache.")
-	cacheMisses  = counter("pegasus_block_cache_misses_total", "Blocks that had to be read from disk.")
-	unflushed    = gauge("pegasus_unflushed_bytes", "Bytes of rows that are in no file yet, of all replicas.")
+	cacheHits    = counter("pegasus_block_cache_hits_total", "Block cache hits.")
+	cacheMisses  = counter("pegasus_block_cache_misses_total", "Block cache misses.")
+	unflushed    = gauge("pegasus_unflushed_bytes", "Bytes in the memtables of all replicas that are not flushed yet.")
 	arenaBytes   = gauge("pegasus_memtable_reserved_bytes", "Memory reserved for memtables, used or not.")
 	tableFiles   = gauge("pegasus_engine_files", "Data files of all replicas.")
-	l0Files      = gauge("pegasus_engine_l0_files", "Data files of all replicas that were flushed and not compacted yet.")
-	readAmp      = gauge("pegasus_engine_read_amplification_max", "Files that a read of one row looks at, in the worst replica.")
-	debtBytes    = gauge("pegasus_engine_compaction_debt_bytes", "Bytes that compactions of all replicas have still to write.")
-	running      = gauge("pegasus_engine_compactions_running", "Compactions that run.")
-	flushedBytes = gauge("pegasus_engine_flushed_bytes", "Bytes that the replicas here have flushed since they were opened.")
-	rested       = counter("pegasus_engine_merge_rest_seconds_total", "Time for which compactions have rested that merge bulk loads with older rows, to leave processor and disk to clients.")
-	compacted    = gauge("pegasus_engine_compacted_bytes", "Bytes that the replicas here have compacted since they were opened.")
+	l0Files      = gauge("pegasus_engine_l0_files", "Flushed data files of all replicas that are not compacted yet.")
+	readAmp      = gauge("pegasus_engine_read_amplification_max", "Read amplification of the worst replica: files that a point read checks.")
+	debtBytes    = gauge("pegasus_engine_compaction_debt_bytes", "Estimated bytes that compactions of all replicas still have to write.")
+	running      = gauge("pegasus_engine_compactions_running", "Running compactions.")
+	flushedBytes = gauge("pegasus_engine_flushed_bytes", "Bytes flushed by this node's replicas since they were opened.")
+	rested       = counter("pegasus_engine_merge_rest_seconds_total", "Time that compactions merging bulk loads with older rows were throttled in favour of client requests.")
+	compacted    = gauge("pegasus_engine_compacted_bytes", "Bytes compacted by this node's replicas since they were opened.")
 )
 
 // Engines shows the storage engines of a node: shared is what they have in common, each calls its argument with every single one.

@@ -14,17 +14,17 @@ import (
 var linkLabels = []string{"side", "name", "table", "partition"}
 
 var (
-	linkState = gauge("pegasus_link_state", "1 for the state that a partition of a link is in.", append(linkLabels, "state")...)
-	linkLag   = gauge("pegasus_link_lag_seconds", "Age of what a link has not carried yet, true also where nothing is written.", linkLabels...)
-	linkHeld  = gauge("pegasus_link_held_bytes", "Log that is kept for a stream which has not been published.", linkLabels...)
-	linkLeft  = gauge("pegasus_link_behind_entries", "Log entries that have not been published.", linkLabels...)
-	linkBytes = counter("pegasus_link_bytes_total", "Bytes that were published, or applied.", linkLabels...)
-	linkRecs  = counter("pegasus_link_records_total", "Records that were published, or applied.", linkLabels...)
-	linkMuts  = counter("pegasus_link_mutations_total", "Changes of rows that were applied.", linkLabels...)
-	linkLost  = counter("pegasus_link_conflicts_total", "Changes of rows that came and lost against later ones.", linkLabels...)
+	linkState = gauge("pegasus_link_state", "1 for the current state of a partition of a link.", append(linkLabels, "state")...)
+	linkLag   = gauge("pegasus_link_lag_seconds", "Replication lag of a link, which is the current recovery point objective (RPO). Valid even without writes.", linkLabels...)
+	linkHeld  = gauge("pegasus_link_held_bytes", "Bytes of log retained for a stream because they are not published yet.", linkLabels...)
+	linkLeft  = gauge("pegasus_link_behind_entries", "Backlog of log entries that are not published yet.", linkLabels...)
+	linkBytes = counter("pegasus_link_bytes_total", "Bytes published by the source or applied by the target.", linkLabels...)
+	linkRecs  = counter("pegasus_link_records_total", "Records published by the source or applied by the target.", linkLabels...)
+	linkMuts  = counter("pegasus_link_mutations_total", "Received row changes that were applied.", linkLabels...)
+	linkLost  = counter("pegasus_link_conflicts_total", "Received row changes that lost to a newer write (last-write-wins).", linkLabels...)
 )
 
-var linkRole = gauge("pegasus_link_role_seconds", "How long this cluster may still take writes by the word of the other, where a link's fence is strict; below 0 they are refused. From the control plane's leader only.", "link")
+var linkRole = gauge("pegasus_link_role_seconds", "Seconds left on the write lease granted by the remote cluster (fence: strict only). Writes are rejected when it is negative. Reported by the control plane leader only.", "link")
 
 // Roles shows how long clients may write where links have a strict fence.
 func Roles(list func() []meta.Role) prometheus.Collector {

@@ -18,13 +18,13 @@ type Log struct {
 func NewLog(reg prometheus.Registerer) *Log {
 	l := &Log{
 		latency: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "pegasus_log_batch_seconds", Help: "Time to write one batch of the raft log store, with its sync where it was synced.",
+			Name: "pegasus_log_batch_seconds", Help: "Time to write one batch to the raft log store, including its fsync if it has one.",
 			// From 50 µs, a fast disk with power-loss protection, to 13 s, a disk about to be given up.
 			Buckets: prometheus.ExponentialBuckets(50e-6, 2, 19),
 		}, []string{"synced"}),
-		writes:  prometheus.NewCounter(prometheus.CounterOpts{Name: "pegasus_log_writes_total", Help: "Changes of raft logs that were written; many share a batch."}),
-		entries: prometheus.NewCounter(prometheus.CounterOpts{Name: "pegasus_log_entries_total", Help: "Raft entries that were written."}),
-		bytes:   prometheus.NewCounter(prometheus.CounterOpts{Name: "pegasus_log_bytes_total", Help: "Bytes of the batches that were written."}),
+		writes:  prometheus.NewCounter(prometheus.CounterOpts{Name: "pegasus_log_writes_total", Help: "Raft log updates written. Many share one batch."}),
+		entries: prometheus.NewCounter(prometheus.CounterOpts{Name: "pegasus_log_entries_total", Help: "Raft entries written."}),
+		bytes:   prometheus.NewCounter(prometheus.CounterOpts{Name: "pegasus_log_bytes_total", Help: "Bytes written to the raft log store."}),
 	}
 	reg.MustRegister(l.latency, l.writes, l.entries, l.bytes)
 	return l

@@ -10,14 +10,14 @@ import (
 )
 
 var (
-	peerConnected = gauge("pegasus_peer_connected", "1 while raft messages flow to a node.", "node")
-	peerQueued    = gauge("pegasus_peer_queued_bytes", "Bytes of raft messages that wait for a node.", "node")
+	peerConnected = gauge("pegasus_peer_connected", "1 while the raft connection to a node is up.", "node")
+	peerQueued    = gauge("pegasus_peer_queued_bytes", "Bytes of raft messages queued for a node.", "node")
 	peerSent      = counter("pegasus_peer_sent_bytes_total", "Bytes of raft messages sent to a node.", "node")
 	peerMessages  = counter("pegasus_peer_sent_messages_total", "Raft messages sent to a node.", "node")
-	peerDropped   = counter("pegasus_peer_dropped_messages_total", "Raft messages to a node that were dropped; raft sends them again.", "node")
+	peerDropped   = counter("pegasus_peer_dropped_messages_total", "Raft messages to a node that were dropped. Raft retransmits them.", "node")
 	peerReceived  = counter("pegasus_peer_received_bytes_total", "Bytes of raft messages received from a node.", "node")
-	peerFailed    = counter("pegasus_peer_failed_dials_total", "Connections to a node that could not be made.", "node")
-	peerBroken    = counter("pegasus_peer_broken_streams_total", "Connections to a node that were there and ended.", "node")
+	peerFailed    = counter("pegasus_peer_failed_dials_total", "Failed attempts to connect to a node.", "node")
+	peerBroken    = counter("pegasus_peer_broken_streams_total", "Established connections to a node that were lost.", "node")
 )
 
 // Peers shows the connections to other nodes.
@@ -45,9 +45,9 @@ func collectPeer(ch chan<- prometheus.Metric, p transport.PeerStats, node string
 
 var (
 	connections = gauge("pegasus_connections", "Open connections of a listener.", "listener")
-	requests    = counter("pegasus_frames_total", "Requests of the clients' protocol that a listener has read.", "listener")
-	refused     = counter("pegasus_refused_connections_total", "Connections that a listener closed at once: too many, or no protocol that it speaks.", "listener")
-	outstanding = gauge("pegasus_outstanding_bytes", "Bytes of requests that are not answered and answers that are not sent.", "listener")
+	requests    = counter("pegasus_frames_total", "Client protocol requests read by a listener.", "listener")
+	refused     = counter("pegasus_refused_connections_total", "Connections that a listener rejected, at its connection limit or for an unknown protocol.", "listener")
+	outstanding = gauge("pegasus_outstanding_bytes", "Bytes of unanswered requests and unsent responses.", "listener")
 )
 
 // Listeners shows the listeners for clients: stats has those of each by its name, meta or data.

@@ -7,11 +7,11 @@ import (
 )
 
 var (
-	groups     = gauge("pegasus_raft_groups", "Raft groups with a member on this node, the control plane's included.")
-	leaderless = gauge("pegasus_raft_groups_without_leader", "Raft groups of which this node's member knows no leader.")
-	unapplied  = gauge("pegasus_raft_unapplied_entries", "Entries that are committed and not applied yet, over all groups.")
-	lagging    = gauge("pegasus_raft_lagging_members", "Members that lag behind the groups led by this node.")
-	maxTerm    = gauge("pegasus_raft_term_max", "Largest term of all groups: how often the least stable one has elected.")
+	groups     = gauge("pegasus_raft_groups", "Raft groups with a member on this node, including the control plane.")
+	leaderless = gauge("pegasus_raft_groups_without_leader", "Raft groups whose member on this node knows no leader.")
+	unapplied  = gauge("pegasus_raft_unapplied_entries", "Committed entries that are not applied yet, over all groups.")
+	lagging    = gauge("pegasus_raft_lagging_members", "Lagging members of the groups that this node leads.")
+	maxTerm    = gauge("pegasus_raft_term_max", "Highest raft term of any group. It grows with the elections of the least stable group.")
 )
 
 // Groups shows the raft groups of a node: each calls its argument with the status of every single one.

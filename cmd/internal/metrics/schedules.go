@@ -9,9 +9,9 @@ import (
 )
 
 var (
-	scheduleAge    = gauge("pegasus_schedule_good_age_seconds", "Age of the newest job of a schedule that ended well, such as a backup; of the schedule itself where none has. From the control plane's leader only.", "schedule", "kind")
-	schedulePaused = gauge("pegasus_schedule_paused", "1 for a schedule that is paused.", "schedule")
-	lastProven     = gauge("pegasus_last_proven_restore_seconds", "Time since a rehearsal has restored the newest backup of a table and found it equal. From the control plane's leader only.", "table")
+	scheduleAge    = gauge("pegasus_schedule_good_age_seconds", "Age of the last successful job of a schedule, or of the schedule if none has succeeded. Reported by the control plane leader only.", "schedule", "kind")
+	schedulePaused = gauge("pegasus_schedule_paused", "1 if a schedule is paused.", "schedule")
+	lastProven     = gauge("pegasus_last_proven_restore_seconds", "Time since a restore test last verified the newest backup of a table. Reported by the control plane leader only.", "table")
 )
 
 // Schedules shows how old the results of schedules are.

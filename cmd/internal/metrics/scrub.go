@@ -14,9 +14,9 @@ type Scrub struct {
 // NewScrub returns a Scrub that reg shows.
 func NewScrub(reg prometheus.Registerer) *Scrub {
 	s := &Scrub{
-		bytes:  prometheus.NewCounter(prometheus.CounterOpts{Name: "pegasus_scrub_bytes_total", Help: "Bytes that were read to find damage that nobody has met yet."}),
-		damage: prometheus.NewCounter(prometheus.CounterOpts{Name: "pegasus_scrub_damage_total", Help: "Replicas and log stores in which such reading found damage."}),
-		rounds: prometheus.NewCounter(prometheus.CounterOpts{Name: "pegasus_scrub_rounds_total", Help: "Times that all files of the node were read for damage."}),
+		bytes:  prometheus.NewCounter(prometheus.CounterOpts{Name: "pegasus_scrub_bytes_total", Help: "Bytes read by the scrubber to detect latent corruption."}),
+		damage: prometheus.NewCounter(prometheus.CounterOpts{Name: "pegasus_scrub_damage_total", Help: "Replicas and log stores in which the scrubber found corruption."}),
+		rounds: prometheus.NewCounter(prometheus.CounterOpts{Name: "pegasus_scrub_rounds_total", Help: "Completed scrubs of all files of the node."}),
 	}
 	reg.MustRegister(s.bytes, s.damage, s.rounds)
 	return s

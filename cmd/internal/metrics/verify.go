@@ -7,9 +7,9 @@ import (
 )
 
 var (
-	verifyDifferent = gauge("pegasus_link_verify_different_keys", "Keys that differed when a link with verify_every was last compared in the background. From the leader of the target's control plane only.", "link")
-	verifyAge       = gauge("pegasus_link_verify_age_seconds", "Time since a link was last compared in the background; since it was changed where it never was.", "link")
-	verifyEvery     = gauge("pegasus_link_verify_every_seconds", "The verify_every of a link.", "link")
+	verifyDifferent = gauge("pegasus_link_verify_different_keys", "Keys that differed in the last background verification of a link (verify_every). Reported by the target's control plane leader only.", "link")
+	verifyAge       = gauge("pegasus_link_verify_age_seconds", "Time since the last background verification of a link, or since the link was changed if there was none.", "link")
+	verifyEvery     = gauge("pegasus_link_verify_every_seconds", "Configured verify_every of a link.", "link")
 )
 
 // Verified is how a link stands that is compared in the background.

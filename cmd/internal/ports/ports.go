@@ -1,6 +1,6 @@
-// Package ports says who holds a TCP port of this machine, and which ports the kernel gives to outgoing connections: a listener whose
-// port lies among those may find it taken by a connection that any process happened to make. It reads /proc of Linux; elsewhere it
-// knows nothing, and says so.
+// Package ports reports what is using a local TCP port, and the kernel's ephemeral port range: an
+// outgoing connection of any process can take a listener's port inside that range. The package
+// reads Linux's /proc, and reports that it does not know on other systems.
 package ports
 
 import (
@@ -135,5 +135,5 @@ func Reserve(ports ...uint16) string {
 	for i, port := range ports {
 		texts[i] = strconv.Itoa(int(port))
 	}
-	return "sysctl -w net.ipv4.ip_local_reserved_ports=" + strings.Join(texts, ",") + " (add those that it names already)"
+	return "sysctl -w net.ipv4.ip_local_reserved_ports=" + strings.Join(texts, ",") + " (include the ports that are already reserved)"
 }

@@ -1,5 +1,5 @@
-// Package progress shows how far something is that takes longer than a person waits without wondering: on a terminal, and only
-// after two seconds. Elsewhere it shows nothing.
+// Package progress draws progress bars and spinners. They appear only on a terminal, and only after
+// two seconds.
 package progress
 
 import (

@@ -1,4 +1,5 @@
-// Package remote opens remote files by their address, for every verb and every node: file:///PATH or hdfs://HOST:PORT/PATH.
+// Package remote opens remote storage by URL, for commands and nodes: file:///PATH or
+// hdfs://HOST:PORT/PATH.
 package remote
 
 import (

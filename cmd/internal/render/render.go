@@ -1,7 +1,7 @@
-// Package render prints what a verb found: as a table for people, as JSON or YAML for scripts.
+// Package render prints the result of a command as a table, JSON or YAML.
 //
-// One value serves all three forms: its JSON fields are the interface that scripts rely on, and its Table method is what people
-// see. Fields are only ever added.
+// One value serves all three formats. Its JSON fields are the interface that scripts rely on, so
+// fields are only ever added. Its Table method produces the text for people.
 package render
 
 import (

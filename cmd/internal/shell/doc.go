@@ -1,6 +1,8 @@
-// Package shell is the interactive side of the command line: cutting lines into words, showing bytes as text that can be typed
-// again, and the loop that reads a line, runs it and goes on.
+// Package shell is the interactive part of the command line. It splits lines into words, quotes
+// bytes as text that can be typed back, and runs the read-eval loop.
 //
-// (W1) Split(Quote(raw)) is raw, for all bytes. (W2) On a terminal the loop goes on after an error; fed from a file or a pipe it
-// stops at the first one and names the line, so that a script never runs on after a failure.
+// (shell.W1) Split(Quote(raw)) returns raw, for any bytes.
+//
+// (shell.W2) On a terminal the loop continues after an error. With input from a file or a pipe it
+// stops at the first error and reports the line, so that a script never runs past a failure.
 package shell

@@ -56,21 +56,21 @@ func Unescape(text string) ([]byte, error) {
 // unescapeOne reads the escape that text starts with, and returns what follows it.
 func unescapeOne(text string) (c byte, rest string, err error) {
 	if len(text) < 2 {
-		return 0, "", errors.New(`a single \ at the end: write \\`)
+		return 0, "", errors.New(`trailing \: write \\ for a backslash`)
 	}
 	if text[1] == 'x' {
 		if len(text) < 4 {
-			return 0, "", fmt.Errorf(`%q: \x wants two hex digits`, text)
+			return 0, "", fmt.Errorf(`%q: \x needs two hex digits`, text)
 		}
 		one, err := hex.DecodeString(text[2:4])
 		if err != nil {
-			return 0, "", fmt.Errorf(`%q: \x wants two hex digits`, text[:4])
+			return 0, "", fmt.Errorf(`%q: \x needs two hex digits`, text[:4])
 		}
 		return one[0], text[4:], nil
 	}
 	plain, known := map[byte]byte{'n': '\n', 't': '\t', 'r': '\r', '0': 0, '\\': '\\', '"': '"', '\'': '\''}[text[1]]
 	if !known {
-		return 0, "", fmt.Errorf(`%q is no escape: want \n \t \r \0 \\ \" or \xNN`, text[:2])
+		return 0, "", fmt.Errorf(`%q is not a valid escape: want \n \t \r \0 \\ \" or \xNN`, text[:2])
 	}
 	return plain, text[2:], nil
 }

@@ -22,17 +22,17 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob"
 )
 
-// App is what the verbs of one command line share: the streams, the client's configuration, and the ways to a cluster, which
+// App is what the commands of one command line share: the streams, the client's configuration, and the ways to a cluster, which
 // tests replace.
 type App struct {
 	Root           func(*App) *cobra.Command
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 
-	// Client and out are set before a verb runs.
+	// Client and out are set before a command runs.
 	Client config.ClientKeys
 	Out    render.Printer
-	// Began is set when the arguments were found to be well-formed and a verb runs: errors before that are errors of usage.
+	// Began is set when the arguments were found to be well-formed and a command runs: errors before that are errors of usage.
 	Began bool
 
 	// Connect makes a connection to the cluster that the configuration names.
@@ -85,7 +85,7 @@ func (a *App) retryNotice() func(error) {
 	}
 }
 
-// Begin reads the client's configuration for the verb that is about to run.
+// Begin reads the client's configuration for the command that is about to run.
 func (a *App) Begin(cmd *cobra.Command) error {
 	cfg := config.DefaultClient()
 	if _, err := config.Load(&cfg, clientFile(), cmd.Flags()); err != nil {

@@ -69,7 +69,7 @@ func (a *App) AwaitArchive(ctx context.Context, c Cluster, table, name string) e
 		return !started
 	})
 	if err == nil && !started {
-		return errors.New("the archive was stopped meanwhile")
+		return errors.New("the archive was stopped while this command was waiting for it")
 	}
 	return err
 }
@@ -130,8 +130,10 @@ func Archives(ctx context.Context, c Cluster, table string) (list []admin.Stream
 	return list, err
 }
 
+// ArchiveFolder returns the URL that an archive is written to.
 func ArchiveFolder(s *admin.Stream) string { return strings.TrimPrefix(s.Name, archive.StreamPrefix) }
 
+// BackupCommand returns the command that gives an archive its base backup.
 func BackupCommand(table, to string) string {
 	return fmt.Sprintf("pegasus backup create --tables %s --to %s", table, to)
 }

@@ -16,7 +16,7 @@ import (
 // backupPreconditions are what a folder of backups may not fulfil.
 var backupPreconditions = []error{store.ErrNoStore, store.ErrForeign, store.ErrNoBackup, store.ErrPinned, store.ErrNoKey, os.ErrNotExist}
 
-// WithBackups runs a verb's body with a folder of backups.
+// WithBackups runs a command's body with a folder of backups.
 func (a *App) WithBackups(ctx context.Context, url string, body func(s *store.Store) error) error {
 	key, err := store.ReadKey(a.Client.BackupKeyFile)
 	if err != nil {
@@ -73,7 +73,7 @@ func FindBackups(ctx context.Context, s *store.Store, words ...string) ([]manife
 	var found []manifest.ID
 	for _, word := range words {
 		if word == "" {
-			return nil, Usagef("the ID of a backup is empty: pegasus backup ls %s", s)
+			return nil, Usagef("the backup ID is empty: see pegasus backup ls %s", s)
 		}
 		if word == "latest" && len(ids) > 0 {
 			found = append(found, ids[len(ids)-1])
@@ -87,11 +87,11 @@ func FindBackups(ctx context.Context, s *store.Store, words ...string) ([]manife
 		}
 		switch len(like) {
 		case 0:
-			return nil, Preconditionf("there is no backup %s in %s: pegasus backup ls %s", word, s, s)
+			return nil, Preconditionf("there is no backup %s in %s: see pegasus backup ls %s", word, s, s)
 		case 1:
 			found = append(found, like[0])
 		default:
-			return nil, Usagef("%s is the beginning of %d backups, %s and %s among them", word, len(like), like[0], like[1])
+			return nil, Usagef("backup ID prefix %s is ambiguous: it matches %d backups, including %s and %s", word, len(like), like[0], like[1])
 		}
 	}
 	return found, nil
@@ -106,5 +106,5 @@ func BackedUpTable(m *manifest.Manifest, name string) (*manifest.Table, error) {
 	for i, t := range m.Tables {
 		names[i] = t.Name
 	}
-	return nil, Preconditionf("backup %s has no table %s, it has %s", m.ID, name, strings.Join(names, ", "))
+	return nil, Preconditionf("backup %s has no table %s; it contains %s", m.ID, name, strings.Join(names, ", "))
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// Cluster is what the verbs need of a running cluster. Tests fake it.
+// Cluster is what the commands need of a running cluster. Tests fake it.
 type Cluster interface {
 	admin.Tables
 	admin.Cluster
@@ -24,7 +24,7 @@ type Cluster interface {
 	Close() error
 }
 
-// WithCluster runs a verb's body with a connection that is closed behind it.
+// WithCluster runs a command's body with a connection that is closed behind it.
 func (a *App) WithCluster(cmd *cobra.Command, body func(ctx context.Context, c Cluster) error) error {
 	c, err := a.Connect(a.Client)
 	if err != nil {

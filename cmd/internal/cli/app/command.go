@@ -13,14 +13,14 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// DryRunFlag adds --dry-run to a verb that changes something.
+// DryRunFlag adds --dry-run to a command that changes something.
 func DryRunFlag(cmd *cobra.Command) *bool {
-	return cmd.Flags().Bool("dry-run", false, "say what would be done, and do nothing")
+	return cmd.Flags().Bool("dry-run", false, "show what would change, without changing anything")
 }
 
-// YesFlag adds --yes to a verb that asks before it does something that is hard to undo.
+// YesFlag adds --yes to a command that asks before it does something that is hard to undo.
 func YesFlag(cmd *cobra.Command) *bool {
-	return cmd.Flags().BoolP("yes", "y", false, "do not ask")
+	return cmd.Flags().BoolP("yes", "y", false, "skip the confirmation prompt")
 }
 
 // Confirm asks a person to type a word before something is done that is hard to undo. Where there is nobody to ask, --yes must
@@ -30,14 +30,14 @@ func (a *App) Confirm(ctx context.Context, yes bool, question, word string) erro
 		return nil
 	}
 	if !a.Interactive() {
-		return Preconditionf("%s: add --yes to do it without being asked", question)
+		return Preconditionf("%s: add --yes to confirm without a prompt", question)
 	}
 	return a.Ask(ctx, question, word)
 }
 
 // Ask lets a person type the word.
 func (a *App) Ask(ctx context.Context, question, word string) error {
-	fmt.Fprintf(a.Stderr, "%s. Type %s to go on: ", question, word)
+	fmt.Fprintf(a.Stderr, "%s. Type %s to confirm: ", question, word)
 	answer := make(chan string, 1)
 	go func() { // ends with the process when nobody answers: a read from a terminal cannot be interrupted
 		line, _ := bufio.NewReader(a.Stdin).ReadString('\n') // what was typed before an error is not the word, or it is
@@ -51,10 +51,10 @@ func (a *App) Ask(ctx context.Context, question, word string) error {
 			return nil
 		}
 	}
-	return Preconditionf("not confirmed, nothing was done")
+	return Preconditionf("not confirmed, nothing was changed")
 }
 
-// Group is a verb that only holds others: called alone it prints its help, called with an unknown one it says so.
+// Group is a command that only holds others: called alone it prints its help, called with an unknown one it says so.
 func Group(use, short string, verbs ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:                        use,
@@ -67,7 +67,7 @@ func Group(use, short string, verbs ...*cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// NoSuchCommand refuses arguments of a verb that only holds others: the first is one that does not exist.
+// NoSuchCommand refuses arguments of a command that only holds others: the first is one that does not exist.
 func NoSuchCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -79,7 +79,7 @@ func NoSuchCommand(cmd *cobra.Command, args []string) error {
 	return Usagef("unknown command %q for %q%s", args[0], cmd.CommandPath(), meant)
 }
 
-// verbsLike finds the verbs that a word may mean: those that others call so, one level below as well, or else those with a similar name.
+// verbsLike finds the commands that a word may mean: those that others call so, one level below as well, or else those with a similar name.
 func verbsLike(cmd *cobra.Command, word string) []string {
 	var paths []string
 	known := func(verb *cobra.Command) {
@@ -102,7 +102,7 @@ func verbsLike(cmd *cobra.Command, word string) []string {
 	return paths
 }
 
-// Done is what a verb prints that changed something, or would have.
+// Done is what a command prints that changed something, or would have.
 type Done struct {
 	DryRun bool         `json:"dry_run,omitempty"`
 	What   string       `json:"what"`

@@ -14,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob"
 )
 
-// WithSet runs a verb's body with the folder of a set. write makes the folder if it is missing.
+// WithSet runs a command's body with the folder of a set. write makes the folder if it is missing.
 func (a *App) WithSet(ctx context.Context, url string, write bool, body func(files blob.Store) error) error {
 	open := remote.OpenExisting
 	if write {

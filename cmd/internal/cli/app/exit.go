@@ -28,18 +28,20 @@ func (e *CodeError) Unwrap() error { return e.err }
 // WithCode gives err an exit code.
 func WithCode(code int, err error) error { return &CodeError{code, err} }
 
+// Usagef returns an error with the status ExitUsage.
 func Usagef(format string, args ...any) error {
 	return &CodeError{ExitUsage, fmt.Errorf(format, args...)}
 }
 
+// Preconditionf returns an error with the status ExitPrecondition.
 func Preconditionf(format string, args ...any) error {
 	return &CodeError{ExitPrecondition, fmt.Errorf(format, args...)}
 }
 
-// ErrUnhealthy ends a verb whose output says already what is wrong.
+// ErrUnhealthy ends a command whose output says already what is wrong.
 var ErrUnhealthy = &CodeError{ExitUnhealthy, errors.New("unhealthy")}
 
-// ExitCode is the code of an error that a verb returned.
+// ExitCode is the code of an error that a command returned.
 func ExitCode(err error) int {
 	var coded *CodeError
 	switch {

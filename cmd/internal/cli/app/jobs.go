@@ -45,18 +45,18 @@ type JobInfo admin.Job
 
 func (i JobInfo) Table() render.Table {
 	j := admin.Job(i)
-	rows := [][]string{{"job", j.ID}, {"kind", j.Kind}, {"phase", j.Phase}, {"state", j.State}, {"why", j.Why}}
+	rows := [][]string{{"job", j.ID}, {"kind", j.Kind}, {"phase", j.Phase}, {"state", j.State}, {"reason", j.Why}}
 	if j.Total > 0 {
 		rows = append(rows, []string{"progress", fmt.Sprintf("%d of %d %s", j.Completed, j.Total, j.Unit)})
 	}
-	rows = append(rows, []string{"begun", time.Unix(j.CreateUnix, 0).UTC().Format(time.RFC3339)})
+	rows = append(rows, []string{"started", time.Unix(j.CreateUnix, 0).UTC().Format(time.RFC3339)})
 	if j.Ended() {
 		rows = append(rows, []string{"ended", time.Unix(j.EndUnix, 0).UTC().Format(time.RFC3339)})
 	} else {
 		rows = append(rows, []string{"state's deadline", time.Unix(j.DeadlineUnix, 0).UTC().Format(time.RFC3339)})
 	}
 	if len(j.Spec) > 0 {
-		rows = append(rows, []string{"asked for", string(j.Spec)})
+		rows = append(rows, []string{"spec", string(j.Spec)})
 	}
 	return render.Table{Columns: []string{"", ""}, Rows: rows}
 }

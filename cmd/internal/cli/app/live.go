@@ -81,7 +81,7 @@ func OpenSDK(ctx context.Context, opts client.Options) (*client.Client, error) {
 	}
 	c, err := client.Open(ctx, opts)
 	if errors.Is(err, client.ErrUnsupported) {
-		err = fmt.Errorf("%w: is that a member of the control plane? --meta takes the addresses of listen.meta", err)
+		err = fmt.Errorf("%w: --meta must name control plane members, by their listen.meta addresses", err)
 	}
 	return c, err
 }
@@ -93,12 +93,12 @@ func (l *live) Close() error {
 	return l.sdk.Close()
 }
 
-// sdkTable is a table of the SDK, as the verbs on rows see it.
+// sdkTable is a table of the SDK, as the commands on rows see it.
 type sdkTable struct{ *client.Table }
 
 func (s sdkTable) Partitions() int32 { return int32(s.Table.Partitions()) }
 
-// found turns the SDK's outcome into that of the verbs.
+// found turns the SDK's outcome into that of the commands.
 func found(err error) error {
 	if errors.Is(err, client.ErrNotFound) {
 		return kv.ErrNotFound
@@ -126,7 +126,7 @@ func (s sdkTable) MultiGet(ctx context.Context, hash []byte, sorts [][]byte) ([]
 		return nil, err
 	}
 	if !complete {
-		return nil, fmt.Errorf("%d sort keys are more than one request can bring: ask for fewer, or scan", len(sorts))
+		return nil, fmt.Errorf("%d sort keys do not fit in one response: request fewer, or use scan", len(sorts))
 	}
 	rows := make([]kv.Row, len(got))
 	for i, row := range got {
@@ -214,7 +214,7 @@ func (s sdkTable) Incr(ctx context.Context, key kv.Key, by int64, ttl time.Durat
 	return s.Table.Incr(ctx, key.Hash, key.Sort, by, option)
 }
 
-// conditions are the checks by the names that the verbs use.
+// conditions are the checks by the names that the commands use.
 var conditions = map[string]client.CheckType{
 	"not_exist": client.CheckAbsent, "not_exist_or_empty": client.CheckAbsentOrEmpty,
 	"exist": client.CheckPresent, "not_empty": client.CheckNotEmpty,

@@ -4,6 +4,7 @@ import (
 	"net"
 )
 
+// FreeAddrs returns n loopback addresses that are free at the moment.
 func FreeAddrs(n int) ([]string, error) {
 	var out []string
 	for range n {

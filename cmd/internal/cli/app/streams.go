@@ -46,7 +46,7 @@ func LastError(s *admin.LinkSide) string {
 	}
 	at := fmt.Sprintf("(partition %d, %s)", e.Partition, Stamp(time.UnixMilli(e.LastErrorUnixMS)))
 	if s.Worst != nil && s.Worst.Why == e.LastError {
-		return "the same " + at // it stands beside
+		return "same as above " + at
 	}
 	return e.LastError + " " + at
 }

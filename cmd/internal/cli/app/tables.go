@@ -7,6 +7,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
+// TableNames lists the tables that are not dropped.
 func TableNames(ctx context.Context, c admin.Tables) ([]string, error) {
 	tables, err := c.Tables(ctx, false)
 	if err != nil {
@@ -27,9 +28,10 @@ func CheckCreate(spec admin.Create) error {
 	return CheckReplicas(spec.Replicas)
 }
 
+// CheckReplicas validates --replicas.
 func CheckReplicas(n int) error {
 	if n < 0 || n > 5 {
-		return Usagef("--replicas %d is not 0 to 5", n)
+		return Usagef("--replicas %d is not between 0 and 5", n)
 	}
 	return nil
 }
@@ -38,7 +40,7 @@ func CheckReplicas(n int) error {
 func (a *App) NameIsFree(ctx context.Context, c Cluster, name string) error {
 	tables, err := c.Tables(ctx, false)
 	if slices.ContainsFunc(tables, func(t admin.Table) bool { return t.Name == name }) {
-		return Preconditionf("table %s exists", name)
+		return Preconditionf("table %s already exists", name)
 	}
 	return err
 }
@@ -58,5 +60,5 @@ func FindTable(ctx context.Context, c Cluster, name string) (admin.Table, error)
 }
 
 func noTable(name string) error {
-	return Preconditionf("table %s does not exist: pegasus table ls", name)
+	return Preconditionf("table %s does not exist: see pegasus table ls", name)
 }

@@ -25,7 +25,7 @@ func ParseTime(flag, at string) (time.Time, error) {
 		t, err = time.Now().Add(-ago), nil
 	}
 	if err != nil || t.UnixMicro() <= 0 {
-		return t, Usagef("%s %s: want a time such as 2026-12-01T10:14:59Z or \"2026-12-01 10:14:59\" (%s), or how long ago, such as 10m", flag, at, time.Now().Format("MST"))
+		return t, Usagef("%s %s: want a time such as 2026-12-01T10:14:59Z or \"2026-12-01 10:14:59\" (%s), or an age such as 10m", flag, at, time.Now().Format("MST"))
 	}
 	return t, nil
 }

@@ -38,6 +38,7 @@ func (v versionInfo) Table() render.Table {
 	return render.Table{Rows: append(rows, []string{"go", v.Go}, []string{"platform", v.Platform})}
 }
 
+// CurrentVersion describes this binary.
 func CurrentVersion() versionInfo {
 	v := versionInfo{Version: Version(), Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	info, ok := debug.ReadBuildInfo()

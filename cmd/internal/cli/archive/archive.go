@@ -22,8 +22,9 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
+// Command returns `pegasus archive`.
 func Command(a *app.App) *cobra.Command {
-	return app.Group("archive", "Keep the log of tables beside their backups, for points in time", newArchiveStartCmd(a), newArchiveStatusCmd(a), newArchiveStopCmd(a))
+	return app.Group("archive", "Archive the log of tables continuously, for point-in-time recovery", newArchiveStartCmd(a), newArchiveStatusCmd(a), newArchiveStopCmd(a))
 }
 
 func newArchiveStartCmd(a *app.App) *cobra.Command {
@@ -31,10 +32,16 @@ func newArchiveStartCmd(a *app.App) *cobra.Command {
 	var retainTime, cutEvery time.Duration
 	cmd := &cobra.Command{
 		Annotations: map[string]string{app.Waits: "archive"},
-		Use:         "start TABLE", Short: "Archive the log of a table, or change for how long nodes wait for the folder", Args: cobra.ExactArgs(1),
-		Long: `Have the nodes write what a table's clients write to a folder of backups, every few seconds. The verb ends when all partitions do. With a
-backup that is made after that, pegasus restore start --at TIME brings the table back as it was at any moment since. Where the folder takes nothing, nodes keep
-their log up to --retain-bytes and --retain-time; past either, moments are lost up to the next backup.`,
+		Use:         "start TABLE", Short: "Start archiving the log of a table, or change the settings of its archive", Args: cobra.ExactArgs(1),
+		Long: `Start archiving the log of a table. The nodes copy new writes to a backup folder
+every few seconds. The command returns once every partition is being archived.
+
+Point-in-time recovery also needs a backup taken after that. From then on, pegasus restore start
+--at TIME can restore the table to any later point in time.
+
+While the folder is unavailable, the nodes retain their log up to --retain-bytes and --retain-time.
+Past either limit the archive has a gap, and points in time from the gap to the next backup cannot
+be restored.`,
 		Example: `  pegasus archive start users --to hdfs://namenode:8020/backups/east
   pegasus backup create --tables users --to hdfs://namenode:8020/backups/east`,
 	}
@@ -73,10 +80,10 @@ their log up to --retain-bytes and --retain-time; past either, moments are lost 
 			})
 		})
 	}
-	cmd.Flags().StringVar(&to, "to", "", "`URL` of the folder of backups: hdfs://HOST:PORT/PATH or file:///PATH, as the nodes see it")
-	cmd.Flags().StringVar(&retain, "retain-bytes", "10GiB", "`SIZE` of log that a node keeps at most while the folder takes nothing")
-	cmd.Flags().DurationVar(&retainTime, "retain-time", 24*time.Hour, "`TIME` for which it does")
-	cmd.Flags().DurationVar(&cutEvery, "cut-every", 5*time.Second, "`TIME` between two moments that the table can be brought back to as a whole; 0 = none")
+	cmd.Flags().StringVar(&to, "to", "", "`URL` of the backup folder, as the nodes see it: hdfs://HOST:PORT/PATH or file:///PATH")
+	cmd.Flags().StringVar(&retain, "retain-bytes", "10GiB", "maximum `SIZE` of log that a node retains while the folder is unavailable")
+	cmd.Flags().DurationVar(&retainTime, "retain-time", 24*time.Hour, "maximum `TIME` that a node retains log while the folder is unavailable")
+	cmd.Flags().DurationVar(&cutEvery, "cut-every", 5*time.Second, "`TIME` between consistent cuts, the points that restore --at can choose; 0 = no cuts")
 	_ = cmd.MarkFlagRequired("to") // the flag is there
 	return cmd
 }
@@ -103,7 +110,7 @@ func startArchive(ctx context.Context, a *app.App, c app.Cluster, table string, 
 	if undoErr := c.RemoveStream(ctx, table, s.Name); undoErr != nil {
 		return errors.Join(err, undoErr)
 	}
-	return fmt.Errorf("%w. The archive was not started: fix that, or choose another folder", err)
+	return fmt.Errorf("%w. The archive was not started: make the folder writable, or choose another", err)
 }
 
 // archiveList is what `pegasus archive status` prints.
@@ -112,7 +119,7 @@ type archiveList []archiveStatus
 func (l archiveList) Table() render.Table {
 	t := render.Table{
 		Columns: []string{"TABLE", "TO", "STATE", "LAG", "REACHES TO", "WRITTEN", "RETENTION LEFT"}, Right: []int{3, 5},
-		Empty: "nothing is archived: pegasus archive start TABLE --to URL",
+		Empty: "no table is archived: pegasus archive start TABLE --to URL",
 	}
 	var notes []string
 	for _, s := range l {
@@ -145,7 +152,7 @@ func (l archiveList) Table() render.Table {
 			app.RetentionText(s.Out.Retention),
 		})
 		if w := s.Out.Worst; w != nil && w.Why != "" {
-			notes = append(notes, s.Table+": held back by partition "+strconv.Itoa(int(w.Partition))+": "+w.Why)
+			notes = append(notes, s.Table+": blocked by partition "+strconv.Itoa(int(w.Partition))+": "+w.Why)
 		}
 		if text := app.LastError(&s.Out); text != "-" {
 			notes = append(notes, s.Table+": last error: "+text)
@@ -157,12 +164,14 @@ func (l archiveList) Table() render.Table {
 
 func newArchiveStatusCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "status [TABLE]", Aliases: []string{"ls", "show"}, Short: "Show how log archives are. Ends with 10 when one does not run or needs a backup", Args: cobra.MaximumNArgs(1),
-		Long: `Show how log archives are. LAG is the age of what is not in the folder yet: so much is lost if the datacentre is. Ends with 10 when an
-archive is failing, or is lagging by more than 30 seconds. The last storage error stays visible after recovery.
+		Use: "status [TABLE]", Aliases: []string{"ls", "show"}, Short: "Show the state, lag and base backup of log archives", Args: cobra.MaximumNArgs(1),
+		Long: `Show the state of log archives. LAG is the age of the oldest write that is not
+archived yet. It is the recovery point objective (RPO) that you get if the cluster is lost now. The
+last storage error stays visible after recovery.
 
-It also ends with 10 when the folder has no backup that the current log can be replayed on. This
-machine reads the folder for that; if it cannot, a note says so and the exit status is unaffected.`,
+Exits with status 10 if an archive is failing or lags by more than 30 seconds, or if its folder has
+no backup that the current log can be replayed on. This machine reads the folder for the last check;
+if it cannot, a note says so and the exit status is unaffected.`,
 		Example: "  pegasus archive status\n  pegasus archive status users -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			table := strings.Join(args, "")
@@ -191,13 +200,14 @@ func newArchiveStopCmd(a *app.App) *cobra.Command {
 	var to string
 	var force bool
 	cmd := &cobra.Command{
-		Use: "stop TABLE", Short: "Archive the log of a table no more", Args: cobra.ExactArgs(1),
-		Long: `Stop archiving the log of a table. The command, and its dry run, first wait up to 30 seconds until all
-writes so far are in the folder. If they are not, it ends with 3 and the archive stays; --force stops
-it anyway and discards the unarchived log.
+		Use: "stop TABLE", Short: "Stop archiving the log of a table", Args: cobra.ExactArgs(1),
+		Long: `Stop archiving the log of a table. The command, and its dry run, first wait up to 30
+seconds until all writes so far are in the folder. If they are not, it exits with status 3 and the
+archive continues; --force stops it anyway and discards the unarchived log.
 
-What is archived can be restored as long as the backup before it is kept. No final cut is made, so the
-last writes need restore start --exact rather than --at. A restarted archive needs a new backup.`,
+Archived writes can be restored as long as the backup before them is kept. No final consistent cut
+is made, so the last writes need restore start --exact rather than --at. A restarted archive needs a
+new backup.`,
 		Example: "  pegasus archive stop users",
 	}
 	dryRun := app.DryRunFlag(cmd)
@@ -212,7 +222,7 @@ last writes need restore start --exact rather than --at. A restarted archive nee
 			}
 			list = slices.DeleteFunc(list, func(s admin.Stream) bool { return to != "" && s.Name != archive.StreamPrefix+to })
 			if len(list) == 0 {
-				return app.Preconditionf("table %s is not archived there: pegasus archive status", args[0])
+				return app.Preconditionf("table %s has no such archive: see pegasus archive status", args[0])
 			}
 			behind, err := a.AwaitFlushed(ctx, c, list)
 			if len(behind) == 0 && err != nil {
@@ -224,7 +234,7 @@ last writes need restore start --exact rather than --at. A restarted archive nee
 			}
 			slices.SortFunc(list, func(x, y admin.Stream) int { return strings.Compare(x.Name, y.Name) })
 			for _, s := range slices.CompactFunc(list, func(x, y admin.Stream) bool { return x.Name == y.Name }) {
-				what := fmt.Sprintf("archive table %s to %s no more", s.Table, app.ArchiveFolder(&s))
+				what := fmt.Sprintf("stop archiving table %s to %s", s.Table, app.ArchiveFolder(&s))
 				if reached, lost := behind[s.Name]; lost {
 					what += ", and discard its unarchived log: " + lostWrites(reached) + " cannot be restored from it"
 				}
@@ -235,7 +245,7 @@ last writes need restore start --exact rather than --at. A restarted archive nee
 			return nil
 		})
 	}
-	cmd.Flags().StringVar(&to, "to", "", "only the archive in the folder `URL`")
+	cmd.Flags().StringVar(&to, "to", "", "stop only the archive in the folder at `URL`")
 	cmd.Flags().BoolVar(&force, "force", false, "stop even if the latest writes cannot be archived, and discard their log")
 	return cmd
 }

@@ -18,13 +18,16 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 )
 
+// Command returns `pegasus backup`.
 func Command(a *app.App) *cobra.Command {
-	cmd := app.Group("backup", "Make, list, verify, rehearse, compare, copy, export and remove backups",
+	cmd := app.Group("backup", "Create, schedule, inspect, verify, copy, export and remove backups",
 		newBackupCreateCmd(a), newBackupScheduleCmd(a), newBackupRehearseCmd(a), newBackupLsCmd(a), newBackupShowCmd(a), newBackupVerifyCmd(a), newBackupRmCmd(a), newBackupGCCmd(a),
 		newBackupCatCmd(a), newBackupDiffCmd(a), newBackupCopyCmd(a), newBackupExportCmd(a), newBackupKeyCmd(a))
-	cmd.Long = `Backups are kept in a folder of remote files: URL is hdfs://HOST:PORT/PATH or file:///PATH. All verbs but create, schedule
-and rehearse need that folder only, not a cluster. ID names a backup; its first characters will do if no other begins so, and "latest" is
-the newest. Encrypted backups need their key: --key-file FILE, or client.backup_key_file.`
+	cmd.Long = `Backups are stored in a folder whose URL is hdfs://HOST:PORT/PATH or file:///PATH.
+Only create, schedule and rehearse need a cluster; the other commands access the folder directly.
+
+ID is a backup ID, a unique prefix of one, or "latest". Encrypted backups need their key: pass
+--key-file FILE, or set client.backup_key_file. See docs/guides/backup.md.`
 	return cmd
 }
 
@@ -33,7 +36,7 @@ the newest. Encrypted backups need their key: --key-file FILE, or client.backup_
 func removed(ctx context.Context, s *store.Store, ids ...manifest.ID) error {
 	for _, id := range ids {
 		if _, err := s.Manifest(ctx, id); errors.Is(err, store.ErrNoBackup) {
-			return fmt.Errorf("%w: it was removed while it was read", err)
+			return fmt.Errorf("%w: the backup was removed while it was being read", err)
 		}
 	}
 	return nil
@@ -85,9 +88,11 @@ func (l backupList) Table() render.Table {
 
 func newBackupLsCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
-		Use:     "ls URL",
-		Short:   "List the backups in a folder, oldest first",
-		Long:    `List the backups in a folder, oldest first. SIZE is what a restore reads, NEW what no older backup has stored already.`,
+		Use:   "ls URL",
+		Short: "List the backups in a folder, oldest first",
+		Long: `List the backups in a folder, oldest first. CUT is the point in time of the backup,
+SIZE is the amount of data that a restore reads, and NEW is the part that is not shared with an
+older backup.`,
 		Example: `  pegasus backup ls hdfs://namenode:8020/backups/east`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

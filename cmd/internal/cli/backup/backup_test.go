@@ -34,15 +34,15 @@ func TestBackupVerbs(t *testing.T) {
 		{"ls file://" + out, 3, "no backups are kept here"},
 		{"ls /nowhere", 1, "use hdfs://HOST:PORT/PATH"},
 		{"show URL latest", 0, "visits           1"},
-		{"show URL 2", 2, "is the beginning of 2 backups"},
+		{"show URL 2", 2, "is ambiguous: it matches 2 backups"},
 		{"show URL x", 3, "there is no backup x"},
 		{"verify URL", 0, a + ": good"},
 		{"verify URL latest --rows", 0, b + ": good"},
 		{"cat URL latest users user00002", 0, "user00002  s0  changed"},
 		{"cat URL " + a + " users user00001 --sort-prefix s0 -o json", 0, `"hash_key":"user00001","sort_key":"s0"`},
 		{"cat URL latest users user00002 --sort-prefix s1 --limit 1", 0, "user00002  s1"},
-		{"cat URL latest nothing", 3, "it has users, visits"},
-		{"diff URL " + a + " latest", 0, "users: 0 added, 1 removed, 1 changed, 398 the same"},
+		{"cat URL latest nothing", 3, "it contains users, visits"},
+		{"diff URL " + a + " latest", 0, "users: 0 added, 1 removed, 1 changed, 398 unchanged"},
 		{"diff URL " + a + " latest users", 0, "removed  user00001  s0"},
 		{"diff URL " + a + " latest visits", 0, "visits: only in " + b},
 		{"copy URL " + a + " file://" + out + "/copy --dry-run", 0, "dry run, would: copy"},
@@ -51,10 +51,10 @@ func TestBackupVerbs(t *testing.T) {
 		{"export URL latest users --as rocksdb --to " + out + "/rocksdb", 0, "done: export users"},
 		{"export URL latest --as parquet --to " + out + "/parquet", 0, "done: export users, visits"},
 		{"export URL latest --as parquet --to " + out + "/parquet", 1, "export to an empty folder"},
-		{"export URL latest --as csv --to x", 2, "say --as rocksdb or --as parquet"},
+		{"export URL latest --as csv --to x", 2, "specify --as rocksdb or --as parquet"},
 		{"rm URL " + a, 3, "add --yes"},
-		{"rm URL " + a + " --dry-run", 0, "dry run, would: remove " + a},
-		{"rm URL " + a + " --yes", 0, "done: remove " + a},
+		{"rm URL " + a + " --dry-run", 0, "dry run, would: permanently remove " + a},
+		{"rm URL " + a + " --yes", 0, "done: permanently remove " + a},
 		{"gc URL --dry-run", 0, "dry run, would remove 2 objects"},
 		{"gc URL", 0, "removed 2 objects"},
 		{"verify URL", 0, b + ": good"},
@@ -112,7 +112,7 @@ func TestBackupVerifyDamage(t *testing.T) {
 		}
 	}
 	got := clitest.Run(t, nil, "", "backup verify file://"+dir)
-	for _, want := range []string{string(first.ID) + ": good", "table users partition 1 file", "it has 100 bytes", "files are all there is " + string(first.ID)} {
+	for _, want := range []string{string(first.ID) + ": good", "table users partition 1 file", "it has 100 bytes", "complete older backup is " + string(first.ID)} {
 		if got.Code != app.ExitUnhealthy || !strings.Contains(got.Stdout, want) {
 			t.Errorf("code %d, no %q in\n%s%s", got.Code, want, got.Stdout, got.Stderr)
 		}
@@ -143,10 +143,10 @@ func TestBackupRemovedWhileItIsRead(t *testing.T) {
 	if code != app.ExitPrecondition || strings.Contains(stderr.String(), "damaged") {
 		t.Errorf("cat: code %d: %s", code, &stderr)
 	}
-	if _, err := backup.BackupDiff(t.Context(), a, s, "users", first, second, 0); !errors.Is(err, store.ErrNoBackup) {
+	if _, err := backup.DiffTable(t.Context(), a, s, "users", first, second, 0); !errors.Is(err, store.ErrNoBackup) {
 		t.Errorf("diff: %v", err)
 	}
-	var v backup.BackupVerdict
+	var v backup.Verdict
 	if err := backup.VerifyOne(t.Context(), a, s, first, false, false, &v); !errors.Is(err, store.ErrNoBackup) || len(v.Problems) > 0 {
 		t.Errorf("verify: %d problems, %v", len(v.Problems), err)
 	}
@@ -163,7 +163,7 @@ func TestBackupVerifyADamagedManifest(t *testing.T) {
 	}
 	third := backuptest.Make(t, backuptest.Open(t, dir), backuptest.Table{Name: "users", Partitions: 1})
 	got := clitest.Run(t, nil, "", "backup verify file://"+dir)
-	for _, want := range []string{string(first.ID) + ": good", string(second.ID) + ": manifest: ", "files are all there is " + string(first.ID), string(third.ID) + ": good"} {
+	for _, want := range []string{string(first.ID) + ": good", string(second.ID) + ": manifest: ", "complete older backup is " + string(first.ID), string(third.ID) + ": good"} {
 		if got.Code != app.ExitUnhealthy || !strings.Contains(got.Stdout, want) {
 			t.Errorf("code %d, no %q in\n%s%s", got.Code, want, got.Stdout, got.Stderr)
 		}
@@ -179,8 +179,8 @@ func TestBackupKey(t *testing.T) {
 		code int
 		out  string
 	}{
-		{"key " + key, 0, "done: make the key"},
-		{"key " + key, 3, "a key is never written over"},
+		{"key " + key, 0, "done: create key file"},
+		{"key " + key, 3, "an existing key is never overwritten"},
 		{"copy file://" + dir + " " + string(first.ID) + " " + to + " --key-file " + key, 0, "done: copy"},
 		{"show " + to + " latest", 0, "encrypted with key"},
 		{"verify " + to, 3, "encrypted with another key"},

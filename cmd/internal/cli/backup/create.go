@@ -21,24 +21,24 @@ type backupFlags struct {
 }
 
 func (b *backupFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringSliceVar(&b.spec.Tables, "tables", nil, "`NAME,...` of the tables")
+	cmd.Flags().StringSliceVar(&b.spec.Tables, "tables", nil, "tables to back up: `NAME,...`")
 	cmd.Flags().BoolVar(&b.spec.All, "cluster", false, "all tables")
-	cmd.Flags().StringArrayVar(&b.to, "to", nil, "`URL` of the folder: hdfs://HOST:PORT/PATH or file:///PATH, as the nodes see it")
-	cmd.Flags().StringVar(&b.rate, "rate", "0", "`SIZE` that each node writes per second at most; 0: what its backup.bytes_per_second says")
+	cmd.Flags().StringArrayVar(&b.to, "to", nil, "`URL` of the backup folder, as the nodes see it: hdfs://HOST:PORT/PATH or file:///PATH")
+	cmd.Flags().StringVar(&b.rate, "rate", "0", "maximum `SIZE` that each node writes per second; 0 = the node's backup.bytes_per_second")
 	_ = cmd.MarkFlagRequired("to") // the flag is there
 }
 
 // check reads the flags, which may name so many folders.
 func (b *backupFlags) check(folders int) error {
 	if b.spec.All == (len(b.spec.Tables) > 0) {
-		return app.Usagef("say --tables NAME,... or --cluster")
+		return app.Usagef("specify either --tables NAME,... or --cluster")
 	}
 	for i, to := range b.to {
 		if err := remote.Check(to); err != nil {
 			return app.Usagef("--to: %v", err)
 		}
 		if i >= folders {
-			return app.Usagef("--to is given %d times: a schedule that makes backups takes two folders, all else one", len(b.to))
+			return app.Usagef("--to is given %d times: a backup schedule accepts two folders, and everything else one", len(b.to))
 		}
 		if i > 0 && strings.TrimRight(to, "/") == strings.TrimRight(b.to[0], "/") {
 			return app.Usagef("--to names %s twice", to)
@@ -67,10 +67,14 @@ func newBackupCreateCmd(a *app.App) *cobra.Command {
 	var b backupFlags
 	var wait bool
 	cmd := &cobra.Command{
-		Use: "create", Short: "Back up tables, all at one moment", Args: cobra.NoArgs,
-		Long: `Back up tables, all of them at one moment: whatever was acknowledged before is in the backup, and nothing that follows from
-something that is not. Clients go on reading and writing. The nodes write to the folder themselves, and only what no
-backup in it has yet. The verb starts a job and ends; pegasus job watch follows it, pegasus job cancel stops it.`,
+		Use: "create", Short: "Back up tables at one consistent point in time", Args: cobra.NoArgs,
+		Long: `Back up tables at one consistent point in time, while clients continue to read and
+write. The backup contains every write that was acknowledged before the command started, and no
+write without the writes that it depends on. It is incremental: the nodes upload only files that the
+folder does not have yet.
+
+The command starts a job and returns. Follow it with pegasus job watch, or stop it with pegasus job
+cancel.`,
 		Example: `  pegasus backup create --tables users,orders --to hdfs://namenode:8020/backups/east --wait
   pegasus backup create --cluster --to file:///mnt/backups/east`,
 	}
@@ -82,7 +86,7 @@ backup in it has yet. The verb starts a job and ends; pegasus job watch follows 
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error { return backupCreate(ctx, a, c, &b, *dryRun, wait) })
 	}
 	b.add(cmd)
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the backup is there")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the backup is complete")
 	return cmd
 }
 

@@ -34,18 +34,18 @@ type backedUpRow struct {
 func newBackupCatCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cat URL ID TABLE [HASH]",
-		Short: "Print rows of a backup",
-		Long: `Print the rows of a table as they were at the backup's time; with HASH those of one hash key only, for which one
-partition is read. A partition is fetched to the system's temporary folder ($TMPDIR) while it is read.`,
+		Short: "Print the rows of a table in a backup",
+		Long: `Print the rows of a table as of the backup. With HASH, print only that hash key,
+which reads a single partition. Each partition is downloaded to $TMPDIR while it is read.`,
 		Example: `  pegasus backup cat hdfs://namenode:8020/backups/east latest users alice
   pegasus backup cat hdfs://namenode:8020/backups/east latest users --limit 10 -o json`,
 		Args: cobra.RangeArgs(3, 4),
 	}
-	limit := cmd.Flags().Int64("limit", 0, "end after this many rows; 0: all")
-	prefix := cmd.Flags().String("sort-prefix", "", "only sort keys that start with this, with HASH")
+	limit := cmd.Flags().Int64("limit", 0, "stop after this many rows; 0 = no limit")
+	prefix := cmd.Flags().String("sort-prefix", "", "print only sort keys with this prefix (needs HASH)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) < 4 && *prefix != "" {
-			return app.Usagef("--sort-prefix goes with HASH")
+			return app.Usagef("--sort-prefix needs a HASH argument")
 		}
 		return a.WithBackups(cmd.Context(), args[0], func(s *store.Store) error {
 			m, err := app.FindBackup(cmd.Context(), s, args[1])
@@ -143,7 +143,7 @@ func (l backupDiffs) Table() render.Table {
 			t.Rows = append(t.Rows, []string{fmt.Sprintf("%s: only in %s", d.Name, d.Only)})
 			continue
 		}
-		t.Rows = append(t.Rows, []string{fmt.Sprintf("%s: %s added, %s removed, %s changed, %s the same", d.Name,
+		t.Rows = append(t.Rows, []string{fmt.Sprintf("%s: %s added, %s removed, %s changed, %s unchanged", d.Name,
 			render.Count(d.Added), render.Count(d.Removed), render.Count(d.Changed), render.Count(d.Same))})
 		for _, k := range d.Keys {
 			t.Rows = append(t.Rows, []string{fmt.Sprintf("  %-7s  %s  %s", k.Change, shell.Quote(k.Hash), shell.Quote(k.Sort))})
@@ -155,13 +155,14 @@ func (l backupDiffs) Table() render.Table {
 func newBackupDiffCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "diff URL ID ID [TABLE]",
-		Short: "Compare two backups, and name the keys that differ",
-		Long: `Compare two backups, and name the keys that differ in data or expiry: what was added, removed and changed in the second.
-Rows that had expired at the later of both times count as gone. Partitions whose digests are equal are not read.`,
+		Short: "Compare two backups and list the keys that differ",
+		Long: `Compare two backups, and list the keys that the second one adds, removes or changes
+in value or expiry. Rows that had expired at the time of the later backup count as absent.
+Partitions with equal digests are not read.`,
 		Example: `  pegasus backup diff hdfs://namenode:8020/backups/east 20261201 latest users`,
 		Args:    cobra.RangeArgs(3, 4),
 	}
-	named := cmd.Flags().Int("named", 20, "keys that are named, per table")
+	named := cmd.Flags().Int("named", 20, "maximum number of keys to list per table")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.WithBackups(cmd.Context(), args[0], func(s *store.Store) error {
 			first, err := app.FindBackup(cmd.Context(), s, args[1])
@@ -174,7 +175,7 @@ Rows that had expired at the later of both times count as gone. Partitions whose
 			}
 			var diffs backupDiffs
 			for _, name := range tablesOfBoth(first, second, args[3:]) {
-				d, err := BackupDiff(cmd.Context(), a, s, name, first, second, *named)
+				d, err := diffTable(cmd.Context(), a, s, name, first, second, *named)
 				if err != nil {
 					return err
 				}
@@ -202,7 +203,7 @@ func tablesOfBoth(a, b *manifest.Manifest, asked []string) []string {
 	return names
 }
 
-func BackupDiff(ctx context.Context, a *app.App, s *store.Store, name string, first, second *manifest.Manifest, named int) (backupDiff, error) {
+func diffTable(ctx context.Context, a *app.App, s *store.Store, name string, first, second *manifest.Manifest, named int) (backupDiff, error) {
 	d := backupDiff{Name: name, Keys: []changedKey{}}
 	left, right := first.Table(name), second.Table(name)
 	switch {
@@ -237,22 +238,24 @@ func BackupDiff(ctx context.Context, a *app.App, s *store.Store, name string, fi
 func newBackupExportCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "export URL ID [TABLE...]",
-		Short: "Write tables of a backup as RocksDB directories or Parquet files",
-		Long: `Write tables of a backup, all without TABLE, in an open format. TO is a local folder or an address of remote files.
+		Short: "Export tables of a backup as RocksDB directories or Parquet files",
+		Long: `Export tables of a backup (default: all) in an open format. TO, the value of --to, is
+a local directory or a URL.
 
-  rocksdb   TO/TABLE/PARTITION/ is a directory that RocksDB's tools open; docs/formats/engine.md draws keys and values
-  parquet   TO/TABLE/part-00000.parquet, one per partition: hash_key, sort_key, value, expires_at, written_at, cluster`,
+  rocksdb   TO/TABLE/PARTITION/, a directory that RocksDB's tools can open; see docs/formats/engine.md
+  parquet   TO/TABLE/part-00000.parquet, one file per partition, with the columns
+            hash_key, sort_key, value, expires_at, written_at and cluster`,
 		Example: `  pegasus backup export hdfs://namenode:8020/backups/east latest users --as parquet --to hdfs://namenode:8020/lake/users
   pegasus backup export hdfs://namenode:8020/backups/east latest users --as rocksdb --to /tmp/users`,
 		Args: cobra.MinimumNArgs(2),
 	}
 	as := cmd.Flags().String("as", "", "`FORMAT`: rocksdb or parquet")
-	to := cmd.Flags().String("to", "", "`FOLDER` or address to write to; it must not hold these tables yet")
+	to := cmd.Flags().String("to", "", "local `FOLDER` or URL to write to; it must not contain these tables yet")
 	dryRun := app.DryRunFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		write := map[string]exporter{"rocksdb": export.RocksDB, "parquet": export.Parquet}[*as]
 		if write == nil || *to == "" {
-			return app.Usagef("say --as rocksdb or --as parquet, and where --to")
+			return app.Usagef("specify --as rocksdb or --as parquet, and the destination with --to")
 		}
 		return a.WithBackups(cmd.Context(), args[0], func(s *store.Store) error {
 			m, err := app.FindBackup(cmd.Context(), s, args[1])

@@ -17,13 +17,15 @@ func newBackupRehearseCmd(a *app.App) *cobra.Command {
 	var spec restore.RehearsalSpec
 	var wait bool
 	cmd := &cobra.Command{
-		Use: "rehearse", Short: "See whether backups can be restored, by doing so", Args: cobra.NoArgs,
-		Long: `Restore the newest backup of each table to a scratch table, compare every row's digest with the one that was stored at the cut, and remove the
-scratch table. No client ever sees it, and it is removed whatever comes of the rehearsal and whichever node dies. Tables come one after the
-other; one that cannot be restored is named, and the others are tried all the same.
+		Use: "rehearse", Short: "Test that backups can be restored", Args: cobra.NoArgs,
+		Long: `Run a restore test: restore the newest backup of each table to a scratch table,
+compare its digest with the one stored in the backup, and remove it. Clients never see the scratch
+table, and it is removed even if the test or a node fails. Tables are tested one at a time; a
+failure is reported and does not stop the others.
 
-The verb starts a job and ends; pegasus job watch follows it, pegasus job cancel stops it. To do it again and again: pegasus backup schedule set
---rehearse. The metric pegasus_last_proven_restore_seconds says of each table how long ago it went well.`,
+The command starts a job and returns. Follow it with pegasus job watch, or stop it with pegasus job
+cancel. For regular tests use pegasus backup schedule set --rehearse. The metric
+pegasus_last_proven_restore_seconds reports the age of each table's last successful test.`,
 		Example: `  pegasus backup rehearse --from hdfs://namenode:8020/backups/east --wait
   pegasus backup rehearse --from hdfs://namenode:8020/backups/east --tables users,orders --dry-run`,
 	}
@@ -39,11 +41,11 @@ The verb starts a job and ends; pegasus job watch follows it, pegasus job cancel
 			return a.RunJob(ctx, c, restore.RehearsalKind, &spec, wait)
 		})
 	}
-	cmd.Flags().StringVar(&spec.From, "from", "", "`URL` of the folder of backups: hdfs://HOST:PORT/PATH or file:///PATH, as the nodes see it")
-	cmd.Flags().StringSliceVar(&spec.Tables, "tables", nil, "`NAME,...` of the tables; without it all that the newest backups have")
-	cmd.Flags().StringVar(&spec.Schedule, "schedule", "", "only backups that the schedule `NAME` has made")
-	cmd.Flags().Int32Var(&spec.Replicas, "replicas", 1, "`N` replicas of the scratch tables")
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the rehearsal is over")
+	cmd.Flags().StringVar(&spec.From, "from", "", "`URL` of the backup folder, as the nodes see it: hdfs://HOST:PORT/PATH or file:///PATH")
+	cmd.Flags().StringSliceVar(&spec.Tables, "tables", nil, "tables to test: `NAME,...` (default: all tables in the newest backups)")
+	cmd.Flags().StringVar(&spec.Schedule, "schedule", "", "test only backups created by the schedule `NAME`")
+	cmd.Flags().Int32Var(&spec.Replicas, "replicas", 1, "replica count `N` of the scratch tables")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the restore test has ended")
 	return cmd
 }
 
@@ -53,6 +55,6 @@ func planRehearsal(ctx context.Context, a *app.App, spec *restore.RehearsalSpec)
 		if err != nil {
 			return err
 		}
-		return a.Change(true, fmt.Sprintf("restore the newest backup of %s to scratch tables, one after the other", strings.Join(names, ", ")), nil)
+		return a.Change(true, fmt.Sprintf("restore the newest backup of %s to scratch tables, one at a time", strings.Join(names, ", ")), nil)
 	})
 }

@@ -23,8 +23,9 @@ func newBackupRmCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rm URL ID...",
 		Short: "Remove backups",
-		Long: `Remove backups. No other backup loses anything by it. The space comes free with pegasus backup gc. A backup that a job reads is
-refused.`,
+		Long: `Remove backups permanently. Other backups are unaffected, but points in time that
+depend on a removed backup can no longer be restored. A backup that a job is reading cannot be
+removed. Run pegasus backup gc afterwards to free the space.`,
 		Example: `  pegasus backup rm hdfs://namenode:8020/backups/east 20261201T101500`,
 		Args:    cobra.MinimumNArgs(2),
 	}
@@ -46,7 +47,7 @@ func backupRm(ctx context.Context, a *app.App, s *store.Store, ids []manifest.ID
 	for i, id := range ids {
 		names[i] = string(id)
 	}
-	what := fmt.Sprintf("remove %s from %s", strings.Join(names, ", "), s)
+	what := fmt.Sprintf("permanently remove %s from %s", strings.Join(names, ", "), s)
 	if !dryRun {
 		if err := a.Confirm(ctx, yes, what, "yes"); err != nil {
 			return err
@@ -83,7 +84,7 @@ func (s swept) Table() render.Table {
 		t.Rows[0][0] += fmt.Sprintf("; %s temporary files", render.Count(int64(s.Temporary.Removed)))
 	}
 	if s.Waiting > 0 {
-		t.Note = fmt.Sprintf("%s objects wait for jobs that may need them: %s. Run it again when they have ended",
+		t.Note = fmt.Sprintf("%s objects are kept because running jobs may need them: %s. Run this again when they have ended",
 			render.Count(int64(s.Waiting)), strings.Join(s.WaitingFor, ", "))
 	}
 	t.Note = strings.TrimSpace(t.Note + "\n" + s.Temporary.note())
@@ -93,23 +94,24 @@ func (s swept) Table() render.Table {
 func newBackupGCCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "gc URL",
-		Short: "Free the space that no backup needs",
-		Long: `Free the space of backups that were removed, and what jobs have left that died. Backups, restores and copies may go on meanwhile:
-what they may need stays until the next run. Log archives keep what is younger than the oldest backup of their table.
+		Short: "Delete files that no backup needs",
+		Long: `Delete the files of removed backups and of failed jobs, and the part of each log
+archive that is older than the oldest backup of its table. Backups, restores and copies can run at
+the same time: files that they may need are kept until the next run.
 
-Temporary files of killed writers are removed once they are --tmp-age old; younger ones are listed.
-Removing one that is in use damages nothing, but that file has to be written again.`,
+Temporary files of killed writers are deleted once they are --tmp-age old; younger ones are listed.
+Deleting one that is in use damages nothing, but that file has to be written again.`,
 		Example: `  pegasus backup gc hdfs://namenode:8020/backups/east --dry-run`,
 		Args:    cobra.ExactArgs(1),
 	}
 	dryRun := app.DryRunFlag(cmd)
-	tmpAge := cmd.Flags().Duration("tmp-age", time.Hour, "remove temporary files that are `TIME` old; 0 = all")
+	tmpAge := cmd.Flags().Duration("tmp-age", time.Hour, "delete temporary files older than `TIME`; 0 = all")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *tmpAge < 0 {
 			return app.Usagef("--tmp-age %s: want 0 or more", *tmpAge)
 		}
 		return a.WithBackups(cmd.Context(), args[0], func(s *store.Store) error {
-			done := a.Waiting("sweeping")
+			done := a.Waiting("deleting unused files")
 			// This goes first because it frees quota. If it fails, the rest is still swept.
 			temporary, tmpErr := sweepTemporaries(cmd.Context(), s.Files(), *tmpAge, *dryRun)
 			retired, err := archive.Retire(cmd.Context(), s, *dryRun) // it lets go of objects
@@ -130,18 +132,19 @@ Removing one that is in use damages nothing, but that file has to be written aga
 func newBackupKeyCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "key FILE",
-		Short: "Make a key that backups are encrypted with",
-		Long: `Make a key that backups are encrypted with, for backup.key_file of every node. Keep a copy where the backups are not: without the key nobody
-can read them.`,
+		Short: "Generate an encryption key for backups",
+		Long: `Generate an encryption key for backups, and write it to FILE. Set backup.key_file to
+it on every node. Keep a copy apart from the backups: if the key is lost, the backups cannot be
+read.`,
 		Example: `  pegasus backup key /etc/pegasus/backup.key`,
 		Args:    cobra.ExactArgs(1),
 	}
 	dryRun := app.DryRunFlag(cmd)
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
-		return a.Change(*dryRun, "make the key "+args[0], func() error {
+		return a.Change(*dryRun, "create key file "+args[0], func() error {
 			f, err := os.OpenFile(args[0], os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 			if errors.Is(err, fs.ErrExist) {
-				return app.Preconditionf("%v: a key is never written over", err)
+				return app.Preconditionf("%v: an existing key is never overwritten", err)
 			}
 			if err != nil {
 				return err
@@ -156,9 +159,10 @@ can read them.`,
 func newBackupCopyCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "copy URL ID TO",
-		Short: "Copy a backup into another folder",
-		Long: `Copy a backup into the folder TO, such as one in another datacentre. It is whole there, and only what that folder lacks is
-sent. The folder belongs to the cluster of the backup.`,
+		Short: "Copy a backup to another folder",
+		Long: `Copy a backup to the folder TO, for example in another datacentre. The copy is
+self-contained, and only files that TO lacks are transferred. TO then belongs to the cluster that
+made the backup.`,
 		Example: `  pegasus backup copy hdfs://namenode:8020/backups/east latest file:///mnt/vault/east`,
 		Args:    cobra.ExactArgs(3),
 	}

@@ -18,7 +18,7 @@ import (
 )
 
 func newBackupScheduleCmd(a *app.App) *cobra.Command {
-	return app.Group("schedule", "Make backups again and again, remove old ones, and rehearse their restore",
+	return app.Group("schedule", "Schedule backups, their retention, and restore tests",
 		newScheduleSetCmd(a), newScheduleLsCmd(a), newSchedulePauseCmd(a), newScheduleResumeCmd(a), newScheduleRmCmd(a))
 }
 
@@ -28,16 +28,19 @@ func newScheduleSetCmd(a *app.App) *cobra.Command {
 	var keepFor time.Duration
 	var rehearse bool
 	cmd := &cobra.Command{
-		Use: "set NAME", Short: "Make or change a schedule of backups", Args: cobra.ExactArgs(1),
-		Long: `Make a schedule of backups, or change it. --cron is minute, hour, day of the month, month and day of the week, in UTC.
-A backup begins after the one before it has ended. Of those that were missed, because the schedule was paused or the cluster
-was down, the newest is made up for at once. A backup is removed when neither --keep nor --keep-for keeps it; with neither of
-them all of them stay.
+		Use: "set NAME", Short: "Create or change a backup schedule", Args: cobra.ExactArgs(1),
+		Long: `Create or change a backup schedule. --cron has five fields, in UTC: minute, hour, day
+of the month, month and day of the week. A backup starts only after the previous one has ended. If
+runs were missed because the schedule was paused or the cluster was down, one backup starts at once.
 
---to may be given twice. The second folder has jobs of its own, and is listed as NAME-2: neither waits for the other. What set, pause,
-resume and rm do to NAME they do to both.
+A backup is removed when neither --keep nor --keep-for retains it. Without either flag, all backups
+are kept.
 
-With --rehearse the schedule makes no backups: it restores the newest ones in the folder of --to, as pegasus backup rehearse does.`,
+--to can be given twice. The second folder has independent jobs and is listed as NAME-2. Running
+set, pause, resume or rm on NAME applies to both.
+
+With --rehearse the schedule creates no backups. It runs a restore test of the folder in --to, like
+pegasus backup rehearse.`,
 		Example: `  pegasus backup schedule set nightly --cron "0 2 * * *" --cluster --to hdfs://namenode:8020/backups/east --keep 14
   pegasus backup schedule set hourly --cron "15 * * * *" --tables orders --to hdfs://nn:8020/backups/orders --keep-for 72h
   pegasus backup schedule set proof --cron "0 6 * * 0" --rehearse --cluster --to hdfs://namenode:8020/backups/east`,
@@ -60,7 +63,7 @@ With --rehearse the schedule makes no backups: it restores the newest ones in th
 		kind, spec, how := create.Kind, any(&b.spec), "back up %s to %s"
 		if rehearse {
 			if b.spec.KeepLast != 0 || keepFor != 0 || b.spec.BytesPerSecond != 0 {
-				return app.Usagef("--keep, --keep-for and --rate are about making backups, and --rehearse makes none")
+				return app.Usagef("--keep, --keep-for and --rate do not apply to --rehearse, which creates no backups")
 			}
 			kind, spec, how = restore.RehearsalKind, &restore.RehearsalSpec{From: b.spec.To, Tables: b.spec.Tables}, "rehearse the restore of %s from %s"
 		}
@@ -82,17 +85,17 @@ With --rehearse the schedule makes no backups: it restores the newest ones in th
 					return err
 				}
 				if err := old.setSecond(ctx, c, &b, cron); err != nil {
-					return fmt.Errorf("schedule %s is set but for its second folder, set it again: %w", args[0], err)
+					return fmt.Errorf("schedule %s was set, but not its second folder; run the command again: %w", args[0], err)
 				}
 				return nil
 			})
 		})
 	}
 	b.add(cmd)
-	cmd.Flags().StringVar(&cron, "cron", "", "`EXPRESSION` that says when, in UTC")
+	cmd.Flags().StringVar(&cron, "cron", "", "cron `EXPRESSION`, in UTC")
 	cmd.Flags().IntVar(&b.spec.KeepLast, "keep", 0, "keep the newest `N` backups of this schedule")
-	cmd.Flags().DurationVar(&keepFor, "keep-for", 0, "keep those that are younger than `TIME`, such as 720h")
-	cmd.Flags().BoolVar(&rehearse, "rehearse", false, "restore the newest backups to scratch tables, and make none")
+	cmd.Flags().DurationVar(&keepFor, "keep-for", 0, "keep backups younger than `TIME`, such as 720h")
+	cmd.Flags().BoolVar(&rehearse, "rehearse", false, "schedule restore tests instead of backups")
 	_ = cmd.MarkFlagRequired("cron") // the flag is there
 	return cmd
 }
@@ -131,9 +134,9 @@ func isSecond(s *admin.Schedule) bool {
 func (p schedulePair) planSecond(b *backupFlags) (string, error) {
 	switch name := b.spec.Schedule; {
 	case p.first != nil && isSecond(p.first):
-		return "", app.Preconditionf("%s is the second folder of schedule %s: set that", name, strings.TrimSuffix(name, secondSuffix))
+		return "", app.Preconditionf("%s is the second folder of schedule %s: change that schedule instead", name, strings.TrimSuffix(name, secondSuffix))
 	case len(b.to) > 1 && p.taken:
-		return "", app.Preconditionf("the second folder would be listed as %s, which is another schedule: remove that, or take another name", name+secondSuffix)
+		return "", app.Preconditionf("the second folder needs the name %s, which another schedule has: remove that schedule, or choose another name", name+secondSuffix)
 	case len(b.to) > 1:
 		return fmt.Sprintf(", and as %s to %s", name+secondSuffix, b.to[1]), nil
 	case p.second != nil:
@@ -217,7 +220,7 @@ func keeps(spec *create.Spec) string {
 
 func newScheduleLsCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "ls", Aliases: []string{"list"}, Short: "List the schedules of backups", Args: cobra.NoArgs,
+		Use: "ls", Aliases: []string{"list"}, Short: "List backup schedules", Args: cobra.NoArgs,
 		Example: "  pegasus backup schedule ls",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
@@ -240,25 +243,25 @@ func newScheduleLsCmd(a *app.App) *cobra.Command {
 func newSchedulePauseCmd(a *app.App) *cobra.Command {
 	var reason string
 	cmd := scheduleChange(a, &cobra.Command{
-		Use: "pause NAME", Short: "Make no backups for a while", Example: "  pegasus backup schedule pause nightly --reason \"HDFS is moved\"",
+		Use: "pause NAME", Short: "Pause a backup schedule", Example: "  pegasus backup schedule pause nightly --reason \"HDFS migration\"",
 	}, func(ctx context.Context, c app.Cluster, name string) error { return c.PauseSchedule(ctx, name, reason) })
-	cmd.Flags().StringVar(&reason, "reason", "by an operator", "why, for those who look at it later")
+	cmd.Flags().StringVar(&reason, "reason", "by an operator", "reason, shown by backup schedule ls")
 	return cmd
 }
 
 func newScheduleResumeCmd(a *app.App) *cobra.Command {
 	return scheduleChange(a, &cobra.Command{
-		Use: "resume NAME", Short: "Go on with a schedule that was paused", Example: "  pegasus backup schedule resume nightly",
+		Use: "resume NAME", Short: "Resume a paused backup schedule", Example: "  pegasus backup schedule resume nightly",
 	}, func(ctx context.Context, c app.Cluster, name string) error { return c.PauseSchedule(ctx, name, "") })
 }
 
 func newScheduleRmCmd(a *app.App) *cobra.Command {
 	return scheduleChange(a, &cobra.Command{
-		Use: "rm NAME", Short: "Remove a schedule; its backups stay", Example: "  pegasus backup schedule rm nightly",
+		Use: "rm NAME", Short: "Remove a backup schedule, and keep its backups", Example: "  pegasus backup schedule rm nightly",
 	}, func(ctx context.Context, c app.Cluster, name string) error { return c.RemoveSchedule(ctx, name) })
 }
 
-// scheduleChange completes a verb that changes one schedule, with its second folder.
+// scheduleChange completes a command that changes one schedule, with its second folder.
 func scheduleChange(a *app.App, cmd *cobra.Command, do func(ctx context.Context, c app.Cluster, name string) error) *cobra.Command {
 	cmd.Args = cobra.ExactArgs(1)
 	dryRun := app.DryRunFlag(cmd)
@@ -269,7 +272,7 @@ func scheduleChange(a *app.App, cmd *cobra.Command, do func(ctx context.Context,
 				return err
 			}
 			if p.first == nil {
-				return app.Preconditionf("there is no schedule %s: pegasus backup schedule ls", args[0])
+				return app.Preconditionf("there is no schedule %s: see pegasus backup schedule ls", args[0])
 			}
 			what := cmd.Name() + " schedule " + args[0]
 			if p.second != nil {

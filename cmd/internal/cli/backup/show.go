@@ -34,6 +34,7 @@ type BackupView struct {
 	Schedules  []manifest.Schedule  `json:"schedules,omitempty"`
 }
 
+// BackupTable is a table in a BackupView.
 type BackupTable struct {
 	Name       string            `json:"name"`
 	ID         int32             `json:"id"`
@@ -64,7 +65,7 @@ func (v BackupView) Table() render.Table {
 		t.Note += ", encrypted with key " + v.Encryption.KeyID
 	}
 	if len(v.Links) > 0 || len(v.Schedules) > 0 {
-		t.Note += "; it has the links and schedules of the cluster as well: -o yaml shows them"
+		t.Note += "; it also contains the cluster's links and schedules, which -o yaml shows"
 	}
 	return t
 }
@@ -72,7 +73,7 @@ func (v BackupView) Table() render.Table {
 func newBackupShowCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use:     "show URL ID",
-		Short:   "Show what is in a backup",
+		Short:   "Show the tables and metadata of a backup",
 		Example: `  pegasus backup show hdfs://namenode:8020/backups/east latest`,
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -108,15 +109,15 @@ func backupViewOf(m *manifest.Manifest) BackupView {
 	return v
 }
 
-// verdict is what `pegasus backup verify` found in one backup.
-type BackupVerdict struct {
+// backupVerdict is what `pegasus backup verify` found in one backup.
+type backupVerdict struct {
 	ID       manifest.ID     `json:"id"`
 	Bytes    int64           `json:"bytes"` // that were looked at
 	Problems []store.Problem `json:"problems"`
 	Good     manifest.ID     `json:"older_good,omitempty"` // newest older backup whose files are all there
 }
 
-type backupVerdicts []BackupVerdict
+type backupVerdicts []backupVerdict
 
 func (l backupVerdicts) Table() render.Table {
 	t := render.Table{}
@@ -132,9 +133,9 @@ func (l backupVerdicts) Table() render.Table {
 			}
 			t.Rows = append(t.Rows, []string{fmt.Sprintf("%s: %s: %s", v.ID, where, p.What)})
 		}
-		older := "there is no older backup whose files are all there"
+		older := "there is no complete older backup"
 		if v.Good != "" {
-			older = "the newest older backup whose files are all there is " + string(v.Good)
+			older = "the newest complete older backup is " + string(v.Good)
 		}
 		t.Rows = append(t.Rows, []string{fmt.Sprintf("%s: %d files are damaged; %s", v.ID, len(v.Problems), older)})
 	}
@@ -144,16 +145,17 @@ func (l backupVerdicts) Table() render.Table {
 func newBackupVerifyCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify URL [ID...]",
-		Short: "Read backups and find what is damaged",
-		Long: `Read every file of backups and compare it with what was written: damaged, missing, cut and swapped files are named, with exit
-code 10. They are noted in the folder, so that the next backup stores them anew. Without an ID every backup is verified.`,
+		Short: "Check backups for damaged or missing files",
+		Long: `Read every file of the given backups (default: all) and check it against the
+manifest. Damaged, missing, truncated and swapped files are listed, and the command exits with
+status 10. They are also recorded in the folder, so that the next backup uploads them again.`,
 		Example: `  pegasus backup verify hdfs://namenode:8020/backups/east latest
-  pegasus backup verify hdfs://namenode:8020/backups/east latest --rows   # compares the digests of all rows as well
-  pegasus backup verify hdfs://namenode:8020/backups/east --quick         # only whether everything is there, in its size`,
+  pegasus backup verify hdfs://namenode:8020/backups/east latest --rows   # also check the row digests
+  pegasus backup verify hdfs://namenode:8020/backups/east --quick         # only presence and size`,
 		Args: cobra.MinimumNArgs(1),
 	}
-	quick := cmd.Flags().Bool("quick", false, "look for the files and their sizes only")
-	deep := cmd.Flags().Bool("rows", false, "read the rows as well, and compare their digests with those of the cut")
+	quick := cmd.Flags().Bool("quick", false, "check only that the files exist and have the right size")
+	deep := cmd.Flags().Bool("rows", false, "also read the rows, and check their digests against the manifest")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.WithBackups(cmd.Context(), args[0], func(s *store.Store) error {
 			ids, err := app.FindBackups(cmd.Context(), s, args[1:]...)
@@ -173,13 +175,13 @@ func backupVerify(ctx context.Context, a *app.App, s *store.Store, ids []manifes
 	verdicts, healthy := backupVerdicts{}, true
 	var damaged []string // addresses
 	for _, id := range ids {
-		v := BackupVerdict{ID: id}
+		v := backupVerdict{ID: id}
 		m, err := s.Manifest(ctx, id)
 		switch {
 		case errors.Is(err, manifest.ErrInvalid):
 			v.Problems, err = []store.Problem{{File: "manifest", What: err.Error()}}, nil
 		case err == nil:
-			err = VerifyOne(ctx, a, s, m, quick, deep, &v)
+			err = verifyOne(ctx, a, s, m, quick, deep, &v)
 		}
 		if errors.Is(err, store.ErrNoBackup) && len(ids) > 1 { // removed meanwhile
 			continue
@@ -210,8 +212,8 @@ func backupVerify(ctx context.Context, a *app.App, s *store.Store, ids []manifes
 	return app.ErrUnhealthy
 }
 
-// VerifyOne looks at a backup whose manifest is good.
-func VerifyOne(ctx context.Context, a *app.App, s *store.Store, m *manifest.Manifest, quick, deep bool, v *BackupVerdict) (err error) {
+// verifyOne looks at a backup whose manifest is good.
+func verifyOne(ctx context.Context, a *app.App, s *store.Store, m *manifest.Manifest, quick, deep bool, v *backupVerdict) (err error) {
 	objects, inline := store.VerifiedBytes(m)
 	v.Bytes = objects + inline
 	bar := a.Progress("verifying "+string(m.ID), objects)
@@ -230,13 +232,13 @@ func VerifyOne(ctx context.Context, a *app.App, s *store.Store, m *manifest.Mani
 		}
 	}
 	if noteErr := s.NoteDamaged(ctx, v.Problems...); noteErr != nil {
-		fmt.Fprintf(a.Stderr, "pegasus: what is damaged could not be noted, so later backups may rely on it: delete the files that are named: %v\n", noteErr)
+		fmt.Fprintf(a.Stderr, "pegasus: could not record the damage, so later backups may reuse the damaged files; delete the listed files: %v\n", noteErr)
 	}
 	return err
 }
 
 // verifyLoads looks at what moments behind a backup need besides the log: the files of bulk loads.
-func verifyLoads(ctx context.Context, a *app.App, s *store.Store, m *manifest.Manifest, quick bool, v *BackupVerdict) error {
+func verifyLoads(ctx context.Context, a *app.App, s *store.Store, m *manifest.Manifest, quick bool, v *backupVerdict) error {
 	loads, err := archive.Loads(ctx, s, m)
 	if err != nil {
 		return err
@@ -245,11 +247,11 @@ func verifyLoads(ctx context.Context, a *app.App, s *store.Store, m *manifest.Ma
 	if objects == 0 {
 		return nil
 	}
-	bar := a.Progress("verifying the loads behind "+string(m.ID), objects)
+	bar := a.Progress("verifying bulk loads after "+string(m.ID), objects)
 	defer bar.Done()
 	problems, err := s.Verify(ctx, loads, store.VerifyOptions{Quick: quick, Progress: bar.Add})
 	for _, p := range problems {
-		p.File += " of a bulk load behind the backup"
+		p.File += " of a bulk load after the backup"
 		v.Problems = append(v.Problems, p)
 	}
 	v.Bytes += objects
@@ -286,5 +288,5 @@ func rowsProblem(ctx context.Context, s *store.Store, p *manifest.Partition) (wh
 	if err != nil || d == p.Digest {
 		return "", err
 	}
-	return fmt.Sprintf("its rows have the digest %s (%d rows), the manifest says %s (%d)", d.Full, d.Rows, p.Digest.Full, p.Digest.Rows), nil
+	return fmt.Sprintf("the rows have digest %s (%d rows), but the manifest has %s (%d)", d.Full, d.Rows, p.Digest.Full, p.Digest.Rows), nil
 }

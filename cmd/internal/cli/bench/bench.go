@@ -26,14 +26,17 @@ type benchPlan struct {
 	fill       bool
 }
 
+// Command returns `pegasus bench`.
 func Command(a *app.App) *cobra.Command {
 	var plan benchPlan
 	cmd := &cobra.Command{
 		Use:   "bench [WORKLOAD]",
-		Short: "Put load on a cluster and report latencies and throughput",
-		Long: `Put load on a cluster and report latencies and throughput. Each of --clients sends its next operation when the last one was
-answered. The workloads are ` + strings.Join(bench.Workloads(), ", ") + `. The table is made when it does not
-exist, and stays: drop it with pegasus table drop. Workloads that read are filled first (--fill=false: the rows are there).`,
+		Short: "Benchmark a cluster and report latency and throughput",
+		Long: `Benchmark a cluster and report latency and throughput. Each client sends its next operation
+when the previous one completes. The workloads are ` + strings.Join(bench.Workloads(), ", ") + `.
+
+The table is created if it does not exist, and is kept afterwards: remove it with pegasus table drop.
+Read workloads first write their rows, unless you pass --fill=false.`,
 		Example: `  pegasus bench                                   # writes, 64 clients, 30 s
   pegasus bench read --clients 256 --value-bytes 256
   pegasus bench mixed --read-percent 95 --distribution zipf -o json > run.json`,
@@ -57,28 +60,28 @@ exist, and stays: drop it with pegasus table drop. Workloads that read are fille
 // addFlags sets defaults as well: those of package bench.
 func (p *benchPlan) addFlags(cmd *cobra.Command) {
 	flags, d := cmd.Flags(), bench.Options{}.WithDefaults()
-	flags.StringVar(&p.table, "table", "bench", "table to work on")
-	flags.IntVar(&p.partitions, "partitions", 16, "partitions of the table, when it must be made")
+	flags.StringVar(&p.table, "table", "bench", "table to use")
+	flags.IntVar(&p.partitions, "partitions", 16, "partition count, if the table has to be created")
 	flags.IntVar(&p.clients, "connections", 1, "connections to each node")
-	flags.BoolVar(&p.fill, "fill", true, "write the rows first that the workload reads")
-	flags.IntVarP(&p.Clients, "clients", "c", d.Clients, "clients that send side by side")
-	flags.Float64Var(&p.Rate, "rate", 0, "operations per second of all clients together, and latencies from when each was due; 0 = as many as go")
-	flags.IntVar(&p.ValueBytes, "value-bytes", d.ValueBytes, "size of a value")
-	flags.Int64Var(&p.KeySpace, "keys", d.KeySpace, "number of different hash keys")
-	flags.StringVar((*string)(&p.Distribution), "distribution", string(d.Distribution), "of the keys: uniform or zipf")
-	flags.DurationVarP(&p.Duration, "duration", "d", d.Duration, "how long is measured")
-	flags.DurationVar(&p.WarmUp, "warm-up", 3*time.Second, "how long load is put on before it is measured")
-	flags.IntVar(&p.ReadPercent, "read-percent", 50, "reads among the operations of mixed")
-	flags.IntVar(&p.KeysPerOp, "keys-per-op", d.KeysPerOp, "rows of one multi_put")
-	flags.IntVar(&p.ScanRows, "scan-rows", d.ScanRows, "rows of one scan")
-	flags.Uint64Var(&p.Seed, "seed", 1, "of keys and values: the same seed gives the same operations")
+	flags.BoolVar(&p.fill, "fill", true, "write the rows of a read workload first")
+	flags.IntVarP(&p.Clients, "clients", "c", d.Clients, "number of concurrent clients")
+	flags.Float64Var(&p.Rate, "rate", 0, "total operations per second, with latency measured from each scheduled start; 0 = unlimited")
+	flags.IntVar(&p.ValueBytes, "value-bytes", d.ValueBytes, "size of each value")
+	flags.Int64Var(&p.KeySpace, "keys", d.KeySpace, "number of distinct hash keys")
+	flags.StringVar((*string)(&p.Distribution), "distribution", string(d.Distribution), "key distribution: uniform or zipf")
+	flags.DurationVarP(&p.Duration, "duration", "d", d.Duration, "length of the measurement")
+	flags.DurationVar(&p.WarmUp, "warm-up", 3*time.Second, "length of the unmeasured load before it")
+	flags.IntVar(&p.ReadPercent, "read-percent", 50, "percentage of reads in the mixed workload")
+	flags.IntVar(&p.KeysPerOp, "keys-per-op", d.KeysPerOp, "rows per multi_put")
+	flags.IntVar(&p.ScanRows, "scan-rows", d.ScanRows, "rows per scan")
+	flags.Uint64Var(&p.Seed, "seed", 1, "random seed; the same seed gives the same operations")
 }
 
 // check completes the plan. The options of package bench take 0 for a default, which nobody means who writes it.
 func (p *benchPlan) check(flags *pflag.FlagSet) error {
 	for _, name := range []string{"clients", "connections", "value-bytes", "keys", "duration", "keys-per-op", "scan-rows", "partitions"} {
 		if text := flags.Lookup(name).Value.String(); text == "0" || text == "0s" {
-			return app.Usagef("--%s %s: want more than that", name, text)
+			return app.Usagef("--%s %s: want more than zero", name, text)
 		}
 	}
 	if p.clients < 0 || p.clients > maxConnections {
@@ -96,7 +99,7 @@ const maxConnections = 1024
 
 // String says what the plan comes to.
 func (p benchPlan) String() string {
-	return fmt.Sprintf("put the workload %s on table %s: %d clients, values of %d bytes, %d keys (%s), for %s after %s",
+	return fmt.Sprintf("run workload %s on table %s: %d clients, values of %d bytes, %d keys (%s), for %s after a warm-up of %s",
 		p.Workload, p.table, p.Clients, p.ValueBytes, p.KeySpace, p.Distribution, p.Duration, p.WarmUp)
 }
 

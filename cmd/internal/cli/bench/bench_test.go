@@ -51,14 +51,14 @@ func TestBenchOptions(t *testing.T) {
 		"bench --keys -5":     "key_space -5",
 		"bench --clients 0":   "--clients 0: want more",
 		"bench -d 0s":         "--duration 0s: want more",
-		"bench write further": "bench wants [WORKLOAD], and got 2 of them",
+		"bench write further": "bench needs the arguments [WORKLOAD], but got 2",
 	} {
 		if got := clitest.Run(t, clitest.NewFake(), "", line); got.Code != app.ExitUsage || !strings.Contains(got.Stderr, want) {
 			t.Errorf("%s: code %d, %q", line, got.Code, got.Stderr)
 		}
 	}
 	got := clitest.Run(t, clitest.NewFake(), "", "bench mixed --dry-run -c 7")
-	if got.Code != app.ExitOK || !strings.Contains(got.Stdout, "would: put the workload mixed on table bench: 7 clients") {
+	if got.Code != app.ExitOK || !strings.Contains(got.Stdout, "would: run workload mixed on table bench: 7 clients") {
 		t.Errorf("code %d: %s%s", got.Code, got.Stdout, got.Stderr)
 	}
 }

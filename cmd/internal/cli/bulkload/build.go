@@ -50,20 +50,24 @@ func newBulkloadBuildCmd(a *app.App) *cobra.Command {
 	var f buildFlags
 	cmd := &cobra.Command{
 		Use:   "build",
-		Short: "Make a set of the rows in CSV, JSON lines or Parquet files, or of a backup of Apache Pegasus",
-		Long: `Make a set of the rows in CSV, JSON lines or Parquet files, in any order. They may be remote, hdfs://HOST:PORT/PATH: there a folder stands for the
-files in it. The set is spread over partitions as the table is: the cluster is
-asked for their number, unless --partitions or --like says it. A set can be loaded into a table with another number, too.
+		Short: "Build a dataset from CSV, JSON Lines or Parquet files, or from an Apache Pegasus backup",
+		Long: `Build a bulk-load dataset from CSV, JSON Lines or Parquet files, whose rows can be in
+any order. An input can be a URL such as hdfs://HOST:PORT/PATH; a remote folder means all files in
+it.
 
-Columns are called hash_key, sort_key, value, ttl (seconds, or 36h) and expires_at (a time with its zone, or seconds since 1970); the first and
-the third are needed. --column gives a field another column, --encoding says that one holds hex, base64, or raw bytes.
-A line end within quotes of CSV is read as a line feed, also in raw bytes: where carriage returns count, write such values in base64.
+The dataset is partitioned like the table. The partition count comes from --partitions, from --like,
+or else from the cluster. A dataset can also be loaded into a table with a different count.
 
---from-pegasus takes the rows of a cold backup that Apache Pegasus 2.x has made, and the number of partitions with them: URL is the folder of the
-backup, whose name is a number, or that of a table in it.
+The columns are hash_key and value (required), and sort_key, ttl (seconds, or a duration such as
+36h) and expires_at (a time with its zone, or Unix seconds). --column maps a field to another column
+name. --encoding declares a column as hex, base64 or raw bytes. In CSV, a line break inside quotes
+is read as a line feed, even in raw bytes: use base64 to preserve carriage returns.
 
-A row that cannot be used is written to the file of bad rows, with its line and the reason. More than --max-bad-rows of them end the build,
-which then leaves nothing behind.`,
+--from-pegasus reads the rows and the partition count from a cold backup of Apache Pegasus 2.x. URL
+is the backup's folder, whose name is a number, or the folder of a table in it.
+
+Invalid rows are written to the --bad-rows file, with their line and the reason. If there are more
+than --max-bad-rows, the build fails and leaves no dataset.`,
 		Example: `  pegasus bulkload build --input users.csv --table users --to hdfs://namenode:8020/loads/users
   pegasus bulkload build --input events.jsonl.gz --column hash_key=user --column sort_key=time --column value=event \
     --table events --partitions 16 --to file:///data/loads/events
@@ -80,38 +84,38 @@ which then leaves nothing behind.`,
 
 func (f *buildFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringArrayVarP(&f.inputs, "input", "i", nil, "`FILE` with rows: "+strings.Join(rowfile.Formats, ", ")+", also with .gz; or the address of a remote file or folder; may be repeated")
-	flags.StringVar(&f.ancestor, "from-pegasus", "", "take the rows of a backup of Apache Pegasus in the folder `URL`, instead of --input")
-	flags.StringVar(&f.to, "to", "", "folder of remote files for the set, `URL`")
-	flags.StringVar(&f.table, "table", "", "table that the set is for")
-	flags.Int32VarP(&f.partitions, "partitions", "p", 0, "number of partitions of the table; 0 asks the cluster")
-	flags.StringVar(&f.like, "like", "", "take the number of partitions from the newest backup in the folder `URL`")
-	flags.StringArrayVar(&f.columns, "column", nil, "column that holds a field, `FIELD=NAME`; may be repeated")
-	flags.StringArrayVar(&f.encodings, "encoding", nil, "how a field is written, `FIELD=utf8|raw|hex|base64`; may be repeated")
-	flags.StringVar(&f.separator, "separator", "", "character between the columns of CSV (default: found out by the first line)")
-	flags.StringVar((*string)(&f.rows.Spaces), "spaces", "", "white space around the values of CSV: keep or trim (default: keep, and refuse a first line that has it)")
-	flags.BoolVar(&f.rows.NoHeader, "no-header", false, "the first line of CSV is a row; columns are called 1, 2, 3")
-	flags.StringVar(&f.rows.Format, "format", "", "format of the files, whatever their names end with")
-	flags.StringVar(&f.onDuplicate, "on-duplicate", "last", "which of several rows with one key stays: first, last, or fail")
-	flags.Int64Var(&f.maxBadRows, "max-bad-rows", 0, "how many bad rows are left out before the build fails, -1 = any number")
-	flags.StringVar(&f.badRows, "bad-rows", "", "`FILE` for bad rows, as CSV (default: TABLE.bad-rows.csv, made when there is one)")
-	flags.StringVar(&f.memory, "memory", "512MiB", "memory for rows that are being sorted")
-	flags.StringVar(&f.build.Set.Scratch, "scratch", "", "folder with room for all rows, twice if they are very many (default: that for temporary files)")
-	flags.StringVar(&f.build.Set.LoadID, "load-id", "", "name of the load: loading the same one twice changes nothing (default: a random one)")
-	flags.BoolVar(&f.forCluster, "only-this-cluster", false, "no other cluster than the one that is asked may load the set")
-	flags.BoolVar(&f.build.Set.Replace, "replace", false, "remove the set, or the rest of one, that the folder holds")
-	flags.BoolVar(&f.dryRun, "dry-run", false, "read the rows and say which are bad, and write no set")
+	flags.StringArrayVarP(&f.inputs, "input", "i", nil, "input `FILE`, one of "+strings.Join(rowfile.Formats, ", ")+", optionally .gz; or the URL of a remote file or folder; repeatable")
+	flags.StringVar(&f.ancestor, "from-pegasus", "", "read the Apache Pegasus backup at `URL` instead of --input")
+	flags.StringVar(&f.to, "to", "", "`URL` of the folder to write the dataset to")
+	flags.StringVar(&f.table, "table", "", "table that the dataset is for")
+	flags.Int32VarP(&f.partitions, "partitions", "p", 0, "partition count of the table; 0 = query the cluster")
+	flags.StringVar(&f.like, "like", "", "use the partition count from the newest backup in the folder at `URL`")
+	flags.StringArrayVar(&f.columns, "column", nil, "map a field to a column, `FIELD=NAME`; repeatable")
+	flags.StringArrayVar(&f.encodings, "encoding", nil, "encoding of a field, `FIELD=utf8|raw|hex|base64`; repeatable")
+	flags.StringVar(&f.separator, "separator", "", "CSV column separator (default: detected from the first line)")
+	flags.StringVar((*string)(&f.rows.Spaces), "spaces", "", "keep or trim white space around CSV values (default: keep, but reject it in the first line)")
+	flags.BoolVar(&f.rows.NoHeader, "no-header", false, "the CSV has no header line; its columns are named 1, 2, 3")
+	flags.StringVar(&f.rows.Format, "format", "", "input format (default: from the file extension)")
+	flags.StringVar(&f.onDuplicate, "on-duplicate", "last", "which row to keep when keys repeat: first, last, or fail")
+	flags.Int64Var(&f.maxBadRows, "max-bad-rows", 0, "number of invalid rows to skip before the build fails; -1 = no limit")
+	flags.StringVar(&f.badRows, "bad-rows", "", "CSV `FILE` for invalid rows, created when needed (default: TABLE.bad-rows.csv)")
+	flags.StringVar(&f.memory, "memory", "512MiB", "memory for sorting rows")
+	flags.StringVar(&f.build.Set.Scratch, "scratch", "", "local directory with space for all rows, or twice that for very large inputs (default: $TMPDIR)")
+	flags.StringVar(&f.build.Set.LoadID, "load-id", "", "ID of the load; loading the same ID again changes nothing (default: random)")
+	flags.BoolVar(&f.forCluster, "only-this-cluster", false, "allow only the cluster at --meta to load the dataset")
+	flags.BoolVar(&f.build.Set.Replace, "replace", false, "delete a complete or partial dataset that is already in the folder")
+	flags.BoolVar(&f.dryRun, "dry-run", false, "only read the input and report invalid rows")
 }
 
 // check reads what the flags say.
 func (f *buildFlags) check() error {
 	for _, needed := range []struct{ flag, value string }{{"--input", strings.Join(f.inputs, "") + f.ancestor}, {"--table", f.table}, {"--to", f.to}} {
 		if needed.value == "" && (needed.flag != "--to" || !f.dryRun) {
-			return app.Usagef("%s is needed", needed.flag)
+			return app.Usagef("%s is required", needed.flag)
 		}
 	}
 	if f.ancestor != "" && (len(f.inputs) > 0 || f.dryRun) {
-		return app.Usagef("--from-pegasus goes neither with --input nor with --dry-run")
+		return app.Usagef("--from-pegasus cannot be combined with --input or --dry-run")
 	}
 	if f.partitions != 0 && (f.partitions < 1 || f.partitions > set.MaxPartitions) {
 		return app.Usagef("--partitions %d: want 1 to %d", f.partitions, set.MaxPartitions)
@@ -228,7 +232,7 @@ func tryRows(ctx context.Context, a *app.App, source *rowfile.Files, bad *badRow
 	for n := 0; ; n++ {
 		_, err := source.Next()
 		if err == io.EOF {
-			what := fmt.Sprintf("take %d rows, and leave out %d bad ones", n, bad.count)
+			what := fmt.Sprintf("use %d rows, and skip %d bad rows", n, bad.count)
 			if file := bad.made(); file != "" {
 				what += ", which are in " + file
 			}
@@ -283,7 +287,7 @@ func tableShape(a *app.App, cmd *cobra.Command, f *buildFlags) error {
 				return nil
 			}
 		}
-		return app.Preconditionf("table %s does not exist: create it first, or say --partitions", f.table)
+		return app.Preconditionf("table %s does not exist: create it first, or specify --partitions", f.table)
 	})
 }
 
@@ -315,19 +319,19 @@ func (b *badRows) add(row rowfile.BadRow) error {
 	if b.file == nil {
 		f, err := os.Create(b.path)
 		if err != nil {
-			return fmt.Errorf("note bad rows: %w", err)
+			return fmt.Errorf("write the bad rows file: %w", err)
 		}
 		b.file, b.csv = f, csv.NewWriter(f)
 		if err := b.csv.Write([]string{"file", "line", "reason", "row"}); err != nil {
-			return fmt.Errorf("note bad rows: %w", err)
+			return fmt.Errorf("write the bad rows file: %w", err)
 		}
 	}
 	if err := b.csv.Write([]string{row.File, strconv.FormatInt(row.Line, 10), row.Reason, row.Text}); err != nil {
-		return fmt.Errorf("note bad rows: %w", err)
+		return fmt.Errorf("write the bad rows file: %w", err)
 	}
 	b.count++
 	if b.max >= 0 && b.count > b.max {
-		return fmt.Errorf("%w\nthat makes %d bad rows, and --max-bad-rows allows %d; they are in %s", &row, b.count, b.max, b.path)
+		return fmt.Errorf("%w\nfound %d bad rows, but --max-bad-rows allows %d; they are listed in %s", &row, b.count, b.max, b.path)
 	}
 	return nil
 }

@@ -12,15 +12,17 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob"
 )
 
+// Command returns `pegasus bulkload`.
 func Command(a *app.App) *cobra.Command {
 	jobs := app.JobCommands{
 		App: a, Parent: "bulkload", Noun: "bulk load", Kinds: jobKinds, Example: "bulkload-20261201T101500-7f3a",
 	}
-	cmd := app.Group("bulkload", "Build sets of rows, and load them into tables, all of a set or nothing",
+	cmd := app.Group("bulkload", "Build datasets and load them into tables atomically",
 		newBulkloadBuildCmd(a), newBulkloadVerifyCmd(a), newBulkloadCheckCmd(a), newBulkloadStartCmd(a),
 		jobs.Status(), jobs.Watch(), jobs.Cancel("The table is left unchanged. A load that has committed runs to completion."))
-	cmd.Long = `A bulk load takes a set of sorted tables from a folder of remote files into a table of the cluster. URL is hdfs://HOST:PORT/PATH or
-file:///PATH.`
+	cmd.Long = `A bulk load ingests a dataset (a "set": sorted SSTables and their manifest) into a
+table, either completely or not at all. The dataset is in a folder whose URL is
+hdfs://HOST:PORT/PATH or file:///PATH. See docs/guides/bulkload.md.`
 	return cmd
 }
 
@@ -57,9 +59,10 @@ func newBulkloadVerifyCmd(a *app.App) *cobra.Command {
 	var opts set.VerifyOptions
 	cmd := &cobra.Command{
 		Use:   "verify URL",
-		Short: "Read every row of a set, and compare it with the set's manifest",
-		Long: `Read every row of a set, and compare what is found with the set's manifest: hashes, order, partitions, counts and digest. It needs no
-cluster. Whatever is wrong names its file, and the exit code is 3.`,
+		Short: "Check every row of a dataset against its manifest",
+		Long: `Read every row of a dataset and check hashes, order, partitioning, counts and digest
+against its manifest. No cluster is needed. On a mismatch the command names the file and exits with
+status 3.`,
 		Example: "  pegasus bulkload verify hdfs://namenode:8020/loads/users",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -79,6 +82,6 @@ cluster. Whatever is wrong names its file, and the exit code is 3.`,
 			})
 		},
 	}
-	cmd.Flags().StringVar(&opts.Scratch, "scratch", "", "folder for copies of files while they are read (default: that for temporary files)")
+	cmd.Flags().StringVar(&opts.Scratch, "scratch", "", "local directory for the files being read (default: $TMPDIR)")
 	return cmd
 }

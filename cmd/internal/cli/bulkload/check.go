@@ -22,10 +22,10 @@ import (
 func newBulkloadCheckCmd(a *app.App) *cobra.Command {
 	var table string
 	cmd := &cobra.Command{
-		Use: "check URL", Short: "Can a set be loaded into a table now", Args: cobra.ExactArgs(1),
-		Long: `Look at a set and at the cluster: format, counts and key ranges, files, the cluster that the set is meant for, the table,
-jobs that are under way, nodes and their space. Nothing is changed, and no row is read: the load itself does that. The
-exit code is 3 if something stands in the way.`,
+		Use: "check URL", Short: "Check whether a dataset can be loaded into a table now", Args: cobra.ExactArgs(1),
+		Long: `Check a dataset and the cluster before a load: format, counts, key ranges, files, the
+intended cluster, the table, running jobs, nodes and free space. The command changes nothing and
+reads no rows. It exits with status 3 if the load would be rejected.`,
 		Example: "  pegasus bulkload check hdfs://namenode:8020/loads/users --table users",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := remote.Check(args[0]); err != nil {
@@ -34,7 +34,7 @@ exit code is 3 if something stands in the way.`,
 			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error { return bulkloadCheck(ctx, a, c, args[0], table) })
 		},
 	}
-	cmd.Flags().StringVar(&table, "table", "", "`NAME` of the table that is to take the rows")
+	cmd.Flags().StringVar(&table, "table", "", "`NAME` of the table to load into")
 	_ = cmd.MarkFlagRequired("table") // the flag is there
 	return cmd
 }
@@ -55,16 +55,16 @@ func bulkloadCheck(ctx context.Context, a *app.App, c app.Cluster, url, table st
 	case err != nil:
 		add("table", doctor.Fail, err.Error(), "")
 	case t.ReadOnly != "":
-		add("table", doctor.Fail, "it takes no load: "+t.ReadOnly, "")
+		add("table", doctor.Fail, "the table is read-only: "+t.ReadOnly, "")
 	case m != nil && int(m.Table.PartitionCount) != t.Partitions:
-		add("table", doctor.Warn, fmt.Sprintf("%d partitions, and the set was built for %d", t.Partitions, m.Table.PartitionCount),
-			"it can be loaded, but nodes read parts of it more than once: build it for this table")
+		add("table", doctor.Warn, fmt.Sprintf("%d partitions, but the dataset was built for %d", t.Partitions, m.Table.PartitionCount),
+			"the load works, but nodes read parts of the dataset more than once: rebuild it for this table")
 	default:
 		add("table", doctor.OK, fmt.Sprintf("%d partitions", t.Partitions), "")
 	}
 	if m != nil && m.Table.Name != "" && m.Table.Name != table {
-		add("name", doctor.Warn, fmt.Sprintf("the set was built for table %q, not for %q", m.Table.Name, table),
-			"it can be loaded, and that cannot be undone: make sure that set and table are the right ones")
+		add("name", doctor.Warn, fmt.Sprintf("the dataset was built for table %q, not for %q", m.Table.Name, table),
+			"a load overwrites rows and cannot be undone: make sure that dataset and table are the right ones")
 	}
 	if err := checkCluster(ctx, c, m, &t, add); err != nil {
 		return err
@@ -73,7 +73,7 @@ func bulkloadCheck(ctx context.Context, a *app.App, c app.Cluster, url, table st
 		return err
 	}
 	if found.Has(doctor.Fail) {
-		return app.Preconditionf("the set cannot be loaded now")
+		return app.Preconditionf("the dataset cannot be loaded now")
 	}
 	return nil
 }
@@ -105,9 +105,9 @@ func checkFiles(ctx context.Context, files blob.Store, m *set.Manifest) error {
 	for _, p := range m.Partitions {
 		for _, f := range p.Files {
 			if got, there := sizes[f.Name]; !there {
-				wrong = append(wrong, fmt.Errorf("file %s is missing: copy the set again, or build it anew", f.Name))
+				wrong = append(wrong, fmt.Errorf("file %s is missing: copy the dataset again, or rebuild it", f.Name))
 			} else if got != f.Bytes {
-				wrong = append(wrong, fmt.Errorf("file %s has %d bytes, not %d: copy the set again, or build it anew", f.Name, got, f.Bytes))
+				wrong = append(wrong, fmt.Errorf("file %s has %d bytes, not %d: copy the dataset again, or rebuild it", f.Name, got, f.Bytes))
 			}
 		}
 	}
@@ -139,7 +139,7 @@ func checkCluster(ctx context.Context, c app.Cluster, m *set.Manifest, t *admin.
 		}
 	}
 	if busy != "" {
-		add("jobs", doctor.Fail, "job "+busy+" loads into this table", "pegasus bulkload watch "+busy)
+		add("jobs", doctor.Fail, "job "+busy+" is loading into this table", "pegasus bulkload watch "+busy)
 	} else {
 		add("jobs", doctor.OK, "no other load into this table", "")
 	}
@@ -164,7 +164,7 @@ func checkNodes(nodes []admin.Node, m *set.Manifest, t *admin.Table, add func(ch
 	}
 	switch {
 	case len(dead) > 0:
-		add("nodes", doctor.Warn, "not alive: "+strings.Join(dead, ", "), "their replicas have to get the rows later: pegasus node ls")
+		add("nodes", doctor.Warn, "not alive: "+strings.Join(dead, ", "), "their replicas will have to catch up later: see pegasus node ls")
 	case len(versions) > 1:
 		add("nodes", doctor.Warn, fmt.Sprintf("%d versions", len(versions)), "complete the upgrade first")
 	default:
@@ -182,7 +182,7 @@ func checkNodes(nodes []admin.Node, m *set.Manifest, t *admin.Table, add func(ch
 	}
 	what := fmt.Sprintf("about %s on each node", render.Bytes(need))
 	if len(full) > 0 {
-		add("space", doctor.Fail, what+", and "+strings.Join(full, ", "), "make room, or add nodes")
+		add("space", doctor.Fail, what+", and "+strings.Join(full, ", "), "free disk space, or add nodes")
 		return
 	}
 	add("space", doctor.OK, what, "")

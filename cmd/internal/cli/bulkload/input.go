@@ -76,7 +76,7 @@ func (f *inputFiles) addFolder(ctx context.Context, folder string, files blob.St
 		}
 	}
 	if len(f.names) == before {
-		return fmt.Errorf("%s%s: %w: there is neither such a file, nor a folder with files", folder, name, fs.ErrNotExist)
+		return fmt.Errorf("%s%s: %w: it is neither a file nor a folder with files", folder, name, fs.ErrNotExist)
 	}
 	return nil
 }

@@ -17,10 +17,14 @@ func newBulkloadStartCmd(a *app.App) *cobra.Command {
 	var limit string
 	var wait bool
 	cmd := &cobra.Command{
-		Use: "start URL", Short: "Load a set into a table, all of it or nothing", Args: cobra.ExactArgs(1),
-		Long: `Load a set into a table, all of it or nothing. Clients go on reading and writing: rows that are older than the load give
-way to it, what is written or deleted while it runs stays. The nodes read the set themselves, so URL must mean the same
-to each of them. The verb starts a job and ends; pegasus bulkload watch follows it, pegasus bulkload cancel stops it.`,
+		Use: "start URL", Short: "Load a dataset into a table atomically", Args: cobra.ExactArgs(1),
+		Long: `Load a dataset into a table, either completely or not at all, while clients continue
+to read and write. Existing rows with the same keys are overwritten; writes and deletes made during
+the load win over it. A completed load cannot be undone. The nodes read the dataset themselves, so
+URL must be valid on each of them.
+
+The command starts a job and returns. Follow it with pegasus bulkload watch, or stop it with pegasus
+bulkload cancel.`,
 		Example: `  pegasus bulkload start hdfs://namenode:8020/loads/users --table users --wait
   pegasus bulkload start file:///mnt/loads/users --table users --dry-run`,
 	}
@@ -37,10 +41,10 @@ to each of them. The verb starts a job and ends; pegasus bulkload watch follows 
 		spec.MaxTouchedBytes = int64(size)
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error { return bulkloadStart(ctx, a, c, &spec, *dryRun, wait) })
 	}
-	cmd.Flags().StringVar(&spec.Table, "table", "", "`NAME` of the table that takes the rows")
+	cmd.Flags().StringVar(&spec.Table, "table", "", "`NAME` of the table to load into")
 	cmd.Flags().StringVar(&limit, "max-writes", "0",
-		"`SIZE` of what clients may write to each partition until the load is decided; more fails it. 0: 1GiB")
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the rows are there")
+		"fail the load if concurrent writes to a partition exceed `SIZE` before it commits; 0 = 1GiB")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the load is complete")
 	_ = cmd.MarkFlagRequired("table") // the flag is there
 	return cmd
 }

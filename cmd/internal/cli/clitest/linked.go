@@ -46,7 +46,7 @@ func (l *Linked) Write(text string) {
 	}
 }
 
-// run carries out a link verb at a cluster; FILE stands for the file.
+// run carries out a link command at a cluster; FILE stands for the file.
 func (l *Linked) run(at, line string) Result {
 	l.t.Helper()
 	var stdout, stderr bytes.Buffer
@@ -65,7 +65,7 @@ func (l *Linked) run(at, line string) Result {
 	return Result{code, stdout.String(), stderr.String()}
 }
 
-// Want runs a verb that ends with code and says all of the texts.
+// Want runs a command that ends with code and says all of the texts.
 func (l *Linked) Want(at, line string, code int, texts ...string) string {
 	l.t.Helper()
 	got := l.run(at, line)

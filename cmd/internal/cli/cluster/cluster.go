@@ -13,8 +13,9 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
+// Command returns `pegasus cluster`.
 func Command(a *app.App) *cobra.Command {
-	return app.Group("cluster", "Look at the cluster as a whole", newClusterInfoCmd(a), newClusterHealthCmd(a), newClusterMemberCmd(a))
+	return app.Group("cluster", "Show the cluster's identity and health, and manage its control plane", newClusterInfoCmd(a), newClusterHealthCmd(a), newClusterMemberCmd(a))
 }
 
 // infoView shows admin.Info.
@@ -46,7 +47,7 @@ func newClusterInfoCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use:     "info",
 		Aliases: []string{"show"},
-		Short:   "Print the cluster's name, id and the members of its control plane",
+		Short:   "Show the cluster's name, ID and control plane members",
 		Example: "  pegasus cluster info",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -101,9 +102,10 @@ func newClusterHealthCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "health",
 		SuggestFor: []string{"status", "check"},
-		Short:      "Is everything well? Ends with 10 when it is not",
-		Long: `Probe every node, and check that every partition and the control plane have all their replicas up and caught up.
-Exits with status 10 if not. With --wait it repeats the check until the cluster is healthy or the time is over.`,
+		Short:      "Check the health of nodes, partitions and the control plane",
+		Long: `Probe every node, and check that every partition and the control plane have all their
+replicas up and caught up. Exits with status 10 if not. With --wait, the check is repeated until the
+cluster is healthy or the time is over.`,
 		Example: "  pegasus cluster health\n  pegasus cluster health --wait 30s",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -123,7 +125,7 @@ Exits with status 10 if not. With --wait it repeats the check until the cluster 
 			})
 		},
 	}
-	cmd.Flags().DurationVar(&wait, "wait", 0, "wait so long for the cluster to become healthy")
+	cmd.Flags().DurationVar(&wait, "wait", 0, "wait up to this long for the cluster to become healthy")
 	return cmd
 }
 

@@ -17,8 +17,9 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
+// NodeCommand returns `pegasus node`.
 func NodeCommand(a *app.App) *cobra.Command {
-	return app.Group("node", "List nodes, take load off them, remove them",
+	return app.Group("node", "List, drain and remove nodes",
 		newNodeLsCmd(a), newNodeSafeToStopCmd(a), newNodeDrainCmd(a), newNodeUndrainCmd(a), newNodeRemoveCmd(a))
 }
 
@@ -45,7 +46,7 @@ func nodeState(n admin.Node) string {
 		state += ", draining"
 	}
 	if n.State == "alive" && n.Impaired != "" {
-		state += ", leads nothing: " + n.Impaired
+		state += ", excluded from leadership: " + n.Impaired
 	}
 	if n.Reason != "" {
 		state += " (" + n.Reason + ")"
@@ -94,7 +95,7 @@ func newNodeLsCmd(a *app.App) *cobra.Command {
 func parseNodeID(text string) (uint32, error) {
 	id, err := strconv.ParseUint(text, 10, 32)
 	if err != nil || id == 0 {
-		return 0, app.Usagef("%q is not a node id: pegasus node ls shows them", text)
+		return 0, app.Usagef("%q is not a node id: see pegasus node ls", text)
 	}
 	return uint32(id), nil
 }
@@ -114,10 +115,10 @@ func findNode(ctx context.Context, c app.Cluster, text string) (admin.Node, erro
 			return n, nil
 		}
 	}
-	return admin.Node{}, app.Preconditionf("there is no node %d: pegasus node ls", id)
+	return admin.Node{}, app.Preconditionf("there is no node %d: see pegasus node ls", id)
 }
 
-// nodeVerb makes a verb that does something to one node. what describes it before it is done; it may refuse.
+// nodeVerb makes a command that does something to one node. what describes it before it is done; it may refuse.
 func nodeVerb(a *app.App, cmd *cobra.Command, what func(ctx context.Context, c app.Cluster, n admin.Node) (string, error), do func(ctx context.Context, c app.Cluster, n admin.Node) error) *cobra.Command {
 	cmd.Args = cobra.ExactArgs(1)
 	dryRun := app.DryRunFlag(cmd)
@@ -141,9 +142,10 @@ func newNodeDrainCmd(a *app.App) *cobra.Command {
 	var wait bool
 	cmd := nodeVerb(a, &cobra.Command{
 		Use:   "drain NODE",
-		Short: "Move every leader and replica off a node, and give it no new ones",
-		Long: `Move every leader and replica off a node, and give it no new ones, as long as the other nodes can hold them. With --wait the
-command ends when the node is empty, and refuses where it never would be; interrupting it changes nothing about the drain.`,
+		Short: "Move all leaders and replicas off a node",
+		Long: `Move all leaders and replicas off a node, as far as other nodes can hold them, and
+assign it no new ones. With --wait the command returns when the node is empty, and refuses to start
+if it could never become empty. Interrupting the wait does not stop the drain.`,
 		Example: "  pegasus node drain 3 --dry-run\n  pegasus node drain 3 --wait",
 	}, func(ctx context.Context, c app.Cluster, n admin.Node) (string, error) {
 		stay, err := homeless(ctx, c, n.ID)
@@ -155,16 +157,16 @@ command ends when the node is empty, and refuses where it never would be; interr
 		case stay == 0:
 			return text, nil
 		case wait:
-			return "", app.Preconditionf("node %d would never be empty: %d of its replicas have no other node to go to. Add a node first; without --wait its leaders move, and the replicas that can", n.ID, stay)
+			return "", app.Preconditionf("node %d would never be empty: %d of its replicas have no other node to move to. Add a node first, or omit --wait to move its leaders and the other replicas", n.ID, stay)
 		}
-		return fmt.Sprintf("%s; %d replicas stay until there is another node for them", text, stay), nil
+		return fmt.Sprintf("%s; %d replicas stay until another node is available", text, stay), nil
 	}, func(ctx context.Context, c app.Cluster, n admin.Node) error {
 		if err := c.Drain(ctx, n.ID, true); err != nil || !wait {
 			return err
 		}
 		return waitEmpty(ctx, a, c, n)
 	})
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the node holds nothing any more")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the node has no replicas")
 	return cmd
 }
 
@@ -222,7 +224,7 @@ func drainStuck(ctx context.Context, c app.Cluster, node uint32) error {
 	}
 	for _, p := range partitions {
 		if p.NoSpace && slices.ContainsFunc(p.Replicas, func(r admin.Replica) bool { return r.Node == node }) {
-			return fmt.Errorf("node %d stays draining, but partition %d of %s cannot leave it: %s", node, p.Index, p.Table, p.Waiting)
+			return fmt.Errorf("node %d is still draining, but partition %d of %s cannot be moved: %s", node, p.Index, p.Table, p.Waiting)
 		}
 	}
 	return nil
@@ -231,13 +233,13 @@ func drainStuck(ctx context.Context, c app.Cluster, node uint32) error {
 func newNodeUndrainCmd(a *app.App) *cobra.Command {
 	return nodeVerb(a, &cobra.Command{
 		Use:     "undrain NODE",
-		Short:   "Let a node that was drained have replicas again",
+		Short:   "Allow a drained node to host replicas again",
 		Example: "  pegasus node undrain 3",
 	}, func(_ context.Context, _ app.Cluster, n admin.Node) (string, error) {
 		if !n.Draining {
 			return "", app.Preconditionf("node %d is not drained", n.ID)
 		}
-		return fmt.Sprintf("let node %d (%s) have replicas again", n.ID, n.Addr), nil
+		return fmt.Sprintf("allow node %d (%s) to host replicas again", n.ID, n.Addr), nil
 	}, func(ctx context.Context, c app.Cluster, n admin.Node) error { return c.Drain(ctx, n.ID, false) })
 }
 
@@ -246,15 +248,17 @@ func newNodeRemoveCmd(a *app.App) *cobra.Command {
 	var yes *bool
 	cmd := nodeVerb(a, &cobra.Command{
 		Use:   "remove NODE",
-		Short: "Forget a node that is empty, or dead for good",
-		Long: `Forget a node that is empty, or dead for good. A dead node's replicas are made anew elsewhere. A node with this id is
-refused until it comes with an empty data directory. As long as partitions that have lost their quorum have a replica on the
-node it is not removed: start it again, or give up what it has with pegasus unsafe recover. --force is for partitions of which
-every copy is gone.`,
+		Short: "Remove a node that is empty or permanently dead",
+		Long: `Remove a node that is empty or permanently dead. The replicas of a dead node are
+rebuilt on other nodes. Its node ID can rejoin only with an empty data directory.
+
+The node is not removed while it has a replica of a partition that has lost its quorum: restart it,
+or run pegasus unsafe recover. --force overrides this, for partitions whose copies are all lost, and
+discards any data that only this node had. See docs/runbooks/node-replacement.md.`,
 		Example: "  pegasus node drain 3 --wait && pegasus node remove 3",
 	}, func(_ context.Context, _ app.Cluster, n admin.Node) (string, error) {
 		if n.State == "alive" && n.Replicas > 0 {
-			return "", app.Preconditionf("node %d is alive and holds %d replicas: pegasus node drain %d --wait", n.ID, n.Replicas, n.ID)
+			return "", app.Preconditionf("node %d is alive and has %d replicas; drain it first: pegasus node drain %d --wait", n.ID, n.Replicas, n.ID)
 		}
 		return fmt.Sprintf("remove node %d (%s, %s)", n.ID, n.Addr, n.State), nil
 	}, func(ctx context.Context, c app.Cluster, n admin.Node) error {
@@ -271,7 +275,7 @@ every copy is gone.`,
 		}
 		return c.Remove(ctx, n.ID, force)
 	})
-	cmd.Flags().BoolVar(&force, "force", false, "also if partitions that have lost their quorum need the node")
+	cmd.Flags().BoolVar(&force, "force", false, "remove the node even if partitions without a quorum need it; this can lose data")
 	yes = app.YesFlag(cmd)
 	return cmd
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
 )
 
-// Every administrative verb once, over HTTP, against a node as it is shipped.
+// Every administrative command once, over HTTP, against a node as it is shipped.
 func TestVerbsOnANode(t *testing.T) {
 	cfg := clitest.OneNode(t)
 	for _, row := range []struct {
@@ -42,10 +42,10 @@ func TestVerbsOnANode(t *testing.T) {
 		{"kv get users alice name", 0, "Alice"},
 		{"kv count users", 0, "1"},
 		{"partition ls users", 0, "users  1.0        healthy  1       -"},
-		{"partition ls --down", 0, "no such partitions"},
+		{"partition ls --down", 0, "no matching partitions"},
 		{"table describe users", 0, "healthy partitions      4"},
 		{"table rename users people", 0, "done"},
-		{"kv get users alice name", 3, "does not exist: pegasus table ls"},
+		{"kv get users alice name", 3, "does not exist: see pegasus table ls"},
 		{"kv get people alice name", 0, "Alice"},
 		{"table drop people --hold 1h --yes", 0, "of cluster single"},
 		{"table ls", 0, "no tables"},
@@ -53,7 +53,7 @@ func TestVerbsOnANode(t *testing.T) {
 		{"table recall 1 --as users", 0, "done"},
 		{"kv get users alice name", 0, "Alice"},
 		{"node drain 1 --dry-run", 0, "4 replicas"},
-		{"node remove 1 --yes", 3, "is alive and holds 4 replicas"},
+		{"node remove 1 --yes", 3, "is alive and has 4 replicas"},
 		{"cluster health --wait 2m", 0, "verdict        healthy"},
 	} {
 		words, err := shell.Split(row.line)

@@ -32,8 +32,9 @@ func newNodeSafeToStopCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "safe-to-stop NODE...",
 		Short: "Check that the cluster stays available without these nodes",
-		Long: `Probe every node, and check that the control plane and each partition keep a majority of caught-up voters if the
-given nodes stop together. Exits with status 10 if not. The check reserves nothing: run one restart at a time.`,
+		Long: `Probe every node, and check that the control plane and each partition keep a majority
+of caught-up voters if the given nodes stop together. Exits with status 10 if not. The check
+reserves nothing: run one restart at a time.`,
 		Example: "  pegasus node safe-to-stop 3 --wait 10m",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -56,7 +57,7 @@ func safeToStop(ctx context.Context, a *app.App, c app.Cluster, nodes []uint32, 
 		return err
 	}
 	if i := slices.IndexFunc(nodes, func(node uint32) bool { return !survey.Has(node) }); i >= 0 {
-		return app.Preconditionf("there is no node %d: pegasus node ls", nodes[i])
+		return app.Preconditionf("there is no node %d: see pegasus node ls", nodes[i])
 	}
 	verdict := survey.SafeToStop(nodes)
 	if err := a.Out.Print(stopView{verdict}); err != nil || verdict.Safe {

@@ -14,8 +14,9 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
+// PartitionCommand returns `pegasus partition`.
 func PartitionCommand(a *app.App) *cobra.Command {
-	return app.Group("partition", "Look at partitions: who holds them, which are down or slow", newPartitionLsCmd(a))
+	return app.Group("partition", "Show where partitions are placed, and which are down or lagging", newPartitionLsCmd(a))
 }
 
 // partitionView adds the verdict to a partition.
@@ -31,7 +32,7 @@ type partitionList []partitionView
 func (l partitionList) Table() render.Table {
 	t := render.Table{
 		Columns: []string{"TABLE", "PARTITION", "STATE", "LEADER", "FOLLOWERS", "SIZE", "LOG", "REMARKS"},
-		Right:   []int{5, 6}, Empty: "no such partitions",
+		Right:   []int{5, 6}, Empty: "no matching partitions",
 	}
 	for _, p := range l {
 		leader, others := holders(p.Partition)
@@ -47,7 +48,7 @@ func (l partitionList) Table() render.Table {
 func remarks(p partitionView) string {
 	all := p.Problems
 	if p.Operator != "" {
-		all = append(slices.Clone(all), "under way: "+p.Operator)
+		all = append(slices.Clone(all), "in progress: "+p.Operator)
 	}
 	if p.Waiting != "" {
 		all = append(slices.Clone(all), "waiting: "+p.Waiting)
@@ -87,8 +88,8 @@ func newPartitionLsCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "ls [TABLE]",
 		Aliases: []string{"list"},
-		Short:   "List partitions, or only those that are down or slow",
-		Example: "  pegasus partition ls users\n  pegasus partition ls --down        # whose leader is missing, or that lack replicas\n  pegasus partition ls --slow        # with a replica that lags behind",
+		Short:   "List partitions, optionally only those that are down or lagging",
+		Example: "  pegasus partition ls users\n  pegasus partition ls --down        # no leader, or missing replicas\n  pegasus partition ls --slow        # a replica lags",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
@@ -100,8 +101,8 @@ func newPartitionLsCmd(a *app.App) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&down, "down", false, "only partitions that do not serve or lack replicas")
-	cmd.Flags().BoolVar(&slow, "slow", false, "only partitions with a replica that lags behind")
+	cmd.Flags().BoolVar(&down, "down", false, "only partitions that are unavailable or lack replicas")
+	cmd.Flags().BoolVar(&slow, "slow", false, "only partitions with a lagging replica")
 	return cmd
 }
 

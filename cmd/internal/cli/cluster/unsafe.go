@@ -13,10 +13,12 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
+// UnsafeCommand returns `pegasus unsafe`.
 func UnsafeCommand(a *app.App) *cobra.Command {
-	cmd := app.Group("unsafe", "Give up what is lost for good, so that the rest serves again", newUnsafeRecoverCmd(a), newUnsafeRebuildMetaCmd(a))
-	cmd.Long = `Verbs for the day on which more was lost than the cluster can replace by itself. They break promises: acknowledged writes may be
-gone, and what they give up must never come back to work. Each says with --dry-run what would be lost.`
+	cmd := app.Group("unsafe", "Recover from a permanent loss of quorum, at the risk of losing data", newUnsafeRecoverCmd(a), newUnsafeRebuildMetaCmd(a))
+	cmd.Long = `Commands for failures that the cluster cannot repair by itself. They can LOSE
+ACKNOWLEDGED WRITES, and the nodes that they exclude must stay stopped. Run each with --dry-run
+first to see what would be lost. See docs/runbooks/quorum-lost.md.`
 	return cmd
 }
 
@@ -54,15 +56,18 @@ func newUnsafeRecoverCmd(a *app.App) *cobra.Command {
 	var dryRun, yes *bool
 	cmd := &cobra.Command{
 		Use:   "recover [TABLE]",
-		Short: "Let partitions that have lost their quorum carry on with the best copy that is left",
-		Long: `Let partitions (of a table, or all) whose majority of replicas is lost for good carry on with the best copy that is left, and
-fill the others from it.
+		Short: "Restart partitions that have lost their quorum from the best surviving replica",
+		Long: `Restart partitions that have permanently lost a majority of their replicas (default:
+in all tables). Each continues from its best surviving replica, and its other replicas are rebuilt
+from that one.
 
-Kept is everything in the log of that copy. Lost is what was acknowledged later, on the replicas that are gone: UP TO says
-from when on. KNOWN LOST counts entries that others were heard to have applied; more may be.
+Everything in the log of that replica is kept. Writes that were acknowledged later are LOST: UP TO
+shows the time of the last write that is kept. KNOWN LOST counts the entries that other replicas had
+reported as applied; more may be lost.
 
-Make sure that the nodes that are given up are stopped, and stay so until this has ended: two halves of a partition
-that both serve can not be joined again. When they come back afterwards, what they hold is removed.`,
+Make sure that the nodes under GIVEN UP are stopped until this command has ended: if two halves of a
+partition both serve, they cannot be merged. When those nodes return afterwards, their old replicas
+are deleted.`,
 		Example: "  pegasus unsafe recover --dry-run\n  pegasus unsafe recover users --yes",
 		Args:    cobra.MaximumNArgs(1),
 	}
@@ -71,7 +76,7 @@ that both serve can not be joined again. When they come back afterwards, what th
 		table := ""
 		if len(args) > 0 {
 			if table = args[0]; table == "" {
-				return app.Usagef("the name of the table is empty: leave it out to recover those of all tables")
+				return app.Usagef("the table name is empty: omit it to recover the partitions of all tables")
 			}
 		}
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
@@ -93,9 +98,9 @@ func recoverPartitions(ctx context.Context, a *app.App, c app.Cluster, list []ad
 	possible := slices.DeleteFunc(slices.Clone(list), func(r admin.Recovery) bool { return r.Member == 0 })
 	switch {
 	case all == 0:
-		return app.Preconditionf("no partition has lost its quorum: nothing was done")
+		return app.Preconditionf("no partition has lost its quorum: nothing was changed")
 	case len(possible) == 0:
-		return app.Preconditionf("none of the %d partitions without a quorum has a copy that can be used: nothing was done", all)
+		return app.Preconditionf("none of the %d partitions without a quorum has a usable replica: nothing was changed", all)
 	}
 	if err := recoveryList(list).Table().Write(a.Stderr); err != nil {
 		return err
@@ -104,7 +109,7 @@ func recoverPartitions(ctx context.Context, a *app.App, c app.Cluster, list []ad
 	if err != nil {
 		return err
 	}
-	question := fmt.Sprintf("recover %d of %d partitions of cluster %s, and lose what their copies do not have", len(possible), all, info.Name)
+	question := fmt.Sprintf("recover %d of %d partitions of cluster %s, and permanently LOSE acknowledged writes that the surviving replicas do not have", len(possible), all, info.Name)
 	if err := a.Confirm(ctx, yes, question, info.Name); err != nil {
 		return err
 	}
@@ -115,10 +120,10 @@ func recoverPartitions(ctx context.Context, a *app.App, c app.Cluster, list []ad
 		}
 		done += len(batch)
 	}
-	err = a.Change(false, fmt.Sprintf("recover %d of %d partitions: they serve in a moment, and are filled up where nodes are left for that", done, all),
+	err = a.Change(false, fmt.Sprintf("recover %d of %d partitions: they will serve shortly, and get new replicas where nodes are available", done, all),
 		func() error { return nil })
 	if err == nil && done < all {
-		return fmt.Errorf("%d partitions have no copy that can be used, and stay down: pegasus unsafe recover --dry-run", all-done)
+		return fmt.Errorf("%d partitions have no usable replica and stay down: see pegasus unsafe recover --dry-run", all-done)
 	}
 	return err
 }
@@ -130,7 +135,7 @@ func (r rebuildView) Table() render.Table {
 	if r.Refused != "" && r.UUID == "" { // nothing was looked for
 		return render.Table{Rows: [][]string{{"not possible", r.Refused}}}
 	}
-	rows := [][]string{{"begins at", fmt.Sprintf("node %d (%s)", r.Node, r.Addr)}, {"cluster", r.UUID}}
+	rows := [][]string{{"starts at", fmt.Sprintf("node %d (%s)", r.Node, r.Addr)}, {"cluster", r.UUID}}
 	for _, n := range r.Nodes {
 		rows = append(rows, []string{"node", fmt.Sprintf("%d (%s), %d replicas", n.ID, n.Addr, n.Replicas)})
 	}
@@ -150,15 +155,18 @@ func newUnsafeRebuildMetaCmd(a *app.App) *cobra.Command {
 	var dryRun, yes *bool
 	cmd := &cobra.Command{
 		Use:   "rebuild-meta",
-		Short: "Rebuild the control plane from what the data nodes hold, when most of its members are lost for good",
-		Long: `Rebuild the control plane from what the data nodes hold, when a majority of its members has lost its disks for good. Each
-replica knows its table, its group and its members, so tables, partitions and nodes are found again. Lost are: settings
-of the control plane that were changed, jobs, schedules of backups, links, drained nodes, and tables that no node has a replica of.
-Apply the file of links again at once: until then tables with a strict fence take no writes.
+		Short: "Rebuild the control plane from the data nodes after losing most of its members",
+		Long: `Rebuild the control plane from the data nodes, after a majority of its members has
+permanently lost its disks. Tables, partitions and nodes are reconstructed from the replicas. Do not
+run this if a majority of the old members may still be alive: bring those back instead.
 
-Start all members of the control plane, with whatever disks they have, and all data nodes that can be started; after some
-seconds --dry-run shows what was found. The member that hears most nodes begins alone, the others join it by themselves.
-If a majority of the old members may still be alive somewhere, do not do this: bring those back.`,
+The following are LOST: changed control plane settings, jobs, backup schedules, links, the drained
+state of nodes, and tables of which no node has a replica. Apply the links file again at once: until
+then, tables with fence: strict reject writes.
+
+First start all control plane members, with whatever disks they have, and every data node that can
+be started. After a few seconds --dry-run shows what was found. The member that reaches the most
+nodes starts alone, and the others join it automatically.`,
 		Example: "  pegasus unsafe rebuild-meta --dry-run\n  pegasus unsafe rebuild-meta --yes",
 		Args:    cobra.NoArgs,
 	}
@@ -176,13 +184,13 @@ If a majority of the old members may still be alive somewhere, do not do this: b
 				return err
 			}
 			if plan.Refused != "" {
-				return app.Preconditionf("%s: nothing was done", plan.Refused)
+				return app.Preconditionf("%s: nothing was changed", plan.Refused)
 			}
-			question := fmt.Sprintf("rebuild the control plane at node %d (%s), with %d tables and %d nodes", plan.Node, plan.Addr, len(plan.Tables), len(plan.Nodes))
+			question := fmt.Sprintf("rebuild the control plane at node %d (%s), with %d tables and %d nodes; jobs, schedules, links and all other tables are LOST", plan.Node, plan.Addr, len(plan.Tables), len(plan.Nodes))
 			if err := a.Confirm(ctx, *yes, question, "rebuild"); err != nil {
 				return err
 			}
-			return a.Change(false, fmt.Sprintf("rebuild the control plane at node %d: the other members join it in a moment", plan.Node),
+			return a.Change(false, fmt.Sprintf("rebuild the control plane at node %d: the other members will join it shortly", plan.Node),
 				func() error { return c.RebuildMeta(ctx, plan) })
 		})
 	}

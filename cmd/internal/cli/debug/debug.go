@@ -19,11 +19,12 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
+// Command returns `pegasus debug`.
 func Command(a *app.App) *cobra.Command {
-	return app.Group("debug", "Look into the data directory of a node that does not run", newDebugLogCmd(a), newDebugEngineCmd(a))
+	return app.Group("debug", "Inspect the data directory of a stopped node", newDebugLogCmd(a), newDebugEngineCmd(a))
 }
 
-// withDataDir runs a verb's body with a data directory that no node uses meanwhile.
+// withDataDir runs a command's body with a data directory that no node uses meanwhile.
 func withDataDir(path string, body func(*inspect.DataDir) error) (err error) {
 	dir, err := inspect.Open(path)
 	if errors.Is(err, inspect.ErrInUse) {
@@ -56,7 +57,7 @@ func newDebugLogCmd(a *app.App) *cobra.Command {
 	var first, last uint64
 	cmd := &cobra.Command{
 		Use:   "log DIR [REPLICA]",
-		Short: "List the raft logs of a data directory, or print the entries of one",
+		Short: "List the raft logs in a data directory, or print the entries of one",
 		Example: `  pegasus debug log .run/node1
   pegasus debug log .run/node1 2.0/1 --first 100 --last 120 -o json`,
 		Args: cobra.RangeArgs(1, 2),
@@ -73,8 +74,8 @@ func newDebugLogCmd(a *app.App) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().Uint64Var(&first, "first", 0, "index of the first entry, 0 = where the log begins")
-	cmd.Flags().Uint64Var(&last, "last", 0, "index of the last entry, 0 = where the log ends")
+	cmd.Flags().Uint64Var(&first, "first", 0, "index of the first entry; 0 = the start of the log")
+	cmd.Flags().Uint64Var(&last, "last", 0, "index of the last entry; 0 = the end of the log")
 	return cmd
 }
 
@@ -106,7 +107,7 @@ func entryText(e inspect.Entry) string {
 
 func keyText(k inspect.Key) string {
 	if k.Own != "" {
-		return "own record " + k.Own
+		return "metadata key " + k.Own
 	}
 	return shell.Quote(k.Hash) + " " + shell.Quote(k.Sort)
 }
@@ -131,7 +132,7 @@ func newDebugEngineCmd(a *app.App) *cobra.Command {
 	var limit int64
 	cmd := &cobra.Command{
 		Use:   "engine DIR [REPLICA]",
-		Short: "List the replicas of a data directory, or print the rows of one, deleted and expired ones too",
+		Short: "List the replicas in a data directory, or print the rows of one, including deleted and expired rows",
 		Example: `  pegasus debug engine .run/node1
   pegasus debug engine .run/node1 2.0/1 --from alice --limit 20`,
 		Args: cobra.RangeArgs(1, 2),
@@ -148,8 +149,8 @@ func newDebugEngineCmd(a *app.App) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&from, "from", "", "hash key to begin at (shorter hash keys come before longer ones)")
-	cmd.Flags().Int64Var(&limit, "limit", 0, "stop after so many rows, 0 = no limit")
+	cmd.Flags().StringVar(&from, "from", "", "hash key to start at (shorter hash keys sort first)")
+	cmd.Flags().Int64Var(&limit, "limit", 0, "stop after this many rows; 0 = no limit")
 	return cmd
 }
 

@@ -25,28 +25,33 @@ import (
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
+// Command returns `pegasus demo`.
 func Command(a *app.App) *cobra.Command {
 	rows := 20000
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Show what it can do: two clusters in one process, nothing is left behind",
-		Long: `Start a cluster of three nodes in this process, on free loopback ports and in a temporary directory; create a
-table, load rows, read, scan, check and set, and kill the leader of partitions under load to measure how long
-writes were not possible. Back the table up, delete rows, and restore the second before. Then start a second cluster and an
-embedded Kafka, link the table both ways, write on both sides, also to the same rows, take Kafka away and give it
-back, load a million rows from a CSV file, and compare what the clusters hold. At last have the second cluster take
-over, under a client that knows the first one alone. Then everything is stopped and removed.`,
+		Short: "Run a guided demo on two temporary clusters in one process",
+		Long: `Run a guided demo in this process, on free loopback ports and in a temporary
+directory.
+
+It starts a three-node cluster, writes, reads and scans rows, and kills a leader under load to
+measure the downtime. It backs up the table, deletes rows, and recovers them with a point-in-time
+restore. Then it starts a second cluster and an embedded Kafka, sets up active-active duplication,
+writes conflicting rows, interrupts Kafka, bulk-loads a CSV file and compares both clusters. Finally
+it switches over to the second cluster under a client that only knows the first.
+
+Everything is stopped and removed at the end.`,
 		Example:           "  pegasus demo\n  pegasus demo --rows 100000",
 		Args:              cobra.NoArgs,
 		PersistentPreRunE: func(*cobra.Command, []string) error { a.Began = true; return nil },
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if rows < 1 {
-				return app.Usagef("--rows: %d is not a number of rows", rows)
+				return app.Usagef("--rows: %d is not a valid row count", rows)
 			}
 			return newDemo(a, rows).run(cmd.Context())
 		},
 	}
-	cmd.Flags().IntVar(&rows, "rows", rows, "rows to load")
+	cmd.Flags().IntVar(&rows, "rows", rows, "number of rows to load")
 	cmd.AddCommand(newDemoSparkCmd(a))
 	return cmd
 }
@@ -103,24 +108,24 @@ func newDemo(a *app.App, rows int) *demo {
 
 func (d *demo) run(ctx context.Context) error {
 	return d.show(ctx, []demoStep{
-		{fmt.Sprintf("start the cluster paris of %d nodes", demoNodes), d.start},
+		{fmt.Sprintf("start cluster paris with %d nodes", demoNodes), d.start},
 		{"create table demo, 8 partitions of 3 replicas", d.create},
 		{fmt.Sprintf("load %d rows of 100 bytes", d.rows), d.load},
 		{"read 2000 rows, one by one", d.read},
 		{"scan the whole table", d.scan},
-		{"check and set: the first one wins", d.checkAndSet},
-		{"count to 100 by 10 clients", d.count},
+		{"check-and-set: 10 clients compete for a lock", d.checkAndSet},
+		{"increment a counter to 100 from 10 clients", d.count},
 		{"kill the leader of partition 0 under load", d.kill},
-		{"bring the node back, read every row that was acknowledged", d.verify},
+		{"restart the node, read back every acknowledged write", d.verify},
 		{"pegasus backup create, under load", d.backup},
-		{"delete rows by mistake, restore the second before, table swap", d.restoreLost},
-		{"start the cluster rome, its table has 4 partitions, and Kafka", d.startSecond},
-		{"pegasus link apply: paris <-> rome, rome gets all rows", d.link},
-		{"write in paris, read in rome, and the other way round", d.measureLag},
-		{"write on both sides at once, also to the same rows", d.conflicts},
-		{"take Kafka away, write on both sides, give Kafka back", d.cutOff},
-		{"pegasus bulkload build and start: rows of a CSV file", d.bulkload},
-		{"pegasus link switch: rome takes over while a client counts", d.switchOver},
+		{"delete rows by mistake, point-in-time restore, table swap", d.restoreLost},
+		{"start Kafka and cluster rome, whose table has 4 partitions", d.startSecond},
+		{"pegasus link apply: active-active, with an initial sync", d.link},
+		{"replication lag: write in one cluster, read in the other", d.measureLag},
+		{"conflicting writes on both sides: last-write-wins", d.conflicts},
+		{"stop Kafka, write on both sides, restart Kafka", d.cutOff},
+		{"pegasus bulkload build and start: load a CSV file", d.bulkload},
+		{"pegasus link switch: switchover to rome under a client", d.switchOver},
 	})
 }
 
@@ -147,7 +152,7 @@ func (d *demo) show(ctx context.Context, steps []demoStep) (err error) {
 }
 
 func (d *demo) report() error {
-	fmt.Fprintln(d.out, "\nWhat was seen:")
+	fmt.Fprintln(d.out, "\nSummary:")
 	w := tabwriter.NewWriter(d.out, 0, 4, 2, ' ', 0)
 	for _, r := range d.seen {
 		fmt.Fprintf(w, "  %s\t%s\n", r.what, r.result)
@@ -361,9 +366,9 @@ func (d *demo) count(ctx context.Context) (string, error) {
 	}
 	v, err := d.table.Get(ctx, []byte("counter"), []byte("n"))
 	if err == nil && string(v) != "100" {
-		err = fmt.Errorf("the counter says %s", v)
+		err = fmt.Errorf("the counter is %s", v)
 	}
-	return "the counter says 100", err
+	return "the counter is 100", err
 }
 
 // kill stops the node that leads partition 0 while clients write to it, and measures the longest pause between two acknowledged writes.
@@ -431,5 +436,5 @@ func (d *demo) verify(ctx context.Context) (string, error) {
 		}
 	}
 	err := spread(ctx, 32, d.rows, func(ctx context.Context, i int) error { return d.expect(ctx, i) })
-	return fmt.Sprintf("all %d rows are there", d.rows), err
+	return fmt.Sprintf("all %d rows are present", d.rows), err
 }

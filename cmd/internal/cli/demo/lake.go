@@ -82,7 +82,7 @@ func (d *demo) restoreLost(ctx context.Context) (string, error) {
 	}
 	missing, err := difference(ctx, back, d.table)
 	if err == nil && missing != lost {
-		err = fmt.Errorf("the restored table has %d rows that the live one lacks, %d were deleted", missing, lost)
+		err = fmt.Errorf("the restored table has %d rows that the live one lacks, but %d were deleted", missing, lost)
 	}
 	if err != nil {
 		return "", err
@@ -97,7 +97,7 @@ func (d *demo) restoreLost(ctx context.Context) (string, error) {
 	err = keepTrying(ctx, demoLimit, func(ctx context.Context) error {
 		return spread(ctx, 32, d.rows, func(ctx context.Context, i int) error { return d.expect(ctx, i) })
 	})
-	return fmt.Sprintf("%d rows were gone; restored and compared in %s, swapped: all %d are there", lost, took.Round(time.Millisecond), d.rows), err
+	return fmt.Sprintf("%d rows were deleted; restored and compared in %s, swapped: all %d are present", lost, took.Round(time.Millisecond), d.rows), err
 }
 
 // difference counts the rows of one table whose keys another one lacks.
@@ -153,7 +153,7 @@ func (d *demo) bulkload(ctx context.Context) (string, error) {
 	if _, err := d.untilEqual(ctx); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("%d rows built in %s, loaded in %s; %s took the same set in %s later; p99 of writes %s before, %s meanwhile, none refused", rows,
+	return fmt.Sprintf("%d rows built in %s, loaded in %s; %s loaded the same dataset %s later; write p99 %s before, %s during, none rejected", rows,
 		built.Round(time.Millisecond), took.Round(time.Millisecond), d.second.name, followed.Round(time.Millisecond),
 		percentile99(before), percentile99(during)), nil
 }
@@ -170,7 +170,7 @@ func (c *demoCluster) follow(ctx context.Context) error {
 			return err
 		}
 		if !slices.ContainsFunc(jobs, func(j admin.Job) bool { return j.Kind == intake.FollowKind && j.Phase == string(job.Done) }) {
-			return fmt.Errorf("%s has not taken the load in: %+v", c.name, jobs)
+			return fmt.Errorf("%s has not completed the bulk load: %+v", c.name, jobs)
 		}
 		return nil
 	})

@@ -104,7 +104,7 @@ func (d *demo) measureLag(ctx context.Context) (string, error) {
 		lags = append(lags, time.Since(written))
 	}
 	slices.Sort(lags)
-	return fmt.Sprintf("readable there after %s (median), %s at most", lags[tries/2].Round(time.Millisecond), lags[tries-1].Round(time.Millisecond)), nil
+	return fmt.Sprintf("readable remotely after %s (median), %s at most", lags[tries/2].Round(time.Millisecond), lags[tries-1].Round(time.Millisecond)), nil
 }
 
 // demoConflicts is how many rows are written on both sides at once.
@@ -163,11 +163,11 @@ func (d *demo) cutOff(ctx context.Context) (string, error) {
 		time.Since(began).Round(time.Millisecond)), err
 }
 
-// command runs a verb at the cluster as an operator does, and returns what it printed.
+// command runs a command at the cluster as an operator does, and returns what it printed.
 func (c *demoCluster) command(ctx context.Context, args ...string) ([]byte, error) {
 	var stdout, stderr bytes.Buffer
 	if code := app.New(c.root, strings.NewReader(""), &stdout, &stderr).Run(ctx, append(args, "--meta", strings.Join(c.metas, ","))); code != app.ExitOK {
-		return nil, fmt.Errorf("pegasus %s ended with %d: %s%s", strings.Join(args[:2], " "), code, stdout.String(), stderr.String())
+		return nil, fmt.Errorf("pegasus %s exited with status %d: %s%s", strings.Join(args[:2], " "), code, stdout.String(), stderr.String())
 	}
 	return stdout.Bytes(), nil
 }
@@ -211,9 +211,9 @@ func (d *demo) switchOver(ctx context.Context) (string, error) {
 	}
 	there, err := d.second.table.Get(ctx, []byte("visits"), []byte("count"))
 	if err == nil && string(there) != strconv.FormatInt(counted, 10) {
-		err = fmt.Errorf("the counter stands at %s in %s, and the client counted to %d", there, d.second.name, counted)
+		err = fmt.Errorf("the counter is %s in %s, but the client counted to %d", there, d.second.name, counted)
 	}
-	return fmt.Sprintf("no writes for %s; counted to %d without a gap", v.Gap.Round(time.Millisecond), counted), err
+	return fmt.Sprintf("writes paused for %s; counted to %d without a gap", v.Gap.Round(time.Millisecond), counted), err
 }
 
 // untilEqual compares the tables row by row until they are equal, and returns how many rows they have.

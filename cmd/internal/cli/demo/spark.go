@@ -27,19 +27,20 @@ func newDemoSparkCmd(a *app.App) *cobra.Command {
 	rows, folder := 20000, ""
 	cmd := &cobra.Command{
 		Use:   "spark --remote URL -- COMMAND...",
-		Short: "Show the way of rows from one cluster through Spark to another",
-		Long: `Start a cluster of three nodes in this process, load rows into a table and back it up to remote files. Have COMMAND, a job of
-Spark, read the backup and write a bulk-load set: in its arguments {backups} stands for the folder of the backup, and {set} for
-that of the set. Then start a second cluster, load the set into a table of another partition count, and compare digest and
-number of its rows with what Spark says of the set. At last everything is stopped and removed, also the remote files.
+		Short: "Run a demo that moves rows from one cluster through Spark to another",
+		Long: `Start a three-node cluster in this process, load a table, and back it up to --remote. Then run
+COMMAND, a Spark job that reads the backup and writes a bulk-load dataset. In its arguments, {backups}
+is replaced by the backup folder and {set} by the dataset folder. A second cluster loads the dataset
+into a table with a different partition count, and its digest and row count are compared with Spark's.
+Everything is stopped and removed at the end, including the remote files.
 
-` + "`make demo-spark`" + ` does all of it with an HDFS and a Spark of its own.`,
+` + "`make demo-spark`" + ` runs this with its own HDFS and Spark.`,
 		Example:           "  pegasus demo spark --remote hdfs://namenode:8020/tmp -- spark-submit --jars pegasus-spark.jar job.py {backups} {set}",
 		Args:              cobra.MinimumNArgs(1),
 		PersistentPreRunE: func(*cobra.Command, []string) error { a.Began = true; return nil },
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if rows < 1 {
-				return app.Usagef("--rows: %d is not a number of rows", rows)
+				return app.Usagef("--rows: %d is not a valid row count", rows)
 			}
 			if err := remote.Check(folder); err != nil {
 				return app.Usagef("--remote: %v", err)
@@ -47,8 +48,8 @@ number of its rows with what Spark says of the set. At last everything is stoppe
 			return (&sparkDemo{demo: newDemo(a, rows), remote: folder, spark: args}).run(cmd.Context())
 		},
 	}
-	cmd.Flags().IntVar(&rows, "rows", rows, "rows to load")
-	cmd.Flags().StringVar(&folder, "remote", "", "`URL` of a folder that the nodes and Spark reach: hdfs://HOST:PORT/PATH or file:///PATH")
+	cmd.Flags().IntVar(&rows, "rows", rows, "number of rows to load")
+	cmd.Flags().StringVar(&folder, "remote", "", "`URL` of a folder that the nodes and Spark can access: hdfs://HOST:PORT/PATH or file:///PATH")
 	_ = cmd.MarkFlagRequired("remote") // the flag is there
 	return cmd
 }
@@ -63,15 +64,15 @@ type sparkDemo struct {
 
 func (d *sparkDemo) run(ctx context.Context) (err error) {
 	steps := []demoStep{
-		{fmt.Sprintf("start the cluster paris of %d nodes", demoNodes), d.start},
+		{fmt.Sprintf("start cluster paris with %d nodes", demoNodes), d.start},
 		{"create table demo, 8 partitions of 3 replicas", d.create},
 		{fmt.Sprintf("load %d rows of 100 bytes", d.rows), d.load},
 		{"pegasus backup create, to " + d.remote, d.backUp},
-		{"Spark reads the backup, changes rows, and writes a set", d.throughSpark},
-		{"pegasus bulkload verify: the set", d.verifySet},
-		{"start the cluster rome, its table has 4 partitions", d.startRome},
-		{"pegasus bulkload start: rome takes the set", d.loadSet},
-		{"back rome up, compare it with what Spark says", d.compare},
+		{"Spark reads the backup, changes rows, and writes a dataset", d.throughSpark},
+		{"pegasus bulkload verify: check the dataset", d.verifySet},
+		{"start cluster rome, whose table has 4 partitions", d.startRome},
+		{"pegasus bulkload start: load the dataset into rome", d.loadSet},
+		{"back up rome, compare its digest with Spark's", d.compare},
 	}
 	d.remote = strings.TrimSuffix(d.remote, "/") + "/pegasus-demo-" + strconv.FormatInt(time.Now().UnixNano(), 36)
 	files, err := remote.Open(ctx, d.remote, config.HDFS{}, nil)
@@ -128,7 +129,7 @@ func (d *sparkDemo) throughSpark(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("%s: %w\n%s", strings.Join(args, " "), err, out)
 	}
 	lines := bytes.Split(bytes.TrimSpace(colors.ReplaceAll(out, nil)), []byte("\n"))
-	return fmt.Sprintf("%s; %s with its start", lines[len(lines)-1], time.Since(began).Round(time.Second)), nil
+	return fmt.Sprintf("%s; %s including startup", lines[len(lines)-1], time.Since(began).Round(time.Second)), nil
 }
 
 // verifySet reads all that Spark has written.
@@ -151,7 +152,7 @@ func (d *sparkDemo) loadSet(ctx context.Context) (string, error) {
 func (d *sparkDemo) compare(ctx context.Context) (string, error) {
 	t, err := d.backedUp(ctx, d.second)
 	if err == nil && (t.Rows != d.set.Rows || t.Content != d.set.Digest) {
-		err = fmt.Errorf("rome has %d rows with digest %s, Spark has written %d with %s", t.Rows, t.Content, d.set.Rows, d.set.Digest)
+		err = fmt.Errorf("rome has %d rows with digest %s, but Spark wrote %d with %s", t.Rows, t.Content, d.set.Rows, d.set.Digest)
 	}
 	return fmt.Sprintf("equal: %s rows, digest %s", render.Count(int64(t.Rows)), t.Content), err
 }

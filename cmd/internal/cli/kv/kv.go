@@ -16,8 +16,9 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
 )
 
+// Command returns `pegasus kv`.
 func Command(a *app.App) *cobra.Command {
-	cmd := app.Group("kv", "Read and write rows, one by one or in an interactive shell", newKVShellCmd(a))
+	cmd := app.Group("kv", "Read and write rows, with single commands or in a shell", newKVShellCmd(a))
 	for _, command := range kv.Commands() {
 		cmd.AddCommand(newKVVerb(a, command))
 	}
@@ -34,10 +35,10 @@ func newKVVerb(a *app.App, command *kv.Command) *cobra.Command {
 		SuggestFor: command.Others,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return app.Usagef("%s wants TABLE %s", command.Name, command.Args)
+				return app.Usagef("%s needs the arguments TABLE %s", command.Name, command.Args)
 			}
 			if command.CheckArgs(args[1:]) != nil {
-				return app.Usagef("%s wants TABLE %s, and got %d of them", command.Name, command.Args, len(args))
+				return app.Usagef("%s needs the arguments TABLE %s, but got %d", command.Name, command.Args, len(args))
 			}
 			return nil
 		},
@@ -67,8 +68,8 @@ func newKVShellCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "shell [TABLE]",
 		Short: "Read and write rows interactively, with history and completion",
-		Long: `Read and write rows interactively, with history and completion: help lists the commands. Fed from a file or a pipe it runs
-the lines one by one, and stops at the first that fails.`,
+		Long: `Read and write rows interactively, with history and completion. Type help for the
+commands. With input from a file or a pipe, the shell runs each line and stops at the first failure.`,
 		Example: `  pegasus kv shell users
   echo 'set alice name "Alice A."' | pegasus kv shell users`,
 		Args: cobra.MaximumNArgs(1),
@@ -93,7 +94,7 @@ func runShell(ctx context.Context, a *app.App, c app.Cluster, table []string) (e
 	terminal := shell.OpenTerminal("kv_history", session.Complete)
 	defer func() { err = errors.Join(err, terminal.Close()) }()
 	loop.Editor, loop.Interactive, loop.Run = terminal, true, interruptible(session.Run)
-	fmt.Fprintln(a.Stderr, "help lists the commands, Ctrl-D ends the session.")
+	fmt.Fprintln(a.Stderr, "Type help for the commands, or Ctrl-D to exit.")
 	return loop.Go(context.WithoutCancel(ctx)) // an interrupt ends the line that runs, not the session
 }
 

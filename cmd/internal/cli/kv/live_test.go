@@ -11,7 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client/clienttest"
 )
 
-// The verbs on rows, through the SDK and over the clients' protocol, against a cluster in memory.
+// The commands on rows, through the SDK and over the clients' protocol, against a cluster in memory.
 func TestRowsOverTheProtocol(t *testing.T) {
 	fakes, err := clienttest.Start(clienttest.Options{})
 	if err != nil {
@@ -30,7 +30,7 @@ func TestRowsOverTheProtocol(t *testing.T) {
 		{"kv get users alice name", 0, "Alice"},
 		{"kv ttl users alice name", 0, ""},
 		{"kv get users alice nothing", 3, "not found"},
-		{"kv get nowhere a b", 3, "does not exist: pegasus table ls"},
+		{"kv get nowhere a b", 3, "does not exist: see pegasus table ls"},
 		{"kv mset users alice city Fes zip 30000 --ttl 1h", 0, ""},
 		{"kv mget users alice zip name nothing", 0, "alice     zip       30000\nalice     name      Alice"},
 		{"kv scan users alice", 0, "alice  city  Fes\nalice  name  Alice\nalice  zip  30000\n"},

@@ -18,7 +18,7 @@ const (
 
 // Cures are by state.
 var Cures = map[string]cure{
-	"failing":     {stageBroker, "make the brokers reachable from the source's nodes, or correct the topic, as the reason says"},
+	"failing":     {stageBroker, "make the brokers reachable from the source's nodes, or correct the topic, depending on the error"},
 	"waiting":     {stageLog, "nothing: the partition has just changed its leader"},
 	"catching-up": {stageLog, "nothing while the lag falls. Otherwise check the log archive: pegasus archive status --meta {source}"},
 
@@ -26,7 +26,7 @@ var Cures = map[string]cure{
 	"no-topic":           {stageBroker, "the source creates the topic once it has the link: " + applyAll},
 	"silent":             {stageLog, "start the source's cluster if it is down. If it lacks the link or has a new table: " + applyAll},
 	"wrong-shape":        {stageFetch, "the source has a new table: " + applyAll},
-	"misconfigured":      {stageFetch, "correct what the reason names, on the target's nodes or in the file, then: " + applyAll},
+	"misconfigured":      {stageFetch, "fix the reported error, on the target's nodes or in the links file, then: " + applyAll},
 	"unreadable": {stageFetch, "upgrade the target if the source is newer. If the source has a new table: " + applyAll +
 		"\nIf another program writes to the topic, stop it, then: pegasus link seed {link} --meta {target}"},
 
@@ -43,7 +43,7 @@ var Cures = map[string]cure{
 	"target-busy":        {stageApply, "the target's nodes do not keep up: check their disks, CPU and limits.link_bytes_per_second"},
 	"target-unreachable": {stageApply, "start the target's nodes that are down: pegasus cluster health --meta {target}"},
 	"not-linked":         {stageApply, "nothing: the table's partitions learn of the link within seconds"},
-	"clock-skew":         {stageApply, "set the clocks: the source's is ahead of the target's"},
+	"clock-skew":         {stageApply, "synchronize the clocks: the source's is ahead of the target's"},
 	admin.LinkUnreported: {stageLog, "wait for a node that has just started, and start those that cluster health shows as down"},
 }
 
@@ -51,9 +51,9 @@ var Cures = map[string]cure{
 var seedFixes = []struct{ cause, fix string }{
 	{"the token", "the token is missing or wrong. Put the content of the source's export.token_file on the target's nodes, " +
 		"name it as the source's token in the file, then: " + applyAll},
-	{"on_existing", "set on_existing in the file as the reason says, then: " + applyAll},
+	{"on_existing", "set on_existing in the links file as the error describes, then: " + applyAll},
 	{"apply the link", applyAll},
-	{"", "remove the cause that the reason names; the target's nodes must reach the source's. The resync is retried"},
+	{"", "fix the reported error; the target's nodes must be able to reach the source's. The resync is retried automatically"},
 }
 
 // cureOf is the cure for the partition that holds a link up.

@@ -68,8 +68,9 @@ func (v FailoverView) question() string {
 func newLinkFailoverCmd(a *app.App) *cobra.Command {
 	j := &handover.Job{Kind: handover.KindFailover}
 	cmd := &cobra.Command{
-		Use:   "failover LINK",
-		Short: "Accept writes at a link's target after its source is lost (may lose writes)",
+		Use:         "failover LINK",
+		Annotations: map[string]string{app.Waits: "job"},
+		Short:       "Accept writes at a link's target after its source is lost (may lose writes)",
 		Long: `Accept writes at the target of a link (--meta) after its source is lost. Writes that the source
 acknowledged but had not published to Kafka are lost; --dry-run shows the recovery point.
 
@@ -116,8 +117,9 @@ If three clusters share the table, fail over at both survivors. The second failo
 func newLinkFailbackCmd(a *app.App) *cobra.Command {
 	j := &handover.Job{Kind: handover.KindFailback}
 	cmd := &cobra.Command{
-		Use:   "failback LINK",
-		Short: "Resync a cluster that returns after a failover (rolls back its unreplicated writes)",
+		Use:         "failback LINK",
+		Annotations: map[string]string{app.Waits: "job"},
+		Short:       "Resync a cluster that returns after a failover (rolls back its unreplicated writes)",
 		Long: `Resync a cluster that returns after a failover. This rolls back the writes that it acknowledged and
 the other cluster never received. Its nodes first save those rows as JSON Lines under lost/ in their
 data directories. Only ranges that differ are copied.

@@ -17,7 +17,7 @@ const kafkaPatience = 15 * time.Second
 // checkTopic looks from here at the topic that a stream goes to. A topic that is not there is none to complain about, if the source can make it.
 func checkTopic(ctx context.Context, c *links.StreamConfig, partitions int) (warnings []string, err error) {
 	if err := secretsHere(&c.Kafka); err != nil {
-		return []string{fmt.Sprintf("Kafka %s was not looked at: %v. That need not be so on the nodes", c.Kafka.Name, err)}, nil
+		return []string{fmt.Sprintf("Kafka %s was not checked, because this machine lacks its credentials (the nodes may have them): %v", c.Kafka.Name, err)}, nil
 	}
 	client, err := kafka.Open(c.Kafka, c.Topic)
 	if err != nil {
@@ -32,7 +32,7 @@ func checkTopic(ctx context.Context, c *links.StreamConfig, partitions int) (war
 		found, err = client.CheckNew(ctx, spec)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("topic %s of Kafka %s: %w (--no-kafka-check, if only the nodes can reach it)", c.Topic, c.Kafka.Name, err)
+		return nil, fmt.Errorf("topic %s of Kafka %s: %w (add --no-kafka-check if only the nodes can reach it)", c.Topic, c.Kafka.Name, err)
 	}
 	var refused []error
 	for _, f := range found {

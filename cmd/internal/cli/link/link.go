@@ -20,41 +20,46 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
+// Command returns `pegasus link`.
 func Command(a *app.App) *cobra.Command {
-	cmd := app.Group("link", "Duplicate tables to other clusters: describe it in a file, apply that, watch it",
+	cmd := app.Group("link", "Duplicate tables between clusters, and switch over, fail over and fail back",
 		newLinkLintCmd(a), newLinkDiffCmd(a), newLinkPlanCmd(a), newLinkApplyCmd(a), newLinkStatusCmd(a), newLinkWhyCmd(a), newLinkTraceCmd(a),
 		newLinkPauseCmd(a), newLinkResumeCmd(a), newLinkSeedCmd(a), newLinkVerifyCmd(a), newLinkSwitchCmd(a), newLinkFailoverCmd(a), newLinkFailbackCmd(a), newLinkRmCmd(a), newLinkUnlinkCmd(a), newLinkForgetCmd(a),
 		newLinkResolveCmd(a), newLinkUndeleteCmd(a))
-	cmd.Long = `One file describes which tables go from which cluster to which, and through which Kafka. It is applied, unchanged, at each cluster
-that it names, and each takes its part: apply does so at the cluster of --meta, apply --all at all of them.`
-	cmd.Example = `  pegasus link lint -f links.yaml           # is the file well-formed?
-  pegasus link plan -f links.yaml --all     # what would change, and what stands against it
+	cmd.Long = `A link duplicates a table asynchronously from one cluster to another, through Kafka.
+Conflicting writes are resolved by last-write-wins. One links file describes all clusters, brokers
+and links. Apply the same file to each cluster: apply does so for the cluster at --meta, and apply
+--all for all of them.
+
+See docs/guides/duplication.md, and docs/runbooks/site-lost.md for failover.`
+	cmd.Example = `  pegasus link lint -f links.yaml           # validate the file
+  pegasus link plan -f links.yaml --all     # preview changes and errors
   pegasus link apply -f links.yaml --all
   pegasus link status --watch`
 	return cmd
 }
 
-// linkFile adds -f to a verb that reads a file of links.
+// linkFile adds -f to a command that reads a file of links.
 func linkFile(cmd *cobra.Command) *string {
-	path := cmd.Flags().StringP("file", "f", "", "the `FILE` of links")
+	path := cmd.Flags().StringP("file", "f", "", "the links `FILE`")
 	_ = cmd.MarkFlagFilename("file", "yaml", "yml") // the flag is there
 	return path
 }
 
 func readLinks(path string) (*links.File, error) {
 	if path == "" {
-		return nil, app.Usagef("which file? -f FILE")
+		return nil, app.Usagef("specify the links file: -f FILE")
 	}
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return nil, app.Preconditionf("read the file of links: %w", err)
+		return nil, app.Preconditionf("read the links file: %w", err)
 	}
 	f, err := links.Parse(path, data)
 	if err != nil {
 		return nil, app.WithCode(app.ExitPrecondition, err)
 	}
 	if len(f.Clusters) == 0 {
-		return nil, app.Preconditionf("%s describes no cluster: is it the right file?", path)
+		return nil, app.Preconditionf("%s describes no cluster: check that it is a links file", path)
 	}
 	return f, nil
 }
@@ -68,13 +73,13 @@ type lintView struct {
 }
 
 func (v lintView) Table() render.Table {
-	return render.Table{Rows: [][]string{{fmt.Sprintf("%s is well-formed: %d clusters, %d Kafka clusters, %d links", v.File, v.Clusters, v.Kafka, v.Links)}}}
+	return render.Table{Rows: [][]string{{fmt.Sprintf("%s is valid: %d clusters, %d Kafka clusters, %d links", v.File, v.Clusters, v.Kafka, v.Links)}}}
 }
 
 func newLinkLintCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "lint -f FILE",
-		Short:   "Look whether a file of links is well-formed, without asking any cluster",
+		Short:   "Validate a links file without contacting a cluster",
 		Example: "  pegasus link lint -f links.yaml",
 		Args:    cobra.NoArgs,
 	}
@@ -188,7 +193,7 @@ func planSites(ctx context.Context, f *links.File, c app.Cluster, all bool) (sit
 		return nil, nil, err
 	}
 	if own = f.Cluster(info.ID); own == nil {
-		return nil, nil, app.Preconditionf("the cluster of --meta has id %d (%s), and the file has no cluster with it: add it there, or name another with --meta", info.ID, info.Name)
+		return nil, nil, app.Preconditionf("the cluster at --meta has id %d (%s), which is not in the links file: add it there, or select another cluster with --meta", info.ID, info.Name)
 	}
 	return []*links.Cluster{own}, own, nil
 }
@@ -199,7 +204,7 @@ type plansView []*linkplan.Plan
 func (v plansView) Table() render.Table {
 	t := render.Table{Columns: []string{"CLUSTER", "ACTION", "WHAT", "NAME", "DETAILS"}, Empty: "nothing to change"}
 	if v.errors() > 0 {
-		t.Empty = "what would change is not known before the errors are put right"
+		t.Empty = "the changes cannot be determined until the errors are fixed"
 	}
 	var notes []string
 	for _, p := range v {
@@ -243,21 +248,21 @@ func (v plansView) errors() (n int) {
 	return n
 }
 
-// errPlan ends a verb whose output says already what stands against the plan.
+// errPlan ends a command whose output says already what stands against the plan.
 func errPlan(n int) error {
-	return app.Preconditionf("%d things stand against it, nothing was done", n)
+	return app.Preconditionf("the plan has %d errors, nothing was changed", n)
 }
 
 func allFlag(cmd *cobra.Command) *bool {
-	return cmd.Flags().Bool("all", false, "all clusters that the file names, at the addresses there; else the cluster of --meta")
+	return cmd.Flags().Bool("all", false, "use every cluster in the file, at its addresses there (default: the cluster at --meta)")
 }
 
 func newLinkDiffCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "diff -f FILE",
-		Short: "Show how a file of links differs from what was applied. Ends with 10 when it does",
-		Long: `Show how a file of links differs from what was applied, without looking at tables' rows or at Kafka: plan does that. Ends with 0
-where nothing differs, and with 10 where something does.`,
+		Short: "Show how a links file differs from the applied configuration",
+		Long: `Show how a links file differs from the applied configuration. Unlike plan, this
+checks neither rows nor Kafka. Exits with status 10 if there is a difference.`,
 		Example: "  pegasus link diff -f links.yaml --all",
 		Args:    cobra.NoArgs,
 	}
@@ -283,11 +288,14 @@ where nothing differs, and with 10 where something does.`,
 func newLinkPlanCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "plan -f FILE",
-		Short: "Say what applying a file of links would change, and what stands against it",
-		Long: `Say what applying a file of links would change, and look whether it would work: that each cluster is the one that the file means,
-that tables exist on both sides, that no rows are in the way, that Kafka answers and its topics are, or can be made, as they
-have to be. Kafka is looked at from here: where the nodes' secrets are not at hand, that is a note. Ends with 3 when
-something stands against it.`,
+		Short: "Preview the changes of a links file, and check that they can be applied",
+		Long: `Preview the changes that applying a links file would make, and check that they would
+work: each cluster has the expected identity, the tables exist on both sides, no existing rows
+conflict with on_existing, and Kafka is reachable with valid or creatable topics. Exits with status
+3 if a check fails.
+
+Kafka is checked from this machine. If its credentials are only on the nodes, that check is skipped
+with a note.`,
 		Example: "  pegasus link plan -f links.yaml --all",
 		Args:    cobra.NoArgs,
 	}
@@ -311,15 +319,17 @@ func newLinkApplyCmd(a *app.App) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "apply -f FILE",
-		Short: "Make a cluster's links those of a file",
-		Long: `Make a cluster's links those of a file, after the checks of plan. Nothing is restarted, and applying the same file again changes
-nothing. Links that the file does not name stay as they are: rm removes them. With --all nothing is done anywhere unless
-every cluster answers and nothing stands against it at any.`,
+		Short: "Apply a links file to one cluster or to all",
+		Long: `Apply a links file, after the checks of plan. A new link starts with an initial sync
+of the existing rows. Nothing is restarted, and applying the same file again changes nothing. Links
+that are not in the file are kept: remove them with link rm.
+
+With --all, nothing is changed unless every cluster is reachable and passes the checks.`,
 		Example: "  pegasus link apply -f links.yaml --dry-run\n  pegasus link apply -f links.yaml --all",
 		Args:    cobra.NoArgs,
 	}
 	path, all, dryRun := linkFile(cmd), allFlag(cmd), app.DryRunFlag(cmd)
-	cmd.Flags().BoolVar(&force, "no-kafka-check", false, "do not look at Kafka from here: only the nodes can reach it")
+	cmd.Flags().BoolVar(&force, "no-kafka-check", false, "skip the Kafka check, for brokers that only the nodes can reach")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return withPlans(a, cmd, *path, *all, !force, func(ctx context.Context, p *linkplan.Planner, plans []*linkplan.Plan) error {
 			v := plansView(plans)
@@ -357,15 +367,18 @@ func newLinkPauseCmd(a *app.App) *cobra.Command {
 	var why string
 	cmd := &cobra.Command{
 		Use:   "pause LINK",
-		Short: "Stop a cluster's part of a link",
-		Long: `Stop a cluster's part of a link: a target stops to apply what comes, and a source stops to publish once all links that share the
-topic are paused there. A paused source keeps its log up to the link's retain_bytes and retain_time; past either the target
-is seeded anew once it goes on. A target stays read-only.`,
-		Example: `  pegasus link pause users-to-rome --why "new brokers"`,
+		Short: "Pause a link at one cluster",
+		Long: `Pause a link at the cluster at --meta. A target stops applying records, and stays
+read-only. A source stops publishing once all its links that share the topic are paused.
+
+A paused source retains its log up to the link's retain_bytes and retain_time. Past either limit,
+the target needs a resync when the link resumes. The recovery point objective (RPO) of a failover
+grows while the source is paused.`,
+		Example: `  pegasus link pause users-to-rome --reason "new brokers"`,
 		Args:    cobra.ExactArgs(1),
 	}
 	dryRun := app.DryRunFlag(cmd)
-	cmd.Flags().StringVar(&why, "why", "", "the reason, shown by status")
+	cmd.Flags().StringVar(&why, "why", "", "reason, shown by link status")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return linkVerb(a, cmd, args[0], *dryRun, "pause link "+args[0], func(ctx context.Context, c app.Cluster) error {
 			return c.PauseLink(ctx, args[0], operator(), why)
@@ -387,7 +400,7 @@ func linkVerb(a *app.App, cmd *cobra.Command, name string, dryRun bool, what str
 func newLinkResumeCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "resume LINK",
-		Short:   "Let a cluster's part of a link go on",
+		Short:   "Resume a paused link at one cluster",
 		Example: "  pegasus link resume users-to-rome",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -402,18 +415,18 @@ func newLinkSeedCmd(a *app.App) *cobra.Command {
 	var why string
 	cmd := &cobra.Command{
 		Use:   "seed LINK",
-		Short: "Have a target get everything that its source has once more",
-		Long: `Have a target get everything that its source has once more. Partitions without a gap do not need it: a link seeds by itself where it
-begins, and where records are missing. It is for a link that stands in front of a record that cannot be read, and for a target that
-is not trusted. Both tables are compared, and only what differs is moved. The link goes on behind the rows that it got.
+		Short: "Resync a target from its source",
+		Long: `Resync a target from its source: compare both tables, copy the differences, and
+resume the link after them. The initial sync, and a resync after lost records, start automatically.
+Use this command when a link is stuck at an unreadable record, or when you do not trust the target.
 
-This can DELETE rows at the target: those that the source has seen and no longer has. The nodes save them
-first; pegasus link undelete restores them.`,
-		Example: `  pegasus link seed users-to-rome --why "somebody else wrote to the topic"`,
+A resync can DELETE rows at the target: those that the source has seen and no longer has. The nodes
+save them first, and pegasus link undelete restores them.`,
+		Example: `  pegasus link seed users-to-rome --reason "another program wrote to the topic"`,
 		Args:    cobra.ExactArgs(1),
 	}
 	dryRun := app.DryRunFlag(cmd)
-	cmd.Flags().StringVar(&why, "why", "", "the reason, shown in the log")
+	cmd.Flags().StringVar(&why, "why", "", "reason, shown in the log")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		what := "resync link " + args[0] + ", which can delete rows here that its source has deleted (" + savedHint("TABLE") + ")"
 		return linkVerb(a, cmd, args[0], *dryRun, what, func(ctx context.Context, c app.Cluster) error {
@@ -428,19 +441,20 @@ func newLinkRmCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "rm LINK",
 		Aliases: []string{"remove"},
-		Short:   "Remove a cluster's part of a link",
-		Long: `Remove a cluster's part of a link: it publishes or receives nothing for it any more, and the log that was kept for it is given
-free. Rows stay where they are. Added again, the link begins with a seed. A target whose last link goes takes writes of clients.
+		Short:   "Remove a link from one cluster",
+		Long: `Remove a link from the cluster at --meta. The cluster stops publishing or receiving
+for it, and releases the log that it retained: writes that were not duplicated yet no longer reach
+the target. Existing rows are kept. A target accepts client writes once its last link is removed.
 
-The table goes on keeping tombstones of what is deleted, so that a link that is added again does not bring deleted rows back:
-pegasus link unlink ends that.`,
+If the link is added again, it starts with a resync. The table keeps the tombstones of deleted rows
+so that the resync cannot resurrect them; pegasus link unlink ends that.`,
 		Example: "  pegasus link rm users-to-rome",
 		Args:    cobra.ExactArgs(1),
 	}
 	dryRun, yes = app.DryRunFlag(cmd), app.YesFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return linkVerb(a, cmd, args[0], *dryRun, "remove link "+args[0]+" here", func(ctx context.Context, c app.Cluster) error {
-			if err := a.Confirm(ctx, *yes, "remove link "+args[0]+" here; added again it begins with a resync, which can delete rows at its target", args[0]); err != nil {
+			if err := a.Confirm(ctx, *yes, "remove link "+args[0]+" here: writes that were not duplicated yet will not be, and adding it again starts a resync, which can delete rows at its target", args[0]); err != nil {
 				return err
 			}
 			return c.RemoveLink(ctx, args[0])
@@ -453,9 +467,10 @@ func newLinkUnlinkCmd(a *app.App) *cobra.Command {
 	var dryRun, yes *bool
 	cmd := &cobra.Command{
 		Use:   "unlink TABLE",
-		Short: "Let a table without links delete rows for good again",
-		Long: `Let a table that has no links any more delete rows for good again, instead of keeping tombstones. A cluster that it was linked
-with may have missed deletes: linked again without a seed that replaces, it would bring those rows back.`,
+		Short: "Stop keeping tombstones in a table that has no links",
+		Long: `Stop keeping tombstones in a table that no longer has links. A formerly linked
+cluster may have missed deletes: if you link it again without on_existing: replace, it resurrects
+those rows.`,
 		Example: "  pegasus link unlink users",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -467,7 +482,7 @@ with may have missed deletes: linked again without a seed that replaces, it woul
 				return err
 			}
 			return a.Change(*dryRun, "unlink table "+table.Name, func() error {
-				if err := a.Confirm(ctx, *yes, "forget which rows of table "+table.Name+" were deleted", table.Name); err != nil {
+				if err := a.Confirm(ctx, *yes, "discard the tombstones of table "+table.Name+"; linking it again can resurrect deleted rows", table.Name); err != nil {
 					return err
 				}
 				return c.UnlinkTable(ctx, table.Name)
@@ -481,9 +496,10 @@ func newLinkForgetCmd(a *app.App) *cobra.Command {
 	var dryRun, yes *bool
 	cmd := &cobra.Command{
 		Use:   "forget CLUSTER",
-		Short: "Forget a remote cluster that no link uses, so that another may have its id",
-		Long: `Forget a remote cluster that no link uses, so that another may have its id. Rows that it wrote carry that id: if there are any,
-those of the other could not be told from them.`,
+		Short: "Forget an unused remote cluster, so that its ID can be reused",
+		Long: `Forget a remote cluster that no link uses, so that another cluster can have its ID.
+Rows carry the ID of the cluster that wrote them, so any remaining rows of the old cluster become
+indistinguishable from those of the new one.`,
 		Example: "  pegasus link forget rome",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -491,7 +507,7 @@ those of the other could not be told from them.`,
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
 			return a.Change(*dryRun, "forget cluster "+args[0], func() error {
-				if err := a.Confirm(ctx, *yes, "give the id of cluster "+args[0]+" to whoever asks for it", args[0]); err != nil {
+				if err := a.Confirm(ctx, *yes, "release the id of cluster "+args[0]+" for reuse by another cluster", args[0]); err != nil {
 					return err
 				}
 				return c.ForgetRemote(ctx, args[0])

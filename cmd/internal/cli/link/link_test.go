@@ -25,7 +25,7 @@ import (
 // A file is looked at, planned, applied at each cluster, and differs no more.
 func TestLinkApply(t *testing.T) {
 	l := clitest.NewLinked(t, clitest.LinksText)
-	l.Want("paris", "lint -f FILE", 0, "well-formed: 2 clusters, 1 Kafka clusters, 1 links")
+	l.Want("paris", "lint -f FILE", 0, "is valid: 2 clusters, 1 Kafka clusters, 1 links")
 	l.Want("paris", "diff -f FILE", 10, "paris    add     link    u", "paris    add     remote  rome")
 	l.Want("paris", "apply -f FILE --no-kafka-check --dry-run", 0, "add")
 	if len(l.Paris.Calls) != 0 {
@@ -54,12 +54,12 @@ func TestLinkApply(t *testing.T) {
 	l.Want("paris", "diff -f FILE", 10, "change  link", "retain_time: 24h0m0s -> 48h0m0s")
 	// What the target knows of a source that is away stays.
 	l.Down["10.1.0.1:34601"] = true
-	l.Want("rome", "apply -f FILE --no-kafka-check", 0, "what is known of its table is kept")
+	l.Want("rome", "apply -f FILE --no-kafka-check", 0, "keeping the last known ID and partition count")
 	if kept, err := links.ParseInboundConfig(l.Rome.LinkList[0].Inbound.Config); err != nil || kept.SourceTableID != 2 {
 		t.Errorf("%+v %v", kept, err)
 	}
 	l.Rome.LinkList = nil
-	l.Want("rome", "apply -f FILE --no-kafka-check", 3, "what the target has to know of its table is not known")
+	l.Want("rome", "apply -f FILE --no-kafka-check", 3, "the target needs the ID and partition count of the source table")
 	l.Want("rome", "apply -f FILE --no-kafka-check --all", 1, "cluster paris at 10.1.0.1:34601 does not answer")
 }
 
@@ -92,17 +92,17 @@ func TestLinkPlanRefuses(t *testing.T) {
 			func(l *clitest.Linked) { row(l.Rome) }, 0, "add"},
 		"both ways, rows at one":     {both, func(l *clitest.Linked) { row(l.Rome) }, 0, "add"},
 		"both ways, rows at both":    {both, func(l *clitest.Linked) { row(l.Rome); row(l.Paris) }, 3, "users has rows at paris as well as at rome"},
-		"one was restored":           {both, restored, 3, "users at paris was restored to an older state at 2023-11-14T22:13:20Z, and both sides have rows: on_existing: restored"},
-		"restored, merged":           {existing("merge"), restored, 3, "on_existing: restored has it decide"},
+		"one was restored":           {both, restored, 3, "users at paris was restored to an older state at 2023-11-14T22:13:20Z, and both sides have rows. With on_existing: restored"},
+		"restored, merged":           {existing("merge"), restored, 3, "With on_existing: restored, it overwrites"},
 		"restored, and it counts":    {existing("restored"), restored, 0, "add"},
-		"neither was restored":       {existing("restored"), func(*clitest.Linked) {}, 3, "for a table that was restored, and neither was"},
+		"neither was restored":       {existing("restored"), func(*clitest.Linked) {}, 3, "needs a restored table, and neither side has one"},
 		"consistent, Kafka anywhere": {consistent, func(*clitest.Linked) {}, 3, "consistent needs a Kafka that is there when paris is lost"},
 		"consistent, Kafka there":    {strings.Replace(consistent, "{name: k,", "{name: k, at: rome,", 1), func(*clitest.Linked) {}, 0, "add"},
 		"strict":                     {strings.Replace(clitest.LinksText, "kafka: k}", "kafka: k, fence: strict}", 1), func(*clitest.Linked) {}, 0, "add"},
 		"no table here":              {clitest.LinksText, func(l *clitest.Linked) { l.Paris.TableList = nil }, 3, "table users does not exist at paris"},
 		"no table there":             {clitest.LinksText, func(l *clitest.Linked) { l.Rome.TableList = nil }, 3, "table users does not exist at rome"},
 		"another cluster": {clitest.LinksText, func(l *clitest.Linked) { l.Rome.ClusterInfo.ID = 3 }, 1,
-			"the cluster at 10.2.0.1:34601 has id 3, and the file says that rome has id 2"},
+			"the cluster at 10.2.0.1:34601 has id 3, but the file says that rome has id 2"},
 		"the same cluster twice": {clitest.LinksText, func(l *clitest.Linked) { l.Rome.ClusterInfo.UUID = "u-1" }, 1, "are the same cluster"},
 		"a file with a mistake":  {strings.Replace(clitest.LinksText, "to: rome", "to: roma", 1), func(*clitest.Linked) {}, 3, `no cluster "roma"`},
 	} {
@@ -118,9 +118,9 @@ func TestLinkPlanRefuses(t *testing.T) {
 	}
 	l := clitest.NewLinked(t, clitest.LinksText)
 	l.Paris.ClusterInfo.ID = 9
-	l.Want("paris", "plan -f FILE", 3, "the cluster of --meta has id 9 (test), and the file has no cluster with it")
-	l.Want("paris", "plan -f /no/file", 3, "read the file of links")
-	l.Want("paris", "plan", 2, "which file? -f FILE")
+	l.Want("paris", "plan -f FILE", 3, "the cluster at --meta has id 9 (test), which is not in the links file")
+	l.Want("paris", "plan -f /no/file", 3, "read the links file")
+	l.Want("paris", "plan", 2, "specify the links file: -f FILE")
 }
 
 // Each line does this to the cluster, prints that, and ends so.
@@ -194,14 +194,14 @@ func TestLinkPlanLooksAtKafka(t *testing.T) {
 	text := strings.Replace(clitest.LinksText, `["127.0.0.1:1"]`, `["`+k.Addresses[0]+`"]`, 1)
 	l := clitest.NewLinked(t, text)
 	l.Want("paris", "plan -f FILE --all", 3, "topic pegasus.paris.users: it is to be made with a replication factor of 3, and the number of brokers is 1",
-		"set replication_factor of the link to 1", "1 things stand against it")
+		"set replication_factor of the link to 1", "the plan has 1 errors")
 	text = strings.Replace(text, "kafka: k}", "kafka: k, replication_factor: 1}", 1)
 	l.Write(text)
 	l.Want("paris", "plan -f FILE --all", 0, "add")
 	l.Write(strings.Replace(text, "kafka: k,", "kafka: k, topic: narrow,", 1))
-	l.Want("paris", "plan -f FILE --all", 3, "topic narrow: ", "3 partitions", "1 things stand against it")
+	l.Want("paris", "plan -f FILE --all", 3, "topic narrow: ", "3 partitions", "the plan has 1 errors")
 	l.Write(strings.Replace(text, "brokers:", `tls: {ca_file: /no/such/file}, brokers:`, 1))
-	l.Want("paris", "plan -f FILE --all", 0, "Kafka k was not looked at")
+	l.Want("paris", "plan -f FILE --all", 0, "Kafka k was not checked")
 	l.Write(clitest.LinksText)
 	l.Want("paris", "plan -f FILE", 3, "topic pegasus.paris.users of Kafka k", "--no-kafka-check")
 }
@@ -242,9 +242,9 @@ links:
 		code int
 		want string
 	}{
-		{[]string{"link", "verify"}, app.ExitUsage, "which link?"},
+		{[]string{"link", "verify"}, app.ExitUsage, "specify a LINK"},
 		{[]string{"link", "verify", "other", "-f", file}, app.ExitPrecondition, `no such link: "other"`},
-		{[]string{"link", "verify", "-f", filepath.Join(filepath.Dir(file), "none")}, app.ExitPrecondition, "read the file of links"},
+		{[]string{"link", "verify", "-f", filepath.Join(filepath.Dir(file), "none")}, app.ExitPrecondition, "read the links file"},
 	} {
 		var stdout, stderr bytes.Buffer
 		code := cli.New(strings.NewReader(""), &stdout, &stderr).Run(context.Background(), row.args)

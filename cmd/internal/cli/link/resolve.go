@@ -33,7 +33,7 @@ The decision holds for one resync. If the source loses history again, the link s
 	dryRun, yes := app.DryRunFlag(cmd), app.YesFlag(cmd)
 	keep := cmd.Flags().Bool("keep", false, "keep the rows that the source has lost")
 	discard := cmd.Flags().Bool("discard", false, "delete the rows that the source does not have")
-	why := cmd.Flags().String("why", "", "the reason, shown in the log")
+	why := cmd.Flags().String("why", "", "reason, shown in the log")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *keep == *discard {
 			return app.Usagef("choose one of --keep and --discard")

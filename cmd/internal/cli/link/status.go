@@ -61,7 +61,7 @@ func (l statusList) Table() render.Table {
 // linkRemarks say what holds a side back, who paused it, and what went wrong last. They may be long, and have lines of their own.
 func linkRemarks(k admin.Link, s *admin.LinkSide) (list []string) {
 	if text := heldBack(k, s); text != "-" {
-		list = append(list, "held back by "+text)
+		list = append(list, "blocked by "+text)
 	}
 	if text := pausedText(k); text != "-" {
 		list = append(list, "paused by "+text)
@@ -78,16 +78,16 @@ func turnText(k admin.Link) string {
 	text := ""
 	switch k.Turn {
 	case admin.TurnLeaving:
-		text = "leaving" + at + ": nobody takes writes until the switch has ended. If it was interrupted: pegasus link switch " + k.Name
+		text = "leaving" + at + ": switchover is draining, and neither cluster accepts writes. If it was interrupted: pegasus link switch " + k.Name
 	case admin.TurnLeft:
-		text = "left" + at + ": " + k.Remote + " has everything and is to take writes. If it does not: pegasus link switch " + k.Name
+		text = "left" + at + ": " + k.Remote + " has all writes and is about to take over. If it does not: pegasus link switch " + k.Name
 	case admin.TurnGone:
-		text = "gone" + at + ": " + k.Remote + " serves the clients of this cluster"
+		text = "gone" + at + ": clients of this cluster are redirected to " + k.Remote
 	case admin.TurnServing:
 		text = "serving" + at
 	}
 	if k.GivenUp != "" {
-		text += "; " + k.Remote + " was given up: once it is back, pegasus link failback " + k.Name
+		text += "; " + k.Remote + " is fenced off after a failover. Once it is back: pegasus link failback " + k.Name
 	}
 	return text
 }
@@ -101,11 +101,11 @@ func roleText(k admin.Link) string {
 	case k.Role == nil || !k.Role.Serving:
 		return ""
 	case k.Role.Holds:
-		return "the fence is strict: " + k.Remote + " lets clients write here until " + app.Stamp(k.Role.Until) + ", and is asked every second"
+		return "the fence is strict: " + k.Remote + " has granted the write lease until " + app.Stamp(k.Role.Until) + ", renewed every second"
 	case k.Role.Until.IsZero():
-		return "CLIENTS' WRITES ARE REFUSED: the fence is strict, and " + k.Remote + " does not say that it has not taken over"
+		return "CLIENT WRITES ARE REJECTED: the fence is strict, and " + k.Remote + " has not granted the write lease"
 	}
-	return "CLIENTS' WRITES ARE REFUSED since " + app.Stamp(k.Role.Until) + ": the fence is strict, and " + k.Remote + " does not say that it has not taken over"
+	return "CLIENT WRITES ARE REJECTED since " + app.Stamp(k.Role.Until) + ": the fence is strict, and " + k.Remote + " has not granted the write lease"
 }
 
 // behindMS is the lag from which on a link is said to be behind. One that goes by consistent points is so by a cut and a step in any case.
@@ -122,12 +122,12 @@ func pointText(k admin.Link) string {
 	if p == nil {
 		return ""
 	}
-	text := "the table is at no consistent point yet"
+	text := "the table has not reached a consistent point yet"
 	if !p.At.IsZero() {
 		text = "consistent point " + app.StampMillis(p.At)
 	}
 	if !p.To.IsZero() {
-		text += ", on its way to " + app.StampMillis(p.To)
+		text += ", advancing to " + app.StampMillis(p.To)
 	}
 	if k.In != nil && (k.In.LagMS > behindMS(k) || p.At.IsZero()) && p.Waits != "" {
 		text += "; " + p.Waits
@@ -149,7 +149,7 @@ func heldBack(k admin.Link, s *admin.LinkSide) string {
 	case w.Why != "":
 		text += ": " + w.Why
 	case w.State == admin.LinkRunning && s == k.In: // nothing is wrong here
-		text += ": nothing newer comes: how is the link at " + k.Remote + "?"
+		text += ": no new records arrive; check the link at " + k.Remote + "?"
 	}
 	return text
 }
@@ -223,10 +223,10 @@ func reportText(r admin.LinkReport) string {
 		parts = append(parts, fmt.Sprintf("lag %.1f s", float64(r.LagMS)/1000), fmt.Sprintf("up to entry %d", r.Index))
 	}
 	if r.BehindEntries > 0 {
-		parts = append(parts, fmt.Sprintf("%d entries to go", r.BehindEntries))
+		parts = append(parts, fmt.Sprintf("backlog of %d entries", r.BehindEntries))
 	}
 	if r.HeldBytes > 0 {
-		parts = append(parts, render.Bytes(r.HeldBytes)+" of log held")
+		parts = append(parts, render.Bytes(r.HeldBytes)+" of log retained")
 	}
 	if r.Why != "" {
 		parts = append(parts, r.Why)
@@ -243,16 +243,22 @@ func newLinkStatusCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "status [LINK]",
 		Aliases: []string{"ls", "list"},
-		Short:   "Show how links are. Ends with 10 when one is neither running nor paused",
-		Long: `Show how a cluster's part of its links is: the state of the partition that holds each back, the lag (true also where nothing is
-written), what was carried since the partitions' present leaders began, how long the source can still wait, who paused it, and
-what went wrong last. With a LINK each of its partitions is shown. Ends with 10 when a link is neither running nor paused, or when a
-strict fence has clients' writes refused.`,
+		Short:   "Show the state and replication lag of links",
+		Long: `Show the links of the cluster at --meta. With LINK, also show each of its partitions.
+
+STATE is that of the worst partition. LAG is the replication lag, which is valid even without
+writes: it is the recovery point objective (RPO) that you get if the source is lost now. BYTES,
+RECORDS and CONFLICTS (resolved by last-write-wins) count from when the current leaders started.
+RETENTION LEFT is how much more log the source can retain before the target needs a resync. Notes
+show who paused a link, and its last error.
+
+Exits with status 10 if a link is neither running nor paused, or if fence: strict is rejecting
+client writes.`,
 		Example: "  pegasus link status\n  pegasus link status users-to-rome -o json\n  pegasus link status --watch",
 		Args:    cobra.MaximumNArgs(1),
 	}
-	cmd.Flags().BoolVar(&watch, "watch", false, "look again and again, until interrupted")
-	cmd.Flags().DurationVar(&every, "every", 2*time.Second, "with --watch: the pause between two looks")
+	cmd.Flags().BoolVar(&watch, "watch", false, "refresh until interrupted")
+	cmd.Flags().DurationVar(&every, "every", 2*time.Second, "refresh interval of --watch")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if every <= 0 {
 			return app.Usagef("--every %s: want more than 0s", every)

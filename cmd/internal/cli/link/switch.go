@@ -34,9 +34,10 @@ func (v SwitchView) Table() render.Table {
 func newLinkSwitchCmd(a *app.App) *cobra.Command {
 	j := &handover.Job{Kind: handover.KindSwitchover}
 	cmd := &cobra.Command{
-		Use:     "switch LINK",
-		Aliases: []string{"switchover"},
-		Short:   "Move a table's writes to the other cluster, without data loss",
+		Use:         "switch LINK",
+		Annotations: map[string]string{app.Waits: "job"},
+		Aliases:     []string{"switchover"},
+		Short:       "Move a table's writes to the other cluster, without data loss",
 		Long: `Move a table's writes to the other cluster of a two-way link (direction: standby or both). This
 planned switchover loses no acknowledged write.
 

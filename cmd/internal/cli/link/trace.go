@@ -44,10 +44,11 @@ func (v traceView) Table() render.Table {
 func newLinkTraceCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "trace LINK HASHKEY [SORTKEY]",
-		Short: "Follow one row through all stages of a link. Ends with 10 when the sides differ",
-		Long: `Follow one row through all stages of a link: what each cluster has under the key and who wrote it when, whether that was published, and
-whether the other side has what was written up to then. It can be asked at either cluster. Bytes that are no text are written as in
-pegasus kv: \x00. Ends with 10 when the two sides do not have the same row.`,
+		Short: "Trace one row through a link",
+		Long: `Trace one row through a link. The output shows each cluster's version of the row,
+with its origin and time, whether the newer version was published, and how far the other cluster has
+received. Run it at either cluster. Escape binary keys as in pegasus kv: \x00. Exits with status 10
+if the versions differ.`,
 		Example: "  pegasus link trace users-to-rome user17 name",
 		Args:    cobra.RangeArgs(2, 3),
 	}
@@ -150,7 +151,7 @@ func (h handoverCmd) trace(ctx context.Context, key []byte) (v traceView, err er
 
 // step says what the cluster has.
 func (h *heldRow) step(names map[uint8]string) traceStep {
-	s := traceStep{At: fmt.Sprintf("%s, partition %d", h.end.Name, h.partition), What: "nothing, not even a deletion"}
+	s := traceStep{At: fmt.Sprintf("%s, partition %d", h.end.Name, h.partition), What: "no row and no tombstone"}
 	if h.row == nil {
 		return s
 	}
@@ -172,7 +173,7 @@ func (h *heldRow) step(names map[uint8]string) traceStep {
 
 // published says whether the row has left for Kafka.
 func (h *heldRow) published() traceStep {
-	s := traceStep{At: "published", What: "this cluster publishes nothing by the link"}
+	s := traceStep{At: "published", What: "this cluster does not publish on this link"}
 	out := h.end.Link.Out
 	if out == nil {
 		return s
@@ -202,7 +203,7 @@ func (h *heldRow) complete(from *heldRow) (closed hlc.Timestamp, ok bool) {
 
 // received says up to where the other cluster's partition was received.
 func (h *heldRow) received(from *heldRow) traceStep {
-	s := traceStep{At: "received", What: fmt.Sprintf("nothing of partition %d of %s yet", from.partition, from.end.Name)}
+	s := traceStep{At: "received", What: fmt.Sprintf("nothing from partition %d of %s yet", from.partition, from.end.Name)}
 	if closed, _ := h.complete(from); closed != 0 {
 		s.What = fmt.Sprintf("partition %d of %s up to %s", from.partition, from.end.Name, closed.Time().UTC().Format(traceTime))
 	}
@@ -216,13 +217,13 @@ func verdictOf(from, to *heldRow) string {
 	_, complete := to.complete(from)
 	switch {
 	case from.row == nil:
-		return "No cluster has the row, or remembers that it was deleted."
+		return "Neither cluster has the row or a tombstone for it."
 	case from.tag() == to.tag():
-		return "Both clusters have it."
+		return "Both clusters have the same version."
 	case from.tag().Cluster() != from.end.ID:
-		return fmt.Sprintf("The newer one is of cluster %d: links carry only what their own source's clients wrote, so it comes to %s from there.", from.tag().Cluster(), to.end.Name)
+		return fmt.Sprintf("The newer version is from cluster %d. Links do not forward writes, so %s must receive it directly from that cluster.", from.tag().Cluster(), to.end.Name)
 	case complete:
-		return fmt.Sprintf("%s has everything that was written up to then, and not this: pegasus link verify %s --repair", to.end.Name, to.end.Link.Name)
+		return fmt.Sprintf("%s has received all writes up to that time, but lacks this one: pegasus link verify %s --repair", to.end.Name, to.end.Link.Name)
 	}
-	return fmt.Sprintf("It is on its way to %s: pegasus link why %s, if it stays.", to.end.Name, to.end.Link.Name)
+	return fmt.Sprintf("The row is in transit to %s. If it does not arrive: pegasus link why %s", to.end.Name, to.end.Link.Name)
 }

@@ -28,12 +28,13 @@ func newLinkUndeleteCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "undelete TABLE",
 		Short: "Restore rows that a resync or a repair has removed",
-		Long: `Restore rows that a resync, a failback or link verify --repair has removed. Run this at the cluster
-that removed them (--meta): its nodes keep them under removed/ in their data directories.
+		Long: `Restore rows that a resync, a failback or link verify --repair has removed. Run this
+at the cluster that removed them (--meta): its nodes keep them under removed/ in their data
+directories.
 
-The rows are written as new writes with their remaining TTL, so links duplicate them. If the table is
-read-only here, they are written at the source of its link. Keys that have a value keep it, unless
---overwrite is given.
+The rows are written as new writes with their remaining TTL, so links duplicate them. If the table
+is read-only here, they are written at the source of its link. Keys that have a value keep it,
+unless --overwrite is given.
 
 A resync also removes rows that clients deleted on purpose. Use --dry-run to see when rows were
 removed, and --since to restore only those of one incident.`,
@@ -44,7 +45,7 @@ removed, and --since to restore only those of one incident.`,
 		since:     cmd.Flags().String("since", "", "only rows removed since `TIME`, such as 2026-12-01T10:14:59Z, or 2h for two hours ago"),
 		into:      cmd.Flags().String("into", "", "write the rows to another `TABLE` of this cluster"),
 		overwrite: cmd.Flags().Bool("overwrite", false, "replace current values, including those written after the removal"),
-		dryRun:    app.DryRunFlag(cmd), yes: app.YesFlag(cmd), access: accessFlags(cmd, "this cluster's nodes, if they ask for one"),
+		dryRun:    app.DryRunFlag(cmd), yes: app.YesFlag(cmd), access: accessFlags(cmd, "this cluster's nodes, if they require one"),
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		r := &saved.Restore{Overwrite: *f.overwrite}

@@ -30,33 +30,35 @@ type verifyFlags struct {
 func newLinkVerifyCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify [LINK]",
-		Short: "Compare a table with its copy while both are written, and name the keys that differ",
-		Long: `Compare a table with its copy while both are written, and name the keys that differ. With -f FILE the clusters are those of
-the file; without LINK then every link of the file is compared. Without a file it is asked at the target (--meta), which knows
-the source.
+		Short: "Compare a live table with its copy, and list the keys that differ",
+		Long: `Compare a table with its copy while both accept writes, and list the keys that
+differ. Both sides read all their rows once. With -f FILE the clusters come from the links file, and
+LINK defaults to all its links. Without a file, run this at the target (--meta).
 
-What was written up to the moment that both sides have everything of is compared; what is on its way is looked at again until it
-has arrived, for --patience. Exit code 10: something differs, or could not be decided, as where the link is behind for more
-than 10 s. Both sides read all their rows once. With verify_every in the file of links the target does this again and again by itself.`,
+The comparison covers writes up to the time that both sides have fully received. Keys in transit are
+rechecked until they arrive, for up to --patience. Exits with status 10 if keys differ or remain
+undecided, or if the link lags by more than 10 seconds.
+
+For regular automatic checks, set verify_every in the links file.`,
 		Example: `  pegasus link verify users-to-rome
   pegasus link verify -f links.yaml
-  pegasus link verify users-to-rome -f links.yaml --repair   # the target gets the source's rows`,
+  pegasus link verify users-to-rome -f links.yaml --repair   # copy the source's rows to the target`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	f := verifyFlags{
 		file:     linkFile(cmd),
-		access:   accessFlags(cmd, "the target's nodes, where there is no -f"),
-		repair:   cmd.Flags().Bool("repair", false, "make the target's rows that differ what the source's are; this can DELETE rows (see link undelete)"),
-		patience: cmd.Flags().Duration("patience", time.Minute, "how long what is on its way is waited for"),
-		parallel: cmd.Flags().Int("parallel", 4, "pairs of partitions that are compared at the same time"),
-		named:    cmd.Flags().Int("named", 100, "differences that are named"),
+		access:   accessFlags(cmd, "the target's nodes, without -f"),
+		repair:   cmd.Flags().Bool("repair", false, "overwrite differing rows at the target with the source's; this can DELETE rows (see link undelete)"),
+		patience: cmd.Flags().Duration("patience", time.Minute, "timeout for keys that are still in transit"),
+		parallel: cmd.Flags().Int("parallel", 4, "number of partition pairs to compare concurrently"),
+		named:    cmd.Flags().Int("named", 100, "maximum number of differences to list"),
 		dryRun:   app.DryRunFlag(cmd),
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		name := ""
 		if len(args) > 0 {
 			if name = args[0]; name == "" {
-				return app.Usagef("the name of the link is empty: leave it out to compare all links of the file")
+				return app.Usagef("the link name is empty: omit it to compare all links in the file")
 			}
 		}
 		return runVerify(a, cmd, name, &f)
@@ -98,7 +100,7 @@ func runVerify(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) erro
 func comparisons(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (list []comparison, err error) {
 	if *f.file == "" {
 		if name == "" {
-			return nil, app.Usagef("which link? LINK, or -f FILE for all of a file")
+			return nil, app.Usagef("specify a LINK, or -f FILE for all links in a file")
 		}
 		one, err := comparisonAt(a, cmd, name, f)
 		return []comparison{one}, err
@@ -130,7 +132,7 @@ func comparisonAt(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (
 			return err
 		}
 		if k.Inbound == nil {
-			return app.Preconditionf("nothing is received here by link %s: ask at its target (--meta), or give the file of links (-f)", name)
+			return app.Preconditionf("this cluster is not a target of link %s: run this at its target (--meta), or specify the links file (-f)", name)
 		}
 		in, err := links.ParseInboundConfig(k.Inbound.Config)
 		if err != nil {
@@ -194,11 +196,11 @@ func (v verifyView) Table() render.Table {
 		verdict := "equal"
 		switch {
 		case r.Truncated:
-			verdict = fmt.Sprintf("DIFFERENT: more keys than are looked at, %d differ for certain", r.Different)
+			verdict = fmt.Sprintf("DIFFERENT: at least %d keys; too many to check them all", r.Different)
 		case r.Different > r.Repaired:
 			verdict = fmt.Sprintf("DIFFERENT: %d keys", r.Different-r.Repaired)
 		case r.Undecided > 0:
-			verdict = fmt.Sprintf("UNDECIDED: %d keys have not arrived within the patience", r.Undecided)
+			verdict = fmt.Sprintf("UNDECIDED: %d keys did not arrive within --patience", r.Undecided)
 		}
 		if r.Repaired > 0 {
 			verdict += fmt.Sprintf(", %d repaired", r.Repaired)
@@ -208,10 +210,10 @@ func (v verifyView) Table() render.Table {
 			asOf = ", written up to " + r.AsOf.String()
 		}
 		if v[i].Behind > 0 {
-			verdict += fmt.Sprintf(", BUT BEHIND: what was written in the last %s has not arrived, and was not compared: pegasus link status", render.Age(v[i].Behind))
+			verdict += fmt.Sprintf(", BUT BEHIND: writes of the last %s have not arrived and were not compared: see pegasus link status", render.Age(v[i].Behind))
 		}
 		add(v[i].Link, strings.TrimSpace(v[i].Way+" "+verdict))
-		add("", fmt.Sprintf("%d rows in %s%s; %d looked at twice", r.Rows, r.Elapsed.Round(time.Millisecond), asOf, r.Suspects))
+		add("", fmt.Sprintf("%d rows in %s%s; %d rechecked", r.Rows, r.Elapsed.Round(time.Millisecond), asOf, r.Suspects))
 		if r.Removable > 0 {
 			add("", fmt.Sprintf("--repair DELETES %d of these rows at the target (%s)", r.Removable, savedHint(v[i].table)))
 		}

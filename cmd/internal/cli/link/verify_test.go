@@ -26,18 +26,18 @@ func TestLinkVerifyNamesWhatDiffers(t *testing.T) {
 	}
 	got := strings.Join(lines, "\n")
 	want := `a|equal
-|5 rows in 1s; 0 looked at twice
+|5 rows in 1s; 0 rechecked
 b|DIFFERENT: 1 keys, 1 repaired
-|5 rows in 0s; 0 looked at twice
+|5 rows in 0s; 0 rechecked
   "user" "\x01"|damaged (repaired)
   09|lost
-c|UNDECIDED: 1 keys have not arrived within the patience
-|0 rows in 0s; 0 looked at twice
+c|UNDECIDED: 1 keys did not arrive within --patience
+|0 rows in 0s; 0 rechecked
   "late" ""|undecided: on its way
-d|DIFFERENT: more keys than are looked at, 0 differ for certain
-|0 rows in 0s; 0 looked at twice
-e|from paris to rome equal, BUT BEHIND: what was written in the last 1m has not arrived, and was not compared: pegasus link status
-|0 rows in 0s; 0 looked at twice`
+d|DIFFERENT: at least 0 keys; too many to check them all
+|0 rows in 0s; 0 rechecked
+e|from paris to rome equal, BUT BEHIND: writes of the last 1m have not arrived and were not compared: see pegasus link status
+|0 rows in 0s; 0 rechecked`
 	if got != want {
 		t.Errorf("%s\nwant\n%s", got, want)
 	}

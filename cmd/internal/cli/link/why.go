@@ -54,7 +54,7 @@ func (v WhyView) Table() render.Table {
 		d := &v[i]
 		head := "keeps up"
 		if d.Stage != "" {
-			head = "held up at: " + d.Stage
+			head = "blocked at: " + d.Stage
 		}
 		add := func(name, text string) {
 			for line := range strings.Lines(text) {
@@ -62,7 +62,7 @@ func (v WhyView) Table() render.Table {
 			}
 		}
 		add(d.From+" to "+d.To, fmt.Sprintf("%s, lag %.1f s", head, float64(d.LagMS)/1000))
-		add("  what", d.What)
+		add("  cause", d.What)
 		add("  fix", d.Fix)
 		var parts []string
 		for _, s := range []string{stageLog, stageProduce, stageFetch, stageApply} {
@@ -70,7 +70,7 @@ func (v WhyView) Table() render.Table {
 				parts = append(parts, fmt.Sprintf("%s %d", s, n))
 			}
 		}
-		add("  entries before", strings.Join(parts, ", "))
+		add("  backlog", strings.Join(parts, ", "))
 		add("  Kafka from here", d.Broker)
 	}
 	return t
@@ -87,7 +87,7 @@ func diagnose(out, in *admin.LinkSide) (d linkDiagnosis) {
 			continue
 		}
 		if s.State == admin.LinkPaused {
-			d.Stage, d.What, d.Fix = stageLog, "it is paused: "+s.Paused, "pegasus link resume {link} --meta {source}"
+			d.Stage, d.What, d.Fix = stageLog, "the link is paused: "+s.Paused, "pegasus link resume {link} --meta {source}"
 			if s == in {
 				d.Stage, d.Fix = stageApply, "pegasus link resume {link} --meta {target}"
 			}
@@ -99,7 +99,7 @@ func diagnose(out, in *admin.LinkSide) (d linkDiagnosis) {
 		return d
 	}
 	if in == nil || out == nil {
-		d.What = "one of the clusters does not answer: only what the other says is known"
+		d.What = "one cluster is unreachable, so this diagnosis covers only the other"
 		if in != nil {
 			d.LagMS = in.LagMS
 		}
@@ -121,7 +121,7 @@ func slowest(out, in *admin.LinkSide) (d linkDiagnosis) {
 		}
 	}
 	if from == nil {
-		d.What = fmt.Sprintf("the source says nothing about partition %d", in.Worst.Partition)
+		d.What = fmt.Sprintf("the source has no report for partition %d", in.Worst.Partition)
 		return d
 	}
 	less := func(a, b uint64) uint64 { return max(a, b) - b }
@@ -131,10 +131,10 @@ func slowest(out, in *admin.LinkSide) (d linkDiagnosis) {
 		stageFetch: less(from.Index, max(in.Worst.ReadIndex, in.Worst.Index)), stageApply: less(in.Worst.ReadIndex, in.Worst.Index),
 	}
 	fixes := map[string]string{
-		stageLog:     fmt.Sprintf("node %d of the source reads its log more slowly than it is written: its CPU and disk, or rate_bytes of the link", from.Node),
-		stageProduce: "Kafka takes records more slowly than they come: load of the brokers, the way to them, batch_bytes and compression of the link",
-		stageFetch:   fmt.Sprintf("node %d of the target reads the topic more slowly than it grows: the way to the brokers, their load", in.Worst.Node),
-		stageApply:   "the target stores rows more slowly than they come: disks and CPU of its nodes, limits.link_bytes_per_second",
+		stageLog:     fmt.Sprintf("node %d of the source reads its log more slowly than clients write: check its CPU and disk, and the link's rate_bytes", from.Node),
+		stageProduce: "Kafka accepts records too slowly: check the load of the brokers, the network, and the link's batch_bytes and compression",
+		stageFetch:   fmt.Sprintf("node %d of the target reads the topic more slowly than it grows: check the network and the load of the brokers", in.Worst.Node),
+		stageApply:   "the target applies rows more slowly than they arrive: check its disks, its CPU and limits.link_bytes_per_second",
 	}
 	most := uint64(0)
 	for _, s := range []string{stageLog, stageProduce, stageFetch, stageApply} {
@@ -142,9 +142,9 @@ func slowest(out, in *admin.LinkSide) (d linkDiagnosis) {
 			most, d.Stage, d.Fix = d.Behind[s], s, fixes[s]
 		}
 	}
-	d.What = fmt.Sprintf("partition %d has %d entries before this stage", in.Worst.Partition, most)
+	d.What = fmt.Sprintf("partition %d has a backlog of %d entries at this stage", in.Worst.Partition, most)
 	if most == 0 {
-		d.Stage, d.What, d.Fix = "", "nothing waits anywhere: the clocks of the two clusters differ, or the reports are old", "compare the clocks"
+		d.Stage, d.What, d.Fix = "", "no stage has a backlog: the clocks of the two clusters differ, or the reports are stale", "compare the clocks of the two clusters"
 	}
 	return d
 }
@@ -152,10 +152,14 @@ func slowest(out, in *admin.LinkSide) (d linkDiagnosis) {
 func newLinkWhyCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "why LINK",
-		Short: "Name the stage that holds a link up, and what to do. Ends with 10 when one does",
-		Long: `Name the stage that holds a link up, and what to do: the reading of the source's log, the hand-over to Kafka, Kafka itself, the reading of
-the topic, or the storing at the target; or that the source takes no writes, as a strict fence has it. Both clusters are asked, as far as they answer, and Kafka from here. Ends with 10 when
-the link is held up.`,
+		Short: "Diagnose why a link is blocked or lagging, and suggest a fix",
+		Long: `Find the stage at which a link is blocked or lagging, and suggest a fix. The stages
+are reading the source's log, producing to Kafka, the brokers, fetching from the topic, and applying
+at the target. The command also reports a resync, a bulk load, and a source whose writes are
+rejected by fence: strict.
+
+It queries both clusters, if they are reachable, and Kafka from this machine. Exits with status 10
+if the link is blocked.`,
 		Example: "  pegasus link why users-to-rome",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -203,7 +207,7 @@ func why(ctx context.Context, a *app.App, c app.Cluster, name string) (_ WhyView
 		if p := target.Point; p != nil && onlyLags && d.LagMS < behindMS(target) {
 			d.Stage, d.What, d.Fix = "", "every stage keeps up; "+pointText(target), ""
 		} else if p != nil && p.Waits != "" {
-			d.What += "; the next consistent point waits: " + p.Waits
+			d.What += "; the next consistent point is delayed: " + p.Waits
 		}
 		var refusal *admin.RefusedError
 		switch {
@@ -252,7 +256,7 @@ func linkAt(ctx context.Context, a *app.App, far admin.Remote, name string) (adm
 
 // unfence says how clients may write again where a strict fence is closed.
 func unfence(cluster string) string {
-	return fmt.Sprintf("reach the control plane of %s from that of the source; the link has to be applied there as well. If %s is lost, and was not told to take over: apply the link at the source with fence: best-effort",
+	return fmt.Sprintf("make the control plane of %s reachable from that of the source, and apply the link there too. If %s is lost and has not taken over, apply the link at the source with fence: best-effort",
 		cluster, cluster)
 }
 
@@ -281,9 +285,9 @@ func brokerFromHere(ctx context.Context, source, target admin.Link) string {
 	case err != nil:
 		return err.Error()
 	case len(warnings) > 0:
-		return fmt.Sprintf("answers within %s; %s", took, strings.Join(warnings, "; "))
+		return fmt.Sprintf("reachable in %s; %s", took, strings.Join(warnings, "; "))
 	}
-	return fmt.Sprintf("answers within %s, the topic is as it has to be", took)
+	return fmt.Sprintf("reachable in %s, and the topic is configured correctly", took)
 }
 
 // peerTimeout is how long the other cluster may take to answer a diagnosis.

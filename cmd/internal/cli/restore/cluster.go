@@ -27,14 +27,17 @@ func newRestoreClusterCmd(a *app.App) *cobra.Command {
 	var linksFile string
 	var replicas int32
 	cmd := &cobra.Command{
-		Use: "cluster", Short: "Restore all tables of a backup, under their names", Args: cobra.NoArgs,
-		Long: `Restore all tables of a backup, under their names, as they were at one moment: what a new cluster needs after the old one was lost. One
-job is started for each table. Where the newest backup lacks tables that older ones have, since it is one of some tables only or they were
-dropped, the verb names them, and wants to be told which backup to take.
+		Use: "cluster", Short: "Restore all tables of a backup under their original names", Args: cobra.NoArgs,
+		Long: `Restore all tables of a backup under their original names, typically on a new cluster
+after the old one was lost. Writes made after the backup are not restored. One job is started per
+table.
 
-A backup that was made with --cluster has the links and the schedules of the lost cluster as well. They do not come back by themselves: --links
-writes the links to a file, to be looked at and applied with pegasus link apply once the tables are there, and --schedules makes the schedules,
-paused.`,
+If the newest backup lacks tables that older ones have, because it is partial or they were dropped,
+the command lists them and requires --backup.
+
+A backup made with --cluster also contains links and schedules, which are restored only on request.
+--links writes the links to a file: review it, and run pegasus link apply once the tables are
+restored. --schedules creates the schedules, paused.`,
 		Example: `  pegasus restore cluster --from hdfs://namenode:8020/backups/east --dry-run
   pegasus restore cluster --from hdfs://namenode:8020/backups/east --wait
   pegasus restore cluster --from hdfs://namenode:8020/backups/east --links links.yaml --schedules --wait`,
@@ -50,7 +53,7 @@ paused.`,
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
 			m, names, err := tablesToRestore(ctx, a, c, from, backup, missing)
 			if err == nil && len(names) == 0 && linksFile == "" && !schedules {
-				err = app.Preconditionf("the cluster has all tables of %s", m.ID)
+				err = app.Preconditionf("the cluster already has all tables of backup %s", m.ID)
 			}
 			if err != nil {
 				return err
@@ -79,20 +82,20 @@ paused.`,
 			for _, name := range names {
 				j, err := c.CreateJob(ctx, "", restore.Kind, &restore.Spec{From: from, Backup: m.ID, Source: name, Table: name, Replicas: replicas})
 				if err != nil {
-					return fmt.Errorf("table %s, after %d others: %w", name, len(jobs), err)
+					return fmt.Errorf("restore table %s, after starting %d others: %w", name, len(jobs), err)
 				}
 				jobs = append(jobs, j)
 			}
 			return followAll(ctx, a, c, jobs, wait)
 		})
 	}
-	cmd.Flags().StringVar(&from, "from", "", "`URL` of the folder of backups: hdfs://HOST:PORT/PATH or file:///PATH, as the nodes see it")
-	cmd.Flags().StringVar(&backup, "backup", "", "`ID` of the backup; without it the newest, which must have all tables that older ones have")
-	cmd.Flags().Int32Var(&replicas, "replicas", 0, "`N` replicas for every table; without it as many as each had")
-	cmd.Flags().BoolVar(&missing, "missing", false, "leave out tables that the cluster has")
-	cmd.Flags().StringVar(&linksFile, "links", "", "write the links of the lost cluster to this new `FILE`")
-	cmd.Flags().BoolVar(&schedules, "schedules", false, "make the schedules of the lost cluster, paused")
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all tables are there")
+	cmd.Flags().StringVar(&from, "from", "", "`URL` of the backup folder, as the nodes see it: hdfs://HOST:PORT/PATH or file:///PATH")
+	cmd.Flags().StringVar(&backup, "backup", "", "`ID` of the backup (default: the newest, if it has all tables that older ones have)")
+	cmd.Flags().Int32Var(&replicas, "replicas", 0, "replica count `N` for every table (default: as in the backup)")
+	cmd.Flags().BoolVar(&missing, "missing", false, "skip tables that the cluster already has")
+	cmd.Flags().StringVar(&linksFile, "links", "", "write the backed-up links to this new `FILE`")
+	cmd.Flags().BoolVar(&schedules, "schedules", false, "create the backed-up schedules, paused")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all tables are restored")
 	return cmd
 }
 
@@ -100,15 +103,15 @@ paused.`,
 func restOf(m *manifest.Manifest, linksFile string, schedules bool) (text string) {
 	switch {
 	case len(m.Links) > 0 && linksFile != "":
-		text += fmt.Sprintf("; its links are written to %s: correct the addresses, then pegasus link apply -f %s", linksFile, linksFile)
+		text += fmt.Sprintf("; its links are written to %s: correct the addresses, then run pegasus link apply -f %s", linksFile, linksFile)
 	case len(m.Links) > 0:
-		text += "; it has links too, which --links FILE writes to a file"
+		text += "; it also has links, which --links FILE writes to a file"
 	}
 	switch n := len(m.Schedules); {
 	case n > 0 && schedules:
-		text += fmt.Sprintf("; its %d schedules are made, paused", n)
+		text += fmt.Sprintf("; its %d schedules are created, paused", n)
 	case n > 0:
-		text += fmt.Sprintf("; it has %d schedules too, which --schedules makes", n)
+		text += fmt.Sprintf("; it also has %d schedules, which --schedules creates", n)
 	}
 	return text
 }
@@ -126,7 +129,7 @@ func restoreLinks(a *app.App, m *manifest.Manifest, file string) error {
 	if err != nil {
 		return app.Preconditionf("--links: %v", err)
 	}
-	_, err = fmt.Fprintf(f, "# Links of cluster %s as of %s. The cluster that was lost is the first: give it its new addresses, and its token if others need one.\n%s",
+	_, err = fmt.Fprintf(f, "# Links of cluster %s as of %s. The lost cluster is listed first: set its new addresses, and its token if others need one.\n%s",
 		m.Cluster.Name, app.Stamp(m.ID.Time()), text)
 	return errors.Join(err, f.Close())
 }
@@ -145,7 +148,7 @@ func restoreSchedules(ctx context.Context, c app.Cluster, m *manifest.Manifest) 
 		if err := c.PutSchedule(ctx, s.Name, s.Kind, s.Cron, s.Spec); err != nil {
 			return fmt.Errorf("schedule %s: %w", s.Name, err)
 		}
-		why := cmp.Or(s.Paused, fmt.Sprintf("restored from %s: set it anew with a folder of this cluster", m.ID))
+		why := cmp.Or(s.Paused, fmt.Sprintf("restored from %s: set it again with a folder for this cluster", m.ID))
 		if err := c.PauseSchedule(ctx, s.Name, why); err != nil {
 			return fmt.Errorf("pause schedule %s: %w", s.Name, err)
 		}
@@ -178,7 +181,7 @@ func tablesToRestore(ctx context.Context, a *app.App, c app.Cluster, from, backu
 			case !has[t.Name]:
 				names = append(names, t.Name)
 			case !missing:
-				return app.Preconditionf("the cluster has a table %s: --missing restores the others", t.Name)
+				return app.Preconditionf("the cluster already has table %s: add --missing to restore only the others", t.Name)
 			}
 		}
 		return nil
@@ -214,7 +217,7 @@ func lacksNothing(ctx context.Context, s *store.Store, newest *manifest.Manifest
 	for _, name := range slices.Sorted(maps.Keys(last)) {
 		lost = append(lost, fmt.Sprintf("%s (last in %s)", name, last[name]))
 	}
-	return app.Preconditionf("the newest backup, %s, lacks tables that older ones have: %s. Say which one to take with --backup ID; --missing brings the others after that",
+	return app.Preconditionf("the newest backup, %s, lacks tables that older ones have: %s. Choose a backup with --backup ID, then restore the other tables with --missing",
 		newest.ID, strings.Join(lost, ", "))
 }
 
@@ -237,7 +240,7 @@ func followAll(ctx context.Context, a *app.App, c app.Cluster, jobs []admin.Job,
 		return err
 	}
 	if failed > 0 {
-		return fmt.Errorf("%d of %d tables were not restored: pegasus job show JOB says why", failed, len(jobs))
+		return fmt.Errorf("%d of %d tables were not restored: see pegasus restore status JOB", failed, len(jobs))
 	}
 	return nil
 }

@@ -32,26 +32,26 @@ import (
 type importFlags struct{ from, via, scratch string }
 
 func (f *importFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.from, "from-pegasus", "", "`URL` of a backup of Apache Pegasus, or of a table in it, instead of --from")
-	cmd.Flags().StringVar(&f.via, "via", "", "with --from-pegasus: `URL` of a folder for the converted rows, which this machine writes and the nodes read")
-	cmd.Flags().StringVar(&f.scratch, "scratch", "", "with --from-pegasus: local folder with room for all rows, twice if they are very many (default: that for temporary files)")
+	cmd.Flags().StringVar(&f.from, "from-pegasus", "", "`URL` of an Apache Pegasus backup, or of a table in it, instead of --from")
+	cmd.Flags().StringVar(&f.via, "via", "", "with --from-pegasus: `URL` of a staging folder that this machine can write and the nodes can read")
+	cmd.Flags().StringVar(&f.scratch, "scratch", "", "with --from-pegasus: local directory with space for all rows, or twice that for very large tables (default: $TMPDIR)")
 }
 
 // check sees to it that the flags name one backup, of either kind. own is --from.
 func (f *importFlags) check(cmd *cobra.Command, own string) error {
 	if f.from == "" {
 		if f.via != "" || f.scratch != "" {
-			return app.Usagef("--via and --scratch are for --from-pegasus")
+			return app.Usagef("--via and --scratch need --from-pegasus")
 		}
 		return checkAddress("--from", own)
 	}
 	for _, flag := range []string{"from", "backup", "at", "exact", "prefix"} {
 		if cmd.Flags().Changed(flag) {
-			return app.Usagef("--from-pegasus does not go with --%s", flag)
+			return app.Usagef("--from-pegasus cannot be combined with --%s", flag)
 		}
 	}
 	if f.via == "" {
-		return app.Usagef("say where the converted rows are to wait for the nodes: --via URL")
+		return app.Usagef("--from-pegasus needs a staging folder for the converted rows: --via URL")
 	}
 	return cmp.Or(checkAddress("--from-pegasus", f.from), checkAddress("--via", f.via))
 }
@@ -78,7 +78,7 @@ func importTable(ctx context.Context, a *app.App, c app.Cluster, f *importFlags,
 			return err
 		}
 		if dryRun {
-			return a.Change(true, fmt.Sprintf("convert table %s (%s) to a set below %s, and make table %s of it, with %d partitions and %d envs",
+			return a.Change(true, fmt.Sprintf("convert table %s (%s) to a dataset under %s, and create table %s from it, with %d partitions and %d envs",
 				old.Name, render.Bytes(uint64(old.Bytes)), f.via, spec.Table, spec.Partitions, len(spec.Envs)), nil)
 		}
 		id := fmt.Sprintf("%s-%s-%.6s", restore.ImportKind, time.Now().UTC().Format("20060102T150405"), strings.ToLower(rand.Text()))
@@ -98,7 +98,7 @@ func importTable(ctx context.Context, a *app.App, c app.Cluster, f *importFlags,
 // planImport says what the new table is to be like. What the cluster would refuse is refused here, before the long conversion.
 func planImport(ctx context.Context, a *app.App, c app.Cluster, old *ancestor.Table, asked *restore.Spec) (*restore.ImportSpec, error) {
 	if asked.Source != "" && asked.Source != old.Name {
-		return nil, app.Preconditionf("the backup has table %s, and no %s", old.Name, asked.Source)
+		return nil, app.Preconditionf("the backup has table %s, not %s", old.Name, asked.Source)
 	}
 	if err := meta.CheckTableName(asked.Table); err != nil {
 		return nil, app.Usagef("--table: %v", err)
@@ -107,11 +107,11 @@ func planImport(ctx context.Context, a *app.App, c app.Cluster, old *ancestor.Ta
 		Table: asked.Table, Partitions: cmp.Or(asked.Partitions, old.Partitions), Replicas: cmp.Or(asked.Replicas, old.Replicas), Envs: maps.Clone(old.Envs),
 	}
 	if err := app.CheckCreate(admin.Create{Partitions: int(spec.Partitions), Replicas: int(spec.Replicas)}); err != nil {
-		return nil, app.Preconditionf("the new table cannot be as %s was, say another number: %v", old.Name, err)
+		return nil, app.Preconditionf("the partition or replica count of %s is not supported; specify another: %v", old.Name, err)
 	}
 	for _, key := range slices.Sorted(maps.Keys(old.Envs)) {
 		if err := env.Check(key, old.Envs[key]); err != nil {
-			fmt.Fprintf(a.Stderr, "env %s is left out: %v\n", key, err)
+			fmt.Fprintf(a.Stderr, "env %s is skipped: %v\n", key, err)
 			delete(spec.Envs, key)
 		}
 	}
@@ -124,7 +124,7 @@ func planImport(ctx context.Context, a *app.App, c app.Cluster, old *ancestor.Ta
 func startImport(ctx context.Context, a *app.App, c app.Cluster, id string, spec *restore.ImportSpec, wait bool) error {
 	j, err := c.CreateJob(ctx, id, restore.ImportKind, spec)
 	if err != nil {
-		return fmt.Errorf("%w; unless pegasus job ls has %s, remove the set %s, or take it for pegasus bulkload start", err, id, spec.From)
+		return fmt.Errorf("%w; unless pegasus job ls shows %s, delete the dataset %s, or load it with pegasus bulkload start", err, id, spec.From)
 	}
 	if wait {
 		j, err = a.WatchJob(ctx, c, id)
@@ -132,7 +132,7 @@ func startImport(ctx context.Context, a *app.App, c app.Cluster, id string, spec
 	if j.ID == id && j.Ended() { // the nodes may not reach the set, or not be allowed to remove it
 		left := a.WithSet(ctx, spec.From, false, func(files blob.Store) error { return set.Remove(ctx, files, id) })
 		if left != nil && !errors.Is(left, fs.ErrNotExist) {
-			fmt.Fprintf(a.Stderr, "remove %s, which is needed no more: %v\n", spec.From, left)
+			fmt.Fprintf(a.Stderr, "could not delete %s, which is no longer needed: %v\n", spec.From, left)
 		}
 	}
 	if err != nil {

@@ -21,12 +21,13 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
+// Command returns `pegasus restore`.
 func Command(a *app.App) *cobra.Command {
 	jobs := app.JobCommands{
 		App: a, Parent: "restore", Noun: "restore", Example: "restore-20261201T101500-7f3a",
 		Kinds: []string{restore.Kind, restore.ImportKind},
 	}
-	return app.Group("restore", "Bring tables and rows back from a backup",
+	return app.Group("restore", "Restore tables or rows from a backup, or to a point in time",
 		newRestoreStartCmd(a), newRestoreRowsCmd(a), newRestoreClusterCmd(a),
 		jobs.Status(), jobs.Watch(), jobs.Cancel("The partly restored table is removed. A restore that has committed runs to completion."))
 }
@@ -51,7 +52,7 @@ type RestorePlan struct {
 func (p RestorePlan) Table() render.Table {
 	return render.Table{Rows: [][]string{
 		{"backup", fmt.Sprintf("%s, table %s", p.Backup, p.Source)},
-		{"as it was at", p.Moment},
+		{"point in time", p.Moment},
 		{"new table", fmt.Sprintf("%s, %d partitions with %d replicas", p.New, p.Partitions, p.Replicas)},
 		{"rows in the backup", render.Count(int64(p.Rows))},
 		{"to read", render.Bytes(uint64(p.Bytes))},
@@ -67,20 +68,24 @@ func newRestoreStartCmd(a *app.App) *cobra.Command {
 	var old importFlags
 	var wait bool
 	cmd := &cobra.Command{
-		Use: "start", Short: "Restore a table of a backup as a new table", Args: cobra.NoArgs,
-		Long: `Restore a table of a backup as a new table, of any name and partition count, on this or any other cluster. The nodes read the folder
-themselves. The new table serves nobody before the digest of its rows is equal to that of the backup; if it is not, or a file is
-damaged or missing, the job fails, says which and which older backup is good, and the table is gone.
+		Use: "start", Short: "Restore a table as a new table, from a backup or to a point in time", Args: cobra.NoArgs,
+		Long: `Restore a table from a backup as a new table, with any name and partition count, on
+this or another cluster. The nodes read the folder themselves. The new table serves clients only
+after its digest matches the backup. If it does not, or a file is damaged or missing, the job fails,
+names the file and an intact older backup, and removes the table.
 
-With --at the table comes back as it was then, out of the newest backup before and the log archive (pegasus archive): at the newest cut up to that
-time, one moment of all partitions, which is some seconds earlier at most; the job says which. --exact brings back what was written after it, too: each
-partition as it was at that time by the clock of its own leader, so writes to several partitions within the difference of two clocks may be there in part.
-Where something is missing, the job says what, and which moments can be had.
+Without --at or --exact, writes made after the backup are not restored. For point-in-time recovery,
+these flags replay the log archive (see pegasus archive) on the newest earlier backup. --at stops at
+the last consistent cut up to TIME, normally a few seconds earlier; the job reports which. --exact
+also restores the writes between that cut and TIME, by the clock of each partition's leader, so the
+partitions can differ by their clock skew. If part of the archive is missing, the job reports which
+points in time are available.
 
---from-pegasus takes a cold backup of Apache Pegasus 2.x. This machine first converts it to a bulk-load set below --via, which the nodes read, and
-remove when the job ends.
+--from-pegasus imports a cold backup of Apache Pegasus 2.x. This machine first converts it to a
+bulk-load dataset under --via, which is deleted when the job ends.
 
-The verb starts a job and ends; pegasus job watch follows it, pegasus job cancel stops it.`,
+The command starts a job and returns. Follow it with pegasus restore watch, or stop it with pegasus
+restore cancel. See docs/guides/restore.md.`,
 		Example: `  pegasus restore start --table users2 --source users --from hdfs://namenode:8020/backups/east --wait
   pegasus restore start --table users2 --source users --from hdfs://namenode:8020/backups/east --partitions 64 --dry-run
   pegasus restore start --table users2 --source users --from hdfs://namenode:8020/backups/east --at 2026-12-01T10:14:59Z
@@ -89,7 +94,7 @@ The verb starts a job and ends; pegasus job watch follows it, pegasus job cancel
 	dryRun := app.DryRunFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if spec.Table == "" {
-			return app.Usagef("say what the new table is to be called: --table NAME")
+			return app.Usagef("specify the name of the new table: --table NAME")
 		}
 		if err := old.check(cmd, spec.From); err != nil {
 			return err
@@ -108,7 +113,7 @@ The verb starts a job and ends; pegasus job watch follows it, pegasus job cancel
 		}
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
 			if err := a.NameIsFree(ctx, c, spec.Table); err != nil {
-				return fmt.Errorf("%w: restore it under another name, and let pegasus table swap put that in its place", err)
+				return fmt.Errorf("%w: restore under another name, then replace it with pegasus table swap", err)
 			}
 			if old.from != "" {
 				return importTable(ctx, a, c, &old, &spec, *dryRun, wait)
@@ -126,15 +131,15 @@ The verb starts a job and ends; pegasus job watch follows it, pegasus job cancel
 		})
 	}
 	cmd.Flags().StringVar(&spec.Table, "table", "", "`NAME` of the new table")
-	cmd.Flags().StringVar(&spec.From, "from", "", "`URL` of the folder of backups: hdfs://HOST:PORT/PATH or file:///PATH, as the nodes see it")
-	cmd.Flags().StringVar(&backup, "backup", "", "`ID` of the backup; without it the newest that has the table")
+	cmd.Flags().StringVar(&spec.From, "from", "", "`URL` of the backup folder, as the nodes see it: hdfs://HOST:PORT/PATH or file:///PATH")
+	cmd.Flags().StringVar(&backup, "backup", "", "`ID` of the backup (default: the newest that has the table)")
 	at.flags(cmd)
 	old.add(cmd)
-	cmd.Flags().StringVar(&spec.Source, "source", "", "`NAME` of the table in the backup; without it the one called as the new table, or the only one")
-	cmd.Flags().Int32Var(&spec.Partitions, "partitions", 0, "`N` partitions, a power of two; without it as many as the old table had")
-	cmd.Flags().Int32Var(&spec.Replicas, "replicas", 0, "`N` replicas; without it as many as the old table had")
-	cmd.Flags().StringVar(&prefix, "prefix", "", "only rows whose hash key begins with `P`")
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the table is there")
+	cmd.Flags().StringVar(&spec.Source, "source", "", "`NAME` of the table in the backup (default: that of --table, or the only one)")
+	cmd.Flags().Int32Var(&spec.Partitions, "partitions", 0, "partition count `N`, a power of two (default: as in the backup)")
+	cmd.Flags().Int32Var(&spec.Replicas, "replicas", 0, "replica count `N` (default: as in the backup)")
+	cmd.Flags().StringVar(&prefix, "prefix", "", "restore only rows whose hash key starts with `P`")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the table is restored")
 	return cmd
 }
 
@@ -142,8 +147,8 @@ The verb starts a job and ends; pegasus job watch follows it, pegasus job cancel
 type moment struct{ at, exact string }
 
 func (m *moment) flags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&m.at, "at", "", "as of the newest cut up to `TIME`, such as 2026-12-01T10:14:59Z, or \"2026-12-01 10:14:59\" in the time zone of this machine, or so long ago, such as 10m")
-	cmd.Flags().StringVar(&m.exact, "exact", "", "as of exactly `TIME`: partitions may differ by the clocks of their leaders")
+	cmd.Flags().StringVar(&m.at, "at", "", "restore to the last consistent cut up to `TIME`: 2026-12-01T10:14:59Z, local \"2026-12-01 10:14:59\", or an age such as 10m")
+	cmd.Flags().StringVar(&m.exact, "exact", "", "restore to exactly `TIME`; partitions can differ by the clock skew of their leaders")
 	cmd.MarkFlagsMutuallyExclusive("at", "exact", "backup")
 }
 
@@ -157,7 +162,7 @@ func (m *moment) set(spec *restore.Spec, backup string) error {
 		return nil
 	}
 	if backup != "" {
-		return app.Usagef("say %s or --backup: the newest backup before that time is taken", flag)
+		return app.Usagef("specify %s or --backup, not both: a point in time uses the newest backup before it", flag)
 	}
 	t, err := app.ParseTime(flag, at)
 	if err != nil {
@@ -247,7 +252,7 @@ func planRestore(ctx context.Context, a *app.App, c app.Cluster, spec *restore.S
 			return err
 		}
 		if uint64(p.Disk) > p.Free {
-			return app.Preconditionf("the nodes have too little free disk")
+			return app.Preconditionf("the nodes do not have enough free disk space for this restore")
 		}
 		return nil
 	})
@@ -265,7 +270,7 @@ func nodesFor(ctx context.Context, c app.Cluster, table string, replicas int32) 
 		}
 	}
 	if int(replicas) > len(alive) {
-		return nil, app.Preconditionf("table %s is to have %d replicas, and %d nodes are alive: start more, or say --replicas N", table, replicas, len(alive))
+		return nil, app.Preconditionf("table %s needs %d replicas, but only %d nodes are alive: start more, or specify --replicas N", table, replicas, len(alive))
 	}
 	return alive, nil
 }
@@ -285,13 +290,13 @@ func (w writtenBack) Table() render.Table {
 	if w.DryRun {
 		verb = "dry run, would write"
 	}
-	t := render.Table{Rows: [][]string{{fmt.Sprintf("%s %s rows into %s from table %s of the backup, as they were at %s; %s were there and stay, %s have expired since", verb,
+	t := render.Table{Rows: [][]string{{fmt.Sprintf("%s %s rows into %s from table %s of the backup, as of %s; skipped %s existing and %s expired rows", verb,
 		render.Count(w.Rows), w.Into, w.Source, w.Moment, render.Count(w.Kept), render.Count(w.Expired))}}}
 	switch {
 	case w.Written == restore.Written{}:
-		t.Note = "The backup has no such rows. If it was made after they were lost, take an older one: --backup ID"
+		t.Note = "The backup has no matching rows. If it was made after they were lost, choose an older one: --backup ID"
 	case w.Kept > 0:
-		t.Note = "To put back what was changed as well: --overwrite"
+		t.Note = "To also roll back rows that were changed, add --overwrite"
 	}
 	return t
 }
@@ -302,20 +307,24 @@ func newRestoreRowsCmd(a *app.App) *cobra.Command {
 	var at moment
 	var overwrite, all bool
 	cmd := &cobra.Command{
-		Use: "rows", Short: "Write rows of a backup back into a table that is in use", Args: cobra.NoArgs,
-		Long: `Write rows of a backup back into a table that is in use, such as a range that was deleted by mistake: as ordinary writes, which links and
-backups see as well. Rows that are in the table stay as they are, unless --overwrite says otherwise. This machine reads the folder.`,
+		Use: "rows", Short: "Restore selected rows into a live table", Args: cobra.NoArgs,
+		Long: `Restore rows from a backup, or from a point in time, into a live table: for example a
+range that was deleted by mistake. The rows are written as ordinary writes, so links and later
+backups include them. This machine reads the folder.
+
+Existing rows are kept. With --overwrite they are replaced, and their current values are LOST. See
+docs/runbooks/bad-write.md.`,
 		Example: `  pegasus restore rows --prefix user0 --from hdfs://namenode:8020/backups/east --into users --dry-run
   pegasus restore rows --prefix user0 --from hdfs://namenode:8020/backups/east --into users --at 10m`,
 	}
 	dryRun, yes := app.DryRunFlag(cmd), app.YesFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if spec.Table == "" || all == cmd.Flags().Changed("prefix") {
-			return app.Usagef("say --into TABLE and --prefix P, or --all in place of --prefix")
+			return app.Usagef("specify --into TABLE, and either --prefix P or --all")
 		}
 		if !all && prefix == "" {
 			if overwrite {
-				return app.Usagef(`--prefix "" with --overwrite would roll back the whole table: give a prefix, or say --all`)
+				return app.Usagef(`--prefix "" with --overwrite would roll back the whole table: give a prefix, or use --all`)
 			}
 			fmt.Fprintln(a.Stderr, `pegasus: --prefix "" selects ALL rows; it is deprecated, use --all`)
 		}
@@ -340,12 +349,12 @@ backups see as well. Rows that are in the table stay as they are, unless --overw
 					return err
 				}
 				if overwrite && !*dryRun {
-					question := fmt.Sprintf("write over newer rows of table %s with those of table %s in backup %s", spec.Table, want.Table.Name, m.ID)
+					question := fmt.Sprintf("overwrite rows of table %s with those of table %s in backup %s, and LOSE their current values", spec.Table, want.Table.Name, m.ID)
 					if err := a.Confirm(ctx, *yes, question, spec.Table); err != nil {
 						return err
 					}
 				}
-				bar := a.Progress("writing back", 0)
+				bar := a.Progress("restoring rows", 0)
 				defer bar.Done()
 				var written restore.Written
 				err = a.WithPin(ctx, s, m.ID, "write rows back into table "+spec.Table, func() (err error) {
@@ -357,20 +366,20 @@ backups see as well. Rows that are in the table stay as they are, unless --overw
 						"or use pegasus restore start --prefix, which has no such limit", err, written.Rows)
 				}
 				if err != nil {
-					return fmt.Errorf("after %d rows, run it again to go on: %w", written.Rows, err)
+					return fmt.Errorf("stopped after %d rows; run the command again to resume: %w", written.Rows, err)
 				}
 				return a.Out.Print(writtenBack{*dryRun, m.ID, restore.Describe(m.ID, want.Moment), want.Table.Name, spec.Table, written})
 			})
 		})
 	}
 	cmd.Flags().StringVar(&spec.Table, "into", "", "`TABLE` to write to")
-	cmd.Flags().StringVar(&spec.From, "from", "", "`URL` of the folder of backups: hdfs://HOST:PORT/PATH or file:///PATH")
-	cmd.Flags().StringVar(&backup, "backup", "", "`ID` of the backup; without it the newest that has the table")
+	cmd.Flags().StringVar(&spec.From, "from", "", "`URL` of the backup folder: hdfs://HOST:PORT/PATH or file:///PATH")
+	cmd.Flags().StringVar(&backup, "backup", "", "`ID` of the backup (default: the newest that has the table)")
 	at.flags(cmd)
-	cmd.Flags().StringVar(&spec.Source, "source", "", "`NAME` of the table in the backup; without it that of --into, or the only one")
-	cmd.Flags().StringVar(&prefix, "prefix", "", "rows whose hash key begins with `P`; this or --all is required")
-	cmd.Flags().BoolVar(&all, "all", false, "all rows of the table")
-	cmd.Flags().BoolVar(&overwrite, "overwrite", false, "write over rows that are in the table")
+	cmd.Flags().StringVar(&spec.Source, "source", "", "`NAME` of the table in the backup (default: that of --into, or the only one)")
+	cmd.Flags().StringVar(&prefix, "prefix", "", "restore rows whose hash key starts with `P`; this or --all is required")
+	cmd.Flags().BoolVar(&all, "all", false, "restore all rows of the table")
+	cmd.Flags().BoolVar(&overwrite, "overwrite", false, "replace existing rows, and lose their current values")
 	return cmd
 }
 

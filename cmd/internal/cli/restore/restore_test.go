@@ -37,19 +37,19 @@ func TestRestoreVerbs(t *testing.T) {
 		{"start --table back --source users --from URL --dry-run --partitions 4", 0, "back, 4 partitions with 3 replicas", ""},
 		{"start --table back --from URL --dry-run", 3, "no backup has the table back, they have users, visits: say which one with --source", ""},
 		{"start --table back --from nowhere", 2, "--from: ", ""},
-		{"start --table users --from URL", 3, "table users exists: restore it under another name", ""},
+		{"start --table users --from URL", 3, "table users already exists: restore under another name", ""},
 		{"start --table back --from URL --partitions 7", 2, "--partitions 7 is not a power of two", ""},
 		{"start --table back", 2, "--from: ", ""},
-		{"cluster --from URL --dry-run", 3, "the cluster has a table users: --missing", ""},
+		{"cluster --from URL --dry-run", 3, "the cluster already has table users: add --missing", ""},
 		{"cluster --from URL --missing --dry-run", 0, "would: restore visits of", ""},
 		{"cluster --from URL --missing", 0, "restore", `"source":"visits","table":"visits"`},
 		{"cluster --from URL --missing --replicas 1", 0, "restore", `"table":"visits","replicas":1`},
-		{"cluster --from URL --missing --replicas 4", 3, "visits is to have 4 replicas, and 3 nodes are alive", ""},
-		{"cluster --from URL --missing --replicas -1", 2, "--replicas -1 is not 0 to 5", ""},
-		{"start --table back --source users --from URL --dry-run --replicas 4", 3, "say --replicas N", ""},
+		{"cluster --from URL --missing --replicas 4", 3, "visits needs 4 replicas, but only 3 nodes are alive", ""},
+		{"cluster --from URL --missing --replicas -1", 2, "--replicas -1 is not between 0 and 5", ""},
+		{"start --table back --source users --from URL --dry-run --replicas 4", 3, "specify --replicas N", ""},
 		{"rows --prefix user0000 --into users --from URL --dry-run", 0, "would write 29 rows", ""},
 		{"rows --prefix user0000 --into users --from URL", 0, "wrote 29 rows", ""},
-		{"rows --prefix nobody --into users --from URL", 0, "take an older one: --backup ID", ""},
+		{"rows --prefix nobody --into users --from URL", 0, "choose an older one: --backup ID", ""},
 		{"rows --into users --from URL", 2, "--prefix P", ""},
 		{"rows --prefix user0000 --into nothing --from URL", 3, "", ""},
 	} {
@@ -155,7 +155,7 @@ func TestRestoreLinksAndSchedules(t *testing.T) {
 	}
 	f, file := clitest.NewFake(), filepath.Join(t.TempDir(), "links.yaml")
 	line := "restore cluster --missing --from file://" + dir
-	if got := clitest.Run(t, f, "", line+" --dry-run"); got.Code != app.ExitOK || !strings.Contains(got.Stdout, "--links FILE") || !strings.Contains(got.Stdout, "2 schedules too") {
+	if got := clitest.Run(t, f, "", line+" --dry-run"); got.Code != app.ExitOK || !strings.Contains(got.Stdout, "--links FILE") || !strings.Contains(got.Stdout, "also has 2 schedules") {
 		t.Errorf("code %d\n%s%s", got.Code, got.Stdout, got.Stderr)
 	}
 	if got := clitest.Run(t, f, "", line+" --schedules --links "+file); got.Code != app.ExitOK {

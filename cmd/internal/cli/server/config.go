@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 )
 
+// ConfigCommand returns `pegasus config`.
 func ConfigCommand(a *app.App) *cobra.Command {
 	return app.Group("config", "Show, explain and check the configuration of a node",
 		newConfigPrintCmd(a), newConfigExplainCmd(a), newConfigLintCmd(a), newConfigDocsCmd(a))
@@ -55,7 +56,7 @@ func (s settings) Table() render.Table {
 func newConfigPrintCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "print",
-		Short: "Print every value that a node would run with, and where it came from",
+		Short: "Print the effective configuration of a node, with the source of each value",
 		Example: `  pegasus config print --config deploy/local/node1.yaml
   PEGASUS_RAFT_TICK=50ms pegasus config print -o json`,
 		Args: cobra.NoArgs,
@@ -106,7 +107,7 @@ func (e explanation) Table() render.Table {
 func newConfigExplainCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use:     "explain [KEY|SECTION]",
-		Short:   "Say what a key does, its default, and how to set it; or list the keys of a section, or all",
+		Short:   "Explain a configuration key, or list the keys of a section or of all sections",
 		Example: "  pegasus config explain raft.tick\n  pegasus config explain raft\n  pegasus config explain",
 		Args:    cobra.MaximumNArgs(1),
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
@@ -194,7 +195,7 @@ type finding struct {
 type findings []finding
 
 func (f findings) Table() render.Table {
-	t := render.Table{Empty: "no complaints"}
+	t := render.Table{Empty: "no problems"}
 	for _, one := range f {
 		t.Rows = append(t.Rows, []string{one.File + ":", one.What})
 	}
@@ -204,9 +205,10 @@ func (f findings) Table() render.Table {
 func newConfigLintCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "lint FILE...",
-		Short: "Find everything that is wrong with configuration files",
-		Long: `Find everything that is wrong with configuration files: unknown keys, values that cannot be read, values that do not fit
-together. Variables of the environment count, as they would for a node. Ends with 1 when there is a complaint.`,
+		Short: "Validate node configuration files",
+		Long: `Validate node configuration files, and report every unknown key, invalid value and
+conflict between values. Environment variables apply as they would for a node. Exits with status 1
+if there is a problem.`,
 		Example: "  pegasus config lint deploy/local/*.yaml",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, paths []string) error {
@@ -218,7 +220,7 @@ together. Variables of the environment count, as they would for a node. Ends wit
 				return err
 			}
 			if len(all) > 0 {
-				return fmt.Errorf("%s in %s", counted(len(all), "complaint"), counted(len(paths), "file"))
+				return fmt.Errorf("%s in %s", counted(len(all), "problem"), counted(len(paths), "file"))
 			}
 			return nil
 		},
@@ -265,7 +267,7 @@ func flatten(err error) []error {
 func newConfigDocsCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use:    "docs",
-		Short:  "Print the page that documents every key",
+		Short:  "Print the configuration reference as Markdown",
 		Hidden: true,
 		Args:   cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {

@@ -14,13 +14,15 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/doctor"
 )
 
+// DoctorCommand returns `pegasus doctor`.
 func DoctorCommand(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "Is this machine fit for a node? Disk, memory, limits, ports, clock",
-		Long: `Look at this machine with the eyes of the node that a configuration describes: what a small durable write costs, open
-files, memory, free space, ports, and the clock against the members of the control plane. Without a configuration file
-the defaults are looked at, with the working directory for the data. Nothing is changed. Ends with 10 when a check fails.`,
+		Short: "Check whether this machine can run a node",
+		Long: `Check whether this machine can run the node that a configuration describes: fsync
+latency, open file limit, memory, free space, ports, and clock skew against the control plane
+members. Without a configuration file the defaults are checked, with the data in the working
+directory. The command changes nothing, and exits with status 10 if a check fails.`,
 		Example: `  pegasus doctor
   pegasus doctor --config /etc/pegasus/node.yaml -o json`,
 		Args: cobra.NoArgs,
@@ -80,10 +82,10 @@ func checksOf(cfg config.Server) []doctor.Check {
 // configuration is the check of the configuration itself.
 func configuration(cfg config.Server) doctor.Check {
 	return func(context.Context) doctor.Finding {
-		f := doctor.Finding{Check: "configuration", Verdict: doctor.OK, Found: "no complaints"}
+		f := doctor.Finding{Check: "configuration", Verdict: doctor.OK, Found: "no problems"}
 		if complaints := flatten(cfg.Validate()); len(complaints) > 0 {
-			f.Verdict, f.Found = doctor.Warn, fmt.Sprintf("%d complaints, the first: %v", len(complaints), complaints[0])
-			f.Advice = "see all of them: pegasus config lint FILE"
+			f.Verdict, f.Found = doctor.Warn, fmt.Sprintf("%d problems, the first: %v", len(complaints), complaints[0])
+			f.Advice = "list them all: pegasus config lint FILE"
 		}
 		return f
 	}

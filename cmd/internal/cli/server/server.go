@@ -20,19 +20,21 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/server"
 )
 
+// Command returns `pegasus server`.
 func Command(a *app.App) *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "server",
-		Short: "Run a node: a member of the control plane, a data server, or both",
-		Long: `Run a node until it is told to stop. On the first interrupt or SIGTERM it stops accepting, hands its leaderships to other
-nodes and closes; a second one ends it at once, which the cluster takes like any crash.
+		Short: "Run a node: a control plane member, a data server, or both",
+		Long: `Run a node. On the first SIGINT or SIGTERM it stops accepting requests, transfers its
+leaderships and shuts down. A second signal ends it at once, which the cluster handles like a crash.
 
-On SIGHUP it reloads the log level, rates and certificates, and logs the changed keys that need a restart.
+On SIGHUP it reloads the log level, rates and certificates, and logs the changed keys that need a
+restart.
 
-Every key of docs/reference/config.md is also a flag, such as --log.level=debug.`,
+Every key in docs/reference/config.md is also a flag, such as --log.level=debug.`,
 		Example: `  pegasus server --config deploy/local/node1.yaml
-  pegasus server --config /etc/pegasus/node.yaml --dry-run     # only look at the configuration`,
+  pegasus server --config /etc/pegasus/node.yaml --dry-run     # only validate the configuration`,
 		Args: cobra.NoArgs,
 		// A node reads nothing of the client's configuration: a mistake there must not keep it from starting.
 		PersistentPreRunE: func(*cobra.Command, []string) error { a.Began = true; return nil },
@@ -50,7 +52,7 @@ Every key of docs/reference/config.md is also a flag, such as --log.level=debug.
 			return serve(cmd, cfg, a.Stderr)
 		},
 	}
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "read and check the configuration, print it, and start nothing")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "validate and print the configuration, without starting the node")
 	addServerFlags(cmd)
 	return cmd
 }
@@ -131,6 +133,6 @@ func reload(cmd *cobra.Command, srv *server.Server, level *slog.LevelVar, log *s
 // crash ends the process and closes nothing.
 func crash(log *slog.Logger, why error) {
 	time.AfterFunc(time.Second, func() { os.Exit(app.ExitFailed) }) // the log may be on a disk that hangs
-	log.Error("stopping at once", "error", why)
+	log.Error("exiting immediately", "error", why)
 	os.Exit(app.ExitFailed)
 }

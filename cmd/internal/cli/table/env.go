@@ -15,7 +15,7 @@ import (
 )
 
 func newTableEnvCmd(a *app.App) *cobra.Command {
-	return app.Group("env", "Show and change the settings of a table (docs/reference/envs.md lists them)",
+	return app.Group("env", "Show and change table settings (envs), which docs/reference/envs.md lists",
 		newEnvGetCmd(a), newEnvSetCmd(a), newEnvUnsetCmd(a))
 }
 
@@ -34,7 +34,7 @@ func newEnvGetCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use:     "get TABLE [NAME...]",
 		Aliases: []string{"ls"},
-		Short:   "Print the settings of a table, or some of them",
+		Short:   "Print all or some settings of a table",
 		Example: "  pegasus table env get users\n  pegasus table env get users default_ttl",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -62,7 +62,7 @@ func newEnvGetCmd(a *app.App) *cobra.Command {
 func newEnvSetCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "set TABLE NAME=VALUE...",
-		Short: "Set settings of a table, all or none",
+		Short: "Change settings of a table atomically",
 		Example: `  pegasus table env set users default_ttl=86400
   pegasus table env set users replica.write_throttling=20K*reject*0`,
 		Args: cobra.MinimumNArgs(2),
@@ -89,7 +89,7 @@ func newEnvSetCmd(a *app.App) *cobra.Command {
 func newEnvUnsetCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "unset TABLE NAME...",
-		Short:   "Take settings off a table; those that are not set are no error",
+		Short:   "Remove settings from a table, ignoring those that are not set",
 		Example: "  pegasus table env unset users default_ttl",
 		Args:    cobra.MinimumNArgs(2),
 	}

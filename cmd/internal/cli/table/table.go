@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
+// Command returns `pegasus table`.
 func Command(a *app.App) *cobra.Command {
 	return app.Group("table", "Create, list, change, drop and recall tables",
 		newTableLsCmd(a), newTableCreateCmd(a), newTableDescribeCmd(a), newTableDropCmd(a), newTableRecallCmd(a),
@@ -54,7 +55,7 @@ func newTableLsCmd(a *app.App) *cobra.Command {
 		Use:     "ls",
 		Aliases: []string{"list"},
 		Short:   "List tables",
-		Example: "  pegasus table ls\n  pegasus table ls --all -o json      # and those that were dropped and can be recalled",
+		Example: "  pegasus table ls\n  pegasus table ls --all -o json      # including dropped tables that can be recalled",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
@@ -66,7 +67,7 @@ func newTableLsCmd(a *app.App) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "list dropped tables as well, as long as their data is kept")
+	cmd.Flags().BoolVar(&all, "all", false, "include dropped tables whose data is still retained")
 	return cmd
 }
 
@@ -76,9 +77,9 @@ func newTableCreateCmd(a *app.App) *cobra.Command {
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "create NAME",
-		Short: "Create a table, and wait until all of its partitions serve",
-		Long: `Create a table, and wait until all of its partitions serve. The number of partitions is a power of two; about eight per
-node spread the load well.`,
+		Short: "Create a table and wait until it is available",
+		Long: `Create a table and wait until all its partitions serve requests. The partition count
+is a power of two; about eight partitions per node spread the load well.`,
 		Example: `  pegasus table create users --partitions 16
   pegasus table create sessions --partitions 8 --env default_ttl=3600
   pegasus table create users --partitions 16 --if-not-exists   # for scripts`,
@@ -97,10 +98,10 @@ node spread the load well.`,
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error { return createTable(ctx, a, c, spec, wait, *dryRun) })
 	}
 	cmd.Flags().IntVarP(&spec.Partitions, "partitions", "p", 8, "number of partitions, a power of two")
-	cmd.Flags().IntVarP(&spec.Replicas, "replicas", "r", 0, "replicas of each partition, 0 = the cluster's default")
-	cmd.Flags().StringArrayVarP(&envs, "env", "e", nil, "setting of the table, `NAME=VALUE`; may be repeated")
-	cmd.Flags().DurationVar(&wait, "wait", 30*time.Second, "how long to wait until all partitions serve, 0s = not at all")
-	cmd.Flags().BoolVar(&spec.IfNotExists, "if-not-exists", false, "it is no error when the same table exists already")
+	cmd.Flags().IntVarP(&spec.Replicas, "replicas", "r", 0, "replicas per partition; 0 = the cluster's default")
+	cmd.Flags().StringArrayVarP(&envs, "env", "e", nil, "table setting, `NAME=VALUE`; repeatable")
+	cmd.Flags().DurationVar(&wait, "wait", 30*time.Second, "wait up to this long for all partitions to serve; 0s = do not wait")
+	cmd.Flags().BoolVar(&spec.IfNotExists, "if-not-exists", false, "succeed if an identical table already exists")
 	return cmd
 }
 
@@ -205,7 +206,7 @@ func newTableDescribeCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use:     "describe NAME",
 		Aliases: []string{"info"},
-		Short:   "Show a table: settings, size, the state of its partitions",
+		Short:   "Show a table's settings, size and partition health",
 		Example: "  pegasus table describe users",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -238,12 +239,12 @@ func newTableDropCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "drop NAME",
 		SuggestFor: []string{"delete", "del", "rm", "remove"},
-		Short:      "Drop a table; its data is kept for a while, to be recalled",
+		Short:      "Drop a table; it can be recalled until its retention period ends",
 		Example:    "  pegasus table drop users\n  pegasus table drop scratch --hold 1h --yes",
 		Args:       cobra.ExactArgs(1),
 	}
 	dryRun, yes := app.DryRunFlag(cmd), app.YesFlag(cmd)
-	cmd.Flags().DurationVar(&hold, "hold", 0, "how long the data is kept, 0s = what the cluster says (meta.drop_hold)")
+	cmd.Flags().DurationVar(&hold, "hold", 0, "how long to retain the data before deleting it; 0s = meta.drop_hold")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
 			table, err := findUnlinked(ctx, c, args[0])
@@ -276,14 +277,15 @@ func newTableRecallCmd(a *app.App) *cobra.Command {
 	var as string
 	cmd := &cobra.Command{
 		Use:   "recall ID|NAME",
-		Short: "Bring a dropped table back, with its data",
-		Long: `Bring a dropped table back, with its data. Where several tables of a name were dropped, it takes the id of one. A log archive of it goes on behind
-a gap: points in time after the drop need a backup that is made after the recall.`,
+		Short: "Recall a dropped table with its data",
+		Long: `Recall a dropped table with its data. If several dropped tables have the name, give
+the ID. A log archive of the table resumes after a gap: points in time after the drop need a backup
+made after the recall.`,
 		Example: "  pegasus table ls --all                     # shows the ids\n  pegasus table recall users\n  pegasus table recall 7 --as users_old",
 		Args:    cobra.ExactArgs(1),
 	}
 	dryRun := app.DryRunFlag(cmd)
-	cmd.Flags().StringVar(&as, "as", "", "its new name, \"\" = the old one")
+	cmd.Flags().StringVar(&as, "as", "", "new name of the table (default: its old name)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
 			dropped, err := findDropped(ctx, c, args[0])
@@ -313,7 +315,7 @@ func findUnlinked(ctx context.Context, c app.Cluster, name string) (admin.Table,
 	links, err := c.Links(ctx)
 	for i := range links {
 		if k := &links[i]; k.TableID == table.ID {
-			return table, app.Preconditionf("table %s is duplicated by link %s, and other clusters know it by this name: pegasus link rm first", name, k.Name)
+			return table, app.Preconditionf("table %s is duplicated by link %s, and other clusters know it by this name: run pegasus link rm first", name, k.Name)
 		}
 	}
 	return table, err
@@ -338,17 +340,17 @@ func findDropped(ctx context.Context, c app.Cluster, which string) (admin.Table,
 	}
 	switch len(named) {
 	case 0:
-		return admin.Table{}, app.Preconditionf("there is no data of a dropped table %s: pegasus table ls --all", which)
+		return admin.Table{}, app.Preconditionf("there is no retained dropped table %s: see pegasus table ls --all", which)
 	case 1:
 		return named[0], nil
 	}
-	return admin.Table{}, app.Preconditionf("%d tables of the name %s were dropped, give the id of one: pegasus table ls --all", len(named), which)
+	return admin.Table{}, app.Preconditionf("%d dropped tables are named %s; give the ID of one: see pegasus table ls --all", len(named), which)
 }
 
 func newTableRenameCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "rename OLD NEW",
-		Short:   "Give a table another name; clients that use the old one get an error",
+		Short:   "Rename a table; clients that use the old name get an error",
 		Example: "  pegasus table rename users people",
 		Args:    cobra.ExactArgs(2),
 	}
@@ -376,18 +378,24 @@ func newTableRenameCmd(a *app.App) *cobra.Command {
 func newTableSwapCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "swap NAME BY",
-		Short: "Put a table in the place of another one, such as a restored one",
-		Long: `Put the table BY in the place of the table NAME, in one step: clients of NAME get the rows of BY from then on. The old table is dropped, under
-the name BY; pegasus table recall brings it back while its data is kept. A log archive goes on with the new table: the verb ends when it does, and a
-backup that is made after that is one for points in time. Nodes hear of the swap with their next heartbeat, a second at most: until then clients
-that had NAME open before still read and write the old table. Stop those that write if that second matters.`,
+		Short: "Replace a table with another, such as a restored copy",
+		Long: `Replace the table NAME with the table BY, atomically: clients of NAME then see the
+rows of BY. The old table is dropped under the name BY, and pegasus table recall restores it while
+its data is retained.
+
+Nodes learn of the swap with their next heartbeat, within a second. Until then, clients that already
+had NAME open still read and write the old table, and those writes are missing from the new one.
+Stop writers first if that matters.
+
+A log archive continues with the new table, and the command waits for that. Point-in-time recovery
+then needs a new backup.`,
 		Example: "  pegasus table swap users users_restored",
 		Args:    cobra.ExactArgs(2),
 	}
 	dryRun, yes := app.DryRunFlag(cmd), app.YesFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if args[0] == args[1] {
-			return app.Usagef("table %s cannot take its own place", args[0])
+			return app.Usagef("table %s cannot be swapped with itself", args[0])
 		}
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
 			return swapTable(ctx, a, c, args[0], args[1], *dryRun, *yes)
@@ -409,9 +417,9 @@ func swapTable(ctx context.Context, a *app.App, c app.Cluster, name, by string, 
 		return err
 	}
 	archived = slices.DeleteFunc(archived, func(s admin.Stream) bool { return !s.Live() })
-	what := fmt.Sprintf("put table %s in the place of %s, and drop the old one (id %d)", by, name, old.ID)
+	what := fmt.Sprintf("put table %s in the place of %s, and drop the old table (id %d) with all its rows", by, name, old.ID)
 	if len(archived) > 0 {
-		what += "; its log archive goes on with the new rows, and needs a backup of them for points in time"
+		what += "; its log archive continues with the new table, and needs a new backup for point-in-time recovery"
 	}
 	if !dryRun {
 		if err := a.Confirm(ctx, yes, what, name); err != nil {
@@ -425,7 +433,7 @@ func swapTable(ctx context.Context, a *app.App, c app.Cluster, name, by string, 
 		a.AwaitDrained(ctx, c, old.ID)
 		for i := range archived {
 			if err := a.AwaitArchive(ctx, c, name, archived[i].Name); err != nil {
-				return fmt.Errorf("table %s is in its place, but: %w", by, err)
+				return fmt.Errorf("table %s was swapped in, but: %w", by, err)
 			}
 		}
 		return nil
@@ -435,7 +443,7 @@ func swapTable(ctx context.Context, a *app.App, c app.Cluster, name, by string, 
 func newTableReplicasCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "replicas NAME COUNT",
-		Short:   "Change how many replicas each partition of a table has",
+		Short:   "Change the number of replicas per partition",
 		Example: "  pegasus table replicas users 5 --dry-run",
 		Args:    cobra.ExactArgs(2),
 	}

@@ -1,4 +1,4 @@
-// Package kvtest has a Store in memory, for tests of the verbs.
+// Package kvtest provides an in-memory Store for tests of the row commands.
 package kvtest
 
 import (

@@ -1,0 +1,9 @@
+package backup
+
+// For the external tests.
+var (
+	DiffTable = diffTable
+	VerifyOne = verifyOne
+)
+
+type Verdict = backupVerdict
