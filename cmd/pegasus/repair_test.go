@@ -198,7 +198,7 @@ func TestWipedAndOldDisks(t *testing.T) {
 		eventually(t, what.name+": the reason why it waits", func(context.Context) error {
 			for line := range strings.Lines(nodes[1].logged()[logged:]) {
 				// What the leader sends may show raft that the end of an old log is missing before the others have answered.
-				if strings.Contains(line, "this member of the control plane waits") && (strings.Contains(line, what.says) || strings.Contains(line, "quarantined: raft: tocommit")) {
+				if strings.Contains(line, "this member of the control plane is waiting") && (strings.Contains(line, what.says) || strings.Contains(line, "quarantined: raft: tocommit")) {
 					return nil
 				}
 			}

@@ -184,7 +184,7 @@ func TestUnhealthy(t *testing.T) {
 	}
 	for _, want := range []string{
 		"unhealthy", "2 of 3 alive", "0 of 4 healthy", "node 3 (10.0.0.3:34801) is dead: not heard for 12s",
-		"partition 1 of users is unavailable: no leader serves, node 3 is dead, 2 of 3 replicas",
+		"partition 1 of users is unavailable: no serving leader, node 3 is dead, 2 of 3 replicas",
 	} {
 		if !strings.Contains(got.Stdout, want) {
 			t.Errorf("no %q in:\n%s", want, got.Stdout)
@@ -437,7 +437,7 @@ func TestWatchAJobThatStandsStill(t *testing.T) {
 func TestWatchAJobThroughAnElection(t *testing.T) {
 	f := clitest.NewFake()
 	f.Elections = 3
-	if got := clitest.Run(t, f, "", "job watch b1"); got.Code != app.ExitOK || strings.Count(got.Stderr, "b1: no member of the control plane leads; ") != 1 {
+	if got := clitest.Run(t, f, "", "job watch b1"); got.Code != app.ExitOK || strings.Count(got.Stderr, "b1: the control plane has no leader; ") != 1 {
 		t.Errorf("code %d\n%s%s", got.Code, got.Stdout, got.Stderr)
 	}
 }

@@ -25,6 +25,7 @@ func LagText(s *admin.LinkSide, source bool) string {
 	return fmt.Sprintf("%.1f s", float64(s.LagMS)/1000)
 }
 
+// RetentionText says how much more log a source can retain.
 func RetentionText(r *admin.Retention) string {
 	var left []string
 	if r != nil && r.BytesLeft != nil {
@@ -39,6 +40,7 @@ func RetentionText(r *admin.Retention) string {
 	return strings.Join(left, ", ")
 }
 
+// LastError describes the last error of a link or an archive, or returns "-".
 func LastError(s *admin.LinkSide) string {
 	e := s.LastError
 	if e == nil {
