@@ -349,7 +349,7 @@ func (a *Applier) place(ctx context.Context) time.Duration {
 	for _, q := range a.holders {
 		stored, ok := held[q]
 		if !ok {
-			return a.halt(trouble{Unseeded, fmt.Sprintf("partition %d holds no position of partition %s yet: a seed is to bring it", q, a.opts.Source)})
+			return a.halt(trouble{Unseeded, fmt.Sprintf("partition %d has no position for source partition %s yet: waiting for the initial sync", q, a.opts.Source)})
 		}
 		if why := a.needsSeed(&stored); why != "" {
 			return a.halt(trouble{Unseeded, fmt.Sprintf("partition %d: %s", q, why)})
@@ -393,15 +393,15 @@ func hasMore(s Source, returned []stream.Record) bool {
 func (a *Applier) needsSeed(stored *stream.Stored) string {
 	switch {
 	case stored.Ended():
-		return "the source was given up, and what it has is to be compared before it is heard again"
+		return "the source was fenced off by a failover, and a resync must finish before its stream is applied again"
 	case stored.Lacks != 0:
-		return fmt.Sprintf("a bulk load of the source, of %s, was given up here", stored.Lacks.Timestamp())
+		return fmt.Sprintf("a bulk load of the source, at %s, was aborted here", stored.Lacks.Timestamp())
 	case stored.Yield < a.opts.Yield:
-		return "this cluster was given up, and what it wrote that the other never got is to give way"
+		return "the other cluster failed over from this one: the failback must roll back the writes that it never received"
 	case stored.Seeding:
-		return "a seed was begun and has not ended"
+		return "a resync is unfinished"
 	case stored.Seed < a.opts.Seed:
-		return "the link was added anew, or a seed was asked for"
+		return "the link was added again, or a resync was requested"
 	}
 	return ""
 }
@@ -525,11 +525,11 @@ func (a *Applier) foreign(r *stream.Record) trouble {
 	s := &a.opts.Source
 	switch {
 	case r.Cluster != s.Cluster || r.Partition != s.Partition:
-		return trouble{Unreadable, fmt.Sprintf("record %s is of partition %s, want %s: is this the topic of the link?", r.Position, r.Of(), s)}
+		return trouble{Unreadable, fmt.Sprintf("record %s is from partition %s, want %s: check that the link names the right topic", r.Position, r.Of(), s)}
 	case r.Table != s.Table:
-		return trouble{Recreated, fmt.Sprintf("record %s is of table %d, want %d: the source's table was made anew, apply the link again and seed it", r.Position, r.Table, s.Table)}
+		return trouble{Recreated, fmt.Sprintf("record %s is from table %d, want %d: the source table was recreated; run pegasus link apply, then pegasus link seed", r.Position, r.Table, s.Table)}
 	case r.Partitions != a.opts.Shape.Sources:
-		return trouble{WrongShape, fmt.Sprintf("record %s is of a table with %d partitions, the link says %d: apply the link again", r.Position, r.Partitions, a.opts.Shape.Sources)}
+		return trouble{WrongShape, fmt.Sprintf("record %s is from a table with %d partitions, but the link says %d: apply the link again", r.Position, r.Partitions, a.opts.Shape.Sources)}
 	}
 	return trouble{}
 }
@@ -552,13 +552,13 @@ func (a *Applier) decode(r *stream.Record) error {
 func check(m *mutation.Mutation) error {
 	switch {
 	case m.Op != mutation.OpPut && m.Op != mutation.OpDelete:
-		return fmt.Errorf("operation %d is none of a stream", m.Op)
+		return fmt.Errorf("operation %d is not valid in a stream", m.Op)
 	case m.Timetag.Cluster() == 0:
-		return errors.New("its timetag names no cluster")
+		return errors.New("the timetag names no cluster")
 	case m.Timetag.Deleted() != (m.Op == mutation.OpDelete):
-		return errors.New("its timetag and its operation disagree on whether it is a delete")
+		return errors.New("the timetag and the operation disagree on whether this is a delete")
 	case keys.IsOwn(m.Key):
-		return errors.New("its key is that of an own record")
+		return errors.New("the key is a metadata key")
 	}
 	_, _, err := keys.Split(m.Key)
 	return err
@@ -610,7 +610,7 @@ func (a *Applier) commitOffset(ctx context.Context) {
 		return
 	}
 	if err := a.source.Commit(ctx, a.commit.offset); err != nil {
-		a.opts.Logger.Debug("offset not committed, which is for tools to see only", "error", err)
+		a.opts.Logger.Debug("cannot commit the Kafka offset, which only monitoring tools read", "error", err)
 	}
 	a.commit, a.commitAt = nil, now.Add(a.opts.CommitEvery)
 }
@@ -650,7 +650,7 @@ func (a *Applier) refresh() {
 	}
 	from := a.status.State
 	a.status.State, a.status.Since = now.state, a.opts.Clock()
-	a.opts.Logger.Info("applier of another cluster's partition", "source", a.opts.Source.String(), "state", string(now.state), "was", string(from), "why", now.why)
+	a.opts.Logger.Info("applier changed state", "source", a.opts.Source.String(), "state", string(now.state), "was", string(from), "why", now.why)
 }
 
 // Status is how the applier does.
@@ -679,7 +679,7 @@ func (a *Applier) Status() Status {
 	a.point(&s)
 	if quiet := now.Sub(a.heard); s.State == Running && a.idle() && !a.full() && quiet > silentAfter {
 		s.State, s.Since = Silent, a.heard
-		s.Why = fmt.Sprintf("the source has said nothing for %s: is its cluster up, and its side of the link neither paused nor removed?", quiet.Round(time.Second))
+		s.Why = fmt.Sprintf("no record from the source for %s: check that its cluster is up, and that its side of the link is neither paused nor removed", quiet.Round(time.Second))
 	}
 	return s
 }

@@ -38,11 +38,11 @@ func (a *Applier) forked(ctx context.Context, r *stream.Record, taken bool) trou
 
 func (a *Applier) regression(r *stream.Record, at hlc.Timestamp) trouble {
 	return trouble{Regression, fmt.Sprintf("record %s of %s does not continue position %s of %s: "+
-		"the source's log has lost entries and goes on under the same epoch", r.Position, at, a.read.at, a.read.clock)}
+		"the source's log has lost entries and continues in the same epoch", r.Position, at, a.read.at, a.read.clock)}
 }
 
 // WhyInDoubt is Status.Why of an applier that asks for a seed as a precaution.
-const WhyInDoubt = "the target stopped just after an election or a rollback at the source, and compares rows to tell which"
+const WhyInDoubt = "the target stopped just after an election or a rollback at the source, and compares rows to find out which"
 
 // askSource checks a record whose timestamp is far from the last one. The records that show a fork
 // by themselves may have been passed over when the applier found its place.

@@ -82,7 +82,7 @@ func parseConfig(raw json.RawMessage) (*links.InboundConfig, error) {
 	case err != nil:
 		return nil, err
 	case c.SourceTableID <= 0 || c.SourcePartitions <= 0:
-		return nil, fmt.Errorf("the link does not say which table of the source it is about (id %d, %d partitions): apply it again", c.SourceTableID, c.SourcePartitions)
+		return nil, fmt.Errorf("the link does not identify the source table (id %d, %d partitions): apply the link again", c.SourceTableID, c.SourcePartitions)
 	}
 	return c, nil
 }

@@ -174,7 +174,7 @@ func (a *Applier) answered(l *lane, parcels []parcel, results []Result) {
 			return
 		case r.Stored == l.stored && r.Stored.Compare(p.To) < 0:
 			// It stands where it stood, and yet does not take what follows.
-			a.failed(l, fmt.Errorf("partition %d stands at %s and refuses what leads from %s to %s", l.target, r.Stored, p.From, p.To))
+			a.failed(l, fmt.Errorf("partition %d is at %s and rejects records from %s to %s", l.target, r.Stored, p.From, p.To))
 			return
 		}
 		a.count(l, p, r)
@@ -239,10 +239,10 @@ func (a *Applier) failed(l *lane, err error) {
 // rewind has the stream read anew from what is stored: a target partition holds less than it was seen to hold, so it was set back.
 func (a *Applier) rewind(l *lane, stored stream.Position) {
 	if stored == (stream.Position{}) {
-		a.noteError(fmt.Sprintf("partition %d is being seeded", l.target))
+		a.noteError(fmt.Sprintf("partition %d is being resynced", l.target))
 	} else {
-		a.noteError(fmt.Sprintf("partition %d went back from %s to %s: reading on from there", l.target, l.stored, stored))
-		a.opts.Logger.Warn("a partition holds less of another cluster's stream than it did, reading it again from there",
+		a.noteError(fmt.Sprintf("partition %d went back from %s to %s: resuming from there", l.target, l.stored, stored))
+		a.opts.Logger.Warn("a partition's stream position went back; reading again from there",
 			"source", a.opts.Source.String(), "partition", l.target, "from", l.stored.String(), "to", stored.String())
 	}
 	a.again()

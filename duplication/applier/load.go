@@ -37,12 +37,12 @@ func (a *Applier) follow(ctx context.Context, r *stream.Record) trouble {
 			ended, err = a.opts.Load(ctx, &l)
 		}
 		if errors.Is(err, ErrNoLoad) {
-			return trouble{Gap, fmt.Sprintf("the source has taken in a bulk load from %s, whose rows have to be fetched from its nodes: %v", l.From, err)}
+			return trouble{Gap, fmt.Sprintf("the source ingested a bulk load from %s, whose rows must be fetched from its nodes: %v", l.From, err)}
 		}
 		select {
 		case <-time.After(loadPoll):
 		case <-ctx.Done():
-			why := fmt.Sprintf("the source has taken in a bulk load from %s, which is to begin here as well", l.From)
+			why := fmt.Sprintf("the source ingested a bulk load from %s, which is about to start here", l.From)
 			if err != nil {
 				why += ": " + err.Error()
 			}

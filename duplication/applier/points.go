@@ -166,7 +166,7 @@ func (a *Applier) look(records []stream.Record) error {
 			return err
 		}
 		if taken && r.Kind == stream.KindLoad { // its rows are at the source
-			return fmt.Errorf("record %s is a bulk load, which needs a seed", r.Position)
+			return fmt.Errorf("record %s is a bulk load, which needs a resync", r.Position)
 		}
 		if !taken || r.Kind != stream.KindCut {
 			continue
@@ -215,7 +215,7 @@ func (m *Manager) reach(r *run) {
 	if p := r.job.Source.Partition; r.applier != nil && int(p) < len(g.Places) {
 		place, err := hex.DecodeString(g.Places[p])
 		if err != nil || len(place) != stream.PositionBytes {
-			m.opts.Logger.Error("the control plane names a place that is none", "link", r.job.Link, "partition", p, "place", g.Places[p])
+			m.opts.Logger.Error("the control plane names an invalid log position", "link", r.job.Link, "partition", p, "place", g.Places[p])
 			return
 		}
 		r.applier.Reach(g.ID, stream.ParsePosition(place))

@@ -40,9 +40,9 @@ var (
 	ErrBusy      = errors.New("the target is busy")
 	ErrClockSkew = errors.New("the source's clock is ahead of the target's")
 	ErrNotLinked = errors.New("the target's table is not linked")
-	ErrUnseeded  = errors.New("the target needs a seed")
+	ErrUnseeded  = errors.New("the target needs a resync")
 	// ErrNoLoad is one of Options.Load.
-	ErrNoLoad = errors.New("this cluster cannot take it in from there")
+	ErrNoLoad = errors.New("this cluster cannot ingest the load from that location")
 )
 
 // silentAfter is how long a source may say nothing. One that is idle says so every second.

@@ -111,7 +111,7 @@ func (c *Cluster) Heads(ctx context.Context, t Table, refresh bool) ([]export.He
 func (c *Cluster) heads(ctx context.Context, t Table, refresh bool) ([]export.Header, error) {
 	all, err := c.sdk.TablePartitions(ctx, t.Name)
 	if err != nil {
-		return nil, fmt.Errorf("where table %s of cluster %s is led: %w", t.Name, c.opts.Name, err)
+		return nil, fmt.Errorf("find the leaders of table %s in cluster %s: %w", t.Name, c.opts.Name, err)
 	}
 	asked := map[string]bool{}
 	var mu sync.Mutex // guards heads
@@ -158,7 +158,7 @@ func (c *Cluster) Leader(ctx context.Context, p export.Partition, _ string) (str
 	}
 	all, err := c.sdk.TablePartitions(ctx, name)
 	if err != nil {
-		return "", fmt.Errorf("where table %s of cluster %s is led: %w", name, c.opts.Name, err)
+		return "", fmt.Errorf("find the leaders of table %s in cluster %s: %w", name, c.opts.Name, err)
 	}
 	if int(p.Partition) >= len(all) || all[p.Partition].Leader == "" {
 		return "", fmt.Errorf("partition %d of table %s of cluster %s: %w", p.Partition, name, c.opts.Name, errNoLeader)

@@ -86,10 +86,10 @@ func Check(ctx context.Context, opts Options) (there, back time.Duration, err er
 		return 0, 0, err
 	}
 	if back, err = behind(target, source); err != nil {
-		return 0, 0, fmt.Errorf("the way back: %w", err)
+		return 0, 0, fmt.Errorf("the reverse direction: %w", err)
 	}
 	if there > opts.MostBehind || back > opts.MostBehind {
-		err = fmt.Errorf("%w by %s, and the way back by %s: at most %s is allowed, so that clients do not wait: pegasus link status",
+		err = fmt.Errorf("%w by %s, and the reverse direction by %s; a switchover needs at most %s to keep the write pause short: see pegasus link status",
 			ErrBehind, there.Round(time.Millisecond), back.Round(time.Millisecond), opts.MostBehind)
 	}
 	return there, back, err
@@ -119,32 +119,32 @@ func Run(ctx context.Context, opts Options) (Report, error) {
 			return Report{}, err
 		}
 		began = time.Now()
-		opts.Tell("the source takes no more writes")
+		opts.Tell("the source has stopped accepting writes")
 		if r, err = drain(ctx, &opts, before); err != nil {
 			return Report{}, errors.Join(err, reopen(ctx, &opts, before))
 		}
 		r.Drained = time.Since(began)
 	}
-	opts.Tell("the target has everything, and takes writes")
+	opts.Tell("the target has caught up and is opening for writes")
 	if err := open(ctx, &opts); err != nil { // (T2)
-		return Report{}, fmt.Errorf("the target has everything and was told to take writes, but does not yet; the source takes none. Do it again (--to the target): %w", err)
+		return Report{}, fmt.Errorf("the target has caught up but does not accept writes yet, and the source accepts none: %w", err)
 	}
 	if !before.Leaves() {
 		r.Gap = time.Since(began)
 	}
-	opts.Tell("clients of the source are sent to the target")
+	opts.Tell("redirecting the source's clients to the target")
 	err = opts.Source.Turn(ctx, metaapi.TurnGone, metaapi.TurnLeft)
 	if err == nil {
 		_, err = opts.Source.Heads(ctx, true)
 	}
 	if err != nil {
-		return r, fmt.Errorf("the target takes writes, but the source does not send its clients there yet. Do it again (--to the target): %w", err)
+		return r, fmt.Errorf("the target accepts writes, but the source does not redirect its clients yet: %w", err)
 	}
 	return r, nil
 }
 
 // errLeaves: somebody hands over in the opposite direction.
-var errLeaves = errors.New("the target is being handed over itself: end that first")
+var errLeaves = errors.New("a switchover in the opposite direction is unfinished: finish that first")
 
 // takeOver has the source leaving for this run, if it is still as it was before.
 func takeOver(ctx context.Context, opts *Options, before metaapi.Turn) error {
@@ -153,7 +153,7 @@ func takeOver(ctx context.Context, opts *Options, before metaapi.Turn) error {
 
 // drain closes the source, waits until the target has everything (T1), and has the source left then (T2).
 func drain(ctx context.Context, opts *Options, before metaapi.Turn) (r Report, err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, opts.Within, fmt.Errorf("%w: it did not have everything within %s", ErrBehind, opts.Within))
+	ctx, cancel := context.WithTimeoutCause(ctx, opts.Within, fmt.Errorf("%w: it did not catch up within %s", ErrBehind, opts.Within))
 	defer cancel()
 	if err := takeOver(ctx, opts, before); err != nil {
 		return r, err
@@ -163,7 +163,7 @@ func drain(ctx context.Context, opts *Options, before metaapi.Turn) (r Report, e
 	}
 	source, err := await(ctx, opts.Source, func(h *export.Header) error {
 		if h.ReadOnly == "" || h.Closed == 0 {
-			return fmt.Errorf("partition %d of the source still takes writes", h.Partition)
+			return fmt.Errorf("source partition %d still accepts writes", h.Partition)
 		}
 		return nil
 	})
@@ -176,7 +176,7 @@ func drain(ctx context.Context, opts *Options, before metaapi.Turn) (r Report, e
 	for i := range source {
 		r.Partitions = append(r.Partitions, End{source[i].Partition, source[i].Applied, source[i].Closed})
 	}
-	opts.Tell("waiting for the target to have everything")
+	opts.Tell("waiting for the target to catch up")
 	for {
 		target, err := opts.Target.Heads(ctx, false)
 		if err == nil {
@@ -222,7 +222,7 @@ func reopen(ctx context.Context, opts *Options, before metaapi.Turn) error {
 		_, err = opts.Source.Heads(ctx, true)
 	}
 	if err != nil {
-		return fmt.Errorf("the source could not be told to take writes again. See pegasus link status, and do it again if nobody does: %w", err)
+		return fmt.Errorf("cannot reopen the source for writes (see pegasus link status): %w", err)
 	}
 	return nil
 }
@@ -236,7 +236,7 @@ func open(ctx context.Context, opts *Options) error {
 	}
 	_, err := await(ctx, opts.Target, func(h *export.Header) error {
 		if h.ReadOnly != "" {
-			return fmt.Errorf("partition %d of the target takes no writes yet", h.Partition)
+			return fmt.Errorf("target partition %d does not accept writes yet", h.Partition)
 		}
 		return nil
 	})
@@ -268,7 +268,7 @@ func pairs(from, to []export.Header, fn func(p, q *export.Header, in *export.Inb
 func loading(source []export.Header) error {
 	for i := range source {
 		if source[i].Loading {
-			return fmt.Errorf("%w: a bulk load into partition %d of the source is under way, so nobody can tell when it has everything: wait for its end, or cancel it",
+			return fmt.Errorf("%w: a bulk load into source partition %d is running: wait for it, or cancel it",
 				ErrBehind, source[i].Partition)
 		}
 	}
@@ -279,7 +279,7 @@ func loading(source []export.Header) error {
 func missing(source, target []export.Header) error {
 	return pairs(source, target, func(p, q *export.Header, in *export.Inbound) error {
 		if in == nil || in.Closed < p.Closed {
-			return fmt.Errorf("partition %d of the target does not have everything of partition %d of the source", q.Partition, p.Partition)
+			return fmt.Errorf("target partition %d has not caught up with source partition %d", q.Partition, p.Partition)
 		}
 		return nil
 	})
@@ -289,7 +289,7 @@ func missing(source, target []export.Header) error {
 func behind(from, to []export.Header) (most time.Duration, err error) {
 	err = pairs(from, to, func(p, q *export.Header, in *export.Inbound) error {
 		if in == nil || in.Closed == 0 {
-			return fmt.Errorf("%w: partition %d of cluster %s has nothing of partition %d of cluster %s yet: is the link made both ways (direction: standby), and seeded?",
+			return fmt.Errorf("%w: partition %d of cluster %s has applied nothing of partition %d of cluster %s yet: the link must be two-way (direction: standby), and its initial sync complete",
 				ErrBehind, q.Partition, q.ClusterName, p.Partition, p.ClusterName)
 		}
 		most = max(most, p.HLC.Time().Sub(in.Closed.Time()))

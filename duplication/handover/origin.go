@@ -27,7 +27,7 @@ type Origin struct {
 }
 
 // ErrIncomplete: the target never got all rows that the source had when the link began.
-var ErrIncomplete = errors.New("the target was never seeded completely")
+var ErrIncomplete = errors.New("the target's initial sync never finished")
 
 // Table is a table of a lost cluster.
 type Table struct {

@@ -64,7 +64,7 @@ func encode(records [][]byte, codec kafka.Compression, now time.Time) (out []byt
 		size += len(r) + maxRecordHead
 	}
 	if size > math.MaxInt32 {
-		return nil, fmt.Errorf("%d bytes are too many for a batch", size)
+		return nil, fmt.Errorf("%d bytes exceed the size of a batch", size)
 	}
 	out = make([]byte, atRecords, atRecords+size)
 	if codec == 0 {

@@ -52,7 +52,7 @@ func (c *Client) noteGap(partition int, g gap) {
 // Open checks the settings and returns a client. Nothing is sent yet. The caller calls Close.
 func Open(k links.Kafka, topic string) (*Client, error) {
 	if len(k.Brokers) == 0 {
-		return nil, fmt.Errorf("no brokers of Kafka %s", k.Name)
+		return nil, fmt.Errorf("Kafka %s has no brokers: list them in the links file", k.Name)
 	}
 	login, err := mechanism(k.SASL)
 	if err != nil {
@@ -88,7 +88,7 @@ func mechanism(s links.SASL) (sasl.Mechanism, error) {
 	case "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512":
 		return login{s}, nil
 	}
-	return nil, fmt.Errorf("SASL mechanism %q is none of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512", s.Mechanism)
+	return nil, fmt.Errorf("SASL mechanism %q is not supported: use PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512", s.Mechanism)
 }
 
 // Name implements sasl.Mechanism.
@@ -118,12 +118,12 @@ var (
 	// ErrDeleted: the topic does not exist.
 	ErrDeleted = errors.New("the topic does not exist")
 	// ErrTruncated: the topic's first record comes after what is wanted; what lies between is not there any more.
-	ErrTruncated = errors.New("the topic does not reach back to what is wanted")
+	ErrTruncated = errors.New("the topic no longer has the records that are needed")
 	// ErrRecreated: the topic is not the one that was read before, or has lost records. Reading on is safe: S1 tells whether anything is
 	// missing.
-	ErrRecreated = errors.New("the topic is not the one that was read before")
+	ErrRecreated = errors.New("the topic was recreated since it was last read")
 	// ErrTooLarge: one record alone is larger than the topic takes.
-	ErrTooLarge = errors.New("a record is larger than the topic takes")
+	ErrTooLarge = errors.New("a record exceeds the topic's size limit")
 	// ErrReset: the sink was reset before these records were confirmed.
 	ErrReset = errors.New("the sink was reset")
 )
@@ -144,14 +144,14 @@ func (c *Client) reached(ctx context.Context) ([]metadata.ResponsePartition, err
 		switch err := codeError(t.ErrorCode, ""); {
 		case t.Name != c.topic:
 		case errors.Is(err, kafka.UnknownTopicOrPartition):
-			return nil, fmt.Errorf("topic %s at %s: %w: make it, or apply the link again", c.topic, c.brokers, ErrDeleted)
+			return nil, fmt.Errorf("topic %s at %s: %w: create it, or apply the link again", c.topic, c.brokers, ErrDeleted)
 		case err != nil:
 			return nil, fmt.Errorf("topic %s at %s: %w", c.topic, c.brokers, err)
 		default:
 			return t.Partitions, nil
 		}
 	}
-	return nil, fmt.Errorf("topic %s at %s: %w: make it, or apply the link again", c.topic, c.brokers, ErrDeleted)
+	return nil, fmt.Errorf("topic %s at %s: %w: create it, or apply the link again", c.topic, c.brokers, ErrDeleted)
 }
 
 // leaderOf is the broker that leads a partition, as the transport knows it.

@@ -130,7 +130,7 @@ func (t *sharedTopic) prepare(ctx context.Context) error {
 	}
 	t.at, t.err = time.Now(), err
 	for _, w := range found {
-		t.log.Warn("a topic is not as it should be", "what", w.What, "do", w.Do)
+		t.log.Warn("a topic is misconfigured", "what", w.What, "do", w.Do)
 	}
 	return err
 }

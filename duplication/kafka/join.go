@@ -240,7 +240,7 @@ func (c *Client) fetch(ctx context.Context, list []wanted) ([]fetched, error) {
 	return out, nil
 }
 
-var errNotAnswered = errors.New("the broker's answer says nothing about the partition")
+var errNotAnswered = errors.New("the broker's response omits the partition")
 
 // codeError is the error of Kafka that a number stands for.
 func codeError(code int16, message string) error {

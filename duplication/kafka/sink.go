@@ -252,7 +252,7 @@ func (s *Sink) sendOne(ctx context.Context, records [][]byte) error {
 			}
 			return s.sendOne(ctx, records[half:])
 		default:
-			err = fmt.Errorf("topic %s at %s, partition %d: %w: it has %d bytes, %d as it was sent: raise max.message.bytes of the topic",
+			err = fmt.Errorf("topic %s at %s, partition %d: %w: it has %d bytes, %d as sent: raise the topic's max.message.bytes",
 				s.client.topic, s.client.brokers, s.partition, ErrTooLarge, len(records[0]), len(data))
 			s.note(err)
 			return err
@@ -295,7 +295,7 @@ func (s *Sink) request(ctx context.Context, b *batch) error {
 		return err
 	}
 	if s.opts.Partitions != 0 && len(partitions) != s.opts.Partitions {
-		return fmt.Errorf("topic %s at %s has %d partitions, the table %d: make a new topic with %[4]d, and name it in the link",
+		return fmt.Errorf("topic %s at %s has %d partitions, but the table has %d: create a new topic with %[4]d, and name it in the link",
 			s.client.topic, s.client.brokers, len(partitions), s.opts.Partitions)
 	}
 	if !s.producer.known || s.producer.sequence > 1<<31-1-int32(b.count) {

@@ -194,7 +194,7 @@ func (s *Source) before(ctx context.Context, r found) (answer, error) {
 	}
 	s.client.noteGap(s.partition(), known)
 	if first > 0 && r.offset-lookBack <= first {
-		return answer{}, fmt.Errorf("topic %s, partition %d begins at offset %d, and record %s follows %s, but %s was the last one: %w",
+		return answer{}, fmt.Errorf("topic %s, partition %d begins at offset %d, where record %s follows %s, but the last record applied was %s: %w",
 			s.client.topic, s.partition(), first, r.Position, r.Prev, s.seen, ErrTruncated)
 	}
 	return asItIs, nil
@@ -208,7 +208,7 @@ func (s *Source) scan(ctx context.Context, from, to int64) (answer, error) {
 			return answer{}, err
 		}
 		if a.next == from {
-			return answer{}, fmt.Errorf("topic %s, partition %d: no answer about offset %d", s.client.topic, s.partition(), from)
+			return answer{}, fmt.Errorf("topic %s, partition %d: the broker's response omits offset %d", s.client.topic, s.partition(), from)
 		}
 		for i, r := range a.records {
 			if r.offset < to && r.Compare(s.seen) > 0 && follows(&r.Record, s.seen) {
@@ -232,7 +232,7 @@ func (s *Source) place(ctx context.Context) error {
 	}
 	if s.last.known {
 		if first > s.last.offset+1 {
-			return fmt.Errorf("topic %s, partition %d begins at offset %d, and %d was the last one read, record %s: %w",
+			return fmt.Errorf("topic %s, partition %d begins at offset %d, but the last offset read was %d, record %s: %w",
 				s.client.topic, s.partition(), first, s.last.offset, s.last.at, ErrTruncated)
 		}
 		s.next, s.placed = s.last.offset+1, true
@@ -261,7 +261,7 @@ func (s *Source) recognize(ctx context.Context, first, end int64) error {
 		}
 	}
 	s.last = witness{}
-	return fmt.Errorf("topic %s, partition %d held record %s at offset %d, and has another one or none there now (it ends at offset %d): %w",
+	return fmt.Errorf("topic %s, partition %d had record %s at offset %d, and now has another record or none there (it ends at offset %d): %w",
 		s.client.topic, s.partition(), was.at, was.offset, end, ErrRecreated)
 }
 
@@ -354,7 +354,7 @@ func (s *Source) probe(ctx context.Context, offset, end int64) (answer, error) {
 			return a, err
 		}
 		if a.next == from {
-			return a, fmt.Errorf("topic %s, partition %d: no answer about offset %d", s.client.topic, s.partition(), from)
+			return a, fmt.Errorf("topic %s, partition %d: the broker's response omits offset %d", s.client.topic, s.partition(), from)
 		}
 		a.passed = a.passed || passed
 	}
@@ -379,7 +379,7 @@ func (s *Source) bounds(ctx context.Context) (first, end int64, err error) {
 		}
 	}
 	if err == nil {
-		err = errors.New("no answer about it")
+		err = errors.New("the broker's response omits the partition")
 	}
 	return 0, 0, s.client.explain(ctx, fmt.Sprintf("read the offsets of partition %d", s.partition()), err)
 }
@@ -509,7 +509,7 @@ func (s *Source) earlier(r *stream.Record) bool {
 func (s *Source) decode(value []byte, offset int64) (stream.Record, error) {
 	r, err := stream.Decode(value)
 	if err == nil && r.Of() != s.opts.Of && !s.earlier(&r) {
-		err = fmt.Errorf("%w: it is of cluster.table.partition %s, want %s: does another link write to this topic?", stream.ErrCorrupt, r.Of(), s.opts.Of)
+		err = fmt.Errorf("%w: it is from cluster.table.partition %s, want %s: check whether another link writes to this topic", stream.ErrCorrupt, r.Of(), s.opts.Of)
 	}
 	if err != nil {
 		return r, fmt.Errorf("topic %s, partition %d, offset %d: %w", s.client.topic, s.partition(), offset, err)

@@ -91,10 +91,10 @@ func (c *Client) createTopic(ctx context.Context, want TopicSpec) error {
 		err = response.Errors[c.topic]
 	}
 	if errors.Is(err, kafka.InvalidReplicationFactor) {
-		return fmt.Errorf("make topic %s at %s: %w: there are fewer than %d brokers; add some, or set replication_factor of the link", c.topic, c.brokers, err, want.ReplicationFactor)
+		return fmt.Errorf("create topic %s at %s: %w: there are fewer than %d brokers; add brokers, or lower the link's replication_factor", c.topic, c.brokers, err, want.ReplicationFactor)
 	}
 	if err != nil {
-		return fmt.Errorf("make topic %s at %s: %w", c.topic, c.brokers, err)
+		return fmt.Errorf("create topic %s at %s: %w", c.topic, c.brokers, err)
 	}
 	return nil
 }
@@ -106,8 +106,8 @@ func (c *Client) CheckNew(ctx context.Context, want TopicSpec) ([]Finding, error
 		return nil, fmt.Errorf("connect to Kafka at %s: %w", c.brokers, err)
 	}
 	if n := len(meta.Brokers); n < want.ReplicationFactor {
-		return []Finding{{true, fmt.Sprintf("it is to be made with a replication factor of %d, and the number of brokers is %d", want.ReplicationFactor, n),
-			fmt.Sprintf("add brokers, or set replication_factor of the link to %d", n)}}, nil
+		return []Finding{{true, fmt.Sprintf("it would be created with a replication factor of %d, but the number of brokers is %d", want.ReplicationFactor, n),
+			fmt.Sprintf("add brokers, or set the link's replication_factor to %d", n)}}, nil
 	}
 	return nil, nil
 }
@@ -127,7 +127,7 @@ func (c *Client) CheckTopic(ctx context.Context, want TopicSpec) ([]Finding, err
 	}
 	meta, err := c.kafka.Metadata(ctx, &kafka.MetadataRequest{Topics: []string{c.topic}})
 	if err != nil || len(meta.Topics) != 1 {
-		return nil, c.explain(ctx, "look at the partitions", errors.Join(err, errors.New("no answer about it")))
+		return nil, c.explain(ctx, "read the partitions", errors.Join(err, errors.New("the broker's response omits the topic")))
 	}
 	have := topicState{partitions: len(meta.Topics[0].Partitions), configs: map[string]string{}}
 	for i, p := range meta.Topics[0].Partitions {
@@ -172,11 +172,11 @@ func judge(have topicState, want TopicSpec) (found []Finding) {
 	}
 	wanted := want.configs()
 	if have.partitions != want.Partitions {
-		refuse(fmt.Sprintf("make a new topic with %d partitions and name it in the link; partitions of a topic in use are not to be added", want.Partitions),
+		refuse(fmt.Sprintf("create a new topic with %d partitions and name it in the link; never add partitions to a topic in use", want.Partitions),
 			"it has %d partitions, the table has %d", have.partitions, want.Partitions)
 	}
 	if p := have.configs["cleanup.policy"]; p != "" && p != "delete" {
-		refuse(set("cleanup.policy", "delete"), "cleanup.policy is %s: compaction drops records, for none has a key", p)
+		refuse(set("cleanup.policy", "delete"), "cleanup.policy is %s: compaction drops records, because none has a key", p)
 	}
 	if v := have.configs["unclean.leader.election.enable"]; v == "true" {
 		refuse(set("unclean.leader.election.enable", "false"), "unclean.leader.election.enable is true: it may lose acknowledged records")
@@ -185,29 +185,29 @@ func judge(have topicState, want TopicSpec) (found []Finding) {
 		refuse(set("max.message.bytes", wanted["max.message.bytes"]), "max.message.bytes is %d, records may need %d", n, want.maxMessageBytes())
 	}
 	if have.replicas < want.ReplicationFactor {
-		do := fmt.Sprintf("add replicas (kafka-reassign-partitions.sh), or set replication_factor of the link to %d", have.replicas)
+		do := fmt.Sprintf("add replicas (kafka-reassign-partitions.sh), or set the link's replication_factor to %d", have.replicas)
 		warn(do, "replication factor is %d, the link wants %d", have.replicas, want.ReplicationFactor)
 	}
 	switch n, ok := number("min.insync.replicas"); {
 	case ok && n > int64(have.replicas):
-		refuse(set("min.insync.replicas", wanted["min.insync.replicas"]), "min.insync.replicas is %d with a replication factor of %d: nothing would ever be acknowledged", n, have.replicas)
+		refuse(set("min.insync.replicas", wanted["min.insync.replicas"]), "min.insync.replicas is %d with a replication factor of %d: no record would ever be acknowledged", n, have.replicas)
 	case ok && n < int64(want.MinInSync):
-		warn(set("min.insync.replicas", wanted["min.insync.replicas"]), "min.insync.replicas is %d, the link wants %d: fewer replicas hold what is acknowledged", n, want.MinInSync)
+		warn(set("min.insync.replicas", wanted["min.insync.replicas"]), "min.insync.replicas is %d, the link wants %d: acknowledged records have fewer replicas", n, want.MinInSync)
 	case ok && n == int64(have.replicas) && n > 1:
-		warn("add a replica, or "+set("min.insync.replicas", strconv.FormatInt(n-1, 10)), "min.insync.replicas equals the replication factor, %d: the stream stands while one broker is away", n)
+		warn("add a replica, or "+set("min.insync.replicas", strconv.FormatInt(n-1, 10)), "min.insync.replicas equals the replication factor, %d: the stream stalls while one broker is down", n)
 	}
 	wantRetention, _ := strconv.ParseInt(wanted["retention.ms"], 10, 64)
 	if n, ok := number("retention.ms"); ok && n >= 0 && n < wantRetention {
-		warn(set("retention.ms", wanted["retention.ms"]), "retention.ms is %d, wanted %d: a target that is away longer has to be seeded", n, wantRetention)
+		warn(set("retention.ms", wanted["retention.ms"]), "retention.ms is %d, want %d: a target that is down for longer needs a resync", n, wantRetention)
 	}
 	if n, ok := number("retention.bytes"); ok && n >= 0 {
-		warn(set("retention.bytes", "-1"), "retention.bytes is %d: a target that falls behind further has to be seeded", n)
+		warn(set("retention.bytes", "-1"), "retention.bytes is %d: a target that lags by more needs a resync", n)
 	}
 	if v := have.configs["compression.type"]; v != "" && v != "producer" {
-		warn(set("compression.type", "producer"), "compression.type is %s: brokers compress anew what was compressed", v)
+		warn(set("compression.type", "producer"), "compression.type is %s: brokers recompress every batch", v)
 	}
 	if have.withoutLead > 0 {
-		warn("look at the brokers", "%d partitions have no leader now", have.withoutLead)
+		warn("list the brokers", "%d partitions have no leader now", have.withoutLead)
 	}
 	return found
 }

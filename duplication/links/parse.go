@@ -45,11 +45,11 @@ func Parse(name string, data []byte) (_ *File, err error) {
 	defer func() {
 		// The YAML library panics on some of what is no good YAML: a tag without a value where a list belongs, in v1.19.2.
 		if p := recover(); p != nil {
-			err = &Error{File: name, Problem: fmt.Sprintf("no readable YAML: %v", p)}
+			err = &Error{File: name, Problem: fmt.Sprintf("invalid YAML: %v", p)}
 		}
 	}()
 	if len(data) > MaxFileBytes {
-		return nil, &Error{File: name, Problem: fmt.Sprintf("%d bytes, more than %d", len(data), MaxFileBytes)}
+		return nil, &Error{File: name, Problem: fmt.Sprintf("the file has %d bytes, more than the limit of %d", len(data), MaxFileBytes)}
 	}
 	f := new(File)
 	doc, err := decodeFile(data, f)
@@ -149,7 +149,7 @@ func (c *checker) unique(field, value string, taken map[string]string) {
 	case value == "":
 		c.add(field, "is required")
 	case is:
-		c.add(field, "%q is the name of %s already", value, other)
+		c.add(field, "%q is already the name of %s", value, other)
 	case strings.Trim(value, nameChars) != "":
 		c.add(field, "%q: use letters, digits, dots, dashes and underscores", value)
 	default:
@@ -176,7 +176,7 @@ func (c *checker) cluster(at string, x *Cluster, names, ids map[string]string) {
 	if x.ID < 1 || x.ID > 127 {
 		c.add(at+".id", "%d, want 1 to 127", x.ID)
 	} else if id := strconv.Itoa(int(x.ID)); ids[id] != "" {
-		c.add(at+".id", "%d is the id of %s already", x.ID, ids[id])
+		c.add(at+".id", "%d is already the id of %s", x.ID, ids[id])
 	} else {
 		ids[id] = at
 	}
@@ -187,10 +187,10 @@ func (c *checker) cluster(at string, x *Cluster, names, ids map[string]string) {
 
 func (c *checker) tls(at string, x *TLS) {
 	if (x.CertFile == "") != (x.KeyFile == "") {
-		c.add(at, "cert_file and key_file belong together")
+		c.add(at, "set both cert_file and key_file, or neither")
 	}
 	if x.On() && x.CAFile == "" {
-		c.add(at, "ca_file is required: the authority that the other side's certificate is checked against")
+		c.add(at, "ca_file is required: the CA that signed the other side's certificate")
 	}
 }
 
@@ -211,7 +211,7 @@ func (c *checker) kafka(at string, x *Kafka, names map[string]string) {
 	case x.SASL.User == "" || !x.SASL.Password.Set():
 		c.add(at+".sasl", "user and password are required; the password as {file: PATH} or {env: NAME}")
 	case x.SASL.Mechanism == "PLAIN" && !x.TLS.On():
-		c.add(at+".sasl", "PLAIN sends the password as it is: it needs tls")
+		c.add(at+".sasl", "PLAIN sends the password unencrypted: it needs tls")
 	}
 }
 
@@ -224,7 +224,7 @@ func (c *checker) link(at string, x *Link, names map[string]string) {
 		}
 	}
 	if x.From == x.To && x.From != "" {
-		c.add(at+".to", "%q is where the rows come from", x.To)
+		c.add(at+".to", "%q is also the source: name another cluster", x.To)
 	}
 	x.RemoteTable = cmp.Or(x.RemoteTable, x.Table)
 	x.Direction = cmp.Or(x.Direction, OneWay)
@@ -274,27 +274,27 @@ func (c *checker) link(at string, x *Link, names map[string]string) {
 	}
 	c.topic(at+".topic", x.Topic)
 	if x.BothWays() && x.Mode == Consistent {
-		c.add(at+".mode", "consistent goes one way only: rows that come from the other side belong to no consistent point")
+		c.add(at+".mode", "consistent needs a one-way link: rows from the other side belong to no consistent point")
 	}
 	if x.Direction == Both && x.Fence == Strict {
-		c.add(at+".fence", "strict needs one side that takes the writes: direction: standby, or one-way")
+		c.add(at+".fence", "strict needs a single writable side: use direction: standby or one-way")
 	}
 	if x.BothWays() && x.OnExisting == Replace {
-		c.add(at+".on_existing", "replace goes one way only: which side's rows would be replaced?")
+		c.add(at+".on_existing", "replace needs a one-way link: otherwise both sides would replace each other's rows")
 	}
 	if !x.BothWays() && x.OnExisting == Restored {
-		c.add(at+".on_existing", "restored is for links that go both ways: one way, replace has the source decide")
+		c.add(at+".on_existing", "restored needs a two-way link: on a one-way link, use replace")
 	}
 	for i, p := range x.HashKeyPrefixes {
 		if p == "" {
-			c.add(fmt.Sprintf("%s.hash_key_prefixes[%d]", at, i), "is empty: leave the list out to take all rows")
+			c.add(fmt.Sprintf("%s.hash_key_prefixes[%d]", at, i), "is empty: omit the list to duplicate all rows")
 		}
 	}
 }
 
 func (c *checker) topic(field, name string) {
 	if len(name) > 249 || strings.Trim(name, nameChars) != "" || name == "." || name == ".." {
-		c.add(field, "%q is no name of a topic: at most 249 letters, digits, dots, dashes and underscores", name)
+		c.add(field, "%q is not a valid topic name: use at most 249 letters, digits, dots, dashes and underscores", name)
 	}
 }
 
@@ -302,7 +302,7 @@ func (c *checker) topic(field, name string) {
 func (c *checker) oneOf(field, v string, words ...string) bool {
 	ok := slices.Contains(words, v)
 	if !ok {
-		c.add(field, "%q is none of %s", v, strings.Join(words, ", "))
+		c.add(field, "%q is not one of %s", v, strings.Join(words, ", "))
 	}
 	return ok
 }
@@ -325,7 +325,7 @@ func (c *checker) references(at string, x *Link, clusters, kafkas map[string]str
 	known(".kafka", x.Kafka, "kafka", kafkas)
 	known(".reverse_kafka", x.ReverseKafka, "kafka", kafkas)
 	if _, ok := kafkas[x.Kafka]; ok && x.Mode == Consistent && c.file.kafka(x.Kafka).At != x.To {
-		c.add(at+".mode", "consistent needs a Kafka that is there when %s is lost, or a step that was begun could not be ended: if %s stands beside %s, say so (at: %s, in its entry); else name another one, or use mode: fresh",
+		c.add(at+".mode", "consistent needs a Kafka that survives the loss of %s, to finish a step that has begun: if %s is at the site of %s, say so (at: %s, in its entry); otherwise name another Kafka, or use mode: fresh",
 			x.From, x.Kafka, x.To, x.To)
 	}
 }
@@ -365,7 +365,7 @@ func (c *checker) topology() {
 	for _, e := range edges {
 		w := way{e.from.cluster, e.to}
 		if other, ok := ways[w]; ok { // a row that is missing in one table would be taken for deleted there
-			c.add(fmt.Sprintf("links[%d]", e.link), "%s goes to %s by link %s already, and a table takes one of each cluster", other.from, e.to, c.file.Links[other.link].Name)
+			c.add(fmt.Sprintf("links[%d]", e.link), "%s is already duplicated to %s by link %s, and a table can have only one link from each cluster", other.from, e.to, c.file.Links[other.link].Name)
 			continue
 		}
 		ways[w] = e
@@ -376,14 +376,14 @@ func (c *checker) topology() {
 				continue
 			}
 			if k := &c.file.Links[b.link]; k.Mode == Consistent {
-				c.add(fmt.Sprintf("links[%d].mode", b.link), "consistent needs a table that takes no other cluster's rows: %s gets those of %s by link %s, and what follows from them would reach %s without them",
+				c.add(fmt.Sprintf("links[%d].mode", b.link), "consistent needs a source table with no inbound link: %s receives the rows of %s by link %s, and writes that depend on them would reach %s without them",
 					b.from, a.from, c.file.Links[a.link].Name, b.to)
 				continue
 			}
 			if a.from.cluster == b.to.cluster {
-				c.add(fmt.Sprintf("links[%d]", b.link), "rows of %s come back to the same cluster as %s", a.from, b.to)
+				c.add(fmt.Sprintf("links[%d]", b.link), "rows of %s would return to the same cluster as %s", a.from, b.to)
 			} else if ways[way{a.from.cluster, b.to}].from != a.from {
-				c.add(fmt.Sprintf("links[%d]", b.link), "a chain: rows of %s go to %s by link %s, and would not go on to %s. Add a link from %s to %s",
+				c.add(fmt.Sprintf("links[%d]", b.link), "links form a chain: rows of %s reach %s by link %s, but are not forwarded to %s. Add a link from %s to %s",
 					a.from, a.to, c.file.Links[a.link].Name, b.to, a.from.cluster, b.to.cluster)
 			}
 		}
@@ -404,7 +404,7 @@ func (c *checker) topics() {
 	claim := func(field string, t topic, s stream) {
 		other, ok := carries[t]
 		if ok && (other.from != s.from || other.takes != s.takes) {
-			c.add(field, "%q carries other rows for link %s: a topic belongs to one table and one filter", t.name, other.link)
+			c.add(field, "%q has other rows for link %s: a topic belongs to one table and one filter", t.name, other.link)
 			return
 		}
 		if ok && other.config != s.config {

@@ -80,7 +80,7 @@ func (f *File) targetPart(x *Link) Part {
 		p.Publish = f.publish(x, x.ReverseKafka, x.ReverseTopic)
 	}
 	if x.Direction != Both {
-		p.ReadOnly = fmt.Sprintf("it is the target of link %s: write at cluster %s", x.Name, x.From)
+		p.ReadOnly = fmt.Sprintf("the table is the target of link %s: write at cluster %s", x.Name, x.From)
 	}
 	return p
 }

@@ -54,7 +54,7 @@ func (t TLS) config(addr string) (*tls.Config, error) {
 	}
 	config.RootCAs = x509.NewCertPool()
 	if !config.RootCAs.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("ca_file %s holds no certificate in PEM", t.CAFile)
+		return nil, fmt.Errorf("ca_file %s contains no PEM certificate", t.CAFile)
 	}
 	if t.CertFile != "" {
 		own, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile)

@@ -66,7 +66,7 @@ func NewSplitter(shape Shape, source int32, held map[int32]stream.Position) (*Sp
 	for _, q := range s.order {
 		at, ok := held[q]
 		if !ok {
-			return nil, fmt.Errorf("position of source partition %d at target partition %d is not known", source, q)
+			return nil, fmt.Errorf("the position of source partition %d at target partition %d is unknown", source, q)
 		}
 		s.sent[q] = at
 	}
@@ -94,7 +94,7 @@ func (s *Splitter) Split(r *stream.Record, e *mutation.Entry) ([]Advance, error)
 			m := &b.Mutations[j]
 			hash := keys.RouteHash(m.Key)
 			if p := keys.PartitionOf(hash, s.shape.Sources); p != s.source {
-				return nil, fmt.Errorf("record %s of source partition %d holds a row of partition %d: were the partition counts of the link changed?", r.Position, s.source, p)
+				return nil, fmt.Errorf("record %s of source partition %d has a row of partition %d: check the link's partition counts", r.Position, s.source, p)
 			}
 			q := keys.PartitionOf(hash, s.shape.Targets)
 			if r.Compare(s.sent[q]) <= 0 {

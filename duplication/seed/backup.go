@@ -116,7 +116,7 @@ func (v *viaBackup) begin() error {
 	s := v.seeder
 	held, err := s.backup.stretch(v.left)
 	if err != nil && v.ctx.Err() == nil {
-		s.opts.Logger.Warn("a seed cannot read the source's backup, and gets the rows from its nodes", "source", s.opts.Of.String(), "error", err)
+		s.opts.Logger.Warn("cannot read the source's backup for a sync; copying the rows from its nodes", "source", s.opts.Of.String(), "error", err)
 	}
 	v.open = true
 	if len(held) == 0 {

@@ -14,11 +14,11 @@ import (
 
 // ErrDiverged means that the source has lost writes which the target holds, and that the target
 // accepts no writes of its own. The seed deletes nothing until Options.Resolution is set.
-var ErrDiverged = errors.New("the source has lost history that the target holds")
+var ErrDiverged = errors.New("the source has lost history that the target has")
 
 // ErrPeerDiverged is ErrDiverged as the opposite direction of the link sees it: this cluster has
 // lost the writes, and is refilled only if the operator decides to keep them.
-var ErrPeerDiverged = errors.New("this cluster has lost history that its standby holds")
+var ErrPeerDiverged = errors.New("this cluster has lost history that its standby has")
 
 // lineage is how the history of the source relates to the history that the target holds.
 type lineage struct {

@@ -259,7 +259,7 @@ func (s *seeder) match(ctx context.Context, f *export.Frame, r span, targets []*
 		q := keys.PartitionOf(keys.RouteHash(row.Key), shape)
 		h, ok := at[q]
 		if !ok {
-			return fmt.Errorf("row %x belongs to partition %d of the target: it is none of source partition %d of %d", row.Key, q, s.opts.Of.Partition, s.opts.Sources)
+			return fmt.Errorf("row %x belongs to target partition %d, which has no rows of source partition %d of %d", row.Key, q, s.opts.Of.Partition, s.opts.Sources)
 		}
 		if err := s.before(ctx, h, targets[h], row.Key, &work[h]); err != nil {
 			return err
@@ -367,7 +367,7 @@ func (s *seeder) tellAll(rows *export.Rows) error {
 			err = s.opts.Lost(f.Rows)
 		}
 		if err != nil {
-			return fmt.Errorf("keep rows that give way: %w", err)
+			return fmt.Errorf("save the rows that are rolled back: %w", err)
 		}
 	}
 }

@@ -148,7 +148,7 @@ func (s *Scheduler) attempt(ctx context.Context, t *task, j *applier.JobStatus) 
 	case err == nil:
 		t.done, t.err, t.pause, t.backoff = true, nil, 0, retry.Backoff{}
 		s.Appliers.Recheck(j.Table, j.Link, j.Job.Source.Partition)
-		log.Info("seeded a partition", "what", result.Progress.String(), "position", result.Position.String(), "resumed", result.Resumed)
+		log.Info("synced a partition", "what", result.Progress.String(), "position", result.Position.String(), "resumed", result.Resumed)
 	case divergedState(err) != "":
 		if divergedState(t.err) == "" {
 			log.Error("link stopped until an operator decides: pegasus link why "+j.Link, "error", err)
@@ -156,7 +156,7 @@ func (s *Scheduler) attempt(ctx context.Context, t *task, j *applier.JobStatus) 
 		t.err, t.pause = err, divergedRecheck
 	case !stopped:
 		t.err, t.pause = err, t.backoff.Next(minRetry, maxRetry)
-		log.Warn("a partition cannot be seeded, trying again", "error", err, "pause", t.pause)
+		log.Warn("cannot sync a partition; retrying", "error", err, "pause", t.pause)
 	}
 }
 
@@ -171,7 +171,7 @@ func (s *Scheduler) sync(ctx context.Context, t *task, j *applier.JobStatus) (Re
 		return Result{}, err
 	}
 	if far.ID != c.SourceTableID {
-		return Result{}, fmt.Errorf("table %s of cluster %s has id %d, and had %d when the link was applied: it was made anew, apply the link again",
+		return Result{}, fmt.Errorf("table %s of cluster %s has id %d, but had %d when the link was applied: it was recreated; apply the link again",
 			c.SourceTable, c.Source.Name, far.ID, c.SourceTableID)
 	}
 	if _, err := own.Table(ctx, j.TableName); err != nil {
@@ -205,7 +205,7 @@ func (s *Scheduler) sync(ctx context.Context, t *task, j *applier.JobStatus) (Re
 		},
 	})
 	if rolledBack.rows > 0 {
-		s.Logger.Warn("rows that the other cluster never got gave way to what it has, and are kept in a file",
+		s.Logger.Warn("failback rolled back writes that the other cluster never received; they are saved in a file",
 			"link", j.Link, "rows", rolledBack.rows, "file", rolledBack.path)
 	}
 	return result, err
@@ -290,12 +290,12 @@ func (s *Scheduler) Report(r *metaapi.LinkReport) {
 		t.progress.Elapsed = time.Since(t.began)
 		r.State, r.Why = stateSeeding, r.Why+"; "+t.progress.String()
 	case t.done:
-		r.State, r.Why = stateSeeding, "seeded, about to go on"
+		r.State, r.Why = stateSeeding, "synced; duplication is about to resume"
 	case t.err != nil:
 		r.Why += admin.SeedFails + t.err.Error()
 		r.LastError, r.LastErrorUnixMS = t.err.Error(), t.ended.UnixMilli()
 	default:
 		r.State = stateSeeding
-		r.Why += "; its seed waits for others to end"
+		r.Why += "; its sync is queued behind others"
 	}
 }

@@ -118,28 +118,28 @@ type Progress struct {
 // String is for people.
 func (p Progress) String() string {
 	perSecond := float64(p.Rows) / max(p.Elapsed.Seconds(), 1e-3)
-	text := fmt.Sprintf("%d rows (%d bytes) in %s, %.0f rows/s: %d put, %d removed, %d replaced, %d found equal beforehand",
+	text := fmt.Sprintf("%d rows (%d bytes) in %s, %.0f rows/s: %d put, %d removed, %d replaced, %d already equal",
 		p.Rows, p.Bytes, p.Elapsed.Round(time.Millisecond), perSecond, p.Put, p.Removed, p.Replaced, p.Same)
 	if p.Spared > 0 {
-		text += fmt.Sprintf("; %d came out of a backup", p.Spared)
+		text += fmt.Sprintf("; %d came from a backup", p.Spared)
 	}
 	return text
 }
 
 // ErrExisting: the target has rows, and is to be empty for a first seed.
-var ErrExisting = errors.New("the target has rows of its own: say on_existing: replace or merge")
+var ErrExisting = errors.New("the target already has rows: set on_existing: replace or merge")
 
 // ErrNotRestored: one of the two tables is to have been restored, and neither was.
-var ErrNotRestored = errors.New("neither of the tables was restored: say on_existing: refuse or merge")
+var ErrNotRestored = errors.New("neither table was restored: set on_existing: refuse or merge")
 
 // ErrNoStream: the source does not publish the stream, or its table is another one by now.
 var ErrNoStream = errors.New("the source does not publish the stream")
 
 // ErrOtherRows: the link has another filter at the source.
-var ErrOtherRows = errors.New("the source publishes other rows than the link takes here")
+var ErrOtherRows = errors.New("the source publishes with a different row filter than this link expects")
 
 // ErrWritable: the target was given up, and its clients still write.
-var ErrWritable = errors.New("the target is to give way, and still takes writes of its clients")
+var ErrWritable = errors.New("cannot resync for failback: the target still accepts client writes")
 
 // Result of a seed.
 type Result struct {
@@ -156,7 +156,7 @@ func Run(ctx context.Context, opts Options) (Result, error) {
 	err := s.run(ctx)
 	s.progress.Elapsed = s.opts.Clock().Sub(s.began)
 	if err != nil {
-		return Result{}, fmt.Errorf("seed partition %s into table %d: %w", opts.Of, opts.Table, err)
+		return Result{}, fmt.Errorf("sync partition %s into table %d: %w", opts.Of, opts.Table, err)
 	}
 	return Result{Progress: s.progress, Position: s.seeding.Position, Closed: s.seeding.Closed, Resumed: s.resumed}, nil
 }
@@ -225,7 +225,7 @@ func (s *seeder) run(ctx context.Context) error {
 		return err
 	}
 	if source.Cluster != s.opts.Of.Cluster || source.Partitions != s.opts.Sources {
-		return fmt.Errorf("its cluster has id %d and the table %d partitions, the link says %d and %d: apply the link again",
+		return fmt.Errorf("the source cluster has id %d and its table %d partitions, but the link says %d and %d: apply the link again",
 			source.Cluster, source.Partitions, s.opts.Of.Cluster, s.opts.Sources)
 	}
 	s.lineage = compareLineage(&s.opts, source, heads)
@@ -271,7 +271,7 @@ func (s *seeder) yield(source *export.Header, heads []*export.Header) error {
 		}
 	}
 	if s.yields != 0 && source.Follows { // rows that would have to give way here, and would come back there
-		return fmt.Errorf("partition %s of the source is still taking in a bulk load that the target has had: wait for its end, or cancel it", s.from().ID())
+		return fmt.Errorf("source partition %s is still ingesting a bulk load that the target already has: wait for it, or cancel it", s.from().ID())
 	}
 	for _, h := range heads {
 		switch {
@@ -279,7 +279,7 @@ func (s *seeder) yield(source *export.Header, heads []*export.Header) error {
 		case h.ReadOnly == "":
 			return fmt.Errorf("%w: partition %d", ErrWritable, h.Partition)
 		case h.Loading: // its rows would come after the seed, and stay
-			return fmt.Errorf("a bulk load into partition %d of the target, which is to give way, is under way: wait for its end, or cancel it", h.Partition)
+			return fmt.Errorf("cannot resync for failback: a bulk load into target partition %d is running; wait for it, or cancel it", h.Partition)
 		}
 	}
 	return nil
@@ -311,7 +311,7 @@ func (s *seeder) heads(ctx context.Context) ([]*export.Header, error) {
 			return nil, err
 		}
 		if h.Partitions != s.opts.Targets {
-			return nil, fmt.Errorf("the target's table has %d partitions, the link says %d: apply the link again", h.Partitions, s.opts.Targets)
+			return nil, fmt.Errorf("the target table has %d partitions, but the link says %d: apply the link again", h.Partitions, s.opts.Targets)
 		}
 		out = append(out, h)
 	}

@@ -51,7 +51,7 @@ func linkOf(raw json.RawMessage) (string, error) {
 	var spec Spec
 	err := json.Unmarshal(raw, &spec)
 	if err == nil && spec.Link == "" {
-		err = errors.New("a verification needs link")
+		err = errors.New("a verification needs a \"link\"")
 	}
 	return spec.Link, err
 }
@@ -62,7 +62,7 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 	if err != nil {
 		return err
 	}
-	if err := h.Enter(ctx, "comparing", compareWithin, "link "+name+": both sides read their rows", nil); err != nil {
+	if err := h.Enter(ctx, "comparing", compareWithin, "link "+name+": reading the rows of both sides", nil); err != nil {
 		return err
 	}
 	k, err := w.Find(ctx, name)
@@ -70,13 +70,13 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 		return err
 	}
 	r, err := k.Compare(ctx, Options{Parallel: 1, MaxNamed: namedByJob, Progress: func(p Progress) {
-		h.Progress(int64(p.Pairs), int64(p.AllPairs), "pairs", fmt.Sprintf("link %s: %d rows were compared", name, p.Rows))
+		h.Progress(int64(p.Pairs), int64(p.AllPairs), "pairs", fmt.Sprintf("link %s: %d rows compared", name, p.Rows))
 	}}, false)
 	if err != nil {
 		return fmt.Errorf("link %s: %w", name, err)
 	}
 	if r.Different == 0 && !r.Equal() {
-		return fmt.Errorf("link %s: too much was on its way to tell: pegasus link why %s", name, name)
+		return fmt.Errorf("link %s: too many writes were in flight for a verdict: see pegasus link why %s", name, name)
 	}
 	said := summary(name, r)
 	if err := h.Enter(ctx, "compared", time.Minute, said, found{r.Different}); err != nil {
@@ -91,13 +91,13 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 
 func summary(link string, r *Report) string {
 	if r.Different == 0 {
-		return fmt.Sprintf("link %s: equal in what was written up to %s; each side has read %d rows, %d bytes, in %s", link, r.AsOf, r.Rows, r.Bytes, r.Elapsed.Round(time.Millisecond))
+		return fmt.Sprintf("link %s: equal for all writes up to %s; each side read %d rows, %d bytes, in %s", link, r.AsOf, r.Rows, r.Bytes, r.Elapsed.Round(time.Millisecond))
 	}
 	var names []string
 	for i := range r.Differences {
 		names = append(names, fmt.Sprintf("%.100s", r.Differences[i].Name()))
 	}
-	return fmt.Sprintf("link %s: %d keys differ, such as %s: pegasus link verify %s says how, and mends them with --repair", link, r.Different, strings.Join(names, ", "), link)
+	return fmt.Sprintf("link %s: %d keys differ, such as %s: pegasus link verify %s shows how, and fixes them with --repair", link, r.Different, strings.Join(names, ", "), link)
 }
 
 // Undo implements job.Worker.

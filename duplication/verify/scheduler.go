@@ -53,7 +53,7 @@ func (v *Scheduler) Find(ctx context.Context, name string) (*Link, error) {
 		return nil, err
 	}
 	if k.Inbound == nil {
-		return nil, fmt.Errorf("nothing is received here by link %s", name)
+		return nil, fmt.Errorf("this cluster is not a target of link %s", name)
 	}
 	in, err := links.ParseInboundConfig(k.Inbound.Config)
 	return &Link{In: in, Table: k.Table, Target: v.Self()}, err
@@ -67,7 +67,7 @@ func (v *Scheduler) Run(ctx context.Context) error {
 		}
 		seen, err := v.step(ctx)
 		if err != nil && ctx.Err() == nil {
-			v.Logger.Warn("verifications of links cannot be begun, trying again", "error", err)
+			v.Logger.Warn("cannot start the verifications of links; retrying", "error", err)
 		}
 		v.mu.Lock()
 		v.seen = seen
@@ -88,7 +88,7 @@ func (v *Scheduler) step(ctx context.Context) (seen []Status, err error) {
 	}
 	jobs, obsolete := verificationsOf(all, jobs)
 	for _, id := range obsolete {
-		err = errors.Join(err, own.CancelJob(ctx, id, "its link was removed, or its source given up"))
+		err = errors.Join(err, own.CancelJob(ctx, id, "its link was removed or has failed over"))
 	}
 	histories := Histories(jobs)
 	for i := range all {

@@ -199,7 +199,7 @@ func (l *looked) judge() (verdict, string) {
 		if !stood || !identical(l.target[0], l.target[1]) {
 			return unknown, "it changes"
 		}
-		return differ, "both have the same write with different contents: one of them is damaged"
+		return differ, "both have the same write with different contents: one of them is corrupt"
 	case s == nil || t != nil && t.Timetag > s.Timetag:
 		newer, lacking, side = t, l.sourceHas, "source"
 		stood = identical(l.target[0], l.target[1])
@@ -208,12 +208,12 @@ func (l *looked) judge() (verdict, string) {
 		return unknown, "it changes"
 	}
 	if lacking == l.sourceHas && !l.oneWay && lacking.Vector()[l.targetHas.Cluster] == 0 {
-		return unknown, "the source has not been seeded from the target yet"
+		return unknown, "the source has not been synced from the target yet"
 	}
 	at := newer.Timetag.Timestamp()
 	has, known := lacks(lacking, newer.Timetag.Cluster(), l)
 	if !known || has < at {
-		return unknown, fmt.Sprintf("the %s has not got everything up to %s yet (it says: %s)", side, at, has)
+		return unknown, fmt.Sprintf("the %s has not applied all writes up to %s yet (it reports: %s)", side, at, has)
 	}
 	return differ, explain(s, t, side, l.at)
 }
@@ -253,11 +253,11 @@ func explain(s, t *export.Row, side string, at uint32) string {
 		case r == nil:
 			return "has nothing"
 		case r.Timetag.Deleted():
-			return fmt.Sprintf("has deleted it at %s", r.Timetag)
+			return fmt.Sprintf("deleted it at %s", r.Timetag)
 		case !r.Live(at):
-			return fmt.Sprintf("has an expired row of %s", r.Timetag)
+			return fmt.Sprintf("has an expired row written at %s", r.Timetag)
 		}
-		return fmt.Sprintf("has a row of %s", r.Timetag)
+		return fmt.Sprintf("has a row written at %s", r.Timetag)
 	}
 	return fmt.Sprintf("the source %s, the target %s, and the %s should have the newer one by now", state(s), state(t), side)
 }

@@ -197,7 +197,7 @@ type result struct {
 	suspects    []suspect
 }
 
-var errTooMany = errors.New("more keys differ than are looked at")
+var errTooMany = errors.New("more keys differ than can be examined")
 
 func (v *verifier) run(ctx context.Context) error {
 	if err := v.frontier(ctx); err != nil {
@@ -217,7 +217,7 @@ func (s *Side) head(ctx context.Context, partition int32) (*export.Header, error
 		return nil, err
 	}
 	if h.Partitions != s.Partitions {
-		return nil, fmt.Errorf("table %d has %d partitions, %d were expected", s.Table, h.Partitions, s.Partitions)
+		return nil, fmt.Errorf("table %d has %d partitions, want %d", s.Table, h.Partitions, s.Partitions)
 	}
 	return h, nil
 }
