@@ -137,8 +137,8 @@ func TestMomentsOutsideAreNamed(t *testing.T) {
 			}
 		}
 	}
-	wants(f.stamp(12), fmt.Sprintf("lacks what partition 0 wrote between %s and %s", f.stamp(11), f.stamp(13)), "up to "+f.stamp(11).String())
-	wants(f.cut-1, "before the oldest backup", string(f.base.ID))
+	wants(f.stamp(12), fmt.Sprintf("lacks the writes of partition 0 between %s and %s", f.stamp(11), f.stamp(13)), "up to "+f.stamp(11).String())
+	wants(f.cut-1, "before the table's oldest backup", string(f.base.ID))
 	must(t, os.RemoveAll(filepath.Join(f.dir, Folder)))
 	wants(f.stamp(12), "has no log archive of the table", "--backup "+string(f.base.ID))
 	f.segment(f.record(7, 8))
@@ -453,7 +453,7 @@ func TestOnlyCutsThatCounted(t *testing.T) {
 	if rows := f.replay(h); rows["new8"] != 1 || rows["new11"] != 0 || len(rows) != 4+1 { // hash keys of the backup, and one
 		t.Errorf("%v", rows)
 	}
-	if _, _, err := Locate(t.Context(), f.store, users, f.stamp(89), false); !errors.Is(err, ErrOutside) || !strings.Contains(err.Error(), "has no cut of the whole table") {
+	if _, _, err := Locate(t.Context(), f.store, users, f.stamp(89), false); !errors.Is(err, ErrOutside) || !strings.Contains(err.Error(), "has no consistent cut of the table") {
 		t.Errorf("a minute behind the last cut: %v", err)
 	}
 }

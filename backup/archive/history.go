@@ -57,7 +57,7 @@ func (e *GapError) Error() string {
 	if e.Next == 0 {
 		return fmt.Sprintf("the log archive ends at %s in partition %d", e.Last, e.Partition)
 	}
-	return fmt.Sprintf("the log archive lacks what partition %d wrote between %s and %s", e.Partition, e.Last, e.Next)
+	return fmt.Sprintf("the log archive lacks the writes of partition %d between %s and %s", e.Partition, e.Last, e.Next)
 }
 
 // Indexes are those of the segments of a folder, which never change. Whoever looks for several partitions, one after the other or side by side, reads each

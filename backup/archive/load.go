@@ -38,7 +38,7 @@ type loadedAt struct {
 func loadOf(r *stream.Record) (loadedAt, error) {
 	l, err := r.Load()
 	if err == nil && l.At == 0 {
-		err = fmt.Errorf("record %s of a load is none of an archive: it has no stamp", r.Position)
+		err = fmt.Errorf("bulk-load record %s has no timestamp, so it is not from a log archive", r.Position)
 	}
 	return loadedAt{Load: l, partition: r.Partition, place: placeOf(r.Position)}, err
 }
@@ -75,7 +75,7 @@ func parseKept(name string) (k keptLoad, err error) {
 		_, err = fmt.Sscanf(path.Dir(k.name), Folder+"/%d", &k.table)
 	}
 	if err != nil {
-		return k, fmt.Errorf("%s does not name the files of a load: move it away", name)
+		return k, fmt.Errorf("%s is not the file list of a bulk load: move it out of the folder", name)
 	}
 	k.at = hlc.Of(at)
 	return k, nil
@@ -98,7 +98,7 @@ func (a *Archive) keepLoads(ctx context.Context, t *table, seg *segment) error {
 					if errors.Is(err, blob.ErrFull) { // the pin would keep gc from making room
 						err = errors.Join(err, a.unpin(ctx, t.store, l))
 					}
-					return fmt.Errorf("keep the files of load %s in partition %d: %w", l.ID, l.partition, err)
+					return fmt.Errorf("archive the files of load %s in partition %d: %w", l.ID, l.partition, err)
 				}
 			}
 		}
@@ -108,7 +108,7 @@ func (a *Archive) keepLoads(ctx context.Context, t *table, seg *segment) error {
 
 func (a *Archive) keepLoad(ctx context.Context, t *table, l *loadedAt, stored *atomic.Int64) error {
 	if a.opts.File == nil {
-		return errors.New("there is nobody to read them from")
+		return errors.New("no source is available to read them from")
 	}
 	s, err := store.Open(ctx, blob.Metered(t.store.Files(), a.opts.Loads))
 	if err != nil {
@@ -159,7 +159,7 @@ func (a *Archive) keepLoad(ctx context.Context, t *table, l *loadedAt, stored *a
 	if err := s.Keep(ctx, l.pin, l.kept(t.id), k); err != nil {
 		return err
 	}
-	a.opts.Logger.Info("the log archive has the files of a load", "load", l.ID, "table", t.id, "partition", l.partition, "files", len(k.Files), "bytes", l.bytes())
+	a.opts.Logger.Info("archived the files of a bulk load", "load", l.ID, "table", t.id, "partition", l.partition, "files", len(k.Files), "bytes", l.bytes())
 	return a.unpin(ctx, s, l)
 }
 
@@ -183,7 +183,7 @@ func (r *replayer) load(ctx context.Context, s *store.Store, table int32, l *loa
 	}
 	k, err := s.Kept(ctx, l.kept(table))
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: %s/%s/%s is missing, and with it the rows of load %s", ErrDamaged, s, store.KeptFolder, l.kept(table), l.ID)
+		return fmt.Errorf("%w: %s/%s/%s is missing, so the rows of load %s cannot be restored", ErrDamaged, s, store.KeptFolder, l.kept(table), l.ID)
 	}
 	if err != nil {
 		return err
@@ -191,7 +191,7 @@ func (r *replayer) load(ctx context.Context, s *store.Store, table int32, l *loa
 	if !slices.EqualFunc(k.Files, l.Files, func(f manifest.File, want stream.LoadedFile) bool {
 		return f.XXH64 == want.XXH64 && f.Bytes == want.Bytes
 	}) {
-		return fmt.Errorf("%w: %s/%s/%s has other files than load %s", ErrDamaged, s, store.KeptFolder, l.kept(table), l.ID)
+		return fmt.Errorf("%w: %s/%s/%s lists different files than load %s", ErrDamaged, s, store.KeptFolder, l.kept(table), l.ID)
 	}
 	if err := r.changes.ingest(r.eng, r.fs, r.table); err != nil {
 		return err

@@ -12,7 +12,7 @@ import (
 )
 
 // ErrOutside is wrapped by errors about moments that a table cannot be brought back to. They name those that it can.
-var ErrOutside = errors.New("the table cannot be brought back to that moment")
+var ErrOutside = errors.New("the table cannot be restored to that point in time")
 
 // Locate returns the newest backup that has a table and was made at a time or before, and looks whether the archive leads from there to that time.
 // in picks the table out of a backup, nil if it has none.
@@ -53,19 +53,19 @@ func locate(ctx context.Context, s *store.Store, in func(*manifest.Manifest) *ma
 		}
 		if gap.noLog = lacksLog(ctx, s, in(base).ID); gap.noLog {
 			return nil, nil, fmt.Errorf("%w: %s: %w; --backup %s restores it as it was at %s, and pegasus archive start "+
-				"keeps future moments", ErrOutside, at, gap, base.ID, cutOf(base))
+				"enables point-in-time recovery from now on", ErrOutside, at, gap, base.ID, cutOf(base))
 		}
 		last := max(gap.Last, cutOf(base))
-		err = fmt.Errorf("%w: %s: %w; before it any moment from %s, that of backup %s, up to %s will do", ErrOutside, at, gap,
+		err = fmt.Errorf("%w: %s: %w; before that, you can restore any time from %s (backup %s) to %s", ErrOutside, at, gap,
 			cutOf(base), base.ID, last)
 		if gap.Next == 0 {
 			return nil, nil, fmt.Errorf("%w: use --at %s for the last cut, or --exact %[2]s for the writes after it too", err, last)
 		}
 		after, afterErr := first(ctx, s, ids[split:], in)
 		if afterErr != nil || after == nil {
-			return nil, nil, errors.Join(fmt.Errorf("%w, and there is no backup behind it", err), afterErr)
+			return nil, nil, errors.Join(fmt.Errorf("%w, and there is no later backup", err), afterErr)
 		}
-		return nil, nil, fmt.Errorf("%w; behind it the first is %s, that of backup %s", err, cutOf(after), after.ID)
+		return nil, nil, fmt.Errorf("%w; the first restorable time after that is %s (backup %s)", err, cutOf(after), after.ID)
 	}
 	oldest, err := first(ctx, s, ids[split:], in)
 	if err != nil {
@@ -74,7 +74,7 @@ func locate(ctx context.Context, s *store.Store, in func(*manifest.Manifest) *ma
 	if oldest == nil {
 		return nil, nil, fmt.Errorf("%w: no backup in %s has the table", ErrOutside, s)
 	}
-	return nil, nil, fmt.Errorf("%w: %s is before the oldest backup that has it, %s of %s", ErrOutside, at, oldest.ID, cutOf(oldest))
+	return nil, nil, fmt.Errorf("%w: %s is before the table's oldest backup, %s of %s", ErrOutside, at, oldest.ID, cutOf(oldest))
 }
 
 // lacksLog reports whether the folder is known to have no segment of a table.

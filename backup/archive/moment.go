@@ -102,8 +102,8 @@ func (h *History) whole(base *manifest.Manifest, at hlc.Timestamp) (*Moment, err
 		m = nil
 	}
 	if at.Time().Sub(cut.Time()) > MostBehind {
-		return nil, fmt.Errorf("%w: the log archive has no cut of the whole table from within %s before %s: ask for an earlier moment, or for exactly this one, "+
-			"at which partitions may differ by the clocks of their leaders", ErrOutside, MostBehind, at)
+		return nil, fmt.Errorf("%w: the log archive has no consistent cut of the table within %s before %s: choose an earlier time, or use --exact, "+
+			"with which partitions may differ by the clock skew of their leaders", ErrOutside, MostBehind, at)
 	}
 	return m, nil
 }

@@ -45,12 +45,12 @@ func segmentName(table int32, node uint32, from, to hlc.Timestamp) string {
 func parseName(name string, bytes int64) (named, error) {
 	m := namePattern.FindStringSubmatch(path.Base(name))
 	if m == nil || strings.Count(name, "/") != 3 {
-		return named{}, fmt.Errorf("%s is not a segment of a log archive: move it away", name)
+		return named{}, fmt.Errorf("%s is not a segment of a log archive: move it out of the folder", name)
 	}
 	to, errTo := time.Parse(timeLayout, m[1])
 	from, errFrom := time.Parse(timeLayout, m[2])
 	if errTo != nil || errFrom != nil || to.Before(from) {
-		return named{}, fmt.Errorf("%s is not a segment of a log archive: move it away", name)
+		return named{}, fmt.Errorf("%s is not a segment of a log archive: move it out of the folder", name)
 	}
 	return named{name: name, from: hlc.Of(from), to: hlc.Of(to), bytes: bytes}, nil
 }

@@ -28,7 +28,7 @@ func (a *Archive) Past(other string, w stream.Wanted, source stream.Source) stre
 		if err := f.open(ctx, a, t.config.To); err != nil {
 			return err
 		}
-		a.opts.Logger.Info("a stream catches up out of the log archive", "table", source.Table, "partition", source.Partition, "from", after.Index+1, "to", upTo.Index)
+		a.opts.Logger.Info("a stream is catching up from the log archive", "table", source.Table, "partition", source.Partition, "from", after.Index+1, "to", upTo.Index)
 		return f.read(ctx, a.room(other), source, after, upTo, since, fn)
 	}}
 }

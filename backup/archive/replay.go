@@ -44,7 +44,7 @@ type ReplayOptions struct {
 func (h *History) Replay(ctx context.Context, fs engine.FS, from, to string, partition int32, o ReplayOptions) error {
 	base := h.base[partition]
 	if base == nil {
-		return fmt.Errorf("replay partition %d: it was not looked for", partition)
+		return fmt.Errorf("replay partition %d: it was not located in the archive", partition)
 	}
 	fs = engine.Unsynced(fs)
 	if err := errors.Join(fs.RemoveAll(to), fs.MkdirAll(to, 0o755)); err != nil {
@@ -212,7 +212,7 @@ func (r *replayer) apply() error {
 			m := &muts[i]
 			switch {
 			case keys.IsOwn(m.Key):
-				return fmt.Errorf("%w: it changes an own record", ErrDamaged)
+				return fmt.Errorf("%w: it changes a metadata key", ErrDamaged)
 			case m.Op != mutation.OpPut && m.Op != mutation.OpDelete && m.Op != mutation.OpSweep:
 				return fmt.Errorf("%w: operation %d", ErrDamaged, m.Op)
 			case r.keep != nil && !r.keep(m.Key):

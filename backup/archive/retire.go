@@ -56,7 +56,7 @@ func Retire(ctx context.Context, s *store.Store, dryRun bool) (Retired, error) {
 		}
 		table, err := strconv.ParseInt(strings.Split(path.Clean(info.Name), "/")[1], 10, 32)
 		if err != nil {
-			return r, errors.Join(fmt.Errorf("%s/%s lies in the folder of no table: move it away", s, info.Name), g.Wait())
+			return r, errors.Join(fmt.Errorf("%s/%s is not in a table's folder: move it out of the archive", s, info.Name), g.Wait())
 		}
 		if segment.to >= keepFrom(int32(table)) {
 			continue

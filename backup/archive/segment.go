@@ -234,7 +234,7 @@ func decodeIndex(files fmt.Stringer, name string, size int64, read func(from, to
 	}
 	trailer := tail[len(tail)-trailerBytes:]
 	if string(trailer[8:]) != magic {
-		return nil, damaged("it does not end as a segment does")
+		return nil, damaged("the segment trailer is missing")
 	}
 	n, sum := int64(binary.BigEndian.Uint32(trailer)), binary.BigEndian.Uint32(trailer[4:])
 	end := size - int64(trailerBytes)
@@ -249,22 +249,22 @@ func decodeIndex(files fmt.Stringer, name string, size int64, read func(from, to
 	}
 	raw = raw[int64(len(raw))-n:]
 	if got := crc32.Checksum(raw, castagnoli); got != sum {
-		return nil, damaged(fmt.Sprintf("the checksum of its index is %08x, stored is %08x", got, sum))
+		return nil, damaged(fmt.Sprintf("its index has checksum %08x, but %08x is stored", got, sum))
 	}
 	ix := new(index)
 	if err := json.Unmarshal(raw, ix); err != nil {
 		return nil, damaged(err.Error())
 	}
 	if ix.Format < plainFormat || ix.Format > Format {
-		return nil, fmt.Errorf("%s/%s has format %d, this program reads up to %d: read it with the version that wrote it, or a newer one",
+		return nil, fmt.Errorf("%s/%s has format %d, and this release reads up to %d: use the release that wrote it, or a newer one",
 			files, name, ix.Format, Format)
 	}
 	if ix.Partitions < 1 || ix.Partitions > manifest.MaxPartitions {
-		return nil, damaged(fmt.Sprintf("its table is said to have %d partitions", ix.Partitions))
+		return nil, damaged(fmt.Sprintf("its index claims %d partitions", ix.Partitions))
 	}
 	for _, r := range ix.Runs {
 		if r.Partition < 0 || r.Partition >= ix.Partitions || r.Offset < int64(headerBytes) || r.Offset > end-n || r.Bytes <= 0 || r.Bytes > end-n-r.Offset {
-			return nil, damaged(fmt.Sprintf("partition %d of %d is said to lie at %d, with %d bytes", r.Partition, ix.Partitions, r.Offset, r.Bytes))
+			return nil, damaged(fmt.Sprintf("its index places partition %d of %d at %d, with %d bytes", r.Partition, ix.Partitions, r.Offset, r.Bytes))
 		}
 	}
 	return ix, nil
@@ -317,7 +317,7 @@ func decodeRun(s *store.Store, name, keyID string, r *run, data []byte) ([]strea
 			n = binary.BigEndian.Uint32(rest.Next(4))
 		}
 		if int64(n) > int64(rest.Len()) {
-			return nil, r.damaged(s, name, errors.New("a record is longer than what is left"))
+			return nil, r.damaged(s, name, errors.New("a record extends past the end"))
 		}
 		record, err := stream.Decode(rest.Next(int(n)))
 		if err != nil {

@@ -59,7 +59,7 @@ const (
 	minGather = 100 * time.Millisecond
 )
 
-var errReset = errors.New("the stream begins anew")
+var errReset = errors.New("the stream is restarting")
 
 // Archive is the sink of what a node publishes to log archives. Its methods are safe for concurrent use.
 type Archive struct {
@@ -192,7 +192,7 @@ func (a *Archive) tend(ctx context.Context, t *table) error {
 			a.mu.Lock()
 			t.lastErr, t.lastErrAt = fmt.Errorf("merge segments: %w", err), time.Now()
 			a.mu.Unlock()
-			a.opts.Logger.Info("small segments of a log archive stay for now", "table", t.id, "folder", t.config.To, "error", err)
+			a.opts.Logger.Info("cannot merge the small segments of a log archive yet", "table", t.id, "folder", t.config.To, "error", err)
 		}
 		if done.Segments > 0 {
 			a.opts.Logger.Debug("merged segments of a log archive", "table", t.id, "folder", t.config.To, "segments", done.Segments, "into", done.Into)
@@ -390,7 +390,7 @@ func (a *Archive) close(t *table) {
 		return
 	}
 	if err := t.store.Files().Close(); err != nil {
-		a.opts.Logger.Info("close the folder of a log archive", "folder", t.config.To, "error", err)
+		a.opts.Logger.Info("cannot close the folder of a log archive", "folder", t.config.To, "error", err)
 	}
 	t.store = nil
 }
@@ -514,10 +514,10 @@ func (a *Archive) trouble(t *table, err error) {
 	defer a.mu.Unlock()
 	if err != nil && t.err == nil {
 		t.since = time.Now()
-		a.opts.Logger.Warn("a log archive takes nothing", "table", t.id, "folder", t.config.To, "error", err)
+		a.opts.Logger.Warn("cannot write to a log archive", "table", t.id, "folder", t.config.To, "error", err)
 	}
 	if err == nil && t.err != nil {
-		a.opts.Logger.Info("a log archive takes records again", "table", t.id, "folder", t.config.To)
+		a.opts.Logger.Info("writing to a log archive again", "table", t.id, "folder", t.config.To)
 	}
 	if t.err = err; err != nil {
 		t.lastErr, t.lastErrAt = err, time.Now()

@@ -285,7 +285,7 @@ func (d *drive) recheck(ctx context.Context, s *store.Store) error {
 			return err
 		}
 		if !there {
-			d.w.Logger.Warn("the newest backup lacks files of a partition: it is stored anew", "job", d.h.ID(), "partition", p.id)
+			d.w.Logger.Warn("the newest backup lacks files of a partition; uploading them again", "job", d.h.ID(), "partition", p.id)
 			p.stored = nil
 		}
 	}
@@ -377,7 +377,7 @@ func (d *drive) step(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	if failed == nil && d.stalled(d.futile > futile) {
-		failed = fmt.Errorf("nothing was stored for %s: %s", stalledAfter, d.why)
+		failed = fmt.Errorf("no upload progress for %s: %s", stalledAfter, d.why)
 	}
 	d.tell()
 	return failed
@@ -447,7 +447,7 @@ func (d *drive) tell() {
 	}
 	why := fmt.Sprintf("%d of %d partitions are stored", len(d.parts)-d.left(), len(d.parts))
 	if d.why != "" {
-		why += "; last trouble: " + strings.TrimSpace(d.why)
+		why += "; last error: " + strings.TrimSpace(d.why)
 	}
 	d.h.Progress(done, total, "bytes", why)
 }
@@ -463,7 +463,7 @@ func (w *Worker) askAll(ctx context.Context, asked map[keys.NodeID][]keys.Partit
 		calls.Go(func() {
 			a, err := w.Cluster.Ask(ctx, node, &question)
 			if err == nil && len(a.Parts) != len(list) {
-				err = fmt.Errorf("it answered for %d partitions, asked for %d", len(a.Parts), len(list))
+				err = fmt.Errorf("the node answered for %d partitions, want %d", len(a.Parts), len(list))
 			}
 			answer(node, list, a, err)
 		})

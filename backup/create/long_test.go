@@ -111,7 +111,7 @@ func TestLongBackupOutlivesItsLeaderAndAnOutage(t *testing.T) {
 
 func TestBackupWithoutProgressFails(t *testing.T) {
 	inScaledTime(t, 0.1, func(t *testing.T, c *fakeCluster, to string) { // hours between two writes
-		if j := c.backup(to, nil); j.Phase != job.Failed || !strings.Contains(j.Why, "nothing was stored") {
+		if j := c.backup(to, nil); j.Phase != job.Failed || !strings.Contains(j.Why, "no upload progress") {
 			t.Fatalf("%s: %s", j.Phase, j.Why)
 		}
 	})

@@ -242,7 +242,7 @@ func (n *Node) closeFolders() {
 		f.mu.Lock()
 		if f.files != nil {
 			if err := f.files.Close(); err != nil {
-				n.opts.Logger.Info("close the folder of a backup", "error", err)
+				n.opts.Logger.Info("cannot close the folder of a backup", "error", err)
 			}
 			f.files, f.writer = nil, nil
 		}
@@ -266,7 +266,7 @@ func (n *Node) Serve(_ context.Context, q *Question) (*Answer, error) {
 			n.give(func(id taskID, _ *task) bool { return id == taskID{q.Job, q.Cut, p} })
 			n.drop(p, q.Cut)
 		default:
-			return nil, fmt.Errorf("no step %q of a backup: upgrade the nodes of this cluster to one version", q.Step)
+			return nil, fmt.Errorf("unknown backup step %q: upgrade all nodes of this cluster to the same release", q.Step)
 		}
 	}
 	return a, nil

@@ -31,21 +31,21 @@ type Spec struct {
 
 func parseSpec(raw json.RawMessage) (s Spec, err error) {
 	if err := json.Unmarshal(raw, &s); err != nil {
-		return s, fmt.Errorf("what is to be backed up: %w", err)
+		return s, fmt.Errorf("read the backup's spec: %w", err)
 	}
 	slices.Sort(s.Tables)
 	s.Tables = slices.Compact(s.Tables)
 	switch {
 	case s.To == "":
-		return s, errors.New("where the backup is to go is missing")
+		return s, errors.New("a backup needs a destination URL")
 	case s.All == (len(s.Tables) > 0):
-		return s, errors.New("name tables, or ask for all of them")
+		return s, errors.New("name the tables to back up, or ask for all of them")
 	case s.BytesPerSecond < 0:
 		return s, fmt.Errorf("%d bytes per second", s.BytesPerSecond)
 	case s.KeepLast < 0 || s.KeepSeconds < 0:
 		return s, fmt.Errorf("keep %d backups, and those of %d seconds", s.KeepLast, s.KeepSeconds)
 	case s.Schedule == "" && s.KeepLast+int(s.KeepSeconds) > 0:
-		return s, errors.New("only the backups of a schedule are removed")
+		return s, errors.New("retention applies only to the backups of a schedule")
 	}
 	return s, nil
 }

@@ -59,7 +59,7 @@ func (w *Worker) Check(raw json.RawMessage) error {
 }
 
 // errLost: no voter has the checkpoint of a partition any more.
-var errLost = errors.New("no node has its checkpoint any more")
+var errLost = errors.New("no node has its checkpoint any longer")
 
 // Run implements job.Worker.
 func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
@@ -70,7 +70,7 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 	state := new(saved)
 	if raw := h.Data(); len(raw) > 0 {
 		if err := json.Unmarshal(raw, state); err != nil {
-			return fmt.Errorf("read what the job has saved: %w", err)
+			return fmt.Errorf("read the job's saved state: %w", err)
 		}
 	}
 	if state.Cut == nil { // the folder may be away from the first moment on
@@ -88,7 +88,7 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 		err := w.attempt(ctx, h, &spec, state, &held)
 		switch {
 		case errors.Is(err, errLost) && state.Cuts < maxCuts:
-			w.Logger.Info("a backup begins anew with another cut", "job", h.ID(), "error", err)
+			w.Logger.Info("restarting a backup from a new consistent cut", "job", h.ID(), "error", err)
 			w.end(ctx, h.ID(), state)
 			state.Cut = nil
 		case errors.Is(err, blob.ErrUnavailable):
@@ -99,7 +99,7 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 				return err
 			}
 			h.Retrying(nil)
-			h.Progress(0, 0, "bytes", "waiting for the remote files: "+err.Error())
+			h.Progress(0, 0, "bytes", "waiting for remote storage: "+err.Error())
 			if stop := retry.Sleep(ctx, w.Patience); stop != nil {
 				return stop
 			}
@@ -133,7 +133,7 @@ func (w *Worker) attempt(ctx context.Context, h *job.Handle, spec *Spec, state *
 	if !errors.Is(err, store.ErrNoBackup) {
 		return err
 	}
-	if err := s.Pin(ctx, h.ID(), "backup "+string(state.Backup)+" is being made"); err != nil {
+	if err := s.Pin(ctx, h.ID(), "backup "+string(state.Backup)+" is being created"); err != nil {
 		return err
 	}
 	var settings Settings
@@ -152,7 +152,7 @@ func (w *Worker) attempt(ctx context.Context, h *job.Handle, spec *Spec, state *
 	}
 	said := summary(state, parts)
 	if unsettled != nil {
-		said += "; links and schedules are not in it: " + unsettled.Error()
+		said += "; it lacks the links and schedules: " + unsettled.Error()
 	}
 	return w.finish(ctx, h, spec, s, state, said)
 }
@@ -165,7 +165,7 @@ func (w *Worker) finish(ctx context.Context, h *job.Handle, spec *Spec, s *store
 		return err
 	}
 	if err := retire(ctx, s, spec, time.Now()); err != nil { // the next run does it
-		said += "; older ones still take space: " + err.Error()
+		said += "; older backups were not removed: " + err.Error()
 	}
 	h.Progress(1, 1, "backups", said)
 	return nil
@@ -178,13 +178,13 @@ func summary(state *saved, parts []*part) string {
 	for _, p := range parts {
 		sum, rows = sum.Add(p.stored.Uploaded), rows+p.stored.Partition.Digest.Rows
 	}
-	return fmt.Sprintf("backup %s has %d rows in %d tables, %d bytes, %d of them new; writes waited for its cut for %d ms at most",
+	return fmt.Sprintf("backup %s has %d rows in %d tables, %d bytes, %d of them new; its consistent cut paused writes for at most %d ms",
 		state.Backup, rows, len(state.Tables), sum.Bytes, sum.NewBytes, state.Cut.Paused.Milliseconds())
 }
 
 // cut makes a cut with checkpoints, and remembers it.
 func (w *Worker) cut(ctx context.Context, h *job.Handle, spec *Spec, files blob.Store, state *saved) (err error) {
-	if err := h.Enter(ctx, "cutting", cutWithin, "making a checkpoint of all partitions at one moment", nil); err != nil {
+	if err := h.Enter(ctx, "cutting", cutWithin, "checkpointing all partitions at a consistent cut", nil); err != nil {
 		return err
 	}
 	if state.Owner, state.Tables, err = w.Cluster.Tables(spec.Tables); err != nil {
@@ -202,7 +202,7 @@ func (w *Worker) cut(ctx context.Context, h *job.Handle, spec *Spec, files blob.
 	}
 	state.Cut, state.Backup = cut, manifest.NewID(int64(cut.Time))
 	state.Cuts++
-	return h.Enter(ctx, "storing", storeWithin, "storing the checkpoints of "+string(state.Backup), state)
+	return h.Enter(ctx, "storing", storeWithin, "uploading the checkpoints of "+string(state.Backup), state)
 }
 
 // compose makes the manifest of what the nodes have stored.
@@ -231,7 +231,7 @@ func (w *Worker) end(ctx context.Context, id string, state *saved) {
 	}
 	w.askAll(ctx, state.byNode(), Question{Step: StepEnd, Job: id, Cut: state.Cut.ID}, func(node keys.NodeID, _ []keys.PartitionID, _ *Answer, err error) {
 		if err != nil {
-			w.Logger.Info("a node keeps the checkpoints of a backup for some more minutes", "node", node, "error", err)
+			w.Logger.Info("a node will keep the checkpoints of a backup for a few more minutes", "node", node, "error", err)
 		}
 	})
 }
@@ -245,7 +245,7 @@ func (w *Worker) Undo(ctx context.Context, h *job.Handle) error {
 	}
 	state := new(saved)
 	if err := json.Unmarshal(raw, state); err != nil {
-		return fmt.Errorf("read what the job has saved: %w", err)
+		return fmt.Errorf("read the job's saved state: %w", err)
 	}
 	w.end(ctx, h.ID(), state)
 	spec, err := parseSpec(h.Spec())

@@ -49,7 +49,7 @@ func (m *Manifest) check() error {
 		return errors.New("encryption lacks its scheme or key id")
 	}
 	if m.CutMicros <= 0 || m.ID.Time().UnixMicro() != m.CutMicros {
-		return fmt.Errorf("the cut was at %d microseconds, which is not the moment in its ID", m.CutMicros)
+		return fmt.Errorf("the cut was at %d microseconds, which differs from the time in its ID", m.CutMicros)
 	}
 	if len(m.Tables) == 0 || len(m.Tables) > maxTables {
 		return fmt.Errorf("it has %d tables", len(m.Tables))
@@ -67,18 +67,18 @@ func (m *Manifest) check() error {
 
 func (t *Table) check(encrypted bool) error {
 	if !tablePattern.MatchString(t.Name) {
-		return errors.New("this cannot be the name of a table")
+		return errors.New("invalid table name")
 	}
 	if t.ID < 1 || t.ReplicaCount < 1 {
 		return fmt.Errorf("its id is %d and it has %d replicas", t.ID, t.ReplicaCount)
 	}
 	if t.PartitionCount < 1 || t.PartitionCount > MaxPartitions || int(t.PartitionCount) != len(t.Partitions) {
-		return fmt.Errorf("it has %d partitions, and %d are there", t.PartitionCount, len(t.Partitions))
+		return fmt.Errorf("it declares %d partitions and lists %d", t.PartitionCount, len(t.Partitions))
 	}
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
 		if int(p.Index) != i {
-			return fmt.Errorf("partition %d stands in the place of %d", p.Index, i)
+			return fmt.Errorf("partition %d is listed where %d belongs", p.Index, i)
 		}
 		if err := p.check(encrypted); err != nil {
 			return fmt.Errorf("partition %d: %w", i, err)
@@ -89,14 +89,14 @@ func (t *Table) check(encrypted bool) error {
 
 func (p *Partition) check(encrypted bool) error {
 	if p.SweptTo > p.Digest.AtSeconds {
-		return fmt.Errorf("rows that expired up to %d are gone, its digest is of the earlier %d", p.SweptTo, p.Digest.AtSeconds)
+		return fmt.Errorf("rows that expired up to %d were removed, but its digest is for the earlier time %d", p.SweptTo, p.Digest.AtSeconds)
 	}
 	seen := make(map[string]bool, len(p.Files))
 	manifests := 0
 	for i := range p.Files {
 		f := &p.Files[i]
 		if seen[f.Name] {
-			return fmt.Errorf("file %q is there twice", f.Name)
+			return fmt.Errorf("file %q is listed twice", f.Name)
 		}
 		seen[f.Name] = true
 		if err := f.check(encrypted); err != nil {
@@ -107,17 +107,17 @@ func (p *Partition) check(encrypted bool) error {
 		}
 	}
 	if !seen["CURRENT"] || manifests == 0 {
-		return errors.New("it lacks CURRENT or MANIFEST-*: this is no directory of RocksDB")
+		return errors.New("it lacks CURRENT or MANIFEST-*: this is not a RocksDB directory")
 	}
 	return nil
 }
 
 func (f *File) check(encrypted bool) error {
 	if !filePattern.MatchString(f.Name) {
-		return errors.New("this cannot be the name of a file")
+		return errors.New("invalid file name")
 	}
 	if strings.HasSuffix(f.Name, ".log") && f.Bytes != 0 {
-		return fmt.Errorf("a write-ahead log of %d bytes: part of the rows is not in the tables", f.Bytes)
+		return fmt.Errorf("it has a write-ahead log of %d bytes: some rows are not in the SSTables", f.Bytes)
 	}
 	if f.Bytes < 0 {
 		return fmt.Errorf("it has %d bytes", f.Bytes)
@@ -146,7 +146,7 @@ func (f *File) checkInline(encrypted bool) error {
 		return fmt.Errorf("it has %d bytes and names no object", f.Bytes)
 	}
 	if !encrypted && int64(len(f.Inline)) != f.Bytes {
-		return fmt.Errorf("it has %d bytes, %d stand inline", f.Bytes, len(f.Inline))
+		return fmt.Errorf("it has %d bytes, but %d are inline", f.Bytes, len(f.Inline))
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ func NewID(cutMicros int64) ID {
 func ParseID(text string) (ID, error) {
 	id := ID(text)
 	if !idPattern.MatchString(text) || id.Time().IsZero() {
-		return "", fmt.Errorf("%.80q is not the ID of a backup: want one such as 20261201T101500.123456Z-7f3a", text)
+		return "", fmt.Errorf("%.80q is not a backup ID: want one such as 20261201T101500.123456Z-7f3a", text)
 	}
 	return id, nil
 }

@@ -19,7 +19,7 @@ func (k *Kept) check() error {
 			return fmt.Errorf("file %.100q: %w", f.Name, err)
 		}
 		if f.Object == "" {
-			return errors.New("it keeps a file that is no object")
+			return errors.New("it lists a file that is not an object")
 		}
 	}
 	return nil

@@ -46,7 +46,7 @@ func (m *Marks) check() error {
 func (w *Waits) check() error {
 	for _, pin := range w.Pins {
 		if !pinPattern.MatchString(pin) {
-			return fmt.Errorf("%.100q cannot be the name of a pin", pin)
+			return fmt.Errorf("%.100q is not a valid pin name", pin)
 		}
 	}
 	return nil
@@ -54,7 +54,7 @@ func (w *Waits) check() error {
 
 func (s *Swept) check() error {
 	if s.AtUnixMs <= 0 {
-		return fmt.Errorf("it is from %d", s.AtUnixMs)
+		return fmt.Errorf("its creation time is %d", s.AtUnixMs)
 	}
 	return nil
 }

@@ -19,10 +19,10 @@ var pinPattern = regexp.MustCompile(`^[0-9A-Za-z][0-9A-Za-z._-]{0,99}$`)
 
 func (p *Pin) check() error {
 	if !pinPattern.MatchString(p.Name) {
-		return fmt.Errorf("%.100q cannot be the name of a pin", p.Name)
+		return fmt.Errorf("%.100q is not a valid pin name", p.Name)
 	}
 	if p.CreatedUnixMs <= 0 || p.ExpiresUnixMs <= p.CreatedUnixMs {
-		return fmt.Errorf("it is from %d and expires at %d", p.CreatedUnixMs, p.ExpiresUnixMs)
+		return fmt.Errorf("it was created at %d and expires at %d", p.CreatedUnixMs, p.ExpiresUnixMs)
 	}
 	for _, id := range p.Backups {
 		if _, err := ParseID(string(id)); err != nil {

@@ -14,7 +14,7 @@ import (
 const Format = 1
 
 // ErrInvalid is wrapped by every error about the content of a file.
-var ErrInvalid = errors.New("not a valid file of a backup")
+var ErrInvalid = errors.New("not a valid backup file")
 
 // Encode returns v, a pointer to a type of this package, as the content of a sealed file (M1). What could not be read is not written.
 func Encode(v Document) ([]byte, error) {
@@ -53,7 +53,7 @@ func decode(data []byte, v Document) error {
 		return err
 	}
 	if version.Format != Format {
-		return fmt.Errorf("its format is %d, this program reads %d: read it with the version that wrote it, or a newer one", version.Format, Format)
+		return fmt.Errorf("its format is %d, and this release reads %d: use the release that wrote it, or a newer one", version.Format, Format)
 	}
 	dec := json.NewDecoder(bytes.NewReader(body))
 	dec.DisallowUnknownFields()
@@ -61,7 +61,7 @@ func decode(data []byte, v Document) error {
 		return err
 	}
 	if _, err := dec.Token(); err != io.EOF {
-		return errors.New("something follows the JSON object")
+		return errors.New("unexpected data after the JSON object")
 	}
 	return v.check()
 }

@@ -47,7 +47,7 @@ func (s *Spec) Choose(ctx context.Context, from *store.Store, schedule string) (
 			return id, nil, err
 		}
 	}
-	return "", nil, fmt.Errorf("%w %s: pegasus backup ls %s", ErrNoSource, s.Source, from)
+	return "", nil, fmt.Errorf("%w %s: see pegasus backup ls %s", ErrNoSource, s.Source, from)
 }
 
 // named returns the spec with a Source: the table of the new one's name, or the only one in the whole folder. That it is the only one in some backup does
@@ -81,10 +81,10 @@ func (s *Spec) named(ctx context.Context, from *store.Store, ids []manifest.ID) 
 	}
 	names := slices.Sorted(maps.Keys(others))
 	if len(names) > 1 {
-		return nil, fmt.Errorf("%w %s, they have %s: say which one with --source", ErrNoSource, s.Table, strings.Join(names, ", "))
+		return nil, fmt.Errorf("%w %s; the backups have %s: choose one with --source", ErrNoSource, s.Table, strings.Join(names, ", "))
 	}
 	if len(names) == 1 && damaged != nil {
-		return nil, fmt.Errorf("%w %s, unless a damaged one does (%w): say --source %s if that is the one", ErrNoSource, s.Table, damaged, names[0])
+		return nil, fmt.Errorf("%w %s, unless a damaged one does (%w): use --source %s if you mean that table", ErrNoSource, s.Table, damaged, names[0])
 	}
 	if len(names) == 1 {
 		named.Source = names[0]

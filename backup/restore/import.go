@@ -56,7 +56,7 @@ func (w *Importer) Check(raw json.RawMessage) error {
 		return err
 	}
 	if spec.From == "" || spec.Table == "" || spec.Partitions <= 0 {
-		return errors.New("an import needs from, table and partitions")
+		return errors.New("an import needs \"from\", \"table\" and \"partitions\"")
 	}
 	return nil
 }
@@ -95,10 +95,10 @@ func (w *Importer) remove(ctx context.Context, r *run) string {
 	ctx, cancel := context.WithTimeout(ctx, removeWithin)
 	defer cancel()
 	if err := w.Sets.Remove(ctx, r.spec.From, r.h.ID()); err != nil {
-		r.w.Logger.Warn("the set of an import stays: remove it", "job", r.h.ID(), "set", r.spec.From, "error", err)
-		return fmt.Sprintf("%s is needed no more, and the nodes cannot remove it: %v", r.spec.From, err)
+		r.w.Logger.Warn("cannot remove the dataset of an import: remove it by hand", "job", r.h.ID(), "set", r.spec.From, "error", err)
+		return fmt.Sprintf("%s is no longer needed, and the nodes cannot remove it: %v", r.spec.From, err)
 	}
-	return "the converted set is removed"
+	return "removing the converted dataset"
 }
 
 // fill makes the table, brings its rows and compares them with the set.
@@ -131,16 +131,16 @@ func (w *Importer) fill(ctx context.Context, r *run) error {
 		return err
 	}
 	got, err := r.tableDigest(ctx, spec.Partitions, digest.Options{Content: true}, func(rows uint64) { // at second 0 no row has expired
-		r.h.Progress(int64(rows), int64(want.Rows), "rows", "comparing the new table with the set")
+		r.h.Progress(int64(rows), int64(want.Rows), "rows", "comparing the new table with the dataset")
 	})
 	if err != nil {
 		return err
 	}
 	if got != want {
-		return fmt.Errorf("the new table has the digest %s, the set says %s: it is removed", got, want)
+		return fmt.Errorf("the new table has digest %s, but the dataset has %s: removing the table", got, want)
 	}
 	r.saved.Equal = true
-	return r.h.Enter(ctx, "opening", openWithin, "the digests are equal, clients may use the table", &r.saved)
+	return r.h.Enter(ctx, "opening", openWithin, "the digests match; opening the table to clients", &r.saved)
 }
 
 // load has the nodes make files of the set and take them in.
@@ -159,7 +159,7 @@ func (w *Importer) load(ctx context.Context, r *run) error {
 			return err
 		}
 		r.saved.Started = true
-		if err := r.h.Enter(ctx, "bringing rows", makeWithin, "nodes write the new table", &r.saved); err != nil {
+		if err := r.h.Enter(ctx, "bringing rows", makeWithin, "writing the new table", &r.saved); err != nil {
 			return err
 		}
 	}

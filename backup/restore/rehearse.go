@@ -29,7 +29,7 @@ type RehearsalSpec struct {
 func (s *RehearsalSpec) Check() error {
 	switch {
 	case s.From == "":
-		return errors.New("a rehearsal needs from")
+		return errors.New("a restore test needs \"from\"")
 	case s.Replicas < 0:
 		return errors.New("replicas cannot be negative")
 	}
@@ -63,7 +63,7 @@ func (s *RehearsalSpec) TablesIn(ctx context.Context, from *store.Store) ([]stri
 		}
 	}
 	if len(names) == 0 {
-		return nil, fmt.Errorf("there is no backup to rehearse with in %s", from)
+		return nil, fmt.Errorf("there is no backup to test in %s", from)
 	}
 	return slices.Sorted(maps.Keys(names)), nil
 }
@@ -134,7 +134,7 @@ func (w *Rehearser) Run(ctx context.Context, h *job.Handle) error {
 	if n := len(r.saved.Failed); n > 0 {
 		return fmt.Errorf("%d of %d tables cannot be restored: %s", n, len(r.saved.Rehearse), strings.Join(r.saved.Failed, "; "))
 	}
-	h.Progress(1, 1, "tables", fmt.Sprintf("restored, and found equal to their backups: %s", strings.Join(r.saved.Rehearse, ", ")))
+	h.Progress(1, 1, "tables", fmt.Sprintf("restored and verified against their backups: %s", strings.Join(r.saved.Rehearse, ", ")))
 	return nil
 }
 
@@ -162,7 +162,7 @@ func (w *Rehearser) all(ctx context.Context, r *run, spec *RehearsalSpec, s *sto
 			return err
 		}
 		r.saved = saved{Rehearse: r.saved.Rehearse, Done: r.saved.Done + 1, Failed: failed}
-		why := fmt.Sprintf("%d of %d tables were tried, and %d could not be restored", r.saved.Done, len(r.saved.Rehearse), len(failed))
+		why := fmt.Sprintf("%d of %d tables tested, and %d could not be restored", r.saved.Done, len(r.saved.Rehearse), len(failed))
 		if err := r.h.Enter(ctx, "rehearsing", lookWithin, why, &r.saved); err != nil {
 			return err
 		}

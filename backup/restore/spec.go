@@ -35,13 +35,13 @@ type Spec struct {
 // Check says what is wrong with the spec.
 func (s *Spec) Check() error {
 	if s.From == "" || s.Table == "" {
-		return errors.New("a restore needs from and table")
+		return errors.New("a restore needs \"from\" and \"table\"")
 	}
 	if s.Partitions < 0 || s.Replicas < 0 {
 		return errors.New("partitions and replicas cannot be negative")
 	}
 	if s.AtMicros > uint64(hlc.MaxTimestamp) {
-		return errors.New("at_micros is no time: it counts microseconds since 1970")
+		return errors.New("at_micros is out of range: it counts microseconds since 1970")
 	}
 	if s.Exact && s.AtMicros == 0 {
 		return errors.New("exact needs at_micros")
@@ -50,7 +50,7 @@ func (s *Spec) Check() error {
 		return nil
 	}
 	if s.AtMicros != 0 {
-		return errors.New("say a backup or a time, and not both: the newest backup before the time is taken")
+		return errors.New("give a backup or a time, not both: a time selects the newest backup before it")
 	}
 	_, err := manifest.ParseID(string(s.Backup))
 	return err
@@ -110,11 +110,11 @@ func seconds(t *manifest.Table, m *archive.Moment) uint32 {
 func Describe(backup manifest.ID, m *archive.Moment) string {
 	switch {
 	case m == nil:
-		return fmt.Sprintf("%s, one moment of all partitions, by backup %s", hlc.Of(backup.Time()), backup)
+		return fmt.Sprintf("%s, consistent across partitions, from backup %s", hlc.Of(backup.Time()), backup)
 	case m.Cut != "":
-		return fmt.Sprintf("%s, one moment of all partitions, by backup %s and the log archive", m.At, backup)
+		return fmt.Sprintf("%s, consistent across partitions, from backup %s and the log archive", m.At, backup)
 	}
-	return fmt.Sprintf("%s by the clock of each partition's leader, by backup %s and the log archive", m.At, backup)
+	return fmt.Sprintf("%s by the clock of each partition's leader, from backup %s and the log archive", m.At, backup)
 }
 
 // Bytes is how much the nodes read for the new table: of each old partition all of it, for each new one that gets rows of it.

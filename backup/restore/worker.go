@@ -145,7 +145,7 @@ func (r *run) partly() bool { return len(r.spec.HashPrefix) > 0 || r.saved.Momen
 // unpin lets the backup go. Where the folder is not reached the pin expires by itself.
 func (r *run) unpin(ctx context.Context) {
 	if err := r.withStore(ctx, func(ctx context.Context, s *store.Store) error { return s.Unpin(ctx, r.h.ID()) }); err != nil {
-		r.w.Logger.Warn("the pin of a restore stays until it expires", "job", r.h.ID(), "error", err)
+		r.w.Logger.Warn("cannot remove the pin of a restore; it will expire", "job", r.h.ID(), "error", err)
 	}
 }
 
@@ -224,7 +224,7 @@ func (r *run) bring(ctx context.Context, s *store.Store) error {
 		return err
 	}
 	r.saved.Equal = true
-	return r.h.Enter(ctx, "opening", openWithin, "the digests are equal, clients may use the table", &r.saved)
+	return r.h.Enter(ctx, "opening", openWithin, "the digests match; opening the table to clients", &r.saved)
 }
 
 // fill makes the table, brings its rows and compares them with the backup.
@@ -248,7 +248,7 @@ func (r *run) fill(ctx context.Context, s *store.Store) error {
 		return err
 	}
 	r.saved.Table = id
-	if err := r.h.Enter(ctx, "bringing rows", makeWithin, "nodes write the new table as it was at "+Describe(r.saved.Backup, r.saved.Moment), &r.saved); err != nil {
+	if err := r.h.Enter(ctx, "bringing rows", makeWithin, "writing the new table as it was at "+Describe(r.saved.Backup, r.saved.Moment), &r.saved); err != nil {
 		return err
 	}
 	err = r.load(ctx, id)
@@ -304,7 +304,7 @@ func (r *run) look(ctx context.Context, s *store.Store) error {
 	only.Tables = []manifest.Table{*r.source}
 	problems, err := s.Verify(ctx, &only, store.VerifyOptions{Quick: true})
 	if err == nil && len(problems) > 0 {
-		err = fmt.Errorf("backup %s is damaged: %d files of table %s, the first is %s of partition %d: %s",
+		err = fmt.Errorf("backup %s is damaged: %d files of table %s are affected, first %s of partition %d: %s",
 			m.ID, len(problems), r.source.Name, problems[0].File, problems[0].Partition, problems[0].What)
 		return r.suggest(ctx, s, r.saved.Backup, err)
 	}
@@ -324,9 +324,9 @@ func (r *run) suggest(ctx context.Context, s *store.Store, bad manifest.ID, err 
 	damaged := func(object string) bool { return strings.Contains(err.Error(), object) }
 	good, lookErr := s.NewestGood(ctx, bad, name, damaged)
 	if lookErr != nil || good == "" {
-		return fmt.Errorf("%w; no older backup whose files are all there has the table", err)
+		return fmt.Errorf("%w; no older intact backup has the table", err)
 	}
-	return fmt.Errorf("%w; the newest older backup whose files are all there is %s", err, good)
+	return fmt.Errorf("%w; the newest older intact backup is %s", err, good)
 }
 
 // load has the nodes make the files and take them in.
@@ -351,10 +351,10 @@ func (r *run) takeIn(ctx context.Context, d *load.Driver, kind string, spec json
 	_, err := d.Make(ctx, kind, spec, func(completed, total int64, trouble string) {
 		why := "fetching from " + r.spec.From + " and writing"
 		if r.backup != nil && r.backup.Unpinned != nil {
-			why += "; the folder accepts no pin, so do not remove the backup meanwhile"
+			why += "; the backup cannot be pinned, so do not remove it meanwhile"
 		}
 		if trouble != "" {
-			why += "; trying again after: " + trouble
+			why += "; retrying after: " + trouble
 		}
 		r.h.Progress(completed, total, "bytes", why)
 	})
@@ -391,9 +391,9 @@ func (r *run) compare(ctx context.Context, partitions int32) (err error) {
 	case err != nil:
 		return err
 	case r.partly() && (got.Rows != want.Rows || got.Sum != want.Sum):
-		return fmt.Errorf("the new table has %d rows with the digest %s, and %d with %s were made: it is removed", got.Rows, got.Sum, want.Rows, want.Sum)
+		return fmt.Errorf("the new table has %d rows with digest %s, but %d with %s were written: removing the table", got.Rows, got.Sum, want.Rows, want.Sum)
 	case !r.partly() && got != want:
-		return fmt.Errorf("the new table has the digest %s, the backup says %s: it is removed", got, want)
+		return fmt.Errorf("the new table has digest %s, but the backup has %s: removing the table", got, want)
 	}
 	return nil
 }

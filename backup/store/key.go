@@ -29,7 +29,7 @@ const (
 )
 
 // ErrNoKey: the backup is encrypted, and its key was not given.
-var ErrNoKey = errors.New("the backup is encrypted with another key than was given, or none was")
+var ErrNoKey = errors.New("the backup is encrypted, and the key is missing or wrong")
 
 // Key encrypts what a backup holds: the rows, and not the names and numbers of its manifest. Nil encrypts nothing. It is safe for concurrent
 // use.
@@ -53,11 +53,11 @@ func ReadKey(path string) (*Key, error) {
 	}
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("key of backups: %w", err)
+		return nil, fmt.Errorf("backup key: %w", err)
 	}
 	secret, err := hex.DecodeString(strings.TrimSpace(string(text)))
 	if err != nil || len(secret) != secretBytes {
-		return nil, fmt.Errorf("key of backups: %s must hold %d hex digits and nothing else: make one with pegasus backup key", path, 2*secretBytes)
+		return nil, fmt.Errorf("backup key: %s must contain %d hex digits and nothing else: create one with pegasus backup key", path, 2*secretBytes)
 	}
 	return newKey(secret)
 }
@@ -238,7 +238,7 @@ func (s *Store) Unseal(sealed []byte, keyID, name string) ([]byte, error) {
 		return sealed, nil
 	}
 	if s.key == nil || s.key.id != keyID {
-		return nil, fmt.Errorf("%s: %w: it is key %s", s.address(name), ErrNoKey, keyID)
+		return nil, fmt.Errorf("%s: %w: it needs key %s", s.address(name), ErrNoKey, keyID)
 	}
 	in, err := s.key.open(io.NopCloser(bytes.NewReader(sealed)), name)
 	if err != nil {
@@ -263,7 +263,7 @@ func (k *Key) openInline(m *manifest.Manifest, name string) error {
 		return nil
 	}
 	if m.Encryption.Scheme != Scheme {
-		return fmt.Errorf("%s: %w: its encryption is %q, this program knows %s", name, manifest.ErrInvalid, m.Encryption.Scheme, Scheme)
+		return fmt.Errorf("%s: %w: its encryption is %q, and this release supports %s", name, manifest.ErrInvalid, m.Encryption.Scheme, Scheme)
 	}
 	if k == nil || m.Encryption.KeyID != k.id {
 		for f := range m.Files {

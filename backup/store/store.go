@@ -27,7 +27,7 @@ const (
 
 var (
 	// ErrNoStore: the folder holds no backups.
-	ErrNoStore = errors.New("no backups are kept here")
+	ErrNoStore = errors.New("not a backup folder")
 	// ErrForeign: the folder belongs to another cluster (B4).
 	ErrForeign = errors.New("the folder belongs to another cluster")
 	// ErrNoBackup: there is no backup of that ID.
@@ -103,7 +103,7 @@ func (s *Store) Backups(ctx context.Context) ([]manifest.ID, error) {
 		}
 		id, err := manifest.ParseID(strings.TrimSuffix(path.Base(info.Name), jsonSuffix))
 		if err != nil || info.Name != backupName(id) {
-			return nil, fmt.Errorf("%s is not the manifest of a backup: move it away", s.address(info.Name))
+			return nil, fmt.Errorf("%s is not a backup manifest: move it out of the folder", s.address(info.Name))
 		}
 		ids = append(ids, id)
 	}
@@ -173,7 +173,7 @@ func (s *Store) sameBackup(ctx context.Context, m *manifest.Manifest) error {
 		return err
 	}
 	if string(a) != string(b) {
-		return fmt.Errorf("%s: another backup of that ID: %w", s.address(backupName(m.ID)), fs.ErrExist)
+		return fmt.Errorf("%s: another backup has that ID: %w", s.address(backupName(m.ID)), fs.ErrExist)
 	}
 	return nil
 }

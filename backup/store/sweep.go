@@ -33,7 +33,7 @@ const (
 )
 
 // ErrPinned: a job relies on the backup.
-var ErrPinned = errors.New("a job relies on it")
+var ErrPinned = errors.New("a job is using it")
 
 // SweepResult says what a sweep did, or would do.
 type SweepResult struct {
@@ -408,7 +408,7 @@ func (w *sweep) readManifests(ctx context.Context) error {
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("%w: what it needs is unknown, so nothing is removed: remove that backup", err)
+			return fmt.Errorf("%w: the files it needs are unknown, so nothing is removed: remove that backup", err)
 		}
 		w.read[id] = true
 		for object := range m.Objects {
@@ -431,7 +431,7 @@ func (w *sweep) readKept(ctx context.Context) error {
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("%w: what it needs is unknown, so nothing is removed", err)
+			return fmt.Errorf("%w: the files it needs are unknown, so nothing is removed", err)
 		}
 		w.kept[info.Name] = true
 		for i := range k.Files {
@@ -468,7 +468,7 @@ func (w *sweep) unneeded(ctx context.Context) (map[string]int64, error) {
 			continue
 		}
 		if _, err := manifest.CheckObject(object); err != nil {
-			return nil, fmt.Errorf("%s: %w: move it away", w.store.address(info.Name), err)
+			return nil, fmt.Errorf("%s: %w: move it out of the folder", w.store.address(info.Name), err)
 		}
 		if !marked[object] && info.Modified.Before(pinned) {
 			found[object] = info.Bytes

@@ -130,7 +130,7 @@ func (w *sweep) unhide(ctx context.Context, t trashed) error {
 func (s *Store) renameObject(ctx context.Context, from, to string) error {
 	files, ok := s.files.(blob.Renamer)
 	if !ok {
-		return fmt.Errorf("%w, and this storage cannot rename files: make room for one file and try again", blob.ErrFull)
+		return fmt.Errorf("%w, and this storage cannot rename files: free space for one file and try again", blob.ErrFull)
 	}
 	return files.Rename(ctx, path.Join(objectsFolder, from), path.Join(objectsFolder, to))
 }

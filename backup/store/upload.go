@@ -173,7 +173,7 @@ func (w *Writer) file(ctx context.Context, from string, opts UploadOptions) (man
 func readWhole(from string, bytes int64) ([]byte, error) {
 	data, err := os.ReadFile(from)
 	if err == nil && int64(len(data)) != bytes {
-		err = fmt.Errorf("%s changes while it is read: it had %d bytes, now %d", from, bytes, len(data))
+		err = fmt.Errorf("%s changed while it was read: it had %d bytes, now %d", from, bytes, len(data))
 	}
 	return data, err
 }

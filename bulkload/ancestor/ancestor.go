@@ -115,7 +115,7 @@ func choose(found map[string]string, name string) (string, error) {
 	case len(all) == 1:
 		return all[0], nil
 	case len(all) == 0:
-		return "", errors.New("has no file TABLE_ID/PARTITION/current_checkpoint: name the folder of a backup, whose name is a number")
+		return "", errors.New("has no file TABLE_ID/PARTITION/current_checkpoint: name the folder of one backup, whose name is a number")
 	case len(named) > 1:
 		return "", fmt.Errorf("has several backups of %s, %s and %s among them: name the folder of one", name, named[0], named[1])
 	}
@@ -161,7 +161,7 @@ func (t *Table) readPart(ctx context.Context, index int) error {
 	}
 	folder := path.Join(strconv.Itoa(index), strings.TrimSpace(string(text)))
 	if blob.CheckName(folder) != nil || path.Dir(folder) != strconv.Itoa(index) {
-		return fmt.Errorf("%w: %s names %.80q, which is no folder", ErrBackup, mark, text)
+		return fmt.Errorf("%w: %s names %.80q, which is not a folder", ErrBackup, mark, text)
 	}
 	var listed struct {
 		Files []file `json:"files"`
@@ -328,7 +328,7 @@ func (r *Rows) fetch(ctx context.Context, name string, f file) error {
 		return fmt.Errorf("copy %s: %w", name, err)
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); n != f.Size || f.MD5 != "" && !strings.EqualFold(got, f.MD5) {
-		return fmt.Errorf("%w: %s has MD5 %s, and the backup says %d bytes with %s: it was cut short or changed", ErrBackup, name, got, f.Size, f.MD5)
+		return fmt.Errorf("%w: %s has MD5 %s, but the backup lists %d bytes with %s: the file is truncated or changed", ErrBackup, name, got, f.Size, f.MD5)
 	}
 	r.read(n)
 	return nil

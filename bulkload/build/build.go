@@ -71,7 +71,7 @@ func Build(ctx context.Context, source Source, store blob.Store, opts Options) (
 	opts.MemoryBytes, opts.fanIn = cmp.Or(opts.MemoryBytes, 512<<20), cmp.Or(opts.fanIn, maxFanIn)
 	dir, err := os.MkdirTemp(opts.Set.Scratch, "pegasus-build-")
 	if err != nil {
-		return Report{}, fmt.Errorf("build set: %w", err)
+		return Report{}, fmt.Errorf("build dataset: %w", err)
 	}
 	defer os.RemoveAll(dir)
 	b := builder{source: source, opts: opts, partitions: opts.Set.Table.PartitionCount}

@@ -64,7 +64,7 @@ func Maker(opts MakerOptions) load.Maker {
 		}
 		files, err := opts.fromSet(ctx, &spec, s, o, progress)
 		if err != nil && spec.Follow != nil && opts.Far != nil && ctx.Err() == nil {
-			opts.Logger.Info("rows of a load come from the nodes of the cluster that has taken it in: its set cannot be read here",
+			opts.Logger.Info("cannot read a load's dataset here; fetching its rows from the cluster that ingested it",
 				"load", o.Load, "partition", o.Partition.String(), "set", spec.From, "error", err)
 			return opts.fromFar(ctx, &spec, s, o, progress)
 		}
@@ -86,7 +86,7 @@ func (m *MakerOptions) fromSet(ctx context.Context, spec *Spec, s load.Stage, o 
 		return load.Files{}, err
 	}
 	if !spec.isOf(manifest, o.Load) {
-		return load.Files{}, fmt.Errorf("%w: %s holds load %s by now, and was to hold another: begin anew", set.ErrInvalid, files, manifest.LoadID)
+		return load.Files{}, fmt.Errorf("%w: %s was replaced by load %s: start the load again", set.ErrInvalid, files, manifest.LoadID)
 	}
 	known, err := recall(s, &o)
 	if err != nil {

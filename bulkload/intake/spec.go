@@ -41,17 +41,17 @@ const DefaultTouchedBytes = 1 << 30
 
 func parseSpec(raw json.RawMessage) (s Spec, err error) {
 	if err := json.Unmarshal(raw, &s); err != nil {
-		return s, fmt.Errorf("what is to be loaded: %w", err)
+		return s, fmt.Errorf("read the bulk load's spec: %w", err)
 	}
 	switch {
 	case s.From == "":
-		return s, errors.New("where the set is, is missing")
+		return s, errors.New("a bulk load needs the URL of its dataset")
 	case s.Table == "":
-		return s, errors.New("the table that the set is to be loaded into is missing")
+		return s, errors.New("a bulk load needs a table")
 	case s.MaxTouchedBytes < 0:
 		return s, fmt.Errorf("max_touched_bytes is %d", s.MaxTouchedBytes)
 	case s.Follow != nil && (load.CheckID(s.Follow.Load) != nil || s.Follow.Timetag.Cluster() == 0):
-		return s, fmt.Errorf("load %q with timetag %s is none of another cluster", s.Follow.Load, s.Follow.Timetag)
+		return s, fmt.Errorf("load %q with timetag %s is not from another cluster", s.Follow.Load, s.Follow.Timetag)
 	}
 	if s.MaxTouchedBytes == 0 {
 		s.MaxTouchedBytes = DefaultTouchedBytes

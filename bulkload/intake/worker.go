@@ -100,7 +100,7 @@ func readSaved(id string, raw json.RawMessage) (*saved, error) {
 	}
 	s := new(saved)
 	if err := json.Unmarshal(raw, s); err != nil {
-		return nil, fmt.Errorf("read what job %s has saved: %w", id, err)
+		return nil, fmt.Errorf("read the saved state of job %s: %w", id, err)
 	}
 	return s, nil
 }
@@ -142,7 +142,7 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 	err = w.ingest(ctx, h, &spec, s, d)
 	if spec.Follow == nil && w.replaced(&spec, s) {
 		// An unfinished ingest is still retried, so that the old table is whole if it is recalled.
-		return fmt.Errorf("%w: another table has taken the place of %s since the load was decided, and lacks its rows: "+
+		return fmt.Errorf("%w: table %s was replaced after the load was committed, and the new table lacks its rows: "+
 			"start the load again", cmp.Or(err, job.ErrHopeless), spec.Table)
 	}
 	return err
@@ -156,7 +156,7 @@ func (w *Worker) replaced(spec *Spec, s *saved) bool {
 
 // check looks whether the load can be done. done says that it was, before (I2).
 func (w *Worker) check(ctx context.Context, h *job.Handle, spec *Spec) (_ *saved, done bool, err error) {
-	if err := h.Enter(ctx, stateChecking, checkWithin, "looking at the set and the table", nil); err != nil {
+	if err := h.Enter(ctx, stateChecking, checkWithin, "checking the dataset and the table", nil); err != nil {
 		return nil, false, err
 	}
 	s := new(saved)
@@ -170,7 +170,7 @@ func (w *Worker) check(ctx context.Context, h *job.Handle, spec *Spec) (_ *saved
 		return nil, false, err
 	}
 	if table.ReadOnly != "" && spec.Follow == nil {
-		return nil, false, fmt.Errorf("table %s takes no load: %s", spec.Table, table.ReadOnly)
+		return nil, false, fmt.Errorf("table %s accepts no bulk load: %s", spec.Table, table.ReadOnly)
 	}
 	s.Table = table.ID
 	var busy error          // with another set: this one may have been taken in before
@@ -191,20 +191,20 @@ func (w *Worker) check(ctx context.Context, h *job.Handle, spec *Spec) (_ *saved
 		case old.Phase == load.Ingested || old.Phase == load.Ended:
 			ingested++
 		case old.ID != "" && busy == nil:
-			return nil, false, fmt.Errorf("partition %d takes part in load %s, which is %s: another job is at it, or has not cleaned up yet", i, old.ID, old.Phase)
+			return nil, false, fmt.Errorf("partition %d is in load %s, which is %s: another job is running it, or has not cleaned up yet", i, old.ID, old.Phase)
 		}
 	}
 	switch {
 	case ingested == len(before):
-		h.Progress(1, 1, "loads", fmt.Sprintf("load %s was taken into table %s before: nothing was to be done", s.Load, spec.Table))
+		h.Progress(1, 1, "loads", fmt.Sprintf("load %s was already ingested into table %s: nothing to do", s.Load, spec.Table))
 		return nil, true, nil
 	case busy != nil:
 		return nil, false, busy
 	case ingested > 0:
-		return nil, false, fmt.Errorf("load %s is being taken into table %s by another job: %d of %d partitions have it", s.Load, spec.Table, ingested, len(before))
+		return nil, false, fmt.Errorf("another job is ingesting load %s into table %s: %d of %d partitions have it", s.Load, spec.Table, ingested, len(before))
 	}
 	if spec.Follow != nil {
-		return s, false, h.Enter(ctx, stateStarting, stageWithin, "following a load of another cluster", s)
+		return s, false, h.Enter(ctx, stateStarting, stageWithin, "ingesting a bulk load of another cluster", s)
 	}
 	return s, false, h.Enter(ctx, stateStarting, startWithin, "agreeing on the load's timetag with all partitions", s)
 }
@@ -222,12 +222,12 @@ func (w *Worker) claim(ctx context.Context, h *job.Handle, s *saved) error {
 			return err
 		}
 		if other != nil && other.Table == s.Table {
-			return fmt.Errorf("job %s loads a set into this table, and has not ended: one load at a time", j.ID)
+			return fmt.Errorf("job %s is loading into this table: only one bulk load runs at a time", j.ID)
 		}
 	}
 	claimed := *s
 	claimed.Checking = true
-	return h.Enter(ctx, stateChecking, checkWithin, "looking at what the partitions know of the load", &claimed)
+	return h.Enter(ctx, stateChecking, checkWithin, "reading the load's state from the partitions", &claimed)
 }
 
 // checkSet reads what the set says of itself. That of another cluster's load may be out of reach here: who makes the files sees to that.
@@ -256,7 +256,7 @@ func (w *Worker) prepare(ctx context.Context, h *job.Handle, spec *Spec, s *save
 			return err
 		}
 		s.Started = true
-		if err := h.Enter(ctx, stateStaging, stageWithin, "the nodes read the set, check it, and make files of it", s); err != nil {
+		if err := h.Enter(ctx, stateStaging, stageWithin, "reading and checking the dataset, and staging SSTables", s); err != nil {
 			return err
 		}
 	}
@@ -285,10 +285,10 @@ func (w *Worker) prepare(ctx context.Context, h *job.Handle, spec *Spec, s *save
 			return err
 		}
 		if w.replaced(spec, s) {
-			return fmt.Errorf("another table has taken the place of %s during the load: start it again", spec.Table)
+			return fmt.Errorf("table %s was replaced during the load: start it again", spec.Table)
 		}
 	}
-	return h.Decide(ctx, stateIngesting, ingestWithin, "all partitions take the load in", s)
+	return h.Decide(ctx, stateIngesting, ingestWithin, "ingesting the load in all partitions", s)
 }
 
 // start has all partitions take part in the load. One that is followed waits for another one to end.
@@ -320,7 +320,7 @@ func (w *Worker) stage(ctx context.Context, h *job.Handle, spec *Spec, s *saved,
 		s.Rows = rows
 	}
 	if rows != s.Rows {
-		return fmt.Errorf("%w: %s says %d rows, and its files have %d: build the set anew", set.ErrInvalid, set.ManifestName, s.Rows, rows)
+		return fmt.Errorf("%w: %s says %d rows, and its files have %d: rebuild the dataset", set.ErrInvalid, set.ManifestName, s.Rows, rows)
 	}
 	return d.Seal(ctx)
 }
@@ -331,9 +331,9 @@ func (w *Worker) make(ctx context.Context, h *job.Handle, spec *Spec, s *saved, 
 	defer stop(nil)
 	renewed, renewedAt := time.Now(), int64(0)
 	return d.Make(ctx, Kind, h.Spec(), func(completed, total int64, trouble string) {
-		why := "the nodes read the set, check it, and make files of it"
+		why := "reading and checking the dataset, and staging SSTables"
 		if trouble != "" {
-			why += "; trying again after: " + trouble
+			why += "; retrying after: " + trouble
 		}
 		h.Progress(completed, total, "bytes", why)
 		if s.Decided == 0 && completed > renewedAt && time.Since(renewed) > renewEvery {
@@ -352,7 +352,7 @@ func (w *Worker) make(ctx context.Context, h *job.Handle, spec *Spec, s *saved, 
 }
 
 // errElsewhere: what a load would bring here now would be missing where the table's clients are, and give way once this cluster gets what they wrote.
-var errElsewhere = errors.New("the table takes no load any more")
+var errElsewhere = errors.New("the table no longer accepts bulk loads")
 
 func (w *Worker) served(table int32) error {
 	why, err := w.Cluster.Elsewhere(table)
@@ -378,7 +378,7 @@ func (w *Worker) awaitServed(ctx context.Context, table int32) error {
 // ingest ends a load that was decided.
 func (w *Worker) ingest(ctx context.Context, h *job.Handle, spec *Spec, s *saved, d *load.Driver) error {
 	if has, err := w.Cluster.Has(s.Table); err == nil && !has {
-		h.Progress(1, 1, "loads", fmt.Sprintf("table %s was dropped while load %s was taken in", spec.Table, s.Load))
+		h.Progress(1, 1, "loads", fmt.Sprintf("table %s was dropped while load %s was being ingested", spec.Table, s.Load))
 		return nil
 	}
 	// gofail: var crashAfterDecision struct{}
@@ -398,14 +398,14 @@ func (w *Worker) ingest(ctx context.Context, h *job.Handle, spec *Spec, s *saved
 		if errors.Is(err, load.ErrRefused) || errors.Is(err, load.ErrOverrun) {
 			return w.giveUp(ctx, d, err)
 		}
-		return cmp.Or(err, errors.New("what partitions had lost by a recovery was made again"))
+		return cmp.Or(err, errors.New("staged the files again that partitions had lost in a forced recovery"))
 	case err != nil:
 		return err
 	}
 	took := time.Since(began)
 	// gofail: var crashAfterIngestEverywhere struct{}
 	// crash()
-	h.Progress(1, 1, "loads", fmt.Sprintf("table %s has all %d rows of load %s; its partitions showed them within %d ms of each other",
+	h.Progress(1, 1, "loads", fmt.Sprintf("table %s has all %d rows of load %s; they became visible in all partitions within %d ms",
 		spec.Table, s.Rows, s.Load, took.Milliseconds()))
 	return nil
 }
@@ -415,7 +415,7 @@ func (w *Worker) giveUp(ctx context.Context, d *load.Driver, err error) error {
 	if err := d.Abandon(ctx); err != nil {
 		return err
 	}
-	return fmt.Errorf("%w: the load's rows are missing in a part of the table, all other partitions have them: build the set anew and load it again, unless a link is to bring them: %w",
+	return fmt.Errorf("%w: some partitions lack the load's rows, and all others have them: rebuild the dataset and load it again, unless a link will bring them: %w",
 		job.ErrHopeless, err)
 }
 

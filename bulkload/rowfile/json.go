@@ -29,7 +29,7 @@ func newJSONReader(f io.Closer, text *bufio.Reader, opts Options) (*jsonReader, 
 		return nil, err
 	}
 	if bytes.HasPrefix(start, []byte("[")) {
-		return nil, errors.New("it is one JSON array: want an object in each line (jq -c '.[]' makes that of it)")
+		return nil, errors.New("the file is one JSON array: want one object per line (jq -c '.[]' converts it)")
 	}
 	r := &jsonReader{Closer: f, from: text, names: Fields}
 	for field, c := range opts.Columns {
@@ -50,7 +50,7 @@ func (r *jsonReader) nextLine() ([]byte, error) {
 		r.long = r.long[:0]
 		for err == bufio.ErrBufferFull {
 			if r.long = append(r.long, line...); len(r.long) > 2*set.MaxRowBytes {
-				return nil, fmt.Errorf("line %d has more than %d bytes: want an object in each line", r.at, 2*set.MaxRowBytes)
+				return nil, fmt.Errorf("line %d has more than %d bytes: want one object per line", r.at, 2*set.MaxRowBytes)
 			}
 			line, err = r.from.ReadSlice('\n')
 		}
@@ -85,7 +85,7 @@ func (r *jsonReader) object(line []byte, got *fields) error {
 	}
 	var object map[string]json.RawMessage
 	if err := json.Unmarshal(line, &object); err != nil {
-		return fmt.Errorf("it is no JSON object: %w", err)
+		return fmt.Errorf("it is not a JSON object: %w", err)
 	}
 	for field, name := range r.names {
 		raw, ok := object[name]
@@ -117,7 +117,7 @@ func textOf(raw json.RawMessage) ([]byte, error) {
 		return nil, err
 	}
 	if strings.ContainsRune(text, utf8.RuneError) && !bytes.ContainsRune(raw, utf8.RuneError) && !bytes.Contains(bytes.ToLower(raw), []byte(`\ufffd`)) {
-		return nil, errors.New("it has half of a surrogate pair, which stands for no character")
+		return nil, errors.New("it has an unpaired UTF-16 surrogate, which is not a character")
 	}
 	return []byte(text), nil
 }

@@ -53,7 +53,7 @@ func openParquet(name string, opts Options) (_ reader, err error) {
 	}
 	file, err := parquet.OpenFile(f, size, parquet.SkipBloomFilters(true), parquet.SkipPageIndex(true), parquet.ReadBufferSize(readBytes))
 	if err != nil {
-		return nil, fmt.Errorf("it is no Parquet file, or was cut short: %w", err)
+		return nil, fmt.Errorf("it is not a Parquet file, or is truncated: %w", err)
 	}
 	r := &parquetReader{file: f, told: opts.Read, groups: file.RowGroups(), perRow: size / max(file.NumRows(), 1)}
 	return r, r.find(file.Root().Columns(), opts)
@@ -76,7 +76,7 @@ func (r *parquetReader) find(columns []*parquet.Column, opts Options) error {
 		}
 		c := columns[i]
 		if !c.Leaf() || c.Repeated() {
-			return fmt.Errorf("column %q holds a group or a list of values: want one value in each row", c.Name())
+			return fmt.Errorf("column %q is a group or a list: want one value in each row", c.Name())
 		}
 		text, err := textOfType(c.Type())
 		if err != nil {
@@ -90,7 +90,7 @@ func (r *parquetReader) find(columns []*parquet.Column, opts Options) error {
 func (r *parquetReader) line() int64 { return r.at }
 
 // damaged is the error for what the library panics at: bytes that nobody wrote in good faith.
-func damaged(p any) error { return fmt.Errorf("the file is damaged: reading it fails with: %v", p) }
+func damaged(p any) error { return fmt.Errorf("the file is damaged: %v", p) }
 
 func (r *parquetReader) read(got *fields) (err error) {
 	defer func() {

@@ -25,7 +25,7 @@ const maxScale = 100
 // valueText appends a value as text to dst.
 type valueText func(dst []byte, v parquet.Value) []byte
 
-// textOfType says how values of a type are written; docs/bulkload.md lists it. A type whose bytes would mislead is refused.
+// textOfType says how values of a type are written; docs/reference/bulkload.md lists it. A type whose bytes would mislead is refused.
 func textOfType(t parquet.Type) (valueText, error) {
 	logical := t.LogicalType()
 	if logical == nil {
@@ -57,7 +57,7 @@ func textOfType(t parquet.Type) (valueText, error) {
 }
 
 func notRead(t parquet.Type) error {
-	return fmt.Errorf("values of type %s are not read: write them as a string or a plain number", t)
+	return fmt.Errorf("values of type %s are not supported: write them as a string or a plain number", t)
 }
 
 // plainText is for values that are what they are stored as.

@@ -180,7 +180,7 @@ func formatOf(name, told string) (string, error) {
 	ending := strings.TrimPrefix(filepath.Ext(strings.TrimSuffix(strings.ToLower(name), ".gz")), ".")
 	format := cmp.Or(told, ending)
 	if !slices.Contains(Formats, format) {
-		return "", fmt.Errorf("%s: format %q is not known: want one of %s, also with .gz behind it, or name the format with --format",
+		return "", fmt.Errorf("%s: unknown format %q: want one of %s, optionally followed by .gz, or name the format with --format",
 			name, format, strings.Join(Formats, ", "))
 	}
 	return format, nil
@@ -324,7 +324,7 @@ func decode(text []byte, e Encoding) ([]byte, error) {
 		return out, nil
 	}
 	if !utf8.Valid(text) {
-		return nil, fmt.Errorf("%.40q is not UTF-8: save the file as UTF-8, or choose the encoding raw if these bytes are meant", text)
+		return nil, fmt.Errorf("%.40q is not UTF-8: save the file as UTF-8, or choose the encoding raw to keep these bytes", text)
 	}
 	return text, nil
 }

@@ -81,7 +81,7 @@ func decoded(from *bufio.Reader) (*bufio.Reader, error) {
 		utf16 := unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM).NewDecoder()
 		return bufio.NewReaderSize(transform.NewReader(from, utf16), peekBytes), nil
 	case bytes.IndexByte(start, 0) >= 0:
-		return nil, errors.New("it is no text, or UTF-16 without a byte-order mark: save it as UTF-8")
+		return nil, errors.New("it is not text, or is UTF-16 without a byte-order mark: save it as UTF-8")
 	}
 	return from, nil
 }
@@ -141,7 +141,7 @@ func excelSeparator(start []byte) (separator rune, length int) {
 // headerOf reads the first line, with the separator by which it has the wanted columns.
 func headerOf(start []byte, opts Options) (header []string, separator rune, err error) {
 	if line, _, ok := bytes.Cut(start, []byte("\r")); ok && !bytes.Contains(start, []byte("\n")) && len(line)+1 < len(start) {
-		return nil, 0, errors.New("its lines end with carriage returns alone: save it with line feeds (tr '\\r' '\\n' makes them)")
+		return nil, 0, errors.New("its lines end with carriage returns alone: save it with line feeds (tr '\\r' '\\n' converts it)")
 	}
 	separators := []rune{',', ';', '\t', '|'}
 	if opts.Separator != 0 {
@@ -195,7 +195,7 @@ func findColumns(header []string, opts Options) (columns [fieldCount]int, err er
 				continue
 			}
 			if strings.TrimSpace(column) != column && opts.Spaces == "" {
-				return columns, fmt.Errorf("the column %q has spaces around its name, and its values may have them too: say --spaces trim or --spaces keep", column)
+				return columns, fmt.Errorf("column %q has spaces around its name, and its values may too: use --spaces trim or --spaces keep", column)
 			}
 			if columns[field] >= 0 {
 				return columns, fmt.Errorf("two columns are called %q: rename one", name)
@@ -226,7 +226,7 @@ func noColumn(field int, name string, header []string, opts Options) error {
 		has[i] = fmt.Sprintf("%.40q", header[i])
 	}
 	if opts.NoHeader {
-		return fmt.Errorf("it has columns 1 to %d: say with --column which of them is the %s, as in --column %s=1", len(header), Fields[field], Fields[field])
+		return fmt.Errorf("it has columns 1 to %d: choose the %s with --column, as in --column %s=1", len(header), Fields[field], Fields[field])
 	}
 	return fmt.Errorf("it has no column %q for the %s: the first line has %s: choose one with --column %s=NAME, or use --no-header if that is a row",
 		name, Fields[field], strings.Join(has, ", "), Fields[field])
@@ -299,7 +299,7 @@ func (r *csvReader) bad(wrong *csv.ParseError, record []string) error {
 			Reason: fmt.Sprintf("it has %d columns, and the first line has %d", len(record), r.csv.FieldsPerRecord)}
 	}
 	if wrong.Line != wrong.StartLine {
-		return fmt.Errorf("line %d: a quoted text begins there, and goes wrong in line %d: %w: close the quote, or double those that belong to the text",
+		return fmt.Errorf("line %d: a quoted field starts here and is malformed in line %d: %w: close the quote, or double the quotes inside the field",
 			r.line(), int64(wrong.Line)+r.skipped, wrong.Err)
 	}
 	return &BadRow{Line: r.line(), Reason: wrong.Err.Error(), Text: fmt.Sprintf("%.200q", record)}

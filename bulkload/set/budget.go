@@ -39,7 +39,7 @@ func (b *budget) charge(f File) error {
 	}
 	if b.used.Add(int64(len(indent)+len(entry)+len(",\n"))) > b.limit {
 		return fmt.Errorf("%s is full at file %s, whose first and last key have %d bytes: "+
-			"split the input into several sets, or build for fewer partitions",
+			"split the input into several datasets, or build for fewer partitions",
 			ManifestName, f.Name, len(f.FirstKey)+len(f.LastKey))
 	}
 	return nil

@@ -21,7 +21,7 @@ import (
 func Fetch(ctx context.Context, store blob.Store, f File, files engine.FS, path string) error {
 	r, err := store.Open(ctx, f.Name, 0, -1)
 	if errors.Is(err, fs.ErrNotExist) {
-		return invalidFile(f, "it is missing from %s: copy the set again, or build it anew", store)
+		return invalidFile(f, "it is missing from %s: copy the dataset again, or rebuild it", store)
 	}
 	if err != nil {
 		return fmt.Errorf("fetch %s: %w", f.Name, err)
@@ -39,7 +39,7 @@ func Fetch(ctx context.Context, store blob.Store, f File, files engine.FS, path 
 	if err = errors.Join(err, to.Close()); err != nil {
 		return fmt.Errorf("fetch %s: %w", f.Name, err)
 	}
-	const hint = "it was changed or cut short after the set was built: copy the set again, or build it anew"
+	const hint = "it was changed or truncated after the build: copy the dataset again, or rebuild it"
 	if n != f.Bytes {
 		return invalidFile(f, "it has %s bytes, not %d: %s", atMost(n, f.Bytes), f.Bytes, hint)
 	}
@@ -80,7 +80,7 @@ func (m *Manifest) ReadRows(files engine.FS, path string, partition int32, f Fil
 	case errors.As(err, &own):
 		return own.err
 	case errors.Is(err, sst.ErrCorrupt), errors.Is(err, sst.ErrUnsupported), errors.Is(err, errRow):
-		return invalidFile(f, "%w: build the set anew", err)
+		return invalidFile(f, "%w: rebuild the dataset", err)
 	case err != nil:
 		return fmt.Errorf("read %s: %w", f.Name, err)
 	}
@@ -156,14 +156,14 @@ func (c *rowChecker) place(key []byte, v mutation.Value) error {
 	case c.rows > 0 && bytes.Compare(key, c.last) <= 0:
 		return fmt.Errorf("%w: row %d has key %x, which is not above %x, the one before it", errRow, c.rows+1, clip(key), clip(c.last))
 	case v.Timetag != 0:
-		return fmt.Errorf("%w: row %d, key %x, has timetag %d: want 0, the load gives it one", errRow, c.rows+1, clip(key), v.Timetag)
+		return fmt.Errorf("%w: row %d, key %x, has timetag %d: want 0, because the load assigns it", errRow, c.rows+1, clip(key), v.Timetag)
 	case len(key)+len(v.Data) > MaxRowBytes:
 		return fmt.Errorf("%w: row %d, key %x, has %d bytes, more than %d", errRow, c.rows+1, clip(key), len(key)+len(v.Data), MaxRowBytes)
 	}
 	c.rows++
 	c.last = append(c.last[:0], key...)
 	if c.rows > c.file.Rows {
-		return fmt.Errorf("%w: there are more than the %d that the manifest says", errRow, c.file.Rows)
+		return fmt.Errorf("%w: there are more rows than the %d in the manifest", errRow, c.file.Rows)
 	}
 	return nil
 }
@@ -171,10 +171,10 @@ func (c *rowChecker) place(key []byte, v mutation.Value) error {
 // end holds once all rows have been seen.
 func (c *rowChecker) end() error {
 	if c.rows != c.file.Rows {
-		return invalidFile(c.file, "it has %d rows, and the manifest says %d: build the set anew", c.rows, c.file.Rows)
+		return invalidFile(c.file, "it has %d rows, and the manifest says %d: rebuild the dataset", c.rows, c.file.Rows)
 	}
 	if !bytes.Equal(c.last, c.file.LastKey) {
-		return invalidFile(c.file, "its last key is %x, and the manifest says %x: build the set anew", clip(c.last), clip(c.file.LastKey))
+		return invalidFile(c.file, "its last key is %x, and the manifest says %x: rebuild the dataset", clip(c.last), clip(c.file.LastKey))
 	}
 	return nil
 }

@@ -112,7 +112,7 @@ func (m *Manifest) Digest() (digest.Digest, error) {
 // CheckCluster says whether the set may be loaded into the cluster with this uuid.
 func (m *Manifest) CheckCluster(uuid string) error {
 	if m.ClusterUUID != "" && m.ClusterUUID != uuid {
-		return fmt.Errorf("%w: %s: it is meant for cluster %s, and this is %s: load it there, or build one for this cluster",
+		return fmt.Errorf("%w: %s: it was built for cluster %s, and this is %s: load it there, or build one for this cluster",
 			ErrInvalid, ManifestName, m.ClusterUUID, uuid)
 	}
 	return nil
@@ -122,7 +122,7 @@ func (m *Manifest) CheckCluster(uuid string) error {
 func Read(ctx context.Context, store blob.Store) (*Manifest, error) {
 	info, err := store.Stat(ctx, ManifestName)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%s holds no %s: it is not a bulk-load set, or was never completed: build it again: %w", store, ManifestName, err)
+		return nil, fmt.Errorf("%s has no %s: it is not a bulk-load dataset, or its build did not finish: build it again: %w", store, ManifestName, err)
 	}
 	if err != nil {
 		return nil, err
@@ -147,20 +147,20 @@ func Parse(data []byte) (*Manifest, error) {
 		Format *int `json:"format"`
 	}
 	if err := json.Unmarshal(data, &version); err != nil {
-		return nil, invalidManifest("%v: it was cut short or changed: copy the set again, or build it anew", err)
+		return nil, invalidManifest("%v: it is truncated or changed: copy the dataset again, or rebuild it", err)
 	}
 	switch {
 	case version.Format == nil:
-		return nil, invalidManifest("it has no format: this is not the manifest of a bulk-load set")
+		return nil, invalidManifest("it has no format field: this is not the manifest of a bulk-load dataset")
 	case *version.Format > Format:
-		return nil, invalidManifest("it has format %d, and this version reads up to format %d: upgrade the cluster, or build the set with this version", *version.Format, Format)
+		return nil, invalidManifest("it has format %d, and this release reads up to format %d: upgrade the cluster, or build the dataset with this release", *version.Format, Format)
 	case *version.Format < 1:
-		return nil, invalidManifest("it has format %d, and the first was 1", *version.Format)
+		return nil, invalidManifest("it has format %d, and formats start at 1", *version.Format)
 	}
 	if *version.Format > 1 {
 		var err error
 		if data, err = seal.Remove(data); err != nil {
-			return nil, invalidManifest("%w: copy the set again, or build it anew", err)
+			return nil, invalidManifest("%w: copy the dataset again, or rebuild it", err)
 		}
 	}
 	m := new(Manifest)
@@ -222,7 +222,7 @@ func (m *Manifest) checkPartitions() error {
 			names[f.Name], last = true, f.LastKey
 			sum, carry := bits.Add64(rows, f.Rows, 0)
 			if carry != 0 {
-				return invalidManifest("file %q: rows of all files are more than can be counted", f.Name)
+				return invalidManifest("file %q: the total row count overflows", f.Name)
 			}
 			rows = sum
 		}

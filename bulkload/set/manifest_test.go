@@ -45,7 +45,7 @@ var hostile = map[string]struct {
 	want   string
 }{
 	"newer format":        {func(m *Manifest) { m.Format = 3 }, "upgrade"},
-	"no format":           {func(m *Manifest) { m.Format = 0 }, "the first was 1"},
+	"no format":           {func(m *Manifest) { m.Format = 0 }, "formats start at 1"},
 	"no load id":          {func(m *Manifest) { m.LoadID = "" }, "load_id"},
 	"long table name":     {func(m *Manifest) { m.Table.Name = strings.Repeat("x", 1000) }, "table.name"},
 	"long cluster uuid":   {func(m *Manifest) { m.ClusterUUID = strings.Repeat("x", 1000) }, "cluster_uuid"},
@@ -92,7 +92,7 @@ func TestManifestText(t *testing.T) {
 		"empty":         "",
 		"not JSON":      "hello",
 		"another JSON":  `{"a": 1}`,
-		"cut short":     good[:len(good)/2],
+		"truncated":     good[:len(good)/2],
 		"text behind":   good + "x",
 		"unknown field": strings.Replace(good, `"load_id"`, `"delete_all":true,"load_id"`, 1),
 		"key not hex":   strings.Replace(good, `"first_key":"`, `"first_key":"zz`, 1),

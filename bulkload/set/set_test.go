@@ -177,7 +177,7 @@ var bad = map[string]struct {
 	}, want: "more than"},
 	"wrong hash":       {spoil: func(t *testing.T, path string, _ *File) { flip(t, path, 100) }, want: "SHA-256"},
 	"rotten block":     {spoil: func(t *testing.T, path string, _ *File) { flip(t, path, 100) }, forgive: true, want: "checksum"},
-	"not a table":      {spoil: func(t *testing.T, path string, _ *File) { truncate(t, path, 500) }, forgive: true, want: "build the set anew"},
+	"not a table":      {spoil: func(t *testing.T, path string, _ *File) { truncate(t, path, 500) }, forgive: true, want: "rebuild the dataset"},
 	"wrong order":      {spoil: rewrite(func(rows []Key) { rows[3], rows[4] = rows[4], rows[3] }), forgive: true, want: "not above"},
 	"overlap":          {spoil: rewrite(func(rows []Key) { rows[0] = keyOf(0, 0) }), forgive: true, want: "first_key"},
 	"beyond its range": {spoil: rewrite(func(rows []Key) { rows[len(rows)-1] = keyOf(0, 499) }), forgive: true, want: "last key"},

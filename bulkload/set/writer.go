@@ -69,7 +69,7 @@ func Write(ctx context.Context, store blob.Store, opts Options, fill func(ctx co
 	}
 	scratch, err := os.MkdirTemp(opts.Scratch, "pegasus-set-")
 	if err != nil {
-		return nil, fmt.Errorf("write set: %w", err)
+		return nil, fmt.Errorf("write dataset: %w", err)
 	}
 	defer os.RemoveAll(scratch)
 	w := &Writer{store: store, opts: opts, scratch: scratch, partitions: make([]partition, opts.Table.PartitionCount)}
@@ -94,7 +94,7 @@ func makeRoom(ctx context.Context, store blob.Store, replace bool) error {
 	_, err = store.Stat(ctx, ManifestName)
 	switch {
 	case err == nil && !replace:
-		return fmt.Errorf("%s holds a bulk-load set: choose another folder, or replace it (--replace): %w", store, fs.ErrExist)
+		return fmt.Errorf("%s already has a bulk-load dataset: choose another folder, or replace it (--replace): %w", store, fs.ErrExist)
 	case err == nil:
 		err = store.Remove(ctx, ManifestName)
 	}
@@ -103,7 +103,7 @@ func makeRoom(ctx context.Context, store blob.Store, replace bool) error {
 	}
 	for _, name := range tables {
 		if !replace {
-			return fmt.Errorf("%s holds %s and no %s: the rest of a build that was interrupted, or one that is running: choose another folder, or replace it (--replace): %w",
+			return fmt.Errorf("%s has %s and no %s: a build was interrupted or is still running: choose another folder, or replace it (--replace): %w",
 				store, name, ManifestName, fs.ErrExist)
 		}
 		if err := store.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -123,7 +123,7 @@ func Remove(ctx context.Context, store blob.Store, loadID string) error {
 		return err
 	}
 	if m.LoadID != loadID {
-		return fmt.Errorf("%s holds load %s, not %s", store, m.LoadID, loadID)
+		return fmt.Errorf("%s has load %s, not %s", store, m.LoadID, loadID)
 	}
 	tables, err := tablesIn(ctx, store)
 	if err != nil {
@@ -147,7 +147,7 @@ func tablesIn(ctx context.Context, store blob.Store) (names []string, err error)
 			return nil, err
 		}
 		if !tableName.MatchString(info.Name) {
-			return nil, fmt.Errorf("%s holds %s, which is not of a bulk-load set: choose another folder: %w", store, info.Name, fs.ErrExist)
+			return nil, fmt.Errorf("%s has %s, which is not part of a bulk-load dataset: choose another folder: %w", store, info.Name, fs.ErrExist)
 		}
 		names = append(names, info.Name)
 	}

@@ -50,7 +50,7 @@ func readHandle(b []byte) (handle, []byte, error) {
 func uvarint(b []byte) (uint64, []byte, error) {
 	v, n := binary.Uvarint(b)
 	if n <= 0 {
-		return 0, nil, corrupt("a number is cut short")
+		return 0, nil, corrupt("a number is truncated")
 	}
 	return v, b[n:], nil
 }
@@ -62,7 +62,7 @@ func prefixed(b []byte) (text, rest []byte, err error) {
 		return nil, nil, err
 	}
 	if n > uint64(len(b)) {
-		return nil, nil, corrupt("%d bytes are announced, and %d are there", n, len(b))
+		return nil, nil, corrupt("%d bytes declared, %d present", n, len(b))
 	}
 	return b[:n], b[n:], nil
 }
@@ -248,7 +248,7 @@ func (e *entries) handle(b []byte, whole bool) (rest []byte, err error) {
 	} else {
 		delta, n := binary.Varint(b)
 		if n <= 0 {
-			return nil, corrupt("a number is cut short")
+			return nil, corrupt("a number is truncated")
 		}
 		e.previous.offset += e.previous.size + trailerBytes
 		e.previous.size += uint64(delta)

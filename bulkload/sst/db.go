@@ -56,7 +56,7 @@ func (db *DB) checkLogs() error {
 	}
 	for _, log := range logs {
 		if info, err := os.Stat(log); err != nil || info.Size() > 0 {
-			return errors.Join(err, fmt.Errorf("%w: %s has writes that are in no table yet", ErrUnsupported, filepath.Base(log)))
+			return errors.Join(err, fmt.Errorf("%w: %s has writes that were not flushed to an SSTable", ErrUnsupported, filepath.Base(log)))
 		}
 	}
 	return nil

@@ -60,7 +60,7 @@ func eachRecord(data []byte, fn func(record []byte) error) error {
 			continue
 		}
 		if n > left-header || at+header+n > len(data) {
-			return corrupt("the manifest is cut short at %d", at)
+			return corrupt("the manifest is truncated at %d", at)
 		}
 		part := data[at+header:][:n]
 		if maskedCRC(data[at+6:][:n+1]) != u32(data[at:]) || kind > 4 {

@@ -67,7 +67,7 @@ func (t *Table) readFooter() (meta handle, err error) {
 	case magic:
 		t.checksum, t.version = foot[0], u32(foot[41:])
 	default:
-		return meta, corrupt("it does not end as a table of RocksDB does")
+		return meta, corrupt("the RocksDB table footer is missing")
 	}
 	if t.version > 6 {
 		return meta, fmt.Errorf("%w: table format %d", ErrUnsupported, t.version)
@@ -84,7 +84,7 @@ func (t *Table) readFooter() (meta handle, err error) {
 // footer6: checksum kind | 3E 00 7A 00 | checksum of the footer | context | size of the meta block | 24 zeros | version | magic
 func (t *Table) footer6(foot []byte) (handle, error) {
 	if u32(foot[1:]) != 0x007a003e {
-		return handle{}, corrupt("a footer of format 6 without its mark")
+		return handle{}, corrupt("a format 6 footer lacks its marker")
 	}
 	t.context = u32(foot[9:])
 	size := uint64(u32(foot[13:]))
@@ -124,7 +124,7 @@ func (t *Table) readMeta(meta handle) error {
 		case "rocksdb.compression_dict":
 			err = fmt.Errorf("%w: a compression dictionary", ErrUnsupported)
 		case "rocksdb.range_del":
-			err = fmt.Errorf("%w: deletions of ranges", ErrUnsupported)
+			err = fmt.Errorf("%w: range deletions", ErrUnsupported)
 		}
 		if err != nil {
 			return err

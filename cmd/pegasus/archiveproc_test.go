@@ -128,7 +128,7 @@ func TestArchiveWithProcesses(t *testing.T) {
 		t.Log("report:\n" + stdout.String())
 		return nil
 	})
-	eventually(t, "regular cuts", func(ctx context.Context) error {
+	eventually(t, "periodic consistent cuts", func(ctx context.Context) error {
 		for _, p := range nodes { // one of them leads the control plane
 			if n := metric(ctx, p.data, `pegasus_cuts_total\{counted="true",table="\d+"\}`); n != "" && n != "0" {
 				t.Logf("report: %s cuts counted since the control plane has its leader, writes have waited %s s for them", n, metric(ctx, p.data, `pegasus_cut_pause_seconds_total\{table="\d+"\}`))

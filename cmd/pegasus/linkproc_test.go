@@ -567,7 +567,7 @@ func TestLinkGapWithProcesses(t *testing.T) {
 	a.set(400, 410, "after")
 	equal(t, 360, a, b)
 	log, err := os.ReadFile(b.nodes[0].log)
-	if err != nil || !bytes.Contains(log, []byte("state=gap")) || bytes.Count(log, []byte("seeded a partition")) < 5 {
+	if err != nil || !bytes.Contains(log, []byte("state=gap")) || bytes.Count(log, []byte("synced a partition")) < 5 {
 		t.Errorf("no gap, or no seed after it, in the log of the target: %v", err)
 	}
 
@@ -618,7 +618,7 @@ func TestLinkCatchesUpWithProcesses(t *testing.T) {
 	pegasus("archive start users")
 	a.set(0, 50, "before")
 	equal(t, 50, a, b)
-	seeds := said(b, "seeded a partition")
+	seeds := said(b, "synced a partition")
 
 	kafka.stop()
 	a.delete(0, 10)
@@ -637,10 +637,10 @@ func TestLinkCatchesUpWithProcesses(t *testing.T) {
 	equal(t, 340, a, b)
 	a.runs("one")
 	b.runs("one")
-	if said(a, "catches up out of the log archive") == 0 {
+	if said(a, "catching up from the log archive") == 0 {
 		t.Error("the source has read nothing out of the archive")
 	}
-	if gaps, again := said(b, "state=gap"), said(b, "seeded a partition")-seeds; seeds == 0 || gaps+again > 0 {
+	if gaps, again := said(b, "state=gap"), said(b, "synced a partition")-seeds; seeds == 0 || gaps+again > 0 {
 		t.Errorf("%d seeds before, %d gaps, %d seeds after them", seeds, gaps, again)
 	}
 }

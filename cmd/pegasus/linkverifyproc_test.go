@@ -64,7 +64,7 @@ func TestLinkVerifyWithProcesses(t *testing.T) {
 	a.set(300, 400, "live")
 	a.delete(0, 10)
 	equal(t, 390, a, b)
-	if log, err := os.ReadFile(b.nodes[0].log); err != nil || !bytes.Contains(log, []byte("came out of a backup")) {
+	if log, err := os.ReadFile(b.nodes[0].log); err != nil || !bytes.Contains(log, []byte("came from a backup")) {
 		t.Errorf("no seed has used the backup: %v", err)
 	}
 	if out := a.must("verify", "-f", file); !strings.Contains(out, "equal") {

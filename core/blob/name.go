@@ -37,7 +37,7 @@ func CheckName(name string) error {
 			return fmt.Errorf("%w: in the file name %q an element has more than %d bytes", fs.ErrInvalid, name, maxElementBytes)
 		}
 		if i := strings.IndexFunc(element, func(r rune) bool { return !allowed(r) }); i >= 0 {
-			return fmt.Errorf("%w: in the file name %q is %q: use letters, digits and ._-=+@%%", fs.ErrInvalid, name, element[i:])
+			return fmt.Errorf("%w: file name %q contains %q: use letters, digits and ._-=+@%%", fs.ErrInvalid, name, element[i:])
 		}
 	}
 	return nil

@@ -10,5 +10,5 @@ func CheckURL(url string) error {
 	if strings.HasPrefix(url, "file:///") || strings.HasPrefix(url, "hdfs://") {
 		return nil
 	}
-	return fmt.Errorf("%q is no address of remote files: use hdfs://HOST:PORT/PATH or file:///PATH", url)
+	return fmt.Errorf("%q is not a storage URL: use hdfs://HOST:PORT/PATH or file:///PATH", url)
 }

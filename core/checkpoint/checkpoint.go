@@ -114,7 +114,7 @@ type Cut struct {
 func Make(ctx context.Context, leaders Leaders, opts Options) (*Cut, error) {
 	opts.setDefaults()
 	if len(opts.Partitions) == 0 {
-		return nil, errors.New("make a cut: of no partition")
+		return nil, errors.New("create a consistent cut: no partitions")
 	}
 	for n := 1; ; n++ {
 		cut, err := attempt(ctx, leaders, &opts, retry.Nth(n, opts.Hold, maxHold))
@@ -122,12 +122,12 @@ func Make(ctx context.Context, leaders Leaders, opts Options) (*Cut, error) {
 			cut.Attempts = n
 			return cut, nil
 		}
-		opts.Logger.Info("a cut does not count", "attempt", n, "error", err)
+		opts.Logger.Info("an attempt at a consistent cut failed", "attempt", n, "error", err)
 		if n == opts.Attempts {
-			return nil, fmt.Errorf("make a cut of %d partitions, %d times: %w", len(opts.Partitions), n, err)
+			return nil, fmt.Errorf("create a consistent cut of %d partitions, %d attempts: %w", len(opts.Partitions), n, err)
 		}
 		if stop := opts.Sleep(ctx, retry.Nth(n, opts.Pause, maxPause)); stop != nil {
-			return nil, fmt.Errorf("make a cut: %w; the last attempt failed: %w", stop, err)
+			return nil, fmt.Errorf("create a consistent cut: %w; the last attempt failed: %w", stop, err)
 		}
 	}
 }
@@ -135,7 +135,7 @@ func Make(ctx context.Context, leaders Leaders, opts Options) (*Cut, error) {
 func attempt(ctx context.Context, leaders Leaders, opts *Options, hold time.Duration) (*Cut, error) {
 	at, err := leaders.Clock(ctx, opts.Partitions)
 	if err != nil {
-		return nil, fmt.Errorf("ask for clocks: %w", err)
+		return nil, fmt.Errorf("read the leaders' clocks: %w", err)
 	}
 	cut := &Cut{ID: opts.ID()}
 	cut.Places, err = stand(ctx, leaders, opts, Barrier{Cut: cut.ID, Time: at, Hold: hold, Checkpoint: opts.Checkpoint, Keep: opts.Keep})
@@ -143,7 +143,7 @@ func attempt(ctx context.Context, leaders Leaders, opts *Options, hold time.Dura
 	defer cancel()
 	var releaseErr error
 	if cut.Paused, releaseErr = leaders.Release(final, opts.Partitions, cut.ID, err == nil); releaseErr != nil {
-		opts.Logger.Info("a leader was not released, it goes on by itself", "cut", cut.ID, "error", releaseErr)
+		opts.Logger.Info("cannot release a leader from its barrier; it will resume by itself", "cut", cut.ID, "error", releaseErr)
 	}
 	for _, p := range cut.Places {
 		cut.Time = max(cut.Time, p.Time)
@@ -157,10 +157,10 @@ func stand(ctx context.Context, leaders Leaders, opts *Options, b Barrier) ([]Pl
 	defer cancel()
 	places, err := leaders.Barrier(ctx, opts.Partitions, b)
 	if err != nil {
-		return nil, fmt.Errorf("ask for barriers: %w", err)
+		return nil, fmt.Errorf("append barriers: %w", err)
 	}
 	if err := leaders.Confirm(ctx, opts.Partitions, b.Cut); err != nil {
-		return nil, fmt.Errorf("ask who still stands: %w", err)
+		return nil, fmt.Errorf("confirm that the leaders are still paused: %w", err)
 	}
 	return places, nil
 }

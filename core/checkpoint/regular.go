@@ -133,11 +133,11 @@ func (r *Regular) cut(ctx context.Context, t turn) {
 	case err != nil:
 		t.failed(t.Every)
 		if t.missed == manyMissed {
-			r.opts.Logger.Warn("a table gets no regular cuts", "table", t.ID, "attempts", t.missed, "error", err)
+			r.opts.Logger.Warn("periodic consistent cuts of a table are failing", "table", t.ID, "attempts", t.missed, "error", err)
 		}
 	default:
 		if t.missed >= manyMissed {
-			r.opts.Logger.Info("a table gets regular cuts again", "table", t.ID)
+			r.opts.Logger.Info("periodic consistent cuts of a table succeed again", "table", t.ID)
 		}
 		t.counted(cut, began, t.Every)
 	}

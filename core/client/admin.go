@@ -95,7 +95,7 @@ func (c *Client) awaitTable(ctx context.Context, name string, made time.Time) (*
 		if retry.Sleep(ctx, pause(n)) != nil {
 			return nil, &Error{
 				Op: "create_table", Table: name, Partition: -1, Outcome: ErrUnavailable, Cause: because(err, ctx.Err()),
-				Hint: "the table was made, and not all of its partitions have a leader yet",
+				Hint: "the table was created, but some of its partitions have no leader yet",
 			}
 		}
 	}

@@ -114,7 +114,7 @@ func (b *batchGet) get(ctx context.Context, g *group) (again []int) {
 	return again
 }
 
-var errForeignRow = errors.New("the answer holds a row that was not asked for, or not in the order that it was asked for")
+var errForeignRow = errors.New("the response has a row that was not requested, or rows in the wrong order")
 
 // take stores the rows of an answer. It returns the items that the answer says nothing about.
 func (b *batchGet) take(q *request, g *group, resp *wire.BatchGetResponse) (rest []int, err error) {

@@ -41,7 +41,7 @@ const maxRequestBytes = 8 << 20
 type fixed struct{ table, index, count int32 }
 
 // errRerouted: the route leads elsewhere than a request with fixed or only is meant for. The last attempt was not sent.
-var errRerouted = errors.New("the partition is elsewhere, or the table has another number of partitions")
+var errRerouted = errors.New("the partition has moved, or the table's partition count has changed")
 
 // failure is an attempt that did not succeed.
 type failure struct {

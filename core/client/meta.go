@@ -80,7 +80,7 @@ func (m *metas) ask(ctx context.Context, op string, q *question) (*reply, error)
 		if r.fromLeader() || ctx.Err() != nil || errors.Is(r.err, ErrClosed) {
 			return nil, m.failed(ctx, op, r, n)
 		}
-		m.log.Debug("no meta server leads, asking again", "asked", r.addr, "code", r.code, "error", r.err)
+		m.log.Debug("the control plane has no leader; retrying", "asked", r.addr, "code", r.code, "error", r.err)
 		if retry.Sleep(ctx, pauseForLeader(n+2)) != nil {
 			return nil, m.failed(ctx, op, r, n)
 		}
@@ -101,7 +101,7 @@ func (m *metas) failed(ctx context.Context, op string, r *reply, n int) error {
 		e.Cause = ctx.Err()
 	}
 	if e.Outcome == ErrUnavailable {
-		e.Hint = "are the meta servers at these addresses up, and have they a majority?"
+		e.Hint = "check that the meta servers at these addresses are up and have a quorum"
 	}
 	return e
 }
@@ -234,7 +234,7 @@ func (m *metas) queryTable(ctx context.Context, name string) (*wire.QueryCfgResp
 	case wire.ErrOK:
 		return r.result.(*wire.QueryCfgResponse), "", nil
 	case "":
-		return nil, "", metaError("open_table", name, r.addr, CodeGarbled, "the answer names no error code, not even that there is none")
+		return nil, "", metaError("open_table", name, r.addr, CodeGarbled, "the response has no error code")
 	}
 	return nil, Code(r.code), nil
 }

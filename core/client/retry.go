@@ -72,9 +72,9 @@ type rule struct {
 var rules = map[Code]rule{
 	// The replica is elsewhere, or not ready. The server looked before it did anything.
 	Code(wire.ErrObjectNotFound):         {notDone, true, forever, ErrUnavailable, "the partition is being moved"},
-	Code(wire.ErrInvalidState):           {notDone, true, forever, ErrUnavailable, "the partition changes its leader"},
+	Code(wire.ErrInvalidState):           {notDone, true, forever, ErrUnavailable, "the partition's leader is changing"},
 	Code(wire.ErrInactiveState):          {notDone, true, forever, ErrUnavailable, "the replica is not ready yet"},
-	Code(wire.ErrParentPartitionMisused): {notDone, true, forever, ErrUnavailable, "the table's partition count changed, or another cluster takes it over"},
+	Code(wire.ErrParentPartitionMisused): {notDone, true, forever, ErrUnavailable, "the table's partition count changed, or another cluster is taking it over"},
 	Code(wire.ErrSplitting):              {notDone, true, forever, ErrUnavailable, "the partition is being split"},
 	Code(wire.ErrChildNotReady):          {notDone, true, forever, ErrUnavailable, "the partition is being split"},
 	Code(wire.ErrServiceNotActive):       {notDone, true, forever, ErrUnavailable, "the server is starting"},
@@ -84,16 +84,16 @@ var rules = map[Code]rule{
 	// The replica is where it should be, and can't take the request just now.
 	Code(wire.ErrNotEnoughMember):  {notDone, false, forever, ErrUnavailable, "too few replicas of the partition are up"},
 	Code(wire.ErrBusy):             {notDone, false, forever, ErrBusy, "throttled by the table's settings, or the node's queues are full"},
-	Code(wire.ErrCapacityExceeded): {notDone, false, forever, ErrBusy, "the node's queues are full: send less at once"},
+	Code(wire.ErrCapacityExceeded): {notDone, false, forever, ErrBusy, "the node's queues are full: reduce concurrency"},
 
-	CodeQueueFull: {notDone, false, forever, ErrBusy, "the node does not keep up: send less at once"},
+	CodeQueueFull: {notDone, false, forever, ErrBusy, "the node is overloaded: reduce concurrency"},
 
 	// Nobody knows what the server did.
-	CodeLost:                     {maybeDone, true, forever, ErrUnavailable, "the connection broke before the answer came"},
-	CodeNoAnswer:                 {maybeDone, true, forever, ErrUnavailable, "no answer came in time"},
-	Code(wire.ErrTimeout):        {maybeDone, true, forever, ErrUnavailable, "the leader was lost, or gave up waiting for the replicas"},
+	CodeLost:                     {maybeDone, true, forever, ErrUnavailable, "the connection broke before the response arrived"},
+	CodeNoAnswer:                 {maybeDone, true, forever, ErrUnavailable, "no response arrived in time"},
+	Code(wire.ErrTimeout):        {maybeDone, true, forever, ErrUnavailable, "the leader was lost, or timed out waiting for the replicas"},
 	Code(wire.ErrNetworkFailure): {maybeDone, true, forever, ErrUnavailable, ""},
-	CodeGarbled:                  {maybeDone, false, never, ErrInternal, "do client and server speak the same version?"},
+	CodeGarbled:                  {maybeDone, false, never, ErrInternal, "check that the client and server versions are compatible"},
 
 	// Insisting does not help.
 	Code(wire.ErrDiskInsufficient):  {notDone, false, never, ErrDiskFull, "free space or add nodes"},
@@ -116,7 +116,7 @@ var rules = map[Code]rule{
 // What the server did about codes that the table does not name is anybody's guess.
 var (
 	otherRule       = rule{maybeDone, true, some, ErrInternal, ""}
-	otherStatusRule = rule{maybeDone, false, never, ErrInternal, "the node's log says more"}
+	otherStatusRule = rule{maybeDone, false, never, ErrInternal, "see the node's log"}
 )
 
 func ruleOf(code Code) rule {

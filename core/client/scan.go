@@ -216,7 +216,7 @@ func (t *Table) hashCursor(hashKey []byte, r SortKeyRange, opts ScanOptions) (*c
 		return nil, err
 	}
 	if r.Filter.Kind != NoFilter && opts.SortKeys.Kind != NoFilter {
-		return nil, invalid(op, t.name, "two filters of sort keys, in the range and in the options: only one can be given")
+		return nil, invalid(op, t.name, "both the range and the options have a sort key filter: give only one")
 	}
 	if r.Filter.Kind != NoFilter {
 		opts.SortKeys = r.Filter
@@ -348,7 +348,7 @@ func (c *cursor) restart(ctx context.Context) error {
 	if c.restarts > maxScanRestarts {
 		return &Error{
 			Op: c.op, Table: c.table.name, Partition: c.index, Addr: c.node.addr, Attempt: c.restarts, Outcome: ErrUnavailable,
-			Hint: "the server forgets the scan, or its time limit for one request is too short to find a row that passes the filters",
+			Hint: "the server keeps dropping the scan, or its time limit for one request is too short to find a row that passes the filters",
 		}
 	}
 	if c.restarts == 1 {
@@ -435,7 +435,7 @@ func (c *cursor) rows(resp *wire.ScanResponse) ([]Row, error) {
 	for i := range resp.KVs {
 		kv := &resp.KVs[i]
 		if bytes.Compare(kv.Key, c.args.StartKey) < 0 || !c.args.StartInclusive && bytes.Equal(kv.Key, c.args.StartKey) {
-			return nil, c.garbled(errors.New("a key comes before one that was seen already"))
+			return nil, c.garbled(errors.New("the server returned keys out of order"))
 		}
 		key := mem.copy(kv.Key)
 		hashKey, sortKey, err := keys.Split(key)

@@ -117,7 +117,7 @@ func (t *Table) encode(op string, hashKey, sortKey []byte) ([]byte, error) {
 // checkHashKey refuses a hash key that operations on several rows can't have.
 func (t *Table) checkHashKey(op string, hashKey []byte) error {
 	if len(hashKey) == 0 {
-		return invalid(op, t.name, "the hash key is empty: rows without one are placed by their sort keys and can't be reached together")
+		return invalid(op, t.name, "the hash key is empty: such rows are placed by their sort keys and cannot be accessed together")
 	}
 	if err := keys.CheckHashKey(hashKey); err != nil {
 		return invalid(op, t.name, "%w", err)

@@ -110,7 +110,7 @@ func (t *Table) Incr(ctx context.Context, hashKey, sortKey []byte, delta int64, 
 	err = t.status(q, resp.Error)
 	var refused *Error
 	if errors.As(err, &refused) && refused.Code == codeInvalidArgument {
-		refused.Hint = "the row holds no whole number, or the sum does not fit into 64 bits"
+		refused.Hint = "the value is not an integer, or the sum does not fit into 64 bits"
 	}
 	if err != nil {
 		return 0, err

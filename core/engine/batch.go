@@ -60,7 +60,7 @@ func (b *Batch) DeleteOwn(name string) {
 // DeleteOwnRange removes the own records whose names begin with prefix. None of them may be "applied".
 func (b *Batch) DeleteOwnRange(prefix string) {
 	if prefix == "" || strings.HasPrefix(appliedName, prefix) {
-		b.fail(fmt.Errorf("delete own records %q in batch: the name %s is reserved", prefix, appliedName))
+		b.fail(fmt.Errorf("delete metadata keys %q in batch: the name %s is reserved", prefix, appliedName))
 		return
 	}
 	if b.checkName(prefix) {
@@ -115,7 +115,7 @@ func (b *Batch) checkName(name string) bool {
 		return false
 	}
 	if name == appliedName {
-		b.fail(fmt.Errorf("put own record %q in batch: the name is reserved", name))
+		b.fail(fmt.Errorf("put metadata key %q in batch: the name is reserved", name))
 		return false
 	}
 	return true

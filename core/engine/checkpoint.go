@@ -140,7 +140,7 @@ func (e *Engine) verify(dir string, want Applied) error {
 		return err
 	}
 	if got != want {
-		return fmt.Errorf("%w: checkpoint stands at %+v, want %+v", ErrCorrupt, got, want)
+		return fmt.Errorf("%w: checkpoint is at %+v, want %+v", ErrCorrupt, got, want)
 	}
 	return nil
 }

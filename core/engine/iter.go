@@ -111,7 +111,7 @@ func (it *Iter) Key() []byte {
 	return it.it.Key()
 }
 
-var errNoRow = errors.New("iterator does not stand on a row")
+var errNoRow = errors.New("iterator is not positioned on a row")
 
 // Value is the row's value; Data is valid until the next move.
 func (it *Iter) Value() (mutation.Value, error) {

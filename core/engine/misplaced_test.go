@@ -148,7 +148,7 @@ func TestScrubFindsLostWrites(t *testing.T) {
 	}
 }
 
-// TestWhatAScrubCannotSee is a limit that docs/operations.md names: a whole block of an older table with the same rows, once a compaction has
+// TestWhatAScrubCannotSee is a limit that docs/reference/failures.md names: a whole block of an older table with the same rows, once a compaction has
 // taken away the sequence numbers. If it fails, tables have learnt to tell.
 func TestWhatAScrubCannotSee(t *testing.T) {
 	mem, table := sameShape(t, 2, true)

@@ -79,7 +79,7 @@ func (e *Engine) Own(name string) ([]byte, bool, error) {
 	defer e.users.leave()
 	val, found, err := getOwn(e.db, name)
 	if err = e.readError(err); err != nil {
-		return nil, false, fmt.Errorf("get own record %q: %w", name, err)
+		return nil, false, fmt.Errorf("get metadata key %q: %w", name, err)
 	}
 	return val, found, nil
 }
@@ -112,7 +112,7 @@ func (e *Engine) OwnRange(prefix string, fn func(name string, val []byte) error)
 		return stop == nil
 	})
 	if err = e.readError(err); err != nil {
-		return fmt.Errorf("read own records %q: %w", prefix, err)
+		return fmt.Errorf("read metadata keys %q: %w", prefix, err)
 	}
 	return stop
 }

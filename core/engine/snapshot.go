@@ -91,7 +91,7 @@ func (s *Snapshot) Own(name string) (val []byte, found bool, err error) {
 		return err
 	})
 	if err != nil {
-		return nil, false, fmt.Errorf("get own record %q from snapshot: %w", name, err)
+		return nil, false, fmt.Errorf("get metadata key %q from snapshot: %w", name, err)
 	}
 	return val, found, nil
 }
@@ -109,7 +109,7 @@ func (s *Snapshot) OwnRange(prefix string, fn func(name string, val []byte) erro
 		})
 	})
 	if err != nil {
-		return fmt.Errorf("read own records %q from snapshot: %w", prefix, err)
+		return fmt.Errorf("read metadata keys %q from snapshot: %w", prefix, err)
 	}
 	return stop
 }

@@ -128,7 +128,7 @@ func (p *patience) wait(ctx context.Context, err error) error {
 		p.since = now
 	}
 	if now.Sub(p.since) > p.c.opts.Patience {
-		return fmt.Errorf("given up after %s: %w", p.c.opts.Patience, err)
+		return fmt.Errorf("no progress for %s: %w", p.c.opts.Patience, err)
 	}
 	p.c.opts.Logger.Debug("asking again", "error", err)
 	if p.c.opts.Sleep(ctx, p.backoff.Next(50*time.Millisecond, p.c.opts.MaxPause)) != nil {
@@ -171,7 +171,7 @@ func (c *Client) post(ctx context.Context, p Partition, path string, query url.V
 	resp, err := c.send(ctx, addr, path, query, body)
 	if err != nil {
 		c.moved(p, "")
-		return nil, fmt.Errorf("ask node %s for partition %s: %w", addr, p.ID(), err)
+		return nil, fmt.Errorf("request to node %s for partition %s: %w", addr, p.ID(), err)
 	}
 	if resp.StatusCode == http.StatusOK {
 		return resp, nil
@@ -207,7 +207,7 @@ func (c *Client) Heads(ctx context.Context, addr string, q HeadsQuery) ([]Header
 	}
 	resp, err := c.send(ctx, addr, PathHeads, nil, body)
 	if err != nil {
-		return nil, fmt.Errorf("ask node %s where its partitions stand: %w", addr, err)
+		return nil, fmt.Errorf("request the partition positions of node %s: %w", addr, err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
@@ -215,7 +215,7 @@ func (c *Client) Heads(ctx context.Context, addr string, q HeadsQuery) ([]Header
 	}
 	var answer Heads
 	if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil {
-		return nil, fmt.Errorf("read where the partitions of node %s stand: %w", addr, err)
+		return nil, fmt.Errorf("read the partition positions of node %s: %w", addr, err)
 	}
 	return answer.Heads, nil
 }
@@ -228,7 +228,7 @@ func (c *Client) failed(p Partition, addr string, resp *http.Response) error {
 	}
 	if resp.StatusCode != http.StatusMisdirectedRequest {
 		if resp.StatusCode == http.StatusNotFound {
-			f.Error = "no such address: is this the data port of a node that is new enough?"
+			f.Error = "no such route: check that this is the data port of a node with a recent release"
 		}
 		return &RefusedError{Addr: addr, Status: resp.StatusCode, Message: f.Error, busy: resp.Header.Get("Retry-After") != ""}
 	}
@@ -352,7 +352,7 @@ type Rows struct {
 }
 
 // ErrChanged: while rows were read, a stream of the partition was made anew or its log was broken off. The export has to begin anew.
-var ErrChanged = errors.New("the source's stream was made anew while its rows were read")
+var ErrChanged = errors.New("the source's stream was recreated while its rows were read")
 
 // Rows begins an export. The caller closes it.
 func (c *Client) Rows(ctx context.Context, q RowsQuery) (*Rows, error) {
@@ -398,7 +398,7 @@ func (r *Rows) open() error {
 // check compares a header with what was asked for, and with the first one.
 func (r *Rows) check(h *Header) error {
 	if h.Table != r.q.Table || h.Partition != r.q.Partition.Partition {
-		return fmt.Errorf("%w: it is of partition %d.%d, partition %s was asked for", ErrCorrupt, h.Table, h.Partition, r.q.ID())
+		return fmt.Errorf("%w: it is from partition %d.%d, want partition %s", ErrCorrupt, h.Table, h.Partition, r.q.ID())
 	}
 	if r.header == nil {
 		r.header = h
@@ -457,7 +457,7 @@ func (r *Rows) next() (*Frame, error) {
 	// The last frame counts once the trailer agrees: it would be sent again otherwise.
 	if _, err := r.reader.Next(); !errors.Is(err, io.EOF) {
 		if err == nil {
-			err = fmt.Errorf("%w: a frame behind the last one", ErrCorrupt)
+			err = fmt.Errorf("%w: a frame follows the last one", ErrCorrupt)
 		}
 		return nil, err
 	}

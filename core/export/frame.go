@@ -282,7 +282,7 @@ func (r *Reader) parse(body []byte) (*Frame, error) {
 	case d.err != nil:
 		return nil, d.err
 	case len(d.buf) != 0:
-		return nil, fmt.Errorf("%w: %d bytes behind the last row of a frame", ErrCorrupt, len(d.buf))
+		return nil, fmt.Errorf("%w: %d bytes after the last row of a frame", ErrCorrupt, len(d.buf))
 	case f.Covered != nil && r.rows > 0 && bytes.Compare(r.last, f.Covered) >= 0:
 		return nil, fmt.Errorf("%w: key %x in a frame that ends at %x", ErrCorrupt, r.last, f.Covered)
 	}

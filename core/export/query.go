@@ -99,7 +99,7 @@ func (f *Filter) check() error {
 	case f.Of < 0 || f.Of > 0 && (f.Is < 0 || f.Is >= f.Of):
 		return fmt.Errorf("partition %d of %d: there is no such partition", f.Is, f.Of)
 	case f.From != nil && f.To != nil && bytes.Compare(f.From, f.To) > 0:
-		return fmt.Errorf("from %x is behind to %x", f.From, f.To)
+		return fmt.Errorf("from %x is after to %x", f.From, f.To)
 	}
 	return nil
 }
@@ -124,7 +124,7 @@ func (q *RowsQuery) Check() error {
 	}
 	for i := 1; i < len(q.Keys); i++ {
 		if bytes.Compare(q.Keys[i-1], q.Keys[i]) >= 0 {
-			return fmt.Errorf("key %d, %x, is not behind the one before", i, q.Keys[i])
+			return fmt.Errorf("key %d, %x, is not greater than the previous key", i, q.Keys[i])
 		}
 	}
 	return q.Filter.check()
@@ -159,7 +159,7 @@ func (q *DigestsQuery) Check() error {
 	before := q.From
 	for i, b := range q.Bounds {
 		if len(b) == 0 || bytes.Compare(b, before) < 0 || q.To != nil && bytes.Compare(b, q.To) > 0 {
-			return fmt.Errorf("bound %d, %x, does not lie between the one before and the end", i, b)
+			return fmt.Errorf("bound %d, %x, is not between the previous bound and the end", i, b)
 		}
 		before = b
 	}

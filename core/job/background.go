@@ -83,7 +83,7 @@ func (h *Handle) enter(ctx context.Context, c *change, data any) error {
 	if data != nil {
 		raw, err := json.Marshal(data)
 		if err != nil {
-			return fmt.Errorf("job %s: encode what state %q remembers: %w", h.id, c.state, err)
+			return fmt.Errorf("job %s: encode the data of state %q: %w", h.id, c.state, err)
 		}
 		c.data = raw
 	}
@@ -150,13 +150,13 @@ func (h *Handle) fold(j *Job, last bool) {
 }
 
 // ErrHopeless is wrapped by an error of Worker.Run after Handle.Decide that no further attempt would change: the job fails, and nothing is undone.
-var ErrHopeless = errors.New("what was decided cannot be done")
+var ErrHopeless = errors.New("the job is past its point of no return and cannot finish")
 
 // Errors that end a worker's context.
 var (
-	errStopped   = errors.New("another member leads, or this one stops")
+	errStopped   = errors.New("the control plane's leader changed or is stopping")
 	errCancelled = errors.New("the job was cancelled")
-	errOverdue   = errors.New("the state has outlived its time")
+	errOverdue   = errors.New("the job's state exceeded its deadline")
 )
 
 // stateUndo is the state of a job that is being cleaned up after.
@@ -207,7 +207,7 @@ func (b *BackgroundRunner) Start(j *Job) error {
 	if err := b.worker.Check(j.Spec); err != nil {
 		return err
 	}
-	j.Enter("starting", startWithin, "about to begin")
+	j.Enter("starting", startWithin, "about to start")
 	return nil
 }
 
@@ -238,7 +238,7 @@ func (b *BackgroundRunner) Overdue(j *Job, why error) {
 	defer b.mu.Unlock()
 	r := b.runs[j.ID]
 	if j.Decided && j.Failure == "" { // it has to succeed, however long that takes
-		j.Enter(j.State, undoWithin, "still at it: "+j.Why)
+		j.Enter(j.State, undoWithin, "still running: "+j.Why)
 		return
 	}
 	if j.State == stateUndo { // the cleaning-up itself has taken too long
@@ -323,7 +323,7 @@ func (b *BackgroundRunner) finish(j *Job, r *run) {
 		j.Fail(r.err)
 	case r.undo || j.Decided && j.Failure == "":
 		if time.Since(r.endAt) >= retryAfter {
-			j.Why = "trying again after: " + r.err.Error()
+			j.Why = "retrying after an error: " + r.err.Error()
 			if r.undo {
 				j.Why = j.cleaning() + "; " + j.Why
 			}

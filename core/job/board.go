@@ -246,10 +246,10 @@ func (b *Board) create(j *Job, done func(*Job, error)) (func(), error) {
 		return nil, fmt.Errorf("%w: %w", ErrRefused, ErrUnknownKind)
 	}
 	if b.jobs[j.ID] != nil {
-		return nil, fmt.Errorf("%w: a job of this id exists", ErrRefused)
+		return nil, fmt.Errorf("%w: a job with this id exists", ErrRefused)
 	}
 	if b.writing[j.ID] {
-		return nil, errors.New("a job of this id is being stored: ask again")
+		return nil, errors.New("a job with this id is being stored: retry")
 	}
 	if err := runner.Start(j); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrRefused, err)

@@ -84,7 +84,7 @@ func (j *Job) overdue() error {
 		return nil
 	}
 	lasted := time.Duration(j.DeadlineUnix-j.StateUnix) * time.Second
-	return fmt.Errorf("state %q took longer than %v; it was: %s", j.State, lasted, j.Why)
+	return fmt.Errorf("state %q took longer than %v; last status: %s", j.State, lasted, j.Why)
 }
 
 func (j *Job) copyAt(now time.Time) *Job {

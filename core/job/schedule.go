@@ -34,10 +34,10 @@ var scheduleName = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,39}$`)
 // Check says what is wrong with a schedule.
 func (s *Schedule) Check() error {
 	if !scheduleName.MatchString(s.Name) {
-		return fmt.Errorf("the name of a schedule is %.60q: want up to 40 lower-case letters, digits and hyphens", s.Name)
+		return fmt.Errorf("invalid schedule name %.60q: want up to 40 lower-case letters, digits and hyphens", s.Name)
 	}
 	if len(strings.Fields(s.Cron)) != 5 || !gronx.IsValid(s.Cron) {
-		return fmt.Errorf("schedule %s: %.100q is no cron expression: want minute, hour, day of the month, month and day of the week, such as \"0 2 * * *\"", s.Name, s.Cron)
+		return fmt.Errorf("schedule %s: %.100q is not a cron expression: want minute, hour, day of the month, month and day of the week, such as \"0 2 * * *\"", s.Name, s.Cron)
 	}
 	if !hasDay(s.Cron) {
 		return fmt.Errorf("schedule %s: %.100q would never be due: no year has such a day", s.Name, s.Cron)

@@ -76,14 +76,14 @@ func (d *Driver) atLeader(ctx context.Context, p keys.PartitionID, q Query) (*Re
 	for {
 		leaders, err := d.Nodes.Leaders(d.Table)
 		if err == nil && (int(p.Index) >= len(leaders) || leaders[p.Index] == 0) {
-			err = errors.New("nobody is known to lead it")
+			err = errors.New("no leader is known")
 		}
 		if err == nil {
 			var reply *Reply
 			node := leaders[p.Index]
 			reply, err = d.ask(ctx, node, &q)
 			if err == nil && q.Step == Look && reply.Clock == 0 {
-				err = fmt.Errorf("node %d does not lead it now", node) // and may not have heard of everything
+				err = fmt.Errorf("node %d is not its leader", node) // and may not have heard of everything
 			}
 			if err == nil {
 				return reply, node, nil
@@ -232,7 +232,7 @@ func (d *Driver) awaitOverrun(ctx context.Context) error {
 }
 
 // errFilesLost reports that all replicas that had the staged files have left the partition.
-var errFilesLost = errors.New("no member has the staged files any more")
+var errFilesLost = errors.New("no replica has the staged files any longer")
 
 // stage gets the files of one partition to its members, and makes them again if they are lost.
 func (d *Driver) stage(ctx context.Context, p keys.PartitionID, kind string, spec json.RawMessage, sum *sums) (State, error) {
@@ -446,7 +446,7 @@ func (d *Driver) Seal(ctx context.Context) error {
 			one = *s
 		case s.Timetag != one.Timetag:
 			if slices.ContainsFunc(states, func(s State) bool { return s.ID != "" && s.Phase != Started && s.Phase != Overrun }) {
-				return fmt.Errorf("%w: partitions have sealed load %s with different timetags", ErrRefused, d.Load)
+				return fmt.Errorf("%w: partitions have prepared load %s with different timetags", ErrRefused, d.Load)
 			}
 			return fmt.Errorf("%w: in some partitions with timetag %s, in others with %s", ErrRestarted, one.Timetag, s.Timetag)
 		}

@@ -118,16 +118,16 @@ var (
 	// ErrUnknown: the replica does not know the load, or not any more. It may not have heard of its start yet.
 	ErrUnknown = errors.New("no such load in this partition")
 	// ErrOther: another load is under way in the partition.
-	ErrOther = errors.New("another load is under way in this partition")
+	ErrOther = errors.New("another load is running in this partition")
 	// ErrOverrun: more was written to the partition than the load allows for.
-	ErrOverrun = errors.New("more was written to the partition during the load than it allows for")
+	ErrOverrun = errors.New("concurrent writes to the partition exceeded the load's limit (max_touched_bytes)")
 	// ErrLost: the partition does not know a load that it has taken part in. It was recovered by force, from a replica that had not heard of it.
-	ErrLost = errors.New("the partition has lost the load: was it recovered by force?")
+	ErrLost = errors.New("the partition has lost the load, probably in a forced recovery")
 	// ErrUnsealed: likewise, but it knows of the start: the files may be made again, and sealed.
-	ErrUnsealed = errors.New("the load is not sealed")
+	ErrUnsealed = errors.New("the load is not prepared")
 	// ErrRestarted: the load was started once more since its files were made, and has another timetag by now, or keeps other writes apart: they have to be
 	// made again, and before that all partitions have to agree on one start.
-	ErrRestarted = errors.New("the load was started anew, and what was made for it before is of no use")
+	ErrRestarted = errors.New("the load was restarted, and its earlier staged files are obsolete")
 	// ErrMissing: the replica lacks files of the load.
 	ErrMissing = errors.New("files of the load are not staged here")
 )

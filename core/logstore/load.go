@@ -144,14 +144,14 @@ func (l *Log) loadEntries(it *pebble.Iterator) error {
 			return err
 		}
 		if before := n.terms.last(n.start.Term); f.index != n.last+1 || f.term < before {
-			return fmt.Errorf("%w: entry %d of term %d stands behind entry %d of term %d", ErrCorrupt, f.index, f.term, n.last, before)
+			return fmt.Errorf("%w: entry %d of term %d follows entry %d of term %d", ErrCorrupt, f.index, f.term, n.last, before)
 		}
 		n.last = f.index
 		n.terms = n.terms.push(f.index, f.term)
 		n.sizes = n.sizes.push(f.index, len(it.Key())+len(it.Value()))
 	}
 	if err := it.Error(); err != nil {
-		return fmt.Errorf("read entries behind %d of %s: %w", n.last, l.id, named(err))
+		return fmt.Errorf("read entries after %d of %s: %w", n.last, l.id, named(err))
 	}
 	return nil
 }

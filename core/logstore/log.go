@@ -80,7 +80,7 @@ func (l *Log) Check() error {
 func (l *Log) markBroken(err error) error {
 	err = fmt.Errorf("log of %s is broken: %w", l.id, err)
 	if l.broken.CompareAndSwap(nil, &err) {
-		l.store.opts.Logger.Error("a raft log is damaged, its replica has to be replaced", "replica", l.id.String(), "error", err)
+		l.store.opts.Logger.Error("a raft log is damaged; its replica must be rebuilt", "replica", l.id.String(), "error", err)
 	}
 	return l.Check()
 }

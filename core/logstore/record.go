@@ -203,7 +203,7 @@ func decodeNumbers(key, value []byte, into []uint64) error {
 		into[i], rest = v, rest[n:]
 	}
 	if len(rest) != 0 {
-		return fmt.Errorf("%w: record %x has %d bytes behind its end", ErrCorrupt, key, len(rest))
+		return fmt.Errorf("%w: record %x has %d trailing bytes", ErrCorrupt, key, len(rest))
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ func replayEnd(fs vfs.FS, dir string) (batchNumbers, error) {
 		newest := i == len(files)-1
 		switch {
 		case !newest && !end.closed:
-			return batchNumbers{}, fmt.Errorf("%w: %s breaks off after batch %d, and files follow it", ErrCorrupt, name, last.batch)
+			return batchNumbers{}, fmt.Errorf("%w: %s is truncated after batch %d, and more files follow it", ErrCorrupt, name, last.batch)
 		case newest && end.proven > last.synced:
 			return batchNumbers{}, fmt.Errorf("%w: %s is damaged after batch %d: of %d synced batches it shows %d",
 				ErrCorrupt, name, last.batch, end.proven, last.synced)

@@ -43,7 +43,7 @@ func (s *Store) Scrub(wait func(bytes int) error) error {
 			return fmt.Errorf("scrub log store: %w", err)
 		}
 		if found, readErr := s.findDamage(wait); readErr != nil || !found {
-			return errors.Join(fmt.Errorf("%w: in no entry that is needed: %w", ErrCorrupt, err), readErr)
+			return errors.Join(fmt.Errorf("%w: outside the entries that are needed: %w", ErrCorrupt, err), readErr)
 		}
 	}
 	return nil

@@ -29,12 +29,12 @@ func Add(object []byte) []byte {
 func Remove(data []byte) ([]byte, error) {
 	at := len(data) - size
 	if at < 1 || !bytes.HasPrefix(data[at:], []byte(start)) || !bytes.HasSuffix(data, []byte(end)) {
-		return nil, errors.New("it does not end with its SHA-256: it was cut, or something else wrote it")
+		return nil, errors.New("missing SHA-256 trailer: the file is truncated or was not written by Pegasus")
 	}
 	want := data[at+len(start) : len(data)-len(end)]
 	sum := sha256.Sum256(data[:at])
 	if got := hex.AppendEncode(nil, sum[:]); !bytes.Equal(got, want) {
-		return nil, fmt.Errorf("its content has SHA-256 %s, it says %q: it was changed", got, want)
+		return nil, fmt.Errorf("the content has SHA-256 %s, but the trailer says %q: the file was changed", got, want)
 	}
 	return append(data[:at:at], '}'), nil
 }

@@ -24,7 +24,7 @@ type Archive struct {
 }
 
 // ErrMissing: an archive does not have what it was asked for, and never will.
-var ErrMissing = errors.New("the log archive does not have it")
+var ErrMissing = errors.New("the log archive does not have the entry")
 
 // archivePatience is how long a stream waits for an archive that cannot be read before it goes on behind a gap: a seed is dear, and remote files may be away
 // for some minutes.
@@ -41,12 +41,12 @@ type past struct {
 func (p *Publisher) fromArchive(now time.Time, truncated error) ([]LogEntry, error) {
 	next := p.cutter.Next()
 	if p.archived == nil {
-		return nil, fmt.Errorf("entry %d: %w; the stream goes on once its gap is recorded, or that a log archive has it", next, truncated)
+		return nil, fmt.Errorf("entry %d: %w; the stream resumes once the gap is recorded or a log archive supplies it", next, truncated)
 	}
 	if p.past == nil {
 		from := p.archivesOf(next)
 		if len(from) == 0 {
-			return nil, p.giveUp(next, fmt.Errorf("the table has no log archive any more that has entry %d", next))
+			return nil, p.giveUp(next, fmt.Errorf("the table no longer has a log archive with entry %d", next))
 		}
 		p.past = p.read(from, next)
 	}
@@ -67,7 +67,7 @@ func (p *Publisher) fromArchive(now time.Time, truncated error) ([]LogEntry, err
 	if p.pastSince.IsZero() {
 		p.pastSince = now
 	}
-	err = fmt.Errorf("entry %d, which the log does not hold any more: %w", next, err)
+	err = fmt.Errorf("entry %d, which is no longer in the log: %w", next, err)
 	if errors.Is(err, ErrMissing) || now.Sub(p.pastSince) >= archivePatience {
 		return nil, p.giveUp(next, err)
 	}
@@ -231,7 +231,7 @@ func (j *joiner) flush() error {
 func (j *joiner) end(upTo Progress) error {
 	at := upTo.Sent
 	if at.Generation = 0; j.reader.Last().Compare(at) < 0 {
-		return fmt.Errorf("%w: it ends at %s, and should go up to %s", ErrMissing, j.reader.Last(), at)
+		return fmt.Errorf("%w: it ends at %s, want %s", ErrMissing, j.reader.Last(), at)
 	}
 	next := upTo.Scanned + 1
 	if len(j.parts) > 0 { // more than was asked for, and not all of it
@@ -251,7 +251,7 @@ func join(parts []Record) (LogEntry, error) {
 		out.Data, err = joinLoad(first)
 		return out, err
 	case first.Kind == KindHandOver:
-		return out, fmt.Errorf("record %s is no entry", first.Position)
+		return out, fmt.Errorf("record %s is not a log entry", first.Position)
 	case len(parts) == 1:
 		h, err := mutation.ParseHeader(first.Body)
 		out.Term = h.Term

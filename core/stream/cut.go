@@ -43,11 +43,11 @@ func (r *Record) Cut() (Cut, error) {
 	var e mutation.Entry
 	var c Cut
 	if r.Kind != KindCut {
-		return c, fmt.Errorf("record %s of kind %d is of no cut", r.Position, r.Kind)
+		return c, fmt.Errorf("record %s of kind %d is not a cut", r.Position, r.Kind)
 	}
 	err := mutation.Decode(r.Body, &e)
 	if err == nil && !isCut(&e) {
-		err = fmt.Errorf("%w: its entry is not that of a cut", ErrCorrupt)
+		err = fmt.Errorf("%w: its entry is not a cut", ErrCorrupt)
 	}
 	if err == nil {
 		err = json.Unmarshal(e.Batches[0].Mutations[0].Value, &c)

@@ -65,7 +65,7 @@ func TestCutsInAStream(t *testing.T) {
 	if text := hex.EncodeToString(stream.Append(nil, &all[4])); text != goldenCut {
 		t.Errorf("it is %s", text)
 	}
-	if _, err := all[0].Cut(); err == nil || !strings.Contains(err.Error(), "is of no cut") {
+	if _, err := all[0].Cut(); err == nil || !strings.Contains(err.Error(), "is not a cut") {
 		t.Error(err)
 	}
 	for _, bad := range []string{`{}`, `[`} {

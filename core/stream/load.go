@@ -38,7 +38,7 @@ type loadEntry struct {
 // parseIngest reads an entry of mutation.KindIngest.
 func parseIngest(e *mutation.Entry) (l loadEntry, err error) {
 	if len(e.Batches) != 1 || len(e.Batches[0].Mutations) != 1 {
-		return l, errors.New("an ingest has one mutation")
+		return l, errors.New("an ingest entry must have one mutation")
 	}
 	if err = json.Unmarshal(e.Batches[0].Mutations[0].Value, &l); err != nil {
 		err = fmt.Errorf("an ingest: %w", err)
@@ -49,7 +49,7 @@ func parseIngest(e *mutation.Entry) (l loadEntry, err error) {
 // Load decodes the body of a record of KindLoad.
 func (r *Record) Load() (l Load, err error) {
 	if r.Kind != KindLoad {
-		return l, fmt.Errorf("record %s of kind %d holds no load", r.Position, r.Kind)
+		return l, fmt.Errorf("record %s of kind %d is not a bulk load", r.Position, r.Kind)
 	}
 	err = json.Unmarshal(r.Body, &l)
 	if err == nil && (l.ID == "" || l.Timetag == 0 || l.From == "" && l.At == 0) {

@@ -264,7 +264,7 @@ func (m *Manager) start(ctx context.Context, now time.Time, t task) *feeding {
 	f := &feeding{wanted: t.wanted, source: t.Source, log: t.Log, since: now, cancel: func() {}, ended: make(chan struct{})}
 	feed, err := m.opts.Open(t.wanted, t.Source)
 	if err != nil {
-		m.opts.Log.Warn("a stream can't begin", "table", t.Source.Table, "partition", t.Source.Partition, "stream", t.wanted.Name, "error", err)
+		m.opts.Log.Warn("cannot start a stream", "table", t.Source.Table, "partition", t.Source.Partition, "stream", t.wanted.Name, "error", err)
 		f.failed = err
 		close(f.ended)
 		return f

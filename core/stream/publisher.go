@@ -308,7 +308,7 @@ func (p *Publisher) running(wait time.Duration) (state, why string, _ time.Durat
 		return StateFailing, err.Error(), wait
 	}
 	if a := p.archived; a != nil {
-		why := fmt.Sprintf("gets entries up to %d out of the log archive: %s", a.UpTo, a.Reason)
+		why := fmt.Sprintf("reading entries up to %d from the log archive: %s", a.UpTo, a.Reason)
 		if p.logFailed != nil {
 			why += "; " + p.logFailed.Error()
 		}
@@ -318,7 +318,7 @@ func (p *Publisher) running(wait time.Duration) (state, why string, _ time.Durat
 		return StateFailing, p.logFailed.Error(), wait
 	}
 	if g := p.gap; g != nil {
-		return StateGap, fmt.Sprintf("given up after %s, goes on after %s: %s; readers have to be seeded", g.From, g.To, g.Reason), wait
+		return StateGap, fmt.Sprintf("log discarded after %s, resuming after %s: %s; readers need a resync", g.From, g.To, g.Reason), wait
 	}
 	return StateRunning, "", wait
 }
@@ -389,7 +389,7 @@ func (p *Publisher) follow() (why string) {
 	st, ok := p.state()
 	if !ok {
 		p.end()
-		return "the partition has not begun this stream yet"
+		return "the partition has not started this stream yet"
 	}
 	p.gap, p.archived = st.Gap, st.Archived
 	// Beyond what we have confirmed the state is only when it was moved: the log was given up, or broken off.

@@ -378,7 +378,7 @@ func TestPublisherStates(t *testing.T) {
 	m.term = 1
 	states := part.states
 	part.states = []fakeState{{0, stream.State{Name: "kafka/t", Generation: 2}}}
-	check("another generation", stream.StateWaiting, "not begun")
+	check("another generation", stream.StateWaiting, "not started")
 	part.states = states
 	p.Pause("by anna: maintenance")
 	check("paused", stream.StatePaused, "maintenance")
@@ -408,7 +408,7 @@ func TestPublisherStates(t *testing.T) {
 	gap := &stream.Gap{Reason: "10 GiB are kept", From: stream.Position{Generation: 1, Epoch: 1, Index: 10}, To: stream.Position{Generation: 1, Epoch: 1, Index: 18}}
 	part.states = append(part.states, fakeState{18, stream.State{Name: "kafka/t", Generation: 1, Progress: stream.Progress{Sent: gap.To, Scanned: 18}, Gap: gap}})
 	topic.late = nil
-	check("gap", stream.StateGap, "readers have to be seeded")
+	check("gap", stream.StateGap, "readers need a resync")
 	topic.late = nil
 	for range 3 {
 		s.deliver(false, true)

@@ -37,9 +37,9 @@ func (r *Reader) Accept(h *Header) (bool, error) {
 	reason := ""
 	switch {
 	case h.Generation != r.last.Generation:
-		reason = "the stream was made anew"
+		reason = "the stream was recreated"
 	case h.Epoch != r.last.Epoch && h.Kind != KindHandOver:
-		reason = "the partition's log was broken off and no hand-over leads from one part to the other"
+		reason = "the partition was recovered by force, and its log has a discontinuity"
 	case h.Prev.Compare(r.last) > 0:
 		reason = "records are missing"
 	}

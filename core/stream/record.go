@@ -144,7 +144,7 @@ func Decode(data []byte) (Record, error) {
 	case len(data) > MaxRecordBytes:
 		return r, fmt.Errorf("%w: %d bytes, more than %d", ErrCorrupt, len(data), MaxRecordBytes)
 	case data[0] != magic:
-		return r, fmt.Errorf("%w: first byte 0x%02x, want 0x%02x: is this the topic of a link?", ErrCorrupt, data[0], magic)
+		return r, fmt.Errorf("%w: first byte 0x%02x, want 0x%02x: check that this is a link's topic", ErrCorrupt, data[0], magic)
 	}
 	head, sum := data[:HeaderBytes-4], binary.BigEndian.Uint32(data[HeaderBytes-4:])
 	if got := crc32.Checksum(head, castagnoli); got != sum {
@@ -199,7 +199,7 @@ func (r *Record) check(flags byte) error {
 // Entry decodes the body of a record of KindEntry into e, reusing its slices. Keys and values alias the record.
 func (r *Record) Entry(e *mutation.Entry) error {
 	if r.Kind != KindEntry {
-		return fmt.Errorf("record %s of kind %d holds no entry", r.Position, r.Kind)
+		return fmt.Errorf("record %s of kind %d has no log entry", r.Position, r.Kind)
 	}
 	if err := mutation.Decode(r.Body, e); err != nil {
 		return fmt.Errorf("record %s: %w", r.Position, err)

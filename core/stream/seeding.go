@@ -111,11 +111,11 @@ func (s *Seeding) Brings(prefixes [][]byte) bool {
 func (s *Seeding) Check() error {
 	switch {
 	case s.Source.Cluster == 0 || s.Source.Cluster > hlc.MaxClusterID:
-		return fmt.Errorf("seed from cluster %d: ids go from 1 to %d", s.Source.Cluster, hlc.MaxClusterID)
+		return fmt.Errorf("sync from cluster %d: ids range from 1 to %d", s.Source.Cluster, hlc.MaxClusterID)
 	case s.Source.Table <= 0 || s.Partitions <= 0 || s.Source.Partition < 0 || s.Source.Partition >= s.Partitions:
-		return fmt.Errorf("seed from table %d, partition %d of %d: there is no such partition", s.Source.Table, s.Source.Partition, s.Partitions)
+		return fmt.Errorf("sync from table %d, partition %d of %d: there is no such partition", s.Source.Table, s.Source.Partition, s.Partitions)
 	case s.Closed > hlc.MaxTimestamp || len(s.Vector) > hlc.MaxClusterID || s.Position.Generation == math.MaxUint32:
-		return fmt.Errorf("seed from %s: its position or vector can't be", s.Source)
+		return fmt.Errorf("sync from %s: invalid position or vector", s.Source)
 	}
 	return nil
 }

@@ -47,7 +47,7 @@ type LogEntry struct {
 }
 
 // ErrTruncated: the wanted entries are not in the log any more. The stream goes on where its State says.
-var ErrTruncated = errors.New("the log does not hold these entries any more")
+var ErrTruncated = errors.New("the log no longer has these entries")
 
 // PartitionOf names a partition of another cluster's table.
 type PartitionOf struct {

@@ -260,9 +260,9 @@ func TestReaderAcrossEpochsAndGenerations(t *testing.T) {
 	}{
 		{"older generation", head(stream.KindEntry, pos(1, 9, 500), pos(1, 9, 499)), false, ""},
 		{"older epoch", head(stream.KindEntry, pos(2, 4, 500), pos(2, 4, 499)), false, ""},
-		{"newer epoch without a hand-over", head(stream.KindEntry, pos(2, 6, 101), pos(2, 6, 0)), false, "broken off"},
+		{"newer epoch without a hand-over", head(stream.KindEntry, pos(2, 6, 101), pos(2, 6, 0)), false, "discontinuity"},
 		{"hand-over that names more than was seen", head(stream.KindHandOver, pos(2, 6, 103), pos(2, 5, 101)), false, "missing"},
-		{"newer generation", head(stream.KindEntry, pos(3, 5, 101), pos(3, 5, 100)), false, "made anew"},
+		{"newer generation", head(stream.KindEntry, pos(3, 5, 101), pos(3, 5, 100)), false, "recreated"},
 		{"hand-over", head(stream.KindHandOver, pos(2, 6, 101), pos(2, 5, 100)), true, ""},
 		{"the old leader goes on", head(stream.KindEntry, pos(2, 5, 101), pos(2, 5, 100)), false, ""},
 		{"first of the new epoch", head(stream.KindEntry, pos(2, 6, 102), pos(2, 6, 101)), true, ""},

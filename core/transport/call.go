@@ -65,7 +65,7 @@ func (t *Transport) readCall(w http.ResponseWriter, r *http.Request, h Hello) ([
 	if sum := r.Header.Get(headerChecksum); sum != callChecksum(r.URL.Path, h, body) {
 		return nil, &CallError{
 			Status:  http.StatusBadRequest,
-			Message: fmt.Sprintf("the call was damaged on its way: checksum %q, %d bytes, said to be of node %d", sum, len(body), h.From),
+			Message: fmt.Sprintf("the request was corrupted in transit: checksum %q, %d bytes, allegedly from node %d", sum, len(body), h.From),
 		}
 	}
 	return body, nil

@@ -113,7 +113,7 @@ func readAnswer(conn net.Conn, req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	if answer.StatusCode == http.StatusSwitchingProtocols && br.Buffered() > 0 {
-		return nil, fmt.Errorf("%w: %d bytes right behind the handshake", ErrCorrupt, br.Buffered())
+		return nil, fmt.Errorf("%w: %d unexpected bytes after the handshake", ErrCorrupt, br.Buffered())
 	}
 	return answer, nil
 }

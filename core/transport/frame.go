@@ -103,7 +103,7 @@ func (r *frameReader) header() (f frame, length int, sum uint32, err error) {
 	f.kind = h[4]
 	announced, limit := binary.BigEndian.Uint32(h), r.limit(f.kind)
 	if limit < 0 {
-		return frame{}, 0, 0, fmt.Errorf("%w: a frame of kind %d has no place here", ErrCorrupt, f.kind)
+		return frame{}, 0, 0, fmt.Errorf("%w: unexpected frame of kind %d", ErrCorrupt, f.kind)
 	}
 	if uint64(announced) > uint64(limit) {
 		return frame{}, 0, 0, fmt.Errorf("frame of kind %d with %d bytes, at most %d: %w", f.kind, announced, limit, ErrTooLarge)

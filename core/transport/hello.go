@@ -56,7 +56,7 @@ func readHello(header http.Header) (Hello, *RefusedError) {
 	protocol, err5 := strconv.ParseUint(header.Get(headerProtocol), 10, 16)
 	for _, err := range []error{err1, err2, err3, err4, err5} {
 		if err != nil {
-			return Hello{}, &RefusedError{Reason: ReasonProtocol, Message: "not the handshake of a node: " + err.Error(), Err: err}
+			return Hello{}, &RefusedError{Reason: ReasonProtocol, Message: "not a Pegasus node handshake: " + err.Error(), Err: err}
 		}
 	}
 	return Hello{
@@ -92,7 +92,7 @@ func (t *Transport) checkCaller(h Hello, stream bool) *RefusedError {
 	case stream && h.To != t.opts.Self:
 		return refused(ReasonNode, "this is node %d, the caller wants node %d", t.opts.Self, h.To)
 	case stream && (h.From == t.opts.Self || h.From == 0):
-		return refused(ReasonNode, "the caller says that it is node %d, and this is node %d", h.From, t.opts.Self)
+		return refused(ReasonNode, "the caller claims to be node %d, and this is node %d", h.From, t.opts.Self)
 	}
 	if t.opts.Admit != nil {
 		if err := t.opts.Admit(h); err != nil {
@@ -108,9 +108,9 @@ func (t *Transport) checkAnswer(h Hello, want keys.NodeID) *RefusedError {
 	case h.Cluster != t.opts.ClusterName:
 		return refused(ReasonCluster, "the node belongs to cluster %q, this one to %q", h.Cluster, t.opts.ClusterName)
 	case h.From != want:
-		return refused(ReasonNode, "node %d answered, node %d was wanted", h.From, want)
+		return refused(ReasonNode, "node %d answered, want node %d", h.From, want)
 	case h.To != t.opts.Self: // a handshake has no checksum: what the other side understood is compared instead
-		return refused(ReasonNode, "the node takes this one for node %d", h.To)
+		return refused(ReasonNode, "the remote node expects this one to be node %d", h.To)
 	case h.Protocol < protocolOldest || h.Protocol > protocolNewest:
 		return refused(ReasonProtocol, "the node chose protocol version %d, this one speaks %d to %d", h.Protocol, protocolOldest, protocolNewest)
 	}

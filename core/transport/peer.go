@@ -93,7 +93,7 @@ func (p *peer) complain(e Envelope, err error) {
 		return
 	}
 	p.oversize.Do(func() {
-		p.t.log.Error("drop a raft message that can never be sent", "node", p.node, "group", e.Group, "type", e.Msg.GetType(), "err", err)
+		p.t.log.Error("dropping a raft message that can never be sent", "node", p.node, "group", e.Group, "type", e.Msg.GetType(), "err", err)
 	})
 }
 
@@ -197,7 +197,7 @@ func (p *peer) logDialFailure(err error) {
 		return
 	}
 	p.logged, p.loggedAt = kind, now
-	p.t.log.Warn("no connection to node, messages to it are dropped until there is one", "node", p.node, "err", err)
+	p.t.log.Warn("no connection to node; dropping messages to it until one is established", "node", p.node, "err", err)
 }
 
 func (p *peer) dialed() {

@@ -49,7 +49,7 @@ func (t *Transport) serve(w http.ResponseWriter, r *http.Request) {
 func (t *Transport) welcome(w http.ResponseWriter, r *http.Request, stream string) (Hello, bool) {
 	h, refusal := readHello(r.Header)
 	if refusal == nil && r.Header.Get("Upgrade") != streamTokenPrefix+stream {
-		refusal = refused(ReasonProtocol, "this path is a stream, the request asks for no upgrade to it")
+		refusal = refused(ReasonProtocol, "this path needs a protocol upgrade, which the request does not ask for")
 	}
 	if refusal == nil {
 		refusal = t.checkCaller(h, true)
@@ -64,7 +64,7 @@ func (t *Transport) welcome(w http.ResponseWriter, r *http.Request, stream strin
 // refuse answers a request whose handshake is refused. Who is refused comes back several times a second, so not all are logged.
 func (t *Transport) refuse(w http.ResponseWriter, r *http.Request, h Hello, refusal *RefusedError) {
 	t.refusals.Do(func() {
-		t.log.Warn("refuse a node", "path", r.URL.Path, "from", r.RemoteAddr, "node", h.From, "reason", refusal.Reason, "err", refusal.Message)
+		t.log.Warn("refused a node's connection", "path", r.URL.Path, "from", r.RemoteAddr, "node", h.From, "reason", refusal.Reason, "err", refusal.Message)
 	})
 	writeRefusal(w, refusal)
 }
@@ -77,7 +77,7 @@ func (t *Transport) upgrade(w http.ResponseWriter, h Hello, stream string) (net.
 	}
 	if n := buffered.Reader.Buffered(); n > 0 {
 		conn.Close()
-		return nil, fmt.Errorf("%w: %d bytes right behind the handshake", ErrCorrupt, n)
+		return nil, fmt.Errorf("%w: %d unexpected bytes after the handshake", ErrCorrupt, n)
 	}
 	if err := t.writeWelcome(conn, h, stream); err != nil {
 		conn.Close()

@@ -36,7 +36,7 @@ func (t *Transport) serveSnapshot(w http.ResponseWriter, r *http.Request) {
 	case slots <- struct{}{}:
 		defer func() { <-slots }()
 	default:
-		writeRefusal(w, refused(ReasonBusy, "this node is receiving %d snapshots already", cap(slots)))
+		writeRefusal(w, refused(ReasonBusy, "this node is already receiving %d snapshots", cap(slots)))
 		return
 	}
 	conn, err := t.upgrade(w, h, snapshotStream)
@@ -213,7 +213,7 @@ func (rc *snapshotReceiver) readChunk(index int, offset, left int64) ([]byte, er
 	gotIndex, gotOffset := binary.BigEndian.Uint32(payload), binary.BigEndian.Uint64(payload[4:])
 	data := payload[chunkHeadBytes:]
 	if gotIndex != uint32(index) || gotOffset != uint64(offset) || int64(len(data)) > left {
-		return nil, fmt.Errorf("%w: chunk of %d bytes at %d of file %d came where at most %d bytes at %d of file %d were due",
+		return nil, fmt.Errorf("%w: got a chunk of %d bytes at %d of file %d, want at most %d bytes at %d of file %d",
 			ErrCorrupt, len(data), gotOffset, gotIndex, left, offset, index)
 	}
 	return data, nil
@@ -229,7 +229,7 @@ func (rc *snapshotReceiver) expect(kind byte) ([]byte, error) {
 		return nil, stalled(noEOF(err))
 	}
 	if f.kind != kind {
-		return nil, fmt.Errorf("%w: a frame of kind %d came where kind %d was due", ErrCorrupt, f.kind, kind)
+		return nil, fmt.Errorf("%w: got a frame of kind %d, want kind %d", ErrCorrupt, f.kind, kind)
 	}
 	return f.payload, nil
 }

@@ -169,7 +169,7 @@ func (s *snapshotSender) sendFile(ctx context.Context, index int, f FileInfo, bu
 		offset += n
 	}
 	if err := expectEnd(file); err != nil {
-		return fmt.Errorf("read %q behind its %d bytes: %w", f.Name, f.Bytes, err)
+		return fmt.Errorf("read %q past its %d bytes: %w", f.Name, f.Bytes, err)
 	}
 	return s.write(fileEndFrame(index, sum.Sum(nil)))
 }

@@ -45,7 +45,7 @@ func (c *certs) current() (*material, error) {
 	defer c.mu.Unlock()
 	err := c.reload()
 	if err != nil && c.parsed != nil {
-		c.log.Warn("new TLS files are not usable, the old ones stay in use: check them", "err", err)
+		c.log.Warn("the new TLS files are unusable, so the old ones stay in use: check them", "err", err)
 		err = nil
 	}
 	return c.parsed, err
@@ -98,7 +98,7 @@ func parseMaterial(files [3][]byte) (*material, error) {
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(files[2]) {
-		return nil, errors.New("no certificate of an authority")
+		return nil, errors.New("no CA certificate")
 	}
 	return &material{cert: cert, roots: roots}, nil
 }

@@ -222,7 +222,7 @@ func (t *Transport) Send(to keys.NodeID, msgs []Envelope) {
 		return
 	}
 	if to == t.opts.Self {
-		t.log.Error("drop raft messages that a node sends to itself", "messages", len(msgs), "group", msgs[0].Group)
+		t.log.Error("dropping raft messages that a node sends to itself", "messages", len(msgs), "group", msgs[0].Group)
 		return
 	}
 	switch p := t.peer(to); {

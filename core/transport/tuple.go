@@ -78,7 +78,7 @@ func readTuple(src []byte, prev tuple) (t tuple, rest []byte, err error) {
 	for i := range delta {
 		d, n := binary.Varint(src)
 		if n <= 0 {
-			return tuple{}, nil, fmt.Errorf("%w: heartbeat cut off", ErrCorrupt)
+			return tuple{}, nil, fmt.Errorf("%w: truncated heartbeat", ErrCorrupt)
 		}
 		delta[i], src = d, src[n:]
 	}

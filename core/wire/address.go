@@ -29,7 +29,7 @@ func ParseAddress(s string) (Address, error) {
 func AddressOf(ap netip.AddrPort) (Address, error) {
 	ip := ap.Addr().Unmap()
 	if !ip.Is4() {
-		return 0, fmt.Errorf("address %s is not IPv4, and the client protocol has no other", ap)
+		return 0, fmt.Errorf("address %s is not IPv4, and the client protocol supports only IPv4", ap)
 	}
 	raw := ip.As4()
 	return Address(uint64(binary.BigEndian.Uint32(raw[:]))<<32 | uint64(ap.Port())<<16 | addressIPv4), nil

@@ -207,7 +207,7 @@ func (r *Reader) single(m Message) error {
 	}
 	m.Decode(r)
 	if typ := r.rawByte(); typ != typeStop {
-		r.fail("field of type %d behind %T", typ, m)
+		r.fail("field of type %d after %T", typ, m)
 	}
 	return r.err
 }

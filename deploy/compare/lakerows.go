@@ -87,8 +87,8 @@ func endedCPU() float64 {
 
 var (
 	ingested   = regexp.MustCompile(`"load ingested".* reads_waited=(\S+)`)
-	apart      = regexp.MustCompile(`within (\d+) ms of each other`)
-	newBytes   = regexp.MustCompile(`(\d+) bytes, (\d+) of them new; writes waited for its cut for (\d+) ms`)
+	apart      = regexp.MustCompile(`within (\d+) ms`)
+	newBytes   = regexp.MustCompile(`(\d+) bytes, (\d+) of them new; its consistent cut paused writes for at most (\d+) ms`)
 	replayed   = regexp.MustCompile(`time=(\S+) .*"log replayed".* bytes=(\d+) took=(\S+)`)
 	mebibyte   = float64(1 << 20)
 	errUnheard = errors.New("the job does not say what is measured")

@@ -126,29 +126,29 @@ func TestStops(t *testing.T) {
 			r.script.prev = next(r.script.prev)
 			r.script.next()
 		}},
-		"the log was broken off": {applier.Gap, "broken off", func(r *rig) {
+		"the log was broken off": {applier.Gap, "discontinuity", func(r *rig) {
 			r.script.prev = stream.Position{Generation: 1, Epoch: 2, Index: 50}
 			r.script.next()
 		}},
-		"the stream was made anew": {applier.Recreated, "made anew", func(r *rig) {
+		"the stream was recreated": {applier.Recreated, "recreated", func(r *rig) {
 			r.script.prev = stream.Position{Generation: 2, Epoch: 1, Index: 50}
 			r.script.next()
 		}},
 		"the table was made anew": {applier.Recreated, "table 8, want 7", changed(func(r *stream.Record) { r.Table = 8 })},
-		"another shape":           {applier.WrongShape, "8 partitions, the link says 4", changed(func(r *stream.Record) { r.Partitions = 8 })},
-		"another cluster":         {applier.Unreadable, "is this the topic of the link?", changed(func(r *stream.Record) { r.Cluster = 3 })},
+		"another shape":           {applier.WrongShape, "8 partitions, but the link says 4", changed(func(r *stream.Record) { r.Partitions = 8 })},
+		"another cluster":         {applier.Unreadable, "names the right topic", changed(func(r *stream.Record) { r.Cluster = 3 })},
 		"a damaged body":          {applier.Unreadable, "checksum", changed(func(r *stream.Record) { r.Body[40] ^= 1 })},
 		"a row of elsewhere": {applier.WrongShape, "row of partition", row(func(m *mutation.Mutation) {
 			for i := 0; keys.PartitionOf(keys.RouteHash(m.Key), 4) == 1; i++ {
 				m.Key = keys.Encode(fmt.Append(nil, i), nil)
 			}
 		})},
-		"an own record":    {applier.Unreadable, "own record", row(func(m *mutation.Mutation) { m.Key = keys.Own("from/1.1.1") })},
+		"an own record":    {applier.Unreadable, "metadata key", row(func(m *mutation.Mutation) { m.Key = keys.Own("from/1.1.1") })},
 		"an own operation": {applier.Unreadable, "operation 3", row(func(m *mutation.Mutation) { m.Op = mutation.OpOwnPut })},
 		"no origin":        {applier.Unreadable, "no cluster", row(func(m *mutation.Mutation) { m.Timetag = 1 << 8 })},
 		"half a delete":    {applier.Unreadable, "disagree", row(func(m *mutation.Mutation) { m.Timetag |= 1 })},
 		"no key":           {applier.Unreadable, "key", row(func(m *mutation.Mutation) { m.Key = []byte{9} })},
-		"lost entries of the source": {applier.Regression, "under the same epoch", func(r *rig) {
+		"lost entries of the source": {applier.Regression, "in the same epoch", func(r *rig) {
 			p := r.script.prev
 			r.script.record(stream.Position{Generation: 1, Epoch: 1, Index: p.Index - 1}, true, 0, r.script.put(r.script.key("bad", 0), "v"))
 			r.script.records[len(r.script.records)-1].Prev = at(p.Index - 2)

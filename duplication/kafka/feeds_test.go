@@ -89,16 +89,16 @@ func TestJudgeTopic(t *testing.T) {
 		says    string
 		do      string
 	}{
-		"fewer partitions": {func(s *topicState) { s.partitions = 4 }, true, "it has 4 partitions, the table has 8", "make a new topic with 8 partitions"},
-		"more partitions":  {func(s *topicState) { s.partitions = 16 }, true, "it has 16 partitions", "make a new topic"},
+		"fewer partitions": {func(s *topicState) { s.partitions = 4 }, true, "it has 4 partitions, the table has 8", "create a new topic with 8 partitions"},
+		"more partitions":  {func(s *topicState) { s.partitions = 16 }, true, "it has 16 partitions", "create a new topic"},
 		"compaction":       {func(s *topicState) { s.configs["cleanup.policy"] = "compact,delete" }, true, "cleanup.policy is compact,delete", "cleanup.policy=delete"},
 		"unclean election": {func(s *topicState) { s.configs["unclean.leader.election.enable"] = "true" }, true, "may lose acknowledged records", "unclean.leader.election.enable=false"},
 		"message limit":    {func(s *topicState) { s.configs["max.message.bytes"] = "1048588" }, true, "max.message.bytes is 1048588, records may need 2162688", "max.message.bytes=2162688"},
 		"no ack possible": {func(s *topicState) { s.replicas = 1; s.configs["min.insync.replicas"] = "2" }, true,
-			"nothing would ever be acknowledged", "min.insync.replicas=2"},
+			"no record would ever be acknowledged", "min.insync.replicas=2"},
 		"fewer replicas": {func(s *topicState) { s.replicas = 2; s.configs["min.insync.replicas"] = "1" }, false, "replication factor is 2, the link wants 3", "kafka-reassign-partitions.sh"},
 		"min ISR low":    {func(s *topicState) { s.configs["min.insync.replicas"] = "1" }, false, "min.insync.replicas is 1, the link wants 2", "min.insync.replicas=2"},
-		"min ISR = rf":   {func(s *topicState) { s.configs["min.insync.replicas"] = "3" }, false, "stands while one broker is away", "min.insync.replicas=2"},
+		"min ISR = rf":   {func(s *topicState) { s.configs["min.insync.replicas"] = "3" }, false, "stalls while one broker is down", "min.insync.replicas=2"},
 		"short time":     {func(s *topicState) { s.configs["retention.ms"] = "3600000" }, false, "retention.ms is 3600000", "retention.ms=604800000"},
 		"few bytes":      {func(s *topicState) { s.configs["retention.bytes"] = "1000000" }, false, "retention.bytes is 1000000", "retention.bytes=-1"},
 		"recompression":  {func(s *topicState) { s.configs["compression.type"] = "gzip" }, false, "compression.type is gzip", "compression.type=producer"},

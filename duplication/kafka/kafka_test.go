@@ -209,7 +209,7 @@ func TestTooLarge(t *testing.T) {
 		t.Fatalf("60 KB in records of 3 KB: %v", err)
 	}
 	err := publish(t, s, record(0, 21, 20, 50000))
-	if !errors.Is(err, ErrTooLarge) || !strings.Contains(err.Error(), "raise max.message.bytes") {
+	if !errors.Is(err, ErrTooLarge) || !strings.Contains(err.Error(), "raise the topic's max.message.bytes") {
 		t.Fatalf("a record of 50 KB: %v", err)
 	}
 	if err := publish(t, s, record(0, 22, 21, 10)); !errors.Is(err, ErrTooLarge) {
@@ -247,7 +247,7 @@ func TestPartitionsDiffer(t *testing.T) {
 	go func() { ended <- s.Run(ctx) }()
 	s.Publish(log(0, 1, 1, 10), func(err error) { done <- err })
 	waitFor(t, func() bool { _, err := s.Err(); return err != nil })
-	if since, err := s.Err(); !strings.Contains(err.Error(), "has 3 partitions, the table 4") || since.IsZero() {
+	if since, err := s.Err(); !strings.Contains(err.Error(), "has 3 partitions, but the table has 4") || since.IsZero() {
 		t.Errorf("got %v since %v", err, since)
 	}
 	cancel()

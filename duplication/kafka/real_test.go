@@ -302,7 +302,7 @@ func loginTest(t *testing.T, k *services.Kafka) {
 		"wrong password":    {with(func(k *links.Kafka) { k.SASL.Password = file("wrong", "wrong") }), "Authentication failed"},
 		"no such file":      {with(func(k *links.Kafka) { k.SASL.Password = links.Secret{File: "/nowhere"} }), "/nowhere"},
 		"no such variable":  {with(func(k *links.Kafka) { k.SASL.Password = links.Secret{Env: "NO_SUCH_VARIABLE"} }), "NO_SUCH_VARIABLE is not set"},
-		"unknown authority": {with(func(k *links.Kafka) { k.TLS.CAFile = noCA }), "holds no certificate"},
+		"unknown authority": {with(func(k *links.Kafka) { k.TLS.CAFile = noCA }), "contains no PEM certificate"},
 		"another name":      {with(func(k *links.Kafka) { k.TLS.ServerName = "kafka.example" }), "kafka.example"},
 		"TLS without SASL":  {with(func(k *links.Kafka) { k.SASL = links.SASL{} }), "EOF"},
 		"SASL without TLS":  {with(func(k *links.Kafka) { k.TLS = links.TLS{} }), "TLS"},

@@ -95,7 +95,7 @@ func (p *control) Elsewhere(int32) (string, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.gone {
-		return "another cluster has taken its clients over", nil
+		return "another cluster has taken over its writes", nil
 	}
 	return "", nil
 }
@@ -439,7 +439,7 @@ func TestNoLoadIsDecidedWhereClientsAreGone(t *testing.T) {
 		})
 		url, _ := writeSet(t, "l-"+string(step), 2, 500)
 		p.create("j", url)
-		if j := p.end("j"); j.Phase != job.Failed || !strings.Contains(j.Why, "another cluster has taken its clients over") {
+		if j := p.end("j"); j.Phase != job.Failed || !strings.Contains(j.Why, "another cluster has taken over its writes") {
 			t.Errorf("taken over at %s: %s: %s", step, j.Phase, j.Why)
 		}
 		if got := c.rows(); len(got) != 1 {
@@ -482,7 +482,7 @@ func TestPartitionIsRecoveredDuringALoad(t *testing.T) {
 			for _, f := range m.Partitions[0].Files {
 				want += int(f.Rows)
 			}
-			if !strings.Contains(j.Why, "partition 1: ") || !strings.Contains(j.Why, "build the set anew") {
+			if !strings.Contains(j.Why, "partition 1: ") || !strings.Contains(j.Why, "rebuild the dataset") {
 				t.Error(j.Why)
 			}
 		}
@@ -637,7 +637,7 @@ func TestTableIsSwappedDuringALoad(t *testing.T) {
 		}}
 	})
 	p.create("j1", url)
-	if j := p.end("j1"); j.Phase != job.Failed || !strings.Contains(j.Why, "taken the place") || len(c.rows()) != 0 {
+	if j := p.end("j1"); j.Phase != job.Failed || !strings.Contains(j.Why, "was replaced") || len(c.rows()) != 0 {
 		t.Fatalf("%s: %s, and there are %d rows", j.Phase, j.Why, len(c.rows()))
 	}
 	c.clean()

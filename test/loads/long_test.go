@@ -32,7 +32,7 @@ func TestTableIsSwappedAfterTheDecision(t *testing.T) {
 		})}
 	})
 	p.create("j1", url)
-	if j := p.end("j1"); j.Phase != job.Failed || !strings.Contains(j.Why, "taken the place") {
+	if j := p.end("j1"); j.Phase != job.Failed || !strings.Contains(j.Why, "was replaced") {
 		t.Fatalf("%s: %s", j.Phase, j.Why)
 	}
 	c.become(metaapi.TableAvailable)

@@ -284,7 +284,7 @@ func TestRestoreOfADamagedBackup(t *testing.T) {
 			if j.Phase != job.Failed || r.control.is() != "removed" || !strings.Contains(j.Why, want) {
 				t.Errorf("%s, table %s: %s\nwant %s", j.Phase, r.control.is(), j.Why, want)
 			}
-			if damage != "digest" && !strings.Contains(j.Why, "newest older backup whose files are all there is "+string(good.ID)) {
+			if damage != "digest" && !strings.Contains(j.Why, "newest older intact backup is "+string(good.ID)) {
 				t.Errorf("no other backup is suggested: %s", j.Why)
 			}
 		})
@@ -298,7 +298,7 @@ func TestRestoreOfADamagedManifest(t *testing.T) {
 	good, bad := backuptest.Make(t, r.store, table), backuptest.Make(t, r.store, table)
 	must(t, os.WriteFile(filepath.Join(r.dir, "backups", string(bad.ID)+".json"), []byte("{}"), 0o644))
 	j := r.run(restore.Spec{}, nothing)
-	if j.Phase != job.Failed || !strings.Contains(j.Why, string(bad.ID)) || !strings.Contains(j.Why, "files are all there is "+string(good.ID)) {
+	if j.Phase != job.Failed || !strings.Contains(j.Why, string(bad.ID)) || !strings.Contains(j.Why, "intact backup is "+string(good.ID)) {
 		t.Errorf("%s: %s", j.Phase, j.Why)
 	}
 }
@@ -315,7 +315,7 @@ func TestRestoreSuggestsNoBackupWithTheSameDamage(t *testing.T) {
 	must(t, r.store.Unpin(t.Context(), "again"))
 	want := r.damage("flipped", nil, &newer)
 	j := r.run(restore.Spec{}, nothing)
-	if j.Phase != job.Failed || !strings.Contains(j.Why, want) || !strings.Contains(j.Why, "no older backup") {
+	if j.Phase != job.Failed || !strings.Contains(j.Why, want) || !strings.Contains(j.Why, "no older intact backup") {
 		t.Errorf("%s: %s", j.Phase, j.Why)
 	}
 }
@@ -333,7 +333,7 @@ func (r *restoring) damage(how string, good, bad *manifest.Manifest) string {
 		raw, err := manifest.Encode(bad)
 		must(r.t, err)
 		must(r.t, os.WriteFile(filepath.Join(r.dir, "backups", string(bad.ID)+".json"), raw, 0o644))
-		return "the backup says"
+		return "but the backup has"
 	}
 	name := object(bad)
 	raw, err := os.ReadFile(path(name))
@@ -438,7 +438,7 @@ func TestRestoreOfAPartFindsAWrongValue(t *testing.T) {
 	rows := map[string]mutation.Value{string(keys.Encode([]byte("alice"), nil)): {Data: []byte("right")}}
 	backuptest.Make(t, r.store, backuptest.Table{Name: "users", Partitions: 2, Rows: rows})
 	j := r.run(restore.Spec{HashPrefix: []byte("a")}, nothing)
-	if j.Phase != job.Failed || !strings.Contains(j.Why, "has 1 rows with the digest") || r.control.is() != "removed" {
+	if j.Phase != job.Failed || !strings.Contains(j.Why, "has 1 rows with digest") || r.control.is() != "removed" {
 		t.Errorf("%s: %s; the table is %s", j.Phase, j.Why, r.control.is())
 	}
 }

@@ -437,9 +437,9 @@ func TestARecallIsAGap(t *testing.T) {
 			t.Fatalf("the archive leads across the time without the table: %v", err)
 		}
 		gap = err.Error()
-		return strings.Contains(gap, "lacks what partition") // else the archive has not got to the time after it
+		return strings.Contains(gap, "lacks the writes of partition") // else the archive has not got to the time after it
 	})
-	if !strings.Contains(gap, "before it any moment from") {
+	if !strings.Contains(gap, "before that, you can restore any time from") {
 		t.Error(gap)
 	}
 	a.backup()

@@ -257,7 +257,7 @@ func TestATableThatIsNotCut(t *testing.T) {
 	must(t, a.store.Commit(t.Context(), pin, &old))
 	must(t, a.store.Unpin(t.Context(), pin))
 	must(t, a.store.Remove(t.Context(), m.ID))
-	if _, _, err := archive.Locate(t.Context(), a.store, users, at, false); !errors.Is(err, archive.ErrOutside) || !strings.Contains(err.Error(), "has no cut of the whole table") {
+	if _, _, err := archive.Locate(t.Context(), a.store, users, at, false); !errors.Is(err, archive.ErrOutside) || !strings.Contains(err.Error(), "has no consistent cut of the table") {
 		t.Errorf("without a cut: %v", err)
 	}
 	if rows, err := a.restore(at, 2); err != nil || len(rows) != 20 {

@@ -69,7 +69,7 @@ func (s *Server) openBackups() {
 // leaders says where a table is led; only the control plane's leader knows.
 func (s *Server) leaders(table int32) ([]keys.NodeID, error) {
 	if s.meta == nil {
-		return nil, errors.New("this node is no member of the control plane")
+		return nil, errors.New("this node is not a member of the control plane")
 	}
 	reply, err := s.meta.Leaders(&metaapi.LeadersQuery{Table: table})
 	if err != nil {
@@ -103,7 +103,7 @@ func (b backedUp) Tables(names []string) (owner manifest.Cluster, tables []creat
 		}})
 	}
 	if len(tables) == 0 {
-		return owner, nil, errors.New("there is no table yet")
+		return owner, nil, errors.New("the cluster has no tables yet")
 	}
 	return owner, tables, nil
 }
@@ -143,7 +143,7 @@ func (b backedUp) Ask(ctx context.Context, node keys.NodeID, q *create.Question)
 	}
 	addr, known := b.s.book.PeerAddr(node)
 	if !known {
-		return nil, fmt.Errorf("the address of node %d is not known", node)
+		return nil, fmt.Errorf("the address of node %d is unknown", node)
 	}
 	answer := new(create.Answer)
 	return answer, b.s.transport.Call(ctx, addr, pathBackup, q, answer)
@@ -156,7 +156,7 @@ type checkpoints struct{ s *Server }
 func (c checkpoints) Checkpoint(p keys.PartitionID, cut string) (create.Checkpoint, error) {
 	g := c.s.host.Group(p)
 	if g == nil {
-		return create.Checkpoint{}, fmt.Errorf("partition %s has no replica here", p)
+		return create.Checkpoint{}, fmt.Errorf("this node has no replica of partition %s", p)
 	}
 	cp, made, err := g.Checkpoint(cut)
 	return create.Checkpoint{

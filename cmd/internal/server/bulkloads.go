@@ -87,9 +87,9 @@ func (l loadedInto) Elsewhere(id int32) (string, error) {
 	turn, err := l.s.meta.TurnOf(id)
 	switch turn {
 	case metaapi.TurnGone:
-		return "another cluster has taken its clients over", err
+		return "another cluster has taken over its writes", err
 	case metaapi.TurnLeaving:
-		return "its clients are being handed over to another cluster", err
+		return "a switchover to another cluster is running", err
 	}
 	return "", err
 }

@@ -93,7 +93,7 @@ func (s *Server) startedUp() error {
 		return errors.New("shutting down")
 	}
 	if time.Since(s.started) < s.host.StartupWait() {
-		return errors.New("just started: does not vote yet")
+		return errors.New("just started: not voting yet")
 	}
 	if s.member != nil {
 		return s.member.Ready()
@@ -113,7 +113,7 @@ func advertised(what, addr string) (string, error) {
 	}
 	i := slices.IndexFunc(ips, func(ip net.IP) bool { return ip.To4() != nil })
 	if i < 0 {
-		return "", fmt.Errorf("advertise.%s: %s has no IPv4 address, and the clients' protocol carries no other", what, host)
+		return "", fmt.Errorf("advertise.%s: %s has no IPv4 address, and the client protocol supports only IPv4", what, host)
 	}
 	return net.JoinHostPort(ips[i].To4().String(), port), nil
 }
@@ -241,10 +241,10 @@ func (s *Server) metaHTTP() http.Handler {
 	s.meta.Routes(mux)
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
 		writeJSON(w, map[string]string{
-			"/": "This list.", "/version": "Version of this build.", "/recentStartTime": "When this process started.",
-			"/config, /configs": "What this process is set to.", "/metrics": "For Prometheus; as JSON with ?types, ids, metrics, detail ...",
-			"/healthz, /readyz": "Whether this process runs, and takes part.", "/meta/": "cluster, nodes, apps, app?name=T, app_envs?name=T",
-			"/envs/list": "Settings that a table may have.", "/api/v1/": "The administration's API: tables, partitions, nodes, jobs, cluster.",
+			"/": "This list.", "/version": "Version of this build.", "/recentStartTime": "Start time of this process.",
+			"/config, /configs": "Configuration of this process.", "/metrics": "Prometheus metrics; JSON with ?types, ids, metrics, detail ...",
+			"/healthz, /readyz": "Liveness and readiness of this process.", "/meta/": "cluster, nodes, apps, app?name=T, app_envs?name=T",
+			"/envs/list": "Table settings that are accepted.", "/api/v1/": "Admin API: tables, partitions, nodes, jobs, cluster.",
 		})
 	})
 	return mux

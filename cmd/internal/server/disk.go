@@ -82,7 +82,7 @@ func (s *Server) runCompact(ctx context.Context) error {
 		case <-s.truncated:
 		}
 		if err := s.logs.Reclaim(); err != nil && ctx.Err() == nil {
-			s.log.Warn("the space of the raft log cannot be reclaimed, trying again later", "error", err)
+			s.log.Warn("cannot reclaim the space of the raft log; retrying later", "error", err)
 		}
 	}
 }
@@ -177,9 +177,9 @@ func (r *scrubber) note(err error, what, which string) {
 	case err == nil, errors.Is(err, context.Canceled), errors.Is(err, engine.ErrClosed), errors.Is(err, logstore.ErrClosed):
 	case errors.Is(err, engine.ErrCorrupt), errors.Is(err, logstore.ErrCorrupt):
 		r.metrics.Damaged()
-		r.s.log.Error("damage found by reading all files", what, which, "error", err)
+		r.s.log.Error("scrub found corrupt data", what, which, "error", err)
 	default:
-		r.s.log.Warn("files cannot be read for damage", what, which, "error", err)
+		r.s.log.Warn("scrub cannot read the files", what, which, "error", err)
 	}
 }
 

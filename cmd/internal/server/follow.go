@@ -31,10 +31,10 @@ func (l *linker) follow(link applier.Job) func(context.Context, *stream.Load) (b
 	control := l.s.control(followTimeout)
 	return func(ctx context.Context, from *stream.Load) (ended bool, err error) {
 		if len(link.Config.HashKeyPrefixes) > 0 {
-			return false, fmt.Errorf("%w: the link takes a part of the rows", applier.ErrNoLoad)
+			return false, fmt.Errorf("%w: the link duplicates only some rows", applier.ErrNoLoad)
 		}
 		if link.Config.Mode == links.Consistent {
-			return false, fmt.Errorf("%w: the link goes by consistent points, which a load keeps to as little as a seed", applier.ErrNoLoad)
+			return false, fmt.Errorf("%w: the link has mode: consistent, and a bulk load cannot be ingested at a consistent point", applier.ErrNoLoad)
 		}
 		followed := &intake.Followed{Link: link.Link, Load: from.ID, Timetag: from.Timetag}
 		j, err := control.CreateJob(ctx, followed.JobID(link.Table), intake.FollowKind, intake.Spec{From: from.From, Table: link.TableName, Follow: followed})
@@ -69,7 +69,7 @@ func (l *linker) loading(r *metaapi.LinkReport) {
 	}
 	before := s.Timetag.Timestamp() - 1
 	r.State = string(applier.Loading)
-	r.Why = fmt.Sprintf("the bulk load from %s is being taken in here as well, what came later goes on arriving: pegasus bulkload status", s.From)
+	r.Why = fmt.Sprintf("the bulk load from %s is being ingested here too, while later writes keep arriving: see pegasus bulkload status", s.From)
 	r.ReachedMicros = min(r.ReachedMicros, uint64(before))
 	r.LagMS = max(r.LagMS, time.Since(before.Time()).Milliseconds())
 }
@@ -88,7 +88,7 @@ func (s *Server) farLoads(ctx context.Context, f *intake.Followed, want intake.W
 		return nil, err
 	}
 	if table.ID != c.SourceTableID || table.Partitions != c.SourcePartitions {
-		return nil, fmt.Errorf("%w: table %s of cluster %s was made anew", load.ErrRefused, c.SourceTable, c.Source.Name)
+		return nil, fmt.Errorf("%w: table %s of cluster %s was recreated", load.ErrRefused, c.SourceTable, c.Source.Name)
 	}
 	var parts []iter.Seq2[intake.Row, error]
 	for _, p := range (position.Shape{Sources: table.Partitions, Targets: want.Count}).Held(want.Index) {
@@ -104,11 +104,11 @@ func (s *Server) farLoads(ctx context.Context, f *intake.Followed, want intake.W
 func (l *linker) inbound(table int32, link string) (*links.InboundConfig, error) {
 	t := l.table(table)
 	if t == nil {
-		return nil, fmt.Errorf("table %d is not known here", table)
+		return nil, fmt.Errorf("table %d is unknown to this node", table)
 	}
 	i := slices.IndexFunc(t.Inbound, func(in metaapi.Inbound) bool { return in.Link == link })
 	if i < 0 {
-		return nil, fmt.Errorf("%w: the table has no link %s any more", load.ErrRefused, link)
+		return nil, fmt.Errorf("%w: the table no longer has link %s", load.ErrRefused, link)
 	}
 	return links.ParseInboundConfig(t.Inbound[i].Config)
 }

@@ -45,7 +45,7 @@ func watchDisk(ctx context.Context, dir string, probe func(dir string)) error {
 			waited += probeEvery
 		}
 	}
-	return fmt.Errorf("a write to %s has not returned for %s: this node ends, so that others take over: look at the disk", dir, hangLimit)
+	return fmt.Errorf("a write to %s has hung for %s: this node exits so that others take over; check the disk", dir, hangLimit)
 }
 
 // probeDisk writes and syncs a file. An error is an answer too: a disk that is full or broken is dealt with by the stores on it.

@@ -288,7 +288,7 @@ func (l *linker) published(st *stream.Status) metaapi.LinkReport {
 		r.State, r.Why = metaapi.LinkRunning, ""
 		r.LastError, r.LastErrorUnixMS = st.Why, st.Since.UnixMilli()
 		if strings.HasPrefix(st.Name, archive.StreamPrefix) {
-			r.LastError = "the log has a gap: " + st.Gap.Reason + "; make a backup, unless one was made since"
+			r.LastError = "the log has a gap: " + st.Gap.Reason + "; run pegasus backup create, unless a backup was made since"
 		}
 	}
 	if st.State == stream.StateFailing {

@@ -31,7 +31,7 @@ func bind(ctx context.Context, key, addr string, patience time.Duration, log *sl
 		}
 		port, held := heldPort(addr, err)
 		if errors.Is(err, syscall.EADDRNOTAVAIL) {
-			return nil, fmt.Errorf("%s: %w: give it an address of this machine; what others are told is advertise.*", key, err)
+			return nil, fmt.Errorf("%s: %w: use an address of this machine; advertise.* sets the address that others dial", key, err)
 		}
 		if !held {
 			return nil, fmt.Errorf("%s: %w", key, err)
@@ -41,7 +41,7 @@ func bind(ctx context.Context, key, addr string, patience time.Duration, log *sl
 			return nil, fmt.Errorf("%s: %s is in use: %s", key, addr, advice(holder, key, port))
 		}
 		if !told {
-			log.Warn("port is held by an outgoing connection, waiting for it", "key", key, "address", addr, "at_most", patience, "advice", ports.Reserve(port))
+			log.Warn("an outgoing connection is using the port; waiting", "key", key, "address", addr, "at_most", patience, "advice", ports.Reserve(port))
 			told = true
 		}
 		if retry.Sleep(ctx, bindPause) != nil {
@@ -66,7 +66,7 @@ func advice(holder ports.Holder, key string, port uint16) string {
 	case ports.Listener:
 		return fmt.Sprintf("another process listens there (ss -ltnp shows which): stop it, or give %s another port", key)
 	case ports.Connection:
-		return fmt.Sprintf("an outgoing connection has the port (ss -tanp 'sport = :%d' shows whose), because the kernel may give it to any: %s, or give %s a port outside of net.ipv4.ip_local_port_range",
+		return fmt.Sprintf("an outgoing connection has the port (ss -tanp 'sport = :%d' shows whose), because it is in the kernel's ephemeral range: %s, or give %s a port outside of net.ipv4.ip_local_port_range",
 			port, ports.Reserve(port), key)
 	}
 	return fmt.Sprintf("give %s another port, or find out who has it: ss -tanp 'sport = :%d'", key, port)

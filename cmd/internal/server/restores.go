@@ -64,7 +64,7 @@ func (s *Server) backupLimit() *rate.Limiter { return s.newLimiter(backupRate) }
 func (s *Server) digest(ctx context.Context, q *restore.Question) (*restore.Answer, error) {
 	g := s.host.Group(q.Partition)
 	if g == nil {
-		return nil, fmt.Errorf("partition %s has no replica here", q.Partition)
+		return nil, fmt.Errorf("this node has no replica of partition %s", q.Partition)
 	}
 	var snap *engine.Snapshot
 	err := g.Read(ctx, func(v replica.View) error {
@@ -119,7 +119,7 @@ func (r restored) Digest(ctx context.Context, q *restore.Question) (*restore.Ans
 		return nil, err
 	}
 	if int(q.Partition.Index) >= len(leaders) || leaders[q.Partition.Index] == 0 {
-		return nil, errors.New("nobody is known to lead it")
+		return nil, errors.New("no leader is known")
 	}
 	node := leaders[q.Partition.Index]
 	if node == keys.NodeID(r.s.cfg.Node.ID) {
@@ -127,7 +127,7 @@ func (r restored) Digest(ctx context.Context, q *restore.Question) (*restore.Ans
 	}
 	addr, known := r.s.book.PeerAddr(node)
 	if !known {
-		return nil, fmt.Errorf("the address of node %d is not known", node)
+		return nil, fmt.Errorf("the address of node %d is unknown", node)
 	}
 	answer := new(restore.Answer)
 	return answer, r.s.transport.Call(ctx, addr, pathDigest, q, answer)

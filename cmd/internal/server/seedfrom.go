@@ -59,7 +59,7 @@ func (l *linker) fetchBackup(ctx context.Context, c *links.InboundConfig, partit
 	}
 	t := m.Table(c.SourceTable)
 	if t == nil || t.PartitionCount != c.SourcePartitions {
-		return nil, fmt.Errorf("table %s of backup %s does not have the source's %d partitions: make a new backup there", c.SourceTable, id, c.SourcePartitions)
+		return nil, fmt.Errorf("table %s of backup %s does not have the source's %d partitions: create a new backup there", c.SourceTable, id, c.SourcePartitions)
 	}
 	if err := os.MkdirAll(l.s.path(seedScratch), 0o755); err != nil {
 		return nil, err

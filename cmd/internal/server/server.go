@@ -162,7 +162,7 @@ func (s *Server) openStores() (err error) {
 		return fmt.Errorf("node.data_dir: %w", err)
 	}
 	if err := unix.Flock(int(s.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) {
-		return fmt.Errorf("node.data_dir: %s is in use by another process: a node runs there already, or pegasus debug looks into it", s.cfg.Node.DataDir)
+		return fmt.Errorf("node.data_dir: %s is in use by another process: a node or pegasus debug is running there", s.cfg.Node.DataDir)
 	} else if err != nil {
 		return fmt.Errorf("node.data_dir: lock %s: %w", s.cfg.Node.DataDir, err)
 	}
@@ -198,7 +198,7 @@ func makeDataDir(dir string) error {
 	if err := os.Mkdir(dir, 0o700); errors.Is(err, fs.ErrExist) {
 		return nil
 	} else if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: make %s first, a node makes only its own directory", err, filepath.Dir(dir))
+		return fmt.Errorf("%w: create %s first; a node creates only its own directory", err, filepath.Dir(dir))
 	} else if err != nil {
 		return err
 	}
@@ -338,7 +338,7 @@ var calmOnce = sync.OnceValue(calmMonitor)
 // have taken in; stop the groups, which nobody asks any more; stop the log store, on which what the groups had under way is still written.
 func (s *Server) Run(ctx context.Context) error {
 	if err := calmOnce(); err != nil {
-		s.log.Info("the runtime's monitor keeps its pace, which costs CPU: see CAP_SYS_NICE in docs/operations.md", "error", err)
+		s.log.Info("cannot slow down the Go runtime's monitor thread, which costs CPU: see CAP_SYS_NICE in docs/guides/deploy.md", "error", err)
 	}
 	base := context.WithoutCancel(ctx)
 	log, stopLog := layer(base, func(ctx context.Context, g *errgroup.Group) {
@@ -407,7 +407,7 @@ func (s *Server) handOff(ctx context.Context) {
 	for s.transferAll(asked) > 0 {
 		select {
 		case <-ctx.Done():
-			s.log.Warn("stopping with leaderships that nobody took over")
+			s.log.Warn("stopping before all leaderships were transferred")
 			return
 		case <-time.After(handOffPoll):
 		}
@@ -437,7 +437,7 @@ func (s *Server) transferAll(asked map[keys.PartitionID]time.Time) (left int) {
 		if p := st.ID.Partition; time.Since(asked[p]) > transferAgain {
 			asked[p] = time.Now()
 			if err := g.TransferLeader(heir); err != nil {
-				s.log.Debug("hand over leadership", "partition", p.String(), "error", err)
+				s.log.Debug("cannot transfer leadership", "partition", p.String(), "error", err)
 			}
 		}
 	})

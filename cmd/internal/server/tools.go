@@ -29,7 +29,7 @@ func (s settings) List() []node.Setting {
 
 // Set implements node.Settings.
 func (s settings) Set(name, _ string) error {
-	return fmt.Errorf("%s cannot be changed while the node runs, except through its configuration file and SIGHUP", name)
+	return fmt.Errorf("%s can be changed only in the configuration file, followed by SIGHUP", name)
 }
 
 // metaMetrics is whose numbers the JSON form of the metrics shows on the control plane's port.
@@ -47,8 +47,8 @@ func (s *Server) metaEntities() []metrics.Entity {
 	stats := s.meta.Stats()
 	servers := func(name, desc string, n int) metrics.Metric { return metrics.Gauge(name, "Servers", desc, int64(n)) }
 	out := []metrics.Entity{{Type: "server", ID: "server", Metrics: []metrics.Metric{
-		servers("alive_replica_servers", "The number of nodes that are alive", stats.NodesAlive),
-		servers("unalive_replica_servers", "The number of nodes that are not heard", stats.NodesDead),
+		servers("alive_replica_servers", "Nodes that are alive", stats.NodesAlive),
+		servers("unalive_replica_servers", "Nodes that send no heartbeats", stats.NodesDead),
 		node.MemoryMetric(),
 	}}}
 	for _, t := range stats.Tables {
@@ -57,11 +57,11 @@ func (s *Server) metaEntities() []metrics.Entity {
 			return metrics.Gauge(name, "Partitions", desc, int64(n))
 		}
 		out = append(out, metrics.Entity{Type: "table", ID: "table@" + id, Attributes: map[string]string{"table_id": id}, Metrics: []metrics.Metric{
-			partitions("healthy_partitions", "The number of partitions with all replicas", t.Healthy),
-			partitions("dead_partitions", "The number of partitions without a majority", t.Dead),
-			partitions("unreadable_partitions", "The number of partitions without a leader, of those with a majority", t.Unwritable-t.Dead),
-			partitions("unwritable_partitions", "The number of partitions without a leader, of those with a majority", t.Unwritable-t.Dead),
-			partitions("writable_ill_partitions", "The number of partitions that serve with too few replicas", t.Ill),
+			partitions("healthy_partitions", "Partitions that have all their replicas", t.Healthy),
+			partitions("dead_partitions", "Partitions without a quorum", t.Dead),
+			partitions("unreadable_partitions", "Partitions that have a quorum and no leader", t.Unwritable-t.Dead),
+			partitions("unwritable_partitions", "Partitions that have a quorum and no leader", t.Unwritable-t.Dead),
+			partitions("writable_ill_partitions", "Partitions that serve and are under-replicated", t.Ill),
 		}})
 	}
 	return out

@@ -55,6 +55,6 @@ func (t *topic) close() {
 	}
 	delete(t.in.open, t.key)
 	if err := t.client.Close(); err != nil {
-		t.in.log.Debug("close the connections to Kafka", "topic", t.client.Topic(), "error", err)
+		t.in.log.Debug("cannot close the connections to Kafka", "topic", t.client.Topic(), "error", err)
 	}
 }

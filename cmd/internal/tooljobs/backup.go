@@ -45,7 +45,7 @@ func (h *Handler) startBackup(ctx context.Context, q *wire.StartBackupAppRequest
 		return 0, "", err
 	}
 	backup := create.BackupOf(j)
-	return number(backup), fmt.Sprintf("job %s makes backup %s of table %s in %s", j.ID, backup, t.AppName, to), nil
+	return number(backup), fmt.Sprintf("job %s is creating backup %s of table %s in %s", j.ID, backup, t.AppName, to), nil
 }
 
 // number is the ID of a backup as the tools have it.
@@ -74,7 +74,7 @@ func queryBackups(ctx context.Context, h *Handler, q *wire.QueryBackupStatusRequ
 	}
 	if len(items) == 0 {
 		return &wire.QueryBackupStatusResponse{
-			Err: wire.ErrInvalidParameters, HintMessage: fmt.Sprintf("no such backup of table %s in the last days: `pegasus backup ls` lists what is stored", t.AppName),
+			Err: wire.ErrInvalidParameters, HintMessage: fmt.Sprintf("no recent job made such a backup of table %s: `pegasus backup ls` lists the stored backups", t.AppName),
 		}
 	}
 	return &wire.QueryBackupStatusResponse{Err: wire.ErrOK, BackupItems: items}
@@ -102,11 +102,11 @@ func startRestore(ctx context.Context, h *Handler, q *wire.StartRestoreRequest) 
 
 func (h *Handler) startRestore(ctx context.Context, q *wire.StartRestoreRequest) (table int32, err error) {
 	if q.SkipBadPartition {
-		return 0, refuse(wire.ErrInvalidParameters, "a restore brings back all of a table or nothing: bad partitions are not skipped")
+		return 0, refuse(wire.ErrInvalidParameters, "a restore covers the whole table or fails: skipping bad partitions is not supported")
 	}
 	switch _, err := h.table(ctx, wire.ErrAppNotExist, named(q.NewAppName)); {
 	case err == nil:
-		return 0, refuse(wire.ErrAppExist, "there is a table %s already", q.NewAppName)
+		return 0, refuse(wire.ErrAppExist, "table %s already exists", q.NewAppName)
 	case !isMissing(err):
 		return 0, err
 	}

@@ -70,7 +70,7 @@ func (h *Handler) Serve(c *rpc.Conn, req *wire.Request) {
 		defer cancel()
 		result, err := answer(ctx, h, req.Body)
 		if err != nil {
-			h.opts.Logger.Debug("a request cannot be read", "name", req.Name, "err", err)
+			h.opts.Logger.Debug("cannot read a request", "name", req.Name, "err", err)
 			c.Reply(req, wire.ErrInvalidData, nil)
 			return
 		}
@@ -109,7 +109,7 @@ func (h *Handler) codeOf(err error) (wire.ErrorCode, string) {
 	if err == nil {
 		return wire.ErrOK, ""
 	}
-	h.opts.Logger.Info("a call of a tool was refused", "err", err)
+	h.opts.Logger.Info("refused a request of an Apache Pegasus tool", "err", err)
 	var r *refusal
 	if errors.As(err, &r) {
 		return r.code, r.hint
@@ -156,7 +156,7 @@ func (h *Handler) table(ctx context.Context, missing wire.ErrorCode, is func(*wi
 			return &list.Infos[i], nil
 		}
 	}
-	return nil, refuse(missing, "there is no such table that clients may use")
+	return nil, refuse(missing, "no such table is open to clients")
 }
 
 func named(name string) func(*wire.AppInfo) bool {
@@ -174,7 +174,7 @@ func (h *Handler) folder(provider string, below ...string) (string, error) {
 		err = remote.Check(address)
 	}
 	if err != nil {
-		return "", refuse(wire.ErrInvalidParameters, "provider %q is neither listed in protocol.providers nor the address of a folder: %v", provider, err)
+		return "", refuse(wire.ErrInvalidParameters, "provider %q is neither listed in protocol.providers nor a storage URL: %v", provider, err)
 	}
 	return address, nil
 }
@@ -220,7 +220,7 @@ func (h *Handler) await(ctx context.Context, id string, ok func(*job.Job) bool) 
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return nil, refuse(wire.ErrTimeout, "job %s goes on: %s", id, j.Why)
+			return nil, refuse(wire.ErrTimeout, "job %s is running: %s", id, j.Why)
 		}
 	}
 }

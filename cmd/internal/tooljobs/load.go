@@ -18,7 +18,7 @@ func startLoad(ctx context.Context, h *Handler, q *wire.StartBulkLoadRequest) wi
 
 func (h *Handler) startLoad(ctx context.Context, q *wire.StartBulkLoadRequest) error {
 	if q.IngestBehind {
-		return refuse(wire.ErrInvalidParameters, "rows of a load win over older ones: ingest_behind is not possible")
+		return refuse(wire.ErrInvalidParameters, "loaded rows overwrite older ones: ingest_behind is not supported")
 	}
 	if _, err := h.table(ctx, wire.ErrAppNotExist, named(q.AppName)); err != nil {
 		return err
@@ -63,7 +63,7 @@ func (h *Handler) queryLoad(ctx context.Context, table string) (*wire.QueryBulkL
 	if err != nil {
 		return nil, err
 	}
-	answer := &wire.QueryBulkLoadStatusResponse{Err: wire.ErrOK, AppName: table, MaxReplicaCount: t.MaxReplicaCount, HintMsg: "no load of this table is remembered"}
+	answer := &wire.QueryBulkLoadStatusResponse{Err: wire.ErrOK, AppName: table, MaxReplicaCount: t.MaxReplicaCount, HintMsg: "this table has no recent bulk load"}
 	var percent int32
 	j := h.loadOf(table)
 	if j != nil {
@@ -72,7 +72,7 @@ func (h *Handler) queryLoad(ctx context.Context, table string) (*wire.QueryBulkL
 	}
 	cfg, ok := m.(*wire.QueryCfgResponse)
 	if !ok || cfg.Err != wire.ErrOK {
-		return nil, refuse(wire.ErrServiceNotActive, "the control plane does not know yet where table %s is", table)
+		return nil, refuse(wire.ErrServiceNotActive, "the control plane has no route for table %s yet", table)
 	}
 	// The job is one of the whole table: each replica is said to be as far as that.
 	for i := range cfg.Partitions {
@@ -126,11 +126,11 @@ func (h *Handler) controlLoad(ctx context.Context, q *wire.ControlBulkLoadReques
 	j := h.loadOf(q.AppName)
 	switch {
 	case j == nil || j.Ended():
-		return refuse(wire.ErrInactiveState, "nothing is being loaded into table %s", q.AppName)
+		return refuse(wire.ErrInactiveState, "no bulk load into table %s is running", q.AppName)
 	case q.Type != wire.BulkLoadControlCancel && q.Type != wire.BulkLoadControlForceCancel:
-		return refuse(wire.ErrOperationDisabled, "a load is not paused: it is paced by load.bytes_per_second, and can be cancelled and started again")
+		return refuse(wire.ErrOperationDisabled, "a bulk load cannot be paused: throttle it with load.bytes_per_second, or cancel it and start it again")
 	case j.Decided:
-		return refuse(wire.ErrInvalidState, "job %s cannot be cancelled any more: partitions are taking the load in", j.ID)
+		return refuse(wire.ErrInvalidState, "job %s can no longer be cancelled: the partitions are ingesting the load", j.ID)
 	}
 	answers := make(chan error, 1)
 	h.opts.Meta.Jobs().Cancel(j.ID, "by an operator", func(err error) { answers <- err })

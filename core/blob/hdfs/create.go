@@ -194,7 +194,7 @@ func (u *unit) close(ctx context.Context) error {
 		}
 		u.store.opts.Logger.Debug("HDFS has not completed a file yet", "file", u.path)
 		if took := time.Since(start); took > u.store.opts.CallTimeout {
-			return fmt.Errorf("HDFS had all bytes of the file and had not completed it %v later", took.Round(time.Second))
+			return fmt.Errorf("HDFS received all bytes of the file but had not completed it after %v", took.Round(time.Second))
 		}
 		if err := retry.Sleep(ctx, retry.Nth(n, firstCloseWait, lastCloseWait)); err != nil {
 			return err
@@ -223,7 +223,7 @@ func (u *unit) verify() error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.failed {
-		return errors.New("the file is not whole")
+		return errors.New("the file is incomplete")
 	}
 	info, err := u.client.Stat(u.path)
 	if err != nil {
@@ -255,7 +255,7 @@ func (u *unit) verifyChecksum() error {
 		return u.lost(err)
 	}
 	if !bytes.Equal(stored, u.sum.sum()) {
-		return fmt.Errorf("%w: the DataNodes' checksum is not that of the bytes that were written", blob.ErrCorrupt)
+		return fmt.Errorf("%w: the DataNodes' checksum differs from that of the bytes written", blob.ErrCorrupt)
 	}
 	return nil
 }
@@ -263,7 +263,7 @@ func (u *unit) verifyChecksum() error {
 // lost takes the absence of the temporary file for what it is: a reason to write it again.
 func (u *unit) lost(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("the temporary file %s has gone", u.path)
+		return fmt.Errorf("the temporary file %s has disappeared", u.path)
 	}
 	return u.client.check(err)
 }
@@ -277,7 +277,7 @@ func (s *Store) commit(ctx context.Context, u *unit, name string) error {
 				return err
 			}
 		}
-		return errors.New("the folder that the file goes to is removed again and again")
+		return errors.New("the destination folder keeps being removed")
 	})
 	if err != nil && err != errGone { // which is worth another attempt at the whole
 		return permanent(err)
@@ -288,7 +288,7 @@ func (s *Store) commit(ctx context.Context, u *unit, name string) error {
 // maxFolders bounds how often a folder is made that others remove because it is empty.
 const maxFolders = 10
 
-var errGone = errors.New("the temporary file has gone")
+var errGone = errors.New("the temporary file has disappeared")
 
 // rename makes one attempt. again: the target's folder was missing and is there now.
 func (s *Store) rename(c *client, temporary, name string, id uint64) (again bool, err error) {
@@ -333,7 +333,7 @@ func (u *unit) discard() {
 		err = c.Remove(u.path)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		u.store.opts.Logger.Warn("a temporary file on HDFS is left for later", "file", u.path, "err", err)
+		u.store.opts.Logger.Warn("cannot remove a temporary file on HDFS yet", "file", u.path, "err", err)
 	}
 }
 

@@ -83,7 +83,7 @@ func translate(err error) (_ error, again bool) {
 		}
 	}
 	if err != nil && strings.HasSuffix(err.Error(), "unexpected sequence number") {
-		err = fmt.Errorf("%w: the NameNode refused the connection; it may ask for Kerberos", err)
+		err = fmt.Errorf("%w: the NameNode refused the connection; it may require Kerberos", err)
 	}
 	if err != nil && err.Error() == "invalid checksum" {
 		err = fmt.Errorf("%w: %w", blob.ErrCorrupt, err)

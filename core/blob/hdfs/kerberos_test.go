@@ -79,7 +79,7 @@ func TestKerberos(t *testing.T) {
 		want     string
 	}{
 		"a principal that the keytab lacks": {Kerberos{Principal: "nobody@" + services.Realm, Keytab: kdc.Keytab}, secure.ConfDir, "log in as nobody"},
-		"no Kerberos at all":                {Kerberos{}, "", "it may ask for Kerberos"},
+		"no Kerberos at all":                {Kerberos{}, "", "it may require Kerberos"},
 		"no credentials":                    {Kerberos{}, secure.ConfDir, "asks for Kerberos"},
 	} {
 		opts := Options{URL: "hdfs://" + secure.Address + "/backups", User: user, ConfDir: c.conf, Kerberos: c.kerberos, CallTimeout: 10 * time.Second}

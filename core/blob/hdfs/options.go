@@ -123,7 +123,7 @@ func (r *resolved) check() error {
 		errs = append(errs, fmt.Errorf("%d bytes for a block: use a multiple of %d", r.BlockBytes, chunkBytes))
 	}
 	if r.Replication < 0 || r.Replication > 512 {
-		errs = append(errs, fmt.Errorf("replication %d: use 1 to 512, or 0 for what HDFS says", r.Replication))
+		errs = append(errs, fmt.Errorf("replication %d: use 1 to 512, or 0 for the HDFS default", r.Replication))
 	}
 	if p := r.client.DataTransferProtection; p == hdfs.DataTransferProtectionIntegrity || p == hdfs.DataTransferProtectionPrivacy {
 		errs = append(errs, fmt.Errorf("%w: the configuration directory asks for data transfer with %s, %s", errors.ErrUnsupported, p, garbled))
@@ -135,7 +135,7 @@ func (r *resolved) check() error {
 }
 
 // garbled says why signed and encrypted data transfer is refused: the library loses bytes wherever a read spans two messages.
-const garbled = "which the HDFS library of this build cannot read: use dfs.data.transfer.protection = authentication (calls to the NameNode may be encrypted all the same)"
+const garbled = "which the HDFS library of this build cannot read: use dfs.data.transfer.protection = authentication (calls to the NameNode can still be encrypted)"
 
 func (k Kerberos) check(secured bool, service string) error {
 	switch {
@@ -211,7 +211,7 @@ func parseBytes(text string) (int64, error) {
 	}
 	n, err := strconv.ParseInt(number, 10, 64)
 	if err != nil || n <= 0 || n > 1<<40>>shift {
-		return 0, fmt.Errorf("%q is no number of bytes", text)
+		return 0, fmt.Errorf("%q is not a number of bytes", text)
 	}
 	return n << shift, nil
 }
@@ -220,20 +220,20 @@ func parseBytes(text string) (int64, error) {
 func splitURL(address string) (who, authority, root string, err error) {
 	rest, ok := strings.CutPrefix(address, "hdfs://")
 	if !ok {
-		return "", "", "", fmt.Errorf("address of remote files %q: use hdfs://HOST:PORT/PATH", address)
+		return "", "", "", fmt.Errorf("storage URL %q: use hdfs://HOST:PORT/PATH", address)
 	}
 	authority, root, ok = strings.Cut(rest, "/")
 	if !ok || root == "" {
-		return "", "", "", fmt.Errorf("address of remote files %q has no path: use hdfs://HOST:PORT/PATH", address)
+		return "", "", "", fmt.Errorf("storage URL %q has no path: use hdfs://HOST:PORT/PATH", address)
 	}
 	if at := strings.LastIndex(authority, "@"); at >= 0 {
 		who, authority = authority[:at], authority[at+1:]
 	}
 	if strings.ContainsAny(root, ":?#%\\") {
-		return "", "", "", fmt.Errorf("address of remote files %q: the path must not contain any of : ? # %% \\", address)
+		return "", "", "", fmt.Errorf("storage URL %q: the path must not contain any of : ? # %% \\", address)
 	}
 	if root = path.Clean("/" + root); root == "/" {
-		return "", "", "", fmt.Errorf("address of remote files %q: give a folder of its own, not the root of HDFS", address)
+		return "", "", "", fmt.Errorf("storage URL %q: name a folder, not the root of HDFS", address)
 	}
 	return who, authority, root, nil
 }
@@ -244,7 +244,7 @@ func namenodes(authority string, conf hadoopconf.HadoopConf) ([]string, error) {
 	if authority == "" {
 		_, rest, ok := strings.Cut(cmp.Or(conf["fs.defaultFS"], conf["fs.default.name"]), "hdfs://")
 		if !ok {
-			return nil, errors.New("the address names no NameNode, and no configuration directory has fs.defaultFS with an hdfs:// address")
+			return nil, errors.New("the URL names no NameNode, and no configuration directory has fs.defaultFS with an hdfs:// address")
 		}
 		authority, _, _ = strings.Cut(rest, "/")
 	}

@@ -74,7 +74,7 @@ func TestBadOptions(t *testing.T) {
 	for want, opts := range map[string]Options{
 		"use hdfs://HOST":                     {URL: "file:///x"},
 		"has no path":                         {URL: "hdfs://h:1"},
-		"a folder of its own":                 {URL: "hdfs://h:1//"},
+		"not the root of HDFS":                {URL: "hdfs://h:1//"},
 		"must not contain":                    {URL: "hdfs://h:1/a?b"},
 		"names no NameNode":                   {URL: "hdfs:///x"},
 		"use HOST:PORT":                       {URL: "hdfs://h:1,:2/x"},

@@ -134,7 +134,7 @@ func (r *reader) read() (_ []byte, err error) {
 		return r.buffer[:n], nil // an error comes again
 	}
 	if err == nil || err == io.EOF {
-		err = fmt.Errorf("%w: it ends %d bytes too early", blob.ErrCorrupt, r.end-r.next)
+		err = fmt.Errorf("%w: it is truncated by %d bytes", blob.ErrCorrupt, r.end-r.next)
 	}
 	return nil, err
 }
@@ -166,7 +166,7 @@ func (r *reader) open() error {
 	}
 	r.found = opened{}
 	if info := file.Stat(); statusOf(info).GetFileId() != r.id || info.Size() != r.size {
-		return permanent(fmt.Errorf("%w: the file that was opened has been removed, and there is another", fs.ErrNotExist))
+		return permanent(fmt.Errorf("%w: the file was replaced while it was open", fs.ErrNotExist))
 	}
 	if _, err := file.Seek(r.next, io.SeekStart); err != nil {
 		return err

@@ -63,7 +63,7 @@ type client struct {
 func Open(ctx context.Context, opts Options) (*Store, error) {
 	r, err := opts.resolve()
 	if err != nil {
-		return nil, fmt.Errorf("open remote files: %w", err)
+		return nil, fmt.Errorf("open remote storage: %w", err)
 	}
 	s := &Store{opts: r}
 	s.life, s.end = context.WithCancelCause(context.Background())
@@ -82,7 +82,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 			err = fmt.Errorf("%w: %w", blob.ErrUnavailable, err)
 		}
 	}
-	return nil, fmt.Errorf("open remote files %s: %w", r.shown, r.denied(err))
+	return nil, fmt.Errorf("open remote storage %s: %w", r.shown, r.denied(err))
 }
 
 // prepare makes the root, and refuses one that cannot be used.
@@ -117,9 +117,9 @@ func usable(info os.FileInfo) error {
 	status := statusOf(info)
 	switch {
 	case status.GetFlags()&flagEncrypted != 0 || status.GetFileEncryptionInfo() != nil:
-		return permanent(fmt.Errorf("%w: it lies in an encryption zone of HDFS, which cannot be used: choose a folder outside", errors.ErrUnsupported))
+		return permanent(fmt.Errorf("%w: it is in an HDFS encryption zone, which is not supported: choose a folder outside", errors.ErrUnsupported))
 	case status.GetFlags()&flagErasureCoded != 0 || status.GetEcPolicy() != nil:
-		return permanent(fmt.Errorf("%w: it is erasure-coded (policy %s), which cannot be used: choose a folder with replication", errors.ErrUnsupported, policyName(status)))
+		return permanent(fmt.Errorf("%w: it is erasure-coded (policy %s), which is not supported: choose a folder with replication", errors.ErrUnsupported, policyName(status)))
 	}
 	return nil
 }
@@ -297,7 +297,7 @@ func (s *Store) retry(ctx context.Context, op, name string, attempt func() error
 			return fmt.Errorf("%w: tried %d times in %v: %w", blob.ErrUnavailable, n, time.Since(start).Round(time.Second), err)
 		}
 		blob.ReportRetry(ctx, s.failed(op, name, err))
-		s.opts.Logger.Warn("a call to HDFS is repeated", "op", op, "file", s.opts.shown+"/"+name, "attempt", n, "err", err)
+		s.opts.Logger.Warn("retrying a call to HDFS", "op", op, "file", s.opts.shown+"/"+name, "attempt", n, "err", err)
 		wait := retry.Nth(n, firstWait, maxWait)
 		if err := retry.Sleep(ctx, wait/2+rand.N(wait)); err != nil {
 			return err

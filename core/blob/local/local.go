@@ -47,18 +47,18 @@ func Open(root string) (*Store, error) {
 	if strings.HasPrefix(root, "file:") {
 		u, err := url.Parse(root)
 		if err != nil {
-			return nil, fmt.Errorf("address of remote files: %w", err)
+			return nil, fmt.Errorf("storage URL: %w", err)
 		}
 		if u.Host != "" && u.Host != "localhost" || u.RawQuery != "" || u.Fragment != "" {
-			return nil, fmt.Errorf("address of remote files %q: use file:///path", root)
+			return nil, fmt.Errorf("storage URL %q: use file:///path", root)
 		}
 		root = u.Path
 	}
 	if !filepath.IsAbs(root) {
-		return nil, fmt.Errorf("address of remote files %q: the path must be absolute", root)
+		return nil, fmt.Errorf("storage URL %q: the path must be absolute", root)
 	}
 	if err := os.MkdirAll(root, 0o755); err != nil {
-		return nil, fmt.Errorf("open remote files: %w", err)
+		return nil, fmt.Errorf("open remote storage: %w", err)
 	}
 	return &Store{root: filepath.Clean(root)}, nil
 }
@@ -93,7 +93,7 @@ func (s *Store) failed(op, name string, err error) error {
 	case errors.Is(err, syscall.EROFS):
 		err = fmt.Errorf("%w: %w", fs.ErrPermission, blob.ErrReadOnly)
 	case errors.Is(err, syscall.EXDEV), errors.Is(err, syscall.EPERM) && op == "create":
-		err = fmt.Errorf("%w: %w: the folder must lie on one file system, which supports hard links", errors.ErrUnsupported, err)
+		err = fmt.Errorf("%w: %w: the folder must be on one file system that supports hard links", errors.ErrUnsupported, err)
 	}
 	return &fs.PathError{Op: op, Path: s.String() + "/" + name, Err: err}
 }
@@ -307,7 +307,7 @@ func (r *reader) Read(p []byte) (int, error) {
 	n, err := r.section.Read(p)
 	r.left -= int64(n)
 	if err == io.EOF && r.left > 0 {
-		err = fmt.Errorf("%w: it ends %d bytes too early", blob.ErrCorrupt, r.left)
+		err = fmt.Errorf("%w: it is truncated by %d bytes", blob.ErrCorrupt, r.left)
 	}
 	if err != nil && err != io.EOF {
 		return n, r.store.failed("read", r.name, err)

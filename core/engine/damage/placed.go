@@ -10,7 +10,7 @@ import (
 )
 
 // errMisplaced: blocks that are right each by itself do not belong together, or not into this table.
-var errMisplaced = errors.New("blocks do not fit together")
+var errMisplaced = errors.New("blocks are inconsistent")
 
 // placed reads all rows of a table whose blocks are right each by itself, and looks for one that came to the wrong place, or is an older one
 // that was never overwritten: rows out of order, rows beyond the bounds of keys and sequence numbers that the owner knows, another number of
@@ -44,7 +44,7 @@ type contents struct {
 func (c *contents) add(key *sstable.InternalKey, valueBytes int) error {
 	if c.rows > 0 {
 		if order := bytes.Compare(c.last.UserKey, key.UserKey); order > 0 || order == 0 && c.last.Trailer <= key.Trailer {
-			return fmt.Errorf("%w: row %d is not behind the one before", errMisplaced, c.rows)
+			return fmt.Errorf("%w: row %d is not after the previous row", errMisplaced, c.rows)
 		}
 	} else if first := c.known.Smallest.UserKey; bytes.Compare(key.UserKey, first) < 0 {
 		return fmt.Errorf("%w: the first row is before the first one that was written", errMisplaced)
@@ -62,7 +62,7 @@ func (c *contents) add(key *sstable.InternalKey, valueBytes int) error {
 
 func (c *contents) compare(p *sstable.Properties) error {
 	if c.rows > 0 && bytes.Compare(c.last.UserKey, c.known.Largest.UserKey) > 0 {
-		return fmt.Errorf("%w: the last row is behind the last one that was written", errMisplaced)
+		return fmt.Errorf("%w: the last row is after the last one that was written", errMisplaced)
 	}
 	if want := p.NumEntries - p.NumRangeDeletions; c.rows != want {
 		return fmt.Errorf("%w: %d rows, want %d", errMisplaced, c.rows, want)

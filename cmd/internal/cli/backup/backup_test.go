@@ -31,7 +31,7 @@ func TestBackupVerbs(t *testing.T) {
 		{"ls URL", 0, a},
 		{"ls URL -o json", 0, `"tables": [`},
 		{"ls file:///nowhere/at/all", 3, "no such file"},
-		{"ls file://" + out, 3, "no backups are kept here"},
+		{"ls file://" + out, 3, "not a backup folder"},
 		{"ls /nowhere", 1, "use hdfs://HOST:PORT/PATH"},
 		{"show URL latest", 0, "visits           1"},
 		{"show URL 2", 2, "is ambiguous: it matches 2 backups"},
@@ -183,10 +183,10 @@ func TestBackupKey(t *testing.T) {
 		{"key " + key, 3, "an existing key is never overwritten"},
 		{"copy file://" + dir + " " + string(first.ID) + " " + to + " --key-file " + key, 0, "done: copy"},
 		{"show " + to + " latest", 0, "encrypted with key"},
-		{"verify " + to, 3, "encrypted with another key"},
-		{"cat " + to + " latest users", 3, "encrypted with another key"},
+		{"verify " + to, 3, "the key is missing or wrong"},
+		{"cat " + to + " latest users", 3, "the key is missing or wrong"},
 		{"verify " + to + " --rows --key-file " + key, 0, "good"},
-		{"ls " + to + " --key-file /nowhere", 3, "key of backups"},
+		{"ls " + to + " --key-file /nowhere", 3, "backup key"},
 	} {
 		got := clitest.Run(t, nil, "", "backup "+row.line)
 		if got.Code != row.code || !strings.Contains(got.Stdout+got.Stderr, row.out) {

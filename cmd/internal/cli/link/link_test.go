@@ -193,8 +193,8 @@ func TestLinkPlanLooksAtKafka(t *testing.T) {
 	}
 	text := strings.Replace(clitest.LinksText, `["127.0.0.1:1"]`, `["`+k.Addresses[0]+`"]`, 1)
 	l := clitest.NewLinked(t, text)
-	l.Want("paris", "plan -f FILE --all", 3, "topic pegasus.paris.users: it is to be made with a replication factor of 3, and the number of brokers is 1",
-		"set replication_factor of the link to 1", "the plan has 1 errors")
+	l.Want("paris", "plan -f FILE --all", 3, "topic pegasus.paris.users: it would be created with a replication factor of 3, but the number of brokers is 1",
+		"set the link's replication_factor to 1", "the plan has 1 errors")
 	text = strings.Replace(text, "kafka: k}", "kafka: k, replication_factor: 1}", 1)
 	l.Write(text)
 	l.Want("paris", "plan -f FILE --all", 0, "add")

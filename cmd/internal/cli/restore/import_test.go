@@ -81,7 +81,7 @@ func TestRestoreFromPegasus(t *testing.T) {
 	if err := os.Truncate(filesBelow(t, filepath.Join(folder, "1"))[0], 1); err != nil {
 		t.Fatal(err)
 	}
-	pegasus(start+"broken --wait", app.ExitPrecondition, "cut short")
+	pegasus(start+"broken --wait", app.ExitPrecondition, "truncated or changed")
 	if tables, left := pegasus("table ls", app.ExitOK, ""), filesBelow(t, via); strings.Contains(tables, "broken") || len(left) > 0 || compared == 0 {
 		t.Errorf("%d rows were compared; left are %v and\n%s", compared, left, tables)
 	}

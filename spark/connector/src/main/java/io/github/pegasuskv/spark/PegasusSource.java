@@ -19,7 +19,7 @@ import org.apache.spark.sql.types.StructType;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 import scala.jdk.javaapi.CollectionConverters;
 
-/** The data source "pegasus": reads backups and writes bulk-load sets. docs/spark.md says how. */
+/** The data source "pegasus": reads backups and writes bulk-load sets. docs/guides/spark.md says how. */
 public final class PegasusSource implements TableProvider, CreatableRelationProvider, DataSourceRegister {
     @Override
     public String shortName() {
