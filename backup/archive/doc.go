@@ -1,22 +1,31 @@
-// Package archive keeps the log of tables in a folder of backups, so that a table can be brought back as it was at any moment.
+// Package archive stores the log of tables in a backup folder, for point-in-time recovery.
 //
-// Archive is a sink of core/stream. What the partitions of a table write that a node leads goes into one file, a segment, which is closed after
-// a few seconds or MiB and has an index at its end; only then the stream is confirmed. So a new leader goes on where the old one was confirmed, and
-// what both of them have stored is the same.
+// Archive is a sink of core/stream. The writes of all partitions of a table that a node leads go
+// into one file, a segment, which is closed after a few seconds or MiB and ends with an index. Only
+// then is the stream confirmed, so a new leader resumes at the old leader's confirmed position.
+// Records that both stored are identical.
 //
-// Locate finds the newest backup before a moment, and the segments that lead from there to it; History.Replay brings the files of one partition of
-// the backup to the moment: it sorts what it reads in memory, some MiB at a time, and has the engine ingest that. Merge makes few large segments of many
-// small ones in the background.
+// Locate finds the newest backup before a point in time, and the segments that lead from the backup
+// to that point. History.Replay rolls the files of one partition forward: it sorts a few MiB at a
+// time in memory and has the engine ingest them. Merge combines small segments in the background.
+// Past serves the records to other streams of the table whose part of the log was truncated.
 //
-// Past gives the records back to other streams of a table, whose part of the log was let go.
+// A Moment is either a consistent cut, which is the same for all partitions, or an exact time. With
+// an exact time each partition ends by its own leader's timestamps, so partitions can differ by the
+// clock skew of their leaders.
 //
-//	(A1) Nothing is left out: what other clusters have written, and the removal of rows, is in the archive too.
-//	(A2) What is missing is told: records name the one before them, and only an unbroken chain from the backup to the moment is replayed.
-//	(A3) Changes are replayed in the order of the partition's log, each once, whatever order segments have and however often they hold it.
-//	(A4) The files of a bulk load are in the folder before the segment that has its record is, and stay as long as that.
+// docs/formats/archive.md describes the folder and the segments.
 //
-// A Moment is a cut, which is the same for all partitions, or an exact time. Then each partition ends by the stamps of its own leader, and they may differ by
-// as much as the clocks of these.
+// # Invariants
 //
-// The folder and the segments are drawn in docs/formats/archive.md.
+// (archive.A1) The archive is complete: it includes deletions and the writes of other clusters.
+//
+// (archive.A2) Gaps are reported. Each record names its predecessor, and only an unbroken chain
+// from the backup to the point in time is replayed.
+//
+// (archive.A3) Changes are replayed once each, in the order of the partition's log, whatever the
+// order of the segments and however often they contain a change.
+//
+// (archive.A4) The files of a bulk load are stored before the segment that has its record, and are
+// retained as long as that segment.
 package archive

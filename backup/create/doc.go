@@ -1,13 +1,19 @@
-// Package create makes backups of a running cluster: a job of kind "backup", and what the nodes do for it.
+// Package create backs up a running cluster: the job of kind "backup", and the nodes' part in it.
 //
-//	job   cut all partitions at one moment, with a checkpoint on every voter (core/checkpoint)
-//	job   choose for each partition the voter whose files are stored already, as far as can be told
-//	node  upload what is new straight to the remote folder, and read all rows for the digest
-//	job   write the manifest; let go of the checkpoints
+//	job   take a consistent cut of all partitions, with a checkpoint on every voter (core/checkpoint)
+//	job   choose for each partition the voter whose files are most likely uploaded already
+//	node  upload new files directly to remote storage, and read all rows for the digest
+//	job   write the manifest; release the checkpoints
 //
-// The job keeps little: which cut it is, and which tables. All else can be asked again of the nodes, and content that was stored is found again,
-// so whoever dies costs the file that was on its way at most. Where no voter has the checkpoint of a partition any more, there is a new cut.
+// The job stores only the cut and the tables. It can request everything else from the nodes again,
+// and uploaded content is found again, so a crash costs at most the file in transit. If no voter
+// has the checkpoint of a partition any longer, the job takes a new cut.
 //
-// (D1) Everything that was acknowledged before the cut is in the backup, and nothing that follows from what is not.
-// (D2) A backup that cannot be completed is no backup: its manifest is written last, and only with every partition in it.
+// # Invariants
+//
+// (create.D1) The backup has every write acknowledged before the cut, and no write that depends on
+// one that it lacks.
+//
+// (create.D2) An incomplete backup does not exist: the manifest is written last, and lists every
+// partition.
 package create

@@ -1,9 +1,17 @@
-// Package manifest has what a backup says of itself: the types of the JSON files in a backup's folder, which docs/formats/backup.md draws.
+// Package manifest has the types of the JSON files in a backup folder, which docs/formats/backup.md
+// describes.
 //
-// What is read may be damaged, or written by anybody. A decoder returns a value that keeps every rule of that page, or an error that wraps
-// ErrInvalid and names the file and the place; it does not panic, and what it allocates is bounded by the bytes it was given.
+// Input is untrusted. A decoder returns either a value that satisfies every rule of that page, or
+// an error that wraps ErrInvalid and names the file and the place. It does not panic, and its
+// allocations are bounded by the size of its input.
 //
-//	(M1) Sealed. The last bytes of a file are the SHA-256 of all bytes before them: one that was changed or cut is not read.
-//	(M2) Strict. Another format, an unknown field, a field out of its range and an inconsistent whole are errors.
-//	(M3) Harmless. Names of files are names within one folder; names of objects stay below objects/.
+// # Invariants
+//
+// (manifest.M1) A file ends with the SHA-256 of all bytes before it. A changed or truncated file is
+// rejected.
+//
+// (manifest.M2) An unknown format, an unknown field, a value out of range and inconsistent contents
+// are errors.
+//
+// (manifest.M3) File names stay within one folder, and object names stay below objects/.
 package manifest

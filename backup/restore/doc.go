@@ -1,14 +1,23 @@
-// Package restore brings a table of a backup into a new table, of any name and partition count, on any cluster.
+// Package restore restores a table of a backup into a new table, with any name and partition count,
+// on any cluster.
 //
-// The job (Worker) runs on the control plane's leader. It pins the backup and looks whether all of it is there, has the new table made, which serves
-// nobody yet, and drives a load (core/load) into it: beside one replica of each partition a Maker fetches what belongs there, checks every
-// byte of it, and writes the rows into files, which all replicas take in. Then the digest of the rows that the new table holds is compared with
-// the one that was stored at the cut, and only when they are equal clients may use the table.
+// The job (Worker) runs on the control plane's leader. It pins the backup, checks that it is
+// complete, creates the new table closed to clients, and drives a load (core/load) into it. On one
+// replica of each partition a Maker fetches the partition's data, checks every byte, and writes
+// SSTables, which all replicas ingest. The table opens to clients only if its digest equals the one
+// stored at the backup's cut.
 //
-//	(R1) A table is served once its digest is equal to the stored one, or never: after a failure or a cancel it is gone with its data.
-//	     One of another moment, or of a part of the rows, is held to the digest of what the makers wrote, and what they read to the stored one.
-//	(R2) Rows keep their data and expiry. On the cluster that made the backup all of them get one new timetag, that of the restore: else what other
-//	     clusters have of the table would win against them once it is linked again. Elsewhere they keep their own. Tombstones, rows that had
-//	     expired at the cut, and the records of the old replicas stay behind.
-//	(R3) Whoever dies, the job goes on: makers keep what they have fetched and written.
+// # Invariants
+//
+// (restore.R1) A table is served only after its digest matches. After a failure or cancellation it
+// is removed with its data. For a point-in-time or partial restore, the table is checked against
+// the digest of what the makers wrote, and their input against the stored digest.
+//
+// (restore.R2) Rows keep their values and expiry. On the cluster that made the backup they all get
+// one new timetag, that of the restore; otherwise the copies in other clusters would win under
+// last-write-wins once the table is linked again. Elsewhere they keep their timetags. Tombstones,
+// rows that had expired at the cut, and the metadata keys of the old replicas are not restored.
+//
+// (restore.R3) The job survives the loss of any process: makers keep what they have fetched and
+// written.
 package restore

@@ -1,6 +1,7 @@
-// Package rowfile reads the rows of a bulk load from files of people and programs: CSV, JSON lines, Parquet.
+// Package rowfile reads the rows of a bulk load from CSV, JSON Lines and Parquet files.
 //
-// A file says little about what it means, so nothing is guessed where two readings are possible. What a file marks is followed: a byte-order
-// mark, a line "sep=;", the separator by which the header has the wanted columns. What cannot be read as asked is a bad row, with its line and
-// the reason; what would put more than one row in doubt (a quote that is never closed, a missing column) ends the reading.
+// It does not guess where two readings are possible. It follows what a file declares: a byte-order
+// mark, a "sep=;" line, the separator with which the header has the wanted columns. A row that
+// cannot be read is reported with its line and the reason. An error that puts several rows in
+// doubt, such as an unclosed quote or a missing column, ends the read.
 package rowfile

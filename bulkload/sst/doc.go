@@ -1,6 +1,8 @@
-// Package sst reads what RocksDB writes, in plain Go: tables of the block-based format, version 0 to 6, with every checksum and the compressions
-// none, Snappy, zlib, LZ4 and Zstandard; and the manifest that says which tables make a database.
+// Package sst reads RocksDB's files in pure Go: block-based tables of format 0 to 6, with every
+// checksum type and with no, Snappy, zlib, LZ4 or Zstandard compression, and the manifest that
+// lists the tables of a database.
 //
-// Tables come from elsewhere, so nothing in them is believed: lengths are checked before memory is taken, a wrong one is ErrCorrupt, and
-// what this package does not know (merges, range deletions, blob files, dictionaries) is ErrUnsupported instead of wrong rows.
+// Files are untrusted. Lengths are checked before memory is allocated, and a wrong one is
+// ErrCorrupt. Unsupported features (merges, range deletions, blob files, dictionaries) give
+// ErrUnsupported, never wrong rows.
 package sst

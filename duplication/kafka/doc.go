@@ -1,40 +1,41 @@
-// Package kafka sends the records of a stream to the partitions of a Kafka topic, and reads them from there.
+// Package kafka writes the records of a stream to a Kafka topic, and reads them back.
 //
-// Partition p of a table goes to partition p of the topic. A message has no key; its value is a record as docs/formats/stream.md draws it.
-// The connection is a Client, for one topic: Sink writes one partition, Source reads one, Client.EnsureTopic makes the topic or says what is
-// wrong with the one that is there.
+// Partition p of a table goes to partition p of the topic. A message has no key, and its value is a
+// record as in docs/formats/stream.md. A Client connects to one topic. A Sink writes one partition,
+// a Source reads one, and Client.EnsureTopic creates the topic or reports what is wrong with it.
 //
 // # Order and duplicates
 //
-// What a reader does with duplicates and with what is missing is its own rule (S1 of core/stream). What it needs of the topic is:
+// The reader handles duplicates and gaps (S1). It relies on two properties of the topic:
 //
-//	(K1) Before a record stands its predecessor. A Sink has one request under way, and sends the next records only once the ones before
-//	     are acknowledged by all replicas in sync. So wherever a request lands that was given up (its answer was lost, its connection hung)
-//	     everything that its records follow is there already; it may land late, or twice, but never early.
-//	(K2) Nothing fails in the middle. Once a Sink could not send a record it takes no more, until Reset; its caller then begins again
-//	     after the last confirmed one.
+// (kafka.K1) A record's predecessor precedes it. A Sink has one request in flight, and sends the
+// next only after all in-sync replicas have acknowledged it. An abandoned request may therefore
+// land late or twice, but never early.
 //
-// More than one request under way would go through several connections, where their order is the network's; a broker that has just lost
-// the first would take the second. One is enough: while it is under way the next batch grows, up to Options.BatchBytes.
+// (kafka.K2) A Sink that failed to send a record accepts no more until Reset. Its caller then
+// resumes after the last confirmed record.
 //
-// One request to a broker may hold the records of several partitions, each with an answer of its own, and so may a fetch (joiner). It names a
-// partition once. A partition that had an error goes alone, so that the others do not wait for what it waits for.
+// Several requests in flight would use several connections, and a broker that lost the first could
+// accept the second. One is enough, because the next batch grows meanwhile, up to
+// Options.BatchBytes.
 //
-// Requests carry a producer id and a sequence number, so that a request which is sent again is dropped by the broker if it has landed
-// (an idempotent producer). That spares the readers most duplicates; no promise rests on it. When the broker does not know
-// the producer any more, or holds another sequence number, the Sink takes a new producer id and sends the same records again.
+// A produce or fetch request can carry several partitions, each once and each with its own result
+// (joiner). A partition that had an error is sent alone, so that it does not delay the others.
 //
-// # Places in a topic
+// The producer is idempotent, which spares readers most duplicates; correctness does not depend on
+// that. If the broker has forgotten the producer or expects another sequence number, the Sink gets
+// a new producer id and resends.
 //
-// A position is an index in the source's log; an offset is only a hint, for a topic may be mirrored to another Kafka, or made anew. A Source
-// finds its offset by looking at the headers of records. It never skips: where the topic's first record is beyond what is wanted
-// it says so (ErrTruncated), and it tells an end of the topic (no records for now) from a topic that is gone (ErrDeleted) and from one
-// that is not the one it has read before (ErrRecreated).
+// # Positions and offsets
 //
-// What a lost connection costs is time, never records: everything here is tried again until its context ends.
+// A position is an index in the source's log. An offset is only a hint, because a topic may be
+// mirrored or recreated, so a Source finds its offset from the record headers. It never skips
+// records. It distinguishes the end of the topic from a topic that was truncated past the wanted
+// record (ErrTruncated), deleted (ErrDeleted) or recreated (ErrRecreated).
 //
-// # Timeouts
+// # Retries and timeouts
 //
-// A request fails when it stops moving bytes (stallTimeout), never because it is slow. Resending a
-// slow request would only add load to the link that made it slow.
+// Every operation is retried until its context ends. A request fails when it stops moving bytes
+// (stallTimeout), never because it is slow: resending it would add load to the network link that
+// made it slow.
 package kafka

@@ -1,6 +1,8 @@
-// Package links is the file that describes which tables are duplicated between which clusters, and the rules that it must keep.
+// Package links parses and validates the links file, which says which tables are duplicated between
+// which clusters.
 //
-// One file describes the whole topology; it is applied, unchanged, at every cluster that it names, and each takes its part of it:
+// One file describes the whole topology. It is applied unchanged at every cluster that it names, and
+// each cluster takes its part:
 //
 //	clusters:
 //	  - {name: paris, id: 1, meta: ["10.1.0.1:34601", "10.1.0.2:34601"]}
@@ -15,8 +17,10 @@
 //
 // # Rules
 //
-// Rows travel one link far: a table's stream carries only what was written by its own cluster. So where rows of a table go from one cluster to a
-// second and from there to a third, a link from the first to the third must exist as well; Parse refuses a chain.
+// Rows travel over one link only, because a table's stream has only its own cluster's writes. If rows
+// go from one cluster to a second and from there to a third, the first needs a link to the third too;
+// Parse refuses a chain.
 //
-// Secrets are never in the file: it names another file, or an environment variable. They are read when they are needed, and never printed.
+// The file never contains secrets. It names a file or an environment variable, which is read when
+// needed and never printed.
 package links

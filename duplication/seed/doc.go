@@ -1,30 +1,36 @@
-// Package seed brings the rows of one partition of another cluster into a table of this one: where a link begins, and where its stream has a
-// gap. It goes on beside live data on both sides.
+// Package seed copies the rows of one partition of another cluster into a table of this cluster:
+// the initial sync of a link, and the resync after a gap in its stream. Both sides stay online. Run
+// syncs one partition, and a Scheduler runs the syncs of a node.
 //
 //	Source (its leader's snapshot) -> frames of rows ---+
-//	                                                    +-> rules (S4), key by key -> put | remove | replace -> Target
-//	Target (its leaders' rows of the same range) -------+                                  at the end: the position
+//	                                                    +-> rules (S4), by key -> put | remove | replace
+//	Target (its leaders' rows of the same range) -------+
 //
-// What happens to a key depends on both rows, and on what both sides are known to have seen:
+// The outcome for a key depends on both rows and on what each side has seen (S4). A target row that
+// the source lacks, from origin O and no newer than what the source has seen of O, was deleted at
+// the source: it is removed, conditional on its timetag, and no stream forwards the removal. A
+// source row that the target lacks, no newer than what the target has seen of its origin, was
+// deleted at the target and is not copied. Otherwise the larger timetag wins.
 //
-//	(S4) The seed replaces. A row of the target that the source does not have, of an origin O and at or below what the source has seen of O, was
-//	     deleted there: it is removed, on condition of its timetag, and no stream passes that on. Everything else goes by the larger
-//	     timetag. A row that the target does not have, at or below what the target has seen of O, was deleted at the target: it is not taken.
-//	(S5) A backup decides nothing. A row is taken from it only where the source, asked now, gives the same number for it (docs/formats/digest.md): so one
-//	     that is old, damaged or of another table costs time, and no row that was deleted since is ever stored.
+// A row is read from a backup only if the source currently reports the same hash for it (S5,
+// docs/formats/digest.md). An old, damaged or unrelated backup therefore costs time, and never
+// resurrects a row.
 //
-// Both halves of S4 stop at the holes of a log (stream.S6). If the target holds history that the source
-// has lost, a target that accepts writes keeps its rows and has its peers resync from it. One that
-// only follows the source stops with ErrDiverged until the operator decides. See lineage.go.
+// Neither kind of deletion is inferred inside a hole of a log (S6). If the target has history that
+// the source has lost, a writable target keeps its rows and its peers resync from it, while a
+// read-only one stops with ErrDiverged until the operator decides. See lineage.go.
 //
-// A table that was restored on its own cluster is an older state under new timetags. It has decided about everything up to the restore, whoever wrote it:
-// in a first seed from it that time stands in the place of the vector of every origin, and in one to it nothing up to then is taken that it lacks.
+// A table restored on its own cluster is an older state under new timetags, and is authoritative
+// for all writes up to the restore. In an initial sync from it, the restore time replaces the
+// vector of every origin. In a sync to it, no older row that it lacks is copied.
 //
-// The order makes it safe beside live data. First the source's snapshot is taken. Then every target partition stores what the seed will decide
-// about (stream.Seeding): from here on it refuses what other streams bring too late. Then the target's rows are read. Then they are changed.
-// At the end the position of the snapshot is stored, from which the applier goes on.
+// The order of steps makes this safe under writes. First the source takes a snapshot. Then every
+// target partition stores the sync's scope (stream.Seeding), and from then on rejects older writes
+// that other streams deliver late. Then the target's rows are read and changed. Last, the
+// snapshot's position is stored, and the applier resumes there.
 //
-// A seed may be killed at any moment, and begun again: every change is conditional, and done once is as good as done twice. How far it has come
-// stands in the stream.Seeding of the target partitions, so that a seed of hours does not begin anew; what is read after the
-// interruption is of a newer snapshot, and the position stays that of the first one. Two that run at the same time do the same twice.
+// A sync can be killed and restarted at any time, because every change is conditional and
+// idempotent. Its progress is in the target's stream.Seeding, so a sync of hours resumes. Rows read
+// after an interruption come from a newer snapshot, and the position stays that of the first. Two
+// concurrent syncs only repeat each other's work.
 package seed

@@ -1,25 +1,33 @@
-// Package verify compares a table of one cluster with its copy in another one, while both are written, and names the keys that differ.
+// Package verify compares a table with its copy in another cluster while both are written, and
+// names the keys that differ. Run does one comparison, and a Scheduler starts them periodically as
+// jobs.
 //
-//	frontier T of both sides -> digests of the rows up to T, by ranges -> ranges that differ, down to a few rows
-//	                         -> keys that differ -> second look, at a later frontier -> differences
+//	frontier T of both sides -> digests of the rows up to T, by range -> narrow down differing ranges
+//	                         -> suspect keys -> recheck at a later frontier -> differences
 //
-// A digest travels instead of the rows, so what is equal costs a scan on each side and hardly any traffic. Partition counts need not be equal: of
-// each pair of partitions that have keys in common, each side digests the rows that the other one has too. The side with fewer partitions
-// is read once, with the digests of all its counterparts apart; the other one once for each counterpart, which is once where one
-// count divides the other.
+// Only digests cross the network, so equal data costs one scan on each side. Partition counts may
+// differ: for each pair of partitions with keys in common, each side digests the shared rows. The
+// side with fewer partitions is read once. The other is read once per counterpart, which is once if
+// one count divides the other.
 //
-// What is in flight is no difference:
+// A row stays undecided until its side is known to have caught up, or the timeout ends. That is
+// reported, and is not a success. Repair makes the target's row equal to the source's, timetag
+// included, if it is still the row that was compared.
 //
-//	(V1) A first look leaves out what was written after T, and whatever differs all the same is only suspected.
-//	(V2) A suspect is a difference when the newer of its two rows was written at O up to time t, the side that has the older one has by then
-//	     got everything of O up to t, and the side that has the newer one has it before and after the older one was read. Two rows with one
-//	     timetag and different contents are a difference at once.
-//	(V3) What a reader does not see is equal to nothing: tombstones and expired rows are not compared, as of a time that neither side's
-//	     sweep has passed.
-//	(V4) What the target has of another source, of which this one gets nothing, is no difference where it is the newer row.
-//	(V5) A repair removes or rolls back a row only if the source's history covers it (stream.S6).
+// # Invariants
 //
-// A row whose side can't say that it has everything stays undecided until it can, or patience ends; that is said, and is no success.
+// (verify.V1) The first pass ignores writes after T, and only marks keys as suspect.
 //
-// Repair makes the target's row what the source's is, timetag included, on condition that it is still the row that was compared.
+// (verify.V2) A suspect is a difference if its newer row was written at origin O by time t, the
+// side with the older row has applied everything of O up to t, and the other side has the newer row
+// both before and after the older one was read. Two rows with one timetag and different contents
+// are a difference at once.
+//
+// (verify.V3) Tombstones and expired rows count as absent, as of a time that neither side's sweep
+// has passed.
+//
+// (verify.V4) A newer target row from another source, which this source does not receive, is not a
+// difference.
+//
+// (verify.V5) A repair removes or rolls back a row only if the source's history covers it (S6).
 package verify
