@@ -56,7 +56,7 @@ func locate(ctx context.Context, s *store.Store, in func(*manifest.Manifest) *ma
 				"enables point-in-time recovery from now on", ErrOutside, at, gap, base.ID, cutOf(base))
 		}
 		last := max(gap.Last, cutOf(base))
-		err = fmt.Errorf("%w: %s: %w; before that, you can restore any time from %s (backup %s) to %s", ErrOutside, at, gap,
+		err = fmt.Errorf("%w: %s: %w; before that, you can restore any time from %s (backup %s) up to %s", ErrOutside, at, gap,
 			cutOf(base), base.ID, last)
 		if gap.Next == 0 {
 			return nil, nil, fmt.Errorf("%w: use --at %s for the last cut, or --exact %[2]s for the writes after it too", err, last)
