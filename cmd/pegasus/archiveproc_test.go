@@ -56,7 +56,7 @@ func TestArchiveWithProcesses(t *testing.T) {
 	write(0, 200, "old")
 	pegasus(app.ExitOK, "backup create --tables users --wait --to "+folder)
 	write(100, 300, "new")
-	nodes[0].kill()
+	nodes[0].Kill()
 	write(300, 400, "new")
 	nodes[0].start()
 	set := filepath.Join(t.TempDir(), "set")
@@ -69,7 +69,7 @@ func TestArchiveWithProcesses(t *testing.T) {
 	}
 	pegasus(app.ExitOK, "bulkload build --table users --input "+set+".csv --to file://"+set)
 	pegasus(app.ExitOK, "bulkload start file://"+set+" --table users --wait")
-	nodes[1].kill() // while leaders write the load's files into the archive
+	nodes[1].Kill() // while leaders write the load's files into the archive
 	nodes[1].start()
 	written := time.Now() // the clocks of the nodes are those of one machine
 	at := ""
@@ -130,8 +130,8 @@ func TestArchiveWithProcesses(t *testing.T) {
 	})
 	eventually(t, "periodic consistent cuts", func(ctx context.Context) error {
 		for _, p := range nodes { // one of them leads the control plane
-			if n := metric(ctx, p.data, `pegasus_cuts_total\{counted="true",table="\d+"\}`); n != "" && n != "0" {
-				t.Logf("report: %s cuts counted since the control plane has its leader, writes have waited %s s for them", n, metric(ctx, p.data, `pegasus_cut_pause_seconds_total\{table="\d+"\}`))
+			if n := metric(ctx, p.Data, `pegasus_cuts_total\{counted="true",table="\d+"\}`); n != "" && n != "0" {
+				t.Logf("report: %s cuts counted since the control plane has its leader, writes have waited %s s for them", n, metric(ctx, p.Data, `pegasus_cut_pause_seconds_total\{table="\d+"\}`))
 				return nil
 			}
 		}

@@ -142,8 +142,8 @@ func TestBackupWithProcesses(t *testing.T) {
 			killed = nodes[i]
 		}
 	}
-	killed.kill()
-	t.Logf("node %d, which led the control plane, is killed at %d of %d bytes", killed.id, j.Completed, j.Total)
+	killed.Kill()
+	t.Logf("node %d, which led the control plane, is killed at %d of %d bytes", killed.ID, j.Completed, j.Total)
 	stop() // the daemons need the processors to start
 	succeed(t, hdfs.DataNodes[0].Start())
 	pauseMidBlock(t, hdfs)

@@ -83,7 +83,7 @@ func TestBulkloadWithProcesses(t *testing.T) {
 		t.Fatal(err)
 	}
 	killed, began, started := nodes[max(0, slices.Index(metas, info.Leader))], time.Now(), int64(-1)
-	killed.kill()
+	killed.Kill()
 	eventually(t, "the end of the load", func(ctx context.Context) error {
 		jobs, err := look.Jobs(ctx)
 		if err != nil {

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -15,33 +14,23 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/harness"
 )
 
 // fleet is up to five real nodes whose configuration files a test edits as an operator would.
 type fleet struct {
-	t     *testing.T
-	nodes map[int]*proc
-	meta  map[int]string
-	peer  map[int]string
+	t       *testing.T
+	nodes   map[int]*proc
+	meta    map[int]string
+	cluster *harness.Cluster
 }
 
 // newFleet starts a healthy cluster of the given members.
 func newFleet(t *testing.T, members ...int) *fleet {
-	f := &fleet{t: t, nodes: map[int]*proc{}, meta: map[int]string{}, peer: map[int]string{}}
-	dir := t.TempDir()
+	f := &fleet{t: t, nodes: map[int]*proc{}, meta: map[int]string{}, cluster: newCluster(t, t.TempDir(), "fleet")}
 	for id := 1; id <= 5; id++ {
-		ports, base := freePorts(t, 3), filepath.Join(dir, fmt.Sprint("node", id))
-		p := &proc{t: t, id: id, binary: program(t), config: base + ".yaml", log: base + ".log", data: addr(ports[0])}
-		f.nodes[id], f.meta[id], f.peer[id] = p, addr(ports[1]), addr(ports[2])
-		t.Cleanup(func() {
-			if p.cmd == nil {
-				return
-			}
-			p.kill()
-			if log := p.logged(); t.Failed() {
-				t.Logf("end of the log of node %d:\n%s", id, log[max(0, len(log)-3000):])
-			}
-		})
+		f.nodes[id] = addNode(t, f.cluster)
+		f.meta[id] = f.nodes[id].Meta
 	}
 	for _, id := range members {
 		f.configure(id, members...).start()
@@ -52,26 +41,20 @@ func newFleet(t *testing.T, members ...int) *fleet {
 
 // configure writes the file of a node, which has the meta role if members names it.
 func (f *fleet) configure(id int, members ...int) *proc {
-	p, roles := f.nodes[id], "data"
-	if slices.Contains(members, id) {
-		roles = "meta, data"
-	}
-	text := fmt.Sprintf("cluster: {name: fleet, id: 1}\nnode: {id: %d, data_dir: %q, roles: [%s]}\n", id, p.dataDir(), roles)
-	text += fmt.Sprintf("listen: {meta: %q, data: %q, peer: %q}\n%s\n", f.meta[id], p.data, f.peer[id], steadyLeaders)
-	text += "meta:\n  members:\n"
+	f.cluster.Members = nil
 	for _, m := range members {
-		text += fmt.Sprintf("    - {id: %d, client: %q, peer: %q}\n", m, f.meta[m], f.peer[m])
+		f.cluster.Members = append(f.cluster.Members, f.nodes[m].Node)
 	}
-	if err := os.WriteFile(p.config, []byte(text), 0o600); err != nil {
+	if err := f.cluster.Configure(f.nodes[id].Node); err != nil {
 		f.t.Fatal(err)
 	}
-	return p
+	return f.nodes[id]
 }
 
 func (p *proc) editConfig(old, with string) *proc {
-	text, err := os.ReadFile(p.config)
+	text, err := os.ReadFile(p.Config)
 	if err == nil {
-		err = os.WriteFile(p.config, []byte(strings.Replace(string(text), old, with, 1)), 0o600)
+		err = os.WriteFile(p.Config, []byte(strings.Replace(string(text), old, with, 1)), 0o600)
 	}
 	if err != nil {
 		p.t.Fatal(err)
@@ -83,7 +66,7 @@ func (p *proc) awaitLog(text string) {
 	p.t.Helper()
 	eventually(p.t, "a log line", func(context.Context) error {
 		if !strings.Contains(p.logged(), text) {
-			return fmt.Errorf("node %d has not logged %q", p.id, text)
+			return fmt.Errorf("node %d has not logged %q", p.ID, text)
 		}
 		return nil
 	})
@@ -136,13 +119,13 @@ func TestRollingRestart(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, 1, 2, 3)
 	data := f.rows()
-	for i, signal := range []os.Signal{syscall.SIGTERM, syscall.SIGKILL, syscall.SIGTERM} {
+	for i, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL, syscall.SIGTERM} {
 		p := f.nodes[i+1]
-		f.await(fmt.Sprint("node safe-to-stop ", p.id), app.ExitOK, "")
-		p.signal(signal)
-		<-p.exited
-		f.expect("cluster health", app.ExitUnhealthy, fmt.Sprintf("node %d (%s) is", p.id, p.data))
-		f.expect(fmt.Sprint("node safe-to-stop ", p.id%3+1), app.ExitUnhealthy, "the control plane would keep")
+		f.await(fmt.Sprint("node safe-to-stop ", p.ID), app.ExitOK, "")
+		p.Signal(signal)
+		<-p.Exited()
+		f.expect("cluster health", app.ExitUnhealthy, fmt.Sprintf("node %d (%s) is", p.ID, p.Data))
+		f.expect(fmt.Sprint("node safe-to-stop ", p.ID%3+1), app.ExitUnhealthy, "the control plane would keep")
 		data.write(5)
 		p.start()
 	}
@@ -161,7 +144,7 @@ func TestControlPlaneGrowsFromOneToThree(t *testing.T) {
 	f.await("cluster member add 2", app.ExitOK, "")
 	f.await("cluster member add 3", app.ExitOK, "")
 	f.awaitVoters(3)
-	f.nodes[1].kill()
+	f.nodes[1].Kill()
 	f.await("table ls", app.ExitOK, "")
 	f.nodes[1].start() // its file still names only itself
 	f.await("cluster health", app.ExitOK, "meta.members on nodes [1] differs")
@@ -172,7 +155,7 @@ func TestControlPlaneShrinksFromFiveToThree(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, 1, 2, 3, 4, 5)
 	for _, p := range f.nodes {
-		p.kill()
+		p.Kill()
 	}
 	for id := 1; id <= 3; id++ {
 		f.configure(id, 1, 2, 3).start()
@@ -185,7 +168,7 @@ func TestControlPlaneShrinksFromFiveToThree(t *testing.T) {
 		f.run("node remove --yes " + id) // fails if the node was killed before its first heartbeat
 	}
 	f.awaitVoters(3)
-	f.nodes[1].kill()
+	f.nodes[1].Kill()
 	f.await("table ls", app.ExitOK, "")
 }
 
@@ -206,17 +189,17 @@ func TestReplaceAMemberOfThree(t *testing.T) {
 	f.await(fmt.Sprint("node drain --wait ", old), app.ExitOK, "")
 	f.await(fmt.Sprint("cluster member remove --yes ", old), app.ExitOK, "")
 	f.nodes[old].awaitLog("this node was removed from the control plane")
-	f.nodes[old].kill()
+	f.nodes[old].Kill()
 	f.await(fmt.Sprint("node remove --yes ", old), app.ExitOK, "")
 	for _, id := range members {
-		f.configure(id, members...).signal(syscall.SIGHUP)
+		f.configure(id, members...).Signal(syscall.SIGHUP)
 		f.nodes[id].awaitLog("configuration reloaded")
 	}
 	f.awaitVoters(3)
 	if _, out := f.run("cluster health"); strings.Contains(out, "warning") {
 		t.Error(out)
 	}
-	f.nodes[members[0]].kill()
+	f.nodes[members[0]].Kill()
 	f.await("table ls", app.ExitOK, "")
 	data.write(5)
 	data.check()
@@ -228,15 +211,15 @@ func TestAnotherClusterIDIsRefused(t *testing.T) {
 	p := f.configure(2, 1).editConfig("fleet, id: 1", "fleet, id: 9")
 	p.start()
 	p.awaitLog("this cluster has id 1, the node is configured for 9")
-	<-p.exited
+	<-p.Exited()
 	f.configure(2, 1).start() // the typo has not spoiled the data directory
 	f.await("cluster health", app.ExitOK, "2 of 2 alive")
 	for id := 1; id <= 2; id++ {
 		p := f.nodes[id]
-		p.kill()
+		p.Kill()
 		p.editConfig("fleet, id: 1", "fleet, id: 9").start()
 		p.awaitLog("to the cluster with id 1, not 9")
-		<-p.exited
+		<-p.Exited()
 	}
 }
 
@@ -244,14 +227,14 @@ func TestSIGHUPReloads(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, 1)
 	p := f.nodes[1]
-	p.editConfig(steadyLeaders, "log: {level: loud}\nsnapshot: {bytes_per_second: 77MiB}").signal(syscall.SIGHUP)
+	p.editConfig(steadyLeaders, "log: {level: loud}\nsnapshot: {bytes_per_second: 77MiB}").Signal(syscall.SIGHUP)
 	p.awaitLog("configuration not reloaded")
-	p.editConfig("loud", "debug").signal(syscall.SIGHUP)
+	p.editConfig("loud", "debug").Signal(syscall.SIGHUP)
 	p.awaitLog(`changed="[snapshot.bytes_per_second log.level]"`)
 	p.awaitLog(`restart the node to apply them" keys=[raft.election_ticks]`)
 	f.await("table create t --partitions 2 --replicas 1 --if-not-exists", app.ExitOK, "")
 	p.awaitLog("level=DEBUG")
-	resp, err := http.Get("http://" + p.data + "/configs")
+	resp, err := http.Get("http://" + p.Data + "/configs")
 	if err != nil {
 		t.Fatal(err)
 	}

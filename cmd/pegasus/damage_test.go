@@ -24,10 +24,10 @@ func (p *proc) configure(text string) {
 // reconfigure changes the configuration of a node and restarts it.
 func (p *proc) reconfigure(change func(old string) string) {
 	p.t.Helper()
-	p.kill()
-	old, err := os.ReadFile(p.config)
+	p.Kill()
+	old, err := os.ReadFile(p.Config)
 	if err == nil {
-		err = os.WriteFile(p.config, []byte(change(string(old))), 0o600)
+		err = os.WriteFile(p.Config, []byte(change(string(old))), 0o600)
 	}
 	if err != nil {
 		p.t.Fatal(err)
@@ -38,7 +38,7 @@ func (p *proc) reconfigure(change func(old string) string) {
 // tables are the files of the rows on a node.
 func (p *proc) tables() []string {
 	p.t.Helper()
-	names, err := filepath.Glob(filepath.Join(p.dataDir(), "replicas", "*", "db-*", "*.sst"))
+	names, err := filepath.Glob(filepath.Join(p.DataDir, "replicas", "*", "db-*", "*.sst"))
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -147,8 +147,8 @@ func TestDamagedFilesAreMadeAnew(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
 	t.Logf("report: %d replicas made anew within %v; scrub: %s findings, %s bytes", len(rotten), time.Since(began).Round(100*time.Millisecond),
-		metric(ctx, p.data, "pegasus_scrub_damage_total"), metric(ctx, p.data, "pegasus_scrub_bytes_total"))
-	nodes[0].kill() // from here on what was made anew is needed
+		metric(ctx, p.Data, "pegasus_scrub_damage_total"), metric(ctx, p.Data, "pegasus_scrub_bytes_total"))
+	nodes[0].Kill() // from here on what was made anew is needed
 	data.write(10)
 	data.check()
 }
@@ -158,7 +158,7 @@ func TestLostDataDirectoryIsMadeAnew(t *testing.T) {
 	t.Parallel()
 	nodes, metas := processes(t)
 	dirOf := func(p *proc, disk string) string {
-		return filepath.Join(filepath.Dir(p.config), fmt.Sprintf("disk-%s-%d", disk, p.id))
+		return filepath.Join(filepath.Dir(p.Config), fmt.Sprintf("disk-%s-%d", disk, p.ID))
 	}
 	for _, p := range nodes {
 		p.reconfigure(func(old string) string {
@@ -181,7 +181,7 @@ func TestLostDataDirectoryIsMadeAnew(t *testing.T) {
 	if count("a") != 4 || count("b") != 4 {
 		t.Fatalf("in the two directories are %d and %d replicas", count("a"), count("b"))
 	}
-	p.kill()
+	p.Kill()
 	if err := os.RemoveAll(dirOf(p, "b")); err != nil {
 		t.Fatal(err)
 	}
@@ -193,7 +193,7 @@ func TestLostDataDirectoryIsMadeAnew(t *testing.T) {
 		return nil
 	})
 	healthy(t, metas)
-	nodes[0].kill() // from here on what was made anew is needed
+	nodes[0].Kill() // from here on what was made anew is needed
 	data.write(10)
 	data.check()
 }

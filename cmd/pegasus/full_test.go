@@ -20,15 +20,15 @@ import (
 // the node sees and which goes with its process.
 func (p *proc) confine(roomBytes int) {
 	p.t.Helper()
-	p.kill()
-	if err := errors.Join(os.RemoveAll(p.dataDir()), os.MkdirAll(p.dataDir(), 0o755)); err != nil {
+	p.Kill()
+	if err := errors.Join(os.RemoveAll(p.DataDir), os.MkdirAll(p.DataDir, 0o755)); err != nil {
 		p.t.Fatal(err)
 	}
-	p.wrap = []string{"/bin/sh", "-c", fmt.Sprintf(`mount -t tmpfs -o size=%d tmpfs "$0" && exec "$@"`, roomBytes), p.dataDir()}
+	p.Wrap = []string{"/bin/sh", "-c", fmt.Sprintf(`mount -t tmpfs -o size=%d tmpfs "$0" && exec "$@"`, roomBytes), p.DataDir}
 	p.start()
 	eventually(p.t, "a disk of its own for a node (it takes root, or user namespaces)", func(context.Context) error {
 		var st syscall.Statfs_t
-		if err := syscall.Statfs(p.seen(p.dataDir()), &st); err != nil {
+		if err := syscall.Statfs(p.seen(p.DataDir), &st); err != nil {
 			return err
 		}
 		if size := int64(st.Blocks) * st.Bsize; size != int64(roomBytes) {
@@ -40,10 +40,10 @@ func (p *proc) confine(roomBytes int) {
 
 // seen is how others reach a file by the name that it has for the node.
 func (p *proc) seen(path string) string {
-	return filepath.Join(fmt.Sprintf("/proc/%d/root", p.cmd.Process.Pid), path)
+	return filepath.Join(fmt.Sprintf("/proc/%d/root", p.Pid()), path)
 }
 
-func (p *proc) ballast() string { return p.seen(filepath.Join(p.dataDir(), "ballast")) }
+func (p *proc) ballast() string { return p.seen(filepath.Join(p.DataDir, "ballast")) }
 
 // fill takes all the room that is left on the node's disk.
 func (p *proc) fill() {
@@ -66,7 +66,7 @@ func (p *proc) fill() {
 
 func (p *proc) ended() bool {
 	select {
-	case <-p.exited:
+	case <-p.Exited():
 		return true
 	default:
 		return false
@@ -113,7 +113,7 @@ func TestFullDisks(t *testing.T) {
 
 	for _, p := range nodes {
 		if p.ended() {
-			t.Fatalf("node %d has ended", p.id)
+			t.Fatalf("node %d has ended", p.ID)
 		}
 		if err := os.Remove(p.ballast()); err != nil {
 			t.Fatal(err)
@@ -126,13 +126,13 @@ func TestFullDisks(t *testing.T) {
 	healthy(t, metas)
 	data.check()
 	for _, p := range nodes {
-		text, err := os.ReadFile(p.log)
+		text, err := os.ReadFile(p.Log)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, bad := range []string{"quarantined", "panic:", "log store stopped"} {
 			if strings.Contains(string(text), bad) {
-				t.Errorf("log of node %d: %q", p.id, bad)
+				t.Errorf("log of node %d: %q", p.ID, bad)
 			}
 		}
 	}
@@ -142,9 +142,9 @@ func TestFullDisks(t *testing.T) {
 		data.write(1)
 		return leadsNothing(ctx, metas, nodes[2])
 	})
-	nodes[2].signal(syscall.SIGTERM)
+	nodes[2].Signal(syscall.SIGTERM)
 	select {
-	case <-nodes[2].exited:
+	case <-nodes[2].Exited():
 	case <-time.After(patience):
 		t.Error("a node with a full disk does not stop")
 	}
@@ -160,7 +160,7 @@ func leadsNothing(ctx context.Context, metas []string, p *proc) error {
 	}
 	for _, part := range partitions {
 		for _, x := range part.Replicas {
-			if x.Role == "leader" && int(x.Node) == p.id {
+			if x.Role == "leader" && int(x.Node) == p.ID {
 				return fmt.Errorf("it leads partition %d", part.Index)
 			}
 		}

@@ -45,7 +45,7 @@ func TestLinkWhyCuresWithProcesses(t *testing.T) {
 	token := filepath.Join(t.TempDir(), "token")
 	succeed(t, os.WriteFile(token, []byte("secret"), 0o600))
 	a.killOne(0, func() {
-		editFile(t, a.nodes[0].config, "listen:", fmt.Sprintf("export: {token_file: %q}\nlisten:", token))
+		editFile(t, a.nodes[0].Config, "listen:", fmt.Sprintf("export: {token_file: %q}\nlisten:", token))
 	})
 	a.set(0, 1, "v")
 	addLink(t, file, "{name: one, table: users, from: site1, to: site2, kafka: k, replication_factor: 1}")

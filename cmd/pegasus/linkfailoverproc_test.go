@@ -37,7 +37,7 @@ func TestLinkFailoverWithProcesses(t *testing.T) {
 	kafka.stop()
 	a.set(40, 60, "never shipped")
 	a.delete(0, 5)
-	a.nodes[0].kill()
+	a.nodes[0].Kill()
 	kafka.start()
 	if out := b.must("failover", "one", "--dry-run"); !strings.Contains(out, "Nothing was done") {
 		t.Error(out)
@@ -62,7 +62,7 @@ func TestLinkFailoverWithProcesses(t *testing.T) {
 		t.Errorf("%v, turn %s, %s", err, k.Turn, k.TurnWhy)
 	}
 	a.abandon("failback", "one", "--yes")
-	kept, err := filepath.Glob(filepath.Join(filepath.Dir(a.nodes[0].config), "data1", "lost", "one.*"))
+	kept, err := filepath.Glob(filepath.Join(filepath.Dir(a.nodes[0].Config), "data1", "lost", "one.*"))
 	lines := 0
 	for _, path := range kept {
 		data, err := os.ReadFile(path)
@@ -116,7 +116,7 @@ func TestLinkFailoverOfOneInThreeWithProcesses(t *testing.T) {
 	lost.set(20, 40, "at one of two")
 	lost.delete(0, 5)
 	equal(t, 35, two, lost)
-	lost.nodes[0].kill()
+	lost.nodes[0].Kill()
 
 	if out := one.must("failover", "l31", "--yes", "--now"); !strings.Contains(out, "failover l23 there") {
 		t.Error(out)
@@ -178,7 +178,7 @@ func TestLinkFailoverWithMoreToComeWithProcesses(t *testing.T) {
 		t.Fatal(err)
 	}
 	until(a, "the load in Kafka", func(k admin.Link) bool { return k.Out.Reached.After(loaded) })
-	a.nodes[0].kill()
+	a.nodes[0].Kill()
 	refused("pegasus link resume one")
 	b.must("resume", "one")
 	until(b, "the load", func(k admin.Link) bool { return k.In.State == "loading" })

@@ -21,7 +21,7 @@ import (
 type road struct {
 	t    *testing.T
 	to   string
-	port int
+	addr string
 
 	mu    sync.Mutex // guards what follows
 	l     net.Listener
@@ -30,14 +30,14 @@ type road struct {
 }
 
 func newRoad(t *testing.T, to string) *road {
-	r := &road{t: t, to: to, port: freePorts(t, 1)[0]}
+	r := &road{t: t, to: to, addr: freeAddr(t)}
 	r.open()
 	t.Cleanup(r.cut)
 	return r
 }
 
 func (r *road) open() {
-	l, err := net.Listen("tcp", addr(r.port))
+	l, err := net.Listen("tcp", r.addr)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -133,7 +133,7 @@ func TestLinkStrictFenceWithProcesses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	roads := strings.NewReplacer(a.metas[0], addr(toA.port), b.metas[0], addr(toB.port)).Replace(string(text))
+	roads := strings.NewReplacer(a.metas[0], toA.addr, b.metas[0], toB.addr).Replace(string(text))
 	if err := os.WriteFile(file, []byte(roads), 0o600); err != nil {
 		t.Fatal(err)
 	}

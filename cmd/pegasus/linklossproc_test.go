@@ -13,7 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 )
 
-func (s *linkSite) dataDir() string { return filepath.Join(filepath.Dir(s.nodes[0].config), "data1") }
+func (s *linkSite) dataDir() string { return filepath.Join(filepath.Dir(s.nodes[0].Config), "data1") }
 
 // rebuild starts a site of one node on an empty disk. Tables in before are created ahead of its own.
 func (s *linkSite) rebuild(partitions int, before ...string) {

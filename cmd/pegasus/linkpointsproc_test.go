@@ -129,7 +129,7 @@ func TestLinkConsistentWithProcesses(t *testing.T) {
 		return nil
 	})
 	time.Sleep(rand.N(3 * time.Second)) // at any moment of a step
-	a.nodes[0].kill()
+	a.nodes[0].Kill()
 	cancel()
 	wg.Wait()
 
@@ -192,7 +192,7 @@ func TestLinkConsistentTakesALoadWithProcesses(t *testing.T) {
 	reaches("a consistent point behind the load", time.Now())
 	cancel()
 	wg.Wait()
-	a.nodes[0].kill()
+	a.nodes[0].Kill()
 	t.Log(b.must("failover", "whole", "--yes", "--why", "a test"))
 	missing, last, err := gap(t.Context(), b.table)
 	if err != nil || missing != 0 || last == 0 {

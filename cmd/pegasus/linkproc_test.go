@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -53,7 +54,7 @@ func linkSites(t *testing.T, nodes int, partitions ...int) (sites []*linkSite, f
 func linkSitesAt(t *testing.T, broker string, nodes int, partitions ...int) (sites []*linkSite, file string, kafka *brokerProc) {
 	t.Helper()
 	dir, binary := t.TempDir(), program(t)
-	kafka = &brokerProc{t: t, dir: filepath.Join(dir, "kafka"), port: freePorts(t, 1)[0]}
+	kafka = &brokerProc{t: t, dir: filepath.Join(dir, "kafka"), port: int(netip.MustParseAddrPort(freeAddr(t)).Port())}
 	kafka.start()
 	t.Cleanup(kafka.stop)
 	var text strings.Builder
@@ -65,7 +66,7 @@ func linkSitesAt(t *testing.T, broker string, nodes int, partitions ...int) (sit
 		raw, _ := json.Marshal(s.metas)
 		fmt.Fprintf(&text, "  - {name: %s, id: %d, meta: %s}\n", s.name, s.id, raw)
 	}
-	fmt.Fprintf(&text, "kafka:\n  - {name: k, brokers: [%q]}\nlinks:\n", cmp.Or(broker, addr(kafka.port)))
+	fmt.Fprintf(&text, "kafka:\n  - {name: k, brokers: [%q]}\nlinks:\n", cmp.Or(broker, fmt.Sprint("127.0.0.1:", kafka.port)))
 	file = filepath.Join(dir, "links.yaml")
 	if err := os.WriteFile(file, []byte(text.String()), 0o600); err != nil {
 		t.Fatal(err)
@@ -108,34 +109,9 @@ func startSite(t *testing.T, binary, dir, name string, id, size int) *linkSite {
 		t.Fatal(err)
 	}
 	s := &linkSite{t: t, name: name, id: id}
-	ports := freePorts(t, 3*size)
-	var members strings.Builder
-	for i := range size {
-		s.metas = append(s.metas, addr(ports[i]))
-		fmt.Fprintf(&members, "    - {id: %d, client: %q, peer: %q}\n", i+1, addr(ports[i]), addr(ports[2*size+i]))
-	}
-	for i := range size {
-		p := &proc{
-			t: t, id: i + 1, binary: binary, config: filepath.Join(dir, fmt.Sprintf("node%d.yaml", i+1)), log: filepath.Join(dir, fmt.Sprintf("node%d.log", i+1)),
-			data: addr(ports[size+i]),
-		}
-		text := fmt.Sprintf("cluster: {name: %s, id: %d}\nnode: {id: %d, data_dir: %q, roles: [meta, data]}\nlisten: {meta: %q, data: %q, peer: %q}\n%s\nmeta:\n  repair_delay: 10m\n  replicas: %d\n  members:\n%s",
-			name, id, p.id, filepath.Join(dir, fmt.Sprintf("data%d", p.id)), addr(ports[i]), addr(ports[size+i]), addr(ports[2*size+i]), steadyLeaders, size, members.String())
-		if err := os.WriteFile(p.config, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		p.start()
-		s.nodes = append(s.nodes, p)
-	}
-	t.Cleanup(func() {
-		for _, p := range s.nodes {
-			p.kill()
-			if t.Failed() {
-				data, _ := os.ReadFile(p.log)
-				t.Logf("end of the log of node %d of %s:\n%s", p.id, s.name, data[max(0, len(data)-4000):])
-			}
-		}
-	})
+	c := newCluster(t, dir, name, "repair_delay: 10m", fmt.Sprint("replicas: ", size))
+	c.Binary, c.ID = binary, id
+	s.nodes, s.metas = launch(t, c, size)
 	return s
 }
 
@@ -307,7 +283,7 @@ func equal(t *testing.T, want int, sites ...*linkSite) {
 
 // kill ends a node without warning and starts it again.
 func (s *linkSite) killOne(i int, between func()) {
-	s.nodes[i].kill()
+	s.nodes[i].Kill()
 	between()
 	s.nodes[i].start()
 }
@@ -512,10 +488,10 @@ func TestLinkBothWaysWithProcesses(t *testing.T) {
 	for _, s := range sites {
 		s.runs("both")
 		for _, p := range s.nodes {
-			log, err := os.ReadFile(p.log)
+			log, err := os.ReadFile(p.Log)
 			succeed(t, err)
 			if line := regexp.MustCompile(`.*state=(gap|regression|recreated).*`).Find(log); line != nil {
-				t.Errorf("node %d of %s has lost its place in the stream: %s", p.id, s.name, line)
+				t.Errorf("node %d of %s has lost its place in the stream: %s", p.ID, s.name, line)
 			}
 		}
 	}
@@ -553,7 +529,7 @@ func TestLinkGapWithProcesses(t *testing.T) {
 	for p := range 4 {                           // the control plane hears of it later
 		eventually(t, "the source gives its log up", func(ctx context.Context) error {
 			name := fmt.Sprintf(`pegasus_link_held_bytes\{name="kafka/k/pegasus.site1.users",partition="%d",side="out",table="1"\}`, p)
-			held, err := strconv.ParseFloat(metric(ctx, a.nodes[0].data, name), 64)
+			held, err := strconv.ParseFloat(metric(ctx, a.nodes[0].Data, name), 64)
 			if err == nil && held > 1<<20 {
 				err = fmt.Errorf("%.0f bytes are held", held)
 			}
@@ -566,7 +542,7 @@ func TestLinkGapWithProcesses(t *testing.T) {
 	a.runs("one")
 	a.set(400, 410, "after")
 	equal(t, 360, a, b)
-	log, err := os.ReadFile(b.nodes[0].log)
+	log, err := os.ReadFile(b.nodes[0].Log)
 	if err != nil || !bytes.Contains(log, []byte("state=gap")) || bytes.Count(log, []byte("synced a partition")) < 5 {
 		t.Errorf("no gap, or no seed after it, in the log of the target: %v", err)
 	}
@@ -605,7 +581,7 @@ func TestLinkCatchesUpWithProcesses(t *testing.T) {
 	}
 	said := func(s *linkSite, what string) int {
 		t.Helper()
-		log, err := os.ReadFile(s.nodes[0].log)
+		log, err := os.ReadFile(s.nodes[0].Log)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -625,13 +601,13 @@ func TestLinkCatchesUpWithProcesses(t *testing.T) {
 	a.set(100, 400, strings.Repeat("x", 20_000)) // 6 MB, of which the source may keep 1 MiB for each partition
 	eventually(t, "the source lets its log go", func(ctx context.Context) error {
 		pegasus("backup create --tables users --wait") // makes durable how far the archive has come
-		held, err := strconv.ParseFloat(metric(ctx, a.nodes[0].data, `pegasus_raft_log_bytes\{table="users"\}`), 64)
+		held, err := strconv.ParseFloat(metric(ctx, a.nodes[0].Data, `pegasus_raft_log_bytes\{table="users"\}`), 64)
 		if err == nil && held > 3<<20 {
 			err = fmt.Errorf("its log has %.0f bytes", held)
 		}
 		return err
 	})
-	a.nodes[0].kill()
+	a.nodes[0].Kill()
 	a.nodes[0].start()
 	kafka.start()
 	equal(t, 340, a, b)

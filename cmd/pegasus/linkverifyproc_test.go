@@ -35,8 +35,8 @@ func TestLinkVerifyWithProcesses(t *testing.T) {
 	}
 	own := tlstest.NewAuthority(t).Issue(t, t.TempDir(), 1, time.Now().Add(time.Hour))
 	for _, s := range sites { // both ask for the token from now on
-		s.nodes[0].kill()
-		config, err := os.OpenFile(s.nodes[0].config, os.O_APPEND|os.O_WRONLY, 0)
+		s.nodes[0].Kill()
+		config, err := os.OpenFile(s.nodes[0].Config, os.O_APPEND|os.O_WRONLY, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -64,7 +64,7 @@ func TestLinkVerifyWithProcesses(t *testing.T) {
 	a.set(300, 400, "live")
 	a.delete(0, 10)
 	equal(t, 390, a, b)
-	if log, err := os.ReadFile(b.nodes[0].log); err != nil || !bytes.Contains(log, []byte("came from a backup")) {
+	if log, err := os.ReadFile(b.nodes[0].Log); err != nil || !bytes.Contains(log, []byte("came from a backup")) {
 		t.Errorf("no seed has used the backup: %v", err)
 	}
 	if out := a.must("verify", "-f", file); !strings.Contains(out, "equal") {
@@ -124,7 +124,7 @@ func TestLinkVerifyWithProcesses(t *testing.T) {
 	}
 	a.does("apply", "-f", file, "--all")
 	eventually(t, "a comparison in the background", func(ctx context.Context) error {
-		if got := metric(ctx, b.nodes[0].data, `pegasus_link_verify_different_keys\{link="one"\}`); got != "1" {
+		if got := metric(ctx, b.nodes[0].Data, `pegasus_link_verify_different_keys\{link="one"\}`); got != "1" {
 			return fmt.Errorf("%q keys differ", got)
 		}
 		return nil

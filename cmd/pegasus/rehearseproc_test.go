@@ -66,7 +66,7 @@ func TestRehearsalWithProcesses(t *testing.T) {
 	eventually(t, "the metric at the leader", func(ctx context.Context) error {
 		var all strings.Builder
 		for _, p := range nodes {
-			r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.data+"/metrics", nil)
+			r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.Data+"/metrics", nil)
 			if err != nil {
 				return err
 			}

@@ -19,17 +19,13 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/harness"
 )
-
-// dataDir is the data directory of a node of processes.
-func (p *proc) dataDir() string {
-	return filepath.Join(filepath.Dir(p.config), fmt.Sprintf("data%d", p.id))
-}
 
 // wipe deletes what a node that is down has on disk.
 func (p *proc) wipe() {
 	p.t.Helper()
-	if err := os.RemoveAll(p.dataDir()); err != nil {
+	if err := os.RemoveAll(p.DataDir); err != nil {
 		p.t.Fatal(err)
 	}
 }
@@ -37,8 +33,8 @@ func (p *proc) wipe() {
 // copyDisk copies the directory of a node that is down.
 func (p *proc) copyDisk(to string) {
 	p.t.Helper()
-	if out, err := exec.Command("cp", "-a", p.dataDir(), to).CombinedOutput(); err != nil {
-		p.t.Fatalf("copy %s: %v\n%s", p.dataDir(), err, out)
+	if out, err := exec.Command("cp", "-a", p.DataDir, to).CombinedOutput(); err != nil {
+		p.t.Fatalf("copy %s: %v\n%s", p.DataDir, err, out)
 	}
 }
 
@@ -46,7 +42,7 @@ func (p *proc) copyDisk(to string) {
 func (p *proc) putBack(from string) {
 	p.t.Helper()
 	p.wipe()
-	if out, err := exec.Command("cp", "-a", from, p.dataDir()).CombinedOutput(); err != nil {
+	if out, err := exec.Command("cp", "-a", from, p.DataDir).CombinedOutput(); err != nil {
 		p.t.Fatalf("put back %s: %v\n%s", from, err, out)
 	}
 }
@@ -58,7 +54,7 @@ func (p *proc) remembered(member int) uint64 {
 			LogSequence uint64 `json:"log_sequence"`
 		} `json:"members"`
 	}
-	data, err := os.ReadFile(filepath.Join(p.dataDir(), "members.json"))
+	data, err := os.ReadFile(filepath.Join(p.DataDir, "members.json"))
 	if err == nil {
 		err = json.Unmarshal(data, &roll)
 	}
@@ -70,7 +66,7 @@ func (p *proc) remembered(member int) uint64 {
 
 // logged is all that the node has logged.
 func (p *proc) logged() string {
-	data, err := os.ReadFile(p.log)
+	data, err := os.ReadFile(p.Log)
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -166,7 +162,7 @@ func TestWipedAndOldDisks(t *testing.T) {
 	data.write(50)
 	healthy(t, metas)
 
-	nodes[1].kill()
+	nodes[1].Kill()
 	old := filepath.Join(t.TempDir(), "old")
 	nodes[1].copyDisk(old)
 	before := nodes[0].remembered(2)
@@ -177,7 +173,7 @@ func TestWipedAndOldDisks(t *testing.T) {
 		data.write(5)
 		for _, p := range []*proc{nodes[0], nodes[2]} {
 			if n := p.remembered(2); n <= before+50 {
-				return fmt.Errorf("node %d remembers %d, and %d when node 2 was stopped", p.id, n, before)
+				return fmt.Errorf("node %d remembers %d, and %d when node 2 was stopped", p.ID, n, before)
 			}
 		}
 		return nil
@@ -191,7 +187,7 @@ func TestWipedAndOldDisks(t *testing.T) {
 		{"old copy", func() { nodes[1].putBack(old) }, "old copy"},
 		{"wiped", func() { nodes[1].wipe() }, "disk was lost"},
 	} {
-		nodes[1].kill()
+		nodes[1].Kill()
 		what.do()
 		logged := len(nodes[1].logged())
 		nodes[1].start()
@@ -207,7 +203,7 @@ func TestWipedAndOldDisks(t *testing.T) {
 		data.write(20)
 		began := time.Now()
 		eventually(t, what.name+": ready again", func(ctx context.Context) error {
-			if why := readyz(ctx, nodes[1].data); why != "" {
+			if why := readyz(ctx, nodes[1].Data); why != "" {
 				return errors.New(why)
 			}
 			return nil
@@ -218,13 +214,13 @@ func TestWipedAndOldDisks(t *testing.T) {
 	}
 
 	// Now the repaired member counts: without another one the cluster still serves, and restarts as a whole.
-	nodes[0].kill()
+	nodes[0].Kill()
 	data.write(10)
 	data.check()
 	nodes[0].start()
 	healthy(t, metas)
 	for _, p := range nodes {
-		p.kill()
+		p.Kill()
 	}
 	began := time.Now()
 	for _, p := range nodes {
@@ -247,7 +243,7 @@ func TestTwoWipedMembersElectNobody(t *testing.T) {
 	data.write(20)
 	healthy(t, metas)
 	for _, p := range nodes {
-		p.kill()
+		p.Kill()
 	}
 	kept := make([]string, 2)
 	for i := range kept {
@@ -273,9 +269,9 @@ func TestTwoWipedMembersElectNobody(t *testing.T) {
 			return nil
 		})
 	}
-	if !slices.ContainsFunc(nodes, func(p *proc) bool { return readyz(t.Context(), p.data) == "" }) {
+	if !slices.ContainsFunc(nodes, func(p *proc) bool { return readyz(t.Context(), p.Data) == "" }) {
 		for i := range kept { // the right disks are found again
-			nodes[i].kill()
+			nodes[i].Kill()
 			nodes[i].putBack(kept[i])
 			nodes[i].start()
 		}
@@ -290,10 +286,11 @@ func TestTwoWipedMembersElectNobody(t *testing.T) {
 // that is gone when the test ends. Data nodes are numbered from 2. All of them have joined: a table made now is spread over all.
 func dataNodes(t *testing.T, size int, repairDelay time.Duration, racks ...string) (c *dataCluster) {
 	t.Helper()
-	c = &dataCluster{t: t, dir: t.TempDir(), repairDelay: repairDelay, binary: program(t)}
-	ports := freePorts(t, 2)
-	c.metas, c.peer = []string{addr(ports[0])}, addr(ports[1])
-	c.meta = c.add(1, "meta", fmt.Sprintf("meta: %q, peer: %q", c.metas[0], c.peer), "")
+	c = &dataCluster{t: t, repairDelay: repairDelay, Cluster: newCluster(t, t.TempDir(), "repair", fmt.Sprint("repair_delay: ", repairDelay))}
+	c.Settings = ""
+	c.meta = addNode(t, c.Cluster)
+	c.meta.MetaOnly, c.Members, c.metas = true, c.Nodes, []string{c.meta.Meta}
+	c.start(c.meta)
 	for i := range size {
 		rack := fmt.Sprintf("r%d", i)
 		if i < len(racks) {
@@ -301,15 +298,6 @@ func dataNodes(t *testing.T, size int, repairDelay time.Duration, racks ...strin
 		}
 		c.addData(rack)
 	}
-	t.Cleanup(func() {
-		for _, p := range append(c.nodes, c.meta) {
-			p.kill()
-			if t.Failed() {
-				data, _ := os.ReadFile(p.log)
-				t.Logf("end of the log of node %d:\n%s", p.id, data[max(0, len(data)-6000):])
-			}
-		}
-	})
 	control := &admin.HTTP{Members: c.metas, Timeout: patience}
 	eventually(t, "all nodes to join", func(ctx context.Context) error {
 		nodes, err := control.Nodes(ctx)
@@ -322,35 +310,28 @@ func dataNodes(t *testing.T, size int, repairDelay time.Duration, racks ...strin
 }
 
 type dataCluster struct {
-	t           *testing.T
-	dir, binary string
+	t *testing.T
+	*harness.Cluster
 	repairDelay time.Duration
 	metas       []string
-	peer        string
 	meta        *proc
 	nodes       []*proc
 }
 
-func (c *dataCluster) add(id int, role, listen, label string) *proc {
+func (c *dataCluster) start(p *proc) {
 	c.t.Helper()
-	p := &proc{
-		t: c.t, id: id, binary: c.binary, config: filepath.Join(c.dir, fmt.Sprintf("node%d.yaml", id)), log: filepath.Join(c.dir, fmt.Sprintf("node%d.log", id)),
-	}
-	text := fmt.Sprintf("cluster: {name: repair, id: 1}\nnode: {id: %d, data_dir: %q, roles: [%s], labels: [%s]}\nlisten: {%s}\nmeta:\n  repair_delay: %s\n  members:\n    - {id: 1, client: %q, peer: %q}\n",
-		id, p.dataDir(), role, label, listen, c.repairDelay, c.metas[0], c.peer)
-	if err := os.WriteFile(p.config, []byte(text), 0o600); err != nil {
+	if err := c.Configure(p.Node); err != nil {
 		c.t.Fatal(err)
 	}
 	p.start()
-	return p
 }
 
 // addData starts another data node.
 func (c *dataCluster) addData(rack string) *proc {
 	c.t.Helper()
-	ports := freePorts(c.t, 2)
-	p := c.add(len(c.nodes)+2, "data", fmt.Sprintf("data: %q, peer: %q", addr(ports[0]), addr(ports[1])), "rack="+rack)
-	p.data = addr(ports[0])
+	p := addNode(c.t, c.Cluster)
+	p.Label = "rack=" + rack
+	c.start(p)
 	c.nodes = append(c.nodes, p)
 	return p
 }
@@ -358,7 +339,7 @@ func (c *dataCluster) addData(rack string) *proc {
 // run carries a verb out.
 func (c *dataCluster) run(args ...string) string {
 	c.t.Helper()
-	cmd := exec.Command(c.binary, append(args, "--meta", c.metas[0])...)
+	cmd := exec.Command(c.Binary, append(args, "--meta", c.metas[0])...)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		c.t.Fatalf("pegasus %s: %v\n%s", strings.Join(args, " "), err, out)
@@ -422,7 +403,7 @@ func TestUnsafeRecoverWithProcesses(t *testing.T) {
 		return nil
 	})
 	for _, p := range c.nodes[:2] {
-		p.kill()
+		p.Kill()
 		p.wipe()
 	}
 	eventually(t, "the loss to be told", func(context.Context) error {
@@ -441,7 +422,7 @@ func TestUnsafeRecoverWithProcesses(t *testing.T) {
 	healthy(t, c.metas)
 	data.check()
 	// The copies that were made are good ones.
-	c.nodes[2].kill()
+	c.nodes[2].Kill()
 	data.check()
 }
 
@@ -451,7 +432,7 @@ func TestRebuildMetaWithProcesses(t *testing.T) {
 	t.Parallel()
 	nodes, metas := processes(t)
 	verb := func(args ...string) (string, error) {
-		cmd := exec.Command(nodes[0].binary, append(args, "--meta", strings.Join(metas, ","))...)
+		cmd := exec.Command(nodes[0].Binary, append(args, "--meta", strings.Join(metas, ","))...)
 		out, err := cmd.CombinedOutput()
 		return string(out), err
 	}
@@ -493,7 +474,7 @@ func TestRebuildMetaWithProcesses(t *testing.T) {
 		return nil
 	})
 	for _, p := range nodes {
-		p.kill()
+		p.Kill()
 	}
 	for _, p := range nodes[:2] {
 		p.wipe()
@@ -525,7 +506,7 @@ func TestRebuildMetaWithProcesses(t *testing.T) {
 	healthy(t, metas)
 	data.write(10)
 	// The control plane is one of three again.
-	nodes[2].kill()
+	nodes[2].Kill()
 	data.write(5)
 	data.check()
 	eventually(t, "the dead member to be noticed", func(context.Context) error {
@@ -622,7 +603,7 @@ func TestRepairUnderLoad(t *testing.T) {
 	eventually(t, "load", enough)
 	t.Logf("report: at rest: %s", l.phase())
 
-	c.nodes[3].kill() // node 5
+	c.nodes[3].Kill() // node 5
 	began := time.Now()
 	eventually(t, "node 5 to be replaced", func(context.Context) error { return c.whole(racks, 5) })
 	if silent := time.Since(c.heard(5)); silent < c.repairDelay {
@@ -653,7 +634,7 @@ func TestRepairUnderLoad(t *testing.T) {
 	c.run("node", "drain", "4", "--wait")
 	t.Logf("report: node 4 drained after %v: %s", time.Since(began).Round(100*time.Millisecond), l.phase())
 	eventually(t, "all to be whole without node 4", func(context.Context) error { return c.whole(racks, 4) })
-	c.nodes[2].kill()
+	c.nodes[2].Kill()
 	c.run("node", "remove", "4", "--yes")
 	stop()
 	running.Wait()

@@ -93,7 +93,7 @@ func killLeader(t *testing.T, nodes []*proc, metas []string) {
 	}
 	for i, addr := range metas {
 		if addr == info.Leader {
-			nodes[i].kill()
+			nodes[i].Kill()
 			nodes[i].start()
 			return
 		}

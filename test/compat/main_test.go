@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/test/internal/site"
+	"github.com/pegasuskv/pegasus/internal/harness"
 )
 
 const (
@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 		log.Panic(err)
 	}
 	defer os.RemoveAll(dir)
-	if binary, err = site.Build(context.Background(), dir); err != nil {
+	if binary, err = harness.Build(context.Background(), dir); err != nil {
 		log.Panic(err)
 	}
 	m.Run()

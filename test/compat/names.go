@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pegasuskv/pegasus/test/internal/site"
+	"github.com/pegasuskv/pegasus/internal/harness"
 )
 
 // rule finds one kind of public name in the tree: the groups of name, in files that match files.
@@ -98,7 +98,7 @@ type helpFunc func(command []string) (string, error)
 
 func helpOf(binary string) helpFunc {
 	return func(command []string) (string, error) {
-		out, err := site.Output(exec.Command(binary, append([]string{"help"}, command...)...))
+		out, err := harness.Output(exec.Command(binary, append([]string{"help"}, command...)...))
 		return string(out), err
 	}
 }

@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
-	"github.com/pegasuskv/pegasus/test/internal/site"
+	"github.com/pegasuskv/pegasus/internal/harness"
 )
 
 func TestDrill(t *testing.T) {
-	binary, err := site.Build(t.Context(), t.TempDir())
+	binary, err := harness.Build(t.Context(), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

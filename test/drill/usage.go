@@ -7,8 +7,9 @@ import (
 	"os"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
+
+	"github.com/pegasuskv/pegasus/internal/harness"
 )
 
 // usage records the peak resident memory of processes, which the kernel tracks between samples.
@@ -24,7 +25,7 @@ func newUsage() usage {
 // sample records the largest of some processes under a name.
 func (u usage) sample(name string, pids ...int) {
 	for _, pid := range pids {
-		u.peakKiB[name] = max(u.peakKiB[name], procValue(pid, "status", "VmHWM"))
+		u.peakKiB[name] = max(u.peakKiB[name], harness.ProcValue(pid, "status", "VmHWM"))
 	}
 }
 
@@ -39,14 +40,6 @@ func (u usage) print(out io.Writer) {
 	for _, name := range slices.Sorted(maps.Keys(u.peakKiB)) {
 		fmt.Fprintf(out, "  %-20s %6d MiB\n", name, u.peakKiB[name]>>10)
 	}
-}
-
-// procValue reads a "key: number" line of /proc/PID/file. It returns 0 if the process has exited.
-func procValue(pid int, file, key string) (n int64) {
-	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
-	_, rest, _ := strings.Cut(string(text), key+":")
-	_, _ = fmt.Sscan(rest, &n)
-	return n
 }
 
 // processGroup returns the members of a process group.

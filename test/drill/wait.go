@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pegasuskv/pegasus/internal/harness"
 	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/test/internal/site"
 )
@@ -127,7 +128,7 @@ func (d *drill) runTool(ctx context.Context, name string, stepBytes int64, cmd *
 		var moved int64
 		group := processGroup(cmd.Process.Pid)
 		for _, pid := range group {
-			moved += procValue(pid, "io", "rchar") + procValue(pid, "io", "wchar")
+			moved += harness.ProcValue(pid, "io", "rchar") + harness.ProcValue(pid, "io", "wchar")
 		}
 		d.usage.sample(name, group...)
 		return status{progress: fmt.Sprintf("%d KiB of I/O", (moved-moved%stepBytes)>>10)}, nil

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pegasuskv/pegasus/internal/harness"
 	"github.com/pegasuskv/pegasus/test/internal/site"
 )
 
@@ -154,7 +155,7 @@ func TestCommands(t *testing.T) {
 	binary := *prebuilt
 	if binary == "" {
 		var err error
-		if binary, err = site.Build(t.Context(), t.TempDir()); err != nil {
+		if binary, err = harness.Build(t.Context(), t.TempDir()); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -46,7 +46,7 @@ type route [partitions]*rpc.Client
 // openTable makes the table, and connects to the leaders of its partitions.
 func openTable(ctx context.Context, metas []string) (_ *table, err error) {
 	t := &table{all: map[string]*rpc.Client{}, next: rate.Sometimes{Interval: 100 * time.Millisecond}}
-	if t.sdk, err = client.Open(ctx, client.Options{Metas: metas, Timeout: readyTimeout}); err != nil {
+	if t.sdk, err = client.Open(ctx, client.Options{Metas: metas, Timeout: 3 * time.Minute}); err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -54,7 +54,7 @@ func openTable(ctx context.Context, metas []string) (_ *table, err error) {
 			t.close()
 		}
 	}()
-	within, cancel := context.WithTimeout(ctx, readyTimeout)
+	within, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
 	if _, err := t.sdk.CreateTable(within, tableName, client.TableSpec{Partitions: partitions, IfNotExists: true}); err != nil {
 		return nil, err

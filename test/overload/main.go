@@ -8,11 +8,11 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"os/signal"
-	"path/filepath"
 	"syscall"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/harness"
 )
 
 type options struct {
@@ -65,24 +65,21 @@ func overload(ctx context.Context, o options, stderr io.Writer) (_ *report, err 
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	if o.binary == "" {
-		o.binary = filepath.Join(dir, "pegasus")
-		build := exec.CommandContext(ctx, "go", "build", "-o", o.binary, "github.com/pegasuskv/pegasus/cmd/pegasus")
-		build.Stderr = stderr
-		if err := build.Run(); err != nil {
-			return nil, fmt.Errorf("build pegasus: %w", err)
+		if o.binary, err = harness.Build(ctx, dir); err != nil {
+			return nil, err
 		}
 	}
-	c, err := startCluster(ctx, o.binary, dir)
-	if err != nil {
+	c := cluster{&harness.Cluster{Binary: o.binary, Dir: dir}}
+	defer c.Kill()
+	if err := c.start(ctx); err != nil {
 		return nil, err
 	}
-	defer c.stop()
-	t, err := openTable(ctx, c.metas)
+	t, err := openTable(ctx, c.Metas())
 	if err != nil {
 		return nil, err
 	}
 	defer t.close()
-	calm, err := openTable(ctx, c.metas)
+	calm, err := openTable(ctx, c.Metas())
 	if err != nil {
 		return nil, err
 	}

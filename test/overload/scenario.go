@@ -45,7 +45,7 @@ type part struct {
 
 type scenario struct {
 	options
-	cluster *cluster
+	cluster cluster
 	table   *table
 	calm    *table // connections of their own, for those who are not part of it
 	stderr  io.Writer
@@ -85,7 +85,7 @@ func (s *scenario) load(ctx context.Context, name string, inFlight int, key func
 	answered, allAnswered := context.WithCancel(ctx)
 	defer allAnswered()
 	stopped := make(chan error, 1)
-	go func() { stopped <- o.watch(answered, s.cluster.dir) }()
+	go func() { stopped <- o.watch(answered, s.cluster.Dir) }()
 	s.table.writes(within, inFlight, key, o)
 	took := time.Since(began)
 	wg.Wait()

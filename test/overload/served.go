@@ -16,9 +16,10 @@ import (
 // seconds -> answers up to it. What a client measures holds in addition what the load generator itself is behind by.
 type durations map[float64]int64
 
-func (c *cluster) durations(ctx context.Context) (durations, error) {
+func (c cluster) durations(ctx context.Context) (durations, error) {
 	sum := durations{}
-	for _, addr := range c.datas {
+	for _, n := range c.Nodes {
+		addr := n.Data
 		if err := sum.addNode(ctx, addr); err != nil {
 			return nil, fmt.Errorf("read the metrics of the node at %s: %w", addr, err)
 		}

@@ -14,6 +14,8 @@ import (
 	"strings"
 
 	"go.etcd.io/gofail/code"
+
+	"github.com/pegasuskv/pegasus/internal/harness"
 )
 
 const (
@@ -38,8 +40,7 @@ func crash() {
 // files that have any: the tree itself is not touched, and no other build knows them. With race it has the race detector. It returns the
 // names of the fail points.
 func buildServer(ctx context.Context, dir string, points, race bool) (binary string, names []string, err error) {
-	binary = filepath.Join(dir, "pegasus")
-	args := []string{"build", "-o", binary, "-race=" + strconv.FormatBool(race)}
+	args := []string{"-race=" + strconv.FormatBool(race)}
 	if points {
 		overlay, found, err := writeOverlay(ctx, filepath.Join(dir, "overlay"))
 		if err != nil {
@@ -47,11 +48,8 @@ func buildServer(ctx context.Context, dir string, points, race bool) (binary str
 		}
 		args, names = append(args, "-overlay", overlay), found
 	}
-	build := exec.CommandContext(ctx, "go", append(args, module+"/cmd/pegasus")...)
-	if out, err := build.CombinedOutput(); err != nil {
-		return "", nil, fmt.Errorf("build the server: %w\n%s", err, out)
-	}
-	return binary, names, nil
+	binary, err = harness.Build(ctx, dir, args...)
+	return binary, names, err
 }
 
 // writeOverlay writes what `go build -overlay` needs: the files with fail points, translated, and per package what they call.

@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/harness"
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
@@ -84,8 +85,8 @@ func (c *cluster) breakLoad(ctx context.Context, table *client.Table, dir, name,
 // aim has every node die at a point, once.
 func (c *cluster) aim(ctx context.Context, point string) error {
 	for _, n := range c.nodes {
-		n.doom()
-		if err := eventually(ctx, loadTime, func(ctx context.Context) error { return n.set(ctx, point, "return") }); err != nil {
+		n.Doom()
+		if err := harness.Eventually(ctx, loadTime, func(ctx context.Context) error { return n.set(ctx, point, "return") }); err != nil {
 			return err
 		}
 	}
@@ -98,7 +99,7 @@ func (c *cluster) load(ctx context.Context, dir, name string) error {
 	if err := writeLoad(ctx, url, name); err != nil {
 		return err
 	}
-	return eventually(ctx, loadTime, func(ctx context.Context) error {
+	return harness.Eventually(ctx, loadTime, func(ctx context.Context) error {
 		_, err := c.admin.CreateJob(ctx, name, intake.Kind, intake.Spec{From: url, Table: loadTable})
 		var refused *admin.RefusedError
 		if errors.As(err, &refused) { // it was made, and the answer lost
@@ -120,9 +121,9 @@ func (c *cluster) outlive(ctx context.Context, table *client.Table, name string,
 	started := false
 	for {
 		for _, n := range c.nodes {
-			if !n.alive() {
+			if !n.Alive() {
 				deaths++
-				if err := n.start(); err != nil {
+				if err := n.Start(); err != nil {
 					return deaths, err
 				}
 			}
@@ -201,7 +202,7 @@ func compareLoad(ctx context.Context, table *client.Table, name string, written 
 			want = name
 		}
 		var got []byte
-		err := eventually(ctx, testPatience, func(ctx context.Context) (err error) {
+		err := harness.Eventually(ctx, testPatience, func(ctx context.Context) (err error) {
 			got, err = table.Get(ctx, loadRow(i), rowSort)
 			return err
 		})

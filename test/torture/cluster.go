@@ -5,12 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net"
-	"os"
-	"path/filepath"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -18,11 +12,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/harness"
 )
-
-// metaMembers is the number of nodes that are members of the control plane as well.
-const metaMembers = 3
 
 // cluster is a cluster of real processes on loopback addresses.
 type cluster struct {
@@ -55,9 +46,18 @@ func startCluster(ctx context.Context, o clusterOptions) (_ *cluster, err error)
 			return nil, err
 		}
 	}
-	c := &cluster{points: points, stop: func() {}}
-	if err := c.layOut(o, binary); err != nil {
-		return nil, err
+	id := max(o.id, 1)
+	processes := &harness.Cluster{
+		Binary: binary, Dir: o.dir, Name: fmt.Sprint("torture", id), ID: id,
+		Settings: "log: {slow_request: 0s}\n" + o.extra, MetaSettings: []string{"repair_delay: 10m"},
+	}
+	c := &cluster{points: points}
+	for range o.nodes {
+		n, err := addNode(processes, o)
+		if err != nil {
+			return nil, err
+		}
+		c.nodes = append(c.nodes, n)
 	}
 	stopNetwork := func() {}
 	if o.proxied {
@@ -66,93 +66,34 @@ func startCluster(ctx context.Context, o clusterOptions) (_ *cluster, err error)
 		}
 	}
 	c.stop = func() {
-		for _, n := range c.nodes {
-			n.kill()
-		}
+		processes.Kill()
 		stopNetwork()
 	}
-	for _, n := range c.nodes {
-		if err := n.start(); err != nil {
-			c.stop()
-			return nil, err
-		}
+	if err := processes.Launch(o.nodes); err != nil {
+		c.stop()
+		return nil, err
 	}
+	c.metas = processes.Metas()
+	c.admin = &admin.HTTP{Members: c.metas, Timeout: 5 * time.Second}
 	return c, nil
 }
 
-// layOut gives the nodes addresses, and writes their configurations.
-func (c *cluster) layOut(o clusterOptions, binary string) error {
-	const each = 5
-	ports, err := freePorts(each * o.nodes)
-	if err != nil {
-		return err
+func addNode(c *harness.Cluster, o clusterOptions) (*node, error) {
+	process, err := c.Add()
+	n := &node{Node: process, id: uint32(process.ID), armed: map[string]int{}}
+	if err == nil && o.proxied {
+		n.Proxy, err = harness.FreeAddr()
 	}
-	var members strings.Builder
-	for i := range o.nodes {
-		at := ports[each*i:]
-		n := &node{id: uint32(i + 1), data: at[0], peer: at[1], binary: binary}
-		n.config, n.log = filepath.Join(o.dir, fmt.Sprintf("node%d.yaml", n.id)), filepath.Join(o.dir, fmt.Sprintf("node%d.log", n.id))
-		n.store = filepath.Join(o.dir, fmt.Sprintf("data%d", n.id))
-		known := n.peer
-		if o.proxied {
-			n.proxy, known = at[2], at[2]
-		}
-		if o.points {
-			n.points = at[3]
-		}
-		if i < metaMembers {
-			n.meta = at[4]
-			c.metas = append(c.metas, n.meta)
-			fmt.Fprintf(&members, "    - {id: %d, client: %q, peer: %q}\n", n.id, n.meta, known)
-		}
-		c.nodes = append(c.nodes, n)
+	if err == nil && o.points {
+		n.points, err = harness.FreeAddr()
+		n.Env = []string{"GOFAIL_HTTP=" + n.points}
 	}
-	c.admin = &admin.HTTP{Members: c.metas, Timeout: 5 * time.Second}
-	for _, n := range c.nodes {
-		if err := os.WriteFile(n.config, []byte(n.configuration(max(o.id, 1), members.String(), o.extra)), 0o600); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// configuration is the node's file. Logs and memtables are small, so that flushes, truncation and snapshots happen all the time.
-func (n *node) configuration(cluster int, members, extra string) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "cluster: {name: torture%d, id: %d}\nmeta:\n  repair_delay: 10m\n  members:\n%s", cluster, cluster, members)
-	if n.meta != "" {
-		fmt.Fprintf(&b, "node: {id: %d, data_dir: %q, roles: [meta, data]}\nlisten: {meta: %q, data: %q, peer: %q}\n", n.id, n.store, n.meta, n.data, n.peer)
-	} else {
-		fmt.Fprintf(&b, "node: {id: %d, data_dir: %q, roles: [data]}\nlisten: {data: %q, peer: %q}\n", n.id, n.store, n.data, n.peer)
-	}
-	if n.proxy != "" {
-		fmt.Fprintf(&b, "advertise: {peer: %q}\n", n.proxy)
-	}
-	b.WriteString("log: {slow_request: 0s}\n")
-	b.WriteString(extra)
-	return b.String()
-}
-
-// freePorts finds addresses that nobody listens on, below the ports that the system gives to connections: a node that is down keeps its own.
-func freePorts(n int) (addrs []string, err error) {
-	for tries := 0; len(addrs) < n; tries++ {
-		if tries > 100*n {
-			return nil, errors.New("no free ports between 15000 and 32000")
-		}
-		addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(15000+rand.IntN(17000)))
-		ln, err := net.Listen("tcp", addr)
-		if err != nil {
-			continue
-		}
-		defer ln.Close()
-		addrs = append(addrs, addr)
-	}
-	return addrs, nil
+	return n, err
 }
 
 // openTable makes a table, and the client that uses it. It waits until the cluster is there.
 func (c *cluster) openTable(ctx context.Context, name string, partitions int) (cl *client.Client, t *client.Table, err error) {
-	err = eventually(ctx, time.Minute, func(ctx context.Context) (err error) {
+	err = harness.Eventually(ctx, time.Minute, func(ctx context.Context) (err error) {
 		if cl == nil {
 			if cl, err = client.Open(ctx, client.Options{Metas: c.metas}); err != nil {
 				cl = nil
@@ -171,18 +112,6 @@ func (c *cluster) openTable(ctx context.Context, name string, partitions int) (c
 	return cl, t, nil
 }
 
-// eventually repeats try until it succeeds or the time is over.
-func eventually(ctx context.Context, limit time.Duration, try func(ctx context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	for {
-		err := try(ctx)
-		if err == nil || retry.Sleep(ctx, 50*time.Millisecond) != nil {
-			return err
-		}
-	}
-}
-
 // mend makes the network fair, and has every node run with its own clock and no fail point.
 func (c *cluster) mend(ctx context.Context) error {
 	if c.network != nil {
@@ -190,16 +119,16 @@ func (c *cluster) mend(ctx context.Context) error {
 	}
 	var errs []error
 	for _, n := range c.nodes {
-		n.resume()
+		n.Resume()
 		n.disarm(ctx)
-		errs = append(errs, n.start())
+		errs = append(errs, n.Start())
 	}
 	return errors.Join(errs...)
 }
 
 // tell asks a node for the answer of a remote command.
 func (n *node) tell(ctx context.Context, command string, args ...string) (string, error) {
-	conn, err := rpc.Dial(ctx, n.data, rpc.ClientOptions{})
+	conn, err := rpc.Dial(ctx, n.Data, rpc.ClientOptions{})
 	if err != nil {
 		return "", err
 	}
@@ -227,7 +156,7 @@ var errUneven = errors.New("replicas stand at different indexes")
 // compareReplicas waits until all replicas of each partition stand at the same index, and returns which of them differ there. Nobody may
 // write meanwhile. Every partition of the table must have want replicas.
 func (c *cluster) compareReplicas(ctx context.Context, table int32, want int) (compared int, problems []string, err error) {
-	err = eventually(ctx, time.Minute, func(ctx context.Context) (err error) {
+	err = harness.Eventually(ctx, time.Minute, func(ctx context.Context) (err error) {
 		compared, problems, err = c.compareOnce(ctx, table, want)
 		return err
 	})
@@ -269,10 +198,10 @@ func (c *cluster) compareOnce(ctx context.Context, table int32, want int) (compa
 func (c *cluster) stopAll(limit time.Duration) (problems []string) {
 	for _, n := range c.nodes {
 		select {
-		case <-n.end(syscall.SIGTERM):
+		case <-n.Stop(syscall.SIGTERM):
 		case <-time.After(limit):
 			problems = append(problems, fmt.Sprintf("node %d did not stop within %s", n.id, limit))
-			n.kill()
+			n.Kill()
 		}
 	}
 	return problems

@@ -86,7 +86,7 @@ func (c *cluster) failOver(ctx context.Context, cl *client.Client, p *probes) (*
 		return nil, err
 	}
 	f.killed = time.Now()
-	f.victim.kill()
+	f.victim.Kill()
 	for done := false; !done; {
 		f.served, done = p.since(f.killed, f.led)
 		if time.Since(f.killed) > failoverTime {
@@ -96,7 +96,7 @@ func (c *cluster) failOver(ctx context.Context, cl *client.Client, p *probes) (*
 			return nil, ctx.Err()
 		}
 	}
-	return f, f.victim.start()
+	return f, f.victim.Start()
 }
 
 // whole waits until nothing is wrong with the cluster for a while.
@@ -130,7 +130,7 @@ func (c *cluster) leader(ctx context.Context, cl *client.Client) (*failover, err
 	for _, n := range c.nodes {
 		var led []int
 		for _, p := range parts {
-			if p.Leader == n.data {
+			if p.Leader == n.Data {
 				led = append(led, p.Index)
 			}
 		}
@@ -142,7 +142,7 @@ func (c *cluster) leader(ctx context.Context, cl *client.Client) (*failover, err
 		return nil, errors.New("nobody leads a partition")
 	}
 	info, err := c.admin.Info(ctx)
-	f.control = f.victim.meta == info.Leader
+	f.control = f.victim.Meta == info.Leader
 	return f, err
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/harness"
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
@@ -91,14 +92,14 @@ func (r *run) some(rng *rand.Rand, n int) []*node {
 func (r *run) kill(nodes ...*node) {
 	for _, n := range nodes {
 		r.killed(n.id, time.Now())
-		n.kill()
+		n.Kill()
 	}
 }
 
 // up starts nodes. That one cannot be started is the end of the run.
 func (r *run) up(nodes ...*node) {
 	for _, n := range nodes {
-		if err := n.start(); err != nil {
+		if err := n.Start(); err != nil {
 			r.complain(err.Error())
 		}
 	}
@@ -136,10 +137,10 @@ func restartOne(ctx context.Context, r *run, rng *rand.Rand) string {
 	n := r.pick(rng)
 	began := time.Now()
 	select {
-	case <-n.end(syscall.SIGTERM):
+	case <-n.Stop(syscall.SIGTERM):
 	case <-time.After(time.Minute): // longer than node.stop_timeout, also beside other work
 		r.complain(fmt.Sprintf("node %d had not stopped a minute after SIGTERM", n.id))
-		n.kill()
+		n.Kill()
 	}
 	took := time.Since(began)
 	r.up(n)
@@ -150,10 +151,10 @@ func restartOne(ctx context.Context, r *run, rng *rand.Rand) string {
 // stopOne stops a node for longer than a lease: a leader must not answer as one when it goes on.
 func stopOne(ctx context.Context, r *run, rng *rand.Rand) string {
 	n, d := r.pick(rng), between(rng, 300*time.Millisecond, 3*time.Second)
-	n.pause()
+	n.Pause()
 	r.paused()
 	_ = retry.Sleep(ctx, d)
-	n.resume()
+	n.Resume()
 	r.mended()
 	return fmt.Sprintf("%s for %s", names(n), d.Round(time.Millisecond))
 }
@@ -163,11 +164,11 @@ func stopInBursts(ctx context.Context, r *run, rng *rand.Rand) string {
 	nodes := r.some(rng, 2)
 	for range 10 {
 		for _, n := range nodes {
-			n.pause()
+			n.Pause()
 		}
 		_ = retry.Sleep(ctx, between(rng, 50*time.Millisecond, 250*time.Millisecond))
 		for _, n := range nodes {
-			n.resume()
+			n.Resume()
 		}
 		_ = retry.Sleep(ctx, between(rng, 20*time.Millisecond, 100*time.Millisecond))
 	}
@@ -185,9 +186,9 @@ func (r *run) crash(ctx context.Context, rng *rand.Rand, point string, nodes []*
 	dead := make(chan *node, len(nodes))
 	var armed []*node
 	for _, n := range nodes {
-		gone := n.doom()
+		gone := n.Doom()
 		if n.set(hold, point, fmt.Sprintf("%d*off->return", rng.IntN(20)*r.often(point))) != nil {
-			n.spare()
+			n.Spare()
 			continue
 		}
 		armed = append(armed, n)
@@ -206,7 +207,7 @@ func (r *run) crash(ctx context.Context, rng *rand.Rand, point string, nodes []*
 	}
 	for _, n := range armed {
 		n.disarm(hold)
-		n.spare()
+		n.Spare()
 	}
 	_ = retry.Sleep(ctx, between(rng, 0, time.Second))
 	r.up(r.cluster.nodes...)
@@ -257,7 +258,7 @@ func crashNewLeader(ctx context.Context, r *run, rng *rand.Rand) string {
 }
 
 func crashControl(ctx context.Context, r *run, rng *rand.Rand) string {
-	return r.crash(ctx, rng, one(rng, controlPoints), r.cluster.nodes[:metaMembers], func() {
+	return r.crash(ctx, rng, one(rng, controlPoints), r.cluster.nodes[:len(r.cluster.metas)], func() {
 		if n := r.leadingMeta(ctx); n != nil {
 			r.kill(n)
 		}
@@ -277,7 +278,7 @@ func (r *run) leadingMeta(ctx context.Context) *node {
 		return nil
 	}
 	for _, n := range r.cluster.nodes {
-		if n.meta != "" && n.meta == info.Leader {
+		if n.Meta == info.Leader {
 			return n
 		}
 	}
@@ -476,7 +477,7 @@ func drainNode(ctx context.Context, r *run, rng *rand.Rand) string {
 
 // insist repeats what must not be left undone, until the end of the run.
 func (r *run) insist(ctx context.Context, try func(ctx context.Context) error) error {
-	err := eventually(context.WithoutCancel(ctx), time.Minute, try)
+	err := harness.Eventually(context.WithoutCancel(ctx), time.Minute, try)
 	if err != nil {
 		r.complain(fmt.Sprintf("an operator's request was not taken for a minute: %v", err))
 	}
@@ -494,7 +495,7 @@ func outcome(what string, err error) string {
 func tableComesAndGoes(ctx context.Context, r *run, rng *rand.Rand) string {
 	name := fmt.Sprintf("side%d", rng.Uint64())
 	spec := client.TableSpec{Partitions: 2 << rng.IntN(3), Replicas: tortureReplicas, IfNotExists: true}
-	err := eventually(ctx, 20*time.Second, func(ctx context.Context) error {
+	err := harness.Eventually(ctx, 20*time.Second, func(ctx context.Context) error {
 		t, err := r.client.CreateTable(ctx, name, spec) // refused while too few nodes are up
 		if err != nil {
 			return err

@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/harness"
 )
 
 // The cluster that gets loads by a link.
@@ -74,7 +75,7 @@ func (f *followed) start(ctx context.Context, dir string) (err error) {
 		if err != nil {
 			return err
 		}
-		f.clusters[i], build = c, c.nodes[0].binary
+		f.clusters[i], build = c, c.nodes[0].Binary
 		if f.clients[i], f.tables[i], err = c.openTable(ctx, loadTable, partitions); err != nil {
 			return err
 		}
@@ -83,7 +84,7 @@ func (f *followed) start(ctx context.Context, dir string) (err error) {
 		return err
 	}
 	for _, c := range f.clusters {
-		if err := eventually(ctx, linkTime, c.linkRuns); err != nil {
+		if err := harness.Eventually(ctx, linkTime, c.linkRuns); err != nil {
 			return err
 		}
 	}
@@ -123,7 +124,7 @@ func (f *followed) link(ctx context.Context, dir string) error {
 	if err := os.WriteFile(file, []byte(text.String()), 0o600); err != nil {
 		return err
 	}
-	apply := exec.CommandContext(ctx, f.clusters[0].nodes[0].binary, "link", "apply", "-f", file, "--all", "--meta", strings.Join(f.clusters[0].metas, ","))
+	apply := exec.CommandContext(ctx, f.clusters[0].nodes[0].Binary, "link", "apply", "-f", file, "--all", "--meta", strings.Join(f.clusters[0].metas, ","))
 	apply.Env = append(os.Environ(), "XDG_CONFIG_HOME="+dir)
 	if out, err := apply.CombinedOutput(); err != nil {
 		return fmt.Errorf("link the clusters: %w\n%s", err, out)
@@ -164,7 +165,7 @@ func (f *followed) breakOne(ctx context.Context, dir, name, point string) (death
 		return deaths, fmt.Errorf("second cluster: %w", err)
 	}
 	// What was written there arrives here after a while.
-	if err := eventually(ctx, loadTime, func(ctx context.Context) error { return compareLoad(ctx, f.tables[0], name, written) }); err != nil {
+	if err := harness.Eventually(ctx, loadTime, func(ctx context.Context) error { return compareLoad(ctx, f.tables[0], name, written) }); err != nil {
 		return deaths, fmt.Errorf("first cluster: %w", err)
 	}
 	return deaths, nil

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/harness"
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
@@ -154,7 +155,7 @@ func (h *hot) finish(ctx context.Context) []string {
 	ctx, cancel := context.WithTimeout(ctx, readTime)
 	defer cancel()
 	var counter, register string
-	err := eventually(ctx, readTime, func(ctx context.Context) (err error) {
+	err := harness.Eventually(ctx, readTime, func(ctx context.Context) (err error) {
 		if counter, err = get(ctx, h.tables[0], string(hotCounter)); err == nil {
 			register, err = get(ctx, h.tables[0], string(hotRegister))
 		}

@@ -64,7 +64,7 @@ func TestLeaderThatIsCutOffRefuses(t *testing.T) {
 		old, next := fmt.Sprintf("old-%d", round), fmt.Sprintf("new-%d", round)
 		insist(t, c.table, "k", old)
 		leader := leaderOf(t, c.client, "cut", int(partition), c.cluster.nodes)
-		direct, err := rpc.Dial(t.Context(), leader.data, rpc.ClientOptions{})
+		direct, err := rpc.Dial(t.Context(), leader.Data, rpc.ClientOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -94,7 +94,7 @@ func startNetwork(nodes []*node, seed uint64) (w *network, stop func(), err erro
 		w.work.Wait()
 	}
 	for _, n := range nodes {
-		ln, err := net.Listen("tcp", n.proxy)
+		ln, err := net.Listen("tcp", n.Proxy)
 		if err != nil {
 			stop()
 			return nil, nil, fmt.Errorf("listen for node %d: %w", n.id, err)
@@ -135,7 +135,7 @@ func (w *network) serve(ctx context.Context, cancel func(), conn net.Conn, to *n
 		return err
 	}
 	var d net.Dialer
-	target, err := d.DialContext(ctx, "tcp", to.peer)
+	target, err := d.DialContext(ctx, "tcp", to.Peer)
 	if err != nil {
 		return err
 	}

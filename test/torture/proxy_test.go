@@ -8,14 +8,19 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/harness"
 )
 
 // sink is a node that sends back what it gets, and a network before it.
 func sink(t *testing.T) (w *network, dial func(from uint32) net.Conn) {
 	t.Helper()
-	ports, err := freePorts(4)
-	if err != nil {
-		t.Fatal(err)
+	var ports [4]string
+	for i := range ports {
+		var err error
+		if ports[i], err = harness.FreeAddr(); err != nil {
+			t.Fatal(err)
+		}
 	}
 	ln, err := net.Listen("tcp", ports[1])
 	if err != nil {
@@ -33,7 +38,7 @@ func sink(t *testing.T) (w *network, dial func(from uint32) net.Conn) {
 			}()
 		}
 	}()
-	nodes := []*node{{id: 1, peer: ports[1], proxy: ports[0]}, {id: 2, peer: ports[3], proxy: ports[2]}}
+	nodes := []*node{{id: 1, Node: &harness.Node{Peer: ports[1], Proxy: ports[0]}}, {id: 2, Node: &harness.Node{Peer: ports[3], Proxy: ports[2]}}}
 	w, stop, err := startNetwork(nodes, 1)
 	if err != nil {
 		t.Fatal(err)
@@ -41,7 +46,7 @@ func sink(t *testing.T) (w *network, dial func(from uint32) net.Conn) {
 	t.Cleanup(func() { stop(); ln.Close() })
 	return w, func(from uint32) net.Conn {
 		t.Helper()
-		conn, err := net.Dial("tcp", nodes[0].proxy)
+		conn, err := net.Dial("tcp", nodes[0].Proxy)
 		if err != nil {
 			t.Fatal(err)
 		}

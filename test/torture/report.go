@@ -161,7 +161,7 @@ var badWords = []string{"quarantined", "panic:", "fatal error:", "DATA RACE", "b
 const harmless = "no CURRENT file"
 
 func readLog(n *node) (leads []lead, problems []string, err error) {
-	f, err := os.Open(n.log)
+	f, err := os.Open(n.Log)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/harness"
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
@@ -224,12 +225,12 @@ func (r *run) conclude(ctx context.Context) (*Report, error) {
 	}
 	r.report.Replicas = compared
 	r.complain(problems...)
-	if err := eventually(ctx, time.Minute, r.healthy); err != nil {
+	if err := harness.Eventually(ctx, time.Minute, r.healthy); err != nil {
 		r.complain(err.Error())
 	}
 	r.complain(r.cluster.stopAll(stopTime)...)
 	for _, n := range r.cluster.nodes {
-		r.complain(n.surprises()...)
+		r.complain(n.Surprises()...)
 	}
 	leads, problems, err := readLogs(r.cluster.nodes)
 	if err != nil {

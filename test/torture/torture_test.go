@@ -20,6 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/harness"
 )
 
 var (
@@ -126,7 +127,7 @@ func TestPausedLeaderAnswersNothingStale(t *testing.T) {
 		}
 		soon(t, "a leader that answers", func(ctx context.Context) (err error) { // the one that the control plane names may have lost its place
 			leader = leaderOf(t, cl, "paused", int(partition), c.nodes)
-			if direct, err = rpc.Dial(ctx, leader.data, rpc.ClientOptions{}); err != nil {
+			if direct, err = rpc.Dial(ctx, leader.Data, rpc.ClientOptions{}); err != nil {
 				return err
 			}
 			v, err := ask(ctx)
@@ -138,7 +139,7 @@ func TestPausedLeaderAnswersNothingStale(t *testing.T) {
 			}
 			return err
 		})
-		leader.pause()
+		leader.Pause()
 		insist(t, table, "k", want) // acknowledged by the successor
 		var answers sync.WaitGroup
 		for range 32 { // wait in the socket of the leader that sleeps
@@ -151,7 +152,7 @@ func TestPausedLeaderAnswersNothingStale(t *testing.T) {
 			})
 		}
 		time.Sleep(50 * time.Millisecond) // lets the requests reach the socket; more or less of it does no harm
-		leader.resume()
+		leader.Resume()
 		answers.Wait()
 		if err := direct.Close(); err != nil {
 			t.Error(err)
@@ -167,7 +168,7 @@ const patience = 2 * time.Minute
 // soon repeats try until it succeeds, for as long as patience lasts.
 func soon(t *testing.T, what string, try func(ctx context.Context) error) {
 	t.Helper()
-	if err := eventually(t.Context(), patience, try); err != nil {
+	if err := harness.Eventually(t.Context(), patience, try); err != nil {
 		t.Fatalf("%s: %v", what, err)
 	}
 }
@@ -194,7 +195,7 @@ func leaderOf(t *testing.T, c *client.Client, table string, partition int, nodes
 			return err
 		}
 		for _, n := range nodes {
-			if parts[partition].Leader == n.data {
+			if parts[partition].Leader == n.Data {
 				leader = n
 				return nil
 			}
