@@ -29,10 +29,14 @@ func invariantProblems(sources map[string]string) (problems []string) {
 	for _, file := range names {
 		dir := path.Base(path.Dir(file))
 		packages[dir] = true
-		if path.Base(file) != "doc.go" && path.Ext(file) != ".md" {
+		// A small package has its package comment in another file than doc.go.
+		text, _, _ := strings.Cut(sources[file], "\npackage ")
+		if path.Ext(file) == ".md" {
+			text = sources[file]
+		} else if path.Base(file) != "doc.go" && !strings.HasPrefix(text, "// Package ") {
 			continue
 		}
-		for _, m := range definition.FindAllStringSubmatch(sources[file], -1) {
+		for _, m := range definition.FindAllStringSubmatch(text, -1) {
 			name := m[1]
 			qualifier, _, qualified := strings.Cut(name, ".")
 			switch {
@@ -40,7 +44,7 @@ func invariantProblems(sources map[string]string) (problems []string) {
 				report("%s: %s is already defined in %s", file, name, defined[name])
 			case !qualified && file != crossCutting:
 				report("%s: %s is defined without its package's name", file, name)
-			case qualified && path.Base(file) != "doc.go":
+			case qualified && path.Ext(file) == ".md":
 				report("%s: %s must be defined in its package's doc.go", file, name)
 			default:
 				defined[name], packages[qualifier] = file, true
