@@ -1,4 +1,5 @@
-// Package backuptest makes small backups for tests, offline: rows become the checkpoint of an engine, and that is stored as a node would.
+// Package backuptest creates small backups for tests, without a cluster. It writes rows to an
+// engine checkpoint, and stores that as a node would.
 package backuptest
 
 import (

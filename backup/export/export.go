@@ -1,4 +1,4 @@
-// Package export writes tables of a backup in open formats: as directories of RocksDB, and as Parquet.
+// Package export writes the tables of a backup as RocksDB directories or Parquet files.
 package export
 
 import (

@@ -1,7 +1,7 @@
-// Package rows reads the rows of a partition that lies in a local directory: fetched from a backup, or a checkpoint.
+// Package rows reads a partition from a local directory: a checkpoint, or a download from a backup.
 //
-// Readers of backups see what a client would have seen at a stated time: no tombstones, no rows that had expired, none of the replica's own
-// records.
+// It returns what a client would have seen at a given time, without tombstones, expired rows or the
+// replica's metadata keys.
 package rows
 
 import (

@@ -1,11 +1,12 @@
-// Package ancestor reads cold backups of Apache Pegasus (2.x), so that their rows can be loaded into a table.
+// Package ancestor reads cold backups of Apache Pegasus 2.x, so that their rows can be bulk loaded.
 //
-//	.../TABLE_ID/meta/app_metadata                      number of partitions
-//	.../TABLE_ID/PARTITION/current_checkpoint           name of the folder beside it that is valid
-//	.../TABLE_ID/PARTITION/chkpt_HOST_PORT/             a directory of RocksDB
+//	.../TABLE_ID/meta/app_metadata                           partition count
+//	.../TABLE_ID/PARTITION/current_checkpoint                name of the valid checkpoint folder
+//	.../TABLE_ID/PARTITION/chkpt_HOST_PORT/                  a RocksDB directory
 //	.../TABLE_ID/PARTITION/chkpt_HOST_PORT/backup_metadata   its files, with sizes and MD5
 //
-// Each partition of such a backup stands at a moment of its own. Time tags are left behind: a bulk load gives the rows new ones.
+// Each partition of such a backup is from a different point in time. Timetags are discarded,
+// because a bulk load assigns its own.
 package ancestor
 
 import (

@@ -1,14 +1,18 @@
-// Package bench drives load against a key-value store and reports what came back.
+// Package bench generates load on a key-value store, and reports throughput and latency. Any store
+// can be measured through a Driver; Pegasus returns the one for a Pegasus table.
 //
-// A run is a closed loop: each of Options.Clients goroutines sends its next operation when the last one was answered. The latencies
-// are therefore those that so many callers see, not those of a fixed arrival rate: a stall of the store shows as one long operation
-// per client and as a hole in the throughput, not as a queue. With Options.Rate operations are due at fixed moments instead, and what
-// waits behind a stall has waited.
+// By default the load is a closed loop: each of Options.Clients goroutines sends an operation when
+// its previous one is answered. A stall then shows as one slow operation per client and a drop in
+// throughput. With Options.Rate, operations are scheduled at a fixed rate, and latency includes the
+// time that they queue during a stall.
 //
-// The store is behind Driver, so that the same load can be put on another one. Pegasus makes the driver of a Pegasus table.
+// # Invariants
 //
-//	(B1) An operation is counted once: in the operations of its kind, or under the kind of its error.
-//	(B2) What ends during the warm-up is not counted.
-//	(B3) The same Options.Seed gives each client the same sequence of operations.
-//	(B4) With a rate, an operation's latency counts from the moment at which it was due, whether or not a client was free then.
+// (bench.B1) Each operation is counted once, under its kind or under the kind of its error.
+//
+// (bench.B2) Operations that end during the warm-up are not counted.
+//
+// (bench.B3) The same Options.Seed gives each client the same sequence of operations.
+//
+// (bench.B4) With a rate, latency is measured from the scheduled time, even if no client was free.
 package bench

@@ -1,19 +1,27 @@
-// Package blob is the port to remote files: the folder on HDFS or on a file system that backups, log archives and bulk loads are
-// kept in. Its adapters are blob/hdfs and blob/local; blob/blobtest is the suite that each of them passes.
+// Package blob is the interface to remote storage: the folder, on HDFS or a file system, that holds
+// backups, log archives and bulk-load datasets. Packages blob/hdfs and blob/local implement Store,
+// and both pass the conformance suite blob/blobtest.
 //
-// A file is written once, whole, and never changed: it can be read, listed and removed. What is promised of every Store:
+// Files are immutable: they are written once, and then read, listed or removed.
 //
-//	(B1) Whole or not at all. A name becomes visible (to Open, Stat and List, of every process) in one moment, with all of its content,
-//	     which is durable by then. Whatever fails or dies before leaves nothing under that name.
-//	(B2) Exclusive. Of several Creates of one name one succeeds, and the others get fs.ErrExist: the storage decides, not a look beforehand.
-//	(B3) True. Create compares what the storage holds with what it wrote before the name becomes visible. A reader gets the bytes that
-//	     were written or an error, never fewer bytes with io.EOF.
-//	(B4) Bounded. Every call ends when its context does, and every step of it has a deadline of its own: a server that does not answer
-//	     is an error. What was begun is cleaned up in the background; Close waits for that.
-//	(B5) Temporary names, renames and the repetition of what failed are the adapter's business. Temporary files are never listed, and
-//	     the next user of the folder removes those that a dead process has left.
+// Test errors with errors.Is against fs.ErrExist, fs.ErrNotExist, fs.ErrPermission, fs.ErrInvalid
+// (an invalid name or range), fs.ErrClosed, errors.ErrUnsupported (an unusable kind of folder),
+// ErrFull, ErrReadOnly, ErrCorrupt and ErrUnavailable.
 //
-// The Store errs with fs.ErrExist, fs.ErrNotExist, fs.ErrPermission, fs.ErrInvalid (a name or a range that cannot be), fs.ErrClosed,
-// errors.ErrUnsupported (what the folder is cannot be used at all), ErrFull, ErrReadOnly, ErrCorrupt and
-// ErrUnavailable: use errors.Is.
+// # Invariants
+//
+// (blob.B1) Create is atomic. A file becomes visible to Open, Stat and List in all processes at
+// once, complete and durable. An earlier failure or crash leaves nothing under its name.
+//
+// (blob.B2) Create is exclusive. Of several Creates of one name, one succeeds and the others get
+// fs.ErrExist. The storage enforces this, not a prior check.
+//
+// (blob.B3) Create verifies the stored content before the file becomes visible. A reader gets the
+// written bytes or an error, never a short read with io.EOF.
+//
+// (blob.B4) Every call ends with its context, and each step has its own deadline, so an
+// unresponsive server is an error. Cleanup runs in the background, and Close waits for it.
+//
+// (blob.B5) The implementation hides temporary names, renames and retries. Temporary files are
+// never listed, and the folder's next user removes those left by a dead process.
 package blob

@@ -1,4 +1,4 @@
-// Package bytesize is a number of bytes as people write it in configuration files.
+// Package bytesize parses and formats human-readable byte sizes, as used in configuration files.
 package bytesize
 
 import (

@@ -1,14 +1,15 @@
-// Package checkpoint makes cuts: one moment of many partitions, of one table or of several, which no effect crosses without its cause, whatever
-// the clocks say and however clients talk to each other.
+// Package checkpoint takes consistent cuts: states of many partitions, of one or more tables, that
+// include the cause of every effect, whatever the clocks say and however clients communicate.
 //
-// (C1) The coordinator asks every leader for its clock, takes a time above all of them, and asks each for a barrier: an entry of its log, behind
-// which it shows nothing until it is released. Once all barriers were heard, each leader is asked again whether it still stands. If all do, there
-// was a moment at which everything before the barriers had happened and nobody had seen anything from behind one: so what is before a barrier
-// can't follow from what is behind another. Only then the cut counts. Any other answer releases everybody, and it is tried again.
+// The coordinator picks a timestamp above every leader's clock, and asks each leader to append a
+// barrier entry. A leader exposes nothing after its barrier until it is released. Once all barriers
+// are acknowledged, each leader confirms that it is still paused. If all do, they were paused at
+// one instant, and the cut is valid (C1). Any other response releases all leaders, and the cut is
+// retried.
 //
-// What counts is known with the last confirmation, so the leaders are released at once: who wants to remember the cut writes it down afterwards.
-// If that fails nothing is wrong, a cut that nobody knows of costs nothing, and its checkpoints are removed in time. Leaders that are not released
-// go on by themselves.
+// Leaders are released right after the last confirmation, before the caller records the cut.
+// Failing to record it is harmless: its checkpoints are eventually removed. A leader that is never
+// released resumes by itself.
 package checkpoint
 
 import (

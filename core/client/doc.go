@@ -6,37 +6,46 @@
 //	value, err := users.Get(ctx, []byte("alice"), []byte("email"))
 //	if errors.Is(err, client.ErrNotFound) { ... }
 //
-// A row has a hash key, a sort key and a value, all of them bytes. The hash key decides the partition: the rows of one hash key are
-// together, in the order of their sort keys, and can be read and written together atomically. A row with an empty hash key is placed by
-// its sort key; operations on several rows of a hash key need one that is not empty.
+// A row has a hash key, a sort key and a value, all of them bytes. The hash key selects the
+// partition. Rows with the same hash key are stored in sort key order, and can be read and written
+// together atomically. A row with an empty hash key is placed by its sort key, and cannot be used
+// in such multi-row operations.
 //
-// # Life
+// # Usage
 //
-// A Client holds one connection per server, shared by all goroutines and all tables: open one per process and cluster. A Table is a
-// light handle, made once per name. Both are safe for concurrent use. Every operation takes a context; one without a deadline gets
-// Options.Timeout. Byte slices that are passed in are not kept after the call returned; those that are returned belong to the caller.
+// Open one Client per process and cluster: it shares one connection per server among all goroutines
+// and tables. A Table is a lightweight handle, created once per name. Both are safe for concurrent
+// use. A context without a deadline gets Options.Timeout. Byte slices passed in are not retained,
+// and returned ones belong to the caller.
 //
-// # Promises
+// # Guarantees
 //
-//	(I1) An error of a write that is not ErrOutcomeUnknown says that the write was not and will not be carried out, by any of its
-//	     attempts. With ErrOutcomeUnknown it may have been, and may still be.
-//	(I2) A write is carried out at most once per call: it is repeated only when it is certain that the attempt before had no effect.
-//	(I3) A read sees every write that had been answered when the read began, whatever client made it.
-//	(I4) A scan yields each row that exists from its beginning to its end exactly once, also when partitions move meanwhile. A row
-//	     that is written or deleted meanwhile is yielded at most once; a scan is not a snapshot of the table.
-//	(I5) No operation goes on after its context ended, and none without a bound: attempts end with the context.
+// (client.I1) A write that fails with ErrOutcomeUnknown may have been applied, or may still be.
+// After any other error, none of its attempts was or will be applied.
 //
-// Set, Delete, MultiSet and MultiDelete leave the same state when they are carried out twice in a row, so one might repeat them also after
-// an attempt of unknown outcome. But they are not alone: when the first attempt took effect, somebody else read it and wrote the row, the
-// second one brings the old value back, and the row's history is linearizable no more. Options.RepeatUnknown does it all the same, for
-// callers whose rows have one writer; Incr, CheckAndSet and CheckAndMutate keep (I2) in any case.
+// (client.I2) A write is applied at most once per call. It is retried only if the previous attempt
+// certainly had no effect.
 //
-// # Failures
+// (client.I3) A read sees every write, by any client, that was acknowledged before the read began.
 //
-// What an attempt ended with, and what follows. "Refresh" asks the meta servers for the partition's new leader. A number bounds the
-// repetitions; "yes" means until the context ends; an asterisk: only with Options.RepeatUnknown. Pauses grow from 10 ms to 1 s (for
-// the first seconds of waiting for a new leader only to 160 ms) and are half random; the first repetition after a refresh that found
-// another leader comes at once.
+// (client.I4) A scan returns each row that exists throughout the scan exactly once, even if
+// partitions move. It is not a snapshot: a row written or deleted meanwhile is returned at most
+// once.
+//
+// (client.I5) Every operation has a deadline, and stops when its context ends.
+//
+// Set, Delete, MultiSet and MultiDelete are idempotent, but retrying one after an unknown outcome
+// can overwrite another client's later write, which breaks linearizability. Options.RepeatUnknown
+// enables such retries for callers whose rows have a single writer. Incr, CheckAndSet and
+// CheckAndMutate always keep client.I2.
+//
+// # Retries
+//
+// The table shows how each result of an attempt is handled. "Refresh" asks the meta servers for the
+// partition's leader. "Yes" retries until the context ends, a number limits the retries, and an
+// asterisk requires Options.RepeatUnknown. Backoff grows from 10 ms to 1 s, half of it jitter, but
+// only to 160 ms in the first seconds of waiting for a leader. If a refresh finds a new leader, the
+// next retry is immediate.
 //
 //	code                               done?   refresh  read  set, delete  incr, check  outcome
 //	ERR_OBJECT_NOT_FOUND               no      yes      yes   yes          yes          ErrUnavailable
@@ -73,8 +82,10 @@
 //	any other ERR_                     maybe   yes      3     3*           no           ErrInternal
 //	any other STATUS_                  maybe   no       no    no           no           ErrInternal
 //
-// Where "done?" is maybe, the error of a write is ErrOutcomeUnknown as well. An attempt gets Options.AttemptTimeout to be answered
-// before it ends with NO_ANSWER, twice as long after each time, and the rest of the operation's time when that would not leave room for
-// another one. Operations that are not repeated after NO_ANSWER wait as long as they have; after Options.AttemptTimeout they have the
-// route refreshed, so that those that come after them go to the new leader.
+// Where "done?" is maybe, a write's error also matches ErrOutcomeUnknown.
+//
+// An attempt ends with NO_ANSWER after Options.AttemptTimeout, which doubles with each attempt. If
+// no further attempt would fit, it gets all the remaining time. An operation that is not retried
+// after NO_ANSWER waits until its deadline, but refreshes the route after Options.AttemptTimeout so
+// that later operations reach the new leader.
 package client

@@ -1,19 +1,26 @@
-// Package export is the direct path between clusters: how rows, and digests over them, leave a partition other than through its stream. Seeds,
-// verification and repair stand on it. It holds the bytes, the questions and the client; core/node answers.
+// Package export defines how rows and row digests leave a partition outside its stream. Initial
+// sync, verification and repair use this direct path between clusters. The package has the format
+// (docs/formats/export.md), the queries and the client; core/node serves them.
 //
-// An export is the rows of one partition as of one snapshot of its leader's state, in key order, tombstones and expired rows included,
-// with a header that says what the snapshot contains:
+// An export holds the rows of one snapshot of a partition's leader, in key order, including
+// tombstones and expired rows. Its header describes the snapshot.
 //
-//	(X1) Header, rows and trailer are of one snapshot, taken by a leader whose lease was valid afterwards. Whoever leads later has all of it.
-//	(X2) Header.Streams names, per stream, the place after which a reader has to go on that starts from these rows: the snapshot's index. Every
-//	     record at or below it is contained.
-//	(X3) Header.Vector(O) promises: everything that cluster O's clients wrote up to it is in the snapshot, as the row itself, as what has
-//	     replaced it, or as its absence. A link with a filter brings a part of that: who needs more asks Header.VectorFor.
-//	(X4) A frame says up to which key it covers the partition. What is in the range and not in the frame is not in the snapshot.
+// An interrupted export resumes from the last covered key, out of a newer snapshot. Readers must
+// keep using the first header. Records between the two snapshots are then delivered again, which
+// last-write-wins makes harmless. The later position would skip them for the keys read first.
 //
-// An export that breaks off is gone on with from the last key covered, out of a newer snapshot. The rows are then of two moments, and what
-// the first header says holds for both: a record between the two is delivered once more and changes nothing, since the larger timetag
-// wins; taking the later place instead would leave it out for the keys that were read first.
+// # Invariants
 //
-// The bytes are drawn in docs/formats/export.md.
+// (export.X1) Header, rows and trailer come from one snapshot, taken by a leader whose lease was
+// still valid afterwards. Every later leader has all of it.
+//
+// (export.X2) Header.Streams gives, per stream, the position after which a reader of these rows
+// must resume: the snapshot's index. The snapshot contains every record up to it.
+//
+// (export.X3) Every write by clients of cluster O up to Header.Vector(O) is in the snapshot: as the
+// row, its replacement or its absence. A filtered link delivers only some of those writes;
+// Header.VectorFor accounts for that.
+//
+// (export.X4) Each frame states up to which key it covers the partition. A key in that range that
+// is not in the frame is not in the snapshot.
 package export

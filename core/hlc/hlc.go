@@ -1,9 +1,11 @@
-// Package hlc holds the two clocks of the data path.
+// Package hlc has the hybrid logical clock and the timetags derived from it.
 //
-// An HLC Timestamp stamps raft entries; it is microseconds since the Unix epoch, pushed forward so that it never repeats or
-// runs back. A Timetag is fixed where a mutation was first accepted and travels with it to other clusters; it is used for
-// last-writer-wins only. Source of the idea: Kulkarni et al., "Logical Physical Clocks", 2014; the logical part is folded into the
-// low microseconds.
+// A Timestamp stamps raft entries. It counts microseconds since the Unix epoch, advanced as needed
+// so that it never repeats or decreases. This follows Kulkarni et al., "Logical Physical Clocks"
+// (2014), with the logical counter folded into the microseconds.
+//
+// A Timetag is assigned where a mutation is first accepted, and travels with it to other clusters.
+// It is used for last-write-wins.
 package hlc
 
 import (

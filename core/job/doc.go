@@ -1,21 +1,30 @@
-// Package job keeps durable jobs: work of minutes or hours (a backup, a restore, a bulk load) that must survive the death of any
-// process, can be cancelled, and can always say why it is where it is.
+// Package job runs durable jobs: long operations, such as a backup, restore or bulk load, that
+// survive the crash of any process, can be cancelled, and report the reason for their state.
 //
-// A job is one row of the control plane's state. A Runner, one for each kind of job, moves it on; the Board drives the runners on
-// the member that leads, one step at a time:
+// A job is one row of the control plane's state. Each kind of job has a Runner. On the leader, the
+// Board advances each job one step at a time:
 //
 //	Board.Step -> Runner.Step(job) -> changed job -> row (durable) -> next Step
 //
-// Work that blocks (files, other nodes) is a Worker: Background makes a Runner of it, with a goroutine for each job.
+// Blocking work implements Worker. Background turns it into a Runner with one goroutine per job.
 //
-// What is promised:
+// The caller must run one Board at a time, which the control plane's fence ensures, and give it a
+// store that does not block.
 //
-//	(J1) A runner acts on what is durable: it sees a job again only after its last change was written.
-//	(J2) Every state has a deadline. A job that stays in a state beyond it fails, with the state and the last Why in its reason.
-//	(J3) A job that is asked to cancel is told so at its next step, and has Runner.Cancelled to say when it is clean. A runner that has
-//	     passed its point of no return may finish instead.
-//	(J4) A job that has ended (done, failed, cancelled) never changes again. It is kept for Options.Keep, then forgotten.
-//	(J5) After a change of leader each job goes on from its last written state: a runner must be able to repeat a step.
+// # Invariants
 //
-// The caller owes: one Board at a time (the fence of the control plane sees to that) and a Commit that does not block.
+// (job.J1) A runner acts only on durable state: it sees a job again after its last change is
+// written.
+//
+// (job.J2) Every state has a deadline. A job that exceeds it fails, with the state and the last Why
+// in its reason, unless its runner implements Overdue. Background uses that to clean up first, and
+// to keep retrying after the point of no return.
+//
+// (job.J3) A runner learns of a cancellation at its next step, and calls Job.Cancelled once it has
+// cleaned up. After its point of no return it may finish instead.
+//
+// (job.J4) A done, failed or cancelled job never changes. It is deleted after Options.Keep.
+//
+// (job.J5) After a leader change each job resumes from its stored state, so steps must be
+// repeatable.
 package job

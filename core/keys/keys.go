@@ -1,12 +1,12 @@
-// Package keys names partitions and replicas, and holds the codec of the keys that rows have on disk and on the wire.
+// Package keys identifies partitions and replicas, and encodes row keys for disk and wire.
 //
 // The keyspace of one replica:
 //
 //	u16 BE len(hashKey) | hashKey | sortKey      a row
-//	0xFF 0xFF | name                             one of the replica's own records
+//	0xFF 0xFF | name                             a metadata key ("own record") of the replica
 //
-// Hash keys stay below 65,535 bytes, so no row ever starts with 0xFFFF. Rows are ordered by plain unsigned byte order:
-// all rows of a hash key are neighbours, and shorter hash keys sort before longer ones.
+// Hash keys are shorter than 65,535 bytes, so no row starts with 0xFFFF. Keys sort bytewise: the
+// rows of a hash key are adjacent, and shorter hash keys come first.
 package keys
 
 import (

@@ -1,22 +1,3 @@
-// Package load brings prepared files into all partitions of a table: a bulk load and a restore are both loads.
-//
-// Each partition keeps a State of the load, which every member has the same of, because it is moved by entries of the log:
-//
-//	Started -> Sealed -> Ingested -> Ended
-//	   |  \       |
-//	   |  Overrun |      cancelled: the State is gone
-//	   +----+-----+
-//
-// From Started on one member makes the partition's files, and what is written to the partition is kept apart as well. Once the files are known,
-// every other member copies them, by their hashes. The ingest makes their rows visible, and what was written since over them, at one moment;
-// a replica that lacks a file stops there until it has it.
-//
-//	(L1) A load has one timetag, larger than all that the partition held when it started and smaller than all that its clients write
-//	     afterwards: of each row the larger one stays. Files whose rows have timetags of their own are for tables that nobody writes to.
-//	(L2) Once all partitions are Sealed nothing but a lost table can keep the load from its end. Before, it can be cancelled without a trace.
-//	(L3) A load of an id that has been ingested is never ingested again.
-//	(L4) A load by reference, of another cluster, has the timetag that it has there. From its start to its ingest, or to the seed that brings its
-//	     rows instead, the partition does not claim to have what that cluster wrote at or behind this time.
 package load
 
 import (

@@ -1,41 +1,42 @@
-// Package logstore keeps the raft logs and hard states of every replica of a node in one Pebble instance.
+// Package logstore stores the raft logs and hard states of all replicas of a node in one Pebble
+// instance. DESIGN.md has the reasoning.
 //
-// # How data moves
+// Append and Truncate add changes to a bounded queue and return. Step validates the queued changes,
+// commits them as one Pebble batch with at most one sync, publishes the result to readers, and
+// calls Done in queue order. Run repeats Step. Readers (raft.Storage) get positions, terms and
+// recent entries from memory, within the node's byte budget, and older entries from Pebble.
 //
-// Append and Truncate put changes into a bounded queue and return. Step takes what is queued, checks each change against the
-// log it is for, encodes all of them into one Pebble batch, commits that with one sync if any of them asked for one, makes the
-// result visible to readers, and calls Done in the order of the queue. Run is a loop around Step. Readers (raft.Storage) are
-// answered from memory: positions and terms always, entries as long as they are among the recent ones that the node's byte
-// budget keeps; older entries are read from Pebble.
-//
-// A change of nothing but the commit index reaches no batch of its own. It is kept in memory, Done is called, and it is
-// written with the next batch that comes along, or by Close: raft learns commit indexes again after a crash.
+// A change of only the commit index is acknowledged from memory, and written with the next batch or
+// by Close. Raft relearns commit indexes after a crash.
 //
 // # Invariants
 //
-// (I1) The entries of a log are contiguous from Truncated+1 to LastIndex, their terms never decrease, and
-// Truncated <= HardState.Commit <= LastIndex. A write that would break this is refused, and changes nothing.
+// (logstore.I1) A log's entries are contiguous from Truncated+1 to LastIndex, their terms never
+// decrease, and Truncated <= HardState.Commit <= LastIndex. A write that would violate this is
+// rejected and changes nothing.
 //
-// (I2) What one Write carries, hard state, reset and entries, is in one batch: after a crash all of it is there, or nothing.
+// (logstore.I2) The hard state, reset and entries of one Write are in one batch, so a crash leaves
+// all of them or none.
 //
-// (I3) Done(nil) of a Write with Sync, or with a change of term or vote, is called after the batch that holds it was synced.
-// Readers see it from just before that.
+// (logstore.I3) For a Write with Sync, or one that changes the term or vote, Done(nil) is called
+// after its batch is synced. Readers see it just before that call.
 //
-// (I4) Writing entries removes every entry behind the newest one written.
+// (logstore.I4) Writing entries removes all entries after the last one written.
 //
-// (I5) After the first failed write or sync nothing reaches the disk any more: what it holds is what a crash at that moment
-// would have left. Nothing is retried, every later Done gets the error, and OnFatal is called once. A write that finds no
-// room on the disk has not failed: it waits for some (Store.Starved).
+// (logstore.I5) After the first failed write or sync, nothing more reaches the disk, which stays as
+// a crash would have left it. Nothing is retried, every later Done gets the error, and OnFatal is
+// called once. A full disk is not a failure: the write waits for space (Store.Starved).
 //
-// (I6) Bytes that are not what was written are an error, never another entry: each record's checksum covers its key, which
-// names the replica and the index. What is wrong with the records of one log is an error of that log alone.
+// (logstore.I6) Corruption yields an error, never a different entry: each record's checksum covers
+// its key, which holds the replica and index. A corrupt record fails only its own log.
 //
-// (I7) Open never takes damage in the middle of the write-ahead log for its torn end. DESIGN.md says what can be told apart.
+// (logstore.I7) Open never mistakes corruption inside the write-ahead log for a torn tail.
+// DESIGN.md lists the limits.
 //
-// # What the caller owes
+// # Caller's obligations
 //
-// Entries and hard states that were handed to Append are not modified afterwards. A Write whose Done got ErrBusy is repeated
-// before any later one for the same log, or the log is given up. Run has returned before Close is called. A sequence number
-// that is behind one seen earlier (Store.Sequence) means that this disk has lost acknowledged writes: its replicas must not
-// take part in raft any more.
+// Do not modify entries or hard states after passing them to Append. After ErrBusy, retry that
+// Write before any later one for the same log, or abandon the log. Let Run return before calling
+// Close. If Store.Sequence is lower than one seen earlier, the disk has lost acknowledged writes,
+// and its replicas must not take part in raft again.
 package logstore

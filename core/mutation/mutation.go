@@ -1,8 +1,9 @@
-// Package mutation is the one format of a resolved mutation batch: the raft log, and everything that is made from the log, carries it.
+// Package mutation is the format of resolved writes, used by the raft log and everything derived
+// from it. See docs/formats/mutation.md.
 //
-// An Entry is what one raft log entry holds. It carries one or more batches, each the result of one request; a batch holds at most
-// one mutation per key. Nothing in it depends on when or where it is applied: expiry is absolute and counters are plain puts.
-// The bytes are drawn in docs/formats/mutation.md.
+// An Entry is the content of one raft log entry. It has one batch per request, with at most one
+// mutation per key in each. Its effect does not depend on when or where it is applied: expiry times
+// are absolute, and increments are plain puts.
 package mutation
 
 import (

@@ -1,7 +1,8 @@
-// Package pace keeps long work in the background from being felt by clients: it gets a share of the processors, and rests in between.
+// Package pace throttles background work to a share of the CPU, so that clients do not notice it.
 //
-// A bound in bytes per second says nothing of what they cost: on a small or a busy machine the same rate may take all there is. So work is cut into
-// small pieces, and what counts is how long each has taken. That grows where others want the processor or the disk as well, and the work makes way.
+// A byte rate does not bound cost: the same rate can saturate a small or busy machine. Instead,
+// work is split into small pieces, with pauses proportional to the time that each took. Pieces take
+// longer when the CPU or disk is contended, so the work backs off.
 package pace
 
 import (

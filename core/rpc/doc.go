@@ -1,29 +1,31 @@
-// Package rpc carries package wire over TCP: a server whose one port speaks the client protocol and HTTP, and a pipelined client.
+// Package rpc carries package wire over TCP. It has a server that speaks the client protocol and
+// HTTP on one port, and a pipelined client.
 //
 //	socket -> frames -> Handler.Serve            on the connection's reading goroutine
 //	Conn.Reply -> buffer -> socket               on the connection's writing goroutine
 //
-// A connection has two goroutines and no more, however many requests are in flight on it. Replies that come together leave in one write.
+// A connection has two goroutines, however many requests are in flight, and concurrent replies
+// share one write. Handler.Serve must not block, and each request must end in exactly one Reply or
+// Drop.
 //
-// What the package promises:
+// # Invariants
 //
-// (R1) Bytes that are not the protocol close their connection and hurt nothing else.
+// (rpc.R1) Malformed input closes its connection and affects nothing else.
 //
-// (R2) What a connection holds is bounded: requests that are not answered and answers that are not sent count, in bytes, against a bound of
-// the connection and one of the server. At a bound the connection is not read until it falls; the client feels that as back-pressure. A
-// connection that holds next to nothing is read all the same, so that none starves because of others: 16 KiB each, and one request in any
-// case. Whoever makes large answers asks Conn.Full first. Frames above 64 KiB that are coming in have a bound of their own, as large as the
-// server's. They count by twice what has arrived of them; once half of the bound is taken so, further ones wait until the other half has room
-// for their whole length.
+// (rpc.R2) Memory is bounded. The bytes of unanswered requests and unsent replies count against a
+// connection limit and a server limit. At a limit the server stops reading the connection, which
+// applies back-pressure. To prevent starvation, each connection may always hold 16 KiB, and one
+// request of any size. Handlers check Conn.Full before building large replies. Incoming frames
+// above 64 KiB have a separate limit, equal to the server's, and count as twice their received
+// bytes. Once half of it is used, further frames wait until their whole length fits in the other
+// half.
 //
-// (R3) A client that does not read its answers is cut off after WriteTimeout, one that stops within a frame or an HTTP request after
-// ReadTimeout.
+// (rpc.R3) A client is disconnected after WriteTimeout if it does not read its replies, and after
+// ReadTimeout if it stalls inside a frame or HTTP request.
 //
-// (R4) Serve returns when every goroutine of the server has ended. Requests that were read by then have been answered, or DrainTimeout had
-// passed.
+// (rpc.R4) Serve returns after all goroutines of the server have ended. By then every request read
+// has been answered, or DrainTimeout has passed.
 //
-// (R5) A call of a Client ends exactly once: with an answer, with an error, or with the end of its context. A ConnLostError says whether
-// the server may have got the request.
-//
-// What the caller owes: Handler.Serve does not block, and each request ends in exactly one Reply or Drop.
+// (rpc.R5) A Client call ends exactly once: with a reply, an error or its context. A ConnLostError
+// says whether the server may have received the request.
 package rpc

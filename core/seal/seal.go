@@ -1,5 +1,5 @@
-// Package seal ends a file that is one JSON object with the checksum of all that is before it, so that one that was changed or cut is not believed.
-// The seal stands where the object's closing brace was, and the file is a JSON object still.
+// Package seal appends a SHA-256 checksum to a JSON object, to detect modified or truncated files.
+// The checksum is the last field and covers all bytes before it, so the file remains valid JSON.
 package seal
 
 import (

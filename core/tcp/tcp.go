@@ -1,4 +1,5 @@
-// Package tcp makes connections that end soon after the other machine, or the way to it, has gone without a word.
+// Package tcp creates connections that fail soon after the remote machine or the network goes
+// silent.
 package tcp
 
 import (

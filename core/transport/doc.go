@@ -1,35 +1,37 @@
-// Package transport carries raft messages, snapshots and control calls between the nodes of a cluster.
+// Package transport carries raft messages, snapshots and control calls between the nodes of a
+// cluster. See docs/formats/transport.md for the formats, and DESIGN.md for the reasoning.
 //
-// A node has one listener for all of it, an HTTP server. Control calls are POSTs with bodies of JSON, or of bytes that only the two
-// sides know. Raft messages and snapshots are streams: a GET that asks for an Upgrade, whose headers are the handshake, and frames from
-// then on. Streams go one way: a node dials another when it has something to send, so two nodes that talk to each other hold two raft
-// streams. The formats are drawn in docs/formats/transport.md.
+// Each node has one HTTP listener. Control calls are POSTs of JSON or opaque bytes. Raft messages
+// and snapshots use streams: a GET with an Upgrade, whose headers are the handshake, followed by
+// frames. Streams are one-way and dialled by the sender, so a pair of nodes has two raft streams.
 //
-//	Send -> outbox of the node (bounded) -> its writer goroutine, one write for all that waits -> TCP
-//	TCP -> one read -> every whole frame in it -> HandleRaft, one call for all of them
+//	Send -> bounded outbox per node -> writer goroutine, one write for all queued -> TCP
+//	TCP -> one read -> all complete frames -> one call of HandleRaft
 //
-// What is promised:
+// A peer that completes the handshake is trusted. Its bytes are checksummed and its sizes are
+// limited, but it can send any raft message. Use mutual TLS to keep others out.
 //
-// (I1) A frame arrives whole and unchanged or not at all. A checksum that does not match ends the connection, and nothing of that
-// frame is delivered. The same holds for control calls and their answers: what was damaged is an error, never carried out or believed.
+// # Invariants
 //
-// (I2) Messages of one connection arrive in the order of the Sends. Any of them may be lost, and across connections a message may
-// arrive after a later one; nothing is ever sent twice.
+// (transport.I1) A frame arrives complete and unchanged, or not at all: a checksum mismatch closes
+// the connection. Likewise, a corrupt control call or response is an error, and is never acted on.
 //
-// (I3) Send does not block, and what waits for one node is bounded: at most Options.QueueBytes (or one message that is larger) queued
-// and as much being written. A node that has stopped reading costs this and no more.
+// (transport.I2) Messages on one connection arrive in the order sent. Any message may be lost, and
+// messages may be reordered across connections, but none is sent twice.
 //
-// (I4) Messages that were lost on this side are followed by a call of Handler.Unreachable, at most unreachableEvery later.
+// (transport.I3) Send never blocks. Per node, at most Options.QueueBytes (or one larger message) is
+// queued, and as much again is being written, even if that node has stopped reading.
 //
-// (I5) Each BeginSnapshot that returned a directory is followed by exactly one FinishSnapshot, whose error is nil only when every
-// file is there with the announced length and hash and has been synced, as has the directory. The sender succeeds only after that.
+// (transport.I4) If the sender drops messages, it calls Handler.Unreachable within
+// unreachableEvery.
 //
-// (I6) Before the first frame both ends have agreed on the cluster, on which two nodes they are, and on the protocol version; with
-// TLS, each has checked the other's certificate.
+// (transport.I5) Each BeginSnapshot that returns a directory is followed by exactly one
+// FinishSnapshot. Its error is nil only if every file has the announced length and hash, and the
+// files and directory are synced. Only then does the sender succeed.
 //
-// (I7) When Serve returns, no goroutine, connection or file of this transport is left, SendSnapshot and Call calls of others
-// excepted: those fail promptly.
+// (transport.I6) Before the first frame, both ends agree on the cluster, their node ids and the
+// protocol version. With TLS, each has verified the other's certificate.
 //
-// What is not promised: that a peer which completed the handshake means well. Its bytes are checked against accidents, and the
-// sizes it announces against limits, but it can send any raft message it likes. Mutual TLS is what keeps strangers out.
+// (transport.I7) When Serve returns, no goroutine, connection or file of the transport remains,
+// except for calls of SendSnapshot and Call in progress, which fail promptly.
 package transport

@@ -1,20 +1,20 @@
-// Command compare measures Pegasus beside the systems that a user would take instead, and writes docs/benchmarks.md.
+// Command compare benchmarks Pegasus against etcd and Redis, and writes docs/benchmarks.md. It is a
+// separate module so that building Pegasus does not download etcd.
 //
-//	run    -> starts the servers of each system as processes of their own, then per row of the table, alternating between systems:
-//	load   -> one process that puts the load on one system for some seconds and says what came of it (JSON in, JSON out)
-//	etcd   -> one member of an etcd cluster, the released server as a library
+//	run    starts each system's servers as processes, and measures each row, alternating systems
+//	load   generates load on one system for some seconds (JSON in, JSON out)
+//	etcd   runs one etcd member, using the released server as a library
 //
-// One load generator serves all systems: package bench of the project, with a driver for each. It is a closed loop, so all systems get
-// the same goroutines, keys and values; only the client library differs. Where a client library has a choice that matters, such as the
-// number of connections, all choices are tried for a moment first, and the best one for the system is measured.
+// All systems get the same closed-loop load from package bench, with the same goroutines, keys and
+// values. Only the client library differs. Where it has a setting that matters, such as the number
+// of connections, each value is tried briefly and the best is measured.
 //
-// What is counted beside throughput and latency, all of it during the measured seconds alone:
+// Besides throughput and latency, it records for the measured interval:
 //
-//   - CPU seconds of the servers and of the load generator, from /proc.
-//   - Calls of fsync and fdatasync by the servers, from the kernel's trace points (perf stat). Without perf they are left out.
-//   - What other processes took of the machine, and what its host took away: a run beside them says little, and the page shows it.
+//   - CPU seconds of the servers and the load generator, from /proc.
+//   - The servers' fsync and fdatasync calls, from kernel tracepoints, if perf is available.
+//   - CPU used by other processes or stolen by the host. The page shows it, as it distorts results.
 //
-// Rows about backups, restores and bulk loads run beside a real HDFS, which package services starts: they need Java, and the first time Maven.
-//
-// This is a module of its own, so that nobody who builds Pegasus has to fetch etcd.
+// The backup, restore and bulk-load rows use a real HDFS, started by package services. They need
+// Java, and Maven on the first run.
 package main

@@ -1,11 +1,12 @@
-// Package collect says which tombstones of a linked table nobody needs any more.
+// Package collect decides which tombstones of a linked table can be removed.
 //
-//	(S3) A tombstone is there to win against what was written before it. It may go once nothing older can arrive, because every cluster that a
-//	     partition receives rows from has closed that time, and once every cluster that the partition ships to has what the tombstone's origin
-//	     wrote up to it: those that lack the deletion would bring the row back with a seed.
+// A tombstone must outlast any older write that may still arrive. It must also outlast copies of
+// the row in other clusters, which a resync would bring back. The collection rule (S3) in
+// docs/architecture.md covers both.
 //
-// What is not known keeps everything: a link that stands still keeps the tombstones that are younger than it. So does one that was removed, for a
-// week: added again it brings what its source wrote meanwhile, and where that met no tombstone here and one elsewhere, clusters would differ for good.
+// When in doubt, tombstones are kept. A stalled link retains all that are newer than its progress.
+// So does a removed link, for a week: if added again it delivers its source's writes, and clusters
+// would diverge permanently if only some still had the tombstone.
 package collect
 
 import (

@@ -1,5 +1,5 @@
-// Package direct reaches the nodes of a cluster without Kafka: for seeds, verification and repair. It finds out where partitions are led, and
-// shows the link's token.
+// Package direct connects to another cluster's nodes without Kafka, for initial sync, verification
+// and repair. It finds partition leaders, and authenticates with the link's token.
 package direct
 
 import (

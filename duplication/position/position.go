@@ -1,14 +1,12 @@
-// Package position is how a target knows what it has applied: the bookkeeping that makes a stream, which delivers at least once, take effect
-// exactly once.
+// Package position tracks what a target has applied, which turns at-least-once delivery into
+// exactly-once application.
 //
-// The rows of one source partition go to several target partitions when the two tables have different partition counts. Each of these holds
-// a position for the source partition, in the same engine as the rows, and moves it in the same batch:
+// If the tables' partition counts differ, one source partition feeds several target partitions.
+// Each stores its position in that source partition in the same batch as the rows, and checks
+// deliveries against it by the target's rule (S2) in docs/architecture.md.
 //
-//	(S2) Target's rule. What arrives names the positions that it leads from and to. It is applied when the stored position equals from, dropped
-//	     when it is at or above to, and refused otherwise.
-//
-// So redelivery, a crash at any place, two appliers that do not know of each other, and a replay from the very beginning change nothing. The
-// applier of a source partition goes on from the lowest of its positions.
+// Redelivery, crashes, concurrent appliers and a replay from the beginning therefore change
+// nothing. The applier of a source partition resumes from the lowest of its positions.
 package position
 
 import (

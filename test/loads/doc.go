@@ -1,4 +1,4 @@
-// Package loads has a cluster of three nodes in one process, real but for its control plane and its network, and tests loads on it: nodes lose
-// their power at each step, clients write all the time, and the table is old or new. It exists for its tests: the features themselves know
-// neither nodes nor replicas.
+// Package loads tests bulk loads and restores on three nodes in one process, with a fake control
+// plane and network. It covers power loss at each step, concurrent writes, and both new and
+// existing tables. The tests are here because feature packages may not import nodes or replicas.
 package loads

@@ -1,14 +1,20 @@
-// Command overload asks more of a cluster of real processes than it can carry, and checks what it promises for that:
+// Command overload overloads a cluster of real processes, and checks the invariants below.
 //
-//	(O1) Whatever is refused is refused with ERR_BUSY or ERR_CAPACITY_EXCEEDED, at once; nothing is silently dropped.
-//	(O2) What is let in is answered about as fast as under the load that the cluster carries: p99 in the nodes, from arrival to answer, is at
-//	     most three times of that (or two seconds where that is less: such a machine is busy with something else). The longest time that the
-//	     machine took for a synced byte meanwhile comes on top.
-//	(O3) Memory stays below a bound, whatever clients do: ten times the load, one key that all write, a thousand clients that do not read
-//	     their answers, reads of everything, values that are too large.
-//	(O4) Those who are not part of it are served meanwhile, and afterwards all is as before.
+// It is a program as well as a test because, built without the race detector, it can generate more
+// load than three nodes on the same machine can serve. It uses package rpc directly, since the
+// SDK's retries would hide the servers' responses.
 //
-// The load is made in this process, which is why it is a program as well as a test: built without the race detector, it can make more of it
-// than three nodes on the same machine carry. It speaks the clients' protocol through package rpc without the SDK, whose repetitions would hide
-// what the servers answer.
+// # Invariants
+//
+// (overload.O1) Excess requests are rejected at once with ERR_BUSY or ERR_CAPACITY_EXCEEDED. None
+// is silently dropped.
+//
+// (overload.O2) Admitted requests stay fast. The server-side p99 is at most three times that under
+// a sustainable load, or two seconds if that is more, plus the machine's slowest sync during the
+// run.
+//
+// (overload.O3) Memory stays bounded under ten times the load, one hot key, a thousand clients that
+// do not read responses, reads of everything, and oversized values.
+//
+// (overload.O4) Other clients are still served, and the cluster recovers fully afterwards.
 package main

@@ -1,3 +1,4 @@
-// Package sites has two clusters of one node each in one process, real but for their control planes, and tests what goes directly from one to
-// the other: seeds, verification and repair. It exists for its tests: the features themselves know neither nodes nor replicas.
+// Package sites tests features that span clusters, such as initial sync, verification and repair.
+// It runs single-node clusters in one process, with fake control planes. The tests are here because
+// feature packages may not import nodes or replicas.
 package sites

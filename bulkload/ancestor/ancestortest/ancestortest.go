@@ -1,4 +1,4 @@
-// Package ancestortest lays out backups of Apache Pegasus for tests.
+// Package ancestortest creates Apache Pegasus backups for tests.
 package ancestortest
 
 import (

@@ -1,5 +1,5 @@
-// Package server wires a node together: it opens the stores, the groups, the control plane and the listeners of one process in the order
-// in which they need each other, and closes them the other way round.
+// Package server assembles a node. It opens the stores, raft groups, control plane and listeners in
+// dependency order, and closes them in reverse.
 package server
 
 import (

@@ -1,6 +1,7 @@
-// Package tooljobs answers the calls by which the admin-cli of Apache Pegasus starts and watches backups, restores and bulk loads. They drive the same
-// jobs as the commands backup, restore and bulkload of this program, which see them too.
+// Package tooljobs serves the RPCs with which Apache Pegasus's admin-cli starts and monitors
+// backups, restores and bulk loads. They run the same jobs as the backup, restore and bulkload
+// commands, which also show them.
 //
-// Where those tools name a provider of a file system, a node knows its folder from protocol.providers, or the name is a folder's address itself. The ID of
-// a backup is, for them, the moment of its cut in milliseconds since 1970.
+// A file system provider's name is looked up in protocol.providers, or is itself a folder's URL. In
+// these RPCs a backup's ID is the time of its consistent cut, in Unix milliseconds.
 package tooljobs

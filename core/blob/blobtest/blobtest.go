@@ -1,5 +1,5 @@
-// Package blobtest is the suite that every adapter of the port blob.Store passes. A check is a function of a store, so that the suite
-// itself is tested: each planted fault of a store must fail the check that is meant for it.
+// Package blobtest is the conformance suite for implementations of blob.Store. Each check is a
+// function of a store, so the suite itself is tested: every planted fault must fail its check.
 package blobtest
 
 import (

@@ -1,29 +1,36 @@
-// Package hdfs keeps remote files in a folder of HDFS, with github.com/colinmarc/hdfs/v2, which repairs nothing by itself. What that
-// library and HDFS do, and what follows for us:
+// Package hdfs implements blob.Store on an HDFS folder, using github.com/colinmarc/hdfs/v2.
 //
-//	seen                                                       so
-//	---------------------------------------------------------  -----------------------------------------------------------------
-//	a failed write cannot be continued; Close after it may     a file is a unit: whatever fails, it is removed and written again
-//	return nil for a file that was cut                         from the start under a new temporary name; an error is final for it
-//	Close may return "replicating" on a healthy cluster        it is repeated while it says so, for one deadline, if nothing failed
-//	a wrong length or content is possible after all that       length and checksum are asked of the DataNodes before the rename
-//	DataNodes acknowledge a block before it is on disk         the last packet of each block asks them to sync (sync.go)
-//	Client.Rename replaces what is there                       the NameNode's own rename is called, which refuses (rpc.go)
-//	the reply to a rename may be lost                          the file's id tells whether it was ours that arrived
-//	calls to the NameNode and to DataNodes have no deadline    each read and write of a connection has one (conn.go)
-//	a NameNode that failed is avoided for 5 s                  a broken client is replaced by a new one at once
-//	a read that ends early is io.EOF                           a reader counts, opens again where it stopped, and then errs
-//	bytes with a wrong checksum are handed out, without error  reads are smaller than what one checksum covers (read.go)
-//	a block that is cut is asked for again and again, for ever the end of a connection is another error (conn.go)
-//	a folder that is missing is "permission denied"            the folders above are looked at
-//	encrypted and erasure-coded files come as raw bytes        such folders and files are refused, by name
-//	signed and encrypted data transfer loses bytes             it is refused, by name; calls to the NameNode may be encrypted
-//	shared state is filled without a lock at first use         it is filled before the client is shared
+// That library does no error recovery, so a failed file is removed and rewritten from the start
+// under a new temporary name. Keep files small enough for that, about 64 MiB. Other workarounds:
 //
-// Invariants, beside those of package blob: (H1) only a closed file whose length and checksum were confirmed is renamed. (H2) No call
-// into the library is waited for beyond the caller's context; it ends by its connections' deadlines, and Close waits for it. (H3) A
-// temporary name is used once.
+//	library or HDFS behaviour                       workaround
+//	----------------------------------------------  ----------------------------------------------
+//	Close may return nil after a failed write       the first error is final for the file
+//	Close may say "replicating" though healthy      retry for one deadline, if nothing else failed
+//	a closed file may still be wrong                get length and checksum from the DataNodes
+//	blocks are acknowledged before they are synced  a block's last packet asks to sync (sync.go)
+//	Client.Rename overwrites                        use the NameNode's exclusive rename (rpc.go)
+//	the reply to a rename may be lost               the file id shows whose rename succeeded
+//	calls have no deadline                          set one on each socket read and write (conn.go)
+//	a failed NameNode is avoided for 5 s            replace a broken client at once
+//	a short read returns io.EOF                     count bytes, reopen at the offset, then fail
+//	bytes with a bad checksum are returned          read less than one checksum covers (read.go)
+//	a truncated block is requested forever          report a closed connection differently (conn.go)
+//	a missing folder is "permission denied"         check the parent folders
+//	encrypted and erasure-coded files are read raw  refuse such folders and files
+//	signed or encrypted data transfer loses bytes   refuse it; NameNode calls may be encrypted
+//	shared state is initialised without a lock      initialise it before sharing the client
 //
-// A unit whose DataNode fails leaves one goroutine of the library behind, which waits for nothing and is never woken; it holds no
-// connection. Files are units, so they should be small enough to be written again: some 64 MiB.
+// When a DataNode fails during a write, the library leaks one blocked goroutine, but no connection.
+//
+// # Invariants
+//
+// These hold in addition to those of package blob.
+//
+// (hdfs.H1) A file is renamed only after it is closed and its length and checksum are verified.
+//
+// (hdfs.H2) A caller never waits for the library beyond its context. The abandoned call ends at its
+// connections' deadlines, and Close waits for it.
+//
+// (hdfs.H3) A temporary name is used once.
 package hdfs

@@ -1,7 +1,8 @@
-// Package local keeps remote files in a folder of a file system: a mounted share, or a disk of this machine (file://).
+// Package local implements blob.Store on a local disk or mounted share (file://).
 //
-// A file is written and synced under a temporary name, and then linked to its own: the file system refuses that if the name is taken
-// (B2), and it is one step (B1). So it must support hard links, and the folder must not span several file systems.
+// A file is written and synced under a temporary name, then hard-linked to its final name. Linking
+// is atomic (blob.B1) and fails if the name exists (blob.B2). The folder must therefore be on a
+// single file system that supports hard links.
 package local
 
 import (

@@ -1,6 +1,6 @@
-// Package clienttest is a Pegasus cluster in memory, in the process of a test: meta servers and nodes that listen on 127.0.0.1, speak the
-// client protocol and really store rows. It is a test double. It has no replicas, no log and no disk; what it has instead are faults on
-// order: errors, lost connections, silence, leaders that move.
+// Package clienttest is an in-memory fake of a Pegasus cluster, for tests. Its meta servers and
+// nodes listen on 127.0.0.1, speak the client protocol and store rows. It has no replicas, log or
+// disk, but can inject faults: errors, lost connections, unanswered requests and leader changes.
 //
 //	cluster, err := clienttest.Start(clienttest.Options{})
 //	defer cluster.Close()

@@ -1,8 +1,9 @@
-// Package damage finds tables whose bytes are not what was written.
+// Package damage detects corrupt SSTables.
 //
-// A compaction of Pebble v1.1.5 that cannot read or verify the first block of a table goes on with the second one and reports success:
-// what the block held would be gone. So the owner of a Pebble instance has its tables read through Watch, which tells it of every read
-// that failed and of every block that does not match its checksum, before Pebble sees the block.
+// If a compaction in Pebble v1.1.5 cannot read or verify a table's first block, it skips the block
+// and reports success, which loses its rows. Owners of a Pebble instance therefore read tables
+// through Watch, which reports every failed read and checksum mismatch before Pebble sees the
+// block.
 package damage
 
 import (

@@ -1,13 +1,3 @@
-// Package digest is the one definition of a digest over rows, for everyone who compares two copies of a table.
-//
-// The digest of a set of rows is the sum modulo 2^128 of one number per row. A sum depends neither on the order of the rows nor on how they are
-// spread over partitions, adding and removing a row are one addition each, and digests of disjoint sets add up. A row's number is made of SHA-256 over
-// its small fields and an XXH64 of its user data, which costs little whatever the processor. Drawn, with test vectors, in docs/formats/digest.md.
-//
-// (D1) Only rows that are live at a stated time count: no tombstones, no row whose expiry is at or before it. The stored digest, which
-// compares what is on disk and not what readers see, counts every row.
-// (D2) The full digest covers hash key, sort key, expiry, timetag and user data; the content digest leaves the timetag out.
-// (D3) Fields do not run together: those of any length have it in front.
 package digest
 
 import (

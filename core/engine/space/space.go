@@ -1,8 +1,9 @@
 // Package space lets a store survive a full disk.
 //
-// A write that finds no room has done nothing, or only a part that is known, so unlike one that failed otherwise it may be repeated.
-// Where Pebble would give up for good, in its manifest and its write-ahead log, a Waiter repeats it until there is room; where Pebble
-// starts over by itself, with a new table, it need only be told the error.
+// A write that fails for lack of space has written a known part of its data, so unlike other failed
+// writes it can be retried. Pebble treats the error as fatal in its manifest and write-ahead log,
+// so there a Waiter retries until space is free. For an SSTable, Pebble gets the error and starts
+// over.
 package space
 
 import (

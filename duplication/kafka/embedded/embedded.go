@@ -1,7 +1,7 @@
-// Package embedded is a Kafka within the process, for the demo and for tests. Its state survives a restart if it is given a folder: each
-// batch is then on the disk before it is acknowledged.
+// Package embedded is an in-process Kafka broker for the demo and tests. Given a folder, it stores
+// each batch on disk before acknowledging it, and survives restarts.
 //
-// It is no Kafka for operation: there is one copy of everything.
+// It is not for production: nothing is replicated.
 package embedded
 
 import (

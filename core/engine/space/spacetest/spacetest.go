@@ -1,4 +1,4 @@
-// Package spacetest has a file system that fills up.
+// Package spacetest simulates a file system that runs out of space.
 package spacetest
 
 import (
