@@ -76,13 +76,14 @@ test: tools check ## install what is missing, then check and run all tests, simu
 	@# waits for much.
 	@# A failed stage does not stop the later ones, but fails the target even if it reported no failed test.
 	more=$$(( $$(getconf _NPROCESSORS_ONLN) + 1 )); \
-	raced=$$(go list ./... | grep -Ev '/(cmd/pegasus|test/torture|test/overload|core/sim|duplication/linksim|spark|test/drill|test/compat)$$'); \
+	raced=$$(go list ./... | grep -Ev '/(cmd/pegasus|test/torture|test/overload|core/sim|duplication/linksim|spark|test/drill|test/compat|test/manual)$$'); \
 	{ failed=0; \
 	  go test -race -p $$more $(TESTFLAGS) -skip '$(STEPPED)' $(PATIENT) $$raced || failed=1; \
 	  GOGC=400 go test $(TESTFLAGS) ./spark ./core/sim ./duplication/linksim || failed=1; \
 	  go test -p $$more $(TESTFLAGS) -run '$(STEPPED)' $(STEPPEDIN) || failed=1; \
 	  go test -race -p 1 -parallel $$more $(TESTFLAGS) ./cmd/pegasus ./test/torture ./test/overload || failed=1; \
-	  go test -p 1 $(TESTFLAGS) ./test/compat ./test/drill || failed=1; \
+	  go test -p 1 $(TESTFLAGS) ./test/compat ./test/manual ./test/drill || failed=1; \
+	  go test -C deploy/compare $(TESTFLAGS) . || failed=1; \
 	  exit $$failed; } | go run ./test/testreport -budget 30m
 
 .PHONY: check
@@ -95,6 +96,7 @@ format:
 .PHONY: lint
 lint: ## vet and staticcheck
 	go vet ./...
+	go vet -C deploy/compare .
 	go tool staticcheck ./...
 
 .PHONY: layers
@@ -211,5 +213,5 @@ services-down: ## stop them
 	@go run ./deploy/dev/services/cmd down
 
 .PHONY: docs
-docs: ## write the generated pages anew
+docs: ## regenerate the reference pages
 	go test ./cmd/internal/cli ./cmd/internal/config ./cmd/internal/envs ./cmd/internal/metrics ./test/openapi -run Docs -update

@@ -163,7 +163,7 @@ func (c *rowChecker) place(key []byte, v mutation.Value) error {
 	c.rows++
 	c.last = append(c.last[:0], key...)
 	if c.rows > c.file.Rows {
-		return fmt.Errorf("%w: there are more rows than the %d in the manifest", errRow, c.file.Rows)
+		return fmt.Errorf("%w: the file has more than the %d rows in the manifest", errRow, c.file.Rows)
 	}
 	return nil
 }

@@ -310,7 +310,7 @@ func TestRowsGoOn(t *testing.T) {
 		t.Errorf("the newest snapshot is %d", newest)
 	}
 	n.header.Streams = []StreamAt{{Name: "kafka/main/users", Position: stream.Position{Generation: 2, Epoch: 2, Index: 900}}}
-	if err := rows.check(&n.header); err == nil || !strings.Contains(err.Error(), "made anew") {
+	if err := rows.check(&n.header); err == nil || !strings.Contains(err.Error(), "recreated") {
 		t.Error(err)
 	}
 }

@@ -168,7 +168,7 @@ func TestWorkerCleansUpForHours(t *testing.T) {
 			return nil
 		},
 	}
-	tried := func(j *Job) bool { return strings.Contains(j.Why, "trying again after: nobody leads it") }
+	tried := func(j *Job) bool { return strings.Contains(j.Why, "retrying after an error: nobody leads it") }
 	b := newBench(t, thorough{s})
 	b.b.Cancel("a", "for fun", func(error) {})
 	for range 3 {

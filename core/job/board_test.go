@@ -180,7 +180,7 @@ func TestDeadline(t *testing.T) {
 		t.Errorf("failed early: %+v", j)
 	}
 	f.step()
-	if j, _ := f.Get("a"); j.Phase != Failed || j.Why != `state "waiting" took longer than 10s; it was: nobody came` {
+	if j, _ := f.Get("a"); j.Phase != Failed || j.Why != `state "waiting" took longer than 10s; last status: nobody came` {
 		t.Errorf("%+v", j)
 	}
 }

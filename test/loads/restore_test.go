@@ -363,7 +363,7 @@ func TestRehearsal(t *testing.T) {
 		good := backuptest.Make(t, r.store, table)
 		table.Rows = backuptest.Rows(2, 300, 900)
 		newest := backuptest.Make(t, r.store, table)
-		want := "found equal to their backups: users"
+		want := "verified against their backups: users"
 		if damaged {
 			want = r.damage("flipped", good, newest)
 		}

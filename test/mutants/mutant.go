@@ -95,7 +95,6 @@ func (m *mutant) head(line string) (err error) {
 		m.What = value
 	case "caught by":
 		m.CaughtBy = strings.Split(value, ", ")
-	case "found": // a note for people
 	case "faults":
 		m.Faults = strings.ReplaceAll(value, ", ", ",")
 	case "with":
@@ -109,7 +108,7 @@ func (m *mutant) head(line string) (err error) {
 			err = fmt.Errorf("with %q: want sim SEEDS, links SEEDS or torture MINUTES", value)
 		}
 	default:
-		err = fmt.Errorf("%q: want what, caught by, with, faults, found, or an edit", line)
+		err = fmt.Errorf("%q: want what, caught by, with, faults, or an edit", line)
 	}
 	return err
 }

@@ -50,7 +50,7 @@ func TestTheTableIsPublished(t *testing.T) {
 }
 
 func TestParse(t *testing.T) {
-	const good = "what: w\ncaught by: a, b\nwith: sim 5\nfound: a, 1 seed\n@@ file f\n@@ old\nx\n@@ new\ny\n@@ end\n"
+	const good = "what: w\ncaught by: a, b\nwith: sim 5\n@@ file f\n@@ old\nx\n@@ new\ny\n@@ end\n"
 	m, err := parse("m", good)
 	if err != nil || m.Seeds != 5 || len(m.CaughtBy) != 2 || m.Edits[0] != (edit{"f", "x\n", "y\n"}) {
 		t.Fatalf("%+v %v", m, err)

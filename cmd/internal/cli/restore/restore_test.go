@@ -35,7 +35,7 @@ func TestRestoreVerbs(t *testing.T) {
 		{"start --table back --source users --from URL --backup 2026x", 3, "there is no backup 2026x", ""},
 		{"start --table back --source users --from URL --backup " + string(first.ID)[:25], 0, "restore", `"backup":"` + string(first.ID)},
 		{"start --table back --source users --from URL --dry-run --partitions 4", 0, "back, 4 partitions with 3 replicas", ""},
-		{"start --table back --from URL --dry-run", 3, "no backup has the table back, they have users, visits: say which one with --source", ""},
+		{"start --table back --from URL --dry-run", 3, "no backup has the table back; the backups have users, visits: choose one with --source", ""},
 		{"start --table back --from nowhere", 2, "--from: ", ""},
 		{"start --table users --from URL", 3, "table users already exists: restore under another name", ""},
 		{"start --table back --from URL --partitions 7", 2, "--partitions 7 is not a power of two", ""},
