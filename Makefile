@@ -48,12 +48,12 @@ help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | while IFS=$$'\t' read -r name what; do printf '  make %-14s %s\n' "$$name" "$$what"; done
 
 .PHONY: demo
-demo: ## show what it can do: two clusters in one process, nothing is left behind
+demo: ## run a tour with two clusters in one process; leaves nothing behind
 	go run -ldflags '$(LDFLAGS)' ./cmd/pegasus demo
 
 # The HDFS is one of this machine; its folder is that of the run, so that others are left alone.
 .PHONY: demo-spark
-demo-spark: ## show the way of rows from a cluster over HDFS and Spark into another; needs a JDK and Maven, nothing is left behind
+demo-spark: ## move rows from one cluster through HDFS and Spark into another; needs a JDK and Maven
 	@dir=$$(mktemp -d); services() { go run ./deploy/dev/services/cmd -dir $$dir/services -brokers 0 "$$@" >$$dir/out || { cat $$dir/out; return 1; }; }; \
 	trap 'services down; rm -rf $$dir' EXIT; \
 	echo "starting an HDFS; the first time its jars and those of Spark are fetched, some 500 MB"; \
@@ -69,7 +69,7 @@ spark: ## build the Spark connector: spark/connector/target/pegasus-spark.jar
 	mvn -q -B -ntp -f spark/pom.xml -pl connector package
 
 .PHONY: test
-test: tools check ## install what is missing, then check and run all tests, simulations apart with the race detector
+test: tools check ## install missing tools, then run the checks and all tests
 	@# Real processes come last and alone: they are killed under load, which must not be that of other packages. Clusters and packages wait much: there is
 	@# one more than processors.
 	@# Simulations run without the race detector: they do one thing at a time, and ten times as much of it, with little to keep. So does Maven, which
@@ -100,7 +100,7 @@ lint: ## vet and staticcheck
 	go tool staticcheck ./...
 
 .PHONY: layers
-layers: ## who may import whom (the table of docs/architecture.md)
+layers: ## check the import rules of docs/architecture.md
 	go test -count=1 -run 'Layers|Planted' .
 
 # The tests read data directories with RocksDB's own tool.
@@ -149,19 +149,19 @@ drill: build ## lose and rebuild a site with SIZE of data (default 1GiB), on rea
 	go run ./test/drill -pegasus $(BIN) -size $(SIZE) $(DRILL)
 
 .PHONY: mutants
-mutants: ## plant faults into a copy of the tree, and see that the checkers find them (MUTANTS="skip-the-sync")
+mutants: ## plant faults in a copy of the tree, and verify that the checkers catch them (MUTANTS="skip-the-sync")
 	go run ./test/mutants $(MUTANTS)
 
 .PHONY: bench-failover
-bench-failover: ## kill the leader under load TRIES times (default 100): for how long its partitions took no writes, and why
+bench-failover: ## kill the leader under load TRIES times (default 100), and measure the write outage
 	go run ./test/torture -failover $(TRIES)
 
 .PHONY: overload
-overload: ## ask more of a cluster of real processes than it can carry, and check what it promises for that
+overload: ## overload a cluster of real processes, and check its latency and memory bounds
 	go run ./test/overload -seconds 20s
 
 .PHONY: soak
-soak: ## the full counts of all that breaks things, for hours (SOAKSEEDS, LINKSEEDS, VERIFYROWS, KAFKAROUNDS, ... in the Makefile)
+soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERIFYROWS, KAFKAROUNDS, ... in the Makefile)
 	$(MAKE) torture MINUTES=30
 	go run ./test/torture -loads 5
 	go run ./test/torture -follows 5
@@ -185,12 +185,12 @@ fuzz: ## run each fuzz target for FUZZTIME (default 1m)
 	done
 
 .PHONY: doctor
-doctor: build ## is this machine fit for a node?
+doctor: build ## check this machine for running a node
 	@mkdir -p .run
 	$(BIN) doctor --config deploy/local/node1.yaml
 
 .PHONY: cluster-up
-cluster-up: build ## start three nodes on this machine (state in .run/), and wait until all is well
+cluster-up: build ## start three nodes on this machine (state in .run/), and wait until they are healthy
 	@deploy/local/cluster up
 
 .PHONY: cluster-down

@@ -71,7 +71,7 @@ class MomentTest {
         String late = OffsetDateTime.parse(time(2)).plusDays(1).toString();
         assertContains(failure(ROOT, late), "users as of " + late, "leads partition 0 to ", "is the newest before");
         assertContains(Stage.messages(assertThrows(Exception.class, () -> users().option("asOf", time(2)).load(ROOT).count())),
-            "has no moment of the whole table within 60 seconds before", "option exact");
+            "has no consistent cut of the table within 60 seconds before", "option exact");
         Path damaged = Stage.copy(Path.of(URI.create(ROOT)), "damaged-history");
         File segment = Stage.files(damaged.resolve("archive"), ".log").get(2);
         byte[] content = Files.readAllBytes(segment.toPath());

@@ -128,11 +128,11 @@ class ReadTest {
     @Test
     void errorsNameWhatIsWrong() throws Exception {
         Map<String, String> users = Map.of("table", "users");
-        assertContains(failure("file:///nowhere", users), "file:/nowhere: no backups are kept here");
+        assertContains(failure("file:///nowhere", users), "file:/nowhere: not a backup folder");
         assertContains(failure(Stage.root(0), Map.of()), "option table is missing", "small, users");
         assertContains(failure(Stage.root(0), Map.of("table", "nobody")), "no backup has table nobody; the newest has small, users");
         assertContains(failure(Stage.root(0), Map.of("table", "users", "tabel", "x")), "unknown option tabel");
-        assertContains(failure(Stage.root(0), Map.of("table", "users", "backup", "yesterday")), "\"yesterday\" is not the ID of a backup");
+        assertContains(failure(Stage.root(0), Map.of("table", "users", "backup", "yesterday")), "\"yesterday\" is not a backup ID");
         assertContains(failure(Stage.root(0), Map.of("table", "users", "asOf", "2000-01-01T00:00:00Z")),
             "no backup from 2000-01-01T00:00:00Z or before");
 
@@ -150,7 +150,7 @@ class ReadTest {
         Path manifest = damaged.resolve("backups/" + Stage.id(1) + ".json");
         Files.writeString(manifest, Files.readString(manifest).replace("\"rows\":", "\"rows\": "));
         assertContains(failure(damaged.toString(), users), manifest.getFileName()
-            + ": not a valid manifest of a backup: its content has SHA-256");
+            + ": not a valid backup manifest: its content has SHA-256");
     }
 
     static void assertContains(String text, String... parts) {

@@ -59,8 +59,8 @@ class WriteTest {
         Dataset<Row> one = Stage.SPARK.sql("select 'h' as hash_key, 's' as sort_key, 'v' as value");
         String path = SETS.resolve("modes").toString();
         writer(one).option("partitions", 3).save(path);
-        assertContains(failure(writer(one).option("partitions", 3), "modes"), "it holds a set");
-        assertContains(failure(writer(one).option("partitions", 3).mode(SaveMode.Append), "modes"), "a set is written once and whole");
+        assertContains(failure(writer(one).option("partitions", 3), "modes"), "it already has a bulk-load dataset");
+        assertContains(failure(writer(one).option("partitions", 3).mode(SaveMode.Append), "modes"), "a bulk-load dataset is written once");
         String before = set("modes").get("load_id").asText();
         writer(one).option("partitions", 3).mode(SaveMode.Ignore).save(path);
         assertEquals(before, set("modes").get("load_id").asText());
@@ -71,7 +71,7 @@ class WriteTest {
         assertEquals(8, set("modes").get("table").get("partition_count").asInt());
         assertEquals(1, Stage.files(SETS.resolve("modes"), ".sst").size());
         Files.writeString(SETS.resolve("modes/notes.txt"), "mine");
-        assertContains(failure(writer(one).option("partitions", 3).mode(SaveMode.Overwrite), "modes"), "notes.txt: this is not of a set");
+        assertContains(failure(writer(one).option("partitions", 3).mode(SaveMode.Overwrite), "modes"), "notes.txt: this is not part of a bulk-load dataset");
     }
 
     /** A folder called data may be anybody's; what a write has left that was interrupted between its last steps is not. */
@@ -83,7 +83,7 @@ class WriteTest {
         for (String name : List.of("project/data/users.csv", "project/data/00002/users.csv")) {
             Files.writeString(SETS.resolve(name), "mine");
             for (SaveMode mode : List.of(SaveMode.ErrorIfExists, SaveMode.Ignore, SaveMode.Overwrite)) {
-                assertContains(failure(writer(one).option("partitions", 3).mode(mode), "project"), "users.csv: this is not of a set");
+                assertContains(failure(writer(one).option("partitions", 3).mode(mode), "project"), "users.csv: this is not part of a bulk-load dataset");
             }
             Files.delete(SETS.resolve(name)); // fails if it is gone
         }
@@ -130,7 +130,7 @@ class WriteTest {
         assertContains(failure(one.write().format("pegasus").option("partitions", 1), "bad"), "option table is missing");
         assertContains(failure(writer(one.drop("value")).option("partitions", 1), "bad"), "column value is missing");
         assertContains(failure(writer(one.withColumnRenamed("value", "data")).option("partitions", 1), "bad"),
-            "column data has no place in a set");
+            "column data is not a column of a bulk-load dataset");
         assertContains(failure(writer(one.withColumn("expires_at", org.apache.spark.sql.functions.lit(5))).option("partitions", 1), "bad"),
             "column expires_at is int: want timestamp");
         assertContains(failure(writer(Stage.SPARK.sql("select 'h' as hash_key, cast(null as binary) as value")).option("partitions", 1),

@@ -32,14 +32,14 @@ public final class Backups {
         root = new Path(url);
         files = root.getFileSystem(conf);
         if (!files.exists(new Path(root, "root.json"))) {
-            throw new FileNotFoundException(root + ": no backups are kept here: it has no root.json");
+            throw new FileNotFoundException(root + ": not a backup folder: it has no root.json");
         }
     }
 
     /** The backup of that ID, which must have the table. */
     public Manifest get(String id, String table) throws IOException {
         if (!ID.matcher(id).matches()) {
-            throw new IllegalArgumentException("\"" + id + "\" is not the ID of a backup: want one such as 20261201T101500.123456Z-7f3a");
+            throw new IllegalArgumentException("\"" + id + "\" is not a backup ID: want one such as 20261201T101500.123456Z-7f3a");
         }
         Path path = manifestPath(id);
         if (!files.exists(path)) {

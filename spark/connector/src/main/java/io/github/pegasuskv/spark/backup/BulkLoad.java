@@ -58,14 +58,14 @@ final class BulkLoad {
             Seal.check(data);
             kept = JSON.readValue(data, Kept.class);
         } catch (FileNotFoundException e) { // it is no segment that was merged
-            throw new IOException(path + " is missing, and with it the rows of load " + id + ": the log archive is damaged");
+            throw new IOException(path + " is missing, and so are the rows of load " + id + ": the log archive is damaged");
         }
         boolean same = kept.format == 1 && kept.files != null && kept.files.size() == files.size();
         for (int i = 0; same && i < files.size(); i++) {
             same = files.get(i).xxh64.equals(kept.files.get(i).xxh64);
         }
         if (!same) {
-            throw new IOException(path + " has other files than load " + id + ": the log archive is damaged");
+            throw new IOException(path + " lists different files than load " + id + ": the log archive is damaged");
         }
         return kept.files;
     }

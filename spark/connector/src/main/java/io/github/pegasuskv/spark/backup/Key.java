@@ -31,7 +31,7 @@ public final class Key implements Serializable {
             text = new String(in.readNBytes(1024), StandardCharsets.ISO_8859_1).trim();
         }
         if (!text.matches("[0-9a-fA-F]{64}")) {
-            throw new IOException(path + ": a key of backups has 64 hex digits and nothing else");
+            throw new IOException(path + ": a backup key must contain 64 hex digits and nothing else");
         }
         byte[] secret = new byte[BYTES];
         for (int i = 0; i < secret.length; i++) {

@@ -140,7 +140,7 @@ final class LogArchive {
         Segment(FileStatus file) throws IOException {
             Matcher name = NAME.matcher(file.getPath().getName());
             if (!name.matches()) {
-                throw new IOException(file.getPath() + " is not a segment of a log archive: move it away");
+                throw new IOException(file.getPath() + " is not a segment of a log archive: move it out of the folder");
             }
             path = file.getPath();
             bytes = file.getLen();
@@ -209,8 +209,8 @@ final class LogArchive {
         Cuts.Cut cut = cuts.newest(at);
         boolean isBackup = cut == null || cut.atMicros <= backupCut;
         if (at - (isBackup ? backupCut : cut.atMicros) > MOST_BEHIND.toNanos() / 1000) {
-            throw new IOException("the log archive " + folder + " has no moment of the whole table within " + MOST_BEHIND.toSeconds()
-                + " seconds before: ask for an earlier one, or set option exact, and partitions may differ by the clocks of their leaders");
+            throw new IOException("the log archive " + folder + " has no consistent cut of the table within " + MOST_BEHIND.toSeconds()
+                + " seconds before: choose an earlier time, or set option exact, with which partitions may differ by the clock skew of their leaders");
         }
         if (isBackup) {
             return null;
@@ -269,7 +269,7 @@ final class LogArchive {
             ByteBuffer fields = ByteBuffer.wrap(trailer);
             long length = fields.getInt() & 0xFFFFFFFFL;
             int crc = fields.getInt();
-            require(fields.equals(ByteBuffer.wrap(MAGIC)), s, "it does not end as a segment does");
+            require(fields.equals(ByteBuffer.wrap(MAGIC)), s, "the segment trailer is missing");
             long start = s.bytes - TRAILER_BYTES - length;
             require(start >= MAGIC.length && length <= Integer.MAX_VALUE, s, "its index has " + length + " bytes");
             byte[] text = new byte[(int) length];
@@ -278,7 +278,7 @@ final class LogArchive {
             Index index = JSON.readValue(text, Index.class);
             if (index.format < 1 || index.format > FORMAT) {
                 throw new IOException(s.path + " has format " + index.format + ", this connector reads up to " + FORMAT
-                    + ": use the connector of the version that wrote it");
+                    + ": use the connector of the release that wrote it");
             }
             for (Run r : index.runs) {
                 require(r.offset >= MAGIC.length && r.bytes > 0 && r.bytes <= start - r.offset, s,

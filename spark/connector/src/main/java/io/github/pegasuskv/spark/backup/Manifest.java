@@ -116,13 +116,13 @@ public final class Manifest {
             int format = format(data);
             if (format != FORMAT) {
                 throw new IOException("its format is " + format + ", this connector reads " + FORMAT
-                    + ": use the connector of the version that wrote it");
+                    + ": use the connector of the release that wrote it");
             }
             Manifest m = JSON.readValue(data, Manifest.class);
             m.check();
             return m;
         } catch (IOException | RuntimeException e) {
-            throw new IOException(name + ": not a valid manifest of a backup: " + e.getMessage(), e);
+            throw new IOException(name + ": not a valid backup manifest: " + e.getMessage(), e);
         }
     }
 
@@ -144,11 +144,11 @@ public final class Manifest {
         require(tables != null && !tables.isEmpty(), "it has no tables");
         for (Table t : tables) {
             require(t.partitions != null && t.partitionCount >= 1 && t.partitionCount == t.partitions.size(),
-                "table " + t.name + " has " + t.partitionCount + " partitions, and others are there");
+                "table " + t.name + " has " + t.partitionCount + " partitions, but lists other ones");
             for (int i = 0; i < t.partitionCount; i++) {
                 Partition p = t.partitions.get(i);
                 String where = "partition " + i + " of table " + t.name;
-                require(p.index == i && p.digest != null && p.files != null, where + " is not whole");
+                require(p.index == i && p.digest != null && p.files != null, where + " is incomplete");
                 checkFiles(where, p.files);
             }
         }
@@ -159,9 +159,9 @@ public final class Manifest {
         for (File f : files) {
             String file = where + ", file " + f.name;
             require(f.name != null && FILE.matcher(f.name).matches() && names.add(f.name), file
-                + ": this cannot be the name of a file, or is there twice");
+                + ": invalid or duplicate file name");
             require(!f.name.endsWith(".log") || f.bytes == 0, file
-                + ": a write-ahead log that is not empty: part of the rows is not in the tables");
+                + ": the write-ahead log is not empty: some rows are not in the SSTables");
             if (f.object == null) {
                 require(f.inline != null || f.bytes == 0, file + ": it has no content");
                 require(encryption != null || f.inline == null || f.inline.length == f.bytes, file + ": its content has another length");
@@ -170,7 +170,7 @@ public final class Manifest {
                     + " cannot be its object");
             }
         }
-        require(names.contains("CURRENT"), where + " lacks CURRENT: this is no directory of RocksDB");
+        require(names.contains("CURRENT"), where + " lacks CURRENT: this is not a RocksDB directory");
     }
 
     private static void require(boolean holds, String message) throws IOException {

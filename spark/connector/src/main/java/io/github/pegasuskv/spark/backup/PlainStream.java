@@ -40,7 +40,7 @@ final class PlainStream extends InputStream {
     private void readHeader() throws IOException {
         byte[] header = in.readNBytes(HEADER_BYTES);
         if (header.length < HEADER_BYTES || header[0] != HEADER_BYTES) {
-            throw new EOFException(name + ": it does not begin as an encrypted content does: it is damaged");
+            throw new EOFException(name + ": the encryption header is missing: it is damaged");
         }
         ByteBuffer fields = ByteBuffer.wrap(header, 1, HEADER_BYTES - 1);
         byte[] salt = new byte[Key.BYTES];

@@ -51,7 +51,7 @@ public final class LogRecord {
             run.position(run.position() + length);
             return new LogRecord(record);
         } catch (BufferUnderflowException e) {
-            throw new IOException("a record is cut short", e);
+            throw new IOException("a record is truncated", e);
         }
     }
 
@@ -114,7 +114,7 @@ public final class LogRecord {
                 }
             }
         } catch (BufferUnderflowException e) {
-            throw new IOException("record " + place + " is cut short", e);
+            throw new IOException("record " + place + " is truncated", e);
         }
     }
 

@@ -30,7 +30,7 @@ public final class Seal {
         int at = data.length - BYTES;
         String seal = at < 1 ? "" : new String(data, at, BYTES, StandardCharsets.ISO_8859_1);
         if (!seal.startsWith(START) || !seal.endsWith(END)) {
-            throw new IOException("it does not end with its SHA-256: it was cut, or something else wrote it");
+            throw new IOException("missing SHA-256 trailer: the file is truncated or was not written by Pegasus");
         }
         String want = seal.substring(START.length(), START.length() + 64);
         String got = sum(data, at);

@@ -76,7 +76,7 @@ final class ReadRequest {
 
     private static String checkId(String backup) {
         if (backup != null && !Backups.isId(backup)) {
-            throw new IllegalArgumentException("option backup: \"" + backup + "\" is not the ID of a backup: want one such as "
+            throw new IllegalArgumentException("option backup: \"" + backup + "\" is not a backup ID: want one such as "
                 + "20261201T101500.123456Z-7f3a, or option asOf with a time");
         }
         return backup;

@@ -41,7 +41,7 @@ final class SetFolder {
         boolean isSet = isSet();
         if (mode == SaveMode.Append) {
             throw new UnsupportedOperationException(folder
-                + ": a set is written once and whole, nothing can be appended: write another one");
+                + ": a bulk-load dataset is written once, and nothing can be appended: write another one");
         }
         if (mode == SaveMode.Ignore && isSet) {
             return false;
@@ -58,7 +58,7 @@ final class SetFolder {
 
     private void checkFree(SaveMode mode) throws IOException {
         if (mode != SaveMode.Overwrite && isSet()) {
-            throw new FileAlreadyExistsException(folder + ": it holds a set: choose another folder, or mode overwrite");
+            throw new FileAlreadyExistsException(folder + ": it already has a bulk-load dataset: choose another folder, or mode overwrite");
         }
     }
 
@@ -81,7 +81,7 @@ final class SetFolder {
         FileStatus[] found = files.listStatus(path);
         for (FileStatus file : found) {
             if (!file.getPath().getName().matches(names)) {
-                throw new FileAlreadyExistsException(file.getPath() + ": this is not of a set: choose another folder");
+                throw new FileAlreadyExistsException(file.getPath() + ": this is not part of a bulk-load dataset: choose another folder");
             }
         }
         return found;

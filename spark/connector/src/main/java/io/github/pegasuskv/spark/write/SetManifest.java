@@ -66,7 +66,7 @@ final class SetManifest {
     static void checkSize(long bytes) {
         if (bytes > MAX_BYTES) {
             throw new IllegalArgumentException(NAME + " would have more than " + MAX_BYTES
-                + " bytes: split the rows into several sets, or build for fewer partitions");
+                + " bytes: split the rows into several datasets, or build for fewer partitions");
         }
     }
 }

@@ -158,7 +158,7 @@ public final class SetWriter {
             if (!KEY_AND_VALUE.contains(name) && !EXPIRY.contains(name) && !LEFT_OUT.contains(name)
                 && !column.equalsIgnoreCase(request.orderBy)) {
                 throw new IllegalArgumentException("column " + column
-                    + " has no place in a set: want hash_key, sort_key, value, and expire_ts or ttl");
+                    + " is not a column of a bulk-load dataset: want hash_key, sort_key, value, and expire_ts or ttl");
             }
         }
         List<String> expiry = EXPIRY.stream().filter(this::has).collect(Collectors.toList());

@@ -35,8 +35,8 @@ final class WriteRequest {
                 throw new IllegalArgumentException("unknown option " + name + ": want some of " + new TreeSet<>(KNOWN));
             }
         }
-        path = require(options, "path", "the folder of the new set");
-        table = require(options, "table", "the name of the table that the set is for");
+        path = require(options, "path", "the folder of the new dataset");
+        table = require(options, "table", "the name of the table that the dataset is for");
         partitions = partitions(options, conf);
         orderBy = options.get("orderBy");
         onDuplicate = onDuplicate(options.getOrDefault("onDuplicate", orderBy == null ? "fail" : "last"));

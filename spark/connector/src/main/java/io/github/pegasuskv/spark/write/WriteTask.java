@@ -100,7 +100,7 @@ final class WriteTask implements MapPartitionsFunction<Row, byte[]> {
         byte[] data = (byte[]) row.get(2);
         if (data == null) {
             throw new IllegalArgumentException("the value of the row with " + describe(key)
-                + " is null: a set holds no deletes; leave such rows out");
+                + " is null: a bulk-load dataset cannot contain deletes; leave such rows out");
         }
         if (expiry > MAX_EXPIRY) {
             throw new IllegalArgumentException("the row with " + describe(key)
