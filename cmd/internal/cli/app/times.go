@@ -1,19 +1,8 @@
 package app
 
 import (
-	"context"
 	"time"
 )
-
-// Pause returns early, with an error, when ctx ends.
-func Pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
-}
 
 // ParseTime reads the value of a flag that takes a time, or how long ago that was.
 func ParseTime(flag, at string) (time.Time, error) {

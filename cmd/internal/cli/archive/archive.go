@@ -166,8 +166,8 @@ func newArchiveStatusCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "status [TABLE]", Aliases: []string{"ls", "show"}, Short: "Show the state, lag and base backup of log archives", Args: cobra.MaximumNArgs(1),
 		Long: `Show the state of log archives. LAG is the age of the oldest write that is not
-archived yet. It is the recovery point objective (RPO) that you get if the cluster is lost now. The
-last storage error stays visible after recovery.
+archived yet. Writes since then are lost if the cluster is lost now, so compare it with your
+recovery point objective (RPO). The last storage error stays visible after recovery.
 
 Exits with status 10 if an archive is failing or lags by more than 30 seconds, or if its folder has
 no backup that the current log can be replayed on. This machine reads the folder for the last check;

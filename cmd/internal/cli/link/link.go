@@ -372,8 +372,8 @@ func newLinkPauseCmd(a *app.App) *cobra.Command {
 read-only. A source stops publishing once all its links that share the topic are paused.
 
 A paused source retains its log up to the link's retain_bytes and retain_time. Past either limit,
-the target needs a resync when the link resumes. The recovery point objective (RPO) of a failover
-grows while the source is paused.`,
+the target needs a resync when the link resumes. A failover loses the writes that a paused source
+has not published.`,
 		Example: `  pegasus link pause users-to-rome --reason "new brokers"`,
 		Args:    cobra.ExactArgs(1),
 	}
@@ -414,8 +414,9 @@ func newLinkResumeCmd(a *app.App) *cobra.Command {
 func newLinkSeedCmd(a *app.App) *cobra.Command {
 	var why string
 	cmd := &cobra.Command{
-		Use:   "seed LINK",
-		Short: "Resync a target from its source",
+		Use:     "seed LINK",
+		Aliases: []string{"resync"},
+		Short:   "Resync a target from its source",
 		Long: `Resync a target from its source: compare both tables, copy the differences, and
 resume the link after them. The initial sync, and a resync after lost records, start automatically.
 Use this command when a link is stuck at an unreadable record, or when you do not trust the target.

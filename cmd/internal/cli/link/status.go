@@ -247,10 +247,10 @@ func newLinkStatusCmd(a *app.App) *cobra.Command {
 		Long: `Show the links of the cluster at --meta. With LINK, also show each of its partitions.
 
 STATE is that of the worst partition. LAG is the replication lag, which is valid even without
-writes: it is the recovery point objective (RPO) that you get if the source is lost now. BYTES,
-RECORDS and CONFLICTS (resolved by last-write-wins) count from when the current leaders started.
-RETENTION LEFT is how much more log the source can retain before the target needs a resync. Notes
-show who paused a link, and its last error.
+writes: it bounds the writes that a failover would lose now, so compare it with your recovery point
+objective (RPO). BYTES, RECORDS and CONFLICTS (resolved by last-write-wins) count from when the
+current leaders started. RETENTION LEFT is how much more log the source can retain before the target
+needs a resync. Notes show who paused a link, and its last error.
 
 Exits with status 10 if a link is neither running nor paused, or if fence: strict is rejecting
 client writes.`,
