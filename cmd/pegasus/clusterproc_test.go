@@ -172,7 +172,7 @@ func TestControlPlaneShrinksFromFiveToThree(t *testing.T) {
 	f.await("table ls", app.ExitOK, "")
 }
 
-// The procedure of docs/operations.md, applied to the leader.
+// The procedure of docs/runbooks/node-replacement.md, applied to the leader.
 func TestReplaceAMemberOfThree(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, 1, 2, 3)

@@ -84,7 +84,7 @@ func TestLines(t *testing.T) {
 	}
 }
 
-// Scripts must get every byte (kv.K1).
+// Scripts must get every byte (kv.U1).
 func TestJSON(t *testing.T) {
 	for _, row := range []struct{ line, want string }{
 		{"get alice name", "{\n  \"value\": \"Alice A.\"\n}\n"},
@@ -163,7 +163,7 @@ func TestOutcomes(t *testing.T) {
 	}
 }
 
-// A dry run of each command that changes rows changes none (kv.K2).
+// A dry run of each command that changes rows changes none (kv.U2).
 func TestDryRuns(t *testing.T) {
 	s, store, out := session(t, render.FormTable, people...)
 	before := store.Len()
