@@ -36,7 +36,7 @@ func TestHeadsWaitForALeader(t *testing.T) {
 		t.Errorf("without a leader: %v", err)
 	}
 	time.AfterFunc(200*time.Millisecond, func() { cluster.MoveLeader("users", 0, 1) })
-	if _, err := c.Heads(t.Context(), table, false); err == nil || !strings.Contains(err.Error(), "request to node "+cluster.Nodes()[1]) {
+	if _, err := c.Heads(t.Context(), table, false); err == nil || !strings.Contains(err.Error(), "positions of node "+cluster.Nodes()[1]) {
 		t.Errorf("with a leader that speaks another protocol: %v", err)
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/position"
-	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Side is the table of the link at one of its two clusters.
@@ -35,9 +34,12 @@ type Options struct {
 	MostBehind time.Duration
 	// Tell hears of each step. None.
 	Tell func(string)
+
+	clock Clock
 }
 
 func (o *Options) setDefaults() {
+	o.clock = orReal(o.clock)
 	o.Within = cmp.Or(o.Within, 10*time.Second)
 	o.MostBehind = cmp.Or(o.MostBehind, 5*time.Second)
 	if o.Tell == nil {
@@ -111,26 +113,26 @@ func Run(ctx context.Context, opts Options) (Report, error) {
 	}
 	var r Report
 	var began time.Time
-	if before != metaapi.TurnLeft { // else another run has come so far (T2)
+	if before != metaapi.TurnLeft { // else another run has come so far (handover.T2)
 		if _, _, err := Check(ctx, opts); err != nil {
 			if before == metaapi.TurnLeaving { // clients wait for a run that was interrupted
 				err = errors.Join(err, takeOver(ctx, &opts, before), reopen(ctx, &opts, before))
 			}
 			return Report{}, err
 		}
-		began = time.Now()
+		began = opts.clock.Now()
 		opts.Tell("the source has stopped accepting writes")
 		if r, err = drain(ctx, &opts, before); err != nil {
 			return Report{}, errors.Join(err, reopen(ctx, &opts, before))
 		}
-		r.Drained = time.Since(began)
+		r.Drained = opts.clock.Now().Sub(began)
 	}
 	opts.Tell("the target has caught up and is opening for writes")
-	if err := open(ctx, &opts); err != nil { // (T2)
+	if err := open(ctx, &opts); err != nil { // (handover.T2)
 		return Report{}, fmt.Errorf("the target has caught up but does not accept writes yet, and the source accepts none: %w", err)
 	}
 	if !before.Leaves() {
-		r.Gap = time.Since(began)
+		r.Gap = opts.clock.Now().Sub(began)
 	}
 	opts.Tell("redirecting the source's clients to the target")
 	err = opts.Source.Turn(ctx, metaapi.TurnGone, metaapi.TurnLeft)
@@ -151,9 +153,9 @@ func takeOver(ctx context.Context, opts *Options, before metaapi.Turn) error {
 	return opts.Source.Turn(ctx, metaapi.TurnLeaving, before)
 }
 
-// drain closes the source, waits until the target has everything (T1), and has the source left then (T2).
+// drain closes the source, waits until the target has everything (handover.T1), and has the source left then (handover.T2).
 func drain(ctx context.Context, opts *Options, before metaapi.Turn) (r Report, err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, opts.Within, fmt.Errorf("%w: it did not catch up within %s", ErrBehind, opts.Within))
+	ctx, cancel := opts.clock.WithTimeout(ctx, opts.Within, fmt.Errorf("%w: it did not catch up within %s", ErrBehind, opts.Within))
 	defer cancel()
 	if err := takeOver(ctx, opts, before); err != nil {
 		return r, err
@@ -161,7 +163,7 @@ func drain(ctx context.Context, opts *Options, before metaapi.Turn) (r Report, e
 	if there, err := opts.Target.Now(ctx); err != nil || there.Leaves() { // of two opposite runs one sees the other here
 		return r, cmp.Or(err, errLeaves)
 	}
-	source, err := await(ctx, opts.Source, func(h *export.Header) error {
+	source, err := await(ctx, opts, opts.Source, func(h *export.Header) error {
 		if h.ReadOnly == "" || h.Closed == 0 {
 			return fmt.Errorf("source partition %d still accepts writes", h.Partition)
 		}
@@ -185,14 +187,14 @@ func drain(ctx context.Context, opts *Options, before metaapi.Turn) (r Report, e
 		if err == nil {
 			return r, opts.Source.Turn(ctx, metaapi.TurnLeft, metaapi.TurnLeaving)
 		}
-		if serr := retry.Sleep(ctx, poll); serr != nil {
+		if serr := opts.clock.Sleep(ctx, poll); serr != nil {
 			return r, fmt.Errorf("%w: %w", serr, err)
 		}
 	}
 }
 
 // await asks a side until ok has no complaint about any partition.
-func await(ctx context.Context, s Side, ok func(h *export.Header) error) ([]export.Header, error) {
+func await(ctx context.Context, opts *Options, s Side, ok func(h *export.Header) error) ([]export.Header, error) {
 	for refresh := true; ; refresh = !refresh { // an answer may have been on its way when the control plane was told
 		heads, err := s.Heads(ctx, refresh)
 		for i := range heads {
@@ -201,7 +203,7 @@ func await(ctx context.Context, s Side, ok func(h *export.Header) error) ([]expo
 		if err == nil {
 			return heads, nil
 		}
-		if serr := retry.Sleep(ctx, poll); serr != nil {
+		if serr := opts.clock.Sleep(ctx, poll); serr != nil {
 			return nil, fmt.Errorf("%w: %w", serr, err)
 		}
 	}
@@ -215,7 +217,7 @@ func reopen(ctx context.Context, opts *Options, before metaapi.Turn) error {
 	if before == metaapi.TurnLeaving {
 		before = metaapi.TurnServing
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoWithin)
+	ctx, cancel := opts.clock.WithTimeout(context.WithoutCancel(ctx), undoWithin, context.DeadlineExceeded)
 	defer cancel()
 	err := opts.Source.Turn(ctx, before, metaapi.TurnLeaving, before)
 	if err == nil {
@@ -229,12 +231,12 @@ func reopen(ctx context.Context, opts *Options, before metaapi.Turn) error {
 
 // open has the target take writes. It goes on when the caller gives up: nobody takes any until it is done.
 func open(ctx context.Context, opts *Options) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoWithin)
+	ctx, cancel := opts.clock.WithTimeout(context.WithoutCancel(ctx), undoWithin, context.DeadlineExceeded)
 	defer cancel()
 	if err := opts.Target.Turn(ctx, metaapi.TurnServing, "", metaapi.TurnGone, metaapi.TurnServing); err != nil {
 		return err
 	}
-	_, err := await(ctx, opts.Target, func(h *export.Header) error {
+	_, err := await(ctx, opts, opts.Target, func(h *export.Header) error {
 		if h.ReadOnly != "" {
 			return fmt.Errorf("target partition %d does not accept writes yet", h.Partition)
 		}
@@ -264,7 +266,7 @@ func pairs(from, to []export.Header, fn func(p, q *export.Header, in *export.Inb
 	return nil
 }
 
-// loading names a partition of the source whose closed time does not cover all that its clients have written (T1).
+// loading names a partition of the source whose closed time does not cover all that its clients have written (handover.T1).
 func loading(source []export.Header) error {
 	for i := range source {
 		if source[i].Loading {

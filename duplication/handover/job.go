@@ -65,12 +65,6 @@ type Journal interface {
 	Retrying(err error)
 }
 
-// Clock is the time of a simulation, in which a job also starts no goroutines.
-type Clock interface {
-	Now() time.Time
-	Sleep(ctx context.Context, d time.Duration) error
-}
-
 // Job is one switchover, failover or failback.
 type Job struct {
 	Kind string
@@ -84,7 +78,7 @@ type Job struct {
 	Journal Journal
 	// LoadLink returns the link whose bulk load a job of the cluster ingests, "" for other jobs.
 	LoadLink func(kind string, spec json.RawMessage) string
-	Clock    Clock // nil = real time
+	Clock    Clock // nil = real time. With another one the job starts no goroutines.
 
 	// resumed is set unless this is the first attempt of a new job. Then an unknown time has passed,
 	// in which operators may have moved the writes themselves (handover.T4).
@@ -161,7 +155,7 @@ func (j *Job) run(ctx context.Context, s step, reload func(context.Context) erro
 			return err
 		}
 		j.Journal.Retrying(err)
-		if j.sleep(ctx, backoff.Next(minRetry, maxRetry)) != nil {
+		if orReal(j.Clock).Sleep(ctx, backoff.Next(minRetry, maxRetry)) != nil {
 			return err
 		}
 	}
@@ -179,21 +173,8 @@ func (j *Job) fail(ctx context.Context, err error) error {
 	return &stopError{err, j.State.Refused}
 }
 
-func (j *Job) now() time.Time {
-	if j.Clock != nil {
-		return j.Clock.Now()
-	}
-	return time.Now()
-}
-
+func (j *Job) now() time.Time                  { return orReal(j.Clock).Now() }
 func (j *Job) since(t time.Time) time.Duration { return j.now().Sub(t) }
-
-func (j *Job) sleep(ctx context.Context, d time.Duration) error {
-	if j.Clock != nil {
-		return j.Clock.Sleep(ctx, d)
-	}
-	return retry.Sleep(ctx, d)
-}
 
 // until polls until done reports true or fails.
 func (j *Job) until(ctx context.Context, every time.Duration, done func() (bool, error)) error {
@@ -201,7 +182,7 @@ func (j *Job) until(ctx context.Context, every time.Duration, done func() (bool,
 		if ok, err := done(); ok || err != nil {
 			return err
 		}
-		if err := j.sleep(ctx, every); err != nil {
+		if err := orReal(j.Clock).Sleep(ctx, every); err != nil {
 			return err
 		}
 	}

@@ -137,7 +137,7 @@ func (s *switchover) switched() bool {
 
 func (s *switchover) options() Options {
 	return Options{
-		Source: s.source, Target: s.target, Within: time.Duration(s.WithinMS) * time.Millisecond,
+		Source: s.source, Target: s.target, clock: s.Clock, Within: time.Duration(s.WithinMS) * time.Millisecond,
 		Tell: func(what string) { s.Journal.Progress(0, 0, "", what) },
 	}
 }

@@ -1,12 +1,15 @@
 package linksim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 
 	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/links"
@@ -35,10 +38,10 @@ func (s *site) remote() admin.Remote { return admin.Remote{Name: fmt.Sprint(s.id
 
 func linkName(a, b *site) string { return fmt.Sprintf("%d-%d", min(a.id, b.id), max(a.id, b.id)) }
 
-// turned makes a cluster read-only while any of its links sends the clients elsewhere.
+// turned makes a cluster read-only while any of its links drains it or redirects its clients.
 func (s *site) turned(x *world) {
 	s.readOnly = ""
-	if slices.ContainsFunc(x.ways, func(w *way) bool { return w.to == s && w.turn == admin.TurnGone }) {
+	if slices.ContainsFunc(x.ways, func(w *way) bool { return w.to == s && (w.turn == admin.TurnGone || metaapi.Turn(w.turn).Leaves()) }) {
 		s.readOnly = "another cluster took over"
 	}
 	s.Described()
@@ -107,7 +110,22 @@ func (c cluster) Remotes(ctx context.Context) (list []admin.Remote, err error) {
 }
 
 func (c cluster) TurnLink(ctx context.Context, name string, q admin.TurnQuery) error {
-	return c.change(ctx, name, func(w *way) { w.turn = q.Turn })
+	var refused error
+	err := c.call(ctx, name, func(w *way) {
+		otherRun := w.turn == admin.TurnLeaving && q.Turn != admin.TurnLeaving && q.Run != "" && q.Run != w.run
+		if otherRun || q.Turn != w.turn && !slices.Contains(q.If, w.turn) {
+			refused = &admin.RefusedError{Status: http.StatusConflict, Message: "the switchover state has changed"}
+			return
+		}
+		if q.Turn == admin.TurnLeft { // handover.T1
+			if rows, err := w.from.Rows(w.from.table); err == nil {
+				c.x.checkAcknowledged(CheckDrained, w.to, w.from, rows)
+			}
+		}
+		w.turn, w.run = q.Turn, q.Run
+		w.to.turned(c.x)
+	})
+	return cmp.Or(err, refused)
 }
 
 func (c cluster) SeedLink(ctx context.Context, name, _, _ string) error {

@@ -13,6 +13,7 @@
 // or one way. In many other runs it is lost, dead or still writing, and the others fail over
 // (failover.go). Usually it returns and fails back. The jobs are killed at random and resume from
 // their stored state.
+// Some runs with two clusters have a switchover instead.
 //
 // The checkers are those of core/sim, and:
 //
@@ -21,6 +22,7 @@
 //     (model.go).
 //   - kept: no row disappears unless a client deleted or overwrote it, it expired, or the operator
 //     confirmed the loss (kept.go).
+//   - drained: when a switchover marks its source as drained, the target has all its writes.
 //   - stream: no applier stops without a cause, no position goes back except by a resync, and a
 //     partition applies nothing of a cluster that it has fenced off.
 //

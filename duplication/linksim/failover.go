@@ -66,6 +66,16 @@ func (x *world) comeBack() {
 	})
 }
 
+// switchOver moves the writes of an active-active link to one of its clusters, and back to both.
+func (x *world) switchOver() {
+	a, b := x.sites[0], x.sites[1]
+	spec := handover.Spec{Link: linkName(a, b), To: b.remote().Name, WithinMS: x.Between(time.Second, 30*time.Second).Milliseconds()}
+	x.operate(x.sites[x.Rand.IntN(2)], handover.KindSwitchover, spec, func() {
+		spec.To = handover.Both
+		x.operate(a, handover.KindSwitchover, spec, func() { x.res.Switched = true })
+	})
+}
+
 // onEachLink runs a job for the link between the lost cluster and each peer in turn, at either end.
 func (x *world) onEachLink(kind, to string, peers []*site, done func()) {
 	if len(peers) == 0 {
@@ -159,9 +169,15 @@ func (r *runner) Retrying(err error) {
 
 func (r *runner) Now() time.Time { return time.Unix(0, 0).Add(r.x.Now()) }
 
-func (r *runner) Sleep(_ context.Context, d time.Duration) error {
+func (r *runner) WithTimeout(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	r.x.After(d, func() { cancel(cause) })
+	return ctx, func() { cancel(nil) }
+}
+
+func (r *runner) Sleep(ctx context.Context, d time.Duration) error {
 	if !r.task.Sleep(d) {
 		return errKilled
 	}
-	return nil
+	return context.Cause(ctx)
 }

@@ -33,8 +33,9 @@ type way struct {
 	// upset: something has given a reason for a seed.
 	upset bool
 
-	// The state of a failover at the target: see admin.Link.
+	// The state of a switchover or failover at the target: see admin.Link.
 	turn           admin.Turn
+	run            string
 	givenUp        string
 	givenUps       int64
 	awaitsFailback bool
@@ -126,7 +127,7 @@ func (x *world) upset() {
 	if x.disaster {
 		x.planDisaster()
 	}
-	if !x.failover && x.Chance(0.3) {
+	if !x.failover && !x.switchover && x.Chance(0.3) {
 		return
 	}
 	kinds := []struct {
@@ -146,7 +147,9 @@ func (x *world) upset() {
 			k.do(w, x.later)
 		})
 	}
-	if x.failover || !x.disaster && x.Chance(0.5) {
+	if x.switchover && len(x.sites) == 2 {
+		x.After(x.Between(0, 8*time.Second), x.switchOver)
+	} else if x.failover || !x.disaster && x.Chance(0.5) {
 		x.After(x.Between(2*time.Second, 8*time.Second), x.lose)
 	}
 }

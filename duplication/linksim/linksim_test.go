@@ -44,8 +44,8 @@ type report struct {
 func runSeed(seed uint64) report {
 	r := linksim.Run(linksim.Plan{Seed: seed})
 	out := report{Text: fmt.Sprintf(
-		"%d clusters (lost one: %t, back: %t, jobs resumed: %d), %d writes, %d records, %d applied, %d conflicts, %d refused, %d failed calls, %d crashes, %d seeds, %d rows, converged after %v; %s",
-		r.Clusters, r.Lost, r.Back, r.Resumed, r.Writes, r.Records, r.Applied, r.Conflicts, r.Refused, r.Failed, r.Crashes, r.Seeds, r.Rows, r.Converged, r.Upset)}
+		"%d clusters (lost one: %t, back: %t, switched: %t, jobs resumed: %d), %d writes, %d records, %d applied, %d conflicts, %d refused, %d failed calls, %d crashes, %d seeds, %d rows, converged after %v; %s",
+		r.Clusters, r.Lost, r.Back, r.Switched, r.Resumed, r.Writes, r.Records, r.Applied, r.Conflicts, r.Refused, r.Failed, r.Crashes, r.Seeds, r.Rows, r.Converged, r.Upset)}
 	var failure *sim.Failure
 	if errors.As(r.Err, &failure) {
 		var tail bytes.Buffer

@@ -62,20 +62,24 @@ func (x *world) checkModel(s *site) {
 		x.Fail(CheckConverged, "read the rows: %v", err)
 		return
 	}
-	now := keys.ExpiryNow(s.All()[0].Wall().Add(2 * maxOffset)) // of any cluster
 	for _, from := range x.sites {
-		if (x.res.Lost || x.struck) && from == x.sites[0] {
-			continue
+		if !(x.res.Lost || x.struck) || from != x.sites[0] {
+			x.checkAcknowledged(CheckConverged, from, s, rows)
 		}
-		for _, key := range slices.Sorted(maps.Keys(x.model.rows[from.id])) {
-			want := x.model.rows[from.id][key]
-			row, found := rows[key]
-			found = found && !row.Timetag.Deleted() // an older one is left where a newer one went before the link was added again
-			removed := x.model.unsure[key] > 0 || x.model.gone[key] > want.Timetag
-			if found && row.Timetag < want.Timetag || !found && want.Live(now) && !removed {
-				x.Fail(CheckConverged, "cluster %d had acknowledged %v of key %q, and all have %v (found: %t)", from.id, want.Timetag, key, row, found)
-				return
-			}
+	}
+}
+
+// checkAcknowledged fails a checker if the rows of cluster s lack a write that from has acknowledged.
+func (x *world) checkAcknowledged(checker string, from, s *site, rows map[string]sim.Row) {
+	now := keys.ExpiryNow(s.All()[0].Wall().Add(2 * maxOffset)) // of any cluster
+	for _, key := range slices.Sorted(maps.Keys(x.model.rows[from.id])) {
+		want := x.model.rows[from.id][key]
+		row, found := rows[key]
+		found = found && !row.Timetag.Deleted() // an older one is left where a newer one went before the link was added again
+		removed := x.model.unsure[key] > 0 || x.model.gone[key] > want.Timetag
+		if found && row.Timetag < want.Timetag || !found && want.Live(now) && !removed {
+			x.Fail(checker, "cluster %d had acknowledged %v of key %q, and cluster %d has %v (found: %t)", from.id, want.Timetag, key, s.id, row, found)
+			return
 		}
 	}
 }

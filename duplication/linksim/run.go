@@ -25,6 +25,7 @@ const (
 	CheckConverged = "converged"
 	CheckStream    = "stream"
 	CheckKept      = "kept"
+	CheckDrained   = "drained"
 )
 
 // Plan is one run.
@@ -49,6 +50,7 @@ type Result struct {
 	Upset     string // what was done to links, "" = nothing
 	Lost      bool   // one cluster was given up
 	Back      bool   // and has come back
+	Switched  bool   // a switchover has finished
 	Resumed   int    // jobs that were killed and resumed
 	// Converged is how long after the last fault and the last write all clusters were equal.
 	Converged time.Duration
@@ -96,11 +98,12 @@ type world struct {
 	last  int64         // of the numbers that control planes gave
 	model *model
 
-	direction links.Direction // of all links; the first cluster is their source
-	disaster  bool            // the run has one, and no failover
-	failover  bool            // the run has one for certain
-	struck    bool            // it has happened
-	restarted hlc.Timestamp   // when the first cluster came back from a rollback
+	direction  links.Direction // of all links; the first cluster is their source
+	disaster   bool            // the run has one, and no failover
+	failover   bool            // the run has one for certain
+	switchover bool            // the run has one if it has two clusters
+	struck     bool            // it has happened
+	restarted  hlc.Timestamp   // when the first cluster came back from a rollback
 
 	returned bool        // the lost cluster answers again
 	jobs     []*sim.Task // all attempts of switchovers, failovers and failbacks
@@ -115,6 +118,7 @@ func Run(p Plan) *Result {
 	sim.InWorld(p.Seed, p.Verbose, func(w *sim.World) {
 		x := &world{World: w, res: res, seen: map[pair]stream.Position{}, ended: map[pair]bool{}, model: newModel()}
 		res.Trace, x.disaster, x.failover = w.Trace, p.Seed%4 != 3, p.Seed%8 == 7
+		x.switchover = p.Seed%16 == 11
 		defer x.end()
 		x.run()
 		res.Err = w.Err()
