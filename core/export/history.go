@@ -8,7 +8,7 @@ import (
 )
 
 // Histories are the exceptions to Vector: the holes of the partition's own log, and those of the
-// logs that it receives (stream.S6).
+// logs that it receives (S6).
 func (h *Header) Histories() stream.Histories {
 	all := stream.Histories{{Cluster: h.Cluster, Partition: h.Partition, Partitions: h.Partitions, Holes: h.Holes}}
 	for i := range h.Seeds {
