@@ -16,14 +16,14 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: "the control plane has not taken node {{ $labels.instance }} in"
+          summary: "the control plane has not admitted node {{ $labels.instance }}"
           action: "look into its log: wrong cluster, a node id that is taken, or no control plane to be found"
 
       - alert: PegasusReplicaQuarantined
         expr: pegasus_quarantined_replicas > 0
         labels: {severity: page}
         annotations:
-          summary: "{{ $value }} replicas on {{ $labels.instance }} do not run"
+          summary: "{{ $value }} replicas on {{ $labels.instance }} are not running"
           action: "pegasus partition ls --down names them and the reason; they are made anew from others"
 
       - alert: PegasusGroupsWithoutLeader
@@ -31,7 +31,7 @@ groups:
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: "{{ $value }} groups on {{ $labels.instance }} know no leader"
+          summary: "{{ $value }} raft groups on {{ $labels.instance }} have no leader"
           action: "pegasus partition ls --down: is a majority of their nodes alive?"
 
       - alert: PegasusScheduleLate
@@ -39,7 +39,7 @@ groups:
         for: 10m
         labels: {severity: page}
         annotations:
-          summary: "schedule {{ $labels.schedule }} has had no good backup for {{ $value | humanizeDuration }}"
+          summary: "schedule {{ $labels.schedule }} has had no successful backup for {{ $value | humanizeDuration }}"
           action: "pegasus backup schedule ls and pegasus job ls say why; set the limit to the longest pause of your schedules and some hours"
 
       - alert: PegasusRehearsalLate
@@ -47,7 +47,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "no backup was seen to be restorable for {{ $value | humanizeDuration }}: {{ with $labels.table }}table {{ . }}{{ else }}schedule {{ $labels.schedule }}{{ end }}"
+          summary: "no restore test has passed for {{ $value | humanizeDuration }}: {{ with $labels.table }}table {{ . }}{{ else }}schedule {{ $labels.schedule }}{{ end }}"
           action: "pegasus job ls says why a rehearsal failed; set the limit to the longest pause of your rehearsals, and a day"
 
       - alert: PegasusDiskFull
@@ -77,7 +77,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "one sync in a hundred takes {{ $value }} s on {{ $labels.instance }}"
+          summary: "the p99 of disk syncs is {{ $value }} s on {{ $labels.instance }}"
           action: "every write waits for it: pegasus doctor measures the disk"
 
       - alert: PegasusReplicasLagBehind
@@ -101,7 +101,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "more than one request in a hundred on table {{ $labels.table }} fails"
+          summary: "more than 1 % of the requests on table {{ $labels.table }} fail"
           action: "overload or missing leaders: pegasus partition ls --down, and the nodes' logs"
 
       - alert: PegasusThrottled
@@ -109,7 +109,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "table {{ $labels.table }} rejects {{ $value }} requests per second by its own throttle"
+          summary: "table {{ $labels.table }} rejects {{ $value }} requests per second by its throttle"
           action: "pegasus table env get {{ $labels.table }}"
 
       - alert: PegasusLinkStopped
@@ -132,7 +132,7 @@ groups:
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: "the tables of link {{ $labels.link }} were not compared for {{ $value | humanizeDuration }}"
+          summary: "the tables of link {{ $labels.link }} have not been verified for {{ $value | humanizeDuration }}"
           action: "pegasus link status: only a link that runs is compared; pegasus job ls says why a comparison failed, or how far it is"
 
       - alert: PegasusLinkFenced
@@ -156,7 +156,7 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "the log archive of table {{ $labels.table }} is {{ $value }} s behind: so much is lost with the datacentre"
+          summary: "the log archive of table {{ $labels.table }} is {{ $value }} s behind: that is the RPO if the datacentre is lost"
           action: "pegasus archive status says why; past --retain-time moments are lost until the next backup"
 
       - alert: PegasusCutsMissing
@@ -164,7 +164,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "the partitions of table {{ $labels.table }} have not been cut together for {{ $value }} s"
+          summary: "table {{ $labels.table }} has had no consistent cut for {{ $value }} s"
           action: "restores with --at, and links of mode consistent, reach up to the newest cut only: the log of the control plane's leader says what fails the cuts"
 
       - alert: PegasusLinkPaused
@@ -180,5 +180,5 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value }} writes a second of {{ $labels.name }} lose against later ones of another cluster"
+          summary: "{{ $value }} writes per second of {{ $labels.name }} lose last-write-wins conflicts with another cluster"
           action: "let each side write rows of its own where that matters"

@@ -236,7 +236,7 @@ func TestSetsOfAnyShape(t *testing.T) {
 		}
 		c.write(1, "after")
 		p.create(id+"again", url)
-		if j := p.end(id + "again"); j.Phase != job.Done || !strings.Contains(j.Why, "before") {
+		if j := p.end(id + "again"); j.Phase != job.Done || !strings.Contains(j.Why, "already ingested") {
 			t.Errorf("a second time: %s: %s", j.Phase, j.Why)
 		}
 		if got := c.rows()[string(rowKey(1))]; got != "after" {
