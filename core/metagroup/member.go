@@ -239,6 +239,10 @@ func (m *Member) absorb(self *metaapi.RollCall, confIndex uint64, v view) (retir
 		if m.confirmed && (a.Epoch == self.Epoch || confIndex == 0) && removed(self, confIndex, a) {
 			m.confirmed, m.sequence, m.waits = false, self.LogSequence, "it was removed from the group"
 		}
+		// Configuration indexes of different epochs are not comparable, so only the leader's list counts.
+		if m.confirmed && a.Epoch > self.Epoch && removed(self, 0, a) {
+			m.confirmed, m.sequence, m.waits = false, self.LogSequence, "the control plane was rebuilt"
+		}
 	}
 	retired = !m.confirmed && v.removes(self.Node) && !slices.Contains(v.nodes(), self.Node)
 	if retired && !m.retired {

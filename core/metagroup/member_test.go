@@ -576,3 +576,30 @@ func TestRebuild(t *testing.T) {
 	w.run(3)
 	w.expect("restarted", 1, 2, 3)
 }
+
+// A member that kept its disk and kept running joins a group that was rebuilt elsewhere.
+func TestRunningMemberJoinsRebuiltGroup(t *testing.T) {
+	w := formed(t)
+	w.leader = 0
+	for _, id := range []keys.NodeID{2, 3} {
+		w.nodes[id].wipe()
+		w.nodes[id].start()
+	}
+	w.run(3)
+	w.expect("without a quorum", 1)
+	if err := w.nodes[3].member.Rebuild(nil); err != nil {
+		t.Fatal(err)
+	}
+	w.run(3)
+	w.expect("before the new group has a leader", 1, 3)
+
+	w.leader, w.members, w.conf = 3, w.nodes[3].replica.initial, 1
+	w.run(20)
+	w.expect("rebuilt", 1, 2, 3)
+	if g := w.nodes[1].replica; g.epoch != 1 || !w.isMember(g.id.Member) {
+		t.Errorf("node 1 is member %d of epoch %d; the new group has %+v", g.id.Member, g.epoch, w.members)
+	}
+	if len(w.members) != 3 || slices.ContainsFunc(w.members, func(m replica.Member) bool { return m.Learner }) {
+		t.Errorf("members %+v, want three voters", w.members)
+	}
+}
