@@ -3067,23 +3067,32 @@ components:
           type: string
       type: object
     handover.Spec:
+      description: Spec is the request for a switchover, failover or failback. Send a failover to the link's target, and the others to either cluster.
       properties:
         by:
+          description: the operator, shown in the link's status
           type: string
         force:
+          description: Force fails over although the source answers. The writes that it still accepts are lost.
           type: boolean
         link:
+          description: its name
           type: string
         now:
+          description: Now fails over without applying the backlog, which is lost.
           type: boolean
         reverts:
+          description: "Reverts is the failover that a failback reverts: the link's \"given_ups\" at the cluster that took over. 0 = the latest one when the job starts."
           format: int64
           type: integer
         to:
+          description: To is the cluster that accepts the writes after a switchover, or "both" to return an active-active link to two writers. "" = the cluster that is read-only now.
           type: string
         why:
+          description: the reason, shown there too
           type: string
         within_ms:
+          description: WithinMS is how long a switchover may reject writes before it is undone; 0 = 10 s.
           format: int64
           type: integer
       type: object

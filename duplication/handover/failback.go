@@ -29,6 +29,7 @@ func (f *failback) steps() ([]step, func(context.Context) error) {
 // cluster that keeps accepting writes.
 type FailbackPlan struct {
 	Returned, Table, Serving string
+	ReturnedMeta             []string
 	Reverts                  int64 // see Spec
 }
 
@@ -40,7 +41,7 @@ func (j *Job) PlanFailback(ctx context.Context) (FailbackPlan, error) {
 		return FailbackPlan{}, err
 	}
 	err := f.check(ctx)
-	return FailbackPlan{f.returned.Name, f.returned.Link.Table, f.serving.Name, f.State.Fence}, err
+	return FailbackPlan{f.returned.Name, f.returned.Link.Table, f.serving.Name, f.returned.Meta, f.State.Fence}, err
 }
 
 func (f *failback) reload(ctx context.Context) (err error) {

@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/duplication/applier"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -34,6 +35,10 @@ type FailoverReport struct {
 	Others []string `json:"others,omitempty"`
 	// ToCome describes the backlog that is not applied; "" = none is known.
 	ToCome string `json:"to_come,omitempty"`
+	// KafkaUnreachable is set if the target cannot read Kafka, which may have later writes.
+	KafkaUnreachable bool `json:"kafka_unreachable,omitempty"`
+	// SourceAnswers is set by a dry run if the failover would be refused without Spec.Force.
+	SourceAnswers bool `json:"source_answers,omitempty"`
 }
 
 type failover struct {
@@ -63,8 +68,11 @@ func (j *Job) PlanFailover(ctx context.Context, check bool) (*FailoverReport, er
 	if err := f.reload(ctx); err != nil {
 		return nil, err
 	}
-	err := f.check(ctx)
-	return f.State.Failover, err
+	if err := f.check(ctx); err != nil {
+		return nil, err
+	}
+	f.State.Failover.SourceAnswers = !check && !j.Force && j.Network.Answers(ctx, f.source)
+	return f.State.Failover, nil
 }
 
 func (f *failover) reload(ctx context.Context) (err error) {
@@ -109,6 +117,9 @@ func (f *failover) check(ctx context.Context) error {
 	}
 	if r.ToCome != "" && !f.Now {
 		return refusef("%s. --now fails over without these writes", r.ToCome)
+	}
+	if in := f.target.Link.In; in != nil {
+		r.KafkaUnreachable = in.States[string(applier.SourceUnreachable)] > 0
 	}
 	oldest := hlc.MaxTimestamp
 	for _, o := range held {

@@ -188,7 +188,7 @@ func drain(ctx context.Context, opts *Options, before metaapi.Turn) (r Report, e
 			return r, opts.Source.Turn(ctx, metaapi.TurnLeft, metaapi.TurnLeaving)
 		}
 		if serr := opts.clock.Sleep(ctx, poll); serr != nil {
-			return r, fmt.Errorf("%w: %w", serr, err)
+			return r, timedOut(serr, err)
 		}
 	}
 }
@@ -204,9 +204,17 @@ func await(ctx context.Context, opts *Options, s Side, ok func(h *export.Header)
 			return heads, nil
 		}
 		if serr := opts.clock.Sleep(ctx, poll); serr != nil {
-			return nil, fmt.Errorf("%w: %w", serr, err)
+			return nil, timedOut(serr, err)
 		}
 	}
+}
+
+// timedOut adds the last error of a wait to the reason why the wait ended, unless it only repeats it.
+func timedOut(reason, last error) error {
+	if errors.Is(last, reason) {
+		return reason
+	}
+	return fmt.Errorf("%w: %w", reason, last)
 }
 
 // undoWithin bounds what is done after the caller has given up.

@@ -25,22 +25,24 @@ const (
 // Both is the Spec.To that lets both clusters of an active-active link accept writes again.
 const Both = "both"
 
-// Spec is the request for a job.
+// Spec is the request for a switchover, failover or failback. Send a failover to the link's target,
+// and the others to either cluster.
 type Spec struct {
-	Link string `json:"link"`
-	// To is the cluster that accepts writes after a switchover, or Both. "" = the read-only one.
+	Link string `json:"link"` // its name
+	// To is the cluster that accepts the writes after a switchover, or "both" to return an
+	// active-active link to two writers. "" = the cluster that is read-only now.
 	To string `json:"to,omitempty"`
 	// WithinMS is how long a switchover may reject writes before it is undone; 0 = 10 s.
 	WithinMS int64 `json:"within_ms,omitempty"`
-	// Force fails over although the source answers.
+	// Force fails over although the source answers. The writes that it still accepts are lost.
 	Force bool `json:"force,omitempty"`
 	// Now fails over without applying the backlog, which is lost.
 	Now bool `json:"now,omitempty"`
-	// Reverts is the failover that a failback reverts: the link's "given_ups" at the cluster that took
-	// over. 0 = the latest one when the job starts.
+	// Reverts is the failover that a failback reverts: the link's "given_ups" at the cluster that
+	// took over. 0 = the latest one when the job starts.
 	Reverts int64  `json:"reverts,omitempty"`
-	By      string `json:"by,omitempty"`
-	Why     string `json:"why,omitempty"`
+	By      string `json:"by,omitempty"`  // the operator, shown in the link's status
+	Why     string `json:"why,omitempty"` // the reason, shown there too
 }
 
 // State is the data that a job stores with each step. After the last one it is the result.

@@ -2,8 +2,10 @@ package handover
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/export"
@@ -110,7 +112,9 @@ func (j *Job) openPeer(ctx context.Context, here *Site) (*Site, error) {
 		return nil, err
 	}
 	there, err := j.open(ctx, far)
-	if err != nil {
+	if errors.Is(err, admin.ErrUnreachable) {
+		return nil, fmt.Errorf("cluster %s does not answer at %s, and both clusters must be up: start it, or check the network", far.Name, strings.Join(far.Meta, ", "))
+	} else if err != nil {
 		return nil, err
 	}
 	back, err := RemoteOf(ctx, there.control, here.ID)

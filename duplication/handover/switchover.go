@@ -156,7 +156,7 @@ func (s *switchover) switchOver(ctx context.Context) error {
 	if err == nil {
 		s.State.Switchover.Report = report
 	} else if s.source.reload(ctx) == nil && !s.source.draining() && !s.switched() || errors.Is(err, errLeaves) {
-		return &stopError{error: err} // it was undone
+		return stopf("the switchover was undone, and %s has kept the writes: %w", s.source.Name, err)
 	}
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +14,8 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 )
+
+const kafkaWarning = "this cluster cannot reach Kafka, so the later writes that Kafka may have are lost too"
 
 // FailoverView is what `pegasus link failover` prints.
 type FailoverView handover.FailoverReport
@@ -36,7 +39,13 @@ func (v FailoverView) Table() render.Table {
 	} else if v.Torn {
 		t.Note += " THE TABLE IS AT NO CONSISTENT POINT: a partition was resynced, and the others have not caught up with it."
 	}
+	if v.KafkaUnreachable {
+		t.Note += "\nWARNING: " + kafkaWarning + "."
+	}
 	if v.DryRun {
+		if v.SourceAnswers {
+			t.Note += fmt.Sprintf("\nCluster %s answers, so the failover needs --force. pegasus link switch %s loses no writes.", v.Lost, v.Link)
+		}
 		if v.Fence > 0 {
 			t.Note += fmt.Sprintf("\nClients could write here after %s: the fence is strict, and %s holds a write lease until then.", v.Fence.Round(time.Second), v.Lost)
 		}
@@ -62,6 +71,9 @@ func (v FailoverView) question() string {
 	} else if !v.Point.IsZero() {
 		after = "its consistent point of " + app.StampMillis(v.Point)
 	}
+	if v.KafkaUnreachable {
+		after += " (" + kafkaWarning + ")"
+	}
 	return fmt.Sprintf("fail over from cluster %s and accept writes here; you may LOSE writes it accepted after %s", v.Lost, after)
 }
 
@@ -72,7 +84,8 @@ func newLinkFailoverCmd(a *app.App) *cobra.Command {
 		Annotations: map[string]string{app.Waits: "job"},
 		Short:       "Accept writes at a link's target after its source is lost (may lose writes)",
 		Long: `Accept writes at the target of a link (--meta) after its source is lost. Writes that the source
-acknowledged but had not published to Kafka are lost; --dry-run shows the recovery point.
+acknowledged but had not published to Kafka are lost. If this cluster cannot reach Kafka, so are the
+writes that it has not read from there. --dry-run shows the recovery point.
 
 The failover applies the backlog in Kafka, fences off the source so that nothing more of it is
 applied, and opens the table. It runs as a job on the cluster, and continues if this command is
@@ -103,6 +116,9 @@ If three clusters share the table, fail over at both survivors. The second failo
 				if err := a.Confirm(ctx, false, FailoverView(*plan).question(), j.Link); err != nil {
 					return err
 				}
+			}
+			if _, err := h.c.Link(ctx, j.Link); err != nil { // a misspelled name starts no job
+				return err
 			}
 			err := h.run(ctx)
 			if r := j.State.Failover; r != nil && r.Writable > 0 { // also if reconciling failed
@@ -146,7 +162,14 @@ continues if this command is interrupted.`,
 				if err := a.Confirm(ctx, *yes, question, j.Link); err != nil {
 					return err
 				}
-				return h.run(ctx)
+				if err := h.run(ctx); err != nil {
+					return err
+				}
+				failedOver := time.Unix(plan.Reverts, 0) // a failover is numbered by its time
+				fmt.Fprintf(a.Stderr, "The rolled-back writes, if any, are in lost/%s.* in the data directories of cluster %s.\n"+
+					"To count the rows that can be restored: pegasus link undelete %s --since %s --dry-run --meta %s\n",
+					j.Link, plan.Returned, plan.Table, failedOver.UTC().Format(time.RFC3339), strings.Join(plan.ReturnedMeta, ","))
+				return nil
 			})
 		})
 	}

@@ -78,11 +78,11 @@ func turnText(k admin.Link) string {
 	text := ""
 	switch k.Turn {
 	case admin.TurnLeaving:
-		text = "leaving" + at + ": switchover is draining, and neither cluster accepts writes. If it was interrupted: pegasus link switch " + k.Name
+		text = "draining" + at + ": a switchover is running, and neither cluster accepts writes. See pegasus job ls, or: pegasus link switch " + k.Name + " --to " + k.Remote
 	case admin.TurnLeft:
-		text = "left" + at + ": " + k.Remote + " has all writes and is about to take over. If it does not: pegasus link switch " + k.Name
+		text = "drained" + at + ": " + k.Remote + " has all writes and is about to take over. If it does not: pegasus link switch " + k.Name + " --to " + k.Remote
 	case admin.TurnGone:
-		text = "gone" + at + ": clients of this cluster are redirected to " + k.Remote
+		text = "redirecting" + at + ": clients of this cluster are redirected to " + k.Remote
 	case admin.TurnServing:
 		text = "serving" + at
 	}

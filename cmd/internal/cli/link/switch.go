@@ -46,8 +46,9 @@ writes, and the first redirects its clients there. If that takes longer than --w
 switchover is undone. It is refused while a bulk load into the table is running.
 
 The switchover runs as a job on the cluster, and continues if this command is interrupted.
+Only a command with --to is safe to repeat: without it, a second one moves the writes back.
 With direction: both, --to both lets both clusters accept writes again.`,
-		Example: "  pegasus link switch users-to-rome --dry-run\n  pegasus link switch users-to-rome --reason \"network maintenance in paris\"",
+		Example: "  pegasus link switch users-to-rome --dry-run\n  pegasus link switch users-to-rome --to rome --reason \"network maintenance in paris\"",
 		Args:    cobra.ExactArgs(1),
 	}
 	dryRun, access := app.DryRunFlag(cmd), accessFlags(cmd, bothClusters)

@@ -223,6 +223,9 @@ func why(ctx context.Context, a *app.App, c app.Cluster, name string) (_ WhyView
 			d.Stage, d.What, d.Fix = stageApply, "the link is missing at one end", applyAll
 		default:
 			d.Stage, d.Fix = stageApply, "start cluster "+far.Name+", or run this where its control plane can be reached"
+			if far.Name == from {
+				d.Fix += ". If it is lost: pegasus link failover {link} --dry-run --meta {target}"
+			}
 		}
 		d.Fix = strings.NewReplacer(
 			"{link}", name, "{source}", strings.Join(sourceMetas, ","), "{target}", strings.Join(targetMetas, ","),
