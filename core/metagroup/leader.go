@@ -132,6 +132,9 @@ func (m *Member) Rebuild(rows []meta.Row) error {
 	if err != nil {
 		return err
 	}
+	m.mu.Lock()
+	m.rebuilder = true
+	m.mu.Unlock()
 	if old != 0 {
 		if err := m.opts.Host.Remove(keys.ReplicaID{Partition: Partition, Member: old}); err != nil {
 			return err

@@ -143,6 +143,7 @@ type Member struct {
 	configured, learned map[keys.NodeID]metaapi.NodeAddr // from meta.members, and from other members
 	serving             keys.NodeID                      // the leader at the last roll call, 0 = none answered
 	retired             bool                             // an operator has removed this node from the control plane
+	rebuilder           bool                             // Rebuild has run here, or is running
 }
 
 // NewMember returns a member that takes part in nothing before its first Step.
@@ -348,6 +349,9 @@ func (m *Member) RollCall(_ context.Context, q *metaapi.RollCall) (*metaapi.Roll
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.rebuilder && !reply.Formed { // callers would take it for a new member, and found an empty cluster
+		return &metaapi.RollCallReply{Refused: fmt.Sprintf("node %d is rebuilding the control plane", m.opts.Self)}, nil
+	}
 	reply.Complete, reply.Confirmed = m.roll.Complete, m.confirmed
 	if q.Addr.PeerAddr != "" && (q.Confirmed || !m.alive(q.Node)) { // a duplicate node.id must not displace a live member
 		m.learned[q.Node] = q.Addr

@@ -43,6 +43,7 @@ type machine struct {
 	failed   string
 	lists    []keys.NodeID // its meta.members; nil = all nodes
 	cluster  uint8
+	creating func() error // runs before a replica is created; its error fails that
 }
 
 type fakeGroup struct {
@@ -123,6 +124,11 @@ func (m *machine) Failed() (keys.ReplicaID, string, bool) {
 func (m *machine) Create(spec replica.Spec) error {
 	if m.replica != nil {
 		return replica.ErrExists
+	}
+	if m.creating != nil {
+		if err := m.creating(); err != nil {
+			return err
+		}
 	}
 	if !spec.Gated {
 		m.w.t.Errorf("node %d makes a replica that does not wait", m.id)
@@ -601,5 +607,60 @@ func TestRunningMemberJoinsRebuiltGroup(t *testing.T) {
 	}
 	if len(w.members) != 3 || slices.ContainsFunc(w.members, func(m replica.Member) bool { return m.Learner }) {
 		t.Errorf("members %+v, want three voters", w.members)
+	}
+}
+
+// Wiped members must not found an empty cluster while the survivor is without a replica.
+func TestNoEmptyClusterBesideASurvivor(t *testing.T) {
+	rebuild := func(w *world) error {
+		return w.nodes[1].member.Rebuild([]meta.Row{{Key: []byte("k"), Value: []byte("v")}})
+	}
+	for name, lose := range map[string]func(w *world){
+		"during a rebuild, by a member that never knew the founders": func(w *world) {
+			clear(w.nodes[1].member.roll.Members)
+			w.nodes[1].creating = func() error {
+				w.nodes[2].member.Step(t.Context())
+				w.nodes[3].member.Step(t.Context())
+				return nil
+			}
+			if err := rebuild(w); err != nil {
+				w.t.Fatal(err)
+			}
+		},
+		"after an interrupted rebuild": func(w *world) {
+			w.nodes[1].creating = func() error { return errors.New("crash") }
+			if err := rebuild(w); err == nil {
+				w.t.Fatal("the rebuild succeeded")
+			}
+			w.nodes[1].creating = nil
+			w.nodes[1].start()
+		},
+		"with a replica that does not open": func(w *world) {
+			w.nodes[1].failed = "torn"
+			w.nodes[1].start()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := formed(t)
+			w.leader = 0
+			for _, id := range []keys.NodeID{2, 3} {
+				w.nodes[id].wipe()
+				w.nodes[id].start()
+			}
+			w.run(3)
+			lose(w)
+			w.run(5)
+			for id, m := range w.nodes {
+				if m.replica != nil && m.failed == "" && m.replica.epoch == 0 {
+					t.Fatalf("node %d has founded an empty group", id)
+				}
+			}
+			if err := rebuild(w); err != nil {
+				t.Fatal(err)
+			}
+			w.leader, w.members, w.conf = 1, w.nodes[1].replica.initial, 1
+			w.run(20)
+			w.expect("rebuilt", 1, 2, 3)
+		})
 	}
 }

@@ -95,7 +95,8 @@ const (
 // confIndex is that of the configuration on its own disk, patient that it shall wait for all answers where a majority would do.
 func judge(self *metaapi.RollCall, confIndex uint64, v view, others []keys.NodeID, answers map[keys.NodeID]*metaapi.RollCallReply, patient bool) (ruling, string) {
 	for _, id := range slices.Sorted(maps.Keys(answers)) {
-		if a := answers[id]; a.Formed {
+		// A member's roll outlives its replica, and still proves that there was a group.
+		if a := answers[id]; a.Formed || !self.Formed && a.Known != nil {
 			if why := contradiction(self, confIndex, a); why != "" {
 				return rulingJoin, why
 			}
