@@ -52,7 +52,7 @@ func (c *Client) noteGap(partition int, g gap) {
 // Open checks the settings and returns a client. Nothing is sent yet. The caller calls Close.
 func Open(k links.Kafka, topic string) (*Client, error) {
 	if len(k.Brokers) == 0 {
-		return nil, fmt.Errorf("Kafka %s has no brokers: list them in the links file", k.Name)
+		return nil, fmt.Errorf("no brokers for Kafka %s: list them in the links file", k.Name)
 	}
 	login, err := mechanism(k.SASL)
 	if err != nil {
