@@ -15,7 +15,7 @@ import (
 // the configuration itself, may be who reads it.
 func TestEveryKeyIsRead(t *testing.T) {
 	var source strings.Builder
-	for _, pattern := range []string{"*.go", "../../pegasus/server.go", "../../pegasus/doctor.go", "../config/server.go", "../remote/remote.go"} {
+	for _, pattern := range []string{"*.go", "../cli/server/server.go", "../cli/server/doctor.go", "../config/server.go", "../remote/remote.go"} {
 		files, err := filepath.Glob(pattern)
 		if err != nil || len(files) == 0 {
 			t.Fatalf("%s: %v", pattern, err)

@@ -96,7 +96,7 @@ func TestLinkPlanRefuses(t *testing.T) {
 		"restored, merged":           {existing("merge"), restored, 3, "With on_existing: restored, it overwrites"},
 		"restored, and it counts":    {existing("restored"), restored, 0, "add"},
 		"neither was restored":       {existing("restored"), func(*clitest.Linked) {}, 3, "needs a restored table, and neither side has one"},
-		"consistent, Kafka anywhere": {consistent, func(*clitest.Linked) {}, 3, "consistent needs a Kafka that is there when paris is lost"},
+		"consistent, Kafka anywhere": {consistent, func(*clitest.Linked) {}, 3, "consistent needs a Kafka that survives the loss of paris"},
 		"consistent, Kafka there":    {strings.Replace(consistent, "{name: k,", "{name: k, at: rome,", 1), func(*clitest.Linked) {}, 0, "add"},
 		"strict":                     {strings.Replace(clitest.LinksText, "kafka: k}", "kafka: k, fence: strict}", 1), func(*clitest.Linked) {}, 0, "add"},
 		"no table here":              {clitest.LinksText, func(l *clitest.Linked) { l.Paris.TableList = nil }, 3, "table users does not exist at paris"},
