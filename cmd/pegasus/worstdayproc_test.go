@@ -85,7 +85,7 @@ func TestRestoreFromUnwritableHDFS(t *testing.T) {
 	restoreFrom(folder+"/.snapshot/s", "users")
 	o.must(app.ExitFailed, "does not exist", "restore start --wait --table typo --from "+folder+"/.snapshot/typo")
 	o.await(app.ExitUnhealthy, "running, needs backup", "archive status users") // it has followed the name
-	o.await(app.ExitUnhealthy, "was ingested; make a backup", "archive status users")
+	o.await(app.ExitUnhealthy, "was ingested; run pegasus backup create", "archive status users")
 	o.must(app.ExitOK, "", "backup create --tables users --wait --to "+folder)
 	o.await(app.ExitOK, `"base_backup": "present"`, "archive status users -o json")
 	restoreFrom(asReader, "as_reader")
