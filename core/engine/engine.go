@@ -50,6 +50,7 @@ type Engine struct {
 	l0Sublevels atomic.Int32  // as of settled
 	tableBytes  atomic.Pointer[tablesSize]
 	room        chan struct{} // holds one token when a flush or compaction has ended
+	stepping    chan struct{} // holds one token while a step of a manual compaction runs
 }
 
 // segmentsPerMemTable is how finely unflushed bytes are accounted for.
@@ -85,6 +86,7 @@ func newEngine(dir string, opts Options) *Engine {
 		users:     newUsers(),
 		closing:   make(chan struct{}),
 		room:      make(chan struct{}, 1),
+		stepping:  make(chan struct{}, 1),
 		snapshots: make(map[*Snapshot]struct{}),
 	}
 	if e.shared == nil {
@@ -244,6 +246,7 @@ func (e *Engine) release() error {
 	known := e.failure.tripped()
 	close(e.fence.closing)
 	e.fence.space.End()
+	e.stepping <- struct{}{} // Pebble never answers a manual compaction that is queued when it closes
 	var errs []error
 	if e.db != nil {
 		errs = append(errs, e.db.Close())

@@ -11,6 +11,8 @@ var (
 	ErrFailed = errors.New("engine failed")
 	// ErrReadOnly: the engine was opened with Options.ReadOnly.
 	ErrReadOnly = errors.New("engine is read-only")
+	// ErrNoSpace: a manual compaction stopped because it would have filled the disk.
+	ErrNoSpace = errors.New("not enough free disk space")
 	// ErrCorrupt: the directory holds bytes that this package cannot have written.
 	ErrCorrupt = errors.New("engine data corrupt")
 )

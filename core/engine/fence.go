@@ -317,7 +317,7 @@ func (f *fencedFile) Write(p []byte) (int, error) {
 	if err := f.fence.checkSlowly("write", f.name); err != nil {
 		return 0, err
 	}
-	if err := f.fence.merges.rest(f.name); err != nil {
+	if err := f.fence.merges.rest(f.name, len(p)); err != nil {
 		return 0, err
 	}
 	n, err := f.File.Write(p)

@@ -19,12 +19,15 @@ import (
 // While engines are still taking the load in, clients wait for each of them in turn, so all compactions that begin then make way altogether: most of them
 // come from the flushes before the ingests, and would write all of the table anew.
 //
+// Compactions that run during a step of a manual compaction are throttled in the same way.
+//
 // An engine has one compaction at a time. Its events come in order, so what is not atomic needs no lock.
 type merges struct {
 	shared  *Shared
 	behind  *atomic.Int32           // sublevels of level 0
 	loaded  map[pebble.FileNum]bool // tables above the last level with ingested rows, which have to be merged once more
 	merging bool                    // the compaction at hand has such rows
+	step    atomic.Pointer[step]    // of a manual compaction, nil if none runs
 	output  atomic.Pointer[mergeOutput]
 	closing <-chan struct{}
 	failed  <-chan struct{}
@@ -33,6 +36,7 @@ type merges struct {
 // mergeOutput is the table that such a compaction writes.
 type mergeOutput struct {
 	path  string
+	step  *step     // nil unless the compaction is manual
 	since time.Time // the last rest ended
 }
 
@@ -112,8 +116,9 @@ func (m *merges) begin(c *pebble.CompactionInfo) {
 }
 
 func (m *merges) created(t *pebble.TableCreateInfo) {
-	if t.Reason == "compacting" && (m.merging || m.shared.ingesting()) {
-		m.output.Store(&mergeOutput{path: t.Path, since: time.Now()})
+	s := m.step.Load()
+	if t.Reason == "compacting" && (m.merging || s != nil || m.shared.ingesting()) {
+		m.output.Store(&mergeOutput{path: t.Path, step: s, since: time.Now()})
 	}
 }
 
@@ -136,7 +141,7 @@ func (m *merges) end(c *pebble.CompactionInfo) {
 }
 
 // rest is called before each write to a file. Close does not wait for a merge: it begins anew when the engine is opened again.
-func (m *merges) rest(path string) error {
+func (m *merges) rest(path string, n int) error {
 	o := m.output.Load()
 	if o == nil || o.path != path {
 		return nil
@@ -146,8 +151,13 @@ func (m *merges) rest(path string) error {
 		return pebble.ErrCancelledCompaction
 	default:
 	}
+	if o.step != nil {
+		if err := o.step.admit(n); err != nil {
+			return err
+		}
+	}
 	worked := time.Since(o.since)
-	if worked < mergePiece {
+	if worked < mergePiece || m.shared.opts.Rest == nil {
 		return nil
 	}
 	// Work without a rest is not counted either: others would have to make up for it.
@@ -158,13 +168,13 @@ func (m *merges) rest(path string) error {
 			if m.shared.ingesting() {
 				left = restPiece
 			}
-			if left <= 0 {
+			if left <= 0 || o.step.ended() {
 				break
 			}
 			open = m.pause(min(left, restPiece))
 		}
 	}
-	for open := true; open && !m.shared.turns.take(m, time.Now()); {
+	for open := true; open && !o.step.ended() && !m.shared.turns.take(m, time.Now()); {
 		open = m.pause(restPiece)
 	}
 	o.since = time.Now()

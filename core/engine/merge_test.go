@@ -130,7 +130,7 @@ func TestRestEndsWhereLevel0IsDeep(t *testing.T) {
 	m := merges{shared: shared, behind: new(atomic.Int32), closing: make(chan struct{}), failed: make(chan struct{})}
 	rest := func() {
 		m.output.Store(&mergeOutput{path: "x", since: time.Now().Add(-10 * mergePiece)})
-		must(t, m.rest("x"))
+		must(t, m.rest("x", 0))
 	}
 	m.behind.Store(maxL0Sublevels * 2 / 3)
 	if rest(); charged != 0 {
