@@ -250,6 +250,10 @@ func join(parts []Record) (LogEntry, error) {
 		var err error
 		out.Data, err = joinLoad(first)
 		return out, err
+	case first.Kind == KindSplit:
+		var err error
+		out.Data, err = joinSplit(first)
+		return out, err
 	case first.Kind == KindHandOver:
 		return out, fmt.Errorf("record %s is not a log entry", first.Position)
 	case len(parts) == 1:

@@ -47,6 +47,8 @@ type Cutter struct {
 	next   uint64   // index of the entry that is wanted
 	hlc    hlc.Timestamp
 	entry  mutation.Entry
+
+	countAt func(index uint64) int32 // nil = the partition never splits
 }
 
 // NewCutter goes on after p. The first entry that it wants is that of index p.Scanned+1.
@@ -85,6 +87,9 @@ func (c *Cutter) cut(index, term uint64, data []byte) ([]Record, error) {
 		return nil, err
 	}
 	c.hlc = max(c.hlc, c.entry.HLC)
+	if c.splitsAt(index) {
+		return c.splitRecord(index)
+	}
 	if c.entry.Term == term && c.entry.Kind == mutation.KindIngest {
 		return c.ingest(Position{Generation: c.sent.Generation, Epoch: c.sent.Epoch, Index: index})
 	}
@@ -99,7 +104,7 @@ func (c *Cutter) cut(index, term uint64, data []byte) ([]Record, error) {
 	if c.opts.Cuts && isCut(&c.entry) {
 		return c.whole(index, data), nil
 	}
-	parts := c.split()
+	parts := c.parts()
 	if len(parts) == 0 && c.entry.Closed == 0 {
 		return nil, nil
 	}
@@ -147,8 +152,8 @@ func (c *Cutter) whole(index uint64, data []byte) []Record {
 	return []Record{r}
 }
 
-// split distributes what the sink takes over parts. A batch that does not fit goes on in the next part under the same stamp.
-func (c *Cutter) split() []mutation.Builder {
+// parts distributes what the sink takes over parts. A batch that does not fit goes on in the next part under the same stamp.
+func (c *Cutter) parts() []mutation.Builder {
 	var parts []mutation.Builder
 	var batch mutation.Batch
 	bytes := 0 // of keys and values in the last part, the batch at hand included

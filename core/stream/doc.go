@@ -23,6 +23,12 @@
 // A stream's generation increases when it is removed and added again, or its filter changes. Only
 // an initial sync leads from one generation to the next.
 //
+// # Splits
+//
+// A split changes neither. Each record carries the partition count under which its entry was
+// written, and a record of KindSplit marks the change. The child's stream begins after ChildStart.
+// A reader must apply the parent's stream through that record before any record of the child.
+//
 // # Publishing
 //
 // A Publisher sends one partition's log to one Sink while its replica leads. A Manager runs one for

@@ -418,6 +418,9 @@ func (p *Publisher) begin() {
 	p.opts.Sink.Reset()
 	p.active = true
 	p.cutter = NewCutter(p.opts.Source, p.opts.Options, p.confirmed)
+	if log, ok := p.opts.Log.(SplitLog); ok {
+		p.cutter.SetCounts(log.CountAt)
+	}
 }
 
 // send reads a chunk of the log and hands its records over. It returns whether there is likely more: less than half a chunk is all that there was.

@@ -33,6 +33,7 @@ const (
 	KindHandOver Kind = 2 // the partition goes on under a new epoch, nothing was lost; no body
 	KindCut      Kind = 3 // a barrier of a cut, or its release, see Cut; its body is the mutation entry. Only streams with Options.Cuts have them
 	KindLoad     Kind = 4 // the partition has taken in a bulk load; its body is the JSON of a Load
+	KindSplit    Kind = 5 // the partition has given half of its rows to a child; its body is the JSON of a Split
 )
 
 // Position is the place of a record in the stream of one partition. Positions of one partition are totally ordered by Compare. The zero
@@ -86,7 +87,8 @@ func ParsePosition(b []byte) Position {
 	return Position{Generation: be.Uint32(b), Epoch: be.Uint32(b[4:]), Index: be.Uint64(b[8:]), Part: be.Uint32(b[16:])}
 }
 
-// Source is the partition that a record comes from. Partitions is the number of partitions of its table.
+// Source is the partition that a record comes from. Partitions is the partition count
+// under which its entry was written, which a split changes partition by partition.
 type Source struct {
 	Cluster               uint8 // 1..hlc.MaxClusterID
 	Table                 int32
@@ -172,7 +174,7 @@ func Decode(data []byte) (Record, error) {
 // check refuses what no writer makes.
 func (r *Record) check(flags byte) error {
 	switch {
-	case r.Kind < KindEntry || r.Kind > KindLoad:
+	case r.Kind < KindEntry || r.Kind > KindSplit:
 		return fmt.Errorf("unknown kind %d: upgrade this cluster first", r.Kind)
 	case flags&^flagLast != 0:
 		return fmt.Errorf("unknown flags 0x%02x", flags)
@@ -190,6 +192,8 @@ func (r *Record) check(flags byte) error {
 		return errors.New("a record of a cut has no parts")
 	case r.Kind == KindLoad && (r.Part != 0 || !r.Last):
 		return errors.New("a load has no parts")
+	case r.Kind == KindSplit && (r.Part != 0 || !r.Last):
+		return errors.New("a split has no parts")
 	case r.Kind != KindHandOver && r.Prev.Epoch != r.Epoch:
 		return fmt.Errorf("its predecessor %s is of another epoch", r.Prev)
 	}
