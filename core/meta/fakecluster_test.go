@@ -50,6 +50,7 @@ type fakeNode struct {
 	refused  string
 	held     map[keys.ReplicaID]bool
 	simple   bool // does not know of Hold
+	old      bool // supports only cluster version 1
 	tables   uint64
 	known    []metaapi.Table
 	links    []metaapi.LinkReport
@@ -61,6 +62,7 @@ type fakeNode struct {
 type fakeDisk struct {
 	incarnation string
 	sequence    uint64
+	version     metaapi.ClusterVersion
 	replicas    map[keys.ReplicaID]fakeReplica
 }
 
@@ -342,6 +344,10 @@ func (c *fakeCluster) heartbeat(n *fakeNode) *metaapi.Heartbeat {
 		ClusterName: "fra1", Node: n.id, Incarnation: n.disk.incarnation, ClientAddr: fmt.Sprintf("10.0.0.%d:34801", n.id), PeerAddr: fmt.Sprintf("node%d:34701", n.id),
 		Labels: map[string]string{"rack": n.rack}, Version: "1", StartUnixMS: n.start, LogSequence: n.disk.sequence, Number: n.number,
 		CanHold: !n.simple, TablesVersion: n.tables, Links: n.links, Draining: n.draining, Impaired: n.impaired, Disks: n.disks,
+		Versions: metaapi.Versions{Supported: metaapi.NewestVersion, Stored: n.disk.version},
+	}
+	if n.old {
+		hb.Versions = metaapi.Versions{}
 	}
 	for _, rid := range slices.SortedFunc(maps.Keys(n.disk.replicas), func(a, b keys.ReplicaID) int { return comparePartitions(a.Partition, b.Partition) }) {
 		r := c.report(n, rid)
@@ -392,7 +398,7 @@ func (c *fakeCluster) obey(n *fakeNode, reply *metaapi.HeartbeatReply) {
 		n.started = false
 		return
 	}
-	n.started = true
+	n.started, n.disk.version = true, max(n.disk.version, reply.ClusterVersion)
 	n.held = map[keys.ReplicaID]bool{}
 	for _, rid := range reply.Hold {
 		n.held[rid] = true

@@ -23,6 +23,7 @@ func (s *Service) Heartbeat(hb *metaapi.Heartbeat, done func(*metaapi.HeartbeatR
 	l := s.lead
 	if l == nil {
 		s.gather(now, hb)
+		s.noteEarlyNode(hb)
 		err := s.notLeader()
 		s.after = append(s.after, func() { done(nil, err) })
 		return
@@ -113,6 +114,9 @@ func (lv *liveness) judge(hb *metaapi.Heartbeat) verdict {
 		return refuse("the node's data belongs to another cluster of the name %q (uuid %s, here %s): use an empty node.data_dir", c.Name, hb.ClusterUUID, c.UUID)
 	case hb.Node == 0 || hb.Incarnation == "":
 		return refuse("a heartbeat needs a node id and an incarnation")
+	case hb.Versions.Supported.OrFirst() < lv.state.version.Finalized:
+		return refuse("the cluster is at version %d, and the release of node %d (%s) supports only version %d: upgrade this node",
+			lv.state.version.Finalized, hb.Node, hb.Version, hb.Versions.Supported.OrFirst())
 	}
 	if _, err := wire.ParseAddress(hb.ClientAddr); err != nil {
 		return refuse("cannot advertise %q to clients: advertise.data must be an IPv4 address and a port", hb.ClientAddr)

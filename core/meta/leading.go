@@ -106,7 +106,11 @@ func (s *Service) takeOver(now time.Time, term uint64) {
 			return
 		}
 		muts = append(muts, put(rowCluster, encodeRow(cluster)), put(rowSettings, encodeRow(settings{Level: Lively, NextTable: 1})))
-		s.log.Info("create the cluster", "name", cluster.Name, "uuid", cluster.UUID, "id", cluster.ID)
+		version := s.foundingVersion()
+		if version > metaapi.Version1 {
+			muts = append(muts, put(rowClusterVersion, encodeRow(versionRow{Finalized: version, Acknowledged: version})))
+		}
+		s.log.Info("create the cluster", "name", cluster.Name, "uuid", cluster.UUID, "id", cluster.ID, "version", version)
 	}
 	// gofail: var crashBeforeFence struct{}
 	// crash()

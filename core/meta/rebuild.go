@@ -114,6 +114,8 @@ func (r *rebuilder) nodes() {
 			Version: hb.Version, StartUnixMS: hb.StartUnixMS, FirstSeenUnix: r.now.Unix(),
 		}
 		r.state.sequences[hb.Node] = hb.LogSequence
+		// One node that has stored a version proves that it was finalized. All acknowledge it again.
+		r.state.version.Finalized = max(r.state.version.Finalized, hb.Versions.Stored)
 		r.out.Nodes = append(r.out.Nodes, admin.RebuiltNode{ID: uint32(hb.Node), Addr: hb.ClientAddr, Replicas: len(hb.Replicas)})
 	}
 }
@@ -262,6 +264,9 @@ func (r *rebuilder) rows() []Row {
 	st := r.state
 	named := map[string][]byte{
 		rowCluster: encodeRow(st.cluster), rowSettings: encodeRow(st.settings), rowSequences: encodeRow(st.sequences),
+	}
+	if st.version.Finalized > metaapi.Version1 {
+		named[rowClusterVersion] = encodeRow(st.version)
 	}
 	for id, t := range st.tables {
 		named[tableRow(id)] = encodeRow(t)

@@ -39,6 +39,7 @@ func (l *leading) reconcile(now time.Time) {
 	l.reconcilePartitions(tx)
 	l.reconcileTables(tx)
 	l.links.reconcilePoints(tx)
+	l.reconcileVersion(tx)
 	l.storeSequences(tx)
 	l.balancer.plan(tx)
 	l.s.write(tx)

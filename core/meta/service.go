@@ -14,6 +14,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
@@ -69,6 +70,9 @@ type Options struct {
 	Membership Membership
 	// MemberAlive says whether another member of the control plane is heard. nil: by its heartbeats as a data node.
 	MemberAlive func(keys.NodeID) bool
+	// MemberVersions returns what a member of the control plane, this one included, last reported about
+	// the cluster version. nil: all members support and have stored the newest one.
+	MemberVersions func(keys.NodeID) (v metaapi.Versions, known bool)
 	// Rebuild makes this member's group anew, with these rows, as the first member of a group that the others join. nil = not possible.
 	Rebuild func(rows []Row) error
 	// Version and Commit describe this build to those who ask.
@@ -150,6 +154,8 @@ type Service struct {
 	scheduled  time.Time                        // when schedules were looked at last
 	after      []func()                         // answers to give once the lock is released
 
+	earlyVersion metaapi.ClusterVersion // see noteEarlyNode; guarded by mu
+
 	doneMu      sync.Mutex // guards completions; taken with mu held or not
 	completions []func()   // of proposals, to be run with mu held
 }
@@ -161,6 +167,7 @@ func New(opts Options) (*Service, error) {
 	}
 	opts.setDefaults()
 	s := &Service{opts: opts, log: opts.Logger, start: opts.Now(), noted: map[keys.NodeID]noted{}, wake: make(chan struct{}, 1), farWake: make(chan struct{}, 1)}
+	s.earlyVersion = metaapi.NewestVersion
 	s.board = job.NewBoard(job.Options{Store: jobStore{s}, Runners: opts.Jobs, Wake: s.poke})
 	return s, nil
 }

@@ -139,6 +139,7 @@ type node struct {
 // state is all rows. Only leading.commit changes it.
 type state struct {
 	cluster    Cluster
+	version    versionRow
 	settings   settings
 	tables     map[int32]*metaapi.Table
 	partitions map[keys.PartitionID]*partition
@@ -164,6 +165,8 @@ func (s *state) load(name string, value []byte) (err error) {
 	case rowFence:
 	case rowCluster:
 		s.cluster, err = decodeRow[Cluster](value)
+	case rowClusterVersion:
+		s.version, err = decodeVersionRow(value)
 	case rowSettings:
 		s.settings, err = decodeRow[settings](value)
 	case rowSequences:

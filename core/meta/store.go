@@ -95,6 +95,8 @@ const (
 	rowRemotes   = "remote/"
 	rowLinks     = "link/"
 	rowSchedules = "schedule/"
+
+	rowClusterVersion = "version"
 )
 
 func tableRow(id int32) string { return fmt.Sprintf("%s%010d", rowTables, id) }

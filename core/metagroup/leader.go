@@ -26,6 +26,9 @@ func (m *Member) Join(_ context.Context, q *metaapi.Join) (*metaapi.JoinReply, e
 	case q.Member < lowestDrawn:
 		return nil, fmt.Errorf("member number %d is not valid for joining", q.Member)
 	}
+	if err := m.checkVersion(q.Node, q.Versions.Supported); err != nil {
+		return nil, err
+	}
 	st := g.Status()
 	v, err := m.localView()
 	if err != nil {

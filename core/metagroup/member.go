@@ -93,6 +93,10 @@ type MemberOptions struct {
 	PeerAddr, ClientAddr string // of this member
 	Reconfigurer         Reconfigurer
 
+	// Both or neither: the member copies the cluster version from AppliedVersion to VersionFile.
+	VersionFile    VersionFile
+	AppliedVersion func() (metaapi.ClusterVersion, error)
+
 	Patience    time.Duration // so long after the start all members are waited for where a majority would do: 500ms
 	NodeTimeout time.Duration // a member not heard for this long may be replaced: 5s
 	CallTimeout time.Duration // 1s
@@ -141,6 +145,7 @@ type Member struct {
 	waits     string
 
 	configured, learned map[keys.NodeID]metaapi.NodeAddr // from meta.members, and from other members
+	versions            map[keys.NodeID]metaapi.Versions // of the other members, as last heard
 	serving             keys.NodeID                      // the leader at the last roll call, 0 = none answered
 	retired             bool                             // an operator has removed this node from the control plane
 	rebuilder           bool                             // Rebuild has run here, or is running
@@ -156,6 +161,7 @@ func NewMember(opts MemberOptions) (*Member, error) {
 	m := &Member{
 		opts: opts, log: opts.Logger, start: opts.Now(), roll: r, heard: map[uint64]time.Time{}, nodes: map[keys.NodeID]time.Time{},
 		sequence: opts.StartSequence, waits: "the other members have not been contacted yet", learned: map[keys.NodeID]metaapi.NodeAddr{},
+		versions: map[keys.NodeID]metaapi.Versions{},
 	}
 	m.SetPeers(opts.Peers)
 	return m, nil
@@ -215,6 +221,7 @@ func (m *Member) Step(ctx context.Context) bool {
 		return true
 	}
 	if self.Confirmed {
+		m.storeVersion()
 		m.tend()
 		return m.Ready() == nil
 	}
@@ -234,6 +241,7 @@ func (m *Member) absorb(self *metaapi.RollCall, confIndex uint64, v view) (retir
 	for _, node := range slices.Sorted(maps.Keys(m.answers)) {
 		a := m.answers[node]
 		m.learn(a.Addrs)
+		m.versions[node] = a.Versions
 		if a.Serving {
 			m.serving = node
 		}
@@ -258,7 +266,7 @@ func (m *Member) describe() (self *metaapi.RollCall, confIndex uint64, broken st
 	m.mu.Lock()
 	self = &metaapi.RollCall{
 		ClusterName: m.opts.Cluster, Node: m.opts.Self, Member: uint64(m.opts.Self), Incarnation: m.opts.Incarnation,
-		LogSequence: m.sequence, Confirmed: m.confirmed, ClusterID: m.opts.ClusterID, Addr: m.ownAddr(),
+		LogSequence: m.sequence, Confirmed: m.confirmed, ClusterID: m.opts.ClusterID, Addr: m.ownAddr(), Versions: m.ownVersions(),
 	}
 	m.mu.Unlock()
 	g := m.opts.Host.Find()
@@ -336,6 +344,7 @@ func (m *Member) RollCall(_ context.Context, q *metaapi.RollCall) (*metaapi.Roll
 	v, _ := m.localView() // a broken replica still answers for its roll
 	reply := &metaapi.RollCallReply{
 		Node: m.opts.Self, Member: uint64(m.opts.Self), Configured: v.configured, Roster: v.roster, Addrs: m.addrs(v.nodes()),
+		Versions: m.ownVersions(),
 	}
 	if g := m.opts.Host.Find(); g != nil {
 		st := g.Status()
@@ -361,6 +370,7 @@ func (m *Member) RollCall(_ context.Context, q *metaapi.RollCall) (*metaapi.Roll
 	}
 	if q.Confirmed {
 		m.heard[q.Member], m.nodes[q.Node] = m.opts.Now(), m.opts.Now()
+		m.versions[q.Node] = q.Versions
 	}
 	return reply, m.remember(q)
 }
@@ -463,7 +473,7 @@ func (m *Member) join(ctx context.Context, why string, self *metaapi.RollCall) e
 	ctx, cancel := context.WithTimeout(ctx, m.opts.CallTimeout)
 	defer cancel()
 	reply := new(metaapi.JoinReply)
-	q := &metaapi.Join{ClusterName: m.opts.Cluster, Node: m.opts.Self, Member: m.number, Why: why}
+	q := &metaapi.Join{ClusterName: m.opts.Cluster, Node: m.opts.Self, Member: m.number, Why: why, Versions: m.ownVersions()}
 	if err := m.opts.Caller.Call(ctx, leader.PeerAddr, metaapi.PathJoin, q, reply); err != nil {
 		return err
 	}

@@ -205,6 +205,7 @@ func (n *Node) report() *metaapi.Heartbeat {
 		StartUnixMS: n.started.UnixMilli(), LogSequence: sequence, ClockMicros: uint64(n.opts.Clock().UnixMicro()),
 		Disks: n.lastDisks, Draining: n.draining, Impaired: n.impaired, Slow: n.onlySlow, TablesVersion: n.tablesVersion, Replicas: []metaapi.ReplicaReport{},
 		CanHold: true, Number: n.number, ClusterID: n.opts.ClusterID,
+		Versions: metaapi.Versions{Supported: metaapi.NewestVersion, Stored: n.ClusterVersion()},
 	}
 	n.mu.Unlock()
 	here := map[keys.PartitionID]bool{}
@@ -270,6 +271,9 @@ func (n *Node) take(reply *metaapi.HeartbeatReply) error {
 	err := n.opts.Identity.join(reply.ClusterUUID)
 	if err == nil {
 		err = n.opts.Identity.BindClusterID(reply.ClusterID)
+	}
+	if err == nil {
+		err = n.opts.Identity.RaiseClusterVersion(reply.ClusterVersion)
 	}
 	if err != nil {
 		if errors.Is(err, ErrForeign) {

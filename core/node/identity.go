@@ -8,17 +8,18 @@ import (
 	"sync"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
 // identityFile holds an Identity as JSON.
 const identityFile = "identity.json"
 
-// identityVersion is the format of identityFile; versions only go up.
-const identityVersion = 1
-
 // identityRecord is what identityFile holds.
 type identityRecord struct {
-	Version     int         `json:"version"`
+	// Version is both the format of the file and the cluster version, so that a build cannot start in
+	// a data directory that may hold formats which it cannot read.
+	Version metaapi.ClusterVersion `json:"version"`
+
 	Cluster     string      `json:"cluster"`
 	Node        keys.NodeID `json:"node"`
 	Incarnation string      `json:"incarnation"` // made with the data directory
@@ -43,7 +44,7 @@ func OpenIdentity(files Files, cluster string, node keys.NodeID, incarnation fun
 	id := &Identity{files: files}
 	data, err := files.Read(identityFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		id.rec = identityRecord{Version: identityVersion, Cluster: cluster, Node: node, Incarnation: incarnation()}
+		id.rec = identityRecord{Version: metaapi.Version1, Cluster: cluster, Node: node, Incarnation: incarnation()}
 		return id, id.write()
 	}
 	if err != nil {
@@ -57,8 +58,8 @@ func OpenIdentity(files Files, cluster string, node keys.NodeID, incarnation fun
 
 func (r *identityRecord) check(cluster string, node keys.NodeID) error {
 	switch {
-	case r.Version < 1 || r.Version > identityVersion:
-		return fmt.Errorf("node identity %s has format %d, this build reads up to %d: upgrade this node", identityFile, r.Version, identityVersion)
+	case r.Version < 1 || r.Version > metaapi.NewestVersion:
+		return fmt.Errorf("node identity %s has format %d, this build reads up to %d: upgrade this node", identityFile, r.Version, metaapi.NewestVersion)
 	case r.Incarnation == "":
 		return fmt.Errorf("node identity %s is damaged: it names no incarnation", identityFile)
 	case r.Cluster != cluster:
@@ -140,3 +141,30 @@ func (id *Identity) BindClusterID(clusterID uint8) error {
 	}
 	return err
 }
+
+// ClusterVersion is the highest finalized cluster version that this node has stored.
+func (id *Identity) ClusterVersion() metaapi.ClusterVersion {
+	id.mu.Lock()
+	defer id.mu.Unlock()
+	return id.rec.Version
+}
+
+// RaiseClusterVersion durably records a finalized cluster version. A lower one changes nothing.
+func (id *Identity) RaiseClusterVersion(v metaapi.ClusterVersion) error {
+	id.mu.Lock()
+	defer id.mu.Unlock()
+	old := id.rec.Version
+	if v <= old {
+		return nil
+	}
+	id.rec.Version = v
+	err := id.write()
+	if err != nil {
+		id.rec.Version = old // so that it is tried again
+	}
+	return err
+}
+
+// ClusterVersion is the finalized cluster version as this node has stored it: it survives restarts and
+// never falls. Formats of that version may be written, because nodes that lack them are refused.
+func (n *Node) ClusterVersion() metaapi.ClusterVersion { return n.opts.Identity.ClusterVersion() }

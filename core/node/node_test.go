@@ -669,7 +669,7 @@ func TestIdentity(t *testing.T) {
 			t.Errorf("%v: %v", c, err)
 		}
 	}
-	for _, text := range []string{"", "{}", `{"version":2,"cluster":"c1","node":3,"incarnation":"x"}`, `{"version":1,"cluster":"c1","node":3}`} {
+	for _, text := range []string{"", "{}", `{"version":99,"cluster":"c1","node":3,"incarnation":"x"}`, `{"version":1,"cluster":"c1","node":3}`} {
 		files.files[identityFile] = text
 		if _, err := open("c1", 3); err == nil || errors.Is(err, ErrForeign) {
 			t.Errorf("identity %q: %v", text, err)

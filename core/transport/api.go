@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
 // Envelope is one raft message with the group that it belongs to.
@@ -69,6 +70,9 @@ type Options struct {
 	Resolver    Resolver
 	// Admit, when set, is asked about every stream and call that passed the other checks of its handshake; an error refuses it.
 	Admit func(Hello) error
+	// ClusterVersion, when set, returns the finalized cluster version. No stream is opened to or from a
+	// node that does not support it.
+	ClusterVersion func() metaapi.ClusterVersion
 
 	// TLS, when set, makes both directions of every connection show a certificate.
 	TLS *TLSOptions

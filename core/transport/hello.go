@@ -9,11 +9,13 @@ import (
 	"strconv"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
-// Protocol versions that this build speaks. Both sides use the highest that both know.
+// Protocol versions that this build speaks. Both sides use the highest that both know. They
+// are the cluster versions that it supports; the frames of versions 1 and 2 are the same.
 const (
-	protocolNewest = 1
+	protocolNewest = int(metaapi.NewestVersion)
 	protocolOldest = 1
 )
 
@@ -89,6 +91,8 @@ func (t *Transport) checkCaller(h Hello, stream bool) *RefusedError {
 		return refused(ReasonCluster, "this node belongs to cluster %q, the caller to %q", t.opts.ClusterName, h.Cluster)
 	case h.Protocol < protocolOldest:
 		return refused(ReasonProtocol, "protocol version %d, at least %d is needed", h.Protocol, protocolOldest)
+	case stream && h.Protocol < t.streamProtocol():
+		return refusedOutdated(h, t.streamProtocol())
 	case stream && h.To != t.opts.Self:
 		return refused(ReasonNode, "this is node %d, the caller wants node %d", t.opts.Self, h.To)
 	case stream && (h.From == t.opts.Self || h.From == 0):
@@ -113,8 +117,23 @@ func (t *Transport) checkAnswer(h Hello, want keys.NodeID) *RefusedError {
 		return refused(ReasonNode, "the remote node expects this one to be node %d", h.To)
 	case h.Protocol < protocolOldest || h.Protocol > protocolNewest:
 		return refused(ReasonProtocol, "the node chose protocol version %d, this one speaks %d to %d", h.Protocol, protocolOldest, protocolNewest)
+	case h.Protocol < t.streamProtocol():
+		return refusedOutdated(h, t.streamProtocol())
 	}
 	return nil
+}
+
+// streamProtocol is the oldest protocol with which raft messages and snapshots are exchanged. Control
+// calls are exempt, so that the control plane can tell an outdated node why it must stop.
+func (t *Transport) streamProtocol() int {
+	if t.opts.ClusterVersion == nil {
+		return protocolOldest
+	}
+	return int(t.opts.ClusterVersion())
+}
+
+func refusedOutdated(h Hello, version int) *RefusedError {
+	return refused(ReasonProtocol, "the cluster is at version %d, node %d supports only version %d: upgrade that node", version, h.From, h.Protocol)
 }
 
 func refused(reason Reason, format string, args ...any) *RefusedError {

@@ -342,7 +342,7 @@ func TestAdmit(t *testing.T) {
 	if !errors.As(err, &refusal) || refusal.Reason != ReasonNotAdmitted || refusal.Message != "that node was removed" {
 		t.Errorf("%v", err)
 	}
-	if want := (Hello{Cluster: "test", From: 2, To: 1, Protocol: 1, Incarnation: "disk of 2"}); seen != want {
+	if want := (Hello{Cluster: "test", From: 2, To: 1, Protocol: protocolNewest, Incarnation: "disk of 2"}); seen != want {
 		t.Errorf("handshake %+v", seen)
 	}
 }

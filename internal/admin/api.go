@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
 // The bodies of /api/v1, for both core/meta and the client. Their comments become the descriptions
@@ -28,6 +29,8 @@ type Info struct {
 	Level        string    `json:"level,omitempty"`           // stopped, blind, freezed, steady or lively
 	Acting       string    `json:"effective_level,omitempty"` // lower than level if too few nodes are alive
 	Created      time.Time `json:"created,omitzero"`
+	// The finalized cluster version, which all nodes support. Absent in old releases, where it is 1.
+	ClusterVersion metaapi.ClusterVersion `json:"cluster_version,omitempty"`
 }
 
 // InfoDetail describes a cluster, with its settings and balance.

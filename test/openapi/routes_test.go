@@ -26,6 +26,8 @@ var routes = []route{
 	}{}, "Read a node's wall clock"},
 	{"GET /api/v1/cluster", nil, admin.InfoDetail{}, "Describe the cluster and its control plane"},
 	{"PUT /api/v1/cluster/level", admin.SetLevel{}, nil, "Set how much repair and balancing is automatic"},
+	{"GET /api/v1/cluster/upgrade", nil, admin.Upgrade{}, "Show the cluster version and what each node supports"},
+	{"POST /api/v1/cluster/upgrade/finalize", admin.Finalize{}, nil, "Raise the cluster version, which rules out a rollback"},
 	{"PUT /api/v1/cluster/members/{node}?dry_run", nil, nil, "Start adding a member to the control plane"},
 	{"DELETE /api/v1/cluster/members/{node}?dry_run", nil, nil, "Start removing a member from the control plane"},
 	{"PUT /api/v1/knobs/{name}", admin.SetKnob{}, nil, "Change a run-time setting of the control plane"},

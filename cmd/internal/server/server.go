@@ -243,6 +243,7 @@ func (s *Server) openGroups() (err error) {
 		Self: keys.NodeID(s.cfg.Node.ID), ClusterName: s.cfg.Cluster.Name, Incarnation: s.identity.Incarnation(), Handler: handler, Resolver: resolver{s},
 		TLS: s.certificates(), QueueBytes: int(s.cfg.Limits.PeerQueueBytes), SnapshotBytesPerSecond: int64(s.cfg.Snapshot.BytesPerSecond),
 		SnapshotSends: s.cfg.Snapshot.Parallel, SnapshotReceives: s.cfg.Snapshot.Parallel, Logger: s.log,
+		ClusterVersion:     s.identity.ClusterVersion,
 		OnSnapshotProgress: func(h transport.SnapshotHeader, bytes int) { s.host.SnapshotProgress(h, bytes) },
 	})
 	s.host, err = replica.OpenHost(replica.HostOptions{
@@ -293,6 +294,7 @@ func (s *Server) openMeta() (err error) {
 		Host: metagroup.HostOf{Host: s.host}, Caller: s.transport, Files: node.Dir(s.cfg.Node.DataDir), Incarnation: s.identity.Incarnation(),
 		ClusterID: uint8(s.cfg.Cluster.ID), PeerAddr: self.Peer, ClientAddr: self.Client, Reconfigurer: metagroup.Store{Host: s.host},
 		StartSequence: s.startSequence, LogSequence: s.logs.Sequence,
+		VersionFile: s.identity, AppliedVersion: metagroup.Store{Host: s.host}.ClusterVersion,
 		Patience: s.host.StartupWait(), NodeTimeout: s.cfg.Meta.NodeTimeout, Rand: rand.Reader, Logger: s.log.With("part", "meta"),
 	})
 	if err != nil {
@@ -313,7 +315,8 @@ func (s *Server) openMeta() (err error) {
 		Store: metagroup.Store{Host: s.host}, ClusterName: s.cfg.Cluster.Name, ClusterID: uint8(s.cfg.Cluster.ID),
 		Self: keys.NodeID(s.cfg.Node.ID), Members: known, Membership: s.member,
 		NodeTimeout: s.cfg.Meta.NodeTimeout, RepairDelay: s.cfg.Meta.RepairDelay, DropHold: s.cfg.Meta.DropHold, Replicas: s.cfg.Meta.Replicas,
-		MemberAlive: s.member.Alive, Rebuild: s.member.Rebuild, Envs: envs.Rules(), MoreCommands: s.metaCommand, Elsewhere: s.far.ask, AskPeer: s.askPeer, Jobs: runners(s.jobs), Version: s.build.Version, Commit: s.build.Commit, Logger: s.log.With("part", "meta"),
+		MemberVersions: s.member.Versions,
+		MemberAlive:    s.member.Alive, Rebuild: s.member.Rebuild, Envs: envs.Rules(), MoreCommands: s.metaCommand, Elsewhere: s.far.ask, AskPeer: s.askPeer, Jobs: runners(s.jobs), Version: s.build.Version, Commit: s.build.Commit, Logger: s.log.With("part", "meta"),
 	})
 	if err == nil {
 		s.regular = checkpoint.NewRegular(checkpoint.RegularOptions{Tables: s.meta.CutTables, Leaders: s.cuts, Logger: s.log.With("part", "cuts")})

@@ -25,6 +25,7 @@ type RollCall struct {
 	// ClusterID is the caller's cluster.id, and Addr its own entry in meta.members. Older nodes send neither.
 	ClusterID uint8    `json:"cluster_id,omitempty"`
 	Addr      NodeAddr `json:"addr,omitzero"`
+	Versions  Versions `json:"versions,omitzero"`
 }
 
 // RollCallReply is what another member knows of the one that called.
@@ -53,6 +54,8 @@ type RollCallReply struct {
 	Addrs []NodeAddr `json:"addrs,omitempty"`
 	// Roster is the one that it has applied.
 	Roster Roster `json:"roster,omitzero"`
+	// Versions are those of the answering member.
+	Versions Versions `json:"versions,omitzero"`
 }
 
 // Roster is the membership that operators have asked for. From the first online change on, it
@@ -75,6 +78,7 @@ type Join struct {
 	Node        keys.NodeID `json:"node"`
 	Member      uint64      `json:"member"`
 	Why         string      `json:"why"`
+	Versions    Versions    `json:"versions,omitzero"`
 }
 
 // JoinReply says how far the leader is.

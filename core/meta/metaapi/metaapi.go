@@ -132,6 +132,8 @@ type Heartbeat struct {
 	TablesVersion uint64 `json:"tables_version"`
 	// Links is the complete list of what this node's partitions publish and receive.
 	Links []LinkReport `json:"links,omitempty"`
+	// Versions are the cluster versions that the node supports and has stored.
+	Versions Versions `json:"versions,omitzero"`
 }
 
 // TableStatus is the life of a table.
@@ -260,4 +262,6 @@ type HeartbeatReply struct {
 	Hold []keys.ReplicaID `json:"hold,omitempty"`
 	// Metas are the current members of the control plane, with the address of their meta listener as ClientAddr.
 	Metas []NodeAddr `json:"metas,omitempty"`
+	// ClusterVersion is the finalized one. The node stores it before it acts on the rest of the reply.
+	ClusterVersion ClusterVersion `json:"cluster_version,omitempty"`
 }

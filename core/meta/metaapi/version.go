@@ -1,0 +1,26 @@
+package metaapi
+
+// ClusterVersion says which stored and wire formats a cluster may write. It rises only when an
+// operator finalizes an upgrade, and never falls. Releases that predate it send none, so the zero
+// value means Version1.
+type ClusterVersion uint32
+
+// The cluster versions.
+const (
+	Version1 ClusterVersion = 1 // the formats of the first release
+	Version2 ClusterVersion = 2 // adds the formats of partition splits
+
+	// NewestVersion is the highest version that this build supports.
+	NewestVersion = Version2
+)
+
+// OrFirst returns v, or Version1 if v is absent.
+func (v ClusterVersion) OrFirst() ClusterVersion { return max(v, Version1) }
+
+// Versions is what a node reports about the cluster version.
+type Versions struct {
+	// Supported is the NewestVersion of its build.
+	Supported ClusterVersion `json:"supported,omitempty"`
+	// Stored is the version on its disk. Builds that do not support it cannot start there.
+	Stored ClusterVersion `json:"stored,omitempty"`
+}
