@@ -17,8 +17,9 @@ import (
 type Batch struct {
 	b       *pebble.Batch
 	applied Applied
-	set     bool // SetApplied was called
-	spent   bool // was committed
+	owner   *keys.Owner // of SetOwner
+	set     bool        // SetApplied was called
+	spent   bool        // was committed
 	err     error
 }
 
@@ -114,7 +115,7 @@ func (b *Batch) checkName(name string) bool {
 		b.fail(errSpent)
 		return false
 	}
-	if name == appliedName {
+	if name == appliedName || name == ownerName {
 		b.fail(fmt.Errorf("put metadata key %q in batch: the name is reserved", name))
 		return false
 	}

@@ -35,7 +35,7 @@ func (e *Engine) commit(b *Batch) error {
 	if err := e.awaitRoom(size); err != nil {
 		return err
 	}
-	if err := e.apply(b.b, size); err != nil {
+	if err := e.apply(b, size); err != nil {
 		return err
 	}
 	applied := b.applied
@@ -45,13 +45,20 @@ func (e *Engine) commit(b *Batch) error {
 }
 
 // apply makes the batch visible. Pebble reports a failed commit to its logger and returns nil, so the failure is asked afterwards.
-func (e *Engine) apply(b *pebble.Batch, size batchSize) error {
+func (e *Engine) apply(b *Batch, size batchSize) error {
 	if size.large {
 		e.fence.tables.Lock()
 		defer e.fence.tables.Unlock()
 	}
-	if err := e.db.Apply(b, pebble.NoSync); err != nil {
+	if b.owner != nil {
+		e.ownerMu.Lock()
+		defer e.ownerMu.Unlock()
+	}
+	if err := e.db.Apply(b.b, pebble.NoSync); err != nil {
 		return err
+	}
+	if b.owner != nil {
+		e.owner.Store(b.owner)
 	}
 	return e.failure.err()
 }

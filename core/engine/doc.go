@@ -32,6 +32,9 @@
 // (engine.E6) Stock RocksDB can open the directory: FormatMostCompatible, bytewise comparer, merger
 // "nullptr", Snappy.
 //
+// (engine.E7) After a partition split, reads skip the rows that belong to another partition. An
+// iterator or snapshot does so by the owner record of the state that it sees.
+//
 // # Caller's obligations
 //
 // Use one applier per engine. Close iterators and batches before Close. Use a snapshot, not an

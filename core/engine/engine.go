@@ -9,6 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble"
 	"github.com/cockroachdb/pebble/vfs"
+
+	"github.com/pegasuskv/pegasus/core/keys"
 )
 
 // Engine is the applied state of one replica. All methods may be called concurrently; commits take effect one after the other.
@@ -38,6 +40,11 @@ type Engine struct {
 	// commitMu is held while a batch is applied or a memtable is rotated, so no memtable is rotated with a batch in flight.
 	commitMu sync.Mutex
 	gate     atomic.Pointer[gate] // set while a checkpoint is made
+
+	// ownerMu makes a change of owner atomic with its batch, for whoever opens an iterator or a
+	// snapshot.
+	ownerMu sync.RWMutex
+	owner   atomic.Pointer[keys.Owner] // nil before the first split
 
 	applied   atomic.Pointer[Applied]
 	durable   durable
@@ -130,6 +137,9 @@ func (e *Engine) open() (err error) {
 	}
 	e.applied.Store(&applied)
 	e.unflushed.lastIndex = applied.Index
+	if err := e.readOwner(); err != nil {
+		return err
+	}
 	return e.startReporting()
 }
 

@@ -19,15 +19,20 @@ type IterOptions struct {
 // Iter walks over rows as they are stored, at the state of its making. It is not safe for concurrent use. It holds files and memory
 // and must be closed soon: what lives longer than a request takes a Snapshot.
 type Iter struct {
-	e   *Engine
-	it  *pebble.Iterator // nil if the bounds are empty
-	err error
+	e     *Engine
+	it    *pebble.Iterator // nil if the bounds are empty
+	owner *keys.Owner      // may be nil
+	err   error
 }
 
 // NewIter returns an iterator over what is visible now, not positioned yet.
-func (e *Engine) NewIter(opts IterOptions) (*Iter, error) { return e.newIter(e.db, opts) }
+func (e *Engine) NewIter(opts IterOptions) (*Iter, error) {
+	e.ownerMu.RLock()
+	defer e.ownerMu.RUnlock()
+	return e.newIter(e.db, e.owner.Load(), opts)
+}
 
-func (e *Engine) newIter(r pebble.Reader, opts IterOptions) (*Iter, error) {
+func (e *Engine) newIter(r pebble.Reader, owner *keys.Owner, opts IterOptions) (*Iter, error) {
 	if err := e.enter(); err != nil {
 		return nil, err
 	}
@@ -40,7 +45,7 @@ func (e *Engine) newIter(r pebble.Reader, opts IterOptions) (*Iter, error) {
 		e.users.leave()
 		return nil, fmt.Errorf("make iterator: %w", e.readError(err))
 	}
-	return &Iter{e: e, it: it}, nil
+	return &Iter{e: e, it: it, owner: owner}, nil
 }
 
 // clip keeps own records out.
@@ -53,25 +58,25 @@ func clip(opts IterOptions) (lower, upper []byte) {
 }
 
 // First moves to the first row and says whether there is one.
-func (it *Iter) First() bool { return it.move((*pebble.Iterator).First) }
+func (it *Iter) First() bool { return it.move((*pebble.Iterator).First) && it.skip(true) }
 
 // Last moves to the last row and says whether there is one.
-func (it *Iter) Last() bool { return it.move((*pebble.Iterator).Last) }
+func (it *Iter) Last() bool { return it.move((*pebble.Iterator).Last) && it.skip(false) }
 
 // Next moves to the next row and says whether there is one.
-func (it *Iter) Next() bool { return it.move((*pebble.Iterator).Next) }
+func (it *Iter) Next() bool { return it.move((*pebble.Iterator).Next) && it.skip(true) }
 
 // Prev moves to the row before and says whether there is one.
-func (it *Iter) Prev() bool { return it.move((*pebble.Iterator).Prev) }
+func (it *Iter) Prev() bool { return it.move((*pebble.Iterator).Prev) && it.skip(false) }
 
 // SeekGE moves to the first row at or after key and says whether there is one.
 func (it *Iter) SeekGE(key []byte) bool {
-	return it.usable() && it.it.SeekGE(key) && it.usable()
+	return it.usable() && it.it.SeekGE(key) && it.usable() && it.skip(true)
 }
 
 // SeekLT moves to the last row before key and says whether there is one.
 func (it *Iter) SeekLT(key []byte) bool {
-	return it.usable() && it.it.SeekLT(key) && it.usable()
+	return it.usable() && it.it.SeekLT(key) && it.usable() && it.skip(false)
 }
 
 // Find moves to a row and says whether it is there. It never moves back: keys ascend from call to call, and before the first one stands First.
@@ -84,6 +89,30 @@ func (it *Iter) Find(key []byte) bool {
 
 func (it *Iter) move(to func(*pebble.Iterator) bool) bool {
 	return it.usable() && to(it.it) && it.usable()
+}
+
+// skip moves on while the row is foreign, and says whether there is another. All rows of a hash key
+// are foreign together, so it seeks past them: there may be millions.
+func (it *Iter) skip(forward bool) bool {
+	for hidden(it.owner, it.it.Key()) {
+		hashKey, _, _ := keys.Split(it.it.Key())
+		lower, upper := keys.HashKeyBounds(hashKey)
+		var found bool
+		switch {
+		case len(hashKey) == 0 && forward: // these rows are routed by their sort keys
+			found = it.it.Next()
+		case len(hashKey) == 0:
+			found = it.it.Prev()
+		case forward:
+			found = it.it.Next() && (!bytes.HasPrefix(it.it.Key(), lower) || it.it.SeekGE(upper))
+		default:
+			found = it.it.Prev() && (!bytes.HasPrefix(it.it.Key(), lower) || it.it.SeekLT(lower))
+		}
+		if !found || !it.usable() {
+			return false
+		}
+	}
+	return true
 }
 
 // usable ends the iteration when the engine is closing or has failed. It is asked before a move, so as not to go on, and after it, because

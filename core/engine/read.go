@@ -18,6 +18,9 @@ func (e *Engine) Get(key []byte) (v mutation.Value, found bool, err error) {
 		return mutation.Value{}, false, err
 	}
 	defer e.users.leave()
+	if hidden(e.owner.Load(), key) {
+		return mutation.Value{}, false, nil
+	}
 	v, found, err = getRow(e.db, key)
 	if err = e.readError(err); err != nil {
 		return mutation.Value{}, false, fmt.Errorf("get %x: %w", key, err)
@@ -31,6 +34,9 @@ func (e *Engine) Timetag(key []byte) (t hlc.Timetag, found bool, err error) {
 		return 0, false, err
 	}
 	defer e.users.leave()
+	if hidden(e.owner.Load(), key) {
+		return 0, false, nil
+	}
 	t, found, err = getTimetag(e.db, key)
 	if err = e.readError(err); err != nil {
 		return 0, false, fmt.Errorf("get timetag of %x: %w", key, err)

@@ -7,15 +7,17 @@ import (
 
 	"github.com/cockroachdb/pebble"
 
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
 // Snapshot is the state at the moment of its making. It holds no files and little memory, but keeps overwritten rows from being
 // dropped by compactions until it is closed, by its owner or by Engine.Close. It is safe for concurrent use.
 type Snapshot struct {
-	e    *Engine
-	mu   sync.RWMutex // guards snap
-	snap *pebble.Snapshot
+	e     *Engine
+	mu    sync.RWMutex // guards snap
+	snap  *pebble.Snapshot
+	owner *keys.Owner
 }
 
 // NewSnapshot returns a snapshot of what is visible now. On a closed or failed engine every use of it fails.
@@ -25,7 +27,9 @@ func (e *Engine) NewSnapshot() *Snapshot {
 		return s
 	}
 	defer e.users.leave()
-	s.snap = e.db.NewSnapshot()
+	e.ownerMu.RLock()
+	s.snap, s.owner = e.db.NewSnapshot(), e.owner.Load()
+	e.ownerMu.RUnlock()
 	e.snapMu.Lock()
 	e.snapshots[s] = struct{}{}
 	e.snapMu.Unlock()
@@ -39,7 +43,7 @@ func (s *Snapshot) NewIter(opts IterOptions) (*Iter, error) {
 	if s.snap == nil {
 		return nil, s.gone()
 	}
-	return s.e.newIter(s.snap, opts)
+	return s.e.newIter(s.snap, s.owner, opts)
 }
 
 // Get is Engine.Get at the state of the snapshot.
@@ -53,6 +57,9 @@ func (s *Snapshot) Get(key []byte) (v mutation.Value, found bool, err error) {
 		return mutation.Value{}, false, err
 	}
 	defer s.e.users.leave()
+	if hidden(s.owner, key) {
+		return mutation.Value{}, false, nil
+	}
 	v, found, err = getRow(s.snap, key)
 	if err = s.e.readError(err); err != nil {
 		return mutation.Value{}, false, fmt.Errorf("get %x from snapshot: %w", key, err)

@@ -18,7 +18,7 @@ import (
 )
 
 // Version is the newest format that this build writes. It reads every version from 1. An entry has the lowest version that knows its kind.
-const Version = 2
+const Version = 3
 
 const (
 	magic       = 0x9E
@@ -38,6 +38,7 @@ const (
 	KindData   Kind = 1 // client writes and the replica's own records
 	KindSweep  Kind = 2 // removal of expired rows; never shipped to other clusters
 	KindIngest Kind = 3 // rows that are in files beside each replica; from version 2 on
+	KindSplit  Kind = 4 // the partition hands half of its keys to a child; from version 3 on
 )
 
 // version is the lowest one that knows the kind, 0 for an unknown kind.
@@ -47,6 +48,8 @@ func (k Kind) version() uint8 {
 		return 1
 	case KindIngest:
 		return 2
+	case KindSplit:
+		return 3
 	}
 	return 0
 }

@@ -156,7 +156,7 @@ func entryOf(index, term uint64, typ string, data []byte) Entry {
 }
 
 var (
-	kindNames = map[mutation.Kind]string{mutation.KindData: "data", mutation.KindSweep: "sweep", mutation.KindIngest: "ingest"}
+	kindNames = map[mutation.Kind]string{mutation.KindData: "data", mutation.KindSweep: "sweep", mutation.KindIngest: "ingest", mutation.KindSplit: "split"}
 	opNames   = map[mutation.Op]string{
 		mutation.OpPut: "put", mutation.OpDelete: "delete", mutation.OpOwnPut: "own-put", mutation.OpOwnDelete: "own-delete", mutation.OpSweep: "sweep",
 	}

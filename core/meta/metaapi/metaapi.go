@@ -173,6 +173,10 @@ type Table struct {
 	Turn Turn `json:"turn,omitempty"`
 	// NeedsRole: clients may write only for as long as HeartbeatReply.Roles says.
 	NeedsRole bool `json:"needs_role,omitempty"`
+	// OriginalPartitionCount is the count before the first split, 0 if there was none.
+	OriginalPartitionCount int32 `json:"original_partition_count,omitempty"`
+	// Split is the partition split in progress, nil if there is none.
+	Split *TableSplit `json:"split,omitempty"`
 	// Streams are what the table's partitions publish, Inbound what they receive, each sorted by name.
 	Streams []Stream  `json:"streams,omitempty"`
 	Inbound []Inbound `json:"inbound,omitempty"`
