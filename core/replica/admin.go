@@ -228,6 +228,8 @@ func (g *Group) Status() Status {
 	} else {
 		st.Serving = s.ready && g.leaseCheck() == nil
 	}
+	owner, _ := g.opened.Load().Owner()
+	st.SplitCount, st.Foreign, st.HoldsChild, st.Unborn = owner.Count, owner.Foreign, g.meta.Load().birth != nil, g.Unborn()
 	st.LogBytes = g.log.Bytes()
 	st.FirstIndex, _ = g.log.FirstIndex()
 	st.LastIndex, _ = g.log.LastIndex()
@@ -274,6 +276,7 @@ func roleName(r raft.StateType) string {
 // maintain truncates the log up to what is certainly not needed any more.
 func (g *Group) maintain() {
 	g.tickStreams()
+	g.queueBirth()
 	if g.checkpoints.expire(hlc.Of(g.host.opts.Wall()), g.host.opts.Mono()) {
 		g.host.cutting.push(g)
 	}

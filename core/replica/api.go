@@ -121,6 +121,11 @@ type Status struct {
 	ReceivedBytes uint64
 	// RefusedBytes is the size of a snapshot that was just refused for lack of disk space, 0 = none.
 	RefusedBytes uint64
+	// SplitCount is the applied partition count, 0 if the partition has never been part of a split.
+	SplitCount int32
+	HoldsChild bool // the child of the last split has not been released
+	Foreign    bool // rows of other partitions are still to be purged
+	Unborn     bool // see Group.Unborn
 }
 
 // Member of a group.

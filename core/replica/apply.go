@@ -32,7 +32,7 @@ type applyTask struct {
 // tick, and applies them as one batch.
 func (g *Group) enqueueApply(t applyTask) {
 	s := g.soft.Load()
-	if waiting := g.tasks.push(t); s.role == raft.StateLeader || waiting >= lazyApplyBytes || t.snapshot != nil || t.changesConf() {
+	if waiting := g.tasks.push(t); s.role == raft.StateLeader || waiting >= lazyApplyBytes || t.snapshot != nil || t.changesConf() || t.splits() {
 		g.host.wakeApply(g)
 	}
 }
@@ -149,6 +149,7 @@ type applier struct {
 	term    uint64     // likewise
 	meta    *metadata  // after everything before it
 	edited  bool       // meta is a copy that is not the group's yet
+	born    bool       // a split among the entries has a child to fill
 	barrier *storedCut // that the newest entry holds, see cut.go
 }
 
@@ -238,6 +239,12 @@ func (g *Group) afterApply(a *applier) {
 	if a.applied.Term > g.appliedTerm.Load() {
 		g.appliedTerm.Store(a.applied.Term)
 	}
+	if b := a.meta.birth; a.born && b != nil {
+		// gofail: var crashAfterSplit struct{}
+		// crash()
+		g.wakeChild(b.Count)
+		g.host.changed()
+	}
 	if len(a.changes) == 0 {
 		return
 	}
@@ -314,6 +321,9 @@ func (a *applier) mutations(e *raftpb.Entry) (dropped bool, err error) {
 	if entry.Kind == mutation.KindSweep {
 		return false, a.sweep(entry)
 	}
+	if entry.Kind == mutation.KindSplit {
+		return false, a.split(entry)
+	}
 	if entry.Kind == mutation.KindIngest {
 		a.g.rowsAt = a.index
 		s, err := ingestOf(e, entry)
@@ -354,7 +364,7 @@ func (a *applier) mutation(m *mutation.Mutation) error {
 	case mutation.OpOwnPut:
 		return a.ownPut(string(m.Key[len(keys.OwnPrefix):]), m.Value)
 	case mutation.OpOwnDelete:
-		a.batch.DeleteOwn(string(m.Key[len(keys.OwnPrefix):]))
+		a.ownDelete(m.Key)
 	case mutation.OpSweep:
 		return fmt.Errorf("sweep operation in an entry of client writes")
 	}

@@ -157,6 +157,21 @@ func (h *Host) Dirs() (paths []string) {
 	return paths
 }
 
+// placeFor puts the child of a split beside its parent, so that they can share files.
+func (h *Host) placeFor(spec Spec) (*dataDir, error) {
+	if spec.Parent != nil {
+		if parent := h.Group(*spec.Parent); parent != nil {
+			h.mu.RLock()
+			d := h.where[parent.id]
+			h.mu.RUnlock()
+			if d != nil {
+				return d, nil
+			}
+		}
+	}
+	return h.place(spec.ID, spec.SizeBytes)
+}
+
 // place chooses where a new replica is made: where the fewest are, among the directories with room for it.
 // Reserved groups stay at home, as near to the log as they can be.
 func (h *Host) place(id keys.ReplicaID, sizeBytes uint64) (*dataDir, error) {

@@ -27,11 +27,12 @@
 //	streamSet                positions and gaps of outgoing streams (applied state)
 //	streamTracker            acknowledgements from sinks, and log retention
 //	linkPolicy               which rows from other clusters may be applied (applied state)
+//	birth, gestation         the child of a split: its first state in the parent, and its wait for it
 //	lease, readIndexes       linearizable reads
 //	handover                 retries of a leadership transfer
 //	inbox, applyQueue, appendQueue
 //
-// To add a feature such as partition split, give it a type of its own:
+// To add a feature, give it a type of its own:
 //
 //  1. Put replicated state in metadata: read it in metadata.read, copy it in applier.edit, and route
 //     its metadata key in applier.ownPut. Write the transitions as a pure function like loadSet.step.
@@ -64,6 +65,14 @@
 //
 // (replica.P5) A replica that may have forgotten votes or entries neither sends nor accepts
 // messages until Group.Admit.
+//
+// (replica.P6) A leader gives up the moving half of its keys when it proposes a split, because the
+// child may serve before this member has applied the entry. Writes are checked where they are
+// appended, and reads after reading.
+//
+// (replica.P7) From the split entry until the child is released, the parent neither shows nor
+// changes the rows that it gave away. Every state in between therefore yields the same child. The
+// release follows only when every voter of the child has its own state.
 //
 // For C1 of docs/architecture.md, a paused leader applies and shows nothing after the barrier until
 // it is released, times out or loses leadership. It confirms the barrier only if the pause was

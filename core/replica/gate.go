@@ -45,4 +45,4 @@ func (g *Group) Hold(reason error) {
 }
 
 // mute says whether nothing may leave this replica.
-func (g *Group) mute() bool { return g.gate.Load() != gateOpen }
+func (g *Group) mute() bool { return g.gate.Load() != gateOpen || g.child.waiting.Load() }

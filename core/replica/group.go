@@ -49,6 +49,7 @@ type Group struct {
 	checkpoints checkpoints
 	ingest      ingestState
 	staging     staging
+	child       gestation
 	streams     *streamTracker
 	meta        atomic.Pointer[metadata] // streams, loads and link policy, as applied
 
@@ -198,7 +199,9 @@ func (g *Group) process(out *outbox) {
 	g.readErr = nil
 	g.appends.flush()
 	now := g.host.opts.Mono()
-	g.inbox.drain(func(in *inMessage) { g.step(in, now) })
+	if !g.child.waiting.Load() { // else requests for votes wait for the birth, which is a moment away
+		g.inbox.drain(func(in *inMessage) { g.step(in, now) })
+	}
 	due = g.tick(now, due)
 	due = g.becomeReady(due)
 	g.startReads()
@@ -453,7 +456,7 @@ func (g *Group) send(m *raftpb.Message, out *outbox) {
 // well. Without these a round of a busy group costs half of the messages: a member is not in a hurry to apply. What must not be held
 // back are probes, and the empty append after a heartbeat was answered: by it a member finds out that entries were lost on their way.
 func (g *Group) idle(m *raftpb.Message) bool {
-	if m.GetType() != raftpb.MsgApp || len(m.GetEntries()) > 0 {
+	if m.GetType() != raftpb.MsgApp || len(m.GetEntries()) > 0 || g.announcingSplit() {
 		return false
 	}
 	idle := false

@@ -168,6 +168,7 @@ type Host struct {
 	out             []outbox
 	jobs            chan job
 	sends           chan job     // transfers can take hours, so other jobs never queue behind them
+	births          chan job     // clients wait for these
 	sending, making atomic.Int32 // snapshots, queued or in progress
 	cluster         atomic.Uint32
 	diskFull        atomic.Bool
@@ -177,6 +178,7 @@ type Host struct {
 type job struct {
 	group *Group
 	make  bool
+	birth bool // fill the child of a split
 	send  *raftpb.Message
 	node  keys.NodeID
 	out   *outgoing
@@ -209,6 +211,7 @@ func OpenHost(opts HostOptions) (*Host, error) {
 		where:    map[keys.ReplicaID]*dataDir{},
 		jobs:     make(chan job, maxJobs),
 		sends:    make(chan job, maxJobs),
+		births:   make(chan job, maxJobs),
 		out:      make([]outbox, opts.Workers),
 		cutting:  newScheduler(), ingests: newIngests(),
 	}
@@ -331,6 +334,8 @@ func (h *Host) queueJob(j job) bool {
 	queue := h.jobs
 	if j.send != nil && !h.opts.Reserved(j.group.id.Partition) {
 		queue = h.sends
+	} else if j.birth {
+		queue = h.births
 	}
 	select {
 	case queue <- j:
@@ -377,7 +382,7 @@ func (h *Host) StepApply(shard int) bool {
 
 // StepJob does one long job if there is one.
 func (h *Host) StepJob(ctx context.Context) bool {
-	for _, queue := range []chan job{h.jobs, h.sends} {
+	for _, queue := range []chan job{h.births, h.jobs, h.sends} {
 		select {
 		case j := <-queue:
 			h.do(ctx, j)
@@ -393,6 +398,8 @@ func (h *Host) do(ctx context.Context, j job) {
 	switch {
 	case j.make:
 		j.group.makeSnapshot()
+	case j.birth:
+		j.group.tryBirth()
 	case j.install != 0:
 		j.group.installHeld(j.dir, j.install)
 	default:
@@ -434,12 +441,14 @@ func (h *Host) Run(ctx context.Context) error {
 	}
 	for range snapshotWorkers {
 		g.Go(func() error { return h.runJobs(ctx, h.jobs) })
+		g.Go(func() error { return h.runJobs(ctx, h.births) })
 	}
 	for range h.opts.SnapshotSends {
 		g.Go(func() error { return h.runJobs(ctx, h.sends) })
 	}
 	g.Go(func() error { return h.cutting.run(ctx, h.stepCuts) })
 	g.Go(func() error { return h.ingests.run(ctx) })
+	g.Go(func() error { return h.runPurge(ctx) })
 	g.Go(func() error { return every(ctx, h.opts.TickInterval, h.Tick) })
 	g.Go(func() error { return every(ctx, maintainEvery, h.StepMaintain) })
 	// Nobody makes the checkpoints any more that were begun, and whoever flushes such an engine waits for that: they are given up until all have ended. So
@@ -546,7 +555,7 @@ func (h *Host) Unreachable(node keys.NodeID) {
 			continue
 		}
 		for member, at := range *nodes {
-			if at == node && member != g.id.Member {
+			if at == node && member != g.id.Member && !g.child.waiting.Load() {
 				g.deliver(inMessage{local: true, msg: &raftpb.Message{Type: raftpb.MsgUnreachable.Enum(), From: new(member)}})
 			}
 		}

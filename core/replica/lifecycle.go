@@ -54,6 +54,9 @@ type Spec struct {
 	Gated bool
 	// SizeBytes is how large the replica will be once it has caught up, 0 = unknown. It guides the choice of a disk.
 	SizeBytes uint64
+	// Parent makes the replica the child of a split, which gets its first state from this node's
+	// replica of that partition. Initial must be empty.
+	Parent *keys.PartitionID
 }
 
 // ErrExists is returned by Create if the node already has a member of that group.
@@ -95,13 +98,14 @@ func (h *Host) Create(spec Spec) error {
 		g.mu.Unlock()
 	}
 	h.wakeRaft(g)
+	g.queueBirth()
 	h.changed()
 	return err
 }
 
 // make makes the files of a replica where there is a place for it, and opens it.
 func (h *Host) make(spec Spec) (*Group, error) {
-	d, err := h.place(spec.ID, spec.SizeBytes)
+	d, err := h.placeFor(spec)
 	if err != nil {
 		return nil, err
 	}
@@ -155,6 +159,9 @@ func (h *Host) initialise(dir string, spec Spec) error {
 	b := e.NewBatch()
 	defer b.Close()
 	b.PutOwn(ownTable, spec.Table)
+	if spec.Parent != nil {
+		b.PutOwn(ownUnborn, []byte(strconv.Itoa(int(2*(spec.ID.Partition.Index-spec.Parent.Index)))))
+	}
 	for i := range spec.Rows {
 		b.Put(spec.Rows[i].Key, mutation.Value{Data: spec.Rows[i].Value})
 	}
@@ -377,7 +384,7 @@ func (h *Host) open(id keys.ReplicaID, dir string) (_ *Group, err error) {
 	if g.conf, err = readConf(g.eng); err != nil {
 		return nil, err
 	}
-	if err := g.loadMetadata(); err != nil {
+	if err := errors.Join(g.loadMetadata(), g.child.open(g.eng)); err != nil {
 		return nil, err
 	}
 	applied := g.eng.Applied()

@@ -216,6 +216,7 @@ func (p *proposer) appendLoad(kind mutation.Kind, s load.State, check func() err
 				return err
 			}
 		}
+		e.load = true
 		e.builder.Add(&mutation.Batch{TS: p.timestamp(), Mutations: []mutation.Mutation{record}})
 		return nil
 	})

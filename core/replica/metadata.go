@@ -16,12 +16,13 @@ type metadata struct {
 	streams streamSet
 	links   linkPolicy
 	loads   loadSet
+	birth   *birth // of the child of the last split, until it is released
 }
 
 // edit returns the applier's copy of the metadata, which the next commit publishes.
 func (a *applier) edit() *metadata {
 	if m := a.meta; !a.edited {
-		a.meta = &metadata{table: m.table, streams: slices.Clone(m.streams), links: m.links.clone(), loads: m.loads.clone()}
+		a.meta = &metadata{table: m.table, streams: slices.Clone(m.streams), links: m.links.clone(), loads: m.loads.clone(), birth: m.birth}
 		a.edited = true
 	}
 	return a.meta
@@ -55,6 +56,9 @@ func (p *metadata) read(e ownReader) error {
 		return err
 	}
 	if p.table, err = parseTable(raw); err != nil {
+		return err
+	}
+	if p.birth, err = readBirth(e); err != nil {
 		return err
 	}
 	if p.links.history, err = readHistory(e); err != nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -28,6 +29,7 @@ type pendingEntry struct {
 	index, term uint64
 	committed   bool
 	covers      bool  // an entry of KindSweep that stands in the overlay
+	load        bool  // a step of a bulk load
 	deadline    int64 // monotonic ns; orphans only
 	// Times on the monotonic clock in ns, for the slow-request log.
 	openedAt, proposedAt, committedAt int64
@@ -52,6 +54,7 @@ type overlayValue struct {
 type proposer struct {
 	g       *Group
 	latches [latchStripes]sync.Mutex
+	split   atomic.Pointer[proposedSplit] // changed under mu, read without it
 
 	mu sync.Mutex
 	// term is the term in which evaluations are valid, 0 while this member may not evaluate.
@@ -140,6 +143,9 @@ func (p *proposer) evaluate(w *Write) (finish func()) {
 	wall := p.g.host.opts.Wall()
 	r := &overlayReader{p: p}
 	muts, err := w.Evaluate(r, Now{Wall: hlc.Of(wall), Seconds: keys.ExpiryNow(wall)})
+	if r.moved {
+		return func() { w.Done(Result{Err: ErrMoved}) }
+	}
 	if err == nil && len(muts) > 0 {
 		return p.append(muts, w.Done, &epoch, own)
 	}
@@ -191,6 +197,8 @@ func (p *proposer) append(muts []mutation.Mutation, done func(Result), epoch *ui
 	case err != nil:
 	case epoch != nil && *epoch != p.epoch:
 		err = ErrAborted
+	case slices.ContainsFunc(muts, func(m mutation.Mutation) bool { return p.g.moved(m.Key) }):
+		err = ErrMoved
 	case p.readOnly && from == own && slices.ContainsFunc(muts, isRow):
 		err = ErrReadOnly
 	case p.bytes >= p.g.host.opts.MaxQueuedBytes || p.writes >= p.g.host.opts.MaxQueuedWrites:
@@ -310,11 +318,13 @@ func (p *proposer) cover(seq uint64, m *mutation.Mutation, key, value []byte) {
 
 // overlayReader reads what is proposed over what is applied.
 type overlayReader struct {
-	p   *proposer
-	hit bool // something unapplied was read
+	p     *proposer
+	hit   bool // something unapplied was read
+	moved bool // a key was read that a split has given away
 }
 
 func (r *overlayReader) Get(key []byte) (mutation.Value, bool, error) {
+	defer func() { r.moved = r.moved || r.p.g.moved(key) }() // after the read (P6)
 	r.p.mu.Lock()
 	v, ok := r.p.overlay[string(key)]
 	r.p.mu.Unlock()
@@ -434,6 +444,7 @@ func (p *proposer) refuse(e *pendingEntry, err error) []completion {
 	out = e.complete(out, Result{Err: err})
 	out = p.failQueued(out, err)
 	p.rebuildOverlay()
+	p.forgetRefusedSplit()
 	if !p.ingestUnderWay() {
 		out = p.unbar(out)
 	}
@@ -473,6 +484,7 @@ func (p *proposer) lead(term uint64, newest hlc.Timestamp) {
 		return
 	}
 	p.term, p.stamped = term, newest
+	p.split.Store(nil) // it is applied by now, or lost
 	p.epoch++
 	p.resetOverlay()
 }

@@ -1,0 +1,232 @@
+package replica
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/keys"
+)
+
+// The child's side of a partition split. The control plane creates an empty replica of the child
+// beside each replica of the parent. Once that parent has applied the split, the child takes a
+// checkpoint of it as its own first state. Each node does so at another index of the parent, and
+// all get the same rows, because the parent no longer changes them (P7).
+
+// Metadata keys of splits. They are part of the on-disk format.
+const (
+	ownBirth  = "birth"  // in the parent, until the child is released: JSON of a birth
+	ownUnborn = "unborn" // in an empty child: the partition count that it is made for, in decimal
+)
+
+// birth is the state of a child at the split entry, apart from its rows.
+type birth struct {
+	Count      int32             `json:"count"`
+	HLC        hlc.Timestamp     `json:"hlc"`
+	MaxTimetag hlc.Timetag       `json:"max_timetag"`
+	Records    map[string][]byte `json:"records"` // its metadata keys
+}
+
+func readBirth(e ownReader) (*birth, error) {
+	raw, found, err := e.Own(ownBirth)
+	if err != nil || !found {
+		return nil, err
+	}
+	b := new(birth)
+	if err := json.Unmarshal(raw, b); err != nil {
+		return nil, fmt.Errorf("record %q: %w", ownBirth, err)
+	}
+	return b, nil
+}
+
+// inherit returns the metadata keys that the child starts with: the parent's, except for those that
+// refer to the parent's log. The batch must be empty.
+func (a *applier) inherit(members []Member) (map[string][]byte, error) {
+	records := map[string][]byte{}
+	err := a.eng.OwnRange("", func(name string, value []byte) error {
+		private := slices.Contains([]string{"applied", "owner", ownBirth, ownCut, ownTouchedBytes}, name)
+		if !private && !strings.HasPrefix(name, ownTouched) {
+			records[name] = bytes.Clone(value)
+		}
+		return nil
+	})
+	c := conf{Index: firstIndex, Members: members}
+	records[ownConf] = mustJSON(c)
+	for _, s := range a.meta.streams {
+		records[ownStream+s.Name] = encodeStream(startStream(s.Name, s.Generation, epochOf(c), firstIndex))
+	}
+	holes := slices.Clone(a.meta.links.history.Holes)
+	for i := range holes {
+		holes[i].Index = 0
+	}
+	records[ownHistory] = mustJSON(history{Holes: holes})
+	return records, err
+}
+
+// gestation is the volatile state of a replica that was created as a child.
+type gestation struct {
+	count int32 // of the table after the split; 0 if the replica was not opened as an empty child
+	// waiting keeps the replica out of its group while the local parent can still fill it: the
+	// leader would send a snapshot. It never becomes true again.
+	waiting atomic.Bool
+	queued  atomic.Bool // a job looks at the parent
+	// ledBefore is set once a leader is known, and leads if this member can serve.
+	ledBefore atomic.Bool
+}
+
+func (c *gestation) open(e *engine.Engine) error {
+	raw, found, err := e.Own(ownUnborn)
+	if err != nil || !found {
+		return err
+	}
+	count, err := strconv.ParseInt(string(raw), 10, 32)
+	if err != nil {
+		return fmt.Errorf("record %q: %w", ownUnborn, err)
+	}
+	c.count = int32(count)
+	c.waiting.Store(true)
+	return nil
+}
+
+// Unborn reports whether the replica is the child of a split and has no state yet.
+func (g *Group) Unborn() bool { return g.child.count != 0 && g.applied.Load() == 0 }
+
+// Newborn returns the table's count after the split that makes this partition, until the replica
+// has heard of a first leader or is ready to lead. Otherwise it returns 0.
+func (g *Group) Newborn() (count int32) {
+	if g.child.count == 0 || g.child.ledBefore.Load() {
+		return 0
+	}
+	if s := g.soft.Load(); s.ready || s.leader != 0 && s.leader != g.id.Member {
+		g.child.ledBefore.Store(true)
+		return 0
+	}
+	return g.child.count
+}
+
+// wakeChild lets the child of a split that was just applied fill itself.
+func (g *Group) wakeChild(count int32) {
+	id := g.id.Partition
+	id.Index += count / 2
+	if child := g.host.Group(id); child != nil {
+		child.queueBirth()
+	}
+}
+
+func (g *Group) queueBirth() {
+	if g.child.waiting.Load() && g.child.queued.CompareAndSwap(false, true) && !g.host.queueJob(job{group: g, birth: true}) {
+		g.child.queued.Store(false) // maintain tries again
+	}
+}
+
+// errNoParent: the local parent cannot give the child its state, now or later.
+var errNoParent = errors.New("no replica of the parent on this node retains the child's rows")
+
+// tryBirth fills the child if its parent has split.
+func (g *Group) tryBirth() {
+	g.child.queued.Store(false)
+	g.applyMu.Lock() // also keeps close from removing the directory
+	defer g.applyMu.Unlock()
+	if !g.child.waiting.Load() || g.closed.Load() {
+		return
+	}
+	began := g.host.opts.Mono()
+	parent := g.host.Group(keys.PartitionID{Table: g.id.Partition.Table, Index: keys.ParentOf(g.id.Partition.Index, g.child.count)})
+	if parent != nil && !parent.closed.Load() && parent.Owner().Count < g.child.count {
+		return
+	}
+	dir := g.newDir("db")
+	err := g.forkParent(parent, dir)
+	switch {
+	case err == nil:
+		if err := g.beBorn(dir, parent); err != nil {
+			g.quarantine(fmt.Errorf("start the child of a split: %w", err))
+			return
+		}
+		g.logger.Info("child of a split filled from its parent", "ms", (g.host.opts.Mono()-began)/1e6)
+	case errors.Is(err, errNoParent):
+		g.host.removeDir(dir)
+		g.logger.Info("child of a split waits for a snapshot", "reason", err)
+	default:
+		g.host.removeDir(dir)
+		g.logger.Warn("cannot fill the child of a split yet", "error", err)
+		return
+	}
+	g.child.waiting.Store(false)
+	g.host.wakeRaft(g)
+	g.host.changed()
+}
+
+// forkParent writes the child's first state to dir.
+func (g *Group) forkParent(parent *Group, dir string) error {
+	if parent == nil || parent.closed.Load() {
+		return errNoParent
+	}
+	b, err := withEngine(parent, func(e *engine.Engine) (*birth, error) {
+		if err := e.Checkpoint(dir); err != nil {
+			return nil, err
+		}
+		return readBirth(e) // afterwards: while it is there, nothing was purged
+	})
+	if err != nil {
+		return err
+	}
+	if b == nil || b.Count != g.child.count {
+		return errNoParent
+	}
+	// gofail: var crashAfterSplitCheckpoint struct{}
+	// crash()
+	owner := keys.Owner{Index: g.id.Partition.Index, Count: b.Count, Original: parent.Owner().Original, Foreign: true}
+	applied := engine.Applied{Index: firstIndex, Term: firstIndex, HLC: b.HLC, MaxTimetag: b.MaxTimetag}
+	if err := engine.Fork(dir, g.host.engineOptions(nil), owner, b.Records, applied); err != nil {
+		return err
+	}
+	return g.host.syncDir(g.dir)
+}
+
+// beBorn replaces the empty engine, and restarts raft from the new one. Nothing else drives the
+// group meanwhile, since it has been waiting since it was opened. A vote in its log survives.
+func (g *Group) beBorn(dir string, parent *Group) error {
+	if err := g.swapEngine(dir); err != nil {
+		return err
+	}
+	// gofail: var crashAfterBirth struct{}
+	// crash()
+	applied := g.eng.Applied()
+	c, err := readConf(g.eng)
+	if err == nil {
+		err = errors.Join(g.loadMetadata(), g.host.reconcile(g, dir, applied))
+	}
+	if err != nil {
+		return err
+	}
+	g.rowsAt = applied.Index
+	g.appliedTerm.Store(applied.Term)
+	g.applied.Store(applied.Index)
+	_, leads := parent.Serving()
+
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.rn == nil { // it is being closed
+		return nil
+	}
+	g.conf = c
+	if err := g.newRaft(applied.Index); err != nil {
+		return err
+	}
+	g.child.waiting.Store(false)
+	if leads { // clients are already here
+		g.eager = eagerTicks
+		if !g.mute() && g.host.opts.Mono() >= g.noVoteUntil {
+			return g.rn.Campaign()
+		}
+	}
+	return nil
+}

@@ -1,0 +1,97 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/internal/retry"
+)
+
+// After a split each replica deletes its foreign rows by itself. No reader sees them, so the purge
+// needs no log entries, and leaves no trace in streams and archives.
+
+const (
+	// purgeRows and purgeBytes bound what one step reads.
+	purgeRows  = 4096
+	purgeBytes = 4 << 20
+	// purgeRest is how many times longer than a step the purge pauses after it. That limits it to a
+	// quarter of a core and of the disk's time, at any size and on any hardware.
+	purgeRest = 3
+)
+
+// Purge deletes the foreign rows among the next maxRows stored ones. It returns the bytes that it
+// read, and whether it can continue now.
+func (g *Group) Purge(maxRows int) (bytes int, more bool, err error) {
+	if !g.mayPurge() {
+		return 0, false, nil
+	}
+	eng := g.opened.Load()
+	owner, _ := eng.Owner()
+	rows, err := eng.ScanForeign(owner, maxRows, purgeBytes) // without locks: foreign rows never change
+	if err != nil {
+		return 0, false, err
+	}
+	g.applyMu.Lock()
+	defer g.applyMu.Unlock()
+	more, err = withEngine(g, func(e *engine.Engine) (bool, error) {
+		if now, _ := e.Owner(); e != eng || now.Count != owner.Count || !g.mayPurge() {
+			return false, nil
+		}
+		b := e.NewBatch()
+		defer b.Close()
+		for _, key := range rows.Keys {
+			b.Delete(key)
+		}
+		owner.PurgeFrom, owner.Foreign = rows.Next, rows.Next != nil
+		b.SetOwner(owner)
+		b.SetApplied(e.Applied())
+		if !e.Fits(b) { // it would wait for a checkpoint
+			return false, nil
+		}
+		// gofail: var crashInPurge struct{}
+		// crash()
+		return owner.Foreign, e.Commit(b)
+	})
+	if err == nil && !g.Owner().Foreign {
+		g.logger.Info("rows of other partitions purged")
+		g.host.changed()
+	}
+	return rows.Bytes, more, err
+}
+
+// mayPurge enforces P7. The purge also waits while other partitions split, which need the disk.
+func (g *Group) mayPurge() bool {
+	meta := g.meta.Load()
+	return !g.closed.Load() && g.Owner().Foreign && meta.birth == nil && !meta.table.Dividing() && !g.ingest.isPartial()
+}
+
+// StepPurge does one step of the first replica that has foreign rows to delete, and reports whether
+// there was one. Finishing one replica after the other frees shared files early.
+func (h *Host) StepPurge() bool {
+	for _, g := range h.all() {
+		bytes, more, err := g.Purge(purgeRows)
+		switch {
+		case errors.Is(err, ErrClosed), errors.Is(err, engine.ErrClosed): // removed, or replaced by a snapshot
+		case err != nil:
+			g.quarantine(fmt.Errorf("purge after a split: %w", err))
+		case more || bytes > 0:
+			return true
+		}
+	}
+	return false
+}
+
+func (h *Host) runPurge(ctx context.Context) error {
+	for {
+		began, rest := time.Now(), maintainEvery
+		if h.StepPurge() {
+			rest = min(purgeRest*time.Since(began), maintainEvery)
+		}
+		if retry.Sleep(ctx, rest) != nil {
+			return nil
+		}
+	}
+}

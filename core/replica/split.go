@@ -1,0 +1,203 @@
+package replica
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/mutation"
+)
+
+// The parent's side of a partition split. One log entry narrows the keys that the partition owns,
+// and stores the first state of the child (birth.go). The rows that moved stay in the engine,
+// hidden and unchanged, until every voter of the child has them; then they are purged (purge.go).
+
+// ErrMoved: a key belongs to another partition since a split. Nothing was done.
+var ErrMoved = errors.New("the key belongs to another partition since a split")
+
+// splitOrder is the content of a split entry.
+type splitOrder struct {
+	Count int32 `json:"count"`
+	// Members of the child; none if the child already runs, as after a forced recovery of the parent.
+	Members []Member `json:"members,omitempty"`
+}
+
+// Owner returns the keys that this replica serves, as applied. Count is 0 for an unborn child.
+func (g *Group) Owner() keys.Owner {
+	if o, ok := g.opened.Load().Owner(); ok {
+		return o
+	}
+	if g.Unborn() {
+		return keys.Owner{Index: g.id.Partition.Index}
+	}
+	count := g.meta.Load().table.OriginalCount()
+	return keys.Owner{Index: g.id.Partition.Index, Count: count, Original: count}
+}
+
+// SplitCount returns the partition count that requests are checked against, or 0 if the partition
+// has never been part of a split. It includes a split that this member has proposed (P6), so a
+// read must call it after reading.
+func (g *Group) SplitCount() (count int32) {
+	if proposed := g.prop.split.Load(); proposed != nil {
+		count = proposed.count
+	}
+	applied, _ := g.opened.Load().Owner()
+	return max(count, applied.Count)
+}
+
+// moved reports whether a split has taken a row from the partition.
+func (g *Group) moved(key []byte) bool {
+	count := g.SplitCount()
+	return count != 0 && !keys.IsOwn(key) && keys.PartitionOf(keys.RouteHash(key), count) != g.id.Partition.Index
+}
+
+// proposedSplit is the newest split that this member has put into the log. It outlives the
+// member's leadership, because the entry may still commit.
+type proposedSplit struct {
+	count int32
+	entry *pendingEntry
+}
+
+// owner is the ownership after everything that was proposed. The caller holds mu.
+func (p *proposer) owner() keys.Owner {
+	o := p.g.Owner()
+	o.Count = max(o.Count, p.g.SplitCount())
+	return o
+}
+
+// forgetRefusedSplit takes back a split that never reached the log. The caller holds mu.
+func (p *proposer) forgetRefusedSplit() {
+	if s := p.split.Load(); s != nil && s.entry.index == 0 && !slices.Contains(p.inflight, s.entry) {
+		p.split.Store(nil)
+	}
+}
+
+// ProposeSplit proposes to double the partition's count to count. members are those of the child,
+// whose empty replicas must exist (Spec.Parent). It succeeds at once if that split is already in
+// the log. done is called exactly once and must not block.
+func (g *Group) ProposeSplit(count int32, members []Member, done func(error)) {
+	p := g.prop
+	err := p.appendAlone(mutation.KindSplit, nil, func(r Result) { done(r.Err) }, func(e *pendingEntry) error {
+		if err := p.checkSplit(count); err != nil {
+			return err
+		}
+		order := mutation.Mutation{Op: mutation.OpOwnPut, Key: mutation.SplitKey, Value: mustJSON(splitOrder{count, members})}
+		e.builder.Add(&mutation.Batch{TS: p.timestamp(), Mutations: []mutation.Mutation{order}})
+		p.split.Store(&proposedSplit{count: count, entry: e})
+		return nil
+	})
+	g.afterSplitStep(err, done)
+}
+
+// errAlreadyDone ends a proposal whose effect is already in the log.
+var errAlreadyDone = errors.New("already done")
+
+func (g *Group) afterSplitStep(err error, done func(error)) {
+	switch {
+	case errors.Is(err, errAlreadyDone):
+		done(nil)
+	case err != nil:
+		done(fmt.Errorf("split partition %s: %w", g.id.Partition, err))
+	default:
+		g.host.wakeRaft(g)
+	}
+}
+
+// checkSplit runs under mu.
+func (p *proposer) checkSplit(count int32) error {
+	meta, now := p.g.meta.Load(), p.owner().Count
+	_, loading := meta.loads.active()
+	isLoad := func(e *pendingEntry) bool { return e.load }
+	switch {
+	case now >= count:
+		return errAlreadyDone
+	case 2*now != count:
+		return fmt.Errorf("its count is %d, which one split cannot raise to %d", now, count)
+	case meta.birth != nil || now != p.g.Owner().Count:
+		return fmt.Errorf("%w: the previous split has not finished", ErrBusy)
+	case loading || len(meta.loads.ingested) > 0 || slices.ContainsFunc(p.inflight, isLoad) || slices.ContainsFunc(p.queue, isLoad):
+		// The child could not finish it: the files are staged for the parent.
+		return fmt.Errorf("%w: a bulk load is in progress", ErrBusy)
+	}
+	return nil
+}
+
+// ReleaseChild proposes that the parent may purge the rows that it gave away in the split to count.
+// The caller has seen that every voter of the child has its own state (P7).
+func (g *Group) ReleaseChild(count int32, done func(error)) {
+	p := g.prop
+	err := p.appendAlone(mutation.KindData, nil, func(r Result) { done(r.Err) }, func(e *pendingEntry) error {
+		if b := g.meta.Load().birth; b == nil || b.Count != count {
+			return errAlreadyDone
+		}
+		release := mutation.Mutation{Op: mutation.OpOwnDelete, Key: mutation.SplitKey}
+		e.builder.Add(&mutation.Batch{TS: p.timestamp(), Mutations: []mutation.Mutation{release}})
+		return nil
+	})
+	g.afterSplitStep(err, done)
+}
+
+// announcingSplit reports whether this member has proposed a split and not yet applied it. Its
+// followers must then learn of the commit at once: the child cannot serve without them.
+func (g *Group) announcingSplit() bool {
+	s := g.prop.split.Load()
+	return s != nil && s.count > g.Owner().Count
+}
+
+func (t *applyTask) splits() bool {
+	for _, e := range t.entries {
+		if isNormal(e) && mutation.KindOf(e.GetData()) == mutation.KindSplit {
+			return true
+		}
+	}
+	return false
+}
+
+// split applies a split entry.
+func (a *applier) split(entry *mutation.Entry) error {
+	if _, err := mutation.SplitCount(entry); err != nil {
+		return err
+	}
+	var order splitOrder
+	if err := json.Unmarshal(entry.Batches[0].Mutations[0].Value, &order); err != nil {
+		return fmt.Errorf("read split entry: %w", err)
+	}
+	if err := a.flushBatch(); err != nil { // the child inherits from what the engine shows
+		return err
+	}
+	from := order.Count / 2
+	owner, split := a.eng.Owner()
+	if !split {
+		owner = keys.Owner{Index: a.g.id.Partition.Index, Count: from, Original: from}
+	}
+	if owner.Count != from {
+		return fmt.Errorf("broken promise: split from %d partitions, but the count is %d", from, owner.Count)
+	}
+	a.applied.HLC, a.g.rowsAt = entry.HLC, a.index
+	owner.Splits = append(slices.Clone(owner.Splits), keys.LogSplit{Index: a.index, From: from})
+	owner.Count, owner.Foreign, owner.PurgeFrom = order.Count, true, nil
+	a.batch.SetOwner(owner)
+	a.g.logger.Info("partition split", "partitions", order.Count, "index", a.index)
+	if len(order.Members) == 0 {
+		return nil
+	}
+	records, err := a.inherit(order.Members)
+	if err != nil {
+		return err
+	}
+	b := &birth{Count: order.Count, HLC: a.applied.HLC, MaxTimetag: a.applied.MaxTimetag, Records: records}
+	a.edit().birth, a.born = b, true
+	a.batch.PutOwn(ownBirth, mustJSON(b))
+	return nil
+}
+
+// ownDelete applies the removal of a metadata key.
+func (a *applier) ownDelete(key []byte) {
+	if bytes.Equal(key, mutation.SplitKey) {
+		a.edit().birth = nil
+	}
+	a.batch.DeleteOwn(string(key[len(keys.OwnPrefix):]))
+}
