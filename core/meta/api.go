@@ -144,6 +144,7 @@ var httpStatus = map[wire.ErrorCode]int{
 	wire.ErrAppExist:          http.StatusConflict,
 	wire.ErrAppDropped:        http.StatusConflict,
 	wire.ErrInvalidState:      http.StatusConflict,
+	wire.ErrInvalidVersion:    http.StatusConflict,
 	wire.ErrBusyCreating:      http.StatusConflict,
 	wire.ErrStateFreezed:      http.StatusConflict,
 	wire.ErrForwardToOthers:   http.StatusServiceUnavailable,
@@ -367,7 +368,7 @@ func (s *Service) createJobAPI(w http.ResponseWriter, r *http.Request) {
 	var spec bytes.Buffer // as it is stored
 	_ = json.Compact(&spec, q.Spec)
 	q.Spec = spec.Bytes()
-	out := s.view(func(*leading) outcome { return done })
+	out := s.view(func(l *leading) outcome { return l.allowJob(q.Kind) })
 	if !out.ok() {
 		s.respond(w, r, nil, out)
 		return

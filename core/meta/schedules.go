@@ -43,6 +43,9 @@ func (tx *tx) putSchedule(c *job.Schedule) (any, outcome) {
 	if runner == nil {
 		return nil, failed(wire.ErrInvalidParameters, "there are no jobs of kind %q", c.Kind)
 	}
+	if out := tx.l.allowJob(c.Kind); !out.ok() {
+		return nil, out
+	}
 	if err := errors.Join(c.Check(), runner.Start(&job.Job{Kind: c.Kind, Spec: c.Spec})); err != nil {
 		return nil, failed(wire.ErrInvalidParameters, "%v", err)
 	}

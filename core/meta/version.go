@@ -61,6 +61,14 @@ func (l *leading) requireVersion(v metaapi.ClusterVersion, what string) error {
 		"run pegasus cluster upgrade status, and start or remove the nodes that it names", what, v)
 }
 
+// allowJob refuses a kind of job that needs a higher cluster version.
+func (l *leading) allowJob(kind string) outcome {
+	if err := l.requireVersion(l.opts.JobVersions[kind], "a "+kind+" job"); err != nil {
+		return failed(wire.ErrInvalidVersion, "%v", err)
+	}
+	return done
+}
+
 // memberVersions returns what a member of the control plane last reported.
 func (s *Service) memberVersions(id keys.NodeID) (v metaapi.Versions, known bool) {
 	if s.opts.MemberVersions == nil {

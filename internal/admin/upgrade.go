@@ -1,6 +1,12 @@
 package admin
 
-import "github.com/pegasuskv/pegasus/core/meta/metaapi"
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+)
 
 // The states of an Upgrade.
 const (
@@ -32,4 +38,40 @@ type NodeVersion struct {
 // Finalize raises the cluster version, which rules out a rollback.
 type Finalize struct {
 	Version metaapi.ClusterVersion `json:"cluster_version"` // the newest_version of the upgrade's status
+}
+
+// Upgrades follows and completes rolling upgrades.
+type Upgrades interface {
+	Upgrade(ctx context.Context) (Upgrade, error)
+	// Finalize raises the cluster version. Nodes acknowledge it afterwards.
+	Finalize(ctx context.Context, v metaapi.ClusterVersion) error
+}
+
+// Upgrade implements Upgrades.
+func (h *HTTP) Upgrade(ctx context.Context) (status Upgrade, err error) {
+	err = h.call(ctx, http.MethodGet, root+"/cluster/upgrade", nil, &status)
+	if refused, ok := errors.AsType[*RefusedError](err); !ok || refused.Status != http.StatusNotFound {
+		return status, err
+	}
+	// The member that was asked, or the leader, predates cluster versions. Nodes tell it nothing about them.
+	nodes, err := h.Nodes(ctx)
+	status = Upgrade{
+		Version: metaapi.Version1, Newest: metaapi.Version1, State: UpgradeMixed, Nodes: []NodeVersion{},
+		Blockers: []string{"a member of the control plane supports only version 1: restart all members with the new release"},
+	}
+	for _, n := range nodes {
+		status.Nodes = append(status.Nodes, NodeVersion{ID: n.ID, Roles: []string{"data"}, Alive: n.State == "alive", Release: n.Version})
+	}
+	return status, err
+}
+
+// Finalize implements Upgrades.
+func (h *HTTP) Finalize(ctx context.Context, v metaapi.ClusterVersion) error {
+	return h.call(ctx, http.MethodPost, root+"/cluster/upgrade/finalize", Finalize{Version: v}, nil)
+}
+
+// NeedsUpgrade reports whether a request was refused because it needs a higher cluster version.
+func NeedsUpgrade(err error) bool {
+	refused, ok := errors.AsType[*RefusedError](err)
+	return ok && refused.Code == "ERR_INVALID_VERSION"
 }

@@ -1,6 +1,7 @@
 package manual_test
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"maps"
@@ -36,7 +37,7 @@ var preconditions = map[string][]action{
 	"docs/runbooks/bad-write.md":        {paris, rome, users, linked("both"), archived},
 	"docs/runbooks/node-replacement.md": {configure(4), threeNodes, users},
 	"docs/runbooks/quorum-lost.md":      {configure(3), threeNodes, users},
-	"docs/runbooks/upgrade.md":          {configure(3), threeNodes, users},
+	"docs/runbooks/upgrade.md":          {configure(3), installRelease, threeNodes, users},
 }
 
 // events are what pages ask for with <!-- test: EVENT -->.
@@ -62,6 +63,9 @@ var events = map[string]action{
 		s.writeConfig(1, 1, 2, 4)
 		s.writeConfig(2, 1, 2, 4)
 	},
+	"the previous release is installed": installRelease,
+	"the new release is installed":      func(s *sandbox) { s.sh("SERVER=pegasus") },
+	"node 3 is upgraded again":          func(s *sandbox) { s.sh("SERVER=pegasus", "ssh node3 systemctl restart pegasus") },
 	"two nodes lose their disks": func(s *sandbox) {
 		s.sh("ssh node2 systemctl kill pegasus", "ssh node3 systemctl kill pegasus", "rm -r node2 node3",
 			"ssh node2 systemctl start pegasus", "ssh node3 systemctl start pegasus")
@@ -110,6 +114,16 @@ meta:
 		text += fmt.Sprintf("    - {id: %d, client: \"10.1.0.%[1]d:34601\", peer: \"10.1.0.%[1]d:34701\"}\n", member)
 	}
 	s.write(fmt.Sprintf("node%d.yaml", id), text)
+}
+
+// installRelease makes nodes start with the first release from now on.
+func installRelease(s *sandbox) {
+	old, err := harness.BuildRelease(s.t.Context(), harness.FirstRelease)
+	if errors.Is(err, harness.ErrNoHistory) {
+		s.t.Skip(err)
+	}
+	s.must(err)
+	s.sh("SERVER='" + old + "'")
 }
 
 func useDocumentedConfig(s *sandbox) { s.sh("ln -sf node.yaml node1.yaml") }

@@ -47,7 +47,7 @@ const ssh = `#!/bin/bash
 set -e
 node=$1 verb=$3
 [[ $2 == systemctl && ${!#} == pegasus ]]
-start() { pegasus server --config $node.yaml >>$node.log 2>&1 & echo $! >$node.pid; }
+start() { ${SERVER:-pegasus} server --config $node.yaml >>$node.log 2>&1 & echo $! >$node.pid; }
 stop() {
 	kill -$1 $(<$node.pid)
 	until [[ $(ps -o stat= -p $(<$node.pid)) =~ ^(Z|$) ]]; do sleep 0.05; done

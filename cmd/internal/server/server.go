@@ -315,8 +315,8 @@ func (s *Server) openMeta() (err error) {
 		Store: metagroup.Store{Host: s.host}, ClusterName: s.cfg.Cluster.Name, ClusterID: uint8(s.cfg.Cluster.ID),
 		Self: keys.NodeID(s.cfg.Node.ID), Members: known, Membership: s.member,
 		NodeTimeout: s.cfg.Meta.NodeTimeout, RepairDelay: s.cfg.Meta.RepairDelay, DropHold: s.cfg.Meta.DropHold, Replicas: s.cfg.Meta.Replicas,
-		MemberVersions: s.member.Versions,
-		MemberAlive:    s.member.Alive, Rebuild: s.member.Rebuild, Envs: envs.Rules(), MoreCommands: s.metaCommand, Elsewhere: s.far.ask, AskPeer: s.askPeer, Jobs: runners(s.jobs), Version: s.build.Version, Commit: s.build.Commit, Logger: s.log.With("part", "meta"),
+		MemberVersions: s.member.Versions, JobVersions: jobVersions(s.jobs),
+		MemberAlive: s.member.Alive, Rebuild: s.member.Rebuild, Envs: envs.Rules(), MoreCommands: s.metaCommand, Elsewhere: s.far.ask, AskPeer: s.askPeer, Jobs: runners(s.jobs), Version: s.build.Version, Commit: s.build.Commit, Logger: s.log.With("part", "meta"),
 	})
 	if err == nil {
 		s.regular = checkpoint.NewRegular(checkpoint.RegularOptions{Tables: s.meta.CutTables, Leaders: s.cuts, Logger: s.log.With("part", "cuts")})

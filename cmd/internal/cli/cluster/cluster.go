@@ -15,7 +15,8 @@ import (
 
 // Command returns `pegasus cluster`.
 func Command(a *app.App) *cobra.Command {
-	return app.Group("cluster", "Show the cluster's identity and health, and manage its control plane", newClusterInfoCmd(a), newClusterHealthCmd(a), newClusterMemberCmd(a))
+	return app.Group("cluster", "Show the cluster's identity and health, and manage its control plane",
+		newClusterInfoCmd(a), newClusterHealthCmd(a), newClusterMemberCmd(a), newClusterUpgradeCmd(a))
 }
 
 // infoView shows admin.Info.
@@ -27,6 +28,9 @@ func (i infoView) Table() render.Table {
 		level += ", acting as " + i.Acting
 	}
 	rows := [][]string{{"cluster", i.Name}, {"id", strconv.Itoa(int(i.ID))}, {"uuid", i.UUID}, {"level", level}}
+	if i.ClusterVersion != 0 {
+		rows = append(rows, []string{"version", strconv.Itoa(int(i.ClusterVersion))})
+	}
 	for _, m := range i.Metas {
 		what := "meta member " + strconv.Itoa(int(m.Node))
 		state := m.Client

@@ -77,8 +77,8 @@ func handoverError(err error) error {
 func (h handoverCmd) run(ctx context.Context) error {
 	id, err := h.start(ctx)
 	var refused *admin.RefusedError
-	if errors.As(err, &refused) && strings.Contains(refused.Message, job.ErrUnknownKind.Error()) {
-		fmt.Fprintf(h.a.Stderr, "cluster %s runs an older release, so the %s runs in this process: repeat the command if it is interrupted\n", h.Here.Name, h.Kind)
+	if admin.NeedsUpgrade(err) || errors.As(err, &refused) && strings.Contains(refused.Message, job.ErrUnknownKind.Error()) {
+		fmt.Fprintf(h.a.Stderr, "cluster %s is at version 1, so the %s runs in this process: repeat the command if it is interrupted\n", h.Here.Name, h.Kind)
 		return h.Run(ctx)
 	}
 	if err != nil {

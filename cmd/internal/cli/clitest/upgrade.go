@@ -1,0 +1,23 @@
+package clitest
+
+import (
+	"context"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// Upgrade derives the state of an upgrade from ClusterInfo.
+func (f *Fake) Upgrade(context.Context) (admin.Upgrade, error) {
+	u := admin.Upgrade{Version: f.ClusterInfo.ClusterVersion.OrFirst(), Newest: metaapi.NewestVersion, State: admin.UpgradeReady}
+	if u.Version == u.Newest {
+		u.State = admin.UpgradeFinalized
+	}
+	return u, f.fail
+}
+
+// Finalize sets the version in ClusterInfo.
+func (f *Fake) Finalize(_ context.Context, v metaapi.ClusterVersion) error {
+	f.ClusterInfo.ClusterVersion = v
+	return f.fail
+}

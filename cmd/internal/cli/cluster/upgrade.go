@@ -1,0 +1,133 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+func newClusterUpgradeCmd(a *app.App) *cobra.Command {
+	return app.Group("upgrade", "Follow and finalize a rolling upgrade", newUpgradeStatusCmd(a), newUpgradeFinalizeCmd(a))
+}
+
+// upgradeView shows admin.Upgrade.
+type upgradeView struct{ admin.Upgrade }
+
+func (u upgradeView) Table() render.Table {
+	state := u.State
+	switch u.State {
+	case admin.UpgradeMixed:
+		state += ": nodes can be upgraded or rolled back"
+	case admin.UpgradeReady:
+		state += fmt.Sprintf(": roll back, or run pegasus cluster upgrade finalize for version %d", u.Newest)
+	}
+	rows := [][]string{{"cluster version", fmt.Sprint(u.Version)}, {"state", state}}
+	for _, n := range u.Nodes {
+		facts := []string{strings.Join(n.Roles, "+")}
+		if !n.Alive {
+			facts = append(facts, "down")
+		}
+		if n.Release != "" {
+			facts = append(facts, "release "+n.Release)
+		}
+		if n.Supported != 0 {
+			facts = append(facts, fmt.Sprintf("supports version %d, has stored version %d", n.Supported, n.Stored))
+		}
+		rows = append(rows, []string{"node " + strconv.Itoa(int(n.ID)), strings.Join(facts, ", ")})
+	}
+	for _, blocker := range u.Blockers {
+		rows = append(rows, []string{"waiting for", blocker})
+	}
+	return render.Table{Rows: rows}
+}
+
+func newUpgradeStatusCmd(a *app.App) *cobra.Command {
+	return &cobra.Command{
+		Use:     "status",
+		Aliases: []string{"show"},
+		Short:   "Show the cluster version and what each node supports",
+		Long: `Show the cluster version, which limits the formats that nodes write, and what each node
+supports. The state is mixed while a node is down or runs an older release, ready when the upgrade
+can be finalized, finalizing until all nodes have stored the new version, and then finalized.`,
+		Example: "  pegasus cluster upgrade status",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+				status, err := c.Upgrade(ctx)
+				if err != nil {
+					return err
+				}
+				return a.Out.Print(upgradeView{status})
+			})
+		},
+	}
+}
+
+func newUpgradeFinalizeCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "finalize",
+		Short: "Raise the cluster version, which rules out a rollback",
+		Long: `Raise the cluster version to the newest one that the nodes support, and so enable the features
+that need new formats. All nodes must be alive and upgraded. This cannot be undone: afterwards,
+older releases neither start on these data directories nor join the cluster.`,
+		Example: "  pegasus cluster upgrade finalize --dry-run\n  pegasus cluster upgrade finalize --yes",
+		Args:    cobra.NoArgs,
+	}
+	yes, dryRun := app.YesFlag(cmd), app.DryRunFlag(cmd)
+	wait := cmd.Flags().Duration("wait", time.Minute, "wait up to this long for all nodes to store the version; 0 does not wait")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error { return finalize(ctx, a, c, *yes, *dryRun, *wait) })
+	}
+	return cmd
+}
+
+func finalize(ctx context.Context, a *app.App, c app.Cluster, yes, dryRun bool, wait time.Duration) error {
+	info, err := c.Info(ctx)
+	if err != nil {
+		return err
+	}
+	status, err := c.Upgrade(ctx)
+	if err != nil {
+		return err
+	}
+	if status.State == admin.UpgradeMixed {
+		return app.Preconditionf("cannot finalize the upgrade of cluster %s: %s", info.Name, strings.Join(status.Blockers, "; "))
+	}
+	what := fmt.Sprintf("finalize version %d of cluster %s", status.Newest, info.Name)
+	return a.Change(dryRun, what, func() error {
+		if status.Version < status.Newest {
+			if err := a.Confirm(ctx, yes, what+", after which no node can be rolled back", info.Name); err != nil {
+				return err
+			}
+			if err := c.Finalize(ctx, status.Newest); err != nil {
+				return err
+			}
+		}
+		if wait <= 0 {
+			return nil
+		}
+		return awaitFinalized(ctx, a, c, wait)
+	})
+}
+
+func awaitFinalized(ctx context.Context, a *app.App, c app.Cluster, wait time.Duration) error {
+	defer a.Waiting("waiting for the nodes to store the version")()
+	return a.Await(ctx, a.Poll, wait, func() (string, error) {
+		const pending = "the version is finalized, and not all nodes have stored it yet: "
+		switch status, err := c.Upgrade(ctx); {
+		case err != nil:
+			return pending + err.Error(), nil
+		case status.State != admin.UpgradeFinalized:
+			return pending + strings.Join(status.Blockers, "; "), nil
+		}
+		return "", nil
+	})
+}

@@ -1,0 +1,31 @@
+package cluster_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+)
+
+func TestFinalizeNeedsConfirmation(t *testing.T) {
+	f := clitest.NewFake()
+	for _, row := range []struct {
+		line, want string
+		code       int
+		version    metaapi.ClusterVersion
+	}{
+		{"cluster upgrade status", "ready", 0, 1},
+		{"cluster upgrade finalize --dry-run", "finalize version 2", 0, 1},
+		{"cluster upgrade finalize", "no node can be rolled back: add --yes", 3, 1},
+		{"cluster upgrade finalize --yes", "finalize version 2", 0, 2},
+		{"cluster upgrade finalize", "finalize version 2", 0, 2},
+		{"cluster upgrade status", "finalized", 0, 2},
+	} {
+		got := clitest.Run(t, f, "", row.line)
+		version := f.ClusterInfo.ClusterVersion.OrFirst()
+		if got.Code != row.code || !strings.Contains(got.Stdout+got.Stderr, row.want) || version != row.version {
+			t.Errorf("%s: %+v at version %d, want %+v", row.line, got, version, row)
+		}
+	}
+}

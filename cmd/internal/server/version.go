@@ -1,0 +1,28 @@
+package server
+
+import (
+	"slices"
+
+	"github.com/pegasuskv/pegasus/backup/create"
+	"github.com/pegasuskv/pegasus/backup/restore"
+	"github.com/pegasuskv/pegasus/bulkload/intake"
+	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/duplication/verify"
+)
+
+// firstJobKinds are the kinds of job that the first release can run.
+var firstJobKinds = []string{
+	create.Kind, intake.Kind, intake.FollowKind, restore.Kind, restore.RehearsalKind, restore.ImportKind, verify.Kind,
+}
+
+// jobVersions requires cluster version 2 for all other kinds, so that none is running at a rollback.
+func jobVersions(jobs map[string]*job.BackgroundRunner) map[string]metaapi.ClusterVersion {
+	versions := map[string]metaapi.ClusterVersion{}
+	for kind := range jobs {
+		if !slices.Contains(firstJobKinds, kind) {
+			versions[kind] = metaapi.Version2
+		}
+	}
+	return versions
+}

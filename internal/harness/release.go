@@ -1,0 +1,56 @@
+package harness
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+)
+
+// FirstRelease is the commit of the oldest release that clusters can be upgraded from.
+const FirstRelease = "4b8daba"
+
+// ErrNoHistory is wrapped when the source tree has no git history with the wanted commit.
+var ErrNoHistory = errors.New("the repository's history is not available")
+
+// BuildRelease returns the path of the pegasus command of an earlier commit. It is built once and
+// kept in the repository's .cache directory.
+func BuildRelease(ctx context.Context, commit string) (string, error) {
+	run := func(dir string, input []byte, args ...string) ([]byte, error) {
+		cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+		cmd.Dir, cmd.Env, cmd.Stdin = dir, environment, bytes.NewReader(input)
+		return Output(cmd)
+	}
+	module, err := run("", nil, "go", "env", "GOMOD")
+	if err != nil {
+		return "", err
+	}
+	root := filepath.Dir(strings.TrimSpace(string(module)))
+	binary := filepath.Join(root, ".cache", "releases", commit, "pegasus")
+	if _, err := os.Stat(binary); err == nil {
+		return binary, nil
+	}
+	archive, err := run(root, nil, "git", "archive", commit)
+	if err != nil {
+		return "", fmt.Errorf("%w: %w", ErrNoHistory, err)
+	}
+	if err := os.MkdirAll(filepath.Dir(binary), 0o755); err != nil {
+		return "", err
+	}
+	source, err := os.MkdirTemp(filepath.Dir(binary), "source-") // on one file system, for the rename
+	if err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(source)
+	if _, err := run(source, archive, "tar", "-x"); err != nil {
+		return "", err
+	}
+	if _, err := run(source, nil, "go", "build", "-buildvcs=false", "-o", "built", "./cmd/pegasus"); err != nil {
+		return "", err
+	}
+	return binary, os.Rename(filepath.Join(source, "built"), binary)
+}

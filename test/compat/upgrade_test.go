@@ -1,0 +1,360 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/harness"
+	"github.com/pegasuskv/pegasus/internal/retry"
+)
+
+// patience bounds each wait. It is generous, for a busy machine.
+const patience = 2 * time.Minute
+
+var buildRelease = sync.OnceValues(func() (string, error) {
+	return harness.BuildRelease(context.Background(), harness.FirstRelease)
+})
+
+func released(t *testing.T) string {
+	old, err := buildRelease()
+	if errors.Is(err, harness.ErrNoHistory) {
+		t.Skip(err)
+	}
+	must(t, err)
+	return old
+}
+
+// fleet is a cluster whose nodes change their binary. The current CLI operates it.
+type fleet struct {
+	*harness.Cluster
+	t *testing.T
+}
+
+// newFleet starts a node for each binary. The first three are the control plane, and the third has no
+// data role.
+func newFleet(t *testing.T, name string, id int, binaries ...string) *fleet {
+	f := &fleet{&harness.Cluster{Dir: t.TempDir(), Name: name, ID: id}, t}
+	if len(binaries) < 4 {
+		f.MetaSettings = []string{"replicas: 1"}
+	}
+	t.Cleanup(func() {
+		f.Kill()
+		for _, n := range f.Nodes {
+			for _, surprise := range n.Surprises() {
+				t.Error(surprise)
+			}
+			if t.Failed() {
+				t.Logf("the log of node %d of %s ends with:\n%s", n.ID, name, n.Tail())
+			}
+		}
+	})
+	for i, b := range binaries {
+		n, err := f.Add()
+		must(t, err)
+		n.Binary, n.MetaOnly = b, i == 2
+	}
+	f.Members = f.Nodes[:min(3, len(f.Nodes))]
+	for _, n := range f.Nodes {
+		must(t, f.Configure(n))
+		must(t, n.Start())
+	}
+	for _, n := range f.Nodes {
+		if !n.MetaOnly {
+			must(t, n.AwaitReady(t.Context()))
+		}
+	}
+	f.eventually("", "cluster health")
+	return f
+}
+
+// try runs a command line, and returns all that it printed with its exit status.
+func (f *fleet) try(line string) (string, int) {
+	ctx, cancel := context.WithTimeout(f.t.Context(), patience)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, binary, append(strings.Fields(line), "--meta", strings.Join(f.Metas(), ","))...)
+	out, _ := cmd.CombinedOutput() // the status says the same
+	return string(out), cmd.ProcessState.ExitCode()
+}
+
+func (f *fleet) expect(status int, text, line string) string {
+	f.t.Helper()
+	out, got := f.try(line)
+	if got != status || !strings.Contains(out, text) {
+		f.t.Fatalf("%s: pegasus %s: status %d, want %d with %q:\n%s", f.Name, line, got, status, text, out)
+	}
+	return out
+}
+
+func (f *fleet) await(try func(context.Context) error) {
+	f.t.Helper()
+	must(f.t, harness.Eventually(f.t.Context(), patience, try))
+}
+
+// eventually repeats a command until it succeeds and prints the text.
+func (f *fleet) eventually(text, line string) {
+	f.t.Helper()
+	f.await(func(ctx context.Context) error {
+		out, status := f.try(line)
+		if status == 0 && strings.Contains(out, text) {
+			return nil
+		}
+		_ = retry.Sleep(ctx, 200*time.Millisecond) // each attempt costs a process
+		return fmt.Errorf("%s: pegasus %s: status %d, want %q:\n%s", f.Name, line, status, text, out)
+	})
+}
+
+// restart restarts nodes with a binary, one at a time, as the upgrade runbook does.
+func (f *fleet) restart(with string, ids ...int) {
+	f.t.Helper()
+	for _, id := range ids {
+		n := f.Nodes[id-1]
+		if len(f.Nodes) > 1 {
+			f.expect(0, "", fmt.Sprint("node safe-to-stop --wait 2m ", id))
+		}
+		<-n.Stop(syscall.SIGTERM)
+		n.Binary = with
+		must(f.t, n.Start())
+		f.expect(0, "", "cluster health --wait 2m")
+	}
+}
+
+func (f *fleet) upgrade() (status admin.Upgrade) {
+	must(f.t, json.Unmarshal([]byte(f.expect(0, "", "cluster upgrade status -o json")), &status))
+	return status
+}
+
+// expectRefused starts a node with a binary, and expects it to exit with a message.
+func (f *fleet) expectRefused(n *harness.Node, with, message string) {
+	f.t.Helper()
+	n.Kill()
+	ctx, cancel := context.WithTimeout(f.t.Context(), patience)
+	defer cancel()
+	_, err := harness.Output(exec.CommandContext(ctx, with, "server", "--config", n.Config))
+	if err == nil || ctx.Err() != nil || !strings.Contains(err.Error(), message) {
+		f.t.Fatalf("node %d with the old release: %v, want an exit with %q", n.ID, err, message)
+	}
+}
+
+// missing returns an error that names a key which the table lacks.
+func (f *fleet) missing(ctx context.Context, table string, want []string) error {
+	c, err := client.Open(ctx, client.Options{Metas: f.Metas()})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	t, err := c.Table(ctx, table)
+	if err != nil {
+		return err
+	}
+	have := map[string]bool{}
+	for row, err := range t.ScanAll(ctx, client.ScanOptions{}) {
+		if err != nil {
+			return err
+		}
+		have[string(row.HashKey)] = string(row.Value) == string(row.HashKey)
+	}
+	if i := slices.IndexFunc(want, func(key string) bool { return !have[key] }); i >= 0 {
+		return fmt.Errorf("table %s of %s lacks the acknowledged row %s; it has %d of %d", table, f.Name, want[i], len(have), len(want))
+	}
+	return nil
+}
+
+// writer writes new rows at a steady rate.
+type writer struct {
+	stop func()
+
+	mu     sync.Mutex // guards what follows
+	acked  []string
+	failed int
+}
+
+func startWriter(f *fleet) *writer {
+	ctx, cancel := context.WithCancel(f.t.Context())
+	c, err := client.Open(ctx, client.Options{Metas: f.Metas()})
+	must(f.t, err)
+	t, err := c.Table(ctx, table)
+	must(f.t, err)
+	var wg sync.WaitGroup
+	w := &writer{stop: sync.OnceFunc(func() { cancel(); wg.Wait(); c.Close() })}
+	f.t.Cleanup(w.stop)
+	wg.Go(func() {
+		for i := 0; retry.Sleep(ctx, 10*time.Millisecond) == nil; i++ {
+			key := fmt.Sprint("row", i)
+			err := t.Set(ctx, []byte(key), nil, []byte(key))
+			w.mu.Lock()
+			if err == nil {
+				w.acked = append(w.acked, key)
+			} else if ctx.Err() == nil {
+				w.failed++
+			}
+			w.mu.Unlock()
+		}
+	})
+	return w
+}
+
+func (w *writer) rows() []string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Clone(w.acked)
+}
+
+// sites is the cluster east, which is upgraded under writes, with a log archive and a link to west.
+type sites struct {
+	east, west *fleet
+	writer     *writer
+	folder     string
+	restores   int
+}
+
+func newSites(t *testing.T, old string) *sites {
+	broker, err := embedded.Start(embedded.Options{})
+	must(t, err)
+	t.Cleanup(func() { must(t, broker.Close()) })
+	s := &sites{east: newFleet(t, "east", 1, old, old, old, old), west: newFleet(t, "west", 2, old), folder: "file://" + t.TempDir()}
+	text := "clusters:\n"
+	for _, f := range []*fleet{s.east, s.west} {
+		f.expect(0, "", "table create users --partitions 2")
+		text += fmt.Sprintf("  - {name: %s, id: %d, meta: [\"%s\"]}\n", f.Name, f.ID, strings.Join(f.Metas(), `", "`))
+	}
+	text += fmt.Sprintf(`kafka:
+  - {name: main, brokers: [%q]}
+links:
+  - {name: users, table: users, from: east, to: west, direction: standby, kafka: main, replication_factor: 1}
+`, broker.Addresses[0])
+	file := filepath.Join(t.TempDir(), "links.yaml")
+	must(t, os.WriteFile(file, []byte(text), 0o644))
+	s.east.expect(0, "", "link apply --all -f "+file)
+	s.east.expect(0, "", "archive start users --cut-every 1s --to "+s.folder)
+	s.east.expect(0, "", "backup create --cluster --wait --to "+s.folder)
+	s.writer = startWriter(s.east)
+	return s
+}
+
+// check waits for more writes, and finds all acknowledged ones at both sites.
+func (s *sites) check(stage string) {
+	s.east.t.Helper()
+	before := len(s.writer.rows())
+	s.east.await(func(context.Context) error {
+		if len(s.writer.rows()) < before+20 {
+			return fmt.Errorf("%s: writes fail", stage)
+		}
+		return nil
+	})
+	rows := s.writer.rows()
+	must(s.east.t, s.east.missing(s.east.t.Context(), table, rows))
+	s.west.await(func(ctx context.Context) error { return s.west.missing(ctx, table, rows) })
+	s.east.t.Logf("%s: %d rows at both sites", stage, len(rows))
+}
+
+// switchOverAndBack moves the writes to west and back. Both commands go to east and print how.
+func (s *sites) switchOverAndBack(how string) {
+	s.east.t.Helper()
+	for _, to := range []string{"west", "east"} {
+		s.east.eventually("", "link status")
+		s.west.eventually("", "link status")
+		s.east.expect(0, how, "link switchover users --to "+to)
+	}
+}
+
+// restore restores the archive to the present, from the first backup or a later one.
+func (s *sites) restore() {
+	s.east.t.Helper()
+	s.restores++
+	rows, name := s.writer.rows(), fmt.Sprint("restored", s.restores)
+	line := fmt.Sprintf("restore start --table %s --source users --from %s --exact %s", name, s.folder, time.Now().UTC().Format(time.RFC3339Nano))
+	s.east.eventually("", line+" --dry-run")
+	s.east.expect(0, "", line+" --wait")
+	must(s.east.t, s.east.missing(s.east.t.Context(), name, rows))
+}
+
+func TestRollingUpgrade(t *testing.T) {
+	const inProcess, asJob = "runs in this process", "runs on cluster east"
+	t.Parallel()
+	old := released(t)
+	s := newSites(t, old)
+	east := s.east
+	east.expect(0, "mixed", "cluster upgrade status")
+	s.switchOverAndBack(inProcess)
+	s.check("released")
+
+	east.restart(binary, 1, 2, 4)
+	east.expect(3, "supports only version 1", "cluster upgrade finalize --yes") // node 3 has only the meta role
+	s.check("mixed")
+	east.restart(binary, 3)
+	east.eventually("ready", "cluster upgrade status")
+	east.expect(0, "", "cluster upgrade finalize --dry-run")
+	s.switchOverAndBack(inProcess) // the old release could not resume a job
+	east.expect(0, "", "backup create --cluster --wait --to "+s.folder)
+	s.check("upgraded")
+
+	east.restart(old, 4, 3, 2, 1)
+	s.check("rolled back")
+	s.restore() // the old release reads the backup and the archive of the new one
+
+	east.restart(binary, 1, 2, 3, 4)
+	east.eventually("ready", "cluster upgrade status")
+	east.expect(0, "", "cluster upgrade finalize --yes")
+	if u := east.upgrade(); u.State != admin.UpgradeFinalized || u.Version != u.Newest || len(u.Nodes) != 4 {
+		t.Fatalf("after finalize: %+v", u)
+	}
+	s.switchOverAndBack(asJob)
+	s.check("finalized, beside a released site")
+
+	for _, n := range east.Nodes[2:] {
+		east.expectRefused(n, old, "upgrade this node")
+		must(t, n.Start())
+		east.expect(0, "", "cluster health --wait 2m")
+	}
+	empty, err := east.Add()
+	must(t, err)
+	must(t, east.Configure(empty))
+	east.expectRefused(empty, old, "the cluster is at version 2")
+
+	s.west.restart(binary, 1)
+	s.west.eventually("", "cluster upgrade finalize --yes")
+	s.check("both finalized")
+	s.restore()
+	s.writer.stop()
+	must(t, east.missing(t.Context(), table, s.writer.acked))
+	t.Logf("report: %d writes acknowledged and found, %d failed", len(s.writer.acked), s.writer.failed)
+}
+
+func TestVersionOfNewCluster(t *testing.T) {
+	t.Parallel()
+	old := released(t)
+	f := newFleet(t, "new", 1, binary, binary, binary)
+	f.eventually("finalized", "cluster upgrade status")
+
+	// A member that has lost its disk cannot come back with the old release.
+	n := f.Nodes[2]
+	n.Kill()
+	must(t, os.RemoveAll(n.DataDir))
+	n.Binary = old
+	must(t, n.Start())
+	f.await(func(context.Context) error {
+		if !strings.Contains(n.Tail(), "node 3 supports only version 1: upgrade that node") {
+			return errors.New("the old member was not told why it cannot join")
+		}
+		return nil
+	})
+	f.Kill()
+
+	if u := newFleet(t, "mixed", 1, binary, binary, old).upgrade(); u.Version != 1 || u.State != admin.UpgradeMixed {
+		t.Errorf("a new cluster with an old member: %+v", u)
+	}
+}
