@@ -21,6 +21,9 @@ type Batch struct {
 	set     bool        // SetApplied was called
 	spent   bool        // was committed
 	err     error
+
+	expiring []expiring // for the Forecast
+	deletes  uint64     // of rows, including tombstones
 }
 
 // NewBatch returns an empty batch. The owner closes it.
@@ -35,12 +38,17 @@ func (b *Batch) Put(key []byte, v mutation.Value) {
 	copy(op.Key, key)
 	mutation.AppendValue(op.Value[:0], v)
 	b.fail(op.Finish())
+	b.expiring = appendExpiring(b.expiring, v)
+	if v.Timetag.Deleted() {
+		b.deletes++
+	}
 }
 
 // Delete removes a row physically. A delete that other clusters must learn of is a Put of a tombstone.
 func (b *Batch) Delete(key []byte) {
 	if b.checkRow(key) {
 		b.fail(b.b.Delete(key, nil))
+		b.deletes++
 	}
 }
 

@@ -40,6 +40,8 @@ func (e *Engine) commit(b *Batch) error {
 	}
 	applied := b.applied
 	e.applied.Store(&applied)
+	e.forecast.addBatch(b)
+	e.deletes.Add(b.deletes)
 	e.unflushed.add(applied.Index, size.likely, e.shared.opts.Now())
 	return nil
 }

@@ -5,8 +5,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/cockroachdb/pebble"
+
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // CompactRange moves everything committed before the call in [lower, upper) to the last level, which
@@ -106,6 +109,7 @@ func (e *Engine) pushDown(ctx context.Context, t *pebble.SSTableInfo) error {
 	start := slices.Concat(t.Smallest.UserKey, []byte(probeSuffix))
 	end := slices.Concat(start, []byte{0})
 	s := &step{abandoned: make(chan struct{}), free: e.freeBytes}
+	began := time.Now()
 	done := make(chan error, 1)
 	e.fence.merges.step.Store(s)
 	go func() { // outlives the call if that is abandoned; release waits for it
@@ -116,6 +120,10 @@ func (e *Engine) pushDown(ctx context.Context, t *pebble.SSTableInfo) error {
 	}()
 	select {
 	case err := <-done:
+		if err == nil && e.shared.opts.Rest != nil && s.written.Load() < stepCheckBytes {
+			// Only writes are throttled, and a step that drops nearly everything has few.
+			return retry.Sleep(ctx, min(time.Since(began), maxStepRest))
+		}
 		return e.stepError(s, err)
 	case <-ctx.Done():
 		close(s.abandoned)

@@ -58,6 +58,11 @@ type Engine struct {
 	tableBytes  atomic.Pointer[tablesSize]
 	room        chan struct{} // holds one token when a flush or compaction has ended
 	stepping    chan struct{} // holds one token while a step of a manual compaction runs
+
+	forecast       Forecast
+	reclaimer      reclaimer
+	deletes        atomic.Uint64 // rows deleted since Open
+	flushedDeletes atomic.Uint64 // deletes when the last flush began
 }
 
 // segmentsPerMemTable is how finely unflushed bytes are accounted for.

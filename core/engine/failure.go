@@ -112,6 +112,7 @@ func (e *Engine) listener() *pebble.EventListener {
 				e.fail(err)
 			}
 		},
+		FlushBegin: func(pebble.FlushInfo) { e.flushedDeletes.Store(e.deletes.Load()) },
 		FlushEnd: func(pebble.FlushInfo) {
 			e.flushes.Add(1)
 			e.signalRoom()

@@ -107,6 +107,7 @@ func (i *Ingesting) finish() error {
 		return err
 	}
 	e.events.Add(1)
+	e.forecast.invalidate()
 	// gofail: var crashAfterIngest struct{}
 	// crash()
 	return e.failure.err()

@@ -100,6 +100,7 @@ type SharedMetrics struct {
 	Engines            int64
 	MemTableArenaBytes int64         // reserved by Pebble for memtables, used or not
 	Rested             time.Duration // of compactions, see SharedOptions.Rest
+	ReclaimedBytes     uint64        // by which StepReclaim has shrunk the engines
 }
 
 // Metrics reads them.
@@ -115,5 +116,6 @@ func (s *Shared) Metrics() SharedMetrics {
 		Engines:            int64(len(s.engines)),
 		MemTableArenaBytes: s.reserved.bytes,
 		Rested:             time.Duration(s.rested.Load()),
+		ReclaimedBytes:     s.reclaimed.Load(),
 	}
 }

@@ -64,6 +64,7 @@ const (
 	bottomTableBytes = 64 << 20 // the size of SSTs below level 0, as RocksDB has it
 	flushTableBytes  = 16 << 20 // of those on level 0
 	baseLevelBytes   = 256 << 20
+	manifestBytes    = 4 << 20 // after which the manifest is rewritten; Pebble would let each grow to 128 MiB
 	// flushesPerMerge is how many flushes lie over each other on level 0 before they are merged into the level below, as RocksDB has it. Most partitions fit
 	// into one table or a few, which such a merge writes anew: with two flushes, Pebble's default, busy partitions did little else.
 	flushesPerMerge = 4
@@ -86,6 +87,7 @@ func pebbleOptions(o Options, fs vfs.FS, shared *Shared) *pebble.Options {
 		Comparer:                    pebble.DefaultComparer,
 		Merger:                      refuseMerge,
 		Levels:                      levels(),
+		MaxManifestFileSize:         manifestBytes,
 		LBaseMaxBytes:               baseLevelBytes,
 		L0CompactionThreshold:       2 * flushesPerMerge, // Pebble counts the tables over each other twice
 		DisableAutomaticCompactions: o.DisableAutomaticCompactions,

@@ -56,6 +56,7 @@ type Shared struct {
 
 	unflushedBytes atomic.Int64  // in the memtables of all engines
 	rested         atomic.Int64  // ns, see SharedOptions.Rest
+	reclaimed      atomic.Uint64 // bytes, see StepReclaim
 	ingested       atomic.Int64  // when an engine has last begun or ended an ingest, ns since 1970
 	wake           chan struct{} // holds one token when the budget was exceeded
 	turns          turns
@@ -135,8 +136,11 @@ func (s *Shared) UnflushedBytes() int64 { return s.unflushedBytes.Load() }
 // stepInterval is how often Run looks at the age of what is not flushed.
 const stepInterval = time.Second
 
-// Run keeps the budget and the age until ctx ends.
+// Run keeps the budget and the age, and compacts deleted rows, until ctx ends.
 func (s *Shared) Run(ctx context.Context) error {
+	var reclaiming sync.WaitGroup
+	defer reclaiming.Wait()
+	reclaiming.Go(func() { s.runReclaim(ctx) })
 	tick := time.NewTicker(stepInterval)
 	defer tick.Stop()
 	for {

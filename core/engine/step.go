@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble"
 
@@ -16,13 +17,15 @@ const (
 	// everything succeeds even on a disk that is fuller than that.
 	stepCheckBytes = 2 << 20
 	stepFloorBytes = 64 << 20
+
+	maxStepRest = time.Second // Close may wait this long
 )
 
 // step is a manual compaction in progress. Pebble cannot cancel one, so its writes are refused.
 type step struct {
 	abandoned chan struct{} // closed when the caller no longer waits
 	free      func() uint64
-	unchecked atomic.Int64 // bytes written since the last check
+	written   atomic.Int64 // bytes
 	starved   atomic.Bool
 }
 
@@ -44,10 +47,9 @@ func (s *step) admit(n int) error {
 	if s.ended() {
 		return pebble.ErrCancelledCompaction
 	}
-	if s.unchecked.Add(int64(n)) < stepCheckBytes {
+	if written := s.written.Add(int64(n)); written/stepCheckBytes == (written-int64(n))/stepCheckBytes {
 		return nil
 	}
-	s.unchecked.Store(0)
 	if s.free() < stepFloorBytes {
 		s.starved.Store(true)
 		return pebble.ErrCancelledCompaction

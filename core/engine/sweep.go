@@ -32,15 +32,18 @@ func (e *Engine) Sweep(from []byte, maxRows, maxTouched int, due func(mutation.V
 	return e.sweep(from, maxRows, maxTouched, due)
 }
 
+// sweepBytes bounds what one call reads, however large the rows are.
+const sweepBytes = 8 << 20
+
 func (e *Engine) sweep(from []byte, maxRows, maxTouched int, due func(mutation.Value) bool) (rows []SweepRow, next []byte, err error) {
 	it, err := e.NewIter(IterOptions{Lower: from})
 	if err != nil {
 		return nil, nil, err
 	}
 	defer it.Close()
-	touched := 0
+	touched, read := 0, 0
 	for it.First(); it.Valid(); it.Next() {
-		if touched >= maxTouched || len(rows) >= maxRows {
+		if touched >= maxTouched || len(rows) >= maxRows || read >= sweepBytes {
 			return rows, bytes.Clone(it.Key()), nil
 		}
 		touched++
@@ -48,6 +51,7 @@ func (e *Engine) sweep(from []byte, maxRows, maxTouched int, due func(mutation.V
 		if err != nil {
 			return nil, nil, err
 		}
+		read += len(it.Key()) + len(v.Data)
 		if due(v) {
 			rows = append(rows, SweepRow{Key: bytes.Clone(it.Key()), Timetag: v.Timetag})
 		}

@@ -26,6 +26,7 @@ type Stats struct {
 
 	WALBytes, FlushBytes, CompactionBytes uint64 // written by Pebble
 	DiskBytes                             uint64
+	TableBytes                            uint64 // the part of DiskBytes that Reclaim can shrink
 	Level0Tables                          int64
 }
 
@@ -82,6 +83,7 @@ func (s *Store) notePebble(st *Stats) {
 	}
 	m := s.db.Metrics()
 	for _, level := range m.Levels {
+		st.TableBytes += uint64(level.Size)
 		st.FlushBytes += level.BytesFlushed
 		st.CompactionBytes += level.BytesCompacted
 	}

@@ -18,14 +18,15 @@ var (
 	debtBytes    = gauge("pegasus_engine_compaction_debt_bytes", "Estimated bytes that compactions of all replicas still have to write.")
 	running      = gauge("pegasus_engine_compactions_running", "Running compactions.")
 	flushedBytes = gauge("pegasus_engine_flushed_bytes", "Bytes flushed by this node's replicas since they were opened.")
-	rested       = counter("pegasus_engine_merge_rest_seconds_total", "Time that compactions merging bulk loads with older rows were throttled in favour of client requests.")
+	rested       = counter("pegasus_engine_merge_rest_seconds_total", "Time that compactions of bulk loads and deleted rows, and manual ones, were throttled in favour of client requests.")
+	reclaimed    = counter("pegasus_engine_reclaimed_bytes_total", "Bytes by which automatic compactions of deleted and expired rows have shrunk this node's replicas.")
 	compacted    = gauge("pegasus_engine_compacted_bytes", "Bytes compacted by this node's replicas since they were opened.")
 )
 
 // Engines shows the storage engines of a node: shared is what they have in common, each calls its argument with every single one.
 func Engines(shared func() engine.SharedMetrics, each func(func(engine.Metrics))) prometheus.Collector {
 	return collector{
-		metrics: []metric{cacheBytes, cacheHits, cacheMisses, unflushed, arenaBytes, tableFiles, l0Files, readAmp, debtBytes, running, flushedBytes, compacted, rested},
+		metrics: []metric{cacheBytes, cacheHits, cacheMisses, unflushed, arenaBytes, tableFiles, l0Files, readAmp, debtBytes, running, flushedBytes, compacted, rested, reclaimed},
 		collect: func(ch chan<- prometheus.Metric) {
 			collectShared(ch, shared())
 			collectSum(ch, each)
@@ -40,6 +41,7 @@ func collectShared(ch chan<- prometheus.Metric, s engine.SharedMetrics) {
 	send(ch, unflushed, s.UnflushedBytes)
 	send(ch, arenaBytes, s.MemTableArenaBytes)
 	send(ch, rested, s.Rested.Seconds())
+	send(ch, reclaimed, s.ReclaimedBytes)
 }
 
 // collectSum adds the engines up. What they count since they were opened falls when a replica leaves the node: it is shown as a gauge.

@@ -73,13 +73,38 @@ func (s *Server) reclaim() error {
 	return errors.Join(errs...)
 }
 
-// runCompact compacts the raft log after each reclaim. It ends with the log store, not with the groups: only the end of the store ends its waiting for room.
+// A busy raft log is compacted as it grows. An idle one would keep up to a GiB of truncated entries,
+// so it is checked every idleLogEvery.
+const (
+	idleLogEvery        = 10 * time.Second
+	idleLogWrittenBytes = 4 << 20 // at most, between two checks
+	idleLogGarbageBytes = 8 << 20 // at least
+)
+
+// logIsWasteful reports whether most of the raft log's tables are truncated entries.
+func (s *Server) logIsWasteful(tableBytes uint64) bool {
+	var live uint64
+	s.host.Each(func(g *replica.Group) { live += g.Status().LogBytes })
+	return tableBytes > 2*live+idleLogGarbageBytes
+}
+
+// runCompact compacts the raft log after each reclaim, and when it is idle and wasteful. It ends with
+// the log store, not with the groups: only the end of the store ends its waiting for room.
 func (s *Server) runCompact(ctx context.Context) error {
+	tick := time.NewTicker(idleLogEvery)
+	defer tick.Stop()
+	var written uint64
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-s.truncated:
+		case <-tick.C:
+			st := s.logs.Stats()
+			idle := st.Bytes-written <= idleLogWrittenBytes
+			if written = st.Bytes; !idle || !s.logIsWasteful(st.TableBytes) {
+				continue
+			}
 		}
 		if err := s.logs.Reclaim(); err != nil && ctx.Err() == nil {
 			s.log.Warn("cannot reclaim the space of the raft log; retrying later", "error", err)
