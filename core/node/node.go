@@ -55,8 +55,8 @@ type Options struct {
 	// Reclaim gives space back to the file system that is held for nothing; it is called when a disk is nearly full, and again from time
 	// to time while it is. It may take long. None: nothing is given back.
 	Reclaim        func() error
-	SweepPerSecond int           // rows looked at by the sweep: 20480
-	SweepPause     time.Duration // between two sweeps of a partition: 10 min
+	SweepPerSecond int           // rows read by the sweep while little has expired: 20480
+	SweepPause     time.Duration // between two such passes over a partition: 10 min
 	// Ready says why the node does not take part yet, nil when it does. Default: heard by the control plane.
 	Ready func() error
 	// OnTables is told of all tables whenever the control plane has news of one: also of what they publish and receive. It must not block,
@@ -125,6 +125,8 @@ type Node struct {
 	slow    slowWatch // guarded by mu
 	exports *exporter
 
+	compactions compactions
+
 	wake    chan struct{} // of capacity 1: a heartbeat is due at once
 	ordered chan struct{} // of capacity 1: orders came
 	reclaim chan struct{} // of capacity 1: a disk is nearly full
@@ -176,12 +178,14 @@ func New(opts Options) (*Node, error) {
 		pushing:    map[keys.PartitionID]bool{},
 		sweepHolds: map[keys.PartitionID]int{},
 	}
+	n.compactions.init(opts.Clock)
 	t := &tools{n: n}
 	n.handler = NewHandler(n.handlerOptions(t))
 	n.exports = newExporter(n, opts.Export)
 	t.commands = command.NewSet(t.list()...)
 	n.sweeper = sweeper{
-		host: opts.Host, handler: n.handler, clock: opts.Clock, pause: opts.SweepPause, held: n.sweepHeld, passes: map[keys.PartitionID]*pass{},
+		host: opts.Host, handler: n.handler, clock: opts.Clock, pause: opts.SweepPause, held: n.sweepHeld,
+		passes: map[keys.PartitionID]*pass{}, settled: make(chan struct{}, 1),
 	}
 	if r := opts.Handler.Registerer; r != nil {
 		if err := r.Register(nodeCollector{n}); err != nil {
@@ -283,7 +287,8 @@ func (n *Node) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return n.runHeartbeats(ctx) })
 	g.Go(func() error { return n.runOrders(ctx) })
-	g.Go(func() error { return n.runSweep(ctx) })
+	g.Go(func() error { return n.sweeper.run(ctx, n.opts.SweepPerSecond) })
+	g.Go(func() error { return n.compactions.run(ctx) })
 	g.Go(func() error { return n.runReclaim(ctx) })
 	return g.Wait()
 }
@@ -353,19 +358,6 @@ func (n *Node) StepReclaim() {
 	}
 }
 
-// runSweep spreads the steps of the sweep over time.
-func (n *Node) runSweep(ctx context.Context) error {
-	t := time.NewTicker(time.Second * sweepChunkTouched / time.Duration(max(n.opts.SweepPerSecond, 1)))
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-t.C:
-			n.StepSweep()
-		}
-	}
-}
-
-// StepSweep looks for expired rows of one partition. It says whether there was one to look at.
+// StepSweep looks for expired rows of one partition, and reports whether one was due. Unlike Run, it
+// passes over every partition after each SweepPause, whatever the forecast.
 func (n *Node) StepSweep() bool { return n.sweeper.step() > 0 }

@@ -3,7 +3,9 @@ package node
 import (
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/replica"
 )
 
@@ -15,8 +17,9 @@ const (
 	sweepChunkTouched = 2048
 )
 
-// sweeper removes expired rows, and tombstones, of the partitions that this node leads, one chunk of one partition at a time. Its steps are not safe for
-// concurrent use.
+// sweeper removes expired rows and tombstones from the partitions that this node leads. It reads
+// each in passes from its first key to its last, a chunk at a time. Routine passes are slow; see
+// sweeppace.go for the fast ones. It is not safe for concurrent use.
 type sweeper struct {
 	host    Host
 	handler *Handler
@@ -27,6 +30,10 @@ type sweeper struct {
 	passes map[keys.PartitionID]*pass
 	turn   []keys.PartitionID // partitions whose turn is still to come in this round
 	idle   time.Time          // when a whole round found nothing due; zero while there is something
+
+	selective bool               // passes start only where the forecast expects something
+	hurried   []keys.PartitionID // partitions that are swept without waiting for their turn
+	settled   chan struct{}      // of capacity 1: a proposal has ended
 }
 
 // sweepIdlePause is how long nothing is looked for after a round that found nothing due.
@@ -38,6 +45,19 @@ type pass struct {
 	next  []byte // where the next one starts
 	after time.Time
 	done  chan error // holds the outcome of the chunk that was proposed, nil when there is none
+
+	engine     *engine.Engine // that is led and whose forecast the passes keep up; nil if none
+	wanted     bool           // there may be something to remove
+	urgent     bool           // much has expired: the rest of this pass is hurried
+	yield      float64        // share of the last chunk's bytes that was removed
+	began      time.Time
+	read, last leftBytes // of this pass so far, and of the last complete one
+}
+
+// leftBytes counts the bytes of rows that a pass left.
+type leftBytes struct {
+	live int64
+	kept int64 // dead, but other clusters may still need them (S3)
 }
 
 // step sweeps one chunk of the next partition that is due, and says how many rows it looked at, at most; 0 when nothing is due.
@@ -82,7 +102,7 @@ func (s *sweeper) startRound() {
 // due says whether a partition may be swept now. One chunk at a time is under way.
 func (s *sweeper) due(id keys.PartitionID) bool {
 	p := s.passes[id]
-	return p != nil && p.settled() && !s.clock().Before(p.after) && !s.held(id)
+	return p != nil && p.settled() && !s.clock().Before(p.after) && (!s.selective || p.wanted || p.next != nil) && !s.held(id)
 }
 
 // settled says whether no chunk is under way, and takes note of the outcome of the last one.
@@ -91,35 +111,79 @@ func (p *pass) settled() bool {
 	case err := <-p.done:
 		p.done = nil
 		if err != nil { // what was not removed is found again, if this node still leads
-			p.next, p.after = p.from, time.Time{}
+			p.next, p.after, p.wanted = p.from, time.Time{}, true
 		}
 	default:
 	}
 	return p.done == nil
 }
 
-// chunk looks for expired rows and tombstones that may go, and proposes their removal. It says whether it looked: only a leader with a lease does.
+// sweepBefore is the time up to which expired rows are removed, 0 if the clock is not set.
+func sweepBefore(now time.Time) uint32 {
+	return max(keys.ExpiryNow(now), sweepGraceSeconds) - sweepGraceSeconds
+}
+
+// chunk proposes the removal of the next expired rows and tombstones of a pass. It reports whether it
+// read any: only a leader with a lease does.
 func (s *sweeper) chunk(g Group, p *pass) bool {
-	now := keys.ExpiryNow(s.clock())
-	if now <= sweepGraceSeconds {
+	before := sweepBefore(s.clock())
+	if before == 0 {
 		return false
 	}
-	before := now - sweepGraceSeconds
 	err := g.TryRead(func(v replica.View) error {
-		rows, next, err := v.Engine().Sweep(p.next, sweepChunkRows, sweepChunkTouched, g.Sweepable(before))
+		forecast, sweepable := v.Engine().Forecast(), g.Sweepable(before)
+		if p.next == nil {
+			forecast.Restart()
+			p.began, p.read = s.clock(), leftBytes{}
+		}
+		var removed, all int64
+		rows, next, err := v.Engine().Sweep(p.next, sweepChunkRows, sweepChunkTouched, func(row mutation.Value) bool {
+			n := engine.RowBytes(row)
+			all += n
+			switch {
+			case sweepable(row):
+				removed += n
+				return true
+			case row.Live(before):
+				p.read.live += n
+				forecast.Add(row, before)
+			default:
+				p.read.kept += n
+			}
+			return false
+		})
 		if err != nil {
 			return err
 		}
+		p.yield = float64(removed) / float64(max(all, 1))
 		if p.from, p.next = p.next, next; next == nil {
-			p.after = s.clock().Add(s.pause)
+			s.finish(p)
 		}
 		if len(rows) > 0 {
-			done := make(chan error, 1)
-			p.done = done
-			s.handler.Metrics().Replica(g.ID().Partition).Swept.Add(int64(len(rows)))
-			g.ProposeSweep(replica.SweepMutations(rows, before), func(err error) { done <- err })
+			p.done = s.propose(g, rows, before)
 		}
 		return nil
 	})
 	return err == nil
+}
+
+// finish ends a pass.
+func (s *sweeper) finish(p *pass) {
+	p.last, p.wanted, p.urgent, p.yield = p.read, false, false, 0
+	pause := s.pause
+	if worthHurrying(p.last.kept, p.last.live) { // they may become collectable at any time
+		pause = min(pause, sweepKeptPause)
+	}
+	p.after = s.clock().Add(pause)
+}
+
+// propose logs the removal of rows. The channel receives the outcome.
+func (s *sweeper) propose(g Group, rows []engine.SweepRow, before uint32) chan error {
+	done := make(chan error, 1)
+	s.handler.Metrics().Replica(g.ID().Partition).Swept.Add(int64(len(rows)))
+	g.ProposeSweep(replica.SweepMutations(rows, before), func(err error) {
+		done <- err
+		signal(s.settled)
+	})
+	return done
 }

@@ -171,9 +171,14 @@ func (t *tools) replicaInfo(*wire.QueryReplicaInfoRequest) wire.Message {
 		tag = diskTag(t.n.opts.DataDirs[0])
 	}
 	for _, st := range t.statuses(0) {
+		var compaction *wire.CompactionStatus
+		if s := t.n.compactions.status(st.ID.Partition); s != wire.CompactionIdle {
+			compaction = &s
+		}
 		resp.Replicas = append(resp.Replicas, wire.ReplicaInfo{
 			PID: st.ID.Partition, Ballot: int64(st.Term), Status: partitionStatus(&st), LastCommittedDecree: int64(st.Commit),
 			LastPreparedDecree: int64(st.LastIndex), LastDurableDecree: int64(st.Applied), AppType: "pegasus", DiskTag: tag,
+			ManualCompactStatus: compaction,
 		})
 	}
 	return resp

@@ -15,9 +15,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/node/metrics"
 	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/core/wire"
 )
 
 // Setting is one value that the node runs with.
@@ -213,8 +215,14 @@ func (n *Node) serveDuplication(w http.ResponseWriter, r *http.Request) {
 
 func (n *Node) serveCompaction(w http.ResponseWriter, r *http.Request) {
 	if indexes, ok := n.partitionsAsked(w, r, "app_id"); ok {
+		table, _ := strconv.Atoi(r.URL.Query().Get("app_id")) // it was checked
+		count := map[wire.CompactionStatus]int{}
+		for _, i := range indexes {
+			count[n.compactions.status(keys.PartitionID{Table: int32(table), Index: i})]++
+		}
 		answerJSON(w, map[string]map[string]string{"status": {
-			"idle": strconv.Itoa(len(indexes)), "running": "0", "queuing": "0", "finished": "0",
+			"idle": strconv.Itoa(count[wire.CompactionIdle]), "running": strconv.Itoa(count[wire.CompactionRunning]),
+			"queuing": "0", "finished": strconv.Itoa(count[wire.CompactionFinished]),
 		}})
 	}
 }

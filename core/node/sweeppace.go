@@ -1,0 +1,112 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/internal/retry"
+)
+
+// The sweep keeps pace with writes by hurrying when that pays: when the engine's forecast says that
+// a tenth of a partition has expired, or a tenth of the last chunk had. A hurried pass thus reads
+// about ten bytes for each that it removes, whatever the size of the table. A partition in which
+// nothing expires is read once by each new leader, slowly, to make the forecast.
+const (
+	sweepHurryShare = 0.1
+	sweepHurryBytes = 256 << 10 // less than this waits for a routine pass
+
+	sweepAssessEvery = time.Second
+	sweepHurryPause  = 5 * time.Second // between the starts of two hurried passes
+	sweepKeptPause   = time.Minute     // after a pass that had to leave much
+	sweepMinRest     = 2 * time.Millisecond
+	sweepMaxRest     = time.Second
+)
+
+func worthHurrying(dead, all int64) bool {
+	return dead >= sweepHurryBytes && float64(dead) >= sweepHurryShare*float64(all)
+}
+
+// run sweeps until ctx ends. Routine passes read perSecond rows in all.
+func (s *sweeper) run(ctx context.Context, perSecond int) error {
+	s.selective = true
+	routine := time.NewTicker(time.Second * sweepChunkTouched / time.Duration(max(perSecond, 1)))
+	defer routine.Stop()
+	assess := time.NewTicker(sweepAssessEvery)
+	defer assess.Stop()
+	var rest time.Duration
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-assess.C:
+			s.assess()
+		case <-routine.C:
+			s.step()
+		case <-s.settled:
+		}
+		worked, owed := s.hurry()
+		if worked {
+			signal(s.settled) // a chunk that proposed nothing has no outcome to wait for
+		}
+		if rest += owed; rest >= sweepMinRest {
+			_ = retry.Sleep(ctx, min(rest, sweepMaxRest)) // the select sees the end of ctx
+			rest = 0
+		}
+	}
+}
+
+// assess decides which partitions need a pass, and which a hurried one.
+func (s *sweeper) assess() {
+	s.hurried = s.hurried[:0]
+	for id, p := range s.passes {
+		g := s.host.Find(id)
+		if g == nil {
+			continue
+		}
+		err := g.TryRead(func(v replica.View) error { s.forecast(p, v); return nil })
+		if notLeader := (*replica.NotLeaderError)(nil); errors.As(err, &notLeader) {
+			*p = pass{} // another node sweeps, so the forecast here goes stale
+		}
+		if err == nil && p.hurries() {
+			s.hurried = append(s.hurried, id)
+		}
+	}
+}
+
+// forecast updates what a led partition needs.
+func (s *sweeper) forecast(p *pass, v replica.View) {
+	eng, now := v.Engine(), s.clock()
+	due, complete := eng.Forecast().Due(sweepBefore(now))
+	if p.engine != eng || !complete {
+		p.engine, p.wanted, p.after = eng, true, time.Time{}
+		return
+	}
+	p.wanted = p.wanted || due > 0 || p.last.kept > 0
+	size := max(int64(eng.EstimateSize()), p.last.live) // the first is compressed, the second old
+	if since := now.Sub(p.began); worthHurrying(due, size) && (since < 0 || since >= sweepHurryPause) {
+		p.urgent, p.after = true, time.Time{}
+	}
+}
+
+func (p *pass) hurries() bool { return p.urgent || p.yield >= sweepHurryShare }
+
+// hurry sweeps a chunk of the next hurried partition that is ready for one. The rest that it owes
+// limits the sweep to a quarter of a processor, rising to a whole one where most rows have expired.
+func (s *sweeper) hurry() (worked bool, rest time.Duration) {
+	s.hurried = slices.DeleteFunc(s.hurried, func(id keys.PartitionID) bool {
+		return s.passes[id] == nil || !s.passes[id].hurries()
+	})
+	for i, id := range s.hurried {
+		g, p, began := s.host.Find(id), s.passes[id], s.clock()
+		if g == nil || !s.due(id) || !s.chunk(g, p) {
+			continue
+		}
+		s.hurried = append(slices.Delete(s.hurried, i, i+1), id)
+		return true, time.Duration(float64(max(s.clock().Sub(began), 0)) * max(0, 3-6*p.yield))
+	}
+	return false, 0
+}
