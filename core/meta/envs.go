@@ -38,7 +38,7 @@ type Env struct {
 
 const (
 	noteStorage    = "the storage engine sizes itself within the node's memory limits"
-	noteCompaction = "compactions run automatically"
+	noteCompaction = "a manual compaction always removes expired rows and merges everything into the last level"
 	noteAccess     = "there is no per-table access control, so the key would give a false sense of security"
 	noteLinks      = "used by duplication in Apache Pegasus; configure links with pegasus link apply"
 )
@@ -51,7 +51,10 @@ var envEffects = []struct {
 }{
 	{"rocksdb.", NoEffect, noteStorage},
 	{"replica.rocksdb_block_cache_enabled", NoEffect, noteStorage},
-	{"manual_compact.", NoEffect, noteCompaction},
+	{"manual_compact.once.bottommost_level_compaction", NoEffect, noteCompaction},
+	{"manual_compact.once.target_level", NoEffect, noteCompaction},
+	{"manual_compact.periodic.bottommost_level_compaction", NoEffect, noteCompaction},
+	{"manual_compact.periodic.target_level", NoEffect, noteCompaction},
 	{"business.info", NoEffect, "a free-form note"},
 	{"user_specified_compaction", Refused, "rules that delete or change rows during compaction are not supported"},
 	{"replica_access_controller.", Refused, noteAccess},

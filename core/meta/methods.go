@@ -142,10 +142,8 @@ var refusals = map[string]func(outcome) wire.Message{
 
 // elsewhere says where people find what an RPC that is not carried out would have done.
 var elsewhere = map[string]string{
-	wire.RPCStartRecovery:            "the control plane keeps its state in its own raft group and recovers automatically; if that group is permanently lost, see `pegasus unsafe`",
-	wire.RPCStartManualCompact:       "compactions run automatically",
-	wire.RPCQueryManualCompactStatus: "compactions run automatically",
-	wire.RPCStartPartitionSplit:      "the partition count of a table cannot be changed yet: restore or load it into a new table",
+	wire.RPCStartRecovery:       "the control plane keeps its state in its own raft group and recovers automatically; if that group is permanently lost, see `pegasus unsafe`",
+	wire.RPCStartPartitionSplit: "the partition count of a table cannot be changed yet: restore or load it into a new table",
 }
 
 func notImplemented(name string) outcome {

@@ -90,6 +90,7 @@ func (s *Service) toolRoutes(mux *http.ServeMux) {
 		return o, done
 	}))
 	mux.HandleFunc("/envs/list", s.toolEnvs)
+	mux.HandleFunc("POST /meta/app/start_compaction", s.toolCompact)
 	// What this version has none of.
 	mux.HandleFunc("/meta/backup_policy", s.tool([]string{"name"}, func(*leading, *http.Request) (object, outcome) { return object{}, done }))
 	mux.HandleFunc("/meta/app/duplication", s.tool([]string{"name"}, func(l *leading, r *http.Request) (object, outcome) {
@@ -101,9 +102,8 @@ func (s *Service) toolRoutes(mux *http.ServeMux) {
 		return object{{"error", string(wire.ErrInvalidState)}, {"app_status", "BLS_INVALID"}}, out
 	}))
 	for path, instead := range map[string]string{
-		"/meta/app/start_bulk_load":  "use pegasus bulkload start, or bulk-load start of admin-cli",
-		"/meta/app/start_compaction": "compactions run automatically; the table settings manual_compact.* are accepted and have no effect",
-		"/meta/app/usage_scenario":   "set rocksdb.usage_scenario in the table's settings",
+		"/meta/app/start_bulk_load": "use pegasus bulkload start, or bulk-load start of admin-cli",
+		"/meta/app/usage_scenario":  "set rocksdb.usage_scenario in the table's settings",
 	} {
 		mux.HandleFunc("POST "+path, func(w http.ResponseWriter, _ *http.Request) {
 			writeJSON(w, http.StatusOK, object{{"error", string(wire.ErrOperationDisabled)}, {"hint_msg", instead}})

@@ -126,6 +126,7 @@ func (s *Server) runControl(ctx context.Context, g *errgroup.Group) {
 		g.Go(func() error { return s.bindClusterID(ctx) })
 		g.Go(func() error { return s.regular.Run(ctx) })
 		g.Go(func() error { return s.verifier.Run(ctx) })
+		g.Go(func() error { return s.runCompactionTriggers(ctx) })
 	}
 	if n := s.data.Load(); n != nil {
 		g.Go(func() error { return n.Run(ctx) })

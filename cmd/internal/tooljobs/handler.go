@@ -56,6 +56,9 @@ var calls = map[string]func(ctx context.Context, h *Handler, args []byte) (wire.
 	wire.RPCQueryBulkLoadStatus: call(queryLoad),
 	wire.RPCControlBulkLoad:     call(controlLoad),
 	wire.RPCClearBulkLoad:       call(clearLoad),
+
+	wire.RPCStartManualCompact:       call(startCompaction),
+	wire.RPCQueryManualCompactStatus: call(queryCompaction),
 }
 
 // Serve implements rpc.Handler.

@@ -1,0 +1,70 @@
+package meta
+
+import (
+	"encoding/json"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/wire"
+)
+
+// compactionRequest is the body of POST /meta/app/start_compaction.
+type compactionRequest struct {
+	Table       string `json:"app_name"`
+	Type        string `json:"type"` // once or periodic
+	TargetLevel *int32 `json:"target_level"`
+	Bottommost  string `json:"bottommost_level_compaction"`
+	Parallel    *int32 `json:"max_concurrent_running_count"`
+	Trigger     string `json:"trigger_time"`
+}
+
+// envs are the settings that the request stands for.
+func (q *compactionRequest) envs() map[string]string {
+	prefix := "manual_compact." + q.Type + "."
+	set := map[string]string{prefix + "trigger_time": q.Trigger}
+	if q.TargetLevel != nil {
+		set[prefix+"target_level"] = strconv.Itoa(int(*q.TargetLevel))
+	}
+	if q.Bottommost != "" {
+		set[prefix+"bottommost_level_compaction"] = q.Bottommost
+	}
+	if q.Parallel != nil {
+		set["manual_compact.max_concurrent_running_count"] = strconv.Itoa(int(*q.Parallel))
+	}
+	return set
+}
+
+// toolCompact sets the manual_compact envs of a table, which start a job at their time.
+func (s *Service) toolCompact(w http.ResponseWriter, r *http.Request) {
+	s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+		var q compactionRequest
+		if err := json.NewDecoder(r.Body).Decode(&q); err != nil {
+			return nil, err
+		}
+		return func(tx *tx) (any, outcome) {
+			if q.Type != "once" && q.Type != "periodic" {
+				return nil, failed(wire.ErrInvalidParameters, "type %q: want once or periodic", q.Type)
+			}
+			return object{{"error", string(wire.ErrOK)}, {"hint_msg", ""}}, tx.editEnvs(q.Table, q.envs(), nil)
+		}, nil
+	})(w, r)
+}
+
+// TablesWithEnv returns the available tables that have an env whose name starts with prefix, and none
+// on a member that does not lead. The caller must not change their maps.
+func (s *Service) TablesWithEnv(prefix string) (tables []metaapi.Table) {
+	s.view(func(l *leading) outcome {
+		for _, t := range l.state.availableTables() {
+			for name := range t.Envs {
+				if strings.HasPrefix(name, prefix) {
+					tables = append(tables, *t)
+					break
+				}
+			}
+		}
+		return done
+	})
+	return tables
+}
