@@ -89,8 +89,7 @@ func TestJudgeTopic(t *testing.T) {
 		says    string
 		do      string
 	}{
-		"fewer partitions": {func(s *topicState) { s.partitions = 4 }, true, "it has 4 partitions, the table has 8", "create a new topic with 8 partitions"},
-		"more partitions":  {func(s *topicState) { s.partitions = 16 }, true, "it has 16 partitions", "create a new topic"},
+		"fewer partitions": {func(s *topicState) { s.partitions = 4 }, true, "it has 4 partitions, the table has 8", "--alter --partitions 8"},
 		"compaction":       {func(s *topicState) { s.configs["cleanup.policy"] = "compact,delete" }, true, "cleanup.policy is compact,delete", "cleanup.policy=delete"},
 		"unclean election": {func(s *topicState) { s.configs["unclean.leader.election.enable"] = "true" }, true, "may lose acknowledged records", "unclean.leader.election.enable=false"},
 		"message limit":    {func(s *topicState) { s.configs["max.message.bytes"] = "1048588" }, true, "max.message.bytes is 1048588, records may need 2162688", "max.message.bytes=2162688"},

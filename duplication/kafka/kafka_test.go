@@ -234,7 +234,7 @@ func alter(t *testing.T, c *Client, name, value string) {
 	}
 }
 
-// A topic with another number of partitions than the table takes nothing, and a sink that ends answers what it has.
+// A topic with fewer partitions than the table takes nothing, and a sink that ends answers what it has.
 func TestPartitionsDiffer(t *testing.T) {
 	_, c := fake(t, embedded.Options{})
 	ensure(t, c, TopicSpec{Partitions: 3, ReplicationFactor: 1, MinInSync: 1})

@@ -330,6 +330,7 @@ func topicsTest(t *testing.T, k links.Kafka) {
 	if _, err := c.EnsureTopic(t.Context(), TopicSpec{Partitions: 8, ReplicationFactor: 1, MinInSync: 1}); err == nil || !strings.Contains(err.Error(), "it has 4 partitions, the table has 8") {
 		t.Errorf("another number of partitions: %v", err)
 	}
+	growTest(t, open(t, k, "growing"))
 	if _, err := open(t, k, "wide").EnsureTopic(t.Context(), TopicSpec{Partitions: 4, ReplicationFactor: 3, MinInSync: 2}); err == nil || !strings.Contains(err.Error(), "fewer than 3 brokers") {
 		t.Errorf("more replicas than brokers: %v", err)
 	}

@@ -20,7 +20,7 @@ type SinkOptions struct {
 	BatchBytes int
 	// Compression is none, gzip, snappy, lz4 or zstd; "" = none.
 	Compression string
-	// Partitions is how many partitions the topic must have: those of the table.
+	// Partitions is how many partitions the topic must have at least: those of the table.
 	Partitions int
 	// Prepare, when set, is called before the first request, and again when the topic is gone. Until it succeeds nothing is sent.
 	Prepare func(context.Context) error
@@ -294,9 +294,9 @@ func (s *Sink) request(ctx context.Context, b *batch) error {
 		s.prepared = s.prepared && !errors.Is(err, ErrDeleted)
 		return err
 	}
-	if s.opts.Partitions != 0 && len(partitions) != s.opts.Partitions {
-		return fmt.Errorf("topic %s at %s has %d partitions, but the table has %d: create a new topic with %[4]d, and name it in the link",
-			s.client.topic, s.client.brokers, len(partitions), s.opts.Partitions)
+	if len(partitions) < s.opts.Partitions {
+		return fmt.Errorf("topic %s at %s has %d partitions, but the table has %d: run %s",
+			s.client.topic, s.client.brokers, len(partitions), s.opts.Partitions, s.client.growCommand(s.opts.Partitions))
 	}
 	if !s.producer.known || s.producer.sequence > 1<<31-1-int32(b.count) {
 		if err := s.introduce(ctx); err != nil {

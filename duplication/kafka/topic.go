@@ -171,8 +171,8 @@ func judge(have topicState, want TopicSpec) (found []Finding) {
 		return n, err == nil
 	}
 	wanted := want.configs()
-	if have.partitions != want.Partitions {
-		refuse(fmt.Sprintf("create a new topic with %d partitions and name it in the link; never add partitions to a topic in use", want.Partitions),
+	if have.partitions < want.Partitions { // more are left by a split that is under way or was cancelled
+		refuse(fmt.Sprintf("add partitions (kafka-topics.sh --alter --partitions %d)", want.Partitions),
 			"it has %d partitions, the table has %d", have.partitions, want.Partitions)
 	}
 	if p := have.configs["cleanup.policy"]; p != "" && p != "delete" {

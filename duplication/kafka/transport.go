@@ -9,6 +9,7 @@ import (
 
 	"github.com/segmentio/kafka-go"
 	"github.com/segmentio/kafka-go/protocol"
+	"github.com/segmentio/kafka-go/protocol/createpartitions"
 	"github.com/segmentio/kafka-go/protocol/createtopics"
 	"github.com/segmentio/kafka-go/protocol/findcoordinator"
 	"github.com/segmentio/kafka-go/protocol/metadata"
@@ -83,6 +84,8 @@ func (t *transport) RoundTrip(ctx context.Context, _ net.Addr, request kafka.Req
 		return l.response, nil
 	case protocol.Splitter:
 		return r.sendParts(ctx, typed)
+	case *createpartitions.Request:
+		typed.TimeoutMs = t.brokerTimeoutMS()
 	case *createtopics.Request:
 		typed.TimeoutMs = t.brokerTimeoutMS()
 		response, err := r.send(ctx, request)
