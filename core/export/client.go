@@ -10,6 +10,7 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"math"
 	"net"
 	"net/http"
@@ -52,7 +53,7 @@ type Client struct {
 	opts Options
 
 	mu    sync.Mutex // guards known
-	known map[Partition]string
+	known map[keys.PartitionID]string
 }
 
 // NewClient returns a client. It has nothing to be closed but what Options bring along.
@@ -75,7 +76,7 @@ func NewClient(opts Options) *Client {
 	if opts.Sleep == nil {
 		opts.Sleep = retry.Sleep
 	}
-	return &Client{opts: opts, known: map[Partition]string{}}
+	return &Client{opts: opts, known: map[keys.PartitionID]string{}}
 }
 
 // Close ends idle connections.
@@ -140,7 +141,7 @@ func (p *patience) wait(ctx context.Context, err error) error {
 // leader is where a partition is led, as far as it is known.
 func (c *Client) leader(ctx context.Context, p Partition) (string, error) {
 	c.mu.Lock()
-	addr := c.known[p]
+	addr := c.known[p.ID()]
 	c.mu.Unlock()
 	if addr != "" {
 		return addr, nil
@@ -159,7 +160,7 @@ func (c *Client) leader(ctx context.Context, p Partition) (string, error) {
 func (c *Client) moved(p Partition, addr string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.known[p] = addr
+	c.known[p.ID()] = addr
 }
 
 // post sends one request to the leader. The answer is of status 200 and the caller closes it.
@@ -167,6 +168,13 @@ func (c *Client) post(ctx context.Context, p Partition, path string, query url.V
 	addr, err := c.leader(ctx, p)
 	if err != nil {
 		return nil, err
+	}
+	if p.Count != 0 {
+		query = maps.Clone(query)
+		if query == nil {
+			query = url.Values{}
+		}
+		query.Set("partitions", strconv.Itoa(int(p.Count)))
 	}
 	resp, err := c.send(ctx, addr, path, query, body)
 	if err != nil {
@@ -278,8 +286,11 @@ func (c *Client) Digests(ctx context.Context, q DigestsQuery) (*Digests, error) 
 		if err != nil {
 			return nil, err
 		}
+		if err := checkCount(&part.Header, q.Count); err != nil {
+			return nil, err
+		}
 		if all == nil {
-			all = &Digests{Header: part.Header}
+			all, q.Count = &Digests{Header: part.Header}, part.Header.Partitions
 		}
 		if err := all.join(part, bounds); err != nil {
 			return nil, err
@@ -324,7 +335,7 @@ func (c *Client) End(ctx context.Context, q EndQuery) error {
 	if err != nil {
 		return err
 	}
-	_, err = ask[struct{}](ctx, c, q.Partition, PathEnd, nil, body)
+	_, err = ask[struct{}](ctx, c, q.Partition, PathEnd, url.Values{"sources": {strconv.Itoa(int(q.Sources))}}, body)
 	return err
 }
 
@@ -402,7 +413,10 @@ func (r *Rows) check(h *Header) error {
 	}
 	if r.header == nil {
 		r.header = h
-		return nil
+		return checkCount(h, r.q.Count)
+	}
+	if err := checkCount(h, r.header.Partitions); err != nil {
+		return err
 	}
 	if !h.Continues(r.header) {
 		return &RefusedError{Status: http.StatusConflict, Message: fmt.Sprintf("%v: the partition has lost history", ErrChanged)}

@@ -288,7 +288,7 @@ func TestRowsGoOn(t *testing.T) {
 		Patience: time.Minute, MaxPause: time.Millisecond,
 	})
 	defer c.Close()
-	rows, err := c.Rows(t.Context(), RowsQuery{Partition: Partition{7, 2}})
+	rows, err := c.Rows(t.Context(), RowsQuery{Partition: Partition{Table: 7, Partition: 2}})
 	must(t, err)
 	defer rows.Close()
 	var got []Row
@@ -321,7 +321,7 @@ func TestWrongToken(t *testing.T) {
 	c := NewClient(Options{Leaders: &leaders{strings.TrimPrefix(srv.URL, "http://")}})
 	defer c.Close()
 	var refused *RefusedError
-	if _, err := c.Rows(t.Context(), RowsQuery{Partition: Partition{7, 2}}); !errors.As(err, &refused) || refused.Status != http.StatusUnauthorized {
+	if _, err := c.Rows(t.Context(), RowsQuery{Partition: Partition{Table: 7, Partition: 2}}); !errors.As(err, &refused) || refused.Status != http.StatusUnauthorized {
 		t.Error(err)
 	}
 }

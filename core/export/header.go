@@ -18,8 +18,10 @@ type Header struct {
 	Table       int32  `json:"table"`
 	TableName   string `json:"table_name"`
 	Partition   int32  `json:"partition"`
-	Partitions  int32  `json:"partitions"` // of the table
+	Partitions  int32  `json:"partitions"` // as of the snapshot: a split raises it partition by partition
 	Linked      bool   `json:"linked"`     // deletes leave tombstones
+	// OriginalPartitions is the table's count before its first split, 0 = it was never split.
+	OriginalPartitions int32 `json:"original_partitions,omitempty"`
 	// ReadOnly says why clients may not write as of the snapshot, "" = they may: where it is set, Closed covers all that they wrote, unless Loading.
 	ReadOnly string `json:"read_only,omitempty"`
 
@@ -63,7 +65,7 @@ type StreamAt struct {
 // Inbound is what a partition holds of a partition of another cluster.
 type Inbound struct {
 	Source stream.PartitionOf `json:"source"`
-	// Partitions of the source's table, 0 = not known.
+	// Partitions is the source's count at Position, 0 = not known.
 	Partitions int32           `json:"partitions"`
 	Position   stream.Position `json:"position"`
 	// Closed is the newest closed timestamp received, 0 = none, or a seed is still on its way.
@@ -96,13 +98,13 @@ func (h *Header) Vector() map[uint8]hlc.Timestamp {
 		}
 	}
 	for c, list := range held {
-		if closed := lowest(list, h); closed != 0 {
+		if closed := h.lowest(list, stream.KeyClass{}); closed != 0 {
 			v[c] = closed
 		}
 	}
 	for i := range h.Seeds {
 		s := &h.Seeds[i]
-		if s.Done || h.replaced(s) { // it never ends
+		if s.Done || h.replaced(s) || !h.Concerns(s) { // it never ends
 			continue
 		}
 		if s.Restored != 0 { // it decides about every cluster's rows
@@ -121,7 +123,7 @@ func (h *Header) Vector() map[uint8]hlc.Timestamp {
 func (h *Header) VectorFor(prefixes [][]byte) map[uint8]hlc.Timestamp {
 	v, newest := h.Vector(), h.newest()
 	for i := range h.Seeds {
-		if s := &h.Seeds[i]; s.Source.Table == newest[s.Source.Cluster] && !s.Brings(prefixes) {
+		if s := &h.Seeds[i]; s.Source.Table == newest[s.Source.Cluster] && h.Concerns(s) && !s.Brings(prefixes) {
 			delete(v, s.Source.Cluster)
 		}
 	}
@@ -132,15 +134,21 @@ func (h *Header) VectorFor(prefixes [][]byte) map[uint8]hlc.Timestamp {
 func (h *Header) replaced(s *stream.Seeding) bool {
 	return slices.ContainsFunc(h.Seeds, func(o stream.Seeding) bool {
 		return o.Done && o.Source.Cluster == s.Source.Cluster && o.Begun > s.Begun &&
-			(o.Source.Table != s.Source.Table || o.Partitions != s.Partitions)
+			(o.Source.Table != s.Source.Table || o.Partitions != s.Partitions && !siblings(&o, s))
 	})
+}
+
+// siblings reports whether two records are of different keys of one table. Their counts differ while
+// only one of the two has seen a split.
+func siblings(a, b *stream.Seeding) bool {
+	return a.Incarnation != "" && a.Incarnation == b.Incarnation && !a.Class().Overlaps(b.Class())
 }
 
 // reshaped reports whether a position is left from a table whose successor has the same id and
 // another partition count.
 func (h *Header) reshaped(in *Inbound) bool {
-	i := slices.IndexFunc(h.Seeds, func(s stream.Seeding) bool { return s.Source == in.Source })
-	return i >= 0 && h.replaced(&h.Seeds[i])
+	s := h.SeedOf(in.Source)
+	return s != nil && h.replaced(s)
 }
 
 // Receives is the table of a cluster that rows are received from, 0 = none.
@@ -159,25 +167,6 @@ func (h *Header) newest() map[uint8]int32 {
 		}
 	}
 	return newest
-}
-
-// lowest is the lowest closed timestamp of all partitions of a table that rows of this partition can come from, 0 if one is missing.
-func lowest(list []Inbound, h *Header) hlc.Timestamp {
-	closed := map[int32]hlc.Timestamp{}
-	partitions := int32(0)
-	for _, in := range list {
-		closed[in.Source.Partition] = in.Closed
-		partitions = max(partitions, in.Partitions)
-	}
-	if partitions == 0 || h.Partitions == 0 {
-		return 0
-	}
-	low := hlc.MaxTimestamp
-	step := gcd(partitions, h.Partitions)
-	for p := h.Partition % step; p < partitions; p += step {
-		low = min(low, closed[p])
-	}
-	return low
 }
 
 func gcd(a, b int32) int32 {

@@ -41,8 +41,7 @@ func (h *Header) Is(incarnation string) bool {
 func (h *Header) LastSeed(peer *Header) (last *stream.Seeding) {
 	for i := range h.Seeds {
 		s := &h.Seeds[i]
-		step := max(1, gcd(s.Partitions, peer.Partitions))
-		if s.Source.Cluster == peer.Cluster && s.Source.Partition%step == peer.Partition%step &&
+		if s.Source.Cluster == peer.Cluster && peer.Concerns(s) && h.Concerns(s) &&
 			(last == nil || s.Begun > last.Begun) {
 			last = s
 		}
@@ -53,7 +52,7 @@ func (h *Header) LastSeed(peer *Header) (last *stream.Seeding) {
 // HoldsPredecessor reports whether the partition was last seeded from a table that peer's has replaced.
 func (h *Header) HoldsPredecessor(peer *Header) bool {
 	if s := h.LastSeed(peer); s != nil {
-		return s.Source.Table != peer.Table || s.Partitions != peer.Partitions || !peer.Is(s.Incarnation)
+		return !peer.isSourceOf(s)
 	}
 	// A successor with the same id and more partitions overwrites the record with its first seed.
 	return slices.ContainsFunc(h.Seeds, func(s stream.Seeding) bool {

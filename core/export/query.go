@@ -27,6 +27,10 @@ const (
 type Partition struct {
 	Table     int32 `json:"table"`
 	Partition int32 `json:"partition"`
+	// Count is the partition count that the caller expects. Reads fail with a *SplitError under any
+	// other, and positions do not move. 0 = any for reads, and the table's original one for positions.
+	// It travels in the URL, which older nodes ignore.
+	Count int32 `json:"-"`
 }
 
 // ID is the partition's.
@@ -51,6 +55,9 @@ type EndQuery struct {
 	Source stream.PartitionOf `json:"source"`
 	// Seed is the number of the newest seed that was asked for: up to it they bring nothing any more. 0 = all lead on.
 	Seed int64 `json:"seed,omitempty"`
+	// Sources, if not 0, also ends the partitions that have split off Source since its table had so
+	// many. It travels in the URL.
+	Sources int32 `json:"-"`
 }
 
 // Filter says which rows of a partition are meant.

@@ -136,6 +136,9 @@ func (lm *linkMonitor) linkSide(t *metaapi.Table, side metaapi.LinkSide, name st
 	out := &admin.LinkSide{Name: name, Partitions: int(partitions), States: map[string]int{}, State: admin.LinkUnreported}
 	for i := range partitions {
 		r := reports[i]
+		if r == nil && side == metaapi.SideIn && ancestorOf(reports, i, partitions) != nil {
+			continue
+		}
 		if r == nil {
 			r = &admin.LinkReport{Partition: i, Side: string(side), Name: name, State: admin.LinkUnreported, Why: "no node has reported it recently"}
 		}
@@ -148,6 +151,18 @@ func (lm *linkMonitor) linkSide(t *metaapi.Table, side metaapi.LinkSide, name st
 		out.State = out.Worst.State
 	}
 	return out
+}
+
+// ancestorOf returns the report of the source partition whose stream still brings the keys of one
+// of count partitions, because a split is not applied yet. It is nil if there is none.
+func ancestorOf(reports map[int32]*admin.LinkReport, partition, count int32) (oldest *admin.LinkReport) {
+	for count > 1 && count%2 == 0 {
+		count /= 2
+		if r := reports[partition%count]; r != nil && r.Partitions == count && count <= partition {
+			oldest = r
+		}
+	}
+	return oldest
 }
 
 func addReport(s *admin.LinkSide, r *admin.LinkReport) {

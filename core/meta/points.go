@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -36,16 +37,25 @@ func (lm *linkMonitor) pointOf(k *link) (s pointState) {
 	case partitions == 0:
 		s.waits = "no node has reported yet"
 		return s
-	case point != nil && len(point.Places) != int(partitions): // the source's table was made anew
+	case point == nil || stream.SplitsTo(int32(len(point.Places)), partitions):
+	case stream.SplitsTo(partitions, int32(len(point.Places))): // no applier has found the split yet
+		partitions = int32(len(point.Places))
+	default: // the source's table was made anew
 		point = nil
 	}
 	s.reached, s.exact = true, point != nil
 	cuts := make([][]metaapi.LinkCut, partitions)
 	for i := range partitions {
-		r := reports[i]
+		r, ancestor := reports[i], ancestorOf(reports, i, partitions)
 		switch {
+		case ancestor != nil && (point == nil || ancestor.Point == point.ID): // its split is after the point
+			if r != nil {
+				cuts[i] = r.Cuts
+			}
 		case r == nil:
 			s.reached, s.exact, s.waits = false, false, fmt.Sprintf("no node reports partition %d", i)
+		case point != nil && int(i) >= len(point.Places): // a seed has skipped its split
+			cuts[i], s.exact = r.Cuts, false
 		case point != nil && r.Point != point.ID:
 			s.reached, s.exact, s.waits = false, false, fmt.Sprintf("partition %d has not reached the point: %s", i, stateOf(r))
 		default:
@@ -76,6 +86,9 @@ func stateOf(r *admin.LinkReport) string {
 func lastCut(reports map[int32]*admin.LinkReport, partitions int32) string {
 	slowest, oldest := int32(-1), uint64(0)
 	for i := range partitions {
+		if reports[i] == nil { // its parent reports for it
+			continue
+		}
 		newest := uint64(0)
 		for _, c := range reports[i].Cuts {
 			newest = max(newest, c.Micros)

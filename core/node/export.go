@@ -290,12 +290,15 @@ func (s *source) describe(n *Node) error {
 	table := &c.Table
 	s.header = export.Header{
 		Version: export.Version, Cluster: n.opts.Host.ClusterID(), ClusterName: n.opts.Cluster, Table: s.id.Table, TableName: table.Name,
-		Partition: s.id.Index, Partitions: table.PartitionCount, Linked: table.Linked, ReadOnly: table.ReadOnly, Restored: hlc.Timestamp(table.RestoredMicros),
+		Partition: s.id.Index, Partitions: c.Owner.Count, Linked: table.Linked, ReadOnly: table.ReadOnly, Restored: hlc.Timestamp(table.RestoredMicros),
 		Applied: c.Applied.Index, HLC: c.Applied.HLC, Closed: c.Closed, Loading: c.Loading, Follows: c.Follows, SweptTo: c.SweptTo, Now: keys.ExpiryNow(n.opts.Clock()),
 	}
 	// Table ids repeat in a new cluster, and in a control plane that was rolled back.
 	s.header.Incarnation = fmt.Sprintf("%s/%d/%d", n.opts.Identity.ClusterUUID(), s.id.Table, table.CreateUnix)
 	s.header.Holes = c.Holes
+	if c.Owner.Original < max(c.Owner.Count, table.PartitionCount) {
+		s.header.OriginalPartitions = c.Owner.Original
+	}
 	for _, st := range c.Streams {
 		// X2: every record up to the index of the snapshot is contained, sent or not.
 		at := st.Progress.Sent

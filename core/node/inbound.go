@@ -30,6 +30,8 @@ type Delivery struct {
 	Set      bool
 	Closed   hlc.Timestamp
 	Batches  []mutation.Batch
+	// Split and Partitions are 0 unless a table has been split, and need cluster version 2.
+	Split, Partitions int32
 }
 
 // DeliveryResult is what became of a Delivery. Where Err is set, Stored is not; whether the rows were applied is then not known, unless Err

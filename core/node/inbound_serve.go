@@ -78,7 +78,7 @@ func receive(ctx context.Context, r Receiver, list []Delivery) ([]DeliveryResult
 	for i := range list {
 		d := &list[i]
 		r.Receive(&replica.Received{
-			Source: d.Source, From: d.From, To: d.To, Set: d.Set, Closed: d.Closed, Batches: d.Batches,
+			Source: d.Source, From: d.From, To: d.To, Set: d.Set, Closed: d.Closed, Batches: d.Batches, Split: d.Split, Partitions: d.Partitions,
 			Done: func(result replica.ReceivedResult) { answers <- answer{i, result} },
 		})
 	}
@@ -133,6 +133,7 @@ var refusals = map[string]error{
 	"busy": replica.ErrBusy, "closed": replica.ErrClosed, "no-lease": replica.ErrNoLease, "not-ready": replica.ErrNotReady,
 	"too-large": replica.ErrTooLarge, "aborted": replica.ErrAborted, "unknown-outcome": replica.ErrUnknownOutcome,
 	"disk-full": replica.ErrDiskFull, "clock-skew": replica.ErrClockSkew, "not-linked": replica.ErrNotLinked, "unseeded": replica.ErrUnseeded,
+	"moved": replica.ErrMoved, "splitting": replica.ErrSplitting,
 }
 
 func refusalOf(err error) Refusal {
@@ -217,6 +218,8 @@ const (
 	deliveriesHead    = 2 + 4 + 4 + 4
 	deliveryHead      = 1 + 1 + 4 + 4 + 2*stream.PositionBytes + 8 + 4
 	flagSet           = 1
+	flagCounts        = 2 // Split and Partitions follow the entry
+	countsBytes       = 4 + 4
 )
 
 // appendDeliveries encodes deliveries for one partition.
@@ -232,6 +235,9 @@ func appendDeliveries(dst []byte, target keys.PartitionID, list []Delivery) []by
 		if d.Set {
 			flags = flagSet
 		}
+		if d.Split != 0 || d.Partitions != 0 {
+			flags |= flagCounts
+		}
 		dst = append(dst, flags, d.Source.Cluster)
 		dst = be.AppendUint32(dst, uint32(d.Source.Table))
 		dst = be.AppendUint32(dst, uint32(d.Source.Partition))
@@ -244,6 +250,9 @@ func appendDeliveries(dst []byte, target keys.PartitionID, list []Delivery) []by
 		entry := b.Seal(mutation.KindData, 0, 0, 0)
 		dst = be.AppendUint32(dst, uint32(len(entry)))
 		dst = append(dst, entry...)
+		if flags&flagCounts != 0 {
+			dst = be.AppendUint32(be.AppendUint32(dst, uint32(d.Split)), uint32(d.Partitions))
+		}
 	}
 	return dst
 }
@@ -280,7 +289,8 @@ func (d *Delivery) parse(data []byte) (rest []byte, err error) {
 	if len(data) < deliveryHead {
 		return nil, errors.New("ends early")
 	}
-	if data[0]&^flagSet != 0 {
+	flags := data[0]
+	if flags&^(flagSet|flagCounts) != 0 {
 		return nil, fmt.Errorf("unknown flags 0x%02x", data[0])
 	}
 	*d = Delivery{
@@ -298,6 +308,13 @@ func (d *Delivery) parse(data []byte) (rest []byte, err error) {
 	if err := mutation.Decode(data[:size], &e); err != nil {
 		return nil, err
 	}
-	d.Batches = e.Batches
-	return data[size:], nil
+	d.Batches, data = e.Batches, data[size:]
+	if flags&flagCounts == 0 {
+		return data, nil
+	}
+	if len(data) < countsBytes {
+		return nil, errors.New("ends early")
+	}
+	d.Split, d.Partitions = int32(be.Uint32(data)), int32(be.Uint32(data[4:]))
+	return data[countsBytes:], nil
 }

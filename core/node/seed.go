@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine/digest"
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/stream"
@@ -26,6 +27,7 @@ func (e *exporter) writingPages() []Page {
 		{export.PathApply, "Rows of an initial sync or resync (POST).", e.guard(e.writes, e.serveApply)},
 		{export.PathSeed, "The state of an initial sync or resync (POST).", e.guard(e.writes, e.serveSeed)},
 		{export.PathEnd, "Fences a partition off from another cluster's stream (POST).", e.guard(e.writes, e.serveEnd)},
+		{export.PathSkipSplits, "Prepares a resync from a source that has split (POST).", e.guard(e.writes, e.serveSkipSplits)},
 		{export.PathRepair, "Replaces rows if they still have the expected content (POST).", e.guard(e.writes, e.serveRepair)},
 	}
 }
@@ -91,7 +93,8 @@ func (e *exporter) serveApply(w http.ResponseWriter, r *http.Request) error {
 
 // refused tells what is wrong for good from what passes.
 func refused(err error) error {
-	if errors.Is(err, replica.ErrTooLarge) || errors.Is(err, replica.ErrGivenUp) || errors.Is(err, replica.ErrOvertaken) || errors.Is(err, mutation.ErrCorrupt) {
+	if errors.Is(err, replica.ErrTooLarge) || errors.Is(err, replica.ErrGivenUp) || errors.Is(err, replica.ErrOvertaken) ||
+		errors.Is(err, replica.ErrMoved) || errors.Is(err, mutation.ErrCorrupt) {
 		return badQuery{err}
 	}
 	return err
@@ -129,9 +132,13 @@ func (e *exporter) serveSeed(w http.ResponseWriter, r *http.Request) error {
 	if slices.ContainsFunc(g.Seeds(), func(k stream.Seeding) bool { return k.Source == s.Source && k.Version > s.Version }) {
 		return refused(replica.ErrOvertaken) // it would set the position back, too
 	}
+	count, err := countParam(r, "partitions")
+	if err != nil {
+		return err
+	}
 	if s.Done {
 		result, err := wait(r.Context(), e, func(done func(replica.ReceivedResult)) {
-			g.Receive(&replica.Received{Source: s.Source, To: s.Position, Set: true, Closed: s.Closed, Done: done})
+			g.Receive(&replica.Received{Source: s.Source, To: s.Position, Set: true, Closed: s.Closed, Partitions: count, Done: done})
 		})
 		if err = cmp.Or(err, result.Err); err != nil {
 			return refused(err)
@@ -167,10 +174,82 @@ func (e *exporter) serveEnd(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	result, err := wait(r.Context(), e, func(done func(replica.ReceivedResult)) {
-		g.Receive(&replica.Received{Source: q.Source, End: true, Seed: q.Seed, Done: done})
+	if q.Count, err = countParam(r, "partitions"); err != nil {
+		return err
+	}
+	if q.Sources, err = countParam(r, "sources"); err != nil {
+		return err
+	}
+	if err := e.end(r.Context(), g, *q); err != nil {
+		return refused(err)
+	}
+	answerJSON(w, struct{}{})
+	return nil
+}
+
+// end ends the stream of a source partition, and then those of its children. No split record can
+// add a child in between, because the parent's stream has ended.
+func (e *exporter) end(ctx context.Context, g Group, q export.EndQuery) error {
+	result, err := wait(ctx, e, func(done func(replica.ReceivedResult)) {
+		g.Receive(&replica.Received{Source: q.Source, End: true, Seed: q.Seed, Partitions: q.Count, Done: done})
 	})
 	if err = cmp.Or(err, result.Err); err != nil {
+		return err
+	}
+	if s, ok := g.(splitReceiver); ok {
+		if o := s.Owner(); o.Count > cmp.Or(q.Count, o.Original) { // the child may have inherited an open stream
+			return fmt.Errorf("%w: the table now has %d partitions", replica.ErrMoved, o.Count)
+		}
+	}
+	seeds := g.Seeds()
+	i := slices.IndexFunc(seeds, func(s stream.Seeding) bool { return s.Source == q.Source })
+	if i < 0 || !stream.SplitsTo(q.Sources, seeds[i].Partitions) {
+		return nil
+	}
+	for count := q.Sources; count < seeds[i].Partitions; count *= 2 {
+		child := q
+		child.Source.Partition, child.Sources = q.Source.Partition+count, 2*count
+		if err := e.end(ctx, g, child); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// splitReceiver is what splits need of a Group. A *replica.Group has it.
+type splitReceiver interface {
+	Owner() keys.Owner
+	SkipSplits(skip stream.SkippedSplits, done func(error))
+}
+
+// countParam reads a partition count from the URL, 0 if there is none.
+func countParam(r *http.Request, name string) (int32, error) {
+	text := r.URL.Query().Get(name)
+	count, err := strconv.ParseUint(cmp.Or(text, "0"), 10, 31)
+	if err != nil {
+		return 0, badQuery{fmt.Errorf("%s=%s: want a partition count", name, text)}
+	}
+	return int32(count), nil
+}
+
+func (e *exporter) serveSkipSplits(w http.ResponseWriter, r *http.Request) error {
+	q := &export.SkipSplitsQuery{}
+	if err := readQuery(r, q); err != nil {
+		return err
+	}
+	if err := q.Skip.Check(); err != nil {
+		return badQuery{err}
+	}
+	g, err := e.group(q.Partition)
+	if err != nil {
+		return err
+	}
+	s, ok := g.(splitReceiver)
+	if !ok {
+		return badQuery{errors.New("this node's replicas do not support splits")}
+	}
+	failure, err := wait(r.Context(), e, func(done func(error)) { s.SkipSplits(q.Skip, done) })
+	if err = cmp.Or(err, failure); err != nil {
 		return refused(err)
 	}
 	answerJSON(w, struct{}{})

@@ -103,6 +103,7 @@ func newGroup(h *Host, id keys.ReplicaID, dir string) *Group {
 	g.staging = staging{disk: h.disk, dir: dir}
 	g.touched = touchedSet{staging: &g.staging}
 	g.streams = newStreamTracker(g.log, g.Entries)
+	g.streams.countAt = g.CountAt
 	g.appends = appendQueue{try: h.opts.Log.TryAppend}
 	return g
 }

@@ -73,7 +73,7 @@ func (p *linkPolicy) judge(r *Received, stored advance, loads *loadSet) (result 
 	if moves && !set {
 		result.Outcome = stream.Judge(stored.to, from, to)
 	}
-	if seed, ok := p.seeds[r.Source]; ok && !seed.Done && moves && !set && !r.End {
+	if seed, ok := p.seeds[r.Source]; ok && (!seed.Done || seed.MissedSplit) && moves && !set && !r.End {
 		result.Outcome, result.Stored = stream.Refuse, stream.Position{}
 	}
 	next = advance{from: from, to: to, closed: max(stored.closed, r.Closed), set: set, refused: stored.refused}
@@ -149,8 +149,9 @@ func (p *linkPolicy) follows(s *stream.Stored, loads *loadSet) {
 func (p *linkPolicy) stored(loads *loadSet) []stream.Stored {
 	var out []stream.Stored
 	for src, a := range p.positions {
-		s := stream.Stored{Source: src, Position: a.to, Closed: a.closed}
-		if seed, ok := p.seeds[src]; ok && seed.Done {
+		seed, ok := p.seeds[src]
+		s := stream.Stored{Source: src, Position: a.to, Closed: a.closed, Partitions: seed.Partitions, MissedSplit: seed.MissedSplit}
+		if seed.Done {
 			s.Yield, s.Seed, s.Newest = seed.Yield, seed.Number, seed.Newest
 		} else {
 			s.Seeding = ok
@@ -208,7 +209,16 @@ func checkMutation(m *mutation.Mutation, id keys.PartitionID, partitions int32) 
 	case m.Timetag.Deleted() != (m.Op == mutation.OpDelete):
 		return fmt.Errorf("operation %d with timetag %s", m.Op, m.Timetag)
 	case partitions > 0 && keys.PartitionOf(keys.RouteHash(m.Key), partitions) != id.Index:
-		return fmt.Errorf("the row belongs to partition %d", keys.PartitionOf(keys.RouteHash(m.Key), partitions))
+		return misroutedError(keys.PartitionOf(keys.RouteHash(m.Key), partitions))
 	}
 	return nil
 }
+
+// misroutedError names the partition that a received row belongs to. Senders that have not heard of
+// a split cause it, so it counts as ErrMoved.
+type misroutedError int32
+
+func (e misroutedError) Error() string {
+	return fmt.Sprintf("the row belongs to partition %d", int32(e))
+}
+func (misroutedError) Unwrap() error { return ErrMoved }

@@ -303,7 +303,7 @@ func (p *proposer) cover(seq uint64, m *mutation.Mutation, key, value []byte) {
 	case mutation.OpDelete:
 		p.overlay[string(key)] = overlayValue{seq: seq, value: mutation.Value{Timetag: m.Timetag}, deleted: true}
 	case mutation.OpOwnPut:
-		if bytes.HasPrefix(key, fromPrefix) {
+		if bytes.HasPrefix(key, fromPrefix) || bytes.HasPrefix(key, seedPrefix) {
 			p.overlay[string(key)] = overlayValue{seq: seq, value: mutation.Value{Data: value}}
 		}
 		if bytes.Equal(key, tableKey) {

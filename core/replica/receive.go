@@ -42,6 +42,11 @@ type Received struct {
 	// Seed is for an End the number of the newest seed of Source that was asked for, see stream.Seeding. Seeds up to it bring nothing any more: they may be under
 	// way, and nodes that have not heard yet that the source was given up begin them. 0 = all seeds lead on.
 	Seed int64
+	// Split is the source's new partition count if To is a split record, else 0.
+	Split int32
+	// Partitions is the count of this table that the sender routes by, 0 = the original one. A
+	// position moves only if it is the partition's: see ErrMoved and ErrSplitting.
+	Partitions int32
 	// Closed is the closed timestamp that came along, 0 = none.
 	Closed hlc.Timestamp
 	// Batches hold OpPut and OpDelete of rows of this partition, with the timetags of their origin. They are encoded before Receive
@@ -79,7 +84,11 @@ func (g *Group) Receive(r *Received) {
 		r.Done(ReceivedResult{Err: err})
 		return
 	}
-	g.underLatches(stripesOf(r.Source, muts), func() (finish func()) { return g.prop.receive(r, muts) })
+	stripes := stripesOf(r.Source, muts)
+	if r.Split != 0 { // it also writes the records of the source's child
+		stripes = allStripes()
+	}
+	g.underLatches(stripes, func() (finish func()) { return g.prop.receive(r, muts) })
 }
 
 // underLatches evaluates and appends under several latches, given in ascending order. What start returns is run without them; nil means that
@@ -108,7 +117,9 @@ func (g *Group) admitReceived(r *Received) ([]mutation.Mutation, error) {
 	case g.host.diskFull.Load():
 		return nil, ErrDiskFull
 	}
-	return checkReceived(r, &g.meta.Load().table, g.id.Partition, g.host.opts.Wall(), g.host.opts.MaxSkew)
+	table := g.meta.Load().table
+	table.PartitionCount = g.Owner().Count // the descriptor's changes before the partition splits
+	return checkReceived(r, &table, g.id.Partition, g.host.opts.Wall(), g.host.opts.MaxSkew)
 }
 
 // stripesOf are the latches to take, in the one order in which several are ever taken: those of the rows, as clients' writes take them, and one for
@@ -141,6 +152,9 @@ func (p *proposer) receive(r *Received, muts []mutation.Mutation) (finish func()
 	epoch, err := p.epoch, p.evaluable()
 	p.mu.Unlock()
 	fail := func(err error) func() { return func() { r.Done(ReceivedResult{Err: err}) } }
+	if err == nil && (r.To != (stream.Position{}) || r.End) {
+		err = p.checkCount(r.Partitions)
+	}
 	if err != nil {
 		return fail(err)
 	}
@@ -195,9 +209,14 @@ func (p *proposer) receive(r *Received, muts []mutation.Mutation) (finish func()
 	}
 	if next.to != (stream.Position{}) {
 		result.Stored = next.to
-		winners = append(winners, mutation.Mutation{
-			Op: mutation.OpOwnPut, Key: keys.Own(string(ownNameFrom(r.Source))), Value: appendAdvance(nil, next),
-		})
+		winners = append(winners, positionMutation(r.Source, next))
+	}
+	if r.Split != 0 {
+		records, err := p.followSplit(r, next)
+		if err != nil {
+			return fail(err)
+		}
+		winners = append(winners, records...)
 	}
 	if len(winners) == 0 {
 		return p.answerRead(done, nil, epoch, hit)

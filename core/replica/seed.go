@@ -55,8 +55,11 @@ func (p *proposer) storeSeed(s *stream.Seeding, w *Write) (finish func()) {
 			err = ErrGivenUp
 		}
 	}
-	if err == nil && p.g.meta.Load().links.overtaken(s) {
-		err = ErrOvertaken
+	if err == nil {
+		var newest stream.Seeding
+		if newest, err = p.seed(s.Source); err == nil && newest.Version > s.Version {
+			err = ErrOvertaken
+		}
 	}
 	if err != nil {
 		return func() { w.Done(Result{Err: err}) }
@@ -102,6 +105,7 @@ func (a *applier) setClosed(e *mutation.Entry) {
 type Contents struct {
 	Applied engine.Applied
 	Table   metaapi.Table // its descriptor
+	Owner   keys.Owner    // Count and Original are set also if the partition has never split
 	Closed  hlc.Timestamp // newest closed timestamp of the own log, 0 = none
 	Loading bool          // a load has kept Closed below what clients had written by then
 	Follows bool          // a load by reference has begun, and not ended
@@ -135,6 +139,10 @@ func ContentsOf(snap *engine.Snapshot) (c Contents, err error) {
 		return c, err
 	}
 	c.Table, c.Streams, c.Inbound, c.Holes = p.table, p.streams, p.links.stored(&p.loads), p.links.history.Holes
+	var split bool
+	if c.Owner, split = snap.Owner(); !split {
+		c.Owner = keys.Owner{Count: p.table.OriginalCount(), Original: p.table.OriginalCount()}
+	}
 	if l, active := p.loads.active(); active {
 		c.Follows = l.ByReference
 	}

@@ -20,6 +20,7 @@ import (
 type streamTracker struct {
 	log     retainedLog
 	entries func(from uint64, maxBytes int) ([]stream.LogEntry, error) // applied entries only
+	countAt func(index uint64) int32                                   // see stream.SplitLog; nil = the descriptor's count
 
 	mu        sync.Mutex              // guards what follows
 	confirmed map[string]confirmation // by stream; only moves forwards
@@ -215,7 +216,11 @@ func (t *streamTracker) overdue(s *stream.State, table *metaapi.Table, at tickTi
 	if first, err := t.log.FirstIndex(); err == nil && first > released+1 {
 		return fmt.Sprintf("the leader's log begins at entry %d", first)
 	}
-	held, most := t.log.BytesAfter(released), max(limits.RetainBytes/uint64(max(1, table.PartitionCount)), leastRetained)
+	count := table.PartitionCount
+	if t.countAt != nil { // a split must not halve the share of a backlog that was written before it
+		count = t.countAt(released + 1)
+	}
+	held, most := t.log.BytesAfter(released), max(limits.RetainBytes/uint64(max(1, count)), leastRetained)
 	if limits.RetainBytes > 0 && held > most {
 		return fmt.Sprintf("%d bytes of log were retained for the stream, above the limit of %d", held, most)
 	}

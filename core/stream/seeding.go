@@ -18,7 +18,7 @@ import (
 // it replaced or deleted.
 type Seeding struct {
 	Source     PartitionOf `json:"source"`
-	Partitions int32       `json:"partitions"` // of the source's table
+	Partitions int32       `json:"partitions"` // of the source's table; a split record doubles it
 	// Prefixes of hash keys that the seed brings, none = all.
 	Prefixes [][]byte `json:"prefixes,omitempty"`
 	// Begun is the target's clock when the first attempt of the seed began. Rows that were written later are never taken for what the table
@@ -48,6 +48,9 @@ type Seeding struct {
 	Version int64 `json:"version,omitempty"`
 	// First: no seed of this source was ever done here before.
 	First bool `json:"first,omitempty"`
+	// MissedSplit: Partitions was raised without the split record, so the position is of no use until
+	// the next seed. See SkippedSplits.
+	MissedSplit bool `json:"missed_split,omitempty"`
 
 	Lineage
 }
@@ -116,6 +119,41 @@ func (s *Seeding) Check() error {
 		return fmt.Errorf("sync from table %d, partition %d of %d: there is no such partition", s.Source.Table, s.Source.Partition, s.Partitions)
 	case s.Closed > hlc.MaxTimestamp || len(s.Vector) > hlc.MaxClusterID || s.Position.Generation == math.MaxUint32:
 		return fmt.Errorf("sync from %s: invalid position or vector", s.Source)
+	}
+	return nil
+}
+
+// Class returns the keys of the source partition.
+func (s *Seeding) Class() KeyClass { return KeyClass{s.Source.Partition, s.Partitions} }
+
+// versionsPerSplit exceeds the number of states that one seed can store, so a seed that began before
+// a split cannot replace the records after it.
+const versionsPerSplit = 1 << 32
+
+// Halves returns the records of the source partition and of its child after a split.
+func (s *Seeding) Halves() (parent, child Seeding) {
+	parent = *s
+	parent.Partitions, parent.Version = 2*s.Partitions, s.Version+versionsPerSplit
+	child = parent
+	child.Source.Partition += s.Partitions
+	return parent, child
+}
+
+// SkippedSplits says that a source partition is about to be seeded under the partition count To. A
+// position that covers it under a lower count will never get its split records. It is divided as
+// they would have done it, and all parts are marked with Seeding.MissedSplit.
+type SkippedSplits struct {
+	Source   PartitionOf `json:"source"`
+	Original int32       `json:"original"` // of the source's table
+	From     int32       `json:"from"`     // the lowest count under which the link has the partition
+	To       int32       `json:"to"`
+}
+
+// Check reports counts that no splits connect.
+func (s *SkippedSplits) Check() error {
+	if s.Source.Cluster == 0 || s.Source.Cluster > hlc.MaxClusterID || s.Source.Table <= 0 || s.Source.Partition < 0 ||
+		s.Source.Partition >= s.From || !SplitsTo(s.Original, s.From) || !SplitsTo(s.From, s.To) {
+		return fmt.Errorf("source partition %s: no splits lead from %d over %d to %d partitions", s.Source, s.Original, s.From, s.To)
 	}
 	return nil
 }

@@ -85,3 +85,28 @@ func joinSplit(r *Record) ([]byte, error) {
 	var b mutation.Builder
 	return b.Seal(mutation.KindData, 0, s.At, 0), err
 }
+
+// KeyClass is the keys of one partition: those whose hash modulo Count is Index.
+type KeyClass struct{ Index, Count int32 }
+
+// Overlaps reports whether two classes have keys in common. An unknown Count of 0 overlaps all.
+func (k KeyClass) Overlaps(o KeyClass) bool {
+	if k.Count == 0 || o.Count == 0 {
+		return true
+	}
+	step := k.Count
+	for rest := o.Count; rest != 0; {
+		step, rest = rest, step%rest
+	}
+	return k.Index%step == o.Index%step
+}
+
+// Contains reports whether o is k, or one of the partitions that splits of k lead to.
+func (k KeyClass) Contains(o KeyClass) bool {
+	return SplitsTo(k.Count, o.Count) && o.Index%k.Count == k.Index
+}
+
+// SplitsTo reports whether zero or more splits lead from one partition count to another.
+func SplitsTo(from, to int32) bool {
+	return from > 0 && to >= from && to%from == 0 && (to/from)&(to/from-1) == 0
+}

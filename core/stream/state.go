@@ -88,6 +88,9 @@ type Stored struct {
 	Lacks hlc.Timetag `json:",omitempty"`
 	// Newest is up to where some rows may be ahead of the position, because the last seed brought them out of later snapshots.
 	Newest Position
+	// Partitions and MissedSplit are those of the source's Seeding; 0 = there is none.
+	Partitions  int32 `json:",omitempty"`
+	MissedSplit bool  `json:",omitempty"`
 }
 
 // Passes says whether the partition may go on behind the record of a load: it takes part in it, or has its rows from a seed.

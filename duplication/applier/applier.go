@@ -48,6 +48,7 @@ type Advance struct {
 	From, To stream.Position
 	Closed   hlc.Timestamp // of the source at To, 0 = none came along
 	Batches  []mutation.Batch
+	Split    int32 // the source's new partition count if To is a split record, else 0
 }
 
 // Result is what became of an Advance. Where Err is set, Stored is not, and whether the advance was applied is not known.
@@ -62,7 +63,11 @@ type Result struct {
 // Options configure an Applier. Zero values take the default named behind the field; what has none is required.
 type Options struct {
 	Source stream.PartitionOf
-	Shape  position.Shape
+	// Shape has the lowest count under which the link knows the source partition. Splits may raise it.
+	Shape position.Shape
+	// Child says that the partition has split off another one. A holder without a position for it then
+	// waits for the parent's stream, and not for a seed.
+	Child bool
 	// Open returns the source's topic partition, to be read from behind a position.
 	Open func(after stream.Position) (Source, error)
 	// StateOf says what an error of Next stands for: SourceUnreachable is tried again soon, any other one stops the applier. Default: the
@@ -165,6 +170,7 @@ type Applier struct {
 	goal    goal            // with Options.Points
 	cuts    []Cut           // ahead of it, in order
 	noted   stream.Position // of the last cut that was seen
+	splits  []splitAhead    // that were seen since the lanes were placed
 }
 
 // mark is a place in the stream, and the source's clock there.
@@ -200,7 +206,7 @@ func New(opts Options) *Applier {
 	now := opts.Clock()
 	a := &Applier{
 		opts: opts, holders: opts.Shape.Holders(opts.Source.Partition), room: make(chan struct{}, 1), ahead: make(chan struct{}, 1),
-		status: Status{Source: opts.Source, State: Starting, Since: now, Began: now, Lag: -1},
+		status: Status{Source: opts.Source, State: Starting, Since: now, Began: now, Lag: -1, Unread: opts.Child},
 		stop:   trouble{state: Starting},
 	}
 	for _, q := range a.holders {
@@ -345,8 +351,13 @@ func (a *Applier) place(ctx context.Context) time.Duration {
 	if err != nil {
 		return a.tryAgain(trouble{TargetUnreachable, err.Error()})
 	}
+	shape := a.shapeAt(held)
+	holders := shape.Holders(a.opts.Source.Partition)
+	if i := slices.IndexFunc(holders, func(q int32) bool { _, ok := held[q]; return !ok }); i >= 0 && a.opts.Child {
+		return a.tryAgain(a.awaitParent(holders[i]))
+	}
 	at := make(map[int32]stream.Position, len(held))
-	for _, q := range a.holders {
+	for _, q := range holders {
 		stored, ok := held[q]
 		if !ok {
 			return a.halt(trouble{Unseeded, fmt.Sprintf("partition %d has no position for source partition %s yet: waiting for the initial sync", q, a.opts.Source)})
@@ -356,7 +367,7 @@ func (a *Applier) place(ctx context.Context) time.Duration {
 		}
 		at[q] = stored.Position
 	}
-	splitter, err := position.NewSplitter(a.opts.Shape, a.opts.Source.Partition, at)
+	splitter, err := position.NewSplitter(shape, a.opts.Source.Partition, at)
 	if err != nil {
 		return a.halt(trouble{WrongShape, err.Error()})
 	}
@@ -398,6 +409,10 @@ func (a *Applier) needsSeed(stored *stream.Stored) string {
 		return fmt.Sprintf("a bulk load of the source, at %s, was aborted here", stored.Lacks.Timestamp())
 	case stored.Yield < a.opts.Yield:
 		return "the other cluster failed over from this one: the failback must roll back the writes that it never received"
+	case stored.MissedSplit:
+		return "the source has split, and its writes up to the split were not all applied here"
+	case stored.Partitions < a.opts.Shape.Sources && stream.SplitsTo(stored.Partitions, a.opts.Shape.Sources):
+		return fmt.Sprintf("its position is of %d source partitions, and the link has %d", stored.Partitions, a.opts.Shape.Sources)
 	case stored.Seeding:
 		return "a resync is unfinished"
 	case stored.Seed < a.opts.Seed:
@@ -413,17 +428,20 @@ func (a *Applier) start(held map[int32]stream.Stored) {
 	a.round++
 	a.placed, a.bytes = true, 0
 	a.read, a.heard = mark{at: a.reader.Last()}, a.opts.Clock()
-	a.cuts, a.noted = nil, stream.Position{}
+	a.cuts, a.noted, a.splits = nil, stream.Position{}, nil
 	a.held, a.checked, a.status.Unread = nil, 0, true
-	for i, l := range a.lanes {
+	for _, l := range a.lanes {
 		stored := held[l.target]
-		a.held = append(a.held, stored)
 		l.stored, l.newest, l.items, l.until, l.trouble, l.paid = stored.Position, stored.Newest, nil, time.Time{}, trouble{}, false
-		if i == 0 || stored.Closed < a.read.clock {
+		l.count = a.countOf(&stored)
+		if l.retired = !a.holds(l.target, l.count); l.retired {
+			continue
+		}
+		if a.held = append(a.held, stored); len(a.held) == 1 || stored.Closed < a.read.clock {
 			a.read.clock = stored.Closed
 		}
 	}
-	if a.stop.state == Starting {
+	if a.stop.state == Starting || a.stop.state == Splitting {
 		a.stop = trouble{}
 	}
 	a.refresh()
@@ -456,7 +474,7 @@ func (a *Applier) halt(t trouble) time.Duration {
 // wait puts the reading side off; the caller holds mu.
 func (a *Applier) wait(t trouble, pause time.Duration) time.Duration {
 	a.stop, a.until = t, a.opts.Clock().Add(pause)
-	if t.state != Unseeded { // each link begins so, and a seed that fails says it itself
+	if t.state != Unseeded && t.state != Splitting { // each link begins so, and a seed that fails says it itself
 		a.noteError(t.why)
 	}
 	a.refresh()
@@ -488,7 +506,12 @@ func (a *Applier) takeOne(ctx context.Context, r *stream.Record) trouble {
 	if t := a.forked(ctx, r, taken); !taken || t != (trouble{}) {
 		return t
 	}
+	if t := a.checkCount(r); t != (trouble{}) {
+		return t
+	}
 	switch r.Kind {
+	case stream.KindSplit:
+		return a.takeSplit(r)
 	case stream.KindLoad:
 		if t := a.follow(ctx, r); t != (trouble{}) {
 			return t
@@ -528,8 +551,8 @@ func (a *Applier) foreign(r *stream.Record) trouble {
 		return trouble{Unreadable, fmt.Sprintf("record %s is from partition %s, want %s: check that the link names the right topic", r.Position, r.Of(), s)}
 	case r.Table != s.Table:
 		return trouble{Recreated, fmt.Sprintf("record %s is from table %d, want %d: the source table was recreated; run pegasus link apply, then pegasus link seed", r.Position, r.Table, s.Table)}
-	case r.Partitions != a.opts.Shape.Sources:
-		return trouble{WrongShape, fmt.Sprintf("record %s is from a table with %d partitions, but the link says %d: apply the link again", r.Position, r.Partitions, a.opts.Shape.Sources)}
+	case !stream.SplitsTo(a.opts.Shape.Sources, r.Partitions) && !stream.SplitsTo(r.Partitions, a.opts.Shape.Sources):
+		return wrongShape(r, a.opts.Shape.Sources)
 	}
 	return trouble{}
 }
@@ -581,6 +604,9 @@ func (a *Applier) enqueue(r *stream.Record, advances []position.Advance, closed 
 				continue // another applier was faster
 			}
 			it := newItem(&list[i], closed, before)
+			if r.Kind == stream.KindSplit {
+				it.split = 2 * r.Partitions
+			}
 			a.bytes += it.bytes
 			l.items = append(l.items, it)
 			signal(l.wake)
@@ -660,12 +686,17 @@ func (a *Applier) Status() Status {
 	s := a.status
 	s.QueuedBytes = a.bytes
 	if a.round == 0 {
+		s.Cuts = slices.Clone(a.cuts) // a child scouts while it waits for its parent
 		return s
 	}
-	s.Reached = a.read.clock
-	for i, l := range a.lanes {
-		if i == 0 || l.stored.Compare(s.Position) < 0 {
-			s.Position = l.stored
+	s.Reached, s.Partitions = a.read.clock, a.storedCount()
+	first := true
+	for _, l := range a.lanes {
+		if !l.active() {
+			continue
+		}
+		if first || l.stored.Compare(s.Position) < 0 {
+			s.Position, first = l.stored, false
 		}
 		if len(l.items) > 0 {
 			s.Reached = min(s.Reached, l.items[0].before)

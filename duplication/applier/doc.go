@@ -29,4 +29,8 @@
 // (applier.A4) Queued data is bounded by Options.MaxBytes and Room, plus one response of the
 // Source. A stalled target partition therefore eventually stalls the others that share its source
 // log.
+//
+// (applier.A7) A target partition applies a child's stream only after its parent's split record,
+// which is what gives it a position for the child. Every holder of the parent gets that record, or
+// a seed marks both halves as incomplete there.
 package applier

@@ -1,8 +1,10 @@
 package applier
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -25,6 +27,7 @@ type Job struct {
 	Seed       int64               // see Options
 	Resolution metaapi.Resolution  // of that seed
 	config     string              // Config as it came: another one needs another applier
+	partitions int32               // the source's count as the runner has stored it, 0 = not known
 }
 
 // key tells the jobs of a node apart.
@@ -43,7 +46,14 @@ func (j *Job) same(o *Job) bool {
 }
 
 // Jobs lists the appliers that belong on a node: that of source partition p where target partition p mod M is led.
+// It knows nothing of splits at the source: see JobsAt.
 func Jobs(tables []metaapi.Table, leads func(keys.PartitionID) bool) []Job {
+	return JobsAt(tables, func(id keys.PartitionID) ([]stream.Seeding, bool) { return nil, leads(id) })
+}
+
+// JobsAt is Jobs, including the partitions that the source has split off since its link was applied.
+// led returns the seed records of a partition that the node leads, which name them.
+func JobsAt(tables []metaapi.Table, led func(keys.PartitionID) ([]stream.Seeding, bool)) []Job {
 	var out []Job
 	for i := range tables {
 		t := &tables[i]
@@ -51,13 +61,13 @@ func Jobs(tables []metaapi.Table, leads func(keys.PartitionID) bool) []Job {
 			continue
 		}
 		for j := range t.Inbound {
-			out = append(out, jobsOf(t, &t.Inbound[j], leads)...)
+			out = append(out, jobsOf(t, &t.Inbound[j], led)...)
 		}
 	}
 	return out
 }
 
-func jobsOf(t *metaapi.Table, in *metaapi.Inbound, leads func(keys.PartitionID) bool) []Job {
+func jobsOf(t *metaapi.Table, in *metaapi.Inbound, led func(keys.PartitionID) ([]stream.Seeding, bool)) []Job {
 	job := Job{Link: in.Link, Table: t.ID, TableName: t.Name, Paused: in.Paused, Yield: in.Yield, Seed: in.Seed, config: string(in.Config)}
 	job.Source, job.Resolution = stream.PartitionOf{Cluster: in.Cluster}, in.Resolution
 	job.Shape = position.Shape{Sources: 1, Targets: max(1, t.PartitionCount)}
@@ -67,12 +77,23 @@ func jobsOf(t *metaapi.Table, in *metaapi.Inbound, leads func(keys.PartitionID) 
 		job.Config, job.Source.Table, job.Shape.Sources = *c, c.SourceTableID, c.SourcePartitions
 	}
 	var out []Job
-	for p := range job.Shape.Sources {
-		if leads(keys.PartitionID{Table: t.ID, Index: job.Shape.Runner(p)}) {
-			job.Source.Partition = p
-			out = append(out, job)
+	for q := range job.Shape.Targets {
+		seeds, ok := led(keys.PartitionID{Table: t.ID, Index: q})
+		if !ok {
+			continue
 		}
+		for p := q; p < job.Shape.Sources; p += job.Shape.Targets {
+			j := job
+			j.Source.Partition = p
+			i := slices.IndexFunc(seeds, func(s stream.Seeding) bool { return s.Source == j.Source })
+			if i >= 0 && stream.SplitsTo(j.Shape.Sources, seeds[i].Partitions) {
+				j.partitions = seeds[i].Partitions
+			}
+			out = append(out, j)
+		}
+		out = append(out, childrenAt(job, q, seeds)...)
 	}
+	slices.SortFunc(out, func(a, b Job) int { return cmp.Compare(a.Source.Partition, b.Source.Partition) })
 	return out
 }
 

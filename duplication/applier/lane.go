@@ -23,6 +23,8 @@ type lane struct {
 	stored  stream.Position // what the target partition was seen to hold
 	newest  stream.Position // of some rows, see stream.Stored
 	items   []item          // what follows, in the order of the stream
+	count   int32           // the source's partition count at stored
+	retired bool            // a split was read after which the target partition gets no more rows
 	window  int             // advances that are sent at a time: fewer while the target is busy
 	paid    bool            // the budget was charged for what is sent next
 	until   time.Time       // nothing is sent before
@@ -38,6 +40,7 @@ type item struct {
 	before  hlc.Timestamp // the source's clock in front of the record
 	bytes   int           // of keys and values, and what the item itself takes
 	rows    int
+	split   int32 // see Advance.Split
 }
 
 // itemBytes is about what an item takes beside its keys and values, and rowBytes a mutation of it.
@@ -80,7 +83,7 @@ func (a *Applier) parcels(l *lane) []parcel {
 		}
 		bytes += it.bytes
 		last := len(out) - 1
-		if last < 0 || out[last].rows > 0 && it.rows > 0 && out[last].size+it.bytes > o.AdvanceBytes {
+		if last < 0 || out[last].Split != 0 || out[last].rows > 0 && it.rows > 0 && out[last].size+it.bytes > o.AdvanceBytes {
 			if len(out) == l.window || last >= 0 && bytes > o.MaxBytes {
 				break
 			}
@@ -88,7 +91,7 @@ func (a *Applier) parcels(l *lane) []parcel {
 			last++
 		}
 		p := &out[last]
-		p.To, p.Closed = it.to, max(p.Closed, it.closed)
+		p.To, p.Closed, p.Split = it.to, max(p.Closed, it.closed), it.split
 		p.Batches = append(p.Batches, it.batches...)
 		p.bytes += it.data()
 		p.rows += it.rows
@@ -203,6 +206,7 @@ func (a *Applier) settle(l *lane, stored stream.Position) {
 	n := 0
 	for n < len(l.items) && l.items[n].to.Compare(stored) <= 0 {
 		a.bytes -= l.items[n].bytes
+		l.count = max(l.count, l.items[n].split)
 		n++
 	}
 	clear(l.items[:n])
@@ -228,6 +232,9 @@ func (a *Applier) failed(l *lane, err error) {
 		l.window = max(1, l.window/2)
 	case errors.Is(err, ErrClockSkew):
 		t.state, pause = ClockSkew, a.opts.RetryMax
+	case errors.Is(err, ErrSplitting):
+		l.trouble, l.until = trouble{Splitting, err.Error()}, a.opts.Clock().Add(pause)
+		return
 	case errors.Is(err, ErrNotLinked):
 		t.state, pause = NotLinked, a.opts.RetryMax
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/duplication/position"
 )
 
 // loadPatience is how long an applier stands in front of the record of a load before it says so.
@@ -53,11 +54,12 @@ func (a *Applier) follow(ctx context.Context, r *stream.Record) trouble {
 
 // passes says whether all target partitions may go on behind a load.
 func (a *Applier) passes(ctx context.Context, l *stream.Load) (bool, error) {
-	held, err := a.opts.Target.Positions(ctx, a.opts.Source, a.holders)
+	holders := position.Shape{Sources: a.splitter.Sources(), Targets: a.opts.Shape.Targets}.Holders(a.opts.Source.Partition)
+	held, err := a.opts.Target.Positions(ctx, a.opts.Source, holders)
 	if err != nil {
 		return false, err
 	}
-	for _, q := range a.holders {
+	for _, q := range holders {
 		if s := held[q]; !s.Passes(l) {
 			return false, nil
 		}

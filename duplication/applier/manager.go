@@ -131,6 +131,7 @@ func (m *Manager) reconcile(ctx context.Context, g *errgroup.Group) {
 	for _, j := range m.opts.Jobs() {
 		wanted[j.key()] = j
 	}
+	ahead := m.addChildrenAhead(wanted)
 	m.share.Store(int64(max(leastRoom, nodeBytes/max(1, len(wanted)))))
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -138,7 +139,7 @@ func (m *Manager) reconcile(ctx context.Context, g *errgroup.Group) {
 	for k, r := range m.runs {
 		j, ok := wanted[k]
 		if ok {
-			r.listed = now
+			r.listed, r.job.partitions = now, j.partitions
 		}
 		if r.unwanted = now.Sub(r.listed) > m.opts.Linger || ok && !j.same(&r.job); r.unwanted && r.applier != nil {
 			r.stop()
@@ -155,6 +156,9 @@ func (m *Manager) reconcile(ctx context.Context, g *errgroup.Group) {
 		}
 		if r.applier == nil && !now.Before(r.after) {
 			m.start(ctx, g, r, now)
+		}
+		if generation, ok := ahead[k]; ok && r.applier != nil {
+			r.applier.lookAhead(generation)
 		}
 	}
 }
@@ -178,7 +182,7 @@ func (m *Manager) start(ctx context.Context, g *errgroup.Group, r *run, now time
 	}
 	r.backoff.Reset()
 	opts.Source, opts.Shape, opts.Budget, opts.Clock = r.job.Source, r.job.Shape, m.budget, m.opts.Clock
-	opts.Yield, opts.Seed = r.job.Yield, r.job.Seed
+	opts.Yield, opts.Seed, opts.Child = r.job.Yield, r.job.Seed, r.job.IsChild()
 	opts.Points = r.job.Config.Mode == links.Consistent
 	opts.Room = func() int { return int(m.share.Load()) }
 	opts.Logger = m.opts.Logger.With("link", r.job.Link, "table", r.job.TableName)
@@ -241,8 +245,9 @@ func (m *Manager) Reports() []metaapi.LinkReport {
 	for _, j := range m.Status() {
 		s := &j.Status
 		r := metaapi.LinkReport{
-			Side: metaapi.SideIn, Name: j.Link, Partition: keys.PartitionID{Table: j.Table, Index: j.Job.Source.Partition}, Partitions: j.Shape.Sources,
-			State: string(s.State), Why: s.Why, Index: s.Position.Index, ReadIndex: s.Read.Index, ReachedMicros: uint64(s.Reached),
+			Side: metaapi.SideIn, Name: j.Link, Partition: keys.PartitionID{Table: j.Table, Index: j.Job.Source.Partition},
+			Partitions: cmp.Or(s.Partitions, j.partitions, j.Shape.Sources),
+			State:      string(s.State), Why: s.Why, Index: s.Position.Index, ReadIndex: s.Read.Index, ReachedMicros: uint64(s.Reached),
 			Point: s.Point, Ahead: s.Ahead, Cuts: tellCuts(s.Cuts), QueuedBytes: s.QueuedBytes, Unread: s.Unread,
 			Bytes: s.Bytes, Records: s.Records, Mutations: s.Mutations, Conflicts: s.Conflicts, SinceUnixMS: s.Began.UnixMilli(), LastError: s.LastError,
 		}

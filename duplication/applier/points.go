@@ -29,6 +29,8 @@ type Cut struct {
 	Place  stream.Position // of its barrier: what comes up to there is in it
 	At     hlc.Timestamp   // of the barrier
 	Counts bool            // this partition's stream says so
+	// Partitions is the source's partition count at the barrier.
+	Partitions int32
 }
 
 // maxCuts is how many cuts are looked for where there is no room to read on.
@@ -99,17 +101,18 @@ func (a *Applier) takeCut(r *stream.Record) trouble {
 	a.enqueue(r, nil, 0, a.splitter.CatchUp(r.Position)) // (A5)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.note(r.Position, &c)
+	a.note(r, &c)
 	return trouble{}
 }
 
 // note remembers a cut, or what became of it. It may be told of each twice, by the reader and by the scout; the caller holds mu.
-func (a *Applier) note(at stream.Position, c *stream.Cut) {
+func (a *Applier) note(r *stream.Record, c *stream.Cut) {
+	at := r.Position
 	i := slices.IndexFunc(a.cuts, func(o Cut) bool { return o.ID == c.ID })
 	switch {
 	case !c.Released && at.Compare(a.noted) > 0:
 		if a.noted = at; at.Compare(a.goal.at) > 0 {
-			a.cuts = append(a.cuts, Cut{ID: c.ID, Place: at, At: c.At})
+			a.cuts = append(a.cuts, Cut{ID: c.ID, Place: at, At: c.At, Partitions: r.Partitions})
 		}
 	case c.Released && c.Counted && i >= 0:
 		a.cuts[i].Counts = true
@@ -123,7 +126,8 @@ func (a *Applier) note(at stream.Position, c *stream.Cut) {
 func (a *Applier) StepScout(ctx context.Context) time.Duration {
 	a.mu.Lock()
 	from, round := a.read.at, a.round
-	wanted := a.placed && !a.halted && a.full() && len(a.cuts) < maxCuts
+	awaitsParent := round == 0 && from != (stream.Position{}) // see lookAhead
+	wanted := (awaitsParent || a.placed && !a.halted && a.full()) && len(a.cuts) < maxCuts
 	a.mu.Unlock()
 	s := &a.scout
 	if !wanted {
@@ -168,6 +172,13 @@ func (a *Applier) look(records []stream.Record) error {
 		if taken && r.Kind == stream.KindLoad { // its rows are at the source
 			return fmt.Errorf("record %s is a bulk load, which needs a resync", r.Position)
 		}
+		if taken && r.Kind == stream.KindSplit {
+			a.mu.Lock()
+			if a.scout.round == a.round {
+				a.noteSplit(r)
+			}
+			a.mu.Unlock()
+		}
 		if !taken || r.Kind != stream.KindCut {
 			continue
 		}
@@ -177,7 +188,7 @@ func (a *Applier) look(records []stream.Record) error {
 		}
 		a.mu.Lock()
 		if a.scout.round == a.round {
-			a.note(r.Position, &c)
+			a.note(r, &c)
 		}
 		a.mu.Unlock()
 	}
@@ -188,6 +199,9 @@ func (a *Applier) look(records []stream.Record) error {
 func (a *Applier) point(s *Status) {
 	s.Cuts = slices.Clone(a.cuts)
 	for _, l := range a.lanes {
+		if !l.active() {
+			continue
+		}
 		if a.goal.id == "" || l.stored.Compare(a.goal.at) < 0 {
 			return
 		}
@@ -203,7 +217,9 @@ const toldCuts = 8
 func tellCuts(cuts []Cut) (list []metaapi.LinkCut) {
 	for i, c := range cuts {
 		if i < toldCuts || i >= len(cuts)-toldCuts || i < maxCuts && crc32.ChecksumIEEE([]byte(c.ID))%toldCuts == 0 {
-			list = append(list, metaapi.LinkCut{ID: c.ID, Micros: uint64(c.At), Place: hex.EncodeToString(stream.AppendPosition(nil, c.Place)), Counts: c.Counts})
+			list = append(list, metaapi.LinkCut{
+				ID: c.ID, Micros: uint64(c.At), Place: hex.EncodeToString(stream.AppendPosition(nil, c.Place)), Counts: c.Counts, Partitions: c.Partitions,
+			})
 		}
 	}
 	return list

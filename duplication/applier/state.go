@@ -26,6 +26,9 @@ const (
 	NoTopic    State = "no-topic"
 
 	Loading State = "loading" // a bulk load of the source is to be taken in here too, and has not been yet
+	// Splitting: a partition of this table has yet to split, or the source's has split off another one
+	// whose earlier writes come first.
+	Splitting State = "splitting"
 
 	Silent            State = "silent" // nothing has come for silentAfter: the source is away, paused, or has lost the link
 	SourceUnreachable State = "source-unreachable"
@@ -41,6 +44,7 @@ var (
 	ErrClockSkew = errors.New("the source's clock is ahead of the target's")
 	ErrNotLinked = errors.New("the target's table is not linked")
 	ErrUnseeded  = errors.New("the target needs a resync")
+	ErrSplitting = errors.New("the target's table is being split")
 	// ErrNoLoad is one of Options.Load.
 	ErrNoLoad = errors.New("this cluster cannot ingest the load from that location")
 )
@@ -58,6 +62,8 @@ type Status struct {
 	Position stream.Position
 	Reached  hlc.Timestamp
 	Read     stream.Position // up to where the topic was read
+	// Partitions is the source's partition count at Position, 0 = not known yet.
+	Partitions int32
 	// Lag is how old the source's state is that every target partition has, by the clocks of both clusters. A source that is idle still says so
 	// every second, so an idle link has a lag of about a second, and one whose source has fallen silent has one that grows. -1 = not known yet.
 	Lag time.Duration

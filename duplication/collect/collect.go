@@ -24,7 +24,7 @@ import (
 // Source is a table that is received.
 type Source struct {
 	Cluster           uint8
-	Table, Partitions int32
+	Table, Partitions int32 // Partitions as the link has it: the source may have split since
 }
 
 // Partition is one of the table, with what it holds of others.
@@ -40,6 +40,7 @@ type Partition struct {
 const absence = 7 * 24 * time.Hour
 
 // Of describes a partition of a table by what its leader holds. An error is about how a link is configured.
+// While the table splits, the caller must set Partitions to the count of the leader itself.
 func Of(t *metaapi.Table, index int32, stored []stream.Stored, seeds []stream.Seeding, now time.Time) (*Partition, error) {
 	p := &Partition{Index: index, Partitions: t.PartitionCount, Stored: stored, Seeds: seeds, Now: now}
 	for i := range t.Inbound {
@@ -54,41 +55,38 @@ func Of(t *metaapi.Table, index int32, stored []stream.Stored, seeds []stream.Se
 
 // Incoming is the time up to which nothing can arrive any more from any source; 0 = that is not known.
 func (p *Partition) Incoming() hlc.Timestamp {
-	for i := range p.Seeds {
-		if s := &p.Seeds[i]; !s.Done && !p.replaced(s.Source) {
-			return 0
-		}
-	}
-	low, closed := hlc.MaxTimestamp, map[stream.PartitionOf]hlc.Timestamp{}
+	low, stored := hlc.MaxTimestamp, map[stream.PartitionOf]stream.Stored{}
 	for _, s := range p.Stored {
-		closed[s.Source] = s.Closed
-		removed := !slices.ContainsFunc(p.Sources, func(k Source) bool { return k.Cluster == s.Source.Cluster })
-		if removed && p.Now.Sub(s.Closed.Time()) < absence {
+		stored[s.Source] = s
+		if p.removed(s.Source, s.Partitions) && p.Now.Sub(s.Closed.Time()) < absence {
 			low = min(low, s.Closed)
 		}
 	}
+	covering := map[stream.PartitionOf]bool{}
 	for _, s := range p.Sources {
-		for _, i := range (position.Shape{Sources: s.Partitions, Targets: p.Partitions}).Held(p.Index) {
-			low = min(low, closed[stream.PartitionOf{Cluster: s.Cluster, Table: s.Table, Partition: i}])
+		of := func(i int32) stream.PartitionOf {
+			return stream.PartitionOf{Cluster: s.Cluster, Table: s.Table, Partition: i}
+		}
+		shape := position.Shape{Sources: s.Partitions, Targets: p.Partitions}
+		for _, i := range shape.Covering(p.Index, func(i int32) int32 { return stored[of(i)].Partitions }) {
+			low, covering[of(i)] = min(low, stored[of(i)].Closed), true
+		}
+	}
+	// Other unfinished seeds never end: their table was replaced, or a split took their keys elsewhere.
+	for i := range p.Seeds {
+		if s := &p.Seeds[i]; !s.Done && (covering[s.Source] || p.removed(s.Source, s.Partitions)) {
+			return 0
 		}
 	}
 	return low
 }
 
-// replaced says whether the partition is linked from another table of the cluster by now: a seed from this one never ends. Where no table of the
-// cluster is linked, its link may be added again, and the seed begins anew.
-func (p *Partition) replaced(source stream.PartitionOf) bool {
-	linked := false
-	for _, s := range p.Sources {
-		if s.Cluster != source.Cluster {
-			continue
-		}
-		if s.Table == source.Table && source.Partition < s.Partitions {
-			return false
-		}
-		linked = true
-	}
-	return linked
+// removed reports whether a source partition, one of count, has keys of p and its cluster has no link
+// to the table. The link may be added again.
+func (p *Partition) removed(source stream.PartitionOf, count int32) bool {
+	own := stream.KeyClass{Index: p.Index, Count: p.Partitions}
+	return own.Overlaps(stream.KeyClass{Index: source.Partition, Count: count}) &&
+		!slices.ContainsFunc(p.Sources, func(s Source) bool { return s.Cluster == source.Cluster })
 }
 
 // Target is a table that the partition's rows are shipped to, as its cluster has described its partitions lately. What it had it still has, or gets
@@ -97,7 +95,8 @@ type Target []export.Header
 
 // Has is the time up to which the target has everything that one cluster wrote to the keys of p; 0 = that is not known.
 func (t Target) Has(p *Partition, origin uint8) hlc.Timestamp {
-	if len(t) == 0 {
+	// While the target splits, a parent's header says nothing about a child that is not in the list.
+	if len(t) == 0 || slices.ContainsFunc(t, func(h export.Header) bool { return int(h.Partitions) > len(t) }) {
 		return 0
 	}
 	low := hlc.MaxTimestamp

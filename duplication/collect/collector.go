@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/direct"
@@ -145,6 +146,11 @@ func (c *Collector) Collectable(t *metaapi.Table, partition int32, r Replica, or
 	p, err := Of(t, partition, r.Positions(), r.Seeds(), time.Now())
 	if err != nil {
 		return 0 // the link's status reports the error
+	}
+	if o, ok := r.(interface{ Owner() keys.Owner }); ok {
+		p.Partitions = o.Owner().Count
+	} else if t.Dividing() {
+		return 0
 	}
 	return Bound(p, slices.Collect(maps.Values(targets)), origin)
 }

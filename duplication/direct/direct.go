@@ -90,7 +90,8 @@ func (c *Cluster) Table(ctx context.Context, name string) (Table, error) {
 const electing = 10 * time.Second
 
 // Heads says where each partition of a table stands, by its number. refresh has the nodes ask their control plane at once what is new about
-// tables, without waiting for that. It waits for partitions that elect a leader just now.
+// tables, without waiting for that. It waits for partitions that elect a leader or split just now.
+// All headers have one partition count, which is higher than t.Partitions if the table has split since.
 func (c *Cluster) Heads(ctx context.Context, t Table, refresh bool) ([]export.Header, error) {
 	var waits error // for a leader
 	for began := time.Now(); ; {
@@ -98,7 +99,7 @@ func (c *Cluster) Heads(ctx context.Context, t Table, refresh bool) ([]export.He
 		if waits != nil && ctx.Err() != nil {
 			return nil, waits
 		}
-		if !errors.Is(err, errNoLeader) || time.Since(began) > electing {
+		if !errors.Is(err, errNoLeader) && !errors.Is(err, errSplitting) || time.Since(began) > electing {
 			return heads, err
 		}
 		waits = err
@@ -115,7 +116,7 @@ func (c *Cluster) heads(ctx context.Context, t Table, refresh bool) ([]export.He
 	}
 	asked := map[string]bool{}
 	var mu sync.Mutex // guards heads
-	heads := make([]export.Header, t.Partitions)
+	heads := make([]export.Header, len(all))
 	g, ctx := errgroup.WithContext(ctx)
 	for i := range all {
 		addr := all[i].Leader
@@ -128,7 +129,7 @@ func (c *Cluster) heads(ctx context.Context, t Table, refresh bool) ([]export.He
 			mu.Lock()
 			defer mu.Unlock()
 			for _, h := range list {
-				if h.Partition >= 0 && h.Partition < t.Partitions {
+				if h.Partition >= 0 && int(h.Partition) < len(heads) {
 					heads[h.Partition] = h
 				}
 			}
@@ -142,11 +143,17 @@ func (c *Cluster) heads(ctx context.Context, t Table, refresh bool) ([]export.He
 		if heads[p].Version == 0 {
 			return nil, fmt.Errorf("partition %d of table %s of cluster %s: %w", p, t.Name, c.opts.Name, errNoLeader)
 		}
+		if int(heads[p].Partitions) != len(heads) {
+			return nil, fmt.Errorf("table %s of cluster %s %w: wait for that to finish", t.Name, c.opts.Name, errSplitting)
+		}
 	}
 	return heads, nil
 }
 
-var errNoLeader = errors.New("no leader is known")
+var (
+	errNoLeader  = errors.New("no leader is known")
+	errSplitting = errors.New("is being split")
+)
 
 // Leader implements export.Leaders.
 func (c *Cluster) Leader(ctx context.Context, p export.Partition, _ string) (string, error) {

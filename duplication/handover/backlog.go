@@ -127,7 +127,7 @@ func unread(r admin.LinkReport) bool {
 	switch applier.State(r.State) {
 	case admin.LinkUnreported, applier.Starting, applier.TargetUnreachable:
 		return true
-	case applier.Running, applier.Silent:
+	case applier.Running, applier.Silent, applier.Splitting:
 		return r.Unread
 	}
 	return false

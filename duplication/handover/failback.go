@@ -9,7 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/stream"
-	"github.com/pegasuskv/pegasus/duplication/position"
+	"github.com/pegasuskv/pegasus/duplication/links"
 )
 
 type failback struct {
@@ -95,7 +95,9 @@ func (f *failback) checkReconciled(ctx context.Context) error {
 	heads, err := f.serving.Heads(ctx, false)
 	for _, k := range others {
 		for _, h := range heads {
-			if slices.ContainsFunc(h.Seeds, func(s stream.Seeding) bool { return s.Source.Cluster == k.RemoteID && (!s.Done || s.Number < k.Seed) }) {
+			if slices.ContainsFunc(h.Seeds, func(s stream.Seeding) bool {
+				return s.Source.Cluster == k.RemoteID && h.Concerns(&s) && (!s.Done || s.Number < k.Seed)
+			}) {
 				return refusef("cluster %s is still resyncing the writes of %s that %s received: wait until link %s is running there, or remove it if %s is lost too",
 					f.serving.Name, f.returned.Name, k.Remote, k.Name, k.Remote)
 			}
@@ -159,12 +161,15 @@ func (f *failback) awaitResync(ctx context.Context, to, from *Site, yield int64)
 
 // resynced reports whether a partition has been synced from every partition that has rows for it.
 func resynced(h *export.Header, to, from *Site, yield int64) bool {
-	shape := position.Shape{Sources: from.Table.Partitions, Targets: to.Table.Partitions}
-	for _, p := range shape.Held(h.Partition) {
-		of := stream.PartitionOf{Cluster: from.ID, Table: from.Table.ID, Partition: p}
-		in := slices.IndexFunc(h.Inbound, func(in export.Inbound) bool { return in.Source == of })
-		seed := slices.IndexFunc(h.Seeds, func(s stream.Seeding) bool { return s.Source == of })
-		if in < 0 || h.Inbound[in].Position.Ended() || seed < 0 || !h.Seeds[seed].Done || h.Seeds[seed].Yield < yield {
+	source := Table{Cluster: from.ID, ID: from.Table.ID, Partitions: from.Table.Partitions}
+	if to.Link.Inbound != nil { // the source may have split since the link was applied
+		if in, err := links.ParseInboundConfig(to.Link.Inbound.Config); err == nil && stream.SplitsTo(in.SourcePartitions, source.Partitions) {
+			source.Partitions = in.SourcePartitions
+		}
+	}
+	for _, p := range source.covering(h, h.Partition, cmp.Or(h.Partitions, to.Table.Partitions)) {
+		in, seed := h.Received(source.partition(p)), h.SeedOf(source.partition(p))
+		if in.Source.Cluster == 0 || in.Position.Ended() || seed == nil || !seed.Done || seed.MissedSplit || seed.Yield < yield {
 			return false
 		}
 	}

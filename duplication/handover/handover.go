@@ -10,7 +10,6 @@ import (
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
-	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/position"
 )
 
@@ -253,18 +252,15 @@ func open(ctx context.Context, opts *Options) error {
 	return err
 }
 
-// pairs calls fn for each pair of a partition that publishes and one that its rows can go to, with what the latter has of it: nil = nothing.
+// pairs calls fn for each pair of a partition that publishes and one that its rows can go to, with the closed timestamp that the latter has of it: nil = nothing.
 func pairs(from, to []export.Header, fn func(p, q *export.Header, in *export.Inbound) error) error {
 	shape := position.Shape{Sources: int32(len(from)), Targets: int32(len(to))}
 	for i := range from {
 		p := &from[i]
-		of := stream.PartitionOf{Cluster: p.Cluster, Table: p.Table, Partition: p.Partition}
 		for _, q := range shape.Holders(p.Partition) {
 			var in *export.Inbound
-			for j := range to[q].Inbound {
-				if to[q].Inbound[j].Source == of {
-					in = &to[q].Inbound[j]
-				}
+			if closed := to[q].ClosedOf(p); closed != 0 {
+				in = &export.Inbound{Closed: closed}
 			}
 			if err := fn(p, &to[q], in); err != nil {
 				return err

@@ -1,9 +1,11 @@
 package handover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -32,7 +34,7 @@ var ErrIncomplete = errors.New("the target's initial sync never finished")
 // Table is a table of a lost cluster.
 type Table struct {
 	Cluster        uint8
-	ID, Partitions int32
+	ID, Partitions int32 // Partitions as the link has it: the table may have split since
 	// Seed is the number of the newest seed of it that the target's control plane has asked for, see metaapi.Inbound.
 	Seed int64
 }
@@ -43,29 +45,36 @@ func (t *Table) partition(p int32) stream.PartitionOf {
 
 // Held is what the target holds of a lost table, by its partitions. An error wraps ErrIncomplete where a seed has not ended.
 func (t *Table) Held(target []export.Header) ([]Origin, error) {
-	out := make([]Origin, 0, t.Partitions)
-	for p := range t.Partitions {
-		o := Origin{Partition: p, Closed: hlc.MaxTimestamp}
-		of := t.partition(p)
-		for i, q := range (position.Shape{Sources: t.Partitions, Targets: int32(len(target))}).Holders(p) {
-			h := &target[q]
-			in := slices.IndexFunc(h.Inbound, func(in export.Inbound) bool { return in.Source == of })
-			seed := slices.IndexFunc(h.Seeds, func(s stream.Seeding) bool { return s.Source == of && !s.Done })
-			if in < 0 || seed >= 0 && h.Seeds[seed].First {
+	origins := map[int32]Origin{}
+	for q := range target {
+		h := &target[q]
+		for _, p := range t.covering(h, int32(q), int32(len(target))) {
+			in, seed := h.Received(t.partition(p)), h.SeedOf(t.partition(p))
+			if in.Source.Cluster == 0 || seed != nil && !seed.Done && seed.First {
 				return nil, fmt.Errorf("%w: partition %d lacks rows of partition %d of cluster %d", ErrIncomplete, q, p, t.Cluster)
 			}
-			o.Seeding = o.Seeding || seed >= 0
-			if at := h.Inbound[in].Position; i == 0 || at.Compare(o.Position) < 0 {
-				o.Position = at
+			o, known := origins[p]
+			if !known {
+				o = Origin{Partition: p, Position: in.Position, Closed: in.Closed}
 			}
-			o.Closed = min(o.Closed, h.Inbound[in].Closed)
+			if in.Position.Compare(o.Position) < 0 {
+				o.Position = in.Position
+			}
+			o.Seeding, o.Closed = o.Seeding || seed != nil && !seed.Done, min(o.Closed, in.Closed)
+			if o.Index = 0; !o.Position.Ended() {
+				o.Index = o.Position.Index
+			}
+			origins[p] = o
 		}
-		if !o.Position.Ended() {
-			o.Index = o.Position.Index
-		}
-		out = append(out, o)
 	}
-	return out, nil
+	return slices.SortedFunc(maps.Values(origins), func(a, b Origin) int { return cmp.Compare(a.Partition, b.Partition) }), nil
+}
+
+// covering returns the partitions of t whose positions cover partition index of count, with header h.
+func (t *Table) covering(h *export.Header, index, count int32) []int32 {
+	return position.Shape{Sources: t.Partitions, Targets: count}.Covering(index, func(p int32) int32 {
+		return h.Received(t.partition(p)).Partitions
+	})
 }
 
 // settled is for how long nothing may have arrived for Settle to end, and settlePoll the pause between two looks.
@@ -111,7 +120,9 @@ func (t *Table) end(ctx context.Context, e Ender, target, partitions int32, para
 	g.SetLimit(endsAtOnce)
 	for p := range t.Partitions {
 		for _, q := range (position.Shape{Sources: t.Partitions, Targets: partitions}).Holders(p) {
-			query := export.EndQuery{Partition: export.Partition{Table: target, Partition: q}, Source: t.partition(p), Seed: t.Seed}
+			query := export.EndQuery{
+				Partition: export.Partition{Table: target, Partition: q, Count: partitions}, Source: t.partition(p), Seed: t.Seed, Sources: t.Partitions,
+			}
 			if parallel {
 				g.Go(func() error { return e.End(ctx, query) })
 			} else if err := e.End(ctx, query); err != nil {

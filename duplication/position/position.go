@@ -11,6 +11,7 @@ package position
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
@@ -32,6 +33,28 @@ func (s Shape) Holders(source int32) []int32 {
 
 // Held are the source partitions that a target partition holds a position for, in ascending order.
 func (s Shape) Held(target int32) []int32 { return Shape{s.Targets, s.Sources}.Holders(target) }
+
+// Covering is Held for a source that may have split since it had s.Sources partitions: the source
+// partitions whose positions together cover the keys of a target partition. countOf returns the
+// count that the target partition has stored for one, 0 if none.
+func (s Shape) Covering(target int32, countOf func(source int32) int32) (out []int32) {
+	own := stream.KeyClass{Index: target, Count: s.Targets}
+	var walk func(class stream.KeyClass)
+	walk = func(class stream.KeyClass) {
+		for stored := countOf(class.Index); class.Overlaps(own); class.Count *= 2 {
+			if stored == class.Count || !stream.SplitsTo(class.Count, stored) {
+				out = append(out, class.Index)
+				return
+			}
+			walk(stream.KeyClass{Index: class.Index + class.Count, Count: 2 * class.Count})
+		}
+	}
+	for _, p := range s.Held(target) {
+		walk(stream.KeyClass{Index: p, Count: s.Sources})
+	}
+	slices.Sort(out)
+	return out
+}
 
 // Runner is the target partition at whose leader the applier of a source partition runs.
 func (s Shape) Runner(source int32) int32 { return source % s.Targets }
@@ -69,6 +92,15 @@ func NewSplitter(shape Shape, source int32, held map[int32]stream.Position) (*Sp
 		s.sent[q] = at
 	}
 	return s, nil
+}
+
+// Sources is the source's partition count that rows are checked against.
+func (s *Splitter) Sources() int32 { return s.shape.Sources }
+
+// Halve continues after a split record. Holders of only the child's rows get no more advances.
+func (s *Splitter) Halve() {
+	s.shape.Sources *= 2
+	s.order = s.shape.Holders(s.source)
 }
 
 // Resume is the place that the stream is to be read from: everything up to it was applied everywhere.

@@ -33,4 +33,7 @@
 // idempotent. Its progress is in the target's stream.Seeding, so a sync of hours resumes. Rows read
 // after an interruption come from a newer snapshot, and the position stays that of the first. Two
 // concurrent syncs only repeat each other's work.
+//
+// Every read names the partition count that the sync began under, and fails after a split of either
+// table: the rows that moved would look deleted. The next attempt uses the new count (split.go).
 package seed

@@ -56,7 +56,7 @@ const (
 type Options struct {
 	Source Reader
 	Target Target
-	// Of is the source partition, of a table with Sources partitions; Stream is the stream by which it goes on.
+	// Of is the source partition, of a table with Sources partitions or, after splits, a multiple of that. Stream is the stream by which it goes on.
 	Of      stream.PartitionOf
 	Sources int32
 	Stream  string
@@ -209,24 +209,22 @@ func newSeeder(opts Options) *seeder {
 	if opts.BytesPerSecond > 0 {
 		s.limit = rate.NewLimiter(rate.Limit(opts.BytesPerSecond), limitBurst)
 	}
-	for _, q := range (position.Shape{Sources: opts.Sources, Targets: opts.Targets}).Holders(opts.Of.Partition) {
-		s.holders = append(s.holders, export.Partition{Table: opts.Table, Partition: q})
-	}
+	s.setSources(opts.Sources)
 	return s
 }
 
+// setSources sets the source's partition count, and with it the holders.
+func (s *seeder) setSources(count int32) {
+	s.opts.Sources, s.holders = count, nil
+	for _, q := range (position.Shape{Sources: count, Targets: s.opts.Targets}).Holders(s.opts.Of.Partition) {
+		s.holders = append(s.holders, export.Partition{Table: s.opts.Table, Partition: q, Count: s.opts.Targets})
+	}
+}
+
 func (s *seeder) run(ctx context.Context) error {
-	heads, err := s.heads(ctx)
+	source, heads, err := s.headers(ctx)
 	if err != nil {
 		return err
-	}
-	source, err := export.Head(ctx, s.opts.Source, s.from())
-	if err != nil {
-		return err
-	}
-	if source.Cluster != s.opts.Of.Cluster || source.Partitions != s.opts.Sources {
-		return fmt.Errorf("the source cluster has id %d and its table %d partitions, but the link says %d and %d: apply the link again",
-			source.Cluster, source.Partitions, s.opts.Of.Cluster, s.opts.Sources)
 	}
 	s.lineage = compareLineage(&s.opts, source, heads)
 	if err := s.yield(source, heads); err != nil {
@@ -300,7 +298,7 @@ func (s *seeder) yieldedAt(h *export.Header) int64 {
 }
 
 func (s *seeder) from() export.Partition {
-	return export.Partition{Table: s.opts.Of.Table, Partition: s.opts.Of.Partition}
+	return export.Partition{Table: s.opts.Of.Table, Partition: s.opts.Of.Partition, Count: s.opts.Sources}
 }
 
 func (s *seeder) heads(ctx context.Context) ([]*export.Header, error) {
@@ -309,9 +307,6 @@ func (s *seeder) heads(ctx context.Context) ([]*export.Header, error) {
 		h, err := export.Head(ctx, s.opts.Target, q)
 		if err != nil {
 			return nil, err
-		}
-		if h.Partitions != s.opts.Targets {
-			return nil, fmt.Errorf("the target table has %d partitions, but the link says %d: apply the link again", h.Partitions, s.opts.Targets)
 		}
 		out = append(out, h)
 	}
@@ -373,7 +368,7 @@ func (s *seeder) begin(ctx context.Context, source *export.Header, heads []*expo
 func (s *seeder) firstBegun(heads []*export.Header) (begun hlc.Timestamp) {
 	for _, h := range heads {
 		for i := range h.Seeds {
-			if k := &h.Seeds[i]; k.Source == s.opts.Of && k.First && (begun == 0 || k.Begun < begun) {
+			if k := &h.Seeds[i]; k.Source == s.opts.Of && k.First && k.Begun != 0 && (begun == 0 || k.Begun < begun) {
 				begun = k.Begun
 			}
 		}
@@ -407,7 +402,7 @@ func (s *seeder) interrupted(heads []*export.Header) *stream.Seeding {
 func (s *seeder) mayResume(old *stream.Seeding, at stream.Position) bool {
 	samePrefixes := slices.EqualFunc(old.Prefixes, s.opts.Prefixes, bytes.Equal)
 	age := s.opts.Clock().Sub(max(old.Begun, old.Closed).Time())
-	if s.lineage.replaced || s.lineage.source.Forgot(old.Closed) {
+	if old.MissedSplit || s.lineage.replaced || s.lineage.source.Forgot(old.Closed) {
 		return false
 	}
 	return old.Position.Generation == at.Generation && old.Position.Epoch == at.Epoch && old.Position.Compare(at) <= 0 &&

@@ -16,7 +16,6 @@ import (
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
-	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/position"
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
@@ -172,16 +171,21 @@ type pair struct{ drive, other int32 }
 // source and target of a pair.
 func (v *verifier) source(p pair) export.Partition {
 	if v.reversed {
-		return export.Partition{Table: v.other.Table, Partition: p.other}
+		return v.other.partition(p.other)
 	}
-	return export.Partition{Table: v.drive.Table, Partition: p.drive}
+	return v.drive.partition(p.drive)
 }
 
 func (v *verifier) target(p pair) export.Partition {
 	if v.reversed {
-		return export.Partition{Table: v.drive.Table, Partition: p.drive}
+		return v.drive.partition(p.drive)
 	}
-	return export.Partition{Table: v.other.Table, Partition: p.other}
+	return v.other.partition(p.other)
+}
+
+// partition names the count too, so that a split ends the comparison instead of hiding rows from it.
+func (s *Side) partition(index int32) export.Partition {
+	return export.Partition{Table: s.Table, Partition: index, Count: s.Partitions}
 }
 
 // suspect is a key whose rows differed in the first look.
@@ -212,14 +216,7 @@ func (v *verifier) run(ctx context.Context) error {
 }
 
 func (s *Side) head(ctx context.Context, partition int32) (*export.Header, error) {
-	h, err := export.Head(ctx, s.Reader, export.Partition{Table: s.Table, Partition: partition})
-	if err != nil {
-		return nil, err
-	}
-	if h.Partitions != s.Partitions {
-		return nil, fmt.Errorf("table %d has %d partitions, want %d", s.Table, h.Partitions, s.Partitions)
-	}
-	return h, nil
+	return export.Head(ctx, s.Reader, s.partition(partition))
 }
 
 func (s *Side) heads(ctx context.Context) ([]*export.Header, error) {
@@ -331,10 +328,7 @@ func lower(a, b hlc.Timestamp) hlc.Timestamp {
 }
 
 // received is up to where h has everything that the clients of from's cluster wrote to keys that the two have in common, 0 = not known.
-func received(h, from *export.Header) hlc.Timestamp {
-	src := stream.PartitionOf{Cluster: from.Cluster, Table: from.Table, Partition: from.Partition}
-	return h.Received(src).Closed
-}
+func received(h, from *export.Header) hlc.Timestamp { return h.ClosedOf(from) }
 
 func (v *verifier) pairs() (out []pair) {
 	shape := position.Shape{Sources: v.drive.Partitions, Targets: v.other.Partitions}
@@ -413,7 +407,7 @@ func (v *verifier) comparePartition(ctx context.Context, d int32) error {
 	holders := position.Shape{Sources: v.drive.Partitions, Targets: v.other.Partitions}.Holders(d)
 	limit := v.limit(d, holders)
 	q := export.DigestsQuery{
-		Partition: export.Partition{Table: v.drive.Table, Partition: d}, AtSeconds: v.at, RangeRows: v.opts.RangeRows, Classes: v.other.Partitions,
+		Partition: v.drive.partition(d), AtSeconds: v.at, RangeRows: v.opts.RangeRows, Classes: v.other.Partitions,
 		Filter: export.Filter{Prefixes: v.opts.Prefixes, UpTo: limit},
 	}
 	ours, err := v.drive.Reader.Digests(ctx, q)
@@ -457,7 +451,7 @@ func (v *verifier) differing(ctx context.Context, within *part, ours []export.Ra
 		f := v.filter(within, false, limit)
 		f.From, f.To = from, cmp2(chunk[n-1].To, within.to)
 		q := export.DigestsQuery{
-			Partition: export.Partition{Table: v.other.Table, Partition: within.pair.other}, Filter: f, AtSeconds: v.at, RangeRows: math.MaxInt32,
+			Partition: v.other.partition(within.pair.other), Filter: f, AtSeconds: v.at, RangeRows: math.MaxInt32,
 		}
 		for i := range chunk[:n-1] {
 			q.Bounds = append(q.Bounds, chunk[i].To)
@@ -504,7 +498,7 @@ func (v *verifier) descend(ctx context.Context, parts []*part, limit hlc.Timesta
 			continue
 		}
 		q := export.DigestsQuery{
-			Partition: export.Partition{Table: v.drive.Table, Partition: p.pair.drive}, AtSeconds: v.at, Filter: v.filter(p, true, limit),
+			Partition: v.drive.partition(p.pair.drive), AtSeconds: v.at, Filter: v.filter(p, true, limit),
 			RangeRows: max(v.opts.SmallRows/2, int(p.rows/64)),
 		}
 		ours, err := v.drive.Reader.Digests(ctx, q)
@@ -593,7 +587,7 @@ func same(x, y *export.Row, at uint32) bool {
 }
 
 func open(ctx context.Context, s Side, partition int32, f export.Filter) (*export.Cursor, error) {
-	rows, err := s.Reader.Rows(ctx, export.RowsQuery{Partition: export.Partition{Table: s.Table, Partition: partition}, Filter: f, Numbers: true})
+	rows, err := s.Reader.Rows(ctx, export.RowsQuery{Partition: s.partition(partition), Filter: f, Numbers: true})
 	if err != nil {
 		return nil, err
 	}

@@ -87,13 +87,13 @@ func (s *Server) farLoads(ctx context.Context, f *intake.Followed, want intake.W
 	if err != nil {
 		return nil, err
 	}
-	if table.ID != c.SourceTableID || table.Partitions != c.SourcePartitions {
+	if table.ID != c.SourceTableID || !stream.SplitsTo(c.SourcePartitions, table.Partitions) {
 		return nil, fmt.Errorf("%w: table %s of cluster %s was recreated", load.ErrRefused, c.SourceTable, c.Source.Name)
 	}
 	var parts []iter.Seq2[intake.Row, error]
 	for _, p := range (position.Shape{Sources: table.Partitions, Targets: want.Count}).Held(want.Index) {
 		parts = append(parts, farRows(ctx, far, f, export.RowsQuery{
-			Partition: export.Partition{Table: table.ID, Partition: p},
+			Partition: export.Partition{Table: table.ID, Partition: p, Count: table.Partitions},
 			Filter:    export.Filter{From: behind(want.Behind), Of: want.Count, Is: want.Index, Timetag: f.Timetag},
 		}))
 	}

@@ -66,7 +66,7 @@ func newLinker(s *Server) *linker {
 		},
 	})
 	l.appliers = applier.NewManager(applier.ManagerOptions{
-		Jobs:  func() []applier.Job { return applier.Jobs(*l.tables.Load(), l.leads) },
+		Jobs:  func() []applier.Job { return applier.JobsAt(*l.tables.Load(), l.led) },
 		Start: l.receive, BytesPerSecond: int64(s.cfg.Limits.LinkBytesPerSecond), Logger: s.log.With("part", "appliers"),
 	})
 	l.fetching = s.backupLimit()
@@ -133,14 +133,16 @@ func (l *linker) collectable(id keys.PartitionID, origin uint8) hlc.Timestamp {
 	return l.tombstones.Collectable(t, id.Index, g, origin)
 }
 
-// leads says whether this node leads a partition.
-func (l *linker) leads(p keys.PartitionID) bool {
+// led returns the seed records of a partition, if this node leads it.
+func (l *linker) led(p keys.PartitionID) ([]stream.Seeding, bool) {
 	g := l.s.host.Group(p)
 	if g == nil {
-		return false
+		return nil, false
 	}
-	_, serving := g.Serving()
-	return serving
+	if _, serving := g.Serving(); !serving {
+		return nil, false
+	}
+	return g.Seeds(), true
 }
 
 // partitions are the replicas of this node, each a log that may be published.
@@ -150,7 +152,7 @@ func (l *linker) partitions() (list []stream.Partition) {
 		if id == metagroup.Partition {
 			return
 		}
-		if t := l.anyTable(id.Table); t != nil {
+		if t := l.anyTable(id.Table); t != nil && id.Index < t.PartitionCount {
 			list = append(list, stream.Partition{
 				Source: stream.Source{Cluster: uint8(l.s.cfg.Cluster.ID), Table: id.Table, Partition: id.Index, Partitions: t.PartitionCount}, Log: g,
 			})
@@ -189,12 +191,16 @@ func (l *linker) receive(job applier.Job) (opts applier.Options, end func(), err
 	if err != nil {
 		return applier.Options{}, nil, err
 	}
+	to := target{in: l.s.inbound, table: job.Table}
+	if table := l.anyTable(job.Table); table != nil && table.OriginalCount() != job.Shape.Targets {
+		to.partitions = job.Shape.Targets
+	}
 	group := "pegasus." + l.s.cfg.Cluster.Name + "." + job.Link // for Kafka's own tools
 	return applier.Options{
 		Open: func(after stream.Position) (applier.Source, error) {
 			return t.client.Source(kafka.SourceOptions{Of: job.Source, After: after, Group: group}), nil
 		},
-		StateOf: stateOf, Target: target{l.s.inbound, job.Table}, Load: l.follow(job), Head: l.seeds.SourceHead(job),
+		StateOf: stateOf, Target: to, Load: l.follow(job), Head: l.seeds.SourceHead(job),
 	}, t.close, nil
 }
 
@@ -217,6 +223,8 @@ func stateOf(err error) applier.State {
 type target struct {
 	in    *node.Inbound
 	table int32
+	// partitions is the count that rows are routed by, 0 = the table's original one.
+	partitions int32
 }
 
 // Positions implements applier.Target.
@@ -240,7 +248,7 @@ func (t target) Positions(ctx context.Context, source stream.PartitionOf, target
 func (t target) Apply(ctx context.Context, source stream.PartitionOf, q int32, advances []applier.Advance) []applier.Result {
 	list := make([]node.Delivery, len(advances))
 	for i, a := range advances {
-		list[i] = node.Delivery{Source: source, From: a.From, To: a.To, Closed: a.Closed, Batches: a.Batches}
+		list[i] = node.Delivery{Source: source, From: a.From, To: a.To, Closed: a.Closed, Batches: a.Batches, Split: a.Split, Partitions: t.partitions}
 	}
 	results := make([]applier.Result, len(list))
 	for i, r := range t.in.Deliver(ctx, keys.PartitionID{Table: t.table, Index: q}, list) {
@@ -253,7 +261,7 @@ func (t target) Apply(ctx context.Context, source stream.PartitionOf, q int32, a
 func applierError(err error) error {
 	for is, as := range map[error]error{
 		replica.ErrBusy: applier.ErrBusy, replica.ErrClockSkew: applier.ErrClockSkew, replica.ErrNotLinked: applier.ErrNotLinked,
-		replica.ErrUnseeded: applier.ErrUnseeded,
+		replica.ErrUnseeded: applier.ErrUnseeded, replica.ErrMoved: applier.ErrSplitting, replica.ErrSplitting: applier.ErrSplitting,
 	} {
 		if errors.Is(err, is) {
 			return fmt.Errorf("%w: %w", as, err)

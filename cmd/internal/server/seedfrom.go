@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/links"
 )
 
@@ -58,11 +59,12 @@ func (l *linker) fetchBackup(ctx context.Context, c *links.InboundConfig, partit
 		return nil, err
 	}
 	t := m.Table(c.SourceTable)
-	if t == nil || t.PartitionCount != c.SourcePartitions {
+	// A backup from before a split has the partition's rows in its parent, and the seed picks them out.
+	if t == nil || !stream.SplitsTo(t.PartitionCount, c.SourcePartitions) && !stream.SplitsTo(c.SourcePartitions, t.PartitionCount) {
 		return nil, fmt.Errorf("table %s of backup %s does not have the source's %d partitions: create a new backup there", c.SourceTable, id, c.SourcePartitions)
 	}
 	if err := os.MkdirAll(l.s.path(seedScratch), 0o755); err != nil {
 		return nil, err
 	}
-	return rows.Fetch(ctx, s, &t.Partitions[partition], l.s.path(seedScratch))
+	return rows.Fetch(ctx, s, &t.Partitions[partition%t.PartitionCount], l.s.path(seedScratch))
 }

@@ -97,7 +97,7 @@ type LinkReport struct {
 	Name string   `json:"name"` // Stream.Name, or Inbound.Link
 	// Partition is the one that publishes. On the side of SideIn: the table that receives, and the number of the source's partition.
 	Partition keys.PartitionID `json:"partition"`
-	// Partitions is how many the publishing table has: on the side of SideIn only the feature knows. 0 = not known yet.
+	// Partitions is how many the publishing table has, 0 = not known yet. On the side of SideIn it is the count at Index, which lags behind a split.
 	Partitions int32 `json:"partitions,omitempty"`
 	// State is LinkRunning, LinkPaused or a word of the feature's: gap and so on. Why says what a state other than running waits for.
 	State string `json:"state"`

@@ -1,6 +1,9 @@
 package metaapi
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // LinkCut is a cut of the source's table that a target has found in the stream of one partition, and has not been brought to yet.
 type LinkCut struct {
@@ -11,6 +14,8 @@ type LinkCut struct {
 	Place string `json:"place"`
 	// Counts: this partition's stream says that the cut counts. One that says so is enough, and nothing in it follows from something outside.
 	Counts bool `json:"counts,omitempty"`
+	// Partitions is the source's partition count at the cut, 0 = that of all reported partitions.
+	Partitions int32 `json:"partitions,omitempty"`
 }
 
 // LinkPoint is a consistent point of the source's table that the target is brought to: a cut that counts.
@@ -28,22 +33,22 @@ type LinkGoal struct {
 }
 
 // NextPoint is the newest cut behind a moment (microseconds since 1970) that counts and that all partitions of the source have, nil if there is none.
-// Cuts that count follow each other in the same order in every partition.
+// Cuts that count follow each other in the same order in every partition. One that precedes a split needs no child of that split.
 func NextPoint(after uint64, partitions [][]LinkCut) (next *LinkPoint) {
 	if len(partitions) == 0 {
 		return nil
 	}
 	for i := range partitions[0] {
 		p := LinkPoint{ID: partitions[0][i].ID}
-		counts := false
-		for _, cuts := range partitions {
+		counts, count := false, cmp.Or(int(partitions[0][i].Partitions), len(partitions))
+		for _, cuts := range partitions[:min(count, len(partitions))] {
 			at := slices.IndexFunc(cuts, func(c LinkCut) bool { return c.ID == p.ID })
-			if at < 0 {
+			if at < 0 || cuts[at].Partitions != 0 && int(cuts[at].Partitions) != count {
 				break
 			}
 			p.Places, p.Micros, counts = append(p.Places, cuts[at].Place), max(p.Micros, cuts[at].Micros), counts || cuts[at].Counts
 		}
-		if len(p.Places) == len(partitions) && counts && p.Micros > after && (next == nil || p.Micros > next.Micros) {
+		if len(p.Places) == count && counts && p.Micros > after && (next == nil || p.Micros > next.Micros) {
 			next = &p
 		}
 	}

@@ -91,7 +91,8 @@ func lookUp(ctx context.Context, network *handover.Live, e *handover.Site, key [
 	if err != nil {
 		return h, err
 	}
-	rows, err := nodes.Rows(ctx, export.RowsQuery{Partition: export.Partition{Table: e.Table.ID, Partition: h.partition}, Keys: [][]byte{key}})
+	partition := export.Partition{Table: e.Table.ID, Partition: h.partition, Count: e.Table.Partitions}
+	rows, err := nodes.Rows(ctx, export.RowsQuery{Partition: partition, Keys: [][]byte{key}})
 	if err != nil {
 		return h, err
 	}
@@ -193,12 +194,8 @@ func (h *heldRow) published() traceStep {
 
 // complete says whether the cluster has everything that the other one's clients wrote up to the row.
 func (h *heldRow) complete(from *heldRow) (closed hlc.Timestamp, ok bool) {
-	for _, in := range h.header.Inbound {
-		if in.Source.Cluster == from.end.ID && in.Source.Table == from.end.Table.ID && in.Source.Partition == from.partition {
-			return in.Closed, in.Closed >= from.tag().Timestamp()
-		}
-	}
-	return 0, false
+	closed = h.header.ClosedOf(from.header)
+	return closed, closed != 0 && closed >= from.tag().Timestamp()
 }
 
 // received says up to where the other cluster's partition was received.

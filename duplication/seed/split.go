@@ -1,0 +1,70 @@
+package seed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/stream"
+)
+
+// splitSkipper is what a Target needs to be seeded from a table that has split. A *export.Client is one.
+type splitSkipper interface {
+	SkipSplits(ctx context.Context, q export.SkipSplitsQuery) error
+}
+
+// headers reads the headers of the holders and then that of the source. If the source has split, the
+// seed covers only the keys that it has now, and the holders learn that the others need a seed too.
+func (s *seeder) headers(ctx context.Context) (source *export.Header, heads []*export.Header, err error) {
+	if source, heads, err = s.readHeaders(ctx, 0); err != nil {
+		return nil, nil, err
+	}
+	original, count := source.OriginalPartitions, source.Partitions
+	split := stream.SplitsTo(original, s.opts.Sources)
+	switch {
+	case source.Cluster != s.opts.Of.Cluster || !split && count != s.opts.Sources:
+		return nil, nil, fmt.Errorf("the source cluster has id %d and its table %d partitions, but the link says %d and %d: apply the link again",
+			source.Cluster, count, s.opts.Of.Cluster, s.opts.Sources)
+	case !split:
+		return source, heads, nil
+	case count < s.opts.Sources:
+		return nil, nil, fmt.Errorf("the source partition is one of %d, but the link says %d: wait for the source's split, or apply the link again", count, s.opts.Sources)
+	}
+	if at, ok := source.Stream(s.opts.Stream); ok && s.opts.Forked { // the applier forgets that once the holders change
+		s.lineage = compareLineage(&s.opts, source, heads)
+		if err := s.renewForked(ctx, at.Position); err != nil {
+			return nil, nil, err
+		}
+	}
+	if err := s.skipSplits(ctx, stream.SkippedSplits{Source: s.opts.Of, Original: original, From: s.opts.Sources, To: count}); err != nil {
+		return nil, nil, err
+	}
+	s.setSources(count)
+	return s.readHeaders(ctx, count)
+}
+
+func (s *seeder) readHeaders(ctx context.Context, count int32) (*export.Header, []*export.Header, error) {
+	heads, err := s.heads(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	from := s.from()
+	from.Count = count
+	source, err := export.Head(ctx, s.opts.Source, from)
+	return source, heads, err
+}
+
+// skipSplits goes to all holders under the lowest count: some may only get rows of a child by now.
+func (s *seeder) skipSplits(ctx context.Context, skip stream.SkippedSplits) error {
+	target, ok := s.opts.Target.(splitSkipper)
+	if !ok {
+		return errors.New("the source table has split, and the target lacks the method SkipSplits")
+	}
+	for _, q := range s.holders {
+		if err := target.SkipSplits(ctx, export.SkipSplitsQuery{Partition: q, Skip: skip}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
