@@ -23,6 +23,7 @@ type Table struct {
 	ID         int32
 	Partitions int32
 	ReadOnly   string // why nobody may write to it here, "" = clients may
+	Splitting  bool   // some of its partitions are about to split
 }
 
 // Cluster is what a job needs to know of the cluster.
@@ -165,7 +166,7 @@ func (w *Worker) check(ctx context.Context, h *job.Handle, spec *Spec) (_ *saved
 	} else if err := w.checkSet(ctx, spec, s); err != nil {
 		return nil, false, err
 	}
-	table, err := w.Cluster.Table(spec.Table)
+	table, err := w.settledTable(ctx, h, spec.Table)
 	if err != nil {
 		return nil, false, err
 	}
@@ -207,6 +208,21 @@ func (w *Worker) check(ctx context.Context, h *job.Handle, spec *Spec) (_ *saved
 		return s, false, h.Enter(ctx, stateStarting, stageWithin, "ingesting a bulk load of another cluster", s)
 	}
 	return s, false, h.Enter(ctx, stateStarting, startWithin, "agreeing on the load's timetag with all partitions", s)
+}
+
+// settledTable waits until no partition of the table is about to split. No further split begins
+// while this job runs.
+func (w *Worker) settledTable(ctx context.Context, h *job.Handle, name string) (Table, error) {
+	table, err := w.Cluster.Table(name)
+	if err == nil && table.Splitting {
+		err = h.Enter(ctx, stateChecking, stageWithin, "waiting for the partition split of table "+name, nil)
+	}
+	for err == nil && table.Splitting {
+		if err = retry.Sleep(ctx, lookAgain); err == nil {
+			table, err = w.Cluster.Table(name)
+		}
+	}
+	return table, err
 }
 
 // claim makes this the only job that loads a set into the table, until it has ended (I4).

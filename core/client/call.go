@@ -181,10 +181,10 @@ func (q *request) target(r *route) (*node, *failure) {
 	return q.node, nil
 }
 
-// wireHash is what the header says: the hash of the key, or the partition itself where a whole partition is meant.
+// wireHash is what the header says: the hash of the key, or the partition and the count where a whole partition is meant.
 func (q *request) wireHash() uint64 {
 	if q.fixed != nil && q.hash == 0 {
-		return uint64(uint32(q.fixed.index))
+		return wire.ScanHash(q.fixed.index, q.fixed.count)
 	}
 	return q.hash
 }

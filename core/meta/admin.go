@@ -19,6 +19,9 @@ func newAPITable(t *metaapi.Table) admin.Table {
 		dropped, expires := time.Unix(t.DropUnix, 0).UTC(), time.Unix(t.DropExpireUnix, 0).UTC()
 		out.Dropped, out.Expires = &dropped, &expires
 	}
+	if t.Split != nil {
+		out.Split = string(t.Split.Phase)
+	}
 	if t.RestoredMicros != 0 {
 		restored := time.UnixMicro(int64(t.RestoredMicros)).UTC()
 		out.Restored = &restored

@@ -39,6 +39,7 @@ func (s *Service) Routes(mux *http.ServeMux) {
 	mux.HandleFunc("PUT /api/v1/tables/{table}/name", s.change(apiRename))
 	mux.HandleFunc("PUT /api/v1/tables/{table}/swap", s.change(apiSwap))
 	mux.HandleFunc("PUT /api/v1/tables/{table}/replicas", s.change(apiSetReplicas))
+	mux.HandleFunc("GET /api/v1/tables/{table}/split", s.planSplitAPI)
 	mux.HandleFunc("POST /api/v1/tables/{table}/envs", s.change(apiUpdateEnvs))
 
 	mux.HandleFunc("GET /api/v1/partitions", s.get(func(l *leading, r *http.Request) (any, outcome) {

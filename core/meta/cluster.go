@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"math"
@@ -30,7 +31,7 @@ func appInfo(t *metaapi.Table) wire.AppInfo {
 	return wire.AppInfo{
 		Status: appStatuses[t.Status], AppType: t.AppType, AppName: t.Name, AppID: t.ID, PartitionCount: t.PartitionCount, Envs: t.Envs,
 		IsStateful: true, MaxReplicaCount: t.ReplicaCount, ExpireSecond: t.DropExpireUnix, CreateSecond: t.CreateUnix, DropSecond: t.DropUnix,
-		InitPartitionCount: -1, AtomicIdempotent: t.AtomicIdempotent,
+		InitPartitionCount: cmp.Or(t.OriginalPartitionCount, -1), AtomicIdempotent: t.AtomicIdempotent,
 	}
 }
 

@@ -17,6 +17,7 @@
 //	liveness          which nodes are alive; admission of heartbeats
 //	partitionTracker  leaders, configurations, routing and health of partitions
 //	balancer          operators and their steps, planned by package placement
+//	splitter          the phases of partition splits, and their orders
 //	linkMonitor       lag, retention and consistent points of links and streams
 //	writeLeases       the strict fences of links
 //	startupFence      linked tables that stay read-only after a cluster start
@@ -61,6 +62,10 @@
 // and all records up to it have been seen in a Kafka that outlives the source. So a step can always
 // be finished. Once the source is fenced off no further point is chosen, and the table accepts
 // writes when the last step has ended.
+//
+// (meta.M11) A table's partition count is raised only when the rows of all children exist, and a
+// child never has initial members: it would start empty and serve. Until a child has had a leader,
+// neither it nor its parent changes members, and clients are sent to the parent's leader.
 //
 // # Caller obligations
 //

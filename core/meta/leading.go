@@ -50,6 +50,7 @@ type leading struct {
 	nodes    *liveness
 	parts    *partitionTracker
 	balancer *balancer
+	splits   *splitter
 	links    *linkMonitor
 	leases   *writeLeases
 	startup  *startupFence
@@ -171,6 +172,7 @@ func (s *Service) begin(term uint64, fence []byte, st *state) {
 	s.lead = &leading{
 		tenure: t, s: s, term: term, fence: fence, dirty: true, tables: f.Number << 32, waiters: map[int32][]func(error){},
 		nodes: nodes, parts: parts, balancer: newBalancer(t, nodes, parts), links: &linkMonitor{t, nodes, parts},
+		splits: &splitter{t, nodes, parts},
 		leases: newWriteLeases(t), startup: newStartupFence(st, s.opts.AskPeer != nil),
 	}
 	s.board.Load(slices.Collect(maps.Values(st.jobs)))

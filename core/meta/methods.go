@@ -10,6 +10,10 @@ var methods = map[string]method{
 	wire.RPCCreateApp: createApp,
 	wire.RPCCommand:   remoteCommand,
 
+	wire.RPCStartPartitionSplit:   startSplitRPC,
+	wire.RPCQueryPartitionSplit:   query(querySplitRPC),
+	wire.RPCControlPartitionSplit: controlSplitRPC,
+
 	wire.RPCDropApp: write(func(tx *tx, q *wire.DropAppRequest) (wire.Message, outcome) {
 		return nil, tx.dropTable(q.AppName, q.Options)
 	}),
@@ -142,8 +146,7 @@ var refusals = map[string]func(outcome) wire.Message{
 
 // elsewhere says where people find what an RPC that is not carried out would have done.
 var elsewhere = map[string]string{
-	wire.RPCStartRecovery:       "the control plane keeps its state in its own raft group and recovers automatically; if that group is permanently lost, see `pegasus unsafe`",
-	wire.RPCStartPartitionSplit: "the partition count of a table cannot be changed yet: restore or load it into a new table",
+	wire.RPCStartRecovery: "the control plane keeps its state in its own raft group and recovers automatically; if that group is permanently lost, see `pegasus unsafe`",
 }
 
 func notImplemented(name string) outcome {

@@ -79,7 +79,8 @@ func (l *leading) order(id keys.NodeID, reply *metaapi.HeartbeatReply) {
 	}
 	slices.SortFunc(reply.Remove, func(a, b metaapi.RemoveReplica) int { return comparePartitions(a.Partition, b.Partition) })
 	slices.SortFunc(reply.Hold, func(a, b keys.ReplicaID) int { return comparePartitions(a.Partition, b.Partition) })
-	for _, p := range l.state.sortedPartitions() {
+	reply.Splits = l.splits.orders(id)
+	for _, p := range l.state.withPrepared() {
 		l.orderCreate(id, p, has[p.ID], reply)
 		if m := p.member(p.Recover); p.Recover != 0 && m != nil && m.Node == id {
 			reply.Recover = append(reply.Recover, metaapi.RecoverReplica{Partition: p.ID, Member: p.Recover, Epoch: p.Epoch})
@@ -106,6 +107,9 @@ func (l *leading) orderCreate(id keys.NodeID, p *partition, has bool, reply *met
 		c := metaapi.CreateReplica{Partition: p.ID, Member: m.Number, Table: *l.state.tables[p.ID.Table], SizeBytes: l.parts.sizeOf(p)}
 		if slices.ContainsFunc(p.Initial, func(i metaapi.Member) bool { return i.Number == m.Number }) {
 			c.Initial = p.Initial
+		}
+		if parent := l.state.parentOf(p); parent != nil && !m.Learner { // only a child's first members are voters before they exist
+			c.Parent = &parent.ID
 		}
 		reply.Create = append(reply.Create, c)
 	}

@@ -53,6 +53,9 @@ func (tx *tx) grant(w wish) outcome {
 	if p.Operator != nil {
 		return failed(wire.ErrInvalidParameters, "partition %s has an operator already: %s", p.ID, p.Operator)
 	}
+	if tx.state().awaitsBirth(p) {
+		return failed(wire.ErrInvalidState, "partition %s is being split: retry when its child serves", p.ID)
+	}
 	if tx.l.parts.ledBy(p) == 0 {
 		return failed(wire.ErrInvalidParameters, "partition %s has no serving leader", p.ID)
 	}

@@ -75,6 +75,7 @@ func rebuildFrom(now time.Time, opts *Options, list map[keys.NodeID]gathered) *r
 	r.cluster()
 	r.nodes()
 	r.tables()
+	r.splits()
 	r.partitions()
 	r.state.settings.Rebuilt = knownTables{Before: r.state.settings.NextTable, IDs: r.state.tableIDs()}
 	return r
@@ -223,6 +224,9 @@ func (r *rebuilder) partition(id keys.PartitionID, best map[keys.PartitionID]*me
 	p := &partition{ID: id, NextMember: highest[id] + 1 + spareMembers}
 	r.state.partitions[id] = p
 	rep := best[id]
+	if rep == nil && r.unbornChild(p) {
+		return true
+	}
 	if rep == nil {
 		r.problem("partition %s: no node has a replica of it; its data is lost unless a node with one returns", id)
 		return false

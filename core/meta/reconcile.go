@@ -50,13 +50,14 @@ func (l *leading) reconcile(now time.Time) {
 func (l *leading) reconcilePartitions(tx *tx) {
 	l.balancer.reset()
 	planner := sync.OnceValue(l.balancer.planner) // often nobody asks
-	for _, p := range l.state.sortedPartitions() {
+	for _, p := range l.state.withPrepared() {
 		if tx.full() {
 			return
 		}
 		c := p.clone()
 		changed := l.parts.adopt(c)
 		changed = l.parts.confirm(c) || changed
+		changed = l.parts.noteBirth(c) || changed
 		changed = l.parts.recovered(c) || changed
 		changed = l.parts.noticeLost(tx.now, c) || changed
 		if !changed { // else the operator is judged once that is durable
@@ -131,6 +132,7 @@ func (l *leading) reconcileTables(tx *tx) {
 			l.log.Info("table is available", "table", t.Name, "id", t.ID)
 			tx.putTable(&c)
 		}
+		l.splits.reconcile(tx, t)
 	}
 }
 
@@ -173,7 +175,7 @@ func (l *leading) expireTable(tx *tx, t *metaapi.Table) {
 		l.tables++
 		l.parts.changed()
 	})
-	for _, p := range l.state.partitionsOf(t) {
+	for _, p := range append(l.state.partitionsOf(t), l.state.preparedChildren(t)...) {
 		tx.delete(partitionRow(p.ID), func(st *state) {
 			delete(st.partitions, p.ID)
 			l.parts.forget(p.ID)

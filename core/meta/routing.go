@@ -20,6 +20,11 @@ type route struct {
 // routeOf says where a partition is. Clients give up on a whole table when one partition has no primary, so there always is one: the
 // leader, else the last leader heard of, else a voter that is alive, which will send them here again.
 func (pt *partitionTracker) routeOf(p *partition) route {
+	if parent := pt.standIn(p); parent != p {
+		r := pt.routeOf(parent)
+		r.ballot = 1 // below the child's first term
+		return r
+	}
 	r := route{ballot: 1, primary: pt.ledBy(p)}
 	r.serving = r.primary != 0
 	if seen := pt.seen[p.ID]; seen != nil {
@@ -157,6 +162,7 @@ type health struct {
 }
 
 func (pt *partitionTracker) healthOf(t *metaapi.Table, p *partition) health {
+	p = pt.standIn(p)
 	h := health{writable: pt.ledBy(p) != 0}
 	h.readable = h.writable
 	voters := 0

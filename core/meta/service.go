@@ -61,6 +61,8 @@ type Options struct {
 	// JobVersions are the cluster versions that kinds of job need, absent = 1. A leader of an older
 	// release would neither continue nor end such a job.
 	JobVersions map[string]metaapi.ClusterVersion
+	// Split holds the objections of features to a partition split.
+	Split SplitChecks
 	// MoreCommands answers remote commands of the process that are not meta's own; ok is false for those it does not know. nil = none.
 	MoreCommands func(name string, args []string) (text string, ok bool)
 	// Elsewhere asks the control plane at other addresses where the partitions of its table are. Clients of a table that another cluster has taken

@@ -73,6 +73,8 @@ type partition struct {
 	Since int64 `json:"since,omitempty"`
 	// Vacated is the node of a member that has left while there are fewer than the table wants.
 	Vacated keys.NodeID `json:"vacated,omitempty"`
+	// Unborn: it is the child of a split, and has not had a leader yet.
+	Unborn bool `json:"unborn,omitempty"`
 }
 
 func (p *partition) clone() *partition {

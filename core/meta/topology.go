@@ -65,6 +65,9 @@ func (b *balancer) topologyPartition(p *partition) placement.Partition {
 		ID: p.ID, Want: int(b.state.tables[p.ID.Table].ReplicaCount),
 		Leader: b.parts.servingLeader(p), NextMember: p.NextMember, Operator: p.Operator, Vacated: p.Vacated, SizeBytes: b.parts.sizeOf(p),
 	}
+	if b.state.awaitsBirth(p) {
+		out.Leader = 0 // placement leaves such a partition alone
+	}
 	for i := range p.Members {
 		m := &p.Members[i]
 		r := b.nodes.report(p.ID, m)
@@ -100,7 +103,7 @@ func (b *balancer) rules() placement.Rules {
 		Frozen: map[int32]bool{},
 	}
 	for id, t := range b.state.tables { // placed well when it was made; its leaders shall settle before anybody moves them
-		if age := b.opts.Now().Unix() - t.CreateUnix; age < int64(b.opts.TableRest/time.Second) {
+		if age := b.opts.Now().Unix() - t.CreateUnix; age < int64(b.opts.TableRest/time.Second) || t.Split != nil {
 			rules.Frozen[id] = true
 		}
 	}

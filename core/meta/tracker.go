@@ -123,7 +123,7 @@ func (pt *partitionTracker) ledBy(p *partition) keys.NodeID {
 // serves says whether every partition of the table has a leader that serves.
 func (pt *partitionTracker) serves(t *metaapi.Table) bool {
 	for _, p := range pt.state.partitionsOf(t) {
-		if pt.ledBy(p) == 0 {
+		if pt.ledBy(pt.standIn(p)) == 0 {
 			return false
 		}
 	}

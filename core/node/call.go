@@ -52,12 +52,16 @@ func (c *call) wrongPartition() bool {
 	if !c.policy.misrouted(c.req.PartitionHash) {
 		return false
 	}
+	c.countMisrouted()
+	return true
+}
+
+func (c *call) countMisrouted() {
 	kind := 0
 	if c.op.Write() {
 		kind = 1
 	}
 	c.p.stats.SplitRejected[kind].Add(1)
-	return true
 }
 
 // throttled asks a window. It says whether the request goes on at once; else it has been put aside.

@@ -34,4 +34,7 @@
 //
 // (node.N8) After a start, no replica joins its group until the control plane has confirmed that the
 // disk was not rolled back (replica.P5). Replicas that it quarantines never do.
+//
+// (node.N9) The keys of a request decide whether a partition serves it, whatever hash it carries.
+// Reads are checked after reading, because a split hides rows (replica.P6).
 package node

@@ -131,7 +131,9 @@ func (h *Handler) register(r prometheus.Registerer) {
 // Serve implements rpc.Handler.
 func (h *Handler) Serve(c *rpc.Conn, req *wire.Request) { h.serve(c, req) }
 
-func (h *Handler) serve(conn replier, req *wire.Request) {
+func (h *Handler) serve(conn replier, req *wire.Request) { h.serveAt(conn, req, h.opts.Clock()) }
+
+func (h *Handler) serveAt(conn replier, req *wire.Request, arrived time.Time) {
 	op := operationOf(req.Name)
 	if op == nil {
 		h.serveTool(conn, req)
@@ -145,7 +147,11 @@ func (h *Handler) serve(conn replier, req *wire.Request) {
 	refused := h.refuseAll.Load()
 	switch {
 	case p != nil && !refused:
-		op.serve(h, p, conn, req, h.opts.Clock())
+		if p = h.serverFor(p); p == nil {
+			(&awaitingBirth{h: h, conn: conn, req: req, arrived: arrived}).wait()
+			return
+		}
+		op.serve(h, p, conn, req, arrived)
 	case req.Name == wire.RPCClearScanner:
 		conn.Drop(req)
 	case refused:

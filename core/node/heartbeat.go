@@ -213,7 +213,7 @@ func (n *Node) report() *metaapi.Heartbeat {
 		st := g.Status()
 		here[st.ID.Partition] = true
 		hb.Replicas = append(hb.Replicas, reportOf(&st))
-		n.handler.SetLearner(st.ID.Partition, st.Role == string(metaapi.RoleLearner))
+		n.handler.SetLearner(st.ID.Partition, st.Role == string(metaapi.RoleLearner) && !st.Unborn)
 	}
 	n.handler.keepOnly(here)
 	for id, why := range n.opts.Host.Failed() {
@@ -235,6 +235,7 @@ func reportOf(st *replica.Status) metaapi.ReplicaReport {
 		Partition: st.ID.Partition, Member: st.ID.Member, Role: metaapi.Role(st.Role), Term: st.Term, Leader: st.Leader, Applied: st.Applied,
 		Serving: st.Serving, ConfIndex: st.ConfIndex, Epoch: st.Epoch, Lagging: st.Lagging, Quarantined: st.Quarantined,
 		SizeBytes: st.SizeBytes, LogBytes: st.LogBytes, ReceivedBytes: st.ReceivedBytes, RefusedBytes: st.RefusedBytes,
+		Split: metaapi.SplitReport{Count: st.SplitCount, Unborn: st.Unborn, HoldsChild: st.HoldsChild, Foreign: st.Foreign},
 	}
 	if r.Role == metaapi.RoleLeader || st.Leader == 0 {
 		r.Members = reportedMembers(st)

@@ -390,7 +390,11 @@ func (l *Loads) makeFiles(ctx context.Context, m *making) (load.Files, error) {
 	var table struct {
 		PartitionCount int32 `json:"partition_count"`
 	}
-	if err := json.Unmarshal(here.Table(), &table); err != nil || table.PartitionCount <= m.key.partition.Index {
+	err := json.Unmarshal(here.Table(), &table)
+	if split, ok := here.(splittable); ok { // its descriptor may be older than its last split
+		table.PartitionCount = max(table.PartitionCount, split.SplitCount())
+	}
+	if err != nil || table.PartitionCount <= m.key.partition.Index {
 		return load.Files{}, fmt.Errorf("descriptor of the table: %d partitions, %w", table.PartitionCount, err)
 	}
 	order := load.Order{

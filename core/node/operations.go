@@ -2,9 +2,11 @@ package node
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/node/kv"
 	"github.com/pegasuskv/pegasus/core/node/metrics"
@@ -70,7 +72,34 @@ func (r engineRows) Iter(lower, upper []byte) (kv.Iter, error) {
 	return it, nil
 }
 
-var getCalls = newRead(metrics.Get, false,
+// ownsHashKey reports whether the rows of a hash key are here. Those of the empty one are spread by
+// their sort keys, and a partition answers with the ones that it has.
+func (c *call) ownsHashKey(hashKey []byte) bool {
+	return len(hashKey) == 0 || c.p.owns(c.policy, keys.Hash(hashKey))
+}
+
+func (c *call) ownsRow(hashKey, sortKey []byte) bool {
+	return c.p.owns(c.policy, keys.Hash(keys.RouteKey(hashKey, sortKey)))
+}
+
+func ownsKey(c *call, args *wire.KeyRequest) bool {
+	return c.p.owns(c.policy, keys.RouteHash(args.Key))
+}
+
+func ownsCounted(c *call, args *wire.KeyRequest) bool { return c.ownsHashKey(args.Key) }
+
+func ownsMultiGet(c *call, args *wire.MultiGetRequest) bool {
+	if len(args.HashKey) == 0 {
+		return !slices.ContainsFunc(args.SortKeys, func(sortKey []byte) bool { return !c.ownsRow(nil, sortKey) })
+	}
+	return c.ownsHashKey(args.HashKey)
+}
+
+func ownsBatch(c *call, args *wire.BatchGetRequest) bool {
+	return !slices.ContainsFunc(args.Keys, func(k wire.FullKey) bool { return !c.ownsRow(k.HashKey, k.SortKey) })
+}
+
+var getCalls = newRead(metrics.Get, false, ownsKey,
 	func(c *readState, v replica.View, args *wire.KeyRequest, answer *wire.ReadResponse) error {
 		return kv.Get(v, c.reading(), args.Key, answer)
 	},
@@ -79,7 +108,7 @@ var getCalls = newRead(metrics.Get, false,
 		return answer.Error, len(args.Key) + len(answer.Value)
 	})
 
-var ttlCalls = newRead(metrics.TTL, false,
+var ttlCalls = newRead(metrics.TTL, false, ownsKey,
 	func(c *readState, v replica.View, args *wire.KeyRequest, answer *wire.TTLResponse) error {
 		return kv.TTL(v, c.reading(), args.Key, answer)
 	},
@@ -98,7 +127,7 @@ func inOneState(v replica.View, rows int, read func(kv.Reader) error) error {
 	return errors.Join(read(snapshot), snapshot.Close())
 }
 
-var multiGetCalls = newRead(metrics.MultiGet, true,
+var multiGetCalls = newRead(metrics.MultiGet, true, ownsMultiGet,
 	func(c *readState, v replica.View, args *wire.MultiGetRequest, answer *wire.MultiGetResponse) error {
 		return inOneState(v, len(args.SortKeys), func(r kv.Reader) error {
 			return kv.MultiGet(r, engineRows{v.Engine()}, c.reading(), args, answer)
@@ -109,7 +138,7 @@ var multiGetCalls = newRead(metrics.MultiGet, true,
 		return answer.Error, len(args.HashKey) + kvBytes(answer.KVs)
 	})
 
-var batchGetCalls = newRead(metrics.BatchGet, true,
+var batchGetCalls = newRead(metrics.BatchGet, true, ownsBatch,
 	func(c *readState, v replica.View, args *wire.BatchGetRequest, answer *wire.BatchGetResponse) error {
 		return inOneState(v, len(args.Keys), func(r kv.Reader) error { return kv.BatchGet(r, c.reading(), args, answer) })
 	},
@@ -122,7 +151,7 @@ var batchGetCalls = newRead(metrics.BatchGet, true,
 		return answer.Error, bytes
 	})
 
-var sortKeyCountCalls = newRead(metrics.SortKeyCount, true,
+var sortKeyCountCalls = newRead(metrics.SortKeyCount, true, ownsCounted,
 	func(c *readState, v replica.View, args *wire.KeyRequest, answer *wire.CountResponse) error {
 		return kv.SortKeyCount(engineRows{v.Engine()}, c.reading(), args.Key, answer)
 	},
@@ -131,9 +160,9 @@ var sortKeyCountCalls = newRead(metrics.SortKeyCount, true,
 		return answer.Error, len(args.Key)
 	})
 
-var getScannerCalls = newRead(metrics.Scan, true, startScan, sealScan[wire.GetScannerRequest])
+var getScannerCalls = newRead(metrics.Scan, true, ownsScan, startScan, sealScan[wire.GetScannerRequest])
 
-var scanCalls = newRead(metrics.Scan, true, goOnScanning, sealScan[wire.ScanRequest])
+var scanCalls = newRead(metrics.Scan, true, nil, goOnScanning, sealScan[wire.ScanRequest])
 
 func sealScan[Q any](c *call, _ *Q, answer *wire.ScanResponse) (int32, int) {
 	answer.AppID, answer.PartitionIndex, answer.Server = c.p.id.Table, c.p.id.Index, c.h.opts.Server
@@ -145,55 +174,6 @@ func kvBytes(kvs []wire.KeyValue) (n int) {
 		n += len(kvs[i].Key) + len(kvs[i].Value)
 	}
 	return n
-}
-
-// startScan answers GET_SCANNER from a snapshot, which the following calls see too.
-func startScan(c *readState, v replica.View, args *wire.GetScannerRequest, answer *wire.ScanResponse) error {
-	var owner *kv.Owner
-	if c.policy.env.ValidateHash {
-		owner = &c.policy.owner
-	}
-	at := c.reading()
-	scan, ok := kv.NewScan(args, at.Limits, owner)
-	switch {
-	case !ok:
-		answer.Error, answer.ContextID = wire.StatusInvalidArgument, wire.ScanCompleted
-		return nil
-	case scan == nil:
-		kv.EmptyScan(args, answer)
-		return nil
-	}
-	snapshot := v.Engine().NewSnapshot()
-	ctx := kv.Context{Partition: c.p.id, Scan: scan, Rows: engineRows{snapshot}, Source: v.Engine(), Close: func() { _ = snapshot.Close() }}
-	more, err := scan.First(ctx.Rows, at, answer)
-	c.goOnWith(ctx, more)
-	return err
-}
-
-// goOnScanning answers SCAN. What it reads is older than the request, so a second attempt has nothing to read anew.
-func goOnScanning(c *readState, v replica.View, args *wire.ScanRequest, answer *wire.ScanResponse) error {
-	c.done = true
-	ctx, ok := c.h.contexts.Take(c.p.id, args.ContextID)
-	if ok && ctx.Source != any(v.Engine()) { // a snapshot of the leader has replaced the storage meanwhile
-		ctx.Close()
-		ok = false
-	}
-	if !ok {
-		answer.Error, answer.ContextID = wire.StatusNotFound, wire.ScanCompleted
-		return nil
-	}
-	more, err := ctx.Scan.Next(ctx.Rows, c.reading(), answer)
-	c.goOnWith(ctx, more)
-	return err
-}
-
-// goOnWith keeps a scan for its next call, or ends it.
-func (c *readState) goOnWith(ctx kv.Context, more bool) {
-	if more {
-		c.pending = &ctx
-		return
-	}
-	ctx.Close()
 }
 
 // clearScannerCalls ends scans. There is no answer, whatever becomes of it: clients of all kinds lose their connection over one.

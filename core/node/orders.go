@@ -26,6 +26,9 @@ func (n *Node) Obey() (more bool) {
 	for _, st := range orders.Steps {
 		n.step(st)
 	}
+	for _, s := range orders.Splits {
+		n.split(s)
+	}
 	for _, c := range orders.Create {
 		n.create(c)
 		if n.newer() { // those that are left are given again
@@ -54,7 +57,7 @@ func (n *Node) newer() bool {
 
 // orderCount is how many orders an answer has.
 func orderCount(o *metaapi.HeartbeatReply) int {
-	return len(o.Create) + len(o.Remove) + len(o.Steps) + len(o.Recover)
+	return len(o.Create) + len(o.Remove) + len(o.Steps) + len(o.Recover) + len(o.Splits)
 }
 
 // recover makes a replica the only voter of its group.
@@ -72,7 +75,7 @@ func (n *Node) create(c metaapi.CreateReplica) {
 	if g := n.opts.Host.Find(c.Partition); g != nil && g.ID() == id {
 		return
 	}
-	spec := replica.Spec{ID: id, SizeBytes: c.SizeBytes, Campaign: len(c.Initial) > 0 && c.Initial[0].Number == c.Member}
+	spec := replica.Spec{ID: id, SizeBytes: c.SizeBytes, Parent: c.Parent, Campaign: len(c.Initial) > 0 && c.Initial[0].Number == c.Member}
 	for _, m := range c.Initial {
 		spec.Initial = append(spec.Initial, replica.Member(m))
 	}

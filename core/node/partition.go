@@ -33,6 +33,7 @@ type Replica interface {
 type partition struct {
 	id      keys.PartitionID
 	replica Replica
+	split   splittable // the same replica; nil if it cannot split
 	stats   *metrics.Replica
 	policy  atomic.Pointer[policy]
 	// learner says that the replica does not hold the whole state yet: it answers nobody, not even who would take old rows.
@@ -43,7 +44,7 @@ type partition struct {
 type policy struct {
 	table metaapi.Table
 	env   env.Table
-	owner kv.Owner
+	owner kv.Owner // by the count that all partitions have reached
 
 	write, writeBytes, read, backup *throttle.Window
 	readBytes                       *throttle.Bucket
@@ -79,6 +80,7 @@ func newPolicy(table metaapi.Table, index int32, role *role, log *slog.Logger) *
 			"table", table.Name, "error", err)
 	}
 	n := max(1, table.PartitionCount)
+	settled := max(1, table.SettledCount())
 	if !table.NeedsRole {
 		role = nil
 	}
@@ -86,7 +88,7 @@ func newPolicy(table metaapi.Table, index int32, role *role, log *slog.Logger) *
 		role:       role,
 		table:      table,
 		env:        settings,
-		owner:      kv.Owner{Index: index, Count: n},
+		owner:      kv.Owner{Index: index % settled, Count: settled},
 		write:      throttle.NewWindow(settings.Write, n),
 		writeBytes: throttle.NewWindow(settings.WriteBytes, n),
 		read:       throttle.NewWindow(settings.Read, n),
@@ -138,6 +140,7 @@ func (ps *partitions) learn(id keys.PartitionID) *partition {
 		return p
 	}
 	p := &partition{id: id, replica: r, stats: ps.metrics.Replica(id)}
+	p.split, _ = r.(splittable)
 	p.policy.Store(newPolicy(ps.tableOf(r), id.Index, ps.roleOf(id.Table), ps.log))
 	ps.replace(func(m map[keys.PartitionID]*partition) { m[id] = p })
 	return p
@@ -223,6 +226,7 @@ func (ps *partitions) setRoles(since time.Time, roles map[int32]int64) {
 // sameTable compares what a policy is made from: throttles go on counting when something else changes.
 func sameTable(a, b *metaapi.Table) bool {
 	if a.Name != b.Name || a.PartitionCount != b.PartitionCount || a.Status != b.Status || a.Filling != b.Filling || a.ReadOnly != b.ReadOnly || a.Turn != b.Turn ||
+		a.Dividing() != b.Dividing() || a.RefuseScansUnix != b.RefuseScansUnix ||
 		a.NeedsRole != b.NeedsRole || len(a.Envs) != len(b.Envs) {
 		return false
 	}

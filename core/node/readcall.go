@@ -25,6 +25,8 @@ type readKind[Q, A any, QP messageOf[Q], AP messageOf[A]] struct {
 	op metrics.Op
 	// long reads are for the pool, point reads for the connection's goroutine.
 	long bool
+	// owns reports whether the rows that were read belong to the partition; nil if they always do.
+	owns func(c *call, args *Q) bool
 	// read fills the answer. What it returns broke the storage; everything else it says in the answer.
 	read func(c *readState, v replica.View, args *Q, answer *A) error
 	// seal completes the answer with where it comes from, and returns its status and what it carries in bytes.
@@ -54,9 +56,10 @@ type readCall[Q, A any, QP messageOf[Q], AP messageOf[A]] struct {
 }
 
 func newRead[Q, A any, QP messageOf[Q], AP messageOf[A]](
-	op metrics.Op, long bool, read func(*readState, replica.View, *Q, *A) error, seal func(*call, *Q, *A) (int32, int),
+	op metrics.Op, long bool, owns func(*call, *Q) bool,
+	read func(*readState, replica.View, *Q, *A) error, seal func(*call, *Q, *A) (int32, int),
 ) *readKind[Q, A, QP, AP] {
-	k := &readKind[Q, A, QP, AP]{op: op, long: long, read: read, seal: seal}
+	k := &readKind[Q, A, QP, AP]{op: op, long: long, owns: owns, read: read, seal: seal}
 	k.calls.New = func() any {
 		c := &readCall[Q, A, QP, AP]{kind: k}
 		c.look = c.lookAt
@@ -205,6 +208,11 @@ func (c *readCall[Q, A, QP, AP]) finish(err error) {
 	}
 	if err != nil {
 		c.fail(frameError(err))
+		return
+	}
+	if owns := c.kind.owns; owns != nil && c.everSplit() && !owns(&c.call, &c.args) { // after the read (N9)
+		c.moved()
+		c.release()
 		return
 	}
 	if c.broken != nil {

@@ -2,10 +2,13 @@ package node
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/node/kv"
@@ -142,8 +145,21 @@ func (c *writeCall[Q, A, QP, AP]) propose() {
 			c.write.Evaluate = c.nothing
 		}
 	}
+	if c.misplaced(c.write.Mutations) {
+		c.write.Mutations, c.write.Evaluate = nil, refuseMisplaced
+	}
 	c.p.replica.Propose(&c.write)
 	c.letGo()
+}
+
+// misplaced reports whether a row belongs to another partition, where no client would find it.
+func (c *call) misplaced(muts []mutation.Mutation) bool {
+	return slices.ContainsFunc(muts, func(m mutation.Mutation) bool { return !c.p.owns(c.policy, keys.RouteHash(m.Key)) })
+}
+
+// refuseMisplaced is the evaluation of such a write: a replica that does not lead says so first.
+func refuseMisplaced(replica.Reader, replica.Now) ([]mutation.Mutation, error) {
+	return nil, replica.ErrMoved
 }
 
 func (c *call) writing(now uint32) kv.Writing {
@@ -156,6 +172,9 @@ func (c *writeCall[Q, A, QP, AP]) evaluate(r replica.Reader, now replica.Now) ([
 	muts, err := c.kind.evaluate(c.writing(now.Seconds), c.one[:0], r, &c.args, &c.answer)
 	c.broken = err
 	c.evaluated = c.h.opts.Clock().Sub(c.began)
+	if c.misplaced(muts) || c.everSplit() && !c.ownsHashKey(c.write.RouteKey) {
+		return nil, replica.ErrMoved
+	}
 	return muts, nil
 }
 
@@ -166,6 +185,11 @@ func (c *writeCall[Q, A, QP, AP]) finish(r replica.Result) {
 	}
 	if stopped(c.broken) { // nothing was proposed
 		r.Err = c.broken
+	}
+	if errors.Is(r.Err, replica.ErrMoved) {
+		c.moved()
+		c.letGo()
+		return
 	}
 	code := frameError(r.Err)
 	if code == wire.ErrOK && c.policy.over(c.h.opts.Clock()) { // another cluster may have taken over: it is here, and may give way

@@ -77,7 +77,7 @@ type gestation struct {
 	// leader would send a snapshot. It never becomes true again.
 	waiting atomic.Bool
 	queued  atomic.Bool // a job looks at the parent
-	// ledBefore is set once a leader is known, and leads if this member can serve.
+	// ledBefore is set once the child has a state and a leader.
 	ledBefore atomic.Bool
 }
 
@@ -104,7 +104,7 @@ func (g *Group) Newborn() (count int32) {
 	if g.child.count == 0 || g.child.ledBefore.Load() {
 		return 0
 	}
-	if s := g.soft.Load(); s.ready || s.leader != 0 && s.leader != g.id.Member {
+	if s := g.soft.Load(); !g.Unborn() && (s.ready || s.leader != 0 && s.leader != g.id.Member) {
 		g.child.ledBefore.Store(true)
 		return 0
 	}

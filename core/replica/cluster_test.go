@@ -28,9 +28,10 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // network connects hosts in process. Messages are marshalled, as on a wire; links can be cut one way.
 type network struct {
-	mu    sync.Mutex // guards all
-	hosts map[keys.NodeID]*node
-	cut   map[[2]keys.NodeID]bool
+	mu        sync.Mutex // guards all
+	hosts     map[keys.NodeID]*node
+	cut       map[[2]keys.NodeID]bool
+	snapshots int // that were sent
 	// drop, if set, says which messages vanish: see lose.
 	drop func(from, to keys.NodeID, m *raftpb.Message) bool
 }
@@ -73,6 +74,7 @@ func (w wire) Send(to keys.NodeID, msgs []transport.Envelope) {
 func (w wire) SendSnapshot(_ context.Context, to keys.NodeID, h transport.SnapshotHeader, dir string) error {
 	w.net.mu.Lock()
 	n, src, cut := w.net.hosts[to], w.net.hosts[w.from], w.net.cut[[2]keys.NodeID{w.from, to}]
+	w.net.snapshots++
 	w.net.mu.Unlock()
 	if n == nil || cut {
 		return errors.New("unreachable")

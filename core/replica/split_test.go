@@ -52,6 +52,12 @@ func (s splitting) split() {
 }
 func (s splitting) release() { s.propose(func(g *Group, done func(error)) { g.ReleaseChild(2, done) }) }
 
+func (s splitting) snapshots() int {
+	s.parent.net.mu.Lock()
+	defer s.parent.net.mu.Unlock()
+	return s.parent.net.snapshots
+}
+
 func staying(i int) bool { return keys.PartitionOf(keys.RouteHash(key(i)), 2) == 0 }
 
 // checkRows waits until a replica shows exactly its half of the rows.
@@ -85,13 +91,13 @@ func TestSplitSendsNoRowsAndPurgesAfterTheRelease(t *testing.T) {
 	for _, n := range s.parent.nodes {
 		checkRows(t, n, s.parent.p)
 		checkRows(t, n, s.child.p)
-		if got := n.host.Group(s.child.p).Status().ReceivedBytes; got != 0 {
-			t.Errorf("node %d received a snapshot of %d bytes", n.id, got)
-		}
 		parent := n.host.Group(s.parent.p)
 		if _, _, err := parent.Purge(1 << 20); err != nil || storedForeign(t, parent) == 0 {
 			t.Errorf("node %d purged before the release: %v", n.id, err)
 		}
+	}
+	if n := s.snapshots(); n != 0 {
+		t.Errorf("%d snapshots were sent", n)
 	}
 	s.release()
 	for _, n := range s.parent.nodes {
@@ -142,8 +148,8 @@ func TestChildOfANodeThatMissedTheSplit(t *testing.T) {
 			s.child.leader()
 			late.start()
 			checkRows(t, late, s.child.p)
-			if received := late.host.Group(s.child.p).Status().ReceivedBytes; (received > 0) != lostParent {
-				t.Errorf("%d bytes of snapshots were received", received)
+			if sent := s.snapshots(); (sent > 0) != lostParent {
+				t.Errorf("%d snapshots were sent", sent)
 			}
 		})
 	}

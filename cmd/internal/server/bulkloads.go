@@ -73,7 +73,7 @@ func (l loadedInto) Table(name string) (intake.Table, error) {
 		return intake.Table{}, err
 	}
 	t := &inv.Tables[0]
-	return intake.Table{ID: t.ID, Partitions: t.PartitionCount, ReadOnly: t.ReadOnly}, nil
+	return intake.Table{ID: t.ID, Partitions: t.PartitionCount, ReadOnly: t.ReadOnly, Splitting: t.Split != nil && t.Split.Phase != metaapi.SplitPurging}, nil
 }
 
 // Has implements intake.Cluster.

@@ -72,6 +72,8 @@ type ReplicaReport struct {
 	// ReceivedBytes grows while a snapshot arrives. RefusedBytes is the size of one that does not fit on the disk.
 	ReceivedBytes uint64 `json:"received_bytes,omitempty"`
 	RefusedBytes  uint64 `json:"refused_bytes,omitempty"`
+
+	Split SplitReport `json:"split,omitzero"`
 }
 
 // ID of the replica.
@@ -177,6 +179,8 @@ type Table struct {
 	OriginalPartitionCount int32 `json:"original_partition_count,omitempty"`
 	// Split is the partition split in progress, nil if there is none.
 	Split *TableSplit `json:"split,omitempty"`
+	// RefuseScansUnix is until when full scans are refused to clients that send no partition count.
+	RefuseScansUnix int64 `json:"refuse_scans_unix,omitempty"`
 	// Streams are what the table's partitions publish, Inbound what they receive, each sorted by name.
 	Streams []Stream  `json:"streams,omitempty"`
 	Inbound []Inbound `json:"inbound,omitempty"`
@@ -198,6 +202,8 @@ type CreateReplica struct {
 	Initial   []Member         `json:"initial,omitempty"`
 	Table     Table            `json:"table"`
 	SizeBytes uint64           `json:"size_bytes,omitempty"` // of the other replicas
+	// Parent is set for the child of a split, which gets its rows from the local replica of that partition.
+	Parent *keys.PartitionID `json:"parent,omitempty"`
 }
 
 // RemoveReplica orders a node to delete a replica and its data.
@@ -260,6 +266,7 @@ type HeartbeatReply struct {
 	Remove  []RemoveReplica  `json:"remove,omitempty"`
 	Steps   []Step           `json:"steps,omitempty"`
 	Recover []RecoverReplica `json:"recover,omitempty"`
+	Splits  []SplitPartition `json:"splits,omitempty"`
 	// Until it is carried out, what Remove names does not take part in its group either.
 	// Hold lists replicas of this node that must not run (send or answer raft messages, serve clients), because the node's disk was lost
 	// or set back in time since they last ran: their votes may be forgotten. They are kept until a Remove order, as a last resort.

@@ -20,6 +20,8 @@ type Context struct {
 	// Source says where Rows came from; a replica whose storage was replaced answers no scan that began before.
 	Source any
 	Close  func()
+	// Uncounted marks a full scan whose client has not said how many partitions it reads.
+	Uncounted bool
 }
 
 // ContextOptions bounds a Contexts. Clock and Rand are required.

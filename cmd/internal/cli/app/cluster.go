@@ -18,6 +18,7 @@ type Cluster interface {
 	admin.Jobs
 	admin.Schedules
 	admin.Streams
+	admin.Splits
 	admin.Unsafe
 	// Open opens a table for reading and writing rows.
 	Open(ctx context.Context, table string) (kv.Store, error)

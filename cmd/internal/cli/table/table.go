@@ -22,7 +22,8 @@ import (
 func Command(a *app.App) *cobra.Command {
 	return app.Group("table", "Create, list, change, drop and recall tables",
 		newTableLsCmd(a), newTableCreateCmd(a), newTableDescribeCmd(a), newTableDropCmd(a), newTableRecallCmd(a),
-		newTableRenameCmd(a), newTableSwapCmd(a), newTableReplicasCmd(a), newTableEnvCmd(a), newTableCompactCmd(a))
+		newTableRenameCmd(a), newTableSwapCmd(a), newTableReplicasCmd(a), newTableEnvCmd(a),
+		newTableSplitCmd(a), newTableCompactCmd(a))
 }
 
 // tableList is what `pegasus table ls` prints.
@@ -192,6 +193,9 @@ func (d tableDetail) Table() render.Table {
 	}
 	if d.Linked {
 		rows = append(rows, []string{"linked", "deletes leave tombstones: pegasus link status"})
+	}
+	if d.Split != "" {
+		rows = append(rows, []string{"split", d.Split + ": pegasus job ls"})
 	}
 	if d.ReadOnly != "" {
 		rows = append(rows, []string{"read only", d.ReadOnly})

@@ -1,0 +1,254 @@
+package meta
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+)
+
+// splitter takes a split that has begun (metaapi.Table.Split) to its end. It decides from rows and
+// reports alone, so it needs no job, and resumes after the control plane was rebuilt (M11).
+type splitter struct {
+	*tenure
+	nodes *liveness
+	parts *partitionTracker
+}
+
+// dividingPerNode bounds the splits that a node takes part in at a time. Each makes it flush and
+// checkpoint an engine while clients wait.
+const dividingPerNode = 1
+
+// childOf returns the row of the child that a partition gets in the split from a count, or nil.
+func (s *state) childOf(p *partition, from int32) *partition {
+	return s.partitions[keys.PartitionID{Table: p.ID.Table, Index: p.ID.Index + from}]
+}
+
+// parentOf returns the row of the partition that p was split from, or nil if there is none.
+func (s *state) parentOf(p *partition) *partition {
+	from := s.tables[p.ID.Table].OriginalCount()
+	if p.ID.Index < from {
+		return nil
+	}
+	for 2*from <= p.ID.Index {
+		from *= 2
+	}
+	return s.partitions[keys.PartitionID{Table: p.ID.Table, Index: p.ID.Index - from}]
+}
+
+// preparedChildren lists the rows of children that the table's count does not include yet.
+func (s *state) preparedChildren(t *metaapi.Table) (list []*partition) {
+	if t.Split == nil || t.Split.Phase != metaapi.SplitPreparing {
+		return nil
+	}
+	for _, p := range s.partitionsOf(t) {
+		if child := s.childOf(p, t.Split.From); child != nil {
+			list = append(list, child)
+		}
+	}
+	return list
+}
+
+// withPrepared lists all partitions, and after them all prepared children.
+func (s *state) withPrepared() []*partition {
+	list := s.sortedPartitions()
+	for _, id := range s.tableIDs() {
+		list = append(list, s.preparedChildren(s.tables[id])...)
+	}
+	return list
+}
+
+// awaitsBirth reports whether p is an unborn child or its parent. Neither may change its members,
+// because each replica of the child gets its rows from the parent's on the same node.
+func (s *state) awaitsBirth(p *partition) bool {
+	split := s.tables[p.ID.Table].Split
+	if split == nil {
+		return false
+	}
+	child := s.childOf(p, split.From)
+	return p.Unborn || child != nil && child.Unborn
+}
+
+// standIn returns the partition that serves the keys of p: its parent, until p has a leader.
+func (pt *partitionTracker) standIn(p *partition) *partition {
+	if seen := pt.seen[p.ID]; p.Unborn && (seen == nil || seen.leader == 0) {
+		return cmp.Or(pt.state.parentOf(p), p)
+	}
+	return p
+}
+
+// noteBirth records that a child has a state of its own, and can be repaired like any partition.
+func (pt *partitionTracker) noteBirth(p *partition) bool {
+	if !p.Unborn || pt.ledBy(p) == 0 {
+		return false
+	}
+	p.Unborn = false
+	return true
+}
+
+// reconcile moves the split of a table to its next phase when it can.
+func (sp *splitter) reconcile(tx *tx, t *metaapi.Table) {
+	if t.Split == nil || tx.staged(tableRow(t.ID)) {
+		return
+	}
+	if t.Split.Phase == metaapi.SplitPreparing {
+		sp.addChildren(tx, t)
+	}
+	if pending, _ := sp.pending(t); len(pending) > 0 || t.Split.Paused && t.Split.Phase == metaapi.SplitPreparing {
+		return
+	}
+	next, split := *t, *t.Split
+	next.Split = &split
+	switch split.Phase {
+	case metaapi.SplitPreparing:
+		next.OriginalPartitionCount, next.PartitionCount, split.Phase = t.OriginalCount(), 2*split.From, metaapi.SplitDividing
+	case metaapi.SplitDividing:
+		next.RefuseScansUnix, split.Phase, split.Paused = tx.now.Unix()+split.ScanRefusalSeconds, metaapi.SplitPurging, false
+	case metaapi.SplitPurging:
+		next.Split = nil
+	}
+	sp.log.Info("a phase of a partition split has ended", "table", t.Name, "phase", string(t.Split.Phase), "partitions", next.PartitionCount)
+	tx.putTable(&next)
+}
+
+// addChildren stores a row for each child, with the voters of its parent under the same numbers.
+func (sp *splitter) addChildren(tx *tx, t *metaapi.Table) {
+	for _, p := range sp.state.partitionsOf(t) {
+		if tx.full() {
+			return
+		}
+		if sp.state.childOf(p, t.Split.From) != nil || p.Operator != nil || tx.staged(partitionRow(p.ID)) || sp.parts.servingLeader(p) == 0 {
+			continue
+		}
+		child := &partition{ID: keys.PartitionID{Table: t.ID, Index: p.ID.Index + t.Split.From}, NextMember: p.NextMember, Unborn: true}
+		for _, m := range p.Members {
+			if !m.Learner && !sp.state.lost(&m) {
+				child.Members = append(child.Members, member{Member: m.Member, Generation: m.Generation})
+			}
+		}
+		tx.putPartition(child)
+		tx.putPartition(p) // keeps the balancer from starting an operator in this write
+	}
+}
+
+// pending lists the partitions that keep a split in its phase, and counts those that take part in it.
+func (sp *splitter) pending(t *metaapi.Table) (list []*partition, total int) {
+	all := sp.state.partitionsOf(t)
+	if t.Split.Phase != metaapi.SplitPurging {
+		all = all[:t.Split.From]
+	}
+	for _, p := range all {
+		child, ready := sp.state.childOf(p, t.Split.From), false
+		switch t.Split.Phase {
+		case metaapi.SplitPreparing:
+			ready = child != nil && sp.created(child)
+		case metaapi.SplitDividing:
+			ready = !child.Unborn && sp.countOf(t, p) == t.PartitionCount
+		case metaapi.SplitPurging:
+			ready = sp.purged(t, p)
+		}
+		if !ready {
+			list = append(list, p)
+		}
+	}
+	return list, len(all)
+}
+
+// created reports whether the empty replicas of a child exist on all nodes that can have them now.
+func (sp *splitter) created(child *partition) bool {
+	return !slices.ContainsFunc(child.all(), func(m *member) bool {
+		return !m.Confirmed && !sp.state.lost(m) && sp.nodes.alive(m.Node)
+	})
+}
+
+// purged reports whether p has no foreign rows left. Replicas on dead nodes purge when they return.
+func (sp *splitter) purged(t *metaapi.Table, p *partition) bool {
+	return sp.countOf(t, p) == t.PartitionCount && !slices.ContainsFunc(p.all(), func(m *member) bool {
+		r := sp.nodes.report(p.ID, m)
+		return sp.nodes.usable(m) && (r == nil || r.Quarantined == "" && (r.Split.Foreign || r.Split.Count != t.PartitionCount))
+	})
+}
+
+// leaderReport returns what the serving leader of p has reported, or nil.
+func (sp *splitter) leaderReport(p *partition) *metaapi.ReplicaReport {
+	if sp.parts.ledBy(p) == 0 {
+		return nil
+	}
+	if m := p.member(sp.parts.last(p.ID).leader); m != nil {
+		return sp.nodes.report(p.ID, m)
+	}
+	return nil
+}
+
+// countOf returns the partition count that the leader of p has applied, 0 if there is no leader.
+func (sp *splitter) countOf(t *metaapi.Table, p *partition) int32 {
+	if r := sp.leaderReport(p); r != nil {
+		return cmp.Or(r.Split.Count, t.OriginalCount())
+	}
+	return 0
+}
+
+// filled reports whether every voter of a child durably has its own state (replica.P7).
+func (sp *splitter) filled(child *partition) bool {
+	return !child.Unborn && !slices.ContainsFunc(child.all(), func(m *member) bool {
+		r := sp.nodes.report(child.ID, m)
+		return !m.Learner && (r == nil || r.Applied == 0 || r.Quarantined != "" || sp.state.lost(m))
+	})
+}
+
+// orders returns what the leaders on a node have to do. It also covers tables whose split has
+// ended: a forced recovery can take a parent back to before its split.
+func (sp *splitter) orders(node keys.NodeID) (list []metaapi.SplitPartition) {
+	busy := map[keys.NodeID]int{}
+	for _, id := range sp.state.tableIDs() {
+		t := sp.state.tables[id]
+		if t.OriginalPartitionCount == 0 {
+			continue
+		}
+		for _, p := range sp.state.partitionsOf(t) {
+			if order, ok := sp.orderFor(t, p, busy); ok && sp.parts.ledBy(p) == node {
+				list = append(list, order)
+			}
+		}
+	}
+	return list
+}
+
+// orderFor decides the next step of a parent. busy counts the splits admitted so far, by node.
+func (sp *splitter) orderFor(t *metaapi.Table, p *partition, busy map[keys.NodeID]int) (order metaapi.SplitPartition, ok bool) {
+	r := sp.leaderReport(p)
+	if r == nil {
+		return order, false
+	}
+	count := sp.countOf(t, p)
+	if r.Split.HoldsChild {
+		child := sp.state.childOf(p, count/2)
+		if child != nil && child.Unborn && !sp.parts.hasNoQuorum(child) {
+			occupy(busy, child)
+		}
+		return metaapi.SplitPartition{Partition: p.ID, Count: count, Release: true}, child != nil && sp.filled(child)
+	}
+	child := sp.state.childOf(p, count)
+	if count >= t.PartitionCount || child == nil {
+		return order, false
+	}
+	order = metaapi.SplitPartition{Partition: p.ID, Count: 2 * count}
+	if !child.Unborn {
+		return order, true
+	}
+	for _, m := range child.Members {
+		if busy[m.Node] >= dividingPerNode {
+			return order, false
+		}
+		order.Members = append(order.Members, m.Member)
+	}
+	occupy(busy, child)
+	return order, t.Split == nil || !t.Split.Paused
+}
+
+func occupy(busy map[keys.NodeID]int, child *partition) {
+	for _, m := range child.Members {
+		busy[m.Node]++
+	}
+}
