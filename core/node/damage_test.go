@@ -21,9 +21,9 @@ func TestDamageIsNotShownToClients(t *testing.T) {
 		req  string
 		args wire.Message
 	}{
-		"read":       {wire.ErrObjectNotFound, wire.RPCGet, &wire.KeyRequest{Key: enc("h", "0500")}},
-		"long read":  {wire.ErrObjectNotFound, wire.RPCSortkeyCount, &wire.KeyRequest{Key: []byte("h")}},
-		"evaluation": {wire.ErrObjectNotFound, wire.RPCIncr, &wire.IncrRequest{Key: enc("h", "0500"), Increment: 1}},
+		"read":       {wire.ErrObjectNotFound, wire.RPCGet, &wire.KeyRequest{Key: enc("g", "0500")}},
+		"long read":  {wire.ErrObjectNotFound, wire.RPCSortkeyCount, &wire.KeyRequest{Key: []byte("g")}},
+		"evaluation": {wire.ErrObjectNotFound, wire.RPCIncr, &wire.IncrRequest{Key: enc("g", "0500"), Increment: 1}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
@@ -50,7 +50,7 @@ func damagedEngine(t *testing.T) *engine.Engine {
 	}
 	b := e.NewBatch()
 	for i := range 1000 {
-		b.Put(enc("h", fmt.Sprintf("%04d", i)), mutation.Value{Timetag: hlc.NewTimetag(1, 1, false), Data: []byte("value")})
+		b.Put(enc("g", fmt.Sprintf("%04d", i)), mutation.Value{Timetag: hlc.NewTimetag(1, 1, false), Data: []byte("value")})
 	}
 	b.SetApplied(engine.Applied{Index: 1, Term: 1})
 	defer b.Close()

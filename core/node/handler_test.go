@@ -23,8 +23,8 @@ func enc(hashKey, sortKey string) []byte { return keys.Encode([]byte(hashKey), [
 // "Every response has error, app_id, partition_index, writes also decree and server"
 func TestEveryCallAnswersWithWhereItComesFrom(t *testing.T) {
 	f := newFixture(t)
-	h, s := []byte("h"), []byte("s")
-	key := enc("h", "s")
+	h, s := []byte("g"), []byte("s")
+	key := enc("g", "s")
 	const server = "127.0.0.1:34801"
 	one := int64(1)
 	update := func(decree int64) wire.UpdateResponse {
@@ -37,7 +37,7 @@ func TestEveryCallAnswersWithWhereItComesFrom(t *testing.T) {
 	}{
 		{wire.RPCPut, &wire.UpdateRequest{Key: key, Value: []byte("7")}, shown(&wire.UpdateResponse{}), shown(update(1))},
 		{wire.RPCGet, &wire.KeyRequest{Key: key}, shown(&wire.ReadResponse{}), shown(wire.ReadResponse{Value: []byte("7"), AppID: 2, PartitionIndex: 1, Server: server})},
-		{wire.RPCGet, &wire.KeyRequest{Key: enc("h", "x")}, shown(&wire.ReadResponse{}), shown(wire.ReadResponse{Error: 1, Value: []byte{}, AppID: 2, PartitionIndex: 1, Server: server})},
+		{wire.RPCGet, &wire.KeyRequest{Key: enc("g", "x")}, shown(&wire.ReadResponse{}), shown(wire.ReadResponse{Error: 1, Value: []byte{}, AppID: 2, PartitionIndex: 1, Server: server})},
 		{wire.RPCTTL, &wire.KeyRequest{Key: key}, shown(&wire.TTLResponse{}), shown(wire.TTLResponse{TTLSeconds: -1, AppID: 2, PartitionIndex: 1, Server: server})},
 		{wire.RPCIncr, &wire.IncrRequest{Key: key, Increment: one}, shown(&wire.IncrResponse{}), shown(wire.IncrResponse{NewValue: 8, AppID: 2, PartitionIndex: 1, Decree: 2, Server: server})},
 		{wire.RPCMultiPut, &wire.MultiPutRequest{HashKey: h, KVs: []wire.KeyValue{{Key: []byte("t"), Value: []byte("v")}}}, shown(&wire.UpdateResponse{}), shown(update(3))},
@@ -129,10 +129,10 @@ func TestChecksHaveOneOrder(t *testing.T) {
 			args wire.Message
 			want string
 		}{
-			{wire.RPCGet, &wire.KeyRequest{Key: enc("h", "s")}, c.read},
-			{wire.RPCMultiGet, &wire.MultiGetRequest{HashKey: []byte("h")}, c.read},
-			{wire.RPCPut, &wire.UpdateRequest{Key: enc("h", "s")}, c.write},
-			{wire.RPCIncr, &wire.IncrRequest{Key: enc("h", "s")}, c.write},
+			{wire.RPCGet, &wire.KeyRequest{Key: enc("g", "s")}, c.read},
+			{wire.RPCMultiGet, &wire.MultiGetRequest{HashKey: []byte("g")}, c.read},
+			{wire.RPCPut, &wire.UpdateRequest{Key: enc("g", "s")}, c.write},
+			{wire.RPCIncr, &wire.IncrRequest{Key: enc("g", "s")}, c.write},
 		} {
 			f := newFixture(t)
 			f.setEnvs(c.setting.envs)
@@ -182,7 +182,7 @@ func TestRole(t *testing.T) {
 	table.NeedsRole = true
 	f.SetTables([]metaapi.Table{table})
 	put := func() wire.ErrorCode {
-		return f.ask(wire.RPCPut, &wire.UpdateRequest{Key: enc("h", "s")}, &wire.UpdateResponse{})
+		return f.ask(wire.RPCPut, &wire.UpdateRequest{Key: enc("g", "s")}, &wire.UpdateResponse{})
 	}
 	want := func(when string, want wire.ErrorCode) {
 		t.Helper()
@@ -197,11 +197,11 @@ func TestRole(t *testing.T) {
 	f.SetRoles(f.clock.Now(), map[int32]int64{table.ID: 10}) // an answer of who knows less
 	want("after 4 of 5 seconds", wire.ErrOK)
 	f.replica.clock = func() time.Time { f.clock.Advance(2 * time.Second); return f.clock.Now() }
-	if got := f.ask(wire.RPCIncr, &wire.IncrRequest{Key: enc("h", "i"), Increment: 1}, &wire.IncrResponse{}); got != wire.ErrTimeout {
+	if got := f.ask(wire.RPCIncr, &wire.IncrRequest{Key: enc("g", "i"), Increment: 1}, &wire.IncrResponse{}); got != wire.ErrTimeout {
 		t.Errorf("a write that was stored too late is answered with %s", got)
 	}
 	want("after 6 of 5 seconds", wire.ErrOperationDisabled)
-	if got := f.ask(wire.RPCGet, &wire.KeyRequest{Key: enc("h", "i")}, &wire.ReadResponse{}); got != wire.ErrOK {
+	if got := f.ask(wire.RPCGet, &wire.KeyRequest{Key: enc("g", "i")}, &wire.ReadResponse{}); got != wire.ErrOK {
 		t.Errorf("a read is answered with %s", got)
 	}
 	table.NeedsRole = false
@@ -269,10 +269,10 @@ func TestRequestsOfATableThatIsNotOpenFindNothing(t *testing.T) {
 		table := testTable(nil)
 		change(&table)
 		f.SetTables([]metaapi.Table{table})
-		if code := f.ask(wire.RPCGet, &wire.KeyRequest{Key: enc("h", "s")}, &wire.ReadResponse{}); code != wire.ErrObjectNotFound {
+		if code := f.ask(wire.RPCGet, &wire.KeyRequest{Key: enc("g", "s")}, &wire.ReadResponse{}); code != wire.ErrObjectNotFound {
 			t.Error(code)
 		}
-		if code := f.ask(wire.RPCPut, &wire.UpdateRequest{Key: enc("h", "s")}, &wire.UpdateResponse{}); code != wire.ErrObjectNotFound {
+		if code := f.ask(wire.RPCPut, &wire.UpdateRequest{Key: enc("g", "s")}, &wire.UpdateResponse{}); code != wire.ErrObjectNotFound {
 			t.Error(code)
 		}
 	}
@@ -285,13 +285,13 @@ func TestThrottleDelaysAndRejects(t *testing.T) {
 		name, env string
 		args      wire.Message
 	}{
-		{wire.RPCGet, "replica.read_throttling", &wire.KeyRequest{Key: enc("h", "s")}},
-		{wire.RPCMultiGet, "replica.read_throttling", &wire.MultiGetRequest{HashKey: []byte("h")}},
-		{wire.RPCPut, "replica.write_throttling", &wire.UpdateRequest{Key: enc("h", "s")}},
-		{wire.RPCPut, "replica.write_throttling_by_size", &wire.UpdateRequest{Key: enc("h", "s")}},
+		{wire.RPCGet, "replica.read_throttling", &wire.KeyRequest{Key: enc("g", "s")}},
+		{wire.RPCMultiGet, "replica.read_throttling", &wire.MultiGetRequest{HashKey: []byte("g")}},
+		{wire.RPCPut, "replica.write_throttling", &wire.UpdateRequest{Key: enc("g", "s")}},
+		{wire.RPCPut, "replica.write_throttling_by_size", &wire.UpdateRequest{Key: enc("g", "s")}},
 	} {
 		f := newFixture(t)
-		f.put("h", "s", "v")
+		f.put("g", "s", "v")
 		f.clock.Advance(time.Second)
 		mark := "3*delay*100,7*reject*200" // 1 and 2 of this partition
 		if strings.HasSuffix(c.env, "size") {
@@ -328,17 +328,17 @@ func TestThrottleDelaysAndRejects(t *testing.T) {
 // "7 read size throttle env exhausted: ERR_BUSY with a body"
 func TestReadSizeThrottleAnswersWithABody(t *testing.T) {
 	f := newFixture(t)
-	f.put("h", "s", strings.Repeat("v", 100))
+	f.put("g", "s", strings.Repeat("v", 100))
 	f.setEnvs(map[string]string{"replica.read_throttling_by_size": "40*reject*0"})
-	if f.get("h", "s") == "" {
+	if f.get("g", "s") == "" {
 		t.Fatal("the first read passes: its size is not known before")
 	}
 	var resp wire.ReadResponse
-	if code := f.ask(wire.RPCGet, &wire.KeyRequest{Key: enc("h", "s")}, &resp); code != wire.ErrBusy || resp.AppID != 2 {
+	if code := f.ask(wire.RPCGet, &wire.KeyRequest{Key: enc("g", "s")}, &resp); code != wire.ErrBusy || resp.AppID != 2 {
 		t.Errorf("%s, answer %+v", code, resp)
 	}
 	f.clock.Advance(20 * time.Second)
-	if f.get("h", "s") == "" {
+	if f.get("g", "s") == "" {
 		t.Error("the bucket does not fill up again")
 	}
 }
@@ -346,7 +346,7 @@ func TestReadSizeThrottleAnswersWithABody(t *testing.T) {
 // "backup request [...] skips 5 and 6, so secondaries serve it; env replica.backup_request_throttling exceeded => silently dropped"
 func TestBackupRequests(t *testing.T) {
 	f := newFixture(t)
-	f.put("h", "s", "v")
+	f.put("g", "s", "v")
 	f.replica.refusal = &replica.NotLeaderError{}
 	f.setEnvs(map[string]string{"replica.read_throttling": "0*reject*0", "replica.backup_request_throttling": "7*reject*0"})
 	send := func(name string, args wire.Message) *fakeConn {
@@ -355,19 +355,19 @@ func TestBackupRequests(t *testing.T) {
 		return conn
 	}
 	var get wire.ReadResponse
-	if code := send(wire.RPCGet, &wire.KeyRequest{Key: enc("h", "s")}).read(t, &get); code != wire.ErrOK || string(get.Value) != "v" {
+	if code := send(wire.RPCGet, &wire.KeyRequest{Key: enc("g", "s")}).read(t, &get); code != wire.ErrOK || string(get.Value) != "v" {
 		t.Errorf("get: %s %q", code, get.Value)
 	}
 	var multi wire.MultiGetResponse
-	if code := send(wire.RPCMultiGet, &wire.MultiGetRequest{HashKey: []byte("h")}).read(t, &multi); code != wire.ErrOK || len(multi.KVs) != 1 {
+	if code := send(wire.RPCMultiGet, &wire.MultiGetRequest{HashKey: []byte("g")}).read(t, &multi); code != wire.ErrOK || len(multi.KVs) != 1 {
 		t.Errorf("multi_get: %s %d rows", code, len(multi.KVs))
 	}
-	if got := send(wire.RPCGet, &wire.KeyRequest{Key: enc("h", "s")}).state(t); got != dropped {
+	if got := send(wire.RPCGet, &wire.KeyRequest{Key: enc("g", "s")}).state(t); got != dropped {
 		t.Errorf("over the throttle: %q", got)
 	}
 	f.clock.Advance(time.Second)
 	f.partitions.get(testPartition).learner.Store(true)
-	if got := send(wire.RPCGet, &wire.KeyRequest{Key: enc("h", "s")}).state(t); got != "ERR_INVALID_STATE" {
+	if got := send(wire.RPCGet, &wire.KeyRequest{Key: enc("g", "s")}).state(t); got != "ERR_INVALID_STATE" {
 		t.Errorf("of a learner: %q", got)
 	}
 }
@@ -379,14 +379,14 @@ func TestReadsWithoutALease(t *testing.T) {
 		func(r *fakeReplica) { r.after = replica.ErrNoLease },
 	} {
 		f := newFixture(t)
-		f.put("h", "s", "v")
+		f.put("g", "s", "v")
 		f.replica.set(lost)
-		conn := f.send(&wire.Request{Name: wire.RPCGet, AppID: 2, PartitionIndex: 1}, &wire.KeyRequest{Key: enc("h", "s")})
+		conn := f.send(&wire.Request{Name: wire.RPCGet, AppID: 2, PartitionIndex: 1}, &wire.KeyRequest{Key: enc("g", "s")})
 		if got := conn.state(t); got != noAnswer {
 			t.Errorf("answered %q without a lease", got)
 		}
 		f.replica.mu.Lock()
-		f.replica.commit(putOf("h", "s", "w"))
+		f.replica.commit(putOf("g", "s", "w"))
 		f.replica.mu.Unlock()
 		f.steps()
 		var resp wire.ReadResponse
@@ -403,7 +403,7 @@ func TestLongReadsAreBounded(t *testing.T) {
 	f := newFixture(t, func(o *HandlerOptions) { o.MaxQueuedReads = 2 })
 	var conns []*fakeConn
 	for range 3 {
-		conns = append(conns, f.send(&wire.Request{Name: wire.RPCMultiGet, AppID: 2, PartitionIndex: 1}, &wire.MultiGetRequest{HashKey: []byte("h")}))
+		conns = append(conns, f.send(&wire.Request{Name: wire.RPCMultiGet, AppID: 2, PartitionIndex: 1}, &wire.MultiGetRequest{HashKey: []byte("g")}))
 	}
 	if conns[0].state(t) != noAnswer || conns[2].state(t) != "ERR_BUSY" {
 		t.Errorf("queue of two: %q, %q", conns[0].state(t), conns[2].state(t))
@@ -417,9 +417,9 @@ func TestLongReadsAreBounded(t *testing.T) {
 // A client that does not read its answers gets no more large ones: what it asked for while it waited is refused.
 func TestNoLargeAnswerForAFullConnection(t *testing.T) {
 	f := newFixture(t)
-	f.put("h", "s", "v")
-	full := f.send(&wire.Request{Name: wire.RPCMultiGet, AppID: 2, PartitionIndex: 1}, &wire.MultiGetRequest{HashKey: []byte("h")})
-	other := f.send(&wire.Request{Name: wire.RPCMultiGet, AppID: 2, PartitionIndex: 1}, &wire.MultiGetRequest{HashKey: []byte("h")})
+	f.put("g", "s", "v")
+	full := f.send(&wire.Request{Name: wire.RPCMultiGet, AppID: 2, PartitionIndex: 1}, &wire.MultiGetRequest{HashKey: []byte("g")})
+	other := f.send(&wire.Request{Name: wire.RPCMultiGet, AppID: 2, PartitionIndex: 1}, &wire.MultiGetRequest{HashKey: []byte("g")})
 	full.full.Store(true)
 	f.steps()
 	if full.state(t) != "ERR_BUSY" || other.state(t) != "ERR_OK" {
@@ -432,14 +432,14 @@ func TestAReplacedReplicaIsFound(t *testing.T) {
 	var current Replica
 	f := newFixture(t, func(o *HandlerOptions) { o.Find = func(keys.PartitionID) Replica { return current } })
 	current = f.replica
-	f.put("h", "s", "v")
+	f.put("g", "s", "v")
 	f.replica.refusal = replica.ErrClosed
 	next := &fakeReplica{id: f.replica.id, eng: openTestEngine(t), table: testTable(nil), clock: f.clock.Now}
 	current = next
-	if code := f.ask(wire.RPCGet, &wire.KeyRequest{Key: enc("h", "s")}, &wire.ReadResponse{}); code != wire.ErrObjectNotFound {
+	if code := f.ask(wire.RPCGet, &wire.KeyRequest{Key: enc("g", "s")}, &wire.ReadResponse{}); code != wire.ErrObjectNotFound {
 		t.Errorf("the closed one answers %s", code)
 	}
-	if got := f.get("h", "s"); got != "status 1" {
+	if got := f.get("g", "s"); got != "status 1" {
 		t.Errorf("the new one answers %q", got)
 	}
 }
@@ -447,13 +447,13 @@ func TestAReplacedReplicaIsFound(t *testing.T) {
 func TestSlowRequestsNameTheirStage(t *testing.T) {
 	var lines bytes.Buffer
 	f := newFixture(t, func(o *HandlerOptions) { o.Logger = slog.New(slog.NewTextHandler(&lines, nil)) })
-	conn := f.send(&wire.Request{Name: wire.RPCMultiGet, AppID: 2, PartitionIndex: 1}, &wire.MultiGetRequest{HashKey: []byte("h")})
+	conn := f.send(&wire.Request{Name: wire.RPCMultiGet, AppID: 2, PartitionIndex: 1}, &wire.MultiGetRequest{HashKey: []byte("g")})
 	f.clock.Advance(99 * time.Millisecond)
 	f.steps()
 	if conn.state(t) != "ERR_OK" || lines.Len() > 0 {
 		t.Errorf("99 ms are not slow: %s", &lines)
 	}
-	f.send(&wire.Request{Name: wire.RPCMultiGet, AppID: 2, PartitionIndex: 1}, &wire.MultiGetRequest{HashKey: []byte("h")})
+	f.send(&wire.Request{Name: wire.RPCMultiGet, AppID: 2, PartitionIndex: 1}, &wire.MultiGetRequest{HashKey: []byte("g")})
 	f.clock.Advance(150 * time.Millisecond)
 	f.steps()
 	for _, want := range []string{"slow request", "table=temp", "partition=2.1", "op=multi_get", "took=150ms", "queue=150ms", "slowest=queue"} {
@@ -464,7 +464,7 @@ func TestSlowRequestsNameTheirStage(t *testing.T) {
 	lines.Reset()
 	f.setEnvs(map[string]string{"replica.slow_query_threshold": "20"})
 	f.replica.clock = func() time.Time { f.clock.Advance(30 * time.Millisecond); return f.clock.Now() }
-	f.mustOK(wire.RPCIncr, &wire.IncrRequest{Key: enc("h", "s"), Increment: 1}, &wire.IncrResponse{})
+	f.mustOK(wire.RPCIncr, &wire.IncrRequest{Key: enc("g", "s"), Increment: 1}, &wire.IncrResponse{})
 	for _, want := range []string{"op=incr", "evaluate=30ms", "slowest=evaluate"} {
 		if !strings.Contains(lines.String(), want) {
 			t.Errorf("no %s in %s", want, &lines)
@@ -475,10 +475,10 @@ func TestSlowRequestsNameTheirStage(t *testing.T) {
 func TestRunAnswersWhatIsLeft(t *testing.T) {
 	f := newFixture(t)
 	f.setEnvs(map[string]string{"replica.read_throttling": "0*delay*60000"})
-	f.get("h", "s")
-	delayedConn := f.send(&wire.Request{Name: wire.RPCGet, AppID: 2, PartitionIndex: 1}, &wire.KeyRequest{Key: enc("h", "s")})
+	f.get("g", "s")
+	delayedConn := f.send(&wire.Request{Name: wire.RPCGet, AppID: 2, PartitionIndex: 1}, &wire.KeyRequest{Key: enc("g", "s")})
 	f.setEnvs(nil)
-	queued := f.send(&wire.Request{Name: wire.RPCMultiGet, AppID: 2, PartitionIndex: 1}, &wire.MultiGetRequest{HashKey: []byte("h")})
+	queued := f.send(&wire.Request{Name: wire.RPCMultiGet, AppID: 2, PartitionIndex: 1}, &wire.MultiGetRequest{HashKey: []byte("g")})
 	ctx, cancel := contextWithCancel(t)
 	cancel()
 	if err := f.Run(ctx); err != nil {
@@ -487,7 +487,7 @@ func TestRunAnswersWhatIsLeft(t *testing.T) {
 	if a, b := delayedConn.state(t), queued.state(t); a != "ERR_INVALID_STATE" || b == noAnswer {
 		t.Errorf("delayed %q, queued %q", a, b)
 	}
-	late := f.send(&wire.Request{Name: wire.RPCMultiGet, AppID: 2, PartitionIndex: 1}, &wire.MultiGetRequest{HashKey: []byte("h")})
+	late := f.send(&wire.Request{Name: wire.RPCMultiGet, AppID: 2, PartitionIndex: 1}, &wire.MultiGetRequest{HashKey: []byte("g")})
 	if got := late.state(t); got != "ERR_INVALID_STATE" {
 		t.Errorf("after the end: %q", got)
 	}
@@ -501,13 +501,13 @@ func TestReadsOfSeveralRowsAreOneState(t *testing.T) {
 	var rows []wire.FullKey
 	for _, name := range names {
 		sortKeys = append(sortKeys, []byte(name))
-		rows = append(rows, wire.FullKey{HashKey: []byte("h"), SortKey: []byte(name)})
+		rows = append(rows, wire.FullKey{HashKey: []byte("g"), SortKey: []byte(name)})
 	}
 	write := func(index uint64) error {
 		b := f.replica.eng.NewBatch()
 		defer b.Close()
 		for _, name := range names {
-			b.Put(enc("h", name), mutation.Value{Data: fmt.Append(nil, index)})
+			b.Put(enc("g", name), mutation.Value{Data: fmt.Append(nil, index)})
 		}
 		b.SetApplied(engine.Applied{Index: index, Term: 1})
 		return f.replica.eng.Commit(b)
@@ -532,7 +532,7 @@ func TestReadsOfSeveralRowsAreOneState(t *testing.T) {
 	}()
 	for range 2000 {
 		var multi wire.MultiGetResponse
-		f.mustOK(wire.RPCMultiGet, &wire.MultiGetRequest{HashKey: []byte("h"), SortKeys: sortKeys}, &multi)
+		f.mustOK(wire.RPCMultiGet, &wire.MultiGetRequest{HashKey: []byte("g"), SortKeys: sortKeys}, &multi)
 		var batch wire.BatchGetResponse
 		f.mustOK(wire.RPCBatchGet, &wire.BatchGetRequest{Keys: rows}, &batch)
 		if len(multi.KVs) != len(names) || len(batch.Data) != len(names) {

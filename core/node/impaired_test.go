@@ -25,10 +25,10 @@ func TestStarvedNodeRefusesWritesAndLeadsNothing(t *testing.T) {
 	}{{false, "ERR_OK", ""}, {true, "ERR_DISK_INSUFFICIENT", "full"}, {false, "ERR_OK", ""}} {
 		starved = c.starved
 		w.beat()
-		if got := ask(wire.RPCPut, &wire.UpdateRequest{Key: enc("h", "s")}); got != c.want {
+		if got := ask(wire.RPCPut, &wire.UpdateRequest{Key: enc("g", "s")}); got != c.want {
 			t.Errorf("starved %v: a write got %s", c.starved, got)
 		}
-		if got := ask(wire.RPCGet, &wire.KeyRequest{Key: enc("h", "s")}); got != "ERR_OK" {
+		if got := ask(wire.RPCGet, &wire.KeyRequest{Key: enc("g", "s")}); got != "ERR_OK" {
 			t.Errorf("starved %v: a read got %s", c.starved, got)
 		}
 		if got := w.meta.last.Impaired; (got != "") != c.starved || !strings.Contains(got, c.impaired) {

@@ -483,7 +483,7 @@ func TestTablesTakeEffectAtOnce(t *testing.T) {
 	w.meta.reply.TablesVersion, w.meta.reply.Tables = 5, []metaapi.Table{testTable(map[string]string{"replica.deny_client_request": "reconfig*all"})}
 	w.beat()
 	conn := &fakeConn{}
-	w.handler.serve(conn, packed(t, &wire.Request{Name: wire.RPCGet, AppID: 2, PartitionIndex: 1}, &wire.KeyRequest{Key: enc("h", "s")}))
+	w.handler.serve(conn, packed(t, &wire.Request{Name: wire.RPCGet, AppID: 2, PartitionIndex: 1}, &wire.KeyRequest{Key: enc("g", "s")}))
 	if got := conn.state(t); got != "ERR_INVALID_STATE" {
 		t.Errorf("deny takes no effect: %s", got)
 	}
@@ -597,7 +597,7 @@ func TestRefusedNodesStop(t *testing.T) {
 			t.Errorf("%s: Run ends with %v", name, err)
 		}
 		conn := &fakeConn{}
-		w.handler.serve(conn, packed(t, &wire.Request{Name: wire.RPCGet, AppID: 2, PartitionIndex: 1}, &wire.KeyRequest{Key: enc("h", "s")}))
+		w.handler.serve(conn, packed(t, &wire.Request{Name: wire.RPCGet, AppID: 2, PartitionIndex: 1}, &wire.KeyRequest{Key: enc("g", "s")}))
 		if conn.state(t) == "ERR_OK" || w.Ready() == nil {
 			t.Errorf("%s: still serves", name)
 		}
@@ -613,7 +613,7 @@ func TestWithoutAControlPlane(t *testing.T) {
 	w.meta.down = true
 	w.beat()
 	conn := &fakeConn{}
-	w.handler.serve(conn, packed(t, &wire.Request{Name: wire.RPCGet, AppID: 2, PartitionIndex: 1}, &wire.KeyRequest{Key: enc("h", "s")}))
+	w.handler.serve(conn, packed(t, &wire.Request{Name: wire.RPCGet, AppID: 2, PartitionIndex: 1}, &wire.KeyRequest{Key: enc("g", "s")}))
 	if got := conn.state(t); got != "ERR_OK" {
 		t.Errorf("serves %s", got)
 	}
@@ -683,7 +683,7 @@ func TestDiskWatchRefusesWritesUntilThereIsRoom(t *testing.T) {
 	w.add(1)
 	put := func() string {
 		conn := &fakeConn{}
-		w.handler.serve(conn, packed(t, &wire.Request{Name: wire.RPCPut, AppID: 2, PartitionIndex: 1}, &wire.UpdateRequest{Key: enc("h", "s")}))
+		w.handler.serve(conn, packed(t, &wire.Request{Name: wire.RPCPut, AppID: 2, PartitionIndex: 1}, &wire.UpdateRequest{Key: enc("g", "s")}))
 		return conn.state(t)
 	}
 	for _, c := range []struct {
@@ -711,15 +711,15 @@ func TestSweepRemovesExpiredRows(t *testing.T) {
 	w.add(2).refusal = &replica.NotLeaderError{}
 	now := w.clock.seconds()
 	r.commit([]mutation.Mutation{
-		{Op: mutation.OpPut, Key: enc("h", "expired"), ExpireTS: now - sweepGraceSeconds},
-		{Op: mutation.OpPut, Key: enc("h", "just"), ExpireTS: now - sweepGraceSeconds + 1},
-		{Op: mutation.OpPut, Key: enc("h", "live")},
+		{Op: mutation.OpPut, Key: enc("g", "expired"), ExpireTS: now - sweepGraceSeconds},
+		{Op: mutation.OpPut, Key: enc("g", "just"), ExpireTS: now - sweepGraceSeconds + 1},
+		{Op: mutation.OpPut, Key: enc("g", "live")},
 	})
 	if !w.StepSweep() || len(r.swept) != 1 {
 		t.Fatalf("%d proposals", len(r.swept))
 	}
 	rows := r.swept[0]
-	if len(rows) != 2 || rows[0].Op != mutation.OpSweep || string(rows[0].Key) != string(enc("h", "expired")) || rows[0].Timetag == 0 || !keys.IsOwn(rows[1].Key) {
+	if len(rows) != 2 || rows[0].Op != mutation.OpSweep || string(rows[0].Key) != string(enc("g", "expired")) || rows[0].Timetag == 0 || !keys.IsOwn(rows[1].Key) {
 		t.Errorf("proposed %+v", rows)
 	}
 	if w.StepSweep() {
@@ -761,7 +761,7 @@ func TestSweepGoesOnWhereItStopped(t *testing.T) {
 	r := w.add(1)
 	var muts []mutation.Mutation
 	for i := range sweepChunkRows + 10 {
-		muts = append(muts, mutation.Mutation{Op: mutation.OpPut, Key: enc("h", fmt.Sprintf("%05d", i)), ExpireTS: 1})
+		muts = append(muts, mutation.Mutation{Op: mutation.OpPut, Key: enc("g", fmt.Sprintf("%05d", i)), ExpireTS: 1})
 	}
 	r.commit(muts)
 	w.StepSweep()

@@ -62,11 +62,11 @@ func (f *fixture) scan(id int64) wire.ScanResponse {
 func TestScanSeesOneMoment(t *testing.T) {
 	f := newFixture(t)
 	for i := range 5 {
-		f.put("h", fmt.Sprint(i), "v")
+		f.put("g", fmt.Sprint(i), "v")
 	}
 	resp := f.startScan(2)
-	f.put("h", "9", "new")
-	f.put("h", "4", "changed")
+	f.put("g", "9", "new")
+	f.put("g", "4", "changed")
 	rows := len(resp.KVs)
 	for resp.ContextID != wire.ScanCompleted {
 		resp = f.scan(resp.ContextID)
@@ -80,7 +80,7 @@ func TestScanSeesOneMoment(t *testing.T) {
 	if rows != 5 {
 		t.Errorf("%d rows", rows)
 	}
-	if got := strings.Join(f.scanAll(100), " "); got != "h0 h1 h2 h3 h4 h9" {
+	if got := strings.Join(f.scanAll(100), " "); got != "g0 g1 g2 g3 g4 g9" {
 		t.Errorf("a new scan sees %s", got)
 	}
 	if f.contexts.Len() != 0 {
@@ -92,7 +92,7 @@ func TestScanSeesOneMoment(t *testing.T) {
 func TestScanContextsAreConsumedAndExpire(t *testing.T) {
 	f := newFixture(t)
 	for i := range 5 {
-		f.put("h", fmt.Sprint(i), "v")
+		f.put("g", fmt.Sprint(i), "v")
 	}
 	first := f.startScan(1)
 	second := f.scan(first.ContextID)
@@ -111,8 +111,8 @@ func TestScanContextsAreConsumedAndExpire(t *testing.T) {
 // "Do not reply" to CLEAR_SCANNER, in no case.
 func TestClearScannerIsNeverAnswered(t *testing.T) {
 	f := newFixture(t)
-	f.put("h", "1", "v")
-	f.put("h", "2", "v")
+	f.put("g", "1", "v")
+	f.put("g", "2", "v")
 	id := f.startScan(1).ContextID
 	for rule, req := range map[string]*wire.Request{
 		"known":             {Name: wire.RPCClearScanner, AppID: 2, PartitionIndex: 1},
@@ -139,8 +139,8 @@ func TestClearScannerIsNeverAnswered(t *testing.T) {
 // A scan whose answer is not sent leaves no context behind.
 func TestAFailedScanHoldsNothing(t *testing.T) {
 	f := newFixture(t)
-	f.put("h", "1", "v")
-	f.put("h", "2", "v")
+	f.put("g", "1", "v")
+	f.put("g", "2", "v")
 	f.replica.set(func(r *fakeReplica) { r.after = &replica.NotLeaderError{} })
 	if code := f.ask(wire.RPCGetScanner, &wire.GetScannerRequest{StopKey: []byte{0xFF, 0xFF}, BatchSize: 1}, &wire.ScanResponse{}); code != wire.ErrInvalidState {
 		t.Error(code)
@@ -153,8 +153,8 @@ func TestAFailedScanHoldsNothing(t *testing.T) {
 // A snapshot of the leader replaces the storage: scans that began before start again.
 func TestScanEndsWhenTheStorageIsReplaced(t *testing.T) {
 	f := newFixture(t)
-	f.put("h", "1", "v")
-	f.put("h", "2", "v")
+	f.put("g", "1", "v")
+	f.put("g", "2", "v")
 	id := f.startScan(1).ContextID
 	f.replica.eng = openTestEngine(t)
 	if got := f.scan(id); got.Error != wire.StatusNotFound || f.contexts.Len() != 0 {
@@ -164,8 +164,8 @@ func TestScanEndsWhenTheStorageIsReplaced(t *testing.T) {
 
 func TestForgetDropsScans(t *testing.T) {
 	f := newFixture(t)
-	f.put("h", "1", "v")
-	f.put("h", "2", "v")
+	f.put("g", "1", "v")
+	f.put("g", "2", "v")
 	f.startScan(1)
 	f.Forget(testPartition)
 	if f.contexts.Len() != 0 {

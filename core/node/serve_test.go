@@ -74,7 +74,7 @@ func TestCallsSideBySide(t *testing.T) {
 	}
 	wg.Wait()
 	var counter wire.IncrResponse
-	callOn(t, client, wire.RPCIncr, &wire.IncrRequest{Key: enc("counter", "")}, &counter)
+	callOn(t, client, wire.RPCIncr, &wire.IncrRequest{Key: enc("i", "counter")}, &counter)
 	if counter.NewValue != workers*rounds {
 		t.Errorf("counter %d, want %d", counter.NewValue, workers*rounds)
 	}
@@ -85,7 +85,7 @@ func TestCallsSideBySide(t *testing.T) {
 
 // mixedCalls is one round of one worker, which has a hash key of its own.
 func mixedCalls(t *testing.T, client *rpc.Client, worker, round int) {
-	hashKey, sortKey := []byte("h"+strconv.Itoa(worker)), []byte(fmt.Sprintf("%03d", round))
+	hashKey, sortKey := ownedHashKey(worker), []byte(fmt.Sprintf("%03d", round))
 	key := keys.Encode(hashKey, sortKey)
 	var update wire.UpdateResponse
 	callOn(t, client, wire.RPCPut, &wire.UpdateRequest{Key: key, Value: sortKey}, &update)
@@ -94,7 +94,7 @@ func mixedCalls(t *testing.T, client *rpc.Client, worker, round int) {
 	if string(get.Value) != string(sortKey) {
 		t.Errorf("worker %d reads %q, wrote %q", worker, get.Value, sortKey)
 	}
-	callOn(t, client, wire.RPCIncr, &wire.IncrRequest{Key: enc("counter", ""), Increment: 1}, &wire.IncrResponse{})
+	callOn(t, client, wire.RPCIncr, &wire.IncrRequest{Key: enc("i", "counter"), Increment: 1}, &wire.IncrResponse{})
 	var count wire.CountResponse
 	callOn(t, client, wire.RPCSortkeyCount, &wire.KeyRequest{Key: hashKey}, &count)
 	if count.Count != int64(round+1) {
@@ -123,5 +123,17 @@ func scanOn(t *testing.T, client *rpc.Client, hashKey []byte) (rows int) {
 		id := batch.ContextID
 		batch = wire.ScanResponse{}
 		callOn(t, client, wire.RPCScan, &wire.ScanRequest{ContextID: id}, &batch)
+	}
+}
+
+// ownedHashKey returns the nth hash key of testPartition.
+func ownedHashKey(n int) []byte {
+	for i := 0; ; i++ {
+		hashKey := []byte("h" + strconv.Itoa(i))
+		if keys.PartitionOf(keys.Hash(hashKey), testTable(nil).PartitionCount) == testPartition.Index {
+			if n--; n < 0 {
+				return hashKey
+			}
+		}
 	}
 }

@@ -73,7 +73,7 @@ func TestDigestOfAReplica(t *testing.T) {
 	seen := map[string]bool{}
 	for i, value := range []string{"", "one", "two"} {
 		if value != "" {
-			put(t, r.eng, uint64(i), "h", value)
+			put(t, r.eng, uint64(i), "g", value)
 		}
 		var got map[string]digestOf
 		if err := json.Unmarshal([]byte(w.command("replica.digest 2.1")), &got); err != nil {
@@ -104,13 +104,13 @@ func TestDenyClient(t *testing.T) {
 	w.add(1)
 	w.command("replica.deny-client true")
 	conn := &fakeConn{}
-	w.handler.serve(conn, packed(t, &wire.Request{Name: wire.RPCGet, AppID: 2, PartitionIndex: 1}, &wire.KeyRequest{Key: enc("h", "s")}))
+	w.handler.serve(conn, packed(t, &wire.Request{Name: wire.RPCGet, AppID: 2, PartitionIndex: 1}, &wire.KeyRequest{Key: enc("g", "s")}))
 	if got := conn.state(t); got != dropped {
 		t.Errorf("a client gets %q", got)
 	}
 	w.command("replica.deny-client false")
 	conn = &fakeConn{}
-	w.handler.serve(conn, packed(t, &wire.Request{Name: wire.RPCGet, AppID: 2, PartitionIndex: 1}, &wire.KeyRequest{Key: enc("h", "s")}))
+	w.handler.serve(conn, packed(t, &wire.Request{Name: wire.RPCGet, AppID: 2, PartitionIndex: 1}, &wire.KeyRequest{Key: enc("g", "s")}))
 	if got := conn.state(t); got != "ERR_OK" {
 		t.Errorf("afterwards a client gets %q", got)
 	}
@@ -224,7 +224,7 @@ func TestHTTP(t *testing.T) {
 	}
 	w.beat()
 	put := &fakeConn{}
-	w.handler.serve(put, packed(t, &wire.Request{Name: wire.RPCPut, AppID: 2, PartitionIndex: 1}, &wire.UpdateRequest{Key: enc("h", "s")}))
+	w.handler.serve(put, packed(t, &wire.Request{Name: wire.RPCPut, AppID: 2, PartitionIndex: 1}, &wire.UpdateRequest{Key: enc("g", "s")}))
 	for _, c := range []struct {
 		path, want string
 		status     int
