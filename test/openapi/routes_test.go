@@ -93,6 +93,7 @@ var jobSpecs = map[string]any{
 	restore.RehearsalKind:   restore.RehearsalSpec{},
 	intake.Kind:             intake.Spec{},
 	admin.SplitKind:         admin.SplitSpec{},
+	admin.CompactKind:       admin.CompactSpec{},
 	verify.Kind:             verify.Spec{},
 	handover.KindSwitchover: handover.Spec{},
 	handover.KindFailover:   handover.Spec{},

@@ -120,6 +120,7 @@ func Open(ctx context.Context, cfg config.Server, log *slog.Logger, build Build)
 	s.openLoads()
 	s.openBackups()
 	s.openRestores()
+	s.openCompactions()
 	if err := s.openMeta(); err != nil {
 		return nil, err
 	}
@@ -310,6 +311,7 @@ func (s *Server) openMeta() (err error) {
 		restore.RehearsalKind: s.rehearsalJobs(), restore.ImportKind: s.importJobs(), verify.Kind: job.Background(&verify.Worker{Find: s.verifier.Find}),
 	}
 	s.jobs[admin.SplitKind] = s.splitJobs()
+	s.jobs[admin.CompactKind] = s.compactionJobs()
 	for _, kind := range []string{handover.KindSwitchover, handover.KindFailover, handover.KindFailback} {
 		s.jobs[kind] = s.handoverJobs(kind)
 	}
