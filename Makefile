@@ -136,6 +136,10 @@ bench-go: ## run the Go benchmarks of all packages
 sim: ## simulate a cluster under faults from SEEDS seeds (default 1000), from SEED on (default 1)
 	GOGC=400 go test -count=1 -timeout 0 -v -run '^(TestSeeds|TestCutsAreNotTorn)$$' ./core/sim -sim.seeds $(SEEDS) -sim.seed $(SEED) -cut.seeds $$(($(SEEDS) / 4)) -cut.seed $(SEED)
 
+.PHONY: sim-splits
+sim-splits: ## like sim, with a partition split in every seed
+	GOGC=400 go test -count=1 -timeout 0 -v -run '^TestSeeds$$' ./core/sim -sim.split -sim.seeds $(SEEDS) -sim.seed $(SEED)
+
 .PHONY: sim-links
 sim-links: ## simulate linked clusters from SEEDS seeds, from SEED on
 	GOGC=400 go test -count=1 -timeout 0 -v -run '^TestSeeds$$' ./duplication/linksim -sim.seeds $(SEEDS) -sim.seed $(SEED)

@@ -148,9 +148,9 @@ func (c *Cluster) leads(id keys.ReplicaID, term uint64, serving bool) {
 const (
 	maxInbox = 4096 + 1024 // from the network, and raft's own
 	maxReads = 8192
-	// maxOwn is how many entries of its own a group may have queued beside the writes: a tick, the table's descriptor, a sweep, and what a seed removes.
+	// maxOwn is how many entries of its own a group may have queued beside the writes: a tick, the table's descriptor, a sweep, what a seed removes, and a step of a split.
 	// Each of them is proposed again only when the last one has ended.
-	maxOwn = 4
+	maxOwn = 5
 )
 
 func (p *Process) checkBounds(g *replica.Group) {
@@ -209,6 +209,9 @@ func stateOf(g *replica.Group) (index uint64, s state, err error) {
 		}
 		s.text = fmt.Sprintf("  %s\n", d)
 		err = v.Engine().OwnRange("", func(name string, value []byte) error {
+			if owner, _ := v.Engine().Owner(); name == "owner" { // each replica purges at its own pace
+				value = fmt.Append(nil, owner.Index, owner.Count, owner.Original, owner.Splits)
+			}
 			s.text += fmt.Sprintf("  %q %x\n", name, value)
 			return nil
 		})

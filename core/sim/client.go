@@ -16,6 +16,7 @@ type Client struct {
 	c       *Cluster
 	id      int
 	table   *Table
+	count   int32                            // of partitions, as far as it knows
 	leaders map[keys.PartitionID]keys.NodeID // as far as it knows
 }
 
@@ -28,7 +29,7 @@ type Table struct {
 
 // NewClient returns a client of a table. Its id is for the history.
 func (c *Cluster) NewClient(id int, t *Table) *Client {
-	return &Client{c: c, id: id, table: t, leaders: map[keys.PartitionID]keys.NodeID{}}
+	return &Client{c: c, id: id, table: t, count: t.Partitions, leaders: map[keys.PartitionID]keys.NodeID{}}
 }
 
 // Times of clients.
@@ -44,7 +45,7 @@ var errTimeout = errors.New("no answer in time")
 func certain(err error) bool {
 	var not *replica.NotLeaderError
 	for _, sure := range []error{
-		replica.ErrBusy, replica.ErrClosed, replica.ErrNoLease, replica.ErrNotReady, replica.ErrAborted, replica.ErrDiskFull, errNotHere,
+		replica.ErrBusy, replica.ErrClosed, replica.ErrNoLease, replica.ErrNotReady, replica.ErrAborted, replica.ErrDiskFull, replica.ErrMoved, errNotHere,
 	} {
 		if errors.Is(err, sure) {
 			return true
@@ -68,8 +69,11 @@ func (cl *Client) attempt(in input, deadline time.Duration, done func(output, bo
 		done(output{}, false)
 		return
 	}
+	if cl.count != cl.table.Partitions && w.Chance(0.2) { // else it goes on with the old count until it is refused
+		cl.count = cl.table.Partitions
+	}
 	row := keys.Encode([]byte(in.key), []byte("s"))
-	p := keys.PartitionID{Table: cl.table.ID, Index: keys.PartitionOf(keys.Hash([]byte(in.key)), cl.table.Partitions)}
+	p := keys.PartitionID{Table: cl.table.ID, Index: keys.PartitionOf(keys.Hash([]byte(in.key)), cl.count)}
 	at := cl.leaders[p]
 	if at == 0 {
 		at = cl.c.ids[w.Rand.IntN(len(cl.c.ids))]
@@ -89,6 +93,9 @@ func (cl *Client) attempt(in input, deadline time.Duration, done func(output, bo
 			cl.leaders[p] = 0
 			done(output{unknown: true}, true)
 			return
+		}
+		if errors.Is(err, replica.ErrMoved) {
+			cl.count = cl.table.Partitions
 		}
 		var not *replica.NotLeaderError
 		cl.leaders[p] = 0
@@ -117,7 +124,7 @@ func (cl *Client) attempt(in input, deadline time.Duration, done func(output, bo
 
 // serve carries out an operation with the production code: the meaning of the call, the evaluation and the replica.
 func (p *Process) serve(id keys.PartitionID, row []byte, in input, reply func(output, error)) {
-	g := p.host.Group(id)
+	g := p.serverFor(id)
 	switch {
 	case g == nil:
 		reply(output{}, errNotHere)
@@ -136,7 +143,7 @@ func (p *Process) get(g *replica.Group, row []byte, reply func(output, error)) {
 	}
 	err := g.TryRead(read)
 	if !errors.Is(err, replica.ErrNoLease) && !errors.Is(err, replica.ErrNotReady) {
-		reply(output{value: string(resp.Value)}, err)
+		reply(output{value: string(resp.Value)}, checkOwned(g, row, err))
 		return
 	}
 	g.Confirm(func(err error) {
@@ -145,7 +152,7 @@ func (p *Process) get(g *replica.Group, row []byte, reply func(output, error)) {
 				resp = wire.ReadResponse{}
 				err = g.ReadApplied(read)
 			}
-			reply(output{value: string(resp.Value)}, err)
+			reply(output{value: string(resp.Value)}, checkOwned(g, row, err))
 		})
 	})
 }

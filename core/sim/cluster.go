@@ -81,13 +81,17 @@ type Cluster struct {
 	lostDisk    bool             // a node has lost its disk, or a part: no other one does before the end of the run
 
 	quietUntil time.Duration // clients begin nothing before
+
+	splits []*splitRun // in progress
 }
 
 // Stats count what a run has seen.
 type Stats struct {
 	Crashes, Starts, Snapshots, Refused int
-	Leaders                             int // terms of groups with a leader that served
-	Digests                             int // compared with that of another replica at the same index
+	Leaders                             int                   // terms of groups with a leader that served
+	Digests                             int                   // compared with that of another replica at the same index
+	Splits                              int                   // that ended
+	SplitCrashes                        [len(splitStages)]int // by stage
 }
 
 // NewCluster starts the nodes of a new cluster.

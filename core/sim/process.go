@@ -52,6 +52,7 @@ type Process struct {
 	stepping bool          // an event for step is on its way
 	logging  bool          // one for stepLog
 	jobs     int           // tasks in StepJob
+	filling  bool          // an event that fills children is on its way
 	asking   bool          // a roll call is under way
 	askNext  time.Duration
 	beating  bool // a heartbeat is under way
@@ -271,6 +272,9 @@ func (p *Process) step() {
 	if again {
 		p.kick()
 	}
+	if applied {
+		p.watchSplits()
+	}
 	p.check()
 }
 
@@ -308,6 +312,8 @@ func (p *Process) stepLog() {
 // upkeep is what happens every second.
 func (p *Process) upkeep() {
 	p.host.StepMaintain()
+	p.purge()
+	p.watchSplits()
 	for range 8 {
 		if !p.shared.Step() {
 			break
@@ -384,6 +390,7 @@ func (p *Process) stepMember() {
 func (p *Process) obey() {
 	for p.data.Obey() {
 	}
+	p.watchSplits()
 }
 
 // caller makes a process's calls to other nodes.

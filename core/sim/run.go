@@ -25,6 +25,8 @@ type Plan struct {
 	Verbose io.Writer // gets the trace as it grows, nil = nobody
 	// Faults are the kinds that happen, by name; none = the seed chooses.
 	Faults []string
+	// Splits is how often the table is split during the run.
+	Splits int
 	// Actors are added to those that every run has; they are made anew for each run.
 	Actors func(c *Cluster) []Actor
 }
@@ -53,6 +55,7 @@ const replicas = 3
 const (
 	settleLimit = 20 * time.Second // for a new cluster to serve
 	recoverIn   = 30 * time.Second // for one without faults to serve again, with all its replicas
+	splitLimit  = 90 * time.Second // for all splits, without faults
 	auditLimit  = 60 * time.Second
 )
 
@@ -111,6 +114,7 @@ type runner struct {
 	load      *Load
 	faults    *Faults
 	recovered time.Duration
+	splits    int // that have not ended
 }
 
 func (r *runner) run() {
@@ -123,6 +127,8 @@ func (r *runner) run() {
 	r.load.Start(c)
 	r.faults = NewFaults(w, r.plan.Faults...)
 	r.faults.Start(c)
+	r.splits = r.plan.Splits
+	r.split(table)
 	if r.plan.Actors != nil {
 		for _, a := range r.plan.Actors(c) {
 			a.Start(c)
@@ -135,6 +141,19 @@ func (r *runner) run() {
 	if w.Err() == nil {
 		r.audit()
 	}
+}
+
+// split splits the table after a while, again and again as the plan says.
+func (r *runner) split(table *Table) {
+	if r.splits == 0 {
+		return
+	}
+	r.w.After(r.w.Between(0, 6*time.Second), func() {
+		r.c.Split(table, func() {
+			r.splits--
+			r.split(table)
+		})
+	})
 }
 
 func (r *runner) await(limit time.Duration, what string, ok func() (string, bool)) bool {
@@ -202,6 +221,10 @@ func (r *runner) recover(table *Table) {
 		return
 	}
 	r.recovered = r.w.Now() - began
+	if r.plan.Splits > 0 {
+		r.await(splitLimit, "the end of the splits", func() (string, bool) { return c.splitStatus(table), r.splits == 0 })
+		r.await(recoverIn, "the purge on all nodes", func() (string, bool) { return c.purged(table) })
+	}
 	r.await(recoverIn, "full strength after the last fault", func() (string, bool) { return c.whole(table) })
 }
 

@@ -23,6 +23,7 @@ var (
 	traceFlag  = flag.Bool("sim.trace", false, "print the whole trace of each seed")
 	workerFlag = flag.Bool("sim.worker", false, "run seeds that come on standard input")
 	faultsFlag = flag.String("sim.faults", "", "only these kinds of faults, with commas between them; none = the seed chooses")
+	splitFlag  = flag.Bool("sim.split", false, "split the table in every seed, not only in every third")
 	wantFlag   = flag.String("sim.want", "", "stop at the first failure that one of these checkers finds; without one the test fails (used for planted faults)")
 )
 
@@ -49,7 +50,7 @@ func TestMain(m *testing.M) {
 }
 
 func runSeed(seed uint64) report {
-	res := Run(Plan{Seed: seed, Faults: onlyFaults()})
+	res := Run(planOf(seed))
 	r := report{Stats: res.Stats, Faults: res.Faults, Done: res.Done, Unknown: res.Unknown, Failed: res.Failed, Recovered: res.Recovered}
 	if f, ok := res.Err.(*Failure); ok {
 		r.Checker, r.Failure = f.Checker, f.Error()
@@ -60,6 +61,18 @@ func runSeed(seed uint64) report {
 	return r
 }
 
+// planOf splits the table in every third seed, twice in a row in some.
+func planOf(seed uint64) Plan {
+	p := Plan{Seed: seed, Faults: onlyFaults()}
+	if *splitFlag || seed%3 == 0 {
+		p.Splits = 1
+		if seed%5 == 0 {
+			p.Splits = 2
+		}
+	}
+	return p
+}
+
 func onlyFaults() []string {
 	if *faultsFlag == "" {
 		return nil
@@ -68,12 +81,17 @@ func onlyFaults() []string {
 }
 
 // again is the command that repeats a seed.
-func again(seed uint64) string { return fmt.Sprintf("make sim SEEDS=1 SEED=%d", seed) }
+func again(seed uint64) string {
+	if *splitFlag {
+		return fmt.Sprintf("make sim-splits SEEDS=1 SEED=%d", seed)
+	}
+	return fmt.Sprintf("make sim SEEDS=1 SEED=%d", seed)
+}
 
 func TestSeeds(t *testing.T) {
 	total, ran := report{Faults: map[string]int{}}, 0
 	failed := map[uint64]report{}
-	args := []string{"-sim.worker", fmt.Sprintf("-sim.tail=%d", *tailFlag), "-sim.faults=" + *faultsFlag}
+	args := []string{"-sim.worker", fmt.Sprintf("-sim.tail=%d", *tailFlag), "-sim.faults=" + *faultsFlag, fmt.Sprint("-sim.split=", *splitFlag)}
 	err := seeds.Run(t.Context(), *seedFlag, *seedsFlag, args, func(seed uint64, r report, died error) (more bool) {
 		if died != nil {
 			r = report{Checker: CheckInvariants, Failure: fmt.Sprintf("%s: the process died: %v", CheckInvariants, died)}
@@ -139,6 +157,10 @@ func (r *report) add(o *report) {
 	r.Stats.Refused += o.Stats.Refused
 	r.Stats.Leaders += o.Stats.Leaders
 	r.Stats.Digests += o.Stats.Digests
+	r.Stats.Splits += o.Stats.Splits
+	for i, n := range o.Stats.SplitCrashes {
+		r.Stats.SplitCrashes[i] += n
+	}
 	r.Recovered = max(r.Recovered, o.Recovered)
 	for name, n := range o.Faults {
 		r.Faults[name] += n
@@ -152,6 +174,9 @@ func (r *report) mustCover(t *testing.T) {
 			t.Errorf("the fault %q never happened", k.Name)
 		}
 	}
+	if i := slices.Index(r.Stats.SplitCrashes[:], 0); i >= 0 {
+		t.Errorf("no node crashed at the stage %q of a split", splitStages[i])
+	}
 	if r.Stats.Snapshots == 0 || r.Stats.Crashes == 0 || r.Unknown == 0 || r.Stats.Digests == 0 {
 		t.Errorf("no snapshots, crashes, unknown outcomes or compared replicas: %+v", r)
 	}
@@ -164,8 +189,8 @@ func TestSameSeedSameTrace(t *testing.T) {
 		n = 3
 	}
 	for seed := *seedFlag; seed < *seedFlag+n; seed++ {
-		first := Run(Plan{Seed: seed})
-		second := Run(Plan{Seed: seed})
+		first := Run(planOf(seed))
+		second := Run(planOf(seed))
 		if first.Hash != second.Hash || first.Lines != second.Lines {
 			t.Errorf("seed %d: %d lines with hash %x, then %d with %x; compare two runs of: go test ./core/sim -run TestOneSeed -sim.trace -sim.seed %d",
 				seed, first.Lines, first.Hash, second.Lines, second.Hash, seed)
@@ -175,7 +200,7 @@ func TestSameSeedSameTrace(t *testing.T) {
 
 // TestOneSeed runs the seed of -sim.seed in this process, for people who look into it.
 func TestOneSeed(t *testing.T) {
-	p := Plan{Seed: *seedFlag, Faults: onlyFaults()}
+	p := planOf(*seedFlag)
 	if *traceFlag {
 		p.Verbose = os.Stdout
 	}

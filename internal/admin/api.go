@@ -117,6 +117,8 @@ type Table struct {
 	ReadOnly   string            `json:"read_only,omitempty"` // why clients may not write; absent if they may
 	// When the table was restored. It overrides other clusters for rows written up to then.
 	Restored *time.Time `json:"restored,omitempty"`
+	// The count before the first split; absent if there was none.
+	OriginalPartitions int `json:"original_partitions,omitempty"`
 	// The phase of a running partition split: preparing, dividing or purging.
 	Split string `json:"split,omitempty"`
 }
