@@ -169,6 +169,7 @@ soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERI
 	$(MAKE) torture MINUTES=30
 	go run ./test/torture -loads 5
 	go run ./test/torture -follows 5
+	go run ./test/torture -splits 5
 	$(MAKE) sim SEEDS=$(SOAKSEEDS)
 	$(MAKE) sim-links SEEDS=$(LINKSEEDS)
 	$(MAKE) overload

@@ -98,6 +98,8 @@ func (sp *splitter) reconcile(tx *tx, t *metaapi.Table) {
 	if pending, _ := sp.pending(t); len(pending) > 0 || t.Split.Paused && t.Split.Phase == metaapi.SplitPreparing {
 		return
 	}
+	// gofail: var crashBeforeSplitPhase struct{}
+	// crash()
 	next, split := *t, *t.Split
 	next.Split = &split
 	switch split.Phase {

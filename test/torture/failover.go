@@ -49,7 +49,7 @@ func measureFailover(ctx context.Context, dir string, tries int, out io.Writer) 
 		return err
 	}
 	defer func() { err = errors.Join(err, cl.Close()) }()
-	p := newProbes(table)
+	p := newProbes(table, table.Partitions())
 	p.pause = failoverProbe
 	loading, stop := context.WithCancel(ctx)
 	var work sync.WaitGroup

@@ -69,6 +69,7 @@ func decks() []deck {
 			cards: []card{
 				{"move a leader", moveLeader}, {"move a leader", moveLeader}, {"move a replica", moveReplica},
 				{"drain a node", drainNode}, {"a table comes and goes", tableComesAndGoes},
+				{"split the table", splitTable}, {"split the table", splitTable},
 			},
 		},
 	}

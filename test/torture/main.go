@@ -3,6 +3,7 @@
 //	go run ./test/torture -minutes 20 -seed 7     # faults, and a checked history
 //	go run ./test/torture -failover 100           # for how long a partition takes no writes after kill -9 of its leader
 //	go run ./test/torture -loads 5                # kill -9 of all nodes at each step of a bulk load
+//	go run ./test/torture -splits 5               # the same at each step of a partition split
 //	go run ./test/torture -follows 5              # the same to a cluster that takes in what a linked one has loaded
 //
 // What it breaks, and how, is in docs/testing.md. It works in a directory of its own, which it keeps when something was wrong.
@@ -35,6 +36,7 @@ type plan struct {
 	failover int
 	loads    int
 	follows  int
+	splits   int
 	race     bool
 }
 
@@ -61,13 +63,14 @@ func parse(args []string) (p plan, err error) {
 	flags.BoolVar(&p.race, "race", false, "build the server with the race detector")
 	flags.IntVar(&p.failover, "failover", 0, "measure so many failovers instead")
 	flags.IntVar(&p.loads, "loads", 0, "break bulk loads at each of their steps instead, so many times")
+	flags.IntVar(&p.splits, "splits", 0, "break partition splits at each of their steps instead, so many times")
 	flags.IntVar(&p.follows, "follows", 0, "break bulk loads in a cluster that gets them by a link instead, so many times")
 	flags.DurationVar(&p.bound, "bound", 10*time.Second, "how soon every partition must take writes after the last fault")
 	if err := flags.Parse(args); err != nil {
 		return p, err
 	}
-	if p.minutes <= 0 || p.failover < 0 || p.loads < 0 || p.follows < 0 || flags.NArg() > 0 {
-		return p, errors.New("-minutes must be above 0, -failover, -loads and -follows not below, and there are no arguments")
+	if p.minutes <= 0 || p.failover < 0 || p.loads < 0 || p.splits < 0 || p.follows < 0 || flags.NArg() > 0 {
+		return p, errors.New("-minutes must be above 0, -failover, -loads, -splits and -follows not below, and there are no arguments")
 	}
 	if p.seed == 0 {
 		p.seed = uint64(time.Now().UnixNano())
@@ -101,6 +104,9 @@ func (p plan) act(ctx context.Context, out io.Writer) error {
 	}
 	if p.loads > 0 {
 		return breakLoads(ctx, p.dir, p.loads, out)
+	}
+	if p.splits > 0 {
+		return breakSplits(ctx, p.dir, p.splits, out)
 	}
 	if p.follows > 0 {
 		return breakFollows(ctx, p.dir, p.follows, out)

@@ -39,8 +39,9 @@ const (
 	minOutage  = 200 * time.Millisecond
 )
 
-func newProbes(table *client.Table) *probes {
-	p := &probes{table: table, pause: probePause, ok: make([]probed, table.Partitions()), news: make(chan struct{})}
+// newProbes probes each partition that the table has once it is split into so many.
+func newProbes(table *client.Table, partitions int) *probes {
+	p := &probes{table: table, pause: probePause, ok: make([]probed, partitions), news: make(chan struct{})}
 	for i := range p.ok {
 		p.ok[i] = probed{time.Now(), time.Now()}
 	}

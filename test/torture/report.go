@@ -28,12 +28,13 @@ type Report struct {
 	Checked    int    `json:"checked"`        // operations in histories that were checked
 	Replicas   int    `json:"replicas_compared"`
 
-	Kills   int                    `json:"kills"` // crash points among them
-	Pauses  int                    `json:"pauses"`
-	AllDown int                    `json:"all_down"`
-	Faults  map[string]int         `json:"faults"`
-	Points  map[string]*PointTally `json:"crash_points"`
-	Network NetCounts              `json:"network"`
+	Kills      int                    `json:"kills"` // crash points among them
+	Pauses     int                    `json:"pauses"`
+	AllDown    int                    `json:"all_down"`
+	Faults     map[string]int         `json:"faults"`
+	Partitions int                    `json:"partitions"` // of the table, at the end
+	Points     map[string]*PointTally `json:"crash_points"`
+	Network    NetCounts              `json:"network"`
 
 	Recoveries []float64          `json:"recovery_seconds"` // from the end of the last fault until every partition took a write
 	Outages    map[string]Summary `json:"unavailable_seconds"`

@@ -57,7 +57,7 @@ const (
 	tortureNodes      = 4
 	tortureReplicas   = 3
 	tortureTable      = "torture"
-	torturePartitions = 8
+	torturePartitions = 4 // before splits
 	stopTime          = 30 * time.Second
 )
 
@@ -107,7 +107,7 @@ func torture(ctx context.Context, o Options) (_ *Report, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, r.hot.close()) }()
-	r.load, r.probes, r.tableID = newLoad(table), newProbes(table), info.ID
+	r.load, r.probes, r.tableID = newLoad(table), newProbes(table, o.mostPartitions()), info.ID
 	r.report.Started = r.load.start
 	r.suffer(ctx)
 	return r.conclude(ctx)
@@ -219,6 +219,12 @@ func (r *run) recover(ctx context.Context) bool {
 func (r *run) conclude(ctx context.Context) (*Report, error) {
 	r.complain(r.load.finish(ctx)...)
 	r.complain(r.hot.finish(ctx)...)
+	if err := harness.Eventually(ctx, splitTime, func(ctx context.Context) (err error) {
+		r.report.Partitions, err = r.cluster.splitsEnded(ctx, tortureTable)
+		return err
+	}); err != nil {
+		r.complain(err.Error())
+	}
 	compared, problems, err := r.cluster.compareReplicas(ctx, r.tableID, tortureReplicas)
 	if err != nil {
 		problems = append(problems, fmt.Sprintf("the replicas could not be compared: %v", err))

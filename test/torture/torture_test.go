@@ -46,9 +46,9 @@ func TestTorture(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("report: %d operations completed, %d unknown, %d failed for certain; %d kills, %d pauses, all down %d times; serving again after %.1f s, worst outage of a partition %.1f s; %d replicas equal",
+	t.Logf("report: %d operations completed, %d unknown, %d failed for certain; %d kills, %d pauses, all down %d times; serving again after %.1f s, worst outage of a partition %.1f s; %d replicas of %d partitions equal",
 		report.Operations.Done, report.Operations.Unknown, report.Operations.Failed, report.Kills, report.Pauses, report.AllDown,
-		summarize(report.Recoveries).Max, report.Outages[tortureTable].Max, report.Replicas)
+		summarize(report.Recoveries).Max, report.Outages[tortureTable].Max, report.Replicas, report.Partitions)
 	var text strings.Builder
 	report.print(&text)
 	t.Log(text.String())
@@ -71,7 +71,7 @@ func demand(t *testing.T, r *Report, least Least) {
 	if share := float64(unknown) / float64(max(1, done+unknown)); share >= 0.05 {
 		t.Errorf("%.1f %% of the outcomes are unknown, want less than 5 %%", 100*share)
 	}
-	if want := tortureReplicas * torturePartitions; r.Replicas < want {
+	if want := tortureReplicas * max(torturePartitions, r.Partitions); r.Replicas < want {
 		t.Errorf("%d replicas were compared, want %d", r.Replicas, want)
 	}
 }
@@ -299,7 +299,7 @@ func TestCrashPointsAreUsed(t *testing.T) {
 		t.Fatal(err)
 	}
 	known := map[string]bool{clockShift: true}
-	for _, list := range [][]string{busyPoints, quietPoints, controlPoints, movePoints, leaderPoints, idlePoints, loadPoints} {
+	for _, list := range [][]string{busyPoints, quietPoints, controlPoints, movePoints, leaderPoints, idlePoints, loadPoints, splitPoints} {
 		for _, p := range list {
 			known[p] = true
 		}
@@ -367,5 +367,15 @@ func TestRecoveryIsCountedFromTheFault(t *testing.T) {
 	}
 	if took := p.after(at(20)); took != 0 {
 		t.Errorf("recovered after %s, want at once", took)
+	}
+}
+
+// All nodes die at each stage of a partition split, under load.
+func TestSplitsAreBroken(t *testing.T) {
+	var out strings.Builder
+	err := breakSplits(t.Context(), t.TempDir(), 1, &out)
+	t.Log("\n" + out.String())
+	if err != nil {
+		t.Fatal(err)
 	}
 }

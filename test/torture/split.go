@@ -1,0 +1,185 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/harness"
+	"github.com/pegasuskv/pegasus/internal/retry"
+)
+
+// splitPoints are the crash points of a partition split, in the order in which it gets to them.
+var splitPoints = []string{
+	"crashInReplicaCreation", "crashBeforeSplitPhase", "crashAfterSplit", "crashAfterSplitCheckpoint", "crashAfterSnapshotSwap",
+	"crashAfterBirth", "crashInPurge",
+}
+
+const (
+	splitTime = 2 * time.Minute // by then a split must have ended, whatever died
+	splitRows = 200             // written before a split, and never again
+)
+
+// splitTable doubles the partitions of the tortured table, amid the faults of the other decks. It is
+// refused while a partition is not healthy.
+func splitTable(ctx context.Context, r *run, _ *rand.Rand) string {
+	ctx, cancel := context.WithTimeout(ctx, operatorTime)
+	defer cancel()
+	parts, err := r.cluster.admin.Partitions(ctx, tortureTable)
+	if err != nil || len(parts) == 0 || len(parts) >= r.opts.mostPartitions() {
+		return outcome(fmt.Sprintf("stays at %d partitions", len(parts)), err)
+	}
+	spec := admin.SplitSpec{Table: tortureTable, Partitions: 2 * len(parts)}
+	err = harness.Eventually(ctx, operatorTime, func(ctx context.Context) error {
+		_, err := r.cluster.admin.PlanSplit(ctx, spec.Table, spec.Partitions)
+		return err
+	})
+	if err == nil {
+		_, err = r.cluster.admin.CreateJob(ctx, "", admin.SplitKind, spec)
+	}
+	return outcome(fmt.Sprintf("into %d partitions", spec.Partitions), err)
+}
+
+// mostPartitions is where splits of the tortured table end.
+func (o *Options) mostPartitions() int {
+	if o.Duration < 5*time.Minute {
+		return 2 * torturePartitions
+	}
+	return 8 * torturePartitions
+}
+
+// splitsEnded returns the table's partition count, or an error while a split is running.
+func (c *cluster) splitsEnded(ctx context.Context, table string) (partitions int, err error) {
+	jobs, err := c.admin.Jobs(ctx)
+	if err != nil {
+		return 0, err
+	}
+	for i := range jobs {
+		if j := &jobs[i]; j.Kind == admin.SplitKind && !j.Ended() {
+			return 0, fmt.Errorf("job %s has not ended: %s: %s", j.ID, j.State, j.Why)
+		}
+	}
+	parts, err := c.admin.Partitions(ctx, table)
+	return len(parts), err
+}
+
+// breakSplits splits one table after the other under load. Each time, every node dies at another
+// crash point if it gets there.
+func breakSplits(ctx context.Context, dir string, rounds int, out io.Writer) error {
+	c, err := startCluster(ctx, clusterOptions{dir: dir, nodes: 3, points: true})
+	if err != nil {
+		return err
+	}
+	defer c.stop()
+	for round := range rounds {
+		for _, point := range splitPoints {
+			began := time.Now()
+			deaths, done, err := c.breakSplit(ctx, strings.ToLower(fmt.Sprintf("%s_%d", point, round)), point)
+			if err == nil && deaths == 0 {
+				err = errors.New("no split gets there")
+			}
+			if err != nil {
+				return fmt.Errorf("split that dies at %s: %w", point, err)
+			}
+			fmt.Fprintf(out, "%-28s %d deaths, %4.1f s, %d operations are linearizable\n", point, deaths, time.Since(began).Seconds(), done)
+		}
+	}
+	return nil
+}
+
+func (c *cluster) breakSplit(ctx context.Context, name, point string) (deaths int, operations int64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, splitTime)
+	defer cancel()
+	cl, table, err := c.openTable(ctx, name, 2)
+	if err != nil {
+		return 0, 0, err
+	}
+	defer func() { err = errors.Join(err, cl.Close()) }()
+	for i := range splitRows {
+		if err := harness.Eventually(ctx, splitTime, func(ctx context.Context) error { return table.Set(ctx, loadRow(i), rowSort, loadRow(i)) }); err != nil {
+			return 0, 0, err
+		}
+	}
+	var plan admin.SplitPlan
+	if err := harness.Eventually(ctx, splitTime, func(ctx context.Context) (err error) {
+		plan, err = c.admin.PlanSplit(ctx, name, 4)
+		return err
+	}); err != nil {
+		return 0, 0, err
+	}
+
+	load := newLoad(table)
+	loading, stop := context.WithCancel(ctx)
+	var work sync.WaitGroup
+	work.Go(func() { load.run(loading, uint64(plan.TableID)) })
+	deaths, err = c.outliveSplit(ctx, name, point)
+	stop()
+	work.Wait()
+	if err != nil {
+		return deaths, 0, err
+	}
+	problems := load.finish(ctx)
+	compared, unequal, err := c.compareReplicas(ctx, plan.TableID, 3)
+	if problems = append(problems, unequal...); compared != 3*4 {
+		problems = append(problems, fmt.Sprintf("%d replicas were compared, want 12", compared))
+	}
+	if len(problems) > 0 {
+		err = errors.Join(err, errors.New(strings.Join(problems, "; ")))
+	}
+	err = errors.Join(err, checkSplitRows(ctx, table))
+	return deaths, load.counts.read().Done, errors.Join(err, cl.DropTable(ctx, name, client.DropOptions{KeepData: time.Second}))
+}
+
+// outliveSplit runs a split, and starts the nodes that die.
+func (c *cluster) outliveSplit(ctx context.Context, name, point string) (deaths int, err error) {
+	if err := c.aim(ctx, point); err != nil {
+		return 0, err
+	}
+	for {
+		for _, n := range c.nodes {
+			if !n.Alive() {
+				deaths++
+				if err := n.Start(); err != nil {
+					return deaths, err
+				}
+			}
+		}
+		asking, cancel := context.WithTimeout(ctx, lookTime)
+		j, err := c.admin.CreateJob(asking, name, admin.SplitKind, admin.SplitSpec{Table: name, Partitions: 4}) // or the one with this id
+		cancel()
+		switch {
+		case j.Phase == "done":
+			return deaths, c.mend(ctx)
+		case j.Ended():
+			return deaths, fmt.Errorf("%s: %s", j.Phase, j.Why)
+		case retry.Sleep(ctx, 50*time.Millisecond) != nil:
+			return deaths, fmt.Errorf("%w; the job is at: %s: %s, last error %w", context.Cause(ctx), j.State, j.Why, err)
+		}
+	}
+}
+
+// checkSplitRows scans the table: each of the first rows must be there exactly once.
+func checkSplitRows(ctx context.Context, table *client.Table) error {
+	seen := map[string]int{}
+	for row, err := range table.ScanAll(ctx, client.ScanOptions{}) {
+		if err != nil {
+			return err
+		}
+		if string(row.HashKey) == string(row.Value) {
+			seen[string(row.Value)]++
+		}
+	}
+	for i := range splitRows {
+		if n := seen[string(loadRow(i))]; n != 1 {
+			return fmt.Errorf("a scan finds %s %d times", loadRow(i), n)
+		}
+	}
+	return nil
+}
