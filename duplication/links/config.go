@@ -34,7 +34,7 @@ type InboundConfig struct {
 	Source      Cluster `json:"source"`
 	SourceTable string  `json:"source_table"`
 	// SourceTableID and SourcePartitions are what the source's control plane said of the table when the link was applied: positions are kept
-	// by that id, and rows are distributed by that count. A table that is made anew at the source has another id, and needs a seed.
+	// by that id, and rows are distributed by that count until the stream says that the source has split. A table that is made anew at the source has another id, and needs a seed.
 	SourceTableID    int32 `json:"source_table_id"`
 	SourcePartitions int32 `json:"source_partitions"`
 

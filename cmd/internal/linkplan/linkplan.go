@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -216,7 +217,9 @@ func (p *Planner) receive(ctx context.Context, out *Plan, s, remote *site, part 
 	old, isKnown := known[name]
 	isKnown = isKnown && old.Inbound != nil
 	if remote.err == nil {
-		config.SourceTableID, config.SourcePartitions = far.ID, int32(far.Partitions)
+		if !p.remembered(&config, old) || !splitSince(&config, far) {
+			config.SourceTableID, config.SourcePartitions = far.ID, int32(far.Partitions)
+		}
 	} else if !p.remembered(&config, old) {
 		out.fail(name, "%v: the target needs the ID and partition count of the source table", remote.err)
 	} else {
@@ -230,6 +233,13 @@ func (p *Planner) receive(ctx context.Context, out *Plan, s, remote *site, part 
 			part.RemoteTable, remote.cluster.Name, s.cluster.Name)
 	}
 	return &admin.LinkInbound{Source: part.RemoteTable, Config: links.Encode(&config), Points: config.Mode == links.Consistent}
+}
+
+// splitSince reports whether the source's table is the one that a link knows, and has split since.
+// The link keeps its count then: the target may not have applied the split yet.
+func splitSince(config *links.InboundConfig, far admin.Table) bool {
+	return config.SourceTableID == far.ID && stream.SplitsTo(int32(far.OriginalPartitions), config.SourcePartitions) &&
+		stream.SplitsTo(config.SourcePartitions, int32(far.Partitions))
 }
 
 // remembered takes over what an applied link knows of its source's table.

@@ -17,21 +17,17 @@ import (
 // splitLinksTimeout bounds one request to a control plane, and the growth of one topic.
 const splitLinksTimeout = 10 * time.Second
 
-// splitLinks does for a split job what the table's links need.
-type splitLinks struct{ control *admin.HTTP }
-
-func (s *Server) splitLinks() splitLinks { return splitLinks{s.control(splitLinksTimeout)} }
-
-// CheckSplit returns the reason why the table's links do not allow a split now, or nil.
-func (l splitLinks) CheckSplit(ctx context.Context, table metaapi.Table, _ int32) error {
+// checkSplitLinks returns the reason why the table's links do not allow a split now, or nil.
+func (s *Server) checkSplitLinks(ctx context.Context, table metaapi.Table, _ int32) error {
 	if !table.Linked {
 		return nil
 	}
-	list, err := l.control.Links(ctx)
+	control := s.control(splitLinksTimeout)
+	list, err := control.Links(ctx)
 	if err != nil {
 		return fmt.Errorf("read the links of table %s: %w", table.Name, err)
 	}
-	remotes, err := l.control.Remotes(ctx)
+	remotes, err := control.Remotes(ctx)
 	if err != nil {
 		return fmt.Errorf("read the remote clusters: %w", err)
 	}
@@ -67,8 +63,8 @@ func checkLinkForSplit(ctx context.Context, k *admin.Link, remote admin.Remote) 
 	return nil
 }
 
-// GrowTopics gives every topic that the table publishes to at least count partitions.
-func (splitLinks) GrowTopics(ctx context.Context, table metaapi.Table, count int32) (err error) {
+// growTopics gives every topic that the table publishes to at least count partitions.
+func growTopics(ctx context.Context, table metaapi.Table, count int32) (err error) {
 	for _, s := range table.Streams {
 		if !s.Standing {
 			err = errors.Join(err, growTopic(ctx, &s, int(count)))

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"encoding/json"
 
 	"github.com/pegasuskv/pegasus/bulkload/intake"
@@ -15,12 +14,12 @@ import (
 func (s *Server) splitJobs() *job.BackgroundRunner {
 	return job.Background(&splitjob.Worker{
 		Control:    func() splitjob.Control { return s.meta },
-		GrowTopics: func(context.Context, metaapi.Table, int32) error { return nil },
+		GrowTopics: growTopics,
 	})
 }
 
 func (s *Server) splitChecks() meta.SplitChecks {
-	return meta.SplitChecks{Blocks: loadsInto}
+	return meta.SplitChecks{Blocks: loadsInto, Links: s.checkSplitLinks}
 }
 
 // loadsInto reports whether a job is a bulk load into a table. Its files are built for the table's
