@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 
@@ -118,7 +119,7 @@ func (c cluster) TurnLink(ctx context.Context, name string, q admin.TurnQuery) e
 			return
 		}
 		if q.Turn == admin.TurnLeft { // handover.T1
-			if rows, err := w.from.Rows(w.from.table); err == nil {
+			if rows, err := w.from.Rows(w.from.table); err == nil && !w.from.dividing() {
 				c.x.checkAcknowledged(CheckDrained, w.to, w.from, rows)
 			}
 		}
@@ -138,9 +139,7 @@ func (c cluster) GiveUp(ctx context.Context, name string, givenUp bool, _, _ str
 			w.givenUp, w.givenUps = "the source is fenced off", c.x.number()
 		} else if !givenUp && w.givenUp != "" {
 			w.givenUp, w.seed = "", c.x.number()
-			for _, p := range w.pairs() {
-				delete(c.x.ended, p)
-			}
+			maps.DeleteFunc(c.x.ended, func(p pair, _ int32) bool { return p.way == w })
 		}
 	})
 }
@@ -172,7 +171,7 @@ func (c cluster) End(ctx context.Context, q export.EndQuery) error {
 	err := c.site.exports.End(ctx, q)
 	for _, w := range c.x.ways {
 		if err == nil && w.to == c.site && w.from.id == q.Source.Cluster {
-			c.x.ended[pair{w, q.Source, q.Partition.Partition}] = true
+			c.x.ended[pair{w, q.Source, q.Partition.Partition}] = q.Count
 		}
 	}
 	return err

@@ -28,11 +28,13 @@ var disasters = []disaster{
 		return func() { x.rebuild(s, backup) }
 	}},
 	{"roll the disks back", func(x *world, s *site) func() {
-		image := s.TakeImage()
+		image, count := s.TakeImage(), s.table.Partitions
 		return func() {
 			s.RollBack(image)
+			s.table.Partitions, s.down = count, true
 			x.later(x.downtime(), func() {
 				x.restarted = hlc.Of(s.All()[0].Wall())
+				s.down = false
 				s.Heal()
 			})
 		}
@@ -61,23 +63,30 @@ func (x *world) planDisaster() {
 	d, s := disasters[x.Rand.IntN(len(disasters))], x.sites[0]
 	x.res.Upset += fmt.Sprintf("%s (%s), ", d.name, x.direction)
 	x.later(x.Between(time.Second, 3*time.Second), func() {
-		strike := d.prepare(x, s)
-		x.later(x.Between(2*time.Second, 6*time.Second), func() {
-			x.when(x.anyHeld, func() {
-				x.Trace.Printf("cluster %d: %s", s.id, d.name)
-				x.struck = true
-				s.faults.Stop()
-				for _, w := range x.ways {
-					w.upset = true
-				}
-				clear(s.had)
-				strike()
+		x.when(x.anySplit, func() {
+			strike := d.prepare(x, s)
+			x.later(x.Between(2*time.Second, 6*time.Second), func() {
+				x.when(x.anyHeld, func() { x.strike(s, d.name, strike) })
 			})
 		})
 	})
 }
 
+func (x *world) strike(s *site, name string, cause func()) {
+	x.Trace.Printf("cluster %d: %s", s.id, name)
+	x.struck = true
+	s.faults.Stop()
+	for _, w := range x.ways {
+		w.upset = true
+	}
+	clear(s.had)
+	cause()
+}
+
 func (x *world) anyHeld() string {
+	if x.sites[0].splitting { // core/sim would continue it on the replaced cluster
+		return x.anySplit()
+	}
 	if slices.ContainsFunc(x.ways, (*way).held) {
 		return "a link that is paused or removed"
 	}
@@ -121,7 +130,7 @@ func (x *world) replaceTable(s *site, t *sim.Table, backup map[string]sim.Row) {
 	s.unlinked = true
 	s.Described()
 	x.when(func() string { return s.restore(t, backup) }, func() {
-		s.table, s.unlinked = t, false
+		s.table, s.unlinked, s.linkedAt = t, false, t.Partitions
 		s.out.generation++
 		clear(s.has)
 		for _, w := range x.ways {

@@ -15,6 +15,10 @@
 // their stored state.
 // Some runs with two clusters have a switchover instead.
 //
+// Under a Profile with splits, tables at either end double their partitions meanwhile: during the
+// initial sync or a resync, twice behind a paused link, or before a rollback that undoes it
+// (split.go). A split is no cause for a resync.
+//
 // The checkers are those of core/sim, and:
 //
 //   - converged: all tables have equal digests, including timetags and excluding tombstones and

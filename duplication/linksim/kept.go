@@ -28,7 +28,7 @@ func (x *world) checkKept(s *site) {
 		return
 	}
 	rows, err := s.Rows(s.table)
-	if err != nil {
+	if err != nil || s.dividing() {
 		return // some partition has no leader: the next look compares with the same rows
 	}
 	for _, key := range slices.Sorted(maps.Keys(s.had)) {

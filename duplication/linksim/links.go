@@ -48,7 +48,7 @@ func (w *way) String() string { return fmt.Sprintf("%d to %d", w.from.id, w.to.i
 
 func (w *way) config() links.InboundConfig {
 	t := w.from.table
-	return links.InboundConfig{SourceTable: t.Name, SourceTableID: t.ID, SourcePartitions: t.Partitions, Both: true, OnExisting: links.Merge}
+	return links.InboundConfig{SourceTable: t.Name, SourceTableID: t.ID, SourcePartitions: w.from.linkedAt, Both: true, OnExisting: links.Merge}
 }
 
 // stopped says why the target applies nothing, "" if it does.
@@ -107,16 +107,20 @@ func (x *world) describe(s *site, t *metaapi.Table) {
 
 // unseeded says what is missing until a way goes on in its stream, "" = nothing.
 func (x *world) unseeded(w *way) string {
-	for _, p := range w.pairs() {
-		g, _ := w.to.leader(p.holder)
+	for holder := range w.to.table.Partitions {
+		g, _ := w.to.leader(holder)
 		if g == nil {
-			return fmt.Sprintf("partition %d of cluster %d is not served", p.holder, w.to.id)
+			return fmt.Sprintf("partition %d of cluster %d is not served", holder, w.to.id)
 		}
 		seeds := g.Seeds()
-		i := slices.IndexFunc(seeds, func(s stream.Seeding) bool { return s.Source == p.source })
-		at, _, _ := g.Position(p.source)
-		if i < 0 || !seeds[i].Done || seeds[i].Number < w.seed || seeds[i].Yield < w.yield || at.Ended() || at.Generation != w.from.out.generation {
-			return fmt.Sprintf("partition %d of cluster %d waits for a seed of partition %s; %s", p.holder, w.to.id, p.source, x.states())
+		for _, p := range w.covering(holder, seeds) {
+			source := w.from.source(p)
+			i := slices.IndexFunc(seeds, func(s stream.Seeding) bool { return s.Source == source })
+			at, _, _ := g.Position(source)
+			if i < 0 || !seeds[i].Done || seeds[i].MissedSplit || seeds[i].Number < w.seed || seeds[i].Yield < w.yield ||
+				at.Ended() || at.Generation != w.from.out.generation {
+				return fmt.Sprintf("partition %d of cluster %d waits for a seed of partition %s; %s", holder, w.to.id, source, x.states())
+			}
 		}
 	}
 	return ""
@@ -127,7 +131,11 @@ func (x *world) upset() {
 	if x.disaster {
 		x.planDisaster()
 	}
-	if !x.failover && !x.switchover && x.Chance(0.3) {
+	undisturbed := 0.3
+	if x.profile == LightSplits { // any resync fails such a run
+		undisturbed = 0.6
+	}
+	if !x.failover && !x.switchover && x.Chance(undisturbed) {
 		return
 	}
 	kinds := []struct {
@@ -139,7 +147,7 @@ func (x *world) upset() {
 	for range 1 + x.Rand.IntN(4) {
 		k, w := kinds[x.Rand.IntN(len(kinds))], x.ways[x.Rand.IntN(len(x.ways))]
 		x.res.Upset += k.name + " " + w.String() + ", "
-		x.After(x.Between(0, 8*time.Second), func() {
+		x.After(x.Between(0, x.eventful()), func() {
 			if x.lost != nil || x.struck || x.quiet || w.held() {
 				return
 			}
@@ -148,10 +156,18 @@ func (x *world) upset() {
 		})
 	}
 	if x.switchover && len(x.sites) == 2 {
-		x.After(x.Between(0, 8*time.Second), x.switchOver)
+		x.After(x.Between(0, x.eventful()), x.switchOver)
 	} else if x.failover || !x.disaster && x.Chance(0.5) {
-		x.After(x.Between(2*time.Second, 8*time.Second), x.lose)
+		x.After(x.Between(2*time.Second, x.eventful()), x.lose)
 	}
+}
+
+// eventful is the time within which things begin to happen to links.
+func (x *world) eventful() time.Duration {
+	if x.profile == LightSplits {
+		return 4 * time.Second
+	}
+	return 8 * time.Second
 }
 
 // later is After for what has to come to its end before the clusters are compared.
@@ -177,6 +193,9 @@ func (x *world) when(missing func() string, fn func()) {
 func (x *world) mended() (string, bool) {
 	if x.pending > 0 {
 		return fmt.Sprintf("%d things are to be done yet; the last one waits for: %s", x.pending, x.missing), false
+	}
+	if why := x.anySplit(); why != "" {
+		return why, false
 	}
 	for _, w := range x.ways {
 		if w.from == x.lost || w.to == x.lost {

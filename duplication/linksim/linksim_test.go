@@ -23,6 +23,7 @@ var (
 	tailFlag   = flag.Int("sim.tail", 60, "lines of the end of the trace that are printed of a seed that failed")
 	traceFlag  = flag.Bool("sim.trace", false, "print the whole trace of TestOneSeed")
 	workerFlag = flag.Bool("sim.worker", false, "run seeds that come on standard input")
+	profile    = flag.String("sim.profile", "", "splits, or the cheaper light-splits; empty = runs without splits")
 	wantFlag   = flag.String("sim.want", "", "stop at the first failure that one of these checkers finds; without one the test fails (used for planted faults)")
 )
 
@@ -42,10 +43,10 @@ type report struct {
 }
 
 func runSeed(seed uint64) report {
-	r := linksim.Run(linksim.Plan{Seed: seed})
+	r := linksim.Run(linksim.Plan{Seed: seed, Profile: linksim.Profile(*profile)})
 	out := report{Text: fmt.Sprintf(
-		"%d clusters (lost one: %t, back: %t, switched: %t, jobs resumed: %d), %d writes, %d records, %d applied, %d conflicts, %d refused, %d failed calls, %d crashes, %d seeds, %d rows, converged after %v; %s",
-		r.Clusters, r.Lost, r.Back, r.Switched, r.Resumed, r.Writes, r.Records, r.Applied, r.Conflicts, r.Refused, r.Failed, r.Crashes, r.Seeds, r.Rows, r.Converged, r.Upset)}
+		"%d clusters (lost one: %t, back: %t, switched: %t, jobs resumed: %d), %d writes, %d records, %d applied, %d conflicts, %d refused, %d failed calls, %d crashes, %d seeds (%d links in doubt), %d splits, %d rows, converged after %v; %s",
+		r.Clusters, r.Lost, r.Back, r.Switched, r.Resumed, r.Writes, r.Records, r.Applied, r.Conflicts, r.Refused, r.Failed, r.Crashes, r.Seeds, r.Doubts, r.Splits, r.Rows, r.Converged, r.Upset)}
 	var failure *sim.Failure
 	if errors.As(r.Err, &failure) {
 		var tail bytes.Buffer
@@ -57,7 +58,7 @@ func runSeed(seed uint64) report {
 
 func TestSeeds(t *testing.T) {
 	ran, caught, others := 0, "", ""
-	err := seeds.Run(t.Context(), *seedFlag, *seedsFlag, []string{"-sim.worker", fmt.Sprintf("-sim.tail=%d", *tailFlag)}, func(seed uint64, r report, died error) (more bool) {
+	err := seeds.Run(t.Context(), *seedFlag, *seedsFlag, []string{"-sim.worker", "-sim.profile=" + *profile, fmt.Sprintf("-sim.tail=%d", *tailFlag)}, func(seed uint64, r report, died error) (more bool) {
 		ran++
 		if died != nil {
 			r = report{Checker: "died", Failure: died.Error()}
@@ -66,7 +67,7 @@ func TestSeeds(t *testing.T) {
 		case r.Failure == "":
 			t.Logf("seed %d: %s", seed, r.Text)
 		case *wantFlag == "":
-			t.Errorf("seed %d: %s\n%s\nrepeat it with: go test ./duplication/linksim -run TestOneSeed -sim.seed=%d", seed, r.Failure, r.Text, seed)
+			t.Errorf("seed %d: %s\n%s\nrepeat it with: go test ./duplication/linksim -run TestOneSeed -sim.seed=%d -sim.profile=%s", seed, r.Failure, r.Text, seed, *profile)
 		case slices.Contains(strings.Split(*wantFlag, ","), r.Checker):
 			caught, _, _ = strings.Cut(r.Failure, "\n")
 			return false
@@ -87,7 +88,7 @@ func TestSeeds(t *testing.T) {
 
 // TestOneSeed runs the seed of -sim.seed in this process, for people who look into it.
 func TestOneSeed(t *testing.T) {
-	p := linksim.Plan{Seed: *seedFlag}
+	p := linksim.Plan{Seed: *seedFlag, Profile: linksim.Profile(*profile)}
 	if *traceFlag {
 		p.Verbose = os.Stdout
 	}

@@ -31,6 +31,7 @@ const (
 // Plan is one run.
 type Plan struct {
 	Seed    uint64
+	Profile Profile
 	Verbose io.Writer // gets the trace as it grows, nil = nobody
 }
 
@@ -52,6 +53,8 @@ type Result struct {
 	Back      bool   // and has come back
 	Switched  bool   // a switchover has finished
 	Resumed   int    // jobs that were killed and resumed
+	Splits    int    // that have ended
+	Doubts    int    // links that resynced as a precaution after an election
 	// Converged is how long after the last fault and the last write all clusters were equal.
 	Converged time.Duration
 	Rows      uint64
@@ -82,6 +85,10 @@ type site struct {
 	had      map[string]sim.Row // its live rows when checkKept saw them last
 	mayLose  bool               // the operator has confirmed that it may lose rows
 	unlinked bool               // its table is being replaced
+	down     bool               // it was rolled back, and has not started again
+
+	linkedAt  int32 // its table's partition count when the links were applied
+	splitting bool
 }
 
 type world struct {
@@ -90,14 +97,15 @@ type world struct {
 	ways  []*way
 	res   *Result
 	seen  map[pair]stream.Position
-	runs  []*run        // all that ever were
-	quiet bool          // no faults of topics and calls any more
-	done  bool          // no writes
-	lost  *site         // a cluster that is given up, or is to be; nil = none
-	ended map[pair]bool // have confirmed that they take nothing more of it
-	last  int64         // of the numbers that control planes gave
+	runs  []*run         // all that ever were
+	quiet bool           // no faults of topics and calls any more
+	done  bool           // no writes
+	lost  *site          // a cluster that is given up, or is to be; nil = none
+	ended map[pair]int32 // have confirmed that they take nothing more of it, under this count of their table
+	last  int64          // of the numbers that control planes gave
 	model *model
 
+	profile    Profile
 	direction  links.Direction // of all links; the first cluster is their source
 	disaster   bool            // the run has one, and no failover
 	failover   bool            // the run has one for certain
@@ -116,9 +124,10 @@ type world struct {
 func Run(p Plan) *Result {
 	res := &Result{}
 	sim.InWorld(p.Seed, p.Verbose, func(w *sim.World) {
-		x := &world{World: w, res: res, seen: map[pair]stream.Position{}, ended: map[pair]bool{}, model: newModel()}
+		x := &world{World: w, res: res, seen: map[pair]stream.Position{}, ended: map[pair]int32{}, model: newModel(), profile: p.Profile}
 		res.Trace, x.disaster, x.failover = w.Trace, p.Seed%4 != 3, p.Seed%8 == 7
 		x.switchover = p.Seed%16 == 11
+		x.disaster = x.disaster && p.Profile != LightSplits
 		defer x.end()
 		x.run()
 		res.Err = w.Err()
@@ -157,6 +166,9 @@ func (x *world) run() {
 	if before {
 		x.writeAll()
 	}
+	if before && x.profile != NoSplits { // during the initial sync
+		x.split(x.sites[x.Rand.IntN(len(x.sites))], func() {})
+	}
 	if !x.await("tables that are linked", convergeLimit, x.linked) || x.Run(x.Now()+100*time.Millisecond) != nil { // what is on its way arrives
 		return
 	}
@@ -174,6 +186,12 @@ func (x *world) run() {
 	}
 	x.upset()
 	busy := x.Between(8*time.Second, 15*time.Second)
+	if x.profile != NoSplits {
+		x.planSplits()
+	}
+	if x.profile == LightSplits {
+		busy /= 2
+	}
 	if x.disaster {
 		busy += 6 * time.Second // clients write while the cluster is refilled
 	}
@@ -194,6 +212,9 @@ var faults = []string{
 
 func (x *world) open() {
 	clusters := 2 + x.Rand.IntN(3)/2
+	if x.profile == LightSplits {
+		clusters = 2
+	}
 	x.res.Clusters, x.direction = clusters, links.Both
 	if x.disaster && clusters == 2 {
 		x.direction = []links.Direction{links.Both, links.Both, links.Standby, links.OneWay}[x.Rand.IntN(4)]
@@ -201,6 +222,11 @@ func (x *world) open() {
 	counts := make([]int32, clusters)
 	for i := range counts {
 		counts[i] = []int32{2, 4, 8}[x.Rand.IntN(3)]
+		if x.profile == LightSplits {
+			counts[i] = 2 << (x.Rand.IntN(8) / 7)
+		} else if x.profile == Splits {
+			counts[i] = max(2, counts[i]/2)
+		}
 	}
 	for i := range clusters {
 		o := sim.RandomOptions(x.World)
@@ -209,9 +235,8 @@ func (x *world) open() {
 		s := &site{id: o.ID, table: &sim.Table{Name: "t", Partitions: counts[i]}, out: outgoing{generation: 1}, has: map[uint8]collect.Target{}}
 		x.Trace.Printf("cluster %d: %+v, %d partitions", s.id, o, counts[i])
 		x.boot(s, o)
-		for range counts[i] {
-			s.topics = append(s.topics, &topic{})
-		}
+		s.linkedAt = counts[i]
+		s.topic(counts[i] - 1)
 		if i > 0 && x.direction != links.Both {
 			s.readOnly = "it is a target"
 		}
@@ -274,7 +299,10 @@ func (x *world) linked() (string, bool) {
 		}
 	}
 	for _, r := range x.runs {
-		if s := r.Status(); !r.stopped && s.State != applier.Running && s.State != applier.ClockSkew {
+		if r.proc.Dead() { // a split has crashed its node
+			continue
+		}
+		if s := r.Status(); !r.stopped && s.State != applier.Running && s.State != applier.ClockSkew && s.State != applier.Splitting {
 			return fmt.Sprintf("the applier of partition %s is %s", s.Source, s.State), false
 		}
 		if r.seeding != nil {
@@ -293,7 +321,15 @@ func (s *site) leaderFor(t *sim.Table, key []byte) (*sim.Group, *sim.Process) {
 	if t.ID == 0 {
 		return nil, nil
 	}
-	return s.Leader(keys.PartitionID{Table: t.ID, Index: keys.PartitionOf(keys.RouteHash(key), t.Partitions)})
+	index := keys.PartitionOf(keys.RouteHash(key), t.Partitions)
+	g, proc := s.Leader(keys.PartitionID{Table: t.ID, Index: index})
+	if g == nil && s.splitting { // a parent takes its child's writes until it splits
+		g, proc = s.Leader(keys.PartitionID{Table: t.ID, Index: keys.ParentOf(index, t.Partitions)})
+	}
+	if g == nil || !g.Owner().Owns(keys.RouteHash(key)) {
+		return nil, nil
+	}
+	return g, proc
 }
 
 // source is a partition of a cluster, as the others name it.
@@ -349,11 +385,11 @@ func (x *world) look(p pair) {
 	if g == nil {
 		return
 	}
-	at, _, _ := g.Position(p.source)
+	at, _, known := g.Position(p.source)
 	if last := x.seen[p]; at.Compare(last) < 0 && !p.upset {
 		x.Fail(CheckStream, "partition %d of cluster %d stood at %s of partition %s and stands at %s now", p.holder, p.to.id, last, p.source, at)
 	}
-	if _, serving := g.Serving(); x.ended[p] && serving && !at.Ended() {
+	if _, serving := g.Serving(); x.hasEnded(p) && serving && known && !at.Ended() {
 		x.Fail(CheckStream, "partition %d of cluster %d takes what partition %s sends, which was given up: it stands at %s", p.holder, p.to.id, p.source, at)
 	}
 	x.seen[p] = at

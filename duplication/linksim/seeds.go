@@ -118,6 +118,9 @@ func (x *world) heads(s *site) collect.Target {
 			return nil
 		}
 		for _, h := range list {
+			if int(h.Partitions) != len(heads) { // as direct.Cluster.Heads
+				return nil
+			}
 			if heads[h.Partition].Version == 0 {
 				known++
 			}
@@ -143,6 +146,7 @@ func (x *world) collectable(s *site, p *sim.Process, id keys.PartitionID, origin
 		x.Fail(CheckStream, "%v", err)
 		return 0
 	}
+	here.Partitions = groups[g].Owner().Count
 	var targets []collect.Target
 	for _, w := range x.ways {
 		if w.from == s && !s.out.removed {

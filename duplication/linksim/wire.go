@@ -175,9 +175,9 @@ func (ps *publishers) wanted() *metaapi.Stream {
 
 func (ps *publishers) start(g *sim.Group, generation uint32) {
 	p := g.ID().Partition
-	s := &sink{x: ps.x, proc: ps.proc, topic: ps.site.topics[p.Index]}
+	s := &sink{x: ps.x, proc: ps.proc, topic: ps.site.topic(p.Index)}
 	ps.list = append(ps.list, &publisher{group: g, generation: generation, sink: s, Publisher: stream.NewPublisher(stream.PublisherOptions{
-		Source: stream.Source{Cluster: ps.site.id, Table: p.Table, Partition: p.Index, Partitions: ps.site.table.Partitions},
+		Source: stream.Source{Cluster: ps.site.id, Table: p.Table, Partition: p.Index, Partitions: ps.site.linkedAt},
 		Name:   streamName, Generation: generation, Options: stream.Options{Origin: ps.site.id}, Log: g, Sink: s,
 		ChunkBytes: 1 + ps.x.Rand.IntN(8<<10), InFlightBytes: 64 << 10,
 	})})
@@ -194,6 +194,7 @@ type appliers struct {
 type run struct {
 	*applier.Applier
 	job      applier.Job
+	proc     *sim.Process
 	stopped  bool
 	stopping bool
 	seeding  context.CancelFunc // nil = no seed is under way
@@ -204,8 +205,11 @@ type run struct {
 func (as *appliers) look() {
 	groups := as.proc.Groups()
 	wanted := map[stream.PartitionOf]applier.Job{}
-	jobs := applier.Jobs(as.proc.Tables(), func(id keys.PartitionID) bool {
-		return slices.ContainsFunc(groups, func(g *sim.Group) bool { return g.ID().Partition == id })
+	jobs := applier.JobsAt(as.proc.Tables(), func(id keys.PartitionID) ([]stream.Seeding, bool) {
+		if i := slices.IndexFunc(groups, func(g *sim.Group) bool { return g.ID().Partition == id }); i >= 0 {
+			return groups[i].Seeds(), true
+		}
+		return nil, false
 	})
 	for _, j := range jobs {
 		if j.Paused == "" && j.Table == as.site.table.ID {
@@ -221,7 +225,7 @@ func (as *appliers) look() {
 		if w.to != as.site {
 			continue
 		}
-		for p := range w.from.table.Partitions {
+		for p := range int32(len(w.from.topics)) {
 			src := w.from.source(p)
 			j, is := wanted[src]
 			as.keep(w, src, &j, is)
@@ -238,7 +242,7 @@ func (as *appliers) keep(w *way, src stream.PartitionOf, j *applier.Job, wanted 
 		return
 	case r == nil:
 		return
-	case wanted && (r.job.Yield != j.Yield || r.job.Seed != j.Seed):
+	case wanted && (r.job.Yield != j.Yield || r.job.Seed != j.Seed || r.job.Shape != j.Shape):
 		as.stop(r)
 		return
 	case !wanted && !r.stopping:
@@ -264,7 +268,11 @@ func (as *appliers) stop(r *run) {
 func (x *world) checkState(w *way, s applier.Status) {
 	switch s.State {
 	case applier.Gap, applier.Recreated, applier.Unseeded:
-		if w.upset = w.upset || s.Why == applier.WhyInDoubt; w.upset {
+		if !w.upset && s.Why == applier.WhyInDoubt {
+			w.upset = true
+			x.res.Doubts++
+		}
+		if w.upset {
 			return
 		}
 	case applier.Regression:
@@ -280,16 +288,16 @@ func (x *world) checkState(w *way, s applier.Status) {
 
 func (as *appliers) start(from *site, j *applier.Job) {
 	x, src := as.x, j.Source
-	r := &run{job: *j}
+	r := &run{job: *j, proc: as.proc}
 	r.Applier = applier.New(applier.Options{
-		Source: src, Shape: j.Shape, Yield: j.Yield, Seed: j.Seed,
+		Source: src, Shape: j.Shape, Child: j.IsChild(), Yield: j.Yield, Seed: j.Seed,
 		Open: func(after stream.Position) (applier.Source, error) {
-			return x.read(from.topics[src.Partition], src.Table, after), nil
+			return x.read(from.topic(src.Partition), src.Table, after), nil
 		},
 		Head: func(context.Context) (*export.Header, error) {
 			return x.head(from, export.Partition{Table: src.Table, Partition: src.Partition})
 		},
-		Target:   &target{x: x, site: as.site, table: j.Table},
+		Target:   &target{x: x, site: as.site, table: j.Table, partitions: j.Shape.Targets},
 		MaxBytes: 2<<10 + x.Rand.IntN(64<<10), AdvanceBytes: 1 + x.Rand.IntN(4<<10), Window: 1 + x.Rand.IntN(5),
 		RetryMax: 500 * time.Millisecond, Clock: as.proc.Node().Steady,
 	})
@@ -364,6 +372,8 @@ type target struct {
 	x     *world
 	site  *site
 	table int32
+
+	partitions int32 // that the applier routes by
 }
 
 var (
@@ -430,14 +440,16 @@ func (t *target) Apply(ctx context.Context, source stream.PartitionOf, partition
 	err := t.call(ctx, partition, func(g *sim.Group, answer func()) {
 		these, left := make([]applier.Result, len(advances)), len(advances)
 		for i, a := range advances {
-			g.Receive(&sim.Received{Source: source, From: a.From, To: a.To, Closed: a.Closed, Batches: a.Batches, Done: func(r sim.ReceivedResult) {
+			received := &sim.Received{Source: source, From: a.From, To: a.To, Closed: a.Closed, Batches: a.Batches, Split: a.Split, Partitions: t.partitions}
+			received.Done = func(r sim.ReceivedResult) {
 				these[i] = applier.Result(r)
 				these[i].Err = translate(r.Err)
 				if left--; left == 0 {
 					results = these
 					answer()
 				}
-			}})
+			}
+			g.Receive(received)
 		}
 	})
 	if err != nil {
