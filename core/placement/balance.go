@@ -35,6 +35,12 @@ func (v *view) dead(p *Partition) bool {
 func (v *view) planBalance(t *Topology) []Operator {
 	moves, transfers := running(t)
 	var ops []Operator
+	if v.rules.Load.Enabled {
+		v.gauge = newGauge(t, v.rules.Load)
+		if ops = v.planRelief(t, moves, transfers); len(ops) > 0 {
+			return ops
+		}
+	}
 	if !v.rules.LeadersOnly {
 		ops = v.fill(t, limit(v.rules.MaxMoves)-moves, v.bestMove)
 	}
@@ -94,7 +100,7 @@ func (v *view) fill(t *Topology, n int, best func(*Partition) candidate) []Opera
 		var of *Partition
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			if p.Operator != nil || p.Leader == 0 || taken[p.ID] || v.rules.Frozen[p.ID.Table] {
+			if !v.movable(p) || p.Resting || taken[p.ID] {
 				continue
 			}
 			if c := best(p); c.op != nil && (top.op == nil || c.gain.better(top.gain)) {
@@ -111,6 +117,27 @@ func (v *view) fill(t *Topology, n int, best func(*Partition) candidate) []Opera
 	return ops
 }
 
+// movable says whether balancing may touch a partition, apart from its cooldown.
+func (v *view) movable(p *Partition) bool {
+	return p.Operator == nil && p.Leader != 0 && !v.rules.Frozen[p.ID.Table]
+}
+
+// accepts says whether balancing may give a node a replica of p now.
+func (v *view) accepts(p *Partition, to keys.NodeID) bool {
+	return v.takes(to) && p.on(to) == nil && !v.busy(to) && v.fits(p, to, balanceFreePercent)
+}
+
+// move is the operator that replaces member m by one on another node.
+func (v *view) move(p *Partition, m *Member, to keys.NodeID, why string) *Operator {
+	lead := v.gauge != nil && m.Number == p.Leader && cost(p, m) > 0
+	return &Operator{Partition: p.ID, Kind: KindMove, Add: newcomer(p, to), Remove: m.Number, Lead: lead, Why: why}
+}
+
+// harmless says whether a step for counts leaves nothing that balancing by load or disk use would undo.
+func (v *view) harmless(from, to keys.NodeID, load int64, size uint64) bool {
+	return v.gauge == nil || v.gauge.keepsLoad(from, to, load) && v.gauge.keepsUse(from, to, size)
+}
+
 // bestMove is the move of one replica of p that gains the most. A leader stays where another replica can go.
 func (v *view) bestMove(p *Partition) candidate {
 	var best candidate
@@ -121,15 +148,16 @@ func (v *view) bestMove(p *Partition) candidate {
 			continue
 		}
 		for _, to := range v.order {
-			if !v.takes(to) || p.on(to) != nil || v.busy(to) || !v.fits(p, to, balanceFreePercent) {
+			if !v.accepts(p, to) {
 				continue
 			}
 			g := v.moveGain(p, racks, m.Node, to)
 			if !g.worth() || best.op != nil && !g.better(best.gain) && !(g == best.gain && best.op.Remove == p.Leader) {
 				continue
 			}
-			why := fmt.Sprintf("node %d has more replicas than node %d", m.Node, to)
-			best = candidate{op: &Operator{Partition: p.ID, Kind: KindMove, Add: newcomer(p, to), Remove: m.Number, Why: why}, gain: g}
+			if g.racks > 0 || v.harmless(m.Node, to, cost(p, m), p.SizeBytes) {
+				best = candidate{op: v.move(p, m, to, fmt.Sprintf("node %d has more replicas than node %d", m.Node, to)), gain: g}
+			}
 		}
 	}
 	return best
@@ -155,7 +183,7 @@ func (v *view) bestTransfer(p *Partition) candidate {
 	}
 	for i := range p.Members {
 		m := &p.Members[i]
-		if m.Number == p.Leader || !v.canLead(m) {
+		if m.Number == p.Leader || !v.canLead(m) || !v.harmless(leader.Node, m.Node, LeaderCost(p.Load)-followerCost(p.Load), 0) {
 			continue
 		}
 		g := v.transferGain(p.ID.Table, leader.Node, m.Node)

@@ -17,9 +17,10 @@
 // (placement.O4) A partition has at most one operator, and a node receives at most
 // Rules.MaxIncoming replicas at once.
 //
-// (placement.O5) Each balancing step strictly lowers (rack crowding, spread within the table, spread
-// over all tables), compared in that order, so balancing converges. Leaders move only between nodes
-// that differ by more than Rules.LeaderSlack.
+// (placement.O5) Each balancing step strictly lowers (rack crowding, load and disk use above their
+// targets, spread within the table, spread over all tables), compared in that order, so balancing
+// converges under steady traffic. A step for load adds no disk use above the target, and the reverse.
+// For counts, leaders move only between nodes that differ by more than Rules.LeaderSlack.
 //
 // (placement.O6) Nothing is balanced while a node is silent or a partition awaits repair.
 //

@@ -22,6 +22,15 @@ const (
 	KindManual   Kind = "manual"   // asked for by a person
 )
 
+// Goal is what a KindMove or KindTransfer evens out. The zero value is racks and counts.
+type Goal string
+
+// The goals.
+const (
+	ForLoad Goal = "load"
+	ForDisk Goal = "disk"
+)
+
 // Operator is the plan for one partition: add a member (learner, then voter), then remove one; or only one of the two; or transfer
 // leadership. It is a value that can be stored and picked up by another planner.
 type Operator struct {
@@ -33,6 +42,10 @@ type Operator struct {
 	Remove uint64 `json:"remove,omitempty"`
 	// Transfer is the number of the member that shall lead, 0 = none.
 	Transfer uint64 `json:"transfer,omitempty"`
+	// For is the goal of a balancing step.
+	For Goal `json:"for,omitempty"`
+	// Lead: Add takes the leadership over from Remove, so that the load goes where the plan has counted it.
+	Lead bool `json:"lead,omitempty"`
 	// Why is a sentence for people.
 	Why string `json:"why"`
 }
@@ -215,6 +228,11 @@ func (v *view) majorityAfter(p *Partition, m *Member, change int) bool {
 
 // heir is the voter that should lead instead of the present leader: the one on the node with the fewest leaders.
 func (v *view) heir(p *Partition) *Member {
+	if op := p.Operator; op != nil && op.Lead && op.Add != nil {
+		if m := p.member(op.Add.Number); m != nil && m.Number != p.Leader && v.canLead(m) {
+			return m
+		}
+	}
 	var best *Member
 	for i := range p.Members {
 		m := &p.Members[i]

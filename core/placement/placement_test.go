@@ -44,6 +44,8 @@ func (m *model) command(t *testing.T, c transcript.Command) string {
 		for i := range m.t.Partitions {
 			m.t.Partitions[i].Want = num[int](t, c.Args[0])
 		}
+	case "traffic", "size", "disks", "relieve", "gauge", "plan-disks":
+		m.loadCommand(t, c)
 	case "plan":
 		for _, op := range Plan(&m.t, m.rules) {
 			m.log = append(m.log, op.String())

@@ -77,6 +77,9 @@ func byNeed(t *Topology, v *view) []*Partition {
 
 // take counts an operator that was just planned, so that the next one sees its load.
 func (v *view) take(p *Partition, op *Operator) {
+	if v.gauge != nil {
+		v.gauge.take(p, op)
+	}
 	v.expect(p, op.Add)
 	if m := p.member(op.Remove); m != nil {
 		v.load.addReplica(p.ID.Table, m.Node, -1)

@@ -29,6 +29,10 @@ type Node struct {
 	Slow bool
 	// Disks are those that can take new replicas. With none known, every replica is taken to fit.
 	Disks []metaapi.Disk
+	// Unmeasured: its release reports no load.
+	Unmeasured bool
+	// MovingReplica: it is moving a replica between its disks.
+	MovingReplica bool
 }
 
 // takes says whether the node may be given a new replica.
@@ -55,6 +59,8 @@ type Member struct {
 	Lost bool
 	// Lagging: the leader says that it is behind by more than a little.
 	Lagging bool
+	// Dir is that of the node's disk which holds the replica, "" = unknown.
+	Dir string
 }
 
 // Partition is one raft group.
@@ -72,6 +78,10 @@ type Partition struct {
 	Vacated keys.NodeID
 	// SizeBytes is the disk space that a new replica needs, 0 = unknown.
 	SizeBytes uint64
+	// Load is its traffic, as its leader has reported it last.
+	Load metaapi.Load
+	// Resting: it was moved for load or disk use lately, and is not balanced again yet.
+	Resting bool
 }
 
 func (p *Partition) member(number uint64) *Member {
@@ -137,6 +147,8 @@ type Rules struct {
 	LeaderSlack, LeaderSlackPercent int
 	// Frozen lists tables that balance leaves alone.
 	Frozen map[int32]bool
+	// Load is about balancing by load and disk use.
+	Load LoadRules
 }
 
 // view is a topology with indexes and the counts that decisions read. Planning changes the counts as it goes, never the topology.
@@ -153,6 +165,8 @@ type view struct {
 	unlimited bool
 	// empty: a new table is placed.
 	empty bool
+	// gauge is set while load and disk use are considered.
+	gauge *gauge
 }
 
 // load counts replicas and leaders, per node and per (table, node).

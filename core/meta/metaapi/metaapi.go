@@ -74,6 +74,10 @@ type ReplicaReport struct {
 	RefusedBytes  uint64 `json:"refused_bytes,omitempty"`
 
 	Split SplitReport `json:"split,omitzero"`
+	// Load is set by a leader that has measured it. It changes only when the traffic has, by some percent.
+	Load *Load `json:"load,omitempty"`
+	// Dir is that of the Disk which holds the replica, on nodes with several.
+	Dir string `json:"dir,omitempty"`
 }
 
 // ID of the replica.
@@ -273,6 +277,8 @@ type HeartbeatReply struct {
 	Hold []keys.ReplicaID `json:"hold,omitempty"`
 	// Metas are the current members of the control plane, with the address of their meta listener as ClientAddr.
 	Metas []NodeAddr `json:"metas,omitempty"`
+	// DiskMove is repeated until it is done. A reply without it cancels the move.
+	DiskMove DiskMove `json:"disk_move,omitzero"`
 	// ClusterVersion is the finalized one. The node stores it before it acts on the rest of the reply.
 	ClusterVersion ClusterVersion `json:"cluster_version,omitempty"`
 }
