@@ -81,6 +81,8 @@ type HostOptions struct {
 	Reserved func(keys.PartitionID) bool
 
 	SnapshotSends int // snapshots that are sent at a time, not counting those of Reserved groups: 2
+	// MoveBytesPerSecond limits the copying of a replica to another of Dirs: 64 MiB
+	MoveBytesPerSecond int64
 	// Room is how many bytes may still be written to a directory before its disk counts as full: unlimited
 	Room func(dir string) uint64
 
@@ -106,6 +108,7 @@ func (o *HostOptions) setDefaults() {
 	o.Workers = cmp.Or(o.Workers, max(1, runtime.NumCPU()/4))
 	o.Openers = cmp.Or(o.Openers, 8)
 	o.MaxSkew = cmp.Or(o.MaxSkew, 2*time.Second)
+	o.MoveBytesPerSecond = cmp.Or(o.MoveBytesPerSecond, 64<<20)
 	o.SnapshotSends = cmp.Or(o.SnapshotSends, 2)
 	if o.Room == nil {
 		o.Room = func(string) uint64 { return math.MaxUint64 }
@@ -154,6 +157,7 @@ type Host struct {
 	oldPromiseEnds atomic.Int64 // monotonic ns, see forgetOldPromise; 0 = nothing to forget
 
 	dirs, targets []*dataDir // the home directory first; those that new replicas are made in
+	mover         mover
 
 	mu       sync.RWMutex // guards what follows, up to where
 	groups   map[keys.PartitionID]*Group
@@ -448,6 +452,7 @@ func (h *Host) Run(ctx context.Context) error {
 	}
 	g.Go(func() error { return h.cutting.run(ctx, h.stepCuts) })
 	g.Go(func() error { return h.ingests.run(ctx) })
+	g.Go(func() error { return h.runMoves(ctx) })
 	g.Go(func() error { return h.runPurge(ctx) })
 	g.Go(func() error { return every(ctx, h.opts.TickInterval, h.Tick) })
 	g.Go(func() error { return every(ctx, maintainEvery, h.StepMaintain) })

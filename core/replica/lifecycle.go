@@ -235,7 +235,7 @@ func (h *Host) openAll() error {
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(found), compareIDs) { // in order, for simulations
 		known[id] = true
-		h.placed(id, h.oneOf(id, found[id]))
+		h.placed(id, h.oneOf(id, h.withoutMoved(id, found[id])))
 		opening.Go(func() error { return h.openExisting(id, h.replicaDir(id)) })
 	}
 	if err := opening.Wait(); err != nil {
@@ -569,6 +569,8 @@ func (h *Host) sweepDir(dir, current string) error {
 
 // Remove deletes a replica and its data. Removing what is not there is no error.
 func (h *Host) Remove(id keys.ReplicaID) error {
+	h.mover.swapping.Lock()
+	defer h.mover.swapping.Unlock()
 	h.mu.Lock()
 	g := h.groups[id.Partition]
 	if g != nil && g.id == id {

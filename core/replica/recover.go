@@ -16,6 +16,8 @@ import (
 //
 // If any of the other members still runs, two groups answer for one partition: the caller makes sure that they never do.
 func (h *Host) Recover(id keys.ReplicaID, epoch uint64) error {
+	h.mover.swapping.Lock()
+	defer h.mover.swapping.Unlock()
 	err := h.recover(id, epoch)
 	if err != nil {
 		return fmt.Errorf("recover replica %s: %w", id, err)
