@@ -27,6 +27,8 @@ func (s *Service) Routes(mux *http.ServeMux) {
 	mux.HandleFunc("DELETE /api/v1/cluster/members/{node}", s.memberAPI(s.opts.Membership.Remove))
 	mux.HandleFunc("GET /api/v1/cluster/upgrade", s.get(func(l *leading, _ *http.Request) (any, outcome) { return l.upgradeStatus(), done }))
 	mux.HandleFunc("POST /api/v1/cluster/upgrade/finalize", s.change(apiFinalize))
+	mux.HandleFunc("GET /api/v1/cluster/balance", s.get(apiBalancePlan))
+	mux.HandleFunc("POST /api/v1/cluster/balance", s.change(apiBalance))
 	mux.HandleFunc("PUT /api/v1/knobs/{name}", s.change(apiSetKnob))
 
 	mux.HandleFunc("GET /api/v1/tables", s.get(func(l *leading, r *http.Request) (any, outcome) {

@@ -14,6 +14,7 @@ type balancer struct {
 	*tenure
 	nodes *liveness
 	parts *partitionTracker
+	pacer *pacer
 
 	steps    map[keys.PartitionID]offer  // rebuilt by each reconcile
 	waiting  map[keys.PartitionID]string // why an operator waits; rebuilt by each reconcile
@@ -23,7 +24,10 @@ type balancer struct {
 }
 
 func newBalancer(t *tenure, nodes *liveness, parts *partitionTracker) *balancer {
-	return &balancer{tenure: t, nodes: nodes, parts: parts, steps: map[keys.PartitionID]offer{}, waiting: map[keys.PartitionID]string{}}
+	return &balancer{
+		tenure: t, nodes: nodes, parts: parts, pacer: newPacer(&t.opts.Load),
+		steps: map[keys.PartitionID]offer{}, waiting: map[keys.PartitionID]string{},
+	}
 }
 
 // reset forgets the decisions of the previous reconcile.
@@ -64,6 +68,9 @@ func (b *balancer) advance(now time.Time, planner func() *planner, p *partition)
 	switch d.Verdict {
 	case placement.Done:
 		b.log.Info("operator ends", "operator", op.String())
+		if op.For != "" { // a copy may take longer than the cooldown
+			b.pacer.rest(now, p.ID)
+		}
 		p.setOperator(nil, now)
 		return true
 	case placement.Changed:
@@ -112,7 +119,13 @@ func (b *balancer) plan(tx *tx) {
 	topology, rules := b.topology(), b.rules()
 	rules.Balance = rules.Balance && b.parts.calmFor(tx.now) >= b.opts.BalanceAfter
 	b.noteTooLarge(tx.now, topology, rules)
-	pause := tx.now.Sub(b.moved) < b.opts.TransferPause
+	b.pacer.observe(tx.now, placement.Pressures(topology, rules))
+	rules.Load = b.pacer.rules(tx.now)
+	b.start(tx, topology, rules, tx.now.Sub(b.moved) < b.opts.TransferPause)
+}
+
+// start begins one round of operators. With pause it leaves out transfers for balance.
+func (b *balancer) start(tx *tx, topology *placement.Topology, rules placement.Rules, pause bool) {
 	for _, op := range placement.Plan(topology, rules) {
 		if tx.full() {
 			return
@@ -124,9 +137,12 @@ func (b *balancer) plan(tx *tx) {
 			b.moved = tx.now
 		}
 		if !tx.staged(partitionRow(op.Partition)) {
-			tx.startOperator(b.state.partitions[op.Partition], op)
+			p := b.state.partitions[op.Partition]
+			tx.startOperator(p, op)
+			b.pacer.started(tx.now, &op, b.parts.sizeOf(p))
 		}
 	}
+	b.planDisks(tx, topology, rules)
 }
 
 // noteTooLarge records for operators which partitions wait for disk space.

@@ -26,7 +26,7 @@ func (l *leading) reply(now time.Time, hb *metaapi.Heartbeat, v verdict) *metaap
 		l.parts.absorbNode(hb.Node, l.nodes.absorb(now, hb))
 		reply.Taken = hb.Number
 	}
-	reply.ClusterVersion = l.state.version.Finalized
+	reply.ClusterVersion, reply.DiskMove = l.state.version.Finalized, l.balancer.pacer.diskMoveOf(hb.Node)
 	reply.Nodes, reply.Metas = l.state.addressBook(), l.s.memberAddrs()
 	if hb.TablesVersion != l.tables { // not "<": after the state was rebuilt the versions start anew
 		reply.Tables = l.tableList()

@@ -54,6 +54,9 @@ type Options struct {
 	// By how many leaders, and by how many percent of the average, two nodes may differ before balance moves one: 2, 10.
 	LeaderSlack, LeaderSlackPercent int
 
+	// Load configures balancing by load and disk use.
+	Load LoadOptions
+
 	// Envs are the keys that the environment of a table may have.
 	Envs []EnvRule
 	// Jobs are the runners of durable jobs, by kind.
@@ -108,6 +111,7 @@ func (o *Options) setDefaults() {
 	o.MaxTransfers = cmp.Or(o.MaxTransfers, 8)
 	o.LeaderSlack = cmp.Or(o.LeaderSlack, 2)
 	o.LeaderSlackPercent = cmp.Or(o.LeaderSlackPercent, 10)
+	o.Load.setDefaults()
 	if o.Membership == nil {
 		o.Membership = fixedMembers(o.Members)
 	}

@@ -41,10 +41,10 @@ func (b *balancer) topology() *placement.Topology {
 func (b *balancer) topologyNode(n *node) placement.Node {
 	out := placement.Node{
 		ID: n.ID, Labels: n.Labels, Alive: b.nodes.fresh(n.ID), Gone: b.nodes.gone(n.ID), Draining: n.Draining,
-		Closed: slices.Contains(b.state.knobList(knobBlackList), n.ClientAddr),
+		Closed: slices.Contains(b.state.knobList(knobBlackList), n.ClientAddr), MovingReplica: b.pacer.diskMoveOf(n.ID).Dir != "",
 	}
 	if seen := b.nodes.last(n.ID); seen != nil {
-		out.Leaving = seen.hb.Draining
+		out.Leaving, out.Unmeasured = seen.hb.Draining, seen.heard && seen.hb.Versions.Supported < metaapi.Version2
 		out.Impaired, out.Slow = seen.hb.Impaired, seen.hb.Slow
 		out.Full = b.full(seen.hb.Disks)
 		out.Disks = slices.DeleteFunc(slices.Clone(seen.hb.Disks), func(d metaapi.Disk) bool { return d.NoReplicas })
@@ -64,6 +64,10 @@ func (b *balancer) topologyPartition(p *partition) placement.Partition {
 	out := placement.Partition{
 		ID: p.ID, Want: int(b.state.tables[p.ID.Table].ReplicaCount),
 		Leader: b.parts.servingLeader(p), NextMember: p.NextMember, Operator: p.Operator, Vacated: p.Vacated, SizeBytes: b.parts.sizeOf(p),
+		Resting: b.pacer.resting(p.ID),
+	}
+	if seen := b.parts.last(p.ID); seen != nil {
+		out.Load = seen.load
 	}
 	if b.state.awaitsBirth(p) {
 		out.Leader = 0 // placement leaves such a partition alone
@@ -78,6 +82,9 @@ func (b *balancer) topologyPartition(p *partition) placement.Partition {
 			Lost:    b.state.lost(m) || useless || b.unmade(p, m),
 			Lagging: b.parts.lagging(p, m, r),
 		})
+		if r != nil {
+			out.Members[i].Dir = r.Dir
+		}
 	}
 	return out
 }
@@ -100,7 +107,7 @@ func (b *balancer) rules() placement.Rules {
 		LeadersOnly: b.state.knobBool(knobOnlyMovePrimary) || b.state.knobBool(knobOnlyPrimary),
 		MaxIncoming: b.state.maxIncoming(), MaxMoves: b.opts.MaxMoves, MaxTransfers: b.opts.MaxTransfers,
 		LeaderSlack: b.opts.LeaderSlack, LeaderSlackPercent: b.opts.LeaderSlackPercent,
-		Frozen: map[int32]bool{},
+		Frozen: map[int32]bool{}, Load: b.pacer.rules(b.opts.Now()),
 	}
 	for id, t := range b.state.tables { // placed well when it was made; its leaders shall settle before anybody moves them
 		if age := b.opts.Now().Unix() - t.CreateUnix; age < int64(b.opts.TableRest/time.Second) || t.Split != nil {

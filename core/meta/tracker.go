@@ -40,6 +40,7 @@ type partitionSeen struct {
 	epoch     uint64
 	applied   uint64 // the highest index that any of its replicas said to have applied
 	copy      copySeen
+	load      metaapi.Load // of the last leader that had measured it
 }
 
 // last returns what was last heard about a partition, or nil. Callers must not change it.
@@ -96,6 +97,9 @@ func (pt *partitionTracker) newLeader(id keys.PartitionID, seen *partitionSeen, 
 		pt.log.Debug("leader", "table", id.Table, "partition", id.Index, "node", from, "term", r.Term, "serving", r.Serving)
 	}
 	seen.leader, seen.node, seen.term, seen.serving, seen.lagging = r.Member, from, r.Term, r.Serving, r.Lagging
+	if r.Load != nil {
+		seen.load = *r.Load
+	}
 }
 
 // noticeSilentLeaders finds the partitions that a node led and does not report to lead any more.

@@ -212,7 +212,9 @@ func (n *Node) report() *metaapi.Heartbeat {
 	for _, g := range n.opts.Host.All() {
 		st := g.Status()
 		here[st.ID.Partition] = true
-		hb.Replicas = append(hb.Replicas, reportOf(&st))
+		r := reportOf(&st)
+		r.Load, r.Dir = n.measure(&r), n.diskOf(st.ID)
+		hb.Replicas = append(hb.Replicas, r)
 		n.handler.SetLearner(st.ID.Partition, st.Role == string(metaapi.RoleLearner) && !st.Unborn)
 	}
 	n.handler.keepOnly(here)
@@ -290,6 +292,7 @@ func (n *Node) take(reply *metaapi.HeartbeatReply) error {
 	}
 	n.openGate(reply)
 	n.takeTables(reply)
+	n.moveBetweenDisks(reply.DiskMove)
 	if n.opts.OnGoals != nil && len(reply.Goals) > 0 {
 		n.opts.OnGoals(reply.Goals)
 	}

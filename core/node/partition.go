@@ -38,6 +38,9 @@ type partition struct {
 	policy  atomic.Pointer[policy]
 	// learner says that the replica does not hold the whole state yet: it answers nobody, not even who would take old rows.
 	learner atomic.Bool
+
+	meter               meter
+	readKeys, writeKeys keySummary
 }
 
 // policy is what the table asks for, as it applies to one partition. It does not change; a new one takes its place.

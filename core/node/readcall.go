@@ -219,6 +219,9 @@ func (c *readCall[Q, A, QP, AP]) finish(err error) {
 		c.h.log.Error("read failed", "partition", c.p.id.String(), "op", c.op.String(), "error", c.broken)
 	}
 	status, bytes := c.kind.seal(&c.call, &c.args, &c.answer)
+	if sampled() {
+		c.p.readKeys.add(hashKeyRead(c.req.Name, &c.args))
+	}
 	c.keepPending()
 	read := c.h.opts.Clock()
 	c.policy.readBytes.Pay(read, int64(bytes))

@@ -201,6 +201,9 @@ func (c *writeCall[Q, A, QP, AP]) finish(r replica.Result) {
 		return
 	}
 	status := c.kind.seal(&c.call, int64(r.Index), &c.answer)
+	if sampled() {
+		c.p.writeKeys.add(c.write.RouteKey)
+	}
 	known := c.h.opts.Clock()
 	c.conn.Reply(c.req, wire.ErrOK, AP(&c.answer))
 	now := c.h.opts.Clock()

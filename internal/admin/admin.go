@@ -31,6 +31,7 @@ type Tables interface {
 // Cluster looks at the cluster and its nodes, and moves work between them.
 type Cluster interface {
 	Upgrades
+	Balancing
 	Info(ctx context.Context) (Info, error)
 	// Partitions lists the partitions of a table, of all tables for "".
 	Partitions(ctx context.Context, table string) ([]Partition, error)

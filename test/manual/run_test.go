@@ -32,6 +32,8 @@ var preconditions = map[string][]action{
 	"docs/guides/restore.md":            {paris, rome, users, archived},
 	"docs/guides/bulkload.md":           {paris, users},
 	"docs/guides/spark.md":              {paris, users},
+	"docs/guides/balancing.md":          {paris, users},
+	"docs/guides/space.md":              {paris, users},
 	"docs/guides/monitoring.md":         {paris, users},
 	"docs/runbooks/site-lost.md":        {paris, rome, users, linked("standby")},
 	"docs/runbooks/bad-write.md":        {paris, rome, users, linked("both"), archived},

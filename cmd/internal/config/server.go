@@ -20,6 +20,7 @@ type Server struct {
 	Listen    Listen    `key:"listen"`
 	Advertise Advertise `key:"advertise"`
 	Meta      Meta      `key:"meta"`
+	Balance   Balance   `key:"balance"`
 	Raft      Raft      `key:"raft"`
 	Clock     Clock     `key:"clock"`
 	Storage   Storage   `key:"storage"`
@@ -100,6 +101,15 @@ type Storage struct {
 	ScrubPause          time.Duration `key:"scrub_pause" min:"1s" desc:"Pause between two scrubs."`
 
 	SlowSync time.Duration `key:"slow_sync" min:"10ms" desc:"If a raft log write takes this long, the node transfers its leaderships away until its writes have been faster for 30 seconds."`
+}
+
+// Balance configures balancing by load and disk use. The control plane's leader goes by its own values.
+type Balance struct {
+	ByLoad       bool          `key:"by_load" desc:"Balance by measured load and disk use, and not only by the numbers of replicas and leaders. Use the same balance keys on all control plane members."`
+	MinLoad      int           `key:"min_load" min:"1" desc:"Load below which no node counts as overloaded, in units per second. A read is one unit, a write three at the leader and one at each follower, and each 4 KiB counts as another request."`
+	Sustain      time.Duration `key:"sustain" min:"1s" desc:"How long an imbalance between nodes must last before anything is moved."`
+	Cooldown     time.Duration `key:"cooldown" min:"1s" desc:"How long balancing leaves a partition alone after moving it for load or disk use."`
+	BytesPerHour Size          `key:"bytes_per_hour" min:"1MiB" desc:"Average rate at which the cluster copies replicas for load and disk use. Repairs, drains and balancing by counts are not limited by it."`
 }
 
 // Snapshot bounds the transfer of whole replicas.
@@ -188,6 +198,7 @@ func DefaultServer() Server {
 			LogMemtableBytes: 64 << 20, LogCacheBytes: 64 << 20, SlowSync: time.Second,
 			ScrubBytesPerSecond: 16 << 20, ScrubPause: 24 * time.Hour,
 		},
+		Balance:  Balance{ByLoad: true, MinLoad: 500, Sustain: 30 * time.Second, Cooldown: 5 * time.Minute, BytesPerHour: 100 << 30},
 		Snapshot: Snapshot{BytesPerSecond: 64 << 20, Parallel: 2},
 		Backup:   Backup{BytesPerSecond: 64 << 20},
 		Export:   Export{BytesPerSecond: 64 << 20, Parallel: 8},

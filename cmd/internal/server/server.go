@@ -254,7 +254,7 @@ func (s *Server) openGroups() (err error) {
 		LeaseDrift: float64(s.cfg.Raft.LeaseDriftPercent) / 100, LogKeepBytes: uint64(s.cfg.Raft.RetainLogBytes),
 		MaxWriteBytes: int(s.cfg.Limits.WriteRequestBytes), MaxQueuedBytes: int(s.cfg.Limits.PartitionQueueBytes),
 		Reserved: func(p keys.PartitionID) bool { return p == metagroup.Partition }, OnChange: s.changed, Wall: wall,
-		Gated: true, SnapshotSends: s.cfg.Snapshot.Parallel, Room: node.DiskRoom,
+		Gated: true, SnapshotSends: s.cfg.Snapshot.Parallel, Room: node.DiskRoom, MoveBytesPerSecond: int64(s.cfg.Snapshot.BytesPerSecond),
 		Collectable: func(p keys.PartitionID, origin uint8) hlc.Timestamp {
 			if s.links == nil {
 				return 0
@@ -320,7 +320,7 @@ func (s *Server) openMeta() (err error) {
 		Self: keys.NodeID(s.cfg.Node.ID), Members: known, Membership: s.member,
 		NodeTimeout: s.cfg.Meta.NodeTimeout, RepairDelay: s.cfg.Meta.RepairDelay, DropHold: s.cfg.Meta.DropHold, Replicas: s.cfg.Meta.Replicas,
 		Split:          s.splitChecks(),
-		MemberVersions: s.member.Versions, JobVersions: jobVersions(s.jobs),
+		MemberVersions: s.member.Versions, JobVersions: jobVersions(s.jobs), Load: loadOptions(s.cfg.Balance),
 		MemberAlive: s.member.Alive, Rebuild: s.member.Rebuild, Envs: envs.Rules(), MoreCommands: s.metaCommand, Elsewhere: s.far.ask, AskPeer: s.askPeer, Jobs: runners(s.jobs), Version: s.build.Version, Commit: s.build.Commit, Logger: s.log.With("part", "meta"),
 	})
 	if err == nil {

@@ -13,6 +13,7 @@ func (s *Server) withStatus(next http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", next)
 	mux.HandleFunc("GET "+admin.StatusPath, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, s.status()) })
+	mux.HandleFunc("GET "+admin.HotspotsPath, s.serveHotspots)
 	return mux
 }
 

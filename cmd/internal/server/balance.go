@@ -1,0 +1,28 @@
+package server
+
+import (
+	"net/http"
+	"strconv"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/config"
+	"github.com/pegasuskv/pegasus/core/meta"
+)
+
+func loadOptions(b config.Balance) meta.LoadOptions {
+	return meta.LoadOptions{
+		Enabled: b.ByLoad, MinLoad: int64(b.MinLoad), Sustain: b.Sustain, Cooldown: b.Cooldown, BytesPerHour: int64(b.BytesPerHour),
+	}
+}
+
+// serveHotspots answers at admin.HotspotsPath.
+func (s *Server) serveHotspots(w http.ResponseWriter, r *http.Request) {
+	table, err := strconv.ParseInt(r.FormValue("table_id"), 10, 32)
+	switch n := s.data.Load(); {
+	case n == nil:
+		http.Error(w, "this node has no data role", http.StatusNotFound)
+	case err != nil:
+		http.Error(w, "table_id: want the id of a table", http.StatusBadRequest)
+	default:
+		writeJSON(w, n.Hotspots(int32(table)))
+	}
+}
