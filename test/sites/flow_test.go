@@ -65,8 +65,9 @@ func newFlow(t *testing.T, a, b *site) *flow {
 	feeds := kafka.NewFeeds(log)
 	f.pubs = stream.NewManager(stream.ManagerOptions{
 		Partitions: func() (list []stream.Partition) {
-			for p := range a.partitions {
-				list = append(list, stream.Partition{Source: stream.Source{Cluster: a.cluster, Table: a.table, Partition: p, Partitions: a.partitions}, Log: a.group(p)})
+			count := a.published.Load()
+			for p := range count {
+				list = append(list, stream.Partition{Source: stream.Source{Cluster: a.cluster, Table: a.table, Partition: p, Partitions: count}, Log: a.group(p)})
 			}
 			return list
 		},
@@ -87,27 +88,38 @@ func newFlow(t *testing.T, a, b *site) *flow {
 		}
 		return nil
 	}})
-	table := b.descriptor()
-	table.Inbound = []metaapi.Inbound{{Link: "users", Cluster: a.cluster, Config: links.Encode(&f.in)}}
 	f.apps = applier.NewManager(applier.ManagerOptions{
-		Jobs: func() []applier.Job {
-			return applier.Jobs([]metaapi.Table{table}, func(p keys.PartitionID) bool { return b.host.Group(p).Status().Serving })
-		},
+		Jobs: f.jobs,
 		Start: func(j applier.Job) (applier.Options, func(), error) {
 			open := func(after stream.Position) (applier.Source, error) {
 				return f.client.Source(kafka.SourceOptions{Of: j.Source, After: after, Group: "pegasus.b"}), nil
 			}
-			return applier.Options{Open: open, Target: leaders{inbound, b.table}}, nil, nil
+			return applier.Options{Open: open, Target: leaders{inbound, b.table, j.Shape.Targets}}, nil, nil
 		},
 	})
 	f.begin()
 	return f
 }
 
+// target is the target's table as its control plane would describe it.
+func (f *flow) target() metaapi.Table {
+	return metaapi.Table{
+		ID: f.b.table, PartitionCount: f.b.published.Load(),
+		Inbound: []metaapi.Inbound{{Link: "users", Cluster: f.a.cluster, Config: links.Encode(&f.in)}},
+	}
+}
+
+func (f *flow) jobs() []applier.Job {
+	return applier.JobsAt([]metaapi.Table{f.target()}, func(p keys.PartitionID) ([]stream.Seeding, bool) {
+		g := f.b.host.Group(p)
+		return g.Seeds(), g.Status().Serving
+	})
+}
+
 // leaders is a table as appliers see it.
 type leaders struct {
-	in    *node.Inbound
-	table int32
+	in                *node.Inbound
+	table, partitions int32
 }
 
 // Positions implements applier.Target.
@@ -131,7 +143,7 @@ func (l leaders) Positions(ctx context.Context, source stream.PartitionOf, targe
 func (l leaders) Apply(ctx context.Context, source stream.PartitionOf, q int32, advances []applier.Advance) []applier.Result {
 	list := make([]node.Delivery, len(advances))
 	for i, a := range advances {
-		list[i] = node.Delivery{Source: source, From: a.From, To: a.To, Closed: a.Closed, Batches: a.Batches}
+		list[i] = node.Delivery{Source: source, From: a.From, To: a.To, Closed: a.Closed, Batches: a.Batches, Split: a.Split, Partitions: l.partitions}
 	}
 	results := make([]applier.Result, len(list))
 	for i, r := range l.in.Deliver(ctx, keys.PartitionID{Table: l.table, Index: q}, list) {

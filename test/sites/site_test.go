@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -49,6 +50,7 @@ type site struct {
 	cluster    uint8
 	table      int32
 	partitions int32
+	published  atomic.Int32 // partitions, for other goroutines; a split raises it first
 	host       *replica.Host
 	web        *httptest.Server
 	client     *export.Client
@@ -83,6 +85,7 @@ func newSite(t *testing.T, cluster uint8, partitions int32) *site {
 func newSiteOn(t *testing.T, cluster uint8, partitions int32, disk engine.FS, dir string) *site {
 	t.Helper()
 	s := &site{t: t, cluster: cluster, table: int32(cluster) * 10, partitions: partitions}
+	s.published.Store(partitions)
 	log := slog.New(slog.DiscardHandler)
 	shared := engine.NewShared(engine.SharedOptions{CacheBytes: 64 << 20, MemTableBudgetBytes: 128 << 20})
 	logs, err := logstore.Open(filepath.Join(dir, "log"), logstore.Options{FS: disk, Logger: log})
