@@ -31,6 +31,8 @@ type fakeCluster struct {
 	lossy *rand.Rand
 	// amend changes what a node reports about a replica; nil = nothing.
 	amend func(n *fakeNode, r *metaapi.ReplicaReport)
+	// ordered sees each answer that a node obeys; nil = nobody.
+	ordered func(reply *metaapi.HeartbeatReply)
 }
 
 // fakeNode is a data node. Its disk survives a restart.
@@ -421,6 +423,9 @@ func (c *fakeCluster) obey(n *fakeNode, reply *metaapi.HeartbeatReply) {
 	for _, order := range reply.Recover {
 		c.recover(n, order)
 	}
+	if c.ordered != nil {
+		c.ordered(reply)
+	}
 	for _, s := range reply.Steps {
 		c.carryOut(n, s)
 	}
@@ -466,7 +471,7 @@ func (c *fakeCluster) create(n *fakeNode, order metaapi.CreateReplica) {
 func (c *fakeCluster) recover(n *fakeNode, order metaapi.RecoverReplica) {
 	rid := keys.ReplicaID{Partition: order.Partition, Member: order.Member}
 	r, ok := n.disk.replicas[rid]
-	if !ok || r.epoch >= order.Epoch {
+	if !ok || r.epoch >= order.Epoch || c.groups[order.Partition] == nil {
 		return
 	}
 	r.epoch = order.Epoch

@@ -77,11 +77,14 @@ func (l *leading) planSplit(t *metaapi.Table, count int32, by string) (admin.Spl
 // checkSpace requires as much free space on each disk as the table's replicas take there. Parent
 // and child share their files at first, and each keeps them until it has rewritten its half.
 func (sp *splitter) checkSpace(t *metaapi.Table) (total uint64, _ outcome) {
-	used := map[keys.NodeID]uint64{}
+	used := map[keys.NodeID]map[string]uint64{} // by data directory; "" on a node that has only one
 	for _, p := range sp.state.partitionsOf(t) {
 		for _, m := range p.all() {
 			if r := sp.nodes.report(p.ID, m); r != nil {
-				used[m.Node] += r.SizeBytes
+				if used[m.Node] == nil {
+					used[m.Node] = map[string]uint64{}
+				}
+				used[m.Node][r.Dir] += r.SizeBytes
 				total += r.SizeBytes
 			}
 		}
@@ -91,13 +94,17 @@ func (sp *splitter) checkSpace(t *metaapi.Table) (total uint64, _ outcome) {
 		if hb.Impaired != "" && !hb.Slow {
 			return total, failed(wire.ErrInvalidState, "node %d cannot create replicas: %s", id, hb.Impaired)
 		}
-		var free uint64
 		for _, d := range hb.Disks {
-			free += d.AvailableBytes - min(d.AvailableBytes, d.CapacityBytes/100*uint64(sp.opts.FullPercent))
-		}
-		if len(hb.Disks) > 0 && free < used[id] {
-			return total, failed(wire.ErrInvalidState, "node %d needs up to %d MiB to split table %q, and has %d MiB to spare: free space or add nodes first",
-				id, (used[id]-1)>>20+1, t.Name, free>>20)
+			need := used[id][d.Dir]
+			if !d.NoReplicas {
+				need += used[id][""]
+			}
+			free := d.AvailableBytes - min(d.AvailableBytes, d.CapacityBytes/100*uint64(sp.opts.FullPercent))
+			if free < need {
+				return total, failed(wire.ErrInvalidState,
+					"node %d needs up to %d MiB in %s to split table %q, and has %d MiB to spare: free space or add nodes first",
+					id, (need-1)>>20+1, d.Dir, t.Name, free>>20)
+			}
 		}
 	}
 	return total, done

@@ -94,6 +94,8 @@ func (sp *splitter) reconcile(tx *tx, t *metaapi.Table) {
 	}
 	if t.Split.Phase == metaapi.SplitPreparing {
 		sp.addChildren(tx, t)
+	} else {
+		sp.recoverChildren(tx, t)
 	}
 	if pending, _ := sp.pending(t); len(pending) > 0 || t.Split.Paused && t.Split.Phase == metaapi.SplitPreparing {
 		return
@@ -132,6 +134,36 @@ func (sp *splitter) addChildren(tx *tx, t *metaapi.Table) {
 		tx.putPartition(child)
 		tx.putPartition(p) // keeps the balancer from starting an operator in this write
 	}
+}
+
+// recoverChildren extends the forced recovery of a parent that has not applied its split to a child
+// whose state is lost with the same nodes. The child starts again, in a new epoch, from that parent.
+func (sp *splitter) recoverChildren(tx *tx, t *metaapi.Table) {
+	for _, p := range sp.state.partitionsOf(t)[:t.Split.From] {
+		child := sp.state.childOf(p, t.Split.From)
+		if p.Epoch == 0 || sp.countOf(t, p) != t.Split.From || !sp.orphaned(child) || tx.full() {
+			continue
+		}
+		heir := on(child, sp.parts.ledBy(p))
+		if heir == nil || sp.state.lost(heir) {
+			continue
+		}
+		c := child.clone()
+		c.setOperator(nil, tx.now)
+		c.Members, c.ConfIndex, c.Unborn, c.Recover = []member{*heir}, 0, true, heir.Number
+		c.Epoch = max(child.Epoch, sp.nodes.epochOf(c.ID)) + 1
+		tx.putPartition(c)
+		sp.parts.forget(c.ID)
+		sp.log.Warn("the child of a recovered partition is filled again; writes to it since the split are lost", "partition", c.ID.String())
+	}
+}
+
+// orphaned reports whether a child has no quorum, and no replica with a state on a living node.
+func (sp *splitter) orphaned(child *partition) bool {
+	return sp.parts.hasNoQuorum(child) && !slices.ContainsFunc(child.all(), func(m *member) bool {
+		r := sp.nodes.report(child.ID, m)
+		return sp.nodes.alive(m.Node) && !sp.state.lost(m) && (r == nil || r.Applied > 0)
+	})
 }
 
 // pending lists the partitions that keep a split in its phase, and counts those that take part in it.
@@ -236,8 +268,11 @@ func (sp *splitter) orderFor(t *metaapi.Table, p *partition, busy map[keys.NodeI
 		return order, false
 	}
 	order = metaapi.SplitPartition{Partition: p.ID, Count: 2 * count}
-	if !child.Unborn {
-		return order, true
+	if !child.Unborn { // the parent will purge, so the child must have the rows
+		return order, sp.parts.ledBy(child) != 0
+	}
+	if p.Epoch > 0 && sp.parts.hasNoQuorum(child) { // see recoverChildren
+		return order, false
 	}
 	for _, m := range child.Members {
 		if busy[m.Node] >= dividingPerNode {

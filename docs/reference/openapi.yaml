@@ -44,6 +44,47 @@ paths:
       summary: Describe the cluster and its control plane
       tags:
       - cluster
+  /api/v1/cluster/balance:
+    get:
+      operationId: get_cluster_balance
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Balance"
+          description: Success.
+        "307":
+          $ref: "#/components/responses/TemporaryRedirect"
+        "503":
+          $ref: "#/components/responses/ServiceUnavailable"
+      summary: Show each node's load and the next round of balancing
+      tags:
+      - cluster
+    post:
+      operationId: post_cluster_balance
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Balance"
+          description: Success.
+        "307":
+          $ref: "#/components/responses/TemporaryRedirect"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "503":
+          $ref: "#/components/responses/ServiceUnavailable"
+        "504":
+          $ref: "#/components/responses/GatewayTimeout"
+      summary: Start the next round of balancing now
+      tags:
+      - cluster
   /api/v1/cluster/level:
     put:
       operationId: put_cluster_level
@@ -152,6 +193,59 @@ paths:
       summary: Start adding a member to the control plane
       tags:
       - cluster
+  /api/v1/cluster/upgrade:
+    get:
+      operationId: get_cluster_upgrade
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Upgrade"
+          description: Success.
+        "307":
+          $ref: "#/components/responses/TemporaryRedirect"
+        "503":
+          $ref: "#/components/responses/ServiceUnavailable"
+      summary: Show the cluster version and what each node supports
+      tags:
+      - cluster
+  /api/v1/cluster/upgrade/finalize:
+    post:
+      operationId: post_cluster_upgrade_finalize
+      requestBody:
+        content:
+          application/json:
+            schema:
+              description: Finalize raises the cluster version, which rules out a rollback.
+              properties:
+                cluster_version:
+                  description: the newest_version of the upgrade's status
+                  format: int64
+                  type: integer
+              type: object
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                type: object
+          description: Success.
+        "307":
+          $ref: "#/components/responses/TemporaryRedirect"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "503":
+          $ref: "#/components/responses/ServiceUnavailable"
+        "504":
+          $ref: "#/components/responses/GatewayTimeout"
+      summary: Raise the cluster version, which rules out a rollback
+      tags:
+      - cluster
   /api/v1/given-up/{id}:
     get:
       operationId: get_given_up_id
@@ -219,11 +313,13 @@ paths:
                   enum:
                   - backup
                   - bulkload
+                  - compact
                   - failback
                   - failover
                   - import
                   - rehearsal
                   - restore
+                  - split
                   - switchover
                   - verify
                   type: string
@@ -231,12 +327,14 @@ paths:
                   anyOf:
                   - $ref: "#/components/schemas/create.Spec"
                   - $ref: "#/components/schemas/intake.Spec"
+                  - $ref: "#/components/schemas/CompactSpec"
                   - $ref: "#/components/schemas/handover.Spec"
                   - $ref: "#/components/schemas/restore.ImportSpec"
                   - $ref: "#/components/schemas/restore.RehearsalSpec"
                   - $ref: "#/components/schemas/restore.Spec"
+                  - $ref: "#/components/schemas/SplitSpec"
                   - $ref: "#/components/schemas/verify.Spec"
-                  description: "By kind. backup: create.Spec; bulkload: intake.Spec; failback: handover.Spec; failover: handover.Spec; import: restore.ImportSpec; rehearsal: restore.RehearsalSpec; restore: restore.Spec; switchover: handover.Spec; verify: verify.Spec."
+                  description: "By kind. backup: create.Spec; bulkload: intake.Spec; compact: CompactSpec; failback: handover.Spec; failover: handover.Spec; import: restore.ImportSpec; rehearsal: restore.RehearsalSpec; restore: restore.Spec; split: SplitSpec; switchover: handover.Spec; verify: verify.Spec."
               type: object
       responses:
         "200":
@@ -1163,11 +1261,13 @@ paths:
                   enum:
                   - backup
                   - bulkload
+                  - compact
                   - failback
                   - failover
                   - import
                   - rehearsal
                   - restore
+                  - split
                   - switchover
                   - verify
                   type: string
@@ -1175,12 +1275,14 @@ paths:
                   anyOf:
                   - $ref: "#/components/schemas/create.Spec"
                   - $ref: "#/components/schemas/intake.Spec"
+                  - $ref: "#/components/schemas/CompactSpec"
                   - $ref: "#/components/schemas/handover.Spec"
                   - $ref: "#/components/schemas/restore.ImportSpec"
                   - $ref: "#/components/schemas/restore.RehearsalSpec"
                   - $ref: "#/components/schemas/restore.Spec"
+                  - $ref: "#/components/schemas/SplitSpec"
                   - $ref: "#/components/schemas/verify.Spec"
-                  description: "By kind. backup: create.Spec; bulkload: intake.Spec; failback: handover.Spec; failover: handover.Spec; import: restore.ImportSpec; rehearsal: restore.RehearsalSpec; restore: restore.Spec; switchover: handover.Spec; verify: verify.Spec."
+                  description: "By kind. backup: create.Spec; bulkload: intake.Spec; compact: CompactSpec; failback: handover.Spec; failover: handover.Spec; import: restore.ImportSpec; rehearsal: restore.RehearsalSpec; restore: restore.Spec; split: SplitSpec; switchover: handover.Spec; verify: verify.Spec."
               type: object
       responses:
         "200":
@@ -1612,6 +1714,39 @@ paths:
       summary: Set a table's replica count
       tags:
       - tables
+  /api/v1/tables/{table}/split:
+    get:
+      operationId: get_tables_table_split
+      parameters:
+      - description: Table name
+        in: path
+        name: table
+        required: true
+        schema:
+          type: string
+      - description: The new number of partitions
+        in: query
+        name: partitions
+        schema:
+          type: integer
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/SplitPlan"
+          description: Success.
+        "307":
+          $ref: "#/components/responses/TemporaryRedirect"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "503":
+          $ref: "#/components/responses/ServiceUnavailable"
+      summary: Check whether a table can be split; a job of kind split does it
+      tags:
+      - tables
   /api/v1/tables/{table}/streams:
     delete:
       operationId: delete_tables_table_streams
@@ -1894,6 +2029,28 @@ components:
     TemporaryRedirect:
       description: Another member leads. Repeat the request at the URL in Location.
   schemas:
+    Balance:
+      description: Balance is how evenly the nodes are loaded, and what the control plane does about it.
+      properties:
+        moves:
+          description: those that run, then the next round
+          items:
+            $ref: "#/components/schemas/Move"
+          type: array
+        nodes:
+          items:
+            $ref: "#/components/schemas/NodeBalance"
+          type: array
+        notes:
+          description: what holds balancing back
+          items:
+            type: string
+          type: array
+      required:
+      - nodes
+      - moves
+      - notes
+      type: object
     BalanceCount:
       description: BalanceCount is the number of moves left until the cluster is balanced.
       properties:
@@ -1927,6 +2084,19 @@ components:
           type: array
       required:
       - changes
+      type: object
+    CompactSpec:
+      description: CompactSpec asks to remove a table's expired rows and to compact all its replicas.
+      properties:
+        allow_inbound:
+          description: AllowInbound permits that on a table that receives a link. A write at the other cluster that has not arrived when its row is rewritten is lost.
+          type: boolean
+        apply_ttl_seconds:
+          description: ApplyTTLSeconds, if not 0, first gives every row without an expiry this TTL, which cannot be undone. It must equal the table's default_ttl.
+          format: int64
+          type: integer
+        table:
+          type: string
       type: object
     Failure:
       description: Failure is the body of every response with a status of 400 or above.
@@ -1975,6 +2145,10 @@ components:
       properties:
         balance_operations:
           $ref: "#/components/schemas/BalanceCount"
+        cluster_version:
+          description: The finalized cluster version, which all nodes support. Absent in old releases, where it is 1.
+          format: int64
+          type: integer
         created:
           format: date-time
           type: string
@@ -2197,6 +2371,9 @@ components:
         id:
           type: string
         micros:
+          format: int64
+          type: integer
+        partitions:
           format: int64
           type: integer
         place:
@@ -2474,6 +2651,75 @@ components:
       - leader
       - alive
       type: object
+    Move:
+      description: Move is one step of placement.
+      properties:
+        from:
+          description: node; absent if a replica is only added
+          format: int64
+          type: integer
+        goal:
+          description: load, disk, count, or a need such as repair or drain
+          type: string
+        index:
+          format: int64
+          type: integer
+        reason:
+          type: string
+        running:
+          description: it had started before this request
+          type: boolean
+        size_bytes:
+          description: to be copied
+          format: int64
+          type: integer
+        table:
+          type: string
+        to:
+          description: node; the same as from for a move between its disks
+          format: int64
+          type: integer
+        what:
+          description: leader or replica
+          type: string
+      required:
+      - table
+      - index
+      - what
+      - goal
+      - reason
+      - running
+      type: object
+    NodeBalance:
+      description: NodeBalance is what a data node carries.
+      properties:
+        disk_percent:
+          format: int64
+          type: integer
+        id:
+          format: int64
+          type: integer
+        leaders:
+          format: int64
+          type: integer
+        load:
+          description: "units per second: requests and 4 KiB blocks, with writes weighted"
+          format: int64
+          type: integer
+        of_mean:
+          description: load over the mean of the nodes; 0 in an idle cluster
+          type: number
+        replicas:
+          format: int64
+          type: integer
+      required:
+      - id
+      - load
+      - of_mean
+      - disk_percent
+      - leaders
+      - replicas
+      type: object
     NodeDetail:
       description: NodeDetail is a data node, with its peer address and generation.
       properties:
@@ -2535,6 +2781,35 @@ components:
       - replicas
       - peer_addr
       - life
+      type: object
+    NodeVersion:
+      description: NodeVersion is what a data node or a member of the control plane has reported about its versions.
+      properties:
+        alive:
+          type: boolean
+        id:
+          format: int64
+          type: integer
+        release:
+          description: of its binary; data nodes only
+          type: string
+        roles:
+          description: meta, data or both
+          items:
+            type: string
+          type: array
+        stored:
+          description: the cluster version on its disk; absent if unknown
+          format: int64
+          type: integer
+        supported:
+          description: the highest cluster version; absent if unknown
+          format: int64
+          type: integer
+      required:
+      - id
+      - roles
+      - alive
       type: object
     PartitionDetail:
       description: PartitionDetail is one partition of a table, with its raft state.
@@ -2922,6 +3197,49 @@ components:
       - done_unix
       - next_unix
       type: object
+    SplitPlan:
+      description: SplitPlan describes a split that is possible now.
+      properties:
+        bytes:
+          description: Bytes is the size of all replicas. Up to as much again is needed until the purge ends.
+          format: int64
+          type: integer
+        from:
+          format: int64
+          type: integer
+        links:
+          items:
+            type: string
+          type: array
+        table:
+          type: string
+        table_id:
+          format: int64
+          type: integer
+        to:
+          format: int64
+          type: integer
+      required:
+      - table
+      - table_id
+      - from
+      - to
+      - bytes
+      type: object
+    SplitSpec:
+      description: SplitSpec is the spec of a split job.
+      properties:
+        partitions:
+          description: the count at the end
+          format: int64
+          type: integer
+        scan_refusal_seconds:
+          description: ScanRefusalSeconds is how long after the split clients that do not send their partition count are refused full scans. Absent = DefaultScanRefusalSeconds.
+          format: int64
+          type: integer
+        table:
+          type: string
+      type: object
     Stream:
       description: Stream is a stream that belongs to no link, such as a log archive.
       properties:
@@ -3010,6 +3328,10 @@ components:
           type: boolean
         name:
           type: string
+        original_partitions:
+          description: The count before the first split; absent if there was none.
+          format: int64
+          type: integer
         partitions:
           format: int64
           type: integer
@@ -3022,6 +3344,9 @@ components:
         restored:
           description: When the table was restored. It overrides other clusters for rows written up to then.
           format: date-time
+          type: string
+        split:
+          description: "The phase of a running partition split: preparing, dividing or purging."
           type: string
         status:
           description: creating, available or dropped
@@ -3043,6 +3368,36 @@ components:
           type: array
       required:
       - tables
+      type: object
+    Upgrade:
+      description: Upgrade is the progress of a rolling upgrade.
+      properties:
+        blockers:
+          description: what prevents the next state, each with its remedy
+          items:
+            type: string
+          type: array
+        cluster_version:
+          description: nodes that do not support it are refused
+          format: int64
+          type: integer
+        newest_version:
+          description: the highest that the control plane's leader supports
+          format: int64
+          type: integer
+        nodes:
+          items:
+            $ref: "#/components/schemas/NodeVersion"
+          type: array
+        state:
+          description: mixed, ready, finalizing or finalized
+          type: string
+      required:
+      - cluster_version
+      - newest_version
+      - state
+      - nodes
+      - blockers
       type: object
     create.Spec:
       properties:
