@@ -45,7 +45,7 @@ func (t *tools) Ask(name string, body []byte) (answer wire.Message, err error, k
 	case wire.RPCAddNewDisk:
 		answer, err = asked(body, refuseDisk)
 	case wire.RPCDetectHotkey:
-		answer, err = asked(body, refuseHotkey)
+		answer, err = asked(body, t.n.detectHotkey)
 	default:
 		return nil, nil, false
 	}
@@ -212,10 +212,6 @@ func refuseMigration(*wire.ReplicaDiskMigrateRequest) wire.Message {
 
 func refuseDisk(*wire.AddNewDiskRequest) wire.Message {
 	return &wire.AddNewDiskResponse{Err: wire.ErrOperationDisabled, ErrHint: "the data directory is set in the configuration of the node, and cannot be added to while it runs"}
-}
-
-func refuseHotkey(*wire.DetectHotkeyRequest) wire.Message {
-	return &wire.DetectHotkeyResponse{Err: wire.ErrOperationDisabled, ErrHint: "hot keys are not detected yet; the slow-request log names partitions"}
 }
 
 // list is the remote commands of a node.

@@ -159,14 +159,12 @@ func TestLaterFeaturesAnswerAHint(t *testing.T) {
 	w := newWorld(t)
 	var migrate wire.ReplicaDiskMigrateResponse
 	var add wire.AddNewDiskResponse
-	var hot wire.DetectHotkeyResponse
 	w.asks(wire.RPCReplicaDiskMigrate, &wire.ReplicaDiskMigrateRequest{}, &migrate)
 	w.asks(wire.RPCAddNewDisk, &wire.AddNewDiskRequest{}, &add)
-	w.asks(wire.RPCDetectHotkey, &wire.DetectHotkeyRequest{}, &hot)
 	for _, c := range []struct {
 		code wire.ErrorCode
 		hint string
-	}{{migrate.Err, migrate.Hint}, {add.Err, add.ErrHint}, {hot.Err, hot.ErrHint}} {
+	}{{migrate.Err, migrate.Hint}, {add.Err, add.ErrHint}} {
 		if c.code == wire.ErrOK || c.hint == "" || !c.code.InBodies() {
 			t.Errorf("%s %q", c.code, c.hint)
 		}

@@ -22,7 +22,7 @@ import (
 func Command(a *app.App) *cobra.Command {
 	return app.Group("table", "Create, list, change, drop and recall tables",
 		newTableLsCmd(a), newTableCreateCmd(a), newTableDescribeCmd(a), newTableDropCmd(a), newTableRecallCmd(a),
-		newTableRenameCmd(a), newTableSwapCmd(a), newTableReplicasCmd(a), newTableEnvCmd(a),
+		newTableRenameCmd(a), newTableSwapCmd(a), newTableReplicasCmd(a), newTableEnvCmd(a), newTableHotspotsCmd(a),
 		newTableSplitCmd(a), newTableCompactCmd(a))
 }
 
