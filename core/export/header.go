@@ -22,6 +22,9 @@ type Header struct {
 	Linked      bool   `json:"linked"`     // deletes leave tombstones
 	// OriginalPartitions is the table's count before its first split, 0 = it was never split.
 	OriginalPartitions int32 `json:"original_partitions,omitempty"`
+	// Splitting says that the table has a higher count than the partition. After a forced recovery its
+	// child may be serving half of the keys already.
+	Splitting bool `json:"splitting,omitempty"`
 	// ReadOnly says why clients may not write as of the snapshot, "" = they may: where it is set, Closed covers all that they wrote, unless Loading.
 	ReadOnly string `json:"read_only,omitempty"`
 

@@ -297,7 +297,7 @@ func (s *source) describe(n *Node) error {
 	s.header.Incarnation = fmt.Sprintf("%s/%d/%d", n.opts.Identity.ClusterUUID(), s.id.Table, table.CreateUnix)
 	s.header.Holes = c.Holes
 	if c.Owner.Original < max(c.Owner.Count, table.PartitionCount) {
-		s.header.OriginalPartitions = c.Owner.Original
+		s.header.OriginalPartitions, s.header.Splitting = c.Owner.Original, c.Owner.Count < table.PartitionCount
 	}
 	for _, st := range c.Streams {
 		// X2: every record up to the index of the snapshot is contained, sent or not.

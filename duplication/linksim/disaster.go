@@ -65,6 +65,9 @@ func (x *world) planDisaster() {
 	x.later(x.Between(time.Second, 3*time.Second), func() {
 		x.when(x.anySplit, func() {
 			strike := d.prepare(x, s)
+			if x.profile != NoSplits && x.Chance(0.6) { // the disaster undoes it
+				x.split(s, func() {})
+			}
 			x.later(x.Between(2*time.Second, 6*time.Second), func() {
 				x.when(x.anyHeld, func() { x.strike(s, d.name, strike) })
 			})

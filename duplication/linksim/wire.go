@@ -271,6 +271,7 @@ func (x *world) checkState(w *way, s applier.Status) {
 		if !w.upset && s.Why == applier.WhyInDoubt {
 			w.upset = true
 			x.res.Doubts++
+			x.Trace.Printf("link %s: the applier of partition %s is in doubt at %s", w, s.Source, s.Position)
 		}
 		if w.upset {
 			return

@@ -310,3 +310,23 @@ func TestSplitRefusesForeignRows(t *testing.T) {
 	}
 	t.Error("rows of another partition count were taken")
 }
+
+func TestCovering(t *testing.T) {
+	for name, c := range map[string]struct {
+		shape  position.Shape
+		target int32
+		stored map[int32]int32
+		want   []int32
+	}{
+		"nothing stored":            {position.Shape{Sources: 4, Targets: 2}, 1, nil, []int32{1, 3}},
+		"one of two has split":      {position.Shape{Sources: 4, Targets: 2}, 1, map[int32]int32{1: 8, 3: 4, 5: 8}, []int32{1, 3, 5}},
+		"only the child has rows":   {position.Shape{Sources: 2, Targets: 4}, 2, map[int32]int32{0: 4, 2: 4}, []int32{2}},
+		"the child has split again": {position.Shape{Sources: 2, Targets: 2}, 0, map[int32]int32{0: 4, 2: 8, 6: 8}, []int32{0, 2, 6}},
+		"a split was rolled back":   {position.Shape{Sources: 2, Targets: 2}, 0, map[int32]int32{0: 2, 2: 4}, []int32{0}},
+		"a smaller table before":    {position.Shape{Sources: 4, Targets: 2}, 0, map[int32]int32{0: 2}, []int32{0, 2}},
+	} {
+		if got := c.shape.Covering(c.target, func(p int32) int32 { return c.stored[p] }); !slices.Equal(got, c.want) {
+			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+}

@@ -166,6 +166,9 @@ func (s *seeder) sourceRows(ctx context.Context, q export.RowsQuery) (*export.Ro
 
 // goesOn says whether rows of a snapshot may be added to what the seed has: the stream must not have been made anew since.
 func (s *seeder) goesOn(h *export.Header) error {
+	if h.Splitting {
+		return errSplitting
+	}
 	at, ok := h.Stream(s.opts.Stream)
 	if !ok || !h.Continues(s.lineage.source) || at.Generation != s.seeding.Position.Generation || at.Epoch != s.seeding.Position.Epoch {
 		return fmt.Errorf("%w: stream %q", export.ErrChanged, s.opts.Stream)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/stream"
@@ -13,6 +14,8 @@ import (
 type splitSkipper interface {
 	SkipSplits(ctx context.Context, q export.SkipSplitsQuery) error
 }
+
+var errSplitting = errors.New("the source partition is about to split, and is synced afterwards")
 
 // headers reads the headers of the holders and then that of the source. If the source has split, the
 // seed covers only the keys that it has now, and the holders learn that the others need a seed too.
@@ -26,10 +29,12 @@ func (s *seeder) headers(ctx context.Context) (source *export.Header, heads []*e
 	case source.Cluster != s.opts.Of.Cluster || !split && count != s.opts.Sources:
 		return nil, nil, fmt.Errorf("the source cluster has id %d and its table %d partitions, but the link says %d and %d: apply the link again",
 			source.Cluster, count, s.opts.Of.Cluster, s.opts.Sources)
-	case !split:
-		return source, heads, nil
+	case source.Splitting:
+		return nil, nil, errSplitting
 	case count < s.opts.Sources:
-		return nil, nil, fmt.Errorf("the source partition is one of %d, but the link says %d: wait for the source's split, or apply the link again", count, s.opts.Sources)
+		return nil, nil, fmt.Errorf("the source's table has %d partitions, but the link says %d: apply the link again", count, s.opts.Sources)
+	case !split || count == s.opts.Sources && !holdsAncestor(heads, source):
+		return source, heads, nil
 	}
 	if at, ok := source.Stream(s.opts.Stream); ok && s.opts.Forked { // the applier forgets that once the holders change
 		s.lineage = compareLineage(&s.opts, source, heads)
@@ -42,6 +47,16 @@ func (s *seeder) headers(ctx context.Context) (source *export.Header, heads []*e
 	}
 	s.setSources(count)
 	return s.readHeaders(ctx, count)
+}
+
+// holdsAncestor reports whether a holder has a seed record of the source partition from before a split.
+func holdsAncestor(heads []*export.Header, source *export.Header) bool {
+	return slices.ContainsFunc(heads, func(h *export.Header) bool {
+		return slices.ContainsFunc(h.Seeds, func(s stream.Seeding) bool {
+			return s.Source.Cluster == source.Cluster && s.Source.Table == source.Table &&
+				s.Partitions < source.Partitions && s.Class().Contains(source.Class())
+		})
+	})
 }
 
 func (s *seeder) readHeaders(ctx context.Context, count int32) (*export.Header, []*export.Header, error) {

@@ -40,7 +40,7 @@ var Cures = map[string]cure{
 	metaapi.LinkDiverged:   {stageSeed, ""}, // see divergedChoices
 	admin.LinkPeerDiverged: {stageSeed, "resolve the opposite direction of the link"},
 
-	"splitting": {stageApply, "nothing while a table is being split, or the source's earlier writes are being applied: pegasus job list"},
+	"splitting": {stageApply, "nothing while a table is being split, or the source's earlier writes are being applied: pegasus job ls"},
 
 	"target-busy":        {stageApply, "the target's nodes do not keep up: check their disks, CPU and limits.link_bytes_per_second"},
 	"target-unreachable": {stageApply, "start the target's nodes that are down: pegasus cluster health --meta {target}"},
@@ -55,6 +55,7 @@ var seedFixes = []struct{ cause, fix string }{
 		"name it as the source's token in the file, then: " + applyAll},
 	{"on_existing", "set on_existing in the links file as the error describes, then: " + applyAll},
 	{"apply the link", applyAll},
+	{"split", "nothing: the resync starts again once the table's partitions have split"},
 	{"", "fix the reported error; the target's nodes must be able to reach the source's. The resync is retried automatically"},
 }
 
