@@ -58,7 +58,8 @@ func (t *Table) ScanAll(ctx context.Context, opts ScanOptions) iter.Seq2[Row, er
 }
 
 // ScanSplits deals the partitions of the table out to n scans that together yield what ScanAll does, for n workers, which may be in
-// different processes: the same table gives the same splits.
+// different processes: the same table gives the same splits. If its partitions may be split between two processes' calls,
+// choose a power of two for n, up to the partition count: other n then deal rows differently.
 func (t *Table) ScanSplits(ctx context.Context, n int, opts ScanOptions) []iter.Seq2[Row, error] {
 	splits := make([]iter.Seq2[Row, error], max(n, 1))
 	for i := range splits {

@@ -33,6 +33,7 @@ var preconditions = map[string][]action{
 	"docs/guides/bulkload.md":           {paris, users},
 	"docs/guides/spark.md":              {paris, users},
 	"docs/guides/balancing.md":          {paris, users},
+	"docs/guides/split.md":              {paris},
 	"docs/guides/space.md":              {paris, users},
 	"docs/guides/monitoring.md":         {paris, users},
 	"docs/runbooks/site-lost.md":        {paris, rome, users, linked("standby")},

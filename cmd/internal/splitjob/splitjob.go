@@ -148,8 +148,9 @@ func (w *Worker) follow(ctx context.Context, h *job.Handle, spec admin.SplitSpec
 			h.Progress(steps(s.From, t.Split.From)+phaseSteps(&now), steps(s.From, int32(spec.Partitions)), "steps", describe(&now))
 		case int(t.PartitionCount) >= spec.Partitions:
 			total := steps(s.From, t.PartitionCount)
-			h.Progress(total, total, "steps", fmt.Sprintf("table %s has %d partitions", t.Name, t.PartitionCount))
-			return nil
+			why := fmt.Sprintf("table %s has %d partitions", t.Name, t.PartitionCount)
+			h.Progress(total, total, "steps", why)
+			return h.Enter(ctx, "done", phaseWithin, why, nil)
 		default:
 			err := w.begin(ctx, h.ID(), spec, t)
 			if err != nil && time.Since(progressed) > w.patience() {
