@@ -50,3 +50,10 @@ func (n *Node) moveBetweenDisks(order metaapi.DiskMove) {
 	}
 	host.WantMove(keys.ReplicaID{}, "")
 }
+
+// forgetReplaced makes the handler let go of a group that a move has closed and replaced by g.
+func (n *Node) forgetReplaced(g Group) {
+	if p := n.handler.partitions.get(g.ID().Partition); p != nil && p.replica != Replica(g) {
+		n.handler.Forget(p.id)
+	}
+}

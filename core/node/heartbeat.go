@@ -212,6 +212,7 @@ func (n *Node) report() *metaapi.Heartbeat {
 	for _, g := range n.opts.Host.All() {
 		st := g.Status()
 		here[st.ID.Partition] = true
+		n.forgetReplaced(g)
 		r := reportOf(&st)
 		r.Load, r.Dir = n.measure(&r), n.diskOf(st.ID)
 		hb.Replicas = append(hb.Replicas, r)
