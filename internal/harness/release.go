@@ -3,7 +3,6 @@ package harness
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -13,9 +12,6 @@ import (
 
 // FirstRelease is the commit of the oldest release that clusters can be upgraded from.
 const FirstRelease = "4b8daba"
-
-// ErrNoHistory is wrapped when the source tree has no git history with the wanted commit.
-var ErrNoHistory = errors.New("the repository's history is not available")
 
 // BuildRelease returns the path of the pegasus command of an earlier commit. It is built once and
 // kept in the repository's .cache directory.
@@ -36,7 +32,7 @@ func BuildRelease(ctx context.Context, commit string) (string, error) {
 	}
 	archive, err := run(root, nil, "git", "archive", commit)
 	if err != nil {
-		return "", fmt.Errorf("%w: %w", ErrNoHistory, err)
+		return "", fmt.Errorf("release %s is built from the git history: use a clone, and run git fetch --unshallow: %w", commit, err)
 	}
 	if err := os.MkdirAll(filepath.Dir(binary), 0o755); err != nil {
 		return "", err

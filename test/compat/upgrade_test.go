@@ -31,9 +31,6 @@ var buildRelease = sync.OnceValues(func() (string, error) {
 
 func released(t *testing.T) string {
 	old, err := buildRelease()
-	if errors.Is(err, harness.ErrNoHistory) {
-		t.Skip(err)
-	}
 	must(t, err)
 	return old
 }

@@ -1,7 +1,6 @@
 package manual_test
 
 import (
-	"errors"
 	"flag"
 	"fmt"
 	"maps"
@@ -122,9 +121,6 @@ meta:
 // installRelease makes nodes start with the first release from now on.
 func installRelease(s *sandbox) {
 	old, err := harness.BuildRelease(s.t.Context(), harness.FirstRelease)
-	if errors.Is(err, harness.ErrNoHistory) {
-		s.t.Skip(err)
-	}
 	s.must(err)
 	s.sh("SERVER='" + old + "'")
 }
