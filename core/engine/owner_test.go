@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -98,5 +99,50 @@ func TestBothHalvesOfASplitHideTheOthersRows(t *testing.T) {
 	}
 	if got := visibleKeys(t, parent); !slices.Equal(got, kept) {
 		t.Errorf("the purge left %d rows, want %d", len(got), len(kept))
+	}
+}
+
+// BenchmarkFork is the disk work between a split entry and the child's election. 4,000 files of the
+// usual size are a partition of 250 GiB.
+func BenchmarkFork(b *testing.B) {
+	for _, files := range []int{10, 1000, 4000} {
+		b.Run(strconv.Itoa(files)+"files", func(b *testing.B) {
+			dir := b.TempDir()
+			parent, err := Open(filepath.Join(dir, "parent"), Options{})
+			if err != nil {
+				b.Fatal(err)
+			}
+			defer parent.Close()
+			var paths []string
+			for i := range files {
+				paths = append(paths, filepath.Join(dir, strconv.Itoa(i)+".sst"))
+				w, err := NewTableWriter(OSFS, paths[i])
+				if err == nil {
+					err = errors.Join(w.Add(keys.Encode([]byte(strconv.Itoa(i)), nil), mutation.Value{}), w.Close())
+				}
+				if err != nil {
+					b.Fatal(err)
+				}
+			}
+			if err := parent.Ingest(paths); err != nil {
+				b.Fatal(err)
+			}
+			for i := 0; b.Loop(); i++ {
+				to := filepath.Join(dir, "child"+strconv.Itoa(i))
+				owner := keys.Owner{Index: 1, Count: 2, Original: 1, Foreign: true}
+				if err := errors.Join(parent.Checkpoint(to), Fork(to, Options{}, owner, nil, Applied{Index: 1, Term: 1})); err != nil {
+					b.Fatal(err)
+				}
+				child, err := Open(to, Options{MustExist: true})
+				if err != nil {
+					b.Fatal(err)
+				}
+				b.StopTimer()
+				if err := child.Close(); err != nil {
+					b.Fatal(err)
+				}
+				b.StartTimer()
+			}
+		})
 	}
 }
