@@ -37,8 +37,9 @@ directory.
 It starts a three-node cluster, writes, reads and scans rows, and kills a leader under load to
 measure the downtime. It backs up the table, deletes rows, and recovers them with a point-in-time
 restore. Then it starts a second cluster and an embedded Kafka, sets up active-active duplication,
-writes conflicting rows, interrupts Kafka, bulk-loads a CSV file and compares both clusters. Finally
-it switches over to the second cluster under a client that only knows the first.
+writes conflicting rows, interrupts Kafka, splits both tables under load, bulk-loads a CSV file and
+compares both clusters. Finally it switches over to the second cluster under a client that only
+knows the first.
 
 Everything is stopped and removed at the end.`,
 		Example:           "  pegasus demo\n  pegasus demo --rows 100000",
@@ -124,6 +125,7 @@ func (d *demo) run(ctx context.Context) error {
 		{"replication lag: write in one cluster, read in the other", d.measureLag},
 		{"conflicting writes on both sides: last-write-wins", d.conflicts},
 		{"stop Kafka, write on both sides, restart Kafka", d.cutOff},
+		{"pegasus table split: double both linked tables under load", d.split},
 		{"pegasus bulkload build and start: load a CSV file", d.bulkload},
 		{"pegasus link switch: switchover to rome under a client", d.switchOver},
 	})
