@@ -31,6 +31,8 @@ type freezer struct {
 	space  space.Waiter // for what finds no room
 	smooth smoother
 
+	reuseMu sync.Mutex // held while an obsolete write-ahead file is reused or emptied
+
 	compactingMu sync.Mutex     // guards compacting
 	compacting   map[string]int // names of the tables that compactions read now
 
@@ -126,7 +128,11 @@ func (f *freezer) Create(name string) (vfs.File, error) {
 }
 
 func (f *freezer) ReuseForWrite(oldname, newname string) (vfs.File, error) {
-	return f.create(newname, func() (vfs.File, error) { return f.FS.ReuseForWrite(oldname, newname) })
+	return f.create(newname, func() (vfs.File, error) {
+		f.reuseMu.Lock()
+		defer f.reuseMu.Unlock()
+		return f.FS.ReuseForWrite(oldname, newname)
+	})
 }
 
 func (f *freezer) OpenReadWrite(name string, opts ...vfs.OpenOption) (vfs.File, error) {

@@ -30,13 +30,10 @@ var (
 
 // diskUse is the allocated bytes in the data directories of all nodes.
 type diskUse struct {
-	replicas, log int64
-	// wal is the raft log's write-ahead files. They are a bounded pool that is reused, not freed.
-	wal int64
+	replicas, log, wal int64 // wal: the raft log's write-ahead files
 }
 
-func (u diskUse) rows() int64 { return u.replicas + u.log }
-func (u diskUse) all() int64  { return u.rows() + u.wal }
+func (u diskUse) all() int64 { return u.replicas + u.log + u.wal }
 
 func (u diskUse) String() string {
 	return fmt.Sprintf("replicas %d MiB, raft log %d MiB, its write-ahead files %d MiB", u.replicas>>20, u.log>>20, u.wal>>20)
@@ -83,7 +80,7 @@ func (c *cluster) watchDisks(ctx context.Context, enough func(diskUse) bool) (sa
 }
 
 // BenchmarkTTLLevelsOff writes new keys with a TTL at half the peak rate. Disk use must level off:
-// its maximum in the last quarter of the run is at most 1.2 times that in the quarter before.
+// its maximum in the last third of the run is at most 1.2 times that in the middle one.
 func BenchmarkTTLLevelsOff(b *testing.B) {
 	c := startCluster(b, 3, "")
 	load := bench.Options{Workload: string(bench.Write), KeySpace: 1 << 40, Duration: *spacePeak, WarmUp: *spacePeak / 4}
@@ -101,15 +98,15 @@ func BenchmarkTTLLevelsOff(b *testing.B) {
 	stop()
 	samples := <-watched
 	n := len(samples)
-	if n < 4 {
+	if n < 3 {
 		b.Fatalf("%d samples: raise -space.write or lower -space.sample", n)
 	}
 	largest := func(part []diskUse, of func(diskUse) int64) float64 {
 		return float64(of(slices.MaxFunc(part, func(x, y diskUse) int { return int(of(x) - of(y)) })))
 	}
 	replicas := func(u diskUse) int64 { return u.replicas }
-	third, last := samples[n/2:n*3/4], samples[n*3/4:]
-	growth := largest(last, diskUse.all) / largest(third, diskUse.all)
+	middle, last := samples[n/3:n*2/3], samples[n*2/3:]
+	growth := largest(last, diskUse.all) / largest(middle, diskUse.all)
 	b.ReportMetric(peak.Total.OpsPerSecond, "peak-writes/s")
 	b.ReportMetric(result.Total.OpsPerSecond, "writes/s")
 	b.ReportMetric(float64(result.Total.Latency.P99)/1000, "p99-ms")
@@ -118,12 +115,13 @@ func BenchmarkTTLLevelsOff(b *testing.B) {
 	b.ReportMetric(largest(last, replicas)/(1<<20), "replicas-MiB")
 	b.ReportMetric(growth, "growth")
 	if growth > 1.2 || len(result.Total.Errors) > 0 {
-		b.Errorf("disk use grew by a factor of %.2f in the last quarter; errors: %v", growth, result.Total.Errors)
+		b.Errorf("disk use grew by a factor of %.2f in the last third; errors: %v", growth, result.Total.Errors)
 	}
 }
 
-// BenchmarkSpaceComesBack empties a table and waits, without any command, until the replicas and the
-// raft log take less than a tenth of the replicas' former size.
+// BenchmarkSpaceComesBack empties a table and waits, without any command, until the data directories
+// take less than a tenth of their former size. Each node keeps one write-ahead file of 70 MiB, so
+// that needs a table of some hundred MiB.
 func BenchmarkSpaceComesBack(b *testing.B) {
 	for _, how := range []string{"deleted", "expired"} {
 		b.Run(how, func(b *testing.B) {
@@ -142,12 +140,12 @@ func BenchmarkSpaceComesBack(b *testing.B) {
 			}
 			ctx, cancel := context.WithDeadline(b.Context(), empty.Add(*spaceWait))
 			defer cancel()
-			c.watchDisks(ctx, func(u diskUse) bool { return u.rows() < full.replicas/10 })
+			c.watchDisks(ctx, func(u diskUse) bool { return u.all() < full.all()/10 })
 			left := c.diskUse()
 			b.ReportMetric(time.Since(empty).Seconds(), "s-after-last-row")
-			b.ReportMetric(100*float64(left.rows())/float64(full.replicas), "%-left")
-			b.ReportMetric(100*float64(left.all())/float64(full.all()), "%-left-with-WAL")
-			if left.rows() >= full.replicas/10 {
+			b.ReportMetric(100*float64(left.all())/float64(full.all()), "%-left")
+			b.ReportMetric(100*float64(left.replicas)/float64(full.replicas), "%-of-replicas-left")
+			if left.all() >= full.all()/10 {
 				b.Errorf("after %s: %s; before: %s", *spaceWait, left, full)
 			}
 		})

@@ -79,6 +79,10 @@ const (
 	idleLogEvery        = 10 * time.Second
 	idleLogWrittenBytes = 4 << 20 // at most, between two checks
 	idleLogGarbageBytes = 8 << 20 // at least
+
+	// Its spare write-ahead files are freed only when it is nearly silent, after a busy time.
+	silentLogWrittenBytes = 256 << 10
+	trimLogAfterBytes     = 16 << 20
 )
 
 // logIsWasteful reports whether most of the raft log's tables are truncated entries.
@@ -93,7 +97,7 @@ func (s *Server) logIsWasteful(tableBytes uint64) bool {
 func (s *Server) runCompact(ctx context.Context) error {
 	tick := time.NewTicker(idleLogEvery)
 	defer tick.Stop()
-	var written uint64
+	var written, trimmed uint64
 	for {
 		select {
 		case <-ctx.Done():
@@ -101,10 +105,17 @@ func (s *Server) runCompact(ctx context.Context) error {
 		case <-s.truncated:
 		case <-tick.C:
 			st := s.logs.Stats()
-			idle := st.Bytes-written <= idleLogWrittenBytes
-			if written = st.Bytes; !idle || !s.logIsWasteful(st.TableBytes) {
+			recent := st.Bytes - written
+			if written = st.Bytes; recent <= silentLogWrittenBytes && written-trimmed >= trimLogAfterBytes {
+				trimmed = written
+				if err := s.logs.Trim(); err != nil && ctx.Err() == nil {
+					s.log.Warn("cannot free the spare write-ahead files of the raft log", "error", err)
+				}
+			}
+			if recent > idleLogWrittenBytes || !s.logIsWasteful(st.TableBytes) {
 				continue
 			}
+			trimmed = 0 // Reclaim leaves another spare file
 		}
 		if err := s.logs.Reclaim(); err != nil && ctx.Err() == nil {
 			s.log.Warn("cannot reclaim the space of the raft log; retrying later", "error", err)
