@@ -7,6 +7,9 @@
 // one instant, and the cut is valid (C1). Any other response releases all leaders, and the cut is
 // retried.
 //
+// A cut covers whole tables. It is invalid if a split has given a table other partitions than those
+// listed, because it would miss the rows of a child.
+//
 // Leaders are released right after the last confirmation, before the caller records the cut.
 // Failing to record it is harmless: its checkpoints are eventually removed. A leader that is never
 // released resumes by itself.
@@ -42,6 +45,8 @@ type Place struct {
 	Term  uint64        `json:"term"`
 	Time  hlc.Timestamp `json:"time"` // of the barrier's entry
 	Epoch uint32        `json:"epoch"`
+	// Partitions is the partition count there, 0 if the partition has never been part of a split.
+	Partitions int32 `json:"partitions,omitempty"`
 }
 
 // Leaders reaches the leaders of partitions, all of them side by side. A call fails if one of them does.
@@ -124,6 +129,9 @@ func Make(ctx context.Context, leaders Leaders, opts Options) (*Cut, error) {
 			return cut, nil
 		}
 		opts.Logger.Info("an attempt at a consistent cut failed", "attempt", n, "error", err)
+		if errors.Is(err, ErrSplit) { // the same partitions cannot succeed
+			return nil, fmt.Errorf("create a consistent cut: %w", err)
+		}
 		if n == opts.Attempts {
 			return nil, fmt.Errorf("create a consistent cut of %d partitions, %d attempts: %w", len(opts.Partitions), n, err)
 		}
@@ -160,8 +168,29 @@ func stand(ctx context.Context, leaders Leaders, opts *Options, b Barrier) ([]Pl
 	if err != nil {
 		return nil, fmt.Errorf("append barriers: %w", err)
 	}
+	if err := checkCounts(opts.Partitions, places); err != nil {
+		return nil, err
+	}
 	if err := leaders.Confirm(ctx, opts.Partitions, b.Cut); err != nil {
 		return nil, fmt.Errorf("confirm that the leaders are still paused: %w", err)
 	}
 	return places, nil
+}
+
+// ErrSplit is wrapped by the error of a cut whose list of partitions a split has outdated.
+var ErrSplit = errors.New("the table's partitions are being split")
+
+// checkCounts requires that every barrier of a table was logged under the count that was listed.
+func checkCounts(partitions []keys.PartitionID, places []Place) error {
+	listed, split := map[int32]int32{}, map[int32]bool{}
+	for i, p := range partitions {
+		listed[p.Table]++
+		split[p.Table] = split[p.Table] || places[i].Partitions != 0
+	}
+	for i, p := range partitions {
+		if split[p.Table] && places[i].Partitions != listed[p.Table] {
+			return fmt.Errorf("%w: partition %s is not one of %d", ErrSplit, p, listed[p.Table])
+		}
+	}
+	return nil
 }

@@ -28,6 +28,9 @@ func (s *Service) CutTables() (list []checkpoint.Table) {
 	s.view(func(l *leading) outcome {
 		for _, id := range l.state.tableIDs() {
 			t := l.state.tables[id]
+			if t.Dividing() { // no cut is valid until all partitions have the new count
+				continue
+			}
 			every := int64(0)
 			for i := range t.Streams {
 				every = oftenest(every, t.Streams[i].CutEveryMS)

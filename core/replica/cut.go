@@ -59,6 +59,8 @@ type Place struct {
 	Term  uint64        `json:"term"`
 	Time  hlc.Timestamp `json:"time"`  // of the barrier's entry
 	Epoch uint32        `json:"epoch"` // of the partition, as its streams count it
+	// Partitions is the partition count there, 0 if the partition has never been part of a split.
+	Partitions int32 `json:"partitions,omitempty"`
 }
 
 // storedCut is the JSON of the own record: the newest barrier, or that it was released.
@@ -155,7 +157,12 @@ func (g *Group) logCut(record storedCut, done func(Result)) error {
 // ConfirmBarrier says whether this leader has stood at the barrier without a break up to a moment after the call, and nobody led beside it. done
 // is called exactly once, on any goroutine; it must not block.
 func (g *Group) ConfirmBarrier(cut string, done func(error)) {
-	if _, err := g.barrier.at(cut); err != nil {
+	place, err := g.barrier.at(cut)
+	if err == nil && g.SplitCount() != place.Partitions {
+		// Followers do not pause: they could start the child, and serve writes that follow the barrier.
+		err = fmt.Errorf("%w: a split follows it", ErrNotStanding)
+	}
+	if err != nil {
 		done(err)
 		return
 	}
@@ -204,6 +211,9 @@ func (g *Group) atCut(a *applier) {
 		return
 	}
 	place := Place{Index: a.applied.Index, Term: a.applied.Term, Time: a.applied.HLC, Epoch: epochOf(g.conf)}
+	if owner, split := a.eng.Owner(); split {
+		place.Partitions = owner.Count
+	}
 	// Other partitions may have taken in the load that this one is about to: the cut would hold a part of it. It does not count, and is
 	// tried again. Who stands with a load that is not sealed keeps it from being decided.
 	if s, loading := a.meta.loads.active(); loading && ingestible(s.Phase) {
