@@ -94,7 +94,7 @@ func (f *fixture) segment(records ...stream.Record) string {
 			f.t.Fatal(follows, err)
 		}
 	}
-	data, from, to, err := encode(f.store, 1, 1, []*growing{g})
+	data, from, to, err := encode(f.store, 1, []*growing{g})
 	must(f.t, err)
 	name := segmentName(1, 1, from, to)
 	_, err = f.files.Create(f.t.Context(), name, data.content())

@@ -28,4 +28,7 @@
 //
 // (archive.A4) The files of a bulk load are stored before the segment that has its record, and are
 // retained as long as that segment.
+//
+// (archive.A5) A split is followed. If a partition split before the point in time, its child's log is
+// replayed after its own, and a child without a log is a gap.
 package archive

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 	"slices"
 	"sync"
 	"time"
@@ -37,6 +36,9 @@ type History struct {
 	parts map[int32][]piece // in the order of the log, without a break
 	base  map[int32]*manifest.Partition
 	cuts  cuts // of shortly before the moment
+
+	family     map[int32][]start // by partition of the backup: itself, then its descendants, parents first
+	partitions int32             // the count after the last split, 0 if there was none
 }
 
 // GapError says that the archive does not lead from a backup to the moment that was asked for.
@@ -128,7 +130,7 @@ func (x *Indexes) Find(ctx context.Context, s *store.Store, table int32, partiti
 const looks = 5
 
 func (x *Indexes) find(ctx context.Context, s *store.Store, table int32, partitions []*manifest.Partition, to Moment) (*History, error) {
-	h := &History{store: s, table: table, to: to, cuts: cuts{}, parts: map[int32][]piece{}, base: map[int32]*manifest.Partition{}}
+	h := &History{store: s, table: table, to: to, cuts: cuts{}, base: map[int32]*manifest.Partition{}}
 	since := hlc.MaxTimestamp
 	for _, p := range partitions {
 		if to.Cut != "" && int(p.Index) >= len(to.Places) {
@@ -149,17 +151,18 @@ func (x *Indexes) find(ctx context.Context, s *store.Store, table int32, partiti
 	if later < 0 {
 		later = len(segments)
 	}
-	if err := h.read(ctx, x, segments[:later]); err != nil {
+	listed, err := h.read(ctx, x, segments[:later], nil)
+	if err != nil {
 		return nil, err
 	}
-	gap := h.link()
+	gap := h.link(listed)
 	if gap == nil || later == len(segments) {
 		return h, orNil(gap)
 	}
-	if err := h.read(ctx, x, segments[later:min(len(segments), later+maxLater)]); err != nil {
+	if listed, err = h.read(ctx, x, segments[later:min(len(segments), later+maxLater)], listed); err != nil {
 		return nil, err
 	}
-	return h, orNil(h.link())
+	return h, orNil(h.link(listed))
 }
 
 // maxLater bounds how many segments are looked at to say where a gap ends.
@@ -206,35 +209,65 @@ func (x *Indexes) all(ctx context.Context, s *store.Store, segments []named) ([]
 	return found, g.Wait()
 }
 
-// read adds what segments have of the partitions.
-func (h *History) read(ctx context.Context, x *Indexes, segments []named) error {
+// read adds segments to those that are looked through, and notes their cuts.
+func (h *History) read(ctx context.Context, x *Indexes, segments []named, listed []listing) ([]listing, error) {
 	found, err := x.all(ctx, h.store, segments)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for i, ix := range found {
-		for _, r := range ix.Runs {
-			h.cuts.note(&r, ix.Partitions, h.to.At)
-			r.Cuts = nil // of a long time there are many
-			if h.base[r.Partition] != nil {
-				h.parts[r.Partition] = append(h.parts[r.Partition], piece{r, segments[i].name, ix.KeyID})
+		for j := range ix.Runs {
+			h.cuts.note(&ix.Runs[j], ix.Partitions, h.to.At)
+		}
+		listed = append(listed, listing{segments[i].name, ix})
+	}
+	return listed, nil
+}
+
+// listing is a segment with its index.
+type listing struct {
+	segment string
+	*index
+}
+
+// piecesOf collects the runs of some partitions.
+func piecesOf(listed []listing, wanted []start) map[int32][]piece {
+	pieces := map[int32][]piece{}
+	for _, s := range wanted {
+		pieces[s.partition] = []piece{}
+	}
+	for _, l := range listed {
+		for _, r := range l.Runs {
+			if pieces[r.Partition] != nil {
+				r.Cuts = nil // of a long time there are many
+				pieces[r.Partition] = append(pieces[r.Partition], piece{r, l.segment, l.KeyID})
 			}
 		}
 	}
-	return nil
+	return pieces
 }
 
-// link brings the pieces of each partition into order and says what is missing, nil if nothing is.
-func (h *History) link() (worst *GapError) {
-	for i, base := range h.base {
-		all := h.parts[i]
-		inOrder(all)
-		chain, gap := follow(all, base, &h.to)
-		if gap == nil {
-			h.parts[i] = chain
-		} else if worst == nil || gap.Last < worst.Last || gap.Last == worst.Last && gap.Partition < worst.Partition {
-			worst = gap
+// link chains the pieces of each partition, then those of their children, and so on. It returns what
+// is missing, nil if nothing is.
+func (h *History) link(listed []listing) (worst *GapError) {
+	h.parts, h.family, h.partitions = map[int32][]piece{}, map[int32][]start{}, 0
+	var generation []start
+	for _, base := range h.base {
+		generation = append(generation, startOf(base))
+	}
+	for len(generation) > 0 {
+		pieces, next := piecesOf(listed, generation), []start(nil)
+		for _, s := range generation {
+			inOrder(pieces[s.partition])
+			chain, gap := follow(pieces[s.partition], s, &h.to)
+			if gap != nil && (worst == nil || gap.Last < worst.Last || gap.Last == worst.Last && gap.Partition < worst.Partition) {
+				worst = gap
+			}
+			children, partitions := s.children(chain, &h.to)
+			h.parts[s.partition], h.family[s.root] = chain, append(h.family[s.root], s)
+			h.partitions, next = max(h.partitions, partitions), append(next, children...)
 		}
+		generation = next
 	}
 	return worst
 }
@@ -244,11 +277,14 @@ func inOrder(all []piece) {
 	slices.SortFunc(all, func(a, b piece) int { return cmp.Or(a.Prev.compare(b.Prev), b.Last.compare(a.Last)) })
 }
 
-// follow picks the pieces that lead from the backup to a moment (A2).
-func follow(all []piece, base *manifest.Partition, moment *Moment) (chain []piece, gap *GapError) {
-	last, to := place{base.Epoch, base.RaftIndex, math.MaxUint32}, hlc.Timestamp(base.HLCMicros)
+// follow picks the pieces that lead from a start to a moment (A2), or as far as there is no gap.
+func follow(all []piece, from start, moment *Moment) (chain []piece, gap *GapError) {
+	if moment.Cut != "" && int(from.partition) >= len(moment.Places) { // only a damaged index can say so
+		return nil, &GapError{Partition: from.partition, Last: from.at}
+	}
+	last, to := from.after, from.at
 	for _, p := range all {
-		if moment.reached(base.Index, last, to) {
+		if moment.reached(from.partition, last, to) {
 			return chain, nil
 		}
 		if p.Last.compare(last) <= 0 {
@@ -256,15 +292,15 @@ func follow(all []piece, base *manifest.Partition, moment *Moment) (chain []piec
 		}
 		// A hand-over names a predecessor of another epoch: nothing was lost between the two. All others of its run are of its own epoch.
 		if p.Prev.compare(last) > 0 || last.Epoch != p.Prev.Epoch && last.Epoch != p.Last.Epoch {
-			return nil, &GapError{Partition: base.Index, Last: to, Next: p.From}
+			return chain, &GapError{Partition: from.partition, Last: to, Next: p.From}
 		}
 		chain = append(chain, p)
 		last, to = p.Last, max(to, p.To)
 	}
-	if moment.reached(base.Index, last, to) {
+	if moment.reached(from.partition, last, to) {
 		return chain, nil
 	}
-	return nil, &GapError{Partition: base.Index, Last: to}
+	return chain, &GapError{Partition: from.partition, Last: to}
 }
 
 // Bytes is how much there is to replay.

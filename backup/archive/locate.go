@@ -25,7 +25,7 @@ func Locate(ctx context.Context, s *store.Store, in func(*manifest.Manifest) *ma
 	case err != nil:
 		return nil, nil, err
 	case exact:
-		return base, &Moment{At: at}, nil
+		return base, &Moment{At: at, Partitions: h.partitions}, nil
 	}
 	m, err := h.whole(base, at)
 	return base, m, err

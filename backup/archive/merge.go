@@ -177,7 +177,7 @@ func merge(ctx context.Context, s *store.Store, table int32, some []named) (name
 	if len(runs) == 0 {
 		return named{}, nil
 	}
-	data, from, to, err := encode(s, table, partitions, runs)
+	data, from, to, err := encode(s, table, runs)
 	if err != nil {
 		return named{}, err
 	}

@@ -205,7 +205,7 @@ func (l *randomLog) put(records []stream.Record) {
 	if len(tab.runs) == 0 {
 		return
 	}
-	data, from, to, err := encode(l.store, 1, 1, tab.runs)
+	data, from, to, err := encode(l.store, 1, tab.runs)
 	must(l.t, err)
 	_, err = l.files.Create(l.t.Context(), segmentName(1, 1, from, to), data.content())
 	must(l.t, err)
@@ -256,7 +256,7 @@ func (f *fixture) wideSegments(count uint64, partitions int32) (names []string) 
 			r.Partition, r.Partitions = p, partitions
 			must(f.t, tab.add(&r))
 		}
-		data, from, to, err := encode(f.store, 1, partitions, tab.runs)
+		data, from, to, err := encode(f.store, 1, tab.runs)
 		must(f.t, err)
 		names = append(names, segmentName(1, 1, from, to))
 		_, err = f.files.Create(f.t.Context(), names[i], data.content())

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -15,6 +16,10 @@ type Moment struct {
 	// Cut names the cut, and Places says where each partition has its barrier. Both are empty if there is none.
 	Cut    string  `json:"cut,omitempty"`
 	Places []place `json:"places,omitempty"`
+	// Partitions is the count after the last split since the backup, 0 if there was none or Places has it.
+	Partitions int32 `json:"partitions,omitempty"`
+
+	alone bool // only the logs of the given partitions are wanted, not those of their children
 }
 
 // holds says whether an entry is of the moment.
@@ -46,6 +51,8 @@ type cutMark struct {
 	Place   place         `json:"place"`
 	At      hlc.Timestamp `json:"at_micros"`
 	Counted bool          `json:"counted,omitempty"`
+	// Partitions is the count under which it was logged, 0 if that is the segment's.
+	Partitions int32 `json:"partitions,omitempty"`
 }
 
 // seenCut is what is known of a cut.
@@ -65,16 +72,19 @@ func (c cuts) note(r *run, partitions int32, at hlc.Timestamp) {
 		if m.At+hlc.Timestamp((MostBehind+releasedWithin).Microseconds()) < at {
 			continue
 		}
-		seen := c[m.ID]
+		seen, count := c[m.ID], cmp.Or(m.Partitions, partitions)
 		if seen == nil {
-			seen = &seenCut{places: make([]place, partitions)}
+			seen = new(seenCut)
 			c[m.ID] = seen
 		}
-		if m.Counted {
+		if m.Counted { // a split may lie between a barrier and its release
 			seen.counted = true
 			continue
 		}
-		if int(r.Partition) >= len(seen.places) || seen.places[r.Partition] != (place{}) {
+		if seen.places == nil {
+			seen.places = make([]place, count)
+		}
+		if int(count) != len(seen.places) || int(r.Partition) >= len(seen.places) || seen.places[r.Partition] != (place{}) {
 			continue // a run may be stored twice
 		}
 		seen.places[r.Partition], seen.at = m.Place, max(seen.at, m.At)
@@ -86,7 +96,7 @@ func (c cuts) note(r *run, partitions int32, at hlc.Timestamp) {
 func (c cuts) newest(at hlc.Timestamp) *Moment {
 	var best *Moment
 	for id, seen := range c {
-		if seen.counted && seen.barriers == len(seen.places) && seen.at <= at && (best == nil || seen.at > best.At) {
+		if seen.counted && seen.barriers > 0 && seen.barriers == len(seen.places) && seen.at <= at && (best == nil || seen.at > best.At) {
 			best = &Moment{At: seen.at, Cut: id, Places: seen.places}
 		}
 	}
@@ -102,7 +112,7 @@ func (h *History) whole(base *manifest.Manifest, at hlc.Timestamp) (*Moment, err
 		m = nil
 	}
 	if at.Time().Sub(cut.Time()) > MostBehind {
-		return nil, fmt.Errorf("%w: the log archive has no consistent cut of the table within %s before %s: choose an earlier time, or use --exact, "+
+		return nil, fmt.Errorf("%w: the log archive has no consistent cut of the table within %s before %s (none is made while its partitions split): choose an earlier time, or use --exact, "+
 			"with which partitions may differ by the clock skew of their leaders", ErrOutside, MostBehind, at)
 	}
 	return m, nil

@@ -104,7 +104,7 @@ func (f *folder) read(ctx context.Context, room *semaphore.Weighted, source stre
 		return nil
 	}
 	base := &manifest.Partition{Index: source.Partition, Epoch: after.Epoch, RaftIndex: after.Index, HLCMicros: uint64(since - slackBefore)}
-	to := Moment{At: hlc.Of(time.Now()), Cut: "confirmed", Places: make([]place, source.Partitions)}
+	to := Moment{At: hlc.Of(time.Now()), Cut: "confirmed", Places: make([]place, source.Partition+1), alone: true}
 	to.Places[source.Partition] = placeOf(upTo)
 	err := error(fs.ErrNotExist)
 	for tries := 0; errors.Is(err, fs.ErrNotExist) && tries < looks; tries++ { // segments are merged meanwhile

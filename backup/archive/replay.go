@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	iofs "io/fs"
-	"math"
 	"path"
 	"slices"
 
@@ -39,7 +38,8 @@ type ReplayOptions struct {
 }
 
 // Replay makes the folder to, which holds the partition as it was at the moment, out of from, which has its files of the backup and stays as it is.
-// What an earlier attempt has left there is removed. Rows are stored as a replica would: those that had expired are still there. Both folders are on
+// It includes the rows of partitions that have split off since. What an earlier attempt has left there is removed.
+// Rows are stored as a replica would: those that had expired are still there. Both folders are on
 // one file system.
 func (h *History) Replay(ctx context.Context, fs engine.FS, from, to string, partition int32, o ReplayOptions) error {
 	base := h.base[partition]
@@ -60,9 +60,11 @@ func (h *History) Replay(ctx context.Context, fs engine.FS, from, to string, par
 }
 
 func (h *History) replay(ctx context.Context, fs engine.FS, dir string, partition int32, o *ReplayOptions) (err error) {
-	bytes := int64(0)
-	for _, p := range h.parts[partition] {
-		bytes += p.Bytes
+	bytes, loads := int64(0), 0
+	for _, s := range h.family[partition] {
+		for _, p := range h.parts[s.partition] {
+			bytes, loads = bytes+p.Bytes, loads+p.Loads
+		}
 	}
 	e, err := engine.Open(dir, engine.Options{
 		FS: fs, MustExist: true, DisableAutomaticCompactions: bytes <= unmergedBytes,
@@ -71,38 +73,46 @@ func (h *History) replay(ctx context.Context, fs engine.FS, dir string, partitio
 		return err
 	}
 	defer func() { err = errors.Join(err, e.Close()) }()
-	base := h.base[partition]
-	r := &replayer{
-		eng: e, fs: fs, table: fs.PathJoin(dir, "changes"), to: &h.to, partition: partition, keep: o.Keep,
-		last: place{base.Epoch, base.RaftIndex, math.MaxUint32}, applied: e.Applied(),
+	r := &replayer{eng: e, fs: fs, table: fs.PathJoin(dir, "changes"), to: &h.to, keep: o.Keep, applied: e.Applied()}
+	if loads > 0 {
+		if err := r.underWay(); err != nil {
+			return err
+		}
 	}
+	for _, s := range h.family[partition] {
+		applied := r.applied
+		if err := h.replayLog(ctx, r, s, o); err != nil {
+			return err
+		}
+		if s.partition != partition { // its positions are those of another log
+			r.applied = applied
+		}
+	}
+	return r.end()
+}
+
+// replayLog applies the log of one partition.
+func (h *History) replayLog(ctx context.Context, r *replayer, s start, o *ReplayOptions) error {
+	r.partition, r.last = s.partition, s.after
 	run := func(p *piece, records []stream.Record) error {
 		if o.Progress != nil {
 			o.Progress(p.Bytes + p.LoadBytes)
 		}
 		return r.run(ctx, h, p, records)
 	}
-	if slices.ContainsFunc(h.parts[partition], func(p piece) bool { return p.Loads > 0 }) {
-		if err := r.underWay(); err != nil {
-			return err
-		}
-	}
-	err = each(ctx, h.store, h.parts[partition], run)
+	err := each(ctx, h.store, h.parts[s.partition], run)
 	for tries := 1; errors.Is(err, iofs.ErrNotExist) && tries < looks; tries++ { // segments were merged meanwhile
 		var again *History
-		if again, err = Find(ctx, h.store, h.table, []*manifest.Partition{base}, h.to); err != nil {
+		if again, err = Find(ctx, h.store, h.table, []*manifest.Partition{h.base[s.root]}, h.to); err != nil {
 			return err
 		}
-		rest := slices.DeleteFunc(again.parts[partition], func(p piece) bool { return p.Last.compare(r.last) <= 0 })
+		rest := slices.DeleteFunc(again.parts[s.partition], func(p piece) bool { return p.Last.compare(r.last) <= 0 })
 		before := r.last
 		if err = each(ctx, h.store, rest, run); r.last != before {
 			tries = 0 // a long replay may meet any number of merges
 		}
 	}
-	if err != nil {
-		return err
-	}
-	return r.end()
+	return err
 }
 
 // each calls fn with the records of each piece, in order, and reads some pieces ahead.

@@ -10,6 +10,7 @@ import (
 	"hash/crc32"
 	"io"
 	"io/fs"
+	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
@@ -20,10 +21,11 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
-// Format is the newest version of segments that this package reads. Those without bulk loads are written as version 1: whoever knows nothing of loads
-// reads them, and stops in front of the others.
+// Format is the newest version of segments. Each is written in the lowest version that can describe
+// it, so that an older reader stops only where it would go wrong: at a bulk load, or at a split.
 const (
-	Format      = 2
+	Format      = 3
+	loadsFormat = 2
 	plainFormat = 1
 )
 
@@ -72,8 +74,9 @@ type run struct {
 	// Cuts are the barriers in the run, and the releases of cuts that have counted.
 	Cuts []cutMark `json:"cuts,omitempty"`
 	// Loads is how many bulk loads the run has, whose files have so many bytes.
-	Loads     int   `json:"loads,omitempty"`
-	LoadBytes int64 `json:"load_bytes,omitempty"`
+	Loads     int         `json:"loads,omitempty"`
+	LoadBytes int64       `json:"load_bytes,omitempty"`
+	Splits    []splitMark `json:"splits,omitempty"`
 }
 
 // index says what a segment holds.
@@ -89,8 +92,9 @@ type index struct {
 // growing is a run that records are added to.
 type growing struct {
 	run
-	data  []byte
-	loads []loadedAt
+	data       []byte
+	loads      []loadedAt
+	partitions int32 // the count after its last record
 }
 
 // add takes a record, or says that it does not follow. A hand-over begins a run: what is behind the first record is of one epoch.
@@ -107,6 +111,13 @@ func (g *growing) add(r *stream.Record) (follows bool, err error) {
 			return false, err
 		}
 		at, loads = l.At, []loadedAt{l}
+	case stream.KindSplit:
+		s, err := r.Split()
+		if err != nil {
+			return false, err
+		}
+		at, g.partitions = s.At, s.Partitions
+		g.Splits = append(g.Splits, splitMark{Place: placeOf(r.Position), At: s.At, Partitions: s.Partitions})
 	default:
 		h, err := mutation.ParseHeader(r.Body)
 		if err != nil {
@@ -126,7 +137,7 @@ func (g *growing) add(r *stream.Record) (follows bool, err error) {
 			return false, err
 		}
 		if !c.Released || c.Counted {
-			g.Cuts = append(g.Cuts, cutMark{ID: c.ID, Place: placeOf(r.Position), At: c.At, Counted: c.Counted})
+			g.Cuts = append(g.Cuts, cutMark{ID: c.ID, Place: placeOf(r.Position), At: c.At, Counted: c.Counted, Partitions: r.Partitions})
 		}
 	}
 	for _, l := range loads {
@@ -134,7 +145,7 @@ func (g *growing) add(r *stream.Record) (follows bool, err error) {
 	}
 	g.data = binary.BigEndian.AppendUint32(g.data, uint32(stream.HeaderBytes+len(r.Body)))
 	g.data = stream.Append(g.data, r)
-	g.Last, g.To = placeOf(r.Position), at
+	g.Last, g.To, g.partitions = placeOf(r.Position), at, max(g.partitions, r.Partitions)
 	if !r.Last {
 		g.To--
 	}
@@ -156,10 +167,13 @@ func (e encoded) content() blob.Content {
 }
 
 // encode makes a segment, encrypted with the key of s, and says from when to when its entries are. It may hold on to the data of the runs.
-func encode(s *store.Store, table, partitions int32, runs []*growing) (data encoded, from, to hlc.Timestamp, err error) {
+func encode(s *store.Store, table int32, runs []*growing) (data encoded, from, to hlc.Timestamp, err error) {
 	data = encoded{[]byte(magic)}
 	size := int64(headerBytes)
-	ix := index{Format: plainFormat, Table: table, Partitions: partitions}
+	ix := index{Format: plainFormat, Table: table}
+	for _, g := range runs {
+		ix.Partitions = max(ix.Partitions, g.partitions)
+	}
 	from = hlc.MaxTimestamp
 	for _, g := range runs {
 		var sealed []byte
@@ -168,10 +182,7 @@ func encode(s *store.Store, table, partitions int32, runs []*growing) (data enco
 		}
 		g.Offset, g.Bytes, g.CRC32C = size, int64(len(sealed)), crc32.Checksum(sealed, castagnoli)
 		data, size = append(data, sealed), size+g.Bytes
-		ix.Runs = append(ix.Runs, g.run)
-		if g.Loads > 0 {
-			ix.Format = Format
-		}
+		ix.add(g.run)
 		if g.From != 0 {
 			from, to = min(from, g.From), max(to, g.To)
 		}
@@ -181,6 +192,25 @@ func encode(s *store.Store, table, partitions int32, runs []*growing) (data enco
 	}
 	raw, _ := json.Marshal(&ix) // of numbers
 	return append(data, raw, trailer(raw)), from, max(from, to), nil
+}
+
+// add lists a run, and raises the format as far as that needs.
+func (ix *index) add(r run) {
+	if r.Loads > 0 {
+		ix.Format = max(ix.Format, loadsFormat)
+	}
+	if len(r.Splits) > 0 {
+		ix.Format = Format
+	}
+	r.Cuts = slices.Clone(r.Cuts)
+	for i := range r.Cuts {
+		if r.Cuts[i].Partitions == ix.Partitions {
+			r.Cuts[i].Partitions = 0
+		} else {
+			ix.Format = Format
+		}
+	}
+	ix.Runs = append(ix.Runs, r)
 }
 
 // trailer is what follows an index.
@@ -266,8 +296,17 @@ func decodeIndex(files fmt.Stringer, name string, size int64, read func(from, to
 		if r.Partition < 0 || r.Partition >= ix.Partitions || r.Offset < int64(headerBytes) || r.Offset > end-n || r.Bytes <= 0 || r.Bytes > end-n-r.Offset {
 			return nil, damaged(fmt.Sprintf("its index places partition %d of %d at %d, with %d bytes", r.Partition, ix.Partitions, r.Offset, r.Bytes))
 		}
+		if !r.countsFit(ix.Partitions) {
+			return nil, damaged(fmt.Sprintf("its index has an impossible partition count for partition %d", r.Partition))
+		}
 	}
 	return ix, nil
+}
+
+// countsFit reports whether the counts in a run's marks are possible in a segment of so many partitions.
+func (r *run) countsFit(partitions int32) bool {
+	return !slices.ContainsFunc(r.Cuts, func(m cutMark) bool { return m.Partitions < 0 || m.Partitions > partitions }) &&
+		!slices.ContainsFunc(r.Splits, func(m splitMark) bool { return m.Partitions/2 <= r.Partition || m.Partitions > partitions })
 }
 
 func readRange(ctx context.Context, files blob.Store, name string, from, to int64) ([]byte, error) {

@@ -100,8 +100,8 @@ type tableKey struct {
 
 // table gathers what the partitions of one table write.
 type table struct {
-	id, partitions int32
-	config         Config
+	id     int32
+	config Config
 
 	runs    []*growing
 	waiting []waiting
@@ -165,7 +165,7 @@ func (a *Archive) table(w stream.Wanted, source stream.Source) (*table, error) {
 	key := tableKey{source.Table, string(w.Config)}
 	t := a.tables[key]
 	if t == nil {
-		t = &table{id: source.Table, partitions: source.Partitions, config: c, wrote: time.Now()}
+		t = &table{id: source.Table, config: c, wrote: time.Now()}
 		a.tables[key] = t
 	}
 	return t, nil
@@ -480,7 +480,7 @@ func (a *Archive) try(ctx context.Context, t *table, s *segment) error {
 		return err
 	}
 	if s.name == "" {
-		data, from, to, err := encode(t.store, t.id, t.partitions, s.runs)
+		data, from, to, err := encode(t.store, t.id, s.runs)
 		if err != nil {
 			return err
 		}

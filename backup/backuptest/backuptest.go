@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -33,6 +34,8 @@ type Table struct {
 	Rows       map[string]mutation.Value
 	// Touched is what was written to rows since a load has started that is under way.
 	Touched map[string]mutation.Value
+	// JustSplit gives each partition the rows of its sibling as well, hidden, as before the purge.
+	JustSplit bool
 }
 
 // Rows returns n rows of incompressible data that seed decides.
@@ -53,6 +56,11 @@ func Rows(seed uint64, n, dataBytes int) map[string]mutation.Value {
 // Checkpoint writes rows, and own records, into a new engine and makes dir its checkpoint.
 func Checkpoint(t testing.TB, dir string, stored map[string]mutation.Value) {
 	t.Helper()
+	checkpoint(t, dir, stored, nil)
+}
+
+func checkpoint(t testing.TB, dir string, stored map[string]mutation.Value, owner *keys.Owner) {
+	t.Helper()
 	e, err := engine.Open(filepath.Join(t.TempDir(), "engine"), engine.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -66,6 +74,9 @@ func Checkpoint(t testing.TB, dir string, stored map[string]mutation.Value) {
 			continue
 		}
 		b.Put([]byte(key), v)
+	}
+	if owner != nil {
+		b.SetOwner(*owner)
 	}
 	b.SetApplied(engine.Applied{Index: 7, Term: 1, HLC: 1_700_000_000_000_000})
 	if err := e.Commit(b); err != nil {
@@ -81,7 +92,7 @@ func Make(t testing.TB, s *store.Store, tables ...Table) *manifest.Manifest {
 	t.Helper()
 	now := time.Now()
 	m := &manifest.Manifest{
-		Format: manifest.Format, ID: manifest.NewID(now.UnixMicro()), Cluster: Owner,
+		ID: manifest.NewID(now.UnixMicro()), Cluster: Owner,
 		CutMicros: now.UnixMicro(), CompletedUnixMs: now.UnixMilli(), Schedule: "nightly",
 	}
 	pin := "create-" + string(m.ID)
@@ -91,6 +102,7 @@ func Make(t testing.TB, s *store.Store, tables ...Table) *manifest.Manifest {
 	for i, table := range tables {
 		m.Tables = append(m.Tables, makeTable(t, w, int32(i+1), table, keys.ExpiryNow(now)))
 	}
+	m.Format = m.OldestFormat()
 	must(t, s.Commit(t.Context(), pin, m))
 	must(t, s.Unpin(t.Context(), pin))
 	return m
@@ -111,7 +123,13 @@ func makeTable(t testing.TB, w *store.Writer, id int32, table Table, atSeconds u
 	result := manifest.Table{ID: id, Name: table.Name, PartitionCount: table.Partitions, ReplicaCount: 3, Envs: map[string]string{}}
 	for i, part := range parts {
 		dir := filepath.Join(t.TempDir(), fmt.Sprint("checkpoint", i))
-		Checkpoint(t, dir, part)
+		var owner *keys.Owner
+		if half := table.Partitions / 2; table.JustSplit {
+			owner = &keys.Owner{Index: int32(i), Count: table.Partitions, Original: half, Foreign: true}
+			part = maps.Clone(part)
+			maps.Copy(part, parts[(int32(i)+half)%table.Partitions])
+		}
+		checkpoint(t, dir, part, owner)
 		p := Describe(t, dir, atSeconds)
 		p.Index, p.Node = int32(i), 1
 		var err error
@@ -132,7 +150,7 @@ func Describe(t testing.TB, dir string, atSeconds uint32) manifest.Partition {
 	d, err := p.Digest(context.Background(), atSeconds)
 	must(t, err)
 	a := p.Applied()
-	return manifest.Partition{RaftIndex: a.Index, RaftTerm: a.Term, Epoch: 1, HLCMicros: uint64(a.HLC), Digest: d}
+	return manifest.Partition{RaftIndex: a.Index, RaftTerm: a.Term, Epoch: 1, HLCMicros: uint64(a.HLC), Digest: d, ForeignRows: p.HasForeignRows()}
 }
 
 // Open opens the backups in a folder.

@@ -139,8 +139,9 @@ type backedUp struct {
 func (b *backedUp) holds(f File) bool { return b != nil && b.files[f] }
 
 // still returns the partition as it was, at the place of a checkpoint, if no row has changed up to there, and none has expired.
+// Files with foreign rows are not carried forward: the replica has purged them, or soon will.
 func (b *backedUp) still(c *Part, atSeconds uint32) (*Stored, bool) {
-	if b == nil || !b.usable || b.Epoch != c.Epoch || b.RaftIndex > c.Index || c.RowsAt > b.RaftIndex ||
+	if b == nil || !b.usable || b.ForeignRows || b.Epoch != c.Epoch || b.RaftIndex > c.Index || c.RowsAt > b.RaftIndex ||
 		b.Digest.AtSeconds > atSeconds || b.Digest.NextExpiry != 0 && b.Digest.NextExpiry <= atSeconds {
 		return nil, false
 	}
@@ -162,9 +163,9 @@ func (w *Worker) newest(ctx context.Context, job string, s *store.Store, tables 
 	if err != nil {
 		return nil, err
 	}
-	wanted, all := map[int32]bool{}, map[keys.PartitionID]*backedUp{}
+	wanted, all := map[int32]int32{}, map[keys.PartitionID]*backedUp{} // wanted: partitions by table
 	for i := range tables {
-		wanted[tables[i].ID] = true
+		wanted[tables[i].ID] = tables[i].PartitionCount
 	}
 	s = s.WithKey(w.Key)
 	for _, id := range slices.Backward(ids[max(0, len(ids)-lookedAt):]) {
@@ -172,7 +173,7 @@ func (w *Worker) newest(ctx context.Context, job string, s *store.Store, tables 
 			break
 		}
 		m, err := s.Manifest(ctx, id)
-		if err == nil && slices.ContainsFunc(m.Tables, func(t manifest.Table) bool { return wanted[t.ID] }) {
+		if err == nil && slices.ContainsFunc(m.Tables, func(t manifest.Table) bool { return wanted[t.ID] > 0 }) {
 			m, err = s.Rely(ctx, job+lastPin+string(id), "the next backup is made from it", id)
 		}
 		if errors.Is(err, store.ErrNoBackup) || errors.Is(err, manifest.ErrInvalid) { // removed just now, or damaged: verify says so
@@ -182,17 +183,17 @@ func (w *Worker) newest(ctx context.Context, job string, s *store.Store, tables 
 			return nil, err
 		}
 		for i := range m.Tables {
-			if wanted[m.Tables[i].ID] {
+			if partitions := wanted[m.Tables[i].ID]; partitions > 0 {
 				delete(wanted, m.Tables[i].ID)
-				w.note(all, m, &m.Tables[i])
+				w.note(all, m, &m.Tables[i], partitions)
 			}
 		}
 	}
 	return all, nil
 }
 
-// note adds the partitions of a table in a backup.
-func (w *Worker) note(all map[keys.PartitionID]*backedUp, m *manifest.Manifest, t *manifest.Table) {
+// note adds the partitions of a table in a backup. partitions is its count now.
+func (w *Worker) note(all map[keys.PartitionID]*backedUp, m *manifest.Manifest, t *manifest.Table, partitions int32) {
 	usable := m.Encryption == nil && w.Key == nil || m.Encryption != nil && w.Key != nil && m.Encryption.KeyID == w.Key.ID()
 	for _, p := range t.Partitions {
 		b := &backedUp{Partition: p, files: map[File]bool{}, usable: usable}
@@ -200,6 +201,10 @@ func (w *Worker) note(all map[keys.PartitionID]*backedUp, m *manifest.Manifest, 
 			b.files[File{f.Name, f.Bytes}] = true
 		}
 		all[keys.PartitionID{Table: t.ID, Index: p.Index}] = b
+		// Children that have split off since then share files with it, but not its rows.
+		for child := p.Index + t.PartitionCount; child < partitions; child += t.PartitionCount {
+			all[keys.PartitionID{Table: t.ID, Index: child}] = &backedUp{Partition: p, files: b.files}
+		}
 	}
 }
 

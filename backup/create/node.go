@@ -430,9 +430,8 @@ func (n *Node) storeCheckpoint(ctx context.Context, to *folder, c Checkpoint, q 
 		})
 		return err
 	})
-	g.Go(func() (err error) {
-		out.Partition.Digest, err = digestOf(ctx, c.Dir, q.AtSeconds, share, report.worked)
-		return err
+	g.Go(func() error {
+		return describe(ctx, &out.Partition, c.Dir, q.AtSeconds, share, report.worked)
 	})
 	if err := g.Wait(); err != nil {
 		return nil, err
@@ -448,13 +447,16 @@ func (n *Node) share(q *Question) *pace.Share {
 	return n.opts.Background
 }
 
-func digestOf(ctx context.Context, dir string, atSeconds uint32, share *pace.Share, progress func(int64)) (manifest.Digest, error) {
+// describe fills in what the manifest says of the rows in a checkpoint.
+func describe(ctx context.Context, p *manifest.Partition, dir string, atSeconds uint32, share *pace.Share, progress func(int64)) error {
 	r, err := rows.Open(dir)
 	if err != nil {
-		return manifest.Digest{}, err
+		return err
 	}
 	defer r.Close()
-	return r.DigestWithProgress(ctx, atSeconds, share, progress)
+	p.ForeignRows = r.HasForeignRows()
+	p.Digest, err = r.DigestWithProgress(ctx, atSeconds, share, progress)
+	return err
 }
 
 // writer opens the folder of a job, once for all of its partitions.

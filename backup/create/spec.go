@@ -54,6 +54,8 @@ func parseSpec(raw json.RawMessage) (s Spec, err error) {
 type Table struct {
 	manifest.Table                 // without its partitions
 	Voters         [][]keys.NodeID `json:"voters"` // nodes that have a voter of each partition
+	// Dividing: a split is under way, and the partitions have different counts.
+	Dividing bool `json:"-"`
 }
 
 // Settings are what a cluster has beside tables: see manifest.Manifest.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
@@ -61,6 +62,9 @@ func (w *Worker) Check(raw json.RawMessage) error {
 // errLost: no voter has the checkpoint of a partition any more.
 var errLost = errors.New("no node has its checkpoint any longer")
 
+// errOutdated: a table has gained partitions since they were listed.
+var errOutdated = errors.New("a table is being split")
+
 // Run implements job.Worker.
 func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 	spec, err := parseSpec(h.Spec())
@@ -91,6 +95,8 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 			w.Logger.Info("restarting a backup from a new consistent cut", "job", h.ID(), "error", err)
 			w.end(ctx, h.ID(), state)
 			state.Cut = nil
+		case errors.Is(err, errOutdated):
+			w.Logger.Info("a split began during the cut of a backup; retrying", "job", h.ID(), "error", err)
 		case errors.Is(err, blob.ErrUnavailable):
 			if away.IsZero() || time.Since(began) > awayFor { // it had come back in between
 				away = time.Now()
@@ -184,10 +190,10 @@ func summary(state *saved, parts []*part) string {
 
 // cut makes a cut with checkpoints, and remembers it.
 func (w *Worker) cut(ctx context.Context, h *job.Handle, spec *Spec, files blob.Store, state *saved) (err error) {
-	if err := h.Enter(ctx, "cutting", cutWithin, "checkpointing all partitions at a consistent cut", nil); err != nil {
+	if err := w.awaitSplits(ctx, h, spec, state); err != nil {
 		return err
 	}
-	if state.Owner, state.Tables, err = w.Cluster.Tables(spec.Tables); err != nil {
+	if err := h.Enter(ctx, "cutting", cutWithin, "checkpointing all partitions at a consistent cut", nil); err != nil {
 		return err
 	}
 	// The folder first: what cannot be used shall not cost the cluster anything.
@@ -197,6 +203,9 @@ func (w *Worker) cut(ctx context.Context, h *job.Handle, spec *Spec, files blob.
 	cut, err := checkpoint.Make(ctx, w.Cluster.Leaders(), checkpoint.Options{
 		Partitions: partitionsOf(state.Tables), Checkpoint: true, Keep: keepFor, Logger: w.Logger.With("job", h.ID()),
 	})
+	if err != nil && w.splitSince(spec, state.Tables) {
+		return fmt.Errorf("%w: %w", errOutdated, err)
+	}
 	if err != nil {
 		return err
 	}
@@ -205,10 +214,43 @@ func (w *Worker) cut(ctx context.Context, h *job.Handle, spec *Spec, files blob.
 	return h.Enter(ctx, "storing", storeWithin, "uploading the checkpoints of "+string(state.Backup), state)
 }
 
+// splitPoll is the pause between two looks at a table that is being split.
+const splitPoll = 250 * time.Millisecond
+
+// awaitSplits reads the tables into state, once all partitions of each have the same count.
+func (w *Worker) awaitSplits(ctx context.Context, h *job.Handle, spec *Spec, state *saved) (err error) {
+	for told := false; ; told = true {
+		if state.Owner, state.Tables, err = w.Cluster.Tables(spec.Tables); err != nil {
+			return err
+		}
+		i := slices.IndexFunc(state.Tables, func(t Table) bool { return t.Dividing })
+		if i < 0 {
+			return nil
+		}
+		if !told {
+			why := fmt.Sprintf("waiting until all partitions of table %s have split", state.Tables[i].Name)
+			if err := h.Enter(ctx, "waiting", storeWithin, why, nil); err != nil {
+				return err
+			}
+		}
+		if err := retry.Sleep(ctx, splitPoll); err != nil {
+			return err
+		}
+	}
+}
+
+// splitSince reports whether a table has more partitions now than it had.
+func (w *Worker) splitSince(spec *Spec, before []Table) bool {
+	_, now, _ := w.Cluster.Tables(spec.Tables) // none after an error
+	return slices.ContainsFunc(now, func(t Table) bool {
+		return slices.ContainsFunc(before, func(old Table) bool { return old.ID == t.ID && old.PartitionCount < t.PartitionCount })
+	})
+}
+
 // compose makes the manifest of what the nodes have stored.
 func compose(state *saved, parts []*part) *manifest.Manifest {
 	m := &manifest.Manifest{
-		Format: manifest.Format, ID: state.Backup, Cluster: state.Owner, CutMicros: int64(state.Cut.Time), CompletedUnixMs: time.Now().UnixMilli(),
+		ID: state.Backup, Cluster: state.Owner, CutMicros: int64(state.Cut.Time), CompletedUnixMs: time.Now().UnixMilli(),
 	}
 	for i := range state.Tables {
 		t := state.Tables[i].Table
@@ -221,6 +263,7 @@ func compose(state *saved, parts []*part) *manifest.Manifest {
 		}
 		m.Tables = append(m.Tables, t)
 	}
+	m.Format = m.OldestFormat()
 	return m
 }
 

@@ -54,8 +54,13 @@ func Folder(table string) string {
 	return name
 }
 
-// RocksDB writes TABLE/PARTITION/..., each a directory that RocksDB's tools open.
+// RocksDB writes TABLE/PARTITION/..., each a directory that RocksDB's tools open. They would show
+// foreign rows, so a table with those is refused.
 func RocksDB(ctx context.Context, s *store.Store, t *manifest.Table, to blob.Store, opts Options) error {
+	if t.HasForeignRows() {
+		return fmt.Errorf("table %s was backed up during a split, so its files hold rows of other partitions: "+
+			"export it as Parquet, or use a backup made after the split", t.Name)
+	}
 	g, ctx := opts.group(ctx)
 	for _, p := range t.Partitions {
 		for _, f := range p.Files {

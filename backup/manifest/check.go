@@ -54,6 +54,9 @@ func (m *Manifest) check() error {
 	if len(m.Tables) == 0 || len(m.Tables) > maxTables {
 		return fmt.Errorf("it has %d tables", len(m.Tables))
 	}
+	if m.Format == Format && m.OldestFormat() != Format {
+		return fmt.Errorf("it has foreign rows, which need format %d", ForeignFormat)
+	}
 	for i := range m.Tables {
 		if i > 0 && m.Tables[i-1].Name >= m.Tables[i].Name {
 			return fmt.Errorf("table %.100q comes after %.100q: tables must be sorted by name, each once", m.Tables[i].Name, m.Tables[i-1].Name)

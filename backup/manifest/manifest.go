@@ -76,9 +76,12 @@ type Partition struct {
 	HLCMicros uint64 `json:"hlc_micros"`
 	SweptTo   uint32 `json:"swept_to"` // seconds since keys.EpochUnixSeconds
 	// Node has stored it: its replica has the files that are in the folder, where others have the same rows in other files. 0 = not known.
-	Node   uint32 `json:"node,omitempty"`
-	Digest Digest `json:"digest"`
-	Files  []File `json:"files"`
+	Node uint32 `json:"node,omitempty"`
+	// ForeignRows: the files also hold rows of other partitions, left over from a split. Readers skip
+	// them by the metadata key "owner", and the digest excludes them.
+	ForeignRows bool   `json:"foreign_rows,omitempty"`
+	Digest      Digest `json:"digest"`
+	Files       []File `json:"files"`
 }
 
 // Digest is of the rows that are live at AtSeconds (since keys.EpochUnixSeconds).
@@ -170,6 +173,19 @@ func (m *Manifest) Table(name string) *Table {
 		}
 	}
 	return nil
+}
+
+// HasForeignRows reports whether any partition has ForeignRows.
+func (t *Table) HasForeignRows() bool {
+	return slices.ContainsFunc(t.Partitions, func(p Partition) bool { return p.ForeignRows })
+}
+
+// OldestFormat returns the lowest format that can describe the backup.
+func (m *Manifest) OldestFormat() int {
+	if slices.ContainsFunc(m.Tables, func(t Table) bool { return t.HasForeignRows() }) {
+		return ForeignFormat
+	}
+	return Format
 }
 
 // Digest is that of the whole table: full and content.

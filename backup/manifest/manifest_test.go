@@ -99,8 +99,8 @@ func TestRules(t *testing.T) {
 
 func TestOtherFormat(t *testing.T) {
 	m := sample()
-	m.Format = 2
-	if err := Decode("x", encode(t, m), new(Manifest)); err == nil || !strings.Contains(err.Error(), "its format is 2") {
+	m.Format = 3
+	if err := Decode("x", encode(t, m), new(Manifest)); err == nil || !strings.Contains(err.Error(), "its format is 3") {
 		t.Error(err)
 	}
 }

@@ -10,8 +10,12 @@ import (
 	"github.com/pegasuskv/pegasus/core/seal"
 )
 
-// Format is the version of every file that this package writes.
-const Format = 1
+// Format is the version of every file that this package writes, except for a manifest with foreign
+// rows. That has ForeignFormat, so that readers which would not skip them refuse it.
+const (
+	Format        = 1
+	ForeignFormat = 2
+)
 
 // ErrInvalid is wrapped by every error about the content of a file.
 var ErrInvalid = errors.New("not a valid backup file")
@@ -52,8 +56,12 @@ func decode(data []byte, v Document) error {
 	if err := json.Unmarshal(body, &version); err != nil {
 		return err
 	}
-	if version.Format != Format {
-		return fmt.Errorf("its format is %d, and this release reads %d: use the release that wrote it, or a newer one", version.Format, Format)
+	newest := Format
+	if _, ok := v.(*Manifest); ok {
+		newest = ForeignFormat
+	}
+	if version.Format < Format || version.Format > newest {
+		return fmt.Errorf("its format is %d, and this release reads up to %d: use the release that wrote it, or a newer one", version.Format, newest)
 	}
 	dec := json.NewDecoder(bytes.NewReader(body))
 	dec.DisallowUnknownFields()

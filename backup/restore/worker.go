@@ -234,7 +234,7 @@ func (r *run) fill(ctx context.Context, s *store.Store) error {
 	}
 	t := Table{Name: r.spec.Table, Partitions: r.spec.Partitions, Replicas: r.spec.Replicas, Envs: r.source.Envs}
 	if t.Partitions == 0 {
-		t.Partitions = r.source.PartitionCount
+		t.Partitions = r.saved.Moment.PartitionsOf(r.source)
 	}
 	if t.Replicas == 0 {
 		t.Replicas = r.source.ReplicaCount

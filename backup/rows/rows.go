@@ -75,6 +75,13 @@ func (p *Partition) Close() error {
 // Applied is where in its log the partition stood.
 func (p *Partition) Applied() engine.Applied { return p.engine.Applied() }
 
+// HasForeignRows reports whether the files hold rows that a split gave to other partitions. No method
+// returns those.
+func (p *Partition) HasForeignRows() bool {
+	owner, _ := p.engine.Owner()
+	return owner.Foreign
+}
+
 // Rows yields the rows of a range in the order of their keys. It ends after the first error, ctx's among them.
 func (p *Partition) Rows(ctx context.Context, r Range) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {

@@ -98,7 +98,7 @@ func (b backedUp) Tables(names []string) (owner manifest.Cluster, tables []creat
 		if envs == nil {
 			envs = map[string]string{}
 		}
-		tables = append(tables, create.Table{Voters: t.Voters, Table: manifest.Table{
+		tables = append(tables, create.Table{Voters: t.Voters, Dividing: t.Dividing(), Table: manifest.Table{
 			ID: t.ID, Name: t.Name, PartitionCount: t.PartitionCount, ReplicaCount: t.ReplicaCount, Envs: envs, Linked: t.Linked,
 		}})
 	}

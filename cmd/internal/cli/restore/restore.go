@@ -136,7 +136,7 @@ restore cancel. See docs/guides/restore.md.`,
 	at.flags(cmd)
 	old.add(cmd)
 	cmd.Flags().StringVar(&spec.Source, "source", "", "`NAME` of the table in the backup (default: that of --table, or the only one)")
-	cmd.Flags().Int32Var(&spec.Partitions, "partitions", 0, "partition count `N`, a power of two (default: as in the backup)")
+	cmd.Flags().Int32Var(&spec.Partitions, "partitions", 0, "partition count `N`, a power of two (default: as at the restored time)")
 	cmd.Flags().Int32Var(&spec.Replicas, "replicas", 0, "replica count `N` (default: as in the backup)")
 	cmd.Flags().StringVar(&prefix, "prefix", "", "restore only rows whose hash key starts with `P`")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the table is restored")
@@ -225,7 +225,7 @@ func planRestore(ctx context.Context, a *app.App, c app.Cluster, spec *restore.S
 			Moment: restore.Describe(m.ID, want.Moment),
 		}
 		if p.Partitions == 0 {
-			p.Partitions = t.PartitionCount
+			p.Partitions = want.Moment.PartitionsOf(t)
 		}
 		if p.Replicas == 0 {
 			p.Replicas = t.ReplicaCount
