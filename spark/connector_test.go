@@ -108,6 +108,7 @@ type expected struct {
 	Hashes  map[string]string `json:"hashes"` // of bytes in hex
 	Backups []backupOf        `json:"backups"`
 	Moments []backupOf        `json:"moments"` // their IDs are times
+	Splits  []backupOf        `json:"splits"`  // a backup with foreign rows, and moments across two more splits
 	Remote  string            `json:"remote"`  // a folder on HDFS
 }
 
@@ -196,6 +197,7 @@ func makeData(t *testing.T, dir, remote string) (first table) {
 	key, err := store.ReadKey(keyFile)
 	must(t, err)
 	want.Moments = makeHistory(t, filepath.Join(dir, "history"), key)
+	want.Splits = makeSplits(t, filepath.Join(dir, "splits"))
 	random := rand.New(rand.NewPCG(1, 2))
 	for n := range 64 {
 		data := make([]byte, n)

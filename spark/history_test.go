@@ -177,6 +177,11 @@ func (w *writer) prepareLoad(t *testing.T, dir string, since hlc.Timestamp) {
 		w.written[touchedRow(n)] = tag + 1<<8
 		add(string(keys.Encode(fmt.Appendf(nil, "loaded%d", n), nil)))
 	}
+	w.writeLoad(t, dir)
+}
+
+// writeLoad writes the rows of the load to a file that is named by its hash.
+func (w *writer) writeLoad(t *testing.T, dir string) {
 	path := filepath.Join(dir, fmt.Sprint("new", w.source.Partition))
 	out, err := engine.NewTableWriter(nil, path)
 	must(t, err)

@@ -22,29 +22,32 @@ final class Cuts {
         public Place place; // of the barrier
         public long atMicros;
         public boolean counted; // it is no barrier: the cut counts
+        public int partitions; // the count under which it was logged, 0: that of its segment
     }
 
     /** A cut, as far as it is known. */
     static final class Cut {
-        final Place[] barriers; // by partition
+        Place[] barriers; // by partition; null: none was seen
         long atMicros; // the stamp of the last barrier
         private boolean counted;
 
-        private Cut(int partitions) {
-            barriers = new Place[partitions];
-        }
-
         private boolean isWhole() {
-            return counted && Arrays.stream(barriers).allMatch(b -> b != null);
+            return counted && barriers != null && Arrays.stream(barriers).allMatch(b -> b != null);
         }
     }
 
     /** Takes what the log of a partition says. The same may be said twice. */
     void add(int partition, int partitions, Mark mark) {
-        Cut cut = byId.computeIfAbsent(mark.id, id -> new Cut(partitions));
-        if (mark.counted) {
+        Cut cut = byId.computeIfAbsent(mark.id, id -> new Cut());
+        if (mark.counted) { // a split may lie between a barrier and its release
             cut.counted = true;
-        } else if (partition < cut.barriers.length) {
+            return;
+        }
+        int count = mark.partitions > 0 ? Math.min(mark.partitions, partitions) : partitions;
+        if (cut.barriers == null) {
+            cut.barriers = new Place[count];
+        }
+        if (count == cut.barriers.length && partition < count) {
             cut.barriers[partition] = mark.place;
             cut.atMicros = Math.max(cut.atMicros, mark.atMicros);
         }

@@ -13,6 +13,7 @@ import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.Comparator;
 import java.util.HashMap;
 import java.util.List;
@@ -37,7 +38,7 @@ final class LogArchive {
         .disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES).build();
     private static final byte[] MAGIC = "PGSUSLOG".getBytes(StandardCharsets.US_ASCII);
     private static final int TRAILER_BYTES = 8 + MAGIC.length; // length of the index, its CRC32C
-    private static final int FORMAT = 2; // the newest that is known
+    private static final int FORMAT = 3; // the newest that is known
     private static final int INDEXES_AT_ONCE = 32;
     /** How much earlier than the time that was asked for a cut may be. Archived tables have one every few seconds. */
     private static final Duration MOST_BEHIND = Duration.ofMinutes(1);
@@ -83,39 +84,79 @@ final class LogArchive {
         public long toMicros; // entries up to this stamp are complete
         public List<Cuts.Mark> cuts;
         public int loads; // bulk loads in it
+        public List<Split> splits = Collections.emptyList();
 
         String segment; // its address
         String keyId; // null: not encrypted
     }
 
-    /** What leads a partition from a backup to a moment: runs in the order of the log, of which the last has more than that. */
-    static final class Chain implements Serializable {
+    /** A split in the log of a partition. */
+    static final class Split implements Serializable {
         private static final long serialVersionUID = 1;
+
+        public Place place;
+        public long atMicros;
+        public int partitions; // the new count
+    }
+
+    /** The log of one partition from a backup, or from its birth: runs in order, of which the last may go beyond the moment. */
+    static final class Log implements Serializable {
+        private static final long serialVersionUID = 1;
+
+        final int partition;
+        final Place start; // the place before its first record that is needed
+        final List<Run> runs = new ArrayList<>();
+        private long toMicros; // entries up to this stamp are known
+        private Place barrier; // of a cut; null: stamps decide
+
+        private Log(int partition, Place start, long micros) {
+            this.partition = partition;
+            this.start = start;
+            toMicros = micros;
+        }
+    }
+
+    /** What leads a partition of a backup to a moment: its own log, then those of the partitions that split off, parents first. */
+    static final class Chain implements Serializable {
+        private static final long serialVersionUID = 2;
         static final Chain NONE = new Chain(0, List.of(), null, 0, null);
 
         final int table;
-        final List<Run> runs;
+        final List<Log> logs = new ArrayList<>();
         final KeyRing keys;
-        private final Place barrier; // of a cut; null: stamps decide
+        private final Map<Integer, Place> barriers; // of a cut, by partition; null: stamps decide
         private final long atMicros;
 
-        Chain(int table, List<Run> runs, Place barrier, long atMicros, KeyRing keys) {
+        /** Takes the logs over. Those without a barrier are of partitions that split off after the cut. */
+        Chain(int table, List<Log> all, Map<Integer, Place> barriers, long atMicros, KeyRing keys) {
             this.table = table;
-            this.runs = barrier == null ? runs
-                : runs.stream().filter(r -> r.prev.compareTo(barrier) < 0).collect(Collectors.toList());
-            this.barrier = barrier;
+            this.barriers = barriers;
             this.atMicros = atMicros;
             this.keys = keys;
+            for (Log log : all) {
+                if (barriers == null) {
+                    logs.add(log);
+                } else if (barriers.containsKey(log.partition)) {
+                    log.barrier = barriers.get(log.partition);
+                    log.runs.removeIf(r -> r.prev.compareTo(log.barrier) >= 0);
+                    logs.add(log);
+                }
+            }
         }
 
-        /** Whether an entry is of the moment, by its place and its stamp. */
-        boolean holds(Place place, long micros) {
-            return barrier == null ? micros <= atMicros : place.compareTo(barrier) <= 0;
+        /** Whether an entry of one of the logs is of the moment, by its place and its stamp. */
+        boolean holds(Log log, Place place, long micros) {
+            return log.barrier == null ? micros <= atMicros : place.compareTo(log.barrier) <= 0;
+        }
+
+        /** Whether there is nothing to replay. */
+        boolean isEmpty() {
+            return logs.stream().allMatch(log -> log.runs.isEmpty());
         }
 
         /** Whether there are bulk loads. */
         boolean hasLoads() {
-            return runs.stream().anyMatch(r -> r.loads > 0);
+            return logs.stream().flatMap(log -> log.runs.stream()).anyMatch(r -> r.loads > 0);
         }
     }
 
@@ -156,18 +197,18 @@ final class LogArchive {
     static History find(Path root, Configuration conf, Manifest backup, Manifest.Table table, long at, boolean exact, KeyRing keys)
             throws IOException {
         return look(root, conf, table.id, keys, archive -> {
-            List<List<Run>> all = archive.lead(table.partitions, at);
+            List<List<Log>> all = archive.lead(table.partitions, at);
             if (!exact) {
                 return archive.whole(table.id, all, backup.cutMicros, at);
             }
-            return new History(all.stream().map(runs -> new Chain(table.id, runs, null, at, keys)).collect(Collectors.toList()), at);
+            return new History(all.stream().map(logs -> new Chain(table.id, logs, null, at, keys)).collect(Collectors.toList()), at);
         });
     }
 
     /** The same chain out of the segments that are there now. */
     static Chain again(Path root, Configuration conf, Manifest.Partition partition, Chain old) throws IOException {
         return look(root, conf, old.table, old.keys, archive ->
-            new Chain(old.table, archive.lead(List.of(partition), old.atMicros).get(0), old.barrier, old.atMicros, old.keys));
+            new Chain(old.table, archive.lead(List.of(partition), old.atMicros).get(0), old.barriers, old.atMicros, old.keys));
     }
 
     private interface Look<T> {
@@ -189,35 +230,40 @@ final class LogArchive {
     }
 
     /** What leads each of these partitions from a backup to a time. */
-    private List<List<Run>> lead(List<Manifest.Partition> partitions, long at) throws IOException {
+    private List<List<Log>> lead(List<Manifest.Partition> partitions, long at) throws IOException {
         List<Segment> segments = list(partitions.stream().mapToLong(p -> p.hlcMicros).min().orElse(0));
         int later = 0;
         while (later < segments.size() && segments.get(later).from <= at + RELEASED_WITHIN_MICROS) {
             later++;
         }
         read(segments.subList(0, later));
-        List<List<Run>> all = chains(partitions, at, later == segments.size());
+        List<List<Log>> all = families(partitions, at, later == segments.size());
         if (all == null) {
             read(segments.subList(later, Math.min(segments.size(), later + MAX_LATER)));
-            all = chains(partitions, at, true);
+            all = families(partitions, at, true);
         }
         return all;
     }
 
     /** What leads to the newest cut, which is before the time to which all lead. */
-    private History whole(int table, List<List<Run>> all, long backupCut, long at) throws IOException {
+    private History whole(int table, List<List<Log>> all, long backupCut, long at) throws IOException {
         Cuts.Cut cut = cuts.newest(at);
         boolean isBackup = cut == null || cut.atMicros <= backupCut;
         if (at - (isBackup ? backupCut : cut.atMicros) > MOST_BEHIND.toNanos() / 1000) {
             throw new IOException("the log archive " + folder + " has no consistent cut of the table within " + MOST_BEHIND.toSeconds()
-                + " seconds before: choose an earlier time, or set option exact, with which partitions may differ by the clock skew of their leaders");
+                + " seconds before (none is made while its partitions split): choose an earlier time, or set option exact, "
+                + "with which partitions may differ by the clock skew of their leaders");
         }
         if (isBackup) {
             return null;
         }
         List<Chain> chains = new ArrayList<>();
-        for (List<Run> runs : all) {
-            chains.add(new Chain(table, runs, cut.barriers[chains.size()], cut.atMicros, keys));
+        for (List<Log> logs : all) {
+            Map<Integer, Place> barriers = new HashMap<>();
+            for (int partition = chains.size(); partition < cut.barriers.length; partition += all.size()) {
+                barriers.put(partition, cut.barriers[partition]);
+            }
+            chains.add(new Chain(table, logs, barriers, cut.atMicros, keys));
         }
         return new History(chains, cut.atMicros);
     }
@@ -283,6 +329,8 @@ final class LogArchive {
             for (Run r : index.runs) {
                 require(r.offset >= MAGIC.length && r.bytes > 0 && r.bytes <= start - r.offset, s,
                     "partition " + r.partition + " lies outside");
+                require(r.splits.stream().allMatch(split -> split.partitions / 2 > r.partition && split.partitions <= index.partitions), s,
+                    "partition " + r.partition + " has an impossible split");
             }
             return index;
         }
@@ -300,42 +348,59 @@ final class LogArchive {
         return crc.getValue();
     }
 
-    /** For each partition what leads to the moment. Null if it is missing and later segments may have it, an error if last. */
-    private List<List<Run>> chains(List<Manifest.Partition> partitions, long at, boolean last) throws IOException {
-        List<List<Run>> chains = new ArrayList<>();
+    /** For each partition the logs that lead to the moment. Null if one is missing and later segments may have it, an error if last. */
+    private List<List<Log>> families(List<Manifest.Partition> partitions, long at, boolean last) throws IOException {
+        List<List<Log>> families = new ArrayList<>();
         for (Manifest.Partition p : partitions) {
-            List<Run> chain = new ArrayList<>();
-            long to = chain(p, at, chain);
-            if (to < at && !last) {
-                return null;
+            List<Log> family = new ArrayList<>(List.of(new Log(p.index, Place.after(p.epoch, p.raftIndex), p.hlcMicros)));
+            for (int i = 0; i < family.size(); i++) {
+                Log log = family.get(i);
+                follow(log, at);
+                if (log.toMicros < at && !last) {
+                    return null;
+                }
+                if (log.toMicros < at) {
+                    throw new IOException("the log archive " + folder + " leads partition " + log.partition + " to "
+                        + Values.instant(log.toMicros) + ", and not to " + Values.instant(at));
+                }
+                family.addAll(children(log, at));
             }
-            if (to < at) {
-                throw new IOException("the log archive " + folder + " leads partition " + p.index + " to " + Values.instant(to)
-                    + ", and not to " + Values.instant(at));
-            }
-            chains.add(chain);
+            families.add(family);
         }
-        return chains;
+        return families;
     }
 
-    /** Adds the runs that follow each other from the backup on, and returns the moment to which all is known. */
-    private long chain(Manifest.Partition base, long at, List<Run> chain) {
-        List<Run> all = runs.computeIfAbsent(base.index, p -> new ArrayList<>());
+    /** Adds the runs that follow each other from the log's start on, until it reaches a time. */
+    private void follow(Log log, long at) {
+        List<Run> all = runs.computeIfAbsent(log.partition, p -> new ArrayList<>());
         all.sort(Comparator.<Run, Place>comparing(r -> r.prev).thenComparing(r -> r.last, Comparator.reverseOrder()));
-        Place last = Place.after(base.epoch, base.raftIndex);
-        long to = base.hlcMicros;
+        Place last = log.start;
         for (Run r : all) {
             if (r.last.compareTo(last) <= 0) {
                 continue; // stored twice, or before the backup
             }
             // Only a hand-over names a predecessor of another epoch: nothing was lost between the two.
-            if (to >= at || r.prev.compareTo(last) > 0 || r.prev.epoch != last.epoch) {
+            if (log.toMicros >= at || r.prev.compareTo(last) > 0 || r.prev.epoch != last.epoch) {
                 break;
             }
-            chain.add(r);
+            log.runs.add(r);
             last = r.last;
-            to = Math.max(to, r.toMicros);
+            log.toMicros = Math.max(log.toMicros, r.toMicros);
         }
-        return to;
+    }
+
+    /** The logs, still empty, of the partitions that split off up to a time. Each begins after index 1 of epoch 1. */
+    private static List<Log> children(Log parent, long at) {
+        List<Log> children = new ArrayList<>();
+        Place seen = parent.start;
+        for (Run r : parent.runs) {
+            for (Split split : r.splits) {
+                if (split.place.compareTo(seen) > 0 && split.atMicros <= at) { // runs may overlap
+                    seen = split.place;
+                    children.add(new Log(parent.partition + split.partitions / 2, Place.after(1, 1), split.atMicros));
+                }
+            }
+        }
+        return children;
     }
 }

@@ -19,7 +19,7 @@ import java.util.stream.Collectors;
 
 /** What a backup says of itself. Fields are named as in its JSON. */
 public final class Manifest {
-    private static final int FORMAT = 1;
+    private static final int FORMAT = 2; // the newest that is known
     private static final ObjectMapper JSON = JsonMapper.builder().propertyNamingStrategy(PropertyNamingStrategies.SNAKE_CASE).build();
     private static final Pattern OBJECT = Pattern.compile("([0-9a-f]{2})/\\1[0-9a-f]{62}(\\.g[1-9][0-9]{0,5})?");
     private static final Pattern FILE = Pattern.compile("[0-9A-Za-z][0-9A-Za-z._-]{0,199}");
@@ -71,6 +71,7 @@ public final class Manifest {
         public long hlcMicros;
         public long sweptTo; // seconds since 2016
         public long node; // that stored it, 0 = not known
+        public boolean foreignRows; // its files also hold rows that a split gave to others
         public Summary digest;
         public List<File> files;
     }
@@ -114,8 +115,8 @@ public final class Manifest {
         try {
             Seal.check(data);
             int format = format(data);
-            if (format != FORMAT) {
-                throw new IOException("its format is " + format + ", this connector reads " + FORMAT
+            if (format < 1 || format > FORMAT) {
+                throw new IOException("its format is " + format + ", this connector reads up to " + FORMAT
                     + ": use the connector of the release that wrote it");
             }
             Manifest m = JSON.readValue(data, Manifest.class);

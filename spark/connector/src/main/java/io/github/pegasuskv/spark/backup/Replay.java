@@ -11,7 +11,9 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.stream.Collectors;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FSDataInputStream;
@@ -43,7 +45,7 @@ final class Replay implements LogRecord.Changes, Closeable {
     private final boolean tombstones; // are kept, for a bulk load that follows
     private final WriteOptions options = new WriteOptions().setDisableWAL(true); // the copy is removed after it was read
     private final WriteBatch batch = new WriteBatch();
-    private Place last; // of the newest record that was seen
+    private final Map<Integer, Place> last = new HashMap<>(); // by partition: of the newest record that was seen
 
     private Replay(Rows.Source source, Configuration conf, RocksDB db, KeySelection selection, java.nio.file.Path parent) {
         this.source = source;
@@ -51,7 +53,6 @@ final class Replay implements LogRecord.Changes, Closeable {
         this.db = db;
         this.selection = selection;
         this.parent = parent;
-        last = Place.after(source.partition.epoch, source.partition.raftIndex);
         tombstones = source.log.hasLoads();
     }
 
@@ -100,14 +101,18 @@ final class Replay implements LogRecord.Changes, Closeable {
         return data.length >= prefix.length && Arrays.equals(data, 0, prefix.length, prefix, 0, prefix.length);
     }
 
-    private void apply(LogArchive.Chain log) throws IOException {
-        List<LogArchive.Run> rest = log.runs.stream().filter(run -> run.last.compareTo(last) > 0).collect(Collectors.toList());
-        try (ReadAhead<LogArchive.Run, ByteBuffer> runs = new ReadAhead<>(rest, RUNS_AT_ONCE, run -> records(run, log.keys, conf))) {
-            for (LogArchive.Run run : rest) {
-                apply(runs.next(), log, log.keys.get(run.keyId, run.segment));
+    /** After a split, parent and child change different keys: so one log can follow the other. */
+    private void apply(LogArchive.Chain chain) throws IOException {
+        for (LogArchive.Log log : chain.logs) {
+            Place from = last.computeIfAbsent(log.partition, partition -> log.start);
+            List<LogArchive.Run> rest = log.runs.stream().filter(run -> run.last.compareTo(from) > 0).collect(Collectors.toList());
+            try (ReadAhead<LogArchive.Run, ByteBuffer> runs = new ReadAhead<>(rest, RUNS_AT_ONCE, run -> records(run, chain.keys, conf))) {
+                for (LogArchive.Run run : rest) {
+                    apply(runs.next(), chain, log, chain.keys.get(run.keyId, run.segment));
+                }
             }
+            commit();
         }
-        commit();
     }
 
     /** The records of a run, compared with their checksum. */
@@ -126,19 +131,19 @@ final class Replay implements LogRecord.Changes, Closeable {
     }
 
     /** Applies the records behind the last one that are of the moment. */
-    private void apply(ByteBuffer run, LogArchive.Chain log, Key key) throws IOException {
+    private void apply(ByteBuffer run, LogArchive.Chain chain, LogArchive.Log log, Key key) throws IOException {
         while (run.hasRemaining()) {
             LogRecord record = LogRecord.read(run);
-            if (record.place.compareTo(last) <= 0) {
+            if (record.place.compareTo(last.get(log.partition)) <= 0) {
                 continue; // it is in two runs, or in the backup
             }
-            last = record.place;
+            last.put(log.partition, record.place);
             if (record.isLoad()) {
                 BulkLoad load = BulkLoad.of(record);
-                if (log.holds(load.place, load.atMicros)) {
-                    take(load, log.table, key);
+                if (chain.holds(log, load.place, load.atMicros)) {
+                    take(load, chain.table, log.partition, key);
                 }
-            } else if (record.isEntry() && log.holds(record.place, record.micros())) {
+            } else if (record.isEntry() && chain.holds(log, record.place, record.micros())) {
                 if (record.isSweep() || batch.getDataSize() >= BATCH_BYTES) {
                     commit();
                 }
@@ -148,12 +153,12 @@ final class Replay implements LogRecord.Changes, Closeable {
     }
 
     /** Takes a bulk load in as a replica does: of each row the later one stays. */
-    private void take(BulkLoad load, int table, Key key) throws IOException {
+    private void take(BulkLoad load, int table, int partition, Key key) throws IOException {
         if (load.files.isEmpty()) {
             return;
         }
         commit();
-        List<Manifest.File> files = load.stored(source.root, table, source.partition.index, conf);
+        List<Manifest.File> files = load.stored(source.root, table, partition, conf);
         try (Directory fetched = Directory.fetch(source, files, key, conf, parent)) {
             for (Manifest.File f : files) {
                 take(fetched.path().resolve(f.name).toString(), load.timetag);

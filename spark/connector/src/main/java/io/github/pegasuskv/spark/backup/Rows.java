@@ -37,6 +37,7 @@ public final class Rows implements Closeable {
     private final Directory directory;
     private final List<AbstractNativeReference> resources = new ArrayList<>(); // closed in reverse order
     private RocksIterator iterator;
+    private Owner owner; // null: all stored rows belong to the partition
 
     private boolean started;
     private boolean ended;
@@ -95,7 +96,7 @@ public final class Rows implements Closeable {
 
         /** Whether the manifest knows number and digest of the rows that are live at that time, in seconds since 2016. */
         public boolean isKnownAt(long seconds) {
-            return log.runs.isEmpty() && partition.digest.holdsAt(seconds);
+            return log.isEmpty() && partition.digest.holdsAt(seconds);
         }
 
         @Override
@@ -111,8 +112,11 @@ public final class Rows implements Closeable {
         Rows rows = new Rows(source.toString(), directory, selection, visibility, withData);
         boolean opened = false;
         try {
-            RocksDB db = rows.openDatabase(source.log.runs.isEmpty());
-            if (!source.log.runs.isEmpty()) {
+            RocksDB db = rows.openDatabase(source.log.isEmpty());
+            if (source.partition.foreignRows) {
+                rows.owner = Owner.of(source, db);
+            }
+            if (!source.log.isEmpty()) {
                 Replay.run(source, conf, db, selection, parent);
             }
             rows.iterate(db);
@@ -174,7 +178,9 @@ public final class Rows implements Closeable {
             }
         }
         for (int skipped = 0; readKey(); ) {
-            if (selection.isAll() || selection.matches(key, keyLength)) {
+            if (owner != null && !owner.keeps(key, keyLength)) {
+                iterator.next();
+            } else if (selection.isAll() || selection.matches(key, keyLength)) {
                 readValue();
                 if (visibility.shows(expiry, timetag)) {
                     return true;

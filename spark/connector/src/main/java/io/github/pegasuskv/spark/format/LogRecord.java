@@ -13,7 +13,8 @@ public final class LogRecord {
     private static final int VERSION = 1;
     private static final int HEADER_BYTES = 60;
     private static final int KIND_ENTRY = 1;
-    private static final int KIND_LOAD = 4; // the last one that is known
+    private static final int KIND_LOAD = 4;
+    private static final int KIND_SPLIT = 5; // the last one that is known
 
     private static final int ENTRY_MAGIC = 0x9E;
     private static final int ENTRY_VERSION = 2;
@@ -61,7 +62,7 @@ public final class LogRecord {
                 + ", this connector knows 9d01");
         }
         place = new Place(record.getInt(24) & 0xFFFFFFFFL, record.getLong(28), record.getInt(36) & 0xFFFFFFFFL);
-        if (record.get(2) < KIND_ENTRY || record.get(2) > KIND_LOAD) {
+        if (record.get(2) < KIND_ENTRY || record.get(2) > KIND_SPLIT) {
             throw new IOException("record " + place + " is of kind " + record.get(2) + ", which this connector does not know");
         }
         ByteBuffer body = record.position(HEADER_BYTES).slice();
