@@ -39,6 +39,7 @@ func (d *drill) steps() []step {
 		{"load it at east", d.load},
 		{"link west, and sync it", func(ctx context.Context) error { return d.link(ctx, d.west) }},
 		{"back up east, with a log archive", d.backUp},
+		{"split the table at east", d.split},
 		{"take an HDFS snapshot", d.snapshot},
 		{"destroy east, and start it empty", d.destroy},
 		{"link east, and refill it", func(ctx context.Context) error { return d.link(ctx, d.east) }},
@@ -163,6 +164,11 @@ func (d *drill) backUp(ctx context.Context) error {
 	return d.runJob(ctx, d.east, "backup", "create", "--tables", table, "--to", d.url(backupsPath))
 }
 
+// split comes between the backup and the point in time, so the restore and Spark must cross it.
+func (d *drill) split(ctx context.Context) error {
+	return d.runJob(ctx, d.east, "table", "split", table, "--partitions", fmt.Sprint(2*d.partitions), "--yes")
+}
+
 // snapshot chooses the point in time, and freezes the backups with writes on both sides of it.
 func (d *drill) snapshot(ctx context.Context) error {
 	if err := d.hadoop(ctx, dfsAdmin, "-allowSnapshot", backupsPath); err != nil {
@@ -201,7 +207,14 @@ func (d *drill) restore(ctx context.Context) error {
 		"--from", d.url(snapshotPath), "--exact", d.pointInTime())
 }
 
-func (d *drill) checkRestored(ctx context.Context) (err error) {
+func (d *drill) checkRestored(ctx context.Context) error {
+	t, err := d.openTable(ctx, d.east, restoredTable)
+	if err != nil {
+		return err
+	}
+	if t.Partitions() != 2*d.partitions {
+		return fmt.Errorf("the restored table has %d partitions, want the %d after the split", t.Partitions(), 2*d.partitions)
+	}
 	d.restored, err = d.check(ctx, d.east, restoredTable, d.point)
 	return err
 }
