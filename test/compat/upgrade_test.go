@@ -197,6 +197,7 @@ func startWriter(f *fleet) *writer {
 				w.acked = append(w.acked, key)
 			} else if ctx.Err() == nil {
 				w.failed++
+				f.t.Logf("the write of %s failed: %v", key, err)
 			}
 			w.mu.Unlock()
 		}
