@@ -7,8 +7,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
-// Histories are the exceptions to Vector: the holes of the partition's own log, and those of the
-// logs that it receives (S6).
+// Histories are the exceptions to Vector: the holes of the partition's own log, those of the logs
+// that it receives (S6), and the writes that it has left to a seed that will never end.
 func (h *Header) Histories() stream.Histories {
 	all := stream.Histories{{Cluster: h.Cluster, Partition: h.Partition, Partitions: h.Partitions, Holes: h.Holes}}
 	for i := range h.Seeds {
@@ -16,6 +16,10 @@ func (h *Header) Histories() stream.Histories {
 			if o.Cluster == h.Seeds[i].Source.Cluster {
 				all = append(all, o)
 			}
+		}
+		s := &h.Seeds[i]
+		if all = append(all, s.Abandoned...); !s.Done && h.replaced(s) {
+			all = append(all, s.Deferred(h.Cluster)...)
 		}
 	}
 	return all

@@ -115,6 +115,9 @@ type Lineage struct {
 	// Replaced is when another table last took the source's place, 0 = never. The new table may be
 	// older than that, but has not seen what its predecessor wrote.
 	Replaced hlc.Timestamp `json:"replaced,omitempty"`
+	// Abandoned are the writes that the target left to earlier seeds, whose source was lost before they
+	// ended. See Seeding.Deferred.
+	Abandoned Histories `json:"abandoned,omitempty"`
 	// Resolved is the Number of the last seed that carried out an operator's decision.
 	Resolved int64 `json:"resolved,omitempty"`
 }
@@ -125,6 +128,18 @@ func (l *Lineage) HeldOf(origin uint8) hlc.Timestamp {
 		return l.Held[i].Closed
 	}
 	return 0
+}
+
+// Deferred returns the intervals in which a target may have dropped writes of third clusters, because
+// this seed was to bring them (S4). They are holes if the seed never ends.
+func (s *Seeding) Deferred(target uint8) (out Histories) {
+	for _, o := range s.Vector {
+		if o.Cluster != target && o.Cluster != s.Source.Cluster {
+			hole := Hole{After: s.HeldOf(o.Cluster), Before: o.Closed + 1, Merged: true}
+			out = append(out, History{Cluster: o.Cluster, Partition: s.Source.Partition, Partitions: s.Partitions, Holes: Holes{hole}})
+		}
+	}
+	return out
 }
 
 // Former is the exception to S6: the part of a hole that a target received before it became one. It

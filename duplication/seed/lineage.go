@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 
 	"github.com/pegasuskv/pegasus/core/export"
@@ -135,7 +136,7 @@ func (s *seeder) renewForked(ctx context.Context, at stream.Position) error {
 // record is what the holders store about the source's history.
 func (s *seeder) record() stream.Lineage {
 	l := s.lineage
-	r := stream.Lineage{Incarnation: l.source.Incarnation, Histories: l.source.Histories(), Lost: l.lost, Former: s.former()}
+	r := stream.Lineage{Incarnation: l.source.Incarnation, Histories: l.source.Histories(), Lost: l.lost, Former: s.former(), Abandoned: s.abandoned()}
 	now := l.source.HLC
 	for _, h := range l.heads {
 		now = max(now, h.HLC)
@@ -158,6 +159,30 @@ func (s *seeder) record() stream.Lineage {
 		own.Holes = append(slices.Clone(own.Holes), stream.Hole{Before: r.Replaced + 1})
 	}
 	return r
+}
+
+// maxAbandoned bounds stream.Lineage.Abandoned, which grows with each disaster during a seed.
+const maxAbandoned = 64
+
+// abandoned is what the holders have left to seeds of a lost history, whose records this seed replaces.
+func (s *seeder) abandoned() (all stream.Histories) {
+	source := s.lineage.source
+	for _, h := range s.lineage.heads {
+		old := h.SeedOf(s.opts.Of)
+		if old == nil {
+			continue
+		}
+		list := old.Abandoned
+		if !old.Done && (!source.Is(old.Incarnation) || source.Forgot(old.Closed)) {
+			list = slices.Concat(list, old.Deferred(h.Cluster))
+		}
+		for _, a := range list {
+			if !slices.ContainsFunc(all, func(b stream.History) bool { return reflect.DeepEqual(a, b) }) {
+				all = append(all, a)
+			}
+		}
+	}
+	return all[max(0, len(all)-maxAbandoned):]
 }
 
 // former is what all holders had received of the history that the source has lost.

@@ -168,3 +168,37 @@ func TestOldBackupBringsNoDeletedRowBack(t *testing.T) {
 		t.Errorf("%v at the restored site, %v at the survivor", x, y)
 	}
 }
+
+// Rows of a third cluster that were left to a seed never arrive if that seed's source is lost. Their
+// absence must not delete them at the cluster that wrote them.
+func TestRowsLeftToTheSeedOfALostTable(t *testing.T) {
+	for name, lostTable := range map[string]int32{"another id": 9, "the same id": 10} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b, c := newSite(t, 2, 1), newSite(t, 3, 1)
+			b.closed()
+			c.closed()
+			seedAll(t, c, b, nil)
+			seedAll(t, b, c, nil)
+			must(t, b.client.Seed(t.Context(), export.Partition{Table: b.table}, &stream.Seeding{
+				Source: stream.PartitionOf{Cluster: 1, Table: lostTable}, Partitions: 1, Begun: 1, Lineage: stream.Lineage{Incarnation: "lost"},
+				Vector: []stream.Origin{{Cluster: c.cluster, Closed: hlc.Of(time.Now().Add(time.Hour))}},
+			}))
+			stop := link(t, c, b)
+			c.load(0, 10, value)
+			settle(t, c, b)
+			stop()
+			successor := rebuilt(t, 1)
+			for range 2 { // the second seed must remember it too
+				seedAll(t, successor, b, func(o *seed.Options) { o.Existing = seed.Merge })
+			}
+			if got := seedAll(t, b, c, nil); b.digest().Rows != 0 || got.Removed != 0 {
+				t.Fatalf("%d rows were not left to the seed, and %d were removed at their origin", b.digest().Rows, got.Removed)
+			}
+			seedAll(t, c, b, nil)
+			if b.digest() != c.digest() {
+				t.Errorf("a resync from their origin brought %d of 10 rows", b.digest().Rows)
+			}
+		})
+	}
+}
