@@ -10,6 +10,9 @@
 // return rows as stored: filter tombstones and expired rows with mutation.Value.Live. Files for
 // Ingest are written by TableWriter and verified by ReadTable.
 //
+// Shared also compacts ranges of deleted rows, which Pebble would leave on disk. CompactRange does
+// so on request.
+//
 // See docs/formats/engine.md for the keyspace, and DESIGN.md for the reasoning.
 //
 // # Invariants

@@ -23,6 +23,7 @@ var (
 	spaceTTL    = flag.Duration("space.ttl", time.Minute, "TTL of expiring rows")
 	spaceWrite  = flag.Duration("space.write", 20*time.Minute, "how long BenchmarkTTLLevelsOff writes")
 	spacePeak   = flag.Duration("space.peak", 30*time.Second, "how long it first measures the peak rate")
+	spaceBatch  = flag.Int("space.batch", 1, "how many rows each of its writes has, of 1,000 bytes in all")
 	spaceMiB    = flag.Int("space.mib", 1024, "size of the table that BenchmarkSpaceComesBack empties")
 	spaceWait   = flag.Duration("space.wait", 10*time.Minute, "how long it waits for the space")
 	spaceSample = flag.Duration("space.sample", 10*time.Second, "pause between two measurements of disk use")
@@ -84,6 +85,9 @@ func (c *cluster) watchDisks(ctx context.Context, enough func(diskUse) bool) (sa
 func BenchmarkTTLLevelsOff(b *testing.B) {
 	c := startCluster(b, 3, "")
 	load := bench.Options{Workload: string(bench.Write), KeySpace: 1 << 40, Duration: *spacePeak, WarmUp: *spacePeak / 4}
+	if *spaceBatch > 1 {
+		load.Workload, load.KeysPerOp, load.ValueBytes = string(bench.MultiPut), *spaceBatch, max(1, 1000 / *spaceBatch)
+	}
 	table := c.createTable("events", 8, fmt.Sprintf("default_ttl=%.0f", spaceTTL.Seconds()))
 	peak, err := bench.Run(b.Context(), bench.Pegasus(table), load)
 	must(b, err)
@@ -109,6 +113,8 @@ func BenchmarkTTLLevelsOff(b *testing.B) {
 	growth := largest(last, diskUse.all) / largest(middle, diskUse.all)
 	b.ReportMetric(peak.Total.OpsPerSecond, "peak-writes/s")
 	b.ReportMetric(result.Total.OpsPerSecond, "writes/s")
+	b.ReportMetric(result.Total.RowsPerSecond, "rows/s")
+	b.ReportMetric(float64(result.Total.Latency.P50)/1000, "p50-ms")
 	b.ReportMetric(float64(result.Total.Latency.P99)/1000, "p99-ms")
 	b.ReportMetric(3*float64(result.Total.ValueBytes)/(1<<20), "written-MiB")
 	b.ReportMetric(largest(last, diskUse.all)/(1<<20), "disk-MiB")
