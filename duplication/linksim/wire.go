@@ -113,11 +113,19 @@ const (
 	lingering    = 3 * time.Second // of an applier whose place is elsewhere by now
 )
 
+// poll is the interval of a loop that real nodes wake instead. Polling is much of a run's cost.
+func (x *world) poll(every time.Duration) time.Duration {
+	if x.profile == LightSplits {
+		return 6 * every
+	}
+	return every
+}
+
 // started runs publishers and appliers on a process.
 func (x *world) started(s *site) func(*sim.Process) {
 	return func(p *sim.Process) {
 		pubs := &publishers{x: x, site: s, proc: p}
-		p.Loop(x.Between(0, publishEvery), func() time.Duration { pubs.step(); return publishEvery })
+		p.Loop(x.Between(0, publishEvery), func() time.Duration { pubs.step(); return x.poll(publishEvery) })
 		apps := &appliers{x: x, site: s, proc: p, running: map[stream.PartitionOf]*run{}}
 		p.Loop(x.Between(0, lookEvery), func() time.Duration { apps.look(); return lookEvery })
 		p.Loop(x.Between(0, sweepEvery), func() time.Duration { x.sweep(p); return sweepEvery })
@@ -318,9 +326,7 @@ func (as *appliers) loop(r *run, step func(context.Context) time.Duration) {
 		ctx = context.WithValue(ctx, cancelKey{}, cancel)
 		for !r.stopped && ctx.Err() == nil {
 			pause := step(ctx)
-			if pause == applier.Idle || pause < readEvery {
-				pause = readEvery
-			}
+			pause = max(pause, as.x.poll(readEvery)) // Idle is negative
 			if !t.Sleep(min(pause, lookEvery)) { // as one that is woken
 				return
 			}
