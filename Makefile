@@ -76,13 +76,13 @@ test: tools check ## install missing tools, then run the checks and all tests
 	@# waits for much.
 	@# A failed stage does not stop the later ones, but fails the target even if it reported no failed test.
 	more=$$(( $$(getconf _NPROCESSORS_ONLN) + 1 )); \
-	raced=$$(go list ./... | grep -Ev '/(cmd/pegasus|test/torture|test/overload|core/sim|duplication/linksim|spark|test/drill|test/compat|test/manual)$$'); \
+	raced=$$(go list ./... | grep -Ev '/(cmd/pegasus|test/torture|test/overload|core/sim|duplication/linksim|spark|test/drill|test/compat|test/manual|test/growth)$$'); \
 	{ failed=0; \
 	  go test -race -p $$more $(TESTFLAGS) -skip '$(STEPPED)' $(PATIENT) $$raced || failed=1; \
 	  GOGC=400 go test $(TESTFLAGS) ./spark ./core/sim ./duplication/linksim || failed=1; \
 	  go test -p $$more $(TESTFLAGS) -run '$(STEPPED)' $(STEPPEDIN) || failed=1; \
 	  go test -race -p 1 -parallel $$more $(TESTFLAGS) ./cmd/pegasus ./test/torture ./test/overload || failed=1; \
-	  go test -p 1 $(TESTFLAGS) ./test/compat ./test/manual ./test/drill || failed=1; \
+	  go test -p 1 $(TESTFLAGS) ./test/compat ./test/growth ./test/manual ./test/drill || failed=1; \
 	  go test -C deploy/compare $(TESTFLAGS) . || failed=1; \
 	  exit $$failed; } | go run ./test/testreport -budget 30m
 
@@ -171,6 +171,7 @@ soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERI
 	go run ./test/torture -follows 5
 	go run ./test/torture -splits 5
 	$(MAKE) sim SEEDS=$(SOAKSEEDS)
+	$(MAKE) sim-splits SEEDS=2000
 	$(MAKE) sim-links SEEDS=$(LINKSEEDS)
 	$(MAKE) overload
 	PEGASUS_MOMENTS=100 go test -count=1 -timeout 30m -v -run '^TestAnyMomentComesBack$$' ./test/sites

@@ -107,7 +107,13 @@ func (b *balancer) notes(t *placement.Topology, rules placement.Rules) []string 
 		note(n.Unmeasured && !n.Gone, "node %d reports no load: load is balanced once it is upgraded", n.ID)
 	}
 	for _, id := range b.state.tableIDs() {
-		note(rules.Frozen[id], "table %s is left alone: it is new, being split, or in %s", b.state.tables[id].Name, knobIgnoredApps)
+		table, why := b.state.tables[id], fmt.Sprintf("it was created less than %s ago", b.opts.TableRest)
+		if table.Split != nil {
+			why = "it is being split"
+		} else if slices.Contains(b.state.knobInts(knobIgnoredApps), int(id)) {
+			why = "it is in the knob " + knobIgnoredApps
+		}
+		note(rules.Frozen[id], "table %s is left alone: %s", table.Name, why)
 	}
 	now, pc := b.opts.Now(), b.pacer
 	for _, r := range []relief{pc.load, pc.disk} {

@@ -155,7 +155,7 @@ func ask(ctx context.Context, method, target string, payload []byte, answer any)
 		return lost(method, err)
 	}
 	if resp.StatusCode == http.StatusNotFound && !json.Valid(raw) {
-		return &RefusedError{Status: resp.StatusCode, Message: resp.Request.URL.Host + " is not a member of the control plane: --meta takes the addresses of listen.meta (or its release is too old for this command)"}
+		return &RefusedError{Status: resp.StatusCode, Message: unknownRoute(ctx, resp.Request.URL.Host)}
 	}
 	if resp.StatusCode != http.StatusOK {
 		return refusal(resp.StatusCode, raw)
@@ -305,4 +305,16 @@ func (h *HTTP) AddMember(ctx context.Context, node uint32, dryRun bool) error {
 // RemoveMember implements Cluster.
 func (h *HTTP) RemoveMember(ctx context.Context, node uint32, dryRun bool) error {
 	return h.call(ctx, http.MethodDelete, memberPath(node, dryRun), nil, nil)
+}
+
+// unknownRoute explains why a host does not know a route: it is an older member of the control
+// plane if it knows one that every release has.
+func unknownRoute(ctx context.Context, host string) string {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+host+root+"/cluster", nil)
+	if err == nil {
+		if resp, err := http.DefaultClient.Do(req); err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK {
+			return host + " runs a release that is too old for this command: upgrade all nodes, and see pegasus cluster upgrade status"
+		}
+	}
+	return host + " is not a member of the control plane: --meta takes the addresses of listen.meta"
 }

@@ -26,6 +26,8 @@ type Job struct {
 	Phase string `json:"phase"` // running, cancelling, done, failed, cancelled
 	State string `json:"state"` // what it is at: a word of its kind
 	Why   string `json:"why"`   // what it waits for or does now, or why it ended
+	// Decided: it is past its point of no return, and cannot be cancelled.
+	Decided bool `json:"decided,omitempty"`
 	// Completed of Total Units; Total 0 = not known yet.
 	Completed int64  `json:"completed"`
 	Total     int64  `json:"total"`

@@ -3,7 +3,9 @@ package admin
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
@@ -59,8 +61,17 @@ func (h *HTTP) Upgrade(ctx context.Context) (status Upgrade, err error) {
 		Version: metaapi.Version1, Newest: metaapi.Version1, State: UpgradeMixed, Nodes: []NodeVersion{},
 		Blockers: []string{"a member of the control plane supports only version 1: restart all members with the new release"},
 	}
+	info, infoErr := h.Info(ctx)
+	if infoErr == nil && info.ClusterVersion == 0 {
+		status.Blockers[0] = fmt.Sprintf("the control plane's leader at %s supports only version 1, and cannot tell what the other nodes support: "+
+			"restart it with the new release", info.Leader)
+	}
 	for _, n := range nodes {
-		status.Nodes = append(status.Nodes, NodeVersion{ID: n.ID, Roles: []string{"data"}, Alive: n.State == "alive", Release: n.Version})
+		roles := []string{"data"}
+		if slices.ContainsFunc(info.Metas, func(m Meta) bool { return m.Node == n.ID }) {
+			roles = []string{"meta", "data"}
+		}
+		status.Nodes = append(status.Nodes, NodeVersion{ID: n.ID, Roles: roles, Alive: n.State == "alive", Release: n.Version})
 	}
 	return status, err
 }

@@ -145,3 +145,12 @@ func TestEnvWithoutEffectSaysSo(t *testing.T) {
 		}
 	}
 }
+
+func TestCancelIsRefusedPastThePointOfNoReturn(t *testing.T) {
+	f := clitest.NewFake()
+	f.JobList = append(f.JobList, admin.Job{ID: "split-1", Kind: "split", Phase: "running", State: "dividing", Decided: true})
+	got := clitest.Run(t, f, "", "job cancel split-1")
+	if got.Code != app.ExitPrecondition || !strings.Contains(got.Stderr, "point of no return") || len(f.Calls) > 0 {
+		t.Errorf("%+v, calls %q", got, f.Calls)
+	}
+}

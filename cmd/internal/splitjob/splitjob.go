@@ -133,7 +133,7 @@ func (w *Worker) follow(ctx context.Context, h *job.Handle, spec admin.SplitSpec
 		now, err := w.Control().SplitProgress(s.Table)
 		t := &now.Table
 		switch {
-		case errors.Is(err, meta.ErrNoTable) || t.Status == metaapi.TableDropped:
+		case errors.Is(err, meta.ErrNoTable):
 			return fmt.Errorf("%w: table %s was dropped", job.ErrHopeless, spec.Table)
 		case err != nil:
 			return err
@@ -151,6 +151,8 @@ func (w *Worker) follow(ctx context.Context, h *job.Handle, spec admin.SplitSpec
 			why := fmt.Sprintf("table %s has %d partitions", t.Name, t.PartitionCount)
 			h.Progress(total, total, "steps", why)
 			return h.Enter(ctx, "done", phaseWithin, why, nil)
+		case t.Status == metaapi.TableDropped:
+			return fmt.Errorf("%w: table %s was dropped with %d partitions", job.ErrHopeless, spec.Table, t.PartitionCount)
 		default:
 			err := w.begin(ctx, h.ID(), spec, t)
 			if err != nil && time.Since(progressed) > w.patience() {

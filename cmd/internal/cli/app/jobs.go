@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -134,6 +135,9 @@ func (a *App) FollowJob(ctx context.Context, c Cluster, id string) (j admin.Job,
 // RunJob creates a job, follows it if wait is set, and prints it.
 func (a *App) RunJob(ctx context.Context, c Cluster, kind string, spec any, wait bool) error {
 	j, err := c.CreateJob(ctx, "", kind, spec)
+	if err != nil && strings.Contains(err.Error(), job.ErrUnknownKind.Error()) {
+		return fmt.Errorf("%w: the control plane's leader runs an older release; see pegasus cluster upgrade status", err)
+	}
 	if err == nil && wait {
 		j, err = a.WatchJob(ctx, c, j.ID)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 func newClusterUpgradeCmd(a *app.App) *cobra.Command {
@@ -107,6 +108,9 @@ func finalize(ctx context.Context, a *app.App, c app.Cluster, yes, dryRun bool, 
 			if err := a.Confirm(ctx, yes, what+", after which no node can be rolled back", info.Name); err != nil {
 				return err
 			}
+			if err := awaitHeartbeats(ctx, c); err != nil {
+				return err
+			}
 			if err := c.Finalize(ctx, status.Newest); err != nil {
 				return err
 			}
@@ -116,6 +120,39 @@ func finalize(ctx context.Context, a *app.App, c app.Cluster, yes, dryRun bool, 
 		}
 		return awaitFinalized(ctx, a, c, wait)
 	})
+}
+
+// heartbeatsWithin is several heartbeat intervals.
+const heartbeatsWithin = 5 * time.Second
+
+// awaitHeartbeats waits until every data node has been heard again. One that was stopped a moment
+// ago, perhaps to be rolled back, still counts as alive.
+func awaitHeartbeats(ctx context.Context, c app.Cluster) error {
+	heard := map[uint32]time.Time{}
+	for began := time.Now(); ; {
+		nodes, err := c.Nodes(ctx)
+		if err != nil {
+			return err
+		}
+		var silent uint32
+		for _, n := range nodes {
+			if _, known := heard[n.ID]; !known {
+				heard[n.ID] = n.LastHeard
+			}
+			if !n.LastHeard.IsZero() && n.LastHeard.Equal(heard[n.ID]) {
+				silent = n.ID
+			}
+		}
+		if silent == 0 {
+			return nil
+		}
+		if time.Since(began) > heartbeatsWithin {
+			return app.Preconditionf("cannot finalize the upgrade: node %d has stopped sending heartbeats: start it with the new release, or remove it", silent)
+		}
+		if err := retry.Sleep(ctx, 100*time.Millisecond); err != nil {
+			return err
+		}
+	}
 }
 
 func awaitFinalized(ctx context.Context, a *app.App, c app.Cluster, wait time.Duration) error {

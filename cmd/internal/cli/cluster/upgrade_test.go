@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -27,5 +28,15 @@ func TestFinalizeNeedsConfirmation(t *testing.T) {
 		if got.Code != row.code || !strings.Contains(got.Stdout+got.Stderr, row.want) || version != row.version {
 			t.Errorf("%s: %+v at version %d, want %+v", row.line, got, version, row)
 		}
+	}
+}
+
+// The control plane takes a node for alive for a few seconds after its last heartbeat.
+func TestFinalizeRefusesANodeThatHasJustStopped(t *testing.T) {
+	f := clitest.NewFake()
+	f.NodeList[1].LastHeard = time.Now()
+	got := clitest.Run(t, f, "", "cluster upgrade finalize --yes")
+	if got.Code != 3 || !strings.Contains(got.Stderr, "node 2 has stopped") || f.ClusterInfo.ClusterVersion.OrFirst() != 1 {
+		t.Errorf("%+v at version %d", got, f.ClusterInfo.ClusterVersion)
 	}
 }

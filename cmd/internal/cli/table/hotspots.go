@@ -33,7 +33,8 @@ type hotPartition struct {
 
 type hotKey struct {
 	admin.HotKey
-	Quoted string `json:"hash_key"` // safe to print
+	Text   string `json:"hash_key"` // Quoted without its quotes
+	Quoted string `json:"-"`        // safe to print
 }
 
 // quoteKey escapes all but printable ASCII: clients choose keys, which must not control a terminal.
@@ -108,15 +109,16 @@ func findHotspots(ctx context.Context, c app.Cluster, name string) (hotspots, er
 	if err != nil {
 		return h, err
 	}
-	leaders := map[uint32]string{}
+	leaders, led, measured := map[uint32]string{}, map[uint32]int{}, 0
 	for _, p := range partitions {
 		if i := slices.IndexFunc(p.Replicas, func(r admin.Replica) bool { return r.Role == "leader" }); i >= 0 {
 			leaders[p.Replicas[i].Node] = p.Replicas[i].Addr
+			led[p.Replicas[i].Node]++
 		} else {
 			h.Problems = append(h.Problems, fmt.Sprintf("partition %d has no leader", p.Index))
 		}
 	}
-	var mu sync.Mutex // guards h
+	var mu sync.Mutex // guards h and measured
 	var calls errgroup.Group
 	calls.SetLimit(hotspotCalls)
 	for node := range maps.Keys(leaders) {
@@ -128,11 +130,14 @@ func findHotspots(ctx context.Context, c app.Cluster, name string) (hotspots, er
 				h.Problems = append(h.Problems, fmt.Sprintf("the partitions of node %d at %s are left out: %v", node, leaders[node], err))
 			}
 			h.add(spots)
+			if err == nil {
+				measured += led[node]
+			}
 			return nil
 		})
 	}
 	_ = calls.Wait() // failures are in h.Problems
-	h.rank(len(partitions))
+	h.rank(measured)
 	return h, nil
 }
 
@@ -143,11 +148,12 @@ func (h *hotspots) add(spots admin.NodeHotspots) {
 		}
 	}
 	for _, k := range spots.Keys {
-		h.Keys = append(h.Keys, hotKey{k, quoteKey(k)})
+		quoted := strconv.QuoteToASCII(string(k.HashKey))
+		h.Keys = append(h.Keys, hotKey{HotKey: k, Text: quoted[1 : len(quoted)-1], Quoted: quoteKey(k)})
 	}
 }
 
-// rank orders the lists of a table with count partitions.
+// rank orders the lists of the count partitions that were measured.
 func (h *hotspots) rank(count int) {
 	var total int64
 	for _, p := range h.Partitions {

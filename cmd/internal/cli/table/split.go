@@ -18,7 +18,8 @@ func newTableSplitCmd(a *app.App) *cobra.Command {
 		Use:   "split NAME --partitions N",
 		Short: "Multiply the number of partitions while the table serves",
 		Long: `Multiply the number of partitions by 2, 4, 8, ... while the table serves. No rows cross the network.
-Links, log archives and backups continue. Partitions cannot be merged again.
+Links, log archives and backups continue. Partitions cannot be merged again. At a terminal the
+command asks for confirmation; in a script it does not.
 
 The Go SDK sees no errors. An Apache Pegasus client may get one error before it refreshes its routing
 table, and its full scans fail from the split until --scan-refusal has passed: restart them then.`,
