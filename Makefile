@@ -16,6 +16,8 @@ SEEDS     ?= 1000
 SEED      ?= 1
 SOAKSEEDS ?= 5000
 LINKSEEDS ?= 1000
+# Whether `make sim-links` splits tables: splits, light-splits, or empty for no.
+PROFILE   ?=
 VERIFYROWS ?= 10000000
 # How often `make soak` pauses and kills each broker of a real Kafka.
 KAFKAROUNDS ?= 10
@@ -142,7 +144,7 @@ sim-splits: ## like sim, with a partition split in every seed
 
 .PHONY: sim-links
 sim-links: ## simulate linked clusters from SEEDS seeds, from SEED on
-	GOGC=400 go test -count=1 -timeout 0 -v -run '^TestSeeds$$' ./duplication/linksim -sim.seeds $(SEEDS) -sim.seed $(SEED)
+	GOGC=400 go test -count=1 -timeout 0 -v -run '^TestSeeds$$' ./duplication/linksim -sim.profile='$(PROFILE)' -sim.seeds $(SEEDS) -sim.seed $(SEED)
 
 .PHONY: torture
 torture: ## break a cluster of real processes for MINUTES (default 20) by SEED (0 = by the clock), and check what clients saw
@@ -173,6 +175,7 @@ soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERI
 	$(MAKE) sim SEEDS=$(SOAKSEEDS)
 	$(MAKE) sim-splits SEEDS=2000
 	$(MAKE) sim-links SEEDS=$(LINKSEEDS)
+	$(MAKE) sim-links SEEDS=$(LINKSEEDS) PROFILE=splits
 	$(MAKE) overload
 	PEGASUS_MOMENTS=100 go test -count=1 -timeout 30m -v -run '^TestAnyMomentComesBack$$' ./test/sites
 	PEGASUS_BACKUP_SCHEDULES=1000 go test -count=1 -timeout 30m -v -run '^TestSchedules$$' ./backup/store

@@ -158,6 +158,9 @@ func (m *mutant) command() (args []string, caught func(out func() string, err er
 	if !m.Links {
 		args = append(args, "-sim.faults="+m.Faults)
 	}
+	if m.Profile != "" {
+		args = append(args, "-sim.profile="+m.Profile)
+	}
 	return args, simulated
 }
 

@@ -15,6 +15,7 @@ import (
 //	caught by: invariants, durable
 //	with: sim 300                                 seeds of the simulation; or links 20, of that of linked clusters; or torture 2, in minutes
 //	faults: crash of all, restart                 of the simulation, where not the seed shall choose them
+//	profile: light-splits                         of the simulation of linked clusters, if any
 //	@@ file core/logstore/step.go
 //	@@ old
 //	lines that must be there exactly once
@@ -33,6 +34,7 @@ type mutant struct {
 	Seeds    int    // of the simulation
 	Links    bool   // it is that of linked clusters
 	Faults   string // its faults, with commas between them, "" = as the seeds choose
+	Profile  string // of that of linked clusters
 	Torture  string // minutes, "" = the simulation must catch it
 	Edits    []edit
 }
@@ -95,6 +97,8 @@ func (m *mutant) head(line string) (err error) {
 		m.What = value
 	case "caught by":
 		m.CaughtBy = strings.Split(value, ", ")
+	case "profile":
+		m.Profile = value
 	case "faults":
 		m.Faults = strings.ReplaceAll(value, ", ", ",")
 	case "with":
@@ -108,7 +112,7 @@ func (m *mutant) head(line string) (err error) {
 			err = fmt.Errorf("with %q: want sim SEEDS, links SEEDS or torture MINUTES", value)
 		}
 	default:
-		err = fmt.Errorf("%q: want what, caught by, with, faults, or an edit", line)
+		err = fmt.Errorf("%q: want what, caught by, with, faults, profile, or an edit", line)
 	}
 	return err
 }
