@@ -136,8 +136,9 @@ func (s *sweeper) chunk(g Group, p *pass) bool {
 			forecast.Restart()
 			p.began, p.read = s.clock(), leftBytes{}
 		}
+		most, touched := p.chunkSize()
 		var removed, all int64
-		rows, next, err := v.Engine().Sweep(p.next, sweepChunkRows, sweepChunkTouched, func(row mutation.Value) bool {
+		rows, next, err := v.Engine().Sweep(p.next, most, touched, func(row mutation.Value) bool {
 			n := engine.RowBytes(row)
 			all += n
 			switch {

@@ -19,6 +19,11 @@ const (
 	sweepHurryShare = 0.1
 	sweepHurryBytes = 256 << 10 // less than this waits for a routine pass
 
+	// A partition has one chunk in flight, so a hurried one must hold as many rows as its clients can
+	// write in one round of the log.
+	sweepHurryRows    = 8 * sweepChunkRows
+	sweepHurryTouched = 4 * sweepChunkTouched
+
 	sweepAssessEvery = time.Second
 	sweepHurryPause  = 5 * time.Second // between the starts of two hurried passes
 	sweepKeptPause   = time.Minute     // after a pass that had to leave much
@@ -93,6 +98,14 @@ func (s *sweeper) forecast(p *pass, v replica.View) {
 }
 
 func (p *pass) hurries() bool { return p.urgent || p.yield >= sweepHurryShare }
+
+// chunkSize is how many rows the next chunk may remove, and read.
+func (p *pass) chunkSize() (rows, touched int) {
+	if p.hurries() && p.engine != nil { // only Run hurries
+		return sweepHurryRows, sweepHurryTouched
+	}
+	return sweepChunkRows, sweepChunkTouched
+}
 
 // hurry sweeps a chunk of the next hurried partition that is ready for one. The rest that it owes
 // limits the sweep to a quarter of a processor, rising to a whole one where most rows have expired.

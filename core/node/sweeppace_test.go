@@ -102,8 +102,8 @@ func TestSweepHurriesWhenMuchHasExpired(t *testing.T) {
 func TestSweepHurriesThroughExpiredRows(t *testing.T) {
 	w := newWorld(t)
 	r := w.add(1)
-	putRows(r, "h", 20*sweepChunkRows, 1)
-	if routine, hurried := drain(&w.sweeper); routine != 1 || hurried != 19 {
+	putRows(r, "h", sweepChunkRows+5*sweepHurryRows, 1)
+	if routine, hurried := drain(&w.sweeper); routine != 1 || hurried != 5 {
 		t.Errorf("%d routine and %d hurried chunks", routine, hurried)
 	}
 }

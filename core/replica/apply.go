@@ -417,29 +417,38 @@ func (a *applier) sweep(entry *mutation.Entry) error {
 	}
 	a.applied.HLC = entry.HLC
 	for bi := range entry.Batches {
-		muts := entry.Batches[bi].Mutations
-		for i := range muts {
-			m := &muts[i]
-			switch m.Op {
-			case mutation.OpSweep:
-				if err := a.sweepRow(m, keys.ExpiryNow(entry.HLC.Time())); err != nil {
-					return err
-				}
-			case mutation.OpOwnPut:
-				if err := a.ownPut(string(m.Key[len(keys.OwnPrefix):]), m.Value); err != nil {
-					return err
-				}
-			default:
-				return fmt.Errorf("operation %d in a sweep", m.Op)
-			}
+		if err := a.sweepBatch(entry.Batches[bi].Mutations, keys.ExpiryNow(entry.HLC.Time())); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (a *applier) sweepBatch(muts []mutation.Mutation, now uint32) error {
+	stored, err := readSwept(a.eng, muts)
+	if err != nil {
+		return err
+	}
+	defer stored.close()
+	for i := range muts {
+		switch m := &muts[i]; m.Op {
+		case mutation.OpSweep:
+			err = a.sweepRow(stored, m, now)
+		case mutation.OpOwnPut:
+			err = a.ownPut(string(m.Key[len(keys.OwnPrefix):]), m.Value)
+		default:
+			err = fmt.Errorf("operation %d in a sweep", m.Op)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
 // sweepRow removes a row while it is the one that was looked at.
-func (a *applier) sweepRow(m *mutation.Mutation, now uint32) error {
-	v, ok, err := a.eng.Get(m.Key)
+func (a *applier) sweepRow(stored sweptRows, m *mutation.Mutation, now uint32) error {
+	v, ok, err := stored.get(m.Key)
 	if err != nil || !ok || v.Timetag != m.Timetag {
 		return err
 	}
