@@ -26,6 +26,10 @@ type Worker interface {
 // Thorough is a Worker whose Undo is called until it returns nil, however long that takes: what its jobs leave would stand in the way of others.
 type Thorough interface{ Thorough() }
 
+// Irreversible is a Worker whose jobs may leave changes that Undo cannot take back. Remains describes
+// those of a cancelled or failed job for its final Why, "" if there are none.
+type Irreversible interface{ Remains(j *Job) string }
+
 // Handle is a job as its worker sees it. It is safe for concurrent use.
 type Handle struct {
 	id   string
@@ -312,9 +316,12 @@ func (b *BackgroundRunner) finish(j *Job, r *run) {
 		delete(b.runs, j.ID)
 		if j.Failure != "" {
 			j.Fail(errors.New(j.Failure))
-			return
+		} else {
+			j.Cancelled()
 		}
-		j.Cancelled()
+		if w, ok := b.worker.(Irreversible); ok && w.Remains(j) != "" {
+			j.Why += "; " + w.Remains(j)
+		}
 	case r.err == nil && j.Failure == "":
 		delete(b.runs, j.ID)
 		j.Finish(j.Why)

@@ -2,6 +2,8 @@ package meta
 
 import (
 	"encoding/json"
+	"errors"
+	"maps"
 	"net/http"
 	"strconv"
 	"strings"
@@ -47,9 +49,38 @@ func (s *Service) toolCompact(w http.ResponseWriter, r *http.Request) {
 			if q.Type != "once" && q.Type != "periodic" {
 				return nil, failed(wire.ErrInvalidParameters, "type %q: want once or periodic", q.Type)
 			}
+			if out := tx.l.canCompact(); !out.ok() {
+				return nil, out
+			}
 			return object{{"error", string(wire.ErrOK)}, {"hint_msg", ""}}, tx.editEnvs(q.Table, q.envs(), nil)
 		}, nil
 	})(w, r)
+}
+
+func (l *leading) canCompact() outcome {
+	if err := l.requireVersion(metaapi.Version2, "a manual compaction"); err != nil {
+		return failed(wire.ErrOperationDisabled, "%v", err)
+	}
+	return done
+}
+
+// CanCompact returns why no manual compaction can start in this cluster, or nil.
+func (s *Service) CanCompact() error {
+	if out := s.view((*leading).canCompact); !out.ok() {
+		return errors.New(out.hint)
+	}
+	return nil
+}
+
+// restorableEnvs drops daily compaction times that an older release stored unchecked: they must not
+// make its backups unusable.
+func (s *Service) restorableEnvs(envs map[string]string) map[string]string {
+	const daily = "manual_compact.periodic.trigger_time"
+	if value, set := envs[daily]; set && s.checkEnv(daily, value) != nil {
+		envs = maps.Clone(envs)
+		delete(envs, daily)
+	}
+	return envs
 }
 
 // TablesWithEnv returns the available tables that have an env whose name starts with prefix, and none

@@ -54,7 +54,7 @@ func TestManualCompaction(t *testing.T) {
 		before, err := table.Get(t.Context(), groupKey(3), []byte{1})
 		must(t, err)
 		out := c.pegasus("table", "compact", "sessions", "--apply-default-ttl", "--yes", "--wait")
-		if want := fmt.Sprintf("gave %d rows a TTL", 20*groupRows); !strings.Contains(out, want) {
+		if want := fmt.Sprintf(" %d rows a TTL", 20*groupRows); !strings.Contains(out, want) {
 			t.Errorf("no %q in:\n%s", want, out)
 		}
 		after, err := table.Get(t.Context(), groupKey(3), []byte{1})

@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -50,6 +51,15 @@ func (Worker) Check(raw json.RawMessage) error {
 // Undo implements job.Worker. Nodes stop by themselves when they are no longer asked.
 func (Worker) Undo(context.Context, *job.Handle) error { return nil }
 
+// Remains implements job.Irreversible.
+func (Worker) Remains(j *job.Job) string {
+	var spec admin.CompactSpec
+	if j.Data == nil || json.Unmarshal(j.Spec, &spec) != nil || spec.ApplyTTLSeconds == 0 {
+		return ""
+	}
+	return fmt.Sprintf("rows that were already rewritten keep their TTL of %d s, and will be deleted", spec.ApplyTTLSeconds)
+}
+
 // stageWithin is the deadline of a stage. A throttled node compacts a TB in about a day.
 const stageWithin = 14 * 24 * time.Hour
 
@@ -62,6 +72,8 @@ type saved struct {
 	Removed     int64  `json:"removed"`
 	BeforeBytes uint64 `json:"before_bytes"`
 	AfterBytes  uint64 `json:"after_bytes"`
+	// Inexact: a node failed or the job was resumed, so some rows may not have been counted.
+	Inexact bool `json:"inexact,omitempty"`
 }
 
 // run is one call of Run.
@@ -101,6 +113,7 @@ func (r *run) load() error {
 	if data := r.h.Data(); data != nil {
 		err := json.Unmarshal(data, &r.saved)
 		r.id = r.saved.TableID
+		r.saved.Inexact = r.saved.Inexact || r.saved.Stage == StageTTL || r.saved.Stage == StageSweep
 		return err
 	}
 	t, err := r.find(func(t *meta.InventoryTable) bool { return t.Name == r.spec.Table })
@@ -126,6 +139,9 @@ func (r *run) find(is func(*meta.InventoryTable) bool) (*meta.InventoryTable, er
 		if is(&tables[i]) {
 			return &tables[i], nil
 		}
+	}
+	if slices.ContainsFunc(tables, func(t meta.InventoryTable) bool { return t.Name == r.spec.Table }) {
+		return nil, fmt.Errorf("table %s was replaced by another one of that name, as by a swap", r.spec.Table)
 	}
 	return nil, fmt.Errorf("there is no available table %q", r.spec.Table)
 }
@@ -170,11 +186,14 @@ func Refusal(spec admin.CompactSpec, t Table) error {
 }
 
 func (r *run) summary() string {
-	s := r.saved
-	text := fmt.Sprintf("removed %d expired rows; the replicas went from %s to %s",
-		s.Removed, render.Bytes(s.BeforeBytes), render.Bytes(s.AfterBytes))
+	s, least := r.saved, ""
+	if s.Inexact {
+		least = "at least "
+	}
+	text := fmt.Sprintf("removed %s%d expired rows; the replicas went from %s to %s",
+		least, s.Removed, render.Bytes(s.BeforeBytes), render.Bytes(s.AfterBytes))
 	if r.spec.ApplyTTLSeconds > 0 {
-		text = fmt.Sprintf("gave %d rows a TTL of %d s; %s", s.Rewritten, r.spec.ApplyTTLSeconds, text)
+		text = fmt.Sprintf("gave %s%d rows a TTL of %d s; %s", least, s.Rewritten, r.spec.ApplyTTLSeconds, text)
 	}
 	return text
 }

@@ -52,3 +52,14 @@ func TestATriggerStartsOneJob(t *testing.T) {
 		}
 	}
 }
+
+func TestAStoppedJobSaysThatTTLsStay(t *testing.T) {
+	j := &job.Job{Spec: json.RawMessage(`{"table":"t","apply_ttl_seconds":60}`)}
+	if got := (Worker{}).Remains(j); got != "" {
+		t.Errorf("before it began: %s", got)
+	}
+	j.Data = json.RawMessage(`{"table_id":1,"stage":"ttl"}`)
+	if got := (Worker{}).Remains(j); !strings.Contains(got, "keep their TTL of 60 s") {
+		t.Errorf("afterwards: %q", got)
+	}
+}

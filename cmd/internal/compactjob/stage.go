@@ -131,6 +131,9 @@ func (r *run) finish(ctx context.Context, stage Stage, k task) error {
 		}
 		r.h.Retrying(err)
 		if err != nil {
+			r.mu.Lock()
+			r.saved.Inexact = r.saved.Inexact || stage != StageCompact
+			r.mu.Unlock()
 			if err := retry.Sleep(ctx, retryPause); err != nil {
 				return err
 			}

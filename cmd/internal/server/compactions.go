@@ -43,6 +43,9 @@ const triggerEvery = 2 * time.Second
 // runCompactionTriggers starts the compactions that table envs ask for, while this member leads.
 func (s *Server) runCompactionTriggers(ctx context.Context) error {
 	for retry.Sleep(ctx, triggerEvery) == nil {
+		if s.meta.CanCompact() != nil {
+			continue
+		}
 		now := time.Now()
 		for _, t := range s.meta.TablesWithEnv("manual_compact.") {
 			id := compactjob.Triggered(now, t.ID, t.Name, t.Envs, s.meta.Jobs().List())

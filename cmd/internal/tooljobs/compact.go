@@ -26,6 +26,9 @@ func (h *Handler) startCompaction(ctx context.Context, q *wire.StartManualCompac
 	if env.ParseCompaction(t.Envs).Disabled {
 		return refuse(wire.ErrOperationDisabled, "%s is set on table %s", env.CompactDisabled, q.AppName)
 	}
+	if err := h.opts.Meta.CanCompact(); err != nil {
+		return refuse(wire.ErrOperationDisabled, "%v", err)
+	}
 	update := &wire.UpdateAppEnvRequest{AppName: q.AppName, Op: wire.EnvSet}
 	set := func(key, value string) {
 		update.Keys, update.Values = append(update.Keys, key), append(update.Values, value)

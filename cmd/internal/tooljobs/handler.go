@@ -22,6 +22,8 @@ type Meta interface {
 	// Handle answers a call whose args are encoded; reply is called once, from any goroutine.
 	Handle(name string, args []byte, reply func(wire.ErrorCode, wire.Message))
 	Jobs() *job.Board
+	// CanCompact returns why no manual compaction can start, or nil.
+	CanCompact() error
 }
 
 // Options of a Handler. All but Providers are required.

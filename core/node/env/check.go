@@ -117,7 +117,7 @@ var known = []Key{
 	number(CompactOnce, 0, math.MaxInt64, ">= 0"),
 	oneOf("manual_compact.periodic.bottommost_level_compaction", "force", "skip"),
 	level("manual_compact.periodic.target_level"),
-	text(CompactDaily, "3:00,21:00"),
+	{Name: CompactDaily, Type: "string", Limitation: "<hour>:<minute>, joined by commas", Sample: "3:00,21:00", check: ok(parseDaily)},
 	throttling(BackupThrottling),
 	{
 		Name: DenyClientRequest, Type: "string", Limitation: "<timeout|reconfig>*<all|write|read>", Sample: "timeout*all",

@@ -1,6 +1,7 @@
 package env
 
 import (
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -23,7 +24,7 @@ type Compaction struct {
 	Daily    []time.Time // only their hours and minutes count
 }
 
-// ParseCompaction ignores what it cannot read: the list of daily times is stored unchecked.
+// ParseCompaction ignores what it cannot read: older releases stored the daily times unchecked.
 func ParseCompaction(pairs map[string]string) Compaction {
 	c := Compaction{Parallel: 1}
 	if disabled, err := parseBool(pairs[CompactDisabled]); err == nil {
@@ -35,12 +36,20 @@ func ParseCompaction(pairs map[string]string) Compaction {
 	if unix, err := strconv.ParseInt(pairs[CompactOnce], 10, 64); err == nil && unix > 0 {
 		c.Once = time.Unix(unix, 0)
 	}
-	for text := range strings.SplitSeq(pairs[CompactDaily], ",") {
-		if at, err := time.Parse("15:4", strings.TrimSpace(text)); err == nil {
-			c.Daily = append(c.Daily, at)
+	c.Daily, _ = parseDaily(pairs[CompactDaily])
+	return c
+}
+
+// parseDaily returns the times that it can read, and an error if there are others.
+func parseDaily(value string) (times []time.Time, err error) {
+	for text := range strings.SplitSeq(value, ",") {
+		if at, bad := time.Parse("15:4", strings.TrimSpace(text)); bad == nil {
+			times = append(times, at)
+		} else if value != "" {
+			err = fmt.Errorf("%q is not a time of day: want times from 0:00 to 23:59, such as 3:00,21:00", text)
 		}
 	}
-	return c
+	return times, err
 }
 
 // How late a compaction may start, if no control plane ran at its time or the key was set afterwards.

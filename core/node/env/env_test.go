@@ -78,7 +78,7 @@ func TestCheckFollowsTheRules(t *testing.T) {
 		{"rocksdb.num_levels", []string{"1", "10"}, []string{"0", "11"}},
 		{"manual_compact.once.target_level", []string{"-1", "1"}, []string{"0", "-2"}},
 		{"manual_compact.periodic.bottommost_level_compaction", []string{"force", "skip"}, []string{""}},
-		{"manual_compact.periodic.trigger_time", []string{"3:00,21:00", ""}, nil},
+		{"manual_compact.periodic.trigger_time", []string{"3:00,21:00", ""}, []string{"25:00", "3am", "3:00,"}},
 		{"business.info", []string{"anything"}, nil},
 	} {
 		for _, v := range c.good {

@@ -2,6 +2,7 @@ package table
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -62,7 +63,7 @@ func planCompaction(ctx context.Context, c app.Cluster, spec *admin.CompactSpec,
 	if err != nil {
 		return "", err
 	}
-	known := compactjob.Table{Envs: table.Envs}
+	known := compactjob.Table{Envs: table.Envs, ReadOnly: table.ReadOnly}
 	what = "compact table " + table.Name
 	if applyTTL {
 		settings, _ := env.Parse(table.Envs) // an unreadable default_ttl counts as none
@@ -80,5 +81,17 @@ func planCompaction(ctx context.Context, c app.Cluster, spec *admin.CompactSpec,
 	if err := compactjob.Refusal(*spec, known); err != nil {
 		return "", app.Preconditionf("%v", err)
 	}
-	return what, nil
+	return what, refuseSecond(ctx, c, table.Name)
+}
+
+// refuseSecond fails if a job is compacting the table.
+func refuseSecond(ctx context.Context, c app.Cluster, table string) error {
+	jobs, err := c.Jobs(ctx)
+	for _, j := range jobs {
+		var spec admin.CompactSpec
+		if j.Kind == admin.CompactKind && j.EndUnix == 0 && json.Unmarshal(j.Spec, &spec) == nil && spec.Table == table {
+			return app.Preconditionf("job %s is already compacting table %s; follow it with: pegasus job watch %[1]s", j.ID, table)
+		}
+	}
+	return err
 }
