@@ -27,6 +27,8 @@ type Plan struct {
 	Faults []string
 	// Splits is how often the table is split during the run.
 	Splits int
+	// Brief runs begin their splits at once, and have faults for only about as long as one takes.
+	Brief bool
 	// Actors are added to those that every run has; they are made anew for each run.
 	Actors func(c *Cluster) []Actor
 }
@@ -134,7 +136,11 @@ func (r *runner) run() {
 			a.Start(c)
 		}
 	}
-	if w.Run(w.Now()+w.Between(10*time.Second, 25*time.Second)) != nil {
+	least, most := 10*time.Second, 25*time.Second
+	if r.plan.Brief {
+		least, most = 5*time.Second, 10*time.Second
+	}
+	if w.Run(w.Now()+w.Between(least, most)) != nil {
 		return
 	}
 	r.recover(table)
@@ -148,7 +154,11 @@ func (r *runner) split(table *Table) {
 	if r.splits == 0 {
 		return
 	}
-	r.w.After(r.w.Between(0, 6*time.Second), func() {
+	latest := 6 * time.Second
+	if r.plan.Brief {
+		latest = time.Second
+	}
+	r.w.After(r.w.Between(0, latest), func() {
 		r.c.Split(table, func() {
 			r.splits--
 			r.split(table)

@@ -23,7 +23,7 @@ var (
 	traceFlag  = flag.Bool("sim.trace", false, "print the whole trace of each seed")
 	workerFlag = flag.Bool("sim.worker", false, "run seeds that come on standard input")
 	faultsFlag = flag.String("sim.faults", "", "only these kinds of faults, with commas between them; none = the seed chooses")
-	splitFlag  = flag.Bool("sim.split", false, "split the table in every seed, not only in every third")
+	splitFlag  = flag.Bool("sim.split", false, "split the table in every seed, not only in every third, in shorter runs")
 	wantFlag   = flag.String("sim.want", "", "stop at the first failure that one of these checkers finds; without one the test fails (used for planted faults)")
 )
 
@@ -63,7 +63,7 @@ func runSeed(seed uint64) report {
 
 // planOf splits the table in every third seed, twice in a row in some.
 func planOf(seed uint64) Plan {
-	p := Plan{Seed: seed, Faults: onlyFaults()}
+	p := Plan{Seed: seed, Faults: onlyFaults(), Brief: *splitFlag}
 	if *splitFlag || seed%3 == 0 {
 		p.Splits = 1
 		if seed%5 == 0 {
