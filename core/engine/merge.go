@@ -117,7 +117,7 @@ func (m *merges) begin(c *pebble.CompactionInfo) {
 
 func (m *merges) created(t *pebble.TableCreateInfo) {
 	s := m.step.Load()
-	if t.Reason == "compacting" && (m.merging || s != nil || m.shared.ingesting()) {
+	if t.Reason == "compacting" && (m.merging || s != nil || m.shared.holding()) {
 		m.output.Store(&mergeOutput{path: t.Path, step: s, since: time.Now()})
 	}
 }
@@ -165,7 +165,7 @@ func (m *merges) rest(path string, n int) error {
 		until := time.Now().Add(m.shared.opts.Rest(time.Duration(float64(worked) * patience)))
 		for open := true; open && m.patience() > 0; {
 			left := time.Until(until)
-			if m.shared.ingesting() {
+			if m.shared.holding() {
 				left = restPiece
 			}
 			if left <= 0 || o.step.ended() {

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/cockroachdb/pebble"
-
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
@@ -92,16 +90,23 @@ func (e *Engine) ScanForeign(o keys.Owner, maxRows, maxBytes int) (out ForeignRo
 	return out, it.Error()
 }
 
-// Fork turns a checkpoint into the first state of another raft group. The rows stay; all metadata
-// keys are replaced by records and owner, and the position by applied, which may be lower than the
+// Fork opens a checkpoint as the first state of another raft group. The rows stay; all metadata keys
+// are replaced by records and owner, and the position by applied, which may be lower than the
 // checkpoint's. The result is durable when Fork returns. After an error dir must be discarded.
-func Fork(dir string, opts Options, owner keys.Owner, records map[string][]byte, applied Applied) (err error) {
-	opts.MustExist, opts.DisableAutomaticCompactions = true, true // Close would wait for them
+func Fork(dir string, opts Options, owner keys.Owner, records map[string][]byte, applied Applied) (*Engine, error) {
+	opts.MustExist = true
 	e, err := Open(dir, opts)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer func() { err = errors.Join(err, e.Close()) }()
+	if err := e.rebase(owner, records, applied); err != nil {
+		return nil, errors.Join(fmt.Errorf("fork %s: %w", dir, err), e.Close())
+	}
+	return e, nil
+}
+
+// rebase is for an engine that has not been used yet.
+func (e *Engine) rebase(owner keys.Owner, records map[string][]byte, applied Applied) error {
 	b := e.NewBatch()
 	defer b.Close()
 	if err := rangeOwn(e.db, "", func(name string, _ []byte) bool {
@@ -121,12 +126,19 @@ func Fork(dir string, opts Options, owner keys.Owner, records map[string][]byte,
 		return err
 	}
 	// Not Commit and Flush: they insist that the position only grows, and that level 0 is short.
-	if err := e.db.Apply(b.b, pebble.NoSync); err != nil {
+	if err := e.apply(b, batchSize{}); err != nil {
 		return err
 	}
 	done, err := e.db.AsyncFlush()
-	if err != nil {
-		return err
+	if err == nil {
+		err = e.finish(rotation{done: done})
 	}
-	return e.finish(rotation{done: done})
+	e.applied.Store(&applied)
+	e.unflushed.mu.Lock()
+	e.unflushed.lastIndex = applied.Index
+	e.unflushed.mu.Unlock()
+	e.durable.mu.Lock()
+	e.durable.known, e.durable.applied = false, Applied{}
+	e.durable.mu.Unlock()
+	return err
 }

@@ -69,7 +69,12 @@ func TestBothHalvesOfASplitHideTheOthersRows(t *testing.T) {
 	commit(func(b *Batch) { b.SetOwner(owner) })
 	dir := filepath.Join(t.TempDir(), "child")
 	check(parent.Checkpoint(dir))
-	check(Fork(dir, Options{}, keys.Owner{Index: 1, Count: 2, Original: 1, Foreign: true}, nil, Applied{Index: 1, Term: 1}))
+	forked, err := Fork(dir, Options{}, keys.Owner{Index: 1, Count: 2, Original: 1, Foreign: true}, nil, Applied{Index: 1, Term: 1})
+	check(err)
+	if durable, err := forked.DurableApplied(); err != nil || durable.Index != 1 || forked.Applied() != durable {
+		t.Errorf("the fork is at %+v, durably at %+v: %v", forked.Applied(), durable, err)
+	}
+	check(forked.Close())
 	child := open(dir)
 
 	kept, given := visibleKeys(t, parent), visibleKeys(t, child)
@@ -130,10 +135,10 @@ func BenchmarkFork(b *testing.B) {
 			for i := 0; b.Loop(); i++ {
 				to := filepath.Join(dir, "child"+strconv.Itoa(i))
 				owner := keys.Owner{Index: 1, Count: 2, Original: 1, Foreign: true}
-				if err := errors.Join(parent.Checkpoint(to), Fork(to, Options{}, owner, nil, Applied{Index: 1, Term: 1})); err != nil {
+				if err := parent.Checkpoint(to); err != nil {
 					b.Fatal(err)
 				}
-				child, err := Open(to, Options{MustExist: true})
+				child, err := Fork(to, Options{}, owner, nil, Applied{Index: 1, Term: 1})
 				if err != nil {
 					b.Fatal(err)
 				}

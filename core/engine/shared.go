@@ -57,6 +57,7 @@ type Shared struct {
 	unflushedBytes atomic.Int64  // in the memtables of all engines
 	rested         atomic.Int64  // ns, see SharedOptions.Rest
 	reclaimed      atomic.Uint64 // bytes, see StepReclaim
+	held           atomic.Int64  // when HoldCompactions was last called, ns since 1970
 	ingested       atomic.Int64  // when an engine has last begun or ended an ingest, ns since 1970
 	wake           chan struct{} // holds one token when the budget was exceeded
 	turns          turns
@@ -160,10 +161,21 @@ const ingestsApart = 2 * time.Second
 
 func (s *Shared) noteIngest() { s.ingested.Store(s.opts.Now().UnixNano()) }
 
-// ingesting says whether engines are taking in a load, one after the other. It is false where nothing is to rest.
-func (s *Shared) ingesting() bool {
-	since := s.opts.Now().Sub(time.Unix(0, s.ingested.Load()))
-	return s.opts.Rest != nil && since >= 0 && since < ingestsApart // the clock may have been set back
+// holdFor spans the time between two partitions of a split.
+const holdFor = 5 * time.Second
+
+// HoldCompactions pauses the compactions of all engines for a few seconds, from their next output
+// file on, unless level 0 grows too long. A caller that clients wait for then has the disk.
+func (s *Shared) HoldCompactions() { s.held.Store(s.opts.Now().UnixNano()) }
+
+// holding says whether compactions pause: for HoldCompactions, or while engines ingest a load one
+// after the other. It is false where nothing is to rest.
+func (s *Shared) holding() bool {
+	recent := func(at *atomic.Int64, within time.Duration) bool {
+		since := s.opts.Now().Sub(time.Unix(0, at.Load()))
+		return since >= 0 && since < within // the clock may have been set back
+	}
+	return s.opts.Rest != nil && (recent(&s.ingested, ingestsApart) || recent(&s.held, holdFor))
 }
 
 // Step flushes the engine that holds its log back the longest, if all memtables together exceed the budget or if that engine's oldest

@@ -143,10 +143,10 @@ func (g *Group) tryBirth() {
 		return
 	}
 	dir := g.newDir("db")
-	err := g.forkParent(parent, dir)
+	forked, err := g.forkParent(parent, dir)
 	switch {
 	case err == nil:
-		if err := g.beBorn(dir, parent); err != nil {
+		if err := g.beBorn(forked, parent); err != nil {
 			g.quarantine(fmt.Errorf("start the child of a split: %w", err))
 			return
 		}
@@ -164,11 +164,13 @@ func (g *Group) tryBirth() {
 	g.host.changed()
 }
 
-// forkParent writes the child's first state to dir.
-func (g *Group) forkParent(parent *Group, dir string) error {
+// forkParent opens the child's first state in dir.
+func (g *Group) forkParent(parent *Group, dir string) (*engine.Engine, error) {
 	if parent == nil || parent.closed.Load() {
-		return errNoParent
+		return nil, errNoParent
 	}
+	// The two flushes would make both halves compact the same files, and slow every sync down.
+	g.host.opts.Shared.HoldCompactions()
 	b, err := withEngine(parent, func(e *engine.Engine) (*birth, error) {
 		if err := e.Checkpoint(dir); err != nil {
 			return nil, err
@@ -176,26 +178,31 @@ func (g *Group) forkParent(parent *Group, dir string) error {
 		return readBirth(e) // afterwards: while it is there, nothing was purged
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if b == nil || b.Count != g.child.count {
-		return errNoParent
+		return nil, errNoParent
 	}
 	// gofail: var crashAfterSplitCheckpoint struct{}
 	// crash()
 	owner := keys.Owner{Index: g.id.Partition.Index, Count: b.Count, Original: parent.Owner().Original, Foreign: true}
 	applied := engine.Applied{Index: firstIndex, Term: firstIndex, HLC: b.HLC, MaxTimetag: b.MaxTimetag}
-	if err := engine.Fork(dir, g.host.engineOptions(nil), owner, b.Records, applied); err != nil {
-		return err
+	if err := g.host.syncDir(g.dir); err != nil {
+		return nil, err
 	}
-	return g.host.syncDir(g.dir)
+	return engine.Fork(dir, g.engineOptions(), owner, b.Records, applied)
 }
 
 // beBorn replaces the empty engine, and restarts raft from the new one. Nothing else drives the
 // group meanwhile, since it has been waiting since it was opened. A vote in its log survives.
-func (g *Group) beBorn(dir string, parent *Group) error {
-	if err := g.swapEngine(dir); err != nil {
-		return err
+func (g *Group) beBorn(forked *engine.Engine, parent *Group) error {
+	dir := forked.Dir()
+	err := g.replaceEngine(dir, func() (*engine.Engine, error) {
+		g.opened.Store(forked)
+		return forked, nil
+	})
+	if err != nil {
+		return errors.Join(err, forked.Close())
 	}
 	// gofail: var crashAfterBirth struct{}
 	// crash()

@@ -98,6 +98,9 @@ func (h *Host) Create(spec Spec) error {
 		g.mu.Unlock()
 	}
 	h.wakeRaft(g)
+	if spec.Parent != nil { // running compactions get time to finish their current file
+		h.opts.Shared.HoldCompactions()
+	}
 	g.queueBirth()
 	h.changed()
 	return err
@@ -415,9 +418,13 @@ func (h *Host) engineOptions(onFatal func(error)) engine.Options {
 	}
 }
 
+func (g *Group) engineOptions() engine.Options {
+	return g.host.engineOptions(func(err error) { g.quarantine(fmt.Errorf("engine: %w", err)) })
+}
+
 // openEngine opens an engine that is there: a new one in its place would only hide what is lost.
 func (g *Group) openEngine(dir string) (*engine.Engine, error) {
-	opts := g.host.engineOptions(func(err error) { g.quarantine(fmt.Errorf("engine: %w", err)) })
+	opts := g.engineOptions()
 	opts.MustExist = true
 	e, err := engine.Open(dir, opts)
 	if err == nil {

@@ -357,6 +357,11 @@ func (g *Group) installSnapshot(t applyTask) error {
 }
 
 func (g *Group) swapEngine(dir string) error {
+	return g.replaceEngine(dir, func() (*engine.Engine, error) { return g.openEngine(dir) })
+}
+
+// replaceEngine points CURRENT to dir, and then uses the engine that open returns for it.
+func (g *Group) replaceEngine(dir string, open func() (*engine.Engine, error)) error {
 	g.checkpoints.abandon() // who reads the engine may be waiting for them
 	g.restoring.Lock()      // of an earlier one that is void: not while it is at work, with the engine that it belongs to
 	defer g.restoring.Unlock()
@@ -378,7 +383,7 @@ func (g *Group) swapEngine(dir string) error {
 	}
 	// gofail: var crashAfterSnapshotSwap struct{}
 	// crash()
-	if g.eng, err = g.openEngine(dir); err != nil {
+	if g.eng, err = open(); err != nil {
 		return err
 	}
 	g.host.removeDir(filepath.Join(g.dir, oldDir))

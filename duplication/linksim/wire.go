@@ -327,7 +327,7 @@ func (as *appliers) loop(r *run, step func(context.Context) time.Duration) {
 		for !r.stopped && ctx.Err() == nil {
 			pause := step(ctx)
 			pause = max(pause, as.x.poll(readEvery)) // Idle is negative
-			if !t.Sleep(min(pause, lookEvery)) { // as one that is woken
+			if !t.Sleep(min(pause, lookEvery)) {     // as one that is woken
 				return
 			}
 		}

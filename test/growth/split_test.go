@@ -189,6 +189,7 @@ func TestSplitUnderLoad(t *testing.T) {
 
 var (
 	splitSizes = flag.String("split.mib", "512,5120", "sizes of the tables that BenchmarkSplitPause splits, in MiB")
+	splitPurge = flag.Bool("split.purge", true, "follow the split to the end of its purge, and count the rows")
 	splitRate  = flag.Int("split.rate", 2000, "writes per second during BenchmarkSplitPause")
 )
 
@@ -265,15 +266,21 @@ func benchmarkSplitPause(b *testing.B, mib int) {
 		if time.Sleep(50 * time.Millisecond); job.State == "purging" && divided == 0 {
 			divided = time.Since(began)
 			s.enter("purge")
+			if !*splitPurge {
+				time.Sleep(10 * time.Second)
+				break
+			}
 		}
 	}
 	finished.Store(true)
 	load.Wait()
-	if err != nil || job.Phase != "done" {
+	if err != nil || job.Ended() && job.Phase != "done" {
 		b.Fatalf("job %+v: %v", job, err)
 	}
 	b.ReportMetric(divided.Seconds(), "divided-s")
-	b.ReportMetric(time.Since(began).Seconds(), "purged-s")
+	if job.Ended() {
+		b.ReportMetric(time.Since(began).Seconds(), "purged-s")
+	}
 	for _, phase := range []string{"before", "split", "purge"} {
 		if took := s.took[phase]; took != nil {
 			b.ReportMetric(float64(slices.Max(took[:]).Milliseconds()), phase+"-max-ms")
@@ -282,6 +289,9 @@ func benchmarkSplitPause(b *testing.B, mib int) {
 	}
 	b.ReportMetric(float64(s.writes), "writes")
 	b.ReportMetric(float64(s.errors), "errors")
+	if !job.Ended() {
+		return
+	}
 	if n, err := table.Count(b.Context(), client.ScanOptions{SortKeys: client.Filter{Kind: client.Prefix, Pattern: []byte("0")}}); err != nil || n != int64(hashKeys) {
 		b.Errorf("%d of %d hash keys are left: %v", n, hashKeys, err)
 	}
