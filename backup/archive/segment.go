@@ -21,10 +21,12 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
-// Format is the newest version of segments. Each is written in the lowest version that can describe
+// NewestFormat is the newest version of segments. Each is written in the lowest version that can describe
 // it, so that an older reader stops only where it would go wrong: at a bulk load, or at a split.
 const (
-	Format      = 3
+	NewestFormat = 3
+	// Format is the newest version for a table that has never been split.
+	Format      = loadsFormat
 	loadsFormat = 2
 	plainFormat = 1
 )
@@ -200,14 +202,14 @@ func (ix *index) add(r run) {
 		ix.Format = max(ix.Format, loadsFormat)
 	}
 	if len(r.Splits) > 0 {
-		ix.Format = Format
+		ix.Format = NewestFormat
 	}
 	r.Cuts = slices.Clone(r.Cuts)
 	for i := range r.Cuts {
 		if r.Cuts[i].Partitions == ix.Partitions {
 			r.Cuts[i].Partitions = 0
 		} else {
-			ix.Format = Format
+			ix.Format = NewestFormat
 		}
 	}
 	ix.Runs = append(ix.Runs, r)
@@ -285,9 +287,9 @@ func decodeIndex(files fmt.Stringer, name string, size int64, read func(from, to
 	if err := json.Unmarshal(raw, ix); err != nil {
 		return nil, damaged(err.Error())
 	}
-	if ix.Format < plainFormat || ix.Format > Format {
+	if ix.Format < plainFormat || ix.Format > NewestFormat {
 		return nil, fmt.Errorf("%s/%s has format %d, and this release reads up to %d: use the release that wrote it, or a newer one",
-			files, name, ix.Format, Format)
+			files, name, ix.Format, NewestFormat)
 	}
 	if ix.Partitions < 1 || ix.Partitions > manifest.MaxPartitions {
 		return nil, damaged(fmt.Sprintf("its index claims %d partitions", ix.Partitions))

@@ -22,12 +22,12 @@ type Batch struct {
 	spent   bool        // was committed
 	err     error
 
-	expiring []expiring // for the Forecast
-	deletes  uint64     // of rows, including tombstones
+	expiring *[]expiring // for the Forecast; a pointer, so that a Batch stays comparable
+	deletes  uint64      // of rows, including tombstones
 }
 
 // NewBatch returns an empty batch. The owner closes it.
-func (e *Engine) NewBatch() *Batch { return &Batch{b: e.db.NewBatch()} }
+func (e *Engine) NewBatch() *Batch { return &Batch{b: e.db.NewBatch(), expiring: new([]expiring)} }
 
 // Put stores a row under its encoded key.
 func (b *Batch) Put(key []byte, v mutation.Value) {
@@ -38,7 +38,7 @@ func (b *Batch) Put(key []byte, v mutation.Value) {
 	copy(op.Key, key)
 	mutation.AppendValue(op.Value[:0], v)
 	b.fail(op.Finish())
-	b.expiring = appendExpiring(b.expiring, v)
+	*b.expiring = appendExpiring(*b.expiring, v)
 	if v.Timetag.Deleted() {
 		b.deletes++
 	}

@@ -76,8 +76,8 @@ func (f *Forecast) invalidate() {
 }
 
 func (f *Forecast) addBatch(b *Batch) {
-	if len(b.expiring) > 0 {
-		f.add(b.expiring, keys.ExpiryNow(b.applied.HLC.Time()))
+	if len(*b.expiring) > 0 {
+		f.add(*b.expiring, keys.ExpiryNow(b.applied.HLC.Time()))
 	}
 }
 

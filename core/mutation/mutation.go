@@ -17,8 +17,12 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 )
 
-// Version is the newest format that this build writes. It reads every version from 1. An entry has the lowest version that knows its kind.
-const Version = 3
+// NewestVersion is the newest format that this build writes. It reads every version from 1. An entry
+// has the lowest version that knows its kind.
+const NewestVersion = 3
+
+// Version is the newest format of a cluster that has never split a table; see NewestVersion.
+const Version = 2
 
 const (
 	magic       = 0x9E
@@ -200,8 +204,8 @@ func ParseHeader(data []byte) (Header, error) {
 	if got := crc32.Checksum(body, castagnoli); got != sum {
 		return h, fmt.Errorf("%w: checksum %08x, stored %08x", ErrCorrupt, got, sum)
 	}
-	if data[1] == 0 || data[1] > Version {
-		return h, fmt.Errorf("%w: format version %d, this build reads 1 to %d: upgrade this node", ErrCorrupt, data[1], Version)
+	if data[1] == 0 || data[1] > NewestVersion {
+		return h, fmt.Errorf("%w: format version %d, this build reads 1 to %d: upgrade this node", ErrCorrupt, data[1], NewestVersion)
 	}
 	h = Header{
 		Version: data[1],

@@ -239,10 +239,10 @@ func (g *Group) afterApply(a *applier) {
 	if a.applied.Term > g.appliedTerm.Load() {
 		g.appliedTerm.Store(a.applied.Term)
 	}
-	if b := a.meta.birth; a.born && b != nil {
+	if a.born && a.meta.birth != nil {
 		// gofail: var crashAfterSplit struct{}
 		// crash()
-		g.wakeChild(b.Count)
+		g.wakeChild(a.meta.birth.Count)
 		g.host.changed()
 	}
 	if len(a.changes) == 0 {

@@ -4,13 +4,13 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/core/meta"
 )
 
-func loadOptions(b config.Balance) meta.LoadOptions {
+func (s *Server) loadOptions() meta.LoadOptions {
 	return meta.LoadOptions{
-		Enabled: b.ByLoad, MinLoad: int64(b.MinLoad), Sustain: b.Sustain, Cooldown: b.Cooldown, BytesPerHour: int64(b.BytesPerHour),
+		Enabled: s.cfg.Balance.ByLoad, MinLoad: int64(s.cfg.Balance.MinLoad), Sustain: s.cfg.Balance.Sustain,
+		Cooldown: s.cfg.Balance.Cooldown, BytesPerHour: int64(s.cfg.Balance.BytesPerHour),
 	}
 }
 

@@ -320,7 +320,7 @@ func (s *Server) openMeta() (err error) {
 		Self: keys.NodeID(s.cfg.Node.ID), Members: known, Membership: s.member,
 		NodeTimeout: s.cfg.Meta.NodeTimeout, RepairDelay: s.cfg.Meta.RepairDelay, DropHold: s.cfg.Meta.DropHold, Replicas: s.cfg.Meta.Replicas,
 		Split:          s.splitChecks(),
-		MemberVersions: s.member.Versions, JobVersions: jobVersions(s.jobs), Load: loadOptions(s.cfg.Balance),
+		MemberVersions: s.member.Versions, JobVersions: jobVersions(s.jobs), Load: s.loadOptions(),
 		MemberAlive: s.member.Alive, Rebuild: s.member.Rebuild, Envs: envs.Rules(), MoreCommands: s.metaCommand, Elsewhere: s.far.ask, AskPeer: s.askPeer, Jobs: runners(s.jobs), Version: s.build.Version, Commit: s.build.Commit, Logger: s.log.With("part", "meta"),
 	})
 	if err == nil {
