@@ -31,18 +31,11 @@ type source struct {
 // partitions of the set that have rows of the partition: the hash of such a row leaves index when divided by count, and the set's own index
 // when divided by the set's count.
 func (s *source) partitions() (list []int32) {
-	step := gcd(s.set.Table.PartitionCount, s.count)
+	step := keys.CommonCount(s.set.Table.PartitionCount, s.count)
 	for p := s.index % step; p < s.set.Table.PartitionCount; p += step {
 		list = append(list, p)
 	}
 	return list
-}
-
-func gcd(a, b int32) int32 {
-	for b != 0 {
-		a, b = b, a%b
-	}
-	return a
 }
 
 // wanted are the files that may have rows behind the key.

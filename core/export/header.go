@@ -171,10 +171,3 @@ func (h *Header) newest() map[uint8]int32 {
 	}
 	return newest
 }
-
-func gcd(a, b int32) int32 {
-	for b != 0 {
-		a, b = b, a%b
-	}
-	return a
-}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
@@ -106,7 +107,7 @@ func (h *Header) lowest(list []Inbound, within stream.KeyClass) hlc.Timestamp {
 		}
 		closed[class] = in.Closed
 	}
-	low, step := hlc.MaxTimestamp, gcd(finest, h.Partitions)
+	low, step := hlc.MaxTimestamp, keys.CommonCount(finest, h.Partitions)
 	for p := h.Partition % step; p < finest; p += step {
 		if class := (stream.KeyClass{Index: p, Count: finest}); class.Overlaps(within) {
 			low = min(low, closedAt(closed, class))

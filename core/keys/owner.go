@@ -55,3 +55,12 @@ func (o Owner) CountAt(index uint64) int32 {
 // ParentOf returns the partition that held a partition's rows before the split that led to count.
 // That is the partition itself if it is in the lower half.
 func ParentOf(index, count int32) int32 { return index % max(1, count/2) }
+
+// CommonCount returns the greatest common divisor of two partition counts. A partition under one
+// count shares keys with a partition under the other only if their indexes are equal modulo it.
+func CommonCount(a, b int32) int32 {
+	for b != 0 {
+		a, b = b, a%b
+	}
+	return a
+}

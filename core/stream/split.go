@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
@@ -94,10 +95,7 @@ func (k KeyClass) Overlaps(o KeyClass) bool {
 	if k.Count == 0 || o.Count == 0 {
 		return true
 	}
-	step := k.Count
-	for rest := o.Count; rest != 0; {
-		step, rest = rest, step%rest
-	}
+	step := keys.CommonCount(k.Count, o.Count)
 	return k.Index%step == o.Index%step
 }
 

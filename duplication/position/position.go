@@ -23,7 +23,7 @@ type Shape struct{ Sources, Targets int32 }
 
 // Holders are the target partitions that rows of a source partition can go to, in ascending order: each holds a position for it.
 func (s Shape) Holders(source int32) []int32 {
-	step := gcd(s.Sources, s.Targets)
+	step := keys.CommonCount(s.Sources, s.Targets)
 	out := make([]int32, 0, s.Targets/step)
 	for q := source % step; q < s.Targets; q += step {
 		out = append(out, q)
@@ -58,13 +58,6 @@ func (s Shape) Covering(target int32, countOf func(source int32) int32) (out []i
 
 // Runner is the target partition at whose leader the applier of a source partition runs.
 func (s Shape) Runner(source int32) int32 { return source % s.Targets }
-
-func gcd(a, b int32) int32 {
-	for b != 0 {
-		a, b = b, a%b
-	}
-	return a
-}
 
 // Advance is the part of a record that one target partition gets. Without mutations it only moves the position.
 type Advance struct {

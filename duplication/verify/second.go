@@ -228,12 +228,12 @@ func lacks(h *export.Header, origin uint8, l *looked) (hlc.Timestamp, bool) {
 		other = l.targetHas
 	}
 	if origin == other.Cluster {
-		if has := received(h, other); has != 0 {
+		if has := h.ClosedOf(other); has != 0 {
 			return has, true
 		}
 	}
 	// Nothing comes from there but through the other side, if at all: what counts is that both rows are old.
-	if has := received(h, other); has != 0 {
+	if has := h.ClosedOf(other); has != 0 {
 		return has, true
 	}
 	return h.Closed, h.Closed != 0

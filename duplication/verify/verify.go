@@ -266,7 +266,7 @@ func (v *verifier) readFrontier(ctx context.Context, goals map[pair]hlc.Timestam
 	v.report.AsOf, reached = hlc.MaxTimestamp, true
 	for _, p := range v.pairs() {
 		a, b := drive[p.drive], other[p.other]
-		limit := cmp.Or(lower(received(a, b), received(b, a)), lower(a.Closed, b.Closed))
+		limit := cmp.Or(lower(a.ClosedOf(b), b.ClosedOf(a)), lower(a.Closed, b.Closed))
 		v.limits[[2]int32{p.drive, p.other}] = limit
 		v.report.AsOf = min(v.report.AsOf, limit)
 		v.at = max(v.at, later(a, b))
@@ -326,9 +326,6 @@ func lower(a, b hlc.Timestamp) hlc.Timestamp {
 	}
 	return min(a, b)
 }
-
-// received is up to where h has everything that the clients of from's cluster wrote to keys that the two have in common, 0 = not known.
-func received(h, from *export.Header) hlc.Timestamp { return h.ClosedOf(from) }
 
 func (v *verifier) pairs() (out []pair) {
 	shape := position.Shape{Sources: v.drive.Partitions, Targets: v.other.Partitions}

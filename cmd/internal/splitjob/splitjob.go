@@ -33,15 +33,15 @@ type Worker struct {
 	Control func() Control
 	// GrowTopics gives the topics that a table publishes to at least count partitions.
 	GrowTopics func(ctx context.Context, table metaapi.Table, count int32) error
-	// Patience is how long a doubling may be refused before the job fails. Default: one hour, since
-	// the space that the doubling before it took must come back first.
-	Patience time.Duration
 }
 
 const (
 	checkWithin = 10 * time.Minute
 	// topicsWithin leaves time to find the person who may alter a topic.
 	topicsWithin = 7 * 24 * time.Hour
+	// beginWithin is how long a doubling may be refused before the job fails: the space that the
+	// doubling before it took must come back first.
+	beginWithin = time.Hour
 	// phaseWithin is renewed when it passes: a decided job has no deadline.
 	phaseWithin = time.Hour
 	lookEvery   = 100 * time.Millisecond
@@ -155,7 +155,7 @@ func (w *Worker) follow(ctx context.Context, h *job.Handle, spec admin.SplitSpec
 			return fmt.Errorf("%w: table %s was dropped with %d partitions", job.ErrHopeless, spec.Table, t.PartitionCount)
 		default:
 			err := w.begin(ctx, h.ID(), spec, t)
-			if err != nil && time.Since(progressed) > w.patience() {
+			if err != nil && time.Since(progressed) > beginWithin {
 				return fmt.Errorf("%w: table %s stays at %d partitions: %w", job.ErrHopeless, t.Name, t.PartitionCount, err)
 			}
 			h.Retrying(err)
@@ -164,13 +164,6 @@ func (w *Worker) follow(ctx context.Context, h *job.Handle, spec admin.SplitSpec
 			return err
 		}
 	}
-}
-
-func (w *Worker) patience() time.Duration {
-	if w.Patience == 0 {
-		return time.Hour
-	}
-	return w.Patience
 }
 
 func (w *Worker) begin(ctx context.Context, id string, spec admin.SplitSpec, t *metaapi.Table) error {

@@ -40,7 +40,8 @@ var Cures = map[string]cure{
 	metaapi.LinkDiverged:   {stageSeed, ""}, // see divergedChoices
 	admin.LinkPeerDiverged: {stageSeed, "resolve the opposite direction of the link"},
 
-	"splitting": {stageApply, "nothing while a table is being split, or the source's earlier writes are being applied: pegasus job ls --meta {target}"},
+	"splitting": {stageApply, "nothing: the link continues once the target has split, or has applied the writes from before the source's split. " +
+		"Follow a split at the target with: pegasus job ls --meta {target}"},
 
 	"target-busy":        {stageApply, "the target's nodes do not keep up: check their disks, CPU and limits.link_bytes_per_second"},
 	"target-unreachable": {stageApply, "start the target's nodes that are down: pegasus cluster health --meta {target}"},

@@ -89,7 +89,7 @@ func refuseSecond(ctx context.Context, c app.Cluster, table string) error {
 	jobs, err := c.Jobs(ctx)
 	for _, j := range jobs {
 		var spec admin.CompactSpec
-		if j.Kind == admin.CompactKind && j.EndUnix == 0 && json.Unmarshal(j.Spec, &spec) == nil && spec.Table == table {
+		if j.Kind == admin.CompactKind && !j.Ended() && json.Unmarshal(j.Spec, &spec) == nil && spec.Table == table {
 			return app.Preconditionf("job %s is already compacting table %s; follow it with: pegasus job watch %[1]s", j.ID, table)
 		}
 	}

@@ -80,7 +80,7 @@ figures of keys are estimates. Exits with status 10 if a leader could not be ask
 	top := cmd.Flags().Int("top", 10, "list at most this many partitions, and as many keys")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *top < 1 {
-			return app.WithCode(app.ExitUsage, fmt.Errorf("--top %d: want at least 1", *top))
+			return app.Usagef("--top %d: want at least 1", *top)
 		}
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
 			h, err := findHotspots(ctx, c, args[0])
