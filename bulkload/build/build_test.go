@@ -163,7 +163,8 @@ func TestScratchFails(t *testing.T) {
 	}
 }
 
-// removing takes the scratch folder away after 1000 rows.
+// removing takes the scratch folder away after 1000 rows. It renames the folder: deleting it can
+// fail while the build creates files there.
 type removing struct {
 	*list
 	scratch string
@@ -171,7 +172,7 @@ type removing struct {
 
 func (r *removing) Next() (Row, error) {
 	if r.next == 1000 {
-		if err := os.RemoveAll(r.scratch); err != nil {
+		if err := os.Rename(r.scratch, r.scratch+".gone"); err != nil {
 			return Row{}, err
 		}
 	}
