@@ -50,13 +50,18 @@ var Cures = map[string]cure{
 	admin.LinkUnreported: {stageLog, "wait for a node that has just started, and start those that cluster health shows as down"},
 }
 
+const awaitSplit = "nothing: the resync starts again once the table's partitions have split"
+
 // seedFixes are for a resync that fails, by a part of its error. The first match counts.
 var seedFixes = []struct{ cause, fix string }{
 	{"the token", "the token is missing or wrong. Put the content of the source's export.token_file on the target's nodes, " +
 		"name it as the source's token in the file, then: " + applyAll},
 	{"on_existing", "set on_existing in the links file as the error describes, then: " + applyAll},
 	{"apply the link", applyAll},
-	{"split", "nothing: the resync starts again once the table's partitions have split"},
+	{"is being split", awaitSplit},
+	{"is about to split", awaitSplit},
+	{"has not split yet", awaitSplit},
+	{"since a split", awaitSplit},
 	{"", "fix the reported error; the target's nodes must be able to reach the source's. The resync is retried automatically"},
 }
 

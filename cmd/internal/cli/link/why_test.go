@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/duplication/seed"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -48,5 +49,21 @@ func TestFailingSeedDecidesTheCure(t *testing.T) {
 	got := cureOf(&admin.LinkReport{State: "gap", Why: "records are missing" + admin.SeedFails + seed.ErrExisting.Error()})
 	if !strings.Contains(got.Fix, "on_existing") {
 		t.Error(got)
+	}
+}
+
+func TestOnlyASplitIsWaitedFor(t *testing.T) {
+	for cause, waits := range map[string]bool{
+		"table t of cluster fra1 is being split: wait for that to finish":  true,
+		"the source partition is about to split, and is synced afterwards": true,
+		replica.ErrSplitting.Error():                                       true,
+		replica.ErrMoved.Error():                                           true,
+		"dial tcp: lookup split-1.example: no such host":                   false,
+		`there is no table "splits"`:                                       false,
+	} {
+		got := cureOf(&admin.LinkReport{State: "gap", Why: "records are missing" + admin.SeedFails + cause})
+		if strings.HasPrefix(got.Fix, "nothing") != waits {
+			t.Errorf("%s: %s", cause, got.Fix)
+		}
 	}
 }
