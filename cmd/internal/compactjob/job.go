@@ -3,7 +3,7 @@
 // It has up to three stages. Leaders apply the default TTL to existing rows, if asked to. Leaders
 // remove expired rows. Then every voter compacts its replica. The first two go through the raft log,
 // so replicas stay identical; the last changes no row. Every stage can be repeated, so after a change
-// of the control plane's leader the job restarts its current one.
+// of the control plane's leader the job restarts the partitions that it has not saved as finished.
 package compactjob
 
 import (
@@ -11,8 +11,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
@@ -60,13 +62,18 @@ func (Worker) Remains(j *job.Job) string {
 	return fmt.Sprintf("rows that were already rewritten keep their TTL of %d s, and will be deleted", spec.ApplyTTLSeconds)
 }
 
-// stageWithin is the deadline of a stage. A throttled node compacts a TB in about a day.
+// stageWithin is the deadline for a stage to finish another partition. A throttled node compacts a
+// TB in about a day.
 const stageWithin = 14 * 24 * time.Hour
 
 // saved is the job's durable state.
 type saved struct {
 	TableID int32 `json:"table_id"`
 	Stage   Stage `json:"stage"`
+	// Finished lists the partitions that are through the stage, which began with Count partitions.
+	// They are listed by node for StageCompact, and otherwise under node 0.
+	Count    int32                   `json:"count,omitempty"`
+	Finished map[keys.NodeID][]int32 `json:"finished,omitempty"`
 	// Rows that were given a TTL and removed, and the bytes of all replicas.
 	Rewritten   int64  `json:"rewritten"`
 	Removed     int64  `json:"removed"`
@@ -83,8 +90,11 @@ type run struct {
 	spec admin.CompactSpec
 	id   int32 // of the table
 
-	mu    sync.Mutex // guards saved while a stage runs
-	saved saved
+	unsaved atomic.Bool // tasks have finished since the last save
+
+	mu               sync.Mutex // guards what follows while a stage runs
+	saved            saved
+	completed, total int64 // tasks of the round
 }
 
 // Run implements job.Worker.
@@ -94,15 +104,24 @@ func (w Worker) Run(ctx context.Context, h *job.Handle) error {
 		return err
 	}
 	for r.saved.Stage != stageDone {
-		if err := h.Enter(ctx, string(r.saved.Stage), stageWithin, r.saved.Stage.doing(), r.saved); err != nil {
+		if err := r.save(ctx); err != nil {
 			return err
 		}
 		if err := r.stage(ctx, r.saved.Stage); err != nil {
 			return err
 		}
-		r.saved.Stage = r.saved.Stage.next()
+		r.saved.Stage, r.saved.Count, r.saved.Finished = r.saved.Stage.next(), 0, nil
 	}
 	return h.Enter(ctx, string(stageDone), time.Minute, r.summary(), r.saved)
+}
+
+// save makes the state durable. Tasks may run meanwhile.
+func (r *run) save(ctx context.Context) error {
+	r.mu.Lock()
+	s := r.saved
+	s.Finished = maps.Clone(s.Finished) // its lists are only appended to
+	r.mu.Unlock()
+	return r.h.Enter(ctx, string(s.Stage), stageWithin, s.Stage.doing(), s)
 }
 
 // load reads the job's state, or makes the first one.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -20,10 +21,11 @@ import (
 const (
 	callTimeout = 10 * time.Second
 	retryPause  = time.Second
+	saveEvery   = 30 * time.Second
 )
 
-// task is a stage's work on one partition. For StageCompact it is bound to a node; otherwise it
-// follows the leader, and node only groups the tasks.
+// task is a stage's work on one partition. For StageCompact it is bound to a node; otherwise
+// node is 0, and it follows the leader.
 type task struct {
 	partition int32
 	node      keys.NodeID
@@ -52,53 +54,97 @@ func (r *run) stage(ctx context.Context, stage Stage) error {
 	}
 }
 
-// round runs a stage's tasks, on all nodes at once and a few at a time on each.
+// round runs the unfinished tasks of a stage, on all nodes at once and a few at a time on each.
 func (r *run) round(ctx context.Context, stage Stage, t *meta.InventoryTable) error {
-	byNode, total, unit := r.tasks(stage, t)
-	parallel, completed := env.ParseCompaction(t.Envs).Parallel, int64(0)
-	r.saved.BeforeBytes, r.saved.AfterBytes = 0, 0
-	r.h.Progress(0, total, unit, stage.doing())
-	all, ctx := errgroup.WithContext(ctx)
+	if r.saved.Count != t.PartitionCount || r.saved.Finished == nil {
+		r.saved.Count, r.saved.Finished = t.PartitionCount, map[keys.NodeID][]int32{}
+		r.saved.BeforeBytes, r.saved.AfterBytes = 0, 0
+	}
+	byNode := r.tasks(stage, t)
+	r.show()
+	all, running := errgroup.WithContext(ctx)
 	for _, tasks := range byNode {
 		queue := make(chan task, len(tasks))
 		for _, k := range tasks {
 			queue <- k
 		}
 		close(queue)
-		for range min(parallel, len(tasks)) {
+		for range min(env.ParseCompaction(t.Envs).Parallel, len(tasks)) {
 			all.Go(func() error {
 				for k := range queue {
-					if err := r.finish(ctx, stage, k); err != nil {
+					if err := r.finish(running, stage, k); err != nil {
 						return err
 					}
-					r.mu.Lock()
-					completed++
-					why := stage.doing()
-					if stage == StageCompact && completed == total {
-						why = r.summary() // the job's last progress is its result
-					}
-					r.h.Progress(completed, total, unit, why)
-					r.mu.Unlock()
+					r.noteFinished(k)
 				}
 				return nil
 			})
 		}
 	}
+	var saving sync.WaitGroup
+	defer saving.Wait()
+	saving.Go(func() { r.saveUntil(ctx, running.Done()) })
 	return all.Wait()
 }
 
-func (r *run) tasks(stage Stage, t *meta.InventoryTable) (byNode map[keys.NodeID][]task, total int64, unit string) {
-	byNode, unit = map[keys.NodeID][]task{}, "replicas"
-	for i, nodes := range t.Voters {
-		if stage != StageCompact {
-			nodes, unit = []keys.NodeID{r.leader(int32(i))}, "partitions"
+// saveUntil saves newly finished tasks now and then. A save that has begun is not cut short by end.
+func (r *run) saveUntil(ctx context.Context, end <-chan struct{}) {
+	tick := time.NewTicker(saveEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-end:
+			return
+		case <-tick.C:
 		}
-		for _, n := range nodes {
-			byNode[n] = append(byNode[n], task{partition: int32(i), node: n})
-			total++
+		if r.unsaved.Swap(false) && r.save(ctx) != nil {
+			return // only when ctx has ended, which ends the tasks too
 		}
 	}
-	return byNode, total, unit
+}
+
+// tasks returns the unfinished tasks by node, and counts all of them.
+func (r *run) tasks(stage Stage, t *meta.InventoryTable) map[keys.NodeID][]task {
+	byNode := map[keys.NodeID][]task{}
+	r.completed, r.total = 0, 0
+	for i, nodes := range t.Voters {
+		if stage != StageCompact {
+			nodes = []keys.NodeID{0}
+		}
+		for _, n := range nodes {
+			r.total++
+			if slices.Contains(r.saved.Finished[n], int32(i)) {
+				r.completed++
+				continue
+			}
+			at := n
+			if at == 0 {
+				at = r.leader(int32(i))
+			}
+			byNode[at] = append(byNode[at], task{partition: int32(i), node: n})
+		}
+	}
+	return byNode
+}
+
+func (r *run) noteFinished(k task) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.saved.Finished[k.node] = append(r.saved.Finished[k.node], k.partition)
+	r.completed++
+	r.unsaved.Store(true)
+	r.show()
+}
+
+// show reports the round's progress. The caller holds mu while tasks run.
+func (r *run) show() {
+	unit, why := "partitions", r.saved.Stage.doing()
+	if r.saved.Stage == StageCompact {
+		if unit = "replicas"; r.completed == r.total {
+			why = r.summary() // the job's last progress is its result
+		}
+	}
+	r.h.Progress(r.completed, r.total, unit, why)
 }
 
 // leader is 0 while it is unknown.

@@ -39,12 +39,13 @@ const (
 	checkWithin = 10 * time.Minute
 	// topicsWithin leaves time to find the person who may alter a topic.
 	topicsWithin = 7 * 24 * time.Hour
-	// beginWithin is how long a doubling may be refused before the job fails: the space that the
-	// doubling before it took must come back first.
-	beginWithin = time.Hour
+	// beginWithin is how long a doubling may be refused before the job fails. It covers the repair
+	// of a large node, and the compactions that return the space of the doubling before.
+	beginWithin = 24 * time.Hour
 	// phaseWithin is renewed when it passes: a decided job has no deadline.
 	phaseWithin = time.Hour
-	lookEvery   = 100 * time.Millisecond
+	// A phase is polled at a tenth of its age, within these bounds.
+	lookSoonest, lookLatest = 100 * time.Millisecond, 2 * time.Second
 	// maxScanRefusal catches a wrong unit.
 	maxScanRefusal = 7 * 24 * time.Hour
 )
@@ -119,7 +120,7 @@ func (w *Worker) prepare(ctx context.Context, h *job.Handle, spec admin.SplitSpe
 		if h.Retrying(err); err == nil {
 			return s, h.Decide(ctx, string(metaapi.SplitPreparing), phaseWithin, "creating the new partitions", s)
 		}
-		if err := retry.Sleep(ctx, 20*lookEvery); err != nil {
+		if err := retry.Sleep(ctx, lookLatest); err != nil {
 			return s, err
 		}
 	}
@@ -128,7 +129,7 @@ func (w *Worker) prepare(ctx context.Context, h *job.Handle, spec admin.SplitSpe
 // follow begins one doubling after the other, until the table has its count and no foreign rows.
 func (w *Worker) follow(ctx context.Context, h *job.Handle, spec admin.SplitSpec, s saved) error {
 	var phase metaapi.SplitPhase
-	progressed := time.Now()
+	entered, progressed := time.Now(), time.Now()
 	for {
 		now, err := w.Control().SplitProgress(s.Table)
 		t := &now.Table
@@ -139,7 +140,7 @@ func (w *Worker) follow(ctx context.Context, h *job.Handle, spec admin.SplitSpec
 			return err
 		case t.Split != nil:
 			if phase != t.Split.Phase {
-				phase = t.Split.Phase
+				phase, entered = t.Split.Phase, time.Now()
 				if err := h.Enter(ctx, string(phase), phaseWithin, describe(&now), nil); err != nil {
 					return err
 				}
@@ -160,7 +161,7 @@ func (w *Worker) follow(ctx context.Context, h *job.Handle, spec admin.SplitSpec
 			}
 			h.Retrying(err)
 		}
-		if err := retry.Sleep(ctx, lookEvery); err != nil {
+		if err := retry.Sleep(ctx, min(max(time.Since(entered)/10, lookSoonest), lookLatest)); err != nil {
 			return err
 		}
 	}
