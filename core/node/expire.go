@@ -51,9 +51,6 @@ func pickRows(g Group, from []byte, most int, pick func(mutation.Value) bool) (r
 // ttlChunkRows is how many rows ApplyTTLFrom has in flight.
 const ttlChunkRows = 256
 
-// errLoading: a rewritten row would be newer than the rows of the load, and hide them.
-var errLoading = errors.New("a bulk load into the table is running")
-
 // ApplyTTLFrom gives the next rows without an expiry a TTL, in a partition that this node leads. Each
 // is an ordinary write of the row's current value, so links and archives carry it. The TTL must be
 // the table's default_ttl. Repeating a call is harmless.
@@ -81,11 +78,9 @@ func (n *Node) ApplyTTLFrom(ctx context.Context, id keys.PartitionID, from []byt
 		hashKey, _, _ := keys.Split(row.Key) // the engine stores no other keys
 		changed := false
 		g.Propose(&replica.Write{
-			RouteKey: hashKey,
+			RouteKey:     hashKey,
+			YieldToLoads: true,
 			Evaluate: func(r replica.Reader, now replica.Now) ([]mutation.Mutation, error) {
-				if l, ok := g.(interface{ Loading() bool }); ok && l.Loading() {
-					return nil, errLoading
-				}
 				v, found, err := r.Get(row.Key)
 				if changed = err == nil && found && livesForever(v); !changed {
 					return nil, err

@@ -69,6 +69,9 @@ type Write struct {
 	// no mutations: then the request is a read, and Done is called once what it read is applied, under the lease.
 	// An error is handed to Done as it is, at the same moment as for a read.
 	Evaluate func(r Reader, now Now) ([]mutation.Mutation, error)
+	// YieldToLoads fails the mutations of Evaluate with ErrLoading between the start of a bulk load and
+	// its ingest. It is for rewrites of stored rows, which would be newer than the load's and hide them.
+	YieldToLoads bool
 	// Done is called exactly once, on any goroutine, possibly before Propose returns. It must not block and not call the group.
 	Done func(Result)
 }
@@ -119,6 +122,8 @@ type Status struct {
 	LogBytes    uint64
 	// ReceivedBytes counts the snapshot data that has arrived since the replica was opened.
 	ReceivedBytes uint64
+	// MovedBytes is how much the running attempt to move the replica to another disk has copied.
+	MovedBytes uint64
 	// RefusedBytes is the size of a snapshot that was just refused for lack of disk space, 0 = none.
 	RefusedBytes uint64
 	// SplitCount is the applied partition count, 0 if the partition has never been part of a split.

@@ -251,6 +251,30 @@ func TestEvaluationsWaitForAnIngest(t *testing.T) {
 	}
 }
 
+func TestARewriteYieldsToALoadThatStartsDuringItsEvaluation(t *testing.T) {
+	c := newCluster(t, 1)
+	c.create(1)
+	g := c.leader()
+	rewrite := func(meanwhile func()) error {
+		result := make(chan Result, 1)
+		g.Propose(&Write{
+			YieldToLoads: true,
+			Evaluate: func(Reader, Now) ([]mutation.Mutation, error) {
+				meanwhile()
+				return []mutation.Mutation{{Op: mutation.OpPut, Key: key(1), Value: []byte("old")}}, nil
+			},
+			Done: func(r Result) { result <- r },
+		})
+		return (<-result).Err
+	}
+	if err := rewrite(func() {}); err != nil {
+		t.Fatalf("without a load: %v", err)
+	}
+	if err := rewrite(func() { startLoad(t, g, "l1") }); !errors.Is(err, ErrLoading) {
+		t.Errorf("with a load: %v", err)
+	}
+}
+
 // A load that waits for the disk holds up its own partition only: the others have the same applier.
 func TestIngestHoldsUpNoOtherPartition(t *testing.T) {
 	c := newCluster(t, 1)

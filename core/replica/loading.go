@@ -1,11 +1,13 @@
 package replica
 
-// Loading reports whether a load is between its start and its ingest. On a leader that includes a
-// start that is proposed and not applied yet. A Write's Evaluate may call it.
-func (g *Group) Loading() bool {
-	g.prop.mu.Lock()
-	starting := g.prop.starts.count > 0
-	g.prop.mu.Unlock()
-	_, active := g.ActiveLoad() // second: a start is applied before it stops counting
-	return starting || active
+import "errors"
+
+// ErrLoading: a write with YieldToLoads met a bulk load. Nothing was done.
+var ErrLoading = errors.New("a bulk load into the table is running")
+
+// loading reports whether a load is between its start, applied or only proposed, and its ingest. The
+// caller holds mu.
+func (p *proposer) loading() bool {
+	_, active := p.g.ActiveLoad() // a start is applied before it stops counting
+	return active || p.starts.count > 0
 }

@@ -146,10 +146,15 @@ func (p *proposer) evaluate(w *Write) (finish func()) {
 	if r.moved {
 		return func() { w.Done(Result{Err: ErrMoved}) }
 	}
-	if err == nil && len(muts) > 0 {
-		return p.append(muts, w.Done, &epoch, own)
+	if err != nil || len(muts) == 0 {
+		return p.answerRead(w.Done, err, epoch, r.hit)
 	}
-	return p.answerRead(w.Done, err, epoch, r.hit)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if w.YieldToLoads && p.loading() {
+		return func() { w.Done(Result{Err: ErrLoading}) }
+	}
+	return p.appendLocked(muts, w.Done, &epoch, own)
 }
 
 // answerRead finishes an evaluation that proposes nothing: it is a read, answered once what it read is applied, under the lease.
@@ -192,6 +197,10 @@ const (
 func (p *proposer) append(muts []mutation.Mutation, done func(Result), epoch *uint64, from origin) (finish func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	return p.appendLocked(muts, done, epoch, from)
+}
+
+func (p *proposer) appendLocked(muts []mutation.Mutation, done func(Result), epoch *uint64, from origin) (finish func()) {
 	err := p.refusal()
 	switch {
 	case err != nil:
