@@ -46,7 +46,10 @@ type relief struct {
 
 type runningDiskMove struct {
 	placement.DiskMove
-	since time.Time
+	// progressed is when the move began, or last got further than copied. An attempt that only
+	// repeats a failed one is no progress.
+	progressed time.Time
+	copied     uint64
 }
 
 func newPacer(opts *LoadOptions) *pacer {
@@ -107,6 +110,18 @@ func (pc *pacer) diskMoveOf(id keys.NodeID) metaapi.DiskMove {
 	return pc.diskMoves[id].DiskMove.DiskMove
 }
 
+// copiedOf is the reported progress of a replica's move between disks.
+func (b *balancer) copiedOf(id keys.ReplicaID) uint64 {
+	if p := b.state.partitions[id.Partition]; p != nil {
+		if m := p.member(id.Member); m != nil {
+			if r := b.nodes.report(p.ID, m); r != nil {
+				return r.MovedBytes
+			}
+		}
+	}
+	return 0
+}
+
 // planDisks ends the moves between a node's disks that are done or no longer safe, and starts new ones.
 // The partitions of operators that the tx has started are left out.
 func (b *balancer) planDisks(tx *tx, t *placement.Topology, rules placement.Rules) {
@@ -116,7 +131,12 @@ func (b *balancer) planDisks(tx *tx, t *placement.Topology, rules placement.Rule
 		for node, move := range pc.diskMoves {
 			id := move.Replica.Partition
 			pc.rest(tx.now, id)
-			if p := pl.partitions[id]; p == nil || !pl.Continues(p, move.DiskMove.DiskMove) || tx.now.Sub(move.since) > b.opts.OperatorExpiry {
+			if copied := b.copiedOf(move.Replica); copied > move.copied {
+				move.progressed, move.copied = tx.now, copied
+				pc.diskMoves[node] = move
+			}
+			stalled := tx.now.Sub(move.progressed) > b.opts.OperatorExpiry
+			if p := pl.partitions[id]; p == nil || !pl.Continues(p, move.DiskMove.DiskMove) || stalled {
 				b.log.Info("move between disks ends", "replica", move.Replica.String(), "node", node)
 				delete(pc.diskMoves, node)
 				pc.settleUntil = tx.now.Add(pc.opts.Sustain)
@@ -130,7 +150,7 @@ func (b *balancer) planDisks(tx *tx, t *placement.Topology, rules placement.Rule
 	for _, move := range placement.PlanDisks(t, rules) {
 		if id := move.Replica.Partition; !tx.staged(partitionRow(id)) {
 			b.log.Info("move between disks begins", "replica", move.Replica.String(), "reason", move.Why)
-			pc.diskMoves[move.Node] = runningDiskMove{move, tx.now}
+			pc.diskMoves[move.Node] = runningDiskMove{DiskMove: move, progressed: tx.now}
 			pc.spent += float64(move.SizeBytes)
 			pc.rest(tx.now, id)
 		}

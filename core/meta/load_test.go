@@ -169,3 +169,34 @@ func TestMovesBetweenDisksKeepToTheBudget(t *testing.T) {
 		t.Fatal("a follower is moved while its partition needs it for a majority")
 	}
 }
+
+// A minute stands for an hour.
+func TestMoveBetweenDisksExpiresOnlyWithoutProgress(t *testing.T) {
+	c := newLoaded(t)
+	c.leader().opts.OperatorExpiry /= 60
+	n, amend, copied := c.nodes[2], c.amend, uint64(0)
+	n.disks = []metaapi.Disk{{Dir: "/a", CapacityBytes: 1000, AvailableBytes: 300}, {Dir: "/b", CapacityBytes: 1000, AvailableBytes: 900}}
+	for id := range n.disk.replicas {
+		c.dirs[id] = "/a"
+	}
+	c.amend = func(n *fakeNode, r *metaapi.ReplicaReport) {
+		amend(n, r)
+		r.MovedBytes = copied
+	}
+	moving := func() keys.ReplicaID { return c.leader().lead.balancer.pacer.diskMoveOf(n.id).Replica }
+	c.step(time.Minute)
+	first := moving()
+	for hour := range 24 {
+		copied++
+		if c.step(time.Minute); moving() != first || first.Member == 0 {
+			t.Fatalf("the move of %s is given up in hour %d", first, hour)
+		}
+	}
+	for hour := range 7 { // attempts that fail earlier than the first are no progress
+		copied = uint64(hour)
+		c.step(time.Minute)
+	}
+	if moving() == first {
+		t.Error("a stalled move continues")
+	}
+}

@@ -202,8 +202,22 @@ func TestAdminCLIPausesAndWatchesASplit(t *testing.T) {
 	if q := query(); len(m.orders) > 0 || q.NewPartitionCount != 8 || len(q.Status) != 4 || q.Status[0] != wire.SplitPaused {
 		t.Fatalf("paused: %+v, orders %+v", q, m.orders)
 	}
+	warnings := func() []string {
+		details, _ := m.leader().lead.apiPartitions("", false)
+		var list []admin.Partition
+		for _, d := range details {
+			list = append(list, d.Partition)
+		}
+		return admin.Judge(admin.Info{}, nil, list).Warnings
+	}
+	if got := warnings(); len(got) != 1 || !strings.Contains(got[0], "split of table t is paused") {
+		t.Errorf("health during the pause warns of %q", got)
+	}
 	control(wire.SplitControlRestart, wire.ErrOK)
 	m.step(time.Minute)
+	if got := warnings(); len(got) > 0 {
+		t.Errorf("health after the pause warns of %q", got)
+	}
 	if q := query(); q.Err != wire.ErrInvalidState || !slices.ContainsFunc(m.orders, func(o metaapi.SplitPartition) bool { return o.Release }) {
 		t.Errorf("after the split: %+v", q)
 	}

@@ -244,6 +244,7 @@ func (g *Group) Status() Status {
 	defer g.mu.Unlock()
 	st.Members = append(st.Members, g.conf.Members...)
 	st.ReceivedBytes, st.RefusedBytes = g.intake.received.Load(), g.intake.refusedBytes(g.host.opts.Mono())
+	st.MovedBytes = g.host.mover.copiedOf(g.id)
 	st.ConfIndex, st.Epoch = g.conf.Index, g.conf.Epoch
 	if m, ok := g.conf.find(g.id.Member); s.role != raft.StateLeader && (!ok || m.Learner) {
 		st.Role = "learner"

@@ -44,9 +44,18 @@ var (
 
 // mover is the state of a host's moves.
 type mover struct {
-	wanted atomic.Pointer[moveOrder] // nil = none
+	wanted  atomic.Pointer[moveOrder] // nil = none
+	attempt atomic.Pointer[dirCopy]   // nil = none is running
 	// swapping is held while a group is replaced by its copy, and by Remove and Recover.
 	swapping sync.Mutex
+}
+
+// copiedOf is how much the running attempt has copied of a replica.
+func (m *mover) copiedOf(id keys.ReplicaID) uint64 {
+	if c := m.attempt.Load(); c != nil && c.g.id == id {
+		return c.copied.Load()
+	}
+	return 0
 }
 
 type moveOrder struct {
@@ -95,6 +104,8 @@ func (h *Host) move(ctx context.Context, order moveOrder, wanted func() bool) er
 	if err := h.fs.RemoveAll(c.to); err != nil {
 		return err
 	}
+	h.mover.attempt.Store(c)
+	defer h.mover.attempt.Store(nil)
 	err := c.copyLive(ctx)
 	if err == nil {
 		err = c.swap(ctx)
@@ -111,8 +122,9 @@ type dirCopy struct {
 	g       *Group
 	wanted  func() bool
 	target  *dataDir
-	to      string // the replica's directory there
-	current string // the name of its engine's directory
+	to      string        // the replica's directory there
+	current string        // the name of its engine's directory
+	copied  atomic.Uint64 // bytes
 }
 
 func (c *dirCopy) copyLive(ctx context.Context) (err error) {
@@ -211,6 +223,7 @@ func (c *dirCopy) copyFile(ctx context.Context, src, dst string, live bool) (cop
 	for {
 		n, err := io.CopyN(out, in, moveChunkBytes)
 		copied += n
+		c.copied.Add(uint64(n))
 		if err != nil && !errors.Is(err, io.EOF) {
 			return copied, err
 		}

@@ -85,6 +85,11 @@ func TestMoveToAnotherDisk(t *testing.T) {
 			t.Fatalf("the moved replica needed a snapshot of %d bytes", got)
 		}
 	}
+	g := n.host.Group(c.p)
+	stopAfterCopying := func() bool { return g.Status().MovedBytes == 0 }
+	if err := n.host.move(t.Context(), moveOrder{id, "disk2"}, stopAfterCopying); !errors.Is(err, errMoveCancelled) || g.Status().MovedBytes != 0 {
+		t.Fatalf("a move must report progress while it runs: %v, then %d bytes", err, g.Status().MovedBytes)
+	}
 	if err := c.moveNow(c.nodeOf(c.leader()), "disk2"); !errors.Is(err, errMoveBusy) {
 		t.Fatalf("moving a leader: %v", err)
 	}

@@ -2846,6 +2846,9 @@ components:
         size_bytes:
           format: int64
           type: integer
+        split_paused:
+          description: Its table's split is paused.
+          type: boolean
         table:
           type: string
         table_id:

@@ -172,6 +172,8 @@ type Partition struct {
 	Operator  string    `json:"operator,omitempty"` // the membership change in progress
 	Waiting   string    `json:"waiting,omitempty"`  // what that change, or a needed one, waits for
 	NoSpace   bool      `json:"no_space,omitempty"` // no node has disk space for a missing replica
+	// Its table's split is paused.
+	SplitPaused bool `json:"split_paused,omitempty"`
 }
 
 // PartitionDetail is one partition of a table, with its raft state.

@@ -78,6 +78,8 @@ type ReplicaReport struct {
 	Load *Load `json:"load,omitempty"`
 	// Dir is that of the Disk which holds the replica, on nodes with several.
 	Dir string `json:"dir,omitempty"`
+	// MovedBytes grows during an attempt to carry out a DiskMove.
+	MovedBytes uint64 `json:"moved_bytes,omitempty"`
 }
 
 // ID of the replica.
