@@ -572,53 +572,61 @@ func TestLinkCatchesUpWithProcesses(t *testing.T) {
 	sites, file, kafka := linkSitesAt(t, "", 1, 2, 2)
 	a, b := sites[0], sites[1]
 	folder := "file://" + filepath.Join(t.TempDir(), "backups")
-	pegasus := func(line string) {
-		t.Helper()
-		var out bytes.Buffer
-		if code := run(t.Context(), append(strings.Fields(line), "--to", folder, "--meta", strings.Join(a.metas, ",")), &out, &out); code != app.ExitOK {
-			t.Fatalf("%s: code %d\n%s", line, code, &out)
-		}
-	}
-	said := func(s *linkSite, what string) int {
-		t.Helper()
-		log, err := os.ReadFile(s.nodes[0].Log)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return bytes.Count(log, []byte(what))
-	}
 	addLink(t, file, "{name: one, table: users, from: site1, to: site2, kafka: k, replication_factor: 1, retain_bytes: 1MiB}")
 	a.does("apply", "-f", file, "--all")
 	a.runs("one")
 	b.runs("one")
-	pegasus("archive start users")
+	a.writesTo(folder, "archive start users")
 	a.set(0, 50, "before")
 	equal(t, 50, a, b)
-	seeds := said(b, "synced a partition")
+	seeds := b.said("synced a partition")
 
 	kafka.stop()
 	a.delete(0, 10)
 	a.set(100, 400, strings.Repeat("x", 20_000)) // 6 MB, of which the source may keep 1 MiB for each partition
-	eventually(t, "the source lets its log go", func(ctx context.Context) error {
-		pegasus("backup create --tables users --wait") // makes durable how far the archive has come
-		held, err := strconv.ParseFloat(metric(ctx, a.nodes[0].Data, `pegasus_raft_log_bytes\{table="users"\}`), 64)
-		if err == nil && held > 3<<20 {
-			err = fmt.Errorf("its log has %.0f bytes", held)
-		}
-		return err
-	})
+	a.awaitReleasedLog(folder, 3<<20)
 	a.nodes[0].Kill()
 	a.nodes[0].start()
 	kafka.start()
 	equal(t, 340, a, b)
 	a.runs("one")
 	b.runs("one")
-	if said(a, "catching up from the log archive") == 0 {
+	if a.said("catching up from the log archive") == 0 {
 		t.Error("the source has read nothing out of the archive")
 	}
-	if gaps, again := said(b, "state=gap"), said(b, "synced a partition")-seeds; seeds == 0 || gaps+again > 0 {
+	if gaps, again := b.said("state=gap"), b.said("synced a partition")-seeds; seeds == 0 || gaps+again > 0 {
 		t.Errorf("%d seeds before, %d gaps, %d seeds after them", seeds, gaps, again)
 	}
+}
+
+// writesTo runs a command line that takes a backup folder.
+func (s *linkSite) writesTo(folder, line string) {
+	s.t.Helper()
+	var out bytes.Buffer
+	if code := run(s.t.Context(), append(strings.Fields(line), "--to", folder, "--meta", strings.Join(s.metas, ",")), &out, &out); code != app.ExitOK {
+		s.t.Fatalf("%s: code %d\n%s", line, code, &out)
+	}
+}
+
+// said counts a text in the log of the site's first node.
+func (s *linkSite) said(what string) int {
+	s.t.Helper()
+	log, err := os.ReadFile(s.nodes[0].Log)
+	succeed(s.t, err)
+	return bytes.Count(log, []byte(what))
+}
+
+// awaitReleasedLog waits until the archive in folder has let the raft log shrink to at most limit bytes.
+func (s *linkSite) awaitReleasedLog(folder string, limit float64) {
+	s.t.Helper()
+	eventually(s.t, "the source lets its log go", func(ctx context.Context) error {
+		s.writesTo(folder, "backup create --tables users --wait") // makes durable how far the archive has come
+		held, err := strconv.ParseFloat(metric(ctx, s.nodes[0].Data, `pegasus_raft_log_bytes\{table="users"\}`), 64)
+		if err == nil && held > limit {
+			err = fmt.Errorf("its log has %.0f bytes", held)
+		}
+		return err
+	})
 }
 
 // spoil writes a record that does not belong there to each partition of the topic that a link reads.

@@ -166,3 +166,42 @@ func TestConsistentLinkAcrossSplitsWithProcesses(t *testing.T) {
 		t.Errorf("a split caused a resync: syncs %v, were %v", b.syncs(), syncs)
 	}
 }
+
+// The link starts from a backup with half of the source's partitions. It then publishes a second split
+// from the log archive, because it was paused for longer than the source keeps its log.
+func TestLinkUsesBackupAndArchiveAcrossSplitsWithProcesses(t *testing.T) {
+	t.Parallel()
+	sites, file := linkSites(t, 1, 2, 2)
+	a, b := sites[0], sites[1]
+	folder := "file://" + t.TempDir()
+	a.set(0, 300, "before")
+	a.writesTo(folder, "archive start users")
+	a.writesTo(folder, "backup create --tables users --wait")
+	a.delete(0, 10)
+	a.split(4)
+	a.set(100, 120, "after the split")
+	a.delete(10, 20)
+	addLink(t, file, fmt.Sprintf("{name: one, table: users, from: site1, to: site2, kafka: k, replication_factor: 1, "+
+		"retain_bytes: 1MiB, seed_from: %q}", folder))
+	a.does("apply", "-f", file, "--all")
+	a.runs("one")
+	b.runs("one")
+	equal(t, 280, a, b)
+	if n := b.said("came from a backup"); n < 4 {
+		t.Errorf("%d of 4 partitions were synced from the backup", n)
+	}
+	syncs := b.syncs()
+
+	a.must("pause", "one")
+	a.set(200, 300, "before the second split")
+	a.split(8)
+	a.delete(200, 210)
+	a.set(250, 1250, strings.Repeat("x", 20_000)) // 20 MB
+	a.awaitReleasedLog(folder, 10<<20)
+	a.must("resume", "one")
+	equal(t, 1220, a, b)
+	b.runs("one")
+	if n := a.said("catching up from the log archive"); n == 0 || !maps.Equal(b.syncs(), syncs) {
+		t.Errorf("%d partitions read the archive; syncs %v, were %v", n, b.syncs(), syncs)
+	}
+}

@@ -2,7 +2,9 @@ package growth
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -10,7 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/parquet-go/parquet-go"
+
 	"github.com/pegasuskv/pegasus/backup/backuptest"
+	"github.com/pegasuskv/pegasus/backup/export"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/core/client"
 )
@@ -174,8 +179,31 @@ func TestBackupsAcrossASplit(t *testing.T) {
 		if (err != nil) != table.HasForeignRows() {
 			t.Errorf("export of a backup with %s: %v", kind, err)
 		}
+		if n := c.exportedRows(folder, string(id)); n != groups*groupRows+ringRows {
+			t.Errorf("a backup with %s has %d rows as Parquet", kind, n)
+		}
+		var diffs []struct{ Added, Removed, Changed int }
+		must(t, json.Unmarshal([]byte(c.pegasus("backup", "diff", folder, string(ids[0]), string(id), "-o", "json")), &diffs))
+		if d := diffs[0]; d.Added+d.Removed > 0 || d.Changed == 0 || d.Changed > ringRows {
+			t.Errorf("a backup with %s must differ from the first only in the ring: %+v", kind, d)
+		}
 	}
 	c.pegasus("backup", "rehearse", "--from", folder, "--wait")
+}
+
+// exportedRows exports the table users of a backup as Parquet, and counts its rows.
+func (c *cluster) exportedRows(folder, id string) (n int) {
+	c.tb.Helper()
+	dir := c.tb.TempDir()
+	c.pegasus("backup", "export", folder, id, "users", "--as", "parquet", "--to", dir)
+	files, err := filepath.Glob(filepath.Join(dir, "users", "*.parquet"))
+	must(c.tb, err)
+	for _, file := range files {
+		rows, err := parquet.ReadFile[export.Row](file)
+		must(c.tb, err)
+		n += len(rows)
+	}
+	return n
 }
 
 // awaitArchive waits until the only log archive has all writes up to a time.
