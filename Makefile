@@ -72,19 +72,23 @@ spark: ## build the Spark connector: spark/connector/target/pegasus-spark.jar
 
 .PHONY: test
 test: tools check ## install missing tools, then run the checks and all tests
-	@# Real processes come last and alone: they are killed under load, which must not be that of other packages. Clusters and packages wait much: there is
-	@# one more than processors.
-	@# Simulations run without the race detector: they do one thing at a time, and ten times as much of it, with little to keep. So does Maven, which
-	@# waits for much.
+	@# Torture and overload run alone: they bound outages and latency, which other packages would upset.
+	@# Clusters and packages wait much: there is one more than processors.
+	@# Simulations run without the race detector: they do one thing at a time, and ten times as much of
+	@# it. They keep their own time, so they run at the lowest priority while other stages wait.
 	@# A failed stage does not stop the later ones, but fails the target even if it reported no failed test.
 	more=$$(( $$(getconf _NPROCESSORS_ONLN) + 1 )); \
 	raced=$$(go list ./... | grep -Ev '/(cmd/pegasus|test/torture|test/overload|core/sim|duplication/linksim|spark|test/drill|test/compat|test/manual|test/growth)$$'); \
-	{ failed=0; \
+	{ failed=0; simulated=$$(mktemp); trap 'rm -f $$simulated' EXIT; \
 	  go test -race -p $$more $(TESTFLAGS) -skip '$(STEPPED)' $(PATIENT) $$raced || failed=1; \
-	  GOGC=400 go test $(TESTFLAGS) ./spark ./core/sim ./duplication/linksim || failed=1; \
+	  GOGC=400 nice -n 19 go test $(TESTFLAGS) -timeout 60m ./core/sim ./duplication/linksim >$$simulated & sims=$$!; \
+	  go test $(TESTFLAGS) ./spark || failed=1; \
 	  go test -p $$more $(TESTFLAGS) -run '$(STEPPED)' $(STEPPEDIN) || failed=1; \
-	  go test -race -p 1 -parallel $$more $(TESTFLAGS) ./cmd/pegasus ./test/torture ./test/overload || failed=1; \
-	  go test -p 1 $(TESTFLAGS) ./test/compat ./test/growth ./test/manual ./test/drill || failed=1; \
+	  go test -race -parallel $$more $(TESTFLAGS) ./cmd/pegasus || failed=1; \
+	  wait $$sims || failed=1; cat $$simulated; \
+	  go test -race -p 1 -parallel $$more $(TESTFLAGS) ./test/torture ./test/overload || failed=1; \
+	  go test -p 2 $(TESTFLAGS) ./test/compat ./test/drill ./test/growth || failed=1; \
+	  go test $(TESTFLAGS) ./test/manual || failed=1; \
 	  go test -C deploy/compare $(TESTFLAGS) . || failed=1; \
 	  exit $$failed; } | go run ./test/testreport -budget 30m
 

@@ -52,7 +52,9 @@ func TestSilentFailureFailsMakeTest(t *testing.T) {
 	const fakeGo = `#!/bin/sh
 [ "$1" = run ] && exec cat
 echo "$1" | tee -a "$0.calls"
-[ "$(wc -l <"$0.calls")" -ne "$FAIL" ]
+n=1
+until mkdir "$0.$n" 2>/dev/null; do n=$((n + 1)); done # calls overlap
+[ "$n" -ne "$FAIL" ]
 `
 	makeTest := func(fail int) (calls int, err error) {
 		dir := t.TempDir()
