@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/node/kv"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -103,6 +104,16 @@ func (s *keySummary) hottest(index int32, kind string, perSecond int64) (list []
 	return list
 }
 
+// withoutMoved drops the keys that a split has taken from the partition, where they have not faded
+// yet. The partition of an empty or truncated hash key is unknown, so those stay.
+func (p *partition) withoutMoved(list []admin.HotKey) []admin.HotKey {
+	count := p.splitCount()
+	return slices.DeleteFunc(list, func(k admin.HotKey) bool {
+		whole := len(k.HashKey) > 0 && len(k.HashKey) == k.KeyBytes
+		return count != 0 && whole && keys.PartitionOf(keys.Hash(k.HashKey), count) != p.id.Index
+	})
+}
+
 // hashKeyRead is the hash key that a read is about, or any one of a batch. It is nil for full scans and
 // for the later requests of any scan.
 func hashKeyRead(name string, args any) []byte {
@@ -138,8 +149,8 @@ func (n *Node) Hotspots(table int32) admin.NodeHotspots {
 			Index: id.Index, Node: uint32(n.opts.Node),
 			Reads: load.Reads, Writes: load.Writes, ReadBytes: load.ReadBytes, WriteBytes: load.WriteBytes,
 		})
-		out.Keys = append(out.Keys, p.readKeys.hottest(id.Index, "read", load.Reads)...)
-		out.Keys = append(out.Keys, p.writeKeys.hottest(id.Index, "write", load.Writes)...)
+		out.Keys = append(out.Keys, p.withoutMoved(p.readKeys.hottest(id.Index, "read", load.Reads))...)
+		out.Keys = append(out.Keys, p.withoutMoved(p.writeKeys.hottest(id.Index, "write", load.Writes))...)
 	}
 	return out
 }
@@ -158,7 +169,7 @@ func (n *Node) detectHotkey(q *wire.DetectHotkeyRequest) wire.Message {
 	if q.Type == wire.HotkeyWrite {
 		summary = &p.writeKeys
 	}
-	list := summary.hottest(q.PID.Index, "", 0)
+	list := p.withoutMoved(summary.hottest(q.PID.Index, "", 0))
 	if len(list) == 0 {
 		return &wire.DetectHotkeyResponse{Err: wire.ErrBusy, ErrHint: "no hash key is hot here now: ask the partition's leader, or again later"}
 	}

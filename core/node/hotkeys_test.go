@@ -120,7 +120,25 @@ func TestHotspotsAndDetectHotkey(t *testing.T) {
 	if got := query(wire.HotkeyWrite); got.Err != wire.ErrOK || got.HotkeyResult != written+`\n` {
 		t.Fatalf("%+v", got)
 	}
+
+	split := splitTo{count: 8} // until the key that was read has moved
+	for keys.PartitionOf(keys.Hash([]byte(read)), split.count) == testPartition.Index {
+		split.count *= 2
+	}
+	w.handler.partitions.get(testPartition).split = split
+	for _, k := range w.Hotspots(testPartition.Table).Keys {
+		if k.Kind == "read" {
+			t.Errorf("a key that a split has taken away is listed: %+v", k)
+		}
+	}
 }
+
+type splitTo struct {
+	splittable
+	count int32
+}
+
+func (s splitTo) SplitCount() int32 { return s.count }
 
 // BenchmarkSampling is what hot keys cost a request when no key repeats, which is the worst case.
 func BenchmarkSampling(b *testing.B) {
