@@ -107,6 +107,7 @@ cmd/internal/cli/restore is imported only by cmd/internal/cli
 cmd/internal/cli/server is imported only by cmd/internal/cli
 cmd/internal/cli/table is imported only by cmd/internal/cli
 cmd/internal/cli/clitest is imported only by nothing
+cmd/internal/jobtest is imported only by nothing
 `
 
 func TestLayers(t *testing.T) {

@@ -27,7 +27,11 @@ func (b *balancer) explain(t *placement.Topology, rules placement.Rules) admin.B
 	out := admin.Balance{Nodes: []admin.NodeBalance{}, Moves: []admin.Move{}, Notes: b.notes(t, rules)}
 	loads, counts := placement.Loads(t), b.parts.countsOf(nil)
 	for _, id := range b.state.nodeIDs() {
-		if l := loads[id]; !b.state.nodes[id].Removed {
+		switch l := loads[id]; {
+		case b.state.nodes[id].Removed:
+		case !b.nodes.alive(id):
+			out.Nodes = append(out.Nodes, admin.NodeBalance{ID: uint32(id), Down: true, Replicas: counts[id].total()})
+		default:
 			out.Nodes = append(out.Nodes, admin.NodeBalance{
 				ID: uint32(id), Load: l.Load, OfMean: math.Round(100*l.OfMean) / 100, DiskPercent: int(math.Round(100 * l.DiskUse)),
 				Leaders: counts[id].leaders, Replicas: counts[id].total(),

@@ -200,3 +200,14 @@ func TestMoveBetweenDisksExpiresOnlyWithoutProgress(t *testing.T) {
 		t.Error("a stalled move continues")
 	}
 }
+
+func TestBalanceShowsNoFiguresOfADeadNode(t *testing.T) {
+	c := newLoaded(t)
+	c.heat(1)
+	c.kill(c.nodes[3])
+	c.step(20 * time.Second)
+	nodes := c.balance(http.MethodGet).Nodes
+	if nodes[0].Down || nodes[2] != (admin.NodeBalance{ID: 3, Down: true, Replicas: 32}) {
+		t.Errorf("%+v", nodes)
+	}
+}

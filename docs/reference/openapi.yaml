@@ -2696,6 +2696,9 @@ components:
         disk_percent:
           format: int64
           type: integer
+        down:
+          description: it sends no heartbeats, so load and disk use are unknown
+          type: boolean
         id:
           format: int64
           type: integer

@@ -22,6 +22,7 @@ type NodeBalance struct {
 	DiskPercent int     `json:"disk_percent"`
 	Leaders     int     `json:"leaders"`
 	Replicas    int     `json:"replicas"`
+	Down        bool    `json:"down,omitempty"` // it sends no heartbeats, so load and disk use are unknown
 }
 
 // What a Move moves.

@@ -154,3 +154,22 @@ func TestCancelIsRefusedPastThePointOfNoReturn(t *testing.T) {
 		t.Errorf("%+v, calls %q", got, f.Calls)
 	}
 }
+
+func TestAWatchOutlastsARestartOfTheControlPlane(t *testing.T) {
+	f := clitest.NewFake()
+	f.JobList, f.Outages = []admin.Job{{ID: "j", Phase: "running"}, {ID: "j", Phase: "done"}}, 3
+	if got := clitest.Run(t, f, "", "job watch j"); got.Code != app.ExitOK || !strings.Contains(got.Stderr, "the job resumes") {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestFlagsThatExcludeEachOtherAreUsageErrors(t *testing.T) {
+	for _, command := range []string{"restore start --table new", "restore rows --into users --all"} {
+		for _, flags := range []string{"--at 1m --exact 1m", "--at 1m --backup b", "--exact 1m --backup b"} {
+			got := clitest.Run(t, clitest.NewFake(), "", command+" --from file:///b "+flags)
+			if got.Code != app.ExitUsage || !strings.Contains(got.Stderr, "not both") {
+				t.Errorf("%s %s: %+v", command, flags, got)
+			}
+		}
+	}
+}

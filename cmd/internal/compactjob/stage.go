@@ -24,6 +24,8 @@ const (
 	saveEvery   = 30 * time.Second
 )
 
+var errOldNode = errors.New("does not support manual compaction: upgrade it first")
+
 // task is a stage's work on one partition. For StageCompact it is bound to a node; otherwise
 // node is 0, and it follows the leader.
 type task struct {
@@ -172,8 +174,8 @@ func (r *run) finish(ctx context.Context, stage Stage, k task) error {
 			return nil // the replica has moved
 		}
 		resp, err := r.call(ctx, k.node, q)
-		if refused := (*transport.CallError)(nil); errors.As(err, &refused) && refused.Status == http.StatusNotFound {
-			return fmt.Errorf("node %d does not support manual compaction: upgrade it first", k.node)
+		if errors.Is(err, errOldNode) {
+			return err
 		}
 		r.h.Retrying(err)
 		if err != nil {
@@ -199,10 +201,16 @@ func (r *run) call(ctx context.Context, node keys.NodeID, q *Request) (*Response
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	resp, err := r.Call(ctx, node, q)
-	if err != nil {
-		return nil, fmt.Errorf("partition %s on node %d: %w", q.Partition, node, err)
+	var refused *transport.CallError
+	switch {
+	case err == nil:
+		return resp, nil
+	case !errors.As(err, &refused):
+		return nil, fmt.Errorf("node %d does not answer: start or replace it (%w)", node, err)
+	case refused.Status == http.StatusNotFound:
+		return nil, fmt.Errorf("node %d %w", node, errOldNode)
 	}
-	return resp, nil
+	return nil, fmt.Errorf("partition %s on node %d: %s", q.Partition, node, refused.Message)
 }
 
 func (r *run) count(stage Stage, resp *Response) {

@@ -2,8 +2,10 @@ package compactjob
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/transport"
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
@@ -21,6 +24,7 @@ type slowCluster struct {
 	mu       sync.Mutex
 	count    int32
 	finished map[Stage]int
+	fails    error // of every call
 }
 
 func (c *slowCluster) Tables() ([]meta.InventoryTable, error) {
@@ -42,6 +46,9 @@ func (c *slowCluster) Jobs() []*job.Job { return nil }
 func (c *slowCluster) Call(ctx context.Context, _ keys.NodeID, q *Request) (*Response, error) {
 	if err := retry.Sleep(ctx, 5*time.Second); err != nil {
 		return nil, err
+	}
+	if c.fails != nil {
+		return nil, c.fails
 	}
 	resp := new(Response)
 	resp.Next = append(q.From, 0)
@@ -85,4 +92,18 @@ func TestASplitStartsTheStageAgain(t *testing.T) {
 			t.Errorf("finished %v: %+v", c.finished, j)
 		}
 	})
+}
+
+func TestAWaitingJobSaysWhatFor(t *testing.T) {
+	for want, fails := range map[string]error{
+		"node 1 does not answer: start or replace it": syscall.ECONNREFUSED,
+		"partition 1.0 on node 1: a load is running":  fmt.Errorf("call /x: %w", &transport.CallError{Status: 500, Message: "a load is running"}),
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			leader := jobtest.Start(t, Worker{&slowCluster{count: 1, fails: fails}}, `{"table":"t"}`)
+			if j := leader.Run(time.Minute); j.Ended() || !strings.Contains(j.Why, want) {
+				t.Errorf("%s: %s, want %q", j.Phase, j.Why, want)
+			}
+		})
+	}
 }

@@ -101,12 +101,19 @@ func (a *App) FollowJob(ctx context.Context, c Cluster, id string) (j admin.Job,
 		bar, seen = a.Progress(id, total), 0
 	}
 	pending := fmt.Sprintf("job %s continues; follow it with: pegasus job watch %[1]s", id)
-	still, why, answered, told := 0, "", time.Now(), false
+	still, why, answered, reached, told := 0, "", time.Now(), false, false
 	err = a.Await(ctx, a.Poll, 0, func() (string, error) {
 		j, err = c.Job(ctx, id)
-		if errors.Is(err, admin.ErrNoLeader) && ctx.Err() == nil && time.Since(answered) < leaderlessFor {
-			if !told {
+		// Before the first answer, an unreachable control plane is more likely a wrong --meta.
+		if leaderless := errors.Is(err, admin.ErrNoLeader); ctx.Err() == nil && (leaderless || reached && errors.Is(err, admin.ErrUnreachable)) {
+			switch {
+			case time.Since(answered) >= leaderlessFor:
+				return "", fmt.Errorf("%s: %w", pending, err)
+			case told:
+			case leaderless:
 				note(admin.ErrNoLeader.Error() + "; the job resumes after the election")
+			default:
+				note("the control plane cannot be reached; the job resumes when it is back")
 			}
 			told = true
 			return pending, nil
@@ -114,7 +121,7 @@ func (a *App) FollowJob(ctx context.Context, c Cluster, id string) (j admin.Job,
 		if err != nil || j.Ended() {
 			return "", err
 		}
-		answered, told = time.Now(), false
+		answered, reached, told = time.Now(), true, false
 		if j.Total != total {
 			total = j.Total
 			note("")

@@ -38,7 +38,9 @@ type Fake struct {
 	StreamList    []admin.Stream
 	Store         *kvtest.Store
 	fail          error
-	Elections     int  // how many questions for a job find no leader
+	Elections     int // how many questions for a job find no leader
+	Outages       int // calls of Job that reach nobody, once the job was answered
+	jobAnswered   bool
 	Leaderless    bool // partitions of new tables never serve
 	Calls         []string
 }
@@ -311,6 +313,11 @@ func (f *Fake) Job(_ context.Context, id string) (admin.Job, error) {
 		f.Elections--
 		return admin.Job{}, fmt.Errorf("%w: 10.0.0.1:34601: no lease", admin.ErrNoLeader)
 	}
+	if f.jobAnswered && f.Outages > 0 {
+		f.Outages--
+		return admin.Job{}, admin.ErrUnreachable
+	}
+	f.jobAnswered = true
 	for i, j := range f.JobList {
 		if j.ID == id {
 			if slices.ContainsFunc(f.JobList[i+1:], func(o admin.Job) bool { return o.ID == id }) {

@@ -21,8 +21,11 @@ type balanceView struct {
 func (b balanceView) Table() render.Table {
 	var t render.Table
 	for _, n := range b.Nodes {
-		t.Rows = append(t.Rows, []string{"node " + strconv.Itoa(int(n.ID)), fmt.Sprintf(
-			"load %d (%.2fx the mean), disks %d%% full, %d leaders, %d replicas", n.Load, n.OfMean, n.DiskPercent, n.Leaders, n.Replicas)})
+		facts := fmt.Sprintf("load %d (%.2fx the mean), disks %d%% full, %d leaders", n.Load, n.OfMean, n.DiskPercent, n.Leaders)
+		if n.Down {
+			facts = "down"
+		}
+		t.Rows = append(t.Rows, []string{"node " + strconv.Itoa(int(n.ID)), fmt.Sprintf("%s, %d replicas", facts, n.Replicas)})
 	}
 	for _, m := range b.Moves {
 		state := "started"

@@ -209,10 +209,14 @@ func waitEmpty(ctx context.Context, a *app.App, c app.Cluster, n admin.Node) err
 			bar.Add(int64(left - now.Replicas))
 			left = now.Replicas
 		}
+		pending := fmt.Sprintf("node %d continues to drain its last %d replicas; follow it with: pegasus node ls", n.ID, left)
+		if errors.Is(err, admin.ErrUnreachable) {
+			return "", fmt.Errorf("%s: %w", pending, err)
+		}
 		if left == 0 || err != nil && !errors.Is(err, admin.ErrNoLeader) { // a drain of hours outlasts elections
 			return "", err
 		}
-		return fmt.Sprintf("node %d continues to drain its last %d replicas; follow it with: pegasus node ls", n.ID, left), nil
+		return pending, nil
 	})
 }
 

@@ -56,8 +56,9 @@ func newUpgradeStatusCmd(a *app.App) *cobra.Command {
 		Aliases: []string{"show"},
 		Short:   "Show the cluster version and what each node supports",
 		Long: `Show the cluster version, which limits the formats that nodes write, and what each node
-supports. The state is mixed while a node is down or runs an older release, ready when the upgrade
-can be finalized, finalizing until all nodes have stored the new version, and then finalized.`,
+supports. During an upgrade, the state is mixed while a node is down or runs an older release, and
+ready when it can be finalized. It is finalizing until all nodes have stored the new version, and
+then stays finalized.`,
 		Example: "  pegasus cluster upgrade status",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -103,6 +104,9 @@ func finalize(ctx context.Context, a *app.App, c app.Cluster, yes, dryRun bool, 
 		return app.Preconditionf("cannot finalize the upgrade of cluster %s: %s", info.Name, strings.Join(status.Blockers, "; "))
 	}
 	what := fmt.Sprintf("finalize version %d of cluster %s", status.Newest, info.Name)
+	if status.State == admin.UpgradeFinalized {
+		what += " (already finalized, so nothing changes)"
+	}
 	return a.Change(dryRun, what, func() error {
 		if status.Version < status.Newest {
 			if err := a.Confirm(ctx, yes, what+", after which no node can be rolled back", info.Name); err != nil {

@@ -20,7 +20,7 @@ func TestFinalizeNeedsConfirmation(t *testing.T) {
 		{"cluster upgrade finalize --dry-run", "finalize version 2", 0, 1},
 		{"cluster upgrade finalize", "no node can be rolled back: add --yes", 3, 1},
 		{"cluster upgrade finalize --yes", "finalize version 2", 0, 2},
-		{"cluster upgrade finalize", "finalize version 2", 0, 2},
+		{"cluster upgrade finalize", "already finalized", 0, 2},
 		{"cluster upgrade status", "finalized", 0, 2},
 	} {
 		got := clitest.Run(t, f, "", row.line)

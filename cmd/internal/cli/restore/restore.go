@@ -149,11 +149,13 @@ type moment struct{ at, exact string }
 func (m *moment) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&m.at, "at", "", "restore to the last consistent cut up to `TIME`: 2026-12-01T10:14:59Z, local \"2026-12-01 10:14:59\", or an age such as 10m")
 	cmd.Flags().StringVar(&m.exact, "exact", "", "restore to exactly `TIME`; partitions can differ by the clock skew of their leaders")
-	cmd.MarkFlagsMutuallyExclusive("at", "exact", "backup")
 }
 
 // set puts the moment into a spec. It goes without --backup.
 func (m *moment) set(spec *restore.Spec, backup string) error {
+	if m.at != "" && m.exact != "" {
+		return app.Usagef("specify --at or --exact, not both")
+	}
 	flag, at := "--at", m.at
 	if spec.Exact = m.exact != ""; spec.Exact {
 		flag, at = "--exact", m.exact

@@ -33,7 +33,7 @@ table, and its full scans fail from the split until --scan-refusal has passed: r
 		"how long after the split Apache Pegasus clients are refused full scans, which could miss rows")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *partitions < 1 {
-			return app.Usagef("--partitions is required: give the number of partitions after the split, such as twice the current one")
+			return app.Usagef("a positive --partitions is required: give the number of partitions after the split, such as twice the current one")
 		}
 		if *refusal < 0 {
 			return app.Usagef("--scan-refusal %s: want 0 or more", *refusal)
