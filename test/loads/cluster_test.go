@@ -174,19 +174,28 @@ func (m *machine) start() {
 
 // halt ends a node; one that has ended stays so.
 func (m *machine) halt() {
-	m.c.mu.Lock()
-	stop := m.stop
-	m.stop = nil
-	m.c.mu.Unlock()
-	if stop != nil {
+	if stop := m.disconnect(); stop != nil {
 		stop()
 	}
 }
 
-// powerCut takes what was not synced from a node, and starts it again.
+// disconnect takes a node off the network, and returns what stops it: nil if it does not run.
+func (m *machine) disconnect() (stop func()) {
+	m.c.mu.Lock()
+	defer m.c.mu.Unlock()
+	stop, m.stop = m.stop, nil
+	return stop
+}
+
+// powerCut takes what was not synced from a node, and starts it again. The node falls silent
+// before its disk fails, or it would acknowledge writes whose sync was only pretended.
 func (m *machine) powerCut() {
+	stop := m.disconnect()
+	m.host.Abort()
 	m.disk.SetIgnoreSyncs(true)
-	m.halt()
+	if stop != nil {
+		stop()
+	}
 	m.disk.ResetToSyncedState()
 	m.disk.SetIgnoreSyncs(false)
 	m.start()
