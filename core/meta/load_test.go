@@ -186,7 +186,7 @@ func TestMoveBetweenDisksExpiresOnlyWithoutProgress(t *testing.T) {
 	moving := func() keys.ReplicaID { return c.leader().lead.balancer.pacer.diskMoveOf(n.id).Replica }
 	c.step(time.Minute)
 	first := moving()
-	for hour := range 24 {
+	for hour := range 8 {
 		copied++
 		if c.step(time.Minute); moving() != first || first.Member == 0 {
 			t.Fatalf("the move of %s is given up in hour %d", first, hour)

@@ -105,7 +105,7 @@ func (h *Host) move(ctx context.Context, order moveOrder, wanted func() bool) er
 		return err
 	}
 	h.mover.attempt.Store(c)
-	defer h.mover.attempt.Store(nil)
+	defer h.mover.attempt.CompareAndSwap(c, nil)
 	err := c.copyLive(ctx)
 	if err == nil {
 		err = c.swap(ctx)
