@@ -211,6 +211,16 @@ func (c *cluster) running(id keys.NodeID) *machine {
 	return nil
 }
 
+// endpoint is a copy of a running node, nil if it does not run. It may be used while the node restarts.
+func (c *cluster) endpoint(id keys.NodeID) *machine {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if m := c.machines[id]; m != nil && m.stop != nil {
+		return new(*m)
+	}
+	return nil
+}
+
 // leaders is what a control plane would know.
 func (c *cluster) leaders(int32) ([]keys.NodeID, error) {
 	out := make([]keys.NodeID, c.partitions)
@@ -241,7 +251,10 @@ func (c *cluster) leader(p int32) *machine {
 }
 
 func (m *machine) group(p int32) *replica.Group {
-	return m.host.Group(keys.PartitionID{Table: tableID, Index: p})
+	m.c.mu.Lock()
+	host := m.host // a restart replaces it
+	m.c.mu.Unlock()
+	return host.Group(keys.PartitionID{Table: tableID, Index: p})
 }
 
 // network carries messages and calls within the process.
@@ -251,7 +264,7 @@ type network struct {
 }
 
 func (n network) Send(to keys.NodeID, msgs []transport.Envelope) {
-	if m := n.c.running(to); m != nil && n.c.running(n.from) != nil && !n.c.isDeaf(to) {
+	if m := n.c.endpoint(to); m != nil && n.c.endpoint(n.from) != nil && !n.c.isDeaf(to) {
 		m.host.HandleRaft(n.from, msgs)
 	}
 }
@@ -269,7 +282,7 @@ func (c *cluster) deafen(id keys.NodeID) {
 }
 
 func (n network) SendSnapshot(_ context.Context, to keys.NodeID, h transport.SnapshotHeader, dir string) error {
-	m, from := n.c.running(to), n.c.running(n.from)
+	m, from := n.c.endpoint(to), n.c.endpoint(n.from)
 	if m == nil || from == nil {
 		return errors.New("unreachable")
 	}
@@ -293,7 +306,7 @@ func (n network) CallBytes(ctx context.Context, addr, path string, body []byte) 
 	if _, err := fmt.Sscan(addr, &id); err != nil {
 		return nil, err
 	}
-	m := n.c.running(id)
+	m := n.c.endpoint(id)
 	if m == nil {
 		return nil, errors.New("unreachable")
 	}
