@@ -64,8 +64,8 @@ func TestLinkVerifyWithProcesses(t *testing.T) {
 	a.set(300, 400, "live")
 	a.delete(0, 10)
 	equal(t, 390, a, b)
-	if log, err := os.ReadFile(b.nodes[0].Log); err != nil || !bytes.Contains(log, []byte("came from a backup")) {
-		t.Errorf("no seed has used the backup: %v", err)
+	if b.said("came from a backup") == 0 {
+		t.Error("no seed has used the backup")
 	}
 	if out := a.must("verify", "-f", file); !strings.Contains(out, "equal") {
 		t.Error(out)

@@ -62,7 +62,7 @@ func (r *run) round(ctx context.Context, stage Stage, t *meta.InventoryTable) er
 		r.saved.Count, r.saved.Finished = t.PartitionCount, map[keys.NodeID][]int32{}
 		r.saved.BeforeBytes, r.saved.AfterBytes = 0, 0
 	}
-	byNode := r.tasks(stage, t)
+	byNode, parallel := r.tasks(stage, t), env.ParseCompaction(t.Envs).Parallel
 	r.show()
 	all, running := errgroup.WithContext(ctx)
 	for _, tasks := range byNode {
@@ -71,7 +71,7 @@ func (r *run) round(ctx context.Context, stage Stage, t *meta.InventoryTable) er
 			queue <- k
 		}
 		close(queue)
-		for range min(env.ParseCompaction(t.Envs).Parallel, len(tasks)) {
+		for range min(parallel, len(tasks)) {
 			all.Go(func() error {
 				for k := range queue {
 					if err := r.finish(running, stage, k); err != nil {
@@ -206,7 +206,7 @@ func (r *run) call(ctx context.Context, node keys.NodeID, q *Request) (*Response
 	case err == nil:
 		return resp, nil
 	case !errors.As(err, &refused):
-		return nil, fmt.Errorf("node %d does not answer: start or replace it (%w)", node, err)
+		return nil, fmt.Errorf("node %d does not answer: start or replace it if it is down (%w)", node, err)
 	case refused.Status == http.StatusNotFound:
 		return nil, fmt.Errorf("node %d %w", node, errOldNode)
 	}
