@@ -113,7 +113,7 @@ func Judge(info Info, nodes []Node, partitions []Partition) Health {
 	tables := map[int32]bool{}
 	for _, p := range partitions {
 		if p.SplitPaused && !tables[p.TableID] {
-			h.warn("the split of table %s is paused, which holds up its bulk loads, backups and repairs: "+
+			h.warn("the split of table %s is paused, which can hold up its bulk loads, backups and repairs: "+
 				"continue it with admin-cli's partition-split restart", p.Table)
 		}
 		tables[p.TableID] = true
