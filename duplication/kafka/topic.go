@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -56,18 +57,23 @@ func (t TopicSpec) configs() map[string]string {
 // then joins what was refused. The findings are warnings.
 func (c *Client) EnsureTopic(ctx context.Context, want TopicSpec) ([]Finding, error) {
 	_, err := c.reached(ctx)
+	var omitted []string
 	if errors.Is(err, ErrDeleted) {
-		if err := c.createTopic(ctx, want); err == nil {
+		if omitted, err = c.createUnderPolicy(ctx, want); err == nil && len(omitted) == 0 {
 			return nil, nil
-		} else if !errors.Is(err, kafka.TopicAlreadyExists) {
-			return nil, err
 		}
-	} else if err != nil {
+	}
+	if err != nil && !errors.Is(err, kafka.TopicAlreadyExists) {
 		return nil, err
 	}
-	found, err := c.CheckTopic(ctx, want)
+	have, err := c.describeTopic(ctx)
 	if err != nil {
 		return nil, err
+	}
+	found := judge(have, want)
+	if len(omitted) > 0 && have.configs[uncleanElection] == "" {
+		found = append(found, Finding{false, "the brokers do not accept " + uncleanElection + ", and do not report it",
+			"confirm with their operator that it is false, or acknowledged records may be lost"})
 	}
 	var warnings []Finding
 	var refused []error
@@ -81,10 +87,34 @@ func (c *Client) EnsureTopic(ctx context.Context, want TopicSpec) ([]Finding, er
 	return warnings, errors.Join(refused...)
 }
 
-func (c *Client) createTopic(ctx context.Context, want TopicSpec) error {
+const uncleanElection = "unclean.leader.election.enable"
+
+// omissions are the settings that successive attempts to create a topic leave to the brokers'
+// defaults. Managed services and topic policies often forbid setting these, whatever the value.
+var omissions = [][]string{
+	nil,
+	{uncleanElection},
+	{uncleanElection, "compression.type", "retention.bytes"},
+}
+
+// createUnderPolicy creates the topic with as many settings as the brokers accept. The caller must
+// check the effective values of the omitted ones.
+func (c *Client) createUnderPolicy(ctx context.Context, want TopicSpec) (omitted []string, err error) {
+	for _, omitted = range omissions {
+		err = c.createTopic(ctx, want, omitted...)
+		if !errors.Is(err, kafka.PolicyViolation) && !errors.Is(err, kafka.InvalidConfiguration) {
+			return omitted, err
+		}
+	}
+	return nil, fmt.Errorf("%w; change the settings to fit the brokers' policy, or create the topic yourself", err)
+}
+
+func (c *Client) createTopic(ctx context.Context, want TopicSpec, omitted ...string) error {
 	topic := kafka.TopicConfig{Topic: c.topic, NumPartitions: want.Partitions, ReplicationFactor: want.ReplicationFactor}
 	for name, value := range want.configs() {
-		topic.ConfigEntries = append(topic.ConfigEntries, kafka.ConfigEntry{ConfigName: name, ConfigValue: value})
+		if !slices.Contains(omitted, name) {
+			topic.ConfigEntries = append(topic.ConfigEntries, kafka.ConfigEntry{ConfigName: name, ConfigValue: value})
+		}
 	}
 	response, err := c.kafka.CreateTopics(ctx, &kafka.CreateTopicsRequest{Topics: []kafka.TopicConfig{topic}})
 	if err == nil {
@@ -122,12 +152,21 @@ type topicState struct {
 
 // CheckTopic says what is wrong with the topic that is there. An error means that it could not be told; ErrDeleted, that it is not there.
 func (c *Client) CheckTopic(ctx context.Context, want TopicSpec) ([]Finding, error) {
-	if _, err := c.reached(ctx); err != nil {
+	have, err := c.describeTopic(ctx)
+	if err != nil {
 		return nil, err
+	}
+	return judge(have, want), nil
+}
+
+// describeTopic reads the topic's partitions and effective settings, which include broker defaults.
+func (c *Client) describeTopic(ctx context.Context) (topicState, error) {
+	if _, err := c.reached(ctx); err != nil {
+		return topicState{}, err
 	}
 	meta, err := c.kafka.Metadata(ctx, &kafka.MetadataRequest{Topics: []string{c.topic}})
 	if err != nil || len(meta.Topics) != 1 {
-		return nil, c.explain(ctx, "read the partitions", errors.Join(err, errors.New("the broker's response omits the topic")))
+		return topicState{}, c.explain(ctx, "read the partitions", errors.Join(err, errors.New("the broker's response omits the topic")))
 	}
 	have := topicState{partitions: len(meta.Topics[0].Partitions), configs: map[string]string{}}
 	for i, p := range meta.Topics[0].Partitions {
@@ -142,17 +181,17 @@ func (c *Client) CheckTopic(ctx context.Context, want TopicSpec) ([]Finding, err
 		Resources: []kafka.DescribeConfigRequestResource{{ResourceType: kafka.ResourceTypeTopic, ResourceName: c.topic}},
 	})
 	if err != nil {
-		return nil, c.explain(ctx, "read the settings", err)
+		return topicState{}, c.explain(ctx, "read the settings", err)
 	}
 	for _, r := range response.Resources {
 		if r.Error != nil {
-			return nil, c.explain(ctx, "read the settings", r.Error)
+			return topicState{}, c.explain(ctx, "read the settings", r.Error)
 		}
 		for _, e := range r.ConfigEntries {
 			have.configs[e.ConfigName] = e.ConfigValue
 		}
 	}
-	return judge(have, want), nil
+	return have, nil
 }
 
 // judge compares a topic with what is wanted. Refused is what would lose records or never work; the rest are warnings.
@@ -179,7 +218,8 @@ func judge(have topicState, want TopicSpec) (found []Finding) {
 		refuse(set("cleanup.policy", "delete"), "cleanup.policy is %s: compaction drops records, because none has a key", p)
 	}
 	if v := have.configs["unclean.leader.election.enable"]; v == "true" {
-		refuse(set("unclean.leader.election.enable", "false"), "unclean.leader.election.enable is true: it may lose acknowledged records")
+		do := set(uncleanElection, "false") + ", or on the brokers if their policy forbids that"
+		refuse(do, "unclean.leader.election.enable is true: it may lose acknowledged records")
 	}
 	if n, ok := number("max.message.bytes"); ok && n < int64(want.maxMessageBytes()) {
 		refuse(set("max.message.bytes", wanted["max.message.bytes"]), "max.message.bytes is %d, records may need %d", n, want.maxMessageBytes())

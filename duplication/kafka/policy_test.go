@@ -1,0 +1,78 @@
+package kafka
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/segmentio/kafka-go"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
+)
+
+// forbidSettings makes the broker reject a new topic that has one of the settings.
+func forbidSettings(k *embedded.Kafka, code kafka.Error, settings ...string) {
+	k.Cluster.ControlKey(int16(kmsg.CreateTopics), func(request kmsg.Request) (kmsg.Response, error, bool) {
+		k.Cluster.KeepControl()
+		topic := request.(*kmsg.CreateTopicsRequest).Topics[0]
+		for _, config := range topic.Configs {
+			if slices.Contains(settings, config.Name) {
+				response := request.ResponseKind().(*kmsg.CreateTopicsResponse)
+				response.Topics = []kmsg.CreateTopicsResponseTopic{
+					{Topic: topic.Topic, ErrorCode: int16(code), ErrorMessage: new(config.Name + " is not allowed")},
+				}
+				return response, nil, true
+			}
+		}
+		return nil, nil, false
+	})
+}
+
+// reportUncleanElection makes the broker report this effective value for every topic.
+func reportUncleanElection(k *embedded.Kafka, value string) {
+	k.Cluster.ControlKey(int16(kmsg.DescribeConfigs), func(request kmsg.Request) (kmsg.Response, error, bool) {
+		k.Cluster.KeepControl()
+		response := request.ResponseKind().(*kmsg.DescribeConfigsResponse)
+		response.Resources = []kmsg.DescribeConfigsResponseResource{{
+			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic,
+			Configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: uncleanElection, Value: &value}},
+		}}
+		return response, nil, true
+	})
+}
+
+func TestCreateTopicUnderPolicy(t *testing.T) {
+	for name, c := range map[string]struct {
+		code             kafka.Error
+		forbidden        []string
+		brokerDefault    string
+		warning, refusal string
+	}{
+		"safe default":   {kafka.PolicyViolation, []string{uncleanElection}, "false", "", ""},
+		"invalid config": {kafka.InvalidConfiguration, []string{uncleanElection}, "false", "", ""},
+		"several":        {kafka.PolicyViolation, []string{uncleanElection, "compression.type"}, "false", "", ""},
+		"unsafe default": {kafka.PolicyViolation, []string{uncleanElection}, "true", "", "may lose acknowledged records"},
+		"hidden default": {kafka.PolicyViolation, []string{uncleanElection}, "", "do not report", ""},
+		"needed setting": {
+			kafka.PolicyViolation, []string{"min.insync.replicas"}, "false", "", "min.insync.replicas is not allowed",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			k, client := fake(t, embedded.Options{})
+			forbidSettings(k, c.code, c.forbidden...)
+			reportUncleanElection(k, c.brokerDefault)
+			warnings, err := client.EnsureTopic(t.Context(), spec())
+			if (err != nil) != (c.refusal != "") || !strings.Contains(fmt.Sprint(err), c.refusal) {
+				t.Errorf("error %v, want %q", err, c.refusal)
+			}
+			if (len(warnings) > 0) != (c.warning != "") || !strings.Contains(fmt.Sprint(warnings), c.warning) {
+				t.Errorf("warnings %v, want %q", warnings, c.warning)
+			}
+			if _, err := client.EnsureTopic(t.Context(), spec()); (err != nil) != (c.refusal != "") {
+				t.Errorf("second attempt: %v", err)
+			}
+		})
+	}
+}
