@@ -32,7 +32,7 @@ func decodeFile(data []byte, f *File) (*ast.File, error) {
 	}
 	tree, err := parser.Parse(tokens, 0)
 	if err != nil {
-		return nil, err
+		return nil, yamltext.SyntaxError(err)
 	}
 	tree.Docs = slices.DeleteFunc(tree.Docs, func(d *ast.DocumentNode) bool {
 		return d.Body == nil || d.Body.Type() == ast.DirectiveType || d.Body.Type() == ast.NullType
@@ -40,7 +40,11 @@ func decodeFile(data []byte, f *File) (*ast.File, error) {
 	if len(tree.Docs) == 0 {
 		return tree, nil
 	}
-	return tree, yaml.NodeToValue(yamltext.Keep(tree.Docs[0].Body, typedKeys...), f, yaml.Strict())
+	body := tree.Docs[0].Body
+	if err := yamltext.Normalize(body, f); err != nil {
+		return nil, err
+	}
+	return tree, yaml.NodeToValue(yamltext.Keep(body, typedKeys...), f, yaml.Strict())
 }
 
 // tokenize accepts UTF-8, and UTF-16 with a byte order mark. The lexer would silently replace the
@@ -62,7 +66,7 @@ func tokenize(data []byte) (token.Tokens, error) {
 		default:
 			continue
 		}
-		return nil, &Error{Line: t.Position.Line, Column: t.Position.Column, Problem: problem}
+		return nil, &Error{Line: t.Position.Line, Column: t.Position.Column, Field: yamltext.KeyBefore(t), Problem: problem}
 	}
 	return tokens, nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/goccy/go-yaml/token"
 
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/internal/yamltext"
 )
 
 // MaxFileBytes bounds a file of links.
@@ -24,7 +25,7 @@ const MaxFileBytes = 4 << 20
 type Error struct {
 	File         string
 	Line, Column int    // from 1; 0 = the file as a whole
-	Field        string // links[2].kafka; "" when it is about syntax
+	Field        string // links[2].kafka; for a syntax error, the last key before it or ""
 	Problem      string // what is wrong and what to do
 }
 
@@ -59,6 +60,8 @@ func Parse(name string, data []byte) (_ *File, err error) {
 	c := checker{name: name, doc: doc, file: f}
 	if len(doc.Docs) > 1 {
 		c.add("", "%d YAML documents, want one", len(doc.Docs))
+		at := doc.Docs[1].Body.GetToken().Position
+		c.found[0].Line, c.found[0].Column = at.Line, at.Column
 	}
 	c.check()
 	if len(c.found) > 0 {
@@ -78,6 +81,10 @@ func syntaxError(name string, err error) error {
 	if errors.As(err, &own) {
 		own.File = name
 		return own
+	}
+	var value *yamltext.Error
+	if errors.As(err, &value) {
+		return &Error{File: name, Line: value.Line, Column: value.Column, Field: value.Key, Problem: value.Problem}
 	}
 	var at yaml.Error
 	if !errors.As(err, &at) {

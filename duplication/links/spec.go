@@ -182,10 +182,9 @@ func (s Size) MarshalYAML() (any, error) { return s.String(), nil }
 
 // UnmarshalYAML implements yaml.NodeUnmarshaler.
 func (s *Size) UnmarshalYAML(node ast.Node) error {
-	at := node.GetToken()
-	v, err := bytesize.Parse(at.Value)
+	v, err := bytesize.Parse(node.GetToken().Value)
 	if err != nil {
-		return &Error{Line: at.Position.Line, Column: at.Position.Column, Problem: err.Error()}
+		return err
 	}
 	*s = Size(v)
 	return nil

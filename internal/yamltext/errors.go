@@ -1,0 +1,59 @@
+package yamltext
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/goccy/go-yaml"
+	"github.com/goccy/go-yaml/token"
+)
+
+// Error is a problem at one place of a YAML file.
+type Error struct {
+	Line, Column int    // from 1
+	Key          string // links[2].linger; for a syntax error, the last key before it or ""
+	Problem      string
+}
+
+func (e *Error) Error() string {
+	if e.Key == "" {
+		return fmt.Sprintf("%d:%d: %s", e.Line, e.Column, e.Problem)
+	}
+	return fmt.Sprintf("%d:%d: %s: %s", e.Line, e.Column, e.Key, e.Problem)
+}
+
+func errorAt(t *token.Token, key, problem string) *Error {
+	return &Error{Line: t.Position.Line, Column: t.Position.Column, Key: key, Problem: problem}
+}
+
+// SyntaxError converts an error of the YAML parser to an *Error, if it has a position.
+func SyntaxError(err error) error {
+	var at yaml.Error
+	if !errors.As(err, &at) || at.GetToken() == nil {
+		return err
+	}
+	t := at.GetToken()
+	if isKey(t) && strings.Contains(at.GetMessage(), strconv.Quote(t.Value)) {
+		return errorAt(t, "", at.GetMessage())
+	}
+	if isKey(t) {
+		return errorAt(t, t.Value, at.GetMessage())
+	}
+	return errorAt(t, KeyBefore(t), at.GetMessage())
+}
+
+// KeyBefore returns the last key that precedes t in its file, or "".
+func KeyBefore(t *token.Token) string {
+	for t = t.Prev; t != nil; t = t.Prev {
+		if isKey(t) {
+			return t.Value
+		}
+	}
+	return ""
+}
+
+func isKey(t *token.Token) bool {
+	return t.Type == token.StringType && t.Next != nil && t.Next.Type == token.MappingValueType
+}
