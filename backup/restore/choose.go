@@ -50,6 +50,21 @@ func (s *Spec) Choose(ctx context.Context, from *store.Store, schedule string) (
 	return "", nil, fmt.Errorf("%w %s: see pegasus backup ls %s", ErrNoSource, s.Source, from)
 }
 
+// SetLatest sets AtMicros to the end of the source table's log archive.
+func (s *Spec) SetLatest(ctx context.Context, from *store.Store) error {
+	ids, err := from.Backups(ctx)
+	if err != nil {
+		return err
+	}
+	named, err := s.named(ctx, from, ids)
+	if err != nil {
+		return err
+	}
+	at, err := archive.Latest(ctx, from, named.SourceIn)
+	s.AtMicros = uint64(at)
+	return err
+}
+
 // named returns the spec with a Source: the table of the new one's name, or the only one in the whole folder. That it is the only one in some backup does
 // not do, since tables may be backed up one by one.
 func (s *Spec) named(ctx context.Context, from *store.Store, ids []manifest.ID) (*Spec, error) {

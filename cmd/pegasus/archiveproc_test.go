@@ -87,6 +87,13 @@ func TestArchiveWithProcesses(t *testing.T) {
 		t.Log("report:\n" + stdout.String())
 		return nil
 	})
+	for _, flag := range []string{"--at", "--exact"} {
+		var plan restore.RestorePlan
+		text := pegasus(app.ExitOK, "restore start --table back --source users --dry-run -o json --from "+folder+" "+flag+" latest")
+		if err := json.Unmarshal([]byte(text), &plan); err != nil || plan.At.Before(written) {
+			t.Errorf("%s latest is before the last write at %s: %s, %v", flag, written, text, err)
+		}
+	}
 	write(0, 150, "")
 	write(150, 450, "wrong")
 	began := time.Now()

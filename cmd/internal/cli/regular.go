@@ -2,12 +2,13 @@ package cli
 
 import (
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/timeflag"
+	"github.com/pegasuskv/pegasus/internal/timetext"
 )
 
 // synonyms are interchangeable command names: a command with one name of a set has them all.
@@ -23,6 +24,8 @@ func makeRegular(a *app.App, cmd *cobra.Command) {
 		}
 	}
 	flags := cmd.Flags()
+	timeflag.Extend(flags)
+	timeflag.Extend(cmd.PersistentFlags())
 	aliasFlag(flags, "table", "tables")
 	aliasFlag(flags, "tables", "table")
 	if reason := aliasFlag(flags, "why", "reason"); reason != nil { // help prefers --reason
@@ -66,7 +69,7 @@ func (w waitTimeout) Type() string   { return "duration" }
 func (w waitTimeout) String() string { return "0" }
 
 func (w waitTimeout) Set(text string) (err error) {
-	if w.a.WaitTimeout, err = time.ParseDuration(text); err != nil || w.a.WaitTimeout <= 0 {
+	if w.a.WaitTimeout, err = timetext.Duration(text); err != nil || w.a.WaitTimeout <= 0 {
 		return app.Usagef("want a positive duration, such as 90s or 12h")
 	}
 	switch wait := w.flags.Lookup("wait"); {

@@ -2,6 +2,7 @@ package config
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +11,8 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
+
+	"github.com/pegasuskv/pegasus/internal/yamltext"
 )
 
 // file is a YAML file that was read: its values, and the line that each key stands on.
@@ -44,10 +47,14 @@ func (f *file) parse(raw []byte) error {
 	raw = bytes.ReplaceAll(raw, []byte("\r\n"), []byte("\n"))
 	doc, err := parser.ParseBytes(raw, 0)
 	if err != nil {
-		return fmt.Errorf("%s%s: %w", f.path, invisibleCause(raw), err)
+		return fmt.Errorf("%s:%w%s", f.path, yamltext.SyntaxError(err), invisibleCause(raw))
 	}
 	if len(doc.Docs) > 1 {
-		return fmt.Errorf("%s: contains %d YAML documents, want one", f.path, len(doc.Docs))
+		line := 1
+		if start := cmp.Or(doc.Docs[1].Start, doc.Docs[0].End); start != nil {
+			line = start.Position.Line
+		}
+		return fmt.Errorf("%s:%d: contains %d YAML documents, want one", f.path, line, len(doc.Docs))
 	}
 	if len(doc.Docs) == 0 || doc.Docs[0].Body == nil {
 		return nil // nothing but comments

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/viper"
 
 	"github.com/pegasuskv/pegasus/core/bytesize"
+	"github.com/pegasuskv/pegasus/internal/timetext"
 )
 
 // EnvPrefix starts the environment variable of every key.
@@ -210,11 +211,7 @@ func decodeDuration(given any) (any, error) {
 	if !ok {
 		s = fmt.Sprint(given)
 	}
-	d, err := time.ParseDuration(s)
-	if err != nil {
-		return nil, fmt.Errorf("%q is not a duration: write a number with its unit, such as 250ms, 10s or 1h30m", s)
-	}
-	return d, nil
+	return timetext.Duration(s)
 }
 
 // splitList makes a list of the comma separated form that the environment and flags use.

@@ -80,12 +80,8 @@ var negativeNumber = regexp.MustCompile(`^unknown shorthand flag: '\d'`)
 // FlagError says in the words of this program what the parser of flags found wrong.
 func FlagError(err error) error {
 	text := err.Error()
-	switch {
-	case negativeNumber.MatchString(text):
+	if negativeNumber.MatchString(text) {
 		text += ": write -- before a negative number"
-	case strings.Contains(text, "time: "):
-		text, _, _ = strings.Cut(text, ": time: ")
-		text += ": want a number with its unit, such as 90s or 24h"
 	}
 	return usagef("%s", text)
 }

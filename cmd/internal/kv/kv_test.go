@@ -124,7 +124,7 @@ func TestMistakes(t *testing.T) {
 		{"cas a b c --if equal", `--if "equal" is not one of`},
 		{"put a b c", "unknown command put, did you mean set?"},
 		{"incr a b -5", "write -- before a negative number"},
-		{"set a b c --ttl 60", "want a number with its unit"},
+		{"set a b c --ttl 60", "write a number with its unit"},
 		{"scan --limit -1", "--limit -1 is negative"},
 		{"cas a b c --if int_less", "--operand"},
 		{"cas a b c --if exist --operand x", "--operand"},

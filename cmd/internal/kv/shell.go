@@ -14,6 +14,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
+	"github.com/pegasuskv/pegasus/cmd/internal/timeflag"
 )
 
 // Session is an interactive session: the table it uses, and what its lines do.
@@ -116,6 +117,7 @@ func (c *Command) newFlags() *pflag.FlagSet {
 	flags.SetOutput(io.Discard)
 	flags.Usage = func() {}
 	c.AddFlags(flags)
+	timeflag.Extend(flags)
 	return flags
 }
 

@@ -2,19 +2,18 @@ package app
 
 import (
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/timetext"
 )
 
 // ParseTime reads the value of a flag that takes a time, or how long ago that was.
 func ParseTime(flag, at string) (time.Time, error) {
-	t, err := time.Parse(time.RFC3339Nano, at)
-	if err != nil { // as stamp prints it
-		t, err = time.ParseInLocation(time.DateTime, at, time.Local)
+	t, err := timetext.Time(at, timetext.Options{Zone: time.Local, Now: time.Now()})
+	if err != nil {
+		return t, Usagef("%s: %v", flag, err)
 	}
-	if ago, agoErr := time.ParseDuration(at); agoErr == nil && ago >= 0 {
-		t, err = time.Now().Add(-ago), nil
-	}
-	if err != nil || t.UnixMicro() <= 0 {
-		return t, Usagef("%s %s: want a time such as 2026-12-01T10:14:59Z or \"2026-12-01 10:14:59\" (%s), or an age such as 10m", flag, at, time.Now().Format("MST"))
+	if t.UnixMicro() <= 0 {
+		return t, Usagef("%s %s: want a time after 1970", flag, at)
 	}
 	return t, nil
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/timetext"
 )
 
 // Command returns `pegasus restore`.
@@ -121,6 +122,9 @@ restore cancel. See docs/guides/restore.md.`,
 			if err := resolveBackup(ctx, a, &spec, backup); err != nil {
 				return err
 			}
+			if err := at.resolveLatest(ctx, a, &spec); err != nil {
+				return err
+			}
 			if spec.AtMicros == 0 && backup == "" {
 				a.NoteUnusedLog(ctx, c, &spec)
 			}
@@ -147,7 +151,7 @@ restore cancel. See docs/guides/restore.md.`,
 type moment struct{ at, exact string }
 
 func (m *moment) flags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&m.at, "at", "", "restore to the last consistent cut up to `TIME`: 2026-12-01T10:14:59Z, local \"2026-12-01 10:14:59\", or an age such as 10m")
+	cmd.Flags().StringVar(&m.at, "at", "", "restore to the last consistent cut up to `TIME`: 2026-12-01T10:14:59Z, local \"2026-12-01 10:14:59\", an age such as 10m or 7d, or latest")
 	cmd.Flags().StringVar(&m.exact, "exact", "", "restore to exactly `TIME`; partitions can differ by the clock skew of their leaders")
 }
 
@@ -166,12 +170,29 @@ func (m *moment) set(spec *restore.Spec, backup string) error {
 	if backup != "" {
 		return app.Usagef("specify %s or --backup, not both: a point in time uses the newest backup before it", flag)
 	}
+	if timetext.IsLatest(at) { // see resolveLatest
+		return nil
+	}
 	t, err := app.ParseTime(flag, at)
 	if err != nil {
 		return err
 	}
 	spec.AtMicros = uint64(t.UnixMicro())
 	return nil
+}
+
+// resolveLatest replaces "latest" by the end of the log archive, so that the job has a fixed time.
+func (m *moment) resolveLatest(ctx context.Context, a *app.App, spec *restore.Spec) error {
+	if !timetext.IsLatest(m.at) && !timetext.IsLatest(m.exact) {
+		return nil
+	}
+	return a.WithBackups(ctx, spec.From, func(s *store.Store) error {
+		err := spec.SetLatest(ctx, s)
+		if errors.Is(err, restore.ErrNoSource) {
+			return app.Preconditionf("%v", err)
+		}
+		return err
+	})
 }
 
 // resolveBackup puts the whole ID into the spec. Only a word that is none needs the folder: the nodes may reach it where this machine does not.
@@ -343,6 +364,9 @@ docs/runbooks/bad-write.md.`,
 				return err
 			}
 			if err := resolveBackup(ctx, a, &spec, backup); err != nil {
+				return err
+			}
+			if err := at.resolveLatest(ctx, a, &spec); err != nil {
 				return err
 			}
 			return a.WithBackups(ctx, spec.From, func(s *store.Store) error {

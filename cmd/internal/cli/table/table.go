@@ -166,6 +166,10 @@ func parseEnvs(pairs []string) (map[string]string, error) {
 		if !ok || name == "" {
 			return nil, app.Usagef("%q is not NAME=VALUE", pair)
 		}
+		value, err := storedEnv(name, value)
+		if err != nil {
+			return nil, app.Preconditionf("%s: %v", name, err) // as when the cluster refuses a value
+		}
 		envs[name] = value
 	}
 	return envs, nil
