@@ -1,5 +1,5 @@
-// Package remote opens remote storage by URL, for commands and nodes: file:///PATH or
-// hdfs://HOST:PORT/PATH.
+// Package remote opens remote storage by URL, for commands and nodes: file:///PATH,
+// hdfs://HOST:PORT/PATH or viewfs://TABLE/PATH.
 package remote
 
 import (

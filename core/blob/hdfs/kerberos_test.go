@@ -28,7 +28,10 @@ func TestKerberos(t *testing.T) {
 	kdc := services.RunKDC(t, user, "stranger")
 	secure := services.RunHDFS(t, services.HDFSOptions{KDC: kdc})
 	t.Logf("report: a KDC and a secured HDFS were ready after %v", time.Since(start).Round(100*time.Millisecond))
-	t.Setenv("KRB5_CONFIG", kdc.Config)
+	included := writeTree(t, map[string]string{
+		"krb5.conf": "includedir conf.d\n[realms]\nOTHER = {\n}\n", "conf.d/site.conf": "include " + kdc.Config,
+	})
+	t.Setenv("KRB5_CONFIG", filepath.Join(included, "krb5.conf"))
 
 	// The superuser makes a folder for the user.
 	admin := Options{URL: "hdfs:///backups", ConfDir: secure.ConfDir, Kerberos: Kerberos{Principal: services.NameNodePrincipal + "@" + services.Realm, Keytab: kdc.Keytab}}
@@ -47,7 +50,7 @@ func TestKerberos(t *testing.T) {
 	writeCredentialCache(t, cache, kdc, user)
 	for name, login := range map[string]Kerberos{
 		"keytab":           {Principal: principal, Keytab: kdc.Keytab},
-		"credential cache": {CredentialCache: cache},
+		"credential cache": {CredentialCache: "FILE:" + cache},
 	} {
 		opts := Options{URL: "hdfs:///backups", ConfDir: secure.ConfDir, Kerberos: login, CallTimeout: 10 * time.Second, RetryFor: time.Minute, BlockBytes: 1 << 20}
 		s, err := Open(t.Context(), opts)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"net"
 	"os"
@@ -15,9 +14,7 @@ import (
 	"time"
 
 	"github.com/colinmarc/hdfs/v2"
-	"github.com/colinmarc/hdfs/v2/hadoopconf"
 	krb "github.com/jcmturner/gokrb5/v8/client"
-	krbconfig "github.com/jcmturner/gokrb5/v8/config"
 	"github.com/jcmturner/gokrb5/v8/credentials"
 	"github.com/jcmturner/gokrb5/v8/keytab"
 )
@@ -26,6 +23,7 @@ import (
 type Options struct {
 	// URL is the folder: hdfs://HOST:PORT/PATH, with several NameNodes as hdfs://HOST:PORT,HOST:PORT/PATH; with a ConfDir also
 	// hdfs://NAMESERVICE/PATH, and hdfs:///PATH for its fs.defaultFS. The port is 8020 if none is given. It is made if missing.
+	// viewfs://TABLE/PATH and viewfs:///PATH are resolved with the mount tables of ConfDir.
 	URL string
 	// MustExist makes a folder that is missing an error, fs.ErrNotExist.
 	MustExist bool
@@ -64,6 +62,8 @@ type Kerberos struct {
 func (k Kerberos) used() bool { return k.Keytab != "" || k.CredentialCache != "" }
 
 const (
+	hdfsScheme         = "hdfs://"
+	viewfsScheme       = "viewfs://"
 	defaultPort        = "8020"
 	defaultCallTimeout = 30 * time.Second
 	defaultRetryFor    = 2 * time.Minute
@@ -90,15 +90,20 @@ func (o Options) resolve() (resolved, error) {
 	if err != nil {
 		return r, err
 	}
-	r.client = hdfs.ClientOptionsFromConf(conf)
+	if strings.HasPrefix(o.URL, viewfsScheme) {
+		r.shown = viewfsScheme + authority + root
+		if authority, root, err = resolveView(authority, root, conf); err != nil {
+			return r, fmt.Errorf("%s: %w", r.shown, err)
+		}
+	}
+	if r.client, err = conf.clientOptions(o.Kerberos.used() && o.Kerberos.ServicePrincipal == ""); err != nil {
+		return r, err
+	}
 	secured := r.client.KerberosClient != nil
 	r.client.KerberosClient = nil // set at each login
 	addresses, addressErr := namenodes(authority, conf)
 	r.client.Addresses, r.root = addresses, root
-	r.shown = "hdfs://" + authority + root
-	if authority == "" {
-		r.shown = "hdfs://" + strings.Join(addresses, ",") + root
-	}
+	r.shown = cmp.Or(r.shown, hdfsScheme+cmp.Or(authority, strings.Join(addresses, ","))+root)
 	r.User = cmp.Or(who, o.User, os.Getenv("HADOOP_USER_NAME"), osUser())
 	r.client.User = r.User
 	if r.Kerberos.ServicePrincipal != "" {
@@ -158,12 +163,12 @@ func (k Kerberos) login() (*krb.Client, error) {
 	if !k.used() {
 		return nil, nil
 	}
-	config, err := krbconfig.Load(k.Config)
+	config, err := loadKerberosConfig(k.Config)
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", k.Config, err)
 	}
 	if k.CredentialCache != "" {
-		cache, err := credentials.LoadCCache(k.CredentialCache)
+		cache, err := credentials.LoadCCache(strings.TrimPrefix(k.CredentialCache, "FILE:"))
 		if err != nil {
 			return nil, fmt.Errorf("read the credential cache %s: %w", k.CredentialCache, err)
 		}
@@ -173,7 +178,7 @@ func (k Kerberos) login() (*krb.Client, error) {
 		}
 		return client, nil
 	}
-	table, err := keytab.Load(k.Keytab)
+	table, err := keytab.Load(strings.TrimPrefix(k.Keytab, "FILE:"))
 	if err != nil {
 		return nil, fmt.Errorf("read the keytab %s: %w", k.Keytab, err)
 	}
@@ -186,15 +191,22 @@ func (k Kerberos) login() (*krb.Client, error) {
 }
 
 // fileDefaults takes what the configuration says of new files, where the options say nothing.
-func (r *resolved) fileDefaults(conf hadoopconf.HadoopConf) error {
-	var err error
-	if value := conf["dfs.replication"]; value != "" && r.Replication == 0 {
-		if r.Replication, err = strconv.Atoi(value); err != nil {
+func (r *resolved) fileDefaults(c conf) error {
+	if r.Replication == 0 {
+		value, err := c.get("dfs.replication")
+		if value != "" {
+			r.Replication, err = strconv.Atoi(value)
+		}
+		if err != nil {
 			return fmt.Errorf("dfs.replication in %s: %w", r.ConfDir, err)
 		}
 	}
-	if value := conf["dfs.blocksize"]; value != "" && r.BlockBytes == 0 {
-		if r.BlockBytes, err = parseBytes(value); err != nil {
+	if r.BlockBytes == 0 {
+		value, err := c.get("dfs.blocksize")
+		if value != "" {
+			r.BlockBytes, err = parseBytes(value)
+		}
+		if err != nil {
 			return fmt.Errorf("dfs.blocksize in %s: %w", r.ConfDir, err)
 		}
 	}
@@ -216,9 +228,12 @@ func parseBytes(text string) (int64, error) {
 	return n << shift, nil
 }
 
-// splitURL takes hdfs://USER@AUTHORITY/PATH apart. net/url refuses several hosts with ports.
+// splitURL takes SCHEME://USER@AUTHORITY/PATH apart. net/url refuses several hosts with ports.
 func splitURL(address string) (who, authority, root string, err error) {
-	rest, ok := strings.CutPrefix(address, "hdfs://")
+	rest, ok := strings.CutPrefix(address, hdfsScheme)
+	if !ok {
+		rest, ok = strings.CutPrefix(address, viewfsScheme)
+	}
 	if !ok {
 		return "", "", "", fmt.Errorf("storage URL %q: use hdfs://HOST:PORT/PATH", address)
 	}
@@ -236,86 +251,6 @@ func splitURL(address string) (who, authority, root string, err error) {
 		return "", "", "", fmt.Errorf("storage URL %q: name a folder, not the root of HDFS", address)
 	}
 	return who, authority, root, nil
-}
-
-// namenodes finds the addresses of the NameNodes that an authority stands for: itself, or those of one nameservice. The library
-// would take those of all nameservices in the configuration, as if they were one cluster.
-func namenodes(authority string, conf hadoopconf.HadoopConf) ([]string, error) {
-	if authority == "" {
-		_, rest, ok := strings.Cut(cmp.Or(conf["fs.defaultFS"], conf["fs.default.name"]), "hdfs://")
-		if !ok {
-			return nil, errors.New("the URL names no NameNode, and no configuration directory has fs.defaultFS with an hdfs:// address")
-		}
-		authority, _, _ = strings.Cut(rest, "/")
-	}
-	if ids := conf["dfs.ha.namenodes."+authority]; ids != "" {
-		var addresses []string
-		for id := range strings.SplitSeq(ids, ",") {
-			key := "dfs.namenode.rpc-address." + authority + "." + strings.TrimSpace(id)
-			if conf[key] == "" {
-				return nil, fmt.Errorf("the configuration directory has no %s", key)
-			}
-			addresses = append(addresses, withPort(conf[key]))
-		}
-		return addresses, nil
-	}
-	var addresses []string
-	for address := range strings.SplitSeq(authority, ",") {
-		address = withPort(strings.TrimSpace(address))
-		if host, _, err := net.SplitHostPort(address); err != nil || host == "" {
-			return nil, fmt.Errorf("NameNode %q: use HOST:PORT, or a nameservice of the configuration directory", address)
-		}
-		addresses = append(addresses, address)
-	}
-	return addresses, nil
-}
-
-func withPort(address string) string {
-	if _, _, err := net.SplitHostPort(address); err != nil && strings.Contains(err.Error(), "missing port") {
-		return net.JoinHostPort(strings.Trim(address, "[]"), defaultPort)
-	}
-	return address
-}
-
-// loadConf reads a configuration directory, and replaces ${name} in values as Hadoop does; the library takes them as they stand.
-func loadConf(dir string) (hadoopconf.HadoopConf, error) {
-	if dir == "" {
-		return hadoopconf.HadoopConf{}, nil
-	}
-	conf, err := hadoopconf.Load(dir)
-	if err != nil {
-		return nil, fmt.Errorf("read the Hadoop configuration directory %s: %w", dir, err)
-	}
-	if conf == nil {
-		return nil, fmt.Errorf("the Hadoop configuration directory %s has neither core-site.xml nor hdfs-site.xml: %w", dir, fs.ErrNotExist)
-	}
-	for name, value := range conf {
-		conf[name] = strings.TrimSpace(value)
-	}
-	for name, value := range conf {
-		conf[name] = expand(value, conf)
-	}
-	return conf, nil
-}
-
-// expand replaces ${name} by the value of that name, which may hold further ones; unknown names stay, as with Hadoop.
-func expand(value string, conf hadoopconf.HadoopConf) string {
-	for range 20 { // Hadoop's own bound
-		start := strings.Index(value, "${")
-		if start < 0 {
-			return value
-		}
-		length := strings.Index(value[start:], "}")
-		if length < 0 {
-			return value
-		}
-		replacement, ok := conf[value[start+2:start+length]]
-		if !ok {
-			return value
-		}
-		value = value[:start] + replacement + value[start+length+1:]
-	}
-	return value
 }
 
 func osUser() string {
