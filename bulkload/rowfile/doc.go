@@ -1,7 +1,11 @@
 // Package rowfile reads the rows of a bulk load from CSV, JSON Lines and Parquet files.
 //
-// It does not guess where two readings are possible. It follows what a file declares: a byte-order
-// mark, a "sep=;" line, the separator with which the header has the wanted columns. A row that
-// cannot be read is reported with its line and the reason. An error that puts several rows in
-// doubt, such as an unclosed quote or a missing column, ends the read.
+// It follows what a file declares or proves: its compression, a byte order mark, the separator with
+// which the header has the wanted columns, the only quoting rules under which its rows parse, the
+// unit of a Parquet duration, and the NAME=VALUE folders in its path. Where a file has two readings,
+// the error or warning names the option that chooses one. Columns that are not loaded are named.
+//
+// A row that cannot be read is reported with its line and the reason. An error that puts several
+// rows in doubt, such as an unclosed quote or a missing column, ends the read. Such an error can
+// come at the end of a file, so callers must not commit to any row before io.EOF.
 package rowfile

@@ -1,104 +1,197 @@
 package rowfile
 
 import (
-	"bufio"
 	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
+	"iter"
+	"maps"
+	"slices"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/pegasuskv/pegasus/bulkload/set"
 )
+
+// maxCachedNames bounds the member names whose matches a jsonReader remembers.
+const maxCachedNames = 1024
 
 // jsonReader reads one JSON object per line.
 type jsonReader struct {
-	io.Closer
-	from  *bufio.Reader
-	names [fieldCount]string
-	named [fieldCount]bool // by the options: then it must not be missing
+	in    *input
+	text  *window
+	names map[string]*jsonName // by their text between the quotes
 	at    int64
-	long  []byte // a line that is longer than the reader's buffer
 }
 
-func newJSONReader(f io.Closer, text *bufio.Reader, opts Options) (*jsonReader, error) {
-	start, err := text.Peek(1)
-	if err != nil && err != io.EOF {
-		return nil, err
-	}
-	if bytes.HasPrefix(start, []byte("[")) {
+type jsonName struct {
+	text    string
+	matches [fieldCount]match
+}
+
+func newJSONReader(in *input, text *window) (*jsonReader, error) {
+	if bytes.HasPrefix(bytes.TrimSpace(text.data), []byte("[")) {
 		return nil, errors.New("the file is one JSON array: want one object per line (jq -c '.[]' converts it)")
 	}
-	r := &jsonReader{Closer: f, from: text, names: Fields}
-	for field, c := range opts.Columns {
-		if c.Name != "" {
-			r.names[field], r.named[field] = c.Name, true
-		}
-	}
-	return r, nil
+	return &jsonReader{in: in, text: text, names: map[string]*jsonName{}}, nil
 }
 
-func (r *jsonReader) line() int64 { return r.at }
-
-// nextLine returns a line without its end; the last one may have none.
-func (r *jsonReader) nextLine() ([]byte, error) {
-	r.at++
-	line, err := r.from.ReadSlice('\n')
-	if err == bufio.ErrBufferFull {
-		r.long = r.long[:0]
-		for err == bufio.ErrBufferFull {
-			if r.long = append(r.long, line...); len(r.long) > 2*set.MaxRowBytes {
-				return nil, fmt.Errorf("line %d has more than %d bytes: want one object per line", r.at, 2*set.MaxRowBytes)
-			}
-			line, err = r.from.ReadSlice('\n')
-		}
-		r.long = append(r.long, line...)
-		line = r.long
-	}
-	if err == io.EOF && len(line) > 0 {
-		err = nil
-	}
-	return bytes.TrimSpace(line), err
-}
+func (r *jsonReader) line() int64      { return r.at }
+func (r *jsonReader) dialect() string  { return "" }
+func (r *jsonReader) unsettled() error { return nil }
 
 func (r *jsonReader) read(got *fields) error {
 	for {
-		line, err := r.nextLine()
+		r.at++
+		line, err := r.text.line(r.at)
 		if err != nil {
 			return err
 		}
-		if len(line) == 0 {
+		if line = bytes.TrimSpace(bytes.TrimPrefix(line, []byte(byteOrderMark))); len(line) == 0 {
 			continue
 		}
 		if err := r.object(line, got); err != nil {
 			return &BadRow{Line: r.at, Reason: err.Error(), Text: fmt.Sprintf("%.200q", line)}
 		}
+		if r.at == 1 && len(bytes.TrimSpace(r.text.data)) == 0 && isTableOfColumns(got) {
+			return errors.New("the file is one object of columns: want one object per row " +
+				`(in pandas, to_json(orient="records", lines=True))`)
+		}
 		return nil
 	}
+}
+
+// isTableOfColumns recognizes what pandas writes by default: each column is an object with the same keys.
+func isTableOfColumns(got *fields) bool {
+	var hashKeys, values map[string]json.RawMessage
+	return json.Unmarshal(got.value(int(HashKey)), &hashKeys) == nil && json.Unmarshal(got.value(int(Value)), &values) == nil &&
+		len(values) > 0 && slices.Equal(slices.Sorted(maps.Keys(hashKeys)), slices.Sorted(maps.Keys(values)))
 }
 
 func (r *jsonReader) object(line []byte, got *fields) error {
 	if !utf8.Valid(line) {
 		return errors.New("it is not UTF-8")
 	}
-	var object map[string]json.RawMessage
-	if err := json.Unmarshal(line, &object); err != nil {
-		return fmt.Errorf("it is not a JSON object: %w", err)
+	if line[0] != '{' || !json.Valid(line) {
+		return notAnObject(line)
 	}
-	for field, name := range r.names {
-		raw, ok := object[name]
-		if !ok && (r.named[field] || Field(field) == HashKey || Field(field) == Value) {
-			return fmt.Errorf("it has no %q", name)
-		}
-		text, err := textOf(raw)
+	var values [fieldCount][]byte
+	var names [fieldCount]*jsonName
+	for quoted, value := range members(line) {
+		name, err := r.name(quoted)
 		if err != nil {
-			return fmt.Errorf("%q: %w", name, err)
+			return err
 		}
-		got.text[field], got.present[field] = text, text != nil
+		for field, m := range name.matches {
+			if m != noMatch && (names[field] == nil || r.prefer(name, names[field], field)) {
+				names[field], values[field] = name, value
+			}
+		}
+	}
+	for field, name := range names {
+		got.given[field], got.present[field] = name != nil, false
+		if name == nil {
+			// Spark omits nulls. Files.Next checks that some row had an expiry column that was asked for.
+			if r.in.needs(field) && Field(field) < TTL {
+				return fmt.Errorf("it has no %q: choose a member with --column %s=NAME", r.in.opts.nameOf(field), Fields[field])
+			}
+			continue
+		}
+		text, err := textOf(values[field])
+		if err != nil {
+			return fmt.Errorf("%q: %w", name.text, err)
+		}
+		r.in.Columns[field], got.text[field], got.present[field] = name.text, text, text != nil
 	}
 	return nil
+}
+
+func notAnObject(line []byte) error {
+	if bytes.Contains(line, []byte("}\r{")) {
+		return errCarriageReturns
+	}
+	if string(line) == "{" {
+		return errors.New("it is not a JSON object: want one object per line (jq -c . converts an indented file)")
+	}
+	if err := json.Unmarshal(line, new(json.RawMessage)); err != nil {
+		return fmt.Errorf("it is not a JSON object: %w", err)
+	}
+	return errors.New("it is not a JSON object")
+}
+
+// prefer chooses between two members of one object that match a field: the better match, or else the later.
+func (r *jsonReader) prefer(later, earlier *jsonName, field int) bool {
+	switch a, b := later.matches[field], earlier.matches[field]; {
+	case a < b:
+		r.in.leaveUnused(later.text)
+		return false
+	case a > b:
+		r.in.leaveUnused(earlier.text)
+	default:
+		r.in.warn("twice", "line %d has both %q and %q, and the last was loaded", r.at, earlier.text, later.text)
+	}
+	return true
+}
+
+func (r *jsonReader) name(quoted []byte) (*jsonName, error) {
+	if name, ok := r.names[string(quoted)]; ok {
+		return name, nil
+	}
+	name := &jsonName{}
+	if err := json.Unmarshal(quoted, &name.text); err != nil {
+		return nil, err
+	}
+	if name.matches = r.in.opts.matches(name.text); name.matches == [fieldCount]match{} {
+		r.in.leaveUnused(fmt.Sprintf("%.200s", name.text))
+	}
+	if len(r.names) < maxCachedNames && len(quoted) < 1<<10 {
+		r.names[string(quoted)] = name
+	}
+	return name, nil
+}
+
+// members yields the quoted names and the values of a valid JSON object, in order and without copying.
+func members(object []byte) iter.Seq2[[]byte, []byte] {
+	return func(yield func(name, value []byte) bool) {
+		var name []byte
+		depth, valueAt := 0, 0
+		for i := 1; i < len(object); i++ {
+			switch c := object[i]; {
+			case c == '"':
+				end := closingQuote(object, i)
+				if name == nil {
+					name = object[i : end+1]
+				}
+				i = end
+			case c == '{' || c == '[':
+				depth++
+			case depth > 0:
+				if c == '}' || c == ']' {
+					depth--
+				}
+			case c == ':':
+				valueAt = i + 1
+			case (c == ',' || c == '}') && name != nil:
+				if !yield(name, bytes.TrimSpace(object[valueAt:i])) {
+					return
+				}
+				name = nil
+			}
+		}
+	}
+}
+
+// closingQuote returns the end of the valid JSON string that starts at text[open].
+func closingQuote(text []byte, open int) int {
+	for end := open; ; {
+		end += 1 + bytes.IndexByte(text[end+1:], '"')
+		backslashes := 0
+		for text[end-1-backslashes] == '\\' {
+			backslashes++
+		}
+		if backslashes%2 == 0 {
+			return end
+		}
+	}
 }
 
 // textOf is a JSON string's text, and any other value as it is written. nil for null.

@@ -6,14 +6,30 @@ import (
 	"io"
 
 	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/compress"
 )
 
 // readBytes are read of a column at a time: each read of a remote file takes a round trip.
 const readBytes = 1 << 20
 
+const parquetMagic = "PAR1"
+
+// emptyAware accepts a page without data. In format version 2, Spark writes a page of only nulls
+// with zero bytes and marks it as compressed, which these codecs would reject.
+type emptyAware struct{ compress.Codec }
+
+func (c emptyAware) Decode(dst, src []byte) ([]byte, error) {
+	if len(src) == 0 {
+		return dst[:0], nil
+	}
+	return c.Codec.Decode(dst, src)
+}
+
+var parquetCodecs = parquet.FileCompressionCodecs(emptyAware{&parquet.Snappy}, emptyAware{&parquet.Gzip},
+	emptyAware{&parquet.Brotli}, emptyAware{&parquet.Zstd}, emptyAware{&parquet.Lz4Raw})
+
 // parquetReader reads the wanted columns of a Parquet file, row group by row group.
 type parquetReader struct {
-	file    File
 	told    func(int64)
 	groups  []parquet.RowGroup // those that are still to be read
 	perRow  int64              // bytes of the file for each row, for the progress
@@ -34,42 +50,37 @@ type parquetColumn struct {
 	to     int
 }
 
-func openParquet(name string, opts Options) (_ reader, err error) {
-	f, err := opts.Open(name)
-	if err != nil {
-		return nil, err
-	}
+func openParquet(in *input, f File) (_ reader, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = damaged(p)
-		}
-		if err != nil {
-			err = errors.Join(err, f.Close())
 		}
 	}()
 	size, err := f.Size()
 	if err != nil {
 		return nil, err
 	}
-	file, err := parquet.OpenFile(f, size, parquet.SkipBloomFilters(true), parquet.SkipPageIndex(true), parquet.ReadBufferSize(readBytes))
+	file, err := parquet.OpenFile(f, size, parquet.SkipBloomFilters(true), parquet.SkipPageIndex(true),
+		parquet.ReadBufferSize(readBytes), parquetCodecs)
 	if err != nil {
 		return nil, fmt.Errorf("it is not a Parquet file, or is truncated: %w", err)
 	}
-	r := &parquetReader{file: f, told: opts.Read, groups: file.RowGroups(), perRow: size / max(file.NumRows(), 1)}
-	return r, r.find(file.Root().Columns(), opts)
+	r := &parquetReader{told: in.opts.Read, groups: file.RowGroups(), perRow: size / max(file.NumRows(), 1)}
+	return r, r.find(in, file)
 }
 
 // find chooses the columns.
-func (r *parquetReader) find(columns []*parquet.Column, opts Options) error {
+func (r *parquetReader) find(in *input, file *parquet.File) error {
+	columns := file.Root().Columns()
 	names := make([]string, len(columns))
 	for i, c := range columns {
 		names[i] = c.Name()
 	}
-	opts.NoHeader, opts.Spaces = false, Keep // the columns have names
-	found, err := findColumns(names, opts)
+	found, err := in.findColumns(names)
 	if err != nil {
 		return err
 	}
+	in.useColumns(names, found)
 	for field, i := range found {
 		if i < 0 {
 			continue
@@ -78,7 +89,7 @@ func (r *parquetReader) find(columns []*parquet.Column, opts Options) error {
 		if !c.Leaf() || c.Repeated() {
 			return fmt.Errorf("column %q is a group or a list: want one value in each row", c.Name())
 		}
-		text, err := textOfType(c.Type())
+		text, err := textOfColumn(in, file, c, Field(field))
 		if err != nil {
 			return fmt.Errorf("column %q: %w", c.Name(), err)
 		}
@@ -87,7 +98,30 @@ func (r *parquetReader) find(columns []*parquet.Column, opts Options) error {
 	return nil
 }
 
-func (r *parquetReader) line() int64 { return r.at }
+// textOfColumn is textOfType, except for durations, whose treatment depends on the field.
+func textOfColumn(in *input, file *parquet.File, c *parquet.Column, field Field) (valueText, error) {
+	unit, err := unitOfColumn(file, c)
+	switch {
+	case field < TTL:
+		if unit != "" {
+			in.warn("duration", "column %q holds durations, which were loaded as plain numbers of %s: "+
+				"cast it to a string or an integer to choose the text", c.Name(), unit)
+		}
+	case err != nil:
+		return nil, err
+	case field == TTL:
+		if text := ttlText(c.Type(), unit); text != nil {
+			return text, nil
+		}
+	case unit != "":
+		return nil, fmt.Errorf("it holds durations, not times: use --column ttl=%s", c.Name())
+	}
+	return textOfType(c.Type())
+}
+
+func (r *parquetReader) line() int64      { return r.at }
+func (r *parquetReader) dialect() string  { return "" }
+func (r *parquetReader) unsettled() error { return nil }
 
 // damaged is the error for what the library panics at: bytes that nobody wrote in good faith.
 func damaged(p any) error { return fmt.Errorf("the file is damaged: %v", p) }
@@ -113,7 +147,7 @@ func (r *parquetReader) read(got *fields) (err error) {
 		r.told(r.perRow)
 	}
 	for field, c := range r.columns {
-		got.present[field] = false
+		got.given[field], got.present[field] = c != nil, false
 		if c == nil {
 			continue
 		}
@@ -192,5 +226,5 @@ func (r *parquetReader) Close() error {
 			all = errors.Join(all, c.close())
 		}
 	}
-	return errors.Join(all, r.file.Close())
+	return all
 }

@@ -7,11 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -39,7 +37,7 @@ var Fields = [fieldCount]string{"hash_key", "sort_key", "value", "ttl", "expires
 // Encoding says how a column holds bytes.
 type Encoding string
 
-// The encodings. UTF8 takes valid text only, Raw whatever is there; but CSV has lost the carriage returns of line ends within quotes.
+// The encodings. UTF8 takes valid text only, Raw whatever is there.
 const (
 	UTF8   Encoding = "utf8"
 	Raw    Encoding = "raw"
@@ -65,8 +63,34 @@ const (
 	Trim Spaces = "trim"
 )
 
+// NoQuote, as Options.Quote, says that fields are never quoted.
+const NoQuote rune = -1
+
+// Escape says what a backslash means in CSV.
+type Escape string
+
+// The escapes. "" detects them, and refuses a file that is ambiguous.
+const (
+	// NoEscape makes it an ordinary character. A quote inside quotes is doubled, as in RFC 4180.
+	NoEscape Escape = "none"
+	// Backslash reads \" and \\ inside quotes. With NoQuote it reads \t, \n, \\ and \N everywhere.
+	Backslash Escape = "backslash"
+)
+
+// RepeatedHeader says what becomes of a CSV line that equals the header.
+type RepeatedHeader string
+
+// The choices. "" skips the line with a warning.
+const (
+	SkipHeader RepeatedHeader = "skip"
+	KeepHeader RepeatedHeader = "keep"
+)
+
+// Stdin is the name of the input whose format, if Options.Format is empty, is detected from its content.
+const Stdin = "-"
+
 // Formats are the formats of files, by the endings of their names.
-var Formats = []string{"csv", "tsv", "jsonl", "ndjson", "parquet"}
+var Formats = []string{"csv", "tsv", "jsonl", "ndjson", "json", "parquet"}
 
 // BadRow is one that cannot be used.
 type BadRow struct {
@@ -90,6 +114,42 @@ type Options struct {
 	Read      func(bytes int64)  // told of the bytes that were read of the files as they are stored; may be nil
 	// Open opens a file by its name; nil: OpenLocal.
 	Open func(name string) (File, error)
+
+	Quote          rune // of CSV, an ASCII character or NoQuote; 0: a double quote, or in TSV possibly none
+	Escape         Escape
+	RepeatedHeader RepeatedHeader
+	SkipLines      int // lines to drop from the start of each CSV file; a title is also detected
+	// Nulls are the texts that mean null in an unquoted CSV field or a partition folder. If it is nil
+	// rather than empty, \N is null in an expiry column and ambiguous in the others.
+	Nulls  []string
+	Ignore []string       // exact names of columns that are neither loaded nor reported
+	Zone   *time.Location // of times without a zone; nil: their rows are bad
+	// Warn receives a message about input that may have been misread, once per kind. It may be nil.
+	Warn func(message string)
+}
+
+func (o *Options) validate() error {
+	for i, c := range o.Columns {
+		if c.Encoding != "" && !slices.Contains(Encodings, c.Encoding) {
+			return fmt.Errorf("encoding %q of %s: want one of %v", c.Encoding, Fields[i], Encodings)
+		}
+	}
+	quote := cmp.Or(o.Quote, '"')
+	switch {
+	case o.Spaces != "" && o.Spaces != Keep && o.Spaces != Trim:
+		return fmt.Errorf("spaces %q: want %s or %s", o.Spaces, Keep, Trim)
+	case o.Escape != "" && o.Escape != NoEscape && o.Escape != Backslash:
+		return fmt.Errorf("escape %q: want %s or %s", o.Escape, NoEscape, Backslash)
+	case o.RepeatedHeader != "" && o.RepeatedHeader != SkipHeader && o.RepeatedHeader != KeepHeader:
+		return fmt.Errorf("repeated header %q: want %s or %s", o.RepeatedHeader, SkipHeader, KeepHeader)
+	case quote != NoQuote && (quote <= ' ' || quote >= utf8.RuneSelf || strings.ContainsRune(`\,;|`, quote)):
+		return fmt.Errorf("quote %q: want an ASCII character that is no separator or backslash, or none", quote)
+	case o.Separator == quote || o.Separator == '\r' || o.Separator == '\n' || !utf8.ValidRune(o.Separator):
+		return fmt.Errorf("separator %q: want a character that is no quote or line end", o.Separator)
+	case o.SkipLines < 0:
+		return fmt.Errorf("cannot skip %d lines", o.SkipLines)
+	}
+	return nil
 }
 
 // File is an open file, for one goroutine. Text is read from its start to its end; Parquet in parts, wherever they are.
@@ -122,12 +182,17 @@ func (f localFile) Size() (int64, error) {
 
 // Files is a build.Source of the rows of files, one after the other.
 type Files struct {
-	opts  Options
-	names []string
-	next  int      // index of the next file
-	open  reader   // nil between files
-	got   fields   // of the row that is being read
-	plain Encoding // of columns whose encoding was not told, in the open file
+	opts   Options
+	names  []string
+	next   int    // index of the next file
+	in     *input // the file that is open, or was last
+	file   File   // nil between files
+	open   reader // of in
+	text   window // shared by the files
+	got    fields // of the row that is being read
+	warned map[string]bool
+	unused []string         // columns of the files that have ended
+	seen   [fieldCount]bool // fields that some file had
 }
 
 var _ build.Source = (*Files)(nil)
@@ -138,7 +203,10 @@ type reader interface {
 	read(fields *fields) error
 	// line is that of the last row, from 1.
 	line() int64
-	Close() error
+	// dialect is Layout.Dialect.
+	dialect() string
+	// unsettled warns of, or fails for, ambiguities that the rows so far have not resolved.
+	unsettled() error
 }
 
 // fields of a row. present says which of them the row has; a null is not.
@@ -146,23 +214,27 @@ type fields struct {
 	text    [fieldCount][]byte
 	present [fieldCount]bool
 	buf     [fieldCount][]byte // for readers
+	given   [fieldCount]bool   // present, or null
 }
 
-// maxFiles bounds the number of a file within an Origin.
-const maxFiles = 1 << 16
+// value is a field's text, or nil for a null.
+func (f *fields) value(field int) []byte {
+	if !f.present[field] {
+		return nil
+	}
+	return f.text[field]
+}
+
+// MaxFiles is the most files that Open accepts. It bounds the number of a file within an Origin.
+const MaxFiles = 1 << 16
 
 // Open returns the rows of files. They are opened one by one, as their turn comes; Close ends that.
 func Open(names []string, opts Options) (*Files, error) {
-	if len(names) == 0 || len(names) > maxFiles {
-		return nil, fmt.Errorf("%d input files: want 1 to %d", len(names), maxFiles)
+	if len(names) == 0 || len(names) > MaxFiles {
+		return nil, fmt.Errorf("%d input files: want 1 to %d", len(names), MaxFiles)
 	}
-	for i, c := range opts.Columns {
-		if c.Encoding != "" && !slices.Contains(Encodings, c.Encoding) {
-			return nil, fmt.Errorf("encoding %q of %s: want one of %v", c.Encoding, Fields[i], Encodings)
-		}
-	}
-	if opts.Spaces != "" && opts.Spaces != Keep && opts.Spaces != Trim {
-		return nil, fmt.Errorf("spaces %q: want %s or %s", opts.Spaces, Keep, Trim)
+	if err := opts.validate(); err != nil {
+		return nil, err
 	}
 	for _, name := range names {
 		if _, err := formatOf(name, opts.Format); err != nil {
@@ -172,69 +244,147 @@ func Open(names []string, opts Options) (*Files, error) {
 	if opts.Open == nil {
 		opts.Open = OpenLocal
 	}
-	return &Files{opts: opts, names: names}, nil
+	return &Files{opts: opts, names: names, warned: map[string]bool{}}, nil
 }
 
 // formatOf is by the ending of a name, unless it was told.
 func formatOf(name, told string) (string, error) {
-	ending := strings.TrimPrefix(filepath.Ext(strings.TrimSuffix(strings.ToLower(name), ".gz")), ".")
-	format := cmp.Or(told, ending)
+	if name == Stdin && told == "" {
+		return "", nil
+	}
+	bare := strings.ToLower(name)
+	if ending := filepath.Ext(bare); compressions[ending] != "" {
+		bare = strings.TrimSuffix(bare, ending)
+	}
+	format := cmp.Or(told, strings.TrimPrefix(filepath.Ext(bare), "."))
 	if !slices.Contains(Formats, format) {
-		return "", fmt.Errorf("%s: unknown format %q: want one of %s, optionally followed by .gz, or name the format with --format",
-			name, format, strings.Join(Formats, ", "))
+		return "", fmt.Errorf("%s: unknown format %q: want one of %s, optionally followed by .gz, .zst or .bz2, "+
+			"or name the format with --format", name, format, strings.Join(Formats, ", "))
 	}
 	return format, nil
 }
 
 // Where implements build.Source.
 func (f *Files) Where(origin uint64) string {
-	return fmt.Sprintf("%s:%d", f.names[origin%maxFiles], origin/maxFiles)
+	return fmt.Sprintf("%s:%d", f.names[origin%MaxFiles], origin/MaxFiles)
+}
+
+// Layout describes the file that Next read last.
+func (f *Files) Layout() Layout {
+	if f.in == nil {
+		return Layout{}
+	}
+	layout := f.in.Layout
+	if f.open != nil {
+		layout.Dialect = f.open.dialect()
+	}
+	return layout
+}
+
+// Unused returns the first 100 columns that were not loaded, of the files that have been read to their end.
+func (f *Files) Unused() []string { return f.unused }
+
+// Unsettled is for callers that stop early. It gives the warnings, and returns the error, that would
+// follow if the open file ended after the rows so far.
+func (f *Files) Unsettled() error {
+	if f.file == nil {
+		return nil
+	}
+	return f.inFile(f.open.unsettled())
 }
 
 // Close closes the file that is open.
-func (f *Files) Close() error {
-	if f.open == nil {
+func (f *Files) Close() (err error) {
+	if f.file == nil {
 		return nil
 	}
-	err := f.open.Close()
-	f.open = nil
+	if closer, ok := f.open.(io.Closer); ok {
+		err = closer.Close()
+	}
+	err = errors.Join(err, f.file.Close())
+	f.file = nil
 	return err
+}
+
+func (f *Files) inFile(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("read %s: %w", f.in.File, err)
 }
 
 // Next implements build.Source.
 func (f *Files) Next() (build.Row, error) {
-	got := &f.got
 	for {
-		if f.open == nil {
+		if f.file == nil {
 			if err := f.openNext(); err != nil {
 				return build.Row{}, err
 			}
 		}
-		name := f.names[f.next-1]
-		err := f.open.read(got)
-		if err == io.EOF {
-			if err := f.Close(); err != nil {
-				return build.Row{}, fmt.Errorf("read %s: %w", name, err)
-			}
-			continue
-		}
-		var row build.Row
+		row, err := f.read()
 		if err == nil {
-			if row, err = f.parse(got); err == nil {
-				row.Origin = uint64(f.open.line())*maxFiles + uint64(f.next-1)
-				return row, nil
-			}
-			err = &BadRow{Line: f.open.line(), Reason: err.Error(), Text: got.String()}
+			return row, nil
 		}
 		var bad *BadRow
-		if !errors.As(err, &bad) {
-			return build.Row{}, fmt.Errorf("read %s: %w", name, err)
+		switch {
+		case err == io.EOF:
+			err = f.inFile(f.endFile())
+		case errors.As(err, &bad):
+			bad.File = f.in.File
+			err = f.bad(bad)
+		default:
+			err = f.inFile(err)
 		}
-		bad.File = name
-		if err := f.bad(bad); err != nil {
+		if err != nil {
 			return build.Row{}, err
 		}
 	}
+}
+
+// read returns the next row of the open file.
+func (f *Files) read() (build.Row, error) {
+	if err := f.open.read(&f.got); err != nil {
+		return build.Row{}, err
+	}
+	if err := f.in.addFolders(&f.got); err != nil {
+		return build.Row{}, err
+	}
+	row, err := f.parse(&f.got)
+	if err != nil {
+		return row, &BadRow{Line: f.open.line(), Reason: err.Error(), Text: f.got.String()}
+	}
+	row.Origin = uint64(f.open.line())*MaxFiles + uint64(f.next-1)
+	return row, nil
+}
+
+func (f *Files) endFile() error {
+	if err := f.open.unsettled(); err != nil {
+		return err
+	}
+	before := len(f.unused)
+	for _, name := range f.in.Unused {
+		if len(f.unused) < maxUnused && !slices.Contains(f.unused, name) {
+			f.unused = append(f.unused, name)
+		}
+	}
+	if added := f.unused[before:]; len(added) > 0 {
+		f.in.warn("unused "+added[0], "columns that are not loaded: %s: map them with --column FIELD=NAME, "+
+			"or confirm with --ignore-column NAME", quoteNames(added))
+	}
+	for field := range f.seen {
+		f.seen[field] = f.seen[field] || f.in.Columns[field] != "" || f.in.Folders[field] != ""
+	}
+	return f.Close()
+}
+
+// end returns io.EOF, unless rows were read and none had a column that the options name.
+func (f *Files) end() error {
+	for field, c := range f.opts.Columns {
+		if c.Name != "" && f.seen[HashKey] && !f.seen[field] {
+			return fmt.Errorf("no row has the column %q for the %s: check --column", c.Name, Fields[field])
+		}
+	}
+	return io.EOF
 }
 
 func (f *Files) bad(row *BadRow) error {
@@ -246,7 +396,7 @@ func (f *Files) bad(row *BadRow) error {
 
 func (f *Files) openNext() error {
 	if f.next == len(f.names) {
-		return io.EOF
+		return f.end()
 	}
 	name := f.names[f.next]
 	format, err := formatOf(name, f.opts.Format)
@@ -254,17 +404,22 @@ func (f *Files) openNext() error {
 		return err
 	}
 	f.next++
-	f.plain = UTF8
+	f.in, f.open = &input{Layout: Layout{File: name, Format: format}, opts: &f.opts, warned: f.warned}, nil
+	f.in.readFolders()
+	file, err := f.opts.Open(name)
+	if err != nil {
+		return f.inFile(err)
+	}
+	var open reader
 	if format == "parquet" {
-		f.plain = Raw
-		f.open, err = openParquet(name, f.opts)
+		open, err = openParquet(f.in, file)
 	} else {
-		f.open, err = openText(name, format, f.opts)
+		open, err = openText(f.in, file, &f.text)
 	}
 	if err != nil {
-		f.open = nil
-		return fmt.Errorf("read %s: %w", name, err)
+		return f.inFile(errors.Join(err, file.Close()))
 	}
+	f.file, f.open = file, open
 	return nil
 }
 
@@ -281,6 +436,10 @@ func (f *fields) String() string {
 
 // parse makes a row of fields.
 func (f *Files) parse(got *fields) (row build.Row, err error) {
+	plain := UTF8
+	if f.in.Format == "parquet" {
+		plain = Raw
+	}
 	for _, field := range []Field{HashKey, SortKey, Value} {
 		if !got.present[field] {
 			if field != SortKey {
@@ -289,7 +448,7 @@ func (f *Files) parse(got *fields) (row build.Row, err error) {
 			got.text[field] = nil
 			continue
 		}
-		if got.text[field], err = decode(got.text[field], cmp.Or(f.opts.Columns[field].Encoding, f.plain)); err != nil {
+		if got.text[field], err = decode(got.text[field], cmp.Or(f.opts.Columns[field].Encoding, plain)); err != nil {
 			return row, fmt.Errorf("%s: %w", Fields[field], err)
 		}
 	}
@@ -297,7 +456,7 @@ func (f *Files) parse(got *fields) (row build.Row, err error) {
 	if err := keys.CheckHashKey(row.HashKey); err != nil {
 		return row, err
 	}
-	row.ExpireTS, err = f.expiry(got)
+	row.ExpireTS, err = f.in.expiry(got)
 	return row, err
 }
 
@@ -327,68 +486,4 @@ func decode(text []byte, e Encoding) ([]byte, error) {
 		return nil, fmt.Errorf("%.40q is not UTF-8: save the file as UTF-8, or choose the encoding raw to keep these bytes", text)
 	}
 	return text, nil
-}
-
-func (f *Files) expiry(got *fields) (uint32, error) {
-	ttl, expires := trimmed(got, TTL), trimmed(got, Expires)
-	switch {
-	case ttl != "" && expires != "":
-		return 0, errors.New("it has both ttl and expires_at")
-	case ttl != "":
-		return expiryOfTTL(ttl, f.opts.Now)
-	case expires != "":
-		return expiryAt(expires)
-	}
-	return 0, nil
-}
-
-func trimmed(got *fields, field Field) string {
-	if !got.present[field] {
-		return ""
-	}
-	return strings.TrimSpace(string(got.text[field]))
-}
-
-// wholeSeconds reads an integer, also one that a spreadsheet or a data frame has written as 3600.0.
-func wholeSeconds(text string) (int64, bool) {
-	whole, fraction, _ := strings.Cut(text, ".")
-	if strings.Trim(fraction, "0") != "" {
-		return 0, false
-	}
-	n, err := strconv.ParseInt(whole, 10, 64)
-	return n, err == nil
-}
-
-func expiryOfTTL(text string, now time.Time) (uint32, error) {
-	seconds, ok := wholeSeconds(text)
-	if !ok {
-		d, err := time.ParseDuration(text)
-		if err != nil || d%time.Second != 0 {
-			return 0, fmt.Errorf("ttl %.40q: want whole seconds, or a duration such as 36h", text)
-		}
-		seconds = int64(d / time.Second)
-	}
-	if seconds == 0 {
-		return 0, nil
-	}
-	at := int64(keys.ExpiryNow(now)) + seconds
-	if seconds < 0 || at > math.MaxInt32 || at < seconds {
-		return 0, fmt.Errorf("ttl %.40q: want 0 (never) or seconds that end before 2084", text)
-	}
-	return uint32(at), nil
-}
-
-func expiryAt(text string) (uint32, error) {
-	unix, ok := wholeSeconds(text)
-	if !ok {
-		t, err := time.Parse(time.RFC3339, strings.Replace(text, " ", "T", 1))
-		if err != nil {
-			return 0, fmt.Errorf("expires_at %.40q: want a time with its zone, such as 2027-01-31T12:00:00Z, or seconds since 1970", text)
-		}
-		unix = t.Unix()
-	}
-	if at := unix - keys.EpochUnixSeconds; at >= 1 && at <= math.MaxInt32 {
-		return uint32(at), nil
-	}
-	return 0, fmt.Errorf("expires_at %.40q: want a time from 2016 to 2084; numbers are seconds since 1970, not milliseconds", text)
 }

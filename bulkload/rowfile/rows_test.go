@@ -111,7 +111,7 @@ func TestText(t *testing.T) {
 		"not UTF-8":        {"a.csv", "hash_key,value\nu1,\xe9\nu2,c\n", Options{}, "3:u2/=c 2!"},
 		"ttl":              {"a.csv", "hash_key,value,ttl\na,,10\nb,,0\nc,,\nd,,1h\ne,,5.0\nf,,5.5\ng,,-1\n", Options{}, "2:a/=@1010 3:b/= 4:c/= 5:d/=@4600 6:e/=@1005 7! 8!"},
 		"expires": {"a.csv", "hash_key,value,expires_at\na,,2016-01-01T00:00:09Z\nb,,2016-01-01 01:00:09+01:00\nc,,1451606409\nd,,1451606409000\ne,,1/2/2027\n", Options{},
-			"2:a/=@9 3:b/=@9 4:c/=@9 5! 6!"},
+			"2:a/=@9 3:b/=@9 4:c/=@9 5:d/=@9 6!"},
 		"JSON": {"a.jsonl", `{"hash_key":"u\u00e9","value":{"a": 1}}` + "\r\n\n" + `{"hash_key":7,"sort_key":null,"value":"x\ny","ttl":3}`, Options{},
 			"1:ué/={\"a\": 1} 3:7/=x\ny@1003"},
 		"bad JSON": {"a.ndjson", "{\n" + `{"value":"a"}` + "\n" + `{"hash_key":null,"value":"a"}` + "\n" + `{"hash_key":"\ud800","value":"a"}` + "\n" + `{"hash_key":"a"}`, Options{},
@@ -132,7 +132,6 @@ func columns(hashKey, sortKey, value string) (o Options) {
 // What puts more than a row in doubt ends the reading, and says what to do.
 func TestRefused(t *testing.T) {
 	for name, c := range map[string]struct{ file, content, want string }{
-		"title above the header": {"a.csv", "Users 2026\nhash_key,value\na,b\n", "--column"},
 		"no such column":         {"a.csv", "id,value\na,b\n", `no column "hash_key"`},
 		"spaces":                 {"a.csv", "hash_key, value\na, b\n", "--spaces"},
 		"carriage returns alone": {"a.csv", strings.ReplaceAll(plain, "\n", "\r"), "carriage returns"},

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -44,12 +45,27 @@ func TestBuildFromHDFS(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	// Only the root of a store can have a space in its name.
+	for _, city := range []string{"New York", "Zürich"} {
+		folder, err := remote.Open(t.Context(), root+"/my exports/sort_key="+city, config.HDFS{}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = folder.Create(t.Context(), "part-0.csv", blob.Bytes([]byte("hash_key,value\na,x\n")))
+		if err = errors.Join(err, folder.Close()); err != nil {
+			t.Fatal(err)
+		}
+	}
 	for _, step := range []struct {
 		line string
 		code int
 		out  string
 	}{
 		{"build -i ROOT/exports/users -i ROOT/exports/more.csv --table users -p 4 --to ROOT/loads/users", app.ExitOK, fmt.Sprint(rows + 1)},
+		{"build -i ROOT/my␣exports --table users -p 4 --to ROOT/loads/cities", app.ExitOK, `"rows": 2`},
+		{"build -i ROOT/my␣exports/*York/*.csv --preview", app.ExitOK, `"sort_key": "\"New York\""`},
+		{"build -i ROOT/exports/*.csv --preview", app.ExitOK, `"files": 1`},
+		{"build -i ROOT/exports/*.tsv --preview", app.ExitPrecondition, "no file matches"},
 		{"verify ROOT/loads/users", app.ExitOK, fmt.Sprint(rows + 1)},
 		{"build -i ROOT/typo/users.csv --table users -p 4 --to ROOT/loads/none", app.ExitPrecondition, "/typo"},
 		{"build -i ROOT/typo/users.csv --table users -p 4 --to ROOT/loads/none", app.ExitPrecondition, "/typo"}, // the first one has not made it

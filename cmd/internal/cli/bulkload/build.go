@@ -1,12 +1,12 @@
 package bulkload
 
 import (
+	"cmp"
 	"context"
 	"encoding/csv"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"slices"
 	"strconv"
@@ -26,6 +26,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/progress"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/internal/timetext"
 )
 
 // buildFlags are those of `pegasus bulkload build`.
@@ -41,6 +42,8 @@ type buildFlags struct {
 	maxBadRows         int64
 	memory             string
 	forCluster, dryRun bool
+	preview            bool
+	quote, zone        string
 
 	rows  rowfile.Options
 	build build.Options
@@ -52,30 +55,39 @@ func newBulkloadBuildCmd(a *app.App) *cobra.Command {
 		Use:   "build",
 		Short: "Build a dataset from CSV, JSON Lines or Parquet files, or from an Apache Pegasus backup",
 		Long: `Build a bulk-load dataset from CSV, JSON Lines or Parquet files, whose rows can be in
-any order. An input can be a URL such as hdfs://HOST:PORT/PATH; a remote folder means all files in
-it.
+any order. An input is a file, a folder or a quoted pattern, local or at a URL such as
+hdfs://HOST:PORT/PATH, or - for standard input. Folders named NAME=VALUE count as columns.
+--preview shows how the input is read.
 
 The dataset is partitioned like the table. The partition count comes from --partitions, from --like,
 or else from the cluster. A dataset can also be loaded into a table with a different count.
 
 The columns are hash_key and value (required), and sort_key, ttl (seconds, or a duration such as
-36h) and expires_at (a time with its zone, or Unix seconds). --column maps a field to another column
-name. --encoding declares a column as hex, base64 or raw bytes. In CSV, a line break inside quotes
-is read as a line feed, even in raw bytes: use base64 to preserve carriage returns.
+36h) and expires_at or expire_ts (a time, or a Unix epoch). --column maps a field to another column
+name. --encoding declares a column as hex, base64 or raw bytes. Other columns are named in a warning.
+
+The separator, quoting and escapes of CSV are detected. If a file has two readings, the error or
+warning names the flag that chooses one.
 
 --from-pegasus reads the rows and the partition count from a cold backup of Apache Pegasus 2.x. URL
 is the backup's folder, whose name is a number, or the folder of a table in it.
 
 Invalid rows are written to the --bad-rows file, with their line and the reason. If there are more
 than --max-bad-rows, the build fails and leaves no dataset.`,
-		Example: `  pegasus bulkload build --input users.csv --table users --to hdfs://namenode:8020/loads/users
+		Example: `  pegasus bulkload build --input 'exports/day=*/*.csv.zst' --preview
+  pegasus bulkload build --input users.csv --table users --to hdfs://namenode:8020/loads/users
   pegasus bulkload build --input events.jsonl.gz --column hash_key=user --column sort_key=time --column value=event \
     --table events --partitions 16 --to file:///data/loads/events
   pegasus bulkload build --input hdfs://namenode:8020/exports/users --table users --to hdfs://namenode:8020/loads/users
   pegasus bulkload build --from-pegasus hdfs://namenode:8020/backup/onebox/1700000000000 \
     --table users --to hdfs://namenode:8020/loads/users
   pegasus bulkload build --input users.csv --table users --partitions 8 --max-bad-rows -1 --dry-run   # only look for bad rows`,
-		Args: cobra.NoArgs,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 && len(f.inputs) > 0 {
+				return app.Usagef("bulkload build takes no arguments, but got %s: repeat --input, or quote its pattern", args[0])
+			}
+			return cobra.NoArgs(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, _ []string) error { return bulkloadBuild(a, cmd, &f) },
 	}
 	f.add(cmd)
@@ -84,7 +96,8 @@ than --max-bad-rows, the build fails and leaves no dataset.`,
 
 func (f *buildFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringArrayVarP(&f.inputs, "input", "i", nil, "input `FILE`, one of "+strings.Join(rowfile.Formats, ", ")+", optionally .gz; or the URL of a remote file or folder; repeatable")
+	flags.StringArrayVarP(&f.inputs, "input", "i", nil, "input `FILE`, folder, pattern or URL, or - for standard input; "+
+		strings.Join(rowfile.Formats, ", ")+", optionally .gz, .zst or .bz2; repeatable")
 	flags.StringVar(&f.ancestor, "from-pegasus", "", "read the Apache Pegasus backup at `URL` instead of --input")
 	flags.StringVar(&f.to, "to", "", "`URL` of the folder to write the dataset to")
 	flags.StringVar(&f.table, "table", "", "table that the dataset is for")
@@ -96,6 +109,7 @@ func (f *buildFlags) add(cmd *cobra.Command) {
 	flags.StringVar((*string)(&f.rows.Spaces), "spaces", "", "keep or trim white space around CSV values (default: keep, but reject it in the first line)")
 	flags.BoolVar(&f.rows.NoHeader, "no-header", false, "the CSV has no header line; its columns are named 1, 2, 3")
 	flags.StringVar(&f.rows.Format, "format", "", "input format (default: from the file extension)")
+	f.addDialect(cmd)
 	flags.StringVar(&f.onDuplicate, "on-duplicate", "last", "which row to keep when keys repeat: first, last, or fail")
 	flags.Int64Var(&f.maxBadRows, "max-bad-rows", 0, "number of invalid rows to skip before the build fails; -1 = no limit")
 	flags.StringVar(&f.badRows, "bad-rows", "", "CSV `FILE` for invalid rows, created when needed (default: TABLE.bad-rows.csv)")
@@ -105,17 +119,61 @@ func (f *buildFlags) add(cmd *cobra.Command) {
 	flags.BoolVar(&f.forCluster, "only-this-cluster", false, "allow only the cluster at --meta to load the dataset")
 	flags.BoolVar(&f.build.Set.Replace, "replace", false, "delete a complete or partial dataset that is already in the folder")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "only read the input and report invalid rows")
+	flags.BoolVar(&f.preview, "preview", false, "only show the column mapping and the first rows")
+}
+
+// addDialect adds the flags that resolve ambiguous input.
+func (f *buildFlags) addDialect(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringVar(&f.quote, "quote", "", `CSV quote character, or none (default: ", or for TSV detected)`)
+	flags.StringVar((*string)(&f.rows.Escape), "escape", "",
+		"CSV escapes: backslash (Spark; with --quote none, PostgreSQL and MySQL), or none (default: detected)")
+	flags.StringArrayVar(&f.rows.Nulls, "null", nil,
+		"`TEXT` that means null in CSV and partition folders, such as \\N, or none; repeatable")
+	flags.IntVar(&f.rows.SkipLines, "skip-lines", 0, "lines to drop from the start of each CSV file")
+	flags.StringVar((*string)(&f.rows.RepeatedHeader), "repeated-header", "",
+		"skip or keep CSV lines that equal the header (default: skip, with a warning)")
+	flags.StringArrayVar(&f.rows.Ignore, "ignore-column", nil, "neither load nor warn of the column `NAME`; repeatable")
+	flags.StringVar(&f.zone, "time-zone", "",
+		"`ZONE` of expiry times that have none, such as UTC, local or Europe/Berlin (default: reject them)")
+}
+
+func (f *buildFlags) checkDialect() (err error) {
+	switch quote := []rune(f.quote); {
+	case f.quote == "none":
+		f.rows.Quote = rowfile.NoQuote
+	case len(quote) == 1:
+		f.rows.Quote = quote[0]
+	case len(quote) > 1:
+		return app.Usagef("--quote %s: want one character, or none", f.quote)
+	}
+	switch f.rows.Escape { // as Spark and DuckDB spell them
+	case `\`, `\\`:
+		f.rows.Escape = rowfile.Backslash
+	case `"`:
+		f.rows.Escape = rowfile.NoEscape
+	}
+	f.rows.Nulls = slices.DeleteFunc(f.rows.Nulls, func(text string) bool { return text == "none" })
+	if slices.Contains(f.rows.Ignore, `""`) { // the index of a pandas frame, as the warning shows it
+		f.rows.Ignore = append(f.rows.Ignore, "")
+	}
+	if f.zone != "" {
+		if f.rows.Zone, err = timetext.Zone(f.zone); err != nil {
+			return app.Usagef("--time-zone: %w", err)
+		}
+	}
+	return nil
 }
 
 // check reads what the flags say.
 func (f *buildFlags) check() error {
 	for _, needed := range []struct{ flag, value string }{{"--input", strings.Join(f.inputs, "") + f.ancestor}, {"--table", f.table}, {"--to", f.to}} {
-		if needed.value == "" && (needed.flag != "--to" || !f.dryRun) {
+		if needed.value == "" && (needed.flag != "--to" || !f.dryRun) && (needed.flag == "--input" || !f.preview) {
 			return app.Usagef("%s is required", needed.flag)
 		}
 	}
-	if f.ancestor != "" && (len(f.inputs) > 0 || f.dryRun) {
-		return app.Usagef("--from-pegasus cannot be combined with --input or --dry-run")
+	if f.ancestor != "" && (len(f.inputs) > 0 || f.dryRun || f.preview) {
+		return app.Usagef("--from-pegasus cannot be combined with --input, --dry-run or --preview")
 	}
 	if f.partitions != 0 && (f.partitions < 1 || f.partitions > set.MaxPartitions) {
 		return app.Usagef("--partitions %d: want 1 to %d", f.partitions, set.MaxPartitions)
@@ -135,7 +193,7 @@ func (f *buildFlags) check() error {
 	} else if len(separator) == 1 {
 		f.rows.Separator = separator[0]
 	}
-	return f.checkColumns()
+	return cmp.Or(f.checkDialect(), f.checkColumns())
 }
 
 func (f *buildFlags) checkColumns() error {
@@ -168,23 +226,27 @@ func bulkloadBuild(a *app.App, cmd *cobra.Command, f *buildFlags) error {
 	if f.ancestor != "" {
 		return importBackup(a, cmd, f)
 	}
-	if err := tableShape(a, cmd, f); err != nil {
-		return err
+	if !f.preview {
+		if err := tableShape(a, cmd, f); err != nil {
+			return err
+		}
 	}
-	bad := &badRows{path: f.badRows, max: f.maxBadRows}
-	if bad.path == "" {
-		bad.path = f.table + ".bad-rows.csv"
-	}
-	files, err := findInputs(cmd.Context(), f.inputs, a.Client.HDFS)
-	if errors.Is(err, fs.ErrNotExist) {
-		return app.WithCode(app.ExitPrecondition, err)
-	} else if err != nil {
-		return err
-	}
+	f.rows.Now, f.rows.Warn = time.Now(), func(message string) { fmt.Fprintln(a.Stderr, "warning:", message) }
+	files := &inputFiles{hdfs: a.Client.HDFS, stdin: a.Stdin, scratch: shape.Scratch, spool: f.rows.Format == "parquet", warn: f.rows.Warn}
 	defer files.close()
-	reading := a.Progress("reading", files.bytes)
-	f.rows.Now, f.rows.Bad, f.rows.Read = time.Now(), bad.add, reading.Add
+	if err := files.find(cmd.Context(), f.inputs); err != nil {
+		return err
+	}
 	f.rows.Open = func(name string) (rowfile.File, error) { return files.openFile(cmd.Context(), name) }
+	if f.preview {
+		return showPreview(cmd.Context(), a, files.names, f.rows)
+	}
+	bad := &badRows{path: cmp.Or(f.badRows, f.table+".bad-rows.csv"), max: f.maxBadRows}
+	if slices.Contains(files.names, rowfile.Stdin) {
+		files.bytes = 0 // unknown
+	}
+	reading := a.Progress("reading", files.bytes)
+	f.rows.Bad, f.rows.Read = bad.add, reading.Add
 	source, err := rowfile.Open(files.names, f.rows)
 	if err != nil {
 		return app.Usagef("%w", err)
@@ -224,7 +286,11 @@ func buildSet(ctx context.Context, a *app.App, f *buildFlags, source build.Sourc
 	if err = errors.Join(err, bad.close()); err != nil {
 		return err
 	}
-	return a.Out.Print(built{setInfoOf(f.to, report.Manifest), report.Duplicates, bad.count, bad.made(), time.Since(began).Seconds()})
+	result := built{setInfoOf(f.to, report.Manifest), report.Duplicates, bad.count, bad.made(), time.Since(began).Seconds(), nil}
+	if files, ok := source.(*rowfile.Files); ok {
+		result.Unused = files.Unused()
+	}
+	return a.Out.Print(result)
 }
 
 // tryRows reads all rows.
@@ -294,15 +360,19 @@ func tableShape(a *app.App, cmd *cobra.Command, f *buildFlags) error {
 // built is what a build prints.
 type built struct {
 	SetInfo
-	Duplicates int64   `json:"duplicates"`
-	BadRows    int64   `json:"bad_rows"`
-	BadFile    string  `json:"bad_rows_file,omitempty"`
-	Seconds    float64 `json:"seconds"`
+	Duplicates int64    `json:"duplicates"`
+	BadRows    int64    `json:"bad_rows"`
+	BadFile    string   `json:"bad_rows_file,omitempty"`
+	Seconds    float64  `json:"seconds"`
+	Unused     []string `json:"unused_columns,omitempty"`
 }
 
 func (b built) Table() render.Table {
 	lines := append(b.lines(), []string{"duplicates left out", strconv.FormatInt(b.Duplicates, 10)},
 		[]string{"bad rows left out", strings.TrimSpace(fmt.Sprint(b.BadRows, " ", b.BadFile))}, []string{"took", fmt.Sprintf("%.1fs", b.Seconds)})
+	if len(b.Unused) > 0 {
+		lines = slices.Insert(lines, len(lines)-1, []string{"columns left out", quotedList(b.Unused)})
+	}
 	return render.Table{Rows: lines}
 }
 
