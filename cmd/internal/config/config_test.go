@@ -124,7 +124,7 @@ func TestRefusedFiles(t *testing.T) {
 		"unknown key":         {"node:\n  datadir: /x\n", "pegasus.yaml:2: unknown key node.datadir, did you mean node.data_dir?"},
 		"unknown section":     {"\nnodes:\n  id: 1\n", "pegasus.yaml:3: unknown key nodes.id, did you mean node.id?"},
 		"nothing near":        {"zzzzzzzzzz: 1\n", "pegasus.yaml:1: unknown key zzzzzzzzzz"},
-		"value for section":   {"node: 1\n", "node"},
+		"value for section":   {"node: 1\n", "pegasus.yaml:1: node: want keys and values"},
 		"section for value":   {"node:\n  id:\n    x: 1\n", "pegasus.yaml:3: node.id is a value, not a section"},
 		"no unit":             {"raft:\n  tick: 100\n", `raft.tick: "100" is not a duration`},
 		"text for number":     {"node:\n  id: abc\n", `node.id: "abc" is not a number (pegasus.yaml:2)`},
@@ -135,8 +135,8 @@ func TestRefusedFiles(t *testing.T) {
 		"member":              {"meta:\n  members: ['1@x']\n", "meta.members: \"1@x\" is not a member"},
 		"member's field":      {"meta:\n  members:\n  - {id: 1, clent: x}\n", "clent"},
 		"key twice":           {"node: {id: 1}\nnode: {id: 2}\n", "node"},
-		"not YAML":            {"node: [1\n", "pegasus.yaml"},
-		"two documents":       {"node: {id: 1}\n---\nnode: {id: 2}\n", "2 YAML documents"},
+		"not YAML":            {"node: [1\n", "pegasus.yaml:1:7: node: "},
+		"two documents":       {"node: {id: 1}\n---\nnode: {id: 2}\n", "pegasus.yaml:2: contains 2 YAML documents"},
 		"list on top":         {"- 1\n", "pegasus.yaml:1: top level: want keys and values"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -311,5 +311,18 @@ func TestDocsAreUpToDate(t *testing.T) {
 	}
 	if string(page) != Docs() {
 		t.Errorf("%s differs from the structs: go test ./cmd/internal/config -run Docs -update", path)
+	}
+}
+
+func TestRangeErrorsGiveTheLine(t *testing.T) {
+	cfg, origins, err := load(t, "raft:\n  tick: 2d\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := origins.Locate(cfg.Validate()).Error()
+	for _, want := range []string{"raft.tick: 48h0m0s is above 10s (pegasus.yaml:2)", "node.id: is not set\n"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("got %s\nwant %q", got, want)
+		}
 	}
 }

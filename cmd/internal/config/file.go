@@ -5,7 +5,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/goccy/go-yaml/ast"
@@ -103,6 +105,9 @@ func (f *file) entry(entry *ast.MappingValueNode, prefix string, into map[string
 	value, err := valueOf(f.fields[key], entry.Value)
 	if err != nil {
 		return fmt.Errorf("%s:%d: %s: %w", f.path, lineOf(entry.Value), key, err)
+	}
+	if value != nil && isSection(key, slices.Collect(maps.Keys(f.fields))) {
+		return f.section(entry.Value, key, nil) // reports that it is not a mapping
 	}
 	if value != nil {
 		into[name] = value

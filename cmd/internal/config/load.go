@@ -31,6 +31,24 @@ const (
 // Origins says for each key where its value came from: "default", "PATH:LINE", "env NAME" or "flag --NAME".
 type Origins map[string]string
 
+// Locate adds to each problem that Validate reports where its key was set, unless it has its default.
+func (o Origins) Locate(err error) error {
+	joined, ok := err.(interface{ Unwrap() []error })
+	if !ok {
+		return err
+	}
+	var located []error
+	for _, problem := range joined.Unwrap() {
+		key, _, _ := strings.Cut(problem.Error(), ": ")
+		key, _, _ = strings.Cut(key, "[")
+		if origin := o[key]; origin != "" && origin != "default" {
+			problem = fmt.Errorf("%w (%s)", problem, origin)
+		}
+		located = append(located, problem)
+	}
+	return errors.Join(located...)
+}
+
 // Load fills cfg, a pointer to a struct that holds the defaults, from the file at path ("" = none), the environment and the flags
 // of AddFlags that were given. It does not Validate. Every name that is not a key and every value that cannot be read is part of
 // the error; cfg is then not to be used.

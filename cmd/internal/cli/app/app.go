@@ -88,11 +88,12 @@ func (a *App) retryNotice() func(error) {
 // Begin reads the client's configuration for the command that is about to run.
 func (a *App) Begin(cmd *cobra.Command) error {
 	cfg := config.DefaultClient()
-	if _, err := config.Load(&cfg, clientFile(), cmd.Flags()); err != nil {
+	origins, err := config.Load(&cfg, clientFile(), cmd.Flags())
+	if err != nil {
 		return err
 	}
 	if err := cfg.Validate(); err != nil {
-		return err
+		return origins.Locate(err)
 	}
 	a.Client = cfg.Client
 	a.Out = render.Printer{Out: a.Stdout, Form: cfg.Client.Output}

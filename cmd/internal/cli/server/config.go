@@ -237,9 +237,9 @@ func counted(n int, what string) string {
 
 func lint(path string) findings {
 	cfg := config.DefaultServer()
-	_, err := config.Load(&cfg, path, nil)
+	origins, err := config.Load(&cfg, path, nil)
 	if err == nil {
-		err = cfg.Validate()
+		err = origins.Locate(cfg.Validate())
 	}
 	var found findings
 	for _, complaint := range flatten(err) {

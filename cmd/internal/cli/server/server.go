@@ -41,7 +41,7 @@ Every key in docs/reference/config.md is also a flag, such as --log.level=debug.
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, origins, err := loadServer(cmd)
 			if err == nil {
-				err = cfg.Validate()
+				err = origins.Locate(cfg.Validate())
 			}
 			if err != nil {
 				return app.Usagef("configuration%s:\n%w", withoutFile(cmd), err)
@@ -117,9 +117,9 @@ func serve(cmd *cobra.Command, cfg config.Server, stderr io.Writer) error {
 
 // reload reads the configuration again. An invalid one changes nothing.
 func reload(cmd *cobra.Command, srv *server.Server, level *slog.LevelVar, log *slog.Logger) {
-	cfg, _, err := loadServer(cmd)
+	cfg, origins, err := loadServer(cmd)
 	if err == nil {
-		err = cfg.Validate()
+		err = origins.Locate(cfg.Validate())
 	}
 	if err != nil {
 		log.Error("configuration not reloaded: the previous one stays in effect", "error", err)
