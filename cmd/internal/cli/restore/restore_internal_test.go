@@ -11,13 +11,16 @@ import (
 // A time may be copied out of a table that was printed.
 func TestMomentIsTakenAsPrinted(t *testing.T) {
 	cut := time.Date(2026, 12, 1, 10, 14, 59, 0, time.UTC)
-	for _, text := range []string{app.Stamp(cut), "2026-12-01T10:14:59Z", "2026-12-01T12:14:59+02:00"} {
+	for _, text := range []string{
+		app.Stamp(cut), cut.Local().Format("2006-01-02T15:04:05"), "2026-12-01T10:14:59Z", "2026-12-01T12:14:59+02:00",
+		"2026-12-01 10:14:59+00",
+	} {
 		var spec restore.Spec
 		if err := (&moment{at: text}).set(&spec, ""); err != nil || spec.AtMicros != uint64(cut.UnixMicro()) {
 			t.Errorf("%s: %d, %v", text, spec.AtMicros, err)
 		}
 	}
-	if err := (&moment{at: "2026-12-01T10:14:59"}).set(new(restore.Spec), ""); err == nil {
-		t.Error("a time that says neither its zone nor that it is one of here is taken")
+	if err := (&moment{at: "10:14:59"}).set(new(restore.Spec), ""); err == nil {
+		t.Error("a time of day without a date is accepted")
 	}
 }
