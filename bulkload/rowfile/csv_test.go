@@ -67,6 +67,7 @@ func TestDialects(t *testing.T) {
 		"skipped lines":           {"a,b\n" + commas + "c,d\n", Options{SkipLines: 1}, rows("c||d")},
 		"too few lines to skip":   {commas, Options{SkipLines: 2}, fails("skip 2 lines")},
 		"header as a row":         {commas, noHeader, rows("hash_key||value").warns("--no-header")},
+		"long first row":          {"a," + strings.Repeat("x", 3*peekBytes), noHeader, rows("a||" + strings.Repeat("x", 3*peekBytes))},
 		"two separators":          {"a;1,5\n", noHeader, rows("a;1||5").warns("--separator")},
 		"unknown separator":       {"hash_key:value\n", Options{}, fails("--separator")},
 		"carriage returns, mixed": {"hash_key,value,z\ra,b,\"c\nd\"\r", Options{}, fails("carriage returns")},

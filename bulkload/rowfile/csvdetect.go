@@ -97,7 +97,7 @@ func (d *detector) narrow(data []byte, eof, full bool) (compared bool, err error
 			}
 			c.err, c.rec.size = errTooLong, len(data)
 		}
-		if c == first && (len(d.candidates) == 1 || bytes.IndexByte(data[:c.rec.size], c.quote) < 0) {
+		if c == first && d.allAgree(data[:c.rec.size]) {
 			return false, nil
 		}
 	}
@@ -112,6 +112,15 @@ func (d *detector) narrow(data []byte, eof, full bool) (compared bool, err error
 		d.candidates = append(d.candidates[:0], fit...)
 	}
 	return len(fit) > 0, nil
+}
+
+// allAgree reports whether the other candidates would read a row exactly as the first has.
+func (d *detector) allAgree(row []byte) bool {
+	first, last := d.candidates[0], d.candidates[len(d.candidates)-1]
+	if first == last || bytes.IndexByte(row, first.quote) < 0 {
+		return true
+	}
+	return last.quote != 0 && first.err == nil && !first.rec.escaped && bytes.IndexByte(row, '\\') < 0
 }
 
 func (d *detector) fits(c *candidate) bool {

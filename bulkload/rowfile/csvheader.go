@@ -43,6 +43,11 @@ func (r *csvReader) readHeader() (*header, error) {
 	if err := r.skipEmptyLines(); err != nil {
 		return nil, err
 	}
+	for r.in.opts.NoHeader && !r.text.eof && !r.text.full() && bytes.IndexByte(r.text.data, '\n') < 0 {
+		if err := r.text.fill(); err != nil { // a row may be longer than a header
+			return nil, err
+		}
+	}
 	if line, _, _ := bytes.Cut(r.text.data, []byte("\n")); hasLoneCarriageReturn(line) &&
 		(!r.in.opts.NoHeader || len(line) == len(r.text.data)) {
 		return nil, errCarriageReturns
@@ -141,6 +146,9 @@ func (r *csvReader) headerWith(data []byte, separator rune) (*header, error) {
 		if slices.Equal(h.names, rec.strings()) {
 			h.dialects = append(h.dialects, d)
 		}
+	}
+	if len(h.names) > maxFields {
+		return h, fmt.Errorf("the first line has more than %d columns", maxFields)
 	}
 	if h.names == nil {
 		if syntax == errShort {

@@ -15,8 +15,8 @@ var (
 	errUnclosed  = errors.New("a quote is never closed")
 )
 
-// maxFields bounds the fields that a record stores. A header within peekBytes cannot have more.
-const maxFields = peekBytes
+// maxFields bounds the fields that a record stores, and so the width of a file.
+const maxFields = 1 << 18
 
 // dialect is one set of rules for splitting text into fields. Package encoding/csv knows only
 // RFC 4180, does not bound a record, and drops carriage returns inside quotes.
@@ -48,10 +48,11 @@ type cell struct {
 
 // record is one row of text. Its cells alias that text or buf.
 type record struct {
-	cells []cell
-	size  int  // bytes, with the line end; after a syntax error, up to the end of that line
-	loose bool // a backslash inside quotes escapes nothing
-	buf   []byte
+	cells   []cell
+	size    int  // bytes, with the line end; after a syntax error, up to the end of that line
+	escaped bool // a quoted field has an escape
+	loose   bool // a backslash inside quotes escapes nothing
+	buf     []byte
 }
 
 func (r *record) add(text []byte, literal bool) {
@@ -84,7 +85,7 @@ func lineEnd(data []byte, from int, eof bool) (end, next int, err error) {
 
 // scan reads the record at the start of data. eof says that no text follows data.
 func (d dialect) scan(data []byte, eof bool, rec *record) error {
-	rec.cells, rec.buf, rec.loose = rec.cells[:0], rec.buf[:0], false
+	rec.cells, rec.buf, rec.escaped, rec.loose = rec.cells[:0], rec.buf[:0], false, false
 	end, next, err := lineEnd(data, 0, eof)
 	if rec.size = next; err != nil {
 		return err
@@ -148,7 +149,7 @@ func (d dialect) scanQuoted(data []byte, pos int, eof bool, rec *record) (int, e
 			return quote + 1, nil
 		case data[escape+1] == d.quote || data[escape+1] == '\\':
 			rec.buf = append(append(rec.buf, data[copied:escape]...), data[escape+1])
-			pos, copied = escape+2, escape+2
+			pos, copied, rec.escaped = escape+2, escape+2, true
 		default: // Spark's reader keeps such a backslash too
 			pos, rec.loose = escape+1, true
 		}

@@ -96,6 +96,8 @@ func TestFilesOfOtherTools(t *testing.T) {
 		{"pandas/columns.json", 1, Options{}, fails(`orient="records"`)},
 		{"*/ttl.*", 6, Options{}, ttls},
 		{"pandas/ttl-*.parquet", 4, Options{}, ttls},
+		{"pandas/ttl-parts/*/*", 3, Options{}, ttls},
+		{"pandas/index.parquet", 1, Options{}, rows("a|10|x", "a|20|x")},
 		{"*/ttl-months.parquet", 2, Options{}, fails("months and years vary")},
 		{"pandas/ttl-s.parquet", 1, ttlAsExpiry, fails("durations, not times")},
 		{"pandas/ttl-s.parquet", 1, ttlAsValue, rows("a|900|x|1900", "b|93600|x|94600", "c||x").warns("numbers of s")},

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/compress"
@@ -34,6 +35,8 @@ type parquetReader struct {
 	groups  []parquet.RowGroup // those that are still to be read
 	perRow  int64              // bytes of the file for each row, for the progress
 	columns [fieldCount]*parquetColumn
+	indexed [fieldCount]bool // fields that come from index
+	index   rangeIndex
 	left    int64 // rows of the group that is being read
 	at      int64
 }
@@ -76,13 +79,22 @@ func (r *parquetReader) find(in *input, file *parquet.File) error {
 	for i, c := range columns {
 		names[i] = c.Name()
 	}
+	pandas := readPandasSchema(file)
+	pandas.addFolderUnit(in)
+	if index, ok := pandas.namedRange(); ok && !slices.Contains(names, index.Name) {
+		if index.covers(file.NumRows()) {
+			r.index, names = index, append(names, index.Name)
+		} else {
+			in.warn("index", "the file does not store the pandas index %q: write it with index=True", index.Name)
+		}
+	}
 	found, err := in.findColumns(names)
 	if err != nil {
 		return err
 	}
 	in.useColumns(names, found)
 	for field, i := range found {
-		if i < 0 {
+		if r.indexed[field] = i == len(columns); i < 0 || r.indexed[field] {
 			continue
 		}
 		c := columns[i]
@@ -147,7 +159,11 @@ func (r *parquetReader) read(got *fields) (err error) {
 		r.told(r.perRow)
 	}
 	for field, c := range r.columns {
-		got.given[field], got.present[field] = c != nil, false
+		got.given[field], got.present[field] = c != nil || r.indexed[field], r.indexed[field]
+		if r.indexed[field] {
+			got.buf[field] = r.index.appendValue(got.buf[field][:0], r.at)
+			got.text[field] = got.buf[field]
+		}
 		if c == nil {
 			continue
 		}

@@ -32,6 +32,8 @@ def write_pandas() -> None:
     ttl = pd.DataFrame({"hash_key": ["a", "b", "c"], "value": "x", "ttl": pd.to_timedelta(["15min", "26h", None])})
     for unit in ("s", "ms", "us", "ns"):
         ttl.astype({"ttl": f"timedelta64[{unit}]"}).to_parquet(f"ttl-{unit}.parquet")
+    in_ms = ttl.astype({"ttl": "timedelta64[ms]"})
+    in_ms.to_parquet("ttl-parts", partition_cols=["ttl"], basename_template="part-{i}.parquet")
     ttl.to_csv("ttl.csv", index=False)
     ttl.to_json("ttl.json", orient="records", lines=True, date_format="iso")
 
@@ -40,6 +42,10 @@ def write_pandas() -> None:
     expires.to_csv("expires.csv", index=False)
     expires["expires_at"] = pd.to_datetime(["2030-01-01 01:00", None])
     expires.to_parquet("expires-naive.parquet")
+
+    # The values of this index are only in the file's metadata.
+    index = pd.RangeIndex(10, 25, 10, name="sort_key")
+    pd.DataFrame({"hash_key": "a", "value": "x"}, index).to_parquet("index.parquet")
 
     parts = pd.DataFrame({"hash_key": "a", "sort_key": ["1", "a b/c", None], "value": ["x", "y", "z"]})
     parts.to_parquet("parts", partition_cols=["sort_key"], basename_template="part-{i}.parquet")
