@@ -1,21 +1,30 @@
 package io.github.pegasuskv.spark;
 
+import io.github.pegasuskv.spark.backup.KeyRanges;
 import io.github.pegasuskv.spark.backup.Rows;
 import io.github.pegasuskv.spark.backup.Rows.Source;
 import io.github.pegasuskv.spark.backup.Rows.Visibility;
 import io.github.pegasuskv.spark.backup.Snapshot;
+import io.github.pegasuskv.spark.backup.State;
 import io.github.pegasuskv.spark.format.Digest;
 import io.github.pegasuskv.spark.format.KeySelection;
+import io.github.pegasuskv.spark.format.KeySelection.Range;
 import io.github.pegasuskv.spark.format.Values;
+import io.github.pegasuskv.spark.read.BackupTable;
+import io.github.pegasuskv.spark.read.KeyExposure;
 import io.github.pegasuskv.spark.read.Task;
 import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.time.Instant;
+import java.util.ArrayList;
 import java.util.List;
+import java.util.stream.Collectors;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.spark.api.java.JavaSparkContext;
 import org.apache.spark.sql.Dataset;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.SparkSession;
+import scala.Tuple2;
 
 /**
  * Compares a table in two backups, of one cluster or of two, whatever their partition counts. The digests are computed anew from the files,
@@ -49,10 +58,12 @@ public final class Verify {
     private static Snapshot find(SparkSession spark, String table, String side) throws IOException {
         int at = side.lastIndexOf('@');
         boolean named = at > side.lastIndexOf('/'); // an address may have a user in it
-        Configuration conf = spark.sparkContext().hadoopConfiguration();
-        return Snapshot.find(named ? side.substring(0, at) : side, conf, table, named ? side.substring(at + 1) : null,
-            "of a side, after the @")
-            .open(null, false, conf);
+        Configuration conf = spark.sessionState().newHadoopConf();
+        State state = State.ofBackupOrTime("of a side, after the @", named ? side.substring(at + 1) : null,
+            BackupTable.zone(spark));
+        Snapshot snapshot = Snapshot.find(named ? side.substring(0, at) : side, conf, table, state).open(null, false, conf);
+        KeyExposure.check(spark.sparkContext(), snapshot);
+        return snapshot;
     }
 
     /** The digest of the first side. */
@@ -66,22 +77,39 @@ public final class Verify {
     }
 
     private Digest digest(Snapshot side) {
-        Configuration conf = spark.sparkContext().hadoopConfiguration();
+        Configuration conf = spark.sessionState().newHadoopConf();
         Task task = new Task(conf, KeySelection.ALL);
         Visibility at = live;
         boolean content = !timetags;
-        List<Source> sources = side.sources();
-        return new JavaSparkContext(spark.sparkContext()).parallelize(sources, sources.size())
-            .map(source -> digest(task, source, at, content))
+        List<Tuple2<Source, Range>> parts = parts(side.sources(), conf);
+        return new JavaSparkContext(spark.sparkContext()).parallelize(parts, parts.size())
+            .map(part -> digest(task, part._1(), part._2(), at, content))
             .reduce((a, b) -> {
                 a.merge(b);
                 return a;
             });
     }
 
-    private static Digest digest(Task task, Source source, Visibility live, boolean content) throws IOException {
+    private static List<Tuple2<Source, Range>> parts(List<Source> sources, Configuration conf) {
+        List<List<Source>> groups = sources.stream().map(List::of).collect(Collectors.toList());
+        List<Tuple2<Source, Range>> parts = new ArrayList<>();
+        try {
+            List<List<Range>> ranges = KeyRanges.of(groups, KeySelection.ALL, KeyRanges.DEFAULT_SIZE, conf);
+            for (int i = 0; i < sources.size(); i++) {
+                for (Range range : ranges.get(i)) {
+                    parts.add(new Tuple2<>(sources.get(i), range));
+                }
+            }
+        } catch (IOException e) {
+            throw new UncheckedIOException(e.getMessage(), e);
+        }
+        return parts;
+    }
+
+    private static Digest digest(Task task, Source source, Range range, Visibility live, boolean content)
+            throws IOException {
         Digest digest = new Digest(content);
-        try (Rows rows = task.open(source, live, true)) {
+        try (Rows rows = task.open(source, range, live, true)) {
             while (rows.next()) {
                 byte[] data = rows.data();
                 digest.add(rows.key(), rows.keyLength(), rows.expiry(), rows.timetag(), data, 0, data.length);

@@ -32,13 +32,13 @@ class DocsTest {
 
     @Test
     void sql() throws Exception {
-        long rows = 0;
+        List<Long> rows = new ArrayList<>();
         for (String example : examples("sql")) {
             for (String statement : example.split(";\\s*\n")) {
-                rows += Stage.SPARK.sql(statement.replaceAll(";\\s*$", "")).count();
+                rows.add(Stage.SPARK.sql(statement.replaceAll(";\\s*$", "")).count());
             }
         }
-        assertEquals(10, rows, "only the SELECT has rows");
+        assertEquals(List.of(0L, 10L, 1L, 1L, 1L, 2L, 3L, 1L, 1L), rows, "the rows of each statement");
     }
 
     /** Python speaks to this process, as it would to a cluster. */

@@ -3,16 +3,15 @@ package io.github.pegasuskv.spark.backup;
 import java.io.FileNotFoundException;
 import java.io.IOException;
 import java.io.InputStream;
-import java.time.DateTimeException;
 import java.time.Instant;
 import java.time.LocalDateTime;
-import java.time.OffsetDateTime;
 import java.time.ZoneOffset;
 import java.time.format.DateTimeFormatter;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
 import java.util.regex.Pattern;
+import java.util.stream.Collectors;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
@@ -71,6 +70,33 @@ public final class Backups {
             + (table == null ? "" : " has table " + table) + others);
     }
 
+    /** The ID that a text stands for: an ID, or the beginning of exactly one. */
+    String complete(String prefix) throws IOException {
+        if (isId(prefix)) {
+            return prefix;
+        }
+        List<String> ids = ids();
+        ids.removeIf(id -> prefix.isEmpty() || !id.startsWith(prefix));
+        if (ids.size() > 1) {
+            throw new IllegalArgumentException("\"" + prefix + "\" begins the IDs of " + ids.size() + " backups at "
+                + root + ", from " + ids.get(ids.size() - 1) + " to " + ids.get(0) + ": name one");
+        }
+        if (ids.isEmpty()) {
+            throw new IllegalArgumentException("\"" + prefix + "\" is not a backup ID at " + root + ": want one such as "
+                + "20261201T101500.123456Z-7f3a or latest; for a time use option asOf or TIMESTAMP AS OF");
+        }
+        return ids.get(0);
+    }
+
+    /** The names of the tables in a backup; none if the backup has been removed. */
+    public List<String> tableNames(String id) throws IOException {
+        try {
+            return read(id).tables.stream().map(t -> t.name).collect(Collectors.toList());
+        } catch (FileNotFoundException e) {
+            return List.of();
+        }
+    }
+
     private Manifest read(String id) throws IOException {
         Path path = manifestPath(id);
         try (InputStream in = files.open(path)) {
@@ -114,16 +140,5 @@ public final class Backups {
     /** Whether the text has the form of a backup's ID. */
     public static boolean isId(String text) {
         return ID.matcher(text).matches();
-    }
-
-    /** A time as users write it: with its offset from UTC, so that it means the same everywhere. */
-    public static Instant parseTime(String option, String text) {
-        try {
-            return OffsetDateTime.parse(text.trim().replace(' ', 'T')).toInstant();
-        } catch (DateTimeException e) {
-            throw new IllegalArgumentException("option " + option + ": \"" + text
-                + "\" is not a time: want one such as 2026-12-01T10:15:00Z or "
-                + "2026-12-01T10:15:00+01:00", e);
-        }
     }
 }

@@ -3,6 +3,7 @@ package io.github.pegasuskv.spark.backup;
 import io.github.pegasuskv.spark.format.Digest;
 import io.github.pegasuskv.spark.format.Hex;
 import java.io.ByteArrayInputStream;
+import java.io.ByteArrayOutputStream;
 import java.io.Closeable;
 import java.io.FileNotFoundException;
 import java.io.IOException;
@@ -11,8 +12,11 @@ import java.io.OutputStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.MessageDigest;
+import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
+import java.util.Set;
+import java.util.function.Predicate;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import org.apache.hadoop.conf.Configuration;
@@ -27,21 +31,35 @@ final class Directory implements Closeable {
         this.folder = folder;
     }
 
-    /** Copies all files of a partition into a new folder below parent, and compares each with its hash. */
-    static Directory fetch(Rows.Source source, Configuration conf, Path parent) throws IOException {
-        return fetch(source, source.partition.files, source.key, conf, parent);
+    /**
+     * Copies a partition into a new folder below parent, and compares each file with its hash. SSTables that are not
+     * needed are left out, also of the MANIFEST file: the copy is valid only for keys whose tables are all needed.
+     */
+    static Directory fetch(Rows.Source source, Predicate<Version.Table> needed, Configuration conf, Path parent)
+            throws IOException {
+        Version version = Version.read(source, conf);
+        List<Version.Table> absent = version.tables().stream().filter(needed.negate()).collect(Collectors.toList());
+        Set<String> skipped = absent.stream().map(Version.Table::fileName).collect(Collectors.toSet());
+        List<Manifest.File> files = new ArrayList<>(source.partition.files);
+        files.removeIf(f -> skipped.contains(f.name) || f.name.equals(version.name));
+        Directory d = fetch(source, files, source.key, conf, parent);
+        try {
+            Files.write(d.folder.resolve(version.name), version.without(absent));
+            return d;
+        } catch (IOException | RuntimeException e) {
+            d.close();
+            throw e;
+        }
     }
 
-    /** Does so with other files than those of the backup, which may be encrypted with another key. */
+    /** Copies files that need not be those of the backup, and may be encrypted with another key. */
     static Directory fetch(Rows.Source source, List<Manifest.File> files, Key key, Configuration conf, Path parent) throws IOException {
         Files.createDirectories(parent);
         Directory d = new Directory(Files.createTempDirectory(parent, "pegasus-"));
         try {
             for (Manifest.File f : files) {
-                if (f.object == null) {
-                    d.unpack(source, f);
-                } else {
-                    d.fetch(source, key, conf, f);
+                try (OutputStream out = Files.newOutputStream(d.folder.resolve(f.name))) {
+                    copy(source, key, conf, f, out);
                 }
             }
             return d;
@@ -51,19 +69,31 @@ final class Directory implements Closeable {
         }
     }
 
-    /** Writes a file whose content stands in the manifest. */
-    private void unpack(Rows.Source source, Manifest.File f) throws IOException {
-        byte[] content = f.inline == null ? new byte[0] : f.inline;
-        if (source.key != null) {
-            content = source.key.open(new ByteArrayInputStream(content), f.name + " of " + source).readAllBytes();
-        }
-        Files.write(folder.resolve(f.name), content);
+    /** Returns the verified content of a small file of a partition. */
+    static byte[] read(Rows.Source source, String name, Configuration conf) throws IOException {
+        Manifest.File file = source.partition.files.stream().filter(f -> f.name.equals(name)).findFirst()
+            .orElseThrow(() -> new IOException(source + " has no file " + name + ": the backup is damaged"));
+        ByteArrayOutputStream content = new ByteArrayOutputStream();
+        copy(source, source.key, conf, file, content);
+        return content.toByteArray();
     }
 
-    private void fetch(Rows.Source source, Key key, Configuration conf, Manifest.File f) throws IOException {
+    /** The content of a file that stands in the manifest. */
+    private static byte[] unpack(Rows.Source source, Manifest.File f) throws IOException {
+        byte[] content = f.inline == null ? new byte[0] : f.inline;
+        return source.key == null ? content
+            : source.key.open(new ByteArrayInputStream(content), f.name + " of " + source).readAllBytes();
+    }
+
+    private static void copy(Rows.Source source, Key key, Configuration conf, Manifest.File f, OutputStream out)
+            throws IOException {
+        if (f.object == null) {
+            out.write(unpack(source, f));
+            return;
+        }
         org.apache.hadoop.fs.Path from = new org.apache.hadoop.fs.Path(source.root, "objects/" + f.object);
         MessageDigest sha = Digest.sha256();
-        try (InputStream in = open(key, conf, f, from); OutputStream out = Files.newOutputStream(folder.resolve(f.name))) {
+        try (InputStream in = open(key, conf, f, from)) {
             byte[] chunk = new byte[CHUNK_BYTES];
             for (int n = in.read(chunk); n >= 0; n = in.read(chunk)) {
                 sha.update(chunk, 0, n);

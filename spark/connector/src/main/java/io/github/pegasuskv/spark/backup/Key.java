@@ -24,8 +24,7 @@ public final class Key implements Serializable {
     private final byte[] content;
 
     /** Reads a key file: 64 hex digits. */
-    static Key read(String url, Configuration conf) throws IOException {
-        Path path = new Path(url);
+    static Key read(Path path, Configuration conf) throws IOException {
         String text;
         try (InputStream in = path.getFileSystem(conf).open(path)) {
             text = new String(in.readNBytes(1024), StandardCharsets.ISO_8859_1).trim();

@@ -1,22 +1,36 @@
 package io.github.pegasuskv.spark.backup;
 
+import java.io.File;
+import java.io.FileNotFoundException;
 import java.io.IOException;
 import java.io.Serializable;
 import java.util.ArrayList;
+import java.util.LinkedHashSet;
 import java.util.List;
+import java.util.Set;
+import java.util.regex.Pattern;
 import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.SparkEnv;
+import org.apache.spark.SparkFiles;
 
 /** The keys that a user has named, read when the first one is needed. Tasks get what the driver has read. */
 final class KeyRing implements Serializable {
     private static final long serialVersionUID = 1;
+    private static final Pattern URL = Pattern.compile("[A-Za-z][A-Za-z0-9+.-]+:/.*");
 
     private final String files;
     private final transient Configuration conf; // null in tasks
+    private final List<String> found = new ArrayList<>(); // the files that were read, for errors
     private List<Key> keys;
 
-    /** The files, separated by commas, hold keys. Without any, those count that pegasus.keyFile in Hadoop's configuration names. */
+    /**
+     * The files are separated by commas; null selects the setting pegasus.keyFile. That setting keeps its prefix when
+     * it is changed in a running session.
+     */
     KeyRing(String files, Configuration conf) {
-        this.files = files == null ? conf.get("pegasus.keyFile", "") : files;
+        this.files = files != null ? files : conf.get("spark.hadoop.pegasus.keyFile", conf.get("pegasus.keyFile", ""));
         this.conf = conf;
     }
 
@@ -31,7 +45,12 @@ final class KeyRing implements Serializable {
             }
         }
         throw new IOException(what + " is encrypted with key " + id + ": option keyFile must name the file with that key"
-            + (files.isBlank() ? "" : "; " + files + " has another"));
+            + (files.isBlank() ? "" : "; " + files + " has another: " + String.join(", ", found)));
+    }
+
+    /** Whether any key was read. */
+    boolean isUsed() {
+        return keys != null;
     }
 
     private List<Key> keys() throws IOException {
@@ -39,11 +58,41 @@ final class KeyRing implements Serializable {
             List<Key> read = new ArrayList<>();
             for (String file : files.split(",")) {
                 if (!file.isBlank()) {
-                    read.add(Key.read(file.trim(), conf));
+                    Path path = locate(file.trim());
+                    Key key = Key.read(path, conf);
+                    read.add(key);
+                    found.add("key " + key.id() + " in " + path);
                 }
             }
             keys = read;
         }
         return keys == null ? List.of() : keys;
+    }
+
+    /** A URL means itself. Another name is looked up on the driver, among --files, then on the default file system. */
+    private Path locate(String name) throws IOException {
+        Set<Path> tried = new LinkedHashSet<>();
+        if (!URL.matcher(name).matches()) {
+            for (File file : onDriver(name)) {
+                Path path = new Path(file.getAbsoluteFile().toURI());
+                if (file.exists()) {
+                    return path;
+                }
+                tried.add(path);
+            }
+        }
+        FileSystem system = new Path(name).getFileSystem(conf);
+        Path path = system.makeQualified(new Path(name));
+        if (system.exists(path)) {
+            return path;
+        }
+        tried.add(path);
+        throw new FileNotFoundException("key file " + name + " was not found; the driver tried " + tried
+            + ": correct option keyFile, or pass the file with --files");
+    }
+
+    private static List<File> onDriver(String name) {
+        File file = name.startsWith("~/") ? new File(System.getProperty("user.home"), name.substring(2)) : new File(name);
+        return file.isAbsolute() || SparkEnv.get() == null ? List.of(file) : List.of(file, new File(SparkFiles.get(name)));
     }
 }

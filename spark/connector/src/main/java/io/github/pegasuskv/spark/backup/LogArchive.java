@@ -154,6 +154,11 @@ final class LogArchive {
             return logs.stream().allMatch(log -> log.runs.isEmpty());
         }
 
+        /** The size of the records to replay, without the files of bulk loads. */
+        long bytes() {
+            return logs.stream().flatMap(log -> log.runs.stream()).mapToLong(r -> r.bytes).sum();
+        }
+
         /** Whether there are bulk loads. */
         boolean hasLoads() {
             return logs.stream().flatMap(log -> log.runs.stream()).anyMatch(r -> r.loads > 0);
@@ -196,13 +201,42 @@ final class LogArchive {
      */
     static History find(Path root, Configuration conf, Manifest backup, Manifest.Table table, long at, boolean exact, KeyRing keys)
             throws IOException {
+        return look(root, conf, table.id, keys,
+            archive -> archive.history(backup, table, archive.lead(table.partitions, at), at, exact));
+    }
+
+    /** Like {@link #find}, for the newest cut that the archive reaches, or if exact for the newest time. */
+    static History latest(Path root, Configuration conf, Manifest backup, Manifest.Table table, boolean exact,
+            KeyRing keys) throws IOException {
         return look(root, conf, table.id, keys, archive -> {
-            List<List<Log>> all = archive.lead(table.partitions, at);
+            long at = archive.reach(table.partitions);
             if (!exact) {
-                return archive.whole(table.id, all, backup.cutMicros, at);
+                Cuts.Cut cut = archive.cuts.newest(at);
+                at = cut == null ? 0 : cut.atMicros;
             }
-            return new History(all.stream().map(logs -> new Chain(table.id, logs, null, at, keys)).collect(Collectors.toList()), at);
+            return at <= backup.cutMicros ? null
+                : archive.history(backup, table, archive.families(table.partitions, at, true), at, exact);
         });
+    }
+
+    private History history(Manifest backup, Manifest.Table table, List<List<Log>> all, long at, boolean exact)
+            throws IOException {
+        if (!exact) {
+            return whole(table.id, all, backup.cutMicros, at);
+        }
+        return new History(all.stream().map(logs -> new Chain(table.id, logs, null, at, keys)).collect(Collectors.toList()), at);
+    }
+
+    /** Reads the indexes of all segments since the backup, and returns the time up to which every log is complete. */
+    private long reach(List<Manifest.Partition> partitions) throws IOException {
+        read(list(partitions.stream().mapToLong(p -> p.hlcMicros).min().orElse(0)));
+        List<Log> logs = new ArrayList<>();
+        partitions.forEach(p -> logs.add(new Log(p.index, Place.after(p.epoch, p.raftIndex), p.hlcMicros)));
+        for (int i = 0; i < logs.size(); i++) {
+            follow(logs.get(i), Long.MAX_VALUE);
+            logs.addAll(children(logs.get(i), Long.MAX_VALUE));
+        }
+        return logs.stream().mapToLong(log -> log.toMicros).min().orElse(0);
     }
 
     /** The same chain out of the segments that are there now. */

@@ -22,6 +22,11 @@ final class Owner {
         original = stored.path("original").asInt();
     }
 
+    /** Whether {@link #of} needs this SSTable. */
+    static boolean needs(Version.Table table) {
+        return table.overlaps(KEY, KEY);
+    }
+
     /** Reads the metadata key of a partition with foreign rows. */
     static Owner of(Rows.Source source, RocksDB db) throws IOException, RocksDBException {
         byte[] stored = db.get(KEY);

@@ -1,6 +1,7 @@
 package io.github.pegasuskv.spark.backup;
 
 import io.github.pegasuskv.spark.format.KeySelection;
+import io.github.pegasuskv.spark.format.Keys;
 import io.github.pegasuskv.spark.format.LogRecord;
 import io.github.pegasuskv.spark.format.Place;
 import io.github.pegasuskv.spark.format.Values;
@@ -76,6 +77,11 @@ final class Replay implements LogRecord.Changes, Closeable {
                 }
             }
         }
+    }
+
+    /** Whether {@link #run} needs the metadata keys of this SSTable. */
+    static boolean needs(Rows.Source source, Version.Table table) {
+        return table.overlaps(TOUCHED, Keys.next(TOUCHED)) && source.log.hasLoads();
     }
 
     /** What was removed since a load had started that was under way at the cut of the backup. The load must not bring it back. */
@@ -159,8 +165,8 @@ final class Replay implements LogRecord.Changes, Closeable {
         }
         commit();
         List<Manifest.File> files = load.stored(source.root, table, partition, conf);
-        try (Directory fetched = Directory.fetch(source, files, key, conf, parent)) {
-            for (Manifest.File f : files) {
+        for (Manifest.File f : files) { // one at a time, since a load may be as large as the partition
+            try (Directory fetched = Directory.fetch(source, List.of(f), key, conf, parent)) {
                 take(fetched.path().resolve(f.name).toString(), load.timetag);
             }
         }

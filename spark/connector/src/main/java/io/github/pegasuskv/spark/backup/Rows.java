@@ -105,10 +105,14 @@ public final class Rows implements Closeable {
         }
     }
 
-    /** Fetches a partition into a folder below parent and opens it. Without withData, {@link #data} must not be called. */
+    /**
+     * Fetches the files that the selection needs into a folder below parent, and opens them. Without withData,
+     * {@link #data} must not be called.
+     */
     public static Rows open(Source source, Configuration conf, Path parent, KeySelection selection, Visibility visibility, boolean withData)
             throws IOException {
-        Directory directory = Directory.fetch(source, conf, parent);
+        Directory directory = Directory.fetch(source, table -> selection.overlaps(table.smallest, table.largest)
+            || source.partition.foreignRows && Owner.needs(table) || Replay.needs(source, table), conf, parent);
         Rows rows = new Rows(source.toString(), directory, selection, visibility, withData);
         boolean opened = false;
         try {
@@ -153,7 +157,7 @@ public final class Rows implements Closeable {
     }
 
     private void iterate(RocksDB db) {
-        ReadOptions options = keep(new ReadOptions().setFillCache(false).setReadaheadSize(selection.isAll() ? READAHEAD_BYTES : 0));
+        ReadOptions options = keep(new ReadOptions().setFillCache(false).setReadaheadSize(selection.isContiguous() ? READAHEAD_BYTES : 0));
         iterator = keep(db.newIterator(options));
     }
 

@@ -2,7 +2,6 @@ package io.github.pegasuskv.spark.backup;
 
 import io.github.pegasuskv.spark.format.Values;
 import java.io.IOException;
-import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
 import org.apache.hadoop.conf.Configuration;
@@ -13,30 +12,31 @@ public final class Snapshot {
     public final String root;
     public final Manifest manifest;
     public final Manifest.Table table;
-    private final Instant asked; // null: for a backup, not for a time
+    private final State state;
+    private boolean carriesKey;
     private Key key; // null: not encrypted, or not opened
     private LogArchive.History log; // null: the backup is all
 
-    private Snapshot(String root, Manifest manifest, Manifest.Table table, Instant asked) {
+    private Snapshot(String root, Manifest manifest, Manifest.Table table, State state) {
         this.root = root;
         this.manifest = manifest;
         this.table = table;
-        this.asked = asked;
+        this.state = state;
     }
 
     /**
-     * Finds it. The backup is given by its ID, null stands for the newest. A time means the table as it was then: by the newest backup before
-     * it, and the log. The table may be left out where the backup has only one. Its rows can be read after {@link #open}.
+     * Finds the backup that a state starts from: for a time, the newest one before it. The table may be left out where
+     * the backup has only one. Its rows can be read after {@link #open}.
      */
-    public static Snapshot find(String root, Configuration conf, String table, String backupOrTime, String option) throws IOException {
+    public static Snapshot find(String root, Configuration conf, String table, State state) throws IOException {
         Backups backups = new Backups(root, conf);
-        Instant asked = backupOrTime == null || Backups.isId(backupOrTime) ? null : Backups.parseTime(option, backupOrTime);
-        Manifest m = backupOrTime != null && asked == null ? backups.get(backupOrTime, table) : backups.newest(table, asked);
+        Manifest m = state.backup != null ? backups.get(backups.complete(state.backup), table)
+            : backups.newest(table, state.time);
         if (table == null && m.tables.size() > 1) {
             throw new IllegalArgumentException("option table is missing, and backup " + m.id + " at " + root + " has several: "
                 + m.tableNames());
         }
-        return new Snapshot(root, m, table == null ? m.tables.get(0) : m.table(table), asked);
+        return new Snapshot(root, m, table == null ? m.tables.get(0) : m.table(table), state);
     }
 
     /**
@@ -53,14 +53,24 @@ public final class Snapshot {
             }
             key = keys.get(manifest.encryption.keyId, backup);
         }
-        if (asked != null && Values.micros(asked) != manifest.cutMicros) {
-            try {
-                log = LogArchive.find(new Path(root), conf, manifest, table, Values.micros(asked), exact, keys);
-            } catch (IOException e) {
-                throw new IOException(table.name + " as of " + asked + ": " + e.getMessage() + "; " + backup + " is the newest before", e);
+        Path folder = new Path(root);
+        try {
+            if (state == State.LATEST) {
+                log = LogArchive.latest(folder, conf, manifest, table, exact, keys);
+            } else if (state.time != null && Values.micros(state.time) != manifest.cutMicros) {
+                log = LogArchive.find(folder, conf, manifest, table, Values.micros(state.time), exact, keys);
             }
+        } catch (IOException e) {
+            throw new IOException(table.name + " as of " + (state.time == null ? "latest" : state.time) + ": "
+                + e.getMessage() + "; " + backup + " is the newest before", e);
         }
+        carriesKey = key != null || log != null && keys.isUsed();
         return this;
+    }
+
+    /** Whether the sources contain an encryption key. */
+    public boolean carriesKey() {
+        return carriesKey;
     }
 
     /** Where the rows of a partition are. */
@@ -78,12 +88,12 @@ public final class Snapshot {
 
     /** Whether a time was asked for, and not a backup. */
     public boolean isOfTime() {
-        return asked != null;
+        return state.time != null || state == State.LATEST;
     }
 
     /** What {@link #find} finds it by again: the backup's ID, or the time of the cut. */
     public String when() {
-        return asked == null ? manifest.id : Values.instant(log == null ? manifest.cutMicros : log.atMicros).toString();
+        return !isOfTime() ? manifest.id : Values.instant(log == null ? manifest.cutMicros : log.atMicros).toString();
     }
 
     /** The second that it is of, since 2016. */

@@ -19,16 +19,18 @@ public final class KeySelection implements Serializable {
         .thenComparing(Arrays::compareUnsigned);
 
     /** Every row. */
-    public static final KeySelection ALL = new KeySelection(null, Range.ALL, Range.ALL);
+    public static final KeySelection ALL = new KeySelection(null, Range.ALL, Range.ALL, Range.ALL);
 
     private final byte[][] hashKeys; // in the order of rows; null = any
     private final Range hash;
     private final Range sort;
+    private final Range encoded; // of whole keys; its lower bound is empty or the key of a row
 
-    private KeySelection(byte[][] hashKeys, Range hash, Range sort) {
+    private KeySelection(byte[][] hashKeys, Range hash, Range sort, Range encoded) {
         this.hashKeys = hashKeys;
         this.hash = hash;
         this.sort = sort;
+        this.encoded = encoded;
     }
 
     /** Those whose hash key is also one of these. */
@@ -38,22 +40,41 @@ public final class KeySelection implements Serializable {
         if (hashKeys != null) {
             set.removeIf(k -> Arrays.binarySearch(hashKeys, k, BY_LENGTH) < 0);
         }
-        return new KeySelection(set.toArray(new byte[0][]), hash, sort);
+        return new KeySelection(set.toArray(new byte[0][]), hash, sort, encoded);
     }
 
     /** Those whose hash key is also in this range. */
     public KeySelection withHashRange(Range range) {
-        return new KeySelection(hashKeys, hash.and(range), sort);
+        return new KeySelection(hashKeys, hash.and(range), sort, encoded);
     }
 
     /** Those whose sort key is also in this range. */
     public KeySelection withSortRange(Range range) {
-        return new KeySelection(hashKeys, hash, sort.and(range));
+        return new KeySelection(hashKeys, hash, sort.and(range), encoded);
+    }
+
+    /** Those whose encoded key is also in this range, whose lower bound must be empty or the key of a row. */
+    public KeySelection within(Range range) {
+        return new KeySelection(hashKeys, hash, sort, encoded.and(range));
     }
 
     /** Whether every row is selected. */
     public boolean isAll() {
+        return isContiguous() && encoded.isAll();
+    }
+
+    /** Whether the selected rows follow each other without gaps. */
+    public boolean isContiguous() {
         return hashKeys == null && hash.isAll() && sort.isAll();
+    }
+
+    /** Whether a stored key from smallest to largest, both inclusive, may be that of a selected row. */
+    public boolean overlaps(byte[] smallest, byte[] largest) {
+        if (!Keys.isRow(smallest)) { // metadata keys follow all rows; a reader reports any other key as damage
+            return smallest.length < 2 || Keys.hashKeyBytes(smallest) <= Keys.MAX_HASH_KEY_BYTES;
+        }
+        byte[] first = next(smallest, smallest.length);
+        return first != null && Arrays.compareUnsigned(first, largest) <= 0;
     }
 
     /** The partitions, of count, that may have selected rows. */
@@ -72,7 +93,7 @@ public final class KeySelection implements Serializable {
     /** Whether the encoded key of that length is selected. */
     public boolean matches(byte[] key, int length) {
         int end = 2 + Keys.hashKeyBytes(key);
-        return sort.contains(key, end, length) && hash.contains(key, 2, end)
+        return encoded.contains(key, 0, length) && sort.contains(key, end, length) && hash.contains(key, 2, end)
             && (hashKeys == null || listed(Arrays.copyOfRange(key, 2, end)));
     }
 
@@ -82,6 +103,12 @@ public final class KeySelection implements Serializable {
 
     /** An encoded key at or after this one such that none before it is selected; null when none is left. */
     public byte[] next(byte[] key, int length) {
+        boolean before = Arrays.compareUnsigned(key, 0, length, encoded.lower, 0, encoded.lower.length) < 0;
+        byte[] next = before ? nextByParts(encoded.lower, encoded.lower.length) : nextByParts(key, length);
+        return next == null || encoded.below(next, 0, next.length) ? null : next;
+    }
+
+    private byte[] nextByParts(byte[] key, int length) {
         int end = 2 + Keys.hashKeyBytes(key);
         byte[] hashKey = Arrays.copyOfRange(key, 2, end);
         if (sort.below(key, end, length)) { // all that follow with this hash key are too high as well

@@ -62,6 +62,11 @@ public final class Keys {
         return key;
     }
 
+    /** Whether a stored key is that of a row, and not a metadata key. */
+    public static boolean isRow(byte[] key) {
+        return key.length >= 2 && hashKeyBytes(key) <= Math.min(MAX_HASH_KEY_BYTES, key.length - 2);
+    }
+
     /** The length of an encoded key's hash key. */
     public static int hashKeyBytes(byte[] key) {
         return (key[0] & 0xFF) << 8 | key[1] & 0xFF;

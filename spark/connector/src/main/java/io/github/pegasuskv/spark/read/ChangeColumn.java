@@ -34,25 +34,25 @@ enum ChangeColumn {
     }
 
     /** The column's value; before and after are null where there is no row. */
-    Object of(MergedRows before, MergedRows after) {
+    Object of(MergedRows before, MergedRows after, Text text) {
         if (this == CHANGE) {
             return before == null ? INSERT : after == null ? DELETE : UPDATE;
         }
         boolean isKey = this == HASH_KEY || this == SORT_KEY;
         MergedRows side = old || isKey && after == null ? before : after;
-        return side == null ? null : column.of(side.row(), null);
+        return side == null ? null : text.read(column, side.row(), null);
     }
 
-    private StructField field() {
+    private StructField field(Text text) {
         String name = name().toLowerCase(Locale.ROOT);
         boolean always = this == CHANGE || this == HASH_KEY || this == SORT_KEY;
-        return new StructField(name, this == CHANGE ? DataTypes.StringType : column.field().dataType(), !always, Metadata.empty());
+        return new StructField(name, this == CHANGE ? DataTypes.StringType : column.field(text).dataType(), !always, Metadata.empty());
     }
 
-    static StructType schema() {
+    static StructType schema(Text text) {
         StructType schema = new StructType();
         for (ChangeColumn c : values()) {
-            schema = schema.add(c.field());
+            schema = schema.add(c.field(text));
         }
         return schema;
     }

@@ -5,19 +5,22 @@ import io.github.pegasuskv.spark.backup.Rows.Source;
 import io.github.pegasuskv.spark.backup.Rows.Visibility;
 import io.github.pegasuskv.spark.backup.Snapshot;
 import io.github.pegasuskv.spark.format.Digest;
+import io.github.pegasuskv.spark.format.KeySelection.Range;
 import java.io.IOException;
 import java.math.BigInteger;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.BitSet;
 import java.util.List;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
 import org.apache.spark.sql.connector.read.InputPartition;
 import org.apache.spark.sql.types.StructType;
 
 /**
  * Compares two states of a table, which may have different partition counts. A row's partition is its hash modulo the count, so with g the
- * greatest common divisor of both counts, partitions that are equal modulo g hold the same keys on both sides. Each of these g classes is
- * one task, which reads both sides in the order of keys. Classes whose digests are equal are not read.
+ * greatest common divisor of both counts, partitions that are equal modulo g hold the same keys on both sides. Each key range of these g
+ * classes is one task, which reads both sides in the order of keys. Classes whose digests are equal are not read.
  */
 final class ChangeScan {
     private ChangeScan() {}
@@ -30,7 +33,7 @@ final class ChangeScan {
         List<Part> parts = new ArrayList<>();
         BitSet wanted = task.selection().partitions(classes);
         for (int i = wanted.nextSetBit(0); i >= 0; i = wanted.nextSetBit(i + 1)) {
-            Part part = new Part(before.ofClass(i, classes), after.ofClass(i, classes));
+            Part part = new Part(before.ofClass(i, classes), after.ofClass(i, classes), Range.ALL);
             if (!part.isEqual(before.visibility, after.visibility, !timetags)) {
                 parts.add(part);
             }
@@ -38,8 +41,24 @@ final class ChangeScan {
         String description = "changes from " + table.from + ": " + parts.size() + " of " + classes + " parts differ, " + task.selection();
         Visibility atBefore = before.visibility;
         Visibility atAfter = after.visibility;
-        return new TableScan<>(parts, description, columns,
-            part -> new Changes(part, task, atBefore, atAfter, ChangeColumn.of(columns), timetags));
+        Text text = table.request.text;
+        return new TableScan<>(divide(table, parts, task), description, columns,
+            part -> new Changes(part, task, atBefore, atAfter, ChangeColumn.of(columns), text, timetags));
+    }
+
+    private static List<Part> divide(BackupTable.Resolved table, List<Part> classes, Task task) {
+        List<List<Source>> groups = new ArrayList<>();
+        for (Part part : classes) {
+            groups.add(Stream.concat(part.before.stream(), part.after.stream()).collect(Collectors.toList()));
+        }
+        List<List<Range>> ranges = table.ranges(groups, task.selection());
+        List<Part> parts = new ArrayList<>();
+        for (int i = 0; i < classes.size(); i++) {
+            for (Range range : ranges.get(i)) {
+                parts.add(new Part(classes.get(i).before, classes.get(i).after, range));
+            }
+        }
+        return parts;
     }
 
     /** One state of the table. Unless a time was asked for, it is as it was then. */
@@ -71,10 +90,12 @@ final class ChangeScan {
 
         private final List<Source> before;
         private final List<Source> after;
+        private final Range range;
 
-        Part(List<Source> before, List<Source> after) {
+        Part(List<Source> before, List<Source> after, Range range) {
             this.before = before;
             this.after = after;
+            this.range = range;
         }
 
         boolean isEqual(Visibility atBefore, Visibility atAfter, boolean withoutTimetags) {
@@ -98,16 +119,18 @@ final class ChangeScan {
         private final MergedRows before;
         private final MergedRows after;
         private final ChangeColumn[] columns;
+        private final Text text;
         private final boolean timetags;
         private int order; // of the rows that were seen last: which sides have to go on
 
-        Changes(Part part, Task task, Visibility atBefore, Visibility atAfter, ChangeColumn[] columns, boolean timetags)
-                throws IOException {
+        Changes(Part part, Task task, Visibility atBefore, Visibility atAfter, ChangeColumn[] columns, Text text,
+                boolean timetags) throws IOException {
             this.columns = columns;
+            this.text = text;
             this.timetags = timetags;
-            before = new MergedRows(task, part.before, atBefore);
+            before = new MergedRows(task, part.before, part.range, atBefore);
             try {
-                after = new MergedRows(task, part.after, atAfter);
+                after = new MergedRows(task, part.after, part.range, atAfter);
             } catch (IOException | RuntimeException e) {
                 before.close();
                 throw e;
@@ -129,7 +152,7 @@ final class ChangeScan {
                 order = before.row() == null ? 1 : after.row() == null ? -1 : MergedRows.compare(before.row(), after.row());
             } while (order == 0 && same(before.row(), after.row()));
             for (int i = 0; i < columns.length; i++) {
-                row[i] = columns[i].of(order <= 0 ? before : null, order >= 0 ? after : null);
+                row[i] = columns[i].of(order <= 0 ? before : null, order >= 0 ? after : null, text);
             }
             return true;
         }

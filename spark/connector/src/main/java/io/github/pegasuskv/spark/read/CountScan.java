@@ -3,6 +3,7 @@ package io.github.pegasuskv.spark.read;
 import io.github.pegasuskv.spark.backup.Rows;
 import io.github.pegasuskv.spark.backup.Rows.Source;
 import io.github.pegasuskv.spark.backup.Rows.Visibility;
+import io.github.pegasuskv.spark.format.KeySelection.Range;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
@@ -19,44 +20,48 @@ final class CountScan {
 
     private CountScan() {}
 
-    static TableScan<Part> of(List<Source> sources, Task task, Visibility visibility) {
-        List<Part> parts = new ArrayList<>();
+    static TableScan<Part> of(BackupTable.Resolved table, List<Source> sources, Task task, Visibility visibility) {
+        List<Source> unknown = new ArrayList<>();
         long known = 0;
         for (Source source : sources) {
             if (task.selection().isAll() && visibility.isLive() && source.isKnownAt(visibility.atSeconds)) {
                 known += source.partition.digest.rows;
             } else {
-                parts.add(new Part(0, source));
+                unknown.add(source);
             }
         }
-        String description = "count: " + parts.size() + " partitions are read, " + known + " rows are known";
+        List<Part> parts = new ArrayList<>();
+        Slice.of(table, unknown, task.selection()).forEach(slice -> parts.add(new Part(0, slice)));
+        String description = "count: " + unknown.size() + " partitions are read, " + known + " rows are known";
         parts.add(new Part(known, null));
         return new TableScan<>(parts, description, COLUMNS, part -> new Counted(part.count(task, visibility)));
     }
 
-    /** A number that is known, or a partition whose rows have to be counted. */
+    /** A number that is known, or a slice whose rows have to be counted. */
     static final class Part implements InputPartition {
         private static final long serialVersionUID = 1;
 
         private final long known;
-        private final Source source;
+        private final Slice slice;
 
-        Part(long known, Source source) {
+        Part(long known, Slice slice) {
             this.known = known;
-            this.source = source;
+            this.slice = slice;
         }
 
         long count(Task task, Visibility visibility) throws IOException {
-            if (source == null) {
+            if (slice == null) {
                 return known;
             }
-            try (Rows rows = task.open(source, visibility, false)) {
-                long n = 0;
-                while (rows.next()) {
-                    n++;
+            long n = 0;
+            for (Range range : slice.ranges) {
+                try (Rows rows = task.open(slice.source, range, visibility, false)) {
+                    while (rows.next()) {
+                        n++;
+                    }
                 }
-                return n;
             }
+            return n;
         }
     }
 

@@ -2,6 +2,7 @@ package io.github.pegasuskv.spark.read;
 
 import io.github.pegasuskv.spark.format.KeySelection;
 import io.github.pegasuskv.spark.format.KeySelection.Range;
+import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.BitSet;
@@ -17,6 +18,7 @@ import org.apache.spark.sql.sources.In;
 import org.apache.spark.sql.sources.IsNotNull;
 import org.apache.spark.sql.sources.LessThan;
 import org.apache.spark.sql.sources.LessThanOrEqual;
+import org.apache.spark.sql.sources.StringStartsWith;
 
 /** Turns Spark's filters on keys and partitions into what is read. A filter is taken only if nothing is left of it for Spark to do. */
 final class KeyFilters {
@@ -63,13 +65,15 @@ final class KeyFilters {
         if (f instanceof IsNotNull) {
             return List.of("hash_key", "sort_key", "partition").contains(((IsNotNull) f).attribute());
         }
+        if (f instanceof StringStartsWith) {
+            return range(((StringStartsWith) f).attribute(), ((StringStartsWith) f).value(), Range::prefix);
+        }
         return range(f);
     }
 
     private boolean equal(String column, Object value) {
-        if (column.equals("sort_key") && value instanceof byte[]) {
-            selection = selection.withSortRange(Range.only((byte[]) value));
-            return true;
+        if (column.equals("sort_key")) {
+            return range(column, value, Range::only);
         }
         return in(column, new Object[] {value});
     }
@@ -81,7 +85,10 @@ final class KeyFilters {
         if (column.equals("hash_key")) {
             List<byte[]> keys = new ArrayList<>();
             for (Object v : values) {
-                keys.add((byte[]) v);
+                keys.add(bytes(v));
+            }
+            if (keys.contains(null)) {
+                return false;
             }
             selection = selection.withHashKeys(keys);
             return true;
@@ -96,6 +103,17 @@ final class KeyFilters {
             return true;
         }
         return false;
+    }
+
+    /**
+     * The bytes of a literal, or null if they are not known. Spark orders strings by their UTF-8 bytes, as keys are
+     * ordered. It has replaced invalid bytes in a literal with U+FFFD, so such a filter is left to Spark.
+     */
+    private static byte[] bytes(Object literal) {
+        if (literal instanceof String && ((String) literal).indexOf('\uFFFD') < 0) {
+            return ((String) literal).getBytes(StandardCharsets.UTF_8);
+        }
+        return literal instanceof byte[] ? (byte[]) literal : null;
     }
 
     private boolean range(Filter f) {
@@ -115,15 +133,16 @@ final class KeyFilters {
     }
 
     private boolean range(String column, Object value, Function<byte[], Range> toRange) {
-        if (!(value instanceof byte[])) {
+        byte[] bytes = bytes(value);
+        if (bytes == null) {
             return false;
         }
         if (column.equals("hash_key")) {
-            selection = selection.withHashRange(toRange.apply((byte[]) value));
+            selection = selection.withHashRange(toRange.apply(bytes));
             return true;
         }
         if (column.equals("sort_key")) {
-            selection = selection.withSortRange(toRange.apply((byte[]) value));
+            selection = selection.withSortRange(toRange.apply(bytes));
             return true;
         }
         return false;

@@ -3,6 +3,7 @@ package io.github.pegasuskv.spark.read;
 import io.github.pegasuskv.spark.backup.Rows;
 import io.github.pegasuskv.spark.backup.Rows.Source;
 import io.github.pegasuskv.spark.backup.Rows.Visibility;
+import io.github.pegasuskv.spark.format.KeySelection.Range;
 import java.io.Closeable;
 import java.io.IOException;
 import java.util.ArrayList;
@@ -16,10 +17,10 @@ final class MergedRows implements Closeable {
     private final PriorityQueue<Rows> queue = new PriorityQueue<>(MergedRows::compare);
     private Rows current;
 
-    MergedRows(Task task, List<Source> sources, Visibility visibility) throws IOException {
+    MergedRows(Task task, List<Source> sources, Range range, Visibility visibility) throws IOException {
         try {
             for (Source source : sources) {
-                Rows rows = task.open(source, visibility, true);
+                Rows rows = task.open(source, range, visibility, true);
                 all.add(rows);
                 if (rows.next()) {
                     queue.add(rows);

@@ -1,49 +1,51 @@
 package io.github.pegasuskv.spark.read;
 
-import io.github.pegasuskv.spark.backup.Backups;
+import io.github.pegasuskv.spark.backup.KeyRanges;
+import io.github.pegasuskv.spark.backup.State;
 import io.github.pegasuskv.spark.format.KeySelection;
 import io.github.pegasuskv.spark.format.KeySelection.Range;
+import io.github.pegasuskv.spark.format.Times;
 import io.github.pegasuskv.spark.format.Values;
 import java.nio.charset.StandardCharsets;
+import java.time.Instant;
+import java.time.ZoneId;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
-import java.util.TreeSet;
+import org.apache.spark.network.util.JavaUtils;
+import org.apache.spark.sql.types.StructType;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 
 /** The options of a read. */
 final class ReadRequest {
-    private static final Set<String> KNOWN = Set.of("path", "table", "backup", "asof", "exact", "liveat", "expired", "tombstones", "hashkeyprefix",
-        "sortkeyprefix",
+    static final Set<String> KNOWN = Set.of("path", "table", "backup", "asof", "versionasof", "timestampasof", "exact",
+        "liveat", "expired", "tombstones", "hashkeyprefix", "sortkeyprefix", "strings", "splitsize", "taskperpartition",
         "changesfrom", "changesfrompath", "changesfromtable", "timetags", "keyfile");
-    /** What a catalog of Spark's adds to the options of a table. */
-    private static final Set<String> OF_CATALOGS = Set.of("provider", "location", "owner", "external", "comment", "is_managed_location",
-        "paths",
-        "serialization.format");
 
     final String path;
     final String keyFile; // of encrypted backups, null = as Hadoop's configuration says
     final String table;
-    final String backup; // an ID; or a time, for the table as it was then; null = the newest
+    final State state;
     final boolean exact; // a time is the very time, not that of the newest cut before
     final boolean expired;
     final boolean tombstones;
     final boolean timetags;
+    final Text text;
+    final long splitBytes;
+    final boolean taskPerPartition;
     final boolean changes;
-    final String changesFrom;
+    final State changesFrom;
     final String changesFromPath;
     final String changesFromTable;
-    private final String liveAt;
+    private final boolean liveAtCut;
+    private final Instant liveAt; // null = at the cut, or by default
     private final String hashKeyPrefix;
     private final String sortKeyPrefix;
 
-    ReadRequest(Map<String, String> properties) {
-        CaseInsensitiveStringMap options = new CaseInsensitiveStringMap(properties);
-        for (String name : options.keySet()) {
-            if (!KNOWN.contains(name) && !OF_CATALOGS.contains(name) && !name.startsWith("option.")) {
-                throw new IllegalArgumentException("unknown option " + name + ": want some of " + new TreeSet<>(KNOWN));
-            }
-        }
-        path = options.containsKey("path") ? options.get("path") : options.get("location");
+    /** Parses options that {@link TableOptions} has checked. Times without an offset are in zone. */
+    ReadRequest(Map<String, String> checked, ZoneId zone) {
+        CaseInsensitiveStringMap options = new CaseInsensitiveStringMap(checked);
+        path = options.get("path");
         if (path == null) {
             throw new IllegalArgumentException("the folder of the backups is missing: load(\"hdfs://...\"), or option path");
         }
@@ -52,39 +54,73 @@ final class ReadRequest {
         if (options.containsKey("backup") && options.containsKey("asOf")) {
             throw new IllegalArgumentException("options backup and asOf exclude each other");
         }
-        backup = options.containsKey("asOf") ? Backups.parseTime("asOf", options.get("asOf")).toString() : checkId(options.get("backup"));
-        exact = options.getBoolean("exact", false);
-        expired = options.getBoolean("expired", false);
-        tombstones = options.getBoolean("tombstones", false);
-        timetags = options.getBoolean("timetags", true);
-        liveAt = options.get("liveAt");
+        state = options.containsKey("asOf") ? State.ofTime("asOf", options.get("asOf"), zone)
+            : State.ofBackup(options.get("backup"));
+        exact = flag(options, "exact", false);
+        expired = flag(options, "expired", false);
+        tombstones = flag(options, "tombstones", false);
+        timetags = flag(options, "timetags", true);
+        text = text(options);
+        splitBytes = options.containsKey("splitSize") ? size(options.get("splitSize")) : KeyRanges.DEFAULT_SIZE;
+        taskPerPartition = flag(options, "taskPerPartition", false);
+        liveAtCut = "cut".equalsIgnoreCase(options.get("liveAt"));
+        liveAt = liveAtCut || !options.containsKey("liveAt") ? null : liveAt(options.get("liveAt"), zone);
         hashKeyPrefix = options.get("hashKeyPrefix");
         sortKeyPrefix = options.get("sortKeyPrefix");
-        changesFrom = options.get("changesFrom");
+        changesFrom = State.ofBackupOrTime("changesFrom", options.get("changesFrom"), zone);
         changesFromPath = options.getOrDefault("changesFromPath", path);
         changesFromTable = options.getOrDefault("changesFromTable", table);
-        changes = isForChanges(properties);
+        changes = isForChanges(options);
         if (changes && (expired || tombstones)) {
             throw new IllegalArgumentException("options expired and tombstones have no meaning for changes, which are between live rows");
         }
-    }
-
-    /** Whether the options ask for changes, not for rows. */
-    static boolean isForChanges(Map<String, String> properties) {
-        return new CaseInsensitiveStringMap(properties).keySet().stream().anyMatch(name -> name.startsWith("changesfrom"));
-    }
-
-    private static String checkId(String backup) {
-        if (backup != null && !Backups.isId(backup)) {
-            throw new IllegalArgumentException("option backup: \"" + backup + "\" is not a backup ID: want one such as "
-                + "20261201T101500.123456Z-7f3a, or option asOf with a time");
+        if (changes && taskPerPartition) {
+            throw new IllegalArgumentException("option taskPerPartition has no meaning for changes: remove it");
         }
-        return backup;
+    }
+
+    /** The columns that the options lead to. */
+    static StructType schema(Map<String, String> properties) {
+        CaseInsensitiveStringMap options = new CaseInsensitiveStringMap(properties);
+        return isForChanges(options) ? ChangeColumn.schema(text(options)) : RowColumn.schema(text(options));
+    }
+
+    private static boolean isForChanges(CaseInsensitiveStringMap options) {
+        return options.keySet().stream().anyMatch(name -> name.startsWith("changesfrom"));
+    }
+
+    private static Text text(CaseInsensitiveStringMap options) {
+        return options.get("strings") == null ? Text.FALSE : Text.parse(options.get("strings"));
+    }
+
+    private static boolean flag(CaseInsensitiveStringMap options, String name, boolean byDefault) {
+        try {
+            return options.getBoolean(name, byDefault);
+        } catch (IllegalArgumentException e) {
+            throw new IllegalArgumentException("option " + name + " is \"" + options.get(name) + "\": want true or false", e);
+        }
+    }
+
+    private static long size(String text) {
+        String wrong = "option splitSize is \"" + text + "\": want a positive size such as 256m or 2g";
+        try {
+            long bytes = JavaUtils.byteStringAsBytes(text.toLowerCase(Locale.ROOT).replace("ib", "b"));
+            if (bytes > 0) {
+                return bytes;
+            }
+        } catch (IllegalArgumentException e) {
+            throw new IllegalArgumentException(wrong, e);
+        }
+        throw new IllegalArgumentException(wrong);
+    }
+
+    private static Instant liveAt(String text, ZoneId zone) {
+        return Times.isLatest(text) ? Instant.now() : Times.parse("liveAt", text, zone, Instant.now());
     }
 
     /** The time at which rows must be live, seconds since 2016, where that of the table and of those without an option are these. */
     long liveSeconds(long ofTable, long byDefault) {
-        return liveAt == null ? byDefault : "cut".equalsIgnoreCase(liveAt) ? ofTable : Values.seconds(Backups.parseTime("liveAt", liveAt));
+        return liveAtCut ? ofTable : liveAt == null ? byDefault : Values.seconds(liveAt);
     }
 
     /** The rows that the options select by their keys. */

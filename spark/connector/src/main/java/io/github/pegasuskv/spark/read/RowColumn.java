@@ -73,14 +73,15 @@ enum RowColumn {
     /** The column's value as Spark has it within. */
     abstract Object of(Rows row, Integer partition);
 
-    StructField field() {
-        return new StructField(name().toLowerCase(Locale.ROOT), type, nullable, Metadata.empty());
+    StructField field(Text text) {
+        DataType read = text.includes(this) ? DataTypes.StringType : type;
+        return new StructField(name().toLowerCase(Locale.ROOT), read, nullable, Metadata.empty());
     }
 
-    static StructType schema() {
+    static StructType schema(Text text) {
         StructType schema = new StructType();
         for (RowColumn c : values()) {
-            schema = schema.add(c.field());
+            schema = schema.add(c.field(text));
         }
         return schema;
     }

@@ -3,62 +3,56 @@ package io.github.pegasuskv.spark.read;
 import io.github.pegasuskv.spark.backup.Rows;
 import io.github.pegasuskv.spark.backup.Rows.Source;
 import io.github.pegasuskv.spark.backup.Rows.Visibility;
+import io.github.pegasuskv.spark.format.KeySelection.Range;
 import java.io.IOException;
 import java.util.Arrays;
+import java.util.Iterator;
 import java.util.List;
 import java.util.OptionalLong;
-import org.apache.spark.sql.catalyst.InternalRow;
-import org.apache.spark.sql.catalyst.expressions.GenericInternalRow;
 import org.apache.spark.sql.connector.expressions.Expression;
 import org.apache.spark.sql.connector.expressions.Expressions;
-import org.apache.spark.sql.connector.read.HasPartitionKey;
 import org.apache.spark.sql.connector.read.Statistics;
 import org.apache.spark.sql.connector.read.SupportsReportPartitioning;
 import org.apache.spark.sql.connector.read.SupportsReportStatistics;
 import org.apache.spark.sql.connector.read.partitioning.KeyGroupedPartitioning;
 import org.apache.spark.sql.connector.read.partitioning.Partitioning;
+import org.apache.spark.sql.connector.read.partitioning.UnknownPartitioning;
 import org.apache.spark.sql.types.StructType;
 
 /**
- * Reads rows, each partition of the table in a task of its own. It tells Spark that the data is partitioned by the column "partition": so
- * grouping and joining by (partition, hash_key) need no shuffle. It does not say "by hash_key", which would be wrong for rows without a
- * hash key: those are spread by their sort key.
+ * Reads rows. If each partition is one task, it tells Spark that the data is partitioned by the column "partition": so
+ * grouping and joining by (partition, hash_key) need no shuffle. It does not say "by hash_key", which would be wrong for
+ * rows without a hash key: those are spread by their sort key.
  */
-final class RowScan extends TableScan<RowScan.Part> implements SupportsReportPartitioning, SupportsReportStatistics {
+final class RowScan extends TableScan<Slice> implements SupportsReportPartitioning, SupportsReportStatistics {
+    /** A task may have more rows than an int can count. */
+    static final int NO_LIMIT = -1;
+
+    private final List<Source> sources;
     private final boolean all;
 
-    /** Reads up to limit rows of each part. */
-    RowScan(List<Part> parts, String description, Task task, Visibility visibility, StructType columns, int limit) {
-        super(parts, description, columns, part -> new Selected(part.source, task, visibility, RowColumn.of(columns), limit));
+    /** Reads up to limit rows of each slice. */
+    RowScan(List<Slice> slices, List<Source> sources, String description, Task task, Visibility visibility,
+            StructType columns, Text text, int limit) {
+        super(slices, description, columns,
+            slice -> new Selected(slice, task, visibility, RowColumn.of(columns), text, limit));
+        this.sources = sources;
         this.all = task.selection().isAll();
-    }
-
-    /** One partition. */
-    static final class Part implements HasPartitionKey {
-        private static final long serialVersionUID = 1;
-
-        final Source source;
-
-        Part(Source source) {
-            this.source = source;
-        }
-
-        @Override
-        public InternalRow partitionKey() {
-            return new GenericInternalRow(new Object[] {source.partition.index});
-        }
     }
 
     @Override
     public Partitioning outputPartitioning() {
+        if (parts.size() > sources.size()) { // Spark would join the slices of a partition into one task again
+            return new UnknownPartitioning(parts.size());
+        }
         return new KeyGroupedPartitioning(new Expression[] {Expressions.identity("partition")}, parts.size());
     }
 
     /** Of whole partitions at the cut of the backup: how many rows a filter on keys leaves, or the log adds, is not known. */
     @Override
     public Statistics estimateStatistics() {
-        long rows = parts.stream().mapToLong(p -> p.source.partition.digest.rows).sum();
-        long bytes = parts.stream().mapToLong(p -> p.source.partition.digest.bytes).sum();
+        long rows = sources.stream().mapToLong(s -> s.partition.digest.rows).sum();
+        long bytes = sources.stream().mapToLong(s -> s.partition.digest.bytes).sum();
         return new Statistics() {
             @Override
             public OptionalLong sizeInBytes() {
@@ -72,35 +66,62 @@ final class RowScan extends TableScan<RowScan.Part> implements SupportsReportPar
         };
     }
 
-    /** The rows of a partition that were asked for. */
+    /** The rows of a slice that were asked for. */
     private static final class Selected implements Cursor {
-        private final Rows rows;
+        private final Source source;
+        private final Iterator<Range> ranges;
+        private final Task task;
+        private final Visibility visibility;
         private final RowColumn[] columns;
+        private final Text text;
         private final Integer partition;
+        private Rows rows; // null between ranges
         private int left;
 
-        Selected(Source source, Task task, Visibility visibility, RowColumn[] columns, int limit) throws IOException {
-            this.rows = task.open(source, visibility, Arrays.asList(columns).contains(RowColumn.VALUE));
+        Selected(Slice slice, Task task, Visibility visibility, RowColumn[] columns, Text text, int limit) {
+            this.source = slice.source;
+            this.ranges = slice.ranges.iterator();
+            this.task = task;
+            this.visibility = visibility;
             this.columns = columns;
+            this.text = text;
             this.partition = source.partition.index;
             this.left = limit;
         }
 
         @Override
         public boolean next(Object[] row) throws IOException {
-            if (left <= 0 || !rows.next()) {
+            if (left == 0 || !advance()) {
+                close();
                 return false;
             }
-            left--;
+            if (left != NO_LIMIT) {
+                left--;
+            }
             for (int i = 0; i < columns.length; i++) {
-                row[i] = columns[i].of(rows, partition);
+                row[i] = text.read(columns[i], rows, partition);
+            }
+            return true;
+        }
+
+        private boolean advance() throws IOException {
+            while (rows == null || !rows.next()) {
+                close();
+                if (!ranges.hasNext()) {
+                    return false;
+                }
+                rows = task.open(source, ranges.next(), visibility, Arrays.asList(columns).contains(RowColumn.VALUE));
             }
             return true;
         }
 
         @Override
         public void close() throws IOException {
-            rows.close();
+            Rows open = rows;
+            rows = null;
+            if (open != null) {
+                open.close();
+            }
         }
     }
 }

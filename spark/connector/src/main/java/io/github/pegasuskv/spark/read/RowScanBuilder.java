@@ -4,7 +4,6 @@ import io.github.pegasuskv.spark.backup.Rows.Source;
 import io.github.pegasuskv.spark.backup.Rows.Visibility;
 import io.github.pegasuskv.spark.backup.Snapshot;
 import java.util.List;
-import java.util.stream.Collectors;
 import org.apache.spark.sql.connector.expressions.aggregate.AggregateFunc;
 import org.apache.spark.sql.connector.expressions.aggregate.Aggregation;
 import org.apache.spark.sql.connector.expressions.aggregate.CountStar;
@@ -14,11 +13,11 @@ import org.apache.spark.sql.connector.read.SupportsPushDownLimit;
 
 /** Takes from Spark what can be done while rows are read: filters on keys and partitions, columns, a limit, and count(*). */
 final class RowScanBuilder extends TableScanBuilder implements SupportsPushDownLimit, SupportsPushDownAggregates {
-    private int limit = Integer.MAX_VALUE;
+    private int limit = RowScan.NO_LIMIT;
     private boolean count;
 
     RowScanBuilder(BackupTable.Resolved table) {
-        super(table, RowColumn.schema());
+        super(table, RowColumn.schema(table.request.text));
     }
 
     @Override
@@ -42,10 +41,11 @@ final class RowScanBuilder extends TableScanBuilder implements SupportsPushDownL
         sources.removeIf(s -> !filters.wants(s.partition.index, partitions));
         Visibility visibility = new Visibility(table.liveSeconds(), table.request.expired, table.request.tombstones);
         if (count) {
-            return CountScan.of(sources, task(), visibility);
+            return CountScan.of(table, sources, task(), visibility);
         }
-        String description = sources.size() + " of " + partitions + " partitions, " + filters.selection();
-        List<RowScan.Part> parts = sources.stream().map(RowScan.Part::new).collect(Collectors.toList());
-        return new RowScan(parts, description, task(), visibility, columns, limit);
+        List<Slice> slices = Slice.of(table, sources, filters.selection());
+        String description = sources.size() + " of " + partitions + " partitions in " + slices.size() + " tasks, "
+            + filters.selection();
+        return new RowScan(slices, sources, description, task(), visibility, columns, table.request.text, limit);
     }
 }

@@ -4,6 +4,7 @@ import io.github.pegasuskv.spark.backup.Rows;
 import io.github.pegasuskv.spark.backup.Rows.Source;
 import io.github.pegasuskv.spark.backup.Rows.Visibility;
 import io.github.pegasuskv.spark.format.KeySelection;
+import io.github.pegasuskv.spark.format.KeySelection.Range;
 import java.io.File;
 import java.io.IOException;
 import java.io.Serializable;
@@ -29,9 +30,9 @@ public final class Task implements Serializable {
         this.selection = selection;
     }
 
-    /** Fetches and opens a partition. */
-    public Rows open(Source source, Visibility visibility, boolean withData) throws IOException {
-        return Rows.open(source, conf.value(), localFolder(), selection, visibility, withData);
+    /** Fetches and opens a key range of a partition. */
+    public Rows open(Source source, Range range, Visibility visibility, boolean withData) throws IOException {
+        return Rows.open(source, conf.value(), localFolder(), selection.within(range), visibility, withData);
     }
 
     KeySelection selection() {

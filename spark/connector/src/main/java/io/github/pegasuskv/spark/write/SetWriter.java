@@ -60,7 +60,7 @@ public final class SetWriter {
 
     /** Writes the set that the options describe; docs/reference/spark.md lists them. */
     public static void write(SaveMode mode, Map<String, String> options, Dataset<Row> data) throws IOException {
-        Configuration conf = data.sparkSession().sparkContext().hadoopConfiguration();
+        Configuration conf = data.sparkSession().sessionState().newHadoopConf();
         WriteRequest request = new WriteRequest(options, conf);
         new SetWriter(request, conf, data).write(mode);
     }

@@ -1,6 +1,7 @@
 package io.github.pegasuskv.spark.write;
 
 import io.github.pegasuskv.spark.backup.Snapshot;
+import io.github.pegasuskv.spark.backup.State;
 import java.io.IOException;
 import java.time.Instant;
 import java.util.Locale;
@@ -57,12 +58,20 @@ final class WriteRequest {
             throw new IllegalArgumentException("want one of the options partitions (how many the table has) and "
                 + "shapeFrom (a folder of backups that have it)");
         }
-        int count = options.containsKey("partitions") ? options.getInt("partitions", 0)
-            : Snapshot.find(options.get("shapeFrom"), conf, table, null, "").table.partitionCount;
+        int count = options.containsKey("partitions") ? count(options.get("partitions"))
+            : Snapshot.find(options.get("shapeFrom"), conf, table, State.NEWEST_BACKUP).table.partitionCount;
         if (count < 1 || count > SetManifest.MAX_PARTITIONS) {
             throw new IllegalArgumentException("option partitions is " + count + ": want 1 to " + SetManifest.MAX_PARTITIONS);
         }
         return count;
+    }
+
+    private static int count(String text) {
+        try {
+            return Integer.parseInt(text);
+        } catch (NumberFormatException e) {
+            throw new IllegalArgumentException("option partitions is \"" + text + "\": want a whole number", e);
+        }
     }
 
     private static OnDuplicate onDuplicate(String text) {

@@ -22,7 +22,7 @@ class KeyTest {
     @Test
     void vectors(@TempDir Path folder) throws IOException {
         Path file = Files.writeString(folder.resolve("key"), "0123456789abcdef".repeat(4) + "\n");
-        Key key = Key.read(file.toString(), new Configuration(false));
+        Key key = Key.read(new org.apache.hadoop.fs.Path(file.toUri()), new Configuration(false));
         assertEquals("1922ce11", key.id());
         byte[] content = new BigInteger(HELLO, 16).toByteArray();
         assertEquals("hello", new String(open(key, content), StandardCharsets.US_ASCII));
