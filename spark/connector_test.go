@@ -3,6 +3,7 @@
 package spark_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"encoding/json"
@@ -19,6 +20,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/backuptest"
+	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/bulkload/set"
 	"github.com/pegasuskv/pegasus/core/blob"
@@ -33,6 +35,7 @@ import (
 
 var (
 	version = flag.String("spark.version", "", "the release of Spark that the tests run on (empty: that of spark/pom.xml)")
+	scala   = flag.String("spark.scala", "", "the Scala version of that release, 2.12 or 2.13 (empty: 2.13)")
 	speed   = flag.Int("spark.rows", 0, "measure how fast so many rows of 100 bytes are read and written, and nothing else")
 	folder  = flag.String("spark.remote", "", "the address of a folder for remote files (empty: on an HDFS that is started)")
 	only    = flag.String("spark.test", "", "the classes or methods to run, as Maven's -Dtest takes them (empty: all)")
@@ -54,7 +57,7 @@ func firstRows() table {
 		tag := hlc.NewTimetag(hlc.Timestamp(1_700_000_001_000_000+len(all)), 2, deleted)
 		all[string(keys.Encode([]byte(hashKey), []byte(sortKey)))] = mutation.Value{ExpireTS: expiry, Timetag: tag, Data: data}
 	}
-	for _, hashKey := range []string{"a", "b", "aa", "ab", "\x00", "\xff", "\xff\xff", "a\x00", strings.Repeat("long", 200)} {
+	for _, hashKey := range []string{"a", "b", "aa", "ab", "\x00", "\xff", "\xff\xff", "a\x00", "été", "\U0001F600", strings.Repeat("long", 200)} {
 		for _, sortKey := range []string{"", "\x00", "s", "s1", "\xff"} {
 			put(hashKey, sortKey, never, false, []byte(hashKey+sortKey))
 		}
@@ -151,7 +154,7 @@ func open(t *testing.T, url string) blob.Store {
 	return files
 }
 
-// makeBackup makes a backup of the tables small, with few but large rows, and users. It is encrypted if a file with a key is named.
+// makeBackup makes a backup of the tables small, with few but large rows, and users. It is encrypted and layered if a file with a key is named.
 func makeBackup(t *testing.T, root, keyFile string, partitions int32, stored table) backupOf {
 	t.Helper()
 	s, err := store.Create(t.Context(), open(t, root), backuptest.Owner)
@@ -162,8 +165,16 @@ func makeBackup(t *testing.T, root, keyFile string, partitions int32, stored tab
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := backuptest.Make(t, s.WithKey(key), backuptest.Table{Name: "small", Partitions: 1, Rows: backuptest.Rows(9, 3, 1<<20)},
-		backuptest.Table{Name: "users", Partitions: partitions, Rows: stored})
+	tables := []backuptest.Table{
+		{Name: "small", Partitions: 1, Rows: backuptest.Rows(9, 3, 1<<20)},
+		{Name: "users", Partitions: partitions, Rows: stored},
+	}
+	var m *manifest.Manifest
+	if key == nil {
+		m = backuptest.Make(t, s, tables...)
+	} else {
+		m = makeLayered(t, s.WithKey(key), tables...)
+	}
 	full, content := m.Table("users").Digest()
 	return backupOf{Root: root, ID: string(m.ID), Full: full.String(), Content: content.String(), Rows: describe(stored, partitions)}
 }
@@ -181,9 +192,9 @@ func describe(stored table, partitions int32) []row {
 }
 
 // makeData makes two backups of one cluster on this machine, and one of another cluster on an HDFS, encrypted.
-func makeData(t *testing.T, dir, remote string) (first table) {
+func makeData(t *testing.T, dir, remote string) expected {
 	t.Helper()
-	first = firstRows()
+	first := firstRows()
 	second := secondRows(first)
 	keyFile := filepath.Join(dir, "backup.key")
 	if err := os.WriteFile(keyFile, []byte(store.NewKeyText()), 0o600); err != nil {
@@ -213,7 +224,7 @@ func makeData(t *testing.T, dir, remote string) (first table) {
 	if err := os.WriteFile(filepath.Join(dir, "expected.json"), text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return first
+	return want
 }
 
 func TestConnector(t *testing.T) {
@@ -222,17 +233,21 @@ func TestConnector(t *testing.T) {
 	if remote == "" {
 		remote = "hdfs://" + services.RunHDFS(t, services.HDFSOptions{}).Address + "/test"
 	}
-	first := makeData(t, dir, remote)
+	want := makeData(t, dir, remote)
 	if *speed > 0 {
 		measureSpeed(t, dir, *speed)
 		return
 	}
-	runMaven(t, dir, "-DexcludedGroups="+excluded())
-	if *only != "" {
-		return
+	t.Run("local", func(t *testing.T) {
+		runMaven(t, dir, "-DexcludedGroups="+excluded())
+		if *only == "" {
+			checkSet(t, remote+"/sets/copy", firstRows())
+			verifySets(t, filepath.Join(dir, "sets"))
+		}
+	})
+	if *only == "" && strings.HasPrefix(remote, "hdfs:") {
+		t.Run("cluster", func(t *testing.T) { testCluster(t, dir, remote, want, thirdRows(secondRows(firstRows()))) })
 	}
-	t.Run("set", func(t *testing.T) { checkSet(t, remote+"/sets/copy", first) })
-	t.Run("sets", func(t *testing.T) { verifySets(t, filepath.Join(dir, "sets")) })
 }
 
 // verifySets reads every set that the tests have written, whatever had befallen the tasks that did.
@@ -257,6 +272,9 @@ func excluded() string {
 	if *version == "" {
 		return "speed,roundtrip,drill"
 	}
+	if strings.HasPrefix(*version, "3.") {
+		return "speed,roundtrip,drill,connect,spark4"
+	}
 	return "speed,roundtrip,drill,connect"
 }
 
@@ -267,7 +285,7 @@ func runMaven(t *testing.T, data string, more ...string) {
 	if *version == "" {
 		args = append(args, "-Dpegasus.python="+pythonWithSpark(t))
 	} else {
-		args = append(args, "-Dspark.version="+*version)
+		args = append(args, "-Dspark.version="+*version, "-Dspark.scala.version="+cmp.Or(*scala, "2.13"))
 	}
 	if *only != "" {
 		args = append(args, "-Dtest="+*only, "-Dsurefire.failIfNoSpecifiedTests=false")

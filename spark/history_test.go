@@ -60,11 +60,12 @@ func makeHistory(t *testing.T, dir string, key *store.Key) (moments []backupOf) 
 	for n := range touchedRows {
 		touched[touchedRow(n)] = mutation.Value{Timetag: hlc.NewTimetag(hlc.Of(time.Now()), 1, true)}
 	}
-	base := backuptest.Make(t, plain.WithKey(key), backuptest.Table{Name: "users", Partitions: historyPartitions, Rows: firstRows(), Touched: touched})
+	base := makeLayered(t, plain.WithKey(key), backuptest.Table{Name: "users", Partitions: historyPartitions, Rows: firstRows(), Touched: touched})
 	since := hlc.Timestamp(base.CutMicros)
 	seen := map[int]table{1: {}, historyEntries / 3: {}, historyEntries - 1: {}} // by the seconds since the backup
 	const cut = 10
-	cuts := map[int]table{cut: {}} // by their numbers
+	const newestCut = historyCuts - 2             // that has not failed
+	cuts := map[int]table{cut: {}, newestCut: {}} // by their numbers
 	logs := make([][]stream.Record, historyPartitions)
 	loaded := t.TempDir()
 	for i := range logs {
@@ -92,6 +93,8 @@ func makeHistory(t *testing.T, dir string, key *store.Key) (moments []backupOf) 
 	last := cut*historyCutEvery + historyPartitions - 1
 	add(last, false, last, cuts[cut])
 	add(last+historyCutEvery+5, false, last, cuts[cut]) // the cut in between has failed
+	newest := newestCut*historyCutEvery + historyPartitions - 1
+	add(newest, false, newest, cuts[newestCut])
 	return moments
 }
 

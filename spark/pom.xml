@@ -9,11 +9,18 @@
   <name>Pegasus for Spark</name>
 
   <!-- The connector is compiled against the oldest Spark that it runs on. The tests run its classes on another: 4.2.0, or any that
-       -Dspark.version names. -->
+       -Dspark.version and -Dspark.scala.version name. One jar serves Scala 2.12 and 2.13. -->
   <modules>
     <module>connector</module>
     <module>tests</module>
   </modules>
+
+  <profiles>
+    <profile>
+      <id>cluster</id>
+      <modules><module>cluster</module></modules>
+    </profile>
+  </profiles>
 
   <properties>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>

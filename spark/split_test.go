@@ -112,7 +112,7 @@ func (w *writer) split() *writer {
 func newSplitting(t *testing.T, dir string) (*splitting, *store.Store, *manifest.Manifest) {
 	s, err := store.Create(t.Context(), open(t, "file://"+dir), backuptest.Owner)
 	must(t, err)
-	base := backuptest.Make(t, s, backuptest.Table{Name: "users", Partitions: historyPartitions, Rows: firstRows(), JustSplit: true})
+	base := makeLayered(t, s, backuptest.Table{Name: "users", Partitions: historyPartitions, Rows: firstRows(), JustSplit: true})
 	x := &splitting{t: t, since: hlc.Timestamp(base.CutMicros), loaded: t.TempDir(), seen: map[int]table{}}
 	for _, second := range append([]int{11, 34, 75}, splitCuts...) {
 		x.seen[second] = table{}

@@ -11,6 +11,7 @@
   <name>Pegasus for Spark: tests on a real Spark</name>
 
   <properties>
+    <spark.scala.version>2.13</spark.scala.version>
     <jit>-XX:TieredStopAtLevel=1</jit> <!-- most of a short test is compilation -->
   </properties>
 
@@ -23,7 +24,7 @@
     </dependency>
     <dependency>
       <groupId>org.apache.spark</groupId>
-      <artifactId>spark-sql_${scala.binary.version}</artifactId>
+      <artifactId>spark-sql_${spark.scala.version}</artifactId>
       <version>${spark.version}</version>
       <scope>test</scope>
     </dependency>
@@ -43,7 +44,7 @@
       <dependencies>
         <dependency>
           <groupId>org.apache.spark</groupId>
-          <artifactId>spark-connect_${scala.binary.version}</artifactId>
+          <artifactId>spark-connect_${spark.scala.version}</artifactId>
           <version>${spark.version}</version>
           <scope>test</scope>
         </dependency>

@@ -89,6 +89,9 @@ class FormatTest {
             if (random.nextInt(3) == 0) {
                 selection = selection.withHashKeys(List.of(any(random, strings), any(random, strings), any(random, strings)));
             }
+            if (random.nextInt(3) == 0) {
+                selection = selection.within(new Range(any(random, keys), any(random, keys)));
+            }
             check(selection, keys);
         }
     }

@@ -15,6 +15,7 @@ import java.util.TreeMap;
 import org.apache.spark.sql.DataFrameReader;
 import org.apache.spark.sql.Dataset;
 import org.apache.spark.sql.Row;
+import org.apache.spark.sql.SparkSession;
 import org.junit.jupiter.api.Test;
 
 /** A table as it was at a moment, by a backup and the log archive: as those knew it who wrote it. */
@@ -41,6 +42,21 @@ class MomentTest {
             long ofKey = want.keySet().stream().filter(key -> key.startsWith(some + "/")).count();
             assertEquals(ofKey, users.where("hash_key = X'" + some + "'").count());
         }
+    }
+
+    @Test
+    void latestIsAsFarAsTheArchiveLeads() {
+        ReadTest.assertRows(Stage.rows(MOMENTS.get(2)), users().option("asOf", "latest").option("exact", true).load(ROOT));
+        ReadTest.assertRows(Stage.rows(MOMENTS.get(5)), users().option("asOf", "latest").load(ROOT));
+        assertEquals(Stage.rows(1, false, false).size(), users().option("asOf", "latest").load(Stage.root(1)).count());
+    }
+
+    @Test
+    void localTimesAreInTheZoneOfTheSession() {
+        SparkSession tokyo = Stage.SPARK.newSession();
+        tokyo.conf().set("spark.sql.session.timeZone", "Asia/Tokyo");
+        String local = OffsetDateTime.parse(time(3)).plusHours(9).toLocalDateTime().toString();
+        ReadTest.assertRows(Stage.rows(MOMENTS.get(3)), tokyo.read().format("pegasus").option("asOf", local).load(ROOT));
     }
 
     @Test

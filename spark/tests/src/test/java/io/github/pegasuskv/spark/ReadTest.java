@@ -20,7 +20,6 @@ import org.apache.spark.SparkEnv;
 import org.apache.spark.sql.Dataset;
 import org.apache.spark.sql.Row;
 import org.junit.jupiter.api.Test;
-import scala.jdk.javaapi.CollectionConverters;
 
 /** Backups as DataFrames. */
 class ReadTest {
@@ -114,7 +113,7 @@ class ReadTest {
         assertEquals(Stage.users(0).load().select("partition", "hash_key").distinct().count(), groups.count());
         Stage.SPARK.conf().set("spark.sql.requireAllClusterKeysForCoPartition", "false");
         Dataset<Row> joined = Stage.users(0).load().hint("merge").join(Stage.users(1).load(),
-            CollectionConverters.asScala(List.of("partition", "hash_key", "sort_key")).toSeq());
+            new String[] {"partition", "hash_key", "sort_key"});
         assertFalse(Stage.plan(joined).contains("Exchange"), () -> Stage.plan(joined));
         long both = Stage.rows(0, false, false).keySet().stream().filter(Stage.rows(1, false, false)::containsKey).count();
         assertEquals(both, joined.count());
