@@ -122,8 +122,10 @@ func (r *csvReader) isNoRow(rec *record) (bool, error) {
 	}
 	opts := r.in.opts
 	if opts.NoHeader {
-		if i := r.header.columns[HashKey]; r.at == 1 && !short && i >= 0 && plainName(string(rec.cells[i].text)) == "hashkey" {
-			r.in.warn("header", "line 1 looks like a header, and was loaded as a row: omit --no-header, or use --skip-lines 1")
+		i := r.header.columns[HashKey]
+		if r.at == 1 && !short && i >= 0 && plainName(string(rec.cells[i].text)) == "hashkey" {
+			r.in.warn("header", "line 1 looks like a header, and was loaded as a row: "+
+				"omit --no-header, or use --skip-lines 1")
 		}
 		return false, nil
 	}
@@ -216,7 +218,8 @@ func (r *csvReader) unsettled() error {
 	}
 	if r.escapeLine > 0 {
 		r.in.warn("escapes", `line %d has \t, \n, \r or \\, which was loaded as written: use --quote none `+
-			`--escape backslash if these are escapes (PostgreSQL, MySQL, Hive), or confirm with --escape none`, r.escapeLine)
+			`--escape backslash if these are escapes (PostgreSQL, MySQL, Hive), or confirm with --escape none`,
+			r.escapeLine)
 	}
 	return r.detector.unsettled(r.in)
 }

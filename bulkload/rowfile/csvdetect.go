@@ -104,7 +104,11 @@ func (d *detector) narrow(data []byte, eof, full bool) (compared bool, err error
 	var fitting [3]*candidate
 	fit := fitting[:0]
 	for _, c := range d.candidates {
-		if d.fits(c) && (c.quote != 0 || len(fit) == 0 || d.fitsLines(c, data[c.rec.size:max(c.rec.size, fit[0].rec.size)])) {
+		end := c.rec.size
+		if c.quote == 0 && len(fit) > 0 {
+			end = max(end, fit[0].rec.size)
+		}
+		if d.fits(c) && d.fitsLines(c, data[c.rec.size:end]) {
 			fit = append(fit, c)
 		}
 	}
@@ -166,7 +170,9 @@ func (d *detector) lookAhead(data []byte, eof bool) {
 		}
 		furthest = max(furthest, pos)
 	}
-	d.candidates = slices.DeleteFunc(d.candidates, func(c *candidate) bool { return failed[c] > 0 && failed[c] <= furthest })
+	d.candidates = slices.DeleteFunc(d.candidates, func(c *candidate) bool {
+		return failed[c] > 0 && failed[c] <= furthest
+	})
 }
 
 // disagreement compares a candidate's reading of the current row with the first one's.

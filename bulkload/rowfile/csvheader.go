@@ -122,7 +122,8 @@ func (r *csvReader) warnOfOtherSeparator(data []byte, chosen rune, others []rune
 	}
 	for _, other := range others {
 		if h, err := r.headerWith(data, other); err == nil && len(h.names) > 1 {
-			r.in.warn("separator", "rows were split at %q, but the first also has %q: choose with --separator", chosen, other)
+			r.in.warn("separator", "rows were split at %q, but the first also has %q: choose with --separator",
+				chosen, other)
 		}
 	}
 }

@@ -63,7 +63,8 @@ func (r *jsonReader) read(got *fields) error {
 // isTableOfColumns recognizes what pandas writes by default: each column is an object with the same keys.
 func isTableOfColumns(got *fields) bool {
 	var hashKeys, values map[string]json.RawMessage
-	return json.Unmarshal(got.value(int(HashKey)), &hashKeys) == nil && json.Unmarshal(got.value(int(Value)), &values) == nil &&
+	return json.Unmarshal(got.value(int(HashKey)), &hashKeys) == nil &&
+		json.Unmarshal(got.value(int(Value)), &values) == nil &&
 		len(values) > 0 && slices.Equal(slices.Sorted(maps.Keys(hashKeys)), slices.Sorted(maps.Keys(values)))
 }
 
@@ -92,7 +93,8 @@ func (r *jsonReader) object(line []byte, got *fields) error {
 		if name == nil {
 			// Spark omits nulls. Files.Next checks that some row had an expiry column that was asked for.
 			if r.in.needs(field) && Field(field) < TTL {
-				return fmt.Errorf("it has no %q: choose a member with --column %s=NAME", r.in.opts.nameOf(field), Fields[field])
+				return fmt.Errorf("it has no %q: choose a member with --column %s=NAME",
+					r.in.opts.nameOf(field), Fields[field])
 			}
 			continue
 		}

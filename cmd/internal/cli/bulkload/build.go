@@ -84,7 +84,8 @@ than --max-bad-rows, the build fails and leaves no dataset.`,
   pegasus bulkload build --input users.csv --table users --partitions 8 --max-bad-rows -1 --dry-run   # only look for bad rows`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 && len(f.inputs) > 0 {
-				return app.Usagef("bulkload build takes no arguments, but got %s: repeat --input, or quote its pattern", args[0])
+				return app.Usagef("bulkload build takes no arguments, but got %s: "+
+					"repeat --input, or quote its pattern", args[0])
 			}
 			return cobra.NoArgs(cmd, args)
 		},
@@ -232,7 +233,8 @@ func bulkloadBuild(a *app.App, cmd *cobra.Command, f *buildFlags) error {
 		}
 	}
 	f.rows.Now, f.rows.Warn = time.Now(), func(message string) { fmt.Fprintln(a.Stderr, "warning:", message) }
-	files := &inputFiles{hdfs: a.Client.HDFS, stdin: a.Stdin, scratch: shape.Scratch, spool: f.rows.Format == "parquet", warn: f.rows.Warn}
+	files := &inputFiles{hdfs: a.Client.HDFS, stdin: a.Stdin, scratch: shape.Scratch,
+		spool: f.rows.Format == "parquet", warn: f.rows.Warn}
 	defer files.close()
 	if err := files.find(cmd.Context(), f.inputs); err != nil {
 		return err
@@ -286,7 +288,8 @@ func buildSet(ctx context.Context, a *app.App, f *buildFlags, source build.Sourc
 	if err = errors.Join(err, bad.close()); err != nil {
 		return err
 	}
-	result := built{setInfoOf(f.to, report.Manifest), report.Duplicates, bad.count, bad.made(), time.Since(began).Seconds(), nil}
+	result := built{SetInfo: setInfoOf(f.to, report.Manifest), Duplicates: report.Duplicates, BadRows: bad.count,
+		BadFile: bad.made(), Seconds: time.Since(began).Seconds()}
 	if files, ok := source.(*rowfile.Files); ok {
 		result.Unused = files.Unused()
 	}

@@ -61,7 +61,8 @@ func (f *inputFiles) find(ctx context.Context, inputs []string) error {
 
 func (f *inputFiles) add(name string, bytes int64) error {
 	if len(f.names) == rowfile.MaxFiles {
-		return app.Usagef("there are more than %d input files: build several datasets, or write fewer files", rowfile.MaxFiles)
+		return app.Usagef("there are more than %d input files: build several datasets, or write fewer files",
+			rowfile.MaxFiles)
 	}
 	f.names, f.bytes = append(f.names, name), f.bytes+bytes
 	return nil
@@ -181,7 +182,8 @@ func (w localWalk) visit(ctx context.Context, elements []string, parents []fs.Fi
 
 // isHidden follows Hadoop and Spark, for which _SUCCESS and .part.crc are not data, but _day=1/ is.
 func isHidden(element string, isFolder bool) bool {
-	return strings.HasPrefix(element, ".") || strings.HasPrefix(element, "_") && !(isFolder && strings.Contains(element, "="))
+	return strings.HasPrefix(element, ".") ||
+		strings.HasPrefix(element, "_") && !(isFolder && strings.Contains(element, "="))
 }
 
 // notPlainFolders are hidden names which show that the files beside them are not simply the table's rows.

@@ -107,12 +107,14 @@ func (p *preview) describe(layout rowfile.Layout, opts rowfile.Options) {
 	p.File, p.Format, p.Dialect = layout.File, layout.Format, layout.Dialect
 	p.Columns, p.Unused = nil, append(p.Unused[:0], layout.Unused...)
 	for i, field := range rowfile.Fields {
-		p.Columns = append(p.Columns, previewColumn{field, layout.Columns[i], layout.Folders[i], string(opts.Columns[i].Encoding)})
+		p.Columns = append(p.Columns,
+			previewColumn{field, layout.Columns[i], layout.Folders[i], string(opts.Columns[i].Encoding)})
 	}
 }
 
 func (p preview) Table() render.Table {
-	layout := render.Table{Rows: [][]string{{"file", p.File}, {"format", strings.TrimSuffix(p.Format+", "+p.Dialect, ", ")}}}
+	format := strings.TrimSuffix(p.Format+", "+p.Dialect, ", ")
+	layout := render.Table{Rows: [][]string{{"file", p.File}, {"format", format}}}
 	if p.Files > 1 {
 		layout.Rows[0][1] += fmt.Sprintf(" (one of %d)", p.Files)
 	}
@@ -131,7 +133,8 @@ func (p preview) Table() render.Table {
 			bad = append(bad, "bad row "+row.Where+": "+row.Bad)
 			continue
 		}
-		rows.Rows = append(rows.Rows, []string{where, shortened(row.HashKey), shortened(row.SortKey), shortened(row.Value), expires})
+		rows.Rows = append(rows.Rows,
+			[]string{where, shortened(row.HashKey), shortened(row.SortKey), shortened(row.Value), expires})
 	}
 	rows.Note = strings.Join(bad, "\n")
 	var text strings.Builder
