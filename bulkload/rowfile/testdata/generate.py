@@ -2,7 +2,7 @@
 
 The tests read the committed files and do not need Python. To regenerate them (Spark needs Java 17):
 
-    pip install pandas pyarrow duckdb pyspark
+    pip install pandas pyarrow duckdb 'pyspark==3.5.*'
     python generate.py [pandas] [duckdb] [spark]
 """
 
@@ -98,7 +98,7 @@ def write_spark() -> None:
     expires.write.json("expires.json")
     expires.write.csv("expires.csv", header=True, nullValue="\\N")
 
-    # In format version 2, a page of only nulls has no bytes to decompress.
+    # In format version 2, a page of only nulls has no bytes. Spark 3.5 still marks it as compressed.
     nulls = spark.sql("SELECT 'a' hash_key, CAST(NULL AS string) sort_key, 'x' value, CAST(NULL AS float) ttl")
     for codec in ("snappy", "gzip", "zstd"):
         writer = nulls.write.option("parquet.writer.version", "v2")
