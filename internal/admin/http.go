@@ -89,6 +89,9 @@ func (h *HTTP) call(ctx context.Context, method, path string, body, answer any) 
 // round asks each member once, and returns the first answer that settles it, or what was wrong with each. reached is false when no
 // connection could be made to any.
 func (h *HTTP) round(ctx context.Context, method, path string, payload []byte, answer any) (reached bool, err error) {
+	if method == http.MethodGet && len(h.Members) > 1 {
+		return h.readRound(ctx, path, answer)
+	}
 	var errs []error
 	for _, member := range h.Members {
 		err := ask(ctx, method, "http://"+member+path, payload, answer)
@@ -160,13 +163,7 @@ func ask(ctx context.Context, method, target string, payload []byte, answer any)
 	if resp.StatusCode != http.StatusOK {
 		return refusal(resp.StatusCode, raw)
 	}
-	if answer == nil {
-		return nil
-	}
-	if err := json.Unmarshal(raw, answer); err != nil {
-		return fmt.Errorf("read response of %s: %w", target, err)
-	}
-	return nil
+	return decodeAnswer(raw, answer, target)
 }
 
 // lost is the error of a call without an answer. Only a connection that was never made leaves no doubt about a change.

@@ -238,3 +238,12 @@ func TestNotTheControlPlane(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 }
+
+func TestAReadPassesAFrozenMember(t *testing.T) {
+	frozen := newMember(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+	leader := newMember(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"name":"east"}`) })
+	h := &HTTP{Members: []string{frozen.addr(), leader.addr()}, Timeout: time.Minute}
+	if info, err := h.Info(t.Context()); err != nil || info.Name != "east" {
+		t.Errorf("%+v, %v", info, err)
+	}
+}
