@@ -42,27 +42,27 @@ func (r *ring) write(ctx context.Context) error {
 
 // newestOf checks that a table has a consistent ring and all other rows, and returns its last write.
 func (c *cluster) newestOf(name string, partitions, otherRows int) (newest int64) {
-	c.tb.Helper()
-	table, err := c.client.Table(c.tb.Context(), name)
-	must(c.tb, err)
+	c.TB.Helper()
+	table, err := c.Client.Table(c.TB.Context(), name)
+	must(c.TB, err)
 	numbers, others := map[int64]bool{}, 0
-	for row, err := range table.ScanAll(c.tb.Context(), client.ScanOptions{}) {
-		must(c.tb, err)
+	for row, err := range table.ScanAll(c.TB.Context(), client.ScanOptions{}) {
+		must(c.TB, err)
 		if !strings.HasPrefix(string(row.HashKey), "ring-") {
 			others++
 			continue
 		}
 		n, err := strconv.ParseInt(string(row.Value), 10, 64)
-		must(c.tb, err)
+		must(c.TB, err)
 		numbers[n], newest = true, max(newest, n)
 	}
 	for n := newest - ringRows + 1; n <= newest; n++ {
 		if !numbers[n] {
-			c.tb.Errorf("table %s has write %d, but not write %d", name, newest, n)
+			c.TB.Errorf("table %s has write %d, but not write %d", name, newest, n)
 		}
 	}
 	if others != otherRows || table.Partitions() != partitions {
-		c.tb.Errorf("table %s has %d other rows in %d partitions, want %d in %d", name, others, table.Partitions(), otherRows, partitions)
+		c.TB.Errorf("table %s has %d other rows in %d partitions, want %d in %d", name, others, table.Partitions(), otherRows, partitions)
 	}
 	return newest
 }
@@ -83,7 +83,7 @@ func TestBackupsAcrossASplit(t *testing.T) {
 	t.Parallel()
 	const groups = 100
 	c := startCluster(t, 3, "")
-	r := &ring{table: c.createTable("users", 2)}
+	r := &ring{table: c.CreateTable("users", 2)}
 	fill(t, r.table, groups)
 	for r.acked.Load() < ringRows {
 		must(t, r.write(t.Context()))
@@ -91,13 +91,13 @@ func TestBackupsAcrossASplit(t *testing.T) {
 	// The archive's folder has only the first backup, so restores from it must cross the splits.
 	archived, dir := "file://"+t.TempDir(), t.TempDir()
 	folder := "file://" + dir
-	c.pegasus("archive", "start", "users", "--to", archived, "--cut-every", "500ms")
+	c.Pegasus("archive", "start", "users", "--to", archived, "--cut-every", "500ms")
 	c.awaitArchive(time.Now())
 	backUp := func(to string) []string {
 		return []string{"backup", "create", "--tables", "users", "--to", to, "--wait"}
 	}
-	c.pegasus(backUp(archived)...)
-	c.pegasus(backUp(folder)...)
+	c.Pegasus(backUp(archived)...)
+	c.Pegasus(backUp(folder)...)
 
 	var writer, backups sync.WaitGroup
 	var writing, splitting atomic.Bool
@@ -112,16 +112,16 @@ func TestBackupsAcrossASplit(t *testing.T) {
 	splitting.Store(true)
 	backups.Go(func() {
 		for splitting.Load() {
-			if _, err := c.try(t.Context(), backUp(folder)...); err != nil {
+			if _, err := c.Try(t.Context(), backUp(folder)...); err != nil {
 				t.Error(err)
 				return
 			}
 		}
 	})
-	c.pegasus("table", "split", "users", "--partitions", "8", "--yes")
+	c.Pegasus("table", "split", "users", "--partitions", "8", "--yes")
 	var during instant
 	eventually(t, "the first doubling", func(ctx context.Context) error {
-		parts, err := c.admin.Partitions(ctx, "users")
+		parts, err := c.Admin.Partitions(ctx, "users")
 		if during = r.now(); err == nil && len(parts) == 2 {
 			return fmt.Errorf("%d partitions", len(parts))
 		}
@@ -136,14 +136,14 @@ func TestBackupsAcrossASplit(t *testing.T) {
 	c.awaitArchive(after.at)
 	writing.Store(false)
 	writer.Wait()
-	c.pegasus(backUp(folder)...)
+	c.Pegasus(backUp(folder)...)
 
 	restored := 0
 	restore := func(partitions int, args ...string) int64 {
 		t.Helper()
 		restored++
 		name := fmt.Sprint("restored", restored)
-		c.pegasus(append([]string{"restore", "start", "--table", name, "--source", "users", "--replicas", "1", "--wait"}, args...)...)
+		c.Pegasus(append([]string{"restore", "start", "--table", name, "--source", "users", "--replicas", "1", "--wait"}, args...)...)
 		return c.newestOf(name, partitions, groups*groupRows)
 	}
 	if n := restore(2, "--from", archived, "--exact", during.String(), "--partitions", "2"); n < during.before || n > during.after+1 {
@@ -173,9 +173,9 @@ func TestBackupsAcrossASplit(t *testing.T) {
 		}
 		seen[kind] = true
 		t.Logf("checking a backup with %s", kind)
-		c.pegasus("backup", "verify", folder, string(id), "--rows")
+		c.Pegasus("backup", "verify", folder, string(id), "--rows")
 		restore(4, "--from", folder, "--backup", string(id), "--partitions", "4")
-		_, err = c.try(t.Context(), "backup", "export", folder, string(id), "users", "--as", "rocksdb", "--to", t.TempDir())
+		_, err = c.Try(t.Context(), "backup", "export", folder, string(id), "users", "--as", "rocksdb", "--to", t.TempDir())
 		if (err != nil) != table.HasForeignRows() {
 			t.Errorf("export of a backup with %s: %v", kind, err)
 		}
@@ -183,24 +183,24 @@ func TestBackupsAcrossASplit(t *testing.T) {
 			t.Errorf("a backup with %s has %d rows as Parquet", kind, n)
 		}
 		var diffs []struct{ Added, Removed, Changed int }
-		must(t, json.Unmarshal([]byte(c.pegasus("backup", "diff", folder, string(ids[0]), string(id), "-o", "json")), &diffs))
+		must(t, json.Unmarshal([]byte(c.Pegasus("backup", "diff", folder, string(ids[0]), string(id), "-o", "json")), &diffs))
 		if d := diffs[0]; d.Added+d.Removed > 0 || d.Changed == 0 || d.Changed > ringRows {
 			t.Errorf("a backup with %s must differ from the first only in the ring: %+v", kind, d)
 		}
 	}
-	c.pegasus("backup", "rehearse", "--from", folder, "--wait")
+	c.Pegasus("backup", "rehearse", "--from", folder, "--wait")
 }
 
 // exportedRows exports the table users of a backup as Parquet, and counts its rows.
 func (c *cluster) exportedRows(folder, id string) (n int) {
-	c.tb.Helper()
-	dir := c.tb.TempDir()
-	c.pegasus("backup", "export", folder, id, "users", "--as", "parquet", "--to", dir)
+	c.TB.Helper()
+	dir := c.TB.TempDir()
+	c.Pegasus("backup", "export", folder, id, "users", "--as", "parquet", "--to", dir)
 	files, err := filepath.Glob(filepath.Join(dir, "users", "*.parquet"))
-	must(c.tb, err)
+	must(c.TB, err)
 	for _, file := range files {
 		rows, err := parquet.ReadFile[export.Row](file)
-		must(c.tb, err)
+		must(c.TB, err)
 		n += len(rows)
 	}
 	return n
@@ -208,9 +208,9 @@ func (c *cluster) exportedRows(folder, id string) (n int) {
 
 // awaitArchive waits until the only log archive has all writes up to a time.
 func (c *cluster) awaitArchive(until time.Time) {
-	c.tb.Helper()
-	eventually(c.tb, "the log archive", func(ctx context.Context) error {
-		archives, err := c.admin.Streams(ctx)
+	c.TB.Helper()
+	eventually(c.TB, "the log archive", func(ctx context.Context) error {
+		archives, err := c.Admin.Streams(ctx)
 		if err == nil && (len(archives) != 1 || !archives[0].Out.Reached.After(until)) {
 			err = fmt.Errorf("not at %s yet: %+v", until, archives)
 		}
@@ -220,9 +220,9 @@ func (c *cluster) awaitArchive(until time.Time) {
 
 // awaitJobs waits until all jobs of a kind are done.
 func (c *cluster) awaitJobs(kind string) {
-	c.tb.Helper()
-	eventually(c.tb, "jobs of kind "+kind, func(ctx context.Context) error {
-		jobs, err := c.admin.Jobs(ctx)
+	c.TB.Helper()
+	eventually(c.TB, "jobs of kind "+kind, func(ctx context.Context) error {
+		jobs, err := c.Admin.Jobs(ctx)
 		for _, j := range jobs {
 			if j.Kind == kind && j.Phase != "done" {
 				return fmt.Errorf("job %s is %s: %s", j.ID, j.Phase, j.Why)

@@ -44,9 +44,9 @@ type hotLoad struct {
 }
 
 func startHotLoad(c *cluster, rate int) *hotLoad {
-	table, l := c.createTable(hotTable, hotTableSize), &hotLoad{cluster: c}
+	table, l := c.CreateTable(hotTable, hotTableSize), &hotLoad{cluster: c}
 	var leaders []uint32
-	eventually(c.tb, "all partitions have leaders", func(context.Context) (err error) {
+	eventually(c.TB, "all partitions have leaders", func(context.Context) (err error) {
 		if leaders, _ = l.placement(); slices.Contains(leaders, 0) {
 			err = errors.New("not yet")
 		}
@@ -59,9 +59,9 @@ func startHotLoad(c *cluster, rate int) *hotLoad {
 		}
 	}
 	l.hotKey = string(hashKeys[0])
-	ctx, cancel := context.WithCancel(c.tb.Context())
+	ctx, cancel := context.WithCancel(c.TB.Context())
 	var workers sync.WaitGroup
-	c.tb.Cleanup(func() { cancel(); workers.Wait() })
+	c.TB.Cleanup(func() { cancel(); workers.Wait() })
 	for range hotLoadWorkers {
 		workers.Go(func() { l.send(ctx, table, hashKeys, time.Second*hotLoadWorkers/time.Duration(rate)) })
 	}
@@ -94,10 +94,10 @@ func (l *hotLoad) send(ctx context.Context, table *client.Table, hashKeys [][]by
 // every change of members.
 func (l *hotLoad) placement() (leaders []uint32, changes uint64) {
 	response, err := http.Get("http://" + l.Metas()[0] + "/api/v1/partitions?table=" + hotTable)
-	must(l.tb, err)
+	must(l.TB, err)
 	defer response.Body.Close()
 	var list admin.PartitionList[admin.PartitionDetail]
-	must(l.tb, json.NewDecoder(response.Body).Decode(&list))
+	must(l.TB, json.NewDecoder(response.Body).Decode(&list))
 	leaders = make([]uint32, hotTableSize)
 	for _, p := range list.Partitions {
 		changes += p.Term + p.ConfIndex
@@ -116,7 +116,7 @@ func (l *hotLoad) busiest(window time.Duration) (ofMean, perSecond float64) {
 	for i := range l.answered {
 		l.answered[i].Store(0)
 	}
-	must(l.tb, retry.Sleep(l.tb.Context(), window))
+	must(l.TB, retry.Sleep(l.TB.Context(), window))
 	leaders, _ := l.placement()
 	byNode, total := make([]float64, len(l.Nodes)+1), 0.0
 	for i, node := range leaders {
@@ -130,7 +130,7 @@ func (l *hotLoad) busiest(window time.Duration) (ofMean, perSecond float64) {
 func (l *hotLoad) plannedMoves() (n int) {
 	for _, node := range l.Nodes {
 		text, err := os.ReadFile(node.Log)
-		must(l.tb, err)
+		must(l.TB, err)
 		n += strings.Count(string(text), "operator begins")
 	}
 	return n
@@ -141,7 +141,7 @@ func BenchmarkHotNode(b *testing.B) {
 	l := startHotLoad(startCluster(b, 3, ""), *balanceRate)
 	began := time.Now()
 	first, _ := l.busiest(5 * time.Second)
-	b.Logf("at first:\n%s", l.pegasus("cluster", "balance", "--dry-run"))
+	b.Logf("at first:\n%s", l.Pegasus("cluster", "balance", "--dry-run"))
 	var balanced time.Duration
 	for time.Since(began) < hotNodeWithin {
 		if ofMean, _ := l.busiest(2 * time.Second); ofMean > hotNodeTarget {
@@ -155,7 +155,7 @@ func BenchmarkHotNode(b *testing.B) {
 	last, rate := l.busiest(*balanceWatch)
 	_, changesAfter := l.placement()
 	later := l.plannedMoves() - moves
-	b.Logf("in the end:\n%s\n%s", l.pegasus("cluster", "balance", "--dry-run"), l.pegasus("table", "hotspots", hotTable, "--top", "3"))
+	b.Logf("in the end:\n%s\n%s", l.Pegasus("cluster", "balance", "--dry-run"), l.Pegasus("table", "hotspots", hotTable, "--top", "3"))
 
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(first, "busiest/mean-before")
@@ -180,7 +180,7 @@ func TestHotspotsAndLoadAreShown(t *testing.T) {
 		"cluster balance --dry-run":  "the mean load and node",
 	} {
 		eventually(t, args, func(ctx context.Context) error {
-			out, err := l.try(ctx, strings.Fields(args)...)
+			out, err := l.Try(ctx, strings.Fields(args)...)
 			if err == nil && !strings.Contains(out, want) {
 				_ = retry.Sleep(ctx, time.Second) // each attempt costs a process
 				err = fmt.Errorf("no %s in:\n%s", want, out)

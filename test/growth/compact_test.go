@@ -20,11 +20,11 @@ func TestManualCompaction(t *testing.T) {
 
 	t.Run("frees overwritten rows", func(t *testing.T) {
 		const groups = 200
-		table := c.createTable("overwritten", 2)
+		table := c.CreateTable("overwritten", 2)
 		fill(t, table, groups)
-		c.pegasus("table", "compact", "overwritten", "--wait")
+		c.Pegasus("table", "compact", "overwritten", "--wait")
 		fill(t, table, groups)
-		out := c.pegasus("table", "compact", "overwritten", "--wait")
+		out := c.Pegasus("table", "compact", "overwritten", "--wait")
 		if size, live := c.diskUse().replicas, int64(3*groups*groupRows*valueBytes); size > live*3/2 || !strings.Contains(out, "went from") {
 			t.Errorf("%d bytes on disk for %d of rows:\n%s", size, live, out)
 		}
@@ -34,26 +34,26 @@ func TestManualCompaction(t *testing.T) {
 	})
 
 	t.Run("applies default_ttl only when told to", func(t *testing.T) {
-		table := c.createTable("sessions", 2)
+		table := c.CreateTable("sessions", 2)
 		fill(t, table, 20)
 		must(t, table.Set(t.Context(), []byte("own"), nil, []byte("v"), client.WithTTL(100*time.Hour)))
 		refused := func(want string, args ...string) {
 			t.Helper()
-			_, err := c.try(t.Context(), append([]string{"table", "compact", "sessions"}, args...)...)
+			_, err := c.Try(t.Context(), append([]string{"table", "compact", "sessions"}, args...)...)
 			if err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%v: got %v, want %q", args, err, want)
 			}
 		}
 		refused("has no default_ttl", "--apply-default-ttl", "--yes")
-		c.pegasus("table", "env", "set", "sessions", "default_ttl=3600")
+		c.Pegasus("table", "env", "set", "sessions", "default_ttl=3600")
 		refused("add --yes", "--apply-default-ttl")
-		c.pegasus("table", "compact", "sessions", "--wait")
+		c.Pegasus("table", "compact", "sessions", "--wait")
 		if ttl, err := table.TTL(t.Context(), groupKey(3), []byte{1}); err != nil || ttl > 0 {
 			t.Errorf("after a plain compaction the TTL is %s: %v", ttl, err)
 		}
 		before, err := table.Get(t.Context(), groupKey(3), []byte{1})
 		must(t, err)
-		out := c.pegasus("table", "compact", "sessions", "--apply-default-ttl", "--yes", "--wait")
+		out := c.Pegasus("table", "compact", "sessions", "--apply-default-ttl", "--yes", "--wait")
 		if want := fmt.Sprintf(" %d rows a TTL", 20*groupRows); !strings.Contains(out, want) {
 			t.Errorf("no %q in:\n%s", want, out)
 		}
@@ -64,12 +64,12 @@ func TestManualCompaction(t *testing.T) {
 		if string(after) != string(before) || applied < 50*time.Minute || applied > time.Hour || own < 99*time.Hour {
 			t.Errorf("TTLs are %s and %s; value kept: %v", applied, own, string(after) == string(before))
 		}
-		c.pegasus("table", "env", "set", "sessions", "manual_compact.disabled=true")
+		c.Pegasus("table", "env", "set", "sessions", "manual_compact.disabled=true")
 		refused("is disabled")
 	})
 
 	t.Run("Apache tools", func(t *testing.T) {
-		c.createTable("tools", 2)
+		c.CreateTable("tools", 2)
 		var status wire.QueryManualCompactStatusResponse
 		query := func() {
 			c.askMeta(t, wire.RPCQueryManualCompactStatus, &wire.QueryManualCompactStatusRequest{AppName: "tools"}, &status)
@@ -96,13 +96,13 @@ func TestManualCompaction(t *testing.T) {
 			return nil
 		})
 
-		c.createTable("daily", 2)
+		c.CreateTable("daily", 2)
 		body := fmt.Sprintf(`{"app_name":"daily","type":"periodic","trigger_time":%q}`, time.Now().Format("15:04"))
 		resp, err := http.Post("http://"+c.Metas()[0]+"/meta/app/start_compaction", "application/json", strings.NewReader(body))
 		must(t, err)
 		must(t, resp.Body.Close())
 		eventually(t, "one job for each trigger", func(ctx context.Context) error {
-			jobs, err := c.admin.Jobs(ctx)
+			jobs, err := c.Admin.Jobs(ctx)
 			done := map[string]int{}
 			for _, j := range jobs {
 				if string(j.Phase) == string(job.Done) {

@@ -31,12 +31,12 @@ func TestFollowersMoveToTheEmptierDisk(t *testing.T) {
 		return len(names)
 	}
 
-	table, value := c.createTable("t", 8), make([]byte, 4<<10)
+	table, value := c.CreateTable("t", 8), make([]byte, 4<<10)
 	for i := range rows {
 		_, _ = crand.Read(value) // it never fails
 		must(t, table.Set(t.Context(), fmt.Append(nil, i), nil, value))
 	}
-	c.pegasus("table", "compact", "t", "--wait") // sizes count only what is in files
+	c.Pegasus("table", "compact", "t", "--wait") // sizes count only what is in files
 	before := replicas(full)
 	must(t, os.WriteFile(seen(full, "other data"), make([]byte, diskBytes*6/10), 0o600))
 	eventually(t, "two replicas move", func(context.Context) error {

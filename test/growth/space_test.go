@@ -88,7 +88,7 @@ func BenchmarkTTLLevelsOff(b *testing.B) {
 	if *spaceBatch > 1 {
 		load.Workload, load.KeysPerOp, load.ValueBytes = string(bench.MultiPut), *spaceBatch, max(1, 1000 / *spaceBatch)
 	}
-	table := c.createTable("events", 8, fmt.Sprintf("default_ttl=%.0f", spaceTTL.Seconds()))
+	table := c.CreateTable("events", 8, fmt.Sprintf("default_ttl=%.0f", spaceTTL.Seconds()))
 	peak, err := bench.Run(b.Context(), bench.Pegasus(table), load)
 	must(b, err)
 
@@ -132,7 +132,7 @@ func BenchmarkSpaceComesBack(b *testing.B) {
 	for _, how := range []string{"deleted", "expired"} {
 		b.Run(how, func(b *testing.B) {
 			c := startCluster(b, 3, "")
-			table, groups := c.createTable("events", 8), *spaceMiB<<20/(groupRows*valueBytes)
+			table, groups := c.CreateTable("events", 8), *spaceMiB<<20/(groupRows*valueBytes)
 			var opts []client.WriteOption
 			if how == "expired" {
 				opts = append(opts, client.WithTTL(*spaceTTL))

@@ -51,8 +51,8 @@ func fillForSplit(tb testing.TB, table *client.Table, hashKeys, rows, valueBytes
 }
 
 func (c *cluster) awaitSplittable(table string, partitions int) {
-	eventually(c.tb, "a healthy table", func(ctx context.Context) error {
-		_, err := c.admin.PlanSplit(ctx, table, partitions)
+	eventually(c.TB, "a healthy table", func(ctx context.Context) error {
+		_, err := c.Admin.PlanSplit(ctx, table, partitions)
 		return err
 	})
 }
@@ -69,7 +69,7 @@ func call(ctx context.Context, addr string, req wire.Request, args, answer wire.
 
 // callLeader sends a request to a partition until a node that leads it answers.
 func (c *cluster) callLeader(req wire.Request, args, answer wire.Message) (refusal error) {
-	eventually(c.tb, req.Name, func(ctx context.Context) error {
+	eventually(c.TB, req.Name, func(ctx context.Context) error {
 		for _, n := range c.Nodes {
 			refusal = call(ctx, n.Data, req, args, answer)
 			if refusal == nil || strings.Contains(refusal.Error(), string(wire.ErrParentPartitionMisused)) {
@@ -84,19 +84,19 @@ func (c *cluster) callLeader(req wire.Request, args, answer wire.Message) (refus
 func TestSplitUnderLoad(t *testing.T) {
 	const hashKeys, rows = 500, 4
 	c := startCluster(t, 3, "")
-	table := c.createTable("users", 2)
+	table := c.CreateTable("users", 2)
 	fillForSplit(t, table, hashKeys, rows, 100)
 	c.awaitSplittable("users", 4)
 
 	for count, want := range map[string]string{"2": "already has", "1": "cannot be merged", "6": "choose 4, 8", "1048576": "at most", "0": "is required"} {
-		if _, err := c.try(t.Context(), "table", "split", "users", "--partitions", count); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := c.Try(t.Context(), "table", "split", "users", "--partitions", count); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("--partitions %s: %v, want %q", count, err, want)
 		}
 	}
-	if out := c.pegasus("table", "split", "users", "--partitions", "8", "--dry-run"); !strings.Contains(out, "from 2 into 8") {
+	if out := c.Pegasus("table", "split", "users", "--partitions", "8", "--dry-run"); !strings.Contains(out, "from 2 into 8") {
 		t.Errorf("dry run: %s", out)
 	}
-	if jobs, err := c.admin.Jobs(t.Context()); err != nil || len(jobs) != 0 {
+	if jobs, err := c.Admin.Jobs(t.Context()); err != nil || len(jobs) != 0 {
 		t.Fatalf("jobs before the split: %+v, %v", jobs, err)
 	}
 
@@ -154,13 +154,13 @@ func TestSplitUnderLoad(t *testing.T) {
 		return nil
 	})
 	var job admin.Job
-	out, err := c.try(t.Context(), "table", "split", "users", "--partitions", "8", "--wait", "--scan-refusal", "1h", "-o", "json")
+	out, err := c.Try(t.Context(), "table", "split", "users", "--partitions", "8", "--wait", "--scan-refusal", "1h", "-o", "json")
 	finished.Store(true)
 	must(t, errors.Join(err, load.Wait(), json.Unmarshal([]byte(out), &job)))
 	if job.Phase != "done" || job.Completed != job.Total {
 		t.Errorf("job: %+v", job)
 	}
-	info, err := c.client.TableInfo(t.Context(), "users")
+	info, err := c.Client.TableInfo(t.Context(), "users")
 	must(t, err)
 	if n, err := table.Count(t.Context(), filled); err != nil || n != hashKeys*rows || info.Partitions != 8 {
 		t.Errorf("%d rows in %d partitions: %v", n, info.Partitions, err)
@@ -238,7 +238,7 @@ func (s *slowest) enter(phase string) {
 func benchmarkSplitPause(b *testing.B, mib int) {
 	const rows, valueBytes, writers = 64, 1024, 64
 	c := startCluster(b, 3, "")
-	table := c.createTable("users", 8)
+	table := c.CreateTable("users", 8)
 	hashKeys := mib << 20 / (rows * valueBytes)
 	fillForSplit(b, table, hashKeys, rows, valueBytes)
 	c.awaitSplittable("users", 16)
@@ -261,8 +261,8 @@ func benchmarkSplitPause(b *testing.B, mib int) {
 	time.Sleep(10 * time.Second)
 	s.enter("split")
 	began, divided := time.Now(), time.Duration(0)
-	job, err := c.admin.CreateJob(b.Context(), "", admin.SplitKind, admin.SplitSpec{Table: "users", Partitions: 16})
-	for ; err == nil && !job.Ended(); job, err = c.admin.Job(b.Context(), job.ID) {
+	job, err := c.Admin.CreateJob(b.Context(), "", admin.SplitKind, admin.SplitSpec{Table: "users", Partitions: 16})
+	for ; err == nil && !job.Ended(); job, err = c.Admin.Job(b.Context(), job.ID) {
 		if time.Sleep(50 * time.Millisecond); job.State == "purging" && divided == 0 {
 			divided = time.Since(began)
 			s.enter("purge")
