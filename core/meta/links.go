@@ -85,7 +85,8 @@ type linkEdit struct {
 	tx      *tx
 	remotes map[string]*admin.Remote
 	links   map[string]*link
-	touched map[int32]bool // tables whose links change
+	touched map[int32]bool           // tables whose links change
+	fed     map[int32]*metaapi.Table // those of them whose feeds change, with these changes
 	changes []admin.LinkChange
 	last    uint32 // the highest generation given
 }
@@ -94,7 +95,7 @@ func (tx *tx) editLinks() *linkEdit {
 	st := tx.state()
 	return &linkEdit{
 		tx: tx, remotes: maps.Clone(st.remotes), links: maps.Clone(st.links), touched: map[int32]bool{}, changes: []admin.LinkChange{},
-		last: st.settings.LastGeneration,
+		fed: map[int32]*metaapi.Table{}, last: st.settings.LastGeneration,
 	}
 }
 
@@ -112,6 +113,14 @@ func (tx *tx) applyLinks(q *linksBody) (any, outcome) {
 	}
 	for i := range q.Links {
 		if out := e.putLink(q.Links[i]); !out.ok() {
+			return nil, out
+		}
+	}
+	for i := range q.Feeds {
+		if slices.ContainsFunc(q.Feeds[:i], func(o admin.FeedPart) bool { return o.Name == q.Feeds[i].Name }) {
+			return nil, failed(wire.ErrInvalidParameters, "feed %q is named twice", q.Feeds[i].Name)
+		}
+		if out := e.putFeed(&q.Feeds[i]); !out.ok() {
 			return nil, out
 		}
 	}
@@ -242,7 +251,9 @@ func (e *linkEdit) number() int64 {
 }
 
 func (e *linkEdit) checkLink(k *link) outcome {
-	switch {
+	switch _, _, feed := e.tx.state().feedNamed(k.Name); {
+	case feed.ok():
+		return failed(wire.ErrInvalidState, "link %q: a feed has this name: choose another", k.Name)
 	case checkLinkName(k.Name) != nil:
 		return failed(wire.ErrInvalidParameters, "link: %v", checkLinkName(k.Name))
 	case e.remotes[k.Remote] == nil:
@@ -317,7 +328,7 @@ func (k *link) differs(n *link) string {
 func (e *linkEdit) finish(dryRun bool) outcome {
 	var tables []*metaapi.Table
 	for _, id := range slices.Sorted(maps.Keys(e.touched)) {
-		t := e.tx.state().tables[id]
+		t := e.table(id)
 		if t == nil {
 			continue
 		}
@@ -370,7 +381,7 @@ func (e *linkEdit) stage(tables []*metaapi.Table) {
 // would bring back what was deleted.
 func (e *linkEdit) derive(t *metaapi.Table) (*metaapi.Table, outcome) {
 	next := *t
-	next.Streams, next.Inbound, next.ReadOnly, next.Turn, next.NeedsRole = standing(t), nil, "", "", false
+	next.Streams, next.Inbound, next.ReadOnly, next.Turn, next.NeedsRole = unlinked(t), nil, "", "", false
 	users := map[string][]*link{}   // by stream
 	received := map[string]string{} // by remote: the link
 	writable := false
@@ -652,7 +663,7 @@ func (tx *tx) unlinkTable(name string) outcome {
 		return done
 	}
 	t := *old
-	t.Linked, t.ReadOnly, t.Turn, t.NeedsRole, t.Streams, t.Inbound = false, "", "", false, standing(old), nil
+	t.Linked, t.ReadOnly, t.Turn, t.NeedsRole, t.Streams, t.Inbound = false, "", "", false, unlinked(old), nil
 	tx.putTable(&t)
 	tx.l.log.Info("table unlinked", "table", name)
 	return done

@@ -14,6 +14,7 @@ import (
 
 // linkRoutes adds what is about links and remote clusters.
 func (s *Service) linkRoutes(mux *http.ServeMux) {
+	s.feedRoutes(mux)
 	mux.HandleFunc("GET /api/v1/remotes", s.get(func(l *leading, _ *http.Request) (any, outcome) {
 		list := []admin.Remote{}
 		for _, name := range sortedKeys(l.state.remotes) {
@@ -236,6 +237,7 @@ func newLinkReport(r *metaapi.LinkReport, node keys.NodeID) *admin.LinkReport {
 		ReachedMicros: r.ReachedMicros, LagMS: r.LagMS, BehindEntries: r.BehindEntries, HeldBytes: r.HeldBytes,
 		Bytes: r.Bytes, Records: r.Records, Mutations: r.Mutations, Conflicts: r.Conflicts, SinceUnixMS: r.SinceUnixMS,
 		LastError: r.LastError, LastErrorUnixMS: r.LastErrorUnixMS, Point: r.Point, Ahead: r.Ahead, Cuts: r.Cuts,
+		Generation: r.Generation, Settled: r.Settled,
 	}
 }
 

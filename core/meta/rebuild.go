@@ -165,7 +165,7 @@ func (r *rebuilder) links(t *metaapi.Table) {
 	for i := range t.Inbound {
 		r.state.settings.LastGeneration = max(r.state.settings.LastGeneration, uint32(t.Inbound[i].Seed))
 	}
-	if len(t.Streams)+len(t.Inbound) > len(standing(t)) {
+	if len(t.Streams)+len(t.Inbound) > len(unlinked(t)) {
 		r.problem("table %q is duplicated, and its link definitions are lost: duplication continues; run pegasus link apply to restore them", t.Name)
 	}
 }

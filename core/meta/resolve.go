@@ -63,7 +63,9 @@ func (tx *tx) renewStreams(name string, q *admin.Renew) outcome {
 	t := *old
 	t.Streams = slices.Clone(old.Streams)
 	for i := range t.Streams {
-		t.Streams[i].Generation = uint32(e.number())
+		if t.Streams[i].Feed == nil { // only an operator may make a feed skip
+			t.Streams[i].Generation = uint32(e.number())
+		}
 	}
 	e.stage([]*metaapi.Table{&t})
 	tx.l.log.Warn("table was rolled back and restarts its streams; if it has a log archive, take a new backup",

@@ -101,7 +101,7 @@ func (tx *tx) putStream(table string, q *admin.LinkStream) outcome {
 	next.Streams = slices.Clone(old.Streams)
 	i := slices.IndexFunc(next.Streams, func(o metaapi.Stream) bool { return o.Name == q.Name })
 	if i >= 0 && !next.Streams[i].Standing {
-		return failed(wire.ErrInvalidState, "table %q publishes %s for a link", table, q.Name)
+		return failed(wire.ErrInvalidState, "table %q publishes %s for a link or a feed", table, q.Name)
 	}
 	if i >= 0 && bytes.Equal(next.Streams[i].Config, q.Config) {
 		s.Generation, s.Paused = next.Streams[i].Generation, next.Streams[i].Paused

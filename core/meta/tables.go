@@ -183,6 +183,9 @@ func (tx *tx) dropTable(name string, o wire.DropAppOptions) outcome {
 		return failed(wire.ErrInvalidState, "table %q is duplicated by link %s: run pegasus link rm first",
 			name, strings.Join(names, ", "))
 	}
+	if out := withoutFeeds(old); !out.ok() {
+		return out
+	}
 	hold := int64(tx.l.opts.DropHold / time.Second)
 	if o.ReserveSeconds > 0 {
 		hold = o.ReserveSeconds
@@ -255,6 +258,9 @@ func (tx *tx) renameTable(oldName, newName string) outcome {
 		return failed(wire.ErrInvalidState, "table %q is duplicated by link %s, and other clusters know it by this name: run pegasus link rm first, then apply the link with the new name",
 			oldName, strings.Join(names, ", "))
 	}
+	if out := withoutFeeds(old); !out.ok() {
+		return out
+	}
 	if out := tx.freeName(newName); !out.ok() {
 		return out
 	}
@@ -286,6 +292,9 @@ func (tx *tx) swapTables(name, by string) outcome {
 	for _, t := range []*metaapi.Table{old, next} {
 		if names := tx.state().linksOf(t.ID); len(names) > 0 {
 			return failed(wire.ErrInvalidState, "table %q is duplicated by link %s: run pegasus link rm first", t.Name, strings.Join(names, ", "))
+		}
+		if out := withoutFeeds(t); !out.ok() {
+			return out
 		}
 	}
 	gone, here := *old, *next

@@ -60,7 +60,7 @@ func (a *applier) inherit(members []Member) (map[string][]byte, error) {
 	c := conf{Index: firstIndex, Members: members}
 	records[ownConf] = mustJSON(c)
 	for _, s := range a.meta.streams {
-		records[ownStream+s.Name] = encodeStream(startStream(s.Name, s.Generation, epochOf(c), firstIndex))
+		records[ownStream+s.Name] = encodeStream(childStream(&s, epochOf(c)))
 	}
 	holes := slices.Clone(a.meta.links.history.Holes)
 	for i := range holes {

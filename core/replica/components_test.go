@@ -95,8 +95,8 @@ func TestStreamTrackerDeclaresAGapBeyondRetention(t *testing.T) {
 	}
 	for confirmed, gap := range map[uint64]bool{4: true, 5: false} {
 		tr := newStreamTracker(megabyteLog(10), func(uint64, int) ([]stream.LogEntry, error) { return nil, nil })
-		tr.confirm("s", confirmation{1, startStream("s", 1, 1, confirmed).Progress})
-		tr.confirm("s", confirmation{1, startStream("s", 1, 1, 3).Progress}) // late
+		tr.confirm("s", confirmation{generation: 1, progress: startStream("s", 1, 1, confirmed).Progress})
+		tr.confirm("s", confirmation{generation: 1, progress: startStream("s", 1, 1, 3).Progress}) // late
 		muts, ok := tr.beginTick(meta, tickTime{term: 1, mono: 1})
 		if !ok || len(muts) != 1 {
 			t.Fatalf("%d records, %v", len(muts), ok)

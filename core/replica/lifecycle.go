@@ -172,7 +172,7 @@ func (h *Host) initialise(dir string, spec Spec) error {
 		c := conf{Index: firstIndex, Members: spec.Initial, Epoch: spec.Epoch}
 		b.PutOwn(ownConf, mustJSON(c))
 		for _, named := range table.Streams {
-			b.PutOwn(ownStream+named.Name, encodeStream(startStream(named.Name, named.Generation, epochOf(c), firstIndex)))
+			b.PutOwn(ownStream+named.Name, encodeStream(newStream(&named, epochOf(c), firstIndex)))
 		}
 		b.SetApplied(engine.Applied{Index: firstIndex, Term: firstIndex})
 	} else {

@@ -395,14 +395,19 @@ func (g *Group) flush() error {
 
 // breakStreams declares a gap in streams: the rows of the ingest at hand are not in the log, so readers have to be seeded. Those of a link carry
 // where the rows are from instead, if that is known, and leave out what came from another cluster; those of an archive carry the files of all loads but
-// of those whose rows have timetags of their own: as stream.Cutter has it.
+// of those whose rows have timetags of their own: as stream.Cutter has it. A change feed reads the rows from the engine.
 func (a *applier) breakStreams(l *load.State) {
 	for i, s := range a.meta.streams {
+		if s.ChangeFeed != nil {
+			s.ChangeFeed = s.ChangeFeed.WithLoad(l.Timetag, s.Progress.Backfill)
+			a.edit().streams[i] = s
+			a.batch.PutOwn(ownStream+s.Name, encodeStream(s))
+			continue
+		}
 		if carried := l.ByReference || l.From != ""; a.meta.standing(s.Name) && l.Made && l.Timetag != 0 || !a.meta.standing(s.Name) && carried {
 			continue
 		}
-		next := startStream(s.Name, s.Generation, a.epoch(), a.index)
-		next.Gap = &stream.Gap{Reason: "load " + l.ID + " was ingested", From: s.Progress.Sent, To: next.Progress.Sent}
+		next := afterGap(&s, "load "+l.ID+" was ingested", a.epoch(), a.index)
 		a.edit().streams[i] = next
 		a.batch.PutOwn(ownStream+s.Name, encodeStream(next))
 	}

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -71,6 +72,7 @@ type proposer struct {
 	writes   int // in open and queue
 	// readOnly: the newest descriptor of the table in the log says that clients may not write.
 	readOnly bool
+	hasFeed  bool // likewise, that the table has a change feed
 	scratch  mutation.Entry
 	stamped  hlc.Timestamp // newest one given to anything of this group, by this leader or before it
 	tagged   hlc.Timetag   // largest one of all rows that were proposed here
@@ -318,6 +320,7 @@ func (p *proposer) cover(seq uint64, m *mutation.Mutation, key, value []byte) {
 		if bytes.Equal(key, tableKey) {
 			t, err := parseTable(value)
 			p.readOnly = err == nil && t.ReadOnly != "" // SetTable has read it before
+			p.hasFeed = err == nil && hasFeed(&t)
 		}
 	case mutation.OpSweep: // of a live row, see appendRemovals
 		p.overlay[string(key)] = overlayValue{seq: seq, deleted: true}
@@ -353,15 +356,22 @@ func (g *Group) ProposeSweep(rows []mutation.Mutation, done func(error)) {
 		done(ErrClosed)
 		return
 	}
-	if err := g.prop.appendSweep(g.keepUncollectable(rows), done); err != nil {
+	rows = g.keepUncollectable(rows)
+	switch err := g.prop.appendSweep(rows, done); {
+	case errors.Is(err, errSweepUnchecked):
+		g.proposeCheckedSweep(rows, done)
+	case err != nil:
 		done(err)
-		return
+	default:
+		g.host.wakeRaft(g)
 	}
-	g.host.wakeRaft(g)
 }
 
 func (p *proposer) appendSweep(rows []mutation.Mutation, done func(error)) error {
 	return p.appendAlone(mutation.KindSweep, nil, func(r Result) { done(r.Err) }, func(e *pendingEntry) error {
+		if p.hasFeed {
+			return errSweepUnchecked
+		}
 		e.builder.Add(&mutation.Batch{TS: p.timestamp(), Mutations: rows})
 		return nil
 	})
@@ -501,7 +511,8 @@ func (p *proposer) lead(term uint64, newest hlc.Timestamp) {
 // resetOverlay leaves what is applied.
 func (p *proposer) resetOverlay() {
 	clear(p.overlay)
-	p.readOnly = p.g.meta.Load().table.ReadOnly != ""
+	table := &p.g.meta.Load().table
+	p.readOnly, p.hasFeed = table.ReadOnly != "", hasFeed(table)
 }
 
 // stop closes the proposer at step-down. What was not handed to raft has failed for certain; what was is kept until its fate is known.

@@ -51,6 +51,10 @@ type storedStream struct {
 	Scanned    uint64          `json:"scanned"`
 	Gap        *storedGap      `json:"gap,omitempty"`
 	Archived   *storedArchived `json:"archived,omitempty"`
+	// Of change feeds only.
+	Feed     *stream.ChangeFeed `json:"feed,omitempty"`
+	Backfill uint64             `json:"backfill,omitempty"`
+	Next     []byte             `json:"backfill_next,omitempty"`
 }
 
 type storedArchived struct {
@@ -79,6 +83,7 @@ func (p place) at(generation uint32) stream.Position {
 
 func encodeStream(s stream.State) []byte {
 	out := storedStream{Generation: s.Generation, Sent: placeOf(s.Progress.Sent), Scanned: s.Progress.Scanned}
+	out.Feed, out.Backfill, out.Next = s.ChangeFeed, s.Progress.Backfill.Number, []byte(s.Progress.Backfill.Next)
 	if s.Gap != nil {
 		out.Gap = &storedGap{Reason: s.Gap.Reason}
 		if s.Gap.To != (stream.Position{}) {
@@ -99,6 +104,7 @@ func decodeStream(name string, raw []byte) (stream.State, error) {
 		return stream.State{}, fmt.Errorf("record of stream %q: %w", name, err)
 	}
 	s := stream.State{Name: name, Generation: in.Generation, Progress: stream.Progress{Sent: in.Sent.at(in.Generation), Scanned: in.Scanned}}
+	s.ChangeFeed, s.Progress.Backfill = in.Feed, stream.Cursor{Number: in.Backfill, Next: string(in.Next)}
 	if in.Gap != nil {
 		s.Gap = &stream.Gap{Reason: in.Gap.Reason}
 		if in.Gap.From != nil && in.Gap.To != nil {
@@ -200,7 +206,7 @@ func (a *applier) setTable(raw []byte) error {
 			next = append(next, p.streams[i])
 			continue
 		}
-		s := startStream(named.Name, named.Generation, a.epoch(), a.index)
+		s := newStream(&named, a.epoch(), a.index)
 		next = append(next, s)
 		a.batch.PutOwn(ownStream+s.Name, encodeStream(s))
 	}
@@ -219,6 +225,13 @@ func (a *applier) setTable(raw []byte) error {
 func startStream(name string, generation, epoch uint32, index uint64) stream.State {
 	at := stream.Position{Generation: generation, Epoch: epoch, Index: index}
 	return stream.State{Name: name, Generation: generation, Progress: stream.Progress{Sent: at, Scanned: index}}
+}
+
+// afterGap is the state of a stream whose log up to index was given up.
+func afterGap(s *stream.State, reason string, epoch uint32, index uint64) stream.State {
+	next := startStream(s.Name, s.Generation, epoch, index)
+	next.Gap, next.ChangeFeed = &stream.Gap{Reason: reason, From: s.Progress.Sent, To: next.Progress.Sent}, s.ChangeFeed
+	return next
 }
 
 // epoch of the partition, as streams count it, at the entry that is being applied.
@@ -248,11 +261,13 @@ func (a *applier) setStream(name string, raw []byte) error {
 	progress := follows(want.Progress, s.Progress) && want.Progress.Scanned < a.index
 	if progress {
 		s.Progress = want.Progress
+		if s.ChangeFeed != nil {
+			s.ChangeFeed = s.ChangeFeed.Advanced(s.Progress.Backfill)
+		}
 	}
 	switch {
 	case want.Gap != nil && want.Gap.To == (stream.Position{}):
-		next := startStream(name, s.Generation, a.epoch(), a.index)
-		next.Gap = &stream.Gap{Reason: want.Gap.Reason, From: s.Progress.Sent, To: next.Progress.Sent}
+		next := afterGap(&s, want.Gap.Reason, a.epoch(), a.index)
 		if s.Gap != nil && s.Gap.To == s.Progress.Sent { // nothing was sent in between: readers stand where the first one began
 			next.Gap.From = s.Gap.From
 		}
@@ -274,7 +289,7 @@ func (a *applier) setStream(name string, raw []byte) error {
 
 // follows says whether p is a progress from old on.
 func follows(p, old stream.Progress) bool {
-	return p != old && p.Sent.Compare(old.Sent) >= 0 && p.Scanned >= old.Scanned
+	return p != old && p.Sent.Compare(old.Sent) >= 0 && p.Scanned >= old.Scanned && p.Backfill.Compare(old.Backfill) >= 0
 }
 
 // breakStreams has every stream go on in the epoch of c, behind a gap: what the other members had, and sinks may have, is lost.
@@ -284,8 +299,7 @@ func breakStreams(e *engine.Engine, b *engine.Batch, c conf) error {
 		return err
 	}
 	for _, s := range p.streams {
-		next := startStream(s.Name, s.Generation, epochOf(c), c.Index)
-		next.Gap = &stream.Gap{Reason: "the partition was recovered by force", From: s.Progress.Sent, To: next.Progress.Sent}
+		next := afterGap(&s, "the partition was recovered by force", epochOf(c), c.Index)
 		b.PutOwn(ownStream+s.Name, encodeStream(next))
 	}
 	return nil

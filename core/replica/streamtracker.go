@@ -51,6 +51,7 @@ type tickTime struct {
 type confirmation struct {
 	generation uint32
 	progress   stream.Progress
+	term       uint64 // in which it is valid (stream.F6); 0 = any
 }
 
 // givenUp says that a leader could not get an entry that a stream has to publish.
@@ -72,9 +73,16 @@ func (t *streamTracker) confirm(name string, c confirmation) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	old, ok := t.confirmed[name]
-	if !ok || c.generation > old.generation || c.generation == old.generation && follows(c.progress, old.progress) {
+	if !ok || c.generation > old.generation || c.generation == old.generation && (c.term > old.term || c.term == old.term && follows(c.progress, old.progress)) {
 		t.confirmed[name] = c
 	}
+}
+
+// pending returns the progress that a tick entry of term would give a stream, if there is one. The
+// caller holds mu.
+func (t *streamTracker) pending(s *stream.State, term uint64) (stream.Progress, bool) {
+	c, ok := t.confirmed[s.Name]
+	return c.progress, ok && c.generation == s.Generation && (c.term == 0 || c.term == term) && follows(c.progress, s.Progress)
 }
 
 func (t *streamTracker) giveUp(name string, u givenUp) {
@@ -138,10 +146,13 @@ func (t *streamTracker) beginTick(state *metadata, at tickTime) ([]mutation.Muta
 	freed := false
 	for i := range state.streams {
 		s := state.streams[i]
+		if s.Stopped() {
+			continue
+		}
 		value := []byte(nil)
-		if c, ok := t.confirmed[s.Name]; ok && c.generation == s.Generation && follows(c.progress, s.Progress) {
+		if progress, ok := t.pending(&s, term); ok {
 			held := t.log.BytesAfter(s.Released())
-			s.Progress = c.progress
+			s.Progress = progress
 			freed = freed || held > t.log.BytesAfter(s.Released())+leastFreed
 			value = encodeStream(s)
 		}

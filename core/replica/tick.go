@@ -41,7 +41,7 @@ func (g *Group) tickStreams() {
 	if !ok {
 		return
 	}
-	if err := g.prop.appendTick(muts, func(Result) { g.streams.endTick() }); err != nil {
+	if err := g.prop.appendTick(term, muts, func(Result) { g.streams.endTick() }); err != nil {
 		g.streams.endTick() // the next one will do: what it is to carry is known then as well
 		return
 	}
@@ -50,8 +50,11 @@ func (g *Group) tickStreams() {
 
 // appendTick appends an entry of its own, which closes the moment at which it is appended: whatever is appended later is stamped later, by this
 // leader or by one that has applied the entry (S0).
-func (p *proposer) appendTick(muts []mutation.Mutation, done func(Result)) error {
+func (p *proposer) appendTick(term uint64, muts []mutation.Mutation, done func(Result)) error {
 	return p.appendAlone(mutation.KindData, nil, done, func(e *pendingEntry) error {
+		if p.term != term { // muts may hold progress that is valid only then
+			return ErrAborted
+		}
 		ts := p.timestamp()
 		e.closed = p.closes(ts)
 		e.builder.Add(&mutation.Batch{TS: ts, Mutations: muts})

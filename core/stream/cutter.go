@@ -36,6 +36,8 @@ type Progress struct {
 	Sent Position
 	// Scanned is the raft index up to which every entry is confirmed, or became no record: the log up to there is not needed any more.
 	Scanned uint64
+	// Backfill is zero except in change feeds.
+	Backfill Cursor
 }
 
 // Cutter makes the records of one partition's stream out of its committed entries. It is not safe for concurrent use.
@@ -49,6 +51,9 @@ type Cutter struct {
 	entry  mutation.Entry
 
 	countAt func(index uint64) int32 // nil = the partition never splits
+
+	feed       bool // the records are for a change feed
+	unresolved bool // a backfill is pending, see closed
 }
 
 // NewCutter goes on after p. The first entry that it wants is that of index p.Scanned+1.
@@ -90,7 +95,7 @@ func (c *Cutter) cut(index, term uint64, data []byte) ([]Record, error) {
 	if c.splitsAt(index) {
 		return c.splitRecord(index)
 	}
-	if c.entry.Term == term && c.entry.Kind == mutation.KindIngest {
+	if c.entry.Term == term && c.entry.Kind == mutation.KindIngest && !c.feed {
 		return c.ingest(Position{Generation: c.sent.Generation, Epoch: c.sent.Epoch, Index: index})
 	}
 	// P2: what was evaluated in another term has no effect. A sweep is repeated by every cluster on its own.
@@ -105,7 +110,7 @@ func (c *Cutter) cut(index, term uint64, data []byte) ([]Record, error) {
 		return c.whole(index, data), nil
 	}
 	parts := c.parts()
-	if len(parts) == 0 && c.entry.Closed == 0 {
+	if len(parts) == 0 && c.closed() == 0 {
 		return nil, nil
 	}
 	if len(parts) == 0 {
@@ -114,7 +119,7 @@ func (c *Cutter) cut(index, term uint64, data []byte) ([]Record, error) {
 	records := make([]Record, 0, len(parts))
 	for i := range parts {
 		last := i == len(parts)-1
-		closed := c.entry.Closed
+		closed := c.closed()
 		if !last {
 			closed = 0 // S0: it holds once all parts were seen
 		}

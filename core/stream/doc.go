@@ -38,4 +38,25 @@
 // A publisher reads applied entries without blocking the replica. The log retains what the sink has
 // not accepted, until the partition declares it discarded. The publisher then reads it from a log
 // archive (Archived), or else readers need a resync (Gap).
+//
+// # Change feeds
+//
+// The consumers of a change feed apply what they read, so its publisher promises more:
+//
+// (stream.F1) Rows that are not in the log (a snapshot, a bulk load) are read range by range from
+// the engine. A range that was read after entry I is published after entry I and before entry I+1.
+// The log keeps flowing meanwhile, and the cursor is part of the progress.
+//
+// (stream.F2) The child of a split publishes nothing until its parent's replicated progress has
+// passed the split.
+//
+// (stream.F3) Once a session has delivered a record, no record of an earlier session lands.
+//
+// (stream.F4) No resolved timestamp is published while a backfill is pending.
+//
+// (stream.F5) Nothing is published after a gap.
+//
+// (stream.F6) Progress never passes records that were not sent again after a repeat began: consumers
+// would keep the repeated, older values. So what a sink confirmed counts only in the term in which it
+// was sent, and a new publisher in that term starts from it.
 package stream

@@ -40,6 +40,8 @@ type Feed struct {
 	Archives func() []Archive
 	// Run does the sink's work until ctx ends, and gives back what the sink holds. The next feed may run by then. nil = there is none to do.
 	Run func(ctx context.Context) error
+	// ChangeFeed is PublisherOptions.Feed.
+	ChangeFeed *FeedOptions
 }
 
 // ManagerOptions are the ports of a Manager. All but Open must be cheap: they are called twice a second.
@@ -271,7 +273,7 @@ func (m *Manager) start(ctx context.Context, now time.Time, t task) *feeding {
 	}
 	f.publisher = NewPublisher(PublisherOptions{
 		Source: t.Source, Name: t.wanted.Name, Generation: t.wanted.Generation, Options: feed.Options, Log: t.Log, Sink: feed.Sink,
-		Archives: feed.Archives, Limit: m.limit(t, feed.RateBytes), Gather: feed.Gather, Beat: &m.beat,
+		Archives: feed.Archives, Limit: m.limit(t, feed.RateBytes), Gather: feed.Gather, Beat: &m.beat, Feed: feed.ChangeFeed,
 	})
 	f.publisher.Pause(t.wanted.Paused)
 	m.listen(t.Log, f.publisher)

@@ -47,6 +47,12 @@ type Sink interface {
 // confirmed: the sink should not wait for more. It must not block.
 type Flusher interface{ Flush() }
 
+// Converter is a Sink that sends something other than the records that it gets. Status then counts
+// what Sent returns.
+type Converter interface {
+	Sent() (records, bytes uint64)
+}
+
 // PublisherOptions say what is published. Limit may be shared by several publishers; nil = unbounded. Zero values take the defaults.
 type PublisherOptions struct {
 	Source     Source
@@ -66,6 +72,8 @@ type PublisherOptions struct {
 	Gather time.Duration
 	// Beat says when these looks are; publishers that share one look together. nil = one of its own.
 	Beat *Beat
+	// Feed is nil unless the stream is a change feed.
+	Feed *FeedOptions
 }
 
 // The states of a publisher.
@@ -98,6 +106,9 @@ type Status struct {
 	InFlightBytes  int
 	Gap            *Gap
 	Archived       *Archived
+	// Settled is, for a change feed, the partition count at its replicated progress: the partition will
+	// never again publish keys that belong to others under that count. 0 = it has not begun, or stopped.
+	Settled int32
 }
 
 // Publisher tails the log of one partition after the progress of one stream, and brings it to a sink. Step is for one goroutine; Status,
@@ -140,6 +151,9 @@ type Publisher struct {
 	past      *past     // nil: nothing is being read out of an archive
 	pastSince time.Time // when reading it began to fail, zero while it does not
 	readers   sync.WaitGroup
+	feed      *ChangeFeed // as applied
+	settled   int32
+	backfill  backfiller
 }
 
 // span is what one call of Publish held, and up to where the log is done once it is confirmed.
@@ -262,6 +276,10 @@ func (p *Publisher) step(now time.Time) (state, why string, wait time.Duration) 
 	if why := p.follow(); why != "" {
 		return StateWaiting, why, idleWait
 	}
+	if state, why := p.feedBlocked(); state != "" {
+		p.end()
+		return state, why, idleWait
+	}
 	p.mu.Lock()
 	pause, maxBytes := p.pause, p.maxBytes
 	p.mu.Unlock()
@@ -293,6 +311,8 @@ func (p *Publisher) step(now time.Time) (state, why string, wait time.Duration) 
 		return p.running(logRetry)
 	case more:
 		return p.running(max(p.notBefore.Sub(now), 0))
+	case p.backfillPending():
+		return p.running(min(max(p.notBefore.Sub(now), p.backfill.notBefore.Sub(now), 0), idleWait))
 	case !p.caughtUp:
 		return p.running(max(p.notBefore.Sub(now), p.opts.Beat.Wait(now, p.opts.Gather)))
 	}
@@ -319,6 +339,12 @@ func (p *Publisher) running(wait time.Duration) (state, why string, _ time.Durat
 	}
 	if g := p.gap; g != nil {
 		return StateGap, fmt.Sprintf("log discarded after %s, resuming after %s: %s; readers need a resync", g.From, g.To, g.Reason), wait
+	}
+	if p.feed != nil && len(p.feed.Backfills) > 0 {
+		if p.feed.Backfills[0].Snapshot {
+			return StateBackfilling, "publishing the snapshot of the existing rows", wait
+		}
+		return StateBackfilling, "publishing the rows of a bulk load", wait
 	}
 	return StateRunning, "", wait
 }
@@ -351,7 +377,7 @@ func (p *Publisher) confirm(now time.Time) {
 		p.failed, p.backoff, p.oldest = nil, retry.Backoff{}, 0
 	}
 	if p.confirmed != before {
-		p.opts.Log.ConfirmStream(p.opts.Name, p.opts.Generation, p.confirmed)
+		p.confirmLog()
 	}
 	if failed != nil {
 		p.fail(now, failed)
@@ -391,7 +417,10 @@ func (p *Publisher) follow() (why string) {
 		p.end()
 		return "the partition has not started this stream yet"
 	}
-	p.gap, p.archived = st.Gap, st.Archived
+	p.gap, p.archived, p.settled = st.Gap, st.Archived, p.settledCount(&st)
+	if p.opts.Feed != nil {
+		p.feed = st.ChangeFeed
+	}
 	// Beyond what we have confirmed the state is only when it was moved: the log was given up, or broken off.
 	moved := st.Progress.Scanned > p.confirmed.Scanned || st.Progress.Sent.Compare(p.confirmed.Sent) > 0
 	if term == p.term && !moved {
@@ -399,6 +428,9 @@ func (p *Publisher) follow() (why string) {
 	}
 	p.end()
 	p.term, p.confirmed, p.reached, p.oldest, p.notBefore, p.failed = term, st.Progress, 0, 0, time.Time{}, nil
+	if p.opts.Feed != nil {
+		p.confirmed = p.opts.Log.(RowLog).FeedProgress(term, st)
+	}
 	p.backoff.Reset()
 	p.pastSince = time.Time{}
 	return ""
@@ -421,10 +453,21 @@ func (p *Publisher) begin() {
 	if log, ok := p.opts.Log.(SplitLog); ok {
 		p.cutter.SetCounts(log.CountAt)
 	}
+	p.cutter.feed, p.backfill = p.opts.Feed != nil, backfiller{cursor: p.confirmed.Backfill}
+	if sink, ok := p.opts.Sink.(FencedSink); ok {
+		began := p.term
+		sink.Begin(func() bool {
+			term, ok := p.opts.Log.Serving()
+			return ok && term == began
+		})
+	}
 }
 
 // send reads a chunk of the log and hands its records over. It returns whether there is likely more: less than half a chunk is all that there was.
 func (p *Publisher) send(now time.Time) (more bool, err error) {
+	if err := p.readBackfill(now); err != nil {
+		return false, err
+	}
 	entries, err := p.opts.Log.Entries(p.cutter.Next(), p.opts.ChunkBytes)
 	p.caughtUp = err == nil && len(entries) == 0
 	if errors.Is(err, ErrTruncated) {
@@ -435,10 +478,29 @@ func (p *Publisher) send(now time.Time) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	p.cutter.unresolved = p.cutter.feed && p.unresolved()
 	var records []Record
 	chunk := &span{}
+	add := func(made []Record) {
+		for j := range made {
+			chunk.bytes += HeaderBytes + len(made[j].Body)
+		}
+		records = append(records, made...)
+		chunk.progress, chunk.hlc = p.cutter.Progress(), p.cutter.HLC()
+		chunk.progress.Backfill, chunk.first = p.backfill.cursor, cmp.Or(chunk.first, chunk.hlc)
+		if chunk.bytes >= p.opts.ChunkBytes {
+			p.hand(now, records, chunk)
+			records, chunk = nil, &span{}
+		}
+	}
 	read := 0
-	for i := range entries {
+	for i := 0; ; i++ {
+		if rows, ok := p.takeBackfill(); ok {
+			add(rows)
+		}
+		if i == len(entries) {
+			break
+		}
 		e := &entries[i]
 		read += len(e.Data)
 		made, err := p.cutter.Cut(e.Index, e.Term, e.Data)
@@ -446,16 +508,7 @@ func (p *Publisher) send(now time.Time) (more bool, err error) {
 			p.broken = err // what comes before it is published
 			break
 		}
-		for j := range made {
-			chunk.bytes += HeaderBytes + len(made[j].Body)
-		}
-		records = append(records, made...)
-		chunk.progress, chunk.hlc = p.cutter.Progress(), p.cutter.HLC()
-		chunk.first = cmp.Or(chunk.first, chunk.hlc)
-		if chunk.bytes >= p.opts.ChunkBytes {
-			p.hand(now, records, chunk)
-			records, chunk = nil, &span{}
-		}
+		add(made)
 	}
 	if chunk.progress.Scanned > 0 {
 		p.hand(now, records, chunk)
@@ -467,7 +520,7 @@ func (p *Publisher) send(now time.Time) (more bool, err error) {
 func (p *Publisher) hand(now time.Time, records []Record, s *span) {
 	s.records = uint64(len(records))
 	switch n := len(p.window); {
-	case len(records) > 0:
+	case len(records) > 0 || p.feed != nil && !p.feed.Begun: // a feed has begun once its sink has answered
 		p.window = append(p.window, s)
 		p.inFlight += s.bytes
 		p.spend(now, s.bytes)
@@ -482,30 +535,35 @@ func (p *Publisher) hand(now time.Time, records []Record, s *span) {
 		p.window[n-1].progress, p.window[n-1].hlc = s.progress, s.hlc
 	default:
 		p.confirmed, p.reached = s.progress, max(p.reached, s.hlc)
-		p.opts.Log.ConfirmStream(p.opts.Name, p.opts.Generation, p.confirmed)
+		p.confirmLog()
 	}
 }
 
 // spend takes bytes from the rate. They have gone already: the next ones wait.
 func (p *Publisher) spend(now time.Time, bytes int) {
-	l := p.opts.Limit
-	if l == nil {
-		return
+	if next := reserve(p.opts.Limit, now, bytes); !next.IsZero() {
+		p.notBefore = next
 	}
-	for bytes > 0 {
+}
+
+// reserve charges bytes to a limiter, and returns when more may follow; zero without a limit.
+func reserve(l *rate.Limiter, now time.Time, bytes int) (next time.Time) {
+	for l != nil && l.Burst() > 0 && bytes > 0 {
 		n := min(bytes, l.Burst())
-		if n == 0 {
-			return
-		}
-		p.notBefore = now.Add(l.ReserveN(now, n).DelayFrom(now))
+		next = now.Add(l.ReserveN(now, n).DelayFrom(now))
 		bytes -= n
 	}
+	return next
 }
 
 func (p *Publisher) report(now time.Time, state, why string) {
 	s := Status{
 		Source: p.opts.Source, Name: p.opts.Name, Generation: p.opts.Generation, State: state, Why: why, Since: now,
 		Confirmed: p.confirmed, Reached: p.reached, Records: p.records, Bytes: p.bytes, InFlightBytes: p.inFlight, Gap: p.gap, Archived: p.archived, Read: p.confirmed.Scanned,
+	}
+	s.Settled = p.settled
+	if sink, ok := p.opts.Sink.(Converter); ok {
+		s.Records, s.Bytes = sink.Sent()
 	}
 	if p.cutter != nil {
 		s.Read = p.cutter.Next() - 1

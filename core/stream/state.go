@@ -3,6 +3,7 @@ package stream
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
@@ -16,6 +17,8 @@ type State struct {
 	Gap        *Gap // the newest one of this generation, nil if there was none
 	// Archived is set while the stream has to get entries out of a log archive of the table, nil while it does not.
 	Archived *Archived
+	// ChangeFeed is nil for other streams.
+	ChangeFeed *ChangeFeed
 }
 
 // Archived says that a part of the log was let go before the sink had it, because a log archive of the table leads on from there.
@@ -27,6 +30,9 @@ type Archived struct {
 
 // Released is the index up to which the log is not held for the stream.
 func (s *State) Released() uint64 {
+	if s.Stopped() {
+		return math.MaxUint64
+	}
 	if s.Archived == nil {
 		return s.Progress.Scanned
 	}

@@ -246,6 +246,200 @@ paths:
       summary: Raise the cluster version, which rules out a rollback
       tags:
       - cluster
+  /api/v1/feeds:
+    get:
+      operationId: get_feeds
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/FeedList"
+          description: Success.
+        "307":
+          $ref: "#/components/responses/TemporaryRedirect"
+        "503":
+          $ref: "#/components/responses/ServiceUnavailable"
+      summary: List change feeds
+      tags:
+      - feeds
+  /api/v1/feeds/{feed}:
+    delete:
+      operationId: delete_feeds_feed
+      parameters:
+      - description: Name of the change feed
+        in: path
+        name: feed
+        required: true
+        schema:
+          type: string
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                type: object
+          description: Success.
+        "307":
+          $ref: "#/components/responses/TemporaryRedirect"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "503":
+          $ref: "#/components/responses/ServiceUnavailable"
+        "504":
+          $ref: "#/components/responses/GatewayTimeout"
+      summary: Remove a change feed; its unpublished changes are discarded
+      tags:
+      - feeds
+    get:
+      operationId: get_feeds_feed
+      parameters:
+      - description: Name of the change feed
+        in: path
+        name: feed
+        required: true
+        schema:
+          type: string
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Feed"
+          description: Success.
+        "307":
+          $ref: "#/components/responses/TemporaryRedirect"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "503":
+          $ref: "#/components/responses/ServiceUnavailable"
+      summary: Describe a change feed and each of its partitions
+      tags:
+      - feeds
+  /api/v1/feeds/{feed}/pause:
+    post:
+      operationId: post_feeds_feed_pause
+      parameters:
+      - description: Name of the change feed
+        in: path
+        name: feed
+        required: true
+        schema:
+          type: string
+      requestBody:
+        content:
+          application/json:
+            schema:
+              description: Because says who asks for a change, and why.
+              properties:
+                by:
+                  type: string
+                why:
+                  type: string
+              type: object
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                type: object
+          description: Success.
+        "307":
+          $ref: "#/components/responses/TemporaryRedirect"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "503":
+          $ref: "#/components/responses/ServiceUnavailable"
+        "504":
+          $ref: "#/components/responses/GatewayTimeout"
+      summary: Pause a change feed
+      tags:
+      - feeds
+  /api/v1/feeds/{feed}/resume:
+    post:
+      operationId: post_feeds_feed_resume
+      parameters:
+      - description: Name of the change feed
+        in: path
+        name: feed
+        required: true
+        schema:
+          type: string
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                type: object
+          description: Success.
+        "307":
+          $ref: "#/components/responses/TemporaryRedirect"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "503":
+          $ref: "#/components/responses/ServiceUnavailable"
+        "504":
+          $ref: "#/components/responses/GatewayTimeout"
+      summary: Resume a change feed
+      tags:
+      - feeds
+  /api/v1/feeds/{feed}/resync:
+    post:
+      operationId: post_feeds_feed_resync
+      parameters:
+      - description: Name of the change feed
+        in: path
+        name: feed
+        required: true
+        schema:
+          type: string
+      requestBody:
+        content:
+          application/json:
+            schema:
+              description: Because says who asks for a change, and why.
+              properties:
+                by:
+                  type: string
+                why:
+                  type: string
+              type: object
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                type: object
+          description: Success.
+        "307":
+          $ref: "#/components/responses/TemporaryRedirect"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "503":
+          $ref: "#/components/responses/ServiceUnavailable"
+        "504":
+          $ref: "#/components/responses/GatewayTimeout"
+      summary: Restart a change feed in a new generation, with a snapshot
+      tags:
+      - feeds
   /api/v1/given-up/{id}:
     get:
       operationId: get_given_up_id
@@ -491,11 +685,15 @@ paths:
         content:
           application/json:
             schema:
-              description: LinkSet is a set of remote clusters and links to create or update. Others stay unchanged.
+              description: LinkSet is a set of remote clusters, links and feeds to create or update. Others stay unchanged.
               properties:
                 dry_run:
                   description: only report what would change
                   type: boolean
+                feeds:
+                  items:
+                    $ref: "#/components/schemas/FeedPart"
+                  type: array
                 links:
                   items:
                     $ref: "#/components/schemas/LinkPart"
@@ -524,7 +722,7 @@ paths:
           $ref: "#/components/responses/ServiceUnavailable"
         "504":
           $ref: "#/components/responses/GatewayTimeout"
-      summary: Create or update links and remote clusters atomically
+      summary: Create or update links, feeds and remote clusters atomically
       tags:
       - links
   /api/v1/links/{link}:
@@ -2111,6 +2309,69 @@ components:
       - error
       - code
       type: object
+    Feed:
+      description: Feed is the status of a change feed.
+      properties:
+        name:
+          type: string
+        out:
+          $ref: "#/components/schemas/LinkSide"
+        paused:
+          description: who paused it, and why
+          type: string
+        paused_at:
+          format: date-time
+          type: string
+        snapshot:
+          description: begin with the existing rows
+          type: boolean
+        spec:
+          description: the whole feed as it was applied
+          nullable: true
+        stream:
+          $ref: "#/components/schemas/LinkStream"
+        table:
+          type: string
+        table_id:
+          format: int64
+          type: integer
+      required:
+      - name
+      - table
+      - stream
+      - table_id
+      - out
+      type: object
+    FeedList:
+      description: FeedList lists change feeds by name.
+      properties:
+        feeds:
+          items:
+            $ref: "#/components/schemas/Feed"
+          type: array
+      required:
+      - feeds
+      type: object
+    FeedPart:
+      description: FeedPart is the definition of a change feed.
+      properties:
+        name:
+          type: string
+        snapshot:
+          description: begin with the existing rows
+          type: boolean
+        spec:
+          description: the whole feed as it was applied
+          nullable: true
+        stream:
+          $ref: "#/components/schemas/LinkStream"
+        table:
+          type: string
+      required:
+      - name
+      - table
+      - stream
+      type: object
     GivenUp:
       description: GivenUp records that a cluster was fenced off.
       properties:
@@ -2269,6 +2530,9 @@ components:
         created:
           format: date-time
           type: string
+        feed:
+          description: Set only by pegasus link status, which lists change feeds among the links.
+          type: boolean
         given_up:
           description: who fenced off the remote cluster, and why
           type: string
@@ -2353,7 +2617,7 @@ components:
           description: add, change or remove
           type: string
         kind:
-          description: remote, link or table
+          description: remote, link, feed or table
           type: string
         name:
           type: string
@@ -2460,6 +2724,10 @@ components:
           items:
             $ref: "#/components/schemas/LinkCut"
           type: array
+        generation:
+          description: of a change feed
+          format: int64
+          type: integer
         held_bytes:
           format: int64
           type: integer
@@ -2506,6 +2774,10 @@ components:
           format: int64
           type: integer
         records:
+          format: int64
+          type: integer
+        settled:
+          description: The partition count at a change feed's durable progress; absent before it begins and after it stops.
           format: int64
           type: integer
         side:

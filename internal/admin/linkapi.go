@@ -35,11 +35,12 @@ const (
 // SeedFails precedes the error of a partition's initial sync in LinkReport.Why.
 const SeedFails = "; the seed fails: "
 
-// LinkSet is a set of remote clusters and links to create or update. Others stay unchanged.
+// LinkSet is a set of remote clusters, links and feeds to create or update. Others stay unchanged.
 type LinkSet struct {
 	DryRun  bool       `json:"dry_run,omitempty"` // only report what would change
 	Remotes []Remote   `json:"remotes"`
 	Links   []LinkPart `json:"links"`
+	Feeds   []FeedPart `json:"feeds,omitempty"`
 }
 
 // Remote is another cluster. It outlives its links, because rows that it wrote carry its id.
@@ -83,7 +84,7 @@ type LinkInbound struct {
 
 // LinkChange is one difference between the stored and the requested links.
 type LinkChange struct {
-	Kind   string `json:"kind"` // remote, link or table
+	Kind   string `json:"kind"` // remote, link, feed or table
 	Name   string `json:"name"`
 	Action string `json:"action"` // add, change or remove
 	What   string `json:"what,omitempty"`
@@ -111,6 +112,8 @@ type Link struct {
 	In       *LinkSide `json:"in,omitempty"`  // what is received here
 	// The remote cluster took over, and its writes are not applied here until a failback.
 	AwaitsFailback bool `json:"awaits_failback,omitempty"`
+	// Set only by pegasus link status, which lists change feeds among the links.
+	Feed bool `json:"feed,omitempty"`
 }
 
 // Writable reports whether the link lets clients write at this cluster.
@@ -185,10 +188,13 @@ type LinkReport struct {
 	SinceUnixMS     int64             `json:"since_unix_ms,omitempty"`
 	LastError       string            `json:"last_error,omitempty"`
 	LastErrorUnixMS int64             `json:"last_error_unix_ms,omitempty"`
-	Node            uint32            `json:"node,omitempty"`  // absent if no node reports the partition
-	Point           string            `json:"point,omitempty"` // id of the newest consistent cut reached
-	Ahead           bool              `json:"ahead,omitempty"` // it has rows from after that cut
-	Cuts            []metaapi.LinkCut `json:"cuts,omitempty"`  // some later cuts
+	Node            uint32            `json:"node,omitempty"`       // absent if no node reports the partition
+	Point           string            `json:"point,omitempty"`      // id of the newest consistent cut reached
+	Ahead           bool              `json:"ahead,omitempty"`      // it has rows from after that cut
+	Cuts            []metaapi.LinkCut `json:"cuts,omitempty"`       // some later cuts
+	Generation      uint32            `json:"generation,omitempty"` // of a change feed
+	// The partition count at a change feed's durable progress; absent before it begins and after it stops.
+	Settled int32 `json:"settled,omitempty"`
 }
 
 // Stream is a stream that belongs to no link, such as a log archive.

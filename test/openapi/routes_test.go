@@ -59,7 +59,13 @@ var routes = []route{
 	{"GET /api/v1/remotes", nil, admin.RemoteList{}, "List remote clusters"},
 	{"DELETE /api/v1/remotes/{remote}", nil, nil, "Forget a remote cluster that has no links, and free its id"},
 	{"GET /api/v1/links", nil, admin.LinkList{}, "List links"},
-	{"PUT /api/v1/links", admin.LinkSet{}, admin.ChangeList{}, "Create or update links and remote clusters atomically"},
+	{"PUT /api/v1/links", admin.LinkSet{}, admin.ChangeList{}, "Create or update links, feeds and remote clusters atomically"},
+	{"GET /api/v1/feeds", nil, admin.FeedList{}, "List change feeds"},
+	{"GET /api/v1/feeds/{feed}", nil, admin.Feed{}, "Describe a change feed and each of its partitions"},
+	{"DELETE /api/v1/feeds/{feed}", nil, nil, "Remove a change feed; its unpublished changes are discarded"},
+	{"POST /api/v1/feeds/{feed}/pause", admin.Because{}, nil, "Pause a change feed"},
+	{"POST /api/v1/feeds/{feed}/resume", nil, nil, "Resume a change feed"},
+	{"POST /api/v1/feeds/{feed}/resync", admin.Because{}, nil, "Restart a change feed in a new generation, with a snapshot"},
 	{"GET /api/v1/links/{link}", nil, admin.Link{}, "Describe a link and each of its partitions"},
 	{"DELETE /api/v1/links/{link}", nil, nil, "Remove this cluster's part of a link"},
 	{"POST /api/v1/links/{link}/pause", admin.Because{}, nil, "Pause this cluster's part of a link"},
@@ -105,6 +111,7 @@ var jobSpecs = map[string]any{
 // parameters has the type and description of each path ({name}) and query (?name) parameter.
 var parameters = map[string][2]string{
 	"{id}":          {"integer", "Id of the cluster that asks"},
+	"{feed}":        {"string", "Name of the change feed"},
 	"{job}":         {"string", "Job id"},
 	"{link}":        {"string", "Link name"},
 	"{name}":        {"string", "Name of the setting, as listed under knobs by GET /api/v1/cluster"},

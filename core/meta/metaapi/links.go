@@ -28,6 +28,17 @@ type Stream struct {
 	Draining bool `json:"draining,omitempty"`
 	// Config is the feature's own, which the core passes on unread.
 	Config json.RawMessage `json:"config,omitempty"`
+	// Feed is set if the stream is a change feed. It is then not Standing, and belongs to no link.
+	Feed *Feed `json:"feed,omitempty"`
+}
+
+// Feed is what a Stream has if it is a change feed.
+type Feed struct {
+	Name string `json:"name"` // unique among the cluster's feeds and links
+	// Snapshot says whether the current generation begins with the existing rows.
+	Snapshot   bool            `json:"snapshot,omitempty"`
+	Spec       json.RawMessage `json:"spec,omitempty"` // the feed as it was applied
+	PausedUnix int64           `json:"paused_unix,omitempty"`
 }
 
 // Inbound is what a table receives from one table of another cluster.
@@ -129,6 +140,9 @@ type LinkReport struct {
 	Mutations   uint64 `json:"mutations,omitempty"`
 	Conflicts   uint64 `json:"conflicts,omitempty"`
 	SinceUnixMS int64  `json:"since_unix_ms,omitempty"`
+	// Generation and Settled (see stream.Status) are reported for change feeds.
+	Generation uint32 `json:"generation,omitempty"`
+	Settled    int32  `json:"settled,omitempty"`
 	// LastError is the newest failure, also if it passed; "" = none yet.
 	LastError       string `json:"last_error,omitempty"`
 	LastErrorUnixMS int64  `json:"last_error_unix_ms,omitempty"`

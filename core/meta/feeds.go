@@ -1,0 +1,217 @@
+package meta
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// A change feed is stored only as a stream in its table's descriptor, so it survives a rebuild of
+// the control plane.
+
+func (s *Service) feedRoutes(mux *http.ServeMux) {
+	mux.HandleFunc("GET /api/v1/feeds", s.get(func(l *leading, _ *http.Request) (any, outcome) {
+		list := []admin.Feed{}
+		for _, t := range l.state.tables {
+			for _, stream := range feedsOf(t) {
+				list = append(list, l.links.apiFeed(t, &stream, false))
+			}
+		}
+		slices.SortFunc(list, func(a, b admin.Feed) int { return strings.Compare(a.Name, b.Name) })
+		return admin.FeedList{Feeds: list}, done
+	}))
+	mux.HandleFunc("GET /api/v1/feeds/{feed}", s.get(func(l *leading, r *http.Request) (any, outcome) {
+		t, stream, out := l.state.feedNamed(r.PathValue("feed"))
+		if !out.ok() {
+			return nil, out
+		}
+		return l.links.apiFeed(t, &stream, true), done
+	}))
+	mux.HandleFunc("DELETE /api/v1/feeds/{feed}", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+		return func(tx *tx) (any, outcome) { return nil, tx.removeFeed(r.PathValue("feed")) }, nil
+	}))
+	mux.HandleFunc("POST /api/v1/feeds/{feed}/pause", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+		return act(r, func(tx *tx, q *admin.Because) (any, outcome) {
+			return nil, tx.pauseFeed(r.PathValue("feed"), attribution(q.By, q.Why))
+		})
+	}))
+	mux.HandleFunc("POST /api/v1/feeds/{feed}/resume", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+		return func(tx *tx) (any, outcome) { return nil, tx.pauseFeed(r.PathValue("feed"), "") }, nil
+	}))
+	mux.HandleFunc("POST /api/v1/feeds/{feed}/resync", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+		return act(r, func(tx *tx, q *admin.Because) (any, outcome) {
+			return nil, tx.resyncFeed(r.PathValue("feed"), attribution(q.By, q.Why))
+		})
+	}))
+}
+
+// feedsOf lists the change feeds of a table.
+func feedsOf(t *metaapi.Table) []metaapi.Stream {
+	return slices.DeleteFunc(slices.Clone(t.Streams), func(s metaapi.Stream) bool { return s.Feed == nil })
+}
+
+// unlinked lists the streams of a table that belong to no link.
+func unlinked(t *metaapi.Table) []metaapi.Stream {
+	list := append(standing(t), feedsOf(t)...)
+	sortStreams(list)
+	return list
+}
+
+// feedNamed finds a feed and its table.
+func (s *state) feedNamed(name string) (*metaapi.Table, metaapi.Stream, outcome) {
+	for _, t := range s.tables {
+		for _, stream := range t.Streams {
+			if stream.Feed != nil && stream.Feed.Name == name {
+				return t, stream, done
+			}
+		}
+	}
+	return nil, metaapi.Stream{}, failed(wire.ErrObjectNotFound, "there is no feed %q", name)
+}
+
+// withoutFeeds refuses to take the name from a table that has a feed: its consumers would not notice.
+func withoutFeeds(t *metaapi.Table) outcome {
+	if list := feedsOf(t); len(list) > 0 {
+		return failed(wire.ErrInvalidState, "table %q has the change feed %s: run pegasus link rm %[2]s first", t.Name, list[0].Feed.Name)
+	}
+	return done
+}
+
+// withStream returns a copy of a table in which s is added, or replaces the stream of its name.
+func withStream(t *metaapi.Table, s metaapi.Stream) *metaapi.Table {
+	next := *t
+	next.Streams = append(slices.DeleteFunc(slices.Clone(t.Streams), func(o metaapi.Stream) bool { return o.Name == s.Name }), s)
+	sortStreams(next.Streams)
+	return &next
+}
+
+func (lm *linkMonitor) apiFeed(t *metaapi.Table, s *metaapi.Stream, detail bool) admin.Feed {
+	out := lm.linkSide(t, metaapi.SideOut, s.Name, t.PartitionCount, detail)
+	out.Generation, out.Paused, out.Retention = s.Generation, s.Paused, lm.retention(t, s, out)
+	f := admin.Feed{FeedPart: feedPart(t, s), TableID: t.ID, Paused: s.Paused, Out: *out}
+	if s.Feed.PausedUnix != 0 {
+		f.PausedAt = time.Unix(s.Feed.PausedUnix, 0).UTC()
+	}
+	return f
+}
+
+func feedPart(t *metaapi.Table, s *metaapi.Stream) admin.FeedPart {
+	return admin.FeedPart{
+		Name: s.Feed.Name, Table: t.Name, Snapshot: s.Feed.Snapshot, Spec: s.Feed.Spec,
+		Stream: admin.LinkStream{
+			Name: s.Name, Carries: s.Carries, RetainBytes: s.RetainBytes, RetainSeconds: s.RetainSeconds, Config: s.Config,
+		},
+	}
+}
+
+// putFeed adds a feed to the edit, or changes its settings. What it carries cannot change, because
+// a new generation would skip the changes that are not published yet.
+func (e *linkEdit) putFeed(q *admin.FeedPart) outcome {
+	compact(&q.Spec)
+	compact(&q.Stream.Config)
+	t, out := e.checkFeed(q)
+	if !out.ok() {
+		return failed(out.code, "feed %q: %s", q.Name, out.hint)
+	}
+	s := metaapi.Stream{
+		Name: q.Stream.Name, Carries: q.Stream.Carries, RetainBytes: q.Stream.RetainBytes, RetainSeconds: q.Stream.RetainSeconds,
+		Config: q.Stream.Config, Feed: &metaapi.Feed{Name: q.Name, Snapshot: q.Snapshot, Spec: q.Spec},
+	}
+	switch owner, old, known := e.tx.state().feedNamed(q.Name); {
+	case !known.ok():
+		what := "table " + t.Name + ", without its existing rows"
+		if q.Snapshot {
+			what = "table " + t.Name + ", with a snapshot of its existing rows"
+		}
+		s.Generation = uint32(e.number())
+		e.note("feed", q.Name, "add", what)
+	case owner.ID != t.ID || old.Name != s.Name || old.Carries != s.Carries:
+		return failed(wire.ErrInvalidState, "feed %q publishes table %s with %s, and that cannot change while consumers read it: "+
+			"add a feed with another name and topic, or run pegasus link rm %[1]s first", q.Name, owner.Name, old.Carries)
+	default:
+		s.Generation, s.Paused, s.Feed.Snapshot, s.Feed.PausedUnix = old.Generation, old.Paused, old.Feed.Snapshot, old.Feed.PausedUnix
+		before, _ := json.Marshal(old) // plain fields, and JSON that was decoded
+		after, _ := json.Marshal(s)
+		if bytes.Equal(before, after) {
+			return done
+		}
+		e.note("feed", q.Name, "change", "settings")
+	}
+	e.fed[t.ID], e.touched[t.ID] = withStream(e.table(t.ID), s), true
+	return done
+}
+
+func (e *linkEdit) checkFeed(q *admin.FeedPart) (*metaapi.Table, outcome) {
+	if err := checkLinkName(q.Name); err != nil {
+		return nil, failed(wire.ErrInvalidParameters, "%v", err)
+	}
+	switch {
+	case q.Stream.Name != admin.FeedStream(q.Name) || q.Stream.RetainSeconds < 0 || q.Stream.CutEveryMS != 0:
+		return nil, failed(wire.ErrInvalidParameters, "its stream must be named %s, and have no cuts and a retention of 0 seconds or more",
+			admin.FeedStream(q.Name))
+	case e.links[q.Name] != nil:
+		return nil, failed(wire.ErrInvalidState, "a link has this name: choose another")
+	}
+	if err := e.tx.l.requireVersion(metaapi.Version2, "a change feed"); err != nil {
+		return nil, failed(wire.ErrInvalidVersion, "%v", err)
+	}
+	return e.tx.named(q.Table)
+}
+
+// table returns a table with the feeds that the edit has given it, nil if there is none.
+func (e *linkEdit) table(id int32) *metaapi.Table {
+	if t := e.fed[id]; t != nil {
+		return t
+	}
+	return e.tx.state().tables[id]
+}
+
+// pauseFeed pauses a feed, or resumes it if by is "".
+func (tx *tx) pauseFeed(name, by string) outcome {
+	t, s, out := tx.state().feedNamed(name)
+	if !out.ok() || (s.Paused == "") == (by == "") {
+		return out
+	}
+	feed, action := *s.Feed, "resume"
+	if feed.PausedUnix = 0; by != "" {
+		feed.PausedUnix, action = tx.now.Unix(), "pause"
+	}
+	s.Paused, s.Feed = by, &feed
+	tx.putTable(withStream(t, s))
+	tx.l.log.Info(fmt.Sprintf("feeds: %s feed", action), "name", name, "by", by)
+	return done
+}
+
+// resyncFeed restarts a feed in a new generation, with a snapshot.
+func (tx *tx) resyncFeed(name, by string) outcome {
+	t, s, out := tx.state().feedNamed(name)
+	if !out.ok() {
+		return out
+	}
+	feed := *s.Feed
+	feed.Snapshot = true
+	s.Generation, s.Feed = tx.nextGeneration(), &feed
+	tx.putTable(withStream(t, s))
+	tx.l.log.Info("feeds: resync feed", "name", name, "generation", s.Generation, "by", by)
+	return done
+}
+
+func (tx *tx) removeFeed(name string) outcome {
+	t, s, out := tx.state().feedNamed(name)
+	if !out.ok() {
+		return out
+	}
+	next := *t
+	next.Streams = slices.DeleteFunc(slices.Clone(t.Streams), func(o metaapi.Stream) bool { return o.Name == s.Name })
+	tx.putTable(&next)
+	tx.l.log.Info("feeds: remove feed", "name", name)
+	return done
+}

@@ -1,0 +1,64 @@
+package meta
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+func feedSet(name, table, more string) string {
+	return `{"feeds":[{"name":"` + name + `","table":"` + table + `","stream":{"name":"feed/` + name + `","carries":"a"` + more + `}}]}`
+}
+
+func TestFeedKeepsItsGenerationUntilAResync(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", feedSet("f", "u", ""))
+	first := c.table("u")
+	if len(first.Streams) != 1 || first.Linked || first.Streams[0].Standing || first.Streams[0].Feed.Snapshot {
+		t.Fatalf("%+v", first)
+	}
+	if text := c.ok("PUT", "/api/v1/links", feedSet("f", "u", "")); !strings.Contains(text, `"changes":[]`) {
+		t.Errorf("the same again: %s", text)
+	}
+	c.ok("POST", "/api/v1/feeds/f/pause", `{"by":"ada"}`)
+	c.step(2 * time.Second)
+	c.ok("PUT", "/api/v1/links", feedSet("f", "u", `,"retain_bytes":7`))
+	c.ok("PUT", "/api/v1/links", set(rome, outbound("k", "rome", "")))
+	c.ok("POST", "/api/v1/links/k/renew", `{"generation":`+fmt.Sprint(c.table("u").Streams[1].Generation)+`}`)
+	c.ok("DELETE", "/api/v1/links/k", "")
+	c.ok("DELETE", "/api/v1/tables/u/linked", "")
+	s := c.table("u").Streams
+	if len(s) != 1 || s[0].Generation != first.Streams[0].Generation || s[0].Paused != "ada" || s[0].RetainBytes != 7 {
+		t.Fatalf("after a change of settings, and a link that came and went: %+v", s)
+	}
+	c.ok("POST", "/api/v1/feeds/f/resume", "")
+	c.ok("POST", "/api/v1/feeds/f/resync", `{}`)
+	if s := c.table("u").Streams[0]; s.Generation <= first.Streams[0].Generation || !s.Feed.Snapshot || s.Paused != "" {
+		t.Errorf("after a resync: %+v", s)
+	}
+	for _, path := range []string{"/api/v1/feeds", "/api/v1/feeds/f"} {
+		if text := c.ok("GET", path, ""); !strings.Contains(text, `"name":"f","table":"u"`) {
+			t.Errorf("%s: %s", path, text)
+		}
+	}
+	c.ok("DELETE", "/api/v1/feeds/f", "")
+	c.refused("GET", "/api/v1/feeds/f", "", 404, `there is no feed "f"`)
+}
+
+func TestWhatAFeedRefuses(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", feedSet("f", "v", ""))
+	c.ok("PUT", "/api/v1/links", set(rome, outbound("k", "rome", "")))
+	c.refused("PUT", "/api/v1/links", feedSet("k", "v", ""), 409, "a link has this name")
+	c.refused("PUT", "/api/v1/links", set(rome, outbound("f", "rome", "")), 409, "a feed has this name")
+	c.refused("PUT", "/api/v1/links", feedSet("f", "u", ""), 409, "cannot change")
+	c.refused("PUT", "/api/v1/links", strings.Replace(feedSet("f", "v", ""), `"a"`, `"b"`, 1), 409, "cannot change")
+	c.refused("PUT", "/api/v1/links", feedSet("g", "none", ""), 404, `feed "g"`)
+	c.refused("PUT", "/api/v1/links", feedSet("a b", "v", ""), 400, "want 1 to")
+	c.refused("PUT", "/api/v1/tables/v/streams", `{"name":"feed/f"}`, 409, "or a feed")
+	c.refused("DELETE", "/api/v1/tables/v", "", 409, "pegasus link rm f")
+	c.refused("PUT", "/api/v1/tables/v/name", `{"name":"w"}`, 409, "pegasus link rm f")
+	c.ok("DELETE", "/api/v1/links/k", "")
+	c.refused("PUT", "/api/v1/tables/u/swap", `{"by":"v"}`, 409, "pegasus link rm f")
+}

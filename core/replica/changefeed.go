@@ -1,0 +1,129 @@
+package replica
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/core/stream"
+)
+
+// What change feeds need of a partition beyond its log.
+
+// newStream returns the state of a stream that a descriptor names for the first time.
+func newStream(named *metaapi.Stream, epoch uint32, index uint64) stream.State {
+	s := startStream(named.Name, named.Generation, epoch, index)
+	if named.Feed != nil {
+		s.ChangeFeed = stream.NewChangeFeed(named.Feed.Snapshot)
+	}
+	return s
+}
+
+// childStream returns the state that the child of a split starts a stream with. The child takes over
+// the backfills, because its parent can no longer read the rows that moved.
+func childStream(parent *stream.State, epoch uint32) stream.State {
+	s := startStream(parent.Name, parent.Generation, epoch, firstIndex)
+	if f := parent.ChangeFeed; f != nil {
+		s.ChangeFeed, s.Progress.Backfill = &stream.ChangeFeed{Backfills: f.Backfills}, parent.Progress.Backfill
+	}
+	return s
+}
+
+// Rows implements stream.RowLog.
+func (g *Group) Rows(b stream.Backfill, from []byte, maxBytes int) (stream.Rows, error) {
+	var snap *engine.Snapshot
+	if err := g.ReadApplied(func(v View) error { snap = v.Engine().NewSnapshot(); return nil }); err != nil {
+		return stream.Rows{}, err
+	}
+	defer snap.Close()
+	applied, err := snap.Applied()
+	if err != nil {
+		return stream.Rows{}, err
+	}
+	it, err := snap.NewIter(engine.IterOptions{Lower: from})
+	if err != nil {
+		return stream.Rows{}, err
+	}
+	rows, now := stream.Rows{Index: applied.Index, HLC: applied.HLC}, keys.ExpiryNow(g.host.opts.Wall())
+	for it.First(); it.Valid(); it.Next() {
+		if rows.ReadBytes >= maxBytes {
+			rows.Next = bytes.Clone(it.Key())
+			break
+		}
+		var v mutation.Value
+		if v, err = it.Value(); err != nil {
+			break
+		}
+		rows.ReadBytes += len(it.Key()) + mutation.ValueHeaderBytes + len(v.Data)
+		if b.Takes(v.Timetag, v.Live(now)) {
+			v.Data = bytes.Clone(v.Data)
+			rows.Mutations = append(rows.Mutations, repairPut(&Repair{Key: bytes.Clone(it.Key()), Put: &v}))
+		}
+	}
+	return rows, cmp.Or(err, it.Error(), it.Close())
+}
+
+// ConfirmFeed implements stream.RowLog.
+func (g *Group) ConfirmFeed(term uint64, name string, generation uint32, p stream.Progress) {
+	if p.Sent.Generation == generation && p.Scanned <= g.applied.Load() {
+		g.streams.confirm(name, confirmation{generation: generation, progress: p, term: term})
+	}
+}
+
+// FeedProgress implements stream.RowLog.
+func (g *Group) FeedProgress(term uint64, s stream.State) stream.Progress {
+	g.streams.mu.Lock()
+	defer g.streams.mu.Unlock()
+	if progress, ok := g.streams.pending(&s, term); ok {
+		return progress
+	}
+	return s.Progress
+}
+
+func hasFeed(t *metaapi.Table) bool {
+	return slices.ContainsFunc(t.Streams, func(s metaapi.Stream) bool { return s.Feed != nil })
+}
+
+// errSweepUnchecked refuses a conditional sweep in a table that has a change feed. The feed publishes
+// each removal as a delete, and cannot tell from the log whether its condition held.
+var errSweepUnchecked = errors.New("the sweep must be checked against the stored rows")
+
+// proposeCheckedSweep proposes only the removals that will take effect.
+func (g *Group) proposeCheckedSweep(muts []mutation.Mutation, done func(error)) {
+	rows := slices.DeleteFunc(slices.Clone(muts), func(m mutation.Mutation) bool { return m.Op != mutation.OpSweep })
+	g.underLatches(stripesOf(stream.PartitionOf{}, rows), func() (finish func()) {
+		if err := g.prop.appendCheckedSweep(muts, done); err != nil {
+			return func() { done(err) }
+		}
+		return nil
+	})
+}
+
+// appendCheckedSweep needs the latches of all rows.
+func (p *proposer) appendCheckedSweep(muts []mutation.Mutation, done func(error)) error {
+	p.mu.Lock()
+	epoch, err := p.epoch, p.evaluable()
+	p.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	kept := muts[:0]
+	for _, m := range muts {
+		if m.Op == mutation.OpSweep {
+			v, found, err := p.stored(m.Key)
+			if err != nil {
+				return err
+			}
+			if !found || v.Timetag != m.Timetag {
+				continue
+			}
+		}
+		kept = append(kept, m)
+	}
+	return p.appendRemovals(kept, done, epoch)
+}

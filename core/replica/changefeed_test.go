@@ -1,0 +1,169 @@
+package replica
+
+import (
+	"bytes"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/core/stream"
+)
+
+const tableWithFeed = `{"id":1,"partition_count":1,"streams":[{"name":"feed/a","generation":1,"feed":{"name":"a","snapshot":true}}]}`
+
+// backfilled returns the keys that a backfill takes, read a few at a time.
+func backfilled(t *testing.T, g *Group, b stream.Backfill) (taken [][]byte) {
+	t.Helper()
+	for from := []byte(nil); ; {
+		rows, err := g.Rows(b, from, 50)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range rows.Mutations {
+			taken = append(taken, m.Key)
+		}
+		if from = rows.Next; from == nil {
+			return taken
+		}
+	}
+}
+
+// sweepAll returns the removals of all stored rows, as a sweep that found them expired would.
+func sweepAll(t *testing.T, g *Group) []mutation.Mutation {
+	var rows []engine.SweepRow
+	if err := g.ReadApplied(func(v View) (err error) {
+		rows, _, err = v.Engine().Sweep(nil, 10_000, 10_000, func(mutation.Value) bool { return true })
+		return err
+	}); err != nil {
+		t.Fatal(err)
+	}
+	return SweepMutations(rows, 1)
+}
+
+// loggedRemovals proposes a sweep, and returns the keys that it puts into the log.
+func loggedRemovals(t *testing.T, g *Group, muts []mutation.Mutation, meanwhile func()) (logged [][]byte) {
+	from, done := g.Status().Applied+1, make(chan error, 1)
+	meanwhile()
+	g.ProposeSweep(muts, func(err error) { done <- err })
+	if err := <-done; err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range read(t, g, from) {
+		var entry mutation.Entry
+		if mutation.Decode(e.Data, &entry) == nil && entry.Kind == mutation.KindSweep {
+			for _, m := range entry.Batches[0].Mutations {
+				if m.Op == mutation.OpSweep {
+					logged = append(logged, m.Key)
+				}
+			}
+		}
+	}
+	return logged
+}
+
+// A feed publishes each removal in the log as a delete, so none may be there that has no effect.
+func TestSweepOfAFedTableLogsOnlyEffectiveRemovals(t *testing.T) {
+	c := newCluster(t, 1)
+	c.create(1)
+	g := c.leader()
+	for i := range 3 {
+		put(g, key(i), "expired")
+	}
+	logged := loggedRemovals(t, g, sweepAll(t, g), func() {
+		g.SetTable([]byte(tableWithFeed), func(error) {}) // proposed, and perhaps not applied yet
+		put(g, key(0), "written again")
+		del(g, key(1))
+	})
+	if !reflect.DeepEqual(logged, [][]byte{key(2)}) {
+		t.Errorf("logged removals %q, want only %q", logged, key(2))
+	}
+	c.expect(g, 0, "written again")
+}
+
+func TestLoadBecomesABackfill(t *testing.T) {
+	c := newTruncating(t, 1, 1, tableWithFeed)
+	g := c.leader()
+	put(g, key(9), "before")
+	tag := startLoad(t, g, "l1")
+	seal(t, g, "l1", makeFile(t, g, "l1", tag, 5))
+	put(g, key(0), "newer than the load")
+	if _, err := ingest(g, "l1"); err != nil {
+		t.Fatal(err)
+	}
+	s := state(t, g, "feed/a")
+	want := []stream.Backfill{{Snapshot: true}, {Number: 1, Loads: []hlc.Timetag{tag}}}
+	if s.Gap != nil || !reflect.DeepEqual(s.ChangeFeed.Backfills, want) {
+		t.Fatalf("gap %v, %+v", s.Gap, s.ChangeFeed)
+	}
+	if all, loaded := backfilled(t, g, want[0]), backfilled(t, g, want[1]); len(all) != 6 || len(loaded) != 4 {
+		t.Errorf("the snapshot takes %q, the load %q", all, loaded)
+	}
+
+	s.Progress.Backfill = stream.Cursor{Number: 1, Next: "\x00\xff"}
+	g.ConfirmStream(s.Name, s.Generation, s.Progress)
+	waitFor(t, "the cursor", func() bool { return state(t, g, "feed/a").Progress == s.Progress })
+	c.nodes[0].stop()
+	c.nodes[0].start()
+	waitFor(t, "the cursor after a restart", func() bool {
+		got := state(t, c.leader(), "feed/a")
+		return got.Progress == s.Progress && reflect.DeepEqual(got.ChangeFeed, &stream.ChangeFeed{Begun: true, Backfills: want[1:]})
+	})
+}
+
+func TestSplitHandsTheBackfillToTheChild(t *testing.T) {
+	s := newSplitting(t)
+	g := s.parent.leader()
+	setTable(t, g, tableWithFeed)
+	progress := state(t, g, "feed/a").Progress
+	progress.Backfill.Next = "\x00\x03"
+	waitFor(t, "the cursor", func() bool {
+		g = s.parent.leader()
+		g.ConfirmStream("feed/a", 1, progress)
+		return state(t, g, "feed/a").Progress == progress
+	})
+	removals := sweepAll(t, g)
+	removals = slices.DeleteFunc(removals, func(m mutation.Mutation) bool { return m.Op == mutation.OpSweep && m.Key[1] != 2 })
+	logged := loggedRemovals(t, g, removals, func() { g.ProposeSplit(2, s.members, func(error) {}) })
+	for i := range 10 {
+		if slices.ContainsFunc(logged, func(k []byte) bool { return bytes.Equal(k, key(i)) }) != staying(i) {
+			t.Errorf("row %d stays with the parent: %t, but its removal after the split is logged there: %t", i, staying(i), !staying(i))
+		}
+	}
+	child := state(t, s.child.leader(), "feed/a")
+	if child.ChangeFeed.Begun || len(child.ChangeFeed.Backfills) != 1 || child.Progress.Backfill != progress.Backfill {
+		t.Errorf("the child has %+v at %+v", child.ChangeFeed, child.Progress)
+	}
+}
+
+func TestStoppedFeedRetainsNoLog(t *testing.T) {
+	c := newTruncating(t, 1, 1, tableWithFeed)
+	g := c.leader()
+	g.GiveUpStream("feed/a", 1, g.Status().Applied+1, "a test")
+	waitFor(t, "the gap", func() bool { s := state(t, g, "feed/a"); return s.Stopped() })
+	if held := g.meta.Load().streams.held(); held != noHold {
+		t.Errorf("the log is retained after entry %d", held)
+	}
+}
+
+// (stream.F6) Another leader may have repeated a part of what this one had sent.
+func TestFeedProgressOfAnEarlierTermIsVoid(t *testing.T) {
+	c := newCluster(t, 1)
+	c.table = tableWithFeed
+	c.create(1)
+	g := c.leader()
+	term, _ := g.Serving()
+	before, index := state(t, g, "feed/a"), put(g, key(0), "v").Index
+	sent := stream.Progress{Sent: place1(index), Scanned: index}
+	g.ConfirmFeed(term-1, "feed/a", 1, sent)
+	waitFor(t, "two ticks", func() bool { return g.Status().Applied >= index+2 })
+	if got := g.FeedProgress(term, state(t, g, "feed/a")); got != before.Progress {
+		t.Fatalf("progress %+v, want %+v", got, before.Progress)
+	}
+	g.ConfirmFeed(term, "feed/a", 1, sent)
+	if got := g.FeedProgress(term, before); got != sent {
+		t.Errorf("a new publisher starts at %+v, want %+v", got, sent)
+	}
+}

@@ -1,0 +1,99 @@
+package stream
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/core/hlc"
+)
+
+// ChangeFeed is the replicated state that a change feed has in addition to that of any stream. Its
+// consumers cannot resync, so a feed reads the rows that are not in the log from the engine, and
+// stops at a gap. A value is immutable.
+type ChangeFeed struct {
+	// Begun is set by the first progress. Until then the partition's parent may still be publishing
+	// older changes of the same keys (stream.F2).
+	Begun bool `json:"begun,omitempty"`
+	// Backfills are the scans still to do, in order. There are at most two.
+	Backfills []Backfill `json:"backfills,omitempty"`
+}
+
+// Backfill is a scan of a partition for rows that no log entry of the stream carries.
+type Backfill struct {
+	Number uint64 `json:"number"` // increases within a generation
+	// Snapshot selects all live rows: those that existed before the feed.
+	Snapshot bool `json:"snapshot,omitempty"`
+	// Loads selects the rows of these bulk loads. Without Snapshot, none selects every stored row.
+	Loads []hlc.Timetag `json:"loads,omitempty"`
+}
+
+// Takes reports whether the backfill publishes a stored row or tombstone.
+func (b *Backfill) Takes(tag hlc.Timetag, live bool) bool {
+	if b.Snapshot {
+		return live
+	}
+	// An expired row of a load counts too: it has replaced a row that consumers still hold.
+	return len(b.Loads) == 0 || slices.ContainsFunc(b.Loads, func(load hlc.Timetag) bool {
+		return load.Timestamp() == tag.Timestamp() && load.Cluster() == tag.Cluster()
+	})
+}
+
+// Cursor is how far a feed's backfills have come: those with a lower number are complete, and the
+// one with this number has published the keys below Next.
+type Cursor struct {
+	Number uint64
+	Next   string
+}
+
+// Compare orders cursors by progress.
+func (c Cursor) Compare(d Cursor) int {
+	return cmp.Or(cmp.Compare(c.Number, d.Number), cmp.Compare(c.Next, d.Next))
+}
+
+// NewChangeFeed returns the state of a feed that starts, with or without the existing rows.
+func NewChangeFeed(snapshot bool) *ChangeFeed {
+	if !snapshot {
+		return &ChangeFeed{}
+	}
+	return &ChangeFeed{Backfills: []Backfill{{Snapshot: true}}}
+}
+
+// maxBackfillLoads bounds Backfill.Loads. Beyond it, the backfill publishes all rows.
+const maxBackfillLoads = 64
+
+// WithLoad returns the state after an ingest of rows with a timetag, 0 if each has its own. at is
+// the feed's progress. The running scan is left alone, so that frequent loads cannot starve it;
+// later loads share one scan, under a new number because a publisher may have just begun it.
+func (f *ChangeFeed) WithLoad(tag hlc.Timetag, at Cursor) *ChangeFeed {
+	next, kept := Backfill{Number: at.Number, Loads: []hlc.Timetag{tag}}, f.Backfills
+	everything := tag == 0
+	if n := len(kept); n > 0 {
+		next.Number = kept[n-1].Number + 1
+	}
+	if len(kept) > 1 {
+		everything = everything || len(kept[1].Loads) == 0
+		next.Loads, kept = slices.Concat(kept[1].Loads, next.Loads), kept[:1]
+	}
+	if everything || len(next.Loads) > maxBackfillLoads {
+		next.Loads = nil
+	}
+	return &ChangeFeed{Begun: f.Begun, Backfills: append(slices.Clone(kept), next)}
+}
+
+// Advanced returns the state after a progress.
+func (f *ChangeFeed) Advanced(to Cursor) *ChangeFeed {
+	return &ChangeFeed{Begun: true, Backfills: f.pending(to)}
+}
+
+// pending returns the backfills that a cursor has not passed.
+func (f *ChangeFeed) pending(at Cursor) []Backfill {
+	i := slices.IndexFunc(f.Backfills, func(b Backfill) bool { return b.Number >= at.Number })
+	if i < 0 {
+		return nil
+	}
+	return f.Backfills[i:]
+}
+
+// Stopped reports whether the stream is a change feed that has lost a part of its log. Only a new
+// generation continues it.
+func (s *State) Stopped() bool { return s.ChangeFeed != nil && s.Gap != nil }

@@ -1,0 +1,86 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/url"
+	"time"
+)
+
+// FeedPart is the definition of a change feed.
+type FeedPart struct {
+	Name     string          `json:"name"`
+	Table    string          `json:"table"`
+	Snapshot bool            `json:"snapshot,omitempty"` // begin with the existing rows
+	Spec     json.RawMessage `json:"spec,omitempty"`     // the whole feed as it was applied
+	Stream   LinkStream      `json:"stream"`             // named feed/NAME; its carries cannot change
+}
+
+// Feed is the status of a change feed.
+type Feed struct {
+	FeedPart
+	TableID  int32     `json:"table_id"`
+	Paused   string    `json:"paused,omitempty"` // who paused it, and why
+	PausedAt time.Time `json:"paused_at,omitzero"`
+	Out      LinkSide  `json:"out"`
+}
+
+// FeedList lists change feeds by name.
+type FeedList struct {
+	Feeds []Feed `json:"feeds"`
+}
+
+// FeedStream returns the name of a feed's stream.
+func FeedStream(feed string) string { return "feed/" + feed }
+
+// Feeds inspects and controls change feeds. Links.ApplyLinks creates them.
+type Feeds interface {
+	Feeds(ctx context.Context) ([]Feed, error)
+	// Feed returns one feed, with a report of each partition.
+	Feed(ctx context.Context, name string) (Feed, error)
+	PauseFeed(ctx context.Context, name, by, why string) error
+	ResumeFeed(ctx context.Context, name string) error
+	// ResyncFeed restarts a feed in a new generation, with a snapshot.
+	ResyncFeed(ctx context.Context, name, by, why string) error
+	RemoveFeed(ctx context.Context, name string) error
+}
+
+func feedPath(name string) string { return root + "/feeds/" + url.PathEscape(name) }
+
+// Feeds implements Feeds. A release without the route has no feeds.
+func (h *HTTP) Feeds(ctx context.Context) ([]Feed, error) {
+	var answer FeedList
+	err := h.call(ctx, http.MethodGet, root+"/feeds", nil, &answer)
+	if refused, ok := errors.AsType[*RefusedError](err); ok && refused.Status == http.StatusNotFound {
+		return nil, nil
+	}
+	return answer.Feeds, err
+}
+
+// Feed implements Feeds.
+func (h *HTTP) Feed(ctx context.Context, name string) (feed Feed, err error) {
+	err = h.call(ctx, http.MethodGet, feedPath(name), nil, &feed)
+	return feed, err
+}
+
+// PauseFeed implements Feeds.
+func (h *HTTP) PauseFeed(ctx context.Context, name, by, why string) error {
+	return h.call(ctx, http.MethodPost, feedPath(name)+"/pause", Because{by, why}, nil)
+}
+
+// ResumeFeed implements Feeds.
+func (h *HTTP) ResumeFeed(ctx context.Context, name string) error {
+	return h.call(ctx, http.MethodPost, feedPath(name)+"/resume", nil, nil)
+}
+
+// ResyncFeed implements Feeds.
+func (h *HTTP) ResyncFeed(ctx context.Context, name, by, why string) error {
+	return h.call(ctx, http.MethodPost, feedPath(name)+"/resync", Because{by, why}, nil)
+}
+
+// RemoveFeed implements Feeds.
+func (h *HTTP) RemoveFeed(ctx context.Context, name string) error {
+	return h.call(ctx, http.MethodDelete, feedPath(name), nil, nil)
+}
