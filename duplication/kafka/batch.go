@@ -38,10 +38,15 @@ const (
 	packerRest = 15
 )
 
-func (p *packer) encode(records [][]byte, now time.Time) ([]byte, error) {
+// message is a Kafka record. A nil key or value is sent as null.
+type message struct{ key, value []byte }
+
+func (m message) bytes() int { return len(m.key) + len(m.value) }
+
+func (p *packer) encode(records []message, now time.Time) ([]byte, error) {
 	size := 0
 	for _, r := range records {
-		size += len(r)
+		size += r.bytes()
 	}
 	if p.codec == 0 || size < leastPacked {
 		return encode(records, 0, now)
@@ -58,10 +63,10 @@ func (p *packer) encode(records [][]byte, now time.Time) ([]byte, error) {
 }
 
 // encode makes a record batch of version 2 as a produce request holds it: four bytes of length, then the batch. The producer is left out.
-func encode(records [][]byte, codec kafka.Compression, now time.Time) (out []byte, err error) {
+func encode(records []message, codec kafka.Compression, now time.Time) (out []byte, err error) {
 	size := 0
 	for _, r := range records {
-		size += len(r) + maxRecordHead
+		size += r.bytes() + maxRecordHead
 	}
 	if size > math.MaxInt32 {
 		return nil, fmt.Errorf("%d bytes exceed the size of a batch", size)
@@ -89,21 +94,28 @@ func encode(records [][]byte, codec kafka.Compression, now time.Time) (out []byt
 	return out, nil
 }
 
-// maxRecordHead bounds what a record takes beside its value: two lengths and an offset of up to five bytes each, and four single bytes.
-const maxRecordHead = 3*binary.MaxVarintLen32 + 4
+// maxRecordHead bounds what a record takes beside its key and value: three lengths and an offset of up to five bytes each, and three single bytes.
+const maxRecordHead = 4*binary.MaxVarintLen32 + 3
 
-// appendRecords encodes records that have a value and nothing else.
-func appendRecords(dst []byte, records [][]byte) []byte {
-	var head [maxRecordHead]byte
+// appendRecords encodes records without headers.
+func appendRecords(dst []byte, records []message) []byte {
+	var head, middle [maxRecordHead]byte
 	for i, r := range records {
 		h := append(head[:0], 0, 0) // attributes, and the time since the batch's
-		h = binary.AppendVarint(h, int64(i))
-		h = binary.AppendVarint(h, -1) // no key
-		h = binary.AppendVarint(h, int64(len(r)))
-		dst = binary.AppendVarint(dst, int64(len(h)+len(r)+1))
-		dst = append(append(append(dst, h...), r...), 0) // no headers
+		h = appendLength(binary.AppendVarint(h, int64(i)), r.key)
+		m := appendLength(middle[:0], r.value)
+		dst = binary.AppendVarint(dst, int64(len(h)+len(m)+r.bytes()+1))
+		dst = append(append(dst, h...), r.key...)
+		dst = append(append(append(dst, m...), r.value...), 0) // no headers
 	}
 	return dst
+}
+
+func appendLength(dst, data []byte) []byte {
+	if data == nil {
+		return binary.AppendVarint(dst, -1)
+	}
+	return binary.AppendVarint(dst, int64(len(data)))
 }
 
 // compress appends data to dst.

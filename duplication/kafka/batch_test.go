@@ -15,10 +15,16 @@ import (
 func TestEncodeIsAsTheLibraryHasIt(t *testing.T) {
 	now := time.UnixMilli(1700000000123)
 	for _, sizes := range [][]int{{0}, {1}, {300, 0, 70_000, 5}, make([]int, 200)} {
-		records, list := make([][]byte, len(sizes)), make([]kafka.Record, len(sizes))
+		records, list := make([]message, len(sizes)), make([]kafka.Record, len(sizes))
 		for i, n := range sizes {
-			records[i] = bytes.Repeat(fmt.Append(nil, i%10), n)
-			list[i] = kafka.Record{Time: now, Value: kafka.NewBytes(records[i])}
+			records[i].value = bytes.Repeat(fmt.Append(nil, i%10), n)
+			switch i % 3 {
+			case 1:
+				records[i].key = []byte("key")
+			case 2: // a tombstone
+				records[i] = message{key: records[i].value}
+			}
+			list[i] = kafka.Record{Time: now, Key: kafka.NewBytes(records[i].key), Value: kafka.NewBytes(records[i].value)}
 		}
 		var want bytes.Buffer
 		if _, err := (&protocol.RecordSet{Version: 2, Records: kafka.NewRecordReader(list...)}).WriteTo(&want); err != nil {
@@ -42,8 +48,8 @@ func TestEncodeIsAsTheLibraryHasIt(t *testing.T) {
 					t.Fatalf("%s: record %d of %d: %v", codec, i, len(records), err)
 				}
 				value, err := protocol.ReadAll(r.Value)
-				if err != nil || !bytes.Equal(value, records[i]) || r.Offset != int64(i) || !r.Time.Equal(now) {
-					t.Fatalf("%s: record %d is %d bytes at %d, %s, %v; want %d", codec, i, len(value), r.Offset, r.Time, err, len(records[i]))
+				if err != nil || !bytes.Equal(value, records[i].value) || r.Offset != int64(i) || !r.Time.Equal(now) {
+					t.Fatalf("%s: record %d is %d bytes at %d, %s, %v; want %d", codec, i, len(value), r.Offset, r.Time, err, len(records[i].value))
 				}
 			}
 		}
@@ -58,7 +64,7 @@ func TestPackerCompressesWhatPays(t *testing.T) {
 	compressed := func(record []byte) (n int) {
 		t.Helper()
 		for range packerRest + 1 {
-			data, err := p.encode([][]byte{record}, time.Now())
+			data, err := p.encode([]message{{value: record}}, time.Now())
 			if err != nil {
 				t.Fatal(err)
 			}

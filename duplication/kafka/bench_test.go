@@ -13,10 +13,10 @@ import (
 func BenchmarkEncode(b *testing.B) {
 	rnd := rand.NewChaCha8([32]byte{1})
 	for _, count := range []int{1, 8, 256} {
-		records := make([][]byte, count)
+		records := make([]message, count)
 		for i := range records {
-			records[i] = make([]byte, 320)
-			rnd.Read(records[i][160:])
+			records[i].value = make([]byte, 320)
+			rnd.Read(records[i].value[160:])
 		}
 		for _, codec := range []kafka.Compression{0, kafka.Snappy, kafka.Lz4, kafka.Zstd} {
 			b.Run(fmt.Sprintf("records=%d/codec=%d", count, codec), func(b *testing.B) {

@@ -26,6 +26,15 @@
 // that. If the broker has forgotten the producer or expects another sequence number, the Sink gets
 // a new producer id and resends.
 //
+// # Change feeds
+//
+// The sink of a change feed (Feeds.OpenKeyed) sends keyed JSON, whose readers keep the last record of
+// each key. A request that lands late would give them an old value for good.
+//
+// (kafka.K3) Each session takes a new producer epoch under the transactional id of its table
+// partition, and then checks that its node still leads. Epochs thus increase with sessions, and a
+// broker that has a record of one epoch rejects those of earlier ones. No transaction is begun.
+//
 // # Positions and offsets
 //
 // A position is an index in the source's log. An offset is only a hint, because a topic may be

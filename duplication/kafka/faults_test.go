@@ -59,7 +59,7 @@ func TestSinkOutlivesErrors(t *testing.T) {
 
 // A batch that was handed to the library stays as it is: a request that was given up may still be read when its records go to another producer.
 func TestBatchIsNotChangedUnderWay(t *testing.T) {
-	data, err := encode([][]byte{[]byte("a")}, 0, time.Now())
+	data, err := encode([]message{{value: []byte("a")}}, 0, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

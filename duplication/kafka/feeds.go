@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
@@ -31,7 +30,9 @@ func (f *Feeds) Open(w stream.Wanted, source stream.Source) (stream.Feed, error)
 	if err != nil {
 		return stream.Feed{}, err
 	}
-	t, err := f.acquire(string(w.Config), config, int(source.Partitions))
+	t, err := f.acquire(string(w.Config), config, TopicSpec{
+		Partitions: int(source.Partitions), ReplicationFactor: config.ReplicationFactor, MinInSync: config.MinInSync, BatchBytes: int(config.BatchBytes),
+	})
 	if err != nil {
 		return stream.Feed{}, err
 	}
@@ -45,27 +46,12 @@ func (f *Feeds) Open(w stream.Wanted, source stream.Source) (stream.Feed, error)
 	}
 	return stream.Feed{
 		Sink: sink, RateBytes: config.RateBytes, Gather: config.Linger(),
-		Options: stream.Options{Origin: source.Cluster, Take: prefixes(config.HashKeyPrefixes), Cuts: w.Cuts},
+		Options: stream.Options{Origin: source.Cluster, Take: config.Filter(), Cuts: w.Cuts},
 		Run: func(ctx context.Context) error {
 			defer f.release(t)
 			return sink.Run(ctx)
 		},
 	}, nil
-}
-
-// prefixes is the filter of a stream: rows whose hash key begins with one of them. nil = all.
-func prefixes(list []string) func(hashKey []byte) bool {
-	if len(list) == 0 {
-		return nil
-	}
-	return func(hashKey []byte) bool {
-		for _, p := range list {
-			if bytes.HasPrefix(hashKey, []byte(p)) {
-				return true
-			}
-		}
-		return false
-	}
 }
 
 // sharedTopic is a topic that partitions of a stream publish to from here.
@@ -81,8 +67,8 @@ type sharedTopic struct {
 	err  error
 }
 
-func (f *Feeds) acquire(config string, c *links.StreamConfig, partitions int) (*sharedTopic, error) {
-	key := fmt.Sprintf("%d %s", partitions, config)
+func (f *Feeds) acquire(config string, c *links.StreamConfig, spec TopicSpec) (*sharedTopic, error) {
+	key := fmt.Sprintf("%d %s", spec.Partitions, config)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	t := f.topics[key]
@@ -93,7 +79,7 @@ func (f *Feeds) acquire(config string, c *links.StreamConfig, partitions int) (*
 		}
 		t = &sharedTopic{
 			key: key, client: client, busy: make(chan struct{}, 1), log: f.log.With("kafka", c.Kafka.Name, "topic", c.Topic),
-			spec: TopicSpec{Partitions: partitions, ReplicationFactor: c.ReplicationFactor, MinInSync: c.MinInSync, BatchBytes: int(c.BatchBytes)},
+			spec: spec,
 		}
 		f.topics[key] = t
 	}

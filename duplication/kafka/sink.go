@@ -32,6 +32,7 @@ type Sink struct {
 	client    *Client
 	partition int
 	opts      SinkOptions
+	keyed     *keyed // nil unless it is the sink of a change feed
 
 	wake chan struct{} // capacity 1
 
@@ -52,7 +53,8 @@ type Sink struct {
 
 // job is one call of Publish.
 type job struct {
-	records [][]byte // encoded
+	records []message       // encoded
+	source  []stream.Record // in their place, if the sink is keyed
 	bytes   int
 	done    func(error)
 }
@@ -83,10 +85,15 @@ func (c *Client) Sink(partition int, opts SinkOptions) (*Sink, error) {
 // from this one: with nil once all of them are acknowledged by the replicas in sync. After an error nothing that was published later is
 // sent, until Reset. The records are not kept; Publish encodes them.
 func (s *Sink) Publish(records []stream.Record, done func(error)) {
-	j := job{records: make([][]byte, len(records)), done: done}
+	j := job{done: done}
 	for i := range records {
-		j.records[i] = stream.Append(make([]byte, 0, stream.HeaderBytes+len(records[i].Body)), &records[i])
-		j.bytes += len(j.records[i])
+		size := stream.HeaderBytes + len(records[i].Body)
+		j.bytes += size
+		if s.keyed != nil {
+			j.source = append(j.source, records[i])
+		} else {
+			j.records = append(j.records, message{value: stream.Append(make([]byte, 0, size), &records[i])})
+		}
 	}
 	s.mu.Lock()
 	err := s.broken
@@ -185,12 +192,13 @@ func (s *Sink) sendBatch(ctx context.Context) bool {
 	s.queue = s.queue[n:]
 	session := s.session
 	s.abandon = cancel
-	s.mu.Unlock()
-	var records [][]byte
-	for _, j := range jobs {
-		records = append(records, j.records...)
+	send := func() error { return s.send(ctx, jobs) }
+	if s.keyed != nil {
+		begun := s.keyed.begun
+		send = func() error { return s.sendKeyed(ctx, begun, jobs) }
 	}
-	err := s.send(ctx, records)
+	s.mu.Unlock()
+	err := send()
 
 	s.mu.Lock()
 	s.abandon = nil
@@ -211,11 +219,15 @@ func (s *Sink) sendBatch(ctx context.Context) bool {
 }
 
 // send brings records into the topic, in order. It returns when they are acknowledged, ctx has ended, or a record is too large.
-func (s *Sink) send(ctx context.Context, records [][]byte) error {
+func (s *Sink) send(ctx context.Context, jobs []job) error {
+	var records []message
+	for _, j := range jobs {
+		records = append(records, j.records...)
+	}
 	for len(records) > 0 {
 		n, size := 0, 0
-		for n < len(records) && (n == 0 || size+len(records[n]) <= s.opts.BatchBytes) {
-			size += len(records[n])
+		for n < len(records) && (n == 0 || size+records[n].bytes() <= s.opts.BatchBytes) {
+			size += records[n].bytes()
 			n++
 		}
 		if err := s.sendOne(ctx, records[:n]); err != nil {
@@ -227,7 +239,7 @@ func (s *Sink) send(ctx context.Context, records [][]byte) error {
 }
 
 // sendOne sends records in one request, again and again; where the topic's limit is below ours, in halves.
-func (s *Sink) sendOne(ctx context.Context, records [][]byte) error {
+func (s *Sink) sendOne(ctx context.Context, records []message) error {
 	data, err := s.packer.encode(records, time.Now())
 	if err != nil {
 		return fmt.Errorf("encode %d records: %w", len(records), err)
@@ -253,7 +265,7 @@ func (s *Sink) sendOne(ctx context.Context, records [][]byte) error {
 			return s.sendOne(ctx, records[half:])
 		default:
 			err = fmt.Errorf("topic %s at %s, partition %d: %w: it has %d bytes, %d as sent: raise the topic's max.message.bytes",
-				s.client.topic, s.client.brokers, s.partition, ErrTooLarge, len(records[0]), len(data))
+				s.client.topic, s.client.brokers, s.partition, ErrTooLarge, records[0].bytes(), len(data))
 			s.note(err)
 			return err
 		}
@@ -303,6 +315,9 @@ func (s *Sink) request(ctx context.Context, b *batch) error {
 			return s.client.explain(ctx, "get a producer id", err)
 		}
 	}
+	if b.count == 0 {
+		return nil
+	}
 	leader, err := leaderOf(partitions, s.partition)
 	if err == nil {
 		data, alone := b.stamp(s.producer), s.failing() // nobody is to wait for a partition that may be without its replicas
@@ -327,9 +342,19 @@ func (s *Sink) request(ctx context.Context, b *batch) error {
 
 // introduce takes a producer id.
 func (s *Sink) introduce(ctx context.Context) error {
-	response, err := s.client.kafka.InitProducerID(ctx, &kafka.InitProducerIDRequest{ProducerID: -1, ProducerEpoch: -1, TransactionTimeoutMs: 60000})
+	request := &kafka.InitProducerIDRequest{ProducerID: -1, ProducerEpoch: -1, TransactionTimeoutMs: 60000}
+	if s.keyed != nil {
+		if !s.keyed.sending.leading() { // it would only disturb its successor
+			return errDeposed
+		}
+		request.TransactionalID = s.keyed.TransactionalID
+	}
+	response, err := s.client.kafka.InitProducerID(ctx, request)
 	if err == nil {
 		err = response.Error
+	}
+	if s.keyed != nil {
+		err = s.keyed.fenced(err)
 	}
 	if err != nil {
 		return err

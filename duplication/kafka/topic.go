@@ -22,6 +22,9 @@ type TopicSpec struct {
 	BatchBytes, MaxRecordBytes int
 	// Retention is how long the topic keeps records for readers that are away. 0 = 7 days.
 	Retention time.Duration
+	// Cleanup is the cleanup.policy of a change feed's new topic, "" for other streams. A feed's records
+	// have keys and no fixed size, so it accepts any policy and size limit of an existing topic.
+	Cleanup string
 }
 
 // Finding is something about a topic that is not as it should be. What says what, Do what to do about it.
@@ -44,7 +47,7 @@ func (t TopicSpec) configs() map[string]string {
 	}
 	return map[string]string{
 		"min.insync.replicas":            strconv.Itoa(t.MinInSync),
-		"cleanup.policy":                 "delete",
+		"cleanup.policy":                 cmp.Or(t.Cleanup, "delete"),
 		"max.message.bytes":              strconv.Itoa(t.maxMessageBytes()),
 		"unclean.leader.election.enable": "false",
 		"retention.ms":                   strconv.FormatInt(retention.Milliseconds(), 10),
@@ -210,18 +213,30 @@ func judge(have topicState, want TopicSpec) (found []Finding) {
 		return n, err == nil
 	}
 	wanted := want.configs()
-	if have.partitions < want.Partitions { // more are left by a split that is under way or was cancelled
+	feed := want.Cleanup != ""
+	switch {
+	case feed && have.partitions < want.Partitions:
+		refuse(fmt.Sprintf("set the feed's partitions to %d, or name a new topic", have.partitions),
+			"it has %d partitions, the feed writes to %d", have.partitions, want.Partitions)
+	case feed && have.partitions > want.Partitions:
+		warn("if an earlier feed wrote to them, name a new topic: the order of a key holds only within a partition",
+			"it has %d partitions, the feed writes to the first %d", have.partitions, want.Partitions)
+	case have.partitions < want.Partitions: // more are left by a split that is under way or was cancelled
 		refuse(fmt.Sprintf("add partitions (kafka-topics.sh --alter --partitions %d)", want.Partitions),
 			"it has %d partitions, the table has %d", have.partitions, want.Partitions)
 	}
-	if p := have.configs["cleanup.policy"]; p != "" && p != "delete" {
+	if p := have.configs["cleanup.policy"]; feed && p != "" && p != want.Cleanup {
+		warn(set("cleanup.policy", want.Cleanup)+", or change the feed's cleanup", "cleanup.policy is %s, the feed wants %s", p, want.Cleanup)
+	} else if !feed && p != "" && p != "delete" {
 		refuse(set("cleanup.policy", "delete"), "cleanup.policy is %s: compaction drops records, because none has a key", p)
 	}
 	if v := have.configs["unclean.leader.election.enable"]; v == "true" {
 		do := set(uncleanElection, "false") + ", or on the brokers if their policy forbids that"
 		refuse(do, "unclean.leader.election.enable is true: it may lose acknowledged records")
 	}
-	if n, ok := number("max.message.bytes"); ok && n < int64(want.maxMessageBytes()) {
+	if n, ok := number("max.message.bytes"); ok && feed && n < int64(want.maxMessageBytes()) {
+		warn(set("max.message.bytes", wanted["max.message.bytes"]), "max.message.bytes is %d: the feed waits at a row whose JSON is larger", n)
+	} else if ok && n < int64(want.maxMessageBytes()) {
 		refuse(set("max.message.bytes", wanted["max.message.bytes"]), "max.message.bytes is %d, records may need %d", n, want.maxMessageBytes())
 	}
 	if have.replicas < want.ReplicationFactor {
@@ -237,10 +252,10 @@ func judge(have topicState, want TopicSpec) (found []Finding) {
 		warn("add a replica, or "+set("min.insync.replicas", strconv.FormatInt(n-1, 10)), "min.insync.replicas equals the replication factor, %d: the stream stalls while one broker is down", n)
 	}
 	wantRetention, _ := strconv.ParseInt(wanted["retention.ms"], 10, 64)
-	if n, ok := number("retention.ms"); ok && n >= 0 && n < wantRetention {
+	if n, ok := number("retention.ms"); ok && !feed && n >= 0 && n < wantRetention {
 		warn(set("retention.ms", wanted["retention.ms"]), "retention.ms is %d, want %d: a target that is down for longer needs a resync", n, wantRetention)
 	}
-	if n, ok := number("retention.bytes"); ok && n >= 0 {
+	if n, ok := number("retention.bytes"); ok && !feed && n >= 0 {
 		warn(set("retention.bytes", "-1"), "retention.bytes is %d: a target that lags by more needs a resync", n)
 	}
 	if v := have.configs["compression.type"]; v != "" && v != "producer" {

@@ -142,14 +142,22 @@ func (r router) address(ctx context.Context, request kafka.Request) (string, err
 			return hostPort(broker.Host, broker.Port), err
 		}
 	case protocol.GroupMessage:
-		response, err := r.pool.exchange(ctx, r.from, &findcoordinator.Request{Key: request.Group()})
-		if err != nil {
-			return "", err
+		return r.coordinator(ctx, request.Group(), kafka.CoordinatorKeyTypeConsumer)
+	case protocol.TransactionalMessage:
+		if id := request.Transaction(); id != "" {
+			return r.coordinator(ctx, id, kafka.CoordinatorKeyTypeTransaction)
 		}
-		found := response.(*findcoordinator.Response)
-		return hostPort(found.Host, found.Port), codeError(found.ErrorCode, found.ErrorMessage)
 	}
 	return r.from, nil
+}
+
+func (r router) coordinator(ctx context.Context, key string, kind kafka.CoordinatorKeyType) (string, error) {
+	response, err := r.pool.exchange(ctx, r.from, &findcoordinator.Request{Key: key, KeyType: int8(kind)})
+	if err != nil {
+		return "", err
+	}
+	found := response.(*findcoordinator.Response)
+	return hostPort(found.Host, found.Port), codeError(found.ErrorCode, found.ErrorMessage)
 }
 
 func hostPort(host string, port int32) string { return net.JoinHostPort(host, strconv.Itoa(int(port))) }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -25,6 +26,16 @@ type StreamConfig struct {
 
 // Linger is LingerMS.
 func (c *StreamConfig) Linger() time.Duration { return time.Duration(c.LingerMS) * time.Millisecond }
+
+// Filter returns stream.Options.Take for HashKeyPrefixes: nil if all rows are taken.
+func (c *StreamConfig) Filter() func(hashKey []byte) bool {
+	if len(c.HashKeyPrefixes) == 0 {
+		return nil
+	}
+	return func(hashKey []byte) bool {
+		return slices.ContainsFunc(c.HashKeyPrefixes, func(p string) bool { return bytes.HasPrefix(hashKey, []byte(p)) })
+	}
+}
 
 // InboundConfig is what the nodes of a target need to receive a table: metaapi.Inbound.Config. It names secrets and never holds them.
 type InboundConfig struct {
@@ -71,8 +82,8 @@ func ParseInboundConfig(data []byte) (*InboundConfig, error) {
 	return decode[InboundConfig](data, "inbound link")
 }
 
-// Encode is the JSON of a StreamConfig or InboundConfig. Equal configurations have equal texts.
-func Encode[C StreamConfig | InboundConfig](c *C) json.RawMessage {
+// Encode is the JSON of a StreamConfig, InboundConfig or FeedConfig. Equal configurations have equal texts.
+func Encode[C StreamConfig | InboundConfig | FeedConfig](c *C) json.RawMessage {
 	data, err := json.Marshal(c)
 	if err != nil {
 		panic(fmt.Sprintf("encode a configuration of plain fields: %v", err))

@@ -20,8 +20,8 @@ import (
 
 // typedKeys are the integer and duration fields. The values of all others are read as written.
 var typedKeys = []string{
-	"id", "replication_factor", "min_in_sync",
-	"cut_every", "fence_timeout", "linger", "retain_time", "verify_every",
+	"id", "replication_factor", "min_in_sync", "partitions",
+	"cut_every", "fence_timeout", "linger", "retain_time", "verify_every", "resolved",
 }
 
 // decodeFile reads the first document into f, and returns the syntax tree of all non-empty documents.

@@ -144,8 +144,12 @@ func (c *checker) check() {
 		c.link(at, &c.file.Links[i], names)
 		c.references(at, &c.file.Links[i], clusters, kafkas)
 	}
+	for i := range c.file.Feeds {
+		c.feed(fmt.Sprintf("feeds[%d]", i), &c.file.Feeds[i], names, clusters, kafkas)
+	}
 	if len(c.found) == 0 {
 		c.topology()
+		c.feedTopics()
 	}
 }
 
@@ -253,33 +257,18 @@ func (c *checker) link(at string, x *Link, names map[string]string) {
 	} else if x.ReverseKafka != "" || x.ReverseTopic != "" {
 		c.add(at, "reverse_kafka and reverse_topic need direction: both or standby")
 	}
-	x.ReplicationFactor = cmp.Or(x.ReplicationFactor, 3)
-	x.MinInSync = cmp.Or(x.MinInSync, min(2, x.ReplicationFactor))
-	x.BatchBytes = cmp.Or(x.BatchBytes, 1<<20)
-	x.Linger = cmp.Or(x.Linger, 50*time.Millisecond)
-	x.Compression = cmp.Or(x.Compression, "zstd")
-	x.RetainBytes = cmp.Or(x.RetainBytes, 10<<30)
-	x.RetainTime = cmp.Or(x.RetainTime, 24*time.Hour)
+	c.publishing(at, x)
 	c.oneOf(at+".direction", string(x.Direction), string(OneWay), string(Both), string(Standby))
 	c.oneOf(at+".mode", string(x.Mode), string(Fresh), string(Consistent))
 	c.oneOf(at+".on_existing", string(x.OnExisting), string(Refuse), string(Replace), string(Merge), string(Restored))
 	c.oneOf(at+".fence", string(x.Fence), string(BestEffort), string(Strict))
-	c.oneOf(at+".compression", string(x.Compression), "none", "gzip", "snappy", "lz4", "zstd")
 	between(c, at+".fence_timeout", x.FenceTimeout, 5*time.Second, time.Hour) // it is renewed every second, through two clusters
-	between(c, at+".replication_factor", x.ReplicationFactor, 1, 32)
-	between(c, at+".min_in_sync", x.MinInSync, 1, x.ReplicationFactor)
-	between(c, at+".batch_bytes", x.BatchBytes, 1<<10, 64<<20)
-	between(c, at+".linger", x.Linger, 0, time.Second)
-	between(c, at+".retain_bytes", x.RetainBytes, 1<<20, 1<<50)
-	between(c, at+".retain_time", x.RetainTime, time.Minute, 365*24*time.Hour)
-	between(c, at+".rate_bytes", x.RateBytes, 0, 1<<40)
 	if x.VerifyEvery != 0 {
 		between(c, at+".verify_every", x.VerifyEvery, time.Minute, 5*24*time.Hour) // what a job has found is kept for a week: the next has to end by then
 	}
 	if err := blob.CheckURL(x.SeedFrom); x.SeedFrom != "" && err != nil {
 		c.add(at+".seed_from", "%v", err)
 	}
-	c.topic(at+".topic", x.Topic)
 	if x.BothWays() && x.Mode == Consistent {
 		c.add(at+".mode", "consistent needs a one-way link: rows from the other side belong to no consistent point")
 	}
@@ -292,6 +281,26 @@ func (c *checker) link(at string, x *Link, names map[string]string) {
 	if !x.BothWays() && x.OnExisting == Restored {
 		c.add(at+".on_existing", "restored needs a two-way link: on a one-way link, use replace")
 	}
+}
+
+// publishing fills in and checks the settings of a stream to a topic.
+func (c *checker) publishing(at string, x *Link) {
+	x.ReplicationFactor = cmp.Or(x.ReplicationFactor, 3)
+	x.MinInSync = cmp.Or(x.MinInSync, min(2, x.ReplicationFactor))
+	x.BatchBytes = cmp.Or(x.BatchBytes, 1<<20)
+	x.Linger = cmp.Or(x.Linger, 50*time.Millisecond)
+	x.Compression = cmp.Or(x.Compression, "zstd")
+	x.RetainBytes = cmp.Or(x.RetainBytes, 10<<30)
+	x.RetainTime = cmp.Or(x.RetainTime, 24*time.Hour)
+	c.oneOf(at+".compression", string(x.Compression), "none", "gzip", "snappy", "lz4", "zstd")
+	between(c, at+".replication_factor", x.ReplicationFactor, 1, 32)
+	between(c, at+".min_in_sync", x.MinInSync, 1, x.ReplicationFactor)
+	between(c, at+".batch_bytes", x.BatchBytes, 1<<10, 64<<20)
+	between(c, at+".linger", x.Linger, 0, time.Second)
+	between(c, at+".retain_bytes", x.RetainBytes, 1<<20, 1<<50)
+	between(c, at+".retain_time", x.RetainTime, time.Minute, 365*24*time.Hour)
+	between(c, at+".rate_bytes", x.RateBytes, 0, 1<<40)
+	c.topic(at+".topic", x.Topic)
 	for i, p := range x.HashKeyPrefixes {
 		if p == "" {
 			c.add(fmt.Sprintf("%s.hash_key_prefixes[%d]", at, i), "is empty: omit the list to duplicate all rows")
@@ -320,17 +329,19 @@ func between[T cmp.Ordered](c *checker, field string, v, low, high T) {
 	}
 }
 
+// known complains about a name that the file does not define.
+func (c *checker) known(field, name, kind string, in map[string]string) {
+	if _, ok := in[name]; name != "" && !ok {
+		c.add(field, "there is no %s %q in this file", kind, name)
+	}
+}
+
 // references checks what a link names.
 func (c *checker) references(at string, x *Link, clusters, kafkas map[string]string) {
-	known := func(field, name, kind string, in map[string]string) {
-		if _, ok := in[name]; name != "" && !ok {
-			c.add(at+field, "there is no %s %q in this file", kind, name)
-		}
-	}
-	known(".from", x.From, "cluster", clusters)
-	known(".to", x.To, "cluster", clusters)
-	known(".kafka", x.Kafka, "kafka", kafkas)
-	known(".reverse_kafka", x.ReverseKafka, "kafka", kafkas)
+	c.known(at+".from", x.From, "cluster", clusters)
+	c.known(at+".to", x.To, "cluster", clusters)
+	c.known(at+".kafka", x.Kafka, "kafka", kafkas)
+	c.known(at+".reverse_kafka", x.ReverseKafka, "kafka", kafkas)
 	if _, ok := kafkas[x.Kafka]; ok && x.Mode == Consistent && c.file.kafka(x.Kafka).At != x.To {
 		c.add(at+".mode", "consistent needs a Kafka that survives the loss of %s, to finish a step that has begun: if %s is at the site of %s, say so (at: %s, in its entry); otherwise name another Kafka, or use mode: fresh",
 			x.From, x.Kafka, x.To, x.To)

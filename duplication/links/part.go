@@ -129,14 +129,16 @@ func (f *File) kafka(name string) *Kafka {
 }
 
 // Spec is the link as the file has it, its defaults filled in, as JSON with the names of the file.
-func (l *Link) Spec() (json.RawMessage, error) {
-	text, err := yamltext.Marshal(l)
+func (l *Link) Spec() (json.RawMessage, error) { return specOf(l, "link "+l.Name) }
+
+func specOf(v any, what string) (json.RawMessage, error) {
+	text, err := yamltext.Marshal(v)
 	if err != nil {
-		return nil, fmt.Errorf("write link %s: %w", l.Name, err)
+		return nil, fmt.Errorf("write %s: %w", what, err)
 	}
 	raw, err := yamltext.ToJSON(text)
 	if err != nil {
-		return nil, fmt.Errorf("write link %s: %w", l.Name, err)
+		return nil, fmt.Errorf("write %s: %w", what, err)
 	}
 	return raw, nil
 }

@@ -16,6 +16,7 @@ type File struct {
 	Clusters []Cluster `yaml:"clusters"`
 	Kafka    []Kafka   `yaml:"kafka"`
 	Links    []Link    `yaml:"links"`
+	Feeds    []Feed    `yaml:"feeds"`
 }
 
 // Cluster is one of the clusters that links connect.

@@ -1,0 +1,163 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/segmentio/kafka-go"
+
+	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/duplication/links"
+)
+
+// KeyedOptions describe the sink of one table partition of a change feed.
+type KeyedOptions struct {
+	// Partition of the topic. After a split, several sinks write to the same one.
+	Partition int
+	// TransactionalID is the same for all leaders of the table partition, and for nobody else.
+	TransactionalID string
+	// Encode calls emit for each message of a record. A nil value is a tombstone. emit copies its
+	// arguments. Encode is called from one goroutine.
+	Encode func(r *stream.Record, emit func(key, value []byte) error) error
+	// MayCreate reports whether a missing topic may be created: its readers have missed nothing yet.
+	MayCreate func() bool
+}
+
+// keyedSink is a Sink that converts records to keyed messages as it sends them, and whose sessions
+// fence each other (K3). It is a stream.FencedSink and a stream.Converter.
+type keyedSink struct{ *Sink }
+
+// keyed is what such a Sink has in addition.
+type keyed struct {
+	KeyedOptions
+	begun           *tenure // the current session; guarded by Sink.mu
+	messages, bytes atomic.Uint64
+
+	// Of Run alone.
+	sending    *tenure   // of the jobs being sent
+	introduced time.Time // when the producer got its epoch
+}
+
+// tenure is one session of a publisher.
+type tenure struct{ leading func() bool }
+
+// epochLifetime is how long a producer keeps its epoch. Asking for the next one keeps the brokers
+// from expiring the transactional id (after 7 days by default), which would end the fencing.
+const epochLifetime = time.Hour
+
+// OpenKeyed returns the sink of a change feed, and the function that runs it (see stream.Feed).
+func (f *Feeds) OpenKeyed(c *links.FeedConfig, opts KeyedOptions) (stream.Sink, func(context.Context) error, error) {
+	t, err := f.acquire(string(links.Encode(c)), &c.StreamConfig, FeedTopicSpec(c))
+	if err != nil {
+		return nil, nil, err
+	}
+	prepare := func(ctx context.Context) error {
+		if _, err := t.client.reached(ctx); errors.Is(err, ErrDeleted) && !opts.MayCreate() {
+			return fmt.Errorf("topic %s at %s was deleted with the feed's earlier records: run pegasus link resync %s",
+				c.Topic, t.client.brokers, c.Name)
+		}
+		return t.prepare(ctx)
+	}
+	sink, err := t.client.Sink(opts.Partition, SinkOptions{
+		BatchBytes: int(c.BatchBytes), Compression: string(c.Compression), Partitions: int(c.Partitions), Prepare: prepare,
+	})
+	if err != nil {
+		f.release(t)
+		return nil, nil, err
+	}
+	sink.keyed = &keyed{KeyedOptions: opts}
+	return keyedSink{sink}, func(ctx context.Context) error {
+		defer f.release(t)
+		return sink.Run(ctx)
+	}, nil
+}
+
+// feedMessageBytes fits the JSON of the largest row that a node accepts by default.
+const feedMessageBytes = 4 << 20
+
+// FeedTopicSpec returns what a change feed needs of its topic.
+func FeedTopicSpec(c *links.FeedConfig) TopicSpec {
+	return TopicSpec{
+		Partitions: int(c.Partitions), ReplicationFactor: c.ReplicationFactor, MinInSync: c.MinInSync,
+		BatchBytes: int(c.BatchBytes), MaxRecordBytes: feedMessageBytes, Cleanup: string(c.Cleanup),
+	}
+}
+
+// Begin implements stream.FencedSink.
+func (s keyedSink) Begin(leading func() bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.keyed.begun = &tenure{leading}
+}
+
+// Sent implements stream.Converter.
+func (s keyedSink) Sent() (records, bytes uint64) {
+	return s.keyed.messages.Load(), s.keyed.bytes.Load()
+}
+
+// sendKeyed converts and sends the records of some jobs, holding about one request's worth of
+// messages at a time. Without messages it still checks the topic and the producer.
+func (s *Sink) sendKeyed(ctx context.Context, session *tenure, jobs []job) error {
+	k := s.keyed
+	if session != k.sending || time.Since(k.introduced) > epochLifetime {
+		k.sending, s.producer = session, producer{}
+	}
+	var messages []message
+	var buf []byte
+	flush := func() error {
+		if err := s.sendOne(ctx, messages); err != nil {
+			return err
+		}
+		k.messages.Add(uint64(len(messages)))
+		k.bytes.Add(uint64(len(buf)))
+		messages, buf = messages[:0], buf[:0]
+		return nil
+	}
+	keep := func(data []byte) []byte {
+		if data == nil {
+			return nil
+		}
+		buf = append(buf, data...)
+		return buf[len(buf)-len(data):]
+	}
+	emit := func(key, value []byte) error {
+		if len(messages) > 0 && len(buf)+len(key)+len(value) > s.opts.BatchBytes {
+			if err := flush(); err != nil {
+				return err
+			}
+		}
+		messages = append(messages, message{keep(key), keep(value)})
+		return nil
+	}
+	for _, j := range jobs {
+		for i := range j.source {
+			if err := k.Encode(&j.source[i], emit); err != nil {
+				return err
+			}
+		}
+	}
+	return flush()
+}
+
+// errDeposed keeps a former leader from using an epoch that it got after its successor.
+var errDeposed = errors.New("this node no longer leads the partition")
+
+// fenced checks the outcome of a request for an epoch.
+func (k *keyed) fenced(err error) error {
+	switch {
+	case errors.Is(err, kafka.GroupCoordinatorNotAvailable):
+		return fmt.Errorf("%w; if this lasts, check that the brokers can create the topic __transaction_state "+
+			"(transaction.state.log.replication.factor and transaction.state.log.min.isr)", err)
+	case errors.Is(err, kafka.TransactionalIDAuthorizationFailed):
+		return fmt.Errorf("%w: allow Write and Describe on the transactional id %s", err, k.TransactionalID)
+	case err != nil:
+		return err
+	case !k.sending.leading():
+		return errDeposed
+	}
+	k.introduced = time.Now()
+	return nil
+}

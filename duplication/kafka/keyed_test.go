@@ -1,0 +1,90 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/segmentio/kafka-go"
+
+	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/deploy/dev/services"
+	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
+	"github.com/pegasuskv/pegasus/duplication/links"
+)
+
+// feedLeader is the keyed sink of a node that believes it leads, until it is told otherwise.
+type feedLeader struct {
+	keyedSink
+	deposed atomic.Bool
+}
+
+func newFeedLeader(t *testing.T, brokers []string, mayCreate bool) *feedLeader {
+	config := &links.FeedConfig{Name: "changes", Partitions: 1, Cleanup: links.CleanupCompact, StreamConfig: links.StreamConfig{
+		Kafka: links.Kafka{Brokers: brokers}, Topic: "changes", ReplicationFactor: 1, MinInSync: 1,
+	}}
+	sink, run, err := NewFeeds(slog.New(slog.DiscardHandler)).OpenKeyed(config, KeyedOptions{
+		TransactionalID: "changes.east.0", MayCreate: func() bool { return mayCreate },
+		Encode: func(r *stream.Record, emit func(key, value []byte) error) error { return emit([]byte("key"), r.Body) },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error)
+	go func() { ended <- run(t.Context()) }()
+	t.Cleanup(func() { <-ended })
+	l := &feedLeader{keyedSink: sink.(keyedSink)}
+	l.Begin(func() bool { return !l.deposed.Load() })
+	return l
+}
+
+// try sends a value, and returns nil once it is acknowledged, or the sink's error once it is want.
+func (l *feedLeader) try(t *testing.T, value string, want func(error) bool) (err error) {
+	var acked atomic.Bool
+	l.Publish([]stream.Record{{Body: []byte(value)}}, func(err error) { acked.Store(err == nil) })
+	waitFor(t, func() bool { _, err = l.Err(); return acked.Load() || want != nil && want(err) })
+	if acked.Load() {
+		return nil
+	}
+	return err
+}
+
+// (K3) The former leader's request stands for one that was delayed in the network: it is sent with
+// the epoch that its sink had.
+func testFormerLeaderIsFenced(t *testing.T, brokers []string) {
+	former, next := newFeedLeader(t, brokers, true), newFeedLeader(t, brokers, true)
+	_ = former.try(t, "1", nil)
+	former.deposed.Store(true)
+	_ = next.try(t, "2", nil)
+	if err := former.try(t, "1", func(err error) bool { return errors.Is(err, errDeposed) }); err == nil {
+		t.Fatal("the former leader's record was acknowledged")
+	}
+	_ = next.try(t, "3", nil)
+	reader := kafka.NewReader(kafka.ReaderConfig{Brokers: brokers, Topic: "changes", MaxWait: minPause})
+	defer reader.Close()
+	for _, want := range []string{"1", "2", "3"} {
+		if m, err := reader.ReadMessage(t.Context()); err != nil || string(m.Key) != "key" || string(m.Value) != want {
+			t.Fatalf("read %q: %q, %v; want %s", m.Key, m.Value, err, want)
+		}
+	}
+}
+
+func TestFormerLeaderIsFenced(t *testing.T) {
+	k, _ := fake(t, embedded.Options{Brokers: 3})
+	testFormerLeaderIsFenced(t, k.Addresses)
+}
+
+func TestRealKafkaFencesAFormerLeader(t *testing.T) {
+	testFormerLeaderIsFenced(t, services.RunKafka(t, services.KafkaOptions{}).Addresses)
+}
+
+func TestFeedDoesNotRecreateItsTopic(t *testing.T) {
+	k, _ := fake(t, embedded.Options{})
+	err := newFeedLeader(t, k.Addresses, false).try(t, "1", func(err error) bool { return err != nil && !errors.Is(err, context.Canceled) })
+	if err == nil || !strings.Contains(err.Error(), "pegasus link resync changes") {
+		t.Errorf("a feed that has begun, without its topic: %v", err)
+	}
+}
