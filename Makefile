@@ -78,7 +78,7 @@ test: tools check ## install missing tools, then run the checks and all tests
 	@# it. They keep their own time, so they run at the lowest priority while other stages wait.
 	@# A failed stage does not stop the later ones, but fails the target even if it reported no failed test.
 	more=$$(( $$(getconf _NPROCESSORS_ONLN) + 1 )); \
-	raced=$$(go list ./... | grep -Ev '/(cmd/pegasus|test/torture|test/overload|core/sim|duplication/linksim|spark|test/drill|test/compat|test/manual|test/growth)$$'); \
+	raced=$$(go list ./... | grep -Ev '/(cmd/pegasus|test/torture|test/overload|core/sim|duplication/linksim|spark|test/drill|test/compat|test/manual|test/growth|test/feeds)$$'); \
 	{ failed=0; simulated=$$(mktemp); trap 'rm -f $$simulated' EXIT; \
 	  go test -race -p $$more $(TESTFLAGS) -skip '$(STEPPED)' $(PATIENT) $$raced || failed=1; \
 	  GOGC=400 nice -n 19 go test $(TESTFLAGS) -timeout 60m ./core/sim ./duplication/linksim >$$simulated & sims=$$!; \
@@ -87,7 +87,7 @@ test: tools check ## install missing tools, then run the checks and all tests
 	  go test -race -parallel $$more $(TESTFLAGS) ./cmd/pegasus || failed=1; \
 	  wait $$sims || failed=1; cat $$simulated; \
 	  go test -race -p 1 -parallel $$more $(TESTFLAGS) ./test/torture ./test/overload || failed=1; \
-	  go test -p 2 $(TESTFLAGS) ./test/compat ./test/drill ./test/growth || failed=1; \
+	  go test -p 2 $(TESTFLAGS) ./test/compat ./test/drill ./test/growth ./test/feeds || failed=1; \
 	  go test $(TESTFLAGS) ./test/manual || failed=1; \
 	  go test -C deploy/compare $(TESTFLAGS) . || failed=1; \
 	  exit $$failed; } | go run ./test/testreport -budget 30m
@@ -112,13 +112,15 @@ layers: ## check the import rules of docs/architecture.md
 # The tests read data directories with RocksDB's own tool.
 # Kafka and HDFS run on a JVM, and Maven fetches their jars.
 .PHONY: tools
-tools: ## install what the tests need beside Go: ldb (package rocksdb-tools), a JDK, Maven, Python with venv
+tools: ## install what the tests need beside Go: ldb (package rocksdb-tools), a JDK, Maven, Python with venv, kcat, jq
 	@command -v ldb >/dev/null || { [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null && { apt-get install -y -q rocksdb-tools || { apt-get update -q && apt-get install -y -q rocksdb-tools; }; }; } \
 		|| { echo "ldb is missing, and the tests need it: sudo apt-get install rocksdb-tools"; exit 1; }
 	@{ command -v javac && command -v mvn; } >/dev/null || { [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null && { apt-get install -y -q openjdk-17-jdk-headless maven || { apt-get update -q && apt-get install -y -q openjdk-17-jdk-headless maven; }; }; } \
 		|| { echo "Java or Maven is missing, and the tests need them: sudo apt-get install openjdk-17-jdk-headless maven"; exit 1; }
 	@python3 -c 'import ensurepip, venv' 2>/dev/null || { [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null && { apt-get install -y -q python3-venv || { apt-get update -q && apt-get install -y -q python3-venv; }; }; } \
 		|| { echo "Python with venv is missing, and the tests need it: sudo apt-get install python3-venv"; exit 1; }
+	@{ command -v kcat && command -v jq; } >/dev/null || { [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null && { apt-get install -y -q kcat jq || { apt-get update -q && apt-get install -y -q kcat jq; }; }; } \
+		|| { echo "kcat or jq is missing, and the tests need them: sudo apt-get install kcat jq"; exit 1; }
 	@command -v cc >/dev/null || { echo "a C compiler is missing, and the race detector needs it: sudo apt-get install gcc libc6-dev"; exit 1; }
 
 .PHONY: bench
@@ -185,6 +187,7 @@ soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERI
 	PEGASUS_BACKUP_SCHEDULES=1000 go test -count=1 -timeout 30m -v -run '^TestSchedules$$' ./backup/store
 	go test -count=1 -timeout 30m -v -run '^TestMergesThatDie$$' ./backup/archive -merge.seeds 500
 	go test -count=1 -v ./spark -spark.version 3.5.9
+	go test -count=1 -timeout 120m -v -run '^TestSparkRebuilds' ./test/feeds -feed.rounds 20
 	PEGASUS_VERIFY_ROWS=$(VERIFYROWS) go test -count=1 -timeout 120m -v -run 'TestVerifyFindsWhatIsPlanted/.4_8.' ./test/sites
 	PEGASUS_KAFKA_ROUNDS=$(KAFKAROUNDS) go test -race -count=1 -timeout 120m -v -run '^TestRealKafka' ./duplication/kafka
 

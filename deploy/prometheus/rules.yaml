@@ -113,7 +113,7 @@ groups:
           action: "pegasus table env get {{ $labels.table }}"
 
       - alert: PegasusLinkStopped
-        expr: sum by (side, name, table, state) (pegasus_link_state{name!~"archive/.*", state!~"running|paused|waiting|starting|seeding|loading|catching-up"}) > 0
+        expr: sum by (side, name, table, state) (pegasus_link_state{name!~"archive/.*", state!~"running|paused|waiting|starting|seeding|loading|backfilling|catching-up"}) > 0
         for: 5m
         labels: {severity: page}
         annotations:

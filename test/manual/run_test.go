@@ -27,6 +27,7 @@ var preconditions = map[string][]action{
 	"docs/guides/tables.md":             {paris},
 	"docs/guides/clients.md":            {paris, users},
 	"docs/guides/duplication.md":        {paris, rome},
+	"docs/guides/change-feeds.md":       {paris, users},
 	"docs/guides/backup.md":             {paris, users},
 	"docs/guides/restore.md":            {paris, rome, users, archived},
 	"docs/guides/bulkload.md":           {paris, users},

@@ -38,6 +38,13 @@ func linkNames(ctx context.Context, c app.Cluster) (names []string, err error) {
 	for _, k := range list {
 		names = append(names, k.Name)
 	}
+	if err != nil {
+		return nil, err
+	}
+	feeds, err := c.Feeds(ctx)
+	for _, f := range feeds {
+		names = append(names, f.Name)
+	}
 	return names, err
 }
 

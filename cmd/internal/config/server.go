@@ -128,7 +128,7 @@ type Backup struct {
 type Export struct {
 	TokenFile        string   `key:"token_file" example:"/etc/pegasus/link.token" desc:"File with the token that other clusters must present on the data listener for a resync, verification or repair. It is this cluster's token in their links file, and is reread for each request. Without it, anyone who can reach the listener is allowed."`
 	CertificateNames []string `key:"certificate_names" example:"[links.rome.example]" desc:"Certificate names of other clusters that are accepted instead of the token. The certificates must be signed by a CA in tls.ca_file."`
-	BytesPerSecond   Size     `key:"bytes_per_second" reload:"true" min:"64KiB" desc:"Total rate at which this node reads rows for initial syncs, resyncs and verifications."`
+	BytesPerSecond   Size     `key:"bytes_per_second" reload:"true" min:"64KiB" desc:"Total rate at which this node reads rows for initial syncs, resyncs and verifications. The same limit applies separately to the snapshots and bulk loads of change feeds."`
 	Parallel         int      `key:"parallel" min:"1" max:"256" desc:"Maximum number of concurrent sync and verification requests. Further ones are told to retry."`
 }
 

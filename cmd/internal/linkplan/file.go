@@ -9,10 +9,10 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// FileOf writes the file of links again that a cluster has applied, as JSON, which YAML can read; nil if it has no links. What only the file knew is
+// FileOf writes the file of links again that a cluster has applied, as JSON, which YAML can read; nil if it has no links or feeds. What only the file knew is
 // missing: how other clusters reach this one. Secrets are named in it and not held, as everywhere.
-func FileOf(self admin.Info, known []admin.Link, remotes []admin.Remote) (json.RawMessage, error) {
-	if len(known) == 0 {
+func FileOf(self admin.Info, known []admin.Link, remotes []admin.Remote, feeds ...admin.Feed) (json.RawMessage, error) {
+	if len(known)+len(feeds) == 0 {
 		return nil, nil
 	}
 	f := written{}
@@ -42,6 +42,14 @@ func FileOf(self admin.Info, known []admin.Link, remotes []admin.Remote) (json.R
 		}
 		f.Links = append(f.Links, k.Spec)
 	}
+	for _, feed := range feeds {
+		c, err := links.ParseFeedConfig(feed.Stream.Config)
+		if err != nil {
+			return nil, fmt.Errorf("feed %s: %w", feed.Name, err)
+		}
+		own.Name, f.Feeds = c.Cluster, append(f.Feeds, feed.Spec)
+		f.addKafka(c.Kafka)
+	}
 	f.Clusters = append([]links.Cluster{own}, f.Clusters...)
 	return json.Marshal(f)
 }
@@ -51,28 +59,30 @@ type written struct {
 	Clusters []links.Cluster   `json:"clusters"`
 	Kafka    []links.Kafka     `json:"kafka"`
 	Links    []json.RawMessage `json:"links"`
+	Feeds    []json.RawMessage `json:"feeds,omitempty"`
 }
 
 // brokers adds the Kafka clusters that a link goes through.
 func (f *written) brokers(k *admin.Link) error {
-	add := func(kafka links.Kafka) {
-		if !slices.ContainsFunc(f.Kafka, func(o links.Kafka) bool { return o.Name == kafka.Name }) {
-			f.Kafka = append(f.Kafka, kafka)
-		}
-	}
 	if k.Stream != nil {
 		c, err := links.ParseStreamConfig(k.Stream.Config)
 		if err != nil {
 			return err
 		}
-		add(c.Kafka)
+		f.addKafka(c.Kafka)
 	}
 	if k.Inbound != nil {
 		c, err := links.ParseInboundConfig(k.Inbound.Config)
 		if err != nil {
 			return err
 		}
-		add(c.Kafka)
+		f.addKafka(c.Kafka)
 	}
 	return nil
+}
+
+func (f *written) addKafka(kafka links.Kafka) {
+	if !slices.ContainsFunc(f.Kafka, func(o links.Kafka) bool { return o.Name == kafka.Name }) {
+		f.Kafka = append(f.Kafka, kafka)
+	}
 }

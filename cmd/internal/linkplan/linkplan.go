@@ -25,6 +25,7 @@ type Control interface {
 	Info(ctx context.Context) (admin.Info, error)
 	Tables(ctx context.Context, dropped bool) ([]admin.Table, error)
 	Links(ctx context.Context) ([]admin.Link, error)
+	Feeds(ctx context.Context) ([]admin.Feed, error)
 	Remotes(ctx context.Context) ([]admin.Remote, error)
 	ApplyLinks(ctx context.Context, set admin.LinkSet) ([]admin.LinkChange, error)
 	// HasRows says whether a table has a row.
@@ -38,6 +39,8 @@ type Options struct {
 	Connect func(c *links.Cluster) Control
 	// CheckTopic looks at the topic that a stream goes to: warnings where it would do and could be better, an error where it would not.
 	CheckTopic func(ctx context.Context, c *links.StreamConfig, partitions int) (warnings []string, err error)
+	// CheckFeedTopic does the same for a change feed, and reports whether the topic exists.
+	CheckFeedTopic func(ctx context.Context, c *links.FeedConfig) (warnings []string, exists bool, err error)
 }
 
 // Plan is what applying the file at one cluster comes to.
@@ -58,6 +61,7 @@ type Change struct {
 // Finding is something that is not as it should be.
 type Finding struct {
 	Link string `json:"link,omitempty"`
+	Feed string `json:"feed,omitempty"`
 	What string `json:"what"` // and what to do
 }
 
@@ -73,6 +77,8 @@ type site struct {
 	control Control
 	info    admin.Info
 	tables  map[string]admin.Table
+	links   []admin.Link // as applied; set by Plan, like feeds
+	feeds   []admin.Feed
 	err     error // why it cannot be asked
 }
 
@@ -134,15 +140,27 @@ func (p *Planner) Plan(ctx context.Context, c *links.Cluster) (*Plan, error) {
 			out.note(k.Name, "the link is not in the file, and is left unchanged; to remove it: pegasus link rm %s", k.Name)
 		}
 	}
+	s.links = have
+	if err := p.feeds(ctx, out, s); err != nil {
+		return nil, err
+	}
 	return out, p.compare(ctx, out, s, known)
 }
 
 func (out *Plan) fail(link, format string, args ...any) {
-	out.Errors = append(out.Errors, Finding{link, fmt.Sprintf(format, args...)})
+	out.Errors = append(out.Errors, Finding{Link: link, What: fmt.Sprintf(format, args...)})
 }
 
 func (out *Plan) note(link, format string, args ...any) {
-	out.Notes = append(out.Notes, Finding{link, fmt.Sprintf(format, args...)})
+	out.Notes = append(out.Notes, Finding{Link: link, What: fmt.Sprintf(format, args...)})
+}
+
+func (out *Plan) failFeed(feed, format string, args ...any) {
+	out.Errors = append(out.Errors, Finding{Feed: feed, What: fmt.Sprintf(format, args...)})
+}
+
+func (out *Plan) noteFeed(feed, format string, args ...any) {
+	out.Notes = append(out.Notes, Finding{Feed: feed, What: fmt.Sprintf(format, args...)})
 }
 
 // part adds what the cluster has to do for one link.
@@ -354,6 +372,8 @@ func (p *Planner) compare(ctx context.Context, out *Plan, s *site, known map[str
 		case c.Action == "change" && c.Kind == "link":
 			i := slices.IndexFunc(out.Set.Links, func(k admin.LinkPart) bool { return k.Name == c.Name })
 			change.Settings = linkDifferences(known[c.Name].LinkPart, out.Set.Links[i])
+		case c.Action == "change" && c.Kind == "feed":
+			change.Settings = feedDifferences(s, out, c.Name)
 		case c.Action == "change" && c.Kind == "remote":
 			i := slices.IndexFunc(out.Set.Remotes, func(r admin.Remote) bool { return r.Name == c.Name })
 			j := slices.IndexFunc(remotes, func(r admin.Remote) bool { return r.Name == c.Name })

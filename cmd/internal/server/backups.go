@@ -123,7 +123,11 @@ func (b backedUp) Settings(ctx context.Context) (out create.Settings, err error)
 	if err != nil {
 		return out, err
 	}
-	if out.Links, err = linkplan.FileOf(info, known, remotes); err != nil {
+	feeds, err := own.Feeds(ctx)
+	if err != nil {
+		return out, err
+	}
+	if out.Links, err = linkplan.FileOf(info, known, remotes, feeds...); err != nil {
 		return out, err
 	}
 	list, err := own.Schedules(ctx)

@@ -27,6 +27,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/collect"
 	"github.com/pegasuskv/pegasus/duplication/kafka"
 	"github.com/pegasuskv/pegasus/duplication/seed"
+	"github.com/pegasuskv/pegasus/internal/changefeed"
 )
 
 // linker is what a node does for links: where it leads, it publishes what tables are to publish, and receives what they are to receive. It
@@ -37,6 +38,7 @@ type linker struct {
 	topics     topics // that are read
 	publishers *stream.Manager
 	archive    *archive.Archive
+	feeds      *changefeed.Feeds
 	appliers   *applier.Manager
 	seeds      *seed.Scheduler
 	fetching   *rate.Limiter // bounds what all syncs read of backups; nil = no limit
@@ -54,13 +56,18 @@ func newLinker(s *Server) *linker {
 		Loads: blob.Meter{WriteLimit: s.backupLimit(), Rest: s.background.Rest},
 	})
 	topics := kafka.NewFeeds(s.log.With("part", "streams"))
+	l.feeds = s.newChangeFeeds(topics)
 	l.publishers = stream.NewManager(stream.ManagerOptions{
 		Partitions: l.partitions, Wanted: l.wanted, Log: s.log.With("part", "streams"),
 		Open: func(w stream.Wanted, source stream.Source) (stream.Feed, error) {
 			if strings.HasPrefix(w.Name, archive.StreamPrefix) {
 				return l.archive.Open(w, source)
 			}
-			feed, err := topics.Open(w, source)
+			open := topics.Open
+			if isFeed(w.Name) {
+				open = l.openFeed
+			}
+			feed, err := open(w, source)
 			feed.Archives = func() []stream.Archive { return l.archives(w.Name, source) }
 			return feed, err
 		},
@@ -299,11 +306,14 @@ func (l *linker) published(st *stream.Status) metaapi.LinkReport {
 			r.LastError = "the log has a gap: " + st.Gap.Reason + "; run pegasus backup create, unless a backup was made since"
 		}
 	}
+	if isFeed(st.Name) {
+		r.Generation, r.Settled = st.Generation, st.Settled
+	}
 	if st.State == stream.StateFailing {
 		r.LastError, r.LastErrorUnixMS = st.Why, st.Since.UnixMilli()
 	}
 	g := l.s.host.Group(r.Partition)
-	if g == nil {
+	if g == nil || st.State == stream.StateStopped { // which retains no log
 		return r
 	}
 	if s := g.Status(); s.Applied > st.Confirmed.Scanned && st.Confirmed.Scanned > 0 {

@@ -66,7 +66,7 @@ func checkLinkForSplit(ctx context.Context, k *admin.Link, remote admin.Remote) 
 // growTopics gives every topic that the table publishes to at least count partitions.
 func growTopics(ctx context.Context, table metaapi.Table, count int32) (err error) {
 	for _, s := range table.Streams {
-		if !s.Standing {
+		if !s.Standing && s.Feed == nil { // a feed keeps its partition count
 			err = errors.Join(err, growTopic(ctx, &s, int(count)))
 		}
 	}

@@ -14,6 +14,7 @@ type Cluster interface {
 	admin.Tables
 	admin.Cluster
 	admin.Links
+	admin.Feeds
 	admin.Failover
 	admin.Jobs
 	admin.Schedules

@@ -33,6 +33,7 @@ type Fake struct {
 	Rebuild       admin.Rebuild
 	ClusterInfo   admin.Info
 	LinkList      []admin.Link
+	FeedList      []admin.Feed
 	RemoteList    []admin.Remote
 	JobList       []admin.Job
 	StreamList    []admin.Stream

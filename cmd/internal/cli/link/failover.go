@@ -117,7 +117,7 @@ If three clusters share the table, fail over at both survivors. The second failo
 					return err
 				}
 			}
-			if _, err := h.c.Link(ctx, j.Link); err != nil { // a misspelled name starts no job
+			if _, err := onlyLink(ctx, h.c, j.Link); err != nil { // a misspelled name starts no job
 				return err
 			}
 			err := h.run(ctx)

@@ -16,23 +16,32 @@ const kafkaPatience = 15 * time.Second
 
 // checkTopic looks from here at the topic that a stream goes to. A topic that is not there is none to complain about, if the source can make it.
 func checkTopic(ctx context.Context, c *links.StreamConfig, partitions int) (warnings []string, err error) {
+	warnings, _, err = inspectTopic(ctx, c, topicSpec(c, partitions))
+	return warnings, err
+}
+
+// checkFeedTopic is checkTopic for a change feed.
+func checkFeedTopic(ctx context.Context, c *links.FeedConfig) (warnings []string, exists bool, err error) {
+	return inspectTopic(ctx, &c.StreamConfig, kafka.FeedTopicSpec(c))
+}
+
+func inspectTopic(ctx context.Context, c *links.StreamConfig, spec kafka.TopicSpec) (warnings []string, exists bool, err error) {
 	if err := secretsHere(&c.Kafka); err != nil {
-		return []string{fmt.Sprintf("Kafka %s was not checked, because this machine lacks its credentials (the nodes may have them): %v", c.Kafka.Name, err)}, nil
+		return []string{fmt.Sprintf("Kafka %s was not checked, because this machine lacks its credentials (the nodes may have them): %v", c.Kafka.Name, err)}, false, nil
 	}
 	client, err := kafka.Open(c.Kafka, c.Topic)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, kafkaPatience)
 	defer cancel()
-	spec := topicSpec(c, partitions)
 	found, err := client.CheckTopic(ctx, spec)
-	if errors.Is(err, kafka.ErrDeleted) {
+	if exists = !errors.Is(err, kafka.ErrDeleted); !exists {
 		found, err = client.CheckNew(ctx, spec)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("topic %s of Kafka %s: %w (add --no-kafka-check if only the nodes can reach it)", c.Topic, c.Kafka.Name, err)
+		return nil, false, fmt.Errorf("topic %s of Kafka %s: %w (add --no-kafka-check if only the nodes can reach it)", c.Topic, c.Kafka.Name, err)
 	}
 	var refused []error
 	for _, f := range found {
@@ -43,7 +52,7 @@ func checkTopic(ctx context.Context, c *links.StreamConfig, partitions int) (war
 			warnings = append(warnings, text)
 		}
 	}
-	return warnings, errors.Join(refused...)
+	return warnings, exists, errors.Join(refused...)
 }
 
 func topicSpec(c *links.StreamConfig, partitions int) kafka.TopicSpec {

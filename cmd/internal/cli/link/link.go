@@ -31,7 +31,11 @@ Conflicting writes are resolved by last-write-wins. One links file describes all
 and links. Apply the same file to each cluster: apply does so for the cluster at --meta, and apply
 --all for all of them.
 
-See docs/guides/duplication.md, and docs/runbooks/site-lost.md for failover.`
+The file can also define change feeds, which publish a table to a topic as JSON. status, why, pause,
+resume, resync and rm take the name of a feed as well.
+
+See docs/guides/duplication.md, docs/guides/change-feeds.md, and
+docs/runbooks/site-lost.md for failover.`
 	cmd.Example = `  pegasus link lint -f links.yaml           # validate the file
   pegasus link plan -f links.yaml --all     # preview changes and errors
   pegasus link apply -f links.yaml --all
@@ -70,10 +74,15 @@ type lintView struct {
 	Clusters int    `json:"clusters"`
 	Kafka    int    `json:"kafka"`
 	Links    int    `json:"links"`
+	Feeds    int    `json:"feeds,omitempty"`
 }
 
 func (v lintView) Table() render.Table {
-	return render.Table{Rows: [][]string{{fmt.Sprintf("%s is valid: %d clusters, %d Kafka clusters, %d links", v.File, v.Clusters, v.Kafka, v.Links)}}}
+	text := fmt.Sprintf("%s is valid: %d clusters, %d Kafka clusters, %d links", v.File, v.Clusters, v.Kafka, v.Links)
+	if v.Feeds > 0 {
+		text += fmt.Sprintf(", %d feeds", v.Feeds)
+	}
+	return render.Table{Rows: [][]string{{text}}}
 }
 
 func newLinkLintCmd(a *app.App) *cobra.Command {
@@ -89,7 +98,7 @@ func newLinkLintCmd(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.Out.Print(lintView{*path, len(f.Clusters), len(f.Kafka), len(f.Links)})
+		return a.Out.Print(lintView{*path, len(f.Clusters), len(f.Kafka), len(f.Links), len(f.Feeds)})
 	}
 	return cmd
 }
@@ -164,7 +173,7 @@ func withPlans(a *app.App, cmd *cobra.Command, path string, all, checkTopics boo
 		}
 		opts := linkplan.Options{File: f, Connect: p.connect(own)}
 		if checkTopics {
-			opts.CheckTopic = checkTopic
+			opts.CheckTopic, opts.CheckFeedTopic = checkTopic, checkFeedTopic
 		}
 		planner := linkplan.New(opts)
 		var plans []*linkplan.Plan
@@ -229,6 +238,9 @@ func findingText(kind, cluster string, f linkplan.Finding) string {
 	at := cluster
 	if f.Link != "" {
 		at += ", link " + f.Link
+	}
+	if f.Feed != "" {
+		at += ", feed " + f.Feed
 	}
 	return kind + ": " + at + ": " + f.What
 }
@@ -373,27 +385,40 @@ read-only. A source stops publishing once all its links that share the topic are
 
 A paused source retains its log up to the link's retain_bytes and retain_time. Past either limit,
 the target needs a resync when the link resumes. A failover loses the writes that a paused source
-has not published.`,
+has not published. A change feed that is paused past either limit stops, and needs a resync.`,
 		Example: `  pegasus link pause users-to-rome --reason "new brokers"`,
 		Args:    cobra.ExactArgs(1),
 	}
 	dryRun := app.DryRunFlag(cmd)
 	cmd.Flags().StringVar(&why, "why", "", "reason, shown by link status")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return linkVerb(a, cmd, args[0], *dryRun, "pause link "+args[0], func(ctx context.Context, c app.Cluster) error {
+		return linkVerb(a, cmd, args[0], *dryRun, action{"pause link " + args[0], func(ctx context.Context, c app.Cluster) error {
 			return c.PauseLink(ctx, args[0], operator(), why)
-		})
+		}}, action{"pause feed " + args[0], func(ctx context.Context, c app.Cluster) error {
+			return c.PauseFeed(ctx, args[0], operator(), why)
+		}})
 	}
 	return cmd
 }
 
-// linkVerb does something to a link that is there.
-func linkVerb(a *app.App, cmd *cobra.Command, name string, dryRun bool, what string, do func(context.Context, app.Cluster) error) error {
+// action is what a subcommand does to a link, or to a feed.
+type action struct {
+	what string
+	do   func(context.Context, app.Cluster) error
+}
+
+// linkVerb does something to a link or a feed that is there.
+func linkVerb(a *app.App, cmd *cobra.Command, name string, dryRun bool, onLink, onFeed action) error {
 	return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-		if _, err := c.Link(ctx, name); err != nil {
+		k, err := findLink(ctx, c, name)
+		if err != nil {
 			return err
 		}
-		return a.Change(dryRun, what, func() error { return do(ctx, c) })
+		act := onLink
+		if k.Feed {
+			act = onFeed
+		}
+		return a.Change(dryRun, act.what, func() error { return act.do(ctx, c) })
 	})
 }
 
@@ -406,7 +431,11 @@ func newLinkResumeCmd(a *app.App) *cobra.Command {
 	}
 	dryRun := app.DryRunFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return linkVerb(a, cmd, args[0], *dryRun, "resume link "+args[0], func(ctx context.Context, c app.Cluster) error { return c.ResumeLink(ctx, args[0]) })
+		return linkVerb(a, cmd, args[0], *dryRun, action{"resume link " + args[0], func(ctx context.Context, c app.Cluster) error {
+			return c.ResumeLink(ctx, args[0])
+		}}, action{"resume feed " + args[0], func(ctx context.Context, c app.Cluster) error {
+			return c.ResumeFeed(ctx, args[0])
+		}})
 	}
 	return cmd
 }
@@ -422,7 +451,10 @@ resume the link after them. The initial sync, and a resync after lost records, s
 Use this command when a link is stuck at an unreadable record, or when you do not trust the target.
 
 A resync can DELETE rows at the target: those that the source has seen and no longer has. The nodes
-save them first, and pegasus link undelete restores them.`,
+save them first, and pegasus link undelete restores them.
+
+For a change feed, this starts a new generation with a snapshot of all rows. Changes that were not
+published yet are dropped, so consumers must discard the rows that the snapshot does not repeat.`,
 		Example: `  pegasus link seed users-to-rome --reason "another program wrote to the topic"`,
 		Args:    cobra.ExactArgs(1),
 	}
@@ -430,9 +462,11 @@ save them first, and pegasus link undelete restores them.`,
 	cmd.Flags().StringVar(&why, "why", "", "reason, shown in the log")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		what := "resync link " + args[0] + ", which can delete rows here that its source has deleted (" + savedHint("TABLE") + ")"
-		return linkVerb(a, cmd, args[0], *dryRun, what, func(ctx context.Context, c app.Cluster) error {
+		return linkVerb(a, cmd, args[0], *dryRun, action{what, func(ctx context.Context, c app.Cluster) error {
 			return c.SeedLink(ctx, args[0], operator(), why)
-		})
+		}}, action{"restart feed " + args[0] + " with a snapshot, in a new generation; its unpublished deletes are not sent", func(ctx context.Context, c app.Cluster) error {
+			return c.ResyncFeed(ctx, args[0], operator(), why)
+		}})
 	}
 	return cmd
 }
@@ -448,18 +482,25 @@ for it, and releases the log that it retained: writes that were not duplicated y
 the target. Existing rows are kept. A target accepts client writes once its last link is removed.
 
 If the link is added again, it starts with a resync. The table keeps the tombstones of deleted rows
-so that the resync cannot resurrect them; pegasus link unlink ends that.`,
+so that the resync cannot resurrect them; pegasus link unlink ends that.
+
+Removing a change feed leaves its topic as it is.`,
 		Example: "  pegasus link rm users-to-rome",
 		Args:    cobra.ExactArgs(1),
 	}
 	dryRun, yes = app.DryRunFlag(cmd), app.YesFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return linkVerb(a, cmd, args[0], *dryRun, "remove link "+args[0]+" here", func(ctx context.Context, c app.Cluster) error {
+		return linkVerb(a, cmd, args[0], *dryRun, action{"remove link " + args[0] + " here", func(ctx context.Context, c app.Cluster) error {
 			if err := a.Confirm(ctx, *yes, "remove link "+args[0]+" here: writes that were not duplicated yet will not be, and adding it again starts a resync, which can delete rows at its target", args[0]); err != nil {
 				return err
 			}
 			return c.RemoveLink(ctx, args[0])
-		})
+		}}, action{"remove feed " + args[0], func(ctx context.Context, c app.Cluster) error {
+			if err := a.Confirm(ctx, *yes, "remove feed "+args[0]+": its consumers get no further changes, including those not published yet", args[0]); err != nil {
+				return err
+			}
+			return c.RemoveFeed(ctx, args[0])
+		}})
 	}
 	return cmd
 }

@@ -39,7 +39,7 @@ The decision holds for one resync. If the source loses history again, the link s
 			return app.Usagef("choose one of --keep and --discard")
 		}
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-			k, err := c.Link(ctx, args[0])
+			k, err := onlyLink(ctx, c, args[0])
 			if err != nil {
 				return err
 			}

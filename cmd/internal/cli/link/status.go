@@ -28,7 +28,7 @@ func (l statusList) Table() render.Table {
 	}
 	var notes []string
 	for _, k := range l {
-		for _, text := range []string{turnText(k), roleText(k), pointText(k)} {
+		for _, text := range []string{turnText(k), roleText(k), pointText(k), stoppedText(k)} {
 			if text != "" {
 				notes = append(notes, k.Name+": "+text)
 			}
@@ -37,7 +37,7 @@ func (l statusList) Table() render.Table {
 			if s == nil {
 				continue
 			}
-			way := "to " + k.Remote
+			way := "to " + destination(k)
 			if s == k.In {
 				way = "from " + k.Remote
 			}
@@ -244,7 +244,8 @@ func newLinkStatusCmd(a *app.App) *cobra.Command {
 		Use:     "status [LINK]",
 		Aliases: []string{"ls", "list"},
 		Short:   "Show the state and replication lag of links",
-		Long: `Show the links of the cluster at --meta. With LINK, also show each of its partitions.
+		Long: `Show the links and change feeds of the cluster at --meta. With LINK, also show each of
+its partitions.
 
 STATE is that of the worst partition. LAG is the replication lag, which is valid even without
 writes: it bounds the writes that a failover would lose now, so compare it with your recovery point
@@ -283,18 +284,17 @@ client writes.`,
 
 func printStatus(ctx context.Context, a *app.App, c app.Cluster, name string) (healthy bool, err error) {
 	if name != "" {
-		k, err := c.Link(ctx, name)
+		k, err := findLink(ctx, c, name)
 		if err != nil {
 			return false, err
 		}
 		defer printChoices(a, statusList{k})
 		return statusList{k}.healthy(), a.Out.Print(linkDetail{k})
 	}
-	list, err := c.Links(ctx)
+	l, err := linksAndFeeds(ctx, c)
 	if err != nil {
 		return false, err
 	}
-	l := append(statusList{}, list...)
 	defer printChoices(a, l)
 	return l.healthy(), a.Out.Print(l)
 }

@@ -127,7 +127,7 @@ func comparisons(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (l
 // comparisonAt asks the target for what it receives.
 func comparisonAt(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (out comparison, err error) {
 	err = a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-		k, err := c.Link(ctx, name)
+		k, err := onlyLink(ctx, c, name)
 		if err != nil {
 			return err
 		}

@@ -188,9 +188,12 @@ func why(ctx context.Context, a *app.App, c app.Cluster, name string) (_ WhyView
 	if err != nil {
 		return nil, err
 	}
-	here, err := c.Link(ctx, name)
+	here, err := findLink(ctx, c, name)
 	if err != nil {
 		return nil, err
+	}
+	if here.Feed {
+		return diagnoseFeed(info.Name, here), nil
 	}
 	far, err := remoteOf(ctx, c, here.RemoteID)
 	if err != nil {

@@ -326,6 +326,15 @@ func findUnlinked(ctx context.Context, c app.Cluster, name string) (admin.Table,
 			return table, app.Preconditionf("table %s is duplicated by link %s, and other clusters know it by this name: run pegasus link rm first", name, k.Name)
 		}
 	}
+	if err != nil {
+		return table, err
+	}
+	feeds, err := c.Feeds(ctx)
+	for _, f := range feeds {
+		if f.TableID == table.ID {
+			return table, app.Preconditionf("table %s has the change feed %s: run pegasus link rm %[2]s first", name, f.Name)
+		}
+	}
 	return table, err
 }
 

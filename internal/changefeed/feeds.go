@@ -1,0 +1,84 @@
+package changefeed
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"golang.org/x/time/rate"
+
+	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/duplication/kafka"
+	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// Options are what the feeds of a node share.
+type Options struct {
+	Topics *kafka.Feeds
+	// Status asks the control plane for the reports of a feed's partitions. It must time out.
+	Status func(ctx context.Context, feed string) (admin.Feed, error)
+	// ReadBytesPerSecond bounds what snapshots and bulk loads read together.
+	ReadBytesPerSecond int
+}
+
+// Partition is a table partition that this node leads.
+type Partition struct {
+	stream.Source
+	// Original is the partition count that its table was created with.
+	Original int32
+	// Begun returns stream.ChangeFeed.Begun, as applied.
+	Begun func() bool
+}
+
+// Feeds opens the change feeds of a node. It is safe for concurrent use.
+type Feeds struct {
+	topics  *kafka.Feeds
+	parents *parents
+	reads   *rate.Limiter
+}
+
+// New returns a Feeds that has connected to nothing.
+func New(opts Options) *Feeds {
+	return &Feeds{
+		topics: opts.Topics, parents: newParents(opts.Status), reads: rate.NewLimiter(rate.Limit(opts.ReadBytesPerSecond), readBurst),
+	}
+}
+
+// readBurst is how many bytes may be read without a pause.
+const readBurst = 4 << 20
+
+// SetReadRate changes Options.ReadBytesPerSecond.
+func (f *Feeds) SetReadRate(bytesPerSecond int) { f.reads.SetLimit(rate.Limit(bytesPerSecond)) }
+
+// Open is stream.ManagerOptions.Open for a stream whose Config is a links.FeedConfig.
+func (f *Feeds) Open(w stream.Wanted, p Partition) (stream.Feed, error) {
+	c, err := links.ParseFeedConfig(w.Config)
+	if err != nil {
+		return stream.Feed{}, err
+	}
+	if c.Partitions <= 0 || p.Partitions%c.Partitions != 0 {
+		return stream.Feed{}, fmt.Errorf("the feed's %d partitions do not divide the table's %d: remove it, and add it with a new topic",
+			c.Partitions, p.Partitions)
+	}
+	sink, send, err := f.topics.OpenKeyed(c, kafka.KeyedOptions{
+		Partition:       int(p.Partition % c.Partitions),
+		TransactionalID: fmt.Sprintf("%s.%s.%d", c.Topic, c.Cluster, p.Partition),
+		Encode:          newEncoder(c).encode,
+		MayCreate:       func() bool { return p.Partition < p.Original && !p.Begun() },
+	})
+	if err != nil {
+		return stream.Feed{}, err
+	}
+	gate := newGate(c.Name, w.Generation, p)
+	return stream.Feed{
+		Sink: sink, RateBytes: c.RateBytes, Gather: c.Linger(), Options: stream.Options{Take: c.Filter(), Removals: true},
+		ChangeFeed: &stream.FeedOptions{AwaitParent: gate.reason, ReadLimit: f.reads},
+		Run: func(ctx context.Context) error {
+			var waiting sync.WaitGroup
+			defer waiting.Wait()
+			waiting.Go(func() { gate.run(ctx, f.parents) })
+			return send(ctx)
+		},
+	}, nil
+}

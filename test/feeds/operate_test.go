@@ -1,0 +1,70 @@
+package feeds
+
+import (
+	"errors"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/test/internal/rig"
+)
+
+// expect runs a command, and checks its exit status and that it prints want.
+func (c *fed) expect(status int, want string, args ...string) {
+	c.TB.Helper()
+	out, err := c.Try(c.TB.Context(), args...)
+	got := 0
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		got, out = exit.ExitCode(), out+err.Error()
+	}
+	if got != status || !strings.Contains(out, want) {
+		c.TB.Errorf("%v: status %d, want %d and %q in:\n%s", args, got, status, want, out)
+	}
+}
+
+func TestFeedStopsAtAGapUntilItIsResynced(t *testing.T) {
+	kafka, err := embedded.Start(embedded.Options{})
+	rig.Must(t, err)
+	defer kafka.Close()
+	c := start(t, kafka.Addresses[0], 2)
+	c.fill("before", 1, "not in the feed")
+	const settings = "snapshot: never, resolved: 1s, retain_bytes: 1MiB, "
+	file := c.file(settings + "encoding: text")
+	c.expect(0, "without its existing rows", "link", "apply", "-f", file)
+	c.expect(0, "nothing to change", "link", "diff", "-f", file)
+	c.expect(3, "cannot change while consumers read it", "link", "plan", "-f", c.file(settings+"encoding: base64"))
+	c.expect(3, "does not divide", "link", "plan", "-f", c.file("partitions: 3"))
+	c.expect(3, "has the change feed changes", "table", "drop", "users", "--yes")
+	c.expect(3, "is a change feed", "link", "verify", "changes")
+	c.await("the feed runs", inState(admin.LinkRunning))
+	c.fill("first", 1, "published")
+	first := c.drain()
+	if len(first.rows) != 10 || first.rows["first0/0"] != "published" {
+		t.Fatalf("without a snapshot: %v", first.rows)
+	}
+
+	c.Pegasus("link", "pause", "changes", "--why", "a test")
+	c.await("the pause", inState(admin.LinkPaused))
+	c.fill("lost", 40, strings.Repeat("x", 10_000))
+	stopped := c.await("the gap", inState(stream.StateStopped))
+	c.Pegasus("link", "resume", "changes")
+	c.fill("after", 1, "behind the gap")
+	c.expect(10, "pegasus link resync changes", "link", "status")
+	c.expect(10, "were lost before they were published", "link", "why", "changes")
+
+	c.Pegasus("link", "resync", "changes")
+	c.await("the new generation", func(s *admin.LinkSide) bool { return s.Generation > stopped.Generation })
+	r := c.drain()
+	report(t, "order", r.faults)
+	report(t, "after the resync", differences(r.rows, c.scan()))
+	messages, err := readTopic(t.Context(), c.broker, topic)
+	rig.Must(t, err)
+	report(t, "the stopped generation", differences(consume(messages, stopped.Generation).rows, first.rows))
+
+	c.Pegasus("link", "rm", "changes", "--yes")
+	c.expect(0, "get no delete for the rows deleted since", "link", "plan", "-f", file)
+	c.Pegasus("table", "drop", "users", "--yes")
+}
