@@ -19,7 +19,8 @@ import (
 
 // Files on a real HDFS become a set there: Parquet in a folder, as Spark leaves it, and CSV.
 func TestBuildFromHDFS(t *testing.T) {
-	root := "hdfs://" + services.RunHDFS(t, services.HDFSOptions{}).Address
+	server := services.RunHDFS(t, services.HDFSOptions{})
+	root := "hdfs://" + server.Address
 	files, err := remote.Open(t.Context(), root+"/exports", config.HDFS{}, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -56,11 +57,16 @@ func TestBuildFromHDFS(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	const from = "/my exports/sort_key=New York/"
+	if _, err := server.Java(t.Context(), "org.apache.hadoop.fs.FsShell", "-fs", root, "-mv", from+"part-0.csv", from+"rows (1).csv"); err != nil {
+		t.Fatal(err)
+	}
 	for _, step := range []struct {
 		line string
 		code int
 		out  string
 	}{
+		{"build -i ROOT/my␣exports/sort_key=New␣York/rows␣(1).csv --preview", app.ExitOK, `"files": 1`},
 		{"build -i ROOT/exports/users -i ROOT/exports/more.csv --table users -p 4 --to ROOT/loads/users", app.ExitOK, fmt.Sprint(rows + 1)},
 		{"build -i ROOT/my␣exports --table users -p 4 --to ROOT/loads/cities", app.ExitOK, `"rows": 2`},
 		{"build -i ROOT/my␣exports/*York/*.csv --preview", app.ExitOK, `"sort_key": "\"New York\""`},

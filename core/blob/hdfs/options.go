@@ -27,6 +27,8 @@ type Options struct {
 	URL string
 	// MustExist makes a folder that is missing an error, fs.ErrNotExist.
 	MustExist bool
+	// ReadAnyName lets Open and Stat take the names of files that other tools wrote, such as "my rows.csv".
+	ReadAnyName bool
 	// User is who asks where there is no Kerberos. Default: $HADOOP_USER_NAME, else the user of this process.
 	User string
 	// ConfDir is a Hadoop configuration directory (core-site.xml, hdfs-site.xml).

@@ -17,7 +17,7 @@ const readBytes = 256 << 10 // per call into the library
 
 // Open implements blob.Store.
 func (s *Store) Open(ctx context.Context, name string, offset, bytes int64) (io.ReadCloser, error) {
-	callCtx, done, err := s.begin(ctx, blob.CheckName(name))
+	callCtx, done, err := s.begin(ctx, s.checkReadable(name))
 	if err != nil {
 		return nil, s.failed("open", name, err)
 	}
@@ -46,6 +46,14 @@ func (s *Store) Open(ctx context.Context, name string, offset, bytes int64) (io.
 		return nil, err
 	}
 	return r, nil
+}
+
+// checkReadable is blob.CheckName, unless the store may read any name that stays inside it.
+func (s *Store) checkReadable(name string) error {
+	if s.opts.ReadAnyName && name != "." && fs.ValidPath(name) {
+		return nil
+	}
+	return blob.CheckName(name)
 }
 
 // opened is a file of the library, and the client that it belongs to.

@@ -371,7 +371,7 @@ func infoOf(name string, info os.FileInfo) blob.Info {
 
 // Stat implements blob.Store.
 func (s *Store) Stat(ctx context.Context, name string) (blob.Info, error) {
-	ctx, done, err := s.begin(ctx, blob.CheckName(name))
+	ctx, done, err := s.begin(ctx, s.checkReadable(name))
 	if err != nil {
 		return blob.Info{}, s.failed("stat", name, err)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/bulkload/rowfile"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/config"
+	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/core/blob"
 )
 
@@ -207,7 +208,7 @@ func (f *inputFiles) openFile(ctx context.Context, name string) (rowfile.File, e
 		return openStdin(ctx, f.stdin, f.spool, f.scratch)
 	}
 	if r, ok := f.remote[name]; ok {
-		return f.openRemote(ctx, name, r)
+		return remote.OpenFile(ctx, r.files, r.info), nil
 	}
 	return rowfile.OpenLocal(strings.TrimPrefix(name, fileScheme))
 }
