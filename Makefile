@@ -87,8 +87,7 @@ test: tools check ## install missing tools, then run the checks and all tests
 	  go test -race -parallel $$more $(TESTFLAGS) ./cmd/pegasus || failed=1; \
 	  wait $$sims || failed=1; cat $$simulated; \
 	  go test -race -p 1 -parallel $$more $(TESTFLAGS) ./test/torture ./test/overload || failed=1; \
-	  go test -p 2 $(TESTFLAGS) ./test/compat ./test/drill ./test/growth ./test/feeds || failed=1; \
-	  go test $(TESTFLAGS) ./test/manual || failed=1; \
+	  go test -p 2 $(TESTFLAGS) ./test/feeds ./test/drill ./test/growth ./test/compat ./test/manual || failed=1; \
 	  go test -C deploy/compare $(TESTFLAGS) . || failed=1; \
 	  exit $$failed; } | go run ./test/testreport -budget 30m
 

@@ -520,7 +520,7 @@ func (p *Publisher) send(now time.Time) (more bool, err error) {
 func (p *Publisher) hand(now time.Time, records []Record, s *span) {
 	s.records = uint64(len(records))
 	switch n := len(p.window); {
-	case len(records) > 0 || p.feed != nil && !p.feed.Begun: // a feed has begun once its sink has answered
+	case len(records) > 0 || n == 0 && p.feed != nil && !p.feed.Begun: // a feed has begun once its sink has answered
 		p.window = append(p.window, s)
 		p.inFlight += s.bytes
 		p.spend(now, s.bytes)

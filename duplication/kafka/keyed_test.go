@@ -88,3 +88,15 @@ func TestFeedDoesNotRecreateItsTopic(t *testing.T) {
 		t.Errorf("a feed that has begun, without its topic: %v", err)
 	}
 }
+
+func TestFeedWaitsAtARecordThatIsTooLarge(t *testing.T) {
+	k, _ := fake(t, embedded.Options{})
+	l := newFeedLeader(t, k.Addresses, true)
+	_ = l.try(t, "1", nil)
+	alter(t, l.client, "max.message.bytes", "1000")
+	if err := l.try(t, strings.Repeat("x", 2000), func(err error) bool { return errors.Is(err, ErrTooLarge) }); err == nil {
+		t.Fatal("a record above the limit was acknowledged")
+	}
+	alter(t, l.client, "max.message.bytes", "3000")
+	waitFor(t, func() bool { records, _ := l.Sent(); return records == 2 })
+}

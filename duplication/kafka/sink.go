@@ -266,8 +266,10 @@ func (s *Sink) sendOne(ctx context.Context, records []message) error {
 		default:
 			err = fmt.Errorf("topic %s at %s, partition %d: %w: it has %d bytes, %d as sent: raise the topic's max.message.bytes",
 				s.client.topic, s.client.brokers, s.partition, ErrTooLarge, records[0].bytes(), len(data))
-			s.note(err)
-			return err
+			if s.keyed == nil { // a feed would resend the messages before it at each attempt
+				s.note(err)
+				return err
+			}
 		}
 		s.note(err)
 		_ = retry.Sleep(ctx, backoff.Next(minPause, maxPause))
