@@ -67,7 +67,11 @@ func testCluster(t *testing.T, dir, remote string, want expected, stored table) 
 
 	compareLines(t, readText(t, filepath.Join(out, "rows")), stored)
 	checkSet(t, remote+"/sets/cluster", stored)
-	if n := strings.Count(readText(t, job.log), keyWarning); n != 1 {
+	log := readText(t, job.log)
+	if strings.Contains(log, "Failed to load session extension") {
+		t.Error("Spark could not load the connector's session extension")
+	}
+	if n := strings.Count(log, keyWarning); n != 1 {
 		t.Errorf("the driver warned %d times that the key is unprotected, want once", n)
 	}
 	t.Logf("report: %s in %.0f s", job.await(job.log, `report: (.*)`), time.Since(start).Seconds())

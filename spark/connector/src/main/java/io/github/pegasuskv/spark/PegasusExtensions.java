@@ -1,6 +1,7 @@
 package io.github.pegasuskv.spark;
 
 import io.github.pegasuskv.spark.read.QueryOptionsRule;
+import java.lang.reflect.Method;
 import org.apache.spark.sql.SparkSession;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.SparkSessionExtensionsProvider;
@@ -13,9 +14,10 @@ public final class PegasusExtensions extends AbstractFunction1<SparkSessionExten
         implements SparkSessionExtensionsProvider {
     @Override
     public BoxedUnit apply(SparkSessionExtensions extensions) {
-        Function1<SparkSession, Object> rule = QueryOptionsRule::new;
         try {
-            SparkSessionExtensions.class.getMethod("injectHintResolutionRule", Function1.class).invoke(extensions, rule);
+            Method inject = SparkSessionExtensions.class.getMethod("injectHintResolutionRule", Function1.class);
+            Function1<SparkSession, Object> rule = QueryOptionsRule::new; // not earlier: the class needs Scala 2.13
+            inject.invoke(extensions, rule);
         } catch (NoSuchMethodException e) {
             return BoxedUnit.UNIT; // Spark 3.5 has neither this hook nor WITH
         } catch (ReflectiveOperationException e) {
