@@ -152,7 +152,12 @@ type missingColumnError struct {
 func (e missingColumnError) Error() string {
 	field := Fields[e.field]
 	problem := fmt.Sprintf("it has no column %q for the %s", e.in.opts.nameOf(e.field), field)
+	name := e.in.opts.nameOf(e.field)
 	switch {
+	case slices.Contains(e.in.opts.Ignore, name):
+		return fmt.Sprintf("the %s is required: omit --ignore-column %s, or choose another column with --column %[1]s=NAME", field, name)
+	case slices.Contains(e.header, "'"+name+"'"):
+		return problem + `: if its fields are in single quotes, use --quote "'"`
 	case e.in.Format == "parquet":
 		return fmt.Sprintf("%s: it has %s: choose one with --column %s=NAME", problem, quoteNames(e.header), field)
 	case e.in.opts.NoHeader:
@@ -178,16 +183,30 @@ func quoteNames(names []string) string {
 	return strings.Join(quoted, ", ")
 }
 
-// readFolders takes the NAME=VALUE folders of the path as columns. The innermost of a name counts.
+// readFolders takes the NAME=VALUE folders directly above the file as columns. The innermost of a
+// name counts. Above another kind of folder, they belong to the location and not to the table.
 func (in *input) readFolders() {
 	elements := strings.Split(filepath.ToSlash(filepath.Clean(in.File)), "/")
-	for _, folder := range elements[:len(elements)-1] {
-		name, value, ok := strings.Cut(folder, "=")
-		if !ok || name == "" {
+	folders := elements[:len(elements)-1]
+	isPartition := func(folder string) bool { return strings.Index(folder, "=") > 0 }
+	first := len(folders)
+	for first > 0 && isPartition(folders[first-1]) {
+		first--
+	}
+	for i, folder := range folders {
+		if !isPartition(folder) {
 			continue
 		}
+		name, value, _ := strings.Cut(folder, "=")
 		name, value = unescapeFolder(name), unescapeFolder(value)
 		matches := in.opts.matches(name)
+		if i < first {
+			if matches != [fieldCount]match{} {
+				in.warn("outer folder", "the folder %s was not read as a column, because %s is not a partition folder: "+
+					"move the files up, or confirm with --ignore-column %s", folder, folders[first-1], name)
+			}
+			continue
+		}
 		if matches == [fieldCount]match{} {
 			in.leaveUnused(name)
 		}

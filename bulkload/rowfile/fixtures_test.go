@@ -97,6 +97,8 @@ func TestFilesOfOtherTools(t *testing.T) {
 		{"*/ttl.*", 6, Options{}, ttls},
 		{"pandas/ttl-*.parquet", 4, Options{}, ttls},
 		{"pandas/ttl-parts/*/*", 3, Options{}, ttls},
+		{"pandas/unnamed-parts/*/*", 1, Options{}, rows("a||x").warns(`partitioning_flavor="hive"`)},
+		{"pandas/period.parquet", 1, Options{}, rows("a|672|x").warns("holds periods")},
 		{"pandas/index.parquet", 1, Options{}, rows("a|10|x", "a|20|x")},
 		{"*/ttl-months.parquet", 2, Options{}, fails("months and years vary")},
 		{"pandas/ttl-s.parquet", 1, ttlAsExpiry, fails("durations, not times")},

@@ -59,3 +59,21 @@ func (s pandasSchema) addFolderUnit(in *input) {
 		}
 	}
 }
+
+// warnOfLosses reports the wanted columns of the frame that the file lacks, or stores as other values.
+func (s pandasSchema) warnOfLosses(in *input) {
+	for _, c := range s.Columns {
+		name, _ := c.Name.(string)
+		for field, m := range in.opts.matches(name) {
+			switch {
+			case m == noMatch:
+			case in.Columns[field] == "" && !in.folders.given[field]:
+				in.warn("lost column", `the frame had the column %q, but neither the file nor a folder NAME=VALUE has it: `+
+					`write partitions with partitioning_flavor="hive", or confirm with --ignore-column %[1]s`, name)
+			case in.Columns[field] == name && strings.HasPrefix(c.Type, "period["):
+				in.warn("period", "column %q holds periods, which were loaded as their number since 1970: "+
+					"cast it to a string to choose the text", name)
+			}
+		}
+	}
+}

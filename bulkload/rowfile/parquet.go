@@ -93,6 +93,7 @@ func (r *parquetReader) find(in *input, file *parquet.File) error {
 		return err
 	}
 	in.useColumns(names, found)
+	pandas.warnOfLosses(in)
 	for field, i := range found {
 		if r.indexed[field] = i == len(columns); i < 0 || r.indexed[field] {
 			continue

@@ -368,8 +368,12 @@ func (f *Files) endFile() error {
 		}
 	}
 	if added := f.unused[before:]; len(added) > 0 {
+		hint := ""
+		if slices.Contains(added, "") {
+			hint = ` (for the one without a name, '""'; pandas omits it with index=False)`
+		}
 		f.in.warn("unused "+added[0], "columns that are not loaded: %s: map them with --column FIELD=NAME, "+
-			"or confirm with --ignore-column NAME", quoteNames(added))
+			"or confirm with --ignore-column NAME%s", quoteNames(added), hint)
 	}
 	for field := range f.seen {
 		f.seen[field] = f.seen[field] || f.in.Columns[field] != "" || f.in.Folders[field] != ""

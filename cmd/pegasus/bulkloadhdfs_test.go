@@ -71,6 +71,7 @@ func TestBuildFromHDFS(t *testing.T) {
 		{"build -i ROOT/my␣exports --table users -p 4 --to ROOT/loads/cities", app.ExitOK, `"rows": 2`},
 		{"build -i ROOT/my␣exports/*York/*.csv --preview", app.ExitOK, `"sort_key": "\"New York\""`},
 		{"build -i ROOT/exports/*.csv --preview", app.ExitOK, `"files": 1`},
+		{"build -i ROOT/exports/**/*.cs? --preview", app.ExitOK, `"files": 1`},
 		{"build -i ROOT/exports/*.tsv --preview", app.ExitPrecondition, "no file matches"},
 		{"verify ROOT/loads/users", app.ExitOK, fmt.Sprint(rows + 1)},
 		{"build -i ROOT/typo/users.csv --table users -p 4 --to ROOT/loads/none", app.ExitPrecondition, "/typo"},

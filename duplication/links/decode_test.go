@@ -52,6 +52,7 @@ func TestErrorsGiveLineAndKey(t *testing.T) {
 		"hash_key_prefixes: eu-":     "links[0].hash_key_prefixes: want a list",
 		"hash_key_prefixes: [a, {}]": "links[0].hash_key_prefixes[1]: want a single value",
 		"topic: {a: b}":              "links[0].topic: want a single value, found keys and values",
+		" topic: a":                  "topic: the key is indented further",
 		`topic: "open`:               "topic: ",
 	} {
 		_, err := parse(t, blockLink+"    "+line+"\n")

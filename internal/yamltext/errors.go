@@ -35,6 +35,15 @@ func SyntaxError(err error) error {
 		return err
 	}
 	t := at.GetToken()
+	if lines := strings.Split(strings.TrimSpace(t.Origin), "\n"); isKey(t) && len(lines) > 1 {
+		// The parser took a key that is indented too far for the rest of the value before it.
+		last := lines[len(lines)-1]
+		key := strings.TrimSpace(last)
+		return &Error{
+			Line: t.Position.Line + len(lines) - 1, Column: strings.Index(last, key) + 1, Key: key,
+			Problem: "the key is indented further than the one before it: align the two",
+		}
+	}
 	if isKey(t) && strings.Contains(at.GetMessage(), strconv.Quote(t.Value)) {
 		return errorAt(t, "", at.GetMessage())
 	}

@@ -178,9 +178,13 @@ func TestMetricsAlertsAndTestsExist(t *testing.T) {
 	for _, text := range files(t, `_test\.go$`) {
 		tests = append(tests, captures(`(?m)^func (Test\w+)`, text)...)
 	}
+	var classes []string
+	for _, text := range files(t, `/Pegasus\w+\.java$`) {
+		classes = append(classes, captures(`class (Pegasus\w+)`, text)...)
+	}
 	for mention, known := range map[string][]string{
 		"`(pegasus_\\w+)[`{]":  captures(`(pegasus_\w+)`, read(t, "docs/reference/metrics.md")),
-		"`(Pegasus[A-Z]\\w+)`": captures(`alert: (\w+)`, read(t, "deploy/prometheus/rules.yaml")),
+		"`(Pegasus[A-Z]\\w+)`": append(captures(`alert: (\w+)`, read(t, "deploy/prometheus/rules.yaml")), classes...),
 		"`(Test[A-Z]\\w+)`":    tests,
 	} {
 		for page, text := range pages(t) {

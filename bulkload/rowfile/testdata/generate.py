@@ -14,6 +14,8 @@ from pathlib import Path
 
 import duckdb
 import pandas as pd
+import pyarrow as pa
+import pyarrow.dataset
 from pyspark.sql import SparkSession
 
 # Values that CSV writers quote or escape in different ways. fixtures_test.go has the same list.
@@ -49,6 +51,12 @@ def write_pandas() -> None:
 
     parts = pd.DataFrame({"hash_key": "a", "sort_key": ["1", "a b/c", None], "value": ["x", "y", "z"]})
     parts.to_parquet("parts", partition_cols=["sort_key"], basename_template="part-{i}.parquet")
+
+    # Unlike pandas, pyarrow writes folders without the column's name.
+    table = pa.Table.from_pandas(parts.head(1))
+    pyarrow.dataset.write_dataset(table, "unnamed-parts", format="parquet", partitioning=["sort_key"])
+    months = pd.period_range("2026-01", periods=1, freq="M")
+    pd.DataFrame({"hash_key": "a", "sort_key": months, "value": "x"}).to_parquet("period.parquet")
 
 
 def write_duckdb() -> None:

@@ -185,7 +185,9 @@ func (f *buildFlags) check() error {
 	}
 	f.build.Duplicates = build.Duplicates(rule)
 	var memory config.Size
-	if err := memory.UnmarshalText([]byte(f.memory)); err != nil || memory < 16<<20 || memory > 1<<40 {
+	if err := memory.UnmarshalText([]byte(f.memory)); err != nil {
+		return app.Usagef("--memory: %w", err)
+	} else if memory < 16<<20 || memory > 1<<40 {
 		return app.Usagef("--memory %s: want 16MiB to 1TiB", f.memory)
 	}
 	f.build.MemoryBytes = int(memory)

@@ -23,7 +23,10 @@ func (f *inputFiles) addRemote(ctx context.Context, input string) error {
 	host, location, _ := strings.Cut(rest, "/")
 	server := scheme + "://" + host + "/"
 	before := len(f.names)
-	err := f.addRemotePath(ctx, server, location)
+	err := fs.ErrNotExist
+	if !strings.Contains(location, "?") { // which no storage URL can have
+		err = f.addRemotePath(ctx, server, location)
+	}
 	if errors.Is(err, fs.ErrNotExist) && isPattern(location) {
 		var folder string
 		var wanted pattern
@@ -47,6 +50,9 @@ func (f *inputFiles) addRemotePath(ctx context.Context, server, location string)
 		return err
 	}
 	files, err := f.store(ctx, server+parent)
+	if errors.Is(err, errors.ErrUnsupported) { // the parent spans the mounts of a ViewFs, which its child may not
+		return f.addRemoteFolder(ctx, server+location+"/", nil)
+	}
 	if err != nil {
 		return err
 	}
