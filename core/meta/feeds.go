@@ -3,7 +3,6 @@ package meta
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -134,8 +133,8 @@ func (e *linkEdit) putFeed(q *admin.FeedPart) outcome {
 		s.Generation = uint32(e.number())
 		e.note("feed", q.Name, "add", what)
 	case owner.ID != t.ID || old.Name != s.Name || old.Carries != s.Carries:
-		return failed(wire.ErrInvalidState, "feed %q publishes table %s with %s, and that cannot change while consumers read it: "+
-			"add a feed with another name and topic, or run pegasus link rm %[1]s first", q.Name, owner.Name, old.Carries)
+		return failed(wire.ErrInvalidState, "feed %q: (table: %s, %s) cannot change to (table: %s, %s) while consumers read it: "+
+			"add a feed with another name and topic, or run pegasus link rm %[1]s first", q.Name, owner.Name, old.Carries, t.Name, s.Carries)
 	default:
 		s.Generation, s.Paused, s.Feed.Snapshot, s.Feed.PausedUnix = old.Generation, old.Paused, old.Feed.Snapshot, old.Feed.PausedUnix
 		before, _ := json.Marshal(old) // plain fields, and JSON that was decoded
@@ -186,19 +185,19 @@ func (tx *tx) pauseFeed(name, by string) outcome {
 	}
 	s.Paused, s.Feed = by, &feed
 	tx.putTable(withStream(t, s))
-	tx.l.log.Info(fmt.Sprintf("feeds: %s feed", action), "name", name, "by", by)
+	tx.l.log.Info("feeds: "+action+" feed", "name", name, "by", by)
 	return done
 }
 
-// resyncFeed restarts a feed in a new generation, with a snapshot.
+// resyncFeed restarts a feed in a new generation, with a snapshot. That also ends a pause.
 func (tx *tx) resyncFeed(name, by string) outcome {
 	t, s, out := tx.state().feedNamed(name)
 	if !out.ok() {
 		return out
 	}
 	feed := *s.Feed
-	feed.Snapshot = true
-	s.Generation, s.Feed = tx.nextGeneration(), &feed
+	feed.Snapshot, feed.PausedUnix = true, 0
+	s.Generation, s.Paused, s.Feed = tx.nextGeneration(), "", &feed
 	tx.putTable(withStream(t, s))
 	tx.l.log.Info("feeds: resync feed", "name", name, "generation", s.Generation, "by", by)
 	return done

@@ -33,6 +33,10 @@ func TestFeedKeepsItsGenerationUntilAResync(t *testing.T) {
 		t.Fatalf("after a change of settings, and a link that came and went: %+v", s)
 	}
 	c.ok("POST", "/api/v1/feeds/f/resume", "")
+	if s := c.table("u").Streams[0]; s.Paused != "" {
+		t.Errorf("after a resume: %+v", s)
+	}
+	c.ok("POST", "/api/v1/feeds/f/pause", `{}`)
 	c.ok("POST", "/api/v1/feeds/f/resync", `{}`)
 	if s := c.table("u").Streams[0]; s.Generation <= first.Streams[0].Generation || !s.Feed.Snapshot || s.Paused != "" {
 		t.Errorf("after a resync: %+v", s)
@@ -50,6 +54,7 @@ func TestWhatAFeedRefuses(t *testing.T) {
 	c := newLinkCluster(t)
 	c.ok("PUT", "/api/v1/links", feedSet("f", "v", ""))
 	c.ok("PUT", "/api/v1/links", set(rome, outbound("k", "rome", "")))
+	c.refused("GET", "/api/v1/links/f", "", 404, "it is a change feed")
 	c.refused("PUT", "/api/v1/links", feedSet("k", "v", ""), 409, "a link has this name")
 	c.refused("PUT", "/api/v1/links", set(rome, outbound("f", "rome", "")), 409, "a feed has this name")
 	c.refused("PUT", "/api/v1/links", feedSet("f", "u", ""), 409, "cannot change")

@@ -490,6 +490,9 @@ func (s *state) linkNamed(name string) (*link, outcome) {
 	if k := s.links[name]; k != nil {
 		return k, done
 	}
+	if _, _, feed := s.feedNamed(name); feed.ok() {
+		return nil, failed(wire.ErrObjectNotFound, "there is no link %q: it is a change feed, and this needs a link between clusters", name)
+	}
 	return nil, failed(wire.ErrObjectNotFound, "there is no link %q", name)
 }
 

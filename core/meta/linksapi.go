@@ -193,9 +193,9 @@ func linkRank(state string) int {
 		return 0
 	case metaapi.LinkPaused:
 		return 1
-	case admin.LinkUnreported:
+	case admin.LinkUnreported, metaapi.LinkWaiting, metaapi.FeedBackfilling: // no fault of their own
 		return 2
-	case metaapi.LinkDiverged: // the one state that never passes by itself
+	case metaapi.LinkDiverged, metaapi.FeedStopped: // they never pass by themselves
 		return 4
 	}
 	return 3

@@ -71,14 +71,14 @@ type backfiller struct {
 }
 
 // feedBlocked returns the state of a change feed that must not publish, and the reason.
-func (p *Publisher) feedBlocked() (state, why string) {
+func (p *Publisher) feedBlocked(paused bool) (state, why string) {
 	switch f := p.opts.Feed; {
 	case f == nil:
 	case p.feed == nil:
 		return StateFailing, "the partition started this stream under a release without change feeds: resync the feed"
 	case p.gap != nil:
 		return StateStopped, fmt.Sprintf("changes after log entry %d were lost before they were published: %s", p.gap.From.Index, p.gap.Reason)
-	case !p.feed.Begun && !p.active:
+	case !p.feed.Begun && !p.active && !paused:
 		if why := f.AwaitParent(); why != "" {
 			return StateWaiting, why
 		}

@@ -237,6 +237,10 @@ func TestFeedPublishesNothingBeforeItsParentOrAfterAGap(t *testing.T) {
 		}
 	}
 	expect(stream.StateWaiting, 0, 0)
+	p.Pause("a test")
+	expect(stream.StatePaused, 0, 0)
+	p.Pause("")
+	expect(stream.StateWaiting, 0, 0)
 	waits = ""
 	expect(stream.StateRunning, 1, 0)
 	sink.deliver(true, true)
@@ -246,4 +250,19 @@ func TestFeedPublishesNothingBeforeItsParentOrAfterAGap(t *testing.T) {
 	f.state.Gap = &stream.Gap{Reason: "a test"}
 	f.append(mutation.KindData, false, f.write(1, mutation.OpPut))
 	expect(stream.StateStopped, 0, 0)
+}
+
+func TestLagOfAFeedThatHasPublishedNothing(t *testing.T) {
+	f := &fedPartition{term: 1, rows: map[string]mutation.Mutation{}}
+	f.append(mutation.KindData, false, f.write(0, mutation.OpPut))
+	f.state = stream.State{Name: "kafka/t", Generation: 1, Progress: begin, ChangeFeed: stream.NewChangeFeed(true)}
+	f.state.Progress.Scanned = 1
+	p := publisher(f, &fakeSink{}, func(o *stream.PublisherOptions) {
+		o.Options, o.Feed = stream.Options{}, &stream.FeedOptions{AwaitParent: func() string { return "" }}
+	})
+	began := time.Unix(1_700_000_000, 0)
+	p.Step(began)
+	if p.Step(began.Add(time.Minute)); p.Status().Lag != time.Minute {
+		t.Errorf("lag %s after a minute without an answer of the sink", p.Status().Lag)
+	}
 }

@@ -276,13 +276,13 @@ func (p *Publisher) step(now time.Time) (state, why string, wait time.Duration) 
 	if why := p.follow(); why != "" {
 		return StateWaiting, why, idleWait
 	}
-	if state, why := p.feedBlocked(); state != "" {
-		p.end()
-		return state, why, idleWait
-	}
 	p.mu.Lock()
 	pause, maxBytes := p.pause, p.maxBytes
 	p.mu.Unlock()
+	if state, why := p.feedBlocked(pause != ""); state != "" {
+		p.end()
+		return state, why, idleWait
+	}
 	if pause != "" {
 		p.endPast()
 		p.caughtUp, p.pastSince = false, time.Time{}
@@ -488,6 +488,9 @@ func (p *Publisher) send(now time.Time) (more bool, err error) {
 		records = append(records, made...)
 		chunk.progress, chunk.hlc = p.cutter.Progress(), p.cutter.HLC()
 		chunk.progress.Backfill, chunk.first = p.backfill.cursor, cmp.Or(chunk.first, chunk.hlc)
+		if chunk.first == 0 && p.feed != nil { // a backfill before any entry: its lag counts from now
+			chunk.first = hlc.Of(now)
+		}
 		if chunk.bytes >= p.opts.ChunkBytes {
 			p.hand(now, records, chunk)
 			records, chunk = nil, &span{}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/segmentio/kafka-go"
@@ -38,6 +39,14 @@ func (f Finding) String() string { return f.What + ": " + f.Do }
 // maxMessageBytes is what a batch may have: room for the batch's own header and for what an incompressible batch grows by.
 func (t TopicSpec) maxMessageBytes() int {
 	return max(cmp.Or(t.BatchBytes, 1<<20), cmp.Or(t.MaxRecordBytes, 2<<20)) + 64<<10
+}
+
+// owner names what publishes to the topic, for messages.
+func (t TopicSpec) owner() string {
+	if t.Cleanup != "" {
+		return "feed"
+	}
+	return "link"
 }
 
 func (t TopicSpec) configs() map[string]string {
@@ -124,7 +133,7 @@ func (c *Client) createTopic(ctx context.Context, want TopicSpec, omitted ...str
 		err = response.Errors[c.topic]
 	}
 	if errors.Is(err, kafka.InvalidReplicationFactor) {
-		return fmt.Errorf("create topic %s at %s: %w: there are fewer than %d brokers; add brokers, or lower the link's replication_factor", c.topic, c.brokers, err, want.ReplicationFactor)
+		return fmt.Errorf("create topic %s at %s: %w: there are fewer than %d brokers; add brokers, or lower the %s's replication_factor", c.topic, c.brokers, err, want.ReplicationFactor, want.owner())
 	}
 	if err != nil {
 		return fmt.Errorf("create topic %s at %s: %w", c.topic, c.brokers, err)
@@ -140,7 +149,7 @@ func (c *Client) CheckNew(ctx context.Context, want TopicSpec) ([]Finding, error
 	}
 	if n := len(meta.Brokers); n < want.ReplicationFactor {
 		return []Finding{{true, fmt.Sprintf("it would be created with a replication factor of %d, but the number of brokers is %d", want.ReplicationFactor, n),
-			fmt.Sprintf("add brokers, or set the link's replication_factor to %d", n)}}, nil
+			fmt.Sprintf("add brokers, or set the %s's replication_factor to %d", want.owner(), n)}}, nil
 	}
 	return nil, nil
 }
@@ -216,7 +225,8 @@ func judge(have topicState, want TopicSpec) (found []Finding) {
 	feed := want.Cleanup != ""
 	switch {
 	case feed && have.partitions < want.Partitions:
-		refuse(fmt.Sprintf("set the feed's partitions to %d, or name a new topic", have.partitions),
+		refuse(fmt.Sprintf("add partitions if it is empty (kafka-topics.sh --alter --partitions %d); otherwise name a new topic, "+
+			"or set partitions as in the feed that wrote to it", want.Partitions),
 			"it has %d partitions, the feed writes to %d", have.partitions, want.Partitions)
 	case feed && have.partitions > want.Partitions:
 		warn("if an earlier feed wrote to them, name a new topic: the order of a key holds only within a partition",
@@ -225,7 +235,7 @@ func judge(have topicState, want TopicSpec) (found []Finding) {
 		refuse(fmt.Sprintf("add partitions (kafka-topics.sh --alter --partitions %d)", want.Partitions),
 			"it has %d partitions, the table has %d", have.partitions, want.Partitions)
 	}
-	if p := have.configs["cleanup.policy"]; feed && p != "" && p != want.Cleanup {
+	if p := have.configs["cleanup.policy"]; feed && p != "" && want.Cleanup == "compact" && !strings.Contains(p, "compact") {
 		warn(set("cleanup.policy", want.Cleanup)+", or change the feed's cleanup", "cleanup.policy is %s, the feed wants %s", p, want.Cleanup)
 	} else if !feed && p != "" && p != "delete" {
 		refuse(set("cleanup.policy", "delete"), "cleanup.policy is %s: compaction drops records, because none has a key", p)
@@ -240,14 +250,14 @@ func judge(have topicState, want TopicSpec) (found []Finding) {
 		refuse(set("max.message.bytes", wanted["max.message.bytes"]), "max.message.bytes is %d, records may need %d", n, want.maxMessageBytes())
 	}
 	if have.replicas < want.ReplicationFactor {
-		do := fmt.Sprintf("add replicas (kafka-reassign-partitions.sh), or set the link's replication_factor to %d", have.replicas)
-		warn(do, "replication factor is %d, the link wants %d", have.replicas, want.ReplicationFactor)
+		do := fmt.Sprintf("add replicas (kafka-reassign-partitions.sh), or set the %s's replication_factor to %d", want.owner(), have.replicas)
+		warn(do, "replication factor is %d, the %s wants %d", have.replicas, want.owner(), want.ReplicationFactor)
 	}
 	switch n, ok := number("min.insync.replicas"); {
 	case ok && n > int64(have.replicas):
 		refuse(set("min.insync.replicas", wanted["min.insync.replicas"]), "min.insync.replicas is %d with a replication factor of %d: no record would ever be acknowledged", n, have.replicas)
 	case ok && n < int64(want.MinInSync):
-		warn(set("min.insync.replicas", wanted["min.insync.replicas"]), "min.insync.replicas is %d, the link wants %d: acknowledged records have fewer replicas", n, want.MinInSync)
+		warn(set("min.insync.replicas", wanted["min.insync.replicas"]), "min.insync.replicas is %d, the %s wants %d: acknowledged records have fewer replicas", n, want.owner(), want.MinInSync)
 	case ok && n == int64(have.replicas) && n > 1:
 		warn("add a replica, or "+set("min.insync.replicas", strconv.FormatInt(n-1, 10)), "min.insync.replicas equals the replication factor, %d: the stream stalls while one broker is down", n)
 	}

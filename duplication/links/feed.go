@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -113,6 +114,9 @@ func (c *checker) feed(at string, x *Feed, names, clusters, kafkas map[string]st
 	c.known(at+".from", x.From, "cluster", clusters)
 	c.known(at+".kafka", x.Kafka, "kafka", kafkas)
 	x.Topic = cmp.Or(x.Topic, "pegasus.feed."+x.Name)
+	if strings.HasPrefix(x.Topic, "__") {
+		c.add(at+".topic", "%q begins like Kafka's internal topics: name another", x.Topic)
+	}
 	x.Snapshot, x.Encoding, x.Cleanup = cmp.Or(x.Snapshot, SnapshotInitial), cmp.Or(x.Encoding, EncodingBase64), cmp.Or(x.Cleanup, CleanupDelete)
 	c.oneOf(at+".snapshot", string(x.Snapshot), string(SnapshotInitial), string(SnapshotNever))
 	c.oneOf(at+".encoding", string(x.Encoding), string(EncodingBase64), string(EncodingText))

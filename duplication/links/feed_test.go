@@ -32,16 +32,17 @@ func TestFeedDefaults(t *testing.T) {
 func TestFeedErrors(t *testing.T) {
 	const link = "}\nlinks:\n  - {table: users, from: paris, to: rome, kafka: main, "
 	for rest, want := range map[string]string{
-		", snapshot: true}":     `feeds[0].snapshot: "true" is not one of initial, never`,
-		", encoding: utf8}":     `feeds[0].encoding: "utf8" is not one of base64, text`,
-		", resolved: 10ms}":     "feeds[0].resolved: 10ms, want 1s to",
-		", partitions: -1}":     "feeds[0].partitions: -1, want",
-		", topic: a/b}":         "feeds[0].topic: ",
-		", to: rome}":           `unknown field "to"`,
-		", min_in_sync: 4}":     "feeds[0].min_in_sync: 4, want 1 to 3",
-		"}\n  - {name: b}":      "feeds[1].table: is required",
-		link + "name: changes}": `"changes" is already the name of links[0]`,
-		link + "name: k, topic: pegasus.feed.changes}":                                     "is already the topic of link k",
+		", snapshot: true}":                            `feeds[0].snapshot: "true" is not one of initial, never`,
+		", encoding: utf8}":                            `feeds[0].encoding: "utf8" is not one of base64, text`,
+		", resolved: 10ms}":                            "feeds[0].resolved: 10ms, want 1s to",
+		", partitions: -1}":                            "feeds[0].partitions: -1, want",
+		", topic: a/b}":                                "feeds[0].topic: ",
+		", topic: __consumer_offsets}":                 "internal topics",
+		", to: rome}":                                  `unknown field "to"`,
+		", min_in_sync: 4}":                            "feeds[0].min_in_sync: 4, want 1 to 3",
+		"}\n  - {name: b}":                             "feeds[1].table: is required",
+		link + "name: changes}":                        `"changes" is already the name of links[0]`,
+		link + "name: k, topic: pegasus.feed.changes}": "is already the topic of link k",
 		"}\n  - {name: b, table: t, from: oslo2, kafka: main}":                             `there is no cluster "oslo2"`,
 		"}\n  - {name: b, table: t, from: rome, kafka: main, topic: pegasus.feed.changes}": "is already the topic of feed changes",
 	} {

@@ -2,6 +2,7 @@ package feeds
 
 import (
 	"errors"
+	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -35,7 +36,10 @@ func TestFeedStopsAtAGapUntilItIsResynced(t *testing.T) {
 	file := c.file(settings + "encoding: text")
 	c.expect(0, "without its existing rows", "link", "apply", "-f", file)
 	c.expect(0, "nothing to change", "link", "diff", "-f", file)
-	c.expect(3, "cannot change while consumers read it", "link", "plan", "-f", c.file(settings+"encoding: base64"))
+	c.expect(3, "encoding: base64) while consumers read it", "link", "plan", "-f", c.file(settings+"encoding: base64"))
+	moved := *c
+	moved.broker = "127.0.0.1:1" // link diff does not connect to it
+	c.expect(10, "config.kafka.brokers", "link", "diff", "-f", moved.file(settings+"encoding: text, linger: 20ms"))
 	c.expect(3, "does not divide", "link", "plan", "-f", c.file("partitions: 3"))
 	c.expect(3, "has the change feed changes", "table", "drop", "users", "--yes")
 	c.expect(3, "is a change feed", "link", "verify", "changes")
@@ -64,7 +68,14 @@ func TestFeedStopsAtAGapUntilItIsResynced(t *testing.T) {
 	rig.Must(t, err)
 	report(t, "the stopped generation", differences(consume(messages, stopped.Generation).rows, first.rows))
 
+	dir := t.TempDir()
+	c.Pegasus("backup", "create", "--cluster", "--to", "file://"+dir+"/backups", "--wait")
 	c.Pegasus("link", "rm", "changes", "--yes")
 	c.expect(0, "get no delete for the rows deleted since", "link", "plan", "-f", file)
 	c.Pegasus("table", "drop", "users", "--yes")
+	c.Pegasus("restore", "cluster", "--from", "file://"+dir+"/backups", "--links", dir+"/links.yaml", "--wait")
+	if text, err := os.ReadFile(dir + "/links.yaml"); err != nil || !strings.Contains(string(text), "partitions: 2") {
+		t.Errorf("the restored links file: %s, %v", text, err)
+	}
+	c.expect(0, "without its existing rows", "link", "plan", "-f", dir+"/links.yaml")
 }

@@ -108,8 +108,6 @@ func feedDifferences(s *site, out *Plan, name string) []string {
 	if i < 0 || j < 0 {
 		return nil
 	}
-	if list := Differences(s.feeds[i].Spec, out.Set.Feeds[j].Spec); len(list) > 0 {
-		return list
-	}
-	return Differences(s.feeds[i].Stream, out.Set.Feeds[j].Stream)
+	before, after := s.feeds[i].FeedPart, out.Set.Feeds[j]
+	return withConnections(Differences(before.Spec, after.Spec), Differences(before.Stream, after.Stream))
 }

@@ -47,7 +47,12 @@ func FileOf(self admin.Info, known []admin.Link, remotes []admin.Remote, feeds .
 		if err != nil {
 			return nil, fmt.Errorf("feed %s: %w", feed.Name, err)
 		}
-		own.Name, f.Feeds = c.Cluster, append(f.Feeds, feed.Spec)
+		var spec map[string]any
+		if err := json.Unmarshal(feed.Spec, &spec); err != nil || spec == nil {
+			return nil, fmt.Errorf("feed %s: its settings %q are not an object", feed.Name, feed.Spec)
+		}
+		spec["partitions"] = c.Partitions // the default is the table's count, which a split has changed
+		own.Name, f.Feeds = c.Cluster, append(f.Feeds, spec)
 		f.addKafka(c.Kafka)
 	}
 	f.Clusters = append([]links.Cluster{own}, f.Clusters...)
@@ -59,7 +64,7 @@ type written struct {
 	Clusters []links.Cluster   `json:"clusters"`
 	Kafka    []links.Kafka     `json:"kafka"`
 	Links    []json.RawMessage `json:"links"`
-	Feeds    []json.RawMessage `json:"feeds,omitempty"`
+	Feeds    []map[string]any  `json:"feeds,omitempty"`
 }
 
 // brokers adds the Kafka clusters that a link goes through.

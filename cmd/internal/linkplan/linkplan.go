@@ -388,11 +388,23 @@ func (p *Planner) compare(ctx context.Context, out *Plan, s *site, known map[str
 
 // linkDifferences are those of the link as the file has it, or else those of what follows from the rest of the file.
 func linkDifferences(before, after admin.LinkPart) []string {
-	if list := Differences(before.Spec, after.Spec); len(list) > 0 {
-		return list
-	}
+	own := Differences(before.Spec, after.Spec)
 	before.Spec, after.Spec = nil, nil
-	return Differences(before, after)
+	return withConnections(own, Differences(before, after))
+}
+
+// withConnections returns the derived differences if an entry has none of its own. Otherwise most
+// of them repeat those, and it adds only the changes to the Kafka connection.
+func withConnections(own, derived []string) []string {
+	if len(own) == 0 {
+		return derived
+	}
+	for _, text := range derived {
+		if name, _, _ := strings.Cut(text, ": "); strings.Contains(name, "config.kafka.") {
+			own = append(own, text)
+		}
+	}
+	return own
 }
 
 // Apply carries out a plan that has no errors, and returns what was changed.

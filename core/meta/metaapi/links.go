@@ -100,6 +100,10 @@ const (
 	LinkCatchingUp = "catching-up"
 	// LinkDiverged is said of a target whose source has lost history. It waits for a Resolution.
 	LinkDiverged = "diverged"
+	// These are states of package stream.
+	LinkWaiting     = "waiting"
+	FeedBackfilling = "backfilling"
+	FeedStopped     = "stopped"
 )
 
 // LinkReport is what a node says about one partition of a stream, or of what a link brings.

@@ -453,8 +453,9 @@ Use this command when a link is stuck at an unreadable record, or when you do no
 A resync can DELETE rows at the target: those that the source has seen and no longer has. The nodes
 save them first, and pegasus link undelete restores them.
 
-For a change feed, this starts a new generation with a snapshot of all rows. Changes that were not
-published yet are dropped, so consumers must discard the rows that the snapshot does not repeat.`,
+For a change feed, this starts a new generation with a snapshot of all rows, and ends a pause. Changes
+that were not published yet are dropped, so consumers must discard the rows that the snapshot does
+not repeat.`,
 		Example: `  pegasus link seed users-to-rome --reason "another program wrote to the topic"`,
 		Args:    cobra.ExactArgs(1),
 	}

@@ -45,9 +45,13 @@ func (l statusList) Table() render.Table {
 			if k.Paused != "" && s.State == admin.LinkRunning { // the nodes have yet to hear of it
 				state = "pausing"
 			}
+			lag, retention := app.LagText(s, s == k.Out), app.RetentionText(s.Retention)
+			if stoppedText(k) != "" {
+				lag, retention = "-", "-"
+			}
 			t.Rows = append(t.Rows, []string{
-				k.Name, k.Table, way, state, app.LagText(s, s == k.Out), render.Bytes(s.Bytes), render.Count(int64(s.Records)), render.Count(int64(s.Conflicts)),
-				app.RetentionText(s.Retention),
+				k.Name, k.Table, way, state, lag, render.Bytes(s.Bytes), render.Count(int64(s.Records)), render.Count(int64(s.Conflicts)),
+				retention,
 			})
 			for _, text := range linkRemarks(k, s) {
 				notes = append(notes, k.Name+" "+way+": "+text)
