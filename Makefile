@@ -185,7 +185,10 @@ soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERI
 	PEGASUS_MOMENTS=100 go test -count=1 -timeout 30m -v -run '^TestAnyMomentComesBack$$' ./test/sites
 	PEGASUS_BACKUP_SCHEDULES=1000 go test -count=1 -timeout 30m -v -run '^TestSchedules$$' ./backup/store
 	go test -count=1 -timeout 30m -v -run '^TestMergesThatDie$$' ./backup/archive -merge.seeds 500
-	go test -count=1 -v ./spark -spark.version 3.5.9
+	go test -count=1 -timeout 60m -v ./spark -spark.version 3.5.9 -spark.scala 2.12
+	go test -count=1 -timeout 60m -v ./spark -spark.version 3.5.9
+	go test -count=1 -timeout 60m -v ./spark -spark.version 4.0.2
+	go test -count=1 -timeout 60m -v ./spark -run TestConnector/cluster -spark.version 4.2.0
 	go test -count=1 -timeout 120m -v -run '^TestSparkRebuilds' ./test/feeds -feed.rounds 20
 	PEGASUS_VERIFY_ROWS=$(VERIFYROWS) go test -count=1 -timeout 120m -v -run 'TestVerifyFindsWhatIsPlanted/.4_8.' ./test/sites
 	PEGASUS_KAFKA_ROUNDS=$(KAFKAROUNDS) go test -race -count=1 -timeout 120m -v -run '^TestRealKafka' ./duplication/kafka
