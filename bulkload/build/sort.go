@@ -100,7 +100,7 @@ func (c *chunk) sort(partitions int32) {
 	}
 	from := 0
 	for _, end := range next[:partitions] {
-		slices.SortFunc(sorted[from:end], c.compare)
+		c.sortRefs(sorted[from:end], c.refs[from:end])
 		from = end
 	}
 	c.refs, c.spare = sorted, c.refs

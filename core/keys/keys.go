@@ -13,7 +13,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc64"
 	"strconv"
 	"strings"
 	"time"
@@ -120,13 +119,6 @@ func HashKeyBounds(hashKey []byte) (lower, upper []byte) {
 	lower = Encode(hashKey, nil)
 	return lower, Next(lower)
 }
-
-// The checksum is the catalogue's CRC-64/NVME: reflected, polynomial 0xad93d23594c93659, all ones at start and end. The
-// standard library's crc64 does both inversions by itself.
-var crcTable = crc64.MakeTable(0x9a6c9329ac4bc9b5)
-
-// Hash is the hash by which rows are spread over partitions.
-func Hash(data []byte) uint64 { return crc64.Checksum(data, crcTable) }
 
 // RouteKey is the part of a key that decides its partition: the hash key, or the sort key where that is empty.
 func RouteKey(hashKey, sortKey []byte) []byte {
