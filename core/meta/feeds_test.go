@@ -67,3 +67,12 @@ func TestWhatAFeedRefuses(t *testing.T) {
 	c.ok("DELETE", "/api/v1/links/k", "")
 	c.refused("PUT", "/api/v1/tables/u/swap", `{"by":"v"}`, 409, "pegasus link rm f")
 }
+
+// An older node would drop a feed's state from the records that it applies.
+func TestFeedNeedsClusterVersion2(t *testing.T) {
+	old, _ := oldCluster(t)
+	c := linkCluster{old}
+	c.ok("POST", "/api/v1/tables", `{"name":"u","partitions":2,"replicas":1}`)
+	c.step(5 * time.Second)
+	c.refused("PUT", "/api/v1/links", feedSet("f", "u", ""), 409, "pegasus cluster upgrade finalize")
+}
