@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -136,7 +137,9 @@ func (e *linkEdit) putFeed(q *admin.FeedPart) outcome {
 		return failed(wire.ErrInvalidState, "feed %q: (table: %s, %s) cannot change to (table: %s, %s) while consumers read it: "+
 			"add a feed with another name and topic, or run pegasus link rm %[1]s first", q.Name, owner.Name, old.Carries, t.Name, s.Carries)
 	default:
-		s.Generation, s.Paused, s.Feed.Snapshot, s.Feed.PausedUnix = old.Generation, old.Paused, old.Feed.Snapshot, old.Feed.PausedUnix
+		kept := *old.Feed
+		kept.Spec = q.Spec
+		s.Generation, s.Paused, s.Feed = old.Generation, old.Paused, &kept
 		before, _ := json.Marshal(old) // plain fields, and JSON that was decoded
 		after, _ := json.Marshal(s)
 		if bytes.Equal(before, after) {
@@ -196,11 +199,38 @@ func (tx *tx) resyncFeed(name, by string) outcome {
 		return out
 	}
 	feed := *s.Feed
-	feed.Snapshot, feed.PausedUnix = true, 0
+	feed.Snapshot, feed.PausedUnix, feed.Recovered = true, 0, nil
 	s.Generation, s.Paused, s.Feed = tx.nextGeneration(), "", &feed
 	tx.putTable(withStream(t, s))
 	tx.l.log.Info("feeds: resync feed", "name", name, "generation", s.Generation, "by", by)
 	return done
+}
+
+// stopFeeds marks partitions that are recovered by force in the feeds of their tables.
+func (tx *tx) stopFeeds(recovered []keys.PartitionID) {
+	for _, id := range tx.state().tableIDs() {
+		t := tx.state().tables[id]
+		next := t
+		for _, s := range feedsOf(t) {
+			feed := *s.Feed
+			for _, p := range recovered {
+				if p.Table == id && !slices.Contains(feed.Recovered, p.Index) {
+					feed.Recovered, s.Feed = append(slices.Clip(feed.Recovered), p.Index), &feed
+					next = withStream(next, s)
+				}
+			}
+		}
+		if next != t {
+			tx.putTable(next)
+		}
+	}
+}
+
+// staleFeedReport reports whether r is of an earlier generation of one of the table's feeds.
+func staleFeedReport(t *metaapi.Table, r *metaapi.LinkReport) bool {
+	return r.Generation != 0 && slices.ContainsFunc(t.Streams, func(s metaapi.Stream) bool {
+		return s.Name == r.Name && s.Generation != r.Generation
+	})
 }
 
 func (tx *tx) removeFeed(name string) outcome {

@@ -76,3 +76,22 @@ func TestFeedNeedsClusterVersion2(t *testing.T) {
 	c.step(5 * time.Second)
 	c.refused("PUT", "/api/v1/links", feedSet("f", "u", ""), 409, "pegasus cluster upgrade finalize")
 }
+
+func TestForcedRecoveryMarksFeeds(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", feedSet("f", "u", ""))
+	c.kill(c.nodes[2])
+	c.kill(c.nodes[3])
+	c.step(time.Minute)
+	if text := c.recoveries(true); !strings.Contains(text, "done: 200") {
+		t.Fatal(text)
+	}
+	c.ok("PUT", "/api/v1/links", feedSet("f", "u", `,"retain_bytes":7`))
+	if got := c.table("u").Streams[0].Feed.Recovered; fmt.Sprint(got) != "[0 1 2 3]" {
+		t.Errorf("recovered partitions %v", got)
+	}
+	c.ok("POST", "/api/v1/feeds/f/resync", `{}`)
+	if got := c.table("u").Streams[0].Feed.Recovered; got != nil {
+		t.Errorf("after a resync: %v", got)
+	}
+}

@@ -216,6 +216,9 @@ func (lm *linkMonitor) linkReports(t *metaapi.Table, side metaapi.LinkSide, name
 			if r.Side != side || r.Name != name || r.Partition.Table != t.ID || r.Partition.Index < 0 || r.Partition.Index >= lm.opts.MaxPartitions {
 				continue
 			}
+			if staleFeedReport(t, r) {
+				continue
+			}
 			here := keys.PartitionID{Table: t.ID, Index: r.Partition.Index % max(1, t.PartitionCount)}
 			p := lm.parts.last(here)
 			got, led := newLinkReport(r, id), p != nil && p.node == id

@@ -140,6 +140,7 @@ func apiRecover(r *http.Request) (func(*tx) (any, outcome), error) {
 		for _, id := range ids {
 			tx.recover(id)
 		}
+		tx.stopFeeds(ids)
 		return nil, done
 	}, nil
 }

@@ -45,6 +45,7 @@ type Sweeper interface {
 	Sweepable(now uint32) func(mutation.Value) bool
 	// ProposeSweep proposes the removal of rows, each conditional on its timetag. It takes rows over. done is called once and must not
 	// block.
+	// It may read the engine, so it must not be called inside a read.
 	ProposeSweep(rows []mutation.Mutation, done func(error))
 }
 

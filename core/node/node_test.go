@@ -11,6 +11,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"reflect"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -78,6 +79,9 @@ func (r *fakeReplica) Sweepable(now uint32) func(mutation.Value) bool {
 func (r *fakeReplica) ProposeSweep(rows []mutation.Mutation, done func(error)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if bytes.Contains(debug.Stack(), []byte(".TryRead(")) {
+		panic("ProposeSweep inside TryRead: a real replica can deadlock with its close")
+	}
 	r.swept = append(r.swept, rows)
 	done(r.outcome)
 }

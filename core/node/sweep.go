@@ -130,6 +130,7 @@ func (s *sweeper) chunk(g Group, p *pass) bool {
 	if before == 0 {
 		return false
 	}
+	var found []engine.SweepRow
 	err := g.TryRead(func(v replica.View) error {
 		forecast, sweepable := v.Engine().Forecast(), g.Sweepable(before)
 		if p.next == nil {
@@ -160,11 +161,12 @@ func (s *sweeper) chunk(g Group, p *pass) bool {
 		if p.from, p.next = p.next, next; next == nil {
 			s.finish(p)
 		}
-		if len(rows) > 0 {
-			p.done = s.propose(g, rows, before)
-		}
+		found = rows
 		return nil
 	})
+	if len(found) > 0 {
+		p.done = s.propose(g, found, before)
+	}
 	return err == nil
 }
 

@@ -104,20 +104,40 @@ func (g *Group) proposeCheckedSweep(muts []mutation.Mutation, done func(error)) 
 	})
 }
 
-// appendCheckedSweep needs the latches of all rows.
+// appendCheckedSweep needs the latches of all rows, so writes wait for it: it reads with one iterator.
 func (p *proposer) appendCheckedSweep(muts []mutation.Mutation, done func(error)) error {
 	p.mu.Lock()
 	epoch, err := p.epoch, p.evaluable()
+	// A row with a proposed change is left to a later sweep. The engine shows all others.
+	muts = slices.DeleteFunc(muts, func(m mutation.Mutation) bool {
+		_, proposed := p.overlay[string(m.Key)]
+		return proposed && m.Op == mutation.OpSweep
+	})
 	p.mu.Unlock()
+	if err == nil {
+		err = p.g.ReadApplied(func(v View) (err error) {
+			muts, err = effectiveRemovals(v.Engine(), muts)
+			return err
+		})
+	}
 	if err != nil {
 		return err
 	}
-	kept := muts[:0]
+	return p.appendRemovals(muts, done, epoch)
+}
+
+// effectiveRemovals drops the removals of rows that are gone or have another timetag.
+func effectiveRemovals(eng *engine.Engine, muts []mutation.Mutation) (kept []mutation.Mutation, err error) {
+	stored, err := readSwept(eng, muts)
+	if err != nil {
+		return nil, err
+	}
+	defer stored.close()
 	for _, m := range muts {
 		if m.Op == mutation.OpSweep {
-			v, found, err := p.stored(m.Key)
+			v, found, err := stored.get(m.Key)
 			if err != nil {
-				return err
+				return nil, err
 			}
 			if !found || v.Timetag != m.Timetag {
 				continue
@@ -125,5 +145,20 @@ func (p *proposer) appendCheckedSweep(muts []mutation.Mutation, done func(error)
 		}
 		kept = append(kept, m)
 	}
-	return p.appendRemovals(kept, done, epoch)
+	return kept, nil
+}
+
+// stopRecoveredFeeds stops the feeds that the descriptor marks as broken in this partition. A forced
+// recovery breaks only the streams that the survivor had applied durably, which may not include them.
+func (a *applier) stopRecoveredFeeds() {
+	for _, named := range a.meta.table.Streams {
+		i, ok := a.meta.streams.find(named.Name)
+		if !ok || named.Feed == nil || !slices.Contains(named.Feed.Recovered, a.g.id.Partition.Index) {
+			continue
+		}
+		if s := &a.edit().streams[i]; s.Generation == named.Generation && s.Gap == nil {
+			*s = afterGap(s, recoveredByForce, a.epoch(), a.index)
+			a.batch.PutOwn(ownStream+s.Name, encodeStream(*s))
+		}
+	}
 }

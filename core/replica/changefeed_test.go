@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/pegasuskv/pegasus/core/engine"
@@ -165,5 +166,26 @@ func TestFeedProgressOfAnEarlierTermIsVoid(t *testing.T) {
 	g.ConfirmFeed(term, "feed/a", 1, sent)
 	if got := g.FeedProgress(term, before); got != sent {
 		t.Errorf("a new publisher starts at %+v, want %+v", got, sent)
+	}
+}
+
+// The survivor of a forced recovery may learn of a feed only afterwards.
+func TestDescriptorStopsARecoveredFeed(t *testing.T) {
+	c := newCluster(t, 1)
+	c.create(1)
+	g := c.leader()
+	for _, step := range []struct {
+		from, to string
+		stopped  bool
+	}{
+		{`"name":"a"`, `"name":"a","recovered":[1]`, false},
+		{`"name":"a"`, `"name":"a","recovered":[1,0]`, true},
+		{`"generation":1`, `"generation":2`, false},
+		{`"generation":1,"feed":{`, `"generation":3,"feed":{"recovered":[0],`, true},
+	} {
+		setTable(t, g, strings.Replace(tableWithFeed, step.from, step.to, 1))
+		if s := state(t, g, "feed/a"); s.Stopped() != step.stopped {
+			t.Errorf("with %s: %+v", step.to, s)
+		}
 	}
 }

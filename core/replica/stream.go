@@ -218,6 +218,7 @@ func (a *applier) setTable(raw []byte) error {
 			a.batch.DeleteOwn(ownStream + s.Name)
 		}
 	}
+	a.stopRecoveredFeeds()
 	return nil
 }
 
@@ -292,6 +293,8 @@ func follows(p, old stream.Progress) bool {
 	return p != old && p.Sent.Compare(old.Sent) >= 0 && p.Scanned >= old.Scanned && p.Backfill.Compare(old.Backfill) >= 0
 }
 
+const recoveredByForce = "the partition was recovered by force"
+
 // breakStreams has every stream go on in the epoch of c, behind a gap: what the other members had, and sinks may have, is lost.
 func breakStreams(e *engine.Engine, b *engine.Batch, c conf) error {
 	p, err := readMetadata(e)
@@ -299,7 +302,7 @@ func breakStreams(e *engine.Engine, b *engine.Batch, c conf) error {
 		return err
 	}
 	for _, s := range p.streams {
-		next := afterGap(&s, "the partition was recovered by force", epochOf(c), c.Index)
+		next := afterGap(&s, recoveredByForce, epochOf(c), c.Index)
 		b.PutOwn(ownStream+s.Name, encodeStream(next))
 	}
 	return nil

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -100,7 +101,10 @@ func (f *Feeds) release(t *sharedTopic) {
 const lookAgain = 3 * time.Second
 
 // prepare makes the topic or checks it.
-func (t *sharedTopic) prepare(ctx context.Context) error {
+func (t *sharedTopic) prepare(ctx context.Context) error { return t.ensure(ctx, true) }
+
+// ensure is prepare, but fails with ErrDeleted if the topic is missing and create is false.
+func (t *sharedTopic) ensure(ctx context.Context, create bool) error {
 	select {
 	case t.busy <- struct{}{}:
 	case <-ctx.Done():
@@ -110,9 +114,12 @@ func (t *sharedTopic) prepare(ctx context.Context) error {
 	if time.Since(t.at) < lookAgain {
 		return t.err
 	}
-	found, err := t.client.EnsureTopic(ctx, t.spec)
+	found, err := t.client.ensureTopic(ctx, t.spec, create)
 	if ctx.Err() != nil {
 		return ctx.Err()
+	}
+	if !create && errors.Is(err, ErrDeleted) { // not kept: the next caller may create it
+		return err
 	}
 	t.at, t.err = time.Now(), err
 	for _, w := range found {

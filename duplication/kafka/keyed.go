@@ -55,11 +55,13 @@ func (f *Feeds) OpenKeyed(c *links.FeedConfig, opts KeyedOptions) (stream.Sink, 
 		return nil, nil, err
 	}
 	prepare := func(ctx context.Context) error {
-		if _, err := t.client.reached(ctx); errors.Is(err, ErrDeleted) && !opts.MayCreate() {
+		create := opts.MayCreate()
+		err := t.ensure(ctx, create)
+		if errors.Is(err, ErrDeleted) && !create {
 			return fmt.Errorf("topic %s at %s was deleted with the feed's earlier records: run pegasus link resync %s",
 				c.Topic, t.client.brokers, c.Name)
 		}
-		return t.prepare(ctx)
+		return err
 	}
 	sink, err := t.client.Sink(opts.Partition, SinkOptions{
 		BatchBytes: int(c.BatchBytes), Compression: string(c.Compression), Partitions: int(c.Partitions), Prepare: prepare,

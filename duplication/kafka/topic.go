@@ -68,9 +68,13 @@ func (t TopicSpec) configs() map[string]string {
 // EnsureTopic makes the topic, or checks the one that is there. An error means that nothing could be told, or that the topic is refused: it
 // then joins what was refused. The findings are warnings.
 func (c *Client) EnsureTopic(ctx context.Context, want TopicSpec) ([]Finding, error) {
+	return c.ensureTopic(ctx, want, true)
+}
+
+func (c *Client) ensureTopic(ctx context.Context, want TopicSpec, create bool) ([]Finding, error) {
 	_, err := c.reached(ctx)
 	var omitted []string
-	if errors.Is(err, ErrDeleted) {
+	if create && errors.Is(err, ErrDeleted) {
 		if omitted, err = c.createUnderPolicy(ctx, want); err == nil && len(omitted) == 0 {
 			return nil, nil
 		}

@@ -60,7 +60,12 @@ func TestFeedStopsAtAGapUntilItIsResynced(t *testing.T) {
 	c.expect(10, "were lost before they were published", "link", "why", "changes")
 
 	c.Pegasus("link", "resync", "changes")
-	c.await("the new generation", func(s *admin.LinkSide) bool { return s.Generation > stopped.Generation })
+	c.await("the new generation", func(s *admin.LinkSide) bool {
+		if s.Generation == stopped.Generation || s.States[stream.StateStopped] > 0 {
+			t.Errorf("the status after a resync shows the generation before: %+v", s)
+		}
+		return true
+	})
 	r := c.drain()
 	report(t, "order", r.faults)
 	report(t, "after the resync", differences(r.rows, c.scan()))

@@ -39,6 +39,8 @@ type Feed struct {
 	Snapshot   bool            `json:"snapshot,omitempty"`
 	Spec       json.RawMessage `json:"spec,omitempty"` // the feed as it was applied
 	PausedUnix int64           `json:"paused_unix,omitempty"`
+	// Recovered lists the partitions that were recovered by force in this generation. They stop.
+	Recovered []int32 `json:"recovered,omitempty"`
 }
 
 // Inbound is what a table receives from one table of another cluster.
