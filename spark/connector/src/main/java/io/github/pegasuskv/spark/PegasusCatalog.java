@@ -32,12 +32,29 @@ import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 public final class PegasusCatalog implements TableCatalog, SupportsNamespaces {
     private final Map<String, List<String>> tablesByBackup = new HashMap<>(); // backups are immutable; guarded by this
     private String name;
-    private Map<String, String> defaults;
+    private CaseInsensitiveStringMap initial;
 
     @Override
     public void initialize(String catalog, CaseInsensitiveStringMap options) {
         name = catalog;
-        String prefix = "spark.sql.catalog." + catalog;
+        initial = options;
+        check(options);
+    }
+
+    /** The catalog's settings as they are now. Spark passes them only once, and would ignore a later SET. */
+    private Map<String, String> defaults() {
+        String prefix = "spark.sql.catalog." + name + ".";
+        Map<String, String> settings = new HashMap<>();
+        PegasusSource.toJava(SparkSession.active().conf().getAll()).forEach((key, value) -> {
+            if (key.startsWith(prefix)) {
+                settings.put(key.substring(prefix.length()), value);
+            }
+        });
+        return check(settings.isEmpty() ? initial : new CaseInsensitiveStringMap(settings));
+    }
+
+    private Map<String, String> check(CaseInsensitiveStringMap options) {
+        String prefix = "spark.sql.catalog." + name;
         if (!options.containsKey("path")) {
             throw new IllegalArgumentException(prefix + ".path is missing: set it to the backup folder");
         }
@@ -45,7 +62,7 @@ public final class PegasusCatalog implements TableCatalog, SupportsNamespaces {
             throw new IllegalArgumentException(prefix + ".table is not allowed: a query names its table");
         }
         try {
-            defaults = BackupTable.check(options);
+            return BackupTable.check(options);
         } catch (IllegalArgumentException e) {
             throw new IllegalArgumentException(prefix + ": " + e.getMessage(), e);
         }
@@ -97,7 +114,7 @@ public final class PegasusCatalog implements TableCatalog, SupportsNamespaces {
             throw new IllegalArgumentException("table " + table.name() + " of catalog " + name + " may be any of "
                 + names + ": use the exact letter case");
         }
-        Map<String, String> options = new HashMap<>(defaults);
+        Map<String, String> options = new HashMap<>(defaults());
         options.put("table", names.iterator().next());
         return options;
     }
@@ -105,7 +122,7 @@ public final class PegasusCatalog implements TableCatalog, SupportsNamespaces {
     /** The tables of all backups, since each may have only some. Stops at the newest one with the wanted table. */
     private synchronized Set<String> tableNames(String wanted) {
         try {
-            Backups backups = new Backups(defaults.get("path"), SparkSession.active().sessionState().newHadoopConf());
+            Backups backups = new Backups(defaults().get("path"), SparkSession.active().sessionState().newHadoopConf());
             List<String> ids = backups.ids();
             tablesByBackup.keySet().retainAll(new HashSet<>(ids));
             Set<String> names = new TreeSet<>();

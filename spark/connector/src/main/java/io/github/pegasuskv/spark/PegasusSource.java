@@ -65,7 +65,7 @@ public final class PegasusSource implements TableProvider, RelationProvider, Cre
     }
 
     /** Scala's own converters differ between 2.12 and 2.13, and one jar serves both. */
-    private static Map<String, String> toJava(scala.collection.immutable.Map<String, String> options) {
+    static Map<String, String> toJava(scala.collection.immutable.Map<String, String> options) {
         Map<String, String> map = new HashMap<>();
         for (scala.collection.Iterator<Tuple2<String, String>> all = options.iterator(); all.hasNext(); ) {
             Tuple2<String, String> option = all.next();

@@ -127,6 +127,8 @@ class CatalogTest {
         assertHonoursOptions("in_view");
         SPARK.sql("CREATE TEMPORARY VIEW filtered AS SELECT * FROM in_view WHERE partition = 1");
         assertRefused("SELECT * FROM filtered WITH ('hashKeyPrefix' = 'new')", "view filtered is a query");
+        SPARK.sql("CREATE TEMPORARY VIEW older AS SELECT * FROM in_view WITH ('backup' = '" + Stage.id(0) + "')");
+        assertEquals(FIRST.size(), SPARK.table("older").count());
         SPARK.range(3).createOrReplaceTempView("unrelated");
         assertEquals(3, SPARK.sql("SELECT * FROM unrelated WITH ('asOf' = 'x')").count());
     }
@@ -177,6 +179,8 @@ class CatalogTest {
         SPARK.conf().set("spark.sql.catalog.pinned.strings", "keys");
         assertEquals(30, SPARK.table("pinned.users").where("hash_key = 'new'").count());
         assertEquals(0, SPARK.read().option("asOf", Stage.cut(0)).table("pinned.users").where("hash_key = 'new'").count());
+        SPARK.conf().set("spark.sql.catalog.pinned.backup", Stage.id(0)); // after its first use
+        assertEquals(FIRST.size(), SPARK.table("pinned.users").count());
         catalog("misspelt", Stage.root(0));
         SPARK.conf().set("spark.sql.catalog.misspelt.keyFiles", "x");
         assertRefused("SHOW TABLES IN misspelt", "spark.sql.catalog.misspelt: unknown option keyfiles");

@@ -31,7 +31,8 @@ public final class Backups {
         root = new Path(url);
         files = root.getFileSystem(conf);
         if (!files.exists(new Path(root, "root.json"))) {
-            throw new FileNotFoundException(root + ": not a backup folder: it has no root.json");
+            throw new FileNotFoundException(root + ": not a backup folder: it has no root.json. Name the folder that "
+                + "pegasus backup create got as --to");
         }
     }
 

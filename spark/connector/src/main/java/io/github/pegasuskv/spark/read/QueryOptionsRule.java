@@ -79,7 +79,12 @@ public final class QueryOptionsRule extends Rule<LogicalPlan> {
             return resolved;
         }
         LogicalPlan loaded = spark.read().format("pegasus").options(options).load().queryExecution().analyzed();
-        return new SubqueryAlias(((SubqueryAlias) resolved).identifier(), loaded);
+        return withTable(resolved, loaded);
+    }
+
+    /** Replaces the table below aliases and views. The views stay: a view of this query must know that it uses them. */
+    private static LogicalPlan withTable(LogicalPlan plan, LogicalPlan table) {
+        return isBackup(plan) ? table : plan.mapChildren(child -> withTable(child, table));
     }
 
     /** Resolves a name as Spark would here, but neither uses nor fills the query's cache, which ignores options. */

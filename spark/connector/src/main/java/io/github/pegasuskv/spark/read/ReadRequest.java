@@ -47,7 +47,8 @@ final class ReadRequest {
         CaseInsensitiveStringMap options = new CaseInsensitiveStringMap(checked);
         path = options.get("path");
         if (path == null) {
-            throw new IllegalArgumentException("the folder of the backups is missing: load(\"hdfs://...\"), or option path");
+            throw new IllegalArgumentException("the folder of the backups is missing: load(\"hdfs://...\"), or option path, "
+                + "with exactly one folder");
         }
         keyFile = options.get("keyFile");
         table = options.get("table");
