@@ -71,7 +71,7 @@ spark: ## build the Spark connector: spark/connector/target/pegasus-spark.jar
 	mvn -q -B -ntp -f spark/pom.xml -pl connector package
 
 .PHONY: test
-test: tools check ## install missing tools, then run the checks and all tests
+test: tools check lint-python ## install missing tools, then run the checks and all tests
 	@# Torture and overload run alone: they bound outages and latency, which other packages would upset.
 	@# Clusters and packages wait much: there is one more than processors.
 	@# Simulations run without the race detector: they do one thing at a time, and ten times as much of
@@ -103,6 +103,16 @@ lint: ## vet and staticcheck
 	go vet ./...
 	go vet -C deploy/compare .
 	go tool staticcheck ./...
+
+# The folders of fixtures beside the script are named like the packages that it imports.
+PYTHON_SOURCE := bulkload/rowfile/testdata/generate.py
+PYTHON_TOOLS  := .cache/python-lint
+
+.PHONY: lint-python
+lint-python: tools ## ruff and mypy, in a virtual environment
+	@[ -x $(PYTHON_TOOLS)/bin/mypy ] || { python3 -m venv $(PYTHON_TOOLS) && $(PYTHON_TOOLS)/bin/pip -q install ruff==0.17.8 mypy==2.5.0; }
+	$(PYTHON_TOOLS)/bin/ruff check --no-cache --line-length 120 $(PYTHON_SOURCE)
+	$(PYTHON_TOOLS)/bin/mypy --cache-dir /dev/null --no-namespace-packages --ignore-missing-imports --disallow-untyped-defs $(PYTHON_SOURCE)
 
 .PHONY: layers
 layers: ## check the import rules of docs/architecture.md
