@@ -85,14 +85,6 @@ func withoutFeeds(t *metaapi.Table) outcome {
 	return done
 }
 
-// withStream returns a copy of a table in which s is added, or replaces the stream of its name.
-func withStream(t *metaapi.Table, s metaapi.Stream) *metaapi.Table {
-	next := *t
-	next.Streams = append(slices.DeleteFunc(slices.Clone(t.Streams), func(o metaapi.Stream) bool { return o.Name == s.Name }), s)
-	sortStreams(next.Streams)
-	return &next
-}
-
 func (lm *linkMonitor) apiFeed(t *metaapi.Table, s *metaapi.Stream, detail bool) admin.Feed {
 	out := lm.linkSide(t, metaapi.SideOut, s.Name, t.PartitionCount, detail)
 	out.Generation, out.Paused, out.Retention = s.Generation, s.Paused, lm.retention(t, s, out)

@@ -84,6 +84,14 @@ func sortStreams(list []metaapi.Stream) {
 	slices.SortFunc(list, func(a, b metaapi.Stream) int { return strings.Compare(a.Name, b.Name) })
 }
 
+// withStream returns a copy of a table in which s is added, or replaces the stream of its name.
+func withStream(t *metaapi.Table, s metaapi.Stream) *metaapi.Table {
+	next := *t
+	next.Streams = append(slices.DeleteFunc(slices.Clone(t.Streams), func(o metaapi.Stream) bool { return o.Name == s.Name }), s)
+	sortStreams(next.Streams)
+	return &next
+}
+
 // putStream has a table publish a stream, or changes for how long its log is kept for it. The same again changes nothing.
 func (tx *tx) putStream(table string, q *admin.LinkStream) outcome {
 	compact(&q.Config)
@@ -97,26 +105,17 @@ func (tx *tx) putStream(table string, q *admin.LinkStream) outcome {
 		return failed(wire.ErrInvalidParameters, cutsBadly)
 	}
 	s := metaapi.Stream{Name: q.Name, Standing: true, RetainBytes: q.RetainBytes, RetainSeconds: q.RetainSeconds, CutEveryMS: q.CutEveryMS, Config: q.Config}
-	next := *old
-	next.Streams = slices.Clone(old.Streams)
-	i := slices.IndexFunc(next.Streams, func(o metaapi.Stream) bool { return o.Name == q.Name })
-	if i >= 0 && !next.Streams[i].Standing {
+	i := slices.IndexFunc(old.Streams, func(o metaapi.Stream) bool { return o.Name == q.Name })
+	if i >= 0 && !old.Streams[i].Standing {
 		return failed(wire.ErrInvalidState, "table %q publishes %s for a link or a feed", table, q.Name)
 	}
-	if i >= 0 && bytes.Equal(next.Streams[i].Config, q.Config) {
-		s.Generation, s.Paused = next.Streams[i].Generation, next.Streams[i].Paused
-		next.Streams[i] = s
-		tx.putTable(&next)
+	if i >= 0 && bytes.Equal(old.Streams[i].Config, q.Config) {
+		s.Generation, s.Paused = old.Streams[i].Generation, old.Streams[i].Paused
+		tx.putTable(withStream(old, s))
 		return done
 	}
 	s.Generation = tx.nextGeneration()
-	if i >= 0 {
-		next.Streams[i] = s
-	} else {
-		next.Streams = append(next.Streams, s)
-		sortStreams(next.Streams)
-	}
-	tx.putTable(&next)
+	tx.putTable(withStream(old, s))
 	tx.l.log.Info("stream added to a table", "table", table, "stream", q.Name, "generation", s.Generation)
 	return done
 }

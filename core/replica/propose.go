@@ -348,8 +348,9 @@ func (r *overlayReader) Get(key []byte) (mutation.Value, bool, error) {
 	return r.p.g.engineGet(key)
 }
 
-// ProposeSweep proposes the removal of expired rows and tombstones, each conditional on its timetag, as an entry of its own. It never enters the
-// overlay: a key that is written again meanwhile has another timetag. rows belongs to the group from here on; what Sweepable would not let go
+// ProposeSweep proposes the removal of expired rows and tombstones, each conditional on its timetag, as an entry of its own. Unless the table
+// has a change feed it never enters the overlay: a key that is written again meanwhile has another timetag.
+// rows belongs to the group from here on; what Sweepable would not let go
 // is left out. done is called exactly once and must not block. It may read the engine, so it must not be called inside a read.
 func (g *Group) ProposeSweep(rows []mutation.Mutation, done func(error)) {
 	if g.closed.Load() {

@@ -369,9 +369,7 @@ func (g *Group) LogBytesBehind(index uint64) uint64 { return g.log.BytesAfter(in
 // ConfirmStream records how far a sink has acknowledged a stream. The leader's next tick entry makes
 // that the stream's progress. Older positions and other generations are ignored.
 func (g *Group) ConfirmStream(name string, generation uint32, p stream.Progress) {
-	if p.Sent.Generation == generation && p.Scanned <= g.applied.Load() {
-		g.streams.confirm(name, confirmation{generation: generation, progress: p})
-	}
+	g.ConfirmFeed(anyTerm, name, generation, p)
 }
 
 // GiveUpStream reports that neither the log nor an archive has an entry that a stream must publish.

@@ -51,8 +51,10 @@ type tickTime struct {
 type confirmation struct {
 	generation uint32
 	progress   stream.Progress
-	term       uint64 // in which it is valid (stream.F6); 0 = any
+	term       uint64 // in which it is valid (stream.F6), or anyTerm
 }
+
+const anyTerm = 0
 
 // givenUp says that a leader could not get an entry that a stream has to publish.
 type givenUp struct {
@@ -82,7 +84,7 @@ func (t *streamTracker) confirm(name string, c confirmation) {
 // caller holds mu.
 func (t *streamTracker) pending(s *stream.State, term uint64) (stream.Progress, bool) {
 	c, ok := t.confirmed[s.Name]
-	return c.progress, ok && c.generation == s.Generation && (c.term == 0 || c.term == term) && follows(c.progress, s.Progress)
+	return c.progress, ok && c.generation == s.Generation && (c.term == anyTerm || c.term == term) && follows(c.progress, s.Progress)
 }
 
 func (t *streamTracker) giveUp(name string, u givenUp) {

@@ -7,7 +7,6 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
-	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
@@ -151,7 +150,7 @@ func (p *Publisher) takeBackfill() (records []Record, ok bool) {
 func (c *Cutter) rowsRecord(kind Kind, rows *Rows) []Record {
 	batch := mutation.Batch{TS: rows.HLC}
 	for _, m := range rows.Mutations {
-		if hashKey, _, err := keys.Split(m.Key); c.opts.Take == nil || err == nil && c.opts.Take(hashKey) {
+		if c.takes(&batch, &m) {
 			batch.Mutations = append(batch.Mutations, m)
 		}
 	}

@@ -83,7 +83,7 @@ func (c *Client) Sink(partition int, opts SinkOptions) (*Sink, error) {
 
 // Publish takes records, in order, and never blocks: the caller bounds what is under way. Done is called once, from another goroutine or
 // from this one: with nil once all of them are acknowledged by the replicas in sync. After an error nothing that was published later is
-// sent, until Reset. The records are not kept; Publish encodes them.
+// sent, until Reset. Publish encodes the records; only the sink of a change feed keeps them until they are sent.
 func (s *Sink) Publish(records []stream.Record, done func(error)) {
 	j := job{done: done}
 	for i := range records {

@@ -2,8 +2,9 @@ package link
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"slices"
+	"net/http"
 	"strings"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
@@ -13,12 +14,6 @@ import (
 )
 
 // Change feeds share the subcommands of links, and their namespace.
-
-// isFeed reports whether a name is that of a change feed.
-func isFeed(ctx context.Context, c app.Cluster, name string) (bool, error) {
-	list, err := c.Feeds(ctx)
-	return slices.ContainsFunc(list, func(f admin.Feed) bool { return f.Name == name }), err
-}
 
 // asLink presents a feed as a link that only publishes.
 func asLink(f admin.Feed) admin.Link {
@@ -30,14 +25,20 @@ func asLink(f admin.Feed) admin.Link {
 
 // findLink returns a link or a feed, with a report of each partition.
 func findLink(ctx context.Context, c app.Cluster, name string) (admin.Link, error) {
-	switch feed, err := isFeed(ctx, c, name); {
-	case err != nil:
-		return admin.Link{}, err
-	case !feed:
-		return c.Link(ctx, name)
+	k, err := c.Link(ctx, name)
+	if !notFound(err) {
+		return k, err
 	}
-	f, err := c.Feed(ctx, name)
-	return asLink(f), err
+	f, feedErr := c.Feed(ctx, name)
+	if notFound(feedErr) {
+		return k, err
+	}
+	return asLink(f), feedErr
+}
+
+func notFound(err error) bool {
+	refused, ok := errors.AsType[*admin.RefusedError](err)
+	return ok && refused.Status == http.StatusNotFound
 }
 
 // onlyLink returns a link, for the subcommands that do not apply to feeds.
