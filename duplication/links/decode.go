@@ -18,9 +18,9 @@ import (
 	"github.com/pegasuskv/pegasus/internal/yamltext"
 )
 
-// typedKeys are the integer and duration fields. The values of all others are read as written.
+// typedKeys are the integer, boolean and duration fields. The values of all others are read as written.
 var typedKeys = []string{
-	"id", "replication_factor", "min_in_sync", "partitions",
+	"id", "replication_factor", "min_in_sync", "partitions", "system_roots",
 	"cut_every", "fence_timeout", "linger", "retain_time", "verify_every", "resolved",
 }
 

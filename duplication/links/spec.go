@@ -47,17 +47,12 @@ type TLS struct {
 	CertFile   string `yaml:"cert_file" json:"cert_file,omitempty"` // with KeyFile: the certificate to show
 	KeyFile    string `yaml:"key_file" json:"key_file,omitempty"`
 	ServerName string `yaml:"server_name" json:"server_name,omitempty"` // expected in the certificate, "" = the host that is dialled
+	// SystemRoots trusts the operating system's CAs, besides those of CAFile. It is for Kafka only.
+	SystemRoots bool `yaml:"system_roots" json:"system_roots,omitempty"`
 }
 
 // On says whether TLS is wanted.
 func (t TLS) On() bool { return t != TLS{} }
-
-// SASL is how to log in. The zero value is no login.
-type SASL struct {
-	Mechanism Mechanism `yaml:"mechanism" json:"mechanism"`
-	User      string    `yaml:"user" json:"user"`
-	Password  Secret    `yaml:"password" json:"password"`
-}
 
 // Link duplicates one table from one cluster to another.
 type Link struct {
