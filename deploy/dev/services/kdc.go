@@ -1,6 +1,7 @@
 package services
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -69,15 +70,17 @@ func StartKDC(ctx context.Context, dir string, principals ...string) (_ *KDC, er
 	return k, nil
 }
 
-// ready: the keytab is written last.
+// ready waits for the banner. The keytab exists earlier, but is rewritten for each principal.
 func (k *KDC) ready() error {
 	if err := k.Daemon.failed(); err != nil {
 		return fatalError{err}
 	}
-	for _, file := range []string{k.Config, k.Keytab} {
-		if info, err := os.Stat(file); err != nil || info.Size() == 0 {
-			return fmt.Errorf("%s is not written yet: %w", file, err)
-		}
+	log, err := os.ReadFile(k.Daemon.Log)
+	if err != nil {
+		return err
+	}
+	if !bytes.Contains(log, []byte("Standalone MiniKdc Running")) {
+		return fmt.Errorf("%s is not complete yet", k.Keytab)
 	}
 	c, err := net.DialTimeout("tcp", k.address, time.Second)
 	if err != nil {
