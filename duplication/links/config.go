@@ -64,6 +64,9 @@ type InboundConfig struct {
 	VerifyEveryMS int64 `json:"verify_every_ms,omitempty"`
 }
 
+// ConsumerGroup is where a link's target cluster commits its offsets.
+func ConsumerGroup(cluster, link string) string { return "pegasus." + cluster + "." + link }
+
 // Prefixes are HashKeyPrefixes.
 func (c *InboundConfig) Prefixes() (list [][]byte) {
 	for _, p := range c.HashKeyPrefixes {

@@ -82,6 +82,9 @@ func (f *File) FeedConfig(x *Feed, partitions int32) *FeedConfig {
 	}
 }
 
+// TransactionalPrefix, followed by a table partition's number, is that partition's transactional id.
+func (c *FeedConfig) TransactionalPrefix() string { return c.Topic + "." + c.Cluster + "." }
+
 // Carries describes the settings that decide what a feed's consumers get, and so cannot change.
 func (c *FeedConfig) Carries() string {
 	text := fmt.Sprintf("kafka: %s, topic: %s, partitions: %d, encoding: %s", c.Kafka.Name, c.Topic, c.Partitions, c.Encoding)

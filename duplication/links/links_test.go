@@ -191,6 +191,9 @@ func TestSecrets(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add([]byte(clusters + kafka + "links:\n  - {name: users, table: users, from: paris, to: rome, kafka: main, direction: both}\n"))
 	f.Add([]byte("links:\n- name: &a b\n  table: *a\n"))
+	for _, entry := range newEntries {
+		f.Add(kafkaFile(entry))
+	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		file, err := links.Parse("f", data)
 		var e *links.Error

@@ -115,7 +115,7 @@ func (c *checker) add(field, format string, args ...any) {
 
 // find is where a field stands, or the nearest thing around it that is there.
 func (c *checker) find(field string) *token.Token {
-	for field != "" {
+	for field != "" && c.doc != nil {
 		if path, err := yaml.PathString("$." + field); err == nil {
 			if node, err := path.FilterFile(c.doc); err == nil && node != nil {
 				return node.GetToken()
@@ -193,15 +193,20 @@ func (c *checker) cluster(at string, x *Cluster, names, ids map[string]string) {
 	}
 	c.addresses(at+".meta", x.Meta)
 	c.tls(at+".tls", &x.TLS)
+	if x.TLS.SystemRoots {
+		c.add(at+".tls.system_roots", "is only for Kafka: set ca_file to the CA that signs this cluster's nodes")
+	} else if x.TLS.On() && x.TLS.CAFile == "" {
+		c.add(at+".tls", "ca_file is required: the CA that signed the other side's certificate")
+	}
 	c.secret(at+".token", x.Token)
+	if x.Secured && (!x.TLS.On() || !x.Token.Set() && x.TLS.CertFile == "") {
+		c.add(at+".secured", "needs tls.ca_file, and a token or tls.cert_file whose owner has the role link-peer at that cluster")
+	}
 }
 
 func (c *checker) tls(at string, x *TLS) {
 	if (x.CertFile == "") != (x.KeyFile == "") {
 		c.add(at, "set both cert_file and key_file, or neither")
-	}
-	if x.On() && x.CAFile == "" {
-		c.add(at, "ca_file is required: the CA that signed the other side's certificate")
 	}
 }
 
@@ -215,15 +220,10 @@ func (c *checker) kafka(at string, x *Kafka, names map[string]string) {
 	c.unique(at+".name", x.Name, names)
 	c.addresses(at+".brokers", x.Brokers)
 	c.tls(at+".tls", &x.TLS)
-	c.secret(at+".sasl.password", x.SASL.Password)
-	switch {
-	case x.SASL == SASL{}:
-	case !c.oneOf(at+".sasl.mechanism", string(x.SASL.Mechanism), "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"):
-	case x.SASL.User == "" || !x.SASL.Password.Set():
-		c.add(at+".sasl", "user and password are required; the password as {file: PATH} or {env: NAME}")
-	case x.SASL.Mechanism == "PLAIN" && !x.TLS.On():
-		c.add(at+".sasl", "PLAIN sends the password unencrypted: it needs tls")
+	if x.TLS.On() && x.TLS.CAFile == "" && !x.TLS.SystemRoots {
+		c.add(at+".tls", "ca_file is required: the CA that signed the brokers' certificates; or set system_roots: true")
 	}
+	c.sasl(at+".sasl", x)
 }
 
 // link fills in the defaults of a link and checks its own fields.

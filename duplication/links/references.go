@@ -1,6 +1,9 @@
 package links
 
-import "slices"
+import (
+	"os"
+	"slices"
+)
 
 // References lists what the settings make a node use when it connects, besides the brokers: local
 // files, environment variables and URLs. Each list is sorted, without duplicates, and spelled as in
@@ -18,6 +21,24 @@ func (k Kafka) References() (files, envs, urls []string) {
 		files, envs = append(files, secret.File), append(envs, secret.Env)
 	}
 	return distinct(files), distinct(envs), distinct([]string{s.TokenURL})
+}
+
+// Readable returns an error if this process cannot read a file or variable of References.
+func (k Kafka) Readable() error {
+	files, envs, _ := k.References()
+	for _, name := range envs {
+		if _, err := (Secret{Env: name}).Read(); err != nil {
+			return err
+		}
+	}
+	for _, path := range files {
+		f, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		_ = f.Close()
+	}
+	return nil
 }
 
 // distinct returns the non-empty names, sorted and once each; nil if there are none.

@@ -1,6 +1,11 @@
 package links
 
-import "cmp"
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"strings"
+)
 
 // The SASL mechanisms.
 const (
@@ -42,3 +47,27 @@ func (s SASL) Krb5Conf() string { return cmp.Or(s.Krb5ConfFile, "/etc/krb5.conf"
 
 // Service is the first component of the brokers' Kerberos principals.
 func (s SASL) Service() string { return cmp.Or(s.ServiceName, "kafka") }
+
+var extensionForm = regexp.MustCompile(`^([A-Za-z]+) *= *([!-~]+)$`)
+
+// ExtensionList returns Extensions as NAME=VALUE pairs that are valid in a SASL message.
+func (s SASL) ExtensionList() (pairs []string, err error) {
+	if s.Extensions == "" {
+		return nil, nil
+	}
+	for pair := range strings.SplitSeq(s.Extensions, ",") {
+		m := extensionForm.FindStringSubmatch(strings.TrimSpace(pair))
+		if m == nil || m[1] == "auth" {
+			return nil, fmt.Errorf("entry %d is not NAME=VALUE: a name has only letters and is not auth, "+
+				"a value has no spaces, and commas separate the entries", len(pairs)+1)
+		}
+		pairs = append(pairs, m[1]+"="+m[2])
+	}
+	return pairs, nil
+}
+
+// NeedsVersion2 reports whether k has settings that nodes of cluster version 1 do not know. Those
+// refuse the whole configuration, which stops the link.
+func (k Kafka) NeedsVersion2() bool {
+	return k.TLS.SystemRoots || k.SASL.Mechanism == GSSAPI || k.SASL.Mechanism == OAuthBearer
+}

@@ -29,6 +29,8 @@ type Cluster struct {
 	// TLS and Token are how other clusters show who they are on the direct path: for seeds, verification and switching.
 	TLS   TLS    `yaml:"tls" json:"tls,omitzero"`
 	Token Secret `yaml:"token" json:"token,omitzero"`
+	// Secured extends TLS and Token to its control plane, which a cluster that authorizes requests needs.
+	Secured bool `yaml:"secured,omitempty" json:"secured,omitempty"`
 }
 
 // Kafka is a Kafka cluster that streams go through.

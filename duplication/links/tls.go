@@ -48,13 +48,8 @@ func (t TLS) config(addr string) (*tls.Config, error) {
 	if t.ServerName != "" {
 		config.ServerName = t.ServerName
 	}
-	pem, err := os.ReadFile(t.CAFile)
-	if err != nil {
-		return nil, fmt.Errorf("read ca_file: %w", err)
-	}
-	config.RootCAs = x509.NewCertPool()
-	if !config.RootCAs.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("ca_file %s contains no PEM certificate", t.CAFile)
+	if config.RootCAs, err = t.Roots(); err != nil {
+		return nil, err
 	}
 	if t.CertFile != "" {
 		own, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile)
@@ -64,4 +59,25 @@ func (t TLS) config(addr string) (*tls.Config, error) {
 		config.Certificates = []tls.Certificate{own} // it is left out where the other side does not know its authority: the token may do
 	}
 	return config, nil
+}
+
+// Roots reads the CAs to trust.
+func (t TLS) Roots() (roots *x509.CertPool, err error) {
+	roots = x509.NewCertPool()
+	if t.SystemRoots {
+		if roots, err = x509.SystemCertPool(); err != nil {
+			return nil, fmt.Errorf("read the system's CAs: %w", err)
+		}
+		if t.CAFile == "" {
+			return roots, nil
+		}
+	}
+	pem, err := os.ReadFile(t.CAFile)
+	if err != nil {
+		return nil, fmt.Errorf("read ca_file: %w", err)
+	}
+	if !roots.AppendCertsFromPEM(pem) {
+		return nil, fmt.Errorf("ca_file %s contains no PEM certificate", t.CAFile)
+	}
+	return roots, nil
 }
