@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -29,6 +30,9 @@ type KafkaOptions struct {
 	Dir     string // a folder of its own, for data, settings and logs; made if missing
 	Brokers int    // 1 or 3, each broker and controller in one; 0 = 1. With 3, topics have 3 replicas and need 2 in sync unless they say otherwise.
 	Secure  bool   // also listen with TLS and SASL (PLAIN, SCRAM-SHA-256, SCRAM-SHA-512)
+	// Hardened adds an authorizer, and a listener with GSSAPI, OAUTHBEARER and sessions that expire.
+	// It needs Secure.
+	Hardened *HardenedKafka
 	// Properties are added to each broker's settings, and win over ours.
 	Properties map[string]string
 
@@ -41,6 +45,10 @@ type Kafka struct {
 	Addresses       []string // one per broker, without TLS and SASL
 	SecureAddresses []string // one per broker, with TLS and SASL; nil unless Secure was asked for
 	CAFile          string   // PEM of the authority behind SecureAddresses
+	// HardenedAddresses has one address per broker; nil unless Hardened was asked for.
+	HardenedAddresses []string
+
+	issuer *tokenIssuer
 }
 
 // clusterID is any 16 bytes in base64; the brokers of one cluster share it.
@@ -87,19 +95,28 @@ func newKafka(ctx context.Context, opts KafkaOptions, jvm []string) (*Kafka, err
 	if err := os.MkdirAll(opts.Dir, 0o755); err != nil {
 		return nil, err
 	}
-	ports, err := freePorts(3 * opts.Brokers)
+	ports, err := freePorts(4 * opts.Brokers)
 	if err != nil {
 		return nil, err
 	}
 	nodes := make([]kafkaNode, opts.Brokers)
 	for i := range nodes {
-		nodes[i] = kafkaNode{id: i + 1, plain: ports[3*i], controller: ports[3*i+1], secure: ports[3*i+2], dir: filepath.Join(opts.Dir, fmt.Sprintf("broker%d", i+1))}
+		nodes[i] = kafkaNode{
+			id: i + 1, plain: ports[4*i], controller: ports[4*i+1], secure: ports[4*i+2], hardened: ports[4*i+3],
+			dir: filepath.Join(opts.Dir, fmt.Sprintf("broker%d", i+1)),
+		}
 	}
 	k := &Kafka{}
 	if opts.Secure {
 		if k.CAFile, err = writeCertificates(opts.Dir); err != nil {
 			return nil, err
 		}
+	}
+	if opts.Hardened != nil {
+		if k.issuer, err = newTokenIssuer(opts.Dir); err != nil {
+			return nil, err
+		}
+		jvm = slices.Concat(jvm, opts.Hardened.jvmFlags(opts.Dir))
 	}
 	var formats sync.WaitGroup
 	errs := make([]error, len(nodes))
@@ -113,6 +130,9 @@ func newKafka(ctx context.Context, opts KafkaOptions, jvm []string) (*Kafka, err
 		if opts.Secure {
 			k.SecureAddresses = append(k.SecureAddresses, loopback(n.secure))
 		}
+		if opts.Hardened != nil {
+			k.HardenedAddresses = append(k.HardenedAddresses, loopback(n.hardened))
+		}
 	}
 	formats.Wait()
 	return k, errors.Join(errs...)
@@ -120,9 +140,9 @@ func newKafka(ctx context.Context, opts KafkaOptions, jvm []string) (*Kafka, err
 
 // kafkaNode is one broker and controller.
 type kafkaNode struct {
-	id                        int
-	plain, secure, controller int // ports
-	dir                       string
+	id                                  int
+	plain, secure, hardened, controller int // ports
+	dir                                 string
 }
 
 func (n kafkaNode) settingsFile() string { return n.dir + ".properties" }
@@ -161,6 +181,10 @@ func (n kafkaNode) settings(opts KafkaOptions, all []kafkaNode) map[string]strin
 		advertised += ",SASL_SSL://" + loopback(n.secure)
 		protocols += ",SASL_SSL:SASL_SSL"
 	}
+	if opts.Hardened != nil {
+		advertised += ",HARDENED://" + loopback(n.hardened)
+		protocols += ",HARDENED:SASL_SSL"
+	}
 	settings := map[string]string{
 		"process.roles":                                    "broker,controller",
 		"node.id":                                          fmt.Sprint(n.id),
@@ -195,6 +219,9 @@ func (n kafkaNode) settings(opts KafkaOptions, all []kafkaNode) map[string]strin
 		for name, value := range secureSettings(opts.Dir) {
 			settings[name] = value
 		}
+	}
+	if opts.Hardened != nil {
+		maps.Copy(settings, opts.Hardened.settings(opts.Dir))
 	}
 	for name, value := range opts.Properties {
 		settings[name] = value
