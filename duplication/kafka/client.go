@@ -9,9 +9,6 @@ import (
 
 	"github.com/segmentio/kafka-go"
 	"github.com/segmentio/kafka-go/protocol/metadata"
-	"github.com/segmentio/kafka-go/sasl"
-	"github.com/segmentio/kafka-go/sasl/plain"
-	"github.com/segmentio/kafka-go/sasl/scram"
 
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/links"
@@ -54,7 +51,7 @@ func Open(k links.Kafka, topic string) (*Client, error) {
 	if len(k.Brokers) == 0 {
 		return nil, fmt.Errorf("no brokers for Kafka %s: list them in the links file", k.Name)
 	}
-	login, err := mechanism(k.SASL)
+	login, err := mechanism(k)
 	if err != nil {
 		return nil, fmt.Errorf("log in to Kafka %s: %w", k.Name, err)
 	}
@@ -77,41 +74,6 @@ func (c *Client) Close() error {
 
 // Topic is the name of the topic.
 func (c *Client) Topic() string { return c.topic }
-
-// login reads the password at each login, so that a new one needs no restart.
-type login struct{ links.SASL }
-
-func mechanism(s links.SASL) (sasl.Mechanism, error) {
-	switch s.Mechanism {
-	case "":
-		return nil, nil
-	case "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512":
-		return login{s}, nil
-	}
-	return nil, fmt.Errorf("SASL mechanism %q is not supported: use PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512", s.Mechanism)
-}
-
-// Name implements sasl.Mechanism.
-func (l login) Name() string { return string(l.Mechanism) }
-
-// Start implements sasl.Mechanism.
-func (l login) Start(ctx context.Context) (sasl.StateMachine, []byte, error) {
-	password, err := l.Password.Read()
-	if err != nil {
-		return nil, nil, fmt.Errorf("password of Kafka user %s: %w", l.User, err)
-	}
-	var now sasl.Mechanism = plain.Mechanism{Username: l.User, Password: password}
-	switch l.Mechanism {
-	case "SCRAM-SHA-256":
-		now, err = scram.Mechanism(scram.SHA256, l.User, password)
-	case "SCRAM-SHA-512":
-		now, err = scram.Mechanism(scram.SHA512, l.User, password)
-	}
-	if err != nil {
-		return nil, nil, fmt.Errorf("log in to Kafka as %s: %w", l.User, err)
-	}
-	return now.Start(ctx)
-}
 
 // Errors that callers branch on.
 var (
@@ -146,7 +108,7 @@ func (c *Client) reached(ctx context.Context) ([]metadata.ResponsePartition, err
 		case errors.Is(err, kafka.UnknownTopicOrPartition):
 			return nil, fmt.Errorf("topic %s at %s: %w: create it, or apply the link again", c.topic, c.brokers, ErrDeleted)
 		case err != nil:
-			return nil, fmt.Errorf("topic %s at %s: %w", c.topic, c.brokers, err)
+			return nil, fmt.Errorf("topic %s at %s: %w", c.topic, c.brokers, c.explainHidden(err))
 		default:
 			return t.Partitions, nil
 		}

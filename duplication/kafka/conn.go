@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"sync/atomic"
 	"time"
@@ -15,9 +14,6 @@ import (
 	"github.com/segmentio/kafka-go/protocol"
 	"github.com/segmentio/kafka-go/protocol/apiversions"
 	"github.com/segmentio/kafka-go/protocol/fetch"
-	"github.com/segmentio/kafka-go/protocol/saslauthenticate"
-	"github.com/segmentio/kafka-go/protocol/saslhandshake"
-	"github.com/segmentio/kafka-go/sasl"
 )
 
 // errStalled reports a request that was aborted because no byte moved in either direction.
@@ -37,6 +33,8 @@ type conn struct {
 	socket    net.Conn // beneath TLS
 	stall     time.Duration
 	idleSince time.Time // guarded by the pool
+	// retireAt is when it stops taking requests because its SASL session will expire; zero = never.
+	retireAt time.Time
 }
 
 func newConn(c net.Conn, stall time.Duration) *conn {
@@ -46,6 +44,8 @@ func newConn(c net.Conn, stall time.Duration) *conn {
 	}
 	return &conn{wire: protocol.NewConn(meter, "pegasus"), meter: meter, socket: c, stall: stall}
 }
+
+func (c *conn) retired() bool { return !c.retireAt.IsZero() && time.Now().After(c.retireAt) }
 
 // close bypasses TLS, whose closing alert would block on a stalled broker.
 func (c *conn) close() { _ = c.socket.Close() }
@@ -109,37 +109,6 @@ func (c *conn) negotiate(ctx context.Context) error {
 	}
 	c.wire.SetVersions(versions)
 	return codeError(offer.ErrorCode, "")
-}
-
-// authenticate logs in with SASL.
-func (c *conn) authenticate(ctx context.Context, login sasl.Mechanism) error {
-	response, err := c.exchange(ctx, &saslhandshake.Request{Mechanism: login.Name()})
-	if err != nil {
-		return err
-	}
-	if err := codeError(response.(*saslhandshake.Response).ErrorCode, ""); err != nil {
-		return err
-	}
-	session, token, err := login.Start(ctx)
-	for done := false; err == nil && !done; {
-		if token, err = c.challenge(ctx, token); err == nil {
-			done, token, err = session.Next(ctx, token)
-		}
-	}
-	return err
-}
-
-// challenge sends a SASL token and returns the broker's.
-func (c *conn) challenge(ctx context.Context, token []byte) ([]byte, error) {
-	response, err := c.exchange(ctx, &saslauthenticate.Request{AuthBytes: token})
-	if errors.Is(err, io.EOF) { // some brokers reject credentials by disconnecting
-		return nil, kafka.SASLAuthenticationFailed
-	}
-	if err != nil {
-		return nil, err
-	}
-	reply := response.(*saslauthenticate.Response)
-	return reply.AuthBytes, codeError(reply.ErrorCode, reply.ErrorMessage)
 }
 
 // meteredConn counts the bytes that pass through a connection.

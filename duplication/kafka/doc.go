@@ -42,6 +42,16 @@
 // records. It distinguishes the end of the topic from a topic that was truncated past the wanted
 // record (ErrTruncated), deleted (ErrDeleted) or recreated (ErrRecreated).
 //
+// # Logins
+//
+// A broker may limit a SASL session, and closes a connection that sends a request after its end.
+//
+// (kafka.K4) A connection takes no request in the second half of its session; a new one replaces it.
+// The other half is for the last request to arrive. Connections carry one request at a time and hold
+// no state, so this costs one handshake more than logging in again on the same connection.
+//
+// Errors never quote a password, token or key, although those of the libraries below do.
+//
 // # Retries and timeouts
 //
 // Every operation is retried until its context ends. A request fails when it stops moving bytes

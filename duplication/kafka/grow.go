@@ -33,7 +33,7 @@ func (c *Client) addPartitions(ctx context.Context, count int) error {
 	if err != nil {
 		return err
 	}
-	return response.Errors[c.topic]
+	return c.topicACL(kafka.ACLOperationTypeAlter).explain(response.Errors[c.topic])
 }
 
 func (c *Client) growCommand(count int) string {

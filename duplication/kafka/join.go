@@ -172,7 +172,7 @@ func (c *Client) produce(ctx context.Context, batches []batchFor) ([]error, erro
 	said := map[int32]error{}
 	for _, t := range answer.(*produce.Response).Topics {
 		for _, p := range t.Partitions {
-			said[p.Partition] = codeError(p.ErrorCode, p.ErrorMessage)
+			said[p.Partition] = c.topicACL(kafka.ACLOperationTypeWrite).explain(codeError(p.ErrorCode, p.ErrorMessage))
 		}
 	}
 	out := make([]error, len(batches))
@@ -226,7 +226,8 @@ func (c *Client) fetch(ctx context.Context, list []wanted) ([]fetched, error) {
 	for _, t := range response.Topics {
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			said[p.Partition] = fetched{err: codeError(p.ErrorCode, ""), end: p.HighWatermark, records: p.RecordSet.Records}
+			err := c.topicACL(kafka.ACLOperationTypeRead).explain(codeError(p.ErrorCode, ""))
+			said[p.Partition] = fetched{err: err, end: p.HighWatermark, records: p.RecordSet.Records}
 		}
 	}
 	out := make([]fetched, len(list))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -20,7 +21,13 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	if broker := os.Getenv(rootsBrokerEnv); broker != "" {
+		connectWithSystemRoots(broker)
+		return
+	}
+	goleak.VerifyTestMain(m)
+}
 
 const topic = "pegasus.paris.users"
 

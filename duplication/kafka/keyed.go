@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -85,6 +86,7 @@ func FeedTopicSpec(c *links.FeedConfig) TopicSpec {
 	return TopicSpec{
 		Partitions: int(c.Partitions), ReplicationFactor: c.ReplicationFactor, MinInSync: c.MinInSync,
 		BatchBytes: int(c.BatchBytes), MaxRecordBytes: feedMessageBytes, Cleanup: string(c.Cleanup),
+		TransactionalPrefix: c.TransactionalPrefix(),
 	}
 }
 
@@ -154,7 +156,7 @@ func (k *keyed) fenced(err error) error {
 		return fmt.Errorf("%w; if this lasts, check that the brokers can create the topic __transaction_state "+
 			"(transaction.state.log.replication.factor and transaction.state.log.min.isr)", err)
 	case errors.Is(err, kafka.TransactionalIDAuthorizationFailed):
-		return fmt.Errorf("%w: allow Write and Describe on the transactional id %s", err, k.TransactionalID)
+		return transactionalACL(strings.TrimRight(k.TransactionalID, "0123456789")).explain(err)
 	case err != nil:
 		return err
 	case !k.sending.leading():

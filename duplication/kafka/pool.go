@@ -9,13 +9,12 @@ import (
 	"time"
 
 	"github.com/segmentio/kafka-go"
-	"github.com/segmentio/kafka-go/sasl"
 )
 
 // dialer opens connections to brokers.
 type dialer struct {
 	dial  func(ctx context.Context, network, addr string) (net.Conn, error) // includes the TLS handshake
-	login sasl.Mechanism                                                    // nil = none
+	login login                                                             // nil = none
 	stall time.Duration                                                     // see stallTimeout
 }
 
@@ -33,7 +32,7 @@ func (d dialer) connect(ctx context.Context, addr string) (*conn, error) {
 		return nil, fmt.Errorf("negotiate versions with broker %s: %w", addr, err)
 	}
 	if d.login != nil {
-		if err := c.authenticate(ctx, d.login); err != nil {
+		if err := c.authenticate(ctx, d.login, addr); err != nil {
 			c.close()
 			return nil, fmt.Errorf("SASL login at broker %s: %w", addr, err)
 		}
@@ -76,15 +75,19 @@ func (p *pool) exchange(ctx context.Context, addr string, request kafka.Request)
 	return nil, fmt.Errorf("broker %s: %w", addr, err)
 }
 
+// take returns an idle connection that is not retired, or nil.
 func (p *pool) take(addr string) *conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	idle := p.idle[addr]
-	if len(idle) == 0 {
-		return nil
+	for idle := p.idle[addr]; len(idle) > 0; idle = p.idle[addr] {
+		c := idle[len(idle)-1]
+		p.idle[addr] = idle[:len(idle)-1]
+		if !c.retired() {
+			return c
+		}
+		c.close()
 	}
-	p.idle[addr] = idle[:len(idle)-1]
-	return idle[len(idle)-1]
+	return nil
 }
 
 func (p *pool) put(addr string, c *conn) {

@@ -229,12 +229,18 @@ func lead4ever(ctx context.Context, c *Client, g *growingLog, seed uint64) {
 	all.Wait()
 }
 
-// One real broker, with TLS and SASL beside the plain port: logging in, topics, what becomes of them, and faults under load.
+// One real broker, with TLS and SASL beside the plain port: logging in, ACLs, topics, what becomes of
+// them, and faults under load.
 func TestRealKafka(t *testing.T) {
-	k := services.RunKafka(t, services.KafkaOptions{Secure: true})
+	h := runHardened(t)
+	k := h.Kafka
 	plain := links.Kafka{Name: "real", Brokers: k.Addresses}
 	broker := k.Brokers[0]
 	t.Run("login", func(t *testing.T) { loginTest(t, k) })
+	t.Run("mechanisms", func(t *testing.T) { mechanismsTest(t, h) })
+	t.Run("system roots", func(t *testing.T) { systemRootsTest(t, h) })
+	t.Run("expiry", func(t *testing.T) { expiryTest(t, h) })
+	t.Run("ACLs", func(t *testing.T) { aclTest(t, h) })
 	t.Run("topics", func(t *testing.T) { topicsTest(t, plain) })
 	t.Run("throughput", func(t *testing.T) { throughputTest(t, plain) })
 	t.Run("paused", func(t *testing.T) {

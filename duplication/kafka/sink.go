@@ -359,7 +359,7 @@ func (s *Sink) introduce(ctx context.Context) error {
 		err = s.keyed.fenced(err)
 	}
 	if err != nil {
-		return err
+		return s.client.explainProducerID(err)
 	}
 	s.producer = producer{known: true, id: int64(response.Producer.ProducerID), epoch: int16(response.Producer.ProducerEpoch)}
 	return nil

@@ -135,9 +135,17 @@ func (s *Source) Commit(ctx context.Context, offset int64) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("commit offset %d of topic %s, partition %d, in group %s: %w", offset, s.client.topic, s.partition(), s.opts.Group, err)
+		return fmt.Errorf("commit offset %d of topic %s, partition %d, in group %s: %w", offset, s.client.topic, s.partition(), s.opts.Group,
+			s.explainCommit(err))
 	}
 	return nil
+}
+
+func (s *Source) explainCommit(err error) error {
+	if errors.Is(err, kafka.GroupAuthorizationFailed) {
+		return groupACL(s.opts.Group).explain(err)
+	}
+	return s.client.topicACL(kafka.ACLOperationTypeRead).explain(err)
 }
 
 func (s *Source) partition() int { return int(s.opts.Of.Partition) }

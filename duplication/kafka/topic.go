@@ -26,6 +26,8 @@ type TopicSpec struct {
 	// Cleanup is the cleanup.policy of a change feed's new topic, "" for other streams. A feed's records
 	// have keys and no fixed size, so it accepts any policy and size limit of an existing topic.
 	Cleanup string
+	// TransactionalPrefix begins the transactional ids of a change feed, "" for other streams.
+	TransactionalPrefix string
 }
 
 // Finding is something about a topic that is not as it should be. What says what, Do what to do about it.
@@ -140,7 +142,7 @@ func (c *Client) createTopic(ctx context.Context, want TopicSpec, omitted ...str
 		return fmt.Errorf("create topic %s at %s: %w: there are fewer than %d brokers; add brokers, or lower the %s's replication_factor", c.topic, c.brokers, err, want.ReplicationFactor, want.owner())
 	}
 	if err != nil {
-		return fmt.Errorf("create topic %s at %s: %w", c.topic, c.brokers, err)
+		return fmt.Errorf("create topic %s at %s: %w", c.topic, c.brokers, c.topicACL(kafka.ACLOperationTypeCreate).explain(err))
 	}
 	return nil
 }
@@ -151,11 +153,12 @@ func (c *Client) CheckNew(ctx context.Context, want TopicSpec) ([]Finding, error
 	if err != nil {
 		return nil, fmt.Errorf("connect to Kafka at %s: %w", c.brokers, err)
 	}
+	found := c.checkPublisher(ctx, want, false)
 	if n := len(meta.Brokers); n < want.ReplicationFactor {
-		return []Finding{{true, fmt.Sprintf("it would be created with a replication factor of %d, but the number of brokers is %d", want.ReplicationFactor, n),
-			fmt.Sprintf("add brokers, or set the %s's replication_factor to %d", want.owner(), n)}}, nil
+		found = append(found, Finding{true, fmt.Sprintf("it would be created with a replication factor of %d, but the number of brokers is %d", want.ReplicationFactor, n),
+			fmt.Sprintf("add brokers, or set the %s's replication_factor to %d", want.owner(), n)})
 	}
-	return nil, nil
+	return found, nil
 }
 
 // topicState is what CheckTopic judges.
@@ -172,7 +175,7 @@ func (c *Client) CheckTopic(ctx context.Context, want TopicSpec) ([]Finding, err
 	if err != nil {
 		return nil, err
 	}
-	return judge(have, want), nil
+	return append(judge(have, want), c.checkPublisher(ctx, want, true)...), nil
 }
 
 // describeTopic reads the topic's partitions and effective settings, which include broker defaults.
@@ -201,7 +204,7 @@ func (c *Client) describeTopic(ctx context.Context) (topicState, error) {
 	}
 	for _, r := range response.Resources {
 		if r.Error != nil {
-			return topicState{}, c.explain(ctx, "read the settings", r.Error)
+			return topicState{}, c.explain(ctx, "read the settings", c.topicACL(kafka.ACLOperationTypeDescribeConfigs).explain(r.Error))
 		}
 		for _, e := range r.ConfigEntries {
 			have.configs[e.ConfigName] = e.ConfigValue

@@ -70,18 +70,13 @@ func (t *transport) brokerTimeoutMS() int32 { return int32((t.stall / 2).Millise
 
 // RoundTrip implements kafka.RoundTripper. Metadata requests are served from the cache.
 func (t *transport) RoundTrip(ctx context.Context, _ net.Addr, request kafka.Request) (kafka.Response, error) {
-	d, err := t.open(ctx)
+	d, r, err := t.router(ctx)
 	if err != nil {
 		return nil, err
 	}
-	l, err := d.get(ctx)
-	if err != nil {
-		return nil, err
-	}
-	r := router{d.pool, l}
 	switch typed := request.(type) {
 	case *metadata.Request:
-		return l.response, nil
+		return r.response, nil
 	case protocol.Splitter:
 		return r.sendParts(ctx, typed)
 	case *createpartitions.Request:
@@ -89,12 +84,30 @@ func (t *transport) RoundTrip(ctx context.Context, _ net.Addr, request kafka.Req
 	case *createtopics.Request:
 		typed.TimeoutMs = t.brokerTimeoutMS()
 		response, err := r.send(ctx, request)
-		if err == nil && topicExists(response.(*createtopics.Response)) {
+		if err == nil && !typed.ValidateOnly && topicExists(response.(*createtopics.Response)) {
 			d.awaitTopic(ctx)
 		}
 		return response, err
 	}
 	return r.send(ctx, request)
+}
+
+// ask sends a request as it is, bypassing the metadata cache.
+func (t *transport) ask(ctx context.Context, request kafka.Request) (kafka.Response, error) {
+	_, r, err := t.router(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return r.send(ctx, request)
+}
+
+func (t *transport) router(ctx context.Context) (*directory, router, error) {
+	d, err := t.open(ctx)
+	if err != nil {
+		return nil, router{}, err
+	}
+	l, err := d.get(ctx)
+	return d, router{d.pool, l}, err
 }
 
 func topicExists(r *createtopics.Response) bool {
