@@ -41,6 +41,9 @@ type Options struct {
 	CheckTopic func(ctx context.Context, c *links.StreamConfig, partitions int) (warnings []string, err error)
 	// CheckFeedTopic does the same for a change feed, and reports whether the topic exists.
 	CheckFeedTopic func(ctx context.Context, c *links.FeedConfig) (warnings []string, exists bool, err error)
+	// CheckReader returns warnings about what a link's target may not do with its topic and consumer
+	// group. The function CheckReader does that with the brokers.
+	CheckReader func(ctx context.Context, c *links.InboundConfig, group string) (warnings []string)
 }
 
 // Plan is what applying the file at one cluster comes to.
@@ -186,11 +189,15 @@ func (p *Planner) part(ctx context.Context, out *Plan, s *site, part *links.Part
 	if add.Spec, err = part.Link.Spec(); err != nil {
 		out.fail(name, "%v", err)
 	}
+	if problem := tooNew(s, part); problem != "" {
+		out.fail(name, "%s", problem)
+	}
 	if part.Publish != nil {
 		add.Stream = p.publish(ctx, out, part, table)
 	}
 	if part.Receive != nil {
 		add.Inbound = p.receive(ctx, out, s, remote, part, far, known)
+		p.checkReader(ctx, out, s, part)
 	}
 	out.Set.Links = append(out.Set.Links, add)
 	if !slices.ContainsFunc(out.Set.Remotes, func(r admin.Remote) bool { return r.Name == part.Remote.Name }) {
@@ -203,9 +210,10 @@ func (p *Planner) part(ctx context.Context, out *Plan, s *site, part *links.Part
 // reached is how a remote cluster is reached: names of files and variables, no secrets.
 func reached(c *links.Cluster) json.RawMessage {
 	raw, err := json.Marshal(struct {
-		TLS   links.TLS    `json:"tls,omitzero"`
-		Token links.Secret `json:"token,omitzero"`
-	}{c.TLS, c.Token})
+		TLS     links.TLS    `json:"tls,omitzero"`
+		Token   links.Secret `json:"token,omitzero"`
+		Secured bool         `json:"secured,omitempty"`
+	}{c.TLS, c.Token, c.Secured})
 	if err != nil {
 		panic(fmt.Sprintf("encode plain fields: %v", err))
 	}
