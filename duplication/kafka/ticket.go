@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -82,7 +83,7 @@ func nextTicket(c *client.Client, granting messages.KDCRepFields, realm, service
 
 func kerberosClient(s links.SASL) (*client.Client, error) {
 	config, err := krbconfig.Load(s.Krb5Conf())
-	if err != nil {
+	if _, ignorable := errors.AsType[krbconfig.UnsupportedDirective](err); err != nil && !ignorable { // Kerberos 4 settings
 		return nil, fmt.Errorf("read sasl.krb5_conf_file %s: %w", s.Krb5Conf(), err)
 	}
 	user, realm, _ := strings.Cut(s.Principal, "@")
