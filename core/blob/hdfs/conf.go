@@ -133,10 +133,7 @@ func currentName(name string) string { return cmp.Or(deprecatedNames[name], name
 // that it needs, because it panics on an fs.defaultFS that is not a URL.
 func (c conf) clientOptions(needPrincipal bool) (hdfs.ClientOptions, error) {
 	given := hadoopconf.HadoopConf{}
-	for _, name := range []string{
-		"hadoop.security.authentication", "dfs.client.use.datanode.hostname",
-		"dfs.data.transfer.protection", "dfs.encrypt.data.transfer",
-	} {
+	for _, name := range []string{"hadoop.security.authentication", "dfs.client.use.datanode.hostname"} {
 		value, err := c.get(name)
 		if err != nil {
 			return hdfs.ClientOptions{}, err

@@ -56,17 +56,15 @@ func (c *conn) SetDeadline(time.Time) error { return nil }
 
 const readBuffer = 64 << 10
 
-// dialer returns what the library calls to connect.
-func (s *Store) dialer(broken *atomic.Bool) func(context.Context, string, string) (net.Conn, error) {
-	plain := &net.Dialer{Timeout: s.opts.CallTimeout, KeepAlive: 30 * time.Second}
-	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		c, err := plain.DialContext(ctx, network, address)
-		if err != nil {
-			return nil, err
-		}
-		if s.opts.dialed != nil {
-			c = s.opts.dialed(c)
-		}
-		return &conn{Conn: c, in: bufio.NewReaderSize(c, readBuffer), timeout: s.opts.CallTimeout, broken: broken}, nil
+// dial connects to a server. broken, if not nil, is set at the connection's first error.
+func (s *Store) dial(ctx context.Context, address string, broken *atomic.Bool) (*conn, error) {
+	dialer := net.Dialer{Timeout: s.opts.CallTimeout, KeepAlive: 30 * time.Second}
+	c, err := dialer.DialContext(ctx, "tcp", address)
+	if err != nil {
+		return nil, err
 	}
+	if s.opts.dialed != nil {
+		c = s.opts.dialed(c)
+	}
+	return &conn{Conn: c, in: bufio.NewReaderSize(c, readBuffer), timeout: s.opts.CallTimeout, broken: broken}, nil
 }

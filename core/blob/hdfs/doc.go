@@ -18,7 +18,9 @@
 //	a truncated block is requested forever          report a closed connection differently (conn.go)
 //	a missing folder is "permission denied"         check the parent folders
 //	encrypted and erasure-coded files are read raw  refuse such folders and files
-//	signed or encrypted data transfer loses bytes   refuse it; NameNode calls may be encrypted
+//	signed or encrypted data transfer loses bytes   run SASL beneath the library (securedatanode.go)
+//	NameNode requests are never signed or sealed    the same (securenamenode.go)
+//	a damaged keytab is quoted in the error         replace that error (login.go)
 //	shared state is initialised without a lock      initialise it before sharing the client
 //
 // When a DataNode fails during a write, the library leaks one blocked goroutine, but no connection.
@@ -33,4 +35,7 @@
 // connections' deadlines, and Close waits for it.
 //
 // (hdfs.H3) A temporary name is used once.
+//
+// (hdfs.H4) With Kerberos, no request travels with less protection than the configuration lists. The
+// library is never told of Kerberos or protection, so none of its security code runs.
 package hdfs

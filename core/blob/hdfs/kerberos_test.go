@@ -21,13 +21,21 @@ import (
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
 )
 
-// An HDFS that asks for Kerberos, encrypts its calls and authenticates its blocks: with a keytab, with a credential cache, and refused.
+// Three secured clusters, one after the other, share a KDC.
 func TestKerberos(t *testing.T) {
+	kdc := services.RunKDC(t, "backup", "stranger")
+	t.Run("login", func(t *testing.T) { testLogin(t, kdc) })
+	t.Run("damaged secrets", func(t *testing.T) { testDamagedSecrets(t, kdc) })
+	t.Run("protection", func(t *testing.T) { testProtection(t, kdc) })
+	t.Run("encrypt.data.transfer", func(t *testing.T) { testEncryptDataTransfer(t, kdc) })
+}
+
+// An HDFS that asks for Kerberos, encrypts its calls and authenticates its blocks: with a keytab, with a credential cache, and refused.
+func testLogin(t *testing.T, kdc *services.KDC) {
 	const user, principal = "backup", "backup@" + services.Realm
 	start := time.Now()
-	kdc := services.RunKDC(t, user, "stranger")
-	secure := services.RunHDFS(t, services.HDFSOptions{KDC: kdc})
-	t.Logf("report: a KDC and a secured HDFS were ready after %v", time.Since(start).Round(100*time.Millisecond))
+	secure := secured{services.RunHDFS(t, services.HDFSOptions{KDC: kdc}), kdc}
+	t.Logf("report: a secured HDFS was ready after %v", time.Since(start).Round(100*time.Millisecond))
 	included := writeTree(t, map[string]string{
 		"krb5.conf": "includedir conf.d\n[realms]\nOTHER = {\n}\n", "conf.d/site.conf": "include " + kdc.Config,
 	})
@@ -47,7 +55,7 @@ func TestKerberos(t *testing.T) {
 	}
 
 	cache := filepath.Join(t.TempDir(), "cache")
-	writeCredentialCache(t, cache, kdc, user)
+	writeCredentialCache(t, cache, kdc, user, time.Hour)
 	for name, login := range map[string]Kerberos{
 		"keytab":           {Principal: principal, Keytab: kdc.Keytab},
 		"credential cache": {CredentialCache: "FILE:" + cache},
@@ -90,6 +98,8 @@ func TestKerberos(t *testing.T) {
 			t.Errorf("%s: got %v, %v", name, s, err)
 		}
 	}
+	secure.wantRefused(t, "the server offers authentication, and integrity is required", transferProtection, "integrity")
+	secure.wantRefused(t, "the server offers authentication, and privacy is required", encryptTransfer, "true")
 	// Another principal is another user.
 	opts := Options{URL: "hdfs:///backups", ConfDir: secure.ConfDir, Kerberos: Kerberos{Principal: "stranger@" + services.Realm, Keytab: kdc.Keytab}}
 	stranger, err := Open(t.Context(), opts)
@@ -103,7 +113,7 @@ func TestKerberos(t *testing.T) {
 }
 
 // writeCredentialCache logs in and writes the ticket as kinit does (format 4 of MIT Kerberos).
-func writeCredentialCache(t *testing.T, path string, kdc *services.KDC, user string) {
+func writeCredentialCache(t *testing.T, path string, kdc *services.KDC, user string, life time.Duration) (expires time.Time) {
 	t.Helper()
 	config, err := krbconfig.Load(kdc.Config)
 	if err != nil {
@@ -119,6 +129,7 @@ func writeCredentialCache(t *testing.T, path string, kdc *services.KDC, user str
 	if err != nil {
 		t.Fatal(err)
 	}
+	request.ReqBody.Till = time.Now().UTC().Add(life)
 	reply, err := client.ASExchange(services.Realm, request, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -155,4 +166,5 @@ func writeCredentialCache(t *testing.T, path string, kdc *services.KDC, user str
 	if err := os.WriteFile(path, out.Bytes(), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	return part.EndTime
 }

@@ -14,9 +14,8 @@ import (
 	"time"
 
 	"github.com/colinmarc/hdfs/v2"
-	krb "github.com/jcmturner/gokrb5/v8/client"
-	"github.com/jcmturner/gokrb5/v8/credentials"
-	"github.com/jcmturner/gokrb5/v8/keytab"
+
+	"github.com/pegasuskv/pegasus/core/blob"
 )
 
 // Options say which folder of which HDFS, and who asks.
@@ -76,9 +75,10 @@ const (
 // resolved are options after the configuration directory was read.
 type resolved struct {
 	Options
-	client hdfs.ClientOptions // without Kerberos login and connections
-	root   string
-	shown  string // address for messages
+	client     hdfs.ClientOptions // without connections, and without security, which lies beneath the library
+	protection protection
+	root       string
+	shown      string // address for messages
 }
 
 // resolve checks all options and says everything that is wrong with them.
@@ -102,7 +102,7 @@ func (o Options) resolve() (resolved, error) {
 		return r, err
 	}
 	secured := r.client.KerberosClient != nil
-	r.client.KerberosClient = nil // set at each login
+	r.client.KerberosClient = nil // dialNameNode logs in
 	addresses, addressErr := namenodes(authority, conf)
 	r.client.Addresses, r.root = addresses, root
 	r.shown = cmp.Or(r.shown, hdfsScheme+cmp.Or(authority, strings.Join(addresses, ","))+root)
@@ -118,7 +118,19 @@ func (o Options) resolve() (resolved, error) {
 	if r.Logger == nil {
 		r.Logger = slog.New(slog.DiscardHandler)
 	}
-	return r, errors.Join(addressErr, r.Kerberos.check(secured, r.client.KerberosServicePrincipleName), r.fileDefaults(conf), r.check())
+	return r, errors.Join(addressErr, r.Kerberos.check(secured, r.client.KerberosServicePrincipleName), r.fileDefaults(conf),
+		r.readProtection(conf), r.check())
+}
+
+func (r *resolved) readProtection(c conf) (err error) {
+	if r.protection, err = c.protection(); err != nil || r.Kerberos.used() {
+		return err
+	}
+	ignored, err := r.protection.withoutKerberos()
+	for _, property := range ignored {
+		r.Logger.Warn("a Hadoop property has no effect without Kerberos", "property", property, "folder", r.shown)
+	}
+	return err
 }
 
 func (r *resolved) check() error {
@@ -132,17 +144,11 @@ func (r *resolved) check() error {
 	if r.Replication < 0 || r.Replication > 512 {
 		errs = append(errs, fmt.Errorf("replication %d: use 1 to 512, or 0 for the HDFS default", r.Replication))
 	}
-	if p := r.client.DataTransferProtection; p == hdfs.DataTransferProtectionIntegrity || p == hdfs.DataTransferProtectionPrivacy {
-		errs = append(errs, fmt.Errorf("%w: the configuration directory asks for data transfer with %s, %s", errors.ErrUnsupported, p, garbled))
-	}
 	if r.CallTimeout < 0 || r.RetryFor < 0 {
 		errs = append(errs, errors.New("time limits must not be negative"))
 	}
 	return errors.Join(errs...)
 }
-
-// garbled says why signed and encrypted data transfer is refused: the library loses bytes wherever a read spans two messages.
-const garbled = "which the HDFS library of this build cannot read: use dfs.data.transfer.protection = authentication (calls to the NameNode can still be encrypted)"
 
 func (k Kerberos) check(secured bool, service string) error {
 	switch {
@@ -158,38 +164,6 @@ func (k Kerberos) check(secured bool, service string) error {
 		return errors.New("no service principal of the NameNodes: give one, such as nn/_HOST, or a configuration directory with dfs.namenode.kerberos.principal")
 	}
 	return nil
-}
-
-// login returns a client with credentials, nil without Kerberos. The caller destroys it.
-func (k Kerberos) login() (*krb.Client, error) {
-	if !k.used() {
-		return nil, nil
-	}
-	config, err := loadKerberosConfig(k.Config)
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", k.Config, err)
-	}
-	if k.CredentialCache != "" {
-		cache, err := credentials.LoadCCache(strings.TrimPrefix(k.CredentialCache, "FILE:"))
-		if err != nil {
-			return nil, fmt.Errorf("read the credential cache %s: %w", k.CredentialCache, err)
-		}
-		client, err := krb.NewFromCCache(cache, config, krb.DisablePAFXFAST(true))
-		if err != nil {
-			return nil, fmt.Errorf("use the credential cache %s: %w", k.CredentialCache, err)
-		}
-		return client, nil
-	}
-	table, err := keytab.Load(strings.TrimPrefix(k.Keytab, "FILE:"))
-	if err != nil {
-		return nil, fmt.Errorf("read the keytab %s: %w", k.Keytab, err)
-	}
-	name, realm, _ := strings.Cut(k.Principal, "@")
-	client := krb.NewWithKeytab(name, realm, table, config, krb.DisablePAFXFAST(true))
-	if err := client.Login(); err != nil {
-		return nil, fmt.Errorf("log in as %s with the keytab %s: %w", k.Principal, k.Keytab, err)
-	}
-	return client, nil
 }
 
 // fileDefaults takes what the configuration says of new files, where the options say nothing.
@@ -232,6 +206,7 @@ func parseBytes(text string) (int64, error) {
 
 // splitURL takes SCHEME://USER@AUTHORITY/PATH apart. net/url refuses several hosts with ports.
 func splitURL(address string) (who, authority, root string, err error) {
+	address = blob.WithoutPassword(address)
 	rest, ok := strings.CutPrefix(address, hdfsScheme)
 	if !ok {
 		rest, ok = strings.CutPrefix(address, viewfsScheme)

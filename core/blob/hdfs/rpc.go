@@ -4,12 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"time"
 	"unsafe"
 
 	"github.com/colinmarc/hdfs/v2"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
+
+	"github.com/pegasuskv/pegasus/core/blob/hdfs/sasl"
 )
 
 // namenode is the library's connection to the NameNodes: any call of their protocol.
@@ -20,16 +23,35 @@ type namenode interface {
 // namenodeOf reaches for the connection inside a client. The library offers no rename that refuses an existing target, which (B2)
 // rests on; the NameNode does. A test fails when a new version of the library has it elsewhere, and so does every Open.
 func namenodeOf(c *hdfs.Client) (namenode, error) {
-	missing := errors.New("this build's HDFS library has no connection where one is expected: it cannot rename exclusively")
-	field := reflect.ValueOf(c).Elem().FieldByName("namenode")
-	if !field.IsValid() || !field.CanAddr() {
-		return nil, missing
-	}
-	n, ok := reflect.NewAt(field.Type(), unsafe.Pointer(field.UnsafeAddr())).Elem().Interface().(namenode)
+	n, ok := unexported(c, "namenode").(namenode)
 	if !ok {
-		return nil, missing
+		return nil, errors.New("this build's HDFS library has no connection where one is expected: it cannot rename exclusively")
 	}
 	return n, nil
+}
+
+// hideEncryption clears dfs.encrypt.data.transfer in the library's copy of the server's defaults.
+// Otherwise it would run its own handshake inside that of datanodeConn.
+func hideEncryption(c *hdfs.Client) error {
+	defaults, ok := unexported(c, "defaults").(proto.Message)
+	if !ok {
+		return permanent(errors.New("this build's HDFS library has no server defaults where they are expected"))
+	}
+	defaults.ProtoReflect().Clear(fieldOf(defaults.ProtoReflect(), "encryptDataTransfer"))
+	return nil
+}
+
+// unexported returns a field of the library's client, or nil.
+func unexported(c *hdfs.Client, name string) any {
+	field := reflect.ValueOf(c).Elem().FieldByName(name)
+	if !field.IsValid() || !field.CanAddr() {
+		return nil
+	}
+	return reflect.NewAt(field.Type(), unsafe.Pointer(field.UnsafeAddr())).Elem().Interface()
+}
+
+func fieldOf(m protoreflect.Message, name protoreflect.Name) protoreflect.FieldDescriptor {
+	return m.Descriptor().Fields().ByName(name)
 }
 
 // message makes a message of the NameNode's protocol by its name, with fields by theirs.
@@ -65,4 +87,24 @@ func execute(n namenode, method, kind string, fields map[string]any) error {
 // renameExclusive renames a file; the NameNode refuses if the target exists.
 func renameExclusive(n namenode, from, to string) error {
 	return execute(n, "rename2", "Rename2", map[string]any{"src": from, "dst": to, "overwriteDest": false})
+}
+
+// fetchEncryptionKey gets the credential for DataNodes with dfs.encrypt.data.transfer.
+func fetchEncryptionKey(n namenode) (_ sasl.Credential, expires time.Time, err error) {
+	request, requestErr := message("GetDataEncryptionKeyRequestProto", nil)
+	response, responseErr := message("GetDataEncryptionKeyResponseProto", nil)
+	if err = errors.Join(requestErr, responseErr); err == nil {
+		err = n.Execute("getDataEncryptionKey", request, response)
+	}
+	if err != nil {
+		return sasl.Credential{}, time.Time{}, err
+	}
+	key := response.ProtoReflect().Get(fieldOf(response.ProtoReflect(), "dataEncryptionKey")).Message()
+	if !key.IsValid() {
+		return sasl.Credential{}, time.Time{}, errors.New("the NameNode has none: it needs dfs.block.access.token.enable")
+	}
+	get := func(name protoreflect.Name) protoreflect.Value { return key.Get(fieldOf(key, name)) }
+	credential := sasl.EncryptionKey(uint32(get("keyId").Uint()), get("blockPoolId").String(),
+		get("nonce").Bytes(), get("encryptionKey").Bytes(), get("encryptionAlgorithm").String())
+	return credential, time.UnixMilli(int64(get("expiryDate").Uint())), nil
 }

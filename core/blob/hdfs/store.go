@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"iter"
 	"math/rand/v2"
+	"net"
 	"os"
 	"path"
 	"strings"
@@ -56,6 +57,8 @@ type client struct {
 	defaults hdfs.ServerDefaults
 	broken   atomic.Bool // replace it
 	logout   func()
+	key      transferKey
+	tooWeak  atomic.Pointer[error] // why a NameNode was refused: the library keeps only the text
 }
 
 // Open connects to HDFS and makes the folder if it is missing, unless it must exist. It tries once: an address or a login that is wrong shows at once.
@@ -233,14 +236,22 @@ func (s *Store) connect() (_ *client, err error) {
 	}
 	options := s.opts.client
 	if login != nil {
-		options.KerberosClient, c.logout = login, login.Destroy
+		options.User, c.logout = login.Credentials.UserName()+"@"+login.Credentials.Realm(), login.Destroy
 	}
 	defer func() {
 		if err != nil {
 			c.logout()
 		}
+		if refused := c.tooWeak.Load(); refused != nil && noNamenode(err) {
+			err = *refused
+		}
 	}()
-	options.NamenodeDialFunc, options.DatanodeDialFunc = s.dialer(&c.broken), s.dialDataNode
+	options.NamenodeDialFunc = func(ctx context.Context, _, address string) (net.Conn, error) {
+		return s.dialNameNode(ctx, c, login, address)
+	}
+	options.DatanodeDialFunc = func(ctx context.Context, _, address string) (net.Conn, error) {
+		return s.dialDataNode(ctx, c, address)
+	}
 	if c.Client, err = hdfs.NewClient(options); err != nil {
 		return nil, err
 	}
@@ -253,7 +264,7 @@ func (s *Store) connect() (_ *client, err error) {
 		}
 	}
 	if err == nil && c.defaults.EncryptDataTransfer {
-		err = permanent(fmt.Errorf("%w: HDFS has dfs.encrypt.data.transfer, %s", errors.ErrUnsupported, garbled))
+		err = hideEncryption(c.Client)
 	}
 	if err == nil {
 		c.namenode, err = namenodeOf(c.Client)

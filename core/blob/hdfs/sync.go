@@ -1,7 +1,6 @@
 package hdfs
 
 import (
-	"context"
 	"encoding/binary"
 	"net"
 	"slices"
@@ -24,14 +23,6 @@ const (
 // flag, but it sends each packet in a single Write, so it is added here. TestBlocksAreSynced fails if
 // a new version of the library writes differently.
 type syncingConn struct{ net.Conn }
-
-func (s *Store) dialDataNode(ctx context.Context, network, address string) (net.Conn, error) {
-	c, err := s.dialer(nil)(ctx, network, address)
-	if err != nil {
-		return nil, err
-	}
-	return syncingConn{c}, nil
-}
 
 func (c syncingConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(withSyncFlag(p))

@@ -1,0 +1,74 @@
+package hdfs
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"strings"
+
+	krb "github.com/jcmturner/gokrb5/v8/client"
+
+	"github.com/pegasuskv/pegasus/core/blob/hdfs/sasl"
+)
+
+// plainPreamble is the library's first write to a NameNode when it knows nothing of Kerberos.
+var plainPreamble = []byte("hrpc\x09\x00\x00")
+
+// namenodeConn is an authenticated connection on which the library speaks as if there were no security.
+// The library's own Kerberos code sends every request in the clear, whatever protection it has agreed to.
+type namenodeConn struct {
+	*conn
+	stream  io.ReadWriter
+	started bool // the library's preamble was dropped; the handshake has sent its own
+}
+
+// dialNameNode connects for c, and authenticates if login is not nil.
+func (s *Store) dialNameNode(ctx context.Context, c *client, login *krb.Client, address string) (net.Conn, error) {
+	raw, err := s.dial(ctx, address, &c.broken)
+	if err != nil {
+		return nil, err
+	}
+	if login == nil {
+		return raw, nil
+	}
+	service := servicePrincipal(s.opts.client.KerberosServicePrincipleName, address)
+	stream, err := sasl.NameNode(raw, login, service, s.opts.protection.rpc)
+	if err != nil {
+		_ = raw.Close()
+		err = handshakeFailed("NameNode "+address, rpcProtection, err)
+		if errors.Is(err, sasl.ErrTooWeak) {
+			c.tooWeak.Store(&err)
+		}
+		return nil, err
+	}
+	return &namenodeConn{conn: raw, stream: stream}, nil
+}
+
+// servicePrincipal replaces _HOST in a pattern such as nn/_HOST@REALM. The realm follows from krb5.conf.
+func servicePrincipal(pattern, address string) string {
+	name, _, _ := strings.Cut(pattern, "@")
+	if service, ok := strings.CutSuffix(name, "/_HOST"); ok {
+		host, _, _ := net.SplitHostPort(address)
+		return service + "/" + host
+	}
+	return name
+}
+
+func (c *namenodeConn) Read(p []byte) (int, error) {
+	n, err := c.stream.Read(p)
+	return n, c.fail(err)
+}
+
+func (c *namenodeConn) Write(p []byte) (int, error) {
+	if !c.started {
+		if !bytes.Equal(p, plainPreamble) {
+			return 0, c.fail(errors.New("this build's HDFS library opens a connection in an unexpected way"))
+		}
+		c.started = true
+		return len(p), nil
+	}
+	n, err := c.stream.Write(p)
+	return n, c.fail(err)
+}
