@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -10,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
@@ -32,6 +34,12 @@ type Options struct {
 	BatchParallel int
 	// Dial makes a connection; nil means TCP.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
+	// TLS returns the configuration of each new connection; see TLSFiles. An empty ServerName stands for
+	// the host that is dialled, which for a data node is an IP address. nil means plaintext.
+	TLS func() (*tls.Config, error)
+	// Token returns the token for each new connection; see TokenFile. It needs TLS. When a token or
+	// certificate expires or is revoked, the client reconnects with the current one.
+	Token func() (string, error)
 	// Logger hears of changed routes and lost metas at level Debug. Default: nobody.
 	Logger *slog.Logger
 }
@@ -47,6 +55,8 @@ func (o Options) withDefaults() Options {
 	}
 	return o
 }
+
+func (o *Options) credentials() rpc.Credentials { return rpc.Credentials{TLS: o.TLS, Token: o.Token} }
 
 func (o Options) validate() error {
 	var errs []error
@@ -64,6 +74,9 @@ func (o Options) validate() error {
 		if d < 0 {
 			errs = append(errs, fmt.Errorf("option %s: %s is negative", name, d))
 		}
+	}
+	if err := o.credentials().Check(); err != nil {
+		errs = append(errs, fmt.Errorf("option Token: %w", err))
 	}
 	if o.BatchParallel < 0 {
 		errs = append(errs, fmt.Errorf("option BatchParallel: %d is negative", o.BatchParallel))

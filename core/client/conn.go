@@ -35,6 +35,7 @@ type worrier interface{ worry() }
 type link struct {
 	*rpc.Client
 	waiters *sync.Pool
+	secured bool
 }
 
 // Pauses between attempts to connect: short ones, since operations pause by themselves.
@@ -50,8 +51,9 @@ const maxAnswerBytes = 192 << 20
 func dial(addr string, o *Options) conn {
 	client := rpc.NewClient(addr, rpc.ClientOptions{
 		Dial: o.Dial, DialTimeout: o.DialTimeout, MinBackoff: minRedial, MaxBackoff: maxRedial, MaxFrameBytes: maxAnswerBytes,
+		Credentials: o.credentials(),
 	})
-	return link{client, &sync.Pool{New: newWaiter}}
+	return link{client, &sync.Pool{New: newWaiter}, o.TLS != nil}
 }
 
 // waiter is a call that somebody waits for. Waiters are used again: a context with a deadline for each call would cost as much as the rest
@@ -71,6 +73,15 @@ func newWaiter() any {
 
 // Call implements conn.
 func (l link) Call(ctx context.Context, x exchange) error {
+	err := l.call(ctx, x)
+	if err != nil && l.secured && codeOf(err) == Code(wire.ErrUnauthenticated) {
+		// Nothing was done. The next connection presents the current credentials, which may be newer.
+		return l.call(ctx, x)
+	}
+	return err
+}
+
+func (l link) call(ctx context.Context, x exchange) error {
 	w := l.waiters.Get().(*waiter)
 	w.call.Request, w.call.Args, w.call.Result = x.request, x.args, x.result
 	l.Go(&w.call)

@@ -92,7 +92,9 @@ func (m *metas) failed(ctx context.Context, op string, r *reply, n int) error {
 	e := &Error{Op: op, Partition: -1, Addr: r.addr, Attempt: n, Code: Code(r.code), Cause: r.err, Outcome: ErrUnavailable}
 	if r.err != nil {
 		e.Code = codeOf(r.err)
-		e.Outcome = ruleOf(e.Code).outcome
+		if e.Outcome = ruleOf(e.Code).outcome; e.Outcome == ErrDenied {
+			e.Hint = ruleOf(e.Code).hint
+		}
 	}
 	if errors.Is(r.err, ErrClosed) {
 		e.Code, e.Outcome = "", ErrClosed

@@ -103,8 +103,8 @@ var rules = map[Code]rule{
 	Code(wire.ErrOperationDisabled): {notDone, false, never, ErrDisabled, "is the table the target of a link, or being loaded?"},
 	Code(wire.ErrHandlerNotFound):   {notDone, false, never, ErrUnsupported, "the server is older than this client"},
 	Code(wire.ErrNotImplemented):    {notDone, false, never, ErrUnsupported, ""},
-	Code(wire.ErrACLDeny):           {notDone, false, never, ErrDenied, ""},
-	Code(wire.ErrUnauthenticated):   {notDone, false, never, ErrDenied, ""},
+	Code(wire.ErrACLDeny):           {notDone, false, never, ErrDenied, "the caller lacks a role for this: see pegasus security whoami and the node's audit log"},
+	Code(wire.ErrUnauthenticated):   {notDone, false, never, ErrDenied, "the cluster needs TLS with a valid token or client certificate"},
 
 	// The server looked at the rows, and that is its answer.
 	codeNotFound:        {notDone, false, never, ErrNotFound, ""},

@@ -18,7 +18,10 @@ import (
 type ClientOptions struct {
 	// Dial opens the connection. Default: TCP.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
-	// DialTimeout bounds one attempt. Default 3 s.
+	// Credentials secure the connection. When the server stops accepting them, later calls go to a new
+	// connection with the current ones, and the old one ends once its calls are answered.
+	Credentials Credentials
+	// DialTimeout bounds one attempt, with TLS and authentication. Default 3 s.
 	DialTimeout time.Duration
 	// MinBackoff and MaxBackoff bound the pause after an attempt that led to no answer. The pause doubles each time, and calls fail at once
 	// while it lasts. Defaults 50 ms and 2 s.

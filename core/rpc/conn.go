@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -30,8 +31,14 @@ var errDraining = errors.New("server stops")
 
 // Conn is a connection of the client protocol, seen from the server. Its methods are safe for concurrent use.
 type Conn struct {
-	server *Server
-	nc     net.Conn
+	// Session is the handler's state for this connection. Only Handler.Serve may use it.
+	Session any
+
+	server   *Server
+	nc       net.Conn             // the socket
+	stream   net.Conn             // nc, or TLS over it
+	tls      *tls.ConnectionState // nil for plaintext
+	standing *standing            // nil if it was always trusted
 
 	life context.Context // ends when nothing more is to be read
 	stop context.CancelFunc
@@ -48,12 +55,13 @@ type Conn struct {
 	unsent   int         // bytes of answers not written: in out, or taken
 	draining bool        // no request is read any more
 	closed   bool
+	watchers map[*wire.Request]func(wire.ErrorCode, wire.Message)
 	readable sync.Cond // held or unsent fell, or a flag was set
 	writable sync.Cond // out is not empty any more, or closed was set
 }
 
 func newConn(s *Server, nc net.Conn) *Conn {
-	c := &Conn{server: s, nc: nc, room: claim{of: s.large}}
+	c := &Conn{server: s, nc: nc, stream: nc, room: claim{of: s.large}}
 	c.life, c.stop = context.WithCancel(context.Background())
 	c.out.HostPorts = s.opts.HostPorts
 	c.readable.L, c.writable.L = &c.mu, &c.mu
@@ -63,6 +71,20 @@ func newConn(s *Server, nc net.Conn) *Conn {
 // RemoteAddr is the address of the client.
 func (c *Conn) RemoteAddr() net.Addr { return c.nc.RemoteAddr() }
 
+// TLS is the state of the connection's TLS, or nil for plaintext. The caller must not change it.
+func (c *Conn) TLS() *tls.ConnectionState { return c.tls }
+
+// Watch has Reply pass the answer to req to f, also if the connection is closed by then. f must not
+// block or use c.
+func (c *Conn) Watch(req *wire.Request, f func(wire.ErrorCode, wire.Message)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.watchers == nil {
+		c.watchers = map[*wire.Request]func(wire.ErrorCode, wire.Message){}
+	}
+	c.watchers[req] = f
+}
+
 // Reply answers a request. With an err other than ErrOK, result is usually nil. A second answer to a request, and one on a connection that
 // is closed, go nowhere. result is encoded before Reply returns. An err that some client does not know in a frame is sent as ErrUnknown.
 func (c *Conn) Reply(req *wire.Request, err wire.ErrorCode, result wire.Message) {
@@ -71,6 +93,10 @@ func (c *Conn) Reply(req *wire.Request, err wire.ErrorCode, result wire.Message)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if f := c.watchers[req]; f != nil {
+		delete(c.watchers, req)
+		f(err, result)
+	}
 	if !c.settle(req) {
 		return
 	}
@@ -88,6 +114,7 @@ func (c *Conn) Reply(req *wire.Request, err wire.ErrorCode, result wire.Message)
 func (c *Conn) Drop(req *wire.Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	delete(c.watchers, req)
 	c.settle(req)
 }
 
@@ -108,7 +135,7 @@ func cost(req *wire.Request) int { return req.FrameBytes + requestOverheadBytes 
 
 // run serves the connection, whose first bytes are head, until it is closed.
 func (c *Conn) run(head []byte) {
-	c.in = frames{src: c.nc, size: wire.RequestBytes, maxBytes: c.server.opts.MaxFrameBytes, buf: head}
+	c.in = frames{src: c.stream, size: wire.RequestBytes, buf: head}
 	var writer sync.WaitGroup
 	writer.Go(c.write)
 	c.explain(c.read())
@@ -129,6 +156,9 @@ func (c *Conn) explain(err error) {
 // read hands requests to the handler until the connection ends.
 func (c *Conn) read() error {
 	for {
+		if c.in.maxBytes = c.server.opts.MaxFrameBytes; !c.standing.trusted() {
+			c.in.maxBytes = min(c.in.maxBytes, probationFrameBytes)
+		}
 		frame, err := c.in.cut()
 		switch {
 		case err != nil:
@@ -245,6 +275,9 @@ func (c *Conn) mayHold() bool {
 		return true
 	}
 	o := &c.server.opts
+	if !c.standing.trusted() {
+		return mine < o.share()
+	}
 	return mine < o.MaxOutstandingBytesPerConn && (c.server.held.Load() < o.MaxOutstandingBytes || mine < o.share())
 }
 
@@ -304,7 +337,7 @@ func (c *Conn) send(batch []byte) error {
 	for len(batch) > 0 {
 		piece := batch[:min(len(batch), writeBytes)]
 		c.nc.SetWriteDeadline(time.Now().Add(c.server.opts.WriteTimeout))
-		if _, err := c.nc.Write(piece); err != nil {
+		if _, err := c.stream.Write(piece); err != nil {
 			return err
 		}
 		c.sent(len(piece))

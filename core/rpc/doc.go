@@ -1,5 +1,5 @@
 // Package rpc carries package wire over TCP. It has a server that speaks the client protocol and
-// HTTP on one port, and a pipelined client.
+// HTTP on one port, both with or without TLS, and a pipelined client.
 //
 //	socket -> frames -> Handler.Serve            on the connection's reading goroutine
 //	Conn.Reply -> buffer -> socket               on the connection's writing goroutine
@@ -28,4 +28,8 @@
 //
 // (rpc.R5) A Client call ends exactly once: with a reply, an error or its context. A ConnLostError
 // says whether the server may have received the request.
+//
+// (rpc.R6) A connection that is not trusted yet costs little. It may send frames of 64 KiB, hold
+// 16 KiB, and stay for ProbationTimeout. A tenth of MaxConns may be in this state; another one
+// closes the oldest.
 package rpc

@@ -32,8 +32,13 @@ type ServerOptions struct {
 	Handler Handler
 	// HTTP answers HTTP requests on the same port; nil closes such connections.
 	HTTP http.Handler
-	// TLS is for HTTP requests that come over TLS, on the same port as well; nil refuses them.
+	// TLS is for both protocols when they come over TLS, on the same port as well; nil refuses that.
 	TLS *tls.Config
+	// Trusts says whether a connection is free of the bounds of R6. It is asked when the connection is
+	// accepted, with a nil state, and again after a TLS handshake. nil trusts all.
+	Trusts func(remote net.Addr, state *tls.ConnectionState) bool
+	// ProbationTimeout is how long a connection may stay untrusted. Default 10 s.
+	ProbationTimeout time.Duration
 	// MaxFrameBytes bounds a request. Default 16 MiB.
 	MaxFrameBytes int
 	// MaxConns bounds the connections, HTTP included; a connection beyond it is closed at once. Default 10,000.
@@ -60,6 +65,7 @@ func (o *ServerOptions) setDefaults() {
 	o.MaxOutstandingBytes = cmp.Or(o.MaxOutstandingBytes, 256<<20)
 	o.WriteTimeout = cmp.Or(o.WriteTimeout, 10*time.Second)
 	o.ReadTimeout = cmp.Or(o.ReadTimeout, 60*time.Second)
+	o.ProbationTimeout = cmp.Or(o.ProbationTimeout, 10*time.Second)
 	o.DrainTimeout = cmp.Or(o.DrainTimeout, 5*time.Second)
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -75,6 +81,8 @@ type Server struct {
 	requests atomic.Int64
 	refused  atomic.Int64
 	noise    noise
+
+	probation probation
 
 	mu       sync.Mutex         // guards conns, draining and the Adds to running
 	conns    map[net.Conn]*Conn // nil for one that net/http has
@@ -154,6 +162,9 @@ func (s *Server) admit(nc net.Conn, web *web) {
 		return
 	}
 	c := newConn(s, nc)
+	if s.opts.Trusts != nil && !s.opts.Trusts(nc.RemoteAddr(), nil) {
+		c.standing = s.probation.add(nc, &s.opts)
+	}
 	s.conns[nc] = c
 	s.running.Go(func() { s.run(c, web) })
 }
@@ -168,12 +179,14 @@ func (s *Server) refuse(nc net.Conn, why string, args ...any) {
 // run finds out what a connection speaks and serves it.
 func (s *Server) run(c *Conn, web *web) {
 	head, err := sniff(c.nc, c.readDeadline)
+	if err == nil && protocolOf(head) == protocolTLS && s.opts.TLS != nil {
+		head, err = s.startTLS(c, head)
+	}
 	proto := protocolOf(head)
-	secure := proto == protocolTLS && s.opts.TLS != nil
-	if err == nil && (proto == protocolHTTP || secure) && s.runHTTP(c, head, web, secure) {
+	if err == nil && proto == protocolHTTP && s.runHTTP(c, head, web) {
 		return
 	}
-	defer s.forget(c.nc)
+	defer s.forget(c)
 	switch {
 	case err != nil:
 		c.nc.Close()
@@ -181,29 +194,50 @@ func (s *Server) run(c *Conn, web *web) {
 		c.run(head)
 	case proto == protocolRDSN:
 		s.refuse(c.nc, "connection refused: it speaks RDSN, the framing of C++ clients, which is not supported yet")
-	case proto == protocolTLS:
+	case proto == protocolTLS && c.tls == nil:
 		s.refuse(c.nc, "connection refused: it speaks TLS, and this node has no certificate (tls.cert_file)")
 	default:
 		s.refuse(c.nc, "connection refused: it speaks no protocol of this port", "first_bytes", fmt.Sprintf("%q", head))
 	}
 }
 
+// handshakeTimeout bounds a TLS handshake.
+const handshakeTimeout = 10 * time.Second
+
+// startTLS shakes hands on a connection whose first bytes are head, and returns the first bytes
+// inside TLS.
+func (s *Server) startTLS(c *Conn, head []byte) ([]byte, error) {
+	secure := tls.Server(&replayConn{Conn: c.nc, head: head}, s.opts.TLS)
+	ctx, cancel := context.WithTimeout(c.life, min(handshakeTimeout, s.opts.ReadTimeout))
+	defer cancel()
+	if err := secure.HandshakeContext(ctx); err != nil {
+		s.refuse(c.nc, "connection refused: the TLS handshake failed", "error", err)
+		return nil, err
+	}
+	state := secure.ConnectionState()
+	c.stream, c.tls = secure, &state
+	if !c.standing.trusted() && s.opts.Trusts(c.RemoteAddr(), c.tls) {
+		c.Trust()
+	}
+	return sniff(secure, c.readDeadline)
+}
+
 // runHTTP passes a connection to net/http. It returns false when HTTP is not served, or not any more.
-func (s *Server) runHTTP(c *Conn, head []byte, web *web, secure bool) bool {
+func (s *Server) runHTTP(c *Conn, head []byte, web *web) bool {
 	s.mu.Lock()
 	s.conns[c.nc] = nil // no longer one that drain must end
 	s.mu.Unlock()
-	var nc net.Conn = &sniffedConn{Conn: c.nc, head: head, writeTimeout: s.opts.WriteTimeout, closed: func() { s.forget(c.nc) }}
-	if secure {
-		nc = tls.Server(nc, s.opts.TLS) // net/http shakes hands
-	}
-	return web.ln.hand(nc)
+	return web.ln.hand(&sniffedConn{
+		replayConn: replayConn{Conn: c.stream, head: head},
+		standing:   c.standing, writeTimeout: s.opts.WriteTimeout, closed: func() { s.forget(c) },
+	})
 }
 
-func (s *Server) forget(nc net.Conn) {
+func (s *Server) forget(c *Conn) {
+	c.standing.leave()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.conns, nc)
+	delete(s.conns, c.nc)
 }
 
 // drain ends every connection: at first by not reading from it, then by force. It returns when their goroutines have ended.

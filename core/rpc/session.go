@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -138,7 +139,19 @@ func (s *session) isUp() bool {
 func (s *session) dial(ctx context.Context) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.client.opts.DialTimeout)
 	defer cancel()
-	return s.client.opts.Dial(ctx, s.client.addr)
+	addr, credentials := s.client.addr, s.client.opts.Credentials
+	nc, err := s.client.opts.Dial(ctx, addr)
+	if err == nil {
+		nc, err = credentials.Handshake(ctx, nc, addr)
+	}
+	if err != nil || credentials.TLS == nil {
+		return nc, err
+	}
+	if err := credentials.authenticate(ctx, nc, addr); err != nil {
+		nc.Close()
+		return nil, err
+	}
+	return nc, nil
 }
 
 // serve moves requests and answers until the connection is lost. It returns when both goroutines have ended, so that what was written is
@@ -175,7 +188,9 @@ func (s *session) read(nc net.Conn) error {
 		case err != nil:
 			return err
 		case frame != nil:
-			err = s.answer(frame)
+			if err = s.answer(frame); err == nil && s.over.Load() {
+				err = s.retire()
+			}
 		default:
 			err = in.fill()
 		}
@@ -185,6 +200,20 @@ func (s *session) read(nc net.Conn) error {
 	}
 }
 
+// errRetired ends a session whose credentials the server no longer accepts.
+var errRetired = errors.New("the connection was replaced to renew its credentials")
+
+// retire ends a session that takes no new calls, once none is in flight. A call that still finds
+// the session fails as not sent.
+func (s *session) retire() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.pending) == 0 {
+		s.err = errRetired
+	}
+	return s.err
+}
+
 // answer ends the call that a frame is for. It fails when the two sides have lost step: then no answer can be trusted any more.
 func (s *session) answer(frame []byte) error {
 	var resp wire.Response
@@ -192,6 +221,9 @@ func (s *session) answer(frame []byte) error {
 		return err
 	}
 	s.answered = true
+	if resp.Err == wire.ErrUnauthenticated && s.client.opts.Credentials.TLS != nil {
+		s.over.Store(true)
+	}
 	call := s.answeredBy(resp.Seq)
 	if call == nil {
 		return nil

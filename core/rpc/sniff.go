@@ -19,7 +19,7 @@ const (
 	protocolTHFT          // the client protocol
 	protocolRDSN          // the framing of C++ clients
 	protocolHTTP
-	protocolTLS // and HTTP in it
+	protocolTLS // with one of the others inside
 )
 
 // protocolOf says what a connection speaks that starts with these bytes.
@@ -52,16 +52,22 @@ func sniff(nc net.Conn, rest func(begun bool)) ([]byte, error) {
 	return head, err
 }
 
-// sniffedConn gives back the bytes that were read to find out the protocol, and gives up on a client that does not read (R3).
-type sniffedConn struct {
+// replayConn gives back the bytes that were read to find out the protocol.
+type replayConn struct {
 	net.Conn
-	head         []byte        // not given back yet
+	head []byte // not given back yet
+}
+
+// sniffedConn is a connection that net/http serves. It gives up on a client that does not read (R3).
+type sniffedConn struct {
+	replayConn
+	standing     *standing
 	writeTimeout time.Duration // for a part of an answer
 	once         sync.Once
 	closed       func() // called once, when the connection is closed
 }
 
-func (c *sniffedConn) Read(b []byte) (int, error) {
+func (c *replayConn) Read(b []byte) (int, error) {
 	if len(c.head) == 0 {
 		return c.Conn.Read(b)
 	}

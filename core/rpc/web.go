@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"crypto/tls"
 	"log/slog"
 	"net"
 	"net/http"
@@ -22,7 +23,8 @@ func newWeb(handler http.Handler, addr net.Addr, readTimeout time.Duration, logg
 	ctx, cancel := context.WithCancel(context.Background())
 	w := &web{ln: newHandover(addr), cancel: cancel}
 	w.srv = &http.Server{
-		Handler:           handler,
+		Handler:           withTLSState(handler),
+		ConnContext:       connContext,
 		ReadHeaderTimeout: min(10*time.Second, readTimeout),
 		ReadTimeout:       readTimeout,
 		IdleTimeout:       2 * time.Minute,
@@ -37,6 +39,14 @@ func newWeb(handler http.Handler, addr net.Addr, readTimeout time.Duration, logg
 	}
 	w.ends.Go(func() { w.srv.Serve(w.ln) }) // ends with ErrServerClosed and nothing else: a handover does not fail
 	return w
+}
+
+// withTLSState sets Request.TLS, which net/http leaves nil when it did not shake hands itself.
+func withTLSState(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.TLS, _ = r.Context().Value(tlsKey{}).(*tls.ConnectionState)
+		next.ServeHTTP(w, r)
+	})
 }
 
 // count follows the goroutines of net/http: each connection has one, which reports its first state before it starts and its last one when

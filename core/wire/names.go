@@ -78,6 +78,8 @@ const (
 // Names of the questions to any server.
 const (
 	RPCCommand = "RPC_CLI_CLI_CALL"
+	// RPCAuthenticate is not part of Apache Pegasus. It presents a token over TLS; see docs/formats/wire.md.
+	RPCAuthenticate = "RPC_PEGASUS_AUTHENTICATE"
 )
 
 // interned holds the names above, so that reading a request allocates none.
@@ -143,6 +145,7 @@ var interned = intern(
 	RPCQueryPNDecree,
 	RPCNegotiation,
 	RPCCommand,
+	RPCAuthenticate,
 )
 
 // internedAcks holds the names of their responses.
