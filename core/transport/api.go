@@ -76,6 +76,9 @@ type Options struct {
 
 	// TLS, when set, makes both directions of every connection show a certificate.
 	TLS *TLSOptions
+	// AllowPlaintext reports whether nodes without TLS are accepted, and dialled in plaintext, at the
+	// moment. That authenticates nobody: it is for the rolling restart that turns TLS on. nil means no.
+	AllowPlaintext func() bool
 	// FS is where snapshot files are read and written. Default: the operating system's.
 	FS FS
 

@@ -19,16 +19,28 @@ type dialFunc = func(ctx context.Context, addr string) (net.Conn, error)
 
 // dial makes a connection to an address, with TLS when that is on.
 func (t *Transport) dial(ctx context.Context, connect dialFunc, addr string) (net.Conn, error) {
-	dialCtx, cancel := context.WithTimeout(ctx, t.opts.DialTimeout)
-	raw, err := connect(dialCtx, addr)
-	cancel()
+	raw, err := t.dialRaw(ctx, connect, addr)
+	if err != nil || t.certs == nil {
+		return raw, err
+	}
+	conn, err := t.dialTLS(ctx, raw, addr)
+	if _, plain := errors.AsType[tls.RecordHeaderError](err); plain && t.certs.allowsPlaintext() {
+		if raw, err = t.dialRaw(ctx, connect, addr); err != nil {
+			return nil, err
+		}
+		return &plaintextConn{raw, t.certs}, nil
+	}
+	return conn, err
+}
+
+func (t *Transport) dialRaw(ctx context.Context, connect dialFunc, addr string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, t.opts.DialTimeout)
+	defer cancel()
+	raw, err := connect(ctx, addr)
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w", addr, err)
 	}
-	if t.certs == nil {
-		return raw, nil
-	}
-	return t.dialTLS(ctx, raw, addr)
+	return raw, nil
 }
 
 func (t *Transport) dialTLS(ctx context.Context, raw net.Conn, addr string) (net.Conn, error) {

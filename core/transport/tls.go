@@ -27,6 +27,8 @@ type certs struct {
 	opts TLSOptions
 	log  *slog.Logger
 
+	plaintext func() bool // Options.AllowPlaintext
+
 	mu     sync.Mutex
 	files  [3][]byte // guarded by mu: certificate, key, authorities as they were when parsed
 	parsed *material // guarded by mu: nil until the first success

@@ -73,7 +73,7 @@ func New(opts Options) *Transport {
 		peers:    map[keys.NodeID]*peer{}, inbound: map[keys.NodeID]inbound{},
 	}
 	if opts.TLS != nil {
-		t.certs = &certs{opts: *opts.TLS, log: opts.Logger}
+		t.certs = &certs{opts: *opts.TLS, log: opts.Logger, plaintext: opts.AllowPlaintext}
 	}
 	t.chunkBytes, t.limiter = snapshotPace(opts.SnapshotBytesPerSecond)
 	t.calls = t.newCallClient()
@@ -181,7 +181,7 @@ func (t *Transport) prepare() error {
 func (t *Transport) accept(ctx context.Context, ln net.Listener) error {
 	ln = &boundedListener{Listener: ln, slots: make(chan struct{}, t.opts.MaxConns)}
 	if t.certs != nil {
-		ln = tls.NewListener(ln, t.certs.server(tls.RequireAndVerifyClientCert))
+		ln = &tlsListener{ln, t.certs, t.certs.server(tls.RequireAndVerifyClientCert)}
 	}
 	srv := t.newServer(ctx)
 	stop := context.AfterFunc(ctx, func() { srv.Close() })
