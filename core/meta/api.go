@@ -59,6 +59,7 @@ func (s *Service) Routes(mux *http.ServeMux) {
 	s.linkRoutes(mux)
 	s.streamRoutes(mux)
 	s.scheduleRoutes(mux)
+	s.accessRoutes(mux)
 
 	mux.HandleFunc("GET /api/v1/unsafe/rebuild-meta", s.rebuildAPI)
 	mux.HandleFunc("POST /api/v1/unsafe/rebuild-meta", s.rebuildAPI)
@@ -176,7 +177,11 @@ func (s *Service) redirect(w http.ResponseWriter, r *http.Request) bool {
 	if m == nil || m.Node == s.opts.Self {
 		return false
 	}
-	w.Header().Set("Location", "http://"+m.ClientAddr+r.URL.RequestURI())
+	scheme := "http://"
+	if r.TLS != nil {
+		scheme = "https://"
+	}
+	w.Header().Set("Location", scheme+m.ClientAddr+r.URL.RequestURI())
 	w.WriteHeader(http.StatusTemporaryRedirect)
 	return true
 }

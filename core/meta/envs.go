@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/access"
 )
 
 // EnvRule is one key that the environment of a table may have, as those who read it judge it.
@@ -39,7 +40,7 @@ type Env struct {
 const (
 	noteStorage    = "the storage engine sizes itself within the node's memory limits"
 	noteCompaction = "a manual compaction always removes expired rows and merges everything into the last level"
-	noteAccess     = "there is no per-table access control, so the key would give a false sense of security"
+	noteAccess     = "Apache Ranger is not supported, so the key would give a false sense of security"
 	noteLinks      = "used by duplication in Apache Pegasus; configure links with pegasus link apply"
 )
 
@@ -57,6 +58,7 @@ var envEffects = []struct {
 	{"manual_compact.periodic.target_level", NoEffect, noteCompaction},
 	{"business.info", NoEffect, "a free-form note"},
 	{"user_specified_compaction", Refused, "rules that delete or change rows during compaction are not supported"},
+	{access.AllowedUsersEnv, Effective, ""},
 	{"replica_access_controller.", Refused, noteAccess},
 	{"duplication.", Refused, noteLinks},
 }

@@ -54,6 +54,7 @@ type leading struct {
 	links    *linkMonitor
 	leases   *writeLeases
 	startup  *startupFence
+	access   accessFeed
 
 	queue      []*command
 	flight     *tx                     // the write under way, nil = none
@@ -186,6 +187,7 @@ func (s *Service) stopLeading(why string) {
 		return
 	}
 	s.lead = nil
+	l.access.drop()
 	s.log.Info("stop leading the control plane", "term", l.term, "reason", why)
 	for _, c := range l.queue {
 		s.answer(c.done, errNotLeading)
@@ -294,6 +296,7 @@ func (s *Service) written(tx *tx, err error) {
 		apply(l.state)
 	}
 	l.dirty = true
+	l.access.written(tx)
 	s.answer(tx.done, nil)
 	s.pump(s.opts.Now())
 }

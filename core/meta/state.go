@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/placement"
+	"github.com/pegasuskv/pegasus/internal/access"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -143,6 +144,7 @@ type state struct {
 	cluster    Cluster
 	version    versionRow
 	settings   settings
+	policy     access.Policy
 	tables     map[int32]*metaapi.Table
 	partitions map[keys.PartitionID]*partition
 	nodes      map[keys.NodeID]*node
@@ -171,6 +173,8 @@ func (s *state) load(name string, value []byte) (err error) {
 		s.version, err = decodeVersionRow(value)
 	case rowSettings:
 		s.settings, err = decodeRow[settings](value)
+	case rowAccess:
+		s.policy, err = decodeRow[access.Policy](value)
 	case rowSequences:
 		s.sequences, err = decodeRow[map[keys.NodeID]uint64](value)
 	case rowTables:

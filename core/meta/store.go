@@ -97,6 +97,7 @@ const (
 	rowSchedules = "schedule/"
 
 	rowClusterVersion = "version"
+	rowAccess         = "access"
 )
 
 func tableRow(id int32) string { return fmt.Sprintf("%s%010d", rowTables, id) }

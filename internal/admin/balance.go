@@ -95,7 +95,7 @@ func (h *HTTP) Balance(ctx context.Context, dryRun bool) (b Balance, err error) 
 func (h *HTTP) Hotspots(ctx context.Context, addr string, table int32) (spots NodeHotspots, err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	err = ask(ctx, http.MethodGet, fmt.Sprintf("http://%s%s?table_id=%d", addr, HotspotsPath, table), nil, &spots)
+	err = h.ask(ctx, http.MethodGet, fmt.Sprintf("http://%s%s?table_id=%d", addr, HotspotsPath, table), nil, &spots)
 	if refused, ok := errors.AsType[*RefusedError](err); ok && refused.Status == http.StatusNotFound {
 		err = errors.New("its release does not measure hot spots: upgrade it")
 	}

@@ -36,7 +36,7 @@ func (h *HTTP) readRound(ctx context.Context, path string, answer any) (reached 
 		}
 		timer.Reset(wait)
 		go func() {
-			r.err = ask(ctx, http.MethodGet, "http://"+r.member+path, nil, &r.body)
+			r.err = h.ask(ctx, http.MethodGet, "http://"+r.member+path, nil, &r.body)
 			select {
 			case results <- r:
 			case <-ended:

@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
@@ -54,6 +55,8 @@ type HTTP struct {
 	// Timeout of one call whose context has no deadline. Until then the members are asked again and again for one that leads, unless none
 	// of them can be reached.
 	Timeout time.Duration
+	// Credentials secure all requests.
+	Credentials rpc.Credentials
 }
 
 var _ Control = (*HTTP)(nil)
@@ -94,7 +97,7 @@ func (h *HTTP) round(ctx context.Context, method, path string, payload []byte, a
 	}
 	var errs []error
 	for _, member := range h.Members {
-		err := ask(ctx, method, "http://"+member+path, payload, answer)
+		err := h.ask(ctx, method, "http://"+member+path, payload, answer)
 		if err == nil || !again(method, err) {
 			return true, err
 		}
@@ -140,7 +143,7 @@ func again(method string, err error) bool {
 }
 
 // ask makes one call. net/http follows the answer of a member that does not lead.
-func ask(ctx context.Context, method, target string, payload []byte, answer any) error {
+func (h *HTTP) ask(ctx context.Context, method, target string, payload []byte, answer any) error {
 	if ctx.Err() != nil {
 		return ctx.Err() // nothing is sent, so the outcome is known
 	}
@@ -148,7 +151,7 @@ func ask(ctx context.Context, method, target string, payload []byte, answer any)
 	if err != nil {
 		return err
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := ClientFor(h.Credentials).Do(req)
 	if err != nil {
 		return lost(method, err)
 	}
@@ -158,7 +161,7 @@ func ask(ctx context.Context, method, target string, payload []byte, answer any)
 		return lost(method, err)
 	}
 	if resp.StatusCode == http.StatusNotFound && !json.Valid(raw) {
-		return &RefusedError{Status: resp.StatusCode, Message: unknownRoute(ctx, resp.Request.URL.Host)}
+		return &RefusedError{Status: resp.StatusCode, Message: h.unknownRoute(ctx, resp.Request.URL.Host)}
 	}
 	if resp.StatusCode != http.StatusOK {
 		return refusal(resp.StatusCode, raw)
@@ -306,10 +309,10 @@ func (h *HTTP) RemoveMember(ctx context.Context, node uint32, dryRun bool) error
 
 // unknownRoute explains why a host does not know a route: it is an older member of the control
 // plane if it knows one that every release has.
-func unknownRoute(ctx context.Context, host string) string {
+func (h *HTTP) unknownRoute(ctx context.Context, host string) string {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+host+root+"/cluster", nil)
 	if err == nil {
-		if resp, err := http.DefaultClient.Do(req); err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK {
+		if resp, err := ClientFor(h.Credentials).Do(req); err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK {
 			return host + " runs a release that is too old for this command: upgrade all nodes, and see pegasus cluster upgrade status"
 		}
 	}

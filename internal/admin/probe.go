@@ -18,6 +18,7 @@ type NodeStatus struct {
 	MetaMembers    []uint32      `json:"meta_members"`        // the ids in its meta.members, ascending
 	ElectionMillis int64         `json:"election_timeout_ms"`
 	Groups         []GroupStatus `json:"groups"`
+	Security       *NodeSecurity `json:"security,omitempty"`
 }
 
 func (s NodeStatus) detailed() bool { return s.Node != 0 }
@@ -44,12 +45,12 @@ const probeTimeout = 3 * time.Second
 func (h *HTTP) Probe(ctx context.Context, addr string) (status NodeStatus, err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	err = ask(ctx, http.MethodGet, "http://"+addr+StatusPath, nil, &status)
+	err = h.ask(ctx, http.MethodGet, "http://"+addr+StatusPath, nil, &status)
 	var refused *RefusedError
 	if !errors.As(err, &refused) || refused.Status != http.StatusNotFound {
 		return status, err
 	}
-	err = ask(ctx, http.MethodGet, "http://"+addr+"/readyz", nil, nil)
+	err = h.ask(ctx, http.MethodGet, "http://"+addr+"/readyz", nil, nil)
 	if errors.As(err, &refused) {
 		return NodeStatus{NotReady: "see http://" + addr + "/readyz"}, nil
 	}

@@ -2,8 +2,10 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"sync"
 
@@ -41,12 +43,15 @@ func TakeSurvey(ctx context.Context, c Cluster) (s *Survey, err error) {
 	if s.partitions, err = c.Partitions(ctx, ""); err != nil {
 		return nil, err
 	}
-	s.probe(ctx, c)
+	if err := s.probe(ctx, c); err != nil {
+		return nil, err
+	}
 	s.correct()
 	return s, ctx.Err()
 }
 
-func (s *Survey) probe(ctx context.Context, c Cluster) {
+// probe fails only if the caller may not ask, which says nothing about the nodes.
+func (s *Survey) probe(ctx context.Context, c Cluster) error {
 	addrs := map[uint32]string{}
 	for _, m := range s.info.Metas {
 		if m.Alive {
@@ -64,13 +69,16 @@ func (s *Survey) probe(ctx context.Context, c Cluster) {
 	for node, addr := range addrs {
 		probes.Go(func() error {
 			status, err := c.Probe(ctx, addr)
+			if refused, ok := errors.AsType[*RefusedError](err); ok && refused.Status == http.StatusForbidden {
+				return err
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			s.record(node, status, err)
 			return nil
 		})
 	}
-	_ = probes.Wait() // a failed probe is a result
+	return probes.Wait() // any other failure is a result
 }
 
 func (s *Survey) record(node uint32, status NodeStatus, err error) {
@@ -165,6 +173,7 @@ func (s *Survey) Health() Health {
 		}
 	}
 	s.judgeConfigs(&h)
+	s.judgeSecurity(&h)
 	h.Healthy = len(h.Problems) == 0
 	return h
 }

@@ -46,7 +46,7 @@ func (h *HTTP) RebuildPlan(ctx context.Context) (best Rebuild, err error) {
 	var errs []error
 	for _, member := range h.Members {
 		var r Rebuild
-		if err := ask(ctx, http.MethodGet, "http://"+member+rebuildPath, nil, &r); err != nil {
+		if err := h.ask(ctx, http.MethodGet, "http://"+member+rebuildPath, nil, &r); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", member, err))
 			continue
 		}
@@ -73,5 +73,5 @@ func (h *HTTP) RebuildMeta(ctx context.Context, plan Rebuild) error {
 	if err != nil {
 		return err
 	}
-	return ask(ctx, http.MethodPost, "http://"+plan.Addr+rebuildPath, payload, nil)
+	return h.ask(ctx, http.MethodPost, "http://"+plan.Addr+rebuildPath, payload, nil)
 }

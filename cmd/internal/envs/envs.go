@@ -36,6 +36,7 @@ var effects = map[string]string{
 	"replica.backup_request_throttling":           "like replica.write_throttling, for backup requests (hedged reads sent to followers)",
 	"replica.slow_query_threshold":                "requests slower than this many milliseconds are logged with the time of each stage; overrides log.slow_request",
 	"replica.rocksdb_iteration_threshold_time_ms": "time limit of one range read, after which it returns a partial result; 0 = no limit",
+	"replica_access_controller.allowed_users":     "users, separated by commas, who may read and write the table; if set, no other principal but an admin may. It needs security.mode: enforce",
 	"replica.split.validate_partition_hash":       "scans skip rows that do not belong to their partition",
 }
 

@@ -1,0 +1,133 @@
+package meta
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/access"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// The control plane stores grants and tokens, and hands them to the nodes. It decides nothing by
+// them: requests are authorized before they get here.
+
+func (s *Service) accessRoutes(mux *http.ServeMux) {
+	mux.HandleFunc("GET /api/v1/security/policy", s.get(func(l *leading, _ *http.Request) (any, outcome) {
+		policy, _ := l.state.policy.Apply(access.Change{}) // with empty lists in place of null
+		return policy, done
+	}))
+	mux.HandleFunc("POST /api/v1/security/policy", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+		return act(r, (*tx).changePolicy)
+	}))
+}
+
+func (tx *tx) changePolicy(c *access.Change) (any, outcome) {
+	if err := tx.l.requireVersion(metaapi.Version2, "a grant or token"); err != nil {
+		return nil, failed(wire.ErrInvalidVersion, "%v", err)
+	}
+	next, err := tx.state().policy.Apply(*c)
+	if err != nil {
+		return nil, failed(wire.ErrInvalidParameters, "%v", err)
+	}
+	next.Revision = max(next.Revision+1, tx.now.UnixMilli()) // so it also grows across a rebuild
+	tx.stage(rowAccess, put(rowAccess, encodeRow(next)), func(st *state) { st.policy = next })
+	return admin.PolicyRevision{Revision: next.Revision}, done
+}
+
+// accessFeed caches the snapshot of one leadership.
+type accessFeed struct {
+	snapshot *access.Snapshot // nil = to be made
+	outdated chan struct{}    // closed when snapshot is dropped
+}
+
+// written drops the snapshot if a durable tx may have changed it.
+func (f *accessFeed) written(tx *tx) {
+	for name := range tx.index {
+		switch rowKind(name) {
+		case rowAccess, rowTables, rowLinks, rowRemotes:
+			f.drop()
+		}
+	}
+}
+
+func (f *accessFeed) drop() {
+	if f.snapshot != nil {
+		close(f.outdated)
+		*f = accessFeed{}
+	}
+}
+
+func (f *accessFeed) current(st *state) accessFeed {
+	if f.snapshot != nil {
+		return *f
+	}
+	s := &access.Snapshot{
+		Policy: st.policy, Tables: map[int32]access.Table{}, Links: map[string]access.Link{}, Remotes: map[uint8]string{},
+	}
+	for id, t := range st.tables {
+		if t.Status != metaapi.TableDropped {
+			s.Tables[id] = access.Table{Name: t.Name, AllowedUsers: allowedUsers(t)}
+		}
+	}
+	for name, k := range st.links {
+		s.Links[name] = access.Link{Table: k.TableID, Remote: k.Remote}
+	}
+	for name, r := range st.remotes {
+		s.Remotes[r.ID] = name
+	}
+	s.Tag = fmt.Sprintf("%.16x", sha256.Sum256(encodeRow(s)))
+	*f = accessFeed{s, make(chan struct{})}
+	return *f
+}
+
+func allowedUsers(t *metaapi.Table) (users []string) {
+	for user := range strings.SplitSeq(t.Envs[access.AllowedUsersEnv], ",") {
+		if user = strings.TrimSpace(user); user != "" {
+			users = append(users, user)
+		}
+	}
+	return users
+}
+
+// AwaitAccess returns the snapshot as soon as its tag differs from the caller's. If ctx ends first,
+// the result has only that tag. A member that does not lead returns a *metaapi.NotLeaderError.
+func (s *Service) AwaitAccess(ctx context.Context, tag string) (*access.Snapshot, error) {
+	for {
+		var feed accessFeed
+		if out := s.view(func(l *leading) outcome { feed = l.access.current(l.state); return done }); !out.ok() {
+			return nil, s.notLeader()
+		}
+		if feed.snapshot.Tag != tag {
+			return feed.snapshot, nil
+		}
+		select {
+		case <-feed.outdated:
+		case <-ctx.Done():
+			return &access.Snapshot{Tag: tag}, nil
+		}
+	}
+}
+
+// Forward answers an API request like a member that does not lead, without acting on it.
+func (s *Service) Forward(w http.ResponseWriter, r *http.Request) {
+	s.respond(w, r, nil, failed(wire.ErrForwardToOthers, "this member does not lead the control plane"))
+}
+
+// RemoteAt returns the remote cluster whose control plane has these addresses. Only the leader knows.
+func (s *Service) RemoteAt(metas []string) (found admin.Remote, ok bool) {
+	s.view(func(l *leading) outcome {
+		for _, r := range l.state.remotes {
+			if slices.Equal(r.Meta, metas) {
+				found, ok = *r, true
+			}
+		}
+		return done
+	})
+	return found, ok
+}

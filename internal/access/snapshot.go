@@ -1,0 +1,36 @@
+package access
+
+// AllowedUsersEnv is the table setting of Apache Pegasus that lists who may read and write a table.
+const AllowedUsersEnv = "replica_access_controller.allowed_users"
+
+// Snapshot is all that a node needs for its decisions. A value is never changed.
+type Snapshot struct {
+	// Tag identifies the content.
+	Tag     string           `json:"tag"`
+	Policy  Policy           `json:"policy"`
+	Tables  map[int32]Table  `json:"tables"`  // by id, without dropped ones
+	Links   map[string]Link  `json:"links"`   // by name
+	Remotes map[uint8]string `json:"remotes"` // names by cluster id
+}
+
+// Table is a table as requests refer to it.
+type Table struct {
+	Name         string   `json:"name"`
+	AllowedUsers []string `json:"allowed_users,omitempty"`
+}
+
+// Link ties a table to a remote cluster.
+type Link struct {
+	Table  int32  `json:"table"`
+	Remote string `json:"remote"`
+}
+
+// SnapshotPath is the call that returns a Snapshot, on the node-to-node listener of the control
+// plane. Its body is a SnapshotQuery.
+const SnapshotPath = "/internal/v1/access"
+
+// SnapshotQuery waits a moment for a snapshot with another tag. If there is none, the answer has
+// only the same tag.
+type SnapshotQuery struct {
+	Tag string `json:"tag"`
+}

@@ -1,0 +1,150 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/rpc"
+	"github.com/pegasuskv/pegasus/internal/access"
+)
+
+// The routes of Security.
+const (
+	PolicyPath = root + "/security/policy"
+	WhoAmIPath = root + "/security/whoami"
+)
+
+// Security reads and changes grants and tokens.
+type Security interface {
+	Policy(ctx context.Context) (access.Policy, error)
+	// ChangePolicy returns the new revision, which nodes report in their NodeStatus once they apply it.
+	ChangePolicy(ctx context.Context, c access.Change) (int64, error)
+	WhoAmI(ctx context.Context) (Caller, error)
+}
+
+// PolicyRevision answers a change of the policy.
+type PolicyRevision struct {
+	Revision int64 `json:"revision"`
+}
+
+// Caller is how a node sees the sender of a request.
+type Caller struct {
+	Principal string         `json:"principal"` // "" = anonymous
+	Via       string         `json:"via"`       // node, certificate, token, kerberos or none
+	Mode      string         `json:"mode"`      // the node's security.mode
+	Grants    []access.Grant `json:"grants"`
+}
+
+// NodeSecurity is the security state of one node.
+type NodeSecurity struct {
+	Mode           string   `json:"mode"`
+	PolicyRevision int64    `json:"policy_revision"`
+	Warnings       []string `json:"warnings,omitempty"`
+}
+
+// Policy implements Security.
+func (h *HTTP) Policy(ctx context.Context) (p access.Policy, err error) {
+	err = h.call(ctx, http.MethodGet, PolicyPath, nil, &p)
+	return p, err
+}
+
+// ChangePolicy implements Security.
+func (h *HTTP) ChangePolicy(ctx context.Context, c access.Change) (int64, error) {
+	var answer PolicyRevision
+	err := h.call(ctx, http.MethodPost, PolicyPath, c, &answer)
+	return answer.Revision, err
+}
+
+// WhoAmI implements Security.
+func (h *HTTP) WhoAmI(ctx context.Context) (c Caller, err error) {
+	err = h.call(ctx, http.MethodGet, WhoAmIPath, nil, &c)
+	return c, err
+}
+
+// Behind lists the nodes that did not confirm a revision of the policy.
+func (s *Survey) Behind(revision int64) (answering, silent []uint32) {
+	ids := map[uint32]bool{}
+	for _, n := range s.nodes {
+		ids[n.ID] = true
+	}
+	for _, m := range s.info.Metas {
+		ids[m.Node] = true
+	}
+	for _, id := range slices.Sorted(maps.Keys(ids)) {
+		if status, ok := s.statuses[id]; !ok {
+			silent = append(silent, id)
+		} else if status.Security == nil || status.Security.PolicyRevision < revision {
+			answering = append(answering, id)
+		}
+	}
+	return answering, silent
+}
+
+// judgeSecurity passes on the nodes' warnings, each once.
+func (s *Survey) judgeSecurity(h *Health) {
+	warned, modes := map[string][]uint32{}, map[string][]uint32{}
+	for _, node := range slices.Sorted(maps.Keys(s.statuses)) {
+		if sec := s.statuses[node].Security; sec != nil {
+			modes[sec.Mode] = append(modes[sec.Mode], node)
+			for _, w := range sec.Warnings {
+				warned[w] = append(warned[w], node)
+			}
+		}
+	}
+	for _, w := range slices.Sorted(maps.Keys(warned)) {
+		h.warn("nodes %v: %s", warned[w], w)
+	}
+	if len(modes) > 1 {
+		h.warn("security.mode differs between nodes (%v): the weakest one decides what is protected", modes)
+	}
+}
+
+// ClientFor returns an HTTP client that uses credentials, whatever the scheme of a URL or redirect.
+// Each secured request has its own connection, so it presents the current certificate.
+func ClientFor(c rpc.Credentials) *http.Client {
+	if c.TLS == nil && c.Token == nil {
+		return http.DefaultClient
+	}
+	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		defer cancel()
+		nc, err := new(net.Dialer).DialContext(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		if nc, err = c.Handshake(ctx, nc, addr); err != nil {
+			return nil, notSent(err)
+		}
+		return nc, nil
+	}
+	return &http.Client{Transport: bearer{c.Token, &http.Transport{DialContext: dial, DialTLSContext: dial, DisableKeepAlives: true}}}
+}
+
+// dialTimeout ends a dial that outlives its request, as net/http lets them.
+const dialTimeout = 30 * time.Second
+
+// notSent marks an error for notConnected.
+func notSent(err error) error { return &net.OpError{Op: "dial", Net: "tcp", Err: err} }
+
+// bearer adds the token to each request. net/http would drop it at a redirect to the leader.
+type bearer struct {
+	token func() (string, error)
+	next  http.RoundTripper
+}
+
+func (b bearer) RoundTrip(r *http.Request) (*http.Response, error) {
+	if b.token != nil {
+		token, err := b.token()
+		if err != nil {
+			return nil, notSent(fmt.Errorf("token: %w", err))
+		}
+		r = r.Clone(r.Context())
+		r.Header.Set("Authorization", "Bearer "+token)
+	}
+	return b.next.RoundTrip(r)
+}
