@@ -62,6 +62,7 @@ type Table struct {
 type Settings struct {
 	Links     json.RawMessage
 	Schedules []manifest.Schedule
+	Grants    json.RawMessage
 }
 
 // saved is what the job remembers: the cut whose checkpoints are being stored.

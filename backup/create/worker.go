@@ -153,12 +153,14 @@ func (w *Worker) attempt(ctx context.Context, h *job.Handle, spec *Spec, state *
 	}
 	m := compose(state, parts)
 	m.Schedule, m.Links, m.Schedules = spec.Schedule, settings.Links, settings.Schedules
+	m.Grants = settings.Grants
+	m.Format = m.OldestFormat()
 	if err := s.WithKey(w.Key).Commit(ctx, h.ID(), m); err != nil {
 		return err
 	}
 	said := summary(state, parts)
 	if unsettled != nil {
-		said += "; it lacks the links and schedules: " + unsettled.Error()
+		said += "; it lacks some of the links, schedules and grants: " + unsettled.Error()
 	}
 	return w.finish(ctx, h, spec, s, state, said)
 }

@@ -54,6 +54,9 @@ func (m *Manifest) check() error {
 	if len(m.Tables) == 0 || len(m.Tables) > maxTables {
 		return fmt.Errorf("it has %d tables", len(m.Tables))
 	}
+	if len(m.Grants) > 0 && m.Format < GrantsFormat {
+		return fmt.Errorf("it has grants, which need format %d", GrantsFormat)
+	}
 	if m.Format == Format && m.OldestFormat() != Format {
 		return fmt.Errorf("it has foreign rows, which need format %d", ForeignFormat)
 	}

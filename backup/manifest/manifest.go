@@ -32,6 +32,8 @@ type Manifest struct {
 	// not held.
 	Links     json.RawMessage `json:"links,omitempty"`
 	Schedules []Schedule      `json:"schedules,omitempty"`
+	// Grants are the cluster's roles, as a JSON array. Tokens are not backed up.
+	Grants json.RawMessage `json:"grants,omitempty"`
 }
 
 // Schedule is one that begins jobs of a kind.
@@ -182,6 +184,9 @@ func (t *Table) HasForeignRows() bool {
 
 // OldestFormat returns the lowest format that can describe the backup.
 func (m *Manifest) OldestFormat() int {
+	if len(m.Grants) > 0 {
+		return GrantsFormat
+	}
 	if slices.ContainsFunc(m.Tables, func(t Table) bool { return t.HasForeignRows() }) {
 		return ForeignFormat
 	}

@@ -19,7 +19,7 @@ import java.util.stream.Collectors;
 
 /** What a backup says of itself. Fields are named as in its JSON. */
 public final class Manifest {
-    private static final int FORMAT = 2; // the newest that is known
+    private static final int FORMAT = 3; // the newest that is known
     private static final ObjectMapper JSON = JsonMapper.builder().propertyNamingStrategy(PropertyNamingStrategies.SNAKE_CASE).build();
     private static final Pattern OBJECT = Pattern.compile("([0-9a-f]{2})/\\1[0-9a-f]{62}(\\.g[1-9][0-9]{0,5})?");
     private static final Pattern FILE = Pattern.compile("[0-9A-Za-z][0-9A-Za-z._-]{0,199}");
@@ -34,6 +34,7 @@ public final class Manifest {
     public List<Table> tables;
     public JsonNode links; // null: none, or not all tables were backed up
     public JsonNode schedules;
+    public JsonNode grants;
     public String sha256;
 
     /** Who made the backup. */
