@@ -45,7 +45,7 @@ core/blob imports only nothing
 core/seal imports only nothing
 core/pace imports only nothing
 core/blob/local imports only core/blob
-core/blob/hdfs imports only core/blob
+core/blob/hdfs imports only core/blob, core/blob/hdfs/sasl
 core/blob/blobtest imports only core/blob
 backup/manifest imports only core/engine/digest, core/seal
 backup/store imports only backup/manifest, core/blob, core/pace
@@ -79,7 +79,7 @@ github.com/segmentio/kafka-go/... is imported only by duplication/kafka/..., dep
 github.com/twmb/franz-go/... is imported only by duplication/kafka/embedded
 github.com/colinmarc/hdfs/... is imported only by core/blob/hdfs
 go.etcd.io/gofail/... is imported only by test/torture
-github.com/jcmturner/... is imported only by core/blob/hdfs
+github.com/jcmturner/... is imported only by core/blob/hdfs/..., internal/kerberos, duplication/kafka
 github.com/parquet-go/... is imported only by backup/export, bulkload/rowfile
 github.com/tink-crypto/... is imported only by backup/store
 github.com/spf13/cobra is imported only by cmd/...
@@ -87,6 +87,10 @@ github.com/spf13/viper is imported only by cmd/...
 duplication/kafka/embedded is imported only by cmd/..., test/...
 deploy/... is imported only by deploy/..., test/...
 test/... is imported only by test/...
+internal/access imports only nothing
+internal/pki imports only nothing
+internal/kerberos imports only core/wire
+cmd/internal/audit imports only nothing
 internal/timetext imports only nothing
 internal/yamltext imports only internal/timetext
 internal/changefeed is imported only by cmd/internal/server
@@ -106,6 +110,7 @@ cmd/internal/cli/job is imported only by cmd/internal/cli
 cmd/internal/cli/kv is imported only by cmd/internal/cli
 cmd/internal/cli/link is imported only by cmd/internal/cli, cmd/internal/cli/demo
 cmd/internal/cli/restore is imported only by cmd/internal/cli
+cmd/internal/cli/security is imported only by cmd/internal/cli
 cmd/internal/cli/server is imported only by cmd/internal/cli
 cmd/internal/cli/table is imported only by cmd/internal/cli
 cmd/internal/cli/clitest is imported only by nothing

@@ -33,6 +33,8 @@ type ExportOptions struct {
 	Token func() (string, error)
 	// CertificateNames are those of verified client certificates that do in place of the token.
 	CertificateNames []string
+	// Authorized reports that a request was already allowed by its caller's roles, and needs no Token.
+	Authorized func(*http.Request) bool
 	// BytesPerSecond is what all exports and digests of the node read together: 64 MiB.
 	BytesPerSecond int
 	// Parallel is how many requests are served at the same time: 4. The next ones are told to come back.
@@ -158,7 +160,7 @@ var errToken = errors.New("the token is missing or wrong: the link's token must 
 	"certificate must be signed by one of their authorities and have a name in their export.certificate_names")
 
 func (e *exporter) authorised(r *http.Request) error {
-	if e.opts.Token == nil || e.certified(r.TLS) {
+	if e.opts.Token == nil || e.certified(r.TLS) || e.opts.Authorized != nil && e.opts.Authorized(r) {
 		return nil
 	}
 	want, err := e.opts.Token()

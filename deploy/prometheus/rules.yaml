@@ -182,3 +182,42 @@ groups:
         annotations:
           summary: "{{ $value }} writes per second of {{ $labels.name }} lose last-write-wins conflicts with another cluster"
           action: "let each side write rows of its own where that matters"
+
+  - name: pegasus-security
+    rules:
+      - alert: PegasusCertificateExpiresSoon
+        expr: pegasus_certificate_expiry_seconds < 30 * 86400
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.key }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          action: "replace the file; the node reloads it: docs/security.md, Rotate credentials"
+
+      - alert: PegasusCertificateExpires
+        expr: pegasus_certificate_expiry_seconds < 3 * 86400
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.key }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}; then nodes and clients cannot connect"
+          action: "replace the file; the node reloads it: docs/security.md, Rotate credentials"
+
+      - alert: PegasusGrantsStale
+        expr: pegasus_access_policy_age_seconds > 60 and on (instance) pegasus_security_mode{mode="enforce"}
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach the control plane, so it still accepts tokens and grants that were revoked since"
+          action: "pegasus cluster health; restore the node's connection, or stop it"
+
+      - alert: PegasusRequestsDenied
+        expr: sum by (instance) (rate(pegasus_access_denials_total{result="denied"}[10m])) > 1
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} refuses {{ $value }} requests per second"
+          action: "the node's audit log names the callers"
+
+      - alert: PegasusAuditLinesLost
+        expr: increase(pegasus_audit_dropped_total[10m]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write its audit log"
+          action: "check security.audit_file and its disk; the node's log has the error"

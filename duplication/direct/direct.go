@@ -4,9 +4,11 @@ package direct
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"sync"
 	"time"
 
@@ -14,7 +16,9 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
@@ -22,8 +26,10 @@ import (
 type Options struct {
 	Name  string   // of the cluster, for messages
 	Metas []string // host:port of its control plane
-	// TLS is for what its nodes are asked; where they are is asked in the clear.
+	// TLS is for what its nodes are asked. Its control plane is asked in the clear, unless Secured.
 	TLS links.TLS
+	// Secured uses TLS and Token for the control plane too.
+	Secured bool
 	// Token is shown to its nodes. None: no token.
 	Token func() (string, error)
 	// Patience is how long a request is tried again while nobody answers: see export.Options.
@@ -33,11 +39,37 @@ type Options struct {
 
 // To says how a cluster is reached that a file of links describes.
 func To(c *links.Cluster) Options {
-	o := Options{Name: c.Name, Metas: c.Meta, TLS: c.TLS}
+	o := Options{Name: c.Name, Metas: c.Meta, TLS: c.TLS, Secured: c.Secured}
 	if c.Token.Set() {
 		o.Token = c.Token.Read
 	}
 	return o
+}
+
+// Credentials are those for the cluster's control plane.
+func (o Options) Credentials() rpc.Credentials {
+	if !o.Secured {
+		return rpc.Credentials{}
+	}
+	files := client.TLSFiles(o.TLS.CAFile, o.TLS.CertFile, o.TLS.KeyFile)
+	return rpc.Credentials{Token: o.Token, TLS: func() (*tls.Config, error) {
+		config, err := files()
+		if err == nil {
+			config.ServerName = o.TLS.ServerName
+		}
+		return config, err
+	}}
+}
+
+// Control returns a client of the cluster's admin API, with a timeout for each request.
+func (o Options) Control(timeout time.Duration) *admin.HTTP {
+	return &admin.HTTP{Members: o.Metas, Timeout: timeout, Credentials: o.Credentials()}
+}
+
+// SDK returns the options of a client of the cluster.
+func (o Options) SDK() client.Options {
+	c := o.Credentials()
+	return client.Options{Metas: o.Metas, TLS: c.TLS, Token: c.Token, Logger: o.Logger}
 }
 
 // Cluster is a cluster that is reached directly. It is safe for concurrent use.
@@ -59,13 +91,21 @@ type Table struct {
 
 // Open finds the cluster. The caller closes it.
 func Open(ctx context.Context, opts Options) (*Cluster, error) {
-	sdk, err := client.Open(ctx, client.Options{Metas: opts.Metas, Logger: opts.Logger})
+	sdk, err := client.Open(ctx, opts.SDK())
 	if err != nil {
 		return nil, fmt.Errorf("reach cluster %s: %w", opts.Name, err)
 	}
 	c := &Cluster{opts: opts, sdk: sdk, names: map[int32]string{}}
-	c.Client = export.NewClient(export.Options{Leaders: c, Dial: opts.TLS.Dialer(), Token: opts.Token, Patience: opts.Patience, Logger: opts.Logger})
+	c.Client = export.NewClient(export.Options{Leaders: c, Dial: opts.dialer(), Token: opts.Token, Patience: opts.Patience, Logger: opts.Logger})
 	return c, nil
+}
+
+// dialer connects to data nodes.
+func (o Options) dialer() func(ctx context.Context, network, addr string) (net.Conn, error) {
+	if o.Secured && !o.TLS.On() { // with the system's CAs
+		return new(tls.Dialer).DialContext
+	}
+	return o.TLS.Dialer()
 }
 
 // Close ends all connections.

@@ -51,7 +51,14 @@ type Live struct {
 
 // Control implements Network.
 func (l *Live) Control(cluster admin.Remote) Control {
-	return &admin.HTTP{Members: cluster.Meta, Timeout: l.Timeout}
+	control := &admin.HTTP{Members: cluster.Meta, Timeout: l.Timeout}
+	if l.Reach == nil {
+		return control
+	}
+	if opts, err := l.Reach(cluster); err == nil { // Nodes reports the error
+		control.Credentials = opts.Credentials()
+	}
+	return control
 }
 
 // Nodes implements Network.

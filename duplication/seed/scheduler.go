@@ -162,7 +162,8 @@ func (s *Scheduler) attempt(ctx context.Context, t *task, j *applier.JobStatus) 
 
 func (s *Scheduler) sync(ctx context.Context, t *task, j *applier.JobStatus) (Result, error) {
 	c := &j.Config
-	own, err := s.clusters.Get(ctx, "", s.Self())
+	self := s.Self()
+	own, err := s.clusters.Get(ctx, fmt.Sprint("self ", self.Secured), self)
 	if err != nil {
 		return Result{}, err
 	}
@@ -196,7 +197,7 @@ func (s *Scheduler) sync(ctx context.Context, t *task, j *applier.JobStatus) (Re
 			return err
 		},
 		Renew: func(ctx context.Context, above uint32) error {
-			return (&admin.HTTP{Members: c.Source.Meta, Timeout: renewTimeout}).RenewLink(ctx, j.Link, above)
+			return direct.To(&c.Source).Control(renewTimeout).RenewLink(ctx, j.Link, above)
 		},
 		Progress: func(p Progress) {
 			s.mu.Lock()

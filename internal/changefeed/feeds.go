@@ -63,7 +63,7 @@ func (f *Feeds) Open(w stream.Wanted, p Partition) (stream.Feed, error) {
 	}
 	sink, send, err := f.topics.OpenKeyed(c, kafka.KeyedOptions{
 		Partition:       int(p.Partition % c.Partitions),
-		TransactionalID: fmt.Sprintf("%s.%s.%d", c.Topic, c.Cluster, p.Partition),
+		TransactionalID: fmt.Sprintf("%s%d", c.TransactionalPrefix(), p.Partition),
 		Encode:          newEncoder(c).encode,
 		MayCreate:       func() bool { return p.Partition < p.Original && !p.Begun() },
 	})

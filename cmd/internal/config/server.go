@@ -30,6 +30,7 @@ type Server struct {
 	Limits    Limits    `key:"limits"`
 	Protocol  Protocol  `key:"protocol"`
 	TLS       TLS       `key:"tls"`
+	Security  Security  `key:"security"`
 	HDFS      HDFS      `key:"hdfs"`
 	Backup    Backup    `key:"backup"`
 	HTTP      HTTP      `key:"http"`
@@ -126,7 +127,7 @@ type Backup struct {
 
 // Export bounds what other clusters read and write directly on the data listener, beside what Kafka brings them.
 type Export struct {
-	TokenFile        string   `key:"token_file" example:"/etc/pegasus/link.token" desc:"File with the token that other clusters must present on the data listener for a resync, verification or repair. It is this cluster's token in their links file, and is reread for each request. Without it, anyone who can reach the listener is allowed."`
+	TokenFile        string   `key:"token_file" example:"/etc/pegasus/link.token" desc:"File with the token that other clusters must present on the data listener for a resync, verification or repair. It is this cluster's token in their links file, and is reread for each request. Without it, anyone who can reach the listener is allowed. With security.mode: enforce, roles decide instead."`
 	CertificateNames []string `key:"certificate_names" example:"[links.rome.example]" desc:"Certificate names of other clusters that are accepted instead of the token. The certificates must be signed by a CA in tls.ca_file."`
 	BytesPerSecond   Size     `key:"bytes_per_second" reload:"true" min:"64KiB" desc:"Total rate at which this node reads rows for initial syncs, resyncs and verifications. The same limit applies separately to the snapshots and bulk loads of change feeds."`
 	Parallel         int      `key:"parallel" min:"1" max:"256" desc:"Maximum number of concurrent sync and verification requests. Further ones are told to retry."`
@@ -158,11 +159,16 @@ type Protocol struct {
 	Providers []string `key:"providers" example:"[hdfs_zjy=hdfs://nn:8020/pegasus]" desc:"Storage provider names for Apache Pegasus tools, each NAME=ADDRESS. Tools can also pass the address itself."`
 }
 
-// TLS secures the node-to-node listener. The files are read again when they change.
+// TLS secures the listeners. The files are read again when they change.
 type TLS struct {
-	CertFile string `key:"cert_file" example:"/etc/pegasus/node.crt" desc:"Certificate of this node (PEM), for the node-to-node listener and for HTTPS on the others. Set all three tls files or none. Without them, node-to-node traffic is neither encrypted nor authenticated."`
+	CertFile string `key:"cert_file" example:"/etc/pegasus/node.crt" desc:"Certificate of this node (PEM), for all three listeners. Set all three tls files or none. Without them, node-to-node traffic is neither encrypted nor authenticated."`
 	KeyFile  string `key:"key_file" example:"/etc/pegasus/node.key" desc:"Private key of tls.cert_file (PEM)."`
-	CAFile   string `key:"ca_file" example:"/etc/pegasus/ca.crt" desc:"CA that signed the certificates of all nodes (PEM). A node without a certificate from it is rejected."`
+	CAFile   string `key:"ca_file" example:"/etc/pegasus/ca.crt" desc:"CA that signed the certificates of all nodes (PEM). A node without a certificate from it is rejected, and whoever has one is trusted as a node."`
+
+	ClientCAFile        string   `key:"client_ca_file" example:"/etc/pegasus/client-ca.crt" desc:"CA that signs the certificates of clients and operators (PEM). It must differ from tls.ca_file."`
+	Required            bool     `key:"required" reload:"true" desc:"Refuse plaintext requests on the meta and data listeners, in every security.mode. Only /healthz, /readyz and the clock stay open."`
+	PlaintextNetworks   []string `key:"plaintext_networks" reload:"true" example:"[10.1.0.0/16]" desc:"Source networks that tls.required does not apply to, for Apache Pegasus clients, which have no TLS."`
+	AllowPlaintextPeers bool     `key:"allow_plaintext_peers" reload:"true" desc:"Also talk to nodes that have no certificate yet. Set it only for the rolling restart that turns TLS on: meanwhile anyone can act as a node."`
 }
 
 // Enabled says whether the node-to-node listener is secured.
@@ -207,8 +213,9 @@ func DefaultServer() Server {
 			WriteRequestBytes: 1 << 20, FrameBytes: 32 << 20, Connections: 10000, ConnectionQueueBytes: 8 << 20,
 			ListenerQueueBytes: 256 << 20, PartitionQueueBytes: 32 << 20, ReplyTimeout: 10 * time.Second, PeerQueueBytes: 64 << 20, BackgroundPercent: 10,
 		},
-		HTTP: HTTP{Pprof: true},
-		Log:  Log{Level: "info", Format: "text", SlowRequest: 100 * time.Millisecond},
+		Security: Security{Mode: ModeOff, AuditBytes: 64 << 20},
+		HTTP:     HTTP{Pprof: true},
+		Log:      Log{Level: "info", Format: "text", SlowRequest: 100 * time.Millisecond},
 	}
 }
 

@@ -112,6 +112,7 @@ func (s Server) Validate() error {
 	s.checkTiming(&found)
 	s.checkLimits(&found)
 	s.checkTLS(&found)
+	s.checkSecurity(&found)
 	return found.err()
 }
 

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -29,10 +30,16 @@ const pathBackup = "/internal/v1/backup"
 
 // openExisting opens a folder for a reader. Unlike openRemote, it does not create a missing one.
 func (s *Server) openExisting(ctx context.Context, url string) (blob.Store, error) {
+	if err := s.security.guard.CheckStorage(url); err != nil {
+		return nil, err
+	}
 	return remote.OpenExisting(ctx, url, s.cfg.HDFS, s.log.With("part", "backup"))
 }
 
 func (s *Server) openRemote(ctx context.Context, url string) (blob.Store, error) {
+	if err := s.security.guard.CheckStorage(url); err != nil {
+		return nil, err
+	}
 	return remote.Open(ctx, url, s.cfg.HDFS, s.log.With("part", "backup"))
 }
 
@@ -111,6 +118,13 @@ func (b backedUp) Tables(names []string) (owner manifest.Cluster, tables []creat
 // Settings implements create.Cluster. They are asked for as by an operator.
 func (b backedUp) Settings(ctx context.Context) (out create.Settings, err error) {
 	own := b.s.control(settingsTimeout)
+	policy, err := own.Policy(ctx)
+	if err != nil {
+		return out, err
+	}
+	if len(policy.Grants) > 0 {
+		out.Grants, _ = json.Marshal(policy.Grants) // plain fields
+	}
 	info, err := own.Info(ctx)
 	if err != nil {
 		return out, err

@@ -15,6 +15,9 @@ import (
 
 // openSet opens a folder that somebody else has filled.
 func (s *Server) openSet(ctx context.Context, url string) (blob.Store, error) {
+	if err := s.security.guard.CheckStorage(url); err != nil {
+		return nil, err
+	}
 	return remote.OpenExisting(ctx, url, s.cfg.HDFS, s.log.With("part", "bulkload"))
 }
 

@@ -3,7 +3,6 @@ package server
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/clock"
+	"github.com/pegasuskv/pegasus/cmd/internal/guard"
 	"github.com/pegasuskv/pegasus/cmd/internal/saved"
 	"github.com/pegasuskv/pegasus/cmd/internal/tooljobs"
 	"github.com/pegasuskv/pegasus/core/job"
@@ -73,7 +73,7 @@ func (s *Server) openData() (err error) {
 // exportOptions bound what other clusters read directly.
 func (s *Server) exportOptions() node.ExportOptions {
 	o := node.ExportOptions{CertificateNames: s.cfg.Export.CertificateNames, BytesPerSecond: int(s.cfg.Export.BytesPerSecond), Parallel: s.cfg.Export.Parallel}
-	o.Saver = saved.NewStore(s.path(removedDir), s.log)
+	o.Saver, o.Authorized = saved.NewStore(s.path(removedDir), s.log), guard.Authorized
 	if path := s.cfg.Export.TokenFile; path != "" {
 		o.Token = func() (string, error) {
 			data, err := os.ReadFile(path)
@@ -207,12 +207,10 @@ func misdirected(err error) error {
 }
 
 func (s *Server) newRPC(name string, h rpc.Handler, web http.Handler) *rpc.Server {
-	var secure *tls.Config
-	if files := s.certificates(); files != nil {
-		secure = transport.ServerTLS(*files, s.log)
-	}
+	g := s.security.guard
 	srv := rpc.NewServer(rpc.ServerOptions{
-		Handler: h, HTTP: web, TLS: secure, MaxFrameBytes: int(s.cfg.Limits.FrameBytes), MaxConns: s.cfg.Limits.Connections,
+		Handler: g.RPC(name, h), HTTP: g.HTTP(name, web), TLS: s.listenerTLS(), Trusts: g.Trusts,
+		MaxFrameBytes: int(s.cfg.Limits.FrameBytes), MaxConns: s.cfg.Limits.Connections,
 		MaxOutstandingBytesPerConn: int(s.cfg.Limits.ConnectionQueueBytes), MaxOutstandingBytes: int64(s.cfg.Limits.ListenerQueueBytes),
 		WriteTimeout: s.cfg.Limits.ReplyTimeout, DrainTimeout: drainTimeout, HostPorts: s.cfg.Protocol.HostPorts, Logger: s.log,
 	})

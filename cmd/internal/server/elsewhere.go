@@ -3,7 +3,7 @@ package server
 import (
 	"context"
 	"errors"
-	"strings"
+	"fmt"
 	"sync"
 	"time"
 
@@ -19,12 +19,26 @@ import (
 // farRoutes asks other clusters where they have tables that they took over from this one.
 type farRoutes struct {
 	mu      sync.Mutex                // guards clients
-	clients map[string]*client.Client // by the addresses of the control plane
+	clients map[string]*client.Client // by the addresses of the control plane and the credentials
 }
 
-// ask is the route of a table of the cluster at metas, as its own control plane tells clients.
-func (f *farRoutes) ask(ctx context.Context, metas []string, table string) (*wire.QueryCfgResponse, error) {
-	c, err := f.client(ctx, metas)
+// remoteAt says how the linked cluster at metas is reached.
+func (s *Server) remoteAt(metas []string) (admin.Remote, direct.Options, error) {
+	remote, known := s.meta.RemoteAt(metas)
+	if !known {
+		return remote, direct.Options{}, fmt.Errorf("no linked cluster is at %v any more", metas)
+	}
+	reach, err := direct.Reach(remote, direct.Access{})
+	return remote, reach, err
+}
+
+// askElsewhere is the route of a table of the cluster at metas, as its own control plane tells clients.
+func (s *Server) askElsewhere(ctx context.Context, metas []string, table string) (*wire.QueryCfgResponse, error) {
+	remote, reach, err := s.remoteAt(metas)
+	if err != nil {
+		return nil, err
+	}
+	c, err := s.far.client(ctx, fmt.Sprintf("%v %s", metas, remote.Config), reach.SDK())
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +70,9 @@ func (f *farRoutes) ask(ctx context.Context, metas []string, table string) (*wir
 
 // control asks the control plane of this cluster as an operator does, with a timeout for each question.
 func (s *Server) control(timeout time.Duration) *admin.HTTP {
-	return &admin.HTTP{Members: s.metas(), Timeout: timeout}
+	own := s.self("control")()
+	own.Token = nil // the export token is for data nodes
+	return own.Control(timeout)
 }
 
 // self returns a function that says how a part of this node reaches the nodes of its own cluster.
@@ -65,14 +81,19 @@ func (s *Server) self(part string) func() direct.Options {
 		files := s.cfg.TLS
 		return direct.Options{
 			Name: s.cfg.Cluster.Name, Metas: s.metas(), Token: s.exportOptions().Token, Logger: s.log.With("part", part),
-			TLS: links.TLS{CAFile: files.CAFile, CertFile: files.CertFile, KeyFile: files.KeyFile},
+			TLS:     links.TLS{CAFile: files.CAFile, CertFile: files.CertFile, KeyFile: files.KeyFile},
+			Secured: s.security.guard.Config().Secured(),
 		}
 	}
 }
 
 // askPeer asks the cluster at metas what it says of this one.
 func (s *Server) askPeer(ctx context.Context, metas []string) (meta.PeerWord, error) {
-	word, err := (&admin.HTTP{Members: metas, Timeout: time.Second}).PeerWord(ctx, uint8(s.cfg.Cluster.ID))
+	_, reach, err := s.remoteAt(metas)
+	if err != nil {
+		return meta.PeerWord{}, err
+	}
+	word, err := reach.Control(time.Second).PeerWord(ctx, uint8(s.cfg.Cluster.ID))
 	if err != nil {
 		return meta.PeerWord{}, err
 	}
@@ -83,14 +104,13 @@ func (s *Server) askPeer(ctx context.Context, metas []string) (meta.PeerWord, er
 	return out, nil
 }
 
-func (f *farRoutes) client(ctx context.Context, metas []string) (*client.Client, error) {
+func (f *farRoutes) client(ctx context.Context, key string, opts client.Options) (*client.Client, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	key := strings.Join(metas, " ")
 	if c := f.clients[key]; c != nil {
 		return c, nil
 	}
-	c, err := client.Open(ctx, client.Options{Metas: metas})
+	c, err := client.Open(ctx, opts)
 	if err != nil {
 		return nil, err
 	}

@@ -28,6 +28,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/kafka"
 	"github.com/pegasuskv/pegasus/duplication/seed"
 	"github.com/pegasuskv/pegasus/internal/changefeed"
+	"github.com/pegasuskv/pegasus/duplication/links"
 )
 
 // linker is what a node does for links: where it leads, it publishes what tables are to publish, and receives what they are to receive. It
@@ -202,7 +203,7 @@ func (l *linker) receive(job applier.Job) (opts applier.Options, end func(), err
 	if table := l.anyTable(job.Table); table != nil && table.OriginalCount() != job.Shape.Targets {
 		to.partitions = job.Shape.Targets
 	}
-	group := "pegasus." + l.s.cfg.Cluster.Name + "." + job.Link // for Kafka's own tools
+	group := links.ConsumerGroup(l.s.cfg.Cluster.Name, job.Link) // for Kafka's own tools
 	return applier.Options{
 		Open: func(after stream.Position) (applier.Source, error) {
 			return t.client.Source(kafka.SourceOptions{Of: job.Source, After: after, Group: group}), nil

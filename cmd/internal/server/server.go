@@ -83,6 +83,7 @@ type Server struct {
 	book          *node.AddressBook
 	registry      *prometheus.Registry
 	listeners     listeners
+	security      security
 	syncs         syncWatch
 	truncated     chan struct{} // holds one token when the raft log is to be compacted
 
@@ -107,6 +108,9 @@ func Open(ctx context.Context, cfg config.Server, log *slog.Logger, build Build)
 	if s.backupKey, err = store.ReadKey(cfg.Backup.KeyFile); err != nil {
 		return nil, fmt.Errorf("backup.key_file: %w", err)
 	}
+	if err := s.openKeys(); err != nil {
+		return nil, err
+	}
 	s.background = pace.New(float64(cfg.Limits.BackgroundPercent), runtime.NumCPU())
 	if err := s.listen(ctx); err != nil {
 		return nil, err
@@ -122,6 +126,9 @@ func Open(ctx context.Context, cfg config.Server, log *slog.Logger, build Build)
 	s.openRestores()
 	s.openCompactions()
 	if err := s.openMeta(); err != nil {
+		return nil, err
+	}
+	if err := s.openGuard(); err != nil {
 		return nil, err
 	}
 	s.registerMetrics()
@@ -245,6 +252,7 @@ func (s *Server) openGroups() (err error) {
 		Self: keys.NodeID(s.cfg.Node.ID), ClusterName: s.cfg.Cluster.Name, Incarnation: s.identity.Incarnation(), Handler: handler, Resolver: resolver{s},
 		TLS: s.certificates(), QueueBytes: int(s.cfg.Limits.PeerQueueBytes), SnapshotBytesPerSecond: int64(s.cfg.Snapshot.BytesPerSecond),
 		SnapshotSends: s.cfg.Snapshot.Parallel, SnapshotReceives: s.cfg.Snapshot.Parallel, Logger: s.log,
+		AllowPlaintext:     s.security.plaintextPeers.Load,
 		ClusterVersion:     s.identity.ClusterVersion,
 		OnSnapshotProgress: func(h transport.SnapshotHeader, bytes int) { s.host.SnapshotProgress(h, bytes) },
 	})
@@ -321,7 +329,7 @@ func (s *Server) openMeta() (err error) {
 		NodeTimeout: s.cfg.Meta.NodeTimeout, RepairDelay: s.cfg.Meta.RepairDelay, DropHold: s.cfg.Meta.DropHold, Replicas: s.cfg.Meta.Replicas,
 		Split:          s.splitChecks(),
 		MemberVersions: s.member.Versions, JobVersions: jobVersions(s.jobs), Load: s.loadOptions(),
-		MemberAlive: s.member.Alive, Rebuild: s.member.Rebuild, Envs: envs.Rules(), MoreCommands: s.metaCommand, Elsewhere: s.far.ask, AskPeer: s.askPeer, Jobs: runners(s.jobs), Version: s.build.Version, Commit: s.build.Commit, Logger: s.log.With("part", "meta"),
+		MemberAlive: s.member.Alive, Rebuild: s.member.Rebuild, Envs: envs.Rules(), MoreCommands: s.metaCommand, Elsewhere: s.askElsewhere, AskPeer: s.askPeer, Jobs: runners(s.jobs), Version: s.build.Version, Commit: s.build.Commit, Logger: s.log.With("part", "meta"),
 	})
 	if err == nil {
 		s.regular = checkpoint.NewRegular(checkpoint.RegularOptions{Tables: s.meta.CutTables, Leaders: s.cuts, Logger: s.log.With("part", "cuts")})
@@ -359,6 +367,7 @@ func (s *Server) Run(ctx context.Context) error {
 		g.Go(func() error { return s.runScrub(ctx) })
 		g.Go(func() error { return newHeadroom().run(ctx) })
 		g.Go(func() error { return s.transport.Serve(ctx, s.peerLn) })
+		s.runSecurity(ctx, g)
 		s.runControl(ctx, g)
 	})
 	front, stopFront := layer(base, s.runListeners)

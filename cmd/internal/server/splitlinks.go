@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/kafka"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -51,7 +52,11 @@ func checkLinkForSplit(ctx context.Context, k *admin.Link, remote admin.Remote) 
 	case k.GivenUp != "": // it may never answer again, and an old release would stop at the split record
 		return nil
 	}
-	info, err := (&admin.HTTP{Members: remote.Meta, Timeout: splitLinksTimeout}).Info(ctx)
+	reach, err := direct.Reach(remote, direct.Access{})
+	if err != nil {
+		return err
+	}
+	info, err := reach.Control(splitLinksTimeout).Info(ctx)
 	if err != nil {
 		return fmt.Errorf("link %s: cannot check that cluster %s supports splits: %w. Start it, fail over from it, or remove the link",
 			k.Name, remote.Name, err)

@@ -170,7 +170,12 @@ func named(name string) func(*wire.AppInfo) bool {
 
 // folder is the address of a folder below that of a provider.
 func (h *Handler) folder(provider string, below ...string) (string, error) {
-	root, known := h.opts.Providers[provider]
+	return Folder(h.opts.Providers, provider, below...)
+}
+
+// Folder resolves a provider, which is a name in providers or a storage URL, and a path below it.
+func Folder(providers map[string]string, provider string, below ...string) (string, error) {
+	root, known := providers[provider]
 	if !known {
 		root = provider
 	}
