@@ -23,6 +23,7 @@ import (
 	kvcmd "github.com/pegasuskv/pegasus/cmd/internal/cli/kv"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/link"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/restore"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/security"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/server"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/table"
 	"github.com/pegasuskv/pegasus/cmd/internal/config"
@@ -49,8 +50,8 @@ func Root(a *app.App) *cobra.Command {
 		Long: `Pegasus is a strongly consistent, persistent key-value store. Tables are split into
 hash partitions, and each partition is replicated by raft.
 
-Commands connect to the control plane at --meta (or PEGASUS_CLIENT_META). The default is the local
-cluster that make cluster-up starts.
+Commands connect to the control plane at --meta (or PEGASUS_CLIENT_META), or to that of a context.
+The default is the local cluster that make cluster-up starts.
 
 Exit status: 0 success, 1 failure, 2 usage error, 3 unmet precondition, 10 a check found a problem
 or --wait-timeout expired. New users should start with docs/getting-started.md.`,
@@ -76,7 +77,8 @@ or --wait-timeout expired. New users should start with docs/getting-started.md.`
 	config.AddFlags(root.PersistentFlags(), config.DefaultClient())
 	inGroup(root, groupData,
 		table.Command(a), kvcmd.Command(a), backup.Command(a), restore.Command(a), archive.Command(a), bulkload.Command(a), bench.Command(a))
-	inGroup(root, groupCluster, cluster.Command(a), cluster.NodeCommand(a), cluster.PartitionCommand(a), link.Command(a), job.Command(a), cluster.UnsafeCommand(a))
+	inGroup(root, groupCluster, cluster.Command(a), cluster.NodeCommand(a), cluster.PartitionCommand(a), link.Command(a), job.Command(a),
+		security.Command(a), security.ContextCommand(a), cluster.UnsafeCommand(a))
 	inGroup(root, groupNode, server.Command(a), demo.Command(a), server.ConfigCommand(a), server.DoctorCommand(a), debug.Command(a), newVersionCmd(a))
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return kv.FlagError(err) })
 	walk(root, func(cmd *cobra.Command) {

@@ -30,8 +30,9 @@ type App struct {
 	Stdout, Stderr io.Writer
 
 	// Client and out are set before a command runs.
-	Client config.ClientKeys
-	Out    render.Printer
+	Client   config.ClientKeys
+	Out      render.Printer
+	Contexts config.Contexts
 	// Began is set when the arguments were found to be well-formed and a command runs: errors before that are errors of usage.
 	Began bool
 
@@ -86,9 +87,20 @@ func (a *App) retryNotice() func(error) {
 }
 
 // Begin reads the client's configuration for the command that is about to run.
-func (a *App) Begin(cmd *cobra.Command) error {
+func (a *App) Begin(cmd *cobra.Command) error { return a.begin(cmd, true) }
+
+// BeginWithoutContext is Begin that applies no context.
+func (a *App) BeginWithoutContext(cmd *cobra.Command) error { return a.begin(cmd, false) }
+
+func (a *App) begin(cmd *cobra.Command, withContext bool) error {
 	cfg := config.DefaultClient()
 	origins, err := config.Load(&cfg, clientFile(), cmd.Flags())
+	if err != nil {
+		return err
+	}
+	if a.Contexts, err = config.ReadContexts(cfg.Client.ContextsPath()); err == nil && withContext {
+		cfg.Client, err = cfg.Client.Resolve(a.Contexts, origins)
+	}
 	if err != nil {
 		return err
 	}

@@ -21,6 +21,7 @@ type Cluster interface {
 	admin.Streams
 	admin.Splits
 	admin.Unsafe
+	admin.Security
 	// Open opens a table for reading and writing rows.
 	Open(ctx context.Context, table string) (kv.Store, error)
 	Close() error

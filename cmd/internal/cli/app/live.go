@@ -50,10 +50,10 @@ type live struct {
 }
 
 func connect(cfg config.ClientKeys) (Cluster, error) {
-	return &live{
-		HTTP:    &admin.HTTP{Members: cfg.Meta, Timeout: cfg.Timeout},
-		options: client.Options{Metas: cfg.Meta, Timeout: cfg.Timeout},
-	}, nil
+	if err := CheckCredentials(cfg); err != nil {
+		return nil, err
+	}
+	return &live{HTTP: Direct(cfg).Control(cfg.Timeout), options: SDK(cfg, cfg.Timeout)}, nil
 }
 
 func (l *live) Open(ctx context.Context, table string) (kv.Store, error) {

@@ -173,7 +173,7 @@ func openBench(ctx context.Context, a *app.App, plan benchPlan) (_ bench.Driver,
 	}()
 	var tables []*client.Table
 	for range plan.clients {
-		c, err := app.OpenSDK(ctx, client.Options{Metas: a.Client.Meta, Timeout: plan.Timeout})
+		c, err := app.OpenSDK(ctx, app.SDK(a.Client, plan.Timeout))
 		if err != nil {
 			return nil, nil, err
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/kv"
 	"github.com/pegasuskv/pegasus/cmd/internal/kv/kvtest"
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/access"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -37,6 +38,7 @@ type Fake struct {
 	RemoteList    []admin.Remote
 	JobList       []admin.Job
 	StreamList    []admin.Stream
+	Access        access.Policy
 	Store         *kvtest.Store
 	fail          error
 	Elections     int // how many questions for a job find no leader

@@ -53,7 +53,7 @@ func withHandover(a *app.App, cmd *cobra.Command, j *handover.Job, access *direc
 		}
 		network := &handover.Live{
 			Timeout: a.Client.Timeout,
-			Reach:   func(r admin.Remote) (direct.Options, error) { return direct.Reach(r, *access) },
+			Reach:   func(r admin.Remote) (direct.Options, error) { return a.Reach(r, *access) },
 		}
 		j.Here, j.Network = admin.Remote{Name: info.Name, ID: info.ID, Meta: a.Client.Meta}, network
 		j.By, j.Journal, j.LoadLink = operator(), &console{out: a.Stderr}, intake.FollowedLink

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/pegasuskv/pegasus/duplication/kafka"
@@ -26,7 +25,7 @@ func checkFeedTopic(ctx context.Context, c *links.FeedConfig) (warnings []string
 }
 
 func inspectTopic(ctx context.Context, c *links.StreamConfig, spec kafka.TopicSpec) (warnings []string, exists bool, err error) {
-	if err := secretsHere(&c.Kafka); err != nil {
+	if err := c.Kafka.Readable(); err != nil {
 		return []string{fmt.Sprintf("Kafka %s was not checked, because this machine lacks its credentials (the nodes may have them): %v", c.Kafka.Name, err)}, false, nil
 	}
 	client, err := kafka.Open(c.Kafka, c.Topic)
@@ -57,25 +56,4 @@ func inspectTopic(ctx context.Context, c *links.StreamConfig, spec kafka.TopicSp
 
 func topicSpec(c *links.StreamConfig, partitions int) kafka.TopicSpec {
 	return kafka.TopicSpec{Partitions: partitions, ReplicationFactor: c.ReplicationFactor, MinInSync: c.MinInSync, BatchBytes: int(c.BatchBytes)}
-}
-
-// secretsHere says which of the files and variables that a Kafka needs is not on this machine.
-func secretsHere(k *links.Kafka) error {
-	for _, path := range []string{k.TLS.CAFile, k.TLS.CertFile, k.TLS.KeyFile} {
-		if path == "" {
-			continue
-		}
-		f, err := os.Open(path)
-		if err != nil {
-			return err
-		}
-		if err := f.Close(); err != nil {
-			return err
-		}
-	}
-	if k.SASL.Password.Set() {
-		_, err := k.SASL.Password.Read()
-		return err
-	}
-	return nil
 }

@@ -140,9 +140,7 @@ func (p *planned) connect(own *links.Cluster) func(*links.Cluster) linkplan.Cont
 		if own != nil && c.ID == own.ID {
 			return rowSeeker{p.local}
 		}
-		keys := p.a.Client
-		keys.Meta = c.Meta
-		far, err := p.a.Connect(keys)
+		far, err := p.a.Connect(p.a.KeysFor(c.Name, c.Meta))
 		if err != nil {
 			return unreachable{err: err}
 		}
@@ -173,7 +171,7 @@ func withPlans(a *app.App, cmd *cobra.Command, path string, all, checkTopics boo
 		}
 		opts := linkplan.Options{File: f, Connect: p.connect(own)}
 		if checkTopics {
-			opts.CheckTopic, opts.CheckFeedTopic = checkTopic, checkFeedTopic
+			opts.CheckTopic, opts.CheckFeedTopic, opts.CheckReader = checkTopic, checkFeedTopic, linkplan.CheckReader
 		}
 		planner := linkplan.New(opts)
 		var plans []*linkplan.Plan

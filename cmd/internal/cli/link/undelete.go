@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/cmd/internal/saved"
 	"github.com/pegasuskv/pegasus/duplication/direct"
@@ -91,7 +92,7 @@ func undelete(ctx context.Context, a *app.App, c app.Cluster, name string, r *sa
 	if err != nil {
 		return err
 	}
-	reach, err := direct.Reach(admin.Remote{Name: "of --meta", Meta: a.Client.Meta}, *f.access)
+	reach, err := a.Reach(admin.Remote{Name: "of --meta", Meta: a.Client.Meta}, *f.access)
 	if err != nil {
 		return err
 	}
@@ -133,7 +134,7 @@ func addLiveNodes(ctx context.Context, c app.Cluster, r *saved.Restore) (down []
 
 // undeleteTarget is the table that rows are written to.
 type undeleteTarget struct {
-	metas       []string
+	keys        config.ClientKeys
 	table, text string
 }
 
@@ -144,7 +145,7 @@ func findUndeleteTarget(ctx context.Context, a *app.App, c app.Cluster, t admin.
 		if err == nil && to.ReadOnly != "" {
 			err = app.Preconditionf("--into %s: the table is read-only: %s", name, to.ReadOnly)
 		}
-		return undeleteTarget{a.Client.Meta, name, "table " + name}, err
+		return undeleteTarget{a.Client, name, "table " + name}, err
 	}
 	list, err := c.Links(ctx)
 	if err != nil {
@@ -156,7 +157,7 @@ func findUndeleteTarget(ctx context.Context, a *app.App, c app.Cluster, t admin.
 	}
 	source, err := remoteOf(ctx, c, list[0].RemoteID)
 	name := list[0].Inbound.Source
-	return undeleteTarget{source.Meta, name, "table " + name + " of cluster " + source.Name}, err
+	return undeleteTarget{a.KeysFor(source.Name, source.Meta), name, "table " + name + " of cluster " + source.Name}, err
 }
 
 // writeBack asks for confirmation, and restores so many rows.
@@ -168,9 +169,7 @@ func writeBack(ctx context.Context, a *app.App, r *saved.Restore, to undeleteTar
 	if err := a.Confirm(ctx, yes, question, to.table); err != nil {
 		return saved.Report{}, err
 	}
-	cfg := a.Client
-	cfg.Meta = to.metas
-	c, err := a.Connect(cfg)
+	c, err := a.Connect(to.keys)
 	if err != nil {
 		return saved.Report{}, err
 	}

@@ -111,6 +111,7 @@ func comparisons(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (l
 	}
 	for i := range file.Clusters {
 		c := &file.Clusters[i]
+		a.AsOperator(c)
 		for _, p := range file.Parts(c.Name) {
 			if p.Receive == nil || name != "" && p.Link.Name != name {
 				continue
@@ -138,7 +139,7 @@ func comparisonAt(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (
 		if err != nil {
 			return err
 		}
-		target, err := direct.Reach(admin.Remote{Name: "of --meta", Meta: a.Client.Meta}, *f.access)
+		target, err := a.Reach(admin.Remote{Name: "of --meta", Meta: a.Client.Meta}, *f.access)
 		out = comparison{name, "from " + in.Source.Name, verify.Link{In: in, Table: k.Table, Target: target}}
 		return err
 	})
@@ -146,6 +147,7 @@ func comparisonAt(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (
 }
 
 func compare(ctx context.Context, a *app.App, c *comparison, f *verifyFlags) (*verify.Report, error) {
+	a.AsOperator(&c.link.In.Source)
 	bar := a.Progress("compare "+c.name, 0)
 	defer bar.Done()
 	seen := uint64(0)

@@ -250,8 +250,8 @@ func why(ctx context.Context, a *app.App, c app.Cluster, name string) (_ WhyView
 
 // linkAt asks another cluster for its part of a link.
 func linkAt(ctx context.Context, a *app.App, far admin.Remote, name string) (admin.Link, error) {
-	cfg := a.Client
-	cfg.Meta, cfg.Timeout = far.Meta, peerTimeout
+	cfg := a.KeysFor(far.Name, far.Meta)
+	cfg.Timeout = peerTimeout
 	control, err := a.Connect(cfg)
 	if err != nil {
 		return admin.Link{}, err

@@ -3,6 +3,7 @@ package restore
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -17,13 +18,14 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/remote"
+	"github.com/pegasuskv/pegasus/internal/access"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/yamltext"
 )
 
 func newRestoreClusterCmd(a *app.App) *cobra.Command {
 	var from, backup string
-	var missing, schedules, wait bool
+	var missing, schedules, grants, wait bool
 	var linksFile string
 	var replicas int32
 	cmd := &cobra.Command{
@@ -35,9 +37,10 @@ table.
 If the newest backup lacks tables that older ones have, because it is partial or they were dropped,
 the command lists them and requires --backup.
 
-A backup made with --cluster also contains links and schedules, which are restored only on request.
---links writes the links to a file: review it, and run pegasus link apply once the tables are
-restored. --schedules creates the schedules, paused.`,
+A backup made with --cluster also contains links, schedules and grants, which are restored only on
+request. --links writes the links to a file: review it, and run pegasus link apply once the tables are
+restored. --schedules creates the schedules, paused. --grants adds the roles as they were, even
+if revoked since; --dry-run lists them. Tokens are not backed up: see pegasus security token add.`,
 		Example: `  pegasus restore cluster --from hdfs://namenode:8020/backups/east --dry-run
   pegasus restore cluster --from hdfs://namenode:8020/backups/east --wait
   pegasus restore cluster --from hdfs://namenode:8020/backups/east --links links.yaml --schedules --wait`,
@@ -52,7 +55,7 @@ restored. --schedules creates the schedules, paused.`,
 		}
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
 			m, names, err := tablesToRestore(ctx, a, c, from, backup, missing)
-			if err == nil && len(names) == 0 && linksFile == "" && !schedules {
+			if err == nil && len(names) == 0 && linksFile == "" && !schedules && !grants {
 				err = app.Preconditionf("the cluster already has all tables of backup %s", m.ID)
 			}
 			if err != nil {
@@ -63,12 +66,21 @@ restored. --schedules creates the schedules, paused.`,
 					return err
 				}
 			}
-			rest := restOf(m, linksFile, schedules)
+			roles, said, err := grantsOf(m, grants, *dryRun)
+			if err != nil {
+				return err
+			}
+			rest := restOf(m, linksFile, schedules) + said
 			if *dryRun {
 				return a.Change(true, fmt.Sprintf("restore %s of %s%s", cmp.Or(strings.Join(names, ", "), "no table"), m.ID, rest), nil)
 			}
 			if err := restoreLinks(a, m, linksFile); err != nil {
 				return err
+			}
+			if len(roles) > 0 {
+				if err := a.ChangePolicy(ctx, c, access.Change{Grant: roles}); err != nil {
+					return fmt.Errorf("restore the grants: %w", err)
+				}
 			}
 			if schedules {
 				if err := restoreSchedules(ctx, c, m); err != nil {
@@ -95,6 +107,7 @@ restored. --schedules creates the schedules, paused.`,
 	cmd.Flags().BoolVar(&missing, "missing", false, "skip tables that the cluster already has")
 	cmd.Flags().StringVar(&linksFile, "links", "", "write the backed-up links to this new `FILE`")
 	cmd.Flags().BoolVar(&schedules, "schedules", false, "create the backed-up schedules, paused")
+	cmd.Flags().BoolVar(&grants, "grants", false, "add the backed-up grants to those of the cluster")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all tables are restored")
 	return cmd
 }
@@ -114,6 +127,32 @@ func restOf(m *manifest.Manifest, linksFile string, schedules bool) (text string
 		text += fmt.Sprintf("; it also has %d schedules, which --schedules creates", n)
 	}
 	return text
+}
+
+// grantsOf returns the grants to restore, and continues the text of restOf.
+func grantsOf(m *manifest.Manifest, wanted, list bool) (grants []access.Grant, text string, _ error) {
+	if len(m.Grants) > 0 {
+		if err := json.Unmarshal(m.Grants, &grants); err != nil {
+			return nil, "", fmt.Errorf("grants of backup %s: %w", m.ID, err)
+		}
+	}
+	switch {
+	case len(grants) == 0 && wanted:
+		return nil, "; it has no grants, which only backups made with --cluster contain", nil
+	case len(grants) == 0:
+		return nil, "", nil
+	case !wanted:
+		return nil, fmt.Sprintf("; it also has %d grants, which --grants restores", len(grants)), nil
+	}
+	text = fmt.Sprintf("; its %d grants are restored, but no tokens (pegasus security token add)", len(grants))
+	for _, g := range grants {
+		if err := g.Check(); err != nil {
+			return nil, "", fmt.Errorf("grants of backup %s: %w", m.ID, err)
+		} else if list {
+			text += "; " + g.String()
+		}
+	}
+	return grants, text, nil
 }
 
 // restoreLinks writes the links of a backup to a file, and leaves one alone that is there.

@@ -20,7 +20,7 @@ func DoctorCommand(a *app.App) *cobra.Command {
 		Use:   "doctor",
 		Short: "Check whether this machine can run a node",
 		Long: `Check whether this machine can run the node that a configuration describes: fsync
-latency, open file limit, memory, free space, ports, and clock skew against the control plane
+latency, open file limit, memory, free space, ports, certificates, and clock skew against the control plane
 members. Without a configuration file the defaults are checked, with the data in the working
 directory. The command changes nothing, and exits with status 10 if a check fails.`,
 		Example: `  pegasus doctor
@@ -69,6 +69,7 @@ func checksOf(cfg config.Server) []doctor.Check {
 		checks = append(checks, doctor.DataDir(dir), doctor.Space(dir))
 	}
 	checks = append(checks, portChecks(cfg)...)
+	checks = append(checks, securityChecks(cfg)...)
 	for _, m := range cfg.Meta.Members {
 		if m.ID != cfg.Node.ID {
 			checks = append(checks, doctor.Clock("node "+fmt.Sprint(m.ID), cfg.Clock.MaxSkew, func(ctx context.Context) (time.Time, error) {

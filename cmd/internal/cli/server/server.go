@@ -29,8 +29,8 @@ func Command(a *app.App) *cobra.Command {
 		Long: `Run a node. On the first SIGINT or SIGTERM it stops accepting requests, transfers its
 leaderships and shuts down. A second signal ends it at once, which the cluster handles like a crash.
 
-On SIGHUP it reloads the log level, rates and certificates, and logs the changed keys that need a
-restart.
+On SIGHUP it reloads the log level, rates, certificates and security settings, and logs the changed
+keys that need a restart.
 
 Every key in docs/reference/config.md is also a flag, such as --log.level=debug.`,
 		Example: `  pegasus server --config deploy/local/node1.yaml

@@ -1,0 +1,23 @@
+package clitest
+
+import (
+	"context"
+
+	"github.com/pegasuskv/pegasus/internal/access"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// Policy implements admin.Security.
+func (f *Fake) Policy(context.Context) (access.Policy, error) { return f.Access.Apply(access.Change{}) }
+
+// ChangePolicy implements admin.Security.
+func (f *Fake) ChangePolicy(_ context.Context, c access.Change) (_ int64, err error) {
+	f.Calls = append(f.Calls, "change policy")
+	f.Access, err = f.Access.Apply(c)
+	return f.Access.Revision, err
+}
+
+// WhoAmI implements admin.Security.
+func (f *Fake) WhoAmI(context.Context) (admin.Caller, error) {
+	return admin.Caller{Via: "none", Mode: "off", Grants: []access.Grant{}}, nil
+}

@@ -1,0 +1,153 @@
+package security
+
+import (
+	"cmp"
+	"path/filepath"
+	"strings"
+
+	"github.com/goccy/go-yaml"
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/config"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/access"
+)
+
+// ContextCommand returns `pegasus context`.
+func ContextCommand(a *app.App) *cobra.Command {
+	cmd := app.Group("context", "Name clusters, with their addresses and your credentials",
+		newContextSetCmd(a), newContextUseCmd(a), newContextListCmd(a), newContextRemoveCmd(a))
+	// These commands repair contexts, so they must run when the selected one is broken.
+	cmd.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return a.BeginWithoutContext(cmd) }
+	return cmd
+}
+
+// saveContexts writes a.Contexts.
+func saveContexts(a *app.App, dryRun bool, what string) error {
+	path := a.Client.ContextsPath()
+	if path == "" {
+		return app.Preconditionf("there is no configuration directory: set HOME or PEGASUS_CLIENT_CONTEXTS_FILE")
+	}
+	return a.Change(dryRun, what+" in "+path, func() error {
+		data, err := yaml.Marshal(a.Contexts)
+		if err != nil {
+			return err
+		}
+		return write(output{path, data, private})
+	})
+}
+
+func newContextSetCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "set NAME", Short: "Create or replace a context", Args: cobra.ExactArgs(1),
+		Long: `Store the addresses of --meta and the names of credential files under NAME, replacing
+all of an earlier context of that name. Select it with --context NAME or pegasus context use.
+
+Commands that reach both ends of a link use the context that has the other cluster's name or one of
+its addresses. One cluster's credentials are never sent to another.`,
+		Example: `  pegasus context set east --meta 10.0.0.1:34601 --ca ca.crt --cert admin.crt --key admin.key --use
+  pegasus context set west --meta 10.1.0.1:34601 --ca west-ca.crt --token-file west.token`,
+	}
+	var c config.Context
+	flags := cmd.Flags()
+	flags.StringVar(&c.CAFile, "ca", "", "`FILE` with the CA of the cluster's nodes")
+	flags.StringVar(&c.CertFile, "cert", "", "`FILE` with your client certificate")
+	flags.StringVar(&c.KeyFile, "key", "", "`FILE` with its key")
+	flags.StringVar(&c.TokenFile, "token-file", "", "`FILE` with your token, in place of a certificate")
+	flags.StringVar(&c.ServerName, "server-name", "", "`NAME` that all nodes' certificates have (default: the address that is dialled)")
+	flags.BoolVar(&c.TLS, "tls", false, "use TLS even if no file is given, with the system's CAs")
+	use := flags.Bool("use", false, "also make it the current context")
+	dryRun := app.DryRunFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		switch {
+		case !cmd.Flag("meta").Changed:
+			return app.Usagef("--meta is missing: give the addresses of the cluster's control plane")
+		case args[0] == "" || c.TokenFile != "" && c.CertFile != "":
+			return app.Usagef("give a NAME, and either --token-file or --cert with --key")
+		case access.LooksLikeToken(c.TokenFile):
+			return app.Usagef("--token-file: give the file that holds the token, not the token")
+		}
+		c.Meta = a.Client.Meta
+		for _, file := range []*string{&c.CAFile, &c.CertFile, &c.KeyFile, &c.TokenFile} {
+			if *file != "" && err == nil {
+				*file, err = filepath.Abs(*file)
+			}
+		}
+		if err = cmp.Or(err, app.CheckCredentials(a.Client.With(c))); err != nil {
+			return err
+		}
+		if a.Contexts.Contexts[args[0]] = c; *use {
+			a.Contexts.Current = args[0]
+		}
+		return saveContexts(a, *dryRun, "set context "+args[0])
+	}
+	return cmd
+}
+
+func newContextUseCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "use NAME", Short: "Select the context of commands that name no cluster", Args: cobra.ExactArgs(1),
+		Example: "  pegasus context use east",
+	}
+	dryRun := app.DryRunFlag(cmd)
+	cmd.RunE = func(_ *cobra.Command, args []string) error {
+		if _, err := a.Contexts.Named(args[0]); err != nil {
+			return app.Preconditionf("%v", err)
+		}
+		a.Contexts.Current = args[0]
+		return saveContexts(a, *dryRun, "select context "+args[0])
+	}
+	return cmd
+}
+
+func newContextRemoveCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "rm NAME", Short: "Remove a context, but not the files that it names", Args: cobra.ExactArgs(1),
+		Example: "  pegasus context rm east",
+	}
+	dryRun := app.DryRunFlag(cmd)
+	cmd.RunE = func(_ *cobra.Command, args []string) error {
+		if a.Contexts.Current == args[0] {
+			a.Contexts.Current = ""
+		} else if _, err := a.Contexts.Named(args[0]); err != nil {
+			return app.Preconditionf("%v", err)
+		}
+		delete(a.Contexts.Contexts, args[0])
+		return saveContexts(a, *dryRun, "remove context "+args[0])
+	}
+	return cmd
+}
+
+type contextRow struct {
+	Name    string `json:"name"`
+	Current bool   `json:"current"`
+	config.Context
+}
+
+type contextList []contextRow
+
+func (list contextList) Table() render.Table {
+	t := render.Table{Columns: []string{"NAME", "CURRENT", "META", "CREDENTIAL"}, Empty: "no contexts"}
+	for _, c := range list {
+		current := ""
+		if c.Current {
+			current = "yes"
+		}
+		t.Rows = append(t.Rows, []string{c.Name, current, strings.Join(c.Meta, ","), cmp.Or(c.TokenFile, c.CertFile, "none")})
+	}
+	return t
+}
+
+func newContextListCmd(a *app.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "ls", Short: "List contexts", Args: cobra.NoArgs, Example: "  pegasus context ls",
+		RunE: func(*cobra.Command, []string) error {
+			list := contextList{}
+			for _, name := range a.Contexts.Names() {
+				list = append(list, contextRow{name, name == a.Contexts.Current, a.Contexts.Contexts[name]})
+			}
+			return a.Out.Print(list)
+		},
+	}
+}

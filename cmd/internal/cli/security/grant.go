@@ -1,0 +1,215 @@
+package security
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/access"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+type grantList []access.Grant
+
+func (list grantList) Table() render.Table {
+	t := render.Table{Columns: []string{"PRINCIPAL", "ROLE", "ON"}, Empty: "no grants"}
+	for _, g := range list {
+		on := g.Table
+		if g.Cluster != "" {
+			on = "links with " + g.Cluster
+		}
+		t.Rows = append(t.Rows, []string{g.Principal, string(g.Role), on})
+	}
+	return t
+}
+
+func (list grantList) String() string {
+	var each []string
+	for _, g := range list {
+		each = append(each, g.String())
+	}
+	return strings.Join(each, ", ")
+}
+
+// grantFlags describe grants to one principal.
+type grantFlags struct {
+	roles, tables []string
+	cluster       string
+}
+
+func addGrantFlags(cmd *cobra.Command) *grantFlags {
+	f := new(grantFlags)
+	cmd.Flags().StringSliceVar(&f.roles, "role", nil, "`ROLE,...`: read, write, backup, link-peer, monitor or admin")
+	cmd.Flags().StringSliceVar(&f.tables, "table", nil, "`TABLE,...` for read, write and backup: a name, a prefix followed by *, or '*' for all")
+	cmd.Flags().StringVar(&f.cluster, "cluster", "", "`NAME` of the remote cluster in the links file, for link-peer")
+	return f
+}
+
+// grants has each role on each table. Check then refuses a table or cluster that a role cannot have.
+func (f *grantFlags) grants(principal string) (list grantList, _ error) {
+	if len(f.roles) == 0 {
+		return nil, app.Usagef("--role is missing: give one or more of %v", access.Roles)
+	}
+	tables := f.tables
+	if len(tables) == 0 {
+		tables = []string{""}
+	}
+	for _, role := range f.roles {
+		for _, table := range tables {
+			g := access.Grant{Principal: principal, Role: access.Role(role), Table: table, Cluster: f.cluster}
+			if err := g.Check(); err != nil {
+				return nil, app.Usagef("%v (the flags are --role, --table and --cluster)", err)
+			}
+			list = append(list, g)
+		}
+	}
+	return list, nil
+}
+
+func newGrantCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "grant PRINCIPAL", Short: "Give roles to a principal", Args: cobra.ExactArgs(1),
+		Long: `Give roles to a principal: the common name of a client certificate, the owner of a
+token, or a Kerberos principal with its realm. A network in CIDR notation stands for all callers from
+there that present no credentials, such as Apache Pegasus clients.
+
+Grants are on table names, so they also apply to a table that gets the name later. The command
+returns when every node that answers applies the change.`,
+		Example: `  pegasus security grant shop --role read,write --table orders,carts
+  pegasus security grant nightly --role backup --table '*'
+  pegasus security grant west --role link-peer --cluster west
+  pegasus security grant 10.1.2.0/24 --role read --table 'legacy_*'`,
+	}
+	f, dryRun := addGrantFlags(cmd), app.DryRunFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		grants, err := f.grants(args[0])
+		if err != nil {
+			return err
+		}
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+			if err := noteSurprises(ctx, a, c, grants); err != nil {
+				return err
+			}
+			return a.Change(*dryRun, "grant "+grants.String(), func() error {
+				return a.ChangePolicy(ctx, c, access.Change{Grant: grants})
+			})
+		})
+	}
+	return cmd
+}
+
+// noteSurprises warns of grants that will not do what they seem to.
+func noteSurprises(ctx context.Context, a *app.App, c app.Cluster, grants grantList) error {
+	tables, err := c.Tables(ctx, false)
+	if err != nil {
+		return err
+	}
+	notes := map[string]bool{}
+	note := func(format string, args ...any) {
+		if text := fmt.Sprintf(format, args...); !notes[text] {
+			notes[text] = true
+			fmt.Fprintln(a.Stderr, "pegasus: "+text)
+		}
+	}
+	for _, g := range grants {
+		if g.Table != "" && g.Table != access.AllTables && !slices.ContainsFunc(tables, func(t admin.Table) bool { return g.Covers(t.Name) }) {
+			note("no table matches %s yet", g.Table)
+		}
+		for _, t := range tables {
+			if t.Envs[access.AllowedUsersEnv] != "" && g.Role != access.Backup && g.Covers(t.Name) {
+				note("table %s sets %s, which replaces grants of read and write", t.Name, access.AllowedUsersEnv)
+			}
+		}
+		if access.IsNetwork(g.Principal) {
+			note("every caller from %s gets this without authenticating", g.Principal)
+		}
+	}
+	return nil
+}
+
+func newRevokeCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "revoke PRINCIPAL", Short: "Take roles from a principal", Args: cobra.ExactArgs(1),
+		Long: `Take roles from a principal, also on its open connections. Name them as they were
+granted, or use --all, which also revokes the principal's tokens. That is how a client certificate is
+made useless.`,
+		Example: `  pegasus security revoke shop --role write --table carts
+  pegasus security revoke mallory --all`,
+	}
+	f, dryRun := addGrantFlags(cmd), app.DryRunFlag(cmd)
+	all := cmd.Flags().Bool("all", false, "revoke all roles and tokens of the principal")
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		var named grantList
+		if *all && (len(f.roles)+len(f.tables) > 0 || f.cluster != "") {
+			return app.Usagef("--all excludes --role, --table and --cluster")
+		} else if err := access.CheckPrincipal(args[0]); err != nil {
+			return app.Usagef("%v", err)
+		} else if !*all {
+			if named, err = f.grants(args[0]); err != nil {
+				return err
+			}
+		}
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+			policy, err := c.Policy(ctx)
+			if err != nil {
+				return err
+			}
+			change, err := revocation(policy, args[0], named)
+			if err != nil {
+				return err
+			}
+			what := fmt.Sprintf("revoke %d grants and %d tokens of %s", len(change.Revoke), len(change.RevokeTokens), args[0])
+			return a.Change(*dryRun, what, func() error { return a.ChangePolicy(ctx, c, change) })
+		})
+	}
+	return cmd
+}
+
+// revocation removes the named grants, or everything of the principal if there are none. What does
+// not exist is an error: a typo must not look like a revocation.
+func revocation(policy access.Policy, principal string, named grantList) (change access.Change, _ error) {
+	held := grantList(slices.DeleteFunc(policy.Grants, func(g access.Grant) bool { return g.Principal != principal }))
+	for _, g := range named {
+		if !slices.Contains(held, g) {
+			return change, app.Preconditionf("there is no grant of %s, so nothing was revoked: see pegasus security grants %s", g, principal)
+		}
+	}
+	if change.Revoke = named; len(named) > 0 {
+		return change, nil
+	}
+	change.Revoke = held
+	for _, t := range policy.Tokens {
+		if t.Principal == principal {
+			change.RevokeTokens = append(change.RevokeTokens, t.ID())
+		}
+	}
+	if len(held)+len(change.RevokeTokens) == 0 {
+		return change, app.Preconditionf("%s has no grants and no tokens: see pegasus security grants. Names in security.admins "+
+			"and in a table's %s are removed there", principal, access.AllowedUsersEnv)
+	}
+	return change, nil
+}
+
+func newGrantsCmd(a *app.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "grants [PRINCIPAL]", Short: "List grants", Args: cobra.MaximumNArgs(1),
+		Long:    "List the grants of all principals, or of one. The names in the nodes' security.admins need none.",
+		Example: "  pegasus security grants shop",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+				policy, err := c.Policy(ctx)
+				if err != nil {
+					return err
+				}
+				return a.Out.Print(grantList(slices.DeleteFunc(policy.Grants, func(g access.Grant) bool {
+					return len(args) > 0 && g.Principal != args[0]
+				})))
+			})
+		},
+	}
+}

@@ -1,0 +1,71 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/config"
+	"github.com/pegasuskv/pegasus/cmd/internal/doctor"
+	"github.com/pegasuskv/pegasus/internal/pki"
+)
+
+// securityChecks are doctor's checks of the listeners and certificates.
+func securityChecks(cfg config.Server) []doctor.Check {
+	checks := []doctor.Check{func(context.Context) doctor.Finding {
+		f := doctor.Finding{Check: "authentication", Verdict: doctor.OK, Found: "no unauthenticated listener beyond loopback"}
+		if open := cfg.Exposures(); len(open) > 0 {
+			f.Verdict, f.Found, f.Advice = doctor.Warn, strings.Join(open, "; "), "pegasus security init writes a secured configuration"
+		}
+		return f
+	}}
+	if cfg.TLS.Enabled() {
+		checks = append(checks, func(context.Context) doctor.Finding { return checkCertificates(cfg) })
+	}
+	return checks
+}
+
+func checkCertificates(cfg config.Server) doctor.Finding {
+	const renew = "pegasus security cert NAME --hosts HOST,ADDRESS issues a node's certificate"
+	f := doctor.Finding{Check: "certificates", Verdict: doctor.Fail, Advice: renew}
+	t := cfg.TLS
+	own, err := pki.Open(pki.Files{CertFile: t.CertFile, KeyFile: t.KeyFile, CAFile: t.CAFile})
+	if err == nil && t.ClientCAFile != "" {
+		err = pki.CheckDisjoint(t.CAFile, t.ClientCAFile)
+	}
+	if err == nil {
+		err = own.VerifyOwn()
+	}
+	if err != nil {
+		f.Found = err.Error()
+		return f
+	}
+	f.Verdict = doctor.Warn
+	certs, err := pki.Certificates(t.CertFile)
+	if err != nil {
+		f.Found = err.Error()
+		return f
+	}
+	hosts := cfg.Hosts()
+	if host, _, _ := net.SplitHostPort(cfg.DataAddr()); cfg.HasRole(config.RoleData) {
+		if ips, err := net.DefaultResolver.LookupIP(context.Background(), "ip4", host); err == nil {
+			hosts = append(hosts, ips[0].String()) // clients are routed to this address
+		}
+	}
+	for _, host := range hosts {
+		if certs[0].VerifyHostname(host) != nil {
+			f.Found = fmt.Sprintf("%s does not name %s, so connections to that address fail", t.CertFile, host)
+			return f
+		}
+	}
+	expiry, ca := own.Expiry()
+	if ca.Before(expiry) {
+		expiry = ca
+	}
+	if f.Found = "valid until " + expiry.UTC().Format(time.DateOnly); time.Until(expiry) > pki.RenewWithin {
+		f.Verdict, f.Advice = doctor.OK, ""
+	}
+	return f
+}
