@@ -20,7 +20,7 @@ import (
 
 // typedKeys are the integer, boolean and duration fields. The values of all others are read as written.
 var typedKeys = []string{
-	"id", "replication_factor", "min_in_sync", "partitions", "system_roots",
+	"id", "replication_factor", "min_in_sync", "partitions", "system_roots", "secured",
 	"cut_every", "fence_timeout", "linger", "retain_time", "verify_every", "resolved",
 }
 

@@ -69,3 +69,10 @@ func TestErrorsGiveLineAndKey(t *testing.T) {
 		}
 	}
 }
+
+func TestSecuredIsABoolean(t *testing.T) {
+	f, err := parse(t, "clusters: [{name: a, id: 1, meta: ['a:1'], secured: true, tls: {ca_file: /ca}, token: {file: /t}}]")
+	if err != nil || !f.Clusters[0].Secured {
+		t.Errorf("got %+v, %v", f, err)
+	}
+}
