@@ -42,6 +42,7 @@ type HDFS struct {
 	web      string   // the NameNode's HTTP address
 	dataWebs []string // those of the DataNodes
 	jvm      []string
+	env      []string // further variables of what Java runs
 }
 
 // StartHDFS starts an HDFS and waits until it takes files (Ready). On failure nothing is left running. The caller calls Close.
@@ -173,6 +174,9 @@ func newHDFS(opts HDFSOptions, jvm []string) (*HDFS, error) {
 			command: slices.Concat(jvm, []string{dataNodeClass, "-conf", file}),
 		})
 	}
+	if opts.KDC != nil {
+		h.env = opts.KDC.HadoopLogin(NameNodePrincipal)
+	}
 	return h, h.writeConfDir(common)
 }
 
@@ -297,13 +301,21 @@ func (h *HDFS) state(ctx context.Context) (state string, live int, err error) {
 }
 
 // Java runs a tool of Hadoop, such as org.apache.hadoop.hdfs.tools.DFSAdmin, and returns what it printed.
+// With a KDC, the tool logs in as the superuser.
 func (h *HDFS) Java(ctx context.Context, class string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, h.jvm[0], slices.Concat(h.jvm[1:], []string{class}, args)...)
+	cmd.Env = append(os.Environ(), h.env...)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("%s %v: %w: %s", class, args, err, out)
 	}
 	return string(out), nil
+}
+
+// HadoopLogin returns the environment variables that make Hadoop's Java client log in as a principal
+// (without realm).
+func (k *KDC) HadoopLogin(principal string) []string {
+	return []string{"KRB5PRINCIPAL=" + principal + "@" + Realm, "KRB5KEYTAB=" + k.Keytab}
 }
 
 // Close kills the daemons: what they stored goes with their folder.
