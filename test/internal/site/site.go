@@ -20,7 +20,9 @@ type Site struct {
 	Name string
 	ID   int // of the cluster
 
-	cluster *harness.Cluster
+	cluster  *harness.Cluster
+	security *Security // nil unless it is secured
+	context  string    // of its commands; if empty, they give --meta
 }
 
 // New chooses the addresses of a site that keeps its files in dir. It starts nothing.
@@ -35,8 +37,10 @@ func New(binary, dir, name string, id int) (*Site, error) {
 // Start starts the node and waits until the control plane sees it. The caller calls Kill, also
 // after an error.
 func (s *Site) Start(ctx context.Context, flags ...string) error {
-	if err := s.cluster.Configure(s.Node); err != nil {
-		return err
+	if s.security == nil { // else Secure has written the configuration
+		if err := s.cluster.Configure(s.Node); err != nil {
+			return err
+		}
 	}
 	if err := s.Node.Start(flags...); err != nil {
 		return err
@@ -46,7 +50,15 @@ func (s *Site) Start(ctx context.Context, flags ...string) error {
 
 // Command returns a pegasus command that addresses this site and prints JSON.
 func (s *Site) Command(ctx context.Context, args ...string) *exec.Cmd {
-	return exec.CommandContext(ctx, s.Binary, slices.Concat(args, []string{"--meta", s.Meta, "-o", "json"})...)
+	cluster := []string{"--meta", s.Meta}
+	if s.context != "" {
+		cluster = []string{"--context", s.context}
+	}
+	cmd := exec.CommandContext(ctx, s.Binary, slices.Concat(args, cluster, []string{"-o", "json"})...)
+	if s.security != nil {
+		cmd.Env = slices.Concat(os.Environ(), s.security.Env, []string{"PEGASUS_CLIENT_CONTEXTS_FILE=" + s.security.ContextsFile})
+	}
+	return cmd
 }
 
 // Run runs a Command and decodes its output into result, unless that is nil.
@@ -69,14 +81,18 @@ func (s *Site) Status(ctx context.Context, result any, args ...string) error {
 
 // WriteLinks writes a links file that duplicates a table both ways through a single Kafka broker.
 func WriteLinks(file, table, broker string, from, to *Site) error {
+	return writeLinks(file, table, fmt.Sprintf("brokers: [%q]", broker), from, to)
+}
+
+func writeLinks(file, table, kafkaKeys string, from, to *Site) error {
 	text := []byte("clusters:\n")
 	for _, s := range []*Site{from, to} {
-		text = fmt.Appendf(text, "  - {name: %s, id: %d, meta: [%q]}\n", s.Name, s.ID, s.Meta)
+		text = fmt.Appendf(text, "  - {name: %s, id: %d, meta: [%q]%s}\n", s.Name, s.ID, s.Meta, s.linkKeys())
 	}
 	text = fmt.Appendf(text, `kafka:
-  - {name: main, brokers: [%q]}
+  - {name: main, %s}
 links:
   - {name: %s, table: %[2]s, from: %s, to: %s, direction: both, kafka: main, replication_factor: 1}
-`, broker, table, from.Name, to.Name)
+`, kafkaKeys, table, from.Name, to.Name)
 	return os.WriteFile(file, text, 0o644)
 }
