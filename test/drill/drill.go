@@ -10,6 +10,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
+	"github.com/pegasuskv/pegasus/internal/access"
 	"github.com/pegasuskv/pegasus/test/internal/site"
 )
 
@@ -24,12 +25,19 @@ type drill struct {
 	usage    usage
 	cleanups []func()
 
+	kdc        *services.KDC // nil unless secure
 	kafka      *services.Kafka
 	hdfs       *services.HDFS
 	east, west *site.Site // east is the one that is lost
 
 	writers    []*writer
 	stopWriter map[*site.Site]func()
+
+	secrets  secrets        // all that were issued
+	grants   []access.Grant // of east, when it was backed up
+	refusals []refusal      // the denials that the drill has provoked
+	// halfLinked are the periods in which a site accepts its peer's token, but may not have the link yet.
+	halfLinked []period
 
 	point    window // the point in time to restore is point.to
 	restored tally
@@ -47,7 +55,7 @@ func run(ctx context.Context, o options, out io.Writer) error {
 	}
 	d := &drill{
 		options: o, out: out, oracle: newOracle(int(o.size / valueBytes)), usage: newUsage(),
-		stopWriter: map[*site.Site]func(){},
+		stopWriter: map[*site.Site]func(){}, secrets: secrets{},
 	}
 	defer d.close()
 	fmt.Fprintf(out, "%s in %d rows and %d partitions, in %s\n", o.size, d.oracle.loadedRows, o.partitions, o.dir)
@@ -79,8 +87,8 @@ func (d *drill) onClose(cleanup func()) { d.cleanups = append(d.cleanups, cleanu
 
 func (d *drill) notef(format string, args ...any) { fmt.Fprintf(d.out, "    "+format+"\n", args...) }
 
-func (d *drill) openTable(ctx context.Context, s *site.Site, name string) (*client.Table, error) {
-	c, err := client.Open(ctx, client.Options{Metas: []string{s.Meta}})
+func (d *drill) openTable(ctx context.Context, s *site.Site, principal, name string) (*client.Table, error) {
+	c, err := client.Open(ctx, d.clientOptions(s, principal))
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +98,7 @@ func (d *drill) openTable(ctx context.Context, s *site.Site, name string) (*clie
 
 // startWriter starts a writer on the next lane, in place of the one that the site has.
 func (d *drill) startWriter(ctx context.Context, s *site.Site) error {
-	t, err := d.openTable(ctx, s, table)
+	t, err := d.openTable(ctx, s, writerName, table)
 	if err != nil {
 		return err
 	}
@@ -110,7 +118,7 @@ func (d *drill) startWriter(ctx context.Context, s *site.Site) error {
 
 // check compares every row of a table with the oracle.
 func (d *drill) check(ctx context.Context, s *site.Site, name string, in window) (tally, error) {
-	t, err := d.openTable(ctx, s, name)
+	t, err := d.openTable(ctx, s, checkerName, name)
 	if err != nil {
 		return tally{}, err
 	}

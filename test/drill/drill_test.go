@@ -22,7 +22,7 @@ func TestDrill(t *testing.T) {
 	}
 	o := options{
 		binary: binary, sparkPOM: "../../spark/pom.xml", dir: t.TempDir(),
-		size: 16 << 20, partitions: 4, stall: 3 * time.Minute,
+		size: 16 << 20, partitions: 4, stall: 3 * time.Minute, secure: true,
 	}
 	if err := run(t.Context(), o, t.Output()); err != nil {
 		t.Fatal(err)

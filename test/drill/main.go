@@ -2,6 +2,9 @@
 // Kafka, HDFS and Spark. Clients write throughout, and an oracle checks every row against what they
 // were told. It reports the duration of each step and the peak memory of each process.
 //
+// Unless -secure=false is given, everything is authenticated and encrypted, each client has only the
+// roles that it needs, and certificates and tokens are rotated under load.
+//
 // Run it with `make drill`; docs/testing.md describes the steps.
 package main
 
@@ -23,6 +26,7 @@ type options struct {
 	size                  bytesize.Size
 	partitions            int
 	stall                 time.Duration
+	secure                bool
 }
 
 func main() {
@@ -33,6 +37,7 @@ func main() {
 	flag.Func("size", "`bytes` to load (default 1GiB)", func(s string) error { return o.size.UnmarshalText([]byte(s)) })
 	flag.IntVar(&o.partitions, "partitions", 16, "partitions of the table")
 	flag.DurationVar(&o.stall, "stall", 15*time.Minute, "fail a step that makes no progress for this long")
+	flag.BoolVar(&o.secure, "secure", true, "secure both sites, Kafka and HDFS, and rotate credentials under load")
 	flag.Parse()
 	if flag.NArg() > 0 || o.size < valueBytes || o.stall <= 0 {
 		fmt.Fprintln(os.Stderr, "drill: want no arguments, a -size of at least 4KiB and a positive -stall")

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,13 +18,11 @@ const (
 	table, restoredTable = "drill", "restored"
 
 	// Paths in HDFS.
-	setPath      = "/drill/set"
-	backupsPath  = "/drill/backups"
+	rootPath     = "/drill"
+	setPath      = rootPath + "/set"
+	backupsPath  = rootPath + "/backups"
 	snapshotName = "before-the-loss"
 	snapshotPath = backupsPath + "/.snapshot/" + snapshotName
-
-	fsShell  = "org.apache.hadoop.fs.FsShell"
-	dfsAdmin = "org.apache.hadoop.hdfs.tools.DFSAdmin"
 )
 
 type step struct {
@@ -32,64 +31,36 @@ type step struct {
 }
 
 func (d *drill) steps() []step {
-	return []step{
+	ifSecure := func(name string, run func(context.Context) error) step {
+		if !d.secure {
+			return step{}
+		}
+		return step{name, run}
+	}
+	return slices.DeleteFunc([]step{
 		{"start Kafka and HDFS", d.startServices},
 		{"start both sites", d.startSites},
 		{"build the bulk-load set", d.buildSet},
 		{"load it at east", d.load},
 		{"link west, and sync it", func(ctx context.Context) error { return d.link(ctx, d.west) }},
+		ifSecure("rotate certificates and tokens", d.rotate),
 		{"back up east, with a log archive", d.backUp},
 		{"split the table at east", d.split},
 		{"take an HDFS snapshot", d.snapshot},
 		{"destroy east, and start it empty", d.destroy},
+		ifSecure("restore the grants, and add the tokens", d.restoreAccess),
 		{"link east, and refill it", func(ctx context.Context) error { return d.link(ctx, d.east) }},
 		{"restore a point in time", d.restore},
 		{"check the restored table", d.checkRestored},
 		{"count with Spark", d.count},
 		{"link verify", d.verify},
 		{"check both sites", d.checkSites},
-	}
+		ifSecure("check the logs", d.checkLogs),
+	}, func(s step) bool { return s.run == nil })
 }
 
-func (d *drill) url(path string) string { return "hdfs://" + d.hdfs.Address + path }
-func (d *drill) linksFile() string      { return filepath.Join(d.dir, "links.yaml") }
-func (d *drill) pointInTime() string    { return d.point.to.UTC().Format(time.RFC3339Nano) }
-
-// hadoop runs a short administrative command.
-func (d *drill) hadoop(ctx context.Context, class string, args ...string) error {
-	ctx, cancel := context.WithTimeout(ctx, d.stall)
-	defer cancel()
-	_, err := d.hdfs.Java(ctx, class, append([]string{"-fs", d.url("")}, args...)...)
-	return err
-}
-
-func (d *drill) startServices(ctx context.Context) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, 20*time.Minute) // the first start downloads the jars
-	defer cancel()
-	// The test services declare a daemon dead within seconds. These are the defaults of Kafka and HDFS.
-	d.kafka, err = services.StartKafka(ctx, services.KafkaOptions{
-		Dir:        filepath.Join(d.dir, "kafka"),
-		Properties: map[string]string{"broker.session.timeout.ms": "9000", "broker.heartbeat.interval.ms": "2000"},
-	})
-	if err != nil {
-		return err
-	}
-	d.onClose(func() { _ = d.kafka.Close() })
-	d.hdfs, err = services.StartHDFS(ctx, services.HDFSOptions{
-		Dir: filepath.Join(d.dir, "hdfs"), Measured: d.size >= 1<<30,
-		Properties: map[string]string{
-			"dfs.namenode.heartbeat.recheck-interval": "300000", "dfs.namenode.stale.datanode.interval": "30000",
-		},
-	})
-	if err != nil {
-		return err
-	}
-	d.onClose(func() { _ = d.hdfs.Close() })
-	for _, daemon := range []*services.Daemon{d.kafka.Brokers[0], d.hdfs.NameNode, d.hdfs.DataNodes[0]} {
-		d.usage.daemons[daemon.Name] = daemon.Pid()
-	}
-	return nil
-}
+func (d *drill) linksFile() string   { return filepath.Join(d.dir, "links.yaml") }
+func (d *drill) pointInTime() string { return d.point.to.UTC().Format(time.RFC3339Nano) }
 
 func (d *drill) startSites(ctx context.Context) (err error) {
 	if d.east, err = d.newSite(ctx, "east", 1); err != nil {
@@ -98,7 +69,12 @@ func (d *drill) startSites(ctx context.Context) (err error) {
 	if d.west, err = d.newSite(ctx, "west", 2); err != nil {
 		return err
 	}
-	if err := site.WriteLinks(d.linksFile(), table, d.kafka.Addresses[0], d.east, d.west); err != nil {
+	if d.secure {
+		err = d.setUpAccess(ctx)
+	} else {
+		err = site.WriteLinks(d.linksFile(), table, d.kafka.Addresses[0], d.east, d.west)
+	}
+	if err != nil {
 		return err
 	}
 	return d.startWriter(ctx, d.east)
@@ -113,8 +89,14 @@ func (d *drill) newSite(ctx context.Context, name string, id int) (*site.Site, e
 	return s, d.startEmpty(ctx, s, name)
 }
 
-// startEmpty starts a site without data and creates the table. label names the process in the report.
+// startEmpty starts a site without data, with new CAs if it is secured, and creates the table. label
+// names the process in the report.
 func (d *drill) startEmpty(ctx context.Context, s *site.Site, label string) error {
+	if d.secure {
+		if err := d.secureSite(ctx, s); err != nil {
+			return err
+		}
+	}
 	if err := s.Start(ctx); err != nil {
 		return err
 	}
@@ -123,7 +105,7 @@ func (d *drill) startEmpty(ctx context.Context, s *site.Site, label string) erro
 }
 
 func (d *drill) buildSet(ctx context.Context) error {
-	cmd := d.east.Command(ctx, "bulkload", "build", "--input", "/dev/stdin", "--format", "csv",
+	cmd := d.as(d.east, loaderName).Command(ctx, "bulkload", "build", "--input", "/dev/stdin", "--format", "csv",
 		"--table", table, "--to", d.url(setPath), "--scratch", d.dir)
 	cmd.Stdin = newCSVReader(d.oracle.loadedRows)
 	_, err := d.runTool(ctx, "bulkload build", 1<<20, cmd)
@@ -131,7 +113,7 @@ func (d *drill) buildSet(ctx context.Context) error {
 }
 
 func (d *drill) load(ctx context.Context) error {
-	if err := d.runJob(ctx, d.east, "bulkload", "start", d.url(setPath), "--table", table); err != nil {
+	if err := d.runJob(ctx, d.as(d.east, loaderName), "bulkload", "start", d.url(setPath), "--table", table); err != nil {
 		return err
 	}
 	if err := d.startWriter(ctx, d.east); err != nil {
@@ -151,17 +133,27 @@ func (d *drill) link(ctx context.Context, empty *site.Site) error {
 			return err
 		}
 	}
+	if d.secure {
+		d.halfLinked[len(d.halfLinked)-1].to = time.Now()
+	}
 	return d.startWriter(ctx, empty)
 }
 
 func (d *drill) backUp(ctx context.Context) error {
-	if err := d.east.Run(ctx, nil, "archive", "start", table, "--to", d.url(backupsPath)); err != nil {
+	east := d.as(d.east, backupName)
+	if err := east.Run(ctx, nil, "archive", "start", table, "--to", d.url(backupsPath)); err != nil {
 		return err
 	}
-	if err := d.awaitArchive(ctx, d.east, time.Now()); err != nil {
+	if err := d.awaitArchive(ctx, east, time.Now()); err != nil {
 		return err
 	}
-	return d.runJob(ctx, d.east, "backup", "create", "--tables", table, "--to", d.url(backupsPath))
+	if !d.secure {
+		return d.runJob(ctx, east, "backup", "create", "--tables", table, "--to", d.url(backupsPath))
+	}
+	if err := d.east.Run(ctx, &d.grants, "security", "grants"); err != nil {
+		return err
+	}
+	return d.runJob(ctx, east, "backup", "create", "--cluster", "--to", d.url(backupsPath))
 }
 
 // split comes between the backup and the point in time, so the restore and Spark must cross it.
@@ -179,13 +171,13 @@ func (d *drill) snapshot(ctx context.Context) error {
 		return err
 	}
 	d.point.to = time.Now().Truncate(time.Microsecond)
-	if err := d.awaitArchive(ctx, d.east, d.point.to.Add(time.Second)); err != nil {
+	if err := d.awaitArchive(ctx, d.as(d.east, backupName), d.point.to.Add(time.Second)); err != nil {
 		return err
 	}
 	return d.hadoop(ctx, fsShell, "-createSnapshot", backupsPath, snapshotName)
 }
 
-// destroy kills east under its writer, wipes its disk, and starts it with the same configuration.
+// destroy kills east under its writer, wipes its disk, and starts it at the same addresses.
 func (d *drill) destroy(ctx context.Context) error {
 	duplicated := time.Now()
 	if err := d.awaitLink(ctx, d.west, duplicated); err != nil {
@@ -203,12 +195,12 @@ func (d *drill) destroy(ctx context.Context) error {
 }
 
 func (d *drill) restore(ctx context.Context) error {
-	return d.runJob(ctx, d.east, "restore", "start", "--table", restoredTable, "--source", table,
+	return d.runJob(ctx, d.as(d.east, backupName), "restore", "start", "--table", restoredTable, "--source", table,
 		"--from", d.url(snapshotPath), "--exact", d.pointInTime())
 }
 
 func (d *drill) checkRestored(ctx context.Context) error {
-	t, err := d.openTable(ctx, d.east, restoredTable)
+	t, err := d.openTable(ctx, d.east, checkerName, restoredTable)
 	if err != nil {
 		return err
 	}
@@ -220,10 +212,16 @@ func (d *drill) checkRestored(ctx context.Context) error {
 }
 
 func (d *drill) count(ctx context.Context) error {
-	out, err := d.runTool(ctx, "Spark", 1<<20, exec.Command("mvn", "-q", "-B", "-ntp", "-f", d.sparkPOM, "test",
+	cmd := exec.Command("mvn", "-q", "-B", "-ntp", "-f", d.sparkPOM, "test",
 		"-Dtest=DrillTest", "-Dsurefire.failIfNoSpecifiedTests=false", "-Dspark.local.dir="+d.dir,
 		"-Dpegasus.from="+d.url(snapshotPath), "-Dpegasus.at="+d.pointInTime(),
-		fmt.Sprint("-Dpegasus.rows=", d.restored.rows), fmt.Sprint("-Dpegasus.checksum=", d.restored.checksum)))
+		fmt.Sprint("-Dpegasus.rows=", d.restored.rows), fmt.Sprint("-Dpegasus.checksum=", d.restored.checksum))
+	if d.secure {
+		cmd.Args = append(cmd.Args, "-Dmaven.test.additionalClasspath="+d.hdfs.ConfDir, "-Djava.security.krb5.conf="+d.kdc.Config,
+			"-Dspark.kerberos.principal="+sparkUser+"@"+services.Realm, "-Dspark.kerberos.keytab="+d.kdc.Keytab)
+		cmd.Env = append(os.Environ(), d.kdc.HadoopLogin(sparkUser)...) // spark-submit would log in
+	}
+	out, err := d.runTool(ctx, "Spark", 1<<20, cmd)
 	if err == nil && !strings.Contains(out, fmt.Sprintf("counted %d rows", d.restored.rows)) {
 		err = fmt.Errorf("the Spark job did not run:\n%s", out)
 	}
@@ -251,8 +249,11 @@ func (d *drill) checkSites(ctx context.Context) error {
 		}
 	}
 	for _, w := range d.writers {
-		if w.acked <= w.failed { // the oracle accepts any outcome of a failed write
+		if acked, failed := w.counts(); acked <= failed { // the oracle accepts any outcome of a failed write
 			return fmt.Errorf("too few writes succeeded: %s", w)
+		}
+		if w.denied != nil {
+			return fmt.Errorf("a write of writer %d was denied: %w", w.lane, w.denied)
 		}
 	}
 	return nil

@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
@@ -13,7 +15,7 @@ import (
 const (
 	writeInterval = 20 * time.Millisecond
 	// lanes is the number of writers in a drill. Each owns the rows with its number modulo lanes.
-	lanes = 4
+	lanes = 5
 )
 
 // writer inserts, overwrites and deletes the rows of its lane at one site.
@@ -26,9 +28,11 @@ type writer struct {
 	// its write comes before or after the load.
 	spareLoaded bool
 
+	mu            sync.Mutex // guards what follows
 	acked, failed int
 	slowest       time.Duration
 	lastErr       error
+	denied        error // the last failure that was a refusal of its credentials
 }
 
 // run writes until ctx ends.
@@ -62,17 +66,31 @@ func (w *writer) write(ctx context.Context, row int, remove bool) (err error) {
 	} else {
 		err = w.table.Set(ctx, key, nil, valueOf(key, v))
 	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	if err == nil {
 		ack()
 		w.acked, w.slowest = w.acked+1, max(w.slowest, time.Since(began))
 	} else if ctx.Err() == nil {
 		w.failed, w.lastErr = w.failed+1, err
 	}
+	if errors.Is(err, client.ErrDenied) {
+		w.denied = err
+	}
 	return err
 }
 
-// String summarizes a writer that has stopped.
+// counts returns the numbers of acknowledged and failed writes so far.
+func (w *writer) counts() (acked, failed int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.acked, w.failed
+}
+
+// String summarizes the writes so far.
 func (w *writer) String() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	text := fmt.Sprintf("writer %d at %s: %d acknowledged, the slowest in %s; %d failed",
 		w.lane, w.site, w.acked, w.slowest.Round(time.Millisecond), w.failed)
 	if w.lastErr != nil {
