@@ -11,10 +11,10 @@
 //
 // It promises:
 //
-//   - (I1) The principal comes from the encrypted part of the ticket, and is returned only with SUCC.
-//   - (I2) An Acceptor accepts an authenticator at most once.
-//   - (I3) A negotiation takes at most five messages of at most MaxTokenBytes. No input makes it panic.
-//   - (I4) No error contains key material, and the client is never told why it failed.
+//   - (kerberos.I1) The principal comes from the encrypted part of the ticket, and is returned only with SUCC.
+//   - (kerberos.I2) An Acceptor accepts an authenticator at most once.
+//   - (kerberos.I3) A negotiation takes at most five messages of at most MaxTokenBytes. No input makes it panic.
+//   - (kerberos.I4) No error contains key material, and the client is never told why it failed.
 //
 // Only AES keys are accepted. A ticket for any principal in the keytab is accepted, so the keytab
 // should hold only this service's. Addresses in tickets are not checked.

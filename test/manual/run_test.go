@@ -23,6 +23,7 @@ type action = func(*sandbox)
 // preconditions are what each page expects its reader to have.
 var preconditions = map[string][]action{
 	"docs/getting-started.md":           nil,
+	"docs/security.md":                  {configure(1), initOnFreePorts},
 	"docs/guides/deploy.md":             {configure(3), useDocumentedConfig},
 	"docs/guides/tables.md":             {paris},
 	"docs/guides/clients.md":            {paris, users},
@@ -128,6 +129,11 @@ func installRelease(s *sandbox) {
 
 func useDocumentedConfig(s *sandbox) { s.sh("ln -sf node.yaml node1.yaml") }
 
+// initOnFreePorts keeps pegasus security init from choosing the default ports.
+func initOnFreePorts(s *sandbox) {
+	s.replace["security init secure "] = "security init secure --config node1.yaml "
+}
+
 func threeNodes(s *sandbox) {
 	s.sh("for n in 1 2 3; do ssh node$n systemctl start pegasus; done", "pegasus cluster health --wait 1m")
 }
@@ -173,7 +179,7 @@ func TestCommands(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	manual := files(t, `^docs/(getting-started|guides/.*|runbooks/.*)\.md$`)
+	manual := files(t, `^docs/(getting-started|security|guides/.*|runbooks/.*)\.md$`)
 	var pages errgroup.Group
 	pages.SetLimit(5) // pages mostly wait, so more of them run at once than t.Parallel would allow
 	ran, skipped := 0, 0

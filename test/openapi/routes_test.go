@@ -7,6 +7,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/verify"
+	"github.com/pegasuskv/pegasus/internal/access"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -18,7 +19,7 @@ type route struct {
 }
 
 // anyNode lists the paths that a node answers for itself, whichever member leads.
-var anyNode = []string{"/api/v1/clock", "/api/v1/unsafe/rebuild-meta"}
+var anyNode = []string{"/api/v1/clock", "/api/v1/security/whoami", "/api/v1/unsafe/rebuild-meta"}
 
 var routes = []route{
 	{"GET /api/v1/clock", nil, struct {
@@ -82,6 +83,10 @@ var routes = []route{
 	{"POST /api/v1/jobs", admin.NewJob{}, job.Job{}, "Start a job, such as a backup, restore or bulk load"},
 	{"GET /api/v1/jobs/{job}", nil, job.Job{}, "Describe a job"},
 	{"POST /api/v1/jobs/{job}/cancel", admin.Reason{}, nil, "Ask a job to stop"},
+	{"GET /api/v1/security/policy", nil, access.Policy{}, "List grants and the hashes of tokens"},
+	{"POST /api/v1/security/policy", access.Change{}, admin.PolicyRevision{}, "Add or revoke grants and tokens"},
+	{"GET /api/v1/security/whoami", nil, admin.Caller{}, "Show the caller's principal and roles"},
+
 	{"GET /api/v1/schedules", nil, admin.ScheduleList[admin.ScheduleDetail]{}, "List schedules"},
 	{"PUT /api/v1/schedules/{schedule}", admin.NewSchedule{}, job.Schedule{}, "Create or update a schedule"},
 	{"PUT /api/v1/schedules/{schedule}/paused", admin.Reason{}, nil, "Pause a schedule, or resume it with an empty reason"},
@@ -90,7 +95,7 @@ var routes = []route{
 	{"GET /api/v1/unsafe/recover?table", nil, admin.PartitionList[admin.Recovery]{}, "List the partitions without a quorum, and what recovery would lose"},
 	{"POST /api/v1/unsafe/recover", admin.Recover{}, nil, "Restart partitions from one replica each; writes that it lacks are lost"},
 	{"GET /api/v1/unsafe/rebuild-meta", nil, admin.Rebuild{}, "Plan a rebuild of the control plane from the data nodes"},
-	{"POST /api/v1/unsafe/rebuild-meta", admin.ConfirmRebuild{}, admin.Rebuild{}, "Rebuild the control plane; links, jobs and schedules are lost"},
+	{"POST /api/v1/unsafe/rebuild-meta", admin.ConfirmRebuild{}, admin.Rebuild{}, "Rebuild the control plane; links, jobs, schedules, grants and tokens are lost"},
 }
 
 // jobSpecs has the type of the spec of each kind of job that an operator can start.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/harness"
+	"github.com/pegasuskv/pegasus/test/internal/rig"
 )
 
 // kerberosSettings takes the output directory of `pegasus security init` and a keytab. Apache
@@ -42,10 +43,7 @@ type kerberosNode struct {
 func startKerberosNode(t *testing.T, keytab string) *kerberosNode {
 	t.Helper()
 	dir := t.TempDir()
-	program, err := harness.Build(t.Context(), dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	program := rig.Binary(t)
 	n := &kerberosNode{secure: filepath.Join(dir, "secure"), keytab: filepath.Join(dir, "node.keytab")}
 	if _, err := harness.Output(exec.CommandContext(t.Context(), program, "security", "init", n.secure)); err != nil {
 		t.Fatal(err)

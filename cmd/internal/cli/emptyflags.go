@@ -42,7 +42,11 @@ func refuseEmptyFlags(cmd *cobra.Command) {
 }
 
 func hasEmptyValue(f *pflag.Flag) bool {
-	if list, ok := f.Value.(pflag.SliceValue); ok {
+	value := f.Value
+	if alias, ok := value.(aliasValue); ok {
+		value = alias.Value
+	}
+	if list, ok := value.(pflag.SliceValue); ok {
 		return len(list.GetSlice()) == 0 || slices.Contains(list.GetSlice(), "")
 	}
 	return f.Value.String() == ""

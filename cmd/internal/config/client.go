@@ -18,7 +18,7 @@ type ClientKeys struct {
 	Output  string        `key:"output" flag:"output" short:"o" usage:"output 'FORMAT': table, json or yaml" oneof:"table json yaml" desc:"Output format of commands that print data."`
 	HDFS    HDFS          `key:"hdfs"`
 
-	Context      string `key:"context" flag:"context" usage:"'NAME' of the cluster and credentials to use; see pegasus context" example:"east" desc:"Context that supplies the addresses and credentials, in place of the current one. Flags and variables override its values."`
+	Context      string `key:"context" flag:"context" usage:"'NAME' of the cluster and credentials to use; see pegasus context" example:"east" desc:"Context that supplies the addresses and credentials, in place of the current one. Flags override its values, and so do variables unless it is given as a flag."`
 	ContextsFile string `key:"contexts_file" example:"/home/alice/contexts.yaml" desc:"File that pegasus context maintains (default: pegasus/contexts.yaml in the user's configuration directory)."`
 	TLS          bool   `key:"tls" desc:"Connect with TLS. Each of the following keys implies it."`
 	CAFile       string `key:"ca_file" example:"/etc/pegasus/ca.crt" desc:"CA of the cluster's nodes (PEM; default: the system's CAs)."`

@@ -109,11 +109,15 @@ func (k ClientKeys) Secured() bool {
 
 // Resolve applies a context to loaded keys. It is the one that client.context names; or the one with
 // an address that a flag or variable gave; or the current one, unless the keys have credentials of
-// their own. Flags and variables override its values.
+// their own. Flags override its values, and so do variables unless --context is given.
 func (k ClientKeys) Resolve(all Contexts, origins Origins) (ClientKeys, error) {
+	byFlag := strings.HasPrefix(origins["client.context"], "flag ")
+	if byFlag && k.Context == "" { // an unset variable in a script must not select the current cluster
+		return k, errors.New("--context has an empty value: give it a name, or omit the flag")
+	}
 	given := func(key string) bool {
 		origin := origins["client."+key]
-		return strings.HasPrefix(origin, "flag ") || strings.HasPrefix(origin, "env ")
+		return strings.HasPrefix(origin, "flag ") || strings.HasPrefix(origin, "env ") && !byFlag
 	}
 	var chosen Context
 	var err error

@@ -173,7 +173,8 @@ func decide(q *request, r rule) verdict {
 	case r.public:
 		return verdict{}
 	case !s.allowsTransport(&q.caller.credentials):
-		return verdict{refused: fmt.Errorf("%w: this node requires TLS (tls.required): %s", errUnauthenticated, howToConnect)}
+		return verdict{refused: fmt.Errorf("%w: this node requires TLS (tls.required): %s",
+			errUnauthenticated, q.remedy("list the network of an Apache Pegasus client in tls.plaintext_networks"))}
 	}
 	var v verdict
 	if s.mode() != config.ModeOff {
@@ -192,7 +193,14 @@ func decide(q *request, r rule) verdict {
 	return v
 }
 
-const howToConnect = "give the CA and a token or client certificate, as pegasus context set does"
+// remedy says how to connect. The client protocol is also that of Apache Pegasus clients.
+func (q *request) remedy(forApache string) string {
+	const general = "give the CA and a token or client certificate, as pegasus context set does"
+	if q.http != nil {
+		return general
+	}
+	return general + ", or " + forApache
+}
 
 func authorize(q *request, r rule) error {
 	c := q.caller
@@ -202,7 +210,7 @@ func authorize(q *request, r rule) error {
 	case !c.admin && q.state.snapshot == nil:
 		return errNoSnapshot
 	case c.via == viaNone && len(c.grants) == 0 && !r.anonymous:
-		return fmt.Errorf("%w: %s", errUnauthenticated, howToConnect)
+		return fmt.Errorf("%w: %s", errUnauthenticated, q.remedy("let an Apache Pegasus client use Kerberos, or grant its network a role"))
 	case r.allow == nil:
 		return errNoRule
 	case c.admin:

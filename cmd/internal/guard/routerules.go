@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	whoAmIRoute = "GET " + admin.WhoAmIPath
+	whoAmIRoute = "GET /api/v1/security/whoami"
 	// peerWordRoute grants write leases, every second.
 	peerWordRoute = "GET /api/v1/given-up/{id}"
 )

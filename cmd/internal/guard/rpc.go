@@ -158,9 +158,11 @@ func (g *rpcGuard) authenticate(c *rpc.Conn, req *wire.Request, s *session) {
 		c.Reply(req, codeOf(v.refused), nil)
 		return
 	}
-	if v.refused != nil {
+	switch {
+	case out.Status == wire.NegotiationAuthFail: // its reason describes the keytab, so it is only audited
+	case v.refused != nil:
 		out = wire.NegotiationMessage{Status: wire.NegotiationAuthFail, Msg: []byte(v.refused.Error())}
-	} else if s.state.trusts(s.caller, v) {
+	case s.state.trusts(s.caller, v):
 		c.Trust()
 	}
 	c.Reply(req, wire.ErrOK, &out)

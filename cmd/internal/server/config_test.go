@@ -15,7 +15,7 @@ import (
 // the configuration itself, may be who reads it.
 func TestEveryKeyIsRead(t *testing.T) {
 	var source strings.Builder
-	for _, pattern := range []string{"*.go", "../cli/server/server.go", "../cli/server/doctor.go", "../config/server.go", "../remote/remote.go"} {
+	for _, pattern := range []string{"*.go", "../cli/server/server.go", "../cli/server/doctor.go", "../config/server.go", "../remote/remote.go", "../guard/*.go"} {
 		files, err := filepath.Glob(pattern)
 		if err != nil || len(files) == 0 {
 			t.Fatalf("%s: %v", pattern, err)
@@ -31,8 +31,8 @@ func TestEveryKeyIsRead(t *testing.T) {
 	for _, path := range fieldPaths(reflect.TypeOf(config.Server{}), "") {
 		read := regexp.MustCompile(`\b(cfg|s)` + regexp.QuoteMeta(path) + `\b`)
 		switch section, name, _ := strings.Cut(path[1:], "."); section { // those that are handed on as a whole
-		case "Log":
-			read = regexp.MustCompile(`\bcfg\.(Log\.)?` + name + `\b`)
+		case "Log", "Security":
+			read = regexp.MustCompile(`\bcfg\.(` + section + `\.)?` + name + `\b`)
 		case "HDFS":
 			read = regexp.MustCompile(`\bkeys\.` + name + `\b`)
 		}

@@ -26,9 +26,9 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/applier"
 	"github.com/pegasuskv/pegasus/duplication/collect"
 	"github.com/pegasuskv/pegasus/duplication/kafka"
+	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/duplication/seed"
 	"github.com/pegasuskv/pegasus/internal/changefeed"
-	"github.com/pegasuskv/pegasus/duplication/links"
 )
 
 // linker is what a node does for links: where it leads, it publishes what tables are to publish, and receives what they are to receive. It

@@ -39,6 +39,14 @@ func Main(m *testing.M) {
 	os.Exit(code)
 }
 
+// Binary returns the pegasus command, which is built once.
+func Binary(tb testing.TB) string {
+	tb.Helper()
+	path, err := binary()
+	Must(tb, err)
+	return path
+}
+
 // Must ends the test at an error.
 func Must(tb testing.TB, err error) {
 	tb.Helper()
@@ -66,9 +74,7 @@ type Cluster struct {
 // Start starts nodes. settings are further top-level sections of their YAML.
 func Start(tb testing.TB, nodes int, settings string) *Cluster {
 	tb.Helper()
-	path, err := binary()
-	Must(tb, err)
-	c := &Cluster{TB: tb, Cluster: &harness.Cluster{Binary: path, Dir: tb.TempDir(), Name: "rig", Settings: settings}}
+	c := &Cluster{TB: tb, Cluster: &harness.Cluster{Binary: Binary(tb), Dir: tb.TempDir(), Name: "rig", Settings: settings}}
 	tb.Cleanup(func() {
 		c.Kill()
 		for _, n := range c.Nodes {
