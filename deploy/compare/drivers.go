@@ -20,10 +20,11 @@ import (
 
 // The systems.
 const (
-	systemPegasus    = "pegasus"     // three nodes
-	systemPegasusOne = "pegasus-one" // one node, one replica
-	systemEtcd       = "etcd"
-	systemRedis      = "redis"
+	systemPegasus       = "pegasus"        // three nodes
+	systemPegasusOne    = "pegasus-one"    // one node, one replica
+	systemPegasusSecure = "pegasus-secure" // three nodes with TLS and authorization
+	systemEtcd          = "etcd"
+	systemRedis         = "redis"
 )
 
 // errNoSuchOp is about an operation that a system has not.
@@ -47,14 +48,12 @@ func openPegasus(ctx context.Context, o *loadOrder) (_ driver, err error) {
 	}()
 	var tables []*client.Table
 	for range max(1, o.Shape.Connections) {
-		c, err := client.Open(ctx, client.Options{Metas: o.Endpoints, Timeout: o.Bench.Timeout})
+		c, err := client.Open(ctx, o.clientOptions())
 		if err != nil {
 			return nil, err
 		}
 		d.clients = append(d.clients, c)
-		within, cancel := context.WithTimeout(ctx, tableTimeout)
-		t, err := c.CreateTable(within, o.Table, client.TableSpec{Partitions: o.Parts, Replicas: o.Replicas, IfNotExists: true})
-		cancel()
+		t, err := o.openTable(ctx, c)
 		if err != nil {
 			return nil, err
 		}
@@ -65,6 +64,33 @@ func openPegasus(ctx context.Context, o *loadOrder) (_ driver, err error) {
 		d.Driver = newFocus(d.Driver, o.Bench, int32(o.Parts))
 	}
 	return d, nil
+}
+
+func (o *loadOrder) clientOptions() client.Options {
+	opts := client.Options{Metas: o.Endpoints, Timeout: o.Bench.Timeout}
+	if o.Secured != "" {
+		opts.TLS, opts.Token = client.TLSFiles(o.Secured.caFile(), "", ""), client.TokenFile(o.Secured.tokenFile())
+	}
+	return opts
+}
+
+// openTable creates the table if it is missing. On a secured cluster only the admin may do that.
+func (o *loadOrder) openTable(ctx context.Context, c *client.Client) (*client.Table, error) {
+	ctx, cancel := context.WithTimeout(ctx, tableTimeout)
+	defer cancel()
+	spec := client.TableSpec{Partitions: o.Parts, Replicas: o.Replicas, IfNotExists: true}
+	if o.Secured == "" {
+		return c.CreateTable(ctx, o.Table, spec)
+	}
+	admin, err := client.Open(ctx, o.Secured.admin(o.Endpoints))
+	if err != nil {
+		return nil, err
+	}
+	defer admin.Close()
+	if _, err := admin.CreateTable(ctx, o.Table, spec); err != nil {
+		return nil, err
+	}
+	return c.Table(ctx, o.Table)
 }
 
 func (d *pegasusDriver) Close() error {

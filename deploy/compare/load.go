@@ -43,6 +43,8 @@ type loadOrder struct {
 	Replicas  int           `json:"replicas,omitempty"`
 	Shape     Shape         `json:"shape"`
 	Bench     bench.Options `json:"bench"`
+	// Secured has the credentials for a secured cluster.
+	Secured securityDir `json:"secured,omitempty"`
 	// OnePartition sends everything to partition 0 of the table: the keys are chosen so.
 	OnePartition bool `json:"one_partition,omitempty"`
 	// Fill writes the rows first that the workload reads.
@@ -85,7 +87,7 @@ type driver interface {
 
 func openDriver(ctx context.Context, o *loadOrder) (driver, error) {
 	switch o.System {
-	case systemPegasus, systemPegasusOne:
+	case systemPegasus, systemPegasusOne, systemPegasusSecure:
 		return openPegasus(ctx, o)
 	case systemEtcd:
 		return openEtcd(ctx, o)

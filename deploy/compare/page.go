@@ -171,6 +171,8 @@ func systemNames(system string) string {
 	switch system {
 	case systemPegasus, systemPegasusOne:
 		return "Pegasus"
+	case systemPegasusSecure:
+		return "Pegasus, secured"
 	case systemEtcd:
 		return "etcd"
 	case systemRedis:

@@ -52,7 +52,7 @@ func mixed(readPercent int) bench.Options {
 }
 
 // rows in the order of the page.
-var rows = slices.Concat(clusterRows, linkRows, lakeRows, sparkRows)
+var rows = slices.Concat(clusterRows, linkRows, lakeRows, sparkRows, secureRows)
 
 // clusterRows are about one cluster, most of them beside another system.
 var clusterRows = []row{

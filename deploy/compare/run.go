@@ -182,6 +182,9 @@ func (r *runner) start(system string) error {
 		return err
 	}
 	r.running[system] = s
+	if system == systemPegasusSecure {
+		return s.startSecured(r.ctx, r.pegasus)
+	}
 	return s.start(r.ctx)
 }
 
@@ -224,6 +227,9 @@ func (r *runner) measureRow(w *row) error {
 				system, m.perSecond(w.rowsPerSecond), m.P50, m.P99, m.OthersPercent, m.Load1, m.Shape, m.Errors)
 			c.add(system, w, m)
 		}
+	}
+	if w.rival != "" {
+		fmt.Fprintf(r.stderr, "  %s / %s: %.2fx\n", w.us, w.rival, c.Ratio())
 	}
 	r.figures.put(c)
 	return nil
@@ -285,6 +291,7 @@ func (r *runner) load(w *row, system string, shape Shape, seconds, warmUp time.D
 	order := &loadOrder{
 		System: system, Endpoints: s.endpoints, PIDs: s.pids(), Table: table, Parts: partitions, Replicas: len(s.procs), Shape: shape,
 		Bench: w.options(seconds, warmUp), OnePartition: w.onePartition, Fill: first && w.reads(), CountSyncs: true,
+		Secured: s.secured,
 	}
 	return runLoadProcess(r.ctx, order, r.stderr)
 }

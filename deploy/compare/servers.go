@@ -111,8 +111,9 @@ type servers struct {
 	system    string
 	dir       string
 	procs     []*process
-	endpoints []string // for clients
-	shapes    []Shape  // ways to use the client library
+	endpoints []string    // for clients
+	shapes    []Shape     // ways to use the client library
+	secured   securityDir // "" unless they are secured
 }
 
 // start runs all of them and waits until they serve.
@@ -158,11 +159,12 @@ func (s *servers) stop() error {
 
 // Ports of the systems, counted from the first one. They lie below the range from which the kernel gives ports to outgoing connections.
 const (
-	portPegasus    = 0
-	portPegasusOne = 20
-	portEtcd       = 40
-	portRedis      = 60
-	portsNeeded    = 80
+	portPegasus       = 0
+	portPegasusOne    = 20
+	portEtcd          = 40
+	portRedis         = 60
+	portPegasusSecure = 80
+	portsNeeded       = 100
 )
 
 func newServers(system string, o *options) (*servers, error) {
@@ -172,6 +174,8 @@ func newServers(system string, o *options) (*servers, error) {
 		return pegasusServers(o, system, 1, dir, 3, o.port+portPegasus), nil
 	case systemPegasusOne:
 		return pegasusServers(o, system, 1, dir, 1, o.port+portPegasusOne), nil
+	case systemPegasusSecure:
+		return pegasusServers(o, system, 1, dir, 3, o.port+portPegasusSecure), nil
 	case systemEtcd:
 		return etcdServers(dir, o.port+portEtcd)
 	case systemRedis:
