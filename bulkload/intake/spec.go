@@ -23,6 +23,8 @@ const (
 type Spec struct {
 	From  string `json:"from"`  // address of the set
 	Table string `json:"table"` // by name
+	// Source is the table that the set must have been built for; "" = any.
+	Source string `json:"source,omitempty"`
 	// MaxTouchedBytes is how much clients may write to each partition until the load is decided; beyond it the load fails. 0 = DefaultTouchedBytes.
 	MaxTouchedBytes int64 `json:"max_touched_bytes,omitempty"`
 	// Follow is the load of another cluster that this one takes in as well; nil = it is one of this cluster.

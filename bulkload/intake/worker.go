@@ -257,6 +257,9 @@ func (w *Worker) checkSet(ctx context.Context, spec *Spec, s *saved) error {
 	if err != nil {
 		return err
 	}
+	if spec.Source != "" && m.Table.Name != spec.Source {
+		return fmt.Errorf("dataset %s was built for table %s, not %s: correct the URL or --source", spec.From, m.Table.Name, spec.Source)
+	}
 	uuid, _, err := w.Cluster.Identity()
 	if err != nil {
 		return err

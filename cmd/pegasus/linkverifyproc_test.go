@@ -129,8 +129,9 @@ func TestLinkVerifyWithProcesses(t *testing.T) {
 		}
 		return nil
 	})
-	if jobs, err := b.control().Jobs(t.Context()); err != nil || len(jobs) != 1 || jobs[0].Phase != "failed" || !strings.Contains(jobs[0].Why, `"h042" "s"`) {
-		t.Errorf("%+v %v, want one job that names the key", jobs, err)
+	if jobs, err := b.control().Jobs(t.Context()); err != nil || len(jobs) != 1 || jobs[0].Phase != "failed" || !strings.Contains(jobs[0].Why, "1 keys differ") ||
+		strings.Contains(jobs[0].Why, "h042") {
+		t.Errorf("%+v %v, want one job that counts the key, and does not show it to monitors", jobs, err)
 	}
 	if code, out := a.link("verify", "one", "-f", file, "--repair", "--dry-run"); code != app.ExitUnhealthy {
 		t.Errorf("a dry run: code %d: %s", code, out)

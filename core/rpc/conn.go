@@ -44,10 +44,11 @@ type Conn struct {
 	stop context.CancelFunc
 
 	// Of the reading goroutine.
-	in    frames
-	begun bool  // a frame that is not there as a whole
-	room  claim // of Server.large
-	slab  []wire.Request
+	in       frames
+	begun    bool  // a frame that is not there as a whole
+	room     claim // of Server.large
+	slab     []wire.Request
+	eviction *time.Timer // set by Distrust
 
 	mu       sync.Mutex  // guards what follows
 	out      wire.Writer // answers that the writing goroutine has not taken
@@ -140,6 +141,9 @@ func (c *Conn) run(head []byte) {
 	writer.Go(c.write)
 	c.explain(c.read())
 	c.room.release()
+	if c.eviction != nil {
+		c.eviction.Stop()
+	}
 	c.close()
 	writer.Wait()
 }

@@ -80,8 +80,22 @@ func (s *standing) trust() {
 	}
 }
 
-// Trust lifts the bounds of R6 from the connection.
-func (c *Conn) Trust() { c.standing.trust() }
+// Trust lifts the bounds of R6 from the connection. Only Handler.Serve may call it, or Distrust.
+func (c *Conn) Trust() {
+	c.standing.trust()
+	if c.eviction != nil {
+		c.eviction.Stop()
+		c.eviction = nil
+	}
+}
+
+// Distrust closes the connection after ProbationTimeout, unless Trust is called. Its other bounds
+// stay, so that requests which are already on their way get their answers.
+func (c *Conn) Distrust() {
+	if c.eviction == nil {
+		c.eviction = time.AfterFunc(c.server.opts.ProbationTimeout, c.close)
+	}
+}
 
 type standingKey struct{}
 
@@ -89,12 +103,6 @@ type standingKey struct{}
 func Trust(ctx context.Context) {
 	s, _ := ctx.Value(standingKey{}).(*standing)
 	s.trust()
-}
-
-// Trusted reports whether the connection of an HTTP request is free of the bounds of R6.
-func Trusted(ctx context.Context) bool {
-	s, _ := ctx.Value(standingKey{}).(*standing)
-	return s.trusted()
 }
 
 type tlsKey struct{}

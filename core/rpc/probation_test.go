@@ -82,3 +82,22 @@ func TestUntrustedConnectionsHoldLittle(t *testing.T) {
 		}
 	})
 }
+
+func TestTrustCanBeLostAndRegained(t *testing.T) {
+	handler := serveFunc(func(c *Conn, req *wire.Request) {
+		c.Distrust()
+		trustPuts(c, req)
+	})
+	inBubble(t, ServerOptions{Handler: handler}, func(b *bubble) {
+		lost, regained := b.connect(), b.connect()
+		for nc, names := range map[net.Conn][]string{lost: {wire.RPCPut, wire.RPCGet}, regained: {wire.RPCGet, wire.RPCPut}} {
+			for _, name := range names {
+				nc.Write(request(name, 1, &wire.NegotiationMessage{Msg: make([]byte, 2*probationFrameBytes)}))
+				response(b.t, nc)
+			}
+		}
+		if !isClosed(lost) || isClosed(regained) {
+			b.t.Error("want only the connection closed that ended without trust")
+		}
+	})
+}

@@ -4177,6 +4177,8 @@ components:
         max_touched_bytes:
           format: int64
           type: integer
+        source:
+          type: string
         table:
           type: string
       type: object

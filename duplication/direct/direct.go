@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/access"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
@@ -96,8 +97,22 @@ func Open(ctx context.Context, opts Options) (*Cluster, error) {
 		return nil, fmt.Errorf("reach cluster %s: %w", opts.Name, err)
 	}
 	c := &Cluster{opts: opts, sdk: sdk, names: map[int32]string{}}
-	c.Client = export.NewClient(export.Options{Leaders: c, Dial: opts.dialer(), Token: opts.Token, Patience: opts.Patience, Logger: opts.Logger})
+	c.Client = export.NewClient(export.Options{Leaders: c, Dial: opts.dialer(), Token: opts.token(), Patience: opts.Patience, Logger: opts.Logger})
 	return c, nil
+}
+
+// token keeps a token that has roles off plaintext connections. An export token may use them.
+func (o Options) token() func() (string, error) {
+	if o.Token == nil || o.Secured || o.TLS.On() {
+		return o.Token
+	}
+	return func() (string, error) {
+		token, err := o.Token()
+		if access.LooksLikeToken(token) {
+			return "", fmt.Errorf("the token for cluster %s is never sent in plaintext: add tls and secured: true to its entry", o.Name)
+		}
+		return token, err
+	}
 }
 
 // dialer connects to data nodes.

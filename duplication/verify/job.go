@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/job"
@@ -93,11 +92,8 @@ func summary(link string, r *Report) string {
 	if r.Different == 0 {
 		return fmt.Sprintf("link %s: equal for all writes up to %s; each side read %d rows, %d bytes, in %s", link, r.AsOf, r.Rows, r.Bytes, r.Elapsed.Round(time.Millisecond))
 	}
-	var names []string
-	for i := range r.Differences {
-		names = append(names, fmt.Sprintf("%.100s", r.Differences[i].Name()))
-	}
-	return fmt.Sprintf("link %s: %d keys differ, such as %s: pegasus link verify %s shows how, and fixes them with --repair", link, r.Different, strings.Join(names, ", "), link)
+	// It names no key, because callers who may not read the table can list jobs.
+	return fmt.Sprintf("link %s: %d keys differ: pegasus link verify %[1]s shows which, and fixes them with --repair", link, r.Different)
 }
 
 // Undo implements job.Worker.

@@ -23,7 +23,7 @@ type action = func(*sandbox)
 // preconditions are what each page expects its reader to have.
 var preconditions = map[string][]action{
 	"docs/getting-started.md":           nil,
-	"docs/security.md":                  {configure(1), initOnFreePorts},
+	"docs/security.md":                  {initOnFreePorts},
 	"docs/guides/deploy.md":             {configure(3), useDocumentedConfig},
 	"docs/guides/tables.md":             {paris},
 	"docs/guides/clients.md":            {paris, users},
@@ -131,6 +131,8 @@ func useDocumentedConfig(s *sandbox) { s.sh("ln -sf node.yaml node1.yaml") }
 
 // initOnFreePorts keeps pegasus security init from choosing the default ports.
 func initOnFreePorts(s *sandbox) {
+	s.writeConfig(1, 1)
+	s.sh("echo '  replicas: 1' >>node1.yaml")
 	s.replace["security init secure "] = "security init secure --config node1.yaml "
 }
 

@@ -1,6 +1,7 @@
 package security
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -228,7 +229,7 @@ func (c *cluster) audited(want map[string]string) (found []map[string]any) {
 
 func (c *cluster) awaitAudit(want map[string]string) {
 	c.t.Helper()
-	want["from"] = "127.0.0.1:"
+	want["from"] = cmp.Or(want["from"], "127.0.0.1:")
 	rig.Eventually(c.t, "the audit log", func(context.Context) error {
 		if len(c.audited(want)) == 0 {
 			return fmt.Errorf("no line has %v", want)

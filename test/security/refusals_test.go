@@ -144,7 +144,7 @@ func judgesRedirectsAgain(c *cluster, _ string) {
 		if status, text := c.request(second, n.Meta, "POST /api/v1/tables/orders/envs", body); status != http.StatusOK {
 			c.t.Errorf("node %d: %d %s", n.ID, status, text)
 		}
-		c.awaitAudit(map[string]string{"who": "second", "request": body, "result": "ok"})
+		c.awaitAudit(map[string]string{"who": "second", "request": fmt.Sprint("by way of ", n.ID), "result": "ok"})
 	}
 	if lines := c.audited(map[string]string{"who": "second"}); len(lines) != len(c.Nodes) {
 		c.t.Errorf("want one line for each change: %v", lines)
@@ -248,6 +248,22 @@ func scopesBackups(c *cluster, storage string) {
 	c.as("keeper", "restore start --wait --table orders_2 --source orders --from "+folder)
 	c.as("keeper", "kv get orders_2 alice a")
 
+	if out, err := c.try("keeper", "backup create --wait --tables orders --to "+folder+"/backups/x"); !strings.Contains(out, "would damage") {
+		c.t.Errorf("a backup into the files of other backups: %v\n%s", err, out)
+	}
+	c.as("keeper", "backup create --wait --tables orders --to file://"+storage+"/../"+"planted/../"+filepath.Base(storage)+"/own")
+	if _, err := os.Stat(storage + "/../planted"); err == nil {
+		c.t.Error("a directory outside the allow-list was created")
+	}
+
+	rig.Must(c.t, os.WriteFile(c.path("rows.csv"), []byte("hash_key,sort_key,value\nbob,a,salary\n"), 0o600))
+	c.admin("security grant keeper --role write --table orders_2")
+	c.admin("bulkload build --input rows.csv --table payroll --partitions 2 --to file://" + storage + "/load")
+	c.refused("keeper", "bulkload start --table orders_2 file://"+storage+"/load", "--source")
+	if out, err := c.try("keeper", "bulkload start --wait --table orders_2 --source orders file://"+storage+"/load"); !strings.Contains(out, "built for table payroll") {
+		c.t.Errorf("another table's dataset: %v\n%s", err, out)
+	}
+
 	c.admin("backup create --wait --cluster --to " + folder)
 	rebuilt := startSecured(c.t, "east", 1, storage)
 	rebuilt.admin("restore cluster --wait --replicas 1 --grants --from " + folder)
@@ -287,6 +303,7 @@ func recoversAnAdmin(c *cluster, _ string) {
 	stolen, reader := c.certified("secure/admin/admin"), c.user("late", "--role monitor")
 	c.as("", "security cert rescue --dir secure")
 	c.reconfigure(`admins: ["admin"]`, `admins: ["rescue"]`)
+	c.awaitAudit(map[string]string{"from": "SIGHUP", "request": `security.admins: "admin" -> "rescue"`})
 	c.Nodes[1].Kill()
 	c.Nodes[2].Kill()
 	for _, v := range []struct {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -70,6 +71,19 @@ func TestSecureARunningCluster(t *testing.T) {
 	rig.Must(t, err)
 	plain := startLoad(t, table, "plain")
 	defer plain.stop()
+
+	// Keys that need the certificates must not take effect without them.
+	first := c.Nodes[0]
+	original := read(t, first.Config)
+	rig.Must(t, os.WriteFile(first.Config, []byte(original+"tls: {cert_file: a, key_file: b, ca_file: c, required: true}\n"), 0o600))
+	first.Signal(syscall.SIGHUP)
+	rig.Eventually(t, "a refused reload", func(context.Context) error {
+		if !strings.Contains(read(t, first.Log), "not reloaded: restart the node") {
+			return errors.New(first.Tail())
+		}
+		return nil
+	})
+	rig.Must(t, os.WriteFile(first.Config, []byte(original), 0o600))
 
 	c.initialize("--running")
 	for _, n := range c.Nodes {

@@ -4,8 +4,8 @@
 // (audit.U1) Record never blocks, so a slow disk or a flood of denials delays no request.
 //
 // (audit.U2) Denials and failed changes are rate-bounded per request, per source address and in
-// total. What is left out is counted in a later line. A successful change is left out only if the
-// file cannot be written, which Dropped counts.
+// total. What is left out is counted in a later line. A change that may have succeeded is left out
+// only if the file cannot be written, which Dropped counts.
 //
 // (audit.U3) No line holds a token or the password of a URL, and each field is bounded.
 package audit
@@ -14,6 +14,7 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
+	"math"
 	"regexp"
 	"strings"
 	"sync"
@@ -27,6 +28,7 @@ import (
 const (
 	OK         = "ok"
 	Failed     = "failed"     // it was allowed, and did not succeed
+	Unknown    = "unknown"    // it was allowed, and may have succeeded
 	Denied     = "denied"     // it was refused
 	WouldDeny  = "would_deny" // it was allowed only because security.mode is log
 	Suppressed = "suppressed" // the line stands for Count others
@@ -48,6 +50,9 @@ type Entry struct {
 	Result   string    `json:"result"`
 	Detail   string    `json:"detail,omitempty"`
 	Count    int       `json:"count,omitempty"`
+
+	// Whole keeps all of Request, if the change may have succeeded.
+	Whole bool `json:"-"`
 }
 
 // Bounds of fields.
@@ -89,7 +94,10 @@ func New(opts Options) *Log {
 
 // Record adds a line, and fills in its time and node.
 func (l *Log) Record(e Entry) {
-	if e.Result != OK && !l.admit(&e) {
+	if e.Whole = e.Whole && (e.Result == OK || e.Result == Unknown); !e.Whole && len(e.Request) > 2*MaxRequestBytes {
+		e.Request = strings.Clone(e.Request[:2*MaxRequestBytes]) // clean cuts it to half of that
+	}
+	if e.Result != OK && e.Result != Unknown && !l.admit(&e) {
 		return
 	}
 	e.Time, e.Node = time.Now().UTC(), l.opts.Node
@@ -150,7 +158,11 @@ func (l *Log) write(batch []Entry) {
 		for _, field := range []*string{&e.Who, &e.Action, &e.Table, &e.Detail} {
 			*field = clean(*field, MaxFieldBytes)
 		}
-		e.Request = clean(e.Request, MaxRequestBytes)
+		if e.Whole {
+			e.Request = clean(e.Request, math.MaxInt)
+		} else {
+			e.Request = clean(e.Request, MaxRequestBytes)
+		}
 		_ = lines.Encode(e) // plain fields, into memory
 	}
 	if err := l.file.append(text.String()); err != nil {

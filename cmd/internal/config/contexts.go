@@ -108,8 +108,8 @@ func (k ClientKeys) Secured() bool {
 }
 
 // Resolve applies a context to loaded keys. It is the one that client.context names; or the one with
-// an address that a flag or variable gave; or the current one, unless the keys have credentials of
-// their own. Flags override its values, and so do variables unless --context is given.
+// an address that a flag, a variable or a named file gave; or the current one, unless the keys have
+// credentials of their own. Flags override its values, and so do variables unless --context is given.
 func (k ClientKeys) Resolve(all Contexts, origins Origins) (ClientKeys, error) {
 	byFlag := strings.HasPrefix(origins["client.context"], "flag ")
 	if byFlag && k.Context == "" { // an unset variable in a script must not select the current cluster
@@ -127,8 +127,9 @@ func (k ClientKeys) Resolve(all Contexts, origins Origins) (ClientKeys, error) {
 		chosen, err = all.Named(k.Context)
 	case k.Secured() && !given("meta") && origins["client.meta"] != "default":
 		found = false
-	case given("meta"):
+	case given("meta") || os.Getenv(EnvClientFile) != "" && origins["client.meta"] != "default":
 		chosen, found = all.For("", k.Meta)
+		chosen.Meta = k.Meta
 	case all.Current != "":
 		chosen, err = all.Named(all.Current)
 	default:

@@ -40,6 +40,13 @@ func (s Server) Secured() bool {
 	return (s.Security.Mode != ModeOff || s.TLS.Required) && !s.TLS.AllowPlaintextPeers
 }
 
+// CheckSecurity is the part of Validate that is about the security and tls keys.
+func (s Server) CheckSecurity() error {
+	var found complaints
+	s.checkSecurity(&found)
+	return found.err()
+}
+
 func (s Server) checkSecurity(found *complaints) {
 	t, sec := s.TLS, s.Security
 	for _, need := range []struct {

@@ -92,6 +92,14 @@ func TestWhichContextApplies(t *testing.T) {
 	}
 }
 
+func TestANamedFileKeepsItsCluster(t *testing.T) {
+	t.Setenv(EnvClientFile, "staging.yaml")
+	all := Contexts{Current: "prod", Contexts: map[string]Context{"prod": {Meta: []string{"p:1"}, TokenFile: "prod"}}}
+	if k, err := (ClientKeys{Meta: []string{"s:1"}}).Resolve(all, Origins{"client.meta": "staging.yaml:2"}); err != nil || k.Meta[0] != "s:1" || k.Secured() {
+		t.Errorf("%+v: %v", k, err)
+	}
+}
+
 func FuzzContexts(f *testing.F) {
 	f.Add("current: a\ncontexts:\n  a: {meta: [\"h:1\"], ca_file: ca.crt}\n")
 	file := filepath.Join(f.TempDir(), "contexts.yaml")

@@ -3,7 +3,6 @@ package guard
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -89,6 +88,9 @@ func (s *state) identify(presented credentials, now time.Time) *caller {
 	return c
 }
 
+// maxChain bounds the certificates of a chain that are looked at.
+const maxChain = 5
+
 // verify takes the principal and expiry from a chain that leads to one of the roots.
 func (c *caller) verify(chain []*x509.Certificate, roots *x509.CertPool, now time.Time) error {
 	leaf := chain[0]
@@ -98,8 +100,12 @@ func (c *caller) verify(chain []*x509.Certificate, roots *x509.CertPool, now tim
 	opts := x509.VerifyOptions{
 		Roots: roots, Intermediates: x509.NewCertPool(), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
-	for _, cert := range chain[1:] {
-		opts.Intermediates.AddCert(cert)
+	// Intermediates are checked from the root down. Otherwise a stranger's chain could make the node
+	// try a hundred signatures, with keys of the stranger's choice.
+	for _, cert := range slices.Backward(chain[1:min(len(chain), maxChain)]) {
+		if _, err := cert.Verify(opts); err == nil {
+			opts.Intermediates.AddCert(cert)
+		}
 	}
 	chains, err := leaf.Verify(opts)
 	if err != nil {
@@ -138,8 +144,10 @@ func (c *caller) outdated() bool {
 	return c.problem == nil && !c.expires.IsZero() && time.Until(c.expires) < 0
 }
 
-// known reports whether the caller has proved who it is, or has a role by its network.
-func (c *caller) known() bool { return c.problem == nil && (c.via != viaNone || len(c.grants) > 0) }
+// hasRole reports whether a caller may do anything at all.
+func (s *state) hasRole(c *caller) bool {
+	return c.problem == nil && (c.admin || s.snapshot != nil && anyRole(&request{state: s, caller: c}) == nil)
+}
 
 func (c *caller) has(roles ...access.Role) bool {
 	return slices.ContainsFunc(c.grants, func(g access.Grant) bool { return slices.Contains(roles, g.Role) })
@@ -169,15 +177,14 @@ func (c *caller) entry(listener, action string) audit.Entry {
 	return audit.Entry{Listener: listener, Who: c.principal, Via: c.via, Token: c.tokenID, From: c.from, TLS: c.tls != nil, Action: action}
 }
 
-// Trusts implements rpc.ServerOptions.Trusts. Only enforce bounds unauthenticated connections, and
+// Trusts implements rpc.ServerOptions.Trusts. Only enforce bounds connections without a role, and
 // tls.required those in plaintext.
 func (g *Guard) Trusts(remote net.Addr, conn *tls.ConnectionState) bool {
 	s, presented := g.state.Load(), credentialsOf(remote.String(), conn)
-	return s.allowsTransport(&presented) && (s.mode() != config.ModeEnforce || s.identify(presented, time.Now()).known())
+	return s.allowsTransport(&presented) && (s.mode() != config.ModeEnforce || s.hasRole(s.identify(presented, time.Now())))
 }
 
-// trusts is Trusts for a request that was judged.
-func (s *state) trusts(c *caller, v verdict) bool {
-	return !errors.Is(v.refused, errUnauthenticated) && s.allowsTransport(&c.credentials) &&
-		(s.mode() != config.ModeEnforce || c.known())
+// trusts is Trusts for a caller that is identified already.
+func (s *state) trusts(c *caller) bool {
+	return s.allowsTransport(&c.credentials) && (s.mode() != config.ModeEnforce || s.hasRole(c))
 }

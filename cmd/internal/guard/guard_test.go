@@ -59,25 +59,30 @@ func discard(audit.Entry) {}
 func TestJobsOfABackupOperator(t *testing.T) {
 	g := guarded(config.ModeEnforce, discard, access.Grant{Role: access.Backup, Table: "mine*"}, access.Grant{Role: access.Write, Table: "mine"})
 	for body, want := range map[string]bool{
-		`"backup", "spec": {"tables": ["mine", "mine2"]}`:                  true,
-		`"backup", "spec": {"tables": ["mine", "other"]}`:                  false,
-		`"backup", "spec": {"tables": ["mine"], "TABLES": ["other"]}`:      false,
-		`"backup", "spec": {"tables": ["mine"], "all": true}`:              false,
-		`"backup", "spec": {"tables": ["mine"], "keep_last": 1}`:           false,
-		`"backup", "spec": {}`:                                             false,
-		`"backup", "spec": {"tables": ["mine"], "to": "hdfs://nn:8020/x"}`: false,
-		`"restore", "spec": {"source": "mine", "table": "mine2"}`:          true,
-		`"restore", "spec": {"table": "mine2"}`:                            false,
-		`"restore", "spec": {"source": "other", "table": "mine2"}`:         false,
-		`"restore", "spec": {"source": "mine", "table": "other2"}`:         false,
-		`"rehearsal", "spec": {"tables": ["mine"]}`:                        true,
-		`"rehearsal", "spec": {}`:                                          false,
-		`"bulkload", "spec": {"table": "mine"}`:                            true,
-		`"bulkload", "spec": {"table": "mine2"}`:                           false,
-		`"bulkload", "spec": {"table": "mine", "follow": {}}`:              false,
-		`"import", "spec": {"table": "mine2"}`:                             false,
-		`"compact", "spec": {"table": "mine"}`:                             false,
-		`"backup", "spec": {"tables": ["mine"]}, "Kind": "failover"`:       false,
+		`"backup", "spec": {"tables": ["mine", "mine2"]}`:                       true,
+		`"backup", "spec": {"tables": ["mine", "other"]}`:                       false,
+		`"backup", "spec": {"tables": ["mine"], "TABLES": ["other"]}`:           false,
+		`"backup", "spec": {"tables": ["mine"], "all": true}`:                   false,
+		`"backup", "spec": {"tables": ["mine"], "keep_last": 1}`:                false,
+		`"backup", "spec": {}`:                                                  false,
+		`"backup", "spec": {"tables": ["mine"], "to": "hdfs://nn:8020/x"}`:      false,
+		`"restore", "spec": {"source": "mine", "table": "mine2"}`:               true,
+		`"restore", "spec": {"table": "mine2"}`:                                 false,
+		`"restore", "spec": {"source": "other", "table": "mine2"}`:              false,
+		`"restore", "spec": {"source": "mine", "table": "other2"}`:              false,
+		`"rehearsal", "spec": {"tables": ["mine"]}`:                             true,
+		`"rehearsal", "spec": {}`:                                               false,
+		`"bulkload", "spec": {"table": "mine", "source": "mine2"}`:              true,
+		`"bulkload", "spec": {"table": "mine", "source": "other"}`:              false,
+		`"bulkload", "spec": {"table": "mine"}`:                                 false,
+		`"backup", "id": "nightly-20270101T0000", "spec": {"tables": ["mine"]}`: false,
+		`"backup", "spec": {"tables": ["mine"], "to": "hdfs://:pw@nn:8020/ok"}`: false,
+		`"backup", "spec": {"tables": ["mine"], "to": "hdfs://nn:8020/ok"}`:     true,
+		`"bulkload", "spec": {"table": "mine2", "source": "mine"}`:              false,
+		`"bulkload", "spec": {"table": "mine", "source": "mine", "follow": {}}`: false,
+		`"import", "spec": {"table": "mine2"}`:                                  false,
+		`"compact", "spec": {"table": "mine"}`:                                  false,
+		`"backup", "spec": {"tables": ["mine"]}, "Kind": "failover"`:            false,
 	} {
 		if got := passes(g, "POST", "/api/v1/jobs", `{"kind": `+body+`}`); got != want {
 			t.Errorf("%s: allowed: %t", body, got)
@@ -102,7 +107,7 @@ func TestModes(t *testing.T) {
 		if got := passes(g, "DELETE", "/api/v1/tables/mine", ""); got != (mode != config.ModeEnforce) || strings.Join(results, " ") != want {
 			t.Errorf("%s: allowed: %t, audited: %v", mode, got, results)
 		}
-		if g.CheckStorage("file:///data/replicas") == nil || passes(g, "POST", "/api/v1/jobs", `{"spec": {"to": "file:///data"}}`) {
+		if g.CheckDestination("file:///data/replicas") == nil || passes(g, "POST", "/api/v1/jobs", `{"spec": {"to": "file:///data"}}`) {
 			t.Errorf("%s: a data directory is allowed", mode)
 		}
 	}
@@ -123,12 +128,12 @@ func TestStorageURLs(t *testing.T) {
 		"file://" + dir + "/ok/new/a": true, "file://" + dir + "/ok/out/a": false, "file://" + dir + "/ok/data/a": false,
 		"file://" + dir: false,
 	} {
-		if err := checkStorage(&cfg, url, true); (err == nil) != want || err != nil && !errors.Is(err, ErrNotAllowed) {
+		if err := checkStorage(&cfg, url, true, false); (err == nil) != want || err != nil && !errors.Is(err, ErrNotAllowed) {
 			t.Errorf("%s: %v", url, err)
 		}
 	}
 	cfg.Security.StorageURLs = nil
-	if checkStorage(&cfg, "hdfs://nn/x", true) == nil || checkStorage(&cfg, "hdfs://nn/x", false) != nil {
+	if checkStorage(&cfg, "hdfs://nn/x", true, false) == nil || checkStorage(&cfg, "hdfs://nn/x", false, false) != nil {
 		t.Error("an empty list must allow nothing under enforce, and everything otherwise")
 	}
 }
@@ -186,6 +191,67 @@ func TestCredentialsExpire(t *testing.T) {
 	}
 	if byToken.tls = nil; g.state.Load().identify(byToken, now).problem == nil {
 		t.Error("a token is accepted in plaintext")
+	}
+}
+
+func TestOldBackupsInADataDirectoryStayReadable(t *testing.T) {
+	for mode, want := range map[string]bool{config.ModeOff: true, config.ModeEnforce: false} {
+		g := guarded(mode, discard)
+		cfg := *g.Config()
+		cfg.Security.StorageURLs = []string{"file:///"}
+		if g.SetConfig(cfg); (g.CheckSource("file:///data/backups") == nil) != want {
+			t.Errorf("%s: %v", mode, g.CheckSource("file:///data/backups"))
+		}
+	}
+}
+
+func TestAChangeCannotHideFromTheAuditLog(t *testing.T) {
+	var got audit.Entry
+	g := guarded(config.ModeEnforce, func(e audit.Entry) { got = e }, access.Grant{Role: access.Admin})
+	r := httptest.NewRequest("POST", "https://node/api/v1/security/policy", strings.NewReader(strings.Repeat(" ", 90_000)+`{"grant": "eve"}`))
+	r.Header.Set("Authorization", "Bearer "+secret)
+	g.HTTP("meta", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusGatewayTimeout) })).
+		ServeHTTP(httptest.NewRecorder(), r)
+	if got.Result != audit.Unknown || got.Request != `{"grant":"eve"}` || !got.Whole {
+		t.Errorf("%.200v", got)
+	}
+}
+
+func TestALinkPeerSeesOnlyItsTables(t *testing.T) {
+	g := guarded(config.ModeEnforce, discard, access.Grant{Role: access.LinkPeer, Cluster: "west"})
+	snapshot := *g.Snapshot()
+	snapshot.Links = map[string]access.Link{"a": {Table: 1, Remote: "west"}, "b": {Table: 1, Remote: "north"}, "c": {Table: 2, Remote: "hidden"}}
+	g.SetSnapshot(&snapshot)
+	web := g.HTTP("meta", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = w.Write([]byte(`{"links": [{"table_id": 1, "remote": "north"}, {"table_id": 2, "remote": "hidden"}],
+			"remotes": [{"name": "north"}, {"name": "hidden"}]}`))
+	}))
+	for _, path := range []string{"links", "remotes"} {
+		r, w := httptest.NewRequest("GET", "https://node/api/v1/"+path, nil), httptest.NewRecorder()
+		r.Header.Set("Authorization", "Bearer "+secret)
+		if web.ServeHTTP(w, r); !strings.Contains(w.Body.String(), "north") || strings.Contains(w.Body.String(), "hidden") {
+			t.Errorf("%s: %s", path, w.Body)
+		}
+	}
+}
+
+func TestBrowsersInPlaintext(t *testing.T) {
+	web := guarded(config.ModeOff, discard).HTTP("meta", http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	for _, v := range []struct {
+		method, url, header, value string
+		want                       int
+	}{
+		{"DELETE", "http://rebound.example:1/api/v1/tables/t", "Origin", "http://rebound.example:1", http.StatusForbidden},
+		{"DELETE", "http://10.0.0.1:1/api/v1/tables/t", "Origin", "http://10.0.0.1:1", http.StatusOK},
+		{"DELETE", "http://proxy.example:1/api/v1/tables/t", "User-Agent", "curl", http.StatusOK},
+		{"GET", "http://10.0.0.1:1/updateConfig?a=b", "Accept-Language", "en", http.StatusForbidden},
+		{"GET", "http://10.0.0.1:1/updateConfig?a=b", "User-Agent", "curl", http.StatusOK},
+	} {
+		r, w := httptest.NewRequest(v.method, v.url, nil), httptest.NewRecorder()
+		r.Header.Set(v.header, v.value)
+		if web.ServeHTTP(w, r); w.Code != v.want {
+			t.Errorf("%v: %d", v, w.Code)
+		}
 	}
 }
 

@@ -42,14 +42,14 @@ func (rt *route) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		presented.setToken(strings.TrimSpace(secret))
 	}
 	q := &request{state: st, caller: st.identify(presented, time.Now()), control: rt.opts.Control, http: &webRequest{Request: r}}
-	v := verdict{refused: rt.checkOrigin(r)}
+	v := verdict{refused: rt.checkOrigin(r, &st.cfg)}
 	if v.refused == nil {
 		v = decide(q, rt.rule)
 	}
-	if st.trusts(q.caller, v) {
+	if st.trusts(q.caller) {
 		rpc.Trust(r.Context())
-	} else if !rpc.Trusted(r.Context()) {
-		w.Header().Set("Connection", "close") // rather than in the middle of a later request
+	} else {
+		w.Header().Set("Connection", "close")
 	}
 	rt.audit(rt.listener, v, func() audit.Entry { return rt.entry(q) })
 	switch {
@@ -57,26 +57,13 @@ func (rt *route) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		rt.opts.Control.Forward(w, r)
 	case v.refused != nil:
 		refuse(w, r, v.refused)
+	case (r.Pattern == linksRoute || r.Pattern == remotesRoute) && st.mode() == config.ModeEnforce && !q.caller.admin && observer(q) != nil:
+		serveToPeer(w, q, rt.next)
 	case r.Pattern == whoAmIRoute:
 		answerWhoAmI(w, q)
 	default:
 		rt.serve(w, q, st.mode() != config.ModeOff && v.tolerated == nil)
 	}
-}
-
-var browsers = http.NewCrossOriginProtection()
-
-// checkOrigin refuses what a web page of another origin sends through an operator's browser, which
-// has the operator's network and certificate. It holds in every mode. Some changes are GETs.
-func (rt *route) checkOrigin(r *http.Request) error {
-	probe := *r
-	if rt.rule.audited || r.Pattern == peerWordRoute {
-		probe.Method = http.MethodPost
-	}
-	if browsers.Check(&probe) != nil {
-		return errors.New("permission denied: cross-origin requests from browsers are refused")
-	}
-	return nil
 }
 
 type authorizedKey struct{}
@@ -89,6 +76,9 @@ func (rt *route) serve(w http.ResponseWriter, q *request, authorized bool) {
 	audited := rt.rule.audited && !(rt.rule.hasRows && q.caller.via == viaNode) // that is a link's own traffic
 	if audited {
 		e = rt.entry(q)
+		if body := new(bytes.Buffer); e.Request != "" && authorized && json.Compact(body, q.http.peek(maxAPIBodyBytes)) == nil {
+			e.Request, e.Whole = body.String(), rt.rule.whole // white space must not push its content out of the line
+		}
 	}
 	r := q.http.WithContext(context.WithValue(q.http.Context(), authorizedKey{}, authorized))
 	if q.caller.chains != nil { // for export.certificate_names
@@ -104,8 +94,13 @@ func (rt *route) serve(w http.ResponseWriter, q *request, authorized bool) {
 	if answer.status == http.StatusTemporaryRedirect { // the leader gets it next
 		return
 	}
-	if e.Result, e.Detail = audit.OK, fmt.Sprint(answer.status); answer.status >= http.StatusMultipleChoices {
+	switch e.Detail = fmt.Sprint(answer.status); {
+	case answer.status == http.StatusGatewayTimeout: // also when the caller has hung up
+		e.Result = audit.Unknown
+	case answer.status >= http.StatusMultipleChoices:
 		e.Result = audit.Failed
+	default:
+		e.Result = audit.OK
 	}
 	if !rt.rule.hasRows && w.Header().Get("Content-Type") == "application/json" {
 		e.Detail += " " + string(bytes.TrimSpace(answer.head))

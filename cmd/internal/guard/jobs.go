@@ -18,6 +18,9 @@ func newJob(q *request) error {
 		return err
 	}
 	j := bodyOf[admin.NewJob](q, maxAPIBodyBytes)
+	if j.ID != "" { // schedules and links take a job with the id that they expect for their own
+		return lacks(q, "admin, which a job with a chosen id needs")
+	}
 	return q.mayRun(j.Kind, j.Spec)
 }
 
@@ -56,19 +59,24 @@ func (q *request) mayRun(kind string, spec []byte) error {
 		return q.mayOnAll(access.Backup, s.Tables...)
 	case restore.Kind:
 		s := decoded[restore.Spec](spec)
-		if err := allBackups(q); err != nil && s.Source == "" { // the job would take the backup's only table
-			return fmt.Errorf("%w, or name the table in the backup with --source", err)
-		}
-		q.table = ""
-		return q.mayOnAll(access.Backup, s.Source, s.Table)
+		return cmp.Or(q.mayReadSource(s.Source), q.mayOnAll(access.Backup, s.Table))
 	case restore.RehearsalKind:
 		return q.mayOnAll(access.Backup, decoded[restore.RehearsalSpec](spec).Tables...)
 	case intake.Kind:
 		if s := decoded[intake.Spec](spec); s.Follow == nil {
-			return q.mayLoad(s.Table)
+			return cmp.Or(q.mayLoad(s.Table), q.mayReadSource(s.Source))
 		}
 	}
 	return adminOnly(q)
+}
+
+// mayReadSource checks the table that a backup or dataset is of. Without a name the job takes any.
+func (q *request) mayReadSource(table string) error {
+	err := q.mayOnAll(access.Backup, table)
+	if err != nil && table == "" {
+		return fmt.Errorf("%w; or add --source with the table that the backup or dataset is of", err)
+	}
+	return err
 }
 
 // mayLoad needs both roles: a bulk load reads the node's storage, and writes rows.

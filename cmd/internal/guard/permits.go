@@ -32,6 +32,7 @@ type rule struct {
 	anonymous bool // allow is asked also for a caller without credentials or roles
 	audited   bool // it changes something, or exposes the process's memory
 	hasRows   bool // its body must not be logged
+	whole     bool // its body is logged in full
 }
 
 // permit returns why a caller, who is no admin, may not make a request.
@@ -134,10 +135,8 @@ func (q *request) isPeer(remote string) bool {
 
 // mayExport allows readers of a table, and the peers that it is linked with.
 func (q *request) mayExport(id int32) error {
-	for _, k := range q.state.snapshot.Links {
-		if k.Table == id && q.isPeer(k.Remote) {
-			return nil
-		}
+	if q.sharesTable(id) {
+		return nil
 	}
 	err := q.mayOnID(id, access.Read)
 	if err != nil && !errors.Is(err, errUnknownTable) && q.caller.has(access.LinkPeer) {

@@ -18,11 +18,11 @@ import (
 
 // resources are what a request would have nodes open with their own rights. The limits on them
 // hold for admins too. Empty names are ignored.
-type resources struct{ storage, files, envs []string }
+type resources struct{ sources, destinations, files, envs []string }
 
 func jobResources(q *request) resources {
 	spec := decoded[struct{ From, To string }](bodyOf[admin.NewJob](q, maxAPIBodyBytes).Spec)
-	return resources{storage: []string{spec.From, spec.To}}
+	return resources{sources: []string{spec.From}, destinations: []string{spec.To}}
 }
 
 func streamResources(q *request) (r resources) {
@@ -56,7 +56,8 @@ func (r *resources) addConfig(raw json.RawMessage) {
 		To string `json:"to"`
 	}](raw)
 	files, envs, _ := c.Kafka.References()
-	r.storage, r.files, r.envs = append(r.storage, c.To, c.SeedFrom), append(r.files, files...), append(r.envs, envs...)
+	r.sources, r.destinations = append(r.sources, c.SeedFrom), append(r.destinations, c.To)
+	r.files, r.envs = append(r.files, files...), append(r.envs, envs...)
 	r.addCluster(&c.Source)
 }
 
@@ -67,9 +68,11 @@ func (r *resources) addCluster(c *links.Cluster) {
 // check applies the allow-lists. An empty one allows nothing if strict, and everything otherwise.
 func (r resources) check(cfg *config.Server, strict bool) error {
 	var errs []error
-	for _, folder := range r.storage {
+	for i, folder := range slices.Concat(r.sources, r.destinations) {
 		if blob.CheckURL(folder) == nil { // anything else cannot be opened
-			errs = append(errs, checkStorage(cfg, folder, strict))
+			// Backups that an earlier release wrote into a data directory stay readable without security.
+			mayBeData := i < len(r.sources) && cfg.Security.Mode == config.ModeOff
+			errs = append(errs, checkStorage(cfg, folder, strict, mayBeData))
 		}
 	}
 	for _, file := range slices.Compact(slices.Sorted(slices.Values(r.files))) {
@@ -93,19 +96,31 @@ func notListed(cfg *config.Server, what, key string) error {
 	return fmt.Errorf("%.512s is %w on node %d: add it to %s on every node, and send SIGHUP", what, ErrNotAllowed, cfg.Node.ID, key)
 }
 
-// CheckStorage says why this node must not open a folder. Nodes ask before each use, because links
+// CheckSource says why this node must not read a folder. Nodes ask before each use, because links
 // and schedules may be older than the allow-list, and the stream of a link names datasets.
-func (g *Guard) CheckStorage(folder string) error {
-	s := g.state.Load()
-	return resources{storage: []string{folder}}.check(&s.cfg, s.mode() == config.ModeEnforce)
+func (g *Guard) CheckSource(folder string) error {
+	return g.check(resources{sources: []string{folder}})
 }
 
-func checkStorage(cfg *config.Server, folder string, strict bool) error {
+// CheckDestination is CheckSource for a folder that is written to.
+func (g *Guard) CheckDestination(folder string) error {
+	return g.check(resources{destinations: []string{folder}})
+}
+
+func (g *Guard) check(r resources) error {
+	s := g.state.Load()
+	return r.check(&s.cfg, s.mode() == config.ModeEnforce)
+}
+
+func checkStorage(cfg *config.Server, folder string, strict, mayBeData bool) error {
 	wanted, err := parseFolder(folder)
 	if err != nil {
 		return err
 	}
-	if wanted.Scheme == "file" && inDataDir(cfg, wanted.Path) {
+	if _, has := wanted.User.Password(); has { // it would be stored, and shown in the status of jobs
+		return fmt.Errorf("a password in the storage URL %s is %w: remove it; HDFS takes none", blob.WithoutPassword(folder), ErrNotAllowed)
+	}
+	if wanted.Scheme == "file" && !mayBeData && inDataDir(cfg, wanted.Path) {
 		return fmt.Errorf("%.512s is %w: it is inside a data directory of node %d; choose another folder", folder, ErrNotAllowed, cfg.Node.ID)
 	}
 	allowed := cfg.Security.StorageURLs

@@ -53,7 +53,7 @@ var routeRules = map[string]rule{
 	"GET " + admin.StatusPath: forBackups, "GET /api/v1/streams": forBackups, "GET /api/v1/schedules": forBackups,
 	"GET /api/v1/jobs": forBackups, "GET /api/v1/jobs/{job}": forBackups,
 	"GET /api/v1/feeds": forBackups, "GET /api/v1/feeds/{feed}": forBackups,
-	"GET /api/v1/links": forLinks, "GET /api/v1/remotes": forLinks,
+	linksRoute: forLinks, remotesRoute: forLinks,
 	"GET /api/v1/links/{link}": {allow: func(q *request) error {
 		if q.caller.has(access.LinkPeer) && observer(q) != nil {
 			return peerOfLink(q)
@@ -87,9 +87,9 @@ var routeRules = map[string]rule{
 	}},
 
 	"GET " + admin.PolicyPath: adminReads, "GET /api/v1/unsafe/rebuild-meta": adminReads, "GET /api/v1/unsafe/recover": adminReads,
-	"PUT /api/v1/links": {allow: adminOnly, names: linkResources, audited: true},
+	"POST " + admin.PolicyPath: {allow: adminOnly, audited: true, whole: true},
+	"PUT /api/v1/links":        {allow: adminOnly, names: linkResources, audited: true},
 
-	"POST " + admin.PolicyPath:                     adminChange,
 	"PUT /api/v1/cluster/level":                    adminChange,
 	"PUT /api/v1/cluster/members/{node}":           adminChange,
 	"DELETE /api/v1/cluster/members/{node}":        adminChange,
@@ -121,7 +121,7 @@ var routeRules = map[string]rule{
 	"POST /meta/app/start_compaction":              adminChange,
 	"POST /meta/app/start_bulk_load":               adminChange,
 	"POST /meta/app/usage_scenario":                adminChange,
-	"/updateConfig":                                adminChange,
+	updateConfigRoute:                              adminChange,
 	"/debug/pprof/":                                adminChange,
 }
 

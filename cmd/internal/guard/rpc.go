@@ -80,8 +80,10 @@ func (g *rpcGuard) judge(c *rpc.Conn, req *wire.Request, s *session, r rpcRule) 
 		return e
 	}
 	g.audit(g.listener, v, entry)
-	if s.state.trusts(s.caller, v) {
+	if s.state.trusts(s.caller) {
 		c.Trust()
+	} else {
+		c.Distrust()
 	}
 	switch {
 	case v.refused != nil && req.Name == wire.RPCClearScanner: // it has no answer
@@ -125,6 +127,8 @@ func (g *rpcGuard) watch(c *rpc.Conn, req *wire.Request, e audit.Entry) {
 			return
 		case wire.ErrOK:
 			e.Result = audit.OK
+		case wire.ErrTimeout:
+			e.Result, e.Detail = audit.Unknown, string(code)
 		default:
 			e.Result, e.Detail = audit.Failed, string(code)
 		}
@@ -162,7 +166,7 @@ func (g *rpcGuard) authenticate(c *rpc.Conn, req *wire.Request, s *session) {
 	case out.Status == wire.NegotiationAuthFail: // its reason describes the keytab, so it is only audited
 	case v.refused != nil:
 		out = wire.NegotiationMessage{Status: wire.NegotiationAuthFail, Msg: []byte(v.refused.Error())}
-	case s.state.trusts(s.caller, v):
+	case s.state.trusts(s.caller):
 		c.Trust()
 	}
 	c.Reply(req, wire.ErrOK, &out)

@@ -73,7 +73,10 @@ func inFolder[T any, P message[T]](allow func(*request, *T) error, folder func(*
 	r.names = func(q *request) resources {
 		provider, below := folder(argsOf[T, P](q.rpc.Body))
 		url, _ := tooljobs.Folder(q.state.cfg.Providers(), provider, below...) // the handler reports the error
-		return resources{storage: []string{url}}
+		if q.rpc.Name == wire.RPCStartBackupApp {
+			return resources{destinations: []string{url}}
+		}
+		return resources{sources: []string{url}}
 	}
 	return r
 }

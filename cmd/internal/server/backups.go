@@ -10,8 +10,6 @@ import (
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/cmd/internal/linkplan"
-	"github.com/pegasuskv/pegasus/cmd/internal/remote"
-	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/checkpoint"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -27,21 +25,6 @@ const settingsTimeout = 10 * time.Second
 
 // pathBackup is the call of a backup's job to the nodes that have its partitions, on the node-to-node listener.
 const pathBackup = "/internal/v1/backup"
-
-// openExisting opens a folder for a reader. Unlike openRemote, it does not create a missing one.
-func (s *Server) openExisting(ctx context.Context, url string) (blob.Store, error) {
-	if err := s.security.guard.CheckStorage(url); err != nil {
-		return nil, err
-	}
-	return remote.OpenExisting(ctx, url, s.cfg.HDFS, s.log.With("part", "backup"))
-}
-
-func (s *Server) openRemote(ctx context.Context, url string) (blob.Store, error) {
-	if err := s.security.guard.CheckStorage(url); err != nil {
-		return nil, err
-	}
-	return remote.Open(ctx, url, s.cfg.HDFS, s.log.With("part", "backup"))
-}
 
 // backupJobs is the runner of backups, on the control plane's leader.
 func (s *Server) backupJobs() *job.BackgroundRunner {

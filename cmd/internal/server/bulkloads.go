@@ -7,19 +7,10 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/bulkload/intake"
-	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
-
-// openSet opens a folder that somebody else has filled.
-func (s *Server) openSet(ctx context.Context, url string) (blob.Store, error) {
-	if err := s.security.guard.CheckStorage(url); err != nil {
-		return nil, err
-	}
-	return remote.OpenExisting(ctx, url, s.cfg.HDFS, s.log.With("part", "bulkload"))
-}
 
 // pacedSets is openSet for who reads much. All that it opens share one limit.
 func (s *Server) pacedSets() intake.Open {

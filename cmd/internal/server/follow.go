@@ -28,7 +28,6 @@ import (
 
 // follow has this cluster take in the bulk loads of a job's source, each by one job, whichever partition's stream brings it first.
 func (l *linker) follow(link applier.Job) func(context.Context, *stream.Load) (bool, error) {
-	control := l.s.control(followTimeout)
 	return func(ctx context.Context, from *stream.Load) (ended bool, err error) {
 		if len(link.Config.HashKeyPrefixes) > 0 {
 			return false, fmt.Errorf("%w: the link duplicates only some rows", applier.ErrNoLoad)
@@ -37,6 +36,7 @@ func (l *linker) follow(link applier.Job) func(context.Context, *stream.Load) (b
 			return false, fmt.Errorf("%w: the link has mode: consistent, and a bulk load cannot be ingested at a consistent point", applier.ErrNoLoad)
 		}
 		followed := &intake.Followed{Link: link.Link, Load: from.ID, Timetag: from.Timetag}
+		control := l.s.control(followTimeout) // with the credentials of the current security.mode
 		j, err := control.CreateJob(ctx, followed.JobID(link.Table), intake.FollowKind, intake.Spec{From: from.From, Table: link.TableName, Follow: followed})
 		var refused *admin.RefusedError
 		switch {

@@ -5,9 +5,11 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -87,7 +89,7 @@ func (s *Server) openGuard() error {
 	}
 	denials := metrics.NewDenials(s.registry)
 	opts := guard.Options{Kerberos: sec.kerberos, Denied: denials.Count, Record: func(e audit.Entry) {
-		if cfg.AuditFile != "" || sec.guard.Config().Security.Mode != config.ModeOff {
+		if isAudited(sec.guard.Config()) {
 			sec.audit.Record(e)
 		}
 	}}
@@ -219,4 +221,35 @@ func (s *Server) securityStatus() *admin.NodeSecurity {
 		}
 	}
 	return status
+}
+
+// checkReload refuses reloadable keys that depend on others which need a restart. Applied alone,
+// they would lock everyone out.
+func (s *Server) checkReload(merged config.Server) error {
+	if err := merged.CheckSecurity(); err != nil {
+		return err
+	}
+	if merged.Security.Mode != config.ModeOff && s.security.own == nil {
+		return errors.New("security.mode: the tls files had a problem when the node started")
+	}
+	return nil
+}
+
+// auditReload records changes of the keys that decide who may do what, also the one that turns the
+// audit log off.
+func (s *Server) auditReload(old, next config.Server) {
+	var changes []string
+	after := config.Fields(next)
+	for i, f := range config.Fields(old) {
+		if section, _, _ := strings.Cut(f.Key, "."); (section == "security" || section == "tls") && f.Value() != after[i].Value() {
+			changes = append(changes, fmt.Sprintf("%s: %q -> %q", f.Key, f.Value(), after[i].Value()))
+		}
+	}
+	if len(changes) > 0 && (isAudited(&old) || isAudited(&next)) {
+		s.security.audit.Record(audit.Entry{From: "SIGHUP", Action: "reload", Request: strings.Join(changes, "; "), Result: audit.OK})
+	}
+}
+
+func isAudited(cfg *config.Server) bool {
+	return cfg.Security.AuditFile != "" || cfg.Security.Mode != config.ModeOff
 }

@@ -84,6 +84,7 @@ type Server struct {
 	registry      *prometheus.Registry
 	listeners     listeners
 	security      security
+	unnested      sync.Map // URLs that checkNesting has accepted
 	syncs         syncWatch
 	truncated     chan struct{} // holds one token when the raft log is to be compacted
 

@@ -58,10 +58,11 @@ func Open(root string) (*Store, error) {
 	if !filepath.IsAbs(root) {
 		return nil, fmt.Errorf("storage URL %q: the path must be absolute", root)
 	}
+	root = filepath.Clean(root) // or each directory before a .. would be created
 	if err := os.MkdirAll(root, 0o755); err != nil {
 		return nil, fmt.Errorf("open remote storage: %w", err)
 	}
-	return &Store{root: filepath.Clean(root)}, nil
+	return &Store{root: root}, nil
 }
 
 func (s *Store) String() string { return "file://" + s.root }

@@ -42,6 +42,7 @@ bulkload cancel.`,
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error { return bulkloadStart(ctx, a, c, &spec, *dryRun, wait) })
 	}
 	cmd.Flags().StringVar(&spec.Table, "table", "", "`NAME` of the table to load into")
+	cmd.Flags().StringVar(&spec.Source, "source", "", "fail unless the dataset was built for the table `NAME` (default: load any)")
 	cmd.Flags().StringVar(&limit, "max-writes", "0",
 		"fail the load if concurrent writes to a partition exceed `SIZE` before it commits; 0 = 1GiB")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the load is complete")

@@ -2,6 +2,8 @@ package security
 
 import (
 	"cmp"
+	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -28,6 +30,11 @@ func saveContexts(a *app.App, dryRun bool, what string) error {
 	path := a.Client.ContextsPath()
 	if path == "" {
 		return app.Preconditionf("there is no configuration directory: set HOME or PEGASUS_CLIENT_CONTEXTS_FILE")
+	}
+	for _, name := range []string{config.EnvName("client.meta"), config.EnvName("client.context"), config.EnvClientFile} {
+		if os.Getenv(name) != "" && a.Contexts.Current != "" {
+			fmt.Fprintf(a.Stderr, "pegasus: %s is set, and takes precedence over the current context\n", name)
+		}
 	}
 	return a.Change(dryRun, what+" in "+path, func() error {
 		data, err := yaml.Marshal(a.Contexts)

@@ -1,0 +1,65 @@
+package guard
+
+import (
+	"bytes"
+	"net/http"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// A link peer sees the links of the tables that it is linked with, and their clusters: a failover
+// reconciles all clusters of a table. It sees no others.
+
+const (
+	linksRoute   = "GET /api/v1/links"
+	remotesRoute = "GET /api/v1/remotes"
+)
+
+// sharesTable reports whether a table is linked with the caller's cluster.
+func (q *request) sharesTable(id int32) bool {
+	for _, k := range q.state.snapshot.Links {
+		if k.Table == id && q.isPeer(k.Remote) {
+			return true
+		}
+	}
+	return false
+}
+
+func (q *request) seesRemote(name string) bool {
+	for _, k := range q.state.snapshot.Links {
+		if k.Remote == name && q.sharesTable(k.Table) {
+			return true
+		}
+	}
+	return q.isPeer(name)
+}
+
+// serveToPeer answers linksRoute or remotesRoute with what a link peer may see.
+func serveToPeer(w http.ResponseWriter, q *request, next http.Handler) {
+	answer := &heldWriter{ResponseWriter: w, status: http.StatusOK}
+	next.ServeHTTP(answer, q.http.Request)
+	switch body := answer.body.Bytes(); {
+	case answer.status != http.StatusOK:
+		w.WriteHeader(answer.status)
+		_, _ = w.Write(body) // the caller may be gone
+	case q.http.Pattern == linksRoute:
+		list := decoded[admin.LinkList](body)
+		list.Links = slices.DeleteFunc(list.Links, func(k admin.Link) bool { return !q.sharesTable(k.TableID) })
+		answerJSON(w, http.StatusOK, list)
+	default:
+		list := decoded[admin.RemoteList](body)
+		list.Remotes = slices.DeleteFunc(list.Remotes, func(r admin.Remote) bool { return !q.seesRemote(r.Name) })
+		answerJSON(w, http.StatusOK, list)
+	}
+}
+
+// heldWriter passes on only the headers of an answer.
+type heldWriter struct {
+	http.ResponseWriter
+	status int
+	body   bytes.Buffer
+}
+
+func (w *heldWriter) WriteHeader(status int)      { w.status = status }
+func (w *heldWriter) Write(b []byte) (int, error) { return w.body.Write(b) }
