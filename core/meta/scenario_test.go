@@ -27,7 +27,7 @@ var testEnvs = []EnvRule{
 	}},
 	{Name: "replica.slow_query_threshold", Type: "int", Sample: "20"},
 	{Name: "rocksdb.usage_scenario", Type: "string", Sample: "normal"},
-	{Name: "replica_access_controller.allowed_users", Type: "string"},
+	{Name: "replica_access_controller.ranger_policies", Type: "string"},
 }
 
 func TestScenarios(t *testing.T) {

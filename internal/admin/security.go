@@ -76,9 +76,9 @@ func (s *Survey) Behind(revision int64) (answering, silent []uint32) {
 		ids[m.Node] = true
 	}
 	for _, id := range slices.Sorted(maps.Keys(ids)) {
-		if status, ok := s.statuses[id]; !ok {
+		if status, ok := s.statuses[id]; !ok || status.Security == nil {
 			silent = append(silent, id)
-		} else if status.Security == nil || status.Security.PolicyRevision < revision {
+		} else if status.Security.PolicyRevision < revision {
 			answering = append(answering, id)
 		}
 	}

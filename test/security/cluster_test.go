@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -89,7 +90,10 @@ func (c *cluster) path(name string) string { return filepath.Join(c.Dir, name) }
 
 // try runs a command in a context, or without credentials for "".
 func (c *cluster) try(who, line string) (string, error) {
-	args := append(strings.Fields(line), "--meta", strings.Join(c.Metas(), ","), "--timeout", "2m")
+	args := append(strings.Fields(line), "--timeout", "2m")
+	if !slices.Contains(args, "--meta") {
+		args = append(args, "--meta", strings.Join(c.Metas(), ","))
+	}
 	contexts := c.path("contexts.yaml")
 	if who != "" {
 		args = append(args, "--context", who)

@@ -30,6 +30,7 @@ type credentials struct {
 	addr     netip.Addr
 	tls      *tls.ConnectionState
 	token    string // its hash
+	tokenID  string // also of a revoked one
 	kerberos string // the verified principal
 }
 
@@ -39,20 +40,23 @@ func credentialsOf(remote string, state *tls.ConnectionState) credentials {
 }
 
 func (c *credentials) setToken(secret string) {
-	if c.token = ""; secret != "" {
+	if c.token, c.tokenID = "", ""; secret != "" {
 		c.token = access.Hash(secret)
+	}
+	if access.IsSecret(secret) { // the hash of any other text might be guessed
+		c.tokenID = access.Token{SHA256: c.token}.ID()
 	}
 }
 
 // caller is what credentials amount to in one state.
 type caller struct {
 	credentials
-	principal, via, tokenID string
-	chains                  [][]*x509.Certificate // of a node
-	grants                  []access.Grant
-	admin                   bool
-	expires                 time.Time // zero = never
-	problem                 error     // why the credentials are not accepted
+	principal, via string
+	chains         [][]*x509.Certificate // of a node
+	grants         []access.Grant
+	admin          bool
+	expires        time.Time // zero = never
+	problem        error     // why the credentials are not accepted
 }
 
 // identify verifies credentials. A node's certificate comes first, because nodes also send the
@@ -119,7 +123,6 @@ func (c *caller) verify(chain []*x509.Certificate, roots *x509.CertPool, now tim
 
 func (s *state) checkToken(c *caller, now time.Time) error {
 	t, known := s.tokens[c.token]
-	c.tokenID = t.ID()
 	switch {
 	case c.tls == nil:
 		return fmt.Errorf("%w: a token is accepted only over TLS; this one was sent in plaintext, so revoke it", errUnauthenticated)

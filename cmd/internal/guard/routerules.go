@@ -139,15 +139,18 @@ func peerOfLink(q *request) error {
 	} else if known {
 		return lacks(q, fmt.Sprintf("%s for cluster %s", access.LinkPeer, k.Remote))
 	}
-	return fmt.Errorf("permission denied: this cluster has no link %.64q for %s", name, q.caller.name())
+	return fmt.Errorf("permission denied: this cluster has no link %.64q: apply the link here too", name)
 }
 
 func peerOfID(q *request) error {
 	id, err := strconv.ParseUint(q.http.PathValue("id"), 10, 8)
-	if err == nil && q.isPeer(q.state.snapshot.Remotes[uint8(id)]) {
-		return nil
+	switch remote := q.state.snapshot.Remotes[uint8(id)]; {
+	case err != nil || remote == "":
+		return fmt.Errorf("permission denied: no link here names a cluster with id %d: apply the link here too", id)
+	case !q.isPeer(remote):
+		return lacks(q, fmt.Sprintf("%s for cluster %s", access.LinkPeer, remote))
 	}
-	return lacks(q, fmt.Sprintf("%s for the linked cluster with id %d", access.LinkPeer, id))
+	return nil
 }
 
 // archiveOf leaves log archives to backup operators, and other streams to admins.
