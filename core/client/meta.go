@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"log/slog"
 	"sync/atomic"
@@ -102,7 +103,7 @@ func (m *metas) failed(ctx context.Context, op string, r *reply, n int) error {
 	if e.Cause == nil && ctx.Err() != nil {
 		e.Cause = ctx.Err()
 	}
-	if e.Outcome == ErrUnavailable {
+	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](r.err); e.Outcome == ErrUnavailable && !untrusted {
 		e.Hint = "check that the meta servers at these addresses are up and have a quorum"
 	}
 	return e

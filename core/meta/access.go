@@ -131,3 +131,18 @@ func (s *Service) RemoteAt(metas []string) (found admin.Remote, ok bool) {
 	})
 	return found, ok
 }
+
+// LinkPerRemote returns one link of each remote cluster that is not fenced off, by the link's name.
+// Only the leader knows any.
+func (s *Service) LinkPerRemote() map[string]admin.Remote {
+	found, seen := map[string]admin.Remote{}, map[string]bool{}
+	s.view(func(l *leading) outcome {
+		for _, name := range sortedKeys(l.state.links) {
+			if k := l.state.links[name]; !seen[k.Remote] && k.GivenUp == "" {
+				found[name], seen[k.Remote] = *l.state.remotes[k.Remote], true
+			}
+		}
+		return done
+	})
+	return found
+}

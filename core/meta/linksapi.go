@@ -97,6 +97,9 @@ func (l *leading) apiLink(k *link, detail bool) admin.Link {
 	}
 	out.GivenUp, out.GivenUps, out.Yield, out.Seed, out.Role = k.GivenUp, k.GivenUps, k.Yield, k.Seed, l.leases.apiRole(k)
 	out.Point, out.AwaitsFailback = l.links.apiPoint(k), k.Owed > k.Yield
+	if l.opts.PeerRefusal != nil {
+		out.CredentialsRefused = l.opts.PeerRefusal(k.Remote)
+	}
 	if k.PausedUnix != 0 {
 		out.PausedAt = time.Unix(k.PausedUnix, 0).UTC()
 	}

@@ -74,6 +74,9 @@ type Options struct {
 	// AskPeer asks the control plane at other addresses by which links it has given this cluster up, and by which this one may take writes. nil =
 	// nobody ever gives it up.
 	AskPeer func(ctx context.Context, metas []string) (PeerWord, error)
+	// PeerRefusal says why a remote cluster does not accept this one's credentials, or "". It must not
+	// call the service. nil = it does.
+	PeerRefusal func(remote string) string
 	// Membership supplies the current members and changes them. nil: Members, all of them voters.
 	Membership Membership
 	// MemberAlive says whether another member of the control plane is heard. nil: by its heartbeats as a data node.

@@ -56,7 +56,8 @@ func (c Credentials) Handshake(ctx context.Context, nc net.Conn, addr string) (_
 
 func handshakeHint(err error) string {
 	if _, bad := errors.AsType[*tls.CertificateVerificationError](err); bad {
-		return " (the CA file must be this cluster's, and the node's certificate must be current and name this address)"
+		return " (the CA file must be that of the node's cluster, which after a switchover is the other one, and its " +
+			"certificate must be current and name this address)"
 	}
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return ""

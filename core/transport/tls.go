@@ -40,6 +40,10 @@ type material struct {
 	roots *x509.CertPool
 }
 
+func (m *material) namesHosts() bool {
+	return len(m.cert.Leaf.DNSNames)+len(m.cert.Leaf.IPAddresses) > 0
+}
+
 // current reads the files and returns what is in them. Handshakes are rare and the files small: comparing contents is cheap, and
 // unlike times it cannot be fooled.
 func (c *certs) current() (*material, error) {
@@ -76,6 +80,9 @@ func (c *certs) reload() error {
 	m, err := parseMaterial(files)
 	if err != nil {
 		return fmt.Errorf("parse TLS files %s, %s, %s: %w", c.opts.CertFile, c.opts.KeyFile, c.opts.CAFile, err)
+	}
+	if c.parsed != nil && c.parsed.namesHosts() && !m.namesHosts() {
+		return fmt.Errorf("%s now names no host, so it is a client's certificate: issue it again with the node's hosts", c.opts.CertFile)
 	}
 	if c.parsed != nil {
 		c.log.Info("TLS files have changed, new connections use them")

@@ -207,6 +207,14 @@ groups:
           summary: "{{ $labels.instance }} cannot reach the control plane, so it still accepts tokens and grants that were revoked since"
           action: "pegasus cluster health; restore the node's connection, or stop it"
 
+      - alert: PegasusLinkCredentialsRefused
+        expr: pegasus_link_credentials_refused > 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "cluster {{ $labels.cluster }} refuses this one: resyncs and switchovers fail, and after a failover both could accept writes"
+          action: "pegasus link status says why; docs/security.md, Link secured clusters"
+
       - alert: PegasusRequestsDenied
         expr: sum by (instance) (rate(pegasus_access_denials_total{result="denied"}[10m])) > 1
         for: 10m

@@ -2897,6 +2897,9 @@ components:
         created:
           format: date-time
           type: string
+        credentials_refused:
+          description: Why the remote cluster does not accept the credentials that the links file gives this one.
+          type: string
         feed:
           description: Set only by pegasus link status, which lists change feeds among the links.
           type: boolean

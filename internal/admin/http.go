@@ -3,6 +3,7 @@ package admin
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -81,6 +82,9 @@ func (h *HTTP) call(ctx context.Context, method, path string, body, answer any) 
 			return err
 		}
 		if !reached && rounds >= unreachableRounds {
+			if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
+				return fmt.Errorf("the certificate of the control plane is not trusted\n%w", err)
+			}
 			return fmt.Errorf("%w\n%w", ErrUnreachable, err)
 		}
 		if retry.Sleep(ctx, retryPause) != nil {

@@ -112,6 +112,8 @@ type Link struct {
 	In       *LinkSide `json:"in,omitempty"`  // what is received here
 	// The remote cluster took over, and its writes are not applied here until a failback.
 	AwaitsFailback bool `json:"awaits_failback,omitempty"`
+	// Why the remote cluster does not accept the credentials that the links file gives this one.
+	CredentialsRefused string `json:"credentials_refused,omitempty"`
 	// Set only by pegasus link status, which lists change feeds among the links.
 	Feed bool `json:"feed,omitempty"`
 }

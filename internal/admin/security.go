@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/rpc"
@@ -44,6 +45,7 @@ type Caller struct {
 type NodeSecurity struct {
 	Mode           string   `json:"mode"`
 	PolicyRevision int64    `json:"policy_revision"`
+	Admins         []string `json:"admins,omitempty"` // its security.admins
 	Warnings       []string `json:"warnings,omitempty"`
 }
 
@@ -85,6 +87,16 @@ func (s *Survey) Behind(revision int64) (answering, silent []uint32) {
 	return answering, silent
 }
 
+// ConfiguredAdmin lists the nodes whose security.admins has a name.
+func (s *Survey) ConfiguredAdmin(name string) (nodes []uint32) {
+	for _, node := range slices.Sorted(maps.Keys(s.statuses)) {
+		if sec := s.statuses[node].Security; sec != nil && slices.Contains(sec.Admins, name) {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
+}
+
 // judgeSecurity passes on the nodes' warnings, each once.
 func (s *Survey) judgeSecurity(h *Health) {
 	warned, modes := map[string][]uint32{}, map[string][]uint32{}
@@ -100,7 +112,11 @@ func (s *Survey) judgeSecurity(h *Health) {
 		h.warn("nodes %v: %s", warned[w], w)
 	}
 	if len(modes) > 1 {
-		h.warn("security.mode differs between nodes (%v): the weakest one decides what is protected", modes)
+		var each []string
+		for _, mode := range slices.Sorted(maps.Keys(modes)) {
+			each = append(each, fmt.Sprintf("%s on nodes %v", mode, modes[mode]))
+		}
+		h.warn("security.mode is %s: the weakest one decides what is protected", strings.Join(each, " and "))
 	}
 }
 

@@ -65,3 +65,16 @@ func (k *Keyring) VerifyOwn() error {
 	}
 	return nil
 }
+
+func namesHosts(c *x509.Certificate) bool { return len(c.DNSNames)+len(c.IPAddresses) > 0 }
+
+// Kind says what a certificate is for: "CA", "node" or "client".
+func Kind(c *x509.Certificate) string {
+	switch {
+	case c.IsCA:
+		return "CA"
+	case namesHosts(c):
+		return "node"
+	}
+	return "client"
+}

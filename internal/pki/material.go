@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
 	"slices"
 	"time"
 )
@@ -33,6 +34,9 @@ func (id identity) reload(files Files) (identity, error) {
 	pair, err := parsePair(cert, key)
 	if err != nil {
 		return id, err
+	}
+	if id.pair != nil && namesHosts(id.pair.Leaf) && !namesHosts(pair.Leaf) {
+		return id, fmt.Errorf("%s now names no host, so it is a client's certificate: issue it again with the node's hosts", cert.name)
 	}
 	return identity{cert, key, pair}, nil
 }

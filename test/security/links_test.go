@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -82,17 +83,28 @@ links:
 	writes.progresses()
 	writes.stop()
 
+	denials := slices.Concat(east.audited(map[string]string{"result": "denied"}), west.audited(map[string]string{"result": "denied"}))
+	west.admin("security revoke east --role link-peer --cluster east")
+	rig.Eventually(t, "the refusal shows", func(context.Context) error {
+		if out, err := east.try("admin", "link status"); err == nil || !strings.Contains(out, "CREDENTIALS ARE REFUSED by west") {
+			return fmt.Errorf("%v: %s", err, out)
+		}
+		return nil
+	})
+	if out := east.admin("cluster health"); !strings.Contains(out, "west does not accept") {
+		t.Error(out)
+	}
+	west.admin("security grant east --role link-peer --cluster east")
+
 	west.Kill()
 	east.admin("link failover orders --yes --force")
 	east.eventually("kv set orders during the outage")
 	west.start()
 	west.eventually("link failback orders --yes")
 	west.eventually("link verify orders")
-	for _, c := range []*cluster{east, west} {
-		for _, line := range c.audited(map[string]string{"result": "denied"}) {
-			if line["table"] != "private" && !strings.Contains(fmt.Sprint(line["detail"]), "apply the link") {
-				t.Errorf("at %s: %v", c.Name, line)
-			}
+	for _, line := range append(denials, east.audited(map[string]string{"result": "denied"})...) {
+		if line["table"] != "private" && !strings.Contains(fmt.Sprint(line["detail"]), "apply the link") {
+			t.Errorf("refused: %v", line)
 		}
 	}
 }

@@ -35,7 +35,7 @@ func TestSecuredCluster(t *testing.T) {
 		{"strangers", refusesStrangers}, {"deputy", isNoDeputy}, {"browsers", refusesBrowsers},
 		{"redirects", judgesRedirectsAgain}, {"scanners", guardsScanners}, {"allowed users", followsAllowedUsers},
 		{"certificates", keepsClientsFromActingAsNodes}, {"backups", scopesBackups}, {"secrets", logsNoSecret},
-		{"lost admin", recoversAnAdmin},
+		{"allow-list", stopsAnUnlistedArchive}, {"wrong certificate", keepsItsCertificate}, {"lost admin", recoversAnAdmin},
 	} {
 		t.Run(step.name, func(t *testing.T) { step.run(&cluster{c.Cluster, t}, storage) })
 	}
@@ -299,8 +299,40 @@ func logsNoSecret(c *cluster, _ string) {
 	}
 }
 
+func stopsAnUnlistedArchive(c *cluster, storage string) {
+	says := func(command, text string) {
+		rig.Eventually(c.t, command, func(context.Context) error {
+			if out, _ := c.try("admin", command); !strings.Contains(out, text) {
+				return fmt.Errorf("it lacks %q:\n%s", text, out)
+			}
+			return nil
+		})
+	}
+	c.admin("archive start payroll --to file://" + storage + "/east")
+	says("archive status", "running")
+	c.reconfigure(storage, storage+"/elsewhere")
+	says("archive status", "security.storage_urls")
+	says("cluster health", "outside security.storage_urls")
+}
+
+func keepsItsCertificate(c *cluster, _ string) {
+	c.as("", "security cert node1 --dir secure")
+	for _, suffix := range []string{".crt", ".key"} {
+		file, right := c.path("secure/node1/node"+suffix), read(c.t, c.path("secure/node1/node"+suffix))
+		rig.Must(c.t, os.Rename(c.path("node1"+suffix), file))
+		defer func() { rig.Must(c.t, os.WriteFile(file, []byte(right), 0o600)) }()
+	}
+	rig.Eventually(c.t, "a warning from a healthy cluster", func(context.Context) error {
+		if out, err := c.try("admin", "cluster health"); err != nil || !strings.Contains(out, "names no host") {
+			return fmt.Errorf("%v: %s", err, out)
+		}
+		return nil
+	})
+}
+
 func recoversAnAdmin(c *cluster, _ string) {
 	stolen, reader := c.certified("secure/admin/admin"), c.user("late", "--role monitor")
+	c.refused("admin", "security revoke admin --all", "security.admins on nodes [1 2 3]")
 	c.as("", "security cert rescue --dir secure")
 	c.reconfigure(`admins: ["admin"]`, `admins: ["rescue"]`)
 	c.awaitAudit(map[string]string{"from": "SIGHUP", "request": `security.admins: "admin" -> "rescue"`})

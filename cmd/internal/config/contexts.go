@@ -125,7 +125,7 @@ func (k ClientKeys) Resolve(all Contexts, origins Origins) (ClientKeys, error) {
 	switch {
 	case k.Context != "":
 		chosen, err = all.Named(k.Context)
-	case k.Secured() && !given("meta") && origins["client.meta"] != "default":
+	case k.Secured() && !given("meta") && origins["client.meta"] != "default" && (k.CAFile != "" || !given("token_file")):
 		found = false
 	case given("meta") || os.Getenv(EnvClientFile) != "" && origins["client.meta"] != "default":
 		chosen, found = all.For("", k.Meta)

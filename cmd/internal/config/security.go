@@ -71,6 +71,9 @@ func (s Server) checkSecurity(found *complaints) {
 		found.add("security.admins", "security.mode: enforce needs at least one name here, and tls.client_ca_file, "+
 			"or nobody could repair the cluster without its control plane")
 	}
+	if t.ClientCAFile != "" && t.ClientCAFile == t.CAFile {
+		found.add("tls.client_ca_file", "is the same as tls.ca_file, so every client could act as a node: use a CA of their own for clients")
+	}
 	for _, network := range t.PlaintextNetworks {
 		if _, err := netip.ParsePrefix(network); err != nil {
 			found.add("tls.plaintext_networks", "%q is not a network such as 10.1.0.0/16", network)

@@ -129,7 +129,7 @@ func (s *state) checkToken(c *caller, now time.Time) error {
 	case s.snapshot == nil:
 		return errNoSnapshot
 	case !known:
-		return fmt.Errorf("%w: the token is revoked, or not one of cluster %s: create one with pegasus security token create",
+		return fmt.Errorf("%w: the token is revoked, or not one of cluster %s: see pegasus security token create, and token add",
 			errUnauthenticated, s.cfg.Cluster.Name)
 	}
 	if c.principal = t.Principal; t.ExpiresUnix == 0 {

@@ -14,7 +14,7 @@ import (
 // Jobs run with the node's own rights, so their specs are judged when they are submitted.
 
 func newJob(q *request) error {
-	if err := roles(access.Backup)(q); err != nil { // before the body is read
+	if err := anyRole(q); err != nil { // before the body is read
 		return err
 	}
 	j := bodyOf[admin.NewJob](q, maxAPIBodyBytes)
@@ -61,7 +61,11 @@ func (q *request) mayRun(kind string, spec []byte) error {
 		s := decoded[restore.Spec](spec)
 		return cmp.Or(q.mayReadSource(s.Source), q.mayOnAll(access.Backup, s.Table))
 	case restore.RehearsalKind:
-		return q.mayOnAll(access.Backup, decoded[restore.RehearsalSpec](spec).Tables...)
+		tables := decoded[restore.RehearsalSpec](spec).Tables
+		if err := q.mayOnAll(access.Backup, tables...); err == nil || len(tables) > 0 {
+			return err
+		}
+		return lacks(q, "backup on all tables (*), which a restore test without --tables needs")
 	case intake.Kind:
 		if s := decoded[intake.Spec](spec); s.Follow == nil {
 			return cmp.Or(q.mayLoad(s.Table), q.mayReadSource(s.Source))

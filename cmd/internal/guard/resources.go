@@ -107,6 +107,11 @@ func (g *Guard) CheckDestination(folder string) error {
 	return g.check(resources{destinations: []string{folder}})
 }
 
+// Lists reports whether enforce allows a destination.
+func (g *Guard) Lists(folder string) bool {
+	return checkStorage(g.Config(), folder, true, false) == nil
+}
+
 func (g *Guard) check(r resources) error {
 	s := g.state.Load()
 	return r.check(&s.cfg, s.mode() == config.ModeEnforce)

@@ -55,10 +55,10 @@ var routeRules = map[string]rule{
 	"GET /api/v1/feeds": forBackups, "GET /api/v1/feeds/{feed}": forBackups,
 	linksRoute: forLinks, remotesRoute: forLinks,
 	"GET /api/v1/links/{link}": {allow: func(q *request) error {
-		if q.caller.has(access.LinkPeer) && observer(q) != nil {
-			return peerOfLink(q)
+		if observer(q) == nil {
+			return nil
 		}
-		return observer(q)
+		return peerOfLink(q) // whose error is the one that a linked cluster shows
 	}},
 
 	"GET " + admin.HotspotsPath: {allow: func(q *request) error { // it answers with hash keys

@@ -10,6 +10,7 @@ var (
 	securityMode = gauge("pegasus_security_mode", "1 for the security.mode in effect.", "mode")
 	certExpiry   = gauge("pegasus_certificate_expiry_seconds", "Time until the certificate that a configuration key names expires; negative once it has.", "key")
 	policyAge    = gauge("pegasus_access_policy_age_seconds", "Time since the control plane last confirmed this node's grants and tokens. It is normally below 5.")
+	peerRefuses  = gauge("pegasus_link_credentials_refused", "1 while a linked cluster does not accept this cluster's credentials. Reported by the control plane leader only.", "cluster")
 	auditDropped = counter("pegasus_audit_dropped_total", "Audit lines that were lost because the file could not be written.")
 )
 
@@ -19,17 +20,21 @@ type SecurityState struct {
 	Expiries     map[string]time.Time // by configuration key
 	PolicyAge    time.Duration
 	AuditDropped int64
+	PeerRefusals map[string]string // by remote cluster
 }
 
 // Security shows a node's certificates, grants and audit log.
 func Security(state func() SecurityState) prometheus.Collector {
 	return collector{
-		metrics: []metric{securityMode, certExpiry, policyAge, auditDropped},
+		metrics: []metric{securityMode, certExpiry, policyAge, peerRefuses, auditDropped},
 		collect: func(ch chan<- prometheus.Metric) {
 			s := state()
 			send(ch, securityMode, 1, s.Mode)
 			for key, at := range s.Expiries {
 				send(ch, certExpiry, time.Until(at).Seconds(), key)
+			}
+			for cluster := range s.PeerRefusals {
+				send(ch, peerRefuses, 1, cluster)
 			}
 			send(ch, policyAge, s.PolicyAge.Seconds())
 			send(ch, auditDropped, s.AuditDropped)

@@ -127,6 +127,7 @@ func (s *Server) runControl(ctx context.Context, g *errgroup.Group) {
 		g.Go(func() error { return s.regular.Run(ctx) })
 		g.Go(func() error { return s.verifier.Run(ctx) })
 		g.Go(func() error { return s.runCompactionTriggers(ctx) })
+		g.Go(func() error { return s.checkPeers(ctx) })
 	}
 	if n := s.data.Load(); n != nil {
 		g.Go(func() error { return n.Run(ctx) })

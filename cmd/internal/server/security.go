@@ -38,6 +38,7 @@ type security struct {
 	clientCAs *pki.Keyring       // nil without tls.client_ca_file
 	kerberos  *kerberos.Acceptor // nil without a keytab
 
+	peers          peerRefusals
 	plaintextPeers atomic.Bool  // tls.allow_plaintext_peers
 	confirmed      atomic.Int64 // Unix milliseconds at which the snapshot was last known to be current
 }
@@ -174,6 +175,7 @@ func (s *Server) securityMetrics() metrics.SecurityState {
 	sec := &s.security
 	return metrics.SecurityState{
 		Mode: sec.guard.Config().Security.Mode, Expiries: sec.expiries(), PolicyAge: sec.snapshotAge(), AuditDropped: sec.audit.Dropped(),
+		PeerRefusals: sec.peers.all(),
 	}
 }
 
@@ -183,7 +185,7 @@ const staleSnapshot = time.Minute
 func (s *Server) securityStatus() *admin.NodeSecurity {
 	sec := &s.security
 	cfg := sec.guard.Config()
-	status := &admin.NodeSecurity{Mode: cfg.Security.Mode, Warnings: cfg.Exposures()}
+	status := &admin.NodeSecurity{Mode: cfg.Security.Mode, Admins: cfg.Security.Admins, Warnings: cfg.Exposures()}
 	warn := func(format string, args ...any) {
 		status.Warnings = append(status.Warnings, fmt.Sprintf(format, args...))
 	}
@@ -208,6 +210,14 @@ func (s *Server) securityStatus() *admin.NodeSecurity {
 	}
 	if cfg.Security.Mode != config.ModeOff && sec.snapshotAge() > staleSnapshot {
 		warn("grants and tokens have not been confirmed by the control plane for over %v, so revocations may not apply", staleSnapshot)
+	}
+	for _, remote := range slices.Sorted(maps.Keys(sec.peers.all())) {
+		warn("cluster %s does not accept the credentials of its links: see pegasus link status", remote)
+	}
+	for _, folder := range s.archiveFolders() {
+		if cfg.Security.Mode != config.ModeOff && !sec.guard.Lists(folder) {
+			warn("the log archive in %s is outside security.storage_urls, so enforce stops it", folder)
+		}
 	}
 	snapshot := sec.guard.Snapshot()
 	if snapshot == nil {

@@ -7,7 +7,10 @@ import (
 	"io/fs"
 	"net/url"
 	"path"
+	"slices"
+	"strings"
 
+	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/core/blob"
@@ -64,4 +67,40 @@ func (s *Server) checkNesting(ctx context.Context, folder string) error {
 	}
 	s.unnested.Store(folder, true)
 	return nil
+}
+
+// openArchive is openRemote for a folder that stays open for good, and so must follow a reload.
+func (s *Server) openArchive(ctx context.Context, url string) (blob.Store, error) {
+	files, err := s.openRemote(ctx, url)
+	if err != nil {
+		return nil, err
+	}
+	return checkedStore{files, func() error { return s.security.guard.CheckDestination(url) }}, nil
+}
+
+type checkedStore struct {
+	blob.Store
+	check func() error
+}
+
+func (c checkedStore) Create(ctx context.Context, name string, content blob.Content) (blob.Info, error) {
+	if err := c.check(); err != nil {
+		return blob.Info{}, err
+	}
+	return c.Store.Create(ctx, name, content)
+}
+
+// archiveFolders lists the folders of all log archives, as far as this node knows them.
+func (s *Server) archiveFolders() (folders []string) {
+	if s.data.Load() == nil {
+		return nil
+	}
+	for _, t := range *s.links.tables.Load() {
+		for _, stream := range t.Streams {
+			if folder, is := strings.CutPrefix(stream.Name, archive.StreamPrefix); is {
+				folders = append(folders, folder)
+			}
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(folders)))
 }

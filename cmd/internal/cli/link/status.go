@@ -28,7 +28,7 @@ func (l statusList) Table() render.Table {
 	}
 	var notes []string
 	for _, k := range l {
-		for _, text := range []string{turnText(k), roleText(k), pointText(k), stoppedText(k)} {
+		for _, text := range []string{turnText(k), roleText(k), credentialsText(k), pointText(k), stoppedText(k)} {
 			if text != "" {
 				notes = append(notes, k.Name+": "+text)
 			}
@@ -112,6 +112,15 @@ func roleText(k admin.Link) string {
 	return "CLIENT WRITES ARE REJECTED since " + app.Stamp(k.Role.Until) + ": the fence is strict, and " + k.Remote + " has not granted the write lease"
 }
 
+// credentialsText says that the other cluster does not let this one's nodes in.
+func credentialsText(k admin.Link) string {
+	if k.CredentialsRefused == "" {
+		return ""
+	}
+	return "CREDENTIALS ARE REFUSED by " + k.Remote + ", so resyncs and switchovers fail, and this cluster would not " +
+		"learn of a failover: " + k.CredentialsRefused
+}
+
 // behindMS is the lag from which on a link is said to be behind. One that goes by consistent points is so by a cut and a step in any case.
 func behindMS(k admin.Link) int64 {
 	if k.Point != nil {
@@ -168,7 +177,7 @@ func pausedText(k admin.Link) string {
 // healthy says whether nothing but pauses holds the links back.
 func (l statusList) healthy() bool {
 	for _, k := range l {
-		if refused(k) {
+		if refused(k) || k.CredentialsRefused != "" {
 			return false
 		}
 		for _, s := range []*admin.LinkSide{k.Out, k.In} {

@@ -213,7 +213,10 @@ func why(ctx context.Context, a *app.App, c app.Cluster, name string) (_ WhyView
 			d.What += "; the next consistent point is delayed: " + p.Waits
 		}
 		var refusal *admin.RefusedError
-		switch {
+		switch locked := cmp.Or(credentialsText(target), credentialsText(source)); {
+		case locked != "":
+			d.Stage, d.What = stageSeed, locked
+			d.Fix = "at the cluster that refuses, create a token with the role link-peer, and put it at the path that the links file names: see docs/security.md"
 		case target.In != nil && target.In.State == metaapi.LinkDiverged:
 			d = diagnose(nil, target.In)
 			d.Fix = divergedChoices(target, targetMetas)

@@ -2,8 +2,11 @@ package security
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -61,7 +64,9 @@ address of the node's listeners. Nodes and clients load replaced files without a
 		}
 		from := filepath.Join(*dir, authoritiesDir, authority)
 		ca, err := pki.LoadAuthority(from+".crt", from+".key")
-		if err != nil {
+		if _, lacks := os.Stat(filepath.Join(*dir, authoritiesDir, clientCA+".crt")); errors.Is(err, fs.ErrNotExist) && kind == "node" && lacks == nil {
+			return app.Preconditionf("--dir %s has no CA of nodes, because they had certificates before: use the CA that issued those", *dir)
+		} else if err != nil {
 			return app.Preconditionf("--dir: %v", err)
 		}
 		pair, err := ca.Issue(request)
@@ -70,6 +75,10 @@ address of the node's listeners. Nodes and clients load replaced files without a
 		}
 		if err := refuseExisting(*replace, base+".crt", base+".key"); err != nil {
 			return err
+		}
+		if old, err := pki.Certificates(base + ".crt"); err == nil && pki.Kind(old[0]) != kind {
+			return app.Preconditionf("%s.crt is a %s certificate, and would be replaced by a %s certificate: correct --out, "+
+				"and give --hosts only for a node", base, pki.Kind(old[0]), kind)
 		}
 		what := fmt.Sprintf("write the %s certificate of %s to %s.crt, and its key to %[3]s.key", kind, name, base)
 		return a.Change(*dryRun, what, func() error { return write(pairAt(base, pair)...) })

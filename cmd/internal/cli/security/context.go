@@ -70,8 +70,10 @@ its addresses. One cluster's credentials are never sent to another.`,
 		switch {
 		case !cmd.Flag("meta").Changed:
 			return app.Usagef("--meta is missing: give the addresses of the cluster's control plane")
-		case args[0] == "" || c.TokenFile != "" && c.CertFile != "":
-			return app.Usagef("give a NAME, and either --token-file or --cert with --key")
+		case args[0] == "":
+			return app.Usagef("the context's NAME is empty")
+		case c.TokenFile != "" && c.CertFile != "":
+			return app.Usagef("--token-file excludes --cert: a context has one identity")
 		case access.LooksLikeToken(c.TokenFile):
 			return app.Usagef("--token-file: give the file that holds the token, not the token")
 		}

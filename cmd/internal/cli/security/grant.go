@@ -62,10 +62,15 @@ func (f *grantFlags) grants(principal string) (list grantList, _ error) {
 	for _, role := range f.roles {
 		for _, table := range tables {
 			g := access.Grant{Principal: principal, Role: access.Role(role), Table: table, Cluster: f.cluster}
+			if g.Role == access.Monitor && slices.ContainsFunc(f.roles, func(r string) bool { return access.Role(r).OnTables() }) {
+				g.Table = "" // the tables are for the other roles
+			}
 			if err := g.Check(); err != nil {
 				return nil, app.Usagef("%v (the flags are --role, --table and --cluster)", err)
 			}
-			list = append(list, g)
+			if !slices.Contains(list, g) {
+				list = append(list, g)
+			}
 		}
 	}
 	return list, nil
@@ -108,6 +113,11 @@ func noteSurprises(ctx context.Context, a *app.App, c app.Cluster, grants grantL
 	tables, err := c.Tables(ctx, false)
 	if err != nil {
 		return err
+	}
+	if own := grants[0].Cluster; own != "" {
+		if info, err := c.Info(ctx); err == nil && info.Name == own {
+			return app.Preconditionf("--cluster %s is this cluster: name the other end of the link, whose nodes will call this one", own)
+		}
 	}
 	notes := map[string]bool{}
 	note := func(format string, args ...any) {
@@ -159,6 +169,10 @@ made useless.`,
 			if err != nil {
 				return err
 			}
+			if survey, err := admin.TakeSurvey(ctx, c); err == nil && *all && len(survey.ConfiguredAdmin(args[0])) > 0 {
+				return app.Preconditionf("nothing was revoked: a certificate with the name %s is an admin by security.admins on nodes %v. "+
+					"Remove it there first, and send SIGHUP", args[0], survey.ConfiguredAdmin(args[0]))
+			}
 			change, err := revocation(policy, args[0], named)
 			if err != nil {
 				return err
@@ -189,8 +203,8 @@ func revocation(policy access.Policy, principal string, named grantList) (change
 		}
 	}
 	if len(held)+len(change.RevokeTokens) == 0 {
-		return change, app.Preconditionf("%s has no grants and no tokens: see pegasus security grants. Names in security.admins "+
-			"and in a table's %s are removed there", principal, access.AllowedUsersEnv)
+		return change, app.Preconditionf("%s has no grants and no tokens: see pegasus security grants. Names in a table's "+
+			"%s are removed there", principal, access.AllowedUsersEnv)
 	}
 	return change, nil
 }

@@ -31,6 +31,10 @@ func TestCommands(t *testing.T) {
 		{"security init again --config s/node1/node.yaml", app.ExitPrecondition, "secured already"},
 		{"security cert alice --dir s", app.ExitOK, "client certificate"},
 		{"security cert alice --dir s", app.ExitPrecondition, "--replace"},
+		{"security cert admin --dir s --out s/ca/client-ca --replace", app.ExitPrecondition, "is a CA certificate"},
+		{"security cert node1 --dir s --out s/node1/node --replace", app.ExitPrecondition, "is a node certificate"},
+		{"security token create shop alice.key --replace", app.ExitPrecondition, "other than a token"},
+		{"security grant ops --role monitor,read --table users --dry-run", app.ExitOK, "monitor to ops, read on users to ops"},
 		{"security cert bob --dir s/node1", app.ExitPrecondition, "client-ca"},
 
 		{"context set east" + credentials, app.ExitUsage, "--meta is missing"},

@@ -1,10 +1,12 @@
 package security
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -80,6 +82,16 @@ func addTokenFlags(a *app.App, cmd *cobra.Command) (_ register, dryRun *bool) {
 			if err := then(); err != nil {
 				return fmt.Errorf("%w: run pegasus security token revoke %s, and try again", err, t.ID())
 			}
+			policy, err := c.Policy(ctx)
+			if err != nil {
+				return err
+			}
+			if !slices.ContainsFunc(policy.Grants, func(g access.Grant) bool { return g.Principal == principal }) {
+				fmt.Fprintf(a.Stderr, "pegasus: %s has no grants yet: see pegasus security grant\n", principal)
+			}
+			if i := slices.IndexFunc(policy.Tokens, func(o access.Token) bool { return o.ID() == t.ID() }); i >= 0 {
+				t = policy.Tokens[i] // one that the cluster had already is unchanged
+			}
 			return a.Out.Print(rowOf(t))
 		})
 	}, dryRun
@@ -102,6 +114,8 @@ changes atomically once the nodes accept the new token, and clients switch to it
 		secret := access.NewSecret()
 		if err := refuseExisting(*replace, args[1]); err != nil {
 			return err
+		} else if old, _ := os.ReadFile(args[1]); len(strings.Fields(string(old))) > 1 || bytes.ContainsAny(old, ",{\x00") {
+			return app.Preconditionf("%s holds something other than a token, and is not replaced: choose another name", args[1])
 		} else if *dryRun {
 			return add(cmd, args[0], secret, nil)
 		}
@@ -119,7 +133,8 @@ func newTokenAddCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "add PRINCIPAL FILE", Short: "Accept an existing token at this cluster too", Args: cobra.ExactArgs(2),
 		Long: `Accept a token that pegasus security token create wrote for another cluster. Clients
-need that at the other end of a link before a switchover, and at a cluster restored from a backup.`,
+need that at the other end of a link before a switchover, and at a cluster restored from a backup.
+Each cluster keeps its own expiry and revocation of it, so repeat --valid.`,
 		Example: "  pegasus security token add shop shop.token --context west",
 	}
 	add, _ := addTokenFlags(a, cmd)

@@ -33,7 +33,9 @@ func checkCertificates(cfg config.Server) doctor.Finding {
 	t := cfg.TLS
 	own, err := pki.Open(pki.Files{CertFile: t.CertFile, KeyFile: t.KeyFile, CAFile: t.CAFile})
 	if err == nil && t.ClientCAFile != "" {
-		err = pki.CheckDisjoint(t.CAFile, t.ClientCAFile)
+		if err = pki.CheckDisjoint(t.CAFile, t.ClientCAFile); err != nil {
+			f.Advice = "give clients a CA of their own, or they can act as nodes"
+		}
 	}
 	if err == nil {
 		err = own.VerifyOwn()

@@ -3,9 +3,11 @@ package table
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
+	"net/http"
 	"slices"
 	"strconv"
 	"sync"
@@ -124,6 +126,9 @@ func findHotspots(ctx context.Context, c app.Cluster, name string) (hotspots, er
 	for node := range maps.Keys(leaders) {
 		calls.Go(func() error {
 			spots, err := c.Hotspots(ctx, leaders[node], partitions[0].TableID)
+			if refused, ok := errors.AsType[*admin.RefusedError](err); ok && refused.Status == http.StatusForbidden {
+				return err
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
@@ -136,7 +141,9 @@ func findHotspots(ctx context.Context, c app.Cluster, name string) (hotspots, er
 			return nil
 		})
 	}
-	_ = calls.Wait() // failures are in h.Problems
+	if err := calls.Wait(); err != nil { // other failures are in h.Problems
+		return h, err
+	}
 	h.rank(measured)
 	return h, nil
 }
