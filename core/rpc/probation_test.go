@@ -12,7 +12,9 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-func trustNobody(net.Addr, *tls.ConnectionState) bool { return false }
+type closedGate struct{}
+
+func (closedGate) Trusts(net.Addr, *tls.ConnectionState) bool { return false }
 
 // trustPuts answers every request, and trusts the connection of a put.
 var trustPuts = serveFunc(func(c *Conn, req *wire.Request) {
@@ -24,7 +26,7 @@ var trustPuts = serveFunc(func(c *Conn, req *wire.Request) {
 
 func TestUntrustedConnectionsAreClosed(t *testing.T) {
 	web := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { Trust(r.Context()) })
-	inBubble(t, ServerOptions{Handler: trustPuts, HTTP: web, Trusts: trustNobody}, func(b *bubble) {
+	inBubble(t, ServerOptions{Handler: trustPuts, HTTP: web, Gate: closedGate{}}, func(b *bubble) {
 		silent, busy, trusted, trustedHTTP := b.connect(), b.connect(), b.connect(), b.connect()
 		trusted.Write(request(wire.RPCPut, 1, &wire.ScanRequest{}))
 		response(b.t, trusted)
@@ -44,7 +46,7 @@ func TestUntrustedConnectionsAreClosed(t *testing.T) {
 }
 
 func TestAFloodLocksNobodyOut(t *testing.T) {
-	inBubble(t, ServerOptions{Handler: trustPuts, Trusts: trustNobody, MaxConns: 50}, func(b *bubble) {
+	inBubble(t, ServerOptions{Handler: trustPuts, Gate: closedGate{}, MaxConns: 50}, func(b *bubble) {
 		for i := range 200 {
 			nc := b.connect()
 			if i%20 == 0 {
@@ -61,7 +63,7 @@ func TestAFloodLocksNobodyOut(t *testing.T) {
 
 func TestOnlyTrustedConnectionsSendLargeFrames(t *testing.T) {
 	large := request(wire.RPCGet, 2, &wire.NegotiationMessage{Msg: []byte(strings.Repeat("x", probationFrameBytes))})
-	inBubble(t, ServerOptions{Handler: trustPuts, Trusts: trustNobody}, func(b *bubble) {
+	inBubble(t, ServerOptions{Handler: trustPuts, Gate: closedGate{}}, func(b *bubble) {
 		stranger, trusted := b.connect(), b.connect()
 		if _, err := stranger.Write(large); err == nil {
 			b.t.Error("a stranger's large frame was read")
@@ -74,7 +76,7 @@ func TestOnlyTrustedConnectionsSendLargeFrames(t *testing.T) {
 }
 
 func TestUntrustedConnectionsHoldLittle(t *testing.T) {
-	inBubble(t, ServerOptions{Handler: serveFunc(func(c *Conn, req *wire.Request) { c.Reply(req, wire.ErrACLDeny, nil) }), Trusts: trustNobody}, func(b *bubble) {
+	inBubble(t, ServerOptions{Handler: serveFunc(func(c *Conn, req *wire.Request) { c.Reply(req, wire.ErrACLDeny, nil) }), Gate: closedGate{}}, func(b *bubble) {
 		b.send(b.connect(), 10_000, &wire.ScanRequest{}) // and never reads
 		synctest.Wait()
 		if n := b.server.Stats().OutstandingBytes; n == 0 || n > connShareBytes+1024 {

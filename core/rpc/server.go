@@ -27,6 +27,12 @@ type Handler interface {
 	Serve(c *Conn, req *wire.Request)
 }
 
+// Gate judges new connections.
+type Gate interface {
+	// Trusts is asked when a connection is accepted, with a nil state, and again after a TLS handshake.
+	Trusts(remote net.Addr, state *tls.ConnectionState) bool
+}
+
 // ServerOptions is how a Server works. Only Handler is required; 0 means the default.
 type ServerOptions struct {
 	Handler Handler
@@ -34,9 +40,8 @@ type ServerOptions struct {
 	HTTP http.Handler
 	// TLS is for both protocols when they come over TLS, on the same port as well; nil refuses that.
 	TLS *tls.Config
-	// Trusts says whether a connection is free of the bounds of R6. It is asked when the connection is
-	// accepted, with a nil state, and again after a TLS handshake. nil trusts all.
-	Trusts func(remote net.Addr, state *tls.ConnectionState) bool
+	// Gate says which connections are free of the bounds of R6. nil trusts all.
+	Gate Gate
 	// ProbationTimeout is how long a connection may stay untrusted. Default 10 s.
 	ProbationTimeout time.Duration
 	// MaxFrameBytes bounds a request. Default 16 MiB.
@@ -162,7 +167,7 @@ func (s *Server) admit(nc net.Conn, web *web) {
 		return
 	}
 	c := newConn(s, nc)
-	if s.opts.Trusts != nil && !s.opts.Trusts(nc.RemoteAddr(), nil) {
+	if s.opts.Gate != nil && !s.opts.Gate.Trusts(nc.RemoteAddr(), nil) {
 		c.standing = s.probation.add(nc, &s.opts)
 	}
 	s.conns[nc] = c
@@ -216,7 +221,7 @@ func (s *Server) startTLS(c *Conn, head []byte) ([]byte, error) {
 	}
 	state := secure.ConnectionState()
 	c.stream, c.tls = secure, &state
-	if !c.standing.trusted() && s.opts.Trusts(c.RemoteAddr(), c.tls) {
+	if !c.standing.trusted() && s.opts.Gate.Trusts(c.RemoteAddr(), c.tls) {
 		c.Trust()
 	}
 	return sniff(secure, c.readDeadline)

@@ -113,7 +113,7 @@ func (d *drill) buildSet(ctx context.Context) error {
 }
 
 func (d *drill) load(ctx context.Context) error {
-	if err := d.runJob(ctx, d.as(d.east, loaderName), "bulkload", "start", d.url(setPath), "--table", table); err != nil {
+	if err := d.runJob(ctx, d.as(d.east, loaderName), "bulkload", "start", d.url(setPath), "--table", table, "--source", table); err != nil {
 		return err
 	}
 	if err := d.startWriter(ctx, d.east); err != nil {

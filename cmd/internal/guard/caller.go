@@ -180,7 +180,7 @@ func (c *caller) entry(listener, action string) audit.Entry {
 	return audit.Entry{Listener: listener, Who: c.principal, Via: c.via, Token: c.tokenID, From: c.from, TLS: c.tls != nil, Action: action}
 }
 
-// Trusts implements rpc.ServerOptions.Trusts. Only enforce bounds connections without a role, and
+// Trusts implements rpc.Gate. Only enforce bounds connections without a role, and
 // tls.required those in plaintext.
 func (g *Guard) Trusts(remote net.Addr, conn *tls.ConnectionState) bool {
 	s, presented := g.state.Load(), credentialsOf(remote.String(), conn)

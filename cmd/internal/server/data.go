@@ -210,7 +210,7 @@ func misdirected(err error) error {
 func (s *Server) newRPC(name string, h rpc.Handler, web http.Handler) *rpc.Server {
 	g := s.security.guard
 	srv := rpc.NewServer(rpc.ServerOptions{
-		Handler: g.RPC(name, h), HTTP: g.HTTP(name, web), TLS: s.listenerTLS(), Trusts: g.Trusts,
+		Handler: g.RPC(name, h), HTTP: g.HTTP(name, web), TLS: s.listenerTLS(), Gate: g,
 		MaxFrameBytes: int(s.cfg.Limits.FrameBytes), MaxConns: s.cfg.Limits.Connections,
 		MaxOutstandingBytesPerConn: int(s.cfg.Limits.ConnectionQueueBytes), MaxOutstandingBytes: int64(s.cfg.Limits.ListenerQueueBytes),
 		WriteTimeout: s.cfg.Limits.ReplyTimeout, DrainTimeout: drainTimeout, HostPorts: s.cfg.Protocol.HostPorts, Logger: s.log,

@@ -199,8 +199,9 @@ func testLongReply(t *testing.T, s *Store) {
 func (h secured) testExpiry(t *testing.T, opts Options) {
 	cache := t.TempDir() + "/cache"
 	opts.Kerberos.Keytab, opts.Kerberos.CredentialCache = "", cache
-	expires := writeCredentialCache(t, cache, h.kdc, services.NameNodePrincipal, 4*time.Second)
-	if time.Until(expires) > 5*time.Second {
+	// The KDC refuses a ticket with under 3.6 s left when it gets the request, whose times are whole seconds.
+	expires := writeCredentialCache(t, cache, h.kdc, services.NameNodePrincipal, 8*time.Second)
+	if time.Until(expires) > 9*time.Second {
 		t.Fatalf("the KDC issued a ticket until %v", expires)
 	}
 	s := mustOpen(t, opts)
