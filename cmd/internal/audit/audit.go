@@ -95,7 +95,7 @@ func New(opts Options) *Log {
 // Record adds a line, and fills in its time and node.
 func (l *Log) Record(e Entry) {
 	if e.Whole = e.Whole && (e.Result == OK || e.Result == Unknown); !e.Whole && len(e.Request) > 2*MaxRequestBytes {
-		e.Request = strings.Clone(e.Request[:2*MaxRequestBytes]) // clean cuts it to half of that
+		e.Request = strings.Clone(e.Request[:2*MaxRequestBytes]) // clean redacts it, and keeps half
 	}
 	if e.Result != OK && e.Result != Unknown && !l.admit(&e) {
 		return

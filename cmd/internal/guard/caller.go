@@ -180,14 +180,14 @@ func (c *caller) entry(listener, action string) audit.Entry {
 	return audit.Entry{Listener: listener, Who: c.principal, Via: c.via, Token: c.tokenID, From: c.from, TLS: c.tls != nil, Action: action}
 }
 
-// Trusts implements rpc.Gate. Only enforce bounds connections without a role, and
-// tls.required those in plaintext.
+// Trusts implements rpc.Gate.
 func (g *Guard) Trusts(remote net.Addr, conn *tls.ConnectionState) bool {
-	s, presented := g.state.Load(), credentialsOf(remote.String(), conn)
-	return s.allowsTransport(&presented) && (s.mode() != config.ModeEnforce || s.hasRole(s.identify(presented, time.Now())))
+	s := g.state.Load()
+	return s.trusts(s.identify(credentialsOf(remote.String(), conn), time.Now()))
 }
 
-// trusts is Trusts for a caller that is identified already.
+// trusts reports whether a connection is free of the bounds of rpc.R6. Only enforce bounds those
+// without a role, and tls.required those in plaintext.
 func (s *state) trusts(c *caller) bool {
 	return s.allowsTransport(&c.credentials) && (s.mode() != config.ModeEnforce || s.hasRole(c))
 }

@@ -116,7 +116,7 @@ func (rt *route) entry(q *request) audit.Entry {
 		e.Table = r.PathValue("table")
 	}
 	if rt.rule.audited && !rt.rule.hasRows {
-		body := r.peek(2 * audit.MaxRequestBytes) // beyond the cut, so that no secret is cut before it is found
+		body := r.peek(2 * audit.MaxRequestBytes) // twice the limit, so that truncation cannot hide a secret from redaction
 		e.Request = string(body[:min(len(body), 2*audit.MaxRequestBytes)])
 	}
 	return e
