@@ -49,6 +49,7 @@ type Engine struct {
 	applied   atomic.Pointer[Applied]
 	durable   durable
 	unflushed unflushed
+	lookups   lookups
 
 	flushes     atomic.Uint64 // that ended, well or not
 	links       atomic.Uint64 // made for ingests

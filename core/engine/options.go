@@ -84,7 +84,7 @@ func pebbleOptions(o Options, fs vfs.FS, shared *Shared) *pebble.Options {
 		L0StopWritesThreshold:       noStall,
 		DisableWAL:                  true,
 		FormatMajorVersion:          pebble.FormatMostCompatible,
-		Comparer:                    pebble.DefaultComparer,
+		Comparer:                    wholeKeys,
 		Merger:                      refuseMerge,
 		Levels:                      levels(),
 		MaxManifestFileSize:         manifestBytes,

@@ -21,7 +21,7 @@ func (e *Engine) Get(key []byte) (v mutation.Value, found bool, err error) {
 	if hidden(e.owner.Load(), key) {
 		return mutation.Value{}, false, nil
 	}
-	v, found, err = getRow(e.db, key)
+	v, found, err = e.getRow(e.db, key)
 	if err = e.readError(err); err != nil {
 		return mutation.Value{}, false, fmt.Errorf("get %x: %w", key, err)
 	}
@@ -37,15 +37,15 @@ func (e *Engine) Timetag(key []byte) (t hlc.Timetag, found bool, err error) {
 	if hidden(e.owner.Load(), key) {
 		return 0, false, nil
 	}
-	t, found, err = getTimetag(e.db, key)
+	t, found, err = e.getTimetag(key)
 	if err = e.readError(err); err != nil {
 		return 0, false, fmt.Errorf("get timetag of %x: %w", key, err)
 	}
 	return t, found, nil
 }
 
-func getTimetag(r pebble.Reader, key []byte) (hlc.Timetag, bool, error) {
-	raw, closer, err := r.Get(key)
+func (e *Engine) getTimetag(key []byte) (hlc.Timetag, bool, error) {
+	raw, closer, err := e.lookups.get(e.db, key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return 0, false, nil
 	}
@@ -60,8 +60,8 @@ func getTimetag(r pebble.Reader, key []byte) (hlc.Timetag, bool, error) {
 	return v.Timetag, true, nil
 }
 
-func getRow(r pebble.Reader, key []byte) (mutation.Value, bool, error) {
-	raw, closer, err := r.Get(key)
+func (e *Engine) getRow(r pebble.Reader, key []byte) (mutation.Value, bool, error) {
+	raw, closer, err := e.lookups.get(r, key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return mutation.Value{}, false, nil
 	}

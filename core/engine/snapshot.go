@@ -60,7 +60,7 @@ func (s *Snapshot) Get(key []byte) (v mutation.Value, found bool, err error) {
 	if hidden(s.owner, key) {
 		return mutation.Value{}, false, nil
 	}
-	v, found, err = getRow(s.snap, key)
+	v, found, err = s.e.getRow(s.snap, key)
 	if err = s.e.readError(err); err != nil {
 		return mutation.Value{}, false, fmt.Errorf("get %x from snapshot: %w", key, err)
 	}
