@@ -67,6 +67,7 @@ func (g *Group) checkChange(kind confKind, m *Member, confIndex uint64) error {
 	if s.role != raft.StateLeader || !s.ready {
 		return g.refusal()
 	}
+	g.catchUp() // for RecentActive
 	if confIndex != g.conf.Index || g.proposedConfAt != 0 {
 		return fmt.Errorf("%w: ordered for %d, applied is %d", ErrStaleOrder, confIndex, g.conf.Index)
 	}
@@ -276,6 +277,9 @@ func roleName(r raft.StateType) string {
 
 // maintain truncates the log up to what is certainly not needed any more.
 func (g *Group) maintain() {
+	if g.inbox.len() > 0 { // a quiet group has no round that would take what the applier left there
+		g.host.wakeRaft(g)
+	}
 	g.tickStreams()
 	g.queueBirth()
 	if g.checkpoints.expire(hlc.Of(g.host.opts.Wall()), g.host.opts.Mono()) {

@@ -255,7 +255,7 @@ func (g *Group) afterApply(a *applier) {
 		if g.rn != nil { // else the group is being closed, and waits for this
 			g.rn.ApplyConfChange(c.cc)
 		}
-		g.conf = c.next
+		g.conf, g.quiet.checked = c.next, false
 		g.proposedConfAt = 0
 	}
 	g.learnNodes()

@@ -29,6 +29,7 @@
 //	linkPolicy               which rows from other clusters may be applied (applied state)
 //	birth, gestation         the child of a split: its first state in the parent, and its wait for it
 //	lease, readIndexes       linearizable reads
+//	quiet                    heartbeats of an idle group, without raft
 //	handover                 retries of a leadership transfer
 //	inbox, applyQueue, appendQueue
 //
@@ -73,6 +74,9 @@
 // (replica.P7) From the split entry until the child is released, the parent neither shows nor
 // changes the rows that it gave away. Every state in between therefore yields the same child. The
 // release follows only when every voter of the child has its own state.
+//
+// (replica.P8) Ticks and heartbeats that would change nothing but raft's timers bypass raft. Before
+// raft decides anything by those timers, it is given the messages and ticks that it missed.
 //
 // For C1 of docs/architecture.md, a paused leader applies and shows nothing after the barrier until
 // it is released, times out or loses leadership. It confirms the barrier only if the pause was

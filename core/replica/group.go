@@ -57,6 +57,7 @@ type Group struct {
 	rn             *raft.RawNode
 	conf           conf
 	lease          lease
+	quiet          quiet
 	handover       handover
 	snaps          snapshots
 	intake         intake
@@ -197,7 +198,7 @@ func (g *Group) process(out *outbox) {
 	if g.closed.Load() || g.rn == nil {
 		return
 	}
-	g.readErr = nil
+	g.readErr, g.quiet.checked = nil, false
 	g.appends.flush()
 	now := g.host.opts.Mono()
 	if !g.child.waiting.Load() { // else requests for votes wait for the birth, which is a moment away
@@ -236,6 +237,7 @@ func (g *Group) step(in *inMessage, now int64) {
 	if !g.acceptable(m, now) {
 		return
 	}
+	g.beforeStep(m)
 	g.heardFrom(m.GetFrom(), in.from)
 	if in.dir != "" {
 		g.intake.offer(m.GetSnapshot().GetMetadata().GetIndex(), in.dir)
@@ -302,6 +304,9 @@ func (g *Group) tick(now int64, due []completion) []completion {
 		return due
 	}
 	// Time that passed while the process stood still counts once: a follower must not campaign on ticks that piled up.
+	g.catchUp()
+	g.quiet.unheard++
+	g.quiet.sinceBeat++
 	g.rn.Tick()
 	g.standEarly()
 	g.reads.expire(now)
@@ -407,6 +412,7 @@ func (g *Group) observeSoft(rd raft.Ready, now int64, due []completion) []comple
 	if next == *old {
 		return due
 	}
+	g.quiet.missed = g.quiet.missed[:0] // they were messages of the old role and term
 	if old.role == raft.StateLeader && (next.role != raft.StateLeader || next.term != old.term) {
 		due = g.stepDown(&next, now, due)
 	}
@@ -448,6 +454,9 @@ func (g *Group) send(m *raftpb.Message, out *outbox) {
 		return // who cannot go on applying must not lead
 	}
 	if node, ok := (*g.nodes.Load())[m.GetTo()]; ok && node != 0 {
+		if m.GetType() == raftpb.MsgHeartbeat {
+			g.quiet.sinceBeat = 0
+		}
 		g.host.statePromise(m)
 		out.add(node, transport.Envelope{Group: g.id.Partition, Msg: m, Stamp: g.lease.stamp(m, g.host.opts.Lease)})
 	}

@@ -65,7 +65,7 @@ type HostOptions struct {
 	TruncateEntries uint64 // a log is truncated when it has so many entries that were applied: 256
 	TruncateBytes   uint64 // or is this long: 1 MiB
 
-	MemTableBytes              uint64 // of one engine: engine's default
+	MemTableBytes              uint64 // of one engine: its share of the budget of Shared
 	DisableAutomaticCompaction bool
 
 	// MaxSkew is how far the timetag of a received mutation may be ahead of Wall: 2s
@@ -170,10 +170,12 @@ type Host struct {
 	cutting         *scheduler // groups with a checkpoint to finish
 	ingests         *ingests
 	out             []outbox
+	beats           outbox // of Tick
 	jobs            chan job
 	sends           chan job     // transfers can take hours, so other jobs never queue behind them
 	births          chan job     // clients wait for these
 	sending, making atomic.Int32 // snapshots, queued or in progress
+	replicas        atomic.Int32 // len(where)
 	cluster         atomic.Uint32
 	diskFull        atomic.Bool
 }
@@ -413,10 +415,14 @@ func (h *Host) do(ctx context.Context, j job) {
 
 // Tick lets time pass for every group: one tick of raft, whatever the time since the last one.
 func (h *Host) Tick() {
+	now := h.opts.Mono()
 	for _, g := range h.all() {
-		g.ticks.Add(1)
-		h.wakeRaft(g)
+		if !g.tickQuietly(&h.beats, now) {
+			g.ticks.Add(1)
+			h.wakeRaft(g)
+		}
 	}
+	h.beats.flush(h.opts.Transport)
 }
 
 // StepMaintain truncates the logs of all groups as far as they may be. It may be called at any time.
@@ -527,10 +533,24 @@ func (h *Host) Close() error {
 
 // HandleRaft implements transport.Handler.
 func (h *Host) HandleRaft(from keys.NodeID, msgs []transport.Envelope) {
+	var replies []transport.Envelope
 	for i := range msgs {
-		if g := h.Group(msgs[i].Group); g != nil && msgs[i].Msg.GetType() != raftpb.MsgSnap {
-			g.deliver(inMessage{msg: msgs[i].Msg, stamp: msgs[i].Stamp, from: from})
+		e := &msgs[i]
+		g := h.Group(e.Group)
+		if g == nil || e.Msg.GetType() == raftpb.MsgSnap {
+			continue
 		}
+		if reply, ok := g.receiveQuietly(from, e); !ok {
+			g.deliver(inMessage{msg: e.Msg, stamp: e.Stamp, from: from})
+		} else if reply != nil {
+			if replies == nil {
+				replies = make([]transport.Envelope, 0, len(msgs)-i)
+			}
+			replies = append(replies, transport.Envelope{Group: e.Group, Msg: reply, Stamp: e.Stamp})
+		}
+	}
+	if len(replies) > 0 {
+		h.opts.Transport.Send(from, replies)
 	}
 }
 

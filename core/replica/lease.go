@@ -41,9 +41,16 @@ func (l *lease) observe(m *raftpb.Message, st raft.BasicStatus, stamp, promise i
 		clear(l.echo)
 		l.echo[m.GetFrom()] = stamp
 	case raftpb.MsgHeartbeatResp:
-		if st.RaftState == raft.StateLeader && stamp >= l.since {
-			l.acks[m.GetFrom()] = max(l.acks[m.GetFrom()], stamp+promise)
+		if st.RaftState == raft.StateLeader {
+			l.ack(m.GetFrom(), stamp, promise)
 		}
+	}
+}
+
+// ack records a member's response to the heartbeat that this leader sent at stamp.
+func (l *lease) ack(member uint64, stamp, promise int64) {
+	if stamp >= l.since {
+		l.acks[member] = max(l.acks[member], stamp+promise)
 	}
 }
 

@@ -536,6 +536,12 @@ func (p *proposer) stop(err error, deadline int64) []completion {
 	return p.unbar(out)
 }
 
+func (p *proposer) hasOrphans() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.orphans) > 0
+}
+
 // expire gives up on orphans whose fate is still unknown at now.
 func (p *proposer) expire(now int64) []completion {
 	p.mu.Lock()
