@@ -115,6 +115,10 @@ func newEngine(dir string, opts Options) *Engine {
 	}
 	e.fence = newFence(base, dir, e.failure, e.fail)
 	e.fence.merges = merges{shared: e.shared, behind: &e.l0Sublevels, loaded: map[pebble.FileNum]bool{}, closing: e.fence.closing, failed: e.failure.done}
+	e.fence.compaction = compaction{
+		node: &e.shared.compactions, depth: &e.l0Sublevels, closing: e.fence.closing, failed: e.failure.done,
+		turn: make(chan struct{}, 1),
+	}
 	e.unflushed.segmentBytes = int64(opts.MemTableBytes) / segmentsPerMemTable
 	e.unflushed.total = e.shared.account
 	e.applied.Store(&Applied{})

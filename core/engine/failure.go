@@ -122,10 +122,21 @@ func (e *Engine) listener() *pebble.EventListener {
 			e.fence.merges.begin(&c)
 			e.fence.pause()
 		},
-		TableCreated: func(t pebble.TableCreateInfo) { e.fence.merges.created(&t) },
+		TableCreated: e.tableCreated,
 		CompactionEnd: func(c pebble.CompactionInfo) {
 			e.fence.merges.end(&c)
+			e.fence.compaction.release()
 			e.signalRoom()
 		},
 	}
+}
+
+// tableCreated decides what throttles a new table. A merge rests for long, so it holds no slot.
+func (e *Engine) tableCreated(t pebble.TableCreateInfo) {
+	e.fence.merges.created(&t)
+	if merge := e.fence.merges.output.Load(); merge != nil && merge.path == t.Path {
+		e.fence.compaction.release()
+		return
+	}
+	e.fence.compaction.created(&t)
 }

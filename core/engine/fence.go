@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/vfs"
 
+	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/core/engine/space"
 )
 
@@ -39,6 +40,8 @@ type fence struct {
 	closing chan struct{} // closed when Pebble is about to be closed: retries need no pause then
 	space   space.Waiter  // for what of the directory finds no room
 	merges  merges
+
+	compaction compaction
 
 	// tables is held for writing while no table may be begun. One reason is a large batch that is being committed: Pebble may flush it before it
 	// is visible, and a flush drops older versions of its keys, so that a reader in between would find neither. The other is a checkpoint that
@@ -159,6 +162,9 @@ func (f *fence) Create(name string) (vfs.File, error) {
 	f.space.Pause()
 	file, err := f.FS.Create(name)
 	f.space.Lacks(err)
+	if err == nil && damage.IsTable(name) {
+		return &bufferedFile{File: f.wrap(name, file)}, nil
+	}
 	return f.wrap(name, file), err
 }
 
@@ -318,6 +324,9 @@ func (f *fencedFile) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	if err := f.fence.merges.rest(f.name, len(p)); err != nil {
+		return 0, err
+	}
+	if err := f.fence.compaction.pace(f.name); err != nil {
 		return 0, err
 	}
 	n, err := f.File.Write(p)

@@ -101,6 +101,7 @@ type SharedMetrics struct {
 	MemTableArenaBytes int64         // reserved by Pebble for memtables, used or not
 	Rested             time.Duration // of compactions, see SharedOptions.Rest
 	ReclaimedBytes     uint64        // by which StepReclaim has shrunk the engines
+	QueuedCompactions  int64         // waiting for a slot, see SharedOptions.CompactionsAtOnce
 }
 
 // Metrics reads them.
@@ -117,5 +118,6 @@ func (s *Shared) Metrics() SharedMetrics {
 		MemTableArenaBytes: s.reserved.bytes,
 		Rested:             time.Duration(s.rested.Load()),
 		ReclaimedBytes:     s.reclaimed.Load(),
+		QueuedCompactions:  int64(s.compactions.queued()),
 	}
 }

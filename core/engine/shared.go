@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"math/bits"
 	"runtime"
 	"slices"
 	"sync"
@@ -22,6 +23,9 @@ type SharedOptions struct {
 	Rest func(worked time.Duration) time.Duration
 	// MergesAtOnce is how many of these go on at a time, 1 if 0.
 	MergesAtOnce int
+	// CompactionsAtOnce limits the other automatic compactions of all engines while they keep up with
+	// the writes. 0 means no limit and no throttling.
+	CompactionsAtOnce int
 }
 
 func (o SharedOptions) withDefaults() SharedOptions {
@@ -61,6 +65,7 @@ type Shared struct {
 	ingested       atomic.Int64  // when an engine has last begun or ended an ingest, ns since 1970
 	wake           chan struct{} // holds one token when the budget was exceeded
 	turns          turns
+	compactions    compactions
 
 	mu       sync.Mutex // guards all below
 	engines  []*Engine  // in the order of their opening
@@ -79,7 +84,19 @@ func NewShared(opts SharedOptions) *Shared {
 		wake:     make(chan struct{}, 1),
 		reserved: reservation{cache: cache, arenas: make(map[*Engine]arena)},
 		turns:    turns{most: opts.MergesAtOnce},
+
+		compactions: compactions{slots: opts.CompactionsAtOnce},
 	}
+}
+
+// MemTableBytes returns the memtable size for one of so many engines. Flushed in turn, memtables are
+// half full on average, so each may be twice its share of the budget. Pebble never shrinks one: the
+// first engines of a node leave room for later ones.
+func (s *Shared) MemTableBytes(engines int) uint64 {
+	const fewestEngines, largest = 16, 64 << 20
+	share := 2 * s.opts.MemTableBudgetBytes / int64(max(engines, fewestEngines))
+	size := min(max(share, DefaultMemTableBytes), largest)
+	return 1 << bits.Len64(uint64(size)-1) // Pebble doubles them; only what is written occupies memory
 }
 
 // Close releases the caches. Engines that still use them keep them until they are closed.

@@ -219,12 +219,14 @@ func (h *Host) placed(id keys.ReplicaID, d *dataDir) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.where[id] = d
+	h.replicas.Store(int32(len(h.where)))
 }
 
 func (h *Host) forgetPlace(id keys.ReplicaID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.where, id)
+	h.replicas.Store(int32(len(h.where)))
 }
 
 // failedDir takes note of a directory in which no replica could be made: the next one is made elsewhere. What is there already goes on.

@@ -236,9 +236,12 @@ func (h *Host) openAll() error {
 	if err != nil {
 		return err
 	}
-	for _, id := range slices.SortedFunc(maps.Keys(found), compareIDs) { // in order, for simulations
+	ids := slices.SortedFunc(maps.Keys(found), compareIDs) // in order, for simulations
+	for _, id := range ids {
 		known[id] = true
 		h.placed(id, h.oneOf(id, h.withoutMoved(id, found[id])))
+	}
+	for _, id := range ids { // memtable sizes depend on how many were placed
 		opening.Go(func() error { return h.openExisting(id, h.replicaDir(id)) })
 	}
 	if err := opening.Wait(); err != nil {
@@ -413,7 +416,8 @@ func (h *Host) open(id keys.ReplicaID, dir string) (_ *Group, err error) {
 
 func (h *Host) engineOptions(onFatal func(error)) engine.Options {
 	return engine.Options{
-		FS: h.fs, Shared: h.opts.Shared, Logger: h.opts.Logger, MemTableBytes: h.opts.MemTableBytes,
+		FS: h.fs, Shared: h.opts.Shared, Logger: h.opts.Logger,
+		MemTableBytes:               cmp.Or(h.opts.MemTableBytes, h.opts.Shared.MemTableBytes(int(h.replicas.Load()))),
 		DisableAutomaticCompactions: h.opts.DisableAutomaticCompaction, OnFatal: onFatal,
 	}
 }

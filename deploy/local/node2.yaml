@@ -21,3 +21,5 @@ meta:
   repair_delay: 30s
 limits:
   connections: 4000 # three nodes share the limits of one machine
+storage:
+  memory_bytes: 2GiB # and its memory

@@ -126,6 +126,13 @@ func allowed(tag reflect.StructTag) string {
 	if set := tag.Get("oneof"); set != "" {
 		return strings.ReplaceAll(set, " ", ", ")
 	}
+	if tag.Get("auto") != "" {
+		return "0, or " + bounds(tag)
+	}
+	return bounds(tag)
+}
+
+func bounds(tag reflect.StructTag) string {
 	low, high := tag.Get("min"), tag.Get("max")
 	switch {
 	case low != "" && high != "":

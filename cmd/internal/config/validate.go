@@ -60,6 +60,9 @@ func (c *complaints) checkOneOf(f Field) {
 
 func (c *complaints) checkRange(f Field) {
 	value := number(f.value)
+	if value == 0 && f.tag.Get("auto") != "" {
+		return
+	}
 	if low := f.tag.Get("min"); low != "" && value < parseBound(f, low) {
 		c.add(f.Key, "%s is below %s", f.Value(), low)
 	}

@@ -70,27 +70,6 @@ func TestMemory(t *testing.T) {
 	}
 }
 
-// In a container the limit counts, not the machine.
-func TestMemoryOfContainer(t *testing.T) {
-	dir := t.TempDir()
-	write := func(name, text string) string {
-		path := filepath.Join(dir, name)
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return path
-	}
-	info := write("meminfo", "MemTotal:       1024 kB\nMemFree:  1 kB\n")
-	for limit, want := range map[string]uint64{write("none", "max\n"): 1 << 20, write("half", "524288\n"): 1 << 19, "/no/file": 1 << 20} {
-		if got, err := memoryBytes(info, limit); err != nil || got != want {
-			t.Errorf("%s: %d, %v, want %d", limit, got, err, want)
-		}
-	}
-	if _, err := memoryBytes(write("odd", "MemFree: 1 kB\n"), ""); err == nil {
-		t.Error("memory was made up")
-	}
-}
-
 func TestOpenFiles(t *testing.T) {
 	expect(t, OpenFiles(1)(context.Background()), OK, "limit")
 	expect(t, OpenFiles(1<<62)(context.Background()), Fail, "limit")

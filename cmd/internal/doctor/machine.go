@@ -1,18 +1,17 @@
 package doctor
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"strconv"
 	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/ports"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 )
@@ -44,7 +43,7 @@ func OpenFiles(needed uint64) Check {
 func Memory(budgetBytes uint64) Check {
 	return func(context.Context) Finding {
 		const check = "memory"
-		total, err := memoryBytes("/proc/meminfo", "/sys/fs/cgroup/memory.max")
+		total, err := config.MachineMemory()
 		if err != nil {
 			return finding(check, Unknown, err.Error())
 		}
@@ -57,43 +56,11 @@ func memoryFinding(check string, budget, total uint64) Finding {
 	found := fmt.Sprintf("%s, the node's caches and memtables take %s (%d %%)", render.Bytes(total), render.Bytes(budget), percent)
 	switch {
 	case percent >= memoryFailPercent:
-		return finding(check, Fail, found).advise("lower storage.cache_bytes and storage.memtable_bytes, or the node will run out of memory")
+		return finding(check, Fail, found).advise("lower storage.memory_bytes, storage.cache_bytes and storage.memtable_bytes, or the node will run out of memory")
 	case percent >= memoryWarnPercent:
-		return finding(check, Warn, found).advise("leave half of the memory for requests in flight and the page cache: lower storage.cache_bytes")
+		return finding(check, Warn, found).advise("leave half of the memory for requests in flight and the page cache: lower storage.memory_bytes or storage.cache_bytes")
 	}
 	return finding(check, OK, found)
-}
-
-// memoryBytes is the smaller of the machine's memory and the container's limit.
-func memoryBytes(meminfo, limit string) (uint64, error) {
-	total, err := totalBytes(meminfo)
-	if err != nil {
-		return 0, err
-	}
-	text, err := os.ReadFile(limit)
-	if err != nil {
-		return total, nil // no container, or none with a limit
-	}
-	if n, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64); err == nil && n > 0 {
-		return min(total, n), nil
-	}
-	return total, nil // "max"
-}
-
-func totalBytes(meminfo string) (uint64, error) {
-	file, err := os.Open(meminfo)
-	if err != nil {
-		return 0, err
-	}
-	defer file.Close()
-	lines := bufio.NewScanner(file)
-	for lines.Scan() {
-		if fields := strings.Fields(lines.Text()); len(fields) >= 2 && fields[0] == "MemTotal:" {
-			kib, err := strconv.ParseUint(fields[1], 10, 64)
-			return kib << 10, err
-		}
-	}
-	return 0, fmt.Errorf("no MemTotal in %s", meminfo)
 }
 
 // Port looks whether a listener of the node could be opened. key is the configuration key of the address.

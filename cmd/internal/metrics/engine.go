@@ -16,7 +16,8 @@ var (
 	l0Files      = gauge("pegasus_engine_l0_files", "Flushed data files of all replicas that are not compacted yet.")
 	readAmp      = gauge("pegasus_engine_read_amplification_max", "Read amplification of the worst replica: files that a point read checks.")
 	debtBytes    = gauge("pegasus_engine_compaction_debt_bytes", "Estimated bytes that compactions of all replicas still have to write.")
-	running      = gauge("pegasus_engine_compactions_running", "Running compactions.")
+	running      = gauge("pegasus_engine_compactions_running", "Running compactions, including queued ones.")
+	queued       = gauge("pegasus_engine_compactions_queued", "Compactions that wait for one of the slots of storage.compactions.")
 	flushedBytes = gauge("pegasus_engine_flushed_bytes", "Bytes flushed by this node's replicas since they were opened.")
 	rested       = counter("pegasus_engine_merge_rest_seconds_total", "Time that compactions of bulk loads and deleted rows, and manual ones, were throttled in favour of client requests.")
 	reclaimed    = counter("pegasus_engine_reclaimed_bytes_total", "Bytes by which automatic compactions of deleted and expired rows have shrunk this node's replicas.")
@@ -26,7 +27,7 @@ var (
 // Engines shows the storage engines of a node: shared is what they have in common, each calls its argument with every single one.
 func Engines(shared func() engine.SharedMetrics, each func(func(engine.Metrics))) prometheus.Collector {
 	return collector{
-		metrics: []metric{cacheBytes, cacheHits, cacheMisses, unflushed, arenaBytes, tableFiles, l0Files, readAmp, debtBytes, running, flushedBytes, compacted, rested, reclaimed},
+		metrics: []metric{cacheBytes, cacheHits, cacheMisses, unflushed, arenaBytes, tableFiles, l0Files, readAmp, debtBytes, running, queued, flushedBytes, compacted, rested, reclaimed},
 		collect: func(ch chan<- prometheus.Metric) {
 			collectShared(ch, shared())
 			collectSum(ch, each)
@@ -40,6 +41,7 @@ func collectShared(ch chan<- prometheus.Metric, s engine.SharedMetrics) {
 	send(ch, cacheMisses, s.BlockCacheMisses)
 	send(ch, unflushed, s.UnflushedBytes)
 	send(ch, arenaBytes, s.MemTableArenaBytes)
+	send(ch, queued, s.QueuedCompactions)
 	send(ch, rested, s.Rested.Seconds())
 	send(ch, reclaimed, s.ReclaimedBytes)
 }

@@ -176,9 +176,13 @@ func (s *Server) openStores() (err error) {
 	} else if err != nil {
 		return fmt.Errorf("node.data_dir: lock %s: %w", s.cfg.Node.DataDir, err)
 	}
+	sizes := s.cfg.Storage.Sized()
+	s.log.Info("memory budget", "total", sizes.MemoryBytes, "cache", sizes.CacheBytes, "memtables", sizes.MemtableBytes,
+		"log_memtable", sizes.LogMemtableBytes, "log_cache", sizes.LogCacheBytes)
 	shared := engine.SharedOptions{
-		CacheBytes:          int64(s.cfg.Storage.CacheBytes),
-		MemTableBudgetBytes: int64(s.cfg.Storage.MemtableBytes),
+		CompactionsAtOnce:   sizes.Compactions,
+		CacheBytes:          int64(sizes.CacheBytes),
+		MemTableBudgetBytes: int64(sizes.MemtableBytes),
 		TableCacheFiles:     s.cfg.Storage.TableCacheFiles,
 		MergesAtOnce:        s.cfg.Limits.BackgroundPercent * runtime.NumCPU() / 100,
 	}
@@ -189,8 +193,8 @@ func (s *Server) openStores() (err error) {
 	counted := metrics.NewLog(s.registry)
 	s.logs, err = logstore.Open(s.path("log"), logstore.Options{
 		Logger:          s.log,
-		MemTableBytes:   uint64(s.cfg.Storage.LogMemtableBytes),
-		EntryCacheBytes: int64(s.cfg.Storage.LogCacheBytes),
+		MemTableBytes:   uint64(sizes.LogMemtableBytes),
+		EntryCacheBytes: int64(sizes.LogCacheBytes),
 		SmoothFlushes:   true,
 		OnFatal:         s.stopOn,
 		OnBatch:         func(b logstore.BatchInfo) { counted.Batch(b); s.syncs.note(b) },

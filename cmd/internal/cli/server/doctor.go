@@ -100,8 +100,7 @@ func filesNeeded(cfg config.Server) uint64 {
 
 // memoryNeeded is what a node's bounded memories take when they are full.
 func memoryNeeded(cfg config.Server) uint64 {
-	s := cfg.Storage
-	return uint64(s.CacheBytes + s.MemtableBytes + s.LogMemtableBytes + s.LogCacheBytes)
+	return uint64(cfg.Storage.Sized().ResidentBytes())
 }
 
 func portChecks(cfg config.Server) []doctor.Check {

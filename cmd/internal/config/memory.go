@@ -1,0 +1,54 @@
+package config
+
+import (
+	"cmp"
+	"runtime"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
+)
+
+// MachineMemory returns the memory of this machine in bytes, or the limit of the process's cgroup if
+// that is lower.
+func MachineMemory() (uint64, error) {
+	total, err := memlimit.FromSystem()
+	if limit, limitErr := memlimit.FromCgroup(); limitErr == nil && limit > 0 && (err != nil || limit < total) {
+		return limit, nil
+	}
+	return total, err
+}
+
+// Sized returns s with the settings that were left at 0 derived for this machine.
+func (s Storage) Sized() Storage {
+	machine, err := MachineMemory()
+	if err != nil {
+		machine = unknownMachineBytes
+	}
+	return s.sized(Size(machine), runtime.GOMAXPROCS(0))
+}
+
+const (
+	unknownMachineBytes = 2 << 30
+	minMemoryBytes      = 256 << 20
+	// replayBytesPerCore bounds the memtables, because a restart replays them from the raft log.
+	replayBytesPerCore = 256 << 20
+)
+
+// sized leaves about a quarter of the budget to requests, raft and the garbage collector.
+func (s Storage) sized(machine Size, cores int) Storage {
+	s.MemoryBytes = cmp.Or(s.MemoryBytes, max(machine/2, minMemoryBytes))
+	budget := s.MemoryBytes
+	s.CacheBytes = cmp.Or(s.CacheBytes, budget/8*3)
+	s.MemtableBytes = cmp.Or(s.MemtableBytes, min(budget/16, Size(cores)*replayBytesPerCore))
+	// The raft log holds what is in memtables. Its store compacts at 16 of its own, and then finds
+	// most entries truncated.
+	s.LogMemtableBytes = cmp.Or(s.LogMemtableBytes, min(budget/32, max(s.MemtableBytes/8, 64<<20), 256<<20))
+	s.LogCacheBytes = cmp.Or(s.LogCacheBytes, min(budget/32, 64<<20))
+	s.Compactions = cmp.Or(s.Compactions, max(cores/2, 1))
+	return s
+}
+
+// ResidentBytes estimates the memory that the caches and memtables of a sized s occupy when full. An
+// engine keeps a spare memtable, and flushes at twice the average fill; so does the raft log store.
+func (s Storage) ResidentBytes() Size {
+	return s.CacheBytes + 4*s.MemtableBytes + 3*s.LogMemtableBytes + s.LogCacheBytes
+}

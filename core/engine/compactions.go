@@ -1,0 +1,183 @@
+package engine
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble"
+)
+
+// compactions limits the automatic compactions of a node. It is safe for concurrent use.
+//
+// Evenly loaded partitions fill level 0 together, and would all compact at once while clients
+// starve. Instead, few run at a time, at a part of their speed. Both limits relax as level 0 deepens,
+// so compaction settles at the rate that the writes need.
+type compactions struct {
+	slots int // see SharedOptions.CompactionsAtOnce
+
+	mu      sync.Mutex // guards running and waiting
+	running []*compaction
+	waiting []*compaction // in order of arrival
+}
+
+// Depths of level 0, in the deepest engine that compacts or waits to.
+const (
+	// relaxedDepth is where a compaction starts. Up to here it rests for as long as it works.
+	relaxedDepth = flushesPerMerge
+	// busyDepth ends all rest.
+	busyDepth = 2 * flushesPerMerge
+	// behindDepth doubles the slots.
+	behindDepth = 3 * flushesPerMerge
+	// urgentDepth lets that engine compact without a slot: its commits would soon stall.
+	urgentDepth = maxL0Sublevels - flushesPerMerge
+)
+
+const (
+	// compactionPiece is the least work between two rests.
+	compactionPiece = 4 * time.Millisecond
+	// longestRest keeps a stalled disk or process from being counted as work.
+	longestRest = 50 * time.Millisecond
+	// recheckEvery is how often a waiting compaction looks at the depths again.
+	recheckEvery = 250 * time.Millisecond
+)
+
+// compaction is one engine's side. An engine runs one compaction at a time.
+type compaction struct {
+	node    *compactions
+	depth   *atomic.Int32 // sublevels of level 0
+	closing <-chan struct{}
+	failed  <-chan struct{}
+	turn    chan struct{} // holds one token when a slot was given to it
+
+	output atomic.Pointer[string] // path of the table being written
+	since  time.Time              // end of the last rest; zero without a slot
+}
+
+func (c *compaction) created(t *pebble.TableCreateInfo) {
+	if t.Reason == "compacting" && c.node.slots > 0 {
+		c.output.Store(&t.Path)
+	}
+}
+
+// pace is called before each write to a file, and waits until a compaction may write to it.
+func (c *compaction) pace(path string) error {
+	if output := c.output.Load(); output == nil || *output != path {
+		return nil
+	}
+	if c.since.IsZero() {
+		if err := c.acquire(); err != nil {
+			return err
+		}
+		c.since = time.Now()
+	}
+	worked := time.Since(c.since)
+	if worked < compactionPiece {
+		return nil
+	}
+	_, err := c.wait(restAfter(worked, c.node.deepest()))
+	c.since = time.Now()
+	return err
+}
+
+func (c *compaction) acquire() error {
+	c.node.join(c)
+	for {
+		if admitted, err := c.wait(recheckEvery); admitted || err != nil {
+			return err
+		}
+		c.node.admit()
+	}
+}
+
+// wait sleeps, unless the compaction is given a slot or must end. Pebble restarts a cancelled one.
+func (c *compaction) wait(d time.Duration) (admitted bool, err error) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return false, nil
+	case <-c.turn:
+		return true, nil
+	case <-c.closing:
+	case <-c.failed:
+	}
+	return false, pebble.ErrCancelledCompaction
+}
+
+// release frees the slot, if there is one. It does not block: Pebble's mutex may be held.
+func (c *compaction) release() {
+	if c.output.Swap(nil) == nil {
+		return
+	}
+	c.since = time.Time{}
+	c.node.leave(c)
+}
+
+// restAfter falls linearly from the time worked at relaxedDepth to nothing at busyDepth.
+func restAfter(worked time.Duration, depth int32) time.Duration {
+	left := min(max(busyDepth-depth, 0), busyDepth-relaxedDepth)
+	return min(worked, longestRest) * time.Duration(left) / (busyDepth - relaxedDepth)
+}
+
+func (n *compactions) join(c *compaction) {
+	n.mu.Lock()
+	n.waiting = append(n.waiting, c)
+	n.mu.Unlock()
+	n.admit()
+}
+
+func (n *compactions) leave(c *compaction) {
+	is := func(other *compaction) bool { return other == c }
+	n.mu.Lock()
+	n.running, n.waiting = slices.DeleteFunc(n.running, is), slices.DeleteFunc(n.waiting, is)
+	select {
+	case <-c.turn: // it was cancelled just as it got a slot
+	default:
+	}
+	n.mu.Unlock()
+	n.admit()
+}
+
+// admit gives free slots to the deepest engines, and among those to the one that came first.
+func (n *compactions) admit() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for len(n.waiting) > 0 {
+		i, depth := deepestOf(n.waiting)
+		slots := n.slots
+		if depth >= behindDepth {
+			slots *= 2
+		}
+		if len(n.running) >= slots && depth < urgentDepth {
+			return
+		}
+		next := n.waiting[i]
+		n.waiting, n.running = slices.Delete(n.waiting, i, i+1), append(n.running, next)
+		next.turn <- struct{}{}
+	}
+}
+
+func (n *compactions) deepest() int32 {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	_, running := deepestOf(n.running)
+	_, waiting := deepestOf(n.waiting)
+	return max(running, waiting)
+}
+
+func (n *compactions) queued() int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.waiting)
+}
+
+func deepestOf(list []*compaction) (index int, depth int32) {
+	for i, c := range list {
+		if d := c.depth.Load(); d > depth {
+			index, depth = i, d
+		}
+	}
+	return index, depth
+}

@@ -1,0 +1,80 @@
+package engine
+
+import (
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+func TestCompactionSlots(t *testing.T) {
+	node := &compactions{slots: 1}
+	join := func(depth int32) *compaction {
+		c := &compaction{node: node, depth: new(atomic.Int32), turn: make(chan struct{}, 1)}
+		c.depth.Store(depth)
+		node.join(c)
+		return c
+	}
+	expect := func(what string, running ...*compaction) {
+		t.Helper()
+		if !slices.Equal(node.running, running) {
+			t.Fatalf("%s: %d run and %d wait", what, len(node.running), len(node.waiting))
+		}
+	}
+	first, second, third, deeper := join(4), join(4), join(4), join(6)
+	expect("one slot", first)
+	node.leave(first)
+	expect("the deepest is next", deeper)
+	node.leave(deeper)
+	expect("then the oldest", second)
+	third.depth.Store(behindDepth)
+	node.admit()
+	expect("one that falls behind gets a second slot", second, third)
+	join(behindDepth)
+	urgent := join(urgentDepth)
+	expect("only an urgent one needs none", second, third, urgent)
+}
+
+func TestCompactionRest(t *testing.T) {
+	const ms = time.Millisecond
+	for depth, want := range map[int32]time.Duration{0: 8 * ms, relaxedDepth: 8 * ms, 6: 4 * ms, busyDepth: 0, urgentDepth: 0} {
+		if got := restAfter(8*ms, depth); got != want {
+			t.Errorf("depth %d: rests %s, want %s", depth, got, want)
+		}
+	}
+	if got := restAfter(time.Minute, 0); got != longestRest {
+		t.Errorf("rests %s after a stall", got)
+	}
+}
+
+func TestCompactionsQueueForASlot(t *testing.T) {
+	shared := sharedWith(t, SharedOptions{CompactionsAtOnce: 1})
+	holder := &compaction{node: &shared.compactions, depth: new(atomic.Int32), turn: make(chan struct{}, 1)}
+	shared.compactions.join(holder)
+	var engines []*Engine
+	for i := range 3 {
+		e := mustOpen(t, fmt.Sprint("engine", i), Options{Shared: shared})
+		for range flushesPerMerge {
+			change(t, e, 0, 100, putKiB)
+			must(t, e.Flush())
+		}
+		engines = append(engines, e)
+	}
+	until(t, "three compactions to queue", func() bool { return shared.Metrics().QueuedCompactions == 3 })
+	must(t, engines[0].Close())
+	if got := shared.Metrics().QueuedCompactions; got != 2 {
+		t.Errorf("%d compactions are queued after one of three engines was closed", got)
+	}
+	shared.compactions.leave(holder)
+	until(t, "level 0 to be compacted", func() bool { return engines[1].Metrics().L0Files+engines[2].Metrics().L0Files == 0 })
+}
+
+func TestMemTablesShareTheBudget(t *testing.T) {
+	shared := sharedWith(t, SharedOptions{MemTableBudgetBytes: 256 << 20})
+	for engines, want := range map[int]uint64{0: 32 << 20, 17: 32 << 20, 33: 16 << 20, 1000: DefaultMemTableBytes} {
+		if got := shared.MemTableBytes(engines); got != want {
+			t.Errorf("%d engines: %d MiB each, want %d", engines, got>>20, want>>20)
+		}
+	}
+}
