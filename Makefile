@@ -30,6 +30,9 @@ ROWS      ?=
 PAIRS     ?= 3
 SECONDS   ?= 5s
 FAILOVERS ?= 25
+# A commit or a binary to alternate with, in place of each row's other system. That, or RECORD=false, leaves the docs unchanged.
+AGAINST   ?=
+RECORD    ?= true
 # More flags of `compare run` for it, such as COMPARE="--port 22000", or COMPARE="--data 1GiB" for smaller backups, restores and bulk loads.
 COMPARE   ?=
 # How much data `make drill` loads, and more flags for it, such as DRILL="-dir /mnt/big".
@@ -133,8 +136,8 @@ tools: ## install what the tests need beside Go: ldb (package rocksdb-tools), a 
 	@command -v cc >/dev/null || { echo "a C compiler is missing, and the race detector needs it: sudo apt-get install gcc libc6-dev"; exit 1; }
 
 .PHONY: bench
-bench: build compare ## measure beside etcd and Redis, and write docs/benchmarks.md (ROWS=write64,read256 PAIRS=3 SECONDS=5s)
-	bin/compare run --rows '$(ROWS)' --pairs $(PAIRS) --seconds $(SECONDS) --failovers $(FAILOVERS) $(COMPARE)
+bench: build compare ## measure beside etcd and Redis, and write docs/benchmarks.md (ROWS=write64,read256 PAIRS=3 SECONDS=5s AGAINST=4b8daba RECORD=false)
+	bin/compare run --rows '$(ROWS)' --pairs $(PAIRS) --seconds $(SECONDS) --failovers $(FAILOVERS) --against '$(AGAINST)' --record=$(RECORD) $(COMPARE)
 
 # A module of its own: only who measures fetches etcd.
 .PHONY: compare

@@ -95,7 +95,7 @@ internal/timetext imports only nothing
 internal/yamltext imports only internal/timetext
 internal/changefeed is imported only by cmd/internal/server
 internal/retry imports only nothing
-internal/harness is imported only by test/...
+internal/harness is imported only by test/..., deploy/compare
 github.com/cenkalti/backoff/... is imported only by internal/retry
 
 cmd/internal/cli/app itself never imports cmd/internal/cli/...

@@ -5,6 +5,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -124,7 +125,7 @@ func TestPage(t *testing.T) {
 	}
 	for _, want := range []string{
 		"| writes, 64 clients | etcd | 500 | 400 to 600 | 1.00 | 20.00 | 4.00x | 0 |", "1,000 to 3,000", "1. 0 x A CPU",
-		"| writes, 64 clients | 1 |", "| CPU | 50.0 % |", "| refused | 0.00 writes |", "| speed | 0.50 x |",
+		"| writes, 64 clients | 1 |", "| CPU | 50 % |", "| refused | 0 writes |", "| speed | 0.50x |",
 		"## Idle cost and recovery\n\n| Scenario",
 		"Not measured yet:",
 	} {
@@ -167,5 +168,51 @@ func TestSparkFigures(t *testing.T) {
 	got, err := sparkFigures(read + "report: the exporter: 1000000 rows per second and core\n")
 	if err != nil || len(got) != 3 || got[0].Value != 400_000 || got[2].Value != 0.4 {
 		t.Errorf("got %+v, %v; want a rate of 400,000 and a ratio of 0.4", got, err)
+	}
+}
+
+func TestSteadiness(t *testing.T) {
+	var marks []mark
+	rows := 0.0
+	for second := 1; second <= 100; second++ {
+		if second <= 45 || second > 50 { // a stall of five seconds
+			rows += 100
+		}
+		marks = append(marks, mark{float64(second), rows})
+	}
+	if got := steadiness(marks, 10); got != 0.5 {
+		t.Errorf("got %v, want 0.5", got)
+	}
+}
+
+func TestAbsentKeysLieBetweenPresentOnes(t *testing.T) {
+	const rows = 1000
+	var present []string
+	for n := range uint64(rows) {
+		present = append(present, string(datasetKey(n)))
+	}
+	if slices.IsSorted(present) || len(present[0])+len("s000000")+datasetValueBytes != datasetRowBytes {
+		t.Fatalf("keys are in order, or have the wrong size: %q", present[:3])
+	}
+	slices.Sort(present)
+	gaps := map[int]bool{}
+	for n := uint64(rows); n < 10*rows; n++ {
+		gap, found := slices.BinarySearch(present, string(datasetKey(n)))
+		if found {
+			t.Fatalf("row %d has the key of a present row", n)
+		}
+		gaps[gap] = true
+	}
+	if len(gaps) < rows*8/10 {
+		t.Errorf("absent keys fall into only %d of %d gaps", len(gaps), rows)
+	}
+}
+
+func TestEarlierProgram(t *testing.T) {
+	if got, err := earlierProgram(t.Context(), os.Args[0]); err != nil || !filepath.IsAbs(got) {
+		t.Errorf("a file: %q, %v", got, err)
+	}
+	if _, err := earlierProgram(t.Context(), "no-such-commit"); err == nil || !strings.Contains(err.Error(), "neither a file nor a commit") {
+		t.Errorf("an unknown name: %v", err)
 	}
 }

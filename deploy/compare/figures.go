@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"slices"
 )
@@ -39,13 +40,36 @@ type Special struct {
 	Load1         float64  `json:"load1"`
 	OthersPercent float64  `json:"others_percent"`
 	Figures       []Figure `json:"figures"`
+	Growth        *Growth  `json:"growth,omitempty"`
 }
 
 // Figure is one line of a Special.
 type Figure struct {
+	// Key names a figure that the summary, a plot or another row uses.
+	Key   string  `json:"key,omitempty"`
 	What  string  `json:"what"`
 	Value float64 `json:"value"`
 	Unit  string  `json:"unit"`
+}
+
+// result is the value with its unit.
+func (f Figure) result() string {
+	value := number(f.Value)
+	if f.Value == math.Trunc(f.Value) && f.Value < 100 {
+		value = fmt.Sprint(f.Value)
+	}
+	if f.Unit == "x" || f.Unit == "/s" || f.Unit == "" {
+		return value + f.Unit
+	}
+	return value + " " + f.Unit
+}
+
+// byKey returns the figure with a key, or the zero Figure.
+func byKey(figures []Figure, key string) Figure {
+	if i := slices.IndexFunc(figures, func(f Figure) bool { return f.Key == key }); i >= 0 {
+		return figures[i]
+	}
+	return Figure{}
 }
 
 func readFigures(path string) (*Figures, error) {
@@ -147,7 +171,12 @@ func syncsPerOp(m *Measure) float64 {
 }
 
 func median(all []*Measure, of func(*Measure) float64) float64 {
-	v := values(all, of)
+	return middle(values(all, of))
+}
+
+// middle is the median, or 0 without values.
+func middle(all []float64) float64 {
+	v := slices.Sorted(slices.Values(all))
 	switch n := len(v); {
 	case n == 0:
 		return 0

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io/fs"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -14,6 +16,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/bytesize"
@@ -24,21 +27,23 @@ import (
 // lakeOptions are those of the rows about backups, restores and bulk loads.
 type lakeOptions struct {
 	data bytesize.Size
+	fill bytesize.Size
 }
 
 func (o *lakeOptions) register(flags *flag.FlagSet) {
-	o.data = 5 << 30
+	o.data, o.fill = 5<<30, 11<<30
+	flags.TextVar(&o.fill, "fill", o.fill, "`SIZE` of the table of the rows fill, fill-reads and fill-backup")
 	flags.TextVar(&o.data, "data", o.data, "`SIZE` of the table of the rows about backups, restores and bulk loads")
 }
 
 func (o *lakeOptions) validate() error {
-	if o.data < 64<<20 {
-		return fmt.Errorf("%w: --data %s: want 64MiB or more", errUsage, o.data)
+	if min(o.data, o.fill) < 64<<20 {
+		return fmt.Errorf("%w: --data %s, --fill %s: want 64MiB or more", errUsage, o.data, o.fill)
 	}
 	return nil
 }
 
-// lake is a cluster of three nodes beside an HDFS with one DataNode.
+// lake is a cluster beside an HDFS with one DataNode.
 type lake struct {
 	*runner
 	dir     string
@@ -62,8 +67,24 @@ load: {bytes_per_second: 10GiB, parallel: 2}
 limits: {background_percent: 100}
 `
 
-// openLake starts HDFS and a cluster whose nodes have these settings beside the usual ones. The caller closes it.
-func (r *runner) openLake(settings string) (_ *lake, err error) {
+// openLake starts HDFS and three nodes that have these settings beside the usual ones. The caller closes it.
+func (r *runner) openLake(settings string) (*lake, error) {
+	l, err := r.openCluster(3, settings)
+	if err != nil {
+		return nil, err
+	}
+	var properties map[string]string
+	if settings == "" {
+		properties = map[string]string{"dfs.blocksize": "8388608", "dfs.datanode.synconclose": "true"} // see lakeGroup
+	}
+	if err := l.startHDFS(properties); err != nil {
+		return nil, errors.Join(err, l.close())
+	}
+	return l, nil
+}
+
+// openCluster starts a lake that has no HDFS yet. The caller closes it.
+func (r *runner) openCluster(nodes int, settings string) (_ *lake, err error) {
 	l := &lake{runner: r, dir: filepath.Join(r.dir, "lake"), load1: load1()}
 	if err := os.RemoveAll(l.dir); err != nil {
 		return nil, err
@@ -73,30 +94,30 @@ func (r *runner) openLake(settings string) (_ *lake, err error) {
 			err = errors.Join(err, l.close())
 		}
 	}()
-	l.cluster = pegasusServers(r.options, systemPegasus, 1, filepath.Join(l.dir, systemPegasus), 3, r.port+portPegasus)
+	l.cluster = pegasusServers(r.options, systemPegasus, 1, filepath.Join(l.dir, systemPegasus), nodes, r.port+portPegasus)
 	for _, p := range l.cluster.procs {
 		if err := appendTo(filepath.Join(p.dir, "node.yaml"), settings); err != nil {
 			return nil, err
 		}
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, lakeTimeout)
-	defer cancel()
-	properties := map[string]string{"dfs.blocksize": "134217728", "dfs.datanode.handler.count": "10"}
-	if settings == "" {
-		properties["dfs.blocksize"], properties["dfs.datanode.synconclose"] = "8388608", "true" // see what lakeGroup says about it
-	}
-	l.hdfs, err = services.StartHDFS(ctx, services.HDFSOptions{Dir: filepath.Join(l.dir, "hdfs"), Measured: true, Properties: properties})
-	if err != nil {
+	if err := l.cluster.start(r.ctx); err != nil {
 		return nil, err
 	}
-	if err := l.cluster.start(ctx); err != nil {
-		return nil, err
-	}
-	if l.client, err = client.Open(ctx, client.Options{Metas: l.cluster.endpoints, RepeatUnknown: true}); err != nil {
+	if l.client, err = client.Open(r.ctx, client.Options{Metas: l.cluster.endpoints, RepeatUnknown: true}); err != nil {
 		return nil, err
 	}
 	l.began, err = usedWith(l.pids())
 	return l, err
+}
+
+// startHDFS starts an HDFS with Hadoop's default block size, and further properties.
+func (l *lake) startHDFS(more map[string]string) (err error) {
+	ctx, cancel := context.WithTimeout(l.ctx, lakeTimeout)
+	defer cancel()
+	properties := map[string]string{"dfs.blocksize": "134217728", "dfs.datanode.handler.count": "10"}
+	maps.Copy(properties, more)
+	l.hdfs, err = services.StartHDFS(ctx, services.HDFSOptions{Dir: filepath.Join(l.dir, "hdfs"), Measured: true, Properties: properties})
+	return err
 }
 
 func appendTo(file, text string) error {
@@ -115,11 +136,7 @@ func (l *lake) close() error {
 		errs = append(errs, l.client.Close())
 	}
 	if l.cluster != nil {
-		for _, p := range l.cluster.procs {
-			if p.stopped != nil {
-				p.kill() // its data goes with it
-			}
-		}
+		errs = append(errs, l.cluster.stop())
 	}
 	if l.hdfs != nil {
 		errs = append(errs, l.hdfs.Close())
@@ -166,37 +183,82 @@ func (l *lake) job(args ...string) (said string, took time.Duration, err error) 
 	return j.Why, took, nil
 }
 
-// hadoopThreads are what Hadoop's own copies are tried with.
-var hadoopThreads = []string{"1", "4", "8"}
+// plainCopy is a copy by Hadoop's own tool.
+type plainCopy struct {
+	verb           string // -get or -put
+	source, target string
+	atOnce         int      // concurrent copies, each to a place of its own
+	threads        []string // numbers of threads to try; 1 and 4 if empty
+	synced         bool     // a -get includes syncing its files
+}
 
-// copies runs Hadoop's own copy, so many of them at once, each to a place of its own. It returns the time that was best of all numbers of threads.
-func (l *lake) copies(verb, source, target string, atOnce int) (best time.Duration, err error) {
-	for _, threads := range hadoopThreads {
-		began := time.Now()
-		var all sync.WaitGroup
-		errs := make([]error, atOnce)
-		for n := range atOnce {
-			all.Go(func() { _, errs[n] = l.hadoop(verb, "-t", threads, source, fmt.Sprint(target, n)) })
-		}
-		all.Wait()
-		took := time.Since(began)
-		for n := range atOnce { // the next ones need the room
-			if verb == "-get" {
-				errs = append(errs, os.RemoveAll(fmt.Sprint(target, n)))
-			} else {
-				_, err := l.hadoop("-rm", "-r", "-skipTrash", fmt.Sprint(target, n))
-				errs = append(errs, err)
+// copies returns the duration of a plain copy with its best number of threads. It leaves out the
+// start of the JVMs, which would make a small copy look slow.
+func (l *lake) copies(c plainCopy) (best time.Duration, err error) {
+	if len(c.threads) == 0 {
+		c.threads = []string{"1", "4"}
+	}
+	syscall.Sync() // the writeback of earlier steps is not this one's cost
+	start, err := timeAll(c.atOnce, func(int) error {
+		_, err := l.hadoop("-test", "-d", "/")
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	for _, threads := range c.threads {
+		took, err := timeAll(c.atOnce, func(n int) error {
+			target := fmt.Sprint(c.target, n)
+			if _, err := l.hadoop(c.verb, "-t", threads, c.source, target); err != nil || !c.synced {
+				return err
 			}
-		}
-		if err := errors.Join(errs...); err != nil {
+			return eachFile(target, syncFile)
+		})
+		if err := errors.Join(err, l.removeCopies(c)); err != nil {
 			return 0, err
 		}
-		fmt.Fprintf(l.stderr, "  %5.1f s  hdfs dfs %s -t %s, %d at once\n", took.Seconds(), verb, threads, atOnce)
+		syscall.Sync()
+		fmt.Fprintf(l.stderr, "  %5.1f s  hdfs dfs %s -t %s, %d at once, synced: %v; %.1f s of it to start\n",
+			took.Seconds(), c.verb, threads, c.atOnce, c.synced, start.Seconds())
+		took = max(took-start, took/10) // the start of a tiny copy can take longer than all of it
 		if best == 0 || took < best {
 			best = took
 		}
 	}
 	return best, nil
+}
+
+// timeAll runs n pieces of work concurrently, and returns the time until all have ended.
+func timeAll(n int, work func(n int) error) (time.Duration, error) {
+	began := time.Now()
+	var all sync.WaitGroup
+	errs := make([]error, n)
+	for i := range n {
+		all.Go(func() { errs[i] = work(i) })
+	}
+	all.Wait()
+	return time.Since(began), errors.Join(errs...)
+}
+
+func (l *lake) removeCopies(c plainCopy) error {
+	var errs []error
+	for n := range c.atOnce {
+		if c.verb == "-get" {
+			errs = append(errs, os.RemoveAll(fmt.Sprint(c.target, n)))
+		} else {
+			_, err := l.hadoop("-rm", "-r", "-skipTrash", fmt.Sprint(c.target, n))
+			errs = append(errs, err)
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func syncFile(path string, _ fs.FileInfo) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
 }
 
 func (l *lake) hadoop(args ...string) (string, error) {
@@ -272,16 +334,21 @@ func (l *lake) logged(what *regexp.Regexp) (found [][]string, err error) {
 }
 
 func (l *lake) pids() []int {
+	if l.hdfs == nil {
+		return l.cluster.pids()
+	}
 	return append(l.cluster.pids(), l.hdfs.NameNode.Pid(), l.hdfs.DataNodes[0].Pid())
 }
 
 // special is the result of a row.
 func (l *lake) special(w *row, figures []Figure) (*Special, error) {
+	s := &Special{Command: fmt.Sprintf("make bench ROWS=%s COMPARE='--data %s'", w.name, l.lake.data), Figures: figures}
+	return s, l.disturbance(s)
+}
+
+// disturbance records in s how much other work the machine had since the lake was opened.
+func (l *lake) disturbance(s *Special) error {
 	now, err := usedWith(l.pids())
-	if err != nil {
-		return nil, err
-	}
-	return &Special{
-		Command: fmt.Sprintf("make bench ROWS=%s COMPARE='--data %s'", w.name, l.lake.data), Load1: l.load1, OthersPercent: now.othersPercent(l.began), Figures: figures,
-	}, nil
+	s.Load1, s.OthersPercent = l.load1, now.othersPercent(l.began)
+	return err
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"syscall"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/bench"
@@ -17,6 +18,7 @@ const (
 	liveRate    = 2000
 	liveSeconds = 10 * time.Second
 	cuts        = 20
+	replayBytes = 256 << 20
 )
 
 // writes to rows of the table, at a rate; 0 = as fast as it goes.
@@ -52,8 +54,46 @@ func (l *lake) beside(o bench.Options, table string, work func() error) (*Measur
 	return m, l.ctx.Err()
 }
 
-// background is what clients feel of backups and loads with the default pacing. The load is of rows that the table has already, which is the harder case: they
-// have to be merged afterwards.
+// phases writes to the table at liveRate during each piece of work in turn, after a warm-up.
+func (l *lake) phases(all ...func() error) (seen []*Measure, err error) {
+	for _, work := range append([]func() error{l.quiet(liveSeconds / 2)}, all...) {
+		m, err := l.beside(l.writes(liveRate), lakeTable, work)
+		if err != nil {
+			return nil, err
+		}
+		seen = append(seen, m)
+	}
+	return seen[1:], nil
+}
+
+func (l *lake) quiet(d time.Duration) func() error {
+	return func() error { return wait(l.ctx, d) }
+}
+
+// backupLive is the effect on writes of a backup with default settings.
+func (l *lake) backupLive() ([]Figure, error) {
+	if err := l.fill(); err != nil {
+		return nil, err
+	}
+	syscall.Sync()
+	seen, err := l.phases(l.quiet(2*liveSeconds), func() error {
+		_, err := l.backUp(lakeTable, false)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	before, during := seen[0], seen[1]
+	return []Figure{
+		{What: fmt.Sprintf("p99 of %s writes/s before the backup", number(liveRate)), Value: before.P99, Unit: "ms"},
+		{Key: "p99", What: "p99 during the backup, relative to before", Value: quotient(during.P99, before.P99), Unit: "x"},
+		{What: "failed writes", Value: float64(during.Errors), Unit: "writes"},
+		{Key: "speed", What: "speed of the backup meanwhile", Value: float64(l.lake.data) / mebibyte / during.Seconds, Unit: "MiB/s"},
+	}, nil
+}
+
+// background is the effect on writes of a bulk load with default settings. The table already has
+// the loaded rows, which is the harder case: they must be merged afterwards.
 func (l *lake) background() ([]Figure, error) {
 	if err := l.fill(); err != nil {
 		return nil, err
@@ -62,30 +102,17 @@ func (l *lake) background() ([]Figure, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := l.writes(liveRate)
-	backUp := func() error {
-		_, err := l.backUp(lakeTable, false)
-		return err
-	}
 	load := func() error {
 		_, _, err := l.job("bulkload", "start", set, "--table", lakeTable)
 		return err
 	}
-	quiet := func() error { return wait(l.ctx, 3*liveSeconds) }
-	// The load comes last: merging its rows with the older ones goes on for longer than is measured.
-	var seen []*Measure
-	for _, work := range []func() error{quiet, quiet, backUp, quiet, load, quiet} { // the first one warms up
-		m, err := l.beside(o, lakeTable, work)
-		if err != nil {
-			return nil, err
-		}
-		seen = append(seen, m)
+	quiet := l.quiet(3 * liveSeconds)
+	seen, err := l.phases(quiet, load, quiet)
+	if err != nil {
+		return nil, err
 	}
-	before, backup, between, loading, after := seen[1], seen[2], seen[3], seen[4], seen[5]
+	between, loading, after := seen[0], seen[1], seen[2]
 	figures := []Figure{
-		{What: fmt.Sprintf("p99 of %d writes/s before a backup", liveRate), Value: before.P99, Unit: "ms"},
-		{What: "p99 during the backup, relative to before", Value: quotient(backup.P99, before.P99), Unit: "x"},
-		{What: "speed of the backup meanwhile", Value: float64(l.lake.data) / mebibyte / backup.Seconds, Unit: "MiB/s"},
 		{What: fmt.Sprintf("p99 of %d writes/s before a bulk load", liveRate), Value: between.P99, Unit: "ms"},
 		{What: "p99 during the load, relative to before", Value: quotient(loading.P99, between.P99), Unit: "x"},
 		{What: "p99 in the 30 s after it, relative to before", Value: quotient(after.P99, between.P99), Unit: "x"},
@@ -191,14 +218,20 @@ func (l *lake) restoreAt() ([]Figure, error) {
 	if _, err := l.backUp(lakeTable, true); err != nil {
 		return nil, err
 	}
-	if _, err := l.beside(l.writes(0), lakeTable, func() error { return wait(l.ctx, 2*liveSeconds) }); err != nil {
+	// A fixed amount of log, so that a program that writes faster does not get more to replay.
+	table, err := openDataset(l.ctx, l.cluster, lakeTable, int64(min(l.lake.data, replayBytes))/int64(datasetRowBytes))
+	if err != nil {
+		return nil, err
+	}
+	if err := errors.Join(table.fillAll(l.ctx), table.close()); err != nil {
 		return nil, err
 	}
 	moment := time.Now().UTC()
 	if err := l.awaitArchived(moment); err != nil {
 		return nil, err
 	}
-	if _, _, err := l.job("restore", "start", "--table", "again", "--source", lakeTable, "--from", l.url(backups), "--exact", moment.Format(time.RFC3339Nano)); err != nil {
+	_, whole, err := l.job("restore", "start", "--table", "again", "--source", lakeTable, "--from", l.url(backups), "--exact", moment.Format(time.RFC3339Nano))
+	if err != nil {
 		return nil, err
 	}
 	found, err := l.logged(replayed)
@@ -224,8 +257,9 @@ func (l *lake) restoreAt() ([]Figure, error) {
 		bytes, alone = bytes+n, alone+took.Seconds()
 	}
 	return []Figure{
-		{What: fmt.Sprintf("replay of %.0f MiB of log, all partitions", bytes/mebibyte), Value: bytes / mebibyte / covered(replays).Seconds(), Unit: "MiB/s"},
+		{Key: "replay", What: fmt.Sprintf("replay of %.0f MiB of log, all partitions", bytes/mebibyte), Value: bytes / mebibyte / covered(replays).Seconds(), Unit: "MiB/s"},
 		{What: "the same for one partition, while others are replayed beside it", Value: bytes / mebibyte / alone, Unit: "MiB/s"},
+		{Key: "job", What: "the whole restore job", Value: whole.Seconds(), Unit: "s"},
 	}, nil
 }
 

@@ -13,7 +13,7 @@ import (
 
 var lakeGroup = &group{Title: "Backups, restores, bulk loads", About: `Three nodes and an HDFS with one NameNode and one DataNode share one machine's cores and disk. Rows
 have 1,000 incompressible bytes, and the command gives the table's size. Speeds are unthrottled. Plain
-copies are the best of Hadoop's own put or get with 1, 4 and 8 threads.
+copies are the best of Hadoop's own put or get with 1 and 4 threads.
 
 The effect on writes is measured with default throttling at a fixed write rate, and latency counts from
 when a write was due. The DataNode then syncs every 8 MiB; otherwise the kernel buffers 2 GB, and the
@@ -30,6 +30,7 @@ var lakeRows = []row{
 	{name: "backup", what: "backup", special: measureBackup, group: lakeGroup},
 	{name: "restore", what: "restore", special: measureRestore, group: lakeGroup},
 	{name: "restore-at", what: "point-in-time recovery", special: measureRestoreAt, group: lakeGroup},
+	{name: "backup-live", what: "backup under load", special: measureBackupLive, group: lakeGroup},
 	{name: "background", what: "effect on writes", special: measureBackground, group: lakeGroup},
 }
 
@@ -55,6 +56,7 @@ var (
 	measureBackup     = withLake(unpaced, (*lake).backup)
 	measureRestore    = withLake(unpaced, (*lake).restore)
 	measureRestoreAt  = withLake(unpaced, (*lake).restoreAt)
+	measureBackupLive = withLake("", (*lake).backupLive)
 	measureBackground = withLake("", (*lake).background)
 )
 
@@ -88,7 +90,7 @@ func endedCPU() float64 {
 var (
 	ingested   = regexp.MustCompile(`"load ingested".* reads_waited=(\S+)`)
 	apart      = regexp.MustCompile(`within (\d+) ms`)
-	newBytes   = regexp.MustCompile(`(\d+) bytes, (\d+) of them new; its consistent cut paused writes for at most (\d+) ms`)
+	newBytes   = regexp.MustCompile(`(\d+) bytes, (\d+) of them new; \D+(\d+) ms`) // releases word the pause differently
 	replayed   = regexp.MustCompile(`time=(\S+) .*"log replayed".* bytes=(\d+) took=(\S+)`)
 	mebibyte   = float64(1 << 20)
 	errUnheard = errors.New("the job does not say what is measured")
@@ -100,7 +102,7 @@ func (l *lake) bulkload() ([]Figure, error) {
 	if err != nil {
 		return nil, err
 	}
-	plain, err := l.copies("-get", set, l.dir+"/copy", len(l.cluster.procs))
+	plain, err := l.copies(plainCopy{verb: "-get", source: set, target: l.dir + "/copy", atOnce: len(l.cluster.procs)})
 	if err != nil {
 		return nil, err
 	}
@@ -193,7 +195,7 @@ func (l *lake) backup() ([]Figure, error) {
 	if _, err := l.hadoop("-get", "-t", "4", l.url(backups+"/objects"), local); err != nil {
 		return nil, err
 	}
-	plain, err := l.copies("-put", local, l.url("copy"), 1)
+	plain, err := l.copies(plainCopy{verb: "-put", source: local, target: l.url("copy"), atOnce: 1})
 	if err != nil {
 		return nil, err
 	}
@@ -298,7 +300,13 @@ func (l *lake) restore() ([]Figure, error) {
 	if _, err := l.backUp(lakeTable, true); err != nil {
 		return nil, err
 	}
-	plain, err := l.copies("-get", l.url(backups+"/objects"), l.dir+"/copy", 1)
+	get := plainCopy{verb: "-get", source: l.url(backups + "/objects"), target: l.dir + "/copy", atOnce: 1}
+	plain, err := l.copies(get)
+	if err != nil {
+		return nil, err
+	}
+	get.atOnce, get.synced = len(l.cluster.procs), true
+	synced, err := l.copies(get)
 	if err != nil {
 		return nil, err
 	}
@@ -306,13 +314,9 @@ func (l *lake) restore() ([]Figure, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, single, err := l.job("restore", "start", "--table", "single", "--source", lakeTable, "--from", l.url(backups), "--replicas", "1")
-	if err != nil {
-		return nil, err
-	}
 	return []Figure{
 		{What: "speed with three replicas, including verification", Value: float64(l.lake.data) / mebibyte / took.Seconds(), Unit: "MiB/s"},
-		{What: "speed relative to one plain copy of the files out of HDFS", Value: plain.Seconds() / took.Seconds(), Unit: "x"},
-		{What: "the same with one replica", Value: plain.Seconds() / single.Seconds(), Unit: "x"},
+		{Key: "unsynced", What: "speed relative to one unsynced copy out of HDFS", Value: plain.Seconds() / took.Seconds(), Unit: "x"},
+		{Key: "synced", What: "speed relative to a synced copy per replica", Value: synced.Seconds() / took.Seconds(), Unit: "x"},
 	}, nil
 }

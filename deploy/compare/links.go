@@ -7,10 +7,8 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -22,9 +20,11 @@ var linkGroup = &group{Title: "Linked clusters", About: `Two clusters of three n
 machine and disk. The source and the load generator have half of the processors, and the target and
 Kafka the other half; in the catch-up and switchover rows they shared all processors.
 
-Load arrives at a fixed rate, and latency counts from when an operation was due. Peak is the highest
-rate of single writes at which the target keeps up. Lag is measured with probe rows in each partition,
-from the source's acknowledgement until a read at the target finds them.`}
+Peak is the rate at which single writes from 512 closed-loop clients reach the target: the rows written,
+divided by the time until the last one has arrived. It alternates with the same load on an unlinked
+table of the same source. Other loads arrive at a fixed rate, and latency counts from when an operation
+was due. Lag is measured with probe rows in each partition, from the source's acknowledgement until a
+read at the target finds them.`}
 
 // linkRows are about two linked clusters. The first one finds the peak that the others are parts of.
 var linkRows = []row{
@@ -36,7 +36,7 @@ var linkRows = []row{
 }
 
 func (o *linkOptions) register(flags *flag.FlagSet) {
-	flags.DurationVar(&o.hold, "link-hold", time.Minute, "how long the row link-peak holds its rate; link-multiput does five times as long")
+	flags.DurationVar(&o.hold, "link-hold", time.Minute, "how long the row link-peak writes to each table, in all; link-multiput does five times as long")
 	flags.DurationVar(&o.backlog, "link-backlog", 10*time.Minute, "how long the row link-backlog keeps the target away")
 	flags.StringVar(&o.profiles, "link-profiles", "", "folder for CPU profiles of the first node of each linked cluster; none without it")
 }
@@ -54,20 +54,12 @@ func (o *linkOptions) validate() error {
 const (
 	linkClients = 512 // enough that one is free when an operation is due
 	linkWarmUp  = 1500 * time.Millisecond
-	// keptUp is the lag that a target may have at the end of a run and still be called up to date.
-	keptUp = 500 * time.Millisecond
-	// searchStep is how long each rate is tried, and firstRate where that begins.
-	searchStep = 6 * time.Second
-	firstRate  = 4000
 	// watchEvery is how often a row is sent to each partition to see whether the target keeps up, and timeEvery to see how long it takes: each is
 	// asked for until it is there, which costs the target, so there are fewer of them.
 	watchEvery = 250 * time.Millisecond
 	timeEvery  = time.Second
-	leastRate  = 250 // below it something is broken, and the search ends
 	peakFigure = "peak"
 )
-
-var errNoPeak = fmt.Errorf("the link does not even hold %d writes/s", leastRate)
 
 func atRate(rate float64, d time.Duration) bench.Options {
 	o := writes(linkClients, valueBytes)
@@ -75,61 +67,63 @@ func atRate(rate float64, d time.Duration) bench.Options {
 	return o
 }
 
-// keepsUp says whether the link holds a rate.
-func (p *pair) keepsUp(rate float64, d time.Duration) (bool, error) {
-	stop := p.watch(watchEvery)
-	m, err := p.load(linkedTable, atRate(rate, d))
-	end := time.Now()
-	all, watchErr := stop()
-	if err := errors.Join(err, watchErr); err != nil {
-		return false, err
-	}
-	behind := lag(all, end.Add(-d/4), end)
-	ok := m.perSecond(false) >= 0.97*rate && behind <= keptUp
-	fmt.Fprintf(p.stderr, "  %.0f writes/s for %s: the target is %.0f ms behind, held: %v\n", rate, d, behind.Seconds()*1000, ok)
-	return ok, nil
+// peakRounds is how often the linked and the unlinked table take turns.
+const peakRounds = 2
+
+// peak is what closed-loop writes achieved, summed over the rounds.
+type peak struct {
+	rows, seconds float64
+	drain         time.Duration // the longest wait for the target after the last write
 }
 
-// peak searches the highest rate that the link holds: to some 5 %.
-func (p *pair) peak() (float64, error) {
-	held, broken := 0.0, math.Inf(1)
-	for rate := float64(firstRate); broken > 1.06*held; {
-		if rate < leastRate {
-			return 0, errNoPeak
+func (k *peak) perSecond() float64 { return quotient(k.rows, k.seconds) }
+
+// flatOut writes to a table as fast as the source accepts it. For the linked table, the time until
+// the target has every row counts too, so a growing backlog does not raise the rate.
+func (p *pair) flatOut(table string, d time.Duration, into *peak) error {
+	o := writes(linkClients, valueBytes)
+	o.Duration, o.Seed = d, uint64(p.sent.Load())
+	m, err := p.load(table, o)
+	if err != nil {
+		return err
+	}
+	var drain time.Duration
+	if table == linkedTable {
+		began := time.Now()
+		if err := p.arriveAll(); err != nil {
+			return err
 		}
-		ok, err := p.keepsUp(rate, searchStep)
-		switch {
-		case err != nil:
-			return 0, err
-		case ok:
-			held = rate
-		default:
-			broken = rate
-		}
-		switch {
-		case math.IsInf(broken, 1):
-			rate *= 1.5
-		case held == 0:
-			rate /= 2
-		default:
-			rate = math.Sqrt(held * broken)
+		drain = time.Since(began)
+	}
+	into.rows, into.seconds, into.drain = into.rows+float64(m.Ops), into.seconds+m.Seconds+drain.Seconds(), max(into.drain, drain)
+	return nil
+}
+
+// peaks returns the peak of the linked table and of an unlinked one.
+func (p *pair) peaks() (linked, other *peak, err error) {
+	tables, peaks := []string{otherTable, linkedTable}, map[string]*peak{otherTable: {}, linkedTable: {}}
+	for _, table := range tables {
+		if err := p.flatOut(table, linkWarmUp, &peak{}); err != nil {
+			return nil, nil, err
 		}
 	}
-	for held >= leastRate { // a few seconds are not a minute
-		ok, err := p.keepsUp(held, p.links.hold)
-		if err != nil || ok {
-			return held, err
+	for range peakRounds {
+		for _, table := range tables {
+			if err := p.flatOut(table, p.links.hold/peakRounds, peaks[table]); err != nil {
+				return nil, nil, err
+			}
 		}
-		held *= 0.93
+		tables = reversed(tables)
 	}
-	return 0, errNoPeak
+	return peaks[linkedTable], peaks[otherTable], nil
 }
 
 func measureLinkPeak(p *pair) ([]Figure, error) {
-	peak, err := p.peak()
+	linked, other, err := p.peaks()
 	if err != nil {
 		return nil, err
 	}
+	peak := linked.perSecond()
 	stop := p.watch(timeEvery)
 	const seconds = 20 * time.Second
 	began := time.Now()
@@ -147,9 +141,12 @@ func measureLinkPeak(p *pair) ([]Figure, error) {
 	}
 	sorted := values(took, func(m *Measure) float64 { return m.Max })
 	return []Figure{
-		{What: fmt.Sprintf("%s, held for %s", peakFigure, p.links.hold), Value: peak, Unit: "writes/s"},
-		{What: "lag at 50 % of peak, p50", Value: quantile(sorted, 0.5), Unit: "ms"},
-		{What: "the same, p99", Value: quantile(sorted, 0.99), Unit: "ms"},
+		{Key: peakFigure, What: "peak of the linked table", Value: peak, Unit: "writes/s"},
+		{What: "peak of an unlinked table", Value: other.perSecond(), Unit: "writes/s"},
+		{Key: "relative", What: "linked relative to unlinked", Value: quotient(peak, other.perSecond()), Unit: "x"},
+		{What: fmt.Sprintf("lag after %s at peak", p.links.hold/peakRounds), Value: linked.drain.Seconds() * 1000, Unit: "ms"},
+		{Key: "lag50", What: "lag at 50 % of peak, p50", Value: quantile(sorted, 0.5), Unit: "ms"},
+		{Key: "lag99", What: "the same, p99", Value: quantile(sorted, 0.99), Unit: "ms"},
 	}, nil
 }
 
@@ -160,10 +157,8 @@ func (r *runner) partOfPeak(share float64) (float64, error) {
 		if s.Row != linkRowOfPeak || s.Machine.CPU != here.CPU || s.Machine.CPUs != here.CPUs {
 			continue
 		}
-		for _, f := range s.Figures {
-			if strings.HasPrefix(f.What, peakFigure) {
-				return share * f.Value, nil
-			}
+		if f := byKey(s.Figures, peakFigure); f.Value > 0 {
+			return share * f.Value, nil
 		}
 	}
 	return 0, fmt.Errorf("the peak of this machine is not known: measure the row %s first", linkRowOfPeak)
@@ -211,14 +206,20 @@ func measureLinkBacklog(p *pair) ([]Figure, error) {
 // catchUp lets the target go on, and returns how long it took until it had everything that was written before.
 func (p *pair) catchUp() (time.Duration, error) {
 	began := time.Now()
-	var rows sync.WaitGroup
-	errs := make([]error, len(p.hashKeys))
-	for n := range p.hashKeys {
-		rows.Go(func() { _, errs[n] = p.arrive(p.ctx, n) })
-	}
+	arrived := make(chan error, 1)
+	go func() { arrived <- p.arriveAll() }()
 	_, err := p.verb(p.ctx, p.target, "link", "resume", linkedTable)
-	rows.Wait()
-	return time.Since(began), errors.Join(append(errs, err)...)
+	err = errors.Join(err, <-arrived)
+	return time.Since(began), err
+}
+
+// arriveAll returns once the target has everything that was written before.
+func (p *pair) arriveAll() error {
+	_, err := timeAll(len(p.hashKeys), func(n int) error {
+		_, err := p.arrive(p.ctx, n)
+		return err
+	})
+	return err
 }
 
 const costSeconds = 6 * time.Second

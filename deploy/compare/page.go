@@ -149,7 +149,7 @@ func (p *page) addSpecial(s *Special, r *row) {
 	}
 	part := p.group(r.group)
 	for _, f := range s.Figures {
-		part.Lines = append(part.Lines, fmt.Sprintf("| %s | %s | %s %s |", r.what, f.What, number(f.Value), f.Unit))
+		part.Lines = append(part.Lines, fmt.Sprintf("| %s | %s | %s |", r.what, f.What, f.result()))
 	}
 	p.Runs = append(p.Runs, fmt.Sprintf("| %s | %d | %s | | %.0f %% | %.1f | `%s` |",
 		r.what, p.machine(&s.Machine), s.Machine.Revision, s.OthersPercent, s.Load1, s.Command))

@@ -236,7 +236,7 @@ type arrival struct {
 
 const (
 	arrivalTimeout = 5 * time.Minute
-	arrivalStep    = 5 * time.Millisecond // between two looks at the target, more where it takes long
+	arrivalStep    = 2 * time.Millisecond // between two looks at the target, more where it takes long
 )
 
 // arrive writes a row to a partition of the source and waits until it can be read at the target.

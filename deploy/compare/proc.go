@@ -94,17 +94,42 @@ func parseMachine(text string) (t machineTimes, err error) {
 func memoryBytes(pids []int) (int64, error) {
 	var sum int64
 	for _, pid := range pids {
-		raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+		n, err := statusBytes(pid, "VmRSS:")
 		if err != nil {
-			return 0, fmt.Errorf("read memory: %w", err)
-		}
-		n, err := parseKiB(string(raw), "VmRSS:")
-		if err != nil {
-			return 0, fmt.Errorf("read memory of process %d: %w", pid, err)
+			return 0, err
 		}
 		sum += n
 	}
 	return sum, nil
+}
+
+// peakMemoryBytes is the highest resident memory that a process has had.
+func peakMemoryBytes(pid int) (int64, error) { return statusBytes(pid, "VmHWM:") }
+
+func statusBytes(pid int, name string) (int64, error) {
+	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err != nil {
+		return 0, fmt.Errorf("read memory: %w", err)
+	}
+	n, err := parseKiB(string(raw), name)
+	if err != nil {
+		return 0, fmt.Errorf("read memory of process %d: %w", pid, err)
+	}
+	return n, nil
+}
+
+// writtenBytes is what a process has sent to the disk since its start.
+func writtenBytes(pid int) (int64, error) {
+	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
+	if err != nil {
+		return 0, fmt.Errorf("read bytes written: %w", err)
+	}
+	for line := range strings.Lines(string(raw)) {
+		if rest, ok := strings.CutPrefix(line, "write_bytes:"); ok {
+			return strconv.ParseInt(strings.TrimSpace(rest), 10, 64)
+		}
+	}
+	return 0, fmt.Errorf("no write_bytes in /proc/%d/io", pid)
 }
 
 // parseKiB finds a line such as "VmRSS:   1234 kB" and returns bytes.

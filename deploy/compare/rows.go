@@ -28,6 +28,8 @@ type row struct {
 	// special rows measure something else than throughput, and are shown together with those of their group.
 	special func(*runner, *row) (*Special, error)
 	group   *group
+	// filled rows share the runner's filled node.
+	filled bool
 }
 
 // group is a section of the page. About, if not "", says how its rows are measured.
@@ -52,7 +54,7 @@ func mixed(readPercent int) bench.Options {
 }
 
 // rows in the order of the page.
-var rows = slices.Concat(clusterRows, linkRows, lakeRows, sparkRows, secureRows)
+var rows = slices.Concat(clusterRows, fillRows, linkRows, lakeRows, sparkRows, secureRows)
 
 // clusterRows are about one cluster, most of them beside another system.
 var clusterRows = []row{
@@ -76,7 +78,7 @@ var clusterRows = []row{
 		bench: bench.Options{Workload: string(bench.Write), Clients: 64, ValueBytes: 16 << 10, KeySpace: 10_000}},
 	{name: "scan", what: "scans of 100 rows, 64 clients, rows/s", us: systemPegasus, rival: systemEtcd, likeOf: "read256", rowsPerSecond: true,
 		bench: bench.Options{Workload: string(bench.Scan), Clients: 64, ScanRows: rowsOfAScan, ValueBytes: valueBytes, KeySpace: 1_000}},
-	{name: "parts1", what: "1 partition: writes, 256 clients", us: systemPegasus, onePartition: true, bench: ofOne(writes(256, valueBytes))},
+	{name: "parts1", what: "1 partition: writes, 256 clients", us: systemPegasus, parts: 2, onePartition: true, bench: writes(256, valueBytes)},
 	{name: "parts64", what: "64 partitions: writes, 256 clients", us: systemPegasus, parts: 64, bench: writes(256, valueBytes)},
 	{name: "parts1024", what: "1,024 partitions: writes, 256 clients", us: systemPegasus, parts: 1024, bench: writes(256, valueBytes)},
 	{name: "idle", what: "1,024 partitions x 3 replicas on 3 nodes, idle", us: systemPegasus, special: measureIdle, group: idleGroup},
@@ -86,11 +88,6 @@ var clusterRows = []row{
 func spread(keySpace int64) bench.Options {
 	o := writes(64, valueBytes)
 	o.KeySpace = keySpace
-	return o
-}
-
-func ofOne(o bench.Options) bench.Options {
-	o.KeySpace = 10_000
 	return o
 }
 

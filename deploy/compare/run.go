@@ -29,6 +29,9 @@ type options struct {
 	try       time.Duration
 	dir       string
 	pegasus   string
+	against   string
+	earlier   string // the program that against names
+	record    bool
 	port      int
 	figures   string
 	page      string
@@ -50,6 +53,8 @@ func parseRun(args []string, stdout, stderr io.Writer) (*options, error) {
 	flags.DurationVar(&o.try, "try", 1500*time.Millisecond, "length of a trial of one way to use a client library")
 	flags.StringVar(&o.dir, "dir", ".run/compare", "of the servers' data, on the disk that is to be measured; its content is deleted")
 	flags.StringVar(&o.pegasus, "pegasus", "bin/pegasus", "program to measure")
+	flags.StringVar(&o.against, "against", "", "commit or program that takes the place of each row's other system; nothing is recorded")
+	flags.BoolVar(&o.record, "record", true, "store the figures and rewrite the page; false only prints them")
 	flags.IntVar(&o.port, "port", 21000, fmt.Sprintf("first of %d ports that the servers use", portsNeeded))
 	flags.StringVar(&o.figures, "figures", "docs/benchmarks.json", "file of the figures; rows that are not measured stay as they are")
 	flags.StringVar(&o.page, "page", "docs/benchmarks.md", "page to write")
@@ -112,6 +117,11 @@ type runner struct {
 	running map[string]*servers
 	best    map[string]Shape // by row and system
 	figures *Figures
+	filled  *filled // kept between the rows that share it
+}
+
+func newRunner(ctx context.Context, o *options, figures *Figures) *runner {
+	return &runner{options: o, ctx: ctx, running: map[string]*servers{}, best: map[string]Shape{}, figures: figures}
 }
 
 func runRows(ctx context.Context, args []string, stdout, stderr io.Writer) (err error) {
@@ -127,27 +137,48 @@ func runRows(ctx context.Context, args []string, stdout, stderr io.Writer) (err 
 	if err != nil {
 		return err
 	}
-	r := &runner{options: o, ctx: ctx, running: map[string]*servers{}, best: map[string]Shape{}, figures: figures}
-	defer func() { err = errors.Join(err, r.stopAll()) }()
+	if err := portsFree(o.port, portsNeeded); err != nil {
+		return err
+	}
+	r := newRunner(ctx, o, figures)
+	defer r.stopInto(&err)
+	if o.against != "" {
+		if o.earlier, err = earlierProgram(ctx, o.against); err != nil {
+			return err
+		}
+		return r.runAgainst(picked)
+	}
 	for i := range picked {
 		if err := r.measureRow(&picked[i]); err != nil {
 			return fmt.Errorf("row %s: %w", picked[i].name, err)
 		}
-		// Each row is kept at once: what was measured is not lost with what comes behind it.
-		if err := errors.Join(figures.write(o.figures), writePage(figures, o.page)); err != nil {
+		if err := r.save(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (r *runner) stopAll() error {
-	var errs []error
-	for _, s := range r.running {
-		errs = append(errs, s.stop())
+// save is called after each row, so that an interruption loses only the row in progress.
+func (r *runner) save() error {
+	if !r.record {
+		return nil
 	}
-	clear(r.running)
-	return errors.Join(errs...)
+	return errors.Join(r.figures.write(r.options.figures), writePage(r.figures, r.page))
+}
+
+func (r *runner) stopAll() error { return errors.Join(r.only(), r.closeFilled()) }
+
+// stopInto is stopAll for a defer statement.
+func (r *runner) stopInto(err *error) { *err = errors.Join(*err, r.stopAll()) }
+
+func (r *runner) closeFilled() error {
+	f := r.filled
+	if f == nil {
+		return nil
+	}
+	r.filled = nil
+	return f.close()
 }
 
 // only leaves the systems of a row running: another one would take CPU from them.
@@ -182,33 +213,65 @@ func (r *runner) start(system string) error {
 		return err
 	}
 	r.running[system] = s
-	if system == systemPegasusSecure {
-		return s.startSecured(r.ctx, r.pegasus)
+	if s.system == systemPegasusSecure {
+		return s.startSecured(r.ctx, s.procs[0].args[0])
 	}
 	return s.start(r.ctx)
 }
 
 func (r *runner) measureRow(w *row) error {
-	fmt.Fprintf(r.stderr, "%s: %s\n", w.name, w.what)
 	if w.special != nil {
-		if err := r.only(); err != nil { // they begin with servers of their own
-			return err
+		got, err := r.special(w)
+		if err == nil {
+			r.figures.putSpecial(got)
 		}
-		got, err := w.special(r, w)
-		if err != nil {
-			return err
-		}
-		got.Row, got.Machine = w.name, describeMachine(r.options)
-		r.figures.putSpecial(got)
-		return nil
+		return err
+	}
+	c, err := r.compare(w)
+	if err == nil {
+		r.figures.put(c)
+	}
+	return err
+}
+
+// special measures a row that starts servers of its own.
+func (r *runner) special(w *row) (*Special, error) {
+	fmt.Fprintf(r.stderr, "%s: %s\n", w.name, w.what)
+	stop := r.stopAll
+	if w.filled {
+		stop = func() error { return r.only() }
+	}
+	if err := stop(); err != nil {
+		return nil, err
+	}
+	got, err := w.special(r, w)
+	if err != nil {
+		return nil, err
+	}
+	got.Row, got.Machine = w.name, describeMachine(r.options)
+	for _, f := range got.Figures {
+		fmt.Fprintf(r.stderr, "  %s: %s\n", f.What, f.result())
+	}
+	return got, nil
+}
+
+// compare runs a row's workload on its systems in turn.
+func (r *runner) compare(w *row) (*Comparison, error) {
+	fmt.Fprintf(r.stderr, "%s: %s\n", w.name, w.what)
+	stop := r.closeFilled
+	if w.parts != 0 { // the partitions of other tables would add their cost
+		stop = r.stopAll
+	}
+	if err := stop(); err != nil {
+		return nil, err
 	}
 	if err := r.only(w.us, w.rival); err != nil {
-		return err
+		return nil, err
 	}
 	c := &Comparison{Row: w.name, Machine: describeMachine(r.options), Command: r.command(w)}
 	shapes, err := r.shapes(w)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for pair := range r.pairs {
 		systems := []string{w.us}
@@ -221,18 +284,20 @@ func (r *runner) measureRow(w *row) error {
 		for _, system := range systems {
 			m, err := r.load(w, system, shapes[system], r.seconds, r.warmUp, pair == 0)
 			if err != nil {
-				return err
+				return nil, err
 			}
-			fmt.Fprintf(r.stderr, "  %-12s %9.0f/s  p50 %6.2f ms  p99 %6.2f ms  others %2.0f %%  load %.1f  (%s) errors %d\n",
-				system, m.perSecond(w.rowsPerSecond), m.P50, m.P99, m.OthersPercent, m.Load1, m.Shape, m.Errors)
+			fmt.Fprintf(r.stderr, "  %-15s %9.0f/s  p50 %6.2f ms  p99 %6.2f ms  server CPU %5.1f µs/op  others %2.0f %%  (%s) errors %d\n",
+				system, m.perSecond(w.rowsPerSecond), m.P50, m.P99, cpuPerMillion(m), m.OthersPercent, m.Shape, m.Errors)
 			c.add(system, w, m)
 		}
 	}
 	if w.rival != "" {
 		fmt.Fprintf(r.stderr, "  %s / %s: %.2fx\n", w.us, w.rival, c.Ratio())
 	}
-	r.figures.put(c)
-	return nil
+	if w.parts != 0 {
+		return c, r.stopAll()
+	}
+	return c, nil
 }
 
 func reversed(s []string) []string {
@@ -255,7 +320,7 @@ func (r *runner) shapes(w *row) (map[string]Shape, error) {
 		switch {
 		case known:
 			shapes[system] = best
-		case (w.tune || w.likeOf != "") && len(all) > 1 && system == w.rival:
+		case (w.tune || w.likeOf != "") && len(all) > 1 && system == w.rival && r.against == "":
 			best, err := r.tryAll(w, system, all)
 			if err != nil {
 				return nil, err
@@ -289,7 +354,7 @@ func (r *runner) load(w *row, system string, shape Shape, seconds, warmUp time.D
 	s := r.running[system]
 	table, partitions := w.table()
 	order := &loadOrder{
-		System: system, Endpoints: s.endpoints, PIDs: s.pids(), Table: table, Parts: partitions, Replicas: len(s.procs), Shape: shape,
+		System: s.system, Endpoints: s.endpoints, PIDs: s.pids(), Table: table, Parts: partitions, Replicas: len(s.procs), Shape: shape,
 		Bench: w.options(seconds, warmUp), OnePartition: w.onePartition, Fill: first && w.reads(), CountSyncs: true,
 		Secured: s.secured,
 	}

@@ -44,9 +44,6 @@ func (d securityDir) admin(metas []string) client.Options {
 // is otherwise that of the plain ones. It grants the load read and write on its table.
 func (s *servers) startSecured(ctx context.Context, pegasus string) error {
 	s.secured = securityDir(filepath.Join(s.dir, "security"))
-	if err := os.RemoveAll(string(s.secured)); err != nil { // a run that was killed leaves it behind
-		return err
-	}
 	var plain []string
 	for n, p := range s.procs {
 		config := &p.args[slices.Index(p.args, "--config")+1]

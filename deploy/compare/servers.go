@@ -152,7 +152,9 @@ func (s *servers) pids() []int {
 // stop ends them and deletes their data.
 func (s *servers) stop() error {
 	for _, p := range s.procs {
-		p.stop()
+		if p.stopped != nil {
+			p.kill() // an orderly stop would only flush what is deleted next
+		}
 	}
 	return os.RemoveAll(s.dir)
 }
@@ -164,11 +166,36 @@ const (
 	portEtcd          = 40
 	portRedis         = 60
 	portPegasusSecure = 80
-	portsNeeded       = 100
+	portsOfOneProgram = 100 // the earlier program takes as many again
+	portsNeeded       = 2 * portsOfOneProgram
 )
+
+// earlierPrefix before the name of a Pegasus system runs it with the program of --against.
+const earlierPrefix = "earlier-"
+
+// portsFree checks n ports from first on. Servers that lose a port would contact its owner as their peer.
+func portsFree(first, n int) error {
+	for port := first; port < first+n; port++ {
+		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+		if err != nil {
+			return fmt.Errorf("%w; choose %d free ports with --port", err, n)
+		}
+		l.Close()
+	}
+	return nil
+}
 
 func newServers(system string, o *options) (*servers, error) {
 	dir := filepath.Join(o.dir, system)
+	if err := os.RemoveAll(dir); err != nil { // left by a run that was killed
+		return nil, err
+	}
+	system, earlier := strings.CutPrefix(system, earlierPrefix)
+	if earlier {
+		other := *o
+		other.pegasus, other.port = o.earlier, o.port+portsOfOneProgram
+		o = &other
+	}
 	switch system {
 	case systemPegasus:
 		return pegasusServers(o, system, 1, dir, 3, o.port+portPegasus), nil

@@ -69,7 +69,7 @@ func (s *Special) idle(ctx context.Context, pids []int) error {
 	m.between(before, after)
 	s.OthersPercent = m.OthersPercent + m.StolenPercent
 	s.Figures = append(s.Figures,
-		Figure{What: "CPU of all three processes", Value: 100 * m.ServerCPU / seconds, Unit: "% of one core"},
+		Figure{Key: "cpu", What: "CPU of all three processes", Value: 100 * m.ServerCPU / seconds, Unit: "% of one core"},
 		Figure{What: "memory of all three processes", Value: float64(memory) / (1 << 30), Unit: "GiB"})
 	return nil
 }
