@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 
-	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -59,8 +58,8 @@ func readMessage(src []byte) (e Envelope, rest []byte, err error) {
 	if uint64(len(src)) < size {
 		return e, nil, fmt.Errorf("%w: message of %d bytes announced, %d present", ErrCorrupt, size, len(src))
 	}
-	msg := new(raftpb.Message)
-	if err := proto.Unmarshal(src[:size], msg); err != nil {
+	msg, err := unmarshal(src[:size])
+	if err != nil {
 		return e, nil, fmt.Errorf("%w: decode raft message of %d bytes: %w", ErrCorrupt, size, err)
 	}
 	group := keys.PartitionID{Table: int32(uint32(table)), Index: int32(uint32(index))}
