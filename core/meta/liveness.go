@@ -56,6 +56,9 @@ func (lv *liveness) absorb(now time.Time, hb *metaapi.Heartbeat) *nodeSeen {
 	}
 	lv.noted[hb.Node] = noted{lv.state.generation(hb.Node), max(lv.sequence(hb.Node), hb.LogSequence)}
 	seen.at, seen.heard, seen.hb = now, true, *hb
+	if sameReplicas(hb) {
+		return seen
+	}
 	seen.list = merged(seen.list, hb)
 	seen.reports = make(map[keys.ReplicaID]*metaapi.ReplicaReport, len(seen.list))
 	for _, r := range seen.list {
@@ -64,11 +67,19 @@ func (lv *liveness) absorb(now time.Time, hb *metaapi.Heartbeat) *nodeSeen {
 	return seen
 }
 
+func sameReplicas(hb *metaapi.Heartbeat) bool {
+	return hb.Base != 0 && len(hb.Replicas) == 0 && len(hb.Gone) == 0
+}
+
+// isNews reports whether hb deserves a pass over all partitions before the next periodic one.
+func (lv *liveness) isNews(hb *metaapi.Heartbeat) bool {
+	seen := lv.seen[hb.Node]
+	return seen == nil || !sameReplicas(hb) || len(hb.Links) > 0 ||
+		hb.Draining != seen.hb.Draining || hb.Impaired != seen.hb.Impaired || hb.Versions != seen.hb.Versions
+}
+
 // merged is the complete list: that of a heartbeat, or the one that it is based on with the differences.
 func merged(before []*metaapi.ReplicaReport, hb *metaapi.Heartbeat) []*metaapi.ReplicaReport {
-	if hb.Base != 0 && len(hb.Replicas) == 0 && len(hb.Gone) == 0 {
-		return before
-	}
 	told := make(map[keys.ReplicaID]bool, len(hb.Replicas)+len(hb.Gone))
 	for _, id := range hb.Gone {
 		told[id] = true

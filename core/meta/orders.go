@@ -22,7 +22,7 @@ func (l *leading) reply(now time.Time, hb *metaapi.Heartbeat, v verdict) *metaap
 		return reply
 	}
 	if !v.overtaken {
-		l.dirty = true
+		l.dirty = l.dirty || l.nodes.isNews(hb)
 		l.parts.absorbNode(hb.Node, l.nodes.absorb(now, hb))
 		reply.Taken = hb.Number
 	}
