@@ -9,9 +9,11 @@ import (
 )
 
 const (
-	// headroomBytes is by how much the heap may grow between two collections. By the runtime's own rule it may double: too little for a node
+	// minHeadroomBytes is by how much the heap may always grow between two collections. By the runtime's own rule it may double: too little for a node
 	// that holds a few MiB and makes garbage at the pace of its writes, and too much for one whose heap is the buffers of a thousand engines.
-	headroomBytes = 96 << 20
+	minHeadroomBytes = 96 << 20
+	// headroomShare is the part of the memory budget that it may grow by, if that is more.
+	headroomShare = 16
 
 	minGCPercent = 20
 	maxGCPercent = 400
@@ -22,14 +24,16 @@ const (
 
 // headroom adjusts how often garbage is collected. The variable GOGC, where it is set, goes before it.
 type headroom struct {
+	bytes   uint64
 	percent int
 	live    func() uint64 // bytes of the heap that the last collection left
 	set     func(percent int) int
 }
 
-func newHeadroom() *headroom {
+func newHeadroom(budgetBytes uint64) *headroom {
 	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	return &headroom{percent: startPercent, set: debug.SetGCPercent, live: func() uint64 {
+	bytes := max(minHeadroomBytes, budgetBytes/headroomShare)
+	return &headroom{bytes: bytes, percent: startPercent, set: debug.SetGCPercent, live: func() uint64 {
 		metrics.Read(sample)
 		return sample[0].Value.Uint64()
 	}}
@@ -54,7 +58,7 @@ func (h *headroom) run(ctx context.Context) error {
 
 // step sets another percentage when the right one is far from what was set: each change stops the process for a moment.
 func (h *headroom) step() {
-	want := gcPercent(h.live())
+	want := gcPercent(h.live(), h.bytes)
 	if diff := want - h.percent; diff > h.percent/4 || -diff > h.percent/4 {
 		h.percent = want
 		h.set(want)
@@ -62,7 +66,7 @@ func (h *headroom) step() {
 }
 
 // gcPercent is what makes the heap grow by headroomBytes beside so many live ones.
-func gcPercent(live uint64) int {
+func gcPercent(live, headroomBytes uint64) int {
 	if live == 0 {
 		return startPercent // nothing was collected yet
 	}

@@ -371,7 +371,7 @@ func (s *Server) Run(ctx context.Context) error {
 		g.Go(func() error { return s.host.Run(ctx) })
 		g.Go(func() error { return s.shared.Run(ctx) })
 		g.Go(func() error { return s.runScrub(ctx) })
-		g.Go(func() error { return newHeadroom().run(ctx) })
+		g.Go(func() error { return newHeadroom(uint64(s.cfg.Storage.Sized().MemoryBytes)).run(ctx) })
 		g.Go(func() error { return s.transport.Serve(ctx, s.peerLn) })
 		s.runSecurity(ctx, g)
 		s.runControl(ctx, g)
