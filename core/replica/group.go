@@ -65,6 +65,8 @@ type Group struct {
 	readErr        error    // of the log, met by raft in this round
 	proposedConfAt uint64   // applied index when a configuration change was proposed, 0 = none in flight
 	beats          []uint64 // members whose heartbeat response was stepped in this round
+	committed      uint64   // commit index
+	handedOut      uint64   // newest entry given to the applier
 	eager          int      // ticks for which the first leader of a new group keeps campaigning
 
 	applyMu     sync.Mutex // held while tasks are applied; guards the fields down to the next blank line
@@ -87,6 +89,7 @@ type Group struct {
 	appliedTerm atomic.Uint64
 	table       atomic.Pointer[[]byte] // JSON of the table descriptor
 	ticks       atomic.Int32
+	unapplied   atomic.Bool // committed > handedOut, as of the last round
 	raftQueued  atomic.Bool
 	applyQueued atomic.Bool
 	closed      atomic.Bool
@@ -211,6 +214,7 @@ func (g *Group) process(out *outbox) {
 	for g.rn.HasReady() {
 		due = g.handleReady(g.rn.Ready(), now, out, due)
 	}
+	g.observeCommit()
 	g.beats = g.beats[:0]
 	g.intake.dropOffered(g.host.disk)
 	g.renewLease(g.host.opts.Lease())
@@ -391,7 +395,8 @@ func (g *Group) handleReady(rd raft.Ready, now int64, out *outbox, due []complet
 			g.storeAppend(m)
 		case raft.LocalApplyThread:
 			entries := m.GetEntries()
-			g.prop.commit(entries[len(entries)-1].GetIndex(), now)
+			g.handedOut = entries[len(entries)-1].GetIndex()
+			g.prop.commit(g.handedOut, now)
 			g.enqueueApply(applyTask{entries: entries, responses: m.GetResponses()})
 		default:
 			g.send(m, out)
@@ -407,7 +412,7 @@ func (g *Group) observeSoft(rd raft.Ready, now int64, due []completion) []comple
 		next.role, next.leader = rd.RaftState, rd.Lead
 	}
 	if !raft.IsEmptyHardState(rd.HardState) {
-		next.term = rd.GetTerm()
+		next.term, g.committed = rd.GetTerm(), rd.GetCommit()
 	}
 	if next == *old {
 		return due
@@ -480,7 +485,8 @@ func (g *Group) idle(m *raftpb.Message) bool {
 
 // storeAppend hands raft's writes to the log store, in order. A snapshot among them is installed by the applier first; what follows waits.
 func (g *Group) storeAppend(m *raftpb.Message) {
-	w := logstore.Write{Log: g.log, Entries: m.GetEntries(), Sync: len(m.GetResponses()) > 0}
+	// Responses also come with a write of the commit index alone. What they rely on was synced before.
+	w := logstore.Write{Log: g.log, Entries: m.GetEntries(), Sync: len(m.GetEntries()) > 0}
 	hs := &raftpb.HardState{Term: new(m.GetTerm()), Vote: new(m.GetVote()), Commit: new(m.GetCommit())}
 	if !raft.IsEmptyHardState(hs) {
 		w.HardState = hs
@@ -521,8 +527,28 @@ func (g *Group) stored(responses []*raftpb.Message, err error) {
 			g.host.opts.Transport.Send(node, []transport.Envelope{{Group: g.id.Partition, Msg: m}})
 		}
 	}
-	if len(own) > 0 {
-		g.deliver(own...)
+	if len(own) == 0 {
+		return
+	}
+	g.inbox.add(own...)
+	if len(own) > 1 || !g.canWait(own[0].msg) {
+		g.host.wakeRaft(g)
+	}
+}
+
+// canWait reports whether raft can learn of a stored append with the group's next round. A follower
+// needs that only to apply the entries, once they are committed. It must be called after the message
+// is in the inbox: observeCommit looks in the opposite order.
+func (g *Group) canWait(m *raftpb.Message) bool {
+	return m.GetType() == raftpb.MsgStorageAppendResp && m.GetSnapshot() == nil &&
+		g.soft.Load().role == raft.StateFollower && !g.unapplied.Load()
+}
+
+// observeCommit notes whether committed entries wait for their append to be stored.
+func (g *Group) observeCommit() {
+	waiting := g.committed > g.handedOut
+	if g.unapplied.Swap(waiting); waiting && g.inbox.len() > 0 {
+		g.host.wakeRaft(g)
 	}
 }
 
