@@ -145,10 +145,22 @@ func (g *Group) TransferLeader(to uint64) error {
 	if !ok || m.Learner || to == g.id.Member {
 		return fmt.Errorf("transfer leadership of %s to member %d: not another voter of the group", g.id.Partition, to)
 	}
-	g.lease.surrender()
-	g.handover.begin(0)
+	g.beginHandover(0)
 	g.rn.TransferLeader(to)
 	return nil
+}
+
+// beginHandover gives up the lease for the rest of the term (P3). The caller holds mu.
+func (g *Group) beginHandover(ticks int) {
+	g.lease.surrender()
+	g.handover.begin(ticks)
+	g.quiet.checked = false
+}
+
+// campaign stands for election at once. The caller holds mu.
+func (g *Group) campaign() error {
+	g.quiet.checked = false
+	return g.rn.Campaign()
 }
 
 // handover retries a leadership transfer until it succeeds, because a leader without a lease serves

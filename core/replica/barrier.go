@@ -81,6 +81,12 @@ func (b *barrier) end(cut string, now int64) (pause time.Duration, ok bool) {
 	return pause, true
 }
 
+func (b *barrier) pending() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.cut != ""
+}
+
 func (b *barrier) expired(now int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

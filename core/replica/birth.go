@@ -232,7 +232,7 @@ func (g *Group) beBorn(forked *engine.Engine, parent *Group) error {
 	if leads { // clients are already here
 		g.eager = eagerTicks
 		if !g.mute() && g.host.opts.Mono() >= g.noVoteUntil {
-			return g.rn.Campaign()
+			return g.campaign()
 		}
 	}
 	return nil

@@ -139,10 +139,10 @@ func TestLeaseLastsAsLongAsAMajorityHasPromised(t *testing.T) {
 	members := []Member{{Number: 1}, {Number: 2}, {Number: 3}, {Number: 4, Learner: true}}
 	var l lease
 	l.reset(1)
-	if l.acks[4] = 90; l.renew(members, 1, 100) {
+	if l.ack(4, 1, 89); l.renew(members, 1, 100) {
 		t.Fatal("a learner granted a lease")
 	}
-	if l.acks[2] = 50; !l.renew(members, 1, 100) || l.until.Load() != 50 {
+	if l.ack(2, 1, 49); !l.renew(members, 1, 100) || l.until.Load() != 50 {
 		t.Fatalf("lease until %d", l.until.Load())
 	}
 	if l.surrender(); l.renew(members, 1, 100) || l.until.Load() != 0 {

@@ -34,8 +34,15 @@ type soft struct {
 // It drives raft and the engine, and connects components that own the rest of the state; see the
 // package documentation. Lock order: applyMu, restoring, engMu, mu, then the components' own locks.
 type Group struct {
-	id     keys.ReplicaID
-	host   *Host
+	// All that an idle group touches comes first, in adjacent cache lines.
+	id         keys.ReplicaID
+	host       *Host
+	raftQueued atomic.Bool
+	closed     atomic.Bool
+	mu         sync.Mutex // guards quiet, lease and the fields from rn down to the next blank line
+	quiet      quiet
+	lease      lease
+
 	dir    string
 	log    *logstore.Log
 	logger *slog.Logger
@@ -53,11 +60,8 @@ type Group struct {
 	streams     *streamTracker
 	meta        atomic.Pointer[metadata] // streams, loads and link policy, as applied
 
-	mu             sync.Mutex // guards the fields down to the next blank line
 	rn             *raft.RawNode
 	conf           conf
-	lease          lease
-	quiet          quiet
 	handover       handover
 	snaps          snapshots
 	intake         intake
@@ -90,9 +94,7 @@ type Group struct {
 	table       atomic.Pointer[[]byte] // JSON of the table descriptor
 	ticks       atomic.Int32
 	unapplied   atomic.Bool // committed > handedOut, as of the last round
-	raftQueued  atomic.Bool
 	applyQueued atomic.Bool
-	closed      atomic.Bool
 	broken      atomic.Pointer[error]
 	noVoteUntil int64 // monotonic ns (P3); set before the group runs
 	gate        atomic.Int32
@@ -102,6 +104,7 @@ type Group struct {
 func newGroup(h *Host, id keys.ReplicaID, dir string) *Group {
 	g := &Group{id: id, host: h, dir: dir, log: h.opts.Log.Log(id)}
 	g.logger = h.opts.Logger.With("table", id.Partition.Table, "partition", id.Partition.Index, "member", id.Member)
+	g.quiet.init()
 	g.prop = newProposer(g)
 	g.checkpoints = checkpoints{logger: g.logger, remove: h.removeDir, closed: g.closed.Load}
 	g.staging = staging{disk: h.disk, dir: dir}
@@ -146,7 +149,7 @@ func (g *Group) newRaft(applied uint64) (err error) {
 	if err != nil {
 		return fmt.Errorf("start raft of %s: %w", g.id, err)
 	}
-	g.rn = rn
+	g.rn, g.quiet.checked = rn, false
 	g.publish(raft.StateFollower, rn.BasicStatus().GetTerm(), 0, false)
 	g.learnNodes()
 	return nil

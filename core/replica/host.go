@@ -415,7 +415,7 @@ func (h *Host) do(ctx context.Context, j job) {
 
 // Tick lets time pass for every group: one tick of raft, whatever the time since the last one.
 func (h *Host) Tick() {
-	now := h.opts.Mono()
+	now := h.opts.Lease()
 	for _, g := range h.all() {
 		if !g.tickQuietly(&h.beats, now) {
 			g.ticks.Add(1)
@@ -534,13 +534,14 @@ func (h *Host) Close() error {
 // HandleRaft implements transport.Handler.
 func (h *Host) HandleRaft(from keys.NodeID, msgs []transport.Envelope) {
 	var replies []transport.Envelope
+	now := h.opts.Lease()
 	for i := range msgs {
 		e := &msgs[i]
 		g := h.Group(e.Group)
 		if g == nil || e.Msg.GetType() == raftpb.MsgSnap {
 			continue
 		}
-		if reply, ok := g.receiveQuietly(from, e); !ok {
+		if reply, ok := g.receiveQuietly(from, e, now); !ok {
 			g.deliver(inMessage{msg: e.Msg, stamp: e.Stamp, from: from})
 		} else if reply != nil {
 			if replies == nil {

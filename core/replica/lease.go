@@ -15,16 +15,22 @@ import (
 // lease is a leader's right to answer reads alone (P3), and a follower's memory of whom it promised not to vote against.
 // until is read without a lock, everything else is guarded by Group.mu. All times are those of HostOptions.Lease.
 type lease struct {
-	until atomic.Int64     // 0 = none
-	acks  map[uint64]int64 // member -> until when it has promised to elect no other leader
+	until atomic.Int64 // 0 = none
+	acks  []promised
 	since int64            // when this member became leader
 	given bool             // handed over in this term: no lease any more
 	echo  map[uint64]int64 // leader -> stamp of its newest heartbeat, to be sent back
 }
 
+// promised is until when a member has promised to elect no other leader.
+type promised struct {
+	member uint64
+	until  int64
+}
+
 func (l *lease) reset(now int64) {
 	l.until.Store(0)
-	l.acks = map[uint64]int64{}
+	l.acks = l.acks[:0]
 	l.since, l.given = now, false
 }
 
@@ -49,9 +55,16 @@ func (l *lease) observe(m *raftpb.Message, st raft.BasicStatus, stamp, promise i
 
 // ack records a member's response to the heartbeat that this leader sent at stamp.
 func (l *lease) ack(member uint64, stamp, promise int64) {
-	if stamp >= l.since {
-		l.acks[member] = max(l.acks[member], stamp+promise)
+	if stamp < l.since {
+		return
 	}
+	for i := range l.acks {
+		if a := &l.acks[i]; a.member == member {
+			a.until = max(a.until, stamp+promise)
+			return
+		}
+	}
+	l.acks = append(l.acks, promised{member, stamp + promise})
 }
 
 // stamp is what a message carries: the time of sending on a heartbeat, the leader's own stamp on the answer.
@@ -76,7 +89,7 @@ func (l *lease) renew(members []Member, self uint64, own int64) (acquired bool) 
 		case m.Number == self:
 			ends = append(ends, own)
 		default:
-			ends = append(ends, l.acks[m.Number])
+			ends = append(ends, l.promisedBy(m.Number))
 		}
 	}
 	if l.given || len(ends) == 0 {
@@ -103,12 +116,26 @@ func (l *lease) valid(clock func() int64) bool {
 	return until != 0 && clock() < until
 }
 
-func (l *lease) promisedBy(member uint64) int64 { return l.acks[member] }
+func (l *lease) promisedBy(member uint64) int64 {
+	for _, a := range l.acks {
+		if a.member == member {
+			return a.until
+		}
+	}
+	return 0
+}
 
 func (g *Group) renewLease(now int64) {
 	if s := g.soft.Load(); s.role != raft.StateLeader || !s.ready || g.closed.Load() {
 		g.lease.revoke()
-	} else if g.lease.renew(g.conf.Members, g.id.Member, now+g.host.leaseNanos) {
+	} else {
+		g.extendLease(now)
+	}
+}
+
+// extendLease is renewLease for a leader that is known to be ready.
+func (g *Group) extendLease(now int64) {
+	if g.lease.renew(g.conf.Members, g.id.Member, now+g.host.leaseNanos) {
 		g.host.changed() // only now does this leader serve
 	}
 }

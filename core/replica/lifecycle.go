@@ -94,7 +94,7 @@ func (h *Host) Create(spec Spec) error {
 	h.mu.Unlock()
 	if spec.Campaign && !spec.Gated { // behind the gate it stands when time begins to pass
 		g.mu.Lock()
-		err = g.rn.Campaign()
+		err = g.campaign()
 		g.mu.Unlock()
 	}
 	h.wakeRaft(g)

@@ -378,8 +378,7 @@ func (g *Group) stepAside() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.soft.Load().role == raft.StateLeader && len(g.conf.state().GetVoters()) > 1 {
-		g.lease.surrender()
-		g.handover.begin(g.host.opts.ElectionTicks)
+		g.beginHandover(g.host.opts.ElectionTicks)
 	}
 }
 

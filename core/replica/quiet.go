@@ -15,96 +15,124 @@ import (
 // (P8). The messages are ordinary ones, so leases and failure detection work as in a busy group, and
 // other members cannot tell. Raft is told what it missed before that can matter: see catchUp.
 // Group.mu guards it.
+//
+// A node looks at each group 30 times a second, so the cost is that of cache misses. quiet therefore
+// copies what it needs, once after each round.
 type quiet struct {
-	checked bool // settled is up to date; each round clears it
-	settled bool // nothing waits for a tick, and a leader's members have its whole log
+	checked  bool // the fields down to commit are up to date; a round clears it
+	settled  bool // nothing waits for a tick, and a leader's members have its whole log
+	leads    bool
+	applying bool // the applier has not finished what it was given
+	leader   uint64
+	term     uint64
+	commit   uint64
 
-	// Of a leader.
-	beats     []quietBeat // one for each other member, while settled
-	sinceBeat int         // ticks since heartbeats were last sent
+	peers []quietPeer // of a settled leader: all other members; of a settled follower: the leader
 
-	// Of a follower.
-	reply   *raftpb.Message // to the heartbeats of one leader and term; never modified
-	unheard int             // ticks since the leader's last message
-	skipped int             // of those, the ticks that raft has not seen
+	sinceBeat int // of a leader: ticks since heartbeats were last sent
+	unheard   int // of a follower: ticks since the leader's last message
+	skipped   int // of those, the ticks that raft has not seen
 
 	missed []uint64 // members whose heartbeats or responses raft has not seen
-}
-
-type quietBeat struct {
-	node keys.NodeID
-	msg  *raftpb.Message // never modified
-}
-
-func (q *quiet) miss(member uint64) {
-	if !slices.Contains(q.missed, member) {
-		q.missed = append(q.missed, member)
+	memory struct { // of the slices in a group of three
+		missed [2]uint64
+		peers  [2]quietPeer
 	}
 }
 
-// lockQuiet locks the group if no round is due. A group whose worker hangs therefore falls silent.
+type quietPeer struct {
+	member uint64
+	node   keys.NodeID
+	msg    *raftpb.Message // the heartbeat or response for it; never modified
+}
+
+func (q *quiet) init() { q.missed, q.peers = q.memory.missed[:0], q.memory.peers[:0] }
+
+// lockQuiet locks the group if it is settled and no round is due. A group whose worker hangs
+// therefore falls silent.
 func (g *Group) lockQuiet() bool {
-	if g.raftQueued.Load() || !g.mu.TryLock() {
+	if g.raftQueued.Load() || g.closed.Load() || !g.mu.TryLock() {
 		return false
 	}
-	if g.rn == nil || g.closed.Load() || g.mute() {
+	if q := &g.quiet; !q.checked {
+		q.checked, q.settled = true, g.checkSettled()
+	}
+	if !g.quiet.settled {
 		g.mu.Unlock()
 		return false
 	}
 	return true
 }
 
-// isSettled reports whether a tick would do nothing but count and send heartbeats.
-func (g *Group) isSettled() bool {
-	q := &g.quiet
-	if !q.checked {
-		q.checked = true
-		q.settled = g.eager == 0 && g.appends.empty() && g.reads.len() == 0 && !g.prop.hasOrphans() &&
-			g.host.opts.Mono() >= g.noVoteUntil && (g.soft.Load().role != raft.StateLeader || g.prepareBeats())
+// checkSettled reports whether a tick would do nothing but count and send heartbeats, and fills in quiet.
+// Whatever ends that state outside a round clears quiet.checked.
+func (g *Group) checkSettled() bool {
+	if g.rn == nil || g.mute() || g.eager > 0 || g.handover.wanted || !g.appends.empty() || !g.snaps.idle() ||
+		g.barrier.pending() || g.reads.len() > 0 || g.prop.hasOrphans() || g.host.opts.Mono() < g.noVoteUntil {
+		return false
 	}
-	// These change between rounds.
-	return q.settled && !g.handover.wanted && g.snaps.out == nil && len(g.snaps.feeding) == 0
+	st, q := g.rn.BasicStatus(), &g.quiet
+	if q.leader != st.Lead || q.term != st.GetTerm() {
+		q.peers = q.peers[:0]
+	}
+	q.leads, q.applying = st.RaftState == raft.StateLeader, true
+	q.leader, q.term, q.commit = st.Lead, st.GetTerm(), st.GetCommit()
+	switch {
+	case q.leads:
+		return st.LeadTransferee == 0 && g.soft.Load().ready && g.prepareBeats()
+	case st.RaftState != raft.StateFollower || st.Lead == 0:
+		return false
+	case len(q.peers) == 0 || q.peers[0].node == 0:
+		reply := message(raftpb.MsgHeartbeatResp, g.id.Member, q.leader, q.term)
+		g.host.statePromise(reply)
+		q.peers = append(q.peers[:0], quietPeer{member: q.leader, node: (*g.nodes.Load())[q.leader], msg: reply})
+	}
+	return q.peers[0].node != 0
 }
 
 // prepareBeats builds a leader's heartbeats, and reports whether every member has the whole log.
 func (g *Group) prepareBeats() bool {
-	st, nodes, q := g.rn.BasicStatus(), *g.nodes.Load(), &g.quiet
-	commit := st.GetCommit()
-	complete := st.RaftState == raft.StateLeader && st.LeadTransferee == 0 && g.soft.Load().ready
-	q.beats = q.beats[:0]
+	nodes, q := *g.nodes.Load(), &g.quiet
+	commit, complete := q.commit, true
+	q.peers = q.peers[:0]
 	g.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		complete = complete && pr.State == tracker.StateReplicate && pr.Match == commit && pr.Next == commit+1
 		if complete && id != g.id.Member {
-			m := message(raftpb.MsgHeartbeat, g.id.Member, id, st.GetTerm())
-			m.Commit = &commit
-			q.beats = append(q.beats, quietBeat{node: nodes[id], msg: m})
+			m := message(raftpb.MsgHeartbeat, g.id.Member, id, q.term)
+			*m.Commit = commit
+			q.peers = append(q.peers, quietPeer{member: id, node: nodes[id], msg: m})
 		}
 	})
 	return complete
 }
 
+// message returns a message in one allocation, with a commit index of 0.
 func message(kind raftpb.MessageType, from, to, term uint64) *raftpb.Message {
-	return &raftpb.Message{Type: &kind, From: &from, To: &to, Term: &term}
+	box := &struct {
+		msg                    raftpb.Message
+		kind                   raftpb.MessageType
+		from, to, term, commit uint64
+	}{kind: kind, from: from, to: to, term: term}
+	m := &box.msg
+	m.Type, m.From, m.To, m.Term, m.Commit = &box.kind, &box.from, &box.to, &box.term, &box.commit
+	return m
 }
 
-// tickQuietly handles a tick without a round, and reports whether it could.
+// tickQuietly handles a tick without a round, and reports whether it could. now is lease time.
 func (g *Group) tickQuietly(out *outbox, now int64) bool {
 	if !g.lockQuiet() {
 		return false
 	}
 	defer g.mu.Unlock()
-	if !g.isSettled() {
-		return false
-	}
-	if !g.tasks.empty() {
+	q := &g.quiet
+	if q.applying = q.applying && g.applied.Load() < g.handedOut; q.applying {
 		g.host.wakeApply(g)
 	}
-	s, q := g.soft.Load(), &g.quiet
-	if s.role == raft.StateLeader {
-		return !g.barrier.expired(now) && g.beatQuietly(out)
+	if q.leads {
+		return g.beatQuietly(out, now)
 	}
 	// Two missed heartbeats are at most two thirds of an election timeout.
-	if s.role != raft.StateFollower || s.leader == 0 || q.unheard >= 2*g.host.opts.HeartbeatTicks {
+	if q.unheard >= 2*g.host.opts.HeartbeatTicks {
 		return false
 	}
 	q.unheard++
@@ -114,72 +142,47 @@ func (g *Group) tickQuietly(out *outbox, now int64) bool {
 
 // beatQuietly sends the heartbeats that are due. A member whose promise has run out is left to raft,
 // which decides whether the leader still has a quorum.
-func (g *Group) beatQuietly(out *outbox) bool {
+func (g *Group) beatQuietly(out *outbox, now int64) bool {
 	q := &g.quiet
 	if q.sinceBeat+1 < g.host.opts.HeartbeatTicks {
 		q.sinceBeat++
 		return true
 	}
-	now := g.host.opts.Lease()
-	for _, b := range q.beats {
-		if b.node == 0 || g.lease.promisedBy(b.msg.GetTo()) <= now {
-			return false
-		}
+	if slices.ContainsFunc(q.peers, func(p quietPeer) bool { return p.node == 0 || g.lease.promisedBy(p.member) <= now }) {
+		return false
 	}
-	for _, b := range q.beats {
-		out.add(b.node, transport.Envelope{Group: g.id.Partition, Msg: b.msg, Stamp: now})
+	for _, p := range q.peers {
+		out.add(p.node, transport.Envelope{Group: g.id.Partition, Msg: p.msg, Stamp: now})
 	}
 	q.sinceBeat = 0
-	g.renewLease(now)
+	g.extendLease(now)
 	return true
 }
 
 // receiveQuietly handles a heartbeat or its response without a round, and reports whether it could.
-// It returns the reply, if there is one.
-func (g *Group) receiveQuietly(from keys.NodeID, e *transport.Envelope) (reply *raftpb.Message, ok bool) {
+// It returns the reply, if there is one. now is lease time.
+func (g *Group) receiveQuietly(from keys.NodeID, e *transport.Envelope, now int64) (reply *raftpb.Message, ok bool) {
 	m := e.Msg
-	kind := m.GetType()
-	if kind != raftpb.MsgHeartbeat && kind != raftpb.MsgHeartbeatResp || len(m.GetContext()) > 0 ||
-		m.GetTo() != g.id.Member || !g.lockQuiet() {
+	response := m.GetType() == raftpb.MsgHeartbeatResp
+	if !response && m.GetType() != raftpb.MsgHeartbeat || len(m.GetContext()) > 0 || m.GetTo() != g.id.Member || !g.lockQuiet() {
 		return nil, false
 	}
 	defer g.mu.Unlock()
-	if kind == raftpb.MsgHeartbeatResp {
-		return nil, g.noteResponse(e)
+	q, member := &g.quiet, m.GetFrom()
+	i := slices.IndexFunc(q.peers, func(p quietPeer) bool { return p.member == member && p.node == from })
+	if i < 0 || m.GetTerm() != q.term || response != q.leads || !response && m.GetCommit() > q.commit {
+		return nil, false
 	}
-	reply = g.answerBeat(from, m)
-	return reply, reply != nil
-}
-
-func (g *Group) noteResponse(e *transport.Envelope) bool {
-	m := e.Msg
-	answers := func(b quietBeat) bool { return b.msg.GetTo() == m.GetFrom() && b.msg.GetTerm() == m.GetTerm() }
-	if g.soft.Load().role != raft.StateLeader || !g.isSettled() || !slices.ContainsFunc(g.quiet.beats, answers) {
-		return false
+	if !slices.Contains(q.missed, member) {
+		q.missed = append(q.missed, member)
 	}
-	g.quiet.miss(m.GetFrom())
-	g.lease.ack(m.GetFrom(), e.Stamp, g.host.promiseIn(m))
-	g.renewLease(g.host.opts.Lease())
-	return true
-}
-
-// answerBeat returns the response to a heartbeat that tells a follower nothing new, or else nil.
-func (g *Group) answerBeat(from keys.NodeID, m *raftpb.Message) *raftpb.Message {
-	st, q := g.rn.BasicStatus(), &g.quiet
-	if st.RaftState != raft.StateFollower || st.Lead == 0 || st.Lead != m.GetFrom() || st.GetTerm() != m.GetTerm() ||
-		st.GetCommit() < m.GetCommit() {
-		return nil
+	if response {
+		g.lease.ack(member, e.Stamp, g.host.promiseIn(m))
+		g.extendLease(now)
+		return nil, true
 	}
-	if q.reply.GetTo() != st.Lead || q.reply.GetTerm() != st.GetTerm() {
-		if (*g.nodes.Load())[st.Lead] != from {
-			return nil
-		}
-		q.reply = message(raftpb.MsgHeartbeatResp, g.id.Member, st.Lead, st.GetTerm())
-		g.host.statePromise(q.reply)
-	}
-	q.miss(st.Lead)
 	q.unheard, q.skipped = 0, 0
-	return q.reply
+	return q.peers[i].msg, true
 }
 
 // beforeStep prepares raft for a message from another member. One from the leader resets the election

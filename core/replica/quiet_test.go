@@ -109,7 +109,7 @@ func TestQuietResponseIsAPromise(t *testing.T) {
 	for range election - 1 {
 		tickInRaft(t, c, g)
 	}
-	waitFor(t, "a quiet response", func() bool { _, ok := g.receiveQuietly(1, &beat); return ok })
+	waitFor(t, "a quiet response", func() bool { _, ok := g.receiveQuietly(1, &beat, running.now()); return ok })
 
 	askForVote := func() uint64 {
 		vote := message(raftpb.MsgVote, 3, 2, term+1)
@@ -142,7 +142,7 @@ func TestQuietResponsesCountForTheQuorum(t *testing.T) {
 		if leader.Status().Role != "leader" {
 			t.Fatalf("stepped down after %d ticks, although a follower answered", i)
 		}
-		waitFor(t, "a quiet response", func() bool { _, ok := leader.receiveQuietly(2, &response); return ok })
+		waitFor(t, "a quiet response", func() bool { _, ok := leader.receiveQuietly(2, &response, running.now()); return ok })
 		tickInRaft(t, c, leader)
 	}
 }

@@ -27,6 +27,8 @@ type snapshots struct {
 	retryAt, warnAt int64 // monotonic ns, see transferFailed
 }
 
+func (s *snapshots) idle() bool { return s.out == nil && !s.generating && len(s.feeding) == 0 }
+
 // feeding is a member on its way from a snapshot to the end of the log.
 type feeding struct {
 	member uint64

@@ -130,7 +130,7 @@ func TestLogIsKeptForADayWhileTheMemberAnswers(t *testing.T) {
 	g.snaps.feeding = []*feeding{f}
 	for minute := range 24 * 60 {
 		f.moved -= int64(time.Minute)
-		g.lease.acks[f.member]++
+		g.lease.ack(f.member, g.lease.since, int64(time.Hour)+int64(minute))
 		if g.neededByFed() != f.index {
 			t.Fatalf("the log is released after %d minutes", minute)
 		}
