@@ -417,7 +417,7 @@ func (n *Node) storeCheckpoint(ctx context.Context, to *folder, c Checkpoint, q 
 		return nil, err
 	}
 	share, atOnce := n.share(q), 0
-	if share != nil {
+	if share.Bounded() {
 		atOnce = 1 // the share is the bound, and more files would only come together to the remote disks
 	}
 	out := &Stored{Partition: manifest.Partition{

@@ -92,6 +92,9 @@ func (c *call) leads() error {
 // answered counts a request that was answered with a body.
 func (c *call) answered(status int32, took time.Duration, bytes int) {
 	c.p.stats.Done(c.op, took, bytes)
+	if c.h.opts.OnAnswer != nil {
+		c.h.opts.OnAnswer(c.op.Write(), took)
+	}
 	if status == wire.StatusIOError || status == wire.StatusCorruption {
 		c.p.stats.Failed(c.op)
 	}

@@ -39,6 +39,9 @@ type HandlerOptions struct {
 	MaxContexts     int           // scans between two calls: 8192
 	MaxContextBytes int           // of what they remember: 64 MiB
 
+	// OnAnswer is called with the latency of each answered read or write. It must not block, and may be nil.
+	OnAnswer func(write bool, took time.Duration)
+
 	Registerer prometheus.Registerer // nil: metrics are kept, but shown only as JSON
 	Clock      func() time.Time
 	Rand       func() uint64

@@ -68,6 +68,8 @@ type LoadsOptions struct {
 	Parallel       int         // partitions that files are made for, and that files are copied for, at a time: 2
 	Background     *pace.Share // of the copying; nil is no bound
 	Logger         *slog.Logger
+	// Limit replaces BytesPerSecond if it is not nil. Its burst must be at least 1 MiB.
+	Limit *rate.Limiter
 }
 
 // Loads has this node's part in loads: it makes files, copies those that other members have made, and carries out the steps of package load. It
@@ -143,8 +145,9 @@ func NewLoads(opts LoadsOptions) *Loads {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
+	limit := cmp.Or(opts.Limit, rate.NewLimiter(rate.Limit(opts.BytesPerSecond), loadChunk))
 	return &Loads{
-		opts: opts, limit: rate.NewLimiter(rate.Limit(opts.BytesPerSecond), loadChunk), wake: make(chan struct{}, 1), freed: make(chan struct{}, 1),
+		opts: opts, limit: limit, wake: make(chan struct{}, 1), freed: make(chan struct{}, 1),
 		ingests: make(chan struct{}, 1),
 		makings: map[loadKey]*making{}, copying: map[loadKey]*copying{}, ending: map[loadKey]*ending{},
 	}

@@ -34,6 +34,13 @@ func New(percent float64, processors int) *Share {
 	return &Share{rate.NewLimiter(rate.Limit(perSecond), int(longest/time.Microsecond))}
 }
 
+// Limiter returns the limiter of a share that is not nil. Its unit is a microsecond of work, and its
+// limit may be changed at any time.
+func (s *Share) Limiter() *rate.Limiter { return s.limit }
+
+// Bounded reports whether the share limits work at present.
+func (s *Share) Bounded() bool { return s != nil && s.limit.Limit() != rate.Inf }
+
 // Pause is Rest for who waits in a way of its own: it says for how long.
 func (s *Share) Pause(worked time.Duration) time.Duration {
 	if s == nil {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"strconv"
@@ -102,6 +103,9 @@ func kindOf(value reflect.Value) string {
 
 // text is a value as the environment and flags write it.
 func text(value reflect.Value) string {
+	if isAuto(value) {
+		return autoText
+	}
 	switch v := value.Interface().(type) {
 	case []string:
 		return strings.Join(v, ",")
@@ -123,6 +127,9 @@ func text(value reflect.Value) string {
 
 // allowed puts the tags that bound a value into words.
 func allowed(tag reflect.StructTag) string {
+	if takesAuto(tag) {
+		return autoText + ", or " + cmp.Or(bounds(tag), "any value")
+	}
 	if set := tag.Get("oneof"); set != "" {
 		return strings.ReplaceAll(set, " ", ", ")
 	}

@@ -64,6 +64,7 @@ func Load(cfg any, path string, flags *pflag.FlagSet) (Origins, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	origins := bind(v, fields, f, flags)
+	resolveAuto(v, fields)
 	unmarshal := v.UnmarshalExact
 	if names != nil { // said already, with line and advice; what the known keys hold is still read
 		unmarshal = v.Unmarshal

@@ -124,7 +124,7 @@ type Snapshot struct {
 // Backup bounds what backups take of the node.
 type Backup struct {
 	KeyFile        string `key:"key_file" example:"/etc/pegasus/backup.key" desc:"File with the key that encrypts backups and decrypts them for restores. Create it with pegasus backup key, and use the same file on every node. If the key is lost, the backups cannot be restored. Without a key, backups are not encrypted. Read at startup."`
-	BytesPerSecond Size   `key:"bytes_per_second" reload:"true" desc:"Total rate limit of this node for backup uploads, and likewise for restore downloads. 0: unlimited."`
+	BytesPerSecond Size   `key:"bytes_per_second" reload:"true" adaptive:"true" desc:"Total rate limit of this node for backup uploads, and likewise for restore downloads. 0: unlimited. auto: unlimited on an idle node, and otherwise 16MiB to 320MiB by foreground latency; 64MiB if limits.background_percent is a number."`
 }
 
 // Export bounds what other clusters read and write directly on the data listener, beside what Kafka brings them.
@@ -137,7 +137,7 @@ type Export struct {
 
 // Loads bound what bulk loads and restores cost a node, beside the work of clients.
 type Loads struct {
-	BytesPerSecond Size `key:"bytes_per_second" reload:"true" min:"1MiB" desc:"Rate limit for reading remote files to prepare a bulk load or restore. The same limit applies separately to copying prepared files from other nodes."`
+	BytesPerSecond Size `key:"bytes_per_second" reload:"true" adaptive:"true" min:"1MiB" desc:"Rate limit for reading remote files to prepare a bulk load. The same limit applies separately to copying the prepared files of a bulk load or restore from other nodes. auto: unlimited on an idle node, and otherwise 8MiB to 160MiB by foreground latency; 32MiB if limits.background_percent is a number."`
 	Parallel       int  `key:"parallel" min:"1" max:"64" desc:"Maximum number of partitions for which this node prepares files concurrently, and likewise for which it copies files."`
 }
 
@@ -146,7 +146,7 @@ type Limits struct {
 	WriteRequestBytes    Size          `key:"write_request_bytes" min:"1KiB" max:"8MiB" desc:"Maximum size of a write request. A larger one is rejected entirely."`
 	FrameBytes           Size          `key:"frame_bytes" min:"64KiB" max:"1GiB" desc:"Maximum frame size of the client protocol. A connection that announces a larger frame is closed. Must exceed limits.write_request_bytes."`
 	Connections          int           `key:"connections" min:"10" desc:"Maximum number of connections per listener. Further ones are closed at once."`
-	BackgroundPercent    int           `key:"background_percent" min:"1" max:"100" desc:"Maximum share of this machine's CPU for backups and bulk loads, reduced further when other work needs it. Merging a load with older rows may use the same share again. 100: unlimited."`
+	BackgroundPercent    int           `key:"background_percent" adaptive:"true" min:"1" max:"100" desc:"Maximum share of this machine's CPU for backups and bulk loads, reduced further when other work needs it. Merging a load with older rows may use the same share again. 100: unlimited. auto: unlimited on an idle node, and otherwise 2.5 to 50 by foreground latency."`
 	LinkBytesPerSecond   Size          `key:"link_bytes_per_second" reload:"true" desc:"Rate limit for applying duplicated rows on this node, in bytes of keys and values. 0: unlimited."`
 	ConnectionQueueBytes Size          `key:"connection_queue_bytes" min:"64KiB" desc:"Maximum bytes of unanswered requests and unsent responses per connection. At this limit the node stops reading from it until the client reads."`
 	ListenerQueueBytes   Size          `key:"listener_queue_bytes" min:"1MiB" desc:"Maximum bytes of unanswered requests and unsent responses per listener."`
@@ -207,12 +207,12 @@ func DefaultServer() Server {
 		},
 		Balance:  Balance{ByLoad: true, MinLoad: 500, Sustain: 30 * time.Second, Cooldown: 5 * time.Minute, BytesPerHour: 100 << 30},
 		Snapshot: Snapshot{BytesPerSecond: 64 << 20, Parallel: 2},
-		Backup:   Backup{BytesPerSecond: 64 << 20},
+		Backup:   Backup{BytesPerSecond: Auto},
 		Export:   Export{BytesPerSecond: 64 << 20, Parallel: 8},
-		Load:     Loads{BytesPerSecond: 32 << 20, Parallel: 1},
+		Load:     Loads{BytesPerSecond: Auto, Parallel: 1},
 		Limits: Limits{
 			WriteRequestBytes: 1 << 20, FrameBytes: 32 << 20, Connections: 10000, ConnectionQueueBytes: 8 << 20,
-			ListenerQueueBytes: 256 << 20, PartitionQueueBytes: 32 << 20, ReplyTimeout: 10 * time.Second, PeerQueueBytes: 64 << 20, BackgroundPercent: 10,
+			ListenerQueueBytes: 256 << 20, PartitionQueueBytes: 32 << 20, ReplyTimeout: 10 * time.Second, PeerQueueBytes: 64 << 20, BackgroundPercent: Auto,
 		},
 		Security: Security{Mode: ModeOff, AuditBytes: 64 << 20},
 		HTTP:     HTTP{Pprof: true},

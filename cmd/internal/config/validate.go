@@ -59,6 +59,9 @@ func (c *complaints) checkOneOf(f Field) {
 }
 
 func (c *complaints) checkRange(f Field) {
+	if takesAuto(f.tag) && isAuto(f.value) {
+		return
+	}
 	value := number(f.value)
 	if value == 0 && f.tag.Get("auto") != "" {
 		return

@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -50,6 +51,7 @@ func all(t *testing.T) *prometheus.Registry {
 			return []checkpoint.RegularStatus{{Table: 2, Counted: 9, Failed: 1, Last: time.Now(), Paused: 1500 * time.Millisecond}}
 		}),
 		Verifications(func() []Verified { return []Verified{{Link: "u", Every: time.Hour, At: time.Now(), Different: 2}} }),
+		Background(func() float64 { return math.Inf(1) }),
 		Listeners(func() map[string]rpc.Stats { return map[string]rpc.Stats{"data": {Conns: 8}} }),
 	)
 	return reg
@@ -75,6 +77,7 @@ func TestValues(t *testing.T) {
 	got := text(t, all(t))
 	for _, want := range []string{
 		"pegasus_engine_files 7",
+		"pegasus_background_speed +Inf",
 		"pegasus_engine_read_amplification_max 3",
 		"pegasus_block_cache_hits_total 9",
 		"pegasus_log_writes_total 4",

@@ -14,7 +14,7 @@ import (
 
 // pacedSets is openSet for who reads much. All that it opens share one limit.
 func (s *Server) pacedSets() intake.Open {
-	limit := s.newLimiter(loadRate)
+	limit := s.loadLimit()
 	return func(ctx context.Context, url string) (blob.Store, error) {
 		files, err := s.openSet(ctx, url)
 		if err != nil {
@@ -26,7 +26,7 @@ func (s *Server) pacedSets() intake.Open {
 
 // paceRows bounds how fast the rows of sets become files.
 func (s *Server) paceRows() intake.Pace {
-	limit := s.newLimiter(loadRate)
+	limit := s.loadLimit()
 	return func(ctx context.Context, bytes int, took time.Duration) error {
 		if err := s.background.Rest(ctx, took); err != nil {
 			return err

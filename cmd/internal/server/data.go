@@ -51,6 +51,7 @@ func (s *Server) openData() (err error) {
 		StartSequence: s.startSequence,
 		Handler: node.HandlerOptions{
 			MaxWriteBytes: int(s.cfg.Limits.WriteRequestBytes), SlowRequest: s.cfg.Log.SlowRequest, Registerer: s.registry,
+			OnAnswer: s.observeRequest,
 		},
 		Reclaim: s.reclaim, Starved: s.starved, SyncLatency: s.syncLatency, SlowSync: s.cfg.Storage.SlowSync, Ready: s.startedUp, Settings: settings{&s.live}, OnTables: s.links.setTables, OnGoals: s.links.appliers.Reach, LinkReports: s.links.reports, Export: s.exportOptions(), Pprof: s.cfg.HTTP.Pprof, Rand: rand.Uint64, Logger: s.log,
 	})

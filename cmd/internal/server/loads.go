@@ -19,7 +19,7 @@ import (
 func (s *Server) openLoads() {
 	s.loads = node.NewLoads(node.LoadsOptions{
 		Self: keys.NodeID(s.cfg.Node.ID), Peers: s.transport, Book: s.book, Leaders: s.leaders, Makers: s.makers(),
-		BytesPerSecond: int(s.cfg.Load.BytesPerSecond), Parallel: s.cfg.Load.Parallel, Background: s.background,
+		Limit: s.loadLimit(), Parallel: s.cfg.Load.Parallel, Background: s.background,
 		Logger: s.log.With("part", "loads"),
 		Find: func(p keys.PartitionID) node.Loader {
 			if g := s.host.Group(p); g != nil && p != metagroup.Partition {

@@ -61,14 +61,15 @@ const limiterBurstBytes = 1 << 20
 // The server keeps it for its lifetime.
 func (s *Server) newLimiter(bytesPerSecond func(config.Server) config.Size) *rate.Limiter {
 	limiter := rate.NewLimiter(rate.Inf, limiterBurstBytes)
-	s.onReload(func(cfg config.Server) {
-		limit := rate.Inf
-		if n := bytesPerSecond(cfg); n > 0 {
-			limit = rate.Limit(n)
-		}
-		limiter.SetLimit(limit)
-	})
+	s.onReload(func(cfg config.Server) { limiter.SetLimit(limitOf(bytesPerSecond(cfg))) })
 	return limiter
+}
+
+func limitOf(bytesPerSecond config.Size) rate.Limit {
+	if bytesPerSecond > 0 {
+		return rate.Limit(bytesPerSecond)
+	}
+	return rate.Inf
 }
 
 func backupRate(cfg config.Server) config.Size { return cfg.Backup.BytesPerSecond }
@@ -82,7 +83,6 @@ func (s *Server) applyRates(cfg config.Server) {
 		n.SetExportRate(int(cfg.Export.BytesPerSecond))
 		s.links.feeds.SetReadRate(int(cfg.Export.BytesPerSecond))
 		n.SetSlowRequest(cfg.Log.SlowRequest)
-		s.loads.SetCopyRate(int(loadRate(cfg)))
 		s.links.appliers.SetRate(int64(cfg.Limits.LinkBytesPerSecond))
 	}
 }

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"golang.org/x/time/rate"
-
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/core/blob"
@@ -56,9 +54,6 @@ func (s *Server) readPaced() restore.Open {
 		return blob.Metered(files, blob.Meter{ReadLimit: limit}), nil
 	}
 }
-
-// backupLimit returns a new limiter that follows backup.bytes_per_second.
-func (s *Server) backupLimit() *rate.Limiter { return s.newLimiter(backupRate) }
 
 // digest answers out of a snapshot, so that nobody waits for the reading.
 func (s *Server) digest(ctx context.Context, q *restore.Question) (*restore.Answer, error) {

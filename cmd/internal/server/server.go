@@ -12,7 +12,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -28,6 +27,7 @@ import (
 	"github.com/pegasuskv/pegasus/bulkload/intake"
 	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/envs"
+	"github.com/pegasuskv/pegasus/cmd/internal/governor"
 	"github.com/pegasuskv/pegasus/cmd/internal/metrics"
 	"github.com/pegasuskv/pegasus/cmd/internal/saved"
 	"github.com/pegasuskv/pegasus/core/checkpoint"
@@ -79,6 +79,7 @@ type Server struct {
 	backups       *create.Node
 	backupKey     *store.Key  // nil: backups are not encrypted
 	background    *pace.Share // of the work for backups and bulk loads
+	governor      *governor.Governor
 	identity      *node.Identity
 	book          *node.AddressBook
 	registry      *prometheus.Registry
@@ -112,7 +113,7 @@ func Open(ctx context.Context, cfg config.Server, log *slog.Logger, build Build)
 	if err := s.openKeys(); err != nil {
 		return nil, err
 	}
-	s.background = pace.New(float64(cfg.Limits.BackgroundPercent), runtime.NumCPU())
+	s.openBackground()
 	if err := s.listen(ctx); err != nil {
 		return nil, err
 	}
@@ -184,11 +185,8 @@ func (s *Server) openStores() (err error) {
 		CacheBytes:          int64(sizes.CacheBytes),
 		MemTableBudgetBytes: int64(sizes.MemtableBytes),
 		TableCacheFiles:     s.cfg.Storage.TableCacheFiles,
-		MergesAtOnce:        s.cfg.Limits.BackgroundPercent * runtime.NumCPU() / 100,
 	}
-	if share := pace.New(float64(s.cfg.Limits.BackgroundPercent), runtime.NumCPU()); share != nil { // of its own: a backup does not wait for merges
-		shared.Rest = share.Pause
-	}
+	shared.MergesAtOnce, shared.Rest = s.mergePacing()
 	s.shared = engine.NewShared(shared)
 	counted := metrics.NewLog(s.registry)
 	s.logs, err = logstore.Open(s.path("log"), logstore.Options{
@@ -197,7 +195,7 @@ func (s *Server) openStores() (err error) {
 		EntryCacheBytes: int64(sizes.LogCacheBytes),
 		SmoothFlushes:   true,
 		OnFatal:         s.stopOn,
-		OnBatch:         func(b logstore.BatchInfo) { counted.Batch(b); s.syncs.note(b) },
+		OnBatch:         func(b logstore.BatchInfo) { counted.Batch(b); s.syncs.note(b); s.observeBatch(b) },
 		Monotonic:       func() time.Duration { return time.Since(s.started) },
 	})
 	if err == nil {
@@ -372,6 +370,7 @@ func (s *Server) Run(ctx context.Context) error {
 		g.Go(func() error { return s.shared.Run(ctx) })
 		g.Go(func() error { return s.runScrub(ctx) })
 		g.Go(func() error { return newHeadroom(uint64(s.cfg.Storage.Sized().MemoryBytes)).run(ctx) })
+		g.Go(func() error { return s.governor.Run(ctx) })
 		g.Go(func() error { return s.transport.Serve(ctx, s.peerLn) })
 		s.runSecurity(ctx, g)
 		s.runControl(ctx, g)

@@ -1,0 +1,27 @@
+package config
+
+import (
+	"math"
+	"reflect"
+
+	"github.com/spf13/viper"
+)
+
+// Auto is the value of a number or size that is written as "auto": the node chooses it at run time.
+// Only keys with the tag adaptive accept it. It is not 0 or -1, which have a meaning in some of them.
+const Auto = math.MinInt
+
+const autoText = "auto"
+
+func takesAuto(tag reflect.StructTag) bool { return tag.Get("adaptive") != "" }
+
+func isAuto(value reflect.Value) bool { return value.CanInt() && value.Int() == Auto }
+
+// resolveAuto replaces the word by its number before v is decoded.
+func resolveAuto(v *viper.Viper, fields []Field) {
+	for _, f := range fields {
+		if takesAuto(f.tag) && v.GetString(f.Key) == autoText {
+			v.Set(f.Key, Auto)
+		}
+	}
+}

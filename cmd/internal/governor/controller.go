@@ -1,0 +1,88 @@
+package governor
+
+import (
+	"math"
+	"time"
+)
+
+// Window is the interval between two decisions.
+const Window = 100 * time.Millisecond
+
+// Speeds are multiples of a limiter's base rate.
+const (
+	Floor   = 0.25
+	Ceiling = 5.0 // while there is foreground work
+)
+
+const (
+	speedUp  = 1.1 // per window
+	slowDown = 0.5
+
+	// maxCPU is the CPU use of the process above which background work slows down. Requests then wait
+	// in their sockets, where no latency measurement sees them.
+	maxCPU = 0.8
+	// unusedFor is how long a speed is kept that no work needs. The next job starts at the floor.
+	unusedFor = 2 * time.Second
+	// settleFor is how long the effects of faster work, such as disk queues, are expected to last.
+	settleFor = 300 * time.Millisecond
+)
+
+// reading describes one window.
+type reading struct {
+	elapsed time.Duration
+	latency [sources]histogram
+	cpu     float64 // used by the process, from 0 to 1
+	limited bool    // background work is waiting for a limiter
+}
+
+// verdict is what a source allows. The strictest one, which is the largest, decides.
+type verdict int
+
+const (
+	idle verdict = iota
+	faster
+	hold
+	slower
+	relearn
+)
+
+// controller turns readings into speeds. It is not safe for concurrent use.
+type controller struct {
+	sources [sources]source
+	speed   float64
+	unused  time.Duration // since background work last waited
+	atFloor time.Duration
+}
+
+func newController() *controller {
+	c := &controller{speed: math.Inf(1)}
+	for i := range c.sources {
+		c.sources[i].minRate = minRates[i]
+	}
+	return c
+}
+
+// step returns the speed for the next window.
+func (c *controller) step(r *reading) float64 {
+	if c.unused += r.elapsed; r.limited {
+		c.unused = 0
+	}
+	if c.atFloor += r.elapsed; c.speed > Floor {
+		c.atFloor = 0
+	}
+	strictest := idle
+	for i := range c.sources {
+		strictest = max(strictest, c.sources[i].judge(&r.latency[i], r.elapsed, c.atFloor > settleFor))
+	}
+	switch {
+	case strictest == idle:
+		c.speed = math.Inf(1)
+	case strictest == relearn, c.unused > unusedFor, math.IsInf(c.speed, 1):
+		c.speed = Floor
+	case strictest == slower, r.cpu > maxCPU:
+		c.speed = max(c.speed*slowDown, Floor)
+	case strictest == faster && r.limited:
+		c.speed = min(c.speed*speedUp, Ceiling)
+	}
+	return c.speed
+}
