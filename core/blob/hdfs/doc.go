@@ -14,7 +14,8 @@
 //	calls have no deadline                          set one on each socket read and write (conn.go)
 //	a failed NameNode is avoided for 5 s            replace a broken client at once
 //	a short read returns io.EOF                     count bytes, reopen at the offset, then fail
-//	bytes with a bad checksum are returned          read less than one checksum covers (read.go)
+//	bytes with a bad checksum are returned          reread them in small pieces (blocks.go)
+//	a read requests the whole rest of its block     shorten the block to the range (blocks.go)
 //	a truncated block is requested forever          report a closed connection differently (conn.go)
 //	a missing folder is "permission denied"         check the parent folders
 //	encrypted and erasure-coded files are read raw  refuse such folders and files

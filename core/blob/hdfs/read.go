@@ -147,20 +147,6 @@ func (r *reader) read() (_ []byte, err error) {
 	return nil, err
 }
 
-// verifiedBytes is less than one checksum covers.
-const verifiedBytes = chunkBytes - 1
-
-// readVerified fills p as far as the file goes without an error. The library hands out bytes whose checksum is wrong, without an
-// error, when it is asked for a whole chunk or more; asked for less, it compares first, and turns to another copy.
-func readVerified(file io.Reader, p []byte) (n int, err error) {
-	for n < len(p) && err == nil {
-		var part int
-		part, err = file.Read(p[n:min(n+verifiedBytes, len(p))])
-		n += part
-	}
-	return n, err
-}
-
 func (r *reader) open() error {
 	c, err := r.store.connected()
 	if err != nil {
@@ -175,6 +161,11 @@ func (r *reader) open() error {
 	r.found = opened{}
 	if info := file.Stat(); statusOf(info).GetFileId() != r.id || info.Size() != r.size {
 		return permanent(fmt.Errorf("%w: the file was replaced while it was open", fs.ErrNotExist))
+	}
+	if r.end < r.size {
+		if err := limitTo(file, c.namenode, r.store.path(r.name), r.next, r.end); err != nil {
+			return c.check(err)
+		}
 	}
 	if _, err := file.Seek(r.next, io.SeekStart); err != nil {
 		return err

@@ -43,11 +43,19 @@ func hideEncryption(c *hdfs.Client) error {
 
 // unexported returns a field of the library's client, or nil.
 func unexported(c *hdfs.Client, name string) any {
-	field := reflect.ValueOf(c).Elem().FieldByName(name)
-	if !field.IsValid() || !field.CanAddr() {
-		return nil
+	if field := unexportedField(c, name); field.IsValid() {
+		return field.Interface()
 	}
-	return reflect.NewAt(field.Type(), unsafe.Pointer(field.UnsafeAddr())).Elem().Interface()
+	return nil
+}
+
+// unexportedField returns a settable field of the struct at pointer, or the zero Value.
+func unexportedField(pointer any, name string) reflect.Value {
+	field := reflect.ValueOf(pointer).Elem().FieldByName(name)
+	if !field.IsValid() || !field.CanAddr() {
+		return reflect.Value{}
+	}
+	return reflect.NewAt(field.Type(), unsafe.Pointer(field.UnsafeAddr())).Elem()
 }
 
 func fieldOf(m protoreflect.Message, name protoreflect.Name) protoreflect.FieldDescriptor {
