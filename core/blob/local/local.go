@@ -31,7 +31,7 @@ const (
 	temporaryDir = ".tmp"
 	// staleAfter: a temporary file this old was left by a process that died. Were it in use after all, its Create fails and nothing else.
 	staleAfter = 24 * time.Hour
-	chunkBytes = 1 << 20
+	chunkBytes = 256 << 10
 )
 
 // Store is a folder of a file system.
@@ -184,8 +184,8 @@ func write(ctx context.Context, path string, content blob.Content) (_ fs.FileInf
 	return info, err
 }
 
-func copyUntil(ctx context.Context, to io.Writer, from io.Reader) (written int64, err error) {
-	chunk := make([]byte, chunkBytes)
+func copyUntil(ctx context.Context, to *os.File, from io.Reader) (written int64, err error) {
+	chunk, sent := make([]byte, chunkBytes), int64(0)
 	for {
 		if ctx.Err() != nil {
 			return written, context.Cause(ctx)
@@ -197,6 +197,10 @@ func copyUntil(ctx context.Context, to io.Writer, from io.Reader) (written int64
 			if err != nil {
 				return written, err
 			}
+		}
+		if written-sent >= chunkBytes {
+			startWriteback(to, sent, written-sent)
+			sent = written
 		}
 		if err == io.EOF {
 			return written, nil
