@@ -18,9 +18,11 @@ import (
 )
 
 const (
-	// Nodes are polled every askEvery, slowing to askAtLeastEvery while partitions take long.
-	askEvery, askAtLeastEvery = 250 * time.Millisecond, 10 * time.Second
-	askTimeout                = 5 * time.Second
+	// Nodes are polled every askAtMostEvery at first, soon every askEvery, and every askAtLeastEvery
+	// while partitions take long.
+	askAtMostEvery, askEvery, askAtLeastEvery = 50 * time.Millisecond, 250 * time.Millisecond, 10 * time.Second
+
+	askTimeout = 5 * time.Second
 	// lastCopyPatience multiplies Worker.Patience for a silent node that may have the only checkpoint.
 	lastCopyPatience = 10
 	// perNode is how many partitions a node stores at a time.
@@ -113,6 +115,7 @@ func (d *drive) run(ctx context.Context, voters map[keys.PartitionID][]keys.Node
 	now := time.Now()
 	d.moved, d.worked, d.finished = now, now, now
 	for d.left() > 0 {
+		left := d.left()
 		if err := d.step(ctx); err != nil {
 			return err
 		}
@@ -121,11 +124,20 @@ func (d *drive) run(ctx context.Context, voters map[keys.PartitionID][]keys.Node
 				return err
 			}
 		}
-		if err := retry.Sleep(ctx, min(max(time.Since(d.finished)/100, askEvery), askAtLeastEvery)); err != nil {
+		if d.left() < left { // a node is free for its next partition
+			continue
+		}
+		if err := retry.Sleep(ctx, pollPause(time.Since(d.finished))); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// pollPause is the time between two polls of a wait that has lasted so long. It is short at first,
+// because a node idles from the end of a small partition until the next poll.
+func pollPause(waited time.Duration) time.Duration {
+	return min(max(waited/100, min(waited/10, askEvery), askAtMostEvery), askAtLeastEvery)
 }
 
 // backedUp is a partition in an earlier backup.
@@ -267,7 +279,7 @@ func (d *drive) find(ctx context.Context, voters map[keys.PartitionID][]keys.Nod
 			}
 		})
 		if asked = wait; len(asked) > 0 {
-			if err := retry.Sleep(ctx, askEvery); err != nil {
+			if err := retry.Sleep(ctx, min(pollPause(time.Since(began)), askEvery)); err != nil {
 				return err
 			}
 		}
