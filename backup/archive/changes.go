@@ -11,17 +11,21 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
-// changes are those of a stretch of a partition's log, in its order. Keys and values alias what they were read from.
+// changes are those of a stretch of a partition's log, in its order. Values alias what they were read from.
 type changes struct {
 	list  []mutation.Mutation
-	bytes int // about what they take in memory
+	keys  []byte // of list, side by side: sorting keys that lie among their values misses the CPU cache
+	bytes int    // about what they take in memory
+
+	smooth bool // see engine.NewScratchTable
 }
 
 // changeBytes is what one takes besides its key and its value.
 const changeBytes = 80
 
 func (c *changes) add(m *mutation.Mutation) {
-	c.list = append(c.list, *m)
+	c.list, c.keys = append(c.list, *m), append(c.keys, m.Key...)
+	c.list[len(c.list)-1].Key = c.keys[len(c.keys)-len(m.Key):]
 	c.bytes += changeBytes + len(m.Key) + len(m.Value)
 }
 
@@ -33,7 +37,7 @@ func (c *changes) sweep(m *mutation.Mutation, at uint32) {
 
 func (c *changes) reset() {
 	clear(c.list) // lets go of what they alias
-	c.list, c.bytes = c.list[:0], 0
+	c.list, c.keys, c.bytes = c.list[:0], c.keys[:0], 0
 }
 
 // write writes the row that each key has come to, in the order of keys, as engine.Ingest wants them. What was removed is a tombstone, as linked tables
@@ -93,7 +97,7 @@ func (c *changes) ingest(e *engine.Engine, fs engine.FS, path string) (err error
 	if len(c.list) == 0 {
 		return nil
 	}
-	w, err := engine.NewTableWriter(fs, path)
+	w, err := engine.NewScratchTable(fs, path, c.smooth)
 	if err != nil {
 		return err
 	}

@@ -24,6 +24,8 @@ const (
 	tableBytes = 32 << 20
 	// unmergedBytes of log are not compacted: the rows are read once, in order, out of no more than 128 tables.
 	unmergedBytes = 128 * tableBytes
+	// cachedBytes of log are left in the page cache. More would delay other syncs when the kernel writes it.
+	cachedBytes = 8 * tableBytes
 	// readAhead runs are read while one is applied, as far as they have aheadBytes together: most are small, and reading them is mostly waiting.
 	readAhead  = 16
 	aheadBytes = 32 << 20
@@ -74,6 +76,7 @@ func (h *History) replay(ctx context.Context, fs engine.FS, dir string, partitio
 	}
 	defer func() { err = errors.Join(err, e.Close()) }()
 	r := &replayer{eng: e, fs: fs, table: fs.PathJoin(dir, "changes"), to: &h.to, keep: o.Keep, applied: e.Applied()}
+	r.changes.smooth = bytes > cachedBytes
 	if loads > 0 {
 		if err := r.underWay(); err != nil {
 			return err

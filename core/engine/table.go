@@ -36,10 +36,36 @@ func NewTableWriter(fs FS, path string, hashes ...hash.Hash) (*TableWriter, erro
 	if err != nil {
 		return nil, fmt.Errorf("create table: %w", err)
 	}
+	return newTableWriter(f, path, tableOptions(), hashes), nil
+}
+
+// scratchBlockBytes is the block size of scratch tables. Snappy gives up on incompressible data only
+// after a while in each block, so large blocks are much cheaper to write, and to scan.
+const scratchBlockBytes = 32 << 10
+
+// NewScratchTable is NewTableWriter for a temporary table that is mostly scanned. Without smooth, the
+// kernel decides when to write the file, so one that is soon removed never reaches the disk.
+func NewScratchTable(fs FS, path string, smooth bool) (*TableWriter, error) {
+	f, err := createFile(fs, path, smooth)
+	if err != nil {
+		return nil, fmt.Errorf("create table: %w", err)
+	}
 	options := tableOptions()
+	options.BlockSize = scratchBlockBytes
+	return newTableWriter(f, path, options, nil), nil
+}
+
+func createFile(fs FS, path string, smooth bool) (vfs.File, error) {
+	if smooth {
+		return CreateSmooth(fs, path)
+	}
+	return fs.Create(path)
+}
+
+func newTableWriter(f vfs.File, path string, options sstable.WriterOptions, hashes []hash.Hash) *TableWriter {
 	options.FilterPolicy, options.FilterType = bloomFilter, sstable.TableFilter
 	file := &tableFile{file: f, buf: bufio.NewWriterSize(f, tableBufferBytes), hashes: hashes}
-	return &TableWriter{w: sstable.NewWriter(file, options), file: file, path: path}, nil
+	return &TableWriter{w: sstable.NewWriter(file, options), file: file, path: path}
 }
 
 // tableBufferBytes of a table are written at a time.
@@ -97,12 +123,19 @@ func (stream) Finish() error { return nil }
 func (stream) Abort()        {}
 
 // WriteFile creates a file with all that from yields, replacing one that is there. It does not sync it.
-func WriteFile(fs FS, path string, from io.Reader) error {
-	out, err := fs.Create(path)
+func WriteFile(fs FS, path string, from io.Reader) error { return writeFile(fs, path, from, false) }
+
+// WriteFileSmooth is WriteFile, and sends the file to the disk bit by bit, as CreateSmooth does.
+func WriteFileSmooth(fs FS, path string, from io.Reader) error {
+	return writeFile(fs, path, from, true)
+}
+
+func writeFile(fs FS, path string, from io.Reader, smooth bool) error {
+	out, err := createFile(fs, path, smooth)
 	if err != nil {
 		return err
 	}
-	_, err = io.CopyBuffer(struct{ io.Writer }{out}, struct{ io.Reader }{from}, make([]byte, 1<<20))
+	_, err = io.CopyBuffer(struct{ io.Writer }{out}, struct{ io.Reader }{from}, make([]byte, 256<<10))
 	return errors.Join(err, out.Close())
 }
 
