@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine/digest"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/load"
+	"github.com/pegasuskv/pegasus/core/pace"
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
@@ -45,13 +46,18 @@ type Rows interface {
 
 // Reply answers a question out of the rows of a partition.
 func Reply(ctx context.Context, r Rows, q *Question) (*Answer, error) {
+	return PacedReply(ctx, r, q, nil)
+}
+
+// PacedReply is Reply within a share of the CPU, nil for no bound.
+func PacedReply(ctx context.Context, r Rows, q *Question, share *pace.Share) (*Answer, error) {
 	it, err := r.NewIter(engine.IterOptions{Lower: q.From})
 	if err != nil {
 		return nil, err
 	}
 	defer it.Close()
 	h, began, a := digest.NewHasher(digest.Options{AtSeconds: q.AtSeconds, Content: q.Content}), time.Now(), new(Answer)
-	n := 0
+	n, pacer := 0, newPacer(share)
 	for ok := it.First(); ok; ok = it.Next() {
 		if n++; n%lookEvery == 0 && (ctx.Err() != nil || time.Since(began) > answerFor) {
 			a.Next = append([]byte(nil), it.Key()...)
@@ -62,6 +68,9 @@ func Reply(ctx context.Context, r Rows, q *Question) (*Answer, error) {
 			return nil, err
 		}
 		if err := h.Add(it.Key(), v); err != nil {
+			return nil, err
+		}
+		if err := pacer.did(ctx, len(it.Key())+len(v.Data)); err != nil {
 			return nil, err
 		}
 	}

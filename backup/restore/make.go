@@ -20,6 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine/digest"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/load"
+	"github.com/pegasuskv/pegasus/core/pace"
 )
 
 // tableBytes is about the size of the files that are made: what is repeated after a crash. Tests make smaller ones.
@@ -30,11 +31,16 @@ type Open func(ctx context.Context, url string) (blob.Store, error)
 
 // Make returns the load.Maker of restores. key is that of encrypted backups, nil for none.
 func Make(open Open, key *store.Key, logger *slog.Logger) load.Maker {
+	return PacedMake(open, key, nil, logger)
+}
+
+// PacedMake is Make within a share of the CPU, nil for no bound.
+func PacedMake(open Open, key *store.Key, share *pace.Share, logger *slog.Logger) load.Maker {
 	var cache metadataCache
 	return func(ctx context.Context, s load.Stage, o load.Order, progress func(completed, total int64)) (load.Files, error) {
 		shared, release := cache.acquire(&o)
 		defer release()
-		m := &maker{stage: s, order: &o, tell: progress, logger: logger, shared: shared}
+		m := &maker{stage: s, order: &o, tell: progress, logger: logger, shared: shared, share: share}
 		files, err := m.makeFiles(ctx, open, key)
 		if hopeless(err) {
 			err = fmt.Errorf("%w: %w", load.ErrRefused, err)
@@ -64,6 +70,7 @@ type maker struct {
 
 	logger *slog.Logger
 	shared *metadata
+	share  *pace.Share
 
 	notes notes
 	fs    engine.FS
@@ -155,7 +162,7 @@ func (m *maker) source(ctx context.Context, from *store.Store, p *manifest.Parti
 		return one, nil
 	}
 	// The digest of the whole table will not do in the end.
-	if err := checkSource(ctx, one, p); err != nil {
+	if err := m.checkSource(ctx, one, p); err != nil {
 		return nil, errors.Join(err, one.Close())
 	}
 	if m.log == nil {
@@ -175,8 +182,8 @@ func (m *maker) source(ctx context.Context, from *store.Store, p *manifest.Parti
 	return rows.OpenIn(m.fs, then)
 }
 
-func checkSource(ctx context.Context, open *rows.Partition, p *manifest.Partition) error {
-	d, err := open.Digest(ctx, p.Digest.AtSeconds)
+func (m *maker) checkSource(ctx context.Context, open *rows.Partition, p *manifest.Partition) error {
+	d, err := open.PacedDigest(ctx, p.Digest.AtSeconds, m.share)
 	if err == nil && d != p.Digest {
 		err = fmt.Errorf("%w: the rows of partition %d have the digest %s, the manifest says %s", store.ErrDamaged, p.Index, d.Full, p.Digest.Full)
 	}
@@ -232,6 +239,9 @@ func (m *maker) fetchFile(ctx context.Context, from *store.Store, f *manifest.Fi
 		return err
 	}
 	defer in.Close()
+	if m.share.Bounded() { // clients would feel it when the kernel writes many files at once
+		return engine.WriteFileSmooth(m.fs, path, in)
+	}
 	return engine.WriteFile(m.fs, path, in)
 }
 
@@ -253,7 +263,7 @@ func (m *maker) write(ctx context.Context, sources []*rows.Partition, at uint32)
 	defer c.Close()
 	for more := m.next(c); more && ctx.Err() == nil; {
 		var err error
-		if more, err = m.file(c, n); err != nil {
+		if more, err = m.file(ctx, c, n); err != nil {
 			return load.Files{}, err
 		}
 		if err := m.save(n); err != nil {
@@ -315,13 +325,14 @@ func (m *maker) wanted(key []byte) bool {
 }
 
 // file writes one file, from the current row on, and says whether there is another row.
-func (m *maker) file(c *rows.Cursor, n *notes) (more bool, err error) {
+func (m *maker) file(ctx context.Context, c *rows.Cursor, n *notes) (more bool, err error) {
 	count, tag, last, held := uint64(0), n.Made.MaxTimetag, []byte(nil), int64(0)
 	before, err := sumOf(n.Made.Sum)
 	if err != nil {
 		return false, err
 	}
 	h := digest.NewHasher(digest.Options{Stored: true, Content: m.want.Timetag != 0})
+	pacer := newPacer(m.share)
 	f, err := m.stage.MakeFile(m.order.Load, func(w *engine.TableWriter) error {
 		for more = true; more && w.EstimatedBytes() < tableBytes; more = m.next(c) {
 			row := c.Row()
@@ -340,6 +351,9 @@ func (m *maker) file(c *rows.Cursor, n *notes) (more bool, err error) {
 			tag = max(tag, row.Value.Timetag)
 			last = append(last[:0], row.Key...)
 			held += int64(len(row.Key) + len(row.Value.Data))
+			if err := pacer.did(ctx, len(row.Key)+len(row.Value.Data)); err != nil {
+				return err
+			}
 		}
 		return c.Err()
 	})

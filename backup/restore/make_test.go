@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+	"golang.org/x/time/rate"
 
 	"github.com/pegasuskv/pegasus/backup/backuptest"
 	"github.com/pegasuskv/pegasus/backup/store"
@@ -24,6 +25,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/core/pace"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -195,5 +197,21 @@ func TestManifestIsReadOncePerNode(t *testing.T) {
 	}
 	if reads != 1 || rows != 100 {
 		t.Errorf("%d rows after %d reads of the manifest", rows, reads)
+	}
+}
+
+func TestMakeKeepsToItsShare(t *testing.T) {
+	o, share := orderFor(t, backuptest.Rows(1, 1000, 1000)), pace.New(50, 1)
+	share.Limiter().SetLimit(1e-3) // the burst is never refilled
+	share.Limiter().ReserveN(time.Now(), share.Limiter().Burst())
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // a rest that would end later fails at once
+	defer cancel()
+	maker := PacedMake(openLocal, nil, share, slog.New(slog.DiscardHandler))
+	if _, err := maker(ctx, &stage{dir: t.TempDir()}, o, func(int64, int64) {}); err == nil {
+		t.Error("files were made without a share of the CPU")
+	}
+	share.Limiter().SetLimit(rate.Inf)
+	if made, err := maker(ctx, &stage{dir: t.TempDir()}, o, func(int64, int64) {}); err != nil || made.Rows != 1000 {
+		t.Errorf("%d rows: %v", made.Rows, err)
 	}
 }

@@ -25,6 +25,9 @@ const (
 func (s *Server) openBackground() {
 	s.governor = governor.New(cpuSeconds)
 	s.background = s.newShare(0)
+	if s.governed() { // a fixed percentage does not apply to restores
+		s.restoring = s.newShare(1) // somebody is waiting for the table
+	}
 }
 
 // governed reports whether foreground latency paces background work. A reload does not change it.

@@ -75,7 +75,7 @@ func (s *Server) digest(ctx context.Context, q *restore.Question) (*restore.Answ
 	if err != nil {
 		return nil, err
 	}
-	return restore.Reply(ctx, snap, q)
+	return restore.PacedReply(ctx, snap, q, s.restoring)
 }
 
 // restored is the cluster as the job of a restore sees it.

@@ -79,6 +79,7 @@ type Server struct {
 	backups       *create.Node
 	backupKey     *store.Key  // nil: backups are not encrypted
 	background    *pace.Share // of the work for backups and bulk loads
+	restoring     *pace.Share // of the work for restores
 	governor      *governor.Governor
 	identity      *node.Identity
 	book          *node.AddressBook
