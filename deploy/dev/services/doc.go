@@ -1,4 +1,4 @@
-// Package services runs real Kafka and HDFS servers on free loopback ports, for tests and
+// Package services runs real Kafka, HDFS and HBase servers on free loopback ports, for tests and
 // development. The layer rules allow only deploy and test to import it.
 //
 // The servers are the released jars from Maven Central, pinned by version and SHA-256 in jars/.
