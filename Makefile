@@ -4,7 +4,7 @@ SHELL := /bin/bash
 
 BIN       := bin/pegasus
 VERSION   := $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
-LDFLAGS   := -X main.buildVersion=$(VERSION)
+LDFLAGS    = -X main.buildVersion=$(VERSION)
 # How long each fuzz target runs.
 FUZZTIME  ?= 1m
 # How long torture breaks things.
@@ -136,8 +136,19 @@ tools: ## install what the tests need beside Go: ldb (package rocksdb-tools), a 
 	@command -v cc >/dev/null || { echo "a C compiler is missing, and the race detector needs it: sudo apt-get install gcc libc6-dev"; exit 1; }
 
 .PHONY: bench
-bench: build compare ## measure beside etcd and Redis, and write docs/benchmarks.md (ROWS=write64,read256 PAIRS=3 SECONDS=5s AGAINST=4b8daba RECORD=false)
+bench: build compare ## measure beside etcd, Redis and HBase, and write docs/benchmarks.md (ROWS=write64,read256 PAIRS=3 SECONDS=5s AGAINST=4b8daba RECORD=false)
 	bin/compare run --rows '$(ROWS)' --pairs $(PAIRS) --seconds $(SECONDS) --failovers $(FAILOVERS) --against '$(AGAINST)' --record=$(RECORD) $(COMPARE)
+
+# The figures carry the last commit that changed code, so that committing some of them does not prevent a resume.
+# The sizes and lengths make the run take about half an hour on two cores.
+CODE     := . ':!docs' ':!*.md'
+HEADLINE := --seconds 4s --warm-up 1s --try 1s --link-hold 20s --data 1GiB --ycsb 15s --ycsb-warm-up 40s
+
+.PHONY: bench-headline
+bench-headline: VERSION = $(shell git log -1 --format=%h -- $(CODE))
+bench-headline: build compare ## measure all of docs/benchmarks.md on this commit; resumes after an interruption
+	@[ -z "$$(git status --porcelain -- $(CODE))" ] || { echo "commit the code first: the figures name their commit"; exit 1; }
+	bin/compare run --rows headline --resume $(HEADLINE) $(COMPARE)
 
 # A module of its own: only who measures fetches etcd.
 .PHONY: compare

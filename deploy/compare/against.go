@@ -13,6 +13,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/harness"
 )
 
+const firstRelease = harness.FirstRelease
+
 // earlierProgram returns the path of the program that --against names: a file, or else a commit,
 // which is built once.
 func earlierProgram(ctx context.Context, name string) (string, error) {
@@ -117,6 +119,33 @@ func (r *runner) collect(rows []row, into map[string]runs) (err error) {
 		into[got.Row] = append(into[got.Row], got.Figures)
 	}
 	return nil
+}
+
+// measureReplay is the row restore-at, beside the first release.
+func measureReplay(r *runner, w *row) (*Special, error) {
+	release, err := earlierProgram(r.ctx, firstRelease)
+	if err != nil {
+		return nil, err
+	}
+	got := &Special{Command: r.lakeCommand(w), Load1: load1()}
+	began, err := usedWith(nil)
+	if err != nil {
+		return nil, err
+	}
+	ours, theirs, err := r.alternate([]row{{name: w.name, what: w.what, special: measureRestoreAt}}, release, 1)
+	if err != nil {
+		return nil, err
+	}
+	now, before := ours[w.name].medians(), theirs[w.name].medians()
+	replay, job := byKey(now, "replay"), byKey(now, "job")
+	what := "speed relative to release " + firstRelease
+	got.Figures = []Figure{
+		replay, {Key: "relative", What: what, Value: quotient(replay.Value, byKey(before, "replay").Value), Unit: "x"},
+		job, {What: what, Value: quotient(byKey(before, "job").Value, job.Value), Unit: "x"},
+	}
+	ended, err := usedWith(nil)
+	got.OthersPercent = ended.othersPercent(began)
+	return got, err
 }
 
 func (r *runner) printAgainst(name string, ours, theirs runs) error {

@@ -126,8 +126,8 @@ func TestPage(t *testing.T) {
 	for _, want := range []string{
 		"| writes, 64 clients | etcd | 500 | 400 to 600 | 1.00 | 20.00 | 4.00x | 0 |", "1,000 to 3,000", "1. 0 x A CPU",
 		"| writes, 64 clients | 1 |", "| CPU | 50 % |", "| refused | 0 writes |", "| speed | 0.50x |",
-		"## Idle cost and recovery\n\n| Scenario",
-		"Not measured yet:",
+		"## Idle cost and restart\n\n| Scenario",
+		"No figures are recorded for these rows: `write2048`,",
 	} {
 		if !strings.Contains(string(raw), want) {
 			t.Errorf("the page lacks %q:\n%s", want, raw)

@@ -1,13 +1,15 @@
-// Command compare benchmarks Pegasus against etcd and Redis, and writes docs/benchmarks.md. It is a
-// separate module so that building Pegasus does not download etcd.
+// Command compare benchmarks Pegasus against etcd, Redis, HBase and its own earlier commits, and
+// writes docs/benchmarks.md. It is a separate module so that building Pegasus does not download
+// etcd.
 //
 //	run    starts each system's servers as processes, and measures each row, alternating systems
 //	load   generates load on one system for some seconds (JSON in, JSON out)
 //	etcd   runs one etcd member, using the released server as a library
 //
-// All systems get the same closed-loop load from package bench, with the same goroutines, keys and
-// values. Only the client library differs. Where it has a setting that matters, such as the number
-// of connections, each value is tried briefly and the best is measured.
+// Pegasus, etcd and Redis get the same closed-loop load from package bench, with the same
+// goroutines, keys and values. Only the client library differs. Where it has a setting that matters,
+// such as the number of connections, each value is tried briefly and the best is measured. HBase
+// gets an equivalent load from HBaseLoad.java, through its own client.
 //
 // Besides throughput and latency, it records for the measured interval:
 //
@@ -15,6 +17,6 @@
 //   - The servers' fsync and fdatasync calls, from kernel tracepoints, if perf is available.
 //   - CPU used by other processes or stolen by the host. The page shows it, as it distorts results.
 //
-// The backup, restore and bulk-load rows use a real HDFS, started by package services. They need
-// Java, and Maven on the first run.
+// The backup, restore and bulk-load rows use a real HDFS, started by package services like Kafka
+// and HBase. They need Java, and Maven on the first run.
 package main

@@ -41,6 +41,7 @@ type Special struct {
 	OthersPercent float64  `json:"others_percent"`
 	Figures       []Figure `json:"figures"`
 	Growth        *Growth  `json:"growth,omitempty"`
+	YCSB          *YCSB    `json:"ycsb,omitempty"`
 }
 
 // Figure is one line of a Special.
@@ -111,23 +112,33 @@ func (f *Figures) putSpecial(s *Special) {
 }
 
 // comparison of a row, nil when it was not measured.
-func (f *Figures) comparison(r *row) *Comparison {
+func (f *Figures) comparison(name string) *Comparison {
 	for _, c := range f.Comparisons {
-		if c.Row == r.name {
-			c.rows = r.rowsPerSecond
+		if c.Row == name {
 			return c
 		}
 	}
 	return nil
 }
 
-func (f *Figures) special(r *row) *Special {
+func (f *Figures) special(name string) *Special {
 	for _, s := range f.Specials {
-		if s.Row == r.name {
+		if s.Row == name {
 			return s
 		}
 	}
 	return nil
+}
+
+// revisionOf returns the revision that a row was measured on, or "".
+func (f *Figures) revisionOf(name string) string {
+	if c := f.comparison(name); c != nil {
+		return c.Machine.Revision
+	}
+	if s := f.special(name); s != nil {
+		return s.Machine.Revision
+	}
+	return ""
 }
 
 func (c *Comparison) add(system string, r *row, m *Measure) {

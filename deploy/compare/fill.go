@@ -18,9 +18,10 @@ var fillGroup = &group{Title: "A large table", About: `One node with default set
 node in /proc, including the raft log. User bytes are keys and values.
 
 Reads and the backup follow once compactions have settled. Absent keys lie between present ones. The
-table is far larger than the block cache, but on a machine with more memory than data it stays in the
+table exceeds the default block cache, but on a machine with more memory than data it stays in the
 kernel's page cache, so these reads measure CPU cost and not the disk. The backup goes to an HDFS with
-one DataNode on the same disk, and the plain copy is Hadoop's put of the same files with 4 threads.`}
+one DataNode on the same disk, and the plain copy is Hadoop's put of the same files with 4 threads,
+without the start of its JVM.`}
 
 // fillRows share one filled node.
 var fillRows = []row{
@@ -65,6 +66,7 @@ type filled struct {
 	smallHits float64 // reads per second on a small table, before the fill
 	figures   []Figure
 	growth    Growth
+	failure   error // of the fill, which later rows do not repeat
 }
 
 // onFilled makes a row of a measurement on the runner's filled node, which the first such row fills.
@@ -76,11 +78,12 @@ func onFilled(measure func(*filled) (*Special, error)) func(*runner, *row) (*Spe
 				return nil, err
 			}
 			r.filled = &filled{lake: l}
-			if err := r.filled.prepare(); err != nil {
-				return nil, err
-			}
+			r.filled.failure = r.filled.prepare()
 		}
 		f := r.filled
+		if f.failure != nil {
+			return nil, f.failure
+		}
 		got, err := measure(f)
 		if err != nil {
 			return nil, err
@@ -162,7 +165,7 @@ func (f *filled) fillTable() error {
 		return err
 	}
 	peak, err := peakMemoryBytes(f.node().pid())
-	window := min(fillWindow, math.Ceil(res.Seconds/4))
+	window := windowOf(res.Seconds)
 	user := float64(atEnd.UserBytes)
 	f.figures = []Figure{
 		{Key: "size", What: "user data", Value: user / gibibyte, Unit: "GiB"},
@@ -177,6 +180,9 @@ func (f *filled) fillTable() error {
 	}
 	return err
 }
+
+// windowOf is the window that a fill of this length is judged by: shorter than usual for a short fill.
+func windowOf(seconds float64) float64 { return min(fillWindow, math.Ceil(seconds/4)) }
 
 // settle waits until the node stops writing, and returns the bytes that it has written since its start.
 func (f *filled) settle() (int64, error) {

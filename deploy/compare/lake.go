@@ -342,8 +342,12 @@ func (l *lake) pids() []int {
 
 // special is the result of a row.
 func (l *lake) special(w *row, figures []Figure) (*Special, error) {
-	s := &Special{Command: fmt.Sprintf("make bench ROWS=%s COMPARE='--data %s'", w.name, l.lake.data), Figures: figures}
+	s := &Special{Command: l.lakeCommand(w), Figures: figures}
 	return s, l.disturbance(s)
+}
+
+func (r *runner) lakeCommand(w *row) string {
+	return fmt.Sprintf("make bench ROWS=%s COMPARE='--data %s'", w.name, r.lake.data)
 }
 
 // disturbance records in s how much other work the machine had since the lake was opened.

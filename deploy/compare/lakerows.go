@@ -11,27 +11,31 @@ import (
 	"github.com/pegasuskv/pegasus/core/bench"
 )
 
-var lakeGroup = &group{Title: "Backups, restores, bulk loads", About: `Three nodes and an HDFS with one NameNode and one DataNode share one machine's cores and disk. Rows
-have 1,000 incompressible bytes, and the command gives the table's size. Speeds are unthrottled. Plain
-copies are the best of Hadoop's own put or get with 1 and 4 threads.
+var lakeGroup = &group{Title: "Backups and restores", About: `Three nodes and an HDFS with one NameNode and one DataNode share one machine's cores and disk. Rows
+have 1,000 incompressible bytes, and the [command](#provenance) gives the table's size.
 
-The effect on writes is measured with default throttling at a fixed write rate, and latency counts from
-when a write was due. The DataNode then syncs every 8 MiB; otherwise the kernel buffers 2 GB, and the
-nodes' syncs on the same disk wait for all of it.
+Restores are unthrottled. Plain copies are the best of Hadoop's own get with 1 and 4 threads, without
+the start of its JVM. The synced copies run concurrently, one for each replica. Log replay counts the time
+of a point-in-time recovery during which at least one partition is replayed. Each release runs once.
 
-Backups and bulk loads hash their files with SHA-256, a large cost on processors without SHA
-instructions. A restore decodes every row, writes and syncs it three times, and rereads it for
-verification, whereas a plain copy writes once and never syncs.`}
+The backup under load has default settings. Writes arrive at a fixed rate, and latency counts from when
+a write was due. The DataNode then syncs every 8 MiB; otherwise the kernel buffers 2 GB, and the nodes'
+syncs on the same disk wait for all of it.`}
+
+var lakeOtherGroup = &group{Title: "Bulk loads, incremental backups and log archives", About: `The set-up is that of [backups and restores](../benchmarks.md#backups-and-restores). Speeds are
+unthrottled, and the effect on writes is measured with default settings. Backups and bulk loads hash
+their files with SHA-256, a large cost on processors without SHA instructions.`}
 
 // lakeRows are about remote files.
 var lakeRows = []row{
-	{name: "build", what: "building a dataset", special: measureBuild, group: lakeGroup},
-	{name: "bulkload", what: "bulk load", special: measureBulkload, group: lakeGroup},
-	{name: "backup", what: "backup", special: measureBackup, group: lakeGroup},
+	{name: "build", what: "building a dataset", special: measureBuild, group: lakeOtherGroup},
+	{name: "bulkload", what: "bulk load", special: measureBulkload, group: lakeOtherGroup},
+	{name: "backup", what: "backup", special: measureBackup, group: lakeOtherGroup},
 	{name: "restore", what: "restore", special: measureRestore, group: lakeGroup},
-	{name: "restore-at", what: "point-in-time recovery", special: measureRestoreAt, group: lakeGroup},
+	{name: "restore-at", what: "point-in-time recovery", special: measureRestoreAt, group: lakeOtherGroup},
+	{name: "replay", what: "point-in-time recovery", special: measureReplay, group: lakeGroup},
 	{name: "backup-live", what: "backup under load", special: measureBackupLive, group: lakeGroup},
-	{name: "background", what: "effect on writes", special: measureBackground, group: lakeGroup},
+	{name: "background", what: "effect on writes", special: measureBackground, group: lakeOtherGroup},
 }
 
 // withLake runs a measurement on a lake of its own.

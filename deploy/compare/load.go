@@ -65,6 +65,7 @@ type Measure struct {
 	Errors  int64     `json:"errors,omitempty"`
 	P50     float64   `json:"p50_ms"`
 	P99     float64   `json:"p99_ms"`
+	P999    float64   `json:"p999_ms,omitempty"`
 	Max     float64   `json:"max_ms"`
 	// ServerCPU and LoadCPU are seconds used while measuring.
 	ServerCPU float64 `json:"server_cpu_seconds"`
@@ -205,6 +206,7 @@ func measure(ctx context.Context, d driver, o *loadOrder) (*Measure, error) {
 func (m *Measure) take(res *bench.Result) {
 	m.Seconds, m.Ops, m.Rows, m.Errors = res.Seconds, res.Total.Ops, res.Total.Rows, failures(res)
 	m.P50, m.P99, m.Max = millis(res.Total.Latency.P50), millis(res.Total.Latency.P99), millis(res.Total.Latency.Max)
+	m.P999 = millis(res.Total.Latency.P999)
 }
 
 func millis(us int64) float64 { return float64(us) / 1000 }

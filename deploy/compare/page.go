@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"text/template"
@@ -36,13 +37,31 @@ func runPage(args []string, stderr io.Writer) error {
 	return writePage(f, *page)
 }
 
+// writePage writes the main page to path, and the plots and the page of other rows into a folder of the same name.
 func writePage(f *Figures, path string) error {
+	folder, ok := strings.CutSuffix(path, ".md")
+	if !ok {
+		return fmt.Errorf("%w: --page %s: want a name that ends in .md", errUsage, path)
+	}
+	if err := os.MkdirAll(folder, 0o755); err != nil {
+		return err
+	}
+	main, other := pageOf(f, true), pageOf(f, false)
+	main.Folder, other.Folder, main.Summary = filepath.Base(folder), filepath.Base(folder), summarize(f)
+	var err error
+	if main.Plots, err = writePlots(f, folder); err != nil {
+		return err
+	}
+	return errors.Join(main.write("main", path), other.write("other", filepath.Join(folder, "other.md")))
+}
+
+func (p *page) write(name, path string) error {
 	t, err := template.New("page").Funcs(template.FuncMap{"inc": func(i int) int { return i + 1 }}).Parse(pageText)
 	if err != nil {
 		return err
 	}
 	var b strings.Builder
-	if err := t.Execute(&b, pageOf(f)); err != nil {
+	if err := t.ExecuteTemplate(&b, name, p); err != nil {
 		return fmt.Errorf("make the page: %w", err)
 	}
 	next := path + ".new"
@@ -54,12 +73,19 @@ func writePage(f *Figures, path string) error {
 
 // page is what the template shows.
 type page struct {
-	Machines []string
-	Rates    []string
-	Costs    []string
-	Groups   []*groupPart
-	Missing  []string
-	Runs     []string
+	Folder    string
+	Plots     map[string]bool
+	Summary   []summaryLine
+	Revisions []string
+	Machines  []string
+	Rates     []string
+	Costs     []string
+	Groups    []*groupPart
+	Steps     []string // of the fill
+	YCSBSetUp string
+	Mixes     []string
+	Missing   []string
+	Runs      []string
 }
 
 // groupPart is what the page shows of a group of special rows.
@@ -67,6 +93,10 @@ type groupPart struct {
 	*group
 	Lines []string
 }
+
+// Growth and YCSB say whether the table of that name follows the group.
+func (g *groupPart) Growth() bool { return g.group == fillGroup }
+func (g *groupPart) YCSB() bool   { return g.group == ycsbGroup }
 
 func (p *page) group(g *group) *groupPart {
 	for _, part := range p.Groups {
@@ -79,15 +109,16 @@ func (p *page) group(g *group) *groupPart {
 	return part
 }
 
-func pageOf(f *Figures) *page {
+// pageOf collects the headline rows, or all others.
+func pageOf(f *Figures, headline bool) *page {
 	p := &page{}
 	for i := range rows {
-		r := &rows[i]
-		switch {
+		switch r := &rows[i]; {
+		case r.headline() != headline:
 		case r.special != nil:
-			p.addSpecial(f.special(r), r)
+			p.addSpecial(f.special(r.name), r)
 		default:
-			p.addComparison(f.comparison(r), r)
+			p.addComparison(f.comparison(r.name), r)
 		}
 	}
 	return p
@@ -95,9 +126,10 @@ func pageOf(f *Figures) *page {
 
 func (p *page) addComparison(c *Comparison, r *row) {
 	if c == nil {
-		p.Missing = append(p.Missing, r.what)
+		p.Missing = append(p.Missing, r.name)
 		return
 	}
+	c.rows = r.rowsPerSecond
 	p.Rates = append(p.Rates, rateLine(r, systemNames(r.us), c.Ours, c, ""))
 	p.Costs = append(p.Costs, costLine(r, systemNames(r.us), c.Ours))
 	if len(c.Rivals) > 0 {
@@ -109,12 +141,15 @@ func (p *page) addComparison(c *Comparison, r *row) {
 
 func rateLine(r *row, system string, all []*Measure, c *Comparison, ratio string) string {
 	v := values(all, c.throughput)
-	var errs int64
-	for _, m := range all {
-		errs += m.Errors
-	}
 	return fmt.Sprintf("| %s | %s | %s | %s to %s | %.2f | %.2f | %s | %d |",
-		r.what, system, number(median(all, c.throughput)), number(v[0]), number(v[len(v)-1]), median(all, p50), median(all, p99), ratio, errs)
+		r.what, system, number(median(all, c.throughput)), number(v[0]), number(v[len(v)-1]), median(all, p50), median(all, p99), ratio, errorsOf(all))
+}
+
+func errorsOf(all []*Measure) (n int64) {
+	for _, m := range all {
+		n += m.Errors
+	}
+	return n
 }
 
 func costLine(r *row, system string, all []*Measure) string {
@@ -143,20 +178,57 @@ func (p *page) runLine(c *Comparison, r *row) string {
 }
 
 func (p *page) addSpecial(s *Special, r *row) {
+	part := p.group(r.group)
 	if s == nil {
-		p.Missing = append(p.Missing, r.what)
+		p.Missing = append(p.Missing, r.name)
 		return
 	}
-	part := p.group(r.group)
-	for _, f := range s.Figures {
-		part.Lines = append(part.Lines, fmt.Sprintf("| %s | %s | %s |", r.what, f.What, f.result()))
+	if s.Growth != nil {
+		p.addGrowth(s.Growth)
+	}
+	if s.YCSB != nil { // its figures are ratios, which the summary has
+		p.addYCSB(s.YCSB)
+	} else {
+		for _, f := range s.Figures {
+			part.Lines = append(part.Lines, fmt.Sprintf("| %s | %s | %s |", r.what, f.What, f.result()))
+		}
 	}
 	p.Runs = append(p.Runs, fmt.Sprintf("| %s | %d | %s | | %.0f %% | %.1f | `%s` |",
 		r.what, p.machine(&s.Machine), s.Machine.Revision, s.OthersPercent, s.Load1, s.Command))
 }
 
-// machine returns the number of a machine in the page's list, adding it if it is new.
+func (p *page) addGrowth(g *Growth) {
+	for _, s := range g.Steps {
+		user := float64(s.UserBytes)
+		p.Steps = append(p.Steps, fmt.Sprintf("| %.1f GiB | %s | %s | %.1f | %.1f GiB | %.2f GiB |", user/gibibyte, number(s.RowsPerSecond),
+			number(s.P99), quotient(float64(s.WrittenBytes), user), float64(s.DiskBytes)/gibibyte, float64(s.PeakRSS)/gibibyte))
+	}
+}
+
+func (p *page) addYCSB(y *YCSB) {
+	p.YCSBSetUp = fmt.Sprintf("Each run lasts %.0f s and has %d clients. The cache is %s.", y.HBase[0].Peak.Seconds, y.Clients, y.Cache)
+	for i, mix := range ycsbMixes {
+		p.Mixes = append(p.Mixes, mixLine("Pegasus", y.Pegasus[i], mix.readPercent), mixLine("HBase", y.HBase[i], mix.readPercent))
+	}
+}
+
+func mixLine(system string, m MixResult, readPercent int) string {
+	syncs := ""
+	if s := syncsPerOp(m.Peak); s < 0 {
+		syncs = "not counted"
+	} else if readPercent < 100 {
+		syncs = fmt.Sprintf("%.3f", s*100/float64(100-readPercent))
+	}
+	return fmt.Sprintf("| %s | %s | %s | %s | %s | %s / %s | %s | %s | %s | %d |", m.Mix, system, number(m.Peak.perSecond(false)),
+		number(cpuPerMillion(m.Peak)), syncs, number(m.Rate), number(m.Fixed.perSecond(false)),
+		number(m.Fixed.P50), number(m.Fixed.P99), number(m.Fixed.P999), m.Peak.Errors+m.Fixed.Errors)
+}
+
+// machine returns the number of a machine in the page's list, adding it and its revision if they are new.
 func (p *page) machine(m *Machine) int {
+	if !slices.Contains(p.Revisions, m.Revision) {
+		p.Revisions = append(p.Revisions, m.Revision)
+	}
 	text := fmt.Sprintf("%d x %s, %d GiB of memory, %s, Linux %s; Go %s, etcd %s", m.CPUs, m.CPU, (m.Memory+1<<29)>>30, m.Disk, m.Kernel, m.Go, m.Etcd)
 	if m.Redis != "" { // it was not installed where no row needed it
 		text += ", Redis " + m.Redis

@@ -35,7 +35,10 @@ type row struct {
 // group is a section of the page. About, if not "", says how its rows are measured.
 type group struct{ Title, About string }
 
-var idleGroup = &group{Title: "Idle cost and recovery"}
+var (
+	idleGroup     = &group{Title: "Idle cost and restart"}
+	failoverGroup = &group{Title: "Failover"}
+)
 
 const (
 	valueBytes  = 256
@@ -54,7 +57,7 @@ func mixed(readPercent int) bench.Options {
 }
 
 // rows in the order of the page.
-var rows = slices.Concat(clusterRows, fillRows, linkRows, lakeRows, sparkRows, secureRows)
+var rows = slices.Concat(clusterRows, ycsbRows, fillRows, linkRows, lakeRows, sparkRows, secureRows)
 
 // clusterRows are about one cluster, most of them beside another system.
 var clusterRows = []row{
@@ -82,7 +85,7 @@ var clusterRows = []row{
 	{name: "parts64", what: "64 partitions: writes, 256 clients", us: systemPegasus, parts: 64, bench: writes(256, valueBytes)},
 	{name: "parts1024", what: "1,024 partitions: writes, 256 clients", us: systemPegasus, parts: 1024, bench: writes(256, valueBytes)},
 	{name: "idle", what: "1,024 partitions x 3 replicas on 3 nodes, idle", us: systemPegasus, special: measureIdle, group: idleGroup},
-	{name: "failover", what: "leader killed with kill -9 under load", us: systemPegasus, special: measureFailover, group: idleGroup},
+	{name: "failover", what: "leader killed with kill -9 under load", us: systemPegasus, special: measureFailover, group: failoverGroup},
 }
 
 func spread(keySpace int64) bench.Options {
@@ -116,6 +119,9 @@ func (r *row) options(seconds, warmUp time.Duration) bench.Options {
 func pick(names string) ([]row, error) {
 	if names == "" {
 		return rows, nil
+	}
+	if names == headlineName {
+		names = strings.Join(headlineRows, ",")
 	}
 	var picked []row
 	for name := range strings.SplitSeq(names, ",") {

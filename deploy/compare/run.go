@@ -32,12 +32,14 @@ type options struct {
 	against   string
 	earlier   string // the program that against names
 	record    bool
+	resume    bool
 	port      int
 	figures   string
 	page      string
 	failovers int
 	links     linkOptions
 	lake      lakeOptions
+	ycsb      ycsbOptions
 	stdout    io.Writer
 	stderr    io.Writer
 }
@@ -46,7 +48,8 @@ func parseRun(args []string, stdout, stderr io.Writer) (*options, error) {
 	o := &options{stdout: stdout, stderr: stderr}
 	flags := flag.NewFlagSet("compare run", flag.ContinueOnError)
 	flags.SetOutput(stderr)
-	flags.StringVar(&o.rows, "rows", "", "rows to measure, separated by commas, NAME* for all that begin so; empty is all:\n"+strings.Join(rowNames(), " "))
+	flags.StringVar(&o.rows, "rows", "", "rows to measure, separated by commas, NAME* for all that begin so; empty is all, and "+
+		headlineName+" those of the main page:\n"+strings.Join(rowNames(), " "))
 	flags.IntVar(&o.pairs, "pairs", 3, "runs of each system in a row, alternating")
 	flags.DurationVar(&o.seconds, "seconds", 5*time.Second, "length of a run")
 	flags.DurationVar(&o.warmUp, "warm-up", 1500*time.Millisecond, "load before it is measured")
@@ -55,12 +58,14 @@ func parseRun(args []string, stdout, stderr io.Writer) (*options, error) {
 	flags.StringVar(&o.pegasus, "pegasus", "bin/pegasus", "program to measure")
 	flags.StringVar(&o.against, "against", "", "commit or program that takes the place of each row's other system; nothing is recorded")
 	flags.BoolVar(&o.record, "record", true, "store the figures and rewrite the page; false only prints them")
+	flags.BoolVar(&o.resume, "resume", false, "skip the rows that are recorded for the program's revision")
 	flags.IntVar(&o.port, "port", 21000, fmt.Sprintf("first of %d ports that the servers use", portsNeeded))
 	flags.StringVar(&o.figures, "figures", "docs/benchmarks.json", "file of the figures; rows that are not measured stay as they are")
 	flags.StringVar(&o.page, "page", "docs/benchmarks.md", "page to write")
 	flags.IntVar(&o.failovers, "failovers", 100, "kills of the row failover")
 	o.links.register(flags)
 	o.lake.register(flags)
+	o.ycsb.register(flags)
 	if err := flags.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return nil, err
@@ -79,7 +84,7 @@ func (o *options) validate(rest []string) error {
 	case o.port < 1024 || o.port+portsNeeded > 32768:
 		return fmt.Errorf("%w: --port %d: want 1024 to %d, below the ports that the kernel gives to outgoing connections", errUsage, o.port, 32768-portsNeeded)
 	}
-	if err := errors.Join(o.links.validate(), o.lake.validate()); err != nil {
+	if err := errors.Join(o.links.validate(), o.lake.validate(), o.ycsb.validate()); err != nil {
 		return err
 	}
 	if _, err := os.Stat(o.pegasus); err != nil {
@@ -148,15 +153,30 @@ func runRows(ctx context.Context, args []string, stdout, stderr io.Writer) (err 
 		}
 		return r.runAgainst(picked)
 	}
+	if o.resume {
+		now := revision(o.pegasus)
+		picked = slices.DeleteFunc(slices.Clone(picked), func(w row) bool { return figures.revisionOf(w.name) == now })
+	}
+	return r.measureAll(picked)
+}
+
+// measureAll continues after a row that fails, so that one fault does not cost the rest of a long run.
+func (r *runner) measureAll(picked []row) error {
+	var failures []error
 	for i := range picked {
+		began := time.Now()
 		if err := r.measureRow(&picked[i]); err != nil {
-			return fmt.Errorf("row %s: %w", picked[i].name, err)
-		}
-		if err := r.save(); err != nil {
+			fmt.Fprintf(r.stderr, "  FAILED: %v\n", err)
+			failures = append(failures, fmt.Errorf("row %s: %w", picked[i].name, errors.Join(err, r.only())))
+		} else if err := r.save(); err != nil {
 			return err
 		}
+		fmt.Fprintf(r.stderr, "  %s took %.0f s\n", picked[i].name, time.Since(began).Seconds())
+		if r.ctx.Err() != nil {
+			return errors.Join(append(failures, r.ctx.Err())...)
+		}
 	}
-	return nil
+	return errors.Join(failures...)
 }
 
 // save is called after each row, so that an interruption loses only the row in progress.
