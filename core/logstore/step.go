@@ -3,6 +3,7 @@ package logstore
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"runtime/pprof"
 	"slices"
 	"time"
@@ -27,7 +28,8 @@ func (s *Store) Run(ctx context.Context) (err error) {
 func (s *Store) run(ctx context.Context) error {
 	defer context.AfterFunc(ctx, s.disk.space.End)() // who stops the store does not wait for room on the disk
 	for {
-		for s.Step() {
+		// Yielding lets runnable workers add their writes to this sync. With an idle CPU it takes no time.
+		for runtime.Gosched(); s.Step(); runtime.Gosched() {
 		}
 		if err := s.Err(); err != nil {
 			for s.Step() { // what was queued while the store failed gets the error

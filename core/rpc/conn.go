@@ -24,6 +24,8 @@ const (
 	writeBytes = 256 << 10
 	// keptBufferBytes is the largest buffer for answers that an idle connection keeps.
 	keptBufferBytes = 64 << 10
+	// corkedAnswers is how many answers wait at most for the rest of the requests of one read.
+	corkedAnswers = 32
 )
 
 // errDraining ends the reading of a connection whose server stops.
@@ -56,6 +58,8 @@ type Conn struct {
 	unsent   int         // bytes of answers not written: in out, or taken
 	draining bool        // no request is read any more
 	closed   bool
+	serving  *wire.Request // the handler has it on the reading goroutine
+	corked   int           // answers in out that the writing goroutine was not woken for
 	watchers map[*wire.Request]func(wire.ErrorCode, wire.Message)
 	readable sync.Cond // held or unsent fell, or a flag was set
 	writable sync.Cond // out is not empty any more, or closed was set
@@ -106,7 +110,20 @@ func (c *Conn) Reply(req *wire.Request, err wire.ErrorCode, result wire.Message)
 	n := len(c.out.Bytes()) - before
 	c.unsent += n
 	c.server.held.Add(int64(n))
-	if before == 0 {
+	if req == c.serving && c.corked < corkedAnswers && c.unsent < keptBufferBytes {
+		c.corked++
+	} else if before == 0 || c.corked > 0 {
+		c.corked = 0
+		c.writable.Signal()
+	}
+}
+
+// uncork sends the answers that were given while requests were served, so that those of one read share
+// a write. The reading goroutine calls it before it waits for anything. The caller holds mu.
+func (c *Conn) uncork() {
+	c.serving = nil
+	if c.corked > 0 {
+		c.corked = 0
 		c.writable.Signal()
 	}
 }
@@ -171,6 +188,9 @@ func (c *Conn) read() error {
 			c.ended()
 			err = c.serve(frame)
 		default:
+			c.mu.Lock()
+			c.uncork()
+			c.mu.Unlock()
 			err = c.fill()
 		}
 		if err != nil {
@@ -236,7 +256,7 @@ func (c *Conn) serve(frame []byte) error {
 	if err := wire.ParseRequest(frame, req); err != nil {
 		return err
 	}
-	if err := c.hold(cost(req)); err != nil {
+	if err := c.hold(req); err != nil {
 		return err
 	}
 	c.server.requests.Add(1)
@@ -256,16 +276,19 @@ func (c *Conn) newRequest(frameBytes int) *wire.Request {
 	return req
 }
 
-// hold waits until the connection may take a request of n bytes (R2), and takes it.
-func (c *Conn) hold(n int) error {
+// hold waits until the connection may take a request (R2), and takes it.
+func (c *Conn) hold(req *wire.Request) error {
+	n := cost(req)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for !c.mayHold() {
+		c.uncork()
 		c.readable.Wait()
 	}
 	if c.closed {
 		return net.ErrClosed
 	}
+	c.serving = req
 	c.held += n
 	c.server.held.Add(int64(n))
 	return nil

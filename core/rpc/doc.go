@@ -5,8 +5,8 @@
 //	Conn.Reply -> buffer -> socket               on the connection's writing goroutine
 //
 // A connection has two goroutines, however many requests are in flight, and concurrent replies
-// share one write. Handler.Serve must not block, and each request must end in exactly one Reply or
-// Drop.
+// share one write, as do the immediate replies to the requests of one read. Handler.Serve must not
+// block, and each request must end in exactly one Reply or Drop.
 //
 // # Invariants
 //

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -262,6 +263,9 @@ func (s *session) write(ctx context.Context, nc net.Conn) error {
 	}
 }
 
+// gatherBytes is the size from which a write is worth its system call.
+const gatherBytes = 16 << 10
+
 // take waits for requests and takes them all, leaving spare as the buffer for the next ones. It returns nil when ctx has ended.
 func (s *session) take(ctx context.Context, spare []byte) []byte {
 	s.mu.Lock()
@@ -271,6 +275,12 @@ func (s *session) take(ctx context.Context, spare []byte) []byte {
 	}
 	if ctx.Err() != nil {
 		return nil
+	}
+	if len(s.pending) > 1 && len(s.out.Bytes()) < gatherBytes {
+		// Waking this goroutine put it ahead of other runnable callers. Let them add their requests.
+		s.mu.Unlock()
+		runtime.Gosched()
+		s.mu.Lock()
 	}
 	batch := s.out.Bytes()
 	s.out.Reset(spare[:0])
