@@ -2,6 +2,7 @@
 // removes replicas as the control plane orders.
 //
 //	Handler.Serve: decode -> checks -> point read under the lease    (connection's goroutine)
+//	                                -> the same, while reads are slow (workers, Handler.Run)
 //	                                -> proposal, with a callback     (replica's goroutines)
 //	                                -> long read, or without a lease (bounded pools, Handler.Run)
 //	                                -> throttle delay, then as above (Handler.Run)

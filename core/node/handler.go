@@ -81,6 +81,7 @@ type Handler struct {
 	contexts   *kv.Contexts
 	reads      *pool // long reads
 	waits      *pool // reads that wait for a quorum
+	diskReads  *diskReads
 	delays     *delays
 	slow       *slowLog
 
@@ -104,10 +105,11 @@ func NewHandler(opts HandlerOptions) *Handler {
 		contexts: kv.NewContexts(kv.ContextOptions{
 			MaxContexts: opts.MaxContexts, MaxBytes: opts.MaxContextBytes, Clock: opts.Clock, Rand: opts.Rand,
 		}),
-		reads:  newPool(opts.ReadWorkers, opts.MaxQueuedReads, opts.QuorumTimeout),
-		waits:  newPool(opts.QuorumWorkers, opts.MaxQuorumQueue, opts.QuorumTimeout),
-		delays: newDelays(opts.Clock, opts.MaxDelayed),
-		slow:   newSlowLog(opts.SlowRequest, opts.Clock, opts.Logger),
+		reads:     newPool(opts.ReadWorkers, opts.MaxQueuedReads, opts.QuorumTimeout),
+		waits:     newPool(opts.QuorumWorkers, opts.MaxQuorumQueue, opts.QuorumTimeout),
+		diskReads: newDiskReads(),
+		delays:    newDelays(opts.Clock, opts.MaxDelayed),
+		slow:      newSlowLog(opts.SlowRequest, opts.Clock, opts.Logger),
 		failures: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "pegasus_frame_errors_total", Help: "Requests answered with an error instead of a result.",
 		}, []string{"code"}),
@@ -267,6 +269,7 @@ func (h *Handler) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return h.reads.run(ctx) })
 	g.Go(func() error { return h.waits.run(ctx) })
+	g.Go(func() error { return h.diskReads.run(ctx) })
 	g.Go(func() error { return h.delays.run(ctx) })
 	return g.Wait()
 }

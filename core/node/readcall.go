@@ -127,9 +127,15 @@ func (c *readCall[Q, A, QP, AP]) start() {
 		c.release()
 	case c.kind.long:
 		c.h.reads.submit(c.task)
-	default:
+	case !c.h.diskReads.take(c):
 		c.try()
 	}
+}
+
+// tryElsewhere implements pointRead.
+func (c *readCall[Q, A, QP, AP]) tryElsewhere() {
+	c.resume()
+	c.try()
 }
 
 // outOfBytes refuses where the table's bytes of this second are used up. The original sends a body along.
@@ -224,6 +230,9 @@ func (c *readCall[Q, A, QP, AP]) finish(err error) {
 	}
 	c.keepPending()
 	read := c.h.opts.Clock()
+	if !c.kind.long {
+		c.h.diskReads.note(read.Sub(c.began))
+	}
 	c.policy.readBytes.Pay(read, int64(bytes))
 	c.conn.Reply(c.req, wire.ErrOK, AP(&c.answer))
 	now := c.h.opts.Clock()

@@ -1,0 +1,53 @@
+package node
+
+import (
+	"context"
+	"runtime"
+	"sync"
+	"testing"
+	"time"
+)
+
+type blockedRead struct{ release <-chan struct{} }
+
+func (r blockedRead) tryElsewhere() { <-r.release }
+
+func TestSlowPointReadsOverlap(t *testing.T) {
+	d := newDiskReads()
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	running.Go(func() { _ = d.run(ctx) })
+	note := func(n int, slowEvery int) {
+		for i := range n {
+			if slowEvery > 0 && i%slowEvery == 0 {
+				d.note(time.Millisecond)
+			} else {
+				d.note(time.Microsecond)
+			}
+		}
+	}
+	release := make(chan struct{})
+	read := blockedRead{release}
+
+	note(1000, 5)
+	for taken, deadline := 0, time.Now().Add(time.Minute); taken < diskReadWorkers; runtime.Gosched() {
+		if d.take(read) {
+			taken++
+		} else if time.Now().After(deadline) {
+			t.Fatalf("%d reads are in flight", taken)
+		}
+	}
+	if d.take(read) {
+		t.Error("a read was queued behind busy workers")
+	}
+	close(release)
+
+	note(1000, 20)
+	for range 1000 {
+		if runtime.Gosched(); d.take(read) {
+			t.Fatal("a read left its connection although few are slow")
+		}
+	}
+}
