@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -13,8 +12,10 @@ import (
 	"github.com/segmentio/kafka-go"
 	"github.com/segmentio/kafka-go/protocol"
 	"github.com/segmentio/kafka-go/protocol/apiversions"
-	"github.com/segmentio/kafka-go/protocol/fetch"
 )
+
+// clientID names Pegasus in the logs and quotas of brokers.
+const clientID = "pegasus"
 
 // errStalled reports a request that was aborted because no byte moved in either direction.
 var errStalled = errors.New("no progress")
@@ -42,7 +43,7 @@ func newConn(c net.Conn, stall time.Duration) *conn {
 	if secure, ok := c.(*tls.Conn); ok {
 		c = secure.NetConn()
 	}
-	return &conn{wire: protocol.NewConn(meter, "pegasus"), meter: meter, socket: c, stall: stall}
+	return &conn{wire: protocol.NewConn(meter, clientID), meter: meter, socket: c, stall: stall}
 }
 
 func (c *conn) retired() bool { return !c.retireAt.IsZero() && time.Now().After(c.retireAt) }
@@ -53,7 +54,7 @@ func (c *conn) close() { _ = c.socket.Close() }
 // exchange sends a request and reads its response, however long that takes while bytes move.
 func (c *conn) exchange(ctx context.Context, request kafka.Request) (response kafka.Response, err error) {
 	var longPoll time.Duration
-	if f, ok := request.(*fetch.Request); ok {
+	if f, ok := request.(*fetchRequest); ok {
 		longPoll = time.Duration(f.MaxWaitTime) * time.Millisecond
 	}
 	c.meter.sent.Store(0)
@@ -67,7 +68,7 @@ func (c *conn) exchange(ctx context.Context, request kafka.Request) (response ka
 		<-done
 		return nil, cause
 	}
-	return response, cmp.Or(err, c.meter.readErr)
+	return response, err
 }
 
 // watch returns nil once done is closed, or the reason to abort the request.
@@ -115,16 +116,11 @@ func (c *conn) negotiate(ctx context.Context) error {
 type meteredConn struct {
 	net.Conn
 	sent, received atomic.Int64
-	// readErr is kept because the decoder mistakes a failed read for a truncated record batch.
-	readErr error
 }
 
 func (m *meteredConn) Read(p []byte) (int, error) {
 	n, err := m.Conn.Read(p)
 	m.received.Add(int64(n))
-	if n == 0 && err != nil {
-		m.readErr = err
-	}
 	return n, err
 }
 

@@ -11,7 +11,6 @@ import (
 
 	"github.com/segmentio/kafka-go"
 	"github.com/segmentio/kafka-go/protocol"
-	"github.com/segmentio/kafka-go/protocol/fetch"
 	"github.com/segmentio/kafka-go/protocol/produce"
 	"github.com/segmentio/kafka-go/protocol/rawproduce"
 )
@@ -182,61 +181,6 @@ func (c *Client) produce(ctx context.Context, batches []batchFor) ([]error, erro
 			err = errNotAnswered
 		}
 		out[i] = err
-	}
-	return out, nil
-}
-
-// wanted is a place in a partition, and how much there.
-type wanted struct {
-	partition int
-	offset    int64
-	bytes     int
-	wait      time.Duration
-}
-
-// fetched is what there is.
-type fetched struct {
-	err     error
-	end     int64                 // of the partition
-	records protocol.RecordReader // nil = none
-}
-
-// fetch asks the broker that leads the partitions for records, and waits until there are some of any of them.
-func (c *Client) fetch(ctx context.Context, list []wanted) ([]fetched, error) {
-	parts := make([]fetch.RequestPartition, len(list))
-	size, wait := 0, list[0].wait
-	for i, w := range list {
-		parts[i] = fetch.RequestPartition{
-			Partition: int32(w.partition), CurrentLeaderEpoch: -1, FetchOffset: w.offset, LogStartOffset: -1, PartitionMaxBytes: int32(w.bytes),
-		}
-		size, wait = size+w.bytes, min(wait, w.wait)
-	}
-	answer, err := c.roundTrip(ctx, &fetch.Request{
-		ReplicaID: -1, MaxWaitTime: int32(wait.Milliseconds()), MinBytes: 1, MaxBytes: int32(size), SessionID: -1, SessionEpoch: -1,
-		Topics: []fetch.RequestTopic{{Topic: c.topic, Partitions: parts}},
-	})
-	if err != nil {
-		return nil, err
-	}
-	response := answer.(*fetch.Response)
-	if err := codeError(response.ErrorCode, ""); err != nil {
-		return nil, err
-	}
-	said := map[int32]fetched{}
-	for _, t := range response.Topics {
-		for i := range t.Partitions {
-			p := &t.Partitions[i]
-			err := c.topicACL(kafka.ACLOperationTypeRead).explain(codeError(p.ErrorCode, ""))
-			said[p.Partition] = fetched{err: err, end: p.HighWatermark, records: p.RecordSet.Records}
-		}
-	}
-	out := make([]fetched, len(list))
-	for i, w := range list {
-		f, ok := said[int32(w.partition)]
-		if !ok {
-			f.err = errNotAnswered
-		}
-		out[i] = f
 	}
 	return out, nil
 }

@@ -5,11 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
+	"slices"
 	"time"
 
 	"github.com/segmentio/kafka-go"
-	"github.com/segmentio/kafka-go/protocol"
 
 	"github.com/pegasuskv/pegasus/core/stream"
 )
@@ -99,6 +98,7 @@ func (s *Source) read(ctx context.Context) (out []stream.Record, err error) {
 	if a, err = s.check(ctx, a); err != nil {
 		return nil, err
 	}
+	out = slices.Grow(out, len(a.records))
 	for _, r := range a.records {
 		if r.Table == s.opts.Of.Table {
 			out = append(out, r.Record)
@@ -407,7 +407,7 @@ func (s *Source) fetch(ctx context.Context, offset int64, size int, why purpose)
 	probe := why == fetchProbe
 	response, err := s.ask(ctx, wanted{partition: s.partition(), offset: offset, bytes: size, wait: s.opts.MaxWait}, why != fetchNew || s.alone)
 	// A broker answers at once where one partition has an error, and gives none that others came before: neither is to share the next request.
-	s.alone = err != nil || response.records == nil && response.end > offset
+	s.alone = err != nil || response.batches == nil && response.end > offset
 	if err != nil {
 		if ctx.Err() != nil {
 			return answer{}, ctx.Err()
@@ -417,19 +417,7 @@ func (s *Source) fetch(ctx context.Context, offset int64, size int, why purpose)
 	if response.end >= 0 {
 		s.end = response.end
 	}
-	a := answer{next: offset}
-	for _, batch := range batches(response.records) {
-		if err == nil && (!probe || len(a.records) == 0) {
-			err = s.decodeBatch(batch, offset, probe, &a)
-		}
-		for { // what is left gives its memory back
-			r, err := batch.ReadRecord()
-			if err != nil {
-				break
-			}
-			closeRecord(r)
-		}
-	}
+	a, err := s.decodeAll(response.batches, offset, probe)
 	if len(a.records) > 0 {
 		err = nil // what comes before may be taken; what can't be read is met again
 	}
@@ -450,59 +438,33 @@ func (s *Source) ask(ctx context.Context, w wanted, alone bool) (fetched, error)
 	return f, cmp.Or(err, f.err)
 }
 
-// batches takes apart what a fetch brought.
-func batches(records protocol.RecordReader) []protocol.RecordReader {
-	switch r := records.(type) {
-	case nil:
-		return nil
-	case *protocol.RecordStream:
-		return r.Records
-	}
-	return []protocol.RecordReader{records}
-}
-
-// decodeBatch adds the records of a batch. It may begin before the offset that was asked for. The marks of transactions are passed over: a
-// mirror may write some.
-func (s *Source) decodeBatch(batch protocol.RecordReader, offset int64, probe bool, a *answer) error {
-	_, marks := batch.(*protocol.ControlBatch)
-	for !probe || len(a.records) == 0 {
-		r, err := batch.ReadRecord()
-		if errors.Is(err, io.EOF) {
-			return nil
+// decodeAll returns the records from an offset on, up to the first error. The first batch may begin
+// before the offset. Transaction markers are skipped: a mirror may write some.
+func (s *Source) decodeAll(batches []byte, offset int64, probe bool) (a answer, err error) {
+	a.next = offset
+	damage := eachRecord(batches, func(r fetchedRecord) bool {
+		if r.offset < offset {
+			return true
 		}
-		if err != nil {
-			return fmt.Errorf("topic %s, partition %d, after offset %d: %w", s.client.topic, s.partition(), a.next, err)
-		}
-		value, err := protocol.ReadAll(r.Value)
-		closeRecord(r)
-		if err != nil {
-			return fmt.Errorf("topic %s, partition %d, offset %d: %w", s.client.topic, s.partition(), r.Offset, err)
-		}
-		if r.Offset < offset {
-			continue
-		}
-		if !marks {
-			record, err := s.decode(value, r.Offset)
+		if !r.control {
+			record, unreadable := s.decode(r.value, r.offset)
 			switch {
-			case err == nil:
-				a.records = append(a.records, found{record, r.Offset})
+			case unreadable == nil:
+				a.records = append(a.records, found{record, r.offset})
 			case probe:
 				a.passed = true
 			default:
-				return err
+				err = unreadable
+				return false
 			}
 		}
-		a.next = r.Offset + 1
+		a.next = r.offset + 1
+		return !probe || len(a.records) == 0
+	})
+	if damage != nil {
+		err = fmt.Errorf("topic %s, partition %d, after offset %d: %w", s.client.topic, s.partition(), a.next, damage)
 	}
-	return nil
-}
-
-func closeRecord(r *protocol.Record) {
-	for _, b := range []protocol.Bytes{r.Key, r.Value} {
-		if b != nil {
-			_ = b.Close()
-		}
-	}
+	return a, err
 }
 
 // earlier says whether a record is of a table whose place the source's table took, such as one that was restored: tables are numbered as they are made.

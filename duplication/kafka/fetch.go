@@ -1,0 +1,181 @@
+package kafka
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/segmentio/kafka-go"
+	"github.com/segmentio/kafka-go/protocol"
+	"github.com/segmentio/kafka-go/protocol/fetch"
+)
+
+// wanted is what one partition asks of a fetch request.
+type wanted struct {
+	partition int
+	offset    int64
+	bytes     int
+	wait      time.Duration
+}
+
+// fetched is one partition's part of a fetch response.
+type fetched struct {
+	err     error
+	end     int64  // of the partition
+	batches []byte // see eachRecord; nil unless at least one is complete
+}
+
+// fetch asks the broker that leads the partitions for records, and waits until any of them has some.
+func (c *Client) fetch(ctx context.Context, list []wanted) ([]fetched, error) {
+	parts := make([]fetch.RequestPartition, len(list))
+	size, wait := 0, list[0].wait
+	for i, w := range list {
+		parts[i] = fetch.RequestPartition{
+			Partition: int32(w.partition), CurrentLeaderEpoch: -1, FetchOffset: w.offset, LogStartOffset: -1, PartitionMaxBytes: int32(w.bytes),
+		}
+		size, wait = size+w.bytes, min(wait, w.wait)
+	}
+	answer, err := c.roundTrip(ctx, &fetchRequest{Request: &fetch.Request{
+		ReplicaID: -1, MaxWaitTime: int32(wait.Milliseconds()), MinBytes: 1, MaxBytes: int32(size), SessionID: -1, SessionEpoch: -1,
+		Topics: []fetch.RequestTopic{{Topic: c.topic, Partitions: parts}},
+	}})
+	if err != nil {
+		return nil, err
+	}
+	response := answer.(*fetchResponse)
+	if err := codeError(response.code, ""); err != nil {
+		return nil, err
+	}
+	out := make([]fetched, len(list))
+	for i, w := range list {
+		f, ok := response.partitions[int32(w.partition)]
+		if !ok {
+			f.err = errNotAnswered
+		} else if f.err != nil {
+			f.err = c.topicACL(kafka.ACLOperationTypeRead).explain(f.err)
+		}
+		out[i] = f
+	}
+	return out, nil
+}
+
+// fetchRequest is a request about one topic whose response keeps the batches encoded. It is a
+// protocol.RawExchanger.
+type fetchRequest struct {
+	*fetch.Request
+	version int16
+}
+
+type fetchResponse struct {
+	code       int16
+	partitions map[int32]fetched
+}
+
+func (*fetchResponse) ApiKey() protocol.ApiKey { return protocol.Fetch }
+
+const (
+	// The versions that readFetchResponse knows: from Kafka 0.11 to the last one without tagged fields.
+	minFetchVersion, maxFetchVersion = 4, 11
+	// fetchCorrelation identifies every fetch. A connection has one request in flight, and the
+	// library numbers the others from 1.
+	fetchCorrelation = 0
+)
+
+func (r *fetchRequest) Prepare(version int16) { r.version = min(version, maxFetchVersion) }
+
+func (*fetchRequest) Required(map[protocol.ApiKey]int16) bool { return true }
+
+func (r *fetchRequest) RawExchange(rw io.ReadWriter) (protocol.Message, error) {
+	if r.version < minFetchVersion {
+		return nil, fmt.Errorf("the broker supports only version %d of fetch requests: upgrade Kafka", r.version)
+	}
+	if err := protocol.WriteRequest(rw, r.version, fetchCorrelation, clientID, r.Request); err != nil {
+		return nil, err
+	}
+	return readFetchResponse(rw, r.version)
+}
+
+// readFetchResponse gives each partition's batches a buffer of their own, so that a partition
+// whose target is stalled does not retain the data of the others.
+func readFetchResponse(from io.Reader, version int16) (*fetchResponse, error) {
+	r := &fieldReader{from: from, left: 4}
+	r.left = r.int32()
+	if id := r.int32(); r.err == nil && id != fetchCorrelation {
+		return nil, fmt.Errorf("fetch response has correlation id %d, want %d", id, fetchCorrelation)
+	}
+	response := &fetchResponse{partitions: map[int32]fetched{}}
+	r.int32() // throttle time
+	if version >= 7 {
+		response.code = r.int16()
+		r.int32() // session
+	}
+	for topics := r.int32(); topics > 0 && r.err == nil; topics-- {
+		r.bytes(int64(r.int16())) // name
+		for partitions := r.int32(); partitions > 0 && r.err == nil; partitions-- {
+			partition := int32(r.int32())
+			response.partitions[partition] = readFetched(r, version)
+		}
+	}
+	r.bytes(r.left)
+	if r.err != nil {
+		return nil, fmt.Errorf("read a fetch response: %w", r.err)
+	}
+	return response, nil
+}
+
+func readFetched(r *fieldReader, version int16) (f fetched) {
+	f.err = codeError(r.int16(), "")
+	f.end = r.int64()
+	r.int64() // last stable offset
+	if version >= 5 {
+		r.int64() // log start offset
+	}
+	r.bytes(r.int32() * 16) // aborted transactions
+	if version >= 11 {
+		r.int32() // preferred replica
+	}
+	data := r.bytes(r.int32())
+	if first, _ := cutBatch(data); first != nil {
+		f.batches = data
+	}
+	return f
+}
+
+// fieldReader reads the fields of one response. After the first error its results mean nothing.
+type fieldReader struct {
+	from    io.Reader
+	left    int64 // bytes of the response
+	err     error
+	scratch [8]byte
+}
+
+func (r *fieldReader) int16() int16 { return int16(binary.BigEndian.Uint16(r.fill(r.scratch[:2]))) }
+func (r *fieldReader) int32() int64 {
+	return int64(int32(binary.BigEndian.Uint32(r.fill(r.scratch[:4]))))
+}
+func (r *fieldReader) int64() int64 { return int64(binary.BigEndian.Uint64(r.fill(r.scratch[:8]))) }
+
+// bytes reads n bytes into a new slice. A negative n stands for null.
+func (r *fieldReader) bytes(n int64) []byte {
+	if n <= 0 || !r.has(n) {
+		return nil
+	}
+	return r.fill(make([]byte, n))
+}
+
+func (r *fieldReader) fill(p []byte) []byte {
+	if r.has(int64(len(p))) {
+		r.left -= int64(len(p))
+		_, r.err = io.ReadFull(r.from, p)
+	}
+	return p
+}
+
+func (r *fieldReader) has(n int64) bool {
+	if r.err == nil && n > r.left {
+		r.err = io.ErrUnexpectedEOF
+	}
+	return r.err == nil
+}
