@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sort"
 	"sync"
 	"time"
 
@@ -21,7 +22,8 @@ type Client struct {
 	topic     string
 	brokers   string // for people
 	produces  joiner[batchFor, error]
-	fetches   joiner[wanted, fetched]
+	fetches   joiner[wanted, fetched] // of partitions that have a backlog
+	polls     joiner[wanted, fetched] // of those that wait for new records
 
 	mu   sync.Mutex  // guards gaps
 	gaps map[int]gap // by partition: the newest one that was looked into
@@ -62,7 +64,9 @@ func Open(k links.Kafka, topic string) (*Client, error) {
 		kafka:     &kafka.Client{Addr: kafka.TCP(k.Brokers...), Transport: transport},
 		transport: transport, topic: topic, brokers: fmt.Sprint(k.Brokers), gaps: map[int]gap{},
 	}
-	c.produces.ask, c.fetches.ask = c.produce, c.fetch
+	c.produces.ask, c.produces.hold = c.produce, produceHold
+	c.fetches.ask = c.fetch
+	c.polls.ask, c.polls.most, c.polls.rest = c.fetch, pollMost, pollRest
 	return c, nil
 }
 
@@ -90,6 +94,19 @@ var (
 	ErrReset = errors.New("the sink was reset")
 )
 
+var errNotAnswered = errors.New("the broker's response omits the partition")
+
+// codeError is the error of Kafka that a number stands for.
+func codeError(code int16, message string) error {
+	switch {
+	case code == 0:
+		return nil
+	case message == "":
+		return kafka.Error(code)
+	}
+	return fmt.Errorf("%w: %s", kafka.Error(code), message)
+}
+
 // roundTrip makes a request of the library's protocol.
 func (c *Client) roundTrip(ctx context.Context, request kafka.Request) (kafka.Response, error) {
 	return c.transport.RoundTrip(ctx, c.kafka.Addr, request)
@@ -116,17 +133,16 @@ func (c *Client) reached(ctx context.Context) ([]metadata.ResponsePartition, err
 	return nil, fmt.Errorf("topic %s at %s: %w: create it, or apply the link again", c.topic, c.brokers, ErrDeleted)
 }
 
-// leaderOf is the broker that leads a partition, as the transport knows it.
+// leaderOf is the broker that leads a partition. The partitions are sorted, as reached returns them.
 func leaderOf(partitions []metadata.ResponsePartition, partition int) (broker int32, err error) {
-	for i := range partitions {
-		if p := &partitions[i]; int(p.PartitionIndex) == partition {
-			if p.LeaderID < 0 {
-				return 0, kafka.LeaderNotAvailable
-			}
-			return p.LeaderID, nil
-		}
+	i, found := sort.Find(len(partitions), func(i int) int { return partition - int(partitions[i].PartitionIndex) })
+	switch {
+	case !found:
+		return 0, fmt.Errorf("there is no partition %d: %w", partition, kafka.UnknownTopicOrPartition)
+	case partitions[i].LeaderID < 0:
+		return 0, kafka.LeaderNotAvailable
 	}
-	return 0, fmt.Errorf("there is no partition %d: %w", partition, kafka.UnknownTopicOrPartition)
+	return partitions[i].LeaderID, nil
 }
 
 // explain gives an error of a request its true reason, where the client's metadata has one.

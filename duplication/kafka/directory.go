@@ -1,8 +1,10 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -26,9 +28,9 @@ type directory struct {
 
 // listing is the immutable result of a refresh.
 type listing struct {
-	err      error  // set only while no refresh has succeeded yet
-	from     string // address of the broker that responded
-	response *metadata.Response
+	err      error              // set only while no refresh has succeeded yet
+	from     string             // address of the broker that responded
+	response *metadata.Response // with the partitions in order
 	routes   protocol.Cluster
 }
 
@@ -63,6 +65,11 @@ func (d *directory) query(ctx context.Context, broker int) (*listing, int) {
 		response, err := d.pool.exchange(ctx, addr, &metadata.Request{TopicNames: []string{d.topic}})
 		if err == nil {
 			m := response.(*metadata.Response)
+			for _, t := range m.Topics {
+				slices.SortFunc(t.Partitions, func(a, b metadata.ResponsePartition) int {
+					return cmp.Compare(a.PartitionIndex, b.PartitionIndex)
+				})
+			}
 			return &listing{from: addr, response: m, routes: routesOf(m)}, broker
 		}
 		failed.err, broker = err, (broker+1)%len(d.bootstrap)

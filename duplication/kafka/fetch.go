@@ -12,6 +12,28 @@ import (
 	"github.com/segmentio/kafka-go/protocol/fetch"
 )
 
+// fetchMode is how a partition shares its fetch requests.
+type fetchMode int
+
+const (
+	// fetchBulk is for a backlog: a request has room for all that its partitions ask for.
+	fetchBulk fetchMode = iota
+	// fetchPoll is for the end of the topic: many partitions share a request, and expect little.
+	fetchPoll
+	// fetchAlone shares nothing. A broker answers at once if any partition has an error, and exceeds
+	// the size limits only for the first batch of a response.
+	fetchAlone
+)
+
+// pollMost bounds the partitions of a poll.
+const pollMost = 1024
+
+// pollRest is the least time from one poll to the next. A broker reads every partition of a request,
+// with or without new records, so a node polls at most 10,000 partitions per second.
+func pollRest(partitions int) time.Duration {
+	return 2*time.Millisecond + time.Duration(partitions)*100*time.Microsecond
+}
+
 // wanted is what one partition asks of a fetch request.
 type wanted struct {
 	partition int
@@ -35,7 +57,7 @@ func (c *Client) fetch(ctx context.Context, list []wanted) ([]fetched, error) {
 		parts[i] = fetch.RequestPartition{
 			Partition: int32(w.partition), CurrentLeaderEpoch: -1, FetchOffset: w.offset, LogStartOffset: -1, PartitionMaxBytes: int32(w.bytes),
 		}
-		size, wait = size+w.bytes, min(wait, w.wait)
+		size, wait = min(size+w.bytes, max(joinBytes, w.bytes)), min(wait, w.wait)
 	}
 	answer, err := c.roundTrip(ctx, &fetchRequest{Request: &fetch.Request{
 		ReplicaID: -1, MaxWaitTime: int32(wait.Milliseconds()), MinBytes: 1, MaxBytes: int32(size), SessionID: -1, SessionEpoch: -1,

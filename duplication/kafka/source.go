@@ -41,7 +41,7 @@ type Source struct {
 	seen   stream.Position // the highest position returned, or After
 	last   witness         // the last record read
 	end    int64           // the topic's end when it was last told, -1 = not yet
-	alone  bool            // the next request is to be for this partition only
+	mode   fetchMode       // of the next request for new records
 }
 
 // witness is a record and its place. It tells whether a topic is the one that was read before.
@@ -405,9 +405,12 @@ const (
 // several partitions share.
 func (s *Source) fetch(ctx context.Context, offset int64, size int, why purpose) (answer, error) {
 	probe := why == fetchProbe
-	response, err := s.ask(ctx, wanted{partition: s.partition(), offset: offset, bytes: size, wait: s.opts.MaxWait}, why != fetchNew || s.alone)
-	// A broker answers at once where one partition has an error, and gives none that others came before: neither is to share the next request.
-	s.alone = err != nil || response.batches == nil && response.end > offset
+	mode := s.mode
+	if why != fetchNew {
+		mode = fetchAlone
+	}
+	response, err := s.ask(ctx, wanted{partition: s.partition(), offset: offset, bytes: size, wait: s.opts.MaxWait}, mode)
+	s.mode = fetchAlone
 	if err != nil {
 		if ctx.Err() != nil {
 			return answer{}, ctx.Err()
@@ -418,6 +421,13 @@ func (s *Source) fetch(ctx context.Context, offset int64, size int, why purpose)
 		s.end = response.end
 	}
 	a, err := s.decodeAll(response.batches, offset, probe)
+	switch backlog := response.end > a.next; {
+	case backlog && response.batches == nil && mode != fetchPoll: // other partitions took all the room
+	case backlog || len(response.batches) >= s.opts.FetchBytes/4:
+		s.mode = fetchBulk
+	default:
+		s.mode = fetchPoll
+	}
 	if len(a.records) > 0 {
 		err = nil // what comes before may be taken; what can't be read is met again
 	}
@@ -425,7 +435,7 @@ func (s *Source) fetch(ctx context.Context, offset int64, size int, why purpose)
 }
 
 // ask makes one request, or shares one with other partitions.
-func (s *Source) ask(ctx context.Context, w wanted, alone bool) (fetched, error) {
+func (s *Source) ask(ctx context.Context, w wanted, mode fetchMode) (fetched, error) {
 	partitions, err := s.client.reached(ctx)
 	if err != nil {
 		return fetched{}, err
@@ -434,7 +444,11 @@ func (s *Source) ask(ctx context.Context, w wanted, alone bool) (fetched, error)
 	if err != nil {
 		return fetched{}, err
 	}
-	f, err := s.client.fetches.do(ctx, leader, alone, &call[wanted, fetched]{partition: w.partition, question: w, bytes: w.bytes})
+	requests, c := &s.client.polls, &call[wanted, fetched]{partition: w.partition, question: w}
+	if mode != fetchPoll {
+		requests, c.bytes = &s.client.fetches, w.bytes
+	}
+	f, err := requests.do(ctx, leader, mode == fetchAlone, c)
 	return f, cmp.Or(err, f.err)
 }
 
