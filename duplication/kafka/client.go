@@ -24,6 +24,7 @@ type Client struct {
 	produces  joiner[batchFor, error]
 	fetches   joiner[wanted, fetched] // of partitions that have a backlog
 	polls     joiner[wanted, fetched] // of those that wait for new records
+	commits   committer
 
 	mu   sync.Mutex  // guards gaps
 	gaps map[int]gap // by partition: the newest one that was looked into
@@ -65,13 +66,14 @@ func Open(k links.Kafka, topic string) (*Client, error) {
 		transport: transport, topic: topic, brokers: fmt.Sprint(k.Brokers), gaps: map[int]gap{},
 	}
 	c.produces.ask, c.produces.hold = c.produce, produceHold
-	c.fetches.ask = c.fetch
+	c.fetches.ask, c.commits.commit = c.fetch, c.commit
 	c.polls.ask, c.polls.most, c.polls.rest = c.fetch, pollMost, pollRest
 	return c, nil
 }
 
 // Close closes the connections that are not in use; those in use close after it.
 func (c *Client) Close() error {
+	c.commits.close()
 	c.transport.close()
 	return nil
 }

@@ -22,6 +22,9 @@ type SourceOptions struct {
 	After stream.Position
 	// Group is a consumer group in which offsets are kept as hints, and for Kafka's own tools. "" = none.
 	Group string
+	// CommitInBackground makes Commit return at once, with the error of an earlier commit if that
+	// failed. The client sends the offsets of all its partitions together, unless it is closed first.
+	CommitInBackground bool
 	// FetchBytes is what one request asks for, compressed. Default 1 MiB.
 	FetchBytes int
 	// MaxWait is how long Next waits for records. Default 500 ms.
@@ -123,29 +126,13 @@ func (s *Source) Behind() int64 {
 // Offset is the offset of the next record: a hint, which Commit keeps.
 func (s *Source) Offset() int64 { return s.next }
 
-// Commit keeps offset as a hint for who reads this partition next, and for Kafka's own tools. Nothing depends on it.
+// Commit keeps offset as a hint for the next reader of this partition, and for Kafka's own tools.
+// Nothing depends on it.
 func (s *Source) Commit(ctx context.Context, offset int64) error {
-	response, err := s.client.kafka.OffsetCommit(ctx, &kafka.OffsetCommitRequest{
-		GroupID: s.opts.Group, GenerationID: -1,
-		Topics: map[string][]kafka.OffsetCommit{s.client.topic: {{Partition: s.partition(), Offset: offset}}},
-	})
-	if err == nil {
-		for _, p := range response.Topics[s.client.topic] {
-			err = errors.Join(err, p.Error)
-		}
+	if s.opts.CommitInBackground {
+		return s.client.commits.add(s.opts.Group, s.partition(), offset)
 	}
-	if err != nil {
-		return fmt.Errorf("commit offset %d of topic %s, partition %d, in group %s: %w", offset, s.client.topic, s.partition(), s.opts.Group,
-			s.explainCommit(err))
-	}
-	return nil
-}
-
-func (s *Source) explainCommit(err error) error {
-	if errors.Is(err, kafka.GroupAuthorizationFailed) {
-		return groupACL(s.opts.Group).explain(err)
-	}
-	return s.client.topicACL(kafka.ACLOperationTypeRead).explain(err)
+	return s.client.commit(ctx, s.opts.Group, map[int]int64{s.partition(): offset})
 }
 
 func (s *Source) partition() int { return int(s.opts.Of.Partition) }

@@ -206,7 +206,7 @@ func (l *linker) receive(job applier.Job) (opts applier.Options, end func(), err
 	group := links.ConsumerGroup(l.s.cfg.Cluster.Name, job.Link) // for Kafka's own tools
 	return applier.Options{
 		Open: func(after stream.Position) (applier.Source, error) {
-			return t.client.Source(kafka.SourceOptions{Of: job.Source, After: after, Group: group}), nil
+			return t.client.Source(kafka.SourceOptions{Of: job.Source, After: after, Group: group, CommitInBackground: true}), nil
 		},
 		StateOf: stateOf, Target: to, Load: l.follow(job), Head: l.seeds.SourceHead(job),
 	}, t.close, nil
