@@ -3,6 +3,8 @@ package stream
 import (
 	"errors"
 	"fmt"
+	"strconv"
+	"strings"
 	"math"
 	"slices"
 
@@ -62,12 +64,26 @@ type PartitionOf struct {
 }
 
 // String is CLUSTER.TABLE.PARTITION.
-func (p PartitionOf) String() string { return fmt.Sprintf("%d.%d.%d", p.Cluster, p.Table, p.Partition) }
+func (p PartitionOf) String() string { return string(p.appendText(make([]byte, 0, 32))) }
+
+func (p PartitionOf) appendText(dst []byte) []byte {
+	dst = append(strconv.AppendInt(dst, int64(p.Cluster), 10), '.')
+	dst = append(strconv.AppendInt(dst, int64(p.Table), 10), '.')
+	return strconv.AppendInt(dst, int64(p.Partition), 10)
+}
 
 // ParsePartitionOf reads what String has written, and nothing else.
-func ParsePartitionOf(text string) (p PartitionOf, err error) {
-	if _, err := fmt.Sscanf(text, "%d.%d.%d", &p.Cluster, &p.Table, &p.Partition); err != nil || p.String() != text {
-		return p, fmt.Errorf("partition %q: want CLUSTER.TABLE.PARTITION", text)
+func ParsePartitionOf(text string) (PartitionOf, error) {
+	var numbers [3]int64
+	rest := text
+	for i := range numbers {
+		var field string
+		field, rest, _ = strings.Cut(rest, ".")
+		numbers[i], _ = strconv.ParseInt(field, 10, 32) // the comparison below finds every mistake
+	}
+	p := PartitionOf{Cluster: uint8(numbers[0]), Table: int32(numbers[1]), Partition: int32(numbers[2])}
+	if string(p.appendText(make([]byte, 0, 32))) != text {
+		return PartitionOf{}, fmt.Errorf("partition %q: want CLUSTER.TABLE.PARTITION", text)
 	}
 	return p, nil
 }

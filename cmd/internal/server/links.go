@@ -267,6 +267,9 @@ func (t target) Apply(ctx context.Context, source stream.PartitionOf, q int32, a
 
 // applierError has an error say what it is to an applier.
 func applierError(err error) error {
+	if err == nil {
+		return nil
+	}
 	for is, as := range map[error]error{
 		replica.ErrBusy: applier.ErrBusy, replica.ErrClockSkew: applier.ErrClockSkew, replica.ErrNotLinked: applier.ErrNotLinked,
 		replica.ErrUnseeded: applier.ErrUnseeded, replica.ErrMoved: applier.ErrSplitting, replica.ErrSplitting: applier.ErrSplitting,
