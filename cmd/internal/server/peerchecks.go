@@ -4,8 +4,9 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"io/fs"
+	"fmt"
 	"maps"
+	"net"
 	"net/http"
 	"sync"
 	"time"
@@ -28,6 +29,9 @@ const (
 type peerRefusals struct {
 	mu      sync.Mutex // guards reasons, which is replaced and never changed
 	reasons map[string]string
+
+	// answers holds the refusals that clusters gave when they last answered. It belongs to check.
+	answers map[string]error
 }
 
 func (p *peerRefusals) all() map[string]string {
@@ -40,52 +44,93 @@ func (p *peerRefusals) of(remote string) string { return p.all()[remote] }
 
 func (s *Server) checkPeers(ctx context.Context) error {
 	for retry.Sleep(ctx, checkPeersEvery) == nil {
-		var mu sync.Mutex // guards found
-		var checks sync.WaitGroup
-		refusals, found := &s.security.peers, map[string]string{}
-		for link, remote := range s.meta.LinkPerRemote() {
-			checks.Go(func() {
-				if err := checkPeer(ctx, remote, link); err != nil {
-					mu.Lock()
-					defer mu.Unlock()
-					found[remote.Name] = err.Error()
-				}
-			})
-		}
-		checks.Wait()
-		if len(found) > 0 && !maps.Equal(found, refusals.all()) {
+		if found, changed := s.security.peers.check(ctx, s.meta.LinkPerRemote()); changed && len(found) > 0 {
 			s.log.Warn("linked clusters do not accept this cluster's credentials: see pegasus link status", "reasons", found)
 		}
-		refusals.mu.Lock()
-		refusals.reasons = found
-		refusals.mu.Unlock()
 	}
 	return nil
 }
 
-// checkPeer returns only errors of credentials: an outage has other symptoms.
-func checkPeer(ctx context.Context, remote admin.Remote, link string) error {
+// check tries the credentials of each remote cluster, which is given under the name of one of its
+// links. It returns the new reasons, and whether they differ from the last ones.
+func (p *peerRefusals) check(ctx context.Context, remotes map[string]admin.Remote) (found map[string]string, changed bool) {
+	var mu sync.Mutex // guards found and answers
+	var checks sync.WaitGroup
+	found, answers := map[string]string{}, map[string]error{}
+	for link, remote := range remotes {
+		checks.Go(func() {
+			answer := p.answers[remote.Name] // stands until the cluster answers again
+			reach, problem := readCredentials(remote)
+			if problem == nil {
+				_, err := reach.Control(checkPeerTimeout).Link(ctx, link)
+				if refusal := refusalIn(err, reach.Secured); refusal != nil || accepted(err) {
+					answer = refusal
+				}
+				problem = answer
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if answers[remote.Name] = answer; problem != nil {
+				found[remote.Name] = problem.Error()
+			}
+		})
+	}
+	checks.Wait()
+	p.answers = answers
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	changed = !maps.Equal(found, p.reasons)
+	p.reasons = found
+	return found, changed
+}
+
+// readCredentials returns how to reach a cluster, or what is wrong with this node's files for it.
+func readCredentials(remote admin.Remote) (direct.Options, error) {
 	reach, err := direct.Reach(remote, direct.Access{})
-	if err != nil {
-		return err
+	credentials := reach.Credentials()
+	if err == nil && credentials.TLS != nil {
+		_, err = credentials.TLS()
 	}
-	if reach.Secured && reach.Token != nil {
-		if _, err := reach.Token(); err != nil {
-			return err
-		}
+	if err == nil && credentials.Token != nil {
+		_, err = credentials.Token()
 	}
-	_, err = reach.Control(checkPeerTimeout).Link(ctx, link)
-	if refused, ok := errors.AsType[*admin.RefusedError](err); ok {
-		switch {
-		case refused.Status == http.StatusUnauthorized && !reach.Secured:
+	return reach, err
+}
+
+// refusalIn returns the part of a request's error that is about credentials, or nil. An outage has
+// other symptoms.
+func refusalIn(err error, secured bool) error {
+	switch e := err.(type) { // errors.As would stop at the error of the first member
+	case *admin.RefusedError:
+		if e.Status == http.StatusUnauthorized && !secured {
 			return errors.New("it authenticates callers, and its entry in the links file lacks secured: true")
-		case refused.Status == http.StatusUnauthorized, refused.Status == http.StatusForbidden:
-			return refused
 		}
-	} else if untrusted, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return untrusted
-	} else if file, ok := errors.AsType[*fs.PathError](err); ok {
-		return file
+		if e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden {
+			return e
+		}
+	case *tls.CertificateVerificationError:
+		return e
+	case tls.RecordHeaderError:
+		return errors.New("it does not use TLS, but its entry in the links file has secured: true")
+	case *net.OpError:
+		if e.Op == "remote error" { // crypto/tls has no exported type for an alert that it received
+			return fmt.Errorf("it rejects the TLS handshake: %w", e)
+		}
+	case interface{ Unwrap() []error }:
+		for _, part := range e.Unwrap() {
+			if refusal := refusalIn(part, secured); refusal != nil {
+				return refusal
+			}
+		}
+	}
+	if cause := errors.Unwrap(err); cause != nil {
+		return refusalIn(cause, secured)
 	}
 	return nil
+}
+
+// accepted reports whether a request that was not refused got past the cluster's authorization.
+func accepted(err error) bool {
+	refused, ok := errors.AsType[*admin.RefusedError](err)
+	return err == nil || ok && refused.Status < http.StatusInternalServerError
 }
