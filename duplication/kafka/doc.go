@@ -21,6 +21,7 @@
 //
 // A produce or fetch request can carry several partitions, each once and each with its own result
 // (joiner). A partition that had an error is sent alone, so that it does not delay the others.
+// Partitions with a backlog are fetched apart from those at the end of the topic (fetchMode).
 //
 // The producer is idempotent, which spares readers most duplicates; correctness does not depend on
 // that. If the broker has forgotten the producer or expects another sequence number, the Sink gets
