@@ -55,7 +55,7 @@ links:
 	want := links.Link{
 		Name: "users", Table: "users", RemoteTable: "users", From: "paris", To: "rome", Direction: links.OneWay, Mode: links.Fresh,
 		OnExisting: links.Refuse, Fence: links.BestEffort, FenceTimeout: 10 * time.Second, Kafka: "main", Topic: "pegasus.paris.users",
-		ReplicationFactor: 3, MinInSync: 2, BatchBytes: 1 << 20, Linger: 50 * time.Millisecond, Compression: "zstd",
+		ReplicationFactor: 3, MinInSync: 2, BatchBytes: 1 << 20, Linger: 15 * time.Millisecond, Compression: "zstd",
 		RetainBytes: 10 << 30, RetainTime: 24 * time.Hour,
 	}
 	got := f.Links[0]
