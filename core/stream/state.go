@@ -3,10 +3,10 @@ package stream
 import (
 	"errors"
 	"fmt"
-	"strconv"
-	"strings"
 	"math"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
 )
