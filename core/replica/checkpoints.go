@@ -89,17 +89,6 @@ func (s *checkpoints) expire(wall hlc.Timestamp, now int64) (overdue bool) {
 	return slices.ContainsFunc(s.list, func(c *cutCheckpoint) bool { return c.making != nil && c.begun <= now-int64(MaxHold) })
 }
 
-// flush starts flushing the memtables of pending checkpoints, once no leader is paused.
-func (s *checkpoints) flush() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, cp := range s.list {
-		if cp.making != nil {
-			cp.making.Flush()
-		}
-	}
-}
-
 // finish writes the files of pending checkpoints, or waits for the goroutine that does.
 func (s *checkpoints) finish() {
 	s.finishing.Lock()

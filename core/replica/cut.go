@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"runtime"
 	"regexp"
 	"time"
 
@@ -205,7 +206,6 @@ func (g *Group) atCut(a *applier) {
 		if !c.Counted {
 			g.DropCheckpoint(c.ID)
 		}
-		g.checkpoints.flush()
 		g.host.cutting.push(g)
 		g.barrier.reveal()
 		return
@@ -275,8 +275,12 @@ func (g *Group) DropCheckpoint(cut string) {
 	g.checkpoints.drop(func(c *cutCheckpoint) bool { return c.Cut == cut })
 }
 
-// checkpointsAtOnce bounds how many checkpoints of a cut a node makes at the same time: each waits for the disk several times.
-const checkpointsAtOnce = 8
+// checkpointsAtOnce is how many of its pending checkpoints a node makes at the same time. Each flushes
+// a memtable, and flushing all at once stalls every write. Very many are small, and mostly wait for
+// syncs. A replica that runs out of room for writes does not wait for its turn (applier.commit).
+func checkpointsAtOnce(pending int) int {
+	return min(max(runtime.GOMAXPROCS(0)/4, pending/32, 1), 8)
+}
 
 // StepCuts makes the files of all checkpoints that StepApply has begun. Until then nothing else is flushed in their engines: who steps a host calls
 // it after each StepApply.
@@ -290,7 +294,7 @@ func (h *Host) StepCuts() {
 func (h *Host) stepCuts() bool {
 	groups := h.cutting.take()
 	var making errgroup.Group
-	making.SetLimit(checkpointsAtOnce)
+	making.SetLimit(checkpointsAtOnce(len(groups)))
 	for i, g := range groups {
 		making.Go(func() error {
 			g.checkpoints.finish()
