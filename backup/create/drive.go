@@ -249,9 +249,10 @@ func (d *drive) find(ctx context.Context, voters map[keys.PartitionID][]keys.Nod
 		}
 	}
 	d.ask.Step = StepLook
-	within := lastCopyPatience * d.w.Patience
-	for began := time.Now(); len(asked) > 0 && (time.Since(began) < d.w.Patience || d.unknown() && time.Since(began) < within); {
-		within = lastCopyPatience * d.w.Patience
+	// All voters are awaited for patience, and a partition without any checkpoint for within.
+	patience, within := d.w.Patience, lastCopyPatience*d.w.Patience
+	for began := time.Now(); len(asked) > 0 && (time.Since(began) < patience || d.unknown() && time.Since(began) < within); {
+		patience, within = d.w.Patience, lastCopyPatience*d.w.Patience
 		var mu sync.Mutex
 		wait := map[keys.NodeID][]keys.PartitionID{}
 		d.w.askAll(ctx, asked, d.ask, func(node keys.NodeID, list []keys.PartitionID, a *Answer, err error) {
@@ -275,6 +276,9 @@ func (d *drive) find(ctx context.Context, voters map[keys.PartitionID][]keys.Nod
 					}
 				case !found.Gone: // the node is still writing the checkpoint
 					wait[node], within = append(wait[node], id), stalledAfter
+					if last := d.byID[id].last; last != nil && keys.NodeID(last.Node) == node {
+						patience = lastCopyPatience * d.w.Patience // another node would upload all files anew
+					}
 				}
 			}
 		})
