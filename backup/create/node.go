@@ -124,6 +124,8 @@ const (
 	forgottenAfter = time.Minute
 	// burstsPerSecond is how finely a bounded rate is spread.
 	burstsPerSecond = 8
+	// After removing a checkpoint, a throttled node rests for a multiple of the time that it took.
+	dropRestFactor, maxDropRest = 5, 250 * time.Millisecond
 )
 
 // Node does a node's part. Its methods are safe for concurrent use.
@@ -288,7 +290,9 @@ func (n *Node) drop(p keys.PartitionID, cut string) {
 		}
 		began := time.Now()
 		n.opts.Checkpoints.Drop(p, cut)
-		_ = n.opts.Background.RestWork(context.Background(), time.Since(began)) // a fraction of a second
+		if n.opts.Background.Bounded() {
+			time.Sleep(min(dropRestFactor*time.Since(began), maxDropRest))
+		}
 	})
 }
 

@@ -22,8 +22,8 @@ import (
 // checkEvery is after how many rows a long pass looks at its context.
 const checkEvery = 1024
 
-// restEvery is after how many rows a paced pass rests: some hundred KiB.
-const restEvery = 128
+// A paced pass rests after restRows rows, or after restBytes if that comes first.
+const restRows, restBytes = 256, 256 << 10
 
 // Row is a stored row. Its fields are valid until the next one.
 type Row struct {
@@ -116,7 +116,7 @@ func (p *Partition) DigestWithProgress(ctx context.Context, atSeconds uint32, sh
 	var seen, unreported int64
 	for row, err := range p.Rows(ctx, Range{Stored: true}) {
 		unreported += int64(len(row.Key) + len(row.Value.Data))
-		if err == nil && seen%restEvery == 0 {
+		if err == nil && (seen%restRows == 0 || unreported >= restBytes) {
 			progress(unreported)
 			err = share.RestWork(ctx, time.Since(began))
 			began, unreported = time.Now(), 0

@@ -72,3 +72,18 @@ func TestWorkCountsInFull(t *testing.T) {
 		}
 	})
 }
+
+// However long contention makes the pieces, a steady share lets a known number through.
+func TestSteadyShareHasAFloor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, began := Steady(10, 1), time.Now()
+		for range 50 {
+			if err := errors.Join(s.RestWork(t.Context(), time.Second), s.Rest(t.Context(), time.Second)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if waited := time.Since(began); waited < 900*time.Millisecond || waited > time.Second {
+			t.Errorf("100 pieces waited for %s, want a second", waited)
+		}
+	})
+}

@@ -24,22 +24,22 @@ const (
 // openBackground sets up the pacing of backups, restores, loads and merges.
 func (s *Server) openBackground() {
 	s.governor = governor.New(cpuSeconds)
-	s.background = s.newShare(0)
+	s.background = s.newShare(pace.Steady, 0)
 	if s.governed() { // a fixed percentage does not apply to restores
-		s.restoring = s.newShare(1) // somebody is waiting for the table
+		s.restoring = s.newShare(pace.Steady, 1) // somebody is waiting for the table
 	}
 }
 
 // governed reports whether foreground latency paces background work. A reload does not change it.
 func (s *Server) governed() bool { return s.cfg.Limits.BackgroundPercent == config.Auto }
 
-// newShare returns a share of the CPU that follows limits.background_percent. The governor keeps it
-// at or above leastSpeed.
-func (s *Server) newShare(leastSpeed rate.Limit) *pace.Share {
+// newShare returns a share of the CPU that follows limits.background_percent. With auto, it is made
+// by governed, and kept at or above leastSpeed.
+func (s *Server) newShare(governed func(float64, int) *pace.Share, leastSpeed rate.Limit) *pace.Share {
 	if !s.governed() {
 		return pace.New(float64(s.cfg.Limits.BackgroundPercent), runtime.NumCPU())
 	}
-	share := pace.New(basePercent, runtime.GOMAXPROCS(0))
+	share := governed(basePercent, runtime.GOMAXPROCS(0))
 	base := share.Limiter().Limit()
 	s.governor.Drive(share.Limiter(), governor.Rate{Base: base, Least: leastSpeed * base})
 	return share
@@ -53,7 +53,7 @@ func (s *Server) mergePacing() (atOnce int, rest func(time.Duration) time.Durati
 	if s.governed() {
 		percent = basePercent
 	}
-	if share := s.newShare(1); share != nil {
+	if share := s.newShare(pace.New, 1); share != nil {
 		rest = share.Pause
 	}
 	return percent * runtime.NumCPU() / 100, rest
