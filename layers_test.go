@@ -50,7 +50,7 @@ core/blob/blobtest imports only core/blob
 backup/manifest imports only core/engine/digest, core/seal
 backup/store imports only backup/manifest, core/blob, core/pace
 backup/rows imports only backup/manifest, backup/store, core/keys, core/mutation, core/pace, core/engine/...
-backup/restore imports only backup/manifest, backup/store, backup/rows, backup/archive, core/blob, core/hlc, core/keys, core/engine/..., core/job, core/load
+backup/restore imports only backup/manifest, backup/store, backup/rows, backup/archive, core/blob, core/hlc, core/keys, core/engine/..., core/job, core/load, core/pace
 backup/diff imports only backup/manifest, backup/store, backup/rows, core/mutation
 backup/export imports only backup/manifest, backup/store, backup/rows, core/blob, core/keys
 backup/archive imports only backup/manifest, backup/store, core/blob, core/engine, core/hlc, core/keys, core/load, core/mutation, core/stream

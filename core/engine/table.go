@@ -123,14 +123,14 @@ func (stream) Finish() error { return nil }
 func (stream) Abort()        {}
 
 // WriteFile creates a file with all that from yields, replacing one that is there. It does not sync it.
-func WriteFile(fs FS, path string, from io.Reader) error { return writeFile(fs, path, from, false) }
+func WriteFile(fs FS, path string, from io.Reader) error { return copyToFile(fs, path, from, false) }
 
 // WriteFileSmooth is WriteFile, and sends the file to the disk bit by bit, as CreateSmooth does.
 func WriteFileSmooth(fs FS, path string, from io.Reader) error {
-	return writeFile(fs, path, from, true)
+	return copyToFile(fs, path, from, true)
 }
 
-func writeFile(fs FS, path string, from io.Reader, smooth bool) error {
+func copyToFile(fs FS, path string, from io.Reader, smooth bool) error {
 	out, err := createFile(fs, path, smooth)
 	if err != nil {
 		return err

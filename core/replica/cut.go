@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"runtime"
 	"regexp"
+	"runtime"
 	"time"
 
 	"go.etcd.io/raft/v3"
