@@ -216,6 +216,7 @@ func (g *Group) process(out *outbox) {
 	due = g.propose(now, due)
 	for g.rn.HasReady() {
 		due = g.handleReady(g.rn.Ready(), now, out, due)
+		due = g.propose(now, due) // a commit releases the entry that waited for it, and no other round may follow
 	}
 	g.observeCommit()
 	g.beats = g.beats[:0]
