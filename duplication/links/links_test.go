@@ -44,7 +44,7 @@ links:
     kafka: main
     compression: lz4
     batch_bytes: 256KiB
-    linger: 20ms
+    linger: 30ms
     retain_bytes: 50GiB
     retain_time: 72h
     hash_key_prefixes: [eu-, us-]
@@ -55,7 +55,7 @@ links:
 	want := links.Link{
 		Name: "users", Table: "users", RemoteTable: "users", From: "paris", To: "rome", Direction: links.OneWay, Mode: links.Fresh,
 		OnExisting: links.Refuse, Fence: links.BestEffort, FenceTimeout: 10 * time.Second, Kafka: "main", Topic: "pegasus.paris.users",
-		ReplicationFactor: 3, MinInSync: 2, BatchBytes: 1 << 20, Linger: 15 * time.Millisecond, Compression: "zstd",
+		ReplicationFactor: 3, MinInSync: 2, BatchBytes: 1 << 20, Linger: 20 * time.Millisecond, Compression: "zstd",
 		RetainBytes: 10 << 30, RetainTime: 24 * time.Hour,
 	}
 	got := f.Links[0]
@@ -65,7 +65,7 @@ links:
 	}
 	second := f.Links[1]
 	if second.Topic != "pegasus.paris.events" || second.ReverseTopic != "pegasus.rome.events_rome" || second.ReverseKafka != "main" ||
-		second.BatchBytes != 256<<10 || second.Linger != 20*time.Millisecond || second.RetainTime != 72*time.Hour || len(second.HashKeyPrefixes) != 2 {
+		second.BatchBytes != 256<<10 || second.Linger != 30*time.Millisecond || second.RetainTime != 72*time.Hour || len(second.HashKeyPrefixes) != 2 {
 		t.Errorf("%+v", second)
 	}
 	if c := f.Clusters[1]; c.ID != 2 || c.Token.File != "/etc/rome.token" || f.Kafka[0].SASL.Mechanism != "SCRAM-SHA-512" || !f.Kafka[0].TLS.On() {

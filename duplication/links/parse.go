@@ -288,7 +288,7 @@ func (c *checker) publishing(at string, x *Link) {
 	x.ReplicationFactor = cmp.Or(x.ReplicationFactor, 3)
 	x.MinInSync = cmp.Or(x.MinInSync, min(2, x.ReplicationFactor))
 	x.BatchBytes = cmp.Or(x.BatchBytes, 1<<20)
-	x.Linger = cmp.Or(x.Linger, 15*time.Millisecond)
+	x.Linger = cmp.Or(x.Linger, 20*time.Millisecond)
 	x.Compression = cmp.Or(x.Compression, "zstd")
 	x.RetainBytes = cmp.Or(x.RetainBytes, 10<<30)
 	x.RetainTime = cmp.Or(x.RetainTime, 24*time.Hour)

@@ -24,7 +24,7 @@ links:
 	}
 	one := paris[0]
 	if one.Table != "users" || one.Remote.Name != "rome" || one.Receive != nil || one.ReadOnly != "" || one.Publish.Stream != "kafka/main/pegasus.paris.users" ||
-		one.Publish.Carries != "eu-\x00us-" || one.Publish.RetainBytes != 2<<30 || one.Publish.RetainTime != 24*time.Hour || one.Publish.Config.LingerMS != 15 {
+		one.Publish.Carries != "eu-\x00us-" || one.Publish.RetainBytes != 2<<30 || one.Publish.RetainTime != 24*time.Hour || one.Publish.Config.LingerMS != 20 {
 		t.Errorf("%+v %+v", one, one.Publish)
 	}
 	if fan := paris[1].Publish; fan.Stream != one.Publish.Stream || fan.Carries != one.Publish.Carries || !reflect.DeepEqual(fan.Config, one.Publish.Config) {
@@ -47,7 +47,7 @@ links:
 		t.Errorf("%+v %+v", there, back)
 	}
 	spec, err := f.Links[2].Spec()
-	if err != nil || !strings.Contains(string(spec), `"retain_bytes":"10GiB"`) || !strings.Contains(string(spec), `"linger":"15ms"`) {
+	if err != nil || !strings.Contains(string(spec), `"retain_bytes":"10GiB"`) || !strings.Contains(string(spec), `"linger":"20ms"`) {
 		t.Errorf("%s %v", spec, err)
 	}
 	if c := f.Cluster(2); c == nil || c.Name != "rome" || f.Cluster(9) != nil {

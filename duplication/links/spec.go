@@ -85,7 +85,7 @@ type Link struct {
 	MinInSync         int `yaml:"min_in_sync"`
 
 	BatchBytes  Size          `yaml:"batch_bytes"` // of one produce request and partition. Default 1 MiB
-	Linger      time.Duration `yaml:"linger"`      // time between two requests of a node while rows are written, but for full ones. Default 15 ms
+	Linger      time.Duration `yaml:"linger"`      // time between two requests of a node while rows are written, but for full ones. Default 20 ms
 	Compression Compression   `yaml:"compression"`
 
 	// RetainBytes and RetainTime bound what a source keeps of its log for a link that does not come on. Past either the link is seeded

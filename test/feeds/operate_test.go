@@ -39,7 +39,7 @@ func TestFeedStopsAtAGapUntilItIsResynced(t *testing.T) {
 	c.expect(3, "encoding: base64) while consumers read it", "link", "plan", "-f", c.file(settings+"encoding: base64"))
 	moved := *c
 	moved.broker = "127.0.0.1:1" // link diff does not connect to it
-	c.expect(10, "config.kafka.brokers", "link", "diff", "-f", moved.file(settings+"encoding: text, linger: 20ms"))
+	c.expect(10, "config.kafka.brokers", "link", "diff", "-f", moved.file(settings+"encoding: text, linger: 30ms"))
 	c.expect(3, "does not divide", "link", "plan", "-f", c.file("partitions: 3"))
 	c.expect(3, "has the change feed changes", "table", "drop", "users", "--yes")
 	c.expect(3, "is a change feed", "link", "verify", "changes")
