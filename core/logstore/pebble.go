@@ -31,6 +31,11 @@ func openPebble(dir string, disk *freezer, opts Options) (_ *pebble.DB, err erro
 	return db, nil
 }
 
+// tableBytes must be small beside 100 MiB. Above that, Pebble adds another flush to a compaction only
+// if it grows by less than half. With tables of 64 MiB it took one flush at a time, without the newer
+// ones that truncate it, and rewrote the whole log for each.
+const tableBytes = 16 << 20
+
 // memTables may wait for their flush, the one that is written included, before Pebble makes writers wait.
 const memTables = 4
 
@@ -46,10 +51,10 @@ func pebbleOptions(disk *freezer, cache *pebble.Cache, opts Options) *pebble.Opt
 		DisableAutomaticCompactions: opts.DisableAutomaticCompactions,
 		MaxConcurrentCompactions:    func() int { return 1 },
 		// A table of level 0 that is left alone for long enough holds nothing but entries that were truncated since, and compacting it
-		// writes nothing. So sixteen of them gather before that begins, a GiB; reading through all of them is for members that lag far
+		// writes nothing. So sixteen flushes gather before that begins, a GiB; reading through all of them is for members that lag far
 		// behind. Who is short of space calls Reclaim.
 		L0CompactionThreshold:     32, // twice the number of overlapping tables
-		L0CompactionFileThreshold: 1 << 20,
+		L0CompactionFileThreshold: 32 * max(4, int(opts.MemTableBytes/tableBytes)), // where they do not overlap
 		L0StopWritesThreshold:     64,
 		// One sorted level below is enough until a link or a member holds gigabytes: an entry is then rewritten once or never.
 		LBaseMaxBytes: 4 << 30,
@@ -69,7 +74,7 @@ func pebbleOptions(disk *freezer, cache *pebble.Cache, opts Options) *pebble.Opt
 func pebbleLevels() []pebble.LevelOptions {
 	levels := make([]pebble.LevelOptions, 7)
 	for i := range levels {
-		levels[i] = pebble.LevelOptions{BlockSize: 32 << 10, IndexBlockSize: 256 << 10, TargetFileSize: 64 << 20, Compression: pebble.SnappyCompression}
+		levels[i] = pebble.LevelOptions{BlockSize: 32 << 10, IndexBlockSize: 256 << 10, TargetFileSize: tableBytes, Compression: pebble.SnappyCompression}
 	}
 	levels[0].Compression = pebble.NoCompression
 	return levels
