@@ -131,7 +131,9 @@ func rangeOwn(r pebble.Reader, prefix string, fn func(name string, val []byte) b
 		return err
 	}
 	defer it.Close()
-	for it.First(); it.Valid() && fn(string(it.Key()[len(keys.OwnPrefix):]), it.Value()); it.Next() {
+	// Next would step through every version in the memtables, and some keys change with each entry.
+	for it.First(); it.Valid() && fn(string(it.Key()[len(keys.OwnPrefix):]), it.Value()); {
+		it.SeekGE(append(bytes.Clone(it.Key()), 0))
 	}
 	return it.Error()
 }
