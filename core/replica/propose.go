@@ -536,10 +536,11 @@ func (p *proposer) stop(err error, deadline int64) []completion {
 	return p.unbar(out)
 }
 
-func (p *proposer) hasOrphans() bool {
+// needsRounds reports whether an entry waits to be proposed, or an orphan to expire.
+func (p *proposer) needsRounds() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.orphans) > 0
+	return p.open != nil || len(p.queue) > 0 || len(p.orphans) > 0
 }
 
 // expire gives up on orphans whose fate is still unknown at now.

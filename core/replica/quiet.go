@@ -68,7 +68,7 @@ func (g *Group) lockQuiet() bool {
 // Whatever ends that state outside a round clears quiet.checked.
 func (g *Group) checkSettled() bool {
 	if g.rn == nil || g.mute() || g.eager > 0 || g.handover.wanted || !g.appends.empty() || !g.snaps.idle() ||
-		g.barrier.pending() || g.reads.len() > 0 || g.prop.hasOrphans() || g.host.opts.Mono() < g.noVoteUntil {
+		g.barrier.pending() || g.reads.len() > 0 || g.prop.needsRounds() || g.host.opts.Mono() < g.noVoteUntil {
 		return false
 	}
 	st, q := g.rn.BasicStatus(), &g.quiet
