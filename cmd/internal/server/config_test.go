@@ -33,6 +33,8 @@ func TestEveryKeyIsRead(t *testing.T) {
 		switch section, name, _ := strings.Cut(path[1:], "."); section { // those that are handed on as a whole
 		case "Log", "Security":
 			read = regexp.MustCompile(`\bcfg\.(` + section + `\.)?` + name + `\b`)
+		case "Storage":
+			read = regexp.MustCompile(`\b(cfg\.Storage|sizes)\.` + name + `\b`)
 		case "HDFS":
 			read = regexp.MustCompile(`\bkeys\.` + name + `\b`)
 		}
