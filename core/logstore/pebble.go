@@ -53,7 +53,7 @@ func pebbleOptions(disk *freezer, cache *pebble.Cache, opts Options) *pebble.Opt
 		// A table of level 0 that is left alone for long enough holds nothing but entries that were truncated since, and compacting it
 		// writes nothing. So sixteen flushes gather before that begins, a GiB; reading through all of them is for members that lag far
 		// behind. Who is short of space calls Reclaim.
-		L0CompactionThreshold:     32, // twice the number of overlapping tables
+		L0CompactionThreshold:     32,                                              // twice the number of overlapping tables
 		L0CompactionFileThreshold: 32 * max(4, int(opts.MemTableBytes/tableBytes)), // where they do not overlap
 		L0StopWritesThreshold:     64,
 		// One sorted level below is enough until a link or a member holds gigabytes: an entry is then rewritten once or never.
