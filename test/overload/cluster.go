@@ -14,7 +14,8 @@ type cluster struct{ *harness.Cluster }
 
 // start starts the nodes, and waits until they are ready. The caller calls Kill, also after an error.
 func (c cluster) start(ctx context.Context) error {
-	c.Name, c.Settings, c.MetaSettings = "overload", "log: {level: warn}", []string{"repair_delay: 1h"}
+	c.Name, c.MetaSettings = "overload", []string{"repair_delay: 1h"}
+	c.Settings = fmt.Sprintf("log: {level: warn}\nstorage: {memory_bytes: %dMiB}", memoryBoundMiB)
 	if err := c.Launch(3); err != nil {
 		return err
 	}

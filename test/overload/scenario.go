@@ -19,7 +19,7 @@ const (
 	queueBound = 2 * time.Second
 	// recoveryTimeout is within which all must be as before.
 	recoveryTimeout = 2 * time.Minute
-	// memoryBoundMiB of a node, all its caches at their defaults.
+	// memoryBoundMiB is a node's storage.memory_bytes, which its resident memory must not exceed.
 	memoryBoundMiB = 2048
 	bystanders     = 16
 	wideRows       = 64       // of the row that deaf clients read
