@@ -17,9 +17,10 @@ import (
 type compactions struct {
 	slots int // see SharedOptions.CompactionsAtOnce
 
-	mu      sync.Mutex // guards running and waiting
-	running []*compaction
-	waiting []*compaction // in order of arrival
+	mu        sync.Mutex // guards what follows
+	running   []*compaction
+	waiting   []*compaction // in order of arrival
+	overtaken int           // times that a later one got a slot before waiting[0]
 }
 
 // Depths of level 0, in the deepest engine that compacts or waits to.
@@ -41,6 +42,8 @@ const (
 	longestRest = 50 * time.Millisecond
 	// recheckEvery is how often a waiting compaction looks at the depths again.
 	recheckEvery = 250 * time.Millisecond
+	// maxOvertaken keeps an engine with work only below level 0 from waiting forever behind busy ones.
+	maxOvertaken = 3
 )
 
 // compaction is one engine's side. An engine runs one compaction at a time.
@@ -140,7 +143,8 @@ func (n *compactions) leave(c *compaction) {
 	n.admit()
 }
 
-// admit gives free slots to the deepest engines, and among those to the one that came first.
+// admit gives free slots to the deepest engines, and among those to the one that came first. The
+// head of the queue gets at least one slot in maxOvertaken+1.
 func (n *compactions) admit() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -150,8 +154,13 @@ func (n *compactions) admit() {
 		if depth >= behindDepth {
 			slots *= 2
 		}
-		if len(n.running) >= slots && depth < urgentDepth {
+		switch full := len(n.running) >= slots; {
+		case full && depth < urgentDepth:
 			return
+		case i == 0, !full && n.overtaken >= maxOvertaken:
+			i, n.overtaken = 0, 0
+		default:
+			n.overtaken++
 		}
 		next := n.waiting[i]
 		n.waiting, n.running = slices.Delete(n.waiting, i, i+1), append(n.running, next)

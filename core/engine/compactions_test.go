@@ -36,6 +36,29 @@ func TestCompactionSlots(t *testing.T) {
 	expect("only an urgent one needs none", second, third, urgent)
 }
 
+func TestShallowEngineGetsASlotAmongBusyOnes(t *testing.T) {
+	for _, busy := range []int32{relaxedDepth, behindDepth} {
+		node := &compactions{slots: 1}
+		join := func(depth int32) *compaction {
+			c := &compaction{node: node, depth: new(atomic.Int32), turn: make(chan struct{}, 1)}
+			c.depth.Store(depth)
+			node.join(c)
+			return c
+		}
+		for range 4 {
+			join(busy)
+		}
+		shallow := join(0)
+		for turns := 0; !slices.Contains(node.running, shallow); turns++ {
+			if turns > 4*(maxOvertaken+1) {
+				t.Fatalf("no slot after %d compactions of engines at depth %d", turns, busy)
+			}
+			join(busy)
+			node.leave(node.running[0])
+		}
+	}
+}
+
 func TestCompactionRest(t *testing.T) {
 	const ms = time.Millisecond
 	for depth, want := range map[int32]time.Duration{0: 8 * ms, relaxedDepth: 8 * ms, 6: 4 * ms, busyDepth: 0, urgentDepth: 0} {
