@@ -42,6 +42,7 @@ func (e *Engine) commit(b *Batch) error {
 	e.applied.Store(&applied)
 	e.forecast.addBatch(b)
 	e.deletes.Add(b.deletes)
+	e.lookups.unchanged.Store(0)
 	e.unflushed.add(applied.Index, size.likely, e.shared.opts.Now())
 	return nil
 }

@@ -14,8 +14,9 @@ import (
 // that is not cached is as large as hundreds of blocks. The iterator is therefore used only while
 // many keys are absent, and only as far as the filters that it reads are paid for by earlier lookups.
 type lookups struct {
-	absent atomic.Int32 // rises with absent keys and falls with present ones; 0 to about absentMax
-	debt   atomic.Int64 // bytes that filtered lookups read from disk and that are not yet paid for
+	absent    atomic.Int32 // rises with absent keys and falls with present ones; 0 to about absentMax
+	debt      atomic.Int64 // bytes that filtered lookups read from disk and that are not yet paid for
+	unchanged atomic.Int64 // lookups since the last commit
 }
 
 const (
@@ -34,10 +35,11 @@ func (l *lookups) get(r pebble.Reader, key []byte) (value []byte, closer io.Clos
 		value, closer, err = r.Get(key)
 	}
 	l.note(closer != nil)
+	l.unchanged.Add(1)
 	return value, closer, err
 }
 
-// note writes to shared memory only on a change, which a steady load of present keys never makes.
+// note writes only on a change, which a steady load of present keys never makes.
 func (l *lookups) note(found bool) {
 	switch score := l.absent.Load(); {
 	case found && score > 0:
@@ -70,6 +72,14 @@ func (l *lookups) getFiltered(r pebble.Reader, key []byte) (value []byte, _ io.C
 		return nil, nil, err
 	}
 	return nil, nil, pebble.ErrNotFound
+}
+
+// onlyRead reports whether a memtable has been searched so often since its last change that a flush
+// costs less. It has no bloom filter, and searching a large one misses the processor's caches at
+// every step.
+func (l *lookups) onlyRead(memTableBytes int64) bool {
+	const largeBytes, flushedPerLookup = 4 << 20, 1 << 10
+	return memTableBytes >= largeBytes && l.unchanged.Load()*flushedPerLookup >= memTableBytes
 }
 
 // wholeKeys is the bytewise comparer with each key as its own prefix, which SeekPrefixGE requires.

@@ -75,3 +75,29 @@ func TestUncachedFiltersAreNotReadForEachKey(t *testing.T) {
 		t.Errorf("an absent key reads %d bytes", got)
 	}
 }
+
+func TestMemTableThatIsOnlyReadIsFlushed(t *testing.T) {
+	shared := sharedWith(t, SharedOptions{})
+	e := mustOpen(t, testDir, Options{Shared: shared, MemTableBytes: 64 << 20})
+	flushesAfter := func(reads int) bool {
+		for i := range reads {
+			_, _, err := e.Get(numbered(i))
+			must(t, err)
+		}
+		return shared.Step()
+	}
+	if change(t, e, 0, 100, putKiB); flushesAfter(10_000) {
+		t.Error("a small memtable was flushed")
+	}
+	change(t, e, 0, 15_000, putKiB) // memtables start small, and double
+	must(t, e.Flush())
+	change(t, e, 0, 5000, putKiB)
+	for range 10 {
+		if change(t, e, 0, 1, putKiB); flushesAfter(1000) {
+			t.Fatal("a memtable that is still written was flushed")
+		}
+	}
+	if !flushesAfter(10_000) || shared.UnflushedBytes() != 0 {
+		t.Errorf("%d bytes are left in a memtable that is only read", shared.UnflushedBytes())
+	}
+}

@@ -197,7 +197,8 @@ func (s *Shared) holding() bool {
 
 // Step flushes the engine that holds its log back the longest, if all memtables together exceed the budget or if that engine's oldest
 // write is too old, and says whether it flushed one. It waits for the flush, so one Run flushes one engine at a time. An engine
-// that fails at it reports that itself.
+// that fails at it reports that itself. If none holds its log back too long, Step flushes one whose
+// memtable slows down its reads (lookups.onlyRead).
 func (s *Shared) Step() bool {
 	e := s.oldest()
 	if e == nil {
@@ -208,15 +209,19 @@ func (s *Shared) Step() bool {
 
 // oldest picks the engine to flush, nil if none needs to be. Of engines with equally old writes the one that was opened first comes first.
 func (s *Shared) oldest() *Engine {
-	var pick *Engine
+	var pick, onlyRead *Engine
 	var since time.Time
 	for _, e := range s.list() {
-		if t, ok := e.pending(); ok && (pick == nil || t.Before(since)) {
+		t, ok := e.pending()
+		if ok && (pick == nil || t.Before(since)) {
 			pick, since = e, t
+		}
+		if ok && e.lookups.onlyRead(e.unflushed.size()) {
+			onlyRead = e
 		}
 	}
 	if pick == nil || (s.unflushedBytes.Load() <= s.opts.MemTableBudgetBytes && s.opts.Now().Sub(since) <= s.opts.MaxUnflushed) {
-		return nil
+		return onlyRead
 	}
 	return pick
 }
