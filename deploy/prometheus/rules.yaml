@@ -42,6 +42,14 @@ groups:
           summary: "schedule {{ $labels.schedule }} has had no successful backup for {{ $value | humanizeDuration }}"
           action: "pegasus backup schedule ls and pegasus job ls say why; set the limit to the longest pause of your schedules and some hours"
 
+      - alert: PegasusBackgroundWorkSlow
+        expr: rate(pegasus_background_floor_seconds_total[1h]) > 0.9
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: "clients leave {{ $labels.instance }} no room: its backups, restores or loads run at the lowest speed, 17 hours or more per TB"
+          action: "pegasus job ls names the job; add capacity, or set fixed limits: docs/reference/backups.md, Pacing"
+
       - alert: PegasusRehearsalLate
         expr: max by (table) (pegasus_last_proven_restore_seconds) > 8 * 24 * 3600 or max by (schedule) (pegasus_schedule_good_age_seconds{kind="rehearsal"}) > 8 * 24 * 3600
         for: 10m

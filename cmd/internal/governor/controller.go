@@ -52,10 +52,11 @@ type controller struct {
 	speed   float64
 	unused  time.Duration // since background work last waited
 	atFloor time.Duration
+	starved time.Duration // see Governor.Starved
 }
 
 func newController() *controller {
-	c := &controller{speed: math.Inf(1)}
+	c := &controller{speed: math.Inf(1), unused: unusedFor}
 	for i := range c.sources {
 		c.sources[i].minRate = minRates[i]
 	}
@@ -69,6 +70,9 @@ func (c *controller) step(r *reading) float64 {
 	}
 	if c.atFloor += r.elapsed; c.speed > Floor {
 		c.atFloor = 0
+	}
+	if c.speed == Floor && c.unused <= unusedFor {
+		c.starved += r.elapsed
 	}
 	strictest := idle
 	for i := range c.sources {

@@ -159,3 +159,25 @@ func TestBuckets(t *testing.T) {
 		t.Error("extreme latencies are not in the outer buckets")
 	}
 }
+
+func TestStarvedCountsOnlyWorkThatWaitsAtTheFloor(t *testing.T) {
+	c := newController()
+	run := func(cpu float64, limited bool) time.Duration {
+		before := c.starved
+		for range time.Minute / Window {
+			r := &reading{elapsed: Window, cpu: cpu, limited: limited}
+			r.latency[Writes][bucketOf(time.Millisecond)] = 100
+			c.step(r)
+		}
+		return c.starved - before
+	}
+	if got := run(1, false); got != 0 {
+		t.Errorf("%s without background work", got)
+	}
+	if got := run(1, true); got != time.Minute {
+		t.Errorf("%s of a minute on a saturated node", got)
+	}
+	if got := run(0.1, true); got > time.Second {
+		t.Errorf("%s of a minute on a node with room", got)
+	}
+}

@@ -16,6 +16,7 @@ type Governor struct {
 
 	mu       sync.Mutex // guards what follows
 	speed    float64
+	starved  time.Duration
 	limiters map[*rate.Limiter]Rate
 }
 
@@ -56,6 +57,13 @@ func (g *Governor) Speed() float64 {
 	return g.speed
 }
 
+// Starved is for how long background work has been waiting at the floor, in total.
+func (g *Governor) Starved() time.Duration {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.starved
+}
+
 func (r Rate) at(speed float64) rate.Limit {
 	if math.IsInf(speed, 1) {
 		return rate.Inf
@@ -81,7 +89,8 @@ func (g *Governor) Run(ctx context.Context) error {
 		for i := range g.recorders {
 			g.recorders[i].drain(&r.latency[i])
 		}
-		g.set(c.step(r))
+		c.step(r)
+		g.follow(c)
 		last, lastCPU = now, cpu
 		timer.Reset(Window)
 	}
@@ -99,14 +108,15 @@ func (g *Governor) limited() bool {
 	return false
 }
 
-func (g *Governor) set(speed float64) {
+// follow puts the controller's last decision into effect.
+func (g *Governor) follow(c *controller) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if speed == g.speed {
+	if g.starved = c.starved; c.speed == g.speed {
 		return
 	}
-	g.speed = speed
+	g.speed = c.speed
 	for l, r := range g.limiters {
-		l.SetLimit(r.at(speed))
+		l.SetLimit(r.at(c.speed))
 	}
 }

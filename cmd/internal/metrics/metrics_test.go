@@ -52,6 +52,7 @@ func all(t *testing.T) *prometheus.Registry {
 		}),
 		Verifications(func() []Verified { return []Verified{{Link: "u", Every: time.Hour, At: time.Now(), Different: 2}} }),
 		Background(func() float64 { return math.Inf(1) }),
+		BackgroundFloor(func() time.Duration { return time.Minute }),
 		Listeners(func() map[string]rpc.Stats { return map[string]rpc.Stats{"data": {Conns: 8}} }),
 	)
 	return reg
@@ -78,6 +79,7 @@ func TestValues(t *testing.T) {
 	for _, want := range []string{
 		"pegasus_engine_files 7",
 		"pegasus_background_speed +Inf",
+		"pegasus_background_floor_seconds_total 60",
 		"pegasus_engine_read_amplification_max 3",
 		"pegasus_block_cache_hits_total 9",
 		"pegasus_log_writes_total 4",

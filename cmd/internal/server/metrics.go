@@ -21,7 +21,7 @@ func (s *Server) registerMetrics() {
 		metrics.Groups(func(fn func(replica.Status)) { s.host.Each(func(g *replica.Group) { fn(g.Status()) }) }),
 		metrics.Peers(s.transport.Stats),
 		metrics.Listeners(s.listeners.stats),
-		metrics.Background(s.governor.Speed),
+		metrics.Background(s.governor.Speed), metrics.BackgroundFloor(s.governor.Starved),
 	)
 	if s.meta != nil {
 		s.registry.MustRegister(
