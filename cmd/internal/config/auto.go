@@ -17,11 +17,18 @@ func takesAuto(tag reflect.StructTag) bool { return tag.Get("adaptive") != "" }
 
 func isAuto(value reflect.Value) bool { return value.CanInt() && value.Int() == Auto }
 
+// derived reports whether a key's value 0 stands for one that is derived at the start.
+func derived(tag reflect.StructTag) bool { return tag.Get("auto") != "" }
+
 // resolveAuto replaces the word by its number before v is decoded.
 func resolveAuto(v *viper.Viper, fields []Field) {
 	for _, f := range fields {
-		if takesAuto(f.tag) && v.GetString(f.Key) == autoText {
+		switch {
+		case v.GetString(f.Key) != autoText:
+		case takesAuto(f.tag):
 			v.Set(f.Key, Auto)
+		case derived(f.tag):
+			v.Set(f.Key, 0)
 		}
 	}
 }

@@ -31,6 +31,13 @@ func TestAuto(t *testing.T) {
 	}
 }
 
+func TestDerivedSizesTakeAuto(t *testing.T) {
+	cfg, _, err := load(t, smallest+"storage: {memory_bytes: 1GiB, cache_bytes: auto, compactions: auto}\n", "--storage.memory_bytes=auto")
+	if err := errors.Join(err, cfg.Validate()); err != nil || cfg.Storage != DefaultServer().Storage {
+		t.Errorf("%+v: %v", cfg.Storage, err)
+	}
+}
+
 func TestAutoChangesNoOtherValue(t *testing.T) {
 	for _, text := range []string{"snapshot: {bytes_per_second: auto}", "load: {bytes_per_second: 0}", "limits: {background_percent: 0}", "limits: {background_percent: -1}"} {
 		if cfg, _, err := load(t, smallest+text); err == nil && cfg.Validate() == nil {

@@ -133,8 +133,8 @@ func allowed(tag reflect.StructTag) string {
 	if set := tag.Get("oneof"); set != "" {
 		return strings.ReplaceAll(set, " ", ", ")
 	}
-	if tag.Get("auto") != "" {
-		return "0, or " + bounds(tag)
+	if derived(tag) {
+		return autoText + " or 0, or " + bounds(tag)
 	}
 	return bounds(tag)
 }

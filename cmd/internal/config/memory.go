@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"net"
 	"runtime"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
@@ -51,4 +52,26 @@ func (s Storage) sized(machine Size, cores int) Storage {
 // engine keeps a spare memtable, and flushes at twice the average fill; so does the raft log store.
 func (s Storage) ResidentBytes() Size {
 	return s.CacheBytes + 4*s.MemtableBytes + 3*s.LogMemtableBytes + s.LogCacheBytes
+}
+
+// NodesOnThisMachine counts this node, and the members of the control plane that have a loopback
+// address or the same host as its own entry. Other nodes are not in its configuration.
+func (s Server) NodesOnThisMachine() int {
+	hostOf := func(m Member) string {
+		host, _, _ := net.SplitHostPort(m.Peer) // Validate reports a bad address
+		return host
+	}
+	nodes, own := 1, ""
+	for _, m := range s.Meta.Members {
+		if m.ID == s.Node.ID {
+			own = hostOf(m)
+		}
+	}
+	for _, m := range s.Meta.Members {
+		host := hostOf(m)
+		if m.ID != s.Node.ID && host != "" && (host == own || host == "localhost" || net.ParseIP(host).IsLoopback()) {
+			nodes++
+		}
+	}
+	return nodes
 }

@@ -34,3 +34,19 @@ func TestMachineMemory(t *testing.T) {
 		t.Errorf("%d bytes, %v", bytes, err)
 	}
 }
+
+func TestNodesOnThisMachine(t *testing.T) {
+	for peers, want := range map[[3]string]int{
+		{"a:1", "b:1", "c:1"}:                         1,
+		{"a:1", "a:2", "c:1"}:                         2,
+		{"127.0.0.1:1", "127.0.0.2:1", "localhost:3"}: 3,
+		{"bad", "worse", ""}:                          1,
+	} {
+		var s Server
+		s.Node.ID = 1
+		s.Meta.Members = []Member{{ID: 1, Peer: peers[0]}, {ID: 2, Peer: peers[1]}, {ID: 3, Peer: peers[2]}}
+		if got := s.NodesOnThisMachine(); got != want {
+			t.Errorf("%v: %d nodes, want %d", peers, got, want)
+		}
+	}
+}

@@ -92,13 +92,13 @@ type Clock struct {
 
 // Storage holds the budgets of memory and files. They are per node, whatever the number of replicas.
 type Storage struct {
-	MemoryBytes      Size `key:"memory_bytes" min:"256MiB" auto:"true" desc:"Memory budget of the node, from which the cache and memtable sizes are derived unless they are set. 0: half of the machine's memory, or of the cgroup's limit if that is lower. Set it when several nodes share a machine."`
-	CacheBytes       Size `key:"cache_bytes" min:"8MiB" auto:"true" desc:"Size of the block cache that all replicas share. 0: three eighths of storage.memory_bytes."`
-	MemtableBytes    Size `key:"memtable_bytes" min:"16MiB" auto:"true" desc:"Unflushed data of all replicas. At this limit, the replica with the oldest unflushed log is flushed. Memtables occupy up to four times as much memory. 0: a sixteenth of storage.memory_bytes, and at most 256MiB per core."`
+	MemoryBytes      Size `key:"memory_bytes" min:"256MiB" auto:"true" desc:"Memory budget of the node, from which the cache and memtable sizes are derived unless they are set. auto: half of the machine's memory, or of the cgroup's limit if that is lower. Set it when several nodes share a machine."`
+	CacheBytes       Size `key:"cache_bytes" min:"8MiB" auto:"true" desc:"Size of the block cache that all replicas share. auto: three eighths of storage.memory_bytes."`
+	MemtableBytes    Size `key:"memtable_bytes" min:"16MiB" auto:"true" desc:"Unflushed data of all replicas. At this limit, the replica with the oldest unflushed log is flushed. Memtables occupy up to four times as much memory. auto: a sixteenth of storage.memory_bytes, and at most 256MiB per core."`
 	TableCacheFiles  int  `key:"table_cache_files" min:"100" desc:"Maximum number of open data files."`
-	LogMemtableBytes Size `key:"log_memtable_bytes" min:"4MiB" auto:"true" desc:"Memtable size of the raft log store. 0: an eighth of storage.memtable_bytes, within 64MiB to 256MiB, but at most 1/32 of storage.memory_bytes."`
-	LogCacheBytes    Size `key:"log_cache_bytes" min:"1MiB" auto:"true" desc:"Size of the cache of recent raft entries, which all replicas share for replication and apply. 0: 1/32 of storage.memory_bytes, and at most 64MiB."`
-	Compactions      int  `key:"compactions" min:"1" max:"1024" auto:"true" desc:"Compactions that run at a time on this node while they keep up with the writes. Twice as many run when they fall behind, and a replica that would soon stall never waits. 0: half of the cores."`
+	LogMemtableBytes Size `key:"log_memtable_bytes" min:"4MiB" auto:"true" desc:"Memtable size of the raft log store. auto: an eighth of storage.memtable_bytes, within 64MiB to 256MiB, but at most 1/32 of storage.memory_bytes."`
+	LogCacheBytes    Size `key:"log_cache_bytes" min:"1MiB" auto:"true" desc:"Size of the cache of recent raft entries, which all replicas share for replication and apply. auto: 1/32 of storage.memory_bytes, and at most 64MiB."`
+	Compactions      int  `key:"compactions" min:"1" max:"1024" auto:"true" desc:"Compactions that run at a time on this node while they keep up with the writes. Twice as many run when they fall behind, and a replica that would soon stall never waits. auto: half of the cores."`
 
 	ScrubBytesPerSecond Size          `key:"scrub_bytes_per_second" reload:"true" desc:"Rate at which the scrubber reads this node's files to detect latent corruption. 0 disables scrubbing."`
 	ScrubPause          time.Duration `key:"scrub_pause" min:"1s" desc:"Pause between two scrubs."`

@@ -63,7 +63,7 @@ func (c *complaints) checkRange(f Field) {
 		return
 	}
 	value := number(f.value)
-	if value == 0 && f.tag.Get("auto") != "" {
+	if value == 0 && derived(f.tag) {
 		return
 	}
 	if low := f.tag.Get("min"); low != "" && value < parseBound(f, low) {

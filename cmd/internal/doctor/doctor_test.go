@@ -70,6 +70,14 @@ func TestMemory(t *testing.T) {
 	}
 }
 
+func TestSharedMemory(t *testing.T) {
+	expect(t, sharedMemoryFinding(1<<30, 12<<30, 3), OK, "3 of meta.members")
+	f := sharedMemoryFinding(4<<30, 12<<30, 3)
+	if expect(t, f, Warn, "100 %"); !strings.Contains(f.Advice, "2048MiB") {
+		t.Errorf("advice %q", f.Advice)
+	}
+}
+
 func TestOpenFiles(t *testing.T) {
 	expect(t, OpenFiles(1)(context.Background()), OK, "limit")
 	expect(t, OpenFiles(1<<62)(context.Background()), Fail, "limit")

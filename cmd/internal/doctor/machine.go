@@ -63,6 +63,31 @@ func memoryFinding(check string, budget, total uint64) Finding {
 	return finding(check, OK, found)
 }
 
+// SharedMemory is Memory for a machine with several nodes that are sized alike. It only warns,
+// because the others may have smaller budgets.
+func SharedMemory(budgetBytes uint64, nodes int) Check {
+	return func(context.Context) Finding {
+		total, err := config.MachineMemory()
+		if err != nil {
+			return finding(sharedMemoryCheck, Unknown, err.Error())
+		}
+		return sharedMemoryFinding(budgetBytes, total, uint64(nodes))
+	}
+}
+
+const sharedMemoryCheck = "memory of all nodes"
+
+func sharedMemoryFinding(budget, total, nodes uint64) Finding {
+	percent := nodes * budget * 100 / total
+	found := fmt.Sprintf("%d of meta.members are on this machine; with this configuration their caches and memtables take %s (%d %%)",
+		nodes, render.Bytes(nodes*budget), percent)
+	if percent < memoryWarnPercent {
+		return finding(sharedMemoryCheck, OK, found)
+	}
+	return finding(sharedMemoryCheck, Warn, found).advise(
+		fmt.Sprintf("set storage.memory_bytes on each of them to at most %dMiB", total/2/nodes>>20))
+}
+
 // Port looks whether a listener of the node could be opened. key is the configuration key of the address.
 func Port(key, address string) Check {
 	return func(ctx context.Context) Finding {

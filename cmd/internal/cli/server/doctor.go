@@ -65,6 +65,9 @@ func checksOf(cfg config.Server) []doctor.Check {
 		doctor.OpenFiles(filesNeeded(cfg)),
 		doctor.Memory(memoryNeeded(cfg)),
 	}
+	if nodes := cfg.NodesOnThisMachine(); nodes > 1 {
+		checks = append(checks, doctor.SharedMemory(memoryNeeded(cfg), nodes))
+	}
 	for _, dir := range cfg.Node.DataDirs {
 		checks = append(checks, doctor.DataDir(dir), doctor.Space(dir))
 	}
