@@ -17,10 +17,10 @@ var fillGroup = &group{Title: "A large table", About: `One node with default set
 1,000 incompressible bytes and arrive in random key order. Bytes written are ` + "`write_bytes`" + ` of the
 node in /proc, including the raft log. User bytes are keys and values.
 
-Reads and the backup follow once compactions have settled. Absent keys lie between present ones. The
-table exceeds the default block cache, but on a machine with more memory than data it stays in the
-kernel's page cache, so these reads measure CPU cost and not the disk. The backup goes to an HDFS with
-one DataNode on the same disk, and the plain copy is Hadoop's put of the same files with 4 threads,
+Reads and the backup follow once compactions have settled. Reads of the large table are warmed up for
+20 s, and each kind is measured for 10 s. Absent keys lie between present ones. The table exceeds the
+default block cache, and part of it is [read from the disk](#provenance). The backup goes to an HDFS
+with one DataNode on the same disk, and the plain copy is Hadoop's put of the same files with 4 threads,
 without the start of its JVM.`}
 
 // fillRows share one filled node.
@@ -35,6 +35,7 @@ const (
 	// stallTimeout is so long that a write stall shows as a low rate, and loses no rows.
 	stallTimeout = 2 * time.Minute
 	fillWindow   = 30.0 // seconds
+	readFor      = 10 * time.Second
 	// A node has settled when it writes less than settledBytes in settledFor.
 	settledBytes  = 4 << 20
 	settledFor    = 3 * time.Second
@@ -88,7 +89,7 @@ func onFilled(measure func(*filled) (*Special, error)) func(*runner, *row) (*Spe
 		if err != nil {
 			return nil, err
 		}
-		got.Command = fmt.Sprintf("make bench ROWS=%s SECONDS=%s COMPARE='--fill %s'", w.name, r.seconds, r.lake.fill)
+		got.Command = fmt.Sprintf("make bench ROWS=%s COMPARE='--fill %s'", w.name, r.lake.fill)
 		return got, f.disturbance(got)
 	}
 }
@@ -124,13 +125,14 @@ func (f *filled) readSmall() (_ float64, err error) {
 	if err := small.fillAll(f.ctx); err != nil {
 		return 0, err
 	}
-	return f.read(small, 1)
+	return f.read(small, 1, readFor)
 }
 
 // read returns the rate of uniform reads of which one in so many finds its row.
-func (f *filled) read(d *dataset, oneIn int64) (float64, error) {
+func (f *filled) read(d *dataset, oneIn int64, length time.Duration) (float64, error) {
 	res, err := bench.Run(f.ctx, d, bench.Options{
-		Workload: string(bench.Read), Clients: 256, KeySpace: d.rows * oneIn, Duration: f.seconds, WarmUp: f.warmUp, Seed: uint64(oneIn),
+		Workload: string(bench.Read), Clients: 256, KeySpace: d.rows * oneIn, Duration: length, WarmUp: f.warmUp,
+		Seed: uint64(oneIn) + uint64(length), // a warm-up must not read the keys that are measured
 	})
 	if err := errors.Join(err, f.ctx.Err()); err != nil {
 		return 0, err
@@ -184,16 +186,16 @@ func (f *filled) fillTable() error {
 // windowOf is the window that a fill of this length is judged by: shorter than usual for a short fill.
 func windowOf(seconds float64) float64 { return min(fillWindow, math.Ceil(seconds/4)) }
 
-// settle waits until the node stops writing, and returns the bytes that it has written since its start.
-func (f *filled) settle() (int64, error) {
+// settle waits until the first node stops writing, and returns the bytes that it has written since its start.
+func (l *lake) settle() (int64, error) {
 	last := int64(-settledBytes)
 	for until := time.Now().Add(settleTimeout); time.Now().Before(until); {
-		now, err := writtenBytes(f.node().pid())
+		now, err := writtenBytes(l.cluster.procs[0].pid())
 		if err != nil || now-last < settledBytes {
 			return now, err
 		}
 		last = now
-		if err := wait(f.ctx, settledFor); err != nil {
+		if err := wait(l.ctx, settledFor); err != nil {
 			return 0, err
 		}
 	}
@@ -275,11 +277,17 @@ func (f *filled) writing() (*Special, error) {
 }
 
 func (f *filled) reading() (*Special, error) {
-	absent, err := f.read(f.table, 10)
+	if _, err := f.read(f.table, 10, 2*readFor); err != nil {
+		return nil, err
+	}
+	if _, err := f.settle(); err != nil { // memtables that are only read get flushed
+		return nil, err
+	}
+	absent, err := f.read(f.table, 10, readFor)
 	if err != nil {
 		return nil, err
 	}
-	hits, err := f.read(f.table, 1)
+	hits, err := f.read(f.table, 1, readFor)
 	if err != nil {
 		return nil, err
 	}

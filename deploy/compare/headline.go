@@ -38,7 +38,7 @@ func summarize(f *Figures) []summaryLine {
 	s.add("reads of 90 % absent keys in that table, relative to hits in a small one", s.figure("fill-reads", "absent"))
 	s.add("backup of that table with default settings: speed / relative to a plain copy",
 		s.figure("fill-backup", "speed"), s.figure("fill-backup", "relative"))
-	s.add("write p99 during a backup, relative to before", s.figure("backup-live", "p99"))
+	s.add("write p99 during a backup, relative to without one", s.figure("backup-live", "p99"))
 	s.add("restore relative to one unsynced copy / a synced copy per replica", s.figure("restore", "unsynced"), s.figure("restore", "synced"))
 	s.add("log replay: speed / relative to release "+firstRelease, s.figure("replay", "replay"), s.figure("replay", "relative"))
 	s.add("linked table: peak / relative to an unlinked one", s.figure("link-peak", peakFigure), s.figure("link-peak", "relative"))

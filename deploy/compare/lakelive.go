@@ -17,6 +17,7 @@ const (
 	liveClients = 256 // enough that one is free when a write is due
 	liveRate    = 2000
 	liveSeconds = 10 * time.Second
+	liveBackups = 3
 	cuts        = 20
 	replayBytes = 256 << 20
 )
@@ -75,20 +76,36 @@ func (l *lake) backupLive() ([]Figure, error) {
 	if err := l.fill(); err != nil {
 		return nil, err
 	}
+	if _, err := l.settle(); err != nil { // merges after the load would raise the p99 without a backup
+		return nil, err
+	}
 	syscall.Sync()
-	seen, err := l.phases(l.quiet(2*liveSeconds), func() error {
-		_, err := l.backUp(lakeTable, false)
-		return err
-	})
+	// One stall of the disk can decide the p99 of a phase, so there are several of each kind.
+	var work []func() error
+	var speeds []float64
+	for i := range liveBackups {
+		work = append(work, l.quiet(2*liveSeconds), func() error {
+			s, err := l.backUpTo(fmt.Sprint(backups, i), lakeTable, false)
+			speeds = append(speeds, quotient(s.newBytes/mebibyte, s.took.Seconds()))
+			return err
+		})
+	}
+	seen, err := l.phases(work...)
 	if err != nil {
 		return nil, err
 	}
-	before, during := seen[0], seen[1]
+	var without, during []*Measure
+	for pair := range slices.Chunk(seen, 2) {
+		without, during = append(without, pair[0]), append(during, pair[1])
+	}
+	p99 := func(m *Measure) float64 { return m.P99 }
+	base := middle(values(without, p99))
 	return []Figure{
-		{What: fmt.Sprintf("p99 of %s writes/s before the backup", number(liveRate)), Value: before.P99, Unit: "ms"},
-		{Key: "p99", What: "p99 during the backup, relative to before", Value: quotient(during.P99, before.P99), Unit: "x"},
-		{What: "failed writes", Value: float64(during.Errors), Unit: "writes"},
-		{Key: "speed", What: "speed of the backup meanwhile", Value: float64(l.lake.data) / mebibyte / during.Seconds, Unit: "MiB/s"},
+		{What: fmt.Sprintf("p99 of %s writes/s without a backup", number(liveRate)), Value: base, Unit: "ms"},
+		{Key: "p99", What: "p99 during a backup, relative to that", Value: quotient(middle(values(during, p99)), base), Unit: "x"},
+		{What: "the same for the worst backup", Value: quotient(slices.Max(values(during, p99)), base), Unit: "x"},
+		{What: "failed writes", Value: float64(errorsOf(during)), Unit: "writes"},
+		{Key: "speed", What: "speed of a backup meanwhile", Value: middle(speeds), Unit: "MiB/s"},
 	}, nil
 }
 

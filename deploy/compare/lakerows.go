@@ -18,9 +18,10 @@ Restores are unthrottled. Plain copies are the best of Hadoop's own get with 1 a
 the start of its JVM. The synced copies run concurrently, one for each replica. Log replay counts the time
 of a point-in-time recovery during which at least one partition is replayed. Each release runs once.
 
-The backup under load has default settings. Writes arrive at a fixed rate, and latency counts from when
-a write was due. The DataNode then syncs every 8 MiB; otherwise the kernel buffers 2 GB, and the nodes'
-syncs on the same disk wait for all of it.`}
+Backups under load have default settings. Three full ones alternate with 20 s without a backup, and the
+figures are medians. Writes arrive at a fixed rate, and latency counts from when a write was due. The
+DataNode then syncs every 8 MiB; otherwise the kernel buffers 2 GB, and the nodes' syncs on the same
+disk wait for all of it.`}
 
 var lakeOtherGroup = &group{Title: "Bulk loads, incremental backups and log archives", About: `The set-up is that of [backups and restores](../benchmarks.md#backups-and-restores). Speeds are
 unthrottled, and the effect on writes is measured with default settings. Backups and bulk loads hash
@@ -164,8 +165,12 @@ type stored struct {
 const backups = "backups"
 
 // backUp makes a backup of a table, as fast as it goes or with the default pacing.
-func (l *lake) backUp(table string, fast bool) (s stored, err error) {
-	args := []string{"backup", "create", "--tables", table, "--to", l.url(backups)}
+func (l *lake) backUp(table string, fast bool) (stored, error) {
+	return l.backUpTo(backups, table, fast)
+}
+
+func (l *lake) backUpTo(folder, table string, fast bool) (s stored, err error) {
+	args := []string{"backup", "create", "--tables", table, "--to", l.url(folder)}
 	if fast {
 		args = append(args, "--rate", "10GiB")
 	}

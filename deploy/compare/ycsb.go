@@ -17,7 +17,7 @@ YCSB's zipfian distribution. The load generators are this tool's own, in Go and 
 system's client, and a row is one value of 1,000 bytes instead of ten fields.
 
 Both systems have 16 partitions and the same block cache, and flush when memtables reach that size. The
-data is five times the cache, but fits the kernel's page cache. Both are warmed up. HBase has a G1 heap
+data is five times the cache, but less than the machine's memory. Both are warmed up. HBase has a G1 heap
 of 16 times the cache, 8 KiB blocks and a handler for each client. It uses ` + "`FSYNC_WAL`" + ` on Hadoop's raw
 local file system, without HDFS. The syncs per update show that both systems sync.
 
