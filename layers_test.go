@@ -41,7 +41,7 @@ core/meta/metaapi imports only core/keys
 core/placement imports only core/keys, core/meta/metaapi
 core/checkpoint imports only core/keys, core/hlc
 core/job imports only nothing
-core/blob imports only nothing
+core/blob imports only core/pace
 core/seal imports only nothing
 core/pace imports only nothing
 core/blob/local imports only core/blob

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"github.com/pegasuskv/pegasus/core/pace"
 )
 
 // Meter says how fast bytes may move through a store, and hears of those that did. Every field may be nil. Limiters may be shared
@@ -82,14 +84,14 @@ func (r *pacedReader) Read(p []byte) (int, error) {
 	}
 	r.since = time.Now()
 	if r.limit != nil && len(p) > r.limit.Burst() {
-		p = p[:max(r.limit.Burst(), 1)] // a limiter refuses more than a burst at once
+		p = p[:max(r.limit.Burst(), 1)] // bytes move before they are waited for
 	}
 	n, err := r.from.Read(p)
 	r.moved(int64(n))
 	if r.limit != nil && n > 0 {
 		began := time.Now()
 		defer func() { r.since = r.since.Add(time.Since(began)) }()
-		if waitErr := r.limit.WaitN(r.ctx, n); waitErr != nil {
+		if waitErr := pace.Wait(r.ctx, r.limit, n); waitErr != nil {
 			if r.ctx.Err() != nil {
 				waitErr = context.Cause(r.ctx)
 			}

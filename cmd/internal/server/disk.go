@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/node"
+	"github.com/pegasuskv/pegasus/core/pace"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
@@ -219,17 +220,10 @@ func (r *scrubber) note(err error, what, which string) {
 	}
 }
 
-// wait is WaitN for any number of bytes, none included.
+// wait paces the scrub, and ends it when it is turned off.
 func (r *scrubber) wait(ctx context.Context, bytes int) error {
-	if ctx.Err() != nil || r.off() {
+	if ctx.Err() != nil || r.off() || pace.Wait(ctx, r.limit, bytes) != nil {
 		return context.Canceled
-	}
-	for bytes > 0 {
-		n := min(bytes, r.limit.Burst())
-		if err := r.limit.WaitN(ctx, n); err != nil {
-			return context.Canceled
-		}
-		bytes -= n
 	}
 	return nil
 }
