@@ -53,7 +53,7 @@ func Parse(text string) (Size, error) {
 	}
 	n, err := strconv.ParseInt(number, 10, 64)
 	if err != nil {
-		return 0, fmt.Errorf("%q is not a size: write bytes as a number, or with KiB, MiB, GiB or TiB", text)
+		return 0, fmt.Errorf("%q is not a size: write a whole number of bytes, or of KiB, MiB, GiB or TiB", text)
 	}
 	if n > math.MaxInt64/factor || n < math.MinInt64/factor {
 		return 0, fmt.Errorf("%q is out of range: at most %d bytes", text, int64(math.MaxInt64))

@@ -30,13 +30,14 @@ func (s Storage) Sized() Storage {
 const (
 	unknownMachineBytes = 2 << 30
 	minMemoryBytes      = 256 << 20
+	roundBytes          = 32 << 20 // every share of such a budget is a whole number of MiB
 	// replayBytesPerCore bounds the memtables, because a restart replays them from the raft log.
 	replayBytesPerCore = 256 << 20
 )
 
 // sized leaves about a quarter of the budget to requests, raft and the garbage collector.
 func (s Storage) sized(machine Size, cores int) Storage {
-	s.MemoryBytes = cmp.Or(s.MemoryBytes, max(machine/2, minMemoryBytes))
+	s.MemoryBytes = cmp.Or(s.MemoryBytes, max(machine/2/roundBytes*roundBytes, minMemoryBytes))
 	budget := s.MemoryBytes
 	s.CacheBytes = cmp.Or(s.CacheBytes, budget/8*3)
 	s.MemtableBytes = cmp.Or(s.MemtableBytes, min(budget/16, Size(cores)*replayBytesPerCore))

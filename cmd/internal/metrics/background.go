@@ -10,7 +10,7 @@ import (
 func Background(speed func() float64) prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "pegasus_background_speed",
-		Help: "Pace of backups, restores and loads with `limits.background_percent: auto`, as a multiple of their base limits: 0.25 to 5 while the node has foreground work, and +Inf while it is idle.",
+		Help: "Pace of backups, restores and loads with `limits.background_percent: auto`, as a multiple of their base limits (10 % of the CPU, 64 MiB/s for backups and 32 MiB/s for loads): 0.25 to 5 while the node has foreground work, and +Inf while it is idle.",
 	}, speed)
 }
 

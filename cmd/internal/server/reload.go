@@ -51,7 +51,16 @@ func (s *Server) Reload(next config.Server) {
 	if len(needRestart) > 0 {
 		s.log.Warn("some keys were not reloaded: restart the node to apply them", "keys", needRestart)
 	}
+	s.warnOf(merged)
 	s.log.Info("configuration reloaded", "changed", changed)
+}
+
+// warnOf logs the probable mistakes in a configuration.
+func (s *Server) warnOf(cfg config.Server) {
+	machine, _ := config.MachineMemory() // 0 skips the comparison
+	for _, warning := range cfg.Warnings(machine) {
+		s.log.Warn("check the configuration", "problem", warning)
+	}
 }
 
 // limiterBurstBytes is the burst of the limiters that newLimiter returns.

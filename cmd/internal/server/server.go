@@ -179,7 +179,8 @@ func (s *Server) openStores() (err error) {
 		return fmt.Errorf("node.data_dir: lock %s: %w", s.cfg.Node.DataDir, err)
 	}
 	sizes := s.cfg.Storage.Sized()
-	s.log.Info("memory budget", "total", sizes.MemoryBytes, "cache", sizes.CacheBytes, "memtables", sizes.MemtableBytes,
+	s.warnOf(s.cfg)
+	s.log.Info("memory budget", "total", sizes.MemoryBytes, "cache", sizes.CacheBytes, "unflushed", sizes.MemtableBytes,
 		"log_memtable", sizes.LogMemtableBytes, "log_cache", sizes.LogCacheBytes)
 	shared := engine.SharedOptions{
 		CompactionsAtOnce:   sizes.Compactions,

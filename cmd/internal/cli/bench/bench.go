@@ -181,6 +181,9 @@ func openBench(ctx context.Context, a *app.App, plan benchPlan) (_ bench.Driver,
 		t, err := c.Table(ctx, plan.table)
 		if errors.Is(err, client.ErrTableNotFound) {
 			t, err = c.CreateTable(ctx, plan.table, client.TableSpec{Partitions: plan.partitions})
+			if errors.Is(err, client.ErrInvalid) {
+				err = fmt.Errorf("%w; on fewer than three nodes, first run: pegasus table create %s --replicas 1", err, plan.table)
+			}
 		}
 		if err != nil {
 			return nil, nil, err

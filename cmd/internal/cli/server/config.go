@@ -208,13 +208,17 @@ func newConfigLintCmd(a *app.App) *cobra.Command {
 		Short: "Validate node configuration files",
 		Long: `Validate node configuration files, and report every unknown key, invalid value and
 conflict between values. Environment variables apply as they would for a node. Exits with status 1
-if there is a problem.`,
+if there is a problem. Valid values that are probably mistakes only get a warning.`,
 		Example: "  pegasus config lint deploy/local/*.yaml",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, paths []string) error {
 			all := findings{}
 			for _, path := range paths {
-				all = append(all, lint(path)...)
+				found, warnings := lint(path)
+				all = append(all, found...)
+				for _, warning := range warnings {
+					fmt.Fprintf(a.Stderr, "warning: %s: %s\n", path, warning)
+				}
 			}
 			if err := a.Out.Print(all); err != nil {
 				return err
@@ -235,17 +239,17 @@ func counted(n int, what string) string {
 	return fmt.Sprintf("%d %s", n, what)
 }
 
-func lint(path string) findings {
+func lint(path string) (found findings, warnings []string) {
 	cfg := config.DefaultServer()
 	origins, err := config.Load(&cfg, path, nil)
 	if err == nil {
 		err = origins.Locate(cfg.Validate())
+		warnings = cfg.Warnings(0) // the file may be for another machine
 	}
-	var found findings
 	for _, complaint := range flatten(err) {
 		found = append(found, finding{path, strings.TrimPrefix(complaint.Error(), path+":")})
 	}
-	return found
+	return found, warnings
 }
 
 // flatten returns the single errors that errors.Join put together.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -90,6 +91,11 @@ func configuration(cfg config.Server) doctor.Check {
 		if complaints := flatten(cfg.Validate()); len(complaints) > 0 {
 			f.Verdict, f.Found = doctor.Warn, fmt.Sprintf("%d problems, the first: %v", len(complaints), complaints[0])
 			f.Advice = "list them all: pegasus config lint FILE"
+			return f
+		}
+		machine, _ := config.MachineMemory() // the memory check reports the error
+		if warnings := cfg.Warnings(machine); len(warnings) > 0 {
+			f.Verdict, f.Found, f.Advice = doctor.Warn, fmt.Sprintf("%d probable mistakes", len(warnings)), strings.Join(warnings, "; ")
 		}
 		return f
 	}
