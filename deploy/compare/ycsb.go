@@ -36,7 +36,7 @@ type ycsbOptions struct {
 
 func (o *ycsbOptions) register(flags *flag.FlagSet) {
 	o.cache = 256 << 20
-	flags.DurationVar(&o.length, "ycsb", 10*time.Minute, "length of each of the 12 runs of the row hbase")
+	flags.DurationVar(&o.length, "ycsb", 5*time.Minute, "length of each run of the row hbase; a mix has two for each system")
 	flags.DurationVar(&o.warmUp, "ycsb-warm-up", time.Minute, "load before the first of them, for the JVM's compiler")
 	flags.TextVar(&o.cache, "ycsb-cache", o.cache, "`SIZE` of the block cache of both systems in the row hbase; the data is five times that")
 	flags.IntVar(&o.clients, "ycsb-clients", 64, "clients in the row hbase")
