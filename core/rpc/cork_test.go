@@ -19,7 +19,7 @@ func TestAnswersOfOneReadShareAWrite(t *testing.T) {
 		nc, one := b.connect(), request(wire.RPCGet, 1, &wire.KeyRequest{})
 		exchange := func(sent []byte) int {
 			t.Helper()
-			time.Sleep(time.Second) // until the server is idle
+			time.Sleep(time.Second)               // until the server is idle
 			go func() { _, _ = nc.Write(sent) }() // the read below fails too
 			_ = nc.SetReadDeadline(time.Now().Add(time.Second))
 			n, err := io.ReadAtLeast(nc, make([]byte, 64<<10), 1)
