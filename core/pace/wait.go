@@ -14,7 +14,11 @@ const waitPiece = 100 * time.Millisecond
 // that it has calculated, which is hours at a mistyped rate.
 func Wait(ctx context.Context, l *rate.Limiter, n int) error {
 	for n > 0 {
-		piece := max(1, int(min(float64(n), float64(l.Burst()), float64(l.Limit())*waitPiece.Seconds())))
+		limit := l.Limit()
+		if limit == rate.Inf { // such a limiter may have no burst
+			return ctx.Err()
+		}
+		piece := max(1, int(min(float64(n), float64(l.Burst()), float64(limit)*waitPiece.Seconds())))
 		if err := l.WaitN(ctx, piece); err != nil {
 			return err
 		}

@@ -9,12 +9,11 @@ import (
 	"iter"
 	"math"
 
-	"golang.org/x/time/rate"
-
 	"github.com/pegasuskv/pegasus/core/engine/digest"
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/core/pace"
 )
 
 // span is a range of keys, nil = open.
@@ -229,14 +228,7 @@ func (s *seeder) pace(ctx context.Context, f *export.Frame) error {
 	}
 	s.progress.Rows += uint64(len(f.Rows))
 	s.progress.Bytes += uint64(n)
-	for n > 0 && s.limit.Limit() != rate.Inf {
-		step := min(n, limitBurst)
-		if err := s.limit.WaitN(ctx, step); err != nil {
-			return err
-		}
-		n -= step
-	}
-	return nil
+	return pace.Wait(ctx, s.limit, n)
 }
 
 // changes of one holder.

@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/pace"
 )
 
 // pacedSets is openSet for who reads much. All that it opens share one limit.
@@ -31,12 +32,7 @@ func (s *Server) paceRows() intake.Pace {
 		if err := s.background.Rest(ctx, took); err != nil {
 			return err
 		}
-		for ; bytes > limit.Burst(); bytes -= limit.Burst() {
-			if err := limit.WaitN(ctx, limit.Burst()); err != nil {
-				return err
-			}
-		}
-		return limit.WaitN(ctx, bytes)
+		return pace.Wait(ctx, limit, bytes)
 	}
 }
 
