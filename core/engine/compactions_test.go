@@ -8,21 +8,23 @@ import (
 	"time"
 )
 
+// joinAt queues the compaction of an engine whose level 0 is so deep.
+func joinAt(node *compactions, depth int32) *compaction {
+	c := &compaction{node: node, depth: new(atomic.Int32), turn: make(chan struct{}, 1)}
+	c.depth.Store(depth)
+	node.join(c)
+	return c
+}
+
 func TestCompactionSlots(t *testing.T) {
 	node := &compactions{slots: 1}
-	join := func(depth int32) *compaction {
-		c := &compaction{node: node, depth: new(atomic.Int32), turn: make(chan struct{}, 1)}
-		c.depth.Store(depth)
-		node.join(c)
-		return c
-	}
 	expect := func(what string, running ...*compaction) {
 		t.Helper()
 		if !slices.Equal(node.running, running) {
 			t.Fatalf("%s: %d run and %d wait", what, len(node.running), len(node.waiting))
 		}
 	}
-	first, second, third, deeper := join(4), join(4), join(4), join(6)
+	first, second, third, deeper := joinAt(node, 4), joinAt(node, 4), joinAt(node, 4), joinAt(node, 6)
 	expect("one slot", first)
 	node.leave(first)
 	expect("the deepest is next", deeper)
@@ -31,29 +33,23 @@ func TestCompactionSlots(t *testing.T) {
 	third.depth.Store(behindDepth)
 	node.admit()
 	expect("one that falls behind gets a second slot", second, third)
-	join(behindDepth)
-	urgent := join(urgentDepth)
+	joinAt(node, behindDepth)
+	urgent := joinAt(node, urgentDepth)
 	expect("only an urgent one needs none", second, third, urgent)
 }
 
 func TestShallowEngineGetsASlotAmongBusyOnes(t *testing.T) {
 	for _, busy := range []int32{relaxedDepth, behindDepth} {
 		node := &compactions{slots: 1}
-		join := func(depth int32) *compaction {
-			c := &compaction{node: node, depth: new(atomic.Int32), turn: make(chan struct{}, 1)}
-			c.depth.Store(depth)
-			node.join(c)
-			return c
-		}
 		for range 4 {
-			join(busy)
+			joinAt(node, busy)
 		}
-		shallow := join(0)
+		shallow := joinAt(node, 0)
 		for turns := 0; !slices.Contains(node.running, shallow); turns++ {
 			if turns > 4*(maxOvertaken+1) {
 				t.Fatalf("no slot after %d compactions of engines at depth %d", turns, busy)
 			}
-			join(busy)
+			joinAt(node, busy)
 			node.leave(node.running[0])
 		}
 	}
@@ -73,8 +69,7 @@ func TestCompactionRest(t *testing.T) {
 
 func TestCompactionsQueueForASlot(t *testing.T) {
 	shared := sharedWith(t, SharedOptions{CompactionsAtOnce: 1})
-	holder := &compaction{node: &shared.compactions, depth: new(atomic.Int32), turn: make(chan struct{}, 1)}
-	shared.compactions.join(holder)
+	holder := joinAt(&shared.compactions, 0)
 	var engines []*Engine
 	for i := range 3 {
 		e := mustOpen(t, fmt.Sprint("engine", i), Options{Shared: shared})

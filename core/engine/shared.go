@@ -200,15 +200,15 @@ func (s *Shared) holding() bool {
 // that fails at it reports that itself. If none holds its log back too long, Step flushes one whose
 // memtable slows down its reads (lookups.onlyRead).
 func (s *Shared) Step() bool {
-	e := s.oldest()
+	e := s.toFlush()
 	if e == nil {
 		return false
 	}
 	return e.Flush() == nil
 }
 
-// oldest picks the engine to flush, nil if none needs to be. Of engines with equally old writes the one that was opened first comes first.
-func (s *Shared) oldest() *Engine {
+// toFlush picks the engine to flush, nil if none needs to be. Of engines with equally old writes the one that was opened first comes first.
+func (s *Shared) toFlush() *Engine {
 	var pick, onlyRead *Engine
 	var since time.Time
 	for _, e := range s.list() {

@@ -70,7 +70,7 @@ func (s Server) NodesOnThisMachine() int {
 	}
 	for _, m := range s.Meta.Members {
 		host := hostOf(m)
-		if m.ID != s.Node.ID && host != "" && (host == own || host == "localhost" || net.ParseIP(host).IsLoopback()) {
+		if m.ID != s.Node.ID && host != "" && (host == own || isLoopback(m.Peer)) {
 			nodes++
 		}
 	}

@@ -95,7 +95,7 @@ func configuration(cfg config.Server) doctor.Check {
 		}
 		machine, _ := config.MachineMemory() // the memory check reports the error
 		if warnings := cfg.Warnings(machine); len(warnings) > 0 {
-			f.Verdict, f.Found, f.Advice = doctor.Warn, fmt.Sprintf("%d probable mistakes", len(warnings)), strings.Join(warnings, "; ")
+			f.Verdict, f.Found, f.Advice = doctor.Warn, counted(len(warnings), "probable mistake"), strings.Join(warnings, "; ")
 		}
 		return f
 	}
