@@ -13,10 +13,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/clock"
 	"github.com/pegasuskv/pegasus/cmd/internal/guard"
 	"github.com/pegasuskv/pegasus/cmd/internal/saved"
 	"github.com/pegasuskv/pegasus/cmd/internal/tooljobs"
@@ -25,7 +23,6 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/metagroup"
 	"github.com/pegasuskv/pegasus/core/node"
-	"github.com/pegasuskv/pegasus/core/node/metrics"
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/transport"
 )
@@ -218,48 +215,4 @@ func (s *Server) newRPC(name string, h rpc.Handler, web http.Handler) *rpc.Serve
 	})
 	s.listeners.add(name, srv)
 	return srv
-}
-
-// metaHTTP answers HTTP on the control plane's port.
-func (s *Server) metaHTTP() http.Handler {
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /version", func(w http.ResponseWriter, _ *http.Request) {
-		writeJSON(w, map[string]string{"Version": s.build.Version, "GitCommit": s.build.Commit})
-	})
-	mux.HandleFunc("GET /recentStartTime", func(w http.ResponseWriter, _ *http.Request) {
-		writeJSON(w, map[string]string{"RecentStartTime": s.started.Format("2006-01-02 15:04:05")})
-	})
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { sayOK(w, s.logs.Err()) })
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { sayOK(w, s.startedUp()) })
-	if s.cfg.HTTP.Pprof {
-		node.MountProfiles(mux)
-	}
-	mux.HandleFunc("GET "+clock.Path, clock.Serve)
-	mux.Handle("GET /metrics", metrics.Handler(promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError}), s.metaMetrics()))
-	for _, p := range node.SettingsPages(settings{&s.live}) {
-		mux.Handle("GET "+p.Path, p.Handler)
-	}
-	s.meta.Routes(mux)
-	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
-		writeJSON(w, map[string]string{
-			"/": "This list.", "/version": "Version of this build.", "/recentStartTime": "Start time of this process.",
-			"/config, /configs": "Configuration of this process.", "/metrics": "Prometheus metrics; JSON with ?types, ids, metrics, detail ...",
-			"/healthz, /readyz": "Liveness and readiness of this process.", "/meta/": "cluster, nodes, apps, app?name=T, app_envs?name=T",
-			"/envs/list": "Table settings that are accepted.", "/api/v1/": "Admin API: tables, partitions, nodes, jobs, cluster.",
-		})
-	})
-	return mux
-}
-
-func sayOK(w http.ResponseWriter, err error) {
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		return
-	}
-	fmt.Fprintln(w, "ok")
-}
-
-func writeJSON(w http.ResponseWriter, v any) {
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(v) // the client may be gone
 }
