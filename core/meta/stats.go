@@ -17,6 +17,8 @@ type TableStats struct {
 	ID                             int32
 	Name                           string
 	Healthy, Ill, Unwritable, Dead int
+	// UnderReplicated counts partitions with fewer good replicas than wanted, whether they serve or not.
+	UnderReplicated int
 }
 
 // Stats returns the numbers as of now.
@@ -42,6 +44,9 @@ func (pt *partitionTracker) tableStats(t *metaapi.Table) TableStats {
 	out := TableStats{ID: t.ID, Name: t.Name}
 	for _, p := range pt.state.partitionsOf(t) {
 		h := pt.healthOf(t, p)
+		if h.liveVoters < int(t.ReplicaCount) {
+			out.UnderReplicated++
+		}
 		switch {
 		case h.dead:
 			out.Dead++

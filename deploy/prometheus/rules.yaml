@@ -34,6 +34,14 @@ groups:
           summary: "{{ $value }} raft groups on {{ $labels.instance }} have no leader"
           action: "pegasus partition ls --down: is a majority of their nodes alive?"
 
+      - alert: PegasusUnderReplicated
+        expr: max by (table) (pegasus_under_replicated_partitions) > 0
+        for: 10m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $value }} partitions of table {{ $labels.table }} lack replicas: another failure may make them unavailable"
+          action: "pegasus cluster health and pegasus node ls; restart the node, or add one. Keep `for` above meta.repair_delay"
+
       - alert: PegasusScheduleLate
         expr: max by (schedule) (pegasus_schedule_good_age_seconds{kind="backup"}) > 26 * 3600
         for: 10m

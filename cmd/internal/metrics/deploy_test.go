@@ -82,6 +82,9 @@ func TestRulesNameMetricsThatExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	rules := file.Groups[0].Rules
+	for _, group := range file.Groups[1:] {
+		rules = append(rules, group.Rules...)
+	}
 	if len(rules) < 5 {
 		t.Fatalf("%d rules", len(rules))
 	}

@@ -26,6 +26,7 @@ func (s *Server) registerMetrics() {
 	if s.meta != nil {
 		s.registry.MustRegister(
 			metrics.Schedules(s.meta.Schedules), metrics.Rehearsals(s.meta.LastProven), metrics.Roles(s.meta.Roles), metrics.Cuts(s.regular.Status),
+			metrics.Partitions(s.meta.Stats),
 			metrics.Verifications(func() (list []metrics.Verified) {
 				for _, v := range s.verifier.Status() {
 					list = append(list, metrics.Verified(v))
