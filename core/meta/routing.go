@@ -6,6 +6,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
@@ -131,14 +132,16 @@ func (s *state) address(id keys.NodeID) wire.Address {
 	return a
 }
 
-// nodeAt finds a node by the address that clients are told.
-func (s *state) nodeAt(a wire.Address) *node {
+// nodeAt finds a node by the address that clients are told. If a dead node's address was given to
+// another one, that is the one which started last.
+func (s *state) nodeAt(a wire.Address) (found *node) {
 	for _, id := range s.nodeIDs() {
-		if n := s.nodes[id]; !n.Removed && s.address(id) == a && a != 0 {
-			return n
+		n := s.nodes[id]
+		if !n.Removed && s.address(id) == a && a != 0 && (found == nil || n.StartUnixMS > found.StartUnixMS) {
+			found = n
 		}
 	}
-	return nil
+	return found
 }
 
 // forward is the answer of a member that does not lead: who does, if that is known.
@@ -150,6 +153,16 @@ func (s *Service) forward() *wire.QueryCfgResponse {
 		}
 	}
 	return resp
+}
+
+// chooseForward lets Options.Redirect choose the address in an answer of forward.
+func (s *Service) chooseForward(c *rpc.Conn, resp *wire.QueryCfgResponse) {
+	resp.Partitions = nil
+	if m := s.leader(); m != nil && m.Node != s.opts.Self {
+		if a := s.opts.Redirect(c, m.ClientAddr); a != 0 {
+			resp.Partitions = []wire.PartitionConfiguration{{Primary: a}}
+		}
+	}
 }
 
 // health says how a partition does.

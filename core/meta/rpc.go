@@ -11,7 +11,12 @@ var _ rpc.Handler = (*Service)(nil)
 
 // Serve implements rpc.Handler.
 func (s *Service) Serve(c *rpc.Conn, req *wire.Request) {
-	s.Handle(req.Name, req.Body, func(code wire.ErrorCode, result wire.Message) { c.Reply(req, code, result) })
+	s.Handle(req.Name, req.Body, func(code wire.ErrorCode, result wire.Message) {
+		if resp, ok := result.(*wire.QueryCfgResponse); ok && resp.Err == wire.ErrForwardToOthers && s.opts.Redirect != nil {
+			s.chooseForward(c, resp)
+		}
+		c.Reply(req, code, result)
+	})
 }
 
 // Handle answers one request of the client protocol: body is its args struct. reply is called exactly once, possibly before Handle

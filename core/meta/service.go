@@ -15,13 +15,14 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
 // MetaMember is one member of the control plane, as all of them know it from their configuration.
 type MetaMember struct {
 	Node       keys.NodeID
-	ClientAddr string // IPv4:port of the meta listener that clients are told
+	ClientAddr string // host:port of the meta listener that clients are told
 	PeerAddr   string // host:port of the node-to-node listener
 }
 
@@ -68,6 +69,9 @@ type Options struct {
 	Split SplitChecks
 	// MoreCommands answers remote commands of the process that are not meta's own; ok is false for those it does not know. nil = none.
 	MoreCommands func(name string, args []string) (text string, ok bool)
+	// Redirect returns the address to which a follower sends the client of a connection, given the leader's ClientAddr; 0 = none.
+	// It must not block. nil = that address, if it is an IPv4 address.
+	Redirect func(c *rpc.Conn, leader string) wire.Address
 	// Elsewhere asks the control plane at other addresses where the partitions of its table are. Clients of a table that another cluster has taken
 	// over are told so. nil = they are told to try again.
 	Elsewhere func(ctx context.Context, metas []string, table string) (*wire.QueryCfgResponse, error)

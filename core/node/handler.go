@@ -84,6 +84,7 @@ type Handler struct {
 	diskReads  *diskReads
 	delays     *delays
 	slow       *slowLog
+	server     atomic.Pointer[string] // the address that answers name; at first HandlerOptions.Server
 
 	deny      atomic.Bool // an operator wants no client answered
 	refuseAll atomic.Bool // this node must not serve
@@ -114,6 +115,7 @@ func NewHandler(opts HandlerOptions) *Handler {
 			Name: "pegasus_frame_errors_total", Help: "Requests answered with an error instead of a result.",
 		}, []string{"code"}),
 	}
+	h.server.Store(&opts.Server)
 	h.registry = metrics.NewRegistry(func(table int32) string { return h.partitions.tableName(table) })
 	h.partitions = newPartitions(opts.Find, h.registry, opts.Logger)
 	if opts.Registerer != nil {

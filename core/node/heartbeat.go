@@ -201,7 +201,7 @@ func (n *Node) report() *metaapi.Heartbeat {
 	}
 	hb := &metaapi.Heartbeat{
 		ClusterName: n.opts.Cluster, ClusterUUID: n.opts.Identity.ClusterUUID(), Node: n.opts.Node, Incarnation: n.opts.Identity.Incarnation(),
-		ClientAddr: n.opts.ClientAddr, PeerAddr: n.opts.PeerAddr, Labels: n.opts.Labels, Version: n.opts.Version,
+		ClientAddr: n.clientAddr, PeerAddr: n.opts.PeerAddr, Labels: n.opts.Labels, Version: n.opts.Version,
 		StartUnixMS: n.started.UnixMilli(), LogSequence: sequence, ClockMicros: uint64(n.opts.Clock().UnixMicro()),
 		Disks: n.lastDisks, Draining: n.draining, Impaired: n.impaired, Slow: n.onlySlow, TablesVersion: n.tablesVersion, Replicas: []metaapi.ReplicaReport{},
 		CanHold: true, Number: n.number, ClusterID: n.opts.ClusterID,

@@ -22,7 +22,7 @@ type Options struct {
 	Cluster    string
 	ClusterID  uint8 // the node joins no cluster with another id: any
 	Node       keys.NodeID
-	ClientAddr string            // IPv4:port of the data listener that clients are told
+	ClientAddr string            // IPv4:port of the data listener that clients are told, until SetClientAddr
 	PeerAddr   string            // host:port of the node-to-node listener
 	Labels     map[string]string // none
 	Version    string
@@ -142,6 +142,7 @@ type Node struct {
 	differ metaapi.Differ
 
 	mu            sync.Mutex // guards what follows
+	clientAddr    string
 	tables        map[int32]metaapi.Table
 	tablesVersion uint64
 	joined        bool
@@ -169,6 +170,7 @@ func New(opts Options) (*Node, error) {
 		opts:       opts,
 		log:        opts.Logger,
 		started:    opts.Clock(),
+		clientAddr: opts.ClientAddr,
 		disks:      diskWatch{dirs: opts.DataDirs, reserve: opts.ReserveBytes, usage: opts.DiskUsage, starved: opts.Starved},
 		slow:       slowWatch{latency: opts.SyncLatency, limit: opts.SlowSync},
 		wake:       make(chan struct{}, 1),
@@ -210,6 +212,22 @@ func (n *Node) handlerOptions(t Tools) HandlerOptions {
 
 // Handler answers the requests of the data port.
 func (n *Node) Handler() *Handler { return n.handler }
+
+// ClientAddr is the IPv4 address and port that clients are told.
+func (n *Node) ClientAddr() string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.clientAddr
+}
+
+// SetClientAddr makes the control plane send clients to another IPv4 address and port.
+func (n *Node) SetClientAddr(addr string) {
+	n.mu.Lock()
+	n.clientAddr = addr
+	n.mu.Unlock()
+	n.handler.server.Store(&addr)
+	n.Notify()
+}
 
 // Notify asks for a heartbeat at once: something changed that the control plane should know. It never blocks.
 func (n *Node) Notify() { signal(n.wake) }

@@ -104,7 +104,7 @@ var getCalls = newRead(metrics.Get, false, ownsKey,
 		return kv.Get(v, c.reading(), args.Key, answer)
 	},
 	func(c *call, args *wire.KeyRequest, answer *wire.ReadResponse) (int32, int) {
-		answer.AppID, answer.PartitionIndex, answer.Server = c.p.id.Table, c.p.id.Index, c.h.opts.Server
+		answer.AppID, answer.PartitionIndex, answer.Server = c.p.id.Table, c.p.id.Index, *c.h.server.Load()
 		return answer.Error, len(args.Key) + len(answer.Value)
 	})
 
@@ -113,7 +113,7 @@ var ttlCalls = newRead(metrics.TTL, false, ownsKey,
 		return kv.TTL(v, c.reading(), args.Key, answer)
 	},
 	func(c *call, args *wire.KeyRequest, answer *wire.TTLResponse) (int32, int) {
-		answer.AppID, answer.PartitionIndex, answer.Server = c.p.id.Table, c.p.id.Index, c.h.opts.Server
+		answer.AppID, answer.PartitionIndex, answer.Server = c.p.id.Table, c.p.id.Index, *c.h.server.Load()
 		return answer.Error, len(args.Key)
 	})
 
@@ -134,7 +134,7 @@ var multiGetCalls = newRead(metrics.MultiGet, true, ownsMultiGet,
 		})
 	},
 	func(c *call, args *wire.MultiGetRequest, answer *wire.MultiGetResponse) (int32, int) {
-		answer.AppID, answer.PartitionIndex, answer.Server = c.p.id.Table, c.p.id.Index, c.h.opts.Server
+		answer.AppID, answer.PartitionIndex, answer.Server = c.p.id.Table, c.p.id.Index, *c.h.server.Load()
 		return answer.Error, len(args.HashKey) + kvBytes(answer.KVs)
 	})
 
@@ -143,7 +143,7 @@ var batchGetCalls = newRead(metrics.BatchGet, true, ownsBatch,
 		return inOneState(v, len(args.Keys), func(r kv.Reader) error { return kv.BatchGet(r, c.reading(), args, answer) })
 	},
 	func(c *call, _ *wire.BatchGetRequest, answer *wire.BatchGetResponse) (int32, int) {
-		answer.AppID, answer.PartitionIndex, answer.Server = c.p.id.Table, c.p.id.Index, c.h.opts.Server
+		answer.AppID, answer.PartitionIndex, answer.Server = c.p.id.Table, c.p.id.Index, *c.h.server.Load()
 		bytes := 0
 		for i := range answer.Data {
 			bytes += len(answer.Data[i].HashKey) + len(answer.Data[i].SortKey) + len(answer.Data[i].Value)
@@ -156,7 +156,7 @@ var sortKeyCountCalls = newRead(metrics.SortKeyCount, true, ownsCounted,
 		return kv.SortKeyCount(engineRows{v.Engine()}, c.reading(), args.Key, answer)
 	},
 	func(c *call, args *wire.KeyRequest, answer *wire.CountResponse) (int32, int) {
-		answer.AppID, answer.PartitionIndex, answer.Server = c.p.id.Table, c.p.id.Index, c.h.opts.Server
+		answer.AppID, answer.PartitionIndex, answer.Server = c.p.id.Table, c.p.id.Index, *c.h.server.Load()
 		return answer.Error, len(args.Key)
 	})
 
@@ -165,7 +165,7 @@ var getScannerCalls = newRead(metrics.Scan, true, ownsScan, startScan, sealScan[
 var scanCalls = newRead(metrics.Scan, true, nil, goOnScanning, sealScan[wire.ScanRequest])
 
 func sealScan[Q any](c *call, _ *Q, answer *wire.ScanResponse) (int32, int) {
-	answer.AppID, answer.PartitionIndex, answer.Server = c.p.id.Table, c.p.id.Index, c.h.opts.Server
+	answer.AppID, answer.PartitionIndex, answer.Server = c.p.id.Table, c.p.id.Index, *c.h.server.Load()
 	return answer.Error, kvBytes(answer.KVs)
 }
 
@@ -190,7 +190,7 @@ func (clearScannerCalls) serve(h *Handler, p *partition, conn replier, req *wire
 }
 
 func sealUpdate(c *call, decree int64, answer *wire.UpdateResponse) int32 {
-	answer.AppID, answer.PartitionIndex, answer.Server, answer.Decree = c.p.id.Table, c.p.id.Index, c.h.opts.Server, decree
+	answer.AppID, answer.PartitionIndex, answer.Server, answer.Decree = c.p.id.Table, c.p.id.Index, *c.h.server.Load(), decree
 	return answer.Error
 }
 
@@ -228,7 +228,7 @@ var multiRemoveCalls = newWrite(&writeKind[wire.MultiRemoveRequest, wire.MultiRe
 		return w.MultiRemove(dst, args, answer)
 	},
 	seal: func(c *call, decree int64, answer *wire.MultiRemoveResponse) int32 {
-		answer.AppID, answer.PartitionIndex, answer.Server, answer.Decree = c.p.id.Table, c.p.id.Index, c.h.opts.Server, decree
+		answer.AppID, answer.PartitionIndex, answer.Server, answer.Decree = c.p.id.Table, c.p.id.Index, *c.h.server.Load(), decree
 		return answer.Error
 	},
 })
@@ -240,7 +240,7 @@ var incrCalls = newWrite(&writeKind[wire.IncrRequest, wire.IncrResponse, *wire.I
 		return w.Incr(dst, r, args, answer)
 	},
 	seal: func(c *call, decree int64, answer *wire.IncrResponse) int32 {
-		answer.AppID, answer.PartitionIndex, answer.Server, answer.Decree = c.p.id.Table, c.p.id.Index, c.h.opts.Server, decree
+		answer.AppID, answer.PartitionIndex, answer.Server, answer.Decree = c.p.id.Table, c.p.id.Index, *c.h.server.Load(), decree
 		return answer.Error
 	},
 })
@@ -252,7 +252,7 @@ var checkAndSetCalls = newWrite(&writeKind[wire.CheckAndSetRequest, wire.CheckAn
 		return w.CheckAndSet(dst, r, args, answer)
 	},
 	seal: func(c *call, decree int64, answer *wire.CheckAndSetResponse) int32 {
-		answer.AppID, answer.PartitionIndex, answer.Server, answer.Decree = c.p.id.Table, c.p.id.Index, c.h.opts.Server, decree
+		answer.AppID, answer.PartitionIndex, answer.Server, answer.Decree = c.p.id.Table, c.p.id.Index, *c.h.server.Load(), decree
 		return answer.Error
 	},
 })
@@ -264,7 +264,7 @@ var checkAndMutateCalls = newWrite(&writeKind[wire.CheckAndMutateRequest, wire.C
 		return w.CheckAndMutate(dst, r, args, answer)
 	},
 	seal: func(c *call, decree int64, answer *wire.CheckAndMutateResponse) int32 {
-		answer.AppID, answer.PartitionIndex, answer.Server, answer.Decree = c.p.id.Table, c.p.id.Index, c.h.opts.Server, decree
+		answer.AppID, answer.PartitionIndex, answer.Server, answer.Decree = c.p.id.Table, c.p.id.Index, *c.h.server.Load(), decree
 		return answer.Error
 	},
 })

@@ -3,7 +3,6 @@ package node
 import (
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/pprof"
 	"runtime"
@@ -228,14 +227,7 @@ func (n *Node) serveCompaction(w http.ResponseWriter, r *http.Request) {
 }
 
 func (n *Node) metricsSource() metrics.Source {
-	host, port, err := net.SplitHostPort(n.opts.ClientAddr)
-	number, portErr := strconv.Atoi(port)
-	if err != nil || portErr != nil {
-		host, number = n.opts.ClientAddr, 0
-	}
-	return metrics.Source{
-		Cluster: n.opts.Cluster, Role: "replica", Host: host, Port: number, Clock: n.opts.Clock, Entities: n.entities,
-	}
+	return metrics.Source{Cluster: n.opts.Cluster, Role: "replica", Addr: n.ClientAddr, Clock: n.opts.Clock, Entities: n.entities}
 }
 
 // entities is everything that the JSON form of the metrics shows.

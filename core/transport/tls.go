@@ -57,6 +57,9 @@ func (c *certs) current() (*material, error) {
 	return c.parsed, err
 }
 
+// Check reads the files, and returns the error with which Serve would refuse them.
+func (o TLSOptions) Check() error { return (&certs{opts: o}).reload() }
+
 // ReloadTLS reads the TLS files without waiting for the next handshake, and reports why they are
 // unusable. The previous ones then stay in use.
 func (t *Transport) ReloadTLS() error {

@@ -55,6 +55,7 @@ func (s Server) checkSecurity(found *complaints) {
 	}{
 		{"security.mode", sec.Mode == ModeLog || sec.Mode == ModeEnforce}, {"tls.required", t.Required},
 		{"tls.client_ca_file", t.ClientCAFile != ""}, {"tls.allow_plaintext_peers", t.AllowPlaintextPeers},
+		{"tls.server_name", t.ServerName != ""},
 	} {
 		if need.set && !t.Enabled() {
 			found.add(need.key, "needs tls.cert_file, tls.key_file and tls.ca_file: pegasus security init creates them")
@@ -71,7 +72,7 @@ func (s Server) checkSecurity(found *complaints) {
 		found.add("security.admins", "security.mode: enforce needs at least one name here, and tls.client_ca_file, "+
 			"or nobody could repair the cluster without its control plane")
 	}
-	if t.ClientCAFile != "" && t.ClientCAFile == t.CAFile {
+	if t.ClientCAFile != "" && filepath.Clean(t.ClientCAFile) == filepath.Clean(t.CAFile) {
 		found.add("tls.client_ca_file", "is the same as tls.ca_file, so every client could act as a node: use a CA of their own for clients")
 	}
 	for _, network := range t.PlaintextNetworks {

@@ -63,7 +63,7 @@ type Listen struct {
 // Advertise holds what others are told instead of the listeners' addresses.
 type Advertise struct {
 	Meta string `key:"meta" example:"10.0.0.1:34601" desc:"HOST:PORT to advertise instead of listen.meta. Required if that is a wildcard address."`
-	Data string `key:"data" example:"10.0.0.1:34801" desc:"HOST:PORT to advertise instead of listen.data. Required if that is a wildcard address. A name is resolved to IPv4 at startup, because the client protocol carries IPv4 addresses."`
+	Data string `key:"data" example:"10.0.0.1:34801" desc:"HOST:PORT to advertise instead of listen.data. Required if that is a wildcard address. The client protocol carries only IPv4 addresses, so a starting node waits until a name resolves, and then follows changes of its address."`
 	Peer string `key:"peer" example:"10.0.0.1:34701" desc:"HOST:PORT to advertise instead of listen.peer. Required if that is a wildcard address."`
 }
 
@@ -96,7 +96,7 @@ type Storage struct {
 	CacheBytes       Size `key:"cache_bytes" min:"8MiB" auto:"true" desc:"Size of the block cache that all replicas share. auto: three eighths of storage.memory_bytes."`
 	MemtableBytes    Size `key:"memtable_bytes" min:"16MiB" auto:"true" desc:"Unflushed data of all replicas. At this limit, the replica with the oldest unflushed log is flushed. Memtables occupy up to four times as much memory. auto: a sixteenth of storage.memory_bytes, and at most 256MiB per core."`
 	TableCacheFiles  int  `key:"table_cache_files" min:"100" desc:"Maximum number of open data files."`
-	LogMemtableBytes Size `key:"log_memtable_bytes" min:"4MiB" auto:"true" desc:"Memtable size of the raft log store. auto: an eighth of storage.memtable_bytes, within 64MiB to 256MiB, but at most 1/32 of storage.memory_bytes."`
+	LogMemtableBytes Size `key:"log_memtable_bytes" min:"4MiB" max:"4095MiB" auto:"true" desc:"Memtable size of the raft log store. auto: an eighth of storage.memtable_bytes, within 64MiB to 256MiB, but at most 1/32 of storage.memory_bytes."`
 	LogCacheBytes    Size `key:"log_cache_bytes" min:"1MiB" auto:"true" desc:"Size of the cache of recent raft entries, which all replicas share for replication and apply. auto: 1/32 of storage.memory_bytes, and at most 64MiB."`
 	Compactions      int  `key:"compactions" min:"1" max:"1024" auto:"true" desc:"Compactions that run at a time on this node while they keep up with the writes. Twice as many run when they fall behind, and a replica that would soon stall never waits. auto: half of the cores."`
 
@@ -166,6 +166,8 @@ type TLS struct {
 	CertFile string `key:"cert_file" example:"/etc/pegasus/node.crt" desc:"Certificate of this node (PEM), for all three listeners. Set all three tls files or none. Without them, node-to-node traffic is neither encrypted nor authenticated."`
 	KeyFile  string `key:"key_file" example:"/etc/pegasus/node.key" desc:"Private key of tls.cert_file (PEM)."`
 	CAFile   string `key:"ca_file" example:"/etc/pegasus/ca.crt" desc:"CA that signed the certificates of all nodes (PEM). A node without a certificate from it is rejected, and whoever has one is trusted as a node."`
+
+	ServerName string `key:"server_name" example:"nodes.east.example" desc:"Name that the certificates of all nodes have. The node verifies it instead of the address that it dials, so certificates need no IP address. Set it where addresses change, as in Kubernetes, and give clients the same client.server_name."`
 
 	ClientCAFile        string   `key:"client_ca_file" example:"/etc/pegasus/client-ca.crt" desc:"CA that signs the certificates of clients and operators (PEM). It must differ from tls.ca_file."`
 	Required            bool     `key:"required" reload:"true" desc:"Refuse plaintext requests on the meta and data listeners, in every security.mode. Only /healthz, /readyz and the clock stay open."`

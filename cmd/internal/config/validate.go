@@ -3,7 +3,6 @@ package config
 import (
 	"errors"
 	"fmt"
-	"net"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -14,6 +13,9 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/bytesize"
 )
+
+// ErrNotSet is wrapped by the complaint about a required key.
+var ErrNotSet = errors.New("is not set")
 
 // complaints collects what is wrong, so that one run shows all of it.
 type complaints []error
@@ -34,7 +36,7 @@ func (c complaints) err() error { return errors.Join(c...) }
 func (c *complaints) checkTags(cfg any) {
 	for _, f := range Fields(cfg) {
 		if f.Required && (f.value.IsZero() || f.value.Kind() == reflect.Slice && f.value.Len() == 0) {
-			c.add(f.Key, "is not set")
+			c.addError(f.Key, ErrNotSet)
 			continue
 		}
 		c.checkOneOf(f)
@@ -160,53 +162,6 @@ func (c *complaints) checkNames(key string, list []string) {
 		}
 		seen[name] = true
 	}
-}
-
-func (s Server) checkListeners(found *complaints) {
-	if s.HasRole(RoleMeta) {
-		found.checkListener("meta", s.Listen.Meta, s.Advertise.Meta)
-	}
-	if s.HasRole(RoleData) {
-		found.checkListener("data", s.Listen.Data, s.Advertise.Data)
-	}
-	found.checkListener("peer", s.Listen.Peer, s.Advertise.Peer)
-	s.checkDistinct(found)
-}
-
-// checkListener checks one listener and what others are told of it.
-func (c *complaints) checkListener(name, listen, advertise string) {
-	if advertise != "" {
-		c.addError("advertise."+name, checkAddress(advertise))
-	}
-	host, port, err := net.SplitHostPort(listen)
-	if err != nil {
-		c.add("listen."+name, "%q is not HOST:PORT", listen)
-		return
-	}
-	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
-		c.add("listen."+name, "%q: port %q is not a number from 1 to 65535", listen, port)
-	}
-	if isWildcard(host) && advertise == "" {
-		c.add("advertise."+name, "is not set, and listen.%s is the wildcard address %s, which others cannot connect to", name, listen)
-	}
-}
-
-// checkDistinct complains about listeners of this process that would collide.
-func (s Server) checkDistinct(found *complaints) {
-	used := map[string]string{s.Listen.Peer: "listen.peer"}
-	if s.HasRole(RoleMeta) {
-		found.checkUnused("listen.meta", s.Listen.Meta, used)
-	}
-	if s.HasRole(RoleData) {
-		found.checkUnused("listen.data", s.Listen.Data, used)
-	}
-}
-
-func (c *complaints) checkUnused(key, address string, used map[string]string) {
-	if other, taken := used[address]; taken {
-		c.add(key, "%s is already used by %s", address, other)
-	}
-	used[address] = key
 }
 
 func (s Server) checkMembers(found *complaints) {

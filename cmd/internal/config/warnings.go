@@ -31,5 +31,5 @@ func (s Server) Warnings(machineBytes uint64) (warnings []string) {
 		warn("storage.memory_bytes", "%s is less than the %dMiB that caches and memtables take: raise it, or write auto for "+
 			"storage.cache_bytes, memtable_bytes, log_memtable_bytes and log_cache_bytes", budget, int64(need>>20))
 	}
-	return warnings
+	return append(warnings, s.addressWarnings()...)
 }

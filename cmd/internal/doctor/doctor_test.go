@@ -90,10 +90,11 @@ func TestPort(t *testing.T) {
 		t.Fatal(err)
 	}
 	address := listener.Addr().String()
-	expect(t, Port("listen.data", address)(ctx), Warn, "in use")
+	expect(t, Port("listen.data", address, true)(ctx), Warn, "in use")
+	expect(t, Port("listen.data", address, false)(ctx), Fail, "in use")
 	listener.Close()
-	expect(t, Port("listen.data", address)(ctx), OK, "free")
-	expect(t, Port("listen.data", "192.0.2.1:1")(ctx), Fail, "192.0.2.1")
+	expect(t, Port("listen.data", address, false)(ctx), OK, "free")
+	expect(t, Port("listen.data", "192.0.2.1:1", false)(ctx), Fail, "192.0.2.1")
 }
 
 func TestOutgoingPorts(t *testing.T) {

@@ -88,8 +88,12 @@ func sharedMemoryFinding(budget, total, nodes uint64) Finding {
 		fmt.Sprintf("set storage.memory_bytes on each of them to at most %dMiB", total/2/nodes>>20))
 }
 
-// Port looks whether a listener of the node could be opened. key is the configuration key of the address.
-func Port(key, address string) Check {
+// WaitsForName is the advice for a host name of the node itself that does not resolve.
+const WaitsForName = "a starting node waits until the name resolves to this machine: check its spelling and DNS"
+
+// Port looks whether a listener of the node could be opened. key is the configuration key of the
+// address. running says that the node itself may hold the port.
+func Port(key, address string, running bool) Check {
 	return func(ctx context.Context) Finding {
 		check := "port " + key
 		listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", address)
@@ -98,18 +102,23 @@ func Port(key, address string) Check {
 			listener.Close()
 			return finding(check, OK, address+" is free")
 		case errors.Is(err, syscall.EADDRINUSE):
-			return heldFinding(check, address)
+			return heldFinding(check, address, running)
+		case config.HasHostName(address) && ports.NotHere(err):
+			return finding(check, Warn, err.Error()).advise(WaitsForName)
 		}
 		return finding(check, Fail, err.Error()).advise("give " + key + " an address of this machine, and a port that its user may open")
 	}
 }
 
 // heldFinding says who holds a port.
-func heldFinding(check, address string) Finding {
-	if ports.HolderOf(portOf(address)) == ports.Connection {
+func heldFinding(check, address string, running bool) Finding {
+	switch {
+	case ports.HolderOf(portOf(address)) == ports.Connection:
 		return finding(check, Warn, address+" is held by an outgoing connection").advise("a starting node waits up to a minute for it; see the check of outgoing ports")
+	case running:
+		return finding(check, Warn, address+" is in use").advise("this is expected if the node is running; otherwise find the process with ss -ltnp")
 	}
-	return finding(check, Warn, address+" is in use").advise("this is expected if the node is running; otherwise find the process with ss -ltnp")
+	return finding(check, Fail, address+" is in use, and no node runs in the data directory").advise("find the process with ss -ltnp, or choose another port")
 }
 
 // portOf is the port of an address, 0 when it has none.

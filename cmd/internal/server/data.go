@@ -7,10 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"net/http"
 	"os"
-	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -31,7 +29,7 @@ func (s *Server) openData() (err error) {
 	if !s.cfg.HasRole("data") {
 		return nil
 	}
-	client, err := advertised("data", s.cfg.DataAddr())
+	client, err := s.clientAddr()
 	if err != nil {
 		return err
 	}
@@ -99,23 +97,6 @@ func (s *Server) startedUp() error {
 	return nil
 }
 
-// advertised is the IPv4 address and port that clients are told: their protocol carries no names.
-func advertised(what, addr string) (string, error) {
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return "", fmt.Errorf("advertise.%s: %w", what, err)
-	}
-	ips, err := net.LookupIP(host)
-	if err != nil {
-		return "", fmt.Errorf("advertise.%s: %w", what, err)
-	}
-	i := slices.IndexFunc(ips, func(ip net.IP) bool { return ip.To4() != nil })
-	if i < 0 {
-		return "", fmt.Errorf("advertise.%s: %s has no IPv4 address, and the client protocol supports only IPv4", what, host)
-	}
-	return net.JoinHostPort(ips[i].To4().String(), port), nil
-}
-
 // runControl runs the control plane and what keeps this node as it wants it.
 func (s *Server) runControl(ctx context.Context, g *errgroup.Group) {
 	if s.meta != nil {
@@ -126,9 +107,11 @@ func (s *Server) runControl(ctx context.Context, g *errgroup.Group) {
 		g.Go(func() error { return s.verifier.Run(ctx) })
 		g.Go(func() error { return s.runCompactionTriggers(ctx) })
 		g.Go(func() error { return s.checkPeers(ctx) })
+		g.Go(func() error { return s.followMembers(ctx) })
 	}
 	if n := s.data.Load(); n != nil {
 		g.Go(func() error { return n.Run(ctx) })
+		g.Go(func() error { return s.followAdvertised(ctx) })
 		g.Go(func() error { return s.backups.Run(ctx) })
 		s.links.run(ctx, g)
 	}

@@ -81,7 +81,7 @@ func (s *Server) self(part string) func() direct.Options {
 		files := s.cfg.TLS
 		return direct.Options{
 			Name: s.cfg.Cluster.Name, Metas: s.metas(), Token: s.exportOptions().Token, Logger: s.log.With("part", part),
-			TLS:     links.TLS{CAFile: files.CAFile, CertFile: files.CertFile, KeyFile: files.KeyFile},
+			TLS:     links.TLS{CAFile: files.CAFile, CertFile: files.CertFile, KeyFile: files.KeyFile, ServerName: s.cfg.TLS.ServerName},
 			Secured: s.security.guard.Config().Secured(),
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/ports"
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
@@ -22,12 +23,21 @@ const (
 )
 
 // bind opens a listener. A port that a process listens on is an error at once; one that an outgoing connection was given by chance is
-// waited for, until ctx ends or the patience is over.
+// waited for, until ctx ends or the patience is over. A host name is waited for until it resolves to
+// an address of this machine, or ctx ends.
 func bind(ctx context.Context, key, addr string, patience time.Duration, log *slog.Logger) (net.Listener, error) {
+	wait := nameWait{key: key, addr: addr, log: log}
 	for began, told := time.Now(), false; ; {
-		ln, err := net.Listen("tcp", addr)
+		ln, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
 		if err == nil {
 			return ln, nil
+		}
+		if config.HasHostName(addr) && ports.NotHere(err) {
+			if err := wait.pause(ctx, err); err != nil {
+				return nil, err
+			}
+			began = time.Now()
+			continue
 		}
 		port, held := heldPort(addr, err)
 		if errors.Is(err, syscall.EADDRNOTAVAIL) {

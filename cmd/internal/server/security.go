@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/audit"
 	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/guard"
@@ -43,8 +44,11 @@ type security struct {
 	confirmed      atomic.Int64 // Unix milliseconds at which the snapshot was last known to be current
 }
 
-// openKeys reads certificates and the keytab, so that a mistake in them stops the start.
+// openKeys reads the backup key, the keytab and certificates, so that a mistake in them stops the start.
 func (s *Server) openKeys() (err error) {
+	if s.backupKey, err = store.ReadKey(s.cfg.Backup.KeyFile); err != nil {
+		return fmt.Errorf("backup.key_file: %w", err)
+	}
 	t, sec := s.cfg.TLS, &s.security
 	sec.plaintextPeers.Store(t.AllowPlaintextPeers)
 	if path := s.cfg.Security.KerberosKeytabFile; path != "" {
@@ -57,6 +61,9 @@ func (s *Server) openKeys() (err error) {
 	}
 	sec.own, err = pki.Open(pki.Files{CertFile: t.CertFile, KeyFile: t.KeyFile, CAFile: t.CAFile})
 	if err != nil && s.cfg.Security.Mode == config.ModeOff && t.ClientCAFile == "" {
+		if err := s.certificates().Check(); err != nil {
+			return fmt.Errorf("tls: %w", err)
+		}
 		s.log.Warn("the tls files have a problem: fix it, and restart the node before changing security.mode", "error", err)
 		return nil // a node that authenticates no clients may run with, say, an expired certificate
 	} else if err != nil {
@@ -85,7 +92,7 @@ func (s *Server) openGuard() error {
 	})
 	if cfg.AuditFile != "" {
 		if err := sec.audit.Check(); err != nil {
-			return fmt.Errorf("security.audit_file: %w: create its directory, and let the node write there", err)
+			return auditFileError(err)
 		}
 	}
 	denials := metrics.NewDenials(s.registry)
@@ -110,6 +117,10 @@ func (s *Server) openGuard() error {
 		}
 	})
 	return nil
+}
+
+func auditFileError(err error) error {
+	return fmt.Errorf("security.audit_file: %w: create its directory, and let the node write there", err)
 }
 
 // poolOf returns the current CAs. The pointer changes only when they do.

@@ -83,6 +83,7 @@ type Server struct {
 	governor      *governor.Governor
 	identity      *node.Identity
 	book          *node.AddressBook
+	names         resolvedNames
 	registry      *prometheus.Registry
 	listeners     listeners
 	security      security
@@ -98,8 +99,9 @@ type Server struct {
 	killOnce               sync.Once
 }
 
-// Open opens the stores and binds the listeners of a node; nothing is served before Run. A port that an outgoing connection holds is waited
-// for, for a minute or until ctx ends; ctx bounds nothing else. On failure whatever was opened is closed.
+// Open opens the stores and binds the listeners of a node; nothing is served before Run. It waits
+// until the node's own host names resolve, and up to a minute for a port that an outgoing connection
+// holds; ctx bounds only these waits. On failure whatever was opened is closed.
 func Open(ctx context.Context, cfg config.Server, log *slog.Logger, build Build) (_ *Server, err error) {
 	s := &Server{cfg: cfg, log: log, build: build, started: time.Now(), fatal: make(chan error, 1), killed: make(chan struct{}), truncated: make(chan struct{}, 1), registry: prometheus.NewRegistry()}
 	s.live.cfg = cfg
@@ -108,13 +110,13 @@ func Open(ctx context.Context, cfg config.Server, log *slog.Logger, build Build)
 			err = errors.Join(err, s.Close())
 		}
 	}()
-	if s.backupKey, err = store.ReadKey(cfg.Backup.KeyFile); err != nil {
-		return nil, fmt.Errorf("backup.key_file: %w", err)
-	}
 	if err := s.openKeys(); err != nil {
 		return nil, err
 	}
 	s.openBackground()
+	if err := s.resolveAdvertised(ctx); err != nil {
+		return nil, err
+	}
 	if err := s.listen(ctx); err != nil {
 		return nil, err
 	}
@@ -145,6 +147,9 @@ func Open(ctx context.Context, cfg config.Server, log *slog.Logger, build Build)
 func (s *Server) listen(ctx context.Context) error {
 	var errs []error
 	open := func(into *net.Listener, key, addr string) {
+		if len(errs) > 0 && ctx.Err() != nil {
+			return
+		}
 		ln, err := bind(ctx, key, addr, bindPatience, s.log)
 		if err != nil {
 			errs = append(errs, err)
@@ -164,13 +169,16 @@ func (s *Server) listen(ctx context.Context) error {
 
 func (s *Server) path(name string) string { return filepath.Join(s.cfg.Node.DataDir, name) }
 
+// lockFile in the data directory is locked by the process that uses it.
+const lockFile = "LOCK"
+
 // openStores opens what is on disk. The lock keeps a second process out: two of them on one log would break every promise.
 func (s *Server) openStores() (err error) {
 	// The parent is not made: where a disk is not mounted, the node would fill the one below it.
 	if err := makeDataDir(s.cfg.Node.DataDir); err != nil {
 		return fmt.Errorf("node.data_dir: %w", err)
 	}
-	if s.lock, err = os.OpenFile(s.path("LOCK"), os.O_CREATE|os.O_RDWR, 0o644); err != nil {
+	if s.lock, err = os.OpenFile(s.path(lockFile), os.O_CREATE|os.O_RDWR, 0o644); err != nil {
 		return fmt.Errorf("node.data_dir: %w", err)
 	}
 	if err := unix.Flock(int(s.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) {
@@ -232,12 +240,13 @@ func (s *Server) certificates() *transport.TLSOptions {
 	if s.cfg.TLS.CertFile == "" {
 		return nil
 	}
-	return &transport.TLSOptions{CertFile: s.cfg.TLS.CertFile, KeyFile: s.cfg.TLS.KeyFile, CAFile: s.cfg.TLS.CAFile}
+	return &transport.TLSOptions{
+		CertFile: s.cfg.TLS.CertFile, KeyFile: s.cfg.TLS.KeyFile, CAFile: s.cfg.TLS.CAFile, ServerName: s.cfg.TLS.ServerName,
+	}
 }
 
-// openGroups opens the replicas. Transport and host need each other: the handler passes on once the host is there.
-func (s *Server) openGroups() (err error) {
-	files := node.Dir(s.cfg.Node.DataDir)
+// openIdentity reads whom the data directory belongs to, and where the other nodes were last seen.
+func (s *Server) openIdentity(files node.Files) (err error) {
 	if s.identity, err = node.OpenIdentity(files, s.cfg.Cluster.Name, keys.NodeID(s.cfg.Node.ID), rand.Text); err == nil {
 		err = s.identity.CheckClusterID(uint8(s.cfg.Cluster.ID))
 	}
@@ -248,7 +257,13 @@ func (s *Server) openGroups() (err error) {
 	for _, m := range s.cfg.Meta.Members {
 		configured = append(configured, metaapi.NodeAddr{Node: keys.NodeID(m.ID), PeerAddr: m.Peer})
 	}
-	if s.book, err = node.OpenAddressBook(files, configured); err != nil {
+	s.book, err = node.OpenAddressBook(files, configured)
+	return err
+}
+
+// openGroups opens the replicas. Transport and host need each other: the handler passes on once the host is there.
+func (s *Server) openGroups() (err error) {
+	if err := s.openIdentity(node.Dir(s.cfg.Node.DataDir)); err != nil {
 		return err
 	}
 	s.onReload(s.applyMembers)
@@ -332,7 +347,7 @@ func (s *Server) openMeta() (err error) {
 		Store: metagroup.Store{Host: s.host}, ClusterName: s.cfg.Cluster.Name, ClusterID: uint8(s.cfg.Cluster.ID),
 		Self: keys.NodeID(s.cfg.Node.ID), Members: known, Membership: s.member,
 		NodeTimeout: s.cfg.Meta.NodeTimeout, RepairDelay: s.cfg.Meta.RepairDelay, DropHold: s.cfg.Meta.DropHold, Replicas: s.cfg.Meta.Replicas,
-		Split:          s.splitChecks(),
+		Split: s.splitChecks(), Redirect: s.redirect,
 		MemberVersions: s.member.Versions, JobVersions: jobVersions(s.jobs), Load: s.loadOptions(),
 		MemberAlive: s.member.Alive, Rebuild: s.member.Rebuild, Envs: envs.Rules(), MoreCommands: s.metaCommand, Elsewhere: s.askElsewhere, AskPeer: s.askPeer,
 		PeerRefusal: s.security.peers.of, Jobs: runners(s.jobs), Version: s.build.Version, Commit: s.build.Commit, Logger: s.log.With("part", "meta"),

@@ -2,7 +2,6 @@ package server
 
 import (
 	"fmt"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,12 +33,7 @@ func (s settings) Set(name, _ string) error {
 
 // metaMetrics is whose numbers the JSON form of the metrics shows on the control plane's port.
 func (s *Server) metaMetrics() metrics.Source {
-	host, port, err := net.SplitHostPort(s.cfg.MetaAddr())
-	number, portErr := strconv.Atoi(port)
-	if err != nil || portErr != nil {
-		host, number = s.cfg.MetaAddr(), 0
-	}
-	return metrics.Source{Cluster: s.cfg.Cluster.Name, Role: "meta", Host: host, Port: number, Clock: time.Now, Entities: s.metaEntities}
+	return metrics.Source{Cluster: s.cfg.Cluster.Name, Role: "meta", Addr: s.cfg.MetaAddr, Clock: time.Now, Entities: s.metaEntities}
 }
 
 // metaEntities are the cluster and its tables, as the leading member sees them; other members show zeros and no tables.

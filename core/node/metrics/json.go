@@ -4,9 +4,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"net"
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -14,9 +16,8 @@ import (
 // Source is whose metrics the JSON form shows.
 type Source struct {
 	Cluster  string
-	Role     string // meta or replica
-	Host     string
-	Port     int
+	Role     string        // meta or replica
+	Addr     func() string // HOST:PORT
 	Clock    func() time.Time
 	Entities func() []Entity
 }
@@ -154,8 +155,9 @@ func Handler(text http.Handler, source Source) http.Handler {
 			writeJSON(w, http.StatusBadRequest, map[string]string{"error_message": err.Error()})
 			return
 		}
+		host, port := source.hostPort()
 		writeJSON(w, http.StatusOK, map[string]any{
-			"cluster": source.Cluster, "role": source.Role, "host": source.Host, "port": source.Port,
+			"cluster": source.Cluster, "role": source.Role, "host": host, "port": port,
 			"timestamp_ns": source.Clock().UnixNano(), "entities": q.choose(source.Entities()),
 		})
 	})
@@ -165,4 +167,14 @@ func writeJSON(w http.ResponseWriter, status int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(v) // the client may be gone; there is nobody else to tell
+}
+
+func (s Source) hostPort() (string, int) {
+	addr := s.Addr()
+	host, port, err := net.SplitHostPort(addr)
+	number, portErr := strconv.Atoi(port)
+	if err != nil || portErr != nil {
+		return addr, 0
+	}
+	return host, number
 }

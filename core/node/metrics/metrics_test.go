@@ -199,7 +199,7 @@ func testEntities() []Entity {
 
 func TestJSONForm(t *testing.T) {
 	text := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "text") })
-	h := Handler(text, Source{Cluster: "c1", Role: "replica", Host: "10.0.0.1", Port: 34801, Clock: func() time.Time { return time.Unix(0, 77) }, Entities: testEntities})
+	h := Handler(text, Source{Cluster: "c1", Role: "replica", Addr: func() string { return "10.0.0.1:34801" }, Clock: func() time.Time { return time.Unix(0, 77) }, Entities: testEntities})
 	all := `{"type":"server","id":"server","attributes":{},"metrics":[{"name":"total_replicas","value":3}]},` +
 		`{"type":"replica","id":"replica@2.0","attributes":{"partition_id":"0","table_id":"2"},"metrics":[{"name":"get_requests","value":7},{"name":"get_latency_ns","p50":1,"p90":2,"p95":3,"p99":4,"p999":5}]},` +
 		`{"type":"replica","id":"replica@3.0","attributes":{"partition_id":"0","table_id":"3"},"metrics":[{"name":"put_requests","value":9}]}`
@@ -251,7 +251,7 @@ func FuzzQuery(f *testing.F) {
 	f.Add("types=a,b&detail=true")
 	f.Add("attributes=a,b,c&x=%zz")
 	f.Fuzz(func(t *testing.T, raw string) {
-		h := Handler(http.NotFoundHandler(), Source{Clock: time.Now, Entities: testEntities})
+		h := Handler(http.NotFoundHandler(), Source{Addr: func() string { return "" }, Clock: time.Now, Entities: testEntities})
 		r := httptest.NewRequest(http.MethodGet, "/metrics", nil)
 		r.URL.RawQuery = raw
 		w := httptest.NewRecorder()

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"slices"
@@ -194,9 +195,21 @@ type finding struct {
 
 type findings []finding
 
-func (f findings) Table() render.Table {
+// lintResult is printed as its findings. Warnings go to standard error, and are only counted here.
+type lintResult struct {
+	findings findings
+	warnings int
+}
+
+// MarshalJSON implements json.Marshaler.
+func (r lintResult) MarshalJSON() ([]byte, error) { return json.Marshal(r.findings) }
+
+func (r lintResult) Table() render.Table {
 	t := render.Table{Empty: "no problems"}
-	for _, one := range f {
+	if r.warnings > 0 {
+		t.Empty = "valid, with " + counted(r.warnings, "warning")
+	}
+	for _, one := range r.findings {
 		t.Rows = append(t.Rows, []string{one.File + ":", one.What})
 	}
 	return t
@@ -212,15 +225,15 @@ if there is a problem. Valid values that are probably mistakes only get a warnin
 		Example: "  pegasus config lint deploy/local/*.yaml",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, paths []string) error {
-			all := findings{}
+			all, warned := findings{}, 0
 			for _, path := range paths {
 				found, warnings := lint(path)
-				all = append(all, found...)
+				all, warned = append(all, found...), warned+len(warnings)
 				for _, warning := range warnings {
 					fmt.Fprintf(a.Stderr, "warning: %s: %s\n", path, warning)
 				}
 			}
-			if err := a.Out.Print(all); err != nil {
+			if err := a.Out.Print(lintResult{all, warned}); err != nil {
 				return err
 			}
 			if len(all) > 0 {

@@ -2,8 +2,10 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/clock"
 	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/doctor"
+	"github.com/pegasuskv/pegasus/cmd/internal/inspect"
 )
 
 // DoctorCommand returns `pegasus doctor`.
@@ -21,9 +24,10 @@ func DoctorCommand(a *app.App) *cobra.Command {
 		Use:   "doctor",
 		Short: "Check whether this machine can run a node",
 		Long: `Check whether this machine can run the node that a configuration describes: fsync
-latency, open file limit, memory, free space, ports, certificates, and clock skew against the control plane
-members. Without a configuration file the defaults are checked, with the data in the working
-directory. The command changes nothing, and exits with status 10 if a check fails.`,
+latency, open file limit, memory, free space, ports, host names, key files, certificates, the data
+directory's identity, and clock skew against the control plane members. Without a configuration
+file the defaults are checked, with the data in the working directory. The command changes nothing,
+and exits with status 10 if a check fails.`,
 		Example: `  pegasus doctor
   pegasus doctor --config /etc/pegasus/node.yaml -o json`,
 		Args: cobra.NoArgs,
@@ -32,17 +36,17 @@ directory. The command changes nothing, and exits with status 10 if a check fail
 			if err != nil {
 				return err
 			}
-			return examine(cmd.Context(), a, cfg)
+			return examine(cmd.Context(), a, checksOf(cfg, cmd.Flag("config").Value.String() != ""))
 		},
 	}
 	addServerFlags(cmd)
 	return cmd
 }
 
-func examine(ctx context.Context, a *app.App, cfg config.Server) error {
+func examine(ctx context.Context, a *app.App, checks []doctor.Check) error {
 	var found app.Findings
 	bar := a.Progress("checking", 0)
-	doctor.Run(ctx, checksOf(cfg), func(f doctor.Finding) { found = append(found, f); bar.Add(1) })
+	doctor.Run(ctx, checks, func(f doctor.Finding) { found = append(found, f); bar.Add(1) })
 	bar.Done()
 	if err := a.Out.Print(found); err != nil {
 		return err
@@ -53,13 +57,13 @@ func examine(ctx context.Context, a *app.App, cfg config.Server) error {
 	return nil
 }
 
-func checksOf(cfg config.Server) []doctor.Check {
+func checksOf(cfg config.Server, fromFile bool) []doctor.Check {
 	dir := cfg.Node.DataDir
 	if dir == "" {
 		dir = filepath.Join(".", "pegasus-data")
 	}
 	checks := []doctor.Check{
-		configuration(cfg),
+		configuration(cfg, fromFile),
 		doctor.DataDir(dir),
 		doctor.Space(dir),
 		doctor.Fsync(dir),
@@ -72,8 +76,7 @@ func checksOf(cfg config.Server) []doctor.Check {
 	for _, dir := range cfg.Node.DataDirs {
 		checks = append(checks, doctor.DataDir(dir), doctor.Space(dir))
 	}
-	checks = append(checks, portChecks(cfg)...)
-	checks = append(checks, securityChecks(cfg)...)
+	checks = slices.Concat(checks, startChecks(cfg), portChecks(cfg), nameChecks(cfg), securityChecks(cfg))
 	for _, m := range cfg.Meta.Members {
 		if m.ID != cfg.Node.ID {
 			checks = append(checks, doctor.Clock("node "+fmt.Sprint(m.ID), cfg.Clock.MaxSkew, func(ctx context.Context) (time.Time, error) {
@@ -84,12 +87,17 @@ func checksOf(cfg config.Server) []doctor.Check {
 	return checks
 }
 
-// configuration is the check of the configuration itself.
-func configuration(cfg config.Server) doctor.Check {
+// configuration is the check of the configuration itself. Without a file, the required keys may be
+// missing: the caller asks only about the machine.
+func configuration(cfg config.Server, fromFile bool) doctor.Check {
 	return func(context.Context) doctor.Finding {
 		f := doctor.Finding{Check: "configuration", Verdict: doctor.OK, Found: "no problems"}
 		if complaints := flatten(cfg.Validate()); len(complaints) > 0 {
-			f.Verdict, f.Found = doctor.Warn, fmt.Sprintf("%d problems, the first: %v", len(complaints), complaints[0])
+			wrong := slices.IndexFunc(complaints, func(err error) bool { return fromFile || !errors.Is(err, config.ErrNotSet) })
+			if f.Verdict = doctor.Warn; wrong >= 0 {
+				f.Verdict = doctor.Fail
+			}
+			f.Found = fmt.Sprintf("%s, such as %v", counted(len(complaints), "problem"), complaints[max(wrong, 0)])
 			f.Advice = "list them all: pegasus config lint FILE"
 			return f
 		}
@@ -112,19 +120,29 @@ func memoryNeeded(cfg config.Server) uint64 {
 	return uint64(cfg.Storage.Sized().ResidentBytes())
 }
 
-func portChecks(cfg config.Server) []doctor.Check {
-	listeners := [][2]string{{"listen.peer", cfg.Listen.Peer}}
-	if cfg.HasRole(config.RoleMeta) {
-		listeners = append(listeners, [2]string{"listen.meta", cfg.Listen.Meta})
-	}
-	if cfg.HasRole(config.RoleData) {
-		listeners = append(listeners, [2]string{"listen.data", cfg.Listen.Data})
-	}
-	var checks []doctor.Check
+func portChecks(cfg config.Server) (checks []doctor.Check) {
+	running := cfg.Node.DataDir == "" || isLocked(cfg.Node.DataDir)
 	var addresses []string
-	for _, l := range listeners {
-		checks = append(checks, doctor.Port(l[0], l[1]))
-		addresses = append(addresses, l[1])
+	for _, l := range cfg.Listeners() {
+		checks = append(checks, doctor.Port("listen."+l.Name, l.Listen, running))
+		addresses = append(addresses, l.Listen)
+	}
+	if cfg.Node.DataDir != "" && running {
+		checks = append(checks, func(context.Context) doctor.Finding {
+			return doctor.Finding{
+				Check: "lock", Verdict: doctor.Warn, Found: cfg.Node.DataDir + " is in use",
+				Advice: "this is expected if the node is running; a second process does not start there",
+			}
+		})
 	}
 	return append(checks, doctor.OutgoingPorts(addresses...))
+}
+
+// isLocked reports whether a node or pegasus debug runs in a data directory.
+func isLocked(dir string) bool {
+	d, err := inspect.Open(dir)
+	if err == nil {
+		_ = d.Close() // nothing was written
+	}
+	return errors.Is(err, inspect.ErrInUse)
 }

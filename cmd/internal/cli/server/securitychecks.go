@@ -3,12 +3,12 @@ package server
 import (
 	"context"
 	"fmt"
-	"net"
 	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/doctor"
+	"github.com/pegasuskv/pegasus/cmd/internal/server"
 	"github.com/pegasuskv/pegasus/internal/pki"
 )
 
@@ -22,12 +22,12 @@ func securityChecks(cfg config.Server) []doctor.Check {
 		return f
 	}}
 	if cfg.TLS.Enabled() {
-		checks = append(checks, func(context.Context) doctor.Finding { return checkCertificates(cfg) })
+		checks = append(checks, func(ctx context.Context) doctor.Finding { return checkCertificates(ctx, cfg) })
 	}
 	return checks
 }
 
-func checkCertificates(cfg config.Server) doctor.Finding {
+func checkCertificates(ctx context.Context, cfg config.Server) doctor.Finding {
 	const renew = "pegasus security cert NAME --hosts HOST,ADDRESS issues a node's certificate"
 	f := doctor.Finding{Check: "certificates", Verdict: doctor.Fail, Advice: renew}
 	t := cfg.TLS
@@ -50,13 +50,7 @@ func checkCertificates(cfg config.Server) doctor.Finding {
 		f.Found = err.Error()
 		return f
 	}
-	hosts := cfg.Hosts()
-	if host, _, _ := net.SplitHostPort(cfg.DataAddr()); cfg.HasRole(config.RoleData) {
-		if ips, err := net.DefaultResolver.LookupIP(context.Background(), "ip4", host); err == nil {
-			hosts = append(hosts, ips[0].String()) // clients are routed to this address
-		}
-	}
-	for _, host := range hosts {
+	for _, host := range verifiedNames(ctx, cfg) {
 		if certs[0].VerifyHostname(host) != nil {
 			f.Found = fmt.Sprintf("%s does not name %s, so connections to that address fail", t.CertFile, host)
 			return f
@@ -70,4 +64,21 @@ func checkCertificates(cfg config.Server) doctor.Finding {
 		f.Verdict, f.Advice = doctor.OK, ""
 	}
 	return f
+}
+
+// verifiedNames are those that others look for in this node's certificate.
+func verifiedNames(ctx context.Context, cfg config.Server) []string {
+	if cfg.TLS.ServerName != "" {
+		return []string{cfg.TLS.ServerName}
+	}
+	hosts := cfg.Hosts()
+	if !cfg.HasRole(config.RoleData) {
+		return hosts
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	if addrs, err := server.ResolveIPv4(ctx, cfg.DataAddr()); err == nil { // the check of the name reports an error
+		hosts = append(hosts, addrs[0].Addr().String()) // clients are routed to this address
+	}
+	return hosts
 }

@@ -1,0 +1,92 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/config"
+	"github.com/pegasuskv/pegasus/cmd/internal/doctor"
+	"github.com/pegasuskv/pegasus/cmd/internal/server"
+)
+
+// startChecks are doctor's checks of the files that a starting node may refuse.
+func startChecks(cfg config.Server) (checks []doctor.Check) {
+	add := func(check, passed string, refusal func(config.Server) error) {
+		checks = append(checks, func(context.Context) doctor.Finding {
+			if err := refusal(cfg); err != nil {
+				return doctor.Finding{Check: check, Verdict: doctor.Fail, Found: err.Error(), Advice: refusesToStart}
+			}
+			return doctor.Finding{Check: check, Verdict: doctor.OK, Found: passed}
+		})
+	}
+	if cfg.Node.DataDir != "" {
+		add("identity", "the data directory is new, or belongs to this node", server.CheckDataDir)
+	}
+	if cfg.Backup.KeyFile != "" || cfg.Security.KerberosKeytabFile != "" || cfg.TLS.Enabled() {
+		add("key files", "the node can use them", server.CheckKeys)
+	}
+	if cfg.Security.AuditFile != "" {
+		add("audit log", cfg.Security.AuditFile+" can be written to", server.CheckAuditFile)
+	}
+	return checks
+}
+
+const refusesToStart = "the node does not start until this is corrected"
+
+// lookupTimeout bounds the check of one name.
+const lookupTimeout = 5 * time.Second
+
+// nameChecks resolve the names by which this node and the control plane are dialled. The checks of
+// the ports cover the names in listen.*.
+func nameChecks(cfg config.Server) (checks []doctor.Check) {
+	if key := "listen.data"; cfg.HasRole(config.RoleData) && config.HasHostName(cfg.DataAddr()) {
+		if cfg.Advertise.Data != "" {
+			key = "advertise.data"
+		}
+		checks = append(checks, func(ctx context.Context) doctor.Finding { return checkDataName(ctx, key, cfg.DataAddr()) })
+	}
+	seen := map[string]bool{}
+	add := func(key, address string) {
+		if host, _, _ := net.SplitHostPort(address); config.HasHostName(address) && !seen[host] {
+			seen[host] = true
+			checks = append(checks, func(ctx context.Context) doctor.Finding { return checkName(ctx, key, host) })
+		}
+	}
+	add("advertise.meta", cfg.Advertise.Meta)
+	add("advertise.peer", cfg.Advertise.Peer)
+	for _, m := range cfg.Meta.Members {
+		add("meta.members", m.Client)
+		add("meta.members", m.Peer)
+	}
+	return checks
+}
+
+func checkDataName(ctx context.Context, key, address string) doctor.Finding {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	f := doctor.Finding{Check: "name " + key}
+	switch addrs, err := server.ResolveIPv4(ctx, address); {
+	case errors.Is(err, server.ErrNoIPv4):
+		f.Verdict, f.Found, f.Advice = doctor.Fail, err.Error(), "give advertise.data an IPv4 address, or a name that has one"
+	case err != nil:
+		f.Verdict, f.Found, f.Advice = doctor.Warn, err.Error(), doctor.WaitsForName
+	default:
+		f.Verdict, f.Found = doctor.OK, fmt.Sprintf("clients are sent to %s", addrs[0])
+	}
+	return f
+}
+
+func checkName(ctx context.Context, key, host string) doctor.Finding {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	f := doctor.Finding{Check: "name " + key}
+	if ips, err := net.DefaultResolver.LookupHost(ctx, host); err != nil {
+		f.Verdict, f.Found, f.Advice = doctor.Warn, err.Error(), "nobody can connect to this name until it resolves"
+	} else {
+		f.Verdict, f.Found = doctor.OK, fmt.Sprintf("%s is %s", host, ips[0])
+	}
+	return f
+}
