@@ -70,12 +70,27 @@ func (c *Client) CreateTable(ctx context.Context, name string, spec TableSpec) (
 		PartitionCount: clampInt32(spec.Partitions), ReplicaCount: clampInt32(replicas), SuccessIfExist: spec.IfNotExists,
 		AppType: "pegasus", IsStateful: true, Envs: spec.Envs,
 	}}
-	_, err := command(ctx, c, "create_table", name, wire.RPCCreateApp, args,
-		func(r *wire.CreateAppResponse) (wire.ErrorCode, string) { return r.Err, "" })
-	if err != nil {
-		return nil, err
+	for n := 1; ; n++ {
+		_, err := command(ctx, c, "create_table", name, wire.RPCCreateApp, args, createAnswer)
+		if err == nil {
+			return c.awaitTable(ctx, name, time.Now())
+		}
+		// Another client is creating it. Its shape is compared once it exists.
+		var refusal *Error
+		creating := errors.As(err, &refusal) && refusal.Code == Code(wire.ErrBusyCreating)
+		if !creating || !spec.IfNotExists || retry.Sleep(ctx, pause(n)) != nil {
+			return nil, err
+		}
 	}
-	return c.awaitTable(ctx, name, time.Now())
+}
+
+// createAnswer adds a hint, because the protocol's answer has no reason.
+func createAnswer(r *wire.CreateAppResponse) (wire.ErrorCode, string) {
+	if r.Err == wire.ErrInvalidParameters {
+		return r.Err, "check the name, the envs, that Partitions is a power of two, that the cluster has as many nodes " +
+			"as Replicas (default 3), and that an existing table has the same shape"
+	}
+	return r.Err, ""
 }
 
 // awaitTable waits until every partition of a table that was made at some time has a leader. An older route may be that of a table which had this name
