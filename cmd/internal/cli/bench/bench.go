@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/bench"
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // benchPlan is what `pegasus bench` was asked to do.
@@ -180,10 +181,7 @@ func openBench(ctx context.Context, a *app.App, plan benchPlan) (_ bench.Driver,
 		clients = append(clients, c)
 		t, err := c.Table(ctx, plan.table)
 		if errors.Is(err, client.ErrTableNotFound) {
-			t, err = c.CreateTable(ctx, plan.table, client.TableSpec{Partitions: plan.partitions})
-			if errors.Is(err, client.ErrInvalid) {
-				err = fmt.Errorf("%w; on fewer than three nodes, first run: pegasus table create %s --replicas 1", err, plan.table)
-			}
+			t, err = createTable(ctx, a, c, plan)
 		}
 		if err != nil {
 			return nil, nil, err
@@ -191,4 +189,24 @@ func openBench(ctx context.Context, a *app.App, plan benchPlan) (_ bench.Driver,
 		tables = append(tables, t)
 	}
 	return bench.Pegasus(tables...), closeAll, nil
+}
+
+// createTable creates the table with three replicas. A cluster that refuses this, such as one with
+// fewer nodes, is asked for its own default through the admin API, whose errors also give a reason.
+func createTable(ctx context.Context, a *app.App, c *client.Client, plan benchPlan) (*client.Table, error) {
+	spec := client.TableSpec{Partitions: plan.partitions}
+	t, err := c.CreateTable(ctx, plan.table, spec)
+	if !errors.Is(err, client.ErrInvalid) {
+		return t, err
+	}
+	control, err := a.Connect(a.Client)
+	if err != nil {
+		return nil, err
+	}
+	made, err := control.CreateTable(ctx, admin.Create{Name: plan.table, Partitions: plan.partitions})
+	if err = errors.Join(err, control.Close()); err != nil {
+		return nil, fmt.Errorf("create table %s: %w", plan.table, err)
+	}
+	spec.Replicas, spec.IfNotExists = made.Replicas, true
+	return c.CreateTable(ctx, plan.table, spec) // waits for the leaders
 }

@@ -62,3 +62,9 @@ func TestBenchOptions(t *testing.T) {
 		t.Errorf("code %d: %s%s", got.Code, got.Stdout, got.Stderr)
 	}
 }
+
+func TestBenchOnOneNode(t *testing.T) {
+	pegasus, _ := clitest.OnANode(t)
+	pegasus("bench --duration 200ms --warm-up 0s --partitions 2", app.ExitOK, "write")
+	pegasus("bench --table odd --partitions 3", app.ExitPrecondition, "want a power of two")
+}
