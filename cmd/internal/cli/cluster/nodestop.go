@@ -2,12 +2,14 @@ package cluster
 
 import (
 	"context"
+	"os"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -34,13 +36,16 @@ func newNodeSafeToStopCmd(a *app.App) *cobra.Command {
 		Short: "Check that the cluster stays available without these nodes",
 		Long: `Probe every node, and check that the control plane and each partition keep a majority
 of caught-up voters if the given nodes stop together. Exits with status 10 if not. The check
-reserves nothing: run one restart at a time.`,
+reserves nothing: run one restart at a time.
+
+The NODE self stands for the id in the variable ` + nodeIDVariable + `, for a hook that runs in a
+node's container.`,
 		Example: "  pegasus node safe-to-stop 3 --wait 10m",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			nodes := make([]uint32, len(args))
 			for i, arg := range args {
-				if nodes[i], err = parseNodeID(arg); err != nil {
+				if nodes[i], err = nodeOrSelf(arg); err != nil {
 					return err
 				}
 			}
@@ -49,6 +54,19 @@ reserves nothing: run one restart at a time.`,
 	}
 	cmd.Flags().DurationVar(&wait, "wait", 0, "wait up to this long for it to become safe")
 	return cmd
+}
+
+// nodeIDVariable is the environment variable of the key node.id.
+const nodeIDVariable = config.EnvPrefix + "NODE_ID"
+
+func nodeOrSelf(arg string) (uint32, error) {
+	if arg != "self" {
+		return parseNodeID(arg)
+	}
+	if id := os.Getenv(nodeIDVariable); id != "" {
+		return parseNodeID(id)
+	}
+	return 0, app.Usagef("self needs the variable %s: set it, or give the node's id", nodeIDVariable)
 }
 
 func safeToStop(ctx context.Context, a *app.App, c app.Cluster, nodes []uint32, wait time.Duration) error {
