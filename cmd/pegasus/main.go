@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	_ "time/tzdata" // zone names must work in an image that has only this binary
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"

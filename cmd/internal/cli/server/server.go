@@ -32,37 +32,53 @@ leaderships and shuts down. A second signal ends it at once, which the cluster h
 On SIGHUP it reloads the log level, rates, certificates and security settings, and logs the changed
 keys that need a restart.
 
+With --dev it needs no configuration, and runs a one-node cluster for development. The node listens
+on 127.0.0.1, keeps its data in ./pegasus-data, and logs only warnings. Change these with
+--listen.meta, --listen.data, --listen.peer, --node.data_dir and --log.level.
+
 Every key in docs/reference/config.md is also a flag, such as --log.level=debug.`,
-		Example: `  pegasus server --config deploy/local/node1.yaml
+		Example: `  pegasus server --dev
+  pegasus server --config deploy/local/node1.yaml
   pegasus server --config /etc/pegasus/node.yaml --dry-run     # only validate the configuration`,
 		Args: cobra.NoArgs,
 		// A node reads nothing of the client's configuration: a mistake there must not keep it from starting.
 		PersistentPreRunE: func(*cobra.Command, []string) error { a.Began = true; return nil },
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, origins, err := loadServer(cmd)
-			if err == nil {
-				err = origins.Locate(cfg.Validate())
-			}
+			cfg, origins, err := loadValid(cmd)
 			if err != nil {
-				return app.Usagef("configuration%s:\n%w", withoutFile(cmd), err)
+				return badConfiguration(cmd, err)
 			}
 			if dryRun {
 				return settingsOf(cfg, origins).Table().Write(a.Stdout)
 			}
-			return serve(cmd, cfg, a.Stderr)
+			return serve(cmd, cfg, a.Stdout, a.Stderr)
 		},
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "validate and print the configuration, without starting the node")
+	cmd.Flags().Bool("dev", false, "run a one-node cluster on loopback, without a configuration file")
 	addServerFlags(cmd)
 	return cmd
 }
 
-// withoutFile says so when no file of configuration was named, which is why most of it is missing.
-func withoutFile(cmd *cobra.Command) string {
-	if cmd.Flag("config").Value.String() != "" {
-		return ""
+// loadValid returns the configuration of the node, or all its problems.
+func loadValid(cmd *cobra.Command) (config.Server, config.Origins, error) {
+	load := loadServer
+	if isDev(cmd) {
+		load = loadDev
 	}
-	return ", without a --config FILE"
+	cfg, origins, err := load(cmd)
+	if err == nil {
+		err = origins.Locate(cfg.Validate())
+	}
+	return cfg, origins, err
+}
+
+// badConfiguration says so when no file was named, which is why most of the configuration is missing.
+func badConfiguration(cmd *cobra.Command, problems error) error {
+	if cmd.Flag("config").Value.String() != "" || isDev(cmd) {
+		return app.Usagef("configuration:\n%w", problems)
+	}
+	return app.Usagef("configuration, without a --config FILE:\n%w\nto try Pegasus without one, add --dev", problems)
 }
 
 // logLevel is the level of a valid configuration.
@@ -81,7 +97,7 @@ func newLogger(out io.Writer, cfg config.Log, level slog.Leveler) *slog.Logger {
 }
 
 // serve runs a node until the command's context ends.
-func serve(cmd *cobra.Command, cfg config.Server, stderr io.Writer) error {
+func serve(cmd *cobra.Command, cfg config.Server, stdout, stderr io.Writer) error {
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP) // before the stores are opened, which can take long
 	defer signal.Stop(hangups)
@@ -110,6 +126,9 @@ func serve(cmd *cobra.Command, cfg config.Server, stderr io.Writer) error {
 			}
 		}
 	}()
+	if isDev(cmd) {
+		go greet(watching, stdout, cfg)
+	}
 	err = srv.Run(ctx)
 	log.Info("stopping")
 	return errors.Join(err, srv.Close())
@@ -117,10 +136,7 @@ func serve(cmd *cobra.Command, cfg config.Server, stderr io.Writer) error {
 
 // reload reads the configuration again. An invalid one changes nothing.
 func reload(cmd *cobra.Command, srv *server.Server, level *slog.LevelVar, log *slog.Logger) {
-	cfg, origins, err := loadServer(cmd)
-	if err == nil {
-		err = origins.Locate(cfg.Validate())
-	}
+	cfg, _, err := loadValid(cmd)
 	if err != nil {
 		log.Error("configuration not reloaded: the previous one stays in effect", "error", err)
 		return

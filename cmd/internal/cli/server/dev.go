@@ -1,0 +1,99 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/config"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
+)
+
+// devOrigin is the origin of the values that --dev supplies.
+const devOrigin = "--dev"
+
+// isDev reports whether the command has --dev.
+func isDev(cmd *cobra.Command) bool {
+	dev, _ := cmd.Flags().GetBool("dev") // false for a command without the flag
+	return dev
+}
+
+// devServer returns the defaults of --dev, without meta.members.
+func devServer() config.Server {
+	cfg := config.DefaultServer()
+	cfg.Cluster.Name = "dev"
+	cfg.Node.ID, cfg.Node.DataDir = 1, "pegasus-data"
+	cfg.Meta.Replicas = 1
+	// The node shares a workstation, whose limit of open files can be as low as 4,096.
+	cfg.Storage.MemoryBytes, cfg.Storage.TableCacheFiles, cfg.Limits.Connections = 1<<30, 1024, 1024
+	cfg.Log.Level = "warn" // the greeting must not scroll away
+	return cfg
+}
+
+// loadDev returns the configuration of a one-node cluster. Flags and variables override it, and the
+// control plane's only member follows the listeners.
+func loadDev(cmd *cobra.Command) (config.Server, config.Origins, error) {
+	if path := cmd.Flag("config").Value.String(); path != "" {
+		return config.Server{}, nil, fmt.Errorf("--dev reads no configuration file, but --config or %s names %s: "+
+			"remove one of the two", config.EnvServerFile, path)
+	}
+	cfg := devServer()
+	origins, err := config.Load(&cfg, "", cmd.Flags())
+	if err != nil {
+		return cfg, origins, err
+	}
+	if len(cfg.Meta.Members) > 0 {
+		return cfg, origins, fmt.Errorf("meta.members: --dev runs a cluster of one node: remove the key (%s), "+
+			"or use --config", origins["meta.members"])
+	}
+	cfg.Meta.Members = []config.Member{{ID: cfg.Node.ID, Client: cfg.MetaAddr(), Peer: cfg.PeerAddr()}}
+	usual := config.Fields(config.DefaultServer())
+	for i, f := range config.Fields(cfg) {
+		if origins[f.Key] == "default" && f.Value() != usual[i].Value() {
+			origins[f.Key] = devOrigin
+		}
+	}
+	return cfg, origins, nil
+}
+
+// greetPoll is the pause between two checks whether a node of --dev is ready.
+const greetPoll = 50 * time.Millisecond
+
+// greet waits until the node of --dev accepts requests, and then says how to use it.
+func greet(ctx context.Context, out io.Writer, cfg config.Server) {
+	meta := cfg.MetaAddr()
+	control := &admin.HTTP{Members: []string{meta}, Timeout: time.Second}
+	for {
+		if status, err := control.Probe(ctx, cfg.DataAddr()); err == nil && status.NotReady == "" {
+			break
+		}
+		if retry.Sleep(ctx, greetPoll) != nil {
+			return
+		}
+	}
+	dir, err := filepath.Abs(cfg.Node.DataDir)
+	if err != nil {
+		dir = cfg.Node.DataDir
+	}
+	fmt.Fprintf(out, `Pegasus is ready: one node, without replication or security. Ctrl-C stops it and keeps the data.
+
+  data     %s
+  address  %s
+  console  http://%[2]s/ui/
+
+In another terminal:
+
+`, dir, meta)
+	if meta != config.DefaultClient().Client.Meta[0] {
+		fmt.Fprintf(out, "  export PEGASUS_CLIENT_META=%s\n", meta)
+	}
+	fmt.Fprint(out, `  pegasus table create users
+  pegasus kv set users alice name Alice
+
+`)
+}
