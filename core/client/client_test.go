@@ -491,3 +491,27 @@ func TestErrorText(t *testing.T) {
 		}
 	}
 }
+
+func TestWithExpiry(t *testing.T) {
+	tab := open(t)
+	whole := time.Now().Add(time.Hour).Truncate(time.Second)
+	for at, want := range map[time.Time]time.Time{whole: whole, whole.Add(1): whole.Add(time.Second), {}: {}} {
+		must(t, tab.Set(t.Context(), b("h"), nil, b("v"), client.WithTTL(time.Minute), client.WithExpiry(at)))
+		var got []time.Time
+		for row, err := range tab.Scan(t.Context(), b("h"), client.SortKeyRange{}, client.ScanOptions{WithTTL: true}) {
+			must(t, err)
+			got = append(got, row.Expires)
+		}
+		if len(got) != 1 || !got[0].Equal(want) {
+			t.Errorf("WithExpiry(%s): expires at %s, want %s", at, got, want)
+		}
+	}
+	must(t, tab.Set(t.Context(), b("h"), nil, b("v"), client.WithExpiry(time.Now())))
+	if _, err := tab.Get(t.Context(), b("h"), nil); !errors.Is(err, client.ErrNotFound) {
+		t.Errorf("get of a row whose expiry has passed: %v", err)
+	}
+	err := tab.Set(t.Context(), b("h"), nil, b("v"), client.WithExpiry(whole.AddDate(500, 0, 0)))
+	if !errors.Is(err, client.ErrInvalid) {
+		t.Errorf("set with an expiry in 500 years: %v", err)
+	}
+}

@@ -74,12 +74,20 @@ type WriteOption func(*writeOptions)
 
 type writeOptions struct {
 	ttl   time.Duration
+	at    time.Time // of the expiry, in place of ttl
 	clear bool
 }
 
 // WithTTL makes the written rows expire after d, counted in whole seconds and rounded up; d of 0 means never, unless the table has a
 // default. For Incr, 0 keeps what the counter has.
-func WithTTL(d time.Duration) WriteOption { return func(o *writeOptions) { o.ttl = d } }
+func WithTTL(d time.Duration) WriteOption {
+	return func(o *writeOptions) { o.ttl, o.at = d, time.Time{} }
+}
+
+// WithExpiry makes the written rows expire at t, rounded up to a whole second. They never expire
+// early, whereas WithTTL counts from the start of the current second. If t has passed, the rows are
+// expired at once. The zero time, as in Row.Expires, is WithTTL(0).
+func WithExpiry(t time.Time) WriteOption { return func(o *writeOptions) { o.ttl, o.at = 0, t } }
 
 // ClearTTL makes Incr take the expiry off an existing counter. For other writes it changes nothing: they never keep an expiry.
 func ClearTTL() WriteOption { return func(o *writeOptions) { o.clear = true } }
@@ -96,6 +104,10 @@ func (t *Table) expiry(op string, opts []WriteOption) (int32, writeOptions, erro
 	for _, set := range opts {
 		set(&o)
 	}
+	if !o.at.IsZero() {
+		expires, err := t.expiryAt(op, o.at)
+		return expires, o, err
+	}
 	if o.ttl < 0 || o.ttl > maxTTL {
 		return 0, o, invalid(op, t.name, "TTL of %s: want 0 to %s", o.ttl, maxTTL)
 	}
@@ -104,6 +116,17 @@ func (t *Table) expiry(op string, opts []WriteOption) (int32, writeOptions, erro
 	}
 	seconds := uint32((o.ttl + time.Second - 1) / time.Second)
 	return int32(keys.ExpiryNow(time.Now()) + seconds), o, nil
+}
+
+// expiryAt is the expiry time of rows that must live until at.
+func (t *Table) expiryAt(op string, at time.Time) (int32, error) {
+	switch left := time.Until(at); {
+	case left <= 0:
+		return 1, nil // the earliest, since 0 is never
+	case left > maxTTL:
+		return 0, invalid(op, t.name, "the expiry is more than %d years away", maxTTL/(365*24*time.Hour))
+	}
+	return int32(keys.ExpiryNow(at.Add(time.Second - 1))), nil
 }
 
 // encode makes the key of a row.
