@@ -22,6 +22,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/job"
 	kvcmd "github.com/pegasuskv/pegasus/cmd/internal/cli/kv"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/link"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/redis"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/restore"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/security"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/server"
@@ -76,7 +77,8 @@ or --wait-timeout expired. New users should start with docs/getting-started.md.`
 	)
 	config.AddFlags(root.PersistentFlags(), config.DefaultClient())
 	inGroup(root, groupData,
-		table.Command(a), kvcmd.Command(a), backup.Command(a), restore.Command(a), archive.Command(a), bulkload.Command(a), bench.Command(a))
+		table.Command(a), kvcmd.Command(a), redis.Command(a), backup.Command(a), restore.Command(a), archive.Command(a),
+		bulkload.Command(a), bench.Command(a))
 	inGroup(root, groupCluster, cluster.Command(a), cluster.NodeCommand(a), cluster.PartitionCommand(a), link.Command(a), job.Command(a),
 		security.Command(a), security.ContextCommand(a), cluster.UnsafeCommand(a))
 	inGroup(root, groupNode, server.Command(a), demo.Command(a), server.ConfigCommand(a), server.DoctorCommand(a), debug.Command(a), newVersionCmd(a))

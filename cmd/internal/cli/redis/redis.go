@@ -1,0 +1,200 @@
+// Package redis implements `pegasus redis`, the gateway for Redis clients.
+package redis
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/gateway"
+	"github.com/pegasuskv/pegasus/core/tcp"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/pki"
+)
+
+// maxPipeline bounds --pipeline.
+const maxPipeline = 1024
+
+// plan is what `pegasus redis` was asked to do.
+type plan struct {
+	gateway.Options
+	listen       string
+	passwordFile string
+	certificate  pki.Files
+	insecure     bool
+}
+
+// Command returns `pegasus redis`.
+func Command(a *app.App) *cobra.Command {
+	var p plan
+	cmd := &cobra.Command{
+		Use:   "redis",
+		Short: "Serve a table to Redis clients",
+		Long: `Serve a table to Redis clients, until SIGINT or SIGTERM. A Redis key is the hash key of a row
+with an empty sort key. The gateway keeps no data, so any number of them can serve one table.
+
+If the cluster is secured, each Redis client gives one of the cluster's tokens as its password, and
+has that token's roles. The gateway never lends clients its own credentials. docs/guides/redis.md
+lists the commands and the differences from Redis.`,
+		Example: `  pegasus redis --table cache                     # then: redis-cli set greeting hello
+  pegasus redis --table cache --listen :6379 --tls-cert gateway.crt --tls-key gateway.key --context east`,
+		Args: cobra.NoArgs,
+	}
+	dryRun := app.DryRunFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := p.complete(a); err != nil {
+			return err
+		}
+		if err := checkTables(cmd.Context(), a, p.Table, p.GeoTable); err != nil {
+			return app.Classify(err)
+		}
+		if *dryRun {
+			return a.Out.Print(app.Done{DryRun: true, What: fmt.Sprintf("serve table %s to Redis clients at %s", p.Table, p.listen)})
+		}
+		return app.Classify(p.serve(cmd.Context()))
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&p.Table, "table", "", "table to serve (required)")
+	flags.StringVar(&p.listen, "listen", "127.0.0.1:6379", "address to listen on, `HOST:PORT`")
+	flags.StringVar(&p.passwordFile, "password-file", "", "`FILE` with the password for AUTH, if the cluster is not secured")
+	flags.StringVar(&p.certificate.CertFile, "tls-cert", "", "`FILE` with the listener's certificate (PEM); clients must then use TLS")
+	flags.StringVar(&p.certificate.KeyFile, "tls-key", "", "`FILE` with the private key of --tls-cert (PEM)")
+	flags.BoolVar(&p.insecure, "insecure", false, "listen beyond loopback without TLS or without authentication")
+	flags.IntVar(&p.MaxConnections, "max-connections", gateway.DefaultMaxConnections, "most client connections at a time")
+	flags.IntVar(&p.Pipeline, "pipeline", gateway.DefaultPipeline,
+		"most pipelined commands of a connection that run at a time; 1 keeps their order across keys too")
+	return cmd
+}
+
+// complete checks the flags and reads the files that they name.
+func (p *plan) complete(a *app.App) (err error) {
+	secured := a.Client.Secured()
+	if err := p.checkFlags(secured); err != nil {
+		return err
+	}
+	if err := p.checkExposure(secured); err != nil {
+		return err
+	}
+	if p.passwordFile != "" {
+		if p.Password, err = readPassword(p.passwordFile); err != nil {
+			return app.Preconditionf("--password-file: %w", err)
+		}
+	}
+	if p.certificate.CertFile != "" {
+		keyring, err := pki.Open(p.certificate)
+		if err != nil {
+			return app.Preconditionf("--tls-cert: %w", err)
+		}
+		p.TLS = keyring.ServerConfig()
+	}
+	p.Version, p.Logger = app.Version(), slog.New(slog.NewTextHandler(a.Stderr, nil))
+	anonymous := a.Client // its files may be removed while the gateway runs
+	anonymous.TLS, anonymous.CertFile, anonymous.KeyFile, anonymous.TokenFile = secured, "", "", ""
+	p.Cluster = app.SDK(anonymous, a.Client.Timeout)
+	return app.CheckCredentials(a.Client)
+}
+
+func (p *plan) checkFlags(secured bool) error {
+	switch {
+	case p.Table == "":
+		return app.Usagef("--table is required: name the table to serve")
+	case p.MaxConnections < 1:
+		return app.Usagef("--max-connections %d: want at least 1", p.MaxConnections)
+	case p.Pipeline < 1 || p.Pipeline > maxPipeline:
+		return app.Usagef("--pipeline %d: want 1 to %d", p.Pipeline, maxPipeline)
+	case (p.certificate.CertFile == "") != (p.certificate.KeyFile == ""):
+		return app.Usagef("give both --tls-cert and --tls-key, or neither")
+	case secured && p.passwordFile != "":
+		return app.Usagef("--password-file would bypass the roles of a secured cluster: " +
+			"give each client a token as its password, from pegasus security token create")
+	}
+	return nil
+}
+
+// checkExposure refuses to put the table or the clients' passwords on a network by accident.
+func (p *plan) checkExposure(secured bool) error {
+	addr, err := net.ResolveTCPAddr("tcp", p.listen)
+	switch {
+	case err != nil:
+		return app.Usagef("--listen %s: want HOST:PORT, such as 127.0.0.1:6379: %w", p.listen, err)
+	case addr.IP.IsLoopback() || p.insecure:
+		return nil
+	case !secured && p.passwordFile == "":
+		return app.Usagef("--listen %s lets anyone on the network read and write table %s: "+
+			"add --password-file, --tls-cert and --tls-key, or accept that with --insecure", p.listen, p.Table)
+	case p.certificate.CertFile == "":
+		return app.Usagef("--listen %s has clients send their passwords unencrypted: "+
+			"add --tls-cert and --tls-key, or accept that with --insecure", p.listen)
+	}
+	return nil
+}
+
+func readPassword(file string) (string, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return "", err
+	}
+	password := strings.TrimSpace(string(text))
+	if password == "" || strings.ContainsAny(password, "\r\n") {
+		return "", fmt.Errorf("%s must contain a password on one line", file)
+	}
+	return password, nil
+}
+
+// checkTables fails if the cluster is down or lacks a table. A secured cluster lists its tables only
+// to a caller with credentials, which a gateway need not have.
+func checkTables(ctx context.Context, a *app.App, tables ...string) error {
+	if a.Client.Secured() && a.Client.CertFile == "" && a.Client.TokenFile == "" {
+		return admin.Reach(ctx, a.Client.Meta)
+	}
+	c, err := app.OpenSDK(ctx, app.SDK(a.Client, a.Client.Timeout))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	for _, name := range tables {
+		if name == "" {
+			continue
+		}
+		if _, err := c.Table(ctx, name); err != nil {
+			return gateway.ExplainMissingTable(err)
+		}
+	}
+	return nil
+}
+
+func (p *plan) serve(ctx context.Context) (err error) {
+	g, err := gateway.Open(ctx, p.Options)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, g.Close()) }()
+	l, err := (&net.ListenConfig{KeepAliveConfig: tcp.KeepAlive}).Listen(ctx, "tcp", p.listen)
+	if err != nil {
+		return app.Preconditionf("%w: choose another address with --listen", err)
+	}
+	p.Logger.Info("serving Redis clients", "listen", l.Addr(), "table", p.Table, "tls", p.TLS != nil, "auth", p.authentication())
+	if err := g.Serve(ctx, l); err != nil {
+		return err
+	}
+	p.Logger.Info("stopped")
+	return nil
+}
+
+// authentication names what clients give to AUTH.
+func (p *plan) authentication() string {
+	switch {
+	case p.Cluster.TLS != nil:
+		return "token"
+	case p.Password != "":
+		return "password"
+	}
+	return "none"
+}

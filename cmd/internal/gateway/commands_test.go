@@ -1,0 +1,163 @@
+package gateway
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/core/client/clienttest"
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/wire"
+)
+
+// test/redis compares the commands with Redis. These tests cover what Redis has no equivalent of.
+
+func TestKeyIsAHashKey(t *testing.T) {
+	f := start(t, Options{})
+	must(t, f.table.Set(t.Context(), []byte("alice"), nil, []byte("1")))
+	must(t, f.table.Set(t.Context(), []byte("alice"), []byte("email"), []byte("2")))
+	f.dial().want("GET alice\nDEL alice", "1", ":1")
+	if f.Rows("t") != 1 {
+		t.Error("DEL removed a row with a sort key")
+	}
+}
+
+func TestRefusedCommandsHaveNoEffect(t *testing.T) {
+	f := start(t, Options{})
+	p := f.dial()
+	for name := range refusals {
+		p.want(name+" a 1", "-ERR "+strings.ToUpper(name)+" is not supported: ...")
+	}
+	p.want("SET a 1 KEEPTTL\nEXPIRE a 1 NX\nLPUSH a 1\nSELECT 1", "-ERR SET with KEEPTTL is not supported...",
+		"-ERR expire with NX, XX, GT or LT is not supported...", "-ERR unknown command 'LPUSH'...", "-ERR DB index is out...")
+	p.want("MULTI\nSET a 1\nINCR b\nEXEC\nGET a", "+OK", "-ERR MULTI is not...", "-ERR MULTI is not...", "-EXECABORT...", "$-1")
+	p.want("MULTI\nDISCARD\nGET a", "+OK", "+OK", "$-1")
+	if f.Rows("t") != 0 {
+		t.Error("a refused command wrote")
+	}
+}
+
+func TestSizeLimits(t *testing.T) {
+	p := start(t, Options{}).dial()
+	x := func(n int) string { return strings.Repeat("x", n) }
+	p.want(encode("SET", "", "1")+encode("MGET", "a", ""), "-ERR the key is empty...", "-ERR the key is empty...")
+	p.want(encode("SET", x(65534), "1")+encode("SET", x(65535), "1"), "+OK", "-ERR the key is too long...")
+	p.want(encode("SET", "a", x(2<<20)), "-ERR set ...")
+	p.want(encode("SET", "a", x(maxCommandBytes)), "-ERR command is too large...")
+	p.want(encode(make([]string, maxArguments+1)...), "-ERR command is too large...")
+	p.want(encode("SET", "a", x(900<<10))+"EXPIRE a 100\nTTL a", "+OK", "-ERR expire sends the value twice...", ":-1")
+	p.want("MGET"+strings.Repeat(" a", 80), "-ERR the reply exceeds 64 MiB...")
+	p.want("SET a 1 EX 2000000000\nEXPIREAT b 9000000000000000\nSTRLEN a", "-ERR set ...", ":0", ":921600")
+}
+
+func TestErrorCodesSayWhetherAWriteHappened(t *testing.T) {
+	f := start(t, Options{})
+	p := f.dial()
+	f.on(wire.RPCIncr, func(clienttest.Request) clienttest.Action { return clienttest.CutAfter })
+	p.want("INCR a", "-OUTCOMEUNKNOWN the write may or may not take effect...")
+	p.want("GET a", "1") // it was not repeated
+
+	f.on(wire.RPCCheckAndMutate, func(r clienttest.Request) clienttest.Action {
+		if r.Hash == keys.Hash([]byte("b")) {
+			return clienttest.Answer(wire.ErrACLDeny)
+		}
+		return clienttest.Action{}
+	})
+	p.want("DEL b\nDEL b b\nDEL a b", "-NOPERM...", "-NOPERM...", "-OUTCOMEUNKNOWN 1 of 2 writes failed, and the others took effect...")
+
+	for _, outcome := range []error{client.ErrBusy, client.ErrUnavailable} {
+		if got := errorText(&client.Error{Op: "set", Outcome: outcome}); !strings.HasPrefix(got, "UNAVAILABLE ") {
+			t.Errorf("%v: %s", outcome, got)
+		}
+	}
+}
+
+func TestDroppedTable(t *testing.T) {
+	f := start(t, Options{})
+	p := f.dial()
+	p.want("SET a 1", "+OK")
+	must(t, f.sdk.DropTable(t.Context(), "t", client.DropOptions{}))
+	const missing = "-ERR table not found: create it with pegasus table create t, or if it was dropped, run pegasus table recall t"
+	p.want("GET a\nMGET a b\nDEL a b", missing, missing, missing)
+	must(t, f.CreateTable("t", 2))
+	p.want("INCR a", ":1")
+}
+
+func TestKeysNeverExpireEarly(t *testing.T) {
+	f := start(t, Options{})
+	p := f.dial()
+	for _, command := range []string{"SET a 1 PX 100001", "SETEX a 101 1", "PEXPIRE a 100999"} {
+		ttl := 100001 * time.Millisecond
+		before := time.Now().Truncate(time.Millisecond)
+		p.want(command, "...")
+		after := time.Now()
+		var expires time.Time
+		for row, err := range f.table.ScanAll(t.Context(), client.ScanOptions{WithTTL: true}) {
+			must(t, err)
+			expires = row.Expires
+		}
+		if expires.Before(before.Add(ttl)) || expires.After(after.Add(ttl+2*time.Second)) {
+			t.Errorf("%s at %s: expires at %s", command, before, expires)
+		}
+		asked := time.Now()
+		p.send("PTTL a\n")
+		left, err := strconv.Atoi(p.line()[1:])
+		must(t, err)
+		if d := time.Duration(left) * time.Millisecond; d > expires.Sub(asked) || d < time.Until(expires)-time.Second {
+			t.Errorf("%s: PTTL %s, but %s remain", command, d, time.Until(expires))
+		}
+	}
+}
+
+// The other write comes between EXPIRE's read and its write.
+func TestExpireRacingWithAWrite(t *testing.T) {
+	for _, c := range []struct {
+		write func(*client.Table) error
+		want  []string
+	}{
+		{func(tab *client.Table) error { return tab.Set(t.Context(), []byte("a"), nil, []byte("new")) }, []string{":1", "new", ":9..."}},
+		{func(tab *client.Table) error { return tab.Set(t.Context(), []byte("a"), nil, nil) }, []string{":1", "", ":9..."}},
+		{func(tab *client.Table) error { return tab.Delete(t.Context(), []byte("a"), nil) }, []string{":0", "$-1", ":-2"}},
+	} {
+		f := start(t, Options{})
+		write := sync.OnceValue(func() error { return c.write(f.table) })
+		f.on(wire.RPCCheckAndSet, func(clienttest.Request) clienttest.Action {
+			if err := write(); err != nil {
+				t.Error(err)
+			}
+			return clienttest.Action{}
+		})
+		p := f.dial()
+		p.want("SET a old", "+OK")
+		p.want("EXPIRE a 990\nGET a\nTTL a", c.want...)
+	}
+}
+
+// Every attempt of EXPIRE is slow enough for an INCR to overtake it, unless that is paused.
+func TestExpireOfABusyCounter(t *testing.T) {
+	f := start(t, Options{})
+	counter, other := f.dial(), f.dial()
+	counter.want("INCR a", ":1")
+	var attempts atomic.Int32
+	f.on(wire.RPCCheckAndSet, func(clienttest.Request) clienttest.Action {
+		if attempts.Add(1) > 20 {
+			return clienttest.Answer(wire.ErrOperationDisabled)
+		}
+		return clienttest.Action{Delay: 20 * time.Millisecond}
+	})
+	var expired atomic.Bool
+	other.send("EXPIRE a 990\n")
+	go func() {
+		_, _ = other.replies.Peek(1)
+		expired.Store(true)
+	}()
+	for n := 2; !expired.Load(); n++ {
+		counter.want("INCR a", fmt.Sprint(":", n))
+	}
+	other.want("TTL a", ":1", ":9...")
+}

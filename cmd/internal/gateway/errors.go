@@ -1,0 +1,57 @@
+package gateway
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/pegasuskv/pegasus/core/client"
+)
+
+// redisError is the whole text of an error reply, beginning with its code.
+type redisError string
+
+func (e redisError) Error() string { return string(e) }
+
+// These have the words of Redis, which clients match.
+const (
+	errSyntax     = redisError("ERR syntax error")
+	errNotInteger = redisError("ERR value is not an integer or out of range")
+	errNoAuth     = redisError("NOAUTH Authentication required.")
+)
+
+// errorf returns an error with the code ERR.
+func errorf(format string, args ...any) error {
+	return redisError("ERR " + fmt.Sprintf(format, args...))
+}
+
+// errorText returns the reply to a failed command (R3).
+//
+// No failure is reported as TRYAGAIN or LOADING. Some clients then send the whole pipeline again,
+// including the commands that succeeded.
+func errorText(err error) string {
+	if own, ok := errors.AsType[redisError](err); ok {
+		return string(own)
+	}
+	switch {
+	case errors.Is(err, client.ErrOutcomeUnknown):
+		return "OUTCOMEUNKNOWN the write may or may not take effect: " + err.Error()
+	case errors.Is(err, client.ErrTableNotFound):
+		return "ERR " + ExplainMissingTable(err).Error()
+	case errors.Is(err, client.ErrDenied):
+		return "NOPERM " + err.Error()
+	case errors.Is(err, client.ErrUnavailable), errors.Is(err, client.ErrBusy):
+		return "UNAVAILABLE " + err.Error()
+	}
+	return "ERR " + err.Error()
+}
+
+// ExplainMissingTable adds the remedy to an error that says that a table does not exist. It returns
+// other errors as they are.
+func ExplainMissingTable(err error) error {
+	failed, ok := errors.AsType[*client.Error](err)
+	if !ok || !errors.Is(err, client.ErrTableNotFound) {
+		return err
+	}
+	return fmt.Errorf("%w: create it with pegasus table create %[2]s, or if it was dropped, run pegasus table recall %[2]s",
+		client.ErrTableNotFound, failed.Table)
+}

@@ -1,0 +1,169 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/retry"
+)
+
+// Defaults of Options.
+const (
+	DefaultMaxConnections = 10_000
+	DefaultPipeline       = 128
+)
+
+// Options of Open. Cluster.Metas and Table are required.
+type Options struct {
+	// Cluster says how the cluster is reached. Its Timeout bounds a stage. If it has TLS, clients must
+	// authenticate with tokens of the cluster, and its own token and certificate are ignored (R5).
+	Cluster client.Options
+	// Table holds the keys.
+	Table string
+	// GeoTable holds the index of the GEO commands, which are refused without it.
+	GeoTable string
+	// Password, if set, is what clients must give to AUTH. It is for a cluster without TLS.
+	Password string
+	// TLS, if set, is required of clients.
+	TLS *tls.Config
+	// MaxConnections bounds the open connections. Further ones are closed.
+	MaxConnections int
+	// Pipeline bounds the commands of a stage. With 1, all commands of a connection run in order.
+	Pipeline int
+	// Version is reported by INFO.
+	Version string
+	// Logger receives failed logins and refused connections. Default: none.
+	Logger *slog.Logger
+}
+
+// Gateway serves Redis clients.
+type Gateway struct {
+	opts    Options
+	began   time.Time
+	shared  *client.Client // of all connections; nil if they bring tokens
+	logins  *logins        // nil if they do not
+	pauses  pauses
+	warning rate.Sometimes
+
+	connections atomic.Int64 // open ones
+	accepted    atomic.Int64
+	rejected    atomic.Int64
+	commands    atomic.Int64
+	inboxBytes  atomic.Int64 // in all inboxes
+}
+
+// Open returns a gateway, which the caller closes. The tables need not exist yet.
+func Open(ctx context.Context, opts Options) (_ *Gateway, err error) {
+	opts.MaxConnections = cmp.Or(opts.MaxConnections, DefaultMaxConnections)
+	opts.Pipeline = cmp.Or(opts.Pipeline, DefaultPipeline)
+	opts.Cluster.Timeout = cmp.Or(opts.Cluster.Timeout, 10*time.Second)
+	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
+	g := &Gateway{opts: opts, began: time.Now(), warning: rate.Sometimes{First: 10, Interval: time.Second}}
+	switch {
+	case opts.Cluster.TLS != nil && opts.Password != "":
+		return nil, errors.New("a gateway of a secured cluster has no password: its clients present the cluster's tokens")
+	case opts.Cluster.TLS != nil:
+		g.logins = newLogins(opts.Cluster)
+	default:
+		if g.shared, err = client.Open(ctx, opts.Cluster); err != nil {
+			return nil, err
+		}
+	}
+	return g, nil
+}
+
+// Close closes the connections to the cluster. Call it after Serve has returned.
+func (g *Gateway) Close() error {
+	if g.logins != nil {
+		return g.logins.close()
+	}
+	return g.shared.Close()
+}
+
+// Serve accepts connections until ctx ends, and closes l. Commands that have begun then finish and
+// are answered, and no others begin. All connections are closed when it returns.
+func (g *Gateway) Serve(ctx context.Context, l net.Listener) error {
+	var sessions sync.WaitGroup
+	defer sessions.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	context.AfterFunc(ctx, func() { _ = l.Close() })
+
+	var backoff retry.Backoff
+	for {
+		conn, err := l.Accept()
+		if err == nil {
+			backoff.Reset()
+			g.admit(ctx, conn, &sessions)
+			continue
+		}
+		if ctx.Err() != nil {
+			return nil
+		}
+		if errors.Is(err, net.ErrClosed) {
+			return fmt.Errorf("accept at %s: %w", l.Addr(), err)
+		}
+		g.warn("cannot accept a connection", "error", err) // such as for lack of file descriptors
+		_ = retry.Sleep(ctx, backoff.Next(5*time.Millisecond, time.Second))
+	}
+}
+
+func (g *Gateway) admit(ctx context.Context, conn net.Conn, sessions *sync.WaitGroup) {
+	if g.connections.Load() >= int64(g.opts.MaxConnections) {
+		g.rejected.Add(1)
+		g.warn("refused a connection: raise --max-connections", "from", conn.RemoteAddr(), "limit", g.opts.MaxConnections)
+		if g.opts.TLS == nil {
+			refuseConnection(conn, "ERR max number of clients reached")
+		}
+		_ = conn.Close()
+		return
+	}
+	g.connections.Add(1)
+	id := g.accepted.Add(1)
+	sessions.Go(func() {
+		defer g.connections.Add(-1)
+		defer conn.Close()
+		if stream, ok := g.handshake(ctx, conn); ok {
+			newSession(g, id, stream).run(ctx)
+		}
+	})
+}
+
+// handshake starts TLS, if the gateway has it.
+func (g *Gateway) handshake(ctx context.Context, conn net.Conn) (_ net.Conn, ok bool) {
+	if g.opts.TLS == nil {
+		return conn, true
+	}
+	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
+	defer cancel()
+	secure := tls.Server(conn, g.opts.TLS)
+	err := secure.HandshakeContext(ctx)
+	if plain, ok := errors.AsType[tls.RecordHeaderError](err); ok && plain.Conn != nil {
+		refuseConnection(conn, "ERR this gateway requires TLS: connect with rediss:// or redis-cli --tls")
+	}
+	return secure, err == nil
+}
+
+// refuseConnection says why a new connection is about to be closed. Its send buffer is empty, so the
+// write does not block.
+func refuseConnection(conn net.Conn, text string) {
+	var r reply
+	r.error(text)
+	_, _ = conn.Write(r.buf)
+}
+
+// warn logs something that clients can cause at will, so it drops what exceeds a line a second.
+func (g *Gateway) warn(message string, attrs ...any) {
+	g.warning.Do(func() { g.opts.Logger.Warn(message, attrs...) })
+}

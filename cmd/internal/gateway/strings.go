@@ -1,0 +1,148 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+
+	"github.com/pegasuskv/pegasus/core/client"
+)
+
+// load returns the value of the call's key, or nil if it does not exist.
+func (c *call) load(ctx context.Context) ([]byte, error) {
+	value, err := c.table.Get(ctx, c.key(), nil)
+	if errors.Is(err, client.ErrNotFound) {
+		return nil, nil
+	}
+	return value, err
+}
+
+func get(ctx context.Context, c *call) error {
+	value, err := c.load(ctx)
+	c.value(value)
+	return err
+}
+
+func strlen(ctx context.Context, c *call) error {
+	value, err := c.load(ctx)
+	c.integer(int64(len(value)))
+	return err
+}
+
+func keyType(ctx context.Context, c *call) error {
+	found, err := c.table.Exists(ctx, c.key(), nil)
+	if found {
+		c.status("string")
+	} else {
+		c.status("none")
+	}
+	return err
+}
+
+// assignment is a write of one value.
+type assignment struct {
+	value  []byte
+	check  client.Check // the zero Check always holds
+	expiry []client.WriteOption
+}
+
+// assign returns whether the check held, and the previous value if the check asks for it.
+func (c *call) assign(ctx context.Context, a assignment) (previous []byte, done bool, err error) {
+	if a.check.Type == client.CheckAlways && !a.check.ReturnValue { // this needs no role to read
+		return nil, true, c.table.Set(ctx, c.key(), nil, a.value, a.expiry...)
+	}
+	return conditional(c.table.CheckAndSet(ctx, c.key(), a.check, nil, a.value, a.expiry...))
+}
+
+// remove deletes a key, and returns its value if that is wanted.
+func remove(ctx context.Context, t *client.Table, key []byte, wantValue bool) (value []byte, existed bool, err error) {
+	check := client.Check{Type: client.CheckPresent, ReturnValue: wantValue}
+	return conditional(t.CheckAndMutate(ctx, key, check, []client.Mutation{client.DeleteRow(nil)}))
+}
+
+// conditional turns a failed condition from an error into a result.
+func conditional(checked client.Checked, err error) (previous []byte, held bool, _ error) {
+	if errors.Is(err, client.ErrConditionFailed) {
+		return checked.Value, false, nil
+	}
+	return checked.Value, err == nil, err
+}
+
+func set(ctx context.Context, c *call) error {
+	a, err := parseSet(c.args[1], c.args[2:])
+	if err != nil {
+		return err
+	}
+	previous, done, err := c.assign(ctx, a)
+	switch {
+	case a.check.ReturnValue:
+		c.value(previous)
+	case done:
+		c.ok()
+	default:
+		c.null()
+	}
+	return err
+}
+
+var setExpiries = map[string]timeFormat{"ex": inSeconds, "px": inMilliseconds, "exat": atSeconds, "pxat": atMilliseconds}
+
+// parseSet reads the options of SET. As in Redis, one may be repeated, but not contradicted.
+func parseSet(value []byte, options [][]byte) (a assignment, err error) {
+	a.value = value
+	var format timeFormat
+	var when []byte
+	for i := 0; i < len(options); i++ {
+		option := keyword(options[i])
+		given, isExpiry := setExpiries[option]
+		switch {
+		case option == "nx" && a.check.Type != client.CheckPresent:
+			a.check.Type = client.CheckAbsent
+		case option == "xx" && a.check.Type != client.CheckAbsent:
+			a.check.Type = client.CheckPresent
+		case option == "get":
+			a.check.ReturnValue = true
+		case option == "keepttl":
+			return a, errorf("SET with KEEPTTL is not supported: %s", keepsExpiry)
+		case isExpiry && i+1 < len(options) && (format == timeFormat{} || format == given):
+			i++
+			format, when = given, options[i]
+		default:
+			return a, errSyntax
+		}
+	}
+	if format != (timeFormat{}) {
+		a.expiry, err = format.writeOptions("set", when)
+	}
+	return a, err
+}
+
+func setNX(ctx context.Context, c *call) error {
+	_, done, err := c.assign(ctx, assignment{value: c.args[1], check: client.Check{Type: client.CheckAbsent}})
+	c.flag(done)
+	return err
+}
+
+// setExpiring returns SETEX or PSETEX.
+func setExpiring(format timeFormat) func(context.Context, *call) error {
+	return func(ctx context.Context, c *call) error {
+		expiry, err := format.writeOptions(c.command.name, c.args[1])
+		if err != nil {
+			return err
+		}
+		_, _, err = c.assign(ctx, assignment{value: c.args[2], expiry: expiry})
+		c.ok()
+		return err
+	}
+}
+
+func getSet(ctx context.Context, c *call) error {
+	previous, _, err := c.assign(ctx, assignment{value: c.args[1], check: client.Check{ReturnValue: true}})
+	c.value(previous)
+	return err
+}
+
+func getDel(ctx context.Context, c *call) error {
+	value, _, err := remove(ctx, c.table, c.key(), true)
+	c.value(value)
+	return err
+}

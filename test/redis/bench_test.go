@@ -1,0 +1,99 @@
+package redis
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/test/internal/rig"
+)
+
+const (
+	benchKeys     = 10_000
+	benchInFlight = 64
+	benchSlice    = 500 * time.Millisecond
+)
+
+// BenchmarkThroughput compares go-redis through a gateway with the SDK, on a cluster of three nodes.
+// Both have 64 operations in flight, on values of 100 bytes. An iteration runs each for half a second,
+// so that other load on the machine affects both.
+func BenchmarkThroughput(b *testing.B) {
+	cluster := rig.Start(b, 3, "")
+	table, addr := cluster.CreateTable("bench", 8), freeAddr(b)
+	serve(b, exec.Command(cluster.Binary, "redis", "--table", "bench", "--listen", addr, "--meta", cluster.Metas()[0]), addr)
+	redis := goRedis(b, goredis.Options{Addr: addr, PoolSize: benchInFlight})
+	ctx, value := context.Background(), []byte(strings.Repeat("v", 100))
+	key := func(n int64) string { return "key" + strconv.FormatInt(n%benchKeys, 10) }
+	rows := make([]client.Row, benchKeys)
+	for i := range rows {
+		rows[i] = client.Row{HashKey: []byte(key(int64(i))), Value: value}
+	}
+	rig.Must(b, table.BatchSet(ctx, rows))
+
+	for _, op := range []struct {
+		name  string
+		sdk   func(key []byte) error
+		redis func(c goredis.Cmdable, key string) error
+	}{
+		{
+			"set", func(key []byte) error { return table.Set(ctx, key, nil, value) },
+			func(c goredis.Cmdable, key string) error { return c.Set(ctx, key, value, 0).Err() },
+		},
+		{
+			"get", func(key []byte) error { _, err := table.Get(ctx, key, nil); return err },
+			func(c goredis.Cmdable, key string) error { return c.Get(ctx, key).Err() },
+		},
+	} {
+		for _, depth := range []int64{1, 16} {
+			viaSDK := func(n int64) error { return op.sdk([]byte(key(n))) }
+			viaGateway := func(n int64) error {
+				if depth == 1 {
+					return op.redis(redis, key(n))
+				}
+				p := redis.Pipeline()
+				for i := range depth {
+					_ = op.redis(p, key(n+i)) // Exec returns the errors
+				}
+				_, err := p.Exec(ctx)
+				return err
+			}
+			b.Run(fmt.Sprintf("%s/pipeline=%d", op.name, depth), func(b *testing.B) {
+				var sdk, gateway float64
+				for b.Loop() {
+					sdk += rate(b, 1, viaSDK)
+					gateway += rate(b, depth, viaGateway)
+				}
+				b.ReportMetric(0, "ns/op")
+				b.ReportMetric(sdk/float64(b.N), "sdk-ops/s")
+				b.ReportMetric(gateway/float64(b.N), "gateway-ops/s")
+				b.ReportMetric(gateway/sdk, "gateway/sdk")
+			})
+		}
+	}
+}
+
+// rate returns the operations per second of workers whose calls each do the depth operations from n on.
+func rate(b *testing.B, depth int64, call func(n int64) error) float64 {
+	var done atomic.Int64
+	var workers errgroup.Group
+	began := time.Now()
+	for range benchInFlight / depth {
+		workers.Go(func() (err error) {
+			for err == nil && time.Since(began) < benchSlice {
+				err = call(done.Add(depth))
+			}
+			return err
+		})
+	}
+	rig.Must(b, workers.Wait())
+	return float64(done.Load()) / time.Since(began).Seconds()
+}

@@ -1,0 +1,77 @@
+package redis
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/access"
+	"github.com/pegasuskv/pegasus/test/internal/rig"
+)
+
+// The gateway runs with the admin's certificate, on a network that has roles. Its clients get neither.
+func TestSecuredCluster(t *testing.T) {
+	t.Parallel()
+	s, ctx := startSite(t, true), t.Context()
+	addr := startGateway(t, s, "cache", "--tls-cert", s.NodeCert()+".crt", "--tls-key", s.NodeCert()+".key")
+	pegasus(t, s, "security", "grant", "127.0.0.0/8", "--role", "read,write", "--table", "cache")
+	token := func(name, roles, table string) string {
+		file := filepath.Join(t.TempDir(), "token")
+		pegasus(t, s, "security", "grant", name, "--role", roles, "--table", table)
+		pegasus(t, s, "security", "token", "create", name, file)
+		secret, err := client.TokenFile(file)()
+		rig.Must(t, err)
+		return secret
+	}
+	shop, viewer, stranger := token("shop", "read,write", "cache"), token("viewer", "read", "cache"), token("hr", "read", "staff")
+	config, err := client.TLSFiles(s.CAFile(), "", "")()
+	rig.Must(t, err)
+	connect := func(password string) *goredis.Client {
+		return goRedis(t, goredis.Options{Addr: addr, Password: password, TLSConfig: config, PoolSize: 1})
+	}
+	want := func(who string, cmd goredis.Cmder, text string) {
+		t.Helper()
+		if !strings.Contains(cmd.String(), text) {
+			t.Errorf("%s: got %q, want %q", who, cmd, text)
+		}
+	}
+
+	open := connect(shop)
+	want("shop", open.Set(ctx, "a", "secret", 0), ": OK")
+	want("viewer", connect(viewer).Get(ctx, "a"), ": secret")
+	want("viewer", connect(viewer).Set(ctx, "a", "2", 0), "NOPERM")
+	want("viewer", connect(viewer).Del(ctx, "a"), "NOPERM")
+	want("another table's reader", connect(stranger).Get(ctx, "a"), "NOPERM")
+	want("no password", connect("").Get(ctx, "a"), "NOAUTH")
+	want("empty password", connect("").Do(ctx, "AUTH", ""), "WRONGPASS")
+	want("not a token", connect("admin").Get(ctx, "a"), "WRONGPASS")
+	want("unknown token", connect(access.NewSecret()).Get(ctx, "a"), "WRONGPASS")
+
+	typed := fmt.Sprintf("auth %s\nset a 1\nauth anyone %s\nset a 1\n", shop, viewer)
+	if got := redisCLI(t, addr, typed, "--tls", "--cacert", s.CAFile()); !strings.HasPrefix(got, "OK\nOK\nOK\nNOPERM") {
+		t.Errorf("redis-cli changes its token: %s", got)
+	}
+	nc, err := net.Dial("tcp", addr)
+	rig.Must(t, err)
+	defer nc.Close()
+	fmt.Fprint(nc, "PING\r\n")
+	if got, _ := io.ReadAll(nc); !strings.Contains(string(got), "requires TLS") {
+		t.Errorf("a client without TLS got %q", got)
+	}
+
+	pegasus(t, s, "security", "token", "revoke", access.Token{SHA256: access.Hash(shop)}.ID())
+	want("revoked, on an open connection", open.Get(ctx, "a"), "NOPERM")
+	want("revoked, at a new login", connect(shop).Get(ctx, "a"), "WRONGPASS")
+
+	rig.Must(t, s.SetContext(ctx, "anonymous"))
+	plain := freeAddr(t)
+	serve(t, s.As("anonymous").Command(context.Background(), "redis", "--table", "cache", "--listen", plain), plain)
+	want("a gateway without credentials", goRedis(t, goredis.Options{Addr: plain, Password: viewer}).Get(ctx, "a"), ": 1")
+}
