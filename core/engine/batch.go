@@ -24,6 +24,7 @@ type Batch struct {
 
 	expiring *[]expiring // for the Forecast; a pointer, so that a Batch stays comparable
 	deletes  uint64      // of rows, including tombstones
+	netRows  int64       // puts minus deletes
 }
 
 // NewBatch returns an empty batch. The owner closes it.
@@ -38,6 +39,7 @@ func (b *Batch) Put(key []byte, v mutation.Value) {
 	copy(op.Key, key)
 	mutation.AppendValue(op.Value[:0], v)
 	b.fail(op.Finish())
+	b.netRows++
 	*b.expiring = appendExpiring(*b.expiring, v)
 	if v.Timetag.Deleted() {
 		b.deletes++
@@ -49,6 +51,7 @@ func (b *Batch) Delete(key []byte) {
 	if b.checkRow(key) {
 		b.fail(b.b.Delete(key, nil))
 		b.deletes++
+		b.netRows--
 	}
 }
 

@@ -43,7 +43,7 @@ func (e *Engine) commit(b *Batch) error {
 	e.forecast.addBatch(b)
 	e.deletes.Add(b.deletes)
 	e.lookups.unchanged.Store(0)
-	e.unflushed.add(applied.Index, size.likely, e.shared.opts.Now())
+	e.unflushed.add(applied.Index, size.likely, b.netRows, e.shared.opts.Now())
 	return nil
 }
 

@@ -60,6 +60,9 @@ type Engine struct {
 	room        chan struct{} // holds one token when a flush or compaction has ended
 	stepping    chan struct{} // holds one token while a step of a manual compaction runs
 
+	censusMu sync.Mutex // guards census; held while one is taken
+	census   census
+
 	forecast       Forecast
 	reclaimer      reclaimer
 	deletes        atomic.Uint64 // rows deleted since Open

@@ -28,6 +28,9 @@ const minGarbageBytes = 256 << 10
 type tableCounts struct {
 	rows    uint64
 	deletes uint64 // including the tombstones of linked tables
+
+	netRows    int64 // see Contents
+	indexBytes uint64
 }
 
 func countsOf(p *sstable.Properties) tableCounts {
@@ -37,17 +40,37 @@ func countsOf(p *sstable.Properties) tableCounts {
 	// count as rows: they seem garbage only while they are a large share of their range.
 	least := sets * (mutation.ValueHeaderBytes + 1)
 	tombstones := min(least-min(p.RawValueSize, least), sets)
-	return tableCounts{rows: sets, deletes: p.NumDeletions + tombstones}
+	return tableCounts{rows: sets, deletes: p.NumDeletions + tombstones, indexBytes: p.IndexSize + p.FilterSize}
 }
 
 // census is the engine's tables with their counts.
 type census struct {
 	levels [][]pebble.SSTableInfo
 	counts map[pebble.FileNum]tableCounts
+	events uint64 // of the engine, before the tables were listed
+
+	netRows    int64 // of all tables
+	indexBytes uint64
+}
+
+// currentCensus takes a census only if the tables have changed since the last one. The caller has
+// entered the engine, and must not change the result.
+func (e *Engine) currentCensus() (census, error) {
+	e.censusMu.Lock()
+	defer e.censusMu.Unlock()
+	if e.census.levels == nil || e.census.events != e.events.Load() {
+		c, err := e.takeCensus(e.census)
+		if err != nil {
+			return census{}, err
+		}
+		e.census = c
+	}
+	return e.census, nil
 }
 
 // takeCensus reads the properties of the tables that are not in the previous one.
 func (e *Engine) takeCensus(previous census) (c census, err error) {
+	c.events = e.events.Load()
 	if c.levels, err = e.db.SSTables(); err != nil {
 		return census{}, err
 	}
@@ -55,15 +78,17 @@ func (e *Engine) takeCensus(previous census) (c census, err error) {
 	for _, t := range slices.Concat(c.levels...) {
 		counts, known := previous.counts[t.FileNum]
 		if !known {
-			err = withTable(e.opts.FS, tablePath(e, t), func(r *sstable.Reader) error {
+			err = withTable(e.opts.FS, tablePath(e, t), func(r *sstable.Reader) (err error) {
 				counts = countsOf(&r.Properties)
-				return nil
+				counts.netRows, err = netRowsOf(r, t)
+				return err
 			}, func() bool { return true })
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // or it was compacted meanwhile
 			return census{}, err
 		}
 		c.counts[t.FileNum], err = counts, nil
+		c.netRows, c.indexBytes = c.netRows+counts.netRows, c.indexBytes+counts.indexBytes
 	}
 	return c, nil
 }

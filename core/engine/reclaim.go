@@ -23,8 +23,7 @@ const (
 
 // reclaimer is the state of one engine's automatic compaction. Only StepReclaim uses it.
 type reclaimer struct {
-	census  census
-	events  uint64    // of the engine, at the census
+	events  uint64    // of the census that was seen last
 	deletes uint64    // of the engine, when last seen
 	changed time.Time // when deletes last grew
 	clean   bool      // nothing was due, and nothing has changed since
@@ -80,25 +79,25 @@ func (e *Engine) reclaim(ctx context.Context) (freed uint64, err error) {
 
 func (e *Engine) dueGarbage() (g garbage, due bool, err error) {
 	r, now := &e.reclaimer, e.shared.opts.Now()
-	deletes, events := e.deletes.Load(), e.events.Load()
+	deletes := e.deletes.Load()
 	if deletes != r.deletes {
 		r.deletes, r.changed, r.clean = deletes, now, false
 	}
-	if events != r.events || r.census.levels == nil {
-		c, err := e.takeCensus(r.census)
-		if err != nil {
-			return g, false, err
-		}
-		r.census, r.events, r.clean = c, events, false
+	c, err := e.currentCensus()
+	if err != nil {
+		return g, false, err
+	}
+	if c.events != r.events {
+		r.events, r.clean = c.events, false
 	}
 	if r.clean {
 		return g, false, nil
 	}
 	if now.Sub(r.changed) < quietAfter {
-		g = r.census.worst(0)
+		g = c.worst(0)
 		return g, g.share() >= busyShare, nil
 	}
-	g = r.census.worst(deletes - min(deletes, e.flushedDeletes.Load()))
+	g = c.worst(deletes - min(deletes, e.flushedDeletes.Load()))
 	r.clean = g.share() < quietShare
 	return g, !r.clean, nil
 }

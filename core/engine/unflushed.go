@@ -25,11 +25,12 @@ type segment struct {
 	last     uint64 // index of its newest batch
 	shared   bool   // another batch carries the same index: that it is durable proves nothing about this one
 	bytes    int64
+	netRows  int64     // puts minus deletes
 	since    time.Time // its oldest batch
 }
 
 // add accounts for a batch that brought the state to index.
-func (u *unflushed) add(index uint64, bytes int64, now time.Time) {
+func (u *unflushed) add(index uint64, bytes, netRows int64, now time.Time) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.sequence++
@@ -42,6 +43,7 @@ func (u *unflushed) add(index uint64, bytes int64, now time.Time) {
 	s.shared = index == u.lastIndex
 	s.sequence, s.last = u.sequence, index
 	s.bytes += bytes
+	s.netRows += netRows
 	u.lastIndex = index
 	u.change(bytes)
 }
@@ -88,6 +90,16 @@ func (u *unflushed) size() int64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.bytes
+}
+
+// netRows is the puts minus the deletes that are in memtables only.
+func (u *unflushed) netRows() (n int64) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, s := range u.segments {
+		n += s.netRows
+	}
+	return n
 }
 
 // oldest is when the oldest batch that may be in memtables only was added; ok is false if there is none.
