@@ -66,6 +66,8 @@ type Options struct {
 	OnGoals func([]metaapi.LinkGoal)
 	// LinkReports says what became of that on this node, for each heartbeat. It must not block. None: nothing is published or received.
 	LinkReports func() []metaapi.LinkReport
+	// BlockCacheBytes is how much the block cache holds, for tools; none.
+	BlockCacheBytes func() int64
 	// Settings are shown by /configs; none.
 	Settings Settings
 	// Export bounds what other clusters read directly, for seeds and verification.

@@ -16,7 +16,6 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/node/command"
-	"github.com/pegasuskv/pegasus/core/node/metrics"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/wire"
 )
@@ -119,22 +118,21 @@ func (t *tools) diskInfo(req *wire.QueryDiskInfoRequest) wire.Message {
 	if !ok {
 		return &wire.QueryDiskInfoResponse{Err: wire.ErrObjectNotFound}
 	}
-	primary, secondary := map[int32][]keys.PartitionID{}, map[int32][]keys.PartitionID{}
-	for _, st := range t.statuses(table) {
-		id := st.ID.Partition
-		if st.Role == string(metaapi.RoleLeader) {
-			primary[id.Table] = append(primary[id.Table], id)
-		} else {
-			secondary[id.Table] = append(secondary[id.Table], id)
-		}
-	}
+	replicas := t.statuses(table)
 	resp := &wire.QueryDiskInfoResponse{Err: wire.ErrOK}
-	for i, d := range t.n.disksNow() {
+	for _, d := range t.n.disksNow() {
 		info := wire.DiskInfo{
 			Tag: diskTag(d.Dir), FullDir: d.Dir, DiskCapacityMB: int64(d.CapacityBytes / mega), DiskAvailableMB: int64(d.AvailableBytes / mega),
+			HoldingPrimaryReplicas: map[int32][]keys.PartitionID{}, HoldingSecondaryReplicas: map[int32][]keys.PartitionID{},
 		}
-		if i == 0 { // all replicas are in one directory
-			info.HoldingPrimaryReplicas, info.HoldingSecondaryReplicas = primary, secondary
+		for _, st := range replicas {
+			held := info.HoldingSecondaryReplicas
+			if st.Role == string(metaapi.RoleLeader) {
+				held = info.HoldingPrimaryReplicas
+			}
+			if id := st.ID.Partition; t.dirOf(st.ID) == d.Dir {
+				held[id.Table] = append(held[id.Table], id)
+			}
 		}
 		resp.TotalCapacityMB += info.DiskCapacityMB
 		resp.TotalAvailableMB += info.DiskAvailableMB
@@ -147,6 +145,15 @@ func (n *Node) disksNow() []metaapi.Disk {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.lastDisks
+}
+
+// dirOf is the entry of Options.DataDirs that holds a replica.
+func (t *tools) dirOf(id keys.ReplicaID) string {
+	dir := t.n.diskOf(id)
+	if dir == "" && len(t.n.opts.DataDirs) > 0 {
+		return t.n.opts.DataDirs[0]
+	}
+	return dir
 }
 
 func diskTag(dir string) string { return filepath.Base(dir) }
@@ -166,10 +173,6 @@ func (t *tools) tableNamed(name string) (id int32, ok bool) {
 
 func (t *tools) replicaInfo(*wire.QueryReplicaInfoRequest) wire.Message {
 	resp := &wire.QueryReplicaInfoResponse{Err: wire.ErrOK}
-	tag := ""
-	if len(t.n.opts.DataDirs) > 0 {
-		tag = diskTag(t.n.opts.DataDirs[0])
-	}
 	for _, st := range t.statuses(0) {
 		var compaction *wire.CompactionStatus
 		if s := t.n.compactions.status(st.ID.Partition); s != wire.CompactionIdle {
@@ -177,7 +180,7 @@ func (t *tools) replicaInfo(*wire.QueryReplicaInfoRequest) wire.Message {
 		}
 		resp.Replicas = append(resp.Replicas, wire.ReplicaInfo{
 			PID: st.ID.Partition, Ballot: int64(st.Term), Status: partitionStatus(&st), LastCommittedDecree: int64(st.Commit),
-			LastPreparedDecree: int64(st.LastIndex), LastDurableDecree: int64(st.Applied), AppType: "pegasus", DiskTag: tag,
+			LastPreparedDecree: int64(st.LastIndex), LastDurableDecree: int64(st.Applied), AppType: "pegasus", DiskTag: diskTag(t.dirOf(st.ID)),
 			ManualCompactStatus: compaction,
 		})
 	}
@@ -207,7 +210,7 @@ func (t *tools) decree(req *wire.QueryPNDecreeRequest) wire.Message {
 }
 
 func refuseMigration(*wire.ReplicaDiskMigrateRequest) wire.Message {
-	return &wire.ReplicaDiskMigrateResponse{Err: wire.ErrOperationDisabled, Hint: "replicas of this node are in one data directory: there is no other disk to move one to"}
+	return &wire.ReplicaDiskMigrateResponse{Err: wire.ErrOperationDisabled, Hint: "the control plane moves replicas between the disks of node.data_dirs by itself: see pegasus cluster balance"}
 }
 
 func refuseDisk(*wire.AddNewDiskRequest) wire.Message {
@@ -233,8 +236,7 @@ func (t *tools) list() []command.Command {
 		{Names: []string{"system.queue"}, Help: "Queue lengths.", Run: t.queues},
 		ConfigDump(n.opts.Settings),
 	}
-	counters := func() []metrics.PerfCounter { return n.handler.Metrics().PerfCounters() }
-	return append(commands, command.PerfCounters(counters, n.opts.Clock)...)
+	return append(commands, command.PerfCounters(n.perfCounters, n.opts.Clock)...)
 }
 
 const partitionsUsage = "[app_id|app_id.partition_index ...]"

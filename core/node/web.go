@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/pprof"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,7 +16,6 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/node/metrics"
-	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
@@ -233,31 +231,19 @@ func (n *Node) metricsSource() metrics.Source {
 // entities is everything that the JSON form of the metrics shows.
 func (n *Node) entities() []metrics.Entity {
 	replicas := n.handler.Metrics().Entities()
-	storage := map[string][]metrics.Metric{}
+	stored := map[string][]metrics.Metric{}
 	roles := map[string]int64{}
 	for _, g := range n.opts.Host.All() {
 		roles[g.Status().Role]++
 		id := g.ID().Partition
-		storage[metrics.ReplicaEntity(id.Table, id.Index).ID] = storageMetrics(g)
+		if s, ok := n.storageOf(g); ok {
+			stored[metrics.ReplicaEntity(id.Table, id.Index).ID] = s.metrics()
+		}
 	}
 	for i := range replicas {
-		replicas[i].Metrics = append(replicas[i].Metrics, storage[replicas[i].ID]...)
+		replicas[i].Metrics = append(replicas[i].Metrics, stored[replicas[i].ID]...)
 	}
 	return append(append([]metrics.Entity{n.serverEntity(roles)}, n.diskEntities()...), replicas...)
-}
-
-// storageMetrics is what a replica's engine says of itself; nothing when it is closed.
-func storageMetrics(g Group) (out []metrics.Metric) {
-	_ = g.ReadApplied(func(v replica.View) error {
-		m := v.Engine().Metrics()
-		out = []metrics.Metric{
-			metrics.Gauge("rdb_total_sst_files", "Files", "The number of the replica's files", m.TableFiles),
-			metrics.Gauge("rdb_total_sst_size_mb", "MegaBytes", "The size of the replica's files", int64(m.TableBytes/mega)),
-			metrics.Gauge("rdb_memtable_mem_usage_bytes", "Bytes", "The size of the data not yet flushed to files", m.UnflushedBytes),
-		}
-		return nil
-	})
-	return out
 }
 
 func (n *Node) serverEntity(roles map[string]int64) metrics.Entity {
@@ -284,13 +270,6 @@ func (n *Node) serverEntity(roles map[string]int64) metrics.Entity {
 		requests("write_busy_requests", h.busy[1].Load()),
 		MemoryMetric(),
 	}}
-}
-
-// MemoryMetric is the memory of this process, as tools ask for it.
-func MemoryMetric() metrics.Metric {
-	var memory runtime.MemStats
-	runtime.ReadMemStats(&memory)
-	return metrics.Gauge("resident_mem_usage_mb", "MegaBytes", "The memory that the process has obtained from the operating system", int64((memory.Sys-memory.HeapReleased)/mega))
 }
 
 func (n *Node) diskEntities() []metrics.Entity {

@@ -96,7 +96,7 @@ type PerfCounter struct {
 	Value float64 `json:"value"`
 }
 
-// PerfCounters returns rates over the last full window, of each replica. There is none of the node: tools add up what they find.
+// PerfCounters returns rates and counts over the last full window, of each replica. There is none of the node: tools add up what they find.
 func (g *Registry) PerfCounters() []PerfCounter {
 	replicas, window := g.all()
 	seconds := window.Seconds()
@@ -112,6 +112,9 @@ func (g *Registry) PerfCounters() []PerfCounter {
 				PerfCounter{fmt.Sprintf("%s_qps@%s", name, r.partition), "RATE", float64(calls) / seconds},
 				PerfCounter{fmt.Sprintf("%s_bytes@%s", name, r.partition), "RATE", float64(bytes) / seconds})
 		}
+	}
+	for _, r := range replicas {
+		out = r.appendRecent(out)
 	}
 	return out
 }

@@ -171,6 +171,7 @@ func TestWindows(t *testing.T) {
 	}
 	for name, want := range map[string]float64{
 		"replica*app.pegasus*get_qps@2.0": 2, "replica*app.pegasus*get_bytes@2.0": 200, "replica*app.pegasus*put_qps@2.0": 0,
+		"replica*app.pegasus*recent.read.cu@2.0": 20,
 	} {
 		if got[name] != want {
 			t.Errorf("%s = %v, want %v", name, got[name], want)

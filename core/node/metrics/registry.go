@@ -80,6 +80,7 @@ func (g *Registry) Roll(now time.Time) {
 		for op := range r.ops {
 			r.ops[op].roll()
 		}
+		r.rollRecent()
 	}
 }
 

@@ -61,6 +61,7 @@ const capacityUnitBytes = 4096
 type Replica struct {
 	partition keys.PartitionID
 	ops       [opCount]opStats
+	recent    recentMarks
 
 	readUnits, writeUnits atomic.Int64
 	Delayed, Rejected     [classCount]atomic.Int64 // by throttles
