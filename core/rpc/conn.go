@@ -76,6 +76,9 @@ func newConn(s *Server, nc net.Conn) *Conn {
 // RemoteAddr is the address of the client.
 func (c *Conn) RemoteAddr() net.Addr { return c.nc.RemoteAddr() }
 
+// HostPorts reports whether answers on the connection carry the hp_* fields.
+func (c *Conn) HostPorts() bool { return c.server.opts.HostPorts }
+
 // TLS is the state of the connection's TLS, or nil for plaintext. The caller must not change it.
 func (c *Conn) TLS() *tls.ConnectionState { return c.tls }
 

@@ -17,11 +17,18 @@ type Listener struct {
 	Listen, Advertise string
 }
 
+// HostPortsListener is the Name of listen.host_ports. It is not advertised: its clients are given
+// the address of every member.
+const HostPortsListener = "host_ports"
+
 // Listeners returns the listeners that the node's roles need.
 func (s Server) Listeners() []Listener {
 	all := []Listener{{"peer", s.Listen.Peer, s.Advertise.Peer}}
 	if s.HasRole(RoleMeta) {
 		all = append(all, Listener{"meta", s.Listen.Meta, s.Advertise.Meta})
+		if s.Listen.HostPorts != "" {
+			all = append(all, Listener{Name: HostPortsListener, Listen: s.Listen.HostPorts})
+		}
 	}
 	if s.HasRole(RoleData) {
 		all = append(all, Listener{"data", s.Listen.Data, s.Advertise.Data})
@@ -80,7 +87,7 @@ func (c *complaints) checkListener(l Listener) {
 		c.add(key, "%q: port %q is not a number from 1 to 65535", l.Listen, port)
 	}
 	c.addError(key, checkHostName(l.Listen))
-	if isWildcard(host) && l.Advertise == "" {
+	if isWildcard(host) && l.Advertise == "" && l.Name != HostPortsListener {
 		c.add("advertise."+l.Name, "is not set, and %s is the wildcard address %s, which others cannot connect to", key, l.Listen)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pegasuskv/pegasus/core/blob"
 )
 
 // Field is one key of a configuration struct.
@@ -38,6 +40,20 @@ type Field struct {
 
 // Value is the field's value as it would be written in the environment or as a flag.
 func (f Field) Value() string { return text(f.value) }
+
+// PublicValue is Value for others than the owner of the file. Keys name secrets only by their paths,
+// but a URL may have been written with a password.
+func (f Field) PublicValue() string {
+	list, ok := f.value.Interface().([]string)
+	if !ok {
+		list = []string{f.Value()}
+	}
+	public := make([]string, len(list))
+	for i, entry := range list {
+		public[i] = blob.WithoutPassword(entry)
+	}
+	return strings.Join(public, ",")
+}
 
 // Fields lists the keys of a configuration struct (or a pointer to one) in the order of its declaration, with its values.
 func Fields(cfg any) []Field {

@@ -96,11 +96,10 @@ func (s Server) checkSecurity(found *complaints) {
 // Exposures describes the listeners that other machines can use without authenticating.
 func (s Server) Exposures() (found []string) {
 	var open []string
-	if s.HasRole(RoleMeta) && !isLoopback(s.Listen.Meta) {
-		open = append(open, "listen.meta")
-	}
-	if s.HasRole(RoleData) && !isLoopback(s.Listen.Data) {
-		open = append(open, "listen.data")
+	for _, l := range s.Listeners() {
+		if l.Name != "peer" && !isLoopback(l.Listen) {
+			open = append(open, "listen."+l.Name)
+		}
 	}
 	if len(open) > 0 && s.Security.Mode != ModeEnforce {
 		found = append(found, fmt.Sprintf("anyone who can reach %s can read, change and drop every table, because "+

@@ -53,11 +53,13 @@ type Node struct {
 	StopTimeout time.Duration `key:"stop_timeout" min:"0s" desc:"How long a stopping node tries to transfer its leaderships before it shuts down anyway."`
 }
 
-// Listen holds the three listeners' addresses.
+// Listen holds the listeners' addresses.
 type Listen struct {
 	Meta string `key:"meta" desc:"Address of the control plane listener for clients and tools (meta role only)."`
 	Data string `key:"data" desc:"Address of the data listener, which serves the client protocol and HTTP (data role only)."`
 	Peer string `key:"peer" desc:"Address of the node-to-node listener for raft, snapshots and heartbeats. The tls keys secure it."`
+
+	HostPorts string `key:"host_ports" example:"10.0.0.1:34602" desc:"Address of a second control plane listener, whose answers carry the hp_* fields that the Apache Pegasus collector needs and that admin-cli and pegic fail on (meta role only). It has the TLS, authorization and limits of listen.meta. Empty: none."`
 }
 
 // Advertise holds what others are told instead of the listeners' addresses.
@@ -157,13 +159,13 @@ type Limits struct {
 
 // Protocol holds the variants of the clients' protocol.
 type Protocol struct {
-	HostPorts bool     `key:"host_ports" desc:"Send the hp_* fields (host names in addition to IPv4 addresses). The newest Apache Pegasus clients use them; older clients fail on them."`
+	HostPorts bool     `key:"host_ports" desc:"Send the hp_* fields (host names in addition to IPv4 addresses). The Apache Pegasus collector needs them, and admin-cli and pegic fail on them. To serve both, leave this off and set listen.host_ports."`
 	Providers []string `key:"providers" example:"[hdfs_zjy=hdfs://nn:8020/pegasus]" desc:"Storage provider names for Apache Pegasus tools, each NAME=ADDRESS. Tools can also pass the address itself."`
 }
 
 // TLS secures the listeners. The files are read again when they change.
 type TLS struct {
-	CertFile string `key:"cert_file" example:"/etc/pegasus/node.crt" desc:"Certificate of this node (PEM), for all three listeners. Set all three tls files or none. Without them, node-to-node traffic is neither encrypted nor authenticated."`
+	CertFile string `key:"cert_file" example:"/etc/pegasus/node.crt" desc:"Certificate of this node (PEM), for all listeners. Set all three tls files or none. Without them, node-to-node traffic is neither encrypted nor authenticated."`
 	KeyFile  string `key:"key_file" example:"/etc/pegasus/node.key" desc:"Private key of tls.cert_file (PEM)."`
 	CAFile   string `key:"ca_file" example:"/etc/pegasus/ca.crt" desc:"CA that signed the certificates of all nodes (PEM). A node without a certificate from it is rejected, and whoever has one is trusted as a node."`
 

@@ -50,7 +50,7 @@ var (
 	outstanding = gauge("pegasus_outstanding_bytes", "Bytes of unanswered requests and unsent responses.", "listener")
 )
 
-// Listeners shows the listeners for clients: stats has those of each by its name, meta or data.
+// Listeners shows the listeners for clients: stats has those of each by its name: meta, host_ports or data.
 func Listeners(stats func() map[string]rpc.Stats) prometheus.Collector {
 	return collector{
 		metrics: []metric{connections, requests, refused, outstanding},

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/guard"
 	"github.com/pegasuskv/pegasus/cmd/internal/saved"
 	"github.com/pegasuskv/pegasus/cmd/internal/tooljobs"
@@ -43,12 +44,13 @@ func (s *Server) openData() (err error) {
 		ClientAddr: client, PeerAddr: s.cfg.PeerAddr(),
 		Labels: s.cfg.Labels(), Version: s.build.Version, Commit: s.build.Commit, DataDirs: s.dataDirs(), DiskUsage: s.diskUsage,
 		Host: node.ReplicaHost{Host: s.host}, Caller: s.transport, Metas: metas, Identity: s.identity, Book: s.book, LogSequence: s.logs.Sequence,
-		StartSequence: s.startSequence,
+		StartSequence: s.startSequence, Settings: dataSettings{settings{&s.live}},
+		BlockCacheBytes: func() int64 { return s.shared.Metrics().BlockCacheBytes },
 		Handler: node.HandlerOptions{
 			MaxWriteBytes: int(s.cfg.Limits.WriteRequestBytes), SlowRequest: s.cfg.Log.SlowRequest, Registerer: s.registry,
 			OnAnswer: s.observeRequest,
 		},
-		Reclaim: s.reclaim, Starved: s.starved, SyncLatency: s.syncLatency, SlowSync: s.cfg.Storage.SlowSync, Ready: s.startedUp, Settings: settings{&s.live}, OnTables: s.links.setTables, OnGoals: s.links.appliers.Reach, LinkReports: s.links.reports, Export: s.exportOptions(), Pprof: s.cfg.HTTP.Pprof, Rand: rand.Uint64, Logger: s.log,
+		Reclaim: s.reclaim, Starved: s.starved, SyncLatency: s.syncLatency, SlowSync: s.cfg.Storage.SlowSync, Ready: s.startedUp, OnTables: s.links.setTables, OnGoals: s.links.appliers.Reach, LinkReports: s.links.reports, Export: s.exportOptions(), Pprof: s.cfg.HTTP.Pprof, Rand: rand.Uint64, Logger: s.log,
 	})
 	s.data.Store(n)
 	s.inbound = node.NewInbound(node.InboundOptions{
@@ -145,8 +147,13 @@ func (s *Server) runListeners(ctx context.Context, g *errgroup.Group) {
 			Meta: s.meta, Providers: s.cfg.Providers(), Open: s.openExisting, Logger: s.log.With("part", "tools"),
 			Go: func(f func(context.Context)) { g.Go(func() error { f(ctx); return nil }) },
 		})
-		srv := s.newRPC("meta", tools, s.withStatus(s.metaHTTP()))
+		web := s.withStatus(s.metaHTTP())
+		srv := s.newRPC("meta", tools, web)
 		g.Go(func() error { return srv.Serve(ctx, s.metaLn) })
+		if s.hostPortsLn != nil {
+			second := s.newRPC(config.HostPortsListener, tools, web)
+			g.Go(func() error { return second.Serve(ctx, s.hostPortsLn) })
+		}
 	}
 	n := s.data.Load()
 	if n == nil {
@@ -194,7 +201,8 @@ func (s *Server) newRPC(name string, h rpc.Handler, web http.Handler) *rpc.Serve
 		Handler: g.RPC(name, h), HTTP: g.HTTP(name, web), TLS: s.listenerTLS(), Gate: g,
 		MaxFrameBytes: int(s.cfg.Limits.FrameBytes), MaxConns: s.cfg.Limits.Connections,
 		MaxOutstandingBytesPerConn: int(s.cfg.Limits.ConnectionQueueBytes), MaxOutstandingBytes: int64(s.cfg.Limits.ListenerQueueBytes),
-		WriteTimeout: s.cfg.Limits.ReplyTimeout, DrainTimeout: drainTimeout, HostPorts: s.cfg.Protocol.HostPorts, Logger: s.log,
+		WriteTimeout: s.cfg.Limits.ReplyTimeout, DrainTimeout: drainTimeout, Logger: s.log,
+		HostPorts: s.cfg.Protocol.HostPorts || name == config.HostPortsListener,
 	})
 	s.listeners.add(name, srv)
 	return srv

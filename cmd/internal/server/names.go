@@ -147,6 +147,9 @@ func (s *Server) followMembers(ctx context.Context) error {
 
 // redirect implements meta.Options.Redirect.
 func (s *Server) redirect(c *rpc.Conn, leader string) wire.Address {
+	if c.HostPorts() && !s.cfg.Protocol.HostPorts {
+		return 0 // the leader's meta listener would omit the fields that this client needs; it tries its other addresses
+	}
 	addr, err := wire.ParseAddress(leader)
 	// A TLS client would look for the resolved address in a certificate that may have only the name.
 	if err != nil && (c.TLS() == nil || s.cfg.TLS.ServerName != "") {

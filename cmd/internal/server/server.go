@@ -92,6 +92,7 @@ type Server struct {
 	truncated     chan struct{} // holds one token when the raft log is to be compacted
 
 	metaLn, dataLn, peerLn net.Listener
+	hostPortsLn            net.Listener // nil without listen.host_ports
 	started                time.Time
 	fatal                  chan error
 	killed                 chan struct{}
@@ -160,6 +161,9 @@ func (s *Server) listen(ctx context.Context) error {
 	open(&s.peerLn, "listen.peer", s.cfg.Listen.Peer)
 	if s.cfg.HasRole("meta") {
 		open(&s.metaLn, "listen.meta", s.cfg.Listen.Meta)
+		if addr := s.cfg.Listen.HostPorts; addr != "" {
+			open(&s.hostPortsLn, "listen.host_ports", addr)
+		}
 	}
 	if s.cfg.HasRole("data") {
 		open(&s.dataLn, "listen.data", s.cfg.Listen.Data)
@@ -486,7 +490,7 @@ func (s *Server) transferAll(asked map[keys.PartitionID]time.Time) (left int) {
 // Close closes what Open opened, in reverse order: groups before the stores they live on.
 func (s *Server) Close() error {
 	errs := []error{s.far.close()}
-	for _, ln := range []net.Listener{s.metaLn, s.dataLn, s.peerLn} {
+	for _, ln := range []net.Listener{s.metaLn, s.hostPortsLn, s.dataLn, s.peerLn} {
 		if ln != nil {
 			if err := ln.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
 				errs = append(errs, err)

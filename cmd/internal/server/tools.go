@@ -13,15 +13,29 @@ import (
 	"github.com/pegasuskv/pegasus/core/node/metrics"
 )
 
-// settings shows the configuration in effect to tools.
-type settings struct{ live *liveConfig }
+// settings shows the configuration in effect to tools on the meta listener, and dataSettings on the
+// data listener. admin-cli hides every setting whose section it does not expect of a listener.
+type (
+	settings     struct{ live *liveConfig }
+	dataSettings struct{ settings }
+)
 
 // List implements node.Settings.
-func (s settings) List() []node.Setting {
-	var out []node.Setting
+func (s settings) List() []node.Setting { return s.list("meta_server") }
+
+// List implements node.Settings.
+func (s dataSettings) List() []node.Setting { return s.list("pegasus.server") }
+
+func (s settings) list(section string) (out []node.Setting) {
 	for _, f := range config.Fields(s.live.get()) {
-		section := f.Key[:strings.LastIndexByte(f.Key, '.')]
-		out = append(out, node.Setting{Name: f.Key, Section: section, Type: f.Kind, Description: f.Desc, Value: f.Value()})
+		setting := node.Setting{Name: f.Key, Section: section, Type: f.Kind, Description: f.Desc, Value: f.PublicValue()}
+		if strings.HasPrefix(f.Key, "security.") {
+			setting.Section = "security"
+		}
+		if f.Reloadable {
+			setting.Tags = node.Mutable
+		}
+		out = append(out, setting)
 	}
 	return out
 }

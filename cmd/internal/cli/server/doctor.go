@@ -109,10 +109,11 @@ func configuration(cfg config.Server, fromFile bool) doctor.Check {
 	}
 }
 
-// filesNeeded is the most files that a node has open: data files, connections of up to three listeners, and the rest.
+// filesNeeded is the most files that a node has open: data files, connections of the listeners for clients, and the rest.
 func filesNeeded(cfg config.Server) uint64 {
 	const rest = 512 // logs, manifests, raft log store, the node-to-node listener
-	return uint64(cfg.Storage.TableCacheFiles + 2*cfg.Limits.Connections + rest)
+	listeners := max(2, len(cfg.Listeners())-1)
+	return uint64(cfg.Storage.TableCacheFiles + listeners*cfg.Limits.Connections + rest)
 }
 
 // memoryNeeded is what a node's bounded memories take when they are full.
