@@ -24,7 +24,7 @@ def main(_reactor, metas, table):
     expect("sort_key_count", (yield c.sort_key_count("python")), (0, 3))
     expect("remove", (yield c.remove("python", "a"))[0], 0)
     expect("get of a removed row", (yield c.get("python", "a"))[0], error_types.ERR_OBJECT_NOT_FOUND.value)
-    scanner, rows = c.get_scanner("python", "", "", ScanOptions()), 0
+    scanner, rows = c.get_scanner("python", "a", "z", ScanOptions()), 0
     while (yield scanner.get_next()):
         rows += 1
     expect("scan", rows, 2)
