@@ -16,8 +16,10 @@ import (
 // Source is whose metrics the JSON form shows.
 type Source struct {
 	Cluster  string
-	Role     string        // meta or replica
-	Addr     func() string // HOST:PORT
+	Role     string // meta or replica
+	Host     string
+	Port     int
+	Addr     func() string // if set, returns HOST:PORT for each request, instead of Host and Port
 	Clock    func() time.Time
 	Entities func() []Entity
 }
@@ -170,6 +172,9 @@ func writeJSON(w http.ResponseWriter, status int, v any) {
 }
 
 func (s Source) hostPort() (string, int) {
+	if s.Addr == nil {
+		return s.Host, s.Port
+	}
 	addr := s.Addr()
 	host, port, err := net.SplitHostPort(addr)
 	number, portErr := strconv.Atoi(port)

@@ -252,7 +252,7 @@ func FuzzQuery(f *testing.F) {
 	f.Add("types=a,b&detail=true")
 	f.Add("attributes=a,b,c&x=%zz")
 	f.Fuzz(func(t *testing.T, raw string) {
-		h := Handler(http.NotFoundHandler(), Source{Addr: func() string { return "" }, Clock: time.Now, Entities: testEntities})
+		h := Handler(http.NotFoundHandler(), Source{Clock: time.Now, Entities: testEntities})
 		r := httptest.NewRequest(http.MethodGet, "/metrics", nil)
 		r.URL.RawQuery = raw
 		w := httptest.NewRecorder()
