@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pegasuskv/pegasus/internal/harness"
+	"github.com/pegasuskv/pegasus/test/internal/script"
 	"github.com/pegasuskv/pegasus/test/internal/site"
 )
 
@@ -187,7 +188,7 @@ func TestCommands(t *testing.T) {
 	ran, skipped := 0, 0
 	// The runbooks take longest, and sort last.
 	for _, page := range slices.Backward(slices.Sorted(maps.Keys(manual))) {
-		steps, n, err := parse(manual[page])
+		steps, n, err := script.Parse(manual[page])
 		actions, ok := preconditions[page]
 		if err != nil || !ok || len(steps) == 0 {
 			t.Errorf("%s: %d steps, listed in preconditions: %t, error: %v", page, len(steps), ok, err)
@@ -232,7 +233,7 @@ func testPlantedMistakes(t *testing.T, binary string) {
 		"```\npegasus table ls":                                    "unknown block language",
 		"<!-- test: nothing -->\n```sh\ntrue":                      "unknown event",
 	} {
-		steps, _, err := parse(block + "\n```\n")
+		steps, _, err := script.Parse(block + "\n```\n")
 		if err == nil {
 			err = s.runPage(steps)
 		}

@@ -1,27 +1,20 @@
 package manual_test
 
 import (
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
-	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/test/internal/script"
 	"github.com/pegasuskv/pegasus/test/internal/site"
 )
-
-// stepTimeout bounds a command with all its repetitions. It is generous, for a busy machine.
-const stepTimeout = 2 * time.Minute
 
 // sandbox is the machine on which a page runs: a directory, a range of ports, and its processes.
 type sandbox struct {
@@ -29,7 +22,7 @@ type sandbox struct {
 	dir      string
 	binary   string
 	basePort int
-	group    int               // the process group of all commands, and of what they leave running
+	shell    *script.Shell
 	replace  map[string]string // literal substitutions
 	sites    map[string]*site.Site
 }
@@ -73,7 +66,8 @@ func newSandbox(t *testing.T, binary string) *sandbox {
 		"/etc/pegasus":     s.dir,
 		"/var/lib/pegasus": s.dir,
 	}
-	s.startProcessGroup()
+	// Never the CLI's default, where a developer's own cluster may run.
+	s.shell = script.NewShell(t, s.dir, s.localize("PEGASUS_CLIENT_META=10.1.0.1:34601,10.1.0.2:34601,10.1.0.3:34601"))
 	t.Cleanup(s.showLogs)
 	s.write("Makefile", makefile)
 	s.write("bin/ssh", ssh)
@@ -81,22 +75,7 @@ func newSandbox(t *testing.T, binary string) *sandbox {
 	for _, name := range []string{"cluster", "node1.yaml", "node2.yaml", "node3.yaml"} {
 		s.write("deploy/local/"+name, read(t, "deploy/local/"+name))
 	}
-	s.write("variables", "")
 	return s
-}
-
-// startProcessGroup starts a leader that kills its group when its input closes, even if the test is killed.
-func (s *sandbox) startProcessGroup() {
-	leader := exec.Command("bash", "-c", "read; kill -KILL 0")
-	leader.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	input, err := leader.StdinPipe()
-	s.must(err)
-	s.must(leader.Start())
-	s.group = leader.Process.Pid
-	s.t.Cleanup(func() {
-		s.must(input.Close())
-		_ = leader.Wait() // it kills itself
-	})
 }
 
 // showLogs reports the end of each node's log if the test has failed.
@@ -168,45 +147,19 @@ func (s *sandbox) write(name, text string) {
 
 var foreignAddress = regexp.MustCompile(`\b10\.\d+\.\d+\.\d+|\.rome:\d+|hdfs://`)
 
-// prologue carries variables over from one step to the next, as in one shell.
-const prologue = "source ~/variables || exit 99; set -a; trap 'export -p >~/variables' EXIT\n"
-
 // run executes a step and checks its outcome.
-func (s *sandbox) run(step step) error {
-	command := s.localize(step.command)
-	if address := foreignAddress.FindString(command); address != "" {
-		return fmt.Errorf("line %d: the sandbox has no stand-in for %s", step.line, address)
+func (s *sandbox) run(step script.Step) error {
+	step.Command = s.localize(step.Command)
+	if address := foreignAddress.FindString(step.Command); address != "" {
+		return fmt.Errorf("line %d: the sandbox has no stand-in for %s", step.Line, address)
 	}
-	ctx, cancel := context.WithTimeout(s.t.Context(), stepTimeout)
-	defer cancel()
-	for {
-		cmd := exec.CommandContext(ctx, "bash", "-c", prologue+command)
-		cmd.Dir, cmd.WaitDelay = s.dir, time.Second
-		cmd.Env = []string{
-			"PATH=" + s.dir + "/bin:" + os.Getenv("PATH"), "HOME=" + s.dir, "TMPDIR=" + s.dir,
-			// Never the CLI's default, where a developer's own cluster may run.
-			s.localize("PEGASUS_CLIENT_META=10.1.0.1:34601,10.1.0.2:34601,10.1.0.3:34601"),
-		}
-		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pgid: s.group}
-		output, err := cmd.CombinedOutput()
-		if cmd.ProcessState != nil {
-			err = step.check(cmd.ProcessState.ExitCode(), string(output))
-		}
-		if err == nil {
-			s.t.Logf("$ %s\n%s", step.command, output)
-			return nil
-		}
-		if deadline, _ := ctx.Deadline(); !step.repeat || time.Until(deadline) < 10*time.Second ||
-			retry.Sleep(ctx, 250*time.Millisecond) != nil {
-			return fmt.Errorf("line %d: %w\n$ %s\n%s", step.line, err, command, output)
-		}
-	}
+	return s.shell.Run(step)
 }
 
 // sh runs commands of the test's own, which may be annotated like those of a page.
 func (s *sandbox) sh(lines ...string) {
 	s.t.Helper()
-	steps, err := commands(lines, 0)
+	steps, err := script.Commands(lines, 0)
 	s.must(err)
 	for _, step := range steps {
 		s.must(s.run(step))
@@ -214,16 +167,16 @@ func (s *sandbox) sh(lines ...string) {
 }
 
 // runPage runs the steps of a page and stops at the first failure.
-func (s *sandbox) runPage(steps []step) error {
+func (s *sandbox) runPage(steps []script.Step) error {
 	for _, step := range steps {
-		if step.event == "" {
+		if step.Event == "" {
 			if err := s.run(step); err != nil {
 				return err
 			}
-		} else if event, ok := events[step.event]; ok {
+		} else if event, ok := events[step.Event]; ok {
 			event(s)
 		} else {
-			return fmt.Errorf("line %d: unknown event %q", step.line, step.event)
+			return fmt.Errorf("line %d: unknown event %q", step.Line, step.Event)
 		}
 	}
 	return nil

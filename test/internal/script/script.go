@@ -1,4 +1,6 @@
-package manual_test
+// Package script reads the shell commands of a page of the manual, and runs them. docs/testing.md
+// describes the annotations that state their outcomes.
+package script
 
 import (
 	"fmt"
@@ -7,11 +9,11 @@ import (
 	"strings"
 )
 
-// step is one shell command of a page with its expected outcome, or an event that the test causes.
-type step struct {
-	line    int
-	event   string
-	command string
+// Step is one shell command of a page with its expected outcome, or an event that the test causes.
+type Step struct {
+	Line    int
+	Event   string
+	Command string
 	status  int
 	prints  string // a word that the output must contain
 	repeat  bool   // until the outcome is as expected
@@ -24,8 +26,8 @@ var (
 	nearMiss = regexp.MustCompile(`\s# .*\b(repeat until|prints|exits with)\b`)
 )
 
-// parse returns the steps of a page, and the number of its blocks that are marked as not run.
-func parse(text string) (steps []step, skipped int, err error) {
+// Parse returns the steps of a page, and the number of its blocks that are marked as not run.
+func Parse(text string) (steps []Step, skipped int, err error) {
 	lines := strings.Split(text, "\n")
 	for i := 0; i < len(lines); i++ {
 		indent, language, ok := strings.Cut(lines[i], "```")
@@ -46,9 +48,9 @@ func parse(text string) (steps []step, skipped int, err error) {
 			skipped++
 			continue
 		case m != nil:
-			steps = append(steps, step{line: first - 1, event: m[2]})
+			steps = append(steps, Step{Line: first - 1, Event: m[2]})
 		}
-		block, err := commands(lines[first:i], first+1)
+		block, err := Commands(lines[first:i], first+1)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -57,8 +59,8 @@ func parse(text string) (steps []step, skipped int, err error) {
 	return steps, skipped, nil
 }
 
-// commands splits a block. A command continues after a backslash, and through a here-document or subshell.
-func commands(lines []string, firstLine int) (steps []step, _ error) {
+// Commands splits a block. A command continues after a backslash, and through a here-document or subshell.
+func Commands(lines []string, firstLine int) (steps []Step, _ error) {
 	for i := 0; i < len(lines); i++ {
 		start, end := i, ""
 		if lines[i] == "(" {
@@ -69,12 +71,12 @@ func commands(lines []string, firstLine int) (steps []step, _ error) {
 		for i+1 < len(lines) && (end != "" && lines[i] != end || strings.HasSuffix(lines[i], `\`)) {
 			i++
 		}
-		s := step{line: firstLine + start, command: strings.Join(lines[start:i+1], "\n")}
+		s := Step{Line: firstLine + start, Command: strings.Join(lines[start:i+1], "\n")}
 		if m := annotation.FindStringSubmatch(lines[i]); m != nil {
 			s.repeat, s.prints = m[1] != "", m[2]
 			s.status, _ = strconv.Atoi(m[3]) // 0 if absent
-		} else if nearMiss.MatchString(s.command) {
-			return nil, fmt.Errorf("line %d: malformed annotation: %s", s.line, s.command)
+		} else if nearMiss.MatchString(s.Command) {
+			return nil, fmt.Errorf("line %d: malformed annotation: %s", s.Line, s.Command)
 		}
 		steps = append(steps, s)
 	}
@@ -82,7 +84,7 @@ func commands(lines []string, firstLine int) (steps []step, _ error) {
 }
 
 // check compares an outcome with the expected one.
-func (s step) check(status int, output string) error {
+func (s Step) check(status int, output string) error {
 	if status != s.status {
 		return fmt.Errorf("exit status %d, want %d", status, s.status)
 	}
