@@ -122,7 +122,7 @@ func (t *tools) diskInfo(req *wire.QueryDiskInfoRequest) wire.Message {
 	resp := &wire.QueryDiskInfoResponse{Err: wire.ErrOK}
 	for _, d := range t.n.disksNow() {
 		info := wire.DiskInfo{
-			Tag: diskTag(d.Dir), FullDir: d.Dir, DiskCapacityMB: int64(d.CapacityBytes / mega), DiskAvailableMB: int64(d.AvailableBytes / mega),
+			Tag: diskTag(d.Dir, t.n.opts.DataDirs), FullDir: d.Dir, DiskCapacityMB: int64(d.CapacityBytes / mega), DiskAvailableMB: int64(d.AvailableBytes / mega),
 			HoldingPrimaryReplicas: map[int32][]keys.PartitionID{}, HoldingSecondaryReplicas: map[int32][]keys.PartitionID{},
 		}
 		for _, st := range replicas {
@@ -156,7 +156,14 @@ func (t *tools) dirOf(id keys.ReplicaID) string {
 	return dir
 }
 
-func diskTag(dir string) string { return filepath.Base(dir) }
+// diskTag names one of dirs for tools: by its last element, or by its whole path if that is shared.
+func diskTag(dir string, dirs []string) string {
+	base := filepath.Base(dir)
+	if slices.ContainsFunc(dirs, func(other string) bool { return other != dir && filepath.Base(other) == base }) {
+		return strings.ReplaceAll(strings.Trim(filepath.Clean(dir), "/"), "/", "_")
+	}
+	return base
+}
 
 // tableNamed finds the id of a table that is here; "" stands for all of them, id 0.
 func (t *tools) tableNamed(name string) (id int32, ok bool) {
@@ -180,7 +187,7 @@ func (t *tools) replicaInfo(*wire.QueryReplicaInfoRequest) wire.Message {
 		}
 		resp.Replicas = append(resp.Replicas, wire.ReplicaInfo{
 			PID: st.ID.Partition, Ballot: int64(st.Term), Status: partitionStatus(&st), LastCommittedDecree: int64(st.Commit),
-			LastPreparedDecree: int64(st.LastIndex), LastDurableDecree: int64(st.Applied), AppType: "pegasus", DiskTag: diskTag(t.dirOf(st.ID)),
+			LastPreparedDecree: int64(st.LastIndex), LastDurableDecree: int64(st.Applied), AppType: "pegasus", DiskTag: diskTag(t.dirOf(st.ID), t.n.opts.DataDirs),
 			ManualCompactStatus: compaction,
 		})
 	}

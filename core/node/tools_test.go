@@ -280,3 +280,12 @@ func TestControlPlaneIsNoTable(t *testing.T) {
 		t.Fatal("table 0 partition 0 is the control plane's own group")
 	}
 }
+
+func TestDiskTagsDiffer(t *testing.T) {
+	dirs := []string{"/mnt/disk1/pegasus", "/mnt/disk2/pegasus", "/ssd"}
+	for i, want := range []string{"mnt_disk1_pegasus", "mnt_disk2_pegasus", "ssd"} {
+		if got := diskTag(dirs[i], dirs); got != want {
+			t.Errorf("the tag of %s is %q, want %q", dirs[i], got, want)
+		}
+	}
+}

@@ -275,8 +275,9 @@ func (n *Node) serverEntity(roles map[string]int64) metrics.Entity {
 func (n *Node) diskEntities() []metrics.Entity {
 	var out []metrics.Entity
 	for _, d := range n.disksNow() {
+		tag := diskTag(d.Dir, n.opts.DataDirs)
 		out = append(out, metrics.Entity{
-			Type: "disk", ID: "disk@" + diskTag(d.Dir), Attributes: map[string]string{"tag": diskTag(d.Dir), "data_dir": d.Dir},
+			Type: "disk", ID: "disk@" + tag, Attributes: map[string]string{"tag": tag, "data_dir": d.Dir},
 			Metrics: []metrics.Metric{
 				metrics.Gauge("disk_capacity_total_mb", "MegaBytes", "The size of the disk", int64(d.CapacityBytes/mega)),
 				metrics.Gauge("disk_capacity_avail_mb", "MegaBytes", "The free space of the disk", int64(d.AvailableBytes/mega)),
