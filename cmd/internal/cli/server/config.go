@@ -20,14 +20,18 @@ func ConfigCommand(a *app.App) *cobra.Command {
 		newConfigPrintCmd(a), newConfigExplainCmd(a), newConfigLintCmd(a), newConfigDocsCmd(a))
 }
 
-// addServerFlags adds --config and the flag of every key.
+// addServerFlags adds --config, --dev and the flag of every key.
 func addServerFlags(cmd *cobra.Command) {
 	cmd.Flags().String("config", os.Getenv(config.EnvServerFile), "configuration `FILE` in YAML (or the variable "+config.EnvServerFile+")")
+	cmd.Flags().Bool("dev", false, "use a one-node cluster on loopback in place of a configuration file")
 	config.AddFlags(cmd.Flags(), config.DefaultServer())
 }
 
 // loadServer reads a node's configuration from the file, the environment and the flags of cmd. It is not validated.
 func loadServer(cmd *cobra.Command) (config.Server, config.Origins, error) {
+	if isDev(cmd) {
+		return loadDev(cmd)
+	}
 	path, err := cmd.Flags().GetString("config")
 	if err != nil {
 		return config.Server{}, nil, err

@@ -19,8 +19,7 @@ const devOrigin = "--dev"
 
 // isDev reports whether the command has --dev.
 func isDev(cmd *cobra.Command) bool {
-	dev, _ := cmd.Flags().GetBool("dev") // false for a command without the flag
-	return dev
+	return cmd.Flag("dev").Value.String() == "true"
 }
 
 // devServer returns the defaults of --dev, without meta.members.

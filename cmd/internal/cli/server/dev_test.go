@@ -84,7 +84,7 @@ func TestDevServesAndKeepsItsData(t *testing.T) {
 }
 
 func TestDevConfiguration(t *testing.T) {
-	expect(t, "server --dev --dry-run", app.ExitOK, "meta.replicas 1 --dev")
+	expect(t, "config print --dev", app.ExitOK, "meta.replicas 1 --dev")
 	expect(t, "server --dev --dry-run --log.level debug", app.ExitOK, "log.level debug flag --log.level")
 	expect(t, "server --dev --config node.yaml", app.ExitUsage, "names node.yaml: remove one of the two")
 	expect(t, "server --dev --meta.members 1@a:1/a:2", app.ExitUsage, "--dev runs a cluster of one node")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -29,6 +28,7 @@ directory's identity, and clock skew against the control plane members. Without 
 file the defaults are checked, with the data in the working directory. The command changes nothing,
 and exits with status 10 if a check fails.`,
 		Example: `  pegasus doctor
+  pegasus doctor --dev
   pegasus doctor --config /etc/pegasus/node.yaml -o json`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -36,7 +36,7 @@ and exits with status 10 if a check fails.`,
 			if err != nil {
 				return err
 			}
-			return examine(cmd.Context(), a, checksOf(cfg, cmd.Flag("config").Value.String() != ""))
+			return examine(cmd.Context(), a, checksOf(cfg, cmd.Flag("config").Value.String() != "" || isDev(cmd)))
 		},
 	}
 	addServerFlags(cmd)
@@ -57,13 +57,13 @@ func examine(ctx context.Context, a *app.App, checks []doctor.Check) error {
 	return nil
 }
 
-func checksOf(cfg config.Server, fromFile bool) []doctor.Check {
+func checksOf(cfg config.Server, complete bool) []doctor.Check {
 	dir := cfg.Node.DataDir
 	if dir == "" {
-		dir = filepath.Join(".", "pegasus-data")
+		dir = devServer().Node.DataDir
 	}
 	checks := []doctor.Check{
-		configuration(cfg, fromFile),
+		configuration(cfg, complete),
 		doctor.DataDir(dir),
 		doctor.Space(dir),
 		doctor.Fsync(dir),
@@ -89,11 +89,11 @@ func checksOf(cfg config.Server, fromFile bool) []doctor.Check {
 
 // configuration is the check of the configuration itself. Without a file, the required keys may be
 // missing: the caller asks only about the machine.
-func configuration(cfg config.Server, fromFile bool) doctor.Check {
+func configuration(cfg config.Server, complete bool) doctor.Check {
 	return func(context.Context) doctor.Finding {
 		f := doctor.Finding{Check: "configuration", Verdict: doctor.OK, Found: "no problems"}
 		if complaints := flatten(cfg.Validate()); len(complaints) > 0 {
-			wrong := slices.IndexFunc(complaints, func(err error) bool { return fromFile || !errors.Is(err, config.ErrNotSet) })
+			wrong := slices.IndexFunc(complaints, func(err error) bool { return complete || !errors.Is(err, config.ErrNotSet) })
 			if f.Verdict = doctor.Warn; wrong >= 0 {
 				f.Verdict = doctor.Fail
 			}

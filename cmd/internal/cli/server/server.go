@@ -55,18 +55,13 @@ Every key in docs/reference/config.md is also a flag, such as --log.level=debug.
 		},
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "validate and print the configuration, without starting the node")
-	cmd.Flags().Bool("dev", false, "run a one-node cluster on loopback, without a configuration file")
 	addServerFlags(cmd)
 	return cmd
 }
 
 // loadValid returns the configuration of the node, or all its problems.
 func loadValid(cmd *cobra.Command) (config.Server, config.Origins, error) {
-	load := loadServer
-	if isDev(cmd) {
-		load = loadDev
-	}
-	cfg, origins, err := load(cmd)
+	cfg, origins, err := loadServer(cmd)
 	if err == nil {
 		err = origins.Locate(cfg.Validate())
 	}
