@@ -5,6 +5,9 @@ SHELL := /bin/bash
 BIN       := bin/pegasus
 VERSION   := $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 LDFLAGS    = -X main.buildVersion=$(VERSION)
+# Where `make dist` writes, and for which architectures (empty: all).
+DIST      ?= dist
+ARCHES    ?=
 # How long each fuzz target runs.
 FUZZTIME  ?= 1m
 # How long torture breaks things.
@@ -73,8 +76,12 @@ build: ## build bin/pegasus
 spark: ## build the Spark connector: spark/connector/target/pegasus-spark.jar
 	mvn -q -B -ntp -f spark/pom.xml -pl connector package
 
+.PHONY: dist
+dist: ## build archives, Debian packages, the Spark jar and checksums into dist/ (ARCHES="amd64 arm64")
+	VERSION='$(VERSION)' ARCHES='$(ARCHES)' deploy/dist/build release '$(DIST)'
+
 .PHONY: test
-test: tools check lint-python ## install missing tools, then run the checks and all tests
+test: tools check lint-python lint-shell ## install missing tools, then run the checks and all tests
 	@# Torture and overload run alone: they bound outages and latency, which other packages would upset.
 	@# Clusters and packages wait much: there is one more than processors.
 	@# Simulations run without the race detector: they do one thing at a time, and ten times as much of
@@ -117,23 +124,17 @@ lint-python: tools ## ruff and mypy, in a virtual environment
 	$(PYTHON_TOOLS)/bin/ruff check --no-cache --line-length 120 $(PYTHON_SOURCE)
 	$(PYTHON_TOOLS)/bin/mypy --cache-dir /dev/null --no-namespace-packages --ignore-missing-imports --disallow-untyped-defs $(PYTHON_SOURCE)
 
+.PHONY: lint-shell
+lint-shell: tools ## shellcheck
+	shellcheck deploy/dev/tools deploy/dist/build deploy/dist/debian/p*
+
 .PHONY: layers
 layers: ## check the import rules of docs/architecture.md
 	go test -count=1 -run 'Layers|Planted' .
 
-# The tests read data directories with RocksDB's own tool.
-# Kafka and HDFS run on a JVM, and Maven fetches their jars.
 .PHONY: tools
-tools: ## install what the tests need beside Go: ldb (package rocksdb-tools), a JDK, Maven, Python with venv, kcat, jq
-	@command -v ldb >/dev/null || { [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null && { apt-get install -y -q rocksdb-tools || { apt-get update -q && apt-get install -y -q rocksdb-tools; }; }; } \
-		|| { echo "ldb is missing, and the tests need it: sudo apt-get install rocksdb-tools"; exit 1; }
-	@{ command -v javac && command -v mvn; } >/dev/null || { [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null && { apt-get install -y -q openjdk-17-jdk-headless maven || { apt-get update -q && apt-get install -y -q openjdk-17-jdk-headless maven; }; }; } \
-		|| { echo "Java or Maven is missing, and the tests need them: sudo apt-get install openjdk-17-jdk-headless maven"; exit 1; }
-	@python3 -c 'import ensurepip, venv' 2>/dev/null || { [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null && { apt-get install -y -q python3-venv || { apt-get update -q && apt-get install -y -q python3-venv; }; }; } \
-		|| { echo "Python with venv is missing, and the tests need it: sudo apt-get install python3-venv"; exit 1; }
-	@{ command -v kcat && command -v jq; } >/dev/null || { [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null && { apt-get install -y -q kcat jq || { apt-get update -q && apt-get install -y -q kcat jq; }; }; } \
-		|| { echo "kcat or jq is missing, and the tests need them: sudo apt-get install kcat jq"; exit 1; }
-	@command -v cc >/dev/null || { echo "a C compiler is missing, and the race detector needs it: sudo apt-get install gcc libc6-dev"; exit 1; }
+tools: ## install what the tests need beside Go
+	@deploy/dev/tools
 
 .PHONY: bench
 bench: build compare ## measure beside etcd, Redis and HBase, and write docs/benchmarks.md (ROWS=write64,read256 PAIRS=3 SECONDS=5s AGAINST=4b8daba RECORD=false)
