@@ -97,7 +97,7 @@ func nodeRequest(a *app.App, name string, hosts []string, valid time.Duration) p
 		ips, err := net.LookupIP(host)
 		if err != nil {
 			fmt.Fprintf(a.Stderr, "pegasus: %s does not resolve here, so the certificate of %s lacks its IP address, which clients "+
-				"verify: issue it again with pegasus security cert --hosts NAME,ADDRESS\n", host, name)
+				"verify: issue it again with pegasus security cert --hosts NAME,ADDRESS, unless this is the nodes' tls.server_name\n", host, name)
 		}
 		for _, ip := range ips {
 			if ip.To4() != nil {

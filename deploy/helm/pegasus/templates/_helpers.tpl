@@ -1,0 +1,59 @@
+{{- define "pegasus.selector" -}}
+app.kubernetes.io/name: pegasus
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "pegasus.labels" -}}
+{{ include "pegasus.selector" . }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
+{{- end }}
+
+{{/* The name in the nodes' certificate. */}}
+{{- define "pegasus.serverName" -}}
+{{ .Release.Name }}.{{ .Release.Namespace }}.svc
+{{- end }}
+
+{{/* The host name of a node, from (list $ ID). */}}
+{{- define "pegasus.host" -}}
+{{- $ := first . -}}
+{{ $.Release.Name }}-{{ last . }}.{{ include "pegasus.serverName" $ }}.{{ $.Values.clusterDomain }}
+{{- end }}
+
+{{/* The addresses that clients are given. */}}
+{{- define "pegasus.metas" -}}
+{{- range $i := until (int .Values.metaMembers) -}}
+{{ if $i }},{{ end }}{{ include "pegasus.host" (list $ (add1 $i)) }}:34601
+{{- end }}
+{{- end }}
+
+{{/* The values that the data of a cluster depends on. */}}
+{{- define "pegasus.identity" -}}
+cluster.name={{ .Values.cluster.name }} cluster.id={{ .Values.cluster.id }} metaMembers={{ .Values.metaMembers }} clusterDomain={{ .Values.clusterDomain }}
+{{- end }}
+
+{{/* The configuration that all nodes share. It does not depend on the number of data nodes. */}}
+{{- define "pegasus.config" -}}
+{{- $members := list }}
+{{- range $i := until (int .Values.metaMembers) }}
+  {{- $host := include "pegasus.host" (list $ (add1 $i)) }}
+  {{- $members = append $members (dict "id" (add1 $i) "client" (print $host ":34601") "peer" (print $host ":34701")) }}
+{{- end }}
+{{- $config := dict
+  "cluster" (deepCopy .Values.cluster)
+  "node" (dict "data_dir" "/var/lib/pegasus/node")
+  "listen" (dict "meta" "0.0.0.0:34601" "peer" "0.0.0.0:34701" "data" "0.0.0.0:34801")
+  "meta" (dict "members" $members "replicas" (min 3 .Values.replicas))
+  "log" (dict "format" "json") }}
+{{- if .Values.security.enabled }}
+  {{- $_ := set $config "security" (dict "mode" "enforce" "admins" .Values.security.admins) }}
+  {{- $_ := set $config "tls" (dict
+    "required" true
+    "server_name" (include "pegasus.serverName" .)
+    "cert_file" "/etc/pegasus/tls/tls.crt"
+    "key_file" "/etc/pegasus/tls/tls.key"
+    "ca_file" "/etc/pegasus/tls/ca.crt"
+    "client_ca_file" "/etc/pegasus/tls/client-ca.crt") }}
+{{- end }}
+{{- mergeOverwrite $config (deepCopy .Values.config) | toYaml }}
+{{- end }}

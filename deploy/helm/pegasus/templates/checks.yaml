@@ -1,0 +1,32 @@
+{{- /* Refuses values that cannot work, and upgrades that would lose data. It renders nothing. */}}
+{{- if not .Values.image }}
+  {{- fail "image is not set: build deploy/Dockerfile, push it, and pass --set image=REPOSITORY:TAG" }}
+{{- end }}
+{{- if not (and .Values.cluster.name .Values.cluster.id) }}
+  {{- fail "cluster.name and cluster.id are required: choose an id from 1 to 127 that no other cluster of yours has" }}
+{{- end }}
+{{- if and .Values.security.enabled (not .Values.security.secretName) }}
+  {{- fail "security.secretName is not set: create the Secret as docs/containers.md shows, or set security.enabled=false" }}
+{{- end }}
+{{- if lt (int .Values.replicas) (int .Values.metaMembers) }}
+  {{- fail (printf "replicas (%v) is below metaMembers (%v): raise it, or install with metaMembers=1" .Values.replicas .Values.metaMembers) }}
+{{- end }}
+{{- range $key := list "cluster.name" "cluster.id" "node.id" "node.roles" "node.data_dir" "meta.members" "listen.meta" "listen.peer" "listen.data" "advertise.meta" "advertise.peer" "advertise.data" }}
+  {{- $path := splitList "." $key }}
+  {{- if hasKey (get $.Values.config (first $path) | default dict) (last $path) }}
+    {{- fail (printf "config.%s is set by the chart: remove it" $key) }}
+  {{- end }}
+{{- end }}
+
+{{- /* lookup finds nothing under helm template, so tools that use it do not get these checks. */}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+  {{- $installed := get (.metadata.annotations | default dict) "pegasus/identity" }}
+  {{- if ne $installed (include "pegasus.identity" $) }}
+    {{- fail (printf "these values cannot change once installed; keep them as: %s" $installed) }}
+  {{- end }}
+  {{- range $id := untilStep (int (add1 $.Values.replicas)) (int (add1 .spec.replicas)) 1 }}
+    {{- if not (has (toString $id) (toStrings $.Values.drainedNodes)) }}
+      {{- fail (printf "lowering replicas stops node %d: first empty it with pegasus node drain %d, then list it in drainedNodes" $id $id) }}
+    {{- end }}
+  {{- end }}
+{{- end }}

@@ -1,0 +1,152 @@
+{{- /* With fewer than three nodes it is never safe to stop one. */}}
+{{- $wait := ternary (int .Values.safeToStopSeconds) 0 (ge (int .Values.metaMembers) 3) }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ .Release.Name }}
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "pegasus.labels" . | nindent 4 }}
+  annotations:
+    pegasus/identity: {{ include "pegasus.identity" . | quote }}
+spec:
+  serviceName: {{ .Release.Name }}
+  replicas: {{ .Values.replicas }}
+  ordinals: {start: 1}
+  # The first start needs all members of the control plane, and later ones a majority.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {{- include "pegasus.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "pegasus.selector" . | nindent 8 }}
+      annotations:
+        checksum/config: {{ include "pegasus.config" . | sha256sum }}
+        {{- with .Values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      # The hook's wait, and time to transfer leaderships and close.
+      terminationGracePeriodSeconds: {{ add $wait 60 }}
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch # or each start would visit every file
+        seccompProfile: {type: RuntimeDefault}
+        sysctls: # the listeners' ports are in the ephemeral range
+          - {name: net.ipv4.ip_local_reserved_ports, value: "34601,34701,34801"}
+      imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+      nodeSelector: {{ toJson .Values.nodeSelector }}
+      tolerations: {{ toJson .Values.tolerations }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ quote . }}
+      {{- end }}
+      {{- $others := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "pegasus.selector" . | fromYaml)) }}
+      affinity:
+        podAntiAffinity:
+          {{- if eq .Values.antiAffinity "required" }}
+          requiredDuringSchedulingIgnoredDuringExecution: [{{ toJson $others }}]
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution: [{weight: 100, podAffinityTerm: {{ toJson $others }}}]
+          {{- end }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: {{ toJson $others.labelSelector }}
+      containers:
+        - name: pegasus
+          image: {{ quote .Values.image }}
+          imagePullPolicy: {{ .Values.imagePullPolicy }}
+          args: [server]
+          env:
+            - name: PEGASUS_NODE_ID
+              valueFrom:
+                fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
+            - {name: PEGASUS_CONFIG, value: /etc/pegasus/config/node$(PEGASUS_NODE_ID).yaml}
+            # Clients dial this address, and the pod's name may still resolve to its previous one.
+            - name: POD_IP
+              valueFrom:
+                fieldRef: {fieldPath: status.podIP}
+            - {name: PEGASUS_ADVERTISE_DATA, value: "$(POD_IP):34801"}
+            # For the preStop hook and kubectl exec, which act as the node.
+            - {name: PEGASUS_CLIENT_META, value: {{ include "pegasus.metas" . | quote }}}
+            {{- if .Values.security.enabled }}
+            - {name: PEGASUS_CLIENT_SERVER_NAME, value: {{ include "pegasus.serverName" . | quote }}}
+            - {name: PEGASUS_CLIENT_CA_FILE, value: /etc/pegasus/tls/ca.crt}
+            - {name: PEGASUS_CLIENT_CERT_FILE, value: /etc/pegasus/tls/tls.crt}
+            - {name: PEGASUS_CLIENT_KEY_FILE, value: /etc/pegasus/tls/tls.key}
+            {{- end }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          ports:
+            - {name: meta, containerPort: 34601}
+            - {name: peer, containerPort: 34701}
+            - {name: data, containerPort: 34801}
+          # These routes need neither TLS nor a role.
+          startupProbe:
+            httpGet: {path: /healthz, port: data}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: {{ div .Values.startupSeconds 2 }}
+          livenessProbe:
+            httpGet: {path: /healthz, port: data}
+            timeoutSeconds: 10
+            failureThreshold: 12 # restarting an overloaded node only moves its load
+          readinessProbe:
+            httpGet: {path: /readyz, port: data}
+            periodSeconds: 5
+            timeoutSeconds: 5
+          {{- if $wait }}
+          # Ready does not mean caught up, so rolling updates and evictions wait here.
+          lifecycle:
+            preStop:
+              exec:
+                command: [pegasus, node, safe-to-stop, self, --wait, {{ $wait }}s]
+          {{- end }}
+          resources: {{ toJson .Values.resources }}
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/pegasus}
+            - {name: tmp, mountPath: /tmp}
+            - {name: config, mountPath: /etc/pegasus/config, readOnly: true}
+            {{- if .Values.security.enabled }}
+            - {name: tls, mountPath: /etc/pegasus/tls, readOnly: true}
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      volumes:
+        - {name: tmp, emptyDir: {}}
+        - {name: config, configMap: {name: {{ .Release.Name }}}}
+        {{- if .Values.security.enabled }}
+        - name: tls
+          secret:
+            secretName: {{ quote .Values.security.secretName }}
+            defaultMode: 288 # 0440
+            items: # a missing key stops the pod with an event that names it
+              - {key: tls.crt, path: tls.crt}
+              - {key: tls.key, path: tls.key}
+              - {key: ca.crt, path: ca.crt}
+              - {key: client-ca.crt, path: client-ca.crt}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.persistence.storageClassName }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ quote .Values.persistence.size }}}
