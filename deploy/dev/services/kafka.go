@@ -58,15 +58,7 @@ const clusterID = "4L6g3nShT-eMCtK--X86sw"
 // running. The caller calls Close.
 func StartKafka(ctx context.Context, opts KafkaOptions) (_ *Kafka, err error) {
 	opts.Brokers = max(opts.Brokers, 1)
-	java, err := findJava(ctx)
-	if err != nil {
-		return nil, err
-	}
-	jars, err := kafkaJars.fetch(ctx)
-	if err != nil {
-		return nil, err
-	}
-	jvm, err := kafkaJVM(ctx, java, jars)
+	jvm, err := KafkaJVM(ctx)
 	if err != nil {
 		return nil, err
 	}
