@@ -3,11 +3,11 @@ package link
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/diagnosis"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -96,21 +96,6 @@ func savedHint(table string) string {
 	return "deleted rows are saved: pegasus link undelete " + table
 }
 
-// divergedChoices names the commands that restart a link. k is its part at the target, and metas
-// are the addresses of the target's control plane.
-func divergedChoices(k admin.Link, metas []string) string {
-	command := func(flag string) string {
-		return fmt.Sprintf("pegasus link resolve %s %s --meta %s", k.Name, flag, strings.Join(metas, ","))
-	}
-	keep := "to keep the rows and copy them back to " + k.Remote
-	if k.Stream == nil {
-		keep = fmt.Sprintf("to keep the rows (to copy them back to %s, first apply the link with direction: standby)", k.Remote)
-	}
-	return fmt.Sprintf("%s has lost rows, so the link has stopped and its target keeps them. Choose:\n"+
-		"  %s:\n    %s\n  to DELETE the rows that %s does not have:\n    %s",
-		k.Remote, keep, command("--keep"), k.Remote, command("--discard"))
-}
-
 // printChoices follows the status of links with the commands for each diverged one.
 func printChoices(a *app.App, list statusList) {
 	if a.Out.Form != render.FormTable {
@@ -120,7 +105,7 @@ func printChoices(a *app.App, list statusList) {
 		switch {
 		case k.In == nil:
 		case k.In.States[metaapi.LinkDiverged] > 0:
-			fmt.Fprintf(a.Stdout, "\n%s: %s\n", k.Name, divergedChoices(k, a.Client.Meta))
+			fmt.Fprintf(a.Stdout, "\n%s: %s\n", k.Name, diagnosis.DivergedChoices(k, a.Client.Meta))
 		case k.In.States[admin.LinkPeerDiverged] > 0:
 			fmt.Fprintf(a.Stdout, "\n%s: waits for a decision at %s. For the choices: pegasus link why %s\n", k.Name, k.Remote, k.Name)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/diagnosis"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
@@ -28,16 +29,14 @@ func (l statusList) Table() render.Table {
 	}
 	var notes []string
 	for _, k := range l {
-		for _, text := range []string{turnText(k), roleText(k), credentialsText(k), pointText(k), stoppedText(k)} {
-			if text != "" {
-				notes = append(notes, k.Name+": "+text)
-			}
+		for _, text := range wording.Notes(k) {
+			notes = append(notes, k.Name+": "+text)
 		}
 		for _, s := range []*admin.LinkSide{k.Out, k.In} {
 			if s == nil {
 				continue
 			}
-			way := "to " + destination(k)
+			way := "to " + diagnosis.Destination(k)
 			if s == k.In {
 				way = "from " + k.Remote
 			}
@@ -46,7 +45,7 @@ func (l statusList) Table() render.Table {
 				state = "pausing"
 			}
 			lag, retention := app.LagText(s, s == k.Out), app.RetentionText(s.Retention)
-			if stoppedText(k) != "" {
+			if diagnosis.Stopped(k) {
 				lag, retention = "-", "-"
 			}
 			t.Rows = append(t.Rows, []string{
@@ -64,10 +63,10 @@ func (l statusList) Table() render.Table {
 
 // linkRemarks say what holds a side back, who paused it, and what went wrong last. They may be long, and have lines of their own.
 func linkRemarks(k admin.Link, s *admin.LinkSide) (list []string) {
-	if text := heldBack(k, s); text != "-" {
+	if text := diagnosis.HeldBack(k, s); text != "-" {
 		list = append(list, "blocked by "+text)
 	}
-	if text := pausedText(k); text != "-" {
+	if text := wording.Paused(k); text != "-" {
 		list = append(list, "paused by "+text)
 	}
 	if text := app.LastError(s); text != "-" {
@@ -76,108 +75,10 @@ func linkRemarks(k admin.Link, s *admin.LinkSide) (list []string) {
 	return list
 }
 
-// turnText says who serves the table's clients, where somebody has turned that.
-func turnText(k admin.Link) string {
-	at := " since " + app.Stamp(k.TurnedAt) + " (" + k.TurnWhy + ")"
-	text := ""
-	switch k.Turn {
-	case admin.TurnLeaving:
-		text = "draining" + at + ": a switchover is running, and neither cluster accepts writes. See pegasus job ls, or: pegasus link switch " + k.Name + " --to " + k.Remote
-	case admin.TurnLeft:
-		text = "drained" + at + ": " + k.Remote + " has all writes and is about to take over. If it does not: pegasus link switch " + k.Name + " --to " + k.Remote
-	case admin.TurnGone:
-		text = "redirecting" + at + ": clients of this cluster are redirected to " + k.Remote
-	case admin.TurnServing:
-		text = "serving" + at
-	}
-	if k.GivenUp != "" {
-		text += "; " + k.Remote + " is fenced off after a failover. Once it is back: pegasus link failback " + k.Name
-	}
-	return text
-}
-
-// refused says whether a strict fence has clients' writes refused.
-func refused(k admin.Link) bool { return k.Role != nil && k.Role.Serving && !k.Role.Holds }
-
-// roleText says what a strict fence does to clients' writes.
-func roleText(k admin.Link) string {
-	switch {
-	case k.Role == nil || !k.Role.Serving:
-		return ""
-	case k.Role.Holds:
-		return "the fence is strict: " + k.Remote + " has granted the write lease until " + app.Stamp(k.Role.Until) + ", renewed every second"
-	case k.Role.Until.IsZero():
-		return "CLIENT WRITES ARE REJECTED: the fence is strict, and " + k.Remote + " has not granted the write lease"
-	}
-	return "CLIENT WRITES ARE REJECTED since " + app.Stamp(k.Role.Until) + ": the fence is strict, and " + k.Remote + " has not granted the write lease"
-}
-
-// credentialsText says that the other cluster does not let this one's nodes in.
-func credentialsText(k admin.Link) string {
-	if k.CredentialsRefused == "" {
-		return ""
-	}
-	return "CREDENTIALS ARE REFUSED by " + k.Remote + ", so resyncs and switchovers fail, and this cluster would not " +
-		"learn of a failover: " + k.CredentialsRefused
-}
-
-// behindMS is the lag from which on a link is said to be behind. One that goes by consistent points is so by a cut and a step in any case.
-func behindMS(k admin.Link) int64 {
-	if k.Point != nil {
-		return 30000
-	}
-	return 5000
-}
-
-// pointText says at which consistent point a target is.
-func pointText(k admin.Link) string {
-	p := k.Point
-	if p == nil {
-		return ""
-	}
-	text := "the table has not reached a consistent point yet"
-	if !p.At.IsZero() {
-		text = "consistent point " + app.StampMillis(p.At)
-	}
-	if !p.To.IsZero() {
-		text += ", advancing to " + app.StampMillis(p.To)
-	}
-	if k.In != nil && (k.In.LagMS > behindMS(k) || p.At.IsZero()) && p.Waits != "" {
-		text += "; " + p.Waits
-	}
-	return text
-}
-
-// heldBack names the partition that is behind, and why: none where all run and keep up.
-func heldBack(k admin.Link, s *admin.LinkSide) string {
-	w := s.Worst
-	if w == nil || w.State == admin.LinkPaused || w.State == admin.LinkRunning && w.LagMS < behindMS(k) {
-		return "-"
-	}
-	text := "partition " + strconv.Itoa(int(w.Partition))
-	if w.Node != 0 {
-		text += " on node " + strconv.Itoa(int(w.Node))
-	}
-	switch {
-	case w.Why != "":
-		text += ": " + w.Why
-	case w.State == admin.LinkRunning && s == k.In: // nothing is wrong here
-		text += ": no new records arrive; check the link at " + k.Remote + "?"
-	}
-	return text
-}
-
-func pausedText(k admin.Link) string {
-	if k.Paused == "" {
-		return "-"
-	}
-	return k.Paused + " (" + app.Stamp(k.PausedAt) + ")"
-}
-
 // healthy says whether nothing but pauses holds the links back.
 func (l statusList) healthy() bool {
 	for _, k := range l {
-		if refused(k) || k.CredentialsRefused != "" {
+		if diagnosis.WritesRefused(k) || k.CredentialsRefused != "" {
 			return false
 		}
 		for _, s := range []*admin.LinkSide{k.Out, k.In} {

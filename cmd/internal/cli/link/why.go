@@ -1,7 +1,6 @@
 package link
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,42 +10,23 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/diagnosis"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
-	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// The stages that a row goes through, in order.
-const (
-	stageLog     = "log read" // the source's leader reads its log
-	stageProduce = "produce"  // it hands records to Kafka
-	stageBroker  = "broker"   // Kafka stores them
-	stageFetch   = "fetch"    // the target's node reads the topic
-	stageApply   = "apply"    // the target's partitions store the rows
-	stageSeed    = "seed"     // rows come from the source's nodes
-	stageLoad    = "load"     // the target takes in a bulk load that the source has had
-	StageWrite   = "write"    // the source takes clients' writes
-)
+// StageWrite is the stage at which a source accepts its clients' writes.
+const StageWrite = diagnosis.StageWrite
 
-// linkDiagnosis is which stage holds one direction of a link up.
-type linkDiagnosis struct {
-	Link string `json:"link"`
-	From string `json:"from"`
-	To   string `json:"to"`
-	// Stage is "" where nothing holds it up.
-	Stage string `json:"stage,omitempty"`
-	What  string `json:"what"`
-	Fix   string `json:"fix,omitempty"`
-	// Behind are the entries that the partition which is furthest behind has before each stage, as far as both sides say.
-	Behind map[string]uint64 `json:"behind_entries,omitempty"`
-	LagMS  int64             `json:"lag_ms"`
-	// Broker is how Kafka looks from here.
-	Broker string `json:"broker,omitempty"`
-}
+// Cures are the fixes that `pegasus link why` suggests, by state.
+var Cures = diagnosis.Cures
+
+// wording shows times as the other commands do.
+var wording = diagnosis.Wording{Stamp: app.Stamp, StampMillis: app.StampMillis}
 
 // WhyView is what `pegasus link why` prints.
-type WhyView []linkDiagnosis
+type WhyView []admin.Diagnosis
 
 func (v WhyView) Table() render.Table {
 	t := render.Table{}
@@ -65,7 +45,7 @@ func (v WhyView) Table() render.Table {
 		add("  cause", d.What)
 		add("  fix", d.Fix)
 		var parts []string
-		for _, s := range []string{stageLog, stageProduce, stageFetch, stageApply} {
+		for _, s := range diagnosis.Pipeline {
 			if n, ok := d.Behind[s]; ok {
 				parts = append(parts, fmt.Sprintf("%s %d", s, n))
 			}
@@ -74,79 +54,6 @@ func (v WhyView) Table() render.Table {
 		add("  Kafka from here", d.Broker)
 	}
 	return t
-}
-
-// enoughLagMS is the lag up to which a link keeps up: an idle one has about a second, and reports are a second old.
-const enoughLagMS = 3000
-
-// diagnose names the stage that holds one direction up. out is the side that publishes and in the one that receives, nil where a cluster cannot be
-// asked.
-func diagnose(out, in *admin.LinkSide) (d linkDiagnosis) {
-	for _, s := range []*admin.LinkSide{out, in} {
-		if s == nil || s.Worst == nil || s.State == admin.LinkRunning {
-			continue
-		}
-		if s.State == admin.LinkPaused {
-			d.Stage, d.What, d.Fix = stageLog, "the link is paused: "+s.Paused, "pegasus link resume {link} --meta {source}"
-			if s == in {
-				d.Stage, d.Fix = stageApply, "pegasus link resume {link} --meta {target}"
-			}
-		} else {
-			cure := cureOf(s.Worst)
-			d.Stage, d.What, d.Fix = cmp.Or(cure.stage, stageApply), fmt.Sprintf("partition %d is %s: %s", s.Worst.Partition, s.State, s.Worst.Why), cure.Fix
-		}
-		d.LagMS = s.LagMS
-		return d
-	}
-	if in == nil || out == nil {
-		d.What = "one cluster is unreachable, so this diagnosis covers only the other"
-		if in != nil {
-			d.LagMS = in.LagMS
-		}
-		return d
-	}
-	return slowest(out, in)
-}
-
-// slowest compares how far each stage of the partition has come that is furthest behind.
-func slowest(out, in *admin.LinkSide) (d linkDiagnosis) {
-	if d.LagMS = in.LagMS; in.Worst == nil || d.LagMS < enoughLagMS {
-		d.What = "every stage keeps up"
-		return d
-	}
-	var from *admin.LinkReport
-	for i := range out.Reports {
-		if out.Reports[i].Partition == in.Worst.Partition {
-			from = &out.Reports[i]
-		}
-	}
-	if from == nil {
-		d.What = fmt.Sprintf("the source has no report for partition %d", in.Worst.Partition)
-		return d
-	}
-	less := func(a, b uint64) uint64 { return max(a, b) - b }
-	written := from.Index + from.BehindEntries
-	d.Behind = map[string]uint64{
-		stageLog: less(written, max(from.ReadIndex, from.Index)), stageProduce: less(from.ReadIndex, from.Index),
-		stageFetch: less(from.Index, max(in.Worst.ReadIndex, in.Worst.Index)), stageApply: less(in.Worst.ReadIndex, in.Worst.Index),
-	}
-	fixes := map[string]string{
-		stageLog:     fmt.Sprintf("node %d of the source reads its log more slowly than clients write: check its CPU and disk, and the link's rate_bytes", from.Node),
-		stageProduce: "Kafka accepts records too slowly: check the load of the brokers, the network, and the link's batch_bytes and compression",
-		stageFetch:   fmt.Sprintf("node %d of the target reads the topic more slowly than it grows: check the network and the load of the brokers", in.Worst.Node),
-		stageApply:   "the target applies rows more slowly than they arrive: check its disks, its CPU and limits.link_bytes_per_second",
-	}
-	most := uint64(0)
-	for _, s := range []string{stageLog, stageProduce, stageFetch, stageApply} {
-		if d.Behind[s] > most {
-			most, d.Stage, d.Fix = d.Behind[s], s, fixes[s]
-		}
-	}
-	d.What = fmt.Sprintf("partition %d has a backlog of %d entries at this stage", in.Worst.Partition, most)
-	if most == 0 {
-		d.Stage, d.What, d.Fix = "", "no stage has a backlog: the clocks of the two clusters differ, or the reports are stale", "compare the clocks of the two clusters"
-	}
-	return d
 }
 
 func newLinkWhyCmd(a *app.App) *cobra.Command {
@@ -193,7 +100,7 @@ func why(ctx context.Context, a *app.App, c app.Cluster, name string) (_ WhyView
 		return nil, err
 	}
 	if here.Feed {
-		return diagnoseFeed(info.Name, here), nil
+		return WhyView{diagnosis.OfFeed(info.Name, here)}, nil
 	}
 	far, err := remoteOf(ctx, c, here.RemoteID)
 	if err != nil {
@@ -201,52 +108,12 @@ func why(ctx context.Context, a *app.App, c app.Cluster, name string) (_ WhyView
 	}
 	there, asked := linkAt(ctx, a, far, name)
 	var v WhyView
-	add := func(from, to string, source, target admin.Link, sourceMetas, targetMetas []string) {
-		d := diagnose(source.Out, target.In)
-		if refused(source) {
-			d.Stage, d.What, d.Fix = StageWrite, roleText(source), unfence(to)
-		}
-		onlyLags := d.Stage == "" || d.Behind != nil && !refused(source)
-		if p := target.Point; p != nil && onlyLags && d.LagMS < behindMS(target) {
-			d.Stage, d.What, d.Fix = "", "every stage keeps up; "+pointText(target), ""
-		} else if p != nil && p.Waits != "" {
-			d.What += "; the next consistent point is delayed: " + p.Waits
-		}
-		var refusal *admin.RefusedError
-		switch locked := cmp.Or(credentialsText(target), credentialsText(source)); {
-		case locked != "":
-			d.Stage, d.What = stageSeed, locked
-			d.Fix = "at the cluster that refuses, create a token with the role link-peer, and put it at the path that the links file names: see docs/security.md"
-		case target.In != nil && target.In.State == metaapi.LinkDiverged:
-			d = diagnose(nil, target.In)
-			d.Fix = divergedChoices(target, targetMetas)
-		case target.GivenUp != "" && target.Paused == "", target.AwaitsFailback && source.GivenUp != "":
-			d.Stage, d.What, d.Fix = stageApply, "the link has failed over", failbackFix(&target)
-		case asked == nil:
-			diagnoseRoles(&d, &source, &target)
-		case d.Stage != "":
-		case errors.As(asked, &refusal):
-			d.Stage, d.What, d.Fix = stageApply, "the link is missing at one end", applyAll
-		default:
-			d.Stage, d.Fix = stageApply, "start cluster "+far.Name+", or run this where its control plane can be reached"
-			if far.Name == from {
-				d.Fix += ". If it is lost: pegasus link failover {link} --dry-run --meta {target}"
-			}
-		}
-		d.Fix = strings.NewReplacer(
-			"{link}", name, "{source}", strings.Join(sourceMetas, ","), "{target}", strings.Join(targetMetas, ","),
-		).Replace(d.Fix)
-		d.Link, d.From, d.To, d.Broker = name, from, to, brokerFromHere(ctx, source, target)
-		if asked != nil {
-			d.What = strings.TrimPrefix(fmt.Sprintf("%s. Cluster %s: %v", d.What, far.Name, asked), ". ")
-		}
+	near, other := diagnosis.End{Link: here, Cluster: info.Name, Metas: a.Client.Meta},
+		diagnosis.End{Link: there, Cluster: far.Name, Metas: far.Meta, Err: asked}
+	for source, target := range diagnosis.Directions(&near, &other) {
+		d := wording.Diagnose(source, target)
+		d.Broker = brokerFromHere(ctx, source.Link, target.Link)
 		v = append(v, d)
-	}
-	if here.Stream != nil {
-		add(info.Name, far.Name, here, there, a.Client.Meta, far.Meta)
-	}
-	if here.Inbound != nil {
-		add(far.Name, info.Name, there, here, far.Meta, a.Client.Meta)
 	}
 	return v, nil
 }
@@ -261,12 +128,6 @@ func linkAt(ctx context.Context, a *app.App, far admin.Remote, name string) (adm
 	}
 	k, err := control.Link(ctx, name)
 	return k, errors.Join(err, control.Close())
-}
-
-// unfence says how clients may write again where a strict fence is closed.
-func unfence(cluster string) string {
-	return fmt.Sprintf("make the control plane of %s reachable from that of the source, and apply the link there too. If %s is lost and has not taken over, apply the link at the source with fence: best-effort",
-		cluster, cluster)
 }
 
 // brokerFromHere asks Kafka for the topic, as far as this machine may.

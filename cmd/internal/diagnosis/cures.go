@@ -1,6 +1,7 @@
-package link
+package diagnosis
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -37,7 +38,7 @@ var Cures = map[string]cure{
 	"seeding":    {stageSeed, "nothing: rows are being copied, within export.bytes_per_second of the source's nodes"},
 	"loading":    {stageLoad, "nothing: the target repeats a bulk load, within load.bytes_per_second. Follow it there with bulkload watch"},
 
-	metaapi.LinkDiverged:   {stageSeed, ""}, // see divergedChoices
+	metaapi.LinkDiverged:   {stageSeed, ""}, // see DivergedChoices
 	admin.LinkPeerDiverged: {stageSeed, "resolve the opposite direction of the link"},
 
 	"splitting": {stageApply, "nothing: the link continues once the target has split, or has applied the writes from before the source's split. " +
@@ -88,17 +89,38 @@ func failbackFix(target *admin.Link) string {
 
 // diagnoseRoles finds what neither end sees alone: that one of them has forgotten a switch or a
 // failover, because it was rebuilt or rolled back.
-func diagnoseRoles(d *linkDiagnosis, source, target *admin.Link) {
+func diagnoseRoles(d *admin.Diagnosis, source, target *admin.Link) {
 	standby := target.Stream != nil && source.ReadOnly+target.ReadOnly != ""
 	switchFix := "choose one, for example: pegasus link switch {link} --to " + target.Remote + " --meta {source}"
 	switch {
 	case target.AwaitsFailback:
 		d.Stage, d.What = stageApply, target.Remote+" took over, and has lost its state since"
-		d.Fix = divergedChoices(*target, []string{"{target}"})
+		d.Fix = DivergedChoices(*target, []string{"{target}"})
 	case d.Stage != "" || source.GivenUp != "" || source.AwaitsFailback || target.Stream == nil:
 	case !source.Writable() && !target.Writable():
 		d.Stage, d.What, d.Fix = StageWrite, "neither cluster accepts writes", switchFix
 	case standby && source.Writable() && target.Writable():
 		d.Stage, d.What, d.Fix = StageWrite, "both clusters of a standby link accept writes", switchFix
 	}
+}
+
+// DivergedChoices names the commands that restart a link. k is its part at the target, and metas
+// are the addresses of the target's control plane.
+func DivergedChoices(k admin.Link, metas []string) string {
+	command := func(flag string) string {
+		return fmt.Sprintf("pegasus link resolve %s %s --meta %s", k.Name, flag, strings.Join(metas, ","))
+	}
+	keep := "to keep the rows and copy them back to " + k.Remote
+	if k.Stream == nil {
+		keep = fmt.Sprintf("to keep the rows (to copy them back to %s, first apply the link with direction: standby)", k.Remote)
+	}
+	return fmt.Sprintf("%s has lost rows, so the link has stopped and its target keeps them. Choose:\n"+
+		"  %s:\n    %s\n  to DELETE the rows that %s does not have:\n    %s",
+		k.Remote, keep, command("--keep"), k.Remote, command("--discard"))
+}
+
+// unfence says how clients may write again where a strict fence is closed.
+func unfence(cluster string) string {
+	return fmt.Sprintf("make the control plane of %s reachable from that of the source, and apply the link there too. If %s is lost and has not taken over, apply the link at the source with fence: best-effort",
+		cluster, cluster)
 }

@@ -1,0 +1,67 @@
+package diagnosis
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// FeedAsLink presents a feed as a link that only publishes.
+func FeedAsLink(f admin.Feed) admin.Link {
+	return admin.Link{
+		LinkPart: admin.LinkPart{Name: f.Name, Table: f.Table, Spec: f.Spec, Stream: &f.Stream},
+		TableID:  f.TableID, Paused: f.Paused, PausedAt: f.PausedAt, Out: &f.Out, Feed: true,
+	}
+}
+
+// Destination names where a link or a feed publishes to.
+func Destination(k admin.Link) string {
+	if !k.Feed {
+		return k.Remote
+	}
+	if c, err := links.ParseFeedConfig(k.Stream.Config); err == nil {
+		return "topic " + c.Topic
+	}
+	return "Kafka"
+}
+
+// Stopped reports whether k is a feed that has stopped in some partition.
+func Stopped(k admin.Link) bool { return k.Feed && k.Out.States[stream.StateStopped] > 0 }
+
+// stoppedText tells the operator how to restart a feed that has stopped, or is "".
+func stoppedText(k admin.Link) string {
+	if !Stopped(k) {
+		return ""
+	}
+	return fmt.Sprintf("%d of %d partitions have STOPPED, and consumers miss their changes. To restart the feed with a snapshot: "+
+		"pegasus link resync %s", k.Out.States[stream.StateStopped], k.Out.Partitions, k.Name)
+}
+
+// OfFeed diagnoses a change feed of a cluster.
+func OfFeed(cluster string, k admin.Link) admin.Diagnosis {
+	s := k.Out
+	d := admin.Diagnosis{Link: k.Name, From: cluster, To: Destination(k), LagMS: s.LagMS, What: "every partition keeps up"}
+	if s.Worst == nil || s.State == admin.LinkRunning && s.LagMS < enoughLagMS {
+		return d
+	}
+	d.Stage, d.What = stageLog, strings.TrimSuffix(fmt.Sprintf("partition %d is %s: %s", s.Worst.Partition, s.State, s.Worst.Why), ": ")
+	switch s.State {
+	case admin.LinkRunning:
+		d.Stage, d.What = stageProduce, fmt.Sprintf("partition %d publishes more slowly than it is written", s.Worst.Partition)
+		d.Fix = "raise the feed's rate_bytes or batch_bytes, and check the brokers' load and the network to them"
+	case admin.LinkPaused:
+		d.Fix = "pegasus link resume " + k.Name
+	case stream.StateStopped:
+		d.Fix = "pegasus link resync " + k.Name
+	case stream.StateFailing:
+		d.Stage, d.Fix = stageProduce, "correct the error; the feed retries by itself while its log is retained"
+	case admin.LinkUnreported:
+		d.Fix = "pegasus cluster health"
+	default:
+		d.Fix = "none needed: this state passes by itself"
+	}
+	return d
+}

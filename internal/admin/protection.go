@@ -1,0 +1,160 @@
+package admin
+
+import (
+	"context"
+	"net/http"
+	"time"
+)
+
+// Protections reports what the loss of a site would cost.
+type Protections interface {
+	Protection(ctx context.Context) (Protection, error)
+}
+
+// The statuses of a TableProtection, from good to bad.
+const (
+	Protected         = "protected"   // a copy survives the site, and is kept up to date
+	AtRisk            = "at-risk"     // a copy survives the site, but there are problems
+	ProtectionUnknown = "unknown"     // a copy may survive the site, but cannot be checked
+	LocalOnly         = "local-only"  // its backups are on the nodes' own file systems
+	Unprotected       = "unprotected" // it has no copy
+)
+
+// The kinds of Copy.
+const (
+	CopyLink    = "link"    // a linked cluster receives the table's writes
+	CopySource  = "source"  // the table is a read-only copy of a linked cluster's
+	CopyArchive = "archive" // a backup and the log after it
+	CopyBackup  = "backup"
+)
+
+// The states of a BackupFolder.
+const (
+	FolderOK         = "ok"
+	FolderReading    = "reading"    // there is no recent result yet
+	FolderMissing    = "missing"    // it was deleted, or belongs to another cluster now
+	FolderUnreadable = "unreadable" // what it holds is unknown
+)
+
+// Protection says what would be lost if the cluster's site were lost now.
+type Protection struct {
+	Cluster string            `json:"cluster"`
+	At      time.Time         `json:"at"`     // by the clock of the control plane's leader
+	Tables  []TableProtection `json:"tables"` // worst first
+	Flows   []Flow            `json:"flows"`
+	Folders []BackupFolder    `json:"folders"`
+}
+
+// TableProtection describes the copies of one table.
+type TableProtection struct {
+	Table      string    `json:"table"`
+	TableID    int32     `json:"table_id"`
+	Status     string    `json:"status"` // protected, at-risk, unknown, local-only or unprotected
+	Links      []string  `json:"links,omitempty"`
+	Survivor   *Copy     `json:"survivor,omitempty"`   // the newest copy that survives the site
+	Duplicate  *Copy     `json:"duplicate,omitempty"`  // the newest copy that a linked cluster has confirmed
+	Restorable *Copy     `json:"restorable,omitempty"` // the newest time that can be restored
+	Verified   time.Time `json:"verified,omitzero"`    // of the last successful restore test
+	Problems   []Problem `json:"problems"`
+}
+
+// Copy is a state of a table that exists outside the cluster.
+type Copy struct {
+	Kind    string    `json:"kind"`            // link, source, archive or backup
+	Where   string    `json:"where"`           // a cluster's name or a folder's URL
+	Reaches time.Time `json:"reaches"`         // it has all writes up to this time
+	AgeMS   int64     `json:"age_ms"`          // later writes exist only in this cluster
+	Local   bool      `json:"local,omitempty"` // it is on the nodes' own file systems
+}
+
+// Problem is something that weakens the protection of a table.
+type Problem struct {
+	What string `json:"what"`
+	Fix  string `json:"fix,omitempty"`
+}
+
+// Diagnosis says which stage holds up one direction of a link, or a change feed.
+type Diagnosis struct {
+	Link  string `json:"link"`
+	From  string `json:"from"`
+	To    string `json:"to"`
+	Stage string `json:"stage,omitempty"` // absent if nothing holds it up
+	What  string `json:"what"`
+	Fix   string `json:"fix,omitempty"`
+	// The backlog before each stage, in the partition that lags most.
+	Behind map[string]uint64 `json:"behind_entries,omitempty"`
+	LagMS  int64             `json:"lag_ms"`
+	// How Kafka looks from the caller's machine. Set only by pegasus link why.
+	Broker string `json:"broker,omitempty"`
+}
+
+// Flow is one direction of a link, or a change feed, as its two ends report it.
+type Flow struct {
+	Diagnosis
+	Table string    `json:"table"`
+	Feed  bool      `json:"feed,omitempty"`
+	Out   *LinkSide `json:"out,omitempty"` // absent if the source does not answer
+	In    *LinkSide `json:"in,omitempty"`  // absent if the target does not answer, and for a feed
+	Notes []string  `json:"notes"`         // about switchovers, fences and consistent points
+}
+
+// BackupFolder is a folder that the cluster's backups, schedules or log archives name.
+type BackupFolder struct {
+	URL     string    `json:"url"`
+	State   string    `json:"state"` // ok, reading, missing or unreadable
+	Error   string    `json:"error,omitempty"`
+	Local   bool      `json:"local,omitempty"`  // it is on the nodes' own file systems
+	Checked time.Time `json:"checked,omitzero"` // when it was read
+	Backups int       `json:"backups"`
+	Tables  []string  `json:"tables"` // names in its backups, including those of dropped tables
+}
+
+// Timeline lists the times that a table can be restored to.
+type Timeline struct {
+	Table   string         `json:"table"`
+	At      time.Time      `json:"at"` // by the clock of the control plane's leader
+	Lanes   []Lane         `json:"lanes"`
+	Folders []BackupFolder `json:"folders"` // those that are not ok, and may hold more
+}
+
+// Lane is what one folder holds of one table under one name.
+type Lane struct {
+	Folder  string `json:"folder"`
+	Local   bool   `json:"local,omitempty"` // the folder is on the nodes' own file systems
+	Source  string `json:"source"`          // the table's name in the backups
+	TableID int32  `json:"table_id"`
+	Former  bool   `json:"former,omitempty"` // another table, or none, has the name now
+	// A shell command that restores it as a new table, once --backup ID or --exact TIME is appended.
+	Command string       `json:"command"`
+	Backups []LaneBackup `json:"backups"`           // oldest first
+	Ranges  []TimeRange  `json:"ranges"`            // that the log archive can restore, oldest first
+	Omitted int          `json:"omitted,omitempty"` // older backups that are not listed
+}
+
+// LaneBackup is one table in one backup.
+type LaneBackup struct {
+	ID       string    `json:"id"`
+	At       time.Time `json:"at"`
+	Rows     uint64    `json:"rows"`
+	Bytes    int64     `json:"bytes"`
+	Schedule string    `json:"schedule,omitempty"`
+	Damage   string    `json:"damage,omitempty"` // why it cannot be restored, if that is known
+}
+
+// TimeRange includes both of its ends.
+type TimeRange struct {
+	From time.Time `json:"from"`
+	To   time.Time `json:"to"`
+}
+
+// Protection implements Protections.
+func (h *HTTP) Protection(ctx context.Context) (p Protection, err error) {
+	err = h.call(ctx, http.MethodGet, root+"/cluster/protection", nil, &p)
+	return p, err
+}
+
+// Timeline describes the backups and log archives of a table, which need not exist any more.
+func (h *HTTP) Timeline(ctx context.Context, table string) (t Timeline, err error) {
+	err = h.call(ctx, http.MethodGet, tablePath(table, "timeline"), nil, &t)
+	return t, err
+}
