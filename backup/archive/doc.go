@@ -8,6 +8,7 @@
 // Locate finds the newest backup before a point in time, and the segments that lead from the backup
 // to that point. History.Replay rolls the files of one partition forward: it sorts a few MiB at a
 // time in memory and has the engine ingest them. Merge combines small segments in the background.
+// Coverage says repeatedly how far the log reaches, without reading it again.
 // Past serves the records to other streams of the table whose part of the log was truncated.
 //
 // A Moment is either a consistent cut, which is the same for all partitions, or an exact time. With

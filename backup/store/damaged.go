@@ -36,6 +36,17 @@ func (s *Store) Problem(f *manifest.File, what string) Problem {
 	return Problem{File: f.Name, Object: s.address(path.Join(objectsFolder, f.Object)), What: what, object: f.Object}
 }
 
+// NotedDamaged lists the objects that NoteDamaged was told of. It changes nothing.
+func (s *Store) NotedDamaged(ctx context.Context) (objects []string, err error) {
+	for info, err := range s.files.List(ctx, damagedFolder) {
+		if err != nil {
+			return nil, err
+		}
+		objects = append(objects, strings.TrimPrefix(info.Name, damagedFolder+"/"))
+	}
+	return objects, nil
+}
+
 // damaged returns the objects that have a note. The notes of those that are gone, by a sweep or by hand, are removed: their names are free again.
 func (s *Store) damaged(ctx context.Context) (map[string]bool, error) {
 	all := map[string]bool{}
