@@ -37,7 +37,9 @@ type Worker struct {
 	// Patience is how long a node may not answer before another one stores its partitions. One that was restarted has lost its checkpoints.
 	Patience time.Duration
 	// Key encrypts the backups, nil does not.
-	Key    *store.Key
+	Key *store.Key
+	// Stored, if set, is told the folder of each completed backup.
+	Stored func(ctx context.Context, url string) error
 	Logger *slog.Logger
 }
 
@@ -174,6 +176,13 @@ func (w *Worker) finish(ctx context.Context, h *job.Handle, spec *Spec, s *store
 	}
 	if err := retire(ctx, s, spec, time.Now()); err != nil { // the next run does it
 		said += "; older backups were not removed: " + err.Error()
+	}
+	if w.Stored != nil {
+		if err := w.Stored(ctx, spec.To); ctx.Err() != nil { // the next leader repeats this
+			return context.Cause(ctx)
+		} else if err != nil {
+			said += "; its folder was not recorded for pegasus cluster protection: " + err.Error()
+		}
 	}
 	h.Progress(1, 1, "backups", said)
 	return nil

@@ -31,6 +31,8 @@ type settings struct {
 	LastGeneration uint32 `json:"last_generation,omitempty"`
 	// Proven says when a backup of a table could be restored last, unix seconds by the table's name.
 	Proven map[string]int64 `json:"proven,omitempty"`
+	// BackupFolders says when each folder last got a backup, in unix seconds by its URL.
+	BackupFolders map[string]int64 `json:"backup_folders,omitempty"`
 	// Vacated are the standing streams of table names, kept for the next table that gets the name.
 	Vacated map[string][]metaapi.Stream `json:"vacated,omitempty"`
 	// Rebuilt is what was known of tables when the control plane was rebuilt.

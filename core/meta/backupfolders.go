@@ -1,0 +1,42 @@
+package meta
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+)
+
+// maxBackupFolders bounds the remembered folders. The one that was unused for longest is forgotten.
+const maxBackupFolders = 64
+
+// NoteBackup remembers that a folder has just got a backup, for longer than its job is kept.
+func (s *Service) NoteBackup(ctx context.Context, url string) error {
+	return s.ask(ctx, "record the backup folder "+url, func(tx *tx) outcome {
+		set := tx.state().settings
+		folders := map[string]int64{}
+		maps.Copy(folders, set.BackupFolders)
+		if _, known := folders[url]; !known && len(folders) >= maxBackupFolders {
+			byAge := func(a, b string) int { return cmp.Compare(folders[a], folders[b]) }
+			delete(folders, slices.MinFunc(sortedKeys(folders), byAge))
+		}
+		folders[url] = tx.now.Unix()
+		set.BackupFolders = folders
+		tx.putSettings(set)
+		return done
+	})
+}
+
+// BackupFolders says when each remembered folder last got a backup. It is empty on members that do
+// not lead.
+func (s *Service) BackupFolders() (last map[string]time.Time) {
+	s.view(func(l *leading) outcome {
+		last = make(map[string]time.Time, len(l.state.settings.BackupFolders))
+		for url, at := range l.state.settings.BackupFolders {
+			last[url] = time.Unix(at, 0)
+		}
+		return done
+	})
+	return last
+}
