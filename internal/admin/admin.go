@@ -32,6 +32,7 @@ type Tables interface {
 type Cluster interface {
 	Upgrades
 	Balancing
+	Protections
 	Info(ctx context.Context) (Info, error)
 	// Partitions lists the partitions of a table, of all tables for "".
 	Partitions(ctx context.Context, table string) ([]Partition, error)

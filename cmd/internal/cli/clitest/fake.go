@@ -27,6 +27,9 @@ import (
 
 // Fake is a cluster in memory. Every change is noted in calls.
 type Fake struct {
+	// Protections are the answers to Protection, in turn. The last one repeats.
+	Protections []admin.Protection
+
 	TableList     []admin.Table
 	NodeList      []admin.Node
 	PartitionList []admin.Partition

@@ -16,7 +16,8 @@ import (
 // Command returns `pegasus cluster`.
 func Command(a *app.App) *cobra.Command {
 	return app.Group("cluster", "Show the cluster's identity and health, and manage its control plane",
-		newClusterInfoCmd(a), newClusterHealthCmd(a), newClusterMemberCmd(a), newClusterUpgradeCmd(a), newClusterBalanceCmd(a))
+		newClusterInfoCmd(a), newClusterHealthCmd(a), newClusterProtectionCmd(a),
+		newClusterMemberCmd(a), newClusterUpgradeCmd(a), newClusterBalanceCmd(a))
 }
 
 // infoView shows admin.Info.

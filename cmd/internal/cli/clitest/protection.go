@@ -1,0 +1,18 @@
+package clitest
+
+import (
+	"context"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// Protection returns the next of Protections.
+func (f *Fake) Protection(context.Context) (p admin.Protection, err error) {
+	if len(f.Protections) > 0 {
+		p = f.Protections[0]
+	}
+	if len(f.Protections) > 1 {
+		f.Protections = f.Protections[1:]
+	}
+	return p, f.fail
+}

@@ -1,0 +1,135 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// protectionView shows admin.Protection.
+type protectionView struct{ admin.Protection }
+
+func (p protectionView) Table() render.Table {
+	t := render.Table{
+		Columns: []string{"TABLE", "STATUS", "WOULD LOSE", "DUPLICATION LAG", "RESTORABLE TO", "LAST VERIFIED RESTORE"},
+		Empty:   "no tables: pegasus table create NAME",
+	}
+	var notes []string
+	for _, table := range p.Tables {
+		verified := "never"
+		if !table.Verified.IsZero() {
+			verified = app.Stamp(table.Verified)
+		}
+		t.Rows = append(t.Rows, []string{
+			table.Table, table.Status, lossText(&table), duplicationText(&table), restorableText(table.Restorable), verified,
+		})
+		for _, problem := range table.Problems {
+			notes = append(notes, table.Table+": "+problem.What)
+			if problem.Fix != "" {
+				notes = append(notes, "  fix: "+problem.Fix)
+			}
+		}
+	}
+	for _, d := range p.Folders {
+		if d.State != admin.FolderOK {
+			notes = append(notes, fmt.Sprintf("folder %s is %s: %s", d.URL, d.State, d.Error))
+		}
+	}
+	t.Note = strings.Join(notes, "\n")
+	return t
+}
+
+func lossText(t *admin.TableProtection) string {
+	switch {
+	case t.Status == admin.ProtectionUnknown:
+		return "unknown"
+	case t.Survivor == nil:
+		return "everything"
+	case t.Survivor.Kind == admin.CopySource:
+		return "nothing"
+	}
+	return "the last " + ageText(t.Survivor)
+}
+
+func duplicationText(t *admin.TableProtection) string {
+	switch c := t.Duplicate; {
+	case c == nil && len(t.Links) > 0:
+		return "no confirmed copy"
+	case c == nil:
+		return "-"
+	case c.Kind == admin.CopySource:
+		return "copy of " + c.Where
+	default:
+		return ageText(c) + " to " + c.Where
+	}
+}
+
+func restorableText(c *admin.Copy) string {
+	if c == nil {
+		return "-"
+	}
+	return fmt.Sprintf("%s (%s)", app.Stamp(c.Reaches), c.Kind)
+}
+
+func ageText(c *admin.Copy) string {
+	age := time.Duration(c.AgeMS) * time.Millisecond
+	if age < time.Minute {
+		return fmt.Sprintf("%.1fs", age.Seconds())
+	}
+	return render.Age(age)
+}
+
+// folderWait is how long the command waits for the first reading of a slow folder.
+const folderWait = 30 * time.Second
+
+func newClusterProtectionCmd(a *app.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "protection",
+		Short: "Show what each table would lose if this site were lost now",
+		Long: `Show, for each table, which writes would be lost if this cluster's site were lost now:
+those after its newest copy in a linked cluster or in a backup folder. The control plane asks the
+linked clusters and reads the folders, so a copy that is deleted or out of reach does not count. A
+file:// folder counts as part of the site. The web console shows the same at /ui/ on a meta listener.
+
+STATUS is protected, at-risk (a copy survives, but see the notes), unknown (no copy can be checked),
+local-only or unprotected. Exits with status 10 unless all tables are protected. See
+docs/guides/console.md.`,
+		Example: "  pegasus cluster protection\n  pegasus cluster protection -o json",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+				p, err := awaitProtection(ctx, a, c)
+				if err != nil {
+					return err
+				}
+				if err := a.Out.Print(protectionView{p}); err != nil {
+					return err
+				}
+				if slices.ContainsFunc(p.Tables, func(t admin.TableProtection) bool { return t.Status != admin.Protected }) {
+					return app.ErrUnhealthy
+				}
+				return nil
+			})
+		},
+	}
+}
+
+func awaitProtection(ctx context.Context, a *app.App, c app.Cluster) (p admin.Protection, err error) {
+	defer a.Waiting("reading the backup folders")()
+	reading := func(d admin.BackupFolder) bool { return d.State == admin.FolderReading }
+	_ = a.Await(ctx, a.Poll, folderWait, func() (string, error) { // the last answer is the result, even after a timeout
+		if p, err = c.Protection(ctx); err == nil && slices.ContainsFunc(p.Folders, reading) {
+			return "a folder has not answered", nil
+		}
+		return "", nil
+	})
+	return p, err
+}

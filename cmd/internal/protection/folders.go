@@ -1,0 +1,152 @@
+package protection
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net/netip"
+	"net/url"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// mournFor is how long a folder that nothing writes to any more is still listed as missing.
+const mournFor = 7 * 24 * time.Hour
+
+// folder is what is known of a backup folder.
+type folder struct {
+	admin.BackupFolder
+	*contents // empty unless its state is ok
+	inUse     bool
+	written   time.Time // when it last got a backup; zero if unknown
+	writtenBy string    // the newest job that did
+}
+
+// folderState is kept between the readings of a folder.
+type folderState struct {
+	reading[*contents]
+	scanner scanner
+}
+
+// readFolders reads every folder that the cluster knows of.
+func (m *Monitor) readFolders(ctx context.Context, f *facts) []folder {
+	folders := f.knownFolders(m.opts.BackupFolders())
+	var all sync.WaitGroup
+	for i := range folders {
+		all.Go(func() { m.readFolder(ctx, f, &folders[i]) })
+	}
+	all.Wait()
+	return slices.DeleteFunc(folders, func(d folder) bool {
+		return d.State == admin.FolderMissing && !d.inUse && time.Since(d.written) > mournFor
+	})
+}
+
+// knownFolders lists the folders of backups, schedules and archives, by URL.
+func (f *facts) knownFolders(remembered map[string]time.Time) (folders []folder) {
+	known := map[string]folder{}
+	for url, at := range remembered {
+		known[url] = folder{written: at}
+	}
+	for _, j := range slices.Backward(f.jobs) { // earlier releases did not remember folders
+		if spec, is := backupSpec(j.Kind, j.Spec); is && j.Phase == "done" {
+			known[spec.To] = folder{written: time.Unix(j.EndUnix, 0), writtenBy: j.ID}
+		}
+	}
+	use := func(url string) {
+		d := known[url]
+		d.inUse = true
+		known[url] = d
+	}
+	for _, plan := range f.backupPlans() {
+		use(plan.spec.To)
+	}
+	for i := range f.streams {
+		if url, is := archiveFolder(&f.streams[i]); is {
+			use(url)
+		}
+	}
+	for _, url := range slices.Sorted(maps.Keys(known)) {
+		d := known[url]
+		d.URL, d.Local = url, isLocal(url)
+		folders = append(folders, d)
+	}
+	return folders
+}
+
+func (m *Monitor) readFolder(ctx context.Context, f *facts, d *folder) {
+	state, url := m.folders.of(d.URL), d.URL
+	live := map[int32]bool{}
+	for _, t := range f.tables {
+		live[t.ID] = true
+	}
+	// A new backup, or a recalled table, shows at once.
+	version := fmt.Sprint(d.written.Unix(), d.writtenBy, live)
+	found, at, err := state.get(ctx, m.tasks, version, func(ctx context.Context) (found *contents, err error) {
+		err = m.withStore(ctx, url, f.info.UUID, func(s *store.Store) (err error) {
+			found, err = state.scanner.scan(ctx, s, live)
+			return err
+		})
+		return found, err
+	})
+	if err != nil {
+		found = new(contents)
+	}
+	d.contents, d.Checked, d.Backups = found, at.UTC(), found.backups
+	d.Tables = append([]string{}, slices.Sorted(maps.Keys(found.byName))...)
+	d.setState(err)
+}
+
+func (d *folder) setState(err error) {
+	switch {
+	case err == nil:
+		d.State = admin.FolderOK
+		return
+	case errors.Is(err, errReading):
+		d.State = admin.FolderReading
+	case errors.Is(err, errGone):
+		d.State = admin.FolderMissing
+	default:
+		d.State = admin.FolderUnreadable
+	}
+	d.Error = err.Error()
+}
+
+// errGone means that a folder is known to hold no backup of this cluster.
+var errGone = errors.New("it holds no backups of this cluster")
+
+// withStore runs read with the backups of the cluster that has a UUID.
+func (m *Monitor) withStore(ctx context.Context, url, uuid string, read func(*store.Store) error) error {
+	files, err := m.opts.Open(ctx, url)
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w: the control plane's leader does not find the folder", errGone)
+	} else if err != nil {
+		return err
+	}
+	defer files.Close() // nothing is written
+	s, err := store.Open(ctx, files)
+	switch {
+	case errors.Is(err, store.ErrNoStore):
+		return errGone
+	case err != nil:
+		return err
+	case s.Root().ClusterUUID != uuid:
+		return fmt.Errorf("%w: it belongs to cluster %s (%s)", errGone, s.Root().ClusterName, s.Root().ClusterUUID)
+	}
+	return read(s)
+}
+
+// isLocal reports whether a URL names the nodes' own machines. A mount of remote storage looks the same.
+func isLocal(folder string) bool {
+	u, err := url.Parse(folder)
+	if err != nil || u.Scheme == "file" { // only a file's path may contain anything
+		return true
+	}
+	addr, _ := netip.ParseAddr(u.Hostname())
+	return addr.IsLoopback() || u.Hostname() == "localhost"
+}

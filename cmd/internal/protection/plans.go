@@ -1,0 +1,52 @@
+package protection
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/create"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// plan is a schedule of backups.
+type plan struct {
+	admin.Schedule
+	spec   create.Spec
+	failed *admin.Job // its newest job that has ended, if that one did not succeed
+}
+
+func (p *plan) covers(table string) bool { return p.spec.All || slices.Contains(p.spec.Tables, table) }
+
+func (f *facts) backupPlans() (plans []plan) {
+	lastEnded := map[string]*admin.Job{}
+	for i, j := range slices.Backward(f.jobs) {
+		if spec, is := backupSpec(j.Kind, j.Spec); is && j.Ended() {
+			lastEnded[spec.Schedule] = &f.jobs[i]
+		}
+	}
+	for _, s := range f.schedules {
+		spec, is := backupSpec(s.Kind, s.Spec)
+		if !is {
+			continue
+		}
+		p := plan{Schedule: s, spec: spec}
+		if j := lastEnded[s.Name]; j != nil && j.Phase != "done" {
+			p.failed = j
+		}
+		plans = append(plans, p)
+	}
+	return plans
+}
+
+// backupSpec decodes the spec of a job or schedule, if it is that of a backup.
+func backupSpec(kind string, raw json.RawMessage) (spec create.Spec, is bool) {
+	is = kind == create.Kind && json.Unmarshal(raw, &spec) == nil
+	return spec, is
+}
+
+// archiveFolder returns the folder of a stream, if it is a log archive.
+func archiveFolder(s *admin.Stream) (url string, is bool) {
+	return strings.CutPrefix(s.Name, archive.StreamPrefix)
+}

@@ -1,0 +1,112 @@
+package protection
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// verdict is the judgment of one table in the making.
+type verdict struct {
+	admin.TableProtection
+	facts *facts
+	table admin.Table
+
+	renewed   bool // a link, an archive or a schedule is meant to keep a copy outside the site current
+	unchecked bool // a place outside the site may have a copy, and does not say
+	// excuses say why something that looks like a copy is none. They matter only if there is no other.
+	excuses []admin.Problem
+}
+
+func (f *facts) judge(t admin.Table, plans []plan) admin.TableProtection {
+	v := &verdict{facts: f, table: t}
+	v.Table, v.TableID, v.Problems = t.Name, t.ID, []admin.Problem{}
+	v.judgeLinks()
+	v.judgeBackups(plans)
+	v.conclude()
+	return v.TableProtection
+}
+
+func (v *verdict) complain(fix, format string, args ...any) {
+	v.Problems = append(v.Problems, admin.Problem{What: fmt.Sprintf(format, args...), Fix: fix})
+}
+
+func (v *verdict) excuse(format string, args ...any) {
+	v.excuses = append(v.excuses, admin.Problem{What: fmt.Sprintf(format, args...)})
+}
+
+// count takes a confirmed copy into account (R1). slot is the field for copies of its kind.
+func (v *verdict) count(slot **admin.Copy, c admin.Copy) {
+	c.AgeMS = max(0, v.facts.now.Sub(c.Reaches).Milliseconds())
+	keepNewer := func(old **admin.Copy) {
+		if *old == nil || c.Reaches.After((*old).Reaches) {
+			*old = &c
+		}
+	}
+	if keepNewer(slot); !c.Local {
+		keepNewer(&v.Survivor)
+	}
+}
+
+func (v *verdict) conclude() {
+	if v.Survivor != nil && !v.renewed {
+		v.complain(command("backup", "schedule", "set", "nightly", "--cron", "0 3 * * *", "--tables", v.Table, "--to", v.Survivor.Where),
+			"no schedule, log archive or link keeps its copy outside this site current")
+	}
+	if v.Survivor == nil {
+		v.Problems = append(v.Problems, v.excuses...)
+	}
+	offSite := command("backup", "create", "--tables", v.Table, "--to", "hdfs://HOST:PORT/PATH")
+	switch {
+	case v.Survivor != nil && len(v.Problems) == 0:
+		v.Status = admin.Protected
+	case v.Survivor != nil:
+		v.Status = admin.AtRisk
+	case v.unchecked:
+		v.Status = admin.ProtectionUnknown
+	case v.Restorable != nil:
+		v.Status = admin.LocalOnly
+		v.complain(offSite, "backup folder %s is lost with this site, unless it is a mount of storage elsewhere", v.Restorable.Where)
+	default:
+		v.Status = admin.Unprotected
+		v.complain(offSite, "it has no backup, and no copy in another cluster")
+	}
+}
+
+// verified returns the time of the table's last restore test. The control plane records tests by
+// name, so those of an earlier table with the name are ruled out here (R2).
+func (v *verdict) verified() time.Time {
+	at := v.facts.verified[v.Table]
+	if at.Before(v.table.Created) || v.Restorable == nil {
+		return time.Time{}
+	}
+	own, other := false, false
+	for _, d := range v.facts.folders {
+		entries := d.byName[v.Table]
+		// The time of the test is rounded down to a second.
+		tested, _ := slices.BinarySearchFunc(entries, at.Add(time.Second), func(e entry, t time.Time) int { return e.At.Compare(t) })
+		if tested > 0 {
+			own, other = own || entries[tested-1].tableID == v.TableID, other || entries[tested-1].tableID != v.TableID
+		}
+	}
+	if other && !own {
+		return time.Time{}
+	}
+	return at.UTC()
+}
+
+// command returns a pegasus command line that a POSIX shell splits into exactly these arguments.
+func command(args ...string) string {
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-:,"
+	line := "pegasus"
+	for _, arg := range args {
+		if arg == "" || strings.Trim(arg, plain) != "" {
+			arg = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
+		}
+		line += " " + arg
+	}
+	return line
+}
