@@ -42,7 +42,10 @@ func (rt *route) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		presented.setToken(strings.TrimSpace(secret))
 	}
 	q := &request{state: st, caller: st.identify(presented, time.Now()), control: rt.opts.Control, http: &webRequest{Request: r}}
-	v := verdict{refused: rt.checkOrigin(r, &st.cfg)}
+	var v verdict
+	if !rt.rule.public { // browsers name an origin when they load the console's scripts, under any host name
+		v.refused = rt.checkOrigin(r, &st.cfg)
+	}
 	if v.refused == nil {
 		v = decide(q, rt.rule)
 	}

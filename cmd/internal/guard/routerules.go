@@ -37,6 +37,8 @@ var (
 var routeRules = map[string]rule{
 	"/healthz": public, "/readyz": public, "GET " + clock.Path: public,
 	whoAmIRoute: {allow: anyone, anonymous: true},
+	// The console's files are the same in every cluster. Its data comes from the routes below.
+	"GET /ui/": public,
 
 	"/{$}": forClients, "/version": forClients, "/recentStartTime": forClients, "/envs/list": forClients,
 	"GET /api/v1/cluster": forClients, "GET /api/v1/nodes": forClients, "GET /api/v1/partitions": forClients,
@@ -53,6 +55,7 @@ var routeRules = map[string]rule{
 	"GET " + admin.StatusPath: forBackups, "GET /api/v1/streams": forBackups, "GET /api/v1/schedules": forBackups,
 	"GET /api/v1/jobs": forBackups, "GET /api/v1/jobs/{job}": forBackups,
 	"GET /api/v1/feeds": forBackups, "GET /api/v1/feeds/{feed}": forBackups,
+	"GET /api/v1/cluster/protection": forBackups, "GET /api/v1/tables/{table}/timeline": forBackups,
 	linksRoute: forLinks, remotesRoute: forLinks,
 	"GET /api/v1/links/{link}": {allow: func(q *request) error {
 		if observer(q) == nil {

@@ -67,7 +67,7 @@ func servedRoutes(t *testing.T) []string {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	all := slices.Concat(routesOf(s.metaHTTP()), routesOf(s.data.Load().HTTP(s.registry)), routesOf(s.withStatus(http.NotFoundHandler())))
+	all := slices.Concat(routesOf(s.metaRoutes()), routesOf(s.data.Load().HTTP(s.registry)), routesOf(s.withStatus(http.NotFoundHandler())))
 	all = slices.DeleteFunc(all, func(pattern string) bool { return pattern == "/" }) // withStatus passes on
 	return slices.Compact(slices.Sorted(slices.Values(all)))
 }

@@ -8,12 +8,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/clock"
+	"github.com/pegasuskv/pegasus/cmd/internal/console"
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/node/metrics"
 )
 
 // metaHTTP answers HTTP on the control plane's port.
-func (s *Server) metaHTTP() http.Handler {
+func (s *Server) metaHTTP() http.Handler { return s.withRelay(s.metaRoutes()) }
+
+func (s *Server) metaRoutes() *http.ServeMux {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /version", func(w http.ResponseWriter, _ *http.Request) {
 		writeJSON(w, map[string]string{"Version": s.build.Version, "GitCommit": s.build.Commit})
@@ -32,12 +35,15 @@ func (s *Server) metaHTTP() http.Handler {
 		mux.Handle("GET "+p.Path, p.Handler)
 	}
 	s.meta.Routes(mux)
+	s.protectionRoutes(mux)
+	mux.Handle("GET "+console.Path, console.Handler())
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
 		writeJSON(w, map[string]string{
 			"/": "This list.", "/version": "Version of this build.", "/recentStartTime": "Start time of this process.",
 			"/config, /configs": "Configuration of this process.", "/metrics": "Prometheus metrics; JSON with ?types, ids, metrics, detail ...",
 			"/healthz, /readyz": "Liveness and readiness of this process.", "/meta/": "cluster, nodes, apps, app?name=T, app_envs?name=T",
 			"/envs/list": "Table settings that are accepted.", "/api/v1/": "Admin API: tables, partitions, nodes, jobs, cluster.",
+			console.Path: "Web console.",
 		})
 	})
 	return mux

@@ -1,0 +1,89 @@
+// Links and change feeds: the diagram, and the lag and diagnosis of each direction.
+
+/** @import {Context, Flow, LinkSide} from './types.js' */
+import {h} from './dom.js';
+import {bytes, count, duration, sentence, stamp} from './format.js';
+import {lagChart, lagOf} from './lag.js';
+import {sitesDiagram} from './sites.js';
+import {badge, card, empty, fix} from './widgets.js';
+
+/** @param {Context} context */
+export function linksPage({read}) {
+  const protection = read('protection');
+  if (!protection) return null;
+  if (protection.flows.length === 0) {
+    return empty(
+      'No links',
+      'A link duplicates a table to another cluster through Kafka.',
+      'pegasus link apply -f links.yaml --all',
+    );
+  }
+  const blockedFirst = protection.flows.toSorted((a, b) => Number(!a.stage) - Number(!b.stage));
+  return [card('Sites', '', sitesDiagram(protection)), blockedFirst.map(flowCard)];
+}
+
+/** @param {Flow} flow */
+function flowCard(flow) {
+  const lag = lagOf(flow);
+  const backlog = Object.entries(flow.behind_entries ?? {})
+    .map(([stage, n]) => `${stage} ${count(n)}`)
+    .join(', ');
+  const error = flow.out?.last_error ?? flow.in?.last_error;
+  const title = [flow.link, h('small', {}, `${flow.from} → ${flow.to} · table ${flow.table}`)];
+  return card(
+    title,
+    flow.stage ? badge('bad', `Blocked at: ${flow.stage}`) : badge('good', 'Keeps up'),
+    h(
+      'div.flow',
+      {},
+      h(
+        'div',
+        {},
+        h('p.lag', {}, 'Lag ', h('strong', {}, lag === undefined ? 'unknown' : duration(lag))),
+        lagChart(flow),
+      ),
+      h(
+        'div.diagnosis',
+        {},
+        h('p.cause', {}, sentence(flow.what)),
+        fix(flow.fix),
+        h(
+          'dl',
+          {},
+          fact('Source', sideText(flow.out)),
+          !flow.feed && fact('Target', sideText(flow.in)),
+          fact('Backlog', backlog),
+          fact('Published', flow.out && `${bytes(flow.out.bytes)} in ${count(flow.out.records)} records`),
+          fact('Conflicts', flow.in && count(flow.in.conflicts)),
+          fact('Retention left', retentionText(flow.out)),
+          fact('Last error', error && `${error.last_error} (${stamp(error.last_error_unix_ms ?? 0)})`),
+          flow.notes.map((note) => fact('Note', sentence(note))),
+        ),
+      ),
+    ),
+  );
+}
+
+/**
+ * @param {string} name
+ * @param {string | undefined} value
+ */
+const fact = (name, value) => value && [h('dt', {}, name), h('dd', {}, value)];
+
+/** @param {LinkSide | undefined} side */
+function sideText(side) {
+  if (!side) return 'No report';
+  return (
+    Object.entries(side.states)
+      .map(([state, n]) => `${count(n)} ${state}`)
+      .join(', ') || side.state
+  );
+}
+
+/** @param {LinkSide | undefined} side */
+function retentionText(side) {
+  const {bytes_left: size, seconds_left: seconds} = side?.retention ?? {};
+  return [size !== undefined && bytes(size), seconds !== undefined && duration(seconds * 1000)]
+    .filter(Boolean)
+    .join(', ');
+}

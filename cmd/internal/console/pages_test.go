@@ -1,0 +1,195 @@
+package console_test
+
+import (
+	"net/http"
+	"os"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+)
+
+func TestHealthy(t *testing.T) {
+	api := serve(t, healthySample())
+	p := open(t, api.url)
+	p.see(".answer.good", "If paris were lost now", "about the last 2.6 s of writes")
+	p.see(`[data-table="users"]`, "Protected", "1.2 s", "to rome", "2026-12-01 10:14:56", "2 days ago")
+	p.shoot("")
+
+	p.visit("links")
+	p.see(".sites", "paris", "rome", "2 streams · lag 0.9 s")
+	api.change(func() {
+		api.sample.protection.At = sampleTime.Add(10 * time.Second)
+		api.sample.protection.Flows[0].In.LagMS = 2500
+	})
+	p.see(".lag", "2.5 s")
+	p.want(`.chart .line[d="M83.33 77.50L100.00 37.50h0"]`, 1) // 0.9 s and 2.5 s on an axis of 60 s by 4 s
+
+	p.visit("nodes")
+	p.see("main", "3 of 3 data nodes alive", "rack=r2", "Leader")
+	p.want(".cells .healthy", 128)
+
+	p.visit("jobs")
+	p.see("main", "Storing: 25%, 12 GiB of 48 GiB", "Restore test", "took 1 h")
+	p.want(`[role="progressbar"][aria-valuenow="25"]`, 1)
+}
+
+func TestPickingATimeGivesTheCommand(t *testing.T) {
+	s := healthySample()
+	p := open(t, serve(t, s).url+"#/backups/invoices")
+	lane := s.timeline.Lanes[0]
+	p.see(".restore code", lane.Command+" --exact 2026-12-01T10:14:56.999Z")
+	p.want(".track .range", 2)
+	p.want(".track .gap", 1)
+	p.shoot("range")
+
+	p.clickAt(".track", 0.3)
+	p.see(".restore code", "--exact 2026-11-27T01:")
+	p.click(`.restore .choice [aria-pressed="false"]`)
+	p.see(".restore code", "--at 2026-11-27T01:")
+	p.click(".track .gap")
+	p.see(".restore", "No log leads to this time", "--backup "+lane.Backups[3].ID)
+	p.shoot("gap")
+	p.click(".track .mark")
+	p.see(".restore", "Creates a new table from the backup of 2026-11-25 10:15:00.", "--backup "+lane.Backups[0].ID)
+
+	for typed, want := range map[string]string{
+		"2026-11-01 00:00":       "cannot be restored",
+		"2026-02-30 00:00":       "Write the time as",
+		"2026-11-30 11:00; ls /": "Write the time as",
+	} {
+		p.fill("#time", typed)
+		p.see(".restore", want)
+		p.want(".restore code", 0)
+	}
+}
+
+func TestDegraded(t *testing.T) {
+	s := degradedSample()
+	p := open(t, serve(t, s).url)
+	p.see(".answer.bad", "You would lose all of table sessions", "The copies of table stock cannot be checked", "the last 14 min")
+	p.see(`[data-table="stock"]`, "Unknown", "No confirmed copy")
+	p.see("main", "Unreadable", "connection refused", "pegasus link resume carts")
+	p.shoot("")
+
+	p.visit("links")
+	p.see(".site.silent", "oslo", "No report")
+	p.see(".arrow.bad", "1 held up · lag 14 min", "lag unknown")
+	p.see("main", "Blocked at: log read", "32 paused", "Fix: start cluster oslo")
+
+	p.visit("backups")
+	p.see("main", "hdfs://old:8020/b is not shown in full", "Damaged")
+	p.see(".restore", "No log leads to this time", "--backup "+s.timeline.Lanes[0].Backups[4].ID)
+
+	p.visit("nodes")
+	p.see("main", "2 of 3 data nodes alive", "no heartbeat for 2m10s", "2 unavailable", "4 degraded")
+	p.click(".cells .degraded")
+	p.see(".selected", "Partition 2 of orders is degraded", "(follower, dead)")
+
+	p.visit("jobs")
+	p.see("main", "Failed", "1 of 3 tables cannot be restored")
+}
+
+func TestEmpty(t *testing.T) {
+	p := open(t, serve(t, emptySample()).url)
+	p.see("main", "No tables yet", "pegasus table create")
+	p.want(".good", 0)
+	for page, want := range map[string]string{"links": "No links", "backups": "No backups", "nodes": "0 of 0", "jobs": "No jobs"} {
+		p.visit(page)
+		p.see("main", want)
+	}
+}
+
+// No verdict may stay on the screen when the API stops answering, however it does so.
+func TestUnreachable(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		answer http.HandlerFunc
+		want   string
+	}{
+		"disconnected": {func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, "does not answer"},
+		"no leader": {func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, `{"error": "the control plane has no leader"}`, http.StatusServiceUnavailable)
+		}, "has no leader"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			api := serve(t, healthySample())
+			p := open(t, api.url)
+			p.see(".answer.good", "You would lose")
+			api.change(func() { api.override = c.answer })
+			p.see(`[role="alert"]`, "The current state is unknown", c.want, "the real loss may be larger")
+			if shown := p.text(".answer"); shown != "" {
+				t.Errorf("the outdated verdict is still shown: %s", shown)
+			}
+			p.shoot("")
+			api.change(func() { api.override = nil })
+			p.see(".answer.good", "You would lose")
+		})
+	}
+}
+
+func TestHangingAPI(t *testing.T) {
+	api := serve(t, healthySample())
+	p := open(t, api.url+"#/links")
+	p.see("main", "Keeps up")
+	hangs := make(chan struct{})
+	hang := sync.OnceFunc(func() { close(hangs) })
+	api.change(func() {
+		api.override = func(_ http.ResponseWriter, r *http.Request) { hang(); <-r.Context().Done() }
+	})
+	<-hangs
+	eval[bool](p, `{ const now = Date.now; Date.now = () => now() + 10000; true }`) // rather than wait for the age limit
+	p.see(`[role="alert"]`, "The current state is unknown", "Waiting for an answer")
+}
+
+func TestUnreachableFromTheStart(t *testing.T) {
+	api := serve(t, healthySample())
+	api.override = http.NotFound
+	p := open(t, api.url)
+	p.see(`[role="alert"]`, "The current state is unknown", "status 404")
+	p.want(".page > *", 0)
+}
+
+func TestManyPartitions(t *testing.T) {
+	s := healthySample()
+	s.partitions = nil
+	s.addTable("events", 1024, nil, copyOf("backup", sampleFolder, time.Hour))
+	s.partitions[1000].Serving = false
+	p := open(t, serve(t, s).url+"#/nodes")
+	p.see(".heat", "1,024 partitions", "1 unavailable")
+	p.want(".cells i", 1024)
+	p.click(".cells .unavailable")
+	p.see(".selected", "Partition 1000 of events is unavailable")
+	p.shoot("")
+	if !eval[bool](p, `document.documentElement.scrollWidth <= innerWidth && document.documentElement.scrollHeight <= innerHeight`) {
+		t.Error("the heat map does not fit on the screen")
+	}
+}
+
+// A poll must not take the user's selection or the text that they are typing.
+func TestPollsKeepTheUsersPlace(t *testing.T) {
+	api := serve(t, healthySample())
+	p := open(t, api.url+"#/backups/invoices")
+	p.see(".restore", "Creates a new table")
+	p.fill("#time", "2026-11-30 1")
+	api.change(func() { api.sample.schedules[0].Paused = "moving" })
+	p.see("main", "moving")
+	p.do(chromedp.KeyEvent("2:00"))
+	p.see(".restore code", "--exact 2026-11-30T12:00:00.000Z")
+}
+
+// TestScreenshot checks that the picture in the README can be made. With -update, it replaces it.
+func TestScreenshot(t *testing.T) {
+	p := open(t, serve(t, exposedSample()).url)
+	p.do(chromedp.EmulateViewport(1280, 770))
+	p.see(".tiles", "3 of 5", "3 of 3")
+	image, err := chromedp.Run(p.ctx, chromedp.CaptureScreenshot())
+	must(t, err)
+	if len(image) > 200<<10 {
+		t.Errorf("the picture has %d bytes, which is too many for the repository", len(image))
+	}
+	if *update {
+		must(t, os.WriteFile("../../../docs/console.png", image, 0o644))
+	}
+}

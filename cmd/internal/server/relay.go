@@ -1,0 +1,53 @@
+package server
+
+import (
+	"errors"
+	"net/http"
+
+	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// relayed are the routes that admin.RelayHeader applies to. The guard has authorized the caller here,
+// and the leader sees only this node, so each must be a read whose answer is the same for all callers.
+var relayed = []string{
+	"GET /api/v1/cluster", "GET /api/v1/cluster/protection", "GET /api/v1/nodes", "GET /api/v1/partitions",
+	"GET /api/v1/jobs", "GET /api/v1/schedules", "GET /api/v1/tables/{table}/timeline",
+}
+
+// relayTimeout is longer than the leader takes to give up on a folder or a linked cluster.
+const relayTimeout = 3 * ownTimeout
+
+// withRelay lets a member that does not lead answer the web console.
+func (s *Server) withRelay(next http.Handler) http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("/", next)
+	for _, pattern := range relayed {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+			if r.Header.Get(admin.RelayHeader) == "" || s.meta.Leading() {
+				next.ServeHTTP(w, r)
+				return
+			}
+			body, err := s.control(relayTimeout).Get(r.Context(), r.URL.RequestURI())
+			writeAnswer(w, body, err)
+		})
+	}
+	return mux
+}
+
+// writeAnswer answers a request of the admin API with what this node got from the control plane.
+func writeAnswer(w http.ResponseWriter, body any, err error) {
+	if err == nil {
+		writeJSON(w, body)
+		return
+	}
+	status, failure := http.StatusServiceUnavailable, admin.Failure{Error: err.Error(), Code: string(wire.ErrServiceNotActive)}
+	// A refusal of this node's own credentials is not the caller's fault.
+	refused, ok := errors.AsType[*admin.RefusedError](err)
+	if ok && (refused.Status == http.StatusBadRequest || refused.Status == http.StatusNotFound) {
+		status, failure.Code = refused.Status, refused.Code
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	writeJSON(w, failure)
+}
