@@ -27,7 +27,7 @@ import (
 
 // Command returns `pegasus demo`.
 func Command(a *app.App) *cobra.Command {
-	rows := 20000
+	rows, keep := 20000, false
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "Run a guided demo on two temporary clusters in one process",
@@ -41,18 +41,22 @@ writes conflicting rows, interrupts Kafka, splits both tables under load, bulk-l
 compares both clusters. Finally it switches over to the second cluster under a client that only
 knows the first.
 
-Everything is stopped and removed at the end.`,
-		Example:           "  pegasus demo\n  pegasus demo --rows 100000",
+Everything is stopped and removed at the end. With --keep, both clusters run on until you press
+Ctrl-C, and the addresses of their web consoles are printed.`,
+		Example:           "  pegasus demo\n  pegasus demo --rows 100000\n  pegasus demo --keep",
 		Args:              cobra.NoArgs,
 		PersistentPreRunE: func(*cobra.Command, []string) error { a.Began = true; return nil },
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if rows < 1 {
 				return app.Usagef("--rows: %d is not a valid row count", rows)
 			}
-			return newDemo(a, rows).run(cmd.Context())
+			d := newDemo(a, rows)
+			d.keep = keep
+			return d.run(cmd.Context())
 		},
 	}
 	cmd.Flags().IntVar(&rows, "rows", rows, "number of rows to load")
+	cmd.Flags().BoolVar(&keep, "keep", false, "leave the clusters running until interrupted, and print the URL of the web console")
 	cmd.AddCommand(newDemoSparkCmd(a))
 	return cmd
 }
@@ -63,6 +67,7 @@ type demo struct {
 	terminal     bool // out is one, on which a bar may have been drawn over the line
 	progress     func(what string, total int64) *progress.Bar
 	rows         int
+	keep         bool // the clusters run on after the last step
 	dir          string
 	*demoCluster // the first one: what is not about links happens there
 	second       *demoCluster
@@ -108,7 +113,7 @@ func newDemo(a *app.App, rows int) *demo {
 }
 
 func (d *demo) run(ctx context.Context) error {
-	return d.show(ctx, []demoStep{
+	steps := []demoStep{
 		{fmt.Sprintf("start cluster paris with %d nodes", demoNodes), d.start},
 		{"create table demo, 8 partitions of 3 replicas", d.create},
 		{fmt.Sprintf("load %d rows of 100 bytes", d.rows), d.load},
@@ -128,7 +133,11 @@ func (d *demo) run(ctx context.Context) error {
 		{"pegasus table split: double both linked tables under load", d.split},
 		{"pegasus bulkload build and start: load a CSV file", d.bulkload},
 		{"pegasus link switch: switchover to rome under a client", d.switchOver},
-	})
+	}
+	if d.keep {
+		steps = append(steps, demoStep{"archive, back up and test a restore, for the web console", d.protect})
+	}
+	return d.show(ctx, steps)
 }
 
 // show takes the steps, says what each has come to, and removes everything.
@@ -150,7 +159,11 @@ func (d *demo) show(ctx context.Context, steps []demoStep) (err error) {
 		fmt.Fprintln(d.out, result)
 		d.seen = append(d.seen, demoResult{step.what, result})
 	}
-	return d.report()
+	if err := d.report(); err != nil || !d.keep {
+		return err
+	}
+	d.linger(ctx)
+	return nil
 }
 
 func (d *demo) report() error {
