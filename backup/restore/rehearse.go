@@ -112,6 +112,21 @@ func (r *run) rehearse(s *RehearsalSpec) {
 	}
 }
 
+// FailureOf says why a rehearsal could not restore a table, given the data of its job. It is "" if the
+// rehearsal has restored the table or has not tried it.
+func FailureOf(data json.RawMessage, table string) string {
+	var s saved
+	_ = json.Unmarshal(data, &s) // a job that has not begun has no data
+	for _, failure := range s.Failed {
+		if why, found := strings.CutPrefix(failure, failurePrefix(table)); found {
+			return why
+		}
+	}
+	return ""
+}
+
+func failurePrefix(table string) string { return "table " + table + ": " }
+
 // scratchName is the same for a table of a job whoever asks, and valid as the name of a table.
 func scratchName(job string, table int) string {
 	return fmt.Sprintf("rehearsal.%s.%d", strings.ReplaceAll(job, "-", "_"), table)
@@ -157,7 +172,7 @@ func (w *Rehearser) all(ctx context.Context, r *run, spec *RehearsalSpec, s *sto
 		}
 		failed := r.saved.Failed
 		if unlike != nil {
-			failed = append(failed, fmt.Sprintf("table %s: %v", r.spec.Source, unlike))
+			failed = append(failed, failurePrefix(r.spec.Source)+unlike.Error())
 		} else if err := w.Proven(ctx, r.spec.Source); err != nil {
 			return err
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -24,6 +25,21 @@ func (v *verdict) judgeBackups(plans []plan) {
 		}
 	}
 	v.Verified = v.verified()
+	v.judgeRestoreTests()
+}
+
+// judgeRestoreTests reports a failed test that no successful one has followed.
+func (v *verdict) judgeRestoreTests() {
+	since := latest(v.Verified, v.table.Created).Unix()
+	for _, j := range v.facts.jobs {
+		if j.Kind != restore.RehearsalKind || j.Phase != "failed" || j.EndUnix < since {
+			continue
+		}
+		if why := restore.FailureOf(j.Data, v.Table); why != "" {
+			v.complain(command("job", "show", j.ID), "its last restore test failed: %s", why)
+			return
+		}
+	}
 }
 
 func (v *verdict) backUpTo(d *folder) string {
@@ -78,7 +94,8 @@ func (v *verdict) judgeSchedules(d *folder, plans []plan) (scheduled bool) {
 		case p.Paused != "":
 			v.complain(command("backup", "schedule", "resume", p.Name), "schedule %s is paused: %s", p.Name, p.Paused)
 		case p.failed != nil && n.backup.At.Unix() < p.failed.CreateUnix:
-			v.complain(command("job", "show", p.failed.ID), "the last backup of schedule %s %s: %s", p.Name, p.failed.Phase, p.failed.Why)
+			v.complain(command("job", "show", p.failed.ID),
+				"the last backup of schedule %s %s: %s", p.Name, p.failed.Phase, p.failed.Why)
 		case d.State != admin.FolderOK:
 		case !has:
 			v.complain(v.backUpTo(d), "schedule %s has no backup of it in %s", p.Name, d.URL)
@@ -104,7 +121,8 @@ func (v *verdict) judgeArchive(d *folder) (archived bool) {
 		if out.Worst != nil && out.Worst.Why != "" {
 			why = ": " + out.Worst.Why
 		}
-		v.complain(command("archive", "status", v.Table), "the log archive in %s is in the state %s%s", d.URL, out.State, why)
+		v.complain(command("archive", "status", v.Table),
+			"the log archive in %s is in the state %s%s", d.URL, out.State, why)
 	}
 	n := d.newest[v.TableID]
 	reportedThen := out.Reached.Add(-v.facts.now.Sub(d.Checked))
@@ -113,7 +131,8 @@ func (v *verdict) judgeArchive(d *folder) (archived bool) {
 	case n.reaches.IsZero():
 		v.complain(v.backUpTo(d), "the log archive in %s has no backup to be replayed on", d.URL)
 	case n.gap || n.reaches.Before(reportedThen.Add(-slack)):
-		v.complain(v.backUpTo(d), "the log archive in %s has a gap after %s: later writes need a new backup", d.URL, stamp(n.reaches))
+		v.complain(v.backUpTo(d),
+			"the log archive in %s has a gap after %s: later writes need a new backup", d.URL, stamp(n.reaches))
 	}
 	return true
 }

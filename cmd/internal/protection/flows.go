@@ -62,19 +62,25 @@ func (m *Monitor) readFlows(ctx context.Context, c Control, info admin.Info) (fl
 }
 
 // flowsWith asks one linked cluster about the links that it shares with this one.
-func (m *Monitor) flowsWith(ctx context.Context, c Control, info admin.Info, remote admin.Remote, links []admin.Link) (flows []flow) {
+func (m *Monitor) flowsWith(
+	ctx context.Context,
+	c Control,
+	info admin.Info,
+	remote admin.Remote,
+	links []admin.Link,
+) (flows []flow) {
 	var names []string
 	for _, k := range links {
 		names = append(names, k.Name)
 	}
-	there, _, err := m.peers.of(remote.Name).get(ctx, m.tasks, fmt.Sprint(names), func(ctx context.Context) (peerLinks, error) {
-		return m.askPeer(ctx, remote, links)
-	})
+	ask := func(ctx context.Context) (peerLinks, error) { return m.askPeer(ctx, remote, links) }
+	there, _, err := m.peers.of(remote.Name).get(ctx, m.tasks, fmt.Sprint(names), ask)
 	for _, k := range links {
 		near := diagnosis.End{Link: k, Cluster: info.Name, Metas: metasOf(info)}
 		far := diagnosis.End{Link: there[k.Name], Cluster: remote.Name, Metas: remote.Meta, Err: err}
-		if err == nil && far.Name == "" {
-			far.Err = &admin.RefusedError{Status: http.StatusNotFound, Message: "there is no link " + k.Name}
+		if err == nil && far.Remote != info.Name {
+			missing := fmt.Sprintf("it has no link %s with %s", k.Name, info.Name)
+			far.Link, far.Err = admin.Link{}, &admin.RefusedError{Status: http.StatusNotFound, Message: missing}
 		}
 		if diagnosis.NeedsReports(far.In) {
 			near.Link = detailed(ctx, c, k)

@@ -118,13 +118,13 @@ func (d *folder) setState(err error) {
 }
 
 // errGone means that a folder is known to hold no backup of this cluster.
-var errGone = errors.New("it holds no backups of this cluster")
+var errGone = errors.New("no backups of this cluster were found")
 
 // withStore runs read with the backups of the cluster that has a UUID.
 func (m *Monitor) withStore(ctx context.Context, url, uuid string, read func(*store.Store) error) error {
 	files, err := m.opts.Open(ctx, url)
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: the control plane's leader does not find the folder", errGone)
+		return fmt.Errorf("%w: the folder does not exist, as the control plane's leader sees it", errGone)
 	} else if err != nil {
 		return err
 	}

@@ -79,7 +79,8 @@ func (v *verdict) judgeTarget(f *flow) {
 // judgeSource counts the source of a read-only table, which has all its rows.
 func (v *verdict) judgeSource(f *flow) {
 	v.renewed = true
-	if f.Out != nil && allIn(f.In, intactStates) {
+	// A link that is newer than all rows here may be that of a rebuilt source.
+	if f.Out != nil && allIn(f.In, intactStates) && f.In.Reached.After(f.source.Created) {
 		v.count(&v.Duplicate, admin.Copy{Kind: admin.CopySource, Where: f.From, Reaches: v.facts.now})
 	} else {
 		v.unchecked = true
@@ -90,7 +91,8 @@ func (v *verdict) judgeSource(f *flow) {
 
 func (v *verdict) noteUnconfirmed(f *flow, cluster string) {
 	if f.Stage == "" { // else its diagnosis says more
-		v.complain(command("link", "why", f.Link), "cluster %s has not confirmed a complete copy through link %s", cluster, f.Link)
+		v.complain(command("link", "why", f.Link),
+			"cluster %s has not confirmed a complete copy through link %s", cluster, f.Link)
 	}
 }
 

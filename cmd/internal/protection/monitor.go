@@ -135,7 +135,10 @@ func (f *facts) report() admin.Protection {
 		p.Tables = append(p.Tables, f.judge(t, plans))
 	}
 	slices.SortFunc(p.Tables, func(a, b admin.TableProtection) int {
-		return cmp.Or(slices.Index(bySeverity, a.Status)-slices.Index(bySeverity, b.Status), strings.Compare(a.Table, b.Table))
+		return cmp.Or(
+			slices.Index(bySeverity, a.Status)-slices.Index(bySeverity, b.Status),
+			strings.Compare(a.Table, b.Table),
+		)
 	})
 	for i := range f.flows {
 		p.Flows = append(p.Flows, f.flows[i].Flow)

@@ -55,6 +55,7 @@ type world struct {
 	streams   []admin.Stream
 	schedules []admin.Schedule
 	jobs      []admin.Job
+	feeds     []admin.Feed
 	verified  map[string]time.Time
 
 	far    links
@@ -82,7 +83,7 @@ func (w *world) Tables(context.Context, bool) ([]admin.Table, error) {
 func (w *world) Remotes(context.Context) ([]admin.Remote, error) {
 	return []admin.Remote{{Name: "rome", Meta: []string{"rome:1"}}}, nil
 }
-func (w *world) Feeds(context.Context) ([]admin.Feed, error)         { return nil, nil }
+func (w *world) Feeds(context.Context) ([]admin.Feed, error)         { return w.feeds, nil }
 func (w *world) Streams(context.Context) ([]admin.Stream, error)     { return w.streams, nil }
 func (w *world) Schedules(context.Context) ([]admin.Schedule, error) { return w.schedules, nil }
 func (w *world) Jobs(context.Context) ([]admin.Job, error)           { return w.jobs, nil }
@@ -161,7 +162,10 @@ func (w *world) scheduled() *manifest.Manifest {
 
 func side(state string, lag time.Duration) *admin.LinkSide {
 	return &admin.LinkSide{
-		State: state, States: map[string]int{state: 2}, Reached: time.Now().Add(-lag), Worst: &admin.LinkReport{State: state},
+		State:   state,
+		States:  map[string]int{state: 2},
+		Reached: time.Now().Add(-lag),
+		Worst:   &admin.LinkReport{State: state},
 	}
 }
 
@@ -171,17 +175,26 @@ func (w *world) link(state string, lag time.Duration) {
 		LinkPart: admin.LinkPart{Name: "l", Table: "users", Remote: "rome", Stream: &admin.LinkStream{}},
 		TableID:  1, Out: side(admin.LinkRunning, 0),
 	}}
-	w.far = links{{
-		LinkPart: admin.LinkPart{Name: "l", Table: "users", Remote: "paris", Inbound: &admin.LinkInbound{}, ReadOnly: "target"},
-		TableID:  1, In: side(state, lag),
-	}}
+	w.far = links{
+		{
+			LinkPart: admin.LinkPart{
+				Name:     "l",
+				Table:    "users",
+				Remote:   "paris",
+				Inbound:  &admin.LinkInbound{},
+				ReadOnly: "target",
+			},
+			TableID: 1,
+			In:      side(state, lag),
+		},
+	}
 }
 
 // receive makes the table the target of a link from rome.
 func (w *world) receive(state string) {
 	w.link(state, time.Second)
 	w.links, w.far = w.far, w.links
-	w.links[0].Remote, w.tables[0].ReadOnly = "rome", "target"
+	w.links[0].Remote, w.far[0].Remote, w.tables[0].ReadOnly = "rome", "paris", "target"
 }
 
 func (w *world) archive(state string) {
@@ -215,7 +228,7 @@ func TestVerdicts(t *testing.T) {
 			w.schedules[0].GoodUnix += 3600
 		}, admin.AtRisk, admin.CopyBackup, "is not in"},
 		{"all backups were removed", func(w *world) { w.scheduled(); w.remove("backups") }, admin.Unprotected, "", "has no backup of it"},
-		{"the folder was deleted", func(w *world) { w.scheduled(); w.remove("") }, admin.Unprotected, "", "does not find"},
+		{"the folder was deleted", func(w *world) { w.scheduled(); w.remove("") }, admin.Unprotected, "", "does not exist"},
 		{"its data was deleted", func(w *world) { w.scheduled(); w.remove("objects") }, admin.Unprotected, "", "cannot be restored"},
 		{"it is another cluster's", func(w *world) { w.scheduled(); w.uuid = "other" }, admin.Unprotected, "", "belongs to cluster"},
 		{"it is unreachable", func(w *world) { w.scheduled(); w.openErr = blob.ErrUnavailable }, admin.ProtectionUnknown, "", remoteURL},
@@ -225,6 +238,11 @@ func TestVerdicts(t *testing.T) {
 				must(w.t, w.store().NoteDamaged(w.t.Context(), w.store().Problem(f, "wrong hash")))
 			}
 		}, admin.AtRisk, admin.CopyBackup, "was found damaged"},
+		{"a restore test failed", func(w *world) {
+			w.scheduled()
+			data := []byte(`{"failed": ["table users2: no space", "table users: digests differ"]}`)
+			w.jobs = []admin.Job{{Kind: "rehearsal", Phase: "failed", EndUnix: time.Now().Unix(), Data: data}}
+		}, admin.AtRisk, admin.CopyBackup, "failed: digests differ"},
 		{"the table was recreated", func(w *world) { w.backUp(); w.tables[0].ID = 2 }, admin.Unprotected, "", "earlier table"},
 		{"the table was renamed", func(w *world) { w.scheduled(); w.tables[0].Name = "people" }, admin.Protected, admin.CopyBackup, ""},
 		{"an archive without a backup", func(w *world) { w.store(); w.archive(admin.LinkRunning) }, admin.Unprotected, "", "replayed on"},
@@ -249,12 +267,20 @@ func TestVerdicts(t *testing.T) {
 			w.farErr = admin.ErrUnreachable
 		}, admin.ProtectionUnknown, "", "Cluster rome"},
 		{"the target lacks the link", func(w *world) { w.link(admin.LinkRunning, 0); w.far = nil }, admin.ProtectionUnknown, "", "missing at one end"},
+		{"the target's link is with a third cluster", func(w *world) {
+			w.link(admin.LinkRunning, 0)
+			w.far[0].Remote = "oslo"
+		}, admin.ProtectionUnknown, "", "no link l with paris"},
 		{"the target has taken over", func(w *world) {
 			w.link(admin.LinkRunning, 0)
 			w.far[0].GivenUp = "lost"
 		}, admin.ProtectionUnknown, "", "failed over"},
 		{"a read-only copy", func(w *world) { w.receive(admin.LinkRunning) }, admin.Protected, admin.CopySource, ""},
 		{"a copy of a source that lost rows", func(w *world) { w.receive("diverged") }, admin.ProtectionUnknown, "", "diverged"},
+		{"a copy of a source that was rebuilt", func(w *world) {
+			w.receive("source-unreachable")
+			w.far[0].Created = time.Now()
+		}, admin.ProtectionUnknown, "", "source-unreachable"},
 		{"a target that clients write to", func(w *world) {
 			w.receive(admin.LinkRunning)
 			w.links[0].ReadOnly, w.tables[0].ReadOnly = "", ""
@@ -268,9 +294,20 @@ func TestVerdicts(t *testing.T) {
 			if got.Survivor != nil {
 				survivor = got.Survivor.Kind
 			}
-			named := slices.ContainsFunc(got.Problems, func(p admin.Problem) bool { return strings.Contains(p.What, c.problem) })
+			named := slices.ContainsFunc(
+				got.Problems,
+				func(p admin.Problem) bool { return strings.Contains(p.What, c.problem) },
+			)
 			if got.Status != c.status || survivor != c.survivor || named != (c.problem != "") {
-				t.Errorf("%s, surviving by %q, with %+v; want %s, %q, %q", got.Status, survivor, got.Problems, c.status, c.survivor, c.problem)
+				t.Errorf(
+					"%s, surviving by %q, with %+v; want %s, %q, %q",
+					got.Status,
+					survivor,
+					got.Problems,
+					c.status,
+					c.survivor,
+					c.problem,
+				)
 			}
 		})
 	}
@@ -281,6 +318,24 @@ func TestLossIsCountedFromWhatTheTargetHasApplied(t *testing.T) {
 	w.link("source-unreachable", 10*time.Minute) // Kafka has everything
 	if age := w.ask(w.monitor()).Tables[0].Survivor.AgeMS; age < 600_000 {
 		t.Errorf("the loss is %d ms", age)
+	}
+}
+
+func TestFeedIsShownButProtectsNothing(t *testing.T) {
+	w := newWorld(t)
+	w.feeds = []admin.Feed{{FeedPart: admin.FeedPart{Name: "f", Table: "users"}, TableID: 1, Out: *side("stopped", 0)}}
+	p := w.ask(w.monitor())
+	if len(p.Flows) != 1 || p.Flows[0].Fix != "pegasus link resync f" || p.Tables[0].Status != admin.Unprotected {
+		t.Errorf("got %+v", p)
+	}
+}
+
+func TestProposedScheduleReplacesNone(t *testing.T) {
+	w := newWorld(t)
+	w.backUp()
+	w.schedules = []admin.Schedule{{Name: "daily-table1-backup"}}
+	if fix := w.ask(w.monitor()).Tables[0].Problems[0].Fix; !strings.Contains(fix, "set daily-table1-backup2 ") {
+		t.Error(fix)
 	}
 }
 
@@ -345,7 +400,10 @@ func TestTimelineFollowsNamesAndTables(t *testing.T) {
 	first := w.backUp()
 	w.commit(first, time.Now(), func(t *manifest.Table) { t.ID, t.Name = 2, "staging" })
 	w.commit(first, time.Now(), func(t *manifest.Table) { t.ID, t.Name = 3, "unrelated" })
-	w.tables = []admin.Table{{ID: 2, Name: "users", Status: "available"}, {ID: 4, Name: "users_restored", Status: "available"}}
+	w.tables = []admin.Table{
+		{ID: 2, Name: "users", Status: "available"},
+		{ID: 4, Name: "users_restored", Status: "available"},
+	}
 	m := w.monitor()
 	w.ask(m)
 	timeline, err := m.Timeline(t.Context(), "users")
@@ -354,8 +412,22 @@ func TestTimelineFollowsNamesAndTables(t *testing.T) {
 		t.Fatalf("got %+v", timeline.Lanes)
 	}
 	want := "pegasus restore start --meta paris:1 --from " + remoteURL + " --source staging --table users_restored2 --wait"
-	if own, former := timeline.Lanes[0], timeline.Lanes[1]; own.Former || own.Command != want || !former.Former || former.TableID != 1 {
+	if own, former := timeline.Lanes[0], timeline.Lanes[1]; own.Former || own.Command != want || !former.Former ||
+		former.TableID != 1 {
 		t.Errorf("got %+v", timeline.Lanes)
+	}
+}
+
+func TestTimelineMarksDamage(t *testing.T) {
+	w := newWorld(t)
+	w.backUp()
+	w.remove("objects")
+	m := w.monitor()
+	w.ask(m)
+	timeline, err := m.Timeline(t.Context(), "users")
+	must(t, err)
+	if got := timeline.Lanes[0].Backups[0]; got.Damage == "" {
+		t.Errorf("got %+v", got)
 	}
 }
 

@@ -55,11 +55,22 @@ func (r *scanner) scan(ctx context.Context, s *store.Store, live map[int32]bool)
 			return nil, err
 		}
 	}
+	for _, n := range c.newest {
+		for _, e := range n.damaged {
+			named := c.byName[e.name]
+			named[slices.IndexFunc(named, func(o entry) bool { return o.ID == e.ID })] = e
+		}
+	}
 	return c, nil
 }
 
 // newestOf finds the newest intact one of a table's backups, and follows the log from it.
-func (r *scanner) newestOf(ctx context.Context, s *store.Store, entries []entry, byName map[string][]entry) (n newest, err error) {
+func (r *scanner) newestOf(
+	ctx context.Context,
+	s *store.Store,
+	entries []entry,
+	byName map[string][]entry,
+) (n newest, err error) {
 	for _, e := range slices.Backward(entries[max(0, len(entries)-1-maxDamaged):]) {
 		b, err := r.bases.of(ctx, s, e)
 		if err == nil {

@@ -17,13 +17,15 @@ import (
 // maxLaneBackups bounds the backups of a name in a timeline. Older ones are only counted.
 const maxLaneBackups = 1000
 
+type rangesByTable map[int32][]admin.TimeRange
+
 type timelineKey struct{ folder, name string }
 
 // timelineState is kept between the readings of the log of one name in one folder.
 type timelineState struct {
-	reading[map[int32][]admin.TimeRange] // by table id
-	bases                                bases
-	logs                                 map[int32]*archive.Coverage
+	reading[rangesByTable]
+	bases bases
+	logs  map[int32]*archive.Coverage
 }
 
 // Timeline lists the backups and restorable ranges of a name. It covers all tables that have had the
@@ -85,11 +87,7 @@ func (m *Monitor) lanesIn(ctx context.Context, f *facts, d *folder, table string
 // laneOf lists the backups of one table among the entries of a name.
 func laneOf(d *folder, entries []entry, id int32) admin.Lane {
 	lane := admin.Lane{Folder: d.URL, Local: d.Local, Source: entries[0].name, TableID: id, Backups: []admin.LaneBackup{}}
-	damaged := d.newest[id].damaged
 	for i, e := range entries {
-		if k := slices.IndexFunc(damaged, func(o entry) bool { return o.ID == e.ID }); k >= 0 {
-			e = damaged[k]
-		}
 		switch {
 		case e.tableID != id:
 		case i < len(entries)-maxLaneBackups:
@@ -103,20 +101,16 @@ func laneOf(d *folder, entries []entry, id int32) admin.Lane {
 
 // freeName proposes a name for a restored table.
 func (f *facts) freeName(table string) string {
-	const roomForSuffix = 200
-	stem := table[:min(len(table), roomForSuffix)] + "_restored"
-	name := stem
-	for n := 2; slices.ContainsFunc(f.tables, func(t admin.Table) bool { return t.Name == name }); n++ {
-		name = fmt.Sprint(stem, n)
-	}
-	return name
+	const maxStemBytes = 200 // names have up to 256
+	return unusedName(table[:min(len(table), maxStemBytes)]+"_restored", func(name string) bool {
+		return slices.ContainsFunc(f.tables, func(t admin.Table) bool { return t.Name == name })
+	})
 }
 
 // rangesOf returns the restorable ranges that start at the entries of one name.
-func (m *Monitor) rangesOf(ctx context.Context, uuid, url string, entries []entry) (map[int32][]admin.TimeRange, error) {
+func (m *Monitor) rangesOf(ctx context.Context, uuid, url string, entries []entry) (rangesByTable, error) {
 	state := m.timelines.of(timelineKey{url, entries[0].name})
-	version := fmt.Sprint(len(entries), entries[len(entries)-1].ID)
-	ranges, _, err := state.get(ctx, m.tasks, version, func(ctx context.Context) (ranges map[int32][]admin.TimeRange, err error) {
+	read := func(ctx context.Context) (ranges rangesByTable, err error) {
 		err = m.withStore(ctx, url, uuid, func(s *store.Store) (err error) {
 			if err = state.update(ctx, s, entries); err == nil {
 				ranges, err = state.ranges(ctx, s, entries)
@@ -124,7 +118,8 @@ func (m *Monitor) rangesOf(ctx context.Context, uuid, url string, entries []entr
 			return err
 		})
 		return ranges, err
-	})
+	}
+	ranges, _, err := state.get(ctx, m.tasks, fmt.Sprint(len(entries), entries[len(entries)-1]), read)
 	return ranges, err
 }
 
@@ -151,12 +146,15 @@ func (t *timelineState) update(ctx context.Context, s *store.Store, entries []en
 
 // ranges follows the log from each backup up to the next one, which is where archive.Locate turns to
 // that one. A backup within an unbroken log continues it, so its manifest is not read.
-func (t *timelineState) ranges(ctx context.Context, s *store.Store, entries []entry) (map[int32][]admin.TimeRange, error) {
-	ranges, reach := map[int32][]admin.TimeRange{}, map[int32]time.Time{}
+func (t *timelineState) ranges(ctx context.Context, s *store.Store, entries []entry) (rangesByTable, error) {
+	ranges, reach := rangesByTable{}, map[int32]time.Time{}
 	for i, e := range entries {
 		id, next := e.tableID, e.At.AddDate(100, 0, 0)
 		if i+1 < len(entries) {
 			next = entries[i+1].At
+		}
+		if e.Damage != "" { // a restore to a time after it would start from it, and fail
+			continue
 		}
 		if !reach[id].After(e.At) && t.logs[id].Overlaps(e.At, next) {
 			b, err := t.bases.of(ctx, s, e)

@@ -3,7 +3,7 @@ package protection
 import (
 	"fmt"
 	"slices"
-	"strings"
+	"sort"
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -53,8 +53,7 @@ func (v *verdict) count(slot **admin.Copy, c admin.Copy) {
 
 func (v *verdict) conclude() {
 	if v.Survivor != nil && !v.renewed {
-		v.complain(command("backup", "schedule", "set", "nightly", "--cron", "0 3 * * *", "--tables", v.Table, "--to", v.Survivor.Where),
-			"no schedule, log archive or link keeps its copy outside this site current")
+		v.complain(v.scheduleCommand(), "no schedule, log archive or link keeps its copy outside this site current")
 	}
 	if v.Survivor == nil {
 		v.Problems = append(v.Problems, v.excuses...)
@@ -69,11 +68,21 @@ func (v *verdict) conclude() {
 		v.Status = admin.ProtectionUnknown
 	case v.Restorable != nil:
 		v.Status = admin.LocalOnly
-		v.complain(offSite, "backup folder %s is lost with this site, unless it is a mount of storage elsewhere", v.Restorable.Where)
+		v.complain(offSite, "backup folder %s would be lost with this site, unless it is a mount of storage elsewhere",
+			v.Restorable.Where)
 	default:
 		v.Status = admin.Unprotected
-		v.complain(offSite, "it has no backup, and no copy in another cluster")
+		v.complain(offSite, "no backup and no copy in another cluster was found")
 	}
+}
+
+// scheduleCommand proposes a schedule. Its name must be new, or the command would replace another one.
+func (v *verdict) scheduleCommand() string {
+	name := unusedName(fmt.Sprint("daily-table", v.TableID, "-backup"), func(name string) bool {
+		return slices.ContainsFunc(v.facts.schedules, func(s admin.Schedule) bool { return s.Name == name })
+	})
+	return command("backup", "schedule", "set", name, "--cron", "0 3 * * *", "--keep", "7",
+		"--tables", v.Table, "--to", v.Survivor.Where)
 }
 
 // verified returns the time of the table's last restore test. The control plane records tests by
@@ -86,8 +95,8 @@ func (v *verdict) verified() time.Time {
 	own, other := false, false
 	for _, d := range v.facts.folders {
 		entries := d.byName[v.Table]
-		// The time of the test is rounded down to a second.
-		tested, _ := slices.BinarySearchFunc(entries, at.Add(time.Second), func(e entry, t time.Time) int { return e.At.Compare(t) })
+		end := at.Add(time.Second) // the time of the test is rounded down
+		tested := sort.Search(len(entries), func(i int) bool { return !entries[i].At.Before(end) })
 		if tested > 0 {
 			own, other = own || entries[tested-1].tableID == v.TableID, other || entries[tested-1].tableID != v.TableID
 		}
@@ -96,17 +105,4 @@ func (v *verdict) verified() time.Time {
 		return time.Time{}
 	}
 	return at.UTC()
-}
-
-// command returns a pegasus command line that a POSIX shell splits into exactly these arguments.
-func command(args ...string) string {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-:,"
-	line := "pegasus"
-	for _, arg := range args {
-		if arg == "" || strings.Trim(arg, plain) != "" {
-			arg = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
-		}
-		line += " " + arg
-	}
-	return line
 }

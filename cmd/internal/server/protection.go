@@ -40,7 +40,9 @@ func (s *Server) protectionRoutes(mux *http.ServeMux) {
 			writeAnswer(w, body, err)
 		})
 	}
-	handle("GET /api/v1/cluster/protection", func(r *http.Request) (any, error) { return monitor.Protection(r.Context()) })
+	handle("GET /api/v1/cluster/protection", func(r *http.Request) (any, error) {
+		return monitor.Protection(r.Context())
+	})
 	handle("GET /api/v1/tables/{table}/timeline", func(r *http.Request) (any, error) {
 		return monitor.Timeline(r.Context(), r.PathValue("table"))
 	})

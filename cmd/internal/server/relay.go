@@ -41,7 +41,8 @@ func writeAnswer(w http.ResponseWriter, body any, err error) {
 		writeJSON(w, body)
 		return
 	}
-	status, failure := http.StatusServiceUnavailable, admin.Failure{Error: err.Error(), Code: string(wire.ErrServiceNotActive)}
+	status := http.StatusServiceUnavailable
+	failure := admin.Failure{Error: err.Error(), Code: string(wire.ErrServiceNotActive)}
 	// A refusal of this node's own credentials is not the caller's fault.
 	refused, ok := errors.AsType[*admin.RefusedError](err)
 	if ok && (refused.Status == http.StatusBadRequest || refused.Status == http.StatusNotFound) {

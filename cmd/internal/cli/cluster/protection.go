@@ -39,8 +39,10 @@ func (p protectionView) Table() render.Table {
 		}
 	}
 	for _, d := range p.Folders {
-		if d.State != admin.FolderOK {
-			notes = append(notes, fmt.Sprintf("folder %s is %s: %s", d.URL, d.State, d.Error))
+		note := fmt.Sprintf("backup folder %s: %s", d.URL, d.Error)
+		told := slices.ContainsFunc(notes, func(n string) bool { return strings.HasSuffix(n, note) })
+		if d.State != admin.FolderOK && !told {
+			notes = append(notes, note)
 		}
 	}
 	t.Note = strings.Join(notes, "\n")

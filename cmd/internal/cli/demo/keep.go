@@ -25,8 +25,8 @@ func (d *demo) linger(ctx context.Context) {
 	fmt.Fprintln(d.out)
 	for _, c := range []*demoCluster{d.demoCluster, d.second} {
 		if len(c.metas) > 0 {
-			fmt.Fprintf(d.out, "Cluster %s\n  web console:  http://%s%s\n  commands:     pegasus cluster protection --meta %s\n",
-				c.name, c.metas[0], console.Path, strings.Join(c.metas, ","))
+			fmt.Fprintf(d.out, "Cluster %s\n  web console:  http://%s%s\n", c.name, c.metas[0], console.Path)
+			fmt.Fprintf(d.out, "  commands:     pegasus cluster protection --meta %s\n", strings.Join(c.metas, ","))
 		}
 	}
 	fmt.Fprintln(d.out, "\nPress Ctrl-C to stop the clusters and remove their data.")

@@ -1,0 +1,28 @@
+package protection
+
+import (
+	"fmt"
+	"strings"
+)
+
+// command returns a pegasus command line that a POSIX shell splits into exactly these arguments.
+func command(args ...string) string {
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-:,"
+	line := "pegasus"
+	for _, arg := range args {
+		if arg == "" || strings.Trim(arg, plain) != "" {
+			arg = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
+		}
+		line += " " + arg
+	}
+	return line
+}
+
+// unusedName returns stem, with a number if it is taken.
+func unusedName(stem string, taken func(string) bool) string {
+	name := stem
+	for n := 2; taken(name); n++ {
+		name = fmt.Sprint(stem, n)
+	}
+	return name
+}
