@@ -115,7 +115,7 @@ func testOneNode(t *testing.T) {
 	p.see(`[data-table="users"]`, "Unprotected", "Everything")
 	c.run("pegasus archive start users --to" + to + "; pegasus backup create --tables users --wait --to" + to)
 	p.see(`[data-table="users"]`, "Local only", "Everything", "local log archive", "Never")
-	p.see("main", folder+" is lost with this site")
+	p.see("main", folder+" would be lost with this site")
 	p.want(".injected", 0)
 	c.run("pegasus backup rehearse --wait --from"+to+"; pegasus cluster protection || echo status $?",
 		"local-only", "everything", "(archive)", "status 10")

@@ -26,7 +26,8 @@ var assets embed.FS
 // policy allows the console's own files and API, and makes browsers refuse to parse any string as
 // markup or code.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
-	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; " +
+	"require-trusted-types-for 'script'; trusted-types 'none'"
 
 // contentTypes are fixed here, because package mime depends on the machine's files.
 var contentTypes = map[string]string{

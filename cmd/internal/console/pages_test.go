@@ -68,7 +68,12 @@ func TestPickingATimeGivesTheCommand(t *testing.T) {
 func TestDegraded(t *testing.T) {
 	s := degradedSample()
 	p := open(t, serve(t, s).url)
-	p.see(".answer.bad", "You would lose all of table sessions", "The copies of table stock cannot be checked", "the last 14 min")
+	p.see(
+		".answer.bad",
+		"You would lose table sessions entirely",
+		"The copies of table stock cannot be checked",
+		"the last 14 min",
+	)
 	p.see(`[data-table="stock"]`, "Unknown", "No confirmed copy")
 	p.see("main", "Unreadable", "connection refused", "pegasus link resume carts")
 	p.shoot("")
@@ -162,7 +167,10 @@ func TestManyPartitions(t *testing.T) {
 	p.click(".cells .unavailable")
 	p.see(".selected", "Partition 1000 of events is unavailable")
 	p.shoot("")
-	if !eval[bool](p, `document.documentElement.scrollWidth <= innerWidth && document.documentElement.scrollHeight <= innerHeight`) {
+	if !eval[bool](
+		p,
+		`document.documentElement.scrollWidth <= innerWidth && document.documentElement.scrollHeight <= innerHeight`,
+	) {
 		t.Error("the heat map does not fit on the screen")
 	}
 }

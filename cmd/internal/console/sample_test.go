@@ -54,13 +54,30 @@ func healthySample() *sample {
 	for id := uint32(1); id <= 3; id++ {
 		s.info.Metas = append(s.info.Metas, admin.Meta{Node: id, Leader: id == 1, Alive: true, Role: "voter"})
 		s.nodes = append(s.nodes, admin.NodeDetail{Node: admin.Node{
-			ID: id, Addr: fmt.Sprintf("10.0.0.%d:34801", id), State: "alive", Labels: map[string]string{"rack": fmt.Sprint("r", id)},
-			Leaders: 43, Replicas: 128, Version: "v1.0.0", Started: ago(90 * time.Hour),
-			DiskBytes: 2 << 40, FreeBytes: uint64(1000+100*id) << 30,
+			ID:        id,
+			Addr:      fmt.Sprintf("10.0.0.%d:34801", id),
+			State:     "alive",
+			Labels:    map[string]string{"rack": fmt.Sprint("r", id)},
+			Leaders:   43,
+			Replicas:  128,
+			Version:   "v1.0.0",
+			Started:   ago(90 * time.Hour),
+			DiskBytes: 2 << 40,
+			FreeBytes: uint64(1000+100*id) << 30,
 		}})
 	}
-	s.addTable("orders", 64, copyOf(admin.CopyLink, "rome", 900*time.Millisecond), copyOf(admin.CopyArchive, sampleFolder, 3*time.Second))
-	s.addTable("users", 32, copyOf(admin.CopyLink, "rome", 1200*time.Millisecond), copyOf(admin.CopyArchive, sampleFolder, 4*time.Second))
+	s.addTable(
+		"orders",
+		64,
+		copyOf(admin.CopyLink, "rome", 900*time.Millisecond),
+		copyOf(admin.CopyArchive, sampleFolder, 3*time.Second),
+	)
+	s.addTable(
+		"users",
+		32,
+		copyOf(admin.CopyLink, "rome", 1200*time.Millisecond),
+		copyOf(admin.CopyArchive, sampleFolder, 4*time.Second),
+	)
 	s.addTable("invoices", 32, nil, copyOf(admin.CopyArchive, sampleFolder, 2600*time.Millisecond))
 	s.addFlow("orders", "paris", "rome")
 	s.addFlow("orders", "rome", "paris")
@@ -69,26 +86,57 @@ func healthySample() *sample {
 		{URL: sampleFolder, State: admin.FolderOK, Checked: ago(time.Second), Backups: 6, Tables: []string{"invoices"}},
 	}
 	lane := admin.Lane{
-		Folder: sampleFolder, Source: "invoices", TableID: 3,
+		Folder:  sampleFolder,
+		Source:  "invoices",
+		TableID: 3,
 		Command: "pegasus restore start --meta 10.0.0.1:34601 --from " + sampleFolder + " --source invoices --table invoices_restored --wait",
-		Ranges:  []admin.TimeRange{{From: ago(120 * time.Hour), To: ago(60 * time.Hour)}, {From: ago(48 * time.Hour), To: ago(3 * time.Second)}},
+		Ranges: []admin.TimeRange{
+			{From: ago(120 * time.Hour), To: ago(60 * time.Hour)},
+			{From: ago(48 * time.Hour), To: ago(3 * time.Second)},
+		},
 	}
 	for day := 6; day >= 1; day-- {
 		at := ago(time.Duration(day) * 24 * time.Hour)
 		lane.Backups = append(lane.Backups, admin.LaneBackup{
-			ID: string(manifest.NewID(at.UnixMicro())), At: at, Rows: uint64(48_200_000 - 310_417*day), Bytes: 31 << 30, Schedule: "nightly",
+			ID: string(
+				manifest.NewID(at.UnixMicro()),
+			),
+			At:       at,
+			Rows:     uint64(48_200_000 - 310_417*day),
+			Bytes:    31 << 30,
+			Schedule: "nightly",
 		})
 	}
-	s.timeline = admin.Timeline{Table: "invoices", At: sampleTime, Lanes: []admin.Lane{lane}, Folders: []admin.BackupFolder{}}
+	s.timeline = admin.Timeline{
+		Table:   "invoices",
+		At:      sampleTime,
+		Lanes:   []admin.Lane{lane},
+		Folders: []admin.BackupFolder{},
+	}
 	s.schedules = []admin.ScheduleDetail{{
 		Schedule: &job.Schedule{Name: "nightly", Kind: "backup", Cron: "15 10 * * *", GoodUnix: ago(24 * time.Hour).Unix()},
 		NextUnix: sampleTime.Add(24 * time.Hour).Unix(),
 	}}
 	s.jobs = []job.Job{
-		{ID: "nightly-20261201T1015", Kind: "backup", Phase: job.Running, State: "storing", Why: "uploading the checkpoints",
-			Completed: 12 << 30, Total: 48 << 30, Unit: "bytes", CreateUnix: sampleTime.Unix()},
-		{ID: "weekly-20261129T0600", Kind: "rehearsal", Phase: job.Done, Why: "restored and verified against their backups: orders",
-			CreateUnix: ago(53 * time.Hour).Unix(), EndUnix: ago(52 * time.Hour).Unix()},
+		{
+			ID:         "nightly-20261201T1015",
+			Kind:       "backup",
+			Phase:      job.Running,
+			State:      "storing",
+			Why:        "uploading the checkpoints",
+			Completed:  12 << 30,
+			Total:      48 << 30,
+			Unit:       "bytes",
+			CreateUnix: sampleTime.Unix(),
+		},
+		{
+			ID:         "weekly-20261129T0600",
+			Kind:       "rehearsal",
+			Phase:      job.Done,
+			Why:        "restored and verified against their backups: orders",
+			CreateUnix: ago(53 * time.Hour).Unix(),
+			EndUnix:    ago(52 * time.Hour).Unix(),
+		},
 	}
 	return s
 }
@@ -110,7 +158,10 @@ func (s *sample) addTable(name string, partitions int, duplicate, restorable *ad
 			SizeBytes: uint64(300+i*i*37%700) << 20, LogBytes: uint64(i%16) << 20,
 		}}
 		for n, role := range []string{"leader", "follower", "follower"} {
-			p.Replicas = append(p.Replicas, admin.ReplicaDetail{Replica: admin.Replica{Node: uint32((i+n)%3 + 1), Role: role, Alive: true}})
+			p.Replicas = append(
+				p.Replicas,
+				admin.ReplicaDetail{Replica: admin.Replica{Node: uint32((i+n)%3 + 1), Role: role, Alive: true}},
+			)
 		}
 		s.partitions = append(s.partitions, p)
 	}
@@ -134,16 +185,24 @@ func (s *sample) addFlow(table, from, to string) {
 // exposedSample is healthy, but for a paused link and a table that nobody has protected.
 func exposedSample() *sample {
 	s := healthySample()
-	t := s.addTable("carts", 8, copyOf(admin.CopyLink, "rome", 14*time.Minute), copyOf(admin.CopyBackup, sampleFolder, 7*time.Hour))
+	t := s.addTable(
+		"carts",
+		8,
+		copyOf(admin.CopyLink, "rome", 14*time.Minute),
+		copyOf(admin.CopyBackup, sampleFolder, 7*time.Hour),
+	)
 	s.addFlow("carts", "paris", "rome")
 	f := &s.protection.Flows[3]
 	f.Stage, f.What, f.Fix = "log read", "the link is paused: broker maintenance", "pegasus link resume carts --meta 10.0.0.1:34601"
 	f.Out.States, f.In.LagMS = map[string]int{admin.LinkPaused: 32}, t.Duplicate.AgeMS
 	t.Status, t.Problems = admin.AtRisk, []admin.Problem{{What: "link carts from paris to rome: " + f.What, Fix: f.Fix}}
 	t = s.addTable("sessions", 8, nil, nil)
-	t.Status, t.Problems = admin.Unprotected, []admin.Problem{{
-		What: "it has no backup, and no copy in another cluster", Fix: "pegasus backup create --tables sessions --to hdfs://HOST:PORT/PATH",
-	}}
+	t.Status, t.Problems = admin.Unprotected, []admin.Problem{
+		{
+			What: "no backup and no copy in another cluster was found",
+			Fix:  "pegasus backup create --tables sessions --to hdfs://HOST:PORT/PATH",
+		},
+	}
 	return s
 }
 
@@ -155,7 +214,12 @@ func degradedSample() *sample {
 		p := &s.partitions[i]
 		p.Healthy, p.Serving, p.Replicas[2].Alive = false, i > 1, false
 	}
-	lost := admin.BackupFolder{URL: "hdfs://old:8020/b", State: admin.FolderUnreadable, Error: "connection refused", Tables: []string{}}
+	lost := admin.BackupFolder{
+		URL:    "hdfs://old:8020/b",
+		State:  admin.FolderUnreadable,
+		Error:  "connection refused",
+		Tables: []string{},
+	}
 	s.protection.Folders, s.timeline.Folders = append(s.protection.Folders, lost), []admin.BackupFolder{lost}
 	t := s.addTable("stock", 8, nil, nil)
 	t.Status, t.Links = admin.ProtectionUnknown, []string{"stock"}

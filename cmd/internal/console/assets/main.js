@@ -6,7 +6,7 @@
 import {hasToken, isRefused, isStale, useToken, watch} from './api.js';
 import {backupsPage} from './backups.js';
 import {h, render} from './dom.js';
-import {duration} from './format.js';
+import {duration, sentence} from './format.js';
 import {jobsPage} from './jobs.js';
 import {recordLag} from './lag.js';
 import {linksPage} from './links.js';
@@ -125,7 +125,7 @@ function staleNotice(stale) {
     'div.notice.bad',
     {},
     h('strong', {}, 'The current state is unknown'),
-    h('p', {}, reason),
+    h('p', {}, sentence(reason)),
     h('p', {}, age, 'The console keeps trying.'),
   );
 }

@@ -57,7 +57,7 @@ function answer({cluster, tables}) {
   const recent = worstMs > 0 ? `about the last ${duration(worstMs)} of writes` : 'nothing';
   const troubled = tables.filter((t) => t.status === 'at-risk');
   const headline = lost.length
-    ? `You would lose all of ${names(lost)}`
+    ? `You would lose ${names(lost)} entirely`
     : unknown.length
       ? `The copies of ${names(unknown)} cannot be checked`
       : `You would lose ${recent}`;

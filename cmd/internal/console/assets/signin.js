@@ -41,6 +41,6 @@ export function signIn(refused, redraw) {
     h('form', {onsubmit}, h('input', {...field, 'aria-label': 'Token'}), h('button.primary', {}, 'Sign in')),
     (hasToken() || refused.status === 403) && h('p.refusal', {}, refused.error),
     h('p.muted', {}, 'An admin creates one with:'),
-    command('pegasus security grant alice --role monitor && pegasus security token create alice alice.token'),
+    command('pegasus security grant NAME --role monitor\npegasus security token create NAME FILE'),
   );
 }

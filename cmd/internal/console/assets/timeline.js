@@ -88,7 +88,7 @@ export function laneView(lane, axis, picked, pick) {
         `${lane.source} (id ${lane.table_id}) · ${plural(lane.backups.length + (lane.omitted ?? 0), 'backup')}`,
       ),
       lane.former && badge('warn', 'Earlier table with this name'),
-      lane.local && badge('warn', 'Lost with this site'),
+      lane.local && badge('warn', 'Would be lost with this site'),
     ),
     h(
       'div.track',
