@@ -51,6 +51,33 @@ func (t *Table) Scan(ctx context.Context, hashKey []byte, r SortKeyRange, opts S
 // ScanAll yields the rows of the whole table, those of one partition in the order of their keys, the partitions in no order. It reads
 // opts.Parallel partitions at once. An error ends it: it is yielded once, with a zero Row.
 func (t *Table) ScanAll(ctx context.Context, opts ScanOptions) iter.Seq2[Row, error] {
+	return t.scanTable(ctx, wholeTable(opts))
+}
+
+// ScanHashKeys is ScanAll for the hash keys from first to last, inclusive, that have the same length
+// as those two. A partition stores such keys together, so unlike with a filter it reads no others.
+func (t *Table) ScanHashKeys(ctx context.Context, first, last []byte, opts ScanOptions) iter.Seq2[Row, error] {
+	const op = "scan_hash_keys"
+	err := t.checkHashKey(op, first)
+	if err == nil && (len(first) != len(last) || bytes.Compare(first, last) > 0) {
+		err = invalid(op, t.name, "the first and the last hash key must have the same length, and be in order")
+	}
+	if err != nil {
+		return func(yield func(Row, error) bool) { yield(Row{}, err) }
+	}
+	_, stop := keys.HashKeyBounds(last)
+	return t.scanTable(ctx, tableScan{opts, keys.Encode(first, nil), stop})
+}
+
+// tableScan is a scan of the same range of encoded keys in each partition.
+type tableScan struct {
+	ScanOptions
+	start, stop []byte
+}
+
+func wholeTable(opts ScanOptions) tableScan { return tableScan{opts, []byte{0, 0}, keys.OwnPrefix} }
+
+func (t *Table) scanTable(ctx context.Context, opts tableScan) iter.Seq2[Row, error] {
 	if opts.Parallel <= 1 {
 		return t.scanPartitions(ctx, opts, 0, 1)
 	}
@@ -63,13 +90,13 @@ func (t *Table) ScanAll(ctx context.Context, opts ScanOptions) iter.Seq2[Row, er
 func (t *Table) ScanSplits(ctx context.Context, n int, opts ScanOptions) []iter.Seq2[Row, error] {
 	splits := make([]iter.Seq2[Row, error], max(n, 1))
 	for i := range splits {
-		splits[i] = t.scanPartitions(ctx, opts, i, len(splits))
+		splits[i] = t.scanPartitions(ctx, wholeTable(opts), i, len(splits))
 	}
 	return splits
 }
 
 // scanPartitions yields the rows of every step-th partition from first, one partition after the other.
-func (t *Table) scanPartitions(ctx context.Context, opts ScanOptions, first, step int) iter.Seq2[Row, error] {
+func (t *Table) scanPartitions(ctx context.Context, opts tableScan, first, step int) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
 		for _, c := range t.cursors(ctx, opts, first, step) {
 			if !c.run(ctx, yield) {
@@ -84,7 +111,7 @@ func (t *Table) scanPartitions(ctx context.Context, opts ScanOptions, first, ste
 const stopGrace = 200 * time.Millisecond
 
 // scanParallel reads partitions on opts.Parallel goroutines, which have ended when it returns.
-func (t *Table) scanParallel(ctx context.Context, opts ScanOptions, yield func(Row, error) bool) {
+func (t *Table) scanParallel(ctx context.Context, opts tableScan, yield func(Row, error) bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	p := &parallelScan{table: t, opts: opts, batches: make(chan []Row, opts.Parallel), stop: make(chan struct{})}
 	p.reader.Go(func() error { return p.read(ctx) })
@@ -100,7 +127,7 @@ func (t *Table) scanParallel(ctx context.Context, opts ScanOptions, yield func(R
 // parallelScan moves batches from goroutines that read to the one that yields.
 type parallelScan struct {
 	table   *Table
-	opts    ScanOptions
+	opts    tableScan
 	batches chan []Row    // closed when no more come
 	stop    chan struct{} // closed when no more are wanted
 	reader  errgroup.Group
@@ -164,7 +191,7 @@ func (p *parallelScan) send(rows []Row) error {
 func (t *Table) Count(ctx context.Context, opts ScanOptions) (int64, error) {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(max(opts.Parallel, 1))
-	cursors := t.cursors(ctx, opts, 0, 1)
+	cursors := t.cursors(ctx, wholeTable(opts), 0, 1)
 	for _, c := range cursors {
 		c.args.OnlyReturnCount = true
 		g.Go(func() error { return c.each(ctx, func([]Row) error { return nil }) })
@@ -239,7 +266,7 @@ func (t *Table) hashCursor(hashKey []byte, r SortKeyRange, opts ScanOptions) (*c
 const oldRoute = 5 * time.Second
 
 // cursors read every step-th partition from first.
-func (t *Table) cursors(ctx context.Context, opts ScanOptions, first, step int) []*cursor {
+func (t *Table) cursors(ctx context.Context, opts tableScan, first, step int) []*cursor {
 	r := t.router.current.Load()
 	if time.Since(r.asked) > oldRoute {
 		_ = t.router.renew(r).await(ctx, refreshPatience) // whatever is wrong, the first request will say
@@ -247,9 +274,9 @@ func (t *Table) cursors(ctx context.Context, opts ScanOptions, first, step int) 
 	}
 	var all []*cursor
 	for p := first; p < len(r.leaders); p += step {
-		c := t.newCursor("scan_all", opts)
+		c := t.newCursor("scan_all", opts.ScanOptions)
 		c.at = fixed{table: r.table, index: int32(p), count: r.count()}
-		c.args.StartKey, c.args.StopKey, c.args.FullScan = []byte{0, 0}, keys.OwnPrefix, true
+		c.args.StartKey, c.args.StopKey, c.args.FullScan = opts.start, opts.stop, true
 		all = append(all, c)
 	}
 	return all

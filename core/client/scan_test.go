@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -347,5 +348,22 @@ func TestScanAndTheServersTimeLimit(t *testing.T) {
 	_, err := drain(t, tab.ScanAll(ctx, client.ScanOptions{}))
 	if !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("%v", err)
+	}
+}
+
+func TestScanHashKeys(t *testing.T) {
+	tab := open(t)
+	want := spread(t, tab, 200)
+	maps.DeleteFunc(want, func(key, _ string) bool { return key < "h003/" || key > "h011/z" })
+	must(t, tab.BatchSet(t.Context(), []client.Row{{HashKey: b("h01")}, {HashKey: b("h0050")}}))
+	for _, parallel := range []int{1, 4} {
+		got, err := drain(t, tab.ScanHashKeys(t.Context(), b("h003"), b("h011"), client.ScanOptions{Parallel: parallel, BatchRows: 7}))
+		must(t, err)
+		same(t, "h003 to h011", got, want)
+	}
+	for _, bounds := range [][][]byte{bs("", ""), bs("a", "bb"), bs("b", "a")} {
+		if _, err := drain(t, tab.ScanHashKeys(t.Context(), bounds[0], bounds[1], client.ScanOptions{})); !errors.Is(err, client.ErrInvalid) {
+			t.Errorf("%q: %v", bounds, err)
+		}
 	}
 }
