@@ -119,6 +119,7 @@ func (s servers) testRedisPy(t *testing.T) {
 		return output(t, exec.CommandContext(t.Context(), python, "testdata/client.py", addr, part))
 	}
 	s.sameTranscript(t, "[1, None, 42]", func(addr string) string { return run(addr, "strings") })
+	s.sameTranscript(t, "166.27", func(addr string) string { return run(addr, "geo") })
 	if got := run(s.gateway, "transaction"); !strings.Contains(got, "transaction=False") || !strings.HasSuffix(got, "None\n") {
 		t.Errorf("a transaction: %s", got)
 	}

@@ -21,11 +21,15 @@ type servers struct{ redis, gateway string }
 func TestAgainstRedis(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, false)
-	both := servers{startRedis(t), startGateway(t, s, "cache")}
+	pegasus(t, s, "table", "create", "cells", "--partitions", "8")
+	both := servers{startRedis(t), startGateway(t, s, "cache", "--geo-table", "cells")}
 	t.Run("edge cases", both.testEdgeCases)
 	t.Run("random commands", both.testRandomCommands)
 	t.Run("planted faults", both.testPlantedFaults)
 	t.Run("known differences", both.testKnownDifferences)
+	t.Run("geo edge cases", both.testGeoEdgeCases)
+	t.Run("random geo", both.testRandomGeo)
+	t.Run("reindex", func(t *testing.T) { testReindex(t, s, both.gateway) })
 	t.Run("redis-cli", both.testRedisCLI)
 	t.Run("go-redis", both.testGoRedis)
 	t.Run("redis-py", both.testRedisPy)
@@ -51,14 +55,18 @@ func (s servers) compare(t *testing.T, version string, pipelines [][][]string, f
 	return nil
 }
 
-// agree requires equal bytes, except in the time that a key has left: the two servers run a command
-// at different times. The TTLs in these tests are further apart than the tolerance.
+// agree requires equal bytes, with two exceptions. The servers run a command at different times, so a
+// TTL may differ by less than those in these tests do. And Redis rounds the positions that it stores.
 func agree(command, got, want []string) bool {
-	tolerance := map[string]float64{"TTL": 200, "PTTL": 200_000}[strings.ToUpper(command[0])]
+	name := strings.ToUpper(command[0])
 	return slices.EqualFunc(got, want, func(a, b string) bool {
-		x, errX := strconv.ParseFloat(strings.TrimPrefix(a, ":"), 64)
-		y, errY := strconv.ParseFloat(strings.TrimPrefix(b, ":"), 64)
-		return a == b || errX == nil && errY == nil && x > 0 && y > 0 && math.Abs(x-y) < tolerance
+		x, errX := strconv.ParseFloat(strings.TrimLeft(a, `:,$"`), 64)
+		y, errY := strconv.ParseFloat(strings.TrimLeft(b, `:,$"`), 64)
+		tolerance := map[string]float64{"TTL": 200, "PTTL": 200_000}[name]
+		if strings.HasPrefix(name, "GEO") {
+			tolerance = 1e-5 * y
+		}
+		return a == b || a[0] == b[0] && errX == nil && errY == nil && x > 0 && y > 0 && math.Abs(x-y) < tolerance
 	})
 }
 
@@ -192,11 +200,16 @@ func (s servers) testKnownDifferences(t *testing.T) {
 		`GET ""`:                        "-ERR the key is empty",
 		`SET d 1 EX 2000000000`:         "-ERR set",
 		`SET d 1 KEEPTTL`:               "-ERR SET with KEEPTTL is not supported",
-		`MSET d 1 e 2`:                  "-ERR MSET is not supported",
+		`MSET d 1 f 2`:                  "-ERR MSET is not supported",
 		`MULTI; SET d 1; EXEC`:          "-EXECABORT",
 		`SET d 1; EXPIRE d 100 NX`:      "-ERR expire with NX",
 		`SET d 1; INCRBYFLOAT d 0.5`:    "-ERR INCRBYFLOAT is not supported",
 		`DEL d; HSET d field 1`:         "-ERR unknown command 'HSET'",
+		`GEOADD d 0 89 north`:           ":1",
+		`GEOADD d 1 1 x; EXISTS d`:      ":0",
+		`GEORADIUSBYMEMBER e x 1 m`:     "-ERR could not decode",
+		`GEORADIUS d 1 1 1 m WITHHASH`:  "-ERR WITHHASH is not supported",
+		`GEORADIUS d 1 1 1 m STORE f`:   "-ERR STORE and STOREDIST are not supported",
 		`SET d 1 EX 100; PERSIST d`:     "-ERR PERSIST is not supported",
 		`SET d 1 EX 100; APPEND d more`: "-ERR APPEND is not supported",
 	} {

@@ -76,6 +76,15 @@ func init() {
 		{name: "pexpire", arity: -3, scope: oneKey, writes: true, run: expire(inMilliseconds)},
 		{name: "expireat", arity: -3, scope: oneKey, writes: true, run: expire(atSeconds)},
 		{name: "pexpireat", arity: -3, scope: oneKey, writes: true, run: expire(atMilliseconds)},
+
+		{name: "geoadd", arity: -5, scope: geoSet, writes: true, run: withIndex(geoAdd)},
+		{name: "zrem", arity: -3, scope: geoSet, writes: true, run: withIndex(geoRemove)},
+		{name: "geopos", arity: -2, scope: geoSet, run: withIndex(geoPos)},
+		{name: "geodist", arity: -4, scope: geoSet, run: withIndex(geoDist)},
+		{name: "georadius", arity: -6, scope: geoSet, run: withIndex(geoRadius)},
+		{name: "georadius_ro", arity: -6, scope: geoSet, run: withIndex(geoRadius)},
+		{name: "georadiusbymember", arity: -5, scope: geoSet, run: withIndex(geoRadiusByMember)},
+		{name: "georadiusbymember_ro", arity: -5, scope: geoSet, run: withIndex(geoRadiusByMember)},
 	} {
 		commands[c.name] = c
 	}
@@ -112,7 +121,7 @@ func (s *session) prepare(r request) (call, error) {
 		s.ended = true
 		return c, errorf("this is a Redis port, not an HTTP port")
 	case c.command == nil:
-		return c, unknownCommand(name, r.args)
+		return c, unknownCommand(name, r.args[0])
 	case len(r.args) != c.command.arity && (c.command.arity > 0 || len(r.args) < -c.command.arity):
 		return c, wrongArity(name)
 	case s.cluster == nil && !c.command.anonymous:
@@ -149,11 +158,11 @@ func keyword(arg []byte) string { return strings.ToLower(string(clip(arg))) }
 
 // unknownCommand says why a command is refused. For one without a reason of its own, the error begins
 // like that of Redis, which clients match to detect features.
-func unknownCommand(name string, args [][]byte) error {
+func unknownCommand(name string, typed []byte) error {
 	if reason, known := refusals[name]; known {
 		return errorf("%s is not supported: %s", strings.ToUpper(name), reason)
 	}
-	return errorf("unknown command '%s': the Pegasus gateway implements those in COMMAND LIST", clip(args[0]))
+	return errorf("unknown command '%s': the Pegasus gateway implements those in COMMAND LIST", clip(typed))
 }
 
 func wrongArity(name string) error {

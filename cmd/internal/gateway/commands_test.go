@@ -36,6 +36,7 @@ func TestRefusedCommandsHaveNoEffect(t *testing.T) {
 	p.want("SET a 1 KEEPTTL\nEXPIRE a 1 NX\nLPUSH a 1\nSELECT 1", "-ERR SET with KEEPTTL is not supported...",
 		"-ERR expire with NX, XX, GT or LT is not supported...", "-ERR unknown command 'LPUSH'...", "-ERR DB index is out...")
 	p.want("MULTI\nSET a 1\nINCR b\nEXEC\nGET a", "+OK", "-ERR MULTI is not...", "-ERR MULTI is not...", "-EXECABORT...", "$-1")
+	p.want("GEOADD a 1 1 x", "-ERR geoadd needs a geo index: start the gateway with --geo-table")
 	p.want("MULTI\nDISCARD\nGET a", "+OK", "+OK", "$-1")
 	if f.Rows("t") != 0 {
 		t.Error("a refused command wrote")

@@ -10,6 +10,7 @@ const (
 	noScripts   = "Pegasus runs no scripts; SET with NX or GET, GETDEL and INCRBY are atomic"
 	noMulti     = "Pegasus has no transactions; use a pipeline without MULTI, such as pipeline(transaction=False)"
 	noListing   = "use pegasus kv scan or pegasus kv count"
+	noGeoSearch = "use GEORADIUS or GEORADIUSBYMEMBER"
 	noFlush     = "drop the table and create it again"
 )
 
@@ -21,6 +22,7 @@ var refusals = map[string]string{
 	"eval":    noScripts, "evalsha": noScripts, "script": noScripts, "fcall": noScripts,
 	"watch": noMulti,
 	"keys":  noListing, "scan": noListing, "dbsize": noListing,
+	"geosearch": noGeoSearch, "geosearchstore": noGeoSearch,
 	"flushdb": noFlush, "flushall": noFlush,
 }
 

@@ -18,6 +18,14 @@ def strings(r: redis.Redis) -> None:
     print(r.exists("py:a", "py:n"), r.delete("py:a", "py:n", "py:none"))
 
 
+def geo(r: redis.Redis) -> None:
+    print(r.geoadd("py:geo", (13.361389, 38.115556, "Palermo", 15.087269, 37.502669, "Catania")))
+    print([p and [round(x, 4) for x in p] for p in r.geopos("py:geo", "Palermo", "none")])
+    print(round(r.geodist("py:geo", "Palermo", "Catania", "km"), 2))
+    print([(m, round(d)) for m, d in r.georadius("py:geo", 15, 37, 200, "km", withdist=True, sort="ASC")])
+    print(r.georadiusbymember("py:geo", "Palermo", 10, "km"), r.zrem("py:geo", "Palermo", "Catania"))
+
+
 def transaction(r: redis.Redis) -> None:
     try:
         r.pipeline().set("py:tx", "1").execute()
@@ -26,6 +34,6 @@ def transaction(r: redis.Redis) -> None:
     print(r.get("py:tx"))
 
 
-part = {"strings": strings, "transaction": transaction}[sys.argv[2]]
+part = {"strings": strings, "geo": geo, "transaction": transaction}[sys.argv[2]]
 for options in ({}, {"protocol": 2}, {"protocol": 3}):
     part(redis.Redis.from_url(f"redis://{sys.argv[1]}/0", client_name="shop", socket_timeout=180, **options))

@@ -22,6 +22,8 @@ import (
 // maxPipeline bounds --pipeline.
 const maxPipeline = 1024
 
+var errSameTable = app.Usagef("--geo-table must differ from --table: create a second table for the index")
+
 // plan is what `pegasus redis` was asked to do.
 type plan struct {
 	gateway.Options
@@ -44,8 +46,9 @@ If the cluster is secured, each Redis client gives one of the cluster's tokens a
 has that token's roles. The gateway never lends clients its own credentials. docs/guides/redis.md
 lists the commands and the differences from Redis.`,
 		Example: `  pegasus redis --table cache                     # then: redis-cli set greeting hello
+  pegasus redis --table places --geo-table places_index
   pegasus redis --table cache --listen :6379 --tls-cert gateway.crt --tls-key gateway.key --context east`,
-		Args: cobra.NoArgs,
+		Args: app.NoSuchCommand,
 	}
 	dryRun := app.DryRunFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -62,6 +65,7 @@ lists the commands and the differences from Redis.`,
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&p.Table, "table", "", "table to serve (required)")
+	flags.StringVar(&p.GeoTable, "geo-table", "", "table for the index of the GEO commands, which need one")
 	flags.StringVar(&p.listen, "listen", "127.0.0.1:6379", "address to listen on, `HOST:PORT`")
 	flags.StringVar(&p.passwordFile, "password-file", "", "`FILE` with the password for AUTH, if the cluster is not secured")
 	flags.StringVar(&p.certificate.CertFile, "tls-cert", "", "`FILE` with the listener's certificate (PEM); clients must then use TLS")
@@ -70,6 +74,7 @@ lists the commands and the differences from Redis.`,
 	flags.IntVar(&p.MaxConnections, "max-connections", gateway.DefaultMaxConnections, "most client connections at a time")
 	flags.IntVar(&p.Pipeline, "pipeline", gateway.DefaultPipeline,
 		"most pipelined commands of a connection that run at a time; 1 keeps their order across keys too")
+	cmd.AddCommand(reindexCommand(a))
 	return cmd
 }
 
@@ -105,6 +110,8 @@ func (p *plan) checkFlags(secured bool) error {
 	switch {
 	case p.Table == "":
 		return app.Usagef("--table is required: name the table to serve")
+	case p.GeoTable == p.Table:
+		return errSameTable
 	case p.MaxConnections < 1:
 		return app.Usagef("--max-connections %d: want at least 1", p.MaxConnections)
 	case p.Pipeline < 1 || p.Pipeline > maxPipeline:
