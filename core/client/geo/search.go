@@ -122,14 +122,16 @@ func (s *search) cover() (cells []s2.CellID) {
 	return cells
 }
 
-// span returns bounds of the distance of any point in a cell.
+// span returns bounds of the distance of any point in a cell. Cell.Distance would be tighter, but
+// rounding makes it NaN for some points at a right angle to an edge.
 func (s *search) span(id s2.CellID) (nearMeters, farMeters float64) {
-	if id.IsLeaf() {
-		d := s.center.Distance(id.Point())
-		return s.meters(d - slack), s.meters(d + slack)
+	middle, reach := id.Point(), slack
+	if !id.IsLeaf() {
+		bound := s2.CellFromCellID(id).CapBound()
+		middle, reach = bound.Center(), bound.Radius()+slack
 	}
-	cell := s2.CellFromCellID(id)
-	return s.meters(cell.Distance(s.center).Angle() - slack), s.meters(cell.MaxDistance(s.center).Angle() + slack)
+	d := s.center.Distance(middle)
+	return s.meters(d - reach), s.meters(d + reach)
 }
 
 // visit adds the rows of one cell to the ranking.

@@ -170,3 +170,17 @@ func TestRequestsDoNotGrowWithTheRadius(t *testing.T) {
 		}
 	}
 }
+
+// The centre is at a right angle to an edge of the cube, where s2.Cell.Distance can be NaN.
+func TestCentreAtARightAngleToACell(t *testing.T) {
+	f := start(t, geo.Options{})
+	r := rand.New(rand.NewPCG(1, 0))
+	w := world{}
+	for i := range 100 {
+		w[fmt.Sprint(i)] = geo.Point{Lat: 180*r.Float64() - 90, Lng: 360*r.Float64() - 180}
+		must(t, f.place(fmt.Sprint(i), w[fmt.Sprint(i)], geo.SetOptions{}))
+	}
+	q := geo.Query{Center: geo.Point{Lat: 4.533415898822064e-08, Lng: -135.00000012958833}, RadiusMeters: 1.8178414376243073e+07}
+	_, err := w.check(f, q)
+	must(t, err)
+}
