@@ -18,19 +18,18 @@ import (
 )
 
 const (
-	benchKeys     = 10_000
-	benchInFlight = 64
-	benchSlice    = 500 * time.Millisecond
+	benchKeys  = 10_000
+	benchSlice = 500 * time.Millisecond
 )
 
 // BenchmarkThroughput compares go-redis through a gateway with the SDK, on a cluster of three nodes.
-// Both have 64 operations in flight, on values of 100 bytes. An iteration runs each for half a second,
-// so that other load on the machine affects both.
+// The SDK has a goroutine for each operation that the gateway's connections have in flight. An iteration
+// runs each for half a second, so that other load on the machine affects both.
 func BenchmarkThroughput(b *testing.B) {
 	cluster := rig.Start(b, 3, "")
 	table, addr := cluster.CreateTable("bench", 8), freeAddr(b)
 	serve(b, exec.Command(cluster.Binary, "redis", "--table", "bench", "--listen", addr, "--meta", cluster.Metas()[0]), addr)
-	redis := goRedis(b, goredis.Options{Addr: addr, PoolSize: benchInFlight})
+	redis := goRedis(b, goredis.Options{Addr: addr, PoolSize: 64})
 	ctx, value := context.Background(), []byte(strings.Repeat("v", 100))
 	key := func(n int64) string { return "key" + strconv.FormatInt(n%benchKeys, 10) }
 	rows := make([]client.Row, benchKeys)
@@ -53,7 +52,8 @@ func BenchmarkThroughput(b *testing.B) {
 			func(c goredis.Cmdable, key string) error { return c.Get(ctx, key).Err() },
 		},
 	} {
-		for _, depth := range []int64{1, 16} {
+		for _, load := range [][2]int64{{64, 1}, {4, 16}, {16, 16}, {4, 128}} {
+			connections, depth := load[0], load[1]
 			viaSDK := func(n int64) error { return op.sdk([]byte(key(n))) }
 			viaGateway := func(n int64) error {
 				if depth == 1 {
@@ -66,11 +66,11 @@ func BenchmarkThroughput(b *testing.B) {
 				_, err := p.Exec(ctx)
 				return err
 			}
-			b.Run(fmt.Sprintf("%s/pipeline=%d", op.name, depth), func(b *testing.B) {
+			b.Run(fmt.Sprintf("%s/connections=%d/pipeline=%d", op.name, connections, depth), func(b *testing.B) {
 				var sdk, gateway float64
 				for b.Loop() {
-					sdk += rate(b, 1, viaSDK)
-					gateway += rate(b, depth, viaGateway)
+					sdk += rate(b, connections*depth, 1, viaSDK)
+					gateway += rate(b, connections, depth, viaGateway)
 				}
 				b.ReportMetric(0, "ns/op")
 				b.ReportMetric(sdk/float64(b.N), "sdk-ops/s")
@@ -81,12 +81,12 @@ func BenchmarkThroughput(b *testing.B) {
 	}
 }
 
-// rate returns the operations per second of workers whose calls each do the depth operations from n on.
-func rate(b *testing.B, depth int64, call func(n int64) error) float64 {
+// rate returns the operations per second of callers whose calls each do the depth operations from n on.
+func rate(b *testing.B, callers, depth int64, call func(n int64) error) float64 {
 	var done atomic.Int64
 	var workers errgroup.Group
 	began := time.Now()
-	for range benchInFlight / depth {
+	for range callers {
 		workers.Go(func() (err error) {
 			for err == nil && time.Since(began) < benchSlice {
 				err = call(done.Add(depth))

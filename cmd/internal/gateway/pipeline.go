@@ -2,6 +2,8 @@ package gateway
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -54,24 +56,52 @@ func (s *session) runStage(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.gateway.opts.Cluster.Timeout)
 	defer cancel()
-	table, err := s.cluster.Table(ctx, s.gateway.opts.Table)
-	inKeyOrder(len(s.stage), len(s.stage), func(i int) []byte { return s.stage[i].key() }, func(i int) {
-		c := &s.stage[i]
-		if c.table = table; err != nil {
-			c.finish(err)
-			return
+	switch table, err := s.cluster.Table(ctx, s.gateway.opts.Table); {
+	case err != nil:
+		for i := range s.stage {
+			s.stage[i].finish(err)
 		}
-		if c.command.writes {
-			s.gateway.pauses.wait(ctx, c.key())
-		}
-		c.finish(c.command.run(ctx, c))
-	})
+	case len(s.stage) > 1 && !slices.ContainsFunc(s.stage, func(c call) bool { return c.command.name != "get" }):
+		getTogether(ctx, table, s.stage)
+	default:
+		inKeyOrder(len(s.stage), len(s.stage), func(i int) []byte { return s.stage[i].key() }, func(i int) {
+			s.stage[i].execute(ctx, table)
+		})
+	}
 	for i := range s.stage {
 		s.send(s.stage[i].buf)
 	}
 	s.flush()
 	clear(s.stage)
 	s.stage, s.stageBytes = s.stage[:0], 0
+}
+
+func (c *call) execute(ctx context.Context, table *client.Table) {
+	if c.command.writes {
+		c.session.gateway.pauses.wait(ctx, c.key())
+	}
+	c.table = table
+	c.finish(c.command.run(ctx, c))
+}
+
+// getTogether answers a stage of GETs with one request for each partition. It reads a key only once, so
+// that a later GET cannot return an older value (R1).
+func getTogether(ctx context.Context, table *client.Table, gets []call) {
+	rows, rowOf := make([]client.Key, 0, len(gets)), make(map[string]int, len(gets))
+	for i := range gets {
+		if _, seen := rowOf[string(gets[i].key())]; !seen {
+			rowOf[string(gets[i].key())] = len(rows)
+			rows = append(rows, client.Key{HashKey: gets[i].key()})
+		}
+	}
+	values, err := table.BatchGet(ctx, rows)
+	failed, _ := errors.AsType[*client.BatchError](err) // its only kind of error
+	for i := range gets {
+		row := rowOf[string(gets[i].key())]
+		if gets[i].value(values[row]); failed != nil {
+			gets[i].finish(failed.Items[row])
+		}
+	}
 }
 
 // finish returns the call's reply, which err replaces if it is not nil.

@@ -36,6 +36,20 @@ func TestPipelineRunsKeysConcurrently(t *testing.T) {
 		"+OK", "+OK", ":2", "2", "*2", "2", "2")
 }
 
+func TestPipelinedGetsFailSeparately(t *testing.T) {
+	f := start(t, Options{})
+	a, b := f.apart()
+	p := f.dial()
+	p.want("SET "+a+" 1", "+OK")
+	f.SetFault(func(r clienttest.Request) clienttest.Action {
+		if r.Hash == keys.Hash([]byte(b)) {
+			return clienttest.Answer(wire.ErrACLDeny)
+		}
+		return clienttest.Action{}
+	})
+	p.want(fmt.Sprintf("GET %s\nGET %s\nGET %[1]s\nGET %[2]s", a, b), "1", "-NOPERM...", "1", "-NOPERM...")
+}
+
 func TestPipelineOfOneKeepsTheOrderAcrossKeys(t *testing.T) {
 	f := start(t, Options{Pipeline: 1})
 	var writes atomic.Int32
