@@ -3,17 +3,14 @@ package geo
 import (
 	"bytes"
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 
 	"github.com/pegasuskv/pegasus/core/keys"
 )
-
-// errEnough ends a search that takes any rows and has them.
-var errEnough = errors.New("enough rows")
 
 // ranking keeps the best rows of a search. It is safe for concurrent use.
 type ranking struct {
@@ -42,28 +39,25 @@ func (r *ranking) wants(nearMeters, farMeters float64) bool {
 	return nearMeters <= r.maxMeters && farMeters >= r.minMeters
 }
 
-// add offers a row. An error ends the search.
-func (r *ranking) add(row Result) error {
+// add offers a row.
+func (r *ranking) add(row Result) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if row.DistanceMeters < r.minMeters || row.DistanceMeters > r.maxMeters {
-		return nil
+		return
 	}
 	key := string(keys.Encode(row.HashKey, row.SortKey))
 	if _, seen := r.rows[key]; seen {
-		return nil // replacing it could leave fewer than limit rows within the bounds
+		return // replacing it could leave fewer than limit rows within the bounds
 	}
 	r.rows[key] = row
 	switch {
-	case r.limit == 0 && len(r.rows) > r.most:
-		return fmt.Errorf("%w: more than %d rows are within the radius: reduce it, or limit the count", ErrTooManyResults, r.most)
-	case r.limit == 0:
-	case r.order == Any && len(r.rows) >= r.limit:
-		return errEnough
-	case len(r.rows) >= 2*r.limit:
+	case r.limit == 0 && len(r.rows) > r.most, r.order == Any && len(r.rows) == r.limit:
+		// The scans now end by themselves. Cancelling them would leave their contexts at the nodes.
+		r.maxMeters = math.Inf(-1)
+	case len(r.rows) == 2*r.limit:
 		r.prune()
 	}
-	return nil
 }
 
 // prune keeps the best limit rows, and narrows the bounds to them.
@@ -90,12 +84,15 @@ func (r *ranking) sorted() []Result {
 	})
 }
 
-func (r *ranking) results() []Result {
+func (r *ranking) results() ([]Result, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.limit == 0 && len(r.rows) > r.most {
+		return nil, fmt.Errorf("%w: more than %d rows are within the radius: reduce it, or limit the count", ErrTooManyResults, r.most)
+	}
 	rows := r.sorted()
 	if r.limit > 0 {
 		rows = rows[:min(len(rows), r.limit)]
 	}
-	return rows
+	return rows, nil
 }

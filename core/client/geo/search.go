@@ -3,7 +3,6 @@ package geo
 import (
 	"cmp"
 	"context"
-	"errors"
 	"iter"
 	"math"
 	"slices"
@@ -70,10 +69,10 @@ func (x *Index) Search(ctx context.Context, q Query) ([]Result, error) {
 	for _, cell := range s.cover() {
 		g.Go(func() error { return s.visit(ctx, cell) })
 	}
-	if err := g.Wait(); err != nil && !errors.Is(err, errEnough) {
+	if err := g.Wait(); err != nil {
 		return nil, err
 	}
-	return s.found.results(), nil
+	return s.found.results()
 }
 
 func (q Query) check() error {
@@ -136,13 +135,17 @@ func (s *search) span(id s2.CellID) (nearMeters, farMeters float64) {
 
 // visit adds the rows of one cell to the ranking.
 func (s *search) visit(ctx context.Context, cell s2.CellID) error {
-	if !s.found.wants(s.span(cell)) {
+	near, far := s.span(cell)
+	if !s.found.wants(near, far) {
 		return nil
 	}
 	var candidates []client.Key
 	for row, err := range s.scan(ctx, cell) {
 		if err != nil {
 			return err
+		}
+		if !s.found.wants(near, far) {
+			return nil
 		}
 		e, ok := s.parseEntry(row)
 		if !ok {
@@ -188,12 +191,8 @@ func (s *search) confirm(ctx context.Context, candidates []client.Key) error {
 		return err
 	}
 	for i, value := range values {
-		p, err := s.Decode(value)
-		if err != nil {
-			continue // the index row is stale
-		}
-		if err := s.found.add(Result{candidates[i], value, p, s.Distance(s.query.Center, p)}); err != nil {
-			return err
+		if p, err := s.Decode(value); err == nil { // else the index row is stale
+			s.found.add(Result{candidates[i], value, p, s.Distance(s.query.Center, p)})
 		}
 	}
 	return nil

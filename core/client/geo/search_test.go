@@ -10,9 +10,12 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/pegasuskv/pegasus/core/client/clienttest"
 	"github.com/pegasuskv/pegasus/core/client/geo"
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/wire"
 )
 
 var seedFlag = flag.Uint64("seed", 0, "seed of the random points; 0 = a new one")
@@ -183,4 +186,29 @@ func TestCentreAtARightAngleToACell(t *testing.T) {
 	q := geo.Query{Center: geo.Point{Lat: 4.533415898822064e-08, Lng: -135.00000012958833}, RadiusMeters: 1.8178414376243073e+07}
 	_, err := w.check(f, q)
 	must(t, err)
+}
+
+// A scan that is cancelled in mid-request leaves a context at its node, which pins a snapshot for minutes.
+func TestSearchThatEndsEarlyLeavesNoScans(t *testing.T) {
+	f := start(t, geo.Options{})
+	for i := range 1200 { // in two cells, each with more than one batch
+		must(t, f.place(fmt.Sprint(i), geo.Point{Lng: []float64{-1e-4, 1e-4}[i%2]}, geo.SetOptions{}))
+	}
+	slow := keys.Hash(f.indexRows()[0].HashKey)
+	var opened, cleared atomic.Int32
+	f.cluster.SetFault(func(r clienttest.Request) clienttest.Action {
+		switch {
+		case r.Hash == slow && r.Name == wire.RPCGetScanner:
+			opened.Add(1)
+			return clienttest.Action{Delay: 50 * time.Millisecond}
+		case r.Hash == slow && r.Name == wire.RPCClearScanner:
+			cleared.Add(1)
+		}
+		return clienttest.Action{}
+	})
+	f.names(geo.Query{RadiusMeters: 100, Order: geo.Any, Limit: 1})
+	f.indexRows() // its requests follow those of the search on every connection
+	if opened.Load() > 0 && cleared.Load() == 0 {
+		t.Error("the slow scan was abandoned")
+	}
 }
