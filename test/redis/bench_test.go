@@ -29,12 +29,14 @@ func BenchmarkThroughput(b *testing.B) {
 	cluster := rig.Start(b, 3, "")
 	table, addr := cluster.CreateTable("bench", 8), freeAddr(b)
 	serve(b, exec.Command(cluster.Binary, "redis", "--table", "bench", "--listen", addr, "--meta", cluster.Metas()[0]), addr)
-	redis := goRedis(b, goredis.Options{Addr: addr, PoolSize: 64})
+	toGateway := goRedis(b, goredis.Options{Addr: addr, PoolSize: 64})
+	toRedis := goRedis(b, goredis.Options{Addr: startRedis(b), PoolSize: 64})
 	ctx, value := context.Background(), []byte(strings.Repeat("v", 100))
 	key := func(n int64) string { return "key" + strconv.FormatInt(n%benchKeys, 10) }
 	rows := make([]client.Row, benchKeys)
 	for i := range rows {
 		rows[i] = client.Row{HashKey: []byte(key(int64(i))), Value: value}
+		rig.Must(b, toRedis.Set(ctx, key(int64(i)), value, 0).Err())
 	}
 	rig.Must(b, table.BatchSet(ctx, rows))
 
@@ -55,27 +57,35 @@ func BenchmarkThroughput(b *testing.B) {
 		for _, load := range [][2]int64{{64, 1}, {4, 16}, {16, 16}, {4, 128}} {
 			connections, depth := load[0], load[1]
 			viaSDK := func(n int64) error { return op.sdk([]byte(key(n))) }
-			viaGateway := func(n int64) error {
-				if depth == 1 {
-					return op.redis(redis, key(n))
+			via := func(c *goredis.Client) func(n int64) error {
+				return func(n int64) error {
+					if depth == 1 {
+						return op.redis(c, key(n))
+					}
+					p := c.Pipeline()
+					for i := range depth {
+						_ = op.redis(p, key(n+i)) // Exec returns the errors
+					}
+					_, err := p.Exec(ctx)
+					return err
 				}
-				p := redis.Pipeline()
-				for i := range depth {
-					_ = op.redis(p, key(n+i)) // Exec returns the errors
-				}
-				_, err := p.Exec(ctx)
-				return err
 			}
 			b.Run(fmt.Sprintf("%s/connections=%d/pipeline=%d", op.name, connections, depth), func(b *testing.B) {
-				var sdk, gateway float64
+				var sdk, gateway, redis float64
 				for b.Loop() {
 					sdk += rate(b, connections*depth, 1, viaSDK)
-					gateway += rate(b, connections, depth, viaGateway)
+					gateway += rate(b, connections, depth, via(toGateway))
+					if op.name == "get" && depth == 1 { // what the client and the sockets allow
+						redis += rate(b, connections, depth, via(toRedis))
+					}
 				}
 				b.ReportMetric(0, "ns/op")
 				b.ReportMetric(sdk/float64(b.N), "sdk-ops/s")
 				b.ReportMetric(gateway/float64(b.N), "gateway-ops/s")
 				b.ReportMetric(gateway/sdk, "gateway/sdk")
+				if redis > 0 {
+					b.ReportMetric(redis/sdk, "redis/sdk")
+				}
 			})
 		}
 	}

@@ -53,6 +53,7 @@ type Gateway struct {
 	began   time.Time
 	shared  *client.Client // of all connections; nil if they bring tokens
 	logins  *logins        // nil if they do not
+	workers *workers
 	pauses  pauses
 	warning rate.Sometimes
 
@@ -69,7 +70,7 @@ func Open(ctx context.Context, opts Options) (_ *Gateway, err error) {
 	opts.Pipeline = cmp.Or(opts.Pipeline, DefaultPipeline)
 	opts.Cluster.Timeout = cmp.Or(opts.Cluster.Timeout, 10*time.Second)
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
-	g := &Gateway{opts: opts, began: time.Now(), warning: rate.Sometimes{First: 10, Interval: time.Second}}
+	g := &Gateway{opts: opts, began: time.Now(), workers: newWorkers(), warning: rate.Sometimes{First: 10, Interval: time.Second}}
 	switch {
 	case opts.Cluster.TLS != nil && opts.Password != "":
 		return nil, errors.New("a gateway of a secured cluster has no password: its clients present the cluster's tokens")
@@ -83,8 +84,9 @@ func Open(ctx context.Context, opts Options) (_ *Gateway, err error) {
 	return g, nil
 }
 
-// Close closes the connections to the cluster. Call it after Serve has returned.
+// Close closes the connections to the cluster. Call it once, after Serve has returned.
 func (g *Gateway) Close() error {
+	g.workers.close()
 	if g.logins != nil {
 		return g.logins.close()
 	}

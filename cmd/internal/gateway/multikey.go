@@ -51,7 +51,7 @@ func del(ctx context.Context, c *call) error {
 // that return true.
 func (c *call) countEach(keys [][]byte, part func(i int) (bool, error)) error {
 	counted, errs := make([]bool, len(keys)), make([]error, len(keys))
-	inKeyOrder(len(keys), parallelKeys, func(i int) []byte { return keys[i] }, func(i int) {
+	c.session.gateway.workers.inKeyOrder(len(keys), parallelKeys, func(i int) []byte { return keys[i] }, func(i int) {
 		counted[i], errs[i] = part(i)
 	})
 	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })

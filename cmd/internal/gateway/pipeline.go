@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
-	"sync/atomic"
 
 	"github.com/pegasuskv/pegasus/core/client"
 )
@@ -64,7 +62,7 @@ func (s *session) runStage(ctx context.Context) {
 	case len(s.stage) > 1 && !slices.ContainsFunc(s.stage, func(c call) bool { return c.command.name != "get" }):
 		getTogether(ctx, table, s.stage)
 	default:
-		inKeyOrder(len(s.stage), len(s.stage), func(i int) []byte { return s.stage[i].key() }, func(i int) {
+		s.gateway.workers.inKeyOrder(len(s.stage), len(s.stage), func(i int) []byte { return s.stage[i].key() }, func(i int) {
 			s.stage[i].execute(ctx, table)
 		})
 	}
@@ -111,36 +109,4 @@ func (c *call) finish(err error) []byte {
 		c.error(errorText(err))
 	}
 	return c.buf
-}
-
-// inKeyOrder calls do for the items 0 to n-1 on up to parallel goroutines, and returns when all calls
-// have. Items with equal keys run one after the other, in order.
-func inKeyOrder(n, parallel int, key func(i int) []byte, do func(i int)) {
-	if n == 1 {
-		do(0)
-		return
-	}
-	var heads []int        // the first item of each key
-	next := make([]int, n) // the next item with the same key, or 0
-	last := make(map[string]int, n)
-	for i := range n {
-		if previous, seen := last[string(key(i))]; seen {
-			next[previous] = i
-		} else {
-			heads = append(heads, i)
-		}
-		last[string(key(i))] = i
-	}
-	var taken atomic.Int64
-	var workers sync.WaitGroup
-	for range min(parallel, len(heads)) {
-		workers.Go(func() {
-			for h := taken.Add(1); h <= int64(len(heads)); h = taken.Add(1) {
-				for i, more := heads[h-1], true; more; i, more = next[i], next[i] != 0 {
-					do(i)
-				}
-			}
-		})
-	}
-	workers.Wait()
 }

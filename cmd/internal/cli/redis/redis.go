@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"runtime"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -177,7 +178,12 @@ func checkTables(ctx context.Context, a *app.App, tables ...string) error {
 	return nil
 }
 
+// ballastBytes are allocated and never touched. The gateway's own heap is so small that the garbage
+// collector would otherwise run every few thousand commands. A higher GOGC would multiply its peaks too.
+const ballastBytes = 32 << 20
+
 func (p *plan) serve(ctx context.Context) (err error) {
+	defer runtime.KeepAlive(make([]byte, ballastBytes))
 	g, err := gateway.Open(ctx, p.Options)
 	if err != nil {
 		return err
