@@ -36,7 +36,7 @@ func (s *session) submit(ctx context.Context, r request) {
 	}
 	s.runStage(ctx)
 	switch {
-	case s.ended:
+	case s.ended || ctx.Err() != nil:
 	case err != nil:
 		s.send(c.finish(err))
 	case c.command.scope == connection:
@@ -52,7 +52,8 @@ func (s *session) runStage(ctx context.Context) {
 	if len(s.stage) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.gateway.opts.Cluster.Timeout)
+	// A stop does not cancel the stage: that would make the outcome of its writes unknown.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.gateway.opts.Cluster.Timeout)
 	defer cancel()
 	switch table, err := s.cluster.Table(ctx, s.gateway.opts.Table); {
 	case err != nil:

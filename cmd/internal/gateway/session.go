@@ -99,20 +99,19 @@ func (s *session) stopWith(ctx context.Context, served <-chan struct{}) {
 
 func (s *session) serve(ctx context.Context) {
 	defer s.flush()
-	work := context.WithoutCancel(ctx) // cancelling a write would make its outcome unknown
 	for !s.ended && ctx.Err() == nil {
 		r, ok, err := s.parser.next(s.maxCommandBytes())
 		switch {
 		case err != nil:
-			s.runStage(work)
+			s.runStage(ctx)
 			var out reply
 			out.error(err.Error())
 			s.send(out.buf)
 			return
 		case ok:
-			s.submit(work, r)
+			s.submit(ctx, r)
 		default:
-			s.read(work)
+			s.read(ctx)
 		}
 	}
 }
