@@ -28,7 +28,8 @@ const (
 func BenchmarkThroughput(b *testing.B) {
 	cluster := rig.Start(b, 3, "")
 	table, addr := cluster.CreateTable("bench", 8), freeAddr(b)
-	serve(b, exec.Command(cluster.Binary, "redis", "--table", "bench", "--listen", addr, "--meta", cluster.Metas()[0]), addr)
+	gateway := exec.Command(cluster.Binary, "redis", "--table", "bench", "--listen", addr, "--meta", cluster.Metas()[0])
+	serve(b, gateway, addr)
 	toGateway := goRedis(b, goredis.Options{Addr: addr, PoolSize: 64})
 	toRedis := goRedis(b, goredis.Options{Addr: startRedis(b), PoolSize: 64})
 	ctx, value := context.Background(), []byte(strings.Repeat("v", 100))

@@ -42,7 +42,8 @@ func redisCLI(t *testing.T, addr, input string, flags ...string) string {
 }
 
 func (s servers) testRedisCLI(t *testing.T) {
-	const typed = "set cli \"a b\\x00\" ex 100\nget cli\nmget cli none\nincr cli\nexpire cli 500\ndel cli none\nttl cli\n"
+	const typed = "set cli \"a b\\x00\" ex 100\nget cli\nmget cli none\nincr cli\n" +
+		"expire cli 500\ndel cli none\nttl cli\n"
 	s.sameTranscript(t, `"a b\x00"`, func(addr string) string { return redisCLI(t, addr, typed, "--no-raw") })
 	s.sameTranscript(t, "2) (nil)", func(addr string) string { return redisCLI(t, addr, typed, "--no-raw", "-3") })
 	var many strings.Builder
@@ -120,7 +121,8 @@ func (s servers) testRedisPy(t *testing.T) {
 	}
 	s.sameTranscript(t, "[1, None, 42]", func(addr string) string { return run(addr, "strings") })
 	s.sameTranscript(t, "166.27", func(addr string) string { return run(addr, "geo") })
-	if got := run(s.gateway, "transaction"); !strings.Contains(got, "transaction=False") || !strings.HasSuffix(got, "None\n") {
+	got := run(s.gateway, "transaction")
+	if !strings.Contains(got, "transaction=False") || !strings.HasSuffix(got, "None\n") {
 		t.Errorf("a transaction: %s", got)
 	}
 }

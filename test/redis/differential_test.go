@@ -40,7 +40,8 @@ func TestAgainstRedis(t *testing.T) {
 
 // compare sends pipelines to both servers and describes the first difference. fault, if it is not nil,
 // changes what the gateway gets.
-func (s servers) compare(t *testing.T, version string, pipelines [][][]string, fault func([][]string) [][]string) error {
+func (s servers) compare(t *testing.T, version string, pipelines [][][]string,
+	fault func([][]string) [][]string) error {
 	redis, gateway := dial(t, s.redis, version), dial(t, s.gateway, version)
 	for _, commands := range pipelines {
 		want := redis.do(commands)
@@ -99,7 +100,8 @@ const edgeCases = `
 	SET a 1 EX 9223372036854775807; SET a 1 PX 9223372036854775807; SET a 1 EX x NOPE
 	SETEX a 0 1; SETEX a x 1; PSETEX a -5 1; SET a 1 EXAT 1; GET a; SET a 1; SET a 2 PXAT 1 GET; EXISTS a
 	SET a 1; EXPIRE a x; EXPIRE a 9223372036854775807; EXPIRE a -9223372036854775808; PEXPIRE a 9223372036854775807
-	EXPIRE a 0; EXISTS a; EXPIRE a 0; SET a 1; EXPIREAT a -1; EXISTS a; SET a 1; PEXPIRE a -9223372036854775808; EXISTS a
+	EXPIRE a 0; EXISTS a; EXPIRE a 0; SET a 1; EXPIREAT a -1; EXISTS a
+	SET a 1; PEXPIRE a -9223372036854775808; EXISTS a
 	SET a 9223372036854775807; INCR a; DECR a; INCRBY a 2; SET a -9223372036854775808; DECR a; INCRBY a 0
 	DECRBY a -9223372036854775808; INCRBY a 9223372036854775808; INCRBY a +1; INCRBY a -0; INCRBY a 1.0; INCRBY a ""
 	SET a 9223372036854775808; INCR a; SET a 1.5; INCR a; DEL a
@@ -117,7 +119,8 @@ func (s servers) testEdgeCases(t *testing.T) {
 func randomPipelines(r *rand.Rand, prefix string, count int) (pipelines [][][]string) {
 	pick := func(words ...string) string { return words[r.IntN(len(words))] }
 	now := time.Now().Unix()
-	templates := script(`GET k; GET k; SET k v; SET k v c; SET k v c GET; SET k v EX s; SET k v PX ms c; SET k v GET EXAT at
+	templates := script(`GET k; GET k; SET k v; SET k v c; SET k v c GET; SET k v EX s; SET k v PX ms c
+		SET k v GET EXAT at
 		SETNX k v; SETEX k s v; PSETEX k ms v; GETSET k v; GETDEL k; MGET k; MGET k k k; DEL k; DEL k k k; UNLINK k
 		EXISTS k; EXISTS k k k; STRLEN k; TYPE k; INCR k; DECR k; INCRBY k v; DECRBY k v; TTL k; TTL k; PTTL k
 		EXPIRE k s; PEXPIRE k ms; EXPIREAT k at; PING`)

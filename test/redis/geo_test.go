@@ -24,11 +24,15 @@ const geoEdgeCases = `
 	GEODIST s Palermo Catania; GEODIST s Palermo Catania KM; GEODIST s Palermo Catania mi; GEODIST s Palermo Palermo
 	GEODIST s Palermo x; GEODIST none a b; GEODIST s Palermo Catania yd; GEODIST s Palermo Catania m m
 	GEORADIUS s 15 37 200 km WITHDIST WITHCOORD ASC; GEORADIUS s 15 37 200 km DESC; GEORADIUS_RO s 15 37 100 km
-	GEORADIUS s 15 37 200 km COUNT 1; GEORADIUS s 15 37 200 km COUNT 1 DESC WITHCOORD; GEORADIUS s 15 37 200 mi COUNT 5 ANY DESC
+	GEORADIUS s 15 37 200 km COUNT 1; GEORADIUS s 15 37 200 km COUNT 1 DESC WITHCOORD
+	GEORADIUS s 15 37 200 mi COUNT 5 ANY DESC
 	GEORADIUS none 15 37 200 km; GEORADIUS other 15 37 700000 ft; GEORADIUS s 15 37 0 m
 	GEORADIUS s 15 37 -1 m; GEORADIUS s 15 37 x m; GEORADIUS s 15 37 1 yd; GEORADIUS s 200 37 1 m; GEORADIUS s 15 37 1
 	GEORADIUS s 15 37 1 m COUNT 0; GEORADIUS s 15 37 1 m COUNT x; GEORADIUS s 15 37 1 m COUNT; GEORADIUS s 15 37 1 m ANY
 	GEORADIUSBYMEMBER s Palermo 200 km WITHDIST ASC; GEORADIUSBYMEMBER_RO s Catania 0 m; GEORADIUSBYMEMBER s x 1 m
+	GEOSEARCH s ASC BYRADIUS 200 km WITHDIST FROMLONLAT 15 37
+	GEOSEARCH s FROMMEMBER Palermo BYRADIUS 200 km DESC COUNT 1
+	GEOSEARCH s FROMMEMBER Palermo FROMLONLAT 1 1 BYRADIUS 1 m; GEOSEARCH s FROMLONLAT 1 1 BYRADIUS 1 m NOPE
 	GEOADD "" 1 1 unnamed; GEORADIUS "" 1 1 30000 km
 	ZREM s Palermo Catania; ZREM other Palermo; ZREM "" unnamed
 `
@@ -56,7 +60,8 @@ func (s servers) testRandomGeo(t *testing.T) {
 	var added []*goredis.GeoLocation
 	for i := range members * 3 / 2 { // the last ones move earlier ones
 		lng, lat := point()
-		added = append(added, &goredis.GeoLocation{Name: fmt.Sprint("member", i%members), Longitude: lng, Latitude: lat})
+		added = append(added,
+			&goredis.GeoLocation{Name: fmt.Sprint("member", i%members), Longitude: lng, Latitude: lat})
 	}
 	for _, c := range []*goredis.Client{redis, gateway} {
 		if n, err := c.GeoAdd(ctx, "random", added...).Result(); n != members || err != nil {
@@ -66,16 +71,17 @@ func (s servers) testRandomGeo(t *testing.T) {
 	found := 0
 	for range searches {
 		lng, lat := point()
-		q := &goredis.GeoRadiusQuery{Radius: math.Pow(10, 1+5*r.Float64()), Unit: "m", WithDist: true, Sort: "ASC"}
-		got, err := gateway.GeoRadius(ctx, "random", lng, lat, q).Result()
+		q := &goredis.GeoSearchLocationQuery{WithDist: true}
+		q.Longitude, q.Latitude, q.Radius, q.RadiusUnit = lng, lat, math.Pow(10, 1+5*r.Float64()), "m"
+		got, err := gateway.GeoSearchLocation(ctx, "random", q).Result()
 		rig.Must(t, err)
-		want, err := redis.GeoRadius(ctx, "random", lng, lat, q).Result()
+		want, err := redis.GeoSearchLocation(ctx, "random", q).Result()
 		rig.Must(t, err)
 		for _, sides := range [][2][]goredis.GeoLocation{{got, want}, {want, got}} {
 			for _, m := range sides[0] {
 				same := func(o goredis.GeoLocation) bool { return o.Name == m.Name && math.Abs(o.Dist-m.Dist) < 1 }
 				if m.Dist < q.Radius-1 && !slices.ContainsFunc(sides[1], same) {
-					t.Fatalf("%v m around %v, %v: only one has %+v; the gateway found %d, Redis %d", q.Radius, lng, lat, m, len(got), len(want))
+					t.Fatalf("%+v: only one has %+v; the gateway found %d, Redis %d", q, m, len(got), len(want))
 				}
 			}
 		}
@@ -93,7 +99,8 @@ func testReindex(t *testing.T, s *site.Site, addr string) {
 	gateway.do(script("SET pole id|name|||0.000000|90.000000|note"))
 	for _, c := range []struct{ flags, want string }{{"--dry-run", "*0"}, {"", `*1 $"pole`}} {
 		var done struct{ What string }
-		rig.Must(t, s.Run(t.Context(), &done, strings.Fields("redis reindex --table cache --geo-table cells "+c.flags)...))
+		rig.Must(t, s.Run(t.Context(), &done,
+			strings.Fields("redis reindex --table cache --geo-table cells "+c.flags)...))
 		if got := search(); got != c.want || done.What != "repair 1 rows of geo index cells" {
 			t.Errorf("after reindex %s, which says %q: found %s, want %s", c.flags, done.What, got, c.want)
 		}

@@ -69,7 +69,8 @@ func serve(tb testing.TB, cmd *exec.Cmd, addr string) {
 func startRedis(tb testing.TB) string {
 	addr := freeAddr(tb)
 	host, port, _ := net.SplitHostPort(addr)
-	serve(tb, exec.Command(tool(tb, "redis-server"), "--bind", host, "--port", port, "--save", "", "--dir", tb.TempDir()), addr)
+	cmd := exec.Command(tool(tb, "redis-server"), "--bind", host, "--port", port, "--save", "", "--dir", tb.TempDir())
+	serve(tb, cmd, addr)
 	return addr
 }
 

@@ -30,7 +30,8 @@ func TestSecuredCluster(t *testing.T) {
 		rig.Must(t, err)
 		return secret
 	}
-	shop, viewer, stranger := token("shop", "read,write", "cache"), token("viewer", "read", "cache"), token("hr", "read", "staff")
+	shop, viewer := token("shop", "read,write", "cache"), token("viewer", "read", "cache")
+	stranger := token("hr", "read", "staff")
 	config, err := client.TLSFiles(s.CAFile(), "", "")()
 	rig.Must(t, err)
 	connect := func(password string) *goredis.Client {
@@ -73,5 +74,6 @@ func TestSecuredCluster(t *testing.T) {
 	rig.Must(t, s.SetContext(ctx, "anonymous"))
 	plain := freeAddr(t)
 	serve(t, s.As("anonymous").Command(context.Background(), "redis", "--table", "cache", "--listen", plain), plain)
-	want("a gateway without credentials", goRedis(t, goredis.Options{Addr: plain, Password: viewer}).Get(ctx, "a"), ": 1")
+	viaPlain := goRedis(t, goredis.Options{Addr: plain, Password: viewer})
+	want("a gateway without credentials", viaPlain.Get(ctx, "a"), ": 1")
 }

@@ -81,6 +81,7 @@ func init() {
 		{name: "zrem", arity: -3, scope: geoSet, writes: true, run: withIndex(geoRemove)},
 		{name: "geopos", arity: -2, scope: geoSet, run: withIndex(geoPos)},
 		{name: "geodist", arity: -4, scope: geoSet, run: withIndex(geoDist)},
+		{name: "geosearch", arity: -7, scope: geoSet, run: withIndex(geoSearch)},
 		{name: "georadius", arity: -6, scope: geoSet, run: withIndex(geoRadius)},
 		{name: "georadius_ro", arity: -6, scope: geoSet, run: withIndex(geoRadius)},
 		{name: "georadiusbymember", arity: -5, scope: geoSet, run: withIndex(geoRadiusByMember)},
@@ -110,7 +111,8 @@ func (s *session) prepare(r request) (call, error) {
 		return c, errNoAuth
 	}
 	if r.tooLarge {
-		return c, errorf("command is too large: the gateway accepts %d MiB and %d arguments", maxCommandBytes>>20, maxArguments)
+		return c, errorf("command is too large: the gateway accepts %d MiB and %d arguments",
+			maxCommandBytes>>20, maxArguments)
 	}
 	name := keyword(r.args[0])
 	c.command, c.args = commands[name], r.args[1:]

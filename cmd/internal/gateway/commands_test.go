@@ -34,8 +34,10 @@ func TestRefusedCommandsHaveNoEffect(t *testing.T) {
 		p.want(name+" a 1", "-ERR "+strings.ToUpper(name)+" is not supported: ...")
 	}
 	p.want("SET a 1 KEEPTTL\nEXPIRE a 1 NX\nLPUSH a 1\nSELECT 1", "-ERR SET with KEEPTTL is not supported...",
-		"-ERR expire with NX, XX, GT or LT is not supported...", "-ERR unknown command 'LPUSH'...", "-ERR DB index is out...")
-	p.want("MULTI\nSET a 1\nINCR b\nEXEC\nGET a", "+OK", "-ERR MULTI is not...", "-ERR MULTI is not...", "-EXECABORT...", "$-1")
+		"-ERR expire with NX, XX, GT or LT is not supported...", "-ERR unknown command 'LPUSH'...",
+		"-ERR DB index is out...")
+	p.want("MULTI\nSET a 1\nINCR b\nEXEC\nGET a", "+OK", "-ERR MULTI is not...", "-ERR MULTI is not...",
+		"-EXECABORT...", "$-1")
 	p.want("GEOADD a 1 1 x", "-ERR geoadd needs a geo index: start the gateway with --geo-table")
 	p.want("MULTI\nDISCARD\nGET a", "+OK", "+OK", "$-1")
 	if f.Rows("t") != 0 {
@@ -69,7 +71,8 @@ func TestErrorCodesSayWhetherAWriteHappened(t *testing.T) {
 		}
 		return clienttest.Action{}
 	})
-	p.want("DEL b\nDEL b b\nDEL a b", "-NOPERM...", "-NOPERM...", "-OUTCOMEUNKNOWN 1 of 2 writes failed, and the others took effect...")
+	p.want("DEL b\nDEL b b\nDEL a b", "-NOPERM...", "-NOPERM...",
+		"-OUTCOMEUNKNOWN 1 of 2 writes failed, and the others took effect...")
 
 	for _, outcome := range []error{client.ErrBusy, client.ErrUnavailable} {
 		if got := errorText(&client.Error{Op: "set", Outcome: outcome}); !strings.HasPrefix(got, "UNAVAILABLE ") {
@@ -83,7 +86,8 @@ func TestDroppedTable(t *testing.T) {
 	p := f.dial()
 	p.want("SET a 1", "+OK")
 	must(t, f.sdk.DropTable(t.Context(), "t", client.DropOptions{}))
-	const missing = "-ERR table not found: create it with pegasus table create t, or if it was dropped, run pegasus table recall t"
+	const missing = "-ERR table not found: create it with pegasus table create t, " +
+		"or if it was dropped, run pegasus table recall t"
 	p.want("GET a\nMGET a b\nDEL a b", missing, missing, missing)
 	must(t, f.CreateTable("t", 2))
 	p.want("INCR a", ":1")
@@ -121,9 +125,12 @@ func TestExpireRacingWithAWrite(t *testing.T) {
 		write func(*client.Table) error
 		want  []string
 	}{
-		{func(tab *client.Table) error { return tab.Set(t.Context(), []byte("a"), nil, []byte("new")) }, []string{":1", "new", ":9..."}},
-		{func(tab *client.Table) error { return tab.Set(t.Context(), []byte("a"), nil, nil) }, []string{":1", "", ":9..."}},
-		{func(tab *client.Table) error { return tab.Delete(t.Context(), []byte("a"), nil) }, []string{":0", "$-1", ":-2"}},
+		{func(tab *client.Table) error { return tab.Set(t.Context(), []byte("a"), nil, []byte("new")) },
+			[]string{":1", "new", ":9..."}},
+		{func(tab *client.Table) error { return tab.Set(t.Context(), []byte("a"), nil, nil) },
+			[]string{":1", "", ":9..."}},
+		{func(tab *client.Table) error { return tab.Delete(t.Context(), []byte("a"), nil) },
+			[]string{":0", "$-1", ":-2"}},
 	} {
 		f := start(t, Options{})
 		write := sync.OnceValue(func() error { return c.write(f.table) })

@@ -52,6 +52,7 @@ func ExplainMissingTable(err error) error {
 	if !ok || !errors.Is(err, client.ErrTableNotFound) {
 		return err
 	}
-	return fmt.Errorf("%w: create it with pegasus table create %[2]s, or if it was dropped, run pegasus table recall %[2]s",
+	return fmt.Errorf("%w: create it with pegasus table create %[2]s, "+
+		"or if it was dropped, run pegasus table recall %[2]s",
 		client.ErrTableNotFound, failed.Table)
 }

@@ -103,7 +103,8 @@ func (c *call) setExpiry(ctx context.Context, at time.Time) (existed bool, err e
 		resume()
 	}
 	if errors.Is(err, client.ErrTooLarge) {
-		return false, errorf("%s sends the value twice, which exceeds limits.write_request_bytes: use SET with EX", c.command.name)
+		return false, errorf("%s sends the value twice, which exceeds limits.write_request_bytes: use SET with EX",
+			c.command.name)
 	}
 	return existed, err
 }

@@ -70,10 +70,11 @@ func Open(ctx context.Context, opts Options) (_ *Gateway, err error) {
 	opts.Pipeline = cmp.Or(opts.Pipeline, DefaultPipeline)
 	opts.Cluster.Timeout = cmp.Or(opts.Cluster.Timeout, 10*time.Second)
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
-	g := &Gateway{opts: opts, began: time.Now(), workers: newWorkers(), warning: rate.Sometimes{First: 10, Interval: time.Second}}
+	g := &Gateway{opts: opts, began: time.Now(), workers: newWorkers()}
+	g.warning.First, g.warning.Interval = 10, time.Second
 	switch {
 	case opts.Cluster.TLS != nil && opts.Password != "":
-		return nil, errors.New("a gateway of a secured cluster has no password: its clients present the cluster's tokens")
+		return nil, errors.New("a secured cluster's gateway has no password: its clients present tokens")
 	case opts.Cluster.TLS != nil:
 		g.logins = newLogins(opts.Cluster)
 	default:
@@ -124,7 +125,8 @@ func (g *Gateway) Serve(ctx context.Context, l net.Listener) error {
 func (g *Gateway) admit(ctx context.Context, conn net.Conn, sessions *sync.WaitGroup) {
 	if g.connections.Load() >= int64(g.opts.MaxConnections) {
 		g.rejected.Add(1)
-		g.warn("refused a connection: raise --max-connections", "from", conn.RemoteAddr(), "limit", g.opts.MaxConnections)
+		g.warn("refused a connection: raise --max-connections", "from", conn.RemoteAddr(), "limit",
+			g.opts.MaxConnections)
 		if g.opts.TLS == nil {
 			refuseConnection(conn, "ERR max number of clients reached")
 		}

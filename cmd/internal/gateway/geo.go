@@ -108,7 +108,8 @@ func geoRemove(ctx context.Context, c *call, index *geo.Index) error {
 func geoPos(ctx context.Context, c *call, index *geo.Index) error {
 	members := c.args[1:]
 	points, errs := make([]*geo.Point, len(members)), make([]error, len(members))
-	c.session.gateway.workers.inKeyOrder(len(members), parallelKeys, func(i int) []byte { return members[i] }, func(i int) {
+	workers := c.session.gateway.workers
+	workers.inKeyOrder(len(members), parallelKeys, func(i int) []byte { return members[i] }, func(i int) {
 		points[i], errs[i] = c.position(ctx, index, members[i])
 	})
 	c.array(len(members))

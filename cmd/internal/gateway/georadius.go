@@ -17,14 +17,49 @@ func geoRadius(ctx context.Context, c *call, index *geo.Index) error {
 }
 
 func geoRadiusByMember(ctx context.Context, c *call, index *geo.Index) error {
-	center, err := c.position(ctx, index, c.args[1])
+	return c.searchAround(ctx, index, c.args[1], c.args[2:])
+}
+
+// geoSearch is GEOSEARCH for a circle: the same searches, with their arguments in any order.
+func geoSearch(ctx context.Context, c *call, index *geo.Index) error {
+	var member, point, radius, options [][]byte
+	for args := c.args[1:]; len(args) > 0; {
+		switch option := keyword(args[0]); {
+		case option == "frommember" && len(args) > 1 && point == nil:
+			member, args = args[1:2], args[2:]
+		case option == "fromlonlat" && len(args) > 2 && member == nil:
+			point, args = args[1:3], args[3:]
+		case option == "byradius" && len(args) > 2:
+			radius, args = args[1:3], args[3:]
+		case option == "bybox":
+			return errorf("BYBOX is not supported: use BYRADIUS")
+		default:
+			options, args = append(options, args[0]), args[1:]
+		}
+	}
+	if radius == nil || member == nil && point == nil {
+		return errorf("GEOSEARCH needs FROMMEMBER or FROMLONLAT, and BYRADIUS")
+	}
+	if member != nil {
+		return c.searchAround(ctx, index, member[0], slices.Concat(radius, options))
+	}
+	center, err := parsePoint(point[0], point[1])
+	if err != nil {
+		return err
+	}
+	return c.search(ctx, index, center, slices.Concat(radius, options))
+}
+
+// searchAround is search with a member as the centre.
+func (c *call) searchAround(ctx context.Context, index *geo.Index, member []byte, args [][]byte) error {
+	center, err := c.position(ctx, index, member)
 	if err != nil {
 		return err
 	}
 	if center == nil {
 		return errorf("could not decode requested zset member")
 	}
-	return c.search(ctx, index, *center, c.args[2:])
+	return c.search(ctx, index, *center, args)
 }
 
 // search replies with the members around center. args begin with the radius.
@@ -116,7 +151,7 @@ func (q *radiusQuery) parseOption(args [][]byte) (rest [][]byte, err error) {
 	case option == "withhash":
 		return nil, errorf("WITHHASH is not supported: positions are not stored as geohashes; use WITHCOORD")
 	case option == "store", option == "storedist":
-		return nil, errorf("STORE and STOREDIST are not supported: Pegasus cannot write a set atomically")
+		return nil, errorf("STORE and STOREDIST are not supported: %s", noStore)
 	default:
 		return nil, errSyntax
 	}

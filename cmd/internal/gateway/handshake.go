@@ -98,7 +98,8 @@ func clientCommand(_ context.Context, c *call) error {
 	sub := keyword(c.args[0])
 	want, known := clientArguments[sub]
 	if !known {
-		return errorf("unknown subcommand '%s'. The gateway has CLIENT ID, GETNAME, SETNAME and SETINFO.", clip(c.args[0]))
+		return errorf("unknown subcommand '%s'. The gateway has CLIENT ID, GETNAME, SETNAME and SETINFO.",
+			clip(c.args[0]))
 	}
 	if len(c.args)-1 != want {
 		return wrongArity("client|" + sub)

@@ -13,7 +13,8 @@ import (
 func info(_ context.Context, c *call) error {
 	g := c.session.gateway
 	sections := [][2]string{
-		{"Server", fmt.Sprintf("redis_version:%s redis_mode:standalone pegasus_version:%s pegasus_table:%s uptime_in_seconds:%d",
+		{"Server", fmt.Sprintf("redis_version:%s redis_mode:standalone "+
+			"pegasus_version:%s pegasus_table:%s uptime_in_seconds:%d",
 			redisVersion, strings.ReplaceAll(g.opts.Version, " ", "_"), g.opts.Table, time.Since(g.began)/time.Second)},
 		{"Clients", fmt.Sprintf("connected_clients:%d maxclients:%d", g.connections.Load(), g.opts.MaxConnections)},
 		{"Persistence", "loading:0"},

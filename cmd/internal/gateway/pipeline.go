@@ -60,12 +60,13 @@ func (s *session) runStage(ctx context.Context) {
 		for i := range s.stage {
 			s.stage[i].finish(err)
 		}
-	case len(s.stage) > 1 && !slices.ContainsFunc(s.stage, func(c call) bool { return c.command.name != "get" }):
+	case len(s.stage) > 1 && !slices.ContainsFunc(s.stage, isNotGet):
 		getTogether(ctx, table, s.stage)
 	default:
-		s.gateway.workers.inKeyOrder(len(s.stage), len(s.stage), func(i int) []byte { return s.stage[i].key() }, func(i int) {
-			s.stage[i].execute(ctx, table)
-		})
+		s.gateway.workers.inKeyOrder(len(s.stage), len(s.stage), func(i int) []byte { return s.stage[i].key() },
+			func(i int) {
+				s.stage[i].execute(ctx, table)
+			})
 	}
 	for i := range s.stage {
 		s.send(s.stage[i].buf)
@@ -82,6 +83,8 @@ func (c *call) execute(ctx context.Context, table *client.Table) {
 	c.table = table
 	c.finish(c.command.run(ctx, c))
 }
+
+func isNotGet(c call) bool { return c.command.name != "get" }
 
 // getTogether answers a stage of GETs with one request for each partition. It reads a key only once, so
 // that a later GET cannot return an older value (R1).

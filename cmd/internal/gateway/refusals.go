@@ -10,7 +10,7 @@ const (
 	noScripts   = "Pegasus runs no scripts; SET with NX or GET, GETDEL and INCRBY are atomic"
 	noMulti     = "Pegasus has no transactions; use a pipeline without MULTI, such as pipeline(transaction=False)"
 	noListing   = "use pegasus kv scan or pegasus kv count"
-	noGeoSearch = "use GEORADIUS or GEORADIUSBYMEMBER"
+	noStore     = "Pegasus cannot write a set atomically"
 	noFlush     = "drop the table and create it again"
 )
 
@@ -22,8 +22,8 @@ var refusals = map[string]string{
 	"eval":    noScripts, "evalsha": noScripts, "script": noScripts, "fcall": noScripts,
 	"watch": noMulti,
 	"keys":  noListing, "scan": noListing, "dbsize": noListing,
-	"geosearch": noGeoSearch, "geosearchstore": noGeoSearch,
-	"flushdb": noFlush, "flushall": noFlush,
+	"geosearchstore": noStore,
+	"flushdb":        noFlush, "flushall": noFlush,
 }
 
 const errNoTransactions = redisError("ERR MULTI is not supported: " + noMulti)

@@ -116,7 +116,8 @@ func TestConnectionLimit(t *testing.T) {
 	if got := f.dial().line(); got != "-ERR max number of clients reached" {
 		t.Errorf("second connection: %s", got)
 	}
-	first.want("INFO stats", "# Stats", "total_connections_received:1", "total_commands_processed:2", "rejected_connections:1")
+	first.want("INFO stats", "# Stats", "total_connections_received:1", "total_commands_processed:2",
+		"rejected_connections:1")
 	first.Close()
 	for deadline := time.Now().Add(patience); f.gateway.connections.Load() > 0 && time.Now().Before(deadline); {
 		time.Sleep(time.Millisecond)

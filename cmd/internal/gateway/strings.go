@@ -84,7 +84,9 @@ func set(ctx context.Context, c *call) error {
 	return err
 }
 
-var setExpiries = map[string]timeFormat{"ex": inSeconds, "px": inMilliseconds, "exat": atSeconds, "pxat": atMilliseconds}
+var setExpiries = map[string]timeFormat{
+	"ex": inSeconds, "px": inMilliseconds, "exat": atSeconds, "pxat": atMilliseconds,
+}
 
 // parseSet reads the options of SET. As in Redis, one may be repeated, but not contradicted.
 func parseSet(value []byte, options [][]byte) (a assignment, err error) {

@@ -27,10 +27,12 @@ func Example() {
 	placesIndex := check(c.CreateTable(ctx, "places_index", client.TableSpec{Partitions: 8}))
 
 	index := check(geo.New(places, placesIndex, geo.Options{}))
-	for name, p := range map[string]geo.Point{"tower": {Lat: 48.8584, Lng: 2.2945}, "louvre": {Lat: 48.8606, Lng: 2.3376}} {
+	sights := map[string]geo.Point{"tower": {Lat: 48.8584, Lng: 2.2945}, "louvre": {Lat: 48.8606, Lng: 2.3376}}
+	for name, p := range sights {
 		check(index.Set(ctx, client.Key{HashKey: []byte(name)}, check(index.Encode(p)), geo.SetOptions{}))
 	}
-	for _, r := range check(index.Search(ctx, geo.Query{Center: geo.Point{Lat: 48.8530, Lng: 2.3499}, RadiusMeters: 5000})) {
+	query := geo.Query{Center: geo.Point{Lat: 48.8530, Lng: 2.3499}, RadiusMeters: 5000}
+	for _, r := range check(index.Search(ctx, query)) {
 		fmt.Printf("%s %.1f km\n", r.HashKey, r.DistanceMeters/1000)
 	}
 	// Output:

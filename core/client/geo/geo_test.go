@@ -102,7 +102,8 @@ func TestLayout(t *testing.T) {
 
 func TestValues(t *testing.T) {
 	f := start(t, geo.Options{})
-	if p, err := f.Decode([]byte("id|2018|-|x|-180.000000|90.000000|more|fields")); err != nil || p != (geo.Point{Lat: 90, Lng: -180}) {
+	p, err := f.Decode([]byte("id|2018|-|x|-180.000000|90.000000|more|fields"))
+	if err != nil || p != (geo.Point{Lat: 90, Lng: -180}) {
 		t.Errorf("%v, %v", p, err)
 	}
 	for _, value := range []string{"", "1|2", "||||1", "||||1|", "||||x|1", "||||181|0", "||||0|-91", "||||NaN|0"} {
@@ -132,7 +133,9 @@ func TestInvalidArguments(t *testing.T) {
 		_, err := geo.New(f.data, f.index, opts)
 		errs = append(errs, err)
 	}
-	for _, q := range []geo.Query{{RadiusMeters: -1}, {RadiusMeters: math.NaN()}, {Limit: -1}, {Order: 7}, {Center: geo.Point{Lng: 200}}} {
+	for _, q := range []geo.Query{
+		{RadiusMeters: -1}, {RadiusMeters: math.NaN()}, {Limit: -1}, {Order: 7}, {Center: geo.Point{Lng: 200}},
+	} {
 		_, err := f.Search(t.Context(), q)
 		errs = append(errs, err)
 	}
@@ -150,14 +153,19 @@ func TestInvalidArguments(t *testing.T) {
 func TestSortKeySelectsRows(t *testing.T) {
 	f := start(t, geo.Options{})
 	for _, sortKey := range []string{"", "bars", "sandbars"} {
-		_, err := f.Set(t.Context(), client.Key{HashKey: []byte("of " + sortKey), SortKey: []byte(sortKey)}, []byte("||||0|0"), geo.SetOptions{})
+		_, err := f.Set(t.Context(), client.Key{HashKey: []byte("of " + sortKey), SortKey: []byte(sortKey)},
+			[]byte("||||0|0"), geo.SetOptions{})
 		must(t, err)
 	}
 	for _, radius := range []float64{0, math.Inf(1)} {
 		for _, c := range []struct {
 			sortKey []byte
 			want    []string
-		}{{nil, []string{"of ", "of bars", "of sandbars"}}, {[]byte{}, []string{"of "}}, {[]byte("bars"), []string{"of bars"}}} {
+		}{
+			{nil, []string{"of ", "of bars", "of sandbars"}},
+			{[]byte{}, []string{"of "}},
+			{[]byte("bars"), []string{"of bars"}},
+		} {
 			if got := f.names(geo.Query{RadiusMeters: radius, SortKey: c.sortKey}); !slices.Equal(got, c.want) {
 				t.Errorf("radius %v, sort key %q: got %q, want %q", radius, c.sortKey, got, c.want)
 			}

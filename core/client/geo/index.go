@@ -73,12 +73,13 @@ func New(data, index *client.Table, opts Options) (*Index, error) {
 	if opts.LatField == 0 && opts.LngField == 0 {
 		opts.LatField, opts.LngField = 5, 4
 	}
+	low, high := min(opts.LatField, opts.LngField), max(opts.LatField, opts.LngField)
 	switch {
 	case data == nil || index == nil || data == index:
 		return nil, invalid("the data and the index need two different tables")
 	case opts.Level < 1 || opts.Level >= s2.MaxLevel:
 		return nil, invalid("option Level %d: want 1 to %d", opts.Level, s2.MaxLevel-1)
-	case opts.LatField == opts.LngField || min(opts.LatField, opts.LngField) < 0 || max(opts.LatField, opts.LngField) > maxField:
+	case low == high || low < 0 || high > maxField:
 		return nil, invalid("options LatField %d and LngField %d: want two different fields from 0 to %d",
 			opts.LatField, opts.LngField, maxField)
 	case !(opts.EarthRadiusMeters > 0) || math.IsInf(opts.EarthRadiusMeters, 0):

@@ -34,7 +34,8 @@ func (x *Index) Decode(value []byte) (Point, error) {
 			return p, nil
 		}
 	}
-	return Point{}, fmt.Errorf(`%w: want a latitude in field %d and a longitude in field %d, counted from 0 and separated by "|"`,
+	return Point{}, fmt.Errorf(`%w: want a latitude in field %d and a longitude in field %d, `+
+		`counted from 0 and separated by "|"`,
 		ErrNoPosition, x.opts.LatField, x.opts.LngField)
 }
 
@@ -70,7 +71,8 @@ func (x *Index) parseEntry(r client.Row) (e entry, ok bool) {
 		return entry{}, false
 	}
 	hashKey, sortKey, err := keys.Split(r.SortKey[digits+1:])
-	e = entry{client.Key{HashKey: hashKey, SortKey: sortKey}, s2.CellIDFromString(string(r.HashKey) + string(r.SortKey[:digits]))}
+	e.row = client.Key{HashKey: hashKey, SortKey: sortKey}
+	e.leaf = s2.CellIDFromString(string(r.HashKey) + string(r.SortKey[:digits]))
 	return e, err == nil && len(hashKey) > 0 && e.leaf.IsValid()
 }
 

@@ -88,7 +88,8 @@ func (r *ranking) results() ([]Result, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.limit == 0 && len(r.rows) > r.most {
-		return nil, fmt.Errorf("%w: more than %d rows are within the radius: reduce it, or limit the count", ErrTooManyResults, r.most)
+		return nil, fmt.Errorf("%w: more than %d rows are within the radius: reduce it, or limit the count",
+			ErrTooManyResults, r.most)
 	}
 	rows := r.sorted()
 	if r.limit > 0 {

@@ -151,7 +151,8 @@ func (s *search) visit(ctx context.Context, cell s2.CellID) error {
 		if !ok {
 			return s.foreignRow(row)
 		}
-		if s.query.SortKey != nil && string(e.row.SortKey) != string(s.query.SortKey) || !s.found.wants(s.span(e.leaf)) {
+		selected := s.query.SortKey == nil || string(e.row.SortKey) == string(s.query.SortKey)
+		if !selected || !s.found.wants(s.span(e.leaf)) {
 			continue
 		}
 		if candidates = append(candidates, e.row); len(candidates) == candidateBatch {

@@ -82,8 +82,10 @@ func (w world) check(f *fixture, q geo.Query) (found int, _ error) {
 	for _, r := range results {
 		p, ok := rest[string(r.HashKey)]
 		d := meters(q.Center, p)
-		if !ok || p != r.Point || d > q.RadiusMeters+tolerance || math.Abs(d-r.DistanceMeters) > tolerance || sign*d < worst-tolerance {
-			return 0, fmt.Errorf("%+v: row %s at %v, %v m, is wrong, repeated or out of order", q, r.HashKey, r.Point, r.DistanceMeters)
+		if !ok || p != r.Point || d > q.RadiusMeters+tolerance || math.Abs(d-r.DistanceMeters) > tolerance ||
+			sign*d < worst-tolerance {
+			return 0, fmt.Errorf("%+v: row %s at %v, %v m, is wrong, repeated or out of order",
+				q, r.HashKey, r.Point, r.DistanceMeters)
 		}
 		delete(rest, string(r.HashKey))
 		worst = sign * d
@@ -105,7 +107,8 @@ func (w world) check(f *fixture, q geo.Query) (found int, _ error) {
 func (w world) checkMany(f *fixture, r *rand.Rand, searches int) (found int, _ error) {
 	names := slices.Sorted(maps.Keys(w))
 	for range searches {
-		q := geo.Query{Center: randomPoint(r), RadiusMeters: math.Pow(10, 8.5*r.Float64()-1), Order: geo.Order(r.IntN(3))}
+		q := geo.Query{Center: randomPoint(r), RadiusMeters: math.Pow(10, 8.5*r.Float64()-1)}
+		q.Order = geo.Order(r.IntN(3))
 		if r.IntN(3) == 0 {
 			q.RadiusMeters = max(0, meters(q.Center, w[names[r.IntN(len(names))]])+[]float64{-1e-4, 1e-4}[r.IntN(2)])
 		}
@@ -149,7 +152,9 @@ func TestPlantedFaults(t *testing.T) {
 			w["east"] = geo.Point{Lng: 179.999}
 			must(t, f.place("east", geo.Point{Lng: -179.999}, geo.SetOptions{}))
 		},
-		"the Earth is a metre larger": func(f *fixture, _ world) { *f = *connect(t, f.cluster, geo.Options{EarthRadiusMeters: 6_371_011}) },
+		"the Earth is a metre larger": func(f *fixture, _ world) {
+			*f = *connect(t, f.cluster, geo.Options{EarthRadiusMeters: 6_371_011})
+		},
 	} {
 		f, r := start(t, geo.Options{}), rand.New(rand.NewPCG(1, 0))
 		w := populate(f, r, 100)
@@ -183,7 +188,8 @@ func TestCentreAtARightAngleToACell(t *testing.T) {
 		w[fmt.Sprint(i)] = geo.Point{Lat: 180*r.Float64() - 90, Lng: 360*r.Float64() - 180}
 		must(t, f.place(fmt.Sprint(i), w[fmt.Sprint(i)], geo.SetOptions{}))
 	}
-	q := geo.Query{Center: geo.Point{Lat: 4.533415898822064e-08, Lng: -135.00000012958833}, RadiusMeters: 1.8178414376243073e+07}
+	q := geo.Query{Center: geo.Point{Lat: 4.533415898822064e-08, Lng: -135.00000012958833},
+		RadiusMeters: 1.8178414376243073e+07}
 	_, err := w.check(f, q)
 	must(t, err)
 }

@@ -96,7 +96,8 @@ func (x *Index) settle(ctx context.Context, e entry) (changed bool, err error) {
 			return true, err
 		}
 	}
-	return true, fmt.Errorf("an index row differs from its data after %d writes: if table %s has the env default_ttl, remove it",
+	return true, fmt.Errorf("an index row differs from its data after %d writes: "+
+		"if table %s has the env default_ttl, remove it",
 		maxSettleWrites, x.index.Name())
 }
 

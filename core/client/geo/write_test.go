@@ -25,7 +25,9 @@ func (f *fixture) checkFound(when string) {
 		must(f.t, err)
 		w["a"] = p
 	}
-	for _, q := range []geo.Query{{Center: paris, RadiusMeters: 100}, {Center: rome, RadiusMeters: 100}, {RadiusMeters: 1e7}} {
+	for _, q := range []geo.Query{
+		{Center: paris, RadiusMeters: 100}, {Center: rome, RadiusMeters: 100}, {RadiusMeters: 1e7},
+	} {
 		if _, err := w.check(f, q); err != nil {
 			f.t.Errorf("%s: %v", when, err)
 		}
@@ -56,7 +58,8 @@ var changes = map[string]func(f *fixture) error{
 	"expire": func(f *fixture) error { return f.place("a", paris, geo.SetOptions{TTL: time.Hour}) },
 	"delete": func(f *fixture) error { _, err := f.Delete(f.t.Context(), key("a")); return err },
 	"add": func(f *fixture) error {
-		if err := f.place("a", rome, geo.SetOptions{If: client.CheckAbsent}); !errors.Is(err, client.ErrConditionFailed) {
+		err := f.place("a", rome, geo.SetOptions{If: client.CheckAbsent})
+		if !errors.Is(err, client.ErrConditionFailed) {
 			return err
 		}
 		return nil
@@ -108,7 +111,8 @@ func TestWriterThatCrashes(t *testing.T) {
 			f.cluster.SetFault(nil)
 			reached = requests.Load() >= step
 			when := fmt.Sprintf("crash at request %d of %s", step, name)
-			if p, _ := f.Position(t.Context(), key("a")); p != paris && failure != nil && !errors.Is(failure, client.ErrOutcomeUnknown) {
+			p, _ := f.Position(t.Context(), key("a"))
+			if p != paris && failure != nil && !errors.Is(failure, client.ErrOutcomeUnknown) {
 				t.Errorf("%s: the row changed, but the error says it did not: %v", when, failure)
 			}
 			f.checkFound(when)

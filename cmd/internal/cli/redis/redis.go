@@ -60,7 +60,8 @@ lists the commands and the differences from Redis.`,
 			return app.Classify(err)
 		}
 		if *dryRun {
-			return a.Out.Print(app.Done{DryRun: true, What: fmt.Sprintf("serve table %s to Redis clients at %s", p.Table, p.listen)})
+			what := fmt.Sprintf("serve table %s to Redis clients at %s", p.Table, p.listen)
+			return a.Out.Print(app.Done{DryRun: true, What: what})
 		}
 		return app.Classify(p.serve(cmd.Context()))
 	}
@@ -68,11 +69,14 @@ lists the commands and the differences from Redis.`,
 	flags.StringVar(&p.Table, "table", "", "table to serve (required)")
 	flags.StringVar(&p.GeoTable, "geo-table", "", "table for the index of the GEO commands, which need one")
 	flags.StringVar(&p.listen, "listen", "127.0.0.1:6379", "address to listen on, `HOST:PORT`")
-	flags.StringVar(&p.passwordFile, "password-file", "", "`FILE` with the password for AUTH, if the cluster is not secured")
-	flags.StringVar(&p.certificate.CertFile, "tls-cert", "", "`FILE` with the listener's certificate (PEM); clients must then use TLS")
+	flags.StringVar(&p.passwordFile, "password-file", "",
+		"`FILE` with the password for AUTH, if the cluster is not secured")
+	flags.StringVar(&p.certificate.CertFile, "tls-cert", "",
+		"`FILE` with the listener's certificate (PEM); clients must then use TLS")
 	flags.StringVar(&p.certificate.KeyFile, "tls-key", "", "`FILE` with the private key of --tls-cert (PEM)")
 	flags.BoolVar(&p.insecure, "insecure", false, "listen beyond loopback without TLS or without authentication")
-	flags.IntVar(&p.MaxConnections, "max-connections", gateway.DefaultMaxConnections, "most client connections at a time")
+	flags.IntVar(&p.MaxConnections, "max-connections", gateway.DefaultMaxConnections,
+		"most client connections at a time")
 	flags.IntVar(&p.Pipeline, "pipeline", gateway.DefaultPipeline,
 		"most pipelined commands of a connection that run at a time; 1 keeps their order across keys too")
 	cmd.AddCommand(reindexCommand(a))
@@ -193,7 +197,8 @@ func (p *plan) serve(ctx context.Context) (err error) {
 	if err != nil {
 		return app.Preconditionf("%w: choose another address with --listen", err)
 	}
-	p.Logger.Info("serving Redis clients", "listen", l.Addr(), "table", p.Table, "tls", p.TLS != nil, "auth", p.authentication())
+	p.Logger.Info("serving Redis clients", "listen", l.Addr(), "table", p.Table,
+		"tls", p.TLS != nil, "auth", p.authentication())
 	if err := g.Serve(ctx, l); err != nil {
 		return err
 	}

@@ -47,7 +47,7 @@ func TestStartIsChecked(t *testing.T) {
 		{false, "--table t --listen " + taken.Addr().String(), app.ExitPrecondition, "choose another address"},
 
 		{false, "--table t --dry-run --listen :0", app.ExitUsage, "lets anyone on the network"},
-		{false, "--table t --dry-run --listen :0 --tls-cert c --tls-key k", app.ExitUsage, "lets anyone on the network"},
+		{false, "--table t --dry-run --listen :0 --tls-cert c --tls-key k", app.ExitUsage, "lets anyone"},
 		{false, "--table t --dry-run --listen :0 --password-file password", app.ExitUsage, "passwords unencrypted"},
 		{true, "--table t --dry-run --listen :0", app.ExitUsage, "passwords unencrypted"},
 		{false, "--table t --dry-run --listen :0 --insecure", app.ExitOK, "at :0"},
@@ -61,7 +61,8 @@ func TestStartIsChecked(t *testing.T) {
 		t.Setenv("PEGASUS_CLIENT_TLS", map[bool]string{true: "true", false: "false"}[c.secured])
 		var out strings.Builder
 		args := append([]string{"redis", "--meta", cluster.Metas()[0]}, strings.Fields(c.flags)...)
-		if code := cli.New(nil, &out, &out).Run(t.Context(), args); code != c.code || !strings.Contains(out.String(), c.want) {
+		code := cli.New(nil, &out, &out).Run(t.Context(), args)
+		if code != c.code || !strings.Contains(out.String(), c.want) {
 			t.Errorf("%s: status %d, want %d with %q\n%s", c.flags, code, c.code, c.want, &out)
 		}
 	}

@@ -35,7 +35,8 @@ load of the table, or after writers crashed.`,
 		if err != nil {
 			return app.Classify(gateway.ExplainMissingTable(err))
 		}
-		return a.Out.Print(app.Done{DryRun: *dryRun, What: fmt.Sprintf("repair %d rows of geo index %s", wrong, geoTable)})
+		what := fmt.Sprintf("repair %d rows of geo index %s", wrong, geoTable)
+		return a.Out.Print(app.Done{DryRun: *dryRun, What: what})
 	}
 	cmd.Flags().StringVar(&table, "table", "", "table with the rows (required)")
 	cmd.Flags().StringVar(&geoTable, "geo-table", "", "table with their index (required)")
