@@ -1,21 +1,23 @@
-// Package gateway serves one table over the Redis protocol, RESP2 and RESP3. It keeps no data: every
-// command becomes requests of the SDK. A Redis key is the hash key of a row whose sort key is empty.
+// Package gateway serves one table over the Redis protocol, RESP2 and RESP3. It keeps no data:
+// every command becomes requests of the SDK. A Redis key is the hash key of a row whose sort key is
+// empty.
 //
 // A connection has two goroutines. One reads the socket into an inbox. The other parses commands,
 // runs them in stages, and writes the replies. A stage is a run of commands that have arrived
 // together and have one key each, or any single other command.
 //
-// (R1) Replies are in the order of the commands, and a connection's commands on one key take effect
-// in that order. Commands of one stage on different keys run concurrently.
+// (gateway.R1) Replies are in the order of the commands, and a connection's commands on one key
+// take effect in that order. Commands of one stage on different keys run concurrently.
 //
-// (R2) A string command is atomic for each key. A command that needs more is refused and has no effect.
+// (gateway.R2) A string command is atomic for each key. A command that needs more is refused and
+// has no effect.
 //
-// (R3) After an error other than OUTCOMEUNKNOWN, a command has changed nothing.
+// (gateway.R3) After an error other than OUTCOMEUNKNOWN, a command has changed nothing.
 //
-// (R4) A key never expires before the time that was asked for, given synchronized clocks.
+// (gateway.R4) A key never expires before the time that was asked for, given synchronized clocks.
 //
-// (R5) A cluster that is reached over TLS sees only the token that a Redis client has presented,
-// never a credential of the gateway.
+// (gateway.R5) A cluster that is reached over TLS sees only the token that a Redis client has
+// presented, never a credential of the gateway.
 //
 // Replies are encoded, and inline commands split, by github.com/tidwall/redcon. Its server and its
 // array parsers are not used, because they trust the lengths that a client declares: they buffer
