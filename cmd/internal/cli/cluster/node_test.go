@@ -77,12 +77,12 @@ func TestVerbsOnANode(t *testing.T) {
 // scrape looks whether both ports show what each part of a node counts, and what tools of the clients' protocol ask for.
 func scrape(t *testing.T, cfg config.Server) {
 	t.Helper()
-	for _, address := range []string{cfg.Listen.Meta, cfg.Listen.Data} {
+	for address, section := range map[string]string{cfg.Listen.Meta: "meta_server", cfg.Listen.Data: "pegasus.server"} {
 		expect(t, address, "/metrics",
 			"\npegasus_log_batch_seconds_count", "\npegasus_raft_groups", "\npegasus_engine_files", "\npegasus_connections", "\npegasus_replicas",
 			"\npegasus_request_duration_seconds_count", "\npegasus_archive_merged_segments_total 0", "\ngo_goroutines")
 		expect(t, address, "/version", `"Version":"test"`)
-		expect(t, address, "/config?name=node.id", `"section":"node"`, `"value":"1"`)
+		expect(t, address, "/config?name=node.id", `"section":"`+section+`"`, `"value":"1"`)
 		expect(t, address, "/configs", `"raft.tick":{`)
 		expect(t, address, "/updateConfig?node.id=2", `{"update_status":"node.id cannot be changed while the node runs"}`)
 		expect(t, address, "/metrics?color=red&detail=true", `{"error_message":"unknown parameter color"}`)
