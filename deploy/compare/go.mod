@@ -6,7 +6,7 @@ replace github.com/pegasuskv/pegasus => ../..
 
 require (
 	github.com/pegasuskv/pegasus v0.0.0-00010101000000-000000000000
-	github.com/redis/go-redis/v9 v9.23.0
+	github.com/redis/go-redis/v9 v9.24.0
 	github.com/redis/rueidis v1.0.79
 	go.etcd.io/etcd/client/v3 v3.7.3
 	go.etcd.io/etcd/server/v3 v3.7.3
