@@ -28,7 +28,7 @@ func newNetwork(t *testing.T) *network {
 	t.Helper()
 	n := &network{dir: t.TempDir(), names: map[string]string{"localhost": "127.0.0.1"}}
 	must(t, n.publish("gateway", "192.0.2.1"))
-	run(t, "sh", "-ec", `mount -t tmpfs none /run; mount --bind "$0" /etc/hosts
+	run(t, "sh", "-ec", `mount --bind "$0" /etc/hosts
 		ip link add bridge0 type bridge; ip address add 192.0.2.1/24 dev bridge0; ip link set bridge0 up`, n.hosts())
 	t.Cleanup(func() {
 		logs, _ := filepath.Glob(n.dir + "/*/log")

@@ -118,6 +118,7 @@ func isolate(t *testing.T) bool {
 	need(t, "ip", "unshare")
 	if *isolated {
 		run(t, "ip", "link", "set", "lo", "up")
+		run(t, "mount", "-t", "tmpfs", "none", "/run") // hides this machine's sockets
 		return true
 	}
 	// When the first process of a PID namespace ends, so do all the others.

@@ -38,6 +38,9 @@ var preconditions = map[string][]action{
 	"docs/guides/split.md":              {paris},
 	"docs/guides/space.md":              {paris, users},
 	"docs/guides/monitoring.md":         {paris, users},
+	"docs/guides/console.md":            {paris, users},
+	"docs/guides/redis.md":              {paris, gatewayOnFreePorts},
+	"docs/guides/geo.md":                {paris, gatewayOnFreePorts},
 	"docs/runbooks/site-lost.md":        {paris, rome, users, linked("standby")},
 	"docs/runbooks/bad-write.md":        {paris, rome, users, linked("both"), archived},
 	"docs/runbooks/node-replacement.md": {configure(4), threeNodes, users},
@@ -71,6 +74,7 @@ var events = map[string]action{
 	"the previous release is installed": installRelease,
 	"the new release is installed":      func(s *sandbox) { s.sh("SERVER=pegasus") },
 	"node 3 is upgraded again":          func(s *sandbox) { s.sh("SERVER=pegasus", "ssh node3 systemctl restart pegasus") },
+	"the cluster is secured":            replaceBySecured,
 	"two nodes lose their disks": func(s *sandbox) {
 		s.sh("ssh node2 systemctl kill pegasus", "ssh node3 systemctl kill pegasus", "rm -r node2 node3",
 			"ssh node2 systemctl start pegasus", "ssh node3 systemctl start pegasus")
@@ -135,6 +139,24 @@ func initOnFreePorts(s *sandbox) {
 	s.writeConfig(1, 1)
 	s.sh("echo '  replicas: 1' >>node1.yaml")
 	s.replace["security init secure "] = "security init secure --config node1.yaml "
+}
+
+// gatewayOnFreePorts moves the Redis gateways to loopback ports of the sandbox.
+func gatewayOnFreePorts(s *sandbox) {
+	s.replace[":6379"], s.replace["-p 6379"] = ":34610", "-p 34610"
+	s.replace["0.0.0.0:6380"], s.replace["gateway.example.com -p 6380"] = "127.0.0.1:34611", "127.0.0.1 -p 34611"
+}
+
+// replaceBySecured starts a secured cluster in place of paris. Its certificate also serves a gateway.
+func replaceBySecured(s *sandbox) {
+	s.sites["paris"].Kill()
+	delete(s.replace, "10.1.0.1:34601")
+	initOnFreePorts(s)
+	s.sh("pegasus security init secure --storage file://$PWD", "pegasus server --config secure/node1/node.yaml >node1.log 2>&1 &",
+		"PEGASUS_CLIENT_META=10.1.0.1:34601",
+		"pegasus context set admin --meta 10.1.0.1:34601 --ca secure/admin/ca.crt --cert secure/admin/admin.crt --key secure/admin/admin.key --use",
+		"pegasus cluster health --wait 1m", "pegasus table create cache --partitions 2",
+		"cp secure/node1/ca.crt .; cp secure/node1/node.crt gateway.crt; cp secure/node1/node.key gateway.key")
 }
 
 func threeNodes(s *sandbox) {

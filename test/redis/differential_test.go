@@ -33,8 +33,6 @@ func TestAgainstRedis(t *testing.T) {
 	t.Run("redis-cli", both.testRedisCLI)
 	t.Run("go-redis", both.testGoRedis)
 	t.Run("redis-py", both.testRedisPy)
-	t.Run("redis guide", func(t *testing.T) { testGuide(t, s, "redis.md", "cache") })
-	t.Run("geo guide", func(t *testing.T) { testGuide(t, s, "geo.md", "places", "places_index") })
 	t.Run("two gateways", func(t *testing.T) { testConcurrentCounters(t, both.gateway, startGateway(t, s, "cache")) })
 }
 
