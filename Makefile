@@ -81,14 +81,14 @@ dist: ## build archives, Debian packages, the Spark jar and checksums into dist/
 	VERSION='$(VERSION)' ARCHES='$(ARCHES)' deploy/dist/build release '$(DIST)'
 
 .PHONY: test
-test: tools check lint-python lint-shell ## install missing tools, then run the checks and all tests
+test: tools check lint-python lint-shell lint-js ## install missing tools, then run the checks and all tests
 	@# Torture and overload run alone: they bound outages and latency, which other packages would upset.
 	@# Clusters and packages wait much: there is one more than processors.
 	@# Simulations run without the race detector: they do one thing at a time, and ten times as much of
 	@# it. They keep their own time, so they run at the lowest priority while other stages wait.
 	@# A failed stage does not stop the later ones, but fails the target even if it reported no failed test.
 	more=$$(( $$(getconf _NPROCESSORS_ONLN) + 1 )); \
-	raced=$$(go list ./... | grep -Ev '/(cmd/pegasus|test/torture|test/overload|core/sim|duplication/linksim|spark|test/drill|test/compat|test/manual|test/growth|test/feeds|test/security)$$'); \
+	raced=$$(go list ./... | grep -Ev '/(cmd/pegasus|cmd/internal/console|test/torture|test/overload|core/sim|duplication/linksim|spark|test/drill|test/compat|test/manual|test/growth|test/feeds|test/security|test/install)$$'); \
 	{ failed=0; simulated=$$(mktemp); trap 'rm -f $$simulated' EXIT; \
 	  go test -race -p $$more $(TESTFLAGS) -skip '$(STEPPED)' $(PATIENT) $$raced || failed=1; \
 	  GOGC=400 nice -n 19 go test $(TESTFLAGS) -timeout 60m ./core/sim ./duplication/linksim >$$simulated & sims=$$!; \
@@ -97,7 +97,7 @@ test: tools check lint-python lint-shell ## install missing tools, then run the 
 	  go test -race -parallel $$more $(TESTFLAGS) ./cmd/pegasus || failed=1; \
 	  wait $$sims || failed=1; cat $$simulated; \
 	  go test -race -p 1 -parallel $$more $(TESTFLAGS) ./test/torture ./test/overload || failed=1; \
-	  go test -p 2 $(TESTFLAGS) ./test/feeds ./test/drill ./test/security ./test/growth ./test/compat ./test/manual || failed=1; \
+	  go test -p 2 $(TESTFLAGS) ./test/feeds ./test/drill ./test/security ./test/growth ./test/compat ./test/manual ./test/install ./cmd/internal/console || failed=1; \
 	  go test -C deploy/compare $(TESTFLAGS) . || failed=1; \
 	  exit $$failed; } | go run ./test/testreport -budget 30m
 
@@ -116,17 +116,22 @@ lint: ## vet and staticcheck
 
 # The folders of fixtures beside the script are named like the packages that it imports.
 PYTHON_SOURCE := bulkload/rowfile/testdata/generate.py
+PYTHON_TESTS  := test/redis/testdata/client.py cmd/internal/server/scenarios/testdata/smoke.py
 PYTHON_TOOLS  := .cache/python-lint
 
 .PHONY: lint-python
 lint-python: tools ## ruff and mypy, in a virtual environment
 	@[ -x $(PYTHON_TOOLS)/bin/mypy ] || { python3 -m venv $(PYTHON_TOOLS) && $(PYTHON_TOOLS)/bin/pip -q install ruff==0.17.8 mypy==2.5.0; }
-	$(PYTHON_TOOLS)/bin/ruff check --no-cache --line-length 120 $(PYTHON_SOURCE)
+	$(PYTHON_TOOLS)/bin/ruff check --no-cache --line-length 120 $(PYTHON_SOURCE) $(PYTHON_TESTS)
 	$(PYTHON_TOOLS)/bin/mypy --cache-dir /dev/null --no-namespace-packages --ignore-missing-imports --disallow-untyped-defs $(PYTHON_SOURCE)
 
 .PHONY: lint-shell
 lint-shell: tools ## shellcheck
-	shellcheck deploy/dev/tools deploy/dist/build deploy/dist/debian/p*
+	shellcheck deploy/dev/tools deploy/dist/build deploy/dist/debian/p* cmd/internal/console/lint/lint.sh
+
+.PHONY: lint-js
+lint-js: tools ## prettier, tsc and eslint on the console
+	cmd/internal/console/lint/lint.sh
 
 .PHONY: layers
 layers: ## check the import rules of docs/architecture.md

@@ -82,6 +82,10 @@ go.etcd.io/gofail/... is imported only by test/torture
 github.com/jcmturner/... is imported only by core/blob/hdfs/..., internal/kerberos, duplication/kafka
 github.com/parquet-go/... is imported only by backup/export, bulkload/rowfile
 github.com/tink-crypto/... is imported only by backup/store
+github.com/tidwall/redcon is imported only by cmd/internal/gateway
+github.com/golang/geo/... is imported only by core/client/geo
+github.com/redis/go-redis/... is imported only by deploy/compare
+github.com/chromedp/... is imported only by nothing
 github.com/spf13/cobra is imported only by cmd/...
 github.com/spf13/viper is imported only by cmd/...
 duplication/kafka/embedded is imported only by cmd/..., test/...
@@ -91,6 +95,9 @@ internal/access imports only nothing
 internal/pki imports only nothing
 internal/kerberos imports only core/wire
 cmd/internal/audit imports only nothing
+cmd/internal/console imports only nothing
+cmd/internal/protection is imported only by cmd/internal/server
+cmd/internal/gateway imports only core/client/..., core/keys, internal/access
 internal/timetext imports only nothing
 internal/yamltext imports only internal/timetext
 internal/changefeed is imported only by cmd/internal/server
@@ -109,6 +116,7 @@ cmd/internal/cli/demo is imported only by cmd/internal/cli
 cmd/internal/cli/job is imported only by cmd/internal/cli
 cmd/internal/cli/kv is imported only by cmd/internal/cli
 cmd/internal/cli/link is imported only by cmd/internal/cli, cmd/internal/cli/demo
+cmd/internal/cli/redis is imported only by cmd/internal/cli
 cmd/internal/cli/restore is imported only by cmd/internal/cli
 cmd/internal/cli/security is imported only by cmd/internal/cli
 cmd/internal/cli/server is imported only by cmd/internal/cli

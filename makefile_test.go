@@ -61,7 +61,8 @@ until mkdir "$0.$n" 2>/dev/null; do n=$((n + 1)); done # calls overlap
 		if err := os.WriteFile(filepath.Join(dir, "go"), []byte(fakeGo), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		cmd := exec.Command("make", "--old-file=tools", "--old-file=check", "test")
+		cmd := exec.Command("make", "--old-file=tools", "--old-file=check", "--old-file=lint-python",
+			"--old-file=lint-shell", "--old-file=lint-js", "test")
 		cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), fmt.Sprint("FAIL=", fail)}
 		out, err := cmd.CombinedOutput()
 		t.Logf("%s", out)
