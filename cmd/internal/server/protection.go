@@ -1,9 +1,7 @@
 package server
 
 import (
-	"context"
 	"net/http"
-	"sync"
 	"time"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/protection"
@@ -18,20 +16,21 @@ const (
 	linkedTimeout = 2 * time.Second
 )
 
-// protectionRoutes adds the routes that say what a loss of the site would cost.
-func (s *Server) protectionRoutes(mux *http.ServeMux) {
-	monitor := protection.New(protection.Options{
+func (s *Server) openProtection() {
+	s.protection = protection.New(protection.Options{
 		Control: func() protection.Control { return s.control(ownTimeout) },
 		Dial:    dialLinked, Open: s.openExisting, BackupFolders: s.meta.BackupFolders, Verified: s.meta.LastProven,
 	})
-	var start sync.Once
+}
+
+// protectionRoutes adds the routes that say what a loss of the site would cost.
+func (s *Server) protectionRoutes(mux *http.ServeMux) {
 	handle := func(pattern string, answer func(*http.Request) (any, error)) {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			if !s.meta.Leading() {
 				s.meta.Forward(w, r)
 				return
 			}
-			start.Do(func() { go monitor.Run(listenerContext(r)) })
 			body, err := answer(r)
 			if !s.meta.Leading() { // what only the leader knows may be missing
 				s.meta.Forward(w, r)
@@ -41,16 +40,11 @@ func (s *Server) protectionRoutes(mux *http.ServeMux) {
 		})
 	}
 	handle("GET /api/v1/cluster/protection", func(r *http.Request) (any, error) {
-		return monitor.Protection(r.Context())
+		return s.protection.Protection(r.Context())
 	})
 	handle("GET /api/v1/tables/{table}/timeline", func(r *http.Request) (any, error) {
-		return monitor.Timeline(r.Context(), r.PathValue("table"))
+		return s.protection.Timeline(r.Context(), r.PathValue("table"))
 	})
-}
-
-// listenerContext ends when the listener that took a request stops.
-func listenerContext(r *http.Request) context.Context {
-	return r.Context().Value(http.ServerContextKey).(*http.Server).BaseContext(nil)
 }
 
 func dialLinked(remote admin.Remote) (protection.Peer, error) {

@@ -29,6 +29,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/envs"
 	"github.com/pegasuskv/pegasus/cmd/internal/governor"
 	"github.com/pegasuskv/pegasus/cmd/internal/metrics"
+	"github.com/pegasuskv/pegasus/cmd/internal/protection"
 	"github.com/pegasuskv/pegasus/cmd/internal/saved"
 	"github.com/pegasuskv/pegasus/core/checkpoint"
 	"github.com/pegasuskv/pegasus/core/engine"
@@ -76,6 +77,7 @@ type Server struct {
 	cuts          *node.Cuts
 	verifier      *verify.Scheduler   // nil without the meta role
 	regular       *checkpoint.Regular // nil without the meta role
+	protection    *protection.Monitor // nil without the meta role
 	backups       *create.Node
 	backupKey     *store.Key  // nil: backups are not encrypted
 	background    *pace.Share // of the work for backups and bulk loads
@@ -357,6 +359,7 @@ func (s *Server) openMeta() (err error) {
 		PeerRefusal: s.security.peers.of, Jobs: runners(s.jobs), Version: s.build.Version, Commit: s.build.Commit, Logger: s.log.With("part", "meta"),
 	})
 	if err == nil {
+		s.openProtection()
 		s.regular = checkpoint.NewRegular(checkpoint.RegularOptions{Tables: s.meta.CutTables, Leaders: s.cuts, Logger: s.log.With("part", "cuts")})
 		s.transport.Handle(metaapi.PathHeartbeat, s.heartbeatHandler())
 		s.transport.Handle(metaapi.PathLeaders, s.leadersHandler())
