@@ -13,7 +13,7 @@ import (
 func TestHealthy(t *testing.T) {
 	api := serve(t, healthySample())
 	p := open(t, api.url)
-	p.see(".answer.good", "If paris were lost now", "about the last 2.6 s of writes")
+	p.see(".answer.good", "If paris were lost now", "up to the last 2.6 s of writes")
 	p.see(`[data-table="users"]`, "Protected", "1.2 s", "to rome", "2026-12-01 10:14:56", "2 days ago")
 	p.shoot("")
 

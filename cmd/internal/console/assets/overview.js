@@ -54,7 +54,7 @@ function answer({cluster, tables}) {
   const unknown = tables.filter((t) => t.status === 'unknown');
   const surviving = tables.filter((t) => t.survivor);
   const worstMs = surviving.reduce((ms, t) => Math.max(ms, t.survivor?.age_ms ?? 0), 0);
-  const recent = worstMs > 0 ? `about the last ${duration(worstMs)} of writes` : 'nothing';
+  const recent = worstMs > 0 ? `up to the last ${duration(worstMs)} of writes` : 'nothing';
   const troubled = tables.filter((t) => t.status === 'at-risk');
   const headline = lost.length
     ? `You would lose ${names(lost)} entirely`
