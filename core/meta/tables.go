@@ -70,6 +70,9 @@ func (tx *tx) createTable(name string, o wire.CreateAppOptions, by filling) (id 
 	if t := tx.state().tableByName(name); t != nil {
 		return tx.sameTable(t, o)
 	}
+	if out := tx.state().checkNotDraining(o.ReplicaCount); !out.ok() {
+		return -1, out
+	}
 	set := tx.state().settings
 	id = set.NextTable
 	set.NextTable++
@@ -124,6 +127,20 @@ func (lv *liveness) checkReplicas(n int32) outcome {
 	}
 	if alive := lv.aliveNodes(); int(n) > alive {
 		return failed(wire.ErrInvalidParameters, "replica count %d: only %d nodes are alive", n, alive)
+	}
+	return done
+}
+
+// checkNotDraining refuses a new table that would wait for an operator to end a drain.
+func (s *state) checkNotDraining(replicas int32) outcome {
+	var open int32
+	for _, n := range s.nodes {
+		if !n.Removed && !n.Draining {
+			open++
+		}
+	}
+	if open < replicas {
+		return failed(wire.ErrInvalidParameters, "replica count %d: too many nodes are draining: add a node, or run pegasus node undrain", replicas)
 	}
 	return done
 }

@@ -75,6 +75,10 @@ func TestDevServesAndKeepsItsData(t *testing.T) {
 	} {
 		expect(t, step[0], app.ExitOK, step[1])
 	}
+	expect(t, "server --dev --listen.meta "+os.Getenv("PEGASUS_CLIENT_META"), app.ExitPrecondition, "already running")
+	expect(t, "node drain 1", app.ExitOK, "")
+	expect(t, "table create users --if-not-exists", app.ExitOK, "has id 1")
+	expect(t, "table create late", app.ExitPrecondition, "pegasus node undrain")
 	stop()
 	if _, err := os.Stat("pegasus-data/LOCK"); err != nil {
 		t.Fatal(err)

@@ -51,6 +51,9 @@ Every key in docs/reference/config.md is also a flag, such as --log.level=debug.
 			if dryRun {
 				return settingsOf(cfg, origins).Table().Write(a.Stdout)
 			}
+			if isDev(cmd) && isLocked(cfg.Node.DataDir) { // or the errors would suggest other ports
+				return app.Preconditionf("a node is already running with the data in %s: use it, or stop it", cfg.Node.DataDir)
+			}
 			return serve(cmd, cfg, a.Stdout, a.Stderr)
 		},
 	}
