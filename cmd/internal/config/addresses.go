@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -137,6 +138,21 @@ func (s Server) addressWarnings() (warnings []string) {
 	for _, m := range s.Meta.Members {
 		check("meta.members", m.Client)
 		check("meta.members", m.Peer)
+		if m.ID == s.Node.ID {
+			warnings = slices.Concat(warnings, mismatch("meta", m.Client, s.MetaAddr()), mismatch("peer", m.Peer, s.PeerAddr()))
+		}
 	}
 	return warnings
+}
+
+// mismatch warns if a node's own entry in meta.members is not the address of its listener. Only a
+// proxy makes that right. Names are not compared.
+func mismatch(listener, listed, own string) []string {
+	a, errA := netip.ParseAddrPort(listed)
+	b, errB := netip.ParseAddrPort(own)
+	if errA != nil || errB != nil || a == b {
+		return nil
+	}
+	return []string{fmt.Sprintf("meta.members: lists this node at %s, but its %s address is %s: correct one of them, "+
+		"or set advertise.%[2]s", listed, listener, own)}
 }

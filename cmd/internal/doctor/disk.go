@@ -119,7 +119,7 @@ func Fsync(dir string) Check {
 		}
 		took, err := measureFsync(ctx, at)
 		if err != nil {
-			return finding(check, Fail, err.Error()).advise("the disk rejects writes: check the kernel log")
+			return finding(check, Fail, err.Error()).advise("if the directory is writable, the disk rejects writes: check the kernel log")
 		}
 		return fsyncFinding(check, took)
 	}

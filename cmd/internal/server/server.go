@@ -228,7 +228,7 @@ func makeDataDir(dir string) error {
 	} else if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w: create %s first; a node creates only its own directory", err, filepath.Dir(dir))
 	} else if err != nil {
-		return err
+		return fmt.Errorf("%w: choose a directory that the node's user can write to", err)
 	}
 	return saved.SyncDir(filepath.Dir(filepath.Clean(dir)))
 }

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"net"
 	"strings"
 	"time"
 
@@ -53,6 +54,10 @@ func checkCertificates(ctx context.Context, cfg config.Server) doctor.Finding {
 	for _, host := range verifiedNames(ctx, cfg) {
 		if certs[0].VerifyHostname(host) != nil {
 			f.Found = fmt.Sprintf("%s does not name %s, so connections to that address fail", t.CertFile, host)
+			// In other modes clients may use plaintext, but peers never do.
+			if peer, _, _ := net.SplitHostPort(cfg.PeerAddr()); cfg.Secured() || host == peer || t.ServerName != "" {
+				f.Verdict = doctor.Fail
+			}
 			return f
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"net"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/doctor"
 	"github.com/pegasuskv/pegasus/cmd/internal/server"
@@ -31,7 +33,23 @@ func startChecks(cfg config.Server) (checks []doctor.Check) {
 	if cfg.Security.AuditFile != "" {
 		add("audit log", cfg.Security.AuditFile+" can be written to", server.CheckAuditFile)
 	}
+	if h := cfg.HDFS; h.ConfDir+h.Keytab+h.KerberosConfig != "" {
+		checks = append(checks, func(context.Context) doctor.Finding { return checkHDFSFiles(h) })
+	}
 	return checks
+}
+
+// checkHDFSFiles opens the files that a node needs only at its first use of HDFS.
+func checkHDFSFiles(h config.HDFS) doctor.Finding {
+	for _, file := range [][2]string{{"conf_dir", h.ConfDir}, {"keytab", h.Keytab}, {"kerberos_config", h.KerberosConfig}} {
+		if err := unix.Access(file[1], unix.R_OK); file[1] != "" && err != nil {
+			return doctor.Finding{
+				Check: "hdfs files", Verdict: doctor.Fail, Found: fmt.Sprintf("hdfs.%s: %s: %v", file[0], file[1], err),
+				Advice: "backups, restores and bulk loads on HDFS fail until the node can read it",
+			}
+		}
+	}
+	return doctor.Finding{Check: "hdfs files", Verdict: doctor.OK, Found: "readable; pegasus backup ls tests a login"}
 }
 
 const refusesToStart = "the node does not start until this is corrected"

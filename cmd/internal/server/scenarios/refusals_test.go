@@ -104,11 +104,21 @@ func TestDoctorOnlyWarnsOfWhatANodeWaitsFor(t *testing.T) {
 	}
 }
 
+func TestDoctorFailsWhatStartsButCannotWork(t *testing.T) {
+	t.Parallel()
+	cfg := configure(t, "127.0.0.1")[0]
+	cfg.TLS, cfg.HDFS.ConfDir = certificates(t, "other.test"), t.TempDir()+"/absent"
+	if failed := examine(t, cfg, doctor.Fail); !slices.Contains(failed, "certificates") || !slices.Contains(failed, "hdfs files") {
+		t.Errorf("doctor fails %q, want certificates and hdfs files", failed)
+	}
+}
+
 func TestLint(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(*config.Server){
 		"no problems":           func(*config.Server) {},
 		"valid, with 1 warning": func(c *config.Server) { c.Advertise.Peer = "$(POD_NAME).pegasus:1" },
+		"lists this node at":    func(c *config.Server) { c.Listen.Peer = on("127.0.0.2", c.Listen.Peer) },
 		"nor a valid host name": func(c *config.Server) { c.Listen.Peer = "10.0.0.256:1" },
 		"used by listen.peer": func(c *config.Server) {
 			c.Listen.Meta, c.Advertise.Meta = on("0.0.0.0", c.Listen.Peer), c.Listen.Meta
