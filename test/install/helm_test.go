@@ -20,22 +20,26 @@ func TestChartRefusesMistakes(t *testing.T) {
 	need(t, "helm")
 	run(t, "helm", "lint", "--strict", chart, "--set", minimalValues)
 	for values, want := range map[string]string{
-		"image=":               "image is not set",
-		"cluster.id=0":         "cluster.id are required",
-		"cluster.id=128":       "/cluster/id",
-		"cluster.name=Paris":   "/cluster/name",
-		"security.secretName=": "or set security.enabled=false",
-		"replicas=2":           "is below metaMembers",
-		"metaMembers=2":        "/metaMembers",
-		"replicaCount=5":       "replicaCount",
-		"persistence.size=100": "/persistence/size",
-		"config.cluster.id=2":  "config.cluster.id is set by the chart",
-		"config.log=debug":     "/config/log",
+		"image=":                     "image is not set",
+		"cluster.id=0":               "cluster.id are required",
+		"cluster.id=128":             "/cluster/id",
+		"cluster.name=Paris":         "/cluster/name",
+		"security.secretName=":       "or set security.enabled=false",
+		"replicas=2":                 "is below metaMembers",
+		"metaMembers=2":              "/metaMembers",
+		"replicaCount=5":             "replicaCount",
+		"persistence.size=100":       "/persistence/size",
+		"config.cluster.id=2":        "config.cluster.id is set by the chart",
+		"podAnnotations.scrape=true": "/podAnnotations/scrape",
+		"config.log=debug":           "/config/log",
 	} {
 		_, err := try("helm", "template", "pegasus", chart, "--set", minimalValues+","+values)
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("--set %s: got %v, want %q", values, err, want)
 		}
+	}
+	if _, err := try("helm", "template", "my.db", chart, "--set", minimalValues); err == nil {
+		t.Error("a release name that cannot name a Service passes")
 	}
 }
 
@@ -89,6 +93,11 @@ pod=$2; shift 3; exec `+pods+`/$pod "$@"
 		"pegasus kv get users alice name # prints Alice",
 		"kubectl get pdb pegasus -o jsonpath={.status.disruptionsAllowed} # repeat until it prints 1",
 		"helm upgrade pegasus "+chart+" --reuse-values --set cluster.id=2 # prints cannot and exits with 1")
+
+	// The API server also accepts what the optional values render.
+	sh(t, shell, "helm template other "+chart+" --set "+minimalValues+",replicas=3,metaMembers=1,user=0,antiAffinity=preferred"+
+		",podLabels.team=db,serviceAccountName=db,priorityClassName=high,persistence.storageClassName=ssd"+
+		" | kubectl apply --dry-run=server --validate=strict --warnings-as-errors -o json -f - # prints safe-to-stop")
 
 	const addresses = "kubectl get pods -o jsonpath='{range .items[*]}{.status.podIP}{\"\\n\"}{end}'"
 	sh(t, shell, addresses+" >before")

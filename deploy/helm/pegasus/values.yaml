@@ -35,9 +35,9 @@ persistence:
   size: 100Gi
   storageClassName: ""
 
-# A node sizes its caches for half of the memory limit.
+# A node sizes its caches for half of the memory limit, which is also the request.
 resources:
-  requests: {cpu: "1", memory: 4Gi}
+  requests: {cpu: "1"}
   limits: {memory: 4Gi}
 
 # How long a pod that is deleted or evicted waits until the others have a caught-up majority without
@@ -49,9 +49,14 @@ startupSeconds: 3600
 # required puts each pod on a machine of its own; preferred lets them share one.
 antiAffinity: required
 nodeSelector: {}
+nodeAffinity: {}
 tolerations: []
 priorityClassName: ""
 podAnnotations: {}
+podLabels: {}
+serviceAccountName: ""
+# The user and group of the pods. With 0 the platform assigns them, as OpenShift does.
+user: 10001
 clusterDomain: cluster.local
 
 # For the credentials of links, a Hadoop configuration, keytabs or a backup key.

@@ -1,4 +1,7 @@
 {{- /* Refuses values that cannot work, and upgrades that would lose data. It renders nothing. */}}
+{{- if not (regexMatch "^[a-z]([a-z0-9-]{0,50}[a-z0-9])?$" .Release.Name) }}
+  {{- fail "the release's name also names a Service: use at most 52 letters, digits and hyphens, and begin with a letter" }}
+{{- end }}
 {{- if not .Values.image }}
   {{- fail "image is not set: build deploy/Dockerfile, push it, and pass --set image=REPOSITORY:TAG" }}
 {{- end }}

@@ -1,5 +1,5 @@
 {{- /* With fewer than three nodes it is never safe to stop one. */}}
-{{- $wait := ternary (int .Values.safeToStopSeconds) 0 (ge (int .Values.metaMembers) 3) }}
+{{- $wait := ternary (int .Values.safeToStopSeconds) 0 (ge (int .Values.replicas) 3) }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -18,7 +18,7 @@ spec:
     matchLabels: {{- include "pegasus.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "pegasus.selector" . | nindent 8 }}
+      labels: {{ merge (include "pegasus.selector" . | fromYaml) .Values.podLabels | toJson }}
       annotations:
         checksum/config: {{ include "pegasus.config" . | sha256sum }}
         {{- with .Values.podAnnotations }}
@@ -31,9 +31,11 @@ spec:
       terminationGracePeriodSeconds: {{ add $wait 60 }}
       securityContext:
         runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001
+        {{- with .Values.user }}
+        runAsUser: {{ int . }}
+        runAsGroup: {{ int . }}
+        fsGroup: {{ int . }}
+        {{- end }}
         fsGroupChangePolicy: OnRootMismatch # or each start would visit every file
         seccompProfile: {type: RuntimeDefault}
         sysctls: # the listeners' ports are in the ephemeral range
@@ -44,8 +46,14 @@ spec:
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ quote . }}
       {{- end }}
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       {{- $others := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "pegasus.selector" . | fromYaml)) }}
       affinity:
+        {{- with .Values.nodeAffinity }}
+        nodeAffinity: {{ toJson . }}
+        {{- end }}
         podAntiAffinity:
           {{- if eq .Values.antiAffinity "required" }}
           requiredDuringSchedulingIgnoredDuringExecution: [{{ toJson $others }}]
