@@ -52,10 +52,10 @@ func Root(a *app.App) *cobra.Command {
 hash partitions, and each partition is replicated by raft.
 
 Commands connect to the control plane at --meta (or PEGASUS_CLIENT_META), or to that of a context.
-The default is the local cluster that make cluster-up starts.
+The default is the local cluster that pegasus server --dev starts.
 
 Exit status: 0 success, 1 failure, 2 usage error, 3 unmet precondition, 10 a check found a problem
-or --wait-timeout expired. New users should start with docs/getting-started.md.`,
+or --wait-timeout expired. New users should start with docs/install.md.`,
 		Example: `  pegasus table create users --partitions 8       # create a table
   pegasus kv set users alice name "Alice A."      # write a row: hash key alice, sort key name
   pegasus kv get users alice name

@@ -13,7 +13,7 @@ type Client struct {
 
 // ClientKeys are the keys of Client. They have a section of their own, so that a server's and a client's variables never mix.
 type ClientKeys struct {
-	Meta    []string      `key:"meta" flag:"meta" usage:"control plane addresses, 'HOST:PORT,...'" required:"true" desc:"Addresses of control plane members, each HOST:PORT. One reachable member is enough. The default is the cluster that make cluster-up starts."`
+	Meta    []string      `key:"meta" flag:"meta" usage:"control plane addresses, 'HOST:PORT,...'" required:"true" desc:"Addresses of control plane members, each HOST:PORT. One reachable member is enough. The default is the cluster that pegasus server --dev or make cluster-up starts."`
 	Timeout time.Duration `key:"timeout" flag:"timeout" usage:"timeout of one request" min:"1ms" desc:"Timeout of one request."`
 	Output  string        `key:"output" flag:"output" short:"o" usage:"output 'FORMAT': table, json or yaml" oneof:"table json yaml" desc:"Output format of commands that print data."`
 	HDFS    HDFS          `key:"hdfs"`
