@@ -155,7 +155,8 @@ func (c *Client) RecallTable(ctx context.Context, id int32, newName string) (Tab
 	return tableInfo(&resp.Info), nil
 }
 
-// RenameTable gives a table another name. Handles of the old name end with ErrTableNotFound once they ask for a route again.
+// RenameTable gives a table another name. Handles of the old name keep using the table until they ask
+// for a route again, which may be never: see Table.FollowName.
 func (c *Client) RenameTable(ctx context.Context, name, newName string) error {
 	_, err := command(ctx, c, "rename_table", name, wire.RPCRenameApp, &wire.RenameAppRequest{OldAppName: name, NewAppName: newName},
 		func(r *wire.RenameAppResponse) (wire.ErrorCode, string) { return r.Err, r.HintMessage })

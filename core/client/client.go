@@ -153,7 +153,7 @@ func (c *Client) deadline(ctx context.Context) time.Time {
 }
 
 // Table returns the handle of a table that must exist. The handle stays valid for the life of the client, and follows the table when
-// its partitions move or it is dropped and made anew.
+// its partitions move or it is dropped and made anew. For renames, see Table.FollowName.
 func (c *Client) Table(ctx context.Context, name string) (*Table, error) {
 	t := c.table(name)
 	if t.router.current.Load() != nil {
@@ -190,7 +190,8 @@ func (c *Client) forget(name string, t *Table) {
 }
 
 // queryRoute asks meta for the route of a table, and waits while the table is being made.
-func (c *Client) queryRoute(ctx context.Context, name string) (*route, error) {
+// It tells creating why it waits.
+func (c *Client) queryRoute(ctx context.Context, name string, creating func(why error)) (*route, error) {
 	for n := 1; ; n++ {
 		resp, code, err := c.metas.queryTable(ctx, name)
 		switch {
@@ -206,8 +207,10 @@ func (c *Client) queryRoute(ctx context.Context, name string) (*route, error) {
 		case code != Code(wire.ErrBusyCreating):
 			return nil, metaError("open_table", name, c.metas.knownLeader(), code, "")
 		}
+		why := metaError("open_table", name, c.metas.knownLeader(), code, "")
+		creating(why)
 		if retry.Sleep(ctx, pause(n)) != nil {
-			return nil, metaError("open_table", name, c.metas.knownLeader(), code, "")
+			return nil, why
 		}
 	}
 }

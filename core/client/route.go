@@ -73,6 +73,11 @@ type router struct {
 	query   func(ctx context.Context) (*route, error)
 	spawn   func(func(ctx context.Context)) bool // runs it on a goroutine of the client; false when the client is closed
 
+	// ended is when the last query ended, whatever its result. vacated is why the name no longer
+	// leads to the current route, or nil. Only Table.FollowName uses them.
+	ended   atomic.Pointer[time.Time]
+	vacated atomic.Pointer[error]
+
 	mu     sync.Mutex // guards flight and began
 	flight *flight    // the query under way, nil when there is none
 	began  time.Time  // start of the last query
@@ -80,8 +85,9 @@ type router struct {
 
 // flight is one query for a route. err is set before done is closed.
 type flight struct {
-	done chan struct{}
-	err  error
+	created time.Time
+	done    chan struct{}
+	err     error
 }
 
 // renew starts a query for a route newer than stale, or joins the one under way. It returns nil when there is a newer one already.
@@ -94,7 +100,7 @@ func (r *router) renew(stale *route) *flight {
 	if r.flight != nil {
 		return r.flight
 	}
-	f := &flight{done: make(chan struct{})}
+	f := &flight{created: time.Now(), done: make(chan struct{})}
 	wait := time.Until(r.began.Add(refreshGap))
 	if !r.spawn(func(ctx context.Context) { r.fly(ctx, f, wait) }) {
 		f.err = ErrClosed
@@ -126,13 +132,20 @@ func (r *router) refresh(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
 	defer cancel()
 	next, err := r.query(ctx)
+	defer r.ended.Store(new(time.Now()))
+	if errors.Is(err, ErrTableNotFound) {
+		r.vacate(err)
+	}
 	if err != nil {
 		return err
 	}
 	next.asked = began
 	r.current.Store(next)
+	r.vacated.Store(nil)
 	return nil
 }
+
+func (r *router) vacate(why error) { r.vacated.Store(&why) }
 
 // await waits for a flight within ctx, and no longer than patience. Only an error that ends the operation is returned: as long as meta
 // can't be asked, the old route is as good as any.

@@ -19,7 +19,7 @@ type Table struct {
 func newTable(c *Client, name string) *Table {
 	t := &Table{client: c, name: name}
 	t.router.spawn = c.spawn
-	t.router.query = func(ctx context.Context) (*route, error) { return c.queryRoute(ctx, name) }
+	t.router.query = func(ctx context.Context) (*route, error) { return c.queryRoute(ctx, name, t.router.vacate) }
 	return t
 }
 
@@ -44,6 +44,34 @@ func (t *Table) load(ctx context.Context) error {
 
 // Name of the table.
 func (t *Table) Name() string { return t.name }
+
+// nameLease is how long FollowName relies on an answer. It asks again after half of that.
+const nameLease = 2 * refreshPatience
+
+// FollowName keeps the handle with the table that has its name. Requests address a table by its id,
+// which a rename does not change, so a handle otherwise stays with a renamed table until it happens
+// to need a new route. Call FollowName before each operation that must notice a rename. The error
+// matches ErrTableNotFound if no table has the name, and ErrUnavailable while one is being created.
+//
+// It notices within two seconds, if the control plane answers within half a second. If that does not
+// answer, the last answer stands, so that rows stay reachable. It asks at most twice a second, in the
+// background, and waits only after a second without calls or after an error, for up to half a second.
+func (t *Table) FollowName(ctx context.Context) error {
+	r := &t.router
+	age := nameLease
+	if ended := r.ended.Load(); ended != nil && r.vacated.Load() == nil {
+		age = time.Since(*ended)
+	}
+	if age >= nameLease/2 {
+		if f := r.renew(r.current.Load()); f != nil && age >= nameLease {
+			_ = f.await(ctx, time.Until(f.created.Add(refreshPatience))) // vacated has its answer
+		}
+	}
+	if why := r.vacated.Load(); why != nil {
+		return *why
+	}
+	return nil
+}
 
 // Partitions is the number of partitions, as far as the client knows.
 func (t *Table) Partitions() int { return int(t.router.current.Load().count()) }

@@ -19,6 +19,9 @@
 // (gateway.R5) A cluster that is reached over TLS sees only the token that a Redis client has
 // presented, never a credential of the gateway.
 //
+// (gateway.R6) A command uses the tables that have the configured names, or had them within the last
+// two seconds, given a control plane that answers.
+//
 // Replies are encoded, and inline commands split, by github.com/tidwall/redcon. Its server and its
 // array parsers are not used, because they trust the lengths that a client declares: they buffer
 // without a limit, panic on a length that overflows, and spin on a huge count.

@@ -21,7 +21,7 @@ func withIndex(run func(context.Context, *call, *geo.Index) error) func(context.
 		if name == "" {
 			return errorf("%s needs a geo index: start the gateway with --geo-table", c.command.name)
 		}
-		table, err := c.session.cluster.Table(ctx, name)
+		table, err := c.session.table(ctx, name)
 		if err != nil {
 			return err
 		}

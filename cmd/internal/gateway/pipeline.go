@@ -55,7 +55,7 @@ func (s *session) runStage(ctx context.Context) {
 	// A stop does not cancel the stage: that would make the outcome of its writes unknown.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.gateway.opts.Cluster.Timeout)
 	defer cancel()
-	switch table, err := s.cluster.Table(ctx, s.gateway.opts.Table); {
+	switch table, err := s.table(ctx, s.gateway.opts.Table); {
 	case err != nil:
 		for i := range s.stage {
 			s.stage[i].finish(err)

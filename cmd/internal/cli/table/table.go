@@ -366,8 +366,14 @@ func findDropped(ctx context.Context, c app.Cluster, which string) (admin.Table,
 
 func newTableRenameCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "rename OLD NEW",
-		Short:   "Rename a table; clients that use the old name get an error",
+		Use:   "rename OLD NEW",
+		Short: "Rename a table",
+		Long: `Rename a table. Clients that open the old name afterwards get an error. Clients that already have
+the table open keep reading and writing it until they next look up its name, such as after a change
+of leader, even if a new table has taken that name. Restart them. Redis gateways follow the name
+within two seconds.
+
+To move running clients to another table, use pegasus table swap.`,
 		Example: "  pegasus table rename users people",
 		Args:    cobra.ExactArgs(2),
 	}
