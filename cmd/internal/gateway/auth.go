@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"errors"
+	"strings"
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/access"
@@ -36,6 +37,7 @@ func auth(ctx context.Context, c *call) error {
 // authenticate changes who the session is. After a failure it remains who it was, as in Redis.
 func (s *session) authenticate(ctx context.Context, user, password string) (err error) {
 	g := s.gateway
+	password = strings.TrimRight(password, "\r\n") // as read from a file; no valid one ends so
 	switch {
 	case g.logins != nil:
 		err = s.presentToken(ctx, password) // a token names its principal, so user is not needed

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
 )
@@ -59,6 +58,7 @@ func init() {
 		{name: "psetex", arity: 4, scope: oneKey, writes: true, run: setExpiring(inMilliseconds)},
 		{name: "getset", arity: 3, scope: oneKey, writes: true, run: getSet},
 		{name: "getdel", arity: 2, scope: oneKey, writes: true, run: getDel},
+		{name: "delex", arity: -2, scope: oneKey, writes: true, run: delEx},
 
 		{name: "mget", arity: -2, scope: allKeys, run: mget},
 		{name: "exists", arity: -2, scope: allKeys, run: exists},
@@ -70,8 +70,8 @@ func init() {
 		{name: "incrby", arity: 3, scope: oneKey, writes: true, run: increment(+1)},
 		{name: "decrby", arity: 3, scope: oneKey, writes: true, run: increment(-1)},
 
-		{name: "ttl", arity: 2, scope: oneKey, run: timeToLive(time.Second)},
-		{name: "pttl", arity: 2, scope: oneKey, run: timeToLive(time.Millisecond)},
+		{name: "ttl", arity: 2, scope: oneKey, run: secondsToLive},
+		{name: "pttl", arity: 2, scope: oneKey, run: millisecondsToLive},
 		{name: "expire", arity: -3, scope: oneKey, writes: true, run: expire(inSeconds)},
 		{name: "pexpire", arity: -3, scope: oneKey, writes: true, run: expire(inMilliseconds)},
 		{name: "expireat", arity: -3, scope: oneKey, writes: true, run: expire(atSeconds)},

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -113,7 +114,7 @@ func TestKeysNeverExpireEarly(t *testing.T) {
 		p.send("PTTL a\n")
 		left, err := strconv.Atoi(p.line()[1:])
 		must(t, err)
-		if d := time.Duration(left) * time.Millisecond; d > expires.Sub(asked) || d < time.Until(expires)-time.Second {
+		if d := time.Duration(left) * time.Millisecond; d > expires.Sub(asked) || d < time.Until(expires)-time.Millisecond {
 			t.Errorf("%s: PTTL %s, but %s remain", command, d, time.Until(expires))
 		}
 	}
@@ -168,4 +169,67 @@ func TestExpireOfABusyCounter(t *testing.T) {
 		counter.want("INCR a", fmt.Sprint(":", n))
 	}
 	other.want("TTL a", ":1", ":9...")
+}
+
+// Redis has these since 8.4, so test/redis cannot compare them.
+func TestCompareAndSetOrDelete(t *testing.T) {
+	p := start(t, Options{}).dial()
+	p.want("SET l me IFEQ me\nDELEX l IFEQ me\nEXISTS l", "$-1", ":0", ":0")
+	p.want("SET l me NX\nSET l you IFEQ you\nDELEX l IFEQ you\nDELEX l IFEQ m\nGET l", "+OK", "$-1", ":0", ":0", "me")
+	p.want("SET l me IFEQ me PX 990000\nTTL l", "+OK", ":9...")
+	p.want("SET l x IFEQ you GET\nSET l next GET ifeq me\nTTL l", "me", "me", ":-1")
+	p.want("SET l x NX IFEQ next\nSET l x IFEQ next XX\nSET l x IFEQ next NX\nSET l x IFEQ\nDELEX l IS next",
+		slices.Repeat([]string{"-ERR syntax error"}, 5)...)
+	p.want("DELEX l IFEQ\nDELEX l IFNE x\nSET l x IFDEQ 0", "-ERR wrong number...", "-ERR IFNE is not supported...",
+		"-ERR IFDEQ is not supported...")
+	p.want("DELEX l IFEQ next\nEXISTS l\nSET l 1\nDELEX l\nDELEX l", ":1", ":0", "+OK", ":1", ":0")
+	p.want(encode("SET", "l", "1", "IFEQ", "")+encode("SET", "l", "")+encode("DELEX", "l", "IFEQ", ""), "$-1", "+OK", ":1")
+}
+
+func TestGeoSetNeedsAName(t *testing.T) {
+	f := start(t, Options{GeoTable: "cells"})
+	must(t, f.CreateTable("cells", 2))
+	const refused = "-ERR the name of the geo set is empty..."
+	f.dial().want("SET a 1\n"+encode("GEOADD", "", "1", "1", "a")+encode("ZREM", "", "a")+encode("GEOPOS", "", "a")+"GET a",
+		"+OK", refused, refused, refused, "1")
+}
+
+func TestPTTLOfALiveKeyIsPositive(t *testing.T) {
+	f := start(t, Options{})
+	must(t, f.table.Set(t.Context(), []byte("a"), []byte("other"), nil, client.WithTTL(time.Hour)))
+	p := f.dial()
+	p.want("PTTL a\nSET a 1\nPTTL a", ":-2", "+OK", ":-1")
+	for range 3 {
+		p.want("SET a 1 PX 1", "+OK")
+		p.send("PTTL a\n")
+		if left, err := strconv.Atoi(p.line()[1:]); err != nil || left != -2 && (left < 1 || left > 1001) {
+			t.Errorf("PTTL %d, %v: want 1 to 1001, or -2 once it has expired", left, err)
+		}
+	}
+}
+
+func TestDenialsNameTheRole(t *testing.T) {
+	f := start(t, Options{})
+	f.SetFault(func(r clienttest.Request) clienttest.Action {
+		if r.Meta {
+			return clienttest.Action{}
+		}
+		return clienttest.Answer(wire.ErrACLDeny)
+	})
+	f.dial().want("GET a\nSET a 1\nINCR a\nMGET a b", "-NOPERM this command needs the role read on table t",
+		"-NOPERM this command needs the role write on table t",
+		"-NOPERM this command needs the roles read and write on table t",
+		"-NOPERM this command needs the role read on table t")
+}
+
+func TestInfoHasTheFieldsOfStat(t *testing.T) {
+	p := start(t, Options{}).dial()
+	p.want("INFO memory", "# Memory")
+	if n, err := strconv.Atoi(strings.TrimPrefix(p.line(), "used_memory:")); n <= 0 || err != nil {
+		t.Errorf("used_memory %d, %v", n, err)
+	}
+}
+
+func TestPasswordMayEndInANewline(t *testing.T) {
+	start(t, Options{Password: "sesame"}).dial().want(encode("AUTH", "\n")+encode("AUTH", "sesame\n"), "-WRONGPASS...", "+OK")
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/core/wire"
 )
 
 // redisError is the whole text of an error reply, beginning with its code.
@@ -38,11 +39,32 @@ func errorText(err error) string {
 	case errors.Is(err, client.ErrTableNotFound):
 		return "ERR " + ExplainMissingTable(err).Error()
 	case errors.Is(err, client.ErrDenied):
-		return "NOPERM " + err.Error()
+		return "NOPERM " + explainDenial(err)
 	case errors.Is(err, client.ErrUnavailable), errors.Is(err, client.ErrBusy):
 		return "UNAVAILABLE " + err.Error()
 	}
 	return "ERR " + err.Error()
+}
+
+// explainDenial says what the caller lacks, without the addresses and codes of the request.
+func explainDenial(err error) string {
+	failed, ok := errors.AsType[*client.Error](err)
+	if !ok {
+		return err.Error()
+	}
+	if failed.Code == client.Code(wire.ErrUnauthenticated) {
+		return "the cluster does not accept the token: it has expired or was revoked"
+	}
+	roles := "the role read"
+	switch failed.Op {
+	case "set", "delete":
+		roles = "the role write"
+	case "incr", "check_and_set", "check_and_mutate":
+		roles = "the roles read and write"
+	case "open_table":
+		roles = "the role read or write"
+	}
+	return fmt.Sprintf("this command needs %s on table %s", roles, failed.Table)
 }
 
 // ExplainMissingTable adds the remedy to an error that says that a table does not exist. It returns

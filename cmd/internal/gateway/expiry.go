@@ -45,22 +45,43 @@ func (f timeFormat) writeOptions(command string, arg []byte) ([]client.WriteOpti
 	return []client.WriteOption{client.WithExpiry(at)}, err
 }
 
-// timeToLive returns TTL or PTTL.
-func timeToLive(unit time.Duration) func(context.Context, *call) error {
-	return func(ctx context.Context, c *call) error {
-		ttl, err := c.table.TTL(ctx, c.key(), nil)
-		switch {
-		case errors.Is(err, client.ErrNotFound):
-			c.integer(-2)
-			return nil
-		case ttl == client.NoTTL:
-			c.integer(-1)
-		default:
-			// A node counts the current second as a whole one. Only the others are certain to remain.
-			c.integer(int64(max(ttl-time.Second, 0) / unit))
-		}
-		return err
+// What TTL and PTTL answer instead of a time.
+const (
+	ttlOfMissingKey   = -2
+	ttlOfPermanentKey = -1
+)
+
+func secondsToLive(ctx context.Context, c *call) error {
+	ttl, err := c.table.TTL(ctx, c.key(), nil)
+	switch {
+	case errors.Is(err, client.ErrNotFound):
+		c.integer(ttlOfMissingKey)
+		return nil
+	case ttl == client.NoTTL:
+		c.integer(ttlOfPermanentKey)
+	default:
+		// A node counts the current second as a whole one. Only the others are certain to remain.
+		c.integer(int64(max(ttl-time.Second, 0) / time.Second))
 	}
+	return err
+}
+
+// millisecondsToLive scans the key's one row, because only a scan returns the time of an expiry.
+func millisecondsToLive(ctx context.Context, c *call) error {
+	left := int64(ttlOfMissingKey)
+	emptySortKey := client.SortKeyRange{Stop: []byte{0}}
+	for row, err := range c.table.Scan(ctx, c.key(), emptySortKey, client.ScanOptions{NoValues: true, WithTTL: true}) {
+		switch {
+		case err != nil:
+			return err
+		case row.Expires.IsZero():
+			left = ttlOfPermanentKey
+		default:
+			left = max(time.Until(row.Expires).Milliseconds(), 1) // it was alive at the node
+		}
+	}
+	c.integer(left)
+	return nil
 }
 
 // expire returns EXPIRE or one of its variants.

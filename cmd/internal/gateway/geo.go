@@ -21,6 +21,9 @@ func withIndex(run func(context.Context, *call, *geo.Index) error) func(context.
 		if name == "" {
 			return errorf("%s needs a geo index: start the gateway with --geo-table", c.command.name)
 		}
+		if len(c.key()) == 0 { // the rows of its members would be those of string keys
+			return errorf("the name of the geo set is empty: it needs at least one byte")
+		}
 		table, err := c.session.table(ctx, name)
 		if err != nil {
 			return err
@@ -34,7 +37,7 @@ func withIndex(run func(context.Context, *call, *geo.Index) error) func(context.
 }
 
 // member returns the row of a member of the call's set. The member is the hash key, so that one set is
-// spread over all partitions, and so that the set "" has the rows of the proxy of Apache Pegasus.
+// spread over all partitions.
 func (c *call) member(name []byte) client.Key { return client.Key{HashKey: name, SortKey: c.key()} }
 
 // position returns nil if the set has no such member.

@@ -68,7 +68,7 @@ func (c *call) search(ctx context.Context, index *geo.Index, center geo.Point, a
 	if err != nil {
 		return err
 	}
-	q.Center, q.SortKey = center, append([]byte{}, c.key()...) // nil would select all sets
+	q.Center, q.SortKey = center, c.key()
 	results, err := index.Search(ctx, q.Query)
 	if err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"runtime/metrics"
 	"slices"
 	"strings"
 	"time"
@@ -16,7 +17,9 @@ func info(_ context.Context, c *call) error {
 		{"Server", fmt.Sprintf("redis_version:%s redis_mode:standalone "+
 			"pegasus_version:%s pegasus_table:%s uptime_in_seconds:%d",
 			redisVersion, strings.ReplaceAll(g.opts.Version, " ", "_"), g.opts.Table, time.Since(g.began)/time.Second)},
-		{"Clients", fmt.Sprintf("connected_clients:%d maxclients:%d", g.connections.Load(), g.opts.MaxConnections)},
+		{"Clients", fmt.Sprintf("connected_clients:%d maxclients:%d blocked_clients:0",
+			g.connections.Load(), g.opts.MaxConnections)},
+		{"Memory", fmt.Sprintf("used_memory:%d", heapBytes())},
 		{"Persistence", "loading:0"},
 		{"Stats", fmt.Sprintf("total_connections_received:%d total_commands_processed:%d rejected_connections:%d",
 			g.accepted.Load(), g.commands.Load(), g.rejected.Load())},
@@ -34,6 +37,13 @@ func info(_ context.Context, c *call) error {
 	}
 	c.verbatim(strings.Join(texts, "\r\n"))
 	return nil
+}
+
+// heapBytes returns the size of the gateway's heap, without stopping the world.
+func heapBytes() uint64 {
+	sample := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
+	metrics.Read(sample)
+	return sample[0].Value.Uint64()
 }
 
 // describeCommands is COMMAND. It refuses COMMAND DOCS, so that redis-cli uses its built-in help.

@@ -60,8 +60,8 @@ func (c *call) countEach(keys [][]byte, part func(i int) (bool, error)) error {
 		return nil
 	}
 	if c.command.writes && len(errs) < len(keys) { // R3
-		return redisError(fmt.Sprintf("OUTCOMEUNKNOWN %d of %d writes failed, and the others took effect: %v",
-			len(errs), len(keys), errs[0]))
+		return redisError(fmt.Sprintf("OUTCOMEUNKNOWN %d of %d writes failed, and the others took effect: %s",
+			len(errs), len(keys), errorText(errs[0])))
 	}
 	unknown := slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, client.ErrOutcomeUnknown) })
 	return errs[max(unknown, 0)]

@@ -7,7 +7,7 @@ const (
 	acrossKeys  = "Pegasus cannot write several keys atomically; send one command for each key, in a pipeline"
 	keepsExpiry = "Pegasus cannot rewrite a value and keep its expiry atomically; use SET with EX"
 	readsExpiry = "Pegasus cannot check a key's expiry and change it atomically; use plain EXPIRE, or SET"
-	noScripts   = "Pegasus runs no scripts; SET with NX or GET, GETDEL and INCRBY are atomic"
+	noScripts   = "Pegasus runs no scripts; for a lock, use SET with NX, SET with IFEQ and DELEX with IFEQ"
 	noMulti     = "Pegasus has no transactions; use a pipeline without MULTI, such as pipeline(transaction=False)"
 	noListing   = "use pegasus kv scan or pegasus kv count"
 	noStore     = "Pegasus cannot write a set atomically"

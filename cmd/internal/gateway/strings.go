@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/pegasuskv/pegasus/core/client"
 )
@@ -43,6 +44,11 @@ type assignment struct {
 	value  []byte
 	check  client.Check // the zero Check always holds
 	expiry []client.WriteOption
+}
+
+// allows reports whether a has no condition other than this one.
+func (a assignment) allows(condition client.CheckType) bool {
+	return a.check.Type == client.CheckAlways || a.check.Type == condition
 }
 
 // assign returns whether the check held, and the previous value if the check asks for it.
@@ -97,10 +103,13 @@ func parseSet(value []byte, options [][]byte) (a assignment, err error) {
 		option := keyword(options[i])
 		given, isExpiry := setExpiries[option]
 		switch {
-		case option == "nx" && a.check.Type != client.CheckPresent:
+		case option == "nx" && a.allows(client.CheckAbsent):
 			a.check.Type = client.CheckAbsent
-		case option == "xx" && a.check.Type != client.CheckAbsent:
+		case option == "xx" && a.allows(client.CheckPresent):
 			a.check.Type = client.CheckPresent
+		case option == "ifeq" && i+1 < len(options) && a.allows(client.CheckBytesEqual):
+			i++
+			a.check.Type, a.check.Operand = client.CheckBytesEqual, options[i]
 		case option == "get":
 			a.check.ReturnValue = true
 		case option == "keepttl":
@@ -109,7 +118,7 @@ func parseSet(value []byte, options [][]byte) (a assignment, err error) {
 			i++
 			format, when = given, options[i]
 		default:
-			return a, errSyntax
+			return a, unknownOption(option)
 		}
 	}
 	if format != (timeFormat{}) {
@@ -147,4 +156,29 @@ func getDel(ctx context.Context, c *call) error {
 	value, _, err := remove(ctx, c.table, c.key(), true)
 	c.value(value)
 	return err
+}
+
+// delEx is DELEX of Redis 8.4. With IFEQ, it releases a lock only if the caller still holds it.
+func delEx(ctx context.Context, c *call) error {
+	check := client.Check{Type: client.CheckPresent}
+	switch {
+	case len(c.args) == 1:
+	case len(c.args) != 3:
+		return wrongArity(c.command.name)
+	case keyword(c.args[1]) == "ifeq":
+		check = client.Check{Type: client.CheckBytesEqual, Operand: c.args[2]}
+	default:
+		return unknownOption(keyword(c.args[1]))
+	}
+	_, deleted, err := conditional(c.table.CheckAndMutate(ctx, c.key(), check, []client.Mutation{client.DeleteRow(nil)}))
+	c.flag(deleted)
+	return err
+}
+
+// unknownOption is the error for an option of SET or DELEX that is not implemented, or is out of place.
+func unknownOption(option string) error {
+	if option == "ifne" || option == "ifdeq" || option == "ifdne" {
+		return errorf("%s is not supported: Pegasus has no such condition; use IFEQ", strings.ToUpper(option))
+	}
+	return errSyntax
 }
