@@ -22,6 +22,8 @@ import (
 const (
 	DefaultMaxConnections = 10_000
 	DefaultPipeline       = 128
+	// DefaultTimeout is below the 5 seconds after which redis-py sends a command again.
+	DefaultTimeout = 4 * time.Second
 )
 
 // Options of Open. Cluster.Metas and Table are required.
@@ -43,7 +45,7 @@ type Options struct {
 	Pipeline int
 	// Version is reported by INFO.
 	Version string
-	// Logger receives failed logins and refused connections. Default: none.
+	// Logger receives failed logins, refused connections and outages. Default: none.
 	Logger *slog.Logger
 }
 
@@ -57,6 +59,8 @@ type Gateway struct {
 	pauses  pauses
 	warning rate.Sometimes
 
+	keyOutages, geoOutages outages
+
 	connections atomic.Int64 // open ones
 	accepted    atomic.Int64
 	rejected    atomic.Int64
@@ -68,10 +72,12 @@ type Gateway struct {
 func Open(ctx context.Context, opts Options) (_ *Gateway, err error) {
 	opts.MaxConnections = cmp.Or(opts.MaxConnections, DefaultMaxConnections)
 	opts.Pipeline = cmp.Or(opts.Pipeline, DefaultPipeline)
-	opts.Cluster.Timeout = cmp.Or(opts.Cluster.Timeout, 10*time.Second)
+	opts.Cluster.Timeout = cmp.Or(opts.Cluster.Timeout, DefaultTimeout)
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	g := &Gateway{opts: opts, began: time.Now(), workers: newWorkers()}
 	g.warning.First, g.warning.Interval = 10, time.Second
+	g.keyOutages.log = opts.Logger.With("table", opts.Table)
+	g.geoOutages.log = g.keyOutages.log.With("geo_table", opts.GeoTable)
 	switch {
 	case opts.Cluster.TLS != nil && opts.Password != "":
 		return nil, errors.New("a secured cluster's gateway has no password: its clients present tokens")

@@ -64,7 +64,7 @@ func TestSlowClientsAreDisconnected(t *testing.T) {
 			}
 		}},
 		"not reading":           {loggedIn: true, act: sendPings, want: stallTimeout},
-		"not reading at a stop": {loggedIn: true, stop: true, act: sendPings, want: 11 * time.Second},
+		"not reading at a stop": {loggedIn: true, stop: true, act: sendPings, want: DefaultTimeout + time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			secured := client.Options{TLS: func() (*tls.Config, error) { return nil, nil }}

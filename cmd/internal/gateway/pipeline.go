@@ -18,6 +18,7 @@ type call struct {
 	command *command
 	args    [][]byte      // without the command's name
 	table   *client.Table // nil for a command that does not reach the cluster
+	err     error         // what the reply reports, if anything
 }
 
 // key is the first argument, which the stage is ordered by.
@@ -69,6 +70,7 @@ func (s *session) runStage(ctx context.Context) {
 			})
 	}
 	for i := range s.stage {
+		s.gateway.outagesOf(s.stage[i].command).observe(s.stage[i].err)
 		s.send(s.stage[i].buf)
 	}
 	s.flush()
@@ -109,7 +111,7 @@ func getTogether(ctx context.Context, table *client.Table, gets []call) {
 // finish returns the call's reply, which err replaces if it is not nil.
 func (c *call) finish(err error) []byte {
 	if err != nil {
-		c.buf = nil
+		c.buf, c.err = nil, err
 		c.error(errorText(err))
 	}
 	return c.buf
