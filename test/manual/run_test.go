@@ -147,7 +147,7 @@ func gatewayOnFreePorts(s *sandbox) {
 	s.replace["0.0.0.0:6380"], s.replace["gateway.example.com -p 6380"] = "127.0.0.1:34611", "127.0.0.1 -p 34611"
 }
 
-// replaceBySecured starts a secured cluster in place of paris. Its certificate also serves a gateway.
+// replaceBySecured starts a secured cluster in place of paris.
 func replaceBySecured(s *sandbox) {
 	s.sites["paris"].Kill()
 	delete(s.replace, "10.1.0.1:34601")
@@ -156,7 +156,7 @@ func replaceBySecured(s *sandbox) {
 		"PEGASUS_CLIENT_META=10.1.0.1:34601",
 		"pegasus context set admin --meta 10.1.0.1:34601 --ca secure/admin/ca.crt --cert secure/admin/admin.crt --key secure/admin/admin.key --use",
 		"pegasus cluster health --wait 1m", "pegasus table create cache --partitions 2",
-		"cp secure/node1/ca.crt .; cp secure/node1/node.crt gateway.crt; cp secure/node1/node.key gateway.key")
+		"cp secure/node1/ca.crt .")
 }
 
 func threeNodes(s *sandbox) {

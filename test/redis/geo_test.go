@@ -33,8 +33,7 @@ const geoEdgeCases = `
 	GEOSEARCH s ASC BYRADIUS 200 km WITHDIST FROMLONLAT 15 37
 	GEOSEARCH s FROMMEMBER Palermo BYRADIUS 200 km DESC COUNT 1
 	GEOSEARCH s FROMMEMBER Palermo FROMLONLAT 1 1 BYRADIUS 1 m; GEOSEARCH s FROMLONLAT 1 1 BYRADIUS 1 m NOPE
-	GEOADD "" 1 1 unnamed; GEORADIUS "" 1 1 30000 km
-	ZREM s Palermo Catania; ZREM other Palermo; ZREM "" unnamed
+	ZREM s Palermo Catania; ZREM other Palermo
 `
 
 func (s servers) testGeoEdgeCases(t *testing.T) {
@@ -92,16 +91,15 @@ func (s servers) testRandomGeo(t *testing.T) {
 	}
 }
 
-// The set "" is the table as the proxy of Apache Pegasus writes it.
 func testReindex(t *testing.T, s *site.Site, addr string) {
 	gateway := dial(t, addr, "2")
-	search := func() string { return strings.Join(gateway.do(script(`GEORADIUS "" 0 90 1 m`))[0], " ") }
-	gateway.do(script("SET pole id|name|||0.000000|90.000000|note"))
+	search := func() string { return strings.Join(gateway.do(script(`GEORADIUS poles 0 90 1 m`))[0], " ") }
+	pegasus(t, s, "kv", "set", "cache", "pole", "poles", "id|name|||0.000000|90.000000|note")
 	for _, c := range []struct{ flags, want string }{{"--dry-run", "*0"}, {"", `*1 $"pole`}} {
 		var done struct{ What string }
 		rig.Must(t, s.Run(t.Context(), &done,
 			strings.Fields("redis reindex --table cache --geo-table cells "+c.flags)...))
-		if got := search(); got != c.want || done.What != "repair 1 rows of geo index cells" {
+		if got := search(); got != c.want || done.What != "add 1, correct 0 and remove 0 rows of geo index cells" {
 			t.Errorf("after reindex %s, which says %q: found %s, want %s", c.flags, done.What, got, c.want)
 		}
 	}

@@ -5,14 +5,17 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/access"
+	"github.com/pegasuskv/pegasus/internal/pki"
 	"github.com/pegasuskv/pegasus/test/internal/rig"
 )
 
@@ -20,7 +23,8 @@ import (
 func TestSecuredCluster(t *testing.T) {
 	t.Parallel()
 	s, ctx := startSite(t, true), t.Context()
-	addr := startGateway(t, s, "cache", "--tls-cert", s.NodeCert()+".crt", "--tls-key", s.NodeCert()+".key")
+	caFile, certFile, keyFile := gatewayCertificate(t)
+	addr := startGateway(t, s, "cache", "--tls-cert", certFile, "--tls-key", keyFile)
 	pegasus(t, s, "security", "grant", "127.0.0.0/8", "--role", "read,write", "--table", "cache")
 	token := func(name, roles, table string) string {
 		file := filepath.Join(t.TempDir(), "token")
@@ -32,7 +36,7 @@ func TestSecuredCluster(t *testing.T) {
 	}
 	shop, viewer := token("shop", "read,write", "cache"), token("viewer", "read", "cache")
 	stranger := token("hr", "read", "staff")
-	config, err := client.TLSFiles(s.CAFile(), "", "")()
+	config, err := client.TLSFiles(caFile, "", "")()
 	rig.Must(t, err)
 	connect := func(password string) *goredis.Client {
 		return goRedis(t, goredis.Options{Addr: addr, Password: password, TLSConfig: config, PoolSize: 1})
@@ -47,16 +51,17 @@ func TestSecuredCluster(t *testing.T) {
 	open := connect(shop)
 	want("shop", open.Set(ctx, "a", "secret", 0), ": OK")
 	want("viewer", connect(viewer).Get(ctx, "a"), ": secret")
-	want("viewer", connect(viewer).Set(ctx, "a", "2", 0), "NOPERM")
-	want("viewer", connect(viewer).Del(ctx, "a"), "NOPERM")
-	want("another table's reader", connect(stranger).Get(ctx, "a"), "NOPERM")
+	want("viewer", connect(viewer).Set(ctx, "a", "2", 0), "NOPERM this command needs the role write on table cache")
+	want("viewer", connect(viewer).Del(ctx, "a"), "needs the roles read and write on table cache")
+	want("a token as in its file", connect(viewer+"\n").Get(ctx, "a"), ": secret")
+	want("another table's reader", connect(stranger).Get(ctx, "a"), "on table cache")
 	want("no password", connect("").Get(ctx, "a"), "NOAUTH")
 	want("empty password", connect("").Do(ctx, "AUTH", ""), "WRONGPASS")
 	want("not a token", connect("admin").Get(ctx, "a"), "WRONGPASS")
 	want("unknown token", connect(access.NewSecret()).Get(ctx, "a"), "WRONGPASS")
 
 	typed := fmt.Sprintf("auth %s\nset a 1\nauth anyone %s\nset a 1\n", shop, viewer)
-	if got := redisCLI(t, addr, typed, "--tls", "--cacert", s.CAFile()); !strings.HasPrefix(got, "OK\nOK\nOK\nNOPERM") {
+	if got := redisCLI(t, addr, typed, "--tls", "--cacert", caFile); !strings.HasPrefix(got, "OK\nOK\nOK\nNOPERM") {
 		t.Errorf("redis-cli changes its token: %s", got)
 	}
 	nc, err := net.Dial("tcp", addr)
@@ -68,7 +73,7 @@ func TestSecuredCluster(t *testing.T) {
 	}
 
 	pegasus(t, s, "security", "token", "revoke", access.Token{SHA256: access.Hash(shop)}.ID())
-	want("revoked, on an open connection", open.Get(ctx, "a"), "NOPERM")
+	want("revoked, on an open connection", open.Get(ctx, "a"), "NOPERM the cluster does not accept the token")
 	want("revoked, at a new login", connect(shop).Get(ctx, "a"), "WRONGPASS")
 
 	rig.Must(t, s.SetContext(ctx, "anonymous"))
@@ -76,4 +81,18 @@ func TestSecuredCluster(t *testing.T) {
 	serve(t, s.As("anonymous").Command(context.Background(), "redis", "--table", "cache", "--listen", plain), plain)
 	viaPlain := goRedis(t, goredis.Options{Addr: plain, Password: viewer})
 	want("a gateway without credentials", viaPlain.Get(ctx, "a"), ": 1")
+}
+
+// gatewayCertificate returns the files of a server certificate from a CA that the cluster does not know.
+func gatewayCertificate(t *testing.T) (caFile, certFile, keyFile string) {
+	ca, err := pki.NewAuthority("gateways", time.Hour)
+	rig.Must(t, err)
+	pair, err := ca.Issue(pki.Request{CommonName: "gateway", Hosts: []string{"127.0.0.1"}, Server: true, Validity: time.Hour})
+	rig.Must(t, err)
+	write := func(content []byte) string {
+		file := filepath.Join(t.TempDir(), "file.pem")
+		rig.Must(t, os.WriteFile(file, content, 0o600))
+		return file
+	}
+	return write(ca.PEM().Cert), write(pair.Cert), write(pair.Key)
 }

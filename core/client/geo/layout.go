@@ -66,18 +66,31 @@ func (x *Index) indexKey(e entry) client.Key {
 
 // parseEntry is the inverse of indexKey. ok is false for a row that is not an index row of this level.
 func (x *Index) parseEntry(r client.Row) (e entry, ok bool) {
-	digits := s2.MaxLevel - x.opts.Level
-	if len(r.HashKey) != len("0/")+x.opts.Level || len(r.SortKey) <= digits || r.SortKey[digits] != ':' {
-		return entry{}, false
+	e, level, ok := parseAnyEntry(r)
+	return e, ok && level == x.opts.Level
+}
+
+// parseAnyEntry is parseEntry for an index of any level.
+func parseAnyEntry(r client.Row) (e entry, level int, ok bool) {
+	level = len(r.HashKey) - len("0/")
+	digits := s2.MaxLevel - level
+	if level < 1 || digits < 1 || len(r.SortKey) <= digits || r.SortKey[digits] != ':' {
+		return entry{}, 0, false
 	}
 	hashKey, sortKey, err := keys.Split(r.SortKey[digits+1:])
 	e.row = client.Key{HashKey: hashKey, SortKey: sortKey}
 	e.leaf = s2.CellIDFromString(string(r.HashKey) + string(r.SortKey[:digits]))
-	return e, err == nil && len(hashKey) > 0 && e.leaf.IsValid()
+	return e, level, err == nil && len(hashKey) > 0 && e.leaf.IsValid()
 }
 
 // foreignRow is the error for a row that parseEntry refuses.
 func (x *Index) foreignRow(r client.Row) error {
-	return invalid("table %s is not a geo index of level %d: it has a row with hash key %.40q and sort key %.40q",
-		x.index.Name(), x.opts.Level, r.HashKey, r.SortKey)
+	const remedy = "or create an empty table for the index and reindex"
+	if _, level, ok := parseAnyEntry(r); ok {
+		return invalid("geo index %s has level %d, not %d: use it through the SDK with that Options.Level, %s",
+			x.index.Name(), level, x.opts.Level, remedy)
+	}
+	return invalid("table %s is not a geo index: it has a row with hash key %.40q and sort key %.40q; "+
+		"name the right table, delete that row if it is a stray one, %s",
+		x.index.Name(), r.HashKey, r.SortKey, remedy)
 }

@@ -3,7 +3,7 @@ package geo
 import (
 	"context"
 	"fmt"
-	"sync/atomic"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -16,59 +16,132 @@ type RepairOptions struct {
 	DryRun bool
 }
 
-// Repair reads both tables, and adds, corrects or removes index rows until they agree with the data. It
-// returns how many were wrong. It builds the index of an existing table, and may run beside writers.
-// It stops at a row of the index table that is not an index row, and never removes one.
-func (x *Index) Repair(ctx context.Context, opts RepairOptions) (wrong int64, err error) {
-	var count atomic.Int64
-	visit := func(e entry) (err error) {
-		var differs bool
-		if opts.DryRun {
-			var agrees bool
-			_, agrees, err = x.compare(ctx, e)
-			differs = !agrees
-		} else {
-			differs, err = x.settle(ctx, e)
-		}
-		if differs && err == nil {
-			count.Add(1)
-		}
-		return err
-	}
-	// The index table is first, so that a table that is named by mistake is not written to.
-	err = eachRow(ctx, x.index, client.ScanOptions{NoValues: true}, func(r client.Row) error {
-		e, ok := x.parseEntry(r)
-		if !ok {
-			return x.foreignRow(r)
-		}
-		return visit(e)
-	})
-	if err != nil {
-		return count.Load(), fmt.Errorf("check the index rows: %w", err)
-	}
-	err = eachRow(ctx, x.data, client.ScanOptions{}, func(r client.Row) error {
-		e, ok := x.entryFor(client.Key{HashKey: r.HashKey, SortKey: r.SortKey}, r.Value)
-		if !ok || len(r.HashKey) == 0 {
-			return nil
-		}
-		if opts.DryRun { // one that exists was counted above
-			key := x.indexKey(e)
-			if exists, err := x.index.Exists(ctx, key.HashKey, key.SortKey); exists || err != nil {
-				return err
-			}
-		}
-		return visit(e)
-	})
-	if err != nil {
-		return count.Load(), fmt.Errorf("check the data rows: %w", err)
-	}
-	return count.Load(), nil
+// Repairs counts index rows by what they need.
+type Repairs struct {
+	Sound     int64 // agree with their data rows
+	Added     int64 // were missing
+	Corrected int64 // had another value or expiry
+	Removed   int64 // have no data row in their cell
 }
 
-// eachRow calls do concurrently for the rows of a table, until one call fails.
-func eachRow(ctx context.Context, t *client.Table, opts client.ScanOptions, do func(client.Row) error) error {
+// Wrong returns how many index rows need a repair.
+func (r Repairs) Wrong() int64 { return r.Added + r.Corrected + r.Removed }
+
+// Existing returns how many rows the index had.
+func (r Repairs) Existing() int64 { return r.Sound + r.Corrected + r.Removed }
+
+// sampleRows of each table are read by Sample.
+const sampleRows = 16
+
+// Sample is a dry run of Repair on a few rows of each table. The error matches client.ErrInvalid if the
+// data table holds an index, or the index table anything else.
+func (x *Index) Sample(ctx context.Context) (Repairs, error) {
+	err := eachRow(ctx, x.data, client.ScanOptions{NoValues: true}, sampleRows, func(r client.Row) error {
+		if _, _, ok := parseAnyEntry(r); ok {
+			return invalid("table %s is a geo index, not a table of data: check whether the two names are swapped",
+				x.data.Name())
+		}
+		return nil
+	})
+	if err != nil {
+		return Repairs{}, err
+	}
+	return (&repair{Index: x, dryRun: true, limit: sampleRows}).run(ctx)
+}
+
+// Repair reads both tables, and adds, corrects or removes index rows until they agree with the data. It
+// builds the index of an existing table, and may run beside writers. It refuses the tables that Sample
+// does, and stops at a row of the index table that is not an index row.
+//
+// With the wrong data table, LatField or LngField, every index row looks stale and is removed. Where
+// that can happen, look at a dry run first.
+func (x *Index) Repair(ctx context.Context, opts RepairOptions) (Repairs, error) {
+	if _, err := x.Sample(ctx); err != nil {
+		return Repairs{}, err
+	}
+	return (&repair{Index: x, dryRun: opts.DryRun}).run(ctx)
+}
+
+// repair is one pass over both tables.
+type repair struct {
+	*Index
+	dryRun bool
+	limit  int // rows of each table; 0 for all
+
+	mu     sync.Mutex // guards counts
+	counts Repairs
+}
+
+func (r *repair) run(ctx context.Context) (Repairs, error) {
+	// The index table is first, so that a table that is named by mistake is not written to.
+	err := eachRow(ctx, r.index, client.ScanOptions{NoValues: true}, r.limit, func(row client.Row) error {
+		return r.checkIndexRow(ctx, row)
+	})
+	if err != nil {
+		return r.counts, fmt.Errorf("check the index rows: %w", err)
+	}
+	err = eachRow(ctx, r.data, client.ScanOptions{}, r.limit, func(row client.Row) error {
+		return r.checkDataRow(ctx, row)
+	})
+	if err != nil {
+		return r.counts, fmt.Errorf("check the data rows: %w", err)
+	}
+	return r.counts, nil
+}
+
+func (r *repair) checkIndexRow(ctx context.Context, row client.Row) error {
+	e, ok := r.parseEntry(row)
+	if !ok {
+		return r.foreignRow(row)
+	}
+	switch want, agrees, err := r.compare(ctx, e); {
+	case err != nil:
+		return err
+	case agrees:
+		r.count(&r.counts.Sound)
+		return nil
+	case want == nil:
+		return r.fix(ctx, e, &r.counts.Removed)
+	}
+	return r.fix(ctx, e, &r.counts.Corrected)
+}
+
+// checkDataRow adds a missing index row. One that exists is left to checkIndexRow.
+func (r *repair) checkDataRow(ctx context.Context, row client.Row) error {
+	e, ok := r.entryFor(client.Key{HashKey: row.HashKey, SortKey: row.SortKey}, row.Value)
+	if !ok || len(row.HashKey) == 0 {
+		return nil
+	}
+	key := r.indexKey(e)
+	if exists, err := r.index.Exists(ctx, key.HashKey, key.SortKey); exists || err != nil {
+		return err
+	}
+	return r.fix(ctx, e, &r.counts.Added)
+}
+
+// fix settles an index row and counts it, unless a writer has settled it meanwhile.
+func (r *repair) fix(ctx context.Context, e entry, counter *int64) error {
+	if !r.dryRun {
+		if changed, err := r.settle(ctx, e); !changed || err != nil {
+			return err
+		}
+	}
+	r.count(counter)
+	return nil
+}
+
+func (r *repair) count(counter *int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	*counter++
+}
+
+// eachRow calls do concurrently for the rows of a table, until one call fails. A limit of 0 means all.
+func eachRow(ctx context.Context, t *client.Table, opts client.ScanOptions, limit int, do func(client.Row) error) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallelRequests)
+	opts.BatchRows = limit
+	rows := 0
 	for row, err := range t.ScanAll(ctx, opts) {
 		g.Go(func() error {
 			if err != nil {
@@ -76,6 +149,9 @@ func eachRow(ctx context.Context, t *client.Table, opts client.ScanOptions, do f
 			}
 			return do(row)
 		})
+		if rows++; rows == limit {
+			break
+		}
 	}
 	return g.Wait()
 }

@@ -119,8 +119,8 @@ func TestWriterThatCrashes(t *testing.T) {
 			counted, err := f.Repair(t.Context(), geo.RepairOptions{DryRun: true})
 			must(t, err)
 			n, err := f.Repair(t.Context(), geo.RepairOptions{})
-			if repaired += n; err != nil || n != counted {
-				t.Errorf("%s: %d repaired, %d in the dry run: %v", when, n, counted, err)
+			if repaired += n.Wrong(); err != nil || n != counted {
+				t.Errorf("%s: %+v repaired, %+v in the dry run: %v", when, n, counted, err)
 			}
 			f.checkSettled(when + ", repaired")
 		}
@@ -155,8 +155,8 @@ func TestRepairIndexesAnExistingTable(t *testing.T) {
 	must(t, f.data.Set(t.Context(), []byte("a"), nil, []byte("||||2.35|48.86")))
 	must(t, f.data.Set(t.Context(), []byte("plain"), nil, []byte("no position")))
 	for _, opts := range []geo.RepairOptions{{DryRun: true}, {}} {
-		if n, err := f.Repair(t.Context(), opts); n != 1 || err != nil {
-			t.Errorf("%+v: %d, %v", opts, n, err)
+		if n, err := f.Repair(t.Context(), opts); n != (geo.Repairs{Added: 1}) || err != nil {
+			t.Errorf("%+v: %+v, %v", opts, n, err)
 		}
 	}
 	f.checkFound("after the repair")
@@ -164,7 +164,7 @@ func TestRepairIndexesAnExistingTable(t *testing.T) {
 	swapped, err := geo.New(f.index, f.data, geo.Options{})
 	must(t, err)
 	_, err = swapped.Repair(t.Context(), geo.RepairOptions{})
-	if err == nil || !strings.Contains(err.Error(), "table data is not a geo index") || f.cluster.Rows("data") != 2 {
+	if err == nil || !strings.Contains(err.Error(), "table index is a geo index") || f.cluster.Rows("data") != 2 {
 		t.Errorf("with the tables swapped: %v, %d rows", err, f.cluster.Rows("data"))
 	}
 }

@@ -10,13 +10,14 @@ import (
 	"os"
 	"runtime"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/gateway"
 	"github.com/pegasuskv/pegasus/core/tcp"
-	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/pki"
 )
 
@@ -45,7 +46,9 @@ with an empty sort key. The gateway keeps no data, so any number of them can ser
 
 If the cluster is secured, each Redis client gives one of the cluster's tokens as its password, and
 has that token's roles. The gateway never lends clients its own credentials. docs/guides/redis.md
-lists the commands and the differences from Redis.`,
+lists the commands and the differences from Redis.
+
+Here --timeout defaults to 4s, so that the gateway answers before clients send a command again.`,
 		Example: `  pegasus redis --table cache                     # then: redis-cli set greeting hello
   pegasus redis --table places --geo-table places_index
   pegasus redis --table cache --listen :6379 --tls-cert gateway.crt --tls-key gateway.key --context east`,
@@ -53,14 +56,15 @@ lists the commands and the differences from Redis.`,
 	}
 	dryRun := app.DryRunFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := p.complete(a); err != nil {
+		if err := p.complete(a, timeout(a, cmd)); err != nil {
 			return err
 		}
-		if err := checkTables(cmd.Context(), a, p.Table, p.GeoTable); err != nil {
+		if err := p.checkTables(cmd.Context(), a); err != nil {
 			return app.Classify(err)
 		}
 		if *dryRun {
-			what := fmt.Sprintf("serve table %s to Redis clients at %s", p.Table, p.listen)
+			what := fmt.Sprintf("serve table %s to Redis clients at %s, with a timeout of %s",
+				p.Table, p.listen, p.Cluster.Timeout)
 			return a.Out.Print(app.Done{DryRun: true, What: what})
 		}
 		return app.Classify(p.serve(cmd.Context()))
@@ -83,8 +87,17 @@ lists the commands and the differences from Redis.`,
 	return cmd
 }
 
+// timeout returns the timeout that the user has set, or the gateway's default.
+func timeout(a *app.App, cmd *cobra.Command) time.Duration {
+	if cmd.Flags().Changed("timeout") || os.Getenv("PEGASUS_CLIENT_TIMEOUT") != "" ||
+		a.Client.Timeout != config.DefaultClient().Client.Timeout {
+		return a.Client.Timeout
+	}
+	return gateway.DefaultTimeout
+}
+
 // complete checks the flags and reads the files that they name.
-func (p *plan) complete(a *app.App) (err error) {
+func (p *plan) complete(a *app.App, timeout time.Duration) (err error) {
 	secured := a.Client.Secured()
 	if err := p.checkFlags(secured); err != nil {
 		return err
@@ -102,12 +115,19 @@ func (p *plan) complete(a *app.App) (err error) {
 		if err != nil {
 			return app.Preconditionf("--tls-cert: %w", err)
 		}
+		if err := checkCertificate(p.certificate, a.Client.CAFile); err != nil {
+			return app.Preconditionf("--tls-cert: %w; docs/guides/redis.md shows how to make one for a gateway", err)
+		}
 		p.TLS = keyring.ServerConfig()
 	}
 	p.Version, p.Logger = app.Version(), slog.New(slog.NewTextHandler(a.Stderr, nil))
+	if p.insecure {
+		p.Logger.Warn("--insecure lets the gateway listen on a network without TLS or without authentication",
+			"listen", p.listen, "tls", p.TLS != nil, "auth", secured || p.Password != "")
+	}
 	anonymous := a.Client // its files may be removed while the gateway runs
 	anonymous.TLS, anonymous.CertFile, anonymous.KeyFile, anonymous.TokenFile = secured, "", "", ""
-	p.Cluster = app.SDK(anonymous, a.Client.Timeout)
+	p.Cluster = app.SDK(anonymous, timeout)
 	return app.CheckCredentials(a.Client)
 }
 
@@ -160,28 +180,6 @@ func readPassword(file string) (string, error) {
 	return password, nil
 }
 
-// checkTables fails if the cluster is down or lacks a table. A secured cluster lists its tables only
-// to a caller with credentials, which a gateway need not have.
-func checkTables(ctx context.Context, a *app.App, tables ...string) error {
-	if a.Client.Secured() && a.Client.CertFile == "" && a.Client.TokenFile == "" {
-		return admin.Reach(ctx, a.Client.Meta)
-	}
-	c, err := app.OpenSDK(ctx, app.SDK(a.Client, a.Client.Timeout))
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	for _, name := range tables {
-		if name == "" {
-			continue
-		}
-		if _, err := c.Table(ctx, name); err != nil {
-			return gateway.ExplainMissingTable(err)
-		}
-	}
-	return nil
-}
-
 // ballastBytes are allocated and never touched. The gateway's own heap is so small that the garbage
 // collector would otherwise run every few thousand commands. A higher GOGC would multiply its peaks too.
 const ballastBytes = 32 << 20
@@ -198,7 +196,7 @@ func (p *plan) serve(ctx context.Context) (err error) {
 		return app.Preconditionf("%w: choose another address with --listen", err)
 	}
 	p.Logger.Info("serving Redis clients", "listen", l.Addr(), "table", p.Table,
-		"tls", p.TLS != nil, "auth", p.authentication())
+		"tls", p.TLS != nil, "auth", p.authentication(), "timeout", p.Cluster.Timeout)
 	if err := g.Serve(ctx, l); err != nil {
 		return err
 	}

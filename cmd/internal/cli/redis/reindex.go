@@ -19,11 +19,14 @@ func reindexCommand(a *app.App) *cobra.Command {
 		Short: "Build or repair the geo index of a table",
 		Long: `Build or repair the geo index of a table. It reads both tables, indexes each row whose value has
 a position, and removes stale index rows. Gateways may keep running. Use it after a restore or a bulk
-load of the table, or after writers crashed.`,
+load of the table, or after writers crashed.
+
+It counts first, and asks before it removes more than a tenth of the index. It expects the default
+layout: repair an index with another Level, LatField or LngField through the Go SDK.`,
 		Example: `  pegasus redis reindex --table places --geo-table places_index`,
 		Args:    cobra.NoArgs,
 	}
-	dryRun := app.DryRunFlag(cmd)
+	dryRun, yes := app.DryRunFlag(cmd), app.YesFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if table == "" || geoTable == "" {
 			return app.Usagef("--table and --geo-table are required: name the table and its index")
@@ -31,36 +34,55 @@ load of the table, or after writers crashed.`,
 		if table == geoTable {
 			return errSameTable
 		}
-		wrong, err := reindex(cmd.Context(), a, table, geoTable, *dryRun)
+		repairs, err := reindex(cmd.Context(), a, table, geoTable, *dryRun, *yes)
 		if err != nil {
 			return app.Classify(gateway.ExplainMissingTable(err))
 		}
-		what := fmt.Sprintf("repair %d rows of geo index %s", wrong, geoTable)
-		return a.Out.Print(app.Done{DryRun: *dryRun, What: what})
+		return a.Out.Print(app.Done{DryRun: *dryRun, What: describe(repairs, geoTable)})
 	}
 	cmd.Flags().StringVar(&table, "table", "", "table with the rows (required)")
 	cmd.Flags().StringVar(&geoTable, "geo-table", "", "table with their index (required)")
 	return cmd
 }
 
-func reindex(ctx context.Context, a *app.App, table, geoTable string, dryRun bool) (wrong int64, err error) {
+// unconfirmedPercent of an index's rows are removed without a confirmation. Stale rows come from
+// failed writers and are few, whereas a wrong --table makes nearly all rows look stale.
+const unconfirmedPercent = 10
+
+// reindex counts what is wrong, and repairs it unless this is a dry run.
+func reindex(ctx context.Context, a *app.App, table, geoTable string, dryRun, yes bool) (none geo.Repairs, err error) {
 	c, err := app.OpenSDK(ctx, app.SDK(a.Client, a.Client.Timeout))
 	if err != nil {
-		return 0, err
+		return none, err
 	}
 	defer c.Close()
-	data, err := c.Table(ctx, table)
+	index, err := openIndex(ctx, c, table, geoTable)
 	if err != nil {
-		return 0, err
+		return none, err
 	}
-	cells, err := c.Table(ctx, geoTable)
-	if err != nil {
-		return 0, err
+	if _, err := checkIndex(ctx, c, index, geoTable); err != nil {
+		return none, err
 	}
-	index, err := geo.New(data, cells, geo.Options{})
-	if err != nil {
-		return 0, err
+	pass := func(what string, opts geo.RepairOptions) (geo.Repairs, error) {
+		defer a.Waiting(what)()
+		return index.Repair(ctx, opts)
 	}
-	defer a.Waiting("comparing " + geoTable + " with " + table)()
-	return index.Repair(ctx, geo.RepairOptions{DryRun: dryRun})
+	if dryRun || !yes {
+		found, err := pass("comparing "+geoTable+" with "+table, geo.RepairOptions{DryRun: true})
+		if err != nil || dryRun || found.Wrong() == 0 {
+			return found, err
+		}
+		if found.Removed*100 > found.Existing()*unconfirmedPercent {
+			question := fmt.Sprintf("%s, which has %d; so many are stale if it is not the index of table %s, "+
+				"or was built with another LatField or LngField", describe(found, geoTable), found.Existing(), table)
+			if err := a.Confirm(ctx, yes, question, geoTable); err != nil {
+				return none, err
+			}
+		}
+	}
+	return pass("repairing "+geoTable, geo.RepairOptions{})
+}
+
+func describe(r geo.Repairs, geoTable string) string {
+	return fmt.Sprintf("add %d, correct %d and remove %d rows of geo index %s", r.Added, r.Corrected, r.Removed, geoTable)
 }
