@@ -30,6 +30,7 @@ func TestAgainstRedis(t *testing.T) {
 	t.Run("geo edge cases", both.testGeoEdgeCases)
 	t.Run("random geo", both.testRandomGeo)
 	t.Run("reindex", func(t *testing.T) { testReindex(t, s, both.gateway) })
+	t.Run("rename", func(t *testing.T) { testRename(t, s) })
 	t.Run("redis-cli", both.testRedisCLI)
 	t.Run("go-redis", both.testGoRedis)
 	t.Run("redis-py", both.testRedisPy)
