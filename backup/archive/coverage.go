@@ -3,10 +3,13 @@ package archive
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"slices"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
@@ -14,8 +17,8 @@ import (
 )
 
 // Coverage follows which parts of a table's log a folder has, for callers that ask repeatedly. It
-// reads each segment's index once, and keeps about one run per partition and hour. It is not safe
-// for concurrent use.
+// reads each segment's index once, and again if the listed size changes. It keeps about one run per
+// partition and hour. It is not safe for concurrent use.
 type Coverage struct {
 	Table int32
 	hours map[time.Time]*hourRuns // by the end of their segments, as Merge groups them
@@ -23,15 +26,26 @@ type Coverage struct {
 
 // hourRuns are the joined runs of some segments.
 type hourRuns struct {
-	segments map[string]bool
+	segments map[string]int64 // their sizes when they were read
 	runs     []run
+	damaged  []Damage
+}
+
+// Damage is a segment that restores cannot read.
+type Damage struct {
+	// From is the first time that cannot be restored because of it. A restore reads a little ahead,
+	// and fails on such a segment even if others have the same records.
+	From time.Time
+	Err  error // names the segment, and wraps ErrDamaged
+
+	to hlc.Timestamp // of its newest entry
 }
 
 // indexesAtOnce bounds the indexes in memory during an Update.
 const indexesAtOnce = 256
 
-// Update catches up with the folder's log after since, and forgets the rest. A damaged segment counts
-// as missing. After an error, the next call continues with what is left to read.
+// Update catches up with the folder's log after since, and forgets the rest. After an error, the next
+// call continues with what is left to read.
 func (c *Coverage) Update(ctx context.Context, s *store.Store, since time.Time) (err error) {
 	for range looks {
 		if err = c.update(ctx, s, since); !errors.Is(err, fs.ErrNotExist) { // else it was merged meanwhile
@@ -59,7 +73,7 @@ func (c *Coverage) update(ctx context.Context, s *store.Store, since time.Time) 
 	c.hours = map[time.Time]*hourRuns{}
 	for hour, segments := range listed {
 		if c.hours[hour] = known[hour]; !known[hour].within(segments) {
-			c.hours[hour] = &hourRuns{segments: map[string]bool{}}
+			c.hours[hour] = &hourRuns{segments: map[string]int64{}}
 		}
 	}
 	for hour, segments := range listed {
@@ -70,14 +84,14 @@ func (c *Coverage) update(ctx context.Context, s *store.Store, since time.Time) 
 	return nil
 }
 
-// within reports whether all segments that h was made of still exist.
+// within reports whether all segments that h was made of still exist, with the same size.
 func (h *hourRuns) within(segments []named) bool {
 	if h == nil {
 		return false
 	}
 	found := 0
 	for _, s := range segments {
-		if h.segments[s.name] {
+		if bytes, read := h.segments[s.name]; read && bytes == s.bytes {
 			found++
 		}
 	}
@@ -85,15 +99,17 @@ func (h *hourRuns) within(segments []named) bool {
 }
 
 func (h *hourRuns) add(ctx context.Context, s *store.Store, segments []named) error {
-	unread := slices.DeleteFunc(segments, func(s named) bool { return h.segments[s.name] })
+	unread := slices.DeleteFunc(segments, func(s named) bool { _, read := h.segments[s.name]; return read })
 	for batch := range slices.Chunk(unread, indexesAtOnce) {
-		indexes, err := intactIndexes(ctx, s, batch)
+		indexes, damage, err := checkedIndexes(ctx, s, batch)
 		if err != nil {
 			return err
 		}
-		for i, ix := range indexes {
-			if h.segments[batch[i].name] = true; ix != nil {
-				h.runs = append(h.runs, ix.Runs...)
+		for i, segment := range batch {
+			if h.segments[segment.name] = segment.bytes; damage[i] == nil {
+				h.runs = append(h.runs, indexes[i].Runs...)
+			} else {
+				h.damaged = append(h.damaged, Damage{segment.from.Time().Add(-releasedWithin), damage[i], segment.to})
 			}
 		}
 		h.runs = joined(h.runs)
@@ -101,23 +117,51 @@ func (h *hourRuns) add(ctx context.Context, s *store.Store, segments []named) er
 	return nil
 }
 
-// intactIndexes reads the indexes of segments, with nil for each damaged one.
-func intactIndexes(ctx context.Context, s *store.Store, segments []named) ([]*index, error) {
-	found, err := (*Indexes)(nil).all(ctx, s, segments)
-	if !errors.Is(err, ErrDamaged) {
-		return found, err
-	}
+// checkedIndexes returns, for each segment, its index or why it is damaged.
+func checkedIndexes(ctx context.Context, s *store.Store, segments []named) ([]*index, []error, error) {
+	indexes, damage := make([]*index, len(segments)), make([]error, len(segments))
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(readAtOnce)
 	for i, segment := range segments {
-		if found[i] != nil {
+		g.Go(func() (err error) {
+			indexes[i], err = readIndex(ctx, s.Files(), segment.name, segment.bytes)
+			if err == nil && indexes[i].segmentBytes != segment.bytes {
+				err = fmt.Errorf("%s/%s: %w: it has %d bytes, want %d",
+					s, segment.name, ErrDamaged, segment.bytes, indexes[i].segmentBytes)
+			}
+			if errors.Is(err, ErrDamaged) {
+				damage[i], err = err, nil
+			}
+			return err
+		})
+	}
+	return indexes, damage, g.Wait()
+}
+
+// DamageAfter returns the first damaged segment that has log after a time, or nil.
+func (c *Coverage) DamageAfter(since time.Time) (first *Damage) {
+	after := hlc.Of(since)
+	for hour, h := range c.hours {
+		if hour.Add(time.Hour).Before(since) {
 			continue
 		}
-		if found[i], err = readIndex(ctx, s.Files(), segment.name, segment.bytes); errors.Is(err, ErrDamaged) {
-			found[i] = nil
-		} else if err != nil {
-			return nil, err
+		for i := range h.damaged {
+			if d := &h.damaged[i]; d.to > after && (first == nil || d.From.Before(first.From)) {
+				first = d
+			}
 		}
 	}
-	return found, nil
+	return first
+}
+
+// Since returns the time after which a restore from the partitions of a backup reads the log.
+func Since(partitions []*manifest.Partition) (since time.Time) {
+	for _, p := range partitions {
+		if at := hlc.Timestamp(p.HLCMicros).Time(); since.IsZero() || at.Before(since) {
+			since = at
+		}
+	}
+	return since
 }
 
 // joined merges the runs of each partition that continue one another within an epoch. The result
@@ -156,7 +200,7 @@ func (c *Coverage) Overlaps(from, to time.Time) bool {
 }
 
 // Reach returns the newest time that the log leads all partitions of a backup to. It can be before
-// the backup's cut. broken says that the log continues after a gap there.
+// the backup's cut. broken says that the log continues after a gap or a damaged segment.
 func (c *Coverage) Reach(partitions []*manifest.Partition) (until time.Time, broken bool) {
 	h := &History{to: Moment{At: hlc.MaxTimestamp}, base: map[int32]*manifest.Partition{}}
 	for _, p := range partitions {
@@ -169,6 +213,9 @@ func (c *Coverage) Reach(partitions []*manifest.Partition) (until time.Time, bro
 	end := h.link(listed)
 	if end == nil { // no partitions
 		return time.Time{}, false
+	}
+	if d := c.DamageAfter(Since(partitions)); d != nil {
+		return min(end.Last, hlc.Of(d.From)-1).Time(), true
 	}
 	return end.Last.Time(), end.Next != 0
 }

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"os"
+	"slices"
 	"testing"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
@@ -38,12 +39,43 @@ func TestCoverageFollowsTheFolder(t *testing.T) {
 	want("a merge", 14, false)
 	must(t, f.files.Remove(t.Context(), late))
 	want("a deleted segment", 11, true)
-	_, path, content := f.written(f.record(11, 12))
-	must(t, os.WriteFile(path, content[:len(content)-1], 0o644))
-	want("a damaged segment", 11, true)
 
 	if !c.Overlaps(f.stamp(10).Time(), f.stamp(12).Time()) || c.Overlaps(f.stamp(14).Time(), f.stamp(99).Time()) {
 		t.Error("Overlaps is wrong")
+	}
+}
+
+// A segment that changes its size after it was read ends the range where restores begin to fail. They
+// fail even if another segment has the same records.
+func TestCoverageNoticesChangedSizes(t *testing.T) {
+	for name, change := range map[string]func([]byte) []byte{
+		"truncated":      func(b []byte) []byte { return b[:10] },
+		"one byte short": func(b []byte) []byte { return b[:len(b)-1] },
+		"appended to":    func(b []byte) []byte { return slices.Concat(b, []byte{0}) },
+		"prepended to":   func(b []byte) []byte { return slices.Concat([]byte{0}, b) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.segment(f.record(7, 8), f.record(8, 1000), f.record(1000, 1001))
+			_, path, content := f.written(f.record(8, 1000))
+			c := Coverage{Table: 1}
+			reach := func() (hlc.Timestamp, bool) {
+				must(t, c.Update(t.Context(), f.store, f.cut.Time()))
+				until, broken := c.Reach(users(f.base).Sources(0, 1))
+				return hlc.Of(until), broken
+			}
+			reach()
+			must(t, os.WriteFile(path, change(content), 0o644))
+			until, broken := reach()
+			if until >= f.stamp(1000) || until <= f.stamp(8) || !broken {
+				t.Fatalf("reaches %s, broken %t", until, broken)
+			}
+			must(t, f.locate(until))
+			must(t, os.WriteFile(path, content, 0o644))
+			if until, broken := reach(); until != f.stamp(1001) || broken {
+				t.Errorf("after the repair: reaches %s, broken %t", until, broken)
+			}
+		})
 	}
 }
 

@@ -89,6 +89,8 @@ type index struct {
 	// KeyID names the key that runs are encrypted with, "" = none.
 	KeyID string `json:"key_id,omitempty"`
 	Runs  []run  `json:"runs"`
+
+	segmentBytes int64 // the size of a segment that has these runs and this index; set when it is read
 }
 
 // growing is a run that records are added to.
@@ -294,7 +296,9 @@ func decodeIndex(files fmt.Stringer, name string, size int64, read func(from, to
 	if ix.Partitions < 1 || ix.Partitions > manifest.MaxPartitions {
 		return nil, damaged(fmt.Sprintf("its index claims %d partitions", ix.Partitions))
 	}
+	ix.segmentBytes = int64(headerBytes+trailerBytes) + n
 	for _, r := range ix.Runs {
+		ix.segmentBytes += r.Bytes
 		if r.Partition < 0 || r.Partition >= ix.Partitions || r.Offset < int64(headerBytes) || r.Offset > end-n || r.Bytes <= 0 || r.Bytes > end-n-r.Offset {
 			return nil, damaged(fmt.Sprintf("its index places partition %d of %d at %d, with %d bytes", r.Partition, ix.Partitions, r.Offset, r.Bytes))
 		}
