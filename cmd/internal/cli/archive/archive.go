@@ -136,12 +136,16 @@ func (l archiveList) Table() render.Table {
 			notes = append(notes, s.Table+": the next table with this name will be archived, unless you run pegasus archive stop "+s.Table)
 		}
 		state, to := app.StateText(&s.Out), app.ArchiveFolder(&s.Stream)
-		switch s.Base {
-		case baseMissing:
+		switch {
+		case s.Base == baseMissing && s.BaseError != "":
+			state += ", damaged"
+			notes = append(notes, fmt.Sprintf("%s: %s. Current writes cannot be restored until the next backup: %s",
+				s.Table, s.BaseError, app.BackupCommand(s.Table, to)))
+		case s.Base == baseMissing:
 			state += ", needs backup"
 			notes = append(notes, s.Table+": current writes cannot be restored, because the folder has no backup of "+
 				"this table from after the archive began or last had a gap: "+app.BackupCommand(s.Table, to))
-		case baseUnknown:
+		case s.Base == baseUnknown:
 			state += ", backup unchecked"
 			notes = append(notes, fmt.Sprintf("%s: this machine cannot check for a backup (%s). If none was made since "+
 				"the archive began at %s, current writes cannot be restored: %s",
@@ -171,7 +175,9 @@ recovery point objective (RPO). The last storage error stays visible after recov
 
 Exits with status 10 if an archive is failing or lags by more than 30 seconds, or if its folder has
 no backup that the current log can be replayed on. This machine reads the folder for the last check;
-if it cannot, a note says so and the exit status is unaffected.`,
+if it cannot, a note says so and the exit status is unaffected. It follows the log only to a minute
+after the archive's start or last error, and reports damage in that part. To check all of the log
+since the newest backup, use pegasus cluster protection.`,
 		Example: "  pegasus archive status\n  pegasus archive status users -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			table := strings.Join(args, "")

@@ -72,6 +72,18 @@ func TestArchiveNeedsABase(t *testing.T) {
 	}
 }
 
+func TestArchiveStatusNamesDamage(t *testing.T) {
+	dir, first, _ := clitest.NewBackups(t)
+	at := time.Now().UTC().Add(time.Second)
+	stamp, day := at.Format("20060102T150405.000000Z"), filepath.Join(dir, "archive", "1", at.Format("20060102"))
+	clitest.Succeed(t, os.MkdirAll(day, 0o700))
+	clitest.Succeed(t, os.WriteFile(filepath.Join(day, stamp+"_"+stamp+"-n1-0123456789abcdef.log"), nil, 0o600))
+	f := archivedFake("file://"+dir, 1, first.ID.Time())
+	f.StreamList[0].Out.Reached = at
+	expectOutput(t, f, "archive status", app.ExitUnhealthy, "running, damaged", "it has 0 bytes", "backup create")
+	expectOutput(t, f, "archive status -o json", app.ExitUnhealthy, `"base_backup": "missing"`, "is damaged")
+}
+
 func TestGCRemovesTemporaries(t *testing.T) {
 	dir, _, _ := clitest.NewBackups(t)
 	for name, age := range map[string]time.Duration{"OLD": 2 * time.Hour, "YOUNG": time.Minute} {

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -33,7 +35,7 @@ const (
 type archiveStatus struct {
 	admin.Stream
 	Base      string `json:"base_backup,omitempty"`
-	BaseError string `json:"base_backup_error,omitempty"` // why it is unknown
+	BaseError string `json:"base_backup_error,omitempty"` // why it is unknown, or the damage that makes it missing
 }
 
 func (s archiveStatus) unhealthy() bool {
@@ -52,6 +54,8 @@ func checkBases(ctx context.Context, a *app.App, streams []admin.Stream) archive
 		}
 		g.Go(func() error {
 			switch found, err := hasBase(ctx, a, &s); {
+			case errors.Is(err, archive.ErrDamaged), errors.Is(err, blob.ErrCorrupt):
+				list[i].Base, list[i].BaseError = baseMissing, err.Error()
 			case err != nil:
 				list[i].Base, list[i].BaseError = baseUnknown, err.Error()
 			case found:
