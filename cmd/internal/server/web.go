@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
@@ -37,16 +38,24 @@ func (s *Server) metaRoutes() *http.ServeMux {
 	s.meta.Routes(mux)
 	s.protectionRoutes(mux)
 	mux.Handle("GET "+console.Path, console.Handler())
-	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
-		writeJSON(w, map[string]string{
-			"/": "This list.", "/version": "Version of this build.", "/recentStartTime": "Start time of this process.",
-			"/config, /configs": "Configuration of this process.", "/metrics": "Prometheus metrics; JSON with ?types, ids, metrics, detail ...",
-			"/healthz, /readyz": "Liveness and readiness of this process.", "/meta/": "cluster, nodes, apps, app?name=T, app_envs?name=T",
-			"/envs/list": "Table settings that are accepted.", "/api/v1/": "Admin API: tables, partitions, nodes, jobs, cluster.",
-			console.Path: "Web console.",
-		})
-	})
+	mux.HandleFunc("GET /{$}", serveIndex)
 	return mux
+}
+
+// serveIndex sends browsers to the console, and lists the routes for other clients.
+func serveIndex(w http.ResponseWriter, r *http.Request) {
+	w.Header().Add("Vary", "Accept")
+	if strings.Contains(r.Header.Get("Accept"), "text/html") {
+		http.Redirect(w, r, console.Path, http.StatusFound)
+		return
+	}
+	writeJSON(w, map[string]string{
+		"/": "This list.", "/version": "Version of this build.", "/recentStartTime": "Start time of this process.",
+		"/config, /configs": "Configuration of this process.", "/metrics": "Prometheus metrics; JSON with ?types, ids, metrics, detail ...",
+		"/healthz, /readyz": "Liveness and readiness of this process.", "/meta/": "cluster, nodes, apps, app?name=T, app_envs?name=T",
+		"/envs/list": "Table settings that are accepted.", "/api/v1/": "Admin API: tables, partitions, nodes, jobs, cluster.",
+		console.Path: "Web console.",
+	})
 }
 
 func sayOK(w http.ResponseWriter, err error) {
