@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -109,7 +110,9 @@ docs/guides/console.md.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
 				p, err := awaitProtection(ctx, a, c)
-				if err != nil {
+				if errors.Is(err, admin.ErrNoLeader) {
+					return fmt.Errorf("%w\nIf a majority of its members is down, see docs/runbooks/quorum-lost.md", err)
+				} else if err != nil {
 					return err
 				}
 				if err := a.Out.Print(protectionView{p}); err != nil {

@@ -1,11 +1,14 @@
 package cluster_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 
+	"github.com/pegasuskv/pegasus/cmd/internal/cli"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
+	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -29,5 +32,22 @@ func TestProtection(t *testing.T) {
 	if got.Code != app.ExitUnhealthy || !strings.Contains(got.Stdout, "everything") ||
 		!strings.Contains(got.Stdout, "carts: no backup\n  fix: take one") {
 		t.Errorf("with an unprotected table: %+v", got)
+	}
+}
+
+// noQuorum is a cluster whose control plane has no leader.
+type noQuorum struct{ *clitest.Fake }
+
+func (noQuorum) Protection(context.Context) (admin.Protection, error) {
+	return admin.Protection{}, admin.ErrNoLeader
+}
+
+func TestProtectionWithoutQuorum(t *testing.T) {
+	var out strings.Builder
+	a := cli.New(strings.NewReader(""), &out, &out)
+	a.Connect = func(config.ClientKeys) (app.Cluster, error) { return noQuorum{clitest.NewFake()}, nil }
+	code := a.Run(t.Context(), []string{"cluster", "protection"})
+	if code == app.ExitOK || !strings.Contains(out.String(), "docs/runbooks/quorum-lost.md") {
+		t.Errorf("exit code %d: %s", code, &out)
 	}
 }
