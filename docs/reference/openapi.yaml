@@ -2874,6 +2874,9 @@ components:
         lag_ms:
           format: int64
           type: integer
+        lag_unknown:
+          description: No end has reported a lag, so lag_ms is 0.
+          type: boolean
         link:
           type: string
         notes:
@@ -2900,6 +2903,23 @@ components:
       - lag_ms
       - table
       - notes
+      type: object
+    Gap:
+      description: Gap is a time that the log archive should be able to restore, and cannot.
+      properties:
+        from:
+          format: date-time
+          type: string
+        to:
+          description: a later backup, or now
+          format: date-time
+          type: string
+        why:
+          type: string
+      required:
+      - from
+      - to
+      - why
       type: object
     GivenUp:
       description: GivenUp records that a cluster was fenced off.
@@ -3063,6 +3083,11 @@ components:
         former:
           description: another table, or none, has the name now
           type: boolean
+        gaps:
+          description: in the log archive, oldest first
+          items:
+            $ref: "#/components/schemas/Gap"
+          type: array
         local:
           description: the folder is on the nodes' own file systems
           type: boolean
@@ -3088,6 +3113,7 @@ components:
       - command
       - backups
       - ranges
+      - gaps
       type: object
     LaneBackup:
       description: LaneBackup is one table in one backup.
@@ -4350,7 +4376,7 @@ components:
           format: date-time
           type: string
         folders:
-          description: those that are not ok, and may hold more
+          description: those that are not ok, and may hold more of the table
           items:
             $ref: "#/components/schemas/BackupFolder"
           type: array

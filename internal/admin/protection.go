@@ -84,6 +84,8 @@ type Diagnosis struct {
 	// The backlog before each stage, in the partition that lags most.
 	Behind map[string]uint64 `json:"behind_entries,omitempty"`
 	LagMS  int64             `json:"lag_ms"`
+	// No end has reported a lag, so lag_ms is 0.
+	LagUnknown bool `json:"lag_unknown,omitempty"`
 	// How Kafka looks from the caller's machine. Set only by pegasus link why.
 	Broker string `json:"broker,omitempty"`
 }
@@ -114,7 +116,7 @@ type Timeline struct {
 	Table   string         `json:"table"`
 	At      time.Time      `json:"at"` // by the clock of the control plane's leader
 	Lanes   []Lane         `json:"lanes"`
-	Folders []BackupFolder `json:"folders"` // those that are not ok, and may hold more
+	Folders []BackupFolder `json:"folders"` // those that are not ok, and may hold more of the table
 }
 
 // Lane is what one folder holds of one table under one name.
@@ -128,6 +130,7 @@ type Lane struct {
 	Command string       `json:"command"`
 	Backups []LaneBackup `json:"backups"`           // oldest first
 	Ranges  []TimeRange  `json:"ranges"`            // that the log archive can restore, oldest first
+	Gaps    []Gap        `json:"gaps"`              // in the log archive, oldest first
 	Omitted int          `json:"omitted,omitempty"` // older backups that are not listed
 }
 
@@ -145,6 +148,13 @@ type LaneBackup struct {
 type TimeRange struct {
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"`
+}
+
+// Gap is a time that the log archive should be able to restore, and cannot.
+type Gap struct {
+	From time.Time `json:"from"`
+	To   time.Time `json:"to"` // a later backup, or now
+	Why  string    `json:"why"`
 }
 
 // Protection implements Protections.

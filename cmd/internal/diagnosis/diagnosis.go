@@ -46,6 +46,11 @@ func (w Wording) Diagnose(source, target *End) admin.Diagnosis {
 		d.What += "; the next consistent point is delayed: " + p.Waits
 	}
 	diagnoseEnds(&d, source, target)
+	if in := target.In; d.LagMS == 0 { // a source with nothing to publish says nothing about the target
+		if d.LagUnknown = in == nil || in.LagMS == 0 && in.Reached.IsZero(); !d.LagUnknown {
+			d.LagMS = in.LagMS
+		}
+	}
 	d.Link, d.From, d.To = cmp.Or(source.Name, target.Name), source.Cluster, target.Cluster
 	d.Fix = strings.NewReplacer(
 		"{link}", d.Link, "{source}", strings.Join(source.Metas, ","), "{target}", strings.Join(target.Metas, ","),

@@ -32,18 +32,19 @@ func Destination(k admin.Link) string {
 func Stopped(k admin.Link) bool { return k.Feed && k.Out.States[stream.StateStopped] > 0 }
 
 // stoppedText tells the operator how to restart a feed that has stopped, or is "".
-func stoppedText(k admin.Link) string {
+func (w Wording) stoppedText(k admin.Link) string {
 	if !Stopped(k) {
 		return ""
 	}
 	return fmt.Sprintf("%d of %d partitions have STOPPED, and consumers miss their changes. To restart the feed with a snapshot: "+
-		"pegasus link resync %s", k.Out.States[stream.StateStopped], k.Out.Partitions, k.Name)
+		"pegasus link resync %s", k.Out.States[stream.StateStopped], k.Out.Partitions, k.Name+metaFlag(w.Metas))
 }
 
-// OfFeed diagnoses a change feed of a cluster.
-func OfFeed(cluster string, k admin.Link) admin.Diagnosis {
+// OfFeed diagnoses a change feed of the cluster whose control plane is at metas.
+func OfFeed(cluster string, metas []string, k admin.Link) admin.Diagnosis {
 	s := k.Out
 	d := admin.Diagnosis{Link: k.Name, From: cluster, To: Destination(k), LagMS: s.LagMS, What: "every partition keeps up"}
+	d.LagUnknown = s.LagMS == 0 && s.Reached.IsZero()
 	if s.Worst == nil || s.State == admin.LinkRunning && s.LagMS < enoughLagMS {
 		return d
 	}
@@ -53,13 +54,13 @@ func OfFeed(cluster string, k admin.Link) admin.Diagnosis {
 		d.Stage, d.What = stageProduce, fmt.Sprintf("partition %d publishes more slowly than it is written", s.Worst.Partition)
 		d.Fix = "raise the feed's rate_bytes or batch_bytes, and check the brokers' load and the network to them"
 	case admin.LinkPaused:
-		d.Fix = "pegasus link resume " + k.Name
+		d.Fix = "pegasus link resume " + k.Name + metaFlag(metas)
 	case stream.StateStopped:
-		d.Fix = "pegasus link resync " + k.Name
+		d.Fix = "pegasus link resync " + k.Name + metaFlag(metas)
 	case stream.StateFailing:
 		d.Stage, d.Fix = stageProduce, "correct the error; the feed retries by itself while its log is retained"
 	case admin.LinkUnreported:
-		d.Fix = "pegasus cluster health"
+		d.Fix = "pegasus cluster health" + metaFlag(metas)
 	default:
 		d.Fix = "none needed: this state passes by itself"
 	}

@@ -3,36 +3,50 @@ package diagnosis
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// Wording says how the times in texts are written.
-type Wording struct{ Stamp, StampMillis func(time.Time) string }
+// Wording says how the times and commands in texts are written.
+type Wording struct {
+	Stamp, StampMillis func(time.Time) string
+	Metas              []string // if set, the commands in notes name the cluster with these addresses
+}
+
+// metaFlag returns what makes a command go to a cluster, or "" without addresses.
+func metaFlag(metas []string) string {
+	if len(metas) == 0 {
+		return ""
+	}
+	return " --meta " + strings.Join(metas, ",")
+}
 
 // Notes describes a link's switchover state, fence, credentials and consistent point.
 func (w Wording) Notes(k admin.Link) []string {
-	all := []string{w.turnText(k), w.roleText(k), credentialsText(k), w.pointText(k), stoppedText(k)}
+	all := []string{w.turnText(k), w.roleText(k), credentialsText(k), w.pointText(k), w.stoppedText(k)}
 	return slices.DeleteFunc(all, func(text string) bool { return text == "" })
 }
 
 // turnText says who serves the table's clients, where somebody has turned that.
 func (w Wording) turnText(k admin.Link) string {
 	at := " since " + w.Stamp(k.TurnedAt) + " (" + k.TurnWhy + ")"
-	text := ""
+	text, meta := "", metaFlag(w.Metas)
+	switchTo := "pegasus link switch " + k.Name + " --to " + k.Remote + meta
 	switch k.Turn {
 	case admin.TurnLeaving:
-		text = "draining" + at + ": a switchover is running, and neither cluster accepts writes. See pegasus job ls, or: pegasus link switch " + k.Name + " --to " + k.Remote
+		text = "draining" + at + ": a switchover is running, and neither cluster accepts writes. " +
+			"See pegasus job ls" + meta + ", or: " + switchTo
 	case admin.TurnLeft:
-		text = "drained" + at + ": " + k.Remote + " has all writes and is about to take over. If it does not: pegasus link switch " + k.Name + " --to " + k.Remote
+		text = "drained" + at + ": " + k.Remote + " has all writes and is about to take over. If it does not: " + switchTo
 	case admin.TurnGone:
 		text = "redirecting" + at + ": clients of this cluster are redirected to " + k.Remote
 	case admin.TurnServing:
 		text = "serving" + at
 	}
 	if k.GivenUp != "" {
-		text += "; " + k.Remote + " is fenced off after a failover. Once it is back: pegasus link failback " + k.Name
+		text += "; " + k.Remote + " is fenced off after a failover. Once it is back: pegasus link failback " + k.Name + meta
 	}
 	return text
 }

@@ -1,7 +1,6 @@
 package protection
 
 import (
-	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/restore"
@@ -36,14 +35,14 @@ func (v *verdict) judgeRestoreTests() {
 			continue
 		}
 		if why := restore.FailureOf(j.Data, v.Table); why != "" {
-			v.complain(command("job", "show", j.ID), "its last restore test failed: %s", why)
+			v.complain(v.facts.command("job", "show", j.ID), "its last restore test failed: %s", why)
 			return
 		}
 	}
 }
 
 func (v *verdict) backUpTo(d *folder) string {
-	return command("backup", "create", "--tables", v.Table, "--to", d.URL)
+	return v.facts.command("backup", "create", "--tables", v.Table, "--to", d.URL)
 }
 
 func (v *verdict) countFolder(d *folder) {
@@ -53,6 +52,10 @@ func (v *verdict) countFolder(d *folder) {
 	}
 	for _, e := range n.damaged {
 		v.complain(v.backUpTo(d), "backup %s in %s cannot be restored: %s", e.ID, d.URL, e.Damage)
+	}
+	if n.logDamage != "" {
+		v.complain(v.backUpTo(d), "the log archive has a gap after %s, so later writes need a new backup: %s",
+			stamp(n.reaches), n.logDamage)
 	}
 	if n.reaches.IsZero() {
 		return
@@ -67,7 +70,7 @@ func (v *verdict) countFolder(d *folder) {
 // judgeAbsent deals with a folder whose contents are gone or unknown. expected says that the table
 // is meant to be in it.
 func (v *verdict) judgeAbsent(d *folder, expected bool) {
-	if !expected && d.written.Before(v.table.Created) {
+	if !expected && !d.mayHold(v.table) {
 		return
 	}
 	v.unchecked = v.unchecked || d.State != admin.FolderMissing && !d.Local
@@ -77,7 +80,7 @@ func (v *verdict) judgeAbsent(d *folder, expected bool) {
 	case d.State == admin.FolderMissing:
 		v.complain(v.backUpTo(d), "backup folder %s: %s", d.URL, d.Error)
 	default:
-		v.complain(command("backup", "ls", d.URL), "backup folder %s: %s", d.URL, d.Error)
+		v.complain(v.facts.command("backup", "ls", d.URL), "backup folder %s: %s", d.URL, d.Error)
 	}
 }
 
@@ -92,9 +95,10 @@ func (v *verdict) judgeSchedules(d *folder, plans []plan) (scheduled bool) {
 		n, has := d.newest[v.TableID]
 		switch {
 		case p.Paused != "":
-			v.complain(command("backup", "schedule", "resume", p.Name), "schedule %s is paused: %s", p.Name, p.Paused)
+			v.complain(v.facts.command("backup", "schedule", "resume", p.Name),
+				"schedule %s is paused: %s", p.Name, p.Paused)
 		case p.failed != nil && n.backup.At.Unix() < p.failed.CreateUnix:
-			v.complain(command("job", "show", p.failed.ID),
+			v.complain(v.facts.command("job", "show", p.failed.ID),
 				"the last backup of schedule %s %s: %s", p.Name, p.failed.Phase, p.failed.Why)
 		case d.State != admin.FolderOK:
 		case !has:
@@ -108,31 +112,32 @@ func (v *verdict) judgeSchedules(d *folder, plans []plan) (scheduled bool) {
 
 // judgeArchive reports whether the table's log is archived to a folder.
 func (v *verdict) judgeArchive(d *folder) (archived bool) {
-	i := slices.IndexFunc(v.facts.streams, func(s admin.Stream) bool {
-		url, is := archiveFolder(&s)
-		return is && url == d.URL && s.TableID == v.TableID
-	})
-	if i < 0 {
+	out := v.facts.archiveIn(d, v.TableID)
+	if out == nil {
 		return false
 	}
-	out := &v.facts.streams[i].Out
 	if out.State != admin.LinkRunning {
 		why := ""
 		if out.Worst != nil && out.Worst.Why != "" {
 			why = ": " + out.Worst.Why
 		}
-		v.complain(command("archive", "status", v.Table),
+		v.complain(v.facts.command("archive", "status", v.Table),
 			"the log archive in %s is in the state %s%s", d.URL, out.State, why)
 	}
 	n := d.newest[v.TableID]
-	reportedThen := out.Reached.Add(-v.facts.now.Sub(d.Checked))
 	switch {
-	case d.State != admin.FolderOK || len(n.damaged) > 0:
+	case d.State != admin.FolderOK || len(n.damaged) > 0 || n.logDamage != "": // reported with the folder
 	case n.reaches.IsZero():
 		v.complain(v.backUpTo(d), "the log archive in %s has no backup to be replayed on", d.URL)
-	case n.gap || n.reaches.Before(reportedThen.Add(-slack)):
+	case n.gap || d.lacksReported(n, out, v.facts.now):
 		v.complain(v.backUpTo(d),
 			"the log archive in %s has a gap after %s: later writes need a new backup", d.URL, stamp(n.reaches))
 	}
 	return true
+}
+
+// lacksReported reports whether a folder's log ends well before what its archive says it has written.
+func (d *folder) lacksReported(n newest, out *admin.LinkSide, now time.Time) bool {
+	reportedThen := out.Reached.Add(-now.Sub(d.Checked))
+	return n.reaches.Before(reportedThen.Add(-slack))
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
@@ -91,7 +92,8 @@ func (b *base) check(ctx context.Context, s *store.Store) (damage string, err er
 	sample := &manifest.Manifest{Tables: []manifest.Table{{Partitions: []manifest.Partition{{Files: b.sample}}}}}
 	problems, err := s.Verify(ctx, sample, store.VerifyOptions{Quick: true})
 	if len(problems) > 0 {
-		return problems[0].Object + ": " + problems[0].What, nil
+		p := problems[0]
+		return p.Object + ": " + strings.TrimPrefix(p.What, p.Object+": "), nil
 	}
 	return "", err
 }

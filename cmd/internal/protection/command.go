@@ -18,6 +18,11 @@ func command(args ...string) string {
 	return line
 }
 
+// command returns a command line for this cluster, whichever one is the reader's default.
+func (f *facts) command(args ...string) string {
+	return command(append(args, "--meta", strings.Join(metasOf(f.info), ","))...)
+}
+
 // unusedName returns stem, with a number if it is taken.
 func unusedName(stem string, taken func(string) bool) string {
 	name := stem

@@ -15,5 +15,6 @@
 // (protection.R2) Copies belong to a table's id. A table that takes over a name inherits nothing.
 //
 // (protection.R3) An outdated reading overstates the loss, because ages are counted up to now. A copy
-// that has been deleted counts for at most maxPause plus validFor.
+// that has been deleted counts for at most maxPause plus validFor. So does a segment of the log
+// whose size has changed. Damage that keeps a size is not noticed after the first reading.
 package protection

@@ -14,8 +14,10 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// wording writes times for readers in any zone.
-var wording = diagnosis.Wording{Stamp: stamp, StampMillis: stamp}
+// wordingOf writes times for readers in any zone, and commands for readers with any default cluster.
+func wordingOf(info admin.Info) diagnosis.Wording {
+	return diagnosis.Wording{Stamp: stamp, StampMillis: stamp, Metas: metasOf(info)}
+}
 
 func stamp(t time.Time) string { return t.UTC().Format(time.DateTime + " UTC") }
 
@@ -55,7 +57,8 @@ func (m *Monitor) readFlows(ctx context.Context, c Control, info admin.Info) (fl
 	for _, feed := range feeds {
 		k := diagnosis.FeedAsLink(feed)
 		flows = append(flows, flow{Flow: admin.Flow{
-			Diagnosis: diagnosis.OfFeed(info.Name, k), Table: k.Table, Feed: true, Out: k.Out, Notes: wording.Notes(k),
+			Diagnosis: diagnosis.OfFeed(info.Name, metasOf(info), k),
+			Table:     k.Table, Feed: true, Out: k.Out, Notes: wordingOf(info).Notes(k),
 		}})
 	}
 	return flows, nil
@@ -69,6 +72,7 @@ func (m *Monitor) flowsWith(
 	remote admin.Remote,
 	links []admin.Link,
 ) (flows []flow) {
+	wording := wordingOf(info)
 	var names []string
 	for _, k := range links {
 		names = append(names, k.Name)

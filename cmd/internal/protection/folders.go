@@ -10,8 +10,10 @@ import (
 	"net/url"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -24,14 +26,41 @@ type folder struct {
 	admin.BackupFolder
 	*contents // empty unless its state is ok
 	inUse     bool
-	written   time.Time // when it last got a backup; zero if unknown
-	writtenBy string    // the newest job that did
+	written   time.Time   // when it last got a backup; zero if unknown
+	writtenBy string      // the newest job that did
+	jobs      []backupJob // that wrote to it, as far as the control plane still has them
+	lastRead  *contents   // by the last reading that succeeded; nil if none has
+}
+
+// backupJob is a backup that has succeeded.
+type backupJob struct {
+	spec    create.Spec
+	endUnix int64
+}
+
+// mayHold reports whether a folder that cannot be read may have had a backup of a table. A table
+// without a creation time stands for all that have had its name.
+func (d *folder) mayHold(t admin.Table) bool {
+	named := func(j backupJob) bool {
+		return j.endUnix >= t.Created.Unix() && (j.spec.All || slices.Contains(j.spec.Tables, t.Name))
+	}
+	switch {
+	case slices.ContainsFunc(d.jobs, named):
+		return true
+	case d.lastRead != nil: // jobs are kept for longer than readings, so they cover the time since
+		return d.lastRead.ids[t.ID] || t.Created.IsZero() && len(d.lastRead.byName[t.Name]) > 0
+	case d.written.IsZero() || d.written.Before(t.Created):
+		return false
+	}
+	// Backups can outlive their jobs. That matters if they may still exist, or if nothing else is known.
+	return d.State != admin.FolderMissing || len(d.jobs) == 0
 }
 
 // folderState is kept between the readings of a folder.
 type folderState struct {
 	reading[*contents]
-	scanner scanner
+	scanner  scanner
+	lastRead atomic.Pointer[contents]
 }
 
 // readFolders reads every folder that the cluster knows of.
@@ -55,7 +84,8 @@ func (f *facts) knownFolders(remembered map[string]time.Time) (folders []folder)
 	}
 	for _, j := range slices.Backward(f.jobs) { // earlier releases did not remember folders
 		if spec, is := backupSpec(j.Kind, j.Spec); is && j.Phase == "done" {
-			known[spec.To] = folder{written: time.Unix(j.EndUnix, 0), writtenBy: j.ID}
+			jobs := append(known[spec.To].jobs, backupJob{spec, j.EndUnix})
+			known[spec.To] = folder{written: time.Unix(j.EndUnix, 0), writtenBy: j.ID, jobs: jobs}
 		}
 	}
 	use := func(url string) {
@@ -92,6 +122,9 @@ func (m *Monitor) readFolder(ctx context.Context, f *facts, d *folder) {
 			found, err = state.scanner.scan(ctx, s, live)
 			return err
 		})
+		if err == nil {
+			state.lastRead.Store(found)
+		}
 		return found, err
 	})
 	if err != nil {
@@ -99,6 +132,7 @@ func (m *Monitor) readFolder(ctx context.Context, f *facts, d *folder) {
 	}
 	d.contents, d.Checked, d.Backups = found, at.UTC(), found.backups
 	d.Tables = append([]string{}, slices.Sorted(maps.Keys(found.byName))...)
+	d.lastRead = state.lastRead.Load()
 	d.setState(err)
 }
 

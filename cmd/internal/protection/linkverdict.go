@@ -91,7 +91,7 @@ func (v *verdict) judgeSource(f *flow) {
 
 func (v *verdict) noteUnconfirmed(f *flow, cluster string) {
 	if f.Stage == "" { // else its diagnosis says more
-		v.complain(command("link", "why", f.Link),
+		v.complain(v.facts.command("link", "why", f.Link),
 			"cluster %s has not confirmed a complete copy through link %s", cluster, f.Link)
 	}
 }

@@ -290,6 +290,15 @@ func TestVerdicts(t *testing.T) {
 			w := newWorld(t)
 			c.arrange(w)
 			got := w.ask(w.monitor()).Tables[0]
+			for _, p := range got.Problems {
+				named := strings.Contains(p.Fix, " --meta ") || strings.Contains(p.Fix, "-f FILE --all") // the file does
+				if strings.HasPrefix(p.Fix, "pegasus ") && !named {
+					t.Errorf("the fix names no cluster: %s", p.Fix)
+				}
+				if strings.Count(p.What, "objects/") > 1 {
+					t.Errorf("the object is named twice: %s", p.What)
+				}
+			}
 			survivor := ""
 			if got.Survivor != nil {
 				survivor = got.Survivor.Kind
@@ -325,7 +334,7 @@ func TestFeedIsShownButProtectsNothing(t *testing.T) {
 	w := newWorld(t)
 	w.feeds = []admin.Feed{{FeedPart: admin.FeedPart{Name: "f", Table: "users"}, TableID: 1, Out: *side("stopped", 0)}}
 	p := w.ask(w.monitor())
-	if len(p.Flows) != 1 || p.Flows[0].Fix != "pegasus link resync f" || p.Tables[0].Status != admin.Unprotected {
+	if len(p.Flows) != 1 || p.Flows[0].Fix != "pegasus link resync f --meta paris:1" || p.Tables[0].Status != admin.Unprotected {
 		t.Errorf("got %+v", p)
 	}
 }

@@ -50,3 +50,19 @@ func backupSpec(kind string, raw json.RawMessage) (spec create.Spec, is bool) {
 func archiveFolder(s *admin.Stream) (url string, is bool) {
 	return strings.CutPrefix(s.Name, archive.StreamPrefix)
 }
+
+// archiveIn returns the state of a table's log archive in a folder, or nil if it has none.
+func (f *facts) archiveIn(d *folder, table int32) *admin.LinkSide {
+	for i := range f.streams {
+		if url, is := archiveFolder(&f.streams[i]); is && url == d.URL && f.streams[i].TableID == table {
+			return &f.streams[i].Out
+		}
+	}
+	return nil
+}
+
+// plansFor reports whether a schedule or a log archive is meant to put a table into a folder.
+func (f *facts) plansFor(d *folder, t admin.Table) bool {
+	covers := func(p plan) bool { return p.spec.To == d.URL && p.covers(t.Name) }
+	return f.archiveIn(d, t.ID) != nil || slices.ContainsFunc(f.backupPlans(), covers)
+}

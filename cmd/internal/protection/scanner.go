@@ -16,15 +16,17 @@ const maxDamaged = 3
 type contents struct {
 	backups int
 	byName  map[string][]entry // oldest first
+	ids     map[int32]bool     // of all tables that have a backup
 	newest  map[int32]newest   // of the live tables that have a backup
 }
 
 // newest is the latest state of a table that a folder can restore.
 type newest struct {
-	backup  entry     // zero if all that were checked are damaged
-	reaches time.Time // the backup's time, or later with the log
-	gap     bool      // the log continues after a gap
-	damaged []entry   // newer backups
+	backup    entry     // zero if all that were checked are damaged
+	reaches   time.Time // the backup's time, or later with the log
+	gap       bool      // the log continues after a gap
+	logDamage string    // the first damaged segment after the backup, if there is one
+	damaged   []entry   // newer backups
 }
 
 // scanner reads one folder repeatedly.
@@ -42,9 +44,10 @@ func (r *scanner) scan(ctx context.Context, s *store.Store, live map[int32]bool)
 	if err != nil {
 		return nil, err
 	}
-	c := &contents{backups: backups, byName: map[string][]entry{}, newest: map[int32]newest{}}
+	c := &contents{backups: backups, byName: map[string][]entry{}, ids: map[int32]bool{}, newest: map[int32]newest{}}
 	byID, logs := map[int32][]entry{}, map[int32]*archive.Coverage{}
 	for _, e := range entries {
+		c.ids[e.tableID] = true
 		if c.byName[e.name] = append(c.byName[e.name], e); live[e.tableID] {
 			byID[e.tableID], logs[e.tableID] = append(byID[e.tableID], e), r.logs[e.tableID]
 		}
@@ -94,18 +97,21 @@ func (r *scanner) newestOf(
 }
 
 func (r *scanner) follow(ctx context.Context, s *store.Store, b *base, n *newest) error {
-	id := n.backup.tableID
+	id, since := n.backup.tableID, archive.Since(b.partitions)
 	if r.logs[id] == nil {
 		r.logs[id] = &archive.Coverage{Table: id}
 	}
 	for range 2 { // a listing during a merge can show a gap that is none
-		if err := r.logs[id].Update(ctx, s, n.backup.At); err != nil {
+		if err := r.logs[id].Update(ctx, s, since); err != nil {
 			return err
 		}
 		until, gap := r.logs[id].Reach(b.partitions)
 		if n.reaches, n.gap = latest(n.backup.At, until), gap; !gap {
 			break
 		}
+	}
+	if d := r.logs[id].DamageAfter(since); d != nil {
+		n.logDamage = d.Err.Error()
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ import (
 // maxLaneBackups bounds the backups of a name in a timeline. Older ones are only counted.
 const maxLaneBackups = 1000
 
-type rangesByTable map[int32][]admin.TimeRange
+type rangesByTable map[int32]logRanges
 
 type timelineKey struct{ folder, name string }
 
@@ -39,7 +39,11 @@ func (m *Monitor) Timeline(ctx context.Context, table string) (admin.Timeline, e
 	if i := slices.IndexFunc(f.tables, func(t admin.Table) bool { return t.Name == table }); i >= 0 {
 		liveID = f.tables[i].ID
 	}
-	folders := m.readFolders(ctx, f)
+	f.now = time.Now().UTC()
+	named := admin.Table{ID: liveID, Name: table}
+	folders := slices.DeleteFunc(m.readFolders(ctx, f), func(d folder) bool {
+		return d.State != admin.FolderOK && !d.mayHold(named) && !f.plansFor(&d, named)
+	})
 	lanes := make([][]admin.Lane, len(folders))
 	var all sync.WaitGroup
 	for i := range folders {
@@ -69,13 +73,14 @@ func (m *Monitor) lanesIn(ctx context.Context, f *facts, d *folder, table string
 		if len(ids) == 0 {
 			continue
 		}
-		ranges, err := m.rangesOf(ctx, f.info.UUID, d.URL, entries[max(0, len(entries)-maxLaneBackups):])
+		ranges, err := m.rangesOf(ctx, f.info.UUID, d, entries[max(0, len(entries)-maxLaneBackups):])
 		if err != nil {
 			d.setState(fmt.Errorf("the log archive of %s: %w", name, err))
 		}
 		for _, id := range slices.Backward(slices.Sorted(maps.Keys(ids))) {
 			lane := laneOf(d, entries, id)
-			lane.Former, lane.Ranges = id != liveID, append([]admin.TimeRange{}, ranges[id]...)
+			lane.Former, lane.Ranges = id != liveID, append([]admin.TimeRange{}, ranges[id].ranges...)
+			lane.Gaps = f.gapsOf(d, &lane, ranges[id].gaps)
 			lane.Command = command("restore", "start", "--meta", strings.Join(metasOf(f.info), ","),
 				"--from", d.URL, "--source", name, "--table", f.freeName(table), "--wait")
 			lanes = append(lanes, lane)
@@ -108,7 +113,8 @@ func (f *facts) freeName(table string) string {
 }
 
 // rangesOf returns the restorable ranges that start at the entries of one name.
-func (m *Monitor) rangesOf(ctx context.Context, uuid, url string, entries []entry) (rangesByTable, error) {
+func (m *Monitor) rangesOf(ctx context.Context, uuid string, d *folder, entries []entry) (rangesByTable, error) {
+	url, last := d.URL, entries[len(entries)-1]
 	state := m.timelines.of(timelineKey{url, entries[0].name})
 	read := func(ctx context.Context) (ranges rangesByTable, err error) {
 		err = m.withStore(ctx, url, uuid, func(s *store.Store) (err error) {
@@ -119,7 +125,9 @@ func (m *Monitor) rangesOf(ctx context.Context, uuid, url string, entries []entr
 		})
 		return ranges, err
 	}
-	ranges, _, err := state.get(ctx, m.tasks, fmt.Sprint(len(entries), entries[len(entries)-1]), read)
+	// A gap that the verdict has found shows here at once.
+	n := d.newest[last.tableID]
+	ranges, _, err := state.get(ctx, m.tasks, fmt.Sprint(len(entries), last, n.gap, n.logDamage), read)
 	return ranges, err
 }
 
@@ -147,35 +155,47 @@ func (t *timelineState) update(ctx context.Context, s *store.Store, entries []en
 // ranges follows the log from each backup up to the next one, which is where archive.Locate turns to
 // that one. A backup within an unbroken log continues it, so its manifest is not read.
 func (t *timelineState) ranges(ctx context.Context, s *store.Store, entries []entry) (rangesByTable, error) {
-	ranges, reach := rangesByTable{}, map[int32]time.Time{}
+	found := rangesByTable{}
+	reach, broken := map[int32]time.Time{}, map[int32]bool{}
 	for i, e := range entries {
-		id, next := e.tableID, e.At.AddDate(100, 0, 0)
-		if i+1 < len(entries) {
+		id, next, last := e.tableID, e.At.AddDate(100, 0, 0), i+1 == len(entries)
+		if !last {
 			next = entries[i+1].At
 		}
+		r := found[id]
 		if e.Damage != "" { // a restore to a time after it would start from it, and fail
+			r.miss(e.At, next, "backup "+e.ID+" is damaged", false)
+			found[id] = r
 			continue
 		}
-		if !reach[id].After(e.At) && t.logs[id].Overlaps(e.At, next) {
-			b, err := t.bases.of(ctx, s, e)
-			if err != nil {
+		if !reach[id].After(e.At) {
+			var err error
+			if reach[id], broken[id], err = t.follow(ctx, s, e, next); err != nil {
 				return nil, err
 			}
-			if b.damage == "" {
-				reach[id], _ = t.logs[id].Reach(b.partitions)
-			}
 		}
-		if reach[id].After(e.At) {
-			ranges[id] = extended(ranges[id], e.At, slices.MinFunc([]time.Time{reach[id], next}, time.Time.Compare))
+		end := slices.MinFunc([]time.Time{latest(e.At, reach[id]), next}, time.Time.Compare)
+		r.cover(e.At, end)
+		if d := t.logs[id].DamageAfter(e.At); d != nil && d.From.Before(next) {
+			r.miss(end, next, d.Err.Error(), true)
+		} else {
+			r.miss(end, next, lacksWrites, last && broken[id])
 		}
+		found[id] = r
 	}
-	return ranges, nil
+	return found, nil
 }
 
-func extended(ranges []admin.TimeRange, from, to time.Time) []admin.TimeRange {
-	if n := len(ranges); n > 0 && ranges[n-1].To.Equal(from) {
-		ranges[n-1].To = to
-		return ranges
+// follow returns how far the log leads from a backup, if there is any before next.
+func (t *timelineState) follow(
+	ctx context.Context, s *store.Store, e entry, next time.Time,
+) (until time.Time, broken bool, err error) {
+	if !t.logs[e.tableID].Overlaps(e.At, next) {
+		return until, false, nil
 	}
-	return append(ranges, admin.TimeRange{From: from, To: to})
+	b, err := t.bases.of(ctx, s, e)
+	if err == nil && b.damage == "" {
+		until, broken = t.logs[e.tableID].Reach(b.partitions)
+	}
+	return until, broken, err
 }

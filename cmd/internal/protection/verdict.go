@@ -58,7 +58,7 @@ func (v *verdict) conclude() {
 	if v.Survivor == nil {
 		v.Problems = append(v.Problems, v.excuses...)
 	}
-	offSite := command("backup", "create", "--tables", v.Table, "--to", "hdfs://HOST:PORT/PATH")
+	offSite := v.facts.command("backup", "create", "--tables", v.Table, "--to", "hdfs://HOST:PORT/PATH")
 	switch {
 	case v.Survivor != nil && len(v.Problems) == 0:
 		v.Status = admin.Protected
@@ -81,7 +81,7 @@ func (v *verdict) scheduleCommand() string {
 	name := unusedName(fmt.Sprint("daily-table", v.TableID, "-backup"), func(name string) bool {
 		return slices.ContainsFunc(v.facts.schedules, func(s admin.Schedule) bool { return s.Name == name })
 	})
-	return command("backup", "schedule", "set", name, "--cron", "0 3 * * *", "--keep", "7",
+	return v.facts.command("backup", "schedule", "set", name, "--cron", "0 3 * * *", "--keep", "7",
 		"--tables", v.Table, "--to", v.Survivor.Where)
 }
 

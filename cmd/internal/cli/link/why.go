@@ -41,7 +41,11 @@ func (v WhyView) Table() render.Table {
 				t.Rows, name = append(t.Rows, []string{name, strings.TrimSuffix(line, "\n")}), ""
 			}
 		}
-		add(d.From+" to "+d.To, fmt.Sprintf("%s, lag %.1f s", head, float64(d.LagMS)/1000))
+		lag := fmt.Sprintf("%.1f s", float64(d.LagMS)/1000)
+		if d.LagUnknown {
+			lag = "unknown"
+		}
+		add(d.From+" to "+d.To, head+", lag "+lag)
 		add("  cause", d.What)
 		add("  fix", d.Fix)
 		var parts []string
@@ -100,7 +104,7 @@ func why(ctx context.Context, a *app.App, c app.Cluster, name string) (_ WhyView
 		return nil, err
 	}
 	if here.Feed {
-		return WhyView{diagnosis.OfFeed(info.Name, here)}, nil
+		return WhyView{diagnosis.OfFeed(info.Name, a.Client.Meta, here)}, nil
 	}
 	far, err := remoteOf(ctx, c, here.RemoteID)
 	if err != nil {

@@ -1,0 +1,110 @@
+package protection
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/backup/create"
+	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+func (w *world) timeline(m *Monitor, table string) admin.Timeline {
+	timeline, err := m.Timeline(w.t.Context(), table)
+	must(w.t, err)
+	return timeline
+}
+
+// A folder that is missing or unreadable is the problem only of tables that may be in it.
+func TestFoldersBelongToTheirTables(t *testing.T) {
+	spec, _ := json.Marshal(create.Spec{To: remoteURL, Tables: []string{"users"}})
+	for _, c := range []struct {
+		name    string
+		arrange func(*world, *Monitor)
+		carts   bool // the other table may be in the folder
+	}{
+		{"a job names its tables", func(w *world, _ *Monitor) {
+			w.backUp()
+			w.jobs = []admin.Job{{Kind: create.Kind, Phase: "done", Spec: spec, EndUnix: time.Now().Unix()}}
+			w.remove("")
+		}, false},
+		{"a schedule has never run", func(w *world, _ *Monitor) {
+			w.schedules = []admin.Schedule{{Name: "nightly", Kind: create.Kind, Spec: spec}}
+			w.remove("")
+		}, false},
+		{"it was read before it failed", func(w *world, m *Monitor) {
+			w.backUp()
+			w.ask(m)
+			w.openErr, w.written = blob.ErrUnavailable, w.written.Add(time.Second) // which ends the pause
+		}, false},
+		{"it was never read", func(w *world, _ *Monitor) { w.backUp(); w.openErr = blob.ErrUnavailable }, true},
+		{"it is gone, and so are its jobs", func(w *world, _ *Monitor) { w.backUp(); w.remove("") }, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := newWorld(t)
+			w.tables = append(w.tables, admin.Table{ID: 2, Name: "carts", Status: "available", Created: w.tables[0].Created})
+			m := w.monitor()
+			c.arrange(w, m)
+			for _, got := range w.ask(m).Tables {
+				want := got.Table == "users" || c.carts
+				if strings.Contains(fmt.Sprint(got.Problems), remoteURL) != want {
+					t.Errorf("table %s has the problems %+v", got.Table, got.Problems)
+				}
+				if folders := w.timeline(m, got.Table).Folders; (len(folders) > 0) != want {
+					t.Errorf("the timeline of %s has the folders %+v", got.Table, folders)
+				}
+			}
+		})
+	}
+}
+
+// Both pages name a damaged segment, also if the archive has been stopped.
+func TestDamagedLogIsAGap(t *testing.T) {
+	w := newWorld(t)
+	const layout = "20060102T150405.000000Z"
+	at := w.scheduled().ID.Time().Add(time.Millisecond).UTC()
+	name := at.Format(layout) + "_" + at.Format(layout) + "-n1-0123456789abcdef.log"
+	day := filepath.Join(w.dir, "archive", "1", at.Format("20060102"))
+	must(t, os.MkdirAll(day, 0o700))
+	must(t, os.WriteFile(filepath.Join(day, name), []byte("PGSUSLOG"), 0o600))
+	m := w.monitor()
+	got := w.ask(m).Tables[0]
+	if got.Status != admin.AtRisk || !strings.Contains(fmt.Sprint(got.Problems), name) {
+		t.Errorf("got %+v", got)
+	}
+	if lane := w.timeline(m, "users").Lanes[0]; len(lane.Gaps) != 1 || !strings.Contains(lane.Gaps[0].Why, name) {
+		t.Errorf("got %+v", lane)
+	}
+}
+
+func TestDeletedLogIsAGap(t *testing.T) {
+	w := newWorld(t)
+	cut := w.backUp().ID.Time()
+	w.archive(admin.LinkRunning)
+	w.streams[0].Out.Reached = time.Now().Add(time.Hour)
+	m := w.monitor()
+	w.ask(m)
+	if gaps := w.timeline(m, "users").Lanes[0].Gaps; len(gaps) != 1 || !gaps[0].From.Equal(cut) {
+		t.Errorf("got %+v", gaps)
+	}
+}
+
+// Times before an archive starts and after it stops are no gaps.
+func TestGapsLieBetweenRanges(t *testing.T) {
+	at := func(s int64) time.Time { return time.Unix(s, 0) }
+	var r logRanges
+	r.miss(at(0), at(1), lacksWrites, false)
+	r.cover(at(1), at(2))
+	r.miss(at(2), at(3), lacksWrites, false)
+	r.miss(at(3), at(4), "damaged", false)
+	r.cover(at(4), at(5))
+	r.miss(at(5), at(6), lacksWrites, false)
+	if want := (admin.Gap{From: at(2), To: at(4), Why: "damaged"}); len(r.gaps) != 1 || r.gaps[0] != want {
+		t.Errorf("got %+v", r.gaps)
+	}
+}
