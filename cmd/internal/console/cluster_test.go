@@ -178,6 +178,13 @@ func testArchiveGap(t *testing.T) {
 	if problems := p.text(".problems"); strings.Contains(problems, "has a gap") {
 		t.Errorf("after a new backup: %s", problems)
 	}
+
+	c.run(`find backups/archive -name '*.log' | xargs truncate -s 10`) // after the leader has read them
+	p.see(".problems", "has a gap after", "it has 10 bytes")
+	p.visit("backups")
+	p.see(".gap-note", "it has 10 bytes")
+	p.want(".track .range", 0)
+	p.shoot("damaged")
 }
 
 // A standby link, seen through a member that does not lead.

@@ -3,11 +3,14 @@ package console_test
 import (
 	"net/http"
 	"os"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/chromedp/chromedp"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 func TestHealthy(t *testing.T) {
@@ -22,9 +25,13 @@ func TestHealthy(t *testing.T) {
 	api.change(func() {
 		api.sample.protection.At = sampleTime.Add(10 * time.Second)
 		api.sample.protection.Flows[0].In.LagMS = 2500
+		api.sample.protection.Flows[0].In.LastError = &admin.LinkReport{LastError: "the target is busy"}
 	})
 	p.see(".lag", "2.5 s")
-	p.want(`.chart .line[d="M83.33 77.50L100.00 37.50h0"]`, 1) // 0.9 s and 2.5 s on an axis of 60 s by 4 s
+	if shown := p.text(".diagnosis"); strings.Contains(shown, "busy") {
+		t.Errorf("a link that keeps up shows an old error: %s", shown)
+	}
+	p.want(`.chart .line[d="M0.00 77.50L100.00 37.50h0"]`, 1) // 0.9 s and 2.5 s on an axis of 10 s by 4 s
 
 	p.visit("nodes")
 	p.see("main", "3 of 3 data nodes alive", "rack=r2", "Leader")
@@ -42,6 +49,7 @@ func TestPickingATimeGivesTheCommand(t *testing.T) {
 	p.see(".restore code", lane.Command+" --exact 2026-12-01T10:14:56.999Z")
 	p.want(".track .range", 2)
 	p.want(".track .gap", 1)
+	p.see(".gap-note", "Gap from 2026-11-28 22:15:00", lane.Gaps[0].Why)
 	p.shoot("range")
 
 	p.clickAt(".track", 0.3)
@@ -98,7 +106,7 @@ func TestDegraded(t *testing.T) {
 
 func TestEmpty(t *testing.T) {
 	p := open(t, serve(t, emptySample()).url)
-	p.see("main", "No tables yet", "pegasus table create")
+	p.see("main", "No tables yet", "pegasus table create users --meta 127.0.0.1:")
 	p.want(".good", 0)
 	for page, want := range map[string]string{"links": "No links", "backups": "No backups", "nodes": "0 of 0", "jobs": "No jobs"} {
 		p.visit(page)
@@ -116,7 +124,7 @@ func TestUnreachable(t *testing.T) {
 		"disconnected": {func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, "does not answer"},
 		"no leader": {func(w http.ResponseWriter, _ *http.Request) {
 			http.Error(w, `{"error": "the control plane has no leader"}`, http.StatusServiceUnavailable)
-		}, "has no leader"},
+		}, "docs/runbooks/quorum-lost.md"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			api := serve(t, healthySample())

@@ -94,6 +94,7 @@ func healthySample() *sample {
 			{From: ago(120 * time.Hour), To: ago(60 * time.Hour)},
 			{From: ago(48 * time.Hour), To: ago(3 * time.Second)},
 		},
+		Gaps: []admin.Gap{{From: ago(60 * time.Hour), To: ago(48 * time.Hour), Why: "writes are missing"}},
 	}
 	for day := 6; day >= 1; day-- {
 		at := ago(time.Duration(day) * 24 * time.Hour)

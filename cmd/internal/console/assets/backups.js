@@ -4,8 +4,8 @@
 import {h} from './dom.js';
 import {bytes, count, duration, plural, stamp} from './format.js';
 import {newestTime, parseTime, restoreAt, restoreCommand} from './restore.js';
-import {axisOf, axisTicks, laneView, legend} from './timeline.js';
-import {badge, card, cell, choice, command, empty, grid, muted} from './widgets.js';
+import {axisOf, axisTicks, gapNotes, laneView, legend} from './timeline.js';
+import {badge, card, cell, choice, command, empty, grid, here, muted} from './widgets.js';
 
 const hour = 3_600_000;
 const spans = {'1 hour': hour, '24 hours': 24 * hour, '7 days': 168 * hour, All: Infinity};
@@ -43,7 +43,7 @@ export function backupsPage({read, argument, redraw}) {
     live.find((name) => protection.tables.some((t) => t.table === name && t.restorable)) ||
     live[0] ||
     gone[0];
-  if (!table) return empty('No backups', 'Create a table, and then back it up.', 'pegasus table create users');
+  if (!table) return empty('No backups', 'Create a table, and then back it up.', here('pegasus table create users'));
   const timeline = read('timeline', table);
   const picker = h(
     'select',
@@ -122,7 +122,7 @@ function timelineView(timeline, picked, redraw) {
       empty(
         `No backup of ${timeline.table} was found`,
         'A backup appears here within seconds.',
-        'pegasus backup create --cluster --to hdfs://HOST:PORT/PATH',
+        here('pegasus backup create --cluster --to hdfs://HOST:PORT/PATH'),
       ),
     ];
   }
@@ -133,7 +133,15 @@ function timelineView(timeline, picked, redraw) {
       redraw();
     }),
   );
-  return [notices, h('div.timeline', {}, lanes, axisTicks(axis), legend())];
+  return [
+    notices,
+    h('div.timeline', {}, lanes, axisTicks(axis), legend()),
+    h(
+      'div',
+      {},
+      timeline.lanes.map((lane) => gapNotes(lane, axis)),
+    ),
+  ];
 }
 
 /**

@@ -3,7 +3,7 @@
 /** @import {Context, Job, Tone} from './types.js' */
 import {h} from './dom.js';
 import {bytes, count, duration, plural, sentence, stamp} from './format.js';
-import {badge, card, cell, empty, grid, meter} from './widgets.js';
+import {badge, card, cell, empty, grid, here, meter} from './widgets.js';
 
 const maxEnded = 200;
 
@@ -18,7 +18,7 @@ export function jobsPage({read}) {
     return empty(
       'No jobs',
       'Backups, restores, bulk loads, splits and switchovers of the last seven days appear here.',
-      'pegasus backup create --cluster --to hdfs://HOST:PORT/PATH',
+      here('pegasus backup create --cluster --to hdfs://HOST:PORT/PATH'),
     );
   }
   const [running, ended] = [jobs.filter((j) => !j.end_unix), jobs.filter((j) => j.end_unix)];

@@ -7,13 +7,14 @@ import {duration, stamp} from './format.js';
 /** @typedef {{at: number, ms: number}} Sample */
 
 const keepMs = 15 * 60_000;
-const shortestAxisMs = 60_000;
 /** Samples that are further apart are not joined: nothing is known of the time between them. */
 const joinMs = 15_000;
 
 /** @type {Map<string, Sample[]>} */
 let history = new Map();
 let recordedAt = '';
+/** When the first answer was made, by the cluster's clock. */
+let openedAt = Infinity;
 
 /** @param {Flow} flow */
 const keyOf = (flow) => JSON.stringify([flow.link, flow.from]);
@@ -32,6 +33,7 @@ export function recordLag(protection) {
   if (protection.at === recordedAt) return;
   recordedAt = protection.at;
   const at = Date.parse(protection.at);
+  openedAt = Math.min(openedAt, at);
   history = new Map(
     protection.flows.map((flow) => {
       const kept = (history.get(keyOf(flow)) ?? []).filter((s) => s.at > at - keepMs && s.at < at);
@@ -54,13 +56,14 @@ function ceiling(ms) {
 export function lagChart(flow) {
   const samples = history.get(keyOf(flow)) ?? [];
   const end = Date.parse(recordedAt);
-  const start = Math.min(samples[0]?.at ?? end, end - shortestAxisMs);
+  const start = Math.max(openedAt, end - keepMs);
+  const period = start === openedAt ? 'since this tab was opened' : `in the last ${duration(keepMs)}`;
   const top = ceiling(Math.max(0, ...samples.map((s) => s.ms)));
   /** @type {Array<Array<{x: number, y: number}>>} */
   const runs = [];
   samples.forEach((s, i) => {
     if (s.at - (samples[i - 1]?.at ?? -Infinity) > joinMs) runs.push([]);
-    runs.at(-1)?.push({x: (100 * (s.at - start)) / (end - start), y: 100 * (1 - s.ms / top)});
+    runs.at(-1)?.push({x: (100 * (s.at - start)) / Math.max(1, end - start), y: 100 * (1 - s.ms / top)});
   });
   const newest = runs.at(-1)?.at(-1);
   const shapes = runs.map((run) => {
@@ -69,7 +72,7 @@ export function lagChart(flow) {
   });
   return h(
     'div.chart',
-    {role: 'img', 'aria-label': `Lag of ${flow.link} from ${flow.from} since the console was opened`},
+    {role: 'img', 'aria-label': `Lag of ${flow.link} from ${flow.from} ${period}`},
     h(
       'div.y',
       {},
@@ -86,7 +89,7 @@ export function lagChart(flow) {
     h(
       'div.x',
       {},
-      [stamp(start).slice(11), 'since this tab was opened', stamp(end).slice(11)].map((text) => h('span', {}, text)),
+      [stamp(start).slice(11), period, stamp(end).slice(11)].map((text) => h('span', {}, text)),
     ),
   );
 }

@@ -28,7 +28,7 @@ function flowCard(flow) {
   const backlog = Object.entries(flow.behind_entries ?? {})
     .map(([stage, n]) => `${stage} ${count(n)}`)
     .join(', ');
-  const error = flow.out?.last_error ?? flow.in?.last_error;
+  const error = flow.stage ? newestError(flow) : undefined; // a link that keeps up has recovered from it
   const title = [flow.link, h('small', {}, `${flow.from} → ${flow.to} · table ${flow.table}`)];
   return card(
     title,
@@ -63,6 +63,13 @@ function flowCard(flow) {
     ),
   );
 }
+
+/** @param {Flow} flow */
+const newestError = (flow) =>
+  [flow.out?.last_error, flow.in?.last_error]
+    .filter((e) => e !== undefined)
+    .toSorted((a, b) => (a.last_error_unix_ms ?? 0) - (b.last_error_unix_ms ?? 0))
+    .at(-1);
 
 /**
  * @param {string} name

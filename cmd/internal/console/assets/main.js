@@ -126,6 +126,8 @@ function staleNotice(stale) {
     {},
     h('strong', {}, 'The current state is unknown'),
     h('p', {}, sentence(reason)),
+    stale.some((r) => r.status === 503) &&
+      h('p', {}, 'If a majority of the control plane is down, follow docs/runbooks/quorum-lost.md.'),
     h('p', {}, age, 'The console keeps trying.'),
   );
 }

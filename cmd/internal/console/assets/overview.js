@@ -3,7 +3,7 @@
 /** @import {BackupFolder, Context, Copy, DataNode, Protection, TableProtection, Tone} from './types.js' */
 import {h} from './dom.js';
 import {count, duration, plural, sentence, stamp} from './format.js';
-import {badge, card, cell, empty, fix, grid, muted} from './widgets.js';
+import {badge, card, cell, empty, fix, grid, here, muted} from './widgets.js';
 
 /** @type {Record<string, [Tone, string]>} */
 const statuses = {
@@ -27,7 +27,7 @@ export function overviewPage({read}) {
       empty(
         'No tables yet',
         'Once a table exists, this page shows what a loss of the site would cost.',
-        'pegasus table create users',
+        here('pegasus table create users'),
       ),
       folders(protection.folders),
     ];

@@ -42,13 +42,6 @@ export function newestTime(lane) {
 }
 
 /**
- * Returns the times without log between a lane's ranges.
- * @param {Lane} lane
- */
-export const gapsOf = (lane) =>
-  lane.ranges.slice(1).map((next, i) => ({from: lane.ranges[i]?.to ?? next.from, to: next.from}));
-
-/**
  * Reads a time in UTC, such as 2026-12-01 10:14:59.
  * @param {string} text
  * @returns {number} NaN if it is none

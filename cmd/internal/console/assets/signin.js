@@ -3,7 +3,7 @@
 /** @import {Resource} from './api.js' */
 import {hasToken, useToken} from './api.js';
 import {h} from './dom.js';
-import {command} from './widgets.js';
+import {command, here} from './widgets.js';
 
 /**
  * @param {Resource<unknown>} refused
@@ -41,6 +41,8 @@ export function signIn(refused, redraw) {
     h('form', {onsubmit}, h('input', {...field, 'aria-label': 'Token'}), h('button.primary', {}, 'Sign in')),
     (hasToken() || refused.status === 403) && h('p.refusal', {}, refused.error),
     h('p.muted', {}, 'An admin creates one with:'),
-    command('pegasus security grant NAME --role monitor\npegasus security token create NAME FILE'),
+    command(
+      ['pegasus security grant NAME --role monitor', 'pegasus security token create NAME FILE'].map(here).join('\n'),
+    ),
   );
 }

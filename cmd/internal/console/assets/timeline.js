@@ -3,7 +3,6 @@
 /** @import {Lane, Timeline} from './types.js' */
 import {h} from './dom.js';
 import {percent, plural, stamp} from './format.js';
-import {gapsOf} from './restore.js';
 import {badge} from './widgets.js';
 
 /** @typedef {{start: number, end: number}} Axis */
@@ -11,6 +10,7 @@ import {badge} from './widgets.js';
 const minute = 60_000;
 const tickSteps = [1 / 6, 0.5, 1, 5, 15, 30, 60, 180, 360, 720, 1440, 2880, 10080, 43200].map((m) => m * minute);
 const maxTicks = 8;
+const explainedGaps = 3;
 
 /**
  * @param {Timeline} timeline
@@ -97,13 +97,24 @@ export function laneView(lane, axis, picked, pick) {
         'div',
         {},
         lane.ranges.map((r) => band('range', 'Restorable', r)),
-        gapsOf(lane).map((r) => band('gap', 'Gap', r)),
+        lane.gaps.map((r) => band('gap', 'Gap', r)),
       ),
       h('div', {}, marks),
       picked !== undefined && picked >= axis.start && h('div.cursor', {style: `left: ${offset(axis, picked)}`}),
     ),
   );
 }
+
+/**
+ * Says why the newest gaps of a lane cannot be restored.
+ * @param {Lane} lane
+ * @param {Axis} axis
+ */
+export const gapNotes = (lane, axis) =>
+  lane.gaps
+    .filter((g) => Date.parse(g.to) > axis.start)
+    .slice(-explainedGaps)
+    .map((g) => h('p.gap-note.warn', {}, `Gap from ${stamp(g.from)} to ${stamp(g.to)} in ${lane.folder}: ${g.why}`));
 
 export const legend = () =>
   h(

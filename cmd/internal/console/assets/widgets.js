@@ -93,3 +93,9 @@ export function fix(text) {
   if (!text) return null;
   return text.startsWith('pegasus ') ? command(text) : h('p.advice', {}, `Fix: ${text}`);
 }
+
+/**
+ * Makes a command go to the cluster that served the page, whichever one is the reader's default.
+ * @param {string} line
+ */
+export const here = (line) => `${line} --meta ${location.host.startsWith('[') ? `'${location.host}'` : location.host}`;
