@@ -114,7 +114,10 @@ export const gapNotes = (lane, axis) =>
   lane.gaps
     .filter((g) => Date.parse(g.to) > axis.start)
     .slice(-explainedGaps)
-    .map((g) => h('p.gap-note.warn', {}, `Gap from ${stamp(g.from)} to ${stamp(g.to)} in ${lane.folder}: ${g.why}`));
+    .map((g) => {
+      const why = g.why.includes(lane.folder) ? g.why : `${lane.folder}: ${g.why}`;
+      return h('p.gap-note.warn', {}, `Gap from ${stamp(g.from)} to ${stamp(g.to)}: ${why}`);
+    });
 
 export const legend = () =>
   h(
