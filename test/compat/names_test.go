@@ -24,6 +24,9 @@ var moved = strings.NewReplacer(
 	"json-field pegasus to_come", "json-field handover to_come",
 )
 
+// diagnosisFields are those of `link why` whose type has moved to package admin.
+var diagnosisFields = []string{"behind_entries", "broker", "fix", "from", "lag_ms", "stage", "to"}
+
 // missingNames returns the names of a recording that are gone.
 func missingNames(t *testing.T, dir string, tree fs.FS, help helpFunc) []string {
 	t.Helper()
@@ -31,6 +34,9 @@ func missingNames(t *testing.T, dir string, tree fs.FS, help helpFunc) []string 
 	must(t, err)
 	released := strings.Split(strings.TrimSpace(string(readFile(t, filepath.Join(dir, namesFile)))), "\n")
 	return slices.DeleteFunc(released, func(name string) bool {
+		if field, ok := strings.CutPrefix(name, "json-field pegasus "); ok && slices.Contains(diagnosisFields, field) {
+			name = "json-field admin " + field
+		}
 		return slices.Contains(current, name) || slices.Contains(current, moved.Replace(name))
 	})
 }
