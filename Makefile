@@ -86,18 +86,20 @@ test: tools check lint-python lint-shell lint-js ## install missing tools, then 
 	@# Clusters and packages wait much: there is one more than processors.
 	@# Simulations run without the race detector: they do one thing at a time, and ten times as much of
 	@# it. They keep their own time, so they run at the lowest priority while other stages wait.
+	@# So does the first `make dist`, which leaves its packages in the build cache for test/install.
 	@# A failed stage does not stop the later ones, but fails the target even if it reported no failed test.
 	more=$$(( $$(getconf _NPROCESSORS_ONLN) + 1 )); \
 	raced=$$(go list ./... | grep -Ev '/(cmd/pegasus|cmd/internal/console|test/torture|test/overload|core/sim|duplication/linksim|spark|test/drill|test/compat|test/manual|test/growth|test/feeds|test/security|test/install)$$'); \
 	{ failed=0; simulated=$$(mktemp); trap 'rm -f $$simulated' EXIT; \
 	  go test -race -p $$more $(TESTFLAGS) -skip '$(STEPPED)' $(PATIENT) $$raced || failed=1; \
-	  GOGC=400 nice -n 19 go test $(TESTFLAGS) -timeout 60m ./core/sim ./duplication/linksim >$$simulated & sims=$$!; \
+	  { GOGC=400 nice -n 19 go test $(TESTFLAGS) -timeout 60m ./core/sim ./duplication/linksim && \
+	    nice -n 19 go test $(TESTFLAGS) -run '^TestChecksums' ./test/install; } >$$simulated & sims=$$!; \
 	  go test $(TESTFLAGS) ./spark || failed=1; \
 	  go test -p $$more $(TESTFLAGS) -run '$(STEPPED)' $(STEPPEDIN) || failed=1; \
 	  go test -race -parallel $$more $(TESTFLAGS) ./cmd/pegasus || failed=1; \
 	  wait $$sims || failed=1; cat $$simulated; \
 	  go test -race -p 1 -parallel $$more $(TESTFLAGS) ./test/torture ./test/overload || failed=1; \
-	  go test -p 2 $(TESTFLAGS) ./test/feeds ./test/drill ./test/security ./test/growth ./test/compat ./test/manual ./test/install ./cmd/internal/console || failed=1; \
+	  go test -p 2 $(TESTFLAGS) ./test/feeds ./test/drill ./test/install ./test/security ./test/growth ./test/compat ./test/manual ./cmd/internal/console || failed=1; \
 	  go test -C deploy/compare $(TESTFLAGS) . || failed=1; \
 	  exit $$failed; } | go run ./test/testreport -budget 30m
 
