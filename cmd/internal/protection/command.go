@@ -3,17 +3,15 @@ package protection
 import (
 	"fmt"
 	"strings"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/shell"
 )
 
 // command returns a pegasus command line that a POSIX shell splits into exactly these arguments.
 func command(args ...string) string {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-:,"
 	line := "pegasus"
 	for _, arg := range args {
-		if arg == "" || strings.Trim(arg, plain) != "" {
-			arg = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
-		}
-		line += " " + arg
+		line += " " + shell.Word(arg)
 	}
 	return line
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/cmd/internal/shell"
 	"github.com/pegasuskv/pegasus/internal/pki"
 )
 
@@ -290,17 +291,9 @@ func (s *setup) nextSteps(r initResult, cluster string, k config.ClientKeys) str
 		fmt.Fprintf(&text, "%s:\n", start)
 	}
 	for _, file := range r.Nodes {
-		fmt.Fprintf(&text, "  pegasus server --config %s\n", shellWord(file))
+		fmt.Fprintf(&text, "  pegasus server --config %s\n", shell.Word(file))
 	}
 	fmt.Fprintf(&text, "\nAct as the admin:\n  pegasus context set %s --meta %s --ca %s --cert %s --key %s --use",
-		cluster, shellWord(strings.Join(k.Meta, ",")), shellWord(k.CAFile), shellWord(k.CertFile), shellWord(k.KeyFile))
+		cluster, shell.Word(strings.Join(k.Meta, ",")), shell.Word(k.CAFile), shell.Word(k.CertFile), shell.Word(k.KeyFile))
 	return text.String()
-}
-
-// shellWord quotes text that a shell would split or expand.
-func shellWord(text string) string {
-	if strings.Trim(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-:,") == "" {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }

@@ -1,0 +1,13 @@
+package shell
+
+import "strings"
+
+// Word quotes text that a POSIX shell would split, expand or drop, for commands that are suggested
+// to a user.
+func Word(text string) string {
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-:,"
+	if text != "" && strings.Trim(text, plain) == "" {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
