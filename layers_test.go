@@ -97,7 +97,7 @@ internal/kerberos imports only core/wire
 cmd/internal/audit imports only nothing
 cmd/internal/console imports only nothing
 cmd/internal/protection is imported only by cmd/internal/server
-cmd/internal/gateway imports only core/client/..., core/keys, internal/access
+cmd/internal/gateway imports only core/client/..., core/keys, core/wire, internal/access
 internal/timetext imports only nothing
 internal/yamltext imports only internal/timetext
 internal/changefeed is imported only by cmd/internal/server
