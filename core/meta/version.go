@@ -136,26 +136,19 @@ func (l *leading) upgradeStatus() admin.Upgrade {
 	out := admin.Upgrade{
 		Version: row.Finalized.OrFirst(), Newest: metaapi.NewestVersion, Nodes: l.nodeVersions(), Blockers: []string{},
 	}
-	block := func(format string, args ...any) { out.Blockers = append(out.Blockers, fmt.Sprintf(format, args...)) }
 	switch {
 	case row.Acknowledged.OrFirst() < out.Version:
 		out.State = admin.UpgradeFinalizing
 		for _, n := range out.Nodes {
 			if n.Stored < out.Version {
-				block("node %d has not stored version %d: start it with the new release, or remove it", n.ID, out.Version)
+				out.Blockers = append(out.Blockers,
+					fmt.Sprintf("node %d has not stored version %d: start it with the new release, or remove it", n.ID, out.Version))
 			}
 		}
 	case out.Version == out.Newest:
 		out.State = admin.UpgradeFinalized
 	default:
-		for _, n := range out.Nodes {
-			if !n.Alive {
-				block("node %d is not alive: start it with the new release, or remove it", n.ID)
-			} else if n.Supported < out.Newest {
-				block("node %d supports only version %d: restart it with the new release", n.ID, n.Supported)
-			}
-		}
-		out.State = admin.UpgradeReady
+		out.State, out.Blockers = admin.UpgradeReady, append(out.Blockers, upgradeBlockers(out.Nodes, out.Newest)...)
 		if len(out.Blockers) > 0 {
 			out.State = admin.UpgradeMixed
 		}
@@ -163,18 +156,34 @@ func (l *leading) upgradeStatus() admin.Upgrade {
 	return out
 }
 
+// upgradeBlockers names the nodes that keep version v from being finalized.
+func upgradeBlockers(nodes []admin.NodeVersion, v metaapi.ClusterVersion) (blockers []string) {
+	for _, n := range nodes {
+		if !n.Alive {
+			blockers = append(blockers, fmt.Sprintf("node %d is not alive: start it with the new release, or remove it", n.ID))
+		} else if n.Supported < v {
+			blockers = append(blockers, fmt.Sprintf("node %d supports only version %d: restart it with the new release", n.ID, n.Supported))
+		}
+	}
+	return blockers
+}
+
 // apiFinalize raises the cluster version. Repeating it changes nothing.
 func apiFinalize(r *http.Request) (func(*tx) (any, outcome), error) {
 	return act(r, func(tx *tx, q *admin.Finalize) (any, outcome) {
 		status := tx.l.upgradeStatus()
+		blockers := status.Blockers
+		if status.State != admin.UpgradeFinalizing {
+			blockers = upgradeBlockers(status.Nodes, q.Version)
+		}
 		switch {
 		case q.Version == status.Version:
 			return nil, done
-		case q.Version != status.Newest:
+		case q.Version < status.Version || q.Version > status.Newest:
 			return nil, failed(wire.ErrInvalidParameters, "cannot finalize version %d: the cluster is at version %d, "+
-				"and its leader can finalize only version %d", q.Version, status.Version, status.Newest)
-		case status.State != admin.UpgradeReady:
-			return nil, failed(wire.ErrInvalidState, "cannot finalize version %d: %s", q.Version, strings.Join(status.Blockers, "; "))
+				"and its leader supports versions up to %d", q.Version, status.Version, status.Newest)
+		case status.State == admin.UpgradeFinalizing || len(blockers) > 0:
+			return nil, failed(wire.ErrInvalidState, "cannot finalize version %d: %s", q.Version, strings.Join(blockers, "; "))
 		}
 		tx.l.log.Info("finalize the cluster version", "from", status.Version, "to", q.Version)
 		tx.putVersion(versionRow{Finalized: q.Version, Acknowledged: tx.state().version.Acknowledged.OrFirst()})

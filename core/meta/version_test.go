@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -50,30 +51,43 @@ func (c *fakeCluster) wantPost(path, body string, status int, text string) {
 	}
 }
 
+const finalize = "/api/v1/cluster/upgrade/finalize"
+
+// A program written for an earlier release names that release's version.
+func TestFinalizeAnEarlierVersion(t *testing.T) {
+	c, third := oldCluster(t)
+	c.restartWith(1, false)
+	c.restartWith(2, false)
+	third.Supported = metaapi.Version2
+	c.wantPost(finalize, `{"cluster_version":3}`, http.StatusConflict, "node 3 supports only version 2")
+	c.wantPost(finalize, `{"cluster_version":2}`, http.StatusOK, "")
+	c.wantPost(finalize, `{"cluster_version":3}`, http.StatusConflict, "has not stored version 2")
+}
+
 func TestFinalize(t *testing.T) {
-	const finalize, second = "/api/v1/cluster/upgrade/finalize", `{"cluster_version":2}`
+	newest := fmt.Sprintf(`{"cluster_version":%d}`, metaapi.NewestVersion)
 	c, third := oldCluster(t)
 	c.wantUpgrade(admin.UpgradeMixed, "node 1 supports only version 1")
 	c.restartWith(1, false)
 	c.restartWith(2, false)
-	c.wantPost(finalize, second, http.StatusConflict, "node 3 supports only version 1")
-	third.Supported = metaapi.Version2
+	c.wantPost(finalize, newest, http.StatusConflict, "node 3 supports only version 1")
+	third.Supported = metaapi.NewestVersion
 	c.wantUpgrade(admin.UpgradeReady, "")
 	c.wantPost("/api/v1/jobs", `{"kind":"count","spec":{}}`, http.StatusConflict, "a count job needs cluster version 2")
 
 	c.restartWith(2, true)
-	c.wantPost(finalize, second, http.StatusConflict, "node 2 supports only version 1")
+	c.wantPost(finalize, newest, http.StatusConflict, "node 2 supports only version 1")
 	c.restartWith(2, false)
 	c.kill(c.nodes[2])
 	c.step(4 * time.Second)
-	c.wantPost(finalize, second, http.StatusConflict, "node 2 is not alive")
+	c.wantPost(finalize, newest, http.StatusConflict, "node 2 is not alive")
 	if _, ok := c.store.rows[string(rowKey(rowClusterVersion))]; ok {
 		t.Fatal("a row that the old release cannot load was stored before the upgrade was finalized")
 	}
 
 	c.restartWith(2, false)
-	c.wantPost(finalize, `{"cluster_version":3}`, http.StatusBadRequest, "only version 2")
-	c.wantPost(finalize, second, http.StatusOK, "")
+	c.wantPost(finalize, `{"cluster_version":99}`, http.StatusBadRequest, "supports versions up to")
+	c.wantPost(finalize, newest, http.StatusOK, "")
 	c.restartWith(2, true) // before it has stored the version
 	if got := c.nodes[2].refused; !strings.Contains(got, "supports only version 1: upgrade this node") {
 		t.Fatalf("an old node was told %q", got)
@@ -81,11 +95,11 @@ func TestFinalize(t *testing.T) {
 	c.wantUpgrade(admin.UpgradeFinalizing, "node 2 has not stored")
 	c.restartWith(2, false)
 	c.wantUpgrade(admin.UpgradeFinalizing, "node 3 has not stored")
-	third.Stored = metaapi.Version2
+	third.Stored = metaapi.NewestVersion
 	c.step(2 * time.Second)
 	c.wantUpgrade(admin.UpgradeFinalized, "")
-	c.wantPost(finalize, second, http.StatusOK, "")
-	c.wantPost(finalize, `{"cluster_version":1}`, http.StatusBadRequest, "the cluster is at version 2")
+	c.wantPost(finalize, newest, http.StatusOK, "")
+	c.wantPost(finalize, `{"cluster_version":1}`, http.StatusBadRequest, fmt.Sprint("the cluster is at version ", metaapi.NewestVersion))
 
 	c.kill(c.nodes[2])
 	c.store.elect(2)

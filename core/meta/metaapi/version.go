@@ -9,9 +9,10 @@ type ClusterVersion uint32
 const (
 	Version1 ClusterVersion = 1 // the formats of the first release
 	Version2 ClusterVersion = 2 // adds the formats of partition splits
+	Version3 ClusterVersion = 3 // adds timelines, and the other identities that a recovery checks
 
 	// NewestVersion is the highest version that this build supports.
-	NewestVersion = Version2
+	NewestVersion = Version3
 )
 
 // OrFirst returns v, or Version1 if v is absent.

@@ -17,11 +17,11 @@ func TestFinalizeNeedsConfirmation(t *testing.T) {
 		version    metaapi.ClusterVersion
 	}{
 		{"cluster upgrade status", "ready", 0, 1},
-		{"cluster upgrade finalize --dry-run", "finalize version 2", 0, 1},
+		{"cluster upgrade finalize --dry-run", "finalize version 3", 0, 1},
 		{"cluster upgrade finalize", "no node can be rolled back: add --yes", 3, 1},
-		{"cluster upgrade finalize --yes", "finalize version 2", 0, 2},
-		{"cluster upgrade finalize", "already finalized", 0, 2},
-		{"cluster upgrade status", "finalized", 0, 2},
+		{"cluster upgrade finalize --yes", "finalize version 3", 0, 3},
+		{"cluster upgrade finalize", "already finalized", 0, 3},
+		{"cluster upgrade status", "finalized", 0, 3},
 	} {
 		got := clitest.Run(t, f, "", row.line)
 		version := f.ClusterInfo.ClusterVersion.OrFirst()
