@@ -22,9 +22,12 @@ import (
 )
 
 // NewestFormat is the newest version of segments. Each is written in the lowest version that can describe
-// it, so that an older reader stops only where it would go wrong: at a bulk load, or at a split.
+// it, so that an older reader stops only where it would go wrong: at a bulk load, at a split, or where
+// it could mix histories.
 const (
-	NewestFormat = 3
+	NewestFormat    = 4
+	timelinesFormat = 4
+	splitsFormat    = 3
 	// Format is the newest version for a table that has never been split.
 	Format      = loadsFormat
 	loadsFormat = 2
@@ -79,7 +82,12 @@ type run struct {
 	Loads     int         `json:"loads,omitempty"`
 	LoadBytes int64       `json:"load_bytes,omitempty"`
 	Splits    []splitMark `json:"splits,omitempty"`
+	// Timelines are those of the log from Prev to Last, none before cluster version 3.
+	Timelines stream.Timelines `json:"timelines,omitzero"`
 }
+
+// trail is what the run says about its history.
+func (r *run) trail() stream.Trail { return stream.Trail{Timelines: r.Timelines, Index: r.Last.Index} }
 
 // index says what a segment holds.
 type index struct {
@@ -103,7 +111,7 @@ type growing struct {
 
 // add takes a record, or says that it does not follow. A hand-over begins a run: what is behind the first record is of one epoch.
 func (g *growing) add(r *stream.Record) (follows bool, err error) {
-	if len(g.data) > 0 && (placeOf(r.Prev) != g.Last || r.Kind == stream.KindHandOver) {
+	if len(g.data) > 0 && (placeOf(r.Prev) != g.Last || r.Kind == stream.KindHandOver || !g.trail().Admits(r.Prev.Index, r.Trail())) {
 		return false, nil
 	}
 	at, loads := g.To, []loadedAt(nil)
@@ -149,6 +157,7 @@ func (g *growing) add(r *stream.Record) (follows bool, err error) {
 	}
 	g.data = binary.BigEndian.AppendUint32(g.data, uint32(stream.HeaderBytes+len(r.Body)))
 	g.data = stream.Append(g.data, r)
+	g.Timelines = g.Timelines.Join(r.Timelines)
 	g.Last, g.To, g.partitions = placeOf(r.Position), at, max(g.partitions, r.Partitions)
 	if !r.Last {
 		g.To--
@@ -204,14 +213,17 @@ func (ix *index) add(r run) {
 		ix.Format = max(ix.Format, loadsFormat)
 	}
 	if len(r.Splits) > 0 {
-		ix.Format = NewestFormat
+		ix.Format = max(ix.Format, splitsFormat)
+	}
+	if !r.Timelines.IsZero() {
+		ix.Format = max(ix.Format, timelinesFormat)
 	}
 	r.Cuts = slices.Clone(r.Cuts)
 	for i := range r.Cuts {
 		if r.Cuts[i].Partitions == ix.Partitions {
 			r.Cuts[i].Partitions = 0
 		} else {
-			ix.Format = NewestFormat
+			ix.Format = max(ix.Format, splitsFormat)
 		}
 	}
 	ix.Runs = append(ix.Runs, r)
@@ -368,6 +380,7 @@ func decodeRun(s *store.Store, name, keyID string, r *run, data []byte) ([]strea
 		if err != nil {
 			return nil, r.damaged(s, name, err)
 		}
+		record.Timelines = r.Timelines.Between(record.Prev.Index, record.Index)
 		records = append(records, record)
 	}
 	return records, nil

@@ -150,16 +150,29 @@ type backedUp struct {
 // holds says whether file is one of it: by its name and size, which is good enough to choose by.
 func (b *backedUp) holds(f File) bool { return b != nil && b.files[f] }
 
+// precedes reports whether a checkpoint's log continues the one that was backed up. Without
+// timelines, only a term that has not changed speaks for that.
+func (b *backedUp) precedes(c *Part) bool {
+	if b.Epoch != c.Epoch || b.RaftIndex > c.Index {
+		return false
+	}
+	if b.Timeline == "" && c.Timelines.IsZero() {
+		return b.RaftTerm == c.Term
+	}
+	return b.Timeline != "" && b.Timeline == timelineAt(c.Timelines, b.RaftIndex)
+}
+
 // still returns the partition as it was, at the place of a checkpoint, if no row has changed up to there, and none has expired.
 // Files with foreign rows are not carried forward: the replica has purged them, or soon will.
 func (b *backedUp) still(c *Part, atSeconds uint32) (*Stored, bool) {
-	if b == nil || !b.usable || b.ForeignRows || b.Epoch != c.Epoch || b.RaftIndex > c.Index || c.RowsAt > b.RaftIndex ||
+	if b == nil || !b.usable || b.ForeignRows || !b.precedes(c) || c.RowsAt > b.RaftIndex ||
 		b.Digest.AtSeconds > atSeconds || b.Digest.NextExpiry != 0 && b.Digest.NextExpiry <= atSeconds {
 		return nil, false
 	}
 	same := &Stored{Partition: b.Partition}
 	same.Partition.Digest.AtSeconds = atSeconds
 	same.Partition.RaftIndex, same.Partition.RaftTerm, same.Partition.HLCMicros = c.Index, c.Term, c.HLC
+	same.Partition.Timeline = timelineAt(c.Timelines, c.Index)
 	for _, f := range b.Files {
 		same.Uploaded.Bytes += f.Bytes
 	}

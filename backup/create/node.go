@@ -20,6 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/pace"
+	"github.com/pegasuskv/pegasus/core/stream"
 )
 
 // Step is what a job asks of a node.
@@ -65,6 +66,8 @@ type Part struct {
 	Error  string  `json:"error,omitempty"`  // of the last attempt to store it
 	Beyond bool    `json:"beyond,omitempty"` // of trying again: it takes an operator
 	Stored *Stored `json:"stored,omitempty"` // it is done
+	// Timelines are those of its log up to Index.
+	Timelines stream.Timelines `json:"timelines,omitzero"`
 	// Started, in an answer to StepLook, means that this node is storing the partition or has stored it.
 	Started bool `json:"started,omitempty"`
 	// WorkBytes counts what the current attempt has sent or digested. Unlike Bytes, it also grows
@@ -96,6 +99,16 @@ type Checkpoint struct {
 	Term    uint64
 	Epoch   uint32
 	HLC     uint64
+	// Timelines are those of the log up to Index.
+	Timelines stream.Timelines
+}
+
+// timelineAt is manifest.Partition.Timeline for a log position.
+func timelineAt(t stream.Timelines, index uint64) string {
+	if id := t.At(index).ID; id != 0 {
+		return id.String()
+	}
+	return ""
 }
 
 // Checkpoints are those that the replicas of this node keep.
@@ -320,7 +333,7 @@ func (n *Node) look(p keys.PartitionID, cut string) Part {
 	if err != nil {
 		return Part{Gone: true, Error: err.Error()}
 	}
-	part := Part{Ready: c.Ready, Epoch: c.Epoch, Index: c.Index, Term: c.Term, HLC: c.HLC, RowsAt: c.RowsAt}
+	part := Part{Ready: c.Ready, Epoch: c.Epoch, Index: c.Index, Term: c.Term, HLC: c.HLC, RowsAt: c.RowsAt, Timelines: c.Timelines}
 	if !c.Ready {
 		return part
 	}
@@ -426,6 +439,7 @@ func (n *Node) storeCheckpoint(ctx context.Context, to *folder, c Checkpoint, q 
 	}
 	out := &Stored{Partition: manifest.Partition{
 		Index: p.Index, RaftIndex: c.Index, RaftTerm: c.Term, Epoch: c.Epoch, HLCMicros: c.HLC, SweptTo: c.SweptTo,
+		Timeline: timelineAt(c.Timelines, c.Index),
 	}}
 	g, ctx := errgroup.WithContext(ctx) // the rows are read while files wait for the network
 	g.Go(func() (err error) {

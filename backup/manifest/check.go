@@ -54,6 +54,9 @@ func (m *Manifest) check() error {
 	if len(m.Tables) == 0 || len(m.Tables) > maxTables {
 		return fmt.Errorf("it has %d tables", len(m.Tables))
 	}
+	if m.Format < TimelinesFormat && m.OldestFormat() == TimelinesFormat {
+		return fmt.Errorf("it has timelines, which need format %d", TimelinesFormat)
+	}
 	if len(m.Grants) > 0 && m.Format < GrantsFormat {
 		return fmt.Errorf("it has grants, which need format %d", GrantsFormat)
 	}
@@ -96,6 +99,9 @@ func (t *Table) check(encrypted bool) error {
 func (p *Partition) check(encrypted bool) error {
 	if p.SweptTo > p.Digest.AtSeconds {
 		return fmt.Errorf("rows that expired up to %d were removed, but its digest is for the earlier time %d", p.SweptTo, p.Digest.AtSeconds)
+	}
+	if p.Timeline != "" && (!quickPattern.MatchString(p.Timeline) || strings.Trim(p.Timeline, "0") == "") {
+		return fmt.Errorf("its timeline is %.100q", p.Timeline)
 	}
 	seen := make(map[string]bool, len(p.Files))
 	manifests := 0

@@ -76,7 +76,10 @@ type Partition struct {
 	RaftTerm  uint64 `json:"raft_term"`
 	Epoch     uint32 `json:"epoch"`
 	HLCMicros uint64 `json:"hlc_micros"`
-	SweptTo   uint32 `json:"swept_to"` // seconds since keys.EpochUnixSeconds
+	// Timeline identifies the history of the log up to RaftIndex: a stream.TimelineID in 16 hex
+	// digits, "" before cluster version 3.
+	Timeline string `json:"timeline,omitempty"`
+	SweptTo  uint32 `json:"swept_to"` // seconds since keys.EpochUnixSeconds
 	// Node has stored it: its replica has the files that are in the folder, where others have the same rows in other files. 0 = not known.
 	Node uint32 `json:"node,omitempty"`
 	// ForeignRows: the files also hold rows of other partitions, left over from a split. Readers skip
@@ -182,8 +185,15 @@ func (t *Table) HasForeignRows() bool {
 	return slices.ContainsFunc(t.Partitions, func(p Partition) bool { return p.ForeignRows })
 }
 
+func (t Table) hasTimelines() bool {
+	return slices.ContainsFunc(t.Partitions, func(p Partition) bool { return p.Timeline != "" })
+}
+
 // OldestFormat returns the lowest format that can describe the backup.
 func (m *Manifest) OldestFormat() int {
+	if slices.ContainsFunc(m.Tables, Table.hasTimelines) {
+		return TimelinesFormat
+	}
 	if len(m.Grants) > 0 {
 		return GrantsFormat
 	}

@@ -99,8 +99,8 @@ func TestRules(t *testing.T) {
 
 func TestOtherFormat(t *testing.T) {
 	m := sample()
-	m.Format = 4
-	if err := Decode("x", encode(t, m), new(Manifest)); err == nil || !strings.Contains(err.Error(), "its format is 4") {
+	m.Format = 99
+	if err := Decode("x", encode(t, m), new(Manifest)); err == nil || !strings.Contains(err.Error(), "its format is 99") {
 		t.Error(err)
 	}
 }

@@ -33,6 +33,8 @@ type Header struct {
 	Incarnation string `json:"incarnation,omitempty"`
 	// Holes are those of the partition's own log.
 	Holes stream.Holes `json:"holes,omitempty"`
+	// Trail identifies the history of that log up to the snapshot. It is zero before cluster version 3.
+	Trail stream.Trail `json:"trail,omitzero"`
 
 	// Restored is when the table was set back to an older state, 0 = it was not: its rows have that moment in their timetags.
 	Restored hlc.Timestamp `json:"restored,omitempty"`
@@ -73,6 +75,8 @@ type Inbound struct {
 	Position   stream.Position `json:"position"`
 	// Closed is the newest closed timestamp received, 0 = none, or a seed is still on its way.
 	Closed hlc.Timestamp `json:"closed"`
+	// Trail identifies the source's history that was received, zero if that is not known.
+	Trail stream.Trail `json:"trail,omitzero"`
 }
 
 // Stream returns the place of a stream.

@@ -31,7 +31,7 @@ func (h *Header) Forgot(ts hlc.Timestamp) bool { return ts > h.HLC || h.Holes.Ex
 
 // Continues reports whether the partition still has everything that an earlier header described.
 func (h *Header) Continues(earlier *Header) bool {
-	return h.Is(earlier.Incarnation) && !h.Forgot(earlier.HLC)
+	return h.Is(earlier.Incarnation) && !h.Forgot(earlier.HLC) && !h.Trail.Forks(earlier.Trail)
 }
 
 // Is reports whether the table is of an incarnation. The empty one, which was recorded before
@@ -80,7 +80,32 @@ func (h *Header) Outlived(peer *Header) bool {
 	}
 	s := h.LastSeed(peer)
 	return s != nil &&
-		(s.Lost && !s.Done || peer.Holes.Exclude(s.Closed) || peer.Holes.Exclude(h.Received(s.Source).Closed))
+		(s.Lost && !s.Done || peer.Holes.Exclude(s.Closed) || peer.Holes.Exclude(h.Received(s.Source).Closed) ||
+			h.forksFrom(peer, s))
+}
+
+// forksFrom reports whether what the partition has received since seed s, or is receiving with it, is
+// of another history than peer's log (S7).
+func (h *Header) forksFrom(peer *Header, s *stream.Seeding) bool {
+	return s.Source.Partition == peer.Partition &&
+		(h.Received(s.Source).Trail.Forks(peer.Trail) || !s.Done && s.Trail.Forks(peer.Trail))
+}
+
+// Overlap returns the time that two histories of peer's log share, if the partition holds one that
+// peer has lost, and peer's clock went back with its disks. Its holes then do not cover the lost
+// writes, and a timetag does not tell which history a row is from. The result counts as a hole (S6).
+func (h *Header) Overlap(peer *Header) (_ stream.History, found bool) {
+	s := h.LastSeed(peer)
+	if s == nil || !peer.isSourceOf(s) || !h.forksFrom(peer, s) {
+		return stream.History{}, false
+	}
+	in := h.Received(s.Source)
+	branched := peer.Holes.LastBefore(in.Trail.Shared(peer.Trail) + 1)
+	if in.Closed <= branched || peer.Holes.Contain(in.Closed) {
+		return stream.History{}, false
+	}
+	hole := stream.Hole{After: branched, Before: max(h.HLC, in.Closed) + 1, Merged: true}
+	return stream.History{Cluster: peer.Cluster, Partition: peer.Partition, Partitions: peer.Partitions, Holes: stream.Holes{hole}}, true
 }
 
 // Witnesses are the partition's seeds that stream.Witnessed may use to judge the rows of another

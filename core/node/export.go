@@ -297,7 +297,7 @@ func (s *source) describe(n *Node) error {
 	}
 	// Table ids repeat in a new cluster, and in a control plane that was rolled back.
 	s.header.Incarnation = fmt.Sprintf("%s/%d/%d", n.opts.Identity.ClusterUUID(), s.id.Table, table.CreateUnix)
-	s.header.Holes = c.Holes
+	s.header.Holes, s.header.Trail = c.Holes, c.Trail
 	if c.Owner.Original < max(c.Owner.Count, table.PartitionCount) {
 		s.header.OriginalPartitions, s.header.Splitting = c.Owner.Original, c.Owner.Count < table.PartitionCount
 	}
@@ -318,7 +318,7 @@ func (s *source) describe(n *Node) error {
 	s.header.Seeds = c.Seeds
 	for _, in := range c.Inbound {
 		s.header.Inbound = append(s.header.Inbound, export.Inbound{
-			Source: in.Source, Partitions: partitions[in.Source.String()], Position: in.Position, Closed: in.Closed,
+			Source: in.Source, Partitions: partitions[in.Source.String()], Position: in.Position, Closed: in.Closed, Trail: in.Trail,
 		})
 	}
 	return nil

@@ -32,6 +32,8 @@ type Delivery struct {
 	Batches  []mutation.Batch
 	// Split and Partitions are 0 unless a table has been split, and need cluster version 2.
 	Split, Partitions int32
+	// Timelines are those of the source's log from From to To, and need cluster version 3.
+	Timelines stream.Timelines
 }
 
 // DeliveryResult is what became of a Delivery. Where Err is set, Stored is not; whether the rows were applied is then not known, unless Err

@@ -79,7 +79,8 @@ func receive(ctx context.Context, r Receiver, list []Delivery) ([]DeliveryResult
 		d := &list[i]
 		r.Receive(&replica.Received{
 			Source: d.Source, From: d.From, To: d.To, Set: d.Set, Closed: d.Closed, Batches: d.Batches, Split: d.Split, Partitions: d.Partitions,
-			Done: func(result replica.ReceivedResult) { answers <- answer{i, result} },
+			Trail: stream.Trail{Timelines: d.Timelines, Index: d.To.Index},
+			Done:  func(result replica.ReceivedResult) { answers <- answer{i, result} },
 		})
 	}
 	results := make([]DeliveryResult, len(list))
@@ -219,6 +220,7 @@ const (
 	deliveryHead      = 1 + 1 + 4 + 4 + 2*stream.PositionBytes + 8 + 4
 	flagSet           = 1
 	flagCounts        = 2 // Split and Partitions follow the entry
+	flagTimelines     = 4 // their length and Timelines follow those
 	countsBytes       = 4 + 4
 )
 
@@ -238,6 +240,9 @@ func appendDeliveries(dst []byte, target keys.PartitionID, list []Delivery) []by
 		if d.Split != 0 || d.Partitions != 0 {
 			flags |= flagCounts
 		}
+		if !d.Timelines.IsZero() {
+			flags |= flagTimelines
+		}
 		dst = append(dst, flags, d.Source.Cluster)
 		dst = be.AppendUint32(dst, uint32(d.Source.Table))
 		dst = be.AppendUint32(dst, uint32(d.Source.Partition))
@@ -252,6 +257,9 @@ func appendDeliveries(dst []byte, target keys.PartitionID, list []Delivery) []by
 		dst = append(dst, entry...)
 		if flags&flagCounts != 0 {
 			dst = be.AppendUint32(be.AppendUint32(dst, uint32(d.Split)), uint32(d.Partitions))
+		}
+		if timelines := d.Timelines.Bytes(); len(timelines) > 0 {
+			dst = append(be.AppendUint32(dst, uint32(len(timelines))), timelines...)
 		}
 	}
 	return dst
@@ -290,7 +298,7 @@ func (d *Delivery) parse(data []byte) (rest []byte, err error) {
 		return nil, errors.New("ends early")
 	}
 	flags := data[0]
-	if flags&^(flagSet|flagCounts) != 0 {
+	if flags&^(flagSet|flagCounts|flagTimelines) != 0 {
 		return nil, fmt.Errorf("unknown flags 0x%02x", data[0])
 	}
 	*d = Delivery{
@@ -309,12 +317,19 @@ func (d *Delivery) parse(data []byte) (rest []byte, err error) {
 		return nil, err
 	}
 	d.Batches, data = e.Batches, data[size:]
-	if flags&flagCounts == 0 {
+	if flags&flagCounts != 0 {
+		if len(data) < countsBytes {
+			return nil, errors.New("ends early")
+		}
+		d.Split, d.Partitions, data = int32(be.Uint32(data)), int32(be.Uint32(data[4:])), data[countsBytes:]
+	}
+	if flags&flagTimelines == 0 {
 		return data, nil
 	}
-	if len(data) < countsBytes {
+	if len(data) < 4 || uint64(be.Uint32(data)) > uint64(len(data)-4) {
 		return nil, errors.New("ends early")
 	}
-	d.Split, d.Partitions = int32(be.Uint32(data)), int32(be.Uint32(data[4:]))
-	return data[countsBytes:], nil
+	end := 4 + int(be.Uint32(data))
+	d.Timelines, err = stream.DecodeTimelines(data[4:end])
+	return data[end:], err
 }

@@ -138,7 +138,7 @@ func (e *exporter) serveSeed(w http.ResponseWriter, r *http.Request) error {
 	}
 	if s.Done {
 		result, err := wait(r.Context(), e, func(done func(replica.ReceivedResult)) {
-			g.Receive(&replica.Received{Source: s.Source, To: s.Position, Set: true, Closed: s.Closed, Partitions: count, Done: done})
+			g.Receive(&replica.Received{Source: s.Source, To: s.Position, Set: true, Closed: s.Closed, Trail: s.Trail, Partitions: count, Done: done})
 		})
 		if err = cmp.Or(err, result.Err); err != nil {
 			return refused(err)

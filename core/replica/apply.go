@@ -269,6 +269,9 @@ func (a *applier) entry(e *raftpb.Entry) (dropped bool, err error) {
 		return false, fmt.Errorf("broken promise: applied index is %d", a.applied.Index)
 	}
 	a.index, a.term = e.GetIndex(), e.GetTerm()
+	if a.term != a.applied.Term {
+		a.endTimeline()
+	}
 	switch {
 	case !isNormal(e):
 		dropped, err = a.confChange(e)
@@ -391,6 +394,9 @@ func (a *applier) ownPut(name string, value []byte) error {
 	}
 	if rest, ok := strings.CutPrefix(name, ownSeed); ok {
 		return a.setSeed(rest, value)
+	}
+	if name == ownTimeline {
+		return a.addTimeline(value)
 	}
 	if name == ownCut {
 		return a.setCut(value)

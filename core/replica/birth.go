@@ -66,7 +66,7 @@ func (a *applier) inherit(members []Member) (map[string][]byte, error) {
 	for i := range holes {
 		holes[i].Index = 0
 	}
-	records[ownHistory] = mustJSON(history{Holes: holes})
+	records[ownHistory] = mustJSON(history{Holes: holes, Timelines: a.meta.links.history.Timelines.Child(a.index)})
 	return records, err
 }
 

@@ -223,6 +223,7 @@ func (g *Group) atCut(a *applier) {
 	if m, ok := g.conf.find(g.id.Member); c.Checkpoint && ok && !m.Learner && c.KeepUntil > hlc.Of(g.host.opts.Wall()) {
 		g.checkpoints.finish() // an engine makes one at a time
 		cp := Checkpoint{Cut: c.ID, Place: place, Dir: filepath.Join(g.dir, cutPrefix+c.ID), Until: c.KeepUntil, RowsAt: g.rowsAt}
+		cp.Timelines = a.meta.links.history.Timelines
 		g.checkpoints.begin(a.eng, cp, g.host.opts.Mono())
 	}
 	if s := g.soft.Load(); s.role == raft.StateLeader && s.term == place.Term {
@@ -255,6 +256,8 @@ type Checkpoint struct {
 	SweptTo uint32
 	// RowsAt is the index up to which rows may have changed: entries from there to Place changed none.
 	RowsAt uint64
+	// Timelines are those of the log up to Place.
+	Timelines stream.Timelines
 }
 
 // Checkpoint returns this replica's checkpoint of a cut. made is false while its files are written.

@@ -18,6 +18,11 @@ const ownHistory = "history"
 type history struct {
 	Term  uint64       `json:"term"` // of the newest entry with a timestamp
 	Holes stream.Holes `json:"holes"`
+	// Timelines are the newest ones of the log, from cluster version 3 on.
+	Timelines stream.Timelines `json:"timelines,omitzero"`
+	// Branch is where the next timeline will begin: the first entry of a later term than the newest
+	// timeline's. 0 = there is no such entry.
+	Branch uint64 `json:"branch,omitempty"`
 }
 
 func readHistory(e ownReader) (h history, err error) {
@@ -45,7 +50,9 @@ func (a *applier) noteTerm(e *mutation.Entry) {
 	if len(e.Batches) > 0 {
 		hole.Before = e.Batches[0].TS
 	}
-	a.setHistory(history{Term: e.Term, Holes: a.meta.links.history.Holes.Add(hole)})
+	h := a.meta.links.history
+	h.Term, h.Holes = e.Term, h.Holes.Add(hole)
+	a.setHistory(h)
 }
 
 // noteLoad ends the newest hole before the timetag of the active load, and before the closed

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"math"
+	"math/rand/v2"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -73,6 +74,11 @@ type HostOptions struct {
 	// Collectable is the timestamp up to which every cluster that a partition exchanges rows with has the writes of one origin: what was
 	// deleted or has expired up to there is swept. nil, or 0, is nothing. Tables that are not linked do not ask.
 	Collectable func(p keys.PartitionID, origin uint8) hlc.Timestamp
+
+	// Timelines reports whether timelines may be stored, which needs cluster version 3: never.
+	Timelines func() bool
+	// Rand returns the ids of timelines, and must not repeat after a restart: math/rand/v2.Uint64
+	Rand func() uint64
 
 	// Gated keeps every replica that is opened from disk out of its group until Group.Admit.
 	Gated bool
@@ -140,6 +146,12 @@ func (o *HostOptions) setDefaults() {
 	}
 	if o.Collectable == nil {
 		o.Collectable = func(keys.PartitionID, uint8) hlc.Timestamp { return 0 }
+	}
+	if o.Timelines == nil {
+		o.Timelines = func() bool { return false }
+	}
+	if o.Rand == nil {
+		o.Rand = rand.Uint64
 	}
 	if o.OnChange == nil {
 		o.OnChange = func() {}

@@ -80,7 +80,32 @@ func (p *linkPolicy) judge(r *Received, stored advance, loads *loadSet) (result 
 	if r.End {
 		next.refused = max(next.refused, r.Seed)
 	}
-	return result, next, nil
+	if moves && result.Outcome == stream.Apply {
+		next.trail, err = trailAfter(r, stored.trail)
+	}
+	return result, next, err
+}
+
+// heldTimelines is how many timelines of its source a position remembers. A reader needs the older
+// ones to tell a repeated record from one of a source that was rolled back.
+const heldTimelines = 32
+
+// trailAfter returns the history that the partition holds of a source once r is applied.
+func trailAfter(r *Received, held stream.Trail) (next stream.Trail, _ error) {
+	switch {
+	case r.End:
+		return held, nil
+	case r.Set:
+		next = r.Trail
+	case held.Forks(r.Trail): // (S7)
+		return next, fmt.Errorf("%w: the records up to %s are from another history of source partition %s", ErrUnseeded, r.To, r.Source)
+	default:
+		next = held.Extend(stream.Trail{Timelines: r.Trail.Timelines, Index: r.To.Index})
+	}
+	if next.Timelines = next.Timelines.Newest(heldTimelines); next.Timelines.IsZero() {
+		return stream.Trail{}, nil
+	}
+	return next, nil
 }
 
 // outdated reports whether a seed supersedes a received mutation (S4). Rows that a seed brings are
@@ -150,7 +175,7 @@ func (p *linkPolicy) stored(loads *loadSet) []stream.Stored {
 	var out []stream.Stored
 	for src, a := range p.positions {
 		seed, ok := p.seeds[src]
-		s := stream.Stored{Source: src, Position: a.to, Closed: a.closed, Partitions: seed.Partitions, MissedSplit: seed.MissedSplit}
+		s := stream.Stored{Source: src, Position: a.to, Closed: a.closed, Partitions: seed.Partitions, MissedSplit: seed.MissedSplit, Trail: a.trail}
 		if seed.Done {
 			s.Yield, s.Seed, s.Newest = seed.Yield, seed.Number, seed.Newest
 		} else {

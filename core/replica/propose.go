@@ -79,6 +79,7 @@ type proposer struct {
 	barred   bool          // an ingest is on its way: nothing may be evaluated
 	parked   []*Write      // wait for its end
 	starts   loadStarts
+	timeline *pendingEntry // that begins the timeline of this term, nil = none is on its way yet
 }
 
 func newProposer(g *Group) *proposer {
@@ -275,6 +276,7 @@ func (p *proposer) refusal() error {
 
 func (p *proposer) openEntry(kind mutation.Kind, now int64) *pendingEntry {
 	if p.open == nil {
+		p.beginTimeline(now)
 		p.seq++
 		p.open = &pendingEntry{seq: p.seq, kind: kind, openedAt: now}
 	}
@@ -465,6 +467,7 @@ func (p *proposer) refuse(e *pendingEntry, err error) []completion {
 	out = p.failQueued(out, err)
 	p.rebuildOverlay()
 	p.forgetRefusedSplit()
+	p.forgetRefusedTimeline()
 	if !p.ingestUnderWay() {
 		out = p.unbar(out)
 	}
@@ -503,7 +506,7 @@ func (p *proposer) lead(term uint64, newest hlc.Timestamp) {
 	if p.g.closed.Load() {
 		return
 	}
-	p.term, p.stamped = term, newest
+	p.term, p.stamped, p.timeline = term, newest, nil
 	p.split.Store(nil) // it is applied by now, or lost
 	p.epoch++
 	p.resetOverlay()

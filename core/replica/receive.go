@@ -49,6 +49,9 @@ type Received struct {
 	Partitions int32
 	// Closed is the closed timestamp that came along, 0 = none.
 	Closed hlc.Timestamp
+	// Trail identifies the source's history from From to To, or for Set that of the seed's rows. It is
+	// zero if the source has no timelines.
+	Trail stream.Trail
 	// Batches hold OpPut and OpDelete of rows of this partition, with the timetags of their origin. They are encoded before Receive
 	// returns. Of several mutations of one key the one with the largest timetag counts.
 	Batches []mutation.Batch
@@ -166,6 +169,9 @@ func (p *proposer) receive(r *Received, muts []mutation.Mutation) (finish func()
 	result, next, err := meta.links.judge(r, stored, &meta.loads)
 	if err != nil {
 		return fail(err)
+	}
+	if !p.g.usesTimelines() { // a node of an earlier release could not read the position
+		next.trail = stream.Trail{}
 	}
 	done := func(res Result) {
 		result.Err = res.Err

@@ -114,6 +114,7 @@ type Contents struct {
 	Seeds   []stream.Seeding
 	Holes   stream.Holes // of the own log
 	SweptTo uint32       // see SweptTo
+	Trail   stream.Trail // of the own log
 }
 
 // ContentsOf reads the own records of a snapshot.
@@ -139,6 +140,7 @@ func ContentsOf(snap *engine.Snapshot) (c Contents, err error) {
 		return c, err
 	}
 	c.Table, c.Streams, c.Inbound, c.Holes = p.table, p.streams, p.links.stored(&p.loads), p.links.history.Holes
+	c.Trail = p.links.history.trail(c.Applied.Index)
 	var split bool
 	if c.Owner, split = snap.Owner(); !split {
 		c.Owner = keys.Owner{Count: p.table.OriginalCount(), Original: p.table.OriginalCount()}

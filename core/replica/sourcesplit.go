@@ -90,6 +90,9 @@ func (p *proposer) followSplit(r *Received, next advance) ([]mutation.Mutation, 
 		return nil, fmt.Errorf("%w: source partition %s splits into %d partitions", ErrUnseeded, r.Source, r.Split)
 	}
 	parent, child, err := p.halve(sourceRecords{seed, next})
+	if timelines := next.trail.Timelines.Child(next.to.Index); !timelines.IsZero() {
+		child.at.trail = stream.Trail{Timelines: timelines, Index: child.at.to.Index}
+	}
 	return []mutation.Mutation{
 		SeedMutation(&parent.seed), SeedMutation(&child.seed), positionMutation(child.seed.Source, child.at),
 	}, err

@@ -119,8 +119,9 @@ func decodeStream(name string, raw []byte) (stream.State, error) {
 type advance struct {
 	from, to stream.Position
 	closed   hlc.Timestamp
-	set      bool  // from was not asked for
-	refused  int64 // seeds up to this number bring nothing, see Received.Seed; 0 = all may
+	set      bool         // from was not asked for
+	refused  int64        // seeds up to this number bring nothing, see Received.Seed; 0 = all may
+	trail    stream.Trail // of the source's history that the rows are from; zero = not known
 }
 
 // refuses says whether a seed of this number was asked for before the source was given up.
@@ -130,6 +131,7 @@ const (
 	advanceVersion = 1
 	advanceSet     = 1 // flag
 	advanceRefused = 2 // flag: refused follows
+	advanceTrail   = 4 // flag: the trail's index follows, and then its timelines
 	advanceBytes   = 2 + 8 + 2*stream.PositionBytes
 )
 
@@ -141,11 +143,17 @@ func appendAdvance(dst []byte, a advance) []byte {
 	if a.refused != 0 {
 		flags |= advanceRefused
 	}
+	if !a.trail.Timelines.IsZero() {
+		flags |= advanceTrail
+	}
 	dst = append(dst, advanceVersion, flags)
 	dst = binary.BigEndian.AppendUint64(dst, uint64(a.closed))
 	dst = stream.AppendPosition(stream.AppendPosition(dst, a.to), a.from)
 	if a.refused != 0 {
 		dst = binary.BigEndian.AppendUint64(dst, uint64(a.refused))
+	}
+	if flags&advanceTrail != 0 {
+		dst = append(binary.BigEndian.AppendUint64(dst, a.trail.Index), a.trail.Timelines.Bytes()...)
 	}
 	return dst
 }
@@ -158,7 +166,7 @@ func parseAdvance(raw []byte) (advance, error) {
 		return advance{}, fmt.Errorf("position record has format version %d, this build reads %d: upgrade this node", raw[0], advanceVersion)
 	case len(raw) < advanceBytes:
 		return advance{}, fmt.Errorf("position record of %d bytes, want %d or more", len(raw), advanceBytes)
-	case raw[1]&^(advanceSet|advanceRefused) != 0:
+	case raw[1]&^(advanceSet|advanceRefused|advanceTrail) != 0:
 		return advance{}, fmt.Errorf("position record has unknown flags 0x%02x", raw[1])
 	}
 	a := advance{
@@ -168,6 +176,15 @@ func parseAdvance(raw []byte) (advance, error) {
 	want := advanceBytes
 	if raw[1]&advanceRefused != 0 {
 		want += 8
+	}
+	if raw[1]&advanceTrail != 0 && len(raw) > want+8 {
+		timelines, err := stream.DecodeTimelines(raw[want+8:])
+		if err != nil {
+			return advance{}, fmt.Errorf("position record: %w", err)
+		}
+		a.trail, raw = stream.Trail{Timelines: timelines, Index: be64(raw[want:])}, raw[:want]
+	} else if raw[1]&advanceTrail != 0 {
+		return advance{}, fmt.Errorf("position record of %d bytes lacks its timelines", len(raw))
 	}
 	if len(raw) != want {
 		return advance{}, fmt.Errorf("position record of %d bytes, want %d", len(raw), want)

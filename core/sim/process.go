@@ -111,6 +111,7 @@ func (c *Cluster) open(n *Node) (p *Process, err error) {
 		LogKeepBytes: o.LogKeepBytes, TruncateEntries: o.TruncateEntries, MemTableBytes: 1 << 20, DisableAutomaticCompaction: true,
 		MaxInflightEntries: o.MaxInflightEntries, OverlapBytes: o.OverlapBytes, MaxQueuedWrites: o.MaxQueuedWrites,
 		Gated: true, Workers: 1, Openers: 1, OnChange: p.changed,
+		Timelines: func() bool { return identity.ClusterVersion() >= metaapi.Version3 }, Rand: c.W.Rand.Uint64,
 		Collectable: func(id keys.PartitionID, origin uint8) hlc.Timestamp {
 			if c.collectable == nil {
 				return 0

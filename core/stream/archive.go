@@ -21,6 +21,16 @@ type Archive struct {
 	// before since. The generation of positions is of no matter. It fails with ErrMissing where a record is nowhere to be had; after any other error it
 	// may be called again.
 	Read func(ctx context.Context, after, upTo Position, since hlc.Timestamp, fn func([]Record) error) error
+	// ReadHistory, if set, is used in place of Read. It returns only records of the history that has
+	// these timelines, although the archive may also hold others.
+	ReadHistory func(ctx context.Context, history Timelines, after, upTo Position, since hlc.Timestamp, fn func([]Record) error) error
+}
+
+func (a *Archive) read(ctx context.Context, history Timelines, after, upTo Position, since hlc.Timestamp, fn func([]Record) error) error {
+	if a.ReadHistory != nil {
+		return a.ReadHistory(ctx, history, after, upTo, since, fn)
+	}
+	return a.Read(ctx, after, upTo, since, fn)
 }
 
 // ErrMissing: an archive does not have what it was asked for, and never will.
@@ -120,6 +130,7 @@ func (p *Publisher) read(from []reachedArchive, next uint64) *past {
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &past{entries: make(chan []LogEntry, 1), cancel: cancel}
 	after, since := Position{Epoch: p.confirmed.Sent.Epoch, Index: next - 1}, p.archived.Since
+	history := p.timelines()
 	p.readers.Go(func() {
 		defer p.Wake()
 		defer close(r.entries)
@@ -132,9 +143,10 @@ func (p *Publisher) read(from []reachedArchive, next uint64) *past {
 				return ctx.Err()
 			}
 		})
+		j.history = Trail{history, math.MaxUint64}
 		for _, a := range from {
 			after.Index = j.next - 1
-			err := a.Read(ctx, after, a.upTo.Sent, since, j.add)
+			err := a.read(ctx, history, after, a.upTo.Sent, since, j.add)
 			if err == nil {
 				err = j.end(a.upTo)
 			}
@@ -161,10 +173,11 @@ func (p *Publisher) endPast() {
 // joiner makes the entries of a log again out of the records of an Archive. It is the inverse of a Cutter, but for what no stream takes: such entries are
 // empty. A hole is an error (S1).
 type joiner struct {
-	reader Reader
-	next   uint64   // index of the entry that comes next
-	parts  []Record // of it
-	hand   func([]LogEntry) error
+	history Trail // of the partition's log; a record of another history is as good as missing
+	reader  Reader
+	next    uint64   // index of the entry that comes next
+	parts   []Record // of it
+	hand    func([]LogEntry) error
 
 	entries      []LogEntry // not handed over yet
 	bytes, chunk int        // of them, and at which they are
@@ -187,6 +200,9 @@ func (j *joiner) add(records []Record) error {
 		}
 		if !ok {
 			continue
+		}
+		if !j.history.Admits(r.Prev.Index, r.Trail()) {
+			return fmt.Errorf("%w: its record %s is from another history of the partition", ErrMissing, r.Position)
 		}
 		if j.parts = append(j.parts, *r); !r.Last {
 			continue

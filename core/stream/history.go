@@ -52,6 +52,19 @@ func (h Holes) Start() hlc.Timestamp {
 	return h[0].Before - 1
 }
 
+// LastBefore returns at most the timestamp of the last entry before a term, which begins at or
+// after an index. It is 0 if no hole says so.
+func (h Holes) LastBefore(index uint64) hlc.Timestamp {
+	i := slices.IndexFunc(h, func(o Hole) bool { return o.Index >= index })
+	switch {
+	case i < 0:
+		return 0
+	case i > 0 && h[i-1].Merged:
+		return h[i-1].After
+	}
+	return h[i].After
+}
+
 // Add appends a hole that follows all others. At the bound it merges the two holes around the
 // shortest old term. That only widens holes, so a resync may keep more rows and never fewer.
 func (h Holes) Add(next Hole) Holes {
@@ -116,7 +129,7 @@ type Lineage struct {
 	// older than that, but has not seen what its predecessor wrote.
 	Replaced hlc.Timestamp `json:"replaced,omitempty"`
 	// Abandoned are the writes that the target left to earlier seeds, whose source was lost before they
-	// ended. See Seeding.Deferred.
+	// ended (see Seeding.Deferred), and the times that a rolled-back clock has used twice.
 	Abandoned Histories `json:"abandoned,omitempty"`
 	// Resolved is the Number of the last seed that carried out an operator's decision.
 	Resolved int64 `json:"resolved,omitempty"`

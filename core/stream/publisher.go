@@ -480,9 +480,10 @@ func (p *Publisher) send(now time.Time) (more bool, err error) {
 	}
 	p.cutter.unresolved = p.cutter.feed && p.unresolved()
 	var records []Record
-	chunk := &span{}
+	chunk, timelines := &span{}, p.timelines()
 	add := func(made []Record) {
 		for j := range made {
+			made[j].Timelines = timelines.Between(made[j].Prev.Index, made[j].Index)
 			chunk.bytes += HeaderBytes + len(made[j].Body)
 		}
 		records = append(records, made...)

@@ -110,6 +110,9 @@ type Header struct {
 type Record struct {
 	Header
 	Body []byte
+	// Timelines are those of the log from Prev to the record (S7), none before cluster version 3.
+	// They are not part of the encoded record: a Kafka header or a segment's index carries them.
+	Timelines Timelines
 }
 
 // ErrCorrupt is wrapped by every error about bytes that are not a readable record.

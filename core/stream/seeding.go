@@ -29,6 +29,8 @@ type Seeding struct {
 	Closed   hlc.Timestamp `json:"closed"`
 	// Newest is that of the newest snapshot: up to there some rows may be ahead of Position.
 	Newest Position `json:"newest,omitzero"`
+	// Trail identifies the history of that snapshot, zero if the source has no timelines.
+	Trail Trail `json:"trail,omitzero"`
 	// Vector is, by origin, up to where the snapshot has everything.
 	Vector []Origin `json:"vector,omitempty"`
 	// Restored: the source was set back to an older state then. It has decided about all that was written up to that moment, by whomever.
@@ -136,6 +138,7 @@ func (s *Seeding) Halves() (parent, child Seeding) {
 	parent.Partitions, parent.Version = 2*s.Partitions, s.Version+versionsPerSplit
 	child = parent
 	child.Source.Partition += s.Partitions
+	child.Trail = Trail{}
 	return parent, child
 }
 

@@ -113,6 +113,8 @@ type Stored struct {
 	// Partitions and MissedSplit are those of the source's Seeding; 0 = there is none.
 	Partitions  int32 `json:",omitempty"`
 	MissedSplit bool  `json:",omitempty"`
+	// Trail identifies the source's history that the rows are from, zero if that is not known.
+	Trail Trail `json:",omitzero"`
 }
 
 // Passes says whether the partition may go on behind the record of a load: it takes part in it, or has its rows from a seed.

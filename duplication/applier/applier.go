@@ -49,6 +49,8 @@ type Advance struct {
 	Closed   hlc.Timestamp // of the source at To, 0 = none came along
 	Batches  []mutation.Batch
 	Split    int32 // the source's new partition count if To is a split record, else 0
+	// Timelines are those of the source's log from From to To.
+	Timelines stream.Timelines
 }
 
 // Result is what became of an Advance. Where Err is set, Stored is not, and whether the advance was applied is not known.
@@ -77,8 +79,8 @@ type Options struct {
 	// Load has the target take in a bulk load that the source has taken in, from the same set. It is called until the target partitions take part;
 	// ended says that nobody is at it any more. ErrNoLoad: that cannot be, and the rows have to come with a seed, as they do without a Load.
 	Load func(ctx context.Context, l *stream.Load) (ended bool, err error)
-	// Head returns the current header of the source partition. nil = a source that was rolled back is
-	// noticed only where its records show it.
+	// Head returns the current header of the source partition. It is called only for a source without
+	// timelines, whose records do not always show a rollback. None.
 	Head func(ctx context.Context) (*export.Header, error)
 	// Yield and Seed are those of the seed that the target needs at least, see metaapi.Inbound: 0.
 	Yield, Seed int64
@@ -139,12 +141,10 @@ type Applier struct {
 	reader   stream.Reader
 	splitter *position.Splitter
 	entry    mutation.Entry
-	newest   mark            // of the last record taken; its clock is 0 as long as none was
-	sparse   int             // records since every lane was brought along
-	halted   bool            // in front of a record, or before the first: nothing is read on before the lanes were placed anew (A3)
-	blocked  *blockage       // nil = no record has stopped the applier
-	held     []stream.Stored // by the target partitions when the lanes were placed
-	checked  hlc.Timestamp   // of the last record that Head was called for
+	sparse   int       // records since every lane was brought along
+	halted   bool      // in front of a record, or before the first: nothing is read on before the lanes were placed anew (A3)
+	blocked  *blockage // nil = no record has stopped the applier
+	history  history   // of the source, as far as the target holds it
 	until    time.Time
 	backoff  retry.Backoff
 	commitAt time.Time
@@ -156,21 +156,22 @@ type Applier struct {
 	scout scout         // of StepScout
 	ahead chan struct{} // of capacity 1: it may have something to do
 
-	mu      sync.Mutex // guards what follows
-	recheck bool       // what the applier has stopped for may be gone
-	lanes   []*lane
-	placed  bool      // the lanes go on from what is stored
-	round   uint64    // counts the times that they were placed: an answer from before says nothing about what is queued now
-	read    mark      // up to where the stream was read
-	heard   time.Time // when the newest record came, or it was looked for first
-	bytes   int       // in lanes
-	status  Status
-	stop    trouble // of the reading side, which alone changes it
-	log     conflictLog
-	goal    goal            // with Options.Points
-	cuts    []Cut           // ahead of it, in order
-	noted   stream.Position // of the last cut that was seen
-	splits  []splitAhead    // that were seen since the lanes were placed
+	mu        sync.Mutex // guards what follows
+	recheck   bool       // what the applier has stopped for may be gone
+	lanes     []*lane
+	placed    bool             // the lanes go on from what is stored
+	round     uint64           // counts the times that they were placed: an answer from before says nothing about what is queued now
+	read      mark             // up to where the stream was read
+	timelines stream.Timelines // of the source's log up to there
+	heard     time.Time        // when the newest record came, or it was looked for first
+	bytes     int              // in lanes
+	status    Status
+	stop      trouble // of the reading side, which alone changes it
+	log       conflictLog
+	goal      goal            // with Options.Points
+	cuts      []Cut           // ahead of it, in order
+	noted     stream.Position // of the last cut that was seen
+	splits    []splitAhead    // that were seen since the lanes were placed
 }
 
 // mark is a place in the stream, and the source's clock there.
@@ -330,6 +331,7 @@ func (a *Applier) StepRead(ctx context.Context) time.Duration {
 	a.backoff = retry.Backoff{}
 	a.mu.Lock()
 	a.status.Unread = hasMore(a.source, records)
+	a.history.atEnd = !a.status.Unread
 	if a.stop = t; len(records) > 0 {
 		a.heard = a.opts.Clock()
 	}
@@ -380,7 +382,7 @@ func (a *Applier) place(ctx context.Context) time.Duration {
 	if a.source, err = a.opts.Open(splitter.Resume()); err != nil {
 		return a.tryAgain(trouble{SourceUnreachable, err.Error()})
 	}
-	a.splitter, a.reader, a.newest, a.commit, a.sparse = splitter, stream.NewReader(splitter.Resume()), mark{}, nil, 0
+	a.splitter, a.reader, a.commit, a.sparse = splitter, stream.NewReader(splitter.Resume()), nil, 0
 	a.start(held)
 	return 0
 }
@@ -429,7 +431,8 @@ func (a *Applier) start(held map[int32]stream.Stored) {
 	a.placed, a.bytes = true, 0
 	a.read, a.heard = mark{at: a.reader.Last()}, a.opts.Clock()
 	a.cuts, a.noted, a.splits = nil, stream.Position{}, nil
-	a.held, a.checked, a.status.Unread = nil, 0, true
+	a.status.Unread = true
+	var holding []stream.Stored
 	for _, l := range a.lanes {
 		stored := held[l.target]
 		l.stored, l.newest, l.items, l.until, l.trouble, l.paid = stored.Position, stored.Newest, nil, time.Time{}, trouble{}, false
@@ -437,10 +440,12 @@ func (a *Applier) start(held map[int32]stream.Stored) {
 		if l.retired = !a.holds(l.target, l.count); l.retired {
 			continue
 		}
-		if a.held = append(a.held, stored); len(a.held) == 1 || stored.Closed < a.read.clock {
+		if holding = append(holding, stored); len(holding) == 1 || stored.Closed < a.read.clock {
 			a.read.clock = stored.Closed
 		}
 	}
+	a.history = newHistory(holding)
+	a.timelines = a.history.timelines()
 	if a.stop.state == Starting || a.stop.state == Splitting {
 		a.stop = trouble{}
 	}
@@ -503,7 +508,7 @@ func (a *Applier) takeOne(ctx context.Context, r *stream.Record) trouble {
 	case err != nil:
 		return trouble{Gap, err.Error()}
 	}
-	if t := a.forked(ctx, r, taken); !taken || t != (trouble{}) {
+	if t := a.forked(ctx, r, last, taken); !taken || t != (trouble{}) {
 		return t
 	}
 	if t := a.checkCount(r); t != (trouble{}) {
@@ -530,7 +535,6 @@ func (a *Applier) takeOne(ctx context.Context, r *stream.Record) trouble {
 	if err != nil {
 		return trouble{WrongShape, err.Error()}
 	}
-	a.newest = mark{r.Position, a.entry.HLC}
 	closed := a.entry.Closed
 	if !r.Last {
 		closed = 0 // it holds once all parts are there
@@ -593,7 +597,7 @@ func (a *Applier) enqueue(r *stream.Record, advances []position.Advance, closed 
 	defer a.mu.Unlock()
 	a.status.Records++
 	before := a.read.clock
-	a.read.at = r.Position
+	a.read.at, a.timelines = r.Position, a.history.timelines()
 	if r.Kind == stream.KindEntry {
 		a.read.clock = max(a.read.clock, a.entry.HLC)
 	}
@@ -604,6 +608,7 @@ func (a *Applier) enqueue(r *stream.Record, advances []position.Advance, closed 
 				continue // another applier was faster
 			}
 			it := newItem(&list[i], closed, before)
+			it.timelines = a.timelines
 			if r.Kind == stream.KindSplit {
 				it.split = 2 * r.Partitions
 			}

@@ -52,10 +52,11 @@ func at(index uint64) stream.Position { return stream.Position{Generation: 1, Ep
 
 // script makes the records of one source partition.
 type script struct {
-	source  stream.Source
-	prev    stream.Position
-	clock   hlc.Timestamp
-	records []stream.Record
+	source    stream.Source
+	prev      stream.Position
+	clock     hlc.Timestamp
+	records   []stream.Record
+	timelines stream.Timelines
 }
 
 func newScript(partition, partitions int32) *script {
@@ -98,8 +99,9 @@ func (s *script) record(to stream.Position, last bool, closed hlc.Timestamp, mut
 		b.Add(&mutation.Batch{TS: m.Timetag.Timestamp(), Mutations: []mutation.Mutation{m}})
 	}
 	s.records = append(s.records, stream.Record{
-		Header: stream.Header{Version: stream.Version, Kind: stream.KindEntry, Last: last, Source: s.source, Position: to, Prev: s.prev},
-		Body:   b.Seal(mutation.KindData, 1, s.clock, closed),
+		Header:    stream.Header{Version: stream.Version, Kind: stream.KindEntry, Last: last, Source: s.source, Position: to, Prev: s.prev},
+		Body:      b.Seal(mutation.KindData, 1, s.clock, closed),
+		Timelines: s.timelines.Between(s.prev.Index, to.Index),
 	})
 	s.prev = to
 	return &s.records[len(s.records)-1]

@@ -30,7 +30,7 @@ func TestRereadingIsNoRecovery(t *testing.T) {
 	}
 }
 
-// A restarted applier meets a record whose position fits, and whose timestamp is a minute off.
+// A restarted applier meets a record whose position fits, from a source without timelines.
 func TestForkIsFoundAfterARestart(t *testing.T) {
 	const minute = 60e6
 	now := hlc.Of(epoch)
@@ -44,7 +44,6 @@ func TestForkIsFoundAfterARestart(t *testing.T) {
 		"it was rolled back":            {now + minute, stream.Hole{After: now - 100, Before: now + minute}, nil, applier.Regression},
 		"a backlog of the lost history": {now + minute, stream.Hole{Before: now + 2*minute}, nil, applier.Running},
 		"lost history after a seed":     {now - minute, stream.Hole{Before: now - 100}, nil, applier.Regression},
-		"no closed timestamp was lost":  {now + minute, stream.Hole{After: now + 100, Before: now + minute, Index: 11}, nil, applier.Unseeded},
 		"the source is gone":            {now + minute, stream.Hole{}, errors.New("no route"), applier.Running},
 	} {
 		t.Run(name, func(t *testing.T) {

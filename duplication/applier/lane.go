@@ -34,13 +34,14 @@ type lane struct {
 
 // item is what a target partition gets of one record.
 type item struct {
-	to      stream.Position
-	batches []mutation.Batch
-	closed  hlc.Timestamp
-	before  hlc.Timestamp // the source's clock in front of the record
-	bytes   int           // of keys and values, and what the item itself takes
-	rows    int
-	split   int32 // see Advance.Split
+	to        stream.Position
+	batches   []mutation.Batch
+	closed    hlc.Timestamp
+	before    hlc.Timestamp // the source's clock in front of the record
+	bytes     int           // of keys and values, and what the item itself takes
+	rows      int
+	split     int32            // see Advance.Split
+	timelines stream.Timelines // of the source's log, at least up to the record
 }
 
 // itemBytes is about what an item takes beside its keys and values, and rowBytes a mutation of it.
@@ -92,6 +93,7 @@ func (a *Applier) parcels(l *lane) []parcel {
 		}
 		p := &out[last]
 		p.To, p.Closed, p.Split = it.to, max(p.Closed, it.closed), it.split
+		p.Timelines = it.timelines.Between(p.From.Index, p.To.Index)
 		p.Batches = append(p.Batches, it.batches...)
 		p.bytes += it.data()
 		p.rows += it.rows

@@ -46,7 +46,8 @@ type goal struct {
 type scout struct {
 	source Source // nil = not opened
 	reader stream.Reader
-	round  uint64 // of Applier.round
+	trail  stream.Trail // of the source's history up to the reader's position
+	round  uint64       // of Applier.round
 }
 
 // Reach has an applier with Options.Points bring every target partition to the place of a cut, and no further. A place that lies before the last one
@@ -125,7 +126,7 @@ func (a *Applier) note(r *stream.Record, c *stream.Cut) {
 // something to do again: 0 = at once, Idle = when the room is full again.
 func (a *Applier) StepScout(ctx context.Context) time.Duration {
 	a.mu.Lock()
-	from, round := a.read.at, a.round
+	from, round, timelines := a.read.at, a.round, a.timelines
 	awaitsParent := round == 0 && from != (stream.Position{}) // see lookAhead
 	wanted := (awaitsParent || a.placed && !a.halted && a.full()) && len(a.cuts) < maxCuts
 	a.mu.Unlock()
@@ -139,7 +140,7 @@ func (a *Applier) StepScout(ctx context.Context) time.Duration {
 		if err != nil {
 			return a.opts.RetryMax // the reader will say why
 		}
-		*s = scout{source: source, reader: stream.NewReader(from), round: round}
+		*s = scout{source: source, reader: stream.NewReader(from), trail: stream.Trail{Timelines: timelines, Index: from.Index}, round: round}
 	}
 	records, err := s.source.Next(ctx)
 	if ctx.Err() != nil {
@@ -168,6 +169,12 @@ func (a *Applier) look(records []stream.Record) error {
 		taken, err := a.scout.reader.Accept(&r.Header)
 		if err != nil {
 			return err
+		}
+		if taken && !a.scout.trail.Admits(r.Prev.Index, r.Trail()) {
+			return fmt.Errorf("record %s is from another history of the source", r.Position)
+		}
+		if taken {
+			a.scout.trail = a.scout.trail.Extend(r.Trail())
 		}
 		if taken && r.Kind == stream.KindLoad { // its rows are at the source
 			return fmt.Errorf("record %s is a bulk load, which needs a resync", r.Position)

@@ -39,9 +39,12 @@ const (
 )
 
 // message is a Kafka record. A nil key or value is sent as null.
-type message struct{ key, value []byte }
+type message struct {
+	key, value []byte
+	header     []byte // one encoded header, nil = none
+}
 
-func (m message) bytes() int { return len(m.key) + len(m.value) }
+func (m message) bytes() int { return len(m.key) + len(m.value) + len(m.header) }
 
 func (p *packer) encode(records []message, now time.Time) ([]byte, error) {
 	size := 0
@@ -97,7 +100,6 @@ func encode(records []message, codec kafka.Compression, now time.Time) (out []by
 // maxRecordHead bounds what a record takes beside its key and value: three lengths and an offset of up to five bytes each, and three single bytes.
 const maxRecordHead = 4*binary.MaxVarintLen32 + 3
 
-// appendRecords encodes records without headers.
 func appendRecords(dst []byte, records []message) []byte {
 	var head, middle [maxRecordHead]byte
 	for i, r := range records {
@@ -106,7 +108,8 @@ func appendRecords(dst []byte, records []message) []byte {
 		m := appendLength(middle[:0], r.value)
 		dst = binary.AppendVarint(dst, int64(len(h)+len(m)+r.bytes()+1))
 		dst = append(append(dst, h...), r.key...)
-		dst = append(append(append(dst, m...), r.value...), 0) // no headers
+		dst = append(append(dst, m...), r.value...)
+		dst = append(binary.AppendVarint(dst, int64(min(len(r.header), 1))), r.header...)
 	}
 	return dst
 }

@@ -133,7 +133,7 @@ func (s *Sink) sendKeyed(ctx context.Context, session *tenure, jobs []job) error
 				return err
 			}
 		}
-		messages = append(messages, message{keep(key), keep(value)})
+		messages = append(messages, message{key: keep(key), value: keep(value)})
 		return nil
 	}
 	for _, j := range jobs {

@@ -44,9 +44,10 @@ func cutBatch(data []byte) (first, rest []byte) {
 
 // fetchedRecord is a record of a topic partition.
 type fetchedRecord struct {
-	offset  int64
-	value   []byte
-	control bool // it marks the end of a transaction
+	offset    int64
+	value     []byte
+	timelines []byte // the value of its header of that name
+	control   bool   // it marks the end of a transaction
 }
 
 // eachRecord calls yield for the records of all complete batches, until it returns false. Values
@@ -88,34 +89,37 @@ func decodeBatch(b []byte, yield func(fetchedRecord) bool) (more bool, err error
 		if record, data, ok = cutBytes(data); !ok {
 			return false, errMalformed
 		}
-		delta, value, ok := parseRecord(record)
+		r, ok := parseRecord(record)
 		if !ok {
 			return false, errMalformed
 		}
-		if !yield(fetchedRecord{base + delta, value, attributes.Control()}) {
+		if r.offset, r.control = base+r.offset, attributes.Control(); !yield(r) {
 			return false, nil
 		}
 	}
 	return true, nil
 }
 
-// parseRecord returns a record's offset within its batch, and its value.
-func parseRecord(record []byte) (delta int64, value []byte, ok bool) {
+// parseRecord returns a record with its offset within its batch.
+func parseRecord(record []byte) (r fetchedRecord, ok bool) {
 	if len(record) == 0 {
-		return 0, nil, false
+		return r, false
 	}
 	record = record[1:] // attributes
 	for range 2 {       // the time, then the offset
 		var n int
-		if delta, n = binary.Varint(record); n <= 0 {
-			return 0, nil, false
+		if r.offset, n = binary.Varint(record); n <= 0 {
+			return r, false
 		}
 		record = record[n:]
 	}
 	if _, record, ok = cutBytes(record); ok { // the key
-		value, _, ok = cutBytes(record)
+		r.value, record, ok = cutBytes(record)
 	}
-	return delta, value, ok
+	if ok {
+		r.timelines, ok = findHeader(record, timelinesHeader)
+	}
+	return r, ok
 }
 
 // cutBytes splits off a field that begins with its length, which is negative for null.

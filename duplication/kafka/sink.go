@@ -86,13 +86,14 @@ func (c *Client) Sink(partition int, opts SinkOptions) (*Sink, error) {
 // sent, until Reset. Publish encodes the records; only the sink of a change feed keeps them until they are sent.
 func (s *Sink) Publish(records []stream.Record, done func(error)) {
 	j := job{done: done}
+	var headers timelineHeaders
 	for i := range records {
 		size := stream.HeaderBytes + len(records[i].Body)
 		j.bytes += size
 		if s.keyed != nil {
 			j.source = append(j.source, records[i])
 		} else {
-			j.records = append(j.records, message{value: stream.Append(make([]byte, 0, size), &records[i])})
+			j.records = append(j.records, message{value: stream.Append(make([]byte, 0, size), &records[i]), header: headers.of(records[i].Timelines)})
 		}
 	}
 	s.mu.Lock()

@@ -448,7 +448,7 @@ func (s *Source) decodeAll(batches []byte, offset int64, probe bool) (a answer, 
 			return true
 		}
 		if !r.control {
-			record, unreadable := s.decode(r.value, r.offset)
+			record, unreadable := s.decode(r)
 			switch {
 			case unreadable == nil:
 				a.records = append(a.records, found{record, r.offset})
@@ -477,13 +477,16 @@ func (s *Source) earlier(r *stream.Record) bool {
 	return of == s.opts.Of && (r.Table < of.Table || r.Generation < s.opts.After.Generation)
 }
 
-func (s *Source) decode(value []byte, offset int64) (stream.Record, error) {
-	r, err := stream.Decode(value)
+func (s *Source) decode(raw fetchedRecord) (stream.Record, error) {
+	r, err := stream.Decode(raw.value)
+	if err == nil {
+		r.Timelines, err = decodeTimelines(raw.timelines)
+	}
 	if err == nil && r.Of() != s.opts.Of && !s.earlier(&r) {
 		err = fmt.Errorf("%w: it is from cluster.table.partition %s, want %s: check whether another link writes to this topic", stream.ErrCorrupt, r.Of(), s.opts.Of)
 	}
 	if err != nil {
-		return r, fmt.Errorf("topic %s, partition %d, offset %d: %w", s.client.topic, s.partition(), offset, err)
+		return r, fmt.Errorf("topic %s, partition %d, offset %d: %w", s.client.topic, s.partition(), raw.offset, err)
 	}
 	return r, nil
 }

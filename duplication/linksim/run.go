@@ -54,7 +54,7 @@ type Result struct {
 	Switched  bool   // a switchover has finished
 	Resumed   int    // jobs that were killed and resumed
 	Splits    int    // that have ended
-	Doubts    int    // links that resynced as a precaution after an election
+	Doubts    int    // Deprecated: always 0, because no link resyncs as a precaution.
 	// Converged is how long after the last fault and the last write all clusters were equal.
 	Converged time.Duration
 	Rows      uint64

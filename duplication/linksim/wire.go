@@ -276,11 +276,6 @@ func (as *appliers) stop(r *run) {
 func (x *world) checkState(w *way, s applier.Status) {
 	switch s.State {
 	case applier.Gap, applier.Recreated, applier.Unseeded:
-		if !w.upset && s.Why == applier.WhyInDoubt {
-			w.upset = true
-			x.res.Doubts++
-			x.Trace.Printf("link %s: the applier of partition %s is in doubt at %s", w, s.Source, s.Position)
-		}
 		if w.upset {
 			return
 		}
@@ -448,6 +443,7 @@ func (t *target) Apply(ctx context.Context, source stream.PartitionOf, partition
 		these, left := make([]applier.Result, len(advances)), len(advances)
 		for i, a := range advances {
 			received := &sim.Received{Source: source, From: a.From, To: a.To, Closed: a.Closed, Batches: a.Batches, Split: a.Split, Partitions: t.partitions}
+			received.Trail = stream.Trail{Timelines: a.Timelines, Index: a.To.Index}
 			received.Done = func(r sim.ReceivedResult) {
 				these[i] = applier.Result(r)
 				these[i].Err = translate(r.Err)

@@ -118,7 +118,8 @@ func (s *seeder) renewForked(ctx context.Context, at stream.Position) error {
 	}
 	for _, h := range l.heads {
 		in, last := h.Received(s.opts.Of), h.LastSeed(l.source)
-		if !s.opts.Forked && last != nil && last.Lost && last.Position == in.Position && !l.source.Forgot(in.Closed) {
+		if !s.opts.Forked && last != nil && last.Lost && last.Position == in.Position && !l.source.Forgot(in.Closed) &&
+			!in.Trail.Forks(l.source.Trail) {
 			continue // an interrupted attempt has moved this holder to the new history
 		}
 		held := in.Position
@@ -133,10 +134,19 @@ func (s *seeder) renewForked(ctx context.Context, at stream.Position) error {
 	return nil
 }
 
+// seedTimelines is how many of the source's timelines a seed stores.
+const seedTimelines = 32
+
+// trailOf identifies the history of a snapshot, for a seed's record.
+func trailOf(h *export.Header) stream.Trail {
+	return stream.Trail{Timelines: h.Trail.Timelines.Newest(seedTimelines), Index: h.Trail.Index}
+}
+
 // record is what the holders store about the source's history.
 func (s *seeder) record() stream.Lineage {
 	l := s.lineage
 	r := stream.Lineage{Incarnation: l.source.Incarnation, Histories: l.source.Histories(), Lost: l.lost, Former: s.former(), Abandoned: s.abandoned()}
+	r.Histories = append(r.Histories, l.overlaps()...)
 	now := l.source.HLC
 	for _, h := range l.heads {
 		now = max(now, h.HLC)
@@ -161,6 +171,18 @@ func (s *seeder) record() stream.Lineage {
 	return r
 }
 
+// overlaps are the times in which either side has reused the timestamps of a history that the other holds.
+func (l *lineage) overlaps() (all stream.Histories) {
+	for _, h := range l.heads {
+		for _, sides := range [][2]*export.Header{{h, l.source}, {l.source, h}} {
+			if overlap, found := sides[0].Overlap(sides[1]); found {
+				all = append(all, overlap)
+			}
+		}
+	}
+	return all
+}
+
 // maxAbandoned bounds stream.Lineage.Abandoned, which grows with each disaster during a seed.
 const maxAbandoned = 64
 
@@ -173,7 +195,7 @@ func (s *seeder) abandoned() (all stream.Histories) {
 			continue
 		}
 		list := old.Abandoned
-		if !old.Done && (!source.Is(old.Incarnation) || source.Forgot(old.Closed)) {
+		if !old.Done && (!source.Is(old.Incarnation) || source.Forgot(old.Closed) || old.Trail.Forks(source.Trail)) {
 			list = slices.Concat(list, old.Deferred(h.Cluster))
 		}
 		for _, a := range list {
@@ -182,7 +204,17 @@ func (s *seeder) abandoned() (all stream.Histories) {
 			}
 		}
 	}
+	for _, o := range s.lineage.overlaps() { // no log remembers these holes
+		if !slices.ContainsFunc(all, func(b stream.History) bool { return sameStart(o, b) }) {
+			all = append(all, o)
+		}
+	}
 	return all[max(0, len(all)-maxAbandoned):]
+}
+
+// sameStart reports whether two histories of one hole each describe the same loss.
+func sameStart(a, b stream.History) bool {
+	return a.Cluster == b.Cluster && a.Partition == b.Partition && len(b.Holes) == 1 && a.Holes[0].After == b.Holes[0].After
 }
 
 // former is what all holders had received of the history that the source has lost.
@@ -218,6 +250,9 @@ func (s *seeder) formerAt(h *export.Header) *stream.Former {
 	}
 	if replaced { // from its start on, the new table has rows of its own
 		f.UpTo = min(f.UpTo, source.Holes.Start())
+	}
+	if overlap, found := h.Overlap(source); found { // and so has the history after a rollback
+		f.UpTo = min(f.UpTo, overlap.Holes[0].After)
 	}
 	for i := range h.Seeds { // rows of the stream may have been left to an unfinished seed
 		if o := &h.Seeds[i]; !o.Done && o.Bound(source.Cluster) != 0 && o.Source.Cluster != source.Cluster {

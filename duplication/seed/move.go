@@ -205,7 +205,7 @@ func (s *seeder) walk(ctx context.Context, r span, source frames, targets []*exp
 		}
 		s.seeding.Next = covered
 		if at, ok := source.Newest().Stream(s.opts.Stream); ok {
-			s.seeding.Newest = at.Position
+			s.seeding.Newest, s.seeding.Trail = at.Position, trailOf(source.Newest())
 		}
 		s.progress.Elapsed = s.opts.Clock().Sub(s.began)
 		s.opts.Progress(s.progress)

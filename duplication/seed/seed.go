@@ -336,13 +336,13 @@ func (s *seeder) begin(ctx context.Context, source *export.Header, heads []*expo
 	old := s.interrupted(heads)
 	if old != nil && old.Restored == restored && s.mayResume(old, at) {
 		s.seeding, s.resumed = *old, true
-		s.seeding.Newest, s.seeding.Lineage = at, s.record()
+		s.seeding.Newest, s.seeding.Trail, s.seeding.Lineage = at, trailOf(source), s.record()
 		s.setRules(heads)
 		return nil
 	}
 	s.seeding = stream.Seeding{
 		Source: s.opts.Of, Partitions: s.opts.Sources, Prefixes: s.opts.Prefixes,
-		Position: at, Newest: at, Closed: source.Closed, Vector: stream.VectorOf(s.vector(source, heads[0].Cluster)), Restored: restored, First: first,
+		Position: at, Newest: at, Trail: trailOf(source), Closed: source.Closed, Vector: stream.VectorOf(s.vector(source, heads[0].Cluster)), Restored: restored, First: first,
 		Yield: s.opts.Yield, Yielded: s.yielded, Number: s.opts.Number, Lineage: s.record(),
 	}
 	if begun := s.firstBegun(heads); begun != 0 && !s.rejoins() {
@@ -402,7 +402,7 @@ func (s *seeder) interrupted(heads []*export.Header) *stream.Seeding {
 func (s *seeder) mayResume(old *stream.Seeding, at stream.Position) bool {
 	samePrefixes := slices.EqualFunc(old.Prefixes, s.opts.Prefixes, bytes.Equal)
 	age := s.opts.Clock().Sub(max(old.Begun, old.Closed).Time())
-	if old.MissedSplit || s.lineage.replaced || s.lineage.source.Forgot(old.Closed) {
+	if old.MissedSplit || s.lineage.replaced || s.lineage.source.Forgot(old.Closed) || old.Trail.Forks(s.lineage.source.Trail) {
 		return false
 	}
 	return old.Position.Generation == at.Generation && old.Position.Epoch == at.Epoch && old.Position.Compare(at) <= 0 &&

@@ -92,6 +92,7 @@ func newSiteOn(t *testing.T, cluster uint8, partitions int32, disk engine.FS, di
 	must(t, err)
 	s.host, err = replica.OpenHost(replica.HostOptions{
 		Dir: filepath.Join(dir, "replicas"), Node: 1, Shared: shared, Log: logs, FS: disk, Logger: log, Transport: nobody{}, TickInterval: 20 * time.Millisecond,
+		Timelines: func() bool { return true },
 	})
 	must(t, err)
 	s.host.SetClusterID(cluster)

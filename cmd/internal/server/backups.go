@@ -163,6 +163,7 @@ func (c checkpoints) Checkpoint(p keys.PartitionID, cut string) (create.Checkpoi
 	cp, made, err := g.Checkpoint(cut)
 	return create.Checkpoint{
 		Dir: cp.Dir, Ready: made, SweptTo: cp.SweptTo, RowsAt: cp.RowsAt, Index: cp.Place.Index, Term: cp.Place.Term, Epoch: cp.Place.Epoch, HLC: uint64(cp.Place.Time),
+		Timelines: cp.Timelines,
 	}, err
 }
 

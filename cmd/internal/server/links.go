@@ -199,7 +199,7 @@ func (l *linker) receive(job applier.Job) (opts applier.Options, end func(), err
 	if err != nil {
 		return applier.Options{}, nil, err
 	}
-	to := target{in: l.s.inbound, table: job.Table}
+	to := target{in: l.s.inbound, table: job.Table, version: l.s.identity.ClusterVersion}
 	if table := l.anyTable(job.Table); table != nil && table.OriginalCount() != job.Shape.Targets {
 		to.partitions = job.Shape.Targets
 	}
@@ -233,6 +233,7 @@ type target struct {
 	table int32
 	// partitions is the count that rows are routed by, 0 = the table's original one.
 	partitions int32
+	version    func() metaapi.ClusterVersion
 }
 
 // Positions implements applier.Target.
@@ -255,8 +256,12 @@ func (t target) Positions(ctx context.Context, source stream.PartitionOf, target
 // Apply implements applier.Target.
 func (t target) Apply(ctx context.Context, source stream.PartitionOf, q int32, advances []applier.Advance) []applier.Result {
 	list := make([]node.Delivery, len(advances))
+	timelines := t.version() >= metaapi.Version3
 	for i, a := range advances {
 		list[i] = node.Delivery{Source: source, From: a.From, To: a.To, Closed: a.Closed, Batches: a.Batches, Split: a.Split, Partitions: t.partitions}
+		if timelines {
+			list[i].Timelines = a.Timelines
+		}
 	}
 	results := make([]applier.Result, len(list))
 	for i, r := range t.in.Deliver(ctx, keys.PartitionID{Table: t.table, Index: q}, list) {
@@ -294,6 +299,10 @@ func (l *linker) reports() []metaapi.LinkReport {
 	return list
 }
 
+// reportedTimelines is how many of its newest timelines an archived partition reports. They tell its
+// history from abandoned ones, also while the newest has not reached the archive.
+const reportedTimelines = 4
+
 func (l *linker) published(st *stream.Status) metaapi.LinkReport {
 	r := metaapi.LinkReport{
 		Side: metaapi.SideOut, Name: st.Name, Partition: keys.PartitionID{Table: st.Source.Table, Index: st.Source.Partition}, Partitions: st.Source.Partitions,
@@ -319,6 +328,9 @@ func (l *linker) published(st *stream.Status) metaapi.LinkReport {
 	g := l.s.host.Group(r.Partition)
 	if g == nil || st.State == stream.StateStopped { // which retains no log
 		return r
+	}
+	if strings.HasPrefix(st.Name, archive.StreamPrefix) {
+		r.Timelines = g.Timelines().Newest(reportedTimelines).String()
 	}
 	if s := g.Status(); s.Applied > st.Confirmed.Scanned && st.Confirmed.Scanned > 0 {
 		held := stream.State{Progress: st.Confirmed, Archived: st.Archived}

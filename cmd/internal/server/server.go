@@ -288,7 +288,8 @@ func (s *Server) openGroups() (err error) {
 		LeaseDrift: float64(s.cfg.Raft.LeaseDriftPercent) / 100, LogKeepBytes: uint64(s.cfg.Raft.RetainLogBytes),
 		MaxWriteBytes: int(s.cfg.Limits.WriteRequestBytes), MaxQueuedBytes: int(s.cfg.Limits.PartitionQueueBytes),
 		Reserved: func(p keys.PartitionID) bool { return p == metagroup.Partition }, OnChange: s.changed, Wall: wall,
-		Gated: true, SnapshotSends: s.cfg.Snapshot.Parallel, Room: node.DiskRoom, MoveBytesPerSecond: int64(s.cfg.Snapshot.BytesPerSecond),
+		Timelines: func() bool { return s.identity.ClusterVersion() >= metaapi.Version3 },
+		Gated:     true, SnapshotSends: s.cfg.Snapshot.Parallel, Room: node.DiskRoom, MoveBytesPerSecond: int64(s.cfg.Snapshot.BytesPerSecond),
 		Collectable: func(p keys.PartitionID, origin uint8) hlc.Timestamp {
 			if s.links == nil {
 				return 0

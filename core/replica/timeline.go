@@ -1,0 +1,99 @@
+package replica
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/core/stream"
+)
+
+// Before a leader logs anything in its term, it logs an entry with a random timeline id (S7). Raft
+// terms cannot serve as that id: a partition that restarts from an older disk image repeats them.
+
+// ownTimeline names the metadata key of that entry, with the id in hex. It is not stored: applying
+// it adds a timeline to the history.
+const ownTimeline = "timeline"
+
+const (
+	// keptTimelines is how many a partition remembers, beyond those that its streams still have to
+	// publish.
+	keptTimelines = 128
+	// maxTimelines bounds them all. Records of an older one lack it, and their readers resync.
+	maxTimelines = 2048
+)
+
+// Timelines implements stream.TimelineLog.
+func (g *Group) Timelines() stream.Timelines { return g.meta.Load().links.history.Timelines }
+
+// usesTimelines reports whether leaders begin timelines. A log that has one always continues with
+// another, even under a node that has not heard of cluster version 3 yet.
+func (g *Group) usesTimelines() bool {
+	return !g.Timelines().IsZero() || g.host.opts.Timelines() && !g.host.opts.Reserved(g.id.Partition)
+}
+
+// beginTimeline queues the entry that begins this leader's timeline, unless it has done so. The
+// caller holds mu, and no entry is open.
+func (p *proposer) beginTimeline(now int64) {
+	if p.timeline != nil || !p.g.usesTimelines() {
+		return
+	}
+	id := stream.TimelineID(max(p.g.host.opts.Rand(), 1))
+	p.seq++
+	e := &pendingEntry{seq: p.seq, kind: mutation.KindData, openedAt: now}
+	e.builder.Add(&mutation.Batch{TS: p.timestamp(), Mutations: []mutation.Mutation{
+		{Op: mutation.OpOwnPut, Key: keys.Own(ownTimeline), Value: []byte(id.String())},
+	}})
+	p.bytes += e.builder.Bytes()
+	p.writes++
+	p.queue, p.timeline = append(p.queue, e), e
+}
+
+// forgetRefusedTimeline takes back a timeline that never reached the log. The caller holds mu.
+func (p *proposer) forgetRefusedTimeline() {
+	if e := p.timeline; e != nil && e.index == 0 && !slices.Contains(p.inflight, e) {
+		p.timeline = nil
+	}
+}
+
+// endTimeline runs before the first entry of a term is applied. Raft's own entries precede the one
+// that names the next timeline, and must not count as the last leader's: in another history, that
+// leader has written rows under their indexes.
+func (a *applier) endTimeline() {
+	if h := a.meta.links.history; !h.Timelines.IsZero() && h.Branch == 0 {
+		h.Branch = a.index
+		a.setHistory(h)
+	}
+}
+
+// trail identifies the history of a state that has applied the entries up to an index.
+func (h *history) trail(applied uint64) stream.Trail {
+	switch {
+	case h.Timelines.IsZero():
+		return stream.Trail{}
+	case h.Branch != 0:
+		return stream.Trail{Timelines: h.Timelines, Index: h.Branch - 1}
+	}
+	return stream.Trail{Timelines: h.Timelines, Index: applied}
+}
+
+// addTimeline applies the entry that begins a timeline.
+func (a *applier) addTimeline(value []byte) error {
+	id, err := stream.ParseTimelineID(string(value))
+	if err != nil {
+		return err
+	}
+	h := a.meta.links.history
+	all, oldest := h.Timelines.Add(stream.Timeline{ID: id, From: cmp.Or(h.Branch, a.index)}), a.index
+	for i := range a.meta.streams {
+		if s := &a.meta.streams[i]; !s.Stopped() {
+			oldest = min(oldest, s.Progress.Sent.Index)
+		}
+	}
+	h.Timelines = all.Newest(min(all.Between(oldest, math.MaxUint64).Len()+keptTimelines, maxTimelines))
+	h.Branch = 0
+	a.setHistory(h)
+	return nil
+}
