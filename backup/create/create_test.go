@@ -27,6 +27,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/core/stream"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -580,7 +581,17 @@ func TestUnchangedPartition(t *testing.T) {
 			t.Errorf("%+v at %d: %+v, %t", row.now, row.at, s, same)
 		}
 	}
-	last.usable = false
+	last.Timeline = stream.TimelineID(7).String()
+	for same, timelines := range map[bool]stream.Timelines{
+		true:  stream.NewTimelines(stream.Timeline{ID: 7, From: 50}, stream.Timeline{ID: 8, From: 101}),
+		false: stream.NewTimelines(stream.Timeline{ID: 7, From: 50}, stream.Timeline{ID: 8, From: 100}), // a rollback
+	} {
+		s, got := last.still(&Part{Epoch: 1, Index: 110, RowsAt: 100, Timelines: timelines}, 79)
+		if got != same || same && s.Partition.Timeline != stream.TimelineID(8).String() {
+			t.Errorf("with the timelines %s: %+v, %t", timelines, s, got)
+		}
+	}
+	last.Timeline, last.usable = "", false
 	if _, same := last.still(&Part{Epoch: 1, Index: 110, RowsAt: 100}, 79); same {
 		t.Error("taken over under another key")
 	}

@@ -294,6 +294,8 @@ func (t *table) apply(source stream.PartitionOf, target int32, a *applier.Advanc
 	}
 	r.Stored = a.To
 	stored.Position, stored.Closed = a.To, max(stored.Closed, a.Closed)
+	stored.Trail = stored.Trail.Extend(stream.Trail{Timelines: a.Timelines, Index: a.To.Index})
+	stored.Trail.Timelines = stored.Trail.Timelines.Newest(32)
 	p.stored[source] = stored
 	if t.closed != nil && a.Closed != 0 {
 		t.closed(target, a.To, a.Closed)

@@ -3,6 +3,7 @@ package applier_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -66,5 +67,93 @@ func TestForkIsFoundAfterARestart(t *testing.T) {
 				t.Error("the end of the topic was not noticed")
 			}
 		})
+	}
+}
+
+// elect begins the next timeline of a script.
+func (s *script) elect(id stream.TimelineID) {
+	s.timelines = s.timelines.Add(stream.Timeline{ID: id, From: s.prev.Index + 1})
+}
+
+func (s *script) write(records int) {
+	for i := range records {
+		s.next(s.put(s.key("k", i), "v"))
+	}
+}
+
+// The source goes back to a disk image, and so does its clock. It cannot be asked, and the applier
+// begins anywhere in the topic.
+func TestTimelinesShowEveryFork(t *testing.T) {
+	const before, lost = 4, 6
+	for name, written := range map[string]int{"short of the target": 1, "up to it": lost, "past it": 3 * lost} {
+		for skipped := range before + lost + written {
+			r := seeded(t, position.Shape{Sources: 4, Targets: 8}, nil)
+			r.script.elect(1)
+			r.script.write(before)
+			image := *r.script
+			for id := range stream.TimelineID(lost / 2) {
+				r.script.elect(10 + id)
+				r.script.write(2)
+			}
+			r.publish()
+			r.steps()
+			r.want(applier.Running)
+			applied := r.table.calls
+
+			r.script.prev, r.script.clock, r.script.timelines = image.prev, image.clock, image.timelines
+			r.script.elect(2)
+			r.script.write(written)
+			r.publish()
+			r.topic.begin = func(after stream.Position) int {
+				next := slices.IndexFunc(r.topic.records[skipped:], func(o stream.Record) bool { return o.Prev.Compare(after) <= 0 })
+				if next < 0 { // a search never lands past a gap
+					return 0
+				}
+				return skipped + next
+			}
+			r.Applier = applier.New(r.opts)
+			r.steps()
+			if s := r.Status(); s.State != applier.Regression || r.table.calls > applied+1 {
+				t.Errorf("%s, from record %d: %s after %d more calls", name, skipped, s.State, r.table.calls-applied)
+			}
+		}
+	}
+}
+
+func TestElectionsAndRepeatsAreNoFork(t *testing.T) {
+	r := seeded(t, position.Shape{Sources: 4, Targets: 8}, nil)
+	r.script.write(2) // before the upgrade
+	for id := range stream.TimelineID(40) {
+		r.script.elect(1 + id)
+		r.script.write(int(id % 3))
+		r.script.close()
+		r.publish()
+		r.Applier = applier.New(r.opts) // which reads the topic from its start
+		r.steps()
+		r.clock.advance(time.Minute)
+		r.script.close()
+		r.publish()
+		r.steps()
+		r.want(applier.Running)
+	}
+	if err := r.table.check(r.shape, r.script); err != nil {
+		t.Error(err)
+	}
+}
+
+// An image from before a resync publishes in an earlier generation, which the reader's rule drops.
+func TestSourceInAnEarlierGeneration(t *testing.T) {
+	r := newRig(t, square, 1, nil)
+	r.table.seed(square, r.script.of(), stream.Position{Generation: 2, Epoch: 1, Index: 5})
+	r.script.elect(1)
+	for second := range 13 {
+		r.steps()
+		r.script.close()
+		r.publish()
+		r.StepRead(t.Context())
+		if got := r.Status().State; (got == applier.Regression) != (second > 10) {
+			t.Fatalf("%s after %d seconds", got, second)
+		}
+		r.clock.advance(time.Second)
 	}
 }

@@ -54,6 +54,7 @@ type site struct {
 	host       *replica.Host
 	web        *httptest.Server
 	client     *export.Client
+	stop       func()
 }
 
 type nobody struct{}
@@ -86,23 +87,31 @@ func newSiteOn(t *testing.T, cluster uint8, partitions int32, disk engine.FS, di
 	t.Helper()
 	s := &site{t: t, cluster: cluster, table: int32(cluster) * 10, partitions: partitions}
 	s.published.Store(partitions)
+	s.start(disk, dir, time.Now)
+	return s
+}
+
+// start runs the site on a disk, which is empty or has its table.
+func (s *site) start(disk engine.FS, dir string, wall func() time.Time) {
+	t := s.t
+	t.Helper()
 	log := slog.New(slog.DiscardHandler)
 	shared := engine.NewShared(engine.SharedOptions{CacheBytes: 64 << 20, MemTableBudgetBytes: 128 << 20})
 	logs, err := logstore.Open(filepath.Join(dir, "log"), logstore.Options{FS: disk, Logger: log})
 	must(t, err)
 	s.host, err = replica.OpenHost(replica.HostOptions{
 		Dir: filepath.Join(dir, "replicas"), Node: 1, Shared: shared, Log: logs, FS: disk, Logger: log, Transport: nobody{}, TickInterval: 20 * time.Millisecond,
-		Timelines: func() bool { return true },
+		Timelines: func() bool { return true }, Wall: wall,
 	})
 	must(t, err)
-	s.host.SetClusterID(cluster)
+	s.host.SetClusterID(s.cluster)
 	base, cancel := context.WithCancel(context.Background())
 	logCtx, logCancel := context.WithCancel(context.Background())
 	var running, logging sync.WaitGroup
 	logging.Go(func() { _ = logs.Run(logCtx) })
 	running.Go(func() { _ = s.host.Run(base) })
 	running.Go(func() { _ = shared.Run(base) })
-	t.Cleanup(func() {
+	s.stop = sync.OnceFunc(func() {
 		if s.web != nil {
 			s.client.Close()
 			s.web.Close()
@@ -115,9 +124,14 @@ func newSiteOn(t *testing.T, cluster uint8, partitions int32, disk engine.FS, di
 			t.Error(err)
 		}
 	})
-	s.makeTable()
+	t.Cleanup(s.stop)
+	if s.group(0) == nil {
+		s.makeTable()
+	}
+	for i := range s.partitions {
+		eventually(t, func() bool { return s.group(i).Status().Serving })
+	}
 	s.serve(logs.Sequence)
-	return s
 }
 
 func (s *site) descriptor() metaapi.Table {
@@ -146,9 +160,6 @@ func (s *site) makeTable() {
 			ID: keys.ReplicaID{Partition: keys.PartitionID{Table: s.table, Index: i}, Member: 1}, Initial: []replica.Member{{Number: 1, Node: 1}},
 			Table: raw, Campaign: true,
 		}))
-	}
-	for i := range s.partitions {
-		eventually(s.t, func() bool { return s.group(i).Status().Serving })
 	}
 }
 
