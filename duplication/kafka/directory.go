@@ -3,6 +3,7 @@ package kafka
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
@@ -38,7 +39,7 @@ func newDirectory(p *pool, bootstrap []string, topic string) *directory {
 	return &directory{pool: p, bootstrap: bootstrap, topic: topic, ready: make(chan struct{}), wake: make(chan struct{})}
 }
 
-// run refreshes the metadata until ctx ends. It stays with one bootstrap broker until that fails.
+// run refreshes the metadata until ctx ends. It stays with one broker until that fails.
 func (d *directory) run(ctx context.Context) {
 	l, broker := d.query(ctx, rand.IntN(len(d.bootstrap)))
 	d.latest.Store(l)
@@ -57,24 +58,47 @@ func (d *directory) run(ctx context.Context) {
 	}
 }
 
-// query tries each bootstrap broker once, starting at an index, and returns the index to use next.
+// query tries each broker once, starting at an index, and returns the index to use next. The
+// bootstrap brokers come first, and then those that earlier responses have listed.
 func (d *directory) query(ctx context.Context, broker int) (*listing, int) {
+	known := discovered(d.bootstrap)
+	candidates := slices.Concat(d.bootstrap, known.addresses)
 	failed := new(listing)
-	for range d.bootstrap {
-		addr := d.bootstrap[broker]
-		response, err := d.pool.exchange(ctx, addr, &metadata.Request{TopicNames: []string{d.topic}})
-		if err == nil {
-			m := response.(*metadata.Response)
-			for _, t := range m.Topics {
-				slices.SortFunc(t.Partitions, func(a, b metadata.ResponsePartition) int {
-					return cmp.Compare(a.PartitionIndex, b.PartitionIndex)
-				})
-			}
-			return &listing{from: addr, response: m, routes: routesOf(m)}, broker
+	for range candidates {
+		broker %= len(candidates)
+		l, err := d.ask(ctx, candidates[broker])
+		listed := broker < len(d.bootstrap)
+		if err == nil && !listed && l.response.ClusterID != known.cluster {
+			err = fmt.Errorf("broker %s now belongs to another Kafka cluster", l.from)
 		}
-		failed.err, broker = err, (broker+1)%len(d.bootstrap)
+		if err == nil {
+			discover(d.bootstrap, l.response)
+			return l, broker
+		}
+		if listed || failed.err == nil { // the operator knows the listed ones
+			failed.err = err
+		}
+		broker++
 	}
 	return failed, broker
+}
+
+// ask gets the metadata from one broker.
+func (d *directory) ask(ctx context.Context, addr string) (*listing, error) {
+	response, err := d.pool.exchange(ctx, addr, &metadata.Request{TopicNames: []string{d.topic}})
+	if err != nil {
+		return nil, err
+	}
+	m := response.(*metadata.Response)
+	if len(m.Brokers) == 0 {
+		return nil, fmt.Errorf("broker %s has not joined its cluster yet", addr)
+	}
+	for _, t := range m.Topics {
+		slices.SortFunc(t.Partitions, func(a, b metadata.ResponsePartition) int {
+			return cmp.Compare(a.PartitionIndex, b.PartitionIndex)
+		})
+	}
+	return &listing{from: addr, response: m, routes: routesOf(m)}, nil
 }
 
 // get returns the latest metadata.
