@@ -171,6 +171,9 @@ func ancestorOf(reports map[int32]*admin.LinkReport, partition, count int32) (ol
 
 func addReport(s *admin.LinkSide, r *admin.LinkReport) {
 	s.States[r.State]++
+	if r.Throttled {
+		s.Throttled++
+	}
 	s.LagMS = max(s.LagMS, r.LagMS)
 	s.Bytes, s.Records, s.Mutations, s.Conflicts = s.Bytes+r.Bytes, s.Records+r.Records, s.Mutations+r.Mutations, s.Conflicts+r.Conflicts
 	s.BehindEntries, s.HeldBytes = s.BehindEntries+r.BehindEntries, s.HeldBytes+r.HeldBytes
@@ -243,7 +246,7 @@ func newLinkReport(r *metaapi.LinkReport, node keys.NodeID) *admin.LinkReport {
 		ReachedMicros: r.ReachedMicros, LagMS: r.LagMS, BehindEntries: r.BehindEntries, HeldBytes: r.HeldBytes,
 		Bytes: r.Bytes, Records: r.Records, Mutations: r.Mutations, Conflicts: r.Conflicts, SinceUnixMS: r.SinceUnixMS,
 		LastError: r.LastError, LastErrorUnixMS: r.LastErrorUnixMS, Point: r.Point, Ahead: r.Ahead, Cuts: r.Cuts,
-		Generation: r.Generation, Settled: r.Settled,
+		Generation: r.Generation, Settled: r.Settled, Throttled: r.Throttled,
 	}
 }
 

@@ -53,6 +53,10 @@ type Converter interface {
 	Sent() (records, bytes uint64)
 }
 
+// Throttler is a Sink, or a reader of one, that a quota at the other end can delay. Throttled may be
+// called from any goroutine.
+type Throttler interface{ Throttled() bool }
+
 // PublisherOptions say what is published. Limit may be shared by several publishers; nil = unbounded. Zero values take the defaults.
 type PublisherOptions struct {
 	Source     Source
@@ -109,6 +113,8 @@ type Status struct {
 	// Settled is, for a change feed, the partition count at its replicated progress: the partition will
 	// never again publish keys that belong to others under that count. 0 = it has not begun, or stopped.
 	Settled int32
+	// Throttled: a quota delays the sink. That is no failure, and does not change State.
+	Throttled bool
 }
 
 // Publisher tails the log of one partition after the progress of one stream, and brings it to a sink. Step is for one goroutine; Status,
@@ -566,6 +572,9 @@ func (p *Publisher) report(now time.Time, state, why string) {
 		Confirmed: p.confirmed, Reached: p.reached, Records: p.records, Bytes: p.bytes, InFlightBytes: p.inFlight, Gap: p.gap, Archived: p.archived, Read: p.confirmed.Scanned,
 	}
 	s.Settled = p.settled
+	if sink, ok := p.opts.Sink.(Throttler); ok {
+		s.Throttled = sink.Throttled()
+	}
 	if sink, ok := p.opts.Sink.(Converter); ok {
 		s.Records, s.Bytes = sink.Sent()
 	}

@@ -164,6 +164,7 @@ type Applier struct {
 	read      mark             // up to where the stream was read
 	timelines stream.Timelines // of the source's log up to there
 	heard     time.Time        // when the newest record came, or it was looked for first
+	quota     stream.Throttler // the source, if it can be throttled
 	bytes     int              // in lanes
 	status    Status
 	stop      trouble // of the reading side, which alone changes it
@@ -429,6 +430,7 @@ func (a *Applier) start(held map[int32]stream.Stored) {
 	defer a.mu.Unlock()
 	a.round++
 	a.placed, a.bytes = true, 0
+	a.quota, _ = a.source.(stream.Throttler)
 	a.read, a.heard = mark{at: a.reader.Last()}, a.opts.Clock()
 	a.cuts, a.noted, a.splits = nil, stream.Position{}, nil
 	a.status.Unread = true
@@ -713,7 +715,8 @@ func (a *Applier) Status() Status {
 	}
 	s.Read = a.read.at
 	a.point(&s)
-	if quiet := now.Sub(a.heard); s.State == Running && a.idle() && !a.full() && quiet > silentAfter {
+	s.Throttled = a.quota != nil && a.quota.Throttled()
+	if quiet := now.Sub(a.heard); s.State == Running && !s.Throttled && a.idle() && !a.full() && quiet > silentAfter {
 		s.State, s.Since = Silent, a.heard
 		s.Why = fmt.Sprintf("no record from the source for %s: check that its cluster is up, and that its side of the link is neither paused nor removed", quiet.Round(time.Second))
 	}

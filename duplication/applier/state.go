@@ -82,6 +82,8 @@ type Status struct {
 	LastErrorAt time.Time
 	// Unread: the applier has not seen the end of the topic, so Kafka may hold more than it knows of.
 	Unread bool
+	// Throttled: a quota of the brokers delays the fetches. That is no failure, and does not change State.
+	Throttled bool
 
 	blocked bool // it has stopped at a record, and not for an error of the topic
 }

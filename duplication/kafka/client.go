@@ -25,6 +25,7 @@ type Client struct {
 	fetches   joiner[wanted, fetched] // of partitions that have a backlog
 	polls     joiner[wanted, fetched] // of those that wait for new records
 	commits   committer
+	fetchMost fetchLimit
 
 	mu   sync.Mutex  // guards gaps
 	gaps map[int]gap // by partition: the newest one that was looked into
@@ -59,7 +60,8 @@ func Open(k links.Kafka, topic string) (*Client, error) {
 		return nil, fmt.Errorf("log in to Kafka %s: %w", k.Name, err)
 	}
 	transport := &transport{
-		dialer: dialer{dial: k.TLS.Dialer(), login: login, stall: stallTimeout}, bootstrap: k.Brokers, topic: topic,
+		dialer:    dialer{dial: k.TLS.Dialer(), login: login, stall: stallTimeout, quotas: new(quotas)},
+		bootstrap: k.Brokers, topic: topic,
 	}
 	c := &Client{
 		kafka:     &kafka.Client{Addr: kafka.TCP(k.Brokers...), Transport: transport},

@@ -36,6 +36,8 @@ type conn struct {
 	idleSince time.Time // guarded by the pool
 	// retireAt is when it stops taking requests because its SASL session will expire; zero = never.
 	retireAt time.Time
+	// mutedUntil is when the broker reads from it again, after it has throttled a request.
+	mutedUntil time.Time
 }
 
 func newConn(c net.Conn, stall time.Duration) *conn {
@@ -47,6 +49,8 @@ func newConn(c net.Conn, stall time.Duration) *conn {
 }
 
 func (c *conn) retired() bool { return !c.retireAt.IsZero() && time.Now().After(c.retireAt) }
+
+func (c *conn) muted() bool { return !c.mutedUntil.IsZero() && time.Now().Before(c.mutedUntil) }
 
 // close bypasses TLS, whose closing alert would block on a stalled broker.
 func (c *conn) close() { _ = c.socket.Close() }

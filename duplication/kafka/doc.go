@@ -58,4 +58,9 @@
 // Every operation is retried until its context ends. A request fails when it stops moving bytes
 // (stallTimeout), never because it is slow: resending it would add load to the network link that
 // made it slow.
+//
+// (kafka.K5) A broker's throttle time is neither an error nor the end of a topic. Requests of that
+// kind wait for it, and Sink.Throttled and Source.Throttled say so.
+//
+// Metadata comes from any broker that this process has heard of, not only from the listed ones.
 package kafka

@@ -59,14 +59,10 @@ func (c *Client) fetch(ctx context.Context, list []wanted) ([]fetched, error) {
 		}
 		size, wait = min(size+w.bytes, max(joinBytes, w.bytes)), min(wait, w.wait)
 	}
-	answer, err := c.roundTrip(ctx, &fetchRequest{Request: &fetch.Request{
-		ReplicaID: -1, MaxWaitTime: int32(wait.Milliseconds()), MinBytes: 1, MaxBytes: int32(size), SessionID: -1, SessionEpoch: -1,
-		Topics: []fetch.RequestTopic{{Topic: c.topic, Partitions: parts}},
-	}})
+	response, err := c.fetchWithinQuota(ctx, parts, size, wait)
 	if err != nil {
 		return nil, err
 	}
-	response := answer.(*fetchResponse)
 	if err := codeError(response.code, ""); err != nil {
 		return nil, err
 	}
@@ -83,6 +79,27 @@ func (c *Client) fetch(ctx context.Context, list []wanted) ([]fetched, error) {
 	return out, nil
 }
 
+// fetchWithinQuota repeats a fetch while the broker throttles it; the pool waits in between. Such a
+// response is empty, and must not pass for the end of the topic.
+func (c *Client) fetchWithinQuota(ctx context.Context, parts []fetch.RequestPartition, size int, wait time.Duration) (*fetchResponse, error) {
+	for {
+		most := c.fetchMost.bound(size)
+		answer, err := c.roundTrip(ctx, &fetchRequest{Request: &fetch.Request{
+			ReplicaID: -1, MaxWaitTime: int32(wait.Milliseconds()), MinBytes: 1, MaxBytes: int32(most), SessionID: -1, SessionEpoch: -1,
+			Topics: []fetch.RequestTopic{{Topic: c.topic, Partitions: parts}},
+		}})
+		if err != nil {
+			return nil, err
+		}
+		response := answer.(*fetchResponse)
+		if response.throttleMS <= 0 || response.code != 0 || len(response.partitions) > 0 {
+			c.fetchMost.passed()
+			return response, nil
+		}
+		c.fetchMost.discarded(most)
+	}
+}
+
 // fetchRequest is a request about one topic whose response keeps the batches encoded. It is a
 // protocol.RawExchanger.
 type fetchRequest struct {
@@ -91,6 +108,7 @@ type fetchRequest struct {
 }
 
 type fetchResponse struct {
+	throttleMS int64
 	code       int16
 	partitions map[int32]fetched
 }
@@ -128,7 +146,7 @@ func readFetchResponse(from io.Reader, version int16) (*fetchResponse, error) {
 		return nil, fmt.Errorf("fetch response has correlation id %d, want %d", id, fetchCorrelation)
 	}
 	response := &fetchResponse{partitions: map[int32]fetched{}}
-	r.int32() // throttle time
+	response.throttleMS = r.int32()
 	if version >= 7 {
 		response.code = r.int16()
 		r.int32() // session

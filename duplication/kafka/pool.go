@@ -13,9 +13,10 @@ import (
 
 // dialer opens connections to brokers.
 type dialer struct {
-	dial  func(ctx context.Context, network, addr string) (net.Conn, error) // includes the TLS handshake
-	login login                                                             // nil = none
-	stall time.Duration                                                     // see stallTimeout
+	dial   func(ctx context.Context, network, addr string) (net.Conn, error) // includes the TLS handshake
+	login  login                                                             // nil = none
+	stall  time.Duration                                                     // see stallTimeout
+	quotas *quotas
 }
 
 // connect returns a connection that is ready for requests.
@@ -51,8 +52,12 @@ type pool struct {
 
 func newPool(d dialer) *pool { return &pool{dialer: d, idle: map[string][]*conn{}} }
 
-// exchange sends one request to the broker at addr.
+// exchange sends one request to the broker at addr, once that no longer throttles its kind.
 func (p *pool) exchange(ctx context.Context, addr string, request kafka.Request) (_ kafka.Response, err error) {
+	limit := quota{addr, request.ApiKey()}
+	if err := p.quotas.await(ctx, limit); err != nil {
+		return nil, err
+	}
 	c := p.take(addr)
 	if c == nil {
 		if c, err = p.connect(ctx, addr); err != nil {
@@ -61,6 +66,10 @@ func (p *pool) exchange(ctx context.Context, addr string, request kafka.Request)
 	}
 	response, err := c.exchange(ctx, request)
 	if err == nil {
+		if wait := throttleOf(response); wait > 0 {
+			c.mutedUntil = time.Now().Add(wait)
+			p.quotas.note(limit, c.mutedUntil)
+		}
 		p.put(addr, c)
 		return response, nil
 	}
@@ -68,26 +77,36 @@ func (p *pool) exchange(ctx context.Context, addr string, request kafka.Request)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	// After a broker restart each idle connection would fail one more request.
-	for c := p.take(addr); c != nil; c = p.take(addr) {
-		c.close()
-	}
+	p.drop(addr)
 	return nil, fmt.Errorf("broker %s: %w", addr, err)
 }
 
-// take returns an idle connection that is not retired, or nil.
+// take returns an idle connection that is neither retired nor muted, or nil.
 func (p *pool) take(addr string) *conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for idle := p.idle[addr]; len(idle) > 0; idle = p.idle[addr] {
-		c := idle[len(idle)-1]
-		p.idle[addr] = idle[:len(idle)-1]
+	for i := len(p.idle[addr]) - 1; i >= 0; i-- {
+		c := p.idle[addr][i]
+		if c.muted() {
+			continue
+		}
+		p.idle[addr] = slices.Delete(p.idle[addr], i, i+1)
 		if !c.retired() {
 			return c
 		}
 		c.close()
 	}
 	return nil
+}
+
+// drop closes the idle connections to a broker. After a restart, each would fail one more request.
+func (p *pool) drop(addr string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, c := range p.idle[addr] {
+		c.close()
+	}
+	delete(p.idle, addr)
 }
 
 func (p *pool) put(addr string, c *conn) {

@@ -144,11 +144,12 @@ type LinkSide struct {
 	Name          string         `json:"name"` // of the stream or link
 	Generation    uint32         `json:"generation,omitempty"`
 	Paused        string         `json:"paused,omitempty"`
-	State         string         `json:"state"`            // of the worst partition
-	States        map[string]int `json:"states"`           // number of partitions in each state
-	Partitions    int            `json:"partitions"`       // of the source; 0 = not known yet
-	LagMS         int64          `json:"lag_ms"`           // the largest of all partitions
-	Reached       time.Time      `json:"reached,omitzero"` // source time up to which everything has arrived
+	State         string         `json:"state"`               // of the worst partition
+	States        map[string]int `json:"states"`              // number of partitions in each state
+	Throttled     int            `json:"throttled,omitempty"` // number of partitions that a Kafka quota delays
+	Partitions    int            `json:"partitions"`          // of the source; 0 = not known yet
+	LagMS         int64          `json:"lag_ms"`              // the largest of all partitions
+	Reached       time.Time      `json:"reached,omitzero"`    // source time up to which everything has arrived
 	Bytes         uint64         `json:"bytes"`
 	Records       uint64         `json:"records"`
 	Mutations     uint64         `json:"mutations"`
@@ -179,6 +180,7 @@ type LinkReport struct {
 	ReadIndex       uint64            `json:"read_index,omitempty"`   // log index read
 	QueuedBytes     int               `json:"queued_bytes,omitempty"` // read from Kafka and not stored yet
 	Unread          bool              `json:"unread,omitempty"`       // Kafka may have more records
+	Throttled       bool              `json:"throttled,omitempty"`    // a Kafka quota delays it; that is no failure
 	ReachedMicros   uint64            `json:"reached_micros,omitempty"`
 	LagMS           int64             `json:"lag_ms,omitempty"`
 	BehindEntries   uint64            `json:"behind_entries,omitempty"`

@@ -48,6 +48,10 @@ func OfFeed(cluster string, metas []string, k admin.Link) admin.Diagnosis {
 	if s.Worst == nil || s.State == admin.LinkRunning && s.LagMS < enoughLagMS {
 		return d
 	}
+	if q, ok := ofQuota(s, nil); ok {
+		d.Stage, d.What, d.Fix = q.Stage, q.What, q.Fix
+		return d
+	}
 	d.Stage, d.What = stageLog, strings.TrimSuffix(fmt.Sprintf("partition %d is %s: %s", s.Worst.Partition, s.State, s.Worst.Why), ": ")
 	switch s.State {
 	case admin.LinkRunning:

@@ -127,6 +127,8 @@ type LinkReport struct {
 	QueuedBytes int `json:"queued_bytes,omitempty"`
 	// Unread: the target has not seen the end of the topic, so Kafka may hold more. SideIn only.
 	Unread bool `json:"unread,omitempty"`
+	// Throttled: a quota of the brokers delays the partition. That is no failure, and does not change State.
+	Throttled bool `json:"throttled,omitempty"`
 	// ReachedMicros is the clock (microseconds since 1970) of the source up to which everything has got here: also an idle source moves it.
 	ReachedMicros uint64 `json:"reached_micros,omitempty"`
 	// LagMS is the age of what has not got here yet, in milliseconds. Where clocks of two clusters are compared it is off by their difference.

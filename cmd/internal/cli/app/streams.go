@@ -10,7 +10,11 @@ import (
 )
 
 // StateText is the state of the worst partition, and how many of them are not running where only some are.
+// A side that runs at the rate of a Kafka quota is "throttled".
 func StateText(s *admin.LinkSide) string {
+	if s.State == admin.LinkRunning && s.Throttled > 0 {
+		return "throttled"
+	}
 	if n := s.States[s.State]; n > 0 && n < s.Partitions {
 		return fmt.Sprintf("%s (%d of %d)", s.State, n, s.Partitions)
 	}

@@ -1,0 +1,33 @@
+package diagnosis
+
+import (
+	"fmt"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// OnlyThrottled reports whether a side runs, but at the rate of a Kafka quota.
+func OnlyThrottled(s *admin.LinkSide) bool {
+	return s != nil && s.State == admin.LinkRunning && s.Throttled > 0
+}
+
+// Throttled says how many partitions of a side a Kafka quota delays, or is "".
+func Throttled(s *admin.LinkSide) string {
+	if s.Throttled == 0 {
+		return ""
+	}
+	return fmt.Sprintf("throttled by a Kafka quota in %d of %d partitions; records flow at the quota's rate", s.Throttled, s.Partitions)
+}
+
+// ofQuota diagnoses a direction that lags because of a Kafka quota. Either side may be nil.
+func ofQuota(out, in *admin.LinkSide) (d admin.Diagnosis, ok bool) {
+	side, stage, quota := out, stageProduce, "producer_byte_rate"
+	if !OnlyThrottled(out) || out.LagMS < enoughLagMS {
+		side, stage, quota = in, stageFetch, "consumer_byte_rate"
+	}
+	if !OnlyThrottled(side) || side.LagMS < enoughLagMS {
+		return d, false
+	}
+	fix := "wait, or raise " + quota + " for the client id pegasus or its user (kafka-configs.sh --alter --entity-type clients)"
+	return admin.Diagnosis{Stage: stage, What: Throttled(side), Fix: fix, LagMS: side.LagMS}, true
+}
