@@ -106,7 +106,7 @@ func (w Wording) pointText(k admin.Link) string {
 // HeldBack names the partition that is behind, and why: none where all run and keep up.
 func HeldBack(k admin.Link, s *admin.LinkSide) string {
 	w := s.Worst
-	if w == nil || w.State == admin.LinkPaused || w.State == admin.LinkRunning && w.LagMS < behindMS(k) {
+	if w == nil || OnlyThrottled(s) || w.State == admin.LinkPaused || w.State == admin.LinkRunning && w.LagMS < behindMS(k) {
 		return "-"
 	}
 	text := "partition " + strconv.Itoa(int(w.Partition))

@@ -44,6 +44,9 @@ func diagnose(out, in *admin.LinkSide) (d admin.Diagnosis) {
 		d.LagMS = s.LagMS
 		return d
 	}
+	if d, ok := ofQuota(out, in); ok {
+		return d
+	}
 	if in == nil || out == nil {
 		d.What = "one cluster is unreachable, so this diagnosis covers only the other"
 		if in != nil {

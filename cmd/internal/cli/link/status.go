@@ -63,6 +63,9 @@ func (l statusList) Table() render.Table {
 
 // linkRemarks say what holds a side back, who paused it, and what went wrong last. They may be long, and have lines of their own.
 func linkRemarks(k admin.Link, s *admin.LinkSide) (list []string) {
+	if text := diagnosis.Throttled(s); text != "" {
+		list = append(list, text)
+	}
 	if text := diagnosis.HeldBack(k, s); text != "-" {
 		list = append(list, "blocked by "+text)
 	}
@@ -130,6 +133,9 @@ func (d linkDetail) Table() render.Table {
 
 func reportText(r admin.LinkReport) string {
 	parts := []string{r.State}
+	if r.Throttled {
+		parts = append(parts, "throttled")
+	}
 	if r.Node != 0 {
 		parts = append(parts, fmt.Sprintf("node %d", r.Node))
 	}
@@ -165,7 +171,8 @@ STATE is that of the worst partition. LAG is the replication lag, which is valid
 writes: it bounds the writes that a failover would lose now, so compare it with your recovery point
 objective (RPO). BYTES, RECORDS and CONFLICTS (resolved by last-write-wins) count from when the
 current leaders started. RETENTION LEFT is how much more log the source can retain before the target
-needs a resync. Notes show who paused a link, and its last error.
+needs a resync. Notes show who paused a link, and its last error. A link that is throttled runs at
+the rate of a Kafka quota.
 
 Exits with status 10 if a link is neither running nor paused, or if fence: strict is rejecting
 client writes.`,
