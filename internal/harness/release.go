@@ -13,6 +13,9 @@ import (
 // FirstRelease is the commit of the oldest release that clusters can be upgraded from.
 const FirstRelease = "4b8daba"
 
+// SecondRelease is the commit of the release whose newest cluster version is 2.
+const SecondRelease = "e0fe98f"
+
 // BuildRelease returns the path of the pegasus command of an earlier commit. It is built once and
 // kept in the repository's .cache directory.
 func BuildRelease(ctx context.Context, commit string) (string, error) {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/segmentio/kafka-go"
+
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/test/internal/site"
 )
@@ -32,6 +34,7 @@ type contents struct {
 	Set, DataDir, Streamed rows
 	Folders                map[string]folder    // by directory
 	Messages               [partitions][][]byte // the values in the Kafka topic
+	Version2               *version2            `json:",omitempty"` // nil for a release without it
 }
 
 // folder describes a backup with a log archive.
@@ -73,4 +76,37 @@ func scan(ctx context.Context, s *site.Site, name string) (rows, error) {
 		}
 		return nil
 	})
+}
+
+// readTopic returns the values in a partition of a Kafka topic.
+func readTopic(ctx context.Context, broker, topic string, partition int) (values [][]byte, _ error) {
+	conn, err := kafka.DialLeader(ctx, "tcp", broker, topic, partition)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	end, err := conn.ReadLastOffset()
+	if err != nil {
+		return nil, err
+	}
+	for next := int64(0); next < end; {
+		m, err := conn.ReadMessage(1 << 20)
+		if err != nil {
+			return nil, err
+		}
+		values, next = append(values, m.Value), m.Offset+1
+	}
+	return values, nil
+}
+
+func compare(got, want rows) error {
+	for key := range want {
+		if got[key] != want[key] {
+			return fmt.Errorf("row %s is %q, want %q", key, got[key], want[key])
+		}
+	}
+	if len(got) != len(want) || len(want) == 0 {
+		return fmt.Errorf("%d rows, want %d", len(got), len(want))
+	}
+	return nil
 }

@@ -11,8 +11,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/segmentio/kafka-go"
-
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/test/internal/site"
@@ -29,7 +27,7 @@ type recorder struct {
 	err          error
 }
 
-func recordFixtures(ctx context.Context, binary, file string) error {
+func recordFixtures(ctx context.Context, binary, file string, version2 bool) error {
 	scratch, err := os.MkdirTemp("", "pegasus-fixtures-")
 	if err != nil {
 		return err
@@ -49,13 +47,13 @@ func recordFixtures(ctx context.Context, binary, file string) error {
 		return err
 	}
 	defer r.west.Kill()
-	r.play()
+	r.play(version2)
 	r.do(func() error { return r.pack(file) })
 	return r.err
 }
 
-// play is the life of the recorded cluster.
-func (r *recorder) play() {
+// play is the life of the recorded cluster. version2 adds the features of cluster version 2.
+func (r *recorder) play(version2 bool) {
 	r.link()
 	r.load(filepath.Join(r.dir, setDir), "loaded")
 	r.contents.Set = r.scan()
@@ -63,7 +61,11 @@ func (r *recorder) play() {
 	r.contents.Streamed = r.scan()
 	r.awaitSent("link")
 	for p := range partitions {
-		r.do(func() error { return r.saveMessages(p) })
+		r.do(func() error {
+			messages, err := readTopic(r.ctx, r.broker, topic, p)
+			r.contents.Messages[p] = messages
+			return err
+		})
 	}
 	// A node that opens the data directory later must not dial the addresses of this run.
 	r.run("link", "rm", table, "--yes")
@@ -71,6 +73,9 @@ func (r *recorder) play() {
 	r.run("link", "forget", r.west.Name, "--yes")
 
 	r.contents.Folders = map[string]folder{plainDir: r.backUp(plainDir)}
+	if version2 {
+		r.playVersion2()
+	}
 	key := filepath.Join(r.dir, keyFile)
 	r.run("backup", "key", key)
 	r.east.Kill()
@@ -92,9 +97,11 @@ func (r *recorder) run(args ...string) {
 	r.do(func() error { return r.east.Run(r.ctx, nil, args...) })
 }
 
-func (r *recorder) scan() (found rows) {
+func (r *recorder) scan() rows { return r.scanTable(table) }
+
+func (r *recorder) scanTable(name string) (found rows) {
 	r.do(func() (err error) {
-		found, err = scan(r.ctx, r.east, table)
+		found, err = scan(r.ctx, r.east, name)
 		return err
 	})
 	return found
@@ -167,26 +174,6 @@ func (r *recorder) awaitSent(command string) {
 	for now := time.Now(); r.err == nil && !status[0].Out.Reached.After(now); time.Sleep(200 * time.Millisecond) {
 		r.err = r.east.Status(r.ctx, &status, command, "status")
 	}
-}
-
-func (r *recorder) saveMessages(partition int) error {
-	conn, err := kafka.DialLeader(r.ctx, "tcp", r.broker, topic, partition)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	end, err := conn.ReadLastOffset()
-	if err != nil {
-		return err
-	}
-	for range end {
-		m, err := conn.ReadMessage(1 << 20)
-		if err != nil {
-			return err
-		}
-		r.contents.Messages[partition] = append(r.contents.Messages[partition], m.Value)
-	}
-	return nil
 }
 
 func (r *recorder) pack(file string) error {

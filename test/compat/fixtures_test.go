@@ -33,21 +33,11 @@ func unpack(t *testing.T, release string) (dir string, want contents) {
 	return dir, want
 }
 
-func compare(got, want rows) error {
-	for key := range want {
-		if got[key] != want[key] {
-			return fmt.Errorf("row %s is %q, want %q", key, got[key], want[key])
-		}
-	}
-	if len(got) != len(want) || len(want) == 0 {
-		return fmt.Errorf("%d rows, want %d", len(got), len(want))
-	}
-	return nil
-}
-
 // The current binary starts on the release's data directory, and takes in all its other files.
 func TestStoredData(t *testing.T) {
+	t.Parallel()
 	eachRelease(t, func(t *testing.T, release string) {
+		t.Parallel()
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
 		dir, want := unpack(t, release)
@@ -79,6 +69,18 @@ func TestStoredData(t *testing.T) {
 			}
 			expect(name, f.Backup, []string{"backup", "verify", url, "latest", "--rows", "--key-file", key}, restore(name))
 			expect(name+"_archive", f.Archived, restore(name+"_archive", "--exact", f.At.Format(time.RFC3339Nano)))
+		}
+		if v := want.Version2; v != nil {
+			restore := func(folder, into string, flags ...string) []string {
+				from := "file://" + filepath.Join(dir, folder)
+				return append([]string{"restore", "start", "--source", splitTable, "--from", from, "--wait", "--table", into}, flags...)
+			}
+			expect(splitTable, v.Latest)
+			expect("split_archive", v.Split.Archived, restore(splitDir, "split_archive", "--exact", v.Split.At.Format(time.RFC3339Nano)))
+			expect(foreignDir, v.Foreign, []string{"backup", "verify", "file://" + filepath.Join(dir, foreignDir), "latest", "--rows"},
+				restore(foreignDir, foreignDir))
+			t.Run("grant", func(t *testing.T) { expectGrant(ctx, t, s) })
+			t.Run("feed", func(t *testing.T) { continueFeed(ctx, t, s, v) })
 		}
 	})
 }

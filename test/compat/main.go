@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 )
@@ -39,12 +40,13 @@ func record(source, binary, out string) error {
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return err
 	}
-	if err := recordFixtures(ctx, binary, filepath.Join(out, fixturesFile)); err != nil {
-		return fmt.Errorf("record fixtures: %w", err)
-	}
 	names, err := publicNames(os.DirFS(source), helpOf(binary))
 	if err != nil {
 		return err
+	}
+	version2 := slices.Contains(names, "command pegasus table split")
+	if err := recordFixtures(ctx, binary, filepath.Join(out, fixturesFile), version2); err != nil {
+		return fmt.Errorf("record fixtures: %w", err)
 	}
 	if err := os.WriteFile(filepath.Join(out, namesFile), []byte(strings.Join(names, "\n")+"\n"), 0o644); err != nil {
 		return err

@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	root         = "../.."
-	firstRelease = "testdata/4b8daba"
+	root          = "../.."
+	firstRelease  = "testdata/" + harness.FirstRelease
+	secondRelease = "testdata/" + harness.SecondRelease
 )
 
 // binary is the pegasus command of the current tree.

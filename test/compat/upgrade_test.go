@@ -25,12 +25,17 @@ import (
 // patience bounds each wait. It is generous, for a busy machine.
 const patience = 2 * time.Minute
 
-var buildRelease = sync.OnceValues(func() (string, error) {
-	return harness.BuildRelease(context.Background(), harness.FirstRelease)
-})
+var releases = map[string]func() (string, error){}
 
-func released(t *testing.T) string {
-	old, err := buildRelease()
+func init() {
+	for _, commit := range []string{harness.FirstRelease, harness.SecondRelease} {
+		releases[commit] = sync.OnceValues(func() (string, error) { return harness.BuildRelease(context.Background(), commit) })
+	}
+}
+
+// released returns the pegasus command of a release.
+func released(t *testing.T, commit string) string {
+	old, err := releases[commit]()
 	must(t, err)
 	return old
 }
@@ -281,22 +286,42 @@ func (s *sites) restore() {
 }
 
 func TestRollingUpgrade(t *testing.T) {
-	const inProcess, asJob = "runs in this process", "runs on cluster east"
 	t.Parallel()
-	old := released(t)
+	for commit, version := range map[string]int{harness.FirstRelease: 1, harness.SecondRelease: 2} {
+		t.Run(commit, func(t *testing.T) {
+			t.Parallel()
+			rollingUpgrade(t, released(t, commit), version)
+		})
+	}
+}
+
+// rollingUpgrade starts from a release whose newest cluster version is version.
+func rollingUpgrade(t *testing.T, old string, version int) {
+	const inProcess, asJob = "runs in this process", "runs on cluster east"
 	s := newSites(t, old)
-	east := s.east
-	east.expect(0, "mixed", "cluster upgrade status")
-	s.switchOverAndBack(inProcess)
+	east, before := s.east, asJob
+	if version == 1 {
+		before = inProcess // that release could not resume a job
+		east.expect(0, "mixed", "cluster upgrade status")
+	} else {
+		east.eventually("finalized", "cluster upgrade status")
+	}
+	s.switchOverAndBack(before)
 	s.check("released")
 
 	east.restart(binary, 1, 2, 4)
-	east.expect(3, "supports only version 1", "cluster upgrade finalize --yes") // node 3 has only the meta role
+	// Node 3 has only the meta role. If it leads and is of a release that has the command, it finds
+	// its own newest version finalized already.
+	out, status := east.try("cluster upgrade finalize --yes")
+	refused := status == 3 && strings.Contains(out, fmt.Sprint("supports only version ", version))
+	if !refused && !strings.Contains(out, "already finalized") || int(east.upgrade().Version) != version {
+		t.Fatalf("finalize with a node of the old release: status %d:\n%s", status, out)
+	}
 	s.check("mixed")
 	east.restart(binary, 3)
 	east.eventually("ready", "cluster upgrade status")
 	east.expect(0, "", "cluster upgrade finalize --dry-run")
-	s.switchOverAndBack(inProcess) // the old release could not resume a job
+	s.switchOverAndBack(before)
 	east.expect(0, "", "backup create --cluster --wait --to "+s.folder)
 	s.check("upgraded")
 
@@ -307,7 +332,8 @@ func TestRollingUpgrade(t *testing.T) {
 	east.restart(binary, 1, 2, 3, 4)
 	east.eventually("ready", "cluster upgrade status")
 	east.expect(0, "", "cluster upgrade finalize --yes")
-	if u := east.upgrade(); u.State != admin.UpgradeFinalized || u.Version != u.Newest || len(u.Nodes) != 4 {
+	u := east.upgrade()
+	if u.State != admin.UpgradeFinalized || u.Version != u.Newest || len(u.Nodes) != 4 {
 		t.Fatalf("after finalize: %+v", u)
 	}
 	s.switchOverAndBack(asJob)
@@ -321,7 +347,7 @@ func TestRollingUpgrade(t *testing.T) {
 	empty, err := east.Add()
 	must(t, err)
 	must(t, east.Configure(empty))
-	east.expectRefused(empty, old, "the cluster is at version 2")
+	east.expectRefused(empty, old, fmt.Sprint("the cluster is at version ", u.Version))
 
 	s.west.restart(binary, 1)
 	s.west.eventually("", "cluster upgrade finalize --yes")
@@ -334,7 +360,7 @@ func TestRollingUpgrade(t *testing.T) {
 
 func TestVersionOfNewCluster(t *testing.T) {
 	t.Parallel()
-	old := released(t)
+	old := released(t, harness.FirstRelease)
 	f := newFleet(t, "new", 1, binary, binary, binary)
 	f.eventually("finalized", "cluster upgrade status")
 

@@ -1,0 +1,81 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
+	"github.com/pegasuskv/pegasus/internal/access"
+	"github.com/pegasuskv/pegasus/test/internal/site"
+)
+
+// The recording has the formats that it is there for.
+func TestRecordedFormats(t *testing.T) {
+	dir, want := unpack(t, secondRelease)
+	for folder, format := range map[string]int{splitDir: 1, foreignDir: 2, grantsDir: 3, encryptedDir: 3} {
+		if got, err := backupFormat(filepath.Join(dir, folder)); err != nil || got != format {
+			t.Errorf("the backup in %s has format %d, want %d: %v", folder, got, format, err)
+		}
+	}
+	segments, err := filepath.Glob(filepath.Join(dir, splitDir, "archive", "*", "*", "*.log"))
+	must(t, err)
+	if !slices.ContainsFunc(segments, func(file string) bool {
+		data := readFile(t, file)
+		return bytes.Contains(data, []byte(`{"format":3,`)) && bytes.Contains(data, []byte(`"splits":[`))
+	}) {
+		t.Errorf("none of %d segments has format 3 and a split", len(segments))
+	}
+	if want.Version2.Partitions <= partitions {
+		t.Error("the table was not split")
+	}
+	must(t, checkFeed(want.Version2.Feed, want.Version2.Latest))
+}
+
+// A backup of format 3 brings back its tables and its grants.
+func TestBackupWithGrants(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	dir, want := unpack(t, secondRelease)
+	s, err := site.New(binary, dir, "rebuilt", siteID)
+	must(t, err)
+	defer s.Kill()
+	must(t, s.Start(ctx))
+	must(t, s.Run(ctx, nil, "restore", "cluster", "--from", "file://"+filepath.Join(dir, grantsDir), "--grants", "--wait"))
+	got, err := scan(ctx, s, splitTable)
+	must(t, err)
+	must(t, compare(got, want.Version2.Latest))
+	expectGrant(ctx, t, s)
+}
+
+func expectGrant(ctx context.Context, t *testing.T, s *site.Site) {
+	t.Helper()
+	var grants []access.Grant
+	must(t, s.Run(ctx, &grants, "security", "grants"))
+	if len(grants) != 2 || slices.ContainsFunc(grants, func(g access.Grant) bool { return g.Principal != grantee || !g.Covers(splitTable) }) {
+		t.Errorf("grants: %+v, want read and write for %s", grants, grantee)
+	}
+}
+
+// continueFeed finds the release's feed paused, and moves it to a new broker. The consumer of the
+// recorded records must rebuild the same rows from the new ones.
+func continueFeed(ctx context.Context, t *testing.T, s *site.Site, want *version2) {
+	var status json.RawMessage
+	must(t, s.Status(ctx, &status, "link", "status", feedName))
+	if !bytes.Contains(status, []byte(`"paused"`)) {
+		t.Fatalf("the feed is not paused: %s", status)
+	}
+	broker, err := embedded.Start(embedded.Options{})
+	must(t, err)
+	defer broker.Close()
+	must(t, applyFeed(ctx, s, t.TempDir(), broker.Addresses[0]))
+	must(t, s.Run(ctx, nil, "link", "resume", feedName))
+	must(t, s.Run(ctx, nil, "link", "resync", feedName))
+	_, err = awaitFeed(ctx, broker.Addresses[0], want.Latest)
+	must(t, err)
+}
