@@ -7,6 +7,8 @@ import (
 	"go/types"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -28,11 +30,24 @@ func apiBreaks(t *testing.T, recording, dir string) (breaks []string) {
 	report := apidiff.ModuleChanges(
 		&apidiff.Module{Path: module, Packages: released}, &apidiff.Module{Path: module, Packages: current})
 	for _, c := range report.Changes {
-		if !c.Compatible {
+		if !c.Compatible && !raisesVersion(c.Message) {
 			breaks = append(breaks, c.Message)
 		}
 	}
 	return breaks
+}
+
+var newestChanged = regexp.MustCompile(`(?:^|\.)Newest\w*: value changed from (\d+) to (\d+)$`)
+
+// raisesVersion reports whether a change is that of a constant which names the newest version of a format.
+func raisesVersion(change string) bool {
+	m := newestChanged.FindStringSubmatch(change)
+	if m == nil {
+		return false
+	}
+	from, _ := strconv.Atoi(m[1]) // they are digits
+	to, _ := strconv.Atoi(m[2])
+	return to > from
 }
 
 func TestGoAPI(t *testing.T) {
@@ -46,6 +61,7 @@ func TestGoAPI(t *testing.T) {
 func TestPlantedAPIBreaks(t *testing.T) {
 	const released = `package p
 const Limit = 1
+const NewestFormat = 5
 type Options struct{ Size int }
 type Store interface{ Close() }
 func Open(name string) {}
@@ -66,6 +82,8 @@ func Open(name string) {}
 		{"name string", "name string, more ...int", true},
 		{"Close()", "Close(); Sync()", true},
 		{"= 1", "= 2", true},
+		{"= 5", "= 6", false},
+		{"= 5", "= 4", true},
 		{"package p", "package main", true},
 	} {
 		write("p.go", strings.Replace(released, c.from, c.to, 1)+"func main() {}\n")
