@@ -439,7 +439,7 @@ func (n *Node) storeCheckpoint(ctx context.Context, to *folder, c Checkpoint, q 
 	}
 	out := &Stored{Partition: manifest.Partition{
 		Index: p.Index, RaftIndex: c.Index, RaftTerm: c.Term, Epoch: c.Epoch, HLCMicros: c.HLC, SweptTo: c.SweptTo,
-		Timeline: timelineAt(c.Timelines, c.Index),
+		Timeline: timelineAt(c.Timelines, c.Index), KeyID: n.opts.Key.ID(),
 	}}
 	g, ctx := errgroup.WithContext(ctx) // the rows are read while files wait for the network
 	g.Go(func() (err error) {

@@ -153,7 +153,10 @@ func (w *Worker) attempt(ctx context.Context, h *job.Handle, spec *Spec, state *
 	if err != nil {
 		return err
 	}
-	m := compose(state, parts)
+	if i := slices.IndexFunc(parts, func(p *part) bool { return p.stored.Partition.KeyID != "" }); i >= 0 && w.Key.ID() == "" {
+		return fmt.Errorf("node %d encrypts backups, but the control plane's leader has no key: set backup.key_file on every node", parts[i].at)
+	}
+	m := compose(state, parts, w.Key.ID())
 	m.Schedule, m.Links, m.Schedules = spec.Schedule, settings.Links, settings.Schedules
 	m.Grants = settings.Grants
 	m.Format = m.OldestFormat()
@@ -258,8 +261,8 @@ func (w *Worker) splitSince(spec *Spec, before []Table) bool {
 	})
 }
 
-// compose makes the manifest of what the nodes have stored.
-func compose(state *saved, parts []*part) *manifest.Manifest {
+// compose makes the manifest of what the nodes have stored. It will be encrypted with keyID.
+func compose(state *saved, parts []*part, keyID string) *manifest.Manifest {
 	m := &manifest.Manifest{
 		ID: state.Backup, Cluster: state.Owner, CutMicros: int64(state.Cut.Time), CompletedUnixMs: time.Now().UnixMilli(),
 	}
@@ -269,6 +272,9 @@ func compose(state *saved, parts []*part) *manifest.Manifest {
 			p := parts[0].stored.Partition
 			if at := parts[0].at; at != 0 { // else it is as it was
 				p.Node = uint32(at)
+			}
+			if p.KeyID == keyID || p.Timeline == "" { // earlier formats cannot name it
+				p.KeyID = ""
 			}
 			t.Partitions, parts = append(t.Partitions, p), parts[1:]
 		}

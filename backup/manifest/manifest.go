@@ -79,7 +79,10 @@ type Partition struct {
 	// Timeline identifies the history of the log up to RaftIndex: a stream.TimelineID in 16 hex
 	// digits, "" before cluster version 3.
 	Timeline string `json:"timeline,omitempty"`
-	SweptTo  uint32 `json:"swept_to"` // seconds since keys.EpochUnixSeconds
+	// KeyID names the key of its objects if that is not the manifest's, as in a backup that was made
+	// while the nodes changed their key. It needs TimelinesFormat.
+	KeyID   string `json:"key_id,omitempty"`
+	SweptTo uint32 `json:"swept_to"` // seconds since keys.EpochUnixSeconds
 	// Node has stored it: its replica has the files that are in the folder, where others have the same rows in other files. 0 = not known.
 	Node uint32 `json:"node,omitempty"`
 	// ForeignRows: the files also hold rows of other partitions, left over from a split. Readers skip
@@ -185,8 +188,31 @@ func (t *Table) HasForeignRows() bool {
 	return slices.ContainsFunc(t.Partitions, func(p Partition) bool { return p.ForeignRows })
 }
 
+// KeyIDs names the keys that a restore of one of the backup's tables needs, sorted.
+func (m *Manifest) KeyIDs(t *Table) (ids []string) {
+	if m.Encryption != nil {
+		ids = append(ids, m.Encryption.KeyID)
+	}
+	for i := range t.Partitions {
+		if id := t.Partitions[i].KeyID; id != "" {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// ForgetPartitionKeys is for a backup whose objects have all been stored under one key.
+func (m *Manifest) ForgetPartitionKeys() {
+	for i := range m.Tables {
+		for j := range m.Tables[i].Partitions {
+			m.Tables[i].Partitions[j].KeyID = ""
+		}
+	}
+}
+
 func (t Table) hasTimelines() bool {
-	return slices.ContainsFunc(t.Partitions, func(p Partition) bool { return p.Timeline != "" })
+	return slices.ContainsFunc(t.Partitions, func(p Partition) bool { return p.Timeline != "" || p.KeyID != "" })
 }
 
 // OldestFormat returns the lowest format that can describe the backup.

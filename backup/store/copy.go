@@ -39,6 +39,7 @@ func Copy(ctx context.Context, from *Store, id manifest.ID, to *Store, opts Uplo
 	if err != nil {
 		return Uploaded{}, fmt.Errorf("copy backup %s to %s: %w", id, to, source.Explain(ctx, err))
 	}
+	m.ForgetPartitionKeys()
 	if err := to.Commit(ctx, job, m); !errors.Is(err, fs.ErrExist) {
 		return sum, err
 	}

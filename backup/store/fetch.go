@@ -120,7 +120,7 @@ func (s *Store) download(ctx context.Context, f *manifest.File, to string) error
 }
 
 // Object opens the content of a file, inline or not. The reader fails instead of reaching the end if the content is not what the manifest
-// says (ErrDamaged). The error is ErrNoKey if it is encrypted with another key than the store's. The caller closes it.
+// says (ErrDamaged). The error is ErrNoKey if it is encrypted with a key that the store lacks. The caller closes it.
 func (s *Store) Object(ctx context.Context, f *manifest.File) (io.ReadCloser, error) {
 	return s.object(ctx, f, quick)
 }
@@ -136,12 +136,13 @@ func (s *Store) object(ctx context.Context, f *manifest.File, by func(*manifest.
 		return nil, err
 	}
 	name := path.Join(objectsFolder, f.Object)
-	if encrypted(f) && !strings.Contains(f.Object, s.key.objectHash(f.SHA256)) {
+	key := s.ring.of(f)
+	if encrypted(f) && key == nil {
 		return nil, fmt.Errorf("%s: %w", s.address(name), ErrNoKey)
 	}
 	from, err := s.files.Open(ctx, name, 0, -1)
 	if err == nil && encrypted(f) {
-		from, err = s.key.open(from, s.address(name))
+		from, err = key.open(from, s.address(name))
 	}
 	if err != nil {
 		return nil, err

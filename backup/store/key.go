@@ -31,12 +31,14 @@ const (
 // ErrNoKey: the backup is encrypted, and its key was not given.
 var ErrNoKey = errors.New("the backup is encrypted, and the key is missing or wrong")
 
-// Key encrypts what a backup holds: the rows, and not the names and numbers of its manifest. Nil encrypts nothing. It is safe for concurrent
-// use.
+// Key encrypts what a backup holds: the rows, and not the names and numbers of its manifest. Nil
+// encrypts nothing. A key from ReadKeyRing also decrypts what its other keys have encrypted. It is
+// safe for concurrent use.
 type Key struct {
-	id      string
+	id      string // "" in a ring that only decrypts
 	content *subtle.AESGCMHKDF
 	names   []byte
+	others  []*Key
 }
 
 // NewKeyText returns the content of a new key file.
@@ -86,13 +88,18 @@ func newKey(secret []byte) (*Key, error) {
 	return &Key{id: hex.EncodeToString(id), content: aead, names: names}, nil
 }
 
-// ID names the key in manifests.
-func (k *Key) ID() string { return k.id }
+// ID names the key that encrypts in manifests. It is "" if none does.
+func (k *Key) ID() string {
+	if k == nil {
+		return ""
+	}
+	return k.id
+}
 
 // WithKey returns a store that encrypts what it writes with the key, and reads what was encrypted with it. Nil writes in the clear.
 func (s *Store) WithKey(k *Key) *Store {
 	keyed := *s
-	keyed.key = k
+	keyed.key, keyed.ring = k.writer(), k
 	return &keyed
 }
 
@@ -237,10 +244,11 @@ func (s *Store) Unseal(sealed []byte, keyID, name string) ([]byte, error) {
 	if keyID == "" {
 		return sealed, nil
 	}
-	if s.key == nil || s.key.id != keyID {
+	key := s.ring.find(keyID)
+	if key == nil {
 		return nil, fmt.Errorf("%s: %w: it needs key %s", s.address(name), ErrNoKey, keyID)
 	}
-	in, err := s.key.open(io.NopCloser(bytes.NewReader(sealed)), name)
+	in, err := key.open(io.NopCloser(bytes.NewReader(sealed)), name)
 	if err != nil {
 		return nil, err
 	}
@@ -257,7 +265,7 @@ func (k *Key) sealInline(m *manifest.Manifest) (*manifest.Manifest, error) {
 	return sealed, changeInline(sealed, func(plain []byte) (io.ReadCloser, error) { return k.seal(io.NopCloser(bytes.NewReader(plain))) })
 }
 
-// openInline decrypts what stands in a manifest that was read, if this is its key.
+// openInline decrypts what stands in a manifest that was read, if the ring has its key.
 func (k *Key) openInline(m *manifest.Manifest, name string) error {
 	if m.Encryption == nil {
 		return nil
@@ -265,7 +273,7 @@ func (k *Key) openInline(m *manifest.Manifest, name string) error {
 	if m.Encryption.Scheme != Scheme {
 		return fmt.Errorf("%s: %w: its encryption is %q, and this release supports %s", name, manifest.ErrInvalid, m.Encryption.Scheme, Scheme)
 	}
-	if k == nil || m.Encryption.KeyID != k.id {
+	if k = k.find(m.Encryption.KeyID); k == nil {
 		for f := range m.Files {
 			f.Sealed = f.Object == ""
 		}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -91,5 +92,26 @@ func TestBadKeyFiles(t *testing.T) {
 		if _, err := ReadKey(path); err == nil || !strings.Contains(err.Error(), path) {
 			t.Errorf("%q: %v", text, err)
 		}
+	}
+}
+
+func TestKeyLists(t *testing.T) {
+	dir := t.TempDir()
+	id := map[string]string{}
+	for _, name := range []string{"a", "b", "with,comma"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(NewKeyText()), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		k, _ := ReadKey(filepath.Join(dir, name))
+		id[name] = k.ID()
+	}
+	t.Chdir(dir)
+	for list, want := range map[string][]string{"": nil, "a": {id["a"]}, "b, a,b,": {id["b"], id["a"]}, "with,comma": {id["with,comma"]}} {
+		if k, err := ReadKeyList(list); err != nil || !slices.Equal(k.IDs(), want) {
+			t.Errorf("%q: %v, want %v: %v", list, k.IDs(), want, err)
+		}
+	}
+	if _, err := ReadKeyList("a,typo"); err == nil || !strings.Contains(err.Error(), "typo") {
+		t.Errorf("a missing file in a list: %v", err)
 	}
 }

@@ -39,6 +39,7 @@ type Store struct {
 	files blob.Store
 	root  manifest.Root
 	key   *Key // nil: nothing is encrypted
+	ring  *Key // decrypts
 }
 
 // Open opens a folder that holds backups, else the error is ErrNoStore. The caller keeps files, and closes it afterwards. blob.Metered
@@ -126,7 +127,7 @@ func (s *Store) Manifest(ctx context.Context, id manifest.ID) (*manifest.Manifes
 	if m.ID != id {
 		return nil, fmt.Errorf("%s: %w: it is the manifest of %s", s.address(backupName(id)), manifest.ErrInvalid, m.ID)
 	}
-	return m, s.key.openInline(m, s.address(backupName(id)))
+	return m, s.ring.openInline(m, s.address(backupName(id)))
 }
 
 // Commit writes the manifest, and by that the backup exists (B1). Every file of it came from an Upload under that pin. A backup that is

@@ -22,9 +22,10 @@ type Options struct {
 	Cluster    string
 	ClusterID  uint8 // the node joins no cluster with another id: any
 	Node       keys.NodeID
-	ClientAddr string            // IPv4:port of the data listener that clients are told, until SetClientAddr
-	PeerAddr   string            // host:port of the node-to-node listener
-	Labels     map[string]string // none
+	ClientAddr string              // IPv4:port of the data listener that clients are told, until SetClientAddr
+	PeerAddr   string              // host:port of the node-to-node listener
+	Labels     map[string]string   // none
+	BackupKeys *metaapi.BackupKeys // not reported
 	Version    string
 	Commit     string   // ""
 	DataDirs   []string // whose disks are watched and reported

@@ -27,7 +27,7 @@ type ClientKeys struct {
 	TokenFile    string `key:"token_file" example:"shop.token" desc:"File with a token, in place of a client certificate."`
 	ServerName   string `key:"server_name" example:"nodes.east.example" desc:"Name that the certificates of all nodes have (default: the address that is dialled)."`
 
-	BackupKeyFile string `key:"backup_key_file" flag:"key-file" example:"/etc/pegasus/backup.key" desc:"File with the key of encrypted backups, the same as backup.key_file on the nodes."`
+	BackupKeyFile string `key:"backup_key_file" flag:"key-file" repeat:"true" example:"/etc/pegasus/backup.key" desc:"File with the key of encrypted backups, the same as backup.key_file on the nodes. For several keys, separate their files with commas, or repeat the flag. A copy is encrypted with the first key of the last flag."`
 }
 
 // DefaultClient returns the configuration before anything was set.

@@ -167,7 +167,7 @@ func checkEnvironment(environ []string) error {
 func AddFlags(flags *pflag.FlagSet, cfg any) {
 	for _, field := range Fields(cfg) {
 		usage := strings.ReplaceAll(field.tag.Get("usage"), "'", "`") // a tag cannot hold the quotes that name a flag's value
-		flag := flags.VarPF(&flagValue{kind: field.Kind, text: field.Default}, field.Flag, field.Short, cmp.Or(usage, field.Desc))
+		flag := flags.VarPF(&flagValue{kind: field.Kind, text: field.Default, repeat: field.tag.Get("repeat") != ""}, field.Flag, field.Short, cmp.Or(usage, field.Desc))
 		flag.Hidden = usage == ""
 		if field.Kind == "true or false" {
 			flag.NoOptDefVal = "true"
@@ -176,11 +176,22 @@ func AddFlags(flags *pflag.FlagSet, cfg any) {
 }
 
 // flagValue holds a flag's text; reading it is the decoder's business, the same as for the environment.
-type flagValue struct{ kind, text string }
+type flagValue struct {
+	kind, text string
+	repeat     bool // a repeated flag adds to a comma-separated list, instead of replacing it
+	given      bool
+}
 
-func (f *flagValue) String() string     { return f.text }
-func (f *flagValue) Set(s string) error { f.text = s; return nil }
-func (f *flagValue) Type() string       { return f.kind }
+func (f *flagValue) Set(s string) error {
+	if f.repeat && f.given && f.text != "" && s != "" {
+		s = s + "," + f.text // the last one has always been the one that encrypts
+	}
+	f.text, f.given = s, true
+	return nil
+}
+
+func (f *flagValue) String() string { return f.text }
+func (f *flagValue) Type() string   { return f.kind }
 
 func decodeOptions(c *mapstructure.DecoderConfig) {
 	c.TagName = "key"

@@ -125,8 +125,9 @@ type Snapshot struct {
 
 // Backup bounds what backups take of the node.
 type Backup struct {
-	KeyFile        string `key:"key_file" example:"/etc/pegasus/backup.key" desc:"File with the key that encrypts backups and decrypts them for restores. Create it with pegasus backup key, and use the same file on every node. If the key is lost, the backups cannot be restored. Without a key, backups are not encrypted. Read at startup."`
-	BytesPerSecond Size   `key:"bytes_per_second" reload:"true" adaptive:"true" desc:"Total rate limit of this node for backup uploads, and likewise for restore downloads. 0: unlimited. auto: unlimited on an idle node, and otherwise 16MiB to 320MiB by foreground latency; 64MiB if limits.background_percent is a number."`
+	KeyFile            string   `key:"key_file" example:"/etc/pegasus/backup.key" desc:"File with the key that encrypts backups and decrypts them for restores. Create it with pegasus backup key, and use the same file on every node. If the key is lost, the backups cannot be restored. Without a key, backups are not encrypted. Read at startup."`
+	DecryptionKeyFiles []string `key:"decryption_key_files" example:"[/etc/pegasus/backup-2025.key]" desc:"Files with further keys, which only decrypt: earlier keys that backups or archived log still need, and the next key before any node encrypts with it. pegasus backup keys says when one can go. Read at startup."`
+	BytesPerSecond     Size     `key:"bytes_per_second" reload:"true" adaptive:"true" desc:"Total rate limit of this node for backup uploads, and likewise for restore downloads. 0: unlimited. auto: unlimited on an idle node, and otherwise 16MiB to 320MiB by foreground latency; 64MiB if limits.background_percent is a number."`
 }
 
 // Export bounds what other clusters read and write directly on the data listener, beside what Kafka brings them.

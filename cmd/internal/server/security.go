@@ -46,8 +46,11 @@ type security struct {
 
 // openKeys reads the backup key, the keytab and certificates, so that a mistake in them stops the start.
 func (s *Server) openKeys() (err error) {
-	if s.backupKey, err = store.ReadKey(s.cfg.Backup.KeyFile); err != nil {
+	if _, err = store.ReadKey(s.cfg.Backup.KeyFile); err != nil {
 		return fmt.Errorf("backup.key_file: %w", err)
+	}
+	if s.backupKey, err = store.ReadKeyRing(s.cfg.Backup.KeyFile, s.cfg.Backup.DecryptionKeyFiles...); err != nil {
+		return fmt.Errorf("backup.decryption_key_files: %w", err)
 	}
 	t, sec := s.cfg.TLS, &s.security
 	sec.plaintextPeers.Store(t.AllowPlaintextPeers)

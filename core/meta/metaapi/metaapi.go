@@ -142,6 +142,14 @@ type Heartbeat struct {
 	Links []LinkReport `json:"links,omitempty"`
 	// Versions are the cluster versions that the node supports and has stored.
 	Versions Versions `json:"versions,omitzero"`
+	// BackupKeys are the node's keys of encrypted backups, nil if its release does not say.
+	BackupKeys *BackupKeys `json:"backup_keys,omitempty"`
+}
+
+// BackupKeys names a node's keys by their ids, which reveal nothing about them.
+type BackupKeys struct {
+	Encrypts string   `json:"encrypts,omitempty"` // "" = it writes in the clear
+	Decrypts []string `json:"decrypts,omitempty"` // includes Encrypts
 }
 
 // TableStatus is the life of a table.

@@ -18,7 +18,7 @@ var backupPreconditions = []error{store.ErrNoStore, store.ErrForeign, store.ErrN
 
 // WithBackups runs a command's body with a folder of backups.
 func (a *App) WithBackups(ctx context.Context, url string, body func(s *store.Store) error) error {
-	key, err := store.ReadKey(a.Client.BackupKeyFile)
+	key, err := store.ReadKeyList(a.Client.BackupKeyFile)
 	if err != nil {
 		return Preconditionf("%v", err)
 	}

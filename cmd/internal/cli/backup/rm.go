@@ -195,7 +195,7 @@ func backupCopy(ctx context.Context, a *app.App, from *store.Store, m *manifest.
 	}
 	bar := a.Progress("copying "+string(m.ID), backupRowOf(m, map[string]bool{}).Bytes)
 	defer bar.Done()
-	key, err := store.ReadKey(a.Client.BackupKeyFile)
+	key, err := store.ReadKeyList(a.Client.BackupKeyFile)
 	if err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ func startChecks(cfg config.Server) (checks []doctor.Check) {
 	if cfg.Node.DataDir != "" {
 		add("identity", "the data directory is new, or belongs to this node", server.CheckDataDir)
 	}
-	if cfg.Backup.KeyFile != "" || cfg.Security.KerberosKeytabFile != "" || cfg.TLS.Enabled() {
+	if cfg.Backup.KeyFile != "" || len(cfg.Backup.DecryptionKeyFiles) > 0 || cfg.Security.KerberosKeytabFile != "" || cfg.TLS.Enabled() {
 		add("key files", "the node can use them", server.CheckKeys)
 	}
 	if cfg.Security.AuditFile != "" {
