@@ -112,7 +112,8 @@ type expected struct {
 	Backups []backupOf        `json:"backups"`
 	Moments []backupOf        `json:"moments"` // their IDs are times
 	Splits  []backupOf        `json:"splits"`  // a backup with foreign rows, and moments across two more splits
-	Remote  string            `json:"remote"`  // a folder on HDFS
+	Forks   forks             `json:"forks"`
+	Remote  string            `json:"remote"` // a folder on HDFS
 }
 
 type backupOf struct {
@@ -209,6 +210,7 @@ func makeData(t *testing.T, dir, remote string) expected {
 	must(t, err)
 	want.Moments = makeHistory(t, filepath.Join(dir, "history"), key)
 	want.Splits = makeSplits(t, filepath.Join(dir, "splits"))
+	want.Forks = makeForks(t, dir, keyFile)
 	random := rand.New(rand.NewPCG(1, 2))
 	for n := range 64 {
 		data := make([]byte, n)

@@ -1,15 +1,20 @@
 package io.github.pegasuskv.spark.backup;
 
+import io.github.pegasuskv.spark.format.Digest;
+import io.github.pegasuskv.spark.format.Hex;
 import java.io.FileNotFoundException;
 import java.io.IOException;
 import java.io.InputStream;
+import java.nio.charset.StandardCharsets;
 import java.time.Instant;
 import java.time.LocalDateTime;
 import java.time.ZoneOffset;
 import java.time.format.DateTimeFormatter;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.Comparator;
 import java.util.List;
+import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import org.apache.hadoop.conf.Configuration;
@@ -20,6 +25,8 @@ import org.apache.hadoop.fs.Path;
 /** The backups of one cluster: a folder on any of Hadoop's file systems. */
 public final class Backups {
     private static final Pattern ID = Pattern.compile("\\d{8}T\\d{6}\\.\\d{6}Z-[0-9a-f]{4}");
+    /** A file below names/: its serial number, the table's id, and the newest backup at that time. */
+    private static final Pattern HOLDER = Pattern.compile("(\\d{1,18})_(\\d{1,18})(?:_(.+))?");
     private static final DateTimeFormatter NAME_TIME = DateTimeFormatter.ofPattern("yyyyMMdd'T'HHmmss.SSSSSS'Z'");
     private static final String SUFFIX = ".json";
 
@@ -69,6 +76,30 @@ public final class Backups {
         }
         throw new IOException(root + ": no backup" + (asOf == null ? "" : " from " + asOf + " or before")
             + (table == null ? "" : " has table " + table) + others);
+    }
+
+    /** The newest backup before another that has the table of an id, null if there is none. */
+    Manifest before(Manifest later, int table) throws IOException {
+        for (String id : ids()) {
+            Manifest m = id.compareTo(later.id) < 0 ? read(id) : null;
+            if (m != null && m.table(table) != null) {
+                return m;
+            }
+        }
+        return null;
+    }
+
+    /** Whether the folder records that another archived table took a table's name after a backup. */
+    boolean wasReplaced(Manifest backup, Manifest.Table table) throws IOException {
+        String hash = Hex.of(Digest.sha256().digest(table.name.getBytes(StandardCharsets.UTF_8)));
+        Path folder = new Path(root, "names/" + hash.substring(0, 32));
+        if (!files.exists(folder)) {
+            return false;
+        }
+        return Arrays.stream(files.listStatus(folder)).map(file -> HOLDER.matcher(file.getPath().getName())).filter(Matcher::matches)
+            .max(Comparator.comparingLong(holder -> Long.parseLong(holder.group(1))))
+            .map(last -> Long.parseLong(last.group(2)) != table.id && last.group(3) != null && last.group(3).compareTo(backup.id) >= 0)
+            .orElse(false);
     }
 
     /** The ID that a text stands for: an ID, or the beginning of exactly one. */

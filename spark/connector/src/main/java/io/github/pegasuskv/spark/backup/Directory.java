@@ -42,7 +42,7 @@ final class Directory implements Closeable {
         Set<String> skipped = absent.stream().map(Version.Table::fileName).collect(Collectors.toSet());
         List<Manifest.File> files = new ArrayList<>(source.partition.files);
         files.removeIf(f -> skipped.contains(f.name) || f.name.equals(version.name));
-        Directory d = fetch(source, files, source.key, conf, parent);
+        Directory d = fetch(source, files, conf, parent);
         try {
             Files.write(d.folder.resolve(version.name), version.without(absent));
             return d;
@@ -53,13 +53,13 @@ final class Directory implements Closeable {
     }
 
     /** Copies files that need not be those of the backup, and may be encrypted with another key. */
-    static Directory fetch(Rows.Source source, List<Manifest.File> files, Key key, Configuration conf, Path parent) throws IOException {
+    static Directory fetch(Rows.Source source, List<Manifest.File> files, Configuration conf, Path parent) throws IOException {
         Files.createDirectories(parent);
         Directory d = new Directory(Files.createTempDirectory(parent, "pegasus-"));
         try {
             for (Manifest.File f : files) {
                 try (OutputStream out = Files.newOutputStream(d.folder.resolve(f.name))) {
-                    copy(source, key, conf, f, out);
+                    copy(source, conf, f, out);
                 }
             }
             return d;
@@ -74,7 +74,7 @@ final class Directory implements Closeable {
         Manifest.File file = source.partition.files.stream().filter(f -> f.name.equals(name)).findFirst()
             .orElseThrow(() -> new IOException(source + " has no file " + name + ": the backup is damaged"));
         ByteArrayOutputStream content = new ByteArrayOutputStream();
-        copy(source, source.key, conf, file, content);
+        copy(source, conf, file, content);
         return content.toByteArray();
     }
 
@@ -85,7 +85,7 @@ final class Directory implements Closeable {
             : source.key.open(new ByteArrayInputStream(content), f.name + " of " + source).readAllBytes();
     }
 
-    private static void copy(Rows.Source source, Key key, Configuration conf, Manifest.File f, OutputStream out)
+    private static void copy(Rows.Source source, Configuration conf, Manifest.File f, OutputStream out)
             throws IOException {
         if (f.object == null) {
             out.write(unpack(source, f));
@@ -93,7 +93,7 @@ final class Directory implements Closeable {
         }
         org.apache.hadoop.fs.Path from = new org.apache.hadoop.fs.Path(source.root, "objects/" + f.object);
         MessageDigest sha = Digest.sha256();
-        try (InputStream in = open(key, conf, f, from)) {
+        try (InputStream in = open(source.keys, conf, f, from)) {
             byte[] chunk = new byte[CHUNK_BYTES];
             for (int n = in.read(chunk); n >= 0; n = in.read(chunk)) {
                 sha.update(chunk, 0, n);
@@ -108,11 +108,11 @@ final class Directory implements Closeable {
         }
     }
 
-    /** An object that is named by its plain hash was stored before the backups were encrypted. */
-    private static InputStream open(Key key, Configuration conf, Manifest.File f, org.apache.hadoop.fs.Path from)
+    private static InputStream open(KeyRing keys, Configuration conf, Manifest.File f, org.apache.hadoop.fs.Path from)
         throws IOException {
+        Key key = keys.of(f, from.toString());
         InputStream in = from.getFileSystem(conf).open(from);
-        return key == null || f.object.startsWith(f.sha256, 3) ? in : key.open(in, from.toString());
+        return key == null ? in : key.open(in, from.toString());
     }
 
     /** Where the files are. */

@@ -22,6 +22,7 @@ public final class Key implements Serializable {
 
     private final String id;
     private final byte[] content;
+    private final byte[] names;
 
     /** Reads a key file: 64 hex digits. */
     static Key read(Path path, Configuration conf) throws IOException {
@@ -42,11 +43,17 @@ public final class Key implements Serializable {
     private Key(byte[] secret) {
         id = Hex.of(derive(secret, new byte[BYTES], "pegasus backup id", 4));
         content = derive(secret, new byte[BYTES], "pegasus backup content", BYTES);
+        names = derive(secret, new byte[BYTES], "pegasus backup names", BYTES);
     }
 
     /** Names the key in manifests. */
     String id() {
         return id;
+    }
+
+    /** What the object of a content is named by, given the content's SHA-256 in hex. */
+    String objectHash(String sha256) {
+        return Hex.of(hmac(names, sha256.getBytes(StandardCharsets.US_ASCII)));
     }
 
     /** The plain content of what in yields; name is for errors. */

@@ -48,9 +48,31 @@ final class KeyRing implements Serializable {
             + (files.isBlank() ? "" : "; " + files + " has another: " + String.join(", ", found)));
     }
 
+    /** The key of a file's object, null if that is named by its plain hash and so is not encrypted. */
+    Key of(Manifest.File f, String what) throws IOException {
+        if (f.object.startsWith(f.sha256, 3)) {
+            return null;
+        }
+        for (Key key : keys()) {
+            if (f.object.startsWith(key.objectHash(f.sha256), 3)) {
+                return key;
+            }
+        }
+        throw new IOException(what + " is encrypted with a key that option keyFile does not name: add its file");
+    }
+
+    /** Reads the keys although none may be needed. If a file is missing, {@link #of} fails for what needs one. */
+    void readIfThere() throws IOException {
+        try {
+            keys();
+        } catch (FileNotFoundException e) {
+            keys = null;
+        }
+    }
+
     /** Whether any key was read. */
     boolean isUsed() {
-        return keys != null;
+        return keys != null && !keys.isEmpty();
     }
 
     private List<Key> keys() throws IOException {

@@ -5,6 +5,7 @@ import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.PropertyNamingStrategies;
 import com.fasterxml.jackson.databind.json.JsonMapper;
 import io.github.pegasuskv.spark.format.Place;
+import io.github.pegasuskv.spark.format.Timelines;
 import io.github.pegasuskv.spark.format.Values;
 import java.io.FileNotFoundException;
 import java.io.IOException;
@@ -38,7 +39,7 @@ final class LogArchive {
         .disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES).build();
     private static final byte[] MAGIC = "PGSUSLOG".getBytes(StandardCharsets.US_ASCII);
     private static final int TRAILER_BYTES = 8 + MAGIC.length; // length of the index, its CRC32C
-    private static final int FORMAT = 3; // the newest that is known
+    private static final int FORMAT = 4; // the newest that is known
     private static final int INDEXES_AT_ONCE = 32;
     /** How much earlier than the time that was asked for a cut may be. Archived tables have one every few seconds. */
     private static final Duration MOST_BEHIND = Duration.ofMinutes(1);
@@ -46,6 +47,8 @@ final class LogArchive {
     private static final long RELEASED_WITHIN_MICROS = 5_000_000;
     /** So many segments that begin after the moment are looked at: one of each partition shows that nothing is missing before it. */
     private static final int MAX_LATER = 1000;
+    /** So much log after the moment is looked at, to find other histories that cover it. */
+    private static final long LOOK_AHEAD_MICROS = 3_600_000_000L;
 
     /** How often a folder is looked through whose segments are merged meanwhile. */
     static final int LOOKS = 5;
@@ -54,9 +57,12 @@ final class LogArchive {
     private final FileSystem files;
     private final KeyRing keys;
     private final Map<Integer, List<Run>> runs = new HashMap<>(); // by partition
-    private final Cuts cuts = new Cuts();
+    private final BranchChoice choice;
+    private final Map<Integer, Timelines> pinned = new HashMap<>(); // by partition: what the driver has chosen
+    private Cuts cuts; // of the histories that were followed last
 
-    private LogArchive(Path folder, FileSystem files, KeyRing keys) {
+    private LogArchive(Path folder, FileSystem files, KeyRing keys, Long history) {
+        choice = new BranchChoice(history);
         this.folder = folder;
         this.files = files;
         this.keys = keys;
@@ -71,8 +77,8 @@ final class LogArchive {
     }
 
     /** Records of one partition in a segment. */
-    static final class Run implements Serializable {
-        private static final long serialVersionUID = 1;
+    static final class Run implements Serializable, Cloneable {
+        private static final long serialVersionUID = 2;
 
         public int partition;
         public long offset;
@@ -85,9 +91,50 @@ final class LogArchive {
         public List<Cuts.Mark> cuts;
         public int loads; // bulk loads in it
         public List<Split> splits = Collections.emptyList();
+        public Timelines timelines = Timelines.NONE; // from prev to last
 
         String segment; // its address
         String keyId; // null: not encrypted
+        transient List<Cuts.Mark> marks = List.of(); // its cuts, which tasks do not need
+        transient int partitions; // the largest count in its segment
+
+        /** The part of it that is in a history, null if there is none. */
+        Run within(Timelines history) {
+            long end = last.index;
+            while (timelines.at(end) != history.at(end)) {
+                end = Math.max(Math.max(timelines.start(end), history.start(end)), 1) - 1;
+                if (end <= prev.index) {
+                    return null;
+                }
+            }
+            return end == last.index ? this : upTo(Place.after(last.epoch, end));
+        }
+
+        private Run upTo(Place end) {
+            try {
+                Run part = (Run) clone();
+                part.last = end;
+                part.toMicros = 0; // the index has no stamp for that entry
+                part.splits = splits.stream().filter(s -> s.place.compareTo(end) <= 0).collect(Collectors.toList());
+                part.marks = marks.stream().filter(m -> m.place.compareTo(end) <= 0).collect(Collectors.toList());
+                return part;
+            } catch (CloneNotSupportedException e) {
+                throw new AssertionError(e);
+            }
+        }
+
+        /** Whether a run that does not begin before it cannot be of the same log, because its stamps would go back. */
+        boolean contradicts(Run next) {
+            if (toMicros == 0 || next.fromMicros == 0 || last.epoch != next.last.epoch) {
+                return false;
+            }
+            if (next.prev.index >= last.index) {
+                return next.fromMicros < toMicros;
+            }
+            // A run that ends inside an entry has a stamp that is one too low.
+            return next.fromMicros > toMicros + 1
+                || (next.last.compareTo(last) > 0 ? next.toMicros + 1 < toMicros : next.toMicros > toMicros + 1);
+        }
     }
 
     /** A split in the log of a partition. */
@@ -101,18 +148,27 @@ final class LogArchive {
 
     /** The log of one partition from a backup, or from its birth: runs in order, of which the last may go beyond the moment. */
     static final class Log implements Serializable {
-        private static final long serialVersionUID = 1;
+        private static final long serialVersionUID = 2;
 
         final int partition;
         final Place start; // the place before its first record that is needed
+        final long startMicros;
+        final long timeline; // at the start, 0: not known
         final List<Run> runs = new ArrayList<>();
+        private Timelines history; // that the runs are of
         private long toMicros; // entries up to this stamp are known
         private Place barrier; // of a cut; null: stamps decide
 
-        private Log(int partition, Place start, long micros) {
+        private Log(int partition, Place start, long micros, long timeline) {
             this.partition = partition;
             this.start = start;
+            this.timeline = timeline;
+            startMicros = micros;
             toMicros = micros;
+        }
+
+        private Log(Manifest.Partition p) {
+            this(p.index, Place.after(p.epoch, p.raftIndex), p.hlcMicros, p.timeline == null ? 0 : Timelines.parseId(p.timeline));
         }
     }
 
@@ -159,6 +215,18 @@ final class LogArchive {
             return logs.stream().flatMap(log -> log.runs.stream()).mapToLong(r -> r.bytes).sum();
         }
 
+        /** Reads the keys on the driver, so that one is missed there and not in a task. */
+        private void readKeys() throws IOException {
+            for (Log log : logs) {
+                for (Run run : log.runs) {
+                    keys.get(run.keyId, run.segment);
+                }
+            }
+            if (hasLoads()) { // their files may have another key than their segment
+                keys.readIfThere();
+            }
+        }
+
         /** Whether there are bulk loads. */
         boolean hasLoads() {
             return logs.stream().flatMap(log -> log.runs.stream()).anyMatch(r -> r.loads > 0);
@@ -198,17 +266,18 @@ final class LogArchive {
     /**
      * What leads from a backup to the newest cut up to a time that is not before the backup; null if that is the backup's own. If exact, it
      * leads to the time itself, by the clock of each partition's leader. The error says how far the archive leads if it does not lead there.
+     * A history that is not null names the one to follow, where the archive has several.
      */
-    static History find(Path root, Configuration conf, Manifest backup, Manifest.Table table, long at, boolean exact, KeyRing keys)
-            throws IOException {
-        return look(root, conf, table.id, keys,
+    static History find(Path root, Configuration conf, Manifest backup, Manifest.Table table, long at, boolean exact, KeyRing keys,
+            Long history) throws IOException {
+        return look(root, conf, table.id, keys, history,
             archive -> archive.history(backup, table, archive.lead(table.partitions, at), at, exact));
     }
 
     /** Like {@link #find}, for the newest cut that the archive reaches, or if exact for the newest time. */
     static History latest(Path root, Configuration conf, Manifest backup, Manifest.Table table, boolean exact,
-            KeyRing keys) throws IOException {
-        return look(root, conf, table.id, keys, archive -> {
+            KeyRing keys, Long history) throws IOException {
+        return look(root, conf, table.id, keys, history, archive -> {
             long at = archive.reach(table.partitions);
             if (!exact) {
                 Cuts.Cut cut = archive.cuts.newest(at);
@@ -221,17 +290,18 @@ final class LogArchive {
 
     private History history(Manifest backup, Manifest.Table table, List<List<Log>> all, long at, boolean exact)
             throws IOException {
-        if (!exact) {
-            return whole(table.id, all, backup.cutMicros, at);
+        History found = !exact ? whole(table.id, all, backup.cutMicros, at)
+            : new History(all.stream().map(logs -> new Chain(table.id, logs, null, at, keys)).collect(Collectors.toList()), at);
+        for (Chain chain : found == null ? List.<Chain>of() : found.chains) {
+            chain.readKeys();
         }
-        return new History(all.stream().map(logs -> new Chain(table.id, logs, null, at, keys)).collect(Collectors.toList()), at);
+        return found;
     }
 
     /** Reads the indexes of all segments since the backup, and returns the time up to which every log is complete. */
     private long reach(List<Manifest.Partition> partitions) throws IOException {
-        read(list(partitions.stream().mapToLong(p -> p.hlcMicros).min().orElse(0)));
-        List<Log> logs = new ArrayList<>();
-        partitions.forEach(p -> logs.add(new Log(p.index, Place.after(p.epoch, p.raftIndex), p.hlcMicros)));
+        read(list(partitions.stream().mapToLong(p -> p.hlcMicros).min().orElse(0)), Long.MAX_VALUE);
+        List<Log> logs = begin(partitions);
         for (int i = 0; i < logs.size(); i++) {
             follow(logs.get(i), Long.MAX_VALUE);
             logs.addAll(children(logs.get(i), Long.MAX_VALUE));
@@ -241,8 +311,10 @@ final class LogArchive {
 
     /** The same chain out of the segments that are there now. */
     static Chain again(Path root, Configuration conf, Manifest.Partition partition, Chain old) throws IOException {
-        return look(root, conf, old.table, old.keys, archive ->
-            new Chain(old.table, archive.lead(List.of(partition), old.atMicros).get(0), old.barriers, old.atMicros, old.keys));
+        return look(root, conf, old.table, old.keys, null, archive -> {
+            old.logs.forEach(log -> archive.pinned.put(log.partition, log.history));
+            return new Chain(old.table, archive.lead(List.of(partition), old.atMicros).get(0), old.barriers, old.atMicros, old.keys);
+        });
     }
 
     private interface Look<T> {
@@ -250,11 +322,11 @@ final class LogArchive {
     }
 
     /** Small segments are merged into larger ones: who misses one finds its records elsewhere. */
-    private static <T> T look(Path root, Configuration conf, int table, KeyRing keys, Look<T> look) throws IOException {
+    private static <T> T look(Path root, Configuration conf, int table, KeyRing keys, Long history, Look<T> look) throws IOException {
         Path folder = new Path(root, "archive/" + table);
         for (int left = LOOKS - 1; ; left--) {
             try {
-                return look.at(new LogArchive(folder, folder.getFileSystem(conf), keys));
+                return look.at(new LogArchive(folder, folder.getFileSystem(conf), keys, history));
             } catch (FileNotFoundException e) {
                 if (left == 0) {
                     throw e;
@@ -266,14 +338,15 @@ final class LogArchive {
     /** What leads each of these partitions from a backup to a time. */
     private List<List<Log>> lead(List<Manifest.Partition> partitions, long at) throws IOException {
         List<Segment> segments = list(partitions.stream().mapToLong(p -> p.hlcMicros).min().orElse(0));
+        long needed = at + RELEASED_WITHIN_MICROS;
         int later = 0;
-        while (later < segments.size() && segments.get(later).from <= at + RELEASED_WITHIN_MICROS) {
+        while (later < segments.size() && segments.get(later).from <= (pinned.isEmpty() ? at + LOOK_AHEAD_MICROS : needed)) {
             later++;
         }
-        read(segments.subList(0, later));
+        read(segments.subList(0, later), needed);
         List<List<Log>> all = families(partitions, at, later == segments.size());
         if (all == null) {
-            read(segments.subList(later, Math.min(segments.size(), later + MAX_LATER)));
+            read(segments.subList(later, Math.min(segments.size(), later + MAX_LATER)), Long.MAX_VALUE);
             all = families(partitions, at, true);
         }
         return all;
@@ -323,21 +396,41 @@ final class LogArchive {
         return segments;
     }
 
-    private void read(List<Segment> segments) throws IOException {
-        try (ReadAhead<Segment, Index> indexes = new ReadAhead<>(segments, INDEXES_AT_ONCE, this::index)) {
-            for (Segment s : segments) {
-                Index index = indexes.next();
-                keys.get(index.keyId, s.path.toString()); // it is missed here, and not in a task
-                for (Run run : index.runs) {
-                    if (run.cuts != null) {
-                        run.cuts.forEach(mark -> cuts.add(run.partition, index.partitions, mark));
-                        run.cuts = null; // of a long time there are many
-                    }
-                    run.segment = s.path.toString();
-                    run.keyId = index.keyId;
-                    runs.computeIfAbsent(run.partition, p -> new ArrayList<>()).add(run);
-                }
+    /** Reads indexes. Damage is passed over in segments that begin after a stamp. */
+    private void read(List<Segment> segments, long needed) throws IOException {
+        try (ReadAhead<Segment, List<Run>> indexes = new ReadAhead<>(segments, INDEXES_AT_ONCE, s -> runsOf(s, s.from <= needed))) {
+            for (int i = 0; i < segments.size(); i++) {
+                indexes.next().forEach(run -> runs.computeIfAbsent(run.partition, p -> new ArrayList<>()).add(run));
             }
+        }
+        runs.values().forEach(Branch::sort);
+    }
+
+    private List<Run> runsOf(Segment s, boolean needed) throws IOException {
+        Index index;
+        try {
+            index = index(s);
+        } catch (DamagedException e) {
+            if (needed) {
+                throw e;
+            }
+            return List.of();
+        }
+        for (Run run : index.runs) {
+            run.marks = run.cuts == null ? List.of() : run.cuts;
+            run.cuts = null;
+            run.partitions = index.partitions;
+            run.segment = s.path.toString();
+            run.keyId = index.keyId;
+        }
+        return index.runs;
+    }
+
+    private static final class DamagedException extends IOException {
+        private static final long serialVersionUID = 1;
+
+        DamagedException(String message) {
+            super(message);
         }
     }
 
@@ -372,7 +465,7 @@ final class LogArchive {
 
     private static void require(boolean holds, Segment s, String what) throws IOException {
         if (!holds) {
-            throw new IOException(s.path + ": a segment of the log archive is damaged: " + what);
+            throw new DamagedException(s.path + ": a segment of the log archive is damaged: " + what);
         }
     }
 
@@ -385,8 +478,8 @@ final class LogArchive {
     /** For each partition the logs that lead to the moment. Null if one is missing and later segments may have it, an error if last. */
     private List<List<Log>> families(List<Manifest.Partition> partitions, long at, boolean last) throws IOException {
         List<List<Log>> families = new ArrayList<>();
-        for (Manifest.Partition p : partitions) {
-            List<Log> family = new ArrayList<>(List.of(new Log(p.index, Place.after(p.epoch, p.raftIndex), p.hlcMicros)));
+        for (Log root : begin(partitions)) {
+            List<Log> family = new ArrayList<>(List.of(root));
             for (int i = 0; i < family.size(); i++) {
                 Log log = family.get(i);
                 follow(log, at);
@@ -404,22 +497,26 @@ final class LogArchive {
         return families;
     }
 
-    /** Adds the runs that follow each other from the log's start on, until it reaches a time. */
-    private void follow(Log log, long at) {
-        List<Run> all = runs.computeIfAbsent(log.partition, p -> new ArrayList<>());
-        all.sort(Comparator.<Run, Place>comparing(r -> r.prev).thenComparing(r -> r.last, Comparator.reverseOrder()));
-        Place last = log.start;
-        for (Run r : all) {
-            if (r.last.compareTo(last) <= 0) {
-                continue; // stored twice, or before the backup
+    /** The logs, still empty, of the partitions of a backup. */
+    private List<Log> begin(List<Manifest.Partition> partitions) throws IOException {
+        cuts = new Cuts();
+        List<Log> logs = partitions.stream().map(Log::new).collect(Collectors.toList());
+        logs.forEach(log -> choice.locate(runs.getOrDefault(log.partition, List.of()), log));
+        choice.requireLocated();
+        return logs;
+    }
+
+    /** Adds the runs of one history from the log's start on, until it reaches a time, and notes the cuts of that history. */
+    private void follow(Log log, long at) throws IOException {
+        List<Run> all = runs.getOrDefault(log.partition, List.of());
+        Branch branch = pinned.containsKey(log.partition) ? new Branch(all, log, pinned.get(log.partition)) : choice.choose(all, log, at);
+        log.history = branch.timelines;
+        for (Run r : branch.runs) {
+            r.marks.forEach(mark -> cuts.add(r.partition, r.partitions, mark));
+            if (log.toMicros < at) {
+                log.runs.add(r);
+                log.toMicros = Math.max(log.toMicros, r.toMicros);
             }
-            // Only a hand-over names a predecessor of another epoch: nothing was lost between the two.
-            if (log.toMicros >= at || r.prev.compareTo(last) > 0 || r.prev.epoch != last.epoch) {
-                break;
-            }
-            log.runs.add(r);
-            last = r.last;
-            log.toMicros = Math.max(log.toMicros, r.toMicros);
         }
     }
 
@@ -431,7 +528,8 @@ final class LogArchive {
             for (Split split : r.splits) {
                 if (split.place.compareTo(seen) > 0 && split.atMicros <= at) { // runs may overlap
                     seen = split.place;
-                    children.add(new Log(parent.partition + split.partitions / 2, Place.after(1, 1), split.atMicros));
+                    children.add(new Log(parent.partition + split.partitions / 2, Place.after(1, 1), split.atMicros,
+                        r.timelines.at(split.place.index)));
                 }
             }
         }

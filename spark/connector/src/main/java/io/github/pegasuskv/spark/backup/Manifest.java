@@ -19,7 +19,7 @@ import java.util.stream.Collectors;
 
 /** What a backup says of itself. Fields are named as in its JSON. */
 public final class Manifest {
-    private static final int FORMAT = 3; // the newest that is known
+    private static final int FORMAT = 4; // the newest that is known
     private static final ObjectMapper JSON = JsonMapper.builder().propertyNamingStrategy(PropertyNamingStrategies.SNAKE_CASE).build();
     private static final Pattern OBJECT = Pattern.compile("([0-9a-f]{2})/\\1[0-9a-f]{62}(\\.g[1-9][0-9]{0,5})?");
     private static final Pattern FILE = Pattern.compile("[0-9A-Za-z][0-9A-Za-z._-]{0,199}");
@@ -70,6 +70,8 @@ public final class Manifest {
         public long raftTerm;
         public long epoch;
         public long hlcMicros;
+        public String timeline; // of the log at raftIndex, null: not known
+        public String keyId; // of its objects, null: the manifest's
         public long sweptTo; // seconds since 2016
         public long node; // that stored it, 0 = not known
         public boolean foreignRows; // its files also hold rows that a split gave to others
@@ -151,6 +153,7 @@ public final class Manifest {
                 Partition p = t.partitions.get(i);
                 String where = "partition " + i + " of table " + t.name;
                 require(p.index == i && p.digest != null && p.files != null, where + " is incomplete");
+                require(p.timeline == null || p.timeline.matches("[0-9a-f]{16}"), where + " has an invalid timeline");
                 checkFiles(where, p.files);
             }
         }
@@ -184,6 +187,11 @@ public final class Manifest {
     /** The table of that name, null if there is none. */
     public Table table(String name) {
         return tables.stream().filter(t -> t.name.equals(name)).findFirst().orElse(null);
+    }
+
+    /** The table of that id, null if there is none. */
+    Table table(int id) {
+        return tables.stream().filter(t -> t.id == id).findFirst().orElse(null);
     }
 
     /** The names of all tables, for messages. */

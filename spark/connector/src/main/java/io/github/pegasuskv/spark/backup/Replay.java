@@ -114,7 +114,7 @@ final class Replay implements LogRecord.Changes, Closeable {
             List<LogArchive.Run> rest = log.runs.stream().filter(run -> run.last.compareTo(from) > 0).collect(Collectors.toList());
             try (ReadAhead<LogArchive.Run, ByteBuffer> runs = new ReadAhead<>(rest, RUNS_AT_ONCE, run -> records(run, chain.keys, conf))) {
                 for (LogArchive.Run run : rest) {
-                    apply(runs.next(), chain, log, chain.keys.get(run.keyId, run.segment));
+                    apply(runs.next(), run.last, chain, log);
                 }
             }
             commit();
@@ -136,18 +136,18 @@ final class Replay implements LogRecord.Changes, Closeable {
         return ByteBuffer.wrap(key == null ? data : key.open(new ByteArrayInputStream(data), run.segment).readAllBytes());
     }
 
-    /** Applies the records behind the last one that are of the moment. */
-    private void apply(ByteBuffer run, LogArchive.Chain chain, LogArchive.Log log, Key key) throws IOException {
+    /** Applies the records behind the last one that are of the moment. Those after end are of another history. */
+    private void apply(ByteBuffer run, Place end, LogArchive.Chain chain, LogArchive.Log log) throws IOException {
         while (run.hasRemaining()) {
             LogRecord record = LogRecord.read(run);
-            if (record.place.compareTo(last.get(log.partition)) <= 0) {
+            if (record.place.compareTo(last.get(log.partition)) <= 0 || record.place.compareTo(end) > 0) {
                 continue; // it is in two runs, or in the backup
             }
             last.put(log.partition, record.place);
             if (record.isLoad()) {
                 BulkLoad load = BulkLoad.of(record);
                 if (chain.holds(log, load.place, load.atMicros)) {
-                    take(load, chain.table, log.partition, key);
+                    take(load, chain.table, log.partition);
                 }
             } else if (record.isEntry() && chain.holds(log, record.place, record.micros())) {
                 if (record.isSweep() || batch.getDataSize() >= BATCH_BYTES) {
@@ -159,14 +159,14 @@ final class Replay implements LogRecord.Changes, Closeable {
     }
 
     /** Takes a bulk load in as a replica does: of each row the later one stays. */
-    private void take(BulkLoad load, int table, int partition, Key key) throws IOException {
+    private void take(BulkLoad load, int table, int partition) throws IOException {
         if (load.files.isEmpty()) {
             return;
         }
         commit();
         List<Manifest.File> files = load.stored(source.root, table, partition, conf);
         for (Manifest.File f : files) { // one at a time, since a load may be as large as the partition
-            try (Directory fetched = Directory.fetch(source, List.of(f), key, conf, parent)) {
+            try (Directory fetched = Directory.fetch(source, List.of(f), conf, parent)) {
                 take(fetched.path().resolve(f.name).toString(), load.timetag);
             }
         }

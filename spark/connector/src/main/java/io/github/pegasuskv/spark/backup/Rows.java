@@ -82,15 +82,17 @@ public final class Rows implements Closeable {
         public final String backup;
         public final String table;
         public final Manifest.Partition partition;
-        final Key key; // null: not encrypted
+        final Key key; // of the files in the manifest, null: not encrypted
+        final KeyRing keys; // of objects
         final LogArchive.Chain log; // what was written after the backup
 
-        Source(String root, String backup, String table, Manifest.Partition partition, Key key, LogArchive.Chain log) {
+        Source(String root, String backup, String table, Manifest.Partition partition, Key key, KeyRing keys, LogArchive.Chain log) {
             this.root = root;
             this.backup = backup;
             this.table = table;
             this.partition = partition;
             this.key = key;
+            this.keys = keys;
             this.log = log;
         }
 

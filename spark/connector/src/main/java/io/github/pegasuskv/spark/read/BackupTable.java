@@ -67,7 +67,7 @@ public final class BackupTable implements SupportsRead {
         }
 
         private Snapshot open(SparkSession spark, String path, String table, State state) throws IOException {
-            Snapshot opened = Snapshot.find(path, conf, table, state).open(request.keyFile, request.exact, conf);
+            Snapshot opened = Snapshot.find(path, conf, table, state).open(request.keyFile, request.exact, request.history, conf);
             KeyExposure.check(spark.sparkContext(), opened);
             return opened;
         }

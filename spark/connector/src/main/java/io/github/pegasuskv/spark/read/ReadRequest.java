@@ -4,6 +4,7 @@ import io.github.pegasuskv.spark.backup.KeyRanges;
 import io.github.pegasuskv.spark.backup.State;
 import io.github.pegasuskv.spark.format.KeySelection;
 import io.github.pegasuskv.spark.format.KeySelection.Range;
+import io.github.pegasuskv.spark.format.Timelines;
 import io.github.pegasuskv.spark.format.Times;
 import io.github.pegasuskv.spark.format.Values;
 import java.nio.charset.StandardCharsets;
@@ -20,13 +21,14 @@ import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 final class ReadRequest {
     static final Set<String> KNOWN = Set.of("path", "table", "backup", "asof", "versionasof", "timestampasof", "exact",
         "liveat", "expired", "tombstones", "hashkeyprefix", "sortkeyprefix", "strings", "splitsize", "taskperpartition",
-        "changesfrom", "changesfrompath", "changesfromtable", "timetags", "keyfile");
+        "changesfrom", "changesfrompath", "changesfromtable", "timetags", "keyfile", "history");
 
     final String path;
     final String keyFile; // of encrypted backups, null = as Hadoop's configuration says
     final String table;
     final State state;
     final boolean exact; // a time is the very time, not that of the newest cut before
+    final Long history; // of the log archive, where it has several; null = the only one that covers the time
     final boolean expired;
     final boolean tombstones;
     final boolean timetags;
@@ -58,6 +60,7 @@ final class ReadRequest {
         state = options.containsKey("asOf") ? State.ofTime("asOf", options.get("asOf"), zone)
             : State.ofBackup(options.get("backup"));
         exact = flag(options, "exact", false);
+        history = options.containsKey("history") ? history(options.get("history")) : null;
         expired = flag(options, "expired", false);
         tombstones = flag(options, "tombstones", false);
         timetags = flag(options, "timetags", true);
@@ -99,6 +102,14 @@ final class ReadRequest {
             return options.getBoolean(name, byDefault);
         } catch (IllegalArgumentException e) {
             throw new IllegalArgumentException("option " + name + " is \"" + options.get(name) + "\": want true or false", e);
+        }
+    }
+
+    private static long history(String text) {
+        try {
+            return Timelines.parseId(text);
+        } catch (IllegalArgumentException e) {
+            throw new IllegalArgumentException("option history is \"" + text + "\": want the 16 hex digits that a read without it lists", e);
         }
     }
 
