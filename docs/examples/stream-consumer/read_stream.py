@@ -62,15 +62,21 @@ class Reader:
 
     def __init__(self):
         self.last = None
+        self.timeline = None  # of the last record: its id, and the index at which it began
 
-    def takes(self, r):
+    def takes(self, r, timelines):
         if self.last is not None:
+            shared = min(r.at[2], self.last[2])
+            if self.timeline and r.at[:2] == self.last[:2] and shared >= max(self.timeline[1], r.prev[2]):
+                if [t for t in timelines if t[1] <= shared][-1:] != [self.timeline]:
+                    raise Gap(f"partition {r.partition}: record {r.at} is from another history than {self.last}: the source was rolled back")
             if r.at <= self.last:
                 return False
             new_epoch = r.at[1] != self.last[1] and r.kind != HAND_OVER_KIND
             if r.at[0] != self.last[0] or new_epoch or r.prev > self.last:
                 raise Gap(f"partition {r.partition}: record {r.at} follows {r.prev}, but {self.last} was the last one")
         self.last = r.at
+        self.timeline = timelines[-1] if timelines else None
         return True
 
 
@@ -167,7 +173,8 @@ def main():
             last = time.monotonic()
             try:
                 record = Record(message.value())
-                if readers[message.partition()].takes(record):
+                timelines = list(struct.iter_unpack(">QQ", dict(message.headers() or []).get("timelines", b"")))
+                if readers[message.partition()].takes(record, timelines):
                     for line in lines(record):
                         print(json.dumps(line), flush=True)
             except (Unreadable, Gap) as e:
