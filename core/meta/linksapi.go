@@ -82,6 +82,9 @@ func (s *Service) linkRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("POST /api/v1/links/{link}/renew", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *admin.Renew) (any, outcome) { return nil, tx.renewStreams(r.PathValue("link"), q) })
 	}))
+	mux.HandleFunc("POST /api/v1/links/{link}/accept-clock", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+		return act(r, func(tx *tx, q *admin.AcceptClock) (any, outcome) { return nil, tx.acceptClock(r.PathValue("link"), q) })
+	}))
 	mux.HandleFunc("DELETE /api/v1/tables/{table}/linked", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return func(tx *tx) (any, outcome) { return nil, tx.unlinkTable(r.PathValue("table")) }, nil
 	}))
@@ -107,6 +110,7 @@ func (l *leading) apiLink(k *link, detail bool) admin.Link {
 	if t == nil {
 		return out
 	}
+	l.links.describeClock(k, t, &out)
 	if k.Stream != nil {
 		out.Out = l.links.linkSide(t, metaapi.SideOut, k.Stream.Name, t.PartitionCount, detail)
 		for _, s := range t.Streams {

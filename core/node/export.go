@@ -43,6 +43,8 @@ type ExportOptions struct {
 	MaxTime time.Duration
 	// Saver keeps the rows that seeds and repairs remove or replace. None: they are not kept.
 	Saver RowSaver
+	// Backlog compares a link's topic with what its target holds. None: such requests are refused.
+	Backlog func(context.Context, *export.BacklogQuery) *export.Backlog
 	// Await calls start, and returns when done was called, or with an error when there is no more to wait for. Default: it blocks the goroutine until
 	// ctx ends. A simulation lets the others go on.
 	Await func(ctx context.Context, start func(done func())) error
@@ -98,6 +100,7 @@ func (e *exporter) pages() []Page {
 		{export.PathDigests, "Digests over ranges of a partition, for other clusters (POST).", e.guard(e.slots, e.serveDigests)},
 		{export.PathHeads, "Log positions of the partitions of a table that this node leads, for other clusters (POST).", e.guard(e.heads, e.serveHeads)},
 		{export.PathSaved, "Rows that resyncs and repairs have removed on this node (POST).", e.guard(e.lookups, e.serveSaved)},
+		{export.PathBacklog, "What a link's topic has that its target has not applied (POST).", e.guard(e.lookups, e.serveBacklog)},
 	}
 }
 

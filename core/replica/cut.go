@@ -92,7 +92,7 @@ func (g *Group) Clock() (hlc.Timestamp, error) {
 var cutID = regexp.MustCompile(`^[a-z0-9]{1,64}$`)
 
 func (g *Group) checkBarrier(b *Barrier) error {
-	limit := hlc.Of(g.host.opts.Wall().Add(g.host.opts.MaxSkew))
+	limit := hlc.Of(g.host.opts.Wall().Add(g.host.maxSkew()))
 	switch {
 	case !cutID.MatchString(b.Cut):
 		return fmt.Errorf("id %q of a cut: want lower-case letters and digits", b.Cut)

@@ -190,6 +190,7 @@ type Host struct {
 	replicas        atomic.Int32 // len(where)
 	cluster         atomic.Uint32
 	diskFull        atomic.Bool
+	acceptedClock   atomic.Uint64 // see AcceptClock
 }
 
 // job is work that takes long: making or sending a snapshot, or restoring the log that came with one.

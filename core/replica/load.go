@@ -83,7 +83,7 @@ func (g *Group) StartLoad(s load.State, done func(load.State, error)) {
 	}, func() error {
 		newest := s.Timetag.Timestamp()
 		if s.ByReference {
-			if limit := hlc.Of(g.host.opts.Wall().Add(g.host.opts.MaxSkew)); newest > limit {
+			if limit := hlc.Of(g.host.opts.Wall().Add(g.host.maxSkew())); newest > limit {
 				return ErrClockSkew
 			}
 			g.host.clock.Push(newest) // as by a row that is received

@@ -122,7 +122,7 @@ func (g *Group) admitReceived(r *Received) ([]mutation.Mutation, error) {
 	}
 	table := g.meta.Load().table
 	table.PartitionCount = g.Owner().Count // the descriptor's changes before the partition splits
-	return checkReceived(r, &table, g.id.Partition, g.host.opts.Wall(), g.host.opts.MaxSkew)
+	return checkReceived(r, &table, g.id.Partition, g.host.opts.Wall(), g.host.maxSkew())
 }
 
 // stripesOf are the latches to take, in the one order in which several are ever taken: those of the rows, as clients' writes take them, and one for

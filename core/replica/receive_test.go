@@ -196,6 +196,23 @@ func TestReceiveStopsAtSkewedClocks(t *testing.T) {
 	}
 }
 
+// An accepted clock lets rows and cuts pass up to its limit, and later writes win over those rows.
+func TestAcceptedClock(t *testing.T) {
+	g, ahead := newLinked(t, 1).leader(), hlc.Of(time.Now().Add(time.Hour))
+	barrier := &Barrier{Cut: "a", Hold: time.Second, Time: ahead}
+	if err := g.checkBarrier(barrier); !errors.Is(err, ErrClockSkew) {
+		t.Fatalf("a cut in the future: %v", err)
+	}
+	g.host.AcceptClock(ahead + 1e6)
+	check(t, receive(g, 0, 1, theirs(key(1), ahead, "future")), stream.Apply, 1, 0)
+	if now, err := g.Clock(); err != nil || now <= ahead || g.checkBarrier(barrier) != nil {
+		t.Errorf("the clock is at %s (%v), and a cut gets %v", now, err, g.checkBarrier(barrier))
+	}
+	if r := receive(g, 1, 2, theirs(key(2), ahead+60e6, "further")); !errors.Is(r.Err, ErrClockSkew) {
+		t.Errorf("beyond the limit: %+v", r)
+	}
+}
+
 // TestReceiveTakesTheLargestWrite that a node can be configured to take, and what a seed puts beside it.
 func TestReceiveTakesTheLargestWrite(t *testing.T) {
 	g, ts := newLinked(t, 1).leader(), hlc.Of(time.Now())

@@ -173,6 +173,8 @@ type Applier struct {
 	cuts      []Cut           // ahead of it, in order
 	noted     stream.Position // of the last cut that was seen
 	splits    []splitAhead    // that were seen since the lanes were placed
+
+	arrivals arrivals
 }
 
 // mark is a place in the stream, and the source's clock there.
@@ -711,7 +713,7 @@ func (a *Applier) Status() Status {
 	}
 	now := a.opts.Clock()
 	if s.Reached != 0 {
-		s.Lag = max(0, now.Sub(s.Reached.Time()))
+		s.Lag = a.lag(&s, now)
 	}
 	s.Read = a.read.at
 	a.point(&s)

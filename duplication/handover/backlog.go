@@ -1,161 +1,197 @@
 package handover
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"maps"
+	"net/http"
 	"slices"
 	"time"
 
-	"github.com/pegasuskv/pegasus/duplication/applier"
-	"github.com/pegasuskv/pegasus/internal/admin"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/stream"
 )
 
-const (
-	// stallLimit is how long a failover waits for a backlog that makes no progress.
-	stallLimit = 20 * time.Second
-	// settleLimit bounds one wait for a source that keeps sending.
-	settleLimit = 6 * time.Second
-	// With mode: consistent, the table is at the newest point in Kafka if nothing has changed for
-	// pointSettled: nodes and the control plane exchange state once a second. pointLimit bounds one wait.
-	pointSettled = 4 * time.Second
-	pointLimit   = 20 * time.Second
-)
-
-// drain returns what the target holds of the source once nothing more arrives. Unless Spec.Now is
-// set it waits for a backlog of any length, as long as that makes progress.
-func (f *failover) drain(ctx context.Context, holds func(context.Context) ([]Origin, error)) ([]Origin, error) {
-	began, k := f.now(), &f.target.Link
-	last, moved := backlogMark(k, began), began
-	for {
-		pointsArrive, err := f.settlePoint(ctx)
-		if err != nil {
-			return nil, err
-		}
-		settling := f.now()
-		held, err := f.settle(ctx, settleLimit, holds)
-		if err != nil {
-			return nil, err
-		}
-		arriving := pointsArrive || f.since(settling) >= settleLimit
-		if err := f.target.reload(ctx); err != nil {
-			return nil, err
-		}
-		if mark := backlogMark(k, began); mark != last {
-			last, moved = mark, f.now()
-		}
-		if f.Now || !hasBacklog(k, began, arriving) || f.since(moved) >= stallLimit {
-			return held, nil
-		}
-		f.Journal.Progress(0, 0, "", "Kafka has more writes of cluster "+f.source.Name+", which are applied first. To fail over without them, interrupt and add --now")
-	}
+// Measurer is implemented by Nodes that can compare a link's topic with its target; a
+// *direct.Cluster is one. Without it a failover has only the reports of the appliers.
+type Measurer interface {
+	Backlog(ctx context.Context, q export.BacklogQuery) (*export.Backlog, error)
 }
 
-// settlePoint waits until a table with mode: consistent is at the last point in Kafka, and reports
-// whether points were still arriving at pointLimit.
-func (f *failover) settlePoint(ctx context.Context) (arriving bool, err error) {
-	began, changed, last := f.now(), f.now(), f.target.Link.Point
-	if last == nil {
-		return false, nil
-	}
-	err = f.until(ctx, controlPoll, func() (bool, error) {
-		err := f.target.reload(ctx)
-		p := f.target.Link.Point
-		if err != nil || p == nil {
-			return true, err
-		}
-		if p.At != last.At || p.To != last.To || p.More {
-			last, changed = p, f.now()
-		}
-		arriving = f.since(began) >= pointLimit
-		return arriving || last.To.IsZero() && f.since(changed) >= pointSettled, nil
-	})
-	return arriving, err
+// KafkaBacklog is what Kafka has of a source that the target has not applied, up to the end offsets
+// that were read when the failover began.
+type KafkaBacklog struct {
+	// Unknown says why it could not be measured. The counts are then lower bounds.
+	Unknown string `json:"unknown,omitempty"`
+	// Entries of the source's logs, the row writes and deletes in them, and bulk loads.
+	Entries int64 `json:"entries"`
+	Rows    int64 `json:"rows"`
+	Loads   int64 `json:"loads,omitempty"`
+	// Uncounted is the number of further Kafka records, whose rows were not counted.
+	Uncounted  int64            `json:"uncounted_offsets,omitempty"`
+	Partitions []export.Backlog `json:"partitions,omitempty"`
 }
 
-// newest returns the point that a table is at, or on its way to.
-func newest(p *admin.Point) time.Time {
-	if p.To.After(p.At) {
-		return p.To
-	}
-	return p.At
+// Empty reports whether the target is known to have every row that Kafka has.
+func (k *KafkaBacklog) Empty() bool {
+	return k.Unknown == "" && !slices.ContainsFunc(k.Partitions, func(b export.Backlog) bool { return !b.Empty() })
 }
 
-// lagging returns the reports of the partitions that may lack writes made before a time.
-func lagging(k *admin.Link, before time.Time) []admin.LinkReport {
-	if k.In == nil {
-		return nil
-	}
-	return slices.DeleteFunc(slices.Clone(k.In.Reports), func(r admin.LinkReport) bool {
-		return r.ReachedMicros >= uint64(before.UnixMicro())
-	})
+func (k *KafkaBacklog) add(b *export.Backlog) {
+	k.Unknown = cmp.Or(k.Unknown, b.Unknown)
+	k.Entries, k.Rows, k.Loads, k.Uncounted = k.Entries+b.Entries, k.Rows+b.Rows, k.Loads+b.Loads, k.Uncounted+b.Uncounted
+	k.Partitions = append(k.Partitions, *b)
 }
 
-// backlogMark returns a number that changes whenever a lagging partition applies something.
-func backlogMark(k *admin.Link, before time.Time) (mark uint64) {
-	for _, r := range lagging(k, before) {
-		mark += r.Index + r.ReadIndex + r.Bytes
+// newest is the highest timestamp of the source that was seen in Kafka.
+func (k *KafkaBacklog) newest() (ts hlc.Timestamp) {
+	for i := range k.Partitions {
+		ts = max(ts, k.Partitions[i].Newest)
 	}
-	return mark
+	return ts
 }
 
-// hasBacklog reports whether the target has yet to apply writes made before a time. Later writes of
-// a source that keeps sending do not count, nor do records after the last consistent point, which
-// are never applied. arriving says that records came without a pause.
-func hasBacklog(k *admin.Link, before time.Time, arriving bool) bool {
-	if k.GivenUp != "" || k.Paused != "" {
-		return false
-	}
-	if k.In != nil && len(k.In.Reports) == 0 || slices.ContainsFunc(lagging(k, before), unread) {
-		return true
-	}
-	if p := k.Point; p != nil { // a step to the next point is finished in any case
-		return (arriving || p.More || !p.To.IsZero()) && newest(p).Before(before)
-	}
-	return slices.ContainsFunc(lagging(k, before), func(r admin.LinkReport) bool {
-		switch applier.State(r.State) {
-		case applier.TargetBusy: // the fault is here, and says nothing about Kafka
+// hasPoint reports whether Kafka may have a consistent point that the target has not reached. step
+// is the point that it is on its way to, if any: some partitions may be there already.
+func (k *KafkaBacklog) hasPoint(step time.Time) bool {
+	var cuts [][]metaapi.LinkCut
+	exhausted := false // a partition has no further cut
+	for _, b := range k.Partitions {
+		if len(b.Cuts) > 0 && !b.Cuts[0].At.Time().After(step) { // both by the source's clock
 			return true
-		case applier.Running:
-			return arriving || r.QueuedBytes > 0
 		}
-		return r.QueuedBytes > 0 // records that were read are applied even if Kafka is lost
-	})
+		exhausted = exhausted || len(b.Cuts) == 0 && b.Uncounted == 0
+		for len(cuts) <= int(b.Partition) {
+			cuts = append(cuts, nil)
+		}
+		for _, c := range b.Cuts {
+			cuts[b.Partition] = append(cuts[b.Partition], metaapi.LinkCut{ID: c.ID, Micros: uint64(c.At), Counts: c.Valid, Partitions: c.Partitions})
+		}
+	}
+	return metaapi.NextPoint(0, cuts) != nil || k.Uncounted > 0 && !exhausted
 }
 
-// unread reports whether a partition has yet to find out what Kafka holds, as after a restart.
-func unread(r admin.LinkReport) bool {
-	switch applier.State(r.State) {
-	case admin.LinkUnreported, applier.Starting, applier.TargetUnreachable:
-		return true
-	case applier.Running, applier.Silent, applier.Splitting:
-		return r.Unread
-	}
-	return false
+// effort bounds a measurement of all partitions.
+type effort struct {
+	bytes  int64         // to count rows in
+	count  time.Duration // after which no further partition is counted
+	within time.Duration // of one partition, which a Kafka quota may hold up
 }
 
-// backlog describes the writes made before a time that the target could still apply, and how;
-// "" = none are known.
-func (f *failover) backlog(ctx context.Context, before time.Time) (string, error) {
-	switch k := &f.target.Link; {
-	case k.GivenUp != "":
-		return "", nil
-	case k.Paused != "":
-		return fmt.Sprintf("link %s is paused here, and Kafka may have more writes of %s: pegasus link resume %s applies them", k.Name, f.source.Name, k.Name), nil
-	case hasBacklog(k, before, false) && k.Point != nil:
-		return fmt.Sprintf("the table has not reached the last consistent point of %s: see pegasus link status %s (if Kafka is lost too, "+
-			"apply the link here with mode: fresh)", f.source.Name, k.Name), nil
-	case hasBacklog(k, before, false):
-		return fmt.Sprintf("Kafka has writes of %s that are not applied yet: see pegasus link status %s", f.source.Name, k.Name), nil
+var (
+	// probing finds out which partitions have a backlog, and reads as little as that takes.
+	probing = effort{within: time.Minute}
+	// counting is for a report. A larger backlog is stated as a lower bound and a number of offsets.
+	counting = effort{bytes: 1 << 30, count: 10 * time.Second, within: 30 * time.Second}
+	// hurried is counting for an operator who does not want to wait.
+	hurried = effort{bytes: 256 << 20, count: 2 * time.Second, within: 4 * time.Second}
+)
+
+// measuresAtOnce bounds the partitions that are measured at the same time.
+const measuresAtOnce = 16
+
+// holdings are the positions of a target: by source partition, and then by target partition.
+type holdings map[int32]map[int32]stream.Position
+
+func (t *Table) holdings(target []export.Header) holdings {
+	all := holdings{}
+	for q := range target {
+		for _, p := range t.covering(&target[q], int32(q), int32(len(target))) {
+			if all[p] == nil {
+				all[p] = map[int32]stream.Position{}
+			}
+			all[p][int32(q)] = target[q].Received(t.partition(p)).Position
+		}
 	}
-	loads, err := f.loads(ctx)
-	if err != nil || len(loads) == 0 {
-		return "", err
-	}
-	return fmt.Sprintf("a bulk load of %s is not ingested yet: see pegasus job watch %s", f.source.Name, loads[0].ID), nil
+	return all
 }
 
-// loads returns the jobs that are ingesting bulk loads of the source.
-func (f *failover) loads(ctx context.Context) ([]admin.Job, error) {
-	jobs, err := f.target.control.Jobs(ctx)
-	return slices.DeleteFunc(jobs, func(j admin.Job) bool { return j.Ended() || f.LoadLink(j.Kind, j.Spec) != f.Link }), err
+// measure compares Kafka with the target's positions. It keeps the first end offset that it reads
+// of each partition, so that a source which still publishes cannot prolong a failover. It returns
+// errors.ErrUnsupported if the target's nodes cannot measure.
+func (f *failover) measure(ctx context.Context, held holdings, e effort) (*KafkaBacklog, error) {
+	nodes, ok := f.target.nodes.(Measurer)
+	if !ok {
+		return nil, errors.ErrUnsupported
+	}
+	if f.ends == nil {
+		f.ends = map[int32]int64{}
+	}
+	all, held, began := &KafkaBacklog{}, maps.Clone(held), f.now()
+	e.bytes /= int64(len(held))
+	for todo := slices.Sorted(maps.Keys(held)); len(todo) > 0 && all.Unknown == ""; {
+		n := min(len(todo), measuresAtOnce)
+		if f.since(began) >= e.count {
+			e.bytes = 0
+		}
+		found, err := f.measureSome(ctx, nodes, todo[:n], held, e)
+		if err != nil {
+			return nil, err
+		}
+		todo = todo[n:]
+		for _, b := range found {
+			if all.add(b); b.Unknown == "" {
+				f.ends[b.Partition] = b.End
+			}
+			for _, count := range b.Splits {
+				if child := b.Partition + count/2; held[child] == nil {
+					held[child] = map[int32]stream.Position{child % f.target.Table.Partitions: stream.ChildStart(b.Last.Generation)}
+					todo = append(todo, child)
+				}
+			}
+		}
+	}
+	slices.SortFunc(all.Partitions, func(a, b export.Backlog) int { return cmp.Compare(a.Partition, b.Partition) })
+	return all, nil
+}
+
+func (f *failover) measureSome(ctx context.Context, nodes Measurer, partitions []int32, held holdings, e effort) ([]*export.Backlog, error) {
+	found, table := make([]*export.Backlog, len(partitions)), f.target.Table
+	var g errgroup.Group
+	var err error
+	for i, p := range partitions {
+		q := export.BacklogQuery{
+			Partition: export.Partition{Table: table.ID, Partition: p % table.Partitions}, Link: f.Link, Source: f.lost.partition(p),
+			Held: held[p], Targets: table.Partitions, CountBytes: e.bytes, Cuts: f.target.Link.Point != nil, WithinMS: e.within.Milliseconds(),
+		}
+		if end, ok := f.ends[p]; ok {
+			q.End = &end
+		}
+		ask := func() (err error) {
+			found[i], err = nodes.Backlog(ctx, q)
+			return err
+		}
+		if f.Clock == nil {
+			g.Go(ask)
+		} else if err == nil {
+			err = ask()
+		}
+	}
+	err = cmp.Or(err, g.Wait())
+	// A node of an older release does not know the route, and so its guard has no rule for it.
+	if refused, ok := errors.AsType[*export.RefusedError](err); ok && (refused.Status == http.StatusNotFound || refused.Status == http.StatusForbidden) {
+		return nil, errors.ErrUnsupported
+	}
+	return found, err
+}
+
+// String states the amount for people.
+func (k *KafkaBacklog) String() string {
+	if k.Unknown != "" {
+		return "an unknown number of row writes"
+	}
+	text := fmt.Sprintf("%d row writes in %d log entries", k.Rows, k.Entries)
+	if k.Loads > 0 {
+		text += fmt.Sprintf(", and the rows of %d bulk load records", k.Loads)
+	}
+	if k.Uncounted > 0 {
+		text = fmt.Sprintf("at least %s, and %d records that were not counted", text, k.Uncounted)
+	}
+	return text
 }

@@ -2,100 +2,296 @@ package handover
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-func TestHasBacklog(t *testing.T) {
+// topic is a Kafka partition whose record at offset i has log index i+1.
+type topic struct {
+	records []stream.Record
+	clock   hlc.Timestamp // of the source
+	err     error
+}
+
+func at(index int) stream.Position {
+	return stream.Position{Generation: 1, Epoch: 1, Index: uint64(index)}
+}
+
+func (k *topic) add(kind stream.Kind, mutations ...mutation.Mutation) {
+	var b mutation.Builder
+	if len(mutations) > 0 {
+		b.Add(&mutation.Batch{TS: k.clock, Mutations: mutations})
+	}
+	h := stream.Header{Kind: kind, Last: true, Position: at(len(k.records) + 1), Source: stream.Source{Partitions: 1}}
+	k.records = append(k.records, stream.Record{Header: h, Body: b.Seal(mutation.KindData, 1, k.clock, 0)})
+}
+
+// write adds one entry with a row for each hash key.
+func (k *topic) write(hashKeys ...string) {
+	var rows []mutation.Mutation
+	for _, hashKey := range hashKeys {
+		rows = append(rows, mutation.Mutation{Op: mutation.OpPut, Key: key(hashKey), Timetag: hlc.NewTimetag(k.clock, 1, false)})
+	}
+	k.add(stream.KindEntry, rows...)
+}
+
+func key(hashKey string) []byte { return keys.Encode([]byte(hashKey), nil) }
+
+// cut adds a barrier and its release.
+func (k *topic) cut(id string, valid bool) {
+	k.clock++
+	for _, value := range []string{fmt.Sprintf(`{"id":%q}`, id), fmt.Sprintf(`{"id":%q,"released":true,"counted":%t}`, id, valid)} {
+		k.add(stream.KindCut, mutation.Mutation{Op: mutation.OpOwnPut, Key: keys.Own(stream.CutRecord), Value: []byte(value)})
+	}
+}
+
+func (k *topic) Bounds(context.Context) (int64, int64, error)            { return 0, int64(len(k.records)), k.err }
+func (k *topic) Locate(_ context.Context, first, _ int64) (int64, error) { return first, nil }
+func (k *topic) Read(_ context.Context, offset, _ int64) ([]stream.Record, int64, error) {
+	return k.records[offset : offset+1], offset + 1, nil
+}
+
+func (k *topic) measure(ctx context.Context, q export.BacklogQuery) *export.Backlog {
+	return Measure(ctx, &q, func(stream.Position) Topic { return k })
+}
+
+func TestMeasure(t *testing.T) {
+	var of [2]string // a hash key of each target partition
+	for i := 0; of[0] == "" || of[1] == ""; i++ {
+		of[keys.PartitionOf(keys.RouteHash(key(fmt.Sprint(i))), 2)] = fmt.Sprint(i)
+	}
+	k := &topic{}
+	k.write(of[0], of[1])
+	k.write(of[0])
+	k.write(of[1], of[1])
+	k.write()
+	k.records = append(k.records, k.records[1]) // sent again by a new leader
+	end := func(offset int64) *int64 { return &offset }
 	for name, c := range map[string]struct {
-		report         admin.LinkReport
-		arriving, want bool
+		held                     [2]int
+		end                      *int64
+		bytes                    int64
+		entries, rows, uncounted int64
+		unknown                  bool
 	}{
-		"all is stored":      {admin.LinkReport{State: "running", ReachedMicros: 5}, false, false},
-		"storing is slow":    {admin.LinkReport{State: "running", ReachedMicros: 5, QueuedBytes: 1}, false, true},
-		"fetching is slow":   {admin.LinkReport{State: "running", ReachedMicros: 5}, true, true},
-		"the source goes on": {admin.LinkReport{State: "running", ReachedMicros: 15, QueuedBytes: 1}, true, false},
-		"it has stopped":     {admin.LinkReport{State: "gap", ReachedMicros: 5}, true, false},
+		"nothing is applied":              {bytes: 1 << 20, entries: 3, rows: 5},
+		"each partition has its own rows": {held: [2]int{2, 3}},
+		"one partition lags":              {held: [2]int{4, 1}, bytes: 1 << 20, entries: 1, rows: 2},
+		"later records do not count":      {held: [2]int{2, 1}, end: end(2)},
+		"a probe stops at the first row":  {entries: 1, rows: 2, uncounted: 4},
+		"Kafka has lost its tail":         {held: [2]int{4, 4}, end: end(6), unknown: true},
 	} {
-		k := &admin.Link{In: &admin.LinkSide{Reports: []admin.LinkReport{c.report}}}
-		if got := hasBacklog(k, time.UnixMicro(10), c.arriving); got != c.want {
-			t.Errorf("%s: %t", name, got)
+		held := map[int32]stream.Position{0: at(c.held[0]), 1: at(c.held[1])}
+		b := k.measure(t.Context(), export.BacklogQuery{Held: held, Targets: 2, End: c.end, CountBytes: c.bytes, WithinMS: 60_000})
+		if b.Entries != c.entries || b.Rows != c.rows || b.Uncounted != c.uncounted || (b.Unknown != "") != c.unknown || b.Empty() != (c.rows == 0 && !c.unknown) {
+			t.Errorf("%s: %+v", name, b)
 		}
 	}
 }
 
-// drainingTarget is a cluster whose link is a function of time.
-type drainingTarget struct {
-	Control
-	link func() admin.Link
+// lagging is cluster b of a pair, with a topic that it applies as a function of time.
+type lagging struct {
+	*fakeCluster
+	topic    *topic
+	applied  func() int // log index
+	report   admin.LinkReport
+	point    func() *admin.Point
+	accepted time.Time
+	old      bool // its nodes cannot measure
 }
 
-func (d drainingTarget) Link(context.Context, string) (admin.Link, error) { return d.link(), nil }
-func (drainingTarget) Jobs(context.Context) ([]admin.Job, error)          { return nil, nil }
+func newLagging(t *testing.T, entries int, ahead time.Duration) *lagging {
+	l := &lagging{fakeCluster: sourceDown(t).b, topic: &topic{clock: hlc.Of(time.Now().Add(ahead))}, report: admin.LinkReport{State: "running"}}
+	for range entries {
+		l.topic.write("row")
+	}
+	return l
+}
 
-// A backlog of five minutes is waited for as long as it gets on, and no longer. What is left of it is told of.
-func TestDrainWaitsWhileItGetsOn(t *testing.T) {
-	const whole = 5 * time.Minute
-	for name, c := range map[string]struct {
-		points bool
-		state  string
-		getsOn time.Duration
-	}{
-		"fresh":                                {false, "running", whole},
-		"fresh, what was read of a lost Kafka": {false, "source-unreachable", whole},
-		"fresh, busy for ever":                 {false, "target-busy", time.Minute},
-		"fresh, without a leader":              {false, "target-unreachable", 0},
-		"consistent":                           {true, "running", whole},
-		"consistent, Kafka is lost in a step":  {true, "source-unreachable", time.Minute},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			began := time.Now()
-			target := drainingTarget{link: func() admin.Link {
-				done := min(time.Since(began), c.getsOn)
-				k := admin.Link{In: &admin.LinkSide{Reports: []admin.LinkReport{{State: c.state, Index: uint64(done), QueuedBytes: int(whole - done)}}}}
-				if c.points {
-					k.In.Reports[0].QueuedBytes++ // behind the last point
-					if k.Point = (&admin.Point{At: began.Add(done.Truncate(time.Minute) - time.Hour)}); done < whole {
-						k.Point.To = k.Point.At.Add(time.Minute)
-					}
+func (l *lagging) Link(context.Context, string) (admin.Link, error) {
+	k, r := l.link, l.report
+	r.Index, r.Unread, r.ReachedMicros = uint64(l.applied()), l.applied() < len(l.topic.records), uint64(l.topic.clock)
+	if k.In, k.ClockAccepted = (&admin.LinkSide{Reports: []admin.LinkReport{r}}), l.accepted; l.point != nil {
+		k.Point = l.point()
+	}
+	return k, nil
+}
+
+func (l *lagging) Heads(ctx context.Context, t direct.Table, refresh bool) ([]export.Header, error) {
+	heads, err := l.fakeCluster.Heads(ctx, t, refresh)
+	heads[0].Inbound[0].Position, heads[0].Inbound[0].Closed = at(l.applied()), l.topic.clock
+	return heads, err
+}
+
+func (l *lagging) Backlog(ctx context.Context, q export.BacklogQuery) (*export.Backlog, error) {
+	if l.old {
+		return nil, &export.RefusedError{Status: 404}
+	}
+	return l.topic.measure(ctx, q), nil
+}
+
+func (l *lagging) AcceptClock(_ context.Context, _ string, q admin.AcceptClock) error {
+	if time.Until(q.Seen) > admin.DefaultMaxAhead {
+		return &admin.RefusedError{Status: 409, Message: "too far ahead"}
+	}
+	l.accepted, l.report.State = q.Seen, "running"
+	return nil
+}
+
+// only is a network in which one cluster answers.
+type only struct{ *lagging }
+
+func (o only) Control(admin.Remote) Control                       { return o.lagging }
+func (o only) Nodes(context.Context, admin.Remote) (Nodes, error) { return o.lagging, nil }
+func (o only) Answers(context.Context, admin.Remote) bool         { return false }
+
+func (l *lagging) job(now bool) *Job {
+	return &Job{Kind: KindFailover, Spec: Spec{Link: "k", Now: now}, Here: l.self, Network: only{l}, Journal: &journal{}}
+}
+
+// every returns a function that counts periods from now on, up to most.
+func every(period time.Duration, most int) func() int {
+	began := time.Now()
+	return func() int { return min(int(time.Since(began)/period), most) }
+}
+
+// expectFailover expects a failover without --now to be refused with a text, or else to succeed
+// with an index applied.
+func (l *lagging) expectFailover(t *testing.T, refusal string, index int) *FailoverReport {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 24*time.Hour)
+	defer cancel()
+	j := l.job(false)
+	switch err := j.Run(ctx); {
+	case refusal != "":
+		if !IsRefused(err) || !strings.Contains(err.Error(), refusal) || !strings.Contains(err.Error(), "--now") || l.link.GivenUp != "" {
+			t.Errorf("%v, want a refusal with %q", err, refusal)
+		}
+	case err != nil:
+		t.Fatal(err)
+	case int(j.State.Failover.Partitions[0].Index) < index || !l.link.Writable():
+		t.Errorf("failed over with %+v, want entry %d", j.State.Failover.Partitions, index)
+	}
+	return j.State.Failover
+}
+
+func TestFailoverDrainsWhateverTheClocks(t *testing.T) {
+	for _, ahead := range []time.Duration{-time.Hour, 0, time.Hour} {
+		for _, old := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				l := newLagging(t, 100, ahead)
+				l.applied, l.old = every(10*time.Second, 100), old
+				r := l.expectFailover(t, "", 100)
+				if !r.Kafka.Empty() || (r.ClockAhead > 0) != (ahead > 0) || r.Oldest.IsZero() != (ahead > 0) {
+					t.Errorf("clock ahead by %s: %+v", ahead, r)
 				}
-				return k
-			}}
-			f := &failover{Job: &Job{Journal: &journal{}}, target: &Site{control: target, Link: target.link()}}
-			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
-			defer cancel()
-			_, err := f.drain(ctx, func(context.Context) ([]Origin, error) { return nil, nil })
-			if took := time.Since(began); err != nil || took < c.getsOn || took > c.getsOn+time.Minute {
-				t.Errorf("%s: waited for %s: %v", name, took, err)
+			})
+		}
+	}
+}
+
+func TestFailoverWaitsForAQuota(t *testing.T) {
+	for throttled, refusal := range map[bool]string{true: "", false: "5 row writes"} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLagging(t, 5, 0)
+			l.applied, l.report.Throttled = every(3*stallLimit, 5), throttled
+			l.expectFailover(t, refusal, 5)
+		})
+	}
+}
+
+func TestFailoverDoesNotChaseItsSource(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLagging(t, 50, 0)
+		count := every(time.Second, 1<<20)
+		l.applied = func() int {
+			for len(l.topic.records) < count()+50 {
+				l.topic.write("row")
 			}
-			if left, err := f.backlog(ctx, began); err != nil || (left == "") != (c.getsOn == whole) {
-				t.Errorf("%s: to come: %q, %v", name, left, err)
+			return count()
+		}
+		l.expectFailover(t, "", 50)
+	})
+}
+
+// What cannot be applied is refused, and the dry run and --now state it.
+func TestFailoverStatesItsLoss(t *testing.T) {
+	for _, state := range []string{"running", "gap", "target-busy", "unreadable"} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLagging(t, 100, 0)
+			l.applied, l.report.State = func() int { return 10 }, state
+			plan, err := l.job(true).PlanFailover(t.Context(), false)
+			if err != nil || plan.Kafka.Rows != 90 || plan.Partitions[0].Index != 10 || plan.Kafka.Partitions[0].Last != at(100) {
+				t.Fatalf("%s: %+v, %v", state, plan, err)
+			}
+			l.expectFailover(t, "90 row writes in 90 log entries", 0)
+			j := l.job(true)
+			if err := j.Run(t.Context()); err != nil || j.State.Failover.Kafka.Rows != 90 {
+				t.Errorf("%s, with --now: %+v, %v", state, j.State.Failover, err)
 			}
 		})
 	}
 }
 
-// A target that has just restarted shows no further point, because it has not read Kafka yet.
-func TestRestartedTargetHasBacklog(t *testing.T) {
-	for name, c := range map[string]struct {
-		reports []admin.LinkReport
-		want    bool
-	}{
-		"no node reports":   {nil, true},
-		"unreported":        {[]admin.LinkReport{{State: admin.LinkUnreported}}, true},
-		"starting":          {[]admin.LinkReport{{State: "starting"}}, true},
-		"before the end":    {[]admin.LinkReport{{State: "running", Unread: true}}, true},
-		"at the end":        {[]admin.LinkReport{{State: "running"}}, false},
-		"Kafka is lost too": {[]admin.LinkReport{{State: "source-unreachable", Unread: true}}, false},
-	} {
-		for _, point := range []*admin.Point{nil, {At: time.UnixMicro(5)}} {
-			k := &admin.Link{In: &admin.LinkSide{Reports: c.reports}, Point: point}
-			if got := hasBacklog(k, time.UnixMicro(10), false); got != c.want {
-				t.Errorf("%s, point %v: %t", name, point, got)
+func TestFailoverRefusesAnUnknownBacklog(t *testing.T) {
+	for _, old := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLagging(t, 10, 0)
+			l.applied, l.report.State, l.topic.err, l.old = func() int { return 10 }, "source-unreachable", errors.New("no broker"), old
+			l.expectFailover(t, "it is unknown", 0)
+			j := l.job(true)
+			if err := j.Run(t.Context()); err != nil || j.State.Failover.Kafka.Unknown == "" {
+				t.Errorf("with --now: %+v, %v", j.State.Failover, err)
 			}
-		}
+		})
+	}
+}
+
+func TestFailoverAcceptsTimestampsAhead(t *testing.T) {
+	for ahead, refusal := range map[time.Duration]string{time.Hour: "", 48 * time.Hour: "too far ahead"} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLagging(t, 100, ahead)
+			l.report.State = "clock-skew"
+			l.applied = func() int {
+				if l.accepted.IsZero() {
+					return 10
+				}
+				return 100
+			}
+			if plan, err := l.job(false).PlanFailover(t.Context(), true); err != nil || plan.Kafka.Rows != 90 || !l.accepted.IsZero() {
+				t.Fatalf("the plan: %+v, accepted %s: %v", plan, l.accepted, err)
+			}
+			l.expectFailover(t, refusal, 100)
+		})
+	}
+}
+
+// A consistent link goes to the last valid cut in Kafka, also if the control plane has not heard of it.
+func TestFailoverReachesTheLastPoint(t *testing.T) {
+	for refusal, delay := range map[string]time.Duration{"": 15 * time.Second, "last consistent point": time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLagging(t, 10, time.Hour)
+			l.topic.cut("valid", true)
+			l.topic.write("after", "the point")
+			l.topic.cut("invalid", false)
+			steps := every(delay, 1)
+			l.applied = func() int { return 11 * steps() }
+			l.point = func() *admin.Point { return &admin.Point{At: time.Unix(int64(1+steps()), 0)} }
+			if r := l.expectFailover(t, refusal, 11); refusal == "" && r.Kafka.Rows != 2 {
+				t.Errorf("lost %s, want the 2 rows after the point", r.Kafka)
+			}
+		})
 	}
 }

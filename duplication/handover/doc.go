@@ -29,4 +29,8 @@
 // (handover.T4) A job may resume days later, so it checks that its purpose still holds. A resumed
 // switchover only finishes or undoes a drain. A resumed failover does not fence a source that
 // answers. A failover or failback stops if a later failover has replaced it.
+//
+// (handover.T5) Without Spec.Now, a failover fences the source only once a node of the target has
+// found no unapplied row before the end offsets that Kafka had when the failover began; with mode:
+// consistent, no further point. If that is unknown it refuses. No clock takes part in the decision.
 package handover

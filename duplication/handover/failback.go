@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/pegasuskv/pegasus/core/export"
@@ -116,6 +117,13 @@ func (f *failback) rollBack(ctx context.Context) error {
 	}
 	if err := f.serving.Turn(ctx, metaapi.TurnServing, metaapi.AnyTurn...); err != nil { // if its failover did not finish
 		return err
+	}
+	if limit := f.serving.Link.ClockAccepted; limit.After(f.returned.Link.ClockAccepted) {
+		// The serving cluster stamps its writes after those that it accepted. An older release cannot be
+		// told, and then waits for its clock.
+		if err := f.returned.acceptClock(ctx, limit, math.MaxInt64); err != nil && !IsRefused(err) {
+			return err
+		}
 	}
 	if err := f.returned.control.Yield(ctx, f.Link, f.State.Fence, f.By, f.Why); err != nil {
 		return err

@@ -22,9 +22,18 @@ type FailoverReport struct {
 	DryRun bool   `json:"dry_run,omitempty"`
 	// Writable is how long it took until clients could write.
 	Writable time.Duration `json:"writable_after_ns,omitempty"`
-	// Oldest is the recovery point: every partition has all writes up to this time of the source.
+	// Oldest is the recovery point: every partition has all writes up to this time of the source. It is
+	// zero if ClockAhead is set.
 	Oldest     time.Time `json:"complete_up_to,omitzero"`
 	Partitions []Origin  `json:"partitions"`
+	// ClockAhead is how far the source's timestamps are ahead of the clock here. They do not say then
+	// when a write was made, so only positions and rows describe the loss.
+	ClockAhead time.Duration `json:"clock_ahead_ns,omitempty"`
+	// Kafka is what Kafka has beyond Partitions; nil if the source was fenced off before. In the report
+	// of a job it is lost. In a plan it is applied first, as far as Now and Point allow.
+	Kafka *KafkaBacklog `json:"kafka,omitempty"`
+	// Now is Spec.Now.
+	Now bool `json:"now,omitempty"`
 	// Point is the consistent point that the table is at, or is brought to; zero = there is none.
 	Point time.Time `json:"consistent_point,omitzero"`
 	// Torn is set if the link has mode: consistent and the table is at no consistent point.
@@ -46,6 +55,10 @@ type failover struct {
 	target *Site
 	source admin.Remote
 	lost   Table
+
+	planning bool            // nothing may be changed
+	ends     map[int32]int64 // Kafka's end offsets when it began, by source partition
+	caughtUp map[int32]bool  // see drainByReports
 }
 
 func (f *failover) steps() ([]step, func(context.Context) error) {
@@ -57,22 +70,26 @@ func (f *failover) steps() ([]step, func(context.Context) error) {
 	}, f.reload
 }
 
-// PlanFailover reports what a failover would lose, and changes nothing. With check it also waits
-// for the backlog and refuses what the job would refuse.
+// PlanFailover reports what a failover would lose at most, and changes nothing. With check it also
+// waits for the backlog and refuses what the job would refuse.
 func (j *Job) PlanFailover(ctx context.Context, check bool) (*FailoverReport, error) {
 	plan := *j
-	if !check {
-		plan.Force, plan.Now = true, true
-	}
-	f := &failover{Job: &plan}
+	f := &failover{Job: &plan, planning: true}
 	if err := f.reload(ctx); err != nil {
 		return nil, err
 	}
-	if err := f.check(ctx); err != nil {
+	if check {
+		err := f.check(ctx)
+		return f.State.Failover, err
+	}
+	if err := f.settleAll(ctx); err != nil {
 		return nil, err
 	}
-	f.State.Failover.SourceAnswers = !check && !j.Force && j.Network.Answers(ctx, f.source)
-	return f.State.Failover, nil
+	r, err := f.report(ctx, counting)
+	if err == nil {
+		r.SourceAnswers = !j.Force && j.Network.Answers(ctx, f.source)
+	}
+	return r, err
 }
 
 func (f *failover) reload(ctx context.Context) (err error) {
@@ -95,51 +112,94 @@ func (f *failover) reload(ctx context.Context) (err error) {
 
 // check applies the backlog and records the recovery point. Force holds for the first attempt only
 // (handover.T4).
-func (f *failover) check(ctx context.Context) error {
-	began := f.now()
+func (f *failover) check(ctx context.Context) (err error) {
 	if (!f.Force || f.resumed) && f.Network.Answers(ctx, f.source) {
 		return refusef("cluster %s answers: use pegasus link switch %s, which loses no writes. Add --force if its clients cannot reach it or it has lost its rows",
 			f.source.Name, f.Link)
 	}
-	held, err := f.drain(ctx, func(ctx context.Context) ([]Origin, error) {
-		heads, err := f.target.Heads(ctx, false)
-		if err != nil {
-			return nil, err
-		}
-		return f.lost.Held(heads)
-	})
+	effort := counting
+	if k := &f.target.Link; f.Now || k.GivenUp != "" || k.Paused != "" {
+		effort, err = hurried, f.settleAll(ctx)
+	} else if err = f.drain(ctx); err == nil {
+		err = f.settlePoint(ctx)
+	}
 	if err != nil {
 		return err
 	}
-	r := &FailoverReport{Link: f.Link, Lost: f.source.Name, Partitions: held}
-	if r.ToCome, err = f.backlog(ctx, began); err != nil {
+	r, err := f.report(ctx, effort)
+	if err != nil {
 		return err
 	}
-	if r.ToCome != "" && !f.Now {
+	if r.ToCome != "" && !f.Now && !(f.planning && skewed(&f.target.Link)) { // the job accepts the timestamps
 		return refusef("%s. --now fails over without these writes", r.ToCome)
-	}
-	if in := f.target.Link.In; in != nil {
-		r.KafkaUnreachable = in.States[string(applier.SourceUnreachable)] > 0
-	}
-	oldest := hlc.MaxTimestamp
-	for _, o := range held {
-		oldest = min(oldest, o.Closed)
-	}
-	r.Oldest = oldest.Time().UTC()
-	if p := f.target.Link.Point; p != nil {
-		r.Point = newest(p)
-		r.Torn = r.Point.IsZero()
-	}
-	if role := f.target.Link.Role; role != nil {
-		r.Fence = time.Duration(role.GrantedMS) * time.Millisecond
 	}
 	f.State.Failover = r
 	return nil
 }
 
+// report describes the target as it is now. Its positions only advance, so a failover loses no more.
+func (f *failover) report(ctx context.Context, e effort) (*FailoverReport, error) {
+	heads, err := f.look(ctx)
+	if err != nil {
+		return nil, err
+	}
+	k, r := &f.target.Link, &FailoverReport{Link: f.Link, Lost: f.source.Name, Now: f.Now}
+	if r.Partitions, err = f.lost.Held(heads); err != nil {
+		return nil, err
+	}
+	if k.GivenUp == "" {
+		if err := f.reportBacklog(ctx, r, f.lost.holdings(heads), e); err != nil {
+			return nil, err
+		}
+	}
+	r.KafkaUnreachable = k.In != nil && k.In.States[string(applier.SourceUnreachable)] > 0
+	oldest, latest := hlc.MaxTimestamp, hlc.Timestamp(0)
+	for _, o := range r.Partitions {
+		oldest, latest = min(oldest, o.Closed), max(latest, o.Closed)
+	}
+	if ahead := latest.Time().Sub(f.now()); ahead > noticeableSkew {
+		r.ClockAhead = ahead
+	} else {
+		r.Oldest = oldest.Time().UTC()
+	}
+	if k.Point != nil {
+		r.Point = newest(k.Point)
+		r.Torn = r.Point.IsZero()
+	}
+	if k.Role != nil {
+		r.Fence = time.Duration(k.Role.GrantedMS) * time.Millisecond
+	}
+	return r, nil
+}
+
+// noticeableSkew is how far a recovery point may be in the future and still be shown as a time.
+const noticeableSkew = 2 * time.Second
+
+func (f *failover) reportBacklog(ctx context.Context, r *FailoverReport, held holdings, e effort) (err error) {
+	var pending bool
+	switch r.Kafka, err = f.measure(ctx, held, e); {
+	case errors.Is(err, errors.ErrUnsupported):
+		if r.Kafka, pending = new(KafkaBacklog), f.reportsBacklog(); pending {
+			r.Kafka.Unknown = "an applier is not at the end of the topic, and the nodes are too old to count"
+		} else if f.target.Link.Point != nil {
+			r.Kafka.Unknown = "the nodes are too old to count"
+		}
+	case err != nil:
+		return err
+	default:
+		pending = f.pending(r.Kafka)
+	}
+	if forked(&f.target.Link) && r.Kafka.Empty() { // a failover there chooses the target's history
+		r.Kafka.Unknown = "the source has lost history, and its writes since then may reuse applied positions"
+	}
+	r.ToCome, err = f.toCome(ctx, r.Kafka, pending)
+	return err
+}
+
 // fence stops the link from applying anything more of the source.
 func (f *failover) fence(ctx context.Context) error {
-	if f.resumed && f.target.Link.GivenUp == "" { // the source may be back
+	if f.resumed && f.target.Link.GivenUp == "" { // the source may be back, or have been
+		f.ends = nil
 		if err := f.check(ctx); err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/links"
@@ -164,6 +165,36 @@ func (c cluster) Heads(ctx context.Context, _ direct.Table, _ bool) ([]export.He
 		return heads, nil
 	}
 	return nil, errNoAnswer
+}
+
+// Backlog implements handover.Measurer.
+func (c cluster) Backlog(ctx context.Context, q export.BacklogQuery) (*export.Backlog, error) {
+	if err := c.job.roundTrip(ctx); err != nil {
+		return nil, err
+	}
+	t := c.x.sites[q.Source.Cluster-1].topic(q.Source.Partition)
+	return handover.Measure(ctx, &q, func(stream.Position) handover.Topic { return scan{c.x, t, q.Source.Table} }), nil
+}
+
+// scan is a topic as a handover.Topic.
+type scan struct {
+	x     *world
+	topic *topic
+	table int32 // records of others are passed over
+}
+
+func (s scan) Bounds(context.Context) (first, end int64, err error) {
+	if !s.x.quiet && s.x.Chance(0.01) {
+		err = errSink
+	}
+	return int64(s.topic.first), int64(len(s.topic.records)), err
+}
+
+func (s scan) Locate(_ context.Context, first, _ int64) (int64, error) { return first, nil }
+
+func (s scan) Read(_ context.Context, offset, end int64) ([]stream.Record, int64, error) {
+	next := min(end, offset+1+s.x.Rand.Int64N(200))
+	return slices.DeleteFunc(slices.Clone(s.topic.records[offset:next]), func(r stream.Record) bool { return r.Table != s.table }), next, nil
 }
 
 // End tells the checker "stream" of each partition that has confirmed the end of a stream.

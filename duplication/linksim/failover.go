@@ -5,9 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/sim"
+	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -102,6 +107,8 @@ type runner struct {
 	done func()
 
 	stored []byte
+	ends   []int           // of the lost cluster's topics when a failover began
+	fenced []export.Header // of the target when it fenced that cluster off
 	task   *sim.Task
 }
 
@@ -115,6 +122,12 @@ func (r *runner) start() {
 			x.Fail(CheckStream, "read the state of a %s: %v", r.kind, err)
 		}
 	}
+	if r.stored == nil && r.kind == handover.KindFailover {
+		r.ends = nil
+		for _, t := range x.lost.topics {
+			r.ends = append(r.ends, len(t.records))
+		}
+	}
 	var err error
 	ended := false
 	task := x.Go(func(step func()) { step() }, func(t *sim.Task) {
@@ -124,8 +137,13 @@ func (r *runner) start() {
 		if ended = true; err != nil {
 			r.Retrying(err)
 			r.stored = nil
+			// Only the lost cluster could resync a target that has a gap, so the operator accepts the loss.
+			r.spec.Now = r.spec.Now || r.kind == handover.KindFailover && strings.Contains(err.Error(), "--now fails over")
 			x.After(200*time.Millisecond, r.start)
 			return
+		}
+		if report := j.State.Failover; report != nil && report.Kafka != nil {
+			r.checkLoss(report)
 		}
 		x.pending--
 		r.done()
@@ -142,6 +160,47 @@ func (r *runner) start() {
 	}
 }
 
+// checkLoss holds a failover to its report: the target has every row that the topics had when it
+// began, but for those that the report counts (handover.T5).
+func (r *runner) checkLoss(report *handover.FailoverReport) {
+	x, lacking := r.x, int64(0)
+	if !r.spec.Now && !report.Kafka.Empty() {
+		x.Fail(CheckDrained, "cluster %d failed over without --now, and lost %s", r.at.id, report.Kafka)
+	}
+	if report.Kafka.Unknown != "" || report.Kafka.Uncounted > 0 {
+		return
+	}
+	for p, end := range r.ends {
+		t, seen := x.lost.topics[p], stream.Position{}
+		for _, record := range t.records[min(t.first, end):end] {
+			var entry mutation.Entry
+			if record.Table != x.lost.table.ID || record.Kind != stream.KindEntry || record.Compare(seen) <= 0 || record.Entry(&entry) != nil {
+				continue
+			}
+			seen = record.Position
+			for _, batch := range entry.Batches {
+				for _, m := range batch.Mutations {
+					if held, known := r.held(record.Of(), m.Key); known && held.Compare(seen) < 0 {
+						lacking++
+					}
+				}
+			}
+		}
+	}
+	if lacking > report.Kafka.Rows {
+		x.Fail(CheckDrained, "cluster %d lacks %d rows of the topics, and its failover stated %s", r.at.id, lacking, report.Kafka)
+	}
+}
+
+// held is the position in a source partition that the holder of a key had when the source was fenced off.
+func (r *runner) held(source stream.PartitionOf, key []byte) (stream.Position, bool) {
+	if len(r.fenced) == 0 {
+		return stream.Position{}, false
+	}
+	in := r.fenced[keys.PartitionOf(keys.RouteHash(key), int32(len(r.fenced)))].Received(source)
+	return in.Position, in.Source == source
+}
+
 // roundTrip lets a request take its time, and fails if the job was killed meanwhile.
 func (r *runner) roundTrip(ctx context.Context) error {
 	return r.Sleep(ctx, r.x.Between(0, 20*time.Millisecond))
@@ -156,6 +215,9 @@ func (r *runner) Enter(ctx context.Context, state string, _ time.Duration, why s
 }
 
 func (r *runner) Decide(ctx context.Context, state string, within time.Duration, why string, data any) error {
+	if state == "promoting" && r.fenced == nil {
+		r.fenced = r.x.heads(r.at)
+	}
 	return r.Enter(ctx, state, within, why, data)
 }
 

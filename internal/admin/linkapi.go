@@ -114,6 +114,12 @@ type Link struct {
 	AwaitsFailback bool `json:"awaits_failback,omitempty"`
 	// Why the remote cluster does not accept the credentials that the links file gives this one.
 	CredentialsRefused string `json:"credentials_refused,omitempty"`
+	// How far the link's newest timestamp is ahead of this cluster's clock, if by more than 2 s.
+	ClockAheadMS int64 `json:"clock_ahead_ms,omitempty"`
+	// This cluster refuses rows and consistent cuts with that timestamp.
+	ClockRefused bool `json:"clock_refused,omitempty"`
+	// Up to when it accepts timestamps that are ahead; absent once its clock has passed that.
+	ClockAccepted time.Time `json:"clock_accepted,omitzero"`
 	// Set only by pegasus link status, which lists change feeds among the links.
 	Feed bool `json:"feed,omitempty"`
 }

@@ -15,6 +15,8 @@ type cure struct{ stage, Fix string }
 const (
 	applyAll   = "pegasus link apply -f FILE --all"
 	autoResync = "nothing: a resync starts by itself"
+	// Correcting the clock is not enough: the timestamps that it has given stay ahead.
+	acceptClock = "synchronize the clocks of both clusters, then: pegasus link accept-clock {link} --meta {target}"
 )
 
 // Cures are by state.
@@ -47,7 +49,7 @@ var Cures = map[string]cure{
 	"target-busy":        {stageApply, "the target's nodes do not keep up: check their disks, CPU and limits.link_bytes_per_second"},
 	"target-unreachable": {stageApply, "start the target's nodes that are down: pegasus cluster health --meta {target}"},
 	"not-linked":         {stageApply, "nothing: the table's partitions learn of the link within seconds"},
-	"clock-skew":         {stageApply, "synchronize the clocks: the source's is ahead of the target's"},
+	"clock-skew":         {stageApply, acceptClock},
 	admin.LinkUnreported: {stageLog, "wait for a node that has just started, and start those that cluster health shows as down"},
 }
 
@@ -57,6 +59,7 @@ const awaitSplit = "nothing: the resync starts again once the table's partitions
 var seedFixes = []struct{ cause, fix string }{
 	{"the token", "the token is missing or wrong. Put the content of the source's export.token_file on the target's nodes, " +
 		"name it as the source's token in the file, then: " + applyAll},
+	{"is ahead of this node's clock", acceptClock},
 	{"on_existing", "set on_existing in the links file as the error describes, then: " + applyAll},
 	{"apply the link", applyAll},
 	{"is being split", awaitSplit},

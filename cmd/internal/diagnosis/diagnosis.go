@@ -45,6 +45,7 @@ func (w Wording) Diagnose(source, target *End) admin.Diagnosis {
 	} else if p != nil && p.Waits != "" {
 		d.What += "; the next consistent point is delayed: " + p.Waits
 	}
+	diagnoseClock(&d, source, target)
 	diagnoseEnds(&d, source, target)
 	if in := target.In; d.LagMS == 0 { // a source with nothing to publish says nothing about the target
 		if d.LagUnknown = in == nil || in.LagMS == 0 && in.Reached.IsZero(); !d.LagUnknown {

@@ -71,11 +71,12 @@ var routeRules = map[string]rule{
 	export.PathRows: exportReads, export.PathDigests: exportReads, export.PathHeads: exportReads,
 	export.PathApply: exportWrites, export.PathSeed: exportWrites, export.PathEnd: exportWrites,
 	export.PathSkipSplits: exportWrites, export.PathRepair: exportWrites, export.PathSaved: adminReads,
+	export.PathBacklog: exportReads,
 
 	peerWordRoute:                    {allow: peerOfID},
 	"POST /api/v1/links/{link}/turn": peerChange, "POST /api/v1/links/{link}/given-up": peerChange,
 	"POST /api/v1/links/{link}/yield": peerChange, "POST /api/v1/links/{link}/seed": peerChange,
-	"POST /api/v1/links/{link}/renew": peerChange,
+	"POST /api/v1/links/{link}/renew": peerChange, "POST /api/v1/links/{link}/accept-clock": peerChange,
 
 	"POST /api/v1/jobs":                       {allow: newJob, names: jobResources, audited: true},
 	"POST /api/v1/jobs/{job}/cancel":          {allow: existingJob, audited: true},

@@ -106,6 +106,7 @@ func (l *linker) run(ctx context.Context, g *errgroup.Group) {
 // setTables takes in what the control plane says of tables.
 func (l *linker) setTables(tables []metaapi.Table) {
 	l.tables.Store(&tables)
+	l.s.host.AcceptClock(acceptedClock(tables))
 	l.wake()
 }
 

@@ -183,6 +183,9 @@ type Table struct {
 	// RestoredMicros is the moment (microseconds since 1970) up to which the table decides about its rows whatever other clusters have: it was
 	// set back to an older state then, and its rows have that moment in their timetags. 0 = it was not.
 	RestoredMicros uint64 `json:"restored_micros,omitempty"`
+	// ClockAcceptedMicros is up to when (microseconds since 1970) the nodes accept timestamps that are
+	// ahead of their wall clocks. It loses its effect when they pass it.
+	ClockAcceptedMicros uint64 `json:"clock_accepted_micros,omitempty"`
 	// ReadOnly says why clients may not write, "" = they may.
 	ReadOnly string `json:"read_only,omitempty"`
 	// Turn says what becomes of clients where another cluster takes the table over; the table is read-only then.

@@ -12,32 +12,49 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 )
 
-const kafkaWarning = "this cluster cannot reach Kafka, so the later writes that Kafka may have are lost too"
+const (
+	kafkaWarning   = "this cluster cannot reach Kafka, so the later writes that Kafka may have are lost too"
+	seedingWarning = "A RESYNC WAS UNFINISHED: some rows are newer than that, and some deleted rows may still be present"
+	// promptedPartitions is how many positions a prompt names.
+	promptedPartitions = 4
+)
 
 // FailoverView is what `pegasus link failover` prints.
 type FailoverView handover.FailoverReport
 
 // Table implements render.Tabler.
 func (v FailoverView) Table() render.Table {
-	t := render.Table{Columns: []string{"PARTITION OF " + v.Lost, "COMPLETE UP TO", "ENTRY"}, Right: []int{2}}
+	t := render.Table{Columns: []string{"PARTITION OF " + v.Lost, "COMPLETE UP TO", "ENTRY", "KAFKA UP TO ENTRY", "ROWS NOT APPLIED"}, Right: []int{2, 3, 4}}
 	for _, o := range v.Partitions {
-		entry := "-"
+		entry, stamp := "-", "unknown"
 		if o.Index > 0 {
 			entry = fmt.Sprint(o.Index)
 		}
-		t.Rows = append(t.Rows, []string{fmt.Sprint(o.Partition), o.Closed.Time().UTC().Format("2006-01-02 15:04:05.000"), entry})
+		if v.ClockAhead == 0 {
+			stamp = o.Closed.Time().UTC().Format("2006-01-02 15:04:05.000")
+		}
+		last, rows := v.backlogOf(o.Partition, entry)
+		t.Rows = append(t.Rows, []string{fmt.Sprint(o.Partition), stamp, entry, last, rows})
 	}
-	t.Note = fmt.Sprintf("Writes that %s accepted after these times (UTC) may be lost.", v.Lost)
+	t.Note = fmt.Sprintf("Writes that %s accepted after these log entries and times (UTC) may be lost.", v.Lost)
 	if slices.ContainsFunc(v.Partitions, func(o handover.Origin) bool { return o.Seeding }) {
-		t.Note += " A RESYNC WAS UNFINISHED: some rows are newer than that, and some deleted rows may still be present."
+		t.Note += " " + seedingWarning + "."
 	}
 	if !v.Point.IsZero() {
 		t.Note = fmt.Sprintf("All partitions are as %s had them at its consistent point of %s. Later writes are lost.", v.Lost, app.StampMillis(v.Point))
 	} else if v.Torn {
 		t.Note += " THE TABLE IS AT NO CONSISTENT POINT: a partition was resynced, and the others have not caught up with it."
+	}
+	if v.Kafka != nil {
+		t.Note += fmt.Sprintf("\n%s. How many writes %s never published is unknown.", v.backlogText(v.DryRun), v.Lost)
+	}
+	if v.ClockAhead > 0 {
+		t.Note += fmt.Sprintf("\nWARNING: the timestamps of %s are %s ahead, so they do not say when a write was made. A failover accepts them, "+
+			"as pegasus link accept-clock does.", v.Lost, v.ClockAhead.Round(time.Second))
 	}
 	if v.KafkaUnreachable {
 		t.Note += "\nWARNING: " + kafkaWarning + "."
@@ -63,9 +80,52 @@ func (v FailoverView) Table() render.Table {
 	return t
 }
 
+// backlogOf returns the last log entry of a partition that Kafka has rows in, and the number of rows
+// that are not applied. held is the entry that the target has.
+func (v FailoverView) backlogOf(partition int32, held string) (entry, rows string) {
+	if v.Kafka == nil {
+		return "-", "-"
+	}
+	i := slices.IndexFunc(v.Kafka.Partitions, func(b export.Backlog) bool { return b.Partition == partition && b.Unknown == "" })
+	switch {
+	case i < 0 && v.Kafka.Unknown != "":
+		return "unknown", "unknown"
+	case i < 0 || v.Kafka.Partitions[i].Empty():
+		return held, "0"
+	}
+	b := &v.Kafka.Partitions[i]
+	if rows = fmt.Sprint(b.Rows); b.Uncounted > 0 || b.Loads > 0 || len(b.Splits) > 0 {
+		rows += " or more"
+	}
+	return fmt.Sprint(b.Last.Index), rows
+}
+
+// backlogText says what becomes of the writes in Kafka, in a plan or in the end.
+func (v FailoverView) backlogText(plan bool) string {
+	has := fmt.Sprintf("Kafka has %s that this cluster has not applied", v.Kafka)
+	switch consistent := v.Torn || !v.Point.IsZero(); {
+	case v.Kafka.Empty():
+		return "Every write that reached Kafka is applied"
+	case !plan:
+		return has + ". They are LOST"
+	case v.Now:
+		return has + ". With --now they may all be LOST"
+	case v.Kafka.Unknown != "" && v.ToCome != "":
+		return has + ". The failover needs --now until that is known, and then LOSES them"
+	case v.Kafka.Unknown != "":
+		return fmt.Sprintf("%s (%s). They are LOST", has, v.Kafka.Unknown)
+	case consistent:
+		return has + ". Those after the last consistent point in Kafka are LOST"
+	}
+	return has + ". The failover applies them first, or refuses; --now loses them"
+}
+
 // question asks for the confirmation of a failover, and states what it loses.
 func (v FailoverView) question() string {
 	after := app.StampMillis(v.Oldest)
+	if v.ClockAhead > 0 {
+		after = "an unknown time, as its timestamps are ahead"
+	}
 	if v.Torn {
 		after += ", and the table is at no consistent point"
 	} else if !v.Point.IsZero() {
@@ -74,7 +134,26 @@ func (v FailoverView) question() string {
 	if v.KafkaUnreachable {
 		after += " (" + kafkaWarning + ")"
 	}
-	return fmt.Sprintf("fail over from cluster %s and accept writes here; you may LOSE writes it accepted after %s", v.Lost, after)
+	text := fmt.Sprintf("fail over from cluster %s and accept writes here; you may LOSE writes it accepted after %s", v.Lost, after)
+	var entries []string
+	for _, o := range v.Partitions[:min(len(v.Partitions), promptedPartitions)] {
+		if o.Index > 0 {
+			entries = append(entries, fmt.Sprintf("%d of partition %d", o.Index, o.Partition))
+		}
+	}
+	if len(entries) > 0 {
+		if len(v.Partitions) > promptedPartitions {
+			entries = append(entries, "and those that --dry-run lists")
+		}
+		text += " (after log entry " + strings.Join(entries, ", ") + ")"
+	}
+	if slices.ContainsFunc(v.Partitions, func(o handover.Origin) bool { return o.Seeding }) {
+		text += ". " + seedingWarning
+	}
+	if v.Kafka != nil {
+		text += ". " + v.backlogText(true)
+	}
+	return text
 }
 
 func newLinkFailoverCmd(a *app.App) *cobra.Command {
@@ -84,12 +163,13 @@ func newLinkFailoverCmd(a *app.App) *cobra.Command {
 		Annotations: map[string]string{app.Waits: "job"},
 		Short:       "Accept writes at a link's target after its source is lost (may lose writes)",
 		Long: `Accept writes at the target of a link (--meta) after its source is lost. Writes that the source
-acknowledged but had not published to Kafka are lost. If this cluster cannot reach Kafka, so are the
-writes that it has not read from there. --dry-run shows the recovery point.
+acknowledged but had not published to Kafka are lost. --dry-run shows the recovery point as a log
+position and a time, and counts the rows in Kafka that are not applied yet.
 
-The failover applies the backlog in Kafka, fences off the source so that nothing more of it is
-applied, and opens the table. It runs as a job on the cluster, and continues if this command is
-interrupted. When the source returns, run pegasus link failback.
+The failover reads Kafka's end offsets and applies everything before them. If it cannot, it refuses
+without --now. It then fences off the source so that nothing more of it is applied, and opens the
+table. It runs as a job on the cluster, and continues if this command is interrupted. When the
+source returns, run pegasus link failback.
 
 If the source answers, use pegasus link switch, which loses nothing. --force is for a source that
 its clients cannot reach: it accepts writes until it learns of the failover, and those are lost too.
@@ -101,7 +181,7 @@ If three clusters share the table, fail over at both survivors. The second failo
 	dryRun, yes, access := app.DryRunFlag(cmd), app.YesFlag(cmd), accessFlags(cmd, "this cluster's nodes, if they require one")
 	cmd.Flags().StringVar(&j.Why, "why", "", "the reason, shown by link status")
 	cmd.Flags().BoolVar(&j.Force, "force", false, "fail over although the source answers")
-	cmd.Flags().BoolVar(&j.Now, "now", false, "do not wait for the backlog, and lose it: records in Kafka, a paused link, a bulk load")
+	cmd.Flags().BoolVar(&j.Now, "now", false, "do not wait for the backlog, and lose it: records in Kafka or an unreachable Kafka, a paused link, a bulk load")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		j.Link = args[0]
 		return withHandover(a, cmd, j, access, func(ctx context.Context, h handoverCmd) error {

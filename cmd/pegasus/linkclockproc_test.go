@@ -1,0 +1,160 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/link"
+	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/duplication/direct"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// jumpClock leaves the timestamps of a one-node site ahead, as a wall clock does that was ahead for a
+// moment. A scratch table accepts one such row, and is then deleted together with that permission.
+func (s *linkSite) jumpClock(ahead time.Duration) {
+	s.t.Helper()
+	ctx, control, to := s.t.Context(), &admin.HTTP{Members: s.metas, Timeout: patience}, time.Now().Add(ahead)
+	_, err := s.client.CreateTable(ctx, "scratch", client.TableSpec{Partitions: 2, Replicas: 1})
+	succeed(s.t, err)
+	_, err = control.ApplyLinks(ctx, admin.LinkSet{
+		Links: []admin.LinkPart{{Name: "scratch", Table: "scratch", Remote: "site2", Inbound: &admin.LinkInbound{Source: "scratch"}}},
+	})
+	succeed(s.t, err)
+	succeed(s.t, control.AcceptClock(ctx, "scratch", admin.AcceptClock{Seen: to}))
+	nodes, err := direct.Open(ctx, direct.Options{Metas: s.metas})
+	succeed(s.t, err)
+	defer nodes.Close()
+	table, err := nodes.Table(ctx, "scratch")
+	succeed(s.t, err)
+	row := mutation.Mutation{Op: mutation.OpPut, Key: keys.Encode([]byte("h"), nil), Timetag: hlc.NewTimetag(hlc.Of(to), 2, false)}
+	holder := export.Partition{Table: table.ID, Partition: keys.PartitionOf(keys.RouteHash(row.Key), 2)}
+	eventually(s.t, "store a row of the future", func(ctx context.Context) error {
+		_, err := nodes.Apply(ctx, holder, stream.PartitionOf{Cluster: 2, Table: 1}, &mutation.Batch{Mutations: []mutation.Mutation{row}})
+		return err
+	})
+	succeed(s.t, control.RemoveLink(ctx, "scratch"))
+	if code, out := s.pegasus("table", "drop", "scratch", "--hold", "1s", "--yes"); code != app.ExitOK {
+		s.t.Fatal(out)
+	}
+	s.awaitLink("one", "timestamps that are refused", func(k admin.Link) bool { return k.ClockRefused && k.ClockAheadMS > (ahead-time.Minute).Milliseconds() })
+}
+
+func (s *linkSite) pegasus(args ...string) (int, string) {
+	var out bytes.Buffer
+	return cli.New(strings.NewReader(""), &out, &out).Run(s.t.Context(), append(args, "--meta", strings.Join(s.metas, ","))), out.String()
+}
+
+func (s *linkSite) awaitLink(name, what string, ok func(admin.Link) bool) {
+	s.t.Helper()
+	eventually(s.t, what, func(context.Context) error {
+		k, err := s.status(name)
+		if err == nil && !ok(k) {
+			err = fmt.Errorf("%+v, in: %+v, out: %+v", k, k.In, k.Out)
+		}
+		return err
+	})
+}
+
+func (s *linkSite) failover(flags ...string) (v link.FailoverView) {
+	s.t.Helper()
+	out := s.must(slices.Concat([]string{"failover", "one", "-o", "json"}, flags)...)
+	succeed(s.t, json.Unmarshal([]byte(out[strings.Index(out, "{"):]), &v))
+	return v
+}
+
+// The command that link why prints cures a link whose source has timestamps in the future.
+func TestLinkClockJumpIsCuredWithProcesses(t *testing.T) {
+	t.Parallel()
+	sites, file := linkSites(t, 1, 2, 2)
+	a, b := sites[0], sites[1]
+	// The source refuses its own cuts, and the target the rows.
+	text, err := os.ReadFile(file)
+	succeed(t, err)
+	succeed(t, os.WriteFile(file, bytes.Replace(text, []byte("{name: k,"), []byte("{name: k, at: site2,"), 1), 0o600))
+	addLink(t, file, "{name: one, table: users, from: site1, to: site2, kafka: k, mode: consistent, cut_every: 1s, replication_factor: 1}")
+	a.set(0, 10, "before")
+	a.does("apply", "-f", file, "--all")
+	equal(t, 10, a, b)
+	a.jumpClock(time.Hour)
+	a.set(5, 20, "ahead")
+	a.delete(0, 2)
+
+	var command []string
+	eventually(t, "a cure", func(context.Context) error {
+		code, out := b.link("why", "one")
+		found := regexp.MustCompile(`pegasus link (accept-clock .*)`).FindStringSubmatch(out)
+		if code != app.ExitUnhealthy || found == nil {
+			return fmt.Errorf("code %d:\n%s", code, out)
+		}
+		command = strings.Fields(found[1])
+		return nil
+	})
+	if code, out := b.link("accept-clock", "one", "--max-ahead", "10m"); code != app.ExitPrecondition || !strings.Contains(out, "--max-ahead 1h") {
+		t.Errorf("beyond --max-ahead: code %d\n%s", code, out)
+	}
+	b.must(command...)
+	equal(t, 18, a, b)
+	eventually(t, "a link that keeps up", func(context.Context) error {
+		if code, out := b.link("why", "one"); code != app.ExitOK {
+			return fmt.Errorf("code %d:\n%s", code, out)
+		}
+		return nil
+	})
+}
+
+// A failover applies all that Kafka has, although its timestamps are an hour ahead. Later writes win
+// over those rows, also at the source when it returns.
+func TestLinkFailoverAfterClockJumpWithProcesses(t *testing.T) {
+	t.Parallel()
+	sites, file, kafka := linkSitesAt(t, "", 1, 2, 4)
+	a, b := sites[0], sites[1]
+	addLink(t, file, "{name: one, table: users, from: site1, to: site2, kafka: k, direction: standby, replication_factor: 1}")
+	a.set(0, 10, "before")
+	a.does("apply", "-f", file, "--all")
+	a.runs("one")
+	equal(t, 10, a, b)
+	a.jumpClock(time.Hour)
+	a.set(10, 100, "ahead")
+	eventually(t, "the rows in Kafka", func(context.Context) error {
+		if v := b.failover("--dry-run"); v.Kafka.Rows != 90 || v.ClockAhead == 0 || !v.Oldest.IsZero() {
+			return fmt.Errorf("%+v, Kafka has %+v", v, v.Kafka)
+		}
+		return nil
+	})
+	a.nodes[0].Kill()
+
+	kafka.stop()
+	if code, out := b.link("failover", "one", "--yes"); code != app.ExitPrecondition || !strings.Contains(out, "it is unknown") {
+		t.Fatalf("without Kafka: code %d\n%s", code, out)
+	}
+	kafka.start()
+	if v := b.failover("--yes"); !v.Kafka.Empty() {
+		t.Errorf("lost %s", v.Kafka)
+	}
+	equal(t, 100, b)
+	b.set(90, 110, "after the failover")
+	b.delete(20, 30)
+
+	a.nodes[0].start()
+	a.does("failback", "one", "--yes")
+	equal(t, 100, b, a)
+	if v, err := a.table.Get(t.Context(), []byte("h095"), []byte("s")); err != nil || string(v) != "after the failover" {
+		t.Errorf("a row that was overwritten is %q: %v", v, err)
+	}
+}

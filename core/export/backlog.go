@@ -1,0 +1,75 @@
+package export
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/stream"
+)
+
+// PathBacklog has a node of a link's target compare a Kafka partition with what the table holds.
+const PathBacklog = "/replica/backlog" // BacklogQuery -> Backlog
+
+// BacklogQuery asks what Kafka has of a source partition that the target has not applied.
+type BacklogQuery struct {
+	// Partition is one of the target table. Its leader reads the topic.
+	Partition
+	Link   string             `json:"link"`
+	Source stream.PartitionOf `json:"source"`
+	// Held has the position of each target partition that gets rows of Source, out of Targets.
+	Held    map[int32]stream.Position `json:"held"`
+	Targets int32                     `json:"targets"`
+	// End is the offset before which records count. nil = the topic's end offset, read now.
+	End *int64 `json:"end,omitempty"`
+	// CountBytes is how much is read on after the first record that the target lacks.
+	CountBytes int64 `json:"count_bytes,omitempty"`
+	// Cuts asks for the next consistent cuts, which are looked for beyond CountBytes too.
+	Cuts bool `json:"cuts,omitempty"`
+	// WithinMS bounds the reading.
+	WithinMS int64 `json:"within_ms"`
+}
+
+// Backlog is what Kafka has of a source partition, before an end offset, that the target lacks.
+type Backlog struct {
+	Partition int32 `json:"partition"` // of the source
+	// Unknown says why the topic could not be read. The other fields mean nothing then.
+	Unknown string `json:"unknown,omitempty"`
+	End     int64  `json:"end_offset"`
+	// Entries of the source's log, the row writes and deletes in them, and bulk loads.
+	Entries int64 `json:"entries"`
+	Rows    int64 `json:"rows"`
+	Loads   int64 `json:"loads,omitempty"`
+	// Uncounted is how many offsets before End were not read. They may have more rows.
+	Uncounted int64 `json:"uncounted_offsets,omitempty"`
+	// Last is the position of the last record that the target lacks or that was not counted.
+	Last stream.Position `json:"last,omitzero"`
+	// Newest is the highest timestamp that was seen, by the source's clock.
+	Newest hlc.Timestamp `json:"newest,omitempty"`
+	// Splits has the new partition count of each split that the target has not applied.
+	Splits []int32 `json:"splits,omitempty"`
+	// Cuts are the first consistent cuts after the lowest position of BacklogQuery.Held, in order.
+	Cuts []BacklogCut `json:"cuts,omitempty"`
+}
+
+// BacklogCut is the barrier of a consistent cut in a stream.
+type BacklogCut struct {
+	ID         string        `json:"id"`
+	At         hlc.Timestamp `json:"at"`
+	Valid      bool          `json:"valid,omitempty"` // this partition's stream says so
+	Partitions int32         `json:"partitions"`      // of the source, at the barrier
+}
+
+// Empty reports whether the target is known to have every row before End.
+func (b *Backlog) Empty() bool {
+	return b.Unknown == "" && b.Rows == 0 && b.Loads == 0 && b.Uncounted == 0 && len(b.Splits) == 0
+}
+
+// Backlog asks the leader of q.Partition. A node of an older release refuses with status 404.
+func (c *Client) Backlog(ctx context.Context, q BacklogQuery) (*Backlog, error) {
+	body, err := json.Marshal(&q)
+	if err != nil {
+		return nil, err
+	}
+	return ask[Backlog](ctx, c, q.Partition, PathBacklog, nil, body)
+}

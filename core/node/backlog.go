@@ -1,0 +1,25 @@
+package node
+
+import (
+	"errors"
+	"net/http"
+
+	"github.com/pegasuskv/pegasus/core/export"
+)
+
+// serveBacklog answers what a link's topic has that a table of this cluster lacks.
+func (e *exporter) serveBacklog(w http.ResponseWriter, r *http.Request) error {
+	q := &export.BacklogQuery{}
+	if err := readQuery(r, q); err != nil {
+		return err
+	}
+	switch {
+	case e.opts.Backlog == nil:
+		return badQuery{errors.New("this node applies no links")}
+	case q.Targets <= 0 || q.WithinMS <= 0 || len(q.Held) == 0:
+		return badQuery{errors.New(`the request needs "held", and positive "targets" and "within_ms"`)}
+	}
+	q.WithinMS = min(q.WithinMS, e.opts.MaxTime.Milliseconds())
+	answerJSON(w, e.opts.Backlog(r.Context(), q))
+	return nil
+}

@@ -1,0 +1,173 @@
+package handover
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/core/stream"
+)
+
+// Topic is the Kafka partition of one source partition; a *kafka.Source is one.
+type Topic interface {
+	// Bounds returns the first offset, and the one after the last record.
+	Bounds(ctx context.Context) (first, end int64, err error)
+	// Locate returns an offset at or before the first record above the position that it was opened at.
+	Locate(ctx context.Context, first, end int64) (int64, error)
+	// Read returns the next records of [offset, end), and the higher offset that follows them.
+	Read(ctx context.Context, offset, end int64) (records []stream.Record, next int64, err error)
+}
+
+const (
+	// boundsWithin is how long a broker may take to name its end offset.
+	boundsWithin = 10 * time.Second
+	// enoughCuts is how many consistent cuts a measurement looks for.
+	enoughCuts = 8
+)
+
+// Measure answers a query at a node of the target. open returns the topic partition at a position.
+// It counts records whether or not an applier could take them: those after a gap are lost too.
+func Measure(ctx context.Context, q *export.BacklogQuery, open func(after stream.Position) Topic) *export.Backlog {
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(q.WithinMS)*time.Millisecond)
+	defer cancel()
+	m := &measurement{query: q, seen: slices.MinFunc(slices.Collect(maps.Values(q.Held)), stream.Position.Compare)}
+	if err := m.read(ctx, open(m.seen)); err != nil {
+		m.Backlog = export.Backlog{Unknown: err.Error()}
+	}
+	m.Partition = q.Source.Partition
+	return &m.Backlog
+}
+
+type measurement struct {
+	export.Backlog
+	query *export.BacklogQuery
+	seen  stream.Position // records up to here are applied or counted
+	bytes int64           // of the records counted
+	entry mutation.Entry
+}
+
+func (m *measurement) read(ctx context.Context, t Topic) error {
+	short, cancel := context.WithTimeout(ctx, boundsWithin)
+	first, end, err := t.Bounds(short)
+	cancel()
+	if err != nil {
+		return err
+	}
+	if m.End = end; m.query.End != nil {
+		if m.End = *m.query.End; end < m.End {
+			return fmt.Errorf("the topic ended at offset %d, and now ends at %d: Kafka has lost records", m.End, end)
+		}
+	}
+	if first >= m.End {
+		return nil
+	}
+	offset, err := t.Locate(ctx, first, m.End)
+	if err != nil {
+		return err
+	}
+	tail, _, err := t.Read(ctx, m.End-1, m.End)
+	if err != nil {
+		return err
+	}
+	for offset < m.End && !m.enough() {
+		records, next, err := t.Read(ctx, offset, m.End)
+		if ctx.Err() != nil {
+			break
+		}
+		for i := 0; i < len(records) && err == nil; i++ {
+			err = m.count(&records[i])
+		}
+		if err != nil {
+			return err
+		}
+		offset = next
+	}
+	m.Uncounted = m.End - offset
+	for i := range tail {
+		m.noteTime(&tail[i])
+		if m.Uncounted > 0 && tail[i].Compare(m.Last) > 0 {
+			m.Last = tail[i].Position
+		}
+	}
+	return nil
+}
+
+func (m *measurement) enough() bool {
+	return !m.Empty() && m.bytes >= m.query.CountBytes && (!m.query.Cuts || len(m.Cuts) >= enoughCuts)
+}
+
+func (m *measurement) count(r *stream.Record) error {
+	if r.Compare(m.seen) <= 0 {
+		return nil
+	}
+	m.seen, m.bytes = r.Position, m.bytes+int64(len(r.Body))
+	m.noteTime(r)
+	switch r.Kind {
+	case stream.KindEntry:
+		return m.countRows(r)
+	case stream.KindLoad:
+		m.Loads, m.Last = m.Loads+1, r.Position
+	case stream.KindSplit:
+		m.Splits, m.Last = append(m.Splits, 2*r.Partitions), r.Position
+	case stream.KindCut:
+		return m.noteCut(r)
+	}
+	return nil
+}
+
+// countRows counts each row against the position of its own target partition. The others follow
+// only with the next closed timestamp, which a lost source never sends.
+func (m *measurement) countRows(r *stream.Record) error {
+	if err := r.Entry(&m.entry); err != nil {
+		return err
+	}
+	before := m.Rows
+	for i := range m.entry.Batches {
+		for _, row := range m.entry.Batches[i].Mutations {
+			if r.Compare(m.query.Held[keys.PartitionOf(keys.RouteHash(row.Key), m.query.Targets)]) > 0 {
+				m.Rows++
+			}
+		}
+	}
+	if m.Rows > before {
+		if m.Last.Index != r.Index { // else it is another part of the same entry
+			m.Entries++
+		}
+		m.Last = r.Position
+	}
+	return nil
+}
+
+func (m *measurement) noteCut(r *stream.Record) error {
+	c, err := r.Cut()
+	if err != nil || !m.query.Cuts {
+		return err
+	}
+	switch i := slices.IndexFunc(m.Cuts, func(o export.BacklogCut) bool { return o.ID == c.ID }); {
+	case !c.Released && len(m.Cuts) < enoughCuts:
+		m.Cuts = append(m.Cuts, export.BacklogCut{ID: c.ID, At: c.At, Partitions: r.Partitions})
+	case c.Released && i >= 0 && c.Counted:
+		m.Cuts[i].Valid = true
+	case c.Released && i >= 0:
+		m.Cuts = slices.Delete(m.Cuts, i, i+1)
+	}
+	return nil
+}
+
+func (m *measurement) noteTime(r *stream.Record) {
+	switch r.Kind {
+	case stream.KindEntry:
+		if h, err := mutation.ParseHeader(r.Body); err == nil {
+			m.Newest = max(m.Newest, h.HLC)
+		}
+	case stream.KindCut:
+		if c, err := r.Cut(); err == nil {
+			m.Newest = max(m.Newest, c.At)
+		}
+	}
+}

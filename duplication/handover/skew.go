@@ -1,0 +1,123 @@
+package handover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/duplication/applier"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// Timestamps never go back, so a clock that was ahead for a moment leaves its cluster's timestamps
+// ahead until real time has caught up. Other clusters refuse them until they are told to accept them.
+
+// ClockAccepter is implemented by a Control that can accept timestamps ahead of its clocks.
+type ClockAccepter interface {
+	AcceptClock(ctx context.Context, link string, q admin.AcceptClock) error
+}
+
+// acceptClock has a cluster accept the timestamps up to one that was seen, if they are ahead.
+func (s *Site) acceptClock(ctx context.Context, seen time.Time, most time.Duration) error {
+	control, ok := s.control.(ClockAccepter)
+	if !ok {
+		return refusef("cluster %s cannot accept timestamps that are ahead of its clock", s.Name)
+	}
+	q := admin.AcceptClock{Seen: seen, MaxAheadMS: most.Milliseconds(), Because: admin.Because{By: s.turn.By, Why: s.turn.Why}}
+	if err := control.AcceptClock(ctx, s.Link.Name, q); err != nil {
+		return fmt.Errorf("cluster %s: %w", s.Name, err)
+	}
+	return nil
+}
+
+// errAwaitsClock ends the drain of a plan, which must change nothing.
+var errAwaitsClock = errors.New("the backlog waits until its timestamps are accepted")
+
+// passClock accepts the timestamps of a backlog that the target refuses. Its clients' writes will be
+// stamped after them, and so win over them at a failback.
+func (f *failover) passClock(ctx context.Context, b *KafkaBacklog) error {
+	k := &f.target.Link
+	if !skewed(k) || !b.newest().Time().After(k.ClockAccepted) {
+		return nil
+	}
+	if f.planning {
+		return errAwaitsClock
+	}
+	err := f.target.acceptClock(ctx, b.newest().Time(), 0)
+	if IsRefused(err) {
+		return refusef("Kafka has writes of %s whose timestamps this cluster refuses: %w. --now fails over without them", f.source.Name, err)
+	}
+	return err
+}
+
+func skewed(k *admin.Link) bool {
+	return slices.ContainsFunc(reports(k), func(r admin.LinkReport) bool { return applier.State(r.State) == applier.ClockSkew })
+}
+
+// ClockPlan is what AcceptClock would do.
+type ClockPlan struct {
+	// Seen is the newest timestamp in the link's topic, or at either end if both answer.
+	Seen time.Time
+	// Clusters are those that answer, this one first.
+	Clusters []string
+
+	sites []*Site
+}
+
+// PlanClock finds the newest timestamp of a link, and changes nothing. j.Kind is not used. Both ends
+// need to accept it: the source for its consistent cuts, and for the rows that come back to it.
+func (j *Job) PlanClock(ctx context.Context) (*ClockPlan, error) {
+	here, there, err := j.Sites(ctx)
+	if err == nil {
+		return planClockOf(ctx, here, there)
+	}
+	if here == nil || here.Link.Inbound == nil {
+		return nil, err
+	}
+	f := &failover{Job: j} // the source may be lost, and its timestamps are in Kafka
+	if err := f.reload(ctx); err != nil {
+		return nil, err
+	}
+	heads, err := f.target.Heads(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	b, err := f.measure(ctx, f.lost.holdings(heads), probing)
+	if err == nil && b.Unknown != "" {
+		err = errors.New(b.Unknown)
+	}
+	if err != nil {
+		return nil, refusef("the timestamps of cluster %s can be read neither there nor in Kafka: %w", f.source.Name, err)
+	}
+	return &ClockPlan{Seen: b.newest().Time(), Clusters: []string{f.target.Name}, sites: []*Site{f.target}}, nil
+}
+
+func planClockOf(ctx context.Context, sites ...*Site) (*ClockPlan, error) {
+	plan, seen := &ClockPlan{sites: sites}, hlc.Timestamp(0)
+	for _, s := range sites {
+		heads, err := s.Heads(ctx, false)
+		if err != nil {
+			return nil, fmt.Errorf("cluster %s: %w", s.Name, err)
+		}
+		for i := range heads {
+			seen = max(seen, heads[i].HLC)
+		}
+		plan.Clusters = append(plan.Clusters, s.Name)
+	}
+	plan.Seen = seen.Time()
+	return plan, nil
+}
+
+// AcceptClock has the clusters of the plan accept its timestamps, unless they are ahead by more than
+// most; 0 = admin.DefaultMaxAhead.
+func (p *ClockPlan) AcceptClock(ctx context.Context, most time.Duration) error {
+	for _, s := range p.sites {
+		if err := s.acceptClock(ctx, p.Seen, most); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,23 @@
+package admin
+
+import (
+	"context"
+	"net/http"
+	"time"
+)
+
+// DefaultMaxAhead is how far ahead a cluster accepts timestamps unless an operator allows more. Its
+// own timestamps follow them and never go back, so a wrong date must not pass unnoticed.
+const DefaultMaxAhead = 24 * time.Hour
+
+// AcceptClock has a cluster accept timestamps that a fast clock has left ahead of its own.
+type AcceptClock struct {
+	Seen       time.Time `json:"seen"`                   // the newest such timestamp
+	MaxAheadMS int64     `json:"max_ahead_ms,omitempty"` // refuse one that is further ahead; 0 = a day
+	Because
+}
+
+// AcceptClock has the cluster accept the timestamps of a link up to q.Seen, and slightly beyond.
+func (h *HTTP) AcceptClock(ctx context.Context, link string, q AcceptClock) error {
+	return h.call(ctx, http.MethodPost, linkPath(link, "accept-clock"), q, nil)
+}
