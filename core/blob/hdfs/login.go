@@ -36,6 +36,9 @@ func (k Kerberos) login() (*krb.Client, error) {
 		return nil, fmt.Errorf("read the keytab %s: %w", k.Keytab, err)
 	}
 	name, realm, _ := strings.Cut(k.Principal, "@")
+	if name, err = clientPrincipal(name, table, localHosts); err != nil {
+		return nil, fmt.Errorf("log in as %s with the keytab %s: %w", k.Principal, k.Keytab, err)
+	}
 	client := krb.NewWithKeytab(name, realm, table, config, krb.DisablePAFXFAST(true))
 	if err := client.Login(); err != nil {
 		return nil, fmt.Errorf("log in as %s with the keytab %s: %w", k.Principal, k.Keytab, err)

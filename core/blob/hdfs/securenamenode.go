@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"strings"
 
 	krb "github.com/jcmturner/gokrb5/v8/client"
 
@@ -44,16 +43,6 @@ func (s *Store) dialNameNode(ctx context.Context, c *client, login *krb.Client, 
 		return nil, err
 	}
 	return &namenodeConn{conn: raw, stream: stream}, nil
-}
-
-// servicePrincipal replaces _HOST in a pattern such as nn/_HOST@REALM. The realm follows from krb5.conf.
-func servicePrincipal(pattern, address string) string {
-	name, _, _ := strings.Cut(pattern, "@")
-	if service, ok := strings.CutSuffix(name, "/_HOST"); ok {
-		host, _, _ := net.SplitHostPort(address)
-		return service + "/" + host
-	}
-	return name
 }
 
 func (c *namenodeConn) Read(p []byte) (int, error) {
