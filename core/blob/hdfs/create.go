@@ -87,10 +87,13 @@ func (s *Store) attempt(ctx context.Context, name string, content blob.Content) 
 	if err := s.call(ctx, u.create); err != nil {
 		return nil, err
 	}
-	if err := u.write(ctx, content); err != nil {
-		return nil, err
+	if err = u.write(ctx, content); err == nil {
+		err = u.close(ctx)
 	}
-	if err := u.close(ctx); err != nil {
+	if err != nil {
+		if ctx.Err() == nil { // so no call was abandoned
+			err = u.blame(ctx, err)
+		}
 		return nil, err
 	}
 	if err := s.call(ctx, u.verify); err != nil {

@@ -17,6 +17,7 @@
 //	bytes with a bad checksum are returned          reread them in small pieces (blocks.go)
 //	a read requests the whole rest of its block     shorten the block to the range (blocks.go)
 //	a truncated block is requested forever          report a closed connection differently (conn.go)
+//	new blocks are placed on a dead DataNode        name it in the request (pipeline.go)
 //	a missing folder is "permission denied"         check the parent folders
 //	encrypted and erasure-coded files are read raw  refuse such folders and files
 //	signed or encrypted data transfer loses bytes   run SASL beneath the library (securedatanode.go)
@@ -39,4 +40,7 @@
 //
 // (hdfs.H4) With Kerberos, no request travels with less protection than the configuration lists. The
 // library is never told of Kerberos or protection, so none of its security code runs.
+//
+// (hdfs.H5) A DataNode that fails a probe gets no new block and no read from this process, until it
+// passes one. Nothing depends on the NameNode noticing its death.
 package hdfs

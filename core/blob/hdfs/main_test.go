@@ -41,7 +41,9 @@ func run(m *testing.M) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
-	h, end, err := services.MainHDFS(services.HDFSOptions{DataNodes: 2, Properties: map[string]string{"hadoop.security.key.provider.path": provider}})
+	h, end, err := services.MainHDFS(services.HDFSOptions{
+		DataNodes: 2, DefaultTimers: true, Properties: map[string]string{"hadoop.security.key.provider.path": provider},
+	})
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1

@@ -52,7 +52,7 @@ type Options struct {
 // Kerberos says how to log in: with a principal and its keytab, or with a credential cache that something else keeps fresh. It is
 // needed if the configuration directory says that authentication is "kerberos".
 type Kerberos struct {
-	Principal       string // user@REALM, for the keytab
+	Principal       string // user@REALM or user/_HOST@REALM, for the keytab
 	Keytab          string // file
 	CredentialCache string // file; it is read anew at each connection
 	Config          string // krb5.conf. Default: $KRB5_CONFIG, else /etc/krb5.conf
@@ -237,3 +237,6 @@ func osUser() string {
 	}
 	return u.Username
 }
+
+// cluster names the HDFS by its NameNodes.
+func (r *resolved) cluster() string { return strings.Join(r.client.Addresses, ",") }

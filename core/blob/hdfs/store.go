@@ -247,10 +247,18 @@ func (s *Store) connect() (_ *client, err error) {
 		}
 	}()
 	options.NamenodeDialFunc = func(ctx context.Context, _, address string) (net.Conn, error) {
-		return s.dialNameNode(ctx, c, login, address)
+		conn, err := s.dialNameNode(ctx, c, login, address)
+		if err != nil {
+			return nil, err
+		}
+		return excludingConn{conn, s}, nil
 	}
 	options.DatanodeDialFunc = func(ctx context.Context, _, address string) (net.Conn, error) {
-		return s.dialDataNode(ctx, c, address)
+		conn, err := s.dialDataNode(ctx, c, address)
+		if err != nil {
+			return nil, err
+		}
+		return &watchedConn{Conn: conn, store: s, first: address}, nil
 	}
 	if c.Client, err = hdfs.NewClient(options); err != nil {
 		return nil, err

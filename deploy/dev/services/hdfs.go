@@ -25,6 +25,8 @@ type HDFSOptions struct {
 	KDC *KDC
 	// Measured gives the daemons, and what Java runs, memory and a compiler as in production. By default they start fast and stay small.
 	Measured bool
+	// DefaultTimers leaves the heartbeats as Hadoop ships them: a dead DataNode counts as alive for ten minutes.
+	DefaultTimers bool
 
 	detached bool
 }
@@ -199,13 +201,9 @@ func (h *HDFS) settings(opts HDFSOptions) map[string]string {
 		"dfs.datanode.du.reserved":                             "0",
 		"dfs.client.read.shortcircuit":                         "false",
 		"dfs.namenode.datanode.registration.ip-hostname-check": "false",
-		// A DataNode that is gone is avoided after 3 s and given up after 14 s; by default the latter takes ten minutes.
-		"dfs.heartbeat.interval":                  "1",
-		"dfs.namenode.heartbeat.recheck-interval": "2000",
-		"dfs.namenode.stale.datanode.interval":    "3000",
-		"dfs.namenode.avoid.write.stale.datanode": "true",
-		"dfs.namenode.avoid.read.stale.datanode":  "true",
-		"dfs.namenode.write.stale.datanode.ratio": "1.0",
+	}
+	if !opts.DefaultTimers { // a dead DataNode is given up after 14 s, and offered to clients until then
+		settings["dfs.heartbeat.interval"], settings["dfs.namenode.heartbeat.recheck-interval"] = "1", "2000"
 	}
 	if opts.KDC != nil {
 		maps.Copy(settings, opts.KDC.secured())
@@ -251,7 +249,7 @@ func (h *HDFS) format(ctx context.Context, dir string, jars fetched) error {
 func (h *HDFS) daemons() []*Daemon { return append([]*Daemon{h.NameNode}, h.DataNodes...) }
 
 // Ready waits until the NameNode has left safe mode and hears every DataNode that runs. After a DataNode was killed it is counted
-// as heard for up to 14 s.
+// as heard for 14 s, or for ten minutes with DefaultTimers.
 func (h *HDFS) Ready(ctx context.Context) error {
 	err := poll(ctx, func() error {
 		if err := h.NameNode.failed(); err != nil {

@@ -1,0 +1,90 @@
+package hdfs
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/core/blob/blobtest"
+	"github.com/pegasuskv/pegasus/deploy/dev/services"
+	"github.com/pegasuskv/pegasus/internal/retry"
+)
+
+// (H5) With two DataNodes and two replicas, the NameNode puts the dead one into every pipeline that
+// does not exclude it.
+func TestDeadDataNodeIsAvoided(t *testing.T) {
+	victim, address := cluster.DataNodes[1], cluster.DataAddresses[1]
+	for name, fault := range map[string]struct{ begin, end func(*services.Daemon) error }{
+		"killed": {(*services.Daemon).Kill, (*services.Daemon).Start},
+		"frozen": {(*services.Daemon).Pause, (*services.Daemon).Resume},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var retries counter
+			opts := options(t)
+			opts.Replication, opts.CallTimeout = 2, defaultCallTimeout
+			opts.Logger = slog.New(logHandler{t, func(r slog.Record) {
+				if r.Level == slog.LevelWarn {
+					retries.Add(1)
+				}
+				r.Attrs(func(a slog.Attr) bool {
+					if strings.Contains(a.String(), "i/o timeout") {
+						t.Errorf("a call waited for its whole timeout: %v", a)
+					}
+					return true
+				})
+			}})
+			data := blobtest.Pattern(5, 2<<20+7)
+			create := func(s *Store, name string) {
+				t.Helper()
+				if _, err := s.Create(t.Context(), name, blob.Bytes(data)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			s := open(t, opts)
+			awaitDataNodes(t, s)
+			create(s, "before")
+			if err := fault.begin(victim); err != nil {
+				t.Fatal(err)
+			}
+			defer func() {
+				if err := fault.end(victim); err != nil {
+					t.Fatal(err)
+				}
+				ready(t)
+				awaitDataNodes(t, s)
+				if n := len(s.excluded()); n > 0 {
+					t.Errorf("%d DataNodes stay excluded after they are back", n)
+				}
+			}()
+			create(s, "first")
+			if s.knownDown(address) == nil || retries.Load() != 1 {
+				t.Errorf("after %d retries, the DataNode counts as dead: %v", retries.Load(), s.knownDown(address))
+			}
+			next := open(t, opts) // as another job does
+			for i := range 3 {
+				create(next, fmt.Sprint(i))
+				if err := blobtest.Verify(t.Context(), next, "before", data); err != nil {
+					t.Error(err)
+				}
+			}
+			if retries.Load() != 1 {
+				t.Errorf("%d retries in all, want only the first", retries.Load())
+			}
+		})
+	}
+}
+
+// awaitDataNodes waits until no DataNode counts as dead.
+func awaitDataNodes(t *testing.T, s *Store) {
+	t.Helper()
+	for _, address := range cluster.DataAddresses {
+		for s.knownDown(address) != nil {
+			if err := retry.Sleep(t.Context(), 10*time.Millisecond); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}

@@ -1,0 +1,196 @@
+package hdfs
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"reflect"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// How writes and reads keep away from the dead DataNodes that datanodes.go knows.
+
+// excludingConn is a connection to a NameNode that keeps new blocks off dead DataNodes. The library
+// has no option for that, but it sends each call in a single Write. TestDeadDataNodeIsAvoided fails
+// if a new version writes differently.
+type excludingConn struct {
+	net.Conn
+	store *Store
+}
+
+func (c excludingConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(withExcluded(p, c.store.excluded))
+	return min(n, len(p)), err
+}
+
+const (
+	callPrefixBytes = 4 // the length of a call, which has two headers and a request, each delimited
+	excludeNodes    = 4 // field of AddBlockRequestProto
+	opWriteBlock    = 0x50
+)
+
+// addBlockMethod is how the second header of that call begins.
+var addBlockMethod = protowire.AppendString(protowire.AppendTag(nil, 1, protowire.BytesType), "addBlock")
+
+// withExcluded adds DataNodes to p if that is a call of addBlock, and otherwise returns p.
+func withExcluded(p []byte, excluded func() [][]byte) []byte {
+	if len(p) < callPrefixBytes || int(binary.BigEndian.Uint32(p)) != len(p)-callPrefixBytes {
+		return p
+	}
+	var parts [3][]byte
+	last, at := 0, callPrefixBytes
+	for i := range parts {
+		part, n := protowire.ConsumeBytes(p[at:])
+		if n < 0 {
+			return p
+		}
+		parts[i], last, at = part, at, at+n
+	}
+	if !bytes.HasPrefix(parts[1], addBlockMethod) {
+		return p
+	}
+	request := slices.Clone(parts[2])
+	for _, info := range excluded() {
+		request = protowire.AppendBytes(protowire.AppendTag(request, excludeNodes, protowire.BytesType), info)
+	}
+	out := protowire.AppendBytes(slices.Clone(p[:last]), request)
+	binary.BigEndian.PutUint32(out, uint32(len(out)-callPrefixBytes))
+	return out
+}
+
+// addressOf is where the library dials the DataNode of a DatanodeInfoProto.
+func (s *Store) addressOf(info protoreflect.Message) string {
+	id, host := info.Get(fieldOf(info, "id")).Message(), protoreflect.Name("ipAddr")
+	if s.opts.client.UseDatanodeHostname {
+		host = "hostName"
+	}
+	return fmt.Sprintf("%s:%d", id.Get(fieldOf(id, host)).String(), id.Get(fieldOf(id, "xferPort")).Uint())
+}
+
+// pipeline returns the DatanodeInfoProtos of the block that the unit was writing. The caller holds mu.
+func (u *unit) pipeline() (infos []protoreflect.Message) {
+	writer := unexportedField(u.writer, "blockWriter")
+	if writer.Kind() != reflect.Pointer || writer.IsNil() {
+		return nil
+	}
+	block := writer.Elem().FieldByName("Block").Interface().(proto.Message).ProtoReflect()
+	list := block.Get(fieldOf(block, "locs")).List()
+	for i := range list.Len() {
+		infos = append(infos, list.Get(i).Message())
+	}
+	return infos
+}
+
+// blame finds the dead DataNodes of a unit that has failed, so that the next attempt excludes them.
+// It returns err with the reason. No call of the unit may be running.
+func (u *unit) blame(ctx context.Context, err error) error {
+	u.mu.Lock()
+	infos := u.pipeline()
+	u.mu.Unlock()
+	var addresses []string
+	for _, info := range infos {
+		addresses = append(addresses, u.store.addressOf(info))
+	}
+	down := u.store.firstDown(ctx, addresses)
+	if down == nil {
+		return err
+	}
+	dataNodes.mu.Lock()
+	defer dataNodes.mu.Unlock()
+	for i, info := range infos {
+		u.store.node(addresses[i]).info, _ = proto.Marshal(info.Interface()) // it was decoded
+	}
+	if errors.Is(err, down) {
+		return err
+	}
+	return fmt.Errorf("%w (%v)", err, down)
+}
+
+// watchEvery is how long a connection to a DataNode may stand still before its pipeline is probed.
+const watchEvery = time.Second
+
+// watchedConn is a connection to a DataNode that fails as soon as it waits for a dead one. A machine
+// that loses power resets no connection, and a DataNode waits a minute for the next in its pipeline.
+type watchedConn struct {
+	net.Conn
+	store    *Store
+	first    string
+	pipeline atomic.Pointer[[]string] // set by the first write, which is the whole request
+
+	waiting, moved atomic.Int64 // reads and writes that have not returned, and those that have
+	watching       atomic.Bool
+	down           atomic.Pointer[error] // why it was closed
+}
+
+func (c *watchedConn) Read(p []byte) (int, error) {
+	c.begin()
+	n, err := c.Conn.Read(p)
+	return n, c.end(err)
+}
+
+func (c *watchedConn) Write(p []byte) (int, error) {
+	if c.pipeline.Load() == nil {
+		c.pipeline.Store(new(append(c.store.targetsOf(p), c.first)))
+	}
+	c.begin()
+	n, err := c.Conn.Write(p)
+	return n, c.end(err)
+}
+
+func (c *watchedConn) begin() {
+	if c.waiting.Add(1); c.watching.CompareAndSwap(false, true) {
+		c.watch()
+	}
+}
+
+func (c *watchedConn) end(err error) error {
+	c.moved.Add(1)
+	c.waiting.Add(-1)
+	if down := c.down.Load(); err != nil && down != nil {
+		return *down
+	}
+	return err
+}
+
+// watch looks at the connection after watchEvery, and again for as long as it is waited for.
+func (c *watchedConn) watch() {
+	before := c.moved.Load()
+	time.AfterFunc(watchEvery, func() {
+		if pipeline := c.pipeline.Load(); pipeline != nil && c.waiting.Load() > 0 && c.moved.Load() == before {
+			if err := c.store.firstDown(c.store.life, *pipeline); err != nil && c.moved.Load() == before {
+				c.down.Store(&err)
+				_ = c.Conn.Close()
+			}
+		}
+		if c.watching.Store(false); c.waiting.Load() > 0 && c.watching.CompareAndSwap(false, true) {
+			c.watch()
+		}
+	})
+}
+
+// targetsOf returns the DataNodes that a request to write a block is passed on to.
+func (s *Store) targetsOf(request []byte) (addresses []string) {
+	const prefixBytes = 3 // the version and the operation
+	if len(request) < prefixBytes || request[prefixBytes-1] != opWriteBlock {
+		return nil
+	}
+	body, _ := protowire.ConsumeBytes(request[prefixBytes:])
+	op, err := message("OpWriteBlockProto", nil)
+	if err != nil || proto.Unmarshal(body, op) != nil {
+		return nil
+	}
+	targets := op.ProtoReflect().Get(fieldOf(op.ProtoReflect(), "targets")).List()
+	for i := range targets.Len() {
+		addresses = append(addresses, s.addressOf(targets.Get(i).Message()))
+	}
+	return addresses
+}
