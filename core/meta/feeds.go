@@ -3,6 +3,7 @@ package meta
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -47,8 +48,8 @@ func (s *Service) feedRoutes(mux *http.ServeMux) {
 		return func(tx *tx) (any, outcome) { return nil, tx.pauseFeed(r.PathValue("feed"), "") }, nil
 	}))
 	mux.HandleFunc("POST /api/v1/feeds/{feed}/resync", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		return act(r, func(tx *tx, q *admin.Because) (any, outcome) {
-			return nil, tx.resyncFeed(r.PathValue("feed"), attribution(q.By, q.Why))
+		return act(r, func(tx *tx, q *admin.FeedResync) (any, outcome) {
+			return nil, tx.resyncFeed(r.PathValue("feed"), q)
 		})
 	}))
 }
@@ -88,7 +89,7 @@ func withoutFeeds(t *metaapi.Table) outcome {
 func (lm *linkMonitor) apiFeed(t *metaapi.Table, s *metaapi.Stream, detail bool) admin.Feed {
 	out := lm.linkSide(t, metaapi.SideOut, s.Name, t.PartitionCount, detail)
 	out.Generation, out.Paused, out.Retention = s.Generation, s.Paused, lm.retention(t, s, out)
-	f := admin.Feed{FeedPart: feedPart(t, s), TableID: t.ID, Paused: s.Paused, Out: *out}
+	f := admin.Feed{FeedPart: feedPart(t, s), TableID: t.ID, Paused: s.Paused, Out: *out, ResyncLoss: lm.resyncLoss(s, out)}
 	if s.Feed.PausedUnix != 0 {
 		f.PausedAt = time.Unix(s.Feed.PausedUnix, 0).UTC()
 	}
@@ -184,17 +185,44 @@ func (tx *tx) pauseFeed(name, by string) outcome {
 	return done
 }
 
+// resyncLoss says which deletes a resync of a feed would not publish, or is "".
+func (lm *linkMonitor) resyncLoss(s *metaapi.Stream, out *admin.LinkSide) string {
+	if stopped := max(out.States[metaapi.FeedStopped], len(s.Feed.Recovered)); stopped > 0 {
+		return fmt.Sprintf("%d of %d partitions have stopped, and their lost deletes cannot be published", stopped, out.Partitions)
+	}
+	if !lm.state.continuesFeeds() {
+		return admin.ResyncDropsDeletes
+	}
+	return ""
+}
+
+// continuesFeeds reports whether all nodes know metaapi.Feed.Resync.
+func (s *state) continuesFeeds() bool { return s.version.Acknowledged >= metaapi.Version3 }
+
 // resyncFeed restarts a feed in a new generation, with a snapshot. That also ends a pause.
-func (tx *tx) resyncFeed(name, by string) outcome {
+func (tx *tx) resyncFeed(name string, q *admin.FeedResync) outcome {
 	t, s, out := tx.state().feedNamed(name)
 	if !out.ok() {
 		return out
 	}
-	feed := *s.Feed
-	feed.Snapshot, feed.PausedUnix, feed.Recovered = true, 0, nil
+	feed, loss := *s.Feed, tx.l.links.apiFeed(t, &s, false).ResyncLoss
+	feed.Snapshot, feed.PausedUnix, feed.Recovered, feed.Resync = true, 0, nil, ""
+	switch {
+	case q.AcceptLoss != 0 && q.AcceptLoss != s.Generation:
+		return failed(wire.ErrInvalidState, "feed %q is in generation %d, and the loss was accepted for %d: see pegasus link status %[1]s",
+			name, s.Generation, q.AcceptLoss)
+	case q.AcceptLoss == 0 && loss != "":
+		return failed(wire.ErrInvalidState, "feed %q: %s: run pegasus link resync %[1]s --yes, or send accept_loss: %[3]d",
+			name, loss, s.Generation)
+	case !tx.state().continuesFeeds():
+	case loss != "":
+		feed.Resync = metaapi.ResyncSkip
+	default:
+		feed.Resync = metaapi.ResyncContinue
+	}
 	s.Generation, s.Paused, s.Feed = tx.nextGeneration(), "", &feed
 	tx.putTable(withStream(t, s))
-	tx.l.log.Info("feeds: resync feed", "name", name, "generation", s.Generation, "by", by)
+	tx.l.log.Info("feeds: resync feed", "name", name, "generation", s.Generation, "by", attribution(q.By, q.Why), "loss", loss)
 	return done
 }
 

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
 func feedSet(name, table, more string) string {
@@ -38,7 +40,8 @@ func TestFeedKeepsItsGenerationUntilAResync(t *testing.T) {
 	}
 	c.ok("POST", "/api/v1/feeds/f/pause", `{}`)
 	c.ok("POST", "/api/v1/feeds/f/resync", `{}`)
-	if s := c.table("u").Streams[0]; s.Generation <= first.Streams[0].Generation || !s.Feed.Snapshot || s.Paused != "" {
+	if s := c.table("u").Streams[0]; s.Generation <= first.Streams[0].Generation || !s.Feed.Snapshot || s.Paused != "" ||
+		s.Feed.Resync != metaapi.ResyncContinue {
 		t.Errorf("after a resync: %+v", s)
 	}
 	for _, path := range []string{"/api/v1/feeds", "/api/v1/feeds/f"} {
@@ -90,8 +93,11 @@ func TestForcedRecoveryMarksFeeds(t *testing.T) {
 	if got := c.table("u").Streams[0].Feed.Recovered; fmt.Sprint(got) != "[0 1 2 3]" {
 		t.Errorf("recovered partitions %v", got)
 	}
-	c.ok("POST", "/api/v1/feeds/f/resync", `{}`)
-	if got := c.table("u").Streams[0].Feed.Recovered; got != nil {
-		t.Errorf("after a resync: %v", got)
+	accept := fmt.Sprintf(`{"accept_loss":%d}`, c.table("u").Streams[0].Generation)
+	c.refused("POST", "/api/v1/feeds/f/resync", `{}`, 409, "4 of 4 partitions have stopped, and their lost deletes cannot be published")
+	c.ok("POST", "/api/v1/feeds/f/resync", accept)
+	if got := c.table("u").Streams[0].Feed; got.Recovered != nil || got.Resync != metaapi.ResyncSkip {
+		t.Errorf("after a resync: %+v", got)
 	}
+	c.refused("POST", "/api/v1/feeds/f/resync", accept, 409, "the loss was accepted for")
 }

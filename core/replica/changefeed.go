@@ -24,6 +24,28 @@ func newStream(named *metaapi.Stream, epoch uint32, index uint64) stream.State {
 	return s
 }
 
+// resyncedFeed returns the state of a stream in a new generation: fresh, unless it is a feed that
+// continues its log (stream.F8).
+func resyncedFeed(named *metaapi.Stream, old *stream.State, fresh stream.State) stream.State {
+	if named.Feed == nil || named.Feed.Resync == "" || old.ChangeFeed == nil {
+		return fresh
+	}
+	next := old.Resynced(named.Generation)
+	if named.Feed.Resync == metaapi.ResyncSkip {
+		if old.Stopped() {
+			return fresh
+		}
+		next.Progress.Receipt = stream.Receipt{}
+	}
+	return next
+}
+
+// Trail implements stream.TrailLog.
+func (g *Group) Trail() stream.Trail {
+	applied := g.applied.Load() // first: the metadata is stored before it
+	return g.meta.Load().links.history.trail(applied)
+}
+
 // childStream returns the state that the child of a split starts a stream with. The child takes over
 // the backfills, because its parent can no longer read the rows that moved.
 func childStream(parent *stream.State, epoch uint32) stream.State {

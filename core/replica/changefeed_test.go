@@ -2,6 +2,8 @@ package replica
 
 import (
 	"bytes"
+	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"strings"
@@ -187,5 +189,43 @@ func TestDescriptorStopsARecoveredFeed(t *testing.T) {
 		if s := state(t, g, "feed/a"); s.Stopped() != step.stopped {
 			t.Errorf("with %s: %+v", step.to, s)
 		}
+	}
+}
+
+// (stream.F8)
+func TestResyncContinuesTheLogOfAFeed(t *testing.T) {
+	c := newCluster(t, 1)
+	c.table = tableWithFeed
+	c.create(1)
+	g := c.leader()
+	resync := func(generation int, how string) stream.State {
+		setTable(t, g, strings.Replace(tableWithFeed, `"generation":1,"feed":{`, fmt.Sprintf(`"generation":%d,"feed":{"resync":%q,`, generation, how), 1))
+		return state(t, g, "feed/a")
+	}
+	before := state(t, g, "feed/a").Progress
+	before.Backfill, before.Receipt = stream.Cursor{Number: 1}, stream.Receipt{Cluster: "k", Topic: "t", End: 9, After: 7, Sum: 5}
+	g.ConfirmStream("feed/a", 1, before)
+	waitFor(t, "the receipt", func() bool { return state(t, g, "feed/a").Progress == before })
+	const stored = `"receipt":{"cluster":"k","topic":"t","end":9,"after":7,"sum":5}`
+	if text := encodeStream(state(t, g, "feed/a")); !strings.Contains(string(text), stored) {
+		t.Errorf("stored as %s, want %s in it", text, stored)
+	}
+	del(g, key(0))
+
+	s, want := resync(2, "continue"), before
+	want.Sent.Generation, want.Backfill, want.Receipt.Resynced = 2, stream.Cursor{}, true
+	if s.Progress != want || !reflect.DeepEqual(s.ChangeFeed, stream.NewChangeFeed(true)) {
+		t.Errorf("continued as %+v with %+v, want %+v", s.Progress, s.ChangeFeed, want)
+	}
+	if s = resync(3, "skip"); s.Progress.Scanned != before.Scanned || s.Progress.Receipt != (stream.Receipt{}) {
+		t.Errorf("a partition that has its log skipped to %+v", s.Progress)
+	}
+	g.GiveUpStream("feed/a", 3, math.MaxUint64, "a test")
+	waitFor(t, "the gap", func() bool { s := state(t, g, "feed/a"); return s.Stopped() })
+	if s = resync(4, "continue"); !s.Stopped() {
+		t.Error("a loss that nobody has accepted was passed")
+	}
+	if s = resync(5, "skip"); s.Stopped() || s.Progress.Scanned <= before.Scanned {
+		t.Errorf("after an accepted loss: %+v", s)
 	}
 }

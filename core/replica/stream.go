@@ -55,6 +55,7 @@ type storedStream struct {
 	Feed     *stream.ChangeFeed `json:"feed,omitempty"`
 	Backfill uint64             `json:"backfill,omitempty"`
 	Next     []byte             `json:"backfill_next,omitempty"`
+	Receipt  stream.Receipt     `json:"receipt,omitzero"`
 }
 
 type storedArchived struct {
@@ -84,6 +85,7 @@ func (p place) at(generation uint32) stream.Position {
 func encodeStream(s stream.State) []byte {
 	out := storedStream{Generation: s.Generation, Sent: placeOf(s.Progress.Sent), Scanned: s.Progress.Scanned}
 	out.Feed, out.Backfill, out.Next = s.ChangeFeed, s.Progress.Backfill.Number, []byte(s.Progress.Backfill.Next)
+	out.Receipt = s.Progress.Receipt
 	if s.Gap != nil {
 		out.Gap = &storedGap{Reason: s.Gap.Reason}
 		if s.Gap.To != (stream.Position{}) {
@@ -105,6 +107,7 @@ func decodeStream(name string, raw []byte) (stream.State, error) {
 	}
 	s := stream.State{Name: name, Generation: in.Generation, Progress: stream.Progress{Sent: in.Sent.at(in.Generation), Scanned: in.Scanned}}
 	s.ChangeFeed, s.Progress.Backfill = in.Feed, stream.Cursor{Number: in.Backfill, Next: string(in.Next)}
+	s.Progress.Receipt = in.Receipt
 	if in.Gap != nil {
 		s.Gap = &stream.Gap{Reason: in.Gap.Reason}
 		if in.Gap.From != nil && in.Gap.To != nil {
@@ -224,6 +227,9 @@ func (a *applier) setTable(raw []byte) error {
 			continue
 		}
 		s := newStream(&named, a.epoch(), a.index)
+		if ok {
+			s = resyncedFeed(&named, &p.streams[i], s)
+		}
 		next = append(next, s)
 		a.batch.PutOwn(ownStream+s.Name, encodeStream(s))
 	}

@@ -22,7 +22,7 @@ const (
 // The states that only the publisher of a change feed has.
 const (
 	StateBackfilling = "backfilling" // it runs, and also publishes a snapshot or a bulk load
-	StateStopped     = "stopped"     // a part of its log is lost
+	StateStopped     = "stopped"     // a part of its log or of its topic is lost
 )
 
 // RowLog is a Log whose stored rows can be read. A replica.Group is one.
@@ -75,11 +75,15 @@ func (p *Publisher) feedBlocked(paused bool) (state, why string) {
 	case f == nil:
 	case p.feed == nil:
 		return StateFailing, "the partition started this stream under a release without change feeds: resync the feed"
+	case p.gap != nil && p.gap.diverged():
+		return StateStopped, p.gap.Reason
 	case p.gap != nil:
 		return StateStopped, fmt.Sprintf("changes after log entry %d were lost before they were published: %s", p.gap.From.Index, p.gap.Reason)
-	case !p.feed.Begun && !p.active && !paused:
-		if why := f.AwaitParent(); why != "" {
-			return StateWaiting, why
+	case !p.feed.Begun && !p.active && !paused && f.AwaitParent() != "":
+		return StateWaiting, f.AwaitParent()
+	default:
+		if err := p.stopIfDiverged(); err != nil {
+			return StateStopped, err.Error()
 		}
 	}
 	return "", ""
@@ -88,6 +92,7 @@ func (p *Publisher) feedBlocked(paused bool) (state, why string) {
 // confirmLog reports the publisher's progress to its log.
 func (p *Publisher) confirmLog() {
 	if p.opts.Feed != nil {
+		p.confirmed.Receipt = p.receipt()
 		p.opts.Log.(RowLog).ConfirmFeed(p.term, p.opts.Name, p.opts.Generation, p.confirmed)
 	} else {
 		p.opts.Log.ConfirmStream(p.opts.Name, p.opts.Generation, p.confirmed)

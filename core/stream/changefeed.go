@@ -94,6 +94,29 @@ func (f *ChangeFeed) pending(at Cursor) []Backfill {
 	return f.Backfills[i:]
 }
 
-// Stopped reports whether the stream is a change feed that has lost a part of its log. Only a new
-// generation continues it.
+// Resynced returns the state of a feed in a new generation, which publishes a snapshot beside the rest
+// of its log (F8). A feed that has stopped stays so.
+func (s *State) Resynced(generation uint32) State {
+	next := *s
+	next.Generation, next.Progress.Sent.Generation, next.Progress.Backfill = generation, generation, Cursor{}
+	next.Progress.Receipt.Resynced = s.Progress.Receipt != Receipt{}
+	if s.Gap != nil {
+		gap := *s.Gap
+		gap.From.Generation, gap.To.Generation, next.Gap = generation, generation, &gap
+	}
+	// A snapshot omits the rows that a load has replaced with expired ones.
+	next.ChangeFeed = NewChangeFeed(true)
+	for _, b := range s.ChangeFeed.Backfills {
+		if !b.Snapshot && len(b.Loads) == 0 {
+			next.ChangeFeed = next.ChangeFeed.WithLoad(0, Cursor{})
+		}
+		for _, tag := range b.Loads {
+			next.ChangeFeed = next.ChangeFeed.WithLoad(tag, Cursor{})
+		}
+	}
+	return next
+}
+
+// Stopped reports whether the stream is a change feed that has lost a part of its log or of its
+// topic. Only a new generation continues it.
 func (s *State) Stopped() bool { return s.ChangeFeed != nil && s.Gap != nil }

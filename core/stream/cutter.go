@@ -36,8 +36,9 @@ type Progress struct {
 	Sent Position
 	// Scanned is the raft index up to which every entry is confirmed, or became no record: the log up to there is not needed any more.
 	Scanned uint64
-	// Backfill is zero except in change feeds.
+	// Backfill and Receipt are zero except in change feeds.
 	Backfill Cursor
+	Receipt  Receipt
 }
 
 // Cutter makes the records of one partition's stream out of its committed entries. It is not safe for concurrent use.

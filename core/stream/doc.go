@@ -59,4 +59,10 @@
 // (stream.F6) Progress never passes records that were not sent again after a repeat began: consumers
 // would keep the repeated, older values. So what a sink confirmed counts only in the term in which it
 // was sent, and a new publisher in that term starts from it.
+//
+// (stream.F7) A feed continues only a topic that has its last confirmed record, and no record of a
+// history that its log lacks (Receipt). Otherwise it publishes nothing more.
+//
+// (stream.F8) A resync continues the log where the last generation stood, so no delete is dropped.
+// Only a partition that has stopped skips, and only once an operator has accepted that.
 package stream

@@ -160,6 +160,7 @@ type Publisher struct {
 	feed      *ChangeFeed // as applied
 	settled   int32
 	backfill  backfiller
+	unchecked bool // a CheckedSink has not answered in this session
 }
 
 // span is what one call of Publish held, and up to where the log is done once it is confirmed.
@@ -346,13 +347,19 @@ func (p *Publisher) running(wait time.Duration) (state, why string, _ time.Durat
 	if g := p.gap; g != nil {
 		return StateGap, fmt.Sprintf("log discarded after %s, resuming after %s: %s; readers need a resync", g.From, g.To, g.Reason), wait
 	}
+	if p.unchecked {
+		return StateWaiting, "checking that the topic has the records that were confirmed", wait
+	}
 	if p.feed != nil && len(p.feed.Backfills) > 0 {
 		if p.feed.Backfills[0].Snapshot {
 			return StateBackfilling, "publishing the snapshot of the existing rows", wait
 		}
 		return StateBackfilling, "publishing the rows of a bulk load", wait
 	}
-	return StateRunning, "", wait
+	if sink, ok := p.opts.Sink.(CheckedSink); ok {
+		why = sink.Caveat()
+	}
+	return StateRunning, why, wait
 }
 
 // confirm takes what the sink has answered.
@@ -380,7 +387,7 @@ func (p *Publisher) confirm(now time.Time) {
 		p.confirmed, p.reached = s.progress, max(p.reached, s.hlc)
 		p.records += s.records
 		p.bytes += uint64(s.bytes)
-		p.failed, p.backoff, p.oldest = nil, retry.Backoff{}, 0
+		p.failed, p.backoff, p.oldest, p.unchecked = nil, retry.Backoff{}, 0, false
 	}
 	if p.confirmed != before {
 		p.confirmLog()
@@ -460,6 +467,7 @@ func (p *Publisher) begin() {
 		p.cutter.SetCounts(log.CountAt)
 	}
 	p.cutter.feed, p.backfill = p.opts.Feed != nil, backfiller{cursor: p.confirmed.Backfill}
+	p.continueFeed()
 	if sink, ok := p.opts.Sink.(FencedSink); ok {
 		began := p.term
 		sink.Begin(func() bool {
@@ -530,7 +538,7 @@ func (p *Publisher) send(now time.Time) (more bool, err error) {
 func (p *Publisher) hand(now time.Time, records []Record, s *span) {
 	s.records = uint64(len(records))
 	switch n := len(p.window); {
-	case len(records) > 0 || n == 0 && p.feed != nil && !p.feed.Begun: // a feed has begun once its sink has answered
+	case len(records) > 0 || n == 0 && p.feed != nil && (!p.feed.Begun || p.unchecked): // a feed needs an answer of its sink
 		p.window = append(p.window, s)
 		p.inFlight += s.bytes
 		p.spend(now, s.bytes)

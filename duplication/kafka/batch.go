@@ -162,6 +162,9 @@ type batch struct {
 	data  []byte
 	count int
 	by    producer
+	// Of a change feed:
+	resolves bool   // it has a resolved timestamp
+	lastSum  uint32 // see stream.Receipt
 }
 
 // stamp writes the producer into the batch, which the library leaves out, and returns its bytes. A batch that bears another one is copied: the

@@ -21,7 +21,8 @@ type Client struct {
 	transport *transport
 	topic     string
 	brokers   string // for people
-	produces  joiner[batchFor, error]
+	produces  joiner[batchFor, offsetOr]
+	edges     joiner[edge, offsetOr]
 	fetches   joiner[wanted, fetched] // of partitions that have a backlog
 	polls     joiner[wanted, fetched] // of those that wait for new records
 	commits   committer
@@ -69,6 +70,7 @@ func Open(k links.Kafka, topic string) (*Client, error) {
 	}
 	c.produces.ask, c.produces.hold = c.produce, produceHold
 	c.fetches.ask, c.commits.commit = c.fetch, c.commit
+	c.edges.ask = c.listOffsets
 	c.polls.ask, c.polls.most, c.polls.rest = c.fetch, pollMost, pollRest
 	return c, nil
 }

@@ -33,6 +33,7 @@ type conn struct {
 	meter     *meteredConn
 	socket    net.Conn // beneath TLS
 	stall     time.Duration
+	topicIDs  bool      // the broker accepts a topicIDRequest
 	idleSince time.Time // guarded by the pool
 	// retireAt is when it stops taking requests because its SASL session will expire; zero = never.
 	retireAt time.Time
@@ -60,6 +61,9 @@ func (c *conn) exchange(ctx context.Context, request kafka.Request) (response ka
 	var longPoll time.Duration
 	if f, ok := request.(*fetchRequest); ok {
 		longPoll = time.Duration(f.MaxWaitTime) * time.Millisecond
+	}
+	if r, ok := request.(*topicIDRequest); ok {
+		r.supported = c.topicIDs
 	}
 	c.meter.sent.Store(0)
 	done := make(chan struct{})
@@ -111,6 +115,9 @@ func (c *conn) negotiate(ctx context.Context) error {
 	for _, api := range offer.ApiKeys {
 		key := protocol.ApiKey(api.ApiKey)
 		versions[key] = key.SelectVersion(api.MinVersion, api.MaxVersion)
+		if key == protocol.Metadata {
+			c.topicIDs = api.MinVersion <= topicIDVersion && topicIDVersion <= api.MaxVersion
+		}
 	}
 	c.wire.SetVersions(versions)
 	return codeError(offer.ErrorCode, "")

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/segmentio/kafka-go"
 	"github.com/segmentio/kafka-go/protocol"
 	"github.com/segmentio/kafka-go/protocol/metadata"
 
@@ -21,6 +22,7 @@ type directory struct {
 	pool      *pool
 	bootstrap []string
 	topic     string
+	identify  bool // listings have the topic's id
 
 	ready  chan struct{} // closed once latest is set
 	wake   chan struct{} // triggers an early refresh
@@ -33,6 +35,14 @@ type listing struct {
 	from     string             // address of the broker that responded
 	response *metadata.Response // with the partitions in order
 	routes   protocol.Cluster
+	topicID  string // "" if it is unknown
+}
+
+// lacksTopic reports whether the broker says that the topic does not exist.
+func (l *listing) lacksTopic() bool {
+	return !slices.ContainsFunc(l.response.Topics, func(t metadata.ResponseTopic) bool {
+		return kafka.Error(t.ErrorCode) != kafka.UnknownTopicOrPartition
+	})
 }
 
 func newDirectory(p *pool, bootstrap []string, topic string) *directory {
@@ -98,7 +108,15 @@ func (d *directory) ask(ctx context.Context, addr string) (*listing, error) {
 			return cmp.Compare(a.PartitionIndex, b.PartitionIndex)
 		})
 	}
-	return &listing{from: addr, response: m, routes: routesOf(m)}, nil
+	l := &listing{from: addr, response: m, routes: routesOf(m)}
+	if !d.identify || len(l.routes.Topics[d.topic].Partitions) == 0 {
+		return l, nil
+	}
+	if response, err = d.pool.exchange(ctx, addr, &topicIDRequest{topic: d.topic}); err != nil {
+		return nil, err
+	}
+	l.topicID = response.(*topicIDResponse).id
+	return l, codeError(response.(*topicIDResponse).code, "")
 }
 
 // get returns the latest metadata.

@@ -36,6 +36,11 @@
 // partition, and then checks that its node still leads. Epochs thus increase with sessions, and a
 // broker that has a record of one epoch rejects those of earlier ones. No transaction is begun.
 //
+// (kafka.K6) A session sends nothing until it has read the topic back: the cluster and topic ids, the
+// last confirmed record, and the origins of the records after it. It does so again after anything
+// that could have cost the partition records (vantage). The partition's end is requested before each
+// resolved timestamp and while the feed is idle, and each batch must land at or after it.
+//
 // # Positions and offsets
 //
 // A position is an index in the source's log. An offset is only a hint, because a topic may be

@@ -78,6 +78,7 @@ func (f *Feeds) acquire(config string, c *links.StreamConfig, spec TopicSpec) (*
 		if err != nil {
 			return nil, err
 		}
+		client.transport.identify = spec.forFeed()
 		t = &sharedTopic{
 			key: key, client: client, busy: make(chan struct{}, 1), log: f.log.With("kafka", c.Kafka.Name, "topic", c.Topic),
 			spec: spec,

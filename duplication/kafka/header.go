@@ -23,10 +23,18 @@ func (h *timelineHeaders) of(t stream.Timelines) []byte {
 		return nil
 	}
 	if t != h.last {
-		key, value := []byte(timelinesHeader), t.Bytes()
-		h.last, h.encoded = t, append(appendLength(append(appendLength(nil, key), key...), value), value...)
+		h.last, h.encoded = t, encodeHeader(timelinesHeader, t.Bytes())
 	}
 	return h.encoded
+}
+
+// encodeHeader returns a message's header, nil if it has no value.
+func encodeHeader(name string, value []byte) []byte {
+	if value == nil {
+		return nil
+	}
+	key := []byte(name)
+	return append(appendLength(append(appendLength(nil, key), key...), value), value...)
 }
 
 // findHeader returns the value of a header, nil if the encoded headers of a record have no such one.

@@ -2,13 +2,16 @@ package kafka
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/segmentio/kafka-go"
+	"github.com/segmentio/kafka-go/protocol"
 
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/links"
@@ -25,16 +28,21 @@ type KeyedOptions struct {
 	Encode func(r *stream.Record, emit func(key, value []byte) error) error
 	// MayCreate reports whether a missing topic may be created: its readers have missed nothing yet.
 	MayCreate func() bool
+	// Resolves reports whether the message with a key tells readers that they have all earlier ones.
+	// The topic is checked just before it is sent. nil = no message does.
+	Resolves func(key []byte) bool
 }
 
 // keyedSink is a Sink that converts records to keyed messages as it sends them, and whose sessions
-// fence each other (K3). It is a stream.FencedSink and a stream.Converter.
+// fence each other (K3). It is a stream.CheckedSink and a stream.Converter.
 type keyedSink struct{ *Sink }
 
 // keyed is what such a Sink has in addition.
 type keyed struct {
 	KeyedOptions
-	begun           *tenure // the current session; guarded by Sink.mu
+	begun           *tenure            // the current session; guarded by Sink.mu
+	next            stream.FeedSession // for Begin; guarded by Sink.mu
+	audit           audit
 	messages, bytes atomic.Uint64
 
 	// Of Run alone.
@@ -43,7 +51,10 @@ type keyed struct {
 }
 
 // tenure is one session of a publisher.
-type tenure struct{ leading func() bool }
+type tenure struct {
+	stream.FeedSession
+	leading func() bool
+}
 
 // epochLifetime is how long a producer keeps its epoch. Asking for the next one keeps the brokers
 // from expiring the transactional id (after 7 days by default), which would end the fencing.
@@ -71,7 +82,7 @@ func (f *Feeds) OpenKeyed(c *links.FeedConfig, opts KeyedOptions) (stream.Sink, 
 		f.release(t)
 		return nil, nil, err
 	}
-	sink.keyed = &keyed{KeyedOptions: opts}
+	sink.keyed = &keyed{KeyedOptions: opts, audit: audit{client: t.client, partition: opts.Partition, feed: c.Name}}
 	return keyedSink{sink}, func(ctx context.Context) error {
 		defer f.release(t)
 		return sink.Run(ctx)
@@ -94,7 +105,29 @@ func FeedTopicSpec(c *links.FeedConfig) TopicSpec {
 func (s keyedSink) Begin(leading func() bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.keyed.begun = &tenure{leading}
+	s.keyed.begun = &tenure{s.keyed.next, leading}
+	if s.keyed.begun.History == nil {
+		s.keyed.begun.History = func() (stream.Trail, int32) { return stream.Trail{}, 0 }
+	}
+}
+
+// Continue implements stream.CheckedSink.
+func (s keyedSink) Continue(session stream.FeedSession) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.keyed.next = session
+	s.keyed.audit.begin(session.Receipt)
+}
+
+// Receipt implements stream.CheckedSink.
+func (s keyedSink) Receipt() stream.Receipt { return s.keyed.audit.get() }
+
+// Caveat implements stream.CheckedSink.
+func (s keyedSink) Caveat() string { return s.keyed.audit.caveat() }
+
+// Throttled implements stream.Throttler. A feed also fetches, to check its topic.
+func (s keyedSink) Throttled() bool {
+	return s.Sink.Throttled() || s.client.transport.quotas.throttled(protocol.Fetch)
 }
 
 // Sent implements stream.Converter.
@@ -110,7 +143,7 @@ func (s *Sink) sendKeyed(ctx context.Context, session *tenure, jobs []job) error
 		k.sending, s.producer = session, producer{}
 	}
 	var messages []message
-	var buf []byte
+	var buf, header []byte
 	flush := func() error {
 		if err := s.sendOne(ctx, messages); err != nil {
 			return err
@@ -127,23 +160,75 @@ func (s *Sink) sendKeyed(ctx context.Context, session *tenure, jobs []job) error
 		buf = append(buf, data...)
 		return buf[len(buf)-len(data):]
 	}
+	trail, _ := session.History()
 	emit := func(key, value []byte) error {
-		if len(messages) > 0 && len(buf)+len(key)+len(value) > s.opts.BatchBytes {
+		if len(messages) > 0 && len(buf)+len(key)+len(value)+(len(messages)+1)*len(header) > s.opts.BatchBytes {
 			if err := flush(); err != nil {
 				return err
 			}
 		}
-		messages = append(messages, message{key: keep(key), value: keep(value)})
+		messages = append(messages, message{keep(key), keep(value), header})
 		return nil
 	}
 	for _, j := range jobs {
 		for i := range j.source {
+			header = encodeHeader(originHeader, originOf(&session.FeedSession, trail, j.source[i].Index))
 			if err := k.Encode(&j.source[i], emit); err != nil {
 				return err
 			}
 		}
 	}
 	return flush()
+}
+
+// describe notes in a batch what the checks need to know of its messages.
+func (k *keyed) describe(b *batch, messages []message) {
+	if len(messages) == 0 {
+		return
+	}
+	last := messages[len(messages)-1]
+	sent := fetchedRecord{headers: append(binary.AppendVarint(nil, 1), last.header...)}
+	b.lastSum = sumOf(last.key, last.value, sent.origin())
+	b.resolves = k.Resolves != nil && slices.ContainsFunc(messages, func(m message) bool { return k.Resolves(m.key) })
+}
+
+// checkBefore checks the topic before a batch is sent (K6). A quota's wait comes first, so that
+// nothing separates the check from the request.
+func (s *Sink) checkBefore(ctx context.Context, b *batch) error {
+	k := s.keyed
+	err := s.client.transport.quotas.await(ctx, quota{k.audit.vantage.address, protocol.Produce})
+	switch {
+	case err != nil:
+	case b.resolves || b.count == 0:
+		err = k.audit.probe(ctx, k.sending, false)
+	default:
+		err = k.audit.check(ctx, k.sending)
+	}
+	return s.explainCheck(ctx, err)
+}
+
+// checkIdle checks the topic while there is nothing to send, if the session has sent before.
+func (s *Sink) checkIdle(ctx context.Context) {
+	k := s.keyed
+	s.mu.Lock()
+	current := k.sending != nil && k.sending == k.begun
+	s.mu.Unlock()
+	if !current || !k.sending.leading() {
+		return
+	}
+	err := k.audit.recognize(ctx)
+	if err == nil {
+		err = s.explainCheck(ctx, k.audit.probe(ctx, k.sending, true))
+	}
+	s.note(err)
+}
+
+// explainCheck gives the error of a check its place, unless it is a verdict.
+func (s *Sink) explainCheck(ctx context.Context, err error) error {
+	if err == nil || errors.Is(err, stream.ErrDiverged) || errors.As(err, new(replacedError)) {
+		return err
+	}
+	return s.client.explain(ctx, fmt.Sprintf("check partition %d", s.partition), err)
 }
 
 // errDeposed keeps a former leader from using an epoch that it got after its successor.

@@ -27,7 +27,7 @@ func newFeedLeader(t *testing.T, brokers []string, mayCreate bool) *feedLeader {
 		Kafka: links.Kafka{Brokers: brokers}, Topic: "changes", ReplicationFactor: 1, MinInSync: 1,
 	}}
 	sink, run, err := NewFeeds(slog.New(slog.DiscardHandler)).OpenKeyed(config, KeyedOptions{
-		TransactionalID: "changes.east.0", MayCreate: func() bool { return mayCreate },
+		TransactionalID: "changes.east.0", MayCreate: func() bool { return mayCreate }, Resolves: func([]byte) bool { return true },
 		Encode: func(r *stream.Record, emit func(key, value []byte) error) error { return emit([]byte("key"), r.Body) },
 	})
 	if err != nil {
@@ -42,9 +42,13 @@ func newFeedLeader(t *testing.T, brokers []string, mayCreate bool) *feedLeader {
 }
 
 // try sends a value, and returns nil once it is acknowledged, or the sink's error once it is want.
-func (l *feedLeader) try(t *testing.T, value string, want func(error) bool) (err error) {
+func (l *feedLeader) try(t *testing.T, value string, want func(error) bool) error {
+	return l.tryRecord(t, stream.Record{Body: []byte(value)}, want)
+}
+
+func (l *feedLeader) tryRecord(t *testing.T, r stream.Record, want func(error) bool) (err error) {
 	var acked atomic.Bool
-	l.Publish([]stream.Record{{Body: []byte(value)}}, func(err error) { acked.Store(err == nil) })
+	l.Publish([]stream.Record{r}, func(err error) { acked.Store(err == nil) })
 	waitFor(t, func() bool { _, err = l.Err(); return acked.Load() || want != nil && want(err) })
 	if acked.Load() {
 		return nil
@@ -63,6 +67,9 @@ func testFormerLeaderIsFenced(t *testing.T, brokers []string) {
 		t.Fatal("the former leader's record was acknowledged")
 	}
 	_ = next.try(t, "3", nil)
+	if r := next.Receipt(); len(r.Topic) != 22 || r.Cluster == "" || r.After != 3 {
+		t.Errorf("the receipt is %+v", r)
+	}
 	reader := kafka.NewReader(kafka.ReaderConfig{Brokers: brokers, Topic: "changes", MaxWait: minPause})
 	defer reader.Close()
 	for _, want := range []string{"1", "2", "3"} {
@@ -78,7 +85,9 @@ func TestFormerLeaderIsFenced(t *testing.T) {
 }
 
 func TestRealKafkaFencesAFormerLeader(t *testing.T) {
-	testFormerLeaderIsFenced(t, services.RunKafka(t, services.KafkaOptions{}).Addresses)
+	k := services.RunKafka(t, services.KafkaOptions{Properties: map[string]string{"log.cleaner.backoff.ms": "100", "log.initial.task.delay.ms": "0"}})
+	testFormerLeaderIsFenced(t, k.Addresses)
+	t.Run("cleaning is no loss", func(t *testing.T) { testCleaningIsNoLoss(t, k.Addresses) })
 }
 
 func TestFeedDoesNotRecreateItsTopic(t *testing.T) {

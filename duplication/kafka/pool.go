@@ -46,11 +46,23 @@ func (d dialer) connect(ctx context.Context, addr string) (*conn, error) {
 type pool struct {
 	dialer
 
-	mu   sync.Mutex         // guards idle
+	mu   sync.Mutex         // guards what follows
 	idle map[string][]*conn // by address, most recently used last; nil once closed
+	busy map[string]int     // requests under way, by address
+	// breaks counts how often a broker may have restarted unseen: a request to it failed, or no
+	// connection to it was open.
+	breaks map[string]uint64
 }
 
-func newPool(d dialer) *pool { return &pool{dialer: d, idle: map[string][]*conn{}} }
+func newPool(d dialer) *pool {
+	return &pool{dialer: d, idle: map[string][]*conn{}, busy: map[string]int{}, breaks: map[string]uint64{}}
+}
+
+func (p *pool) breaksOf(addr string) uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.breaks[addr]
+}
 
 // exchange sends one request to the broker at addr, once that no longer throttles its kind.
 func (p *pool) exchange(ctx context.Context, addr string, request kafka.Request) (_ kafka.Response, err error) {
@@ -59,6 +71,7 @@ func (p *pool) exchange(ctx context.Context, addr string, request kafka.Request)
 		return nil, err
 	}
 	c := p.take(addr)
+	defer func() { p.end(addr, err != nil && ctx.Err() == nil) }()
 	if c == nil {
 		if c, err = p.connect(ctx, addr); err != nil {
 			return nil, err
@@ -81,10 +94,12 @@ func (p *pool) exchange(ctx context.Context, addr string, request kafka.Request)
 	return nil, fmt.Errorf("broker %s: %w", addr, err)
 }
 
-// take returns an idle connection that is neither retired nor muted, or nil.
+// take begins a request, which end ends. It returns an idle connection that is neither retired nor
+// muted, or nil.
 func (p *pool) take(addr string) *conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.busy[addr]++
 	for i := len(p.idle[addr]) - 1; i >= 0; i-- {
 		c := p.idle[addr][i]
 		if c.muted() {
@@ -96,7 +111,18 @@ func (p *pool) take(addr string) *conn {
 		}
 		c.close()
 	}
+	if p.busy[addr] == 1 && len(p.idle[addr]) == 0 {
+		p.breaks[addr]++
+	}
 	return nil
+}
+
+func (p *pool) end(addr string, failed bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.busy[addr]--; failed {
+		p.breaks[addr]++
+	}
 }
 
 // drop closes the idle connections to a broker. After a restart, each would fail one more request.

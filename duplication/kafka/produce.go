@@ -21,8 +21,8 @@ type batchFor struct {
 	data      []byte
 }
 
-// produce sends batches to the broker that leads their partitions, and returns what it says of each.
-func (c *Client) produce(ctx context.Context, batches []batchFor) ([]error, error) {
+// produce sends batches to the broker that leads their partitions, and returns where it has put each.
+func (c *Client) produce(ctx context.Context, batches []batchFor) ([]offsetOr, error) {
 	parts := make([]rawproduce.RequestPartition, len(batches))
 	for i, b := range batches {
 		parts[i] = rawproduce.RequestPartition{Partition: int32(b.partition), RecordSet: protocol.RawRecordSet{Reader: bytes.NewReader(b.data)}}
@@ -34,19 +34,16 @@ func (c *Client) produce(ctx context.Context, batches []batchFor) ([]error, erro
 	if err != nil {
 		return nil, err
 	}
-	said := map[int32]error{}
+	said := map[int]offsetOr{}
 	for _, t := range answer.(*produce.Response).Topics {
 		for _, p := range t.Partitions {
-			said[p.Partition] = c.topicACL(kafka.ACLOperationTypeWrite).explain(codeError(p.ErrorCode, p.ErrorMessage))
+			err := c.topicACL(kafka.ACLOperationTypeWrite).explain(codeError(p.ErrorCode, p.ErrorMessage))
+			said[int(p.Partition)] = offsetOr{p.BaseOffset, err}
 		}
 	}
-	out := make([]error, len(batches))
+	out := make([]offsetOr, len(batches))
 	for i, b := range batches {
-		err, ok := said[int32(b.partition)]
-		if !ok {
-			err = errNotAnswered
-		}
-		out[i] = err
+		out[i] = answerFor(said, b.partition)
 	}
 	return out, nil
 }

@@ -59,7 +59,7 @@ func TestRealKafkaQuotasAreNoFailure(t *testing.T) {
 	if err := publish(t, sink, record(0, 1, 0, 10)); err != nil {
 		t.Fatal(err)
 	}
-	starting, _ := sink.Err() // a new broker refuses at first
+	starting, _ := sink.Err()         // a new broker refuses at first
 	for more := 2; more > 0; last++ { // until the quota applies, and beyond
 		if err := publish(t, sink, record(0, last+1, last, 40_000)); err != nil {
 			t.Fatal(err)

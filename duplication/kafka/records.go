@@ -44,10 +44,28 @@ func cutBatch(data []byte) (first, rest []byte) {
 
 // fetchedRecord is a record of a topic partition.
 type fetchedRecord struct {
-	offset    int64
-	value     []byte
-	timelines []byte // the value of its header of that name
-	control   bool   // it marks the end of a transaction
+	offset     int64
+	key, value []byte
+	headers    []byte // encoded
+	timelines  []byte // the value of its header of that name
+	control    bool   // it marks the end of a transaction
+}
+
+// origin returns the value of a record's originHeader, nil if it has none.
+func (r *fetchedRecord) origin() []byte {
+	value, _ := findHeader(r.headers, originHeader)
+	return value
+}
+
+// endOf returns the offset after the last complete batch. Compaction may have removed its records.
+func endOf(data []byte) (end int64) {
+	for b, rest := cutBatch(data); b != nil; b, rest = cutBatch(rest) {
+		end = int64(binary.BigEndian.Uint64(b)) + 1
+		if len(b) >= atRecords-sizeBytes && b[atMagic-sizeBytes] == 2 {
+			end += int64(binary.BigEndian.Uint32(b[atLastDelta-sizeBytes:]))
+		}
+	}
+	return end
 }
 
 // eachRecord calls yield for the records of all complete batches, until it returns false. Values
@@ -113,10 +131,11 @@ func parseRecord(record []byte) (r fetchedRecord, ok bool) {
 		}
 		record = record[n:]
 	}
-	if _, record, ok = cutBytes(record); ok { // the key
+	if r.key, record, ok = cutBytes(record); ok {
 		r.value, record, ok = cutBytes(record)
 	}
 	if ok {
+		r.headers = record
 		r.timelines, ok = findHeader(record, timelinesHeader)
 	}
 	return r, ok

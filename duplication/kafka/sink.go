@@ -148,9 +148,15 @@ func (s *Sink) Run(ctx context.Context) error {
 		if s.sendBatch(ctx) {
 			continue
 		}
+		var idle <-chan time.Time
+		if s.keyed != nil {
+			idle = time.After(idleCheck)
+		}
 		select {
 		case <-ctx.Done():
 		case <-s.wake:
+		case <-idle:
+			s.checkIdle(ctx)
 		}
 	}
 	return ctx.Err()
@@ -246,6 +252,9 @@ func (s *Sink) sendOne(ctx context.Context, records []message) error {
 		return fmt.Errorf("encode %d records: %w", len(records), err)
 	}
 	b := batch{data: data, count: len(records)}
+	if s.keyed != nil {
+		s.keyed.describe(&b, records)
+	}
 	var backoff retry.Backoff
 	for {
 		err := s.request(ctx, &b)
@@ -298,6 +307,11 @@ func (s *Sink) note(err error) {
 
 // request makes one try. A producer that the broker does not accept is given up, so that the next try takes a new one.
 func (s *Sink) request(ctx context.Context, b *batch) error {
+	if s.keyed != nil {
+		if err := s.keyed.audit.recognize(ctx); err != nil {
+			return err
+		}
+	}
 	if s.opts.Prepare != nil && !s.prepared {
 		if err := s.opts.Prepare(ctx); err != nil {
 			return err
@@ -318,25 +332,38 @@ func (s *Sink) request(ctx context.Context, b *batch) error {
 			return s.client.explain(ctx, "get a producer id", err)
 		}
 	}
+	if s.keyed != nil {
+		if err := s.checkBefore(ctx, b); err != nil {
+			return err
+		}
+	}
 	if b.count == 0 {
 		return nil
 	}
+	said := offsetOr{offset: -1}
 	leader, err := leaderOf(partitions, s.partition)
 	if err == nil {
 		data, alone := b.stamp(s.producer), s.failing() // nobody is to wait for a partition that may be without its replicas
-		var said error
-		c := &call[batchFor, error]{partition: s.partition, question: batchFor{s.partition, data}, bytes: len(data)}
+		c := &call[batchFor, offsetOr]{partition: s.partition, question: batchFor{s.partition, data}, bytes: len(data)}
 		if said, err = s.client.produces.do(ctx, leader, alone, c); err == nil {
-			err = said
+			err = said.err
 		}
 	}
 	switch {
 	case err == nil, errors.Is(err, kafka.DuplicateSequenceNumber): // the latter: it has landed before, and its answer was lost
+		if k := s.keyed; k != nil {
+			if err := k.audit.confirm(ctx, k.sending, said.offset, b.count, b.lastSum); err != nil {
+				return s.explainCheck(ctx, err)
+			}
+		}
 		s.producer.sequence += int32(b.count)
 		return nil
 	case errors.Is(err, kafka.OutOfOrderSequenceNumber), errors.Is(err, kafka.InvalidProducerEpoch), errors.Is(err, kafka.UnknownProducerId), errors.Is(err, kafka.ProducerFenced):
 		// The broker has forgotten us, or the records before these: a new producer sends these again. K1 holds: nothing else is under way.
 		s.producer = producer{}
+		if s.keyed != nil {
+			s.keyed.audit.doubt()
+		}
 	case tooLarge(err):
 		return err
 	}

@@ -43,9 +43,11 @@ func (t TopicSpec) maxMessageBytes() int {
 	return max(cmp.Or(t.BatchBytes, 1<<20), cmp.Or(t.MaxRecordBytes, 2<<20)) + 64<<10
 }
 
+func (t TopicSpec) forFeed() bool { return t.Cleanup != "" }
+
 // owner names what publishes to the topic, for messages.
 func (t TopicSpec) owner() string {
-	if t.Cleanup != "" {
+	if t.forFeed() {
 		return "feed"
 	}
 	return "link"
@@ -229,7 +231,7 @@ func judge(have topicState, want TopicSpec) (found []Finding) {
 		return n, err == nil
 	}
 	wanted := want.configs()
-	feed := want.Cleanup != ""
+	feed := want.forFeed()
 	switch {
 	case feed && have.partitions < want.Partitions:
 		refuse(fmt.Sprintf("add partitions if it is empty (kafka-topics.sh --alter --partitions %d); otherwise name a new topic, "+

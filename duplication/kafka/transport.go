@@ -33,6 +33,7 @@ type transport struct {
 	dialer
 	bootstrap []string
 	topic     string
+	identify  bool // metadata includes the topic's id; set before the first request
 
 	mu        sync.Mutex // guards what follows
 	directory *directory // nil before the first request and after close
@@ -49,6 +50,7 @@ func (t *transport) open(ctx context.Context) (*directory, error) {
 	if t.directory == nil {
 		background, stop := context.WithCancel(context.Background())
 		t.directory, t.stop = newDirectory(newPool(t.dialer), t.bootstrap, t.topic), stop
+		t.directory.identify = t.identify
 		go t.directory.run(background)
 	}
 	return t.directory, nil
@@ -99,6 +101,15 @@ func (t *transport) ask(ctx context.Context, request kafka.Request) (kafka.Respo
 		return nil, err
 	}
 	return r.send(ctx, request)
+}
+
+// listAt gets the metadata from one broker, bypassing the cache.
+func (t *transport) listAt(ctx context.Context, addr string) (*listing, error) {
+	d, err := t.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return d.ask(ctx, addr)
 }
 
 func (t *transport) router(ctx context.Context) (*directory, router, error) {

@@ -25,6 +25,18 @@ type Feed struct {
 	Paused   string    `json:"paused,omitempty"` // who paused it, and why
 	PausedAt time.Time `json:"paused_at,omitzero"`
 	Out      LinkSide  `json:"out"`
+	// ResyncLoss says which deletes a resync would not publish; absent if it would publish all.
+	ResyncLoss string `json:"resync_loss,omitempty"`
+}
+
+// ResyncDropsDeletes is Feed.ResyncLoss below cluster version 3.
+const ResyncDropsDeletes = "before pegasus cluster upgrade finalize, a resync drops the deletes that are not published yet"
+
+// FeedResync restarts a change feed in a new generation, with a snapshot.
+type FeedResync struct {
+	Because
+	// The generation whose resync_loss is accepted. Without it, a resync with a loss is refused.
+	AcceptLoss uint32 `json:"accept_loss,omitempty"`
 }
 
 // FeedList lists change feeds by name.
@@ -43,7 +55,7 @@ type Feeds interface {
 	PauseFeed(ctx context.Context, name, by, why string) error
 	ResumeFeed(ctx context.Context, name string) error
 	// ResyncFeed restarts a feed in a new generation, with a snapshot.
-	ResyncFeed(ctx context.Context, name, by, why string) error
+	ResyncFeed(ctx context.Context, name string, q FeedResync) error
 	RemoveFeed(ctx context.Context, name string) error
 }
 
@@ -76,8 +88,8 @@ func (h *HTTP) ResumeFeed(ctx context.Context, name string) error {
 }
 
 // ResyncFeed implements Feeds.
-func (h *HTTP) ResyncFeed(ctx context.Context, name, by, why string) error {
-	return h.call(ctx, http.MethodPost, feedPath(name)+"/resync", Because{by, why}, nil)
+func (h *HTTP) ResyncFeed(ctx context.Context, name string, q FeedResync) error {
+	return h.call(ctx, http.MethodPost, feedPath(name)+"/resync", q, nil)
 }
 
 // RemoveFeed implements Feeds.

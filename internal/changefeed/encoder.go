@@ -1,6 +1,7 @@
 package changefeed
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -109,13 +110,19 @@ func (e *encoder) appendTail(dst []byte, r *stream.Record) []byte {
 		e.names, e.entry.HLC/1000, uint64(e.entry.HLC), r.Kind == stream.KindSnapshot, r.Partition, r.Generation, e.now().UnixMilli())
 }
 
+// resolvedKey begins the key of a resolved timestamp.
+const resolvedKey = `{"resolved_partition":`
+
+// isResolved implements kafka.KeyedOptions.Resolves.
+func isResolved(key []byte) bool { return bytes.HasPrefix(key, []byte(resolvedKey)) }
+
 // resolve emits the resolved timestamp that a record carries, once per interval.
 func (e *encoder) resolve(r *stream.Record, emit emitFunc) error {
 	at := e.entry.Closed
 	if e.interval == 0 || at/e.interval <= e.resolved/e.interval {
 		return nil
 	}
-	e.key = fmt.Appendf(e.key[:0], `{"resolved_partition":%d}`, r.Partition)
+	e.key = fmt.Appendf(e.key[:0], resolvedKey+"%d}", r.Partition)
 	e.value = fmt.Appendf(e.value[:0], `{"resolved":{"ts_us":%d,"partition":%d,"partitions":%d,"generation":%d}}`,
 		uint64(at), r.Partition, r.Partitions, r.Generation)
 	e.resolved = at

@@ -65,6 +65,7 @@ func (f *Feeds) Open(w stream.Wanted, p Partition) (stream.Feed, error) {
 		Partition:       int(p.Partition % c.Partitions),
 		TransactionalID: fmt.Sprintf("%s%d", c.TransactionalPrefix(), p.Partition),
 		Encode:          newEncoder(c).encode,
+		Resolves:        isResolved,
 		MayCreate:       func() bool { return p.Partition < p.Original && !p.Begun() },
 	})
 	if err != nil {

@@ -2,6 +2,7 @@ package feeds
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"strings"
@@ -24,6 +25,18 @@ func (c *fed) expect(status int, want string, args ...string) {
 	if got != status || !strings.Contains(out, want) {
 		c.TB.Errorf("%v: status %d, want %d and %q in:\n%s", args, got, status, want, out)
 	}
+}
+
+// cure runs the command that link why prints.
+func (c *fed) cure() {
+	c.TB.Helper()
+	out, err := c.Try(c.TB.Context(), "link", "why", "changes")
+	_, command, found := strings.Cut(out[max(0, strings.LastIndex(out, "pegasus link")):]+fmt.Sprintln(err), "pegasus ")
+	if !found {
+		c.TB.Fatalf("link why prints no command: %s, %v", out, err)
+	}
+	command, _, _ = strings.Cut(command, " --meta")
+	c.Pegasus(strings.Fields(command)...)
 }
 
 func TestFeedStopsAtAGapUntilItIsResynced(t *testing.T) {
@@ -56,10 +69,11 @@ func TestFeedStopsAtAGapUntilItIsResynced(t *testing.T) {
 	stopped := c.await("the gap", inState(stream.StateStopped))
 	c.Pegasus("link", "resume", "changes")
 	c.fill("after", 1, "behind the gap")
-	c.expect(10, "pegasus link resync changes", "link", "status")
+	c.expect(10, "pegasus link resync changes --yes", "link", "status")
 	c.expect(10, "were lost before they were published", "link", "why", "changes")
 
-	c.Pegasus("link", "resync", "changes")
+	c.expect(3, "their lost deletes cannot be published", "link", "resync", "changes")
+	c.cure()
 	c.await("the new generation", func(s *admin.LinkSide) bool {
 		if s.Generation == stopped.Generation || s.States[stream.StateStopped] > 0 {
 			t.Errorf("the status after a resync shows the generation before: %+v", s)

@@ -68,7 +68,7 @@ var routes = []route{
 	{"DELETE /api/v1/feeds/{feed}", nil, nil, "Remove a change feed; its unpublished changes are discarded"},
 	{"POST /api/v1/feeds/{feed}/pause", admin.Because{}, nil, "Pause a change feed"},
 	{"POST /api/v1/feeds/{feed}/resume", nil, nil, "Resume a change feed"},
-	{"POST /api/v1/feeds/{feed}/resync", admin.Because{}, nil, "Restart a change feed in a new generation, with a snapshot"},
+	{"POST /api/v1/feeds/{feed}/resync", admin.FeedResync{}, nil, "Restart a change feed in a new generation, with a snapshot"},
 	{"GET /api/v1/links/{link}", nil, admin.Link{}, "Describe a link and each of its partitions"},
 	{"DELETE /api/v1/links/{link}", nil, nil, "Remove this cluster's part of a link"},
 	{"POST /api/v1/links/{link}/pause", admin.Because{}, nil, "Pause this cluster's part of a link"},

@@ -31,13 +31,18 @@ func Destination(k admin.Link) string {
 // Stopped reports whether k is a feed that has stopped in some partition.
 func Stopped(k admin.Link) bool { return k.Feed && k.Out.States[stream.StateStopped] > 0 }
 
-// stoppedText tells the operator how to restart a feed that has stopped, or is "".
+// stoppedText tells the operator how to restart a feed that has stopped, or what one that runs cannot
+// check, or is "".
 func (w Wording) stoppedText(k admin.Link) string {
+	if k.Feed && k.Out.State == admin.LinkRunning && k.Out.Worst != nil {
+		return k.Out.Worst.Why
+	}
 	if !Stopped(k) {
 		return ""
 	}
-	return fmt.Sprintf("%d of %d partitions have STOPPED, and consumers miss their changes. To restart the feed with a snapshot: "+
-		"pegasus link resync %s", k.Out.States[stream.StateStopped], k.Out.Partitions, k.Name+metaFlag(w.Metas))
+	return fmt.Sprintf("%d of %d partitions have STOPPED, and consumers miss their changes. To restart the feed with a snapshot, "+
+		"which has no deletes for the rows that are gone: "+
+		"pegasus link resync %s", k.Out.States[stream.StateStopped], k.Out.Partitions, k.Name+" --yes"+metaFlag(w.Metas))
 }
 
 // OfFeed diagnoses a change feed of the cluster whose control plane is at metas.
@@ -60,9 +65,12 @@ func OfFeed(cluster string, metas []string, k admin.Link) admin.Diagnosis {
 	case admin.LinkPaused:
 		d.Fix = "pegasus link resume " + k.Name + metaFlag(metas)
 	case stream.StateStopped:
-		d.Fix = "pegasus link resync " + k.Name + metaFlag(metas)
+		d.Fix = "pegasus link resync " + k.Name + " --yes" + metaFlag(metas)
 	case stream.StateFailing:
 		d.Stage, d.Fix = stageProduce, "correct the error; the feed retries by itself while its log is retained"
+		if resync := "pegasus link resync " + k.Name; strings.HasSuffix(s.Worst.Why, resync) { // its topic is gone
+			d.Fix = resync + metaFlag(metas)
+		}
 	case admin.LinkUnreported:
 		d.Fix = "pegasus cluster health" + metaFlag(metas)
 	default:

@@ -41,7 +41,19 @@ type Feed struct {
 	PausedUnix int64           `json:"paused_unix,omitempty"`
 	// Recovered lists the partitions that were recovered by force in this generation. They stop.
 	Recovered []int32 `json:"recovered,omitempty"`
+	// Resync says how the current generation follows the one before, from cluster version 3 on.
+	// "" = it begins at the end of the log.
+	Resync FeedResync `json:"resync,omitempty"`
 }
+
+// FeedResync is how a feed's generation follows the one before.
+type FeedResync string
+
+// Both continue the log of the partitions that still have it.
+const (
+	ResyncContinue FeedResync = "continue" // a partition that has stopped stays so
+	ResyncSkip     FeedResync = "skip"     // an operator has accepted the loss, and it starts over
+)
 
 // Inbound is what a table receives from one table of another cluster.
 type Inbound struct {

@@ -33,6 +33,8 @@ type KafkaOptions struct {
 	// Hardened adds an authorizer, and a listener with GSSAPI, OAUTHBEARER and sessions that expire.
 	// It needs Secure.
 	Hardened *HardenedKafka
+	// Defaults leaves out the settings that only make tests faster or more predictable: see testSettings.
+	Defaults bool
 	// Properties are added to each broker's settings, and win over ours.
 	Properties map[string]string
 
@@ -165,8 +167,6 @@ func (n kafkaNode) settings(opts KafkaOptions, all []kafkaNode) map[string]strin
 	for _, v := range all {
 		voters = append(voters, fmt.Sprintf("%d@%s", v.id, loopback(v.controller)))
 	}
-	// Internal topics, too, have as many replicas as there are brokers, and survive the loss of one of three.
-	replicas, inSync := fmt.Sprint(len(all)), fmt.Sprint(len(all)/2+1)
 	advertised := "PLAINTEXT://" + loopback(n.plain)
 	protocols := "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT"
 	if opts.Secure {
@@ -178,15 +178,38 @@ func (n kafkaNode) settings(opts KafkaOptions, all []kafkaNode) map[string]strin
 		protocols += ",HARDENED:SASL_SSL"
 	}
 	settings := map[string]string{
-		"process.roles":                                    "broker,controller",
-		"node.id":                                          fmt.Sprint(n.id),
-		"controller.quorum.voters":                         strings.Join(voters, ","),
-		"listeners":                                        advertised + ",CONTROLLER://" + loopback(n.controller),
-		"advertised.listeners":                             advertised,
-		"listener.security.protocol.map":                   protocols,
-		"controller.listener.names":                        "CONTROLLER",
-		"inter.broker.listener.name":                       "PLAINTEXT",
-		"log.dirs":                                         n.dir,
+		"process.roles":                  "broker,controller",
+		"node.id":                        fmt.Sprint(n.id),
+		"controller.quorum.voters":       strings.Join(voters, ","),
+		"listeners":                      advertised + ",CONTROLLER://" + loopback(n.controller),
+		"advertised.listeners":           advertised,
+		"listener.security.protocol.map": protocols,
+		"controller.listener.names":      "CONTROLLER",
+		"inter.broker.listener.name":     "PLAINTEXT",
+		"log.dirs":                       n.dir,
+	}
+	if !opts.Defaults {
+		maps.Copy(settings, testSettings(len(all)))
+	}
+	if opts.Secure {
+		for name, value := range secureSettings(opts.Dir) {
+			settings[name] = value
+		}
+	}
+	if opts.Hardened != nil {
+		maps.Copy(settings, opts.Hardened.settings(opts.Dir))
+	}
+	for name, value := range opts.Properties {
+		settings[name] = value
+	}
+	return settings
+}
+
+// testSettings are all that differ from Kafka's defaults, apart from addresses and security.
+func testSettings(brokers int) map[string]string {
+	// Internal topics, too, have as many replicas as there are brokers, and survive the loss of one of three.
+	replicas, inSync := fmt.Sprint(brokers), fmt.Sprint(brokers/2+1)
+	settings := map[string]string{
 		"auto.create.topics.enable":                        "false",
 		"default.replication.factor":                       replicas,
 		"min.insync.replicas":                              inSync,
@@ -204,19 +227,8 @@ func (n kafkaNode) settings(opts KafkaOptions, all []kafkaNode) map[string]strin
 		// Old segments go soon, so that a test can watch retention.
 		"log.retention.check.interval.ms": "500",
 	}
-	if len(all) > 1 {
+	if brokers > 1 {
 		settings["broker.session.timeout.ms"], settings["broker.heartbeat.interval.ms"] = "3000", "500"
-	}
-	if opts.Secure {
-		for name, value := range secureSettings(opts.Dir) {
-			settings[name] = value
-		}
-	}
-	if opts.Hardened != nil {
-		maps.Copy(settings, opts.Hardened.settings(opts.Dir))
-	}
-	for name, value := range opts.Properties {
-		settings[name] = value
 	}
 	return settings
 }

@@ -25,8 +25,8 @@ func (f *Fake) ResumeFeed(_ context.Context, name string) error {
 	return f.note("resume feed %s", name)
 }
 
-func (f *Fake) ResyncFeed(_ context.Context, name, _, why string) error {
-	return f.note("resync feed %s %s", name, why)
+func (f *Fake) ResyncFeed(_ context.Context, name string, q admin.FeedResync) error {
+	return f.note("resync feed %s accepting %d %s", name, q.AcceptLoss, q.Why)
 }
 
 func (f *Fake) RemoveFeed(_ context.Context, name string) error {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/diagnosis"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -37,6 +38,35 @@ func onlyLink(ctx context.Context, c app.Cluster, name string) (admin.Link, erro
 		err = app.Preconditionf("%s is a change feed, and this command needs a link between clusters: see pegasus link status %[1]s", name)
 	}
 	return k, err
+}
+
+// resyncFeed restarts a feed with a snapshot, and asks first if its consumers would miss deletes.
+func resyncFeed(ctx context.Context, a *app.App, c app.Cluster, name, why string, dryRun, yes bool) error {
+	f, err := c.Feed(ctx, name)
+	if err != nil {
+		return err
+	}
+	info, err := c.Info(ctx)
+	if err != nil {
+		return err
+	}
+	q, loss := admin.FeedResync{Because: admin.Because{By: operator(), Why: why}}, f.ResyncLoss
+	if loss != "" {
+		q.AcceptLoss = f.Out.Generation
+	} else if info.ClusterVersion < metaapi.Version3 { // a release that neither tells nor asks
+		loss = admin.ResyncDropsDeletes
+	}
+	what := "restart feed " + name + " with a snapshot, in a new generation"
+	if loss == "" {
+		return a.Change(dryRun, what+"; its pending changes are still published", func() error { return c.ResyncFeed(ctx, name, q) })
+	}
+	what += "; " + loss + ", so consumers must discard the rows that the snapshot does not repeat"
+	return a.Change(dryRun, what, func() error {
+		if err := a.Confirm(ctx, yes, what, name); err != nil {
+			return err
+		}
+		return c.ResyncFeed(ctx, name, q)
+	})
 }
 
 // linksAndFeeds lists the links, and then the feeds.

@@ -452,20 +452,24 @@ A resync can DELETE rows at the target: those that the source has seen and no lo
 save them first, and pegasus link undelete restores them.
 
 For a change feed, this starts a new generation with a snapshot of all rows, and ends a pause. Changes
-that were not published yet are dropped, so consumers must discard the rows that the snapshot does
-not repeat.`,
+that were not published yet are still published. If that is impossible, as for a feed that has
+stopped, the command asks first, and consumers must discard the rows that the snapshot does not repeat.`,
 		Example: `  pegasus link seed users-to-rome --reason "another program wrote to the topic"`,
 		Args:    cobra.ExactArgs(1),
 	}
-	dryRun := app.DryRunFlag(cmd)
+	dryRun, yes := app.DryRunFlag(cmd), app.YesFlag(cmd)
 	cmd.Flags().StringVar(&why, "why", "", "reason, shown in the log")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		what := "resync link " + args[0] + ", which can delete rows here that its source has deleted (" + savedHint("TABLE") + ")"
-		return linkVerb(a, cmd, args[0], *dryRun, action{what, func(ctx context.Context, c app.Cluster) error {
-			return c.SeedLink(ctx, args[0], operator(), why)
-		}}, action{"restart feed " + args[0] + " with a snapshot, in a new generation; its unpublished deletes are not sent", func(ctx context.Context, c app.Cluster) error {
-			return c.ResyncFeed(ctx, args[0], operator(), why)
-		}})
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+			switch k, err := findLink(ctx, c, args[0]); {
+			case err != nil:
+				return err
+			case k.Feed:
+				return resyncFeed(ctx, a, c, args[0], why, *dryRun, *yes)
+			}
+			return a.Change(*dryRun, what, func() error { return c.SeedLink(ctx, args[0], operator(), why) })
+		})
 	}
 	return cmd
 }
