@@ -16,7 +16,7 @@
 // (intake.I1) A load that fails or is cancelled before the point of no return leaves nothing
 // behind. After that point it finishes.
 //
-// (intake.I2) Repeating a load id changes nothing.
+// (intake.I2) Repeating a load id changes nothing. It succeeds only if the rows are the same.
 //
 // (intake.I3) A dataset is untrusted (set.B2). A bad file fails the job, by name, before the point
 // of no return.

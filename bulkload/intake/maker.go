@@ -30,8 +30,9 @@ type notes struct {
 	Start   uint64      `json:"start,omitempty"`   // load.Order.Started
 	Timetag hlc.Timetag `json:"timetag,omitempty"` // of the rows in Files
 	Files   []load.File `json:"files"`
-	Rows    uint64      `json:"rows"` // of the set, up to Last
-	Last    set.Key     `json:"last"` // behind Files
+	Rows    uint64      `json:"rows"`              // of the set, up to Last
+	Last    set.Key     `json:"last"`              // behind Files
+	Content string      `json:"content,omitempty"` // of the dataset that Files are from, see contentOf
 }
 
 // Pace makes whoever has just moved so many bytes wait until more may be moved. took is how long that was.
@@ -92,6 +93,10 @@ func (m *MakerOptions) fromSet(ctx context.Context, spec *Spec, s load.Stage, o 
 	if err != nil {
 		return load.Files{}, err
 	}
+	if known.Content != "" && known.Content != contentOf(manifest) {
+		return load.Files{}, fmt.Errorf("%w: %s was replaced by other rows with the same load id: start the load again", set.ErrInvalid, files)
+	}
+	known.Content = contentOf(manifest)
 	src := &source{files: files, set: manifest, index: o.Partition.Index, count: o.Partitions, behind: slices.Clone(known.Last)}
 	if src.fs, src.dir, err = s.Scratch(o.Load); err != nil {
 		return load.Files{}, err
@@ -113,7 +118,7 @@ func (m *MakerOptions) fromSet(ctx context.Context, spec *Spec, s load.Stage, o 
 }
 
 func (n *notes) made(o *load.Order) load.Files {
-	return load.Files{Files: n.Files, Rows: n.Rows, MaxTimetag: o.Timetag}
+	return load.Files{Files: n.Files, Rows: n.Rows, MaxTimetag: o.Timetag, Sum: n.Content}
 }
 
 // recall reads the notes of an earlier attempt. They count as long as all files are there, and for the start that they were made for.

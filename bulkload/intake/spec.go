@@ -36,6 +36,8 @@ type Followed struct {
 	Link    string      `json:"link"`    // that it came by
 	Load    string      `json:"load"`    // as partitions know it
 	Timetag hlc.Timetag `json:"timetag"` // of its rows
+	// Content identifies the rows of its dataset; "" if its cluster is of an earlier release.
+	Content string `json:"content,omitempty"`
 }
 
 // DefaultTouchedBytes is kept apart of what clients write to a partition during a load, before it is given up.
@@ -64,7 +66,7 @@ func parseSpec(raw json.RawMessage) (s Spec, err error) {
 // isOf says whether a set is the one that partitions know as a load.
 func (s *Spec) isOf(m *set.Manifest, id string) bool {
 	if s.Follow != nil {
-		return s.Follow.Load == partitionLoad(m.LoadID)
+		return s.Follow.Load == partitionLoad(m.LoadID) && (s.Follow.Content == "" || s.Follow.Content == contentOf(m))
 	}
 	return id == partitionLoad(m.LoadID)
 }

@@ -86,6 +86,7 @@ type saved struct {
 	Started  bool          `json:"started,omitempty"`
 	Decided  hlc.Timestamp `json:"decided,omitempty"`
 	Rows     uint64        `json:"rows"`
+	Content  string        `json:"content,omitempty"` // see contentOf; "" for a load that is followed
 }
 
 // Check implements job.Worker.
@@ -197,6 +198,11 @@ func (w *Worker) check(ctx context.Context, h *job.Handle, spec *Spec) (_ *saved
 	}
 	switch {
 	case ingested == len(before):
+		if spec.Follow == nil { // else the id is a timetag, which is never reused
+			if err := w.checkRepeat(ctx, s, before); err != nil {
+				return nil, false, err
+			}
+		}
 		h.Progress(1, 1, "loads", fmt.Sprintf("load %s was already ingested into table %s: nothing to do", s.Load, spec.Table))
 		return nil, true, nil
 	case busy != nil:
@@ -264,7 +270,7 @@ func (w *Worker) checkSet(ctx context.Context, spec *Spec, s *saved) error {
 	if err != nil {
 		return err
 	}
-	s.Load, s.Rows = partitionLoad(m.LoadID), m.Rows
+	s.Load, s.Rows, s.Content = partitionLoad(m.LoadID), m.Rows, contentOf(m)
 	return m.CheckCluster(uuid)
 }
 
@@ -337,6 +343,9 @@ func (w *Worker) stage(ctx context.Context, h *job.Handle, spec *Spec, s *saved,
 	}
 	if spec.Follow != nil {
 		s.Rows = rows
+	}
+	if err := checkStaged(ctx, spec, s, d); err != nil {
+		return err
 	}
 	if rows != s.Rows {
 		return fmt.Errorf("%w: %s says %d rows, and its files have %d: rebuild the dataset", set.ErrInvalid, set.ManifestName, s.Rows, rows)
@@ -412,9 +421,12 @@ func (w *Worker) ingest(ctx context.Context, h *job.Handle, spec *Spec, s *saved
 		return w.giveUp(ctx, d, err)
 	case errors.Is(err, load.ErrUnsealed):
 		if _, err = w.make(ctx, h, spec, s, d); err == nil {
+			err = checkStaged(ctx, spec, s, d)
+		}
+		if err == nil {
 			err = d.Seal(ctx)
 		}
-		if errors.Is(err, load.ErrRefused) || errors.Is(err, load.ErrOverrun) {
+		if errors.Is(err, load.ErrRefused) || errors.Is(err, set.ErrInvalid) || errors.Is(err, load.ErrOverrun) {
 			return w.giveUp(ctx, d, err)
 		}
 		return cmp.Or(err, errors.New("staged the files again that partitions had lost in a forced recovery"))

@@ -37,6 +37,7 @@ type cluster struct {
 	loads     [partitions]load.State
 	ingests   [partitions]int
 	rows      uint64    // that each partition makes
+	sum       string    // that each partition reports; "" = it is of an earlier release
 	stall     load.Step // fails in partition 1 with an error that is retried
 	refuse    load.Step // fails in partition 1 for good
 }
@@ -179,7 +180,7 @@ func (c *cluster) Ask(_ context.Context, _ keys.NodeID, q *load.Query) (*load.Re
 	case p == 1 && q.Step == c.refuse:
 		reply.SetError(load.ErrRefused)
 	case q.Step == load.Make:
-		reply.Making = &load.Making{Done: true, Result: load.Files{Rows: c.rows}}
+		reply.Making = &load.Making{Done: true, Result: load.Files{Rows: c.rows, Sum: c.sum}}
 	case q.Step != load.Look:
 		reply.SetError(c.apply(p, q.Step, q.Load))
 	}
@@ -220,7 +221,7 @@ func (c *cluster) apply(p int32, step load.Step, want load.State) error {
 	case step == load.Ingest:
 		return load.ErrUnsealed
 	case step == load.Made && s.SameStart(&want):
-		s.Made, s.Rows = true, want.Rows
+		s.Made, s.Rows, s.Sum = true, want.Rows, want.Sum
 	case step == load.Seal && s.Made && s.Timetag == want.Timetag:
 		s.Phase = load.Sealed
 	default:

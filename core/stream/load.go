@@ -15,6 +15,9 @@ type Load struct {
 	ID      string      `json:"id"`
 	Timetag hlc.Timetag `json:"timetag"`        // of all rows
 	From    string      `json:"from,omitempty"` // address of the set, "" = there is none
+	// Sum identifies the rows of the set, which may be replaced under the same address and id. It is ""
+	// in a log archive, and from an earlier release.
+	Sum string `json:"sum,omitempty"`
 
 	// What follows is for a log archive only: the stamp of the entry, the tables that this partition has taken in, and whether another cluster had taken in
 	// the set before.
@@ -80,6 +83,8 @@ func (c *Cutter) ingest(at Position) ([]Record, error) {
 	stands := Load{ID: l.ID, Timetag: l.Timetag, From: l.From}
 	if c.opts.Origin == 0 {
 		stands.At, stands.Files, stands.ByReference = c.entry.HLC, l.Files, l.ByReference
+	} else {
+		stands.Sum = l.Sum
 	}
 	body, err := json.Marshal(&stands)
 	r := Record{Header: Header{Version: Version, Kind: KindLoad, Last: true, Source: c.source, Position: at, Prev: c.prev}, Body: body}

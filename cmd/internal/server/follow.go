@@ -35,7 +35,7 @@ func (l *linker) follow(link applier.Job) func(context.Context, *stream.Load) (b
 		if link.Config.Mode == links.Consistent {
 			return false, fmt.Errorf("%w: the link has mode: consistent, and a bulk load cannot be ingested at a consistent point", applier.ErrNoLoad)
 		}
-		followed := &intake.Followed{Link: link.Link, Load: from.ID, Timetag: from.Timetag}
+		followed := &intake.Followed{Link: link.Link, Load: from.ID, Timetag: from.Timetag, Content: from.Sum}
 		control := l.s.control(followTimeout) // with the credentials of the current security.mode
 		j, err := control.CreateJob(ctx, followed.JobID(link.Table), intake.FollowKind, intake.Spec{From: from.From, Table: link.TableName, Follow: followed})
 		var refused *admin.RefusedError

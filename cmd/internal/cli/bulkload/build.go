@@ -116,7 +116,7 @@ func (f *buildFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.badRows, "bad-rows", "", "CSV `FILE` for invalid rows, created when needed (default: TABLE.bad-rows.csv)")
 	flags.StringVar(&f.memory, "memory", "512MiB", "memory for sorting rows")
 	flags.StringVar(&f.build.Set.Scratch, "scratch", "", "local directory with space for all rows, or twice that for very large inputs (default: $TMPDIR)")
-	flags.StringVar(&f.build.Set.LoadID, "load-id", "", "ID of the load; loading the same ID again changes nothing (default: random)")
+	flags.StringVar(&f.build.Set.LoadID, "load-id", "", "ID of the load; loading it again changes nothing, and is refused with other rows (default: random)")
 	flags.BoolVar(&f.forCluster, "only-this-cluster", false, "allow only the cluster at --meta to load the dataset")
 	flags.BoolVar(&f.build.Set.Replace, "replace", false, "delete a complete or partial dataset that is already in the folder")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "only read the input and report invalid rows")

@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -136,6 +137,11 @@ func checkCluster(ctx context.Context, c app.Cluster, m *set.Manifest, t *admin.
 		var spec intake.Spec
 		if !j.Ended() && json.Unmarshal(j.Spec, &spec) == nil && spec.Table == t.Name {
 			busy = j.ID
+		}
+		if m != nil && j.Phase == string(job.Done) {
+			if err := intake.CheckRepeat(m, t.ID, j.Data); err != nil {
+				add("load id", doctor.Fail, err.Error(), "")
+			}
 		}
 	}
 	if busy != "" {
