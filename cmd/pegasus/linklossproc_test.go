@@ -11,6 +11,10 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/duplication/direct"
+	"github.com/pegasuskv/pegasus/duplication/seed"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 func (s *linkSite) dataDir() string { return filepath.Join(filepath.Dir(s.nodes[0].Config), "data1") }
@@ -38,6 +42,19 @@ func (s *linkSite) reaches(name, state string) {
 		}
 		return err
 	})
+}
+
+// history is that of the site's table.
+func (s *linkSite) history() *admin.SourceHistory {
+	s.t.Helper()
+	nodes, err := direct.Open(s.t.Context(), direct.Options{Metas: s.metas})
+	succeed(s.t, err)
+	defer nodes.Close()
+	table, err := nodes.Table(s.t.Context(), "users")
+	succeed(s.t, err)
+	heads, err := nodes.Heads(s.t.Context(), table, false)
+	succeed(s.t, err)
+	return seed.HistoryOf(heads)
 }
 
 // obey runs the command in a message that contains a word, as it is printed.
@@ -127,6 +144,21 @@ func TestDivergedLinkWithProcesses(t *testing.T) {
 	}
 	if code, out := b.link("resolve", "one", "--discard"); code != app.ExitPrecondition || !strings.Contains(out, "DELETE") {
 		t.Errorf("without confirmation: code %d, %s", code, out)
+	}
+	// The source that the operator is shown is lost before any resync has begun.
+	a.set(0, 30, "v")
+	shown := b.must("resolve", "one", "--discard", "--dry-run")
+	b.must("pause", "one")
+	b.reaches("one", "paused")
+	succeed(t, b.control().ResolveLink(t.Context(), "one", admin.Resolve{Resolution: metaapi.ResolveDiscard, DecidedFor: a.history()}))
+	a.rebuild(2, "other")
+	a.does("apply", "-f", file, "--all")
+	b.must("resume", "one")
+	b.awaitLink("one", "a void decision", func(k admin.Link) bool {
+		return k.In.States["diverged"] == 2 && strings.Contains(k.In.Worst.Why, "decide again")
+	})
+	if equal(t, 40, b); !strings.Contains(shown, "site1 has 30 rows, and this cluster 40 rows") {
+		t.Error(shown)
 	}
 	obey(t, status, "--discard", file, "--yes")
 	b.runs("one")

@@ -1,6 +1,7 @@
 package export
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
@@ -32,6 +33,12 @@ func (h *Header) Forgot(ts hlc.Timestamp) bool { return ts > h.HLC || h.Holes.Ex
 // Continues reports whether the partition still has everything that an earlier header described.
 func (h *Header) Continues(earlier *Header) bool {
 	return h.Is(earlier.Incarnation) && !h.Forgot(earlier.HLC) && !h.Trail.Forks(earlier.Trail)
+}
+
+// IncarnationOf returns Header.Incarnation. Table ids alone repeat in a new cluster, and in a control
+// plane that was rolled back.
+func IncarnationOf(clusterUUID string, table int32, createdUnix int64) string {
+	return fmt.Sprintf("%s/%d/%d", clusterUUID, table, createdUnix)
 }
 
 // Is reports whether the table is of an incarnation. The empty one, which was recorded before

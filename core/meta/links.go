@@ -49,6 +49,9 @@ type linkKept struct {
 	// Resolution is an operator's decision. It is valid for the seed ResolutionSeed alone.
 	Resolution     metaapi.Resolution `json:"resolution,omitempty"`
 	ResolutionSeed int64              `json:"resolution_seed,omitempty"`
+	// DecidedFor is the source history for which the newest decision to remove rows was made: a
+	// discard, a failback, or on_existing. nil = the nodes have yet to bind it.
+	DecidedFor *admin.SourceHistory `json:"decided_for,omitempty"`
 
 	// Point is what the table is brought to, or was brought to last. PointBefore is the moment of the one before it, 0 = the table was not
 	// consistent. Finished: the source was given up, and the step that was under way has ended; PointBefore is where the table is then.
@@ -88,7 +91,8 @@ type linkEdit struct {
 	touched map[int32]bool           // tables whose links change
 	fed     map[int32]*metaapi.Table // those of them whose feeds change, with these changes
 	changes []admin.LinkChange
-	last    uint32 // the highest generation given
+	last    uint32              // the highest generation given
+	removed []admin.RemovedLink // all that are remembered, if that changes
 }
 
 func (tx *tx) editLinks() *linkEdit {
@@ -115,6 +119,7 @@ func (tx *tx) applyLinks(q *linksBody) (any, outcome) {
 		if out := e.putLink(q.Links[i]); !out.ok() {
 			return nil, out
 		}
+		e.decide(q.Links[i].Name, q.DecidedFor)
 	}
 	for i := range q.Feeds {
 		if slices.ContainsFunc(q.Feeds[:i], func(o admin.FeedPart) bool { return o.Name == q.Feeds[i].Name }) {
@@ -224,6 +229,9 @@ func (e *linkEdit) putLink(k link) outcome {
 		}
 		if k.Inbound == nil || old.Inbound == nil || old.Remote != k.Remote || old.Inbound.Source != k.Inbound.Source {
 			k.Point, k.PointBefore, k.Resolution = nil, 0, ""
+		}
+		if k.ReadOnly != old.ReadOnly { // clients may write rows that no decision was about
+			k.Resolution = ""
 		}
 		e.note("link", k.Name, "change", what)
 		e.touched[old.TableID] = true
@@ -367,9 +375,11 @@ func (e *linkEdit) stage(tables []*metaapi.Table) {
 	for _, t := range tables {
 		tx.putTable(t)
 	}
-	if e.last != st.settings.LastGeneration {
+	if e.last != st.settings.LastGeneration || e.removed != nil {
 		set := st.settings
-		set.LastGeneration = e.last
+		if set.LastGeneration = e.last; e.removed != nil {
+			set.RemovedLinks = e.removed
+		}
 		tx.putSettings(set)
 	}
 	for _, c := range e.changes {
@@ -620,7 +630,7 @@ func (tx *tx) yieldTo(name string, q *admin.Yield) outcome {
 	}
 	e := tx.editLinks()
 	k := *old
-	k.Yield = q.Number
+	k.Yield, k.Resolution, k.DecidedFor = q.Number, "", nil
 	e.hearAgain(&k)
 	return e.change(&k, "yield", attribution(q.By, q.Why))
 }
@@ -635,6 +645,7 @@ func (tx *tx) removeLink(name string) outcome {
 	delete(e.links, name)
 	e.touched[k.TableID] = true
 	e.note("link", name, "remove", "")
+	e.remember(k)
 	return e.finish(false)
 }
 

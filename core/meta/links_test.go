@@ -369,3 +369,34 @@ func TestStreamsAreRenewedOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestDecisionIsBoundOnce(t *testing.T) {
+	c := newLinkCluster(t)
+	target := `{"name":"b","table":"v","remote":"rome","read_only":"a target","inbound":{"source":"v","config":{"on_existing":"replace"}}}`
+	c.ok("PUT", "/api/v1/links", set(rome, target))
+	link := func() *link { return c.leader().lead.state.links["b"] }
+	bind := func(seed int64, incarnation string, index int) string {
+		return fmt.Sprintf(`{"seed":%d,"history":{"incarnation":%q,"partitions":[{"index":%d,"timestamp":1}]}}`, seed, incarnation, index)
+	}
+	c.ok("POST", "/api/v1/links/b/resolve", `{"resolution":"discard","decided_for":{"incarnation":"shown"}}`)
+	seed := link().Seed
+	c.refused("POST", "/api/v1/links/b/bind", bind(seed-1, "shown", 1), 409, "is at sync")
+	for _, body := range []string{bind(seed, "rebuilt", 2), bind(seed, "shown", 3), bind(seed, "shown", 4)} {
+		c.ok("POST", "/api/v1/links/b/bind", body)
+	}
+	if h := link().DecidedFor; h.Incarnation != "shown" || len(h.Partitions) != 1 || h.Partitions[0].Index != 3 {
+		t.Errorf("bound to %+v", h)
+	}
+	c.ok("PUT", "/api/v1/links", set(rome, strings.Replace(target, `"read_only":"a target",`, "", 1)))
+	if r := link().resolution(); r != "" {
+		t.Errorf("%s holds for the rows that clients write later", r)
+	}
+	c.ok("POST", "/api/v1/links/b/resolve", `{"resolution":"keep"}`)
+	if h := link().DecidedFor; h.Incarnation != admin.Unconfirmed {
+		t.Errorf("after keep: %+v", h)
+	}
+	c.ok("DELETE", "/api/v1/links/b", "")
+	if got := c.leader().lead.state.settings.RemovedLinks; len(got) != 1 || got[0].Table != "v" || !strings.Contains(string(got[0].Config), "replace") {
+		t.Errorf("remembered %+v", got)
+	}
+}

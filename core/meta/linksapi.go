@@ -30,7 +30,7 @@ func (s *Service) linkRoutes(mux *http.ServeMux) {
 		for _, name := range sortedKeys(l.state.links) {
 			list = append(list, l.apiLink(l.state.links[name], false))
 		}
-		return admin.LinkList{Links: list}, done
+		return admin.LinkList{Links: list, Removed: l.state.settings.RemovedLinks}, done
 	}))
 	mux.HandleFunc("GET /api/v1/given-up/{id}", s.get(func(l *leading, r *http.Request) (any, outcome) {
 		id, err := strconv.ParseUint(r.PathValue("id"), 10, 8)
@@ -79,6 +79,9 @@ func (s *Service) linkRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("POST /api/v1/links/{link}/resolve", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *admin.Resolve) (any, outcome) { return nil, tx.resolveLink(r.PathValue("link"), q) })
 	}))
+	mux.HandleFunc("POST /api/v1/links/{link}/bind", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+		return act(r, func(tx *tx, q *admin.Bind) (any, outcome) { return nil, tx.bindLink(r.PathValue("link"), q) })
+	}))
 	mux.HandleFunc("POST /api/v1/links/{link}/renew", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *admin.Renew) (any, outcome) { return nil, tx.renewStreams(r.PathValue("link"), q) })
 	}))
@@ -100,6 +103,9 @@ func (l *leading) apiLink(k *link, detail bool) admin.Link {
 	}
 	out.GivenUp, out.GivenUps, out.Yield, out.Seed, out.Role = k.GivenUp, k.GivenUps, k.Yield, k.Seed, l.leases.apiRole(k)
 	out.Point, out.AwaitsFailback = l.links.apiPoint(k), k.Owed > k.Yield
+	if detail {
+		out.DecidedFor = k.DecidedFor
+	}
 	if l.opts.PeerRefusal != nil {
 		out.CredentialsRefused = l.opts.PeerRefusal(k.Remote)
 	}

@@ -27,7 +27,10 @@ func (tx *tx) resolveLink(name string, q *admin.Resolve) outcome {
 	e := tx.editLinks()
 	k := *old
 	k.Seed = e.number()
-	k.Resolution, k.ResolutionSeed = q.Resolution, k.Seed
+	k.Resolution, k.ResolutionSeed, k.DecidedFor = q.Resolution, k.Seed, q.DecidedFor
+	if q.Resolution == metaapi.ResolveKeep { // it also withdraws on_existing and a failback
+		k.DecidedFor = &admin.SourceHistory{Incarnation: admin.Unconfirmed}
+	}
 	k.Owed = min(k.Owed, k.Yield) // a source that has forgotten its failover never asks for the failback
 	return e.change(&k, "resolve", string(q.Resolution)+", "+attribution(q.By, q.Why))
 }
@@ -38,6 +41,52 @@ func (k *link) resolution() metaapi.Resolution {
 		return ""
 	}
 	return k.Resolution
+}
+
+// decide stores the source history for which a link that is added or changed may replace rows. A file
+// that changes nothing decides nothing.
+func (e *linkEdit) decide(name string, histories map[string]admin.SourceHistory) {
+	k := e.links[name]
+	if history, ok := histories[name]; ok && k != e.tx.state().links[name] {
+		if k.DecidedFor = &history; k.resolution() == metaapi.ResolveDiscard {
+			k.Resolution = "" // it was made for another history
+		}
+	}
+}
+
+// bindLink completes the source history of a decision. Nodes ask for that before they remove a row.
+func (tx *tx) bindLink(name string, q *admin.Bind) outcome {
+	old, out := tx.l.state.linkNamed(name)
+	switch {
+	case !out.ok():
+		return out
+	case q.History.Incarnation == "" || len(q.History.Partitions) == 0:
+		return failed(wire.ErrInvalidParameters, "the history needs an incarnation and partitions")
+	case q.Seed != old.Seed:
+		return failed(wire.ErrInvalidState, "link %q is at sync %d, not %d", name, old.Seed, q.Seed)
+	case old.DecidedFor != nil && (len(old.DecidedFor.Partitions) > 0 || old.DecidedFor.Incarnation != q.History.Incarnation):
+		return done
+	}
+	k := *old
+	k.DecidedFor = &q.History
+	tx.putLink(&k)
+	return done
+}
+
+// maxRemovedLinks bounds settings.RemovedLinks.
+const maxRemovedLinks = 256
+
+// remember keeps the configuration of a link that is removed, so that applying it again can be told
+// from a new decision.
+func (e *linkEdit) remember(k *link) {
+	if k.Inbound == nil {
+		return
+	}
+	list := slices.DeleteFunc(slices.Clone(e.tx.state().settings.RemovedLinks), func(r admin.RemovedLink) bool {
+		return r.Table == k.Table && r.Remote == k.Remote
+	})
+	list = append(list, admin.RemovedLink{Table: k.Table, TableID: k.TableID, Remote: k.Remote, Config: k.Inbound.Config})
+	e.removed = list[max(0, len(list)-maxRemovedLinks):]
 }
 
 // renewStreams moves all streams of a link's table to a later generation, log archives included:

@@ -35,6 +35,8 @@ type settings struct {
 	BackupFolders map[string]int64 `json:"backup_folders,omitempty"`
 	// Vacated are the standing streams of table names, kept for the next table that gets the name.
 	Vacated map[string][]metaapi.Stream `json:"vacated,omitempty"`
+	// RemovedLinks are the newest links by which tables received rows, oldest first.
+	RemovedLinks []admin.RemovedLink `json:"removed_links,omitempty"`
 	// Rebuilt is what was known of tables when the control plane was rebuilt.
 	Rebuilt knownTables `json:"rebuilt,omitzero"`
 }

@@ -298,8 +298,7 @@ func (s *source) describe(n *Node) error {
 		Partition: s.id.Index, Partitions: c.Owner.Count, Linked: table.Linked, ReadOnly: table.ReadOnly, Restored: hlc.Timestamp(table.RestoredMicros),
 		Applied: c.Applied.Index, HLC: c.Applied.HLC, Closed: c.Closed, Loading: c.Loading, Follows: c.Follows, SweptTo: c.SweptTo, Now: keys.ExpiryNow(n.opts.Clock()),
 	}
-	// Table ids repeat in a new cluster, and in a control plane that was rolled back.
-	s.header.Incarnation = fmt.Sprintf("%s/%d/%d", n.opts.Identity.ClusterUUID(), s.id.Table, table.CreateUnix)
+	s.header.Incarnation = export.IncarnationOf(n.opts.Identity.ClusterUUID(), s.id.Table, table.CreateUnix)
 	s.header.Holes, s.header.Trail = c.Holes, c.Trail
 	if c.Owner.Original < max(c.Owner.Count, table.PartitionCount) {
 		s.header.OriginalPartitions, s.header.Splitting = c.Owner.Original, c.Owner.Count < table.PartitionCount

@@ -795,6 +795,11 @@ paths:
             schema:
               description: LinkSet is a set of remote clusters, links and feeds to create or update. Others stay unchanged.
               properties:
+                decided_for:
+                  additionalProperties:
+                    $ref: "#/components/schemas/SourceHistory"
+                  description: "By link: the source history for which on_existing may remove rows."
+                  type: object
                 dry_run:
                   description: only report what would change
                   type: boolean
@@ -902,6 +907,110 @@ paths:
         "503":
           $ref: "#/components/responses/ServiceUnavailable"
       summary: Describe a link and each of its partitions
+      tags:
+      - links
+  /api/v1/links/{link}/accept-clock:
+    post:
+      operationId: post_links_link_accept_clock
+      parameters:
+      - description: Link name
+        in: path
+        name: link
+        required: true
+        schema:
+          type: string
+      requestBody:
+        content:
+          application/json:
+            schema:
+              description: AcceptClock has a cluster accept timestamps that a fast clock has left ahead of its own.
+              properties:
+                by:
+                  type: string
+                max_ahead_ms:
+                  description: refuse one that is further ahead; 0 = a day
+                  format: int64
+                  type: integer
+                seen:
+                  description: the newest such timestamp
+                  format: date-time
+                  type: string
+                why:
+                  type: string
+              type: object
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                type: object
+          description: Success.
+        "307":
+          $ref: "#/components/responses/TemporaryRedirect"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "503":
+          $ref: "#/components/responses/ServiceUnavailable"
+        "504":
+          $ref: "#/components/responses/GatewayTimeout"
+      summary: Accept timestamps that a fast clock has left ahead
+      tags:
+      - links
+  /api/v1/links/{link}/bind:
+    post:
+      operationId: post_links_link_bind
+      parameters:
+      - description: Link name
+        in: path
+        name: link
+        required: true
+        schema:
+          type: string
+      requestBody:
+        content:
+          application/json:
+            schema:
+              description: Bind completes the source history of a link's pending decision. The first complete one stays.
+              properties:
+                history:
+                  $ref: "#/components/schemas/SourceHistory"
+                seed:
+                  description: the link's, for which the history was read
+                  format: int64
+                  type: integer
+              type: object
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                type: object
+          description: Success.
+        "307":
+          $ref: "#/components/responses/TemporaryRedirect"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "503":
+          $ref: "#/components/responses/ServiceUnavailable"
+        "504":
+          $ref: "#/components/responses/GatewayTimeout"
+      summary: Store the source history that a decision to remove rows holds for (sent by nodes)
       tags:
       - links
   /api/v1/links/{link}/given-up:
@@ -1064,6 +1173,8 @@ paths:
               properties:
                 by:
                   type: string
+                decided_for:
+                  $ref: "#/components/schemas/SourceHistory"
                 resolution:
                   description: keep or discard
                   type: string
@@ -2658,6 +2769,15 @@ components:
       - backups
       - tables
       type: object
+    BackupKeys:
+      properties:
+        decrypts:
+          items:
+            type: string
+          type: array
+        encrypts:
+          type: string
+      type: object
     Balance:
       description: Balance is how evenly the nodes are loaded, and what the control plane does about it.
       properties:
@@ -3149,12 +3269,25 @@ components:
         changed:
           format: date-time
           type: string
+        clock_accepted:
+          description: Up to when it accepts timestamps that are ahead; absent once its clock has passed that.
+          format: date-time
+          type: string
+        clock_ahead_ms:
+          description: How far the link's newest timestamp is ahead of this cluster's clock, if by more than 2 s.
+          format: int64
+          type: integer
+        clock_refused:
+          description: This cluster refuses rows and consistent cuts with that timestamp.
+          type: boolean
         created:
           format: date-time
           type: string
         credentials_refused:
           description: Why the remote cluster does not accept the credentials that the links file gives this one.
           type: string
+        decided_for:
+          $ref: "#/components/schemas/SourceHistory"
         feed:
           description: Set only by pegasus link status, which lists change feeds among the links.
           type: boolean
@@ -3294,6 +3427,10 @@ components:
           items:
             $ref: "#/components/schemas/Link"
           type: array
+        removed:
+          items:
+            $ref: "#/components/schemas/RemovedLink"
+          type: array
       required:
       - links
       type: object
@@ -3413,6 +3550,9 @@ components:
           type: integer
         state:
           type: string
+        throttled:
+          description: a Kafka quota delays it; that is no failure
+          type: boolean
         unread:
           description: Kafka may have more records
           type: boolean
@@ -3487,6 +3627,10 @@ components:
             type: integer
           description: number of partitions in each state
           type: object
+        throttled:
+          description: number of partitions that a Kafka quota delays
+          format: int64
+          type: integer
         worst:
           $ref: "#/components/schemas/LinkReport"
       required:
@@ -3625,6 +3769,8 @@ components:
       properties:
         addr:
           type: string
+        backup_keys:
+          $ref: "#/components/schemas/BackupKeys"
         disk_bytes:
           format: int64
           type: integer
@@ -3773,6 +3919,22 @@ components:
       - healthy
       - term
       - conf_index
+      type: object
+    PartitionHistory:
+      description: PartitionHistory is the last entry of a partition's log.
+      properties:
+        index:
+          format: int64
+          type: integer
+        timeline:
+          description: absent before cluster version 3
+          type: string
+        timestamp:
+          format: int64
+          type: integer
+      required:
+      - index
+      - timestamp
       type: object
     PeerWord:
       description: PeerWord is a cluster's answer to a remote cluster. Asking renews that cluster's write leases, and so delays a failover from it (meta.M9).
@@ -4015,6 +4177,24 @@ components:
       required:
       - remotes
       type: object
+    RemovedLink:
+      description: RemovedLink is what a cluster remembers of the last link by which a table received rows of a remote.
+      properties:
+        config:
+          description: see LinkInbound
+          nullable: true
+        remote:
+          type: string
+        table:
+          type: string
+        table_id:
+          format: int64
+          type: integer
+      required:
+      - table
+      - table_id
+      - remote
+      type: object
     ReplicaDetail:
       description: ReplicaDetail is a Replica with its raft member number.
       properties:
@@ -4147,6 +4327,20 @@ components:
       - made_unix
       - done_unix
       - next_unix
+      type: object
+    SourceHistory:
+      description: SourceHistory is the history of a link's source that a decision to remove rows was made for. The decision holds while the source continues that history.
+      properties:
+        incarnation:
+          description: of the source's table
+          type: string
+        partitions:
+          description: Partitions has the state of each partition; absent until the target's nodes have read them.
+          items:
+            $ref: "#/components/schemas/PartitionHistory"
+          type: array
+      required:
+      - incarnation
       type: object
     SplitPlan:
       description: SplitPlan describes a split that is possible now.
@@ -4525,6 +4719,8 @@ components:
       type: object
     intake.Followed:
       properties:
+        content:
+          type: string
         link:
           type: string
         load:

@@ -18,7 +18,8 @@
 //
 // Neither kind of deletion is inferred inside a hole of a log (S6). If the target has history that
 // the source has lost, a writable target keeps its rows and its peers resync from it, while a
-// read-only one stops with ErrDiverged until the operator decides. See lineage.go.
+// read-only one stops with ErrDiverged until the operator decides. See lineage.go. A decision
+// to remove rows holds only while the source continues the history that it was made for (decision.go).
 //
 // A table restored on its own cluster is an older state under new timetags, and is authoritative
 // for all writes up to the restore. In an initial sync from it, the restore time replaces the

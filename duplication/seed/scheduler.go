@@ -67,7 +67,7 @@ const (
 	resumeWithin = 12 * time.Second
 	// headTimeout bounds an applier's request for its source's history; the stream waits meanwhile.
 	headTimeout = 5 * time.Second
-	// renewTimeout bounds a request to the source's control plane.
+	// renewTimeout bounds a request to a control plane.
 	renewTimeout = 10 * time.Second
 )
 
@@ -195,6 +195,9 @@ func (s *Scheduler) sync(ctx context.Context, t *task, j *applier.JobStatus) (Re
 			rolledBack.rows += len(rows)
 			rolledBack.path, err = s.SaveRolledBack(name, rows)
 			return err
+		},
+		DecidedFor: func(ctx context.Context) (*admin.SourceHistory, error) {
+			return decidedFor(ctx, self.Control(renewTimeout), j.Link, j.Seed, source, far)
 		},
 		Renew: func(ctx context.Context, above uint32) error {
 			return direct.To(&c.Source).Control(renewTimeout).RenewLink(ctx, j.Link, above)

@@ -23,6 +23,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/position"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // Reader reads partitions. A *export.Client is one.
@@ -83,6 +84,9 @@ type Options struct {
 	Number int64
 	// Resolution is the operator's decision for the seed of that Number, see ErrDiverged. None.
 	Resolution metaapi.Resolution
+	// DecidedFor returns the history of the source for which Resolution, Yield or Replace may remove
+	// rows, nil if it is not known. It is called only if one of them would. None.
+	DecidedFor func(context.Context) (*admin.SourceHistory, error)
 	// Forked says that the stream has shown two histories under the same positions.
 	Forked bool
 	// Renew has the source restart its stream in a generation above the given one. None.
@@ -230,6 +234,9 @@ func (s *seeder) run(ctx context.Context) error {
 	if err := s.yield(source, heads); err != nil {
 		return err
 	}
+	if err := s.checkDecision(ctx); err != nil {
+		return err
+	}
 	if err := s.begin(ctx, source, heads); err != nil {
 		return err
 	}
@@ -264,7 +271,7 @@ func (s *seeder) yield(source *export.Header, heads []*export.Header) error {
 		if s.yielded = min(s.yielded, yielded); i == 0 {
 			s.yielded = yielded
 		}
-		if yielded < s.opts.Yield {
+		if yielded < s.opts.Yield && !s.keeps() {
 			s.yields, s.shipped = h.Cluster, s.vector(source, h.Cluster)[h.Cluster]
 		}
 	}

@@ -41,6 +41,8 @@ type LinkSet struct {
 	Remotes []Remote   `json:"remotes"`
 	Links   []LinkPart `json:"links"`
 	Feeds   []FeedPart `json:"feeds,omitempty"`
+	// By link: the source history for which on_existing may remove rows.
+	DecidedFor map[string]SourceHistory `json:"decided_for,omitempty"`
 }
 
 // Remote is another cluster. It outlives its links, because rows that it wrote carry its id.
@@ -120,6 +122,8 @@ type Link struct {
 	ClockRefused bool `json:"clock_refused,omitempty"`
 	// Up to when it accepts timestamps that are ahead; absent once its clock has passed that.
 	ClockAccepted time.Time `json:"clock_accepted,omitzero"`
+	// The source history for which a sync may remove rows; only if a single link is requested.
+	DecidedFor *SourceHistory `json:"decided_for,omitempty"`
 	// Set only by pegasus link status, which lists change feeds among the links.
 	Feed bool `json:"feed,omitempty"`
 }
@@ -251,6 +255,8 @@ type Yield struct {
 // Resolve decides about rows that a target has and its source has lost.
 type Resolve struct {
 	Resolution metaapi.Resolution `json:"resolution"` // keep or discard
+	// The source history that the operator was shown. Absent = the one that the nodes find first.
+	DecidedFor *SourceHistory `json:"decided_for,omitempty"`
 	Because
 }
 
@@ -279,7 +285,8 @@ type RemoteList struct {
 
 // LinkList lists links by name.
 type LinkList struct {
-	Links []Link `json:"links"`
+	Links   []Link        `json:"links"`
+	Removed []RemovedLink `json:"removed,omitempty"`
 }
 
 // ChangeList lists what was, or would be, changed.

@@ -6,8 +6,6 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-
-	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
 // Links looks at and changes a cluster's part of links.
@@ -25,7 +23,9 @@ type Links interface {
 	// SeedLink has a target get everything that its source has once more. Rows that are the same are not moved.
 	SeedLink(ctx context.Context, name, by, why string) error
 	// ResolveLink has a target keep or discard the rows that its source has lost.
-	ResolveLink(ctx context.Context, name, resolution, by, why string) error
+	ResolveLink(ctx context.Context, name string, q Resolve) error
+	// RemovedLinks says how tables received rows before their links were removed.
+	RemovedLinks(ctx context.Context) ([]RemovedLink, error)
 	// TurnLink says who serves the clients of the link's table.
 	TurnLink(ctx context.Context, name string, q TurnQuery) error
 	// UnlinkTable lets a table without links delete rows for good again.
@@ -71,6 +71,10 @@ func (h *HTTP) Remotes(ctx context.Context) ([]Remote, error) {
 func (h *HTTP) ApplyLinks(ctx context.Context, set LinkSet) ([]LinkChange, error) {
 	var answer ChangeList
 	err := h.call(ctx, http.MethodPut, root+"/links", set, &answer)
+	if lacksField(err, "decided_for") {
+		set.DecidedFor = nil
+		err = h.call(ctx, http.MethodPut, root+"/links", set, &answer)
+	}
 	return answer.Changes, err
 }
 
@@ -116,9 +120,13 @@ func (h *HTTP) SeedLink(ctx context.Context, name, by, why string) error {
 }
 
 // ResolveLink implements Links.
-func (h *HTTP) ResolveLink(ctx context.Context, name, resolution, by, why string) error {
-	body := Resolve{metaapi.Resolution(resolution), Because{by, why}}
-	return h.call(ctx, http.MethodPost, linkPath(name, "resolve"), body, nil)
+func (h *HTTP) ResolveLink(ctx context.Context, name string, q Resolve) error {
+	err := h.call(ctx, http.MethodPost, linkPath(name, "resolve"), q, nil)
+	if lacksField(err, "decided_for") {
+		q.DecidedFor = nil
+		err = h.call(ctx, http.MethodPost, linkPath(name, "resolve"), q, nil)
+	}
+	return err
 }
 
 // RenewLink has a source that was rolled back restart its streams, above a generation.

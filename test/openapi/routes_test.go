@@ -76,6 +76,7 @@ var routes = []route{
 	{"POST /api/v1/links/{link}/seed", admin.Because{}, nil, "Resync a target from its source"},
 	{"POST /api/v1/links/{link}/resolve", admin.Resolve{}, nil, "Keep or discard the rows that a target has and its source has lost"},
 	{"POST /api/v1/links/{link}/accept-clock", admin.AcceptClock{}, nil, "Accept timestamps that a fast clock has left ahead"},
+	{"POST /api/v1/links/{link}/bind", admin.Bind{}, nil, "Store the source history that a decision to remove rows holds for (sent by nodes)"},
 	{"POST /api/v1/links/{link}/renew", admin.Renew{}, nil, "Restart the streams of a source that was rolled back (sent by its target)"},
 	{"POST /api/v1/links/{link}/turn", admin.TurnQuery{}, nil, "Set the switchover state (one step of a switchover or failover)"},
 	{"POST /api/v1/links/{link}/given-up", admin.GiveUp{}, nil, "Fence off the remote cluster; its writes that have not arrived are not applied"},

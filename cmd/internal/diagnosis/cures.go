@@ -60,6 +60,8 @@ var seedFixes = []struct{ cause, fix string }{
 	{"the token", "the token is missing or wrong. Put the content of the source's export.token_file on the target's nodes, " +
 		"name it as the source's token in the file, then: " + applyAll},
 	{"is ahead of this node's clock", acceptClock},
+	{"free space to save rows", "no row is removed unless it is saved. Free space on that node of the target, for example by moving " +
+		"old files out of removed/ and lost/ in its data directory. The resync is retried automatically"},
 	{"on_existing", "set on_existing in the links file as the error describes, then: " + applyAll},
 	{"apply the link", applyAll},
 	{"is being split", awaitSplit},

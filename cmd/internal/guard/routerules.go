@@ -117,6 +117,7 @@ var routeRules = map[string]rule{
 	"DELETE /api/v1/links/{link}":                  adminChange,
 	"POST /api/v1/links/{link}/pause":              adminChange,
 	"POST /api/v1/links/{link}/resume":             adminChange,
+	"POST /api/v1/links/{link}/bind":               adminChange,
 	"POST /api/v1/links/{link}/resolve":            adminChange,
 	"DELETE /api/v1/feeds/{feed}":                  adminChange,
 	"POST /api/v1/feeds/{feed}/pause":              adminChange,

@@ -14,11 +14,12 @@ import (
 // emptyCluster has one empty table, and no links.
 type emptyCluster struct{ info admin.Info }
 
-func (c emptyCluster) Info(context.Context) (admin.Info, error)      { return c.info, nil }
-func (emptyCluster) Links(context.Context) ([]admin.Link, error)     { return nil, nil }
-func (emptyCluster) Feeds(context.Context) ([]admin.Feed, error)     { return nil, nil }
-func (emptyCluster) Remotes(context.Context) ([]admin.Remote, error) { return nil, nil }
-func (emptyCluster) HasRows(context.Context, string) (bool, error)   { return false, nil }
+func (c emptyCluster) Info(context.Context) (admin.Info, error)                { return c.info, nil }
+func (emptyCluster) Links(context.Context) ([]admin.Link, error)               { return nil, nil }
+func (emptyCluster) RemovedLinks(context.Context) ([]admin.RemovedLink, error) { return nil, nil }
+func (emptyCluster) Feeds(context.Context) ([]admin.Feed, error)               { return nil, nil }
+func (emptyCluster) Remotes(context.Context) ([]admin.Remote, error)           { return nil, nil }
+func (emptyCluster) HasRows(context.Context, string) (bool, error)             { return false, nil }
 
 func (emptyCluster) Tables(context.Context, bool) ([]admin.Table, error) {
 	return []admin.Table{{Name: "users", Partitions: 4}}, nil

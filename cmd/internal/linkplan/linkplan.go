@@ -25,6 +25,7 @@ type Control interface {
 	Info(ctx context.Context) (admin.Info, error)
 	Tables(ctx context.Context, dropped bool) ([]admin.Table, error)
 	Links(ctx context.Context) ([]admin.Link, error)
+	RemovedLinks(ctx context.Context) ([]admin.RemovedLink, error)
 	Feeds(ctx context.Context) ([]admin.Feed, error)
 	Remotes(ctx context.Context) ([]admin.Remote, error)
 	ApplyLinks(ctx context.Context, set admin.LinkSet) ([]admin.LinkChange, error)
@@ -48,10 +49,12 @@ type Options struct {
 
 // Plan is what applying the file at one cluster comes to.
 type Plan struct {
-	Cluster string        `json:"cluster"`
-	Changes []Change      `json:"changes"`
-	Errors  []Finding     `json:"errors,omitempty"`   // what has to be put right first
-	Notes   []Finding     `json:"warnings,omitempty"` // what should be looked at
+	Cluster string    `json:"cluster"`
+	Changes []Change  `json:"changes"`
+	Errors  []Finding `json:"errors,omitempty"`   // what has to be put right first
+	Notes   []Finding `json:"warnings,omitempty"` // what should be looked at
+	// Confirm says what an on_existing that was left in the file would overwrite.
+	Confirm []Finding     `json:"confirm,omitempty"`
 	Set     admin.LinkSet `json:"-"`
 }
 
@@ -258,6 +261,7 @@ func (p *Planner) receive(ctx context.Context, out *Plan, s, remote *site, part 
 		out.note(name, "table %s of %s was created after this link: %s keeps its rows, see pegasus link status there",
 			part.RemoteTable, remote.cluster.Name, s.cluster.Name)
 	}
+	p.decide(ctx, out, s, remote, part, old)
 	return &admin.LinkInbound{Source: part.RemoteTable, Config: links.Encode(&config), Points: config.Mode == links.Consistent}
 }
 

@@ -1,6 +1,7 @@
 package saved
 
 import (
+	"errors"
 	"io"
 	"log/slog"
 	"strings"
@@ -12,7 +13,7 @@ import (
 )
 
 func TestRowsSurviveAFailedAppendAndATornTail(t *testing.T) {
-	s := NewStore(t.TempDir(), slog.New(slog.DiscardHandler))
+	s := NewStore(t.TempDir(), func() uint64 { return 1 << 40 }, slog.New(slog.DiscardHandler))
 	large := strings.Repeat("\xff\n", 1<<20)
 	row := export.Row{Key: keys.Encode([]byte("h"), nil), Value: mutation.Value{ExpireTS: 7, Data: []byte(large)}}
 	for _, table := range []int32{1, 11} {
@@ -50,5 +51,19 @@ func TestDamagedLineIsNamed(t *testing.T) {
 	}
 	if last == nil || !strings.Contains(last.Error(), "line 2") {
 		t.Error(last)
+	}
+}
+
+func TestRowsAreNotSavedIntoTheReserve(t *testing.T) {
+	rows := []export.Row{{Key: keys.Encode([]byte("h"), nil), Value: mutation.Value{Data: make([]byte, 3<<20)}}}
+	free := uint64(spareBytes + 4<<20)
+	s := NewStore(t.TempDir(), func() uint64 { return free }, slog.New(slog.DiscardHandler))
+	err := s.Save(1, rows)
+	if files, _ := s.List(1); !errors.Is(err, ErrNoRoom) || len(files) > 0 {
+		t.Errorf("%v, files %v", err, files)
+	}
+	free += 1 << 10
+	if err := s.Save(1, rows); err != nil {
+		t.Error(err)
 	}
 }

@@ -25,16 +25,17 @@ const (
 // Store is the folder of one node: a node.RowSaver. It never deletes a file. It is safe for
 // concurrent use.
 type Store struct {
-	dir string
-	log *slog.Logger
+	dir  string
+	room Room
+	log  *slog.Logger
 
 	mu     sync.Mutex          // guards opened, and orders appends
 	opened map[int32]time.Time // by table: when its current file was started
 }
 
 // NewStore returns the store in a folder, which is created with the first row.
-func NewStore(dir string, log *slog.Logger) *Store {
-	return &Store{dir: dir, log: log, opened: map[int32]time.Time{}}
+func NewStore(dir string, room Room, log *slog.Logger) *Store {
+	return &Store{dir: dir, room: room, log: log, opened: map[int32]time.Time{}}
 }
 
 func prefix(table int32) string { return fmt.Sprintf("table-%d.", table) }
@@ -47,6 +48,9 @@ func (s *Store) path(table int32, started time.Time) string {
 func (s *Store) Save(table int32, rows []export.Row) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := s.room.Check(s.dir, rows); err != nil {
+		return err
+	}
 	now := time.Now()
 	if now.Sub(s.opened[table]) >= FileSpan {
 		s.opened[table] = now

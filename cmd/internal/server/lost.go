@@ -6,6 +6,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/saved"
 	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/node"
 )
 
 // Folders of the data directory.
@@ -17,5 +18,11 @@ const (
 // saveRolledBack is seed.Scheduler.SaveRolledBack.
 func (s *Server) saveRolledBack(name string, rows []export.Row) (string, error) {
 	path := filepath.Join(s.path(lostDir), name)
+	if err := saved.Room(s.roomToSave).Check(s.path(lostDir), rows); err != nil {
+		return path, err
+	}
 	return path, saved.Append(path, rows, time.Time{})
 }
+
+// roomToSave is the saved.Room of both folders.
+func (s *Server) roomToSave() uint64 { return node.DiskRoom(s.cfg.Node.DataDir) }

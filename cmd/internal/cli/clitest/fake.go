@@ -37,6 +37,8 @@ type Fake struct {
 	Rebuild       admin.Rebuild
 	ClusterInfo   admin.Info
 	LinkList      []admin.Link
+	RemovedList   []admin.RemovedLink
+	DecidedFor    map[string]admin.SourceHistory // of the last links that were applied
 	FeedList      []admin.Feed
 	RemoteList    []admin.Remote
 	JobList       []admin.Job
@@ -210,6 +212,9 @@ func (f *Fake) Remotes(context.Context) ([]admin.Remote, error) { return f.Remot
 
 // ApplyLinks adds what is not there and takes over what differs, without any of the control plane's checks.
 func (f *Fake) ApplyLinks(_ context.Context, set admin.LinkSet) (changes []admin.LinkChange, err error) {
+	if !set.DryRun {
+		f.DecidedFor = set.DecidedFor
+	}
 	for _, r := range set.Remotes {
 		if !slices.ContainsFunc(f.RemoteList, func(o admin.Remote) bool { return o.Name == r.Name }) {
 			changes = append(changes, admin.LinkChange{Kind: "remote", Name: r.Name, Action: "add"})
@@ -264,7 +269,11 @@ func (f *Fake) RemoveLink(_ context.Context, name string) error {
 	return f.note("remove link %s", name)
 }
 
-func (f *Fake) ResolveLink(context.Context, string, string, string, string) error {
+func (f *Fake) RemovedLinks(context.Context) ([]admin.RemovedLink, error) {
+	return f.RemovedList, f.fail
+}
+
+func (f *Fake) ResolveLink(context.Context, string, admin.Resolve) error {
 	return errors.ErrUnsupported
 }
 

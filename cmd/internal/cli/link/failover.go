@@ -105,7 +105,7 @@ func (v FailoverView) backlogText(plan bool) string {
 	has := fmt.Sprintf("Kafka has %s that this cluster has not applied", v.Kafka)
 	switch consistent := v.Torn || !v.Point.IsZero(); {
 	case v.Kafka.Empty():
-		return "Every write that reached Kafka is applied"
+		return "Every write that had reached Kafka at the start is applied"
 	case !plan:
 		return has + ". They are LOST"
 	case v.Now:

@@ -334,17 +334,27 @@ func newLinkApplyCmd(a *app.App) *cobra.Command {
 of the existing rows. Nothing is restarted, and applying the same file again changes nothing. Links
 that are not in the file are kept: remove them with link rm.
 
-With --all, nothing is changed unless every cluster is reachable and passes the checks.`,
+With --all, nothing is changed unless every cluster is reachable and passes the checks.
+
+An on_existing that was left in the file is no decision about other rows: with restored, the command
+asks for confirmation, and with replace, the link stops as diverged.`,
 		Example: "  pegasus link apply -f links.yaml --dry-run\n  pegasus link apply -f links.yaml --all",
 		Args:    cobra.NoArgs,
 	}
-	path, all, dryRun := linkFile(cmd), allFlag(cmd), app.DryRunFlag(cmd)
+	path, all, dryRun, yes := linkFile(cmd), allFlag(cmd), app.DryRunFlag(cmd), app.YesFlag(cmd)
 	cmd.Flags().BoolVar(&force, "no-kafka-check", false, "skip the Kafka check, for brokers that only the nodes can reach")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return withPlans(a, cmd, *path, *all, !force, func(ctx context.Context, p *linkplan.Planner, plans []*linkplan.Plan) error {
 			v := plansView(plans)
 			if n := v.errors(); n > 0 {
 				return errors.Join(a.Out.Print(v), errPlan(n))
+			}
+			for _, plan := range plans {
+				for _, f := range plan.Confirm {
+					if err := a.Confirm(ctx, *yes || *dryRun, "link "+f.Link+": "+f.What, f.Link); err != nil {
+						return err
+					}
+				}
 			}
 			for _, plan := range plans {
 				if *dryRun {

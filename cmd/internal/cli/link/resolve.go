@@ -26,11 +26,12 @@ to refill its source, first apply the link with direction: standby.
 --discard makes the target a copy of the source. It DELETES the rows that the source lacks and rolls
 back newer ones. The nodes save them first; pegasus link undelete restores them.
 
-The decision holds for one resync. If the source loses history again, the link stops again.`,
+The decision holds for one resync, and for the history that the source has now. If the source loses
+history again, even during that resync, the link stops again.`,
 		Example: "  pegasus link resolve users-to-rome --keep --meta 10.2.0.1:34601",
 		Args:    cobra.ExactArgs(1),
 	}
-	dryRun, yes := app.DryRunFlag(cmd), app.YesFlag(cmd)
+	dryRun, yes, access := app.DryRunFlag(cmd), app.YesFlag(cmd), accessFlags(cmd, "the source's nodes, if the file that the link names is not on this machine")
 	keep := cmd.Flags().Bool("keep", false, "keep the rows that the source has lost")
 	discard := cmd.Flags().Bool("discard", false, "delete the rows that the source does not have")
 	why := cmd.Flags().String("why", "", "reason, shown in the log")
@@ -46,16 +47,21 @@ The decision holds for one resync. If the source loses history again, the link s
 			if err := checkResolvable(ctx, a, c, k, *discard); err != nil {
 				return err
 			}
-			resolution, what := metaapi.ResolveKeep, fmt.Sprintf("resync table %s and keep the rows that %s has lost", k.Table, k.Remote)
+			q := admin.Resolve{Resolution: metaapi.ResolveKeep, Because: admin.Because{By: operator(), Why: *why}}
+			what := fmt.Sprintf("resync table %s and keep the rows that %s has lost", k.Table, k.Remote)
 			if *discard {
-				resolution = metaapi.ResolveDiscard
-				what = fmt.Sprintf("resync table %s and DELETE every row here that %s does not have (%s)", k.Table, k.Remote, savedHint(k.Table))
+				var loss string
+				q.Resolution = metaapi.ResolveDiscard
+				if q.DecidedFor, loss, err = showLoss(ctx, a, c, k, *access); err != nil {
+					return err
+				}
+				what = fmt.Sprintf("resync table %s and DELETE every row here that %s does not have (%s; %s)", k.Table, k.Remote, loss, savedHint(k.Table))
 			}
 			return a.Change(*dryRun, what, func() error {
 				if err := a.Confirm(ctx, *yes || *keep, what, k.Name); err != nil {
 					return err
 				}
-				return c.ResolveLink(ctx, k.Name, string(resolution), operator(), *why)
+				return c.ResolveLink(ctx, k.Name, q)
 			})
 		})
 	}

@@ -1,0 +1,69 @@
+package link_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
+	"github.com/pegasuskv/pegasus/cmd/internal/kv"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+const apply = "apply -f FILE --no-kafka-check --all"
+
+// linkedWith is two clusters whose link has more keys, and that have rows.
+func linkedWith(t *testing.T, keys string, withRows func(*clitest.Linked) []*clitest.Fake) *clitest.Linked {
+	l := clitest.NewLinked(t, strings.Replace(clitest.LinksText, "kafka: k}", "kafka: k, "+keys+"}", 1))
+	for _, f := range withRows(l) {
+		if err := f.Store.Set(t.Context(), kv.Key{Hash: []byte("a")}, []byte("b"), 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return l
+}
+
+func both(l *clitest.Linked) []*clitest.Fake { return []*clitest.Fake{l.Paris, l.Rome} }
+
+// removeLinks removes the link at both clusters, which remember it.
+func removeLinks(l *clitest.Linked) {
+	for _, f := range both(l) {
+		if k := f.LinkList[0]; k.Inbound != nil {
+			f.RemovedList = []admin.RemovedLink{{Table: k.Table, TableID: f.TableList[0].ID, Remote: k.Remote, Config: k.Inbound.Config}}
+		}
+		f.LinkList = nil
+	}
+}
+
+func TestReplaceCountsOnce(t *testing.T) {
+	l := linkedWith(t, "on_existing: replace", both)
+	l.Want("paris", apply, 0, "can DELETE rows")
+	if got := l.Rome.DecidedFor["u"].Incarnation; !strings.HasPrefix(got, l.Paris.ClusterInfo.UUID+"/") {
+		t.Errorf("decided for %q", got)
+	}
+	removeLinks(l)
+	l.Want("paris", apply, 0, "was applied before")
+	empty := linkedWith(t, "on_existing: replace", func(l *clitest.Linked) []*clitest.Fake { return []*clitest.Fake{l.Rome} })
+	empty.Want("paris", apply, 0, "the source is empty")
+	for _, l := range []*clitest.Linked{l, empty} {
+		if got := l.Rome.DecidedFor["u"].Incarnation; got != admin.Unconfirmed {
+			t.Errorf("decided for %q", got)
+		}
+	}
+}
+
+func TestRestoredCountsForOneRestore(t *testing.T) {
+	l := linkedWith(t, "direction: both, on_existing: restored", both)
+	first, second := time.Unix(1_700_000_000, 0), time.Unix(1_800_000_000, 0)
+	l.Paris.TableList[0].Restored = &first
+	l.Want("paris", apply, 0, "add")
+	removeLinks(l)
+	l.Want("paris", apply, 0, "add") // the same tables
+	removeLinks(l)
+	l.Paris.TableList[0].ID, l.Paris.TableList[0].Restored = 9, &second
+	l.Want("paris", apply, 3, "is left from an earlier restore", "add --yes")
+	if len(l.Paris.LinkList)+len(l.Rome.LinkList) > 0 {
+		t.Fatal("applied without a confirmation")
+	}
+	l.Want("paris", apply+" --yes", 0, "add")
+}

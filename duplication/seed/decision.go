@@ -1,0 +1,124 @@
+package seed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/duplication/direct"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// Three decisions let a seed remove rows that nobody has deleted: a discard, a failback, and
+// on_existing: replace. Each holds only for the history of the source that it was made for.
+
+var (
+	errOutlived    = fmt.Errorf("%w, after the decision to remove rows here was made: decide again", ErrDiverged)
+	errUnconfirmed = fmt.Errorf("%w, or never had it, and no operator has confirmed that these rows are removed", ErrDiverged)
+)
+
+// HistoryOf returns the history of a table, from the headers of all its partitions.
+func HistoryOf(heads []export.Header) *admin.SourceHistory {
+	history := &admin.SourceHistory{Incarnation: heads[0].Incarnation}
+	for i := range heads {
+		h := &heads[i]
+		history.Partitions = append(history.Partitions, admin.PartitionHistory{Index: h.Applied, Timestamp: h.HLC, Timeline: h.Trail.Timelines.Newest(1)})
+	}
+	return history
+}
+
+// overrules reports whether a decision would have the seed remove rows. It runs before begin.
+func (s *seeder) overrules() bool {
+	l := s.lineage
+	replaces := s.opts.Existing == Replace && (s.first(l.heads) || l.intended) && !s.rejoins()
+	return s.discards() || s.yields != 0 || replaces && s.follower()
+}
+
+// checkDecision stops a seed whose decision was made for another history of the source.
+func (s *seeder) checkDecision(ctx context.Context) error {
+	l := s.lineage
+	if !s.overrules() {
+		return nil
+	}
+	// A cluster that has taken over holds rows of the one that it took over from.
+	if s.yields != 0 && !s.discards() && l.source.Receives(s.yields) == 0 {
+		return errOutlived
+	}
+	if s.discards() && slices.ContainsFunc(l.heads, s.begunOnLostHistory) {
+		return errOutlived
+	}
+	if s.opts.DecidedFor == nil {
+		return nil
+	}
+	history, err := s.opts.DecidedFor(ctx)
+	switch {
+	case err != nil:
+		return fmt.Errorf("read the source history that rows may be removed for: %w", err)
+	case history == nil:
+		return nil
+	case history.Incarnation == admin.Unconfirmed:
+		return errUnconfirmed
+	case l.source.Incarnation != "" && !l.source.Is(history.Incarnation):
+		return errOutlived
+	case len(history.Partitions) == 0:
+		return nil
+	}
+	// A partition that has split off since has the history of its ancestor.
+	head, p := l.source, s.opts.Of.Partition%int32(len(history.Partitions))
+	if p != head.Partition {
+		if head, err = export.Head(ctx, s.opts.Source, export.Partition{Table: s.opts.Of.Table, Partition: p}); err != nil {
+			return err
+		}
+	}
+	was := history.Partitions[p]
+	earlier := &export.Header{Incarnation: history.Incarnation, HLC: was.Timestamp, Trail: stream.Trail{Timelines: was.Timeline, Index: was.Index}}
+	if head.Applied < was.Index || !head.Continues(earlier) {
+		return errOutlived
+	}
+	return nil
+}
+
+// begunOnLostHistory reports whether a holder has begun this seed from a history that is gone.
+func (s *seeder) begunOnLostHistory(h *export.Header) bool {
+	source := s.lineage.source
+	last := h.LastSeed(source)
+	return last != nil && last.Number == s.opts.Number &&
+		(h.HoldsPredecessor(source) || source.Forgot(last.Closed) || last.Source.Partition == source.Partition && last.Trail.Forks(source.Trail))
+}
+
+// keeps reports whether rows that a failback would roll back stay, because the cluster that took
+// over has lost history and the target may hold their last copy.
+func (s *seeder) keeps() bool {
+	return s.lineage.resolution == metaapi.ResolveKeep || s.lineage.lost && !s.discards()
+}
+
+// decidedFor is Options.DecidedFor. A decision that names no complete history is bound to the
+// present one, for all partitions at once: some may wait for hours before their seeds begin.
+func decidedFor(ctx context.Context, control *admin.HTTP, link string, number int64, source *direct.Cluster, table direct.Table) (*admin.SourceHistory, error) {
+	k, err := control.Link(ctx, link)
+	if err == nil && (k.DecidedFor == nil || len(k.DecidedFor.Partitions) == 0) {
+		var heads []export.Header
+		if heads, err = source.Heads(ctx, table, false); err != nil {
+			return nil, err
+		}
+		if heads[0].Incarnation == "" || k.DecidedFor != nil && k.DecidedFor.Incarnation != heads[0].Incarnation {
+			return k.DecidedFor, nil // the source is too old to name a history, or has another one
+		}
+		err = control.BindLink(ctx, link, admin.Bind{Seed: number, History: *HistoryOf(heads)})
+		if refused, ok := errors.AsType[*admin.RefusedError](err); ok && slices.Contains([]int{http.StatusNotFound, http.StatusMethodNotAllowed}, refused.Status) {
+			return nil, nil // the control plane is of an older release
+		}
+		if err == nil {
+			k, err = control.Link(ctx, link)
+		}
+	}
+	if err == nil && k.Seed != number {
+		err = fmt.Errorf("a newer sync was requested: %w", export.ErrChanged)
+	}
+	return k.DecidedFor, err
+}

@@ -1,0 +1,63 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"strings"
+
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/stream"
+)
+
+// SourceHistory is the history of a link's source that a decision to remove rows was made for. The
+// decision holds while the source continues that history.
+type SourceHistory struct {
+	Incarnation string `json:"incarnation"` // of the source's table
+	// Partitions has the state of each partition; absent until the target's nodes have read them.
+	Partitions []PartitionHistory `json:"partitions,omitempty"`
+}
+
+// Unconfirmed is the incarnation of no table, so no row may be removed for it.
+const Unconfirmed = "unconfirmed"
+
+// PartitionHistory is the last entry of a partition's log.
+type PartitionHistory struct {
+	Index     uint64           `json:"index"`
+	Timestamp hlc.Timestamp    `json:"timestamp"`
+	Timeline  stream.Timelines `json:"timeline,omitzero"` // absent before cluster version 3
+}
+
+// Bind completes the source history of a link's pending decision. The first complete one stays.
+type Bind struct {
+	Seed    int64         `json:"seed"` // the link's, for which the history was read
+	History SourceHistory `json:"history"`
+}
+
+// RemovedLink is what a cluster remembers of the last link by which a table received rows of a remote.
+type RemovedLink struct {
+	Table   string          `json:"table"`
+	TableID int32           `json:"table_id"`
+	Remote  string          `json:"remote"`
+	Config  json.RawMessage `json:"config,omitempty"` // see LinkInbound
+}
+
+// BindLink stores the source history that a link's decision holds for, unless there is one.
+func (h *HTTP) BindLink(ctx context.Context, name string, q Bind) error {
+	return h.call(ctx, http.MethodPost, linkPath(name, "bind"), q, nil)
+}
+
+// RemovedLinks implements Links.
+func (h *HTTP) RemovedLinks(ctx context.Context) ([]RemovedLink, error) {
+	var answer LinkList
+	err := h.call(ctx, http.MethodGet, root+"/links", nil, &answer)
+	return answer.Removed, err
+}
+
+// lacksField reports whether a control plane has refused a request for a field that its release does
+// not know. Its nodes could not honour the field either.
+func lacksField(err error, name string) bool {
+	refused, ok := errors.AsType[*RefusedError](err)
+	return ok && strings.Contains(refused.Message, `unknown field "`+name+`"`)
+}
