@@ -3,41 +3,279 @@ package archive
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io/fs"
+	"path"
 	"slices"
-	"time"
+	"strconv"
+	"strings"
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/hlc"
 )
 
-// HasBase reports whether the folder has a backup of a table, made after since, from which the log leads
-// to until without a gap. A backup made after until needs no log.
-func HasBase(ctx context.Context, s *store.Store, table int32, since, until time.Time) (bool, error) {
-	ids, err := s.Backups(ctx)
-	if err != nil {
-		return false, err
-	}
-	ids = slices.DeleteFunc(ids, func(id manifest.ID) bool { return id.Time().Before(since) })
-	slices.Reverse(ids)
-	in := func(m *manifest.Manifest) *manifest.Table {
-		if i := slices.IndexFunc(m.Tables, func(t manifest.Table) bool { return t.ID == table }); i >= 0 {
-			return &m.Tables[i]
+// objectsPerPlan is how many objects of a backup or bulk load an incremental planner looks for in
+// one plan. The next plan continues with the next ones.
+const objectsPerPlan = 64
+
+// objects are those of one table in a backup, or of one partition in a bulk load.
+type objects struct {
+	files []manifest.File
+	next  int // where the next look begins
+}
+
+func (o *objects) add(files []manifest.File) {
+	for _, f := range files {
+		if f.Object != "" {
+			o.files = append(o.files, f)
 		}
+	}
+}
+
+// damage returns why some objects cannot be restored, or nil. It does not read them: it checks that
+// they exist with the right size, and that no reader has recorded damage. Unless all is set, it
+// looks for only objectsPerPlan of them.
+func (p *Planner) damage(ctx context.Context, o *objects, all bool) (damage, err error) {
+	for _, f := range o.files {
+		if _, noted := slices.BinarySearch(p.noted, f.Object); noted && (p.Incremental || !p.repaired(ctx, f)) {
+			return fmt.Errorf("file %s (object %s) was found %w", f.Name, f.Object, store.ErrDamaged), nil
+		}
+	}
+	some := o.files
+	if !all {
+		some = some[o.next:min(len(some), o.next+objectsPerPlan)]
+	}
+	problems, err := p.store.Verify(ctx, manifestOf(some...), store.VerifyOptions{Quick: true})
+	if len(problems) > 0 { // the next look begins here again
+		what := strings.TrimPrefix(problems[0].What, problems[0].Object+": "+store.ErrDamaged.Error()+": ")
+		return fmt.Errorf("file %s (%s) is %w: %s", problems[0].File, problems[0].Object, store.ErrDamaged, what), nil
+	}
+	if err == nil && !all && len(o.files) > 0 {
+		o.next = (o.next + len(some)) % len(o.files)
+	}
+	return nil, err
+}
+
+// repaired reads an object that was found damaged. If it is intact now, that also removes its note.
+func (p *Planner) repaired(ctx context.Context, f manifest.File) bool {
+	problems, err := p.store.Verify(ctx, manifestOf(f), store.VerifyOptions{})
+	return err == nil && len(problems) == 0
+}
+
+func manifestOf(files ...manifest.File) *manifest.Manifest {
+	return &manifest.Manifest{Tables: []manifest.Table{{Partitions: []manifest.Partition{{Files: files}}}}}
+}
+
+// suspect reports whether another reader has found a backup damaged, so that what a planner remembers
+// of it proves nothing.
+func (p *Planner) suspect(id manifest.ID) bool {
+	return slices.Contains(p.findings, store.RecheckFinding(id))
+}
+
+// report tells incremental planners, which look less closely, of a damaged backup.
+func (p *Planner) report(ctx context.Context, id manifest.ID, damage error) {
+	if !p.Incremental && !p.suspect(id) {
+		_ = p.store.NoteFinding(ctx, store.RecheckFinding(id), damage.Error()) // a reader may not write
+	}
+}
+
+// base is what a planner keeps of a table in a manifest.
+type base struct {
+	partitions []*manifest.Partition // without their files
+	objects
+}
+
+// bases are those of one manifest.
+type bases struct {
+	file   blob.Info // when it was read
+	tables map[int32]*base
+}
+
+// recent holds the values that were used since the last Refresh but one.
+type recent[K comparable, V any] struct{ now, before map[K]*V }
+
+func (r *recent[K, V]) age() { r.now, r.before = map[K]*V{}, r.now }
+
+// of returns the value of a key, which is zero at first. checked says that it was used since age.
+func (r *recent[K, V]) of(key K) (_ *V, checked bool) {
+	v, checked := r.now[key]
+	if v == nil {
+		if v = r.before[key]; v == nil {
+			v = new(V)
+		}
+		r.now[key] = v
+	}
+	return v, checked
+}
+
+// baseOf returns a table of a backup. The error may be manifest.ErrInvalid or store.ErrNoBackup.
+func (p *Planner) baseOf(ctx context.Context, b Backup) (*base, error) {
+	known, checked := p.bases.of(b.ID)
+	if !checked || known.tables == nil {
+		file, err := p.store.StatManifest(ctx, b.ID)
+		if err != nil || p.suspect(b.ID) || file.Bytes != known.file.Bytes || !file.Modified.Equal(known.file.Modified) {
+			*known = bases{file: file}
+		}
+		if err == nil && known.tables == nil {
+			known.tables, err = readBases(ctx, p.store, b.ID)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if found := known.tables[b.Table]; found != nil {
+		return found, nil
+	}
+	return nil, fmt.Errorf("%w: the manifest of backup %s was replaced", manifest.ErrInvalid, b.ID)
+}
+
+func readBases(ctx context.Context, s *store.Store, id manifest.ID) (map[int32]*base, error) {
+	m, err := s.Manifest(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	tables := map[int32]*base{}
+	for _, t := range m.Tables {
+		b := new(base)
+		for _, p := range t.Partitions {
+			b.add(p.Files)
+			p.Files = nil
+			b.partitions = append(b.partitions, &p)
+		}
+		tables[t.ID] = b
+	}
+	return tables, nil
+}
+
+// usable returns a base, or why a query cannot start from it.
+func (p *Planner) usable(ctx context.Context, b Backup, q *Query) (_ *base, why, err error) {
+	for _, id := range b.KeyIDs {
+		if q.HasKey != nil && !q.HasKey(id) {
+			return nil, missingKey(id), nil
+		}
+	}
+	if slices.Contains(q.Avoid, b.ID) || slices.Contains(p.findings, store.ManifestFinding(b.ID, b.Table)) {
+		return nil, fmt.Errorf("its rows were found %w", store.ErrDamaged), nil
+	}
+	found, err := p.baseOf(ctx, b)
+	if errors.Is(err, manifest.ErrInvalid) || errors.Is(err, store.ErrNoBackup) {
+		return nil, err, nil
+	} else if err != nil {
+		return nil, nil, err
+	}
+	if why, err = p.damage(ctx, &found.objects, !p.Incremental || p.suspect(b.ID)); why != nil {
+		p.report(ctx, b.ID, why)
+		return nil, why, nil
+	}
+	return found, nil, err
+}
+
+// abandoned reports whether a base is known not to be in the live history.
+func (b *base) abandoned(live Live) bool {
+	return slices.ContainsFunc(b.partitions, func(p *manifest.Partition) bool {
+		return startOf(p).timeline != 0 && live.excludes(p.Index, startOf(p).timeline, p.RaftIndex)
+	})
+}
+
+// checkLoads returns the first gap that the files of bulk loads leave in a log up to a query's time, or nil.
+func (p *Planner) checkLoads(ctx context.Context, q *Query, k *linked) (first *GapError, _ error) {
+	var kept []keptLoad
+	for _, family := range k.family {
+		for _, s := range family {
+			for i := range k.parts[s.partition] {
+				run := &k.parts[s.partition][i]
+				if run.LoadBytes == 0 {
+					continue
+				}
+				var err error
+				if kept == nil {
+					if kept, err = listKept(ctx, p.store, q.Table); err != nil {
+						return nil, err
+					}
+				}
+				gap, err := p.checkLoadsOf(ctx, q, run, kept, s.at)
+				if err != nil {
+					return nil, err
+				}
+				if gap != nil && (first == nil || gap.Last < first.Last) {
+					first = gap
+				}
+			}
+		}
+	}
+	return first, nil
+}
+
+func (p *Planner) checkLoadsOf(ctx context.Context, q *Query, run *piece, kept []keptLoad, since hlc.Timestamp) (*GapError, error) {
+	until := q.At
+	gapAt := func(at hlc.Timestamp, why error) *GapError {
+		return &GapError{Partition: run.Partition, Last: at - 1, Next: at, Cause: fmt.Errorf("%w: a bulk load: %w", ErrDamaged, why)}
+	}
+	kept = only(kept, func(l keptLoad) bool { return l.partition == run.Partition && run.From <= l.at && l.at <= run.To })
+	// A load that has no list may be from outside the replayed part of the run. A replay will tell.
+	if len(kept) == 0 && since < run.From && run.To <= until {
+		return gapAt(run.From, fmt.Errorf("its file list is missing from %s/%s", p.store, keptFolder(0))), nil
+	}
+	for _, l := range only(kept, func(l keptLoad) bool { return since < l.at && l.at <= until }) {
+		o, _ := p.loads.of(l.name)
+		if o.files == nil {
+			list, err := p.store.Kept(ctx, l.name)
+			if errors.Is(err, manifest.ErrInvalid) || errors.Is(err, fs.ErrNotExist) {
+				return gapAt(l.at, err), nil
+			} else if err != nil {
+				return nil, err
+			}
+			o.add(list.Files)
+		}
+		if why := p.lackedKey(o, q.HasKey); why != nil {
+			return &GapError{Partition: run.Partition, Last: l.at - 1, Next: l.at, Cause: why}, nil
+		}
+		if why, err := p.damage(ctx, o, !p.Incremental); err != nil {
+			return nil, err
+		} else if why != nil {
+			return gapAt(l.at, why), nil
+		}
+	}
+	return nil, nil
+}
+
+// lackedKey returns why the files of a bulk load cannot be decrypted, or nil. They name no key, and
+// all have the same one.
+func (p *Planner) lackedKey(o *objects, hasKey func(string) bool) error {
+	if hasKey == nil || len(o.files) == 0 {
 		return nil
 	}
-	base, err := first(ctx, s, ids, in)
-	switch {
-	case errors.Is(err, manifest.ErrInvalid):
-		return false, nil
-	case base == nil:
-		return false, err
-	case !base.ID.Time().Before(until):
-		return true, nil
+	switch id, known := p.store.KeyOf(&o.files[0]); {
+	case !known:
+		return fmt.Errorf("%w: a bulk load needs the key that the nodes had at its time", store.ErrNoKey)
+	case id != "" && !hasKey(id):
+		return missingKey(id)
 	}
-	_, err = Find(ctx, s, table, in(base).Sources(0, 1), Moment{At: hlc.Of(until)})
-	if _, gap := errors.AsType[*GapError](err); gap {
-		return false, nil
+	return nil
+}
+
+// keptFolder has the file lists of a table's bulk loads; of all tables for 0.
+func keptFolder(table int32) string {
+	if table == 0 {
+		return path.Join(store.KeptFolder, Folder)
 	}
-	return err == nil, err
+	return path.Join(store.KeptFolder, Folder, strconv.Itoa(int(table)))
+}
+
+// listKept returns the bulk loads in keptFolder, each table's oldest first.
+func listKept(ctx context.Context, s *store.Store, table int32) ([]keptLoad, error) {
+	all := []keptLoad{}
+	for info, err := range s.Files().List(ctx, keptFolder(table)) {
+		if err != nil {
+			return nil, err
+		}
+		k, err := parseKept(info.Name)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, k)
+	}
+	return all, nil
 }

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,138 +17,281 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 )
 
-// Coverage follows which parts of a table's log a folder has, for callers that ask repeatedly. It
-// reads each segment's index once, and again if the listed size changes. It keeps about one run per
-// partition and hour. It is not safe for concurrent use.
+// Coverage is what the indexes of a table's segments say, for callers that ask repeatedly. It reads
+// each index once, and again if the listed size changes or damage is recorded. It keeps about one run
+// per partition and hour. It is not safe for concurrent use.
 type Coverage struct {
 	Table int32
-	hours map[time.Time]*hourRuns // by the end of their segments, as Merge groups them
+
+	detailed bool            // every run is kept, with the name of its segment
+	indexes  *Indexes        // shared with others; may be nil
+	avoid    []store.Finding // damage that the folder may have no record of
+
+	hours  map[time.Time]*hourRuns // by the end of their segments, as Merge groups them
+	exists bool                    // the folder has a segment of the table, of any time
+	unread hlc.Timestamp           // when the segments begin that were left out as too late; 0 = none were
 }
 
-// hourRuns are the joined runs of some segments.
+// hourRuns are the runs of some segments.
 type hourRuns struct {
-	segments map[string]int64 // their sizes when they were read
-	runs     []run
-	damaged  []Damage
+	segments  map[string]segmentState // as they were read
+	joined    []piece                 // unless the coverage is detailed
+	obstacles []obstacle
 }
 
-// Damage is a segment that restores cannot read.
+type segmentState struct {
+	named
+	damaged []string // Finding.Part of each finding
+	index   *index   // if the coverage is detailed
+}
+
+// Damage is a segment, or a run in one, that restores cannot read.
 type Damage struct {
-	// From is the first time that cannot be restored because of it. A restore reads a little ahead,
-	// and fails on such a segment even if others have the same records.
+	// From is the first time that may not be restorable because of it. A restore goes around it if
+	// other segments have the same records.
 	From time.Time
 	Err  error // names the segment, and wraps ErrDamaged
-
-	to hlc.Timestamp // of its newest entry
 }
 
 // indexesAtOnce bounds the indexes in memory during an Update.
 const indexesAtOnce = 256
 
+// span selects segments: those with log after since that begin by until, and so many more.
+type span struct {
+	since, until hlc.Timestamp
+	more         int
+}
+
 // Update catches up with the folder's log after since, and forgets the rest. After an error, the next
 // call continues with what is left to read.
-func (c *Coverage) Update(ctx context.Context, s *store.Store, since time.Time) (err error) {
+func (c *Coverage) Update(ctx context.Context, s *store.Store, since time.Time) error {
+	return c.load(ctx, s, span{since: hlc.Of(since), until: hlc.MaxTimestamp})
+}
+
+func (c *Coverage) load(ctx context.Context, s *store.Store, wanted span) (err error) {
 	for range looks {
-		if err = c.update(ctx, s, since); !errors.Is(err, fs.ErrNotExist) { // else it was merged meanwhile
+		if err = c.loadOnce(ctx, s, wanted); !errors.Is(err, fs.ErrNotExist) { // else it was merged meanwhile
 			break
 		}
 	}
 	return err
 }
 
-func (c *Coverage) update(ctx context.Context, s *store.Store, since time.Time) error {
-	if lacksLog(ctx, s, c.Table) {
-		c.hours = nil
-		return nil
-	}
-	segments, err := list(ctx, s.Files(), c.Table, hlc.Of(since))
+func (c *Coverage) loadOnce(ctx context.Context, s *store.Store, wanted span) error {
+	listed, err := c.listByHour(ctx, s, wanted)
 	if err != nil {
 		return err
-	}
-	listed := map[time.Time][]named{}
-	for _, segment := range segments {
-		hour := segment.to.Time().Truncate(time.Hour)
-		listed[hour] = append(listed[hour], segment)
 	}
 	known := c.hours
 	c.hours = map[time.Time]*hourRuns{}
 	for hour, segments := range listed {
 		if c.hours[hour] = known[hour]; !known[hour].within(segments) {
-			c.hours[hour] = &hourRuns{segments: map[string]int64{}}
+			c.hours[hour] = &hourRuns{segments: map[string]segmentState{}}
 		}
 	}
 	for hour, segments := range listed {
-		if err := c.hours[hour].add(ctx, s, segments); err != nil {
+		if err := c.add(ctx, s, c.hours[hour], segments); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// within reports whether all segments that h was made of still exist, with the same size.
-func (h *hourRuns) within(segments []named) bool {
+func (c *Coverage) listByHour(ctx context.Context, s *store.Store, wanted span) (map[time.Time][]segmentState, error) {
+	segments, exists, err := listAny(ctx, s.Files(), c.Table, wanted.since)
+	if c.exists, c.unread = exists, 0; err != nil || len(segments) == 0 {
+		return nil, err
+	}
+	late := slices.IndexFunc(segments, func(s named) bool { return s.from > wanted.until })
+	if late >= 0 && late+wanted.more < len(segments) {
+		segments, c.unread = segments[:late+wanted.more], segments[late+wanted.more].from
+	}
+	findings, err := s.Findings(ctx, tableFolder(c.Table))
+	if err != nil {
+		return nil, err
+	}
+	damaged := map[string][]string{}
+	for _, f := range slices.Concat(findings, c.avoid) {
+		damaged[f.File] = append(damaged[f.File], f.Part)
+	}
+	listed := map[time.Time][]segmentState{}
+	for _, segment := range segments {
+		hour := segment.to.Time().Truncate(time.Hour)
+		listed[hour] = append(listed[hour], segmentState{named: segment, damaged: damaged[segment.name]})
+	}
+	return listed, nil
+}
+
+// within reports whether all segments that h was made of still exist, unchanged.
+func (h *hourRuns) within(segments []segmentState) bool {
 	if h == nil {
 		return false
 	}
 	found := 0
 	for _, s := range segments {
-		if bytes, read := h.segments[s.name]; read && bytes == s.bytes {
+		if old, read := h.segments[s.name]; read && old.bytes == s.bytes && slices.Equal(old.damaged, s.damaged) {
 			found++
 		}
 	}
 	return found == len(h.segments)
 }
 
-func (h *hourRuns) add(ctx context.Context, s *store.Store, segments []named) error {
-	unread := slices.DeleteFunc(segments, func(s named) bool { _, read := h.segments[s.name]; return read })
+func (c *Coverage) add(ctx context.Context, s *store.Store, h *hourRuns, segments []segmentState) error {
+	unread := slices.DeleteFunc(segments, func(s segmentState) bool { _, read := h.segments[s.name]; return read })
 	for batch := range slices.Chunk(unread, indexesAtOnce) {
-		indexes, damage, err := checkedIndexes(ctx, s, batch)
+		damage, err := c.readIndexes(ctx, s, batch)
 		if err != nil {
 			return err
 		}
 		for i, segment := range batch {
-			if h.segments[segment.name] = segment.bytes; damage[i] == nil {
-				h.runs = append(h.runs, indexes[i].Runs...)
+			if damage[i] != nil {
+				h.obstacles = append(h.obstacles, obstacle{anyPartition, segment.from, segment.to, damage[i]})
 			} else {
-				h.damaged = append(h.damaged, Damage{segment.from.Time().Add(-releasedWithin), damage[i], segment.to})
+				h.obstacles = append(h.obstacles, segment.obstacles(s)...)
 			}
+			if !c.detailed {
+				h.joined, segment.index = slices.AppendSeq(h.joined, segment.pieces), nil
+			}
+			h.segments[segment.name] = segment
 		}
-		h.runs = joined(h.runs)
+		h.joined = joined(h.joined)
 	}
 	return nil
 }
 
-// checkedIndexes returns, for each segment, its index or why it is damaged.
-func checkedIndexes(ctx context.Context, s *store.Store, segments []named) ([]*index, []error, error) {
-	indexes, damage := make([]*index, len(segments)), make([]error, len(segments))
+// readIndexes gives each segment its index, or returns why it has none.
+func (c *Coverage) readIndexes(ctx context.Context, s *store.Store, segments []segmentState) ([]error, error) {
+	damage := make([]error, len(segments))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(readAtOnce)
-	for i, segment := range segments {
+	for i := range segments {
 		g.Go(func() (err error) {
-			indexes[i], err = readIndex(ctx, s.Files(), segment.name, segment.bytes)
-			if err == nil && indexes[i].segmentBytes != segment.bytes {
-				err = fmt.Errorf("%s/%s: %w: it has %d bytes, want %d",
-					s, segment.name, ErrDamaged, segment.bytes, indexes[i].segmentBytes)
-			}
-			if errors.Is(err, ErrDamaged) {
-				damage[i], err = err, nil
+			segment := &segments[i]
+			if slices.Contains(segment.damaged, wholeFile) {
+				damage[i] = fmt.Errorf("%s/%s: %w: %s", s, segment.name, ErrDamaged, foundEarlier)
+			} else if segment.index, err = c.indexes.of(ctx, s, segment.named); errors.Is(err, ErrDamaged) {
+				if damage[i], err = err, nil; c.detailed { // a reader may not write
+					_ = s.NoteFinding(ctx, store.Finding{File: segment.name, Part: indexPart}, damage[i].Error())
+				}
 			}
 			return err
 		})
 	}
-	return indexes, damage, g.Wait()
+	return damage, g.Wait()
 }
 
-// DamageAfter returns the first damaged segment that has log after a time, or nil.
-func (c *Coverage) DamageAfter(since time.Time) (first *Damage) {
-	after := hlc.Of(since)
-	for hour, h := range c.hours {
-		if hour.Add(time.Hour).Before(since) {
-			continue
+// pieces yields the runs of a segment that have no finding.
+func (s *segmentState) pieces(yield func(piece) bool) {
+	if s.index == nil {
+		return
+	}
+	for _, r := range s.index.Runs {
+		if s.findingOf(&r) == nil && !yield(piece{r, s.name, s.index.KeyID}) {
+			return
 		}
-		for i := range h.damaged {
-			if d := &h.damaged[i]; d.to > after && (first == nil || d.From.Before(first.From)) {
-				first = d
+	}
+}
+
+func (s *segmentState) obstacles(in *store.Store) (found []obstacle) {
+	for _, r := range s.index.Runs {
+		if err := s.findingOf(&r); err != nil {
+			found = append(found, obstacle{r.Partition, r.From, r.To, fmt.Errorf("%s/%s: %w", in, s.name, err)})
+		}
+	}
+	return found
+}
+
+// joined merges the pieces that continue one another within an epoch, a history and a key. The result
+// has only the fields that a linker reads.
+func joined(pieces []piece) (all []piece) {
+	type line struct {
+		partition int32
+		keyID     string
+	}
+	lines := map[line][]piece{}
+	for _, p := range pieces {
+		p.segment, p.Cuts = "", nil
+		lines[line{p.Partition, p.keyID}] = append(lines[line{p.Partition, p.keyID}], p)
+	}
+	for pieces := range maps.Values(lines) {
+		inOrder(pieces)
+		begin := len(all)
+		for _, p := range pieces {
+			open := all[max(begin, len(all)-maxOpen):]
+			if i := slices.IndexFunc(open, func(o piece) bool { return o.joins(&p.run) }); i >= 0 {
+				open[i].extend(&p.run)
+			} else {
+				all = append(all, p)
+			}
+		}
+	}
+	return all
+}
+
+// maxOpen bounds the histories of a partition that are joined side by side.
+const maxOpen = 8
+
+// joins reports whether a run that begins no earlier overlaps or continues r in the same history.
+func (r *run) joins(next *run) bool {
+	both := min(r.Last.Index, next.Last.Index)
+	return next.Prev.Epoch == r.Last.Epoch && next.Last.Epoch == r.Last.Epoch && next.Prev.compare(r.Last) <= 0 &&
+		r.timelineAt(both) == next.timelineAt(both) && !r.contradicts(next)
+}
+
+func (r *run) extend(next *run) {
+	if next.Last.compare(r.Last) <= 0 {
+		return
+	}
+	r.Last, r.From, r.To = next.Last, cmp.Or(r.From, next.From), max(r.To, next.To)
+	r.Splits, r.Timelines = slices.Concat(r.Splits, next.Splits), r.Timelines.Join(next.Timelines)
+	r.Bytes, r.Loads, r.LoadBytes = r.Bytes+next.Bytes, r.Loads+next.Loads, r.LoadBytes+next.LoadBytes
+}
+
+// pieces yields all runs that have no finding.
+func (c *Coverage) pieces(yield func(piece) bool) {
+	for _, h := range c.hours {
+		for _, p := range h.joined {
+			if !yield(p) {
+				return
+			}
+		}
+		for _, s := range h.segments {
+			for p := range s.pieces {
+				if !yield(p) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// piecesOf collects the usable runs of some partitions, and the log that is not usable.
+func (c *Coverage) piecesOf(wanted []start, hasKey func(string) bool) (pieces map[int32][]piece, obstacles []obstacle) {
+	pieces = map[int32][]piece{}
+	for _, s := range wanted {
+		pieces[s.partition] = []piece{}
+	}
+	for p := range c.pieces {
+		switch {
+		case pieces[p.Partition] == nil:
+		case hasKey != nil && p.keyID != "" && !hasKey(p.keyID):
+			obstacles = append(obstacles, obstacle{p.Partition, p.From, p.To, missingKey(p.keyID)})
+		default:
+			pieces[p.Partition] = append(pieces[p.Partition], p)
+		}
+	}
+	for _, h := range c.hours {
+		obstacles = append(obstacles, h.obstacles...)
+	}
+	return pieces, obstacles
+}
+
+// DamageAfter returns the first damage in the log after a time, or nil.
+func (c *Coverage) DamageAfter(since time.Time) (first *Damage) {
+	for _, h := range c.hours {
+		for _, o := range h.obstacles {
+			if o.to > hlc.Of(since) && (first == nil || o.from.Time().Before(first.From)) {
+				first = &Damage{From: o.from.Time(), Err: o.err}
 			}
 		}
 	}
@@ -164,35 +308,10 @@ func Since(partitions []*manifest.Partition) (since time.Time) {
 	return since
 }
 
-// joined merges the runs of each partition that continue one another within an epoch. The result
-// has only the fields that link reads.
-func joined(runs []run) (all []run) {
-	byPartition := map[int32][]piece{}
-	for _, r := range runs {
-		slim := run{Partition: r.Partition, Prev: r.Prev, Last: r.Last, From: r.From, To: r.To, Splits: r.Splits}
-		byPartition[r.Partition] = append(byPartition[r.Partition], piece{run: slim})
-	}
-	for pieces := range maps.Values(byPartition) {
-		inOrder(pieces)
-		all = append(all, pieces[0].run)
-		for _, p := range pieces[1:] {
-			last := &all[len(all)-1]
-			switch oneEpoch := p.Prev.Epoch == last.Last.Epoch && p.Last.Epoch == last.Last.Epoch; {
-			case !oneEpoch || p.Prev.compare(last.Last) > 0:
-				all = append(all, p.run)
-			case p.Last.compare(last.Last) > 0:
-				last.Last, last.To, last.Splits = p.Last, max(last.To, p.To), slices.Concat(last.Splits, p.Splits)
-			}
-		}
-	}
-	return all
-}
-
 // Overlaps reports whether any partition has log between two times.
 func (c *Coverage) Overlaps(from, to time.Time) bool {
-	overlaps := func(r run) bool { return r.To > hlc.Of(from) && r.From < hlc.Of(to) }
-	for _, h := range c.hours {
-		if slices.ContainsFunc(h.runs, overlaps) {
+	for p := range c.pieces {
+		if p.To > hlc.Of(from) && p.From < hlc.Of(to) {
 			return true
 		}
 	}
@@ -200,22 +319,16 @@ func (c *Coverage) Overlaps(from, to time.Time) bool {
 }
 
 // Reach returns the newest time that the log leads all partitions of a backup to. It can be before
-// the backup's cut. broken says that the log continues after a gap or a damaged segment.
+// the backup's cut. broken says that the log continues after a gap, or has several histories.
+//
+// Deprecated: Use Planner.Plan, which also checks the backup and the keys.
 func (c *Coverage) Reach(partitions []*manifest.Partition) (until time.Time, broken bool) {
-	h := &History{to: Moment{At: hlc.MaxTimestamp}, base: map[int32]*manifest.Partition{}}
-	for _, p := range partitions {
-		h.base[p.Index] = p
-	}
-	var listed []listing
-	for _, hour := range c.hours {
-		listed = append(listed, listing{index: &index{Runs: hour.runs}})
-	}
-	end := h.link(listed)
-	if end == nil { // no partitions
+	k, err := (&linker{log: c, base: partitions}).link(&Moment{At: Newest})
+	switch {
+	case err != nil:
+		return Since(partitions), true
+	case k.end == nil: // no partitions
 		return time.Time{}, false
 	}
-	if d := c.DamageAfter(Since(partitions)); d != nil {
-		return min(end.Last, hlc.Of(d.From)-1).Time(), true
-	}
-	return end.Last.Time(), end.Next != 0
+	return k.end.Last.Time(), k.broken != nil
 }

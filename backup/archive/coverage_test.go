@@ -45,8 +45,7 @@ func TestCoverageFollowsTheFolder(t *testing.T) {
 	}
 }
 
-// A segment that changes its size after it was read ends the range where restores begin to fail. They
-// fail even if another segment has the same records.
+// A segment that changes its size after it was read ends the range where restores begin to fail.
 func TestCoverageNoticesChangedSizes(t *testing.T) {
 	for name, change := range map[string]func([]byte) []byte{
 		"truncated":      func(b []byte) []byte { return b[:10] },
@@ -56,7 +55,8 @@ func TestCoverageNoticesChangedSizes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
-			f.segment(f.record(7, 8), f.record(8, 1000), f.record(1000, 1001))
+			f.segment(f.record(7, 8))
+			f.segment(f.record(1000, 1001))
 			_, path, content := f.written(f.record(8, 1000))
 			c := Coverage{Table: 1}
 			reach := func() (hlc.Timestamp, bool) {
@@ -67,7 +67,7 @@ func TestCoverageNoticesChangedSizes(t *testing.T) {
 			reach()
 			must(t, os.WriteFile(path, change(content), 0o644))
 			until, broken := reach()
-			if until >= f.stamp(1000) || until <= f.stamp(8) || !broken {
+			if until != f.stamp(8) || !broken {
 				t.Fatalf("reaches %s, broken %t", until, broken)
 			}
 			must(t, f.locate(until))
@@ -81,10 +81,10 @@ func TestCoverageNoticesChangedSizes(t *testing.T) {
 
 func TestJoinedKeepsEpochsAndSplits(t *testing.T) {
 	at := func(epoch uint32, index uint64) place { return place{Epoch: epoch, Index: index} }
-	got := joined([]run{
-		{Prev: at(1, 9), Last: at(2, 3), To: 40},
-		{Prev: at(1, 5), Last: at(1, 9), To: 30, Splits: []splitMark{{Place: at(1, 7), Partitions: 2}}},
-		{Prev: at(1, 0), Last: at(1, 5), To: 20},
+	got := joined([]piece{
+		{run: run{Prev: at(1, 9), Last: at(2, 3), To: 40}},
+		{run: run{Prev: at(1, 5), Last: at(1, 9), To: 30, Splits: []splitMark{{Place: at(1, 7), Partitions: 2}}}},
+		{run: run{Prev: at(1, 0), Last: at(1, 5), To: 20}},
 	})
 	if len(got) != 2 || got[0].Prev != at(1, 0) || got[0].Last != at(1, 9) || got[0].To != 30 || len(got[0].Splits) != 1 {
 		t.Errorf("got %+v", got)

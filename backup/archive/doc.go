@@ -5,10 +5,10 @@
 // then is the stream confirmed, so a new leader resumes at the old leader's confirmed position.
 // Records that both stored are identical.
 //
-// Locate finds the newest backup before a point in time, and the segments that lead from the backup
-// to that point. History.Replay rolls the files of one partition forward: it sorts a few MiB at a
-// time in memory and has the engine ingest them. Merge combines small segments in the background.
-// Coverage says repeatedly how far the log reaches, without reading it again.
+// A Planner says whether a table can be restored to a time, from which backup, and with which
+// segments and keys. Find returns the log of a plan, and History.Replay rolls the files of one
+// partition forward: it sorts a few MiB at a time in memory and has the engine ingest them. Merge
+// combines small segments in the background.
 // Past serves the records to other streams of the table whose part of the log was truncated.
 //
 // A Moment is either a consistent cut, which is the same for all partitions, or an exact time. With
@@ -32,4 +32,12 @@
 //
 // (archive.A5) A split is followed. If a partition split before the point in time, its child's log is
 // replayed after its own, and a child without a log is a gap.
+//
+// (archive.A6) A replay follows one history. Runs are chained by their timelines (S7), and a merge
+// keeps the records of every history. Without timelines, runs that contradict each other are a gap.
+//
+// (archive.A7) Statuses and restores share one decision. Both chain the log with a linker, and damage
+// that any reader finds is recorded in the folder, where every planner sees it.
+//
+// (archive.A8) A segment is confirmed only if the folder had its identity before and after the write.
 package archive

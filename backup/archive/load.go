@@ -198,6 +198,9 @@ func (r *replayer) load(ctx context.Context, s *store.Store, table int32, l *loa
 	}
 	for i := range k.Files {
 		if err := r.loadFile(ctx, s, &k.Files[i], l.Timetag); err != nil {
+			if errors.Is(asDamage(err), ErrDamaged) {
+				err = errors.Join(asDamage(err), s.NoteDamaged(ctx, s.Problem(&k.Files[i], err.Error())))
+			}
 			return fmt.Errorf("load %s: %w", l.ID, err)
 		}
 	}
@@ -276,29 +279,19 @@ func (r *replayer) underWay() error {
 // Loads are the files that moments between a backup and the next one of its tables need beside it: those of bulk loads, in place of the backup's own.
 // store.Verify takes it.
 func Loads(ctx context.Context, s *store.Store, m *manifest.Manifest) (*manifest.Manifest, error) {
-	ids, err := s.Backups(ctx)
+	p, err := NewPlanner(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	ids = slices.DeleteFunc(ids, func(id manifest.ID) bool { return id <= m.ID })
 	found := *m
 	found.Tables = nil
 	for i := range m.Tables {
 		t := m.Tables[i]
-		until := hlc.MaxTimestamp
-		next, err := first(ctx, s, ids, func(m *manifest.Manifest) *manifest.Table {
-			if i := slices.IndexFunc(m.Tables, func(other manifest.Table) bool { return other.ID == t.ID }); i >= 0 {
-				return &m.Tables[i]
-			}
-			return nil
-		})
-		if err != nil && !errors.Is(err, manifest.ErrInvalid) {
+		until, err := p.nextBackup(ctx, t.ID, m.ID)
+		if err != nil {
 			return nil, err
 		}
-		if next != nil {
-			until = cutOf(next)
-		}
-		if t.Partitions, err = loadsOf(ctx, s, t.ID, cutOf(m), until); err != nil {
+		if t.Partitions, err = loadsOf(ctx, s, t.ID, hlc.Timestamp(m.CutMicros), until); err != nil {
 			return nil, err
 		}
 		found.Tables = append(found.Tables, t)
@@ -308,14 +301,11 @@ func Loads(ctx context.Context, s *store.Store, m *manifest.Manifest) (*manifest
 
 // loadsOf are the files of a table's loads from between two moments, by partition.
 func loadsOf(ctx context.Context, s *store.Store, table int32, from, until hlc.Timestamp) (parts []manifest.Partition, err error) {
-	for info, err := range s.Files().List(ctx, path.Join(store.KeptFolder, Folder, strconv.Itoa(int(table)))) {
-		if err != nil {
-			return nil, err
-		}
-		k, err := parseKept(info.Name)
-		if err != nil {
-			return nil, err
-		}
+	all, err := listKept(ctx, s, table)
+	if err != nil {
+		return nil, err
+	}
+	for _, k := range all {
 		if k.at < from || k.at > until {
 			continue
 		}
@@ -334,14 +324,11 @@ func loadsOf(ctx context.Context, s *store.Store, table int32, from, until hlc.T
 
 // retireLoads releases the files of loads from before the moments that are needed.
 func retireLoads(ctx context.Context, s *store.Store, keepFrom func(table int32) hlc.Timestamp, dryRun bool) (released int64, err error) {
-	for info, err := range s.Files().List(ctx, path.Join(store.KeptFolder, Folder)) {
-		if err != nil {
-			return released, err
-		}
-		k, err := parseKept(info.Name)
-		if err != nil {
-			return released, err
-		}
+	all, err := listKept(ctx, s, 0)
+	if err != nil {
+		return 0, err
+	}
+	for _, k := range all {
 		if k.at >= keepFrom(k.table) {
 			continue
 		}

@@ -3,115 +3,81 @@ package archive
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
+	"time"
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/hlc"
 )
 
-// ErrOutside is wrapped by errors about moments that a table cannot be brought back to. They name those that it can.
-var ErrOutside = errors.New("the table cannot be restored to that point in time")
+// The functions of this file ask a new Planner one question.
 
-// Locate returns the newest backup that has a table and was made at a time or before, and looks whether the archive leads from there to that time.
-// in picks the table out of a backup, nil if it has none.
-//
-// The table is brought back to the newest cut that counted up to then; nil is that of the backup itself. If exact is set, it is to the time itself, each
-// partition by the clock of its leader.
+// Locate returns the base and the moment of the plan that restores a table to a time. in picks the
+// table out of a backup, nil if it has none. The moment is nil for that of the backup itself.
 func Locate(ctx context.Context, s *store.Store, in func(*manifest.Manifest) *manifest.Table, at hlc.Timestamp, exact bool) (*manifest.Manifest, *Moment, error) {
-	base, h, err := locate(ctx, s, in, at)
+	plan, err := planFor(ctx, s, in, Query{At: at, Exact: exact})
+	if err != nil {
+		return nil, nil, err
+	} else if plan.Refusal != nil {
+		return nil, nil, plan.Refusal
+	}
+	m, err := s.Manifest(ctx, plan.Base.ID)
+	return m, plan.Moment, err
+}
+
+// Latest returns the time to give Locate for the newest state of a table: the end of its log archive.
+// If the log after the newest backup is missing or has a gap, it returns a time for which Locate
+// explains that, so that an older state is never taken for the latest.
+//
+// Deprecated: Use Planner.Plan with the time Newest.
+func Latest(ctx context.Context, s *store.Store, in func(*manifest.Manifest) *manifest.Table) (hlc.Timestamp, error) {
+	plan, err := planFor(ctx, s, in, Query{At: Newest, Exact: true})
 	switch {
 	case err != nil:
-		return nil, nil, err
-	case exact:
-		return base, &Moment{At: at, Partitions: h.partitions}, nil
+		return 0, err
+	case plan.Refusal != nil:
+		return max(hlc.Of(time.Now()), plan.Until+1), nil
 	}
-	m, err := h.whole(base, at)
-	return base, m, err
+	return plan.Until, nil
 }
 
-func locate(ctx context.Context, s *store.Store, in func(*manifest.Manifest) *manifest.Table, at hlc.Timestamp) (*manifest.Manifest, *History, error) {
-	ids, err := s.Backups(ctx)
+// HasBase reports whether the folder has a backup of a table, made after since, from which the log leads
+// to until without a gap. A backup made after until needs no log.
+//
+// Deprecated: Use Planner.Plan.
+func HasBase(ctx context.Context, s *store.Store, table int32, since, until time.Time) (bool, error) {
+	p, err := NewPlanner(ctx, s)
 	if err != nil {
-		return nil, nil, err
+		return false, err
 	}
-	split := 0 // what is below is not later than the moment
-	for split < len(ids) && hlc.Of(ids[split].Time()) <= at {
-		split++
+	plan, err := p.Plan(ctx, Query{Table: table, At: Newest, Exact: true})
+	if err != nil || plan.Base == nil {
+		return false, err
 	}
-	slices.Reverse(ids[:split]) // the newest will do with the least of the log
-	base, err := first(ctx, s, ids[:split], in)
-	if err != nil {
-		return nil, nil, err
-	}
-	if base != nil {
-		h, err := Find(ctx, s, in(base).ID, in(base).Sources(0, 1), Moment{At: at})
-		var gap *GapError
-		if !errors.As(err, &gap) {
-			return base, h, err
-		}
-		if gap.noLog = lacksLog(ctx, s, in(base).ID); gap.noLog {
-			return nil, nil, fmt.Errorf("%w: %s: %w; --backup %s restores it as it was at %s, and pegasus archive start "+
-				"enables point-in-time recovery from now on", ErrOutside, at, gap, base.ID, cutOf(base))
-		}
-		last := max(gap.Last, cutOf(base))
-		err = fmt.Errorf("%w: %s: %w; before that, you can restore any time from %s (backup %s) up to %s", ErrOutside, at, gap,
-			cutOf(base), base.ID, last)
-		if gap.Next == 0 {
-			return nil, nil, fmt.Errorf("%w: use --at %s for the last cut, or --exact %[2]s for the writes after it too", err, last)
-		}
-		after, afterErr := first(ctx, s, ids[split:], in)
-		if afterErr != nil || after == nil {
-			return nil, nil, errors.Join(fmt.Errorf("%w, and there is no later backup", err), afterErr)
-		}
-		return nil, nil, fmt.Errorf("%w; the first restorable time after that is %s (backup %s)", err, cutOf(after), after.ID)
-	}
-	oldest, err := first(ctx, s, ids[split:], in)
-	if err != nil {
-		return nil, nil, err
-	}
-	if oldest == nil {
-		return nil, nil, fmt.Errorf("%w: no backup in %s has the table", ErrOutside, s)
-	}
-	return nil, nil, fmt.Errorf("%w: %s is before the table's oldest backup, %s of %s", ErrOutside, at, oldest.ID, cutOf(oldest))
+	return !plan.Base.ID.Time().Before(since) && plan.Until >= hlc.Of(until), nil
 }
 
-// lacksLog reports whether the folder is known to have no segment of a table.
-func lacksLog(ctx context.Context, s *store.Store, table int32) bool {
-	for range s.Files().List(ctx, tableFolder(table)) {
-		return false
-	}
-	return true
-}
-
-func cutOf(m *manifest.Manifest) hlc.Timestamp { return hlc.Timestamp(m.CutMicros) }
-
-// having reads a backup. It is nil if it lacks the table, or was removed meanwhile.
-func having(ctx context.Context, s *store.Store, id manifest.ID, in func(*manifest.Manifest) *manifest.Table) (*manifest.Manifest, error) {
-	m, err := s.Manifest(ctx, id)
-	if errors.Is(err, store.ErrNoBackup) {
-		return nil, nil
-	}
-	if err != nil || in(m) == nil {
+// planFor plans for the table that in picks from the newest backup up to the query's time, or else
+// from the oldest after it.
+func planFor(ctx context.Context, s *store.Store, in func(*manifest.Manifest) *manifest.Table, q Query) (*Plan, error) {
+	p, err := NewPlanner(ctx, s)
+	if err != nil {
 		return nil, err
 	}
-	return m, nil
-}
-
-// first is the first of these backups that has the table, nil if none does. Damaged ones are passed over: the error is manifest.ErrInvalid only if there are
-// some, and none behind them has the table.
-func first(ctx context.Context, s *store.Store, ids []manifest.ID, in func(*manifest.Manifest) *manifest.Table) (*manifest.Manifest, error) {
-	var damaged error
+	ids := slices.Clone(p.ids)
+	slices.Reverse(ids[:p.firstAfter(q.At)])
 	for _, id := range ids {
-		m, err := having(ctx, s, id, in)
-		if errors.Is(err, manifest.ErrInvalid) {
-			damaged = err
+		m, err := s.Manifest(ctx, id)
+		if errors.Is(err, manifest.ErrInvalid) || errors.Is(err, store.ErrNoBackup) {
 			continue
+		} else if err != nil {
+			return nil, err
 		}
-		if m != nil || err != nil {
-			return m, err
+		if t := in(m); t != nil {
+			q.Table = t.ID
+			break
 		}
 	}
-	return nil, damaged
+	return p.Plan(ctx, q)
 }

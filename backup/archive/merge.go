@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -67,6 +68,13 @@ func (m *merger) run(ctx context.Context, s *store.Store, table int32, now time.
 		for _, source := range r.sources {
 			skip[source.name] = true
 		}
+	}
+	findings, err := s.Findings(ctx, tableFolder(table))
+	if err != nil {
+		return done, err
+	}
+	for _, f := range findings { // a merge would fail on it, or lose the finding
+		skip[f.File] = true
 	}
 	hours := map[time.Time][]named{}
 	for info, err := range s.Files().List(ctx, tableFolder(table)) {
@@ -181,29 +189,71 @@ func merge(ctx context.Context, s *store.Store, table int32, some []named) (name
 	if err != nil {
 		return named{}, err
 	}
+	if err := new(store.Recognizer).Check(ctx, s); err != nil {
+		return named{}, err
+	}
 	name := segmentName(table, 0, from, to)
 	info, err := s.Files().Create(ctx, name, data.content())
 	return named{name: name, from: from, to: to, bytes: info.Bytes}, err
 }
 
-// join orders the runs of a partition, drops duplicate records, and makes longer runs. content has the
-// bytes of each segment.
-func join(s *store.Store, pieces []piece, content map[string][]byte) (runs []*growing, _ error) {
+// join makes longer runs of those of a partition. If they are of several histories, where one position
+// holds different records, they stay as they are (A6). content has the bytes of each segment.
+func join(s *store.Store, pieces []piece, content map[string][]byte) ([]*growing, error) {
 	inOrder(pieces)
-	last := place{}
+	var sources [][]stream.Record
 	for _, p := range pieces {
 		records, err := decodeRun(s, p.segment, p.keyID, &p.run, content[p.segment][p.Offset:p.Offset+p.Bytes])
 		if err != nil {
 			return nil, err
 		}
+		sources = append(sources, records)
+	}
+	runs, err := joinRecords(sources)
+	if errors.Is(err, ErrForked) {
+		return copyRecords(sources)
+	}
+	return runs, err
+}
+
+// joinRecords keeps each record of some runs once. The error is ErrForked if they are not of one log.
+func joinRecords(sources [][]stream.Record) (runs []*growing, err error) {
+	var check order
+	last, kept := place{}, map[place]*stream.Record{}
+	for _, records := range sources {
+		check.overlaps = false
 		for i := range records {
-			if at := placeOf(records[i].Position); at.compare(last) > 0 {
-				if runs, err = appendRecord(runs, &records[i]); err != nil {
-					return nil, err
-				}
-				last = at
+			r, at := &records[i], placeOf(records[i].Position)
+			seen := at.compare(last)
+			if check.check(r, seen) != nil || seen <= 0 && !sameRecord(kept[at], r) {
+				return nil, ErrForked
+			}
+			if seen <= 0 {
+				continue
+			}
+			if runs, err = appendRecord(runs, r); err != nil {
+				return nil, err
+			}
+			last, kept[at] = at, r
+		}
+	}
+	return runs, nil
+}
+
+func sameRecord(a, b *stream.Record) bool {
+	return a != nil && bytes.Equal(a.Body, b.Body) && a.Timelines.At(a.Index) == b.Timelines.At(b.Index)
+}
+
+// copyRecords keeps runs as they are, so that readers find the same contradiction in them.
+func copyRecords(sources [][]stream.Record) (runs []*growing, err error) {
+	for _, records := range sources {
+		var own []*growing
+		for i := range records {
+			if own, err = appendRecord(own, &records[i]); err != nil {
+				return nil, err
 			}
 		}
+		runs = append(runs, own...)
 	}
 	return runs, nil
 }

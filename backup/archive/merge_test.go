@@ -275,7 +275,7 @@ func TestMergeOpensEachSegmentOnce(t *testing.T) {
 		t.Fatalf("%+v, %v", done, err)
 	}
 	for name, times := range counted.times {
-		if times != 1 {
+		if times != 1 && strings.HasPrefix(name, Folder) {
 			t.Errorf("%s was opened %d times", name, times)
 		}
 	}

@@ -2,11 +2,17 @@ package archive
 
 import (
 	"cmp"
-	"fmt"
+	"context"
+	"errors"
+	"io/fs"
+	"sync"
 	"time"
 
-	"github.com/pegasuskv/pegasus/backup/manifest"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/stream"
 )
 
 // Moment is what a table is brought back to: as it was at a cut, which is one moment of all partitions, or each partition as of a time on the clock of
@@ -18,6 +24,9 @@ type Moment struct {
 	Places []place `json:"places,omitempty"`
 	// Partitions is the count after the last split since the backup, 0 if there was none or Places has it.
 	Partitions int32 `json:"partitions,omitempty"`
+	// Trails fix the history: by partition, a position at or after the moment. They are empty if the log
+	// has no timelines.
+	Trails []stream.Trail `json:"trails,omitempty"`
 
 	alone bool // only the logs of the given partitions are wanted, not those of their children
 }
@@ -25,15 +34,15 @@ type Moment struct {
 // holds says whether an entry is of the moment.
 func (m *Moment) holds(partition int32, p place, at hlc.Timestamp) bool {
 	if m.Cut != "" {
-		return p.compare(m.Places[partition]) <= 0
+		return int(partition) < len(m.Places) && p.compare(m.Places[partition]) <= 0
 	}
 	return at <= m.At
 }
 
 // reached says whether a partition is known up to the moment, by its last record, and the stamp up to which its entries are complete.
 func (m *Moment) reached(partition int32, last place, to hlc.Timestamp) bool {
-	if m.Cut != "" {
-		return last.compare(m.Places[partition]) >= 0
+	if m.Cut != "" { // only a damaged index can have a partition that the cut lacks
+		return int(partition) < len(m.Places) && last.compare(m.Places[partition]) >= 0
 	}
 	return to >= m.At
 }
@@ -66,8 +75,9 @@ type seenCut struct {
 // cuts are some of an archive, by their ids.
 type cuts map[string]*seenCut
 
-// note takes in what a run says of the cuts that may be asked for with a time.
-func (c cuts) note(r *run, partitions int32, at hlc.Timestamp) {
+// note takes in what a run says of the cuts that may be asked for with a time. Only barriers on
+// the branch count.
+func (c cuts) note(r *run, on *branch, partitions int32, at hlc.Timestamp) {
 	for _, m := range r.Cuts {
 		if m.At+hlc.Timestamp((MostBehind+releasedWithin).Microseconds()) < at {
 			continue
@@ -79,6 +89,9 @@ func (c cuts) note(r *run, partitions int32, at hlc.Timestamp) {
 		}
 		if m.Counted { // a split may lie between a barrier and its release
 			seen.counted = true
+			continue
+		}
+		if on == nil || !on.has(r.timelineAt(m.Place.Index), m.Place.Index) {
 			continue
 		}
 		if seen.places == nil {
@@ -103,17 +116,41 @@ func (c cuts) newest(at hlc.Timestamp) *Moment {
 	return best
 }
 
-// whole is the newest moment of the whole table up to a time: that of the newest cut, nil where it is the one of the backup.
-func (h *History) whole(base *manifest.Manifest, at hlc.Timestamp) (*Moment, error) {
-	m, cut := h.cuts.newest(at), cutOf(base)
-	if m != nil && m.At > cut {
-		cut = m.At
-	} else {
-		m = nil
+// newestCut returns the last cut of the chosen branches up to a time, or nil. It reads the indexes
+// around that time again, because cuts are too many to keep.
+func (l *linker) newestCut(ctx context.Context, s *store.Store, at hlc.Timestamp) (_ *Moment, err error) {
+	found := cuts{}
+	for range looks {
+		if err = l.noteCuts(ctx, s, at, found); !errors.Is(err, fs.ErrNotExist) { // else it was merged meanwhile
+			break
+		}
 	}
-	if at.Time().Sub(cut.Time()) > MostBehind {
-		return nil, fmt.Errorf("%w: the log archive has no consistent cut of the table within %s before %s (none is made while its partitions split): choose an earlier time, or use --exact, "+
-			"with which partitions may differ by the clock skew of their leaders", ErrOutside, MostBehind, at)
+	return found.newest(at), err
+}
+
+func (l *linker) noteCuts(ctx context.Context, s *store.Store, at hlc.Timestamp, found cuts) error {
+	segments, err := list(ctx, s.Files(), l.log.Table, hlc.Of(at.Time().Add(-MostBehind-releasedWithin)))
+	if err != nil {
+		return err
 	}
-	return m, nil
+	var mu sync.Mutex // guards found
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(readAtOnce)
+	for _, segment := range only(segments, func(s named) bool { return s.from.Time().Sub(at.Time()) <= releasedWithin }) {
+		g.Go(func() error {
+			ix, err := checkedIndex(ctx, s, segment)
+			if errors.Is(err, ErrDamaged) { // the chain does not need it
+				return nil
+			} else if err != nil {
+				return err
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			for i := range ix.Runs {
+				found.note(&ix.Runs[i], l.chosen[ix.Runs[i].Partition], ix.Partitions, at)
+			}
+			return nil
+		})
+	}
+	return g.Wait()
 }

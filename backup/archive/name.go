@@ -29,6 +29,8 @@ type named struct {
 
 var namePattern = regexp.MustCompile(`^(\d{8}T\d{6}\.\d{6}Z)_(\d{8}T\d{6}\.\d{6}Z)-n\d+-[0-9a-f]{16}\.log$`)
 
+var dayPattern = regexp.MustCompile(`^archive/\d+/\d{8}(/|$)`)
+
 func tableFolder(table int32) string { return path.Join(Folder, strconv.Itoa(int(table))) }
 
 func dayFolder(table int32, day time.Time) string {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"sync"
 	"time"
 
@@ -18,19 +17,25 @@ import (
 
 // Past is the archive that the stream w of a partition goes to, for another stream of it whose part of the log was let go.
 func (a *Archive) Past(other string, w stream.Wanted, source stream.Source) stream.Archive {
-	return stream.Archive{Stream: w.Name, Read: func(ctx context.Context, after, upTo stream.Position, since hlc.Timestamp, fn func([]stream.Record) error) (err error) {
+	read := func(ctx context.Context, history stream.Timelines, after, upTo stream.Position, since hlc.Timestamp, fn func([]stream.Record) error) (err error) {
 		t, err := a.table(w, source)
 		if err != nil {
 			return err
 		}
 		f, end := a.share(t)
 		defer func() { err = errors.Join(err, end()) }()
-		if err := f.open(ctx, a, t.config.To); err != nil {
+		if err := f.open(ctx, a, t); err != nil {
 			return err
 		}
 		a.opts.Logger.Info("a stream is catching up from the log archive", "table", source.Table, "partition", source.Partition, "from", after.Index+1, "to", upTo.Index)
-		return f.read(ctx, a.room(other), source, after, upTo, since, fn)
-	}}
+		return f.read(ctx, a.room(other), source, history, after, upTo, since, fn)
+	}
+	return stream.Archive{
+		Stream: w.Name, ReadHistory: read,
+		Read: func(ctx context.Context, after, upTo stream.Position, since hlc.Timestamp, fn func([]stream.Record) error) error {
+			return read(ctx, stream.Timelines{}, after, upTo, since, fn)
+		},
+	}
 }
 
 // pastBytes bounds the runs that the partitions of a stream which catches up have in memory together, on one node.
@@ -77,17 +82,26 @@ func (a *Archive) share(t *table) (f *folder, end func() error) {
 	}
 }
 
-func (f *folder) open(ctx context.Context, a *Archive, url string) error {
+func (f *folder) open(ctx context.Context, a *Archive, t *table) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.store != nil {
 		return nil
 	}
-	files, err := a.opts.Open(ctx, url)
+	open := a.opts.Reopen
+	if open == nil {
+		open = a.opts.Open
+	}
+	files, err := open(ctx, t.config.To)
 	if err != nil {
 		return err
 	}
-	s, err := store.Open(ctx, files)
+	var s *store.Store
+	if identity := a.identityOf(t); identity != "" {
+		s, err = store.Reopen(ctx, files, identity)
+	} else {
+		s, err = store.Open(ctx, files)
+	}
 	if err != nil {
 		return errors.Join(err, files.Close())
 	}
@@ -99,31 +113,38 @@ func (f *folder) open(ctx context.Context, a *Archive, url string) error {
 const slackBefore = hlc.Timestamp(time.Second / time.Microsecond)
 
 // read is stream.Archive.Read. It holds one run in memory.
-func (f *folder) read(ctx context.Context, room *semaphore.Weighted, source stream.Source, after, upTo stream.Position, since hlc.Timestamp, fn func([]stream.Record) error) error {
+func (f *folder) read(ctx context.Context, room *semaphore.Weighted, source stream.Source, history stream.Timelines,
+	after, upTo stream.Position, since hlc.Timestamp, fn func([]stream.Record) error,
+) error {
 	if upTo.Index <= after.Index {
 		return nil
 	}
 	base := &manifest.Partition{Index: source.Partition, Epoch: after.Epoch, RaftIndex: after.Index, HLCMicros: uint64(since - slackBefore)}
-	to := Moment{At: hlc.Of(time.Now()), Cut: "confirmed", Places: make([]place, source.Partition+1), alone: true}
+	to := Moment{At: max(hlc.Of(time.Now()), since), Cut: "confirmed", Places: make([]place, source.Partition+1), alone: true}
 	to.Places[source.Partition] = placeOf(upTo)
-	err := error(fs.ErrNotExist)
-	for tries := 0; errors.Is(err, fs.ErrNotExist) && tries < looks; tries++ { // segments are merged meanwhile
-		var h *History
-		if h, err = f.indexes.Find(ctx, f.store, source.Table, []*manifest.Partition{base}, to); err != nil {
-			break
-		}
-		for _, p := range h.parts[source.Partition] {
-			if err = f.run(ctx, room, &p, fn); err != nil {
-				break
+	h, err := search{
+		store: f.store, indexes: &f.indexes, table: source.Table, base: []*manifest.Partition{base}, to: to,
+		live: Live{source.Partition: history},
+	}.find(ctx)
+	if err == nil {
+		last := startOf(base).after
+		err = h.walk(ctx, startOf(base), func(pieces []piece) (place, error) {
+			for i := range pieces {
+				if err := f.run(ctx, room, &pieces[i], fn); err != nil {
+					return last, err
+				}
+				last = pieces[i].Last
 			}
-			tries = 0
-			if base.Epoch == p.Last.Epoch { // the entry of the last record may go on in the next run
-				base.RaftIndex = max(base.RaftIndex, p.Last.Index-1)
-			}
+			return last, nil
+		})
+	}
+	_, gap := errors.AsType[*GapError](err)
+	if gap { // an outage is no gap
+		if err := new(store.Recognizer).Check(ctx, f.store); err != nil {
+			return err
 		}
 	}
-	var gap *GapError
-	if errors.As(err, &gap) || errors.Is(err, ErrDamaged) {
+	if _, ambiguous := errors.AsType[*AmbiguousError](err); gap || ambiguous || errors.Is(err, ErrDamaged) {
 		return fmt.Errorf("%w: %w", stream.ErrMissing, err)
 	}
 	return err
@@ -136,7 +157,7 @@ func (f *folder) run(ctx context.Context, room *semaphore.Weighted, p *piece, fn
 		return err
 	}
 	defer room.Release(bytes)
-	records, err := readRun(ctx, f.store, p.segment, p.keyID, &p.run)
+	records, err := p.records(ctx, f.store)
 	if err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ type ReplayOptions struct {
 // Rows are stored as a replica would: those that had expired are still there. Both folders are on
 // one file system.
 func (h *History) Replay(ctx context.Context, fs engine.FS, from, to string, partition int32, o ReplayOptions) error {
-	base := h.base[partition]
+	base := h.baseOf(partition)
 	if base == nil {
 		return fmt.Errorf("replay partition %d: it was not located in the archive", partition)
 	}
@@ -57,6 +57,13 @@ func (h *History) Replay(ctx context.Context, fs engine.FS, from, to string, par
 	}
 	if err := h.replay(ctx, fs, to, partition, &o); err != nil {
 		return fmt.Errorf("replay partition %d up to %s: %w", partition, h.to.At, err)
+	}
+	return nil
+}
+
+func (h *History) baseOf(partition int32) *manifest.Partition {
+	if i := slices.IndexFunc(h.base, func(p *manifest.Partition) bool { return p.Index == partition }); i >= 0 {
+		return h.base[i]
 	}
 	return nil
 }
@@ -96,26 +103,56 @@ func (h *History) replay(ctx context.Context, fs engine.FS, dir string, partitio
 
 // replayLog applies the log of one partition.
 func (h *History) replayLog(ctx context.Context, r *replayer, s start, o *ReplayOptions) error {
-	r.partition, r.last = s.partition, s.after
-	run := func(p *piece, records []stream.Record) error {
-		if o.Progress != nil {
-			o.Progress(p.Bytes + p.LoadBytes)
-		}
-		return r.run(ctx, h, p, records)
+	r.partition, r.last, r.order = s.partition, s.after, order{}
+	if s.partition == s.root {
+		r.order = order{epoch: s.after.Epoch, term: h.baseOf(s.root).RaftTerm}
 	}
-	err := each(ctx, h.store, h.parts[s.partition], run)
-	for tries := 1; errors.Is(err, iofs.ErrNotExist) && tries < looks; tries++ { // segments were merged meanwhile
-		var again *History
-		if again, err = Find(ctx, h.store, h.table, []*manifest.Partition{h.base[s.root]}, h.to); err != nil {
+	return h.walk(ctx, s, func(pieces []piece) (place, error) {
+		err := each(ctx, h.store, pieces, func(p *piece, records []stream.Record) error {
+			if o.Progress != nil {
+				o.Progress(p.Bytes + p.LoadBytes)
+			}
+			return r.run(ctx, h, p, records)
+		})
+		return r.last, err
+	})
+}
+
+// walk has read go through the pieces of a partition. If it meets one that was merged away or is
+// damaged, the rest is looked for again, and damage is recorded in the folder. read returns the place
+// that it has come to.
+func (h *History) walk(ctx context.Context, s start, read func([]piece) (place, error)) error {
+	q, pieces, before := h.search, h.parts[s.partition], s.after
+	q.base = []*manifest.Partition{h.baseOf(s.root)}
+	for misses := 1; ; misses++ {
+		last, err := read(pieces)
+		if last != before {
+			before, misses = last, 1 // a long replay may meet any number of merges
+		}
+		bad, damaged := errors.AsType[*runError](err)
+		if damaged {
+			q.avoid = append(slices.Clip(q.avoid), bad.finding)
+			if noteErr := q.store.NoteFinding(ctx, bad.finding, err.Error()); noteErr != nil {
+				err = fmt.Errorf("%w (this could not be recorded in the folder: %v)", err, noteErr)
+			}
+		}
+		if errors.Is(err, ErrForked) || !damaged && (!errors.Is(err, iofs.ErrNotExist) || misses >= looks) {
 			return err
 		}
-		rest := slices.DeleteFunc(again.parts[s.partition], func(p piece) bool { return p.Last.compare(r.last) <= 0 })
-		before := r.last
-		if err = each(ctx, h.store, rest, run); r.last != before {
-			tries = 0 // a long replay may meet any number of merges
+		again, findErr := q.find(ctx)
+		if _, gap := errors.AsType[*GapError](findErr); gap && damaged {
+			return err
+		} else if findErr != nil {
+			return findErr
 		}
+		pieces = only(again.parts[s.partition], func(p piece) bool { return p.Last.compare(last) > 0 })
 	}
-	return err
+}
+
+// records reads a piece. It may end before its run does, where another history branches off.
+func (p *piece) records(ctx context.Context, s *store.Store) ([]stream.Record, error) {
+	records, err := readRun(ctx, s, p.segment, p.keyID, &p.run)
+	return slices.DeleteFunc(records, func(r stream.Record) bool { return placeOf(r.Position).compare(p.Last) > 0 }), p.blame(err)
 }
 
 // each calls fn with the records of each piece, in order, and reads some pieces ahead.
@@ -139,7 +176,7 @@ func each(ctx context.Context, s *store.Store, pieces []piece, fn func(*piece, [
 				return context.Cause(ctx)
 			}
 			g.Go(func() error {
-				records, err := readRun(ctx, s, pieces[i].segment, pieces[i].keyID, &pieces[i].run)
+				records, err := pieces[i].records(ctx, s)
 				c <- read{records, err}
 				return nil
 			})
@@ -174,7 +211,8 @@ type replayer struct {
 	to        *Moment
 	keep      func(key []byte) bool
 
-	last    place          // of the newest record that was seen
+	last    place // of the newest record that was seen
+	order   order
 	applied engine.Applied // of the newest one of the moment
 	changes changes        // that the engine has not got yet
 	entry   mutation.Entry
@@ -183,7 +221,11 @@ type replayer struct {
 func (r *replayer) run(ctx context.Context, h *History, p *piece, records []stream.Record) error {
 	for i := range records {
 		record := &records[i]
-		if placeOf(record.Position).compare(r.last) <= 0 {
+		seen := placeOf(record.Position).compare(r.last)
+		if err := r.order.check(record, seen); err != nil {
+			return p.blame(fmt.Errorf("%s: %w: record %s %w", p.segment, ErrForked, record.Position, err))
+		}
+		if seen <= 0 {
 			continue // (A3)
 		}
 		r.last = placeOf(record.Position)
@@ -209,6 +251,9 @@ func (r *replayer) run(ctx context.Context, h *History, p *piece, records []stre
 		}
 		if !r.to.holds(r.partition, r.last, r.entry.HLC) {
 			return nil
+		}
+		if r.entry.HLC > r.to.At { // the cut is of another log with the same indexes
+			return fmt.Errorf("%s: %w: record %s is later than cut %s", p.segment, ErrForked, record.Position, r.to.Cut)
 		}
 		r.applied.Index, r.applied.Term, r.applied.HLC = record.Index, r.entry.Term, r.entry.HLC
 		if err := r.apply(); err != nil {

@@ -44,6 +44,11 @@ func Retire(ctx context.Context, s *store.Store, dryRun bool) (Retired, error) {
 	if r.Loads, err = retireLoads(ctx, s, keepFrom, dryRun); err != nil {
 		return r, err
 	}
+	if !dryRun { // those of what goes now are left to the next run
+		if err := s.TidyChecks(ctx); err != nil {
+			return r, err
+		}
+	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(readAtOnce)
 	for info, err := range s.Files().List(ctx, Folder) {

@@ -40,6 +40,13 @@ type Options struct {
 	Node uint32                                                    // for the names of segments
 	Key  *store.Key                                                // encrypts what is written, nil = nothing does
 
+	// Identity returns the store.Store.Identity that the cluster has recorded for the folder of a
+	// table's stream, or "". Without it, a folder is recognised only until the process ends.
+	Identity func(table int32, stream string) string
+	// Reopen is Open for a folder that must exist; the error is store.ErrNotMounted if it does not.
+	// nil = Open.
+	Reopen func(ctx context.Context, url string) (blob.Store, error)
+
 	// File opens a file that a partition has taken in by a bulk load. It may be asked again until the stream was confirmed beyond the load. The caller
 	// closes it. nil: nothing with loads is archived.
 	File func(ctx context.Context, table, partition int32, load string, f stream.LoadedFile) (io.ReadCloser, error)
@@ -115,9 +122,11 @@ type table struct {
 	readers int     // streams that catch up
 	reading *folder // what they have in common, nil while there are none
 
-	store *store.Store // nil: not open. Who has set busy uses it
-	err   error        // what keeps the segment from being written
-	since time.Time
+	store   *store.Store     // nil: not open. Who has set busy uses it
+	present store.Recognizer // likewise
+	folder  destination
+	err     error // what keeps the segment from being written
+	since   time.Time
 
 	lastErr   error // the newest error of writing or merging; it stays after recovery
 	lastErrAt time.Time
@@ -201,16 +210,12 @@ func (a *Archive) tend(ctx context.Context, t *table) error {
 }
 
 func (a *Archive) merge(ctx context.Context, t *table, m *merger) (done Merged, err error) {
-	files, err := a.opts.Open(ctx, t.config.To)
+	s, err := a.openFolder(ctx, t)
 	if err != nil {
 		return done, err
 	}
-	defer func() { err = errors.Join(err, files.Close()) }()
-	s, err := store.Create(ctx, files, t.config.Owner)
-	if err != nil {
-		return done, err
-	}
-	return m.run(ctx, s.WithKey(a.opts.Key), t.id, time.Now())
+	defer func() { err = errors.Join(err, s.Files().Close()) }()
+	return m.run(ctx, s, t.id, time.Now())
 }
 
 // sink is that of one partition.
@@ -471,10 +476,8 @@ func (a *Archive) try(ctx context.Context, t *table, s *segment) error {
 	if a.leaveOut(ctx, t, s); len(s.runs) == 0 {
 		return nil
 	}
-	if t.store == nil {
-		if err := a.open(ctx, t); err != nil {
-			return err
-		}
+	if err := a.ready(ctx, t); err != nil {
+		return err
 	}
 	if err := a.keepLoads(ctx, t, s); err != nil {
 		return err
@@ -489,23 +492,7 @@ func (a *Archive) try(ctx context.Context, t *table, s *segment) error {
 	if _, err := t.store.Files().Create(ctx, s.name, s.data.content()); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	return nil
-}
-
-// open opens the folder of a table that is busy.
-func (a *Archive) open(ctx context.Context, t *table) error {
-	files, err := a.opts.Open(ctx, t.config.To)
-	if err != nil {
-		return err
-	}
-	s, err := store.Create(ctx, files, t.config.Owner)
-	if err != nil {
-		return errors.Join(err, files.Close())
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	t.store = s.WithKey(a.opts.Key)
-	return nil
+	return withRemedy(t.present.Check(ctx, t.store)) // it may have been unmounted meanwhile
 }
 
 // trouble notes what is in the way, nil if nothing is.

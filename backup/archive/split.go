@@ -24,11 +24,13 @@ type start struct {
 	partition int32
 	after     place
 	at        hlc.Timestamp
-	root      int32 // the partition of the backup that has its rows
+	root      int32             // the partition of the backup that has its rows
+	timeline  stream.TimelineID // of the record at after; 0 = unknown
 }
 
 func startOf(p *manifest.Partition) start {
-	return start{p.Index, place{p.Epoch, p.RaftIndex, math.MaxUint32}, hlc.Timestamp(p.HLCMicros), p.Index}
+	timeline, _ := stream.ParseTimelineID(p.Timeline) // 0 if it has none
+	return start{p.Index, place{p.Epoch, p.RaftIndex, math.MaxUint32}, hlc.Timestamp(p.HLCMicros), p.Index, timeline}
 }
 
 // children returns the partitions that split off in a chain, after its start and up to a moment.
@@ -44,7 +46,7 @@ func (s start) children(chain []piece, to *Moment) (children []start, partitions
 			}
 			seen, partitions = m.Place, m.Partitions
 			after := place{born.Epoch, born.Index, math.MaxUint32}
-			children = append(children, start{s.partition + m.Partitions/2, after, m.At, s.root})
+			children = append(children, start{s.partition + m.Partitions/2, after, m.At, s.root, chain[i].timelineAt(m.Place.Index)})
 		}
 	}
 	return children, partitions

@@ -108,6 +108,9 @@ func (s *Store) Backups(ctx context.Context) ([]manifest.ID, error) {
 		}
 		ids = append(ids, id)
 	}
+	if len(ids) == 0 { // a sweep must not take an unmounted folder for one without backups
+		return nil, new(Recognizer).Check(ctx, s)
+	}
 	return ids, nil
 }
 

@@ -1,0 +1,183 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"maps"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pegasuskv/pegasus/backup/manifest"
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/core/hlc"
+)
+
+// manifestsAtOnce bounds the manifests in memory.
+const manifestsAtOnce = 4
+
+// Backup is one table in one backup.
+type Backup struct {
+	ID       manifest.ID
+	Table    int32
+	Name     string // of the table at that time
+	Schedule string
+	KeyIDs   []string // of the keys that it needs
+	Rows     uint64
+	Bytes    int64
+}
+
+// At returns the time of the backup's cut.
+func (b Backup) At() hlc.Timestamp { return hlc.Of(b.ID.Time()) }
+
+// Catalog remembers which tables each backup of a folder has. Manifests never change, so each intact
+// one is read once. The zero value is ready, and safe for concurrent use.
+type Catalog struct {
+	mu     sync.Mutex // guards tables
+	tables map[manifest.ID][]Backup
+}
+
+// retain forgets all backups but these, which are sorted.
+func (c *Catalog) retain(ids []manifest.ID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.tables, func(id manifest.ID, _ []Backup) bool {
+		_, listed := slices.BinarySearch(ids, id)
+		return !listed
+	})
+}
+
+// of returns the tables of a backup. One that was just removed has none. The error may be
+// manifest.ErrInvalid.
+func (c *Catalog) of(ctx context.Context, s *store.Store, id manifest.ID) ([]Backup, error) {
+	c.mu.Lock()
+	tables, known := c.tables[id]
+	c.mu.Unlock()
+	if known {
+		return tables, nil
+	}
+	m, err := s.Manifest(ctx, id)
+	if errors.Is(err, store.ErrNoBackup) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.tables == nil {
+		c.tables = map[manifest.ID][]Backup{}
+	}
+	c.tables[id] = backupsOf(m)
+	return c.tables[id], nil
+}
+
+func backupsOf(m *manifest.Manifest) (all []Backup) {
+	for _, t := range m.Tables {
+		b := Backup{ID: m.ID, Table: t.ID, Name: t.Name, Schedule: m.Schedule, KeyIDs: m.KeyIDs(&t)}
+		for _, p := range t.Partitions {
+			b.Rows += p.Digest.Rows
+			for _, f := range p.Files {
+				b.Bytes += f.Bytes
+			}
+		}
+		all = append(all, b)
+	}
+	return all
+}
+
+func (p *Planner) tablesOf(ctx context.Context, id manifest.ID) ([]Backup, error) {
+	tables, err := p.Catalog.of(ctx, p.store, id)
+	if errors.Is(err, manifest.ErrInvalid) {
+		p.report(ctx, id, err)
+	}
+	return tables, err
+}
+
+// IDs returns all backups that the last Refresh found, oldest first. The caller must not change them.
+func (p *Planner) IDs() []manifest.ID { return p.ids }
+
+// Backups returns the tables of all intact manifests, oldest first, and the errors of the others.
+func (p *Planner) Backups(ctx context.Context) (all []Backup, damaged []error, err error) {
+	tables, errs := make([][]Backup, len(p.ids)), make([]error, len(p.ids))
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(manifestsAtOnce)
+	for i, id := range p.ids {
+		g.Go(func() error {
+			if tables[i], errs[i] = p.tablesOf(ctx, id); errors.Is(errs[i], manifest.ErrInvalid) {
+				return nil
+			}
+			return errs[i]
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return nil, nil, err
+	}
+	return slices.Concat(tables...), slices.DeleteFunc(errs, func(err error) bool { return err == nil }), nil
+}
+
+// Before yields the tables of the backups up to a time, newest first. It reads manifests as it goes.
+// A damaged one yields its ID with manifest.ErrInvalid, and the caller may continue.
+func (p *Planner) Before(ctx context.Context, at hlc.Timestamp) iter.Seq2[Backup, error] {
+	return p.each(ctx, slices.Backward(p.ids[:p.firstAfter(at)]))
+}
+
+// After is like Before for the later backups, oldest first.
+func (p *Planner) After(ctx context.Context, at hlc.Timestamp) iter.Seq2[Backup, error] {
+	return p.each(ctx, slices.All(p.ids[p.firstAfter(at):]))
+}
+
+func (p *Planner) firstAfter(at hlc.Timestamp) int {
+	i, _ := slices.BinarySearchFunc(p.ids, at, func(id manifest.ID, at hlc.Timestamp) int {
+		if hlc.Of(id.Time()) <= at {
+			return -1
+		}
+		return 1
+	})
+	return i
+}
+
+func (p *Planner) each(ctx context.Context, ids iter.Seq2[int, manifest.ID]) iter.Seq2[Backup, error] {
+	return func(yield func(Backup, error) bool) {
+		for _, id := range ids {
+			tables, err := p.tablesOf(ctx, id)
+			if err != nil && !yield(Backup{ID: id}, err) {
+				return
+			}
+			for _, b := range tables {
+				if !yield(b, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// First returns the first of some backups that matches, or nil. Damaged manifests are passed over:
+// the error is manifest.ErrInvalid only if there are some, and nothing matches.
+func First(backups iter.Seq2[Backup, error], match func(Backup) bool) (_ *Backup, damaged error) {
+	for b, err := range backups {
+		switch {
+		case errors.Is(err, manifest.ErrInvalid):
+			damaged = err
+		case err != nil:
+			return nil, err
+		case match(b):
+			return &b, nil
+		}
+	}
+	return nil, damaged
+}
+
+// nextBackup returns the time of a table's first backup after another, or Newest if there is none.
+func (p *Planner) nextBackup(ctx context.Context, table int32, after manifest.ID) (hlc.Timestamp, error) {
+	next, err := First(p.After(ctx, hlc.Of(after.Time())), func(b Backup) bool { return b.Table == table })
+	switch {
+	case next != nil:
+		return next.At(), nil
+	case errors.Is(err, manifest.ErrInvalid):
+		err = nil
+	}
+	return Newest, err
+}

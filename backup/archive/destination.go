@@ -1,0 +1,82 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/pegasuskv/pegasus/backup/store"
+)
+
+// destination is what a node knows of the folder that a table is archived to (A8).
+type destination struct {
+	recorded string // the identity that the cluster had for it when last asked
+	identity string // the one that is expected; "" = a new folder may be created
+}
+
+// identityOf returns the identity that a table's folder must have, "" if it may be a new one.
+func (a *Archive) identityOf(t *table) string {
+	recorded := ""
+	if a.opts.Identity != nil {
+		recorded = a.opts.Identity(t.id, StreamPrefix+t.config.To)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if recorded != t.folder.recorded { // if it is gone, an operator has started the archive again
+		t.folder = destination{recorded, recorded}
+	}
+	return t.folder.identity
+}
+
+// openFolder opens the folder of a table. It creates one only if the archive has had none.
+func (a *Archive) openFolder(ctx context.Context, t *table) (s *store.Store, err error) {
+	identity, open := a.identityOf(t), a.opts.Open
+	if identity != "" && a.opts.Reopen != nil {
+		open = a.opts.Reopen
+	}
+	files, err := open(ctx, t.config.To)
+	if err != nil {
+		return nil, withRemedy(err)
+	}
+	if identity == "" {
+		s, err = store.Create(ctx, files, t.config.Owner)
+	} else {
+		s, err = store.Reopen(ctx, files, identity)
+	}
+	if err != nil {
+		return nil, errors.Join(withRemedy(err), files.Close())
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if t.folder.identity == "" {
+		t.folder.identity = s.Identity()
+	}
+	return s.WithKey(a.opts.Key), nil
+}
+
+// ready makes sure that a busy table has its folder open, and that the folder is still there.
+func (a *Archive) ready(ctx context.Context, t *table) error {
+	if t.store != nil && t.store.Identity() != a.identityOf(t) {
+		a.mu.Lock()
+		a.close(t)
+		a.mu.Unlock()
+	}
+	if t.store == nil {
+		s, err := a.openFolder(ctx, t)
+		if err != nil {
+			return err
+		}
+		a.mu.Lock()
+		t.store, t.present = s, store.Recognizer{}
+		a.mu.Unlock()
+	}
+	return withRemedy(t.present.Check(ctx, t.store))
+}
+
+// withRemedy adds what to do about a folder that is not mounted. The nodes keep their log meanwhile.
+func withRemedy(err error) error {
+	if !errors.Is(err, store.ErrNotMounted) {
+		return err
+	}
+	return fmt.Errorf("%w; mount it again, or accept a new folder there by repeating pegasus archive start", err)
+}

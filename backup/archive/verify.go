@@ -1,0 +1,186 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"slices"
+	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/core/hlc"
+)
+
+// segmentsAtOnce bounds the whole segments in memory during a verification.
+const segmentsAtOnce = 4
+
+// LogCheck is what reading back the log between a backup and the next one has found.
+type LogCheck struct {
+	Segments int
+	Bytes    int64
+	// Damage has an error for each damaged segment or run, even if a restore can go around it.
+	Damage []error
+	// Unrecorded is why some of it could not be recorded in the folder.
+	Unrecorded error
+	// Until is how far the log leads from the backup.
+	Until hlc.Timestamp
+	// Gap is where it breaks, or nil. Superseded says that a later backup restores the times after it.
+	Gap        *GapError
+	Superseded bool
+}
+
+// VerifyLog reads the segments of a table from a backup up to the table's next one, and follows the
+// log through them. Damage is recorded in the folder, and findings about what is intact are retracted.
+// With opts.Quick only indexes are read. Runs whose key the store lacks are checked by their checksums.
+func (p *Planner) VerifyLog(ctx context.Context, b Backup, opts store.VerifyOptions) (*LogCheck, error) {
+	base, err := p.baseOf(ctx, b)
+	if err != nil {
+		return nil, err
+	}
+	until, err := p.nextBackup(ctx, b.Table, b.ID)
+	if err != nil {
+		return nil, err
+	}
+	v := &logVerifier{store: p.store, opts: opts, read: map[string]bool{}, LogCheck: LogCheck{Superseded: until != Newest}}
+	if v.findings, err = p.store.Findings(ctx, tableFolder(b.Table)); err != nil {
+		return nil, err
+	}
+	wanted := span{since: hlc.Of(Since(base.partitions)), until: until}
+	var newest hlc.Timestamp // of what was read
+	for range looks {
+		if newest, err = v.readAll(ctx, b.Table, wanted); !errors.Is(err, fs.ErrNotExist) { // else it was merged meanwhile
+			break
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	l := &linker{log: &Coverage{Table: b.Table, avoid: v.found}, base: base.partitions}
+	k, err := l.follow(ctx, p.store, wanted, &Moment{At: until})
+	if _, ambiguous := errors.AsType[*AmbiguousError](err); ambiguous { // each of them was read
+		v.Until = max(b.At(), min(newest, until))
+		return &v.LogCheck, nil
+	} else if err != nil {
+		return nil, err
+	}
+	if loads, err := p.checkLoads(ctx, &Query{Table: b.Table, At: until}, k); err != nil {
+		return nil, err
+	} else if loads != nil {
+		v.Damage = append(v.Damage, loads.Cause)
+		k.miss(loads)
+	}
+	if v.Until, v.Gap = min(newest, until), k.broken; k.end != nil {
+		v.Until = min(v.Until, k.end.Last)
+	}
+	v.Until = max(v.Until, b.At())
+	return &v.LogCheck, nil
+}
+
+// maxRechecked bounds the damaged segments that one plan reads again.
+const maxRechecked = 16
+
+// recheckLog reads the segments with findings that a log has met, and reports whether one of them has
+// been repaired.
+func (p *Planner) recheckLog(ctx context.Context, log *Coverage) (repaired bool, err error) {
+	v := &logVerifier{store: p.store, read: map[string]bool{}}
+	if v.findings, err = p.store.Findings(ctx, tableFolder(log.Table)); err != nil {
+		return false, err
+	}
+	for _, hour := range log.hours {
+		for _, segment := range hour.segments {
+			if len(segment.damaged) == 0 || v.Segments == maxRechecked {
+				continue
+			}
+			if damage, err := v.check(ctx, segment.named); err == nil { // else the finding stands
+				v.record(ctx, segment.named, damage)
+				repaired = repaired || len(damage) == 0
+			}
+		}
+	}
+	return repaired, nil
+}
+
+type logVerifier struct {
+	store    *store.Store
+	opts     store.VerifyOptions
+	findings []store.Finding // from before
+
+	mu sync.Mutex // guards what follows
+	LogCheck
+	read  map[string]bool
+	found []store.Finding
+}
+
+// readAll checks the segments that it has not checked yet, and returns the time of the newest entry.
+func (v *logVerifier) readAll(ctx context.Context, table int32, wanted span) (newest hlc.Timestamp, _ error) {
+	segments, err := list(ctx, v.store.Files(), table, wanted.since)
+	if err != nil {
+		return 0, err
+	}
+	segments = only(segments, func(s named) bool { return s.from <= wanted.until })
+	for _, segment := range segments {
+		newest = max(newest, segment.to)
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(segmentsAtOnce)
+	for _, segment := range only(segments, func(s named) bool { return !v.read[s.name] }) {
+		g.Go(func() error {
+			damage, err := v.check(ctx, segment)
+			if err == nil {
+				v.record(ctx, segment, damage)
+			}
+			return err
+		})
+	}
+	return newest, g.Wait()
+}
+
+func (v *logVerifier) check(ctx context.Context, segment named) (damage []*runError, _ error) {
+	ix, err := checkedIndex(ctx, v.store, segment)
+	data, part := []byte(nil), indexPart
+	if err == nil && !v.opts.Quick {
+		part = wholeFile
+		data, err = readRange(ctx, v.store.Files(), segment.name, 0, segment.bytes)
+	}
+	if err = asDamage(err); errors.Is(err, ErrDamaged) {
+		return []*runError{{store.Finding{File: segment.name, Part: part}, err}}, nil
+	} else if err != nil || v.opts.Quick {
+		return nil, err
+	}
+	for _, r := range ix.Runs {
+		p, stored := piece{r, segment.name, ix.KeyID}, data[r.Offset:r.Offset+r.Bytes]
+		if err = r.check(v.store, segment.name, stored); err == nil && v.store.HasKey(ix.KeyID) {
+			_, err = decodeRun(v.store, segment.name, ix.KeyID, &r, stored)
+		}
+		if bad, is := errors.AsType[*runError](p.blame(err)); is {
+			damage = append(damage, bad)
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return damage, nil
+}
+
+func (v *logVerifier) record(ctx context.Context, segment named, damage []*runError) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.read[segment.name], v.Segments, v.Bytes = true, v.Segments+1, v.Bytes+segment.bytes
+	if v.opts.Progress != nil {
+		v.opts.Progress(segment.bytes)
+	}
+	for _, bad := range damage {
+		v.Damage, v.found = append(v.Damage, bad.err), append(v.found, bad.finding)
+		if err := v.store.NoteFinding(ctx, bad.finding, bad.Error()); err != nil {
+			v.Unrecorded = err
+		}
+	}
+	for _, f := range v.findings {
+		// Checksums say nothing about a fork. A finding that cannot be retracted errs on the safe side.
+		if f.File == segment.name && !v.opts.Quick && !strings.HasPrefix(f.Part, forkedRun) && !slices.Contains(v.found, f) {
+			_ = v.store.RetractFinding(ctx, f)
+		}
+	}
+}

@@ -1,0 +1,56 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/pegasuskv/pegasus/core/blob"
+)
+
+// ErrNotMounted means that an address does not lead to the folder that it led to before, as when a
+// share is unmounted and leaves an empty mount point. It is an outage: the folder may come back.
+var ErrNotMounted = errors.New("it is not the backup folder that was there before")
+
+// Identity tells this folder from others that have been at its address. A copy of a folder shares it.
+func (s *Store) Identity() string {
+	return fmt.Sprintf("%s/%d", s.root.ClusterUUID, s.root.CreatedUnixMs)
+}
+
+// Reopen opens the folder that has an identity, and never creates one. The error may be ErrNotMounted.
+func Reopen(ctx context.Context, files blob.Store, identity string) (*Store, error) {
+	s, err := Open(ctx, files)
+	switch {
+	case errors.Is(err, ErrNoStore):
+		return nil, notMounted(files)
+	case err != nil:
+		return nil, err
+	case s.Identity() != identity:
+		return nil, fmt.Errorf("%s: %w: its %s is that of another", files, ErrNotMounted, rootName)
+	}
+	return s, nil
+}
+
+func notMounted(files blob.Store) error {
+	return fmt.Errorf("%s: %w: it has no %s, so it is unmounted or was deleted", files, ErrNotMounted, rootName)
+}
+
+// Recognizer checks repeatedly that a store's address still leads to its folder. It normally costs one
+// Stat. The zero value is ready. It is not safe for concurrent use.
+type Recognizer struct{ root blob.Info }
+
+// Check returns ErrNotMounted if the folder is absent or another one.
+func (r *Recognizer) Check(ctx context.Context, s *Store) error {
+	info, err := s.files.Stat(ctx, rootName)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return notMounted(s.files)
+	case err != nil || info.Bytes == r.root.Bytes && info.Modified.Equal(r.root.Modified):
+		return err
+	}
+	if _, err = Reopen(ctx, s.files, s.Identity()); err == nil {
+		r.root = info
+	}
+	return err
+}
