@@ -49,7 +49,8 @@ type fakeCluster struct {
 	until  map[string]time.Time             // when the lease on each checkpoint directory ends
 	rowsAt uint64                           // that checkpoints tell
 
-	open func(context.Context, string) (blob.Store, error) // for the job
+	open   func(context.Context, string) (blob.Store, error) // for the job
+	adjust func(*Worker, *Spec)                              // may be nil
 
 	voters []keys.NodeID
 	// checkpoint writes the files of a partition.
@@ -192,9 +193,14 @@ func (jobRows) DeleteJob(_ string, done func(error)) { done(nil) }
 // backup runs a job to its end. look is called while it runs.
 func (c *fakeCluster) backup(to string, look func(b *job.Board, j *job.Job)) *job.Job {
 	c.t.Helper()
-	r := job.Background(&Worker{Cluster: c, Open: c.open, Patience: 300 * time.Millisecond, Logger: NewNode(NodeOptions{}).opts.Logger})
+	w := &Worker{Cluster: c, Open: c.open, Patience: 300 * time.Millisecond, Logger: NewNode(NodeOptions{}).opts.Logger}
+	wanted := Spec{To: "file://" + to, Tables: []string{"users"}}
+	if c.adjust != nil {
+		c.adjust(w, &wanted)
+	}
+	r := job.Background(w)
 	b := job.NewBoard(job.Options{Store: jobRows{}, Runners: map[string]job.Runner{Kind: r}})
-	spec, _ := json.Marshal(Spec{To: "file://" + to, Tables: []string{"users"}})
+	spec, _ := json.Marshal(wanted)
 	b.Create(time.Now(), "b", Kind, spec, func(_ *job.Job, err error) {
 		if err != nil {
 			c.t.Fatal(err)
@@ -543,7 +549,7 @@ func TestRetireAroundADamagedManifest(t *testing.T) {
 		damaged := made[2].ID
 		must(os.Truncate(filepath.Join(dir, "backups", string(damaged)+".json"), 100))
 
-		err = retire(t.Context(), s, &spec, damaged.Time().Add(time.Minute))
+		err = retire(t.Context(), s, &spec, nil, damaged.Time().Add(time.Minute))
 		if err == nil || !strings.Contains(err.Error(), string(damaged)) || !strings.Contains(err.Error(), "remove that backup") {
 			t.Errorf("%+v: it is told as %v", spec, err)
 		}

@@ -3,6 +3,7 @@ package create
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
@@ -14,36 +15,36 @@ import (
 //
 // One whose manifest cannot be read may be anybody's, or of a later version: it stays, and counts for nothing. The others go, but their objects do not, as it
 // may need any of them: the error is then that of the sweep, which names it.
-func retire(ctx context.Context, s *store.Store, spec *Spec, now time.Time) error {
+func retire(ctx context.Context, s *store.Store, spec *Spec, leftOut map[string]string, now time.Time) error {
 	if spec.Schedule == "" || spec.KeepLast == 0 && spec.KeepSeconds == 0 {
 		return nil
 	}
-	ids, err := s.Backups(ctx)
-	if err != nil {
+	p := &archive.Planner{Incremental: true}
+	if err := p.Refresh(ctx, s); err != nil {
 		return err
 	}
-	var own []manifest.ID              // of this schedule, oldest first
-	standsIn := map[manifest.ID]bool{} // for a damaged one that is young: the moments behind that are reached from here
-	for _, id := range ids {
-		m, err := s.Manifest(ctx, id)
-		if errors.Is(err, store.ErrNoBackup) {
-			continue
-		}
-		if errors.Is(err, manifest.ErrInvalid) {
-			if len(own) > 0 && young(id, spec, now) {
-				standsIn[own[len(own)-1]] = true
+	var own []manifest.ID // of this schedule, oldest first
+	var tables []archive.Backup
+	needed := map[manifest.ID]bool{}
+	for b, err := range p.After(ctx, 0) {
+		switch {
+		case errors.Is(err, manifest.ErrInvalid): // if it is young, the times after it are reached from the one before
+			if len(own) > 0 && young(b.ID, spec, now) {
+				needed[own[len(own)-1]] = true
 			}
-			continue
-		}
-		if err != nil {
+		case err != nil:
 			return err
-		}
-		if m.Schedule == spec.Schedule {
-			own = append(own, id)
+		case b.Schedule == spec.Schedule:
+			if tables = append(tables, b); len(own) == 0 || own[len(own)-1] != b.ID {
+				own = append(own, b.ID)
+			}
 		}
 	}
+	if err := noteBases(ctx, p, tables, spec, leftOut, now, needed); err != nil {
+		return err
+	}
 	for _, id := range outlived(own, spec, now) {
-		if standsIn[id] {
+		if needed[id] {
 			continue
 		}
 		if err := s.Remove(ctx, id); err != nil && !errors.Is(err, store.ErrPinned) && !errors.Is(err, store.ErrNoBackup) {
@@ -53,8 +54,48 @@ func retire(ctx context.Context, s *store.Store, spec *Spec, now time.Time) erro
 	if _, err := archive.Retire(ctx, s, false); err != nil { // it lets go of objects
 		return err
 	}
-	_, err = s.Sweep(ctx, false)
+	_, err := s.Sweep(ctx, false)
 	return err
+}
+
+// noteBases adds to needed the backups that restores would start from: for each table that the
+// schedule still covers, its newest usable one, and the newest usable one from before the recovery
+// window. tables are those of the schedule's backups, oldest first.
+func noteBases(
+	ctx context.Context, p *archive.Planner, tables []archive.Backup, spec *Spec, leftOut map[string]string,
+	now time.Time, needed map[manifest.ID]bool,
+) error {
+	type use struct {
+		table  int32
+		window bool // for its start
+	}
+	wanted, seen := map[use]bool{}, map[string]bool{}
+	var beforeWindow manifest.ID // the newest that is not young
+	for _, b := range slices.Backward(tables) {
+		inWindow := young(b.ID, spec, now)
+		if !inWindow && beforeWindow == "" {
+			beforeWindow = b.ID
+		}
+		current := b.ID == tables[len(tables)-1].ID || leftOut[b.Name] != "" && !seen[b.Name]
+		seen[b.Name] = true
+		for u, want := range map[use]bool{
+			{b.Table, false}: current,
+			{b.Table, true}:  spec.KeepSeconds != 0 && (current || inWindow || b.ID == beforeWindow),
+		} {
+			if _, decided := wanted[u]; !decided {
+				wanted[u] = want
+			}
+			if !wanted[u] || u.window && inWindow {
+				continue
+			}
+			plan, err := p.Plan(ctx, archive.Query{Table: b.Table, At: archive.Newest, NoLog: true, Backup: b.ID})
+			if err != nil {
+				return err
+			}
+			needed[b.ID], wanted[u] = true, plan.Refusal != nil // a damaged one may yet be repaired
+		}
+	}
+	return nil
 }
 
 // outlived picks the backups that nothing keeps, of those of a schedule, oldest first. The newest always stays.

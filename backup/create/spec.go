@@ -23,7 +23,7 @@ type Spec struct {
 	// BytesPerSecond bounds what each node writes to the folder, 0 = by the node's own setting.
 	BytesPerSecond int64 `json:"bytes_per_second,omitempty"`
 	// Schedule is the name of the one that asks for it. Once the backup is there, older ones of the same schedule are removed but for the newest
-	// KeepLast and those that are younger than KeepSeconds. With neither all of them stay.
+	// KeepLast, and those that are needed to restore the last KeepSeconds. With neither all of them stay.
 	Schedule    string `json:"schedule,omitempty"`
 	KeepLast    int    `json:"keep_last,omitempty"`
 	KeepSeconds int64  `json:"keep_seconds,omitempty"`
@@ -67,11 +67,13 @@ type Settings struct {
 
 // saved is what the job remembers: the cut whose checkpoints are being stored.
 type saved struct {
-	Backup manifest.ID      `json:"backup"`
-	Owner  manifest.Cluster `json:"owner"`
-	Tables []Table          `json:"tables"`
-	Cut    *checkpoint.Cut  `json:"cut"`
-	Cuts   int              `json:"cuts"` // made since a partition was last stored
+	Backup  manifest.ID       `json:"backup"`
+	Owner   manifest.Cluster  `json:"owner"`
+	Tables  []Table           `json:"tables"`
+	Cut     *checkpoint.Cut   `json:"cut"`
+	Cuts    int               `json:"cuts"`               // made since a partition was last stored
+	Folder  string            `json:"folder,omitempty"`   // its identity
+	LeftOut map[string]string `json:"left_out,omitempty"` // why, by table name
 }
 
 // BackupOf is the backup that a job of kind Kind makes, "" before its cut was made.

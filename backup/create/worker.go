@@ -40,6 +40,13 @@ type Worker struct {
 	Key *store.Key
 	// Stored, if set, is told the folder of each completed backup.
 	Stored func(ctx context.Context, url string) error
+	// Identified, if set, is also told that folder's store.Store.Identity. Expected returns the one
+	// that a schedule's folder must have, or "" for any.
+	Identified func(ctx context.Context, url, identity string) error
+	Expected   func(schedule, url string) string
+	// Reopen is Open for a folder that must exist; the error is store.ErrNotMounted if it does not.
+	// nil = Open.
+	Reopen func(ctx context.Context, url string) (blob.Store, error)
 	Logger *slog.Logger
 }
 
@@ -119,7 +126,7 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 
 // attempt makes a cut, or goes on with the one that there is.
 func (w *Worker) attempt(ctx context.Context, h *job.Handle, spec *Spec, state *saved, held *leases) error {
-	files, err := w.Open(ctx, spec.To)
+	files, err := w.openFiles(ctx, spec, state)
 	if err != nil {
 		return err
 	}
@@ -130,13 +137,18 @@ func (w *Worker) attempt(ctx context.Context, h *job.Handle, spec *Spec, state *
 		}
 		held.hold(ctx, w, h.ID(), state)
 	}
-	s, err := store.Create(ctx, files, state.Owner)
+	s, err := w.openFolder(ctx, spec, files, state)
 	if err != nil {
 		return err
 	}
-	_, err = s.Manifest(ctx, state.Backup)
+	made, err := s.Manifest(ctx, state.Backup)
 	if err == nil { // the job was held up behind its last step
-		return w.finish(ctx, h, spec, s, state, fmt.Sprintf("backup %s has %d tables", state.Backup, len(state.Tables)))
+		for _, t := range state.Tables {
+			if made.Table(t.Name) == nil {
+				state.leaveOut(t.Name, "not all of its partitions could be stored")
+			}
+		}
+		return w.finish(ctx, h, spec, s, state, fmt.Sprintf("backup %s has %d tables", state.Backup, len(made.Tables)))
 	}
 	if !errors.Is(err, store.ErrNoBackup) {
 		return err
@@ -150,20 +162,27 @@ func (w *Worker) attempt(ctx context.Context, h *job.Handle, spec *Spec, state *
 		settings, unsettled = w.Cluster.Settings(ctx)
 	}
 	parts, err := w.store(ctx, h, spec, s, state)
+	stored := state
 	if err != nil {
-		return err
+		if ctx.Err() != nil || errors.Is(err, blob.ErrUnavailable) || errors.Is(err, errLost) && state.Cuts < maxCuts {
+			return err
+		}
+		if stored, parts = state.storedPart(parts, err); stored == nil {
+			return err
+		}
+		state.LeftOut = stored.LeftOut
 	}
 	if i := slices.IndexFunc(parts, func(p *part) bool { return p.stored.Partition.KeyID != "" }); i >= 0 && w.Key.ID() == "" {
 		return fmt.Errorf("node %d encrypts backups, but the control plane's leader has no key: set backup.key_file on every node", parts[i].at)
 	}
-	m := compose(state, parts, w.Key.ID())
+	m := compose(stored, parts, w.Key.ID())
 	m.Schedule, m.Links, m.Schedules = spec.Schedule, settings.Links, settings.Schedules
 	m.Grants = settings.Grants
 	m.Format = m.OldestFormat()
 	if err := s.WithKey(w.Key).Commit(ctx, h.ID(), m); err != nil {
 		return err
 	}
-	said := summary(state, parts)
+	said := summary(stored, parts)
 	if unsettled != nil {
 		said += "; it lacks some of the links, schedules and grants: " + unsettled.Error()
 	}
@@ -177,18 +196,27 @@ func (w *Worker) finish(ctx context.Context, h *job.Handle, spec *Spec, s *store
 	if err := unpin(ctx, s, h.ID()); err != nil {
 		return err
 	}
-	if err := retire(ctx, s, spec, time.Now()); err != nil { // the next run does it
+	if err := retire(ctx, s, spec, state.LeftOut, time.Now()); err != nil { // the next run does it
 		said += "; older backups were not removed: " + err.Error()
 	}
-	if w.Stored != nil {
-		if err := w.Stored(ctx, spec.To); ctx.Err() != nil { // the next leader repeats this
-			return context.Cause(ctx)
-		} else if err != nil {
-			said += "; its folder was not recorded for pegasus cluster protection: " + err.Error()
-		}
+	if err := w.record(ctx, spec.To, s); ctx.Err() != nil { // the next leader repeats this
+		return context.Cause(ctx)
+	} else if err != nil {
+		said += "; its folder was not recorded for pegasus cluster protection: " + err.Error()
 	}
 	h.Progress(1, 1, "backups", said)
-	return nil
+	return state.incomplete(said)
+}
+
+// record tells the cluster of a folder that has got a backup.
+func (w *Worker) record(ctx context.Context, url string, s *store.Store) (err error) {
+	if w.Stored != nil {
+		err = w.Stored(ctx, url)
+	}
+	if err == nil && w.Identified != nil {
+		err = w.Identified(ctx, url, s.Identity())
+	}
+	return err
 }
 
 // summary is what is said of a backup that is there.
@@ -211,14 +239,20 @@ func (w *Worker) cut(ctx context.Context, h *job.Handle, spec *Spec, files blob.
 		return err
 	}
 	// The folder first: what cannot be used shall not cost the cluster anything.
-	if _, err := store.Create(ctx, files, state.Owner); err != nil {
+	if _, err := w.openFolder(ctx, spec, files, state); err != nil {
 		return err
 	}
-	cut, err := checkpoint.Make(ctx, w.Cluster.Leaders(), checkpoint.Options{
-		Partitions: partitionsOf(state.Tables), Checkpoint: true, Keep: keepFor, Logger: w.Logger.With("job", h.ID()),
-	})
-	if err != nil && w.splitSince(spec, state.Tables) {
-		return fmt.Errorf("%w: %w", errOutdated, err)
+	var cut *checkpoint.Cut
+	for {
+		cut, err = checkpoint.Make(ctx, w.Cluster.Leaders(), checkpoint.Options{
+			Partitions: partitionsOf(state.Tables), Checkpoint: true, Keep: keepFor, Logger: w.Logger.With("job", h.ID()),
+		})
+		if err != nil && w.splitSince(spec, state.Tables) {
+			return fmt.Errorf("%w: %w", errOutdated, err)
+		}
+		if err == nil || !w.leaveOutUncut(ctx, state) {
+			break
+		}
 	}
 	if err != nil {
 		return err
@@ -233,12 +267,18 @@ const splitPoll = 250 * time.Millisecond
 
 // awaitSplits reads the tables into state, once all partitions of each have the same count.
 func (w *Worker) awaitSplits(ctx context.Context, h *job.Handle, spec *Spec, state *saved) (err error) {
-	for told := false; ; told = true {
-		if state.Owner, state.Tables, err = w.Cluster.Tables(spec.Tables); err != nil {
+	dividing := func(i int) error {
+		if state.Tables[i].Dividing {
+			return fmt.Errorf("its partitions have not all split within %s", splitPatience)
+		}
+		return nil
+	}
+	for began, told := time.Now(), false; ; told = true {
+		if err := w.readTables(spec, state); err != nil {
 			return err
 		}
 		i := slices.IndexFunc(state.Tables, func(t Table) bool { return t.Dividing })
-		if i < 0 {
+		if i < 0 || time.Since(began) > splitPatience && state.keepOnly(dividing) {
 			return nil
 		}
 		if !told {
@@ -255,8 +295,9 @@ func (w *Worker) awaitSplits(ctx context.Context, h *job.Handle, spec *Spec, sta
 
 // splitSince reports whether a table has more partitions now than it had.
 func (w *Worker) splitSince(spec *Spec, before []Table) bool {
-	_, now, _ := w.Cluster.Tables(spec.Tables) // none after an error
-	return slices.ContainsFunc(now, func(t Table) bool {
+	var now saved
+	_ = w.readTables(spec, &now) // none after an error
+	return slices.ContainsFunc(now.Tables, func(t Table) bool {
 		return slices.ContainsFunc(before, func(old Table) bool { return old.ID == t.ID && old.PartitionCount < t.PartitionCount })
 	})
 }
@@ -312,8 +353,10 @@ func (w *Worker) Undo(ctx context.Context, h *job.Handle) error {
 	if err != nil {
 		return err
 	}
-	files, err := w.Open(ctx, spec.To)
-	if err != nil {
+	files, err := w.openFiles(ctx, &spec, state)
+	if errors.Is(err, store.ErrNotMounted) { // its pins expire
+		return nil
+	} else if err != nil {
 		return err
 	}
 	defer files.Close()

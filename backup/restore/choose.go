@@ -17,92 +17,146 @@ import (
 // ErrNoSource: no backup in the folder has the table that is to be restored.
 var ErrNoSource = errors.New("no backup has the table")
 
-// Choose finds the backup that a spec means: the one that it names, or the newest that has the table, before its time if it has one. The moment is nil
-// for that of the backup. schedule is whose backups count as the newest, "" = any. The error may be ErrNoSource, one of archive.Locate, or that of a
-// manifest which cannot be read: the ID is that one's then.
+// Choose returns the base and the moment of a spec's plan. The moment is nil for that of the backup.
+// schedule is whose backups count as the newest, "" = any. If the error is that of a manifest which
+// cannot be read, the ID is that one's.
+//
+// Deprecated: Use Plan, which knows the live tables, and also checks a backup that needs no log.
 func (s *Spec) Choose(ctx context.Context, from *store.Store, schedule string) (manifest.ID, *archive.Moment, error) {
-	if s.Backup != "" {
+	if s.Backup != "" && !s.timed() {
 		return s.Backup, nil, nil
 	}
-	ids, err := from.Backups(ctx)
-	if err != nil {
-		return "", nil, err
-	}
-	if s, err = s.named(ctx, from, ids); err != nil {
-		return "", nil, err
-	}
-	if s.AtMicros != 0 {
-		m, moment, err := archive.Locate(ctx, from, s.SourceIn, hlc.Timestamp(s.AtMicros), s.Exact)
+	if s.timed() {
+		plan, err := s.Plan(ctx, from, Known{})
 		if err != nil {
 			return "", nil, err
 		}
-		return m.ID, moment, nil
+		return plan.Base.ID, plan.Moment, nil
 	}
-	for _, id := range slices.Backward(ids) {
-		m, err := from.Manifest(ctx, id)
-		if errors.Is(err, store.ErrNoBackup) {
-			continue // removed meanwhile
-		}
-		if err != nil || s.SourceIn(m) != nil && (schedule == "" || m.Schedule == schedule) {
-			return id, nil, err
-		}
+	p, err := archive.NewPlanner(ctx, from)
+	if err != nil {
+		return "", nil, err
 	}
-	return "", nil, fmt.Errorf("%w %s: see pegasus backup ls %s", ErrNoSource, s.Source, from)
+	b, err := (&planning{Spec: *s, from: from, planner: p, schedule: schedule}).source(ctx)
+	return b.ID, nil, err
 }
 
 // SetLatest sets AtMicros to the end of the source table's log archive.
+//
+// Deprecated: Set Latest.
 func (s *Spec) SetLatest(ctx context.Context, from *store.Store) error {
-	ids, err := from.Backups(ctx)
+	p, err := archive.NewPlanner(ctx, from)
 	if err != nil {
 		return err
 	}
-	named, err := s.named(ctx, from, ids)
-	if err != nil {
+	named := &planning{Spec: *s, from: from, planner: p}
+	if err := named.name(ctx); err != nil {
 		return err
 	}
-	at, err := archive.Latest(ctx, from, named.SourceIn)
+	at, err := archive.Latest(ctx, from, named.SourceIn) //lint:ignore SA1019 both are deprecated
 	s.AtMicros = uint64(at)
 	return err
 }
 
-// named returns the spec with a Source: the table of the new one's name, or the only one in the whole folder. That it is the only one in some backup does
-// not do, since tables may be backed up one by one.
-func (s *Spec) named(ctx context.Context, from *store.Store, ids []manifest.ID) (*Spec, error) {
-	if s.Source != "" {
-		return s, nil
+// source returns the backup that tells which table the spec means: the one that it names, or the newest
+// with the name up to its time, or else the oldest after that. If the error is that of a damaged
+// manifest, the ID is that one's.
+func (p *planning) source(ctx context.Context) (archive.Backup, error) {
+	if p.Backup != "" {
+		return p.sourceInBackup(ctx)
 	}
-	named := *s
-	named.Source = s.Table
+	if err := p.name(ctx); err != nil {
+		return archive.Backup{}, err
+	}
+	meant := func(b archive.Backup) bool {
+		return b.Name == p.Source && (p.SourceID == 0 || b.Table == p.SourceID) && (p.schedule == "" || b.Schedule == p.schedule)
+	}
+	var damaged error
+	for b, err := range p.planner.Before(ctx, p.at()) {
+		switch {
+		case errors.Is(err, manifest.ErrInvalid) && p.timed(): // the log leads past it
+			damaged = err
+		case err != nil || meant(b):
+			return b, err
+		}
+	}
+	b, err := archive.First(p.planner.After(ctx, p.at()), meant)
+	switch {
+	case damaged != nil:
+		return archive.Backup{}, damaged
+	case b != nil:
+		return *b, nil
+	case err != nil:
+		return archive.Backup{}, err
+	}
+	err = fmt.Errorf("%w %s: see pegasus backup ls %s", ErrNoSource, p.describeSource(), p.from)
+	if p.timed() {
+		err = fmt.Errorf("%w: %w", archive.ErrOutside, err)
+	}
+	return archive.Backup{}, err
+}
+
+func (p *planning) describeSource() string {
+	if p.SourceID != 0 {
+		return fmt.Sprintf("%s with id %d", p.SourceName(), p.SourceID)
+	}
+	return p.SourceName()
+}
+
+func (p *planning) sourceInBackup(ctx context.Context) (archive.Backup, error) {
+	m, err := p.from.Manifest(ctx, p.Backup)
+	if err != nil {
+		return archive.Backup{ID: p.Backup}, err
+	}
+	t := p.SourceIn(m)
+	if t == nil || p.SourceID != 0 && t.ID != p.SourceID {
+		var names []string
+		for i := range m.Tables {
+			names = append(names, m.Tables[i].Name)
+		}
+		return archive.Backup{}, precondition{ErrNoSource, fmt.Errorf("backup %s has no table %s; it contains %s",
+			m.ID, p.describeSource(), strings.Join(names, ", "))}
+	}
+	p.Source = t.Name
+	return archive.Backup{ID: m.ID, Table: t.ID, Name: t.Name}, nil
+}
+
+// precondition is an error that matches a sentinel without repeating its text.
+type precondition struct {
+	kind error
+	error
+}
+
+func (p precondition) Is(target error) bool { return target == p.kind }
+
+// name gives the spec a Source: the table of the new one's name, or the only one in the whole folder.
+// That it is the only one in some backup does not do, since tables may be backed up one by one.
+func (p *planning) name(ctx context.Context) error {
+	if p.Source != "" {
+		return nil
+	}
+	p.Source = p.Table
 	others := map[string]bool{}
 	var damaged error
-	for _, id := range slices.Backward(ids) {
-		m, err := from.Manifest(ctx, id)
+	for b, err := range p.planner.Before(ctx, hlc.MaxTimestamp) {
 		switch {
-		case errors.Is(err, store.ErrNoBackup):
-			continue
 		case errors.Is(err, manifest.ErrInvalid):
-			if len(others) > 0 || s.AtMicros != 0 { // else it is the one that Choose takes, and tells of
+			if len(others) > 0 || p.timed() { // else it is the one that source takes, and tells of
 				damaged = err
 			}
-			continue
-		case err != nil:
-			return nil, err
-		case m.Table(s.Table) != nil:
-			return &named, nil
-		}
-		for i := range m.Tables {
-			others[m.Tables[i].Name] = true
+		case err != nil || b.Name == p.Table:
+			return err
+		default:
+			others[b.Name] = true
 		}
 	}
-	names := slices.Sorted(maps.Keys(others))
-	if len(names) > 1 {
-		return nil, fmt.Errorf("%w %s; the backups have %s: choose one with --source", ErrNoSource, s.Table, strings.Join(names, ", "))
+	switch names := slices.Sorted(maps.Keys(others)); {
+	case len(names) > 1:
+		return fmt.Errorf("%w %s; the backups have %s: choose one with --source", ErrNoSource, p.Table, strings.Join(names, ", "))
+	case len(names) == 1 && damaged != nil:
+		return fmt.Errorf("%w %s, unless a damaged one does (%w): use --source %s if you mean that table", ErrNoSource, p.Table, damaged, names[0])
+	case len(names) == 1:
+		p.Source = names[0]
 	}
-	if len(names) == 1 && damaged != nil {
-		return nil, fmt.Errorf("%w %s, unless a damaged one does (%w): use --source %s if you mean that table", ErrNoSource, s.Table, damaged, names[0])
-	}
-	if len(names) == 1 {
-		named.Source = names[0]
-	}
-	return &named, nil
+	return nil
 }

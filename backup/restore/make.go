@@ -51,13 +51,14 @@ func PacedMake(open Open, key *store.Key, share *pace.Share, logger *slog.Logger
 
 // hopeless says whether it is no use to try again: something is damaged or missing.
 func hopeless(err error) bool {
-	for _, is := range []error{store.ErrDamaged, manifest.ErrInvalid, store.ErrNoBackup, store.ErrNoKey, blob.ErrCorrupt, archive.ErrDamaged, archive.ErrOutside} {
+	for _, is := range []error{store.ErrDamaged, manifest.ErrInvalid, store.ErrNoBackup, store.ErrNoKey, blob.ErrCorrupt, archive.ErrDamaged, archive.ErrForked, archive.ErrOutside} {
 		if errors.Is(err, is) {
 			return true
 		}
 	}
-	var gap *archive.GapError
-	return errors.As(err, &gap)
+	_, gap := errors.AsType[*archive.GapError](err)
+	_, ambiguous := errors.AsType[*archive.AmbiguousError](err)
+	return gap || ambiguous
 }
 
 // maker makes the files of one partition.
@@ -65,6 +66,7 @@ type maker struct {
 	stage load.Stage
 	order *load.Order
 	want  order
+	table int32            // its id in the backup
 	log   *archive.History // nil: the rows are as they are in the backup
 	at    uint32           // when rows have to be live, since keys.EpochUnixSeconds; 0 = at the cut
 
@@ -105,6 +107,7 @@ func (m *maker) makeFiles(ctx context.Context, open Open, key *store.Key) (_ loa
 	if err != nil {
 		return load.Files{}, err
 	}
+	m.table = t.ID
 	sources := t.Sources(o.Partition.Index, o.Partitions)
 	if m.want.At != 0 {
 		m.at = seconds(t, &m.want.Moment)
@@ -148,7 +151,9 @@ func (m *maker) make(ctx context.Context, from *store.Store, sources []*manifest
 // source fetches a partition of the backup, and brings it to the moment that is wanted.
 func (m *maker) source(ctx context.Context, from *store.Store, p *manifest.Partition) (*rows.Partition, error) {
 	dir, err := m.fetch(ctx, from, p)
-	if err != nil {
+	if errors.Is(err, store.ErrDamaged) || errors.Is(err, blob.ErrCorrupt) {
+		return nil, fmt.Errorf("%w: %w", errBase, err)
+	} else if err != nil {
 		return nil, err
 	}
 	one, err := rows.OpenIn(m.fs, dir)
@@ -156,14 +161,14 @@ func (m *maker) source(ctx context.Context, from *store.Store, p *manifest.Parti
 		err = fmt.Errorf("%w: %w", store.ErrDamaged, err)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open partition %d of the backup: %w", p.Index, err)
+		return nil, m.noteRows(ctx, from, fmt.Errorf("open partition %d of the backup: %w", p.Index, err))
 	}
 	if !m.want.partly() {
 		return one, nil
 	}
 	// The digest of the whole table will not do in the end.
 	if err := m.checkSource(ctx, one, p); err != nil {
-		return nil, errors.Join(err, one.Close())
+		return nil, errors.Join(m.noteRows(ctx, from, err), one.Close())
 	}
 	if m.log == nil {
 		return one, nil
@@ -180,6 +185,20 @@ func (m *maker) source(ctx context.Context, from *store.Store, p *manifest.Parti
 	}
 	m.logger.Info("log replayed", "load", m.order.Load, "partition", m.order.Partition.String(), "source", p.Index, "bytes", bytes, "took", time.Since(began))
 	return rows.OpenIn(m.fs, then)
+}
+
+// errBase marks damage in the backup, which an older one may not have.
+var errBase = errors.New("the base backup cannot be used")
+
+// noteRows records that the backup's rows are damaged, if err says so.
+func (m *maker) noteRows(ctx context.Context, from *store.Store, err error) error {
+	if !errors.Is(err, store.ErrDamaged) {
+		return err
+	}
+	if noteErr := from.NoteFinding(ctx, store.ManifestFinding(m.want.Backup, m.table), err.Error()); noteErr != nil {
+		m.logger.Warn("could not record a damaged backup in its folder", "backup", m.want.Backup, "error", noteErr)
+	}
+	return fmt.Errorf("%w: %w", errBase, err)
 }
 
 func (m *maker) checkSource(ctx context.Context, open *rows.Partition, p *manifest.Partition) error {

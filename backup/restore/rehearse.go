@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
+	"time"
 
+	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/job"
@@ -20,7 +20,7 @@ const RehearsalKind = "rehearsal"
 // RehearsalSpec is what is asked of a rehearsal.
 type RehearsalSpec struct {
 	From     string   `json:"from"`               // address of the folder of backups, as the nodes see it
-	Tables   []string `json:"tables,omitempty"`   // none = all that the newest backup of any schedule has
+	Tables   []string `json:"tables,omitempty"`   // none = all that any backup has
 	Schedule string   `json:"schedule,omitempty"` // whose backups are restored, "" = any
 	Replicas int32    `json:"replicas,omitempty"` // of the scratch tables; 0 = 1: it takes the least disk
 }
@@ -36,39 +36,7 @@ func (s *RehearsalSpec) Check() error {
 	return nil
 }
 
-// TablesIn names the tables that a rehearsal restores out of a folder.
-func (s *RehearsalSpec) TablesIn(ctx context.Context, from *store.Store) ([]string, error) {
-	if len(s.Tables) > 0 {
-		return s.Tables, nil
-	}
-	ids, err := from.Backups(ctx)
-	if err != nil {
-		return nil, err
-	}
-	seen, names := map[string]bool{}, map[string]bool{}
-	for _, id := range slices.Backward(ids) {
-		m, err := from.Manifest(ctx, id)
-		if errors.Is(err, store.ErrNoBackup) {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		if seen[m.Schedule] || s.Schedule != "" && m.Schedule != s.Schedule {
-			continue
-		}
-		seen[m.Schedule] = true
-		for _, t := range m.Tables {
-			names[t.Name] = true
-		}
-	}
-	if len(names) == 0 {
-		return nil, fmt.Errorf("there is no backup to test in %s", from)
-	}
-	return slices.Sorted(maps.Keys(names)), nil
-}
-
-// Rehearser does rehearsals: of each table it restores the newest backup as a restore does, into a scratch table that serves nobody, compares the
+// Rehearser does rehearsals: of each table it restores the newest backup and the log after it as a restore does, into a scratch table that serves nobody, compares the
 // digests, and removes the scratch table, whatever comes of it and whoever dies meanwhile. A table that cannot be restored does not keep the
 // others from being tried.
 type Rehearser struct {
@@ -108,8 +76,30 @@ func (r *run) rehearse(s *RehearsalSpec) {
 	r.backup, r.source = nil, nil
 	r.spec = Spec{From: s.From, Replicas: max(s.Replicas, 1), Table: scratchName(r.h.ID(), r.saved.Done)}
 	if r.saved.Done < len(r.saved.Rehearse) {
-		r.spec.Source = r.saved.Rehearse[r.saved.Done]
+		r.spec.Source, r.spec.SourceID = parseRehearsed(r.saved.Rehearse[r.saved.Done])
 	}
+}
+
+// withLog extends the plan of a backup to the end of the log after it. The backup stays the base: a
+// test must not hide its damage by going around it.
+func (p *planning) withLog(ctx context.Context, backup *Plan) (*Plan, error) {
+	p.Latest, p.Backup = true, backup.Base.ID
+	q := p.query(*backup.Base)
+	q.Exact = true // it needs no cut, and reads the most
+	plan, err := p.planner.Plan(ctx, q)
+	if err == nil && plan.Base == nil && errors.Is(plan.Refusal, archive.ErrForked) { // it is intact, but restores pass it over
+		q.Backup = ""
+		plan, err = p.planner.Plan(ctx, q)
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case plan.Refusal == nil:
+		return &Plan{Plan: *plan}, nil
+	case errors.Is(plan.Refusal, archive.ErrNoLog), plan.Gap != nil && plan.Gap.Cause == nil && plan.Gap.Last <= backup.Base.At():
+		return backup, nil // it was made while the table was not archived
+	}
+	return nil, plan.Refusal
 }
 
 // FailureOf says why a rehearsal could not restore a table, given the data of its job. It is "" if the
@@ -147,7 +137,7 @@ func (w *Rehearser) Run(ctx context.Context, h *job.Handle) error {
 		return err
 	}
 	if n := len(r.saved.Failed); n > 0 {
-		return fmt.Errorf("%d of %d tables cannot be restored: %s", n, len(r.saved.Rehearse), strings.Join(r.saved.Failed, "; "))
+		return fmt.Errorf("%d of %d tables cannot be restored: %s", min(n, len(r.saved.Rehearse)), len(r.saved.Rehearse), strings.Join(r.saved.Failed, "; "))
 	}
 	h.Progress(1, 1, "tables", fmt.Sprintf("restored and verified against their backups: %s", strings.Join(r.saved.Rehearse, ", ")))
 	return nil
@@ -155,8 +145,12 @@ func (w *Rehearser) Run(ctx context.Context, h *job.Handle) error {
 
 func (w *Rehearser) all(ctx context.Context, r *run, spec *RehearsalSpec, s *store.Store) (err error) {
 	if r.saved.Rehearse == nil {
-		if r.saved.Rehearse, err = spec.TablesIn(ctx, s); err != nil {
+		var damaged []error
+		if r.saved.Rehearse, damaged, err = spec.tablesIn(ctx, s); err != nil {
 			return err
+		}
+		for _, err := range damaged {
+			r.saved.Failed = append(r.saved.Failed, "the tables of a backup are unknown: "+err.Error())
 		}
 	}
 	for r.rehearse(spec); r.saved.Done < len(r.saved.Rehearse); r.rehearse(spec) {
@@ -172,8 +166,8 @@ func (w *Rehearser) all(ctx context.Context, r *run, spec *RehearsalSpec, s *sto
 		}
 		failed := r.saved.Failed
 		if unlike != nil {
-			failed = append(failed, failurePrefix(r.spec.Source)+unlike.Error())
-		} else if err := w.Proven(ctx, r.spec.Source); err != nil {
+			failed = append(failed, failurePrefix(r.saved.Rehearse[r.saved.Done])+unlike.Error())
+		} else if err := w.passed(ctx, r, s); err != nil {
 			return err
 		}
 		r.saved = saved{Rehearse: r.saved.Rehearse, Done: r.saved.Done + 1, Failed: failed}
@@ -183,6 +177,21 @@ func (w *Rehearser) all(ctx context.Context, r *run, spec *RehearsalSpec, s *sto
 		}
 	}
 	return nil
+}
+
+// passed records a successful test in the folder and in the cluster.
+func (w *Rehearser) passed(ctx context.Context, r *run, s *store.Store) error {
+	v := store.Verification{Table: r.source.ID, Backup: r.saved.Backup, Until: r.saved.Backup.Time(), At: time.Now()}
+	if r.saved.Moment != nil {
+		v.Until = r.saved.Moment.At.Time()
+	}
+	if err := s.NoteVerified(ctx, v); err != nil {
+		w.Logger.Info("cannot record a restore test in the backup folder", "job", r.h.ID(), "error", err)
+	}
+	if r.spec.SourceID != 0 { // the name is another table's
+		return nil
+	}
+	return w.Proven(ctx, r.spec.Source)
 }
 
 // clean removes the scratch table, and lets the backup go.

@@ -18,7 +18,7 @@ const Kind = "restore"
 // Spec is what is asked of a restore.
 type Spec struct {
 	From   string      `json:"from"`             // address of the folder of backups, as the nodes see it
-	Backup manifest.ID `json:"backup,omitempty"` // "" = the newest one that has the table
+	Backup manifest.ID `json:"backup,omitempty"` // the base; "" = the newest one that has the table
 	Source string      `json:"source,omitempty"` // the table in the backup; "" = the one of the new one's name, or the only one
 	Table  string      `json:"table"`            // the new one
 	// Partitions and Replicas of the new table; 0 = as the old one had.
@@ -28,6 +28,13 @@ type Spec struct {
 	// newest cut up to that time, or with Exact each partition at that time by the clock of its leader. 0 = as it is in the backup.
 	AtMicros uint64 `json:"at_micros,omitempty"`
 	Exact    bool   `json:"exact,omitempty"`
+	// Latest takes the end of the log archive for AtMicros.
+	Latest bool `json:"latest,omitempty"`
+	// SourceID chooses among the tables that have had the name Source; 0 = the newest up to the time.
+	SourceID int32 `json:"source_id,omitempty"`
+	// Histories chooses where the log archive has several; none = that of the live table, or the only
+	// one that covers the time.
+	Histories []archive.HistoryID `json:"histories,omitempty"`
 	// HashPrefix leaves out rows whose hash key does not begin with it.
 	HashPrefix []byte `json:"hash_prefix,omitempty"`
 }
@@ -43,14 +50,14 @@ func (s *Spec) Check() error {
 	if s.AtMicros > uint64(hlc.MaxTimestamp) {
 		return errors.New("at_micros is out of range: it counts microseconds since 1970")
 	}
-	if s.Exact && s.AtMicros == 0 {
-		return errors.New("exact needs at_micros")
+	if s.Latest && s.AtMicros != 0 {
+		return errors.New("give at_micros or latest, not both")
+	}
+	if (s.Exact || len(s.Histories) > 0) && !s.timed() {
+		return errors.New("exact and histories need at_micros or latest")
 	}
 	if s.Backup == "" {
 		return nil
-	}
-	if s.AtMicros != 0 {
-		return errors.New("give a backup or a time, not both: a time selects the newest backup before it")
 	}
 	_, err := manifest.ParseID(string(s.Backup))
 	return err

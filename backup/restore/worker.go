@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -44,13 +45,16 @@ type Cluster interface {
 	Digest(ctx context.Context, q *Question) (*Answer, error)
 }
 
-// Worker does restores. All fields but Key are required.
+// Worker does restores. All fields but Key and Known are required.
 type Worker struct {
 	Cluster Cluster
 	Nodes   load.Nodes
 	Open    Open
 	Key     *store.Key // of encrypted backups, nil for none
 	Logger  *slog.Logger
+	// Known describes the live tables, so that a restore follows their history and notices that a name
+	// has passed to another table. It may be nil.
+	Known func() (Known, error)
 }
 
 var _ job.Worker = (*Worker)(nil)
@@ -65,10 +69,13 @@ const (
 
 // saved is what a job remembers.
 type saved struct {
-	Backup manifest.ID     `json:"backup"`
-	Moment *archive.Moment `json:"moment,omitempty"` // nil: as it is in the backup
-	Begun  hlc.Timestamp   `json:"begun,omitempty"`  // the timestamp of rows that get a new one
-	Table  int32           `json:"table,omitempty"`
+	Backup   manifest.ID     `json:"backup"`
+	Moment   *archive.Moment `json:"moment,omitempty"` // nil: as it is in the backup
+	Begun    hlc.Timestamp   `json:"begun,omitempty"`  // the timestamp of rows that get a new one
+	Table    int32           `json:"table,omitempty"`
+	Source   string          `json:"source,omitempty"` // the table's name in the backup
+	Warnings []string        `json:"warnings,omitempty"`
+	Avoid    []manifest.ID   `json:"avoid,omitempty"` // bases that turned out to be damaged
 	// Started says that all partitions have agreed on the timetag of an import.
 	Started bool `json:"started,omitempty"`
 	// Equal says that the digests were: only the table is to be opened.
@@ -130,7 +137,8 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 		}
 	}
 	r.unpin(ctx)
-	h.Progress(1, 1, "tables", fmt.Sprintf("table %s is open, as it was at %s", r.spec.Table, Describe(r.saved.Backup, r.saved.Moment)))
+	said := fmt.Sprintf("table %s is open, as it was at %s", r.spec.Table, Describe(r.saved.Backup, r.saved.Moment))
+	h.Progress(1, 1, "tables", strings.Join(append([]string{said}, r.saved.Warnings...), "; "))
 	return w.Cluster.Filled(ctx, h.ID(), r.saved.Table)
 }
 
@@ -220,11 +228,32 @@ func (r *run) throughOutage(ctx context.Context, attempt func(context.Context) e
 
 // bring makes the table and fills it, up to its opening.
 func (r *run) bring(ctx context.Context, s *store.Store) error {
-	if err := r.fill(ctx, s); err != nil {
+	err := r.fill(ctx, s)
+	for r.spec.timed() && r.spec.Backup == "" && blamesBase(err) {
+		if fallErr := r.fallBack(ctx, s); fallErr != nil {
+			return fmt.Errorf("%w; and no other base works: %w", err, fallErr)
+		}
+		err = r.fill(ctx, s)
+	}
+	if err != nil {
 		return err
 	}
 	r.saved.Equal = true
 	return r.h.Enter(ctx, "opening", openWithin, "the digests match; opening the table to clients", &r.saved)
+}
+
+// blamesBase reports whether a node has found the backup damaged. Nodes send errors as text.
+func blamesBase(err error) bool {
+	return errors.Is(err, load.ErrRefused) && strings.Contains(err.Error(), errBase.Error())
+}
+
+// fallBack removes what was made from a damaged base, and chooses an older one.
+func (r *run) fallBack(ctx context.Context, s *store.Store) error {
+	if err := r.undo(ctx); err != nil {
+		return err
+	}
+	r.saved.Avoid, r.saved.Table = append(r.saved.Avoid, r.saved.Backup), 0
+	return r.choose(ctx, s)
 }
 
 // fill makes the table, brings its rows and compares them with the backup.
@@ -253,12 +282,12 @@ func (r *run) fill(ctx context.Context, s *store.Store) error {
 	}
 	err = r.load(ctx, id)
 	if errors.Is(err, load.ErrRefused) {
-		return r.suggest(ctx, s, r.saved.Backup, r.backup.Explain(ctx, err))
+		return r.suggest(ctx, s, r.backup.Explain(ctx, err))
 	}
 	if err != nil {
 		return err
 	}
-	return r.compare(ctx, t.Partitions)
+	return r.compare(ctx, s, t.Partitions)
 }
 
 // setBack gives the rows a new timetag where the cluster brings back its own (R2): it is a step back in time, and clusters that the table is linked with
@@ -274,59 +303,58 @@ func (r *run) setBack() error {
 	return err
 }
 
-// look finds the backup, pins it, and sees whether all of it is there.
-func (r *run) look(ctx context.Context, s *store.Store) error {
-	if r.saved.Backup == "" {
-		id, moment, err := r.spec.Choose(ctx, s, r.schedule)
-		if err != nil && id != "" {
-			return r.suggest(ctx, s, id, err)
-		}
-		if err != nil {
+// choose plans the restore, and remembers the plan.
+func (r *run) choose(ctx context.Context, s *store.Store) (err error) {
+	p := &planning{Spec: r.spec, from: s, schedule: r.schedule, avoid: r.saved.Avoid}
+	if r.w.Known != nil {
+		if p.known, err = r.w.Known(); err != nil {
 			return err
 		}
-		r.saved.Backup, r.saved.Moment, r.saved.Begun = id, moment, hlc.Of(time.Now())
-		if err := r.h.Enter(ctx, "looking", lookWithin, "are all files of "+string(id)+" there?", &r.saved); err != nil {
+	}
+	plan, err := p.plan(ctx)
+	if err == nil && r.saved.Rehearse != nil {
+		plan, err = p.withLog(ctx, plan)
+	}
+	if err != nil {
+		return err
+	}
+	r.saved.Backup, r.saved.Source, r.saved.Moment = plan.Base.ID, plan.Base.Name, plan.Moment
+	r.saved.Begun, r.saved.Warnings = hlc.Of(time.Now()), plan.Warnings
+	return r.h.Enter(ctx, "looking", lookWithin, "pinning backup "+string(plan.Base.ID), &r.saved)
+}
+
+// look finds the backup, and pins it.
+func (r *run) look(ctx context.Context, s *store.Store) error {
+	if r.saved.Backup == "" {
+		if err := r.choose(ctx, s); err != nil {
 			return err
 		}
 	}
 	b, err := s.Borrow(ctx, r.h.ID(), "restore into table "+r.spec.Table, r.saved.Backup)
 	if err != nil {
-		return r.suggest(ctx, s, r.saved.Backup, err)
+		return r.suggest(ctx, s, err)
 	}
 	m := b.Manifest
 	if b.Unpinned != nil {
 		r.w.Logger.Warn("restoring without a pin: do not remove the backup meanwhile", "job", r.h.ID(), "backup", m.ID, "error", b.Unpinned)
 	}
-	if r.backup, r.source = b, r.spec.SourceIn(m); r.source == nil {
+	if r.backup, r.source = b, m.Table(r.saved.Source); r.saved.Source == "" { // an earlier release has begun the job
+		r.source = r.spec.SourceIn(m)
+	}
+	if r.source == nil {
 		return fmt.Errorf("backup %s has no table %s", m.ID, r.spec.SourceName())
 	}
-	only := *m
-	only.Tables = []manifest.Table{*r.source}
-	problems, err := s.Verify(ctx, &only, store.VerifyOptions{Quick: true})
-	if err == nil && len(problems) > 0 {
-		err = fmt.Errorf("backup %s is damaged: %d files of table %s are affected, first %s of partition %d: %s",
-			m.ID, len(problems), r.source.Name, problems[0].File, problems[0].Partition, problems[0].What)
-		return r.suggest(ctx, s, r.saved.Backup, err)
-	}
-	return err
+	return nil
 }
 
 // suggest adds an older backup to an error that a damaged one has caused.
-func (r *run) suggest(ctx context.Context, s *store.Store, bad manifest.ID, err error) error {
-	if ctx.Err() != nil || errors.Is(err, fs.ErrPermission) || errors.Is(err, blob.ErrUnavailable) {
+func (r *run) suggest(ctx context.Context, s *store.Store, err error) error {
+	if ctx.Err() != nil || errors.Is(err, fs.ErrPermission) || errors.Is(err, blob.ErrUnavailable) || r.spec.timed() {
 		return err
 	}
-	name := r.spec.Source
-	if r.source != nil {
-		name = r.source.Name
-	}
+	p := &planning{Spec: Spec{Source: cmp.Or(r.saved.Source, r.spec.Source)}, from: s}
 	// Errors name the file that was damaged, also those that a node has sent.
-	damaged := func(object string) bool { return strings.Contains(err.Error(), object) }
-	good, lookErr := s.NewestGood(ctx, bad, name, damaged)
-	if lookErr != nil || good == "" {
-		return fmt.Errorf("%w; no older intact backup has the table", err)
-	}
-	return fmt.Errorf("%w; the newest older intact backup is %s", err, good)
+	return p.suggest(ctx, r.saved.Backup, func(object string) bool { return strings.Contains(err.Error(), object) }, err)
 }
 
 // load has the nodes make the files and take them in.
@@ -373,7 +401,7 @@ func (r *run) takeIn(ctx context.Context, d *load.Driver, kind string, spec json
 
 // compare holds the new table to the stored digest (R1), and one of another moment, or of a part of the rows, to that of what makers wrote: they have
 // compared the partitions of the backup then.
-func (r *run) compare(ctx context.Context, partitions int32) (err error) {
+func (r *run) compare(ctx context.Context, s *store.Store, partitions int32) (err error) {
 	want, content := r.source.Digest()
 	if r.timetag != 0 {
 		want = content
@@ -393,7 +421,8 @@ func (r *run) compare(ctx context.Context, partitions int32) (err error) {
 	case r.partly() && (got.Rows != want.Rows || got.Sum != want.Sum):
 		return fmt.Errorf("the new table has %d rows with digest %s, but %d with %s were written: removing the table", got.Rows, got.Sum, want.Rows, want.Sum)
 	case !r.partly() && got != want:
-		return fmt.Errorf("the new table has digest %s, but the backup has %s: removing the table", got, want)
+		err = fmt.Errorf("the new table has digest %s, but the backup has %s: removing the table", got, want)
+		return errors.Join(err, s.NoteFinding(ctx, store.ManifestFinding(r.saved.Backup, r.source.ID), err.Error()))
 	}
 	return nil
 }

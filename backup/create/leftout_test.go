@@ -1,0 +1,99 @@
+package create
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/pegasuskv/pegasus/backup/backuptest"
+	"github.com/pegasuskv/pegasus/backup/manifest"
+	"github.com/pegasuskv/pegasus/core/checkpoint"
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/core/keys"
+)
+
+const sickTable = 8
+
+// troubled adds the table "sick" to a cluster.
+type troubled struct {
+	*fakeCluster
+	trouble string
+}
+
+func (c troubled) Tables(names []string) (manifest.Cluster, []Table, error) {
+	owner, tables, _ := c.fakeCluster.Tables(nil)
+	sick := tables[0]
+	sick.ID, sick.Name, sick.Dividing = sickTable, "sick", c.trouble == "split"
+	if c.trouble == "dropped" && slices.Contains(names, sick.Name) {
+		return owner, nil, errors.New("it was dropped")
+	}
+	return owner, slices.DeleteFunc([]Table{sick, tables[0]}, func(t Table) bool { return !slices.Contains(names, t.Name) }), nil
+}
+
+func (c troubled) Leaders() checkpoint.Leaders { return c }
+
+func (c troubled) Clock(ctx context.Context, list []keys.PartitionID) (hlc.Timestamp, error) {
+	if c.trouble == "leader" && list[0].Table == sickTable {
+		return 0, errors.New("it has no leader")
+	}
+	return c.fakeCluster.Clock(ctx, list)
+}
+
+func (c troubled) Ask(ctx context.Context, node keys.NodeID, q *Question) (*Answer, error) {
+	a, err := c.fakeCluster.Ask(ctx, node, q)
+	for i, p := range q.Partitions {
+		if err == nil && c.trouble == "upload" && q.Step == StepStore && p == (keys.PartitionID{Table: sickTable}) {
+			a.Parts[i] = Part{Ready: true, Error: "its upload fails"}
+		}
+	}
+	return a, err
+}
+
+func TestOneTableDoesNotStopTheOthers(t *testing.T) {
+	for _, trouble := range []string{"dropped", "split", "leader", "upload"} {
+		t.Run(trouble, func(t *testing.T) {
+			inScaledTime(t, 1<<30, func(t *testing.T, c *fakeCluster, to string) {
+				c.adjust = func(w *Worker, spec *Spec) { w.Cluster, spec.Tables = troubled{c, trouble}, []string{"sick", "users"} }
+				j := c.backup(to, nil)
+				if j.Phase != job.Failed || !strings.Contains(j.Why, "table sick was left out") || !strings.Contains(j.Why, trouble) {
+					t.Fatalf("%s: %s", j.Phase, j.Why)
+				}
+				s := backuptest.Open(t, to)
+				ids, err := s.Backups(t.Context())
+				if err != nil || len(ids) != 1 {
+					t.Fatal(ids, err)
+				}
+				if m, err := s.Manifest(t.Context(), ids[0]); err != nil || len(m.Tables) != 1 || m.Table("users") == nil {
+					t.Errorf("%+v, %v", m, err)
+				}
+			})
+		})
+	}
+}
+
+func TestScheduleWaitsForItsFolder(t *testing.T) {
+	inScaledTime(t, 1<<30, func(t *testing.T, c *fakeCluster, to string) {
+		identity := ""
+		c.adjust = func(w *Worker, spec *Spec) {
+			spec.Schedule, w.Expected = "nightly", func(string, string) string { return identity }
+			w.Identified = func(_ context.Context, _, found string) error { identity = found; return nil }
+		}
+		c.backup(to, nil)
+		share := to + ".share"
+		must(t, errors.Join(os.Rename(to, share), os.Mkdir(to, 0o755)))
+		mounted := false
+		j := c.backup(to, func(_ *job.Board, j *job.Job) {
+			if !mounted && strings.Contains(j.Why, "unmounted") {
+				mounted = true
+				must(t, errors.Join(os.Remove(to), os.Rename(share, to))) // it is still empty
+			}
+		})
+		if ids, err := backuptest.Open(t, to).Backups(t.Context()); j.Phase != job.Done || len(ids) != 2 || !mounted {
+			t.Errorf("%s: %s; %v, %v", j.Phase, j.Why, ids, err)
+		}
+	})
+}
