@@ -40,3 +40,31 @@ func (s *Service) BackupFolders() (last map[string]time.Time) {
 	})
 	return last
 }
+
+// NoteBackupFolderIdentity records which folder is at a remembered address.
+func (s *Service) NoteBackupFolderIdentity(ctx context.Context, url, identity string) error {
+	return s.ask(ctx, "record the identity of backup folder "+url, func(tx *tx) outcome {
+		set := tx.state().settings
+		if set.BackupFolderIDs[url] == identity {
+			return done
+		}
+		ids := map[string]string{}
+		for known, id := range set.BackupFolderIDs {
+			if _, remembered := set.BackupFolders[known]; remembered {
+				ids[known] = id
+			}
+		}
+		ids[url], set.BackupFolderIDs = identity, ids
+		tx.putSettings(set)
+		return done
+	})
+}
+
+// BackupFolderIdentity returns what NoteBackupFolderIdentity has recorded, or "".
+func (s *Service) BackupFolderIdentity(url string) (identity string) {
+	s.view(func(l *leading) outcome {
+		identity = l.state.settings.BackupFolderIDs[url]
+		return done
+	})
+	return identity
+}

@@ -72,13 +72,14 @@ func (s *Service) CanCompact() error {
 	return nil
 }
 
-// restorableEnvs drops daily compaction times that an older release stored unchecked: they must not
-// make its backups unusable.
+// restorableEnvs drops daily compaction times that an older release stored unchecked, and an objective
+// that needs a higher cluster version: they must not make backups unusable.
 func (s *Service) restorableEnvs(envs map[string]string) map[string]string {
-	const daily = "manual_compact.periodic.trigger_time"
-	if value, set := envs[daily]; set && s.checkEnv(daily, value) != nil {
-		envs = maps.Clone(envs)
-		delete(envs, daily)
+	for _, name := range []string{"manual_compact.periodic.trigger_time", "recovery_point_objective"} {
+		if value, set := envs[name]; set && s.checkEnv(name, value) != nil {
+			envs = maps.Clone(envs)
+			delete(envs, name)
+		}
 	}
 	return envs
 }

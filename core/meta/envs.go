@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/access"
 )
@@ -17,6 +18,7 @@ type EnvRule struct {
 	Limitation string // the rule for values, for people; "" = any
 	Sample     string
 	Check      func(value string) error // nil = any value
+	Version    metaapi.ClusterVersion   // that the cluster must have; 0 = any
 }
 
 // Effect says what setting a key does.
@@ -128,6 +130,11 @@ func (s *Service) checkEnv(key, value string) error {
 		}
 		if e := newEnv(r); e.Effect == Refused {
 			return fmt.Errorf("app_env '%s' is refused: %s", key, e.Note)
+		}
+		if r.Version > metaapi.Version1 && s.lead != nil {
+			if err := s.lead.requireVersion(r.Version, "app_env '"+key+"'"); err != nil {
+				return err
+			}
 		}
 		if r.Check == nil {
 			return nil

@@ -33,6 +33,8 @@ type settings struct {
 	Proven map[string]int64 `json:"proven,omitempty"`
 	// BackupFolders says when each folder last got a backup, in unix seconds by its URL.
 	BackupFolders map[string]int64 `json:"backup_folders,omitempty"`
+	// BackupFolderIDs has the identities of those folders. Earlier releases ignore and drop it.
+	BackupFolderIDs map[string]string `json:"backup_folder_ids,omitempty"`
 	// Vacated are the standing streams of table names, kept for the next table that gets the name.
 	Vacated map[string][]metaapi.Stream `json:"vacated,omitempty"`
 	// RemovedLinks are the newest links by which tables received rows, oldest first.

@@ -92,7 +92,8 @@ func withStream(t *metaapi.Table, s metaapi.Stream) *metaapi.Table {
 	return &next
 }
 
-// putStream has a table publish a stream, or changes for how long its log is kept for it. The same again changes nothing.
+// putStream has a table publish a stream, or changes for how long its log is kept for it. The same again only
+// forgets its Destination, so that it accepts a new one.
 func (tx *tx) putStream(table string, q *admin.LinkStream) outcome {
 	compact(&q.Config)
 	old, out := tx.named(table)
@@ -110,7 +111,11 @@ func (tx *tx) putStream(table string, q *admin.LinkStream) outcome {
 		return failed(wire.ErrInvalidState, "table %q publishes %s for a link or a feed", table, q.Name)
 	}
 	if i >= 0 && bytes.Equal(old.Streams[i].Config, q.Config) {
-		s.Generation, s.Paused = old.Streams[i].Generation, old.Streams[i].Paused
+		was := &old.Streams[i]
+		s.Generation, s.Paused = was.Generation, was.Paused
+		if s.RetainBytes != was.RetainBytes || s.RetainSeconds != was.RetainSeconds || s.CutEveryMS != was.CutEveryMS {
+			s.Destination = was.Destination
+		}
 		tx.putTable(withStream(old, s))
 		return done
 	}

@@ -50,6 +50,14 @@ groups:
           summary: "schedule {{ $labels.schedule }} has had no successful backup for {{ $value | humanizeDuration }}"
           action: "pegasus backup schedule ls and pegasus job ls say why; set the limit to the longest pause of your schedules and some hours"
 
+      - alert: PegasusRecoveryPointMissed
+        expr: max by (table) (pegasus_recovery_point_age_seconds > pegasus_recovery_point_objective_seconds)
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "the newest copy of table {{ $labels.table }} is {{ $value | humanizeDuration }} old, more than its recovery point objective"
+          action: "pegasus cluster protection names the cause and the command that cures it"
+
       - alert: PegasusBackgroundWorkSlow
         expr: rate(pegasus_background_floor_seconds_total[1h]) > 0.9
         for: 1h

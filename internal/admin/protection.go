@@ -9,6 +9,8 @@ import (
 // Protections reports what the loss of a site would cost.
 type Protections interface {
 	Protection(ctx context.Context) (Protection, error)
+	// PlanRestore decodes the plan of a restore's spec into outline.
+	PlanRestore(ctx context.Context, spec, outline any) error
 }
 
 // The statuses of a TableProtection, from good to bad.
@@ -56,6 +58,50 @@ type TableProtection struct {
 	Restorable *Copy     `json:"restorable,omitempty"` // the newest time that can be restored
 	Verified   time.Time `json:"verified,omitzero"`    // of the last successful restore test
 	Problems   []Problem `json:"problems"`
+	// What each folder can restore that has the table or archives it.
+	Recoverable []Recoverable `json:"recoverable,omitempty"`
+	Objective   *Objective    `json:"objective,omitempty"` // absent if the table has none
+}
+
+// Objective compares a table with its recovery point objective (RPO).
+type Objective struct {
+	LimitMS int64 `json:"limit_ms"`
+	AgeMS   int64 `json:"age_ms"` // of its newest copy, or of the table if it has none
+}
+
+// The states of a Recoverable.
+const (
+	RecoverableOK          = "ok"
+	RecoverableNeedsBackup = "needs-backup" // no backup leads to the current log
+	RecoverableNeedsKey    = "needs-key"
+	RecoverableDamaged     = "damaged" // and there is no way around it
+	RecoverableUnknown     = "unknown" // the folder cannot be read
+)
+
+// Recoverable describes the plan that restores the latest state of a table from one folder.
+type Recoverable struct {
+	Folder string    `json:"folder"`
+	State  string    `json:"state"`          // ok, needs-backup, needs-key, damaged or unknown
+	Why    string    `json:"why,omitempty"`  // unless the state is ok
+	Base   string    `json:"base,omitempty"` // the backup that it starts from
+	Until  time.Time `json:"until,omitzero"` // the newest time that can be restored
+	Keys   []string  `json:"keys,omitempty"` // IDs of the encryption keys that it needs
+	// The base and the log were read back up to here. Absent if the base has not been.
+	VerifiedUntil time.Time `json:"verified_until,omitzero"`
+	LastVerified  time.Time `json:"last_verified,omitzero"` // when any backup of the table last was
+	Warnings      []string  `json:"warnings,omitempty"`     // about what does not affect the latest state
+}
+
+// RecoverableOf returns what a folder can restore of a table, or nil if that is not reported.
+func (p *Protection) RecoverableOf(table int32, folder string) *Recoverable {
+	for _, t := range p.Tables {
+		for i := range t.Recoverable {
+			if t.TableID == table && t.Recoverable[i].Folder == folder {
+				return &t.Recoverable[i]
+			}
+		}
+	}
+	return nil
 }
 
 // Copy is a state of a table that exists outside the cluster.
@@ -157,9 +203,14 @@ type Gap struct {
 	Why  string    `json:"why"`
 }
 
-// Protection implements Protections.
+// PlanRestore implements Protections.
+func (h *HTTP) PlanRestore(ctx context.Context, spec, outline any) error {
+	return h.call(ctx, http.MethodPost, root+"/restores/plan", spec, outline)
+}
+
+// Protection implements Protections. The folders are read anew for it.
 func (h *HTTP) Protection(ctx context.Context) (p Protection, err error) {
-	err = h.call(ctx, http.MethodGet, root+"/cluster/protection", nil, &p)
+	err = h.call(ctx, http.MethodGet, root+"/cluster/protection?fresh=true", nil, &p)
 	return p, err
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/meta"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/node/env"
 )
 
@@ -16,7 +17,11 @@ import (
 func Rules() []meta.EnvRule {
 	var rules []meta.EnvRule
 	for _, k := range env.Keys() {
-		rules = append(rules, meta.EnvRule{Name: k.Name, Type: k.Type, Limitation: k.Limitation, Sample: k.Sample, Check: k.Check})
+		rule := meta.EnvRule{Name: k.Name, Type: k.Type, Limitation: k.Limitation, Sample: k.Sample, Check: k.Check}
+		if k.Name == env.RecoveryPointObjective { // earlier releases would refuse to restore a backup that has it
+			rule.Version = metaapi.Version3
+		}
+		rules = append(rules, rule)
 	}
 	return rules
 }
@@ -28,6 +33,7 @@ var effects = map[string]string{
 	"manual_compact.max_concurrent_running_count": "replicas that a manual compaction works on at a time on each node; 0 = 1",
 	"manual_compact.once.trigger_time":            "compacts the table once, at this Unix time in seconds; a time more than a day ago is ignored",
 	"manual_compact.periodic.trigger_time":        "compacts the table daily at these times, such as 3:00,21:00, in the control plane's local time zone",
+	"recovery_point_objective":                    "how old the table's newest copy may be before cluster protection reports it; needs cluster version 3",
 	"replica.deny_client_request":                 "denies all requests, reads or writes; timeout leaves them unanswered, and reconfig makes clients refresh their routes",
 	"replica.write_throttling":                    "writes per second for the whole table: delayed above the delay threshold, rejected as busy above the reject threshold",
 	"replica.write_throttling_by_size":            "like replica.write_throttling, in bytes written per second",

@@ -24,6 +24,14 @@ func newJob(q *request) error {
 	return q.mayRun(j.Kind, j.Spec)
 }
 
+// planRestore allows those who could start the restore.
+func planRestore(q *request) error {
+	if err := anyRole(q); err != nil { // before the body is read
+		return err
+	}
+	return q.mayRun(restore.Kind, q.http.peek(maxAPIBodyBytes))
+}
+
 // newSchedule needs all tables, because it may replace anyone's schedule.
 func newSchedule(q *request) error {
 	if err := allBackups(q); err != nil {

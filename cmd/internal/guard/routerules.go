@@ -79,6 +79,7 @@ var routeRules = map[string]rule{
 	"POST /api/v1/links/{link}/renew": peerChange, "POST /api/v1/links/{link}/accept-clock": peerChange,
 
 	"POST /api/v1/jobs":                       {allow: newJob, names: jobResources, audited: true},
+	"POST /api/v1/restores/plan":              {allow: planRestore},
 	"POST /api/v1/jobs/{job}/cancel":          {allow: existingJob, audited: true},
 	"PUT /api/v1/schedules/{schedule}":        {allow: newSchedule, names: jobResources, audited: true},
 	"PUT /api/v1/schedules/{schedule}/paused": {allow: allBackups, audited: true},

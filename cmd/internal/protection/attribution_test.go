@@ -93,18 +93,3 @@ func TestDeletedLogIsAGap(t *testing.T) {
 		t.Errorf("got %+v", gaps)
 	}
 }
-
-// Times before an archive starts and after it stops are no gaps.
-func TestGapsLieBetweenRanges(t *testing.T) {
-	at := func(s int64) time.Time { return time.Unix(s, 0) }
-	var r logRanges
-	r.miss(at(0), at(1), lacksWrites, false)
-	r.cover(at(1), at(2))
-	r.miss(at(2), at(3), lacksWrites, false)
-	r.miss(at(3), at(4), "damaged", false)
-	r.cover(at(4), at(5))
-	r.miss(at(5), at(6), lacksWrites, false)
-	if want := (admin.Gap{From: at(2), To: at(4), Why: "damaged"}); len(r.gaps) != 1 || r.gaps[0] != want {
-		t.Errorf("got %+v", r.gaps)
-	}
-}

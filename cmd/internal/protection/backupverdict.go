@@ -4,12 +4,17 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/restore"
+	"github.com/pegasuskv/pegasus/cmd/internal/recoverable"
+	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // slack is how much older than the control plane expects a folder's contents may be. It covers
 // clock skew, and the delay of reports.
 const slack = time.Minute
+
+// startsWithin is how long after it is due a schedule's job must have started.
+const startsWithin = 15 * time.Second
 
 func (v *verdict) judgeBackups(plans []plan) {
 	for i := range v.facts.folders {
@@ -18,9 +23,11 @@ func (v *verdict) judgeBackups(plans []plan) {
 		archived := v.judgeArchive(d)
 		v.renewed = v.renewed || (scheduled || archived) && !d.Local
 		if d.State == admin.FolderOK {
-			v.countFolder(d)
-		} else {
-			v.judgeAbsent(d, scheduled || archived)
+			v.countFolder(d, archived)
+			continue
+		}
+		if v.judgeAbsent(d, scheduled || archived); archived {
+			v.Recoverable = append(v.Recoverable, v.facts.recoverableIn(d, v.TableID))
 		}
 	}
 	v.Verified = v.verified()
@@ -35,7 +42,8 @@ func (v *verdict) judgeRestoreTests() {
 			continue
 		}
 		if why := restore.FailureOf(j.Data, v.Table); why != "" {
-			v.complain(v.facts.command("job", "show", j.ID), "its last restore test failed: %s", why)
+			v.complain(v.facts.command("backup", "rehearse", "--tables", v.Table, "--from", rehearsedFolder(&j), "--wait"),
+				"its last restore test failed: %s (job %s); repeat it once that is cured, as by a new backup", why, j.ID)
 			return
 		}
 	}
@@ -45,26 +53,50 @@ func (v *verdict) backUpTo(d *folder) string {
 	return v.facts.command("backup", "create", "--tables", v.Table, "--to", d.URL)
 }
 
-func (v *verdict) countFolder(d *folder) {
-	n, has := d.newest[v.TableID]
+// recoverableIn says what a folder can restore of a table.
+func (f *facts) recoverableIn(d *folder, table int32) admin.Recoverable {
+	switch d.State {
+	case admin.FolderOK:
+	case admin.FolderMissing:
+		return admin.Recoverable{Folder: d.URL, State: admin.RecoverableNeedsBackup, Why: d.Error}
+	default:
+		return admin.Recoverable{Folder: d.URL, State: admin.RecoverableUnknown, Why: d.Error}
+	}
+	var archived *recoverable.Archived
+	if out := f.archiveIn(d, table); out != nil {
+		archived = &recoverable.Archived{Reached: out.Reached.Add(-f.now.Sub(d.Checked))}
+	}
+	r := recoverable.Of(d.URL, d.planOf(table), archived)
+	if r.State != admin.RecoverableNeedsKey {
+		r.Warnings = append(r.Warnings, d.lacking[table]...)
+	}
+	return r
+}
+
+func (v *verdict) countFolder(d *folder, archived bool) {
+	has := len(d.byID[v.TableID]) > 0
 	if !has && len(d.byName[v.Table]) > 0 {
 		v.excuse("the backups named %s in %s are of an earlier table with this name", v.Table, d.URL)
 	}
-	for _, e := range n.damaged {
-		v.complain(v.backUpTo(d), "backup %s in %s cannot be restored: %s", e.ID, d.URL, e.Damage)
-	}
-	if n.logDamage != "" {
-		v.complain(v.backUpTo(d), "the log archive has a gap after %s, so later writes need a new backup: %s",
-			stamp(n.reaches), n.logDamage)
-	}
-	if n.reaches.IsZero() {
+	if !has && !archived {
 		return
 	}
-	c := admin.Copy{Kind: admin.CopyBackup, Where: d.URL, Reaches: n.reaches, Local: d.Local}
-	if n.reaches.After(n.backup.At) {
-		c.Kind = admin.CopyArchive
+	r := v.facts.recoverableIn(d, v.TableID)
+	v.Recoverable = append(v.Recoverable, r)
+	switch r.State {
+	case admin.RecoverableOK:
+	case admin.RecoverableNeedsKey:
+		v.complain(v.backUpTo(d), "%s; add its file to backup.decryption_key_files on every node, or make a new backup", r.Why)
+	default:
+		v.complain(v.backUpTo(d), "%s", r.Why)
 	}
-	v.count(&v.Restorable, c)
+	if plan := d.planOf(v.TableID); plan.Base != nil {
+		c := admin.Copy{Kind: admin.CopyBackup, Where: d.URL, Reaches: r.Until, Local: d.Local}
+		if plan.Until > plan.Base.At() {
+			c.Kind = admin.CopyArchive
+		}
+		v.count(&v.Restorable, c)
+	}
 }
 
 // judgeAbsent deals with a folder whose contents are gone or unknown. expected says that the table
@@ -92,18 +124,23 @@ func (v *verdict) judgeSchedules(d *folder, plans []plan) (scheduled bool) {
 			continue
 		}
 		scheduled = true
-		n, has := d.newest[v.TableID]
+		var newest time.Time // of the table's backups
+		if backups := d.byID[v.TableID]; len(backups) > 0 {
+			newest = backups[len(backups)-1].ID.Time()
+		}
+		due, overdue := (&job.Schedule{Cron: p.Cron, DoneUnix: p.DoneUnix}).Due(v.facts.now.Add(-startsWithin))
 		switch {
 		case p.Paused != "":
 			v.complain(v.facts.command("backup", "schedule", "resume", p.Name),
 				"schedule %s is paused: %s", p.Name, p.Paused)
-		case p.failed != nil && n.backup.At.Unix() < p.failed.CreateUnix:
-			v.complain(v.facts.command("job", "show", p.failed.ID),
-				"the last backup of schedule %s %s: %s", p.Name, p.failed.Phase, p.failed.Why)
+		case p.failed != nil && newest.Unix() < p.failed.CreateUnix:
+			v.complain(v.backUpTo(d), "the last backup of schedule %s %s (job %s): %s", p.Name, p.failed.Phase, p.failed.ID, p.failed.Why)
+		case overdue && newest.Before(due):
+			v.complain(v.backUpTo(d), "schedule %s is overdue: its run of %s has not started%s", p.Name, stamp(due), p.holdUp())
 		case d.State != admin.FolderOK:
-		case !has:
+		case newest.IsZero():
 			v.complain(v.backUpTo(d), "schedule %s has no backup of it in %s", p.Name, d.URL)
-		case len(n.damaged) == 0 && n.backup.At.Before(time.Unix(p.GoodUnix, 0).Add(-slack)):
+		case newest.Before(time.Unix(p.GoodUnix, 0).Add(-slack)):
 			v.complain(v.backUpTo(d), "the last backup of schedule %s is not in %s, or lacks this table", p.Name, d.URL)
 		}
 	}
@@ -124,20 +161,5 @@ func (v *verdict) judgeArchive(d *folder) (archived bool) {
 		v.complain(v.facts.command("archive", "status", v.Table),
 			"the log archive in %s is in the state %s%s", d.URL, out.State, why)
 	}
-	n := d.newest[v.TableID]
-	switch {
-	case d.State != admin.FolderOK || len(n.damaged) > 0 || n.logDamage != "": // reported with the folder
-	case n.reaches.IsZero():
-		v.complain(v.backUpTo(d), "the log archive in %s has no backup to be replayed on", d.URL)
-	case n.gap || d.lacksReported(n, out, v.facts.now):
-		v.complain(v.backUpTo(d),
-			"the log archive in %s has a gap after %s: later writes need a new backup", d.URL, stamp(n.reaches))
-	}
 	return true
-}
-
-// lacksReported reports whether a folder's log ends well before what its archive says it has written.
-func (d *folder) lacksReported(n newest, out *admin.LinkSide, now time.Time) bool {
-	reportedThen := out.Reached.Add(-now.Sub(d.Checked))
-	return n.reaches.Before(reportedThen.Add(-slack))
 }

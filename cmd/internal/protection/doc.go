@@ -4,7 +4,8 @@
 //
 // A Monitor collects facts from three places: the control plane, the control planes of linked
 // clusters, and the backup folders. Remote places are read in the background and only on demand, so
-// the load on them does not depend on the number of callers, and is zero without any. The verdict on
+// the load on them does not depend on the number of callers, and is zero without any unless a
+// table has a recovery point objective. The verdict on
 // a table is a pure function of the facts.
 //
 // # Invariants
@@ -15,6 +16,8 @@
 // (protection.R2) Copies belong to a table's id. A table that takes over a name inherits nothing.
 //
 // (protection.R3) An outdated reading overstates the loss, because ages are counted up to now. A copy
-// that has been deleted counts for at most maxPause plus validFor. So does a segment of the log
-// whose size has changed. Damage that keeps a size is not noticed after the first reading.
+// that has been deleted or found damaged counts for at most maxPause plus validFor. Damage that keeps
+// a file's size is noticed only by a verification, a restore test or a restore.
+//
+// (protection.R4) What a folder can restore is the answer of its archive.Planner, which restores use too.
 package protection

@@ -13,8 +13,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/cmd/internal/recoverable"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -48,7 +50,7 @@ func (d *folder) mayHold(t admin.Table) bool {
 	case slices.ContainsFunc(d.jobs, named):
 		return true
 	case d.lastRead != nil: // jobs are kept for longer than readings, so they cover the time since
-		return d.lastRead.ids[t.ID] || t.Created.IsZero() && len(d.lastRead.byName[t.Name]) > 0
+		return len(d.lastRead.byID[t.ID]) > 0 || t.Created.IsZero() && len(d.lastRead.byName[t.Name]) > 0
 	case d.written.IsZero() || d.written.Before(t.Created):
 		return false
 	}
@@ -111,15 +113,17 @@ func (f *facts) knownFolders(remembered map[string]time.Time) (folders []folder)
 
 func (m *Monitor) readFolder(ctx context.Context, f *facts, d *folder) {
 	state, url := m.folders.of(d.URL), d.URL
-	live := map[int32]bool{}
+	var live []int32
 	for _, t := range f.tables {
-		live[t.ID] = true
+		live = append(live, t.ID)
 	}
+	slices.Sort(live)
+	state.expire(ctx, f.fresh)
 	// A new backup, or a recalled table, shows at once.
 	version := fmt.Sprint(d.written.Unix(), d.writtenBy, live)
 	found, at, err := state.get(ctx, m.tasks, version, func(ctx context.Context) (found *contents, err error) {
 		err = m.withStore(ctx, url, f.info.UUID, func(s *store.Store) (err error) {
-			found, err = state.scanner.scan(ctx, s, live)
+			found, err = state.scanner.scan(ctx, s, live, m.queries())
 			return err
 		})
 		if err == nil {
@@ -172,7 +176,22 @@ func (m *Monitor) withStore(ctx context.Context, url, uuid string, read func(*st
 	case s.Root().ClusterUUID != uuid:
 		return fmt.Errorf("%w: it belongs to cluster %s (%s)", errGone, s.Root().ClusterName, s.Root().ClusterUUID)
 	}
-	return read(s)
+	return read(s.WithKey(m.opts.Key))
+}
+
+// queries returns what is asked of a folder about each table, with the keys that the nodes have now.
+func (m *Monitor) queries() func(table int32) archive.Query {
+	var hasKey func(string) bool
+	if m.opts.NodesHaveKey != nil {
+		hasKey = m.opts.NodesHaveKey()
+	}
+	return func(table int32) archive.Query {
+		q := recoverable.Query(table)
+		if q.HasKey = hasKey; m.opts.Live != nil {
+			q.Live = m.opts.Live(table)
+		}
+		return q
+	}
 }
 
 // isLocal reports whether a URL names the nodes' own machines. A mount of remote storage looks the same.

@@ -6,10 +6,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -32,7 +35,7 @@ type Control interface {
 	Jobs(ctx context.Context) ([]admin.Job, error)
 }
 
-// Options are a Monitor's sources of facts. All are required.
+// Options are a Monitor's sources of facts. All but the last three are required.
 type Options struct {
 	Control func() Control
 	// Dial returns a linked cluster. Its calls must time out within a few seconds.
@@ -42,6 +45,12 @@ type Options struct {
 	// BackupFolders says when folders last got a backup, and Verified when table names last passed a
 	// restore test.
 	BackupFolders, Verified func() map[string]time.Time
+	// Live returns the history of a table, as far as it is known.
+	Live func(table int32) archive.Live
+	// NodesHaveKey returns a test of whether all data nodes have a key.
+	NodesHaveKey func() func(id string) bool
+	// Key is this node's, nil for none.
+	Key *store.Key
 }
 
 // Monitor answers while its Run runs. It is safe for concurrent use.
@@ -51,6 +60,7 @@ type Monitor struct {
 	folders   cache[string, folderState] // by URL
 	timelines cache[timelineKey, timelineState]
 	peers     cache[string, reading[peerLinks]] // by cluster name
+	measured  atomic.Pointer[measured]
 }
 
 // New returns a monitor that has read nothing yet.
@@ -79,6 +89,7 @@ func (m *Monitor) Run(ctx context.Context) {
 // facts are what the verdicts rest on.
 type facts struct {
 	now       time.Time
+	fresh     time.Time // earlier readings of folders are repeated
 	info      admin.Info
 	tables    []admin.Table
 	streams   []admin.Stream
@@ -107,11 +118,21 @@ func (m *Monitor) describe(ctx context.Context, c Control) (*facts, error) {
 // Protection judges every table. A folder or a linked cluster that does not answer is part of the
 // result; an error is one of this cluster's control plane.
 func (m *Monitor) Protection(ctx context.Context) (admin.Protection, error) {
+	return m.protection(ctx, time.Time{})
+}
+
+// FreshProtection is Protection with folders that are read anew, if they answer in time.
+func (m *Monitor) FreshProtection(ctx context.Context) (admin.Protection, error) {
+	return m.protection(ctx, time.Now())
+}
+
+func (m *Monitor) protection(ctx context.Context, fresh time.Time) (admin.Protection, error) {
 	c := m.opts.Control()
 	f, err := m.describe(ctx, c)
 	if err != nil {
 		return admin.Protection{}, err
 	}
+	f.fresh = fresh
 	var folders sync.WaitGroup
 	folders.Go(func() { f.folders = m.readFolders(ctx, f) })
 	f.flows, err = m.readFlows(ctx, c, f.info)

@@ -223,6 +223,22 @@ func TestVerdicts(t *testing.T) {
 			w.scheduled()
 			w.jobs = []admin.Job{{Kind: create.Kind, Phase: "failed", Why: "quota", Spec: w.schedules[0].Spec, CreateUnix: time.Now().Unix() + 9}}
 		}, admin.AtRisk, admin.CopyBackup, "quota"},
+		{"an overdue schedule", func(w *world) {
+			m := w.scheduled()
+			w.remove("backups/" + string(m.ID) + ".json")
+			w.commit(m, time.Now().Add(-3*time.Hour), func(*manifest.Table) {})
+			s := &w.schedules[0]
+			s.Cron, s.DoneUnix, s.GoodUnix = "0 * * * *", time.Now().Add(-2*time.Hour).Unix(), 0
+			w.jobs = []admin.Job{{ID: "slow", Kind: create.Kind, Phase: "running", Spec: s.Spec}}
+		}, admin.AtRisk, admin.CopyBackup, "because job slow is still running"},
+		{"an objective that is met", func(w *world) {
+			w.scheduled()
+			w.tables[0].Envs = map[string]string{"recovery_point_objective": "1h"}
+		}, admin.Protected, admin.CopyBackup, ""},
+		{"an objective that is missed", func(w *world) {
+			w.link(admin.LinkRunning, 20*time.Second)
+			w.tables[0].Envs = map[string]string{"recovery_point_objective": "10s"}
+		}, admin.AtRisk, admin.CopyLink, "objective of 10s"},
 		{"the newest backup was removed", func(w *world) {
 			w.scheduled()
 			w.schedules[0].GoodUnix += 3600

@@ -1,29 +1,44 @@
 package protection
 
 import (
+	"cmp"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/create"
+	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // plan is a schedule of backups.
 type plan struct {
 	admin.Schedule
-	spec   create.Spec
-	failed *admin.Job // its newest job that has ended, if that one did not succeed
+	spec    create.Spec
+	failed  *admin.Job // its newest job that has ended, if that one did not succeed
+	running *admin.Job
 }
 
 func (p *plan) covers(table string) bool { return p.spec.All || slices.Contains(p.spec.Tables, table) }
 
+// holdUp names the job that keeps a schedule from starting the next.
+func (p *plan) holdUp() string {
+	if p.running == nil {
+		return ""
+	}
+	return fmt.Sprintf(", because job %s is still running: %s", p.running.ID, p.running.Why)
+}
+
 func (f *facts) backupPlans() (plans []plan) {
-	lastEnded := map[string]*admin.Job{}
+	type source struct{ schedule, to string } // a schedule's second folder has the name of the first
+	lastEnded, running := map[source]*admin.Job{}, map[source]*admin.Job{}
 	for i, j := range slices.Backward(f.jobs) {
 		if spec, is := backupSpec(j.Kind, j.Spec); is && j.Ended() {
-			lastEnded[spec.Schedule] = &f.jobs[i]
+			lastEnded[source{spec.Schedule, spec.To}] = &f.jobs[i]
+		} else if is {
+			running[source{spec.Schedule, spec.To}] = &f.jobs[i]
 		}
 	}
 	for _, s := range f.schedules {
@@ -31,8 +46,9 @@ func (f *facts) backupPlans() (plans []plan) {
 		if !is {
 			continue
 		}
-		p := plan{Schedule: s, spec: spec}
-		if j := lastEnded[s.Name]; j != nil && j.Phase != "done" {
+		own := source{cmp.Or(spec.Schedule, s.Name), spec.To}
+		p := plan{Schedule: s, spec: spec, running: running[own]}
+		if j := lastEnded[own]; j != nil && j.Phase != "done" {
 			p.failed = j
 		}
 		plans = append(plans, p)
@@ -44,6 +60,12 @@ func (f *facts) backupPlans() (plans []plan) {
 func backupSpec(kind string, raw json.RawMessage) (spec create.Spec, is bool) {
 	is = kind == create.Kind && json.Unmarshal(raw, &spec) == nil
 	return spec, is
+}
+
+func rehearsedFolder(j *admin.Job) string {
+	var spec restore.RehearsalSpec
+	_ = json.Unmarshal(j.Spec, &spec) // as it was checked
+	return spec.From
 }
 
 // archiveFolder returns the folder of a stream, if it is a log archive.

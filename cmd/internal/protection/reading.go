@@ -56,6 +56,26 @@ func (r *reading[T]) get(
 	return r.result, r.resultAt, r.err
 }
 
+// expire makes the next get start a read, unless one has begun since a time. It waits for a running
+// read as long as get would.
+func (r *reading[T]) expire(ctx context.Context, since time.Time) {
+	r.mu.Lock()
+	running, began := r.running, r.began
+	r.mu.Unlock()
+	if running != nil && began.Before(since) {
+		select {
+		case <-running:
+		case <-time.After(time.Until(began.Add(answerWithin))):
+		case <-ctx.Done():
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.began.Before(since) && r.due.After(since) {
+		r.due = since
+	}
+}
+
 func (r *reading[T]) refresh(
 	ctx context.Context, tasks chan<- task, version string, read func(context.Context) (T, error),
 ) (ended <-chan struct{}, began time.Time) {

@@ -2,6 +2,7 @@ package protection
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -17,15 +18,14 @@ import (
 // maxLaneBackups bounds the backups of a name in a timeline. Older ones are only counted.
 const maxLaneBackups = 1000
 
-type rangesByTable map[int32]logRanges
+type rangesByTable map[int32][]archive.Range
 
 type timelineKey struct{ folder, name string }
 
 // timelineState is kept between the readings of the log of one name in one folder.
 type timelineState struct {
 	reading[rangesByTable]
-	bases bases
-	logs  map[int32]*archive.Coverage
+	planner archive.Planner
 }
 
 // Timeline lists the backups and restorable ranges of a name. It covers all tables that have had the
@@ -66,8 +66,8 @@ func (m *Monitor) lanesIn(ctx context.Context, f *facts, d *folder, table string
 		entries := d.byName[name]
 		ids := map[int32]bool{}
 		for _, e := range entries {
-			if name == table || e.tableID == liveID {
-				ids[e.tableID] = true
+			if name == table || e.Table == liveID {
+				ids[e.Table] = true
 			}
 		}
 		if len(ids) == 0 {
@@ -79,10 +79,13 @@ func (m *Monitor) lanesIn(ctx context.Context, f *facts, d *folder, table string
 		}
 		for _, id := range slices.Backward(slices.Sorted(maps.Keys(ids))) {
 			lane := laneOf(d, entries, id)
-			lane.Former, lane.Ranges = id != liveID, append([]admin.TimeRange{}, ranges[id].ranges...)
-			lane.Gaps = f.gapsOf(d, &lane, ranges[id].gaps)
+			lane.Former = id != liveID
+			f.addRanges(d, &lane, ranges[id])
 			lane.Command = command("restore", "start", "--meta", strings.Join(metasOf(f.info), ","),
 				"--from", d.URL, "--source", name, "--table", f.freeName(table), "--wait")
+			if entries[len(entries)-1].Table != id || entries[0].Table != id { // several tables have had the name
+				lane.Command += fmt.Sprint(" --source-id ", id)
+			}
 			lanes = append(lanes, lane)
 		}
 	}
@@ -90,18 +93,28 @@ func (m *Monitor) lanesIn(ctx context.Context, f *facts, d *folder, table string
 }
 
 // laneOf lists the backups of one table among the entries of a name.
-func laneOf(d *folder, entries []entry, id int32) admin.Lane {
-	lane := admin.Lane{Folder: d.URL, Local: d.Local, Source: entries[0].name, TableID: id, Backups: []admin.LaneBackup{}}
+func laneOf(d *folder, entries []archive.Backup, id int32) admin.Lane {
+	lane := admin.Lane{Folder: d.URL, Local: d.Local, Source: entries[0].Name, TableID: id, Backups: []admin.LaneBackup{}}
 	for i, e := range entries {
 		switch {
-		case e.tableID != id:
+		case e.Table != id:
 		case i < len(entries)-maxLaneBackups:
 			lane.Omitted++
 		default:
-			lane.Backups = append(lane.Backups, e.LaneBackup)
+			lane.Backups = append(lane.Backups, laneBackup(e, d.planOf(id)))
 		}
 	}
 	return lane
+}
+
+func laneBackup(b archive.Backup, plan *archive.Plan) admin.LaneBackup {
+	shown := admin.LaneBackup{ID: string(b.ID), At: b.ID.Time(), Rows: b.Rows, Bytes: b.Bytes, Schedule: b.Schedule}
+	for _, s := range plan.Skipped {
+		if s.ID == b.ID && !errors.Is(s.Why, archive.ErrForked) { // that one can still be restored by itself
+			shown.Damage = s.Why.Error()
+		}
+	}
+	return shown
 }
 
 // freeName proposes a name for a restored table.
@@ -113,89 +126,38 @@ func (f *facts) freeName(table string) string {
 }
 
 // rangesOf returns the restorable ranges that start at the entries of one name.
-func (m *Monitor) rangesOf(ctx context.Context, uuid string, d *folder, entries []entry) (rangesByTable, error) {
+func (m *Monitor) rangesOf(ctx context.Context, uuid string, d *folder, entries []archive.Backup) (rangesByTable, error) {
 	url, last := d.URL, entries[len(entries)-1]
-	state := m.timelines.of(timelineKey{url, entries[0].name})
+	state := m.timelines.of(timelineKey{url, entries[0].Name})
+	catalog := &m.folders.of(url).scanner.catalog
 	read := func(ctx context.Context) (ranges rangesByTable, err error) {
+		state.planner.Incremental, state.planner.Catalog = true, catalog
 		err = m.withStore(ctx, url, uuid, func(s *store.Store) (err error) {
-			if err = state.update(ctx, s, entries); err == nil {
-				ranges, err = state.ranges(ctx, s, entries)
-			}
+			ranges, err = m.readRanges(ctx, s, &state.planner, entries)
 			return err
 		})
 		return ranges, err
 	}
 	// A gap that the verdict has found shows here at once.
-	n := d.newest[last.tableID]
-	ranges, _, err := state.get(ctx, m.tasks, fmt.Sprint(len(entries), last, n.gap, n.logDamage), read)
+	plan := d.planOf(last.Table)
+	ranges, _, err := state.get(ctx, m.tasks, fmt.Sprint(len(entries), last, len(plan.Skipped), plan.Gap), read)
 	return ranges, err
 }
 
-// update reads the log of each table from its oldest entry on.
-func (t *timelineState) update(ctx context.Context, s *store.Store, entries []entry) error {
-	if t.logs == nil {
-		t.logs = map[int32]*archive.Coverage{}
+func (m *Monitor) readRanges(ctx context.Context, s *store.Store, p *archive.Planner, entries []archive.Backup) (rangesByTable, error) {
+	if err := p.Refresh(ctx, s); err != nil {
+		return nil, err
 	}
-	updated := map[int32]bool{}
+	byID, found := map[int32][]archive.Backup{}, rangesByTable{}
 	for _, e := range entries {
-		if updated[e.tableID] {
-			continue
-		}
-		if updated[e.tableID] = true; t.logs[e.tableID] == nil {
-			t.logs[e.tableID] = &archive.Coverage{Table: e.tableID}
-		}
-		if err := t.logs[e.tableID].Update(ctx, s, e.At); err != nil {
-			return err
-		}
+		byID[e.Table] = append(byID[e.Table], e)
 	}
-	maps.DeleteFunc(t.logs, func(id int32, _ *archive.Coverage) bool { return !updated[id] })
-	return t.bases.begin(ctx, s)
-}
-
-// ranges follows the log from each backup up to the next one, which is where archive.Locate turns to
-// that one. A backup within an unbroken log continues it, so its manifest is not read.
-func (t *timelineState) ranges(ctx context.Context, s *store.Store, entries []entry) (rangesByTable, error) {
-	found := rangesByTable{}
-	reach, broken := map[int32]time.Time{}, map[int32]bool{}
-	for i, e := range entries {
-		id, next, last := e.tableID, e.At.AddDate(100, 0, 0), i+1 == len(entries)
-		if !last {
-			next = entries[i+1].At
+	for id, backups := range byID {
+		ranges, err := p.Ranges(ctx, m.queries()(id), backups)
+		if err != nil {
+			return nil, err
 		}
-		r := found[id]
-		if e.Damage != "" { // a restore to a time after it would start from it, and fail
-			r.miss(e.At, next, "backup "+e.ID+" is damaged", false)
-			found[id] = r
-			continue
-		}
-		if !reach[id].After(e.At) {
-			var err error
-			if reach[id], broken[id], err = t.follow(ctx, s, e, next); err != nil {
-				return nil, err
-			}
-		}
-		end := slices.MinFunc([]time.Time{latest(e.At, reach[id]), next}, time.Time.Compare)
-		r.cover(e.At, end)
-		if d := t.logs[id].DamageAfter(e.At); d != nil && d.From.Before(next) {
-			r.miss(end, next, d.Err.Error(), true)
-		} else {
-			r.miss(end, next, lacksWrites, last && broken[id])
-		}
-		found[id] = r
+		found[id] = ranges
 	}
 	return found, nil
-}
-
-// follow returns how far the log leads from a backup, if there is any before next.
-func (t *timelineState) follow(
-	ctx context.Context, s *store.Store, e entry, next time.Time,
-) (until time.Time, broken bool, err error) {
-	if !t.logs[e.tableID].Overlaps(e.At, next) {
-		return until, false, nil
-	}
-	b, err := t.bases.of(ctx, s, e)
-	if err == nil && b.damage == "" {
-		until, broken = t.logs[e.tableID].Reach(b.partitions)
-	}
-	return until, broken, err
 }

@@ -26,6 +26,7 @@ func (f *facts) judge(t admin.Table, plans []plan) admin.TableProtection {
 	v.Table, v.TableID, v.Problems = t.Name, t.ID, []admin.Problem{}
 	v.judgeLinks()
 	v.judgeBackups(plans)
+	v.judgeObjective()
 	v.conclude()
 	return v.TableProtection
 }
@@ -96,9 +97,9 @@ func (v *verdict) verified() time.Time {
 	for _, d := range v.facts.folders {
 		entries := d.byName[v.Table]
 		end := at.Add(time.Second) // the time of the test is rounded down
-		tested := sort.Search(len(entries), func(i int) bool { return !entries[i].At.Before(end) })
+		tested := sort.Search(len(entries), func(i int) bool { return !entries[i].ID.Time().Before(end) })
 		if tested > 0 {
-			own, other = own || entries[tested-1].tableID == v.TableID, other || entries[tested-1].tableID != v.TableID
+			own, other = own || entries[tested-1].Table == v.TableID, other || entries[tested-1].Table != v.TableID
 		}
 	}
 	if other && !own {

@@ -110,6 +110,8 @@ func (s *Server) runControl(ctx context.Context, g *errgroup.Group) {
 		g.Go(func() error { return s.regular.Run(ctx) })
 		g.Go(func() error { return s.verifier.Run(ctx) })
 		g.Go(func() error { s.protection.Run(ctx); return nil })
+		g.Go(func() error { s.protection.Watch(ctx, s.hasObjectives); return nil })
+		g.Go(func() error { return s.identifyArchives(ctx) })
 		g.Go(func() error { return s.runCompactionTriggers(ctx) })
 		g.Go(func() error { return s.checkPeers(ctx) })
 		g.Go(func() error { return s.followMembers(ctx) })

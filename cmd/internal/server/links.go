@@ -50,7 +50,8 @@ func newLinker(s *Server) *linker {
 	l := &linker{s: s, topics: topics{log: s.log}}
 	l.tables.Store(&[]metaapi.Table{})
 	l.archive = archive.New(archive.Options{
-		Open: s.openArchive, Node: uint32(s.cfg.Node.ID), Key: s.backupKey, Logger: s.log.With("part", "archive"),
+		Open: s.lasting(s.openRemote), Reopen: s.lasting(s.reopenRemote), Identity: l.destination,
+		Node: uint32(s.cfg.Node.ID), Key: s.backupKey, Logger: s.log.With("part", "archive"),
 		File: func(ctx context.Context, table, partition int32, load string, f stream.LoadedFile) (io.ReadCloser, error) {
 			return s.loads.OpenStaged(ctx, keys.PartitionID{Table: table, Index: partition}, load, f.XXH64)
 		},

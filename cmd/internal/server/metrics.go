@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/rpc"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // registerMetrics shows what the parts below the data server count; that one registers its own.
@@ -26,7 +27,7 @@ func (s *Server) registerMetrics() {
 	if s.meta != nil {
 		s.registry.MustRegister(
 			metrics.Schedules(s.meta.Schedules), metrics.Rehearsals(s.meta.LastProven), metrics.Roles(s.meta.Roles), metrics.Cuts(s.regular.Status),
-			metrics.Partitions(s.meta.Stats),
+			metrics.Partitions(s.meta.Stats), metrics.Objectives(func() map[string]admin.Objective { return s.protection.Objectives() }),
 			metrics.Verifications(func() (list []metrics.Verified) {
 				for _, v := range s.verifier.Status() {
 					list = append(list, metrics.Verified(v))

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/protection"
+	"github.com/pegasuskv/pegasus/core/node/env"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -20,7 +21,13 @@ func (s *Server) openProtection() {
 	s.protection = protection.New(protection.Options{
 		Control: func() protection.Control { return s.control(ownTimeout) },
 		Dial:    dialLinked, Open: s.openExisting, BackupFolders: s.meta.BackupFolders, Verified: s.meta.LastProven,
+		Live: s.liveHistory, NodesHaveKey: s.nodesHaveKey, Key: s.backupKey,
 	})
+}
+
+// hasObjectives reports whether this member leads, and a table has a recovery point objective.
+func (s *Server) hasObjectives() bool {
+	return len(s.meta.TablesWithEnv(env.RecoveryPointObjective)) > 0
 }
 
 // protectionRoutes adds the routes that say what a loss of the site would cost.
@@ -40,8 +47,12 @@ func (s *Server) protectionRoutes(mux *http.ServeMux) {
 		})
 	}
 	handle("GET /api/v1/cluster/protection", func(r *http.Request) (any, error) {
+		if r.URL.Query().Get("fresh") == "true" {
+			return s.protection.FreshProtection(r.Context())
+		}
 		return s.protection.Protection(r.Context())
 	})
+	handle("POST /api/v1/restores/plan", s.planRestore)
 	handle("GET /api/v1/tables/{table}/timeline", func(r *http.Request) (any, error) {
 		return s.protection.Timeline(r.Context(), r.PathValue("table"))
 	})

@@ -26,7 +26,7 @@ func (s *Server) restoreJobs() *job.BackgroundRunner {
 }
 
 func (s *Server) restorer() restore.Worker {
-	return restore.Worker{Cluster: restored{s}, Nodes: s.loads, Open: s.openExisting, Key: s.backupKey, Logger: s.log.With("part", "restore")}
+	return restore.Worker{Cluster: restored{s}, Nodes: s.loads, Open: s.openExisting, Known: s.known, Key: s.backupKey, Logger: s.log.With("part", "restore")}
 }
 
 // rehearsalJobs is the runner of rehearsals, on the control plane's leader.

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/core/blob"
@@ -46,6 +47,18 @@ func (s *Server) openRemote(ctx context.Context, url string) (blob.Store, error)
 	return remote.Open(ctx, url, s.cfg.HDFS, s.log.With("part", "backup"))
 }
 
+// reopenRemote is openRemote for a folder that has been written to before. It creates nothing.
+func (s *Server) reopenRemote(ctx context.Context, url string) (blob.Store, error) {
+	if err := s.security.guard.CheckDestination(url); err != nil {
+		return nil, err
+	}
+	files, err := remote.OpenExisting(ctx, url, s.cfg.HDFS, s.log.With("part", "backup"))
+	if errors.Is(err, fs.ErrNotExist) {
+		err = fmt.Errorf("%s: %w: it does not exist", url, store.ErrNotMounted)
+	}
+	return files, err
+}
+
 // checkNesting refuses a folder inside another folder of backups, which could then no longer be listed.
 func (s *Server) checkNesting(ctx context.Context, folder string) error {
 	u, err := url.Parse(folder)
@@ -69,13 +82,16 @@ func (s *Server) checkNesting(ctx context.Context, folder string) error {
 	return nil
 }
 
-// openArchive is openRemote for a folder that stays open for good, and so must follow a reload.
-func (s *Server) openArchive(ctx context.Context, url string) (blob.Store, error) {
-	files, err := s.openRemote(ctx, url)
-	if err != nil {
-		return nil, err
+// lasting adapts openRemote or reopenRemote to a folder that stays open for good, and so must follow
+// a reload.
+func (s *Server) lasting(open restore.Open) restore.Open {
+	return func(ctx context.Context, url string) (blob.Store, error) {
+		files, err := open(ctx, url)
+		if err != nil {
+			return nil, err
+		}
+		return checkedStore{files, func() error { return s.security.guard.CheckDestination(url) }}, nil
 	}
-	return checkedStore{files, func() error { return s.security.guard.CheckDestination(url) }}, nil
 }
 
 type checkedStore struct {

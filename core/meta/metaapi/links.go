@@ -28,6 +28,9 @@ type Stream struct {
 	Draining bool `json:"draining,omitempty"`
 	// Config is the feature's own, which the core passes on unread.
 	Config json.RawMessage `json:"config,omitempty"`
+	// Destination identifies what a standing stream was first found to write to, in the feature's words;
+	// "" = not known yet. Unlike Config, it changes without a new generation.
+	Destination string `json:"destination,omitempty"`
 	// Feed is set if the stream is a change feed. It is then not Standing, and belongs to no link.
 	Feed *Feed `json:"feed,omitempty"`
 }

@@ -118,6 +118,7 @@ var known = []Key{
 	oneOf("manual_compact.periodic.bottommost_level_compaction", "force", "skip"),
 	level("manual_compact.periodic.target_level"),
 	{Name: CompactDaily, Type: "string", Limitation: "<hour>:<minute>, joined by commas", Sample: "3:00,21:00", check: ok(parseDaily)},
+	{Name: RecoveryPointObjective, Type: "string", Limitation: "a duration of 1s or more", Sample: "15m", check: ok(ParseObjective)},
 	throttling(BackupThrottling),
 	{
 		Name: DenyClientRequest, Type: "string", Limitation: "<timeout|reconfig>*<all|write|read>", Sample: "timeout*all",

@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/cmd/internal/shell"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -135,7 +136,7 @@ func ArchiveFolder(s *admin.Stream) string { return strings.TrimPrefix(s.Name, a
 
 // BackupCommand returns the command that gives an archive its base backup.
 func BackupCommand(table, to string) string {
-	return fmt.Sprintf("pegasus backup create --tables %s --to %s", table, to)
+	return fmt.Sprintf("pegasus backup create --tables %s --to %s", shell.Word(table), shell.Word(to))
 }
 
 // NoteUnusedLog warns that a restore of the newest backup leaves out the log archived beside it. It is

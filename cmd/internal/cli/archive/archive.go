@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/recoverable"
 	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/bytesize"
@@ -41,7 +42,8 @@ Point-in-time recovery also needs a backup taken after that. From then on, pegas
 
 While the folder is unavailable, the nodes retain their log up to --retain-bytes and --retain-time.
 Past either limit the archive has a gap, and points in time from the gap to the next backup cannot
-be restored.`,
+be restored. An empty mount point or another folder at the same URL counts as unavailable. To accept
+a new folder there, repeat this command with unchanged settings.`,
 		Example: `  pegasus archive start users --to hdfs://namenode:8020/backups/east
   pegasus backup create --tables users --to hdfs://namenode:8020/backups/east`,
 	}
@@ -137,6 +139,10 @@ func (l archiveList) Table() render.Table {
 		}
 		state, to := app.StateText(&s.Out), app.ArchiveFolder(&s.Stream)
 		switch {
+		case s.Recoverable != nil && s.Recoverable.State == admin.RecoverableNeedsKey:
+			state += ", needs key"
+			notes = append(notes, fmt.Sprintf("%s: %s. Add its file to backup.decryption_key_files on every node, or make a new backup: %s",
+				s.Table, s.BaseError, app.BackupCommand(s.Table, to)))
 		case s.Base == baseMissing && s.BaseError != "":
 			state += ", damaged"
 			notes = append(notes, fmt.Sprintf("%s: %s. Current writes cannot be restored until the next backup: %s",
@@ -147,10 +153,11 @@ func (l archiveList) Table() render.Table {
 				"this table from after the archive began or last had a gap: "+app.BackupCommand(s.Table, to))
 		case s.Base == baseUnknown:
 			state += ", backup unchecked"
-			notes = append(notes, fmt.Sprintf("%s: this machine cannot check for a backup (%s). If none was made since "+
+			notes = append(notes, fmt.Sprintf("%s: cannot check the folder for a backup (%s). If none was made since "+
 				"the archive began at %s, current writes cannot be restored: %s",
 				s.Table, s.BaseError, app.Stamp(time.Unix(int64(s.Out.Generation), 0)), app.BackupCommand(s.Table, to)))
 		}
+		notes = append(notes, s.planNotes()...)
 		t.Rows = append(t.Rows, []string{
 			table, to, state, app.LagText(&s.Out, true), reached, render.Bytes(s.Out.Bytes),
 			app.RetentionText(s.Out.Retention),
@@ -166,6 +173,25 @@ func (l archiveList) Table() render.Table {
 	return t
 }
 
+// planNotes say what can be restored, and how much of that has been read back.
+func (s *archiveStatus) planNotes() (notes []string) {
+	r := s.Recoverable
+	if r == nil {
+		return nil
+	}
+	if r.State == admin.RecoverableNeedsBackup {
+		notes = append(notes, s.Table+": "+r.Why)
+	}
+	if r.Base != "" {
+		notes = append(notes, fmt.Sprintf("%s: restorable up to %s from backup %s; %s",
+			s.Table, app.Stamp(r.Until), r.Base, recoverable.VerifiedText(r.VerifiedUntil, r.LastVerified)))
+	}
+	for _, w := range r.Warnings {
+		notes = append(notes, s.Table+": warning: "+w)
+	}
+	return notes
+}
+
 func newArchiveStatusCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "status [TABLE]", Aliases: []string{"ls", "show"}, Short: "Show the state, lag and base backup of log archives", Args: cobra.MaximumNArgs(1),
@@ -173,11 +199,10 @@ func newArchiveStatusCmd(a *app.App) *cobra.Command {
 archived yet. Writes since then are lost if the cluster is lost now, so compare it with your
 recovery point objective (RPO). The last storage error stays visible after recovery.
 
-Exits with status 10 if an archive is failing or lags by more than 30 seconds, or if its folder has
-no backup that the current log can be replayed on. This machine reads the folder for the last check;
-if it cannot, a note says so and the exit status is unaffected. It follows the log only to a minute
-after the archive's start or last error, and reports damage in that part. To check all of the log
-since the newest backup, use pegasus cluster protection.`,
+Exits with status 10 if an archive is failing or lags by more than 30 seconds, or if a restore of
+its latest writes would be refused: the folder lacks a backup, part of the log or a key, is known to
+be damaged, or cannot be read. The control plane plans that restore from indexes and sizes. What
+pegasus backup verify or rehearse has not read back is shown as unverified.`,
 		Example: "  pegasus archive status\n  pegasus archive status users -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			table := strings.Join(args, "")
@@ -189,7 +214,7 @@ since the newest backup, use pegasus cluster protection.`,
 				if table != "" && len(list) == 0 {
 					return app.Preconditionf("table %s is not archived: pegasus archive start %s --to URL", table, table)
 				}
-				checked := checkBases(ctx, a, list)
+				checked := checkBases(ctx, a, c, list)
 				if err := a.Out.Print(checked); err != nil {
 					return err
 				}

@@ -2,7 +2,6 @@ package archive
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -11,7 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/cmd/internal/recoverable"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -23,45 +22,64 @@ const (
 )
 
 const (
-	baseTimeout = 10 * time.Second // for each archive
+	baseTimeout = 10 * time.Second // for each archive that this machine checks
 	basesAtOnce = 8
-	// generationLead bounds how far a generation is ahead of the Unix time at which it began.
-	generationLead = time.Hour
-	// restartWithin is how long partitions may take to publish after a restart or an error.
-	restartWithin = time.Minute
 )
 
-// archiveStatus is an archive, and for a running one what its folder says about it.
+// archiveStatus is an archive, and for a running one what its folder can restore.
 type archiveStatus struct {
 	admin.Stream
-	Base      string `json:"base_backup,omitempty"`
-	BaseError string `json:"base_backup_error,omitempty"` // why it is unknown, or the damage that makes it missing
+	Base        string             `json:"base_backup,omitempty"`
+	BaseError   string             `json:"base_backup_error,omitempty"` // why it is unknown, or the damage or key that makes it missing
+	Recoverable *admin.Recoverable `json:"recoverable,omitempty"`
 }
 
+// unhealthy is false for a folder that only this machine has failed to read.
 func (s archiveStatus) unhealthy() bool {
-	return s.Base == baseMissing || s.Out.State != admin.LinkRunning && s.Out.State != admin.StreamNoTable
+	return s.Recoverable != nil && s.Recoverable.State != admin.RecoverableOK ||
+		s.Out.State != admin.LinkRunning && s.Out.State != admin.StreamNoTable
 }
 
-// checkBases looks for the base of each running archive.
-func checkBases(ctx context.Context, a *app.App, streams []admin.Stream) archiveList {
+func (s *archiveStatus) set(r admin.Recoverable) {
+	switch s.Recoverable = &r; r.State {
+	case admin.RecoverableOK:
+		s.Base = basePresent
+	case admin.RecoverableNeedsBackup:
+		s.Base = baseMissing
+	case admin.RecoverableUnknown:
+		s.Base, s.BaseError = baseUnknown, r.Why
+	default:
+		s.Base, s.BaseError = baseMissing, r.Why
+	}
+}
+
+// checkBases finds out what each running archive can restore. The control plane answers, because it
+// has the nodes' keys and the live history, and follows the log incrementally. If it does not, as in
+// earlier releases, this machine reads the folder.
+func checkBases(ctx context.Context, a *app.App, c app.Cluster, streams []admin.Stream) archiveList {
 	list := make(archiveList, len(streams))
+	running := func(s admin.Stream) bool { return s.Live() && s.Out.State == admin.LinkRunning }
+	var p admin.Protection
+	if slices.ContainsFunc(streams, running) {
+		p, _ = a.AwaitProtection(ctx, c, func(url string) bool {
+			return slices.ContainsFunc(streams, func(s admin.Stream) bool { return running(s) && app.ArchiveFolder(&s) == url })
+		})
+	}
 	var g errgroup.Group
 	g.SetLimit(basesAtOnce)
 	for i, s := range streams {
-		list[i].Stream = s
-		if !s.Live() || s.Out.State != admin.LinkRunning {
+		if list[i].Stream = s; !running(s) {
+			continue
+		}
+		if r := p.RecoverableOf(s.TableID, app.ArchiveFolder(&s)); r != nil {
+			list[i].set(*r)
 			continue
 		}
 		g.Go(func() error {
-			switch found, err := hasBase(ctx, a, &s); {
-			case errors.Is(err, archive.ErrDamaged), errors.Is(err, blob.ErrCorrupt):
-				list[i].Base, list[i].BaseError = baseMissing, err.Error()
-			case err != nil:
+			if r, err := planHere(ctx, a, &s); err != nil {
 				list[i].Base, list[i].BaseError = baseUnknown, err.Error()
-			case found:
-				list[i].Base = basePresent
-			default:
-				list[i].Base = baseMissing
+			} else {
+				list[i].set(r)
 			}
 			return nil
 		})
@@ -70,22 +88,19 @@ func checkBases(ctx context.Context, a *app.App, streams []admin.Stream) archive
 	return list
 }
 
-// hasBase follows the log only past the last point at which it may have broken, which is the start of
-// the generation or the last error. That keeps the check cheap however long the archive has run.
-func hasBase(ctx context.Context, a *app.App, s *admin.Stream) (found bool, err error) {
-	began := time.Unix(int64(s.Out.Generation), 0)
-	until := began
-	if e := s.Out.LastError; e != nil && e.LastErrorUnixMS > began.UnixMilli() {
-		until = time.UnixMilli(e.LastErrorUnixMS)
-	}
-	if !s.Out.Reached.IsZero() {
-		until = slices.MinFunc([]time.Time{until.Add(restartWithin), s.Out.Reached}, time.Time.Compare)
-	}
+func planHere(ctx context.Context, a *app.App, s *admin.Stream) (r admin.Recoverable, err error) {
 	ctx, cancel := context.WithTimeout(ctx, baseTimeout)
 	defer cancel()
-	err = a.WithBackups(ctx, app.ArchiveFolder(s), func(folder *store.Store) (err error) {
-		found, err = archive.HasBase(ctx, folder, s.TableID, began.Add(-generationLead), until)
+	err = a.WithBackups(ctx, app.ArchiveFolder(s), func(folder *store.Store) error {
+		p := archive.Planner{Incremental: true}
+		if err := p.Refresh(ctx, folder); err != nil {
+			return err
+		}
+		plan, err := p.Plan(ctx, recoverable.Query(s.TableID))
+		if err == nil {
+			r = recoverable.Of(app.ArchiveFolder(s), plan, &recoverable.Archived{Reached: s.Out.Reached})
+		}
 		return err
 	})
-	return found, err
+	return r, err
 }

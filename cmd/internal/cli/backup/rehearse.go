@@ -18,8 +18,8 @@ func newBackupRehearseCmd(a *app.App) *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{
 		Use: "rehearse", Short: "Test that backups can be restored", Args: cobra.NoArgs,
-		Long: `Run a restore test: restore the newest backup of each table to a scratch table,
-compare its digest with the one stored in the backup, and remove it. Clients never see the scratch
+		Long: `Run a restore test: restore the newest backup of each table to a scratch table, replay
+the log archive after it, check the digests, and remove the table. Clients never see the scratch
 table, and it is removed even if the test or a node fails. Tables are tested one at a time; a
 failure is reported and does not stop the others.
 
@@ -42,7 +42,7 @@ pegasus_last_proven_restore_seconds reports the age of each table's last success
 		})
 	}
 	cmd.Flags().StringVar(&spec.From, "from", "", "`URL` of the backup folder, as the nodes see it: hdfs://HOST:PORT/PATH or file:///PATH")
-	cmd.Flags().StringSliceVar(&spec.Tables, "tables", nil, "tables to test: `NAME,...` (default: all tables in the newest backups)")
+	cmd.Flags().StringSliceVar(&spec.Tables, "tables", nil, "tables to test: `NAME,...` (default: every table in the folder)")
 	cmd.Flags().StringVar(&spec.Schedule, "schedule", "", "test only backups created by the schedule `NAME`")
 	cmd.Flags().Int32Var(&spec.Replicas, "replicas", 1, "replica count `N` of the scratch tables")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the restore test has ended")
@@ -55,6 +55,6 @@ func planRehearsal(ctx context.Context, a *app.App, spec *restore.RehearsalSpec)
 		if err != nil {
 			return err
 		}
-		return a.Change(true, fmt.Sprintf("restore the newest backup of %s to scratch tables, one at a time", strings.Join(names, ", ")), nil)
+		return a.Change(true, fmt.Sprintf("restore the newest backup of %s, and the log after it, to scratch tables, one at a time", strings.Join(names, ", ")), nil)
 	})
 }

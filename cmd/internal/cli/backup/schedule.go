@@ -33,8 +33,9 @@ func newScheduleSetCmd(a *app.App) *cobra.Command {
 of the month, month and day of the week. A backup starts only after the previous one has ended. If
 runs were missed because the schedule was paused or the cluster was down, one backup starts at once.
 
-A backup is removed when neither --keep nor --keep-for retains it. Without either flag, all backups
-are kept.
+A backup is removed when neither --keep nor --keep-for retains it. --keep-for also retains the last
+backup from before that time, so that with a log archive all of it can be restored. Without either
+flag, all backups are kept.
 
 --to can be given twice. The second folder has independent jobs and is listed as NAME-2. Running
 set, pause, resume or rm on NAME applies to both.
@@ -94,7 +95,7 @@ pegasus backup rehearse.`,
 	b.add(cmd)
 	cmd.Flags().StringVar(&cron, "cron", "", "cron `EXPRESSION`, in UTC")
 	cmd.Flags().IntVar(&b.spec.KeepLast, "keep", 0, "keep the newest `N` backups of this schedule")
-	cmd.Flags().DurationVar(&keepFor, "keep-for", 0, "keep backups younger than `TIME`, such as 720h")
+	cmd.Flags().DurationVar(&keepFor, "keep-for", 0, "recovery window: keep the backups of the last `TIME`, such as 720h, and the one before")
 	cmd.Flags().BoolVar(&rehearse, "rehearse", false, "schedule restore tests instead of backups")
 	_ = cmd.MarkFlagRequired("cron") // the flag is there
 	return cmd

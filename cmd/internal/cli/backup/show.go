@@ -115,6 +115,12 @@ type backupVerdict struct {
 	Bytes    int64           `json:"bytes"` // that were looked at
 	Problems []store.Problem `json:"problems"`
 	Good     manifest.ID     `json:"older_good,omitempty"` // newest older backup whose files are all there
+	Logs     []verifiedLog   `json:"logs,omitempty"`       // from this backup to the next one
+}
+
+// damaged reports whether there is a problem outside the log.
+func (v *backupVerdict) damaged() bool {
+	return slices.ContainsFunc(v.Problems, func(p store.Problem) bool { return p.File != logFile })
 }
 
 type backupVerdicts []backupVerdict
@@ -122,22 +128,33 @@ type backupVerdicts []backupVerdict
 func (l backupVerdicts) Table() render.Table {
 	t := render.Table{}
 	for _, v := range l {
+		say := func(format string, args ...any) {
+			t.Rows = append(t.Rows, []string{string(v.ID) + ": " + fmt.Sprintf(format, args...)})
+		}
 		if len(v.Problems) == 0 {
-			t.Rows = append(t.Rows, []string{fmt.Sprintf("%s: good, %s", v.ID, render.Bytes(uint64(v.Bytes)))})
-			continue
+			say("good, %s", render.Bytes(uint64(v.Bytes)))
 		}
 		for _, p := range v.Problems {
-			where := fmt.Sprintf("table %s partition %d file %s", p.Table, p.Partition, p.File)
-			if p.Table == "" {
-				where = p.File
+			switch {
+			case p.Table == "":
+				say("%s: %s", p.File, p.What)
+			case p.File == logFile:
+				say("table %s %s: %s", p.Table, p.File, p.What)
+			default:
+				say("table %s partition %d file %s: %s", p.Table, p.Partition, p.File, p.What)
 			}
-			t.Rows = append(t.Rows, []string{fmt.Sprintf("%s: %s: %s", v.ID, where, p.What)})
+		}
+		for _, log := range v.Logs {
+			say("%s", log)
+		}
+		if !v.damaged() {
+			continue
 		}
 		older := "there is no complete older backup"
 		if v.Good != "" {
 			older = "the newest complete older backup is " + string(v.Good)
 		}
-		t.Rows = append(t.Rows, []string{fmt.Sprintf("%s: %d files are damaged; %s", v.ID, len(v.Problems), older)})
+		say("%d files are damaged; %s", len(v.Problems), older)
 	}
 	return t
 }
@@ -147,8 +164,11 @@ func newBackupVerifyCmd(a *app.App) *cobra.Command {
 		Use:   "verify URL [ID...]",
 		Short: "Check backups for damaged or missing files",
 		Long: `Read every file of the given backups (default: all) and check it against the
-manifest. Damaged, missing, truncated and swapped files are listed, and the command exits with
-status 10. They are also recorded in the folder, so that the next backup uploads them again.`,
+manifest. Then read the log archive from each of them up to the next backup. Damaged, missing,
+truncated and swapped files are listed, and the command exits with status 10.
+
+The results are recorded in the folder. Statuses show them, restores go around the damage, and the
+next backup uploads damaged files again. After repairing a file, verify again to clear its record.`,
 		Example: `  pegasus backup verify hdfs://namenode:8020/backups/east latest
   pegasus backup verify hdfs://namenode:8020/backups/east latest --rows   # also check the row digests
   pegasus backup verify hdfs://namenode:8020/backups/east --quick         # only presence and size`,
@@ -186,6 +206,9 @@ func backupVerify(ctx context.Context, a *app.App, s *store.Store, ids []manifes
 		if errors.Is(err, store.ErrNoBackup) && len(ids) > 1 { // removed meanwhile
 			continue
 		}
+		if err == nil {
+			noteVerdict(ctx, s, &v)
+		}
 		if err == nil && len(v.Problems) > 0 {
 			healthy = false
 			for _, p := range v.Problems {
@@ -212,6 +235,15 @@ func backupVerify(ctx context.Context, a *app.App, s *store.Store, ids []manifes
 	return app.ErrUnhealthy
 }
 
+// noteVerdict has statuses look at a damaged backup again, until it is intact. A reader may not write.
+func noteVerdict(ctx context.Context, s *store.Store, v *backupVerdict) {
+	if v.damaged() {
+		_ = s.NoteFinding(ctx, store.RecheckFinding(v.ID), v.Problems[0].What)
+	} else {
+		_ = s.RetractFinding(ctx, store.RecheckFinding(v.ID))
+	}
+}
+
 // verifyOne looks at a backup whose manifest is good.
 func verifyOne(ctx context.Context, a *app.App, s *store.Store, m *manifest.Manifest, quick, deep bool, v *backupVerdict) (err error) {
 	objects, inline := store.VerifiedBytes(m)
@@ -224,6 +256,9 @@ func verifyOne(ctx context.Context, a *app.App, s *store.Store, m *manifest.Mani
 	}
 	if err == nil && deep && len(v.Problems) == 0 {
 		v.Problems, err = verifyRows(ctx, a, s, m)
+	}
+	if err == nil {
+		err = verifyLogs(ctx, a, s, m, quick, v)
 	}
 	if err != nil || len(v.Problems) > 0 {
 		if gone := removed(ctx, s, m.ID); gone != nil {
@@ -272,6 +307,12 @@ func verifyRows(ctx context.Context, a *app.App, s *store.Store, m *manifest.Man
 				problems = append(problems, store.Problem{Table: t.Name, Partition: int32(i), File: "rows", What: what})
 			}
 			bar.Add(1)
+		}
+		finding := store.ManifestFinding(m.ID, t.ID)
+		if n := len(problems); n == 0 || problems[n-1].Table != t.Name {
+			_ = s.RetractFinding(ctx, finding) // one that stays errs on the safe side
+		} else if err := s.NoteFinding(ctx, finding, problems[n-1].What); err != nil {
+			fmt.Fprintf(a.Stderr, "pegasus: could not record the damage in the folder, so statuses will not show it: %v\n", err)
 		}
 		bar.Done()
 	}

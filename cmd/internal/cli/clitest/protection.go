@@ -2,6 +2,7 @@ package clitest
 
 import (
 	"context"
+	"errors"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -16,3 +17,6 @@ func (f *Fake) Protection(context.Context) (p admin.Protection, err error) {
 	}
 	return p, f.fail
 }
+
+// PlanRestore fails as with a control plane of an earlier release, so the command plans by itself.
+func (f *Fake) PlanRestore(context.Context, any, any) error { return errors.ErrUnsupported }

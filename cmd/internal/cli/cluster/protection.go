@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/recoverable"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -36,6 +37,14 @@ func (p protectionView) Table() render.Table {
 			notes = append(notes, table.Table+": "+problem.What)
 			if problem.Fix != "" {
 				notes = append(notes, "  fix: "+problem.Fix)
+			}
+		}
+		for _, r := range table.Recoverable {
+			if r.Base != "" {
+				notes = append(notes, fmt.Sprintf("%s: in %s: %s", table.Table, r.Folder, recoverable.VerifiedText(r.VerifiedUntil, r.LastVerified)))
+			}
+			for _, w := range r.Warnings {
+				notes = append(notes, table.Table+": warning: "+w)
 			}
 		}
 	}
@@ -90,9 +99,6 @@ func ageText(c *admin.Copy) string {
 	return render.Age(age)
 }
 
-// folderWait is how long the command waits for the first reading of a slow folder.
-const folderWait = 30 * time.Second
-
 func newClusterProtectionCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "protection",
@@ -109,7 +115,7 @@ docs/guides/console.md.`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-				p, err := awaitProtection(ctx, a, c)
+				p, err := a.AwaitProtection(ctx, c, func(string) bool { return true })
 				if errors.Is(err, admin.ErrNoLeader) {
 					return fmt.Errorf("%w\nIf a majority of its members is down, see docs/runbooks/quorum-lost.md", err)
 				} else if err != nil {
@@ -125,16 +131,4 @@ docs/guides/console.md.`,
 			})
 		},
 	}
-}
-
-func awaitProtection(ctx context.Context, a *app.App, c app.Cluster) (p admin.Protection, err error) {
-	defer a.Waiting("reading the backup folders")()
-	reading := func(d admin.BackupFolder) bool { return d.State == admin.FolderReading }
-	_ = a.Await(ctx, a.Poll, folderWait, func() (string, error) { // the last answer is the result, even after a timeout
-		if p, err = c.Protection(ctx); err == nil && slices.ContainsFunc(p.Folders, reading) {
-			return "a folder has not answered", nil
-		}
-		return "", nil
-	})
-	return p, err
 }

@@ -72,7 +72,8 @@ if revoked since; --dry-run lists them. Tokens are not backed up: see pegasus se
 			}
 			rest := restOf(m, linksFile, schedules) + said
 			if *dryRun {
-				return a.Change(true, fmt.Sprintf("restore %s of %s%s", cmp.Or(strings.Join(names, ", "), "no table"), m.ID, rest), nil)
+				err := a.Change(true, fmt.Sprintf("restore %s of %s%s", cmp.Or(strings.Join(names, ", "), "no table"), m.ID, rest), nil)
+				return errors.Join(err, refusals(ctx, a, c, from, m.ID, names))
 			}
 			if err := restoreLinks(a, m, linksFile); err != nil {
 				return err
@@ -110,6 +111,16 @@ if revoked since; --dry-run lists them. Tokens are not backed up: see pegasus se
 	cmd.Flags().BoolVar(&grants, "grants", false, "add the backed-up grants to those of the cluster")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all tables are restored")
 	return cmd
+}
+
+// refusals returns why the jobs of some tables would fail, or nil.
+func refusals(ctx context.Context, a *app.App, c app.Cluster, from string, backup manifest.ID, names []string) (all error) {
+	for _, name := range names {
+		if o := askPlan(ctx, a, c, &restore.Spec{From: from, Backup: backup, Source: name, Table: name}); o != nil && o.Refusal != "" {
+			all = errors.Join(all, app.Preconditionf("table %s cannot be restored: %s", name, o.Refusal))
+		}
+	}
+	return all
 }
 
 // restOf says what becomes of that which a backup has beside tables, "" if it has nothing.

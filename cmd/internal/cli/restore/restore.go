@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -33,35 +32,6 @@ func Command(a *app.App) *cobra.Command {
 		jobs.Status(), jobs.Watch(), jobs.Cancel("The partly restored table is removed. A restore that has committed runs to completion."))
 }
 
-// RestorePlan is what `pegasus restore start --dry-run` prints.
-type RestorePlan struct {
-	Backup     manifest.ID `json:"backup"`
-	At         time.Time   `json:"at"` // when the rows are as they will be
-	Moment     string      `json:"moment"`
-	Cut        time.Time   `json:"cut"`
-	Source     string      `json:"source"`
-	New        string      `json:"table"`
-	Partitions int32       `json:"partitions"`
-	Replicas   int32       `json:"replicas"`
-	Rows       uint64      `json:"rows"`
-	Bytes      int64       `json:"bytes"` // to read, at least: a partition is read by each new one that gets rows of it
-	Disk       int64       `json:"disk"`  // that all nodes need together while it runs
-	Free       uint64      `json:"free"`  // that they have
-	Seconds    float64     `json:"seconds"`
-}
-
-func (p RestorePlan) Table() render.Table {
-	return render.Table{Rows: [][]string{
-		{"backup", fmt.Sprintf("%s, table %s", p.Backup, p.Source)},
-		{"point in time", p.Moment},
-		{"new table", fmt.Sprintf("%s, %d partitions with %d replicas", p.New, p.Partitions, p.Replicas)},
-		{"rows in the backup", render.Count(int64(p.Rows))},
-		{"to read", render.Bytes(uint64(p.Bytes))},
-		{"disk needed", fmt.Sprintf("%s of %s free", render.Bytes(uint64(p.Disk)), render.Bytes(p.Free))},
-		{"time", "about " + time.Duration(p.Seconds*float64(time.Second)).Round(time.Second).String()},
-	}}
-}
-
 func newRestoreStartCmd(a *app.App) *cobra.Command {
 	var spec restore.Spec
 	var backup, prefix string
@@ -76,11 +46,14 @@ after its digest matches the backup. If it does not, or a file is damaged or mis
 names the file and an intact older backup, and removes the table.
 
 Without --at or --exact, writes made after the backup are not restored. For point-in-time recovery,
-these flags replay the log archive (see pegasus archive) on the newest earlier backup. --at stops at
-the last consistent cut up to TIME, normally a few seconds earlier; the job reports which. --exact
-also restores the writes between that cut and TIME, by the clock of each partition's leader, so the
-partitions can differ by their clock skew. If part of the archive is missing, the job reports which
-points in time are available.
+these flags replay the log archive (see pegasus archive) on --backup, or on the newest earlier
+backup that is intact. --at stops at the last consistent cut up to TIME, normally a few seconds
+earlier; the job reports which. --exact also restores the writes between that cut and TIME, by the
+clock of each partition's leader, so the partitions can differ by their clock skew.
+
+The command refuses at once whatever --dry-run refuses, and says which points in time are available.
+After a disk rollback it follows the live table's history; --history chooses another. If a swap or a
+drop has given the name to another table, --at latest needs --source-id.
 
 --from-pegasus imports a cold backup of Apache Pegasus 2.x. This machine first converts it to a
 bulk-load dataset under --via, which is deleted when the job ends.
@@ -109,7 +82,7 @@ restore cancel. See docs/guides/restore.md.`,
 			return err
 		}
 		spec.HashPrefix = []byte(prefix)
-		if err := at.set(&spec, backup); err != nil {
+		if err := at.set(&spec); err != nil {
 			return err
 		}
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
@@ -122,21 +95,16 @@ restore cancel. See docs/guides/restore.md.`,
 			if err := resolveBackup(ctx, a, &spec, backup); err != nil {
 				return err
 			}
-			if err := at.resolveLatest(ctx, a, &spec); err != nil {
-				return err
-			}
-			if spec.AtMicros == 0 && backup == "" {
+			if spec.AtMicros == 0 && !spec.Latest && backup == "" {
 				a.NoteUnusedLog(ctx, c, &spec)
 			}
-			if *dryRun {
-				return planRestore(ctx, a, c, &spec)
-			}
-			return a.RunJob(ctx, c, restore.Kind, &spec, wait)
+			return startRestore(ctx, a, c, &spec, *dryRun, wait)
 		})
 	}
 	cmd.Flags().StringVar(&spec.Table, "table", "", "`NAME` of the new table")
 	cmd.Flags().StringVar(&spec.From, "from", "", "`URL` of the backup folder, as the nodes see it: hdfs://HOST:PORT/PATH or file:///PATH")
-	cmd.Flags().StringVar(&backup, "backup", "", "`ID` of the backup (default: the newest that has the table)")
+	cmd.Flags().StringVar(&backup, "backup", "", "`ID` of the backup; with --at or --exact, the one to replay the log on (default: the newest that has the table)")
+	cmd.Flags().Int32Var(&spec.SourceID, "source-id", 0, "table `ID` of --source, if several tables have had that name")
 	at.flags(cmd)
 	old.add(cmd)
 	cmd.Flags().StringVar(&spec.Source, "source", "", "`NAME` of the table in the backup (default: that of --table, or the only one)")
@@ -147,16 +115,20 @@ restore cancel. See docs/guides/restore.md.`,
 	return cmd
 }
 
-// moment is --at or --exact.
-type moment struct{ at, exact string }
+// moment is --at or --exact, and --history.
+type moment struct {
+	at, exact string
+	histories []string
+}
 
 func (m *moment) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&m.at, "at", "", "restore to the last consistent cut up to `TIME`: 2026-12-01T10:14:59Z, local \"2026-12-01 10:14:59\", an age such as 10m or 7d, or latest")
 	cmd.Flags().StringVar(&m.exact, "exact", "", "restore to exactly `TIME`; partitions can differ by the clock skew of their leaders")
+	cmd.Flags().StringSliceVar(&m.histories, "history", nil, "history to follow where the log archive has several: `ID,...` (default: that of the live table)")
 }
 
-// set puts the moment into a spec. It goes without --backup.
-func (m *moment) set(spec *restore.Spec, backup string) error {
+// set puts the moment into a spec.
+func (m *moment) set(spec *restore.Spec) error {
 	if m.at != "" && m.exact != "" {
 		return app.Usagef("specify --at or --exact, not both")
 	}
@@ -164,13 +136,17 @@ func (m *moment) set(spec *restore.Spec, backup string) error {
 	if spec.Exact = m.exact != ""; spec.Exact {
 		flag, at = "--exact", m.exact
 	}
-	if at == "" {
-		return nil
+	for _, text := range m.histories {
+		var id archive.HistoryID
+		if err := id.UnmarshalText([]byte(text)); err != nil {
+			return app.Usagef("--history: %v", err)
+		}
+		spec.Histories = append(spec.Histories, id)
 	}
-	if backup != "" {
-		return app.Usagef("specify %s or --backup, not both: a point in time uses the newest backup before it", flag)
+	if at == "" && len(m.histories) > 0 {
+		return app.Usagef("--history needs --at or --exact")
 	}
-	if timetext.IsLatest(at) { // see resolveLatest
+	if spec.Latest = timetext.IsLatest(at); at == "" || spec.Latest {
 		return nil
 	}
 	t, err := app.ParseTime(flag, at)
@@ -179,20 +155,6 @@ func (m *moment) set(spec *restore.Spec, backup string) error {
 	}
 	spec.AtMicros = uint64(t.UnixMicro())
 	return nil
-}
-
-// resolveLatest replaces "latest" by the end of the log archive, so that the job has a fixed time.
-func (m *moment) resolveLatest(ctx context.Context, a *app.App, spec *restore.Spec) error {
-	if !timetext.IsLatest(m.at) && !timetext.IsLatest(m.exact) {
-		return nil
-	}
-	return a.WithBackups(ctx, spec.From, func(s *store.Store) error {
-		err := spec.SetLatest(ctx, s)
-		if errors.Is(err, restore.ErrNoSource) {
-			return app.Preconditionf("%v", err)
-		}
-		return err
-	})
 }
 
 // resolveBackup puts the whole ID into the spec. Only a word that is none needs the folder: the nodes may reach it where this machine does not.
@@ -211,91 +173,6 @@ func resolveBackup(ctx context.Context, a *app.App, spec *restore.Spec, word str
 		}
 		return err
 	})
-}
-
-// source finds the backup that a spec means, as a job would, and the rows in it.
-func source(ctx context.Context, s *store.Store, spec *restore.Spec) (m *manifest.Manifest, want restore.Wanted, err error) {
-	id, moment, err := spec.Choose(ctx, s, "")
-	if errors.Is(err, restore.ErrNoSource) {
-		err = app.Preconditionf("%v", err)
-	}
-	if err == nil {
-		m, err = app.FindBackup(ctx, s, string(id))
-	}
-	if err != nil {
-		return nil, want, err
-	}
-	want = restore.Wanted{Moment: moment, HashPrefix: spec.HashPrefix}
-	if want.Table = spec.SourceIn(m); want.Table == nil {
-		_, err = app.BackedUpTable(m, spec.SourceName())
-	}
-	return m, want, err
-}
-
-// restoreRate is what a node is taken to read, write and compare per second, for the estimate.
-const restoreRate = 32 << 20
-
-func planRestore(ctx context.Context, a *app.App, c app.Cluster, spec *restore.Spec) error {
-	return a.WithBackups(ctx, spec.From, func(s *store.Store) error {
-		m, want, err := source(ctx, s, spec)
-		if err != nil {
-			return err
-		}
-		t := want.Table
-		full, _ := t.Digest()
-		p := RestorePlan{
-			Backup: m.ID, At: m.ID.Time(), Cut: m.ID.Time(), Source: t.Name, New: spec.Table, Partitions: spec.Partitions, Replicas: spec.Replicas, Rows: full.Rows,
-			Moment: restore.Describe(m.ID, want.Moment),
-		}
-		if p.Partitions == 0 {
-			p.Partitions = want.Moment.PartitionsOf(t)
-		}
-		if p.Replicas == 0 {
-			p.Replicas = t.ReplicaCount
-		}
-		p.Bytes = spec.Bytes(t)
-		if want.Moment != nil {
-			p.At = want.Moment.At.Time()
-			log, err := archive.Find(ctx, s, t.ID, t.Sources(0, 1), *want.Moment)
-			if err != nil {
-				return err
-			}
-			p.Bytes += log.Bytes()
-		}
-		p.Disk = p.Bytes * int64(p.Replicas+1)
-		nodes, err := nodesFor(ctx, c, t.Name, p.Replicas)
-		if err != nil {
-			return err
-		}
-		for _, n := range nodes {
-			p.Free += n.FreeBytes
-		}
-		p.Seconds = float64(p.Bytes) / float64(restoreRate*max(len(nodes), 1))
-		if err := a.Out.Print(p); err != nil {
-			return err
-		}
-		if uint64(p.Disk) > p.Free {
-			return app.Preconditionf("the nodes do not have enough free disk space for this restore")
-		}
-		return nil
-	})
-}
-
-// nodesFor returns the nodes that are alive, and refuses a table of a backup that is to have more replicas than that.
-func nodesFor(ctx context.Context, c app.Cluster, table string, replicas int32) (alive []admin.Node, err error) {
-	nodes, err := c.Nodes(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, n := range nodes {
-		if n.State == "alive" {
-			alive = append(alive, n)
-		}
-	}
-	if int(replicas) > len(alive) {
-		return nil, app.Preconditionf("table %s needs %d replicas, but only %d nodes are alive: start more, or specify --replicas N", table, replicas, len(alive))
-	}
-	return alive, nil
 }
 
 // writtenBack is what `pegasus restore rows` prints.
@@ -355,7 +232,7 @@ docs/runbooks/bad-write.md.`,
 			return app.Usagef("--from: %v", err)
 		}
 		spec.HashPrefix = []byte(prefix)
-		if err := at.set(&spec, backup); err != nil {
+		if err := at.set(&spec); err != nil {
 			return err
 		}
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
@@ -366,11 +243,8 @@ docs/runbooks/bad-write.md.`,
 			if err := resolveBackup(ctx, a, &spec, backup); err != nil {
 				return err
 			}
-			if err := at.resolveLatest(ctx, a, &spec); err != nil {
-				return err
-			}
 			return a.WithBackups(ctx, spec.From, func(s *store.Store) error {
-				m, want, err := source(ctx, s, &spec)
+				m, want, err := source(ctx, a, c, s, &spec)
 				if err != nil {
 					return err
 				}
@@ -400,7 +274,8 @@ docs/runbooks/bad-write.md.`,
 	}
 	cmd.Flags().StringVar(&spec.Table, "into", "", "`TABLE` to write to")
 	cmd.Flags().StringVar(&spec.From, "from", "", "`URL` of the backup folder: hdfs://HOST:PORT/PATH or file:///PATH")
-	cmd.Flags().StringVar(&backup, "backup", "", "`ID` of the backup (default: the newest that has the table)")
+	cmd.Flags().StringVar(&backup, "backup", "", "`ID` of the backup; with --at or --exact, the one to replay the log on (default: the newest that has the table)")
+	cmd.Flags().Int32Var(&spec.SourceID, "source-id", 0, "table `ID` of --source, if several tables have had that name")
 	at.flags(cmd)
 	cmd.Flags().StringVar(&spec.Source, "source", "", "`NAME` of the table in the backup (default: that of --into, or the only one)")
 	cmd.Flags().StringVar(&prefix, "prefix", "", "restore rows whose hash key starts with `P`; this or --all is required")

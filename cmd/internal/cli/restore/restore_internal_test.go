@@ -16,11 +16,11 @@ func TestMomentIsTakenAsPrinted(t *testing.T) {
 		"2026-12-01 10:14:59+00",
 	} {
 		var spec restore.Spec
-		if err := (&moment{at: text}).set(&spec, ""); err != nil || spec.AtMicros != uint64(cut.UnixMicro()) {
+		if err := (&moment{at: text}).set(&spec); err != nil || spec.AtMicros != uint64(cut.UnixMicro()) {
 			t.Errorf("%s: %d, %v", text, spec.AtMicros, err)
 		}
 	}
-	if err := (&moment{at: "10:14:59"}).set(new(restore.Spec), ""); err == nil {
+	if err := (&moment{at: "10:14:59"}).set(new(restore.Spec)); err == nil {
 		t.Error("a time of day without a date is accepted")
 	}
 }

@@ -117,6 +117,8 @@ function tiles({tables, flows}, nodes = []) {
 function tableRows(t, now) {
   const [tone, label] = statuses[t.status] ?? ['warn', t.status];
   const problems = t.problems.map((p) => h('li', {}, h('p', {}, sentence(p.what)), fix(p.fix)));
+  const warnings = (t.recoverable ?? []).flatMap((r) => r.warnings ?? []);
+  problems.push(...warnings.map((w) => h('li', {}, h('p', {}, sentence(w)))));
   return [
     h(
       'tr',
@@ -125,7 +127,7 @@ function tableRows(t, now) {
       h('td', {}, badge(tone, label)),
       lossCell(t),
       duplicationCell(t),
-      t.restorable ? cell(stamp(t.restorable.reaches), restorableDetail(t.restorable)) : cell(muted('No backup')),
+      t.restorable ? cell(stamp(t.restorable.reaches), restorableDetail(t, t.restorable)) : cell(muted('No backup')),
       t.verified ? cell(`${duration(now - Date.parse(t.verified))} ago`, stamp(t.verified)) : cell(muted('Never')),
     ),
     problems.length > 0 && h('tr.problems', {}, h('td'), h('td', {colspan: 5}, h('ul', {class: tone}, problems))),
@@ -147,8 +149,15 @@ function duplicationCell({duplicate, links}) {
   return cell(duration(duplicate.age_ms), `to ${duplicate.where}`);
 }
 
-/** @param {Copy} copy */
-const restorableDetail = (copy) => `${copy.local ? 'local ' : ''}${kinds[copy.kind]}, ${duration(copy.age_ms)} ago`;
+/**
+ * @param {TableProtection} t
+ * @param {Copy} copy
+ */
+function restorableDetail(t, copy) {
+  const until = t.recoverable?.find((r) => r.folder === copy.where)?.verified_until;
+  const verified = until ? `verified up to ${stamp(until)}` : 'unverified';
+  return `${copy.local ? 'local ' : ''}${kinds[copy.kind]}, ${duration(copy.age_ms)} ago; ${verified}`;
+}
 
 /** @param {BackupFolder[]} list */
 function folders(list) {

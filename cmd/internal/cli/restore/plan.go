@@ -1,0 +1,217 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/pegasuskv/pegasus/backup/manifest"
+	"github.com/pegasuskv/pegasus/backup/restore"
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/recoverable"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// RestorePlan is what `pegasus restore start --dry-run` prints.
+type RestorePlan struct {
+	Backup     manifest.ID `json:"backup"`
+	At         time.Time   `json:"at"` // when the rows are as they will be
+	Moment     string      `json:"moment"`
+	Cut        time.Time   `json:"cut"`
+	Source     string      `json:"source"`
+	SourceID   int32       `json:"source_id"`
+	New        string      `json:"table"`
+	Partitions int32       `json:"partitions"`
+	Replicas   int32       `json:"replicas"`
+	Rows       uint64      `json:"rows"`
+	Bytes      int64       `json:"bytes"` // to read, at least: a partition is read by each new one that gets rows of it
+	Disk       int64       `json:"disk"`  // that all nodes need together while it runs
+	Free       uint64      `json:"free"`  // that they have
+	Seconds    float64     `json:"seconds"`
+
+	Objects       int       `json:"objects"`
+	Segments      int       `json:"segments"`
+	Keys          []string  `json:"keys,omitempty"`
+	VerifiedUntil time.Time `json:"verified_until,omitzero"`
+	LastVerified  time.Time `json:"last_verified,omitzero"`
+	Warnings      []string  `json:"warnings,omitempty"`
+}
+
+func (p RestorePlan) Table() render.Table {
+	needs := fmt.Sprintf("%d objects, %d log segments", p.Objects, p.Segments)
+	if len(p.Keys) > 0 {
+		needs += ", key " + strings.Join(p.Keys, " and ")
+	}
+	return render.Table{Rows: [][]string{
+		{"backup", fmt.Sprintf("%s, table %s", p.Backup, p.Source)},
+		{"point in time", p.Moment},
+		{"needs", needs},
+		{"read back", recoverable.VerifiedText(p.VerifiedUntil, p.LastVerified)},
+		{"new table", fmt.Sprintf("%s, %d partitions with %d replicas", p.New, p.Partitions, p.Replicas)},
+		{"rows in the backup", render.Count(int64(p.Rows))},
+		{"to read", render.Bytes(uint64(p.Bytes))},
+		{"disk needed", fmt.Sprintf("%s of %s free", render.Bytes(uint64(p.Disk)), render.Bytes(p.Free))},
+		{"time", "about " + time.Duration(p.Seconds*float64(time.Second)).Round(time.Second).String()},
+	}}
+}
+
+const (
+	// restoreRate is what a node is taken to read, write and compare per second, for the estimate.
+	restoreRate = 32 << 20
+	// planWithin bounds the control plane's planning, which reads the index of every segment since the base.
+	planWithin = 10 * time.Minute
+)
+
+// askPlan returns the control plane's plan, which knows the nodes' keys and the live history. It is nil
+// if the control plane makes none, as in earlier releases.
+func askPlan(ctx context.Context, a *app.App, c app.Cluster, spec *restore.Spec) *restore.Outline {
+	defer a.Waiting("planning the restore")()
+	ctx, cancel := context.WithTimeout(ctx, planWithin)
+	defer cancel()
+	o := new(restore.Outline)
+	if c.PlanRestore(ctx, spec, o) != nil {
+		return nil
+	}
+	return o
+}
+
+// planHere plans with the folder as this machine sees it.
+func planHere(ctx context.Context, c app.Cluster, s *store.Store, spec *restore.Spec) (*restore.Outline, error) {
+	info, err := c.Info(ctx)
+	if err != nil {
+		return nil, err
+	}
+	tables, err := c.Tables(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	known := restore.Known{ClusterUUID: info.UUID, Tables: map[string]int32{}}
+	for _, t := range tables {
+		known.Tables[t.Name] = t.ID
+	}
+	return spec.Outline(ctx, s, known), nil
+}
+
+// accept returns the refusal of an outline, or prints its warnings.
+func accept(a *app.App, o *restore.Outline) error {
+	switch {
+	case o.Damaged:
+		return errors.New(o.Refusal)
+	case o.Refusal != "":
+		return app.Preconditionf("%s", o.Refusal)
+	}
+	for _, w := range o.Warnings {
+		fmt.Fprintf(a.Stderr, "pegasus: warning: %s\n", w)
+	}
+	return nil
+}
+
+// startRestore plans a restore, and starts it unless dryRun is set. Both refuse the same things.
+func startRestore(ctx context.Context, a *app.App, c app.Cluster, spec *restore.Spec, dryRun, wait bool) error {
+	o := askPlan(ctx, a, c, spec)
+	if o == nil {
+		err := a.WithBackups(ctx, spec.From, func(s *store.Store) (err error) {
+			o, err = planHere(ctx, c, s, spec)
+			return err
+		})
+		if o == nil && !dryRun && !spec.Latest && spec.SourceID == 0 { // the nodes may reach what this machine does not
+			return a.RunJob(ctx, c, restore.Kind, spec, wait)
+		} else if err != nil {
+			return err
+		}
+	}
+	if o.Refusal != "" && wait && !dryRun && (!spec.Latest || o.Folder != "") {
+		return errors.New(o.Refusal) // with the status of a job that has failed, as scripts expect
+	}
+	if err := accept(a, o); err != nil {
+		return err
+	}
+	p, err := estimate(ctx, c, spec, o)
+	if err == nil && dryRun {
+		err = a.Out.Print(p)
+	}
+	switch {
+	case err != nil:
+		return err
+	case uint64(p.Disk) > p.Free && len(spec.HashPrefix) > 0: // the estimate is for all rows
+		fmt.Fprintln(a.Stderr, "pegasus: warning: the nodes have too little free disk space if the prefix matches most rows")
+	case uint64(p.Disk) > p.Free:
+		return app.Preconditionf("the nodes do not have enough free disk space for this restore: it needs %s, and they have %s",
+			render.Bytes(uint64(p.Disk)), render.Bytes(p.Free))
+	}
+	if dryRun {
+		return nil
+	}
+	return a.RunJob(ctx, c, restore.Kind, fixed(*spec, o), wait)
+}
+
+// fixed returns a spec that a leader of an earlier release carries out as planned, or refuses.
+func fixed(spec restore.Spec, o *restore.Outline) *restore.Spec {
+	if spec.Latest {
+		spec.Latest, spec.AtMicros = false, o.UntilMicros
+	}
+	if spec.SourceID != 0 && spec.AtMicros == 0 {
+		spec.Backup = o.Backup
+	}
+	return &spec
+}
+
+func estimate(ctx context.Context, c app.Cluster, spec *restore.Spec, o *restore.Outline) (RestorePlan, error) {
+	p := RestorePlan{
+		Backup: o.Backup, At: o.Backup.Time(), Cut: o.Backup.Time(), Moment: restore.Describe(o.Backup, o.Moment),
+		Source: o.Source, SourceID: o.SourceID, New: spec.Table, Partitions: o.Partitions, Replicas: o.Replicas,
+		Rows: o.Rows, Bytes: o.Bytes, Disk: o.Bytes * int64(o.Replicas+1),
+		Objects: o.Objects, Segments: o.Segments, Keys: o.Keys,
+		VerifiedUntil: o.VerifiedUntil, LastVerified: o.LastVerified, Warnings: o.Warnings,
+	}
+	if o.Moment != nil {
+		p.At = o.Moment.At.Time()
+	}
+	nodes, err := nodesFor(ctx, c, o.Source, p.Replicas)
+	for _, n := range nodes {
+		p.Free += n.FreeBytes
+	}
+	p.Seconds = float64(p.Bytes) / float64(restoreRate*max(len(nodes), 1))
+	return p, err
+}
+
+// nodesFor returns the nodes that are alive, and refuses a table of a backup that is to have more replicas than that.
+func nodesFor(ctx context.Context, c app.Cluster, table string, replicas int32) (alive []admin.Node, err error) {
+	nodes, err := c.Nodes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range nodes {
+		if n.State == "alive" {
+			alive = append(alive, n)
+		}
+	}
+	if int(replicas) > len(alive) {
+		return nil, app.Preconditionf("table %s needs %d replicas, but only %d nodes are alive: start more, or specify --replicas N", table, replicas, len(alive))
+	}
+	return alive, nil
+}
+
+// source finds the rows that a spec means, for this machine to read. It prefers the control plane's
+// plan, if that is of the same folder.
+func source(ctx context.Context, a *app.App, c app.Cluster, s *store.Store, spec *restore.Spec) (m *manifest.Manifest, want restore.Wanted, err error) {
+	o := askPlan(ctx, a, c, spec)
+	if o == nil || o.Unreadable || o.Folder != s.Identity() {
+		if o, err = planHere(ctx, c, s, spec); err != nil {
+			return nil, want, err
+		}
+	}
+	if err := accept(a, o); err != nil {
+		return nil, want, err
+	}
+	if m, err = s.Manifest(ctx, o.Backup); err != nil {
+		return nil, want, err
+	}
+	want = restore.Wanted{Moment: o.Moment, HashPrefix: spec.HashPrefix}
+	want.Table, err = app.BackedUpTable(m, o.Source)
+	return m, want, err
+}

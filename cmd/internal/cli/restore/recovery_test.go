@@ -1,0 +1,157 @@
+package restore_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/backup/backuptest"
+	"github.com/pegasuskv/pegasus/backup/restore"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// archived is a node whose table t has an archive and a backup.
+type archived struct {
+	t        *testing.T
+	pegasus  func(line string, code int, want string) string
+	look     *admin.HTTP
+	dir, url string
+}
+
+func newArchived(t *testing.T) *archived {
+	a := &archived{t: t, dir: filepath.Join(t.TempDir(), "backups")}
+	a.url = "file://" + a.dir
+	a.pegasus, a.look = clitest.OnANode(t)
+	a.ok("table create t --partitions 2", "")
+	a.ok("archive start t --cut-every 200ms --to "+a.url, "")
+	a.backUp()
+	return a
+}
+
+func (a *archived) ok(line, want string) string {
+	a.t.Helper()
+	return a.pegasus(line, app.ExitOK, want)
+}
+
+func (a *archived) backUp() { a.ok("backup create --tables t --wait --to "+a.url, "") }
+
+func (a *archived) await(what string, met func(admin.Stream) bool) {
+	clitest.Eventually(a.t, what, func(ctx context.Context) error {
+		streams, err := a.look.Streams(ctx)
+		if err == nil && !slices.ContainsFunc(streams, func(s admin.Stream) bool { return s.Live() && s.Table == "t" && met(s) }) {
+			err = fmt.Errorf("%+v", streams)
+		}
+		return err
+	})
+}
+
+// write stores a row, and waits until the archive has it.
+func (a *archived) write(key, value string) {
+	a.ok(fmt.Sprintf("kv set t %s s %s", key, value), "")
+	a.awaitLog()
+}
+
+func (a *archived) awaitLog() {
+	now := time.Now()
+	a.await("the archive catches up", func(s admin.Stream) bool { return s.Out.State == admin.LinkRunning && s.Out.Reached.After(now) })
+}
+
+// spoil changes a byte in the files that match a pattern and have a text.
+func (a *archived) spoil(pattern, text string) {
+	files, _ := filepath.Glob(filepath.Join(a.dir, pattern))
+	spoiled := 0
+	for _, file := range files {
+		content, err := os.ReadFile(file)
+		clitest.Succeed(a.t, err)
+		if i := bytes.Index(content, []byte(text)); i >= 0 {
+			content[i] ^= 1
+			clitest.Succeed(a.t, os.WriteFile(file, content, 0o644))
+			spoiled++
+		}
+	}
+	if spoiled == 0 {
+		a.t.Fatalf("no file %s has %q", pattern, text)
+	}
+}
+
+func TestStatusesFollowWhatRestoresFind(t *testing.T) {
+	t.Parallel()
+	a := newArchived(t)
+	start := "restore start --source t --from " + a.url + " --table "
+	a.pegasus(start+"r --at 1h", app.ExitPrecondition, "before the table's oldest backup")
+	a.pegasus("restore start --source other --table r --from "+a.url, app.ExitPrecondition, "no backup has the table")
+	a.ok("bench read --table t --keys 3000 -d 10ms --warm-up 0s", "")
+	a.backUp()
+	a.write("late", "FIRST")
+	a.ok("archive status", "unverified")
+	a.ok("backup rehearse --wait --from "+a.url, "")
+	a.ok("archive status", "verified up to")
+
+	// The newest backup has the right sizes and wrong bytes, which the job finds on its way.
+	a.spoil("objects/*/*", "")
+	a.ok(start+"around --exact latest --wait", "is passed over")
+	a.ok("kv get around late s", "FIRST")
+	a.ok("archive status", "goes around backup")
+	a.pegasus("backup rehearse --wait --from "+a.url, app.ExitFailed, "damaged")
+
+	a.backUp()
+	a.write("later", "NEEDLE")
+	a.spoil("archive/*/*/*.log", "NEEDLE")
+	a.pegasus("backup rehearse --wait --from "+a.url, app.ExitFailed, "log archive is damaged")
+	a.pegasus("archive status", app.ExitUnhealthy, "running, damaged")
+	a.pegasus("cluster protection", app.ExitUnhealthy, "log archive is damaged")
+	a.pegasus("backup verify "+a.url+" latest", app.ExitUnhealthy, "table t log archive")
+	a.pegasus(start+"r --at latest", app.ExitFailed, "log archive is damaged")
+	a.backUp()
+	a.ok("archive status", "restorable up to")
+
+	a.ok("table env set t recovery_point_objective=1h", "")
+	a.pegasus("cluster protection -o json", app.ExitUnhealthy, `"limit_ms": 3600000`)
+	a.pegasus("table env set t recovery_point_objective=soon", app.ExitPrecondition, "such as 15m")
+}
+
+func TestNamesAndFoldersAreNoIdentities(t *testing.T) {
+	t.Parallel()
+	a := newArchived(t)
+	a.write("a", "bad")
+	share := a.dir + ".share"
+	clitest.Succeed(t, errors.Join(os.Rename(a.dir, share), os.Mkdir(a.dir, 0o755)))
+	a.ok("kv set t b s unmounted", "")
+	a.await("the archive fails", func(s admin.Stream) bool { return s.Out.State != admin.LinkRunning })
+	a.pegasus("archive status", app.ExitUnhealthy, "mount it again")
+	clitest.Succeed(t, errors.Join(os.Remove(a.dir), os.Rename(share, a.dir))) // it is still empty
+	a.awaitLog()
+
+	old, err := a.look.Tables(t.Context(), false)
+	clitest.Succeed(t, err)
+	a.ok("table create fixed --partitions 2", "")
+	a.ok("table swap t fixed --yes", "")
+	start := "restore start --source t --from " + a.url + " --table r "
+	a.pegasus(start+"--at latest", app.ExitPrecondition, fmt.Sprint("--source-id ", old[0].ID))
+	a.ok(start+"--dry-run", "is an earlier table")
+	clitest.Eventually(t, "the folder says so without the cluster", func(ctx context.Context) error {
+		o := (&restore.Spec{Source: "t", Table: "r", Latest: true}).Outline(ctx, backuptest.Open(t, a.dir), restore.Known{})
+		if said, _ := json.Marshal(o); !strings.Contains(o.Refusal, "is an earlier table") {
+			return errors.New(string(said))
+		}
+		return nil
+	})
+	a.ok(fmt.Sprint(start, "--exact latest --wait --source-id ", old[0].ID), "")
+	a.ok("kv get r b s", "unmounted")
+
+	clitest.Succeed(t, os.Rename(a.dir, share))
+	a.await("the archive fails", func(s admin.Stream) bool { return s.Out.State != admin.LinkRunning })
+	a.ok("archive start t --cut-every 200ms --to "+a.url, "")
+	a.backUp()
+	a.ok("archive status", "restorable up to")
+}
