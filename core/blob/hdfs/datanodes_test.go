@@ -88,3 +88,14 @@ func awaitDataNodes(t *testing.T, s *Store) {
 		}
 	}
 }
+
+// The other tests use small blocks. Hadoop's default also asks for more replicas than there are DataNodes.
+func TestDefaultBlockSizeAndReplication(t *testing.T) {
+	opts := options(t)
+	opts.BlockBytes, opts.Replication = 128<<20, 3
+	s, data := open(t, opts), blobtest.Pattern(6, 9<<20+1)
+	if _, err := s.Create(t.Context(), "file", blob.Bytes(data)); err != nil {
+		t.Fatal(err)
+	}
+	whole(t, s, "file", data)
+}

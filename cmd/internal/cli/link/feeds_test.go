@@ -1,0 +1,47 @@
+package link_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+func TestFeedResyncAsksOnlyAboutALoss(t *testing.T) {
+	for _, c := range []struct {
+		version           metaapi.ClusterVersion
+		loss, flags, want string
+		code              int
+		call              string
+	}{
+		{3, "", "", "are still published", 0, "resync feed f accepting 0"},
+		{3, "", "--yes", "are still published", 0, "resync feed f accepting 0"}, // no later loss is accepted
+		{3, "some are lost", "", "some are lost, so consumers must discard", 3, ""},
+		{3, "some are lost", "--dry-run", "some are lost", 0, ""},
+		{3, "some are lost", "--yes", "some are lost", 0, "resync feed f accepting 7"},
+		{2, "", "", admin.ResyncDropsDeletes, 3, ""}, // an earlier release names no loss
+		{2, "", "--yes", admin.ResyncDropsDeletes, 0, "resync feed f accepting 0"},
+	} {
+		f := clitest.NewFake()
+		f.ClusterInfo.ClusterVersion = c.version
+		f.FeedList = []admin.Feed{{FeedPart: admin.FeedPart{Name: "f"}, Out: admin.LinkSide{Generation: 7}, ResyncLoss: c.loss}}
+		got := clitest.Run(t, f, "", "link resync f "+c.flags)
+		if got.Code != c.code || !strings.Contains(got.Stdout+got.Stderr, c.want) || strings.TrimSpace(strings.Join(f.Calls, ";")) != c.call {
+			t.Errorf("%+v: %+v, calls %q", c, got, f.Calls)
+		}
+	}
+}
+
+func TestThrottledFeedIsHealthy(t *testing.T) {
+	f := clitest.NewFake()
+	f.FeedList = []admin.Feed{{FeedPart: admin.FeedPart{Name: "f"}, Out: admin.LinkSide{
+		State: admin.LinkRunning, States: map[string]int{admin.LinkRunning: 2}, Partitions: 2, Throttled: 2, LagMS: 60_000,
+		Worst: &admin.LinkReport{State: admin.LinkRunning, Throttled: true, LagMS: 60_000},
+	}}}
+	got := clitest.Run(t, f, "", "link status f")
+	if got.Code != 0 || !strings.Contains(got.Stdout, "throttled by a Kafka quota in 2 of 2") || strings.Contains(got.Stdout, "blocked") {
+		t.Errorf("%+v", got)
+	}
+}
