@@ -40,9 +40,10 @@ type Backlog struct {
 	Entries int64 `json:"entries"`
 	Rows    int64 `json:"rows"`
 	Loads   int64 `json:"loads,omitempty"`
-	// Uncounted is how many offsets before End were not read. They may have more rows.
+	// Uncounted is how many offsets before End were not read. They may have rows that it lacks.
 	Uncounted int64 `json:"uncounted_offsets,omitempty"`
-	// Last is the position of the last record that the target lacks or that was not counted.
+	// Last is the position of the last record that the target lacks or that was not counted. It is
+	// zero if there was no time to read the last record.
 	Last stream.Position `json:"last,omitzero"`
 	// Newest is the highest timestamp that was seen, by the source's clock.
 	Newest hlc.Timestamp `json:"newest,omitempty"`

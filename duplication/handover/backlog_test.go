@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // topic is a Kafka partition whose record at offset i has log index i+1.
@@ -23,6 +24,7 @@ type topic struct {
 	records []stream.Record
 	clock   hlc.Timestamp // of the source
 	err     error
+	delay   time.Duration // of each fetch
 }
 
 func at(index int) stream.Position {
@@ -59,7 +61,10 @@ func (k *topic) cut(id string, valid bool) {
 
 func (k *topic) Bounds(context.Context) (int64, int64, error)            { return 0, int64(len(k.records)), k.err }
 func (k *topic) Locate(_ context.Context, first, _ int64) (int64, error) { return first, nil }
-func (k *topic) Read(_ context.Context, offset, _ int64) ([]stream.Record, int64, error) {
+func (k *topic) Read(ctx context.Context, offset, _ int64) ([]stream.Record, int64, error) {
+	if k.delay > 0 && retry.Sleep(ctx, k.delay) != nil {
+		return nil, 0, ctx.Err()
+	}
 	return k.records[offset : offset+1], offset + 1, nil
 }
 
@@ -210,6 +215,26 @@ func TestFailoverWaitsForAQuota(t *testing.T) {
 			l.expectFailover(t, refusal, 5)
 		})
 	}
+}
+
+// A quota that leaves no time to count is no reason to refuse, and no reason to claim that nothing is lost.
+func TestFailoverWaitsForAQuotaThatDelaysItsMeasurements(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLagging(t, 20, 0)
+		count := every(3*stallLimit, 20)
+		l.report.Throttled, l.topic.delay = true, time.Hour
+		l.applied = func() int {
+			if count() == 20 {
+				l.topic.delay = 0
+			}
+			return count()
+		}
+		plan, err := l.job(false).PlanFailover(t.Context(), false)
+		if err != nil || plan.Kafka.Unknown != "" || plan.Kafka.Uncounted != 20 {
+			t.Errorf("the dry run: %+v, %v", plan.Kafka, err)
+		}
+		l.expectFailover(t, "", 20)
+	})
 }
 
 func TestFailoverDoesNotChaseItsSource(t *testing.T) {

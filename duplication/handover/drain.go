@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -21,6 +22,8 @@ const (
 	stallLimit = 20 * time.Second
 	// unknownLimit is how long it tries to read the topic: enough for Kafka to elect a leader.
 	unknownLimit = 10 * time.Second
+	// measureEvery bounds the time between two measurements, which may not have found the last records.
+	measureEvery = 2 * time.Minute
 	// settleLimit bounds the wait of a failover that does not drain, for records that are on their way.
 	settleLimit = 6 * time.Second
 	// The control plane knows the point of a table with mode: consistent once nothing has changed for
@@ -48,14 +51,16 @@ func (f *failover) drain(ctx context.Context) error {
 		if backlog.Unknown != "" {
 			limit, why = unknownLimit, "cannot tell what Kafka has of cluster "+f.source.Name+": "+backlog.Unknown
 		}
-		if !f.pending(backlog) || w.measured && f.since(w.at) >= limit {
+		if !f.pending(backlog) {
+			if backlog.Uncounted == 0 {
+				f.left = backlog
+			}
 			return nil
 		}
 		f.Journal.Progress(0, 0, "", why+". To fail over without them, interrupt and add --now")
-		w.measured = true
 		if err := f.follow(ctx, backlog, &w, limit); errors.Is(err, errAwaitsClock) {
 			return nil
-		} else if err != nil {
+		} else if err != nil || f.since(w.at) >= limit {
 			return err
 		}
 	}
@@ -84,9 +89,8 @@ func (f *failover) look(ctx context.Context) ([]export.Header, error) {
 
 // progress is when a drain last advanced.
 type progress struct {
-	mark     uint64
-	at       time.Time
-	measured bool // the backlog was followed at least once, so at says how long it has stalled
+	mark uint64
+	at   time.Time
 }
 
 // follow polls the target until another measurement is worth its share of a Kafka quota: when the
@@ -106,8 +110,8 @@ func (f *failover) follow(ctx context.Context, b *KafkaBacklog, w *progress, lim
 		if mark != w.mark || throttled(k) && b.Unknown == "" && !reached {
 			w.mark, w.at = mark, f.now()
 		}
-		quiet := f.since(w.at)
-		return reached && f.since(began) >= controlPoll || min(quiet, f.since(began)) >= settled || quiet >= limit, nil
+		quiet, followed := f.since(w.at), f.since(began)
+		return reached && followed >= controlPoll || min(quiet, followed) >= settled || quiet >= limit || followed >= measureEvery, nil
 	})
 }
 
@@ -118,6 +122,9 @@ func advance(b *KafkaBacklog, held holdings, k *admin.Link) (mark uint64, reache
 	for _, p := range b.Partitions {
 		if p.Empty() {
 			continue
+		}
+		if p.Last == (stream.Position{}) {
+			p.Last = stream.Position{Generation: math.MaxUint32, Index: math.MaxUint64}
 		}
 		at := slices.Collect(maps.Values(held[p.Partition]))
 		reached = reached && slices.ContainsFunc(at, func(at stream.Position) bool { return at.Compare(p.Last) >= 0 })

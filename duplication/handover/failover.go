@@ -58,6 +58,7 @@ type failover struct {
 
 	planning bool            // nothing may be changed
 	ends     map[int32]int64 // Kafka's end offsets when it began, by source partition
+	left     *KafkaBacklog   // what a complete drain has left there
 	caughtUp map[int32]bool  // see drainByReports
 }
 
@@ -177,7 +178,10 @@ const noticeableSkew = 2 * time.Second
 
 func (f *failover) reportBacklog(ctx context.Context, r *FailoverReport, held holdings, e effort) (err error) {
 	var pending bool
-	switch r.Kafka, err = f.measure(ctx, held, e); {
+	if r.Kafka = f.left; r.Kafka == nil {
+		r.Kafka, err = f.measure(ctx, held, e)
+	}
+	switch {
 	case errors.Is(err, errors.ErrUnsupported):
 		if r.Kafka, pending = new(KafkaBacklog), f.reportsBacklog(); pending {
 			r.Kafka.Unknown = "an applier is not at the end of the topic, and the nodes are too old to count"
@@ -199,7 +203,7 @@ func (f *failover) reportBacklog(ctx context.Context, r *FailoverReport, held ho
 // fence stops the link from applying anything more of the source.
 func (f *failover) fence(ctx context.Context) error {
 	if f.resumed && f.target.Link.GivenUp == "" { // the source may be back, or have been
-		f.ends = nil
+		f.ends, f.left = nil, nil
 		if err := f.check(ctx); err != nil {
 			return err
 		}

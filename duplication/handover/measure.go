@@ -66,15 +66,17 @@ func (m *measurement) read(ctx context.Context, t Topic) error {
 	if first >= m.End {
 		return nil
 	}
-	offset, err := t.Locate(ctx, first, m.End)
-	if err != nil {
-		return err
-	}
 	tail, _, err := t.Read(ctx, m.End-1, m.End)
-	if err != nil {
+	offset := first
+	if err == nil {
+		offset, err = t.Locate(ctx, first, m.End)
+	}
+	if ctx.Err() != nil { // as under a quota: any record may be unapplied
+		offset = first
+	} else if err != nil {
 		return err
 	}
-	for offset < m.End && !m.enough() {
+	for offset < m.End && !m.enough() && ctx.Err() == nil {
 		records, next, err := t.Read(ctx, offset, m.End)
 		if ctx.Err() != nil {
 			break

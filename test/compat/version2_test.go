@@ -75,7 +75,7 @@ func continueFeed(ctx context.Context, t *testing.T, s *site.Site, want *version
 	defer broker.Close()
 	must(t, applyFeed(ctx, s, t.TempDir(), broker.Addresses[0]))
 	must(t, s.Run(ctx, nil, "link", "resume", feedName))
-	must(t, s.Run(ctx, nil, "link", "resync", feedName))
+	must(t, s.Run(ctx, nil, "link", "resync", feedName, "--yes"))
 	_, err = awaitFeed(ctx, broker.Addresses[0], want.Latest)
 	must(t, err)
 }

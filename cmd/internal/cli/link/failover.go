@@ -97,6 +97,9 @@ func (v FailoverView) backlogOf(partition int32, held string) (entry, rows strin
 	if rows = fmt.Sprint(b.Rows); b.Uncounted > 0 || b.Loads > 0 || len(b.Splits) > 0 {
 		rows += " or more"
 	}
+	if b.Last.Index == 0 {
+		return "unknown", rows
+	}
 	return fmt.Sprint(b.Last.Index), rows
 }
 
