@@ -169,7 +169,10 @@ func (p *Planner) usable(ctx context.Context, b Backup, q *Query) (_ *base, why,
 		p.report(ctx, b.ID, why)
 		return nil, why, nil
 	}
-	return found, nil, err
+	if err != nil {
+		return nil, nil, err
+	}
+	return found, nil, nil
 }
 
 // abandoned reports whether a base is known not to be in the live history.

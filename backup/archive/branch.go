@@ -137,6 +137,12 @@ func historiesOf(all []piece) (histories []stream.Timelines) {
 	return histories
 }
 
+// bypassedBy reports whether a run shows a history that has not come through a start: it was written
+// later, at that index or before it, in another timeline.
+func (s start) bypassedBy(p *piece) bool {
+	return s.timeline != 0 && p.To > s.at && p.Prev.Index <= s.after.Index && p.timelineAt(s.after.Index) != s.timeline
+}
+
 func newBranch(from start) *branch { return &branch{start: from, last: from.after, to: from.at} }
 
 func (b *branch) add(p piece) { b.chain, b.last, b.to = append(b.chain, p), p.Last, max(b.to, p.To) }

@@ -175,6 +175,17 @@ func TestBackupOfAnAbandonedHistoryIsPassedOver(t *testing.T) {
 			t.Errorf("skipped: %v", plan.Skipped)
 		}
 	}
+	if _, asks := errors.AsType[*AmbiguousError](f.plan(Query{At: f.stamp(3)}).Refusal); !asks {
+		t.Error("the newest backup decides between two histories")
+	}
+	p, err := NewPlanner(t.Context(), f.store)
+	must(t, err)
+	backups, _, err := p.Backups(t.Context())
+	must(t, err)
+	ranges, err := p.Ranges(t.Context(), Query{Table: 1, Live: now.live()}, backups)
+	if want := []Range{{From: f.cut, To: f.stamp(102)}}; err != nil || !slices.Equal(ranges, want) {
+		t.Errorf("the ranges are %v, %v", ranges, err)
+	}
 }
 
 // A clone writes to the same folder as the cluster that it was made from.

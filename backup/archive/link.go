@@ -62,6 +62,8 @@ type linker struct {
 	chosen map[int32]*branch // by the last link; they stay chosen if keep is set
 	keep   bool
 	others []Alternative // histories that were not chosen, of the first partition that has any
+	// strangers says that there is log of a history which does not lead through the base.
+	strangers bool
 }
 
 // linked is the log from a backup towards a moment.
@@ -122,6 +124,7 @@ func (l *linker) chooseAll(generation []start, pieces map[int32][]piece, to *Mom
 			l.want.during = a.From + (max(a.From, a.To)-a.From)/2
 		}
 		undecided = append(undecided, all)
+		l.strangers = l.strangers || slices.ContainsFunc(pieces[s.partition], func(p piece) bool { return s.bypassedBy(&p) })
 	}
 	for _, all := range undecided {
 		b, err := l.want.choose(all, to)

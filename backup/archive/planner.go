@@ -121,6 +121,8 @@ type Plan struct {
 	Others []Alternative // histories in the archive that the plan does not follow
 	// Abandoned says that it follows a history other than the live one, which lacks the time.
 	Abandoned bool
+	// contested says that another history may cover the time, from an older base.
+	contested bool
 
 	Objects  int      // of the base
 	Segments []string // names in the folder
@@ -155,6 +157,9 @@ func (p *Planner) Plan(ctx context.Context, q Query) (*Plan, error) {
 			return p.plan(ctx, &q)
 		}
 	}
+	if err == nil && plan.Refusal == nil && plan.contested {
+		return p.unlessAmbiguous(ctx, q, plan)
+	}
 	if err != nil || !plan.outsideLive(&q) {
 		return plan, err
 	}
@@ -165,6 +170,22 @@ func (p *Planner) Plan(ctx context.Context, q Query) (*Plan, error) {
 	}
 	other.Abandoned = true
 	return other, nil
+}
+
+// unlessAmbiguous returns a plan, or a refusal if the last base before the fork shows that another
+// history covers the time too.
+func (p *Planner) unlessAmbiguous(ctx context.Context, q Query, plan *Plan) (_ *Plan, err error) {
+	for older := plan; older.Refusal == nil && older.contested; {
+		q.Avoid = append(slices.Clip(q.Avoid), older.Base.ID)
+		if older, err = p.plan(ctx, &q); err != nil {
+			return nil, err
+		}
+		if _, ambiguous := errors.AsType[*AmbiguousError](older.Refusal); ambiguous {
+			older.Skipped = plan.Skipped
+			return older, nil
+		}
+	}
+	return plan, nil
 }
 
 // outsideLive reports whether a time was refused because the live history does not have it, so that
@@ -228,7 +249,7 @@ func (p *Planner) plan(ctx context.Context, q *Query) (*Plan, error) {
 }
 
 var (
-	errAbandoned = fmt.Errorf("it was made in an abandoned history: %w", ErrForked)
+	errAbandoned = fmt.Errorf("it is not in the current history: %w", ErrForked)
 	errNoHistory = errors.New("the log archive has no such history of the table: a dry run without --history lists them")
 )
 
@@ -254,7 +275,7 @@ func (p *Planner) planLog(ctx context.Context, q *Query, plan *Plan, base *base,
 	if _, ambiguous := errors.AsType[*AmbiguousError](err); ambiguous {
 		plan.Until, plan.Refusal, err = plan.Base.At(), fmt.Errorf("%w: %w", ErrOutside, err), nil
 	}
-	plan.Others = l.others
+	plan.Others, plan.contested = l.others, l.strangers && len(q.Live) == 0 && len(q.Histories) == 0 && q.Backup == ""
 	return err
 }
 

@@ -27,7 +27,8 @@ func (p *Planner) Ranges(ctx context.Context, q Query, backups []Backup) ([]Rang
 		return nil, err
 	}
 	var r ranges
-	reach := hlc.Timestamp(0)
+	var reach hlc.Timestamp
+	var stop error // why the log leads no further
 	for i, b := range backups {
 		next := Newest
 		if i+1 < len(backups) {
@@ -42,10 +43,12 @@ func (p *Planner) Ranges(ctx context.Context, q Query, backups []Backup) ([]Rang
 		if err != nil {
 			return nil, err
 		}
-		reach = max(reach, until, b.At())
+		if until >= reach || reach <= b.At() { // else an older backup leads further
+			reach, stop = max(until, b.At()), why
+		}
 		r.cover(b.At(), min(reach, next))
-		gap, _ := errors.AsType[*GapError](why)
-		r.miss(reach, next, why, gap != nil && (gap.Cause != nil || next == Newest && gap.Next != 0))
+		gap, _ := errors.AsType[*GapError](stop)
+		r.miss(reach, next, stop, gap != nil && (gap.Cause != nil || next == Newest && gap.Next != 0))
 	}
 	return r.all, nil
 }
@@ -56,6 +59,9 @@ func (p *Planner) reachOf(ctx context.Context, q *Query, b Backup, next hlc.Time
 		return 0, &GapError{Last: b.At()}, nil
 	}
 	base, why, err := p.usable(ctx, b, q)
+	if base != nil && base.abandoned(q.Live) {
+		why = errAbandoned
+	}
 	if why != nil {
 		return 0, Skipped{b, why}.err(), nil
 	} else if err != nil {

@@ -30,6 +30,8 @@ type LogCheck struct {
 	// Gap is where it breaks, or nil. Superseded says that a later backup restores the times after it.
 	Gap        *GapError
 	Superseded bool
+	// Abandoned says that the gap is where another timeline has taken over. Nothing is missing then.
+	Abandoned bool
 }
 
 // VerifyLog reads the segments of a table from a backup up to the table's next one, and follows the
@@ -75,7 +77,7 @@ func (p *Planner) VerifyLog(ctx context.Context, b Backup, opts store.VerifyOpti
 	if v.Until, v.Gap = min(newest, until), k.broken; k.end != nil {
 		v.Until = min(v.Until, k.end.Last)
 	}
-	v.Until = max(v.Until, b.At())
+	v.Until, v.Abandoned = max(v.Until, b.At()), v.Gap != nil && v.Gap.Cause == ErrForked // a contradiction only wraps it
 	return &v.LogCheck, nil
 }
 

@@ -20,8 +20,7 @@ var ErrNoSource = errors.New("no backup has the table")
 // Choose returns the base and the moment of a spec's plan. The moment is nil for that of the backup.
 // schedule is whose backups count as the newest, "" = any. If the error is that of a manifest which
 // cannot be read, the ID is that one's.
-//
-// Deprecated: Use Plan, which knows the live tables, and also checks a backup that needs no log.
+// Unlike Plan, it knows no live tables, and does not check a backup that needs no log.
 func (s *Spec) Choose(ctx context.Context, from *store.Store, schedule string) (manifest.ID, *archive.Moment, error) {
 	if s.Backup != "" && !s.timed() {
 		return s.Backup, nil, nil
@@ -53,7 +52,7 @@ func (s *Spec) SetLatest(ctx context.Context, from *store.Store) error {
 	if err := named.name(ctx); err != nil {
 		return err
 	}
-	at, err := archive.Latest(ctx, from, named.SourceIn) //lint:ignore SA1019 both are deprecated
+	at, err := archive.Latest(ctx, from, named.SourceIn)
 	s.AtMicros = uint64(at)
 	return err
 }

@@ -223,6 +223,12 @@ paths:
   /api/v1/cluster/protection:
     get:
       operationId: get_cluster_protection
+      parameters:
+      - description: Read the backup folders anew, if they answer in time
+        in: query
+        name: fresh
+        schema:
+          type: boolean
       responses:
         "200":
           content:
@@ -232,10 +238,14 @@ paths:
           description: Success.
         "307":
           $ref: "#/components/responses/TemporaryRedirect"
+        "400":
+          $ref: "#/components/responses/BadRequest"
         "401":
           $ref: "#/components/responses/Unauthorized"
         "403":
           $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
         "503":
           $ref: "#/components/responses/ServiceUnavailable"
       summary: Show what each table would lose if the site were lost now
@@ -487,8 +497,12 @@ paths:
         content:
           application/json:
             schema:
-              description: Because says who asks for a change, and why.
+              description: FeedResync restarts a change feed in a new generation, with a snapshot.
               properties:
+                accept_loss:
+                  description: The generation whose resync_loss is accepted. Without it, a resync with a loss is refused.
+                  format: int64
+                  type: integer
                 by:
                   type: string
                 why:
@@ -1672,6 +1686,72 @@ paths:
       summary: Forget a remote cluster that has no links, and free its id
       tags:
       - remotes
+  /api/v1/restores/plan:
+    post:
+      operationId: post_restores_plan
+      requestBody:
+        content:
+          application/json:
+            schema:
+              properties:
+                at_micros:
+                  format: int64
+                  type: integer
+                backup:
+                  type: string
+                exact:
+                  type: boolean
+                from:
+                  type: string
+                hash_prefix:
+                  format: byte
+                  type: string
+                histories:
+                  items:
+                    type: string
+                  type: array
+                latest:
+                  type: boolean
+                partitions:
+                  format: int64
+                  type: integer
+                replicas:
+                  format: int64
+                  type: integer
+                source:
+                  type: string
+                source_id:
+                  format: int64
+                  type: integer
+                table:
+                  type: string
+              type: object
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/restore.Outline"
+          description: Success.
+        "307":
+          $ref: "#/components/responses/TemporaryRedirect"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "503":
+          $ref: "#/components/responses/ServiceUnavailable"
+        "504":
+          $ref: "#/components/responses/GatewayTimeout"
+      summary: Plan a restore without starting it
+      tags:
+      - restores
   /api/v1/schedules:
     get:
       operationId: get_schedules
@@ -2921,6 +3001,9 @@ components:
         paused_at:
           format: date-time
           type: string
+        resync_loss:
+          description: ResyncLoss says which deletes a resync would not publish; absent if it would publish all.
+          type: string
         snapshot:
           description: begin with the existing rows
           type: boolean
@@ -3553,6 +3636,9 @@ components:
         throttled:
           description: a Kafka quota delays it; that is no failure
           type: boolean
+        timelines:
+          description: "The newest timelines of an archived partition's log: ID@INDEX, separated by commas."
+          type: string
         unread:
           description: Kafka may have more records
           type: boolean
@@ -3857,6 +3943,20 @@ components:
       - roles
       - alive
       type: object
+    Objective:
+      description: Objective compares a table with its recovery point objective (RPO).
+      properties:
+        age_ms:
+          description: of its newest copy, or of the table if it has none
+          format: int64
+          type: integer
+        limit_ms:
+          format: int64
+          type: integer
+      required:
+      - limit_ms
+      - age_ms
+      type: object
     PartitionDetail:
       description: PartitionDetail is one partition of a table, with its raft state.
       properties:
@@ -4099,6 +4199,46 @@ components:
       - status
       - partitions
       - found
+      type: object
+    Recoverable:
+      description: Recoverable describes the plan that restores the latest state of a table from one folder.
+      properties:
+        base:
+          description: the backup that it starts from
+          type: string
+        folder:
+          type: string
+        keys:
+          description: IDs of the encryption keys that it needs
+          items:
+            type: string
+          type: array
+        last_verified:
+          description: when any backup of the table last was
+          format: date-time
+          type: string
+        state:
+          description: ok, needs-backup, needs-key, damaged or unknown
+          type: string
+        until:
+          description: the newest time that can be restored
+          format: date-time
+          type: string
+        verified_until:
+          description: The base and the log were read back up to here. Absent if the base has not been.
+          format: date-time
+          type: string
+        warnings:
+          description: about what does not affect the latest state
+          items:
+            type: string
+          type: array
+        why:
+          description: unless the state is ok
+          type: string
+      required:
+      - folder
+      - state
       type: object
     Recovery:
       description: Recovery is what an unsafe recovery of a partition would keep and lose.
@@ -4523,9 +4663,16 @@ components:
           items:
             type: string
           type: array
+        objective:
+          $ref: "#/components/schemas/Objective"
         problems:
           items:
             $ref: "#/components/schemas/Problem"
+          type: array
+        recoverable:
+          description: What each folder can restore that has the table or archives it.
+          items:
+            $ref: "#/components/schemas/Recoverable"
           type: array
         restorable:
           $ref: "#/components/schemas/Copy"
@@ -4585,6 +4732,17 @@ components:
       - at
       - lanes
       - folders
+      type: object
+    Trail:
+      properties:
+        index:
+          format: int64
+          type: integer
+        timelines:
+          type: string
+      required:
+      - timelines
+      - index
       type: object
     Upgrade:
       description: Upgrade is the progress of a rolling upgrade.
@@ -4664,6 +4822,40 @@ components:
       - sha256
       - principal
       - created_unix
+      type: object
+    archive.Moment:
+      properties:
+        at_micros:
+          format: int64
+          type: integer
+        cut:
+          type: string
+        partitions:
+          format: int64
+          type: integer
+        places:
+          items:
+            $ref: "#/components/schemas/archive.place"
+          type: array
+        trails:
+          items:
+            $ref: "#/components/schemas/Trail"
+          type: array
+      type: object
+    archive.place:
+      properties:
+        epoch:
+          format: int64
+          type: integer
+        index:
+          format: int64
+          type: integer
+        part:
+          format: int64
+          type: integer
+      required:
+      - epoch
+      - index
       type: object
     create.Spec:
       properties:
@@ -4764,6 +4956,61 @@ components:
         table:
           type: string
       type: object
+    restore.Outline:
+      properties:
+        backup:
+          type: string
+        bytes:
+          format: int64
+          type: integer
+        damaged:
+          type: boolean
+        folder:
+          type: string
+        keys:
+          items:
+            type: string
+          type: array
+        last_verified:
+          format: date-time
+          type: string
+        moment:
+          $ref: "#/components/schemas/archive.Moment"
+        objects:
+          format: int64
+          type: integer
+        partitions:
+          format: int64
+          type: integer
+        refusal:
+          type: string
+        replicas:
+          format: int64
+          type: integer
+        rows:
+          format: int64
+          type: integer
+        segments:
+          format: int64
+          type: integer
+        source:
+          type: string
+        source_id:
+          format: int64
+          type: integer
+        unreadable:
+          type: boolean
+        until_micros:
+          format: int64
+          type: integer
+        verified_until:
+          format: date-time
+          type: string
+        warnings:
+          items:
+            type: string
+          type: array
+      type: object
     restore.RehearsalSpec:
       properties:
         from:
@@ -4792,6 +5039,12 @@ components:
         hash_prefix:
           format: byte
           type: string
+        histories:
+          items:
+            type: string
+          type: array
+        latest:
+          type: boolean
         partitions:
           format: int64
           type: integer
@@ -4800,6 +5053,9 @@ components:
           type: integer
         source:
           type: string
+        source_id:
+          format: int64
+          type: integer
         table:
           type: string
       type: object

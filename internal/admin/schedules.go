@@ -26,7 +26,7 @@ type Schedule struct {
 	Spec     json.RawMessage `json:"spec"`
 	Paused   string          `json:"paused,omitempty"` // why, "" = it is not
 	NextUnix int64           `json:"next_unix"`
-	DoneUnix int64           `json:"done_unix,omitempty"` // no run is due up to here
+	DoneUnix int64           `json:"done_unix"` // no run is due up to here
 	LastJob  string          `json:"last_job,omitempty"`
 	GoodJob  string          `json:"good_job,omitempty"` // the newest that has ended well
 	GoodUnix int64           `json:"good_unix,omitempty"`

@@ -165,7 +165,7 @@ func TestAWatchOutlastsARestartOfTheControlPlane(t *testing.T) {
 
 func TestFlagsThatExcludeEachOtherAreUsageErrors(t *testing.T) {
 	for _, command := range []string{"restore start --table new", "restore rows --into users --all"} {
-		for _, flags := range []string{"--at 1m --exact 1m", "--at 1m --backup b", "--exact 1m --backup b"} {
+		for _, flags := range []string{"--at 1m --exact 1m", "--at latest --exact latest"} {
 			got := clitest.Run(t, clitest.NewFake(), "", command+" --from file:///b "+flags)
 			if got.Code != app.ExitUsage || !strings.Contains(got.Stderr, "not both") {
 				t.Errorf("%s %s: %+v", command, flags, got)

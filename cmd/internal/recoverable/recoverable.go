@@ -36,7 +36,7 @@ func Of(folder string, plan *archive.Plan, archived *Archived) admin.Recoverable
 	if plan.Base != nil {
 		r.Base, r.Until = string(plan.Base.ID), plan.Until.Time().UTC()
 	}
-	if cause, why := obstacle(folder, plan); cause != nil {
+	if why, cause := obstacle(folder, plan); cause != nil {
 		r.State, r.Why = stateOf(cause), why
 		return r
 	}
@@ -55,20 +55,20 @@ func Of(folder string, plan *archive.Plan, archived *Archived) admin.Recoverable
 }
 
 // obstacle returns what keeps a restore from the newest data that a folder has, or nil.
-func obstacle(folder string, plan *archive.Plan) (cause error, why string) {
+func obstacle(folder string, plan *archive.Plan) (why string, cause error) {
 	ambiguous, isAmbiguous := errors.AsType[*archive.AmbiguousError](plan.Refusal)
 	switch {
 	case plan.Refusal == nil:
 	case plan.Gap != nil && plan.Gap.Cause != nil:
-		return plan.Gap.Cause, fmt.Sprintf("the log archive in %s has a gap after %s, so later writes cannot be restored: %v",
-			folder, stamp(plan.Until.Time()), plan.Gap.Cause)
+		return fmt.Sprintf("the log archive in %s has a gap after %s, so later writes cannot be restored: %v",
+			folder, stamp(plan.Until.Time()), plan.Gap.Cause), plan.Gap.Cause
 	case isAmbiguous:
-		return archive.ErrForked, fmt.Sprintf("%s: %v", folder, ambiguous)
+		return fmt.Sprintf("%s: %v", folder, ambiguous), archive.ErrForked
 	case len(plan.Skipped) > 0:
 		s := plan.Skipped[0]
-		return s.Why, fmt.Sprintf("backup %s in %s cannot be restored: %v", s.ID, folder, s.Why)
+		return fmt.Sprintf("backup %s in %s cannot be restored: %v", s.ID, folder, s.Why), s.Why
 	}
-	return nil, ""
+	return "", nil
 }
 
 func stateOf(cause error) string {

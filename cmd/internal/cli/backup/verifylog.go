@@ -63,7 +63,7 @@ func (v *backupVerdict) addLog(table string, check *archive.LogCheck) {
 	}
 	switch gap := check.Gap; {
 	case gap == nil || len(check.Damage) > 0:
-	case check.Superseded || gap.Cause == nil && !gap.Last.Time().After(v.ID.Time()):
+	case check.Superseded || check.Abandoned || gap.Cause == nil && !gap.Last.Time().After(v.ID.Time()):
 		log.Gap = gap.Error()
 	default:
 		v.Problems = append(v.Problems, store.Problem{Table: table, Partition: gap.Partition, File: logFile, What: gap.Error()})
