@@ -95,10 +95,10 @@ func TestLinkWhyCuresWithProcesses(t *testing.T) {
 	kafka.start()
 	cured()
 
-	// The remaining states print one of the commands above, or one that only looks.
+	// The remaining states print one of the commands above, or one that changes nothing in a healthy link.
 	for state, c := range link.Cures {
 		if strings.Contains(c.Fix, "pegasus ") && state != "unreadable" {
-			obey(t, strings.NewReplacer("{source}", a.metas[0], "{target}", b.metas[0]).Replace(c.Fix), "", file)
+			obey(t, strings.NewReplacer("{link}", "one", "{source}", a.metas[0], "{target}", b.metas[0]).Replace(c.Fix), "", file)
 		}
 	}
 }

@@ -309,6 +309,19 @@ func dataNodes(t *testing.T, size int, repairDelay time.Duration, racks ...strin
 	return c
 }
 
+// Jobs run on the control plane's leader, which has no data role here.
+func TestBackupAndRestoreWithADedicatedControlPlane(t *testing.T) {
+	t.Parallel()
+	c, folder := dataNodes(t, 1, time.Hour), "file://"+t.TempDir()
+	c.run("table", "create", "users", "--partitions", "2", "--replicas", "1")
+	c.run("kv", "set", "users", "bob", "name", "Bob")
+	c.run("backup", "create", "--tables", "users", "--to", folder, "--wait", "--wait-timeout", patience.String())
+	c.run("restore", "start", "--table", "copy", "--source", "users", "--from", folder, "--wait", "--wait-timeout", patience.String())
+	if got := c.run("kv", "get", "copy", "bob", "name"); !strings.Contains(got, "Bob") {
+		t.Errorf("the restored row is %q", got)
+	}
+}
+
 type dataCluster struct {
 	t *testing.T
 	*harness.Cluster

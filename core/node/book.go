@@ -71,6 +71,10 @@ func (b *AddressBook) ClientAddr(node keys.NodeID) (string, bool) {
 	return addr, addr != ""
 }
 
+// Update is for a member of the control plane without the data role, which gets no heartbeat replies.
+// It takes over the addresses in one that the member sends.
+func (b *AddressBook) Update(reply *metaapi.HeartbeatReply) error { return b.learn(reply.Nodes) }
+
 // learn takes over what the control plane says, and writes it down if it is new.
 func (b *AddressBook) learn(nodes []metaapi.NodeAddr) error {
 	b.mu.Lock()

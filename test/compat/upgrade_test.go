@@ -325,7 +325,9 @@ func rollingUpgrade(t *testing.T, old string, version int) {
 	east.expect(0, "", "backup create --cluster --wait --to "+s.folder)
 	s.check("upgraded")
 
-	east.restart(old, 4, 3, 2, 1)
+	// Node 3 is last, so that it does not lead: the jobs of the old releases find no data-only node from
+	// a member without the data role.
+	east.restart(old, 4, 2, 1, 3)
 	s.check("rolled back")
 	s.restore() // the old release reads the backup and the archive of the new one
 

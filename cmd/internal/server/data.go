@@ -178,6 +178,12 @@ func (s *Server) runListeners(ctx context.Context, g *errgroup.Group) {
 func (s *Server) heartbeatHandler() http.Handler {
 	return transport.HandleCall(func(ctx context.Context, _ keys.NodeID, hb *metaapi.Heartbeat) (*metaapi.HeartbeatReply, error) {
 		reply, err := s.meta.HeartbeatWait(ctx, hb)
+		// A member without the data role sends no heartbeats, and its jobs must find the nodes too.
+		if err == nil && s.data.Load() == nil {
+			if err := s.book.Update(reply); err != nil {
+				s.log.Warn("cannot write the address book", "error", err)
+			}
+		}
 		return reply, misdirected(err)
 	})
 }
