@@ -35,3 +35,30 @@ func TestChooseBesideADamagedBackup(t *testing.T) {
 		t.Errorf("with a source: backup %q, %v", id, err)
 	}
 }
+
+func TestWriteBackRecordsDamage(t *testing.T) {
+	dir := t.TempDir()
+	files, err := local.Open(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer files.Close()
+	s, err := store.Create(t.Context(), files, backuptest.Owner)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := backuptest.Make(t, s, backuptest.Table{Name: "users", Partitions: 1, Rows: backuptest.Rows(1, 300, 400)})
+	for f := range m.Files {
+		if f.Object != "" {
+			if err := os.WriteFile(filepath.Join(dir, "objects", f.Object), make([]byte, f.Bytes), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if _, err := WriteBack(t.Context(), s, Wanted{Table: &m.Tables[0]}, t.TempDir(), nil, nil); !errors.Is(err, store.ErrDamaged) {
+		t.Fatal(err)
+	}
+	if _, err := (&Spec{Table: "users"}).Plan(t.Context(), s, Known{}); !errors.Is(err, store.ErrDamaged) {
+		t.Errorf("the next plan: %v", err)
+	}
+}

@@ -67,6 +67,9 @@ func WriteBack(ctx context.Context, s *store.Store, want Wanted, work string, pu
 	}
 	for i := range t.Partitions {
 		p, err := w.open(ctx, s, &t.Partitions[i], work)
+		if errors.Is(err, store.ErrDamaged) && !errors.Is(err, archive.ErrDamaged) {
+			err = errors.Join(err, noteDamage(ctx, s, &t.Partitions[i]))
+		}
 		if err != nil {
 			return w.written(), err
 		}
@@ -75,6 +78,13 @@ func WriteBack(ctx context.Context, s *store.Store, want Wanted, work string, pu
 		}
 	}
 	return w.written(), w.oversized.err()
+}
+
+// noteDamage finds and records the damaged objects of a partition, so that the next plan avoids them.
+func noteDamage(ctx context.Context, s *store.Store, p *manifest.Partition) error {
+	only := &manifest.Manifest{Tables: []manifest.Table{{Partitions: []manifest.Partition{*p}}}}
+	problems, err := s.Verify(ctx, only, store.VerifyOptions{})
+	return errors.Join(err, s.NoteDamaged(ctx, problems...))
 }
 
 // writing is one WriteBack.
