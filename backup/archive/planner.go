@@ -256,7 +256,7 @@ var (
 // planLog completes a plan with the log after its base.
 func (p *Planner) planLog(ctx context.Context, q *Query, plan *Plan, base *base, log *tableLog) error {
 	p.noteVerified(plan)
-	if plan.Keys = slices.Clone(plan.Base.KeyIDs); q.NoLog {
+	if plan.Keys = slices.Clone(plan.Base.KeyIDs); q.NoLog || q.At == plan.Base.At() {
 		return nil
 	}
 	log.Table, log.detailed = q.Table, !p.Incremental
