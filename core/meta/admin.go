@@ -81,7 +81,6 @@ func (l *leading) apiNode(n *node, c counts) admin.NodeDetail {
 	seen := l.nodes.last(n.ID)
 	if seen != nil && seen.heard {
 		out.LastHeard, out.Impaired = seen.at.UTC(), seen.hb.Impaired
-		out.BackupKeys = seen.hb.BackupKeys
 		for _, d := range seen.hb.Disks {
 			out.DiskBytes += d.CapacityBytes
 			out.FreeBytes += d.AvailableBytes

@@ -2849,15 +2849,6 @@ components:
       - backups
       - tables
       type: object
-    BackupKeys:
-      properties:
-        decrypts:
-          items:
-            type: string
-          type: array
-        encrypts:
-          type: string
-      type: object
     Balance:
       description: Balance is how evenly the nodes are loaded, and what the control plane does about it.
       properties:
@@ -3855,8 +3846,6 @@ components:
       properties:
         addr:
           type: string
-        backup_keys:
-          $ref: "#/components/schemas/BackupKeys"
         disk_bytes:
           format: int64
           type: integer

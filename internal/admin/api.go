@@ -95,8 +95,6 @@ type NodeDetail struct {
 	Node
 	PeerAddr string `json:"peer_addr"`
 	Life     uint32 `json:"life"` // generation; grows when its disk is replaced or rolled back
-	// BackupKeys are the ids of its keys of encrypted backups; omitted until it has reported them.
-	BackupKeys *metaapi.BackupKeys `json:"backup_keys,omitempty"`
 }
 
 // Drain starts or stops moving replicas off a node.

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net/http"
 	"time"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
 // StatusPath serves a NodeStatus on the meta and data listeners of every node.
@@ -19,6 +21,8 @@ type NodeStatus struct {
 	ElectionMillis int64         `json:"election_timeout_ms"`
 	Groups         []GroupStatus `json:"groups"`
 	Security       *NodeSecurity `json:"security,omitempty"`
+	// The ids of its keys of encrypted backups; absent if its release does not report them.
+	BackupKeys *metaapi.BackupKeys `json:"backup_keys,omitempty"`
 }
 
 func (s NodeStatus) detailed() bool { return s.Node != 0 }

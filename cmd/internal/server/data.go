@@ -44,7 +44,7 @@ func (s *Server) openData() (err error) {
 		ClientAddr: client, PeerAddr: s.cfg.PeerAddr(),
 		Labels: s.cfg.Labels(), Version: s.build.Version, Commit: s.build.Commit, DataDirs: s.dataDirs(), DiskUsage: s.diskUsage,
 		Host: node.ReplicaHost{Host: s.host}, Caller: s.transport, Metas: metas, Identity: s.identity, Book: s.book, LogSequence: s.logs.Sequence,
-		BackupKeys:    &metaapi.BackupKeys{Encrypts: s.backupKey.ID(), Decrypts: s.backupKey.IDs()},
+		BackupKeys:    s.backupKeys(),
 		StartSequence: s.startSequence, Settings: dataSettings{settings{&s.live}},
 		BlockCacheBytes: func() int64 { return s.shared.Metrics().BlockCacheBytes },
 		Handler: node.HandlerOptions{

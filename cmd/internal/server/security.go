@@ -20,6 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/guard"
 	"github.com/pegasuskv/pegasus/cmd/internal/metrics"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/transport"
 	"github.com/pegasuskv/pegasus/internal/access"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -42,6 +43,10 @@ type security struct {
 	peers          peerRefusals
 	plaintextPeers atomic.Bool  // tls.allow_plaintext_peers
 	confirmed      atomic.Int64 // Unix milliseconds at which the snapshot was last known to be current
+}
+
+func (s *Server) backupKeys() *metaapi.BackupKeys {
+	return &metaapi.BackupKeys{Encrypts: s.backupKey.ID(), Decrypts: s.backupKey.IDs()}
 }
 
 // openKeys reads the backup key, the keytab and certificates, so that a mistake in them stops the start.

@@ -29,6 +29,8 @@ import (
 type Fake struct {
 	// Protections are the answers to Protection, in turn. The last one repeats.
 	Protections []admin.Protection
+	// Probes are what nodes say of themselves, by address.
+	Probes map[string]admin.NodeStatus
 
 	TableList     []admin.Table
 	NodeList      []admin.Node
@@ -57,6 +59,7 @@ type Fake struct {
 func NewFake() *Fake {
 	created := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	f := &Fake{
+		Probes:      map[string]admin.NodeStatus{},
 		TableList:   []admin.Table{{ID: 2, Name: "users", Status: "available", Partitions: 4, Replicas: 3, Created: created, Envs: map[string]string{"default_ttl": "60"}}},
 		ClusterInfo: admin.Info{Name: "test", ID: 1, UUID: "u-1", Leader: "10.0.0.1:34601"},
 		Store:       &kvtest.Store{TableName: "users"},
@@ -159,8 +162,8 @@ func (f *Fake) Remove(_ context.Context, node uint32, force bool) error {
 	return f.note("remove %d %t", node, force)
 }
 
-func (f *Fake) Probe(context.Context, string) (admin.NodeStatus, error) {
-	return admin.NodeStatus{}, f.fail
+func (f *Fake) Probe(_ context.Context, addr string) (admin.NodeStatus, error) {
+	return f.Probes[addr], f.fail
 }
 
 func (f *Fake) AddMember(_ context.Context, node uint32, dryRun bool) error {

@@ -1,0 +1,260 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/cmd/internal/shell"
+)
+
+// The states of a key.
+const (
+	keyMissing    = "missing"    // it is needed, and a node lacks it
+	keyEncrypting = "encrypting" // a node writes with it
+	keyNeeded     = "needed"     // a folder has data under it
+	keyUnknown    = "unknown"    // nothing that could be checked needs it
+	keyUnused     = "unused"     // it may be destroyed
+)
+
+type keyRow struct {
+	ID       string    `json:"id"`
+	State    string    `json:"state"`
+	Folders  []string  `json:"folders,omitempty"`     // that need it
+	Newest   time.Time `json:"newest_data,omitzero"`  // that it encrypts there
+	Encrypts []uint32  `json:"encrypts_on,omitempty"` // nodes
+	Lacking  []uint32  `json:"missing_on,omitempty"`
+}
+
+type keyReport struct {
+	Keys      []*keyRow `json:"keys"`
+	Folders   []string  `json:"folders"`             // that were read
+	Unchecked []string  `json:"unchecked,omitempty"` // why no key counts as unused
+
+	rings map[uint32][]string // by node
+}
+
+// Table implements render.Tabler.
+func (r *keyReport) Table() render.Table {
+	t := render.Table{Columns: []string{"KEY", "STATE", "NEWEST DATA", "NEEDED IN", "ENCRYPTS ON", "MISSING ON"}, Empty: "no keys: nothing is encrypted"}
+	var notes []string
+	for _, k := range r.Keys {
+		newest := "-"
+		if !k.Newest.IsZero() {
+			newest = app.Stamp(k.Newest)
+		}
+		t.Rows = append(t.Rows, []string{k.ID, k.State, newest, listOf(k.Folders), listOf(k.Encrypts), listOf(k.Lacking)})
+		switch k.State {
+		case keyMissing:
+			notes = append(notes, fmt.Sprintf("Key %s: add its file to backup.decryption_key_files on nodes %s, and restart them.", k.ID, listOf(k.Lacking)))
+		case keyNeeded:
+			notes = append(notes, fmt.Sprintf("Key %s is needed until the backups and log from up to %s are removed.", k.ID, newest))
+		case keyUnused:
+			notes = append(notes, fmt.Sprintf("Key %s may be destroyed, unless a copy outside these folders needs it: %s", k.ID, listOf(r.Folders)))
+		}
+	}
+	for _, why := range r.Unchecked {
+		notes = append(notes, "Not checked: "+why)
+	}
+	t.Note = strings.Join(notes, "\n")
+	return t
+}
+
+func listOf[T any](all []T) string {
+	var words []string
+	for _, v := range all {
+		words = append(words, fmt.Sprint(v))
+	}
+	if words == nil {
+		return "-"
+	}
+	return strings.Join(words, ", ")
+}
+
+func (r *keyReport) key(id string) *keyRow {
+	i, found := slices.BinarySearchFunc(r.Keys, id, func(k *keyRow, id string) int { return strings.Compare(k.ID, id) })
+	if !found {
+		r.Keys = slices.Insert(r.Keys, i, &keyRow{ID: id})
+	}
+	return r.Keys[i]
+}
+
+func (r *keyReport) skip(format string, args ...any) {
+	r.Unchecked = append(r.Unchecked, fmt.Sprintf(format, args...))
+}
+
+// askNodes asks every node itself: the control plane's leader encrypts too, and may hold no data.
+func (r *keyReport) askNodes(ctx context.Context, c app.Cluster) error {
+	info, err := c.Info(ctx)
+	if err != nil {
+		return err
+	}
+	nodes, err := c.Nodes(ctx)
+	if err != nil {
+		return err
+	}
+	addrs := map[uint32]string{}
+	for _, m := range info.Metas {
+		addrs[m.Node] = m.Client
+	}
+	for _, n := range nodes {
+		addrs[n.ID] = n.Addr
+	}
+	for _, id := range slices.Sorted(maps.Keys(addrs)) {
+		switch status, err := c.Probe(ctx, addrs[id]); {
+		case err != nil:
+			r.skip("node %d does not answer, and may still encrypt with any key: %v", id, err)
+		case status.BackupKeys == nil:
+			r.skip("node %d does not report its keys: upgrade it", id)
+		default:
+			r.rings[id] = status.BackupKeys.Decrypts
+			for _, key := range r.rings[id] {
+				if k := r.key(key); key == status.BackupKeys.Encrypts {
+					k.Encrypts = append(k.Encrypts, id)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// readFolder looks at the pins first: a job that ends meanwhile has written its manifest by then.
+func (r *keyReport) readFolder(ctx context.Context, url string, s *store.Store) error {
+	pins, err := s.Pins(ctx)
+	if err != nil {
+		return err
+	}
+	if len(pins) > 0 {
+		r.skip("a job is using %s (%s): repeat this once it has ended", url, pins[0].Why)
+	}
+	p, err := archive.NewPlanner(ctx, s)
+	if err != nil {
+		return err
+	}
+	need := func(keys map[string]time.Time) {
+		for id, newest := range keys {
+			k := r.key(id)
+			if !slices.Contains(k.Folders, url) {
+				k.Folders = append(k.Folders, url)
+			}
+			if newest.After(k.Newest) {
+				k.Newest = newest.UTC()
+			}
+		}
+	}
+	keys, err := p.Keys(ctx)
+	if need(keys); err != nil {
+		return err
+	}
+	keys, unknown, err := p.LoadKeys(ctx)
+	if need(keys); unknown > 0 {
+		r.skip("%d files of bulk loads in %s do not name their key: pass all keys with --key-file", unknown, url)
+	}
+	return err
+}
+
+// judge sets the states, and reports whether a key is missing.
+func (r *keyReport) judge() (missing bool) {
+	for _, k := range r.Keys {
+		used := len(k.Folders)+len(k.Encrypts) > 0
+		for _, node := range slices.Sorted(maps.Keys(r.rings)) {
+			if used && !slices.Contains(r.rings[node], k.ID) {
+				k.Lacking = append(k.Lacking, node)
+			}
+		}
+		switch {
+		case len(k.Lacking) > 0:
+			k.State, missing = keyMissing, true
+		case len(k.Encrypts) > 0:
+			k.State = keyEncrypting
+		case used:
+			k.State = keyNeeded
+		case len(r.Unchecked) > 0:
+			k.State = keyUnknown
+		default:
+			k.State = keyUnused
+		}
+	}
+	return missing
+}
+
+func surveyKeys(ctx context.Context, a *app.App, c app.Cluster, urls, gone []string) (*keyReport, error) {
+	r := &keyReport{Keys: []*keyRow{}, Folders: []string{}, rings: map[uint32][]string{}}
+	if err := r.askNodes(ctx, c); err != nil { // first: a node that has changed its key has written all that it had
+		return nil, err
+	}
+	p, err := c.Protection(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range p.Folders {
+		if !slices.Contains(gone, d.URL) {
+			urls = append(urls, d.URL)
+		}
+	}
+	defer a.Waiting("reading the backup folders")()
+	for _, url := range slices.Compact(slices.Sorted(slices.Values(urls))) {
+		if err := a.WithBackups(ctx, url, func(s *store.Store) error { return r.readFolder(ctx, url, s) }); err != nil {
+			r.skip("%v; if that folder is gone for good, add --gone %s", err, shell.Word(url))
+		} else {
+			r.Folders = append(r.Folders, url)
+		}
+	}
+	return r, ctx.Err()
+}
+
+var keyID = regexp.MustCompile(`^[0-9a-f]{8}$`)
+
+func newBackupKeysCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "keys [URL...]",
+		Short: "Show which encryption keys are needed, and which may be destroyed",
+		Long: `List the keys that the cluster's nodes hold, and those that its backups and log archives need. The
+command reads every folder that the cluster knows, and the given ones. Name the folders that
+pegasus backup copy has written to: the cluster does not know them.
+
+A key is unused, and may be destroyed, only if every node and every folder could be checked. The
+command exits with status 10 if a node lacks a key that is needed, or if something was not checked.
+With --unused, it exits with 0 only if that key is unused.`,
+		Example: `  pegasus backup keys
+  pegasus backup keys file:///mnt/vault/east --unused /etc/pegasus/backup-2025.key`,
+	}
+	unused := cmd.Flags().String("unused", "", "check that the key in `FILE` may be destroyed")
+	gone := cmd.Flags().StringArray("gone", nil, "leave out the folder at `URL`, which was deleted")
+	cmd.RunE = func(cmd *cobra.Command, urls []string) error {
+		asked, err := store.ReadKey(*unused)
+		if err != nil && keyID.MatchString(*unused) {
+			return app.Usagef("--unused takes the key's file, not its id")
+		} else if err != nil {
+			return app.Preconditionf("%v", err)
+		}
+		if _, err := store.ReadKeyList(a.Client.BackupKeyFile); err != nil {
+			return app.Preconditionf("%v", err)
+		}
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+			r, err := surveyKeys(ctx, a, c, urls, *gone)
+			if err != nil {
+				return err
+			}
+			if asked != nil {
+				r.Keys = []*keyRow{r.key(asked.ID())}
+			}
+			healthy := !r.judge() && len(r.Unchecked) == 0 && (asked == nil || r.Keys[0].State == keyUnused)
+			if err := a.Out.Print(r); err != nil || healthy {
+				return err
+			}
+			return app.ErrUnhealthy
+		})
+	}
+	return cmd
+}
