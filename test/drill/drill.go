@@ -14,8 +14,8 @@ import (
 	"github.com/pegasuskv/pegasus/test/internal/site"
 )
 
-// copies of the data that exist at once: two sites, the backup, the restored table, and scratch space.
-const copies = 5
+// copies of the data that exist at once: two sites, two backups, the restored table, and scratch space.
+const copies = 6
 
 // drill is the state that the steps share. They run one after the other.
 type drill struct {
@@ -32,6 +32,8 @@ type drill struct {
 
 	writers    []*writer
 	stopWriter map[*site.Site]func()
+
+	keyFiles []string // of east's backups, the newest first
 
 	secrets  secrets        // all that were issued
 	grants   []access.Grant // of east, when it was backed up

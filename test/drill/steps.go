@@ -16,6 +16,7 @@ import (
 
 const (
 	table, restoredTable = "drill", "restored"
+	eastName             = "east"
 
 	// Paths in HDFS.
 	rootPath     = "/drill"
@@ -45,7 +46,9 @@ func (d *drill) steps() []step {
 		{"link west, and sync it", func(ctx context.Context) error { return d.link(ctx, d.west) }},
 		ifSecure("rotate certificates and tokens", d.rotate),
 		{"back up east, with a log archive", d.backUp},
+		{"roll east's disk back, and back it up", d.rollBack},
 		{"split the table at east", d.split},
+		{"rotate the backup key", d.rotateKey},
 		{"take an HDFS snapshot", d.snapshot},
 		{"destroy east, and start it empty", d.destroy},
 		ifSecure("restore the grants, and add the tokens", d.restoreAccess),
@@ -63,7 +66,10 @@ func (d *drill) linksFile() string   { return filepath.Join(d.dir, "links.yaml")
 func (d *drill) pointInTime() string { return d.point.to.UTC().Format(time.RFC3339Nano) }
 
 func (d *drill) startSites(ctx context.Context) (err error) {
-	if d.east, err = d.newSite(ctx, "east", 1); err != nil {
+	if err := d.addKey(ctx); err != nil {
+		return err
+	}
+	if d.east, err = d.newSite(ctx, eastName, 1); err != nil {
 		return err
 	}
 	if d.west, err = d.newSite(ctx, "west", 2); err != nil {
@@ -97,10 +103,9 @@ func (d *drill) startEmpty(ctx context.Context, s *site.Site, label string) erro
 			return err
 		}
 	}
-	if err := s.Start(ctx); err != nil {
+	if err := d.start(ctx, s, label); err != nil {
 		return err
 	}
-	d.usage.daemons[label] = s.Pid()
 	return s.Run(ctx, nil, "table", "create", table, "--partitions", fmt.Sprint(d.partitions))
 }
 
@@ -127,16 +132,24 @@ func (d *drill) link(ctx context.Context, empty *site.Site) error {
 	if err := d.east.Run(ctx, nil, "link", "apply", "-f", d.linksFile(), "--all"); err != nil {
 		return err
 	}
-	now := time.Now()
-	for _, s := range []*site.Site{empty, d.east, d.west} { // first the site whose status shows the progress
-		if err := d.awaitLink(ctx, s, now); err != nil {
-			return err
-		}
+	if err := d.awaitLinks(ctx, empty); err != nil {
+		return err
 	}
 	if d.secure {
 		d.halfLinked[len(d.halfLinked)-1].to = time.Now()
 	}
 	return d.startWriter(ctx, empty)
+}
+
+// awaitLinks waits until each site has all that the other has now. The status of behind shows the progress.
+func (d *drill) awaitLinks(ctx context.Context, behind *site.Site) error {
+	now := time.Now()
+	for _, s := range []*site.Site{behind, d.east, d.west} {
+		if err := d.awaitLink(ctx, s, now); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (d *drill) backUp(ctx context.Context) error {
@@ -147,6 +160,11 @@ func (d *drill) backUp(ctx context.Context) error {
 	if err := d.awaitArchive(ctx, east, time.Now()); err != nil {
 		return err
 	}
+	return d.takeBackup(ctx)
+}
+
+func (d *drill) takeBackup(ctx context.Context) error {
+	east := d.as(d.east, backupName)
 	if !d.secure {
 		return d.runJob(ctx, east, "backup", "create", "--tables", table, "--to", d.url(backupsPath))
 	}
@@ -177,17 +195,23 @@ func (d *drill) snapshot(ctx context.Context) error {
 	return d.hadoop(ctx, fsShell, "-createSnapshot", backupsPath, snapshotName)
 }
 
-// destroy kills east under its writer, wipes its disk, and starts it at the same addresses.
-func (d *drill) destroy(ctx context.Context) error {
+// loseEast kills east under its writer. What west has not confirmed may then be lost.
+func (d *drill) loseEast(ctx context.Context) error {
 	duplicated := time.Now()
 	if err := d.awaitLink(ctx, d.west, duplicated); err != nil {
 		return err
 	}
-	d.usage.sampleDaemons()
-	delete(d.usage.daemons, d.east.Name)
-	d.east.Kill()
+	d.killEast()
 	d.stopWriter[d.east]()
 	d.notef("%d writes were not yet reported as duplicated, and may be lost", d.oracle.lose(d.east.Name, duplicated))
+	return nil
+}
+
+// destroy wipes east's disk, and starts it at the same addresses.
+func (d *drill) destroy(ctx context.Context) error {
+	if err := d.loseEast(ctx); err != nil {
+		return err
+	}
 	if err := os.RemoveAll(d.east.DataDir); err != nil {
 		return err
 	}
@@ -214,7 +238,7 @@ func (d *drill) checkRestored(ctx context.Context) error {
 func (d *drill) count(ctx context.Context) error {
 	cmd := exec.Command("mvn", "-q", "-B", "-ntp", "-f", d.sparkPOM, "test",
 		"-Dtest=DrillTest", "-Dsurefire.failIfNoSpecifiedTests=false", "-Dspark.local.dir="+d.dir,
-		"-Dpegasus.from="+d.url(snapshotPath), "-Dpegasus.at="+d.pointInTime(),
+		"-Dpegasus.from="+d.url(snapshotPath), "-Dpegasus.at="+d.pointInTime(), "-Dpegasus.keys="+strings.Join(d.keyFiles, ","),
 		fmt.Sprint("-Dpegasus.rows=", d.restored.rows), fmt.Sprint("-Dpegasus.checksum=", d.restored.checksum))
 	if d.secure {
 		cmd.Args = append(cmd.Args, "-Dmaven.test.additionalClasspath="+d.hdfs.ConfDir, "-Djava.security.krb5.conf="+d.kdc.Config,

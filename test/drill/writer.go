@@ -15,7 +15,7 @@ import (
 const (
 	writeInterval = 20 * time.Millisecond
 	// lanes is the number of writers in a drill. Each owns the rows with its number modulo lanes.
-	lanes = 5
+	lanes = 6
 )
 
 // writer inserts, overwrites and deletes the rows of its lane at one site.

@@ -15,6 +15,7 @@ class DrillTest {
         SparkSession spark = SparkSession.builder().master("local[2]").config("spark.ui.enabled", "false")
             .config("spark.driver.host", "127.0.0.1").config("spark.driver.bindAddress", "127.0.0.1").getOrCreate();
         Row found = spark.read().format("pegasus").option("asOf", System.getProperty("pegasus.at")).option("exact", true)
+            .option("keyFile", System.getProperty("pegasus.keys"))
             .load(System.getProperty("pegasus.from")).selectExpr("count(*)", "sum(crc32(value))").first();
         spark.stop();
         assertEquals(Long.getLong("pegasus.rows"), found.getLong(0), "rows");
