@@ -14,7 +14,7 @@ FUZZTIME  ?= 1m
 MINUTES   ?= 20
 # How often bench-failover kills a leader.
 TRIES     ?= 100
-# How many seeds `make sim` and `make sim-links` run, from which on; and how many of each `make soak`. The seed is torture's as well.
+# How many seeds `make sim`, `make sim-links` and `make promises` run, from which on; and how many of each `make soak`. The seed is torture's as well.
 SEEDS     ?= 1000
 SEED      ?= 1
 SOAKSEEDS ?= 5000
@@ -89,7 +89,7 @@ test: tools check lint-python lint-shell lint-js ## install missing tools, then 
 	@# So does the first `make dist`, which leaves its packages in the build cache for test/install.
 	@# A failed stage does not stop the later ones, but fails the target even if it reported no failed test.
 	more=$$(( $$(getconf _NPROCESSORS_ONLN) + 1 )); \
-	raced=$$(go list ./... | grep -Ev '/(cmd/pegasus|cmd/internal/console|test/torture|test/overload|core/sim|duplication/linksim|spark|test/drill|test/compat|test/manual|test/growth|test/feeds|test/security|test/install)$$'); \
+	raced=$$(go list ./... | grep -Ev '/(cmd/pegasus|cmd/internal/console|test/torture|test/overload|core/sim|duplication/linksim|spark|test/drill|test/promises|test/compat|test/manual|test/growth|test/feeds|test/security|test/install)$$'); \
 	{ failed=0; simulated=$$(mktemp); trap 'rm -f $$simulated' EXIT; \
 	  go test -race -p $$more $(TESTFLAGS) -skip '$(STEPPED)' $(PATIENT) $$raced || failed=1; \
 	  { GOGC=400 nice -n 19 go test $(TESTFLAGS) -timeout 60m ./core/sim ./duplication/linksim && \
@@ -99,7 +99,7 @@ test: tools check lint-python lint-shell lint-js ## install missing tools, then 
 	  go test -race -parallel $$more $(TESTFLAGS) ./cmd/pegasus || failed=1; \
 	  wait $$sims || failed=1; cat $$simulated; \
 	  go test -race -p 1 -parallel $$more $(TESTFLAGS) ./test/torture ./test/overload || failed=1; \
-	  go test -p 2 $(TESTFLAGS) ./test/feeds ./test/drill ./test/install ./test/security ./test/growth ./test/compat ./test/manual ./cmd/internal/console || failed=1; \
+	  go test -p 2 $(TESTFLAGS) ./test/feeds ./test/drill ./test/promises ./test/install ./test/security ./test/growth ./test/compat ./test/manual ./cmd/internal/console || failed=1; \
 	  go test -C deploy/compare $(TESTFLAGS) . || failed=1; \
 	  exit $$failed; } | go run ./test/testreport -budget 30m
 
@@ -187,6 +187,11 @@ sim-links: ## simulate linked clusters from SEEDS seeds, from SEED on
 torture: ## break a cluster of real processes for MINUTES (default 20) by SEED (0 = by the clock), and check what clients saw
 	go run ./test/torture -minutes $(MINUTES) -seed $(SEED)
 
+.PHONY: promises
+promises: SEEDS = 20
+promises: tools ## hold every status to its word in SEEDS random histories (default 20), from SEED on
+	go run ./test/promises -seed $(SEED) -seeds $(SEEDS)
+
 .PHONY: drill
 drill: build ## lose and rebuild a site with SIZE of data (default 1GiB), on real Kafka, HDFS and Spark
 	go run ./test/drill -pegasus $(BIN) -size $(SIZE) $(DRILL)
@@ -214,6 +219,7 @@ soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERI
 	$(MAKE) sim-links SEEDS=$(LINKSEEDS)
 	$(MAKE) sim-links SEEDS=$(LINKSEEDS) PROFILE=splits
 	$(MAKE) overload
+	$(MAKE) promises SEEDS=200
 	PEGASUS_MOMENTS=100 go test -count=1 -timeout 30m -v -run '^TestAnyMomentComesBack$$' ./test/sites
 	PEGASUS_BACKUP_SCHEDULES=1000 go test -count=1 -timeout 30m -v -run '^TestSchedules$$' ./backup/store
 	go test -count=1 -timeout 30m -v -run '^TestMergesThatDie$$' ./backup/archive -merge.seeds 500

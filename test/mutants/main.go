@@ -145,7 +145,10 @@ var (
 // command is how the checker is run, and what to make of how it ended.
 func (m *mutant) command() (args []string, caught func(out func() string, err error) (string, error)) {
 	if m.Torture != "" {
-		return []string{"run", "./test/torture", "-minutes", m.Torture}, m.tortured
+		return []string{"run", "./test/torture", "-minutes", m.Torture}, m.reported
+	}
+	if m.Promises {
+		return []string{"run", "./test/promises", "-fail-fast", "-steps=2", fmt.Sprint("-seeds=", m.Seeds), "-kinds=" + m.Faults}, m.reported
 	}
 	dir := "./core/sim"
 	if m.Links {
@@ -175,12 +178,12 @@ func simulated(out func() string, err error) (string, error) {
 	return "", fmt.Errorf("the simulation said neither yes nor no: %w\n%s", err, tail(text))
 }
 
-// tortured wants the torture to find a problem, in the words of the checker that must find the fault.
-func (m *mutant) tortured(out func() string, err error) (string, error) {
+// reported wants the program to find a problem, in the words of the checker that must find the fault.
+func (m *mutant) reported(out func() string, err error) (string, error) {
 	text := out()
 	var exit *exec.ExitError
 	if err == nil {
-		return "", fmt.Errorf("NOT CAUGHT in %s minutes of torture", m.Torture)
+		return "", fmt.Errorf("NOT CAUGHT by %s", m.program())
 	}
 	if !errors.As(err, &exit) {
 		return "", err
@@ -188,11 +191,11 @@ func (m *mutant) tortured(out func() string, err error) (string, error) {
 	for _, words := range m.CaughtBy {
 		for _, line := range strings.Split(text, "\n") {
 			if strings.HasPrefix(line, "PROBLEM:") && strings.Contains(line, words) {
-				return "CAUGHT by torture: " + strings.TrimSpace(line), nil
+				return "CAUGHT by " + m.program() + ": " + strings.TrimSpace(line), nil
 			}
 		}
 	}
-	return "", fmt.Errorf("torture failed, but not with %q:\n%s", m.CaughtBy, tail(text))
+	return "", fmt.Errorf("%s failed, but not with %q:\n%s", m.program(), m.CaughtBy, tail(text))
 }
 
 func tail(text string) string { return text[max(0, len(text)-4000):] }

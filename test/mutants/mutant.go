@@ -13,8 +13,9 @@ import (
 //
 //	what: the log store answers without a sync
 //	caught by: invariants, durable
-//	with: sim 300                                 seeds of the simulation; or links 20, of that of linked clusters; or torture 2, in minutes
-//	faults: crash of all, restart                 of the simulation, where not the seed shall choose them
+//	with: sim 300                                 seeds of the simulation; or links 20, of that of linked clusters; or torture 2, in minutes;
+//	                                              or promises 6, seeds of that checker
+//	faults: crash of all, restart                 of the simulation or of promises, where not the seed shall choose them
 //	profile: light-splits                         of the simulation of linked clusters, if any
 //	@@ file core/logstore/step.go
 //	@@ old
@@ -23,7 +24,7 @@ import (
 //	lines that take their place
 //	@@ end
 //
-// with more edits behind. "caught by" names checkers of the simulation, or words of a problem that torture reports.
+// with more edits behind. "caught by" names checkers of the simulation, or words of a problem that torture or promises reports.
 const mutantsDir = "test/mutants/testdata"
 
 // mutant is a fault to be planted.
@@ -33,6 +34,7 @@ type mutant struct {
 	CaughtBy []string
 	Seeds    int    // of the simulation
 	Links    bool   // it is that of linked clusters
+	Promises bool   // it is test/promises instead
 	Faults   string // its faults, with commas between them, "" = as the seeds choose
 	Profile  string // of that of linked clusters
 	Torture  string // minutes, "" = the simulation must catch it
@@ -103,13 +105,13 @@ func (m *mutant) head(line string) (err error) {
 		m.Faults = strings.ReplaceAll(value, ", ", ",")
 	case "with":
 		switch how, much, _ := strings.Cut(value, " "); how {
-		case "sim", "links":
+		case "sim", "links", "promises":
 			m.Seeds, err = strconv.Atoi(much)
-			m.Links = how == "links"
+			m.Links, m.Promises = how == "links", how == "promises"
 		case "torture":
 			m.Torture = much
 		default:
-			err = fmt.Errorf("with %q: want sim SEEDS, links SEEDS or torture MINUTES", value)
+			err = fmt.Errorf("with %q: want sim SEEDS, links SEEDS, promises SEEDS or torture MINUTES", value)
 		}
 	default:
 		err = fmt.Errorf("%q: want what, caught by, with, faults, profile, or an edit", line)
@@ -174,6 +176,17 @@ func (e *edit) in(text string) (string, error) {
 	return strings.Replace(text, before, after, 1), nil
 }
 
+// program returns the checker in test/ that must catch the fault, or "" if a simulation must.
+func (m *mutant) program() string {
+	switch {
+	case m.Torture != "":
+		return "torture"
+	case m.Promises:
+		return "promises"
+	}
+	return ""
+}
+
 // tableOf is the table of docs/testing.md.
 func tableOf(mutants []mutant) string {
 	var b strings.Builder
@@ -183,8 +196,8 @@ func tableOf(mutants []mutant) string {
 		if m.Links {
 			by = "simulation of linked clusters: `" + strings.Join(m.CaughtBy, "` or `") + "`"
 		}
-		if m.Torture != "" {
-			by = "torture: \"" + strings.Join(m.CaughtBy, "\" or \"") + "\""
+		if program := m.program(); program != "" {
+			by = program + ": \"" + strings.Join(m.CaughtBy, "\" or \"") + "\""
 		}
 		fmt.Fprintf(&b, "| %s | %s | %s |\n", m.Name, m.What, by)
 	}

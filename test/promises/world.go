@@ -1,0 +1,294 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/harness"
+	"github.com/pegasuskv/pegasus/test/internal/site"
+)
+
+const (
+	// linked has a link to west and a change feed, which forbid a swap or a drop. Both tables are archived.
+	linked, plain = "linked", "plain"
+	linkName      = "to-west"
+	feedName      = "changes"
+
+	// patience ends a command or a start that hangs, also on a busy machine.
+	patience = 3 * time.Minute
+)
+
+var tableNames = []string{linked, plain}
+
+// world is two one-node clusters, a broker and a backup folder, and what the client knows of them.
+// It is used by one goroutine. Its methods panic with a *failure, which ends the seed.
+type world struct {
+	ctx   context.Context
+	rng   *rand.Rand
+	dir   string
+	trace io.Writer
+
+	east, west *site.Site
+	clock      clock // of east
+	kafka      *embedded.Kafka
+	keyFiles   []string // of east, the one that encrypts first
+
+	live   map[string]*history // by table name
+	former []*history          // of replaced tables, and those that a rollback has abandoned
+	serial int                 // makes values and names unique
+	counts counts
+}
+
+// failure is a broken promise, or a step that could not be taken.
+type failure struct {
+	promise string
+	err     error
+}
+
+func (f *failure) Error() string { return f.promise + ": " + f.err.Error() }
+
+// The promises. promiseSetUp is none: the checker could not do its own part.
+const (
+	promiseRestore  = "restore"
+	promiseLink     = "link"
+	promiseFailover = "failover"
+	promiseFeed     = "feed"
+	promiseCure     = "cure"
+	promiseSetUp    = "set-up"
+)
+
+func fail(promise, format string, args ...any) { panic(&failure{promise, fmt.Errorf(format, args...)}) }
+
+func must(err error) {
+	if err != nil {
+		panic(&failure{promiseSetUp, err})
+	}
+}
+
+func (w *world) say(format string, args ...any) {
+	fmt.Fprintf(w.trace, "%s %s\n", time.Now().UTC().Format("15:04:05.000"), fmt.Sprintf(format, args...))
+}
+
+func (w *world) path(name string) string { return filepath.Join(w.dir, name) }
+func (w *world) folder() string          { return "file://" + w.path("backups") }
+func (w *world) chance(p float64) bool   { return w.rng.Float64() < p }
+func (w *world) anyTable() string        { return tableNames[w.rng.IntN(len(tableNames))] }
+
+func (w *world) unique(prefix string) string {
+	w.serial++
+	return fmt.Sprint(prefix, w.serial)
+}
+
+// eventually repeats try until it succeeds.
+func (w *world) eventually(try func(ctx context.Context) error) {
+	must(harness.Eventually(w.ctx, patience, try))
+}
+
+// run runs a command that must succeed, and decodes its output into result unless that is nil.
+func (w *world) run(s *site.Site, result any, args ...string) { must(w.try(s, result, args...)) }
+
+func (w *world) try(s *site.Site, result any, args ...string) error {
+	ctx, cancel := context.WithTimeout(w.ctx, patience)
+	defer cancel()
+	w.say("%s: pegasus %s", s.Name, strings.Join(args, " "))
+	return s.Run(ctx, result, args...)
+}
+
+// keyFlag gives a command that reads the folder itself the keys that east has.
+func (w *world) keyFlag() string { return "--key-file=" + strings.Join(w.keyFiles, ",") }
+
+func control(s *site.Site) *admin.HTTP {
+	return &admin.HTTP{Members: []string{s.Meta}, Timeout: patience}
+}
+
+// start starts a site, and waits until its tables serve.
+func (w *world) start(s *site.Site) {
+	flags := []string{"--storage.memory_bytes=256MiB"}
+	if s != w.west && len(w.keyFiles) > 0 {
+		flags = append(flags, "--backup.key_file="+w.keyFiles[0], "--backup.decryption_key_files="+strings.Join(w.keyFiles[1:], ","))
+	}
+	must(s.Start(w.ctx, flags...))
+	w.eventually(func(ctx context.Context) error {
+		all, err := control(s).Partitions(ctx, "")
+		if i := slices.IndexFunc(all, func(p admin.Partition) bool { return !p.Serving }); i >= 0 {
+			err = fmt.Errorf("partition %d of table %s does not serve at %s", all[i].Index, all[i].Table, s.Name)
+		}
+		return err
+	})
+}
+
+// startKafka starts the broker, on the port that it had before.
+func (w *world) startKafka(addr string) {
+	var port int
+	_, err := fmt.Sscanf(addr, "127.0.0.1:%d", &port)
+	must(err)
+	w.kafka, err = embedded.Start(embedded.Options{Dir: w.path("kafka"), Ports: []int{port}})
+	must(err)
+}
+
+// withoutKafka runs fn while the broker is down.
+func (w *world) withoutKafka(fn func()) {
+	addr := w.kafka.Addresses[0]
+	must(w.kafka.Close())
+	w.kafka = nil
+	fn()
+	w.startKafka(addr)
+}
+
+func (w *world) setUp(binary string) {
+	var err error
+	w.east, err = site.New(binary, w.dir, "east", 1)
+	must(err)
+	w.west, err = site.New(binary, w.dir, "west", 2)
+	must(err)
+	broker, err := harness.FreeAddr()
+	must(err)
+	w.startKafka(broker)
+	w.clock.file = w.path("clock")
+	must(w.clock.set(0))
+	w.east.Env = []string{"PROMISES_CLOCK=" + w.clock.file}
+	if w.chance(0.7) {
+		w.keyFiles = []string{w.newKey()}
+	}
+	w.start(w.east)
+	w.start(w.west)
+	w.createTable(w.west, linked)
+	w.live = map[string]*history{}
+	for _, name := range tableNames {
+		w.live[name] = w.createTable(w.east, name)
+		w.write(name)
+		w.run(w.east, nil, "archive", "start", name, "--to", w.folder(), "--cut-every", "1s")
+	}
+	must(os.WriteFile(w.path("links.yaml"), fmt.Appendf(nil, `clusters:
+  - {name: east, id: 1, meta: [%q]}
+  - {name: west, id: 2, meta: [%q]}
+kafka:
+  - {name: main, at: west, brokers: [%q]}
+links:
+  - {name: %s, table: %s, from: east, to: west, direction: standby, kafka: main, replication_factor: 1}
+feeds:
+  - {name: %s, table: %[5]s, from: east, kafka: main, topic: %[6]s, encoding: text, resolved: 1s, replication_factor: 1}
+`, w.east.Meta, w.west.Meta, broker, linkName, linked, feedName), 0o600))
+	w.run(w.east, nil, "link", "apply", "-f", w.path("links.yaml"), "--all")
+	w.run(w.east, nil, "backup", "create", "--cluster", "--to", w.folder(), "--wait")
+}
+
+func (w *world) tearDown() error {
+	var errs []error
+	for _, s := range []*site.Site{w.east, w.west} {
+		if s != nil {
+			s.Kill()
+			for _, surprise := range s.Surprises() {
+				errs = append(errs, &failure{promiseSetUp, fmt.Errorf("%s: %s\n%s", s.Name, surprise, s.Tail())})
+			}
+		}
+	}
+	if w.kafka != nil {
+		errs = append(errs, w.kafka.Close())
+	}
+	return errors.Join(errs...)
+}
+
+func (w *world) newKey() string {
+	file := w.path(w.unique("key"))
+	w.run(w.east, nil, "backup", "key", file)
+	return file
+}
+
+func (w *world) createTable(s *site.Site, name string) *history {
+	w.run(s, nil, "table", "create", name, "--partitions", fmt.Sprint(2<<w.rng.IntN(2)))
+	return newHistory(w.describe(s, name).ID)
+}
+
+func (w *world) describe(s *site.Site, name string) admin.Table {
+	all, err := control(s).Tables(w.ctx, false)
+	must(err)
+	i := slices.IndexFunc(all, func(t admin.Table) bool { return t.Name == name })
+	if i < 0 {
+		fail(promiseSetUp, "%s has no table %s", s.Name, name)
+	}
+	return all[i]
+}
+
+// withTable opens a table for one use, because a handle would not survive what the steps do.
+func (w *world) withTable(s *site.Site, name string, use func(*client.Table) error) error {
+	c, err := client.Open(w.ctx, client.Options{Metas: []string{s.Meta}, Timeout: patience})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	t, err := c.Table(w.ctx, name)
+	if err != nil {
+		return err
+	}
+	return use(t)
+}
+
+func (w *world) scan(s *site.Site, name string) rows {
+	got := rows{}
+	must(w.withTable(s, name, func(t *client.Table) error {
+		for row, err := range t.ScanAll(w.ctx, client.ScanOptions{}) {
+			if err != nil {
+				return err
+			}
+			got[string(row.HashKey)] = string(row.Value)
+		}
+		return nil
+	}))
+	return got
+}
+
+// keyCount is small, so that writes replace and delete each other's rows.
+const keyCount = 60
+
+func (w *world) anyKey() string { return fmt.Sprint("k", w.rng.IntN(keyCount)) }
+
+// write changes some rows of a live table at east.
+func (w *world) write(name string) { w.writeTo(w.east, name, w.live[name]) }
+
+func (w *world) writeBoth() {
+	for _, name := range tableNames {
+		w.write(name)
+	}
+}
+
+// writeTo puts, deletes and expires rows. Each write must be acknowledged, so the history is certain.
+func (w *world) writeTo(s *site.Site, name string, h *history) {
+	count := 5 + w.rng.IntN(40)
+	w.say("%s: %d writes to %s", s.Name, count, name)
+	w.counts.Writes += count
+	must(w.withTable(s, name, func(t *client.Table) (err error) {
+		for i := 0; i < count && err == nil; i++ {
+			key, next := w.anyKey(), write{value: w.unique("v"), earliest: w.clock.now()}
+			switch kind := w.rng.IntN(10); {
+			case kind < 3:
+				next.value, err = "", t.Delete(w.ctx, []byte(key), nil)
+			case kind < 4:
+				ttl := []time.Duration{3 * time.Second, 20 * time.Second, 24 * time.Hour}[w.rng.IntN(3)]
+				next.expires = time.Now().Add(ttl)
+				err = t.Set(w.ctx, []byte(key), nil, []byte(next.value), client.WithTTL(ttl))
+			default:
+				err = t.Set(w.ctx, []byte(key), nil, []byte(next.value))
+			}
+			next.latest = w.clock.ceiling()
+			h.add(key, next)
+		}
+		return err
+	}))
+}
+
+// claim says that a copy, which has just been read, has the writes up to a time.
+func (w *world) claim(has time.Time, read time.Time) claim {
+	return claim{has: has, expiring: w.clock.ceiling(), read: read}
+}
