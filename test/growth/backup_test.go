@@ -161,13 +161,13 @@ func TestBackupsAcrossASplit(t *testing.T) {
 		m, err := s.Manifest(t.Context(), id)
 		must(t, err)
 		table := &m.Tables[0]
-		if full, _ := table.Digest(); full.Rows != groups*groupRows+ringRows || (m.Format == manifest.ForeignFormat) != table.HasForeignRows() {
+		if full, _ := table.Digest(); full.Rows != groups*groupRows+ringRows || m.Format != m.OldestFormat() {
 			t.Errorf("backup %s of format %d has %d rows", id, m.Format, full.Rows)
 		}
-		if i == len(ids)-1 && (m.Format != manifest.Format || table.PartitionCount != 8) {
-			t.Errorf("the backup after the split has format %d and %d partitions", m.Format, table.PartitionCount)
+		if i == len(ids)-1 && (table.HasForeignRows() || table.PartitionCount != 8) {
+			t.Errorf("the backup after the split has %d partitions, and foreign rows: %t", table.PartitionCount, table.HasForeignRows())
 		}
-		kind := fmt.Sprintf("%d partitions, format %d", table.PartitionCount, m.Format)
+		kind := fmt.Sprintf("%d partitions, foreign rows: %t", table.PartitionCount, table.HasForeignRows())
 		if seen[kind] || i == 0 {
 			continue
 		}
