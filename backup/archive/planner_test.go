@@ -141,8 +141,9 @@ func TestPlanGoesAroundADamagedBase(t *testing.T) {
 // Right after a backup, a status shows its time as restorable while the log is still behind it.
 func TestTimeOfABackupNeedsNoLog(t *testing.T) {
 	f := newFixture(t)
-	f.segment(f.record(7, 8))
 	newer := backuptest.Make(t, f.store, backuptest.Table{Name: "users", Partitions: 1, Rows: backuptest.Rows(2, 300, 400)})
+	f.cut -= 8*1e6 - 1 // the log ends between the two backups
+	f.segment(f.record(7, 8))
 	at := hlc.Timestamp(newer.CutMicros)
 	if plan := f.plan(Query{At: at, Exact: true}); plan.Refusal != nil || plan.Base.ID != newer.ID || plan.Moment != nil {
 		t.Errorf("%+v", plan)
