@@ -27,6 +27,7 @@ func (s *Service) Routes(mux *http.ServeMux) {
 	mux.HandleFunc("DELETE /api/v1/cluster/members/{node}", s.memberAPI(s.opts.Membership.Remove))
 	mux.HandleFunc("GET /api/v1/cluster/upgrade", s.get(func(l *leading, _ *http.Request) (any, outcome) { return l.upgradeStatus(), done }))
 	mux.HandleFunc("POST /api/v1/cluster/upgrade/finalize", s.change(apiFinalize))
+	mux.HandleFunc("POST /api/v1/cluster/accept-clock", s.change(apiAcceptClock))
 	mux.HandleFunc("GET /api/v1/cluster/balance", s.get(apiBalancePlan))
 	mux.HandleFunc("POST /api/v1/cluster/balance", s.change(apiBalance))
 	mux.HandleFunc("PUT /api/v1/knobs/{name}", s.change(apiSetKnob))

@@ -2,6 +2,8 @@ package meta
 
 import (
 	"cmp"
+	"net/http"
+	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -14,32 +16,52 @@ import (
 // toleratedSkew is how far ahead nodes accept timestamps in any case.
 const toleratedSkew = 2 * time.Second
 
-// acceptClock raises the limit up to which nodes accept timestamps.
+// acceptClock accepts the timestamps of a link.
 func (tx *tx) acceptClock(name string, q *admin.AcceptClock) outcome {
 	k, out := tx.l.state.linkNamed(name)
 	if !out.ok() {
 		return out
 	}
-	old, ahead := tx.state().tables[k.TableID], q.Seen.Sub(tx.now)
-	switch most := cmp.Or(time.Duration(q.MaxAheadMS)*time.Millisecond, admin.DefaultMaxAhead); {
-	case old == nil:
+	t := tx.state().tables[k.TableID]
+	if t == nil {
 		return failed(wire.ErrInvalidState, "link %q has no table here: apply the link again", name)
+	}
+	return tx.raiseAcceptedClock([]*metaapi.Table{t}, q, "pegasus link accept-clock "+name)
+}
+
+// apiAcceptClock accepts the cluster's own timestamps. All tables get the limit, so that it outlasts
+// the drop of any.
+func apiAcceptClock(r *http.Request) (func(*tx) (any, outcome), error) {
+	return act(r, func(tx *tx, q *admin.AcceptClock) (any, outcome) {
+		command := "pegasus cluster accept-clock " + q.Seen.UTC().Format(time.RFC3339)
+		return nil, tx.raiseAcceptedClock(tx.state().availableTables(), q, command)
+	})
+}
+
+// raiseAcceptedClock raises the limit up to which nodes accept timestamps. command has asked for it.
+func (tx *tx) raiseAcceptedClock(tables []*metaapi.Table, q *admin.AcceptClock, command string) outcome {
+	ahead := q.Seen.Sub(tx.now)
+	tables = slices.DeleteFunc(tables, func(t *metaapi.Table) bool { return !q.Seen.After(moment(t.ClockAcceptedMicros)) })
+	switch most := cmp.Or(time.Duration(q.MaxAheadMS)*time.Millisecond, admin.DefaultMaxAhead); {
 	case q.Seen.IsZero() || q.MaxAheadMS < 0:
 		return failed(wire.ErrInvalidParameters, `the request needs "seen", and "max_ahead_ms" must not be negative`)
-	case ahead <= 0 || !q.Seen.After(moment(old.ClockAcceptedMicros)):
+	case ahead <= 0 || len(tables) == 0:
 		return done
 	case ahead > most:
-		return failed(wire.ErrInvalidState, "link %q has timestamps of %s, which is %s ahead of this cluster's clock, and this cluster's own would "+
-			"stay there until then. To accept that: pegasus link accept-clock %s --max-ahead %dh",
-			name, q.Seen.UTC().Format(time.RFC3339), ahead.Round(time.Second), name, ahead/time.Hour+1)
+		return failed(wire.ErrInvalidState, "timestamps of %s are %s ahead of this cluster's clock, and all of its own would "+
+			"stay there until then. To accept that: %s --max-ahead %dh",
+			q.Seen.UTC().Format(time.RFC3339), ahead.Round(time.Second), command, ahead/time.Hour+1)
 	}
 	// Until the wall clock has caught up, timestamps advance by a microsecond each. The margin covers
 	// 20,000 a second on one node. A clock that is still ahead passes it, and is refused again.
-	t := *old
-	t.ClockAcceptedMicros = uint64(q.Seen.Add(time.Minute + ahead/50).UnixMicro())
-	tx.putTable(&t)
-	tx.l.log.Warn("accepting timestamps that are ahead of this cluster's clock", "link", name,
-		"until", moment(t.ClockAcceptedMicros), "by", attribution(q.By, q.Why))
+	limit := q.Seen.Add(time.Minute + ahead/50)
+	for _, old := range tables {
+		t := *old
+		t.ClockAcceptedMicros = uint64(limit.UnixMicro())
+		tx.putTable(&t)
+	}
+	tx.l.log.Warn("accepting timestamps that are ahead of this cluster's clock", "command", command,
+		"until", limit, "by", attribution(q.By, q.Why))
 	return done
 }
 

@@ -99,7 +99,8 @@ func (g *Group) checkBarrier(b *Barrier) error {
 	case b.Hold <= 0 || b.Hold > MaxHold:
 		return fmt.Errorf("pause of %s: want at most %s", b.Hold, MaxHold)
 	case b.Time > limit:
-		return fmt.Errorf("cut timestamp %s: %w by more than %s: check the clocks of the nodes", b.Time, ErrClockSkew, g.host.opts.MaxSkew)
+		return fmt.Errorf("cut timestamp %s: %w by more than %s: check the clocks of the nodes, and once they are right, run: "+
+			"pegasus cluster accept-clock %s", b.Time, ErrClockSkew, g.host.opts.MaxSkew, b.Time.Time().UTC().Format(time.RFC3339))
 	case b.Checkpoint && g.host.diskFull.Load():
 		return ErrDiskFull
 	}

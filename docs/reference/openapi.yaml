@@ -51,6 +51,54 @@ paths:
       summary: Describe the cluster and its control plane
       tags:
       - cluster
+  /api/v1/cluster/accept-clock:
+    post:
+      operationId: post_cluster_accept_clock
+      requestBody:
+        content:
+          application/json:
+            schema:
+              description: AcceptClock has a cluster accept timestamps that a fast clock has left ahead of its own.
+              properties:
+                by:
+                  type: string
+                max_ahead_ms:
+                  description: refuse one that is further ahead; 0 = a day
+                  format: int64
+                  type: integer
+                seen:
+                  description: the newest such timestamp
+                  format: date-time
+                  type: string
+                why:
+                  type: string
+              type: object
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                type: object
+          description: Success.
+        "307":
+          $ref: "#/components/responses/TemporaryRedirect"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "503":
+          $ref: "#/components/responses/ServiceUnavailable"
+        "504":
+          $ref: "#/components/responses/GatewayTimeout"
+      summary: Accept own timestamps that a fast clock has left ahead
+      tags:
+      - cluster
   /api/v1/cluster/balance:
     get:
       operationId: get_cluster_balance

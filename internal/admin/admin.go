@@ -31,6 +31,7 @@ type Tables interface {
 // Cluster looks at the cluster and its nodes, and moves work between them.
 type Cluster interface {
 	Upgrades
+	Clocks
 	Balancing
 	Protections
 	Info(ctx context.Context) (Info, error)

@@ -21,3 +21,14 @@ type AcceptClock struct {
 func (h *HTTP) AcceptClock(ctx context.Context, link string, q AcceptClock) error {
 	return h.call(ctx, http.MethodPost, linkPath(link, "accept-clock"), q, nil)
 }
+
+// Clocks cures timestamps that are ahead.
+type Clocks interface {
+	// AcceptClusterClock is AcceptClock for a cluster's own timestamps.
+	AcceptClusterClock(ctx context.Context, q AcceptClock) error
+}
+
+// AcceptClusterClock implements Clocks.
+func (h *HTTP) AcceptClusterClock(ctx context.Context, q AcceptClock) error {
+	return h.call(ctx, http.MethodPost, root+"/cluster/accept-clock", q, nil)
+}

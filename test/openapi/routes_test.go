@@ -31,6 +31,7 @@ var routes = []route{
 	{"POST /api/v1/cluster/balance", nil, admin.Balance{}, "Start the next round of balancing now"},
 	{"GET /api/v1/cluster/protection?fresh", nil, admin.Protection{}, "Show what each table would lose if the site were lost now"},
 	{"GET /api/v1/cluster/upgrade", nil, admin.Upgrade{}, "Show the cluster version and what each node supports"},
+	{"POST /api/v1/cluster/accept-clock", admin.AcceptClock{}, nil, "Accept own timestamps that a fast clock has left ahead"},
 	{"POST /api/v1/cluster/upgrade/finalize", admin.Finalize{}, nil, "Raise the cluster version, which rules out a rollback"},
 	{"PUT /api/v1/cluster/members/{node}?dry_run", nil, nil, "Start adding a member to the control plane"},
 	{"DELETE /api/v1/cluster/members/{node}?dry_run", nil, nil, "Start removing a member from the control plane"},

@@ -98,6 +98,7 @@ var routeRules = map[string]rule{
 	"PUT /api/v1/cluster/level":                    adminChange,
 	"PUT /api/v1/cluster/members/{node}":           adminChange,
 	"DELETE /api/v1/cluster/members/{node}":        adminChange,
+	"POST /api/v1/cluster/accept-clock":            adminChange,
 	"POST /api/v1/cluster/upgrade/finalize":        adminChange,
 	"POST /api/v1/cluster/balance":                 adminChange,
 	"PUT /api/v1/knobs/{name}":                     adminChange,

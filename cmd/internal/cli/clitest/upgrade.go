@@ -21,3 +21,8 @@ func (f *Fake) Finalize(_ context.Context, v metaapi.ClusterVersion) error {
 	f.ClusterInfo.ClusterVersion = v
 	return f.fail
 }
+
+// AcceptClusterClock notes the call.
+func (f *Fake) AcceptClusterClock(_ context.Context, q admin.AcceptClock) error {
+	return f.note("accept clock %s", q.Seen.UTC())
+}

@@ -17,7 +17,7 @@ import (
 func Command(a *app.App) *cobra.Command {
 	return app.Group("cluster", "Show the cluster's identity and health, and manage its control plane",
 		newClusterInfoCmd(a), newClusterHealthCmd(a), newClusterProtectionCmd(a),
-		newClusterMemberCmd(a), newClusterUpgradeCmd(a), newClusterBalanceCmd(a))
+		newClusterMemberCmd(a), newClusterUpgradeCmd(a), newClusterBalanceCmd(a), newClusterAcceptClockCmd(a))
 }
 
 // infoView shows admin.Info.
