@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"bytes"
+	"encoding/hex"
 	"testing"
 	"time"
 
@@ -14,7 +15,8 @@ import (
 func TestTimelinesHeader(t *testing.T) {
 	now := time.UnixMilli(1700000000123)
 	timelines := stream.NewTimelines(stream.Timeline{ID: 7, From: 2}, stream.Timeline{ID: 8, From: 300})
-	ours := protocol.Header{Key: "timelines", Value: timelines.Bytes()}
+	golden, _ := hex.DecodeString("00000000000000070000000000000002" + "0000000000000008000000000000012c")
+	ours := protocol.Header{Key: "timelines", Value: golden}
 	batch := func(headers ...protocol.Header) []byte {
 		var out bytes.Buffer
 		records := protocol.NewRecordReader(protocol.Record{Time: now, Value: protocol.NewBytes([]byte("v")), Headers: headers})
