@@ -16,15 +16,12 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 )
 
-// objectsPerPlan is how many objects of a backup or bulk load an incremental planner looks for in
-// one plan. The next plan continues with the next ones.
-const objectsPerPlan = 64
+// statsPerReading is how many objects an incremental planner looks for one by one between two calls of
+// Refresh. For more, it lists the folder's objects once, which takes about as many calls.
+const statsPerReading = 256
 
 // objects are those of one table in a backup, or of one partition in a bulk load.
-type objects struct {
-	files []manifest.File
-	next  int // where the next look begins
-}
+type objects struct{ files []manifest.File }
 
 func (o *objects) add(files []manifest.File) {
 	for _, f := range files {
@@ -35,27 +32,41 @@ func (o *objects) add(files []manifest.File) {
 }
 
 // damage returns why some objects cannot be restored, or nil. It does not read them: it checks that
-// they exist with the right size, and that no reader has recorded damage. Unless all is set, it
-// looks for only objectsPerPlan of them.
-func (p *Planner) damage(ctx context.Context, o *objects, all bool) (damage, err error) {
+// they exist with the right size, and that no reader has recorded damage.
+func (p *Planner) damage(ctx context.Context, o *objects) (damage, err error) {
 	for _, f := range o.files {
 		if _, noted := slices.BinarySearch(p.noted, f.Object); noted && (p.Incremental || !p.repaired(ctx, f)) {
 			return fmt.Errorf("file %s (object %s) was found %w", f.Name, f.Object, store.ErrDamaged), nil
 		}
 	}
-	some := o.files
-	if !all {
-		some = some[o.next:min(len(some), o.next+objectsPerPlan)]
+	doubtful, err := p.unlisted(ctx, o.files)
+	if err != nil {
+		return nil, err
 	}
-	problems, err := p.store.Verify(ctx, manifestOf(some...), store.VerifyOptions{Quick: true})
-	if len(problems) > 0 { // the next look begins here again
-		what := strings.TrimPrefix(problems[0].What, problems[0].Object+": "+store.ErrDamaged.Error()+": ")
-		return fmt.Errorf("file %s (%s) is %w: %s", problems[0].File, problems[0].Object, store.ErrDamaged, what), nil
+	for some := range slices.Chunk(doubtful, statsPerReading) {
+		problems, err := p.store.Verify(ctx, manifestOf(some...), store.VerifyOptions{Quick: true})
+		if len(problems) > 0 {
+			what := strings.TrimPrefix(problems[0].What, problems[0].Object+": "+store.ErrDamaged.Error()+": ")
+			return fmt.Errorf("file %s (%s) is %w: %s", problems[0].File, problems[0].Object, store.ErrDamaged, what), nil
+		} else if err != nil {
+			return nil, err
+		}
 	}
-	if err == nil && !all && len(o.files) > 0 {
-		o.next = (o.next + len(some)) % len(o.files)
+	return nil, nil
+}
+
+// unlisted returns the files that must be looked for one by one. A listing proves only presence: it
+// can miss an object that is stored or renamed meanwhile.
+func (p *Planner) unlisted(ctx context.Context, files []manifest.File) (_ []manifest.File, err error) {
+	if p.looked += len(files); !p.Incremental || p.looked <= statsPerReading {
+		return files, nil
 	}
-	return nil, err
+	if p.inventory == nil {
+		if p.inventory, err = p.store.Inventory(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return only(files, func(f manifest.File) bool { return !p.inventory.Has(&f) }), nil
 }
 
 // repaired reads an object that was found damaged. If it is intact now, that also removes its note.
@@ -165,7 +176,7 @@ func (p *Planner) usable(ctx context.Context, b Backup, q *Query) (_ *base, why,
 	} else if err != nil {
 		return nil, nil, err
 	}
-	if why, err = p.damage(ctx, &found.objects, !p.Incremental || p.suspect(b.ID)); why != nil {
+	if why, err = p.damage(ctx, &found.objects); why != nil {
 		p.report(ctx, b.ID, why)
 		return nil, why, nil
 	}
@@ -235,7 +246,7 @@ func (p *Planner) checkLoadsOf(ctx context.Context, q *Query, run *piece, kept [
 		if why := p.lackedKey(o, q.HasKey); why != nil {
 			return &GapError{Partition: run.Partition, Last: l.at - 1, Next: l.at, Cause: why}, nil
 		}
-		if why, err := p.damage(ctx, o, !p.Incremental); err != nil {
+		if why, err := p.damage(ctx, o); err != nil {
 			return nil, err
 		} else if why != nil {
 			return gapAt(l.at, why), nil

@@ -27,7 +27,7 @@ const lookAhead = hlc.Timestamp(time.Hour / time.Microsecond)
 // safe for concurrent use.
 type Planner struct {
 	// Incremental is for callers that keep the planner and ask repeatedly. It then remembers about
-	// one run per partition and hour, and looks for only some objects in each plan. Its plans list
+	// one run per partition and hour, and finds objects in one listing for all its plans. They list
 	// no segments.
 	Incremental bool
 	// Catalog may be shared with other planners of the folder. Refresh creates one if it is nil.
@@ -38,6 +38,8 @@ type Planner struct {
 	noted         []string // damaged objects, sorted
 	findings      []store.Finding
 	verifications []store.Verification
+	looked        int             // objects that plans have looked for since Refresh
+	inventory     store.Inventory // nil until a plan since Refresh needs it
 
 	bases recent[manifest.ID, bases]
 	loads recent[string, objects]
@@ -73,7 +75,7 @@ func (p *Planner) Refresh(ctx context.Context, s *store.Store) (err error) {
 	if p.verifications, err = s.Verifications(ctx); err != nil {
 		return err
 	}
-	p.store = s
+	p.store, p.looked, p.inventory = s, 0, nil
 	slices.Sort(p.noted)
 	p.Catalog.retain(p.ids)
 	p.bases.age()

@@ -155,10 +155,7 @@ func encrypted(f *manifest.File) bool { return !strings.Contains(f.Object, f.SHA
 
 // look says whether a file's object is there and has its size. It needs no key.
 func (s *Store) look(ctx context.Context, f *manifest.File) error {
-	name, want := path.Join(objectsFolder, f.Object), f.Bytes
-	if encrypted(f) {
-		want = sealedBytes(f.Bytes)
-	}
+	name, want := path.Join(objectsFolder, f.Object), objectBytes(f)
 	info, err := s.files.Stat(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s: %w: it is missing", s.address(name), ErrDamaged)
