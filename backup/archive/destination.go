@@ -4,8 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/core/blob"
+)
+
+// Options.Identity may return these in place of an identity.
+const (
+	// UsedFolder is for an archive that has written to a folder whose identity was never recorded. It
+	// accepts only one that has segments of its table.
+	UsedFolder = "used"
+	// AnyFolder accepts the folder that is there, or creates one. It is a prefix: with another suffix
+	// it applies again.
+	AnyFolder = "any/"
 )
 
 // destination is what a node knows of the folder that a table is archived to (A8).
@@ -22,8 +34,10 @@ func (a *Archive) identityOf(t *table) string {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if recorded != t.folder.recorded { // if it is gone, an operator has started the archive again
-		t.folder = destination{recorded, recorded}
+	if recorded != t.folder.recorded {
+		if t.folder = (destination{recorded, recorded}); strings.HasPrefix(recorded, AnyFolder) {
+			t.folder.identity = ""
+		}
 	}
 	return t.folder.identity
 }
@@ -38,9 +52,12 @@ func (a *Archive) openFolder(ctx context.Context, t *table) (s *store.Store, err
 	if err != nil {
 		return nil, withRemedy(err)
 	}
-	if identity == "" {
+	switch identity {
+	case "":
 		s, err = store.Create(ctx, files, t.config.Owner)
-	} else {
+	case UsedFolder:
+		s, err = OpenUsed(ctx, files, t.config.Owner.UUID, t.id)
+	default:
 		s, err = store.Reopen(ctx, files, identity)
 	}
 	if err != nil {
@@ -48,10 +65,22 @@ func (a *Archive) openFolder(ctx context.Context, t *table) (s *store.Store, err
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if t.folder.identity == "" {
+	if t.folder.identity == identity { // else the cluster or another caller has decided meanwhile
 		t.folder.identity = s.Identity()
 	}
 	return s.WithKey(a.opts.Key), nil
+}
+
+// OpenUsed opens a cluster's folder that has segments of a table. The error may be store.ErrNotMounted.
+func OpenUsed(ctx context.Context, files blob.Store, clusterUUID string, table int32) (*store.Store, error) {
+	s, err := store.ReopenOwn(ctx, files, clusterUUID)
+	if err != nil {
+		return nil, err
+	}
+	for _, err := range files.List(ctx, tableFolder(table)) {
+		return s, err
+	}
+	return nil, fmt.Errorf("%s: %w: it has no segment of table %d", files, store.ErrNotMounted, table)
 }
 
 // ready makes sure that a busy table has its folder open, and that the folder is still there.
@@ -78,5 +107,5 @@ func withRemedy(err error) error {
 	if !errors.Is(err, store.ErrNotMounted) {
 		return err
 	}
-	return fmt.Errorf("%w; mount it again, or accept a new folder there by repeating pegasus archive start", err)
+	return fmt.Errorf("%w; mount it again, or accept a new folder there with the flag --new-folder of archive start", err)
 }

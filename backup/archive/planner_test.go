@@ -255,3 +255,31 @@ func TestArchiveRecognisesItsFolder(t *testing.T) {
 		<-ended
 	}
 }
+
+// Earlier releases recorded no identity. Their archives know the folder by their own segments.
+func TestOlderArchiveNeedsItsSegments(t *testing.T) {
+	f, recorded := newFixture(t), UsedFolder
+	a := New(Options{Open: f.open, Identity: func(int32, string) string { return recorded }})
+	users := &table{id: 1, config: Config{Owner: backuptest.Owner}}
+	open := func() error {
+		s, err := a.openFolder(t.Context(), users)
+		if err != nil {
+			return err
+		}
+		return s.Files().Close()
+	}
+	if err := open(); !errors.Is(err, store.ErrNotMounted) {
+		t.Errorf("a folder without segments: %v", err)
+	}
+	f.segment(f.record(7, 8))
+	share := filepath.Join(t.TempDir(), "share")
+	must(t, errors.Join(os.Rename(f.dir, share), os.Mkdir(f.dir, 0o755)))
+	if err := open(); !errors.Is(err, store.ErrNotMounted) {
+		t.Errorf("an empty mount point: %v", err)
+	}
+	must(t, errors.Join(os.Remove(f.dir), os.Rename(share, f.dir), open()))
+
+	must(t, os.RemoveAll(f.dir))
+	recorded = AnyFolder + "1"
+	must(t, errors.Join(os.Mkdir(f.dir, 0o755), open()))
+}

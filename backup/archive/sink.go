@@ -41,7 +41,8 @@ type Options struct {
 	Key  *store.Key                                                // encrypts what is written, nil = nothing does
 
 	// Identity returns the store.Store.Identity that the cluster has recorded for the folder of a
-	// table's stream, or "". Without it, a folder is recognised only until the process ends.
+	// table's stream, or UsedFolder, AnyFolder or "". Without it, a folder is recognised only until the
+	// process ends.
 	Identity func(table int32, stream string) string
 	// Reopen is Open for a folder that must exist; the error is store.ErrNotMounted if it does not.
 	// nil = Open.

@@ -5,9 +5,15 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
 )
+
+// UsedFolder, from Worker.Expected, stands for a folder whose identity was never recorded. Schedules
+// accept only one that has a scheduled backup.
+const UsedFolder = "used"
 
 // expected returns the identity that a job's folder must have, "" if the job may create one. Only a
 // person starts a new folder at a known address: to a schedule, an empty mount point is an outage.
@@ -29,7 +35,7 @@ func (w *Worker) openFiles(ctx context.Context, spec *Spec, state *saved) (blob.
 // openFolder opens or creates the folder, and has the job remember it.
 func (w *Worker) openFolder(ctx context.Context, spec *Spec, files blob.Store, state *saved) (s *store.Store, err error) {
 	if identity := w.expected(spec, state); identity != "" {
-		s, err = store.Reopen(ctx, files, identity)
+		s, err = reopen(ctx, files, state.Owner.UUID, identity)
 	} else {
 		s, err = store.Create(ctx, files, state.Owner)
 	}
@@ -40,6 +46,40 @@ func (w *Worker) openFolder(ctx context.Context, spec *Spec, files blob.Store, s
 	return s, nil
 }
 
+// reopen opens the folder that has an identity, which may be UsedFolder.
+func reopen(ctx context.Context, files blob.Store, clusterUUID, identity string) (*store.Store, error) {
+	if identity != UsedFolder {
+		return store.Reopen(ctx, files, identity)
+	}
+	s, err := store.ReopenOwn(ctx, files, clusterUUID)
+	if err != nil {
+		return nil, err
+	}
+	p, err := archive.NewPlanner(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	found, err := archive.First(p.Before(ctx, archive.Newest), func(b archive.Backup) bool { return b.Schedule != "" })
+	if found == nil && (err == nil || errors.Is(err, manifest.ErrInvalid)) {
+		err = fmt.Errorf("%s: %w: it has no backup of a schedule", files, store.ErrNotMounted)
+	}
+	return s, err
+}
+
+// checkScheduled returns store.ErrNotMounted if a single backup went to another folder than the
+// schedules of its address use, and was not told to replace that.
+func (w *Worker) checkScheduled(ctx context.Context, spec *Spec, s *store.Store) (err error) {
+	if spec.Schedule != "" || spec.NewFolder || w.Expected == nil {
+		return nil
+	}
+	if identity := w.Expected("", spec.To); identity != "" {
+		_, err = reopen(ctx, s.Files(), s.Root().ClusterUUID, identity)
+	}
+	return err
+}
+
+const remedy = "mount it again, or accept a new folder there with the flag --new-folder of backup create"
+
 func asOutage(spec *Spec, err error) error {
 	switch {
 	case !errors.Is(err, store.ErrNotMounted):
@@ -47,5 +87,5 @@ func asOutage(spec *Spec, err error) error {
 	case spec.Schedule == "":
 		return fmt.Errorf("%w: %w", blob.ErrUnavailable, err)
 	}
-	return fmt.Errorf("%w: %w; mount it again, or start a new folder there with pegasus backup create", blob.ErrUnavailable, err)
+	return fmt.Errorf("%w: %w; %s", blob.ErrUnavailable, err, remedy)
 }

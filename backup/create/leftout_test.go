@@ -97,3 +97,33 @@ func TestScheduleWaitsForItsFolder(t *testing.T) {
 		}
 	})
 }
+
+// Neither a schedule of an earlier release nor a single backup moves a schedule to another folder.
+func TestScheduleMovesOnlyByDecision(t *testing.T) {
+	for _, recorded := range []string{UsedFolder, "uuid/1"} {
+		inScaledTime(t, 1<<30, func(t *testing.T, c *fakeCluster, to string) {
+			identity, schedule, newFolder := recorded, "", false
+			c.adjust = func(w *Worker, spec *Spec) {
+				spec.Schedule, spec.NewFolder, w.Expected = schedule, newFolder, func(string, string) string { return identity }
+				w.Identified = func(_ context.Context, _, found string) error { identity = found; return nil }
+			}
+			if j := c.backup(to, nil); j.Phase != job.Done || identity != recorded || !strings.Contains(j.Why, "--new-folder") {
+				t.Fatalf("a single backup: %s: %s; the identity is %s", j.Phase, j.Why, identity)
+			}
+			schedule = "nightly"
+			if j := c.backup(to, nil); j.Phase == job.Done || identity != recorded || !strings.Contains(j.Why, "--new-folder") {
+				t.Fatalf("a scheduled backup: %s: %s", j.Phase, j.Why)
+			}
+			schedule, newFolder = "", true
+			if c.backup(to, nil); identity != backuptest.Open(t, to).Identity() {
+				t.Fatalf("the identity is %s", identity)
+			}
+			identity, schedule, newFolder = "", "nightly", false
+			c.backup(to, nil)
+			identity = UsedFolder
+			if j := c.backup(to, nil); j.Phase != job.Done || identity == UsedFolder {
+				t.Errorf("in the schedule's own folder: %s: %s", j.Phase, j.Why)
+			}
+		})
+	}
+}

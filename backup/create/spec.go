@@ -27,6 +27,8 @@ type Spec struct {
 	Schedule    string `json:"schedule,omitempty"`
 	KeepLast    int    `json:"keep_last,omitempty"`
 	KeepSeconds int64  `json:"keep_seconds,omitempty"`
+	// NewFolder has the schedules that write to this address continue in the folder of this backup.
+	NewFolder bool `json:"new_folder,omitempty"`
 }
 
 func parseSpec(raw json.RawMessage) (s Spec, err error) {
@@ -44,6 +46,8 @@ func parseSpec(raw json.RawMessage) (s Spec, err error) {
 		return s, fmt.Errorf("%d bytes per second", s.BytesPerSecond)
 	case s.KeepLast < 0 || s.KeepSeconds < 0:
 		return s, fmt.Errorf("keep %d backups, and those of %d seconds", s.KeepLast, s.KeepSeconds)
+	case s.Schedule != "" && s.NewFolder:
+		return s, errors.New("only a single backup can accept a new folder, not a schedule")
 	case s.Schedule == "" && s.KeepLast+int(s.KeepSeconds) > 0:
 		return s, errors.New("retention applies only to the backups of a schedule")
 	}

@@ -41,7 +41,8 @@ type Worker struct {
 	// Stored, if set, is told the folder of each completed backup.
 	Stored func(ctx context.Context, url string) error
 	// Identified, if set, is also told that folder's store.Store.Identity. Expected returns the one
-	// that a schedule's folder must have, or "" for any.
+	// that a schedule's folder must have, UsedFolder, or "" for any. Without a schedule's name, it
+	// answers for all that write to the address.
 	Identified func(ctx context.Context, url, identity string) error
 	Expected   func(schedule, url string) string
 	// Reopen is Open for a folder that must exist; the error is store.ErrNotMounted if it does not.
@@ -199,8 +200,10 @@ func (w *Worker) finish(ctx context.Context, h *job.Handle, spec *Spec, s *store
 	if err := retire(ctx, s, spec, state.LeftOut, time.Now()); err != nil { // the next run does it
 		said += "; older backups were not removed: " + err.Error()
 	}
-	if err := w.record(ctx, spec.To, s); ctx.Err() != nil { // the next leader repeats this
+	if err := w.record(ctx, spec, s); ctx.Err() != nil { // the next leader repeats this
 		return context.Cause(ctx)
+	} else if errors.Is(err, store.ErrNotMounted) {
+		said += fmt.Sprintf("; warning: schedules will not continue in this folder: %v; %s", err, remedy)
 	} else if err != nil {
 		said += "; its folder was not recorded for pegasus cluster protection: " + err.Error()
 	}
@@ -209,12 +212,13 @@ func (w *Worker) finish(ctx context.Context, h *job.Handle, spec *Spec, s *store
 }
 
 // record tells the cluster of a folder that has got a backup.
-func (w *Worker) record(ctx context.Context, url string, s *store.Store) (err error) {
-	if w.Stored != nil {
-		err = w.Stored(ctx, url)
+func (w *Worker) record(ctx context.Context, spec *Spec, s *store.Store) error {
+	err := w.checkScheduled(ctx, spec, s)
+	if err == nil && w.Stored != nil {
+		err = w.Stored(ctx, spec.To)
 	}
 	if err == nil && w.Identified != nil {
-		err = w.Identified(ctx, url, s.Identity())
+		err = w.Identified(ctx, spec.To, s.Identity())
 	}
 	return err
 }

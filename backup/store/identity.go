@@ -32,6 +32,20 @@ func Reopen(ctx context.Context, files blob.Store, identity string) (*Store, err
 	return s, nil
 }
 
+// ReopenOwn is Reopen for a folder of which only the owner is known. The error may also be ErrForeign.
+func ReopenOwn(ctx context.Context, files blob.Store, clusterUUID string) (*Store, error) {
+	s, err := Open(ctx, files)
+	switch {
+	case errors.Is(err, ErrNoStore):
+		return nil, notMounted(files)
+	case err != nil:
+		return nil, err
+	case s.root.ClusterUUID != clusterUUID:
+		return nil, fmt.Errorf("%s: %w: %s", files, ErrForeign, s.root.ClusterName)
+	}
+	return s, nil
+}
+
 func notMounted(files blob.Store) error {
 	return fmt.Errorf("%s: %w: it has no %s, so it is unmounted or was deleted", files, ErrNotMounted, rootName)
 }

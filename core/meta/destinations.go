@@ -27,7 +27,7 @@ func (s *Service) StandingStreams() (list []StandingStream) {
 	return list
 }
 
-// NoteDestination sets the Destination of a standing stream, if it still exists and has none.
+// NoteDestination sets the Destination of a standing stream, unless the stream or that has changed.
 func (s *Service) NoteDestination(ctx context.Context, of *StandingStream, identity string) error {
 	return s.ask(ctx, "record the destination of stream "+of.Name, func(tx *tx) outcome {
 		t := tx.state().tables[of.Table]
@@ -35,7 +35,7 @@ func (s *Service) NoteDestination(ctx context.Context, of *StandingStream, ident
 			return done
 		}
 		i := slices.IndexFunc(t.Streams, func(o metaapi.Stream) bool { return o.Name == of.Name && o.Generation == of.Generation })
-		if i >= 0 && t.Streams[i].Destination == "" {
+		if i >= 0 && t.Streams[i].Destination == of.Destination {
 			stream := t.Streams[i]
 			stream.Destination = identity
 			tx.putTable(withStream(t, stream))

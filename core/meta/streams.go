@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -92,8 +93,7 @@ func withStream(t *metaapi.Table, s metaapi.Stream) *metaapi.Table {
 	return &next
 }
 
-// putStream has a table publish a stream, or changes for how long its log is kept for it. The same again only
-// forgets its Destination, so that it accepts a new one.
+// putStream has a table publish a stream, or changes for how long its log is kept for it. The same again changes nothing.
 func (tx *tx) putStream(table string, q *admin.LinkStream) outcome {
 	compact(&q.Config)
 	old, out := tx.named(table)
@@ -106,6 +106,7 @@ func (tx *tx) putStream(table string, q *admin.LinkStream) outcome {
 		return failed(wire.ErrInvalidParameters, cutsBadly)
 	}
 	s := metaapi.Stream{Name: q.Name, Standing: true, RetainBytes: q.RetainBytes, RetainSeconds: q.RetainSeconds, CutEveryMS: q.CutEveryMS, Config: q.Config}
+	s.Destination = metaapi.NewDestination + strconv.FormatInt(tx.now.UnixNano(), 10)
 	i := slices.IndexFunc(old.Streams, func(o metaapi.Stream) bool { return o.Name == q.Name })
 	if i >= 0 && !old.Streams[i].Standing {
 		return failed(wire.ErrInvalidState, "table %q publishes %s for a link or a feed", table, q.Name)
@@ -113,7 +114,7 @@ func (tx *tx) putStream(table string, q *admin.LinkStream) outcome {
 	if i >= 0 && bytes.Equal(old.Streams[i].Config, q.Config) {
 		was := &old.Streams[i]
 		s.Generation, s.Paused = was.Generation, was.Paused
-		if s.RetainBytes != was.RetainBytes || s.RetainSeconds != was.RetainSeconds || s.CutEveryMS != was.CutEveryMS {
+		if !q.NewDestination {
 			s.Destination = was.Destination
 		}
 		tx.putTable(withStream(old, s))

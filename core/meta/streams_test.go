@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
 // A stream that was asked for by itself stays whatever links come and go, and keeps its generation as long as it goes to the same place.
@@ -73,5 +75,23 @@ func TestStandingStreamsOfARecall(t *testing.T) {
 	s := c.table("u").Streams
 	if len(s) != 1 || s[0].Generation <= old.Streams[0].Generation || s[0].RetainBytes != 7 || !s[0].Standing {
 		t.Errorf("%+v, was %+v", s, old.Streams)
+	}
+}
+
+func TestStreamKeepsItsDestinationUnlessToldOtherwise(t *testing.T) {
+	c := newLinkCluster(t)
+	put := func(more string) *metaapi.Stream {
+		c.step(time.Second)
+		c.ok("PUT", "/api/v1/tables/u/streams", `{"name":"archive/x","config":{"to":"a"}`+more+`}`)
+		return &c.table("u").Streams[0]
+	}
+	first := *put("")
+	for _, more := range []string{"", `,"retain_bytes":7`} {
+		if s := put(more); !first.Undecided() || s.Destination != first.Destination {
+			t.Errorf("%+v, then %+v", first, s)
+		}
+	}
+	if s := put(`,"new_destination":true`); !s.Undecided() || s.Destination == first.Destination || s.Generation != first.Generation {
+		t.Errorf("%+v, then %+v", first, s)
 	}
 }

@@ -2580,6 +2580,9 @@ paths:
                   type: integer
                 name:
                   type: string
+                new_destination:
+                  description: NewDestination, in a request for an existing log archive, accepts the folder that is at its URL now, or creates one. It is not stored.
+                  type: boolean
                 retain_bytes:
                   description: log retained per node; 0 = unbounded
                   format: int64
@@ -3784,6 +3787,9 @@ components:
           type: integer
         name:
           type: string
+        new_destination:
+          description: NewDestination, in a request for an existing log archive, accepts the folder that is at its URL now, or creates one. It is not stored.
+          type: boolean
         retain_bytes:
           description: log retained per node; 0 = unbounded
           format: int64
@@ -4580,6 +4586,9 @@ components:
           type: boolean
         name:
           type: string
+        new_destination:
+          description: NewDestination, in a request for an existing log archive, accepts the folder that is at its URL now, or creates one. It is not stored.
+          type: boolean
         out:
           $ref: "#/components/schemas/LinkSide"
         retain_bytes:
@@ -4907,6 +4916,8 @@ components:
         keep_seconds:
           format: int64
           type: integer
+        new_folder:
+          type: boolean
         schedule:
           type: string
         tables:

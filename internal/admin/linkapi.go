@@ -75,6 +75,9 @@ type LinkStream struct {
 	RetainSeconds int64           `json:"retain_seconds,omitempty"` // 0 = unbounded
 	CutEveryMS    int64           `json:"cut_every_ms,omitempty"`   // interval of consistent cuts; 0 = none
 	Config        json.RawMessage `json:"config,omitempty"`         // stored for the sink
+	// NewDestination, in a request for an existing log archive, accepts the folder that is at its URL
+	// now, or creates one. It is not stored.
+	NewDestination bool `json:"new_destination,omitempty"`
 }
 
 // LinkInbound is what a table receives.

@@ -1,15 +1,20 @@
 package server
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/meta"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
@@ -42,7 +47,7 @@ func (s *Server) identifyArchives(ctx context.Context) error {
 				failed[url] = failedBefore[url]
 			default:
 				err := s.identifyArchive(ctx, url, &stream)
-				if done[key] = err == nil && stream.Destination != ""; err != nil && !errors.Is(err, store.ErrNoStore) {
+				if done[key] = err == nil && stream.Identified(); err != nil && !errors.Is(err, store.ErrNoStore) {
 					failed[url] = time.Now() // the archive's own state reports it
 				}
 			}
@@ -55,52 +60,77 @@ func (s *Server) identifyArchive(ctx context.Context, url string, stream *meta.S
 	ctx, cancel := context.WithTimeout(ctx, identifyWithin)
 	defer cancel()
 	files, err := s.reopenRemote(ctx, url)
-	if errors.Is(err, store.ErrNotMounted) && stream.Destination == "" {
+	if errors.Is(err, store.ErrNotMounted) && !stream.Identified() {
 		return store.ErrNoStore // the first segment creates it
 	} else if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, files.Close()) }()
-	if stream.Destination != "" {
+	if stream.Identified() {
 		folder, err := store.Reopen(ctx, files, stream.Destination)
 		if err != nil {
 			return err
 		}
 		return folder.NoteHolder(ctx, stream.TableName, stream.Table)
 	}
-	folder, err := store.Open(ctx, files)
-	if err != nil {
-		return err
-	}
 	self, err := restored{s}.Self()
 	if err != nil {
 		return err
 	}
-	if folder.Root().ClusterUUID != self.UUID {
-		return store.ErrForeign
+	var folder *store.Store
+	if stream.Undecided() {
+		folder, err = store.ReopenOwn(ctx, files, self.UUID)
+	} else {
+		folder, err = archive.OpenUsed(ctx, files, self.UUID, stream.Table)
+	}
+	if errors.Is(err, store.ErrNotMounted) {
+		return store.ErrNoStore
+	} else if err != nil {
+		return err
 	}
 	return s.meta.NoteDestination(ctx, stream, folder.Identity())
 }
 
 // destination is archive.Options.Identity.
 func (l *linker) destination(table int32, name string) string {
-	for _, t := range *l.tables.Load() {
+	return destinationOf(findStream(*l.tables.Load(), table, name), findStream(*l.firstTables.Load(), table, name))
+}
+
+// destinationOf is given a stream as it is, and as it was when this node started; either may be nil.
+// A leader of an earlier release records no destination. What it has started since may create its
+// folder, and what is older has written to one.
+func destinationOf(now, first *metaapi.Stream) string {
+	switch {
+	case now == nil:
+		return ""
+	case now.Undecided():
+		return archive.AnyFolder + now.Destination
+	case now.Destination == "" && first != nil && first.Generation == now.Generation:
+		return archive.UsedFolder
+	}
+	return now.Destination
+}
+
+func findStream(tables []metaapi.Table, table int32, name string) *metaapi.Stream {
+	for _, t := range tables {
 		for i := range t.Streams {
 			if t.ID == table && t.Streams[i].Name == name {
-				return t.Streams[i].Destination
+				return &t.Streams[i]
 			}
 		}
 	}
-	return ""
+	return nil
 }
 
-// scheduledFolder is create.Worker.Expected. The first backup of a schedule may start a new folder.
-func (s *Server) scheduledFolder(schedule, url string) string {
-	succeeded := func(c job.Schedule) bool { return c.Name == schedule && c.GoodUnix != 0 }
-	for _, c := range s.meta.Schedules() {
-		if succeeded(c) {
-			return s.meta.BackupFolderIdentity(url)
-		}
+// scheduledFolder is create.Worker.Expected. An address is tied to its folder while a schedule that
+// has succeeded writes there.
+func (s *Server) scheduledFolder(_, url string) string {
+	writesThere := func(c job.Schedule) bool {
+		var spec create.Spec
+		return c.Kind == create.Kind && c.GoodUnix != 0 && json.Unmarshal(c.Spec, &spec) == nil && spec.To == url
 	}
-	return ""
+	if _, used := s.meta.BackupFolders()[url]; !used || !slices.ContainsFunc(s.meta.Schedules(), writesThere) {
+		return ""
+	}
+	return cmp.Or(s.meta.BackupFolderIdentity(url), create.UsedFolder)
 }

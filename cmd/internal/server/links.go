@@ -34,21 +34,23 @@ import (
 // linker is what a node does for links: where it leads, it publishes what tables are to publish, and receives what they are to receive. It
 // knows the tables by the node's heartbeats.
 type linker struct {
-	s          *Server
-	tables     atomic.Pointer[[]metaapi.Table]
-	topics     topics // that are read
-	publishers *stream.Manager
-	archive    *archive.Archive
-	feeds      *changefeed.Feeds
-	appliers   *applier.Manager
-	seeds      *seed.Scheduler
-	fetching   *rate.Limiter // bounds what all syncs read of backups; nil = no limit
-	tombstones *collect.Collector
+	s           *Server
+	tables      atomic.Pointer[[]metaapi.Table]
+	firstTables atomic.Pointer[[]metaapi.Table] // the first that this process heard of
+	topics      topics                          // that are read
+	publishers  *stream.Manager
+	archive     *archive.Archive
+	feeds       *changefeed.Feeds
+	appliers    *applier.Manager
+	seeds       *seed.Scheduler
+	fetching    *rate.Limiter // bounds what all syncs read of backups; nil = no limit
+	tombstones  *collect.Collector
 }
 
 func newLinker(s *Server) *linker {
 	l := &linker{s: s, topics: topics{log: s.log}}
 	l.tables.Store(&[]metaapi.Table{})
+	l.firstTables.Store(&[]metaapi.Table{})
 	l.archive = archive.New(archive.Options{
 		Open: s.lasting(s.openRemote), Reopen: s.lasting(s.reopenRemote), Identity: l.destination,
 		Node: uint32(s.cfg.Node.ID), Key: s.backupKey, Logger: s.log.With("part", "archive"),
@@ -106,6 +108,9 @@ func (l *linker) run(ctx context.Context, g *errgroup.Group) {
 
 // setTables takes in what the control plane says of tables.
 func (l *linker) setTables(tables []metaapi.Table) {
+	if len(*l.firstTables.Load()) == 0 {
+		l.firstTables.Store(&tables)
+	}
 	l.tables.Store(&tables)
 	l.s.host.AcceptClock(acceptedClock(tables))
 	l.wake()

@@ -2,6 +2,7 @@ package metaapi
 
 import (
 	"encoding/json"
+	"strings"
 
 	"github.com/pegasuskv/pegasus/core/keys"
 )
@@ -29,11 +30,22 @@ type Stream struct {
 	// Config is the feature's own, which the core passes on unread.
 	Config json.RawMessage `json:"config,omitempty"`
 	// Destination identifies what a standing stream was first found to write to, in the feature's words;
-	// "" = not known yet. Unlike Config, it changes without a new generation.
+	// "" = an earlier release has started the stream. See also Undecided. Unlike Config, it changes
+	// without a new generation.
 	Destination string `json:"destination,omitempty"`
 	// Feed is set if the stream is a change feed. It is then not Standing, and belongs to no link.
 	Feed *Feed `json:"feed,omitempty"`
 }
+
+// NewDestination begins the Destination of a stream that may write to whatever it finds next. The rest
+// tells one such decision from another.
+const NewDestination = "new/"
+
+// Undecided reports whether Destination begins with NewDestination.
+func (s *Stream) Undecided() bool { return strings.HasPrefix(s.Destination, NewDestination) }
+
+// Identified reports whether Destination is an identity.
+func (s *Stream) Identified() bool { return s.Destination != "" && !s.Undecided() }
 
 // Feed is what a Stream has if it is a change feed.
 type Feed struct {

@@ -15,10 +15,12 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/manifest"
+	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/recoverable"
 	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/cmd/internal/shell"
 	"github.com/pegasuskv/pegasus/core/bytesize"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -31,6 +33,7 @@ func Command(a *app.App) *cobra.Command {
 func newArchiveStartCmd(a *app.App) *cobra.Command {
 	var to, retain string
 	var retainTime, cutEvery time.Duration
+	var newFolder bool
 	cmd := &cobra.Command{
 		Annotations: map[string]string{app.Waits: "archive"},
 		Use:         "start TABLE", Short: "Start archiving the log of a table, or change the settings of its archive", Args: cobra.ExactArgs(1),
@@ -43,7 +46,7 @@ Point-in-time recovery also needs a backup taken after that. From then on, pegas
 While the folder is unavailable, the nodes retain their log up to --retain-bytes and --retain-time.
 Past either limit the archive has a gap, and points in time from the gap to the next backup cannot
 be restored. An empty mount point or another folder at the same URL counts as unavailable. To accept
-a new folder there, repeat this command with unchanged settings.`,
+a new folder there, add --new-folder.`,
 		Example: `  pegasus archive start users --to hdfs://namenode:8020/backups/east
   pegasus backup create --tables users --to hdfs://namenode:8020/backups/east`,
 	}
@@ -77,7 +80,7 @@ a new folder there, repeat this command with unchanged settings.`,
 				}
 				return startArchive(ctx, a, c, args[0], admin.LinkStream{
 					Name: archive.StreamPrefix + to, RetainBytes: uint64(size), RetainSeconds: int64(retainTime / time.Second),
-					CutEveryMS: cutEvery.Milliseconds(), Config: config,
+					CutEveryMS: cutEvery.Milliseconds(), Config: config, NewDestination: newFolder,
 				})
 			})
 		})
@@ -86,6 +89,7 @@ a new folder there, repeat this command with unchanged settings.`,
 	cmd.Flags().StringVar(&retain, "retain-bytes", "10GiB", "maximum `SIZE` of log that a node retains while the folder is unavailable")
 	cmd.Flags().DurationVar(&retainTime, "retain-time", 24*time.Hour, "maximum `TIME` that a node retains log while the folder is unavailable")
 	cmd.Flags().DurationVar(&cutEvery, "cut-every", 5*time.Second, "`TIME` between consistent cuts, the points that restore --at can choose; 0 = no cuts")
+	cmd.Flags().BoolVar(&newFolder, "new-folder", false, "continue in the folder that is at the URL now, or create one, although the archive used another")
 	_ = cmd.MarkFlagRequired("to") // the flag is there
 	return cmd
 }
@@ -102,7 +106,7 @@ func startArchive(ctx context.Context, a *app.App, c app.Cluster, table string, 
 	}
 	err = a.AwaitArchive(ctx, c, table, s.Name)
 	existed := slices.ContainsFunc(before, func(old admin.Stream) bool { return old.Name == s.Name })
-	if err == nil && !existed {
+	if err == nil && (!existed || s.NewDestination) {
 		fmt.Fprintf(a.Stderr, "pegasus: point-in-time recovery starts at the next backup: %s\n",
 			app.BackupCommand(table, strings.TrimPrefix(s.Name, archive.StreamPrefix)))
 	}
@@ -164,6 +168,9 @@ func (l archiveList) Table() render.Table {
 		})
 		if w := s.Out.Worst; w != nil && w.Why != "" {
 			notes = append(notes, s.Table+": blocked by partition "+strconv.Itoa(int(w.Partition))+": "+w.Why)
+			if strings.Contains(w.Why, store.ErrNotMounted.Error()) {
+				notes = append(notes, s.Table+": if the folder is lost for good, continue in a new one: "+newFolderCommand(&s.Stream))
+			}
 		}
 		if text := app.LastError(&s.Out); text != "-" {
 			notes = append(notes, s.Table+": last error: "+text)
@@ -171,6 +178,16 @@ func (l archiveList) Table() render.Table {
 	}
 	t.Note = strings.Join(notes, "\n")
 	return t
+}
+
+// newFolderCommand repeats the settings of an archive, which would otherwise return to their defaults.
+func newFolderCommand(s *admin.Stream) string {
+	command := fmt.Sprintf("pegasus archive start %s --to %s --new-folder --retain-bytes %d --cut-every %s",
+		shell.Word(s.Table), shell.Word(app.ArchiveFolder(s)), s.RetainBytes, time.Duration(s.CutEveryMS)*time.Millisecond)
+	if retain := time.Duration(s.RetainSeconds) * time.Second; retain >= time.Minute { // the flag takes no less
+		command += " --retain-time " + retain.String()
+	}
+	return command
 }
 
 // planNotes say what can be restored, and how much of that has been read back.

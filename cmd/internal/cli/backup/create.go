@@ -87,6 +87,7 @@ cancel.`,
 	}
 	b.add(cmd)
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the backup is complete")
+	cmd.Flags().BoolVar(&b.spec.NewFolder, "new-folder", false, "let schedules continue in the folder that is at the URL now, although they used another")
 	return cmd
 }
 

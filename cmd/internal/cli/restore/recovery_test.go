@@ -129,6 +129,9 @@ func TestNamesAndFoldersAreNoIdentities(t *testing.T) {
 	a.ok("kv set t b s unmounted", "")
 	a.await("the archive fails", func(s admin.Stream) bool { return s.Out.State != admin.LinkRunning })
 	a.pegasus("archive status", app.ExitUnhealthy, "mount it again")
+	streams, err := a.look.Streams(t.Context())
+	clitest.Succeed(t, err)
+	clitest.Succeed(t, a.look.PutStream(t.Context(), "t", streams[0].LinkStream)) // as a repeated archive start does
 	clitest.Succeed(t, errors.Join(os.Remove(a.dir), os.Rename(share, a.dir))) // it is still empty
 	a.awaitLog()
 
@@ -151,7 +154,10 @@ func TestNamesAndFoldersAreNoIdentities(t *testing.T) {
 
 	clitest.Succeed(t, os.Rename(a.dir, share))
 	a.await("the archive fails", func(s admin.Stream) bool { return s.Out.State != admin.LinkRunning })
-	a.ok("archive start t --cut-every 200ms --to "+a.url, "")
+	accept := "archive start t --to " + a.url + " --new-folder --retain-bytes 10737418240 --cut-every 200ms --retain-time 24h0m0s"
+	a.pegasus("archive status", app.ExitUnhealthy, accept)
+	a.ok(accept, "")
 	a.backUp()
+	a.ok("archive start t --cut-every 200ms --to "+a.url, "")
 	a.ok("archive status", "restorable up to")
 }
