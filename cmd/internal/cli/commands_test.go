@@ -369,7 +369,7 @@ func TestWaitForHealth(t *testing.T) {
 // Verbs that print take -o, commands that change something take --dry-run, and every command says how to use it.
 func TestEveryVerb(t *testing.T) {
 	reading := strings.Fields(`cat check count describe diff doctor engine explain get health hotspots info lint log ls mget plan print safe-to-stop scan shell show
-		spark status trace ttl verify version watch why grants whoami protection`)
+		spark status trace ttl verify version watch why grants whoami protection keys`)
 	var walk func(cmd *cobra.Command)
 	walk = func(cmd *cobra.Command) {
 		for _, sub := range cmd.Commands() {

@@ -1,9 +1,11 @@
 package protection
 
 import (
+	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/restore"
+	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/recoverable"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -134,7 +136,11 @@ func (v *verdict) judgeSchedules(d *folder, plans []plan) (scheduled bool) {
 			v.complain(v.facts.command("backup", "schedule", "resume", p.Name),
 				"schedule %s is paused: %s", p.Name, p.Paused)
 		case p.failed != nil && newest.Unix() < p.failed.CreateUnix:
-			v.complain(v.backUpTo(d), "the last backup of schedule %s %s (job %s): %s", p.Name, p.failed.Phase, p.failed.ID, p.failed.Why)
+			fix := v.backUpTo(d)
+			if strings.Contains(p.failed.Why, store.ErrNotMounted.Error()) { // jobs report errors as text
+				fix += " --new-folder"
+			}
+			v.complain(fix, "the last backup of schedule %s %s (job %s): %s", p.Name, p.failed.Phase, p.failed.ID, p.failed.Why)
 		case overdue && newest.Before(due):
 			v.complain(v.backUpTo(d), "schedule %s is overdue: its run of %s has not started%s", p.Name, stamp(due), p.holdUp())
 		case d.State != admin.FolderOK:

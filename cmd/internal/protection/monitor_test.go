@@ -464,3 +464,14 @@ func TestCommandSurvivesTheShell(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestScheduleWithoutItsFolderPrintsTheDecision(t *testing.T) {
+	w := newWorld(t)
+	w.scheduled()
+	w.jobs = []admin.Job{{
+		Kind: create.Kind, Phase: "failed", Why: store.ErrNotMounted.Error(), Spec: w.schedules[0].Spec, CreateUnix: time.Now().Unix() + 9,
+	}}
+	if said, err := json.Marshal(w.ask(w.monitor())); err != nil || !strings.Contains(string(said), " --new-folder") {
+		t.Errorf("%s, %v", said, err)
+	}
+}
