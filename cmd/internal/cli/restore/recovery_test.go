@@ -132,7 +132,7 @@ func TestNamesAndFoldersAreNoIdentities(t *testing.T) {
 	streams, err := a.look.Streams(t.Context())
 	clitest.Succeed(t, err)
 	clitest.Succeed(t, a.look.PutStream(t.Context(), "t", streams[0].LinkStream)) // as a repeated archive start does
-	clitest.Succeed(t, errors.Join(os.Remove(a.dir), os.Rename(share, a.dir))) // it is still empty
+	clitest.Succeed(t, errors.Join(os.Remove(a.dir), os.Rename(share, a.dir)))    // it is still empty
 	a.awaitLog()
 
 	old, err := a.look.Tables(t.Context(), false)
