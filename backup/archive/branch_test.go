@@ -178,6 +178,9 @@ func TestBackupOfAnAbandonedHistoryIsPassedOver(t *testing.T) {
 	if _, asks := errors.AsType[*AmbiguousError](f.plan(Query{At: f.stamp(3)}).Refusal); !asks {
 		t.Error("the newest backup decides between two histories")
 	}
+	if plan := f.plan(Query{At: Newest, NoLog: true, Live: now.live()}); plan.Base.ID != abandoned.ID || !plan.Abandoned {
+		t.Errorf("the newest backup passes for the live history: %+v", plan)
+	}
 	p, err := NewPlanner(t.Context(), f.store)
 	must(t, err)
 	backups, _, err := p.Backups(t.Context())

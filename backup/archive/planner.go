@@ -121,7 +121,8 @@ type Plan struct {
 	// Moment is what the log is replayed to. It is nil if the base needs no log, or after a refusal.
 	Moment *Moment
 	Others []Alternative // histories in the archive that the plan does not follow
-	// Abandoned says that it follows a history other than the live one, which lacks the time.
+	// Abandoned says that it follows a history other than the live one: that lacks the time, or the
+	// backup that is restored without log.
 	Abandoned bool
 	// contested says that another history may cover the time, from an older base.
 	contested bool
@@ -228,7 +229,7 @@ func (p *Planner) plan(ctx context.Context, q *Query) (*Plan, error) {
 			continue
 		}
 		oldest = min(oldest, hlc.Of(Since(base.partitions)))
-		plan := &Plan{Base: &b, Skipped: skipped, Until: b.At(), Objects: len(base.files)}
+		plan := &Plan{Base: &b, Abandoned: base.abandoned(q.Live), Skipped: skipped, Until: b.At(), Objects: len(base.files)}
 		if err := p.planLog(ctx, q, plan, base, log); err != nil {
 			return nil, err
 		}

@@ -88,7 +88,7 @@ func (p *planning) source(ctx context.Context) (archive.Backup, error) {
 	case err != nil:
 		return archive.Backup{}, err
 	}
-	err = fmt.Errorf("%w %s: see pegasus backup ls %s", ErrNoSource, p.describeSource(), p.from)
+	err = fmt.Errorf("%w %s: see pegasus backup ls %s%s", ErrNoSource, p.describeSource(), p.from, p.formerName(ctx))
 	if p.timed() {
 		err = fmt.Errorf("%w: %w", archive.ErrOutside, err)
 	}
@@ -100,6 +100,16 @@ func (p *planning) describeSource() string {
 		return fmt.Sprintf("%s with id %d", p.SourceName(), p.SourceID)
 	}
 	return p.SourceName()
+}
+
+// formerName says how to restore a table that was renamed after its last backup, or is "".
+func (p *planning) formerName(ctx context.Context) string {
+	id := p.known.Tables[p.Source]
+	b, _ := archive.First(p.planner.Before(ctx, archive.Newest), func(b archive.Backup) bool { return b.Table == id }) // it is only a hint
+	if b == nil || b.Name == p.Source {
+		return ""
+	}
+	return fmt.Sprintf("; its backups are from before it got that name: use --source %s --source-id %d", b.Name, id)
 }
 
 func (p *planning) sourceInBackup(ctx context.Context) (archive.Backup, error) {

@@ -84,7 +84,8 @@ func (p *planning) plan(ctx context.Context) (_ *Plan, err error) {
 	case err != nil:
 		return nil, err
 	case found.Refusal == nil:
-		return &Plan{*found, append(warnings, p.warningsOf(found)...)}, nil
+		more, err := p.warningsOf(ctx, found)
+		return &Plan{*found, append(warnings, more...)}, err
 	case errors.Is(found.Refusal, store.ErrNoKey):
 		return nil, fmt.Errorf("%w; add the key's file to backup.decryption_key_files on every node", found.Refusal)
 	case !p.timed():
@@ -141,22 +142,6 @@ func (p *planning) holder(ctx context.Context, source archive.Backup) (int32, er
 		return 0, err
 	}
 	return recorded.Table, nil
-}
-
-func (p *planning) warningsOf(plan *archive.Plan) (warnings []string) {
-	for _, s := range plan.Skipped {
-		warnings = append(warnings, fmt.Sprintf("backup %s is passed over, so more log is replayed: %v", s.ID, s.Why))
-	}
-	if plan.Abandoned {
-		warnings = append(warnings, "the live table's history does not have this time, so this restores writes that the table has lost")
-	}
-	if len(p.Histories) == 0 {
-		for _, other := range plan.Others {
-			warnings = append(warnings, fmt.Sprintf("the log archive also has the history %s, which is left out; "+
-				"--history %s restores that one", other, other.ID))
-		}
-	}
-	return warnings
 }
 
 // suggest adds an older backup to the error of a damaged one. Backups share objects, so those are

@@ -109,20 +109,22 @@ func TestLinkClockJumpIsCuredWithProcesses(t *testing.T) {
 	if code, out := b.link("accept-clock", "one", "--max-ahead", "10m"); code != app.ExitPrecondition || !strings.Contains(out, "--max-ahead 1h") {
 		t.Errorf("beyond --max-ahead: code %d\n%s", code, out)
 	}
-	backup := []string{"backup", "create", "--tables", "users", "--to", "file://" + t.TempDir(), "--wait"}
+	folder := "file://" + t.TempDir()
+	if code, out := a.pegasus("archive", "start", "users", "--to", folder); code != app.ExitOK {
+		t.Fatal(out)
+	}
 	var own []string
-	eventually(t, "a backup that prints a cure", func(context.Context) error { // once the node has forgotten the scratch table
-		_, out := a.pegasus(backup...)
-		if own = regexp.MustCompile(`pegasus (cluster accept-clock [\w:-]+)`).FindStringSubmatch(out); own == nil {
+	eventually(t, "a cure for backups", func(context.Context) error {
+		_, out := a.pegasus("archive", "status")
+		if own = regexp.MustCompile(`pegasus (cluster accept-clock \S+)`).FindStringSubmatch(out); own == nil {
 			return errors.New(out)
 		}
 		return nil
 	})
-	if code, out := a.pegasus(strings.Fields(own[1])...); code != app.ExitOK {
-		t.Fatal(out)
-	}
-	if code, out := a.pegasus(backup...); code != app.ExitOK {
-		t.Errorf("after the cure: %s", out)
+	for _, args := range [][]string{strings.Fields(own[1]), {"backup", "create", "--tables", "users", "--to", folder, "--wait"}} {
+		if code, out := a.pegasus(args...); code != app.ExitOK {
+			t.Fatal(out)
+		}
 	}
 	b.must(command...)
 	equal(t, 18, a, b)

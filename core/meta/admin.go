@@ -22,6 +22,9 @@ func newAPITable(t *metaapi.Table) admin.Table {
 	if t.Split != nil {
 		out.Split = string(t.Split.Phase)
 	}
+	if t.ClockAcceptedMicros != 0 {
+		out.ClockAccepted = moment(t.ClockAcceptedMicros)
+	}
 	if t.RestoredMicros != 0 {
 		restored := time.UnixMicro(int64(t.RestoredMicros)).UTC()
 		out.Restored = &restored

@@ -4249,6 +4249,9 @@ components:
         base:
           description: the backup that it starts from
           type: string
+        fix:
+          description: the command that cures it, unless that is a new backup
+          type: string
         folder:
           type: string
         keys:
@@ -4261,7 +4264,7 @@ components:
           format: date-time
           type: string
         state:
-          description: ok, needs-backup, needs-key, damaged or unknown
+          description: ok, needs-backup, needs-key, damaged, clock-ahead or unknown
           type: string
         until:
           description: the newest time that can be restored
@@ -4636,6 +4639,10 @@ components:
     Table:
       description: Table is a table.
       properties:
+        clock_accepted:
+          description: Up to when the nodes accept timestamps that a fast clock has left ahead.
+          format: date-time
+          type: string
         created:
           format: date-time
           type: string

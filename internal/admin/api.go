@@ -121,6 +121,8 @@ type Table struct {
 	OriginalPartitions int `json:"original_partitions,omitempty"`
 	// The phase of a running partition split: preparing, dividing or purging.
 	Split string `json:"split,omitempty"`
+	// Up to when the nodes accept timestamps that a fast clock has left ahead.
+	ClockAccepted time.Time `json:"clock_accepted,omitzero"`
 }
 
 // Create describes a new table.

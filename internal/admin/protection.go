@@ -74,14 +74,16 @@ const (
 	RecoverableOK          = "ok"
 	RecoverableNeedsBackup = "needs-backup" // no backup leads to the current log
 	RecoverableNeedsKey    = "needs-key"
-	RecoverableDamaged     = "damaged" // and there is no way around it
-	RecoverableUnknown     = "unknown" // the folder cannot be read
+	RecoverableDamaged     = "damaged"     // and there is no way around it
+	RecoverableClockAhead  = "clock-ahead" // no backup or cut can be made
+	RecoverableUnknown     = "unknown"     // the folder cannot be read
 )
 
 // Recoverable describes the plan that restores the latest state of a table from one folder.
 type Recoverable struct {
 	Folder string    `json:"folder"`
-	State  string    `json:"state"`          // ok, needs-backup, needs-key, damaged or unknown
+	State  string    `json:"state"`          // ok, needs-backup, needs-key, damaged, clock-ahead or unknown
+	Fix    string    `json:"fix,omitempty"`  // the command that accepts a clock that was ahead
 	Why    string    `json:"why,omitempty"`  // unless the state is ok
 	Base   string    `json:"base,omitempty"` // the backup that it starts from
 	Until  time.Time `json:"until,omitzero"` // the newest time that can be restored

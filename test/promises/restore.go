@@ -56,7 +56,8 @@ func (w *world) redArchive(p *admin.Protection, table int32, r *admin.Recoverabl
 // concernsFolder tells the problems of the folder from those of a link, and from the advice to keep a
 // copy in another place.
 func (w *world) concernsFolder(p admin.Problem) bool {
-	return strings.Contains(p.Fix, w.folder()) || strings.HasPrefix(p.Fix, "pegasus archive ")
+	return strings.Contains(p.Fix, w.folder()) || strings.HasPrefix(p.Fix, "pegasus archive ") ||
+		strings.HasPrefix(p.Fix, "pegasus cluster accept-clock ")
 }
 
 // lookAtArchiveStatus requires that pegasus archive status agrees with a restore that has worked.

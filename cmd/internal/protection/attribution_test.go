@@ -93,3 +93,20 @@ func TestDeletedLogIsAGap(t *testing.T) {
 		t.Errorf("got %+v", gaps)
 	}
 }
+
+func TestClockThatWasAheadIsRedUntilItIsAccepted(t *testing.T) {
+	w := newWorld(t)
+	w.scheduled()
+	w.archive(admin.LinkRunning)
+	reached := time.Now().Add(time.Hour)
+	w.streams[0].Out.Reached = reached
+	got := w.ask(w.monitor()).Tables[0]
+	if got.Status != admin.AtRisk || !strings.HasPrefix(got.Problems[0].Fix, "pegasus cluster accept-clock "+reached.UTC().Format(time.RFC3339)) {
+		t.Errorf("got %+v", got)
+	}
+	w.tables[0].ClockAccepted = reached.Add(time.Minute)
+	r := w.ask(w.monitor()).Tables[0].Recoverable[0]
+	if r.Fix != "" || !strings.Contains(fmt.Sprint(r.Warnings), "cannot select a time") {
+		t.Errorf("once it is accepted: %+v", r)
+	}
+}

@@ -1,6 +1,7 @@
 package protection
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -65,12 +66,16 @@ func (f *facts) recoverableIn(d *folder, table int32) admin.Recoverable {
 		return admin.Recoverable{Folder: d.URL, State: admin.RecoverableUnknown, Why: d.Error}
 	}
 	var archived *recoverable.Archived
-	if out := f.archiveIn(d, table); out != nil {
+	out := f.archiveIn(d, table)
+	if out != nil {
 		archived = &recoverable.Archived{Reached: out.Reached.Add(-f.now.Sub(d.Checked))}
 	}
 	r := recoverable.Of(d.URL, d.planOf(table), archived)
 	if r.State != admin.RecoverableNeedsKey {
 		r.Warnings = append(r.Warnings, d.lacking[table]...)
+	}
+	if out != nil {
+		f.judgeClock(&r, out.Reached)
 	}
 	return r
 }
@@ -88,9 +93,9 @@ func (v *verdict) countFolder(d *folder, archived bool) {
 	switch r.State {
 	case admin.RecoverableOK:
 	case admin.RecoverableNeedsKey:
-		v.complain(v.backUpTo(d), "%s; add its file to backup.decryption_key_files on every node, or make a new backup", r.Why)
+		v.complain(cmp.Or(r.Fix, v.backUpTo(d)), "%s; add its file to backup.decryption_key_files on every node, or make a new backup", r.Why)
 	default:
-		v.complain(v.backUpTo(d), "%s", r.Why)
+		v.complain(cmp.Or(r.Fix, v.backUpTo(d)), "%s", r.Why)
 	}
 	if plan := d.planOf(v.TableID); plan.Base != nil {
 		c := admin.Copy{Kind: admin.CopyBackup, Where: d.URL, Reaches: r.Until, Local: d.Local}

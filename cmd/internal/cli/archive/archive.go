@@ -143,6 +143,9 @@ func (l archiveList) Table() render.Table {
 		}
 		state, to := app.StateText(&s.Out), app.ArchiveFolder(&s.Stream)
 		switch {
+		case s.Recoverable != nil && s.Recoverable.Fix != "":
+			state += ", clock ahead"
+			notes = append(notes, fmt.Sprintf("%s: %s: %s", s.Table, s.Recoverable.Why, s.Recoverable.Fix))
 		case s.Recoverable != nil && s.Recoverable.State == admin.RecoverableNeedsKey:
 			state += ", needs key"
 			notes = append(notes, fmt.Sprintf("%s: %s. Add its file to backup.decryption_key_files on every node, or make a new backup: %s",

@@ -42,7 +42,7 @@ func (s archiveStatus) unhealthy() bool {
 
 func (s *archiveStatus) set(r admin.Recoverable) {
 	switch s.Recoverable = &r; r.State {
-	case admin.RecoverableOK:
+	case admin.RecoverableOK, admin.RecoverableClockAhead:
 		s.Base = basePresent
 	case admin.RecoverableNeedsBackup:
 		s.Base = baseMissing

@@ -1,0 +1,49 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/pegasuskv/pegasus/backup/archive"
+)
+
+// oldCut is how far before the requested time a cut may be without a warning: three default intervals.
+const oldCut = 15 * time.Second
+
+// warningsOf says in what way the result of a plan may not be what the user expects.
+func (p *planning) warningsOf(ctx context.Context, plan *archive.Plan) (warnings []string, _ error) {
+	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
+	for _, s := range plan.Skipped {
+		warn("backup %s is passed over, so more log is replayed: %v", s.ID, s.Why)
+	}
+	switch {
+	case plan.Abandoned && !p.timed():
+		warn("backup %s is not of the live table's history, so this restores writes that the table has lost; "+
+			"--at latest follows the live history", plan.Base.ID)
+	case plan.Abandoned:
+		warn("the live table's history does not have this time, so this restores writes that the table has lost")
+	}
+	if len(p.Histories) == 0 {
+		for _, other := range plan.Others {
+			warn("the log archive also has the history %s, which is left out; --history %s restores that one", other, other.ID)
+		}
+	}
+	if !p.timed() {
+		return warnings, nil
+	}
+	reached := plan.Base.At()
+	if plan.Moment != nil {
+		reached = plan.Moment.At
+	}
+	if age := plan.Until.Time().Sub(reached.Time()); age > oldCut {
+		warn("the last consistent cut is %s older than %s, and leaves out the writes after it; --exact includes them",
+			age.Round(time.Second), plan.Until)
+	}
+	ahead, err := p.planner.Ahead(ctx, plan.Base.Table, time.Now())
+	if ahead != 0 && !(p.Latest && p.Exact) {
+		warn("a clock was ahead: the log has timestamps up to %s, and all writes since the jump carry such a time. "+
+			"This may leave them out; --exact latest includes them", ahead)
+	}
+	return warnings, err
+}
