@@ -191,6 +191,28 @@ func TestBackupOfAnAbandonedHistoryIsPassedOver(t *testing.T) {
 	}
 }
 
+func TestVerificationFindsAGapInTheHistoryThatTookOver(t *testing.T) {
+	for _, lost := range []bool{false, true} {
+		f := newFixture(t)
+		old := f.newDisk(0xa).write("both", 1).archive(0)
+		image := old.snapshot()
+		newest := old.write("undone", 2).archive(0).backUp(f.stamp(2))
+		now := image.elect(0xb).write("kept", 100).archive(0).write("kept", 101)
+		if lost {
+			now.archived = len(now.records)
+		} else {
+			now.archive(0)
+		}
+		now.write("kept", 102).archive(0)
+		p, err := NewPlanner(t.Context(), f.store)
+		must(t, err)
+		check, err := p.VerifyLog(t.Context(), Backup{ID: newest.ID, Table: 1}, store.VerifyOptions{})
+		if err != nil || check.Gap == nil || check.Abandoned == lost {
+			t.Errorf("with a lost segment %t: %+v, %v", lost, check, err)
+		}
+	}
+}
+
 // A clone writes to the same folder as the cluster that it was made from.
 func TestCloneIsNotFollowed(t *testing.T) {
 	f := newFixture(t)

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -27,6 +28,8 @@ type Backup struct {
 	KeyIDs   []string // of the keys that it needs
 	Rows     uint64
 	Bytes    int64
+	// Completed is by the wall clock. It precedes the cut if a fast clock has left timestamps ahead.
+	Completed time.Time
 }
 
 // At returns the time of the backup's cut.
@@ -76,6 +79,9 @@ func (c *Catalog) of(ctx context.Context, s *store.Store, id manifest.ID) ([]Bac
 func backupsOf(m *manifest.Manifest) (all []Backup) {
 	for _, t := range m.Tables {
 		b := Backup{ID: m.ID, Table: t.ID, Name: t.Name, Schedule: m.Schedule, KeyIDs: m.KeyIDs(&t)}
+		if m.CompletedUnixMs != 0 {
+			b.Completed = time.UnixMilli(m.CompletedUnixMs).UTC()
+		}
 		for _, p := range t.Partitions {
 			b.Rows += p.Digest.Rows
 			for _, f := range p.Files {

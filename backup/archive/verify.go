@@ -30,7 +30,7 @@ type LogCheck struct {
 	// Gap is where it breaks, or nil. Superseded says that a later backup restores the times after it.
 	Gap        *GapError
 	Superseded bool
-	// Abandoned says that the gap is where another timeline has taken over. Nothing is missing then.
+	// Abandoned says that the gap is where another timeline has taken over, whose log is unbroken.
 	Abandoned bool
 }
 
@@ -78,7 +78,20 @@ func (p *Planner) VerifyLog(ctx context.Context, b Backup, opts store.VerifyOpti
 		v.Until = min(v.Until, k.end.Last)
 	}
 	v.Until, v.Abandoned = max(v.Until, b.At()), v.Gap != nil && v.Gap.Cause == ErrForked // a contradiction only wraps it
-	return &v.LogCheck, nil
+	if v.Abandoned && !v.Superseded {
+		err = p.followSuccessor(ctx, b.Table, &v.LogCheck)
+	}
+	return &v.LogCheck, err
+}
+
+// followSuccessor checks the history that has taken over from that of a table's newest backup. It
+// needs an older base, and a gap in it is the one that matters.
+func (p *Planner) followSuccessor(ctx context.Context, table int32, check *LogCheck) error {
+	plan, err := p.Plan(ctx, Query{Table: table, At: Newest, Exact: true})
+	if err == nil && plan.Gap != nil {
+		check.Gap, check.Abandoned = plan.Gap, false
+	}
+	return err
 }
 
 // maxRechecked bounds the damaged segments that one plan reads again.

@@ -129,7 +129,7 @@ func (p *planning) checkName(ctx context.Context, source archive.Backup) (warnin
 		return []string{said + "; this restores the earlier one"}, nil
 	}
 	return nil, precondition{ErrReplaced, fmt.Errorf("%s. To restore the earlier one, add --source-id %d. The new one "+
-		"can be restored once it has a backup", said, source.Table)}
+		"can be restored once it has a backup of that name%s", said, source.Table, p.formerName(ctx))}
 }
 
 // holder returns the table that has had a backup's name since, or 0 if none is known.

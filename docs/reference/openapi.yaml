@@ -4250,7 +4250,7 @@ components:
           description: the backup that it starts from
           type: string
         fix:
-          description: the command that cures it, unless that is a new backup
+          description: the command that accepts a clock that was ahead
           type: string
         folder:
           type: string

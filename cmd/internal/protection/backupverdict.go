@@ -102,6 +102,9 @@ func (v *verdict) countFolder(d *folder, archived bool) {
 		if plan.Until > plan.Base.At() {
 			c.Kind = admin.CopyArchive
 		}
+		if !archived && c.Reaches.After(v.facts.now.Add(slack)) { // it would not age until then
+			c.Reaches = latest(v.facts.lastBackedUp(d.byID[v.TableID]), v.table.Created)
+		}
 		v.count(&v.Restorable, c)
 	}
 }
@@ -117,7 +120,7 @@ func (v *verdict) judgeAbsent(d *folder, expected bool) {
 	case !expected:
 		v.excuse("backup folder %s: %s", d.URL, d.Error)
 	case d.State == admin.FolderMissing:
-		v.complain(v.backUpTo(d), "backup folder %s: %s", d.URL, d.Error)
+		v.complain(v.backUpTo(d), "backup folder %s: %s; mount it again, and back up only if it is lost for good", d.URL, d.Error)
 	default:
 		v.complain(v.facts.command("backup", "ls", d.URL), "backup folder %s: %s", d.URL, d.Error)
 	}
@@ -131,10 +134,7 @@ func (v *verdict) judgeSchedules(d *folder, plans []plan) (scheduled bool) {
 			continue
 		}
 		scheduled = true
-		var newest time.Time // of the table's backups
-		if backups := d.byID[v.TableID]; len(backups) > 0 {
-			newest = backups[len(backups)-1].ID.Time()
-		}
+		newest := v.facts.lastBackedUp(d.byID[v.TableID])
 		due, overdue := (&job.Schedule{Cron: p.Cron, DoneUnix: p.DoneUnix}).Due(v.facts.now.Add(-startsWithin))
 		switch {
 		case p.Paused != "":

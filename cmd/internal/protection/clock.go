@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -27,4 +28,18 @@ func (f *facts) judgeClock(r *admin.Recoverable, reached time.Time) {
 		r.Why += "; and " + said
 	}
 	r.Fix = f.command("cluster", "accept-clock", reached.UTC().Format(time.RFC3339))
+}
+
+// lastBackedUp returns when the newest of a table's backups was made, or zero. One that a fast clock
+// has dated in the future counts from its completion, and not at all if that is in the future too.
+func (f *facts) lastBackedUp(backups []archive.Backup) time.Time {
+	credible := f.now.Add(slack)
+	for _, b := range slices.Backward(backups) {
+		if !b.ID.Time().After(credible) {
+			return b.ID.Time()
+		} else if !b.Completed.IsZero() && !b.Completed.After(credible) {
+			return b.Completed
+		}
+	}
+	return time.Time{}
 }

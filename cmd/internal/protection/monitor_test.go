@@ -239,6 +239,13 @@ func TestVerdicts(t *testing.T) {
 			w.link(admin.LinkRunning, 20*time.Second)
 			w.tables[0].Envs = map[string]string{"recovery_point_objective": "10s"}
 		}, admin.AtRisk, admin.CopyLink, "objective of 10s"},
+		{"an objective, and a backup that a fast clock has dated ahead", func(w *world) {
+			m := w.scheduled()
+			w.remove("backups/" + string(m.ID) + ".json")
+			m.CompletedUnixMs = time.Now().Add(-10 * time.Minute).UnixMilli()
+			w.commit(m, time.Now().Add(time.Hour), func(*manifest.Table) {})
+			w.schedules[0].GoodUnix, w.tables[0].Envs = 0, map[string]string{"recovery_point_objective": "5m"}
+		}, admin.AtRisk, admin.CopyBackup, "objective of 5m"},
 		{"the newest backup was removed", func(w *world) {
 			w.scheduled()
 			w.schedules[0].GoodUnix += 3600
