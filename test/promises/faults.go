@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"maps"
@@ -123,13 +124,19 @@ func (w *world) jumpClock() {
 func (w *world) unmount() {
 	folder, share := w.path("backups"), w.path("share")
 	must(errors.Join(os.Rename(folder, share), os.Mkdir(folder, 0o755)))
+	since := time.Now()
 	w.writeBoth()
 	if w.chance(0.3) {
 		w.restart()
 	}
-	w.pause(4 * time.Second)
+	w.pause(4 * time.Second) // the archive tries to write meanwhile
+	var p *admin.Protection
+	w.eventually(func(context.Context) error {
+		p = w.protection()
+		return readSince(p, since)
+	})
 	for _, name := range tableNames {
-		if r := w.protection().RecoverableOf(w.live[name].table, w.folder()); r != nil && r.State == admin.RecoverableOK {
+		if r := p.RecoverableOf(w.live[name].table, w.folder()); r != nil && r.State == admin.RecoverableOK {
 			fail(promiseRestore, "%s is shown as restorable from an empty mount point", name)
 		}
 	}

@@ -13,8 +13,11 @@ import (
 // watchArchive holds the status of a table's backups to its promise: the time that it shows as
 // restorable is restored, and equals the live history.
 func (w *world) watchArchive(name string) *watch {
-	h, tried := w.live[name], time.Time{}
+	h, since, tried := w.live[name], time.Now(), time.Time{}
 	look := func(p *admin.Protection) verdict {
+		if err := readSince(p, since); err != nil {
+			return verdict{lagging: err}
+		}
 		r := p.RecoverableOf(h.table, w.folder())
 		if r == nil || r.State != admin.RecoverableOK {
 			return w.redArchive(p, h.table, r)
@@ -36,6 +39,16 @@ func (w *world) watchArchive(name string) *watch {
 		return w.lookAtArchiveStatus(name)
 	}
 	return &watch{promise: promiseRestore, name: "the archive of " + name, look: look}
+}
+
+// readSince fails while a status comes from an earlier reading of the folder, as it may within its lag.
+func readSince(p *admin.Protection, since time.Time) error {
+	for _, d := range p.Folders {
+		if d.State == admin.FolderOK && d.Checked.Before(since) {
+			return fmt.Errorf("the folder was last read at %s", stamp(d.Checked))
+		}
+	}
+	return nil
 }
 
 func (w *world) redArchive(p *admin.Protection, table int32, r *admin.Recoverable) verdict {
