@@ -68,12 +68,15 @@ func (s *seeder) checkDecision(ctx context.Context) error {
 	case len(history.Partitions) == 0:
 		return nil
 	}
-	// A partition that has split off since has the history of its ancestor.
-	head, p := l.source, s.opts.Of.Partition%int32(len(history.Partitions))
-	if p != head.Partition {
-		if head, err = export.Head(ctx, s.opts.Source, export.Partition{Table: s.opts.Of.Table, Partition: p}); err != nil {
-			return err
-		}
+	// The source is asked again, because another partition's seed may have bound the decision after
+	// this one read its header. A partition that has split off since has the history of its ancestor.
+	p := s.opts.Of.Partition % int32(len(history.Partitions))
+	head, err := export.Head(ctx, s.opts.Source, export.Partition{Table: s.opts.Of.Table, Partition: p})
+	if err != nil {
+		return err
+	}
+	if p == l.source.Partition && !head.Continues(l.source) {
+		return fmt.Errorf("the source was rolled back: %w", export.ErrChanged)
 	}
 	was := history.Partitions[p]
 	earlier := &export.Header{Incarnation: history.Incarnation, HLC: was.Timestamp, Trail: stream.Trail{Timelines: was.Timeline, Index: was.Index}}

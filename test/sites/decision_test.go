@@ -55,6 +55,25 @@ func TestDecisionHoldsForOneHistory(t *testing.T) {
 	}
 }
 
+// Another partition's seed may bind the decision after this one has read the source's header.
+func TestDecisionMayBeBoundDuringASeed(t *testing.T) {
+	t.Parallel()
+	a, b := newSite(t, 1, 1), newSite(t, 2, 1)
+	b.load(0, 100, value)
+	a.load(0, 90, value)
+	a.closed()
+	seedAll(t, a, b, func(o *seed.Options) {
+		replacing(o)
+		o.DecidedFor = func(context.Context) (*admin.SourceHistory, error) {
+			a.load(0, 1, value)
+			return a.history(), nil
+		}
+	})
+	if b.digest().Rows != 90 {
+		t.Errorf("the target has %v", b.digest())
+	}
+}
+
 // Without a stored history, a discard that has begun does not continue with another source.
 func TestBegunDiscardStopsAtTheNextLoss(t *testing.T) {
 	_, b := seededPair(t, 1)
