@@ -175,9 +175,12 @@ func testArchiveGap(t *testing.T) {
 	})
 	p.shoot("gap")
 	p.visit("")
-	if problems := p.text(".problems"); strings.Contains(problems, "has a gap") {
-		t.Errorf("after a new backup: %s", problems)
-	}
+	p.until(func() error { // the overview has its own reading of the folder
+		if problems := p.text(".problems"); strings.Contains(problems, "has a gap") {
+			return errors.New("after a new backup: " + problems)
+		}
+		return nil
+	})
 
 	c.run(`find backups/archive -name '*.log' | xargs truncate -s 10`) // after the leader has read them
 	p.see(".problems", "has a gap after", "it has 10 bytes")
