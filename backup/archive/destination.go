@@ -52,13 +52,10 @@ func (a *Archive) openFolder(ctx context.Context, t *table) (s *store.Store, err
 	if err != nil {
 		return nil, withRemedy(err)
 	}
-	switch identity {
-	case "":
+	if identity == "" {
 		s, err = store.Create(ctx, files, t.config.Owner)
-	case UsedFolder:
-		s, err = OpenUsed(ctx, files, t.config.Owner.UUID, t.id)
-	default:
-		s, err = store.Reopen(ctx, files, identity)
+	} else {
+		s, err = t.reopen(ctx, files, identity)
 	}
 	if err != nil {
 		return nil, errors.Join(withRemedy(err), files.Close())
@@ -69,6 +66,14 @@ func (a *Archive) openFolder(ctx context.Context, t *table) (s *store.Store, err
 		t.folder.identity = s.Identity()
 	}
 	return s.WithKey(a.opts.Key), nil
+}
+
+// reopen opens the folder that has an identity, which may be UsedFolder.
+func (t *table) reopen(ctx context.Context, files blob.Store, identity string) (*store.Store, error) {
+	if identity == UsedFolder {
+		return OpenUsed(ctx, files, t.config.Owner.UUID, t.id)
+	}
+	return store.Reopen(ctx, files, identity)
 }
 
 // OpenUsed opens a cluster's folder that has segments of a table. The error may be store.ErrNotMounted.

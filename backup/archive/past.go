@@ -98,7 +98,7 @@ func (f *folder) open(ctx context.Context, a *Archive, t *table) error {
 	}
 	var s *store.Store
 	if identity := a.identityOf(t); identity != "" {
-		s, err = store.Reopen(ctx, files, identity)
+		s, err = t.reopen(ctx, files, identity)
 	} else {
 		s, err = store.Open(ctx, files)
 	}

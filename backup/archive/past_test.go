@@ -2,12 +2,14 @@ package archive
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 
+	"github.com/pegasuskv/pegasus/backup/backuptest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/blob/local"
@@ -71,5 +73,24 @@ func TestPast(t *testing.T) {
 	f.segment(f.record(11, 12))
 	if _, err := read(7, 12, nil); !errors.Is(err, stream.ErrMissing) {
 		t.Errorf("a hole: %v", err)
+	}
+}
+
+// Earlier releases recorded no identity. Their archives are read before this release has written to them.
+func TestPastOfAnOlderArchive(t *testing.T) {
+	f := newFixture(t)
+	f.segment(f.record(7, 8), f.record(8, 9))
+	config, err := json.Marshal(Config{Owner: backuptest.Owner})
+	must(t, err)
+	a := New(Options{Open: f.open, Identity: func(int32, string) string { return UsedFolder }})
+	past := a.Past("link", stream.Wanted{Config: config}, stream.Source{Cluster: 1, Table: 1, Partitions: 1})
+	read := 0
+	must(t, past.Read(t.Context(), stream.Position{Epoch: 1, Index: 7}, stream.Position{Epoch: 1, Index: 9}, f.stamp(8),
+		func(records []stream.Record) error {
+			read += len(records)
+			return nil
+		}))
+	if read != 2 {
+		t.Errorf("read %d records, want 2", read)
 	}
 }
