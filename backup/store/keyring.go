@@ -3,7 +3,6 @@ package store
 import (
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
@@ -73,11 +72,6 @@ func (k *Key) IDs() (ids []string) {
 		ids = append(ids, key.id)
 	}
 	return ids
-}
-
-// Only returns a ring that decrypts with those of k's keys that are among ids, and encrypts nothing.
-func (k *Key) Only(ids []string) *Key {
-	return &Key{others: slices.DeleteFunc(slices.Clone(k.all()), func(key *Key) bool { return !slices.Contains(ids, key.id) })}
 }
 
 func (k *Key) find(id string) *Key {

@@ -43,7 +43,7 @@ func TestKeyRingWritesWithOneKeyAndReadsWithAny(t *testing.T) {
 		}
 		all = append(all, written{backuptest.Make(t, s, table).ID, sealed, keyID})
 	}
-	for _, k := range []*store.Key{nil, ring(older), ring(newer), ring(newer, older), ring("", older), ring(newer, older).Only([]string{all[0].keyID})} {
+	for _, k := range []*store.Key{nil, ring(older), ring(newer), ring(newer, older), ring("", older)} {
 		s := folder.WithKey(k)
 		for _, w := range all {
 			want := store.ErrNoKey
