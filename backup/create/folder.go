@@ -21,7 +21,7 @@ func (w *Worker) expected(spec *Spec, state *saved) string {
 	if state.Folder != "" || spec.Schedule == "" || w.Expected == nil {
 		return state.Folder
 	}
-	return w.Expected(spec.Schedule, spec.To)
+	return w.Expected(spec.To)
 }
 
 func (w *Worker) openFiles(ctx context.Context, spec *Spec, state *saved) (blob.Store, error) {
@@ -72,7 +72,7 @@ func (w *Worker) checkScheduled(ctx context.Context, spec *Spec, s *store.Store)
 	if spec.Schedule != "" || spec.NewFolder || w.Expected == nil {
 		return nil
 	}
-	if identity := w.Expected("", spec.To); identity != "" {
+	if identity := w.Expected(spec.To); identity != "" {
 		_, err = reopen(ctx, s.Files(), s.Root().ClusterUUID, identity)
 	}
 	return err

@@ -79,7 +79,7 @@ func TestScheduleWaitsForItsFolder(t *testing.T) {
 	inScaledTime(t, 1<<30, func(t *testing.T, c *fakeCluster, to string) {
 		identity := ""
 		c.adjust = func(w *Worker, spec *Spec) {
-			spec.Schedule, w.Expected = "nightly", func(string, string) string { return identity }
+			spec.Schedule, w.Expected = "nightly", func(string) string { return identity }
 			w.Identified = func(_ context.Context, _, found string) error { identity = found; return nil }
 		}
 		c.backup(to, nil)
@@ -104,7 +104,7 @@ func TestScheduleMovesOnlyByDecision(t *testing.T) {
 		inScaledTime(t, 1<<30, func(t *testing.T, c *fakeCluster, to string) {
 			identity, schedule, newFolder := recorded, "", false
 			c.adjust = func(w *Worker, spec *Spec) {
-				spec.Schedule, spec.NewFolder, w.Expected = schedule, newFolder, func(string, string) string { return identity }
+				spec.Schedule, spec.NewFolder, w.Expected = schedule, newFolder, func(string) string { return identity }
 				w.Identified = func(_ context.Context, _, found string) error { identity = found; return nil }
 			}
 			if j := c.backup(to, nil); j.Phase != job.Done || identity != recorded || !strings.Contains(j.Why, "--new-folder") {

@@ -41,10 +41,9 @@ type Worker struct {
 	// Stored, if set, is told the folder of each completed backup.
 	Stored func(ctx context.Context, url string) error
 	// Identified, if set, is also told that folder's store.Store.Identity. Expected returns the one
-	// that a schedule's folder must have, UsedFolder, or "" for any. Without a schedule's name, it
-	// answers for all that write to the address.
+	// that a schedule's folder must have, UsedFolder, or "" for any.
 	Identified func(ctx context.Context, url, identity string) error
-	Expected   func(schedule, url string) string
+	Expected   func(url string) string
 	// Reopen is Open for a folder that must exist; the error is store.ErrNotMounted if it does not.
 	// nil = Open.
 	Reopen func(ctx context.Context, url string) (blob.Store, error)

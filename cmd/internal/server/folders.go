@@ -124,7 +124,7 @@ func findStream(tables []metaapi.Table, table int32, name string) *metaapi.Strea
 
 // scheduledFolder is create.Worker.Expected. An address is tied to its folder while a schedule that
 // has succeeded writes there.
-func (s *Server) scheduledFolder(_, url string) string {
+func (s *Server) scheduledFolder(url string) string {
 	writesThere := func(c job.Schedule) bool {
 		var spec create.Spec
 		return c.Kind == create.Kind && c.GoodUnix != 0 && json.Unmarshal(c.Spec, &spec) == nil && spec.To == url
