@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pegasuskv/pegasus/cmd/internal/diagnosis"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -12,7 +13,7 @@ import (
 // StateText is the state of the worst partition, and how many of them are not running where only some are.
 // A side that runs at the rate of a Kafka quota is "throttled".
 func StateText(s *admin.LinkSide) string {
-	if s.State == admin.LinkRunning && s.Throttled > 0 {
+	if diagnosis.OnlyThrottled(s) {
 		return "throttled"
 	}
 	if n := s.States[s.State]; n > 0 && n < s.Partitions {

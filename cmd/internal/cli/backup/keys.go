@@ -49,10 +49,7 @@ func (r *keyReport) Table() render.Table {
 	t := render.Table{Columns: []string{"KEY", "STATE", "NEWEST DATA", "NEEDED IN", "ENCRYPTS ON", "MISSING ON"}, Empty: "no keys: nothing is encrypted"}
 	var notes []string
 	for _, k := range r.Keys {
-		newest := "-"
-		if !k.Newest.IsZero() {
-			newest = app.Stamp(k.Newest)
-		}
+		newest := app.Stamp(k.Newest)
 		t.Rows = append(t.Rows, []string{k.ID, k.State, newest, listOf(k.Folders), listOf(k.Encrypts), listOf(k.Lacking)})
 		switch k.State {
 		case keyMissing:
