@@ -40,8 +40,11 @@ func (p *planning) warningsOf(ctx context.Context, plan *archive.Plan) (warnings
 		warn("the last consistent cut is %s older than %s, and leaves out the writes after it; --exact includes them",
 			age.Round(time.Second), plan.Until)
 	}
+	if p.Latest && p.Exact {
+		return warnings, nil
+	}
 	ahead, err := p.planner.Ahead(ctx, plan.Base.Table, time.Now())
-	if ahead != 0 && !(p.Latest && p.Exact) {
+	if ahead != 0 {
 		warn("a clock was ahead: the log has timestamps up to %s, and all writes since the jump carry such a time. "+
 			"This may leave them out; --exact latest includes them", ahead)
 	}
