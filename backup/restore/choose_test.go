@@ -13,17 +13,7 @@ import (
 
 // A damaged backup may be the one that has the table: the only table of the others is not taken for it.
 func TestChooseBesideADamagedBackup(t *testing.T) {
-	dir := t.TempDir()
-	files, err := local.Open(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer files.Close()
-	s, err := store.Create(t.Context(), files, backuptest.Owner)
-	if err != nil {
-		t.Fatal(err)
-	}
-	users := backuptest.Make(t, s, backuptest.Table{Name: "users", Partitions: 1, Rows: backuptest.Rows(1, 5, 10)})
+	dir, s, users := folderOfUsers(t)
 	visits := backuptest.Make(t, s, backuptest.Table{Name: "visits", Partitions: 1, Rows: backuptest.Rows(2, 5, 10)})
 	if err := os.Truncate(filepath.Join(dir, "backups", string(users.ID)+".json"), 10); err != nil {
 		t.Fatal(err)
