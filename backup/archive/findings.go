@@ -20,7 +20,7 @@ const (
 	forkedRun  = "fork-" // it is intact, but its records contradict those before it
 )
 
-const foundEarlier = "a verification or a restore has found so"
+const foundEarlier = "an earlier verification or restore recorded the damage"
 
 func (r *run) part(kind string) string { return kind + strconv.FormatInt(r.Offset, 10) }
 
