@@ -111,8 +111,9 @@ func TestLinkConsistentWithProcesses(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		relays[name] = &relay{table: table}
-		wg.Go(func() { relays[name].run(ctx) })
+		r := &relay{table: table}
+		relays[name] = r
+		wg.Go(func() { r.run(ctx) })
 	}
 	eventually(t, "the target gets on from point to point", func(ctx context.Context) error {
 		k, err := b.status("whole")
