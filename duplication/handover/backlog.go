@@ -174,8 +174,7 @@ func (f *failover) measureSome(ctx context.Context, nodes Measurer, partitions [
 		}
 	}
 	err = cmp.Or(err, g.Wait())
-	// A node of an older release does not know the route, and so its guard has no rule for it.
-	if refused, ok := errors.AsType[*export.RefusedError](err); ok && (refused.Status == http.StatusNotFound || refused.Status == http.StatusForbidden) {
+	if refused, ok := errors.AsType[*export.RefusedError](err); ok && refused.Status == http.StatusNotFound { // an older release
 		return nil, errors.ErrUnsupported
 	}
 	return found, err

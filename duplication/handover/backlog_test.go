@@ -115,6 +115,7 @@ type lagging struct {
 	point    func() *admin.Point
 	accepted time.Time
 	old      bool // its nodes cannot measure
+	denied   bool
 }
 
 func newLagging(t *testing.T, entries int, ahead time.Duration) *lagging {
@@ -143,6 +144,8 @@ func (l *lagging) Heads(ctx context.Context, t direct.Table, refresh bool) ([]ex
 func (l *lagging) Backlog(ctx context.Context, q export.BacklogQuery) (*export.Backlog, error) {
 	if l.old {
 		return nil, &export.RefusedError{Status: 404}
+	} else if l.denied {
+		return nil, &export.RefusedError{Status: 403}
 	}
 	return l.topic.measure(ctx, q), nil
 }
@@ -281,6 +284,15 @@ func TestFailoverRefusesAnUnknownBacklog(t *testing.T) {
 				t.Errorf("with --now: %+v, %v", j.State.Failover, err)
 			}
 		})
+	}
+}
+
+// Reports, which stand in for older nodes, can call a link drained while Kafka has more.
+func TestFailoverDoesNotTakeADenialForAnOldNode(t *testing.T) {
+	l := newLagging(t, 10, 0)
+	l.applied, l.denied = func() int { return 10 }, true
+	if plan, err := l.job(false).PlanFailover(t.Context(), true); err == nil {
+		t.Errorf("got %+v", plan)
 	}
 }
 
