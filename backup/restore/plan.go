@@ -17,17 +17,6 @@ import (
 // table that another one has replaced.
 var ErrReplaced = errors.New("the name now belongs to another table")
 
-// Known is what a cluster adds to the contents of a folder. The zero value knows nothing.
-type Known struct {
-	// ClusterUUID says whose Tables and Live they are. They count only for that cluster's folders.
-	ClusterUUID string
-	Tables      map[string]int32 // the ids of the tables that exist, by name
-	// Live returns the history of a table, as far as it is known. It may be nil.
-	Live func(table int32) archive.Live
-	// HasKey reports whether the nodes have a key. If it is nil, keys are not checked.
-	HasKey func(id string) bool
-}
-
 // Plan is how a spec will be carried out.
 type Plan struct {
 	archive.Plan
@@ -79,13 +68,14 @@ func (p *planning) plan(ctx context.Context) (_ *Plan, err error) {
 	if err != nil {
 		return nil, err
 	}
-	found, err := p.planner.Plan(ctx, p.query(source))
+	q, doubt := p.query(source)
+	found, err := p.planner.Plan(ctx, q)
 	switch {
 	case err != nil:
 		return nil, err
 	case found.Refusal == nil:
 		more, err := p.warningsOf(ctx, found)
-		return &Plan{*found, append(warnings, more...)}, err
+		return &Plan{*found, slices.Concat(warnings, doubt.About(found), more)}, err
 	case errors.Is(found.Refusal, store.ErrNoKey):
 		return nil, fmt.Errorf("%w; add the key's file to backup.decryption_key_files on every node", found.Refusal)
 	case !p.timed():
@@ -103,18 +93,12 @@ func withOthers(plan *archive.Plan) error {
 	return err
 }
 
-func (p *planning) query(source archive.Backup) archive.Query {
-	q := archive.Query{
-		Table: source.Table, At: p.at(), Exact: p.Exact, Backup: p.Backup, Avoid: p.avoid,
-		Histories: p.Histories, HasKey: p.known.HasKey,
-	}
+func (p *planning) query(source archive.Backup) (archive.Query, Doubt) {
+	q := archive.Query{Table: source.Table, At: p.at(), Exact: p.Exact, Backup: p.Backup, Avoid: p.avoid, Histories: p.Histories}
 	if !p.timed() { // an older backup would silently lack writes
 		q.NoLog, q.Backup = true, source.ID
 	}
-	if p.known.Live != nil {
-		q.Live = p.known.Live(source.Table)
-	}
-	return q
+	return p.known.Query(q)
 }
 
 // checkName compares the table that has the source's name in the backups with the one that has it now.
@@ -178,8 +162,9 @@ type Outline struct {
 
 	Partitions int32  `json:"partitions,omitempty"` // of the new table
 	Replicas   int32  `json:"replicas,omitempty"`
-	Rows       uint64 `json:"rows,omitempty"`  // in the base
-	Bytes      int64  `json:"bytes,omitempty"` // to read
+	Rows       uint64 `json:"rows,omitempty"`      // in the base
+	Bytes      int64  `json:"bytes,omitempty"`     // to read
+	LogBytes   int64  `json:"log_bytes,omitempty"` // the log's share of Bytes
 
 	Objects       int       `json:"objects,omitempty"`
 	Segments      int       `json:"segments,omitempty"`
@@ -205,7 +190,7 @@ func (s *Spec) Outline(ctx context.Context, from *store.Store, known Known) *Out
 	o := &Outline{
 		Folder: from.Identity(), Backup: m.ID, Source: t.Name, SourceID: t.ID, UntilMicros: uint64(plan.Until), Moment: plan.Moment,
 		Partitions: s.Partitions, Replicas: s.Replicas, Rows: plan.Base.Rows, Bytes: s.Bytes(t) + plan.LogBytes,
-		Objects: plan.Objects, Segments: len(plan.Segments), Keys: plan.Keys,
+		LogBytes: plan.LogBytes, Objects: plan.Objects, Segments: len(plan.Segments), Keys: plan.Keys,
 		VerifiedUntil: plan.VerifiedUntil, LastVerified: plan.LastVerified, Warnings: plan.Warnings,
 	}
 	if o.Partitions == 0 {

@@ -84,8 +84,8 @@ func (r *run) rehearse(s *RehearsalSpec) {
 // test must not hide its damage by going around it.
 func (p *planning) withLog(ctx context.Context, backup *Plan) (*Plan, error) {
 	p.Latest, p.Backup = true, backup.Base.ID
-	q := p.query(*backup.Base)
-	q.Exact = true // it needs no cut, and reads the most
+	q, _ := p.query(*backup.Base) // the test itself shows whether the nodes have the keys
+	q.Exact = true                // it needs no cut, and reads the most
 	plan, err := p.planner.Plan(ctx, q)
 	if err == nil && plan.Base == nil && errors.Is(plan.Refusal, archive.ErrForked) { // it is intact, but restores pass it over
 		q.Backup = ""

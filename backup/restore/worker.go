@@ -54,7 +54,7 @@ type Worker struct {
 	Logger  *slog.Logger
 	// Known describes the live tables, so that a restore follows their history and notices that a name
 	// has passed to another table. It may be nil.
-	Known func() (Known, error)
+	Known func(context.Context) (Known, error)
 }
 
 var _ job.Worker = (*Worker)(nil)
@@ -307,7 +307,7 @@ func (r *run) setBack() error {
 func (r *run) choose(ctx context.Context, s *store.Store) (err error) {
 	p := &planning{Spec: r.spec, from: s, schedule: r.schedule, avoid: r.saved.Avoid}
 	if r.w.Known != nil {
-		if p.known, err = r.w.Known(); err != nil {
+		if p.known, err = r.w.Known(ctx); err != nil {
 			return err
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
@@ -44,36 +45,58 @@ func (s *Service) NoteDestination(ctx context.Context, of *StandingStream, ident
 	})
 }
 
-// Timelines returns metaapi.LinkReport.Timelines for the partitions of a table that report any.
-func (s *Service) Timelines(table int32) map[int32]string {
-	all := map[int32]string{}
+// Timelines returns metaapi.LinkReport.Timelines for the partitions of a table that report any. If it
+// has a standing stream, silent lists those whose leader has not been heard.
+func (s *Service) Timelines(table int32) (all map[int32]string, silent []int32) {
+	all = map[int32]string{}
 	s.view(func(l *leading) outcome {
 		t := l.state.tables[table]
-		if t == nil {
+		if t == nil || len(standing(t)) == 0 {
 			return done
 		}
+		heard := map[int32]bool{}
 		for _, stream := range standing(t) {
 			for partition, r := range l.links.linkReports(t, metaapi.SideOut, stream.Name) {
-				if r.Timelines != "" {
+				if r.State == metaapi.LinkWaiting { // its replica may not have applied what the leader has
+					continue
+				}
+				if heard[partition] = true; r.Timelines != "" {
 					all[partition] = r.Timelines
 				}
 			}
 		}
-		return done
-	})
-	return all
-}
-
-// BackupKeys returns, for each live data node that reports them, the ids of the keys that it can
-// decrypt backups with.
-func (s *Service) BackupKeys() (rings [][]string) {
-	s.view(func(l *leading) outcome {
-		for _, id := range l.state.nodeIDs() {
-			if seen := l.nodes.last(id); seen != nil && seen.heard && l.nodes.alive(id) && seen.hb.BackupKeys != nil {
-				rings = append(rings, seen.hb.BackupKeys.Decrypts)
+		for partition := range t.PartitionCount {
+			if !heard[partition] {
+				silent = append(silent, partition)
 			}
 		}
 		return done
 	})
-	return rings
+	return all, silent
+}
+
+// KeyRings are the ids of the keys that the live data nodes can decrypt backups with.
+type KeyRings struct {
+	Rings [][]string
+	// Unheard have not reported to this leader yet, and Old run a release that does not name its keys.
+	Unheard, Old []keys.NodeID
+}
+
+// BackupKeys returns what the nodes have reported. It is empty on members that do not lead.
+func (s *Service) BackupKeys() (k KeyRings) {
+	s.view(func(l *leading) outcome {
+		for _, id := range l.state.nodeIDs() {
+			switch seen := l.nodes.last(id); {
+			case !l.nodes.alive(id):
+			case !seen.heard:
+				k.Unheard = append(k.Unheard, id)
+			case seen.hb.BackupKeys == nil:
+				k.Old = append(k.Old, id)
+			default:
+				k.Rings = append(k.Rings, seen.hb.BackupKeys.Decrypts)
+			}
+		}
+		return done
+	})
+	return k
 }

@@ -28,6 +28,19 @@ const (
 // Timelines implements stream.TimelineLog.
 func (g *Group) Timelines() stream.Timelines { return g.meta.Load().links.history.Timelines }
 
+// unnamedTimeline stands for the timeline of a leader that has not logged anything yet.
+const unnamedTimeline = stream.TimelineID(math.MaxUint64)
+
+// LiveTimelines is Timelines, but with a stand-in for the timeline of an idle new leader. Without it,
+// whatever an earlier leader went on to write in another history would pass for this one's.
+func (g *Group) LiveTimelines() stream.Timelines {
+	h := g.meta.Load().links.history
+	if h.Branch == 0 {
+		return h.Timelines
+	}
+	return h.Timelines.Add(stream.Timeline{ID: unnamedTimeline, From: h.Branch})
+}
+
 // usesTimelines reports whether leaders begin timelines. A log that has one always continues with
 // another, even under a node that has not heard of cluster version 3 yet.
 func (g *Group) usesTimelines() bool {

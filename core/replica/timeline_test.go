@@ -63,7 +63,13 @@ func TestRolledBackDiskForksItsTimeline(t *testing.T) {
 	if idle := trailOf(t, c.leader()); idle != common {
 		t.Errorf("before its first write the new leader is at %v, want %v", idle, common)
 	}
+	if live := c.leader().LiveTimelines(); live.At(common.Index) != common.Timelines.At(common.Index) || live.At(common.Index+1).ID != unnamedTimeline {
+		t.Errorf("after %v, the idle leader reports %v", common, live)
+	}
 	kept := c.write()
+	if live := c.leader().LiveTimelines(); live != kept.Timelines {
+		t.Errorf("at %v, the leader reports %v", kept, live)
+	}
 	if kept.Index != lost.Index || !kept.Forks(lost) || !kept.Contains(common) || kept.Shared(lost) != common.Index {
 		t.Errorf("from %v, the histories %v and %v", common, lost, kept)
 	}

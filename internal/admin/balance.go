@@ -96,7 +96,7 @@ func (h *HTTP) Hotspots(ctx context.Context, addr string, table int32) (spots No
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	err = h.ask(ctx, http.MethodGet, fmt.Sprintf("http://%s%s?table_id=%d", addr, HotspotsPath, table), nil, &spots)
-	if refused, ok := errors.AsType[*RefusedError](err); ok && refused.Status == http.StatusNotFound {
+	if Refused(err, http.StatusNotFound) {
 		err = errors.New("its release does not measure hot spots: upgrade it")
 	}
 	return spots, err

@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"net/http"
 	"net/url"
 	"time"
@@ -65,7 +64,7 @@ func feedPath(name string) string { return root + "/feeds/" + url.PathEscape(nam
 func (h *HTTP) Feeds(ctx context.Context) ([]Feed, error) {
 	var answer FeedList
 	err := h.call(ctx, http.MethodGet, root+"/feeds", nil, &answer)
-	if refused, ok := errors.AsType[*RefusedError](err); ok && refused.Status == http.StatusNotFound {
+	if Refused(err, http.StatusNotFound) {
 		return nil, nil
 	}
 	return answer.Feeds, err

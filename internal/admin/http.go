@@ -30,6 +30,12 @@ type RefusedError struct {
 
 func (e *RefusedError) Error() string { return e.Message }
 
+// Refused reports whether err wraps a RefusedError with an HTTP status.
+func Refused(err error, status int) bool {
+	refused, ok := errors.AsType[*RefusedError](err)
+	return ok && refused.Status == status
+}
+
 // ErrOutcomeUnknown is wrapped when a change was sent and its answer was lost: it may have been done.
 var ErrOutcomeUnknown = errors.New("outcome unknown: check the state before you retry")
 

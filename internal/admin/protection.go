@@ -76,7 +76,7 @@ const (
 	RecoverableNeedsKey    = "needs-key"
 	RecoverableDamaged     = "damaged"     // and there is no way around it
 	RecoverableClockAhead  = "clock-ahead" // no backup or cut can be made
-	RecoverableUnknown     = "unknown"     // the folder cannot be read
+	RecoverableUnknown     = "unknown"     // the folder cannot be read, or a node has not reported
 )
 
 // Recoverable describes the plan that restores the latest state of a table from one folder.

@@ -52,7 +52,7 @@ type Upgrades interface {
 // Upgrade implements Upgrades.
 func (h *HTTP) Upgrade(ctx context.Context) (status Upgrade, err error) {
 	err = h.call(ctx, http.MethodGet, root+"/cluster/upgrade", nil, &status)
-	if refused, ok := errors.AsType[*RefusedError](err); !ok || refused.Status != http.StatusNotFound {
+	if !Refused(err, http.StatusNotFound) {
 		return status, err
 	}
 	// The member that was asked, or the leader, predates cluster versions. Nodes tell it nothing about them.

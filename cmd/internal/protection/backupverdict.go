@@ -77,6 +77,9 @@ func (f *facts) recoverableIn(d *folder, table int32) admin.Recoverable {
 	if out != nil {
 		f.judgeClock(&r, out.Reached)
 	}
+	if doubts := d.doubts[table]; len(doubts) > 0 && r.State == admin.RecoverableOK {
+		r.State, r.Why = admin.RecoverableUnknown, strings.Join(doubts, "; ")
+	}
 	return r
 }
 
@@ -94,6 +97,8 @@ func (v *verdict) countFolder(d *folder, archived bool) {
 	case admin.RecoverableOK:
 	case admin.RecoverableNeedsKey:
 		v.complain(cmp.Or(r.Fix, v.backUpTo(d)), "%s; add its file to backup.decryption_key_files on every node, or make a new backup", r.Why)
+	case admin.RecoverableUnknown:
+		v.complain(v.facts.command("cluster", "health"), "it is unknown what %s can restore: %s", d.URL, r.Why)
 	default:
 		v.complain(cmp.Or(r.Fix, v.backUpTo(d)), "%s", r.Why)
 	}
@@ -149,6 +154,9 @@ func (v *verdict) judgeSchedules(d *folder, plans []plan) (scheduled bool) {
 		case overdue && newest.Before(due):
 			v.complain(v.backUpTo(d), "schedule %s is overdue: its run of %s has not started%s", p.Name, stamp(due), p.holdUp())
 		case d.State != admin.FolderOK:
+		case d.replaced():
+			v.complain(v.backUpTo(d)+" --new-folder", "schedule %s cannot continue in %s, because %v: mount that again, "+
+				"and accept the new one only if it is lost for good", p.Name, d.URL, store.ErrNotMounted)
 		case newest.IsZero():
 			v.complain(v.backUpTo(d), "schedule %s has no backup of it in %s", p.Name, d.URL)
 		case newest.Before(time.Unix(p.GoodUnix, 0).Add(-slack)):

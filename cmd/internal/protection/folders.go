@@ -13,10 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/store"
-	"github.com/pegasuskv/pegasus/cmd/internal/recoverable"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -32,6 +30,15 @@ type folder struct {
 	writtenBy string      // the newest job that did
 	jobs      []backupJob // that wrote to it, as far as the control plane still has them
 	lastRead  *contents   // by the last reading that succeeded; nil if none has
+	expected  string      // the identity that its schedules insist on; "" = none
+}
+
+// replaced reports whether a folder that was read is another one than its schedules have used.
+func (d *folder) replaced() bool {
+	if d.expected == create.UsedFolder {
+		return !d.scheduled
+	}
+	return d.expected != "" && d.expected != d.identity
 }
 
 // backupJob is a backup that has succeeded.
@@ -118,12 +125,14 @@ func (m *Monitor) readFolder(ctx context.Context, f *facts, d *folder) {
 		live = append(live, t.ID)
 	}
 	slices.Sort(live)
-	state.expire(ctx, f.fresh)
-	// A new backup, or a recalled table, shows at once.
-	version := fmt.Sprint(d.written.Unix(), d.writtenBy, live)
+	if state.expire(ctx, f.fresh); m.opts.Scheduled != nil {
+		d.expected = m.opts.Scheduled(url)
+	}
+	// A new backup, a recalled table, or a report that was missing shows at once.
+	version := fmt.Sprint(d.written.Unix(), d.writtenBy, d.expected, live, f.known.KeysUnknown, f.silentArchives())
 	found, at, err := state.get(ctx, m.tasks, version, func(ctx context.Context) (found *contents, err error) {
 		err = m.withStore(ctx, url, f.info.UUID, func(s *store.Store) (err error) {
-			found, err = state.scanner.scan(ctx, s, live, m.queries())
+			found, err = state.scanner.scan(ctx, s, live, &f.known)
 			return err
 		})
 		if err == nil {
@@ -177,21 +186,6 @@ func (m *Monitor) withStore(ctx context.Context, url, uuid string, read func(*st
 		return fmt.Errorf("%w: it belongs to cluster %s (%s)", errGone, s.Root().ClusterName, s.Root().ClusterUUID)
 	}
 	return read(s.WithKey(m.opts.Key))
-}
-
-// queries returns what is asked of a folder about each table, with the keys that the nodes have now.
-func (m *Monitor) queries() func(table int32) archive.Query {
-	var hasKey func(string) bool
-	if m.opts.NodesHaveKey != nil {
-		hasKey = m.opts.NodesHaveKey()
-	}
-	return func(table int32) archive.Query {
-		q := recoverable.Query(table)
-		if q.HasKey = hasKey; m.opts.Live != nil {
-			q.Live = m.opts.Live(table)
-		}
-		return q
-	}
 }
 
 // isLocal reports whether a URL names the nodes' own machines. A mount of remote storage looks the same.

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -45,10 +45,10 @@ type Options struct {
 	// BackupFolders says when folders last got a backup, and Verified when table names last passed a
 	// restore test.
 	BackupFolders, Verified func() map[string]time.Time
-	// Live returns the history of a table, as far as it is known.
-	Live func(table int32) archive.Live
-	// NodesHaveKey returns a test of whether all data nodes have a key.
-	NodesHaveKey func() func(id string) bool
+	// Scheduled is create.Worker.Expected.
+	Scheduled func(url string) string
+	// Known returns the live histories and the nodes' keys.
+	Known func() restore.Known
 	// Key is this node's, nil for none.
 	Key *store.Key
 }
@@ -96,6 +96,7 @@ type facts struct {
 	schedules []admin.Schedule
 	jobs      []admin.Job
 	verified  map[string]time.Time
+	known     restore.Known
 	folders   []folder
 	flows     []flow
 }
@@ -103,6 +104,9 @@ type facts struct {
 // describe collects the control plane's own facts, but for those of links.
 func (m *Monitor) describe(ctx context.Context, c Control) (*facts, error) {
 	f := &facts{verified: m.opts.Verified()}
+	if m.opts.Known != nil {
+		f.known = m.opts.Known()
+	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() (err error) { f.info, err = c.Info(ctx); return err })
 	g.Go(func() (err error) { f.tables, err = c.Tables(ctx, false); return err })

@@ -17,9 +17,11 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/backuptest"
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/manifest"
+	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/blob/local"
@@ -57,6 +59,8 @@ type world struct {
 	jobs      []admin.Job
 	feeds     []admin.Feed
 	verified  map[string]time.Time
+	known     restore.Known
+	expected  string // the identity of the schedules' folder
 
 	far    links
 	farErr error
@@ -109,7 +113,8 @@ func (w *world) open(context.Context, string) (blob.Store, error) {
 func (w *world) monitor() *Monitor {
 	m := New(Options{
 		Control: func() Control { return w }, Open: w.open,
-		Dial:     func(admin.Remote) (Peer, error) { return w.far, w.farErr },
+		Dial:  func(admin.Remote) (Peer, error) { return w.far, w.farErr },
+		Known: func() restore.Known { return w.known }, Scheduled: func(string) string { return w.expected },
 		Verified: func() map[string]time.Time { return w.verified },
 		BackupFolders: func() map[string]time.Time {
 			if w.written.IsZero() {
@@ -480,5 +485,43 @@ func TestScheduleWithoutItsFolderPrintsTheDecision(t *testing.T) {
 	}}
 	if said, err := json.Marshal(w.ask(w.monitor())); err != nil || !strings.Contains(string(said), " --new-folder") {
 		t.Errorf("%s, %v", said, err)
+	}
+}
+
+// A backup by hand into an empty mount point does not make the schedule work again.
+func TestScheduleKnowsItsFolder(t *testing.T) {
+	for _, other := range []string{"uuid/1", create.UsedFolder} {
+		w := newWorld(t)
+		made := w.scheduled()
+		must(t, w.store().Remove(t.Context(), made.ID))
+		made.Schedule = ""
+		data, err := manifest.Encode(made)
+		must(t, err)
+		must(t, os.WriteFile(filepath.Join(w.dir, "backups", string(made.ID)+".json"), data, 0o600))
+		m := w.monitor()
+		w.expected = other
+		if got := w.ask(m).Tables[0]; got.Status != admin.AtRisk || !strings.Contains(got.Problems[0].What, "mount that again") {
+			t.Errorf("in place of %s: %+v", other, got)
+		}
+		w.expected = w.store().Identity()
+		if got := w.ask(m).Tables[0]; got.Status != admin.Protected {
+			t.Errorf("in its own folder: %+v", got)
+		}
+	}
+}
+
+func TestMissingReportsMakeItUnknown(t *testing.T) {
+	w := newWorld(t)
+	w.scheduled()
+	w.archive(admin.LinkUnreported)
+	w.known.Live = func(int32) (archive.Live, []int32) { return nil, []int32{3} }
+	m := w.monitor()
+	if r := w.ask(m).Tables[0].Recoverable[0]; r.State != admin.RecoverableUnknown || !strings.Contains(r.Why, "partition 3") || r.Until.IsZero() {
+		t.Errorf("before the report: %+v", r)
+	}
+	w.archive(admin.LinkRunning)
+	w.known = restore.Known{KeysUnknown: "it is old"} // no key is needed
+	if r := w.ask(m).Tables[0].Recoverable[0]; r.State != admin.RecoverableOK {
+		t.Errorf("after it: %+v", r)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/restore"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -87,4 +88,14 @@ func (f *facts) archiveIn(d *folder, table int32) *admin.LinkSide {
 func (f *facts) plansFor(d *folder, t admin.Table) bool {
 	covers := func(p plan) bool { return p.spec.To == d.URL && p.covers(t.Name) }
 	return f.archiveIn(d, t.ID) != nil || slices.ContainsFunc(f.backupPlans(), covers)
+}
+
+// silentArchives lists the tables of the archives that have not been heard from every partition.
+func (f *facts) silentArchives() (tables []int32) {
+	for i := range f.streams {
+		if states := f.streams[i].Out.States; states[admin.LinkUnreported]+states[metaapi.LinkWaiting] > 0 {
+			tables = append(tables, f.streams[i].TableID)
+		}
+	}
+	return tables
 }

@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/cmd/internal/recoverable"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -73,7 +75,7 @@ func (m *Monitor) lanesIn(ctx context.Context, f *facts, d *folder, table string
 		if len(ids) == 0 {
 			continue
 		}
-		ranges, err := m.rangesOf(ctx, f.info.UUID, d, entries[max(0, len(entries)-maxLaneBackups):])
+		ranges, err := m.rangesOf(ctx, f, d, entries[max(0, len(entries)-maxLaneBackups):])
 		if err != nil {
 			d.setState(fmt.Errorf("the log archive of %s: %w", name, err))
 		}
@@ -126,25 +128,25 @@ func (f *facts) freeName(table string) string {
 }
 
 // rangesOf returns the restorable ranges that start at the entries of one name.
-func (m *Monitor) rangesOf(ctx context.Context, uuid string, d *folder, entries []archive.Backup) (rangesByTable, error) {
+func (m *Monitor) rangesOf(ctx context.Context, f *facts, d *folder, entries []archive.Backup) (rangesByTable, error) {
 	url, last := d.URL, entries[len(entries)-1]
 	state := m.timelines.of(timelineKey{url, entries[0].Name})
 	catalog := &m.folders.of(url).scanner.catalog
 	read := func(ctx context.Context) (ranges rangesByTable, err error) {
 		state.planner.Incremental, state.planner.Catalog = true, catalog
-		err = m.withStore(ctx, url, uuid, func(s *store.Store) (err error) {
-			ranges, err = m.readRanges(ctx, s, &state.planner, entries)
+		err = m.withStore(ctx, url, f.info.UUID, func(s *store.Store) (err error) {
+			ranges, err = readRanges(ctx, s, &state.planner, &f.known, entries)
 			return err
 		})
 		return ranges, err
 	}
 	// A gap that the verdict has found shows here at once.
 	plan := d.planOf(last.Table)
-	ranges, _, err := state.get(ctx, m.tasks, fmt.Sprint(len(entries), last, len(plan.Skipped), plan.Gap), read)
+	ranges, _, err := state.get(ctx, m.tasks, fmt.Sprint(len(entries), last, len(plan.Skipped), plan.Gap, d.doubts[last.Table]), read)
 	return ranges, err
 }
 
-func (m *Monitor) readRanges(ctx context.Context, s *store.Store, p *archive.Planner, entries []archive.Backup) (rangesByTable, error) {
+func readRanges(ctx context.Context, s *store.Store, p *archive.Planner, known *restore.Known, entries []archive.Backup) (rangesByTable, error) {
 	if err := p.Refresh(ctx, s); err != nil {
 		return nil, err
 	}
@@ -153,7 +155,8 @@ func (m *Monitor) readRanges(ctx context.Context, s *store.Store, p *archive.Pla
 		byID[e.Table] = append(byID[e.Table], e)
 	}
 	for id, backups := range byID {
-		ranges, err := p.Ranges(ctx, m.queries()(id), backups)
+		q, _ := known.Query(recoverable.Query(id)) // the verdict states the doubt
+		ranges, err := p.Ranges(ctx, q, backups)
 		if err != nil {
 			return nil, err
 		}

@@ -125,11 +125,15 @@ func findStream(tables []metaapi.Table, table int32, name string) *metaapi.Strea
 // scheduledFolder is create.Worker.Expected. An address is tied to its folder while a schedule that
 // has succeeded writes there.
 func (s *Server) scheduledFolder(url string) string {
-	writesThere := func(c job.Schedule) bool {
+	writesThere := func(kind string, raw json.RawMessage) bool {
 		var spec create.Spec
-		return c.Kind == create.Kind && c.GoodUnix != 0 && json.Unmarshal(c.Spec, &spec) == nil && spec.To == url
+		return kind == create.Kind && json.Unmarshal(raw, &spec) == nil && spec.To == url
 	}
-	if _, used := s.meta.BackupFolders()[url]; !used || !slices.ContainsFunc(s.meta.Schedules(), writesThere) {
+	if !slices.ContainsFunc(s.meta.Schedules(), func(c job.Schedule) bool { return c.GoodUnix != 0 && writesThere(c.Kind, c.Spec) }) {
+		return ""
+	}
+	_, used := s.meta.BackupFolders()[url] // release 4b8daba has only its jobs to show that
+	if !used && !slices.ContainsFunc(s.meta.Jobs().List(), func(j *job.Job) bool { return j.Phase == job.Done && writesThere(j.Kind, j.Spec) }) {
 		return ""
 	}
 	return cmp.Or(s.meta.BackupFolderIdentity(url), create.UsedFolder)

@@ -337,7 +337,7 @@ func (l *linker) published(st *stream.Status) metaapi.LinkReport {
 		return r
 	}
 	if strings.HasPrefix(st.Name, archive.StreamPrefix) {
-		r.Timelines = g.Timelines().Newest(reportedTimelines).String()
+		r.Timelines = g.LiveTimelines().Newest(reportedTimelines).String()
 	}
 	if s := g.Status(); s.Applied > st.Confirmed.Scanned && st.Confirmed.Scanned > 0 {
 		held := stream.State{Progress: st.Confirmed, Archived: st.Archived}

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/cmd/internal/protection"
 	"github.com/pegasuskv/pegasus/core/node/env"
 	"github.com/pegasuskv/pegasus/duplication/direct"
@@ -21,7 +22,7 @@ func (s *Server) openProtection() {
 	s.protection = protection.New(protection.Options{
 		Control: func() protection.Control { return s.control(ownTimeout) },
 		Dial:    dialLinked, Open: s.openExisting, BackupFolders: s.meta.BackupFolders, Verified: s.meta.LastProven,
-		Live: s.liveHistory, NodesHaveKey: s.nodesHaveKey, Key: s.backupKey,
+		Scheduled: s.scheduledFolder, Known: func() restore.Known { return s.reported(s.meta.BackupKeys()) }, Key: s.backupKey,
 	})
 }
 

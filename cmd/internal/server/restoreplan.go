@@ -1,20 +1,29 @@
 package server
 
 import (
+	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/core/meta"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
-// maxSpecBytes bounds the body of a request for a plan.
-const maxSpecBytes = 1 << 20
+const (
+	// maxSpecBytes bounds the body of a request for a plan.
+	maxSpecBytes = 1 << 20
+	// reportPause is the pause between two looks for the nodes' first reports.
+	reportPause = 100 * time.Millisecond
+)
 
 // planRestore answers with the plan that a restore job would follow now.
 func (s *Server) planRestore(r *http.Request) (any, error) {
@@ -28,7 +37,7 @@ func (s *Server) planRestore(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, &admin.RefusedError{Status: http.StatusBadRequest, Code: string(wire.ErrInvalidParameters), Message: err.Error()}
 	}
-	known, err := s.known()
+	known, err := s.known(r.Context())
 	if err != nil {
 		return nil, err
 	}
@@ -44,36 +53,52 @@ func (s *Server) planRestore(r *http.Request) (any, error) {
 	return spec.Outline(r.Context(), folder.WithKey(s.backupKey), known), nil
 }
 
-// known is restore.Worker.Known.
-func (s *Server) known() (restore.Known, error) {
+// known is restore.Worker.Known. It waits until a new leader has heard each node or given it up.
+func (s *Server) known(ctx context.Context) (restore.Known, error) {
+	rings := s.meta.BackupKeys()
+	for ; len(rings.Unheard) > 0; rings = s.meta.BackupKeys() {
+		if err := retry.Sleep(ctx, reportPause); err != nil {
+			return restore.Known{}, err
+		}
+	}
 	inv, err := s.meta.Inventory(nil)
 	if err != nil {
 		return restore.Known{}, err
 	}
-	known := restore.Known{ClusterUUID: inv.Cluster.UUID, Tables: map[string]int32{}, Live: s.liveHistory, HasKey: s.nodesHaveKey()}
+	known := s.reported(rings)
+	known.ClusterUUID, known.Tables = inv.Cluster.UUID, map[string]int32{}
 	for i := range inv.Tables {
 		known.Tables[inv.Tables[i].Name] = inv.Tables[i].ID
 	}
 	return known, nil
 }
 
-// liveHistory returns the timelines that the archived partitions of a table report.
-func (s *Server) liveHistory(table int32) archive.Live {
+// reported returns what the nodes have said about histories and keys. All live data nodes must have a
+// key, because any of them may be the one that restores a partition.
+func (s *Server) reported(k meta.KeyRings) restore.Known {
+	known := restore.Known{Live: s.liveHistory, HasKey: func(id string) bool {
+		return !slices.ContainsFunc(k.Rings, func(ring []string) bool { return !slices.Contains(ring, id) })
+	}}
+	switch {
+	case len(k.Unheard) > 0:
+		known.KeysUnknown = fmt.Sprintf("node %d has not reported to the control plane's new leader yet", k.Unheard[0])
+	case len(k.Old) > 0:
+		known.KeysUnknown = fmt.Sprintf("node %d runs an earlier release, which does not name its key", k.Old[0])
+	case len(k.Rings) == 0:
+		known.KeysUnknown = "no data node is alive"
+	}
+	return known
+}
+
+// liveHistory is restore.Known.Live.
+func (s *Server) liveHistory(table int32) (archive.Live, []int32) {
 	live := archive.Live{}
-	for partition, text := range s.meta.Timelines(table) {
+	reported, silent := s.meta.Timelines(table)
+	for partition, text := range reported {
 		var timelines stream.Timelines
 		if timelines.UnmarshalText([]byte(text)) == nil {
 			live[partition] = timelines
 		}
 	}
-	return live
-}
-
-// nodesHaveKey returns a test of whether all live data nodes have a key: any of them may be the one
-// that restores a partition.
-func (s *Server) nodesHaveKey() func(id string) bool {
-	rings := s.meta.BackupKeys()
-	return func(id string) bool {
-		return !slices.ContainsFunc(rings, func(ring []string) bool { return !slices.Contains(ring, id) })
-	}
+	return live, silent
 }

@@ -1,6 +1,8 @@
 package archive_test
 
 import (
+	"errors"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -108,4 +110,22 @@ func TestRestoreSaysWhatItTakes(t *testing.T) {
 	expectOutput(t, f, rows+" --all --dry-run -o json", app.ExitOK, `"source": "visits"`)
 	expectOutput(t, f, rows+" --all --overwrite", app.ExitPrecondition, "table visits")
 	expectOutput(t, f, "restore start --table back --source users --dry-run"+from, app.ExitOK, "newest backup only")
+}
+
+// Only the control plane knows the nodes' keys and the live history.
+func TestNoLocalPlanHidesAFailedControlPlane(t *testing.T) {
+	dir, first, _ := clitest.NewBackups(t)
+	f := archivedFake("file://"+dir, 1, first.ID.Time())
+	dryRun := "restore start --dry-run --source users --table back --replicas 1 --from file://" + dir
+	for i := range f.NodeList {
+		f.NodeList[i].FreeBytes = 1 << 40
+	}
+	expectOutput(t, f, dryRun, app.ExitOK, "are not checked, because the control plane runs an earlier release")
+	f.PlanErr = &admin.RefusedError{Status: http.StatusForbidden}
+	expectOutput(t, f, dryRun, app.ExitOK, "are not checked, because you may not")
+
+	f.PlanErr, f.TableList = errors.New("it broke down"), nil
+	expectOutput(t, f, dryRun, app.ExitFailed, "it broke down")
+	expectOutput(t, f, "restore cluster --dry-run --replicas 1 --from file://"+dir, app.ExitFailed, "it broke down")
+	expectOutput(t, f, "archive status -o json", app.ExitUnhealthy, `"state": "unknown"`, "it broke down")
 }

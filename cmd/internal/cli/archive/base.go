@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"net/http"
 	"slices"
 	"time"
 
@@ -54,14 +55,15 @@ func (s *archiveStatus) set(r admin.Recoverable) {
 }
 
 // checkBases finds out what each running archive can restore. The control plane answers, because it
-// has the nodes' keys and the live history, and follows the log incrementally. If it does not, as in
-// earlier releases, this machine reads the folder.
+// has the nodes' keys and the live history, and follows the log incrementally. With one of an earlier
+// release, this machine reads the folder.
 func checkBases(ctx context.Context, a *app.App, c app.Cluster, streams []admin.Stream) archiveList {
 	list := make(archiveList, len(streams))
 	running := func(s admin.Stream) bool { return s.Live() && s.Out.State == admin.LinkRunning }
 	var p admin.Protection
+	var err error
 	if slices.ContainsFunc(streams, running) {
-		p, _ = a.AwaitProtection(ctx, c, func(url string) bool {
+		p, err = a.AwaitProtection(ctx, c, func(url string) bool {
 			return slices.ContainsFunc(streams, func(s admin.Stream) bool { return running(s) && app.ArchiveFolder(&s) == url })
 		})
 	}
@@ -73,6 +75,9 @@ func checkBases(ctx context.Context, a *app.App, c app.Cluster, streams []admin.
 		}
 		if r := p.RecoverableOf(s.TableID, app.ArchiveFolder(&s)); r != nil {
 			list[i].set(*r)
+			continue
+		} else if err != nil && !admin.Refused(err, http.StatusNotFound) {
+			list[i].set(admin.Recoverable{Folder: app.ArchiveFolder(&s), State: admin.RecoverableUnknown, Why: err.Error()})
 			continue
 		}
 		g.Go(func() error {
@@ -97,10 +102,13 @@ func planHere(ctx context.Context, a *app.App, s *admin.Stream) (r admin.Recover
 			return err
 		}
 		plan, err := p.Plan(ctx, recoverable.Query(s.TableID))
-		if err == nil {
-			r = recoverable.Of(app.ArchiveFolder(s), plan, &recoverable.Archived{Reached: s.Out.Reached})
+		if err != nil {
+			return err
 		}
-		return err
+		if r = recoverable.Of(app.ArchiveFolder(s), plan, &recoverable.Archived{Reached: s.Out.Reached}); len(r.Keys) > 0 {
+			r.Warnings = append(r.Warnings, "it is unknown whether the nodes have the keys: the control plane runs an earlier release")
+		}
+		return nil
 	})
 	return r, err
 }

@@ -29,6 +29,8 @@ import (
 type Fake struct {
 	// Protections are the answers to Protection, in turn. The last one repeats.
 	Protections []admin.Protection
+	// PlanErr fails Protection and PlanRestore.
+	PlanErr error
 	// Probes are what nodes say of themselves, by address.
 	Probes map[string]admin.NodeStatus
 

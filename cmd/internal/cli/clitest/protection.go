@@ -1,8 +1,9 @@
 package clitest
 
 import (
+	"cmp"
 	"context"
-	"errors"
+	"net/http"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -15,8 +16,10 @@ func (f *Fake) Protection(context.Context) (p admin.Protection, err error) {
 	if len(f.Protections) > 1 {
 		f.Protections = f.Protections[1:]
 	}
-	return p, f.fail
+	return p, cmp.Or(f.fail, f.PlanErr)
 }
 
-// PlanRestore fails as with a control plane of an earlier release, so the command plans by itself.
-func (f *Fake) PlanRestore(context.Context, any, any) error { return errors.ErrUnsupported }
+// PlanRestore fails with PlanErr, or else like a control plane of an earlier release.
+func (f *Fake) PlanRestore(context.Context, any, any) error {
+	return cmp.Or[error](f.PlanErr, &admin.RefusedError{Status: http.StatusNotFound})
+}

@@ -2,7 +2,6 @@ package link
 
 import (
 	"context"
-	"errors"
 	"net/http"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
@@ -26,10 +25,7 @@ func findLink(ctx context.Context, c app.Cluster, name string) (admin.Link, erro
 	return diagnosis.FeedAsLink(f), feedErr
 }
 
-func notFound(err error) bool {
-	refused, ok := errors.AsType[*admin.RefusedError](err)
-	return ok && refused.Status == http.StatusNotFound
-}
+func notFound(err error) bool { return admin.Refused(err, http.StatusNotFound) }
 
 // onlyLink returns a link, for the subcommands that do not apply to feeds.
 func onlyLink(ctx context.Context, c app.Cluster, name string) (admin.Link, error) {

@@ -116,7 +116,12 @@ if revoked since; --dry-run lists them. Tokens are not backed up: see pegasus se
 // refusals returns why the jobs of some tables would fail, or nil.
 func refusals(ctx context.Context, a *app.App, c app.Cluster, from string, backup manifest.ID, names []string) (all error) {
 	for _, name := range names {
-		if o := askPlan(ctx, a, c, &restore.Spec{From: from, Backup: backup, Source: name, Table: name}); o != nil && o.Refusal != "" {
+		switch o, err := askPlan(ctx, a, c, &restore.Spec{From: from, Backup: backup, Source: name, Table: name}); {
+		case errors.Is(err, errNoPlan):
+			fmt.Fprintf(a.Stderr, "pegasus: warning: table %s: %v\n", name, err)
+		case err != nil:
+			return errors.Join(all, err)
+		case o.Refusal != "":
 			all = errors.Join(all, app.Preconditionf("table %s cannot be restored: %s", name, o.Refusal))
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"time"
 
@@ -66,17 +67,25 @@ const (
 	planWithin = 10 * time.Minute
 )
 
-// askPlan returns the control plane's plan, which knows the nodes' keys and the live history. It is nil
-// if the control plane makes none, as in earlier releases.
-func askPlan(ctx context.Context, a *app.App, c app.Cluster, spec *restore.Spec) *restore.Outline {
+// errNoPlan means that the control plane makes no plans for this caller, however often it is asked.
+var errNoPlan = errors.New("the nodes' keys and the live history are not checked")
+
+// askPlan returns the control plane's plan, which knows the nodes' keys and the live history.
+func askPlan(ctx context.Context, a *app.App, c app.Cluster, spec *restore.Spec) (*restore.Outline, error) {
 	defer a.Waiting("planning the restore")()
 	ctx, cancel := context.WithTimeout(ctx, planWithin)
 	defer cancel()
 	o := new(restore.Outline)
-	if c.PlanRestore(ctx, spec, o) != nil {
-		return nil
+	switch err := c.PlanRestore(ctx, spec, o); {
+	case err == nil:
+		return o, nil
+	case admin.Refused(err, http.StatusNotFound):
+		return nil, fmt.Errorf("%w, because the control plane runs an earlier release", errNoPlan)
+	case admin.Refused(err, http.StatusForbidden):
+		return nil, fmt.Errorf("%w, because you may not start this restore: %w", errNoPlan, err)
+	default:
+		return nil, fmt.Errorf("plan the restore: %w", err)
 	}
-	return o
 }
 
 // planHere plans with the folder as this machine sees it.
@@ -112,17 +121,20 @@ func accept(a *app.App, o *restore.Outline) error {
 
 // startRestore plans a restore, and starts it unless dryRun is set. Both refuse the same things.
 func startRestore(ctx context.Context, a *app.App, c app.Cluster, spec *restore.Spec, dryRun, wait bool) error {
-	o := askPlan(ctx, a, c, spec)
-	if o == nil {
-		err := a.WithBackups(ctx, spec.From, func(s *store.Store) (err error) {
+	o, err := askPlan(ctx, a, c, spec)
+	if unchecked := err; errors.Is(unchecked, errNoPlan) {
+		err = a.WithBackups(ctx, spec.From, func(s *store.Store) (err error) {
 			o, err = planHere(ctx, c, s, spec)
 			return err
 		})
 		if o == nil && !dryRun && !spec.Latest && spec.SourceID == 0 { // the nodes may reach what this machine does not
 			return a.RunJob(ctx, c, restore.Kind, spec, wait)
-		} else if err != nil {
-			return err
+		} else if o != nil {
+			o.Warnings = append(o.Warnings, unchecked.Error())
 		}
+	}
+	if err != nil {
+		return err
 	}
 	if o.Refusal != "" && wait && !dryRun && (!spec.Latest || o.Folder != "") {
 		return errors.New(o.Refusal) // with the status of a job that has failed, as scripts expect
@@ -134,19 +146,30 @@ func startRestore(ctx context.Context, a *app.App, c app.Cluster, spec *restore.
 	if err == nil && dryRun {
 		err = a.Out.Print(p)
 	}
-	switch {
-	case err != nil:
-		return err
-	case uint64(p.Disk) > p.Free && len(spec.HashPrefix) > 0: // the estimate is for all rows
-		fmt.Fprintln(a.Stderr, "pegasus: warning: the nodes have too little free disk space if the prefix matches most rows")
-	case uint64(p.Disk) > p.Free:
-		return app.Preconditionf("the nodes do not have enough free disk space for this restore: it needs %s, and they have %s",
-			render.Bytes(uint64(p.Disk)), render.Bytes(p.Free))
+	if err == nil {
+		err = checkRoom(a, spec, o, &p)
 	}
-	if dryRun {
-		return nil
+	if err != nil || dryRun {
+		return err
 	}
 	return a.RunJob(ctx, c, restore.Kind, fixed(*spec, o), wait)
+}
+
+// checkRoom refuses a restore whose base does not fit. The size of the log is only an upper bound:
+// most of its writes may replace each other.
+func checkRoom(a *app.App, spec *restore.Spec, o *restore.Outline, p *RestorePlan) error {
+	const short = "pegasus: warning: the nodes have too little free disk space if "
+	switch base := uint64(p.Disk - o.LogBytes*int64(o.Replicas+1)); {
+	case uint64(p.Disk) <= p.Free:
+	case len(spec.HashPrefix) > 0: // the estimate is for all rows
+		fmt.Fprintln(a.Stderr, short+"the prefix matches most rows")
+	case base <= p.Free:
+		fmt.Fprintln(a.Stderr, short+"most writes in the log are to different rows")
+	default:
+		return app.Preconditionf("the nodes do not have enough free disk space for this restore: it needs %s, and they have %s",
+			render.Bytes(base), render.Bytes(p.Free))
+	}
+	return nil
 }
 
 // fixed returns a spec that a leader of an earlier release carries out as planned, or refuses.
@@ -199,11 +222,14 @@ func nodesFor(ctx context.Context, c app.Cluster, table string, replicas int32) 
 // source finds the rows that a spec means, for this machine to read. It prefers the control plane's
 // plan, if that is of the same folder.
 func source(ctx context.Context, a *app.App, c app.Cluster, s *store.Store, spec *restore.Spec) (m *manifest.Manifest, want restore.Wanted, err error) {
-	o := askPlan(ctx, a, c, spec)
-	if o == nil || o.Unreadable || o.Folder != s.Identity() {
-		if o, err = planHere(ctx, c, s, spec); err != nil {
-			return nil, want, err
+	o, err := askPlan(ctx, a, c, spec)
+	if errors.Is(err, errNoPlan) || err == nil && (o.Unreadable || o.Folder != s.Identity()) {
+		if o, err = planHere(ctx, c, s, spec); err == nil && o.Moment != nil {
+			o.Warnings = append(o.Warnings, "the control plane made no plan, so the log is not compared with the live history")
 		}
+	}
+	if err != nil {
+		return nil, want, err
 	}
 	if err := accept(a, o); err != nil {
 		return nil, want, err

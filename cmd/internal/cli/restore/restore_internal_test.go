@@ -1,6 +1,8 @@
 package restore
 
 import (
+	"bytes"
+	"strings"
 	"testing"
 	"time"
 
@@ -22,5 +24,18 @@ func TestMomentIsTakenAsPrinted(t *testing.T) {
 	}
 	if err := (&moment{at: "10:14:59"}).set(new(restore.Spec)); err == nil {
 		t.Error("a time of day without a date is accepted")
+	}
+}
+
+func TestOnlyTheBaseMustFit(t *testing.T) {
+	for free, want := range map[uint64]string{4000: "", 400: "different rows", 399: "it needs 400 B"} {
+		var said bytes.Buffer
+		err := checkRoom(&app.App{Stderr: &said}, &restore.Spec{}, &restore.Outline{LogBytes: 900, Replicas: 3}, &RestorePlan{Disk: 4000, Free: free})
+		if err != nil {
+			said.WriteString(err.Error())
+		}
+		if (err != nil) != (free < 400) || !strings.Contains(said.String(), want) || want == "" && said.Len() > 0 {
+			t.Errorf("with %d bytes: %v, %q", free, err, &said)
+		}
 	}
 }
