@@ -67,3 +67,25 @@ func processorTime(b *testing.B) time.Duration {
 	must(b, unix.Getrusage(unix.RUSAGE_SELF, &u))
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
+
+// BenchmarkPlanOfAMonth plans over 30 days of merged log after one backup, with 10 segments an hour:
+// 15 GiB a day if they were full. A plan reads only their indexes.
+func BenchmarkPlanOfAMonth(b *testing.B) {
+	f := newFixture(b)
+	const apart = 360 // seconds
+	for index := uint64(7); index < 30*24*3600; index += apart {
+		f.segment(f.record(index, index+apart))
+	}
+	b.Run("first", func(b *testing.B) {
+		for b.Loop() {
+			must(b, f.reading(&Planner{Incremental: true}).Refusal)
+		}
+	})
+	b.Run("next", func(b *testing.B) {
+		status := &Planner{Incremental: true}
+		f.reading(status)
+		for b.Loop() {
+			must(b, f.reading(status).Refusal)
+		}
+	})
+}

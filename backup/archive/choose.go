@@ -15,7 +15,7 @@ import (
 // HistoryID names one history of a table, by a timeline that only that history has.
 type HistoryID uint64
 
-func (id HistoryID) String() string { return fmt.Sprintf("%016x", uint64(id)) }
+func (id HistoryID) String() string { return stream.TimelineID(id).String() }
 
 // MarshalText implements encoding.TextMarshaler.
 func (id HistoryID) MarshalText() ([]byte, error) { return []byte(id.String()), nil }

@@ -40,7 +40,7 @@ func (p *planning) warningsOf(ctx context.Context, plan *archive.Plan) (warnings
 		warn("the last consistent cut is %s older than %s, and leaves out the writes after it; --exact includes them",
 			age.Round(time.Second), plan.Until)
 	}
-	if p.Latest && p.Exact {
+	if p.Exact && (p.Latest || time.Until(plan.Until.Time()) > archive.MostBehind) { // the CLI turns latest into a time
 		return warnings, nil
 	}
 	ahead, err := p.planner.Ahead(ctx, plan.Base.Table, time.Now())

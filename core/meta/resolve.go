@@ -73,9 +73,6 @@ func (tx *tx) bindLink(name string, q *admin.Bind) outcome {
 	return done
 }
 
-// maxRemovedLinks bounds settings.RemovedLinks.
-const maxRemovedLinks = 256
-
 // remember keeps the configuration of a link that is removed, so that applying it again can be told
 // from a new decision.
 func (e *linkEdit) remember(k *link) {
@@ -86,7 +83,7 @@ func (e *linkEdit) remember(k *link) {
 		return r.Table == k.Table && r.Remote == k.Remote
 	})
 	list = append(list, admin.RemovedLink{Table: k.Table, TableID: k.TableID, Remote: k.Remote, Config: k.Inbound.Config})
-	e.removed = list[max(0, len(list)-maxRemovedLinks):]
+	e.removed = list[max(0, len(list)-admin.MaxRemovedLinks):]
 }
 
 // renewStreams moves all streams of a link's table to a later generation, log archives included:

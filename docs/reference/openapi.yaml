@@ -5029,6 +5029,9 @@ components:
         last_verified:
           format: date-time
           type: string
+        log_bytes:
+          format: int64
+          type: integer
         moment:
           $ref: "#/components/schemas/archive.Moment"
         objects:

@@ -35,6 +35,9 @@ type Bind struct {
 	History SourceHistory `json:"history"`
 }
 
+// MaxRemovedLinks is how many removed links a cluster remembers.
+const MaxRemovedLinks = 256
+
 // RemovedLink is what a cluster remembers of the last link by which a table received rows of a remote.
 type RemovedLink struct {
 	Table   string          `json:"table"`

@@ -65,7 +65,8 @@ func (p *Planner) decide(ctx context.Context, out *Plan, s, remote *site, part *
 }
 
 // previous returns how a part's table has last received rows of its remote, and that table's id. The
-// configuration is nil if it never has.
+// configuration is nil if it never has. Once the cluster has had to forget links, it is assumed to
+// have had the same line.
 func previous(ctx context.Context, s *site, part *links.Part, known admin.Link) (*links.InboundConfig, int32, error) {
 	if known.Inbound != nil {
 		config, err := links.ParseInboundConfig(known.Inbound.Config)
@@ -73,7 +74,9 @@ func previous(ctx context.Context, s *site, part *links.Part, known admin.Link) 
 	}
 	removed, err := s.control.RemovedLinks(ctx)
 	i := slices.IndexFunc(removed, func(r admin.RemovedLink) bool { return r.Table == part.Table && r.Remote == part.Remote.Name })
-	if err != nil || i < 0 {
+	if i < 0 && len(removed) >= admin.MaxRemovedLinks {
+		return &links.InboundConfig{OnExisting: part.Link.OnExisting}, 0, nil
+	} else if err != nil || i < 0 {
 		return nil, 0, err
 	}
 	config, err := links.ParseInboundConfig(removed[i].Config)

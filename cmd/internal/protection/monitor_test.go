@@ -493,7 +493,7 @@ func TestScheduleKnowsItsFolder(t *testing.T) {
 	for _, other := range []string{"uuid/1", create.UsedFolder} {
 		w := newWorld(t)
 		made := w.scheduled()
-		must(t, w.store().Remove(t.Context(), made.ID))
+		w.remove("backups/" + string(made.ID) + ".json")
 		made.Schedule = ""
 		data, err := manifest.Encode(made)
 		must(t, err)

@@ -3,6 +3,8 @@ package env
 import (
 	"errors"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/timetext"
 )
 
 // RecoveryPointObjective is how old a table's newest copy may be. Only the control plane reads it.
@@ -10,9 +12,9 @@ const RecoveryPointObjective = "recovery_point_objective"
 
 // ParseObjective reads a value of RecoveryPointObjective.
 func ParseObjective(value string) (time.Duration, error) {
-	d, err := time.ParseDuration(value)
+	d, err := timetext.Duration(value)
 	if err != nil || d < time.Second {
-		return 0, errors.New("want a duration of 1s or more, such as 15m or 26h")
+		return 0, errors.New("want a duration of 1s or more, such as 15m or 1d")
 	}
 	return d, nil
 }

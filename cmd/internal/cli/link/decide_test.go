@@ -45,7 +45,10 @@ func TestReplaceCountsOnce(t *testing.T) {
 	l.Want("paris", apply, 0, "was applied before")
 	empty := linkedWith(t, "on_existing: replace", func(l *clitest.Linked) []*clitest.Fake { return []*clitest.Fake{l.Rome} })
 	empty.Want("paris", apply, 0, "the source is empty")
-	for _, l := range []*clitest.Linked{l, empty} {
+	forgetful := linkedWith(t, "on_existing: replace", both)
+	forgetful.Rome.RemovedList = make([]admin.RemovedLink, admin.MaxRemovedLinks)
+	forgetful.Want("paris", apply, 0, "does not count")
+	for _, l := range []*clitest.Linked{l, empty, forgetful} {
 		if got := l.Rome.DecidedFor["u"].Incarnation; got != admin.Unconfirmed {
 			t.Errorf("decided for %q", got)
 		}
