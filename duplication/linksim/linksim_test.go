@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -136,15 +137,15 @@ func TestFailoverAndBack(t *testing.T) {
 	t.Error("no run gave one of three clusters up and took it back")
 }
 
-// Tables split at either end, also behind a paused link, and converge without a resync.
+// Tables split at either end, also twice behind a paused link, and converge without a resync.
 func TestSplits(t *testing.T) {
 	splits, paused := 0, false
-	for _, seed := range []uint64{2, 3, 15} {
+	for _, seed := range []uint64{2, 3, 25} {
 		r := linksim.Run(linksim.Plan{Seed: seed, Profile: linksim.LightSplits})
 		if r.Err != nil {
 			t.Errorf("seed %d: %v", seed, r.Err)
 		}
-		splits, paused = splits+r.Splits, paused || strings.Contains(r.Upset, "across")
+		splits, paused = splits+r.Splits, paused || regexp.MustCompile(`across, split \d, split \d`).MatchString(r.Upset)
 	}
 	if splits < 3 || !paused {
 		t.Errorf("%d splits, behind a paused link: %t; choose other seeds", splits, paused)

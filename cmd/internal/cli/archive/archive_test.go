@@ -117,9 +117,6 @@ func TestNoLocalPlanHidesAFailedControlPlane(t *testing.T) {
 	dir, first, _ := clitest.NewBackups(t)
 	f := archivedFake("file://"+dir, 1, first.ID.Time())
 	dryRun := "restore start --dry-run --source users --table back --replicas 1 --from file://" + dir
-	for i := range f.NodeList {
-		f.NodeList[i].FreeBytes = 1 << 40
-	}
 	expectOutput(t, f, dryRun, app.ExitOK, "are not checked, because the control plane runs an earlier release")
 	f.PlanErr = &admin.RefusedError{Status: http.StatusForbidden}
 	expectOutput(t, f, dryRun, app.ExitOK, "are not checked, because you may not")
@@ -128,4 +125,15 @@ func TestNoLocalPlanHidesAFailedControlPlane(t *testing.T) {
 	expectOutput(t, f, dryRun, app.ExitFailed, "it broke down")
 	expectOutput(t, f, "restore cluster --dry-run --replicas 1 --from file://"+dir, app.ExitFailed, "it broke down")
 	expectOutput(t, f, "archive status -o json", app.ExitUnhealthy, `"state": "unknown"`, "it broke down")
+}
+
+func TestRestoreIsNotRefusedForUnreportedDisks(t *testing.T) {
+	dir, _, _ := clitest.NewBackups(t)
+	f, dryRun := clitest.NewFake(), "restore start --dry-run --source users --table back --from file://"+dir
+	for i := range f.NodeList {
+		f.NodeList[i].FreeBytes = 0
+	}
+	expectOutput(t, f, dryRun, app.ExitPrecondition, "not have enough free disk space")
+	f.NodeList[0].DiskBytes = 0
+	expectOutput(t, f, dryRun, app.ExitOK, "unknown whether the restore fits")
 }

@@ -40,6 +40,8 @@ type RestorePlan struct {
 	VerifiedUntil time.Time `json:"verified_until,omitzero"`
 	LastVerified  time.Time `json:"last_verified,omitzero"`
 	Warnings      []string  `json:"warnings,omitempty"`
+
+	freeUnknown bool // a node has not reported its disk, as just after a change of leader
 }
 
 func (p RestorePlan) Table() render.Table {
@@ -161,6 +163,8 @@ func checkRoom(a *app.App, spec *restore.Spec, o *restore.Outline, p *RestorePla
 	const short = "pegasus: warning: the nodes have too little free disk space if "
 	switch base := uint64(p.Disk - o.LogBytes*int64(o.Replicas+1)); {
 	case uint64(p.Disk) <= p.Free:
+	case p.freeUnknown:
+		fmt.Fprintln(a.Stderr, "pegasus: warning: it is unknown whether the restore fits: a node has not reported its disk yet")
 	case len(spec.HashPrefix) > 0: // the estimate is for all rows
 		fmt.Fprintln(a.Stderr, short+"the prefix matches most rows")
 	case base <= p.Free:
@@ -196,7 +200,7 @@ func estimate(ctx context.Context, c app.Cluster, spec *restore.Spec, o *restore
 	}
 	nodes, err := nodesFor(ctx, c, o.Source, p.Replicas)
 	for _, n := range nodes {
-		p.Free += n.FreeBytes
+		p.Free, p.freeUnknown = p.Free+n.FreeBytes, p.freeUnknown || n.DiskBytes == 0
 	}
 	p.Seconds = float64(p.Bytes) / float64(restoreRate*max(len(nodes), 1))
 	return p, err
