@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -94,6 +95,13 @@ func (w *world) restoreFromThePast(name string) {
 	r := lane.Ranges[w.rng.IntN(len(lane.Ranges))]
 	at := r.From.Add(time.Duration(w.rng.Float64() * float64(r.To.Sub(r.From)))).Truncate(time.Microsecond)
 	got, c, err := w.restore(lane.Source, lane.TableID, at)
+	if err != nil && lane.Former { // without a live table to follow, a restore lists the histories and asks
+		for _, listed := range listedHistories.FindAllStringSubmatch(err.Error(), -1) {
+			if got, c, err = w.restore(lane.Source, lane.TableID, at, "--history", listed[1]); err == nil {
+				break
+			}
+		}
+	}
 	if err == nil {
 		err = w.checkAnyHistory(lane.TableID, got, c)
 	}
@@ -101,6 +109,8 @@ func (w *world) restoreFromThePast(name string) {
 		fail(promiseRestore, "%s is shown as restorable from %s to %s, but at %s: %v", name, stamp(r.From), stamp(r.To), stamp(at), err)
 	}
 }
+
+var listedHistories = regexp.MustCompile(`[:,] ([0-9a-f]{16}) \(writes from`)
 
 func (w *world) checkAnyHistory(table int32, got rows, c claim) error {
 	errs := []error{errors.New("the rows are of no single history")}
@@ -118,11 +128,11 @@ func (w *world) checkAnyHistory(table int32, got rows, c claim) error {
 }
 
 // restore returns the rows of a table at a time, and what that claims about them.
-func (w *world) restore(name string, id int32, at time.Time) (rows, claim, error) {
+func (w *world) restore(name string, id int32, at time.Time, flags ...string) (rows, claim, error) {
 	w.counts.Restores++
 	table := w.unique("restored")
-	err := w.try(w.east, nil, "restore", "start", "--table", table, "--from", w.folder(), "--source", name,
-		"--source-id", fmt.Sprint(id), "--exact", stamp(at), "--partitions", "2", "--wait")
+	err := w.try(w.east, nil, append([]string{"restore", "start", "--table", table, "--from", w.folder(), "--source", name,
+		"--source-id", fmt.Sprint(id), "--exact", stamp(at), "--partitions", "2", "--wait"}, flags...)...)
 	if err != nil {
 		return nil, claim{}, err
 	}
