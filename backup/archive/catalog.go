@@ -21,13 +21,14 @@ const manifestsAtOnce = 4
 
 // Backup is one table in one backup.
 type Backup struct {
-	ID       manifest.ID
-	Table    int32
-	Name     string // of the table at that time
-	Schedule string
-	KeyIDs   []string // of the keys that it needs
-	Rows     uint64
-	Bytes    int64
+	ID          manifest.ID
+	Table       int32
+	Incarnation Incarnation
+	Name        string // of the table at that time
+	Schedule    string
+	KeyIDs      []string // of the keys that it needs
+	Rows        uint64
+	Bytes       int64
 	// Completed is by the wall clock. It precedes the cut if a fast clock has left timestamps ahead.
 	Completed time.Time
 }
@@ -77,20 +78,25 @@ func (c *Catalog) of(ctx context.Context, s *store.Store, id manifest.ID) ([]Bac
 }
 
 func backupsOf(m *manifest.Manifest) (all []Backup) {
-	for _, t := range m.Tables {
-		b := Backup{ID: m.ID, Table: t.ID, Name: t.Name, Schedule: m.Schedule, KeyIDs: m.KeyIDs(&t)}
-		if m.CompletedUnixMs != 0 {
-			b.Completed = time.UnixMilli(m.CompletedUnixMs).UTC()
-		}
-		for _, p := range t.Partitions {
-			b.Rows += p.Digest.Rows
-			for _, f := range p.Files {
-				b.Bytes += f.Bytes
-			}
-		}
-		all = append(all, b)
+	for i := range m.Tables {
+		all = append(all, BackupOf(m, &m.Tables[i]))
 	}
 	return all
+}
+
+// BackupOf describes a table of a backup.
+func BackupOf(m *manifest.Manifest, t *manifest.Table) Backup {
+	b := Backup{ID: m.ID, Table: t.ID, Incarnation: incarnationIn(m, t), Name: t.Name, Schedule: m.Schedule, KeyIDs: m.KeyIDs(t)}
+	if m.CompletedUnixMs != 0 {
+		b.Completed = time.UnixMilli(m.CompletedUnixMs).UTC()
+	}
+	for _, p := range t.Partitions {
+		b.Rows += p.Digest.Rows
+		for _, f := range p.Files {
+			b.Bytes += f.Bytes
+		}
+	}
+	return b
 }
 
 func (p *Planner) tablesOf(ctx context.Context, id manifest.ID) ([]Backup, error) {
@@ -177,8 +183,8 @@ func First(backups iter.Seq2[Backup, error], match func(Backup) bool) (_ *Backup
 }
 
 // nextBackup returns the time of a table's first backup after another, or Newest if there is none.
-func (p *Planner) nextBackup(ctx context.Context, table int32, after manifest.ID) (hlc.Timestamp, error) {
-	next, err := First(p.After(ctx, hlc.Of(after.Time())), func(b Backup) bool { return b.Table == table })
+func (p *Planner) nextBackup(ctx context.Context, after Backup) (hlc.Timestamp, error) {
+	next, err := First(p.After(ctx, after.At()), after.SameTable)
 	switch {
 	case next != nil:
 		return next.At(), nil

@@ -287,7 +287,7 @@ func Loads(ctx context.Context, s *store.Store, m *manifest.Manifest) (*manifest
 	found.Tables = nil
 	for i := range m.Tables {
 		t := m.Tables[i]
-		until, err := p.nextBackup(ctx, t.ID, m.ID)
+		until, err := p.nextBackup(ctx, BackupOf(m, &t))
 		if err != nil {
 			return nil, err
 		}

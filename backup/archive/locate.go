@@ -75,7 +75,7 @@ func planFor(ctx context.Context, s *store.Store, in func(*manifest.Manifest) *m
 			return nil, err
 		}
 		if t := in(m); t != nil {
-			q.Table = t.ID
+			q.Table, q.Incarnation = t.ID, incarnationIn(m, t)
 			break
 		}
 	}

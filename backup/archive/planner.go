@@ -86,7 +86,8 @@ func (p *Planner) Refresh(ctx context.Context, s *store.Store) (err error) {
 
 // Query asks whether a table can be restored to a time.
 type Query struct {
-	Table int32
+	Table       int32
+	Incarnation Incarnation
 	// At is the time, or Newest. The table is restored to the last consistent cut up to then.
 	At hlc.Timestamp
 	// Exact restores each partition to the time itself, by the clock of its leader.
@@ -105,6 +106,9 @@ type Query struct {
 	// HasKey reports whether the reader has a key. If it is nil, keys are only listed.
 	HasKey func(id string) bool
 }
+
+// covers reports whether a backup is of the table that is asked about.
+func (q *Query) covers(b Backup) bool { return b.Table == q.Table && b.Incarnation.Is(q.Incarnation) }
 
 // Plan is the answer to a Query.
 type Plan struct {
@@ -214,7 +218,7 @@ func (p *Planner) plan(ctx context.Context, q *Query) (*Plan, error) {
 			continue
 		case err != nil:
 			return nil, err
-		case b.Table != q.Table:
+		case !q.covers(b):
 			continue
 		}
 		base, why, err := p.usable(ctx, b, q)

@@ -35,7 +35,7 @@ func (p *Planner) outside(ctx context.Context, q *Query, plan *Plan, gap *GapErr
 	if gap.Next == 0 {
 		return fmt.Errorf("%w: use --at %s for the last cut, or --exact %[2]s for the writes after it too", refusal, plan.Until), nil
 	}
-	after, err := First(p.After(ctx, q.At), func(b Backup) bool { return b.Table == q.Table })
+	after, err := First(p.After(ctx, q.At), q.covers)
 	if after != nil {
 		return fmt.Errorf("%w; the first restorable time after that is %s (backup %s)", refusal, after.At(), after.ID), nil
 	}
@@ -63,7 +63,7 @@ func (p *Planner) withoutBase(ctx context.Context, q *Query, skipped []Skipped, 
 	if plan.Refusal != nil {
 		return plan, nil
 	}
-	oldest, err := First(p.After(ctx, q.At), func(b Backup) bool { return b.Table == q.Table })
+	oldest, err := First(p.After(ctx, q.At), q.covers)
 	switch {
 	case errors.Is(err, manifest.ErrInvalid):
 		plan.Refusal = err

@@ -42,7 +42,7 @@ func (p *Planner) VerifyLog(ctx context.Context, b Backup, opts store.VerifyOpti
 	if err != nil {
 		return nil, err
 	}
-	until, err := p.nextBackup(ctx, b.Table, b.ID)
+	until, err := p.nextBackup(ctx, b)
 	if err != nil {
 		return nil, err
 	}
@@ -79,15 +79,15 @@ func (p *Planner) VerifyLog(ctx context.Context, b Backup, opts store.VerifyOpti
 	}
 	v.Until, v.Abandoned = max(v.Until, b.At()), v.Gap != nil && v.Gap.Cause == ErrForked // a contradiction only wraps it
 	if v.Abandoned && !v.Superseded {
-		err = p.followSuccessor(ctx, b.Table, &v.LogCheck)
+		err = p.followSuccessor(ctx, b, &v.LogCheck)
 	}
 	return &v.LogCheck, err
 }
 
 // followSuccessor checks the history that has taken over from that of a table's newest backup. It
 // needs an older base, and a gap in it is the one that matters.
-func (p *Planner) followSuccessor(ctx context.Context, table int32, check *LogCheck) error {
-	plan, err := p.Plan(ctx, Query{Table: table, At: Newest, Exact: true})
+func (p *Planner) followSuccessor(ctx context.Context, b Backup, check *LogCheck) error {
+	plan, err := p.Plan(ctx, Query{Table: b.Table, Incarnation: b.Incarnation, At: Newest, Exact: true})
 	if err == nil && plan.Gap != nil {
 		check.Gap, check.Abandoned = plan.Gap, false
 	}

@@ -36,6 +36,8 @@ type Table struct {
 	Touched map[string]mutation.Value
 	// JustSplit gives each partition the rows of its sibling as well, hidden, as before the purge.
 	JustSplit bool
+	// CreatedUnix is manifest.Table.CreatedUnix.
+	CreatedUnix int64
 }
 
 // Rows returns n rows of incompressible data that seed decides.
@@ -101,6 +103,7 @@ func Make(t testing.TB, s *store.Store, tables ...Table) *manifest.Manifest {
 	must(t, err)
 	for i, table := range tables {
 		m.Tables = append(m.Tables, makeTable(t, w, int32(i+1), table, keys.ExpiryNow(now)))
+		m.Tables[i].CreatedUnix = table.CreatedUnix
 	}
 	m.Format = m.OldestFormat()
 	must(t, s.Commit(t.Context(), pin, m))

@@ -66,7 +66,9 @@ type Table struct {
 	ReplicaCount   int32             `json:"replica_count"`
 	Envs           map[string]string `json:"envs"`
 	Linked         bool              `json:"linked"` // rows and tombstones are exchanged with other clusters
-	Partitions     []Partition       `json:"partitions"`
+	// CreatedUnix tells it from other tables that have had its ID; 0 = unknown. It needs TimelinesFormat.
+	CreatedUnix int64       `json:"created_unix,omitempty"`
+	Partitions  []Partition `json:"partitions"`
 }
 
 // Partition is the state of one partition at the cut, as a directory of RocksDB.
@@ -212,7 +214,7 @@ func (m *Manifest) ForgetPartitionKeys() {
 }
 
 func (t Table) hasTimelines() bool {
-	return slices.ContainsFunc(t.Partitions, func(p Partition) bool { return p.Timeline != "" || p.KeyID != "" })
+	return t.CreatedUnix != 0 || slices.ContainsFunc(t.Partitions, func(p Partition) bool { return p.Timeline != "" || p.KeyID != "" })
 }
 
 // OldestFormat returns the lowest format that can describe the backup.

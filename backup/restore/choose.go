@@ -105,7 +105,7 @@ func (p *planning) describeSource() string {
 // formerName says how to restore a table that was renamed after its last backup, or is "".
 func (p *planning) formerName(ctx context.Context) string {
 	id := p.known.Tables[p.Source]
-	b, _ := archive.First(p.planner.Before(ctx, archive.Newest), func(b archive.Backup) bool { return b.Table == id }) // it is only a hint
+	b, _ := archive.First(p.planner.Before(ctx, archive.Newest), archive.Backup{Table: id, Incarnation: p.known.Incarnations[id]}.SameTable) // only a hint
 	if b == nil || b.Name == p.Source {
 		return ""
 	}
@@ -127,7 +127,7 @@ func (p *planning) sourceInBackup(ctx context.Context) (archive.Backup, error) {
 			m.ID, p.describeSource(), strings.Join(names, ", "))}
 	}
 	p.Source = t.Name
-	return archive.Backup{ID: m.ID, Table: t.ID, Name: t.Name}, nil
+	return archive.BackupOf(m, t), nil
 }
 
 // precondition is an error that matches a sentinel without repeating its text.

@@ -2,6 +2,7 @@ package restore
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
 )
@@ -11,25 +12,30 @@ type Known struct {
 	// ClusterUUID says whose Tables and Live they are. They count only for that cluster's folders.
 	ClusterUUID string
 	Tables      map[string]int32 // the ids of the tables that exist, by name
+	// Incarnations are those of the tables that exist, by id.
+	Incarnations map[int32]archive.Incarnation
 	// Live returns the history of a table, and its archived partitions that have not reported theirs.
 	// It may be nil.
 	Live func(table int32) (live archive.Live, silent []int32)
 	// HasKey reports whether the nodes have a key. If it is nil, keys are not checked.
 	HasKey func(id string) bool
-	// KeysUnknown says why a node may lack a key in spite of HasKey, or is empty.
-	KeysUnknown string
+	// KeysUnknown says why a node may lack a key in spite of HasKey, or is empty. KeysUnchecked is the
+	// same for a reason that lasts, and so must not keep a status from being green.
+	KeysUnknown, KeysUnchecked string
+	// KeysDiffer names a node that lacks the key with which another encrypts, or is empty.
+	KeysDiffer string
 }
 
 // Doubt is what a cluster could not tell the planner.
 type Doubt struct {
 	silent []int32
-	keys   string
+	known  *Known
 }
 
 // Query adds the live history and the nodes' keys to a query.
 func (k *Known) Query(q archive.Query) (archive.Query, Doubt) {
-	d := Doubt{keys: k.KeysUnknown}
-	if q.HasKey = k.HasKey; k.Live != nil {
+	d := Doubt{known: k}
+	if q.HasKey = k.HasKey; k.Live != nil && q.Incarnation.Is(k.Incarnations[q.Table]) {
 		q.Live, d.silent = k.Live(q.Table)
 	}
 	if q.NoLog || len(q.Histories) > 0 { // the live history does not decide those
@@ -38,14 +44,18 @@ func (k *Known) Query(q archive.Query) (archive.Query, Doubt) {
 	return q, d
 }
 
-// About says why the plan for the query may not hold. It is empty if the plan needs nothing unknown.
-func (d Doubt) About(plan *archive.Plan) (reasons []string) {
+// About says why the plan for the query may not hold. The unknown things are reported within seconds
+// once the nodes are up; the unchecked ones are not. Both are empty if the plan needs neither.
+func (d Doubt) About(plan *archive.Plan) (unknown, unchecked []string) {
 	if len(d.silent) > 0 {
-		reasons = append(reasons, fmt.Sprintf("partition %d has not reported its history, so the log may be of "+
+		unknown = append(unknown, fmt.Sprintf("partition %d has not reported its history, so the log may be of "+
 			"one that a disk rollback has abandoned", d.silent[0]))
 	}
-	if d.keys != "" && len(plan.Keys) > 0 {
-		reasons = append(reasons, fmt.Sprintf("a node may lack key %s: %s", plan.Keys[0], d.keys))
+	aboutKeys := func(why string) []string {
+		if why == "" || len(plan.Keys) == 0 {
+			return nil
+		}
+		return []string{fmt.Sprintf("it is unknown whether all nodes have key %s: %s", strings.Join(plan.Keys, " and "), why)}
 	}
-	return reasons
+	return append(unknown, aboutKeys(d.known.KeysUnknown)...), aboutKeys(d.known.KeysUnchecked)
 }

@@ -56,7 +56,7 @@ func (p *planning) plan(ctx context.Context) (_ *Plan, err error) {
 		return nil, err
 	}
 	if p.known.ClusterUUID != p.from.Root().ClusterUUID {
-		p.known.Tables, p.known.Live = nil, nil
+		p.known.Tables, p.known.Incarnations, p.known.Live = nil, nil, nil
 	}
 	source, err := p.source(ctx)
 	if errors.Is(err, manifest.ErrInvalid) && source.ID != "" {
@@ -75,7 +75,8 @@ func (p *planning) plan(ctx context.Context) (_ *Plan, err error) {
 		return nil, err
 	case found.Refusal == nil:
 		more, err := p.warningsOf(ctx, found)
-		return &Plan{*found, slices.Concat(warnings, doubt.About(found), more)}, err
+		unknown, unchecked := doubt.About(found)
+		return &Plan{*found, slices.Concat(warnings, unknown, unchecked, more, p.overtaken(ctx, q, found))}, err
 	case errors.Is(found.Refusal, store.ErrNoKey):
 		return nil, fmt.Errorf("%w; add the key's file to backup.decryption_key_files on every node", found.Refusal)
 	case !p.timed():
@@ -94,7 +95,10 @@ func withOthers(plan *archive.Plan) error {
 }
 
 func (p *planning) query(source archive.Backup) (archive.Query, Doubt) {
-	q := archive.Query{Table: source.Table, At: p.at(), Exact: p.Exact, Backup: p.Backup, Avoid: p.avoid, Histories: p.Histories}
+	q := archive.Query{
+		Table: source.Table, Incarnation: source.Incarnation, At: p.at(), Exact: p.Exact, Backup: p.Backup, Avoid: p.avoid,
+		Histories: p.Histories,
+	}
 	if !p.timed() { // an older backup would silently lack writes
 		q.NoLog, q.Backup = true, source.ID
 	}
@@ -104,11 +108,15 @@ func (p *planning) query(source archive.Backup) (archive.Query, Doubt) {
 // checkName compares the table that has the source's name in the backups with the one that has it now.
 func (p *planning) checkName(ctx context.Context, source archive.Backup) (warnings []string, err error) {
 	holder, err := p.holder(ctx, source)
-	if err != nil || holder == 0 || holder == source.Table || p.SourceID != 0 {
+	same := holder == source.Table && source.Incarnation.Is(p.known.Incarnations[p.known.Tables[source.Name]])
+	if err != nil || holder == 0 || same || p.SourceID != 0 {
 		return nil, err
 	}
-	said := fmt.Sprintf("%s in backup %s is an earlier table (id %d), which a swap, rename or drop has replaced by table id %d",
-		source.Name, source.ID, source.Table, holder)
+	how := fmt.Sprintf("a swap, rename or drop has replaced by table id %d", holder)
+	if holder == source.Table {
+		how = "a disk rollback has removed before its name and id were given out again"
+	}
+	said := fmt.Sprintf("%s in backup %s is an earlier table (id %d), which %s", source.Name, source.ID, source.Table, how)
 	if !p.Latest || p.Backup != "" {
 		return []string{said + "; this restores the earlier one"}, nil
 	}

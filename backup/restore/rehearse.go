@@ -76,7 +76,7 @@ func (r *run) rehearse(s *RehearsalSpec) {
 	r.backup, r.source = nil, nil
 	r.spec = Spec{From: s.From, Replicas: max(s.Replicas, 1), Table: scratchName(r.h.ID(), r.saved.Done)}
 	if r.saved.Done < len(r.saved.Rehearse) {
-		r.spec.Source, r.spec.SourceID = parseRehearsed(r.saved.Rehearse[r.saved.Done])
+		r.spec.Source, r.spec.SourceID, r.spec.Backup = parseRehearsed(r.saved.Rehearse[r.saved.Done])
 	}
 }
 
@@ -91,6 +91,10 @@ func (p *planning) withLog(ctx context.Context, backup *Plan) (*Plan, error) {
 		q.Backup = ""
 		plan, err = p.planner.Plan(ctx, q)
 	}
+	if err == nil && plan.Gap != nil && errors.Is(plan.Gap.Cause, archive.ErrForked) && p.idWasReused(ctx, backup.Base) {
+		q.At = plan.Until // the rest is the other table's log
+		plan, err = p.planner.Plan(ctx, q)
+	}
 	switch {
 	case err != nil:
 		return nil, err
@@ -100,6 +104,12 @@ func (p *planning) withLog(ctx context.Context, backup *Plan) (*Plan, error) {
 		return backup, nil // it was made while the table was not archived
 	}
 	return nil, plan.Refusal
+}
+
+// idWasReused reports whether another table is known to have got the id of a backup's.
+func (p *planning) idWasReused(ctx context.Context, b *archive.Backup) bool {
+	other, _ := archive.First(p.planner.After(ctx, b.At()), func(o archive.Backup) bool { return o.Table == b.Table && !o.SameTable(*b) })
+	return other != nil || !b.Incarnation.Is(p.known.Incarnations[b.Table])
 }
 
 // FailureOf says why a rehearsal could not restore a table, given the data of its job. It is "" if the

@@ -1,17 +1,20 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 )
 
 // TablesIn names the tables that a rehearsal restores out of a folder: all that any backup has, each
-// under its newest name. A table whose name another has taken over is listed as "NAME (id N)".
+// under its newest name. A table whose name another has taken over is listed as "NAME (id N)",
+// and with its newest backup if the other has its id too.
 func (s *RehearsalSpec) TablesIn(ctx context.Context, from *store.Store) ([]string, error) {
 	names, _, err := s.tablesIn(ctx, from)
 	return names, err
@@ -30,19 +33,23 @@ func (s *RehearsalSpec) tablesIn(ctx context.Context, from *store.Store) (names 
 	if err != nil {
 		return nil, nil, err
 	}
-	seen, taken := map[int32]bool{}, map[string]bool{}
-	for _, b := range slices.Backward(backups) {
-		if s.Schedule != "" && b.Schedule != s.Schedule {
-			continue
-		}
-		switch {
-		case seen[b.Table]:
-		case taken[b.Name]:
+	tables := archive.ByTable(slices.DeleteFunc(backups, func(b archive.Backup) bool { return s.Schedule != "" && b.Schedule != s.Schedule }))
+	newest := make([]archive.Backup, len(tables))
+	for i, own := range tables {
+		newest[i] = own[len(own)-1]
+	}
+	slices.SortStableFunc(newest, func(a, b archive.Backup) int { return cmp.Compare(b.ID, a.ID) })
+	taken := map[string][]int32{}
+	for _, b := range newest {
+		switch ids := taken[b.Name]; {
+		case slices.Contains(ids, b.Table):
+			names = append(names, fmt.Sprintf("%s"+replacedMark+"%d"+backupMark+"%s)", b.Name, b.Table, b.ID))
+		case len(ids) > 0:
 			names = append(names, fmt.Sprintf("%s"+replacedMark+"%d)", b.Name, b.Table))
 		default:
 			names = append(names, b.Name)
 		}
-		seen[b.Table], taken[b.Name] = true, true
+		taken[b.Name] = append(taken[b.Name], b.Table)
 	}
 	switch slices.Sort(names); {
 	case len(names) > 0:
@@ -53,11 +60,12 @@ func (s *RehearsalSpec) tablesIn(ctx context.Context, from *store.Store) (names 
 	return nil, nil, fmt.Errorf("there is no backup to test in %s", from)
 }
 
-const replacedMark = " (id "
+const replacedMark, backupMark = " (id ", ", backup "
 
 // parseRehearsed reads an entry of TablesIn. The id is 0 for the newest table of the name.
-func parseRehearsed(entry string) (name string, id int32) {
+func parseRehearsed(entry string) (name string, id int32, backup manifest.ID) {
 	name, rest, _ := strings.Cut(entry, replacedMark)
-	_, _ = fmt.Sscanf(rest, "%d)", &id)
-	return name, id
+	_, _ = fmt.Sscanf(rest, "%d", &id)
+	_, rest, _ = strings.Cut(rest, backupMark)
+	return name, id, manifest.ID(strings.TrimSuffix(rest, ")"))
 }

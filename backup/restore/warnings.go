@@ -2,7 +2,9 @@ package restore
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
@@ -49,4 +51,19 @@ func (p *planning) warningsOf(ctx context.Context, plan *archive.Plan) (warnings
 			"This may leave them out; --exact latest includes them", ahead)
 	}
 	return warnings, err
+}
+
+// overtaken warns of a backup that is restored without log, if the folder alone shows that the table
+// went on from an earlier state. A cluster that knows the live history has said so already.
+func (p *planning) overtaken(ctx context.Context, q archive.Query, plan *archive.Plan) []string {
+	if !q.NoLog || len(q.Live) > 0 {
+		return nil
+	}
+	latest, err := p.planner.Plan(ctx, archive.Query{Table: q.Table, Incarnation: q.Incarnation, At: archive.Newest, Exact: true})
+	abandoned := func(s archive.Skipped) bool { return s.ID == plan.Base.ID && errors.Is(s.Why, archive.ErrForked) }
+	if err != nil || !slices.ContainsFunc(latest.Skipped, abandoned) { // the backup needs no log, however that is
+		return nil
+	}
+	return []string{fmt.Sprintf("the log archive continues in another history than backup %s, as after a disk rollback, so "+
+		"this restores writes that the table has lost; --at latest follows the later history", plan.Base.ID)}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -66,5 +67,32 @@ func TestRenamedTableIsFoundByItsFormerName(t *testing.T) {
 	_, err := (&Spec{Table: "copy", Source: "people"}).Plan(t.Context(), s, known)
 	if !errors.Is(err, ErrNoSource) || !strings.Contains(err.Error(), "--source users --source-id 1") {
 		t.Errorf("got %v", err)
+	}
+}
+
+// After a disk rollback, a new table gets the id of one that was lost, and perhaps its name.
+func TestAnIDIsNoIdentity(t *testing.T) {
+	_, s, lost := folderOfUsers(t) // as an earlier release made it
+	created := time.Now().Add(time.Minute).Unix()
+	known := Known{
+		ClusterUUID: backuptest.Owner.UUID, Tables: map[string]int32{"users": 1}, Incarnations: map[int32]archive.Incarnation{1: {Created: created}},
+	}
+	if _, err := (&Spec{Table: "users", Latest: true}).Plan(t.Context(), s, known); !errors.Is(err, ErrReplaced) {
+		t.Errorf("the latest state of the new table: %v", err)
+	}
+
+	carts := backuptest.Make(t, s, backuptest.Table{Name: "carts", Partitions: 1, CreatedUnix: created})
+	plan, err := (&Spec{Table: "users", AtMicros: uint64(carts.CutMicros)}).Plan(t.Context(), s, Known{})
+	if !errors.Is(err, archive.ErrNoLog) || !strings.Contains(err.Error(), string(lost.ID)) {
+		t.Errorf("users at the time of the backup of carts: %+v, %v", plan, err)
+	}
+
+	backuptest.Make(t, s, backuptest.Table{Name: "users", Partitions: 1, CreatedUnix: created + 1})
+	names, err := new(RehearsalSpec).TablesIn(t.Context(), s)
+	if want := []string{"carts", "users", "users (id 1, backup " + string(lost.ID) + ")"}; err != nil || !slices.Equal(names, want) {
+		t.Fatalf("a restore test takes %q, %v", names, err)
+	}
+	if name, id, backup := parseRehearsed(names[2]); name != "users" || id != 1 || backup != lost.ID {
+		t.Errorf("got %q, %d, %q", name, id, backup)
 	}
 }

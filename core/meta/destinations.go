@@ -75,15 +75,16 @@ func (s *Service) Timelines(table int32) (all map[int32]string, silent []int32) 
 	return all, silent
 }
 
-// KeyRings are the ids of the keys that the live data nodes can decrypt backups with.
+// KeyRings are the backup keys of the live data nodes.
 type KeyRings struct {
-	Rings [][]string
+	Rings map[keys.NodeID]metaapi.BackupKeys
 	// Unheard have not reported to this leader yet, and Old run a release that does not name its keys.
 	Unheard, Old []keys.NodeID
 }
 
 // BackupKeys returns what the nodes have reported. It is empty on members that do not lead.
 func (s *Service) BackupKeys() (k KeyRings) {
+	k.Rings = map[keys.NodeID]metaapi.BackupKeys{}
 	s.view(func(l *leading) outcome {
 		for _, id := range l.state.nodeIDs() {
 			switch seen := l.nodes.last(id); {
@@ -93,7 +94,7 @@ func (s *Service) BackupKeys() (k KeyRings) {
 			case seen.hb.BackupKeys == nil:
 				k.Old = append(k.Old, id)
 			default:
-				k.Rings = append(k.Rings, seen.hb.BackupKeys.Decrypts)
+				k.Rings[id] = *seen.hb.BackupKeys
 			}
 		}
 		return done

@@ -83,7 +83,7 @@ const (
 type Recoverable struct {
 	Folder string    `json:"folder"`
 	State  string    `json:"state"`          // ok, needs-backup, needs-key, damaged, clock-ahead or unknown
-	Fix    string    `json:"fix,omitempty"`  // the command that accepts a clock that was ahead
+	Fix    string    `json:"fix,omitempty"`  // the command to run, unless that is a new backup
 	Why    string    `json:"why,omitempty"`  // unless the state is ok
 	Base   string    `json:"base,omitempty"` // the backup that it starts from
 	Until  time.Time `json:"until,omitzero"` // the newest time that can be restored

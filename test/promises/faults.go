@@ -85,6 +85,34 @@ func (w *world) rollBack() {
 	}
 }
 
+// reuseID loses a table that was backed up to a rollback, and gives its id to another.
+func (w *world) reuseID() {
+	image, lost, next := w.path(w.unique("image")), w.unique("lost"), w.unique("next")
+	known := w.image(image)
+	fill := func(name string) *history {
+		h := w.createTable(w.east, name)
+		w.writeTo(w.east, name, h)
+		w.run(w.east, nil, "archive", "start", name, "--to", w.folder(), "--cut-every", "1s")
+		w.run(w.east, nil, "backup", "create", "--tables", name, "--to", w.folder(), "--wait")
+		return h
+	}
+	h := fill(lost)
+	w.east.Kill()
+	w.say("east is rolled back")
+	replaceDir(w.east.DataDir, image)
+	w.abandon(w.live)
+	w.live = known
+	w.start(w.east)
+	if other := fill(next); other.table != h.table {
+		fail(promiseSetUp, "%s has id %d, and %s had %d", next, other.table, lost, h.table)
+	}
+	w.restoreByName(lost, h)
+	if err := w.try(w.east, nil, "backup", "rehearse", "--from", w.folder(), "--tables", lost+","+next, "--wait"); err != nil {
+		fail(promiseRestore, "both tables with id %d have intact backups, but: %v", h.table, err)
+	}
+	w.run(w.east, nil, "table", "drop", next, "--yes")
+}
+
 // clone runs a copy of east's data directory beside it for a while. Both write to the folder and to Kafka.
 func (w *world) clone() {
 	dir := w.path(w.unique("clone"))

@@ -54,13 +54,13 @@ func (w *world) swap() {
 	w.writeTo(w.east, staging, h)
 	w.run(w.east, nil, "table", "swap", plain, staging, "--yes")
 	w.replace(h)
-	w.restoreByName(plain)
+	w.restoreByName(plain, w.live[plain])
 }
 
 func (w *world) drop() {
 	w.run(w.east, nil, "table", "drop", plain, "--yes")
 	w.replace(w.createTable(w.east, plain))
-	w.restoreByName(plain)
+	w.restoreByName(plain, w.live[plain])
 }
 
 func (w *world) backUp() {

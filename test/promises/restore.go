@@ -146,9 +146,9 @@ func (w *world) restore(name string, id int32, at time.Time, flags ...string) (r
 
 func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
 
-// restoreByName restores the latest state of a name that has just gone to another table. That may be
-// refused, but must not return the replaced table.
-func (w *world) restoreByName(name string) {
+// restoreByName restores the latest state of a name whose table has just changed. That may be refused,
+// but must not return another history than h.
+func (w *world) restoreByName(name string, h *history) {
 	table := w.unique("restored")
 	err := w.try(w.east, nil, "restore", "start", "--table", table, "--from", w.folder(), "--source", name, "--at", "latest", "--wait")
 	if err != nil {
@@ -156,7 +156,7 @@ func (w *world) restoreByName(name string) {
 		return
 	}
 	read := time.Now()
-	if err := w.live[name].check(w.scan(w.east, table), w.claim(time.Time{}, read)); err != nil {
+	if err := h.check(w.scan(w.east, table), w.claim(time.Time{}, read)); err != nil {
 		fail(promiseRestore, "the latest state of %s is not of the table that has the name: %v", name, err)
 	}
 }

@@ -133,8 +133,10 @@ func (w *world) startKafka(addr string) {
 	var port int
 	_, err := fmt.Sscanf(addr, "127.0.0.1:%d", &port)
 	must(err)
-	w.kafka, err = embedded.Start(embedded.Options{Dir: w.path("kafka"), Ports: []int{port}})
-	must(err)
+	w.eventually(func(context.Context) (err error) { // a process that another seed is forking may still hold the port
+		w.kafka, err = embedded.Start(embedded.Options{Dir: w.path("kafka"), Ports: []int{port}})
+		return err
+	})
 }
 
 // withoutKafka runs fn while the broker is down.

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/backuptest"
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -108,5 +109,21 @@ func TestClockThatWasAheadIsRedUntilItIsAccepted(t *testing.T) {
 	r := w.ask(w.monitor()).Tables[0].Recoverable[0]
 	if r.Fix != "" || !strings.Contains(fmt.Sprint(r.Warnings), "cannot select a time") {
 		t.Errorf("once it is accepted: %+v", r)
+	}
+}
+
+// After a disk rollback, a new table gets the id of one that was lost.
+func TestBackupsOfAReusedIDProtectNothing(t *testing.T) {
+	w := newWorld(t)
+	w.scheduled()
+	w.tables[0].Created = time.Now().Add(time.Minute)
+	m := w.monitor()
+	if got := w.ask(m).Tables[0]; got.Status != admin.Unprotected || !strings.Contains(fmt.Sprint(got.Problems), "earlier table") {
+		t.Errorf("got %+v", got)
+	}
+	backuptest.Make(t, w.store(), backuptest.Table{Name: "users", Partitions: 1, CreatedUnix: w.tables[0].Created.Unix()})
+	w.written = w.written.Add(time.Second)
+	if lanes := w.timeline(m, "users").Lanes; len(lanes) != 2 || lanes[0].Former || !lanes[1].Former || len(lanes[0].Backups) != 1 {
+		t.Errorf("got %+v", lanes)
 	}
 }

@@ -73,6 +73,9 @@ func (f *facts) recoverableIn(d *folder, table int32) admin.Recoverable {
 	r := recoverable.Of(d.URL, d.planOf(table), archived)
 	if r.State != admin.RecoverableNeedsKey {
 		r.Warnings = append(r.Warnings, d.lacking[table]...)
+	} else if f.known.KeysDiffer != "" { // a new backup would not help
+		r.Why += "; " + f.known.KeysDiffer + ": add its file to backup.decryption_key_files there, and restart the node"
+		r.Fix = f.command("backup", "keys")
 	}
 	if out != nil {
 		f.judgeClock(&r, out.Reached)
@@ -93,11 +96,11 @@ func (v *verdict) countFolder(d *folder, archived bool) {
 	}
 	r := v.facts.recoverableIn(d, v.TableID)
 	v.Recoverable = append(v.Recoverable, r)
-	switch r.State {
-	case admin.RecoverableOK:
-	case admin.RecoverableNeedsKey:
-		v.complain(cmp.Or(r.Fix, v.backUpTo(d)), "%s; add its file to backup.decryption_key_files on every node, or make a new backup", r.Why)
-	case admin.RecoverableUnknown:
+	switch {
+	case r.State == admin.RecoverableOK:
+	case r.State == admin.RecoverableNeedsKey && r.Fix == "":
+		v.complain(v.backUpTo(d), "%s; add its file to backup.decryption_key_files on every node, or make a new backup", r.Why)
+	case r.State == admin.RecoverableUnknown:
 		v.complain(v.facts.command("cluster", "health"), "it is unknown what %s can restore: %s", d.URL, r.Why)
 	default:
 		v.complain(cmp.Or(r.Fix, v.backUpTo(d)), "%s", r.Why)

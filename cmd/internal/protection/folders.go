@@ -120,19 +120,14 @@ func (f *facts) knownFolders(remembered map[string]time.Time) (folders []folder)
 
 func (m *Monitor) readFolder(ctx context.Context, f *facts, d *folder) {
 	state, url := m.folders.of(d.URL), d.URL
-	var live []int32
-	for _, t := range f.tables {
-		live = append(live, t.ID)
-	}
-	slices.Sort(live)
 	if state.expire(ctx, f.fresh); m.opts.Scheduled != nil {
 		d.expected = m.opts.Scheduled(url)
 	}
 	// A new backup, a recalled table, or a report that was missing shows at once.
-	version := fmt.Sprint(d.written.Unix(), d.writtenBy, d.expected, live, f.known.KeysUnknown, f.silentArchives())
+	version := fmt.Sprint(d.written.Unix(), d.writtenBy, d.expected, f.known.Incarnations, f.known.KeysUnknown, f.known.KeysDiffer, f.silentArchives())
 	found, at, err := state.get(ctx, m.tasks, version, func(ctx context.Context) (found *contents, err error) {
 		err = m.withStore(ctx, url, f.info.UUID, func(s *store.Store) (err error) {
-			found, err = state.scanner.scan(ctx, s, live, &f.known)
+			found, err = state.scanner.scan(ctx, s, &f.known)
 			return err
 		})
 		if err == nil {

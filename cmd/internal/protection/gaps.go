@@ -13,7 +13,7 @@ const lacksWrites = "writes are missing from the log archive: they were not arch
 
 // addRanges gives a lane its ranges, and its gaps up to now. Like the verdict, it counts the time after
 // a log that ends although its archive reports later writes.
-func (f *facts) addRanges(d *folder, lane *admin.Lane, ranges []archive.Range) {
+func (f *facts) addRanges(d *folder, lane *admin.Lane, ranges []archive.Range, plan *archive.Plan) {
 	lane.Ranges, lane.Gaps = []admin.TimeRange{}, []admin.Gap{}
 	for _, r := range ranges {
 		from, to := r.From.Time().UTC(), r.To.Time().UTC()
@@ -26,7 +26,6 @@ func (f *facts) addRanges(d *folder, lane *admin.Lane, ranges []archive.Range) {
 		}
 		lane.Gaps = append(lane.Gaps, admin.Gap{From: from, To: to, Why: whyOf(r)})
 	}
-	plan := d.planOf(lane.TableID)
 	if n := len(ranges); n > 0 && ranges[n-1].To == archive.Newest || plan.Base == nil || plan.Base.Name != lane.Source {
 		return
 	}

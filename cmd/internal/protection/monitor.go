@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
@@ -116,6 +117,10 @@ func (m *Monitor) describe(ctx context.Context, c Control) (*facts, error) {
 	err := g.Wait()
 	// Tables that are still being filled, such as those of restore tests, have nothing to lose.
 	f.tables = slices.DeleteFunc(f.tables, func(t admin.Table) bool { return t.Status != "available" })
+	f.known.Incarnations = map[int32]archive.Incarnation{}
+	for _, t := range f.tables {
+		f.known.Incarnations[t.ID] = archive.LiveIncarnation(f.info.Created.Unix(), t.Created.Unix())
+	}
 	return f, err
 }
 

@@ -232,6 +232,7 @@ func TestVerdicts(t *testing.T) {
 			m := w.scheduled()
 			w.remove("backups/" + string(m.ID) + ".json")
 			w.commit(m, time.Now().Add(-3*time.Hour), func(*manifest.Table) {})
+			w.tables[0].Created = time.Now().Add(-4 * time.Hour)
 			s := &w.schedules[0]
 			s.Cron, s.DoneUnix, s.GoodUnix = "0 * * * *", time.Now().Add(-2*time.Hour).Unix(), 0
 			w.jobs = []admin.Job{{ID: "slow", Kind: create.Kind, Phase: "running", Spec: s.Spec}}

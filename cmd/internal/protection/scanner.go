@@ -17,9 +17,9 @@ type contents struct {
 	scheduled bool // a schedule has made one of the backups
 	backups   int
 	byName    map[string][]archive.Backup // oldest first
-	byID      map[int32][]archive.Backup  // oldest first
+	byID      map[int32][]archive.Backup  // likewise; of the live tables only
 	plans     map[int32]*archive.Plan     // for the latest state of the live tables that have a backup
-	lacking   map[int32][]string          // says of each key that their older backups need and a node lacks
+	lacking   map[int32][]string          // says of each key that their older backups need and a node lacks, or may
 	doubts    map[int32][]string          // why their plans may not hold
 }
 
@@ -37,7 +37,7 @@ type scanner struct {
 	planner archive.Planner
 }
 
-func (r *scanner) scan(ctx context.Context, s *store.Store, tables []int32, known *restore.Known) (*contents, error) {
+func (r *scanner) scan(ctx context.Context, s *store.Store, known *restore.Known) (*contents, error) {
 	r.planner.Incremental, r.planner.Catalog = true, &r.catalog
 	if err := r.planner.Refresh(ctx, s); err != nil {
 		return nil, err
@@ -52,17 +52,20 @@ func (r *scanner) scan(ctx context.Context, s *store.Store, tables []int32, know
 	}
 	for _, b := range backups {
 		c.scheduled = c.scheduled || b.Schedule != ""
-		c.byName[b.Name], c.byID[b.Table] = append(c.byName[b.Name], b), append(c.byID[b.Table], b)
-	}
-	for _, id := range tables {
-		if len(c.byID[id]) == 0 {
-			continue
+		c.byName[b.Name] = append(c.byName[b.Name], b)
+		if live, exists := known.Incarnations[b.Table]; exists && live.Is(b.Incarnation) {
+			c.byID[b.Table] = append(c.byID[b.Table], b)
 		}
-		q, doubt := known.Query(recoverable.Query(id))
+	}
+	for id := range c.byID {
+		q := recoverable.Query(id)
+		q.Incarnation = known.Incarnations[id]
+		q, doubt := known.Query(q)
 		if c.plans[id], err = r.planner.Plan(ctx, q); err != nil {
 			return nil, err
 		}
-		c.lacking[id], c.doubts[id] = lackingKeys(s, c.byID[id], q.HasKey), doubt.About(c.plans[id])
+		unknown, unchecked := doubt.About(c.plans[id])
+		c.lacking[id], c.doubts[id] = append(lackingKeys(s, c.byID[id], q.HasKey), unchecked...), unknown
 	}
 	return c, nil
 }

@@ -1,26 +1,27 @@
 package protection
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
-	"github.com/pegasuskv/pegasus/cmd/internal/recoverable"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // maxLaneBackups bounds the backups of a name in a timeline. Older ones are only counted.
 const maxLaneBackups = 1000
 
-type rangesByTable map[int32][]archive.Range
+// rangesByTable has the ranges of each table under its newest backup.
+type rangesByTable map[manifest.ID][]archive.Range
 
 type timelineKey struct{ folder, name string }
 
@@ -64,29 +65,34 @@ func (m *Monitor) Timeline(ctx context.Context, table string) (admin.Timeline, e
 // lanesIn returns the lanes of one folder. If its log cannot be read, they have no ranges, and the
 // folder's state says why.
 func (m *Monitor) lanesIn(ctx context.Context, f *facts, d *folder, table string, liveID int32) (lanes []admin.Lane) {
+	live := archive.Backup{Table: liveID, Incarnation: f.known.Incarnations[liveID]}
 	for _, name := range d.Tables {
 		entries := d.byName[name]
-		ids := map[int32]bool{}
-		for _, e := range entries {
-			if name == table || e.Table == liveID {
-				ids[e.Table] = true
-			}
-		}
-		if len(ids) == 0 {
+		tables := archive.ByTable(entries)
+		several := len(tables) > 1
+		tables = slices.DeleteFunc(tables, func(own []archive.Backup) bool { return name != table && !live.SameTable(own[0]) })
+		if len(tables) == 0 {
 			continue
 		}
-		ranges, err := m.rangesOf(ctx, f, d, entries[max(0, len(entries)-maxLaneBackups):])
+		shown := entries[max(0, len(entries)-maxLaneBackups):]
+		ranges, err := m.rangesOf(ctx, f, d, shown)
 		if err != nil {
 			d.setState(fmt.Errorf("the log archive of %s: %w", name, err))
 		}
-		for _, id := range slices.Backward(slices.Sorted(maps.Keys(ids))) {
-			lane := laneOf(d, entries, id)
-			lane.Former = id != liveID
-			f.addRanges(d, &lane, ranges[id])
+		slices.SortStableFunc(tables, func(a, b []archive.Backup) int { return cmp.Compare(a[0].Table, b[0].Table) })
+		for _, own := range slices.Backward(tables) {
+			newest := own[len(own)-1]
+			lane := admin.Lane{Folder: d.URL, Local: d.Local, Source: name, TableID: newest.Table, Former: !live.SameTable(newest)}
+			plan := new(archive.Plan)
+			if newest.Incarnation.Is(f.known.Incarnations[newest.Table]) {
+				plan = d.planOf(newest.Table)
+			}
+			addBackups(&lane, own, shown[0].ID, plan)
+			f.addRanges(d, &lane, ranges[newest.ID], plan)
 			lane.Command = command("restore", "start", "--meta", strings.Join(metasOf(f.info), ","),
 				"--from", d.URL, "--source", name, "--table", f.freeName(table), "--wait")
-			if entries[len(entries)-1].Table != id || entries[0].Table != id { // several tables have had the name
-				lane.Command += fmt.Sprint(" --source-id ", id)
+			if several {
+				lane.Command += fmt.Sprint(" --source-id ", newest.Table)
 			}
 			lanes = append(lanes, lane)
 		}
@@ -94,19 +100,16 @@ func (m *Monitor) lanesIn(ctx context.Context, f *facts, d *folder, table string
 	return lanes
 }
 
-// laneOf lists the backups of one table among the entries of a name.
-func laneOf(d *folder, entries []archive.Backup, id int32) admin.Lane {
-	lane := admin.Lane{Folder: d.URL, Local: d.Local, Source: entries[0].Name, TableID: id, Backups: []admin.LaneBackup{}}
-	for i, e := range entries {
-		switch {
-		case e.Table != id:
-		case i < len(entries)-maxLaneBackups:
+// addBackups lists a table's backups from one on, and counts the older ones.
+func addBackups(lane *admin.Lane, backups []archive.Backup, from manifest.ID, plan *archive.Plan) {
+	lane.Backups = []admin.LaneBackup{}
+	for _, b := range backups {
+		if b.ID < from {
 			lane.Omitted++
-		default:
-			lane.Backups = append(lane.Backups, laneBackup(e, d.planOf(id)))
+		} else {
+			lane.Backups = append(lane.Backups, laneBackup(b, plan))
 		}
 	}
-	return lane
 }
 
 func laneBackup(b archive.Backup, plan *archive.Plan) admin.LaneBackup {
@@ -150,17 +153,15 @@ func readRanges(ctx context.Context, s *store.Store, p *archive.Planner, known *
 	if err := p.Refresh(ctx, s); err != nil {
 		return nil, err
 	}
-	byID, found := map[int32][]archive.Backup{}, rangesByTable{}
-	for _, e := range entries {
-		byID[e.Table] = append(byID[e.Table], e)
-	}
-	for id, backups := range byID {
-		q, _ := known.Query(recoverable.Query(id)) // the verdict states the doubt
+	found := rangesByTable{}
+	for _, backups := range archive.ByTable(entries) {
+		newest := backups[len(backups)-1]
+		q, _ := known.Query(archive.Query{Table: newest.Table, Incarnation: newest.Incarnation}) // the verdict states the doubt
 		ranges, err := p.Ranges(ctx, q, backups)
 		if err != nil {
 			return nil, err
 		}
-		found[id] = ranges
+		found[newest.ID] = ranges
 	}
 	return found, nil
 }

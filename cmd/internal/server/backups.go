@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/cmd/internal/linkplan"
@@ -93,8 +94,13 @@ func (b backedUp) Tables(names []string) (owner manifest.Cluster, tables []creat
 		if envs == nil {
 			envs = map[string]string{}
 		}
+		var created int64
+		if b.s.identity.ClusterVersion() >= metaapi.Version3 {
+			created = archive.LiveIncarnation(inv.Cluster.CreateUnix, t.CreateUnix).Created
+		}
 		tables = append(tables, create.Table{Voters: t.Voters, Dividing: t.Dividing(), Table: manifest.Table{
 			ID: t.ID, Name: t.Name, PartitionCount: t.PartitionCount, ReplicaCount: t.ReplicaCount, Envs: envs, Linked: t.Linked,
+			CreatedUnix: created,
 		}})
 	}
 	if len(tables) == 0 {

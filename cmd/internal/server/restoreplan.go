@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/core/wire"
@@ -23,6 +25,9 @@ const (
 	maxSpecBytes = 1 << 20
 	// reportPause is the pause between two looks for the nodes' first reports.
 	reportPause = 100 * time.Millisecond
+	// historyWithin is how long a restore waits for partitions to elect leaders and report their
+	// histories. It then goes on with a warning, because they may be lost for good.
+	historyWithin = 10 * time.Second
 )
 
 // planRestore answers with the plan that a restore job would follow now.
@@ -66,9 +71,18 @@ func (s *Server) known(ctx context.Context) (restore.Known, error) {
 		return restore.Known{}, err
 	}
 	known := s.reported(rings)
-	known.ClusterUUID, known.Tables = inv.Cluster.UUID, map[string]int32{}
+	known.ClusterUUID, known.Tables, known.Incarnations = inv.Cluster.UUID, map[string]int32{}, map[int32]archive.Incarnation{}
 	for i := range inv.Tables {
-		known.Tables[inv.Tables[i].Name] = inv.Tables[i].ID
+		t := &inv.Tables[i]
+		known.Tables[t.Name], known.Incarnations[t.ID] = t.ID, archive.LiveIncarnation(inv.Cluster.CreateUnix, t.CreateUnix)
+	}
+	deadline := time.Now().Add(historyWithin)
+	known.Live = func(table int32) (archive.Live, []int32) {
+		for {
+			if live, silent := s.liveHistory(table); len(silent) == 0 || time.Now().After(deadline) || retry.Sleep(ctx, reportPause) != nil {
+				return live, silent
+			}
+		}
 	}
 	return known, nil
 }
@@ -76,15 +90,23 @@ func (s *Server) known(ctx context.Context) (restore.Known, error) {
 // reported returns what the nodes have said about histories and keys. All live data nodes must have a
 // key, because any of them may be the one that restores a partition.
 func (s *Server) reported(k meta.KeyRings) restore.Known {
-	known := restore.Known{Live: s.liveHistory, HasKey: func(id string) bool {
-		return !slices.ContainsFunc(k.Rings, func(ring []string) bool { return !slices.Contains(ring, id) })
-	}}
-	switch {
-	case len(k.Unheard) > 0:
+	nodes := slices.Sorted(maps.Keys(k.Rings))
+	firstWithout := func(key string) int {
+		return slices.IndexFunc(nodes, func(n keys.NodeID) bool { return !slices.Contains(k.Rings[n].Decrypts, key) })
+	}
+	known := restore.Known{Live: s.liveHistory, HasKey: func(key string) bool { return firstWithout(key) < 0 }}
+	for _, n := range nodes {
+		if key := k.Rings[n].Encrypts; key != "" && !known.HasKey(key) {
+			known.KeysDiffer = fmt.Sprintf("node %d lacks key %s, which node %d encrypts with", nodes[firstWithout(key)], key, n)
+			break
+		}
+	}
+	if len(k.Old) > 0 { // a red status would stop the rolling upgrade that ends this
+		known.KeysUnchecked = fmt.Sprintf("node %d runs an earlier release, which does not name its key", k.Old[0])
+	}
+	if len(k.Unheard) > 0 {
 		known.KeysUnknown = fmt.Sprintf("node %d has not reported to the control plane's new leader yet", k.Unheard[0])
-	case len(k.Old) > 0:
-		known.KeysUnknown = fmt.Sprintf("node %d runs an earlier release, which does not name its key", k.Old[0])
-	case len(k.Rings) == 0:
+	} else if len(nodes)+len(k.Old) == 0 {
 		known.KeysUnknown = "no data node is alive"
 	}
 	return known

@@ -69,6 +69,10 @@ a new folder there, add --new-folder.`,
 			if _, err := app.FindTable(ctx, c, args[0]); err != nil {
 				return err
 			}
+			to, err := spelledAsBefore(ctx, c, args[0], to)
+			if err != nil {
+				return err
+			}
 			return a.Change(*dryRun, fmt.Sprintf("archive the log of table %s to %s", args[0], to), func() error {
 				info, err := c.Info(ctx)
 				if err != nil {
@@ -144,7 +148,7 @@ func (l archiveList) Table() render.Table {
 		state, to := app.StateText(&s.Out), app.ArchiveFolder(&s.Stream)
 		switch {
 		case s.Recoverable != nil && s.Recoverable.Fix != "":
-			state += ", clock ahead"
+			state += ", " + strings.ReplaceAll(s.Recoverable.State, "-", " ")
 			notes = append(notes, fmt.Sprintf("%s: %s: %s", s.Table, s.Recoverable.Why, s.Recoverable.Fix))
 		case s.Recoverable != nil && s.Recoverable.State == admin.RecoverableNeedsKey:
 			state += ", needs key"
@@ -158,6 +162,9 @@ func (l archiveList) Table() render.Table {
 			state += ", needs backup"
 			notes = append(notes, s.Table+": current writes cannot be restored, because the folder has no backup of "+
 				"this table from after the archive began or last had a gap: "+app.BackupCommand(s.Table, to))
+		case s.Base == baseUnknown && s.Recoverable != nil && s.Recoverable.Base != "":
+			state += ", backup unchecked"
+			notes = append(notes, s.Table+": "+s.BaseError+": wait, or see pegasus cluster health")
 		case s.Base == baseUnknown:
 			state += ", backup unchecked"
 			notes = append(notes, fmt.Sprintf("%s: cannot check the folder for a backup (%s). If none was made since "+
@@ -181,6 +188,20 @@ func (l archiveList) Table() render.Table {
 	}
 	t.Note = strings.Join(notes, "\n")
 	return t
+}
+
+// spelledAsBefore returns a URL as a table's archive has it, so that a trailing slash starts no second one.
+func spelledAsBefore(ctx context.Context, c app.Cluster, table, url string) (string, error) {
+	archives, err := app.Archives(ctx, c, table)
+	spelled := url
+	for i := range archives {
+		if old := app.ArchiveFolder(&archives[i]); old == url {
+			return url, nil
+		} else if strings.TrimRight(old, "/") == strings.TrimRight(url, "/") {
+			spelled = old
+		}
+	}
+	return spelled, err
 }
 
 // newFolderCommand repeats the settings of an archive, which would otherwise return to their defaults.

@@ -137,3 +137,8 @@ func TestRestoreIsNotRefusedForUnreportedDisks(t *testing.T) {
 	f.NodeList[0].DiskBytes = 0
 	expectOutput(t, f, dryRun, app.ExitOK, "unknown whether the restore fits")
 }
+
+func TestTrailingSlashStartsNoSecondArchive(t *testing.T) {
+	url := "file://" + t.TempDir()
+	expectOutput(t, archivedFake(url+"/", 1, time.Now()), "archive start users --dry-run --to "+url, app.ExitOK, url+"/")
+}

@@ -132,6 +132,7 @@ func backupLs(ctx context.Context, a *app.App, s *store.Store) error {
 func backupRowOf(m *manifest.Manifest, seen map[string]bool) backupRow {
 	cut := time.UnixMicro(m.CutMicros).UTC()
 	row := backupRow{ID: m.ID, Cut: cut, Seconds: time.UnixMilli(m.CompletedUnixMs).Sub(cut).Seconds()}
+	row.Seconds = max(row.Seconds, 0) // a fast clock may have dated the cut
 	for _, t := range m.Tables {
 		row.Tables = append(row.Tables, t.Name)
 		full, _ := t.Digest()

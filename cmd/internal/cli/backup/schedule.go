@@ -179,7 +179,7 @@ func (l scheduleList) Table() render.Table {
 		}
 		good := "never"
 		if s.GoodUnix != 0 {
-			good = render.Age(time.Since(time.Unix(s.GoodUnix, 0))) + " ago"
+			good = render.Age(max(time.Since(time.Unix(s.GoodUnix, 0)), 0)) + " ago"
 		}
 		t.Rows = append(t.Rows, []string{s.Name, s.Cron, what, to, kept, next, good, s.LastJob})
 	}

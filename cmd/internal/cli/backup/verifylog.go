@@ -33,7 +33,7 @@ func verifyLogs(ctx context.Context, a *app.App, s *store.Store, m *manifest.Man
 	var intact []store.Verification
 	for _, t := range m.Tables {
 		bar := a.Progress("verifying the log of "+t.Name, 0)
-		check, err := p.VerifyLog(ctx, archive.Backup{ID: m.ID, Table: t.ID}, store.VerifyOptions{Quick: quick, Progress: bar.Add})
+		check, err := p.VerifyLog(ctx, archive.BackupOf(m, &t), store.VerifyOptions{Quick: quick, Progress: bar.Add})
 		if bar.Done(); err != nil {
 			return err
 		}

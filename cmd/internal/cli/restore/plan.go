@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
@@ -100,9 +101,9 @@ func planHere(ctx context.Context, c app.Cluster, s *store.Store, spec *restore.
 	if err != nil {
 		return nil, err
 	}
-	known := restore.Known{ClusterUUID: info.UUID, Tables: map[string]int32{}}
+	known := restore.Known{ClusterUUID: info.UUID, Tables: map[string]int32{}, Incarnations: map[int32]archive.Incarnation{}}
 	for _, t := range tables {
-		known.Tables[t.Name] = t.ID
+		known.Tables[t.Name], known.Incarnations[t.ID] = t.ID, archive.LiveIncarnation(info.Created.Unix(), t.Created.Unix())
 	}
 	return spec.Outline(ctx, s, known), nil
 }

@@ -78,11 +78,15 @@ public final class Backups {
             + (table == null ? "" : " has table " + table) + others);
     }
 
-    /** The newest backup before another that has the table of an id, null if there is none. */
-    Manifest before(Manifest later, int table) throws IOException {
+    /**
+     * The newest backup before another that has one of its tables, null if there is none. After a disk rollback, an
+     * earlier table may have had the same id.
+     */
+    Manifest before(Manifest later, Manifest.Table table) throws IOException {
         for (String id : ids()) {
             Manifest m = id.compareTo(later.id) < 0 ? read(id) : null;
-            if (m != null && m.table(table) != null) {
+            Manifest.Table older = m == null ? null : m.table(table.id);
+            if (older != null && older.canBe(table, m.cutMicros / 1_000_000)) {
                 return m;
             }
         }

@@ -52,13 +52,24 @@ public final class Manifest {
 
     /** A table at the moment of the cut. */
     public static final class Table {
+        private static final long CREATION_SLACK = 3; // seconds by which the clocks of a creation and a cut may disagree
+
         public int id;
         public String name;
         public int partitionCount;
         public int replicaCount;
         public Map<String, String> envs;
         public boolean linked;
+        public long createdUnix; // tells it from other tables that have had its id, 0 = not known
         public List<Partition> partitions;
+
+        /** Whether this table, which existed at a time in seconds, can be a later one with its id. */
+        boolean canBe(Table later, long seen) {
+            if (createdUnix != 0 && later.createdUnix != 0) {
+                return createdUnix == later.createdUnix;
+            }
+            return seen >= later.createdUnix - CREATION_SLACK;
+        }
     }
 
     /** A partition at the cut, as a directory of RocksDB. */

@@ -83,7 +83,7 @@ public final class Snapshot {
 
     /** The same state from the backup of the table before this one, null if there is none. */
     private Snapshot older(Backups backups) throws IOException {
-        Manifest m = backups.before(manifest, table.id);
+        Manifest m = backups.before(manifest, table);
         return m == null ? null : new Snapshot(root, m, m.table(table.id), state);
     }
 
