@@ -233,7 +233,7 @@ func (p *Planner) checkLoadsOf(ctx context.Context, q *Query, run *piece, kept [
 		return gapAt(run.From, fmt.Errorf("its file list is missing from %s/%s", p.store, keptFolder(0))), nil
 	}
 	for _, l := range only(kept, func(l keptLoad) bool { return since < l.at && l.at <= until }) {
-		o, _ := p.loads.of(l.name)
+		o, _ := p.loads.of(l) // a list that has changed is read again
 		if o.files == nil {
 			list, err := p.store.Kept(ctx, l.name)
 			if errors.Is(err, manifest.ErrInvalid) || errors.Is(err, fs.ErrNotExist) {
@@ -289,6 +289,7 @@ func listKept(ctx context.Context, s *store.Store, table int32) ([]keptLoad, err
 		if err != nil {
 			return nil, err
 		}
+		k.bytes, k.modified = info.Bytes, info.Modified.UnixNano()
 		all = append(all, k)
 	}
 	return all, nil

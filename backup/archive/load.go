@@ -61,6 +61,8 @@ type keptLoad struct {
 	table     int32
 	partition int32
 	at        hlc.Timestamp
+
+	bytes, modified int64 // of the list, if it was listed
 }
 
 func parseKept(name string) (k keptLoad, err error) {

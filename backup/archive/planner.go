@@ -42,7 +42,7 @@ type Planner struct {
 	inventory     store.Inventory // nil until a plan since Refresh needs it
 
 	bases recent[manifest.ID, bases]
-	loads recent[string, objects]
+	loads recent[keptLoad, objects]
 	logs  recent[int32, tableLog]
 }
 
