@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -174,5 +175,37 @@ func TestLinkFailoverAfterClockJumpWithProcesses(t *testing.T) {
 	equal(t, 100, b, a)
 	if v, err := a.table.Get(t.Context(), []byte("h095"), []byte("s")); err != nil || string(v) != "after the failover" {
 		t.Errorf("a row that was overwritten is %q: %v", v, err)
+	}
+}
+
+// The source is rolled back to before its clock jumped, so its timestamps are an hour behind those
+// that the target has from it. The resync must not wait for that hour.
+func TestLinkRollbackAfterClockJumpWithProcesses(t *testing.T) {
+	t.Parallel()
+	sites, file := linkSites(t, 1, 2, 2)
+	a, b := sites[0], sites[1]
+	addLink(t, file, "{name: one, table: users, from: site1, to: site2, kafka: k, replication_factor: 1}")
+	a.set(0, 10, "before")
+	a.does("apply", "-f", file, "--all")
+	equal(t, 10, a, b)
+	image := filepath.Join(t.TempDir(), "image")
+	a.killOne(0, func() { succeed(t, os.CopyFS(image, os.DirFS(a.dataDir()))) })
+	a.jumpClock(time.Hour)
+	a.set(5, 20, "ahead")
+	b.reaches("one", "clock-skew")
+	b.must("accept-clock", "one")
+	equal(t, 20, a, b)
+	b.awaitLink("one", "a closed timestamp of the future", func(k admin.Link) bool { return time.Until(k.In.Reached) > time.Minute })
+
+	a.killOne(0, func() { succeed(t, errors.Join(os.RemoveAll(a.dataDir()), os.Rename(image, a.dataDir()))) })
+	b.reaches("one", "diverged")
+	b.does("resolve", "one", "--discard", "--yes")
+	equal(t, 10, a, b)
+	a.set(5, 15, "after")
+	equal(t, 15, a, b)
+
+	far := admin.AcceptClock{Seen: time.Now().Add(48 * time.Hour), MaxAheadMS: 1 << 40, Advance: true}
+	if err := (&admin.HTTP{Members: a.metas, Timeout: patience}).AcceptClock(t.Context(), "one", far); !strings.Contains(fmt.Sprint(err), "--advance") {
+		t.Errorf("a link advances the clock by two days: %v", err)
 	}
 }

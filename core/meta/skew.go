@@ -26,6 +26,11 @@ func (tx *tx) acceptClock(name string, q *admin.AcceptClock) outcome {
 	if t == nil {
 		return failed(wire.ErrInvalidState, "link %q has no table here: apply the link again", name)
 	}
+	// A linked cluster may ask for this, and it cannot be taken back.
+	if ahead := q.Seen.Sub(tx.now); q.Advance && ahead > admin.DefaultMaxAhead {
+		return failed(wire.ErrInvalidState, "that is over a day ahead, so an operator of the source must decide it: "+
+			"pegasus cluster accept-clock %s --advance --max-ahead %dh", q.Seen.Add(time.Second).UTC().Format(time.RFC3339), ahead/time.Hour+1)
+	}
 	return tx.raiseAcceptedClock([]*metaapi.Table{t}, q, "pegasus link accept-clock "+name)
 }
 
@@ -41,13 +46,16 @@ func apiAcceptClock(r *http.Request) (func(*tx) (any, outcome), error) {
 // raiseAcceptedClock raises the limit up to which nodes accept timestamps. command has asked for it.
 func (tx *tx) raiseAcceptedClock(tables []*metaapi.Table, q *admin.AcceptClock, command string) outcome {
 	ahead := q.Seen.Sub(tx.now)
-	tables = slices.DeleteFunc(tables, func(t *metaapi.Table) bool { return !q.Seen.After(moment(t.ClockAcceptedMicros)) })
+	unaccepted := func(t *metaapi.Table) bool { return q.Seen.After(moment(t.ClockAcceptedMicros)) }
+	tables = slices.DeleteFunc(tables, func(t *metaapi.Table) bool {
+		return !unaccepted(t) && (!q.Advance || !q.Seen.After(moment(t.ClockFloorMicros)))
+	})
 	switch most := cmp.Or(time.Duration(q.MaxAheadMS)*time.Millisecond, admin.DefaultMaxAhead); {
 	case q.Seen.IsZero() || q.MaxAheadMS < 0:
 		return failed(wire.ErrInvalidParameters, `the request needs "seen", and "max_ahead_ms" must not be negative`)
 	case ahead <= 0 || len(tables) == 0:
 		return done
-	case ahead > most:
+	case ahead > most && slices.ContainsFunc(tables, unaccepted):
 		return failed(wire.ErrInvalidState, "timestamps of %s are %s ahead of this cluster's clock, and all of its own would "+
 			"stay there until then. To accept that: %s --max-ahead %dh",
 			q.Seen.UTC().Format(time.RFC3339), ahead.Round(time.Second), command, ahead/time.Hour+1)
@@ -57,7 +65,10 @@ func (tx *tx) raiseAcceptedClock(tables []*metaapi.Table, q *admin.AcceptClock, 
 	limit := q.Seen.Add(time.Minute + ahead/50)
 	for _, old := range tables {
 		t := *old
-		t.ClockAcceptedMicros = uint64(limit.UnixMicro())
+		t.ClockAcceptedMicros = max(t.ClockAcceptedMicros, uint64(limit.UnixMicro()))
+		if q.Advance {
+			t.ClockFloorMicros = uint64(q.Seen.UnixMicro())
+		}
 		tx.putTable(&t)
 	}
 	tx.l.log.Warn("accepting timestamps that are ahead of this cluster's clock", "command", command,

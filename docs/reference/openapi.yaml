@@ -60,6 +60,9 @@ paths:
             schema:
               description: AcceptClock has a cluster accept timestamps that a fast clock has left ahead of its own.
               properties:
+                advance:
+                  description: "Advance also moves the cluster's timestamps up to Seen: it gave that one before a rollback."
+                  type: boolean
                 by:
                   type: string
                 max_ahead_ms:
@@ -987,6 +990,9 @@ paths:
             schema:
               description: AcceptClock has a cluster accept timestamps that a fast clock has left ahead of its own.
               properties:
+                advance:
+                  description: "Advance also moves the cluster's timestamps up to Seen: it gave that one before a rollback."
+                  type: boolean
                 by:
                   type: string
                 max_ahead_ms:
@@ -4250,7 +4256,7 @@ components:
           description: the backup that it starts from
           type: string
         fix:
-          description: the command that accepts a clock that was ahead
+          description: the command to run, unless that is a new backup
           type: string
         folder:
           type: string

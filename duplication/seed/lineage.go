@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/hlc"
@@ -94,10 +95,24 @@ func (s *seeder) checkLineage(ctx context.Context, at stream.Position) error {
 		in := h.Received(s.opts.Of)
 		recovered := in.Closed != 0 && in.Position.Epoch < at.Epoch
 		if (l.lost || recovered) && !l.source.Loading && l.source.Closed <= in.Closed {
-			return fmt.Errorf("the source has logged nothing after %s yet: if this persists, check its clock", in.Closed)
+			return s.awaitClock(ctx, in.Closed)
 		}
 	}
 	return nil
+}
+
+// briefWait is how long a seed waits for the source's clock rather than have it advanced.
+const briefWait = 5 * time.Second
+
+// awaitClock returns why the seed must wait for the source to pass a timestamp. If that is in the
+// future, this cluster has accepted a clock jump that the source has lost, and passes it back.
+func (s *seeder) awaitClock(ctx context.Context, closed hlc.Timestamp) error {
+	if s.opts.Advance != nil && closed.Time().Sub(s.opts.Clock()) > briefWait {
+		if err := s.opts.Advance(ctx, closed); err != nil {
+			return fmt.Errorf("the source must advance its timestamps to %s, where they were before it lost history: %w", closed, err)
+		}
+	}
+	return fmt.Errorf("the source has logged nothing after %s yet: if this persists, check its clock", closed)
 }
 
 // peerUndecided reports whether the source is a standby whose own seed stops with ErrDiverged.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/applier"
 	"github.com/pegasuskv/pegasus/duplication/direct"
@@ -201,6 +202,10 @@ func (s *Scheduler) sync(ctx context.Context, t *task, j *applier.JobStatus) (Re
 		},
 		Renew: func(ctx context.Context, above uint32) error {
 			return direct.To(&c.Source).Control(renewTimeout).RenewLink(ctx, j.Link, above)
+		},
+		Advance: func(ctx context.Context, past hlc.Timestamp) error {
+			why := admin.Because{By: "link " + j.Link, Why: "its target has later timestamps of this cluster"}
+			return direct.To(&c.Source).Control(renewTimeout).AcceptClock(ctx, j.Link, admin.AcceptClock{Seen: past.Time(), Advance: true, Because: why})
 		},
 		Progress: func(p Progress) {
 			s.mu.Lock()

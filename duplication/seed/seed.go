@@ -91,6 +91,8 @@ type Options struct {
 	Forked bool
 	// Renew has the source restart its stream in a generation above the given one. None.
 	Renew func(ctx context.Context, above uint32) error
+	// Advance has the source move its timestamps past one that it gave before a rollback. None.
+	Advance func(ctx context.Context, past hlc.Timestamp) error
 	// Lost is told of rows of the target that give way and that the source never had, before they do; of some it may be told again. After an error
 	// they stay. None.
 	Lost func([]export.Row) error

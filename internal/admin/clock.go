@@ -14,6 +14,8 @@ const DefaultMaxAhead = 24 * time.Hour
 type AcceptClock struct {
 	Seen       time.Time `json:"seen"`                   // the newest such timestamp
 	MaxAheadMS int64     `json:"max_ahead_ms,omitempty"` // refuse one that is further ahead; 0 = a day
+	// Advance also moves the cluster's timestamps up to Seen: it gave that one before a rollback.
+	Advance bool `json:"advance,omitempty"`
 	Because
 }
 

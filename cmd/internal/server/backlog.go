@@ -32,10 +32,12 @@ func (s *Server) backlog(ctx context.Context, q *export.BacklogQuery) *export.Ba
 	})
 }
 
-// acceptedClock is the highest timestamp that the cluster was told to accept for any table.
-func acceptedClock(tables []metaapi.Table) (limit hlc.Timestamp) {
+// acceptedClock returns the highest timestamp that the cluster was told to accept for any table, and
+// the highest that it was told to advance to.
+func acceptedClock(tables []metaapi.Table) (limit, floor hlc.Timestamp) {
 	for i := range tables {
 		limit = max(limit, hlc.Timestamp(tables[i].ClockAcceptedMicros))
+		floor = max(floor, hlc.Timestamp(tables[i].ClockFloorMicros))
 	}
-	return limit
+	return limit, floor
 }

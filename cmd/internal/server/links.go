@@ -112,7 +112,9 @@ func (l *linker) setTables(tables []metaapi.Table) {
 		l.firstTables.Store(&tables)
 	}
 	l.tables.Store(&tables)
-	l.s.host.AcceptClock(acceptedClock(tables))
+	limit, floor := acceptedClock(tables)
+	l.s.host.AcceptClock(limit)
+	l.s.host.AdvanceClock(floor)
 	l.wake()
 }
 

@@ -186,6 +186,8 @@ type Table struct {
 	// ClockAcceptedMicros is up to when (microseconds since 1970) the nodes accept timestamps that are
 	// ahead of their wall clocks. It loses its effect when they pass it.
 	ClockAcceptedMicros uint64 `json:"clock_accepted_micros,omitempty"`
+	// ClockFloorMicros is a timestamp that the nodes have given before a rollback. New ones are above it.
+	ClockFloorMicros uint64 `json:"clock_floor_micros,omitempty"`
 	// ReadOnly says why clients may not write, "" = they may.
 	ReadOnly string `json:"read_only,omitempty"`
 	// Turn says what becomes of clients where another cluster takes the table over; the table is read-only then.

@@ -24,6 +24,7 @@ row is changed. If the cluster has links, use pegasus link accept-clock, which a
 	}
 	dryRun := app.DryRunFlag(cmd)
 	most := cmd.Flags().Duration("max-ahead", admin.DefaultMaxAhead, "refuse a time that is further ahead than this")
+	advance := cmd.Flags().Bool("advance", false, "also move the timestamps up to TIME, which cannot be undone; a resync asks for that after a rollback")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		seen, err := app.ParseTime("TIME", args[0])
 		if err != nil {
@@ -34,7 +35,7 @@ row is changed. If the cluster has links, use pegasus link accept-clock, which a
 		}
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
 			return a.Change(*dryRun, "accept timestamps up to "+app.Stamp(seen), func() error {
-				return c.AcceptClusterClock(ctx, admin.AcceptClock{Seen: seen, MaxAheadMS: most.Milliseconds()})
+				return c.AcceptClusterClock(ctx, admin.AcceptClock{Seen: seen, MaxAheadMS: most.Milliseconds(), Advance: *advance})
 			})
 		})
 	}
