@@ -91,7 +91,7 @@ func (p *planning) withLog(ctx context.Context, backup *Plan) (*Plan, error) {
 		q.Backup = ""
 		plan, err = p.planner.Plan(ctx, q)
 	}
-	if err == nil && plan.Gap != nil && errors.Is(plan.Gap.Cause, archive.ErrForked) && p.idWasReused(ctx, backup.Base) {
+	if err == nil && plan.Gap != nil && p.endsByReuse(ctx, backup.Base, plan.Gap) {
 		q.At = plan.Until // the rest is the other table's log
 		plan, err = p.planner.Plan(ctx, q)
 	}
@@ -106,10 +106,14 @@ func (p *planning) withLog(ctx context.Context, backup *Plan) (*Plan, error) {
 	return nil, plan.Refusal
 }
 
-// idWasReused reports whether another table is known to have got the id of a backup's.
-func (p *planning) idWasReused(ctx context.Context, b *archive.Backup) bool {
-	other, _ := archive.First(p.planner.After(ctx, b.At()), func(o archive.Backup) bool { return o.Table == b.Table && !o.SameTable(*b) })
-	return other != nil || !b.Incarnation.Is(p.known.Incarnations[b.Table])
+// endsByReuse reports whether a gap in a backup's log is where another table has got its id.
+func (p *planning) endsByReuse(ctx context.Context, b *archive.Backup, gap *archive.GapError) bool {
+	next := p.known.Incarnations[b.Table]
+	if other, _ := archive.First(p.planner.After(ctx, b.At()), func(o archive.Backup) bool { return o.Table == b.Table && !o.SameTable(*b) }); other != nil {
+		next = other.Incarnation
+	}
+	afterGap := archive.Incarnation{Seen: gap.Next.Time().Unix()}
+	return !b.Incarnation.Is(next) && (errors.Is(gap.Cause, archive.ErrForked) || gap.Cause == nil && afterGap.Is(next))
 }
 
 // FailureOf says why a rehearsal could not restore a table, given the data of its job. It is "" if the
