@@ -38,6 +38,8 @@ type Table struct {
 	JustSplit bool
 	// CreatedUnix is manifest.Table.CreatedUnix.
 	CreatedUnix int64
+	// Timeline is manifest.Partition.Timeline of every partition.
+	Timeline string
 }
 
 // Rows returns n rows of incompressible data that seed decides.
@@ -104,6 +106,9 @@ func Make(t testing.TB, s *store.Store, tables ...Table) *manifest.Manifest {
 	for i, table := range tables {
 		m.Tables = append(m.Tables, makeTable(t, w, int32(i+1), table, keys.ExpiryNow(now)))
 		m.Tables[i].CreatedUnix = table.CreatedUnix
+		for p := range m.Tables[i].Partitions {
+			m.Tables[i].Partitions[p].Timeline = table.Timeline
+		}
 	}
 	m.Format = m.OldestFormat()
 	must(t, s.Commit(t.Context(), pin, m))

@@ -549,7 +549,7 @@ func TestRetireAroundADamagedManifest(t *testing.T) {
 		damaged := made[2].ID
 		must(os.Truncate(filepath.Join(dir, "backups", string(damaged)+".json"), 100))
 
-		err = retire(t.Context(), s, &spec, nil, damaged.Time().Add(time.Minute))
+		err = new(Worker).retire(t.Context(), s, &spec, nil, damaged.Time().Add(time.Minute))
 		if err == nil || !strings.Contains(err.Error(), string(damaged)) || !strings.Contains(err.Error(), "remove that backup") {
 			t.Errorf("%+v: it is told as %v", spec, err)
 		}

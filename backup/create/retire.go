@@ -15,7 +15,7 @@ import (
 //
 // One whose manifest cannot be read may be anybody's, or of a later version: it stays, and counts for nothing. The others go, but their objects do not, as it
 // may need any of them: the error is then that of the sweep, which names it.
-func retire(ctx context.Context, s *store.Store, spec *Spec, leftOut map[string]string, now time.Time) error {
+func (w *Worker) retire(ctx context.Context, s *store.Store, spec *Spec, leftOut map[string]string, now time.Time) error {
 	if spec.Schedule == "" || spec.KeepLast == 0 && spec.KeepSeconds == 0 {
 		return nil
 	}
@@ -40,7 +40,7 @@ func retire(ctx context.Context, s *store.Store, spec *Spec, leftOut map[string]
 			}
 		}
 	}
-	if err := noteBases(ctx, p, tables, spec, leftOut, now, needed); err != nil {
+	if err := w.noteBases(ctx, p, tables, spec, leftOut, now, needed); err != nil {
 		return err
 	}
 	for _, id := range outlived(own, spec, now) {
@@ -60,8 +60,9 @@ func retire(ctx context.Context, s *store.Store, spec *Spec, leftOut map[string]
 
 // noteBases adds to needed the backups that restores would start from: for each table that the
 // schedule still covers, its newest usable one, and the newest usable one from before the recovery
-// window. tables are those of the schedule's backups, oldest first.
-func noteBases(
+// window. The live history's log cannot be replayed on a backup of an abandoned history, so that does
+// not count. tables are those of the schedule's backups, oldest first.
+func (w *Worker) noteBases(
 	ctx context.Context, p *archive.Planner, tables []archive.Backup, spec *Spec, leftOut map[string]string,
 	now time.Time, needed map[manifest.ID]bool,
 ) error {
@@ -88,11 +89,17 @@ func noteBases(
 			if !wanted[u] || u.window && inWindow {
 				continue
 			}
-			plan, err := p.Plan(ctx, archive.Query{Table: b.Table, At: archive.Newest, NoLog: true, Backup: b.ID})
+			q := archive.Query{Table: b.Table, At: archive.Newest, NoLog: true, Backup: b.ID}
+			var silent []int32
+			if w.Live != nil {
+				q.Live, silent = w.Live(b.Table)
+			}
+			plan, err := p.Plan(ctx, q)
 			if err != nil {
 				return err
 			}
-			needed[b.ID], wanted[u] = true, plan.Refusal != nil // a damaged one may yet be repaired
+			needed[b.ID] = true // a damaged one may yet be repaired
+			wanted[u] = plan.Refusal != nil || plan.Abandoned || u.window && len(silent) > 0
 		}
 	}
 	return nil

@@ -7,10 +7,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/backuptest"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob/local"
+	"github.com/pegasuskv/pegasus/core/stream"
 )
 
 func must(t *testing.T, err error) {
@@ -21,18 +23,27 @@ func must(t *testing.T, err error) {
 }
 
 func TestRetireKeepsWhatRestoresStartFrom(t *testing.T) {
+	const live, lost stream.TimelineID = 1, 2
 	for _, c := range []struct {
-		name    string
-		spec    Spec
-		damaged int // a backup whose objects are gone, 0 for none
-		leftOut map[string]string
-		want    []int
+		name      string
+		spec      Spec
+		damaged   int // a backup whose objects are gone, 0 for none
+		abandoned int // a backup that a disk rollback has left outside the live history
+		silent    []int32
+		leftOut   map[string]string
+		want      []int
 	}{
-		{"the base from before the window", Spec{KeepSeconds: 60}, 0, nil, []int{2, 3, 4}},
-		{"an older one if that is damaged", Spec{KeepSeconds: 60}, 2, nil, []int{1, 2, 3, 4}},
-		{"the last intact backup", Spec{KeepLast: 1}, 4, nil, []int{3, 4}},
-		{"no backup for a dropped table", Spec{KeepLast: 1}, 0, nil, []int{4}},
-		{"the last backup of a table that is left out", Spec{KeepLast: 1}, 0, map[string]string{"visits": "no leader"}, []int{1, 4}},
+		{name: "the base from before the window", spec: Spec{KeepSeconds: 60}, want: []int{2, 3, 4}},
+		{name: "an older one if that is damaged", spec: Spec{KeepSeconds: 60}, damaged: 2, want: []int{1, 2, 3, 4}},
+		{name: "an older one if that is abandoned", spec: Spec{KeepSeconds: 60}, abandoned: 2, want: []int{1, 2, 3, 4}},
+		{name: "all while the history is unknown", spec: Spec{KeepSeconds: 60}, silent: []int32{0}, want: []int{0, 1, 2, 3, 4}},
+		{name: "no history without a window", spec: Spec{KeepLast: 1}, silent: []int32{0}, want: []int{4}},
+		{name: "the last intact backup", spec: Spec{KeepLast: 1}, damaged: 4, want: []int{3, 4}},
+		{name: "no backup for a dropped table", spec: Spec{KeepLast: 1}, want: []int{4}},
+		{
+			name: "the last backup of a table that is left out", spec: Spec{KeepLast: 1},
+			leftOut: map[string]string{"visits": "no leader"}, want: []int{1, 4},
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -43,6 +54,9 @@ func TestRetireKeepsWhatRestoresStartFrom(t *testing.T) {
 			var made []manifest.ID
 			for i := range 5 {
 				tables := []backuptest.Table{{Name: "users", Partitions: 1, Rows: backuptest.Rows(uint64(i), 200, 400)}}
+				if tables[0].Timeline = live.String(); i == c.abandoned && i > 0 {
+					tables[0].Timeline = lost.String()
+				}
 				if i < 2 {
 					tables = append(tables, backuptest.Table{Name: "visits", Partitions: 1})
 				}
@@ -55,7 +69,10 @@ func TestRetireKeepsWhatRestoresStartFrom(t *testing.T) {
 				made = append(made, m.ID)
 			}
 			c.spec.Schedule = "nightly"
-			must(t, retire(t.Context(), s, &c.spec, c.leftOut, made[3].Time().Add(time.Minute)))
+			w := &Worker{Live: func(int32) (archive.Live, []int32) {
+				return archive.Live{0: stream.NewTimelines(stream.Timeline{ID: live, From: 1})}, c.silent
+			}}
+			must(t, w.retire(t.Context(), s, &c.spec, c.leftOut, made[3].Time().Add(time.Minute)))
 			left, err := s.Backups(t.Context())
 			must(t, err)
 			var got []int

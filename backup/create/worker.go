@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
@@ -47,6 +48,9 @@ type Worker struct {
 	// Reopen is Open for a folder that must exist; the error is store.ErrNotMounted if it does not.
 	// nil = Open.
 	Reopen func(ctx context.Context, url string) (blob.Store, error)
+	// Live, if set, returns the history of an archived table, and the partitions that have not
+	// reported theirs. Retention keeps a base in that history.
+	Live   func(table int32) (_ archive.Live, silent []int32)
 	Logger *slog.Logger
 }
 
@@ -196,7 +200,7 @@ func (w *Worker) finish(ctx context.Context, h *job.Handle, spec *Spec, s *store
 	if err := unpin(ctx, s, h.ID()); err != nil {
 		return err
 	}
-	if err := retire(ctx, s, spec, state.LeftOut, time.Now()); err != nil { // the next run does it
+	if err := w.retire(ctx, s, spec, state.LeftOut, time.Now()); err != nil { // the next run does it
 		said += "; older backups were not removed: " + err.Error()
 	}
 	if err := w.record(ctx, spec, s); ctx.Err() != nil { // the next leader repeats this

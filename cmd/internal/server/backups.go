@@ -31,7 +31,7 @@ const pathBackup = "/internal/v1/backup"
 func (s *Server) backupJobs() *job.BackgroundRunner {
 	return job.Background(&create.Worker{
 		Cluster: backedUp{s}, Open: s.openRemote, Patience: s.cfg.Meta.NodeTimeout, Key: s.backupKey, Logger: s.log.With("part", "backup"),
-		Reopen: s.reopenRemote, Expected: s.scheduledFolder,
+		Reopen: s.reopenRemote, Expected: s.scheduledFolder, Live: s.liveHistory,
 		Identified: func(ctx context.Context, url, identity string) error {
 			return s.meta.NoteBackupFolderIdentity(ctx, url, identity)
 		},
