@@ -4,16 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"path"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
-	"github.com/pegasuskv/pegasus/core/hlc"
 )
 
 // statsPerReading is how many objects an incremental planner looks for one by one between two calls of
@@ -191,106 +187,4 @@ func (b *base) abandoned(live Live) bool {
 	return slices.ContainsFunc(b.partitions, func(p *manifest.Partition) bool {
 		return startOf(p).timeline != 0 && live.excludes(p.Index, startOf(p).timeline, p.RaftIndex)
 	})
-}
-
-// checkLoads returns the first gap that the files of bulk loads leave in a log up to a query's time, or nil.
-func (p *Planner) checkLoads(ctx context.Context, q *Query, k *linked) (first *GapError, _ error) {
-	var kept []keptLoad
-	for _, family := range k.family {
-		for _, s := range family {
-			for i := range k.parts[s.partition] {
-				run := &k.parts[s.partition][i]
-				if run.LoadBytes == 0 {
-					continue
-				}
-				var err error
-				if kept == nil {
-					if kept, err = listKept(ctx, p.store, q.Table); err != nil {
-						return nil, err
-					}
-				}
-				gap, err := p.checkLoadsOf(ctx, q, run, kept, s.at)
-				if err != nil {
-					return nil, err
-				}
-				if gap != nil && (first == nil || gap.Last < first.Last) {
-					first = gap
-				}
-			}
-		}
-	}
-	return first, nil
-}
-
-func (p *Planner) checkLoadsOf(ctx context.Context, q *Query, run *piece, kept []keptLoad, since hlc.Timestamp) (*GapError, error) {
-	until := q.At
-	gapAt := func(at hlc.Timestamp, why error) *GapError {
-		return &GapError{Partition: run.Partition, Last: at - 1, Next: at, Cause: fmt.Errorf("%w: a bulk load: %w", ErrDamaged, why)}
-	}
-	kept = only(kept, func(l keptLoad) bool { return l.partition == run.Partition && run.From <= l.at && l.at <= run.To })
-	// A load that has no list may be from outside the replayed part of the run. A replay will tell.
-	if len(kept) == 0 && since < run.From && run.To <= until {
-		return gapAt(run.From, fmt.Errorf("its file list is missing from %s/%s", p.store, keptFolder(0))), nil
-	}
-	for _, l := range only(kept, func(l keptLoad) bool { return since < l.at && l.at <= until }) {
-		o, _ := p.loads.of(l) // a list that has changed is read again
-		if o.files == nil {
-			list, err := p.store.Kept(ctx, l.name)
-			if errors.Is(err, manifest.ErrInvalid) || errors.Is(err, fs.ErrNotExist) {
-				return gapAt(l.at, err), nil
-			} else if err != nil {
-				return nil, err
-			}
-			o.add(list.Files)
-		}
-		if why := p.lackedKey(o, q.HasKey); why != nil {
-			return &GapError{Partition: run.Partition, Last: l.at - 1, Next: l.at, Cause: why}, nil
-		}
-		if why, err := p.damage(ctx, o); err != nil {
-			return nil, err
-		} else if why != nil {
-			return gapAt(l.at, why), nil
-		}
-	}
-	return nil, nil
-}
-
-// lackedKey returns why the files of a bulk load cannot be decrypted, or nil. They name no key, and
-// all have the same one.
-func (p *Planner) lackedKey(o *objects, hasKey func(string) bool) error {
-	if hasKey == nil || len(o.files) == 0 {
-		return nil
-	}
-	switch id, known := p.store.KeyOf(&o.files[0]); {
-	case !known:
-		return fmt.Errorf("%w: a bulk load needs the key that the nodes had at its time", store.ErrNoKey)
-	case id != "" && !hasKey(id):
-		return missingKey(id)
-	}
-	return nil
-}
-
-// keptFolder has the file lists of a table's bulk loads; of all tables for 0.
-func keptFolder(table int32) string {
-	if table == 0 {
-		return path.Join(store.KeptFolder, Folder)
-	}
-	return path.Join(store.KeptFolder, Folder, strconv.Itoa(int(table)))
-}
-
-// listKept returns the bulk loads in keptFolder, each table's oldest first.
-func listKept(ctx context.Context, s *store.Store, table int32) ([]keptLoad, error) {
-	all := []keptLoad{}
-	for info, err := range s.Files().List(ctx, keptFolder(table)) {
-		if err != nil {
-			return nil, err
-		}
-		k, err := parseKept(info.Name)
-		if err != nil {
-			return nil, err
-		}
-		k.bytes, k.modified = info.Bytes, info.Modified.UnixNano()
-		all = append(all, k)
-	}
-	return all, nil
 }

@@ -18,6 +18,7 @@ type piece struct {
 	run
 	segment string // "" if it was joined from several
 	keyID   string
+	loaded  []piece // the stored runs in it that have bulk loads with files
 }
 
 // inOrder sorts the pieces of a partition by what they follow.

@@ -186,7 +186,11 @@ func (s *segmentState) pieces(yield func(piece) bool) {
 		return
 	}
 	for _, r := range s.index.Runs {
-		if s.findingOf(&r) == nil && !yield(piece{r, s.name, s.index.KeyID}) {
+		p := piece{run: r, segment: s.name, keyID: s.index.KeyID}
+		if r.LoadBytes > 0 {
+			p.loaded = []piece{p}
+		}
+		if s.findingOf(&r) == nil && !yield(p) {
 			return
 		}
 	}
@@ -219,7 +223,7 @@ func joined(pieces []piece) (all []piece) {
 		for _, p := range pieces {
 			open := all[max(begin, len(all)-maxOpen):]
 			if i := slices.IndexFunc(open, func(o piece) bool { return o.joins(&p.run) }); i >= 0 {
-				open[i].extend(&p.run)
+				open[i].extend(&p)
 			} else {
 				all = append(all, p)
 			}
@@ -238,13 +242,14 @@ func (r *run) joins(next *run) bool {
 		r.timelineAt(both) == next.timelineAt(both) && !r.contradicts(next)
 }
 
-func (r *run) extend(next *run) {
-	if next.Last.compare(r.Last) <= 0 {
+func (p *piece) extend(next *piece) {
+	if next.Last.compare(p.Last) <= 0 {
 		return
 	}
-	r.Last, r.From, r.To = next.Last, cmp.Or(r.From, next.From), max(r.To, next.To)
-	r.Splits, r.Timelines = slices.Concat(r.Splits, next.Splits), r.Timelines.Join(next.Timelines)
-	r.Bytes, r.Loads, r.LoadBytes = r.Bytes+next.Bytes, r.Loads+next.Loads, r.LoadBytes+next.LoadBytes
+	p.Last, p.From, p.To = next.Last, cmp.Or(p.From, next.From), max(p.To, next.To)
+	p.Splits, p.Timelines = slices.Concat(p.Splits, next.Splits), p.Timelines.Join(next.Timelines)
+	p.Bytes, p.Loads, p.LoadBytes = p.Bytes+next.Bytes, p.Loads+next.Loads, p.LoadBytes+next.LoadBytes
+	p.loaded = slices.Concat(p.loaded, next.loaded)
 }
 
 // pieces yields all runs that have no finding.

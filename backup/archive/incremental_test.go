@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -11,7 +10,6 @@ import (
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
-	"github.com/pegasuskv/pegasus/core/stream"
 )
 
 // reading is what a status does each time, with a planner that it keeps.
@@ -92,25 +90,5 @@ func TestNextReadingShowsADeletedSegment(t *testing.T) {
 				t.Errorf("%+v", plan)
 			}
 		}
-	}
-}
-
-func TestNextReadingShowsATruncatedListOfALoad(t *testing.T) {
-	f, status := newFixture(t), &Planner{Incremental: true}
-	file := manifest.File{Name: "000001.sst", Bytes: 1, SHA256: fmt.Sprintf("%064x", 0), XXH64: "0123456789abcdef"}
-	file.Object = filepath.Join("00", file.SHA256)
-	f.addObjects(1)
-	load := f.record(7, 8)
-	body, err := json.Marshal(stream.Load{ID: "l", Timetag: 1, At: f.stamp(8), Files: []stream.LoadedFile{{XXH64: file.XXH64, Bytes: 1}}})
-	must(t, err)
-	load.Kind, load.Body = stream.KindLoad, body
-	f.segment(load, f.record(8, 9))
-	name := fmt.Sprintf("archive/1/%s-p0-e1-i8.json", f.stamp(8).Time().Format(timeLayout))
-	must(t, f.store.Pin(t.Context(), "load", "a test"))
-	must(t, f.store.Keep(t.Context(), "load", name, &manifest.Kept{Files: []manifest.File{file}}))
-	must(t, f.reading(status).Refusal)
-	must(t, os.Truncate(filepath.Join(f.dir, store.KeptFolder, name), 20))
-	if plan := f.reading(status); !errors.Is(plan.Refusal, ErrDamaged) {
-		t.Errorf("got %v", plan.Refusal)
 	}
 }

@@ -61,6 +61,7 @@ type keptLoad struct {
 	table     int32
 	partition int32
 	at        hlc.Timestamp
+	place     place
 
 	bytes, modified int64 // of the list, if it was listed
 }
@@ -69,9 +70,8 @@ func parseKept(name string) (k keptLoad, err error) {
 	k.name = strings.TrimPrefix(name, store.KeptFolder+"/")
 	stamp, rest, _ := strings.Cut(path.Base(name), "-")
 	at, err := time.Parse(timeLayout, stamp)
-	epoch, index := uint32(0), uint64(0)
 	if err == nil {
-		_, err = fmt.Sscanf(rest, "p%d-e%d-i%d.json", &k.partition, &epoch, &index)
+		_, err = fmt.Sscanf(rest, "p%d-e%d-i%d.json", &k.partition, &k.place.Epoch, &k.place.Index)
 	}
 	if err == nil {
 		_, err = fmt.Sscanf(path.Dir(k.name), Folder+"/%d", &k.table)

@@ -171,7 +171,7 @@ func merge(ctx context.Context, s *store.Store, table int32, some []named) (name
 	for i, source := range sources {
 		partitions, content[some[i].name] = max(partitions, source.Partitions), source.data
 		for _, r := range source.Runs {
-			parts[r.Partition] = append(parts[r.Partition], piece{r, some[i].name, source.KeyID})
+			parts[r.Partition] = append(parts[r.Partition], piece{run: r, segment: some[i].name, keyID: source.KeyID})
 		}
 	}
 	var runs []*growing

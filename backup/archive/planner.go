@@ -41,9 +41,10 @@ type Planner struct {
 	looked        int             // objects that plans have looked for since Refresh
 	inventory     store.Inventory // nil until a plan since Refresh needs it
 
-	bases recent[manifest.ID, bases]
-	loads recent[keptLoad, objects]
-	logs  recent[int32, tableLog]
+	bases    recent[manifest.ID, bases]
+	loads    recent[keptLoad, objects]
+	loadRuns recent[runID, []keptLoad]
+	logs     recent[int32, tableLog]
 }
 
 type tableLog struct {
@@ -80,6 +81,7 @@ func (p *Planner) Refresh(ctx context.Context, s *store.Store) (err error) {
 	p.Catalog.retain(p.ids)
 	p.bases.age()
 	p.loads.age()
+	p.loadRuns.age()
 	p.logs.age()
 	return nil
 }

@@ -166,7 +166,7 @@ func (v *logVerifier) check(ctx context.Context, segment named) (damage []*runEr
 		return nil, err
 	}
 	for _, r := range ix.Runs {
-		p, stored := piece{r, segment.name, ix.KeyID}, data[r.Offset:r.Offset+r.Bytes]
+		p, stored := piece{run: r, segment: segment.name, keyID: ix.KeyID}, data[r.Offset:r.Offset+r.Bytes]
 		if err = r.check(v.store, segment.name, stored); err == nil && v.store.HasKey(ix.KeyID) {
 			_, err = decodeRun(v.store, segment.name, ix.KeyID, &r, stored)
 		}
