@@ -183,8 +183,9 @@ func (p *Planner) usable(ctx context.Context, b Backup, q *Query) (_ *base, why,
 }
 
 // abandoned reports whether a base is known not to be in the live history.
-func (b *base) abandoned(live Live) bool {
-	return slices.ContainsFunc(b.partitions, func(p *manifest.Partition) bool {
-		return startOf(p).timeline != 0 && live.excludes(p.Index, startOf(p).timeline, p.RaftIndex)
-	})
+func (b *base) abandoned(live Live) bool { return slices.ContainsFunc(b.partitions, live.Abandoned) }
+
+// Abandoned reports whether a partition of a backup is known not to be in the history.
+func (l Live) Abandoned(p *manifest.Partition) bool {
+	return startOf(p).timeline != 0 && l.excludes(p.Index, startOf(p).timeline, p.RaftIndex)
 }

@@ -27,6 +27,7 @@ type Backup struct {
 	Name        string // of the table at that time
 	Schedule    string
 	KeyIDs      []string // of the keys that it needs
+	Archived    bool     // its log went to this folder then; unknown before cluster version 3
 	Rows        uint64
 	Bytes       int64
 	// Completed is by the wall clock. It precedes the cut if a fast clock has left timestamps ahead.
@@ -35,6 +36,11 @@ type Backup struct {
 
 // At returns the time of the backup's cut.
 func (b Backup) At() hlc.Timestamp { return hlc.Of(b.ID.Time()) }
+
+// PrecedesLog reports whether a gap after the backup is only the time until its table was archived.
+func (b Backup) PrecedesLog(gap *GapError) bool {
+	return !b.Archived && gap != nil && gap.Cause == nil && gap.Last <= b.At()
+}
 
 // Catalog remembers which tables each backup of a folder has. Manifests never change, so each intact
 // one is read once. The zero value is ready, and safe for concurrent use.
@@ -86,7 +92,10 @@ func backupsOf(m *manifest.Manifest) (all []Backup) {
 
 // BackupOf describes a table of a backup.
 func BackupOf(m *manifest.Manifest, t *manifest.Table) Backup {
-	b := Backup{ID: m.ID, Table: t.ID, Incarnation: incarnationIn(m, t), Name: t.Name, Schedule: m.Schedule, KeyIDs: m.KeyIDs(t)}
+	b := Backup{
+		ID: m.ID, Table: t.ID, Incarnation: incarnationIn(m, t), Name: t.Name, Schedule: m.Schedule,
+		KeyIDs: m.KeyIDs(t), Archived: t.Archived,
+	}
 	if m.CompletedUnixMs != 0 {
 		b.Completed = time.UnixMilli(m.CompletedUnixMs).UTC()
 	}

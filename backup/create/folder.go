@@ -66,13 +66,13 @@ func reopen(ctx context.Context, files blob.Store, clusterUUID, identity string)
 	return s, err
 }
 
-// checkScheduled returns store.ErrNotMounted if a single backup went to another folder than the
-// schedules of its address use, and was not told to replace that.
-func (w *Worker) checkScheduled(ctx context.Context, spec *Spec, s *store.Store) (err error) {
-	if spec.Schedule != "" || spec.NewFolder || w.Expected == nil {
+// checkSame returns store.ErrNotMounted if a single backup went to another folder than the one that
+// is known at its address, and was not told to replace that.
+func checkSame(ctx context.Context, spec *Spec, s *store.Store, known func(url string) string) (err error) {
+	if spec.Schedule != "" || spec.NewFolder || known == nil {
 		return nil
 	}
-	if identity := w.Expected(spec.To); identity != "" {
+	if identity := known(spec.To); identity != "" {
 		_, err = reopen(ctx, s.Files(), s.Root().ClusterUUID, identity)
 	}
 	return err

@@ -43,7 +43,11 @@ func (w *Worker) retire(ctx context.Context, s *store.Store, spec *Spec, leftOut
 	if err := w.noteBases(ctx, p, tables, spec, leftOut, now, needed); err != nil {
 		return err
 	}
-	for _, id := range outlived(own, spec, now) {
+	gone := outlived(own, spec, now)
+	if err := w.noteAbandoned(ctx, p, tables, gone, now, needed); err != nil {
+		return err
+	}
+	for _, id := range gone {
 		if needed[id] {
 			continue
 		}
@@ -89,17 +93,12 @@ func (w *Worker) noteBases(
 			if !wanted[u] || u.window && inWindow {
 				continue
 			}
-			q := archive.Query{Table: b.Table, At: archive.Newest, NoLog: true, Backup: b.ID}
-			var silent []int32
-			if w.Live != nil {
-				q.Live, silent = w.Live(b.Table)
-			}
-			plan, err := p.Plan(ctx, q)
+			plan, known, err := w.planOf(ctx, p, b)
 			if err != nil {
 				return err
 			}
 			needed[b.ID] = true // a damaged one may yet be repaired
-			wanted[u] = plan.Refusal != nil || plan.Abandoned || u.window && len(silent) > 0
+			wanted[u] = plan.Refusal != nil || plan.Abandoned || u.window && !known
 		}
 	}
 	return nil

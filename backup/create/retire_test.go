@@ -29,6 +29,7 @@ func TestRetireKeepsWhatRestoresStartFrom(t *testing.T) {
 		spec      Spec
 		damaged   int // a backup whose objects are gone, 0 for none
 		abandoned int // a backup that a disk rollback has left outside the live history
+		later     time.Duration
 		silent    []int32
 		leftOut   map[string]string
 		want      []int
@@ -38,6 +39,8 @@ func TestRetireKeepsWhatRestoresStartFrom(t *testing.T) {
 		{name: "an older one if that is abandoned", spec: Spec{KeepSeconds: 60}, abandoned: 2, want: []int{1, 2, 3, 4}},
 		{name: "all while the history is unknown", spec: Spec{KeepSeconds: 60}, silent: []int32{0}, want: []int{0, 1, 2, 3, 4}},
 		{name: "no history without a window", spec: Spec{KeepLast: 1}, silent: []int32{0}, want: []int{4}},
+		{name: "a backup with lost writes", spec: Spec{KeepLast: 1}, abandoned: 2, want: []int{2, 4}},
+		{name: "but not for ever", spec: Spec{KeepLast: 1}, abandoned: 2, later: keepAbandoned, want: []int{4}},
 		{name: "the last intact backup", spec: Spec{KeepLast: 1}, damaged: 4, want: []int{3, 4}},
 		{name: "no backup for a dropped table", spec: Spec{KeepLast: 1}, want: []int{4}},
 		{
@@ -72,7 +75,7 @@ func TestRetireKeepsWhatRestoresStartFrom(t *testing.T) {
 			w := &Worker{Live: func(int32) (archive.Live, []int32) {
 				return archive.Live{0: stream.NewTimelines(stream.Timeline{ID: live, From: 1})}, c.silent
 			}}
-			must(t, w.retire(t.Context(), s, &c.spec, c.leftOut, made[3].Time().Add(time.Minute)))
+			must(t, w.retire(t.Context(), s, &c.spec, c.leftOut, made[3].Time().Add(time.Minute+c.later)))
 			left, err := s.Backups(t.Context())
 			must(t, err)
 			var got []int

@@ -60,6 +60,8 @@ type Table struct {
 	Voters         [][]keys.NodeID `json:"voters"` // nodes that have a voter of each partition
 	// Dividing: a split is under way, and the partitions have different counts.
 	Dividing bool `json:"-"`
+	// Archives are the addresses of the folders that its log goes to.
+	Archives []string `json:"-"`
 }
 
 // Settings are what a cluster has beside tables: see manifest.Manifest.

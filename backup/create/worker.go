@@ -45,10 +45,13 @@ type Worker struct {
 	// that a schedule's folder must have, UsedFolder, or "" for any.
 	Identified func(ctx context.Context, url, identity string) error
 	Expected   func(url string) string
+	// Remembered, if set, returns the identity of the folder that the cluster has used at an address,
+	// or "". A single backup replaces it only with Spec.NewFolder.
+	Remembered func(url string) string
 	// Reopen is Open for a folder that must exist; the error is store.ErrNotMounted if it does not.
 	// nil = Open.
 	Reopen func(ctx context.Context, url string) (blob.Store, error)
-	// Live, if set, returns the history of an archived table, and the partitions that have not
+	// Live, if set, returns the history of a table, and its archived partitions that have not
 	// reported theirs. Retention keeps a base in that history.
 	Live   func(table int32) (_ archive.Live, silent []int32)
 	Logger *slog.Logger
@@ -183,6 +186,7 @@ func (w *Worker) attempt(ctx context.Context, h *job.Handle, spec *Spec, state *
 	m.Schedule, m.Links, m.Schedules = spec.Schedule, settings.Links, settings.Schedules
 	m.Grants = settings.Grants
 	m.Format = m.OldestFormat()
+	w.awaitReports(ctx, m)
 	if err := s.WithKey(w.Key).Commit(ctx, h.ID(), m); err != nil {
 		return err
 	}
@@ -206,7 +210,7 @@ func (w *Worker) finish(ctx context.Context, h *job.Handle, spec *Spec, s *store
 	if err := w.record(ctx, spec, s); ctx.Err() != nil { // the next leader repeats this
 		return context.Cause(ctx)
 	} else if errors.Is(err, store.ErrNotMounted) {
-		said += fmt.Sprintf("; warning: schedules will not continue in this folder: %v; %s", err, remedy)
+		said += fmt.Sprintf("; warning: schedules and archives will not continue in this folder: %v; %s", err, remedy)
 	} else if err != nil {
 		said += "; its folder was not recorded for pegasus cluster protection: " + err.Error()
 	}
@@ -216,9 +220,12 @@ func (w *Worker) finish(ctx context.Context, h *job.Handle, spec *Spec, s *store
 
 // record tells the cluster of a folder that has got a backup.
 func (w *Worker) record(ctx context.Context, spec *Spec, s *store.Store) error {
-	err := w.checkScheduled(ctx, spec, s)
+	err := checkSame(ctx, spec, s, w.Expected)
 	if err == nil && w.Stored != nil {
 		err = w.Stored(ctx, spec.To)
+	}
+	if err == nil {
+		err = checkSame(ctx, spec, s, w.Remembered)
 	}
 	if err == nil && w.Identified != nil {
 		err = w.Identified(ctx, spec.To, s.Identity())
@@ -248,6 +255,9 @@ func (w *Worker) cut(ctx context.Context, h *job.Handle, spec *Spec, files blob.
 	// The folder first: what cannot be used shall not cost the cluster anything.
 	if _, err := w.openFolder(ctx, spec, files, state); err != nil {
 		return err
+	}
+	for i, t := range state.Tables {
+		state.Tables[i].Archived = slices.Contains(t.Archives, spec.To)
 	}
 	var cut *checkpoint.Cut
 	for {

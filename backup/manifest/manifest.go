@@ -67,8 +67,10 @@ type Table struct {
 	Envs           map[string]string `json:"envs"`
 	Linked         bool              `json:"linked"` // rows and tombstones are exchanged with other clusters
 	// CreatedUnix tells it from other tables that have had its ID; 0 = unknown. It needs TimelinesFormat.
-	CreatedUnix int64       `json:"created_unix,omitempty"`
-	Partitions  []Partition `json:"partitions"`
+	CreatedUnix int64 `json:"created_unix,omitempty"`
+	// Archived says that its log went to the backup's folder at the cut. It needs TimelinesFormat.
+	Archived   bool        `json:"archived,omitempty"`
+	Partitions []Partition `json:"partitions"`
 }
 
 // Partition is the state of one partition at the cut, as a directory of RocksDB.
@@ -214,7 +216,7 @@ func (m *Manifest) ForgetPartitionKeys() {
 }
 
 func (t Table) hasTimelines() bool {
-	return t.CreatedUnix != 0 || slices.ContainsFunc(t.Partitions, func(p Partition) bool { return p.Timeline != "" || p.KeyID != "" })
+	return t.CreatedUnix != 0 || t.Archived || slices.ContainsFunc(t.Partitions, func(p Partition) bool { return p.Timeline != "" || p.KeyID != "" })
 }
 
 // OldestFormat returns the lowest format that can describe the backup.

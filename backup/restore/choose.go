@@ -104,8 +104,8 @@ func (p *planning) describeSource() string {
 
 // formerName says how to restore a table that was renamed after its last backup, or is "".
 func (p *planning) formerName(ctx context.Context) string {
-	id := p.known.Tables[p.Source]
-	b, _ := archive.First(p.planner.Before(ctx, archive.Newest), archive.Backup{Table: id, Incarnation: p.known.Incarnations[id]}.SameTable) // only a hint
+	id, _ := p.holder(ctx, archive.Backup{Name: p.Source}) // only a hint
+	b, _ := archive.First(p.planner.Before(ctx, archive.Newest), archive.Backup{Table: id, Incarnation: p.known.Incarnations[id]}.SameTable)
 	if b == nil || b.Name == p.Source {
 		return ""
 	}

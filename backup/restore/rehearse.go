@@ -43,6 +43,8 @@ type Rehearser struct {
 	Worker
 	// Proven is told of each table whose rows were equal.
 	Proven func(ctx context.Context, table string) error
+	// ProvenOther, if set, is told instead when the backup is not of the live table of that name.
+	ProvenOther func(ctx context.Context, table string) error
 }
 
 var _ job.Worker = (*Rehearser)(nil)
@@ -100,7 +102,7 @@ func (p *planning) withLog(ctx context.Context, backup *Plan) (*Plan, error) {
 		return nil, err
 	case plan.Refusal == nil:
 		return &Plan{Plan: *plan}, nil
-	case errors.Is(plan.Refusal, archive.ErrNoLog), plan.Gap != nil && plan.Gap.Cause == nil && plan.Gap.Last <= backup.Base.At():
+	case errors.Is(plan.Refusal, archive.ErrNoLog), backup.Base.PrecedesLog(plan.Gap):
 		return backup, nil // it was made while the table was not archived
 	}
 	return nil, plan.Refusal
@@ -204,6 +206,16 @@ func (w *Rehearser) passed(ctx context.Context, r *run, s *store.Store) error {
 	}
 	if r.spec.SourceID != 0 { // the name is another table's
 		return nil
+	}
+	if w.Known != nil && w.ProvenOther != nil {
+		known, err := w.Known(ctx)
+		if err != nil {
+			return err
+		}
+		b := archive.BackupOf(r.backup.Manifest, r.source)
+		if known.ClusterUUID != s.Root().ClusterUUID || known.Tables[b.Name] != b.Table || !b.Incarnation.Is(known.Incarnations[b.Table]) {
+			return w.ProvenOther(ctx, r.spec.Source)
+		}
 	}
 	return w.Proven(ctx, r.spec.Source)
 }

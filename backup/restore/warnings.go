@@ -22,7 +22,7 @@ func (p *planning) warningsOf(ctx context.Context, plan *archive.Plan) (warnings
 	switch {
 	case plan.Abandoned && !p.timed():
 		warn("backup %s is not of the live table's history, so this restores writes that the table has lost; "+
-			"--at latest follows the live history", plan.Base.ID)
+			"with a log archive, --at latest follows the live history", plan.Base.ID)
 	case plan.Abandoned:
 		warn("the live table's history does not have this time, so this restores writes that the table has lost")
 	}

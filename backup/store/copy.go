@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -15,9 +16,12 @@ import (
 )
 
 // Copy copies a backup into another folder, which must belong to the same cluster: Create it with the cluster of from.Root. What is there is
-// not sent again, and a backup of that ID that is there already is left as it is. The source may be read-only.
+// not sent again, and a backup of that ID that is there already is left as it is: the error is ErrDamaged if
+// it is known to be. The source may be read-only.
 func Copy(ctx context.Context, from *Store, id manifest.ID, to *Store, opts UploadOptions) (_ Uploaded, err error) {
-	if _, err := to.Manifest(ctx, id); !errors.Is(err, ErrNoBackup) {
+	if there, err := to.Manifest(ctx, id); err == nil {
+		return Uploaded{}, to.checkCopy(ctx, there)
+	} else if !errors.Is(err, ErrNoBackup) {
 		return Uploaded{}, err
 	}
 	job := "copy-" + rand.Text()
@@ -40,10 +44,31 @@ func Copy(ctx context.Context, from *Store, id manifest.ID, to *Store, opts Uplo
 		return Uploaded{}, fmt.Errorf("copy backup %s to %s: %w", id, to, source.Explain(ctx, err))
 	}
 	m.ForgetPartitionKeys()
+	for i := range m.Tables {
+		m.Tables[i].Archived = false // the log is not copied
+	}
 	if err := to.Commit(ctx, job, m); !errors.Is(err, fs.ErrExist) {
 		return sum, err
 	}
 	return sum, nil // somebody else has copied it meanwhile
+}
+
+// checkCopy fails if a backup lacks an object, or needs one that was found damaged.
+func (s *Store) checkCopy(ctx context.Context, m *manifest.Manifest) error {
+	noted, err := s.NotedDamaged(ctx)
+	if err != nil {
+		return err
+	}
+	problems, err := s.Verify(ctx, m, VerifyOptions{Quick: true})
+	damaged := len(problems) > 0
+	for object := range m.Objects {
+		damaged = damaged || slices.Contains(noted, object)
+	}
+	if !damaged {
+		return err
+	}
+	return fmt.Errorf("%s already has backup %s, which is %w there: remove that copy with pegasus backup rm, and copy it again",
+		s, m.ID, ErrDamaged)
 }
 
 // copyFiles stores the content of every file, and puts the objects' new names into m.

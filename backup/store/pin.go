@@ -64,7 +64,8 @@ func (s *Store) under(ctx context.Context, name string) (context.Context, contex
 	var pin manifest.Pin
 	err := s.read(ctx, pinName(name), smallBytes, &pin)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("%s: %w: nothing may be written without it", s.address(pinName(name)), ErrNoPin)
+		err = fmt.Errorf("%s: %w: nothing may be written without it; check that all nodes have the same folder mounted",
+			s.address(pinName(name)), ErrNoPin)
 	}
 	if err != nil {
 		return nil, nil, err

@@ -251,3 +251,30 @@ func TestCopy(t *testing.T) {
 		t.Errorf("copied again: %+v %v", u, err)
 	}
 }
+
+func TestCopyDoesNotPassADamagedCopy(t *testing.T) {
+	from, _ := newStore(t)
+	m := smallBackup(t, from, 1)
+	for _, noted := range []bool{false, true} {
+		to, root := newStore(t)
+		again := func() error {
+			_, err := store.Copy(t.Context(), from, m.ID, to, store.UploadOptions{})
+			return err
+		}
+		must(t, again())
+		for f := range m.Files {
+			if f.Object != "" && noted {
+				must(t, to.NoteDamaged(t.Context(), to.Problem(f, "a wrong byte")))
+			} else if f.Object != "" {
+				must(t, os.Remove(filepath.Join(root, "objects", f.Object)))
+			}
+		}
+		if err := again(); !errors.Is(err, store.ErrDamaged) {
+			t.Errorf("noted %t: %v", noted, err)
+		}
+		must(t, to.Remove(t.Context(), m.ID))
+		must(t, again())
+		must(t, again())
+		must(t, examine(t, root, m.ID))
+	}
+}

@@ -30,15 +30,8 @@ func (s *Service) NoteBackup(ctx context.Context, url string) error {
 
 // BackupFolders says when each remembered folder last got a backup. It is empty on members that do
 // not lead.
-func (s *Service) BackupFolders() (last map[string]time.Time) {
-	s.view(func(l *leading) outcome {
-		last = make(map[string]time.Time, len(l.state.settings.BackupFolders))
-		for url, at := range l.state.settings.BackupFolders {
-			last[url] = time.Unix(at, 0)
-		}
-		return done
-	})
-	return last
+func (s *Service) BackupFolders() map[string]time.Time {
+	return s.times(func(set *settings) map[string]int64 { return set.BackupFolders })
 }
 
 // NoteBackupFolderIdentity records which folder is at a remembered address.

@@ -45,29 +45,21 @@ func (s *Service) NoteDestination(ctx context.Context, of *StandingStream, ident
 	})
 }
 
-// Timelines returns metaapi.LinkReport.Timelines for the partitions of a table that report any. If it
-// has a standing stream, silent lists those whose leader has not been heard.
-func (s *Service) Timelines(table int32) (all map[int32]string, silent []int32) {
-	all = map[int32]string{}
+// Timelines returns metaapi.ReplicaReport.Timelines for the partitions of a table that report any. If
+// it is available and has a standing stream, silent lists those without a serving leader.
+func (s *Service) Timelines(table int32) (all map[int32][]byte, silent []int32) {
+	all = map[int32][]byte{}
 	s.view(func(l *leading) outcome {
 		t := l.state.tables[table]
-		if t == nil || len(standing(t)) == 0 {
+		if t == nil {
 			return done
 		}
-		heard := map[int32]bool{}
-		for _, stream := range standing(t) {
-			for partition, r := range l.links.linkReports(t, metaapi.SideOut, stream.Name) {
-				if r.State == metaapi.LinkWaiting { // its replica may not have applied what the leader has
-					continue
-				}
-				if heard[partition] = true; r.Timelines != "" {
-					all[partition] = r.Timelines
-				}
-			}
-		}
-		for partition := range t.PartitionCount {
-			if !heard[partition] {
-				silent = append(silent, partition)
+		archived := t.Status == metaapi.TableAvailable && len(standing(t)) > 0
+		for _, p := range l.state.partitionsOf(t) {
+			if r := l.parts.leaderReport(p); r != nil && len(r.Timelines) > 0 {
+				all[p.ID.Index] = r.Timelines
+			} else if r == nil && archived {
+				silent = append(silent, p.ID.Index)
 			}
 		}
 		return done

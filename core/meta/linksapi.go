@@ -256,7 +256,7 @@ func newLinkReport(r *metaapi.LinkReport, node keys.NodeID) *admin.LinkReport {
 		ReachedMicros: r.ReachedMicros, LagMS: r.LagMS, BehindEntries: r.BehindEntries, HeldBytes: r.HeldBytes,
 		Bytes: r.Bytes, Records: r.Records, Mutations: r.Mutations, Conflicts: r.Conflicts, SinceUnixMS: r.SinceUnixMS,
 		LastError: r.LastError, LastErrorUnixMS: r.LastErrorUnixMS, Point: r.Point, Ahead: r.Ahead, Cuts: r.Cuts,
-		Generation: r.Generation, Settled: r.Settled, Timelines: r.Timelines, Throttled: r.Throttled,
+		Generation: r.Generation, Settled: r.Settled, Throttled: r.Throttled,
 	}
 }
 

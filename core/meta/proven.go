@@ -11,27 +11,43 @@ const provenFor = 100 * 24 * time.Hour
 
 // Proven takes note that a backup of a table could be restored just now.
 func (s *Service) Proven(ctx context.Context, table string) error {
+	return s.noteProven(ctx, table, func(set *settings) *map[string]int64 { return &set.Proven })
+}
+
+// ProvenOther is Proven for a backup of another cluster's table, or of one that has lost its name.
+func (s *Service) ProvenOther(ctx context.Context, table string) error {
+	return s.noteProven(ctx, table, func(set *settings) *map[string]int64 { return &set.ProvenOthers })
+}
+
+func (s *Service) noteProven(ctx context.Context, table string, in func(*settings) *map[string]int64) error {
 	return s.ask(ctx, "record the restore test of table "+table, func(tx *tx) outcome {
-		set := tx.state().settings
-		set.Proven = maps.Clone(set.Proven)
-		if set.Proven == nil {
-			set.Proven = map[string]int64{}
-		}
-		maps.DeleteFunc(set.Proven, func(_ string, at int64) bool { return tx.now.Sub(time.Unix(at, 0)) > provenFor })
-		set.Proven[table] = tx.now.Unix()
+		set, proven := tx.state().settings, map[string]int64{}
+		maps.Copy(proven, *in(&set))
+		maps.DeleteFunc(proven, func(_ string, at int64) bool { return tx.now.Sub(time.Unix(at, 0)) > provenFor })
+		proven[table], *in(&set) = tx.now.Unix(), proven
 		tx.putSettings(set)
 		return done
 	})
 }
 
 // LastProven says of tables when a backup of theirs could be restored last. It is empty on members that do not lead.
-func (s *Service) LastProven() (last map[string]time.Time) {
+func (s *Service) LastProven() map[string]time.Time {
+	return s.times(func(set *settings) map[string]int64 { return set.Proven })
+}
+
+// LastProvenOthers is LastProven for what ProvenOther has noted.
+func (s *Service) LastProvenOthers() map[string]time.Time {
+	return s.times(func(set *settings) map[string]int64 { return set.ProvenOthers })
+}
+
+// times converts a map of the settings from seconds since 1970.
+func (s *Service) times(of func(*settings) map[string]int64) map[string]time.Time {
+	all := map[string]time.Time{}
 	s.view(func(l *leading) outcome {
-		last = make(map[string]time.Time, len(l.state.settings.Proven))
-		for table, at := range l.state.settings.Proven {
-			last[table] = time.Unix(at, 0)
+		for name, at := range of(&l.state.settings) {
+			all[name] = time.Unix(at, 0)
 		}
 		return done
 	})
-	return last
+	return all
 }

@@ -204,20 +204,9 @@ func (sp *splitter) purged(t *metaapi.Table, p *partition) bool {
 	})
 }
 
-// leaderReport returns what the serving leader of p has reported, or nil.
-func (sp *splitter) leaderReport(p *partition) *metaapi.ReplicaReport {
-	if sp.parts.ledBy(p) == 0 {
-		return nil
-	}
-	if m := p.member(sp.parts.last(p.ID).leader); m != nil {
-		return sp.nodes.report(p.ID, m)
-	}
-	return nil
-}
-
 // countOf returns the partition count that the leader of p has applied, 0 if there is no leader.
 func (sp *splitter) countOf(t *metaapi.Table, p *partition) int32 {
-	if r := sp.leaderReport(p); r != nil {
+	if r := sp.parts.leaderReport(p); r != nil {
 		return cmp.Or(r.Split.Count, t.OriginalCount())
 	}
 	return 0
@@ -251,7 +240,7 @@ func (sp *splitter) orders(node keys.NodeID) (list []metaapi.SplitPartition) {
 
 // orderFor decides the next step of a parent. busy counts the splits admitted so far, by node.
 func (sp *splitter) orderFor(t *metaapi.Table, p *partition, busy map[keys.NodeID]int) (order metaapi.SplitPartition, ok bool) {
-	r := sp.leaderReport(p)
+	r := sp.parts.leaderReport(p)
 	if r == nil {
 		return order, false
 	}

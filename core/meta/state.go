@@ -31,6 +31,8 @@ type settings struct {
 	LastGeneration uint32 `json:"last_generation,omitempty"`
 	// Proven says when a backup of a table could be restored last, unix seconds by the table's name.
 	Proven map[string]int64 `json:"proven,omitempty"`
+	// ProvenOthers is the same for backups that are not of the table which has the name here.
+	ProvenOthers map[string]int64 `json:"proven_others,omitempty"`
 	// BackupFolders says when each folder last got a backup, in unix seconds by its URL.
 	BackupFolders map[string]int64 `json:"backup_folders,omitempty"`
 	// BackupFolderIDs has the identities of those folders. Earlier releases ignore and drop it.

@@ -124,6 +124,17 @@ func (pt *partitionTracker) ledBy(p *partition) keys.NodeID {
 	return 0
 }
 
+// leaderReport returns what the serving leader of p has reported, or nil.
+func (pt *partitionTracker) leaderReport(p *partition) *metaapi.ReplicaReport {
+	if pt.ledBy(p) == 0 {
+		return nil
+	}
+	if m := p.member(pt.last(p.ID).leader); m != nil {
+		return pt.nodes.report(p.ID, m)
+	}
+	return nil
+}
+
 // serves says whether every partition of the table has a leader that serves.
 func (pt *partitionTracker) serves(t *metaapi.Table) bool {
 	for _, p := range pt.state.partitionsOf(t) {

@@ -18,8 +18,9 @@ const maxVacated = 256
 
 // vacate records that a table gives up its name.
 func (set *settings) vacate(t *metaapi.Table) {
-	set.Proven = maps.Clone(set.Proven)
+	set.Proven, set.ProvenOthers = maps.Clone(set.Proven), maps.Clone(set.ProvenOthers)
 	delete(set.Proven, t.Name)
+	delete(set.ProvenOthers, t.Name)
 	set.remember(t.Name, standing(t))
 }
 

@@ -191,6 +191,10 @@ func (n *Node) setDiskFull(full bool) {
 	}
 }
 
+// reportedTimelines is how many of its newest timelines a leader reports. They tell its history from
+// the abandoned ones in backups and log archives.
+const reportedTimelines = 16
+
 // report says how the node is.
 func (n *Node) report() *metaapi.Heartbeat {
 	sequence := n.opts.LogSequence()
@@ -240,6 +244,9 @@ func reportOf(st *replica.Status) metaapi.ReplicaReport {
 		SizeBytes: st.SizeBytes, LogBytes: st.LogBytes, ReceivedBytes: st.ReceivedBytes, RefusedBytes: st.RefusedBytes,
 		MovedBytes: st.MovedBytes,
 		Split:      metaapi.SplitReport{Count: st.SplitCount, Unborn: st.Unborn, HoldsChild: st.HoldsChild, Foreign: st.Foreign},
+	}
+	if !st.Timelines.IsZero() {
+		r.Timelines = st.Timelines.Newest(reportedTimelines).Bytes()
 	}
 	if r.Role == metaapi.RoleLeader || st.Leader == 0 {
 		r.Members = reportedMembers(st)

@@ -241,6 +241,9 @@ func (g *Group) Status() Status {
 	} else {
 		st.Serving = s.ready && g.leaseCheck() == nil
 	}
+	if st.Serving {
+		st.Timelines = g.LiveTimelines()
+	}
 	owner, _ := g.opened.Load().Owner()
 	st.SplitCount, st.Foreign, st.HoldsChild, st.Unborn = owner.Count, owner.Foreign, g.meta.Load().birth != nil, g.Unborn()
 	st.LogBytes = g.log.Bytes()

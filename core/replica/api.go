@@ -9,6 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/core/stream"
 )
 
 // Outcomes of reads and writes that a caller branches on.
@@ -124,6 +125,8 @@ type Status struct {
 	ReceivedBytes uint64
 	// MovedBytes is how much the running attempt to move the replica to another disk has copied.
 	MovedBytes uint64
+	// Timelines are Group.LiveTimelines while the replica is serving.
+	Timelines stream.Timelines
 	// RefusedBytes is the size of a snapshot that was just refused for lack of disk space, 0 = none.
 	RefusedBytes uint64
 	// SplitCount is the applied partition count, 0 if the partition has never been part of a split.

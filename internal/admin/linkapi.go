@@ -212,8 +212,6 @@ type LinkReport struct {
 	Generation      uint32            `json:"generation,omitempty"` // of a change feed
 	// The partition count at a change feed's durable progress; absent before it begins and after it stops.
 	Settled int32 `json:"settled,omitempty"`
-	// The newest timelines of an archived partition's log: ID@INDEX, separated by commas.
-	Timelines string `json:"timelines,omitempty"`
 }
 
 // Stream is a stream that belongs to no link, such as a log archive.

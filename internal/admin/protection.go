@@ -157,6 +157,8 @@ type BackupFolder struct {
 	Checked time.Time `json:"checked,omitzero"` // when it was read
 	Backups int       `json:"backups"`
 	Tables  []string  `json:"tables"` // names in its backups, including those of dropped tables
+	// Identity is that of the folder which the cluster has used at the URL, if it is recorded.
+	Identity string `json:"identity,omitempty"`
 }
 
 // Timeline lists the times that a table can be restored to.

@@ -2,6 +2,7 @@ package protection
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -43,6 +44,10 @@ func (v *verdict) judgeRestoreTests() {
 	for _, j := range v.facts.jobs {
 		if j.Kind != restore.RehearsalKind || j.Phase != "failed" || j.EndUnix < since {
 			continue
+		}
+		own := func(d folder) bool { return d.URL == rehearsedFolder(&j) && d.mayHold(v.table) }
+		if j.EndUnix < v.facts.others[v.Table].Unix() && !slices.ContainsFunc(v.facts.folders, own) {
+			continue // it was of another table with this name, which has passed since
 		}
 		if why := restore.FailureOf(j.Data, v.Table); why != "" {
 			v.complain(v.facts.command("backup", "rehearse", "--tables", v.Table, "--from", rehearsedFolder(&j), "--wait"),
@@ -125,7 +130,7 @@ func (v *verdict) judgeAbsent(d *folder, expected bool) {
 	}
 	v.unchecked = v.unchecked || d.State != admin.FolderMissing && !d.Local
 	switch {
-	case !expected:
+	case !expected, d.foreign: // a schedule or an archive has complained, and no backup can be made there
 		v.excuse("backup folder %s: %s", d.URL, d.Error)
 	case d.State == admin.FolderMissing:
 		v.complain(v.backUpTo(d), "backup folder %s: %s; mount it again, and back up only if it is lost for good", d.URL, d.Error)
@@ -145,6 +150,8 @@ func (v *verdict) judgeSchedules(d *folder, plans []plan) (scheduled bool) {
 		newest := v.facts.lastBackedUp(d.byID[v.TableID])
 		due, overdue := (&job.Schedule{Cron: p.Cron, DoneUnix: p.DoneUnix}).Due(v.facts.now.Add(-startsWithin))
 		switch {
+		case d.foreign:
+			v.complain(v.facts.moveCommand(p, plans), "schedule %s cannot write to %s, which belongs to another cluster", p.Name, d.URL)
 		case p.Paused != "":
 			v.complain(v.facts.command("backup", "schedule", "resume", p.Name),
 				"schedule %s is paused: %s", p.Name, p.Paused)

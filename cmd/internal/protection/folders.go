@@ -31,6 +31,7 @@ type folder struct {
 	jobs      []backupJob // that wrote to it, as far as the control plane still has them
 	lastRead  *contents   // by the last reading that succeeded; nil if none has
 	expected  string      // the identity that its schedules insist on; "" = none
+	foreign   bool        // it belongs to another cluster
 }
 
 // replaced reports whether a folder that was read is another one than its schedules have used.
@@ -123,6 +124,9 @@ func (m *Monitor) readFolder(ctx context.Context, f *facts, d *folder) {
 	if state.expire(ctx, f.fresh); m.opts.Scheduled != nil {
 		d.expected = m.opts.Scheduled(url)
 	}
+	if m.opts.Remembered != nil {
+		d.Identity = m.opts.Remembered(url)
+	}
 	// A new backup, a recalled table, or a report that was missing shows at once.
 	version := fmt.Sprint(d.written.Unix(), d.writtenBy, d.expected, f.known.Incarnations, f.known.KeysUnknown, f.known.KeysDiffer, f.silentArchives())
 	found, at, err := state.get(ctx, m.tasks, version, func(ctx context.Context) (found *contents, err error) {
@@ -156,11 +160,13 @@ func (d *folder) setState(err error) {
 	default:
 		d.State = admin.FolderUnreadable
 	}
-	d.Error = err.Error()
+	d.Error, d.foreign = err.Error(), errors.Is(err, errForeign)
 }
 
 // errGone means that a folder is known to hold no backup of this cluster.
 var errGone = errors.New("no backups of this cluster were found")
+
+var errForeign = fmt.Errorf("%w: it belongs to cluster", errGone)
 
 // withStore runs read with the backups of the cluster that has a UUID.
 func (m *Monitor) withStore(ctx context.Context, url, uuid string, read func(*store.Store) error) error {
@@ -178,7 +184,7 @@ func (m *Monitor) withStore(ctx context.Context, url, uuid string, read func(*st
 	case err != nil:
 		return err
 	case s.Root().ClusterUUID != uuid:
-		return fmt.Errorf("%w: it belongs to cluster %s (%s)", errGone, s.Root().ClusterName, s.Root().ClusterUUID)
+		return fmt.Errorf("%w %s (%s)", errForeign, s.Root().ClusterName, s.Root().ClusterUUID)
 	}
 	return read(s.WithKey(m.opts.Key))
 }

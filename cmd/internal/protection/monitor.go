@@ -46,6 +46,10 @@ type Options struct {
 	// BackupFolders says when folders last got a backup, and Verified when table names last passed a
 	// restore test.
 	BackupFolders, Verified func() map[string]time.Time
+	// VerifiedOthers is Verified for backups that are not of the live table of their name. It may be nil.
+	VerifiedOthers func() map[string]time.Time
+	// Remembered returns admin.BackupFolder.Identity. It may be nil.
+	Remembered func(url string) string
 	// Scheduled is create.Worker.Expected.
 	Scheduled func(url string) string
 	// Known returns the live histories and the nodes' keys.
@@ -97,6 +101,7 @@ type facts struct {
 	schedules []admin.Schedule
 	jobs      []admin.Job
 	verified  map[string]time.Time
+	others    map[string]time.Time // Options.VerifiedOthers
 	known     restore.Known
 	folders   []folder
 	flows     []flow
@@ -105,6 +110,9 @@ type facts struct {
 // describe collects the control plane's own facts, but for those of links.
 func (m *Monitor) describe(ctx context.Context, c Control) (*facts, error) {
 	f := &facts{verified: m.opts.Verified()}
+	if m.opts.VerifiedOthers != nil {
+		f.others = m.opts.VerifiedOthers()
+	}
 	if m.opts.Known != nil {
 		f.known = m.opts.Known()
 	}

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/restore"
-	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -23,6 +23,35 @@ type plan struct {
 }
 
 func (p *plan) covers(table string) bool { return p.spec.All || slices.Contains(p.spec.Tables, table) }
+
+// moveCommand sets a schedule again, with a placeholder for each folder of another cluster.
+func (f *facts) moveCommand(p *plan, plans []plan) string {
+	args := []string{"backup", "schedule", "set", cmp.Or(p.spec.Schedule, p.Name), "--cron", p.Cron}
+	for _, o := range plans {
+		switch {
+		case o.spec.Schedule != p.spec.Schedule: // a second folder has the name of the first
+		case slices.ContainsFunc(f.folders, func(d folder) bool { return d.foreign && d.URL == o.spec.To }):
+			args = append(args, "--to", "NEW_URL")
+		default:
+			args = append(args, "--to", o.spec.To)
+		}
+	}
+	if p.spec.All {
+		args = append(args, "--cluster")
+	} else {
+		args = append(args, "--tables", strings.Join(p.spec.Tables, ","))
+	}
+	if p.spec.KeepLast != 0 {
+		args = append(args, "--keep", fmt.Sprint(p.spec.KeepLast))
+	}
+	if p.spec.KeepSeconds != 0 {
+		args = append(args, "--keep-for", (time.Duration(p.spec.KeepSeconds) * time.Second).String())
+	}
+	if p.spec.BytesPerSecond != 0 {
+		args = append(args, "--rate", fmt.Sprint(p.spec.BytesPerSecond))
+	}
+	return f.command(args...)
+}
 
 // holdUp names the job that keeps a schedule from starting the next.
 func (p *plan) holdUp() string {
@@ -92,8 +121,11 @@ func (f *facts) plansFor(d *folder, t admin.Table) bool {
 
 // silentArchives lists the tables of the archives that have not been heard from every partition.
 func (f *facts) silentArchives() (tables []int32) {
+	if f.known.Live == nil {
+		return nil
+	}
 	for i := range f.streams {
-		if states := f.streams[i].Out.States; states[admin.LinkUnreported]+states[metaapi.LinkWaiting] > 0 {
+		if _, silent := f.known.Live(f.streams[i].TableID); len(silent) > 0 {
 			tables = append(tables, f.streams[i].TableID)
 		}
 	}

@@ -64,6 +64,9 @@ func obstacle(folder string, plan *archive.Plan) (why string, cause error) {
 			folder, stamp(plan.Until.Time()), plan.Gap.Cause), plan.Gap.Cause
 	case isAmbiguous:
 		return fmt.Sprintf("%s: %v", folder, ambiguous), archive.ErrForked
+	case len(plan.Skipped) > 0 && errors.Is(plan.Skipped[0].Why, archive.ErrForked):
+		return fmt.Sprintf("backup %s in %s is not in the current history, as after a disk rollback or a forced recovery: "+
+			"restore the lost writes that you need from it, and make a new backup", plan.Skipped[0].ID, folder), archive.ErrForked
 	case len(plan.Skipped) > 0:
 		s := plan.Skipped[0]
 		return fmt.Sprintf("backup %s in %s cannot be restored: %v", s.ID, folder, s.Why), s.Why

@@ -31,7 +31,7 @@ const pathBackup = "/internal/v1/backup"
 func (s *Server) backupJobs() *job.BackgroundRunner {
 	return job.Background(&create.Worker{
 		Cluster: backedUp{s}, Open: s.openRemote, Patience: s.cfg.Meta.NodeTimeout, Key: s.backupKey, Logger: s.log.With("part", "backup"),
-		Reopen: s.reopenRemote, Expected: s.scheduledFolder, Live: s.liveHistory,
+		Reopen: s.reopenRemote, Expected: s.scheduledFolder, Remembered: s.rememberedFolder, Live: s.liveHistory,
 		Identified: func(ctx context.Context, url, identity string) error {
 			return s.meta.NoteBackupFolderIdentity(ctx, url, identity)
 		},
@@ -95,10 +95,12 @@ func (b backedUp) Tables(names []string) (owner manifest.Cluster, tables []creat
 			envs = map[string]string{}
 		}
 		var created int64
+		var archives []string
 		if b.s.identity.ClusterVersion() >= metaapi.Version3 {
 			created = archive.LiveIncarnation(inv.Cluster.CreateUnix, t.CreateUnix).Created
+			archives = archiveFolders(t.Streams)
 		}
-		tables = append(tables, create.Table{Voters: t.Voters, Dividing: t.Dividing(), Table: manifest.Table{
+		tables = append(tables, create.Table{Voters: t.Voters, Dividing: t.Dividing(), Archives: archives, Table: manifest.Table{
 			ID: t.ID, Name: t.Name, PartitionCount: t.PartitionCount, ReplicaCount: t.ReplicaCount, Envs: envs, Linked: t.Linked,
 			CreatedUnix: created,
 		}})

@@ -138,3 +138,24 @@ func (s *Server) scheduledFolder(url string) string {
 	}
 	return cmp.Or(s.meta.BackupFolderIdentity(url), create.UsedFolder)
 }
+
+// rememberedFolder returns the identity of the folder that archives write to at an address, or else of
+// the one that backups went to, or "".
+func (s *Server) rememberedFolder(url string) string {
+	for _, stream := range s.meta.StandingStreams() {
+		if stream.Name == archive.StreamPrefix+url && stream.Identified() {
+			return stream.Destination
+		}
+	}
+	return s.meta.BackupFolderIdentity(url)
+}
+
+// archiveFolders returns the addresses that the log archives among a table's streams write to.
+func archiveFolders(streams []metaapi.Stream) (urls []string) {
+	for i := range streams {
+		if url, is := strings.CutPrefix(streams[i].Name, archive.StreamPrefix); is {
+			urls = append(urls, url)
+		}
+	}
+	return urls
+}

@@ -308,10 +308,6 @@ func (l *linker) reports() []metaapi.LinkReport {
 	return list
 }
 
-// reportedTimelines is how many of its newest timelines an archived partition reports. They tell its
-// history from abandoned ones, also while the newest has not reached the archive.
-const reportedTimelines = 4
-
 func (l *linker) published(st *stream.Status) metaapi.LinkReport {
 	r := metaapi.LinkReport{
 		Side: metaapi.SideOut, Name: st.Name, Partition: keys.PartitionID{Table: st.Source.Table, Index: st.Source.Partition}, Partitions: st.Source.Partitions,
@@ -337,9 +333,6 @@ func (l *linker) published(st *stream.Status) metaapi.LinkReport {
 	g := l.s.host.Group(r.Partition)
 	if g == nil || st.State == stream.StateStopped { // which retains no log
 		return r
-	}
-	if strings.HasPrefix(st.Name, archive.StreamPrefix) {
-		r.Timelines = g.LiveTimelines().Newest(reportedTimelines).String()
 	}
 	if s := g.Status(); s.Applied > st.Confirmed.Scanned && st.Confirmed.Scanned > 0 {
 		held := stream.State{Progress: st.Confirmed, Archived: st.Archived}

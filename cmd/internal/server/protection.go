@@ -22,6 +22,7 @@ func (s *Server) openProtection() {
 	s.protection = protection.New(protection.Options{
 		Control: func() protection.Control { return s.control(ownTimeout) },
 		Dial:    dialLinked, Open: s.openExisting, BackupFolders: s.meta.BackupFolders, Verified: s.meta.LastProven,
+		VerifiedOthers: s.meta.LastProvenOthers, Remembered: s.rememberedFolder,
 		Scheduled: s.scheduledFolder, Known: func() restore.Known { return s.reported(s.meta.BackupKeys()) }, Key: s.backupKey,
 	})
 }

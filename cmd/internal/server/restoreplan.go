@@ -116,9 +116,8 @@ func (s *Server) reported(k meta.KeyRings) restore.Known {
 func (s *Server) liveHistory(table int32) (archive.Live, []int32) {
 	live := archive.Live{}
 	reported, silent := s.meta.Timelines(table)
-	for partition, text := range reported {
-		var timelines stream.Timelines
-		if timelines.UnmarshalText([]byte(text)) == nil {
+	for partition, data := range reported {
+		if timelines, err := stream.DecodeTimelines(data); err == nil {
 			live[partition] = timelines
 		}
 	}

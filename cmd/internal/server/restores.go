@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"time"
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/restore"
@@ -33,7 +35,16 @@ func (s *Server) restorer() restore.Worker {
 func (s *Server) rehearsalJobs() *job.BackgroundRunner {
 	return job.Background(&restore.Rehearser{
 		Worker: s.restorer(), Proven: func(ctx context.Context, table string) error { return s.meta.Proven(ctx, table) },
+		ProvenOther: func(ctx context.Context, table string) error { return s.meta.ProvenOther(ctx, table) },
 	})
+}
+
+// lastRehearsed has the last restore test of each name. A test of another cluster's table never hides
+// the age of this cluster's own.
+func (s *Server) lastRehearsed() map[string]time.Time {
+	all := s.meta.LastProvenOthers()
+	maps.Copy(all, s.meta.LastProven())
+	return all
 }
 
 // openRestores has this node answer for the partitions that it leads.

@@ -178,9 +178,6 @@ type LinkReport struct {
 	// Generation and Settled (see stream.Status) are reported for change feeds.
 	Generation uint32 `json:"generation,omitempty"`
 	Settled    int32  `json:"settled,omitempty"`
-	// Timelines are the newest ones of the partition's log, as the text of a stream.Timelines. They are
-	// reported for log archives.
-	Timelines string `json:"timelines,omitempty"`
 	// LastError is the newest failure, also if it passed; "" = none yet.
 	LastError       string `json:"last_error,omitempty"`
 	LastErrorUnixMS int64  `json:"last_error_unix_ms,omitempty"`

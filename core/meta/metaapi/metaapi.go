@@ -80,6 +80,8 @@ type ReplicaReport struct {
 	Dir string `json:"dir,omitempty"`
 	// MovedBytes grows during an attempt to carry out a DiskMove.
 	MovedBytes uint64 `json:"moved_bytes,omitempty"`
+	// Timelines are the newest ones of a serving leader's log, as the bytes of a stream.Timelines.
+	Timelines []byte `json:"timelines,omitempty"`
 }
 
 // ID of the replica.

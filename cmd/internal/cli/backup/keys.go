@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"regexp"
@@ -12,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
@@ -126,7 +128,12 @@ func (r *keyReport) askNodes(ctx context.Context, c app.Cluster) error {
 }
 
 // readFolder looks at the pins first: a job that ends meanwhile has written its manifest by then.
-func (r *keyReport) readFolder(ctx context.Context, url string, s *store.Store) error {
+// identity is the one that the cluster remembers, or "".
+func (r *keyReport) readFolder(ctx context.Context, url, identity string, s *store.Store) error {
+	if identity != "" && identity != s.Identity() {
+		r.skip("%s: %v: mount that again. If it is lost for good, accept this one with the flag --new-folder of "+
+			"archive start or backup create", url, store.ErrNotMounted)
+	}
 	pins, err := s.Pins(ctx)
 	if err != nil {
 		return err
@@ -185,23 +192,40 @@ func (r *keyReport) judge() (missing bool) {
 	return missing
 }
 
+// knownFolders returns the folders that a cluster writes to or tests, with their identities if known.
+func knownFolders(ctx context.Context, c app.Cluster) (map[string]string, error) {
+	schedules, err := c.Schedules(ctx)
+	if err != nil {
+		return nil, err
+	}
+	identities := map[string]string{}
+	for _, s := range schedules {
+		var spec restore.RehearsalSpec
+		if s.Kind == restore.RehearsalKind && json.Unmarshal(s.Spec, &spec) == nil {
+			identities[spec.From] = ""
+		}
+	}
+	p, err := c.Protection(ctx)
+	for _, d := range p.Folders {
+		identities[d.URL] = d.Identity
+	}
+	return identities, err
+}
+
 func surveyKeys(ctx context.Context, a *app.App, c app.Cluster, urls, gone []string) (*keyReport, error) {
 	r := &keyReport{Keys: []*keyRow{}, Folders: []string{}, rings: map[uint32][]string{}}
 	if err := r.askNodes(ctx, c); err != nil { // first: a node that has changed its key has written all that it had
 		return nil, err
 	}
-	p, err := c.Protection(ctx)
+	identities, err := knownFolders(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	for _, d := range p.Folders {
-		if !slices.Contains(gone, d.URL) {
-			urls = append(urls, d.URL)
-		}
-	}
+	maps.DeleteFunc(identities, func(url, _ string) bool { return slices.Contains(gone, url) })
+	urls = slices.AppendSeq(urls, maps.Keys(identities))
 	defer a.Waiting("reading the backup folders")()
 	for _, url := range slices.Compact(slices.Sorted(slices.Values(urls))) {
-		if err := a.WithBackups(ctx, url, func(s *store.Store) error { return r.readFolder(ctx, url, s) }); err != nil {
+		if err := a.WithBackups(ctx, url, func(s *store.Store) error { return r.readFolder(ctx, url, identities[url], s) }); err != nil {
 			r.skip("%v; if that folder is gone for good, add --gone %s", err, shell.Word(url))
 		} else {
 			r.Folders = append(r.Folders, url)

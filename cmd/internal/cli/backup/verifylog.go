@@ -32,15 +32,15 @@ func verifyLogs(ctx context.Context, a *app.App, s *store.Store, m *manifest.Man
 	}
 	var intact []store.Verification
 	for _, t := range m.Tables {
-		bar := a.Progress("verifying the log of "+t.Name, 0)
-		check, err := p.VerifyLog(ctx, archive.BackupOf(m, &t), store.VerifyOptions{Quick: quick, Progress: bar.Add})
+		b, bar := archive.BackupOf(m, &t), a.Progress("verifying the log of "+t.Name, 0)
+		check, err := p.VerifyLog(ctx, b, store.VerifyOptions{Quick: quick, Progress: bar.Add})
 		if bar.Done(); err != nil {
 			return err
 		}
 		if !slices.ContainsFunc(v.Problems, func(p store.Problem) bool { return p.Table == t.Name }) {
 			intact = append(intact, store.Verification{Table: t.ID, Backup: m.ID, Until: check.Until.Time(), At: time.Now()})
 		}
-		if v.addLog(t.Name, check); check.Unrecorded != nil {
+		if v.addLog(b, check); check.Unrecorded != nil {
 			fmt.Fprintf(a.Stderr, "pegasus: could not record the damage in the folder, so statuses will not show it: %v\n", check.Unrecorded)
 		}
 	}
@@ -50,23 +50,23 @@ func verifyLogs(ctx context.Context, a *app.App, s *store.Store, m *manifest.Man
 	return nil
 }
 
-// addLog takes in a table's log. A gap counts as a problem if the log led on from the backup before it,
+// addLog takes in a table's log. A gap counts as a problem if the table was archived before it,
 // and no later backup has ended it.
-func (v *backupVerdict) addLog(table string, check *archive.LogCheck) {
+func (v *backupVerdict) addLog(b archive.Backup, check *archive.LogCheck) {
 	if check.Segments == 0 {
 		return
 	}
 	v.Bytes += check.Bytes
-	log := verifiedLog{Table: table, Segments: check.Segments, Until: check.Until.Time().UTC()}
+	log := verifiedLog{Table: b.Name, Segments: check.Segments, Until: check.Until.Time().UTC()}
 	for _, err := range check.Damage {
-		v.Problems = append(v.Problems, store.Problem{Table: table, File: logFile, What: err.Error()})
+		v.Problems = append(v.Problems, store.Problem{Table: b.Name, File: logFile, What: err.Error()})
 	}
 	switch gap := check.Gap; {
 	case gap == nil || len(check.Damage) > 0:
-	case check.Superseded || check.Abandoned || gap.Cause == nil && !gap.Last.Time().After(v.ID.Time()):
+	case check.Superseded || check.Abandoned || b.PrecedesLog(gap):
 		log.Gap = gap.Error()
 	default:
-		v.Problems = append(v.Problems, store.Problem{Table: table, Partition: gap.Partition, File: logFile, What: gap.Error()})
+		v.Problems = append(v.Problems, store.Problem{Table: b.Name, Partition: gap.Partition, File: logFile, What: gap.Error()})
 	}
 	v.Logs = append(v.Logs, log)
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -18,7 +19,11 @@ import (
 
 // OnANode starts a cluster of one node. pegasus carries out a line there, which has to end with code and say want, and returns all that it has said.
 func OnANode(t *testing.T) (pegasus func(line string, code int, want string) string, look *admin.HTTP) {
-	meta := OneNode(t).Listen.Meta
+	return On(t, OneNode(t).Listen.Meta)
+}
+
+// On is OnANode for the node at an address.
+func On(t *testing.T, meta string) (pegasus func(line string, code int, want string) string, look *admin.HTTP) {
 	pegasus = func(line string, code int, want string) string {
 		t.Helper()
 		args := []string{"--meta", meta, "--timeout", Patience.String()}
@@ -40,6 +45,14 @@ func OnANode(t *testing.T) (pegasus func(line string, code int, want string) str
 // OneNode runs a cluster of a single node in this process until the test ends.
 func OneNode(t *testing.T) config.Server {
 	t.Helper()
+	cfg := NodeConfig(t)
+	RunNode(t, cfg)
+	return cfg
+}
+
+// NodeConfig configures a cluster of a single node.
+func NodeConfig(t *testing.T) config.Server {
+	t.Helper()
 	addrs, err := app.FreeAddrs(3)
 	if err != nil {
 		t.Fatal(err)
@@ -52,15 +65,21 @@ func OneNode(t *testing.T) config.Server {
 	if err := cfg.Validate(); err != nil {
 		t.Fatal(err)
 	}
+	return cfg
+}
+
+// RunNode runs a node in this process, until stop is called or the test ends.
+func RunNode(t *testing.T, cfg config.Server) (stop func()) {
+	t.Helper()
 	node, err := server.Open(context.Background(), cfg, slog.New(slog.DiscardHandler), server.Build{Version: "test"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, stop := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- node.Run(ctx) }()
-	t.Cleanup(func() {
-		stop()
+	stop = sync.OnceFunc(func() {
+		cancel()
 		if err := <-done; err != nil {
 			t.Errorf("node ended with %v", err)
 		}
@@ -68,7 +87,8 @@ func OneNode(t *testing.T) config.Server {
 			t.Errorf("close node: %v", err)
 		}
 	})
-	return cfg
+	t.Cleanup(stop)
+	return stop
 }
 
 // Patience bounds every wait for a real node. It is generous because test machines can be slow.

@@ -161,3 +161,110 @@ func TestNamesAndFoldersAreNoIdentities(t *testing.T) {
 	a.ok("archive start t --cut-every 200ms --to "+a.url, "")
 	a.ok("archive status", "restorable up to")
 }
+
+func TestLogThatIsLostRightAfterItsBase(t *testing.T) {
+	t.Parallel()
+	a := newArchived(t)
+	a.write("lost", "v")
+	segments, _ := filepath.Glob(filepath.Join(a.dir, "archive/*/*/*.log"))
+	for _, file := range segments {
+		clitest.Succeed(t, os.Remove(file))
+	}
+	a.write("kept", "v")
+	a.pegasus("backup verify "+a.url+" latest", app.ExitUnhealthy, "lacks the writes")
+	a.pegasus("backup rehearse --wait --from "+a.url, app.ExitFailed, "lacks the writes")
+
+	// The same gap is no loss after a backup that was made without an archive.
+	a.ok("archive stop t", "")
+	a.backUp()
+	a.ok("kv set t unarchived s v", "")
+	a.ok("archive start t --to "+a.url, "")
+	a.write("archived", "v")
+	a.ok("backup verify "+a.url+" latest", "")
+	a.ok("backup rehearse --wait --from "+a.url, "")
+}
+
+func TestRollbackShowsWithoutAnArchive(t *testing.T) {
+	t.Parallel()
+	cfg, image := clitest.NodeConfig(t), filepath.Join(t.TempDir(), "image")
+	a, stop := &archived{t: t, url: "file://" + t.TempDir()}, func() {}
+	restart := func(meanwhile func() error) {
+		stop()
+		clitest.Succeed(t, meanwhile())
+		stop = clitest.RunNode(t, cfg)
+		a.pegasus, a.look = clitest.On(t, cfg.Listen.Meta)
+	}
+	want := func(state string) {
+		t.Helper()
+		if got := a.protection().Recoverable; len(got) != 1 || got[0].State != state {
+			t.Errorf("want %s: %+v", state, got)
+		}
+		said := a.ok("restore start --table r --source t --dry-run --from "+a.url, "")
+		if strings.Contains(said, "writes that the table has lost") == (state == admin.RecoverableOK) {
+			t.Errorf("in the state %s: %s", state, said)
+		}
+	}
+	restart(func() error { return nil })
+	a.ok("table create t --partitions 2", "")
+	a.backUp()
+	restart(func() error { return os.CopyFS(image, os.DirFS(cfg.Node.DataDir)) })
+	want(admin.RecoverableOK)
+	a.ok("kv set t abandoned s v", "")
+	a.backUp()
+	want(admin.RecoverableOK)
+	restart(func() error { return errors.Join(os.RemoveAll(cfg.Node.DataDir), os.Rename(image, cfg.Node.DataDir)) })
+	want(admin.RecoverableNeedsBackup)
+	a.backUp()
+	want(admin.RecoverableOK)
+}
+
+// protection returns the status of the cluster's only table.
+func (a *archived) protection() admin.TableProtection {
+	var p admin.Protection
+	clitest.Eventually(a.t, "the folders are read", func(ctx context.Context) (err error) {
+		if p, err = a.look.Protection(ctx); slices.ContainsFunc(p.Folders, func(d admin.BackupFolder) bool { return d.State == admin.FolderReading }) {
+			err = fmt.Errorf("%+v", p.Folders)
+		}
+		return err
+	})
+	return p.Tables[0]
+}
+
+func TestOtherFoldersProveNothing(t *testing.T) {
+	t.Parallel()
+	other := newArchived(t)
+	a := &archived{t: t, dir: filepath.Join(t.TempDir(), "backups")}
+	a.url = "file://" + a.dir
+	a.pegasus, a.look = clitest.OnANode(t)
+	a.ok("table create t --partitions 2", "")
+	a.backUp()
+	for _, from := range []string{other.url, a.url} {
+		a.ok("backup rehearse --wait --from "+from, "")
+		if at := a.protection().Verified; at.IsZero() != (from == other.url) {
+			t.Errorf("after a test of %s, the table was verified at %s", from, at)
+		}
+	}
+
+	// A backup by hand into an empty mount point hides which keys the real folder needs.
+	a.ok("backup keys", "")
+	clitest.Succeed(t, os.Rename(a.dir, a.dir+".share"))
+	a.ok("backup create --tables t --wait --to "+a.url, "mount it again")
+	a.pegasus("backup keys", app.ExitUnhealthy, "not the backup folder that was there before")
+	a.ok("backup create --tables t --wait --new-folder --to "+a.url, "")
+	a.ok("backup schedule set proof --cron 0␣0␣29␣2␣* --rehearse --cluster --to "+other.url, "")
+	a.ok("backup keys -o json", other.url)
+
+	a.ok("backup schedule set s --cron 0␣0␣29␣2␣* --cluster --keep 3 --to "+other.url+" --to "+a.url, "")
+	a.protection()
+	a.pegasus("cluster protection", app.ExitUnhealthy, "--to NEW_URL --to "+a.url+" --cluster --keep 3")
+
+	// Only the folder knows that the table has got another name since its backup.
+	other.ok("table rename t renamed", "")
+	clitest.Eventually(t, "the refusal has the former name", func(ctx context.Context) error {
+		o := (&restore.Spec{Source: "renamed", Table: "r", Latest: true}).Outline(ctx, backuptest.Open(t, other.dir), restore.Known{})
+		if !strings.Contains(o.Refusal, "use --source t --source-id 1") {
+			return errors.New(o.Refusal)
+		}
+		return nil
+	})
+}
