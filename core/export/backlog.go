@@ -42,6 +42,8 @@ type Backlog struct {
 	Loads   int64 `json:"loads,omitempty"`
 	// Uncounted is how many offsets before End were not read. They may have rows that it lacks.
 	Uncounted int64 `json:"uncounted_offsets,omitempty"`
+	// Gap says that the topic does not continue the target's positions: records may be gone for good.
+	Gap bool `json:"gap,omitempty"`
 	// Last is the position of the last record that the target lacks or that was not counted. It is
 	// zero if there was no time to read the last record.
 	Last stream.Position `json:"last,omitzero"`

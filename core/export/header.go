@@ -77,6 +77,8 @@ type Inbound struct {
 	Closed hlc.Timestamp `json:"closed"`
 	// Trail identifies the source's history that was received, zero if that is not known.
 	Trail stream.Trail `json:"trail,omitzero"`
+	// Loading says that the rows of a bulk load are missing, although Position may be after it.
+	Loading bool `json:"loading,omitempty"`
 }
 
 // Stream returns the place of a stream.

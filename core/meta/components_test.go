@@ -53,7 +53,7 @@ func TestWriteLeasesOfANewLeader(t *testing.T) {
 	if got := w.tellRoles(now); got != nil {
 		t.Errorf("writes are allowed without a lease: %v", got)
 	}
-	w.holdRoles([]string{"a"}, now, map[string]int64{"a": 60_000})
+	w.holdRoles([]string{"a"}, now, PeerWord{Roles: map[string]int64{"a": 60_000}})
 	if got := w.tellRoles(now.Add(4 * time.Second))[1]; got != 6000 {
 		t.Errorf("%d ms left, want what remains of the link's own limit since the request", got)
 	}

@@ -37,7 +37,7 @@ func (s *Service) linkRoutes(mux *http.ServeMux) {
 		if err != nil {
 			return nil, failed(wire.ErrInvalidParameters, "cluster id: %v", err)
 		}
-		return PeerWord{GivenUp: l.state.givenUp(uint8(id)), Roles: l.leases.grantRoles(uint8(id))}, done
+		return l.peerWord(uint8(id)), done
 	}))
 	mux.HandleFunc("PUT /api/v1/links", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *linksBody) (any, outcome) { return tx.applyLinks(q) })

@@ -35,8 +35,16 @@ type GivenUp admin.GivenUp
 // PeerWord is a cluster's answer to a remote cluster. Answering grants write leases (meta.M9). It
 // repeats admin.PeerWord, because an alias would change the released type.
 type PeerWord struct {
-	GivenUp map[string]GivenUp `json:"links"`           // links by which the asker is fenced off
-	Roles   map[string]int64   `json:"roles,omitempty"` // lease by link, in milliseconds from the request
+	GivenUp map[string]GivenUp `json:"links"`             // links by which the asker is fenced off
+	Roles   map[string]int64   `json:"roles,omitempty"`   // lease by link, in milliseconds from the request
+	Serving []string           `json:"serving,omitempty"` // links of Roles whose writes the answering cluster accepts
+}
+
+// peerWord answers a remote cluster.
+func (l *leading) peerWord(cluster uint8) PeerWord {
+	word := PeerWord{GivenUp: l.state.givenUp(cluster), Roles: l.leases.grantRoles(cluster)}
+	word.Serving = slices.DeleteFunc(sortedKeys(word.Roles), func(name string) bool { return !l.state.links[name].serving() })
+	return word
 }
 
 // givenUp are the links by which this cluster has given another one up.
@@ -170,16 +178,27 @@ func (s *Service) askPeer(ctx context.Context, p peer) {
 		return
 	}
 	for _, name := range p.links {
-		if g, is := word.GivenUp[name]; is {
+		if g, is := word.GivenUp[name]; is && !s.failedBack(name, g) {
 			s.giveWay(ctx, name, p.name, g)
 		}
 	}
 	s.mu.Lock()
 	defer s.unlock()
 	if s.lead != nil {
-		s.lead.leases.holdRoles(p.roles, asked, word.Roles)
+		s.lead.leases.holdRoles(p.roles, asked, word)
 		s.lead.hear(p.name)
 	}
+}
+
+// failedBack reports whether a failback has reverted a failover. A cluster that still names it was put
+// back to older disks, and must not get the clients again.
+func (s *Service) failedBack(link string, g GivenUp) (reverted bool) {
+	s.view(func(l *leading) outcome {
+		k := l.state.links[link]
+		reverted = k != nil && g.Number <= k.Yield
+		return done
+	})
+	return reverted
 }
 
 // giveWay closes a table to clients that another cluster has taken over, and returns when that is durable.

@@ -2,6 +2,7 @@ package meta
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -51,11 +52,12 @@ type writeLeases struct {
 	*tenure
 	held    map[string]time.Time // by link: until when this cluster may accept writes; only grows
 	granted map[string]time.Time // by link: until when the remote cluster may; only grows
+	alone   map[string]bool      // by link: this cluster serves, and has seen that the remote one did not
 }
 
 // newWriteLeases assumes that the previous leader has just granted every lease (meta.M9).
 func newWriteLeases(t *tenure) *writeLeases {
-	w := &writeLeases{tenure: t, held: map[string]time.Time{}, granted: map[string]time.Time{}}
+	w := &writeLeases{tenure: t, held: map[string]time.Time{}, granted: map[string]time.Time{}, alone: map[string]bool{}}
 	for name, k := range t.state.links {
 		if k.LongestRoleMS > 0 {
 			w.granted[name] = t.since.Add(time.Duration(k.LongestRoleMS) * time.Millisecond)
@@ -78,10 +80,17 @@ func (w *writeLeases) grantedFor(k *link, now time.Time) time.Duration {
 }
 
 // holdRoles takes in what another cluster has answered to a question that was asked at a time.
-func (w *writeLeases) holdRoles(links []string, asked time.Time, granted map[string]int64) {
+// Both clusters are set to serve if one has forgotten a switchover with its disks. Only the one that
+// has served alone before then keeps its lease.
+func (w *writeLeases) holdRoles(links []string, asked time.Time, word PeerWord) {
 	for _, name := range links {
-		if k := w.state.links[name]; k != nil && granted[name] > 0 {
-			extend(w.held, name, asked.Add(min(k.roleTime(), time.Duration(granted[name])*time.Millisecond)))
+		k, granted := w.state.links[name], time.Duration(word.Roles[name])*time.Millisecond
+		if k == nil || granted <= 0 {
+			continue
+		}
+		w.alone[name] = k.serving() && (w.alone[name] || !slices.Contains(word.Serving, name))
+		if w.alone[name] || !k.serving() { // a standby needs its lease at once after a switchover
+			extend(w.held, name, asked.Add(min(k.roleTime(), granted)))
 		}
 	}
 }

@@ -53,7 +53,7 @@ func (p *fencedPair) ask(context.Context, []string) (word PeerWord, err error) {
 		return word, errors.New("no route")
 	}
 	if out := p.target.leader().view(func(l *leading) outcome {
-		word = PeerWord{GivenUp: l.state.givenUp(2), Roles: l.leases.grantRoles(2)}
+		word = l.peerWord(2)
 		return done
 	}); !out.ok() || p.rand.IntN(10) == 0 {
 		return word, errors.New("no answer") // it may have been given all the same
@@ -174,4 +174,46 @@ func TestRoles(t *testing.T) {
 	c.refused("PUT", "/api/v1/links", set("", strings.Replace(strictSource, "10000", "-1", 1)), 400, "-1 ms")
 	c.ok("PUT", "/api/v1/links", set("", fmt.Sprintf(`{"name":"b","table":"v","remote":"rome","stream":{"name":"k"},"inbound":{"source":"v"},"role_ms":%d}`, 10000)))
 	c.refused("POST", "/api/v1/links/b/given-up", `{"given_up":true}`, http.StatusConflict, "fence: best-effort")
+}
+
+// Disks from before a switchover make the remote cluster serve too.
+func TestOnlyTheEarlierOfTwoWritersHasALease(t *testing.T) {
+	for _, earlier := range []bool{true, false} {
+		p := newFencedPair(t, 1)
+		p.calm, p.cut = true, !earlier
+		for i := range 15 {
+			p.step(i)
+		}
+		p.target.ok("PUT", "/api/v1/links", set("", strictSource))
+		p.cut = false
+		for i := range 15 {
+			p.step(i)
+		}
+		if takes := p.source.nodes[1].takesWrites(p.source.now); takes != earlier {
+			t.Errorf("earlier %t: it takes writes: %t", earlier, takes)
+		}
+	}
+}
+
+func TestFailoverThatWasRevertedFencesNoMore(t *testing.T) {
+	p := newFencedPair(t, 1)
+	p.calm = true
+	p.source.ok("PUT", "/api/v1/links", set("", standby))
+	settle := func(want metaapi.Turn) {
+		t.Helper()
+		for i := range 10 {
+			p.step(i)
+		}
+		if got := p.source.leader().lead.state.links["a"].Turn; got != want {
+			t.Fatalf("the source is %q, want %q", got, want)
+		}
+	}
+	p.target.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true}`)
+	settle(metaapi.TurnGone)
+	p.source.ok("POST", "/api/v1/links/a/yield", fmt.Sprintf(`{"number":%d}`, p.target.leader().lead.state.links["a"].GivenUps))
+	p.source.ok("POST", "/api/v1/links/a/turn", `{"turn":"serving","if":["gone"]}`)
+	settle(metaapi.TurnServing) // the target is as before the failback
+	p.target.ok("POST", "/api/v1/links/a/given-up", `{"given_up":false}`)
+	p.target.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true}`)
+	settle(metaapi.TurnGone)
 }

@@ -321,6 +321,7 @@ func (s *source) describe(n *Node) error {
 	for _, in := range c.Inbound {
 		s.header.Inbound = append(s.header.Inbound, export.Inbound{
 			Source: in.Source, Partitions: partitions[in.Source.String()], Position: in.Position, Closed: in.Closed, Trail: in.Trail,
+			Loading: in.Lacks != 0 || s.header.Follows && len(in.Loads) > 0,
 		})
 	}
 	return nil

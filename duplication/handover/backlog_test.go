@@ -36,7 +36,7 @@ func (k *topic) add(kind stream.Kind, mutations ...mutation.Mutation) {
 	if len(mutations) > 0 {
 		b.Add(&mutation.Batch{TS: k.clock, Mutations: mutations})
 	}
-	h := stream.Header{Kind: kind, Last: true, Position: at(len(k.records) + 1), Source: stream.Source{Partitions: 1}}
+	h := stream.Header{Kind: kind, Last: true, Prev: at(len(k.records)), Position: at(len(k.records) + 1), Source: stream.Source{Partitions: 1}}
 	k.records = append(k.records, stream.Record{Header: h, Body: b.Seal(mutation.KindData, 1, k.clock, 0)})
 }
 
@@ -116,6 +116,7 @@ type lagging struct {
 	accepted time.Time
 	old      bool // its nodes cannot measure
 	denied   bool
+	loading  bool
 }
 
 func newLagging(t *testing.T, entries int, ahead time.Duration) *lagging {
@@ -138,6 +139,7 @@ func (l *lagging) Link(context.Context, string) (admin.Link, error) {
 func (l *lagging) Heads(ctx context.Context, t direct.Table, refresh bool) ([]export.Header, error) {
 	heads, err := l.fakeCluster.Heads(ctx, t, refresh)
 	heads[0].Inbound[0].Position, heads[0].Inbound[0].Closed = at(l.applied()), l.topic.clock
+	heads[0].Inbound[0].Loading = l.loading
 	return heads, err
 }
 
@@ -330,5 +332,31 @@ func TestFailoverReachesTheLastPoint(t *testing.T) {
 				t.Errorf("lost %s, want the 2 rows after the point", r.Kafka)
 			}
 		})
+	}
+}
+
+func TestFailoverNamesNoEntryAfterAMissingLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLagging(t, 10, 0)
+		l.applied, l.loading = func() int { return 10 }, true
+		l.expectFailover(t, "bulk load", 0)
+		j := l.job(true)
+		if err := j.Run(t.Context()); err != nil || !j.State.Failover.LacksLoad() || j.State.Failover.Partitions[0].Index != 0 {
+			t.Errorf("with --now: %+v, %v", j.State.Failover, err)
+		}
+	})
+}
+
+func TestMeasureNoticesDroppedRecords(t *testing.T) {
+	for dropped, gap := range map[int]bool{0: false, 2: false, 3: true, 5: true} {
+		k := &topic{}
+		for range 5 {
+			k.write()
+		}
+		k.records = k.records[dropped:]
+		b := k.measure(t.Context(), export.BacklogQuery{Held: map[int32]stream.Position{0: at(2)}, Targets: 1, WithinMS: 60_000})
+		if b.Gap != gap || !b.Empty() {
+			t.Errorf("without the first %d: %+v", dropped, b)
+		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 type failback struct {
@@ -32,6 +33,8 @@ type FailbackPlan struct {
 	Returned, Table, Serving string
 	ReturnedMeta             []string
 	Reverts                  int64 // see Spec
+	// Forgotten says that nothing is rolled back: Serving has only lost an earlier failback with its disks.
+	Forgotten bool
 }
 
 // PlanFailback checks the preconditions of a failback and changes nothing.
@@ -42,7 +45,7 @@ func (j *Job) PlanFailback(ctx context.Context) (FailbackPlan, error) {
 		return FailbackPlan{}, err
 	}
 	err := f.check(ctx)
-	return FailbackPlan{f.returned.Name, f.returned.Link.Table, f.serving.Name, f.returned.Meta, f.State.Fence}, err
+	return FailbackPlan{f.returned.Name, f.returned.Link.Table, f.serving.Name, f.returned.Meta, f.State.Fence, f.forgotten()}, err
 }
 
 func (f *failback) reload(ctx context.Context) (err error) {
@@ -107,9 +110,18 @@ func (f *failback) checkReconciled(ctx context.Context) error {
 	return err
 }
 
+// forgotten reports whether the failover was reverted before, and the writes have moved back since. The
+// other cluster was put back to disks from before that, so only its fence is left to lift.
+func (f *failback) forgotten() bool {
+	return f.returned.Link.Yield >= f.State.Fence && f.returned.Link.Writable()
+}
+
 // rollBack makes the returned cluster read-only and resyncs it from the serving one.
 func (f *failback) rollBack(ctx context.Context) error {
 	if f.serving.Link.GivenUp == "" { // another job has done this, and the writes may have moved since
+		return nil
+	}
+	if f.forgotten() {
 		return nil
 	}
 	if err := f.returned.Turn(ctx, metaapi.TurnGone, metaapi.AnyTurn...); err != nil {
@@ -162,6 +174,10 @@ func (f *failback) awaitResync(ctx context.Context, to, from *Site, yield int64)
 		f.Journal.Progress(int64(done), int64(len(heads)), "partitions", fmt.Sprintf("resyncing %s from %s", to.Name, from.Name))
 		if in := to.Link.In; done < len(heads) && in != nil && in.State == metaapi.LinkDiverged {
 			return false, refusef("%s has rows that %s has lost: resolve that as pegasus link why %s says, and repeat the failback", to.Name, from.Name, f.Link)
+		}
+		if in := to.Link.In; done < len(heads) && yield == 0 && in != nil && in.State == admin.LinkPeerDiverged {
+			return false, refusef("the fence is lifted, but %s has rows that %s has lost: resolve that as pegasus link why %s says",
+				from.Name, to.Name, f.Link)
 		}
 		return done == len(heads), nil
 	})

@@ -48,13 +48,21 @@ type FailoverReport struct {
 	KafkaUnreachable bool `json:"kafka_unreachable,omitempty"`
 	// SourceAnswers is set by a dry run if the failover would be refused without Spec.Force.
 	SourceAnswers bool `json:"source_answers,omitempty"`
+	// Filtered is set if the link has hash_key_prefixes, so that the target lacks all other rows.
+	Filtered bool `json:"filtered,omitempty"`
+}
+
+// LacksLoad reports whether the target has begun a bulk load of the source, and lacks its rows.
+func (r *FailoverReport) LacksLoad() bool {
+	return slices.ContainsFunc(r.Partitions, func(o Origin) bool { return o.Loading })
 }
 
 type failover struct {
 	*Job
-	target *Site
-	source admin.Remote
-	lost   Table
+	target   *Site
+	source   admin.Remote
+	lost     Table
+	filtered bool
 
 	planning bool            // nothing may be changed
 	ends     map[int32]int64 // Kafka's end offsets when it began, by source partition
@@ -105,6 +113,7 @@ func (f *failover) reload(ctx context.Context) (err error) {
 		return err
 	}
 	f.lost = Table{Cluster: in.Source.ID, ID: in.SourceTableID, Partitions: in.SourcePartitions}
+	f.filtered = len(in.HashKeyPrefixes) > 0
 	if f.source, err = RemoteOf(ctx, f.target.control, f.target.Link.RemoteID); err != nil {
 		return err
 	}
@@ -144,7 +153,7 @@ func (f *failover) report(ctx context.Context, e effort) (*FailoverReport, error
 	if err != nil {
 		return nil, err
 	}
-	k, r := &f.target.Link, &FailoverReport{Link: f.Link, Lost: f.source.Name, Now: f.Now}
+	k, r := &f.target.Link, &FailoverReport{Link: f.Link, Lost: f.source.Name, Now: f.Now, Filtered: f.filtered}
 	if r.Partitions, err = f.lost.Held(heads); err != nil {
 		return nil, err
 	}
@@ -196,7 +205,9 @@ func (f *failover) reportBacklog(ctx context.Context, r *FailoverReport, held ho
 	if forked(&f.target.Link) && r.Kafka.Empty() { // a failover there chooses the target's history
 		r.Kafka.Unknown = "the source has lost history, and its writes since then may reuse applied positions"
 	}
-	r.ToCome, err = f.toCome(ctx, r.Kafka, pending)
+	if r.ToCome, err = f.toCome(ctx, r.Kafka, pending); r.ToCome == "" && r.LacksLoad() {
+		r.ToCome = fmt.Sprintf("a bulk load of %s was not ingested: see pegasus link why %s", f.source.Name, f.Link)
+	}
 	return err
 }
 

@@ -34,7 +34,8 @@ type Spec struct {
 	To string `json:"to,omitempty"`
 	// WithinMS is how long a switchover may reject writes before it is undone; 0 = 10 s.
 	WithinMS int64 `json:"within_ms,omitempty"`
-	// Force fails over although the source answers. The writes that it still accepts are lost.
+	// Force fails over although the source answers. The writes that it still accepts are lost. It also
+	// switches a link with hash_key_prefixes, whose other rows stay where they were written.
 	Force bool `json:"force,omitempty"`
 	// Now fails over without applying the backlog, which is lost.
 	Now bool `json:"now,omitempty"`

@@ -45,12 +45,13 @@ type pair struct {
 
 type fakeCluster struct {
 	Control
-	pair  *pair
-	self  admin.Remote
-	peer  *fakeCluster
-	link  admin.Link
-	down  bool
-	ended bool
+	pair    *pair
+	self    admin.Remote
+	peer    *fakeCluster
+	link    admin.Link
+	down    bool
+	ended   bool
+	syncing bool
 }
 
 func newPair() *pair {
@@ -140,7 +141,7 @@ func (c *fakeCluster) Heads(context.Context, direct.Table, bool) ([]export.Heade
 	of := stream.PartitionOf{Cluster: c.peer.self.ID, Table: 1}
 	h := export.Header{
 		Cluster: c.self.ID, Table: 1, HLC: now, Closed: now,
-		Inbound: []export.Inbound{{Source: of, Closed: now}}, Seeds: []stream.Seeding{{Source: of, Done: true, Yield: c.link.Yield}},
+		Inbound: []export.Inbound{{Source: of, Closed: now}}, Seeds: []stream.Seeding{{Source: of, Done: !c.syncing, Yield: c.link.Yield}},
 	}
 	if !c.link.Writable() {
 		h.ReadOnly = "read-only"
@@ -246,4 +247,38 @@ func TestCheckRejectsBadSpecs(t *testing.T) {
 			t.Errorf("%s: %v", spec, err)
 		}
 	}
+}
+
+// Cluster b is put back to disks from between its failover and the failback.
+func TestFailbackThatWasForgotten(t *testing.T) {
+	for _, turn := range []admin.Turn{admin.TurnServing, admin.TurnGone} {
+		synctest.Test(t, func(t *testing.T) {
+			p := failedOver(t)
+			p.a.link.Yield, p.a.link.Turn = p.b.link.GivenUps, turn
+			if turn == admin.TurnGone { // as a standby, it waits for a decision
+				p.b.syncing, p.b.link.In = true, &admin.LinkSide{State: admin.LinkPeerDiverged}
+			}
+			_, err := p.run(t, KindFailback, Spec{}, &journal{}, -1)
+			if err != nil && !IsRefused(err) || IsRefused(err) != p.b.syncing || p.a.link.Turn != turn || p.b.link.GivenUp != "" {
+				t.Errorf("%s: %v; now a is %s", turn, err, p.a.link.Turn)
+			}
+		})
+	}
+}
+
+func TestFilteredLinkIsSwitchedByForce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair()
+		p.b.link.Inbound.Config = links.Encode(&links.InboundConfig{
+			Source: links.Cluster{ID: 1}, SourceTableID: 1, SourcePartitions: 1, HashKeyPrefixes: []string{"eu"},
+		})
+		for _, force := range []bool{false, true} {
+			if _, err := p.run(t, KindSwitchover, Spec{To: "b", Force: force}, &journal{}, -1); IsRefused(err) == force || p.b.link.Writable() != force {
+				t.Errorf("force %t: %v", force, err)
+			}
+		}
+		if j, err := p.run(t, KindFailover, Spec{Force: true}, &journal{}, -1); err != nil || !j.State.Failover.Filtered {
+			t.Errorf("%+v: %v", j.State.Failover, err)
+		}
+	})
 }

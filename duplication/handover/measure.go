@@ -63,7 +63,7 @@ func (m *measurement) read(ctx context.Context, t Topic) error {
 			return fmt.Errorf("the topic ended at offset %d, and now ends at %d: Kafka has lost records", m.End, end)
 		}
 	}
-	if first >= m.End {
+	if m.Gap = first >= m.End; m.Gap {
 		return nil
 	}
 	tail, _, err := t.Read(ctx, m.End-1, m.End)
@@ -107,6 +107,7 @@ func (m *measurement) count(r *stream.Record) error {
 	if r.Compare(m.seen) <= 0 {
 		return nil
 	}
+	m.Gap = m.Gap || r.Prev.Compare(m.seen) > 0
 	m.seen, m.bytes = r.Position, m.bytes+int64(len(r.Body))
 	m.noteTime(r)
 	switch r.Kind {

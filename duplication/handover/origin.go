@@ -24,6 +24,8 @@ type Origin struct {
 	Index     uint64          `json:"index,omitempty"` // of the source's log, up to which everything is here; 0 once nothing more of it is taken
 	// Seeding: it was being seeded anew. Some rows are newer than Closed says, and some that were deleted may be there.
 	Seeding bool `json:"seeding,omitempty"`
+	// Loading: the rows of a bulk load are missing. Index is 0 then, because its position is not known.
+	Loading bool `json:"loading,omitempty"`
 	// Closed is the source's clock up to which everything that its clients wrote is here, in every partition of the target.
 	Closed hlc.Timestamp `json:"closed"`
 }
@@ -61,7 +63,7 @@ func (t *Table) Held(target []export.Header) ([]Origin, error) {
 				o.Position = in.Position
 			}
 			o.Seeding, o.Closed = o.Seeding || seed != nil && !seed.Done, min(o.Closed, in.Closed)
-			if o.Index = 0; !o.Position.Ended() {
+			if o.Index, o.Loading = 0, o.Loading || in.Loading; !o.Position.Ended() && !o.Loading {
 				o.Index = o.Position.Index
 			}
 			origins[p] = o

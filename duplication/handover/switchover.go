@@ -121,8 +121,9 @@ func (s *switchover) check(ctx context.Context) (err error) {
 	}
 	if in, err := links.ParseInboundConfig(s.target.Link.Inbound.Config); err != nil {
 		return err
-	} else if len(in.HashKeyPrefixes) > 0 {
-		return refusef("link %s duplicates only some rows (hash_key_prefixes): clients would miss the others at %s", s.Link, s.target.Name)
+	} else if len(in.HashKeyPrefixes) > 0 && !s.Force {
+		return refusef("link %s duplicates only some rows (hash_key_prefixes): clients at %s would miss the others that were written "+
+			"at %s. --force switches anyway, for example back after a failover", s.Link, s.target.Name, s.source.Name)
 	}
 	r.Behind, r.BackBehind, err = Check(ctx, s.options())
 	if s.source.draining() { // clients are waiting: Run finishes or undoes the earlier switchover

@@ -271,8 +271,9 @@ type Renew struct {
 // PeerWord is a cluster's answer to a remote cluster. Asking renews that cluster's write leases,
 // and so delays a failover from it (meta.M9).
 type PeerWord struct {
-	GivenUp map[string]GivenUp `json:"links"`           // links by which it is fenced off
-	Roles   map[string]int64   `json:"roles,omitempty"` // lease by link, in milliseconds from the request
+	GivenUp map[string]GivenUp `json:"links"`             // links by which it is fenced off
+	Roles   map[string]int64   `json:"roles,omitempty"`   // lease by link, in milliseconds from the request
+	Serving []string           `json:"serving,omitempty"` // links of Roles whose writes the answering cluster accepts
 }
 
 // GivenUp records that a cluster was fenced off.

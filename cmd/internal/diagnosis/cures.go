@@ -99,9 +99,13 @@ func diagnoseRoles(d *admin.Diagnosis, source, target *admin.Link) {
 	switchFix := "choose one, for example: pegasus link switch {link} --to " + target.Remote + " --meta {source}"
 	switch {
 	case target.AwaitsFailback:
-		d.Stage, d.What = stageApply, target.Remote+" took over, and has lost its state since"
+		d.Stage, d.What = stageApply, target.Remote+" took over, and has lost its state since, with the writes that it accepted meanwhile"
 		d.Fix = DivergedChoices(*target, []string{"{target}"})
-	case d.Stage != "" || source.GivenUp != "" || source.AwaitsFailback || target.Stream == nil:
+	case source.GivenUp != "" || source.AwaitsFailback || target.Stream == nil:
+	case WritesRefused(*source) && target.Writable():
+		d.Stage, d.What, d.Fix = StageWrite, "both clusters are set to accept writes, so the strict fence rejects them at "+target.Remote,
+			"choose one, for example: pegasus link switch {link} --to "+source.Remote+" --meta {source}"
+	case d.Stage != "":
 	case !source.Writable() && !target.Writable():
 		d.Stage, d.What, d.Fix = StageWrite, "neither cluster accepts writes", switchFix
 	case standby && source.Writable() && target.Writable():

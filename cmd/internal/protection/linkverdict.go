@@ -46,6 +46,8 @@ func (v *verdict) judgeLinks() {
 			v.judgeTarget(f)
 		case !f.outbound && v.mirrors(f.target.Link):
 			v.judgeSource(f)
+		case f.target.AwaitsFailback && f.source.Err == nil && f.source.GivenUp == "": // it has forgotten its failover
+			v.noteBlocked(f)
 		case !f.outbound && f.target.Stream == nil:
 			v.excuse("link %s only receives rows from %s, and does not carry what clients write here", f.Link, f.From)
 		}

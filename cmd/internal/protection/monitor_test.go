@@ -304,6 +304,12 @@ func TestVerdicts(t *testing.T) {
 			w.link(admin.LinkRunning, 0)
 			w.far[0].GivenUp = "lost"
 		}, admin.ProtectionUnknown, "", "failed over"},
+		{"the target has forgotten that it took over", func(w *world) {
+			w.link(admin.LinkRunning, 0)
+			near, far := &w.links[0], &w.far[0]
+			near.Inbound, near.In, far.Stream, far.Out = far.Inbound, side("paused", 0), near.Stream, near.Out
+			near.AwaitsFailback = true
+		}, admin.AtRisk, admin.CopyLink, "has lost its state"},
 		{"a read-only copy", func(w *world) { w.receive(admin.LinkRunning) }, admin.Protected, admin.CopySource, ""},
 		{"a copy of a source that lost rows", func(w *world) { w.receive("diverged") }, admin.ProtectionUnknown, "", "diverged"},
 		{"a copy of a source that was rebuilt", func(w *world) {

@@ -97,7 +97,7 @@ func (s *Server) askPeer(ctx context.Context, metas []string) (meta.PeerWord, er
 	if err != nil {
 		return meta.PeerWord{}, err
 	}
-	out := meta.PeerWord{GivenUp: map[string]meta.GivenUp{}, Roles: word.Roles}
+	out := meta.PeerWord{GivenUp: map[string]meta.GivenUp{}, Roles: word.Roles, Serving: word.Serving}
 	for name, g := range word.GivenUp {
 		out.GivenUp[name] = meta.GivenUp(g)
 	}

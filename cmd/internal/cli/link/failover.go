@@ -38,6 +38,9 @@ func (v FailoverView) Table() render.Table {
 			stamp = o.Closed.Time().UTC().Format("2006-01-02 15:04:05.000")
 		}
 		last, rows := v.backlogOf(o.Partition, entry)
+		if o.Loading {
+			rows = "unknown"
+		}
 		t.Rows = append(t.Rows, []string{fmt.Sprint(o.Partition), stamp, entry, last, rows})
 	}
 	t.Note = fmt.Sprintf("Writes that %s accepted after these log entries and times (UTC) may be lost.", v.Lost)
@@ -47,10 +50,13 @@ func (v FailoverView) Table() render.Table {
 	if !v.Point.IsZero() {
 		t.Note = fmt.Sprintf("All partitions are as %s had them at its consistent point of %s. Later writes are lost.", v.Lost, app.StampMillis(v.Point))
 	} else if v.Torn {
-		t.Note += " THE TABLE IS AT NO CONSISTENT POINT: a partition was resynced, and the others have not caught up with it."
+		t.Note += " THE TABLE IS AT NO CONSISTENT POINT: a resync or a bulk load has left its partitions at different times."
 	}
 	if v.Kafka != nil {
 		t.Note += fmt.Sprintf("\n%s. How many writes %s never published is unknown.", v.backlogText(v.DryRun), v.Lost)
+	}
+	for _, text := range v.otherLosses(v.DryRun) {
+		t.Note += "\n" + text + "."
 	}
 	if v.ClockAhead > 0 {
 		t.Note += fmt.Sprintf("\nWARNING: the timestamps of %s are %s ahead, so they do not say when a write was made. A failover accepts them, "+
@@ -108,7 +114,7 @@ func (v FailoverView) backlogText(plan bool) string {
 	has := fmt.Sprintf("Kafka has %s that this cluster has not applied", v.Kafka)
 	switch consistent := v.Torn || !v.Point.IsZero(); {
 	case v.Kafka.Empty():
-		return "Every write that had reached Kafka at the start is applied"
+		return "Every row write that Kafka had at the start is applied"
 	case !plan:
 		return has + ". They are LOST"
 	case v.Now:
@@ -121,6 +127,28 @@ func (v FailoverView) backlogText(plan bool) string {
 		return has + ". Those after the last consistent point in Kafka are LOST"
 	}
 	return has + ". The failover applies them first, or refuses; --now loses them"
+}
+
+// otherLosses names what the table lacks beside the counted rows, in a plan or in the end.
+func (v FailoverView) otherLosses(plan bool) (all []string) {
+	if v.Filtered {
+		all = append(all, "The link has hash_key_prefixes, so all other rows of "+v.Lost+" are MISSING here")
+	}
+	if (*handover.FailoverReport)(&v).LacksLoad() {
+		all = append(all, "A bulk load of "+v.Lost+" is not ingested: with --now its rows are LOST, in some or all partitions")
+	}
+	if v.Kafka == nil {
+		return all
+	}
+	if slices.ContainsFunc(v.Kafka.Partitions, func(b export.Backlog) bool { return b.Gap }) {
+		all = append(all, "The topic is empty or has a gap, as after its retention or a recreation: the writes that it has dropped "+
+			"are LOST, and are not counted")
+	}
+	if plan && v.Kafka.Loads > 0 && (v.Torn || !v.Point.IsZero()) {
+		all = append(all, "A consistent link needs its source to pass a bulk load: the load and all later writes are LOST, "+
+			"and applying the backlog leaves the table at NO CONSISTENT POINT")
+	}
+	return all
 }
 
 // question asks for the confirmation of a failover, and states what it loses.
@@ -156,7 +184,7 @@ func (v FailoverView) question() string {
 	if v.Kafka != nil {
 		text += ". " + v.backlogText(true)
 	}
-	return text
+	return strings.Join(append([]string{text}, v.otherLosses(true)...), ". ")
 }
 
 func newLinkFailoverCmd(a *app.App) *cobra.Command {
@@ -241,11 +269,15 @@ continues if this command is interrupted.`,
 			j.Reverts = plan.Reverts
 			question := fmt.Sprintf("resync cluster %s from %s: DELETE or roll back the rows of table %s that %s never received (%s)",
 				plan.Returned, plan.Serving, plan.Table, plan.Serving, savedHint(plan.Table))
+			if plan.Forgotten {
+				question = fmt.Sprintf("resync cluster %s, which has forgotten its failback, from %s; both then accept writes "+
+					"until pegasus link switch", plan.Serving, plan.Returned)
+			}
 			return a.Change(*dryRun, question, func() error {
 				if err := a.Confirm(ctx, *yes, question, j.Link); err != nil {
 					return err
 				}
-				if err := h.run(ctx); err != nil {
+				if err := h.run(ctx); err != nil || plan.Forgotten {
 					return err
 				}
 				failedOver := time.Unix(plan.Reverts, 0) // a failover is numbered by its time

@@ -470,14 +470,15 @@ stopped, the command asks first, and consumers must discard the rows that the sn
 	dryRun, yes := app.DryRunFlag(cmd), app.YesFlag(cmd)
 	cmd.Flags().StringVar(&why, "why", "", "reason, shown in the log")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		what := "resync link " + args[0] + ", which can delete rows here that its source has deleted (" + savedHint("TABLE") + ")"
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-			switch k, err := findLink(ctx, c, args[0]); {
+			k, err := findLink(ctx, c, args[0])
+			switch {
 			case err != nil:
 				return err
 			case k.Feed:
 				return resyncFeed(ctx, a, c, args[0], why, *dryRun, *yes)
 			}
+			what := "resync link " + args[0] + ", which can delete rows here that its source has deleted (" + savedHint(k.Table) + ")"
 			return a.Change(*dryRun, what, func() error { return c.SeedLink(ctx, args[0], operator(), why) })
 		})
 	}

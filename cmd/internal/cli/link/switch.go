@@ -54,6 +54,7 @@ With direction: both, --to both lets both clusters accept writes again.`,
 	dryRun, access := app.DryRunFlag(cmd), accessFlags(cmd, bothClusters)
 	cmd.Flags().StringVar(&j.To, "to", "", "the `CLUSTER` that accepts the writes afterwards, or both (default: the read-only one)")
 	cmd.Flags().StringVar(&j.Why, "why", "", "the reason, shown by link status")
+	cmd.Flags().BoolVar(&j.Force, "force", false, "switch a link with hash_key_prefixes, although the other rows stay behind")
 	within := cmd.Flags().Duration("within", 10*time.Second, "how long writes may be rejected before the switchover is undone")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		j.Link, j.WithinMS = args[0], (*within + time.Millisecond - 1).Milliseconds()

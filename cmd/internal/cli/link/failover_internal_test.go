@@ -1,0 +1,28 @@
+package link
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/duplication/handover"
+)
+
+func TestFailoverNamesLossesThatItCannotCount(t *testing.T) {
+	for want, v := range map[string]FailoverView{
+		"hash_key_prefixes":   {Filtered: true},
+		"is not ingested":     {Partitions: []handover.Origin{{Loading: true}}},
+		"has a gap":           {Kafka: &handover.KafkaBacklog{Partitions: []export.Backlog{{Gap: true}}}},
+		"NO CONSISTENT POINT": {DryRun: true, Point: time.Unix(1, 0), Kafka: &handover.KafkaBacklog{Loads: 1}},
+	} {
+		for _, said := range []string{v.Table().Note, v.question()} {
+			if !strings.Contains(said, want) {
+				t.Errorf("want %q in: %s", want, said)
+			}
+		}
+	}
+	if said := (FailoverView{Kafka: new(handover.KafkaBacklog)}).otherLosses(true); said != nil {
+		t.Error(said)
+	}
+}
