@@ -2887,6 +2887,9 @@ components:
           type: string
         error:
           type: string
+        identity:
+          description: Identity is that of the folder which the cluster has used at the URL, if it is recorded.
+          type: string
         local:
           description: it is on the nodes' own file systems
           type: boolean
@@ -3684,9 +3687,6 @@ components:
         throttled:
           description: a Kafka quota delays it; that is no failure
           type: boolean
-        timelines:
-          description: "The newest timelines of an archived partition's log: ID@INDEX, separated by commas."
-          type: string
         unread:
           description: Kafka may have more records
           type: boolean
@@ -4099,6 +4099,11 @@ components:
             type: integer
           description: lease by link, in milliseconds from the request
           type: object
+        serving:
+          description: links of Roles whose writes the answering cluster accepts
+          items:
+            type: string
+          type: array
       required:
       - links
       type: object
@@ -4947,7 +4952,7 @@ components:
           description: the operator, shown in the link's status
           type: string
         force:
-          description: Force fails over although the source answers. The writes that it still accepts are lost.
+          description: Force fails over although the source answers. The writes that it still accepts are lost. It also switches a link with hash_key_prefixes, whose other rows stay where they were written.
           type: boolean
         link:
           description: its name
