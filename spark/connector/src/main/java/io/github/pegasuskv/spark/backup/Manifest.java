@@ -61,6 +61,7 @@ public final class Manifest {
         public Map<String, String> envs;
         public boolean linked;
         public long createdUnix; // tells it from other tables that have had its id, 0 = not known
+        public boolean archived; // its log went to the folder at the cut
         public List<Partition> partitions;
 
         /** Whether this table, which existed at a time in seconds, can be a later one with its id. */
