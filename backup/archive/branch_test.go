@@ -337,3 +337,18 @@ func TestPastReadsTheLiveHistory(t *testing.T) {
 		t.Errorf("got %d records, want %d", len(got), len(now.records))
 	}
 }
+
+// An old image runs for a while and is backed up. Then the real disk, whose log is longer, returns.
+func TestBackupOfAShorterHistoryIsPassedOver(t *testing.T) {
+	f := newFixture(t)
+	disk := f.newDisk(0xa).write("both", 1).archive(0)
+	image := disk.snapshot()
+	disk.write("kept", 2, 3, 4, 5, 6, 7).archive(0)
+	abandoned := image.elect(0xb).write("undone", 10).archive(0).backUp(f.stamp(10))
+	image.write("undone", 11).archive(0)
+	disk.elect(0xc).write("kept", 100, 101).archive(0)
+	plan := f.plan(Query{At: Newest})
+	if f.wantRows("latest", plan, disk.keys...); len(plan.Skipped) != 1 || plan.Skipped[0].ID != abandoned.ID {
+		t.Errorf("skipped: %v", plan.Skipped)
+	}
+}

@@ -156,7 +156,9 @@ func (l *linker) gapAfter(b *branch, all []piece, obstacles []obstacle) *GapErro
 			continue
 		}
 		gap.Next, gap.Cause, gap.newEpoch = max(p.From, b.to), nil, p.Last.Epoch > b.last.Epoch
-		if p.Prev.Epoch == b.last.Epoch && p.Prev.Index <= b.last.Index {
+		theirs := p.timelineAt(b.last.Index) // a run that begins later may still name it
+		bypasses := theirs != 0 && b.tip() != 0 && theirs != b.tip()
+		if p.Prev.Epoch == b.last.Epoch && (p.Prev.Index <= b.last.Index || bypasses) {
 			gap.Cause = ErrForked
 		}
 	}
