@@ -48,6 +48,8 @@ func (v *verdict) judgeLinks() {
 			v.judgeSource(f)
 		case f.target.AwaitsFailback && f.source.Err == nil && f.source.GivenUp == "": // it has forgotten its failover
 			v.noteBlocked(f)
+		case !f.outbound && f.target.GivenUp != "" && f.source.Err == nil && f.source.Writable():
+			v.complain(f.Fix, "link %s has failed over to this cluster, but %s accepts writes too", f.Link, f.From)
 		case !f.outbound && f.target.Stream == nil:
 			v.excuse("link %s only receives rows from %s, and does not carry what clients write here", f.Link, f.From)
 		}

@@ -310,6 +310,12 @@ func TestVerdicts(t *testing.T) {
 			near.Inbound, near.In, far.Stream, far.Out = far.Inbound, side("paused", 0), near.Stream, near.Out
 			near.AwaitsFailback = true
 		}, admin.AtRisk, admin.CopyLink, "has lost its state"},
+		{"a cluster that was fenced off accepts writes", func(w *world) {
+			w.link(admin.LinkRunning, 0)
+			near, far := &w.links[0], &w.far[0]
+			near.Inbound, near.In, far.Stream, far.Out = far.Inbound, side("paused", 0), near.Stream, near.Out
+			near.GivenUp, far.ReadOnly = "lost", ""
+		}, admin.AtRisk, admin.CopyLink, "accepts writes too"},
 		{"a read-only copy", func(w *world) { w.receive(admin.LinkRunning) }, admin.Protected, admin.CopySource, ""},
 		{"a copy of a source that lost rows", func(w *world) { w.receive("diverged") }, admin.ProtectionUnknown, "", "diverged"},
 		{"a copy of a source that was rebuilt", func(w *world) {
