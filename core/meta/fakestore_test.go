@@ -17,6 +17,7 @@ type fakeGroup struct {
 	rows   map[string][]byte
 	leader keys.NodeID // 0 = none
 	term   uint64
+	lapsed bool // the leader has no lease
 	// later are outcomes that members have not been told yet; tick tells them. With now they are told at once.
 	later []func()
 	now   bool
@@ -96,7 +97,7 @@ type fakeStore struct {
 }
 
 func (s *fakeStore) Status() StoreStatus {
-	return StoreStatus{Serving: s.g.leader == s.id, Term: s.g.term, Leader: s.g.leader}
+	return StoreStatus{Serving: s.g.leader == s.id && !s.g.lapsed, Term: s.g.term, Leader: s.g.leader}
 }
 
 func (s *fakeStore) Propose(fence Fence, muts []mutation.Mutation, done func(error)) {

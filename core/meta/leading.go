@@ -78,6 +78,9 @@ var errNotLeading = fmt.Errorf("%w: this meta member does not lead", ErrNotWritt
 func (s *Service) follow(now time.Time) {
 	st := s.opts.Store.Status()
 	if s.lead != nil && (!st.Serving || st.Term != s.lead.term) {
+		if st.Term == s.lead.term && st.Leader == s.opts.Self && s.parked == nil { // only the lease has lapsed
+			s.parked, s.lead.flight = s.lead.flight, nil
+		}
 		s.stopLeading(fmt.Sprintf("term %d, serving %t", st.Term, st.Serving))
 	}
 	if s.claim != nil && s.claim.term != st.Term {
@@ -212,6 +215,13 @@ func (s *Service) answer(done func(error), err error) {
 	}
 }
 
+func (s *Service) answerParked(err error) {
+	if s.parked != nil {
+		s.answer(s.parked.done, err)
+		s.parked = nil
+	}
+}
+
 func (s *Service) complain(err error) {
 	if s.trouble != err.Error() {
 		s.log.Warn("cannot lead yet", "err", err)
@@ -278,6 +288,12 @@ func (s *Service) write(tx *tx) {
 
 // written makes a durable tx visible (M2), or gives up leadership: then the state is loaded anew.
 func (s *Service) written(tx *tx, err error) {
+	if err != nil && !errors.Is(err, ErrNotWritten) {
+		err = fmt.Errorf("%w: %w", errOutcomeUnknown, err)
+	}
+	if s.parked == tx {
+		s.answerParked(err)
+	}
 	l := tx.l
 	if s.lead != l {
 		return // it was answered when leadership was lost
@@ -285,9 +301,6 @@ func (s *Service) written(tx *tx, err error) {
 	l.flight = nil
 	if err != nil {
 		s.log.Warn("a write of the control plane failed", "err", err)
-		if !errors.Is(err, ErrNotWritten) {
-			err = fmt.Errorf("%w: %w", errOutcomeUnknown, err)
-		}
 		s.answer(tx.done, err)
 		s.stopLeading("a write failed")
 		return

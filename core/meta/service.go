@@ -164,6 +164,7 @@ type Service struct {
 	gathered   map[keys.NodeID]gathered         // heartbeats that came while nobody led
 	lead       *leading                         // nil while this member does not lead, or has not loaded the state yet
 	claim      *claim                           // the take-over under way, nil = none
+	parked     *tx                              // the write that was under way when the lease lapsed, nil = none
 	trouble    string                           // why a serving group is not led, for people
 	far        map[int32]*wire.QueryCfgResponse // where other clusters have tables that they took over, by the id here
 	farWaiters []func()                         // clients that ask for such a table before that is known
@@ -223,6 +224,7 @@ func (s *Service) runSteps(ctx context.Context) error {
 func (s *Service) shutdown() {
 	s.mu.Lock()
 	s.stopLeading("stopping")
+	s.answerParked(errOutcomeUnknown)
 	s.unlock()
 }
 
