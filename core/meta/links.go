@@ -40,6 +40,9 @@ type linkKept struct {
 	GivenUps int64 `json:"given_ups,omitempty"`
 	// Yield is the other cluster's GivenUps after which this one gave way. See metaapi.Inbound.
 	Yield int64 `json:"yield,omitempty"`
+	// Reverted are the newest failovers of the other cluster that were failed back. Order cannot tell
+	// that: its numbers fall if it loses its disks after its clock was ahead.
+	Reverted []int64 `json:"reverted,omitempty"`
 	// Owed is the newest one that this cluster has heard of: until it has given way nothing of the other is taken, which would mix the two.
 	Owed int64 `json:"owed,omitempty"`
 	// LongestRoleMS is the largest RoleMS so far: what the other cluster may still rely on.
@@ -594,12 +597,17 @@ func attribution(by, why string) string {
 	return strings.TrimSuffix(cmp.Or(by, "an operator")+": "+why, ": ")
 }
 
-// giveUp takes nothing more of what the other cluster sends, or hears it again.
+// giveUp takes nothing more of what the other cluster sends, or hears it again. A repeated failover
+// gets a new number: on old disks, the other cluster has already failed the last one back.
 func (tx *tx) giveUp(name string, q *admin.GiveUp) outcome {
 	old, out := tx.l.state.linkNamed(name)
 	switch {
-	case !out.ok() || (old.GivenUp != "") == q.GivenUp:
+	case !out.ok() || old.GivenUp == "" && !q.GivenUp:
 		return out
+	case old.GivenUp != "" && q.GivenUp:
+		k := *old
+		k.GivenUps = max(k.GivenUps+1, tx.now.Unix())
+		return tx.changeLink(&k, "given up", "again, "+attribution(q.By, q.Why))
 	case old.Inbound == nil:
 		return failed(wire.ErrInvalidState, "link %q does not write to this cluster: run the command at its target", name)
 	case q.GivenUp && old.RoleMS > 0 && old.serving():
@@ -625,12 +633,13 @@ func (tx *tx) yieldTo(name string, q *admin.Yield) outcome {
 	case old.Inbound == nil || old.Turn != metaapi.TurnGone:
 		return failed(wire.ErrInvalidState, "link %q: cannot roll back: this needs a link that receives rows, and clients that the other cluster serves", name)
 	}
-	if old.Yield >= q.Number {
+	if old.Yield >= max(q.Number, old.Owed) || old.failedBack(q.Number) {
 		return done
 	}
 	e := tx.editLinks()
 	k := *old
-	k.Yield, k.Resolution, k.DecidedFor = q.Number, "", nil
+	k.Yield, k.Resolution, k.DecidedFor = max(q.Number, k.Yield+1), "", nil
+	k.Reverted = append([]int64{q.Number}, k.Reverted[:min(len(k.Reverted), maxReverted-1)]...)
 	e.hearAgain(&k)
 	return e.change(&k, "yield", attribution(q.By, q.Why))
 }

@@ -178,7 +178,7 @@ func (s *Service) askPeer(ctx context.Context, p peer) {
 		return
 	}
 	for _, name := range p.links {
-		if g, is := word.GivenUp[name]; is && !s.failedBack(name, g) {
+		if g, is := word.GivenUp[name]; is {
 			s.giveWay(ctx, name, p.name, g)
 		}
 	}
@@ -190,29 +190,35 @@ func (s *Service) askPeer(ctx context.Context, p peer) {
 	}
 }
 
+// maxReverted bounds link.Reverted. An older failover fences this cluster off again.
+const maxReverted = 16
+
 // failedBack reports whether a failback has reverted a failover. A cluster that still names it was put
 // back to older disks, and must not get the clients again.
-func (s *Service) failedBack(link string, g GivenUp) (reverted bool) {
-	s.view(func(l *leading) outcome {
-		k := l.state.links[link]
-		reverted = k != nil && g.Number <= k.Yield
-		return done
-	})
-	return reverted
+func (k *link) failedBack(number int64) bool {
+	return slices.Contains(k.Reverted, number) || len(k.Reverted) == 0 && number == k.Yield
 }
 
 // giveWay closes a table to clients that another cluster has taken over, and returns when that is durable.
 func (s *Service) giveWay(ctx context.Context, link, cluster string, g GivenUp) {
 	ended := make(chan outcome, 1)
 	var out outcome
+	var ignored bool
 	s.command(func(tx *tx) {
+		k := tx.state().links[link]
+		if ignored = k == nil || k.failedBack(g.Number); ignored {
+			return
+		}
 		out = tx.turnLink(link, &admin.TurnQuery{
-			Turn: metaapi.TurnGone, If: metaapi.AnyTurn, Owed: g.Number,
+			Turn: metaapi.TurnGone, If: metaapi.AnyTurn, Owed: max(g.Number, k.Yield+1),
 			By: "cluster " + cluster, Why: "it took over while this cluster was unreachable (" + g.Why + ")",
 		})
 	}, func(o outcome) { ended <- o })
 	select {
 	case o := <-ended:
+		if ignored {
+			return
+		}
 		if !o.ok() || !out.ok() {
 			s.log.Warn("another cluster has taken a table over, and this cluster could not stop accepting its writes yet", "link", link, "reason", o.hint+out.hint)
 			return

@@ -195,25 +195,42 @@ func TestOnlyTheEarlierOfTwoWritersHasALease(t *testing.T) {
 	}
 }
 
-func TestFailoverThatWasRevertedFencesNoMore(t *testing.T) {
-	p := newFencedPair(t, 1)
-	p.calm = true
-	p.source.ok("PUT", "/api/v1/links", set("", standby))
-	settle := func(want metaapi.Turn) {
-		t.Helper()
-		for i := range 10 {
-			p.step(i)
+func TestOnlyAFailoverThatWasRevertedFencesNoMore(t *testing.T) {
+	for name, next := range map[string]func(p *fencedPair){
+		"after the failback": func(p *fencedPair) { p.target.ok("POST", "/api/v1/links/a/given-up", `{"given_up":false}`) },
+		"on old disks":       func(*fencedPair) {},
+		"with a lower number": func(p *fencedPair) { // an earlier one was made while a clock was ahead
+			p.target.ok("POST", "/api/v1/links/a/given-up", `{"given_up":false}`)
+			p.source.ok("POST", "/api/v1/links/a/turn", `{"turn":"gone","if":["serving"]}`)
+			p.source.ok("POST", "/api/v1/links/a/yield", fmt.Sprintf(`{"number":%d}`, p.target.now.Add(time.Hour).Unix()))
+			p.source.ok("POST", "/api/v1/links/a/turn", `{"turn":"serving","if":["gone"]}`)
+		},
+	} {
+		p := newFencedPair(t, 1)
+		p.calm = true
+		p.source.ok("PUT", "/api/v1/links", set("", standby))
+		settle := func(want metaapi.Turn) *link {
+			t.Helper()
+			for i := range 10 {
+				p.step(i)
+			}
+			k := p.source.leader().lead.state.links["a"]
+			if k.Turn != want || k.Owed > k.Yield != (want == metaapi.TurnGone) {
+				t.Fatalf("%s: the source is %+v, want %q", name, k.linkKept, want)
+			}
+			return k
 		}
-		if got := p.source.leader().lead.state.links["a"].Turn; got != want {
-			t.Fatalf("the source is %q, want %q", got, want)
+		for range 2 {
+			p.target.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true}`)
+			owed := settle(metaapi.TurnGone).Owed
+			for range 2 {
+				p.source.ok("POST", "/api/v1/links/a/yield", fmt.Sprintf(`{"number":%d}`, p.target.leader().lead.state.links["a"].GivenUps))
+			}
+			p.source.ok("POST", "/api/v1/links/a/turn", `{"turn":"serving","if":["gone"]}`)
+			if k := settle(metaapi.TurnServing); k.Yield != owed { // the target is as before the failback
+				t.Errorf("%s: rolled back for %d, want once for %d", name, k.Yield, owed)
+			}
+			next(p)
 		}
 	}
-	p.target.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true}`)
-	settle(metaapi.TurnGone)
-	p.source.ok("POST", "/api/v1/links/a/yield", fmt.Sprintf(`{"number":%d}`, p.target.leader().lead.state.links["a"].GivenUps))
-	p.source.ok("POST", "/api/v1/links/a/turn", `{"turn":"serving","if":["gone"]}`)
-	settle(metaapi.TurnServing) // the target is as before the failback
-	p.target.ok("POST", "/api/v1/links/a/given-up", `{"given_up":false}`)
-	p.target.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true}`)
-	settle(metaapi.TurnGone)
 }

@@ -248,6 +248,9 @@ func newest(p *admin.Point) time.Time {
 // toCome describes the writes that the target could still apply, and how; "" = there are none.
 func (f *failover) toCome(ctx context.Context, b *KafkaBacklog, pending bool) (string, error) {
 	switch k := &f.target.Link; {
+	case k.Paused != "" && k.Point != nil && b.Loads > 0:
+		return fmt.Sprintf("link %s is paused here, and Kafka has a bulk load of %s: pegasus link resume %s applies the writes before it, "+
+			"but gives up the consistent point, which only --now keeps", k.Name, f.source.Name, k.Name), nil
 	case k.Paused != "":
 		return fmt.Sprintf("link %s is paused here, and Kafka may have more writes of %s: pegasus link resume %s applies them", k.Name, f.source.Name, k.Name), nil
 	case pending && b.Unknown != "":

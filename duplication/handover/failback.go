@@ -140,7 +140,10 @@ func (f *failback) rollBack(ctx context.Context) error {
 	if err := f.returned.control.Yield(ctx, f.Link, f.State.Fence, f.By, f.Why); err != nil {
 		return err
 	}
-	return f.awaitResync(ctx, f.returned, f.serving, f.State.Fence)
+	if err := f.returned.reload(ctx); err != nil {
+		return err
+	}
+	return f.awaitResync(ctx, f.returned, f.serving, max(f.State.Fence, f.returned.Link.Yield))
 }
 
 // rejoin lifts the fence, and waits until the serving cluster applies the other one's stream again.

@@ -143,7 +143,7 @@ func (f *failover) check(ctx context.Context) (err error) {
 	if r.ToCome != "" && !f.Now && !(f.planning && skewed(&f.target.Link)) { // the job accepts the timestamps
 		return refusef("%s. --now fails over without these writes", r.ToCome)
 	}
-	f.State.Failover = r
+	f.State.Failover, f.State.FenceBefore = r, f.target.Link.GivenUps
 	return nil
 }
 
@@ -213,7 +213,11 @@ func (f *failover) reportBacklog(ctx context.Context, r *FailoverReport, held ho
 
 // fence stops the link from applying anything more of the source.
 func (f *failover) fence(ctx context.Context) error {
-	if f.resumed && f.target.Link.GivenUp == "" { // the source may be back, or have been
+	if k := &f.target.Link; k.GivenUp != "" && k.GivenUps != f.State.FenceBefore { // an earlier attempt has done it
+		f.State.Fence = k.GivenUps
+		return nil
+	}
+	if f.resumed { // the source may be back, or have been
 		f.ends, f.left = nil, nil
 		if err := f.check(ctx); err != nil {
 			return err

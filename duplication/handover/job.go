@@ -52,6 +52,8 @@ type State struct {
 	Began time.Time `json:"began,omitzero"`
 	// Serving is the id of the cluster that accepts the writes after a failback.
 	Serving uint8 `json:"serving,omitempty"`
+	// FenceBefore is the number of the link's last failover before this one.
+	FenceBefore int64 `json:"fence_before,omitempty"`
 	// Fence is the number of the failover that the job makes or reverts: admin.Link.GivenUps.
 	Fence int64 `json:"fence,omitempty"`
 	// Refused is set if the job failed because a precondition did not hold.

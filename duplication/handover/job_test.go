@@ -130,7 +130,7 @@ func (c *fakeCluster) GiveUp(_ context.Context, _ string, givenUp bool, _, _ str
 	return c.do(func() {
 		if !givenUp {
 			c.link.GivenUp, c.ended = "", false
-		} else if c.link.GivenUp == "" {
+		} else {
 			c.link.GivenUp, c.link.GivenUps = "lost", max(c.link.GivenUps, c.peer.link.GivenUps)+1
 		}
 	})
@@ -197,6 +197,20 @@ func TestFailoverResumes(t *testing.T) {
 	killAtEachRequest(t, KindFailover, Spec{}, sourceDown, func(t *testing.T, p *pair, run func() error) {
 		if err := run(); err != nil || !p.b.link.Writable() || !p.b.ended || p.b.link.GivenUps != 1 {
 			t.Errorf("b has %+v, stream ended: %t: %v", p.b.link, p.b.ended, err)
+		}
+	})
+}
+
+// On old disks, the source has already failed the first one back.
+func TestRepeatedFailoverTakesOneNewNumber(t *testing.T) {
+	lostAgain := func(t *testing.T) *pair {
+		p := failedOver(t)
+		p.a.down = true
+		return p
+	}
+	killAtEachRequest(t, KindFailover, Spec{}, lostAgain, func(t *testing.T, p *pair, run func() error) {
+		if err := run(); err != nil || !p.b.link.Writable() || p.b.link.GivenUps != 2 {
+			t.Errorf("b has %+v: %v", p.b.link, err)
 		}
 	})
 }
@@ -273,7 +287,8 @@ func TestFilteredLinkIsSwitchedByForce(t *testing.T) {
 			Source: links.Cluster{ID: 1}, SourceTableID: 1, SourcePartitions: 1, HashKeyPrefixes: []string{"eu"},
 		})
 		for _, force := range []bool{false, true} {
-			if _, err := p.run(t, KindSwitchover, Spec{To: "b", Force: force}, &journal{}, -1); IsRefused(err) == force || p.b.link.Writable() != force {
+			j, err := p.run(t, KindSwitchover, Spec{To: "b", Force: force}, &journal{}, -1)
+			if IsRefused(err) == force || p.b.link.Writable() != force || force && !j.State.Switchover.Filtered {
 				t.Errorf("force %t: %v", force, err)
 			}
 		}

@@ -25,6 +25,8 @@ type SwitchoverReport struct {
 	Report
 	// Unneeded is set if To accepted the writes already.
 	Unneeded bool `json:"unneeded,omitempty"`
+	// Filtered is set if the link has hash_key_prefixes, so that all other rows stay at From.
+	Filtered bool `json:"filtered,omitempty"`
 }
 
 // ErrNoDirection is wrapped if both clusters accept writes and Spec.To is empty.
@@ -121,7 +123,7 @@ func (s *switchover) check(ctx context.Context) (err error) {
 	}
 	if in, err := links.ParseInboundConfig(s.target.Link.Inbound.Config); err != nil {
 		return err
-	} else if len(in.HashKeyPrefixes) > 0 && !s.Force {
+	} else if r.Filtered = len(in.HashKeyPrefixes) > 0; r.Filtered && !s.Force {
 		return refusef("link %s duplicates only some rows (hash_key_prefixes): clients at %s would miss the others that were written "+
 			"at %s. --force switches anyway, for example back after a failover", s.Link, s.target.Name, s.source.Name)
 	}

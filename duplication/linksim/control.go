@@ -136,9 +136,9 @@ func (c cluster) SeedLink(ctx context.Context, name, _, _ string) error {
 
 func (c cluster) GiveUp(ctx context.Context, name string, givenUp bool, _, _ string) error {
 	return c.change(ctx, name, func(w *way) {
-		if givenUp && w.givenUp == "" {
+		if givenUp {
 			w.givenUp, w.givenUps = "the source is fenced off", c.x.number()
-		} else if !givenUp && w.givenUp != "" {
+		} else if w.givenUp != "" {
 			w.givenUp, w.seed = "", c.x.number()
 			maps.DeleteFunc(c.x.ended, func(p pair, _ int32) bool { return p.way == w })
 		}

@@ -145,7 +145,7 @@ func (v FailoverView) otherLosses(plan bool) (all []string) {
 			"are LOST, and are not counted")
 	}
 	if plan && v.Kafka.Loads > 0 && (v.Torn || !v.Point.IsZero()) {
-		all = append(all, "A consistent link needs its source to pass a bulk load: the load and all later writes are LOST, "+
+		all = append(all, "A consistent link needs a resync from its source after a bulk load: the load and all later writes are LOST, "+
 			"and applying the backlog leaves the table at NO CONSISTENT POINT")
 	}
 	return all
@@ -270,7 +270,7 @@ continues if this command is interrupted.`,
 			question := fmt.Sprintf("resync cluster %s from %s: DELETE or roll back the rows of table %s that %s never received (%s)",
 				plan.Returned, plan.Serving, plan.Table, plan.Serving, savedHint(plan.Table))
 			if plan.Forgotten {
-				question = fmt.Sprintf("resync cluster %s, which has forgotten its failback, from %s; both then accept writes "+
+				question = fmt.Sprintf("resync cluster %s, whose disks were rolled back to before its failback, from %s; both then accept writes "+
 					"until pegasus link switch", plan.Serving, plan.Returned)
 			}
 			return a.Change(*dryRun, question, func() error {

@@ -18,15 +18,24 @@ type SwitchView handover.SwitchoverReport
 // Table implements render.Tabler.
 func (v SwitchView) Table() render.Table {
 	round := func(d time.Duration) time.Duration { return d.Round(time.Millisecond) }
+	loss := func(none string) string {
+		if v.Filtered {
+			return fmt.Sprintf("Rows outside hash_key_prefixes stay at %s, and are MISSING at %s", v.From, v.To)
+		}
+		return none
+	}
 	if v.DryRun {
 		return render.Table{Rows: [][]string{
-			{fmt.Sprintf("dry run, would: switch the writes of link %s from %s to %s. No write would be lost", v.Link, v.From, v.To)},
+			{fmt.Sprintf("dry run, would: switch the writes of link %s from %s to %s. %s", v.Link, v.From, v.To, loss("No write would be lost"))},
 			{fmt.Sprintf("%s lags by %s and %s by %s: writes would pause for about that long", v.To, round(v.Behind), v.From, round(v.BackBehind))},
 		}}
 	}
 	rows := [][]string{{fmt.Sprintf("link %s: %s accepts the writes now, and %s redirects its clients there", v.Link, v.To, v.From)}}
 	if v.Gap > 0 {
-		rows = append(rows, []string{fmt.Sprintf("write gap: %s, including %s for %s to catch up. No write was lost", round(v.Gap), round(v.Drained), v.To)})
+		rows = append(rows, []string{fmt.Sprintf("write gap: %s, including %s for %s to catch up. %s",
+			round(v.Gap), round(v.Drained), v.To, loss("No write was lost"))})
+	} else if v.Filtered {
+		rows = append(rows, []string{loss("")})
 	}
 	return render.Table{Rows: rows}
 }
