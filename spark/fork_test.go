@@ -33,6 +33,9 @@ type forks struct {
 	Image backupOf `json:"image"`
 	Lost  backupOf `json:"lost"`
 	Kept  backupOf `json:"kept"`
+	// Returned is the newest state in ReturnedRoot: see makeReturn.
+	ReturnedRoot string   `json:"returned_root"`
+	Returned     backupOf `json:"returned"`
 }
 
 const forkPartitions = 2
@@ -133,7 +136,7 @@ func (b *branch) archive(t *testing.T, dir string, key *store.Key) {
 	}
 }
 
-// makeForks writes both folders. The disk image is taken while the cluster runs, so the fork lies
+// makeForks writes the folders. The disk image is taken while the cluster runs, so the fork lies
 // inside a run.
 func makeForks(t *testing.T, dir, oldKey string) forks {
 	newKey := filepath.Join(dir, "next.key")
@@ -182,5 +185,35 @@ func makeForks(t *testing.T, dir, oldKey string) forks {
 		}
 		f.Kept = kept.now()
 	}
+	f.ReturnedRoot = filepath.Join(dir, "returned")
+	f.Returned = makeReturn(t, f.ReturnedRoot, since)
 	return f
+}
+
+// makeReturn writes a folder in which an old image runs for a while and is backed up. Then the real
+// disk, whose log is longer, returns.
+func makeReturn(t *testing.T, root string, since hlc.Timestamp) backupOf {
+	s, err := store.Create(t.Context(), open(t, "file://"+root), backuptest.Owner)
+	must(t, err)
+	disk := &branch{since: since, index: 6, rows: backuptest.Rows(1, 10, 10)}
+	disk.elect(0xa0)
+	disk.index++
+	disk.backUp(t, s, root)
+	image := *disk
+	image.rows = maps.Clone(disk.rows)
+	disk.write("kept", 20)
+	disk.archive(t, root, nil)
+
+	image.second = disk.second + 100
+	image.elect(0xb0)
+	image.write("undone", 1)
+	image.backUp(t, s, root)
+	image.write("undone", 1)
+	image.archive(t, root, nil)
+
+	disk.second = image.second + 100
+	disk.elect(0xc0)
+	disk.write("kept", 2)
+	disk.archive(t, root, nil)
+	return disk.now()
 }

@@ -39,6 +39,11 @@ class ForkTest {
     }
 
     @Test
+    void aBackupOfAShorterHistoryIsPassedOver() {
+        assertRows("returned", asOf("latest").load(FORKS.get("returned_root").asText()));
+    }
+
+    @Test
     void aTimeThatTwoHistoriesCoverNeedsAChoice() {
         String lost = FORKS.get("lost_id").asText();
         assertContains(failure(asOf(DURING_LOST), ROOT), "2 histories of partition 0", lost, "option history");

@@ -89,10 +89,12 @@ final class BranchChoice {
 
     /** Whether a run that was written after a backup proves that its log did not pass through it. */
     private static boolean bypasses(Run r, Log log) {
-        if (r.last.epoch != log.start.epoch || r.toMicros <= log.startMicros || r.prev.index > log.start.index) {
+        if (r.last.epoch != log.start.epoch || r.toMicros <= log.startMicros) {
             return false;
         }
-        return r.last.index < log.start.index || log.timeline != 0 && r.timelines.at(log.start.index) != log.timeline;
+        long theirs = r.timelines.at(log.start.index);
+        boolean known = theirs != 0 || r.prev.index <= log.start.index; // a later run may still name that timeline
+        return r.last.index < log.start.index || log.timeline != 0 && known && theirs != log.timeline;
     }
 
     /** Whether a branch may be meant as well as the one that reaches furthest. */
