@@ -1,6 +1,7 @@
 package link
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -24,5 +25,14 @@ func TestFailoverNamesLossesThatItCannotCount(t *testing.T) {
 	}
 	if said := (FailoverView{Kafka: new(handover.KafkaBacklog)}).otherLosses(true); said != nil {
 		t.Error(said)
+	}
+}
+
+func TestForcedSwitchoverNamesTheRowsThatStay(t *testing.T) {
+	for _, v := range []SwitchView{{DryRun: true}, {Report: handover.Report{Gap: time.Second}}, {}} {
+		v.Filtered = true
+		if said := fmt.Sprint(v.Table().Rows); !strings.Contains(said, "MISSING") || strings.Contains(said, "No write") {
+			t.Error(said)
+		}
 	}
 }
