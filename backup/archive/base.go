@@ -182,6 +182,15 @@ func (p *Planner) usable(ctx context.Context, b Backup, q *Query) (_ *base, why,
 	return found, nil, nil
 }
 
+// Abandoned reports whether a backup is known not to be in the live history, even if it is damaged.
+func (p *Planner) Abandoned(ctx context.Context, b Backup, live Live) (bool, error) {
+	found, err := p.baseOf(ctx, b)
+	if errors.Is(err, manifest.ErrInvalid) || errors.Is(err, store.ErrNoBackup) {
+		return false, nil
+	}
+	return err == nil && found.abandoned(live), err
+}
+
 // abandoned reports whether a base is known not to be in the live history.
 func (b *base) abandoned(live Live) bool { return slices.ContainsFunc(b.partitions, live.Abandoned) }
 

@@ -13,8 +13,8 @@ import (
 const (
 	// reportsWithin is how long a backup waits for heartbeats, and reportPoll how often it looks.
 	reportsWithin, reportPoll = 5 * time.Second, 50 * time.Millisecond
-	// keepAbandoned is the age up to which retention spares a backup of an abandoned history. It may
-	// have the only copy of lost writes, but it also keeps all later log in the folder.
+	// keepAbandoned is how long retention spares a backup of an abandoned history, from the next
+	// backup on. It may have the only copy of lost writes, but it also keeps all later log in the folder.
 	keepAbandoned = 7 * 24 * time.Hour
 )
 
@@ -24,8 +24,8 @@ func (w *Worker) awaitReports(ctx context.Context, m *manifest.Manifest) {
 	ctx, cancel := context.WithTimeout(ctx, reportsWithin)
 	defer cancel()
 	unheard := func(t manifest.Table) bool {
-		live, _ := w.live(t.ID)
-		return slices.ContainsFunc(t.Partitions, func(p manifest.Partition) bool { return live.Abandoned(&p) })
+		live, silent := w.live(t.ID)
+		return len(silent) > 0 || slices.ContainsFunc(t.Partitions, func(p manifest.Partition) bool { return live.Abandoned(&p) })
 	}
 	for slices.ContainsFunc(m.Tables, unheard) && retry.Sleep(ctx, reportPoll) == nil {
 	}
@@ -46,20 +46,35 @@ func (w *Worker) planOf(ctx context.Context, p *archive.Planner, b archive.Backu
 	return plan, len(silent) == 0, err
 }
 
-// noteAbandoned adds to needed those of the outlived backups that have writes which a table has lost.
+// noteAbandoned adds to needed those of the outlived backups that may have writes which a table has
+// lost. The table's next backup stays with them, because it dates the loss for later runs.
 func (w *Worker) noteAbandoned(
 	ctx context.Context, p *archive.Planner, tables []archive.Backup, outlived []manifest.ID, now time.Time,
 	needed map[manifest.ID]bool,
 ) error {
+	lost := map[int32][]manifest.ID{} // by table, since its last backup of the live history
+	spare := func(ids []manifest.ID) {
+		for _, id := range ids {
+			needed[id] = needed[id] || now.Sub(ids[len(ids)-1].Time()) <= keepAbandoned
+		}
+	}
 	for _, b := range tables {
-		if needed[b.ID] || now.Sub(b.ID.Time()) > keepAbandoned || !slices.Contains(outlived, b.ID) {
+		if len(lost[b.Table]) == 0 && !slices.Contains(outlived, b.ID) {
 			continue
 		}
-		plan, _, err := w.planOf(ctx, p, b)
-		if err != nil {
+		live, silent := w.live(b.Table)
+		switch abandoned, err := p.Abandoned(ctx, b, live); {
+		case err != nil:
 			return err
+		case abandoned || len(silent) > 0:
+			lost[b.Table] = append(lost[b.Table], b.ID)
+		case len(lost[b.Table]) > 0:
+			spare(append(lost[b.Table], b.ID))
+			delete(lost, b.Table)
 		}
-		needed[b.ID] = plan.Abandoned
+	}
+	for _, ids := range lost {
+		spare(ids)
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path"
 	"slices"
 	"time"
 
@@ -257,7 +258,7 @@ func (w *Worker) cut(ctx context.Context, h *job.Handle, spec *Spec, files blob.
 		return err
 	}
 	for i, t := range state.Tables {
-		state.Tables[i].Archived = slices.Contains(t.Archives, spec.To)
+		state.Tables[i].Archived = slices.ContainsFunc(t.Archives, func(url string) bool { return path.Clean(url) == path.Clean(spec.To) })
 	}
 	var cut *checkpoint.Cut
 	for {

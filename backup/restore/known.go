@@ -14,7 +14,7 @@ type Known struct {
 	Tables      map[string]int32 // the ids of the tables that exist, by name
 	// Incarnations are those of the tables that exist, by id.
 	Incarnations map[int32]archive.Incarnation
-	// Live returns the history of a table, and its archived partitions that have not reported theirs.
+	// Live returns the history of a table, and its partitions that have not reported theirs.
 	// It may be nil.
 	Live func(table int32) (live archive.Live, silent []int32)
 	// HasKey reports whether the nodes have a key. If it is nil, keys are not checked.
@@ -48,7 +48,7 @@ func (k *Known) Query(q archive.Query) (archive.Query, Doubt) {
 // once the nodes are up; the unchecked ones are not. Both are empty if the plan needs neither.
 func (d Doubt) About(plan *archive.Plan) (unknown, unchecked []string) {
 	if len(d.silent) > 0 {
-		unknown = append(unknown, fmt.Sprintf("partition %d has not reported its history, so the log may be of "+
+		unknown = append(unknown, fmt.Sprintf("partition %d has not reported its history, so the folder may have "+
 			"one that a disk rollback has abandoned", d.silent[0]))
 	}
 	aboutKeys := func(why string) []string {

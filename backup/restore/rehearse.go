@@ -102,6 +102,9 @@ func (p *planning) withLog(ctx context.Context, backup *Plan) (*Plan, error) {
 		return nil, err
 	case plan.Refusal == nil:
 		return &Plan{Plan: *plan}, nil
+	case backup.Abandoned:
+		return nil, fmt.Errorf("backup %s is not in the current history, as after a disk rollback or a forced recovery: "+
+			"restore the lost writes that you need from it, and make a new backup", backup.Base.ID)
 	case errors.Is(plan.Refusal, archive.ErrNoLog), backup.Base.PrecedesLog(plan.Gap):
 		return backup, nil // it was made while the table was not archived
 	}

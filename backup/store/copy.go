@@ -20,7 +20,7 @@ import (
 // it is known to be. The source may be read-only.
 func Copy(ctx context.Context, from *Store, id manifest.ID, to *Store, opts UploadOptions) (_ Uploaded, err error) {
 	if there, err := to.Manifest(ctx, id); err == nil {
-		return Uploaded{}, to.checkCopy(ctx, there)
+		return Uploaded{}, to.checkCopy(ctx, there, from)
 	} else if !errors.Is(err, ErrNoBackup) {
 		return Uploaded{}, err
 	}
@@ -53,22 +53,35 @@ func Copy(ctx context.Context, from *Store, id manifest.ID, to *Store, opts Uplo
 	return sum, nil // somebody else has copied it meanwhile
 }
 
-// checkCopy fails if a backup lacks an object, or needs one that was found damaged.
-func (s *Store) checkCopy(ctx context.Context, m *manifest.Manifest) error {
+// checkCopy fails if a copy is known to be damaged. It may then still be the better of the two.
+func (s *Store) checkCopy(ctx context.Context, m *manifest.Manifest, from *Store) error {
+	if damaged, err := s.knownDamaged(ctx, m); !damaged {
+		return err
+	}
+	remedy := fmt.Sprintf("keep it, because %s has no intact one to replace it", from)
+	if original, err := from.Manifest(ctx, m.ID); err == nil {
+		if damaged, err := from.knownDamaged(ctx, original); err == nil && !damaged {
+			remedy = fmt.Sprintf("check the one in %s with pegasus backup verify, then remove the copy with pegasus backup rm, "+
+				"and copy it again", from)
+		}
+	}
+	return fmt.Errorf("%s already has backup %s, which is %w there: %s", s, m.ID, ErrDamaged, remedy)
+}
+
+// knownDamaged reports whether a backup lacks an object, or needs one that was found damaged.
+func (s *Store) knownDamaged(ctx context.Context, m *manifest.Manifest) (bool, error) {
 	noted, err := s.NotedDamaged(ctx)
 	if err != nil {
-		return err
+		return false, err
+	}
+	slices.Sort(noted)
+	for object := range m.Objects {
+		if _, found := slices.BinarySearch(noted, object); found {
+			return true, nil
+		}
 	}
 	problems, err := s.Verify(ctx, m, VerifyOptions{Quick: true})
-	damaged := len(problems) > 0
-	for object := range m.Objects {
-		damaged = damaged || slices.Contains(noted, object)
-	}
-	if !damaged {
-		return err
-	}
-	return fmt.Errorf("%s already has backup %s, which is %w there: remove that copy with pegasus backup rm, and copy it again",
-		s, m.ID, ErrDamaged)
+	return len(problems) > 0, err
 }
 
 // copyFiles stores the content of every file, and puts the objects' new names into m.

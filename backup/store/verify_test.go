@@ -269,8 +269,12 @@ func TestCopyDoesNotPassADamagedCopy(t *testing.T) {
 				must(t, os.Remove(filepath.Join(root, "objects", f.Object)))
 			}
 		}
-		if err := again(); !errors.Is(err, store.ErrDamaged) {
-			t.Errorf("noted %t: %v", noted, err)
+		empty, _ := newStore(t)
+		for _, source := range []*store.Store{from, to, empty} {
+			_, err := store.Copy(t.Context(), source, m.ID, to, store.UploadOptions{})
+			if !errors.Is(err, store.ErrDamaged) || strings.Contains(err.Error(), "backup rm") != (source == from) {
+				t.Errorf("noted %t, from %s: %v", noted, source, err)
+			}
 		}
 		must(t, to.Remove(t.Context(), m.ID))
 		must(t, again())

@@ -46,7 +46,7 @@ func (s *Service) NoteDestination(ctx context.Context, of *StandingStream, ident
 }
 
 // Timelines returns metaapi.ReplicaReport.Timelines for the partitions of a table that report any. If
-// it is available and has a standing stream, silent lists those without a serving leader.
+// it is available, silent lists those without a serving leader.
 func (s *Service) Timelines(table int32) (all map[int32][]byte, silent []int32) {
 	all = map[int32][]byte{}
 	s.view(func(l *leading) outcome {
@@ -54,11 +54,10 @@ func (s *Service) Timelines(table int32) (all map[int32][]byte, silent []int32) 
 		if t == nil {
 			return done
 		}
-		archived := t.Status == metaapi.TableAvailable && len(standing(t)) > 0
 		for _, p := range l.state.partitionsOf(t) {
 			if r := l.parts.leaderReport(p); r != nil && len(r.Timelines) > 0 {
 				all[p.ID.Index] = r.Timelines
-			} else if r == nil && archived {
+			} else if r == nil && t.Status == metaapi.TableAvailable {
 				silent = append(silent, p.ID.Index)
 			}
 		}

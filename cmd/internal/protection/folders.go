@@ -128,7 +128,7 @@ func (m *Monitor) readFolder(ctx context.Context, f *facts, d *folder) {
 		d.Identity = m.opts.Remembered(url)
 	}
 	// A new backup, a recalled table, or a report that was missing shows at once.
-	version := fmt.Sprint(d.written.Unix(), d.writtenBy, d.expected, f.known.Incarnations, f.known.KeysUnknown, f.known.KeysDiffer, f.silentArchives())
+	version := fmt.Sprint(d.written.Unix(), d.writtenBy, d.expected, f.known.Incarnations, f.known.KeysUnknown, f.known.KeysDiffer, f.silentTables())
 	found, at, err := state.get(ctx, m.tasks, version, func(ctx context.Context) (found *contents, err error) {
 		err = m.withStore(ctx, url, f.info.UUID, func(s *store.Store) (err error) {
 			found, err = state.scanner.scan(ctx, s, &f.known)

@@ -526,13 +526,11 @@ func TestScheduleKnowsItsFolder(t *testing.T) {
 func TestMissingReportsMakeItUnknown(t *testing.T) {
 	w := newWorld(t)
 	w.scheduled()
-	w.archive(admin.LinkUnreported)
 	w.known.Live = func(int32) (archive.Live, []int32) { return nil, []int32{3} }
 	m := w.monitor()
 	if r := w.ask(m).Tables[0].Recoverable[0]; r.State != admin.RecoverableUnknown || !strings.Contains(r.Why, "partition 3") || r.Until.IsZero() {
 		t.Errorf("before the report: %+v", r)
 	}
-	w.archive(admin.LinkRunning)
 	w.known = restore.Known{KeysUnknown: "it is old"} // no key is needed
 	if r := w.ask(m).Tables[0].Recoverable[0]; r.State != admin.RecoverableOK {
 		t.Errorf("after it: %+v", r)

@@ -119,15 +119,16 @@ func (f *facts) plansFor(d *folder, t admin.Table) bool {
 	return f.archiveIn(d, t.ID) != nil || slices.ContainsFunc(f.backupPlans(), covers)
 }
 
-// silentArchives lists the tables of the archives that have not been heard from every partition.
-func (f *facts) silentArchives() (tables []int32) {
+// silentTables lists the tables that have not been heard from every partition.
+func (f *facts) silentTables() (tables []int32) {
 	if f.known.Live == nil {
 		return nil
 	}
-	for i := range f.streams {
-		if _, silent := f.known.Live(f.streams[i].TableID); len(silent) > 0 {
-			tables = append(tables, f.streams[i].TableID)
+	for id := range f.known.Incarnations {
+		if _, silent := f.known.Live(id); len(silent) > 0 {
+			tables = append(tables, id)
 		}
 	}
+	slices.Sort(tables)
 	return tables
 }

@@ -39,12 +39,25 @@ func (s *Server) rehearsalJobs() *job.BackgroundRunner {
 	})
 }
 
-// lastRehearsed has the last restore test of each name. A test of another cluster's table never hides
-// the age of this cluster's own.
+// lastRehearsed has the last restore test of each name.
 func (s *Server) lastRehearsed() map[string]time.Time {
-	all := s.meta.LastProvenOthers()
-	maps.Copy(all, s.meta.LastProven())
-	return all
+	inv, err := s.meta.Inventory(nil)
+	if err != nil {
+		return nil
+	}
+	return mergeRehearsals(s.meta.LastProven(), s.meta.LastProvenOthers(), inv.Tables)
+}
+
+// mergeRehearsals adds the tests of this cluster's tables to those of others. The latter stand in for
+// a table here only if it is linked, as a standby that tests its source's backups is, and untested.
+func mergeRehearsals(own, others map[string]time.Time, tables []meta.InventoryTable) map[string]time.Time {
+	for i := range tables {
+		if !tables[i].Linked {
+			delete(others, tables[i].Name)
+		}
+	}
+	maps.Copy(others, own)
+	return others
 }
 
 // openRestores has this node answer for the partitions that it leads.

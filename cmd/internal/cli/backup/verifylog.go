@@ -53,7 +53,7 @@ func verifyLogs(ctx context.Context, a *app.App, s *store.Store, m *manifest.Man
 // addLog takes in a table's log. A gap counts as a problem if the table was archived before it,
 // and no later backup has ended it.
 func (v *backupVerdict) addLog(b archive.Backup, check *archive.LogCheck) {
-	if check.Segments == 0 {
+	if check.Segments == 0 && !b.Archived {
 		return
 	}
 	v.Bytes += check.Bytes
@@ -72,6 +72,9 @@ func (v *backupVerdict) addLog(b archive.Backup, check *archive.LogCheck) {
 }
 
 func (l verifiedLog) String() string {
+	if l.Segments == 0 {
+		return fmt.Sprintf("table %s was archived, but the folder has NO LOG of it after this backup: see pegasus archive status", l.Table)
+	}
 	text := fmt.Sprintf("the log of table %s leads up to %s, in %d segments", l.Table, app.Stamp(l.Until), l.Segments)
 	if l.Gap != "" {
 		text += "; then " + l.Gap

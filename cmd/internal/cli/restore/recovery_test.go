@@ -184,6 +184,16 @@ func TestLogThatIsLostRightAfterItsBase(t *testing.T) {
 	a.ok("backup rehearse --wait --from "+a.url, "")
 }
 
+func TestVerifySaysThatAllLogIsGone(t *testing.T) {
+	t.Parallel()
+	a := newArchived(t)
+	a.ok("backup create --tables t --wait --to "+a.url+"/", "")
+	dir := t.TempDir()
+	clitest.Succeed(t, os.CopyFS(filepath.Join(dir, "backups"), os.DirFS(filepath.Join(a.dir, "backups"))))
+	clitest.Succeed(t, os.Link(filepath.Join(a.dir, "root.json"), filepath.Join(dir, "root.json")))
+	a.ok("backup verify file://"+dir+" latest", "has NO LOG")
+}
+
 func TestRollbackShowsWithoutAnArchive(t *testing.T) {
 	t.Parallel()
 	cfg, image := clitest.NodeConfig(t), filepath.Join(t.TempDir(), "image")
@@ -196,10 +206,10 @@ func TestRollbackShowsWithoutAnArchive(t *testing.T) {
 	}
 	want := func(state string) {
 		t.Helper()
+		said := a.ok("restore start --table r --source t --dry-run --from "+a.url, "") // it waits for the leaders' reports
 		if got := a.protection().Recoverable; len(got) != 1 || got[0].State != state {
 			t.Errorf("want %s: %+v", state, got)
 		}
-		said := a.ok("restore start --table r --source t --dry-run --from "+a.url, "")
 		if strings.Contains(said, "writes that the table has lost") == (state == admin.RecoverableOK) {
 			t.Errorf("in the state %s: %s", state, said)
 		}
@@ -214,7 +224,9 @@ func TestRollbackShowsWithoutAnArchive(t *testing.T) {
 	want(admin.RecoverableOK)
 	restart(func() error { return errors.Join(os.RemoveAll(cfg.Node.DataDir), os.Rename(image, cfg.Node.DataDir)) })
 	want(admin.RecoverableNeedsBackup)
+	a.pegasus("backup rehearse --wait --from "+a.url, app.ExitFailed, "not in the current history")
 	a.backUp()
+	a.ok("backup rehearse --wait --from "+a.url, "")
 	want(admin.RecoverableOK)
 }
 
