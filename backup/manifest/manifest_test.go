@@ -3,6 +3,7 @@ package manifest
 import (
 	"bytes"
 	"errors"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -48,6 +49,21 @@ func TestRoundTrip(t *testing.T) {
 }
 
 // Every flipped bit, every cut and everything that is appended is found (M1).
+// A node wrote this manifest. It stands for what users have stored: never record it again.
+func TestGoldenFormat4(t *testing.T) {
+	data, err := os.ReadFile("testdata/format4.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var m Manifest
+	if err := Decode("format4.json", data, &m); err != nil {
+		t.Fatal(err)
+	}
+	if table := m.Table("t"); m.Format != 4 || !table.Archived || table.CreatedUnix == 0 || table.Partitions[1].Timeline == "" {
+		t.Errorf("format %d: %+v", m.Format, table)
+	}
+}
+
 func TestDamage(t *testing.T) {
 	data := encode(t, sample())
 	check := func(what string, at int, damaged []byte) {
