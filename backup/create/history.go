@@ -76,5 +76,32 @@ func (w *Worker) noteAbandoned(
 	for _, ids := range lost {
 		spare(ids)
 	}
+	for table, ids := range displaced(tables) {
+		if live, _ := w.live(table); len(live) == 0 {
+			spare(ids)
+		}
+	}
 	return nil
+}
+
+// displaced returns the backups of each table that left the schedule when an older one joined it, and
+// the backup after them. If such a table is gone, a rollback may have undone its creation, which leaves
+// no timeline to compare. Ids are given out in ascending order.
+func displaced(tables []archive.Backup) map[int32][]manifest.ID {
+	byTable, byBackup, next := map[int32][]manifest.ID{}, map[manifest.ID][]int32{}, map[manifest.ID]manifest.ID{}
+	for i, b := range tables {
+		byTable[b.Table], byBackup[b.ID] = append(byTable[b.Table], b.ID), append(byBackup[b.ID], b.Table)
+		if i > 0 && tables[i-1].ID != b.ID {
+			next[tables[i-1].ID] = b.ID
+		}
+	}
+	found := map[int32][]manifest.ID{}
+	for table, ids := range byTable {
+		last := ids[len(ids)-1]
+		joined := func(other int32) bool { return other < table && !slices.Contains(byBackup[last], other) }
+		if slices.ContainsFunc(byBackup[next[last]], joined) {
+			found[table] = append(ids, next[last])
+		}
+	}
+	return found
 }

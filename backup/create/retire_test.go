@@ -90,3 +90,37 @@ func TestRetireKeepsWhatRestoresStartFrom(t *testing.T) {
 		})
 	}
 }
+
+func TestRetireSparesATableWhoseCreationWasUndone(t *testing.T) {
+	for name, c := range map[string]struct {
+		tables [][]int32 // of each backup
+		exists int32
+		spared []int
+	}{
+		"a swap is undone":     {tables: [][]int32{{1}, {2}, {2}, {1}, {1}}, spared: []int{1, 2, 3}},
+		"it is swapped back":   {tables: [][]int32{{2}, {1}}, exists: 2},
+		"it is replaced daily": {tables: [][]int32{{1, 2}, {1, 3}, {1, 4}}},
+	} {
+		var tables []archive.Backup
+		var ids []manifest.ID
+		for i, list := range c.tables {
+			ids = append(ids, manifest.NewID(int64(i+1)))
+			for _, table := range list {
+				tables = append(tables, archive.Backup{ID: ids[i], Table: table})
+			}
+		}
+		w := &Worker{Live: func(table int32) (live archive.Live, _ []int32) {
+			if table == c.exists {
+				live = archive.Live{0: {}}
+			}
+			return live, nil
+		}}
+		needed := map[manifest.ID]bool{}
+		must(t, w.noteAbandoned(t.Context(), nil, tables, nil, time.Unix(1, 0), needed))
+		for i, id := range ids {
+			if needed[id] != slices.Contains(c.spared, i) {
+				t.Errorf("%s: backup %d is spared: %t", name, i, needed[id])
+			}
+		}
+	}
+}

@@ -117,6 +117,9 @@ func (p *planning) checkName(ctx context.Context, source archive.Backup) (warnin
 		how = "a disk rollback has removed before its name and id were given out again"
 	}
 	said := fmt.Sprintf("%s in backup %s is an earlier table (id %d), which %s", source.Name, source.ID, source.Table, how)
+	if _, exists := p.known.Incarnations[source.Table]; holder < source.Table && !exists {
+		said += ", unless a disk rollback has undone its creation"
+	}
 	if !p.Latest || p.Backup != "" {
 		return []string{said + "; this restores the earlier one"}, nil
 	}

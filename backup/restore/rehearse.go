@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -158,7 +159,12 @@ func (w *Rehearser) Run(ctx context.Context, h *job.Handle) error {
 	if n := len(r.saved.Failed); n > 0 {
 		return fmt.Errorf("%d of %d tables cannot be restored: %s", min(n, len(r.saved.Rehearse)), len(r.saved.Rehearse), strings.Join(r.saved.Failed, "; "))
 	}
-	h.Progress(1, 1, "tables", fmt.Sprintf("restored and verified against their backups: %s", strings.Join(r.saved.Rehearse, ", ")))
+	said := "restored and verified against their backups: " + strings.Join(r.saved.Rehearse, ", ")
+	if len(r.saved.Replaced) > 0 {
+		said += fmt.Sprintf(". This is NO TEST of the live %s: the newest backup of that name is of another table, as after a swap "+
+			"or a disk rollback. Make a new backup", strings.Join(r.saved.Replaced, ", "))
+	}
+	h.Progress(1, 1, "tables", said)
 	return nil
 }
 
@@ -189,7 +195,7 @@ func (w *Rehearser) all(ctx context.Context, r *run, spec *RehearsalSpec, s *sto
 		} else if err := w.passed(ctx, r, s); err != nil {
 			return err
 		}
-		r.saved = saved{Rehearse: r.saved.Rehearse, Done: r.saved.Done + 1, Failed: failed}
+		r.saved = saved{Rehearse: r.saved.Rehearse, Done: r.saved.Done + 1, Failed: failed, Replaced: r.saved.Replaced}
 		why := fmt.Sprintf("%d of %d tables tested, and %d could not be restored", r.saved.Done, len(r.saved.Rehearse), len(failed))
 		if err := r.h.Enter(ctx, "rehearsing", lookWithin, why, &r.saved); err != nil {
 			return err
@@ -217,6 +223,9 @@ func (w *Rehearser) passed(ctx context.Context, r *run, s *store.Store) error {
 		}
 		b := archive.BackupOf(r.backup.Manifest, r.source)
 		if known.ClusterUUID != s.Root().ClusterUUID || known.Tables[b.Name] != b.Table || !b.Incarnation.Is(known.Incarnations[b.Table]) {
+			if known.ClusterUUID == s.Root().ClusterUUID && known.Tables[b.Name] != 0 && !slices.Contains(r.saved.Replaced, b.Name) {
+				r.saved.Replaced = append(r.saved.Replaced, b.Name)
+			}
 			return w.ProvenOther(ctx, r.spec.Source)
 		}
 	}

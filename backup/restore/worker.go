@@ -85,6 +85,8 @@ type saved struct {
 	Rehearse []string `json:"rehearse,omitempty"`
 	Done     int      `json:"done,omitempty"`
 	Failed   []string `json:"failed,omitempty"`
+	// Replaced are those that passed, but whose names belong to other tables of this cluster now.
+	Replaced []string `json:"replaced,omitempty"`
 }
 
 // run is one run of a job.

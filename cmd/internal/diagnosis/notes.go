@@ -48,7 +48,7 @@ func (w Wording) turnText(k admin.Link) string {
 	if k.GivenUp != "" {
 		text += "; " + k.Remote + " is fenced off after a failover. Once it is back: pegasus link failback " + k.Name + meta
 	}
-	return text
+	return strings.TrimPrefix(text, "; ")
 }
 
 // WritesRefused says whether a strict fence has clients' writes refused.

@@ -199,6 +199,9 @@ func backupCopy(ctx context.Context, a *app.App, from *store.Store, m *manifest.
 	if err != nil {
 		return err
 	}
-	_, err = store.Copy(ctx, from, m.ID, to.WithKey(key), store.UploadOptions{Progress: bar.Add})
+	copied, err := store.Copy(ctx, from, m.ID, to.WithKey(key), store.UploadOptions{Progress: bar.Add})
+	if err == nil && copied == (store.Uploaded{}) {
+		fmt.Fprintf(a.Stderr, "pegasus: %s has the backup already, and its contents were not read: pegasus backup verify checks them\n", to)
+	}
 	return err
 }

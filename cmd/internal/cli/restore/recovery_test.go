@@ -142,6 +142,7 @@ func TestNamesAndFoldersAreNoIdentities(t *testing.T) {
 	start := "restore start --source t --from " + a.url + " --table r "
 	a.pegasus(start+"--at latest", app.ExitPrecondition, fmt.Sprint("--source-id ", old[0].ID))
 	a.ok(start+"--dry-run", "is an earlier table")
+	a.ok("backup rehearse --tables t --wait --from "+a.url, "NO TEST of the live t")
 	clitest.Eventually(t, "the folder says so without the cluster", func(ctx context.Context) error {
 		o := (&restore.Spec{Source: "t", Table: "r", Latest: true}).Outline(ctx, backuptest.Open(t, a.dir), restore.Known{})
 		if said, _ := json.Marshal(o); !strings.Contains(o.Refusal, "is an earlier table") {
@@ -192,6 +193,7 @@ func TestVerifySaysThatAllLogIsGone(t *testing.T) {
 	clitest.Succeed(t, os.CopyFS(filepath.Join(dir, "backups"), os.DirFS(filepath.Join(a.dir, "backups"))))
 	clitest.Succeed(t, os.Link(filepath.Join(a.dir, "root.json"), filepath.Join(dir, "root.json")))
 	a.ok("backup verify file://"+dir+" latest", "has NO LOG")
+	a.ok("backup copy "+a.url+" latest file://"+dir, "contents were not read")
 }
 
 func TestRollbackShowsWithoutAnArchive(t *testing.T) {
