@@ -129,7 +129,7 @@ type Lineage struct {
 	// older than that, but has not seen what its predecessor wrote.
 	Replaced hlc.Timestamp `json:"replaced,omitempty"`
 	// Abandoned are the writes that the target left to earlier seeds, whose source was lost before they
-	// ended (see Seeding.Deferred), and the times that a rolled-back clock has used twice.
+	// ended (see Seeding.Deferred), and times used twice, by a rolled-back clock or a table's successor.
 	Abandoned Histories `json:"abandoned,omitempty"`
 	// Resolved is the Number of the last seed that carried out an operator's decision.
 	Resolved int64 `json:"resolved,omitempty"`

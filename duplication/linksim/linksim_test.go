@@ -107,8 +107,9 @@ func TestTombstonesOutlastARemovedLink(t *testing.T) {
 }
 
 // 388: a rollback loses no closed timestamp. 390: a table is swapped while a third cluster's seed runs.
+// 592: the replaced table's last timestamps are ahead of its successor's.
 func TestRareDisasters(t *testing.T) {
-	for _, seed := range []uint64{388, 390} {
+	for _, seed := range []uint64{388, 390, 592} {
 		if r := linksim.Run(linksim.Plan{Seed: seed}); r.Err != nil {
 			t.Errorf("seed %d: %v", seed, r.Err)
 		}

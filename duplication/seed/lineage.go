@@ -198,6 +198,32 @@ func (l *lineage) overlaps() (all stream.Histories) {
 	return all
 }
 
+// predecessors are the times in which the source may hold rows of a table that another has replaced.
+// That table's timestamps can be ahead of its successor's, so only a cluster that has a row knows a
+// hole that covers it. The hole therefore goes wherever the row does.
+func (l *lineage) predecessors() (all stream.Histories) {
+	for i := range l.source.Seeds {
+		s := &l.source.Seeds[i]
+		origin, end := &export.Header{Cluster: s.Source.Cluster, Partition: s.Source.Partition, Partitions: s.Partitions}, s.Replaced
+		if l.source.LastSeed(origin) != s {
+			continue
+		}
+		for _, h := range l.heads {
+			known := h.LastSeed(origin)
+			if h.Cluster == origin.Cluster && l.source.HoldsPredecessor(h) ||
+				known != nil && known.Replaced != 0 && known.Incarnation != s.Incarnation {
+				end = max(end, l.source.HLC) // the source has yet to notice
+			}
+		}
+		if end != 0 {
+			all = append(all, stream.History{
+				Cluster: origin.Cluster, Partition: l.source.Partition, Partitions: l.source.Partitions, Holes: stream.Holes{{Before: end + 1}},
+			})
+		}
+	}
+	return all
+}
+
 // maxAbandoned bounds stream.Lineage.Abandoned, which grows with each disaster during a seed.
 const maxAbandoned = 64
 
@@ -224,12 +250,20 @@ func (s *seeder) abandoned() (all stream.Histories) {
 			all = append(all, o)
 		}
 	}
+	for _, p := range s.lineage.predecessors() {
+		if i := slices.IndexFunc(all, func(b stream.History) bool { return sameStart(p, b) }); i < 0 {
+			all = append(all, p)
+		} else if all[i].Holes[0].Before < p.Holes[0].Before {
+			all[i].Holes = p.Holes
+		}
+	}
 	return all[max(0, len(all)-maxAbandoned):]
 }
 
 // sameStart reports whether two histories of one hole each describe the same loss.
 func sameStart(a, b stream.History) bool {
-	return a.Cluster == b.Cluster && a.Partition == b.Partition && len(b.Holes) == 1 && a.Holes[0].After == b.Holes[0].After
+	return a.Cluster == b.Cluster && a.Partition == b.Partition && len(b.Holes) == 1 &&
+		a.Holes[0].After == b.Holes[0].After && a.Holes[0].Merged == b.Holes[0].Merged
 }
 
 // former is what all holders had received of the history that the source has lost.
