@@ -85,6 +85,9 @@ func translate(err error) (_ error, again bool) {
 	if err != nil && strings.HasSuffix(err.Error(), "unexpected sequence number") {
 		err = fmt.Errorf("%w: the NameNode refused the connection; it may require Kerberos", err)
 	}
+	if hungUp(err) { // its refusal can also overtake the first request
+		err = fmt.Errorf("%w: the NameNode closed the connection; it may require Kerberos, or be stopping", err)
+	}
 	if err != nil && err.Error() == "invalid checksum" {
 		err = fmt.Errorf("%w: %w", blob.ErrCorrupt, err)
 	}
@@ -94,6 +97,11 @@ func translate(err error) (_ error, again bool) {
 // The library has no type for these.
 func noNamenode(err error) bool {
 	return err != nil && strings.HasPrefix(err.Error(), "no available namenodes")
+}
+
+func hungUp(err error) bool {
+	return noNamenode(err) &&
+		(strings.HasSuffix(err.Error(), "broken pipe") || strings.HasSuffix(err.Error(), "connection reset by peer"))
 }
 
 // denied adds who was refused, where the library has lost that: whoever reads it is often somebody else, on another machine.
