@@ -310,6 +310,7 @@ func (c *Client) Digests(ctx context.Context, q DigestsQuery) (*Digests, error) 
 
 // Apply stores rows of a seed at the target: bodies are puts and deletes with the timetags of their origin, the larger timetag stays, and
 // removals (mutation.OpSweep), each on condition of its timetag. Repeating it changes nothing.
+// If batch.TS is the seed's Begun rather than 0, the rows are refused once that seed is over.
 func (c *Client) Apply(ctx context.Context, p Partition, src stream.PartitionOf, batch *mutation.Batch) (*Applied, error) {
 	var b mutation.Builder
 	b.Add(batch)

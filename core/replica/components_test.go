@@ -8,6 +8,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
@@ -167,5 +168,25 @@ func TestAppendQueueDropsWritesThatASnapshotSupersedes(t *testing.T) {
 	}
 	if q.endInstall(second, false); !slices.Equal(resets, []uint64{3, 4}) || !q.empty() {
 		t.Fatalf("written: %v", resets)
+	}
+}
+
+func TestRowsOfASeedThatIsOverAreRefused(t *testing.T) {
+	src := stream.PartitionOf{Cluster: 2, Table: 1}
+	for name, c := range map[string]struct {
+		seed stream.Seeding
+		rows mutation.Batch
+		want error
+	}{
+		"it runs":             {stream.Seeding{Begun: 5}, mutation.Batch{TS: 5}, nil},
+		"it has ended":        {stream.Seeding{Begun: 5, Done: true}, mutation.Batch{TS: 5}, ErrOvertaken},
+		"the next one runs":   {stream.Seeding{Begun: 6}, mutation.Batch{TS: 5}, ErrOvertaken},
+		"of an older release": {stream.Seeding{Begun: 6}, mutation.Batch{}, nil},
+	} {
+		links, loads := newLinkPolicy(), newLoadSet()
+		links.seeds[src] = c.seed
+		if _, _, err := links.judge(&Received{Source: src, Batches: []mutation.Batch{c.rows}}, advance{}, &loads); !errors.Is(err, c.want) {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }

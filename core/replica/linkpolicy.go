@@ -65,6 +65,9 @@ func (p *linkPolicy) judge(r *Received, stored advance, loads *loadSet) (result 
 	if seeds := r.Set || r.To == (stream.Position{}) && !r.End; seeds && stored.refuses(p.seeds[r.Source].Number) {
 		return result, next, ErrGivenUp
 	}
+	if p.late(r) {
+		return result, next, ErrOvertaken
+	}
 	if tag := p.lacks(r.Source, loads); tag != 0 && to != (stream.Position{}) && !set {
 		return result, next, fmt.Errorf("%w: rows of the bulk load with timetag %s", ErrUnseeded, tag)
 	}
@@ -84,6 +87,16 @@ func (p *linkPolicy) judge(r *Received, stored advance, loads *loadSet) (result 
 		next.trail, err = trailAfter(r, stored.trail)
 	}
 	return result, next, err
+}
+
+// late reports whether r has rows of a seed that has ended or was replaced. The stream may have deleted
+// them since, and their tombstones may be gone. A batch names its seed by Seeding.Begun, or not at all.
+func (p *linkPolicy) late(r *Received) bool {
+	if r.To != (stream.Position{}) || len(r.Batches) == 0 || r.Batches[0].TS == 0 {
+		return false
+	}
+	seed := p.seeds[r.Source]
+	return seed.Done || r.Batches[0].TS < seed.Begun
 }
 
 // heldTimelines is how many timelines of its source a position remembers. A reader needs the older

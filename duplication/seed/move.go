@@ -379,7 +379,7 @@ func (s *seeder) changeOne(ctx context.Context, q export.Partition, w *changes) 
 			size += len(w.puts[n].Key) + len(w.puts[n].Value) + mutation.ValueHeaderBytes
 			n++
 		}
-		batch := &mutation.Batch{Mutations: w.puts[:n:n]}
+		batch := &mutation.Batch{TS: s.seeding.Begun, Mutations: w.puts[:n:n]}
 		w.puts = w.puts[n:]
 		g.Go(func() error {
 			_, err := s.opts.Target.Apply(ctx, q, s.opts.Of, batch)
