@@ -41,11 +41,15 @@ func (s *Server) rehearsalJobs() *job.BackgroundRunner {
 
 // lastRehearsed has the last restore test of each name.
 func (s *Server) lastRehearsed() map[string]time.Time {
+	own, others := s.meta.LastProven(), s.meta.LastProvenOthers()
+	if len(others) == 0 { // an inventory visits every partition, and this runs for each scrape
+		return own
+	}
 	inv, err := s.meta.Inventory(nil)
 	if err != nil {
 		return nil
 	}
-	return mergeRehearsals(s.meta.LastProven(), s.meta.LastProvenOthers(), inv.Tables)
+	return mergeRehearsals(own, others, inv.Tables)
 }
 
 // mergeRehearsals adds the tests of this cluster's tables to those of others. The latter stand in for
