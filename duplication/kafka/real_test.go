@@ -243,15 +243,16 @@ func TestRealKafka(t *testing.T) {
 	t.Run("ACLs", func(t *testing.T) { aclTest(t, h) })
 	t.Run("topics", func(t *testing.T) { topicsTest(t, plain) })
 	t.Run("throughput", func(t *testing.T) { throughputTest(t, plain) })
-	t.Run("paused", func(t *testing.T) {
-		underLoad(t, plain, "paused", time.Second, spec(), rounds(t,
-			wait(time.Second), do(broker.Pause), wait(2500*time.Millisecond), do(broker.Resume),
-			wait(time.Second), do(broker.Pause), wait(2500*time.Millisecond), do(broker.Resume))...)
-	})
 	t.Run("killed", func(t *testing.T) {
 		underLoad(t, plain, "killed", 5*time.Second, spec(), rounds(t,
 			wait(time.Second), do(broker.Kill), do(broker.Start), k.Ready,
 			wait(time.Second), do(broker.Kill), do(broker.Start), k.Ready, wait(time.Second))...)
+	})
+	// This is last: the broker's session has expired, so it may be fenced at any time after it resumes.
+	t.Run("paused", func(t *testing.T) {
+		underLoad(t, plain, "paused", time.Second, spec(), rounds(t,
+			wait(time.Second), do(broker.Pause), wait(2500*time.Millisecond), do(broker.Resume),
+			wait(time.Second), do(broker.Pause), wait(2500*time.Millisecond), do(broker.Resume))...)
 	})
 }
 

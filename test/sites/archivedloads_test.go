@@ -158,7 +158,9 @@ func (l *loader) begin(ctx context.Context) {
 		must(t, d.Follow(ctx, hlc.NewTimetag(l.since, 2, false), 1<<30))
 	} else {
 		l.o.busy.Lock()
-		_, err := d.Start(ctx, false, 1<<30)
+		tag, err := d.Start(ctx, false, 1<<30)
+		// The timetag is ahead of the clock. Until then, the far site's writes lose although they are later.
+		time.Sleep(time.Until(tag.Timestamp().Time()) + time.Millisecond)
 		l.o.touched = map[string]bool{}
 		l.o.busy.Unlock()
 		must(t, err)
