@@ -346,7 +346,11 @@ func (c *Client) Repair(ctx context.Context, q RepairQuery) (*RepairAnswer, erro
 	if err != nil {
 		return nil, err
 	}
-	return ask[RepairAnswer](ctx, c, q.Partition, PathRepair, nil, body)
+	var query url.Values
+	if q.Seed.Begun != 0 {
+		query = url.Values{"source": {q.Seed.Source.String()}, "begun": {strconv.FormatUint(uint64(q.Seed.Begun), 10)}}
+	}
+	return ask[RepairAnswer](ctx, c, q.Partition, PathRepair, query, body)
 }
 
 // Rows is an export that goes on by itself when it breaks off: from the last key covered, out of a newer snapshot, at whoever leads then.

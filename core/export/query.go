@@ -273,6 +273,9 @@ type SeedQuery struct {
 type RepairQuery struct {
 	Partition
 	Rows []Repair `json:"rows"`
+	// Seed, if set, has the rows refused once that seed is over. It is sent in the URL, where nodes of
+	// earlier releases ignore it.
+	Seed stream.SeedID `json:"-"`
 }
 
 // Repair replaces one row.

@@ -75,7 +75,7 @@ func (e *exporter) serveApply(w http.ResponseWriter, r *http.Request) error {
 	if err := mutation.Decode(body, &entry); err != nil {
 		return badQuery{err}
 	}
-	removals := takeRemovals(&entry)
+	removals := takeRemovals(&entry, src)
 	if len(removals) > 0 {
 		if _, err := e.repair(r.Context(), g, removals); err != nil {
 			return err
@@ -101,7 +101,7 @@ func refused(err error) error {
 }
 
 // takeRemovals takes the removals out of an entry.
-func takeRemovals(entry *mutation.Entry) (out []replica.Repair) {
+func takeRemovals(entry *mutation.Entry, src stream.PartitionOf) (out []replica.Repair) {
 	for i := range entry.Batches {
 		b := &entry.Batches[i]
 		b.Mutations = slices.DeleteFunc(b.Mutations, func(m mutation.Mutation) bool {
@@ -109,7 +109,7 @@ func takeRemovals(entry *mutation.Entry) (out []replica.Repair) {
 				return false
 			}
 			tag := m.Timetag
-			out = append(out, replica.Repair{Key: m.Key, IfTag: &tag})
+			out = append(out, replica.Repair{Key: m.Key, IfTag: &tag, Seed: stream.SeedID{Source: src, Begun: b.TS}})
 			return true
 		})
 	}
@@ -265,11 +265,15 @@ func (e *exporter) serveRepair(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if q.Seed, err = seedParam(r.URL.Query()); err != nil {
+		return err
+	}
 	rows := make([]replica.Repair, len(q.Rows))
 	for i := range q.Rows {
 		if rows[i], err = repairOf(&q.Rows[i]); err != nil {
 			return badQuery{fmt.Errorf("row %x: %w", q.Rows[i].Key, err)}
 		}
+		rows[i].Seed = q.Seed
 	}
 	result, err := e.repair(r.Context(), g, rows)
 	if err != nil {
@@ -277,6 +281,19 @@ func (e *exporter) serveRepair(w http.ResponseWriter, r *http.Request) error {
 	}
 	answerJSON(w, export.RepairAnswer{Done: result.Done, Changed: result.Changed})
 	return nil
+}
+
+// seedParam reads export.RepairQuery.Seed from the URL.
+func seedParam(q url.Values) (stream.SeedID, error) {
+	if !q.Has("begun") {
+		return stream.SeedID{}, nil
+	}
+	src, serr := stream.ParsePartitionOf(q.Get("source"))
+	begun, berr := strconv.ParseUint(q.Get("begun"), 10, 63)
+	if err := errors.Join(serr, berr); err != nil {
+		return stream.SeedID{}, badQuery{fmt.Errorf("want ?source=CLUSTER.TABLE.PARTITION&begun=MICROSECONDS: %w", err)}
+	}
+	return stream.SeedID{Source: src, Begun: hlc.Timestamp(begun)}, nil
 }
 
 func repairOf(r *export.Repair) (out replica.Repair, err error) {

@@ -92,11 +92,24 @@ func (p *linkPolicy) judge(r *Received, stored advance, loads *loadSet) (result 
 // late reports whether r has rows of a seed that has ended or was replaced. The stream may have deleted
 // them since, and their tombstones may be gone. A batch names its seed by Seeding.Begun, or not at all.
 func (p *linkPolicy) late(r *Received) bool {
-	if r.To != (stream.Position{}) || len(r.Batches) == 0 || r.Batches[0].TS == 0 {
-		return false
+	return r.To == (stream.Position{}) && len(r.Batches) > 0 && p.over(stream.SeedID{Source: r.Source, Begun: r.Batches[0].TS})
+}
+
+// over reports whether a seed has ended or was replaced.
+func (p *linkPolicy) over(id stream.SeedID) bool {
+	seed := p.seeds[id.Source]
+	return id.Begun != 0 && (seed.Done || id.Begun < seed.Begun)
+}
+
+// admitRepair refuses the repair of a seed that is over, or whose source was fenced off.
+func (p *linkPolicy) admitRepair(id stream.SeedID) error {
+	switch stored := p.positions[id.Source]; {
+	case stored.refuses(p.seeds[id.Source].Number):
+		return ErrGivenUp
+	case p.over(id):
+		return ErrOvertaken
 	}
-	seed := p.seeds[r.Source]
-	return seed.Done || r.Batches[0].TS < seed.Begun
+	return nil
 }
 
 // heldTimelines is how many timelines of its source a position remembers. A reader needs the older

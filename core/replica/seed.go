@@ -166,6 +166,8 @@ type Repair struct {
 	// Put is what to store, timetag included, whichever is larger; a timetag of a delete stores a tombstone. nil removes the row: what is
 	// removed leaves no tombstone, and no stream passes it on.
 	Put *mutation.Value
+	// Seed, if set, has all repairs of the call refused once that seed may change no more rows.
+	Seed stream.SeedID
 }
 
 // RepairResult is what became of repairs. Changed were not carried out: they are not what they were said to be.
@@ -217,6 +219,9 @@ func (p *proposer) repair(rows []Repair, done func(RepairResult)) (finish func()
 	result, newest := RepairResult{}, hlc.Timestamp(0)
 	for i := range rows {
 		r := &rows[i]
+		if err := p.g.meta.Load().links.admitRepair(r.Seed); err != nil {
+			return func() { done(RepairResult{Err: err}) }
+		}
 		v, found, err := p.stored(r.Key)
 		same := false
 		if err == nil {

@@ -57,6 +57,12 @@ type Seeding struct {
 	Lineage
 }
 
+// SeedID names the seed that a request belongs to. Begun is 0 in requests of earlier releases.
+type SeedID struct {
+	Source PartitionOf
+	Begun  hlc.Timestamp
+}
+
 // Origin is up to where everything of one cluster's own clients is held.
 type Origin struct {
 	Cluster uint8         `json:"cluster"`

@@ -250,7 +250,24 @@ func (s *seeder) abandoned() (all stream.Histories) {
 			all = append(all, o)
 		}
 	}
-	for _, p := range s.lineage.predecessors() {
+	return s.lineage.withPredecessors(all)
+}
+
+// coverPredecessors extends the stored holes to a later snapshot of the source, before its rows are
+// applied. The source may have received more rows of a replaced table since the seed began.
+func (s *seeder) coverPredecessors(ctx context.Context, snapshot *export.Header) error {
+	later := lineage{source: snapshot, heads: s.lineage.heads}
+	all := later.withPredecessors(slices.Clone(s.seeding.Abandoned))
+	if reflect.DeepEqual(all, s.seeding.Abandoned) {
+		return nil
+	}
+	s.seeding.Abandoned = all
+	return s.store(ctx)
+}
+
+// withPredecessors adds the holes of predecessors to all, or widens them in place.
+func (l *lineage) withPredecessors(all stream.Histories) stream.Histories {
+	for _, p := range l.predecessors() {
 		if i := slices.IndexFunc(all, func(b stream.History) bool { return sameStart(p, b) }); i < 0 {
 			all = append(all, p)
 		} else if all[i].Holes[0].Before < p.Holes[0].Before {

@@ -1,6 +1,7 @@
 package seed
 
 import (
+	"context"
 	"testing"
 
 	"github.com/pegasuskv/pegasus/core/export"
@@ -32,7 +33,9 @@ func TestHoleOfAReplacedTableGoesWithItsRows(t *testing.T) {
 		"nothing was replaced":        {seeded(3, "old", 0), origin("old"), false},
 	} {
 		of := stream.PartitionOf{Cluster: 3}
-		s := &seeder{opts: Options{Of: of}, lineage: &lineage{source: c.source, heads: []*export.Header{c.target}}}
+		s := newSeeder(Options{Of: of, Sources: 1, Targets: 1, Target: storingIn{header: c.target}})
+		s.lineage = &lineage{source: c.source, heads: []*export.Header{c.target}}
+		s.seeding = stream.Seeding{Source: of, Partitions: 1, Done: true, Lineage: s.record()}
 		c.target.Seeds = append(c.target.Seeds, stream.Seeding{Source: of, Partitions: 1, Done: true, Lineage: s.record()})
 		misses := func(at hlc.Timestamp) bool {
 			return c.target.Histories().Miss(keys.Encode([]byte("k"), nil), hlc.NewTimetag(at, 1, false))
@@ -40,5 +43,30 @@ func TestHoleOfAReplacedTableGoesWithItsRows(t *testing.T) {
 		if misses(100) != c.inHole || misses(121) || len(s.record().Abandoned) > 1 {
 			t.Errorf("%s: %+v", name, c.target.Histories())
 		}
+
+		later := *c.source // an unaware source gets more rows of the old table during the seed
+		later.HLC = 150
+		unaware := c.inHole && later.Seeds[0].Replaced == 0
+		if err := s.walk(t.Context(), span{}, snapshot{&later}, nil); err != nil || misses(150) != unaware || misses(151) {
+			t.Errorf("%s, from a later snapshot: %+v, %v", name, c.target.Histories(), err)
+		}
 	}
 }
+
+// storingIn replaces the last seed of a header.
+type storingIn struct {
+	Target
+	header *export.Header
+}
+
+func (s storingIn) Seed(_ context.Context, _ export.Partition, seed *stream.Seeding) error {
+	s.header.Seeds[len(s.header.Seeds)-1] = *seed
+	return nil
+}
+
+// snapshot has one empty frame.
+type snapshot struct{ header *export.Header }
+
+func (snapshot) Next() (*export.Frame, error) { return &export.Frame{}, nil }
+func (s snapshot) Newest() *export.Header     { return s.header }
+func (snapshot) Close()                       {}

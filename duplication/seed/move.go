@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/pace"
+	"github.com/pegasuskv/pegasus/core/stream"
 )
 
 // span is a range of keys, nil = open.
@@ -189,6 +190,9 @@ func (s *seeder) walk(ctx context.Context, r span, source frames, targets []*exp
 				return err
 			}
 			if err := s.pace(ctx, f); err != nil {
+				return err
+			}
+			if err := s.coverPredecessors(ctx, source.Newest()); err != nil {
 				return err
 			}
 			covered = f.Covered
@@ -395,7 +399,8 @@ func (s *seeder) changeOne(ctx context.Context, q export.Partition, w *changes) 
 		part := w.repairs[:n:n]
 		w.repairs = w.repairs[n:]
 		g.Go(func() error {
-			_, err := s.opts.Target.Repair(ctx, export.RepairQuery{Partition: q, Rows: part})
+			seed := stream.SeedID{Source: s.opts.Of, Begun: s.seeding.Begun}
+			_, err := s.opts.Target.Repair(ctx, export.RepairQuery{Partition: q, Rows: part, Seed: seed})
 			return err
 		})
 	}

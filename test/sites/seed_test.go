@@ -103,6 +103,39 @@ func (b *batchesOf) Repair(ctx context.Context, q export.RepairQuery) (*export.R
 	return b.Client.Repair(ctx, q)
 }
 
+// delayed holds the changes of a seed back, as a network can.
+type delayed struct {
+	*export.Client
+	requests []func(context.Context) error
+}
+
+func (d *delayed) Apply(_ context.Context, p export.Partition, src stream.PartitionOf, batch *mutation.Batch) (*export.Applied, error) {
+	d.requests = append(d.requests, func(ctx context.Context) error { _, err := d.Client.Apply(ctx, p, src, batch); return err })
+	return &export.Applied{}, nil
+}
+
+func (d *delayed) Repair(_ context.Context, q export.RepairQuery) (*export.RepairAnswer, error) {
+	d.requests = append(d.requests, func(ctx context.Context) error { _, err := d.Client.Repair(ctx, q); return err })
+	return &export.RepairAnswer{}, nil
+}
+
+// By then, the operator may have decided to keep the rows.
+func TestSeedThatIsOverRemovesAndReplacesNothing(t *testing.T) {
+	a, b := newSite(t, 1, 1), newSite(t, 2, 1)
+	a.put(rowKey(0), "of a")
+	b.load(0, 2, func(int) string { return "of b" })
+	before, target := b.digest(), &delayed{Client: b.client}
+	got := seedAll(t, a, b, func(o *seed.Options) { o.Existing, o.Target, o.InTurn = seed.Replace, target, true })
+	if got.Removed != 1 || got.Replaced != 1 {
+		t.Fatal(got)
+	}
+	for i, arrive := range target.requests {
+		if err := arrive(t.Context()); err == nil || b.digest() != before {
+			t.Errorf("request %d leaves %q and %q: %v", i, b.live(rowKey(0)), b.live(rowKey(1)), err)
+		}
+	}
+}
+
 // However many rows the target alone has, between two of the source: they go some at a time, and do not all wait in memory.
 func TestSeedRemovesSomeAtATime(t *testing.T) {
 	a, b := newSite(t, 1, 1), newSite(t, 2, 1)
