@@ -38,6 +38,8 @@ type linkKept struct {
 	GivenUp string `json:"given_up,omitempty"`
 	// GivenUps is the number of the newest time that it was, a unix time. It grows.
 	GivenUps int64 `json:"given_ups,omitempty"`
+	// Repeats are the earlier numbers of a failover that was repeated, newest first.
+	Repeats []int64 `json:"repeats,omitempty"`
 	// Yield is the other cluster's GivenUps after which this one gave way. See metaapi.Inbound.
 	Yield int64 `json:"yield,omitempty"`
 	// Reverted are the newest failovers of the other cluster that were failed back. Order cannot tell
@@ -561,7 +563,7 @@ func (tx *tx) turnLink(name string, q *admin.TurnQuery) outcome {
 // hearAgain has a cluster take what another one sends that it had given up. Seeds that were asked for before bring nothing any more.
 func (e *linkEdit) hearAgain(k *link) {
 	if k.GivenUp != "" {
-		k.GivenUp, k.Finished, k.Seed = "", false, e.number()
+		k.GivenUp, k.Repeats, k.Finished, k.Seed = "", nil, false, e.number()
 	}
 }
 
@@ -606,7 +608,7 @@ func (tx *tx) giveUp(name string, q *admin.GiveUp) outcome {
 		return out
 	case old.GivenUp != "" && q.GivenUp:
 		k := *old
-		k.GivenUps = max(k.GivenUps+1, tx.now.Unix())
+		k.GivenUps, k.Repeats = max(k.GivenUps+1, tx.now.Unix()), prepend(k.GivenUps, k.Repeats, maxRepeats)
 		return tx.changeLink(&k, "given up", "again, "+attribution(q.By, q.Why))
 	case old.Inbound == nil:
 		return failed(wire.ErrInvalidState, "link %q does not write to this cluster: run the command at its target", name)
@@ -633,13 +635,16 @@ func (tx *tx) yieldTo(name string, q *admin.Yield) outcome {
 	case old.Inbound == nil || old.Turn != metaapi.TurnGone:
 		return failed(wire.ErrInvalidState, "link %q: cannot roll back: this needs a link that receives rows, and clients that the other cluster serves", name)
 	}
-	if old.Yield >= max(q.Number, old.Owed) || old.failedBack(q.Number) {
+	if old.failedBack(q.Number) {
 		return done
 	}
-	e := tx.editLinks()
 	k := *old
+	k.Reverted = prepend(q.Number, old.reverted(), maxReverted)
+	if old.Yield >= max(q.Number, old.Owed) { // the rollback for a higher number covers it
+		return tx.changeLink(&k, "yield", "an earlier failover too, "+attribution(q.By, q.Why))
+	}
+	e := tx.editLinks()
 	k.Yield, k.Resolution, k.DecidedFor = max(q.Number, k.Yield+1), "", nil
-	k.Reverted = append([]int64{q.Number}, k.Reverted[:min(len(k.Reverted), maxReverted-1)]...)
 	e.hearAgain(&k)
 	return e.change(&k, "yield", attribution(q.By, q.Why))
 }

@@ -102,6 +102,7 @@ func (l *leading) apiLink(k *link, detail bool) admin.Link {
 		out.TurnedAt = time.Unix(k.TurnUnix, 0).UTC()
 	}
 	out.GivenUp, out.GivenUps, out.Yield, out.Seed, out.Role = k.GivenUp, k.GivenUps, k.Yield, k.Seed, l.leases.apiRole(k)
+	out.Failovers = k.apiFailovers()
 	out.Point, out.AwaitsFailback = l.links.apiPoint(k), k.Owed > k.Yield
 	if detail {
 		out.DecidedFor = k.DecidedFor
@@ -278,4 +279,11 @@ func (lm *linkMonitor) retention(t *metaapi.Table, s *metaapi.Stream, side *admi
 		out.SecondsLeft = &left
 	}
 	return out
+}
+
+func (k *link) apiFailovers() *admin.Failovers {
+	if len(k.Repeats)+len(k.reverted()) == 0 {
+		return nil
+	}
+	return &admin.Failovers{Repeats: k.Repeats, Reverted: k.reverted()}
 }

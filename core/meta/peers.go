@@ -190,14 +190,25 @@ func (s *Service) askPeer(ctx context.Context, p peer) {
 	}
 }
 
-// maxReverted bounds link.Reverted. An older failover fences this cluster off again.
-const maxReverted = 16
+// Bounds of link.Reverted and link.Repeats. Disks that name an older failover fence a cluster off again.
+const maxReverted, maxRepeats = 64, 16
+
+// prepend returns a new list of at most limit numbers.
+func prepend(first int64, rest []int64, limit int) []int64 {
+	return append([]int64{first}, rest[:min(len(rest), limit-1)]...)
+}
+
+// reverted is Reverted, or the one failover that an earlier release has remembered.
+func (k *link) reverted() []int64 {
+	if len(k.Reverted) == 0 && k.Yield != 0 {
+		return []int64{k.Yield}
+	}
+	return k.Reverted
+}
 
 // failedBack reports whether a failback has reverted a failover. A cluster that still names it was put
 // back to older disks, and must not get the clients again.
-func (k *link) failedBack(number int64) bool {
-	return slices.Contains(k.Reverted, number) || len(k.Reverted) == 0 && number == k.Yield
-}
+func (k *link) failedBack(number int64) bool { return slices.Contains(k.reverted(), number) }
 
 // giveWay closes a table to clients that another cluster has taken over, and returns when that is durable.
 func (s *Service) giveWay(ctx context.Context, link, cluster string, g GivenUp) {

@@ -234,3 +234,29 @@ func TestOnlyAFailoverThatWasRevertedFencesNoMore(t *testing.T) {
 		}
 	}
 }
+
+// Old disks of the target may name any of these numbers.
+func TestFailbackRemembersEveryNumber(t *testing.T) {
+	p := newFencedPair(t, 1)
+	p.source.ok("PUT", "/api/v1/links", set("", standby))
+	linkAt := func(c linkCluster) *link { return c.leader().lead.state.links["a"] }
+	var numbers []int64
+	for range 3 {
+		p.target.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true}`)
+		numbers = slices.Insert(numbers, 0, linkAt(p.target).GivenUps)
+	}
+	if got := linkAt(p.target).apiFailovers(); !slices.Equal(got.Repeats, numbers[1:]) {
+		t.Errorf("%+v after the failovers %v", got, numbers)
+	}
+	const beforeUpgrade = 7
+	linkAt(p.source).Yield = beforeUpgrade
+	p.source.ok("POST", "/api/v1/links/a/turn", `{"turn":"gone","if":["","gone"]}`)
+	for _, n := range numbers {
+		p.source.ok("POST", "/api/v1/links/a/yield", fmt.Sprintf(`{"number":%d}`, n))
+	}
+	for _, n := range append(numbers, beforeUpgrade) {
+		if k := linkAt(p.source); !k.failedBack(n) || k.Yield != numbers[0] {
+			t.Errorf("failover %d: %+v", n, k.linkKept)
+		}
+	}
+}

@@ -3026,6 +3026,22 @@ components:
       - reaches
       - age_ms
       type: object
+    Failovers:
+      description: Failovers are the numbers of a link's past failovers, which old disks may still name.
+      properties:
+        repeats:
+          description: that given_ups had before its failover was repeated
+          items:
+            format: int64
+            type: integer
+          type: array
+        reverted:
+          description: of the remote cluster, that were failed back
+          items:
+            format: int64
+            type: integer
+          type: array
+      type: object
     Failure:
       description: Failure is the body of every response with a status of 400 or above.
       properties:
@@ -3422,6 +3438,8 @@ components:
           type: string
         decided_for:
           $ref: "#/components/schemas/SourceHistory"
+        failovers:
+          $ref: "#/components/schemas/Failovers"
         feed:
           description: Set only by pegasus link status, which lists change feeds among the links.
           type: boolean

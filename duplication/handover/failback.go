@@ -113,7 +113,11 @@ func (f *failback) checkReconciled(ctx context.Context) error {
 // forgotten reports whether the failover was reverted before, and the writes have moved back since. The
 // other cluster was put back to disks from before that, so only its fence is left to lift.
 func (f *failback) forgotten() bool {
-	return f.returned.Link.Yield >= f.State.Fence && f.returned.Link.Writable()
+	k := &f.returned.Link
+	if k.Failovers == nil { // an earlier release knows only the order
+		return k.Yield >= f.State.Fence && k.Writable()
+	}
+	return slices.Contains(k.Failovers.Reverted, f.State.Fence) && k.Writable()
 }
 
 // rollBack makes the returned cluster read-only and resyncs it from the serving one.
@@ -137,8 +141,14 @@ func (f *failback) rollBack(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := f.returned.control.Yield(ctx, f.Link, f.State.Fence, f.By, f.Why); err != nil {
-		return err
+	numbers := []int64{f.State.Fence} // the first starts the rollback, and the others are only remembered
+	if past := f.serving.Link.Failovers; past != nil {
+		numbers = append(numbers, past.Repeats...)
+	}
+	for _, number := range numbers {
+		if err := f.returned.control.Yield(ctx, f.Link, number, f.By, f.Why); err != nil {
+			return err
+		}
 	}
 	if err := f.returned.reload(ctx); err != nil {
 		return err

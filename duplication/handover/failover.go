@@ -124,6 +124,10 @@ func (f *failover) reload(ctx context.Context) (err error) {
 // (handover.T4).
 func (f *failover) check(ctx context.Context) (err error) {
 	if (!f.Force || f.resumed) && f.Network.Answers(ctx, f.source) {
+		if f.target.Link.GivenUp != "" {
+			return refusef("link %s has failed over here before, and cluster %s answers again: run pegasus link failback %s. "+
+				"--force repeats the failover, and overrules one that was made there since", f.Link, f.source.Name, f.Link)
+		}
 		return refusef("cluster %s answers: use pegasus link switch %s, which loses no writes. Add --force if its clients cannot reach it or it has lost its rows",
 			f.source.Name, f.Link)
 	}

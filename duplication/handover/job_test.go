@@ -52,6 +52,7 @@ type fakeCluster struct {
 	down    bool
 	ended   bool
 	syncing bool
+	yielded []int64
 }
 
 func newPair() *pair {
@@ -116,7 +117,7 @@ func (c *fakeCluster) End(context.Context, export.EndQuery) error {
 	return c.do(func() { c.ended = true })
 }
 func (c *fakeCluster) Yield(_ context.Context, _ string, n int64, _, _ string) error {
-	return c.do(func() { c.link.Yield = n })
+	return c.do(func() { c.link.Yield, c.yielded = max(c.link.Yield, n), append(c.yielded, n) })
 }
 
 func (c *fakeCluster) TurnLink(_ context.Context, _ string, q admin.TurnQuery) error {
@@ -278,6 +279,37 @@ func TestFailbackThatWasForgotten(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Cluster a has failed back a higher number, from a clock that was ahead.
+func TestFailbackRevertsEveryNumberOfItsFailover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := failedOver(t)
+		p.a.link.Yield, p.a.link.Failovers = 99, &admin.Failovers{Reverted: []int64{99}}
+		p.b.link.GivenUps, p.b.link.Failovers = 3, &admin.Failovers{Repeats: []int64{2, 1}}
+		_, err := p.run(t, KindFailback, Spec{}, &journal{}, -1)
+		if err != nil || p.a.link.Writable() || !slices.Equal(p.a.yielded, []int64{3, 2, 1}) {
+			t.Errorf("a is %q and has reverted %v: %v", p.a.link.Turn, p.a.yielded, err)
+		}
+	})
+}
+
+// Each cluster has failed over from the other, a last. Only a new decision at b changes who is rolled back.
+func TestRepeatedFailoverIsTheLaterDecision(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := failedOver(t)
+		p.a.link.GivenUp, p.a.link.GivenUps = "lost", 10
+		for _, force := range []bool{false, true} {
+			j, err := p.run(t, KindFailover, Spec{Force: force}, &journal{}, -1)
+			if IsRefused(err) == force || !force && !strings.Contains(err.Error(), "pegasus link failback k") {
+				t.Errorf("force %t: %v", force, err)
+			}
+			j.State = State{}
+			if plan, err := j.PlanFailback(t.Context()); err != nil || plan.Returned == "a" != force {
+				t.Errorf("force %t: %+v, %v", force, plan, err)
+			}
+		}
+	})
 }
 
 func TestFilteredLinkIsSwitchedByForce(t *testing.T) {

@@ -115,6 +115,8 @@ type Link struct {
 	Changed  time.Time `json:"changed"`
 	Out      *LinkSide `json:"out,omitempty"` // what is published here
 	In       *LinkSide `json:"in,omitempty"`  // what is received here
+	// Absent if there are none, and in earlier releases.
+	Failovers *Failovers `json:"failovers,omitempty"`
 	// The remote cluster took over, and its writes are not applied here until a failback.
 	AwaitsFailback bool `json:"awaits_failback,omitempty"`
 	// Why the remote cluster does not accept the credentials that the links file gives this one.
@@ -133,6 +135,12 @@ type Link struct {
 
 // Writable reports whether the link lets clients write at this cluster.
 func (k *Link) Writable() bool { return k.Turn == TurnServing || k.Turn == "" && k.ReadOnly == "" }
+
+// Failovers are the numbers of a link's past failovers, which old disks may still name.
+type Failovers struct {
+	Repeats  []int64 `json:"repeats,omitempty"`  // that given_ups had before its failover was repeated
+	Reverted []int64 `json:"reverted,omitempty"` // of the remote cluster, that were failed back
+}
 
 // Role is the write lease of a link with a strict fence.
 type Role struct {
