@@ -26,6 +26,20 @@ type Known struct {
 	KeysDiffer string
 }
 
+// freezeLive makes Live repeat its first answer for a table, so that several plans agree.
+func (k *Known) freezeLive() {
+	if k.Live == nil {
+		return
+	}
+	ask, lives, silent := k.Live, map[int32]archive.Live{}, map[int32][]int32{}
+	k.Live = func(table int32) (archive.Live, []int32) {
+		if _, asked := lives[table]; !asked {
+			lives[table], silent[table] = ask(table)
+		}
+		return lives[table], silent[table]
+	}
+}
+
 // Doubt is what a cluster could not tell the planner.
 type Doubt struct {
 	silent []int32

@@ -39,6 +39,8 @@ type planning struct {
 
 	schedule string        // whose backups count as the newest, "" = any
 	avoid    []manifest.ID // bases that have failed
+
+	unreported bool // withLog could not compare its plan with the live history
 }
 
 // timed reports whether the log is replayed.

@@ -87,8 +87,9 @@ func (r *run) rehearse(s *RehearsalSpec) {
 // test must not hide its damage by going around it.
 func (p *planning) withLog(ctx context.Context, backup *Plan) (*Plan, error) {
 	p.Latest, p.Backup = true, backup.Base.ID
-	q, _ := p.query(*backup.Base) // the test itself shows whether the nodes have the keys
-	q.Exact = true                // it needs no cut, and reads the most
+	q, doubt := p.query(*backup.Base)
+	p.unreported = len(doubt.silent) > 0 // the test itself settles the doubt about keys
+	q.Exact = true                       // it needs no cut, and reads the most
 	plan, err := p.planner.Plan(ctx, q)
 	if err == nil && plan.Base == nil && errors.Is(plan.Refusal, archive.ErrForked) { // it is intact, but restores pass it over
 		q.Backup = ""
@@ -164,6 +165,10 @@ func (w *Rehearser) Run(ctx context.Context, h *job.Handle) error {
 		said += fmt.Sprintf(". This is NO TEST of the live %s: the newest backup of that name is of another table, as after a swap "+
 			"or a disk rollback. Make a new backup", strings.Join(r.saved.Replaced, ", "))
 	}
+	if len(r.saved.Uncertain) > 0 {
+		said += fmt.Sprintf(". It is UNKNOWN whether this tested the live %s: a partition has not reported its history. "+
+			"Repeat the test when all have leaders", strings.Join(r.saved.Uncertain, ", "))
+	}
 	h.Progress(1, 1, "tables", said)
 	return nil
 }
@@ -195,7 +200,7 @@ func (w *Rehearser) all(ctx context.Context, r *run, spec *RehearsalSpec, s *sto
 		} else if err := w.passed(ctx, r, s); err != nil {
 			return err
 		}
-		r.saved = saved{Rehearse: r.saved.Rehearse, Done: r.saved.Done + 1, Failed: failed, Replaced: r.saved.Replaced}
+		r.saved = saved{Rehearse: r.saved.Rehearse, Done: r.saved.Done + 1, Failed: failed, Replaced: r.saved.Replaced, Uncertain: r.saved.Uncertain}
 		why := fmt.Sprintf("%d of %d tables tested, and %d could not be restored", r.saved.Done, len(r.saved.Rehearse), len(failed))
 		if err := r.h.Enter(ctx, "rehearsing", lookWithin, why, &r.saved); err != nil {
 			return err
@@ -228,6 +233,10 @@ func (w *Rehearser) passed(ctx context.Context, r *run, s *store.Store) error {
 			}
 			return w.ProvenOther(ctx, r.spec.Source)
 		}
+	}
+	if r.saved.Unreported {
+		r.saved.Uncertain = append(r.saved.Uncertain, r.spec.Source)
+		return nil
 	}
 	return w.Proven(ctx, r.spec.Source)
 }

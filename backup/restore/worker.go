@@ -87,6 +87,9 @@ type saved struct {
 	Failed   []string `json:"failed,omitempty"`
 	// Replaced are those that passed, but whose names belong to other tables of this cluster now.
 	Replaced []string `json:"replaced,omitempty"`
+	// Unreported says that the live history of the current one is unknown. Uncertain have passed like that.
+	Unreported bool     `json:"unreported,omitempty"`
+	Uncertain  []string `json:"uncertain,omitempty"`
 }
 
 // run is one run of a job.
@@ -313,9 +316,11 @@ func (r *run) choose(ctx context.Context, s *store.Store) (err error) {
 			return err
 		}
 	}
+	p.known.freezeLive()
 	plan, err := p.plan(ctx)
 	if err == nil && r.saved.Rehearse != nil {
 		plan, err = p.withLog(ctx, plan)
+		r.saved.Unreported = p.unreported
 	}
 	if err != nil {
 		return err

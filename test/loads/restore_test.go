@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/backuptest"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/restore"
@@ -98,6 +99,7 @@ type restoring struct {
 	board   *job.Board
 	runners []*job.BackgroundRunner
 	proven  []string // tables that a rehearsal has restored
+	known   restore.Known
 	// hold, if it is not nil, keeps nodes from bringing rows until it is closed.
 	hold chan struct{}
 	// spoil, if it is not "", is a folder in which the makers' files are changed: see spoiling.
@@ -127,6 +129,7 @@ func newRestoring(t *testing.T, partitions int32) *restoring {
 	})
 	r.control = &newTable{c: c, self: backuptest.Owner}
 	w := restore.Worker{Cluster: r.control, Nodes: c.control(), Open: openLocal, Logger: slog.New(slog.DiscardHandler)}
+	w.Known = func(context.Context) (restore.Known, error) { return r.known, nil }
 	r.runners = []*job.BackgroundRunner{job.Background(&w), job.Background(&restore.Rehearser{Worker: w, Proven: func(_ context.Context, table string) error {
 		r.proven = append(r.proven, table)
 		return nil
@@ -386,6 +389,20 @@ func TestRehearsal(t *testing.T) {
 		if pins, err := r.store.Pins(t.Context()); err != nil || len(pins) > 0 {
 			t.Errorf("pins are left: %v %v", pins, err)
 		}
+	}
+}
+
+// The backup may be of an abandoned history.
+func TestRehearsalProvesNothingOfATableWithoutALeader(t *testing.T) {
+	r := newRestoring(t, 2)
+	r.known = restore.Known{
+		ClusterUUID: backuptest.Owner.UUID, Tables: map[string]int32{"users": 1},
+		Live: func(int32) (archive.Live, []int32) { return nil, []int32{1} },
+	}
+	backuptest.Make(t, r.store, backuptest.Table{Name: "users", Partitions: 2, Rows: backuptest.Rows(1, 30, 90)})
+	j := r.runJob(restore.RehearsalKind, restore.RehearsalSpec{From: "file://" + r.dir}, nothing)
+	if j.Phase == job.Failed || !strings.Contains(j.Why, "UNKNOWN whether this tested the live users") || len(r.proven) > 0 {
+		t.Errorf("%s, proven %v: %s", j.Phase, r.proven, j.Why)
 	}
 }
 
