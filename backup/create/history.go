@@ -2,6 +2,7 @@ package create
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -13,8 +14,8 @@ import (
 const (
 	// reportsWithin is how long a backup waits for heartbeats, and reportPoll how often it looks.
 	reportsWithin, reportPoll = 5 * time.Second, 50 * time.Millisecond
-	// keepAbandoned is how long retention spares a backup of an abandoned history, from the next
-	// backup on. It may have the only copy of lost writes, but it also keeps all later log in the folder.
+	// keepAbandoned is how long retention spares a backup of an abandoned history, from the end of the
+	// next backup. It may have the only copy of lost writes, but it also keeps all later log in the folder.
 	keepAbandoned = 7 * 24 * time.Hour
 )
 
@@ -52,10 +53,12 @@ func (w *Worker) noteAbandoned(
 	ctx context.Context, p *archive.Planner, tables []archive.Backup, outlived []manifest.ID, now time.Time,
 	needed map[manifest.ID]bool,
 ) error {
-	lost := map[int32][]manifest.ID{} // by table, since its last backup of the live history
-	spare := func(ids []manifest.ID) {
-		for _, id := range ids {
-			needed[id] = needed[id] || now.Sub(ids[len(ids)-1].Time()) <= keepAbandoned
+	lost := map[int32][]archive.Backup{} // by table, since its last backup of the live history
+	spare := func(backups []archive.Backup) {
+		last := backups[len(backups)-1]
+		recent := min(now.Sub(last.ID.Time()), now.Sub(last.Completed)) <= keepAbandoned
+		for _, b := range backups {
+			needed[b.ID] = needed[b.ID] || recent
 		}
 	}
 	for _, b := range tables {
@@ -67,41 +70,38 @@ func (w *Worker) noteAbandoned(
 		case err != nil:
 			return err
 		case abandoned || len(silent) > 0:
-			lost[b.Table] = append(lost[b.Table], b.ID)
+			lost[b.Table] = append(lost[b.Table], b)
 		case len(lost[b.Table]) > 0:
-			spare(append(lost[b.Table], b.ID))
+			spare(append(lost[b.Table], b))
 			delete(lost, b.Table)
 		}
 	}
-	for _, ids := range lost {
-		spare(ids)
+	vanished, err := w.vanished(tables)
+	for _, backups := range slices.AppendSeq(vanished, maps.Values(lost)) {
+		spare(backups)
 	}
-	for table, ids := range displaced(tables) {
-		if live, _ := w.live(table); len(live) == 0 {
-			spare(ids)
-		}
-	}
-	return nil
+	return err
 }
 
-// displaced returns the backups of each table that left the schedule when an older one joined it, and
-// the backup after them. If such a table is gone, a rollback may have undone its creation, which leaves
-// no timeline to compare. Ids are given out in ascending order.
-func displaced(tables []archive.Backup) map[int32][]manifest.ID {
-	byTable, byBackup, next := map[int32][]manifest.ID{}, map[manifest.ID][]int32{}, map[manifest.ID]manifest.ID{}
-	for i, b := range tables {
-		byTable[b.Table], byBackup[b.ID] = append(byTable[b.Table], b.ID), append(byBackup[b.ID], b.Table)
-		if i > 0 && tables[i-1].ID != b.ID {
-			next[tables[i-1].ID] = b.ID
-		}
+// vanished returns the backups of each table that the cluster has no record of, and the backup after
+// them. A rollback may have undone its creation, which leaves no timeline to compare.
+func (w *Worker) vanished(tables []archive.Backup) (found [][]archive.Backup, _ error) {
+	if w.Incarnations == nil {
+		return nil, nil
 	}
-	found := map[int32][]manifest.ID{}
-	for table, ids := range byTable {
-		last := ids[len(ids)-1]
-		joined := func(other int32) bool { return other < table && !slices.Contains(byBackup[last], other) }
-		if slices.ContainsFunc(byBackup[next[last]], joined) {
-			found[table] = append(ids, next[last])
-		}
+	known, err := w.Incarnations()
+	if err != nil {
+		return nil, err
 	}
-	return found
+	for _, backups := range archive.ByTable(tables) {
+		last := backups[len(backups)-1]
+		if is, exists := known[last.Table]; exists && last.Incarnation.Is(is) {
+			continue
+		}
+		if next := slices.IndexFunc(tables, func(b archive.Backup) bool { return b.ID > last.ID }); next >= 0 {
+			backups = append(backups, tables[next])
+		}
+		found = append(found, backups)
+	}
+	return found, nil
 }

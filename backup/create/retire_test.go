@@ -92,31 +92,31 @@ func TestRetireKeepsWhatRestoresStartFrom(t *testing.T) {
 }
 
 func TestRetireSparesATableWhoseCreationWasUndone(t *testing.T) {
+	type known = map[int32]archive.Incarnation
 	for name, c := range map[string]struct {
 		tables [][]int32 // of each backup
-		exists int32
+		known  known
+		later  time.Duration
 		spared []int
 	}{
-		"a swap is undone":     {tables: [][]int32{{1}, {2}, {2}, {1}, {1}}, spared: []int{1, 2, 3}},
-		"it is swapped back":   {tables: [][]int32{{2}, {1}}, exists: 2},
-		"it is replaced daily": {tables: [][]int32{{1, 2}, {1, 3}, {1, 4}}},
+		"a swap is undone":     {tables: [][]int32{{1}, {2}, {2}, {1}, {1}}, known: known{1: {}}, spared: []int{1, 2, 3}},
+		"a creation is undone": {tables: [][]int32{{1, 2}, {1}, {1}}, known: known{1: {}}, spared: []int{0, 1}},
+		"its id is used again": {tables: [][]int32{{2}, {3}, {3}}, known: known{2: {Created: 9}, 3: {}}, spared: []int{0, 1}},
+		"its time is over":     {tables: [][]int32{{2}, {1}}, known: known{1: {}}, later: time.Second},
+		"it was dropped":       {tables: [][]int32{{1}, {2}}, known: known{1: {Created: 1}, 2: {}}},
 	} {
 		var tables []archive.Backup
 		var ids []manifest.ID
+		completed := time.Unix(0, 0).Add(24 * time.Hour) // a long upload
 		for i, list := range c.tables {
 			ids = append(ids, manifest.NewID(int64(i+1)))
 			for _, table := range list {
-				tables = append(tables, archive.Backup{ID: ids[i], Table: table})
+				tables = append(tables, archive.Backup{ID: ids[i], Table: table, Incarnation: archive.Incarnation{Created: 1}, Completed: completed})
 			}
 		}
-		w := &Worker{Live: func(table int32) (live archive.Live, _ []int32) {
-			if table == c.exists {
-				live = archive.Live{0: {}}
-			}
-			return live, nil
-		}}
+		w := &Worker{Incarnations: func() (known, error) { return c.known, nil }}
 		needed := map[manifest.ID]bool{}
-		must(t, w.noteAbandoned(t.Context(), nil, tables, nil, time.Unix(1, 0), needed))
+		must(t, w.noteAbandoned(t.Context(), nil, tables, nil, completed.Add(keepAbandoned+c.later), needed))
 		for i, id := range ids {
 			if needed[id] != slices.Contains(c.spared, i) {
 				t.Errorf("%s: backup %d is spared: %t", name, i, needed[id])

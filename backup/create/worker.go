@@ -54,8 +54,11 @@ type Worker struct {
 	Reopen func(ctx context.Context, url string) (blob.Store, error)
 	// Live, if set, returns the history of a table, and its archived partitions that have not
 	// reported theirs. Retention keeps a base in that history.
-	Live   func(table int32) (_ archive.Live, silent []int32)
-	Logger *slog.Logger
+	Live func(table int32) (_ archive.Live, silent []int32)
+	// Incarnations, if set, returns the tables that exist or can be recalled, by id. Retention spares the
+	// backups of other tables for a time.
+	Incarnations func() (map[int32]archive.Incarnation, error)
+	Logger       *slog.Logger
 }
 
 var _ job.Worker = (*Worker)(nil)

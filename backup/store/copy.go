@@ -58,7 +58,7 @@ func (s *Store) checkCopy(ctx context.Context, m *manifest.Manifest, from *Store
 	if damaged, err := s.knownDamaged(ctx, m); !damaged {
 		return err
 	}
-	remedy := fmt.Sprintf("keep it, because %s has no intact one to replace it", from)
+	remedy := fmt.Sprintf("keep it, because no intact one was found in %s", from)
 	if original, err := from.Manifest(ctx, m.ID); err == nil {
 		if damaged, err := from.knownDamaged(ctx, original); err == nil && !damaged {
 			remedy = fmt.Sprintf("check the one in %s with pegasus backup verify, then remove the copy with pegasus backup rm, "+

@@ -46,10 +46,11 @@ func (s *Service) NoteDestination(ctx context.Context, of *StandingStream, ident
 }
 
 // Timelines returns metaapi.ReplicaReport.Timelines for the partitions of a table that report any. If
-// it is available, silent lists those without a serving leader.
+// it is available, silent lists those without a serving leader. A member that does not lead knows of
+// no report, and lists partition 0.
 func (s *Service) Timelines(table int32) (all map[int32][]byte, silent []int32) {
 	all = map[int32][]byte{}
-	s.view(func(l *leading) outcome {
+	out := s.view(func(l *leading) outcome {
 		t := l.state.tables[table]
 		if t == nil {
 			return done
@@ -63,7 +64,26 @@ func (s *Service) Timelines(table int32) (all map[int32][]byte, silent []int32) 
 		}
 		return done
 	})
+	if !out.ok() {
+		silent = []int32{0}
+	}
 	return all, silent
+}
+
+// CreationTimes returns the CreateUnix of all tables by id, also of dropped ones whose data is still
+// there. Members that do not lead answer with a *metaapi.NotLeaderError.
+func (s *Service) CreationTimes() (map[int32]int64, error) {
+	created := map[int32]int64{}
+	out := s.view(func(l *leading) outcome {
+		for id, t := range l.state.tables {
+			created[id] = t.CreateUnix
+		}
+		return done
+	})
+	if !out.ok() {
+		return nil, s.notLeader()
+	}
+	return created, nil
 }
 
 // KeyRings are the backup keys of the live data nodes.

@@ -95,3 +95,16 @@ func TestStreamKeepsItsDestinationUnlessToldOtherwise(t *testing.T) {
 		t.Errorf("%+v, then %+v", first, s)
 	}
 }
+
+// Retention would take an empty answer for a table without lost writes.
+func TestFollowerKnowsNoHistory(t *testing.T) {
+	c := newLinkCluster(t)
+	id := c.table("u").ID
+	for node, s := range c.metas {
+		_, silent := s.Timelines(id)
+		created, err := s.CreationTimes()
+		if leads := s == c.leader(); leads != (len(silent) == 0) || leads != (err == nil) || leads != (created[id] != 0) {
+			t.Errorf("member %d: silent are %v; created %v, %v", node, silent, created, err)
+		}
+	}
+}

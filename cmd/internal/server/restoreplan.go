@@ -123,3 +123,17 @@ func (s *Server) liveHistory(table int32) (archive.Live, []int32) {
 	}
 	return live, silent
 }
+
+// incarnations is create.Worker.Incarnations.
+func (s *Server) incarnations() (map[int32]archive.Incarnation, error) {
+	inv, err := s.meta.Inventory(nil)
+	if err != nil {
+		return nil, err
+	}
+	created, err := s.meta.CreationTimes()
+	all := map[int32]archive.Incarnation{}
+	for id, at := range created {
+		all[id] = archive.LiveIncarnation(inv.Cluster.CreateUnix, at)
+	}
+	return all, err
+}
