@@ -106,7 +106,7 @@ func (p *planning) withLog(ctx context.Context, backup *Plan) (*Plan, error) {
 		return &Plan{Plan: *plan}, nil
 	case backup.Abandoned:
 		return nil, fmt.Errorf("backup %s is not in the current history, as after a disk rollback or a forced recovery: "+
-			"restore the lost writes that you need from it, and make a new backup", backup.Base.ID)
+			"restore the lost writes that you need from it, and back the table up again if it exists", backup.Base.ID)
 	case errors.Is(plan.Refusal, archive.ErrNoLog), backup.Base.PrecedesLog(plan.Gap):
 		return backup, nil // it was made while the table was not archived
 	}
@@ -169,7 +169,8 @@ func (w *Rehearser) Run(ctx context.Context, h *job.Handle) error {
 		said += fmt.Sprintf(". It is UNKNOWN whether this tested the live %s: a partition has not reported its history. "+
 			"Repeat the test when all have leaders", strings.Join(r.saved.Uncertain, ", "))
 	}
-	h.Progress(1, 1, "tables", said)
+	tables := int64(len(r.saved.Rehearse))
+	h.Progress(tables, tables, "tables", said)
 	return nil
 }
 

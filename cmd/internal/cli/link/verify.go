@@ -39,6 +39,9 @@ The comparison covers writes up to the time that both sides have fully received.
 rechecked until they arrive, for up to --patience. Exits with status 10 if keys differ or remain
 undecided, or if the link lags by more than 10 seconds.
 
+With -f, a standby or active-active link is compared and repaired in both directions. Resolve a
+diverged link first: --repair would copy the lost writes back, as pegasus link resolve --keep does.
+
 For regular automatic checks, set verify_every in the links file.`,
 		Example: `  pegasus link verify users-to-rome
   pegasus link verify -f links.yaml
