@@ -108,9 +108,9 @@ func TestTombstonesOutlastARemovedLink(t *testing.T) {
 
 // 388: a rollback loses no closed timestamp. 390: a table is swapped while a third cluster's seed runs.
 // 437: a seed's request arrives after the seed has ended, and after the delete of its row.
-// 592: the replaced table's last timestamps are ahead of its successor's.
+// 592, 642: the replaced table's last timestamps are ahead of its successor's.
 func TestRareDisasters(t *testing.T) {
-	for _, seed := range []uint64{388, 390, 437, 592} {
+	for _, seed := range []uint64{388, 390, 437, 592, 642} {
 		if r := linksim.Run(linksim.Plan{Seed: seed}); r.Err != nil {
 			t.Errorf("seed %d: %v", seed, r.Err)
 		}

@@ -161,7 +161,7 @@ func trailOf(h *export.Header) stream.Trail {
 func (s *seeder) record() stream.Lineage {
 	l := s.lineage
 	r := stream.Lineage{Incarnation: l.source.Incarnation, Histories: l.source.Histories(), Lost: l.lost, Former: s.former(), Abandoned: s.abandoned()}
-	r.Histories = append(r.Histories, l.overlaps()...)
+	r.Histories = slices.Concat(r.Histories, l.overlaps(), l.predecessors())
 	now := l.source.HLC
 	for _, h := range l.heads {
 		now = max(now, h.HLC)
@@ -261,7 +261,8 @@ func (s *seeder) coverPredecessors(ctx context.Context, snapshot *export.Header)
 	if reflect.DeepEqual(all, s.seeding.Abandoned) {
 		return nil
 	}
-	s.seeding.Abandoned = all
+	s.seeding.Abandoned, s.seeding.Histories = all, append(s.record().Histories, later.predecessors()...)
+	s.setRules(s.lineage.heads)
 	return s.store(ctx)
 }
 

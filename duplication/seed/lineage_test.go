@@ -38,7 +38,12 @@ func TestHoleOfAReplacedTableGoesWithItsRows(t *testing.T) {
 		s.seeding = stream.Seeding{Source: of, Partitions: 1, Done: true, Lineage: s.record()}
 		c.target.Seeds = append(c.target.Seeds, stream.Seeding{Source: of, Partitions: 1, Done: true, Lineage: s.record()})
 		misses := func(at hlc.Timestamp) bool {
-			return c.target.Histories().Miss(keys.Encode([]byte("k"), nil), hlc.NewTimetag(at, 1, false))
+			key, tag := keys.Encode([]byte("k"), nil), hlc.NewTimetag(at, 1, false)
+			kept := c.target.Histories().Miss(key, tag)
+			if brought := s.seeding.Histories.Miss(key, tag); brought != kept {
+				t.Errorf("%s: at %d the hole counts in this seed: %t, in later ones: %t", name, at, brought, kept)
+			}
+			return kept
 		}
 		if misses(100) != c.inHole || misses(121) || len(s.record().Abandoned) > 1 {
 			t.Errorf("%s: %+v", name, c.target.Histories())
