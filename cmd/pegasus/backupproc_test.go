@@ -30,10 +30,17 @@ import (
 type writer struct {
 	table *client.Table
 	name  string
-	value []byte           // incompressible
 	pace  <-chan time.Time // a row for each tick, nil = as fast as it goes
 	begun atomic.Int64
 	acked atomic.Int64
+}
+
+// rowValue is incompressible, also next to other rows. 300 of them make the files of four partitions
+// larger than manifest.InlineBytes; smaller files would be stored in the manifest, in no block of their own.
+func rowValue(n int64) []byte {
+	value := make([]byte, 3000)
+	_, _ = rand.NewChaCha8([32]byte{byte(n), byte(n >> 8)}).Read(value)
+	return value
 }
 
 func (w *writer) run(ctx context.Context, t *testing.T) {
@@ -43,7 +50,7 @@ func (w *writer) run(ctx context.Context, t *testing.T) {
 		}
 		w.begun.Store(n)
 		for ctx.Err() == nil {
-			if err := w.table.Set(ctx, fmt.Appendf(nil, "%s-%d", w.name, n), []byte("s"), w.value); err == nil {
+			if err := w.table.Set(ctx, fmt.Appendf(nil, "%s-%d", w.name, n), []byte("s"), rowValue(n)); err == nil {
 				w.acked.Store(n)
 				break
 			} else if ctx.Err() == nil {
@@ -89,11 +96,10 @@ func TestBackupWithProcesses(t *testing.T) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer stop()
-	for i, table := range []string{"orders", "users"} {
+	for _, table := range []string{"orders", "users"} {
 		c, tbl := openTable(t, metas, table, 4)
 		defer c.Close()
-		w := &writer{table: tbl, name: table, value: make([]byte, 1500), pace: time.Tick(10 * time.Millisecond)}
-		_, _ = rand.NewChaCha8([32]byte{byte(i)}).Read(w.value)
+		w := &writer{table: tbl, name: table, pace: time.Tick(10 * time.Millisecond)}
 		writers = append(writers, w)
 		wg.Go(func() { w.run(ctx, t) })
 	}
@@ -110,7 +116,7 @@ func TestBackupWithProcesses(t *testing.T) {
 		code = run(t.Context(), args, &stdout, &stderr)
 		return code, stdout.String() + stderr.String()
 	}
-	code, out := backup("--tables", "users,orders", "--rate", "48KiB", "-o", "json") // some seconds, on any machine
+	code, out := backup("--tables", "users,orders", "--rate", "96KiB", "-o", "json") // some seconds, on any machine
 	if code != app.ExitOK {
 		t.Fatalf("code %d: %s", code, out)
 	}
@@ -181,7 +187,7 @@ func TestBackupWithProcesses(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, w := range writers {
-		last := rowsOf(t, s, m.Table(w.name), w.value)
+		last := rowsOf(t, s, m.Table(w.name))
 		if last < before[i] || last > after[i] {
 			t.Errorf("table %s: %d rows are in the backup; %d were acknowledged before it, %d begun after the cut", w.name, last, before[i], after[i])
 		}
@@ -191,7 +197,7 @@ func TestBackupWithProcesses(t *testing.T) {
 }
 
 // rowsOf reads a table of a backup: rows 1 to the number that is returned, each once, and no other; the digests must agree.
-func rowsOf(t *testing.T, s *store.Store, table *manifest.Table, value []byte) (last int64) {
+func rowsOf(t *testing.T, s *store.Store, table *manifest.Table) (last int64) {
 	t.Helper()
 	seen := map[int64]bool{}
 	for i := range table.Partitions {
@@ -217,7 +223,7 @@ func rowsOf(t *testing.T, s *store.Store, table *manifest.Table, value []byte) (
 				t.Fatal(err)
 			}
 			n, err := strconv.ParseInt(strings.TrimPrefix(string(hashKey), table.Name+"-"), 10, 64)
-			if err != nil || seen[n] || !bytes.Equal(row.Value.Data, value) {
+			if err != nil || seen[n] || !bytes.Equal(row.Value.Data, rowValue(n)) {
 				t.Fatalf("row %q: %v", hashKey, err)
 			}
 			seen[n], last = true, max(last, n)
