@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -107,7 +108,7 @@ func (r *report) endTest(n name, action string, elapsed time.Duration) {
 	switch {
 	case action == "fail":
 		r.broken = append(r.broken, short(n.pkg)+" "+n.test)
-		fmt.Fprintf(r.out, "--- FAIL %s %s (%s)\n%s", short(n.pkg), n.test, round(elapsed), strings.Join(r.output[n], ""))
+		fmt.Fprintf(r.out, "--- FAIL %s %s (%s)\n%s", short(n.pkg), n.test, round(elapsed), strings.Join(withRecap(r.output[n]), ""))
 	case action == "skip":
 		r.skipped = append(r.skipped, result{n, elapsed, reason(r.output[n])})
 	case top:
@@ -116,6 +117,23 @@ func (r *report) endTest(n name, action string, elapsed time.Duration) {
 	if top && action != "skip" {
 		r.tests = append(r.tests, result{name: n, elapsed: elapsed})
 	}
+}
+
+// longOutput is the number of lines from which a failure gets a recap, of recapLines at most.
+const longOutput, recapLines = 30, 8
+
+// message matches the first line of what a test has logged, unless it only introduces the next lines.
+var message = regexp.MustCompile(`^ {4}\S+\.go:\d+: .*[^:]\n$`)
+
+// withRecap repeats a test's last messages before its closing line. Cleanups print the logs of servers
+// after them, which would hide the reason for the failure.
+func withRecap(output []string) []string {
+	if len(output) < longOutput {
+		return output
+	}
+	said := slices.DeleteFunc(slices.Clone(output), func(line string) bool { return !message.MatchString(line) })
+	last := len(output) - 1
+	return slices.Concat(output[:last], []string{"in short:\n"}, said[max(0, len(said)-recapLines):], output[last:])
 }
 
 func (r *report) endPackage(pkg, action string, elapsed time.Duration) {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -27,6 +28,20 @@ const broken = `{"Action":"output","Package":"github.com/pegasuskv/pegasus/core/
 const cutShort = `{"Action":"output","Package":"github.com/pegasuskv/pegasus/core/c","Test":"TestHangs","Output":"panic: test timed out after 1s\n"}
 {"Action":"fail","Package":"github.com/pegasuskv/pegasus/core/c","Elapsed":1}
 `
+
+func TestLongFailureEndsWithItsMessages(t *testing.T) {
+	var out bytes.Buffer
+	r := newReport(&out)
+	lines := []string{"    b_test.go:7: got 1, want 2\n", "    run.go:9: a node's log:\n"}
+	lines = append(lines, slices.Repeat([]string{"        node.go:3: chatter\n"}, longOutput)...)
+	for _, line := range append(lines, "--- FAIL: TestBad\n") {
+		r.event(event{Action: "output", Test: "TestBad", Output: line})
+	}
+	r.event(event{Action: "fail", Test: "TestBad"})
+	if want := "in short:\n" + lines[0] + "--- FAIL: TestBad\n"; !strings.HasSuffix(out.String(), want) {
+		t.Errorf("the report does not end with %q:\n%s", want, &out)
+	}
+}
 
 func TestReport(t *testing.T) {
 	for _, row := range []struct {
