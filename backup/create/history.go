@@ -48,7 +48,8 @@ func (w *Worker) planOf(ctx context.Context, p *archive.Planner, b archive.Backu
 }
 
 // noteAbandoned adds to needed those of the outlived backups that may have writes which a table has
-// lost. The table's next backup stays with them, because it dates the loss for later runs.
+// lost. The table's next backup, or else the schedule's, stays with them, because it dates the loss for
+// later runs.
 func (w *Worker) noteAbandoned(
 	ctx context.Context, p *archive.Planner, tables []archive.Backup, outlived []manifest.ID, now time.Time,
 	needed map[manifest.ID]bool,
@@ -78,13 +79,17 @@ func (w *Worker) noteAbandoned(
 	}
 	vanished, err := w.vanished(tables)
 	for _, backups := range slices.AppendSeq(vanished, maps.Values(lost)) {
+		last := backups[len(backups)-1].ID
+		if next := slices.IndexFunc(tables, func(b archive.Backup) bool { return b.ID > last }); next >= 0 {
+			backups = append(backups, tables[next])
+		}
 		spare(backups)
 	}
 	return err
 }
 
-// vanished returns the backups of each table that the cluster has no record of, and the backup after
-// them. A rollback may have undone its creation, which leaves no timeline to compare.
+// vanished returns the backups of each table that the cluster has no record of. A rollback may have
+// undone its creation, which leaves no timeline to compare.
 func (w *Worker) vanished(tables []archive.Backup) (found [][]archive.Backup, _ error) {
 	if w.Incarnations == nil {
 		return nil, nil
@@ -95,13 +100,9 @@ func (w *Worker) vanished(tables []archive.Backup) (found [][]archive.Backup, _ 
 	}
 	for _, backups := range archive.ByTable(tables) {
 		last := backups[len(backups)-1]
-		if is, exists := known[last.Table]; exists && last.Incarnation.Is(is) {
-			continue
+		if is, exists := known[last.Table]; !exists || !last.Incarnation.Is(is) {
+			found = append(found, backups)
 		}
-		if next := slices.IndexFunc(tables, func(b archive.Backup) bool { return b.ID > last.ID }); next >= 0 {
-			backups = append(backups, tables[next])
-		}
-		found = append(found, backups)
 	}
 	return found, nil
 }

@@ -31,6 +31,7 @@ func TestRetireKeepsWhatRestoresStartFrom(t *testing.T) {
 		abandoned int // a backup that a disk rollback has left outside the live history
 		later     time.Duration
 		silent    []int32
+		lostVisit bool // the dropped table's last backup is abandoned
 		leftOut   map[string]string
 		want      []int
 	}{
@@ -43,6 +44,7 @@ func TestRetireKeepsWhatRestoresStartFrom(t *testing.T) {
 		{name: "even if it is damaged", spec: Spec{KeepLast: 1}, abandoned: 2, damaged: 2, want: []int{2, 3, 4}},
 		{name: "for a time from the next on", spec: Spec{KeepLast: 1}, abandoned: 2, later: keepAbandoned - time.Minute, want: []int{2, 3, 4}},
 		{name: "but not for ever", spec: Spec{KeepLast: 1}, abandoned: 2, later: keepAbandoned, want: []int{4}},
+		{name: "lost writes of a dropped table, and the next", spec: Spec{KeepLast: 1}, lostVisit: true, want: []int{1, 2, 4}},
 		{name: "the last intact backup", spec: Spec{KeepLast: 1}, damaged: 4, want: []int{3, 4}},
 		{name: "no backup for a dropped table", spec: Spec{KeepLast: 1}, want: []int{4}},
 		{
@@ -64,6 +66,9 @@ func TestRetireKeepsWhatRestoresStartFrom(t *testing.T) {
 				}
 				if i < 2 {
 					tables = append(tables, backuptest.Table{Name: "visits", Partitions: 1})
+				}
+				if i == 1 && c.lostVisit {
+					tables[1].Timeline = lost.String()
 				}
 				m := backuptest.Make(t, s, tables...)
 				for object := range m.Objects {

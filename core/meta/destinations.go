@@ -46,8 +46,8 @@ func (s *Service) NoteDestination(ctx context.Context, of *StandingStream, ident
 }
 
 // Timelines returns metaapi.ReplicaReport.Timelines for the partitions of a table that report any. If
-// it is available, silent lists those without a serving leader. A member that does not lead knows of
-// no report, and lists partition 0.
+// it is available or dropped, silent lists those without a serving leader. A member that does not lead
+// knows of no report, and lists partition 0.
 func (s *Service) Timelines(table int32) (all map[int32][]byte, silent []int32) {
 	all = map[int32][]byte{}
 	out := s.view(func(l *leading) outcome {
@@ -58,7 +58,7 @@ func (s *Service) Timelines(table int32) (all map[int32][]byte, silent []int32) 
 		for _, p := range l.state.partitionsOf(t) {
 			if r := l.parts.leaderReport(p); r != nil && len(r.Timelines) > 0 {
 				all[p.ID.Index] = r.Timelines
-			} else if r == nil && t.Status == metaapi.TableAvailable {
+			} else if r == nil && t.Status != metaapi.TableCreating {
 				silent = append(silent, p.ID.Index)
 			}
 		}

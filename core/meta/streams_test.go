@@ -108,3 +108,20 @@ func TestFollowerKnowsNoHistory(t *testing.T) {
 		}
 	}
 }
+
+func TestDroppedTableWithoutALeaderIsSilent(t *testing.T) {
+	c := newLinkCluster(t)
+	id := c.table("u").ID
+	c.ok("DELETE", "/api/v1/tables/u", "")
+	c.step(time.Minute)
+	if _, silent := c.leader().Timelines(id); len(silent) > 0 {
+		t.Errorf("with leaders, %v are silent", silent)
+	}
+	for _, n := range c.nodes {
+		c.kill(n)
+	}
+	c.step(time.Minute)
+	if _, silent := c.leader().Timelines(id); len(silent) != int(c.leader().lead.state.tables[id].PartitionCount) {
+		t.Errorf("without leaders, %v are silent", silent)
+	}
+}
