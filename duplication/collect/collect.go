@@ -101,15 +101,29 @@ func (t Target) Has(p *Partition, origin uint8) hlc.Timestamp {
 	}
 	low := hlc.MaxTimestamp
 	for _, q := range (position.Shape{Sources: p.Partitions, Targets: int32(len(t))}).Holders(p.Index) {
-		// Its vector has jumped over what the origin has lost. It may have to get those deletes from here.
-		if slices.ContainsFunc(t[q].Seeds, func(s stream.Seeding) bool {
-			return s.Source.Cluster == origin && s.LostAt != 0 && p.Now.Sub(s.LostAt.Time()) < absence
-		}) {
+		// After a loss at the origin, the vector has jumped over the lost deletes. Until the target
+		// notices the loss, it is of the lost history, whose timestamps the new one may reuse.
+		closed := t[q].Vector()[origin]
+		if p.lostLately(t[q].Seeds, origin) || t[q].Cluster != origin && (p.lostLately(p.Seeds, origin) || p.abandoned(origin, closed)) {
 			return 0
 		}
-		low = min(low, t[q].Vector()[origin])
+		low = min(low, closed)
 	}
 	return low
+}
+
+// lostLately reports whether a seed has found, within the last week, that a cluster has lost history.
+func (p *Partition) lostLately(seeds []stream.Seeding, origin uint8) bool {
+	return slices.ContainsFunc(seeds, func(s stream.Seeding) bool {
+		return s.Source.Cluster == origin && s.LostAt != 0 && p.Now.Sub(s.LostAt.Time()) < absence
+	})
+}
+
+// abandoned reports whether a timestamp of a cluster may be of a history that it has lost.
+func (p *Partition) abandoned(origin uint8, ts hlc.Timestamp) bool {
+	return slices.ContainsFunc(p.Seeds, func(s stream.Seeding) bool {
+		return slices.ContainsFunc(s.Abandoned, func(h stream.History) bool { return h.Cluster == origin && h.Holes.Contain(ts) })
+	})
 }
 
 // Bound is the timestamp up to which tombstones of an origin may go.

@@ -67,3 +67,31 @@ func TestBound(t *testing.T) {
 		}
 	}
 }
+
+// Cluster 1 has lost a history that was ahead of its new one. Cluster 3 has not noticed, so its vector
+// names a time of the lost history. In a hole, only the tombstone keeps a resync from restoring a row.
+func TestVectorOfALostHistoryReleasesNoTombstones(t *testing.T) {
+	hole := stream.Seeding{Source: of(3, 0), Done: true}
+	hole.Abandoned = stream.Histories{{Cluster: 1, Partitions: 1, Holes: stream.Holes{{Before: 150}}}}
+	noticed := stream.Seeding{Source: of(1, 0), Done: true, Lineage: stream.Lineage{LostAt: 90}}
+	for name, c := range map[string]struct {
+		seed         stream.Seeding
+		origin       uint8
+		later        time.Duration
+		closed, want hlc.Timestamp
+	}{
+		"at the origin":         {seed: hole, origin: 1, closed: 100},
+		"for any time":          {seed: hole, origin: 1, closed: 100, later: 2 * absence},
+		"beyond the hole":       {seed: hole, origin: 1, closed: 150, want: 150},
+		"of another origin":     {seed: hole, origin: 2, closed: 100, want: 100},
+		"at a third cluster":    {seed: noticed, origin: 1, closed: 100},
+		"there, a week later":   {seed: noticed, origin: 1, closed: 100, want: 100, later: absence},
+		"there, another origin": {seed: noticed, origin: 2, closed: 100, want: 100},
+	} {
+		p := &Partition{Partitions: 1, Seeds: []stream.Seeding{c.seed}, Now: noticed.LostAt.Time().Add(c.later)}
+		target := Target{{Cluster: 3, Partitions: 1, Inbound: []export.Inbound{{Source: of(c.origin, 0), Partitions: 1, Closed: c.closed}}}}
+		if got := target.Has(p, c.origin); got != c.want {
+			t.Errorf("%s: %d, want %d", name, got, c.want)
+		}
+	}
+}

@@ -254,7 +254,8 @@ func (s *seeder) abandoned() (all stream.Histories) {
 }
 
 // coverPredecessors extends the stored holes to a later snapshot of the source, before its rows are
-// applied. The source may have received more rows of a replaced table since the seed began.
+// applied. The source may have received more rows of a replaced table since the seed began. The
+// holes then include writes of its successor, whose deletes rely on tombstones: see collect.Target.Has.
 func (s *seeder) coverPredecessors(ctx context.Context, snapshot *export.Header) error {
 	later := lineage{source: snapshot, heads: s.lineage.heads}
 	all := later.withPredecessors(slices.Clone(s.seeding.Abandoned))
