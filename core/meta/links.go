@@ -608,7 +608,7 @@ func (tx *tx) giveUp(name string, q *admin.GiveUp) outcome {
 		return out
 	case old.GivenUp != "" && q.GivenUp:
 		k := *old
-		k.GivenUps, k.Repeats = max(k.GivenUps+1, tx.now.Unix()), prepend(k.GivenUps, k.Repeats, maxRepeats)
+		k.GivenUps, k.Repeats = old.nextFailover(tx.now), prepend(k.GivenUps, k.Repeats, maxRepeats)
 		return tx.changeLink(&k, "given up", "again, "+attribution(q.By, q.Why))
 	case old.Inbound == nil:
 		return failed(wire.ErrInvalidState, "link %q does not write to this cluster: run the command at its target", name)
@@ -619,7 +619,7 @@ func (tx *tx) giveUp(name string, q *admin.GiveUp) outcome {
 	e := tx.editLinks()
 	k := *old
 	if q.GivenUp { // what this one owed it as well: it gives way once it is back
-		k.GivenUp, k.GivenUps, k.Finished, k.Owed = attribution(q.By, q.Why), max(k.GivenUps+1, k.Owed+1, tx.now.Unix()), false, 0
+		k.GivenUp, k.GivenUps, k.Finished, k.Owed = attribution(q.By, q.Why), old.nextFailover(tx.now), false, 0
 	} else {
 		e.hearAgain(&k)
 	}
@@ -644,7 +644,7 @@ func (tx *tx) yieldTo(name string, q *admin.Yield) outcome {
 		return tx.changeLink(&k, "yield", "an earlier failover too, "+attribution(q.By, q.Why))
 	}
 	e := tx.editLinks()
-	k.Yield, k.Resolution, k.DecidedFor = max(q.Number, k.Yield+1), "", nil
+	k.Yield, k.Resolution, k.DecidedFor = max(q.Number, k.Yield+1, k.Owed), "", nil
 	e.hearAgain(&k)
 	return e.change(&k, "yield", attribution(q.By, q.Why))
 }

@@ -210,6 +210,17 @@ func (k *link) reverted() []int64 {
 // back to older disks, and must not get the clients again.
 func (k *link) failedBack(number int64) bool { return slices.Contains(k.reverted(), number) }
 
+// nextFailover numbers a failover above all that this cluster knows of. The clock orders only those
+// that two clusters made without hearing of each other.
+func (k *link) nextFailover(now time.Time) int64 {
+	return max(k.GivenUps+1, k.Owed+1, k.Yield+1, now.Unix())
+}
+
+// overrules reports whether this cluster's own failover counts rather than the remote cluster's.
+func (s *state) overrules(k *link, number int64) bool {
+	return k.GivenUp != "" && admin.Overrules(k.GivenUps, s.cluster.ID, number, s.remotes[k.Remote].ID)
+}
+
 // giveWay closes a table to clients that another cluster has taken over, and returns when that is durable.
 func (s *Service) giveWay(ctx context.Context, link, cluster string, g GivenUp) {
 	ended := make(chan outcome, 1)
@@ -217,12 +228,15 @@ func (s *Service) giveWay(ctx context.Context, link, cluster string, g GivenUp) 
 	var ignored bool
 	s.command(func(tx *tx) {
 		k := tx.state().links[link]
-		if ignored = k == nil || k.failedBack(g.Number); ignored {
+		if ignored = k == nil || k.failedBack(g.Number) || tx.state().overrules(k, g.Number); ignored {
 			return
 		}
+		why := "it took over while this cluster was unreachable (" + g.Why + ")"
+		if k.GivenUp != "" {
+			why += "; its failover is dated after this cluster's own, which pegasus link failover " + link + " --force here would repeat"
+		}
 		out = tx.turnLink(link, &admin.TurnQuery{
-			Turn: metaapi.TurnGone, If: metaapi.AnyTurn, Owed: max(g.Number, k.Yield+1),
-			By: "cluster " + cluster, Why: "it took over while this cluster was unreachable (" + g.Why + ")",
+			Turn: metaapi.TurnGone, If: metaapi.AnyTurn, Owed: max(g.Number, k.Yield+1), By: "cluster " + cluster, Why: why,
 		})
 	}, func(o outcome) { ended <- o })
 	select {

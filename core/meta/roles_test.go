@@ -260,3 +260,38 @@ func TestFailbackRemembersEveryNumber(t *testing.T) {
 		}
 	}
 }
+
+// The target has lost the failover that the source heard of, and fails back the one before it.
+func TestFailbackSettlesAHigherNumberThatIsOwed(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", set(rome, standby))
+	c.ok("POST", "/api/v1/links/a/turn", `{"turn":"gone","if":[""],"owed":900}`)
+	c.ok("POST", "/api/v1/links/a/yield", `{"number":800}`)
+	if why := c.table("u").Inbound[0].Paused; why != "" {
+		t.Errorf("the rollback cannot start: %s", why)
+	}
+}
+
+// Each cluster has failed over from the other. The source has earlier failed back a number from a clock
+// that was ahead.
+func TestOneOfTwoFailoversCounts(t *testing.T) {
+	for ahead, want := range map[int64]metaapi.Turn{-5: "", 0: "", 1: metaapi.TurnGone} { // 0: the lower id
+		p := newFencedPair(t, 1)
+		p.calm = true
+		p.source.ok("PUT", "/api/v1/links", set("", standby))
+		linkAt := func(c linkCluster) *link { return c.leader().lead.state.links["a"] }
+		reverted := p.source.now.Add(time.Hour).Unix()
+		linkAt(p.source).Yield, p.source.leader().lead.state.remotes["rome"].ID = reverted, 127
+		for _, c := range []linkCluster{p.source, p.target} {
+			c.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true}`)
+		}
+		linkAt(p.target).GivenUps = linkAt(p.source).GivenUps + ahead
+		for i := range 10 {
+			p.step(i)
+		}
+		k := linkAt(p.source)
+		if k.Turn != want || k.GivenUps <= reverted || strings.Contains(k.TurnWhy, "--force") != (want != "") {
+			t.Errorf("the target's is %d ahead: %+v", ahead, k.linkKept)
+		}
+	}
+}

@@ -54,7 +54,8 @@ func (f *failback) reload(ctx context.Context) (err error) {
 	}
 	// Each may have failed over from the other. The later failover counts.
 	a, b := &f.returned.Link, &f.serving.Link
-	if f.State.Serving == f.returned.ID || f.State.Serving == 0 && a.GivenUp != "" && (b.GivenUp == "" || a.GivenUps > b.GivenUps) {
+	serves := a.GivenUp != "" && (b.GivenUp == "" || admin.Overrules(a.GivenUps, f.returned.ID, b.GivenUps, f.serving.ID))
+	if f.State.Serving == f.returned.ID || f.State.Serving == 0 && serves {
 		f.returned, f.serving = f.serving, f.returned
 	}
 	return f.superseded()
@@ -128,7 +129,11 @@ func (f *failback) rollBack(ctx context.Context) error {
 	if f.forgotten() {
 		return nil
 	}
-	if err := f.returned.Turn(ctx, metaapi.TurnGone, metaapi.AnyTurn...); err != nil {
+	var owed int64
+	if k := &f.returned.Link; k.Failovers != nil && !slices.Contains(k.Failovers.Reverted, f.State.Fence) {
+		owed = max(f.State.Fence, k.Yield+1) // an earlier rollback may have had a higher number
+	}
+	if err := f.returned.giveWay(ctx, owed); err != nil {
 		return err
 	}
 	if err := f.serving.Turn(ctx, metaapi.TurnServing, metaapi.AnyTurn...); err != nil { // if its failover did not finish

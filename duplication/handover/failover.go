@@ -226,6 +226,8 @@ func (f *failover) fence(ctx context.Context) error {
 		if err := f.check(ctx); err != nil {
 			return err
 		}
+	} else if err := f.hearSource(ctx); err != nil {
+		return err
 	}
 	if err := f.target.control.GiveUp(ctx, f.Link, true, f.By, f.Why); IsRefused(err) {
 		return &stopError{err, true}
@@ -235,6 +237,21 @@ func (f *failover) fence(ctx context.Context) error {
 	err := f.target.reload(ctx)
 	f.State.Fence = f.target.Link.GivenUps
 	return err
+}
+
+// hearSource tells the target of a failover that the source has made, so that a forced failover gets a
+// higher number whatever their clocks say.
+func (f *failover) hearSource(ctx context.Context) error {
+	asking, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	if twoWay := f.target.Link.Stream != nil; !f.Force || !twoWay || !f.Network.Answers(asking, f.source) {
+		return nil
+	}
+	peer, err := f.Network.Control(f.source).Link(asking, f.Link)
+	if k := &f.target.Link; err != nil || peer.GivenUp == "" || peer.GivenUps <= max(k.GivenUps, k.Yield) {
+		return nil // a failover must not depend on its source
+	}
+	return f.target.giveWay(ctx, peer.GivenUps)
 }
 
 // Intervals between polls of a failover: of the control plane, and of nodes while clients wait.
@@ -263,7 +280,8 @@ func (f *failover) await(ctx context.Context, every time.Duration, pending func(
 // promote ends the source's streams in every partition, and opens the table for writes.
 func (f *failover) promote(ctx context.Context) error {
 	if f.resumed {
-		if peer, err := f.open(ctx, f.source); err == nil && peer.Link.GivenUp != "" && peer.Link.GivenUps > f.State.Fence {
+		if peer, err := f.open(ctx, f.source); err == nil && peer.Link.GivenUp != "" &&
+			admin.Overrules(peer.Link.GivenUps, peer.ID, f.State.Fence, f.target.ID) {
 			return stopf("cluster %s has failed over from this cluster since, and keeps the writes: run pegasus link failback %s", peer.Name, f.Link)
 		}
 	}

@@ -53,6 +53,7 @@ type fakeCluster struct {
 	ended   bool
 	syncing bool
 	yielded []int64
+	owed    int64
 }
 
 func newPair() *pair {
@@ -63,6 +64,7 @@ func newPair() *pair {
 	for _, c := range []*fakeCluster{p.a, p.b} {
 		in := links.InboundConfig{Source: links.Cluster{ID: c.peer.self.ID}, SourceTableID: 1, SourcePartitions: 1}
 		c.link = admin.Link{LinkPart: admin.LinkPart{Name: "k", Inbound: &admin.LinkInbound{Config: links.Encode(&in)}}, RemoteID: c.peer.self.ID}
+		c.link.Stream = new(admin.LinkStream)
 	}
 	p.b.link.ReadOnly = "standby"
 	return p
@@ -117,14 +119,18 @@ func (c *fakeCluster) End(context.Context, export.EndQuery) error {
 	return c.do(func() { c.ended = true })
 }
 func (c *fakeCluster) Yield(_ context.Context, _ string, n int64, _, _ string) error {
-	return c.do(func() { c.link.Yield, c.yielded = max(c.link.Yield, n), append(c.yielded, n) })
+	return c.do(func() { c.link.Yield, c.yielded = max(c.link.Yield, n, c.owed), append(c.yielded, n) })
 }
 
 func (c *fakeCluster) TurnLink(_ context.Context, _ string, q admin.TurnQuery) error {
 	if q.Turn != c.link.Turn && !slices.Contains(q.If, c.link.Turn) {
 		return &admin.RefusedError{Status: 409, Message: "the switchover state has changed"}
 	}
-	return c.do(func() { c.link.Turn = q.Turn })
+	return c.do(func() {
+		if c.link.Turn, c.owed = q.Turn, max(c.owed, q.Owed); q.Owed > 0 {
+			c.link.GivenUp = ""
+		}
+	})
 }
 
 func (c *fakeCluster) GiveUp(_ context.Context, _ string, givenUp bool, _, _ string) error {
@@ -132,7 +138,7 @@ func (c *fakeCluster) GiveUp(_ context.Context, _ string, givenUp bool, _, _ str
 		if !givenUp {
 			c.link.GivenUp, c.ended = "", false
 		} else {
-			c.link.GivenUp, c.link.GivenUps = "lost", max(c.link.GivenUps, c.peer.link.GivenUps)+1
+			c.link.GivenUp, c.link.GivenUps, c.owed = "lost", max(c.link.GivenUps, c.link.Yield, c.owed)+1, 0
 		}
 	})
 }
@@ -288,8 +294,8 @@ func TestFailbackRevertsEveryNumberOfItsFailover(t *testing.T) {
 		p.a.link.Yield, p.a.link.Failovers = 99, &admin.Failovers{Reverted: []int64{99}}
 		p.b.link.GivenUps, p.b.link.Failovers = 3, &admin.Failovers{Repeats: []int64{2, 1}}
 		_, err := p.run(t, KindFailback, Spec{}, &journal{}, -1)
-		if err != nil || p.a.link.Writable() || !slices.Equal(p.a.yielded, []int64{3, 2, 1}) {
-			t.Errorf("a is %q and has reverted %v: %v", p.a.link.Turn, p.a.yielded, err)
+		if err != nil || p.a.link.Writable() || p.a.link.Yield != 100 || !slices.Equal(p.a.yielded, []int64{3, 2, 1}) {
+			t.Errorf("a is %q, has resynced for %d and reverted %v: %v", p.a.link.Turn, p.a.link.Yield, p.a.yielded, err)
 		}
 	})
 }

@@ -184,8 +184,18 @@ func (s *Site) Now(ctx context.Context) (metaapi.Turn, error) {
 
 // Turn implements Side.
 func (s *Site) Turn(ctx context.Context, turn metaapi.Turn, from ...metaapi.Turn) error {
+	return s.turnOwing(ctx, 0, turn, from)
+}
+
+// giveWay redirects the site's clients. Unless owed is 0, it also tells the site of that failover of its
+// peer, which it may not have heard of.
+func (s *Site) giveWay(ctx context.Context, owed int64) error {
+	return s.turnOwing(ctx, owed, metaapi.TurnGone, metaapi.AnyTurn)
+}
+
+func (s *Site) turnOwing(ctx context.Context, owed int64, turn metaapi.Turn, from []metaapi.Turn) error {
 	q := s.turn
-	q.Turn = admin.Turn(turn)
+	q.Turn, q.Owed = admin.Turn(turn), owed
 	for _, f := range from {
 		q.If = append(q.If, admin.Turn(f))
 	}

@@ -142,6 +142,12 @@ type Failovers struct {
 	Reverted []int64 `json:"reverted,omitempty"` // of the remote cluster, that were failed back
 }
 
+// Overrules reports whether a cluster's failover counts rather than its peer's, if each has failed over
+// from the other: the higher number does, and then the lower cluster id.
+func Overrules(number int64, cluster uint8, peerNumber int64, peer uint8) bool {
+	return number > peerNumber || number == peerNumber && cluster < peer
+}
+
 // Role is the write lease of a link with a strict fence.
 type Role struct {
 	Serving bool      `json:"serving"`        // this cluster accepts writes while the lease lasts
