@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -208,4 +209,42 @@ func TestLinkRollbackAfterClockJumpWithProcesses(t *testing.T) {
 	if err := (&admin.HTTP{Members: a.metas, Timeout: patience}).AcceptClock(t.Context(), "one", far); !strings.Contains(fmt.Sprint(err), "--advance") {
 		t.Errorf("a link advances the clock by two days: %v", err)
 	}
+}
+
+// The clock of the site that took over was ahead, so the returned site refuses its rows.
+func TestLinkFailbackNamesARefusedClockWithProcesses(t *testing.T) {
+	t.Parallel()
+	sites, file := linkSites(t, 1, 2, 2)
+	standby, primary := sites[0], sites[1]
+	addLink(t, file, "{name: one, table: users, from: site2, to: site1, kafka: k, direction: standby, replication_factor: 1}")
+	primary.set(0, 10, "before")
+	primary.does("apply", "-f", file, "--all")
+	primary.runs("one")
+	standby.runs("one")
+	equal(t, 10, primary, standby)
+	primary.nodes[0].Kill()
+	standby.failover("--yes", "--now")
+	standby.jumpClock(time.Hour)
+	standby.set(10, 20, "ahead")
+	primary.nodes[0].start()
+	primary.does("failback", "one", "--dry-run")
+
+	var failback sync.WaitGroup
+	t.Cleanup(failback.Wait)
+	failback.Go(func() {
+		if code, out := standby.link("failback", "one", "--yes"); code != app.ExitOK {
+			t.Errorf("code %d:\n%s", code, out)
+		}
+	})
+	eventually(t, "the cause, and its cure", func(context.Context) error {
+		_, jobs := standby.pegasus("job", "ls", "-o", "json")
+		_, why := standby.link("why", "one")
+		if !strings.Contains(jobs, "ahead of this node's clock") || !strings.Contains(why, "pegasus link accept-clock one") {
+			return errors.New(jobs + why)
+		}
+		return nil
+	})
+	primary.must("accept-clock", "one")
+	failback.Wait()
+	equal(t, 20, standby, primary)
 }

@@ -98,6 +98,17 @@ func (e *RefusedError) Error() string {
 // errToken is wrapped if Options.Token fails. Retrying would only hide that.
 var errToken = errors.New("read the token of the link")
 
+// stallAfter is how long a request may fail before that is worth showing: longer than an election.
+const stallAfter = 10 * time.Second
+
+type stallKey struct{}
+
+// OnStall returns a context under which a Client reports the errors of requests that it has been
+// retrying for some seconds. report must be safe for concurrent use.
+func OnStall(ctx context.Context, report func(error)) context.Context {
+	return context.WithValue(ctx, stallKey{}, report)
+}
+
 // patience spreads attempts over time.
 type patience struct {
 	c       *Client
@@ -130,6 +141,9 @@ func (p *patience) wait(ctx context.Context, err error) error {
 	}
 	if now.Sub(p.since) > p.c.opts.Patience {
 		return fmt.Errorf("no progress for %s: %w", p.c.opts.Patience, err)
+	}
+	if report, ok := ctx.Value(stallKey{}).(func(error)); ok && now.Sub(p.since) > stallAfter {
+		report(err)
 	}
 	p.c.opts.Logger.Debug("asking again", "error", err)
 	if p.c.opts.Sleep(ctx, p.backoff.Next(50*time.Millisecond, p.c.opts.MaxPause)) != nil {

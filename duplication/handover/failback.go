@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -189,7 +190,7 @@ func (f *failback) awaitResync(ctx context.Context, to, from *Site, yield int64)
 				done++
 			}
 		}
-		f.Journal.Progress(int64(done), int64(len(heads)), "partitions", fmt.Sprintf("resyncing %s from %s", to.Name, from.Name))
+		f.Journal.Progress(int64(done), int64(len(heads)), "partitions", resyncText(to, from))
 		if in := to.Link.In; done < len(heads) && in != nil && in.State == metaapi.LinkDiverged {
 			return false, refusef("%s has rows that %s has lost: resolve that as pegasus link why %s says, and repeat the failback", to.Name, from.Name, f.Link)
 		}
@@ -199,6 +200,17 @@ func (f *failback) awaitResync(ctx context.Context, to, from *Site, yield int64)
 		}
 		return done == len(heads), nil
 	})
+}
+
+// resyncText describes a resync, and the error that holds it up.
+func resyncText(to, from *Site) string {
+	text := fmt.Sprintf("resyncing %s from %s", to.Name, from.Name)
+	for _, r := range reports(&to.Link) {
+		if _, cause, fails := strings.Cut(r.Why, admin.SeedFails); fails {
+			return fmt.Sprintf("%s is blocked: %s. For the fix, run pegasus link why %s", text, cause, to.Link.Name)
+		}
+	}
+	return text
 }
 
 // resynced reports whether a partition has been synced from every partition that has rows for it.

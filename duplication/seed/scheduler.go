@@ -49,7 +49,7 @@ type taskKey struct {
 type task struct {
 	cancel       context.CancelFunc // nil = not running
 	number       int64              // see metaapi.Inbound
-	began, ended time.Time          // of the last attempt
+	began, ended time.Time          // of the last attempt; ended also dates a stall
 	progress     Progress
 	err          error         // of the last attempt
 	pause        time.Duration // between ended and the next attempt
@@ -138,7 +138,7 @@ func (s *Scheduler) step(ctx context.Context, running *sync.WaitGroup) {
 
 // attempt syncs a partition and records the outcome in t.
 func (s *Scheduler) attempt(ctx context.Context, t *task, j *applier.JobStatus) {
-	result, err := s.sync(ctx, t, j)
+	result, err := s.sync(export.OnStall(ctx, func(err error) { s.stalled(t, err) }), t, j)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	stopped := ctx.Err() != nil
@@ -158,6 +158,15 @@ func (s *Scheduler) attempt(ctx context.Context, t *task, j *applier.JobStatus) 
 	case !stopped:
 		t.err, t.pause = err, t.backoff.Next(minRetry, maxRetry)
 		log.Warn("cannot sync a partition; retrying", "error", err, "pause", t.pause)
+	}
+}
+
+// stalled shows why a running sync makes no progress, until it does.
+func (s *Scheduler) stalled(t *task, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if divergedState(t.err) == "" {
+		t.err, t.ended = err, time.Now()
 	}
 }
 
