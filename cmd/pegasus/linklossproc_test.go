@@ -165,7 +165,7 @@ func TestDivergedLinkWithProcesses(t *testing.T) {
 	equal(t, 0, a, b)
 
 	a.set(0, 1, "newer")
-	if out := b.must("undelete", "users", "--since", "0s", "--yes"); !strings.Contains(out, "no saved rows") {
+	if out := b.must("undelete", "users", "--since", "0s", "--yes"); !strings.Contains(out, "no saved rows") || !strings.Contains(out, "before --since") {
 		t.Errorf("--since is ignored: %s", out)
 	}
 	b.must("undelete", "users", "--dry-run")

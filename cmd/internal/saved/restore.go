@@ -38,6 +38,8 @@ type Report struct {
 	Present  int64    `json:"present"` // skipped: the key has a value
 	Expired  int64    `json:"expired"` // skipped
 	Minutes  []Minute `json:"minutes"` // in ascending order
+	// Earlier says that Restore.Since has left rows out.
+	Earlier bool `json:"earlier,omitempty"`
 }
 
 // Minute counts the rows that were removed in one minute.
@@ -69,6 +71,10 @@ func (r *Restore) Run(ctx context.Context, to kv.Store) (Report, error) {
 		return report, err
 	}
 	for _, f := range files {
+		if !f.started.Add(FileSpan).After(r.Since) {
+			report.Earlier = true
+			continue
+		}
 		if err := r.restoreFile(ctx, f, to, &report); err != nil {
 			return report, fmt.Errorf("restore %s%s of node %s: %w", prefix(r.Table), f.started.Format(nameLayout), f.node, err)
 		}
@@ -84,9 +90,7 @@ func (r *Restore) files(ctx context.Context) (files []file, err error) {
 			return nil, err
 		}
 		for _, started := range list {
-			if started.Add(FileSpan).After(r.Since) {
-				files = append(files, file{node, started})
-			}
+			files = append(files, file{node, started})
 		}
 	}
 	slices.SortFunc(files, func(a, b file) int { return a.started.Compare(b.started) })
@@ -109,6 +113,7 @@ func (r *Restore) restoreFile(ctx context.Context, f file, to kv.Store, report *
 			return cmp.Or(g.Wait(), err)
 		}
 		if row.Removed.Before(r.Since) {
+			report.Earlier = true
 			continue
 		}
 		if report.count(row.Removed); r.Progress != nil {

@@ -80,6 +80,12 @@ func (v undeleteView) Table() render.Table {
 		t.Note = fmt.Sprintf("Restored %d rows to %s. Skipped: %d expired, %d whose key has a value (see --overwrite).",
 			v.Restored, v.Into, v.Expired, v.Present)
 	}
+	const earlier = "Other rows were removed before --since, by the nodes' clocks: --dry-run without it lists them."
+	if v.Earlier && len(t.Rows) == 0 {
+		t.Empty += ". " + earlier
+	} else if v.Earlier {
+		t.Note += "\n" + earlier
+	}
 	return t
 }
 
