@@ -233,7 +233,7 @@ func (s *Service) giveWay(ctx context.Context, link, cluster string, g GivenUp) 
 		}
 		why := "it took over while this cluster was unreachable (" + g.Why + ")"
 		if k.GivenUp != "" {
-			why += "; its failover is dated after this cluster's own, which pegasus link failover " + link + " --force here would repeat"
+			why += ", and overruled this cluster's own failover"
 		}
 		out = tx.turnLink(link, &admin.TurnQuery{
 			Turn: metaapi.TurnGone, If: metaapi.AnyTurn, Owed: max(g.Number, k.Yield+1), By: "cluster " + cluster, Why: why,

@@ -290,7 +290,7 @@ func TestOneOfTwoFailoversCounts(t *testing.T) {
 			p.step(i)
 		}
 		k := linkAt(p.source)
-		if k.Turn != want || k.GivenUps <= reverted || strings.Contains(k.TurnWhy, "--force") != (want != "") {
+		if k.Turn != want || k.GivenUps <= reverted || strings.Contains(k.TurnWhy, "overruled") != (want != "") {
 			t.Errorf("the target's is %d ahead: %+v", ahead, k.linkKept)
 		}
 	}

@@ -112,6 +112,16 @@ func (t *Table) holdings(target []export.Header) holdings {
 	return all
 }
 
+// ended reports whether a failover has ended a stream, and no resync has followed.
+func (h holdings) ended() bool {
+	for _, positions := range h {
+		if slices.ContainsFunc(slices.Collect(maps.Values(positions)), stream.Position.Ended) {
+			return true
+		}
+	}
+	return false
+}
+
 // measure compares Kafka with the target's positions. It keeps the first end offset that it reads
 // of each partition, so that a source which still publishes cannot prolong a failover. It returns
 // errors.ErrUnsupported if the target's nodes cannot measure.

@@ -139,7 +139,9 @@ func (l *lagging) Link(context.Context, string) (admin.Link, error) {
 func (l *lagging) Heads(ctx context.Context, t direct.Table, refresh bool) ([]export.Header, error) {
 	heads, err := l.fakeCluster.Heads(ctx, t, refresh)
 	heads[0].Inbound[0].Position, heads[0].Inbound[0].Closed = at(l.applied()), l.topic.clock
-	heads[0].Inbound[0].Loading = l.loading
+	if heads[0].Inbound[0].Loading = l.loading; l.ended {
+		heads[0].Inbound[0].Position = at(0).End()
+	}
 	return heads, err
 }
 
@@ -358,5 +360,24 @@ func TestMeasureNoticesDroppedRecords(t *testing.T) {
 		if b.Gap != gap || !b.Empty() {
 			t.Errorf("without the first %d: %+v", dropped, b)
 		}
+	}
+}
+
+// The first failover has ended the stream, and every record compares as applied since. Its fence is
+// gone if the source has overruled it.
+func TestRepeatedFailoverDoesNotClaimKafkasRows(t *testing.T) {
+	for _, fence := range []string{"", "lost"} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLagging(t, 10, 0)
+			l.applied = func() int { return 10 }
+			if r := l.expectFailover(t, "", 10); r.Repeated {
+				t.Errorf("the first: %+v", r)
+			}
+			l.topic.write("later")
+			l.link.GivenUp = fence
+			if r := l.expectFailover(t, "", 0); !r.Repeated || r.Kafka != nil && r.Kafka.Empty() {
+				t.Errorf("with the fence %q: %+v", fence, r)
+			}
+		})
 	}
 }

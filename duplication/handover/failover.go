@@ -32,6 +32,9 @@ type FailoverReport struct {
 	// Kafka is what Kafka has beyond Partitions; nil if the source was fenced off before. In the report
 	// of a job it is lost. In a plan it is applied first, as far as Now and Point allow.
 	Kafka *KafkaBacklog `json:"kafka,omitempty"`
+	// Repeated is set if an earlier failover has stopped applying the source. All of its writes since then
+	// are lost, and are not counted.
+	Repeated bool `json:"repeated,omitempty"`
 	// Now is Spec.Now.
 	Now bool `json:"now,omitempty"`
 	// Point is the consistent point that the table is at, or is brought to; zero = there is none.
@@ -161,8 +164,9 @@ func (f *failover) report(ctx context.Context, e effort) (*FailoverReport, error
 	if r.Partitions, err = f.lost.Held(heads); err != nil {
 		return nil, err
 	}
-	if k.GivenUp == "" {
-		if err := f.reportBacklog(ctx, r, f.lost.holdings(heads), e); err != nil {
+	held := f.lost.holdings(heads)
+	if r.Repeated = k.GivenUp != "" || held.ended(); k.GivenUp == "" {
+		if err := f.reportBacklog(ctx, r, held, e); err != nil {
 			return nil, err
 		}
 	}
@@ -211,6 +215,9 @@ func (f *failover) reportBacklog(ctx context.Context, r *FailoverReport, held ho
 	}
 	if r.ToCome, err = f.toCome(ctx, r.Kafka, pending); r.ToCome == "" && r.LacksLoad() {
 		r.ToCome = fmt.Sprintf("a bulk load of %s was not ingested: see pegasus link why %s", f.source.Name, f.Link)
+	}
+	if r.Repeated { // no record is beyond the end of a stream, so none was counted
+		r.Kafka = &KafkaBacklog{Unknown: "an earlier failover has stopped applying them"}
 	}
 	return err
 }

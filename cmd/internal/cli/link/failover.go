@@ -38,7 +38,7 @@ func (v FailoverView) Table() render.Table {
 			stamp = o.Closed.Time().UTC().Format("2006-01-02 15:04:05.000")
 		}
 		last, rows := v.backlogOf(o.Partition, entry)
-		if o.Loading {
+		if o.Loading || v.Repeated {
 			rows = "unknown"
 		}
 		t.Rows = append(t.Rows, []string{fmt.Sprint(o.Partition), stamp, entry, last, rows})
@@ -131,6 +131,10 @@ func (v FailoverView) backlogText(plan bool) string {
 
 // otherLosses names what the table lacks beside the counted rows, in a plan or in the end.
 func (v FailoverView) otherLosses(plan bool) (all []string) {
+	if v.Repeated {
+		all = append(all, "This cluster has failed over before: ALL writes that "+v.Lost+" has accepted since are LOST, also those in Kafka, "+
+			"and those of redirected clients")
+	}
 	if v.Filtered {
 		all = append(all, "The link has hash_key_prefixes, so all other rows of "+v.Lost+" are MISSING here")
 	}
@@ -277,13 +281,15 @@ continues if this command is interrupted.`,
 				if err := a.Confirm(ctx, *yes, question, j.Link); err != nil {
 					return err
 				}
+				// An interrupted failback may have removed rows already. A failover is numbered by its time,
+				// unless a clock was ahead.
+				since := time.Unix(min(plan.Reverts, time.Now().Unix()), 0)
 				if err := h.run(ctx); err != nil || plan.Forgotten {
 					return err
 				}
-				failedOver := time.Unix(plan.Reverts, 0) // a failover is numbered by its time
 				fmt.Fprintf(a.Stderr, "The rolled-back writes, if any, are in lost/%s.* in the data directories of cluster %s.\n"+
 					"To count the rows that can be restored: pegasus link undelete %s --since %s --dry-run --meta %s\n",
-					j.Link, plan.Returned, plan.Table, failedOver.UTC().Format(time.RFC3339), strings.Join(plan.ReturnedMeta, ","))
+					j.Link, plan.Returned, plan.Table, since.UTC().Format(time.RFC3339), strings.Join(plan.ReturnedMeta, ","))
 				return nil
 			})
 		})

@@ -13,6 +13,7 @@ import (
 func TestFailoverNamesLossesThatItCannotCount(t *testing.T) {
 	for want, v := range map[string]FailoverView{
 		"hash_key_prefixes":   {Filtered: true},
+		"failed over before":  {Repeated: true},
 		"is not ingested":     {Partitions: []handover.Origin{{Loading: true}}},
 		"has a gap":           {Kafka: &handover.KafkaBacklog{Partitions: []export.Backlog{{Gap: true}}}},
 		"NO CONSISTENT POINT": {DryRun: true, Point: time.Unix(1, 0), Kafka: &handover.KafkaBacklog{Loads: 1}},
