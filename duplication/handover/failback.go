@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -36,6 +37,9 @@ type FailbackPlan struct {
 	Reverts                  int64 // see Spec
 	// Forgotten says that nothing is rolled back: Serving has only lost an earlier failback with its disks.
 	Forgotten bool
+	// Since is before any row was removed, also by an interrupted failback. It is the earliest by three
+	// clocks, of which any may have been ahead.
+	Since time.Time
 }
 
 // PlanFailback checks the preconditions of a failback and changes nothing.
@@ -46,7 +50,11 @@ func (j *Job) PlanFailback(ctx context.Context) (FailbackPlan, error) {
 		return FailbackPlan{}, err
 	}
 	err := f.check(ctx)
-	return FailbackPlan{f.returned.Name, f.returned.Link.Table, f.serving.Name, f.returned.Meta, f.State.Fence, f.forgotten()}, err
+	since := min(f.State.Fence, j.now().Unix()) // a failover is numbered by its time
+	if k := &f.returned.Link; k.Turn == admin.TurnGone {
+		since = min(since, k.TurnedAt.Unix())
+	}
+	return FailbackPlan{f.returned.Name, f.returned.Link.Table, f.serving.Name, f.returned.Meta, f.State.Fence, f.forgotten(), time.Unix(since, 0)}, err
 }
 
 func (f *failback) reload(ctx context.Context) (err error) {
@@ -207,7 +215,7 @@ func resyncText(to, from *Site) string {
 	text := fmt.Sprintf("resyncing %s from %s", to.Name, from.Name)
 	for _, r := range reports(&to.Link) {
 		if _, cause, fails := strings.Cut(r.Why, admin.SeedFails); fails {
-			return fmt.Sprintf("%s is blocked: %s. For the fix, run pegasus link why %s", text, cause, to.Link.Name)
+			return fmt.Sprintf("%s, retrying after an error: %s. If this lasts, run pegasus link why %s", text, cause, to.Link.Name)
 		}
 	}
 	return text

@@ -335,3 +335,18 @@ func TestFilteredLinkIsSwitchedByForce(t *testing.T) {
 		}
 	})
 }
+
+func TestFailbackIsDatedBeforeItsFirstRemoval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := failedOver(t)
+		p.b.link.GivenUps = time.Now().Add(time.Hour).Unix()
+		p.a.link.TurnedAt = time.Now().Add(-time.Hour)
+		for turn, want := range map[admin.Turn]time.Time{admin.TurnServing: time.Now(), admin.TurnGone: p.a.link.TurnedAt} {
+			p.a.link.Turn = turn
+			j := &Job{Spec: Spec{Link: "k"}, Here: p.b.self, Network: p}
+			if plan, err := j.PlanFailback(t.Context()); err != nil || plan.Since.Unix() != want.Unix() {
+				t.Errorf("%s: %+v, %v", turn, plan, err)
+			}
+		}
+	})
+}

@@ -281,15 +281,12 @@ continues if this command is interrupted.`,
 				if err := a.Confirm(ctx, *yes, question, j.Link); err != nil {
 					return err
 				}
-				// An interrupted failback may have removed rows already. A failover is numbered by its time,
-				// unless a clock was ahead.
-				since := time.Unix(min(plan.Reverts, time.Now().Unix()), 0)
 				if err := h.run(ctx); err != nil || plan.Forgotten {
 					return err
 				}
 				fmt.Fprintf(a.Stderr, "The rolled-back writes, if any, are in lost/%s.* in the data directories of cluster %s.\n"+
 					"To count the rows that can be restored: pegasus link undelete %s --since %s --dry-run --meta %s\n",
-					j.Link, plan.Returned, plan.Table, since.UTC().Format(time.RFC3339), strings.Join(plan.ReturnedMeta, ","))
+					j.Link, plan.Returned, plan.Table, plan.Since.UTC().Format(time.RFC3339), strings.Join(plan.ReturnedMeta, ","))
 				return nil
 			})
 		})
