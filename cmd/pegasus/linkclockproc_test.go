@@ -211,11 +211,11 @@ func TestLinkRollbackAfterClockJumpWithProcesses(t *testing.T) {
 	}
 }
 
-// The clock of the site that took over was ahead, so the returned site refuses its rows.
-func TestLinkFailbackNamesARefusedClockWithProcesses(t *testing.T) {
-	t.Parallel()
+// blockedFailback starts a failback whose rows the returned primary refuses, because the standby's clock
+// was ahead. It returns once the job names that cause, and link why its cure.
+func blockedFailback(t *testing.T) (primary, standby *linkSite) {
 	sites, file := linkSites(t, 1, 2, 2)
-	standby, primary := sites[0], sites[1]
+	standby, primary = sites[0], sites[1]
 	addLink(t, file, "{name: one, table: users, from: site2, to: site1, kafka: k, direction: standby, replication_factor: 1}")
 	primary.set(0, 10, "before")
 	primary.does("apply", "-f", file, "--all")
@@ -227,14 +227,15 @@ func TestLinkFailbackNamesARefusedClockWithProcesses(t *testing.T) {
 	standby.jumpClock(time.Hour)
 	standby.set(10, 20, "ahead")
 	primary.nodes[0].start()
+	primary.awaitLink("one", "word of the failover", func(k admin.Link) bool { return k.AwaitsFailback })
 	primary.does("failback", "one", "--dry-run")
 
-	var failback sync.WaitGroup
-	t.Cleanup(failback.Wait)
-	failback.Go(func() {
-		if code, out := standby.link("failback", "one", "--yes"); code != app.ExitOK {
-			t.Errorf("code %d:\n%s", code, out)
-		}
+	var command sync.WaitGroup
+	defer command.Wait()
+	ctx, interrupt := context.WithCancel(t.Context()) // the job continues
+	defer interrupt()
+	command.Go(func() {
+		run(ctx, []string{"link", "failback", "one", "--yes", "--meta", standby.metas[0]}, t.Output(), t.Output())
 	})
 	eventually(t, "the cause, and its cure", func(context.Context) error {
 		_, jobs := standby.pegasus("job", "ls", "-o", "json")
@@ -244,7 +245,30 @@ func TestLinkFailbackNamesARefusedClockWithProcesses(t *testing.T) {
 		}
 		return nil
 	})
-	primary.must("accept-clock", "one")
-	failback.Wait()
+	return primary, standby
+}
+
+func TestLinkFailbackNamesARefusedClockWithProcesses(t *testing.T) {
+	t.Parallel()
+	primary, standby := blockedFailback(t)
+	primary.does("accept-clock", "one")
+	standby.runs("one")
 	equal(t, 20, standby, primary)
+}
+
+// The unfinished rollback must neither block the next failback, nor remove the primary's new rows.
+func TestLinkFailoverDuringAFailbackWithProcesses(t *testing.T) {
+	t.Parallel()
+	primary, standby := blockedFailback(t)
+	standby.nodes[0].Kill()
+	if v := primary.failover("--yes", "--now"); v.Repeated {
+		t.Errorf("its first failover: %+v", v)
+	}
+	primary.set(20, 25, "after the second failover")
+	standby.nodes[0].start()
+	standby.awaitLink("one", "word of the failover", func(k admin.Link) bool { return k.AwaitsFailback })
+	standby.does("accept-clock", "one")
+	primary.does("failback", "one", "--yes")
+	primary.runs("one")
+	equal(t, 15, primary, standby)
 }

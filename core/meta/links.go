@@ -42,6 +42,8 @@ type linkKept struct {
 	Repeats []int64 `json:"repeats,omitempty"`
 	// Yield is the other cluster's GivenUps after which this one gave way. See metaapi.Inbound.
 	Yield int64 `json:"yield,omitempty"`
+	// Withdrawn is metaapi.Inbound.Withdrawn.
+	Withdrawn bool `json:"withdrawn,omitempty"`
 	// Reverted are the newest failovers of the other cluster that were failed back. Order cannot tell
 	// that: its numbers fall if it loses its disks after its clock was ahead.
 	Reverted []int64 `json:"reverted,omitempty"`
@@ -425,7 +427,7 @@ func (e *linkEdit) derive(t *metaapi.Table) (*metaapi.Table, outcome) {
 		}
 		received[k.Remote] = name
 		in := metaapi.Inbound{Link: name, Cluster: e.remotes[k.Remote].ID, Paused: k.Paused, Config: k.Inbound.Config, Yield: k.Yield, Seed: k.Seed}
-		in.Resolution = k.resolution()
+		in.Resolution, in.Withdrawn = k.resolution(), k.Withdrawn
 		switch {
 		case k.finishing():
 			in.Paused = "" // whoever paused it did not mean a table between two points
@@ -609,6 +611,7 @@ func (tx *tx) giveUp(name string, q *admin.GiveUp) outcome {
 	case old.GivenUp != "" && q.GivenUp:
 		k := *old
 		k.GivenUps, k.Repeats = old.nextFailover(tx.now), prepend(k.GivenUps, k.Repeats, maxRepeats)
+		k.Withdrawn = k.Yield != 0 // an earlier release may have made the first
 		return tx.changeLink(&k, "given up", "again, "+attribution(q.By, q.Why))
 	case old.Inbound == nil:
 		return failed(wire.ErrInvalidState, "link %q does not write to this cluster: run the command at its target", name)
@@ -620,6 +623,7 @@ func (tx *tx) giveUp(name string, q *admin.GiveUp) outcome {
 	k := *old
 	if q.GivenUp { // what this one owed it as well: it gives way once it is back
 		k.GivenUp, k.GivenUps, k.Finished, k.Owed = attribution(q.By, q.Why), old.nextFailover(tx.now), false, 0
+		k.Withdrawn = k.Yield != 0
 	} else {
 		e.hearAgain(&k)
 	}
@@ -644,7 +648,7 @@ func (tx *tx) yieldTo(name string, q *admin.Yield) outcome {
 		return tx.changeLink(&k, "yield", "an earlier failover too, "+attribution(q.By, q.Why))
 	}
 	e := tx.editLinks()
-	k.Yield, k.Resolution, k.DecidedFor = max(q.Number, k.Yield+1, k.Owed), "", nil
+	k.Yield, k.Withdrawn, k.Resolution, k.DecidedFor = max(q.Number, k.Yield+1, k.Owed), false, "", nil
 	e.hearAgain(&k)
 	return e.change(&k, "yield", attribution(q.By, q.Why))
 }

@@ -295,3 +295,21 @@ func TestOneOfTwoFailoversCounts(t *testing.T) {
 		}
 	}
 }
+
+func TestFailoverWithdrawsOnlyTheRollbackBeforeIt(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", set(rome, standby))
+	c.ok("POST", "/api/v1/links/a/turn", `{"turn":"gone","if":[""]}`)
+	for _, step := range []struct {
+		path, body string
+		withdrawn  bool
+	}{
+		{"yield", `{"number":7}`, false}, {"given-up", `{"given_up":true}`, true},
+		{"given-up", `{"given_up":false}`, true}, {"yield", `{"number":8}`, false},
+	} {
+		c.ok("POST", "/api/v1/links/a/"+step.path, step.body)
+		if in := c.table("u").Inbound[0]; in.Withdrawn != step.withdrawn {
+			t.Errorf("after %s: %+v", step.body, in)
+		}
+	}
+}

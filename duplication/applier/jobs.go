@@ -26,6 +26,7 @@ type Job struct {
 	Yield      int64               // see Options
 	Seed       int64               // see Options
 	Resolution metaapi.Resolution  // of that seed
+	Withdrawn  bool                // see metaapi.Inbound
 	config     string              // Config as it came: another one needs another applier
 	partitions int32               // the source's count as the runner has stored it, 0 = not known
 }
@@ -42,7 +43,7 @@ func (j *Job) key() key { return key{j.Table, j.Link, j.Source.Partition} }
 // same says whether an applier of one job does for the other.
 func (j *Job) same(o *Job) bool {
 	return j.Source == o.Source && j.Shape == o.Shape && j.Paused == o.Paused && j.Yield == o.Yield && j.Seed == o.Seed && j.config == o.config &&
-		j.Resolution == o.Resolution
+		j.Resolution == o.Resolution && j.Withdrawn == o.Withdrawn
 }
 
 // Jobs lists the appliers that belong on a node: that of source partition p where target partition p mod M is led.
@@ -69,7 +70,7 @@ func JobsAt(tables []metaapi.Table, led func(keys.PartitionID) ([]stream.Seeding
 
 func jobsOf(t *metaapi.Table, in *metaapi.Inbound, led func(keys.PartitionID) ([]stream.Seeding, bool)) []Job {
 	job := Job{Link: in.Link, Table: t.ID, TableName: t.Name, Paused: in.Paused, Yield: in.Yield, Seed: in.Seed, config: string(in.Config)}
-	job.Source, job.Resolution = stream.PartitionOf{Cluster: in.Cluster}, in.Resolution
+	job.Source, job.Resolution, job.Withdrawn = stream.PartitionOf{Cluster: in.Cluster}, in.Resolution, in.Withdrawn
 	job.Shape = position.Shape{Sources: 1, Targets: max(1, t.PartitionCount)}
 	if c, err := parseConfig(in.Config); err != nil {
 		job.Err = err

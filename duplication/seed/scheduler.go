@@ -197,7 +197,7 @@ func (s *Scheduler) sync(ctx context.Context, t *task, j *applier.JobStatus) (Re
 	result, err := Run(ctx, Options{
 		Source: source, Of: j.Job.Source, Sources: j.Shape.Sources, Stream: links.StreamName(c.Kafka.Name, c.Topic),
 		Target: own, Table: j.Table, Targets: j.Shape.Targets, Existing: existing(c), OneWay: !c.Both, Keep: s.others(j),
-		Yield: j.Yield, Number: j.Seed, Resolution: j.Resolution, Forked: j.Status.State == applier.Regression,
+		Yield: j.Yield, Withdrawn: j.Withdrawn, Number: j.Seed, Resolution: j.Resolution, Forked: j.Status.State == applier.Regression,
 		Prefixes: c.Prefixes(), Backup: s.Backup(ctx, c, j.Job.Source.Partition), Logger: s.Logger,
 		Lost: func(rows []export.Row) (err error) {
 			rolledBack.Lock()

@@ -80,6 +80,8 @@ type Options struct {
 	// Yield, where it is higher than that of the last seed, says that the target was given up meanwhile: its own rows and tombstones give way
 	// whatever their timetags. Its clients must not write by then.
 	Yield int64
+	// Withdrawn says that the target has failed over since then, so that its rows stay.
+	Withdrawn bool
 	// Number of the seed that the target's control plane asks for, see stream.Seeding. One that was begun under another number is not gone on with.
 	Number int64
 	// Resolution is the operator's decision for the seed of that Number, see ErrDiverged. None.
@@ -273,7 +275,7 @@ func (s *seeder) yield(source *export.Header, heads []*export.Header) error {
 		if s.yielded = min(s.yielded, yielded); i == 0 {
 			s.yielded = yielded
 		}
-		if yielded < s.opts.Yield && !s.keeps() {
+		if yielded < s.opts.Yield && !s.opts.Withdrawn && !s.keeps() {
 			s.yields, s.shipped = h.Cluster, s.vector(source, h.Cluster)[h.Cluster]
 		}
 	}
