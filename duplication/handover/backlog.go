@@ -49,6 +49,11 @@ func (k *KafkaBacklog) add(b *export.Backlog) {
 	k.Partitions = append(k.Partitions, *b)
 }
 
+// Forked reports whether the source has published another history than the one that was counted.
+func (k *KafkaBacklog) Forked() bool {
+	return slices.ContainsFunc(k.Partitions, func(b export.Backlog) bool { return b.Forked })
+}
+
 // newest is the highest timestamp of the source that was seen in Kafka.
 func (k *KafkaBacklog) newest() (ts hlc.Timestamp) {
 	for i := range k.Partitions {
@@ -125,7 +130,7 @@ func (h holdings) ended() bool {
 // measure compares Kafka with the target's positions. It keeps the first end offset that it reads
 // of each partition, so that a source which still publishes cannot prolong a failover. It returns
 // errors.ErrUnsupported if the target's nodes cannot measure.
-func (f *failover) measure(ctx context.Context, held holdings, e effort) (*KafkaBacklog, error) {
+func (f *failover) measure(ctx context.Context, heads []export.Header, e effort) (*KafkaBacklog, error) {
 	nodes, ok := f.target.nodes.(Measurer)
 	if !ok {
 		return nil, errors.ErrUnsupported
@@ -133,14 +138,14 @@ func (f *failover) measure(ctx context.Context, held holdings, e effort) (*Kafka
 	if f.ends == nil {
 		f.ends = map[int32]int64{}
 	}
-	all, held, began := &KafkaBacklog{}, maps.Clone(held), f.now()
+	all, held, began := &KafkaBacklog{}, f.lost.holdings(heads), f.now()
 	e.bytes /= int64(len(held))
 	for todo := slices.Sorted(maps.Keys(held)); len(todo) > 0 && all.Unknown == ""; {
 		n := min(len(todo), measuresAtOnce)
 		if f.since(began) >= e.count {
 			e.bytes = 0
 		}
-		found, err := f.measureSome(ctx, nodes, todo[:n], held, e)
+		found, err := f.measureSome(ctx, nodes, todo[:n], heads, held, e)
 		if err != nil {
 			return nil, err
 		}
@@ -161,7 +166,9 @@ func (f *failover) measure(ctx context.Context, held holdings, e effort) (*Kafka
 	return all, nil
 }
 
-func (f *failover) measureSome(ctx context.Context, nodes Measurer, partitions []int32, held holdings, e effort) ([]*export.Backlog, error) {
+func (f *failover) measureSome(
+	ctx context.Context, nodes Measurer, partitions []int32, heads []export.Header, held holdings, e effort,
+) ([]*export.Backlog, error) {
 	found, table := make([]*export.Backlog, len(partitions)), f.target.Table
 	var g errgroup.Group
 	var err error
@@ -169,6 +176,11 @@ func (f *failover) measureSome(ctx context.Context, nodes Measurer, partitions [
 		q := export.BacklogQuery{
 			Partition: export.Partition{Table: table.ID, Partition: p % table.Partitions}, Link: f.Link, Source: f.lost.partition(p),
 			Held: held[p], Targets: table.Partitions, CountBytes: e.bytes, Cuts: f.target.Link.Point != nil, WithinMS: e.within.Milliseconds(),
+		}
+		for holder := range heads {
+			if trail := heads[holder].Received(q.Source).Trail; held[p][int32(holder)].Index != 0 && trail.Index > q.Trail.Index {
+				q.Trail = trail
+			}
 		}
 		if end, ok := f.ends[p]; ok {
 			q.End = &end

@@ -117,6 +117,7 @@ type lagging struct {
 	old      bool // its nodes cannot measure
 	denied   bool
 	loading  bool
+	trail    stream.Trail
 }
 
 func newLagging(t *testing.T, entries int, ahead time.Duration) *lagging {
@@ -139,7 +140,7 @@ func (l *lagging) Link(context.Context, string) (admin.Link, error) {
 func (l *lagging) Heads(ctx context.Context, t direct.Table, refresh bool) ([]export.Header, error) {
 	heads, err := l.fakeCluster.Heads(ctx, t, refresh)
 	heads[0].Inbound[0].Position, heads[0].Inbound[0].Closed = at(l.applied()), l.topic.clock
-	if heads[0].Inbound[0].Loading = l.loading; l.ended {
+	if heads[0].Inbound[0].Loading, heads[0].Inbound[0].Trail = l.loading, l.trail; l.ended {
 		heads[0].Inbound[0].Position = at(0).End()
 	}
 	return heads, err
@@ -379,5 +380,31 @@ func TestRepeatedFailoverDoesNotClaimKafkasRows(t *testing.T) {
 				t.Errorf("with the fence %q: %+v", fence, r)
 			}
 		})
+	}
+}
+
+// The source repeats entry 6 of 10, with a row if it was rolled back. No applier has read that yet.
+func TestFailoverSeesARollbackInKafka(t *testing.T) {
+	first := stream.Timeline{ID: 1, From: 1}
+	for _, applied := range []int{3, 10} {
+		for _, rolledBack := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				l := newLagging(t, 0, 0)
+				l.applied, l.trail = func() int { return applied }, stream.Trail{Timelines: stream.NewTimelines(first), Index: uint64(applied)}
+				for i := range 10 {
+					l.topic.write()
+					l.topic.records[i].Timelines = l.trail.Timelines
+				}
+				again := l.topic.records[5]
+				if rolledBack {
+					again = newLagging(t, 6, 0).topic.records[5]
+					again.Timelines = stream.NewTimelines(first, stream.Timeline{ID: 2, From: 6})
+				}
+				l.topic.records = append(l.topic.records, again)
+				if r := l.expectFailover(t, "", applied); r.Kafka.Empty() == rolledBack {
+					t.Errorf("%d applied, rolled back %t: %#v", applied, rolledBack, r.Kafka)
+				}
+			})
+		}
 	}
 }

@@ -41,7 +41,7 @@ func (f *failover) drain(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		backlog, err := f.measure(ctx, f.lost.holdings(heads), probing)
+		backlog, err := f.measure(ctx, heads, probing)
 		if errors.Is(err, errors.ErrUnsupported) {
 			return f.drainByReports(ctx)
 		} else if err != nil {

@@ -164,9 +164,8 @@ func (f *failover) report(ctx context.Context, e effort) (*FailoverReport, error
 	if r.Partitions, err = f.lost.Held(heads); err != nil {
 		return nil, err
 	}
-	held := f.lost.holdings(heads)
-	if r.Repeated = k.GivenUp != "" || held.ended(); k.GivenUp == "" {
-		if err := f.reportBacklog(ctx, r, held, e); err != nil {
+	if r.Repeated = k.GivenUp != "" || f.lost.holdings(heads).ended(); k.GivenUp == "" {
+		if err := f.reportBacklog(ctx, r, heads, e); err != nil {
 			return nil, err
 		}
 	}
@@ -193,10 +192,10 @@ func (f *failover) report(ctx context.Context, e effort) (*FailoverReport, error
 // noticeableSkew is how far a recovery point may be in the future and still be shown as a time.
 const noticeableSkew = 2 * time.Second
 
-func (f *failover) reportBacklog(ctx context.Context, r *FailoverReport, held holdings, e effort) (err error) {
+func (f *failover) reportBacklog(ctx context.Context, r *FailoverReport, heads []export.Header, e effort) (err error) {
 	var pending bool
 	if r.Kafka = f.left; r.Kafka == nil {
-		r.Kafka, err = f.measure(ctx, held, e)
+		r.Kafka, err = f.measure(ctx, heads, e)
 	}
 	switch {
 	case errors.Is(err, errors.ErrUnsupported):
@@ -210,7 +209,7 @@ func (f *failover) reportBacklog(ctx context.Context, r *FailoverReport, held ho
 	default:
 		pending = f.pending(r.Kafka)
 	}
-	if forked(&f.target.Link) && r.Kafka.Empty() { // a failover there chooses the target's history
+	if r.Kafka.Forked() || forked(&f.target.Link) && r.Kafka.Empty() { // a failover there chooses the target's history
 		r.Kafka.Unknown = "the source has lost history, and its writes since then may reuse applied positions"
 	}
 	if r.ToCome, err = f.toCome(ctx, r.Kafka, pending); r.ToCome == "" && r.LacksLoad() {

@@ -35,7 +35,7 @@ const (
 func Measure(ctx context.Context, q *export.BacklogQuery, open func(after stream.Position) Topic) *export.Backlog {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(q.WithinMS)*time.Millisecond)
 	defer cancel()
-	m := &measurement{query: q, seen: slices.MinFunc(slices.Collect(maps.Values(q.Held)), stream.Position.Compare)}
+	m := &measurement{query: q, trail: q.Trail, seen: slices.MinFunc(slices.Collect(maps.Values(q.Held)), stream.Position.Compare)}
 	if err := m.read(ctx, open(m.seen)); err != nil {
 		m.Backlog = export.Backlog{Unknown: err.Error()}
 	}
@@ -47,6 +47,7 @@ type measurement struct {
 	export.Backlog
 	query *export.BacklogQuery
 	seen  stream.Position // records up to here are applied or counted
+	trail stream.Trail    // of the history that those are of
 	bytes int64           // of the records counted
 	entry mutation.Entry
 }
@@ -92,6 +93,7 @@ func (m *measurement) read(ctx context.Context, t Topic) error {
 	m.Uncounted = m.End - offset
 	for i := range tail {
 		m.noteTime(&tail[i])
+		m.noteHistory(&tail[i]) // a search by position may have passed the records of a rollback
 		if m.Uncounted > 0 && tail[i].Compare(m.Last) > 0 {
 			m.Last = tail[i].Position
 		}
@@ -103,7 +105,23 @@ func (m *measurement) enough() bool {
 	return !m.Empty() && m.bytes >= m.query.CountBytes && (!m.query.Cuts || len(m.Cuts) >= enoughCuts)
 }
 
+// noteHistory looks for a rollback of the source, which no applier may have seen yet.
+func (m *measurement) noteHistory(r *stream.Record) {
+	switch {
+	case r.Timelines.IsZero():
+	case r.Prev.Index > m.trail.Index:
+		m.trail = r.Trail()
+	case m.trail.Admits(r.Prev.Index, r.Trail()):
+		m.trail = m.trail.Extend(r.Trail())
+	default:
+		m.Forked = true
+	}
+}
+
 func (m *measurement) count(r *stream.Record) error {
+	if r.Generation == m.seen.Generation && r.Epoch == m.seen.Epoch { // a resync has settled earlier ones
+		m.noteHistory(r)
+	}
 	if r.Compare(m.seen) <= 0 {
 		return nil
 	}

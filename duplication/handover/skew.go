@@ -85,7 +85,7 @@ func (j *Job) PlanClock(ctx context.Context) (*ClockPlan, error) {
 	if err != nil {
 		return nil, err
 	}
-	b, err := f.measure(ctx, f.lost.holdings(heads), probing)
+	b, err := f.measure(ctx, heads, probing)
 	if err == nil && b.Unknown != "" {
 		err = errors.New(b.Unknown)
 	}

@@ -94,7 +94,7 @@ func (v FailoverView) backlogOf(partition int32, held string) (entry, rows strin
 	}
 	i := slices.IndexFunc(v.Kafka.Partitions, func(b export.Backlog) bool { return b.Partition == partition && b.Unknown == "" })
 	switch {
-	case i < 0 && v.Kafka.Unknown != "":
+	case v.Kafka.Unknown != "" && (i < 0 || v.Kafka.Partitions[i].Forked || v.Kafka.Partitions[i].Empty()):
 		return "unknown", "unknown"
 	case i < 0 || v.Kafka.Partitions[i].Empty():
 		return held, "0"
