@@ -20,8 +20,10 @@ type BacklogQuery struct {
 	// Held has the position of each target partition that gets rows of Source, out of Targets.
 	Held    map[int32]stream.Position `json:"held"`
 	Targets int32                     `json:"targets"`
-	// Trail is the source's history up to the highest of those positions, zero if it is not known.
-	Trail stream.Trail `json:"trail,omitzero"`
+	// Trails identify the source's history at those positions, as far as it is known.
+	Trails []stream.Trail `json:"trails,omitempty"`
+	// Closed is the newest closed timestamp there, 0 if a bulk load or a resync holds that back.
+	Closed hlc.Timestamp `json:"closed,omitempty"`
 	// End is the offset before which records count. nil = the topic's end offset, read now.
 	End *int64 `json:"end,omitempty"`
 	// CountBytes is how much is read on after the first record that the target lacks.
@@ -46,7 +48,8 @@ type Backlog struct {
 	Uncounted int64 `json:"uncounted_offsets,omitempty"`
 	// Gap says that the topic does not continue the target's positions: records may be gone for good.
 	Gap bool `json:"gap,omitempty"`
-	// Forked says that the topic has records of two histories. Those that reuse a position are not counted.
+	// Forked says that the topic has records of two histories, or ends with one from before all that
+	// the target knows. Records that reuse a position are not counted.
 	Forked bool `json:"forked,omitempty"`
 	// Last is the position of the last record that the target lacks or that was not counted. It is
 	// zero if there was no time to read the last record.

@@ -141,10 +141,10 @@ type Applier struct {
 	reader   stream.Reader
 	splitter *position.Splitter
 	entry    mutation.Entry
-	sparse   int       // records since every lane was brought along
-	halted   bool      // in front of a record, or before the first: nothing is read on before the lanes were placed anew (A3)
-	blocked  *blockage // nil = no record has stopped the applier
-	history  history   // of the source, as far as the target holds it
+	sparse   int           // records since every lane was brought along
+	halted   bool          // in front of a record, or before the first: nothing is read on before the lanes were placed anew (A3)
+	blocked  *blockage     // nil = no record has stopped the applier
+	history  sourceHistory // of the source, as far as the target holds it
 	until    time.Time
 	backoff  retry.Backoff
 	commitAt time.Time
@@ -449,7 +449,7 @@ func (a *Applier) start(held map[int32]stream.Stored) {
 		}
 	}
 	a.history = newHistory(holding)
-	a.timelines = a.history.timelines()
+	a.timelines = a.history.Timelines()
 	if a.stop.state == Starting || a.stop.state == Splitting {
 		a.stop = trouble{}
 	}
@@ -601,7 +601,7 @@ func (a *Applier) enqueue(r *stream.Record, advances []position.Advance, closed 
 	defer a.mu.Unlock()
 	a.status.Records++
 	before := a.read.clock
-	a.read.at, a.timelines = r.Position, a.history.timelines()
+	a.read.at, a.timelines = r.Position, a.history.Timelines()
 	if r.Kind == stream.KindEntry {
 		a.read.clock = max(a.read.clock, a.entry.HLC)
 	}

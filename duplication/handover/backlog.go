@@ -156,7 +156,7 @@ func (f *failover) measure(ctx context.Context, heads []export.Header, e effort)
 			}
 			for _, count := range b.Splits {
 				if child := b.Partition + count/2; held[child] == nil {
-					held[child] = map[int32]stream.Position{child % f.target.Table.Partitions: stream.ChildStart(b.Last.Generation)}
+					held[child] = map[int32]stream.Position{child % int32(len(heads)): stream.ChildStart(b.Last.Generation)}
 					todo = append(todo, child)
 				}
 			}
@@ -175,13 +175,9 @@ func (f *failover) measureSome(
 	for i, p := range partitions {
 		q := export.BacklogQuery{
 			Partition: export.Partition{Table: table.ID, Partition: p % table.Partitions}, Link: f.Link, Source: f.lost.partition(p),
-			Held: held[p], Targets: table.Partitions, CountBytes: e.bytes, Cuts: f.target.Link.Point != nil, WithinMS: e.within.Milliseconds(),
+			Held: held[p], Targets: int32(len(heads)), CountBytes: e.bytes, Cuts: f.target.Link.Point != nil, WithinMS: e.within.Milliseconds(),
 		}
-		for holder := range heads {
-			if trail := heads[holder].Received(q.Source).Trail; held[p][int32(holder)].Index != 0 && trail.Index > q.Trail.Index {
-				q.Trail = trail
-			}
-		}
+		addHistory(&q, heads)
 		if end, ok := f.ends[p]; ok {
 			q.End = &end
 		}
@@ -200,6 +196,21 @@ func (f *failover) measureSome(
 		return nil, errors.ErrUnsupported
 	}
 	return found, err
+}
+
+// addHistory adds to a query what the partitions of q.Held know of the source's history.
+func addHistory(q *export.BacklogQuery, heads []export.Header) {
+	heldBack := false
+	for _, holder := range slices.Sorted(maps.Keys(q.Held)) {
+		in, seed := heads[holder].Received(q.Source), heads[holder].SeedOf(q.Source)
+		if in.Position.Index != 0 && !slices.Contains(q.Trails, in.Trail) {
+			q.Trails = append(q.Trails, in.Trail)
+		}
+		q.Closed, heldBack = max(q.Closed, in.Closed), heldBack || in.Loading || seed != nil && !seed.Done
+	}
+	if heldBack {
+		q.Closed = 0
+	}
 }
 
 // String states the amount for people.

@@ -408,3 +408,56 @@ func TestFailoverSeesARollbackInKafka(t *testing.T) {
 		}
 	}
 }
+
+// The timelines of these rollbacks cannot be compared with the target's.
+func TestFailoverSeesARollbackToOldDisks(t *testing.T) {
+	known := stream.NewTimelines(stream.Timeline{ID: 1, From: 5})
+	for name, c := range map[string]struct {
+		target, disks stream.Timelines
+		generation    uint32
+		index         int
+		later         hlc.Timestamp
+		repeat        bool
+	}{
+		"disks without timelines":    {target: known, generation: 1, index: 7},
+		"before the known timelines": {target: known, disks: stream.NewTimelines(stream.Timeline{ID: 2, From: 2}), generation: 1, index: 3},
+		"no timelines at all":        {generation: 1, index: 7, later: 1},
+		"an earlier generation":      {index: 7},
+		"a repeat without timelines": {generation: 1, index: 7, repeat: true},
+		"a late repeat":              {target: known, disks: known, index: 7, repeat: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLagging(t, 10, 0)
+			l.applied, l.trail = func() int { return 10 }, stream.Trail{Timelines: c.target, Index: 10}
+			for i := range l.topic.records {
+				l.topic.records[i].Timelines = c.target.Between(uint64(i), uint64(i+1))
+			}
+			r, written := l.topic.records[c.index-1], l.topic.clock+c.later
+			r.Generation, r.Timelines = c.generation, c.disks
+			r.Body = new(mutation.Builder).Seal(mutation.KindData, 1, written, written)
+			l.topic.records = append(l.topic.records, r)
+			if report := l.expectFailover(t, "", 10); report.Kafka.Empty() != c.repeat {
+				t.Errorf("%s: %#v", name, report.Kafka)
+			}
+		})
+	}
+}
+
+// A drain can take long enough for the target to split.
+func TestFailoverCountsAfterASplitOfTheTarget(t *testing.T) {
+	l := newLagging(t, 0, 0)
+	for i := range 20 {
+		l.topic.write(fmt.Sprint(i))
+	}
+	l.applied = func() int { return 20 }
+	f := &failover{Job: l.job(false)}
+	if err := f.reload(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	parent, _ := l.Heads(t.Context(), f.target.Table, false)
+	l.applied = func() int { return 0 }
+	child, _ := l.Heads(t.Context(), f.target.Table, false)
+	if b, err := f.measure(t.Context(), append(parent, child...), counting); err != nil || b.Rows == 0 || b.Rows == 20 {
+		t.Errorf("the child lacks its share of 20 rows, and the backlog is %s: %v", b, err)
+	}
+}

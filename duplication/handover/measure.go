@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/duplication/internal/history"
 )
 
 // Topic is the Kafka partition of one source partition; a *kafka.Source is one.
@@ -35,7 +36,8 @@ const (
 func Measure(ctx context.Context, q *export.BacklogQuery, open func(after stream.Position) Topic) *export.Backlog {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(q.WithinMS)*time.Millisecond)
 	defer cancel()
-	m := &measurement{query: q, trail: q.Trail, seen: slices.MinFunc(slices.Collect(maps.Values(q.Held)), stream.Position.Compare)}
+	lowest := slices.MinFunc(slices.Collect(maps.Values(q.Held)), stream.Position.Compare)
+	m := &measurement{query: q, seen: lowest, log: history.New(q.Trails, q.Closed)}
 	if err := m.read(ctx, open(m.seen)); err != nil {
 		m.Backlog = export.Backlog{Unknown: err.Error()}
 	}
@@ -47,7 +49,7 @@ type measurement struct {
 	export.Backlog
 	query *export.BacklogQuery
 	seen  stream.Position // records up to here are applied or counted
-	trail stream.Trail    // of the history that those are of
+	log   *history.Log    // that those are of
 	bytes int64           // of the records counted
 	entry mutation.Entry
 }
@@ -93,7 +95,9 @@ func (m *measurement) read(ctx context.Context, t Topic) error {
 	m.Uncounted = m.End - offset
 	for i := range tail {
 		m.noteTime(&tail[i])
-		m.noteHistory(&tail[i]) // a search by position may have passed the records of a rollback
+		if m.noteHistory(&tail[i]) == history.Stray { // a search by position passes the records of a rollback
+			m.Forked = true
+		}
 		if m.Uncounted > 0 && tail[i].Compare(m.Last) > 0 {
 			m.Last = tail[i].Position
 		}
@@ -106,22 +110,19 @@ func (m *measurement) enough() bool {
 }
 
 // noteHistory looks for a rollback of the source, which no applier may have seen yet.
-func (m *measurement) noteHistory(r *stream.Record) {
-	switch {
-	case r.Timelines.IsZero():
-	case r.Prev.Index > m.trail.Index:
-		m.trail = r.Trail()
-	case m.trail.Admits(r.Prev.Index, r.Trail()):
-		m.trail = m.trail.Extend(r.Trail())
-	default:
+func (m *measurement) noteHistory(r *stream.Record) history.Verdict {
+	entry, fresh := history.EntryOf(r), r.Compare(m.seen) > 0
+	verdict := m.log.Check(r, &entry, m.seen, fresh)
+	if verdict == history.Forked {
 		m.Forked = true
+	} else if fresh {
+		m.log.Take(r, &entry)
 	}
+	return verdict
 }
 
 func (m *measurement) count(r *stream.Record) error {
-	if r.Generation == m.seen.Generation && r.Epoch == m.seen.Epoch { // a resync has settled earlier ones
-		m.noteHistory(r)
-	}
+	m.noteHistory(r)
 	if r.Compare(m.seen) <= 0 {
 		return nil
 	}
@@ -183,9 +184,7 @@ func (m *measurement) noteCut(r *stream.Record) error {
 func (m *measurement) noteTime(r *stream.Record) {
 	switch r.Kind {
 	case stream.KindEntry:
-		if h, err := mutation.ParseHeader(r.Body); err == nil {
-			m.Newest = max(m.Newest, h.HLC)
-		}
+		m.Newest = max(m.Newest, history.EntryOf(r).HLC)
 	case stream.KindCut:
 		if c, err := r.Cut(); err == nil {
 			m.Newest = max(m.Newest, c.At)
