@@ -51,8 +51,8 @@ func (j *Job) PlanFailback(ctx context.Context) (FailbackPlan, error) {
 	}
 	err := f.check(ctx)
 	since := min(f.State.Fence, j.now().Unix()) // a failover is numbered by its time
-	if k := &f.returned.Link; k.Turn == admin.TurnGone {
-		since = min(since, k.TurnedAt.Unix())
+	if k := &f.returned.Link; k.Turn == admin.TurnGone && (k.AwaitsFailback || f.reverted()) {
+		since = min(since, k.TurnedAt.Unix()) // which is otherwise that of a switchover
 	}
 	return FailbackPlan{f.returned.Name, f.returned.Link.Table, f.serving.Name, f.returned.Meta, f.State.Fence, f.forgotten(), time.Unix(since, 0)}, err
 }
@@ -73,7 +73,8 @@ func (f *failback) reload(ctx context.Context) (err error) {
 // superseded fails if there was another failover since the job began (handover.T4).
 func (f *failback) superseded() error {
 	fence, other := cmp.Or(f.State.Fence, f.Reverts), &f.returned.Link
-	if fence != 0 && (f.serving.Link.GivenUps != fence || other.GivenUp != "" && other.GivenUps > fence) {
+	overruled := other.GivenUp != "" && admin.Overrules(other.GivenUps, f.returned.ID, fence, f.serving.ID)
+	if fence != 0 && (f.serving.Link.GivenUps != fence || overruled) {
 		return stopf("link %s has failed over again since this failback began: repeat pegasus link failback %s", f.Link, f.Link)
 	}
 	return nil
@@ -122,12 +123,15 @@ func (f *failback) checkReconciled(ctx context.Context) error {
 
 // forgotten reports whether the failover was reverted before, and the writes have moved back since. The
 // other cluster was put back to disks from before that, so only its fence is left to lift.
-func (f *failback) forgotten() bool {
+func (f *failback) forgotten() bool { return f.reverted() && f.returned.Link.Writable() }
+
+// reverted reports whether the returned cluster has begun its rollback for the failover.
+func (f *failback) reverted() bool {
 	k := &f.returned.Link
 	if k.Failovers == nil { // an earlier release knows only the order
-		return k.Yield >= f.State.Fence && k.Writable()
+		return k.Yield >= f.State.Fence
 	}
-	return slices.Contains(k.Failovers.Reverted, f.State.Fence) && k.Writable()
+	return slices.Contains(k.Failovers.Reverted, f.State.Fence)
 }
 
 // rollBack makes the returned cluster read-only and resyncs it from the serving one.
@@ -139,10 +143,10 @@ func (f *failback) rollBack(ctx context.Context) error {
 		return nil
 	}
 	var owed int64
-	if k := &f.returned.Link; k.Failovers != nil && !slices.Contains(k.Failovers.Reverted, f.State.Fence) {
-		owed = max(f.State.Fence, k.Yield+1) // an earlier rollback may have had a higher number
+	if !f.reverted() {
+		owed = max(f.State.Fence, f.returned.Link.Yield+1) // an earlier rollback may have had a higher number
 	}
-	if err := f.returned.giveWay(ctx, owed); err != nil {
+	if err := f.returned.redirect(ctx, owed); err != nil {
 		return err
 	}
 	if err := f.serving.Turn(ctx, metaapi.TurnServing, metaapi.AnyTurn...); err != nil { // if its failover did not finish

@@ -43,7 +43,7 @@ type FailoverReport struct {
 	Torn bool `json:"torn,omitempty"`
 	// Fence is the time left on the lost cluster's write lease, which a strict fence waits for.
 	Fence time.Duration `json:"fence_ns,omitempty"`
-	// Others says what happens at the other clusters that received rows of the lost one.
+	// Others says what happens at other clusters, such as those that received rows of the lost one.
 	Others []string `json:"others,omitempty"`
 	// ToCome describes the backlog that is not applied; "" = none is known.
 	ToCome string `json:"to_come,omitempty"`
@@ -210,7 +210,7 @@ func (f *failover) reportBacklog(ctx context.Context, r *FailoverReport, heads [
 		pending = f.pending(r.Kafka)
 	}
 	if r.Kafka.Forked() || forked(&f.target.Link) && r.Kafka.Empty() { // a failover there chooses the target's history
-		r.Kafka.Unknown = "the source has lost history, and its writes since then may reuse applied positions"
+		r.Kafka.Unknown = "the source seems to have lost history, and its writes since then may reuse applied positions"
 	}
 	if r.ToCome, err = f.toCome(ctx, r.Kafka, pending); r.ToCome == "" && r.LacksLoad() {
 		r.ToCome = fmt.Sprintf("a bulk load of %s was not ingested: see pegasus link why %s", f.source.Name, f.Link)
@@ -232,7 +232,7 @@ func (f *failover) fence(ctx context.Context) error {
 		if err := f.check(ctx); err != nil {
 			return err
 		}
-	} else if err := f.hearSource(ctx); err != nil {
+	} else if err := f.overruleSource(ctx); err != nil {
 		return err
 	}
 	if err := f.target.control.GiveUp(ctx, f.Link, true, f.By, f.Why); IsRefused(err) {
@@ -245,19 +245,33 @@ func (f *failover) fence(ctx context.Context) error {
 	return err
 }
 
-// hearSource tells the target of a failover that the source has made, so that a forced failover gets a
-// higher number whatever their clocks say.
-func (f *failover) hearSource(ctx context.Context) error {
-	asking, cancel := context.WithTimeout(ctx, answerTimeout)
-	defer cancel()
-	if twoWay := f.target.Link.Stream != nil; !f.Force || !twoWay || !f.Network.Answers(asking, f.source) {
+// overruleSource tells the target of a failover that the source has made, so that a forced failover
+// gets a higher number whatever their clocks say.
+func (f *failover) overruleSource(ctx context.Context) error {
+	k := &f.target.Link
+	if twoWay := k.Stream != nil; !f.Force || !twoWay {
 		return nil
 	}
-	peer, err := f.Network.Control(f.source).Link(asking, f.Link)
-	if k := &f.target.Link; err != nil || peer.GivenUp == "" || peer.GivenUps <= max(k.GivenUps, k.Yield) {
-		return nil // a failover must not depend on its source
+	peer, err := f.sourceLink(ctx)
+	if err != nil { // a failover must not depend on its source
+		f.State.Failover.Others = []string{fmt.Sprintf("WARNING: it is unknown whether cluster %s has failed over too (%v). "+
+			"If it has, their clocks decide which failover counts, and pegasus link failback %s --dry-run shows that.", f.source.Name, err, f.Link)}
+		return nil
 	}
-	return f.target.giveWay(ctx, peer.GivenUps)
+	if peer.GivenUp == "" || peer.GivenUps <= max(k.GivenUps, k.Yield) {
+		return nil
+	}
+	return f.target.redirect(ctx, peer.GivenUps)
+}
+
+// sourceLink reads the source's part of the link, and does not wait long for it.
+func (f *failover) sourceLink(ctx context.Context) (admin.Link, error) {
+	if !f.Network.Answers(ctx, f.source) {
+		return admin.Link{}, errors.New("it does not answer")
+	}
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	return f.Network.Control(f.source).Link(ctx, f.Link)
 }
 
 // Intervals between polls of a failover: of the control plane, and of nodes while clients wait.

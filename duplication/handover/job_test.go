@@ -51,6 +51,7 @@ type fakeCluster struct {
 	link    admin.Link
 	down    bool
 	ended   bool
+	denies  bool
 	syncing bool
 	yielded []int64
 	owed    int64
@@ -103,6 +104,9 @@ func (c *fakeCluster) do(change func()) error {
 }
 
 func (c *fakeCluster) Link(context.Context, string) (admin.Link, error) {
+	if c.denies {
+		return admin.Link{}, &admin.RefusedError{Status: 403, Message: "permission denied"}
+	}
 	return c.link, c.do(func() {})
 }
 func (c *fakeCluster) Jobs(context.Context) ([]admin.Job, error) { return nil, c.do(func() {}) }
@@ -318,6 +322,20 @@ func TestRepeatedFailoverIsTheLaterDecision(t *testing.T) {
 	})
 }
 
+func TestForcedFailoverSaysThatItMayBeOverruled(t *testing.T) {
+	for _, source := range []string{"answers", "denies", "down"} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newPair()
+			p.a.link.GivenUp, p.a.link.GivenUps = "lost", 10
+			p.a.denies, p.a.down = source == "denies", source == "down"
+			j, err := p.run(t, KindFailover, Spec{Force: true}, &journal{}, -1)
+			if overruled := p.b.link.GivenUps <= 10; err != nil || overruled != (len(j.State.Failover.Others) == 1) {
+				t.Errorf("%s: failover %d reports %+v: %v", source, p.b.link.GivenUps, j.State.Failover, err)
+			}
+		})
+	}
+}
+
 func TestFilteredLinkIsSwitchedByForce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair()
@@ -341,11 +359,21 @@ func TestFailbackIsDatedBeforeItsFirstRemoval(t *testing.T) {
 		p := failedOver(t)
 		p.b.link.GivenUps = time.Now().Add(time.Hour).Unix()
 		p.a.link.TurnedAt = time.Now().Add(-time.Hour)
-		for turn, want := range map[admin.Turn]time.Time{admin.TurnServing: time.Now(), admin.TurnGone: p.a.link.TurnedAt} {
-			p.a.link.Turn = turn
+		for name, c := range map[string]struct {
+			turn   admin.Turn
+			awaits bool
+			yield  int64
+			want   time.Time
+		}{
+			"still serving":            {turn: admin.TurnServing, want: time.Now()},
+			"an old switchover":        {turn: admin.TurnGone, want: time.Now()},
+			"it knows of the failover": {turn: admin.TurnGone, awaits: true, want: p.a.link.TurnedAt},
+			"an interrupted failback":  {turn: admin.TurnGone, yield: p.b.link.GivenUps, want: p.a.link.TurnedAt},
+		} {
+			p.a.link.Turn, p.a.link.AwaitsFailback, p.a.link.Yield = c.turn, c.awaits, c.yield
 			j := &Job{Spec: Spec{Link: "k"}, Here: p.b.self, Network: p}
-			if plan, err := j.PlanFailback(t.Context()); err != nil || plan.Since.Unix() != want.Unix() {
-				t.Errorf("%s: %+v, %v", turn, plan, err)
+			if plan, err := j.PlanFailback(t.Context()); err != nil || plan.Since.Unix() != c.want.Unix() {
+				t.Errorf("%s: %+v, %v", name, plan, err)
 			}
 		}
 	})

@@ -187,9 +187,9 @@ func (s *Site) Turn(ctx context.Context, turn metaapi.Turn, from ...metaapi.Turn
 	return s.turnOwing(ctx, 0, turn, from)
 }
 
-// giveWay redirects the site's clients. Unless owed is 0, it also tells the site of that failover of its
+// redirect sends the site's clients away. Unless owed is 0, it also tells the site of that failover of its
 // peer, which it may not have heard of.
-func (s *Site) giveWay(ctx context.Context, owed int64) error {
+func (s *Site) redirect(ctx context.Context, owed int64) error {
 	return s.turnOwing(ctx, owed, metaapi.TurnGone, metaapi.AnyTurn)
 }
 

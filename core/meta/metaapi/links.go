@@ -78,7 +78,7 @@ type Inbound struct {
 	Config  json.RawMessage `json:"config,omitempty"` // the feature's own, as of a Stream
 	// Yield grows when this cluster was given up while it was away: what its clients wrote that the source never got gives way, once.
 	Yield int64 `json:"yield,omitempty"`
-	// Withdrawn says that this cluster has failed over since Yield grew. Rows that have not given way yet stay.
+	// Withdrawn says that this cluster has failed over since Yield grew. Rows not yet rolled back stay.
 	Withdrawn bool `json:"withdrawn,omitempty"`
 	// Seed is the number of the newest seed that the link needs: what the table got of the source by an earlier one is not gone on from. It grows
 	// when the link is added, also if there was one of its name before, and when somebody asks for a seed. 0 = any will do.
