@@ -338,6 +338,31 @@ func TestFailoverReachesTheLastPoint(t *testing.T) {
 	}
 }
 
+// A paused link takes its last step only after the fence, and may not end it at the point.
+func TestFailoverReportsThePointThatWasReached(t *testing.T) {
+	goal := time.Unix(2, 0)
+	for name, end := range map[string]*admin.Point{"reached": {At: goal}, "passed by a resync": {}, "changed to mode: fresh": nil} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLagging(t, 10, 0)
+			l.applied, l.link.Paused = func() int { return 5 }, "by an operator"
+			l.point = func() *admin.Point {
+				if l.link.GivenUp != "" {
+					return end
+				}
+				return &admin.Point{To: goal}
+			}
+			j := l.job(true)
+			if plan, err := j.PlanFailover(t.Context(), false); err != nil || !plan.PointPending {
+				t.Errorf("%s: the plan is %+v: %v", name, plan, err)
+			}
+			err, reached := j.Run(t.Context()), name == "reached"
+			if r := j.State.Failover; err != nil || r.Torn == reached || r.Point.Equal(goal) != reached || r.PointPending || r.Writable >= pointLimit {
+				t.Errorf("%s: %+v: %v", name, r, err)
+			}
+		})
+	}
+}
+
 func TestFailoverNamesNoEntryAfterAMissingLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLagging(t, 10, 0)
@@ -436,6 +461,11 @@ func TestFailoverSeesARollbackToOldDisks(t *testing.T) {
 			r.Generation, r.Timelines = c.generation, c.disks
 			r.Body = new(mutation.Builder).Seal(mutation.KindData, 1, written, written)
 			l.topic.records = append(l.topic.records, r)
+			l.link.Paused = "by an operator"
+			if plan, err := l.job(false).PlanFailover(t.Context(), false); err != nil || strings.Contains(plan.ToCome, "applies them") != c.repeat {
+				t.Errorf("%s: the plan is %+v: %v", name, plan, err)
+			}
+			l.link.Paused = ""
 			if report := l.expectFailover(t, "", 10); report.Kafka.Empty() != c.repeat {
 				t.Errorf("%s: %#v", name, report.Kafka)
 			}

@@ -233,7 +233,8 @@ func (f *failover) settlePoint(ctx context.Context) error {
 		if p.At != last.At || p.To != last.To || p.More {
 			last, changed = p, f.now()
 		}
-		return f.since(began) >= pointLimit || last.To.IsZero() && f.since(changed) >= pointSettled, nil
+		resting := last.To.IsZero() || f.target.Link.Paused != "" // that step continues after the fence
+		return f.since(began) >= pointLimit || resting && f.since(changed) >= pointSettled, nil
 	})
 }
 
@@ -251,6 +252,9 @@ func (f *failover) toCome(ctx context.Context, b *KafkaBacklog, pending bool) (s
 	case k.Paused != "" && k.Point != nil && b.Loads > 0:
 		return fmt.Sprintf("link %s is paused here, and Kafka has a bulk load of %s: pegasus link resume %s applies the writes before it, "+
 			"but gives up the consistent point, which only --now keeps", k.Name, f.source.Name, k.Name), nil
+	case k.Paused != "" && b.Forked():
+		return fmt.Sprintf("link %s is paused here, and %s seems to have been rolled back: pegasus link resume %s applies only its writes "+
+			"from before that", k.Name, f.source.Name, k.Name), nil
 	case k.Paused != "":
 		return fmt.Sprintf("link %s is paused here, and Kafka may have more writes of %s: pegasus link resume %s applies them", k.Name, f.source.Name, k.Name), nil
 	case pending && b.Unknown != "":

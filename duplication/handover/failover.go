@@ -39,6 +39,8 @@ type FailoverReport struct {
 	Now bool `json:"now,omitempty"`
 	// Point is the consistent point that the table is at, or is brought to; zero = there is none.
 	Point time.Time `json:"consistent_point,omitzero"`
+	// PointPending is set in a plan if the table is not known to have reached Point.
+	PointPending bool `json:"point_pending,omitempty"`
 	// Torn is set if the link has mode: consistent and the table is at no consistent point.
 	Torn bool `json:"torn,omitempty"`
 	// Fence is the time left on the lost cluster's write lease, which a strict fence waits for.
@@ -60,6 +62,16 @@ func (r *FailoverReport) LacksLoad() bool {
 	return slices.ContainsFunc(r.Partitions, func(o Origin) bool { return o.Loading })
 }
 
+// endAt replaces the planned consistent point with the one that the table has reached. p is nil if the
+// link does not have mode: consistent, or has it no longer.
+func (r *FailoverReport) endAt(p *admin.Point) {
+	consistent := r.Torn || !r.Point.IsZero()
+	if r.Point, r.PointPending = (time.Time{}), false; p != nil {
+		r.Point = p.At
+	}
+	r.Torn = consistent && r.Point.IsZero()
+}
+
 type failover struct {
 	*Job
 	target   *Site
@@ -74,8 +86,12 @@ type failover struct {
 }
 
 func (f *failover) steps() ([]step, func(context.Context) error) {
+	draining := "applying the backlog in Kafka (--now fails over without it)"
+	if f.Now {
+		draining = "counting the backlog in Kafka"
+	}
 	return []step{
-		{name: "draining", what: "applying the backlog in Kafka (--now fails over without it)", do: f.check},
+		{name: "draining", what: draining, do: f.check},
 		{name: "fencing", what: "fencing off the source", do: f.fence, decided: true, retried: true},
 		{name: "promoting", what: "opening the table for writes", do: f.promote, decided: true, retried: true},
 		{name: "reconciling", what: "reconciling the surviving clusters", do: f.reconcile, decided: true},
@@ -181,10 +197,13 @@ func (f *failover) report(ctx context.Context, e effort) (*FailoverReport, error
 	}
 	if k.Point != nil {
 		r.Point = newest(k.Point)
-		r.Torn = r.Point.IsZero()
+		r.Torn, r.PointPending = r.Point.IsZero(), !r.Point.Equal(k.Point.At)
 	}
 	if k.Role != nil {
 		r.Fence = time.Duration(k.Role.GrantedMS) * time.Millisecond
+	}
+	if f.planning { // the job looks just before its fence
+		_, r.Others = f.sourceFailover(ctx)
 	}
 	return r, nil
 }
@@ -248,20 +267,28 @@ func (f *failover) fence(ctx context.Context) error {
 // overruleSource tells the target of a failover that the source has made, so that a forced failover
 // gets a higher number whatever their clocks say.
 func (f *failover) overruleSource(ctx context.Context) error {
-	k := &f.target.Link
-	if twoWay := k.Stream != nil; !f.Force || !twoWay {
+	var number int64
+	number, f.State.Failover.Others = f.sourceFailover(ctx)
+	if k := &f.target.Link; number <= max(k.GivenUps, k.Yield) {
 		return nil
 	}
-	peer, err := f.sourceLink(ctx)
-	if err != nil { // a failover must not depend on its source
-		f.State.Failover.Others = []string{fmt.Sprintf("WARNING: it is unknown whether cluster %s has failed over too (%v). "+
+	return f.target.redirect(ctx, number)
+}
+
+// sourceFailover returns the number of the source's own failover that Force is to overrule, 0 if none
+// is known. A failover must not depend on its source, so an error is only a warning.
+func (f *failover) sourceFailover(ctx context.Context) (number int64, warnings []string) {
+	if twoWay := f.target.Link.Stream != nil; !f.Force || !twoWay {
+		return 0, nil
+	}
+	switch peer, err := f.sourceLink(ctx); {
+	case err != nil:
+		return 0, []string{fmt.Sprintf("WARNING: it is unknown whether cluster %s has failed over too (%v). "+
 			"If it has, their clocks decide which failover counts, and pegasus link failback %s --dry-run shows that.", f.source.Name, err, f.Link)}
-		return nil
+	case peer.GivenUp != "":
+		return peer.GivenUps, nil
 	}
-	if peer.GivenUp == "" || peer.GivenUps <= max(k.GivenUps, k.Yield) {
-		return nil
-	}
-	return f.target.redirect(ctx, peer.GivenUps)
+	return 0, nil
 }
 
 // sourceLink reads the source's part of the link, and does not wait long for it.
@@ -308,6 +335,7 @@ func (f *failover) promote(ctx context.Context) error {
 	if err := f.await(ctx, controlPoll, pendingPoint); err != nil {
 		return err
 	}
+	f.State.Failover.endAt(f.target.Link.Point)
 	f.lost.Seed = f.target.Link.Seed
 	if err := f.lost.end(ctx, f.target.nodes, f.target.Table.ID, f.target.Table.Partitions, f.Clock == nil); err != nil {
 		return err

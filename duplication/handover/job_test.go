@@ -328,6 +328,12 @@ func TestForcedFailoverSaysThatItMayBeOverruled(t *testing.T) {
 			p := newPair()
 			p.a.link.GivenUp, p.a.link.GivenUps = "lost", 10
 			p.a.denies, p.a.down = source == "denies", source == "down"
+			for _, check := range []bool{false, true} {
+				j := &Job{Spec: Spec{Link: "k", Force: true}, Here: p.b.self, Network: p, Journal: &journal{}}
+				if plan, err := j.PlanFailover(t.Context(), check); err != nil || (plan.Others == nil) != (source == "answers") {
+					t.Errorf("%s: the plan is %+v: %v", source, plan, err)
+				}
+			}
 			j, err := p.run(t, KindFailover, Spec{Force: true}, &journal{}, -1)
 			if overruled := p.b.link.GivenUps <= 10; err != nil || overruled != (len(j.State.Failover.Others) == 1) {
 				t.Errorf("%s: failover %d reports %+v: %v", source, p.b.link.GivenUps, j.State.Failover, err)

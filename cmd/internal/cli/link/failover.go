@@ -47,10 +47,13 @@ func (v FailoverView) Table() render.Table {
 	if slices.ContainsFunc(v.Partitions, func(o handover.Origin) bool { return o.Seeding }) {
 		t.Note += " " + seedingWarning + "."
 	}
-	if !v.Point.IsZero() {
+	if v.PointPending {
+		t.Note += fmt.Sprintf(" The table may not be at its consistent point of %s yet: the failover waits for that, and says if it misses it.",
+			app.StampMillis(v.Point))
+	} else if !v.Point.IsZero() {
 		t.Note = fmt.Sprintf("All partitions are as %s had them at its consistent point of %s. Later writes are lost.", v.Lost, app.StampMillis(v.Point))
 	} else if v.Torn {
-		t.Note += " THE TABLE IS AT NO CONSISTENT POINT: a resync or a bulk load has left its partitions at different times."
+		t.Note += " THE TABLE IS AT NO CONSISTENT POINT: a resync, a bulk load or a change of mode has left its partitions at different times."
 	}
 	if v.Kafka != nil {
 		t.Note += fmt.Sprintf("\n%s. How many writes %s never published is unknown.", v.backlogText(v.DryRun), v.Lost)
@@ -119,7 +122,7 @@ func (v FailoverView) backlogText(plan bool) string {
 		return has + ". They are LOST"
 	case v.Now:
 		return has + ". With --now they may all be LOST"
-	case v.Kafka.Unknown != "" && v.ToCome != "":
+	case v.Kafka.Unknown != "" && v.ToCome != "" && !v.Kafka.Forked():
 		return has + ". The failover needs --now until that is known, and then LOSES them"
 	case v.Kafka.Unknown != "":
 		return fmt.Sprintf("%s (%s). They are LOST", has, v.Kafka.Unknown)
@@ -144,7 +147,7 @@ func (v FailoverView) otherLosses(plan bool) (all []string) {
 	if v.Kafka == nil {
 		return all
 	}
-	if slices.ContainsFunc(v.Kafka.Partitions, func(b export.Backlog) bool { return b.Gap }) {
+	if slices.ContainsFunc(v.Kafka.Partitions, func(b export.Backlog) bool { return b.Gap && !b.Forked }) {
 		all = append(all, "The topic is empty or has a gap, as after its retention or a recreation: the writes that it has dropped "+
 			"are LOST, and are not counted")
 	}
@@ -163,7 +166,7 @@ func (v FailoverView) question() string {
 	}
 	if v.Torn {
 		after += ", and the table is at no consistent point"
-	} else if !v.Point.IsZero() {
+	} else if !v.Point.IsZero() && !v.PointPending {
 		after = "its consistent point of " + app.StampMillis(v.Point)
 	}
 	if v.KafkaUnreachable {
@@ -188,7 +191,7 @@ func (v FailoverView) question() string {
 	if v.Kafka != nil {
 		text += ". " + v.backlogText(true)
 	}
-	return strings.Join(append([]string{text}, v.otherLosses(true)...), ". ")
+	return strings.TrimSuffix(strings.Join(slices.Concat([]string{text}, v.otherLosses(true), v.Others), ". "), ".")
 }
 
 func newLinkFailoverCmd(a *app.App) *cobra.Command {
