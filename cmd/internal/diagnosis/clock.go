@@ -22,3 +22,12 @@ func diagnoseClock(d *admin.Diagnosis, source, target *End) {
 		}
 	}
 }
+
+// clockText warns of timestamps in the future. An idle link keeps running until a row has one.
+func (w Wording) clockText(k admin.Link) string {
+	if !k.ClockRefused {
+		return ""
+	}
+	return fmt.Sprintf("TIMESTAMPS ARE %s AHEAD, so new rows may not be duplicated: see pegasus link why %s%s",
+		(time.Duration(k.ClockAheadMS) * time.Millisecond).Round(time.Second), k.Name, metaFlag(w.Metas))
+}

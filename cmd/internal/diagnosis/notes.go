@@ -23,9 +23,9 @@ func metaFlag(metas []string) string {
 	return " --meta " + strings.Join(metas, ",")
 }
 
-// Notes describes a link's switchover state, fence, credentials and consistent point.
+// Notes describes a link's switchover state, fence, credentials, clock and consistent point.
 func (w Wording) Notes(k admin.Link) []string {
-	all := []string{w.turnText(k), w.roleText(k), credentialsText(k), w.pointText(k), w.stoppedText(k)}
+	all := []string{w.turnText(k), w.roleText(k), credentialsText(k), w.clockText(k), w.pointText(k), w.stoppedText(k)}
 	return slices.DeleteFunc(all, func(text string) bool { return text == "" })
 }
 

@@ -209,6 +209,9 @@ without --now. It then fences off the source so that nothing more of it is appli
 table. It runs as a job on the cluster, and continues if this command is interrupted. When the
 source returns, run pegasus link failback.
 
+If the source was rolled back to older disks, the target keeps its own history. The source's writes
+since then are lost even without --now, and --dry-run says so.
+
 If the source answers, use pegasus link switch, which loses nothing. --force is for a source that
 its clients cannot reach: it accepts writes until it learns of the failover, and those are lost too.
 
