@@ -53,7 +53,8 @@ func (v FailoverView) Table() render.Table {
 	} else if !v.Point.IsZero() {
 		t.Note = fmt.Sprintf("All partitions are as %s had them at its consistent point of %s. Later writes are lost.", v.Lost, app.StampMillis(v.Point))
 	} else if v.Torn {
-		t.Note += " THE TABLE IS AT NO CONSISTENT POINT: a resync, a bulk load or a change of mode has left its partitions at different times."
+		t.Note += " THE TABLE IS AT NO CONSISTENT POINT: a resync (also one that has only begun), a bulk load or a change of mode " +
+			"may have left its partitions at different times."
 	}
 	if v.Kafka != nil {
 		t.Note += fmt.Sprintf("\n%s. How many writes %s never published is unknown.", v.backlogText(v.DryRun), v.Lost)
@@ -118,6 +119,10 @@ func (v FailoverView) backlogText(plan bool) string {
 	switch consistent := v.Torn || !v.Point.IsZero(); {
 	case v.Kafka.Empty():
 		return "Every row write that Kafka had at the start is applied"
+	case !plan && v.Kafka.Unknown != "":
+		return fmt.Sprintf("%s (%s). They are LOST", has, v.Kafka.Unknown)
+	case !plan && !v.Point.IsZero(): // its last step may have followed the count
+		return fmt.Sprintf("At the start, Kafka had %s that were not applied. Those after the consistent point are LOST", v.Kafka)
 	case !plan:
 		return has + ". They are LOST"
 	case v.Now:

@@ -37,3 +37,16 @@ func TestForcedSwitchoverNamesTheRowsThatStay(t *testing.T) {
 		}
 	}
 }
+
+func TestFailoverResultQualifiesItsCount(t *testing.T) {
+	counted := &handover.KafkaBacklog{Rows: 1, Partitions: []export.Backlog{{Rows: 1}}}
+	for want, v := range map[string]FailoverView{
+		"(rolled back). They are LOST":        {Kafka: &handover.KafkaBacklog{Unknown: "rolled back"}},
+		"after the consistent point are LOST": {Kafka: counted, Point: time.Unix(1, 0)},
+		"not applied. They are LOST":          {Kafka: counted},
+	} {
+		if said := v.Table().Note; !strings.Contains(said, want) {
+			t.Errorf("want %q in: %s", want, said)
+		}
+	}
+}
