@@ -238,16 +238,27 @@ func (c *cluster) control() load.Nodes {
 }
 
 func (c *cluster) leader(p int32) *machine {
+	m, _ := c.serving(p)
+	return m
+}
+
+// leading returns the leader's replica. Its machine may restart, and then has none for a while.
+func (c *cluster) leading(p int32) *replica.Group {
+	_, g := c.serving(p)
+	return g
+}
+
+func (c *cluster) serving(p int32) (*machine, *replica.Group) {
 	for id := range c.machines {
 		if m := c.running(id); m != nil {
 			if g := m.group(p); g != nil {
 				if _, serving := g.Serving(); serving {
-					return m
+					return m, g
 				}
 			}
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 func (m *machine) group(p int32) *replica.Group {
@@ -345,9 +356,9 @@ func (c *cluster) write(i int, value string) {
 		mut = mutation.Mutation{Op: mutation.OpDelete, Key: key}
 	}
 	for deadline := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
-		if m := c.leader(c.partitionOf(key)); m != nil {
+		if g := c.leading(c.partitionOf(key)); g != nil {
 			done := make(chan error, 1)
-			m.group(c.partitionOf(key)).Propose(&replica.Write{
+			g.Propose(&replica.Write{
 				RouteKey: keys.RouteKey(h, s), Mutations: []mutation.Mutation{mut}, Done: func(r replica.Result) { done <- r.Err },
 			})
 			if <-done == nil {
@@ -387,8 +398,8 @@ func (c *cluster) timetags() map[string]hlc.Timetag {
 func (c *cluster) read(row func(key string, v mutation.Value)) {
 	for p := range c.partitions {
 		c.eventually(fmt.Sprintf("partition %d to be read", p), func() bool {
-			m := c.leader(p)
-			return m != nil && m.group(p).TryRead(func(v replica.View) error { return readAll(v.Engine(), row) }) == nil
+			g := c.leading(p)
+			return g != nil && g.TryRead(func(v replica.View) error { return readAll(v.Engine(), row) }) == nil
 		})
 	}
 }

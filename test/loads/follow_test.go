@@ -74,8 +74,8 @@ func (c *cluster) loaded(ctx context.Context, f *intake.Followed, want intake.Wa
 // snapshotWith is a leader's snapshot of a partition that has taken a load in.
 func (c *cluster) snapshotWith(ctx context.Context, p int32, tag hlc.Timetag) (snap *engine.Snapshot, err error) {
 	for ; ctx.Err() == nil; time.Sleep(5 * time.Millisecond) {
-		m := c.leader(p)
-		if m == nil || m.group(p).TryRead(func(v replica.View) error {
+		g := c.leading(p)
+		if g == nil || g.TryRead(func(v replica.View) error {
 			if snap != nil {
 				snap.Close()
 			}
@@ -102,11 +102,11 @@ type logOf struct {
 }
 
 func (s *logOf) Next(ctx context.Context) (records []stream.Record, err error) {
-	m := s.c.leader(s.index)
-	if m == nil {
+	g := s.c.leading(s.index)
+	if g == nil {
 		return nil, errors.New("nobody leads")
 	}
-	entries, err := m.group(s.index).Entries(s.cutter.Next(), 64<<10)
+	entries, err := g.Entries(s.cutter.Next(), 64<<10)
 	for i := range entries {
 		made, cutErr := s.cutter.Cut(entries[i].Index, entries[i].Term, entries[i].Data)
 		if cutErr != nil {
@@ -130,12 +130,12 @@ func (*logOf) Commit(context.Context, int64) error { return nil }
 func (c *cluster) Positions(_ context.Context, of stream.PartitionOf, targets []int32) (map[int32]stream.Stored, error) {
 	out := map[int32]stream.Stored{}
 	for _, q := range targets {
-		m := c.leader(q)
-		if m == nil {
+		g := c.leading(q)
+		if g == nil {
 			return nil, errors.New("nobody leads")
 		}
-		if err := m.group(q).TryRead(func(replica.View) error {
-			for _, s := range m.group(q).Positions() {
+		if err := g.TryRead(func(replica.View) error {
+			for _, s := range g.Positions() {
 				if s.Source == of {
 					out[q] = s
 				}
@@ -152,12 +152,12 @@ func (c *cluster) Positions(_ context.Context, of stream.PartitionOf, targets []
 func (c *cluster) Apply(ctx context.Context, of stream.PartitionOf, q int32, advances []applier.Advance) []applier.Result {
 	out := make([]applier.Result, len(advances))
 	for i, a := range advances {
-		m, done := c.leader(q), make(chan replica.ReceivedResult, 1)
-		if m == nil {
+		g, done := c.leading(q), make(chan replica.ReceivedResult, 1)
+		if g == nil {
 			out[i].Err = errors.New("nobody leads")
 			continue
 		}
-		m.group(q).Receive(&replica.Received{
+		g.Receive(&replica.Received{
 			Source: of, From: a.From, To: a.To, Closed: a.Closed, Batches: a.Batches, Done: func(r replica.ReceivedResult) { done <- r },
 		})
 		select {
@@ -230,11 +230,11 @@ func link(t *testing.T, a, b *cluster, p *control) *oneWay {
 		start := first.group(i).Streams()[0].Progress.Sent
 		for _, q := range shape.Holders(i) {
 			b.eventually("the target to hold a position", func() bool {
-				m, done := b.leader(q), make(chan error, 1)
-				if m == nil {
+				g, done := b.leading(q), make(chan error, 1)
+				if g == nil {
 					return false
 				}
-				m.group(q).Receive(&replica.Received{Source: source.Of(), To: start, Set: true, Done: func(r replica.ReceivedResult) { done <- r.Err }})
+				g.Receive(&replica.Received{Source: source.Of(), To: start, Set: true, Done: func(r replica.ReceivedResult) { done <- r.Err }})
 				return <-done == nil
 			})
 		}

@@ -521,11 +521,11 @@ func (c *cluster) become(status metaapi.TableStatus) {
 	raw := c.describe(status)
 	for p := range c.partitions {
 		c.eventually("the table to be "+string(status), func() bool {
-			m, done := c.leader(p), make(chan error, 1)
-			if m == nil {
+			g, done := c.leading(p), make(chan error, 1)
+			if g == nil {
 				return false
 			}
-			m.group(p).SetTable(raw, func(err error) { done <- err })
+			g.SetTable(raw, func(err error) { done <- err })
 			return <-done == nil
 		})
 	}

@@ -71,11 +71,11 @@ func (k *newTable) Unfill(context.Context, string, string) error {
 }
 
 func (k *newTable) Digest(ctx context.Context, q *restore.Question) (a *restore.Answer, err error) {
-	m := k.c.leader(q.Partition.Index)
-	if m == nil {
+	g := k.c.leading(q.Partition.Index)
+	if g == nil {
 		return nil, errors.New("nobody leads")
 	}
-	if rerr := m.group(q.Partition.Index).TryRead(func(v replica.View) error {
+	if rerr := g.TryRead(func(v replica.View) error {
 		a, err = restore.Reply(ctx, v.Engine(), q)
 		return nil
 	}); rerr != nil {
