@@ -88,7 +88,12 @@ type Job struct {
 	// resumed is set unless this is the first attempt of a new job. Then an unknown time has passed,
 	// in which operators may have moved the writes themselves (handover.T4).
 	resumed bool
+	// lastErr ended the previous attempt, if this process has made one.
+	lastErr error
 }
+
+// ErrRestarted is wrapped by the error of a switchover that was restarted before it changed anything.
+var ErrRestarted = errors.New("its job was restarted, as after an election in the control plane")
 
 // step is a part of a job. It can be repeated after an interruption at any point (handover.T3).
 type step struct {
@@ -159,6 +164,7 @@ func (j *Job) run(ctx context.Context, s step, reload func(context.Context) erro
 		if err == nil || !s.retried || errors.As(err, &stop) || errors.As(err, &refused) && refused.Status == http.StatusNotFound {
 			return err
 		}
+		j.lastErr = err
 		j.Journal.Retrying(err)
 		if orReal(j.Clock).Sleep(ctx, backoff.Next(minRetry, maxRetry)) != nil {
 			return err

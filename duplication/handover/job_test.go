@@ -204,6 +204,34 @@ func TestSwitchoverResumesWithOneWriter(t *testing.T) {
 	})
 }
 
+// deciding is a journal that calls a function when its job is decided, and when it retries.
+type deciding struct {
+	journal
+	then func()
+}
+
+func (d *deciding) Decide(context.Context, string, time.Duration, string, any) error {
+	d.then()
+	return nil
+}
+
+func (d *deciding) Retrying(error) { d.then() }
+
+func TestInterruptedSwitchoverNamesItsCause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair()
+		j := &Job{Kind: KindSwitchover, Spec: Spec{Link: "k"}, Here: p.b.self, Network: p}
+		j.Journal = &deciding{then: func() { p.a.down = j.State.Step == "switching" && j.lastErr == nil }}
+		if err := j.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "interrupted (cluster a does not answer") {
+			t.Errorf("after a failed request: %v", err)
+		}
+		j.Journal, j.lastErr, j.State.Step = &journal{}, nil, "switching"
+		if err := j.Run(t.Context()); !errors.Is(err, ErrRestarted) {
+			t.Errorf("after a restart: %v", err)
+		}
+	})
+}
+
 func TestFailoverResumes(t *testing.T) {
 	killAtEachRequest(t, KindFailover, Spec{}, sourceDown, func(t *testing.T, p *pair, run func() error) {
 		if err := run(); err != nil || !p.b.link.Writable() || !p.b.ended || p.b.link.GivenUps != 1 {

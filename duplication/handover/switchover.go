@@ -152,7 +152,8 @@ func (s *switchover) switchOver(ctx context.Context) error {
 		return nil
 	}
 	if s.resumed && !s.source.draining() {
-		return stopf("the switchover was interrupted, and %s has kept the writes: repeat pegasus link switch %s", s.source.Name, s.Link)
+		return stopf("the switchover was interrupted (%w), and %s has kept the writes: repeat pegasus link switch %s",
+			cmp.Or(s.lastErr, ErrRestarted), s.source.Name, s.Link)
 	}
 	s.source.turn.Run = rand.Text()
 	report, err := Run(ctx, s.options())

@@ -21,6 +21,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/link"
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
@@ -200,6 +201,11 @@ func (d *demo) switchOver(ctx context.Context) (string, error) {
 		return nil
 	})
 	out, err := d.command(ctx, append(turn, "-o", "json")...)
+	repeated := ""
+	if err != nil && strings.Contains(err.Error(), handover.ErrRestarted.Error()) { // on a busy machine; nothing has changed
+		repeated = " (repeated after an election)"
+		out, err = d.command(ctx, append(turn, "-o", "json")...)
+	}
 	var v link.SwitchView
 	if err == nil {
 		err = json.Unmarshal(out, &v)
@@ -213,7 +219,7 @@ func (d *demo) switchOver(ctx context.Context) (string, error) {
 	if err == nil && string(there) != strconv.FormatInt(counted, 10) {
 		err = fmt.Errorf("the counter is %s in %s, but the client counted to %d", there, d.second.name, counted)
 	}
-	return fmt.Sprintf("writes paused for %s; counted to %d without a gap", v.Gap.Round(time.Millisecond), counted), err
+	return fmt.Sprintf("writes paused for %s; counted to %d without a gap%s", v.Gap.Round(time.Millisecond), counted, repeated), err
 }
 
 // untilEqual compares the tables row by row until they are equal, and returns how many rows they have.
