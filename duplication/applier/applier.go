@@ -144,7 +144,8 @@ type Applier struct {
 	sparse   int           // records since every lane was brought along
 	halted   bool          // in front of a record, or before the first: nothing is read on before the lanes were placed anew (A3)
 	blocked  *blockage     // nil = no record has stopped the applier
-	history  sourceHistory // of the source, as far as the target holds it
+	history  sourceHistory // of the source, as far as the target holds it; its Log changes under mu
+	stalled  bool          // stop is the scout's trouble
 	until    time.Time
 	backoff  retry.Backoff
 	commitAt time.Time
@@ -156,23 +157,24 @@ type Applier struct {
 	scout scout         // of StepScout
 	ahead chan struct{} // of capacity 1: it may have something to do
 
-	mu        sync.Mutex // guards what follows
-	recheck   bool       // what the applier has stopped for may be gone
-	lanes     []*lane
-	placed    bool             // the lanes go on from what is stored
-	round     uint64           // counts the times that they were placed: an answer from before says nothing about what is queued now
-	read      mark             // up to where the stream was read
-	timelines stream.Timelines // of the source's log up to there
-	heard     time.Time        // when the newest record came, or it was looked for first
-	quota     stream.Throttler // the source, if it can be throttled
-	bytes     int              // in lanes
-	status    Status
-	stop      trouble // of the reading side, which alone changes it
-	log       conflictLog
-	goal      goal            // with Options.Points
-	cuts      []Cut           // ahead of it, in order
-	noted     stream.Position // of the last cut that was seen
-	splits    []splitAhead    // that were seen since the lanes were placed
+	mu       sync.Mutex // guards what follows
+	recheck  bool       // what the applier has stopped for may be gone
+	lanes    []*lane
+	placed   bool             // the lanes go on from what is stored
+	round    uint64           // counts the times that they were placed: an answer from before says nothing about what is queued now
+	read     mark             // up to where the stream was read
+	heard    time.Time        // when the newest record came, or it was looked for first
+	quota    stream.Throttler // the source, if it can be throttled
+	bytes    int              // in lanes
+	status   Status
+	stop     trouble // of the reading side, which alone changes it
+	log      conflictLog
+	goal     goal            // with Options.Points
+	cuts     []Cut           // ahead of it, in order
+	noted    stream.Position // of the last cut that was seen
+	splits   []splitAhead    // that were seen since the lanes were placed
+	obstacle blockage        // that has stopped the scout
+	scouted  time.Time       // when the scout last took a record
 
 	arrivals arrivals
 }
@@ -211,7 +213,7 @@ func New(opts Options) *Applier {
 	a := &Applier{
 		opts: opts, holders: opts.Shape.Holders(opts.Source.Partition), room: make(chan struct{}, 1), ahead: make(chan struct{}, 1),
 		status: Status{Source: opts.Source, State: Starting, Since: now, Began: now, Lag: -1, Unread: opts.Child},
-		stop:   trouble{state: Starting},
+		stop:   trouble{state: Starting}, history: newHistory(nil),
 	}
 	for _, q := range a.holders {
 		a.lanes = append(a.lanes, &lane{target: q, window: opts.Window, wake: make(chan struct{}, 1)})
@@ -307,10 +309,13 @@ func (a *Applier) StepRead(ctx context.Context) time.Duration {
 		return a.opts.RecheckEvery
 	case !placed:
 		return a.place(ctx)
-	case full:
+	case full && a.opts.Points:
 		signal(a.ahead)
+		return a.awaitGoal(ctx)
+	case full:
 		return Idle
 	}
+	a.stalled = false
 	records, err := a.source.Next(ctx)
 	if ctx.Err() != nil {
 		return 0
@@ -376,7 +381,7 @@ func (a *Applier) place(ctx context.Context) time.Duration {
 	if err != nil {
 		return a.halt(trouble{WrongShape, err.Error()})
 	}
-	if a.moved(held) {
+	if a.moved(held) || a.blocked != nil && a.passesFork(a.blocked.after) {
 		a.blocked = nil
 	}
 	if a.blocked != nil && a.blocked.state == Regression { // what follows may not show the fork any more
@@ -434,7 +439,7 @@ func (a *Applier) start(held map[int32]stream.Stored) {
 	a.placed, a.bytes = true, 0
 	a.quota, _ = a.source.(stream.Throttler)
 	a.read, a.heard = mark{at: a.reader.Last()}, a.opts.Clock()
-	a.cuts, a.noted, a.splits = nil, stream.Position{}, nil
+	a.cuts, a.noted, a.splits, a.obstacle = nil, stream.Position{}, nil, blockage{}
 	a.status.Unread = true
 	var holding []stream.Stored
 	for _, l := range a.lanes {
@@ -449,7 +454,6 @@ func (a *Applier) start(held map[int32]stream.Stored) {
 		}
 	}
 	a.history = newHistory(holding)
-	a.timelines = a.history.Timelines()
 	if a.stop.state == Starting || a.stop.state == Splitting {
 		a.stop = trouble{}
 	}
@@ -500,17 +504,26 @@ func (a *Applier) take(ctx context.Context, records []stream.Record) trouble {
 	return trouble{}
 }
 
-func (a *Applier) takeOne(ctx context.Context, r *stream.Record) trouble {
+// accept applies a reader's rule to a record of this stream.
+func (a *Applier) accept(reader *stream.Reader, r *stream.Record) (taken bool, _ trouble) {
 	if t := a.foreign(r); t != (trouble{}) {
-		return t
+		return false, t
 	}
-	last := a.reader.Last()
-	taken, err := a.reader.Accept(&r.Header)
+	taken, err := reader.Accept(&r.Header)
 	switch {
-	case err != nil && r.Generation != last.Generation:
-		return trouble{Recreated, err.Error()}
+	case err != nil && r.Generation != reader.Last().Generation:
+		return false, trouble{Recreated, err.Error()}
 	case err != nil:
-		return trouble{Gap, err.Error()}
+		return false, trouble{Gap, err.Error()}
+	}
+	return taken, trouble{}
+}
+
+func (a *Applier) takeOne(ctx context.Context, r *stream.Record) trouble {
+	last := a.reader.Last()
+	taken, t := a.accept(&a.reader, r)
+	if t != (trouble{}) {
+		return t
 	}
 	if t := a.forked(ctx, r, last, taken); !taken || t != (trouble{}) {
 		return t
@@ -601,7 +614,7 @@ func (a *Applier) enqueue(r *stream.Record, advances []position.Advance, closed 
 	defer a.mu.Unlock()
 	a.status.Records++
 	before := a.read.clock
-	a.read.at, a.timelines = r.Position, a.history.Timelines()
+	a.read.at = r.Position
 	if r.Kind == stream.KindEntry {
 		a.read.clock = max(a.read.clock, a.entry.HLC)
 	}
@@ -612,7 +625,7 @@ func (a *Applier) enqueue(r *stream.Record, advances []position.Advance, closed 
 				continue // another applier was faster
 			}
 			it := newItem(&list[i], closed, before)
-			it.timelines = a.timelines
+			it.timelines = a.history.Timelines()
 			if r.Kind == stream.KindSplit {
 				it.split = 2 * r.Partitions
 			}
@@ -718,8 +731,8 @@ func (a *Applier) Status() Status {
 	s.Read = a.read.at
 	a.point(&s)
 	s.Throttled = a.quota != nil && a.quota.Throttled()
-	if quiet := now.Sub(a.heard); s.State == Running && !s.Throttled && a.idle() && !a.full() && quiet > silentAfter {
-		s.State, s.Since = Silent, a.heard
+	if quiet := a.silence(now); s.State == Running && !s.Throttled && quiet > silentAfter {
+		s.State, s.Since = Silent, now.Add(-quiet)
 		s.Why = fmt.Sprintf("no record from the source for %s: check that its cluster is up, and that its side of the link is neither paused nor removed", quiet.Round(time.Second))
 	}
 	return s

@@ -27,6 +27,9 @@ type sourceHistory struct {
 	// straySince is when the first record arrived that is of no known part of the log, zero if one was
 	// taken since.
 	straySince time.Time
+	// sideBranch: the last record was under an old position, and of other timelines. Any record that
+	// continues it shows those too, so dropping it hides nothing.
+	sideBranch bool
 }
 
 func newHistory(held []stream.Stored) sourceHistory {
@@ -37,17 +40,22 @@ func newHistory(held []stream.Stored) sourceHistory {
 		s := &held[i]
 		trails, closed, loading = append(trails, s.Trail), max(closed, s.Closed), loading || len(s.Loads) > 0
 	}
+	bound := closed
 	if loading {
-		return sourceHistory{Log: history.New(trails, 0), closed: closed}
+		bound = 0
 	}
-	return sourceHistory{Log: history.New(trails, closed), closed: closed}
+	return sourceHistory{Log: history.New(trails, bound), closed: closed}
 }
 
 // forked checks that a record belongs to the log that the target holds. last is the reader's
 // position before the record, and taken the verdict of the reader's rule.
 func (a *Applier) forked(ctx context.Context, r *stream.Record, last stream.Position, taken bool) trouble {
 	h, entry := &a.history, history.EntryOf(r)
-	switch verdict := h.Check(r, &entry, last, taken); {
+	verdict := h.Check(r, &entry, last, taken)
+	h.sideBranch = verdict == history.Forked && !taken && !h.Admits(r)
+	switch {
+	case a.passesFork(last):
+		return trouble{}
 	case verdict == history.Stray:
 		return a.stray(r, last)
 	case verdict == history.Forked:
@@ -57,9 +65,23 @@ func (a *Applier) forked(ctx context.Context, r *stream.Record, last stream.Posi
 	case r.Timelines.IsZero() && entry.HLC != 0 && a.sourceForgot(ctx, entry.HLC):
 		return regression(r, last)
 	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	h.Take(r, &entry)
 	h.straySince = time.Time{}
 	return trouble{}
+}
+
+// passesFork reports whether the last record is of a side branch that lies before the goal. The
+// source has then returned to the target's history, and the goal must be reached (A6): whoever
+// found it had passed the branch in a search by position.
+func (a *Applier) passesFork(last stream.Position) bool {
+	if !a.history.sideBranch {
+		return false
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return last.Compare(a.goal.at) < 0
 }
 
 func regression(r *stream.Record, last stream.Position) trouble {

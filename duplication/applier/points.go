@@ -1,12 +1,9 @@
 package applier
 
 import (
-	"context"
 	"encoding/hex"
-	"fmt"
 	"hash/crc32"
 	"slices"
-	"time"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -40,14 +37,6 @@ const maxCuts = 64
 type goal struct {
 	id string
 	at stream.Position
-}
-
-// scout looks for cuts behind what was read.
-type scout struct {
-	source Source // nil = not opened
-	reader stream.Reader
-	trail  stream.Trail // of the source's history up to the reader's position
-	round  uint64       // of Applier.round
 }
 
 // Reach has an applier with Options.Points bring every target partition to the place of a cut, and no further. A place that lies before the last one
@@ -120,86 +109,6 @@ func (a *Applier) note(r *stream.Record, c *stream.Cut) {
 	case c.Released && i >= 0: // it is none
 		a.cuts = slices.Delete(a.cuts, i, i+1)
 	}
-}
-
-// StepScout looks for cuts behind what there is room for: without one the applier would never be told to go on. It returns after what pause it has
-// something to do again: 0 = at once, Idle = when the room is full again.
-func (a *Applier) StepScout(ctx context.Context) time.Duration {
-	a.mu.Lock()
-	from, round, timelines := a.read.at, a.round, a.timelines
-	awaitsParent := round == 0 && from != (stream.Position{}) // see lookAhead
-	wanted := (awaitsParent || a.placed && !a.halted && a.full()) && len(a.cuts) < maxCuts
-	a.mu.Unlock()
-	s := &a.scout
-	if !wanted {
-		s.source = nil
-		return Idle
-	}
-	if s.source == nil || s.round != round || s.reader.Last().Compare(from) < 0 {
-		source, err := a.opts.Open(from)
-		if err != nil {
-			return a.opts.RetryMax // the reader will say why
-		}
-		*s = scout{source: source, reader: stream.NewReader(from), trail: stream.Trail{Timelines: timelines, Index: from.Index}, round: round}
-	}
-	records, err := s.source.Next(ctx)
-	if ctx.Err() != nil {
-		return 0
-	}
-	if err == nil {
-		err = a.look(records)
-		a.mu.Lock()
-		a.status.Unread = err == nil && len(a.cuts) < maxCuts && hasMore(s.source, records)
-		a.mu.Unlock()
-	}
-	if err != nil { // the same
-		s.source = nil
-		return a.opts.RecheckEvery
-	}
-	return 0
-}
-
-// look notes the cuts of records that follow each other without a gap (A6).
-func (a *Applier) look(records []stream.Record) error {
-	for i := range records {
-		r := &records[i]
-		if t := a.foreign(r); t != (trouble{}) {
-			return fmt.Errorf("%s: %s", t.state, t.why)
-		}
-		taken, err := a.scout.reader.Accept(&r.Header)
-		if err != nil {
-			return err
-		}
-		if taken && !a.scout.trail.Admits(r.Prev.Index, r.Trail()) {
-			return fmt.Errorf("record %s is from another history of the source", r.Position)
-		}
-		if taken {
-			a.scout.trail = a.scout.trail.Extend(r.Trail())
-		}
-		if taken && r.Kind == stream.KindLoad { // its rows are at the source
-			return fmt.Errorf("record %s is a bulk load, which needs a resync", r.Position)
-		}
-		if taken && r.Kind == stream.KindSplit {
-			a.mu.Lock()
-			if a.scout.round == a.round {
-				a.noteSplit(r)
-			}
-			a.mu.Unlock()
-		}
-		if !taken || r.Kind != stream.KindCut {
-			continue
-		}
-		c, err := r.Cut()
-		if err != nil {
-			return err
-		}
-		a.mu.Lock()
-		if a.scout.round == a.round {
-			a.note(r, &c)
-		}
-		a.mu.Unlock()
-	}
-	return nil
 }
 
 // point says how the target partitions stand to the goal; the caller holds mu.

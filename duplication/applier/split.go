@@ -53,7 +53,13 @@ func (a *Applier) shapeAt(held map[int32]stream.Stored) position.Shape {
 // awaitParent is the trouble of a child whose parent's split record a holder has not stored yet.
 func (a *Applier) awaitParent(target int32) trouble {
 	parent := keys.ParentOf(a.opts.Source.Partition, a.opts.Shape.Sources)
-	return trouble{Splitting, fmt.Sprintf("the source has split, and partition %d must first apply the earlier writes of source partition %d", target, parent)}
+	why := fmt.Sprintf("the source has split, and partition %d must first apply the earlier writes of source partition %d", target, parent)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if t := a.troubleAhead(); t != (trouble{}) { // the parent needs a cut of the child to get there
+		why += fmt.Sprintf(". The new partition's stream cannot be read on (%s): if that lasts, run pegasus link seed", t.why)
+	}
+	return trouble{Splitting, why}
 }
 
 // checkCount reports an accepted record of another partition count than the target has reached.
@@ -128,6 +134,7 @@ func (a *Applier) lookAhead(generation uint32) {
 	defer a.mu.Unlock()
 	if start := stream.ChildStart(generation); a.round == 0 && a.read.at != start {
 		a.read.at, a.cuts, a.noted, a.status.Unread = start, nil, stream.Position{}, true
+		a.obstacle = blockage{}
 		signal(a.ahead)
 	}
 }

@@ -57,6 +57,11 @@ func New(trails []stream.Trail, closed hlc.Timestamp) *Log {
 	return l
 }
 
+// Clone returns a Log that follows the stream independently of l.
+func (l *Log) Clone() *Log {
+	return &Log{trails: slices.Clone(l.trails), clock: l.clock, closed: l.closed}
+}
+
 // Timelines returns those that are known up to the last record taken.
 func (l *Log) Timelines() stream.Timelines { return l.trails[0].Timelines }
 
@@ -68,7 +73,7 @@ func (l *Log) Check(r *stream.Record, entry *mutation.Header, last stream.Positi
 		if !l.trails[0].Contains(r.Trail()) {
 			return Stray
 		}
-	case !l.admits(r), !fresh && l.postdates(entry):
+	case !l.Admits(r), !fresh && l.postdates(entry):
 		return Forked
 	case !fresh && !l.Timelines().IsZero() && l.Timelines().At(r.Index).ID == 0:
 		return Stray
@@ -93,8 +98,8 @@ func EntryOf(r *stream.Record) (entry mutation.Header) {
 	return entry
 }
 
-// admits reports whether a record may be of the history that all target partitions hold.
-func (l *Log) admits(r *stream.Record) bool {
+// Admits reports whether a record may be of the history that all target partitions hold.
+func (l *Log) Admits(r *stream.Record) bool {
 	for _, t := range l.trails {
 		if !t.Admits(r.Prev.Index, r.Trail()) {
 			return false
