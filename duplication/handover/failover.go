@@ -366,7 +366,7 @@ func pendingPoint(k *admin.Link) (string, error) {
 	if k.Point == nil || !k.Point.Ending {
 		return "", nil
 	}
-	return fmt.Sprintf("waiting for the table to reach its consistent point of %s: %s. If Kafka is lost too, apply the link here with mode: fresh; "+
+	return fmt.Sprintf("waiting for the table to reach its consistent point of %s: %s. If it cannot, as when Kafka is lost too, apply the link here with mode: fresh; "+
 		"the partitions are then not consistent with each other", k.Point.To.UTC().Format(time.RFC3339Nano), k.Point.Waits), nil
 }
 

@@ -203,7 +203,7 @@ func (d *demo) switchOver(ctx context.Context) (string, error) {
 	out, err := d.command(ctx, append(turn, "-o", "json")...)
 	repeated := ""
 	if err != nil && strings.Contains(err.Error(), handover.ErrRestarted.Error()) { // on a busy machine; nothing has changed
-		repeated = " (repeated after an election)"
+		repeated = " (repeated after an interruption)"
 		out, err = d.command(ctx, append(turn, "-o", "json")...)
 	}
 	var v link.SwitchView

@@ -48,7 +48,7 @@ func (v FailoverView) Table() render.Table {
 		t.Note += " " + seedingWarning + "."
 	}
 	if v.PointPending {
-		t.Note += fmt.Sprintf(" The table may not be at its consistent point of %s yet: the failover waits for that, and says if it misses it.",
+		t.Note += fmt.Sprintf(" The table may not be at its consistent point of %s yet: the failover waits for it, and reports whether it was reached.",
 			app.StampMillis(v.Point))
 	} else if !v.Point.IsZero() {
 		t.Note = fmt.Sprintf("All partitions are as %s had them at its consistent point of %s. Later writes are lost.", v.Lost, app.StampMillis(v.Point))
