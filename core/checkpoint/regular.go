@@ -45,6 +45,7 @@ type regular struct {
 	due    time.Time
 	busy   bool
 	hold   time.Duration // of the next cut
+	retry  time.Duration // the interval while attempts fail, else 0
 	missed int           // attempts that failed since the last cut that counted
 	status RegularStatus
 }
@@ -68,7 +69,9 @@ type RegularStatus struct {
 const (
 	// firstHold is how long leaders stand at most for a cut where nothing is known yet: the table's interval is meant for it.
 	firstHold = 250 * time.Millisecond
-	lookEvery = 100 * time.Millisecond
+	// firstRetry replaces a longer interval after a failure, and doubles with each further one.
+	firstRetry = 5 * time.Second
+	lookEvery  = 100 * time.Millisecond
 	// manyMissed attempts in a row are worth a word to the operator.
 	manyMissed = 5
 )
@@ -148,11 +151,12 @@ func (k *regular) failed(every time.Duration) {
 	k.missed++
 	k.status.Failed++
 	k.hold = min(2*k.hold, maxHold)
-	k.due = time.Now().Add(every * (k.hold / firstHold))
+	k.retry = min(max(2*k.retry, firstRetry), every)
+	k.due = time.Now().Add(k.retry * (k.hold / firstHold))
 }
 
 func (k *regular) counted(cut *Cut, began time.Time, every time.Duration) {
-	k.missed = 0
+	k.missed, k.retry = 0, 0
 	k.status.Counted++
 	k.status.Last, k.status.Paused = began, k.status.Paused+cut.Paused
 	k.hold = min(max(4*cut.Paused, firstHold), maxHold)

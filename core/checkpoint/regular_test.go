@@ -123,3 +123,28 @@ func TestRegularCuts(t *testing.T) {
 		wg.Wait()
 	})
 }
+
+// The first attempt after a restart finds no leaders.
+func TestFailedCutDoesNotCostALongInterval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &leaders{broken: true, cuts: map[int32][]time.Time{}}
+		r := checkpoint.NewRegular(checkpoint.RegularOptions{Leaders: l, Tables: func() []checkpoint.Table {
+			return []checkpoint.Table{{ID: 1, Partitions: 2, Every: time.Hour}}
+		}})
+		go r.Run(t.Context())
+		after := func(d time.Duration, broken bool) checkpoint.RegularStatus {
+			l.mu.Lock()
+			l.broken = broken
+			l.mu.Unlock()
+			time.Sleep(d)
+			return r.Status()[0]
+		}
+		after(5*time.Second, true)
+		if s := after(15*time.Second, false); s.Failed != 1 || s.Counted != 1 {
+			t.Errorf("after one failure: %+v", s)
+		}
+		if s := after(2*time.Hour, true); s.Failed > 10 {
+			t.Errorf("an hour of failures paused the writers %d times", s.Failed)
+		}
+	})
+}
