@@ -121,7 +121,11 @@ func DivergedChoices(k admin.Link, metas []string) string {
 	}
 	keep := "to keep the rows and copy them back to " + k.Remote
 	if k.Stream == nil {
-		keep = fmt.Sprintf("to keep the rows (to copy them back to %s, first apply the link with direction: standby)", k.Remote)
+		keep = fmt.Sprintf("to keep the rows (to copy them back to %s, first apply the link with direction: standby, "+
+			"mode: fresh and on_existing: merge)", k.Remote)
+	}
+	if k.Point != nil {
+		keep += "; lost writes after the last consistent point are not among them"
 	}
 	return fmt.Sprintf("%s has lost rows, so the link has stopped and its target keeps them. Choose:\n"+
 		"  %s:\n    %s\n  to DELETE the rows that %s does not have:\n    %s",

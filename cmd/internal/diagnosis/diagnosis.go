@@ -13,6 +13,9 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
+// stepMS is how long a target that keeps up may take to reach a new consistent cut.
+const stepMS = 25_000
+
 // End is one cluster's part of a link.
 type End struct {
 	admin.Link
@@ -40,7 +43,11 @@ func (w Wording) Diagnose(source, target *End) admin.Diagnosis {
 		d.Stage, d.What, d.Fix = StageWrite, w.roleText(source.Link), unfence(target.Cluster)
 	}
 	onlyLags := d.Stage == "" || d.Behind != nil && !WritesRefused(source.Link)
-	if p := target.Point; p != nil && onlyLags && d.LagMS < behindMS(target.Link) {
+	expectedMS := behindMS(target.Link)
+	if source.Stream != nil {
+		expectedMS = max(expectedMS, source.Stream.CutEveryMS+stepMS)
+	}
+	if p := target.Point; p != nil && onlyLags && d.LagMS < expectedMS {
 		d.Stage, d.What, d.Fix = "", "every stage keeps up; "+w.pointText(target.Link), ""
 	} else if p != nil && p.Waits != "" {
 		d.What += "; the next consistent point is delayed: " + p.Waits

@@ -67,3 +67,23 @@ func TestOnlyASplitIsWaitedFor(t *testing.T) {
 		}
 	}
 }
+
+func TestWaitingForACutIsNoBacklog(t *testing.T) {
+	for lagMS, stage := range map[int64]string{59_000: "", 100_000: stageApply} {
+		report := admin.LinkReport{State: admin.LinkRunning, Index: 10, ReadIndex: 70, LagMS: lagMS}
+		source := End{Link: admin.Link{
+			Out: &admin.LinkSide{State: admin.LinkRunning, Reports: []admin.LinkReport{{Index: 70}}},
+		}}
+		target := End{Link: admin.Link{
+			Point: &admin.Point{},
+			In:    &admin.LinkSide{State: admin.LinkRunning, LagMS: lagMS, Worst: &report},
+		}}
+		source.Stream, target.Inbound = &admin.LinkStream{CutEveryMS: 60_000}, &admin.LinkInbound{Points: true}
+		if d := (Wording{}).Diagnose(&source, &target); d.Stage != stage {
+			t.Errorf("lag of %d ms: %+v", lagMS, d)
+		}
+		if note := HeldBack(target.Link, target.In); !strings.Contains(note, "cut_every") {
+			t.Errorf("lag of %d ms: %s", lagMS, note)
+		}
+	}
+}

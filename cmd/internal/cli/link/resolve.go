@@ -21,7 +21,8 @@ func newLinkResolveCmd(a *app.App) *cobra.Command {
 the target may hold the last copy of some rows. Run this at the target (--meta).
 
 --keep keeps these rows. A standby link then copies them back to the source. A one-way link cannot:
-to refill its source, first apply the link with direction: standby.
+to refill its source, first apply the link with direction: standby, mode: fresh and on_existing:
+merge. With mode: consistent, the target has no writes from after its last consistent point.
 
 --discard makes the target a copy of the source. It DELETES the rows that the source lacks and rolls
 back newer ones. The nodes save them first; pegasus link undelete restores them.
