@@ -45,7 +45,6 @@ type regular struct {
 	due    time.Time
 	busy   bool
 	hold   time.Duration // of the next cut
-	retry  time.Duration // the interval while attempts fail, else 0
 	missed int           // attempts that failed since the last cut that counted
 	status RegularStatus
 }
@@ -151,12 +150,11 @@ func (k *regular) failed(every time.Duration) {
 	k.missed++
 	k.status.Failed++
 	k.hold = min(2*k.hold, maxHold)
-	k.retry = min(max(2*k.retry, firstRetry), every)
-	k.due = time.Now().Add(k.retry * (k.hold / firstHold))
+	k.due = time.Now().Add(retry.Nth(k.missed, firstRetry, every) * (k.hold / firstHold))
 }
 
 func (k *regular) counted(cut *Cut, began time.Time, every time.Duration) {
-	k.missed, k.retry = 0, 0
+	k.missed = 0
 	k.status.Counted++
 	k.status.Last, k.status.Paused = began, k.status.Paused+cut.Paused
 	k.hold = min(max(4*cut.Paused, firstHold), maxHold)
