@@ -175,7 +175,7 @@ func (s *Service) begin(term uint64, fence []byte, st *state) {
 	parts := newPartitionTracker(t, nodes, f.Number<<32)
 	s.lead = &leading{
 		tenure: t, s: s, term: term, fence: fence, dirty: true, tables: f.Number << 32, waiters: map[int32][]func(error){},
-		nodes: nodes, parts: parts, balancer: newBalancer(t, nodes, parts), links: &linkMonitor{t, nodes, parts},
+		nodes: nodes, parts: parts, balancer: newBalancer(t, nodes, parts), links: newLinkMonitor(t, nodes, parts),
 		splits: &splitter{t, nodes, parts},
 		leases: newWriteLeases(t), startup: newStartupFence(st, s.opts.AskPeer != nil),
 	}

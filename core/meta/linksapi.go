@@ -140,6 +140,12 @@ type linkMonitor struct {
 	*tenure
 	nodes *liveness
 	parts *partitionTracker
+
+	earliest map[string]metaapi.LinkCut // by link, see metaapi.LinkGoal; as of the last reconcilePoints
+}
+
+func newLinkMonitor(t *tenure, nodes *liveness, parts *partitionTracker) *linkMonitor {
+	return &linkMonitor{tenure: t, nodes: nodes, parts: parts, earliest: map[string]metaapi.LinkCut{}}
 }
 
 // linkSide sums up one side. partitions is how many there must be, 0 = as the reports say.
@@ -253,7 +259,8 @@ func (lm *linkMonitor) linkReports(t *metaapi.Table, side metaapi.LinkSide, name
 func newLinkReport(r *metaapi.LinkReport, node keys.NodeID) *admin.LinkReport {
 	return &admin.LinkReport{
 		Side: string(r.Side), Name: r.Name, Partition: r.Partition.Index, Partitions: r.Partitions, Node: uint32(node),
-		State: r.State, Why: r.Why, Index: r.Index, ReadIndex: r.ReadIndex, QueuedBytes: r.QueuedBytes, Unread: r.Unread,
+		State: r.State, Why: r.Why, Index: r.Index, ReadIndex: r.ReadIndex, ScannedIndex: r.ScannedIndex,
+		QueuedBytes: r.QueuedBytes, Unread: r.Unread,
 		ReachedMicros: r.ReachedMicros, LagMS: r.LagMS, BehindEntries: r.BehindEntries, HeldBytes: r.HeldBytes,
 		Bytes: r.Bytes, Records: r.Records, Mutations: r.Mutations, Conflicts: r.Conflicts, SinceUnixMS: r.SinceUnixMS,
 		LastError: r.LastError, LastErrorUnixMS: r.LastErrorUnixMS, Point: r.Point, Ahead: r.Ahead, Cuts: r.Cuts,

@@ -29,7 +29,7 @@ func TestPointsAcrossASplit(t *testing.T) {
 		if p := f.status(); !p.At.IsZero() && p.To.IsZero() {
 			at = p.At.UnixMicro()
 		}
-		return f.leader().lead.state.goals()[0].ID, at
+		return f.leader().lead.links.goals()[0].ID, at
 	}
 	if goal, _ := after(report(0, 2, "", c1, c2), report(1, 2, "", c1, c2)); goal != "c1" {
 		t.Errorf("goal %s before any child is read, want c1", goal)

@@ -31,7 +31,7 @@ func (l *leading) reply(now time.Time, hb *metaapi.Heartbeat, v verdict) *metaap
 	if hb.TablesVersion != l.tables { // not "<": after the state was rebuilt the versions start anew
 		reply.Tables = l.tableList()
 	}
-	reply.Roles, reply.Goals = l.leases.tellRoles(now), l.state.goals()
+	reply.Roles, reply.Goals = l.leases.tellRoles(now), l.links.goals()
 	l.order(hb.Node, reply)
 	barred := len(reply.Hold) > 0 && !hb.CanHold
 	l.nodes.bar(hb.Node, barred)

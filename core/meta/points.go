@@ -12,14 +12,16 @@ import (
 // A target with LinkInbound.Points advances from one consistent cut of the source's table to the
 // next. Its nodes report the cuts that they find ahead in the streams. The control plane stores a
 // valid one that all partitions have, and tells the nodes to apply up to it. Once every partition
-// has reached it, the next one is chosen. See meta.M10.
+// has reached it, the next one is chosen. See meta.M10. If the reports have no cut in common, as when
+// partitions were resynced hours apart, the nodes are told which cuts to skip.
 
 // pointState is how a target stands to its consistent point.
 type pointState struct {
-	reached bool // every partition is at the point or behind it
-	exact   bool // none is behind it, as after a seed: the table is consistent
-	next    *metaapi.LinkPoint
-	waits   string // which partition is waited for, and why
+	reached  bool // every partition is at the point or behind it
+	exact    bool // none is behind it, as after a seed: the table is consistent
+	next     *metaapi.LinkPoint
+	earliest metaapi.LinkCut // that can be the next point, if there is none yet
+	waits    string          // which partition is waited for, and why
 }
 
 // pointOf compares what nodes report with the point that they were told.
@@ -65,12 +67,9 @@ func (lm *linkMonitor) pointOf(k *link) (s pointState) {
 	if !s.reached {
 		return s
 	}
-	after := uint64(0)
-	if point != nil {
-		after = point.Micros
-	}
-	if s.next = metaapi.NextPoint(after, cuts); s.next == nil {
-		s.waits = lastCut(reports, partitions)
+	// Reported cuts follow the point in their streams, even if a rebuilt source stamps them earlier.
+	if s.next = metaapi.NextPoint(0, cuts); s.next == nil {
+		s.earliest, s.waits = metaapi.EarliestCut(cuts), lastCut(reports, partitions)
 	}
 	return s
 }
@@ -97,8 +96,11 @@ func lastCut(reports map[int32]*admin.LinkReport, partitions int32) string {
 			slowest, oldest = i, newest
 		}
 	}
-	if oldest == 0 {
-		return fmt.Sprintf("partition %d has no further cut in its stream yet: %s", slowest, stateOf(reports[slowest]))
+	switch r := reports[slowest]; {
+	case r.Unread && r.ScannedIndex > 0 && r.Why == "":
+		return fmt.Sprintf("partition %d is searching its backlog for a cut that all partitions have, and is at entry %d: %s", slowest, r.ScannedIndex, stateOf(r))
+	case oldest == 0:
+		return fmt.Sprintf("partition %d has no further cut in its stream yet: %s", slowest, stateOf(r))
 	}
 	return fmt.Sprintf("partition %d has no cut after %s in its stream yet: %s", slowest, time.UnixMicro(int64(oldest)).UTC().Format("15:04:05.000"), stateOf(reports[slowest]))
 }
@@ -113,12 +115,14 @@ func (k *link) finishing() bool {
 
 // reconcilePoints picks the next point where a step has ended, and stops to take anything where it was the last one.
 func (lm *linkMonitor) reconcilePoints(tx *tx) {
+	clear(lm.earliest)
 	for _, name := range sortedKeys(lm.state.links) {
 		k := lm.state.links[name]
 		if !k.goesByPoints() || k.GivenUp != "" && !k.finishing() || tx.full() {
 			continue
 		}
 		s, next := lm.pointOf(k), *k
+		lm.earliest[name] = s.earliest
 		switch {
 		case s.reached && k.finishing():
 			next.Finished, next.PointBefore = true, 0
@@ -137,11 +141,17 @@ func (lm *linkMonitor) reconcilePoints(tx *tx) {
 }
 
 // goals are the points that nodes are to go to.
-func (s *state) goals() (list []metaapi.LinkGoal) {
-	for _, name := range sortedKeys(s.links) {
-		if k := s.links[name]; k.goesByPoints() && k.Point != nil {
-			list = append(list, metaapi.LinkGoal{Table: k.TableID, Link: name, LinkPoint: *k.Point})
+func (lm *linkMonitor) goals() (list []metaapi.LinkGoal) {
+	for _, name := range sortedKeys(lm.state.links) {
+		k := lm.state.links[name]
+		if !k.goesByPoints() {
+			continue
 		}
+		g := metaapi.LinkGoal{Table: k.TableID, Link: name, Earliest: lm.earliest[name]}
+		if k.Point != nil {
+			g.LinkPoint = *k.Point
+		}
+		list = append(list, g)
 	}
 	return list
 }

@@ -3,6 +3,7 @@ package meta
 import (
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -15,10 +16,12 @@ import (
 // follower is a target of two source partitions whose nodes do what they are told.
 type follower struct {
 	linkCluster
-	cuts  [2][]metaapi.LinkCut // that lie ahead
+	cuts  [2][]metaapi.LinkCut // in its streams
 	stuck bool                 // partition 1 does not get to its goal
 	ahead bool                 // partition 1 was seeded
 	point string               // that partition 1 has reached
+
+	scanned uint64 // log index up to which both have searched a longer backlog
 }
 
 const byPoints = `{"name":"a","table":"u","remote":"rome","inbound":{"source":"u","points":true},"read_only":"target"}`
@@ -26,14 +29,16 @@ const byPoints = `{"name":"a","table":"u","remote":"rome","inbound":{"source":"u
 // beats has nodes report, and hear, a few times.
 func (f *follower) beats() {
 	for range 4 {
-		goal := f.leader().lead.state.goals()
+		goal := f.leader().lead.links.goals()[0]
 		reports := []metaapi.LinkReport{}
 		for p := range f.cuts {
 			r := metaapi.LinkReport{
 				Side: metaapi.SideIn, Name: "a", Partition: keys.PartitionID{Table: f.table("u").ID, Index: int32(p)}, Partitions: 2, State: metaapi.LinkRunning, Cuts: f.cuts[p],
 			}
-			if len(goal) == 1 && (!f.stuck || p == 0 || goal[0].ID == f.point) {
-				r.Point, r.Ahead = goal[0].ID, f.ahead && p == 1
+			r.Cuts = r.Cuts[slices.IndexFunc(r.Cuts, func(c metaapi.LinkCut) bool { return c.ID == goal.ID })+1:]
+			r.ScannedIndex, r.Unread = f.scanned, f.scanned > 0
+			if goal.ID != "" && (!f.stuck || p == 0 || goal.ID == f.point) {
+				r.Point, r.Ahead = goal.ID, f.ahead && p == 1
 			}
 			if p == 1 && r.Point != "" {
 				f.point = r.Point
@@ -65,7 +70,7 @@ func TestPoints(t *testing.T) {
 	}
 	f.cuts = [2][]metaapi.LinkCut{
 		{cutAt("c1", 10, false), cutAt("c2", 20, false), cutAt("c3", 30, true), cutAt("c4", 40, true)},
-		{cutAt("c1", 11, true), cutAt("c2", 22, true), cutAt("c3", 31, false)},
+		{cutAt("c1", 11, true), cutAt("c2", 22, true), cutAt("c3", 31, false), cutAt("failed", 35, false)},
 	}
 	f.beats()
 	if s := f.status(); f.point != "c3" || s.At.UnixMicro() != 31 || !s.To.IsZero() || !strings.Contains(s.Waits, "partition 1 has no cut after") {
@@ -123,5 +128,67 @@ func TestNextPoint(t *testing.T) {
 	}
 	if metaapi.NextPoint(0, nil) != nil {
 		t.Error("a point of nothing")
+	}
+}
+
+// A source that was rebuilt, or whose clock was ahead, has cuts that are dated before the point.
+func TestPointsFollowTheStreamAndNotTheClock(t *testing.T) {
+	f := &follower{linkCluster: newLinkCluster(t)}
+	f.ok("PUT", "/api/v1/links", set(rome, byPoints))
+	for _, c := range []metaapi.LinkCut{cutAt("ahead", 3600e6, true), cutAt("rebuilt", 60e6, true)} {
+		f.cuts = [2][]metaapi.LinkCut{{c}, {c}}
+		f.beats()
+		if s := f.status(); f.point != c.ID || s.At.UnixMicro() != int64(c.Micros) {
+			t.Errorf("at %s, %+v, want %s", f.point, s, c.ID)
+		}
+	}
+}
+
+func TestNodesAreToldWhichCutsToSkip(t *testing.T) {
+	f := &follower{linkCluster: newLinkCluster(t)}
+	f.ok("PUT", "/api/v1/links", set(rome, byPoints))
+	f.cuts = [2][]metaapi.LinkCut{{cutAt("c9", 90, true)}, {cutAt("c1", 10, true), cutAt("c2", 20, true)}}
+	f.beats()
+	if g := f.leader().lead.links.goals()[0]; g.ID != "" || g.Earliest.ID != "c9" {
+		t.Errorf("without a common cut: %+v", g)
+	}
+	f.scanned = 7000
+	f.beats()
+	if s := f.status(); !strings.Contains(s.Waits, "partition 1 is searching its backlog") || !strings.Contains(s.Waits, "entry 7000") {
+		t.Errorf("during the search: %+v", s)
+	}
+	f.cuts[1] = f.cuts[0]
+	f.beats()
+	if g := f.leader().lead.links.goals()[0]; g.ID != "c9" || g.Earliest != (metaapi.LinkCut{}) {
+		t.Errorf("with one: %+v", g)
+	}
+}
+
+func TestEarliestCut(t *testing.T) {
+	// cuts are those from one number to another. A source of 2 partitions splits before number 50.
+	cuts := func(from, to int) (list []metaapi.LinkCut) {
+		for n := from; n <= to; n++ {
+			list = append(list, metaapi.LinkCut{ID: strconv.Itoa(n), Micros: uint64(n), Partitions: int32(2 + 2*(n/50))})
+		}
+		return list
+	}
+	for name, c := range map[string]struct {
+		partitions [][]metaapi.LinkCut
+		want       string
+	}{
+		"no cuts":                           {[][]metaapi.LinkCut{nil, nil}, ""},
+		"one partition was resynced later":  {[][]metaapi.LinkCut{cuts(1, 20), cuts(30, 32)}, "30"},
+		"unconfirmed cuts":                  {[][]metaapi.LinkCut{cuts(1, 20), cuts(1, 20)}, "8"},
+		"one partition may yet confirm one": {[][]metaapi.LinkCut{cuts(1, 20), cuts(1, 3)}, "3"},
+		"one partition has reported none":   {[][]metaapi.LinkCut{cuts(1, 20), nil}, "1"},
+		"children do not hide earlier cuts": {[][]metaapi.LinkCut{cuts(1, 20), cuts(30, 49), cuts(50, 60), cuts(50, 60)}, "30"},
+		"a parent was resynced after it":    {[][]metaapi.LinkCut{cuts(1, 20), cuts(70, 80), nil, cuts(70, 80)}, "70"},
+		"a child was resynced later":        {[][]metaapi.LinkCut{cuts(50, 60), cuts(50, 60), cuts(50, 60), cuts(70, 80)}, "70"},
+		"children have not reported":        {[][]metaapi.LinkCut{cuts(47, 60), cuts(47, 60)}, "47"},
+		"unconfirmed across the split":      {[][]metaapi.LinkCut{cuts(47, 60), cuts(47, 60), cuts(50, 60), cuts(50, 60)}, "54"},
+	} {
+		if got := metaapi.EarliestCut(c.partitions); got.ID != c.want {
+			t.Errorf("%s: cut %q, want %q", name, got.ID, c.want)
+		}
 	}
 }

@@ -3690,6 +3690,10 @@ components:
         records:
           format: int64
           type: integer
+        scanned_index:
+          description: log index searched for consistent cuts
+          format: int64
+          type: integer
         settled:
           description: The partition count at a change feed's durable progress; absent before it begins and after it stops.
           format: int64

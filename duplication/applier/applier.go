@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/position"
@@ -171,6 +172,7 @@ type Applier struct {
 	log      conflictLog
 	goal     goal            // with Options.Points
 	cuts     []Cut           // ahead of it, in order
+	earliest metaapi.LinkCut // see SkipCuts
 	noted    stream.Position // of the last cut that was seen
 	splits   []splitAhead    // that were seen since the lanes were placed
 	obstacle blockage        // that has stopped the scout
@@ -440,7 +442,7 @@ func (a *Applier) start(held map[int32]stream.Stored) {
 	a.quota, _ = a.source.(stream.Throttler)
 	a.read, a.heard = mark{at: a.reader.Last()}, a.opts.Clock()
 	a.cuts, a.noted, a.splits, a.obstacle = nil, stream.Position{}, nil, blockage{}
-	a.status.Unread = true
+	a.status.Unread, a.status.Scanned = true, stream.Position{}
 	var holding []stream.Stored
 	for _, l := range a.lanes {
 		stored := held[l.target]

@@ -50,7 +50,7 @@ type Manager struct {
 
 	mu    sync.Mutex // guards what follows
 	runs  map[key]*run
-	goals map[goalOf]metaapi.LinkPoint
+	goals map[goalOf]metaapi.LinkGoal
 }
 
 // run is a job, and its applier while there is one.
@@ -247,8 +247,9 @@ func (m *Manager) Reports() []metaapi.LinkReport {
 		r := metaapi.LinkReport{
 			Side: metaapi.SideIn, Name: j.Link, Partition: keys.PartitionID{Table: j.Table, Index: j.Job.Source.Partition},
 			Partitions: cmp.Or(s.Partitions, j.partitions, j.Shape.Sources),
-			State:      string(s.State), Why: s.Why, Index: s.Position.Index, ReadIndex: s.Read.Index, ReachedMicros: uint64(s.Reached),
-			Point: s.Point, Ahead: s.Ahead, Cuts: tellCuts(s.Cuts), QueuedBytes: s.QueuedBytes, Unread: s.Unread, Throttled: s.Throttled,
+			State:      string(s.State), Why: s.Why, Index: s.Position.Index, ReadIndex: s.Read.Index, ScannedIndex: s.Scanned.Index,
+			ReachedMicros: uint64(s.Reached),
+			Point:         s.Point, Ahead: s.Ahead, Cuts: tellCuts(s.Cuts), QueuedBytes: s.QueuedBytes, Unread: s.Unread, Throttled: s.Throttled,
 			Bytes: s.Bytes, Records: s.Records, Mutations: s.Mutations, Conflicts: s.Conflicts, SinceUnixMS: s.Began.UnixMilli(), LastError: s.LastError,
 		}
 		if s.Lag > 0 {

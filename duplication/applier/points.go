@@ -30,7 +30,8 @@ type Cut struct {
 	Partitions int32
 }
 
-// maxCuts is how many cuts are looked for where there is no room to read on.
+// maxCuts is how many cuts are looked for where there is no room to read on. The search continues
+// once Reach or SkipCuts has dropped some.
 const maxCuts = 64
 
 // goal is up to where an applier may go.
@@ -54,6 +55,27 @@ func (a *Applier) Reach(id string, at stream.Position) {
 	}
 	signal(a.room)
 	signal(a.ahead)
+}
+
+// SkipCuts has an applier with Options.Points forget the cuts that precede the result of
+// metaapi.EarliestCut, including those that it finds later. The zero value ends that.
+func (a *Applier) SkipCuts(earliest metaapi.LinkCut) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.earliest = earliest; a.skipCuts() {
+		signal(a.ahead)
+	}
+}
+
+// skipCuts reports whether it dropped a cut. It drops none while all of them can be reported, so a
+// link that keeps up is not affected. The caller holds mu.
+func (a *Applier) skipCuts() bool {
+	n := 0
+	for n < len(a.cuts)-metaapi.LeadingCuts && (metaapi.LinkCut{ID: a.cuts[n].ID, Micros: uint64(a.cuts[n].At)}).Precedes(a.earliest) {
+		n++
+	}
+	a.cuts = slices.Delete(a.cuts, 0, n)
+	return n > 0
 }
 
 // mayGo says whether what leads to a position may be sent; the caller holds mu.
@@ -103,6 +125,7 @@ func (a *Applier) note(r *stream.Record, c *stream.Cut) {
 	case !c.Released && at.Compare(a.noted) > 0:
 		if a.noted = at; at.Compare(a.goal.at) > 0 {
 			a.cuts = append(a.cuts, Cut{ID: c.ID, Place: at, At: c.At, Partitions: r.Partitions})
+			a.skipCuts()
 		}
 	case c.Released && c.Counted && i >= 0:
 		a.cuts[i].Counts = true
@@ -127,7 +150,7 @@ func (a *Applier) point(s *Status) {
 }
 
 // toldCuts is how many of the first and of the last cuts the control plane is told of, and what part of the first maxCuts: the same ones for all partitions.
-const toldCuts = 8
+const toldCuts = metaapi.LeadingCuts
 
 // tellCuts is what the control plane is told of the cuts ahead.
 func tellCuts(cuts []Cut) (list []metaapi.LinkCut) {
@@ -144,7 +167,11 @@ func tellCuts(cuts []Cut) (list []metaapi.LinkCut) {
 // reach tells a run's applier of its goal; the caller holds Manager.mu.
 func (m *Manager) reach(r *run) {
 	g := m.goals[goalOf{r.job.Table, r.job.Link}]
-	if p := r.job.Source.Partition; r.applier != nil && int(p) < len(g.Places) {
+	if r.applier == nil {
+		return
+	}
+	r.applier.SkipCuts(g.Earliest)
+	if p := r.job.Source.Partition; int(p) < len(g.Places) {
 		place, err := hex.DecodeString(g.Places[p])
 		if err != nil || len(place) != stream.PositionBytes {
 			m.opts.Logger.Error("the control plane names an invalid log position", "link", r.job.Link, "partition", p, "place", g.Places[p])
@@ -164,9 +191,9 @@ type goalOf struct {
 func (m *Manager) Reach(goals []metaapi.LinkGoal) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.goals = make(map[goalOf]metaapi.LinkPoint, len(goals))
+	m.goals = make(map[goalOf]metaapi.LinkGoal, len(goals))
 	for _, g := range goals {
-		m.goals[goalOf{g.Table, g.Link}] = g.LinkPoint
+		m.goals[goalOf{g.Table, g.Link}] = g
 	}
 	for _, r := range m.runs {
 		m.reach(r)

@@ -1,6 +1,7 @@
 package applier_test
 
 import (
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
@@ -20,21 +21,22 @@ import (
 // chain is a source whose writers hand numbers to each other: number n is written, in some partition, once n-1 was acknowledged. Its partitions
 // reach Kafka at paces of their own. Of a consistent table the numbers have no gap.
 type chain struct {
-	t       *testing.T
-	rng     *rand.Rand
-	shape   position.Shape
-	clock   *clock
-	scripts []*script
-	topics  []*topic
-	table   *table
-	fault   fault
-	seeded  bool               // partitions are seeded now and then
-	lost    bool               // the source is
-	runs    []*applier.Applier // nil = its node is away
-	goal    *metaapi.LinkPoint // as the control plane has it
-	steps   int                // that were ended
-	numbers int
-	cuts    int
+	t        *testing.T
+	rng      *rand.Rand
+	shape    position.Shape
+	clock    *clock
+	scripts  []*script
+	topics   []*topic
+	table    *table
+	fault    fault
+	seeded   bool               // partitions are seeded now and then
+	lost     bool               // the source is
+	runs     []*applier.Applier // nil = its node is away
+	goal     *metaapi.LinkPoint // as the control plane has it
+	earliest metaapi.LinkCut    // likewise
+	steps    int                // that were ended
+	numbers  int
+	cuts     int
 }
 
 // fault is what is left out on purpose.
@@ -46,6 +48,7 @@ const (
 	anyCut     fault = "a cut that failed counts"
 	unended    fault = "the step that was under way is not ended"
 	seedForgot fault = "it is forgotten how new the rows of a seed are"
+	noSkipping fault = "the nodes are not told which cuts to skip"
 )
 
 func newChain(t *testing.T, seed uint64, f fault) *chain {
@@ -124,37 +127,47 @@ func (c *chain) control() {
 		}
 		s := a.Status()
 		reached = reached && (c.goal == nil || s.Point == c.goal.ID)
-		for _, cut := range s.Cuts {
-			cuts[p] = append(cuts[p], metaapi.LinkCut{ID: cut.ID, Micros: uint64(cut.At), Place: cut.Place.String(), Counts: cut.Counts})
+		cuts[p] = applier.TellCuts(s.Cuts)
+		if c.rng.IntN(3) > 0 {
+			continue
 		}
-		if c.goal != nil && c.rng.IntN(3) == 0 {
+		if a.SkipCuts(c.earliest); c.goal != nil {
 			c.reach(p, a)
 		}
 	}
-	after := uint64(0)
-	if c.goal != nil {
-		after = c.goal.Micros
+	if c.earliest = (metaapi.LinkCut{}); !reached || c.lost {
+		return
 	}
-	if next := metaapi.NextPoint(after, cuts); reached && next != nil && !c.lost {
+	if next := metaapi.NextPoint(0, cuts); next != nil {
 		c.goal = next
 		c.steps++
+	} else if c.fault != noSkipping {
+		c.earliest = metaapi.EarliestCut(cuts)
 	}
 }
 
 // place is where the goal stands in a partition's log.
 func (c *chain) place(p int) stream.Position {
-	i := slices.IndexFunc(c.scripts[p].records, func(r stream.Record) bool { return r.Position.String() == c.goal.Places[p] })
-	return c.scripts[p].records[i].Position
+	place, err := hex.DecodeString(c.goal.Places[p])
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return stream.ParsePosition(place)
 }
 
 func (c *chain) reach(p int, a *applier.Applier) { a.Reach(c.goal.ID, c.place(p)) }
 
 // seed brings the rows of a partition out of two snapshots. The position is that of the older one.
 func (c *chain) seed(p int) {
+	n := len(c.scripts[p].records)
+	older := c.rng.IntN(n + 1)
+	c.seedAt(p, older, older+c.rng.IntN(n+1-older))
+}
+
+// seedAt is seed with the snapshots after so many records.
+func (c *chain) seedAt(p, older, newer int) {
 	s := c.scripts[p]
 	var e mutation.Entry
-	older := c.rng.IntN(len(s.records) + 1)
-	newer := older + c.rng.IntN(len(s.records)+1-older)
 	for _, q := range c.shape.Holders(int32(p)) {
 		if older == 0 || c.table.parts[q].stored[s.of()].Compare(s.records[older-1].Position) > 0 {
 			return
@@ -308,5 +321,83 @@ func TestWithoutConsistentPoints(t *testing.T) {
 				break
 			}
 		}
+	}
+}
+
+// backlog has each partition's topic hold more cuts than an applier looks for. The first cuts may be
+// unconfirmed, and the partitions may have been seeded after different ones. The source then dies,
+// with an uneven tail in Kafka. It returns the last cut that all partitions have.
+func (c *chain) backlog(unconfirmed int, seeded bool) (last string) {
+	const cuts = 400
+	ends := make([][]int, len(c.scripts)) // by partition and cut, the number of records
+	for n := range cuts {
+		for range c.rng.IntN(8) {
+			c.write()
+		}
+		for p, s := range c.scripts {
+			id, moment := fmt.Sprint("cut", n), uint64(hlc.Of(epoch))+uint64(n*5_000_000+c.rng.IntN(1000))
+			if s.cutRecord(id, false, false, moment); n >= unconfirmed {
+				s.cutRecord(id, true, true, moment)
+			}
+			ends[p] = append(ends[p], len(s.records))
+		}
+	}
+	common := cuts
+	for p, s := range c.scripts {
+		if at := ends[p][c.rng.IntN(300)]; seeded && p > 0 {
+			c.seedAt(p, at, at)
+		}
+		published := 300 + c.rng.IntN(cuts-300)
+		c.topics[p].records, common = s.records[:ends[p][published]], min(common, published)
+	}
+	return fmt.Sprint("cut", common)
+}
+
+// catchesUp reports whether the table comes to be exactly at a cut, with nodes dying on the way.
+func (c *chain) catchesUp(cut string) bool {
+	for round := range 3000 {
+		for p := range c.runs {
+			if c.runs[p] == nil || round < 500 && c.rng.IntN(500) == 0 {
+				c.start(p)
+			}
+			for range 10 {
+				c.runs[p].StepRead(c.t.Context())
+				c.runs[p].StepScout(c.t.Context())
+				c.runs[p].StepSend(c.t.Context(), c.rng.IntN(c.runs[p].Lanes()))
+			}
+		}
+		c.clock.advance(time.Second)
+		if c.control(); c.goal != nil && c.goal.ID == cut {
+			if ended, exact := c.finished(); ended {
+				return exact
+			}
+		}
+	}
+	return false
+}
+
+func TestPointIsFoundInAnyBacklog(t *testing.T) {
+	for name, b := range map[string]struct {
+		unconfirmed int
+		seeded      bool
+	}{
+		"seeds that are far apart":      {0, true},
+		"cuts that are never confirmed": {200, false},
+		"both":                          {250, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for seed := range uint64(8) {
+				c := newChain(t, seed, noFault)
+				if last := c.backlog(b.unconfirmed, b.seeded); !c.catchesUp(last) {
+					t.Fatalf("seed %d: the goal is %+v, want %s", seed, c.goal, last)
+				}
+				if missing, last := c.gap(); missing != 0 && missing < last {
+					t.Errorf("seed %d: number %d is there and %d is not", seed, last, missing)
+				}
+			}
+			if c := newChain(t, 0, noSkipping); c.catchesUp(c.backlog(b.unconfirmed, b.seeded)) {
+				t.Errorf("%s, and yet the link catches up", noSkipping)
+			}
+		})
 	}
 }

@@ -42,7 +42,7 @@ func (a *Applier) StepScout(ctx context.Context) time.Duration {
 		return 0
 	}
 	if last != first {
-		a.scouted = a.opts.Clock()
+		a.scouted, a.status.Scanned = a.opts.Clock(), last
 	}
 	if t != (trouble{}) {
 		a.obstacle, s.source = blockage{t, last}, nil

@@ -62,6 +62,8 @@ type Status struct {
 	Position stream.Position
 	Reached  hlc.Timestamp
 	Read     stream.Position // up to where the topic was read
+	// Scanned is up to where it was searched for cuts while the queue was full, zero = it was not.
+	Scanned stream.Position
 	// Partitions is the source's partition count at Position, 0 = not known yet.
 	Partitions int32
 	// Lag is how old the source's state is that every target partition has, by the clocks of both clusters. A source that is idle still says so

@@ -202,12 +202,13 @@ type LinkReport struct {
 	Partition       int32             `json:"partition"` // index at the source
 	Partitions      int32             `json:"partitions,omitempty"`
 	State           string            `json:"state"`
-	Why             string            `json:"why,omitempty"`          // what a state other than running waits for
-	Index           uint64            `json:"index,omitempty"`        // log index published or applied
-	ReadIndex       uint64            `json:"read_index,omitempty"`   // log index read
-	QueuedBytes     int               `json:"queued_bytes,omitempty"` // read from Kafka and not stored yet
-	Unread          bool              `json:"unread,omitempty"`       // Kafka may have more records
-	Throttled       bool              `json:"throttled,omitempty"`    // a Kafka quota delays it; that is no failure
+	Why             string            `json:"why,omitempty"`           // what a state other than running waits for
+	Index           uint64            `json:"index,omitempty"`         // log index published or applied
+	ReadIndex       uint64            `json:"read_index,omitempty"`    // log index read
+	ScannedIndex    uint64            `json:"scanned_index,omitempty"` // log index searched for consistent cuts
+	QueuedBytes     int               `json:"queued_bytes,omitempty"`  // read from Kafka and not stored yet
+	Unread          bool              `json:"unread,omitempty"`        // Kafka may have more records
+	Throttled       bool              `json:"throttled,omitempty"`     // a Kafka quota delays it; that is no failure
 	ReachedMicros   uint64            `json:"reached_micros,omitempty"`
 	LagMS           int64             `json:"lag_ms,omitempty"`
 	BehindEntries   uint64            `json:"behind_entries,omitempty"`

@@ -152,6 +152,8 @@ type LinkReport struct {
 	Index uint64 `json:"index,omitempty"`
 	// ReadIndex is up to where the log, or the topic, has been read: what lies between the two is on its way. 0 = not known.
 	ReadIndex uint64 `json:"read_index,omitempty"`
+	// ScannedIndex is up to where a consistent link with a full queue has looked for cuts. SideIn only.
+	ScannedIndex uint64 `json:"scanned_index,omitempty"`
 	// QueuedBytes were read from the topic and are not stored yet. SideIn only.
 	QueuedBytes int `json:"queued_bytes,omitempty"`
 	// Unread: the target has not seen the end of the topic, so Kafka may hold more. SideIn only.

@@ -29,7 +29,10 @@ type LinkPoint struct {
 type LinkGoal struct {
 	Table int32  `json:"table"`
 	Link  string `json:"link"`
+	// LinkPoint is zero until the first point is chosen.
 	LinkPoint
+	// Earliest is the result of EarliestCut while there is no next point, else zero.
+	Earliest LinkCut `json:"earliest,omitzero"`
 }
 
 // NextPoint is the newest cut behind a moment (microseconds since 1970) that counts and that all partitions of the source have, nil if there is none.
@@ -53,4 +56,46 @@ func NextPoint(after uint64, partitions [][]LinkCut) (next *LinkPoint) {
 		}
 	}
 	return next
+}
+
+// LeadingCuts is how many cuts a partition reports without omitting one, starting with its first.
+const LeadingCuts = 8
+
+// Precedes reports whether c is an earlier cut than o, which may be from another partition. That does
+// not depend on the nodes' clocks: each barrier is stamped above all barriers of the cut before it.
+func (c LinkCut) Precedes(o LinkCut) bool { return c.ID != o.ID && c.Micros < o.Micros }
+
+// EarliestCut returns the oldest cut that can still become a point, given the reports in which
+// NextPoint found none. It is zero if no partition reports a cut. Partitions report only a few cuts,
+// so they must forget the earlier ones to arrive at one that all of them have.
+func EarliestCut(partitions [][]LinkCut) (earliest LinkCut) {
+	needed := len(partitions) // a cut before a split needs no child of that split
+	for _, cuts := range partitions {
+		if len(cuts) > 0 && cuts[0].Partitions != 0 {
+			needed = min(needed, int(cuts[0].Partitions))
+		}
+	}
+	for _, cuts := range partitions[:needed] { // no partition goes back, as to before its resync
+		if len(cuts) > 0 && cuts[0].Micros > earliest.Micros {
+			earliest = cuts[0]
+		}
+	}
+	if reported := reportedByAll(partitions, needed); reported.Micros > earliest.Micros {
+		return reported
+	}
+	return earliest
+}
+
+// reportedByAll returns the cut before which the first n partitions, and the children that it needs,
+// have reported every cut and its outcome. It is zero if one of them reports nothing.
+func reportedByAll(partitions [][]LinkCut, n int) (oldest LinkCut) {
+	for i := 0; i < max(n, int(oldest.Partitions)); i++ {
+		if i >= len(partitions) || len(partitions[i]) == 0 {
+			return LinkCut{}
+		}
+		if last := partitions[i][min(len(partitions[i]), LeadingCuts)-1]; i == 0 || last.Micros < oldest.Micros {
+			oldest = last
+		}
+	}
+	return oldest
 }

@@ -1,0 +1,3 @@
+package applier
+
+var TellCuts = tellCuts
