@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"net/http"
 	"slices"
 	"time"
@@ -66,20 +67,48 @@ func (k *KafkaBacklog) newest() (ts hlc.Timestamp) {
 // is the point that it is on its way to, if any: some partitions may be there already.
 func (k *KafkaBacklog) hasPoint(step time.Time) bool {
 	var cuts [][]metaapi.LinkCut
-	exhausted := false // a partition has no further cut
 	for _, b := range k.Partitions {
 		if len(b.Cuts) > 0 && !b.Cuts[0].At.Time().After(step) { // both by the source's clock
 			return true
 		}
-		exhausted = exhausted || len(b.Cuts) == 0 && b.Uncounted == 0
 		for len(cuts) <= int(b.Partition) {
 			cuts = append(cuts, nil)
 		}
 		for _, c := range b.Cuts {
-			cuts[b.Partition] = append(cuts[b.Partition], metaapi.LinkCut{ID: c.ID, Micros: uint64(c.At), Counts: c.Valid, Partitions: c.Partitions})
+			cuts[b.Partition] = append(cuts[b.Partition], linkCut(c))
 		}
 	}
-	return metaapi.NextPoint(0, cuts) != nil || k.Uncounted > 0 && !exhausted
+	// A point that the lists do not show is the last listed cut of an incomplete one, or follows it.
+	return metaapi.NextPoint(0, cuts) != nil || slices.ContainsFunc(k.Partitions, func(b export.Backlog) bool {
+		return !listsAllCuts(&b) && !k.endsBefore(lastCut(&b))
+	})
+}
+
+// endsBefore reports whether a partition that cuts from c onwards need is known to have none of them.
+func (k *KafkaBacklog) endsBefore(c metaapi.LinkCut) bool {
+	needed := int32(math.MaxInt32) // a cut before a split needs no child of that split
+	for _, b := range k.Partitions {
+		if len(b.Splits) > 0 {
+			needed = min(needed, max(b.Splits[0]/2, c.Partitions))
+		}
+	}
+	return slices.ContainsFunc(k.Partitions, func(b export.Backlog) bool {
+		return b.Partition < needed && listsAllCuts(&b) && (len(b.Cuts) == 0 || lastCut(&b).Precedes(c))
+	})
+}
+
+func listsAllCuts(b *export.Backlog) bool { return b.Uncounted == 0 && len(b.Cuts) < enoughCuts }
+
+// lastCut returns the last cut that b lists, or zero.
+func lastCut(b *export.Backlog) metaapi.LinkCut {
+	if len(b.Cuts) == 0 {
+		return metaapi.LinkCut{}
+	}
+	return linkCut(b.Cuts[len(b.Cuts)-1])
+}
+
+func linkCut(c export.BacklogCut) metaapi.LinkCut {
+	return metaapi.LinkCut{ID: c.ID, Micros: uint64(c.At), Counts: c.Valid, Partitions: c.Partitions}
 }
 
 // effort bounds a measurement of all partitions.

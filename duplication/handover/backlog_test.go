@@ -111,6 +111,7 @@ type lagging struct {
 	*fakeCluster
 	topic    *topic
 	applied  func() int // log index
+	scanned  func() int // likewise, may be nil
 	report   admin.LinkReport
 	point    func() *admin.Point
 	accepted time.Time
@@ -131,6 +132,9 @@ func newLagging(t *testing.T, entries int, ahead time.Duration) *lagging {
 func (l *lagging) Link(context.Context, string) (admin.Link, error) {
 	k, r := l.link, l.report
 	r.Index, r.Unread, r.ReachedMicros = uint64(l.applied()), l.applied() < len(l.topic.records), uint64(l.topic.clock)
+	if l.scanned != nil {
+		r.ScannedIndex = uint64(l.scanned())
+	}
 	if k.In, k.ClockAccepted = (&admin.LinkSide{Reports: []admin.LinkReport{r}}), l.accepted; l.point != nil {
 		k.Point = l.point()
 	}
@@ -336,6 +340,57 @@ func TestFailoverReachesTheLastPoint(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A measurement lists only the first cuts of each partition. The point may come after them.
+func TestPointBeyondTheListedCuts(t *testing.T) {
+	// has measures a partition with the valid cuts from one number to another.
+	has := func(partition int32, from, to int, e effort) export.Backlog {
+		k := &topic{clock: hlc.Timestamp(from)}
+		for n := from; n <= to; n++ {
+			k.write("row")
+			k.cut(fmt.Sprint(n), true)
+		}
+		b := k.measure(t.Context(), export.BacklogQuery{
+			Held: map[int32]stream.Position{0: at(0)}, Targets: 1, Cuts: true, CountBytes: e.bytes, WithinMS: 60_000,
+		})
+		b.Partition = partition
+		for i := range b.Cuts {
+			b.Cuts[i].Partitions = 2
+		}
+		return *b
+	}
+	for _, e := range []effort{probing, counting} {
+		parent := has(0, 1, 30, e)
+		parent.Splits = []int32{4}
+		for name, c := range map[string]struct {
+			partitions []export.Backlog
+			want       bool
+		}{
+			"one partition was resynced later": {[]export.Backlog{has(0, 1, 30, e), has(1, 20, 22, e)}, true},
+			"both have more than they list":    {[]export.Backlog{has(0, 1, 30, e), has(1, 20, 30, e)}, true},
+			"a later split's child has no cut": {[]export.Backlog{parent, has(1, 20, 22, e), has(2, 1, 0, e)}, true},
+			"one partition has no cut":         {[]export.Backlog{has(0, 1, 30, e), has(1, 1, 0, e)}, false},
+			"one ends before the other begins": {[]export.Backlog{has(0, 5, 30, e), has(1, 1, 2, e)}, false},
+			"all cuts are listed":              {[]export.Backlog{has(0, 1, 3, e), has(1, 5, 6, e)}, false},
+		} {
+			if got := (&KafkaBacklog{Partitions: c.partitions}).hasPoint(time.Time{}); got != c.want {
+				t.Errorf("%s, counting %d bytes: %t", name, e.bytes, got)
+			}
+		}
+	}
+}
+
+// The search for a cut that all partitions have applies nothing, and can take long.
+func TestFailoverWaitsForTheSearchForAPoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLagging(t, 100, 0)
+		l.topic.cut("valid", true)
+		l.scanned = every(10*time.Second, 100)
+		l.applied = func() int { return 101 * (l.scanned() / 100) }
+		l.point = func() *admin.Point { return &admin.Point{At: time.Unix(int64(1+l.scanned()/100), 0)} }
+		l.expectFailover(t, "", 101)
+	})
 }
 
 // A paused link takes its last step only after the fence, and may not end it at the point.

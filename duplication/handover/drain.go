@@ -133,7 +133,7 @@ func advance(b *KafkaBacklog, held holdings, k *admin.Link) (mark uint64, reache
 		}
 		for _, r := range reports(k) {
 			if r.Partition == p.Partition {
-				mark += min(r.ReadIndex, p.Last.Index)
+				mark += min(r.ReadIndex, p.Last.Index) + min(r.ScannedIndex, p.Last.Index)
 			}
 		}
 	}
@@ -175,7 +175,7 @@ func (f *failover) drainByReports(ctx context.Context) error {
 		k, mark := &f.target.Link, uint64(0)
 		for _, r := range reports(k) {
 			if f.caughtUp[r.Partition] = f.caughtUp[r.Partition] || atEnd(k, r); !f.caughtUp[r.Partition] {
-				mark += r.Index + r.ReadIndex + r.Bytes
+				mark += r.Index + r.ReadIndex + r.ScannedIndex + r.Bytes
 			}
 		}
 		if mark != w.mark || throttled(k) {
