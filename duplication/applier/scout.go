@@ -42,7 +42,10 @@ func (a *Applier) StepScout(ctx context.Context) time.Duration {
 		return 0
 	}
 	if last != first {
-		a.scouted, a.status.Scanned = a.opts.Clock(), last
+		a.scouted = a.opts.Clock()
+	}
+	if last.Compare(a.status.Scanned) > 0 { // a search that is repeated makes no progress
+		a.status.Scanned = last
 	}
 	if t != (trouble{}) {
 		a.obstacle, s.source = blockage{t, last}, nil

@@ -148,3 +148,18 @@ func TestFullQueueHidesNoOutage(t *testing.T) {
 	r.runFor(20)
 	r.want(applier.Silent)
 }
+
+// The search begins again after each obstacle. A failover must not take that for progress.
+func TestRepeatedSearchIsNoProgress(t *testing.T) {
+	r, _ := fullQueue(t, 1)
+	r.topic.chunk = func() int { return 50 }
+	r.script.write(200)
+	last := r.script.prev
+	r.script.next().Kind = stream.KindLoad
+	r.runFor(300)
+	for range 300 {
+		if r.runFor(1); r.Status().Scanned != last {
+			t.Fatalf("searched up to %s, want %s", r.Status().Scanned, last)
+		}
+	}
+}
