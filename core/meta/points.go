@@ -97,7 +97,7 @@ func lastCut(reports map[int32]*admin.LinkReport, partitions int32) string {
 		}
 	}
 	switch r := reports[slowest]; {
-	case r.Unread && r.ScannedIndex > 0 && r.Why == "":
+	case r.Unread && r.ScannedIndex > r.ReadIndex && r.Why == "":
 		return fmt.Sprintf("partition %d is searching its backlog for a cut that all partitions have, and is at entry %d: %s", slowest, r.ScannedIndex, stateOf(r))
 	case oldest == 0:
 		return fmt.Sprintf("partition %d has no further cut in its stream yet: %s", slowest, stateOf(r))
