@@ -19,6 +19,7 @@ import (
 type pointState struct {
 	reached  bool // every partition is at the point or behind it
 	exact    bool // none is behind it, as after a seed: the table is consistent
+	torn     bool // a resync has changed a partition since the last point
 	next     *metaapi.LinkPoint
 	earliest metaapi.LinkCut // that can be the next point, if there is none yet
 	waits    string          // which partition is waited for, and why
@@ -49,6 +50,7 @@ func (lm *linkMonitor) pointOf(k *link) (s pointState) {
 	cuts := make([][]metaapi.LinkCut, partitions)
 	for i := range partitions {
 		r, ancestor := reports[i], ancestorOf(reports, i, partitions)
+		s.torn = s.torn || r != nil && (r.Ahead || r.State == metaapi.LinkUnseeded)
 		switch {
 		case ancestor != nil && (point == nil || ancestor.Point == point.ID): // its split is after the point
 			if r != nil {
@@ -58,6 +60,8 @@ func (lm *linkMonitor) pointOf(k *link) (s pointState) {
 			s.reached, s.exact, s.waits = false, false, fmt.Sprintf("no node reports partition %d", i)
 		case point != nil && int(i) >= len(point.Places): // a seed has skipped its split
 			cuts[i], s.exact = r.Cuts, false
+		case k.finishing() && r.State == metaapi.LinkUnseeded: // its resync needs the lost source
+			s.exact = false
 		case point != nil && r.Point != point.ID:
 			s.reached, s.exact, s.waits = false, false, fmt.Sprintf("partition %d has not reached the point: %s", i, stateOf(r))
 		default:
@@ -176,6 +180,8 @@ func (lm *linkMonitor) apiPoint(k *link) *admin.Point {
 	case k.Point == nil:
 	case s.exact:
 		out.At = moment(k.Point.Micros)
+	case !s.reached && s.torn:
+		out.To = moment(k.Point.Micros)
 	case !s.reached:
 		out.At, out.To = moment(k.PointBefore), moment(k.Point.Micros)
 	}

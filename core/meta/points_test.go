@@ -21,6 +21,7 @@ type follower struct {
 	ahead bool                 // partition 1 was seeded
 	point string               // that partition 1 has reached
 
+	resyncs bool   // partition 1 is in the middle of a resync
 	scanned uint64 // log index up to which both have searched a longer backlog
 }
 
@@ -39,6 +40,9 @@ func (f *follower) beats() {
 			r.ScannedIndex, r.Unread = f.scanned, f.scanned > 0
 			if goal.ID != "" && (!f.stuck || p == 0 || goal.ID == f.point) {
 				r.Point, r.Ahead = goal.ID, f.ahead && p == 1
+			}
+			if p == 1 && f.resyncs {
+				r.State, r.Point = "unseeded", ""
 			}
 			if p == 1 && r.Point != "" {
 				f.point = r.Point
@@ -109,6 +113,27 @@ func TestPoints(t *testing.T) {
 	if s := f.status(); f.point != "c5" || !s.At.IsZero() {
 		t.Errorf("with a partition that was seeded: %+v at %s", s, f.point)
 	}
+}
+
+// Only the lost source could finish the resync, and the table would then be past the point.
+func TestFailoverDoesNotWaitForAResync(t *testing.T) {
+	f := &follower{linkCluster: newLinkCluster(t)}
+	f.ok("PUT", "/api/v1/links", set(rome, byPoints))
+	for _, c := range []metaapi.LinkCut{cutAt("c1", 10, true), cutAt("c2", 20, true)} {
+		f.cuts, f.stuck = [2][]metaapi.LinkCut{{c}, {c}}, c.ID == "c2"
+		f.beats()
+	}
+	f.resyncs = true
+	f.beats()
+	if s := f.status(); !s.At.IsZero() || s.To.UnixMicro() != 20 {
+		t.Errorf("during the resync: %+v", s)
+	}
+	f.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true,"why":"under water"}`)
+	f.beats()
+	if s := f.status(); s.Ending || !s.At.IsZero() {
+		t.Errorf("after the fence: %+v", s)
+	}
+	f.ok("POST", "/api/v1/links/a/turn", `{"turn":"serving","if":[""]}`)
 }
 
 // Whichever partition is asked first, and whatever failed cuts are between.

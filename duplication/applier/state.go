@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
@@ -17,12 +18,12 @@ const (
 	Starting State = "starting" // asks the target partitions where they stand
 	Paused   State = "paused"   // by an operator
 
-	Unseeded   State = "unseeded"    // a target partition holds no position for the source: it waits for a seed
-	Gap        State = "gap"         // records are missing: it needs a seed
-	Recreated  State = "recreated"   // the topic, the stream or the source's table was made anew: it needs a seed
-	Regression State = "regression"  // the source's log went back and on in another way: it needs a seed
-	Unreadable State = "unreadable"  // a record cannot be read: an upgrade may help, else a seed
-	WrongShape State = "wrong-shape" // the source's table has another partition count than the link says
+	Unseeded   State = metaapi.LinkUnseeded // a target partition holds no position for the source: it waits for a seed
+	Gap        State = "gap"                // records are missing: it needs a seed
+	Recreated  State = "recreated"          // the topic, the stream or the source's table was made anew: it needs a seed
+	Regression State = "regression"         // the source's log went back and on in another way: it needs a seed
+	Unreadable State = "unreadable"         // a record cannot be read: an upgrade may help, else a seed
+	WrongShape State = "wrong-shape"        // the source's table has another partition count than the link says
 	NoTopic    State = "no-topic"
 
 	Loading State = "loading" // a bulk load of the source is to be taken in here too, and has not been yet

@@ -131,6 +131,8 @@ const (
 	LinkCatchingUp = "catching-up"
 	// LinkDiverged is said of a target whose source has lost history. It waits for a Resolution.
 	LinkDiverged = "diverged"
+	// LinkUnseeded is said of a target that applies nothing until an initial sync or resync has finished.
+	LinkUnseeded = "unseeded"
 	// These are states of package stream.
 	LinkWaiting     = "waiting"
 	FeedBackfilling = "backfilling"
