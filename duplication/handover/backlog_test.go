@@ -342,6 +342,17 @@ func TestFailoverReachesTheLastPoint(t *testing.T) {
 	}
 }
 
+// Rows after the last point are given up for a consistent table, and not for one that is at no point.
+func TestFailoverDoesNotDropTheBacklogWithoutAPoint(t *testing.T) {
+	for refusal, applied := range map[string]int{"": 10, "mode: fresh": 4} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLagging(t, 10, 0)
+			l.applied, l.point = func() int { return applied }, func() *admin.Point { return &admin.Point{} }
+			l.expectFailover(t, refusal, applied)
+		})
+	}
+}
+
 // A measurement lists only the first cuts of each partition. The point may come after them.
 func TestPointBeyondTheListedCuts(t *testing.T) {
 	// has measures a partition with the valid cuts from one number to another.

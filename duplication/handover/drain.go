@@ -263,6 +263,9 @@ func (f *failover) toCome(ctx context.Context, b *KafkaBacklog, pending bool) (s
 		return fmt.Sprintf("the table has not reached the last consistent point of %s: see pegasus link why %s", f.source.Name, k.Name), nil
 	case pending:
 		return fmt.Sprintf("Kafka has writes of %s that are not applied yet (%s): see pegasus link why %s", f.source.Name, b, k.Name), nil
+	case k.Point != nil && newest(k.Point).IsZero() && b.Unknown == "" && !b.Empty():
+		return fmt.Sprintf("the table is at no consistent point, and Kafka has writes of %s (%s) that lead to none: "+
+			"to keep them, apply link %s here with mode: fresh", f.source.Name, b, k.Name), nil
 	}
 	loads, err := f.loads(ctx)
 	if err != nil || len(loads) == 0 {

@@ -53,7 +53,7 @@ func (v FailoverView) Table() render.Table {
 	} else if !v.Point.IsZero() {
 		t.Note = fmt.Sprintf("All partitions are as %s had them at its consistent point of %s. Later writes are lost.", v.Lost, app.StampMillis(v.Point))
 	} else if v.Torn {
-		t.Note += " THE TABLE IS AT NO CONSISTENT POINT: a resync (also one that has only begun), a bulk load or a change of mode " +
+		t.Note += " THE TABLE IS AT NO CONSISTENT POINT: a resync (also one that has only begun), a rollback of the source, a bulk load or a change of mode " +
 			"may have left its partitions at different times."
 	}
 	if v.Kafka != nil {
@@ -116,13 +116,13 @@ func (v FailoverView) backlogOf(partition int32, held string) (entry, rows strin
 // backlogText says what becomes of the writes in Kafka, in a plan or in the end.
 func (v FailoverView) backlogText(plan bool) string {
 	has := fmt.Sprintf("Kafka has %s that this cluster has not applied", v.Kafka)
-	switch consistent := v.Torn || !v.Point.IsZero(); {
+	switch {
 	case v.Kafka.Empty():
 		return "Every row write that Kafka had at the start is applied"
 	case !plan && v.Kafka.Unknown != "":
 		return fmt.Sprintf("%s (%s). They are LOST", has, v.Kafka.Unknown)
 	case !plan && !v.Point.IsZero(): // its last step may have followed the count
-		return fmt.Sprintf("At the start, Kafka had %s that were not applied. Those after the consistent point are LOST", v.Kafka)
+		return fmt.Sprintf("Before the fence, Kafka had %s that were not applied. Those after the consistent point are LOST", v.Kafka)
 	case !plan:
 		return has + ". They are LOST"
 	case v.Now:
@@ -131,7 +131,9 @@ func (v FailoverView) backlogText(plan bool) string {
 		return has + ". The failover needs --now until that is known, and then LOSES them"
 	case v.Kafka.Unknown != "":
 		return fmt.Sprintf("%s (%s). They are LOST", has, v.Kafka.Unknown)
-	case consistent:
+	case v.Torn:
+		return has + ". Those after the last consistent point in Kafka are LOST; if it has none, the failover needs --now"
+	case !v.Point.IsZero():
 		return has + ". Those after the last consistent point in Kafka are LOST"
 	}
 	return has + ". The failover applies them first, or refuses; --now loses them"
