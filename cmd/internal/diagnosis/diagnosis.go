@@ -47,9 +47,13 @@ func (w Wording) Diagnose(source, target *End) admin.Diagnosis {
 	if source.Stream != nil {
 		expectedMS = max(expectedMS, source.Stream.CutEveryMS+stepMS)
 	}
-	if p := target.Point; p != nil && onlyLags && d.LagMS < expectedMS {
+	switch p := target.Point; {
+	case p == nil:
+	case onlyLags && source.Stream != nil && source.Stream.CutEveryMS == 0:
+		d.Stage, d.What, d.Fix = stageLog, "the target has mode: consistent, but the source takes no cuts for this link", applyAll
+	case onlyLags && d.LagMS < expectedMS:
 		d.Stage, d.What, d.Fix = "", "every stage keeps up; "+w.pointText(target.Link), ""
-	} else if p != nil && p.Waits != "" {
+	case p.Waits != "":
 		d.What += "; the next consistent point is delayed: " + p.Waits
 	}
 	diagnoseClock(&d, source, target)
@@ -76,6 +80,10 @@ func diagnoseEnds(d *admin.Diagnosis, source, target *End) {
 	asked := cmp.Or(source.Err, target.Err)
 	_, answered := errors.AsType[*admin.RefusedError](asked)
 	switch locked := cmp.Or(credentialsText(target.Link), credentialsText(source.Link)); {
+	case target.Point != nil && target.Point.Ending:
+		d.Stage, d.What = stageApply, "a failover waits for the table to reach its consistent point: "+target.Point.Waits
+		d.Fix = "nothing while that partition advances. To give up the consistent point, set mode: fresh in the file, then: " +
+			"pegasus link apply -f FILE --meta {target}"
 	case locked != "":
 		d.Stage, d.What = stageSeed, locked
 		d.Fix = "at the cluster that refuses, create a token with the role link-peer, and put it at the path that the " +
@@ -87,11 +95,11 @@ func diagnoseEnds(d *admin.Diagnosis, source, target *End) {
 		d.Stage, d.What, d.Fix = stageApply, "the link has failed over", failbackFix(&target.Link)
 	case asked == nil:
 		diagnoseRoles(d, &source.Link, &target.Link)
-	case d.Stage != "":
+	case d.Stage != "" && (d.Fix != Cures["seeding"].Fix || source.Err == nil || answered): // a sync needs its source
 	case answered:
 		d.Stage, d.What, d.Fix = stageApply, "the link is missing at one end", applyAll
 	case source.Err != nil:
-		d.Stage = stageApply
+		d.Stage = cmp.Or(d.Stage, stageApply)
 		d.Fix = startCluster(source.Cluster) + ". If it is lost: pegasus link failover {link} --dry-run --meta {target}"
 	default:
 		d.Stage, d.Fix = stageApply, startCluster(target.Cluster)

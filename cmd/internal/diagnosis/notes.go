@@ -118,6 +118,8 @@ func HeldBack(k admin.Link, s *admin.LinkSide) string {
 		text += ": " + w.Why
 	case w.State == admin.LinkRunning && s == k.In && k.Point != nil && k.Point.To.IsZero():
 		text += ": waiting for the next consistent cut; a lag of up to cut_every is normal"
+	case w.State == admin.LinkRunning && s == k.In && (w.Unread || w.QueuedBytes > 0):
+		text += ": it is applying a backlog"
 	case w.State == admin.LinkRunning && s == k.In: // nothing is wrong here
 		text += ": no new records arrive; check the link at " + k.Remote + "?"
 	}

@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -85,5 +86,40 @@ func TestWaitingForACutIsNoBacklog(t *testing.T) {
 		if note := HeldBack(target.Link, target.In); !strings.Contains(note, "cut_every") {
 			t.Errorf("lag of %d ms: %s", lagMS, note)
 		}
+	}
+}
+
+func TestDiagnoseConsistentLink(t *testing.T) {
+	for name, c := range map[string]struct {
+		plant func(source, target *End)
+		fix   string
+	}{
+		"healthy":                  {func(_, _ *End) {}, ""},
+		"the source takes no cuts": {func(source, _ *End) { source.Stream.CutEveryMS = 0 }, applyAll},
+		"a failover waits": {func(_, target *End) {
+			target.GivenUp, target.Point.Ending = "ann", true
+		}, "mode: fresh in the file"},
+		"the source is lost during a sync": {func(source, target *End) {
+			*source = End{Err: errors.New("connection refused")}
+			target.In.State, target.In.Worst.State = "seeding", "seeding"
+		}, "start cluster"},
+	} {
+		source := End{Link: admin.Link{Out: &admin.LinkSide{State: admin.LinkRunning}}}
+		target := End{Link: admin.Link{
+			Point: &admin.Point{},
+			In:    &admin.LinkSide{State: admin.LinkRunning, LagMS: 2000, Worst: &admin.LinkReport{}},
+		}}
+		source.Stream, target.Inbound = &admin.LinkStream{CutEveryMS: 1000}, &admin.LinkInbound{Points: true}
+		c.plant(&source, &target)
+		if d := (Wording{}).Diagnose(&source, &target); (d.Stage == "") != (c.fix == "") || !strings.Contains(d.Fix, c.fix) {
+			t.Errorf("%s: %+v", name, d)
+		}
+	}
+}
+
+func TestBacklogIsNotBlamedOnTheSource(t *testing.T) {
+	in := &admin.LinkSide{Worst: &admin.LinkReport{State: admin.LinkRunning, LagMS: 60_000, QueuedBytes: 1 << 20}}
+	if note := HeldBack(admin.Link{In: in}, in); !strings.Contains(note, "backlog") {
+		t.Error(note)
 	}
 }
