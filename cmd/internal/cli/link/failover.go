@@ -53,8 +53,8 @@ func (v FailoverView) Table() render.Table {
 	} else if !v.Point.IsZero() {
 		t.Note = fmt.Sprintf("All partitions are as %s had them at its consistent point of %s. Later writes are lost.", v.Lost, app.StampMillis(v.Point))
 	} else if v.Torn {
-		t.Note += " THE TABLE IS AT NO CONSISTENT POINT: a resync (also one that has only begun), a rollback of the source, a bulk load or a change of mode " +
-			"may have left its partitions at different times."
+		t.Note += " THE TABLE IS AT NO CONSISTENT POINT: the initial sync, a resync (also one that has only begun), " +
+			"a rollback of the source, a bulk load or a change of mode may have left its partitions at different times."
 	}
 	if v.Kafka != nil {
 		t.Note += fmt.Sprintf("\n%s. How many writes %s never published is unknown.", v.backlogText(v.DryRun), v.Lost)
