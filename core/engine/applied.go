@@ -9,20 +9,20 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
-// Applied names the position in the raft log that a state of the engine stands at. None of its fields ever decreases.
+// Applied is the raft log position of an engine state. None of its fields ever decreases.
 type Applied struct {
-	Index      uint64 // of the newest applied entry, 0 = nothing was applied
+	Index      uint64 // of the newest applied entry; 0 if there is none
 	Term       uint64 // of that entry
 	HLC        hlc.Timestamp
-	MaxTimetag hlc.Timetag // largest ever applied, whatever became of the row
+	MaxTimetag hlc.Timetag // largest ever applied, even if its row is gone
 }
 
-// after says whether going from a to next would run backwards in any field.
+// after reports whether any field of a is greater than that of next.
 func (a Applied) after(next Applied) bool {
 	return a.Index > next.Index || a.Term > next.Term || a.HLC > next.HLC || a.MaxTimetag > next.MaxTimetag
 }
 
-// appliedName is the own record that every batch sets. Its format is drawn in docs/formats/engine.md.
+// appliedName is the metadata key that every batch sets. See docs/formats/engine.md for its format.
 const (
 	appliedName    = "applied"
 	appliedVersion = 1
@@ -45,7 +45,7 @@ func appendApplied(dst []byte, a Applied) []byte {
 	return binary.BigEndian.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli))
 }
 
-// parseApplied reads what appendApplied wrote; every error wraps ErrCorrupt.
+// parseApplied decodes the output of appendApplied. Every error wraps ErrCorrupt.
 func parseApplied(raw []byte) (Applied, error) {
 	if len(raw) == 0 {
 		return Applied{}, fmt.Errorf("%w: applied record is empty", ErrCorrupt)

@@ -2,5 +2,5 @@
 
 package engine
 
-// mapArenas is about glibc alone.
+// mapArenas is needed only with glibc.
 func mapArenas() {}

@@ -11,15 +11,15 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
-// Batch collects the changes of one Commit, which are applied in order and become visible together. It is not safe for concurrent
-// use, copies what it is given, and must be closed whether it was committed or not. A mistake in what it is given is kept and
-// returned by Commit.
+// Batch collects the changes of one Commit, which are applied in order and become visible together.
+// It copies its arguments, and Commit returns the error for the first invalid one. A Batch is not
+// safe for concurrent use, and must be closed even if it was committed.
 type Batch struct {
 	b       *pebble.Batch
 	applied Applied
-	owner   *keys.Owner // of SetOwner
+	owner   *keys.Owner // from SetOwner
 	set     bool        // SetApplied was called
-	spent   bool        // was committed
+	spent   bool        // committed or closed
 	err     error
 
 	expiring *[]expiring // for the Forecast; a pointer, so that a Batch stays comparable
@@ -27,7 +27,7 @@ type Batch struct {
 	netRows  int64       // puts minus deletes
 }
 
-// NewBatch returns an empty batch. The owner closes it.
+// NewBatch returns an empty batch, which the caller must close.
 func (e *Engine) NewBatch() *Batch { return &Batch{b: e.db.NewBatch(), expiring: new([]expiring)} }
 
 // Put stores a row under its encoded key.
@@ -46,7 +46,7 @@ func (b *Batch) Put(key []byte, v mutation.Value) {
 	}
 }
 
-// Delete removes a row physically. A delete that other clusters must learn of is a Put of a tombstone.
+// Delete removes a row physically. To replicate a delete to other clusters, Put a tombstone.
 func (b *Batch) Delete(key []byte) {
 	if b.checkRow(key) {
 		b.fail(b.b.Delete(key, nil))
@@ -55,21 +55,22 @@ func (b *Batch) Delete(key []byte) {
 	}
 }
 
-// PutOwn stores an own record of the replica. The name "applied" belongs to SetApplied.
+// PutOwn stores a metadata key. The names "applied" and "owner" are reserved.
 func (b *Batch) PutOwn(name string, val []byte) {
 	if b.checkName(name) {
 		b.fail(b.b.Set(keys.Own(name), val, nil))
 	}
 }
 
-// DeleteOwn removes an own record of the replica.
+// DeleteOwn removes a metadata key.
 func (b *Batch) DeleteOwn(name string) {
 	if b.checkName(name) {
 		b.fail(b.b.Delete(keys.Own(name), nil))
 	}
 }
 
-// DeleteOwnRange removes the own records whose names begin with prefix. None of them may be "applied".
+// DeleteOwnRange removes the metadata keys whose names begin with prefix, which must not match
+// "applied".
 func (b *Batch) DeleteOwnRange(prefix string) {
 	if prefix == "" || strings.HasPrefix(appliedName, prefix) {
 		b.fail(fmt.Errorf("delete metadata keys %q in batch: the name %s is reserved", prefix, appliedName))
@@ -81,7 +82,7 @@ func (b *Batch) DeleteOwnRange(prefix string) {
 	}
 }
 
-// SetApplied says which log position the batch brings the state to. The last call counts.
+// SetApplied sets the log position of the state after the batch. The last call wins.
 func (b *Batch) SetApplied(a Applied) { b.applied, b.set = a, true }
 
 // Len is the number of changes, without the applied record.
@@ -108,7 +109,7 @@ func (b *Batch) Close() {
 	}
 }
 
-// checkRow refuses keys that are not rows: an own record written as a row would bypass SetApplied.
+// checkRow rejects keys that are not row keys: a metadata key put as a row would bypass SetApplied.
 func (b *Batch) checkRow(key []byte) bool {
 	if b.spent {
 		b.fail(errSpent)
@@ -146,7 +147,7 @@ func (b *Batch) fail(err error) {
 	}
 }
 
-// seal completes the batch for Commit; it can be done once.
+// seal finalizes the batch for Commit by adding the applied record. A second call fails.
 func (b *Batch) seal() error {
 	if b.spent {
 		return errSpent

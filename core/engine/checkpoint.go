@@ -9,9 +9,9 @@ import (
 	"github.com/cockroachdb/pebble/vfs"
 )
 
-// Checkpoint makes dir a copy of the engine, by hard links where the file system allows, at exactly the Applied of the moment of the
-// call (E4). dir must not exist, else the error wraps fs.ErrExist. Commits go on meanwhile as far as they fit into one memtable, and
-// wait then. On failure nothing is left in dir.
+// Checkpoint copies the engine to dir, with hard links if possible, at exactly the Applied of the
+// time of the call (engine.E4). If dir exists, the error wraps fs.ErrExist. Concurrent commits
+// continue while they fit in one memtable, and then wait. A failure leaves nothing in dir.
 func (e *Engine) Checkpoint(dir string) error {
 	c, err := e.BeginCheckpoint(dir)
 	if err != nil {
@@ -20,7 +20,7 @@ func (e *Engine) Checkpoint(dir string) error {
 	return c.Finish()
 }
 
-// Checkpointing is a checkpoint whose state is fixed and whose files are still to be made.
+// Checkpointing is a checkpoint whose state is fixed but whose files are not written yet.
 type Checkpointing struct {
 	e        *Engine
 	dir      string
@@ -29,8 +29,9 @@ type Checkpointing struct {
 	flushing sync.Once
 }
 
-// BeginCheckpoint is the first half of Checkpoint, which is short: the state is that of this moment, whatever is committed later. No table is
-// written until who called it calls Flush, Finish or Abandon. One of the latter two must be called, once, from any goroutine: Close waits for it.
+// BeginCheckpoint is the short first phase of Checkpoint: it fixes the state, which later commits
+// do not affect. The engine starts no table until the caller calls Flush, Finish or Abandon. The
+// caller must call Finish or Abandon exactly once, from any goroutine; Close waits for that.
 func (e *Engine) BeginCheckpoint(dir string) (*Checkpointing, error) {
 	if err := e.enter(); err != nil {
 		return nil, err
@@ -49,13 +50,13 @@ func (e *Engine) BeginCheckpoint(dir string) (*Checkpointing, error) {
 	return c, nil
 }
 
-// Applied is what the checkpoint stands at.
+// Applied returns the log position of the checkpoint.
 func (c *Checkpointing) Applied() Applied { return c.want }
 
-// Flush lets the tables be written that the checkpoint is made of, and does not wait for them. Finish does so as well.
+// Flush lets the checkpoint's flush start, without waiting for it. Finish implies Flush.
 func (c *Checkpointing) Flush() { c.flushing.Do(c.e.fence.tables.Unlock) }
 
-// Abandon gives the checkpoint up before there are files.
+// Abandon aborts the checkpoint without creating its directory.
 func (c *Checkpointing) Abandon() {
 	c.Flush()
 	c.end()
@@ -67,7 +68,7 @@ func (c *Checkpointing) end() {
 	c.e.users.leave()
 }
 
-// Finish makes the files. On failure nothing is left of them.
+// Finish creates the checkpoint's files. A failure leaves none of them.
 func (c *Checkpointing) Finish() error {
 	c.Flush()
 	defer c.end()
@@ -91,19 +92,20 @@ func (c *Checkpointing) finish() error {
 	return nil
 }
 
-// Fits says whether Commit would take b without waiting for the checkpoint that is being made, if there is one.
+// Fits reports whether Commit would accept b without waiting for a checkpoint in progress.
 func (e *Engine) Fits(b *Batch) bool {
 	g := e.gate.Load()
 	if g == nil {
 		return true
 	}
-	const lengths = 3                                  // of the kind, and of the lengths of key and value
-	record := lengths + len(appliedKey) + appliedBytes // which Commit adds
+	const lengths = 3                                  // bytes for the kind, key length and value length
+	record := lengths + len(appliedKey) + appliedBytes // Commit adds this record
 	return g.fits(sizeOf(b.b.Len()+record, int(b.b.Count())+1, e.opts.MemTableBytes))
 }
 
-// closeGate rotates away the memtable that the checkpoint is made of, and from then on lets through only commits that surely stay in the fresh
-// one. Who called it unlocks fence.tables, which lets the flush begin, and opens the gate; after an error there is nothing to undo.
+// closeGate rotates the memtable for a checkpoint, and from then on admits only commits that are
+// certain to fit in the new one. On success the caller must unlock fence.tables, which lets the
+// flush start, and later open the gate. After an error there is nothing to undo.
 func (e *Engine) closeGate() (want Applied, r rotation, err error) {
 	e.commitMu.Lock()
 	defer e.commitMu.Unlock()
@@ -119,8 +121,8 @@ func (e *Engine) closeGate() (want Applied, r rotation, err error) {
 	return e.Applied(), r, nil
 }
 
-// freshBytes is how much the memtable holds that commits go to now. It is empty: made by the rotation just now, or left so by an earlier
-// one. Its size is by how much all memtables have grown; if that cannot be told, the smallest that Pebble makes.
+// freshBytes returns the capacity of the mutable memtable, which this or an earlier rotation left
+// empty. That is the growth of all memtables since before, and at least Pebble's smallest size.
 func (e *Engine) freshBytes(before uint64) int64 {
 	const smallestMemTableBytes = 256 << 10
 	grown := int64(e.db.Metrics().MemTable.Size) - int64(before)
@@ -129,7 +131,7 @@ func (e *Engine) freshBytes(before uint64) int64 {
 
 func (e *Engine) openGate() { close(e.gate.Swap(nil).done) }
 
-// verify holds the checkpoint to its promise, and takes out the empty log file that Pebble keeps.
+// verify removes Pebble's empty WAL files from the checkpoint, and checks that it is at want.
 func (e *Engine) verify(dir string, want Applied) error {
 	fs := e.opts.FS
 	if err := removeEmptyLogs(fs, dir); err != nil {
@@ -145,7 +147,8 @@ func (e *Engine) verify(dir string, want Applied) error {
 	return nil
 }
 
-// removeEmptyLogs refuses a log with content: it would mean that part of the state is not in the tables.
+// removeEmptyLogs fails on a non-empty WAL, which would mean that the tables lack part of the
+// state.
 func removeEmptyLogs(fs vfs.FS, dir string) error {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -170,7 +173,7 @@ func removeEmptyLogs(fs vfs.FS, dir string) error {
 	return syncDir(fs, dir)
 }
 
-// ReadApplied says what the checkpoint in dir says of itself. It changes nothing there.
+// ReadApplied returns the log position of the checkpoint in dir, without modifying it.
 func ReadApplied(fs FS, dir string) (Applied, error) { return readApplied(dir, Options{FS: fs}) }
 
 func readApplied(dir string, opts Options) (Applied, error) {

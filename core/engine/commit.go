@@ -6,8 +6,9 @@ import (
 	"github.com/cockroachdb/pebble"
 )
 
-// Commit applies the batch and returns when it is visible; it is durable once flushed. It waits while flushes or compactions are
-// behind. Applied is published last (E2). The batch is spent afterwards, whatever is returned.
+// Commit applies the batch and returns when it is visible; it is durable once flushed. Commit waits
+// while flushes or compactions lag, and publishes Applied last (engine.E2). The batch cannot be
+// reused, even after an error.
 func (e *Engine) Commit(b *Batch) error {
 	if err := e.enter(); err != nil {
 		return err
@@ -47,7 +48,8 @@ func (e *Engine) commit(b *Batch) error {
 	return nil
 }
 
-// apply makes the batch visible. Pebble reports a failed commit to its logger and returns nil, so the failure is asked afterwards.
+// apply makes the batch visible. Pebble reports a failed commit to its logger and returns nil, so
+// apply checks for a failure afterwards.
 func (e *Engine) apply(b *Batch, size batchSize) error {
 	if size.large {
 		e.fence.tables.Lock()
@@ -66,16 +68,16 @@ func (e *Engine) apply(b *Batch, size batchSize) error {
 	return e.failure.err()
 }
 
-// batchSize is what a batch takes in a memtable. Pebble's own figure is not exported.
+// batchSize estimates a batch's size in a memtable. Pebble does not export its own figure.
 type batchSize struct {
-	likely int64 // to account for memory
-	worst  int64 // to be sure that it fits
-	large  bool  // Pebble may put it beside the memtable, which rotates the memtable
+	likely int64 // for memory accounting
+	worst  int64 // upper bound, to check that the batch fits
+	large  bool  // Pebble may treat it as a large batch, which rotates the memtable
 }
 
 const (
-	likelyEntryBytes = 48  // of a skip list node of average height
-	worstEntryBytes  = 200 // of one of full height, with padding and trailer
+	likelyEntryBytes = 48  // a skip list node of average height
+	worstEntryBytes  = 200 // a node of full height, with padding and trailer
 	emptyTableBytes  = 8 << 10
 )
 

@@ -93,8 +93,9 @@ func overlaps(t *pebble.SSTableInfo, lower, upper []byte) bool {
 // avoids both: it is empty, and selects one table per level.
 const probeSuffix = "\x00\x00\x00\x00\x00\x00\x00\x00\x9e\x37\x79\xb9\x7f\x4a\x7c\x15\xf3\x9c\xc0\x60\x5c\xed\xc8\x34"
 
-// pushDown is one step: it merges a table into the next level, and the first part of the result
-// into the levels below. A table with a single key stays where it is. The caller has entered.
+// pushDown is one step of a manual compaction: it merges a table into the next level, and the first
+// part of the result into the levels below. A table with a single key is not moved. The caller has
+// called enter.
 func (e *Engine) pushDown(ctx context.Context, t *pebble.SSTableInfo) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -112,7 +113,7 @@ func (e *Engine) pushDown(ctx context.Context, t *pebble.SSTableInfo) error {
 	began := time.Now()
 	done := make(chan error, 1)
 	e.fence.merges.step.Store(s)
-	go func() { // outlives the call if that is abandoned; release waits for it
+	go func() { // outlives an abandoned call; release waits for it
 		err := e.db.Compact(start, end, false)
 		e.fence.merges.step.Store(nil)
 		<-e.stepping

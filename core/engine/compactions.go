@@ -11,23 +11,23 @@ import (
 
 // compactions limits the automatic compactions of a node. It is safe for concurrent use.
 //
-// Evenly loaded partitions fill level 0 together, and would all compact at once while clients
-// starve. Instead, few run at a time, at a part of their speed. Both limits relax as level 0 deepens,
-// so compaction settles at the rate that the writes need.
+// Evenly loaded partitions fill level 0 together, and would all compact at once and starve clients.
+// Instead, only a few run at a time, throttled. Both limits relax as level 0 deepens, so compaction
+// settles at the rate that the writes need.
 type compactions struct {
 	slots int // see SharedOptions.CompactionsAtOnce
 
-	mu        sync.Mutex // guards what follows
+	mu        sync.Mutex // guards the fields below
 	running   []*compaction
 	waiting   []*compaction // in order of arrival
-	overtaken int           // times that a later one got a slot before waiting[0]
+	overtaken int           // how often a later arrival got a slot before waiting[0]
 }
 
-// Depths of level 0, in the deepest engine that compacts or waits to.
+// Thresholds for the level 0 depth of the deepest engine that is compacting or waiting to.
 const (
-	// relaxedDepth is where a compaction starts. Up to here it rests for as long as it works.
+	// relaxedDepth triggers a compaction. Up to this depth it sleeps for as long as it works.
 	relaxedDepth = flushesPerMerge
-	// busyDepth ends all rest.
+	// busyDepth ends the throttling.
 	busyDepth = 2 * flushesPerMerge
 	// behindDepth doubles the slots.
 	behindDepth = 3 * flushesPerMerge
@@ -36,26 +36,26 @@ const (
 )
 
 const (
-	// compactionPiece is the least work between two rests.
+	// compactionPiece is the minimum working time between two sleeps.
 	compactionPiece = 4 * time.Millisecond
-	// longestRest keeps a stalled disk or process from being counted as work.
+	// longestRest caps a sleep, so that a stalled disk or process does not count as work.
 	longestRest = 50 * time.Millisecond
-	// recheckEvery is how often a waiting compaction looks at the depths again.
+	// recheckEvery is how often a waiting compaction rechecks the depths.
 	recheckEvery = 250 * time.Millisecond
-	// maxOvertaken keeps an engine with work only below level 0 from waiting forever behind busy ones.
+	// maxOvertaken keeps busy engines from starving one whose work is all below level 0.
 	maxOvertaken = 3
 )
 
-// compaction is one engine's side. An engine runs one compaction at a time.
+// compaction is one engine's state in compactions. An engine runs one compaction at a time.
 type compaction struct {
 	node    *compactions
 	depth   *atomic.Int32 // sublevels of level 0
 	closing <-chan struct{}
 	failed  <-chan struct{}
-	turn    chan struct{} // holds one token when a slot was given to it
+	turn    chan struct{} // receives a token when a slot is granted
 
 	output atomic.Pointer[string] // path of the table being written
-	since  time.Time              // end of the last rest; zero without a slot
+	since  time.Time              // end of the last sleep; zero without a slot
 }
 
 func (c *compaction) created(t *pebble.TableCreateInfo) {
@@ -118,7 +118,7 @@ func (c *compaction) release() {
 	c.node.leave(c)
 }
 
-// restAfter falls linearly from the time worked at relaxedDepth to nothing at busyDepth.
+// restAfter returns how long to sleep: worked at relaxedDepth, falling linearly to 0 at busyDepth.
 func restAfter(worked time.Duration, depth int32) time.Duration {
 	left := min(max(busyDepth-depth, 0), busyDepth-relaxedDepth)
 	return min(worked, longestRest) * time.Duration(left) / (busyDepth - relaxedDepth)

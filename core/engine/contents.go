@@ -10,7 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
-// Contents estimates what an engine holds, without reading its rows.
+// Contents is an estimate of an engine's size, made without reading its rows.
 type Contents struct {
 	// Rows is the puts minus the deletes of all tables and memtables. Until compactions merge them,
 	// an overwritten row counts twice and the delete of an absent row counts as minus one. Expired

@@ -8,15 +8,16 @@ import (
 	"github.com/cockroachdb/pebble"
 )
 
-// durable remembers the last answer of durableApplied, which only a flush can change.
+// durable caches the result of durableApplied, which only a flush can change.
 type durable struct {
 	mu      sync.Mutex // guards all
 	known   bool
-	flushes uint64 // completed when the answer was read
+	flushes uint64 // Engine.flushes when applied was read
 	applied Applied
 }
 
-// DurableApplied is the position that a crash at this moment would leave (E3). It costs a read only after a flush.
+// DurableApplied returns the position that would survive a crash now (engine.E3). The result is
+// cached until the next flush.
 func (e *Engine) DurableApplied() (Applied, error) {
 	if err := e.enter(); err != nil {
 		return Applied{}, err
@@ -33,7 +34,7 @@ func (e *Engine) durableApplied() (Applied, error) {
 	d := &e.durable
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	flushes := e.flushes.Load() // before the read: a flush in between only makes the next call read again
+	flushes := e.flushes.Load() // load first: a concurrent flush then only invalidates the cache
 	if d.known && d.flushes == flushes {
 		return d.applied, nil
 	}
@@ -48,7 +49,7 @@ func (e *Engine) durableApplied() (Applied, error) {
 	return now, nil
 }
 
-// readApplied reads the applied record, through opts (changed by the call) or, if nil, as it is visible.
+// readApplied reads the applied record with opts, which it modifies. nil reads the visible state.
 func (e *Engine) readApplied(opts *pebble.IterOptions) (Applied, error) {
 	if opts == nil {
 		opts = &pebble.IterOptions{}

@@ -13,7 +13,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
-// Engine is the applied state of one replica. All methods may be called concurrently; commits take effect one after the other.
+// Engine is the applied state of one replica. It is safe for concurrent use; commits are
+// serialized.
 type Engine struct {
 	dir     string
 	opts    Options
@@ -21,10 +22,10 @@ type Engine struct {
 	fence   *fence
 	failure *failure
 	shared  *Shared
-	private bool // shared is this engine's own
+	private bool // this engine owns shared
 
 	openMu sync.Mutex // guards opened
-	opened bool       // from here on failures go to OnFatal, before they are Open's result
+	opened bool       // true: failures go to OnFatal; false: Open or Close returns them
 
 	users       *users
 	closing     chan struct{} // closed by Interrupt
@@ -34,15 +35,14 @@ type Engine struct {
 	snapMu    sync.Mutex // guards snapshots
 	snapshots map[*Snapshot]struct{}
 
-	// flushMu is held by whoever needs memtables and tables to stay as they are: a flush, a checkpoint, an ingest. It is taken before
-	// commitMu.
+	// flushMu serializes flushes, checkpoints and ingests, which need a stable set of memtables and
+	// tables. It is locked before commitMu.
 	flushMu sync.Mutex
-	// commitMu is held while a batch is applied or a memtable is rotated, so no memtable is rotated with a batch in flight.
+	// commitMu is held to apply a batch or rotate a memtable, so no rotation has a batch in flight.
 	commitMu sync.Mutex
-	gate     atomic.Pointer[gate] // set while a checkpoint is made
+	gate     atomic.Pointer[gate] // set during a checkpoint
 
-	// ownerMu makes a change of owner atomic with its batch, for whoever opens an iterator or a
-	// snapshot.
+	// ownerMu makes a change of owner atomic with its batch, as seen by new iterators and snapshots.
 	ownerMu sync.RWMutex
 	owner   atomic.Pointer[keys.Owner] // nil before the first split
 
@@ -51,32 +51,33 @@ type Engine struct {
 	unflushed unflushed
 	lookups   lookups
 
-	flushes     atomic.Uint64 // that ended, well or not
-	links       atomic.Uint64 // made for ingests
-	events      atomic.Uint64 // flushes, compactions and ingests that ended
-	settled     atomic.Uint64 // value of events that the account includes
-	l0Sublevels atomic.Int32  // as of settled
+	flushes     atomic.Uint64 // finished flushes, including failed ones
+	links       atomic.Uint64 // hard links made for ingests
+	events      atomic.Uint64 // finished flushes, compactions and ingests
+	settled     atomic.Uint64 // value of events at the last settle
+	l0Sublevels atomic.Int32  // as of the last settle
 	tableBytes  atomic.Pointer[tablesSize]
 	room        chan struct{} // holds one token when a flush or compaction has ended
 	stepping    chan struct{} // holds one token while a step of a manual compaction runs
 
-	censusMu sync.Mutex // guards census; held while one is taken
+	censusMu sync.Mutex // guards census; held while taking one
 	census   census
 
 	forecast       Forecast
 	reclaimer      reclaimer
 	deletes        atomic.Uint64 // rows deleted since Open
-	flushedDeletes atomic.Uint64 // deletes when the last flush began
+	flushedDeletes atomic.Uint64 // value of deletes when the last flush began
 }
 
-// segmentsPerMemTable is how finely unflushed bytes are accounted for.
+// segmentsPerMemTable is the granularity at which unflushed bytes are tracked.
 const segmentsPerMemTable = 16
 
-// readOnceBytes of blocks are kept of a directory that is opened to be read, mostly from end to end: no block is read twice, and memory that was used
-// before costs less than new one.
+// readOnceBytes is the size of a read-only engine's private block cache. Such engines are mostly
+// scanned once, so a small cache loses no hits, and reusing memory is cheaper than allocating it.
 const readOnceBytes = 4 << 20
 
-// Open opens the engine in dir, making it and missing parents if they are not there. On failure it releases whatever it had acquired.
+// Open opens the engine in dir, creating dir and its parents if needed. On failure it releases
+// everything that it acquired.
 func Open(dir string, opts Options) (*Engine, error) {
 	opts = opts.withDefaults()
 	if err := opts.validate(); err != nil {
@@ -84,7 +85,7 @@ func Open(dir string, opts Options) (*Engine, error) {
 	}
 	e := newEngine(dir, opts)
 	if err := e.open(); err != nil {
-		_ = e.release() // the first error is the one to know
+		_ = e.release() // report the first error
 		return nil, fmt.Errorf("open engine %s: %w", dir, err)
 	}
 	if !opts.ReadOnly {
@@ -128,7 +129,7 @@ func newEngine(dir string, opts Options) *Engine {
 	return e
 }
 
-// open fills in the engine. What a damaged directory makes Pebble panic with is an error of this engine, not the end of the process.
+// open initializes the engine. It turns a panic of Pebble on a corrupt directory into an error.
 func (e *Engine) open() (err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -156,7 +157,7 @@ func (e *Engine) open() (err error) {
 	return e.startReporting()
 }
 
-// startReporting is the moment from which failures are told to OnFatal.
+// startReporting sends all later failures to OnFatal, and lets writes wait for disk space.
 func (e *Engine) startReporting() error {
 	e.openMu.Lock()
 	defer e.openMu.Unlock()
@@ -165,7 +166,8 @@ func (e *Engine) startReporting() error {
 	return e.failure.err()
 }
 
-// prepareDir makes the directory durable before anything claims to be durable in it, and looks at what is there.
+// prepareDir creates and syncs the directory, before any file in it is reported as durable, and
+// checks the existing files.
 func (e *Engine) prepareDir() error {
 	fs := e.opts.FS
 	if !e.opts.ReadOnly && !e.opts.MustExist {
@@ -185,8 +187,8 @@ func (e *Engine) prepareDir() error {
 	return nil
 }
 
-// checkFile refuses a write-ahead log with content: no engine writes one, and Pebble would replay it. What an interrupted ingest left
-// is removed.
+// checkFile rejects a non-empty WAL, which no engine writes and Pebble would replay. It removes the
+// leftovers of an interrupted ingest.
 func (e *Engine) checkFile(path string) error {
 	fs := e.opts.FS
 	switch {
@@ -206,11 +208,11 @@ func (e *Engine) checkFile(path string) error {
 
 const logSuffix = ".log"
 
-// closedLogBytes is the length of a write-ahead log that was closed without ever holding a batch: the header of its end mark. Pebble makes
-// one also where it is told to write none.
+// closedLogBytes is the size of a WAL that was closed while empty: the header of its end marker.
+// Pebble creates one even with the WAL disabled.
 const closedLogBytes = 11
 
-// makeDirSynced makes dir and missing parents, and syncs the directory that each of them is an entry of.
+// makeDirSynced creates dir and its missing parents, and syncs the parent of each.
 func makeDirSynced(fs vfs.FS, dir string) error {
 	parents := []string{fs.PathDir(dir)}
 	for {
@@ -239,13 +241,14 @@ func syncDir(fs vfs.FS, dir string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// Interrupt ends with ErrClosed whatever waits for a flush or compaction, now and from here on: on a full disk that may have no end. Who holds a lock
-// that Close is called under may be among them. Reads go on until Close, which is to follow.
+// Interrupt fails all current and future waits for a flush or compaction with ErrClosed. On a full
+// disk such a wait may never end, and the waiter may hold a lock that Close's caller needs. Reads
+// keep working until Close, which must follow.
 func (e *Engine) Interrupt() { e.interrupted.Do(func() { close(e.closing) }) }
 
-// Close waits until nobody is inside the engine and releases it. It does not flush: what is not durable yet is replayed from the
-// raft log. Snapshots that are still open are closed; iterators end at their next move, and Close waits for their owners to
-// close them. A second call is a no-op.
+// Close waits for all calls in progress and releases the engine. It does not flush: unflushed
+// batches are replayed from the raft log. It closes open snapshots. Iterators end at their next
+// move, and Close waits for their owners to close them. A second call is a no-op.
 func (e *Engine) Close() error {
 	var err error
 	e.closed.Do(func() {
@@ -261,7 +264,7 @@ func (e *Engine) Close() error {
 	return nil
 }
 
-// release closes what open opened. A failure that comes while it does so is its result, and no longer for OnFatal.
+// release undoes open. A failure during release is returned instead of being sent to OnFatal.
 func (e *Engine) release() error {
 	e.openMu.Lock()
 	e.opened = false
@@ -278,12 +281,12 @@ func (e *Engine) release() error {
 		errs = append(errs, e.shared.Close())
 	}
 	if known {
-		return nil // the fence kept Pebble from ending its files; why, OnFatal was told
+		return nil // Pebble's errors come from the fence, and the failure is already reported
 	}
 	return errors.Join(append(errs, e.failure.err())...)
 }
 
-// enter lets a caller in, who must e.users.leave() if there is no error.
+// enter registers a call in progress. On success the caller must call e.users.leave.
 func (e *Engine) enter() error {
 	if err := e.failure.err(); err != nil {
 		return err
@@ -294,12 +297,12 @@ func (e *Engine) enter() error {
 	return nil
 }
 
-// Starved says whether the newest write to the engine's directory found no room on the disk. What waits for room goes on by itself once
-// there is some; see package space.
+// Starved reports whether the latest write to the engine's directory failed because the disk is
+// full. Blocked writes resume by themselves once there is space; see package space.
 func (e *Engine) Starved() bool { return e.fence.space.Starved() }
 
-// Dir is where the engine lives.
+// Dir returns the engine's directory.
 func (e *Engine) Dir() string { return e.dir }
 
-// Applied is the position that the visible state stands at.
+// Applied returns the log position of the visible state.
 func (e *Engine) Applied() Applied { return *e.applied.Load() }

@@ -11,17 +11,18 @@ import (
 	"github.com/cockroachdb/pebble"
 )
 
-// failure is the one-way switch of an engine from working to failed (E5). It is safe for concurrent use.
+// failure records irreversibly that an engine has failed (engine.E5). It is safe for concurrent
+// use.
 type failure struct {
 	once  sync.Once
-	cause error // set before on
+	cause error // written before on is set
 	on    atomic.Bool
 	done  chan struct{} // closed by the first trip
 }
 
 func newFailure() *failure { return &failure{done: make(chan struct{})} }
 
-// trip records the first cause and says whether it was this one.
+// trip records cause if it is the first failure, and reports whether it was.
 func (f *failure) trip(cause error) (first bool) {
 	f.once.Do(func() {
 		f.cause, first = cause, true
@@ -39,11 +40,11 @@ func (f *failure) err() error {
 	return fmt.Errorf("%w: %w", ErrFailed, f.cause)
 }
 
-// tripped is err() != nil without making an error.
+// tripped is err() != nil without the allocation.
 func (f *failure) tripped() bool { return f.on.Load() }
 
-// fail stops the engine for good. It is called by Pebble with its mutex held, so it must not call back into Pebble, and OnFatal,
-// which may, runs on a goroutine of its own.
+// fail stops the engine permanently. Pebble calls it with its mutex held, so it must not call into
+// Pebble. OnFatal may do so, and therefore runs on its own goroutine.
 func (e *Engine) fail(cause error) {
 	e.openMu.Lock()
 	notify := e.failure.trip(cause) && e.opened && e.opts.OnFatal != nil
@@ -77,7 +78,7 @@ func firstError(args []any) error {
 	return nil
 }
 
-// fatalError is a message of Pebble that wraps its cause, as %w would have.
+// fatalError is a fatal message from Pebble that wraps its cause, as %w would.
 type fatalError struct {
 	message string
 	cause   error
@@ -86,14 +87,15 @@ type fatalError struct {
 func (e *fatalError) Error() string { return e.message }
 func (e *fatalError) Unwrap() error { return e.cause }
 
-// pebbleCorruption equals, for errors.Is of this library, the mark that Pebble puts on every corruption it finds and does not export.
+// pebbleCorruption matches, under crdb.Is, the unexported marker on Pebble's corruption errors.
 var pebbleCorruption = crdb.New("pebble: corruption")
 
-// isCorruption says whether Pebble calls err a corruption.
+// isCorruption reports whether Pebble has marked err as corruption.
 func isCorruption(err error) bool { return crdb.Is(err, pebbleCorruption) }
 
-// readError handles the outcome of a foreground read. What is corrupt stops the engine, and after a failure nothing that was read counts
-// (see fence); any other error, such as too many open files, is the caller's to see and to try again.
+// readError handles the result of a foreground read. Corruption stops the engine, and after a
+// failure no read result is valid (see fence). Any other error, such as too many open files, is
+// returned, and the caller may retry.
 func (e *Engine) readError(err error) error {
 	if err != nil && (isCorruption(err) || errors.Is(err, ErrCorrupt)) {
 		e.fail(err)
@@ -104,7 +106,7 @@ func (e *Engine) readError(err error) error {
 	return err
 }
 
-// listener is what the engine wants to hear from Pebble. All of it but TableCreated is called with Pebble's mutex held.
+// listener returns the engine's event handlers. All but TableCreated run with Pebble's mutex held.
 func (e *Engine) listener() *pebble.EventListener {
 	return &pebble.EventListener{
 		BackgroundError: func(err error) {
@@ -117,7 +119,7 @@ func (e *Engine) listener() *pebble.EventListener {
 			e.flushes.Add(1)
 			e.signalRoom()
 		},
-		// A compaction that cannot read its input fails before it would come to the fence.
+		// Pause here too: a compaction that cannot read its input fails before it reaches the fence.
 		CompactionBegin: func(c pebble.CompactionInfo) {
 			e.fence.merges.begin(&c)
 			e.fence.pause()
@@ -131,7 +133,7 @@ func (e *Engine) listener() *pebble.EventListener {
 	}
 }
 
-// tableCreated decides what throttles a new table. A merge rests for long, so it holds no slot.
+// tableCreated selects the throttle for a new table. A merge sleeps for long, so it holds no slot.
 func (e *Engine) tableCreated(t pebble.TableCreateInfo) {
 	e.fence.merges.created(&t)
 	if merge := e.fence.merges.output.Load(); merge != nil && merge.path == t.Path {

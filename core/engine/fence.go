@@ -16,47 +16,51 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine/space"
 )
 
-// FS is the file system that an engine lives on, so that callers need not import Pebble to name it.
+// FS is an engine's file system. The alias saves callers from importing Pebble.
 type FS = vfs.FS
 
-// retryPause bounds how often Pebble, which retries a failed flush or compaction at once and without end, comes back after a failure.
+// retryPause slows Pebble's retries of a failed flush or compaction, which are immediate and
+// endless.
 const retryPause = 100 * time.Millisecond
 
-// fence stands between Pebble and the directory of one engine. Once the engine has failed it lets nothing change there any more: a
-// version edit of which nobody knows whether it reached the disk must be followed neither by another one nor by the removal of the
-// tables it names (E5). Reads pass, and so does everything outside the directory.
+// fence is the file system through which Pebble accesses one engine's directory. Once the engine
+// has failed, it rejects every change there: a version edit that may or may not be on disk must not
+// be followed by another, nor by the removal of the tables that it names (engine.E5). Reads, and
+// paths outside the directory, are unaffected.
 //
-// It also keeps from Pebble what Pebble does not survive: when a version edit, the CURRENT file or a directory cannot be written, Pebble
-// ends the process or goes on with metadata that panics later. Here that is a failure of the engine, and Pebble is told that all
-// went well: its memory stays consistent, and nobody is shown any of it any more. A directory elsewhere that cannot be synced is an
-// error of the checkpoint that is being made.
+// The fence also hides errors that Pebble cannot survive. If writing a version edit or CURRENT, or
+// syncing a directory, fails, Pebble exits or later panics. The fence instead fails the engine and
+// reports success to Pebble, whose memory stays consistent but is no longer exposed to callers. A
+// failed sync of a directory elsewhere fails only the checkpoint in progress.
 //
-// A full disk is no failure: metadata waits for room, and a table that finds none is started over by Pebble (see package space).
+// A full disk is not a failure: metadata writes wait for space, and Pebble restarts an SSTable that
+// did not fit (see package space).
 type fence struct {
 	vfs.FS
-	dir     string // with a separator at its end
+	dir     string // with a trailing separator
 	failure *failure
 	fail    func(error)
-	closing chan struct{} // closed when Pebble is about to be closed: retries need no pause then
-	space   space.Waiter  // for what of the directory finds no room
+	closing chan struct{} // closed just before Pebble is; ends the retry pauses
+	space   space.Waiter  // retries writes to the directory while the disk is full
 	merges  merges
 
 	compaction compaction
 
-	// tables is held for writing while no table may be begun. One reason is a large batch that is being committed: Pebble may flush it before it
-	// is visible, and a flush drops older versions of its keys, so that a reader in between would find neither. The other is a checkpoint that
-	// was begun and whose files are not wanted yet: others wait for the disk then.
+	// tables is write-locked to keep Pebble from starting a table, in two cases. While a large batch
+	// commits, Pebble may flush it before it is visible and drop older versions of its keys, so a
+	// reader would find neither version. And a checkpoint delays its flush, to leave the disk to
+	// other work until its files are needed.
 	tables sync.RWMutex
 
 	outsideMu  sync.Mutex // guards outsideErr
-	outsideErr error      // first failed sync of a directory elsewhere, since the last takeOutside
+	outsideErr error      // failed syncs of other directories since the last takeOutside
 }
 
 func newFence(base vfs.FS, dir string, f *failure, fail func(error)) *fence {
 	return &fence{FS: base, dir: asPrefix(base.PathJoin(dir)), failure: f, fail: fail, closing: make(chan struct{})}
 }
 
-// takeOutside returns and forgets what a checkpoint was not told about.
+// takeOutside returns and clears the sync errors that were hidden from Pebble's checkpoint.
 func (f *fence) takeOutside() error {
 	f.outsideMu.Lock()
 	defer f.outsideMu.Unlock()
@@ -65,7 +69,7 @@ func (f *fence) takeOutside() error {
 	return err
 }
 
-// directoryNotSynced puts an error where it will be seen.
+// directoryNotSynced fails the engine or, for another directory, saves the error for takeOutside.
 func (f *fence) directoryNotSynced(path string, err error) {
 	err = fmt.Errorf("sync directory %s: %w", path, err)
 	if f.inside(path) {
@@ -77,10 +81,10 @@ func (f *fence) directoryNotSynced(path string, err error) {
 	f.outsideErr = errors.Join(f.outsideErr, err)
 }
 
-// asPrefix is the path of a directory as every path in it begins.
+// asPrefix returns dir with a trailing separator.
 func asPrefix(dir string) string { return strings.TrimSuffix(dir, "/") + "/" }
 
-// fencedError is what Pebble gets instead of a change. It passes for a refused permission, which Pebble does not work around.
+// fencedError rejects a change. It matches fs.ErrPermission, for which Pebble tries no fallback.
 type fencedError struct {
 	op, path string
 	cause    error
@@ -92,7 +96,7 @@ func (e *fencedError) Error() string {
 func (e *fencedError) Unwrap() error        { return e.cause }
 func (e *fencedError) Is(target error) bool { return target == fs.ErrPermission }
 
-// check refuses a change of a path in the directory after the failure.
+// check rejects a change inside the directory once the engine has failed.
 func (f *fence) check(op, path string) error {
 	if !f.failure.tripped() || !f.inside(path) {
 		return nil
@@ -100,7 +104,7 @@ func (f *fence) check(op, path string) error {
 	return &fencedError{op: op, path: path, cause: f.failure.err()}
 }
 
-// checkSlowly is check for what Pebble's retries begin with.
+// checkSlowly is check with a pause on rejection, for the operations that Pebble retries.
 func (f *fence) checkSlowly(op, path string) error {
 	err := f.check(op, path)
 	if err != nil {
@@ -109,7 +113,7 @@ func (f *fence) checkSlowly(op, path string) error {
 	return err
 }
 
-// pause lets some time pass after the failure, until Pebble is closed.
+// pause sleeps for retryPause if the engine has failed, unless Pebble is being closed.
 func (f *fence) pause() {
 	if !f.failure.tripped() {
 		return
@@ -122,16 +126,17 @@ func (f *fence) pause() {
 	}
 }
 
-// inside says whether a path is in the directory of the engine.
+// inside reports whether path is in the engine's directory.
 func (f *fence) inside(path string) bool { return strings.HasPrefix(path, f.dir) }
 
-// isMetadata says whether it is a version edit, or a file that becomes CURRENT or OPTIONS by being renamed.
+// isMetadata reports whether path is a manifest, or a temporary file for CURRENT or OPTIONS.
 func (f *fence) isMetadata(path string) bool {
 	name := f.FS.PathBase(path)
 	return f.inside(path) && (strings.HasPrefix(name, "MANIFEST-") || strings.HasPrefix(name, "temporary."))
 }
 
-// pretend runs a change of metadata, or none after the failure. It never tells of an error.
+// pretend runs a metadata change unless the engine has failed. An error fails the engine, and is
+// hidden from Pebble.
 func (f *fence) pretend(op, path string, change func() error) {
 	if f.failure.tripped() {
 		return
@@ -141,7 +146,7 @@ func (f *fence) pretend(op, path string, change func() error) {
 	}
 }
 
-// awaitTables waits until tables may be begun.
+// awaitTables waits until a table may be started.
 func (f *fence) awaitTables() {
 	f.tables.RLock()
 	defer f.tables.RUnlock()
@@ -247,7 +252,8 @@ func (f *fence) MkdirAll(dir string, perm os.FileMode) error {
 	return f.FS.MkdirAll(dir, perm)
 }
 
-// GetDiskUsage hides errors: Pebble only paces removals by it, and would report one as a background failure.
+// GetDiskUsage turns errors into ErrUnsupported. Pebble uses it only to pace deletions, but would
+// report another error as a background failure.
 func (f *fence) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 	usage, err := f.FS.GetDiskUsage(path)
 	if err != nil {
@@ -256,7 +262,7 @@ func (f *fence) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 	return usage, nil
 }
 
-// Unwrap lets Pebble find the file system at the bottom.
+// Unwrap lets Pebble find the underlying file system.
 func (f *fence) Unwrap() vfs.FS { return f.FS }
 
 func (f *fence) wrap(name string, file vfs.File) vfs.File {
@@ -275,7 +281,7 @@ type fencedDir struct {
 
 func (d *fencedDir) Sync() error {
 	if d.fence.check("sync", d.path) != nil {
-		return nil // whoever asks is told the failure, before anything that relies on this sync
+		return nil // callers get the failure before they can rely on this sync
 	}
 	if err := d.File.Sync(); err != nil {
 		d.fence.directoryNotSynced(d.path, err)
@@ -283,7 +289,7 @@ func (d *fencedDir) Sync() error {
 	return nil
 }
 
-// metadataFile is one that Pebble must not see fail.
+// metadataFile is a file whose errors are hidden from Pebble (see pretend).
 type metadataFile struct {
 	vfs.File
 	fence *fence
@@ -364,7 +370,7 @@ func (f *fencedFile) SyncTo(length int64) (bool, error) {
 	return f.File.SyncTo(length)
 }
 
-// lockless opens a directory that nobody writes to, such as a checkpoint, without leaving a lock file in it.
+// lockless opens a read-only directory, such as a checkpoint, without creating a lock file.
 type lockless struct{ vfs.FS }
 
 func (lockless) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }

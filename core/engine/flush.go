@@ -27,14 +27,14 @@ func (e *Engine) flush() error {
 	return e.finish(r)
 }
 
-// rotation is a flush under way; the zero value is one with nothing to do.
+// rotation is a flush in progress. The zero value means that there was nothing to flush.
 type rotation struct {
 	done <-chan struct{}
-	mark uint64 // of unflushed
+	mark uint64 // from unflushed.seal
 }
 
-// rotateLocked starts to flush all that was committed so far. commitMu is held, so no batch is in flight: what the flush drops is not
-// the newest visible version of anything.
+// rotateLocked starts flushing everything committed so far. The caller holds commitMu, so no batch
+// is in flight, and the flush cannot drop the newest visible version of a key.
 func (e *Engine) rotateLocked() (rotation, error) {
 	if _, dirty := e.unflushed.oldest(); !dirty {
 		return rotation{}, nil
@@ -48,8 +48,8 @@ func (e *Engine) rotateLocked() (rotation, error) {
 	return rotation{done: done, mark: e.unflushed.seal()}, nil
 }
 
-// finish waits for a rotation's flush. One that fails never ends, and one that Pebble takes for done may have failed (see fence): hence
-// the look at the failure, first and last.
+// finish waits for a rotation's flush. A failed flush never ends, and one that Pebble reports as
+// done may have failed (see fence), so finish checks for a failure while waiting and afterwards.
 func (e *Engine) finish(r rotation) error {
 	if r.done == nil {
 		return nil

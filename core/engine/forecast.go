@@ -18,10 +18,11 @@ type Forecast struct {
 	complete bool
 }
 
-// forecastBuckets exceeds what rounding leaves in the future, so merging the past always makes room.
+// forecastBuckets exceeds the number of future buckets after rounding, so merging the past ones
+// always gets below it.
 const forecastBuckets = 2048
 
-// rowOverheadBytes stands for the key and header of a row, which a Forecast does not see.
+// rowOverheadBytes approximates the key and header of a row, which a Forecast does not see.
 const rowOverheadBytes = 32
 
 // RowBytes is the weight of a row in a Forecast.

@@ -21,10 +21,10 @@ type garbage struct {
 
 func (g garbage) share() float64 { return float64(g.dead) / float64(max(g.total, 1)) }
 
-// minGarbageBytes is the least that is worth a compaction.
+// minGarbageBytes is the minimum of dead bytes that is worth a compaction.
 const minGarbageBytes = 256 << 10
 
-// tableCounts are the entries of a table, from its properties.
+// tableCounts are the entry counts of a table, from its properties.
 type tableCounts struct {
 	rows    uint64
 	deletes uint64 // including the tombstones of linked tables
@@ -47,7 +47,7 @@ func countsOf(p *sstable.Properties) tableCounts {
 type census struct {
 	levels [][]pebble.SSTableInfo
 	counts map[pebble.FileNum]tableCounts
-	events uint64 // of the engine, before the tables were listed
+	events uint64 // Engine.events before the tables were listed
 
 	netRows    int64 // of all tables
 	indexBytes uint64

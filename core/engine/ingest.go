@@ -9,13 +9,15 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine/space"
 )
 
-// ingestSuffix marks the links that an ingest works on; Open removes those that an interrupted one left.
+// ingestSuffix marks an ingest's temporary links. Open removes those left by a crash.
 const ingestSuffix = ".ingesting"
 
-// Ingest adds the rows of SST files, which must hold nothing but puts of rows and not overlap each other, above all that was committed
-// before. The files stay where they are: they are linked, or copied from another file system. Commits wait meanwhile. When it returns
-// without error the rows are visible and durable, while Applied is as it was; the caller's next batch tells that they are there.
-// After a crash, or an error, the same files may be ingested again.
+// Ingest adds the rows of SSTables as newer than everything committed before. The files must
+// contain only puts of rows, and must not overlap each other. They are hard-linked, or copied from
+// another file system, and stay in place. Commits wait during the second phase (see BeginIngest).
+//
+// On success the rows are visible and durable, but Applied is unchanged: the caller's next batch
+// records the ingest. After a crash or an error, the same files may be ingested again.
 func (e *Engine) Ingest(paths []string) error {
 	i, err := e.BeginIngest(paths)
 	if err != nil {
@@ -24,14 +26,15 @@ func (e *Engine) Ingest(paths []string) error {
 	return i.Finish()
 }
 
-// Ingesting is an ingest whose rows are still to be shown.
+// Ingesting is an ingest whose rows are not visible yet.
 type Ingesting struct {
 	e     *Engine
 	links []string
 }
 
-// BeginIngest is the first half of Ingest, and most of what waits for the disk: it shows nothing, and reads and commits go on. Who called it must call
-// Finish, once: Close waits for it.
+// BeginIngest is the first phase of Ingest. It does most of the disk I/O, makes nothing visible,
+// and lets reads and commits continue. The caller must call Finish exactly once; Close waits for
+// that.
 func (e *Engine) BeginIngest(paths []string) (*Ingesting, error) {
 	if err := e.enter(); err != nil {
 		return nil, err
@@ -45,7 +48,7 @@ func (e *Engine) BeginIngest(paths []string) (*Ingesting, error) {
 	return i, nil
 }
 
-// Finish shows the rows. It is short where nothing was committed since BeginIngest.
+// Finish makes the rows visible. It is fast if nothing was committed since BeginIngest.
 func (i *Ingesting) Finish() error {
 	defer i.end()
 	return i.failed(i.finish())
@@ -61,7 +64,7 @@ func (i *Ingesting) failed(err error) error {
 func (i *Ingesting) end() {
 	i.e.shared.noteIngest()
 	for _, link := range i.links {
-		_ = i.e.opts.FS.Remove(link) // gone already if all went well, else Open will do it
+		_ = i.e.opts.FS.Remove(link) // already gone on success; Open removes any leftover
 	}
 	i.e.users.leave()
 }
@@ -76,10 +79,10 @@ func (i *Ingesting) begin(paths []string) error {
 			return fmt.Errorf("file %s: %w", path, err)
 		}
 	}
-	// Pebble is given links, because it removes what it has ingested.
+	// Pebble gets links, because it deletes the files that it ingests.
 	for _, path := range paths {
 		link := e.opts.FS.PathJoin(e.dir, fmt.Sprintf("%06d%s", e.links.Add(1), ingestSuffix))
-		i.links = append(i.links, link) // a part of a copy may be there after an error
+		i.links = append(i.links, link) // an error may leave a partial copy
 		if err := e.link(path, link); err != nil {
 			return err
 		}
@@ -95,7 +98,7 @@ func (i *Ingesting) finish() error {
 	defer e.flushMu.Unlock()
 	e.commitMu.Lock()
 	defer e.commitMu.Unlock()
-	// Pebble would wait for the flush of a memtable that overlaps the files, and that wait has no end if the flush fails.
+	// Otherwise Pebble would wait for an overlapping memtable's flush, forever if that fails.
 	r, err := e.rotateLocked()
 	if err != nil {
 		return err
@@ -113,8 +116,8 @@ func (i *Ingesting) finish() error {
 	return e.failure.err()
 }
 
-// link makes a link or copy of a synced file: that the rows are durable must not depend on whoever wrote it. The file is synced before it is linked:
-// as a rule there is nothing to write then, while a link would have to be.
+// link syncs a file and then links or copies it, so that durability does not depend on the file's
+// writer. Syncing first is usually free, whereas after linking there would be metadata to write.
 func (e *Engine) link(path, link string) error {
 	if err := e.failure.err(); err != nil {
 		return err
@@ -128,7 +131,7 @@ func (e *Engine) link(path, link string) error {
 		return err
 	}
 	err = f.Sync()
-	if space.IsFull(err) { // nobody knows what is on the disk: this is no lack of room that can be waited for
+	if space.IsFull(err) { // a failed sync leaves the file's state unknown, so it must not be retried
 		err = fmt.Errorf("sync: %v", err)
 	}
 	if err := errors.Join(err, f.Close()); err != nil {

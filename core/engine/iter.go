@@ -11,13 +11,14 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
-// IterOptions bound an iterator to [Lower, Upper); nil means open. Own records are never seen. The bounds are copied.
+// IterOptions bound an iterator to [Lower, Upper); nil is unbounded. The bounds are copied.
+// Iterators never return metadata keys.
 type IterOptions struct {
 	Lower, Upper []byte
 }
 
-// Iter walks over rows as they are stored, at the state of its making. It is not safe for concurrent use. It holds files and memory
-// and must be closed soon: what lives longer than a request takes a Snapshot.
+// Iter iterates over stored rows as of its creation. It is not safe for concurrent use. It pins
+// files and memory, so close it soon, and use a Snapshot for anything that outlives a request.
 type Iter struct {
 	e     *Engine
 	it    *pebble.Iterator // nil if the bounds are empty
@@ -25,7 +26,7 @@ type Iter struct {
 	err   error
 }
 
-// NewIter returns an iterator over what is visible now, not positioned yet.
+// NewIter returns an unpositioned iterator over the visible state.
 func (e *Engine) NewIter(opts IterOptions) (*Iter, error) {
 	e.ownerMu.RLock()
 	defer e.ownerMu.RUnlock()
@@ -48,7 +49,7 @@ func (e *Engine) newIter(r pebble.Reader, owner *keys.Owner, opts IterOptions) (
 	return &Iter{e: e, it: it, owner: owner}, nil
 }
 
-// clip keeps own records out.
+// clip narrows the bounds to exclude metadata keys.
 func clip(opts IterOptions) (lower, upper []byte) {
 	upper = keys.OwnPrefix
 	if opts.Upper != nil && bytes.Compare(opts.Upper, upper) < 0 {
@@ -57,29 +58,30 @@ func clip(opts IterOptions) (lower, upper []byte) {
 	return opts.Lower, upper
 }
 
-// First moves to the first row and says whether there is one.
+// First moves to the first row and reports whether there is one.
 func (it *Iter) First() bool { return it.move((*pebble.Iterator).First) && it.skip(true) }
 
-// Last moves to the last row and says whether there is one.
+// Last moves to the last row and reports whether there is one.
 func (it *Iter) Last() bool { return it.move((*pebble.Iterator).Last) && it.skip(false) }
 
-// Next moves to the next row and says whether there is one.
+// Next moves to the next row and reports whether there is one.
 func (it *Iter) Next() bool { return it.move((*pebble.Iterator).Next) && it.skip(true) }
 
-// Prev moves to the row before and says whether there is one.
+// Prev moves to the row before and reports whether there is one.
 func (it *Iter) Prev() bool { return it.move((*pebble.Iterator).Prev) && it.skip(false) }
 
-// SeekGE moves to the first row at or after key and says whether there is one.
+// SeekGE moves to the first row at or after key and reports whether there is one.
 func (it *Iter) SeekGE(key []byte) bool {
 	return it.usable() && it.it.SeekGE(key) && it.usable() && it.skip(true)
 }
 
-// SeekLT moves to the last row before key and says whether there is one.
+// SeekLT moves to the last row before key and reports whether there is one.
 func (it *Iter) SeekLT(key []byte) bool {
 	return it.usable() && it.it.SeekLT(key) && it.usable() && it.skip(false)
 }
 
-// Find moves to a row and says whether it is there. It never moves back: keys ascend from call to call, and before the first one stands First.
+// Find seeks forward to key and reports whether its row exists. Call First before the first Find,
+// and pass keys in ascending order.
 func (it *Iter) Find(key []byte) bool {
 	if it.Valid() && bytes.Compare(it.Key(), key) < 0 {
 		it.SeekGE(key)
@@ -91,8 +93,8 @@ func (it *Iter) move(to func(*pebble.Iterator) bool) bool {
 	return it.usable() && to(it.it) && it.usable()
 }
 
-// skip moves on while the row is foreign, and says whether there is another. All rows of a hash key
-// are foreign together, so it seeks past them: there may be millions.
+// skip moves past foreign rows (engine.E7), and reports whether a row remains. All rows of a hash
+// key are foreign together, so it seeks past them: there may be millions.
 func (it *Iter) skip(forward bool) bool {
 	for hidden(it.owner, it.it.Key()) {
 		hashKey, _, _ := keys.Split(it.it.Key())
@@ -115,8 +117,8 @@ func (it *Iter) skip(forward bool) bool {
 	return true
 }
 
-// usable ends the iteration when the engine is closing or has failed. It is asked before a move, so as not to go on, and after it, because
-// what was found may be what the failure left over.
+// usable ends the iteration if the engine is closing or has failed. It is checked before a move,
+// and again after it, because a concurrent failure may have made the result wrong.
 func (it *Iter) usable() bool {
 	switch {
 	case it.it == nil || it.err != nil:
@@ -129,7 +131,7 @@ func (it *Iter) usable() bool {
 	return it.err == nil
 }
 
-// Valid says whether the iterator stands on a row.
+// Valid reports whether the iterator is positioned on a row.
 func (it *Iter) Valid() bool { return it.it != nil && it.err == nil && it.it.Valid() }
 
 // Key is the encoded key of the row, valid until the next move; nil if the iterator is not Valid.
@@ -154,7 +156,7 @@ func (it *Iter) Value() (mutation.Value, error) {
 	return v, nil
 }
 
-// Error is why the iteration ended early, nil if it did not.
+// Error returns the error that ended the iteration early, if any.
 func (it *Iter) Error() error {
 	if it.err != nil || it.it == nil {
 		return it.err
@@ -172,7 +174,7 @@ func (it *Iter) Close() error {
 	}
 	err := it.Error()
 	if it.it != nil {
-		_ = it.it.Close() // its error is the one above
+		_ = it.it.Close() // returns the same error as above
 	}
 	it.e.users.leave()
 	it.e, it.it = nil, nil

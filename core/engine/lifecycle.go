@@ -6,8 +6,9 @@ import (
 	"sync/atomic"
 )
 
-// users counts who is inside an engine, so that Pebble is not closed under them: it panics then, and what iterators point at is not
-// the garbage collector's. It is safe for concurrent use.
+// users counts an engine's calls in progress and open iterators, so that Close can wait for them.
+// Pebble panics if used after Close, and iterators point into manually managed memory. It is safe
+// for concurrent use.
 type users struct {
 	count   atomic.Int64 // of users; far below zero once shut
 	idle    chan struct{}
@@ -18,7 +19,7 @@ const shutOffset = math.MinInt64 / 2
 
 func newUsers() *users { return &users{idle: make(chan struct{})} }
 
-// enter says whether the caller may go in; if so it must leave.
+// enter reports whether the engine is still open. If so, the caller must call leave.
 func (u *users) enter() bool {
 	if u.count.Add(1) > 0 {
 		return true
@@ -33,10 +34,10 @@ func (u *users) leave() {
 	}
 }
 
-// shutting says whether shut was called.
+// shutting reports whether shut was called.
 func (u *users) shutting() bool { return u.count.Load() < 0 }
 
-// shut lets nobody in any more. It is called once; afterwards idle is closed when the last user has left.
+// shut makes every later enter fail, and has idle closed once the last user leaves. Call it once.
 func (u *users) shut() {
 	if u.count.Add(shutOffset) == shutOffset {
 		u.idleSet.Do(func() { close(u.idle) })

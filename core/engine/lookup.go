@@ -39,7 +39,7 @@ func (l *lookups) get(r pebble.Reader, key []byte) (value []byte, closer io.Clos
 	return value, closer, err
 }
 
-// note writes only on a change, which a steady load of present keys never makes.
+// note records the result of a lookup. It writes no shared memory while all keys are found.
 func (l *lookups) note(found bool) {
 	switch score := l.absent.Load(); {
 	case found && score > 0:

@@ -9,47 +9,50 @@ import (
 	"github.com/cockroachdb/pebble"
 )
 
-// merges keeps compactions out of the way of clients that merge what was ingested with older rows. A load comes to all engines of a node at one
-// moment, and all of them would merge it at once, as fast as the disk goes. These compactions write in small pieces and rest in between, for as long as
-// SharedOptions.Rest says; less where level 0 grows meanwhile. Others, and flushes, are as fast as they can.
+// merges throttles the compactions that merge ingested rows with older ones. A load reaches all
+// engines of a node at once, and merging it at full speed would starve clients. These compactions
+// write in small pieces, and sleep in between for as long as SharedOptions.Rest says; less as level
+// 0 grows. Flushes are not throttled; see compactions for the other compactions.
 //
-// They go on one after the other, or a few at a time where many processors may merge. If all did at once they would all end late, and level 0 would grow in
-// each engine until they hurry, all at one moment.
+// Merges also take turns, SharedOptions.MergesAtOnce at a time. Run together, all would finish
+// late, level 0 would grow in every engine, and all would speed up at the same time.
 //
-// While engines are still taking the load in, clients wait for each of them in turn, so all compactions that begin then make way altogether: most of them
-// come from the flushes before the ingests, and would write all of the table anew.
+// While a node's engines are still ingesting, clients wait for each in turn, so every compaction
+// that starts then is paused. Most of those are triggered by the flush before an ingest, and would
+// rewrite the whole partition.
 //
 // Compactions that run during a step of a manual compaction are throttled in the same way.
 //
-// An engine has one compaction at a time. Its events come in order, so what is not atomic needs no lock.
+// An engine runs one compaction at a time and its events arrive in order, so the non-atomic fields
+// need no lock.
 type merges struct {
 	shared  *Shared
 	behind  *atomic.Int32           // sublevels of level 0
-	loaded  map[pebble.FileNum]bool // tables above the last level with ingested rows, which have to be merged once more
-	merging bool                    // the compaction at hand has such rows
+	loaded  map[pebble.FileNum]bool // tables above the last level that contain ingested rows
+	merging bool                    // the current compaction has ingested rows
 	step    atomic.Pointer[step]    // of a manual compaction, nil if none runs
 	output  atomic.Pointer[mergeOutput]
 	closing <-chan struct{}
 	failed  <-chan struct{}
 }
 
-// mergeOutput is the table that such a compaction writes.
+// mergeOutput is the table that a throttled compaction is writing.
 type mergeOutput struct {
 	path  string
 	step  *step     // nil unless the compaction is manual
-	since time.Time // the last rest ended
+	since time.Time // end of the last sleep
 }
 
 const (
-	// mergePiece is how long is worked between two rests.
+	// mergePiece is the working time between two sleeps.
 	mergePiece = time.Millisecond
-	// restPiece is how often somebody who rests looks at level 0.
+	// restPiece is how often a sleeping merge rechecks level 0.
 	restPiece = 100 * time.Millisecond
 )
 
 const lastLevel = 6
 
-// turns are the merges of a node that go on.
+// turns tracks which merges of a node may run.
 type turns struct {
 	most int // see SharedOptions.MergesAtOnce
 
@@ -59,19 +62,19 @@ type turns struct {
 
 type turn struct {
 	of   *merges
-	seen time.Time // it has last asked to go on
+	seen time.Time // when the merge last called take
 }
 
 const (
-	// overtakes is by how many tables on level 0 an engine is ahead of the one whose merge goes on, and takes its turn.
+	// overtakes is how much deeper an engine's level 0 must be to take a running merge's turn.
 	overtakes = maxL0Sublevels / 6
-	// hurries is how many make a merge go on without a turn: commits wait soon.
+	// hurries is the depth at which a merge runs without a turn, because commits would soon stall.
 	hurries = maxL0Sublevels - overtakes
-	// idles is after how long a turn is free of which nothing is heard: its disk hangs, or is full.
+	// idles is how long a turn may go unused, as on a hung or full disk, before another takes it.
 	idles = 10 * time.Second
 )
 
-// take says whether a merge may go on.
+// take acquires or renews a turn for m, and reports whether m may run.
 func (t *turns) take(m *merges, now time.Time) bool {
 	behind := m.behind.Load()
 	if behind >= hurries {
@@ -94,7 +97,7 @@ func (t *turns) take(m *merges, now time.Time) bool {
 	return true
 }
 
-// leave lets the next merge go on, if it was this one's turn.
+// leave releases m's turn, if it has one.
 func (t *turns) leave(m *merges) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -108,7 +111,7 @@ func (m *merges) begin(c *pebble.CompactionInfo) {
 	}
 	for _, level := range c.Input {
 		for _, t := range level.Tables {
-			// What was ingested has one sequence number, as long as it was not written anew.
+			// An ingested table has a single sequence number until it is rewritten.
 			ingested := t.SmallestSeqNum == t.LargestSeqNum && t.LargestSeqNum > 0
 			m.merging = m.merging || ingested || m.loaded[t.FileNum]
 		}
@@ -140,7 +143,8 @@ func (m *merges) end(c *pebble.CompactionInfo) {
 	}
 }
 
-// rest is called before each write to a file. Close does not wait for a merge: it begins anew when the engine is opened again.
+// rest throttles a merge, and is called before each write to a file. Close cancels a merge instead
+// of waiting for it; Pebble restarts it after the next Open.
 func (m *merges) rest(path string, n int) error {
 	o := m.output.Load()
 	if o == nil || o.path != path {
@@ -160,7 +164,7 @@ func (m *merges) rest(path string, n int) error {
 	if worked < mergePiece || m.shared.opts.Rest == nil {
 		return nil
 	}
-	// Work without a rest is not counted either: others would have to make up for it.
+	// Do not report unthrottled work to Rest, or other merges would have to sleep for it.
 	if patience := m.patience(); patience > 0 {
 		until := time.Now().Add(m.shared.opts.Rest(time.Duration(float64(worked) * patience)))
 		for open := true; open && m.patience() > 0; {
@@ -181,7 +185,7 @@ func (m *merges) rest(path string, n int) error {
 	return nil
 }
 
-// pause waits, and says whether the engine is still open and sound.
+// pause sleeps, and reports whether the engine is still open and has not failed.
 func (m *merges) pause(d time.Duration) bool {
 	m.shared.rested.Add(int64(d))
 	timer := time.NewTimer(d)
@@ -195,7 +199,8 @@ func (m *merges) pause(d time.Duration) bool {
 	return false
 }
 
-// patience is the part of the work that is rested for: all of it, until level 0 is a third of what makes commits wait, and nothing from two thirds on.
+// patience returns the fraction of the work that is throttled: 1 until level 0 is a third of the
+// depth that stalls commits, falling to 0 at two thirds.
 func (m *merges) patience() float64 {
 	const third = maxL0Sublevels / 3
 	return min(1, max(0, float64(2*third-m.behind.Load())/third))

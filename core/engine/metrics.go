@@ -8,13 +8,13 @@ import (
 
 // Metrics are gauges, and counters since the engine was opened.
 type Metrics struct {
-	UnflushedBytes      int64 // committed, in memory only, as estimated
+	UnflushedBytes      int64 // estimate of committed bytes that are only in memory
 	MemTables           int64
 	TableFiles          int64
 	TableBytes          uint64
 	L0Files             int64
-	L0Sublevels         int64 // how many tables a read looks at on level 0
-	ReadAmplification   int64 // and in all
+	L0Sublevels         int64 // tables that a read consults in level 0
+	ReadAmplification   int64 // tables that a read consults in all levels
 	ObsoleteTableBytes  uint64
 	Flushes             int64
 	Compactions         int64
@@ -23,13 +23,14 @@ type Metrics struct {
 	FlushedBytes        uint64
 	CompactedBytes      uint64
 	IngestedBytes       uint64
-	FilterHits          int64 // tables that a read did not have to look into
+	FilterHits          int64 // table reads that a bloom filter avoided
 	FilterMisses        int64
 	OpenIterators       int64
 	OpenSnapshots       int64
 }
 
-// Metrics reads them. It takes Pebble's mutex for some microseconds. They are zero on a closed engine.
+// Metrics returns the engine's metrics, or zeros once it is closed. It briefly holds Pebble's
+// mutex.
 func (e *Engine) Metrics() Metrics {
 	if !e.users.enter() {
 		return Metrics{}
@@ -67,14 +68,14 @@ func addLevels(out *Metrics, m *pebble.Metrics) {
 	}
 }
 
-// EstimateSize is the bytes of all tables, plus what is committed and not flushed yet; 0 on a closed engine.
-// It is for whoever asks often: Pebble is asked only when its tables may have changed.
+// EstimateSize returns the bytes of all tables plus the unflushed bytes, or 0 on a closed engine.
+// It is cheap to call often: it queries Pebble only if the tables may have changed.
 func (e *Engine) EstimateSize() uint64 {
 	if !e.users.enter() {
 		return 0
 	}
 	defer e.users.leave()
-	events := e.events.Load() // before the size: one that comes in between has it read again
+	events := e.events.Load() // load first: a concurrent event then invalidates the cached size
 	size := e.tableBytes.Load()
 	if size == nil || size.events != events {
 		var m Metrics
@@ -87,11 +88,11 @@ func (e *Engine) EstimateSize() uint64 {
 
 // tablesSize is the size of all tables of an engine.
 type tablesSize struct {
-	events uint64 // of the engine, when it was read
+	events uint64 // Engine.events when bytes was read
 	bytes  uint64
 }
 
-// SharedMetrics are of the caches and memtables of a node.
+// SharedMetrics describe the caches and memtables of a node.
 type SharedMetrics struct {
 	UnflushedBytes     int64
 	BlockCacheBytes    int64
@@ -99,12 +100,12 @@ type SharedMetrics struct {
 	BlockCacheMisses   int64
 	Engines            int64
 	MemTableArenaBytes int64         // reserved by Pebble for memtables, used or not
-	Rested             time.Duration // of compactions, see SharedOptions.Rest
-	ReclaimedBytes     uint64        // by which StepReclaim has shrunk the engines
+	Rested             time.Duration // time that merges have slept, see SharedOptions.Rest
+	ReclaimedBytes     uint64        // freed by StepReclaim
 	QueuedCompactions  int64         // waiting for a slot, see SharedOptions.CompactionsAtOnce
 }
 
-// Metrics reads them.
+// Metrics returns the current metrics.
 func (s *Shared) Metrics() SharedMetrics {
 	m := s.cache.Metrics()
 	s.mu.Lock()

@@ -12,26 +12,29 @@ import (
 
 // Options of one engine. The zero value is usable.
 type Options struct {
-	// FS is the file system; nil means the operating system's. It is always handed to Pebble explicitly, which else starts
-	// goroutines per open file to watch for slow disks. Engines of a node share one.
+	// FS is the file system, shared by a node's engines; nil means the operating system's. It is
+	// always passed to Pebble, which would otherwise start a slow-disk monitor for each open file.
 	FS FS
-	// Shared holds the caches and the memtable budget of the node; nil means small ones of this engine's own.
+	// Shared holds the node's caches and memtable budget; nil gives the engine small private ones.
 	Shared *Shared
-	// MemTableBytes is how much one memtable holds, DefaultMemTableBytes if 0. A full one is flushed in the background.
+	// MemTableBytes is the size of a memtable, DefaultMemTableBytes if 0. A full one is flushed in
+	// the background.
 	MemTableBytes uint64
 	// Logger gets Pebble's messages at debug level; nil discards them.
 	Logger *slog.Logger
-	// OnFatal is called once, on a goroutine of its own, with the failure that stopped the engine (E5). It may call the engine.
+	// OnFatal is called once, on its own goroutine, with the failure that stopped the engine
+	// (engine.E5). It may call the engine.
 	OnFatal func(error)
-	// DisableAutomaticCompactions makes what the engine does depend on its calls alone, for simulations.
+	// DisableAutomaticCompactions makes the engine's behaviour depend only on calls, for simulations.
 	DisableAutomaticCompactions bool
-	// MustExist makes opening fail, and leave the directory as it is, where there is no engine.
+	// MustExist makes Open fail, without changing the directory, if that contains no engine.
 	MustExist bool
-	// ReadOnly opens an existing directory without changing anything in it, not even a lock file: for checkpoints.
+	// ReadOnly opens an existing directory, such as a checkpoint, without writing even a lock file.
 	ReadOnly bool
 }
 
-// DefaultMemTableBytes suits nodes with hundreds of engines, whose memtables are flushed by the shared budget long before.
+// DefaultMemTableBytes suits nodes with hundreds of engines, where the shared budget flushes
+// memtables long before they are full.
 const DefaultMemTableBytes = 8 << 20
 
 const (
@@ -39,7 +42,6 @@ const (
 	maxMemTableBytes = 1 << 30
 )
 
-// withDefaults fills in what was left out.
 func (o Options) withDefaults() Options {
 	if o.FS == nil {
 		o.FS = vfs.Default
@@ -61,19 +63,20 @@ func (o Options) validate() error {
 }
 
 const (
-	bottomTableBytes = 64 << 20 // the size of SSTs below level 0, as RocksDB has it
-	flushTableBytes  = 16 << 20 // of those on level 0
+	bottomTableBytes = 64 << 20 // size of tables below level 0, as in RocksDB
+	flushTableBytes  = 16 << 20 // size of tables in level 0
 	baseLevelBytes   = 256 << 20
-	manifestBytes    = 4 << 20 // after which the manifest is rewritten; Pebble would let each grow to 128 MiB
-	// flushesPerMerge is how many flushes lie over each other on level 0 before they are merged into the level below, as RocksDB has it. Most partitions fit
-	// into one table or a few, which such a merge writes anew: with two flushes, Pebble's default, busy partitions did little else.
+	manifestBytes    = 4 << 20 // size at which the manifest is rewritten; Pebble's default is 128 MiB
+	// flushesPerMerge is the depth of level 0 that triggers its compaction, as in RocksDB. Most
+	// partitions fit in a few tables, which each such compaction rewrites. With Pebble's default of
+	// two, busy partitions did little else.
 	flushesPerMerge = 4
-	// noStall keeps Pebble from ever making a commit wait: it would wait in a way that neither a failure nor Close ends. The engine
-	// makes commits wait itself, see room.go.
+	// noStall disables Pebble's write stall, which ends neither on a failure nor on Close. The engine
+	// stalls commits itself; see room.go.
 	noStall = 1 << 30
 )
 
-// pebbleOptions is how every engine configures Pebble. See DESIGN.md for what must not change (E6).
+// pebbleOptions configures Pebble. See DESIGN.md for the settings that must not change (engine.E6).
 func pebbleOptions(o Options, fs vfs.FS, shared *Shared) *pebble.Options {
 	p := &pebble.Options{
 		FS:                          fs,
@@ -89,7 +92,7 @@ func pebbleOptions(o Options, fs vfs.FS, shared *Shared) *pebble.Options {
 		Levels:                      levels(),
 		MaxManifestFileSize:         manifestBytes,
 		LBaseMaxBytes:               baseLevelBytes,
-		L0CompactionThreshold:       2 * flushesPerMerge, // Pebble counts the tables over each other twice
+		L0CompactionThreshold:       2 * flushesPerMerge, // Pebble counts each sublevel twice
 		DisableAutomaticCompactions: o.DisableAutomaticCompactions,
 		ReadOnly:                    o.ReadOnly,
 		ErrorIfNotExists:            o.ReadOnly || o.MustExist,
@@ -97,10 +100,10 @@ func pebbleOptions(o Options, fs vfs.FS, shared *Shared) *pebble.Options {
 	return p
 }
 
-// bloomFilter has ten bits per key, whole keys, one filter per table: as RocksDB reads it.
+// bloomFilter has ten bits per key. Filters cover whole keys, one per table, as RocksDB expects.
 const bloomFilter = bloom.FilterPolicy(10)
 
-// levels has one entry for level 0; Pebble uses the last one for all levels below.
+// levels returns the options of each level. Only the file size of level 0 differs.
 func levels() []pebble.LevelOptions {
 	l := pebble.LevelOptions{
 		Compression:    pebble.SnappyCompression,
@@ -113,8 +116,8 @@ func levels() []pebble.LevelOptions {
 	return []pebble.LevelOptions{l, below, below, below, below, below, below}
 }
 
-// refuseMerge is the merger that RocksDB writes down when there is none. Nothing here writes merge operands, so one that turns up is
-// foreign or corrupt.
+// refuseMerge has the name that RocksDB records when there is no merger. The engine writes no merge
+// operands, so any that it finds are foreign or corrupt.
 var refuseMerge = &pebble.Merger{
 	Name: "nullptr",
 	Merge: func(key, _ []byte) (pebble.ValueMerger, error) {

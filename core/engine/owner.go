@@ -10,7 +10,7 @@ import (
 )
 
 // After a partition split both halves store all rows for a while. The metadata key "owner" says
-// which of them are foreign, and every read skips those until they are purged (E7).
+// which of them are foreign, and every read skips those until they are purged (engine.E7).
 
 const ownerName = "owner"
 
@@ -125,7 +125,7 @@ func (e *Engine) rebase(owner keys.Owner, records map[string][]byte, applied App
 	if err := b.seal(); err != nil {
 		return err
 	}
-	// Not Commit and Flush: they insist that the position only grows, and that level 0 is short.
+	// Commit and Flush would not do: Commit rejects a lower position, and waits on a deep level 0.
 	if err := e.apply(b, batchSize{}); err != nil {
 		return err
 	}

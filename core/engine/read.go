@@ -12,7 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
-// Get returns a row as it is stored, tombstones and expired rows included. Data is the caller's to keep.
+// Get returns a stored row, even a tombstone or an expired one. The caller owns v.Data.
 func (e *Engine) Get(key []byte) (v mutation.Value, found bool, err error) {
 	if err := e.enter(); err != nil {
 		return mutation.Value{}, false, err
@@ -28,7 +28,8 @@ func (e *Engine) Get(key []byte) (v mutation.Value, found bool, err error) {
 	return v, found, nil
 }
 
-// Timetag returns the timetag of a row as it is stored, tombstones and expired rows included. It copies nothing of it.
+// Timetag returns the timetag of a stored row, even a tombstone or an expired one, without copying
+// its data.
 func (e *Engine) Timetag(key []byte) (t hlc.Timetag, found bool, err error) {
 	if err := e.enter(); err != nil {
 		return 0, false, err
@@ -77,7 +78,7 @@ func (e *Engine) getRow(r pebble.Reader, key []byte) (mutation.Value, bool, erro
 	return v, true, nil
 }
 
-// Own returns an own record of the replica. The value is the caller's to keep.
+// Own returns the value of a metadata key. The caller owns the result.
 func (e *Engine) Own(name string) ([]byte, bool, error) {
 	if err := e.enter(); err != nil {
 		return nil, false, err
@@ -102,8 +103,8 @@ func getOwn(r pebble.Reader, name string) ([]byte, bool, error) {
 	return append([]byte{}, raw...), true, nil
 }
 
-// OwnRange calls fn for every own record whose name begins with prefix, in the order of names, until fn returns an error, which it
-// returns. val is valid only during the call.
+// OwnRange calls fn for each metadata key whose name begins with prefix, in name order. It stops at
+// fn's first error and returns it. val is valid only during the call.
 func (e *Engine) OwnRange(prefix string, fn func(name string, val []byte) error) error {
 	if err := e.enter(); err != nil {
 		return err
@@ -123,7 +124,7 @@ func (e *Engine) OwnRange(prefix string, fn func(name string, val []byte) error)
 	return stop
 }
 
-// rangeOwn calls fn until it returns false. The error is not fn's.
+// rangeOwn calls fn until it returns false, and returns any read error.
 func rangeOwn(r pebble.Reader, prefix string, fn func(name string, val []byte) bool) error {
 	lower := keys.Own(prefix)
 	it, err := r.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: keys.Next(lower)})

@@ -23,8 +23,8 @@ const (
 
 // reclaimer is the state of one engine's automatic compaction. Only StepReclaim uses it.
 type reclaimer struct {
-	events  uint64    // of the census that was seen last
-	deletes uint64    // of the engine, when last seen
+	events  uint64    // census.events, when last seen
+	deletes uint64    // Engine.deletes, when last seen
 	changed time.Time // when deletes last grew
 	clean   bool      // nothing was due, and nothing has changed since
 	after   time.Time // backoff

@@ -5,14 +5,14 @@ import (
 	"sync"
 )
 
-// A commit waits, rather than queue without bound, when maxMemTables memtables' worth of batches is not flushed yet, or when
-// maxL0Sublevels tables would have to be looked at for every key that is read on level 0.
+// Commits stall when maxMemTables memtables' worth of batches is unflushed, or when level 0 has
+// maxL0Sublevels sublevels, each of which a read must consult.
 const (
 	maxMemTables   = 4
 	maxL0Sublevels = 24
 )
 
-// awaitRoom returns when a batch may be applied. commitMu is held.
+// awaitRoom waits until a batch may be applied. The caller holds commitMu.
 func (e *Engine) awaitRoom(size batchSize) error {
 	for {
 		if err := e.failure.err(); err != nil {
@@ -33,7 +33,7 @@ func (e *Engine) awaitRoom(size batchSize) error {
 	}
 }
 
-// makeRoom says whether there is room now; else it waits for some.
+// makeRoom reports whether a commit may proceed. If not, it first waits for a flush or compaction.
 func (e *Engine) makeRoom() (bool, error) {
 	if err := e.settle(); err != nil {
 		return false, err
@@ -51,7 +51,7 @@ func (e *Engine) makeRoom() (bool, error) {
 	return true, nil
 }
 
-// settle brings the account up to date after flushes and compactions that Pebble did by itself.
+// settle updates unflushed and l0Sublevels after Pebble's own flushes and compactions.
 func (e *Engine) settle() error {
 	if events := e.events.Load(); e.settled.Swap(events) == events {
 		return nil
@@ -86,13 +86,13 @@ func (e *Engine) signalRoom() {
 	}
 }
 
-// gate bounds what is committed while a checkpoint is made: what fits into the fresh memtable stays there, so that nothing reaches
-// the tables that the checkpoint is made of.
+// gate limits commits during a checkpoint to the capacity of the new memtable, so that none of them
+// is flushed into the checkpoint's tables.
 type gate struct {
-	done chan struct{} // closed when the checkpoint is made
+	done chan struct{} // closed when the checkpoint ends
 
 	mu   sync.Mutex // guards room
-	room int64      // bytes that surely fit
+	room int64      // bytes that are certain to fit
 }
 
 func (g *gate) fits(size batchSize) bool {
@@ -101,7 +101,7 @@ func (g *gate) fits(size batchSize) bool {
 	return !size.large && size.worst <= g.room
 }
 
-// take says whether the batch fits, and accounts for it.
+// take reserves space for the batch, and reports whether it fits.
 func (g *gate) take(size batchSize) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

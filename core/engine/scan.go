@@ -10,19 +10,20 @@ import (
 // Digest is the digest of a set of rows; see package digest.
 type Digest = digest.Digest
 
-// DigestOptions bound a digest to the rows in [Lower, Upper), nil means open, that are live at AtSeconds (since
-// keys.EpochUnixSeconds). Content leaves the timetag out.
+// DigestOptions select the rows in [Lower, Upper) that are live at AtSeconds (since
+// keys.EpochUnixSeconds). A nil bound is open. Content omits the timetag.
 type DigestOptions struct {
 	Lower, Upper []byte
 	AtSeconds    uint32
 	Content      bool
 }
 
-// checkEvery is how many rows are hashed between two looks at the context.
+// checkEvery is how many rows are hashed between two checks of the context.
 const checkEvery = 1024
 
-// Digest reads all rows of a range, at the state of the call, and returns their digest. It ends early with ctx's error. Rows that were
-// swept before AtSeconds are missing: see docs/formats/digest.md on when two digests may be compared.
+// Digest returns the digest of a range of rows as of the call, or ctx's error if ctx ends first.
+// Rows that were already swept are missing; docs/formats/digest.md says when digests are
+// comparable.
 func (e *Engine) Digest(ctx context.Context, opts DigestOptions) (Digest, error) {
 	it, err := e.NewIter(IterOptions{Lower: opts.Lower, Upper: opts.Upper})
 	if err != nil {

@@ -10,8 +10,9 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine/damage"
 )
 
-// Scrub reads every table of the engine from the disk and verifies it. wait is called before each read, to bound the rate. What is found
-// stops the engine like any damage that is read (E5). It ends early, with ErrClosed, when the engine is closed, and with an error of wait.
+// Scrub reads every table from disk and verifies it, calling wait before each read to limit the
+// rate. Corruption stops the engine, as in any read (engine.E5). Scrub ends early with ErrClosed if
+// the engine closes, or with wait's error.
 func (e *Engine) Scrub(wait func(bytes int) error) error {
 	if err := e.enter(); err != nil {
 		return err
@@ -40,12 +41,12 @@ func (e *Engine) Scrub(wait func(bytes int) error) error {
 	return nil
 }
 
-// tables are those that the state is in now, by their paths.
+// tables returns the live tables by path.
 func (e *Engine) tables() map[string]pebble.SSTableInfo {
 	paths := map[string]pebble.SSTableInfo{}
 	levels, err := e.db.SSTables()
 	if err != nil {
-		return nil // it has no cause to: it only lists
+		return nil // cannot happen: listing does no I/O
 	}
 	for _, level := range levels {
 		for _, t := range level {
@@ -59,7 +60,7 @@ func tablePath(e *Engine, t pebble.SSTableInfo) string {
 	return e.opts.FS.PathJoin(e.dir, t.FileNum.String()+damage.TableSuffix)
 }
 
-// has says whether a table is part of the state.
+// has reports whether a table is live.
 func (e *Engine) has(name string) bool {
 	_, ok := e.tables()[name]
 	return ok

@@ -14,14 +14,15 @@ import (
 
 // SharedOptions are per node. The zero value is small and usable.
 type SharedOptions struct {
-	CacheBytes          int64            // of the block cache, 64 MiB if 0
-	MemTableBudgetBytes int64            // of what is in all memtables together, 64 MiB if 0
+	CacheBytes          int64            // block cache size, 64 MiB if 0
+	MemTableBudgetBytes int64            // total for all memtables, 64 MiB if 0
 	TableCacheFiles     int              // SSTs kept open, 1,000 if 0
-	MaxUnflushed        time.Duration    // age of the oldest write that is in memory only, 5 minutes if 0: it holds the raft log back
+	MaxUnflushed        time.Duration    // maximum age of an unflushed write, which pins the raft log; 5 minutes if 0
 	Now                 func() time.Time // the clock of MaxUnflushed, time.Now if nil
-	// Rest says how long to rest behind a piece of work that took so long: of all compactions that merge what was ingested with older rows. nil is no rest.
+	// Rest returns how long to sleep after working for the given time. It throttles all compactions
+	// that merge ingested rows with older ones. nil means no throttling.
 	Rest func(worked time.Duration) time.Duration
-	// MergesAtOnce is how many of these go on at a time, 1 if 0.
+	// MergesAtOnce is how many such compactions run concurrently, 1 if 0.
 	MergesAtOnce int
 	// CompactionsAtOnce limits the other automatic compactions of all engines while they keep up with
 	// the writes. 0 means no limit and no throttling.
@@ -50,9 +51,11 @@ func (o SharedOptions) withDefaults() SharedOptions {
 	return o
 }
 
-// Shared is what the engines of one node have in common: block cache, open tables, memtable budget. It is safe for concurrent use.
+// Shared holds the block cache, table cache and memtable budget of a node's engines. It is safe for
+// concurrent use.
 //
-// The budget is soft: Step brings the sum back below it, one engine at a time; what bounds a single engine is Commit, which waits.
+// The budget is soft: Step flushes one engine at a time until the total is within it. The hard
+// limit is per engine, where Commit stalls.
 type Shared struct {
 	opts   SharedOptions
 	cache  *pebble.Cache
@@ -62,17 +65,17 @@ type Shared struct {
 	rested         atomic.Int64  // ns, see SharedOptions.Rest
 	reclaimed      atomic.Uint64 // bytes, see StepReclaim
 	held           atomic.Int64  // when HoldCompactions was last called, ns since 1970
-	ingested       atomic.Int64  // when an engine has last begun or ended an ingest, ns since 1970
+	ingested       atomic.Int64  // when an ingest last began or ended, ns since 1970
 	wake           chan struct{} // holds one token when the budget was exceeded
 	turns          turns
 	compactions    compactions
 
 	mu       sync.Mutex // guards all below
-	engines  []*Engine  // in the order of their opening
+	engines  []*Engine  // in the order opened
 	reserved reservation
 }
 
-// NewShared makes the shared parts. The owner closes them after the last engine.
+// NewShared creates the shared state. The caller closes it after the last engine.
 func NewShared(opts SharedOptions) *Shared {
 	mapArenas()
 	opts = opts.withDefaults()
@@ -89,14 +92,14 @@ func NewShared(opts SharedOptions) *Shared {
 	}
 }
 
-// MemTableBytes returns the memtable size for one of so many engines. Flushed in turn, memtables are
-// half full on average, so each may be twice its share of the budget. Pebble never shrinks one: the
-// first engines of a node leave room for later ones.
+// MemTableBytes returns the memtable size for a node with the given number of engines. Flushed in
+// turn, memtables are half full on average, so each may be twice its share of the budget. Pebble
+// never shrinks one, so the first engines of a node leave part of the budget for later ones.
 func (s *Shared) MemTableBytes(engines int) uint64 {
 	const fewestEngines, largest = 16, 64 << 20
 	share := 2 * s.opts.MemTableBudgetBytes / int64(max(engines, fewestEngines))
 	size := min(max(share, DefaultMemTableBytes), largest)
-	return 1 << bits.Len64(uint64(size)-1) // Pebble doubles them; only what is written occupies memory
+	return 1 << bits.Len64(uint64(size)-1) // Pebble grows memtables by doubling; unwritten parts cost no memory
 }
 
 // Close releases the caches. Engines that still use them keep them until they are closed.
@@ -114,13 +117,13 @@ func (s *Shared) register(e *Engine) {
 	s.reserved.apply()
 }
 
-// unregister forgets an engine that nobody is inside of any more. What was in its memtables no longer counts.
+// unregister removes an engine that has no users left, and its unflushed bytes from the total.
 func (s *Shared) unregister(e *Engine) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	i := slices.Index(s.engines, e)
 	if i < 0 {
-		return // it never was: read-only, or Open failed
+		return // never registered: read-only, or Open failed
 	}
 	s.engines = slices.Delete(s.engines, i, i+1)
 	s.reserved.remove(e)
@@ -137,7 +140,7 @@ func (s *Shared) Interrupt() {
 	}
 }
 
-// account changes the sum over all engines, and wakes Run when it exceeds the budget.
+// account adjusts the total of unflushed bytes, and wakes Run if it grows beyond the budget.
 func (s *Shared) account(by int64) {
 	if s.unflushedBytes.Add(by) <= s.opts.MemTableBudgetBytes || by <= 0 {
 		return
@@ -148,13 +151,13 @@ func (s *Shared) account(by int64) {
 	}
 }
 
-// UnflushedBytes is how much is in the memtables of all engines, as estimated.
+// UnflushedBytes estimates the bytes in the memtables of all engines.
 func (s *Shared) UnflushedBytes() int64 { return s.unflushedBytes.Load() }
 
-// stepInterval is how often Run looks at the age of what is not flushed.
+// stepInterval is how often Run checks the age of unflushed writes.
 const stepInterval = time.Second
 
-// Run keeps the budget and the age, and compacts deleted rows, until ctx ends.
+// Run enforces the memtable budget and MaxUnflushed, and compacts deleted rows, until ctx ends.
 func (s *Shared) Run(ctx context.Context) error {
 	var reclaiming sync.WaitGroup
 	defer reclaiming.Wait()
@@ -173,7 +176,7 @@ func (s *Shared) Run(ctx context.Context) error {
 	}
 }
 
-// ingestsApart is how far apart the ingests of one load are at most, in the engines of a node.
+// ingestsApart is the longest expected gap between two ingests of one load on a node.
 const ingestsApart = 2 * time.Second
 
 func (s *Shared) noteIngest() { s.ingested.Store(s.opts.Now().UnixNano()) }
@@ -185,8 +188,8 @@ const holdFor = 5 * time.Second
 // file on, unless level 0 grows too long. A caller that clients wait for then has the disk.
 func (s *Shared) HoldCompactions() { s.held.Store(s.opts.Now().UnixNano()) }
 
-// holding says whether compactions pause: for HoldCompactions, or while engines ingest a load one
-// after the other. It is false where nothing is to rest.
+// holding reports whether compactions are paused: by HoldCompactions, or while engines ingest a
+// load one after the other. It is always false without SharedOptions.Rest.
 func (s *Shared) holding() bool {
 	recent := func(at *atomic.Int64, within time.Duration) bool {
 		since := s.opts.Now().Sub(time.Unix(0, at.Load()))
@@ -195,10 +198,10 @@ func (s *Shared) holding() bool {
 	return s.opts.Rest != nil && (recent(&s.ingested, ingestsApart) || recent(&s.held, holdFor))
 }
 
-// Step flushes the engine that holds its log back the longest, if all memtables together exceed the budget or if that engine's oldest
-// write is too old, and says whether it flushed one. It waits for the flush, so one Run flushes one engine at a time. An engine
-// that fails at it reports that itself. If none holds its log back too long, Step flushes one whose
-// memtable slows down its reads (lookups.onlyRead).
+// Step flushes at most one engine, waits for the flush, and reports whether one succeeded. If the
+// memtables exceed the budget or a write is older than MaxUnflushed, it picks the engine with the
+// oldest unflushed write, which pins the raft log. Otherwise it picks one whose memtable slows down
+// its reads (lookups.onlyRead). An engine whose flush fails reports the failure itself.
 func (s *Shared) Step() bool {
 	e := s.toFlush()
 	if e == nil {
@@ -207,7 +210,7 @@ func (s *Shared) Step() bool {
 	return e.Flush() == nil
 }
 
-// toFlush picks the engine to flush, nil if none needs to be. Of engines with equally old writes the one that was opened first comes first.
+// toFlush picks the engine to flush, or nil. On equally old writes, the first one opened wins.
 func (s *Shared) toFlush() *Engine {
 	var pick, onlyRead *Engine
 	var since time.Time
@@ -226,7 +229,8 @@ func (s *Shared) toFlush() *Engine {
 	return pick
 }
 
-// list brings the reservations up to date and returns the engines. They are looked at without the lock: that may wait for a disk.
+// list updates the reservations and returns the engines. It returns a copy, so that callers can use
+// them, which may wait for the disk, without the lock.
 func (s *Shared) list() []*Engine {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -237,7 +241,8 @@ func (s *Shared) list() []*Engine {
 	return slices.Clone(s.engines)
 }
 
-// pending is since when the engine holds its log back; ok is false if it does not, or cannot be helped.
+// pending returns the time of the engine's oldest unflushed write. ok is false if there is none, or
+// if the engine is closed or has failed.
 func (e *Engine) pending() (since time.Time, ok bool) {
 	if e.enter() != nil {
 		return time.Time{}, false
@@ -249,8 +254,9 @@ func (e *Engine) pending() (since time.Time, ok bool) {
 	return e.unflushed.oldest()
 }
 
-// reservation gives back to the block cache what Pebble takes from it for memtables. Pebble reserves a memtable's whole arena, and
-// that of a spare one per engine, although only what is used of an arena is memory: with a thousand engines the cache would be gone.
+// reservation returns to the block cache the capacity that Pebble reserves for memtables. Pebble
+// reserves each whole arena, and a spare per engine, although only the used part occupies memory. A
+// thousand engines would leave no cache.
 type reservation struct {
 	cache   *pebble.Cache
 	arenas  map[*Engine]arena
@@ -259,14 +265,14 @@ type reservation struct {
 	release func()
 }
 
-// arena is what one engine's memtables have reserved.
+// arena is the reservation of one engine's memtables.
 type arena struct {
 	bytes  int64
-	events uint64 // of the engine, when it was read
-	again  bool   // it was read a second time at these events: Pebble tells of a flush before it frees the memtable
+	events uint64 // Engine.events when bytes was read
+	again  bool   // bytes was reread at the same events: Pebble reports a flush before it frees the memtable
 }
 
-// update reads an engine's reservation anew if flushes have ended since.
+// update rereads an engine's reservation if it may have changed.
 func (r *reservation) update(e *Engine) {
 	old, known := r.arenas[e]
 	events := e.events.Load()
@@ -286,7 +292,7 @@ func (r *reservation) remove(e *Engine) {
 	delete(r.arenas, e)
 }
 
-// apply makes the sum effective: a negative reservation.
+// apply offsets the total with a negative reservation.
 func (r *reservation) apply() {
 	if r.bytes == r.applied {
 		return
@@ -295,6 +301,6 @@ func (r *reservation) apply() {
 	r.release = r.cache.Reserve(int(-r.bytes))
 	r.applied = r.bytes
 	if old != nil {
-		old() // second, or the cache would shrink in between and evict
+		old() // after the new one, or the cache would briefly shrink and evict
 	}
 }

@@ -11,8 +11,9 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
-// Snapshot is the state at the moment of its making. It holds no files and little memory, but keeps overwritten rows from being
-// dropped by compactions until it is closed, by its owner or by Engine.Close. It is safe for concurrent use.
+// Snapshot is a point-in-time view of the engine. It pins no files and little memory, but keeps
+// compactions from dropping overwritten rows until its owner or Engine.Close closes it. It is safe
+// for concurrent use.
 type Snapshot struct {
 	e     *Engine
 	mu    sync.RWMutex // guards snap
@@ -20,7 +21,8 @@ type Snapshot struct {
 	owner *keys.Owner
 }
 
-// NewSnapshot returns a snapshot of what is visible now. On a closed or failed engine every use of it fails.
+// NewSnapshot returns a snapshot of the visible state. If the engine is closed or has failed, every
+// use of the snapshot fails.
 func (e *Engine) NewSnapshot() *Snapshot {
 	s := &Snapshot{e: e}
 	if e.enter() != nil {
@@ -36,7 +38,7 @@ func (e *Engine) NewSnapshot() *Snapshot {
 	return s
 }
 
-// NewIter returns an iterator over the snapshot, which may be closed before it.
+// NewIter returns an iterator over the snapshot. The iterator may outlive the snapshot.
 func (s *Snapshot) NewIter(opts IterOptions) (*Iter, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -67,7 +69,7 @@ func (s *Snapshot) Get(key []byte) (v mutation.Value, found bool, err error) {
 	return v, found, nil
 }
 
-// Applied is the position of the snapshot, read from it: no other state stands at that index.
+// Applied returns the snapshot's log position, read from the snapshot itself so that it is exact.
 func (s *Snapshot) Applied() (Applied, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -135,7 +137,7 @@ func (s *Snapshot) read(fn func() error) error {
 	return s.e.readError(fn())
 }
 
-// gone is why there is no snapshot.
+// gone returns the error for using a closed snapshot.
 func (s *Snapshot) gone() error {
 	if err := s.e.failure.err(); err != nil {
 		return err
@@ -156,14 +158,15 @@ func (s *Snapshot) Close() error {
 	return err
 }
 
-// forget is last: while it is known, Engine.Close waits for the snapshot to be closed.
+// forget unregisters a snapshot. It must come last, because Engine.Close waits only for registered
+// snapshots.
 func (e *Engine) forget(s *Snapshot) {
 	e.snapMu.Lock()
 	defer e.snapMu.Unlock()
 	delete(e.snapshots, s)
 }
 
-// closeSnapshots closes those that are still open. Nobody can make new ones by then.
+// closeSnapshots closes the snapshots that are still open. No new ones can be created by then.
 func (e *Engine) closeSnapshots() (err error) {
 	e.snapMu.Lock()
 	open := make([]*Snapshot, 0, len(e.snapshots))

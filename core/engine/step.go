@@ -42,7 +42,7 @@ func (s *step) ended() bool {
 	}
 }
 
-// admit reports whether the step may write n more bytes.
+// admit returns an error unless the step may write n more bytes.
 func (s *step) admit(n int) error {
 	if s.ended() {
 		return pebble.ErrCancelledCompaction

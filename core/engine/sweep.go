@@ -8,14 +8,15 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
-// SweepRow is a row that may be removed if its timetag is still the same. It is the caller's to keep.
+// SweepRow is a row that may be removed if its timetag is unchanged. The caller owns Key.
 type SweepRow struct {
 	Key     []byte
 	Timetag hlc.Timetag
 }
 
-// SweepScan looks at rows from key from on, up to maxTouched of them, and returns those that are expired at now (seconds since
-// keys.EpochUnixSeconds), up to maxRows. next is where to go on, nil when the end was reached.
+// SweepScan reads up to maxTouched rows starting at from, and returns up to maxRows that are
+// expired at now (seconds since keys.EpochUnixSeconds). next is the key to resume at, nil at the
+// end.
 func (e *Engine) SweepScan(from []byte, now uint32, maxRows, maxTouched int) (rows []SweepRow, next []byte, err error) {
 	return e.sweep(from, maxRows, maxTouched, func(v mutation.Value) bool { return keys.Expired(v.ExpireTS, now) })
 }
@@ -32,7 +33,7 @@ func (e *Engine) Sweep(from []byte, maxRows, maxTouched int, due func(mutation.V
 	return e.sweep(from, maxRows, maxTouched, due)
 }
 
-// sweepBytes bounds what one call reads, however large the rows are.
+// sweepBytes limits the bytes that one call reads, however large the rows are.
 const sweepBytes = 8 << 20
 
 func (e *Engine) sweep(from []byte, maxRows, maxTouched int, due func(mutation.Value) bool) (rows []SweepRow, next []byte, err error) {

@@ -18,16 +18,18 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
-// TableWriter writes an SST file for Ingest, in the format that RocksDB's SstFileWriter has. It is not safe for concurrent use.
+// TableWriter writes an SSTable for Ingest, in the format of RocksDB's SstFileWriter. It is not
+// safe for concurrent use.
 type TableWriter struct {
 	w    *sstable.Writer
-	file *tableFile // nil: it is a stream
+	file *tableFile // nil for StreamTable
 	path string
 	last []byte
 	buf  []byte
 }
 
-// NewTableWriter creates the file, replacing one that is there. fs nil means the operating system's. All that the file gets is written to hashes, too.
+// NewTableWriter creates or replaces the file. A nil fs means the operating system's. Every byte of
+// the file is also written to hashes.
 func NewTableWriter(fs FS, path string, hashes ...hash.Hash) (*TableWriter, error) {
 	if fs == nil {
 		fs = vfs.Default
@@ -68,10 +70,10 @@ func newTableWriter(f vfs.File, path string, options sstable.WriterOptions, hash
 	return &TableWriter{w: sstable.NewWriter(file, options), file: file, path: path}
 }
 
-// tableBufferBytes of a table are written at a time.
+// tableBufferBytes is the size of a TableWriter's write buffer.
 const tableBufferBytes = 128 << 10
 
-// tableFile is a file as Pebble wants it.
+// tableFile adapts a file to objstorage.Writable.
 type tableFile struct {
 	file   vfs.File
 	buf    *bufio.Writer
@@ -81,7 +83,7 @@ type tableFile struct {
 
 func (t *tableFile) Write(p []byte) error {
 	for _, h := range t.hashes {
-		_, _ = h.Write(p) // it can't fail, and comes first: a file may change what it is given
+		_, _ = h.Write(p) // cannot fail; hash first, because a file's Write may modify p
 	}
 	t.bytes += int64(len(p))
 	_, err := t.buf.Write(p)
@@ -106,13 +108,13 @@ func tableOptions() sstable.WriterOptions {
 	}
 }
 
-// StreamTable writes a table that is only ever read from end to end: it has no bloom filter. It is complete once Close returned nil;
-// to is the caller's to flush, to sync and to close. name is for messages.
+// StreamTable writes a table for sequential reading, without a bloom filter. The table is complete
+// once Close returns nil. The caller flushes, syncs and closes to. name appears in errors.
 func StreamTable(to io.Writer, name string) *TableWriter {
 	return &TableWriter{w: sstable.NewWriter(stream{to}, tableOptions()), path: name}
 }
 
-// stream is a writer as Pebble wants it.
+// stream adapts an io.Writer to objstorage.Writable.
 type stream struct{ to io.Writer }
 
 func (s stream) Write(p []byte) error {
@@ -122,10 +124,10 @@ func (s stream) Write(p []byte) error {
 func (stream) Finish() error { return nil }
 func (stream) Abort()        {}
 
-// WriteFile creates a file with all that from yields, replacing one that is there. It does not sync it.
+// WriteFile creates or replaces a file with the contents of from. It does not sync the file.
 func WriteFile(fs FS, path string, from io.Reader) error { return copyToFile(fs, path, from, false) }
 
-// WriteFileSmooth is WriteFile, and sends the file to the disk bit by bit, as CreateSmooth does.
+// WriteFileSmooth is WriteFile with the incremental writeback of CreateSmooth.
 func WriteFileSmooth(fs FS, path string, from io.Reader) error {
 	return copyToFile(fs, path, from, true)
 }
@@ -139,11 +141,11 @@ func copyToFile(fs FS, path string, from io.Reader, smooth bool) error {
 	return errors.Join(err, out.Close())
 }
 
-// smoothBytes is how much of a large file is written at most before it is sent on its way to the disk.
+// smoothBytes is how much of a large file is written between two writebacks.
 const smoothBytes = 512 << 10
 
-// CreateSmooth creates a file that will be large, replacing one that is there. What is written goes to the disk bit by bit: left to the sync at the
-// end it would hold up those of the logs on the same disk.
+// CreateSmooth creates or replaces a large file, which is written back to disk incrementally. A
+// single sync at the end would delay the syncs of the raft log on the same disk.
 func CreateSmooth(fs FS, path string) (vfs.File, error) {
 	f, err := fs.Create(path)
 	if err != nil {
@@ -168,13 +170,14 @@ func (t *TableWriter) Add(key []byte, v mutation.Value) error {
 	return nil
 }
 
-// EstimatedBytes is about how large the file would be if it were closed now.
+// EstimatedBytes estimates the size of the file if it were closed now.
 func (t *TableWriter) EstimatedBytes() uint64 { return t.w.EstimatedSize() }
 
-// Bytes is how large a file that NewTableWriter has created is, once Close returned nil.
+// Bytes returns the size of the file once Close has returned nil. It is not for StreamTable.
 func (t *TableWriter) Bytes() int64 { return t.file.bytes }
 
-// Close completes the file and syncs it; its directory is the caller's to sync. An unclosed or failed file is not a table.
+// Close completes and syncs the file; the caller syncs its directory. The file is a valid table
+// only after Close succeeds.
 func (t *TableWriter) Close() error {
 	if err := t.w.Close(); err != nil {
 		return fmt.Errorf("complete table %s: %w", t.path, err)
@@ -182,8 +185,9 @@ func (t *TableWriter) Close() error {
 	return nil
 }
 
-// ReadTable calls fn for every row of an SST file, in order, until fn returns an error, which it returns. key and v are valid during
-// the call only. Anything that is not a put of a row is ErrCorrupt, and so is a block that does not match its checksum.
+// ReadTable calls fn for each row of an SSTable, in order. It stops at fn's first error and returns
+// it. key and v are valid only during the call. A checksum mismatch, or an entry that is not a put
+// of a row, is ErrCorrupt.
 func ReadTable(fs FS, path string, fn func(key []byte, v mutation.Value) error) error {
 	if fs == nil {
 		fs = vfs.Default
@@ -203,14 +207,15 @@ func ReadTable(fs FS, path string, fn func(key []byte, v mutation.Value) error) 
 	return nil
 }
 
-// withTable opens a table for fn. Pebble's parsers panic on some bytes that nobody wrote in good faith (a footer whose varint overflows, in
-// v1.1.5): that is ErrCorrupt too, wherever mine says that the panic can't be the caller's.
+// withTable opens a table for fn. Pebble's parsers panic on some malformed input (in v1.1.5, an
+// overflowing varint in the footer). A panic becomes ErrCorrupt if mine reports that it did not
+// come from the caller's code, and is rethrown otherwise.
 func withTable(fs vfs.FS, path string, fn func(*sstable.Reader) error, mine func() bool) (err error) {
 	f, err := fs.Open(path)
 	if err != nil {
 		return err
 	}
-	closing := f.Close // of what is open, in the end or after a panic
+	closing := f.Close // closes whichever is open after an error or a panic
 	defer func() {
 		if p := recover(); p != nil {
 			err = errors.Join(fmt.Errorf("%w: reading it fails with: %v", ErrCorrupt, p), closing())
@@ -225,7 +230,7 @@ func withTable(fs vfs.FS, path string, fn func(*sstable.Reader) error, mine func
 	}
 	r, err := openTable(readable)
 	if err != nil {
-		return err // it has closed the file
+		return err // openTable has closed the file
 	}
 	closing = r.Close
 	return errors.Join(fn(r), r.Close())
@@ -237,7 +242,7 @@ func openTable(readable objstorage.Readable) (*sstable.Reader, error) {
 		Filters: map[string]sstable.FilterPolicy{bloomFilter.Name(): bloomFilter},
 	})
 	if err != nil {
-		return nil, asCorrupt(err) // it has closed the file
+		return nil, asCorrupt(err) // NewReader has closed the file
 	}
 	return r, nil
 }
@@ -267,8 +272,9 @@ func readRows(r *sstable.Reader, fn func(key []byte, v mutation.Value) error) er
 	return asCorrupt(it.Error())
 }
 
-// checkTable is what Ingest can afford to look at: the file is a table, it has no range deletions, and its largest key is that of a
-// row, so that no own record of the replica can be overwritten. Every single row is for ReadTable to check, beforehand.
+// checkTable makes the checks that are cheap enough for Ingest: the file is a table, has no
+// deletions, and ends with a row key, so it cannot overwrite a metadata key. Callers check the
+// individual rows beforehand, with ReadTable.
 func checkTable(fs vfs.FS, path string) error {
 	return withTable(fs, path, checkBounds, func() bool { return true })
 }
@@ -288,7 +294,7 @@ func checkBounds(r *sstable.Reader) error {
 	return asCorrupt(it.Error())
 }
 
-// asCorrupt makes Pebble's notion of corruption this package's.
+// asCorrupt wraps Pebble's corruption errors in ErrCorrupt.
 func asCorrupt(err error) error {
 	if isCorruption(err) {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)

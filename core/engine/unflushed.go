@@ -5,28 +5,29 @@ import (
 	"time"
 )
 
-// unflushed keeps account of what is in memtables only: how much, since when, and up to which index. Pebble tells neither; it is
-// kept as a short queue of segments, oldest first. It errs on the side of "not flushed yet". It is safe for concurrent use.
+// unflushed tracks the batches that are only in memtables: their size, age and last index, which
+// Pebble does not report. It is a short queue of segments, oldest first, and in doubt counts a
+// batch as unflushed. It is safe for concurrent use.
 type unflushed struct {
-	segmentBytes int64       // a segment is full at this
-	total        func(int64) // told every change of bytes
+	segmentBytes int64       // size at which a segment is full
+	total        func(int64) // called with every change of bytes
 
 	mu        sync.Mutex // guards all below
 	segments  []segment
 	bytes     int64
-	sequence  uint64 // of batches added
+	sequence  uint64 // number of batches added
 	lastIndex uint64 // of the newest batch ever, flushed or not
-	sealed    bool   // the newest segment takes no more batches
+	sealed    bool   // the newest segment accepts no more batches
 }
 
 // segment is a run of batches.
 type segment struct {
 	sequence uint64 // of its newest batch
 	last     uint64 // index of its newest batch
-	shared   bool   // another batch carries the same index: that it is durable proves nothing about this one
+	shared   bool   // an earlier batch has the same index, so that index being durable proves nothing
 	bytes    int64
 	netRows  int64     // puts minus deletes
-	since    time.Time // its oldest batch
+	since    time.Time // time of its oldest batch
 }
 
 // add accounts for a batch that brought the state to index.
@@ -48,7 +49,7 @@ func (u *unflushed) add(index uint64, bytes, netRows int64, now time.Time) {
 	u.change(bytes)
 }
 
-// seal ends the newest segment because its memtable is being rotated. The mark is for flushed.
+// seal closes the newest segment when its memtable is rotated, and returns a mark for flushed.
 func (u *unflushed) seal() (mark uint64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -56,12 +57,12 @@ func (u *unflushed) seal() (mark uint64) {
 	return u.sequence
 }
 
-// flushed drops what was added before the mark was taken.
+// flushed drops the segments that were added before seal returned mark.
 func (u *unflushed) flushed(mark uint64) {
 	u.drop(func(s segment) bool { return s.sequence <= mark })
 }
 
-// durable drops what a state at index proves to be durable.
+// durable drops the segments that must be on disk if the durable position is index.
 func (u *unflushed) durable(index uint64) {
 	u.drop(func(s segment) bool { return s.last < index || (s.last == index && !s.shared) })
 }
@@ -85,7 +86,7 @@ func (u *unflushed) change(by int64) {
 	}
 }
 
-// size is how much is in memtables only.
+// size returns the unflushed bytes.
 func (u *unflushed) size() int64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -102,7 +103,8 @@ func (u *unflushed) netRows() (n int64) {
 	return n
 }
 
-// oldest is when the oldest batch that may be in memtables only was added; ok is false if there is none.
+// oldest returns when the oldest batch that may be unflushed was added; ok is false if there is
+// none.
 func (u *unflushed) oldest() (since time.Time, ok bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

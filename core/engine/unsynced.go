@@ -2,8 +2,8 @@ package engine
 
 import "github.com/cockroachdb/pebble/vfs"
 
-// Unsynced is a file system whose files are not synced: for engines that are made anew after a crash, whatever was left of them. What CreateSmooth
-// writes still goes to the disk bit by bit.
+// Unsynced returns a file system that ignores syncs, for engines that are rebuilt from scratch
+// after a crash. Files from CreateSmooth are still written back incrementally.
 func Unsynced(fs FS) FS { return unsynced{fs} }
 
 type unsynced struct{ vfs.FS }

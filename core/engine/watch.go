@@ -9,11 +9,10 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine/damage"
 )
 
-// tableSuffix is what the names of all tables end in.
 const tableSuffix = damage.TableSuffix
 
-// Open has tables watched: every read error and every block that does not match its checksum stops the engine, before the version edit
-// of the compaction that met it comes to the fence.
+// Open wraps tables with damage.Watch. A read error or checksum mismatch then fails the engine
+// before the compaction that hit it can write its version edit.
 func (f *fence) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	file, err := f.FS.Open(name, opts...)
 	if err != nil || !f.inside(name) || !damage.IsTable(name) {

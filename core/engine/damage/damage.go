@@ -18,27 +18,28 @@ import (
 	"github.com/cockroachdb/pebble/vfs"
 )
 
-// ErrChecksum is wrapped by what Watch reports of a block that was read, but is not what was written. Anything else is an error of the
-// disk.
+// ErrChecksum is wrapped by the error that Watch reports for a corrupt block. Its other errors are
+// I/O errors.
 var ErrChecksum = errors.New("checksum does not match")
 
-// TableSuffix is what the names of all tables end in.
+// TableSuffix is the file name suffix of SSTables.
 const TableSuffix = ".sst"
 
-// IsTable says whether a file is a table, by its name.
+// IsTable reports whether name is that of an SSTable.
 func IsTable(name string) bool { return strings.HasSuffix(name, TableSuffix) }
 
-// table is a file that Pebble reads.
+// table wraps an SSTable that Pebble reads.
 type table struct {
 	vfs.File
 	name   string
 	report func(error)
 	size   int64
-	sum    func(block []byte) uint32 // nil if the checksum is not known: Pebble refuses such a table by itself
+	sum    func(block []byte) uint32 // nil for an unknown checksum type, which Pebble itself rejects
 }
 
-// Watch returns a table that calls report, on the goroutine that reads, for each block that cannot be read or verified; the read itself
-// has its usual outcome. It takes over f. When the footer cannot be read, f is closed and that is the error.
+// Watch wraps f so that report is called, on the reading goroutine, for each block that cannot be
+// read or verified. The result of the read is unchanged. Watch takes ownership of f; if it cannot
+// read the footer, it closes f and returns the error.
 func Watch(f vfs.File, name string, report func(error)) (vfs.File, error) {
 	t := &table{File: f, name: name, report: report}
 	if err := t.readFooter(); err != nil {
@@ -47,13 +48,13 @@ func Watch(f vfs.File, name string, report func(error)) (vfs.File, error) {
 	return t, nil
 }
 
-// The footer of a table: of the older kind, which implies CRC32C, or of the newer one, which begins with the kind of checksum.
+// Table footers. The old format implies CRC32C; the new one begins with the checksum type.
 const (
 	oldFooterBytes = 48
 	newFooterBytes = 53
 	newMagic       = 0x88e241b785f4cff7
 	oldMagic       = 0xdb4775248b80fb57
-	pebbleMagic    = 0xb3aa9ff0b3aa9ff0 // of Pebble's own formats, which have the newer footer otherwise
+	pebbleMagic    = 0xb3aa9ff0b3aa9ff0 // Pebble's own formats, which use the new footer
 	checksumCRC32C = 1
 	checksumXXH64  = 3
 )
@@ -90,13 +91,14 @@ func checksumOf(footer [newFooterBytes]byte) func([]byte) uint32 {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// maskedCRC32C is the checksum of RocksDB: rotated and shifted, so that a checksum over bytes with checksums in them is no weaker.
+// maskedCRC32C is RocksDB's checksum. The mask keeps it strong over data that contains checksums.
 func maskedCRC32C(block []byte) uint32 {
 	c := crc32.Checksum(block, castagnoli)
 	return (c>>15 | c<<17) + 0xa282ead8
 }
 
-// ReadAt is only ever asked for the footer or for one whole block: content, kind of compression (1 byte), checksum (4 bytes).
+// ReadAt relies on Pebble reading only the footer or one whole block: contents, compression type (1
+// byte) and checksum (4 bytes).
 func (t *table) ReadAt(p []byte, off int64) (int, error) {
 	n, err := t.File.ReadAt(p, off)
 	if err != nil && !(errors.Is(err, io.EOF) && n == len(p)) {

@@ -5,7 +5,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// forget has the kernel drop what it remembers of a file, so that the disk is read. It is a hint: where it fails, memory is verified.
+// forget evicts a file from the page cache, so that reads reach the disk. It is only a hint: if it
+// fails, the cached copy is verified instead.
 func forget(f vfs.File) {
 	if fd := f.Fd(); fd != vfs.InvalidFd {
 		_ = unix.Fadvise(int(fd), 0, 0, unix.FADV_DONTNEED)

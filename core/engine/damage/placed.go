@@ -9,13 +9,13 @@ import (
 	"github.com/cockroachdb/pebble/sstable"
 )
 
-// errMisplaced: blocks that are right each by itself do not belong together, or not into this table.
+// errMisplaced means that blocks with valid checksums do not fit each other or their table.
 var errMisplaced = errors.New("blocks are inconsistent")
 
-// placed reads all rows of a table whose blocks are right each by itself, and looks for one that came to the wrong place, or is an older one
-// that was never overwritten: rows out of order, rows beyond the bounds of keys and sequence numbers that the owner knows, another number of
-// rows or bytes than the table says. What it cannot see is a block that has the same number of rows, as long together, between the same
-// neighbours, with sequence numbers of the table.
+// placed reads all rows of a table whose checksums are valid, to detect misdirected and lost
+// writes. It looks for rows out of order, rows outside the key and sequence number bounds in known,
+// and row or byte counts that differ from the table's properties. It misses a wrong block with the
+// same row count and total size, whose keys and sequence numbers also fit.
 func placed(r *sstable.Reader, known *pebble.SSTableInfo) (err error) {
 	it, err := r.NewIter(nil, nil)
 	if err != nil {
@@ -34,7 +34,7 @@ func placed(r *sstable.Reader, known *pebble.SSTableInfo) (err error) {
 	return seen.compare(&r.Properties)
 }
 
-// contents is what was seen of a table.
+// contents summarizes the rows of a table read so far.
 type contents struct {
 	known                      *pebble.SSTableInfo
 	rows, keyBytes, valueBytes uint64
@@ -49,7 +49,7 @@ func (c *contents) add(key *sstable.InternalKey, valueBytes int) error {
 	} else if first := c.known.Smallest.UserKey; bytes.Compare(key.UserKey, first) < 0 {
 		return fmt.Errorf("%w: the first row is before the first one that was written", errMisplaced)
 	}
-	// A table that was ingested has one number for all its rows, which is not in the table: 0 is.
+	// An ingested table stores 0 for every row; its real sequence number is kept outside the file.
 	if n := key.SeqNum(); n != 0 && (n < c.known.SmallestSeqNum || n > c.known.LargestSeqNum) {
 		return fmt.Errorf("%w: row %d has sequence number %d, want %d to %d", errMisplaced, c.rows, n, c.known.SmallestSeqNum, c.known.LargestSeqNum)
 	}
@@ -67,7 +67,7 @@ func (c *contents) compare(p *sstable.Properties) error {
 	if want := p.NumEntries - p.NumRangeDeletions; c.rows != want {
 		return fmt.Errorf("%w: %d rows, want %d", errMisplaced, c.rows, want)
 	}
-	if p.NumRangeDeletions == 0 && (c.keyBytes != p.RawKeySize || c.valueBytes != p.RawValueSize) { // else those of deleted ranges are in there
+	if p.NumRangeDeletions == 0 && (c.keyBytes != p.RawKeySize || c.valueBytes != p.RawValueSize) { // the sizes would include range deletions
 		return fmt.Errorf("%w: rows of %d and %d bytes, want %d and %d", errMisplaced, c.keyBytes, c.valueBytes, p.RawKeySize, p.RawValueSize)
 	}
 	return nil

@@ -10,19 +10,19 @@ import (
 	"github.com/cockroachdb/pebble/vfs"
 )
 
-// ErrTable is wrapped by what Verify returns of a table that is not what was written.
+// ErrTable is wrapped by the error that Verify returns for a corrupt table.
 var ErrTable = errors.New("table damaged")
 
 const bloomFilter = bloom.FilterPolicy(10)
 
-// Wait is called before bytes are read that nobody has asked for. It takes its time, and an error of it ends the reading. It is called with
-// 0 for what was read just before.
+// Wait throttles background reads. It is called before each read with its size, or with 0 if the
+// data was just read and is cached. An error aborts the verification.
 type Wait func(bytes int) error
 
-// Verify reads a whole table, from the disk where that can be told from memory, and checks every block of it. A block has a checksum, but
-// nothing that says where it belongs, so Verify also compares what the blocks say together with what the table and its owner know of it:
-// see placed. known is what the owner knows. mergerName is what the table's merger is called. An error that is neither of wait nor wraps
-// ErrTable is one of the disk.
+// Verify reads a whole table, bypassing the page cache if possible, and verifies every block. A
+// checksum does not show where a block belongs, so Verify also checks the rows against the table's
+// properties and against known, its manifest entry (see placed). mergerName is the name of the
+// table's merger. An error that neither comes from wait nor wraps ErrTable is an I/O error.
 func Verify(fs vfs.FS, name string, known *pebble.SSTableInfo, mergerName string, wait Wait) (err error) {
 	f, err := fs.Open(name)
 	if err != nil {
@@ -31,7 +31,7 @@ func Verify(fs vfs.FS, name string, known *pebble.SSTableInfo, mergerName string
 	forget(f)
 	slow := &slowFile{File: f, wait: wait}
 	defer func() {
-		// Pebble's parsers panic on some bytes that nobody wrote in good faith.
+		// Pebble's parsers panic on some malformed input.
 		if p := recover(); p != nil {
 			err = errors.Join(fmt.Errorf("%w: %s: reading it fails with: %v", ErrTable, name, p), f.Close())
 		}
@@ -45,10 +45,10 @@ func Verify(fs vfs.FS, name string, known *pebble.SSTableInfo, mergerName string
 	}
 	r, err := sstable.NewReader(readable, sstable.ReaderOptions{
 		Comparer: pebble.DefaultComparer, MergerName: mergerName,
-		Filters: map[string]sstable.FilterPolicy{bloomFilter.Name(): bloomFilter}, // a filter block that is not known is not read
+		Filters: map[string]sstable.FilterPolicy{bloomFilter.Name(): bloomFilter}, // Pebble skips the blocks of unknown filters
 	})
 	if err != nil {
-		return slow.kind(name, err) // it has closed the file
+		return slow.kind(name, err) // NewReader has closed the file
 	}
 	if err = r.ValidateBlockChecksums(); err == nil {
 		slow.again = true
@@ -57,13 +57,13 @@ func Verify(fs vfs.FS, name string, known *pebble.SSTableInfo, mergerName string
 	return errors.Join(slow.kind(name, err), r.Close())
 }
 
-// slowFile waits before it reads.
+// slowFile calls wait before each read.
 type slowFile struct {
 	vfs.File
 	wait    Wait
-	again   bool  // what is read now was read just before, and is in the system's memory
-	stopped error // of wait
-	failed  error // of the disk
+	again   bool  // second pass, served from the page cache
+	stopped error // from wait
+	failed  error // from the disk
 }
 
 func (s *slowFile) ReadAt(p []byte, off int64) (int, error) {
@@ -81,7 +81,7 @@ func (s *slowFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// kind tells what a reader has found: damage, unless the disk failed.
+// kind classifies a reader's error: corruption, unless a disk read failed.
 func (s *slowFile) kind(name string, err error) error {
 	switch {
 	case err == nil:

@@ -17,10 +17,10 @@ import (
 // Sum is a number modulo 2^128, big-endian.
 type Sum [16]byte
 
-// String is 32 hex digits.
+// String returns 32 hex digits.
 func (s Sum) String() string { return hex.EncodeToString(s[:]) }
 
-// ParseSum reads what String wrote.
+// ParseSum parses the output of String.
 func ParseSum(text string) (Sum, error) {
 	var s Sum
 	if len(text) != 2*len(s) {
@@ -55,7 +55,7 @@ func compose(hi, lo uint64) (s Sum) {
 	return s
 }
 
-// Digest is a sum with what it covers. Two digests are of equal sets of rows when all three parts are equal.
+// Digest is a Sum with row and byte counts. Two sets of rows are equal if all three fields are.
 type Digest struct {
 	Sum   Sum
 	Rows  uint64
@@ -67,14 +67,14 @@ func (d Digest) Merge(other Digest) Digest {
 	return Digest{Sum: d.Sum.Add(other.Sum), Rows: d.Rows + other.Rows, Bytes: d.Bytes + other.Bytes}
 }
 
-// String is for people and for logs.
+// String formats the digest for display and logs.
 func (d Digest) String() string { return fmt.Sprintf("%s rows=%d bytes=%d", d.Sum, d.Rows, d.Bytes) }
 
-// Options say what a digest covers.
+// Options select the rows and fields that a digest covers.
 type Options struct {
-	AtSeconds uint32 // rows that are live at this time, seconds since keys.EpochUnixSeconds
+	AtSeconds uint32 // count rows live at this time, in seconds since keys.EpochUnixSeconds
 	Content   bool   // leave the timetag out
-	// Stored counts every row that is stored, tombstones and expired rows too, whatever AtSeconds says.
+	// Stored counts every stored row, including tombstones and expired rows, and ignores AtSeconds.
 	Stored bool
 }
 
@@ -86,10 +86,11 @@ type Hasher struct {
 	content Sum
 }
 
-// NewHasher returns a Hasher of no rows.
+// NewHasher returns an empty Hasher.
 func NewHasher(opts Options) *Hasher { return &Hasher{opts: opts} }
 
-// Add counts one stored row, if it is live (D1). It keeps neither key nor v.Data. The error wraps keys.ErrMalformed.
+// Add counts a row if it is live (digest.D1) or Options.Stored is set. It retains neither key nor
+// v.Data. The error wraps keys.ErrMalformed.
 func (h *Hasher) Add(key []byte, v mutation.Value) error {
 	if !h.opts.Stored && !v.Live(h.opts.AtSeconds) {
 		return nil
@@ -98,7 +99,8 @@ func (h *Hasher) Add(key []byte, v mutation.Value) error {
 	return err
 }
 
-// AddRow counts one row whatever its state, and returns its number. It keeps neither key nor v.Data. The error wraps keys.ErrMalformed.
+// AddRow counts a row, live or not, and returns its hash. It retains neither key nor v.Data. The
+// error wraps keys.ErrMalformed.
 func (h *Hasher) AddRow(key []byte, v mutation.Value) (Sum, error) {
 	hashKey, sortKey, err := keys.Split(key)
 	if err != nil {
@@ -115,13 +117,13 @@ func (h *Hasher) AddRow(key []byte, v mutation.Value) (Sum, error) {
 	return number, nil
 }
 
-// Digest is of the rows added so far.
+// Digest returns the digest of the rows added so far.
 func (h *Hasher) Digest() Digest { return h.digest }
 
-// Content is the content digest of the same rows, which a full one costs nothing more.
+// Content returns the content digest of the same rows, which is a by-product of the full digest.
 func (h *Hasher) Content() Digest { return Digest{h.content, h.digest.Rows, h.digest.Bytes} }
 
-// row is the number of a row in content digests.
+// row returns a row's hash for content digests.
 func (h *Hasher) row(hashKey, sortKey []byte, v mutation.Value) Sum {
 	buf := appendField(h.buf[:0], hashKey)
 	buf = appendField(buf, sortKey)
@@ -133,7 +135,7 @@ func (h *Hasher) row(hashKey, sortKey []byte, v mutation.Value) Sum {
 	return Sum(sum[:16])
 }
 
-// stamped is the number of a row in full digests.
+// stamped returns a row's hash for full digests, which includes the timetag.
 func (h *Hasher) stamped(content Sum, tag hlc.Timetag) Sum {
 	h.buf = binary.BigEndian.AppendUint64(append(h.buf[:0], content[:]...), uint64(tag))
 	return content.Add(compose(0, xxhash.Sum64(h.buf)))

@@ -17,30 +17,30 @@ import (
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
-// IsFull says whether an error means that the disk, or what this user may have of it, is full. An fsync that fails so has failed like any
-// other: nobody knows what is on the disk.
+// IsFull reports whether err means that the disk is full or a quota is exceeded. An fsync that
+// fails this way must not be retried: the file's contents on disk are unknown.
 func IsFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// The pause between two attempts doubles up to maxPause: what is started over may be much work.
+// The backoff between attempts doubles up to maxPause, because a retry may redo much work.
 const (
 	minPause = 20 * time.Millisecond
 	maxPause = time.Second
 )
 
-// The life of a Waiter.
+// States of a Waiter.
 const (
-	idle = iota // not begun: nothing waits
+	idle = iota // before Begin: writes do not wait
 	working
 	ended
 )
 
-// Waiter repeats what found no room, between Begin and End; outside of that the first error counts. The zero value is usable. It is safe for
-// concurrent use.
+// Waiter retries writes that fail on a full disk. Before Begin and after End it returns the first
+// error instead. The zero value is usable. It is safe for concurrent use.
 type Waiter struct {
 	state atomic.Int32
-	lacks atomic.Int32 // writes in a row that found no room
+	lacks atomic.Int32 // consecutive writes that failed on a full disk
 	once  sync.Once
 	init  sync.Once
 	done  chan struct{} // closed by End
@@ -51,10 +51,10 @@ func (w *Waiter) ended() chan struct{} {
 	return w.done
 }
 
-// Begin lets writes wait from now on.
+// Begin enables retries.
 func (w *Waiter) Begin() { w.state.CompareAndSwap(idle, working) }
 
-// End ends all waiting, for good. A second call is a no-op.
+// End permanently ends all waits and retries. A second call is a no-op.
 func (w *Waiter) End() {
 	w.once.Do(func() {
 		w.state.Store(ended)
@@ -62,10 +62,11 @@ func (w *Waiter) End() {
 	})
 }
 
-// Starved says whether the newest write found no room.
+// Starved reports whether the latest write failed on a full disk.
 func (w *Waiter) Starved() bool { return w.lacks.Load() > 0 }
 
-// Lacks takes note of the outcome of a write, and says whether it found no room and whoever wrote is to start over.
+// Lacks records the result of a write, and reports whether the disk was full and the caller should
+// retry.
 func (w *Waiter) Lacks(err error) bool {
 	full := IsFull(err)
 	if full {
@@ -76,7 +77,7 @@ func (w *Waiter) Lacks(err error) bool {
 	return full && w.state.Load() == working
 }
 
-// Pause waits for a moment if there was no room lately: whoever starts over begins with it.
+// Pause backs off if the latest write failed on a full disk. Call it before a retry.
 func (w *Waiter) Pause() {
 	n := w.lacks.Load()
 	if n == 0 || w.state.Load() != working {
@@ -90,7 +91,7 @@ func (w *Waiter) Pause() {
 	}
 }
 
-// Do runs op until it does not lack room.
+// Do runs op, and retries it while the disk is full.
 func (w *Waiter) Do(op func() error) error {
 	for {
 		err := op()
@@ -101,7 +102,7 @@ func (w *Waiter) Do(op func() error) error {
 	}
 }
 
-// Write writes all of p to f, going on where the disk was full. It says how much was written.
+// Write writes all of p to f, resuming after each full-disk error, and returns the bytes written.
 func (w *Waiter) Write(f io.Writer, p []byte) (int, error) {
 	written := 0
 	err := w.Do(func() error {

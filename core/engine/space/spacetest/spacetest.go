@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/vfs"
 )
 
-// FS is a file system with room for some bytes of what is written through it. Beyond that a write ends in the middle, as on a real disk,
-// and no file can be made. It is safe for concurrent use.
+// FS is a file system with limited free space. When that runs out, writes are partial, as on a real
+// disk, and files cannot be created. It is safe for concurrent use.
 type FS struct {
 	vfs.FS
 	mu      sync.Mutex // guards left and refused
@@ -18,38 +18,38 @@ type FS struct {
 	refused int
 }
 
-// New returns a file system with room for that many bytes.
+// New returns a file system with room bytes of free space.
 func New(base vfs.FS, room int64) *FS { return &FS{FS: base, left: room} }
 
-// Add gives or takes room.
+// Add changes the free space by bytes, which may be negative.
 func (f *FS) Add(bytes int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.left += bytes
 }
 
-// SetRoom says how much may still be written.
+// SetRoom sets the free space.
 func (f *FS) SetRoom(bytes int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.left = bytes
 }
 
-// Left is the room that is left.
+// Left returns the free space.
 func (f *FS) Left() int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return max(f.left, 0)
 }
 
-// Refused counts the operations that found no room.
+// Refused counts the operations that failed for lack of space.
 func (f *FS) Refused() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.refused
 }
 
-// take returns how many of n bytes there is room for.
+// take allocates up to n bytes, and returns how many it got.
 func (f *FS) take(n int) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -61,7 +61,7 @@ func (f *FS) take(n int) int {
 	return got
 }
 
-// fileBytes is what a directory entry takes.
+// fileBytes is the space that a directory entry uses.
 const fileBytes = 1
 
 func (f *FS) create(name string, make func() (vfs.File, error)) (vfs.File, error) {
@@ -85,7 +85,7 @@ func (f *FS) ReuseForWrite(oldname, newname string) (vfs.File, error) {
 	return f.create(newname, func() (vfs.File, error) { return f.FS.ReuseForWrite(oldname, newname) })
 }
 
-// Remove implements vfs.FS. What the file held is room again.
+// Remove implements vfs.FS, and frees the file's space.
 func (f *FS) Remove(name string) error {
 	size := int64(0)
 	if info, err := f.FS.Stat(name); err == nil {
