@@ -5,7 +5,7 @@ package engine
 /*
 #include <malloc.h>
 
-// fix_mmap_threshold reports whether it took effect; a C library without such a threshold has nothing to fix.
+// fix_mmap_threshold says whether it took effect; a C library without such a threshold has nothing to fix.
 static int fix_mmap_threshold(int bytes) {
 #ifdef __GLIBC__
 	return mallopt(M_MMAP_THRESHOLD, bytes);
