@@ -8,14 +8,15 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
-// Differ is how a node leaves out of a heartbeat what the leader knows: see Heartbeat.Base. It is for one goroutine.
+// Differ makes a node's heartbeats incremental; see Heartbeat.Base. It is not safe for concurrent
+// use.
 type Differ struct {
-	base uint64                           // the heartbeat whose list the leader has, 0 = none
-	list map[keys.ReplicaID]ReplicaReport // of that one
+	base uint64                           // Number of the heartbeat whose list the leader has, 0 = none
+	list map[keys.ReplicaID]ReplicaReport // the replicas of that heartbeat
 }
 
-// Tell returns what to send in place of a complete heartbeat: the differences to the one that was taken last, else hb itself. hb is not
-// changed.
+// Tell returns the heartbeat to send for the full heartbeat hb: its differences from the last
+// accepted one, or else hb itself. It does not modify hb.
 func (d *Differ) Tell(hb *Heartbeat) *Heartbeat {
 	if d.base == 0 || hb.Detail {
 		return hb
@@ -41,8 +42,8 @@ func (d *Differ) Tell(hb *Heartbeat) *Heartbeat {
 	return &out
 }
 
-// Answered takes note of the answer to a complete heartbeat, or to what Tell made of it. The next one is complete unless the answer says that
-// the list was taken.
+// Answered records the reply to the full heartbeat hb, in whichever form Tell sent it. The next
+// heartbeat is a full one unless the reply says that the leader accepted the list.
 func (d *Differ) Answered(hb *Heartbeat, reply *HeartbeatReply) {
 	d.Forget()
 	if hb.Number == 0 || reply.Taken != hb.Number {
@@ -54,5 +55,5 @@ func (d *Differ) Answered(hb *Heartbeat, reply *HeartbeatReply) {
 	}
 }
 
-// Forget makes the next heartbeat a complete one: there was no answer, or another leader.
+// Forget makes the next heartbeat a full one. Call it after a lost reply or a change of leader.
 func (d *Differ) Forget() { d.base, d.list = 0, nil }

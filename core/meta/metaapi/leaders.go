@@ -2,16 +2,16 @@ package metaapi
 
 import "github.com/pegasuskv/pegasus/core/keys"
 
-// PathLeaders is a call of nodes to the leader of the control plane: LeadersQuery -> LeadersReply.
+// PathLeaders is the RPC from nodes to the meta leader: LeadersQuery -> LeadersReply.
 const PathLeaders = "/internal/v1/leaders"
 
-// LeadersQuery asks where the partitions of a table are led.
+// LeadersQuery asks which nodes lead the partitions of a table.
 type LeadersQuery struct {
 	Table int32 `json:"table"`
 }
 
-// LeadersReply names for each partition, by its index, the node that leads it: where none is known, the one that did last, or that might.
-// 0 = no node has a replica.
+// LeadersReply has the leader's node of each partition, by index. Without a known leader it has the
+// last leader or another member, and 0 if no node has a replica.
 type LeadersReply struct {
 	Nodes []keys.NodeID `json:"nodes"`
 }

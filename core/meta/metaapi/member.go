@@ -5,22 +5,23 @@ import "github.com/pegasuskv/pegasus/core/keys"
 // Paths of the calls between the members of the control plane, on the node-to-node listener.
 const (
 	PathRollCall = "/internal/v1/meta/roll-call" // RollCall -> RollCallReply
-	PathJoin     = "/internal/v1/meta/join"      // Join -> JoinReply, of the leader only
+	PathJoin     = "/internal/v1/meta/join"      // Join -> JoinReply, served by the leader only
 )
 
-// RollCall is what a member of the control plane says of itself to the others, ten times a second until they have confirmed it, every
-// second from then on.
+// RollCall is a control-plane member's report about itself to the other members. It is sent ten
+// times a second until they have confirmed the member, and then every second.
 type RollCall struct {
 	ClusterName string      `json:"cluster_name"`
 	Node        keys.NodeID `json:"node"`
-	// Member is the number of the replica on its disk. Where there is none: the number that it has in a new group.
+	// Member is the number of the caller's replica or, without one, its number in a new group.
 	Member      uint64 `json:"member"`
-	Formed      bool   `json:"formed,omitempty"` // it has a replica on its disk
-	Incarnation string `json:"incarnation"`      // of its data directory
-	// LogSequence is that of its log store: until it is confirmed, what it was when the process started.
+	Formed      bool   `json:"formed,omitempty"` // the caller has a replica on its disk
+	Incarnation string `json:"incarnation"`      // of the caller's data directory
+	// LogSequence is that of the caller's log store. Until the caller is confirmed, it is the value
+	// at the start of the process.
 	LogSequence uint64 `json:"log_sequence"`
-	Confirmed   bool   `json:"confirmed,omitempty"` // it takes part in the group
-	// Epoch of its replica's group: it is higher in a group that was rebuilt.
+	Confirmed   bool   `json:"confirmed,omitempty"` // the caller takes part in the group
+	// Epoch is that of the caller's replica. A rebuild of the group raises it.
 	Epoch uint64 `json:"epoch,omitempty"`
 	// ClusterID is the caller's cluster.id, and Addr its own entry in meta.members. Older nodes send neither.
 	ClusterID uint8    `json:"cluster_id,omitempty"`
@@ -28,31 +29,34 @@ type RollCall struct {
 	Versions  Versions `json:"versions,omitzero"`
 }
 
-// RollCallReply is what another member knows of the one that called.
+// RollCallReply is what the responding member knows about the caller and the group.
 type RollCallReply struct {
 	Node   keys.NodeID `json:"node"`
 	Member uint64      `json:"member"`
-	Formed bool        `json:"formed,omitempty"` // the one that answers has a replica
-	// Known is what it remembers of the member number that called, from before this call; nil = nothing.
+	Formed bool        `json:"formed,omitempty"` // the responder has a replica
+	// Known is the responder's record of the caller's member number before this call, or nil.
 	Known *KnownMember `json:"known,omitempty"`
-	// Complete: it has taken part from the group's beginning, so a number that it does not know never told it of a replica.
+	// Complete means that the responder has been in the group from its start, so a member number that
+	// it does not know has never reported a replica to it.
 	Complete bool `json:"complete,omitempty"`
-	// Members is the configuration that it has applied, made by the entry at ConfIndex. Empty where it has none.
+	// Members is the responder's applied configuration, from the entry at ConfIndex. It may be empty.
 	Members   []Member `json:"members,omitempty"`
 	ConfIndex uint64   `json:"conf_index,omitempty"`
 	Epoch     uint64   `json:"epoch,omitempty"`
-	// Leader is the node that leads as far as it knows, 0 = unknown; Serving that it leads itself and holds a lease.
+	// Leader is the leader's node as far as the responder knows, 0 = unknown. Serving means that the
+	// responder leads and holds a lease.
 	Leader  keys.NodeID `json:"leader,omitempty"`
 	Serving bool        `json:"serving,omitempty"`
 	// Refused is why the caller does not belong to this cluster. The reply then says nothing else.
 	Refused string `json:"refused,omitempty"`
 	// Confirmed: the answering member takes part in the group.
 	Confirmed bool `json:"confirmed,omitempty"`
-	// Configured lists the nodes of its meta.members in ascending order. Older nodes leave it empty.
+	// Configured lists the nodes of the responder's meta.members in ascending order. Older nodes
+	// leave it empty.
 	Configured []keys.NodeID `json:"configured,omitempty"`
-	// Addrs are the addresses of Members, as far as it knows them.
+	// Addrs are the known addresses of Members.
 	Addrs []NodeAddr `json:"addrs,omitempty"`
-	// Roster is the one that it has applied.
+	// Roster is the responder's applied roster.
 	Roster Roster `json:"roster,omitzero"`
 	// Versions are those of the answering member.
 	Versions Versions `json:"versions,omitzero"`
@@ -66,13 +70,14 @@ type Roster struct {
 	Removed  []keys.NodeID `json:"removed,omitempty"`
 }
 
-// KnownMember is what is remembered of a member that had a replica.
+// KnownMember is the record of a member that has reported a replica.
 type KnownMember struct {
 	Incarnation string `json:"incarnation"`
 	LogSequence uint64 `json:"log_sequence"`
 }
 
-// Join asks the leader to make Member, a number that was never used, a member on the calling node, in place of those that it has there.
+// Join asks the leader to add Member, an unused number, on the calling node, and to remove that
+// node's other members.
 type Join struct {
 	ClusterName string      `json:"cluster_name"`
 	Node        keys.NodeID `json:"node"`
@@ -81,9 +86,9 @@ type Join struct {
 	Versions    Versions    `json:"versions,omitzero"`
 }
 
-// JoinReply says how far the leader is.
+// JoinReply reports the progress of a Join.
 type JoinReply struct {
-	// Joined: the member is in the applied configuration, and no other of its node is.
+	// Joined means that the applied configuration has the member, and no other on its node.
 	Joined bool   `json:"joined,omitempty"`
-	Waits  string `json:"waits,omitempty"` // what it waits for otherwise
+	Waits  string `json:"waits,omitempty"` // otherwise, what the join waits for
 }

@@ -13,7 +13,8 @@ const (
 	PathHeartbeat = "/internal/v1/heartbeat" // Heartbeat -> HeartbeatReply
 )
 
-// NotLeaderError says that another meta member must be asked. Leader is its node-to-node address, "" when unknown.
+// NotLeaderError tells the caller to retry at the meta leader. Leader is its node-to-node address,
+// "" if unknown.
 type NotLeaderError struct{ Leader string }
 
 func (e *NotLeaderError) Error() string {
@@ -23,7 +24,8 @@ func (e *NotLeaderError) Error() string {
 	return "this meta member is not the leader, ask " + e.Leader
 }
 
-// ErrRefused is wrapped when meta refuses a node for good (wrong cluster, node id taken): the node must not serve.
+// ErrRefused is wrapped when meta permanently refuses a node (wrong cluster, node id in use). The
+// node must not serve.
 var ErrRefused = errors.New("refused by meta")
 
 // Role of a replica in its raft group, as its node sees it.
@@ -37,46 +39,50 @@ const (
 	RoleLearner   Role = "learner"
 )
 
-// Member is one member of a raft group. Number is the raft id within the group, never used twice.
+// Member is one member of a raft group. Number is its raft id, which the group never reuses.
 type Member struct {
 	Number  uint64      `json:"number"`
 	Node    keys.NodeID `json:"node"`
 	Learner bool        `json:"learner,omitempty"`
 }
 
-// ReplicaReport is what a node says about one of its replicas.
+// ReplicaReport is a node's report on one of its replicas.
 type ReplicaReport struct {
 	Partition keys.PartitionID `json:"partition"`
 	Member    uint64           `json:"member"`
 	Role      Role             `json:"role"`
 	Term      uint64           `json:"term"`
-	Leader    uint64           `json:"leader,omitempty"` // member number of the leader it knows, 0 = none
+	Leader    uint64           `json:"leader,omitempty"` // member number of the known leader, 0 = none
 	Applied   uint64           `json:"applied"`
 	// Serving is true on a leader that has applied an entry of its own term and holds a lease.
 	Serving bool `json:"serving,omitempty"`
-	// Members is the applied configuration, of leaders and of replicas that know none; ConfIndex is the index of the entry that made it.
+	// Members is the applied configuration, from the entry at ConfIndex. Leaders report it, and
+	// replicas that know no leader.
 	Members   []Member `json:"members,omitempty"`
 	ConfIndex uint64   `json:"conf_index,omitempty"`
-	// Epoch counts how often the group was recovered by force; what a replica of an earlier one says does not count.
+	// Epoch counts the group's forced recoveries. Reports from an earlier epoch are ignored.
 	Epoch uint64 `json:"epoch,omitempty"`
-	// How far the replica's log reaches, and the time (microseconds since 1970) of its newest applied entry; only where it knows no leader.
+	// The end of the replica's log, and the time (microseconds since 1970) of its newest applied
+	// entry. Set only if the replica knows no leader or is quarantined.
 	LastIndex    uint64 `json:"last_index,omitempty"`
 	LastTerm     uint64 `json:"last_term,omitempty"`
 	NewestMicros uint64 `json:"newest_micros,omitempty"`
-	// Lagging lists the members that are behind by more than a snapshot or a few seconds of log; leaders only.
+	// Lagging lists the members that are being probed, need a snapshot, or lag by thousands of
+	// entries; leaders only.
 	Lagging []uint64 `json:"lagging,omitempty"`
 	// Quarantined is the reason why the replica does not run, "" when it does.
 	Quarantined string `json:"quarantined,omitempty"`
 	SizeBytes   uint64 `json:"size_bytes,omitempty"`
 	LogBytes    uint64 `json:"log_bytes,omitempty"`
-	// ReceivedBytes grows while a snapshot arrives. RefusedBytes is the size of one that does not fit on the disk.
+	// ReceivedBytes grows while a snapshot arrives. RefusedBytes is the size of a snapshot that does
+	// not fit on the disk.
 	ReceivedBytes uint64 `json:"received_bytes,omitempty"`
 	RefusedBytes  uint64 `json:"refused_bytes,omitempty"`
 
 	Split SplitReport `json:"split,omitzero"`
 	// Load is set by a leader that has measured it. It changes only when the traffic has, by some percent.
 	Load *Load `json:"load,omitempty"`
-	// Dir is that of the Disk which holds the replica, on nodes with several.
+	// Dir is the Disk.Dir that holds the replica, on nodes with several disks.
 	Dir string `json:"dir,omitempty"`
 	// MovedBytes grows during an attempt to carry out a DiskMove.
 	MovedBytes uint64 `json:"moved_bytes,omitempty"`
@@ -97,64 +103,72 @@ type Disk struct {
 	NoReplicas     bool   `json:"no_replicas,omitempty"` // new replicas of tables go to other directories
 }
 
-// Heartbeat is sent by every node with a data role to the meta leader: every second, and at once after a change of leadership,
-// of a configuration, or of the set of replicas.
+// Heartbeat is sent by every data node to the meta leader each second, and immediately after a
+// change of leadership, of a configuration, or of the set of replicas.
 type Heartbeat struct {
 	ClusterName string            `json:"cluster_name"`
 	ClusterUUID string            `json:"cluster_uuid,omitempty"` // "" until the node has learned it
 	ClusterID   uint8             `json:"cluster_id,omitempty"`   // as configured; 0 = unknown
 	Node        keys.NodeID       `json:"node"`
-	Incarnation string            `json:"incarnation"` // random, made when the data directory was made
-	ClientAddr  string            `json:"client_addr"` // IPv4:port of the data listener that clients are told
+	Incarnation string            `json:"incarnation"` // random id, generated with the data directory
+	ClientAddr  string            `json:"client_addr"` // advertised IPv4:port of the data listener
 	PeerAddr    string            `json:"peer_addr"`   // host:port of the node-to-node listener
 	Labels      map[string]string `json:"labels,omitempty"`
 	Version     string            `json:"version"`
 	StartUnixMS int64             `json:"start_unix_ms"`
-	// LogSequence counts the synced writes of the node's log store: it only grows, and an old copy of a disk shows by it.
+	// LogSequence counts the synced writes of the node's log store. It only grows, so a lower value
+	// reveals a rolled-back disk.
 	LogSequence uint64 `json:"log_sequence"`
 	ClockMicros uint64 `json:"clock_micros"` // wall clock
 	Disks       []Disk `json:"disks,omitempty"`
-	// Draining: the node is about to stop. It is given neither replicas nor leaders; those that it has stay, unless it was drained.
+	// Draining means that the node is about to stop. It gets no new replicas or leaders, but keeps
+	// its replicas unless an operator has drained it.
 	Draining bool `json:"draining,omitempty"`
-	// Impaired says why the node should lead nothing, "" when it may: its disk is full or slow, or it has none for new replicas. It is given
-	// neither replicas nor leaders, and its leaderships move to nodes that are not.
+	// Impaired is why the node should not lead, or "": its disk is full or slow, or it has none for
+	// new replicas. It gets no new replicas or leaders, and its leaderships move to healthy nodes.
 	Impaired string `json:"impaired,omitempty"`
-	// Slow: Impaired is about the speed of its disk alone. New tables then come to the node if they must.
+	// Slow means that Impaired is due only to a slow disk. New tables may still use the node if
+	// needed.
 	Slow bool `json:"slow,omitempty"`
-	// Replicas is the complete list: every replica that has a record or a directory on this node, also when it could not be opened.
-	// A replica that was listed once and is missing now counts as lost. With a Base it holds only those whose report is not what it was in
-	// the complete list of the heartbeat that had this Number and came from the same process, and Gone those that are no longer there. All
-	// others are as they were: what the two say together is the complete list. A node sends a Base only if the answer to the heartbeat
-	// before, from the same address, said that its list was taken (HeartbeatReply.Taken); a leader that has another list, or none, believes
-	// nothing of it and says Resend.
+	// Replicas lists every replica that has a record or a directory on this node, even one that could
+	// not be opened. A replica that was listed before and is now missing counts as lost.
+	//
+	// If Base is set, the heartbeat is incremental, relative to this process's heartbeat with that
+	// Number. Replicas then has only the changed reports, and Gone the removed replicas. A node sets
+	// Base only if the previous reply, from the same address, accepted its list
+	// (HeartbeatReply.Taken). A leader that lacks that list ignores the heartbeat and replies with
+	// Resend.
 	Replicas []ReplicaReport  `json:"replicas"`
 	Base     uint64           `json:"base,omitempty"` // 0 = Replicas is complete
 	Gone     []keys.ReplicaID `json:"gone,omitempty"`
-	// CanHold: the node obeys HeartbeatReply.Hold. One that does not is refused while it has replicas that must not run.
+	// CanHold means that the node obeys HeartbeatReply.Hold. Other nodes are refused while they have
+	// replicas to quarantine.
 	CanHold bool `json:"can_hold,omitempty"`
-	// Number counts the heartbeats of this process from 1, so that one which was overtaken on its way is not believed. 0 = unknown.
+	// Number counts this process's heartbeats from 1, so that a reordered one is ignored. 0 =
+	// unknown.
 	Number uint64 `json:"number,omitempty"`
-	// Detail: no leader was found lately. Replicas have their members whatever their role is, and Tables describes the tables that they belong
-	// to: should the control plane be lost for good, it is rebuilt from that.
+	// Detail is set when the node has found no meta leader for a while. All Replicas then include
+	// their members, and Tables describes their tables, so that a lost control plane can be rebuilt.
 	Detail bool    `json:"detail,omitempty"`
 	Tables []Table `json:"tables,omitempty"`
-	// TablesVersion is the version of the tables that the node has; the reply carries tables only when they are newer.
+	// TablesVersion is the version of the node's table list. The reply has the tables only if the
+	// leader's version differs.
 	TablesVersion uint64 `json:"tables_version"`
-	// Links is the complete list of what this node's partitions publish and receive.
+	// Links reports on all partitions that this node publishes or receives.
 	Links []LinkReport `json:"links,omitempty"`
 	// Versions are the cluster versions that the node supports and has stored.
 	Versions Versions `json:"versions,omitzero"`
-	// BackupKeys are the node's keys of encrypted backups, nil if its release does not say.
+	// BackupKeys are the node's keys for encrypted backups, nil if its release does not report them.
 	BackupKeys *BackupKeys `json:"backup_keys,omitempty"`
 }
 
 // BackupKeys names a node's keys by their ids, which reveal nothing about them.
 type BackupKeys struct {
-	Encrypts string   `json:"encrypts,omitempty"` // "" = it writes in the clear
+	Encrypts string   `json:"encrypts,omitempty"` // "" = the node writes unencrypted backups
 	Decrypts []string `json:"decrypts,omitempty"` // includes Encrypts
 }
 
-// TableStatus is the life of a table.
+// TableStatus is the lifecycle state of a table.
 type TableStatus string
 
 // The states.
@@ -176,47 +190,54 @@ type Table struct {
 	DropUnix       int64             `json:"drop_unix,omitempty"`
 	DropExpireUnix int64             `json:"drop_expire_unix,omitempty"`
 	AppType        string            `json:"app_type"`
-	// AtomicIdempotent is kept for clients that set it: writes are always replicated as their result here.
+	// AtomicIdempotent is stored for clients that set it. It has no effect, because writes are always
+	// replicated as their result.
 	AtomicIdempotent bool `json:"atomic_idempotent,omitempty"`
-	// Linked: deletes leave tombstones, and expired rows stay until every cluster that they concern has them.
+	// Linked means that deletes leave tombstones, and that expired rows stay until every linked
+	// cluster has them.
 	Linked bool `json:"linked,omitempty"`
-	// Filling is the job that brings the rows of a new table, "" = none. Until it has ended no client is served, and nothing is swept.
+	// Filling is the job that loads the rows of a new table, "" = none. Until it ends, the table
+	// serves no clients and is not swept.
 	Filling string `json:"filling,omitempty"`
-	// RestoredMicros is the moment (microseconds since 1970) up to which the table decides about its rows whatever other clusters have: it was
-	// set back to an older state then, and its rows have that moment in their timetags. 0 = it was not.
+	// RestoredMicros is when the table was restored to an older state (microseconds since 1970), 0 =
+	// never. The restored rows have that time in their timetags, and up to that time the table is
+	// authoritative over other clusters.
 	RestoredMicros uint64 `json:"restored_micros,omitempty"`
-	// ClockAcceptedMicros is up to when (microseconds since 1970) the nodes accept timestamps that are
-	// ahead of their wall clocks. It loses its effect when they pass it.
+	// ClockAcceptedMicros is the limit (microseconds since 1970) up to which nodes accept timestamps
+	// that are ahead of their wall clocks. It has no effect once their clocks pass it.
 	ClockAcceptedMicros uint64 `json:"clock_accepted_micros,omitempty"`
-	// ClockFloorMicros is a timestamp that the nodes have given before a rollback. New ones are above it.
+	// ClockFloorMicros is a timestamp that the nodes issued before a rollback. New ones are above it.
 	ClockFloorMicros uint64 `json:"clock_floor_micros,omitempty"`
 	// ReadOnly says why clients may not write, "" = they may.
 	ReadOnly string `json:"read_only,omitempty"`
-	// Turn says what becomes of clients where another cluster takes the table over; the table is read-only then.
+	// Turn is the switchover state while another cluster takes over the table, which is then
+	// read-only.
 	Turn Turn `json:"turn,omitempty"`
-	// NeedsRole: clients may write only for as long as HeartbeatReply.Roles says.
+	// NeedsRole means that clients may write only during a write lease from HeartbeatReply.Roles.
 	NeedsRole bool `json:"needs_role,omitempty"`
 	// OriginalPartitionCount is the count before the first split, 0 if there was none.
 	OriginalPartitionCount int32 `json:"original_partition_count,omitempty"`
 	// Split is the partition split in progress, nil if there is none.
 	Split *TableSplit `json:"split,omitempty"`
-	// RefuseScansUnix is until when full scans are refused to clients that send no partition count.
+	// RefuseScansUnix is the time until which full scans are refused to clients that send no
+	// partition count.
 	RefuseScansUnix int64 `json:"refuse_scans_unix,omitempty"`
-	// Streams are what the table's partitions publish, Inbound what they receive, each sorted by name.
+	// Streams are the table's outgoing streams and Inbound its incoming links, each sorted by name.
 	Streams []Stream  `json:"streams,omitempty"`
 	Inbound []Inbound `json:"inbound,omitempty"`
 }
 
-// NodeAddr is one line of the address book.
+// NodeAddr is the addresses of one node.
 type NodeAddr struct {
 	Node       keys.NodeID `json:"node"`
 	PeerAddr   string      `json:"peer_addr"`
 	ClientAddr string      `json:"client_addr"`
 }
 
-// CreateReplica orders a node to have a replica. Initial holds the members of a group that has never run: every one of them makes the
-// same first state from it, and its first member is the one that should campaign at once. Where Initial is empty the replica starts
-// with nothing and waits to be added and fed by its leader. A node that has the replica, or has ever had it, ignores the order.
+// CreateReplica orders a node to create a replica. For a new group, Initial lists the members. All
+// of them derive the same first state from it, and the first one should campaign immediately.
+// Without Initial, the replica starts empty and waits for its leader to add it and send it a
+// snapshot. A node that has, or ever had, the replica ignores the order.
 type CreateReplica struct {
 	Partition keys.PartitionID `json:"partition"`
 	Member    uint64           `json:"member"`
@@ -233,14 +254,15 @@ type RemoveReplica struct {
 	Member    uint64           `json:"member"`
 }
 
-// RecoverReplica orders a node to make a replica the only voter of its group, in a new epoch: an operator has given the others up.
+// RecoverReplica orders a forced recovery: the replica becomes the only voter of its group, in a
+// new epoch, because an operator has declared the others lost.
 type RecoverReplica struct {
 	Partition keys.PartitionID `json:"partition"`
 	Member    uint64           `json:"member"`
 	Epoch     uint64           `json:"epoch"`
 }
 
-// StepKind is the atom of a placement operator that the leader of a group carries out.
+// StepKind is the type of one step of a placement operator, which a group's leader carries out.
 type StepKind string
 
 // The steps.
@@ -251,8 +273,9 @@ const (
 	StepTransferLeader StepKind = "transfer-leader"
 )
 
-// Step is an order to the leader of a partition. ConfIndex guards it: a leader whose applied configuration is newer ignores it. A leader
-// also refuses a removal that would leave less than a majority of voters that it hears, since it learns of a death before meta does.
+// Step is an order to the leader of a partition. The leader ignores it if its applied configuration
+// is newer than ConfIndex. It also refuses a removal that would leave no majority of active voters,
+// since it notices a failure before meta does.
 type Step struct {
 	Partition keys.PartitionID `json:"partition"`
 	Kind      StepKind         `json:"kind"`
@@ -260,27 +283,28 @@ type Step struct {
 	ConfIndex uint64           `json:"conf_index"`
 }
 
-// HeartbeatReply is the answer of the meta leader. Orders are repeated until the reports show that they were carried out.
+// HeartbeatReply is the meta leader's reply. Orders are repeated until reports show their effect.
 type HeartbeatReply struct {
 	ClusterUUID string `json:"cluster_uuid"`
 	ClusterID   uint8  `json:"cluster_id"` // 1..127
-	// Refused is the reason why this node must not serve (node id taken by another incarnation, wrong cluster), "" normally. It is
-	// judged anew at each heartbeat: an id that is taken becomes free when its holder has been silent for a while.
-	// An answer that does not refuse confirms the node's identity and log sequence: from then on it may send raft messages.
+	// Refused is why this node must not serve (wrong cluster, node id used by another incarnation),
+	// normally "". It is decided for each heartbeat: an id becomes free once its holder is dead. A
+	// reply without it confirms the node's identity and log sequence, and lets it send raft messages.
 	Refused string `json:"refused,omitempty"`
-	// RefusedForNow: the reason may pass by itself. A node that was never confirmed asks again; one that was must end all the same.
+	// RefusedForNow means that the refusal may be temporary. A node that was never confirmed retries;
+	// a confirmed one must still exit.
 	RefusedForNow bool `json:"refused_for_now,omitempty"`
-	// Taken is the Number of the heartbeat that is answered if this leader now has the complete list of its replicas, else 0.
+	// Taken is the heartbeat's Number if the leader now has the node's full list of replicas, else 0.
 	Taken uint64 `json:"taken,omitempty"`
-	// Resend: this leader does not have the list that the heartbeat is based on. Nothing of it was believed, and all else in this answer is
-	// empty: the node sends a complete one at once.
+	// Resend means that the leader lacks the heartbeat's Base and has ignored it. The rest of the
+	// reply is empty, and the node immediately sends a full heartbeat.
 	Resend        bool    `json:"resend,omitempty"`
 	TablesVersion uint64  `json:"tables_version"`
-	Tables        []Table `json:"tables,omitempty"` // all of them, when newer than the node's
-	// Roles are, by the table's id, for how many milliseconds after it sent the heartbeat the node may take writes of a table that needs a role.
-	// What it was told before stays good until its own end.
+	Tables        []Table `json:"tables,omitempty"` // all tables, if the node has another version
+	// Roles are write leases by table id, for tables with NeedsRole, in milliseconds from when the
+	// node sent the heartbeat. An earlier lease stays valid until it expires.
 	Roles map[int32]int64 `json:"roles,omitempty"`
-	// Goals are of all links that go from one consistent point to the next.
+	// Goals has one entry for each consistent link.
 	Goals   []LinkGoal       `json:"goals,omitempty"`
 	Nodes   []NodeAddr       `json:"nodes"`
 	Create  []CreateReplica  `json:"create,omitempty"`
@@ -288,9 +312,9 @@ type HeartbeatReply struct {
 	Steps   []Step           `json:"steps,omitempty"`
 	Recover []RecoverReplica `json:"recover,omitempty"`
 	Splits  []SplitPartition `json:"splits,omitempty"`
-	// Until it is carried out, what Remove names does not take part in its group either.
-	// Hold lists replicas of this node that must not run (send or answer raft messages, serve clients), because the node's disk was lost
-	// or set back in time since they last ran: their votes may be forgotten. They are kept until a Remove order, as a last resort.
+	// Hold lists the node's quarantined replicas, which must neither use raft nor serve clients: the
+	// node's disk was lost or rolled back, so they may have forgotten their votes. They are kept as a
+	// last resort until a Remove order. Replicas in Remove also stop until they are deleted.
 	Hold []keys.ReplicaID `json:"hold,omitempty"`
 	// Metas are the current members of the control plane, with the address of their meta listener as ClientAddr.
 	Metas []NodeAddr `json:"metas,omitempty"`

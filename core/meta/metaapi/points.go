@@ -5,27 +5,30 @@ import (
 	"slices"
 )
 
-// LinkCut is a cut of the source's table that a target has found in the stream of one partition, and has not been brought to yet.
+// LinkCut is a consistent cut of the source table that a target has found in one partition's
+// stream, and has not reached yet.
 type LinkCut struct {
 	ID string `json:"id"`
-	// Micros is the source's clock there, in microseconds since 1970: the latest of all partitions is the moment of the cut.
+	// Micros is the partition's timestamp at the cut, in microseconds since 1970. The time of the cut
+	// is the latest over all partitions.
 	Micros uint64 `json:"micros"`
-	// Place is where the cut stands in the partition's stream, in the feature's words.
+	// Place is the cut's position in the partition's stream, in the feature's format.
 	Place string `json:"place"`
-	// Counts: this partition's stream says that the cut counts. One that says so is enough, and nothing in it follows from something outside.
+	// Counts means that this partition's stream marks the cut as valid: nothing in the cut depends on
+	// a write outside it. One partition's mark is enough.
 	Counts bool `json:"counts,omitempty"`
 	// Partitions is the source's partition count at the cut, 0 = that of all reported partitions.
 	Partitions int32 `json:"partitions,omitempty"`
 }
 
-// LinkPoint is a consistent point of the source's table that the target is brought to: a cut that counts.
+// LinkPoint is a consistent point that the target advances to: a valid cut of the source table.
 type LinkPoint struct {
 	ID     string   `json:"id"`
 	Micros uint64   `json:"micros"` // see LinkCut
-	Places []string `json:"places"` // of each partition of the source
+	Places []string `json:"places"` // stream position of each source partition
 }
 
-// LinkGoal tells the nodes of a target up to where they may apply what a link brings.
+// LinkGoal tells a target's nodes how far they may apply a link's records.
 type LinkGoal struct {
 	Table int32  `json:"table"`
 	Link  string `json:"link"`
@@ -35,8 +38,9 @@ type LinkGoal struct {
 	Earliest LinkCut `json:"earliest,omitzero"`
 }
 
-// NextPoint is the newest cut behind a moment (microseconds since 1970) that counts and that all partitions of the source have, nil if there is none.
-// Cuts that count follow each other in the same order in every partition. One that precedes a split needs no child of that split.
+// NextPoint returns the newest valid cut that all source partitions have and that is later than
+// after (microseconds since 1970), or nil. Valid cuts have the same order in every partition. A cut
+// that precedes a split needs no child of that split.
 func NextPoint(after uint64, partitions [][]LinkCut) (next *LinkPoint) {
 	if len(partitions) == 0 {
 		return nil
@@ -75,7 +79,7 @@ func EarliestCut(partitions [][]LinkCut) (earliest LinkCut) {
 			needed = min(needed, int(cuts[0].Partitions))
 		}
 	}
-	for _, cuts := range partitions[:needed] { // no partition goes back, as to before its resync
+	for _, cuts := range partitions[:needed] { // no partition can return to an earlier cut, such as one before its resync
 		if len(cuts) > 0 && cuts[0].Micros > earliest.Micros {
 			earliest = cuts[0]
 		}

@@ -23,7 +23,7 @@ const (
 type TableSplit struct {
 	From  int32      `json:"from"`
 	Phase SplitPhase `json:"phase"`
-	Job   string     `json:"job,omitempty"` // that began it
+	Job   string     `json:"job,omitempty"` // the job that began the split
 	// Paused: no further parent is ordered to split.
 	Paused bool `json:"paused,omitempty"`
 	// ScanRefusalSeconds sets Table.RefuseScansUnix when the last child serves.
@@ -44,15 +44,15 @@ func (t *Table) SettledCount() int32 {
 	return t.PartitionCount
 }
 
-// SplitReport is what a replica says about splits.
+// SplitReport is a replica's split state.
 type SplitReport struct {
-	// Count is its applied partition count, 0 if it has never been part of a split.
+	// Count is the replica's applied partition count, 0 if it has never been part of a split.
 	Count int32 `json:"count,omitempty"`
-	// Unborn: it is a child that has no state yet.
+	// Unborn: the replica is a child that has no state yet.
 	Unborn bool `json:"unborn,omitempty"`
-	// HoldsChild: it retains the rows of a child that has not been released.
+	// HoldsChild: the replica retains the rows of a child that has not been released.
 	HoldsChild bool `json:"holds_child,omitempty"`
-	// Foreign: it still has rows of other partitions to purge.
+	// Foreign: the replica still has rows of other partitions to purge.
 	Foreign bool `json:"foreign,omitempty"`
 }
 
