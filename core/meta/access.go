@@ -14,8 +14,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// The control plane stores grants and tokens, and hands them to the nodes. It decides nothing by
-// them: requests are authorized before they get here.
+// The control plane stores grants and tokens, and distributes them to the nodes. It does not
+// enforce them: requests are authorized before they get here.
 
 func (s *Service) accessRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("GET /api/v1/security/policy", s.get(func(l *leading, _ *http.Request) (any, outcome) {
@@ -42,7 +42,7 @@ func (tx *tx) changePolicy(c *access.Change) (any, outcome) {
 
 // accessFeed caches the snapshot of one leadership.
 type accessFeed struct {
-	snapshot *access.Snapshot // nil = to be made
+	snapshot *access.Snapshot // nil = not built yet
 	outdated chan struct{}    // closed when snapshot is dropped
 }
 
@@ -114,7 +114,7 @@ func (s *Service) AwaitAccess(ctx context.Context, tag string) (*access.Snapshot
 	}
 }
 
-// Forward answers an API request like a member that does not lead, without acting on it.
+// Forward redirects an API request as a follower would, without acting on it.
 func (s *Service) Forward(w http.ResponseWriter, r *http.Request) {
 	s.respond(w, r, nil, failed(wire.ErrForwardToOthers, "this member does not lead the control plane"))
 }

@@ -95,7 +95,8 @@ func (l *leading) apiNode(n *node, c counts) admin.NodeDetail {
 	return out
 }
 
-// apiPartitions lists the partitions of a table, or (name "") of all that are not dropped; down leaves out the healthy ones.
+// apiPartitions lists the partitions of a table, or of all live tables if name is "". down omits
+// the healthy ones.
 func (l *leading) apiPartitions(name string, down bool) ([]admin.PartitionDetail, outcome) {
 	list := []admin.PartitionDetail{}
 	if name != "" {
@@ -164,7 +165,7 @@ func (l *leading) apiReplica(p *partition, m *member, r *metaapi.ReplicaReport) 
 	return out
 }
 
-// drainNode marks a node for its replicas to move away, or takes the mark off.
+// drainNode starts or stops moving replicas off a node.
 func (tx *tx) drainNode(id keys.NodeID, on bool) outcome {
 	n, out := tx.node(id)
 	if out.ok() && n.Draining != on {
@@ -175,8 +176,9 @@ func (tx *tx) drainNode(id keys.NodeID, on bool) outcome {
 	return out
 }
 
-// removeNode forgets a node that is dead or empty: its replicas are made anew elsewhere at once, and it is refused until it comes with
-// an empty disk. With force it does so also if partitions cannot serve without the node.
+// removeNode removes a dead or empty node. Its replicas are rebuilt elsewhere immediately, and it
+// is refused until it returns with an empty disk. force removes it even if partitions need it for a
+// quorum.
 func (tx *tx) removeNode(id keys.NodeID, force bool) outcome {
 	n, out := tx.node(id)
 	if !out.ok() {
@@ -205,7 +207,7 @@ func (pt *partitionTracker) needing(id keys.NodeID) int {
 	return n
 }
 
-// holds counts the members on a node, those of dropped tables as well.
+// holds counts the members on a node, including those of dropped tables.
 func (s *state) holds(id keys.NodeID) int {
 	n := 0
 	for _, p := range s.partitions {

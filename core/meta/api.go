@@ -18,7 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// Routes adds the HTTP side of a meta to mux: /meta/..., /envs/list and /api/v1/...
+// Routes adds the control plane's HTTP routes to mux: /meta/..., /envs/list and /api/v1/...
 func (s *Service) Routes(mux *http.ServeMux) {
 	s.toolRoutes(mux)
 	mux.HandleFunc("GET /api/v1/cluster", s.get(func(l *leading, _ *http.Request) (any, outcome) { return l.apiCluster(), done }))
@@ -75,7 +75,7 @@ func (s *Service) Routes(mux *http.ServeMux) {
 	mux.HandleFunc("POST /api/v1/jobs/{job}/cancel", s.cancelJobAPI)
 }
 
-// HTTP is a handler of Routes alone.
+// HTTP returns a handler that serves only Routes.
 func (s *Service) HTTP() http.Handler {
 	mux := http.NewServeMux()
 	s.Routes(mux)
@@ -85,7 +85,7 @@ func (s *Service) HTTP() http.Handler {
 // maxBodyBytes bounds the body of an API call.
 const maxBodyBytes = 1 << 20
 
-// get answers a call that only looks.
+// get returns the handler of a read-only call.
 func (s *Service) get(f func(l *leading, r *http.Request) (any, outcome)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if err := r.ParseForm(); err != nil {
@@ -101,7 +101,8 @@ func (s *Service) get(f func(l *leading, r *http.Request) (any, outcome)) http.H
 	}
 }
 
-// change answers a call that writes: parse reads the request before anything is asked of the state, and returns what to do.
+// change returns the handler of a call that writes. parse reads the request without the lock, and
+// returns the command to run.
 func (s *Service) change(parse func(r *http.Request) (func(tx *tx) (any, outcome), error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, maxBodyBytes)
@@ -140,7 +141,7 @@ func wait[T any](ctx context.Context, answers <-chan T) (T, error) {
 	}
 }
 
-// httpStatus translates the codes of the client protocol.
+// httpStatus maps the error codes of the client protocol to HTTP statuses.
 var httpStatus = map[wire.ErrorCode]int{
 	wire.ErrOK:                http.StatusOK,
 	wire.ErrInvalidParameters: http.StatusBadRequest,
@@ -157,7 +158,7 @@ var httpStatus = map[wire.ErrorCode]int{
 	wire.ErrTimeout:           http.StatusGatewayTimeout,
 }
 
-// respond writes an answer; a member that does not lead sends the caller on to the one that does.
+// respond writes a response. A member that does not lead redirects the caller to the leader.
 func (s *Service) respond(w http.ResponseWriter, r *http.Request, body any, out outcome) {
 	if out.code == wire.ErrForwardToOthers && s.redirect(w, r) {
 		return
@@ -172,7 +173,7 @@ func (s *Service) respond(w http.ResponseWriter, r *http.Request, body any, out 
 	writeJSON(w, status, body)
 }
 
-// redirect sends the caller to the leader. It says false when nobody knows who that is.
+// redirect sends the caller to the leader, and reports false if no other member is known to lead.
 func (s *Service) redirect(w http.ResponseWriter, r *http.Request) bool {
 	m := s.leader()
 	if m == nil || m.Node == s.opts.Self {
@@ -195,10 +196,10 @@ func writeJSON(w http.ResponseWriter, status int, body any) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_, _ = w.Write(append(data, '\n')) // a caller that went away needs no answer
+	_, _ = w.Write(append(data, '\n')) // fails only if the caller has disconnected
 }
 
-// readBody decodes a JSON body; fields that are not known are errors, since a mistyped one would be a change that does not happen.
+// readBody decodes a JSON body. Unknown fields are errors, so that a typo is not silently ignored.
 func readBody(r *http.Request, v any) error {
 	d := json.NewDecoder(r.Body)
 	d.DisallowUnknownFields()
@@ -208,7 +209,7 @@ func readBody(r *http.Request, v any) error {
 	return nil
 }
 
-// act makes a parser for a call whose body is a Q.
+// act decodes a body of type Q, and returns a command that calls run with it.
 func act[Q any](r *http.Request, run func(tx *tx, q *Q) (any, outcome)) (func(*tx) (any, outcome), error) {
 	q := new(Q)
 	if err := readBody(r, q); err != nil {
@@ -322,7 +323,7 @@ func apiUpdateEnvs(r *http.Request) (func(*tx) (any, outcome), error) {
 	})
 }
 
-// apiOperate asks for a new leader (lead), or for a replica to come, to go, or both (a move).
+// apiOperate requests a leader transfer, or the addition, removal or move of a replica.
 func apiOperate(r *http.Request) (func(*tx) (any, outcome), error) {
 	id, err := keys.ParsePartitionID(r.PathValue("partition"))
 	if err != nil {
@@ -366,7 +367,7 @@ func apiJob(l *leading, r *http.Request) (any, outcome) {
 	return j, done
 }
 
-// createJobAPI starts a job. The caller may choose its id: whoever asks again after a lost answer then gets the same job.
+// createJobAPI starts a job. If the caller chooses the id, a retry returns the same job.
 func (s *Service) createJobAPI(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxBodyBytes)
 	var q admin.NewJob
@@ -374,7 +375,7 @@ func (s *Service) createJobAPI(w http.ResponseWriter, r *http.Request) {
 		s.respond(w, r, nil, failed(wire.ErrInvalidParameters, "%v", err))
 		return
 	}
-	var spec bytes.Buffer // as it is stored
+	var spec bytes.Buffer // compacted, as it is stored
 	_ = json.Compact(&spec, q.Spec)
 	q.Spec = spec.Bytes()
 	out := s.view(func(l *leading) outcome { return l.allowJob(q.Kind) })
@@ -403,10 +404,10 @@ func (s *Service) createJobAPI(w http.ResponseWriter, r *http.Request) {
 	s.respond(w, r, a.j, out)
 }
 
-// newJobID is a name that sorts by time.
+// newJobID returns an id that sorts by time within its kind.
 func (s *Service) newJobID(kind string) string {
 	var suffix [2]byte
-	_, _ = io.ReadFull(s.opts.Rand, suffix[:]) // without it the time is enough, nearly always
+	_, _ = io.ReadFull(s.opts.Rand, suffix[:]) // on an error, the time alone is almost always unique
 	return fmt.Sprintf("%s-%s-%x", kind, s.opts.Now().UTC().Format("20060102T150405"), suffix)
 }
 
@@ -440,5 +441,6 @@ func jobOutcome(err, waited error) outcome {
 	return failed(wire.ErrServiceNotActive, "%v", err)
 }
 
-// Jobs is where features create and look at their jobs. It is empty while this member does not lead.
+// Jobs returns the board on which features create and query jobs. It is empty while this member
+// does not lead.
 func (s *Service) Jobs() *job.Board { return s.board }

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// maxBackupFolders bounds the remembered folders. The one that was unused for longest is forgotten.
+// maxBackupFolders bounds the remembered folders. The least recently used one is forgotten first.
 const maxBackupFolders = 64
 
-// NoteBackup remembers that a folder has just got a backup, for longer than its job is kept.
+// NoteBackup records that a folder has just received a backup. The record outlives the job.
 func (s *Service) NoteBackup(ctx context.Context, url string) error {
 	return s.ask(ctx, "record the backup folder "+url, func(tx *tx) outcome {
 		set := tx.state().settings

@@ -14,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// eagerRules are the rules by which an imbalance is relieved without waiting for it to last.
+// eagerRules returns rules that correct an imbalance without waiting for LoadOptions.Sustain.
 func (b *balancer) eagerRules(t *placement.Topology) placement.Rules {
 	rules := b.rules()
 	now, relieve := placement.Pressures(t, rules), &rules.Load.Relieve
@@ -95,7 +95,7 @@ func (b *balancer) describeDiskMove(move placement.DiskMove, running bool) admin
 	return out
 }
 
-// notes says what holds balancing back.
+// notes lists the reasons why balancing is restricted or waiting.
 func (b *balancer) notes(t *placement.Topology, rules placement.Rules) []string {
 	notes := []string{}
 	note := func(when bool, format string, args ...any) {

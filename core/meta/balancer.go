@@ -45,14 +45,14 @@ func (b *balancer) stepFor(p *partition, id keys.NodeID) (metaapi.Step, bool) {
 	return o.step, ok && b.parts.ledBy(p) == id && b.parts.last(p.ID).leader == o.leader
 }
 
-// advance asks placement what the operator of p needs.
+// advance asks placement for the next step of p's operator, and reports whether it changed p.
 func (b *balancer) advance(now time.Time, planner func() *planner, p *partition) (changed bool) {
 	op := p.Operator
 	if op == nil {
 		return false
 	}
 	if b.nodes.level() < Lively && (op.Kind == placement.KindMove || op.Kind == placement.KindTransfer) && !joined(p, op) {
-		p.setOperator(nil, now) // a learner that it has added is settled by the next plan
+		p.setOperator(nil, now) // the next plan deals with any learner that it added
 		return true
 	}
 	if b.parts.stalledFor(now, p) > b.opts.OperatorExpiry {
@@ -85,7 +85,8 @@ func (b *balancer) advance(now time.Time, planner func() *planner, p *partition)
 	return false
 }
 
-// joined says whether the operator's new member votes already, so that stopping halfway would leave one too many.
+// joined reports whether the operator's new member already votes, so that aborting would leave an
+// extra voter.
 func joined(p *partition, op *placement.Operator) bool {
 	if op.Add == nil {
 		return false
@@ -94,13 +95,14 @@ func joined(p *partition, op *placement.Operator) bool {
 	return m != nil && m != p.Joining && !m.Learner
 }
 
-// offer is a step for the leader that it was judged for.
+// offer is a step, with the leader for which it was decided.
 type offer struct {
 	step   metaapi.Step
 	leader uint64
 }
 
-// offer makes a step an order to the leader. A member is added only once its node has made the replica.
+// offer queues a step for the partition's leader. A learner is added only after its node has
+// created the replica.
 func (b *balancer) offer(p *partition, step metaapi.Step) {
 	if step.Kind == metaapi.StepAddLearner && (p.Joining == nil || !p.Joining.Confirmed) {
 		b.waiting[p.ID] = fmt.Sprintf("node %d has not created its replica yet", step.Member.Node)
@@ -110,7 +112,7 @@ func (b *balancer) offer(p *partition, step metaapi.Step) {
 	b.steps[p.ID] = offer{step: step, leader: b.parts.last(p.ID).leader}
 }
 
-// plan looks for new operators, once in a while.
+// plan starts new operators, at most once per PlanEvery.
 func (b *balancer) plan(tx *tx) {
 	if tx.now.Sub(b.planned) < b.opts.PlanEvery || tx.full() {
 		return
@@ -145,7 +147,7 @@ func (b *balancer) start(tx *tx, topology *placement.Topology, rules placement.R
 	b.planDisks(tx, topology, rules)
 }
 
-// noteTooLarge records for operators which partitions wait for disk space.
+// noteTooLarge records, for status output, which partitions wait for disk space.
 func (b *balancer) noteTooLarge(now time.Time, t *placement.Topology, rules placement.Rules) {
 	b.tooLarge = map[keys.PartitionID]string{}
 	for _, p := range placement.TooLarge(t, rules) {
@@ -155,7 +157,7 @@ func (b *balancer) noteTooLarge(now time.Time, t *placement.Topology, rules plac
 	}
 }
 
-// placeTable gives the next partitions of a new table their members.
+// placeTable assigns members to as many partitions of a new table as fit in tx.
 func (b *balancer) placeTable(tx *tx, t *metaapi.Table) {
 	first := int32(len(b.state.partitionsOf(t)))
 	last := min(t.PartitionCount, first+int32(maxRows-len(tx.muts)))

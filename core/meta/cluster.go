@@ -52,7 +52,7 @@ func (s *state) listApps(q *wire.ListAppsRequest) (wire.Message, outcome) {
 	return resp, done
 }
 
-// matcher is nil for a type that is not supported.
+// matcher returns nil for an unsupported match type.
 func matcher(pattern string, how wire.MatchType) func(string) bool {
 	switch how {
 	case wire.MatchAll:
@@ -138,12 +138,12 @@ func balanceJSON(c admin.BalanceCount) string {
 	return string(text)
 }
 
-// counts are the replicas of a node.
+// counts are a node's replica counts by role.
 type counts struct{ leaders, followers, learners int }
 
 func (c counts) total() int { return c.leaders + c.followers + c.learners }
 
-// countsOf counts the replicas of each node, of one table or (nil) of all that are not dropped.
+// countsOf counts each node's replicas of a table, or of all live tables if t is nil.
 func (pt *partitionTracker) countsOf(t *metaapi.Table) map[keys.NodeID]counts {
 	byNode := map[keys.NodeID]counts{}
 	for _, p := range pt.state.sortedPartitions() {
@@ -194,7 +194,7 @@ func stddev(values []int) float64 {
 	return math.Sqrt(squares / float64(len(values)))
 }
 
-// setLevel changes how much meta does on its own; wire.MetaLevelInvalid only asks.
+// setLevel sets the meta level and returns the old one. wire.MetaLevelInvalid only reads it.
 func (tx *tx) setLevel(level Level) (old Level, _ outcome) {
 	set := tx.state().settings
 	old = set.Level
@@ -210,7 +210,7 @@ func (tx *tx) setLevel(level Level) (old Level, _ outcome) {
 	return old, done
 }
 
-// setKnob stores a knob; the empty value of a list is "clear".
+// setKnob validates and stages the value of a knob.
 func (tx *tx) setKnob(k *Knob, value string) error {
 	if err := k.check(value); err != nil {
 		return fmt.Errorf("%s %q: %w", k.Name, value, err)

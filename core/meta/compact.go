@@ -22,7 +22,7 @@ type compactionRequest struct {
 	Trigger     string `json:"trigger_time"`
 }
 
-// envs are the settings that the request stands for.
+// envs returns the table settings that correspond to the request.
 func (q *compactionRequest) envs() map[string]string {
 	prefix := "manual_compact." + q.Type + "."
 	set := map[string]string{prefix + "trigger_time": q.Trigger}
@@ -38,7 +38,7 @@ func (q *compactionRequest) envs() map[string]string {
 	return set
 }
 
-// toolCompact sets the manual_compact envs of a table, which start a job at their time.
+// toolCompact sets a table's manual_compact settings, which start a job at their trigger time.
 func (s *Service) toolCompact(w http.ResponseWriter, r *http.Request) {
 	s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		var q compactionRequest

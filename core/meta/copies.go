@@ -2,7 +2,7 @@ package meta
 
 import "time"
 
-// copySeen is what this leader has heard about copying a partition to a new member.
+// copySeen is the reported progress of copying a partition to a new member.
 type copySeen struct {
 	position   uint64 // of the new member; only its changes matter
 	progressed time.Time

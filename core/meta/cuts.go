@@ -7,14 +7,14 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
-// minCutEvery is the shortest time between two cuts of a table that may be asked for.
+// minCutEvery is the shortest allowed interval between consistent cuts of a table.
 const minCutEvery = 100 * time.Millisecond
 
 const cutsBadly = "cut_every_ms must be at least 100, or 0 for no consistent cuts"
 
 func cutsWell(everyMS int64) bool { return everyMS == 0 || everyMS >= minCutEvery.Milliseconds() }
 
-// oftenest is the shorter of two intervals, of which 0 is none.
+// oftenest returns the shorter of two intervals, where 0 means never.
 func oftenest(a, b int64) int64 {
 	if a == 0 || b == 0 {
 		return max(a, b)
@@ -22,8 +22,8 @@ func oftenest(a, b int64) int64 {
 	return min(a, b)
 }
 
-// CutTables are the tables that are to be cut again and again, because somebody who reads one of their streams needs it. Members that do not lead have
-// none.
+// CutTables lists the tables whose streams need periodic consistent cuts. It is empty on members
+// that do not lead.
 func (s *Service) CutTables() (list []checkpoint.Table) {
 	s.view(func(l *leading) outcome {
 		for _, id := range l.state.tableIDs() {

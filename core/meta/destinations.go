@@ -15,7 +15,8 @@ type StandingStream struct {
 	metaapi.Stream
 }
 
-// StandingStreams lists those of the available tables. It is empty on members that do not lead.
+// StandingStreams lists the standing streams of available tables. It is empty on members that do
+// not lead.
 func (s *Service) StandingStreams() (list []StandingStream) {
 	s.view(func(l *leading) outcome {
 		for _, t := range l.state.availableTables() {
@@ -28,7 +29,8 @@ func (s *Service) StandingStreams() (list []StandingStream) {
 	return list
 }
 
-// NoteDestination sets the Destination of a standing stream, unless the stream or that has changed.
+// NoteDestination sets the Destination of a standing stream, unless its generation or Destination
+// has changed since of was read.
 func (s *Service) NoteDestination(ctx context.Context, of *StandingStream, identity string) error {
 	return s.ask(ctx, "record the destination of stream "+of.Name, func(tx *tx) outcome {
 		t := tx.state().tables[of.Table]
@@ -45,9 +47,9 @@ func (s *Service) NoteDestination(ctx context.Context, of *StandingStream, ident
 	})
 }
 
-// Timelines returns metaapi.ReplicaReport.Timelines for the partitions of a table that report any. If
-// it is available or dropped, silent lists those without a serving leader. A member that does not lead
-// knows of no report, and lists partition 0.
+// Timelines returns metaapi.ReplicaReport.Timelines for the partitions of a table that report any.
+// For an available or dropped table, silent lists the partitions without a serving leader. A member
+// that does not lead has no reports, and lists partition 0 as silent.
 func (s *Service) Timelines(table int32) (all map[int32][]byte, silent []int32) {
 	all = map[int32][]byte{}
 	out := s.view(func(l *leading) outcome {
@@ -70,8 +72,8 @@ func (s *Service) Timelines(table int32) (all map[int32][]byte, silent []int32) 
 	return all, silent
 }
 
-// CreationTimes returns the CreateUnix of all tables by id, also of dropped ones whose data is still
-// there. Members that do not lead answer with a *metaapi.NotLeaderError.
+// CreationTimes returns the CreateUnix of all tables by id, including dropped ones that are still
+// retained. Members that do not lead return a *metaapi.NotLeaderError.
 func (s *Service) CreationTimes() (map[int32]int64, error) {
 	created := map[int32]int64{}
 	out := s.view(func(l *leading) outcome {
@@ -93,7 +95,8 @@ type KeyRings struct {
 	Unheard, Old []keys.NodeID
 }
 
-// BackupKeys returns what the nodes have reported. It is empty on members that do not lead.
+// BackupKeys returns the keys that the nodes have reported. It is empty on members that do not
+// lead.
 func (s *Service) BackupKeys() (k KeyRings) {
 	k.Rings = map[keys.NodeID]metaapi.BackupKeys{}
 	s.view(func(l *leading) outcome {

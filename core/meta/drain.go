@@ -16,7 +16,7 @@ const (
 	// finalCutFrom allows for the rounding of DropUnix and for the heartbeat that stops the writes.
 	finalCutFrom  = 2 * time.Second
 	finalCutUntil = 4 * time.Second
-	// lateCutUntil is how long a final cut is retried that has not happened, during an election for example.
+	// lateCutUntil is how long a final cut is retried if it has not succeeded, as during an election.
 	lateCutUntil  = time.Minute
 	finalCutEvery = 500 * time.Millisecond
 )
@@ -64,7 +64,7 @@ func (tx *tx) endDrains(t *metaapi.Table, which func(*metaapi.Stream) bool) (end
 	return ended
 }
 
-// drainProgress reports whether the sink has all that was logged, and whether it has the final cut.
+// drainProgress reports whether the sink has the whole log, and whether it has the final cut.
 func (lm *linkMonitor) drainProgress(t *metaapi.Table, s *metaapi.Stream) (idle, cut bool) {
 	out := lm.linkSide(t, metaapi.SideOut, s.Name, t.PartitionCount, false)
 	idle = out.States[metaapi.LinkRunning] == out.Partitions && out.BehindEntries == 0

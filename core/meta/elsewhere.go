@@ -10,17 +10,18 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-// Clients of a table that another cluster has taken over ask here, as they always did, and are told where that cluster has it. So they go
-// there by themselves, whatever client they are. What is told is asked for in the background: the other cluster may be slow, or away.
+// After another cluster has taken a table over, this one answers routing queries with that
+// cluster's routing, so any client follows without being reconfigured. The routing is fetched in
+// the background, because the other cluster may be slow or unreachable.
 
 const (
-	// elsewhereEvery is the pause between two questions about one table: its leaders move, and clients find out here.
+	// elsewhereEvery is how often the routing is refreshed, so that clients see leader changes.
 	elsewhereEvery = 500 * time.Millisecond
-	// elsewherePatience bounds one question.
+	// elsewherePatience is the timeout of one request.
 	elsewherePatience = 3 * time.Second
 )
 
-// elsewhere is the answer for a table that another cluster serves, nil as long as that one has not said where.
+// elsewhere returns the cached routing of a table that another cluster serves, or nil.
 func (s *Service) elsewhere(table int32, indices []int32) *wire.QueryCfgResponse {
 	known := s.far[table]
 	if known == nil {
@@ -33,10 +34,11 @@ func (s *Service) elsewhere(table int32, indices []int32) *wire.QueryCfgResponse
 	return &out
 }
 
-// maxFarWaiters bounds the clients that wait for the first answer; further ones are to try again.
+// maxFarWaiters bounds the clients that wait for the first fetch. Others are told to retry.
 const maxFarWaiters = 10000
 
-// awaitElsewhere answers once the other cluster was asked: some clients would come again only after a second. The caller holds mu.
+// awaitElsewhere delays reply until the next fetch has ended, because some clients would retry only
+// after a second. The caller holds mu.
 func (s *Service) awaitElsewhere(reply func()) {
 	if len(s.farWaiters) >= maxFarWaiters || s.opts.Elsewhere == nil {
 		s.after = append(s.after, reply)
@@ -51,9 +53,9 @@ func (s *Service) awaitElsewhere(reply func()) {
 
 // farTable is a table that another cluster serves, or is about to.
 type farTable struct {
-	id    int32 // here
+	id    int32 // in this cluster
 	metas []string
-	name  string // there
+	name  string // in the other cluster
 }
 
 func (k *link) farName() string {
@@ -85,7 +87,8 @@ func (s *Service) farTables() (list []farTable) {
 	return list
 }
 
-// lookElsewhere keeps what clients are told of tables that other clusters serve, until ctx ends. What was known stays while they do not answer.
+// lookElsewhere refreshes the routing of tables that other clusters serve, until ctx ends. It keeps
+// the old routing while a cluster does not respond.
 func (s *Service) lookElsewhere(ctx context.Context) error {
 	defer s.tellWhoAwaits()
 	for {
@@ -113,7 +116,7 @@ func (s *Service) lookElsewhere(ctx context.Context) error {
 	}
 }
 
-// tellWhoAwaits answers the clients that came before anything was known.
+// tellWhoAwaits answers the clients that awaitElsewhere has queued.
 func (s *Service) tellWhoAwaits() {
 	s.mu.Lock()
 	s.after = append(s.after, s.farWaiters...)

@@ -11,14 +11,14 @@ import (
 	"github.com/pegasuskv/pegasus/internal/access"
 )
 
-// EnvRule is one key that the environment of a table may have, as those who read it judge it.
+// EnvRule describes one table setting ("env"), as defined by the code that uses it.
 type EnvRule struct {
 	Name       string
 	Type       string // int, bool or string, as tools show it
-	Limitation string // the rule for values, for people; "" = any
+	Limitation string // describes the valid values to users; "" = any
 	Sample     string
 	Check      func(value string) error // nil = any value
-	Version    metaapi.ClusterVersion   // that the cluster must have; 0 = any
+	Version    metaapi.ClusterVersion   // minimum cluster version; 0 = any
 }
 
 // Effect says what setting a key does.
@@ -27,15 +27,15 @@ type Effect string
 // The effects.
 const (
 	Effective Effect = "effective" // nodes act upon it
-	NoEffect  Effect = "no effect" // stored and shown, so that existing scripts go on working
-	Refused   Effect = "refused"   // it would promise something that does not happen
+	NoEffect  Effect = "no effect" // stored and shown, so that existing scripts keep working
+	Refused   Effect = "refused"   // rejected, because it would promise behaviour that does not exist
 )
 
-// Env is a line of the table of environment keys.
+// Env is a table setting with its effect.
 type Env struct {
 	EnvRule
 	Effect Effect
-	// Note says what people should know: why it is without effect or refused.
+	// Note explains to users why the setting has no effect or is refused.
 	Note string
 }
 
@@ -46,7 +46,8 @@ const (
 	noteLinks      = "used by duplication in Apache Pegasus; configure links with pegasus link apply"
 )
 
-// envEffects classifies keys by their name, or by a prefix that ends in a dot. The first match counts; what is not listed is effective.
+// envEffects classifies keys by name, or by a prefix that ends in a dot. The first match wins, and
+// unlisted keys are effective.
 var envEffects = []struct {
 	name   string
 	effect Effect
@@ -65,7 +66,7 @@ var envEffects = []struct {
 	{"duplication.", Refused, noteLinks},
 }
 
-// Envs joins the rules with what setting each key does: the table that /envs/list and the documentation show.
+// Envs returns the rules with their effects, sorted by name, for /envs/list and the documentation.
 func Envs(rules []EnvRule) []Env {
 	list := make([]Env, 0, len(rules))
 	for _, r := range rules {
@@ -85,10 +86,10 @@ func newEnv(r EnvRule) Env {
 }
 
 const (
-	// maxEnvBytes bounds the keys and values of one table's environment.
+	// maxEnvBytes bounds the keys and values of one table's settings.
 	maxEnvBytes = 16 << 10
-	// maxAllEnvBytes bounds the environments of all tables together. Nodes are told all tables in one answer: one that is too long would
-	// be taken by none of them, and they would not even make the replicas of new tables any more.
+	// maxAllEnvBytes bounds the settings of all tables together. One heartbeat reply carries all
+	// tables. Nodes would reject an oversized reply, and with it all orders, even for new replicas.
 	maxAllEnvBytes = 2 << 20
 )
 
@@ -100,7 +101,8 @@ func envBytes(envs map[string]string) int {
 	return n
 }
 
-// checkEnvBytes says whether a table's environment may become next, which is old now. One that shrinks always may.
+// checkEnvBytes checks the size limits for changing a table's settings from old to next. A change
+// that does not grow them always passes.
 func (s *state) checkEnvBytes(old, next map[string]string) outcome {
 	before, after := envBytes(old), envBytes(next)
 	if after <= before {
@@ -119,7 +121,7 @@ func (s *state) checkEnvBytes(old, next map[string]string) outcome {
 	return done
 }
 
-// checkEnv says whether a pair may be stored in a table.
+// checkEnv validates one table setting.
 func (s *Service) checkEnv(key, value string) error {
 	if !utf8.ValidString(value) {
 		return fmt.Errorf("app_env '%s' is not valid UTF-8", key)

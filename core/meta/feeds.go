@@ -78,7 +78,8 @@ func (s *state) feedNamed(name string) (*metaapi.Table, metaapi.Stream, outcome)
 	return nil, metaapi.Stream{}, failed(wire.ErrObjectNotFound, "there is no feed %q", name)
 }
 
-// withoutFeeds refuses to take the name from a table that has a feed: its consumers would not notice.
+// withoutFeeds fails if a table has a feed. Such a table must keep its name, because the feed's
+// consumers would not notice the change.
 func withoutFeeds(t *metaapi.Table) outcome {
 	if list := feedsOf(t); len(list) > 0 {
 		return failed(wire.ErrInvalidState, "table %q has the change feed %s: run pegasus link rm %[2]s first", t.Name, list[0].Feed.Name)
@@ -105,8 +106,8 @@ func feedPart(t *metaapi.Table, s *metaapi.Stream) admin.FeedPart {
 	}
 }
 
-// putFeed adds a feed to the edit, or changes its settings. What it carries cannot change, because
-// a new generation would skip the changes that are not published yet.
+// putFeed adds a feed to the edit, or changes its settings. Its filter cannot change, because a new
+// generation would skip the changes that are not published yet.
 func (e *linkEdit) putFeed(q *admin.FeedPart) outcome {
 	compact(&q.Spec)
 	compact(&q.Stream.Config)
@@ -133,7 +134,7 @@ func (e *linkEdit) putFeed(q *admin.FeedPart) outcome {
 		kept := *old.Feed
 		kept.Spec = q.Spec
 		s.Generation, s.Paused, s.Feed = old.Generation, old.Paused, &kept
-		before, _ := json.Marshal(old) // plain fields, and JSON that was decoded
+		before, _ := json.Marshal(old) // cannot fail: plain fields and valid JSON
 		after, _ := json.Marshal(s)
 		if bytes.Equal(before, after) {
 			return done
@@ -246,7 +247,7 @@ func (tx *tx) stopFeeds(recovered []keys.PartitionID) {
 	}
 }
 
-// staleFeedReport reports whether r is of an earlier generation of one of the table's feeds.
+// staleFeedReport reports whether r is from another generation of one of the table's feeds.
 func staleFeedReport(t *metaapi.Table, r *metaapi.LinkReport) bool {
 	return r.Generation != 0 && slices.ContainsFunc(t.Streams, func(s metaapi.Stream) bool {
 		return s.Name == r.Name && s.Generation != r.Generation

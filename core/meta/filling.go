@@ -8,18 +8,18 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-// NewTable is a table that a job makes and fills.
+// NewTable describes a table that a job creates and fills.
 type NewTable struct {
 	Name       string
 	Partitions int32
 	Replicas   int32 // 0 = the cluster's default
 	Envs       map[string]string
-	// RestoredMicros is that of a metaapi.Table.
+	// RestoredMicros becomes metaapi.Table.RestoredMicros.
 	RestoredMicros uint64
 }
 
-// Fill makes a table for a job to fill (metaapi.Table.Filling), and returns its id once all of its partitions have members. Called again by the same
-// job it returns the same table.
+// Fill creates a table for a job to fill (metaapi.Table.Filling), and returns its id once all its
+// partitions have members. A repeated call by the same job returns the same table.
 func (s *Service) Fill(ctx context.Context, job string, t NewTable) (id int32, err error) {
 	err = s.ask(ctx, fmt.Sprintf("create table %s", t.Name), func(tx *tx) outcome {
 		if old := tx.state().tableByName(t.Name); old != nil && old.Filling == job {
@@ -45,7 +45,7 @@ func (s *Service) Fill(ctx context.Context, job string, t NewTable) (id int32, e
 	return id, err
 }
 
-// Filled opens the table that a job has filled to clients. Done already is a success.
+// Filled lets a table that a job has filled become available to clients. It is idempotent.
 func (s *Service) Filled(ctx context.Context, job string, id int32) error {
 	return s.ask(ctx, fmt.Sprintf("open table %d", id), func(tx *tx) outcome {
 		old := tx.state().tables[id]
@@ -62,7 +62,8 @@ func (s *Service) Filled(ctx context.Context, job string, id int32) error {
 	})
 }
 
-// Unfill removes a table that a job was filling, with its data, at once. One that is gone is a success.
+// Unfill drops a table that a job was filling, without retaining its data. It succeeds if there is
+// no such table.
 func (s *Service) Unfill(ctx context.Context, job, name string) error {
 	return s.ask(ctx, "remove table "+name, func(tx *tx) outcome {
 		old := tx.state().tableByName(name)
@@ -77,13 +78,13 @@ func (s *Service) Unfill(ctx context.Context, job, name string) error {
 	})
 }
 
-// beingFilled says whether a job that has not ended fills the table.
+// beingFilled reports whether a running job fills the table.
 func (tx *tx) beingFilled(t *metaapi.Table) bool {
 	j, err := tx.l.s.board.Get(t.Filling)
 	return err == nil && !j.Ended()
 }
 
-// ask carries out a change and waits for it.
+// ask runs a command and waits until it is durable. what prefixes the error.
 func (s *Service) ask(ctx context.Context, what string, run func(*tx) outcome) error {
 	answers := make(chan outcome, 1)
 	var out outcome

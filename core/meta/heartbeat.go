@@ -11,9 +11,10 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-// Heartbeat takes what a node says of itself and answers with orders. done is called once, possibly before Heartbeat returns: at once
-// for a node that is known, after a write for one that is new, has restarted or has lost its disk. The error is a
-// *metaapi.NotLeaderError or says that the write failed: the node tries again.
+// Heartbeat processes a node's heartbeat and replies with orders. done is called once, possibly
+// before Heartbeat returns. It waits for a write if the node's row must change, as for a new,
+// restarted or wiped node. The error is a *metaapi.NotLeaderError or a failed write; the node
+// retries.
 func (s *Service) Heartbeat(hb *metaapi.Heartbeat, done func(*metaapi.HeartbeatReply, error)) {
 	s.mu.Lock()
 	defer s.unlock()
@@ -39,13 +40,13 @@ func (s *Service) Heartbeat(hb *metaapi.Heartbeat, done func(*metaapi.HeartbeatR
 		return
 	}
 	s.do(now, func(tx *tx) {
-		if v = tx.l.nodes.judge(hb); v.store != nil { // anew: others were admitted in the meantime
+		if v = tx.l.nodes.judge(hb); v.store != nil { // again: the state may have changed while the command was queued
 			v.store(tx)
 		}
 	}, func(err error) { s.admitted(hb, v, err, done) })
 }
 
-// HeartbeatWait is Heartbeat for callers that can wait.
+// HeartbeatWait is the blocking form of Heartbeat.
 func (s *Service) HeartbeatWait(ctx context.Context, hb *metaapi.Heartbeat) (*metaapi.HeartbeatReply, error) {
 	type answer struct {
 		reply *metaapi.HeartbeatReply
@@ -68,7 +69,7 @@ func (s *Service) notLeader() *metaapi.NotLeaderError {
 	return &metaapi.NotLeaderError{}
 }
 
-// admitted answers a heartbeat whose node was stored.
+// admitted replies to a heartbeat after the write of its node's row.
 func (s *Service) admitted(hb *metaapi.Heartbeat, v verdict, err error, done func(*metaapi.HeartbeatReply, error)) {
 	if err != nil {
 		done(nil, fmt.Errorf("store node %d: %w", hb.Node, err))
@@ -83,26 +84,26 @@ func (s *Service) admitted(hb *metaapi.Heartbeat, v verdict, err error, done fun
 		return
 	}
 	reply := &metaapi.HeartbeatReply{Resend: true}
-	if l.nodes.completes(hb) { // anew: while the node was stored another leader, or another heartbeat, may have come
+	if l.nodes.completes(hb) { // again: the leader may have changed, or another heartbeat arrived, during the write
 		reply = l.reply(s.opts.Now(), hb, verdict{refused: v.refused, forNow: v.forNow})
 	}
 	s.unlock()
 	done(reply, nil)
 }
 
-// verdict is what a heartbeat's identity comes to.
+// verdict is the result of checking a heartbeat's identity.
 type verdict struct {
-	refused   string    // the reason, "" = the node is who it says
-	forNow    bool      // the reason may pass by itself
-	overtaken bool      // an older heartbeat of the same process: answered, not believed
-	store     func(*tx) // what must be durable before the node is answered
+	refused   string    // the reason, "" = accepted
+	forNow    bool      // the refusal may be temporary
+	overtaken bool      // an older heartbeat of the same process: gets a reply, but is ignored
+	store     func(*tx) // stages the rows that must be durable before the reply
 }
 
 func refuse(format string, args ...any) verdict {
 	return verdict{refused: fmt.Sprintf(format, args...)}
 }
 
-// judge compares who a heartbeat says it is from with who is known (M3).
+// judge checks a heartbeat's identity against the stored cluster and node (meta.M3).
 func (lv *liveness) judge(hb *metaapi.Heartbeat) verdict {
 	c := lv.state.cluster
 	switch {
@@ -138,10 +139,10 @@ func (lv *liveness) judge(hb *metaapi.Heartbeat) verdict {
 	return lv.judgeKnown(n, hb)
 }
 
-// holdsReplicas says whether the node has any. It counts those that were left out, too.
+// holdsReplicas reports whether the node may have replicas. An incremental heartbeat counts as yes.
 func holdsReplicas(hb *metaapi.Heartbeat) bool { return hb.Base != 0 || len(hb.Replicas) > 0 }
 
-// judgeRemoved is about a node that was removed: it may come back with nothing.
+// judgeRemoved handles a removed node, which may rejoin only with a new, empty disk.
 func (lv *liveness) judgeRemoved(n *node, hb *metaapi.Heartbeat) verdict {
 	if n.Incarnation == hb.Incarnation || holdsReplicas(hb) {
 		return refuse("node %d was removed from the cluster: it can rejoin with an empty data directory", n.ID)
@@ -149,7 +150,8 @@ func (lv *liveness) judgeRemoved(n *node, hb *metaapi.Heartbeat) verdict {
 	return verdict{store: func(tx *tx) { lv.rebirth(tx, n, hb, "it rejoined after it was removed") }}
 }
 
-// judgeStranger is about another incarnation under a known id: a node with a new disk, or a second machine with the same id.
+// judgeStranger handles a new incarnation of a known id: a new disk, or a second machine with the
+// same id.
 func (lv *liveness) judgeStranger(n *node, hb *metaapi.Heartbeat) verdict {
 	if lv.alive(n.ID) {
 		v := refuse("node id %d is in use by the node at %s (incarnation %s): give this machine another node.id; if it replaces that one, stop that one and wait %v",
@@ -164,13 +166,13 @@ func (lv *liveness) judgeStranger(n *node, hb *metaapi.Heartbeat) verdict {
 	return verdict{store: func(tx *tx) { lv.rebirth(tx, n, hb, "it started with a new, empty disk") }}
 }
 
-// judgeRestart is about a new process of a known incarnation, which may have an old copy of the disk.
+// judgeRestart handles a new process of a known incarnation, whose disk may have been rolled back.
 func (lv *liveness) judgeRestart(n *node, hb *metaapi.Heartbeat) verdict {
 	if slices.Contains(n.EarlierStarts, hb.StartUnixMS) {
 		return refuse("another process of node %d has started after this one", n.ID)
 	}
 	if hb.StartUnixMS < n.StartUnixMS && lv.alive(n.ID) {
-		// Most likely the last words of a process that has ended, which were long on their way. Whoever is alive says it again.
+		// Probably a delayed heartbeat from a process that has exited. A live one will retry.
 		v := refuse("a process of node %d that started later is alive", n.ID)
 		v.forNow = true
 		return v
@@ -212,7 +214,7 @@ func (lv *liveness) admit(tx *tx, hb *metaapi.Heartbeat, old *node) {
 	tx.putNode(&n)
 }
 
-// rebirth begins another life of a node: all members that it had are lost (M3).
+// rebirth starts a new generation of a node, which makes all its members lost (meta.M3).
 func (lv *liveness) rebirth(tx *tx, old *node, hb *metaapi.Heartbeat, why string) {
 	n := *old
 	n.Generation++
@@ -226,7 +228,7 @@ func (lv *liveness) rebirth(tx *tx, old *node, hb *metaapi.Heartbeat, why string
 	delete(lv.seen, n.ID)
 }
 
-// allowed says whether a node that is not known yet may join.
+// allowed reports whether an unknown node may join.
 func (s *state) allowed(clientAddr string) bool {
 	list := s.knobList(knobAllowList)
 	return len(list) == 0 || slices.Contains(list, strings.TrimSpace(clientAddr))

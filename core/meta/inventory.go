@@ -10,20 +10,20 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
-// Inventory is what jobs know of the tables that they go through.
+// Inventory describes the tables that a job works on.
 type Inventory struct {
 	Cluster Cluster
 	Tables  []InventoryTable // sorted by name
 }
 
-// InventoryTable is a table and who has it.
+// InventoryTable is a table with the placement of its voters.
 type InventoryTable struct {
 	metaapi.Table
 	Voters [][]keys.NodeID // by partition: the nodes that have a voter
 }
 
-// Inventory describes tables by their names, all that clients may use where none is named. Members that do not lead answer with a
-// *metaapi.NotLeaderError.
+// Inventory describes the named tables, or all available ones if names is empty. Members that do
+// not lead return a *metaapi.NotLeaderError.
 func (s *Service) Inventory(names []string) (*Inventory, error) {
 	var inv *Inventory
 	var err error
@@ -37,7 +37,8 @@ func (s *Service) Inventory(names []string) (*Inventory, error) {
 	return inv, err
 }
 
-// HasTable says whether the data of a table is there: also of a dropped one, as long as it can be recalled. Members that do not lead answer with a *metaapi.NotLeaderError.
+// HasTable reports whether a table exists, or is dropped but still retained. Members that do not
+// lead return a *metaapi.NotLeaderError.
 func (s *Service) HasTable(id int32) (has bool, err error) {
 	out := s.view(func(l *leading) outcome {
 		_, has = l.state.tables[id]
@@ -49,8 +50,8 @@ func (s *Service) HasTable(id int32) (has bool, err error) {
 	return has, nil
 }
 
-// TurnOf is whose turn it is to serve a table's clients, "" where no link has anything to say about it. An error: another member leads, or this
-// cluster has just started and has not heard yet whether another one has taken the table over.
+// TurnOf returns a table's switchover state, "" if it has none. It fails if this member does not
+// lead, or if the cluster has just started and does not know yet whether another has taken over.
 func (s *Service) TurnOf(id int32) (turn metaapi.Turn, err error) {
 	out := s.view(func(l *leading) outcome {
 		if t := l.state.tables[id]; t != nil {

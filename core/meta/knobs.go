@@ -21,7 +21,8 @@ const (
 	knobAllowList       = "fd.allow_list"
 )
 
-// Knob is a setting of the control plane that can be changed while it runs. It is stored, so it outlives the leader.
+// Knob is a control-plane setting that can change at runtime. It is stored, so it survives a change
+// of leader.
 type Knob struct {
 	Name    string
 	Default string
@@ -93,7 +94,7 @@ func splitList(v string) []string {
 	return slices.DeleteFunc(strings.Split(v, ","), func(f string) bool { return strings.TrimSpace(f) == "" })
 }
 
-// knob is the value in effect.
+// knob returns a knob's stored value, or its default.
 func (s *state) knob(name string) string {
 	if v, ok := s.settings.Knobs[name]; ok {
 		return v
@@ -101,7 +102,7 @@ func (s *state) knob(name string) string {
 	return findKnob(name).Default
 }
 
-// The values were checked when they were stored.
+// knobInt ignores parse errors: setKnob has validated the value.
 func (s *state) knobInt(name string) int {
 	n, _ := strconv.Atoi(s.knob(name))
 	return n

@@ -6,8 +6,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
-// Leaders says where the partitions of a table are led, as far as is known; nodes ask it that have no replica of a partition. Members that do
-// not lead, or have not begun to, answer with a *metaapi.NotLeaderError.
+// Leaders returns the best known leader of each partition of a table, for nodes that have no
+// replica of a partition. Members that are not Leading return a *metaapi.NotLeaderError.
 func (s *Service) Leaders(q *metaapi.LeadersQuery) (*metaapi.LeadersReply, error) {
 	reply, known := new(metaapi.LeadersReply), false
 	out := s.view(func(l *leading) outcome {
@@ -28,5 +28,5 @@ func (s *Service) Leaders(q *metaapi.LeadersQuery) (*metaapi.LeadersReply, error
 	return reply, nil
 }
 
-// Leading says whether this member leads the control plane, and has begun to.
+// Leading reports whether this member leads the control plane and has loaded its state.
 func (s *Service) Leading() bool { return s.view(func(*leading) outcome { return done }).ok() }

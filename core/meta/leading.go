@@ -19,7 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// claim is a take-over under way: the fence row is written, then everything is loaded.
+// claim is a take-over in progress: the member writes the fence row, then loads the state.
 type claim struct{ term uint64 }
 
 // fenceRow is the value of the fence. Number grows with each take-over, so no two are equal.
@@ -31,16 +31,16 @@ type fenceRow struct {
 
 // tenure is what all components of one leadership share. Service.mu guards it and them.
 type tenure struct {
-	state    *state // changed only by a tx that has become durable
+	state    *state // changed only by durable transactions
 	opts     *Options
 	log      *slog.Logger
-	since    time.Time            // of the take-over
+	since    time.Time            // time of the take-over
 	warnings map[string]time.Time // see warn
 }
 
 // leading exists only while this member leads, and is rebuilt at each take-over. It serializes
-// writes, runs reconcile and assembles answers. Everything learned from heartbeats and from other
-// clusters belongs to its components, each of which knows only components listed before it.
+// writes, runs reconcile and assembles replies. State learned from heartbeats and from other
+// clusters belongs to its components, each of which knows only those listed before it.
 type leading struct {
 	*tenure
 	s     *Service
@@ -57,24 +57,25 @@ type leading struct {
 	access   accessFeed
 
 	queue      []*command
-	flight     *tx                     // the write under way, nil = none
-	waiters    map[int32][]func(error) // of tables whose partitions are not all stored yet
-	tables     uint64                  // version of the tables, as nodes are told
-	dirty      bool                    // something was heard or written since reconcile looked
+	flight     *tx                     // the write in flight, or nil
+	waiters    map[int32][]func(error) // by table: callers waiting until all its partitions are stored
+	tables     uint64                  // version of the table list that nodes get
+	dirty      bool                    // a report or write has changed something since the last reconcile
 	reconciled time.Time
-	counted    time.Time // when sequences were stored last
+	counted    time.Time // when log sequences were last stored
 }
 
-// command is a change that somebody asked for. It is evaluated when no other write is under way, so it sees what is durable.
+// command is a requested change. It runs when no write is in flight, so it sees durable state.
 type command struct {
 	run  func(tx *tx)
-	done func(err error) // called once what run staged is durable, or with the reason why it may not be
+	done func(err error) // called once the staged rows are durable, or with the error
 }
 
-// errNotLeading is what commands get that come to, or are caught by, a member which does not lead.
+// errNotLeading fails the commands of a member that does not lead, or stops leading before they
+// run.
 var errNotLeading = fmt.Errorf("%w: this meta member does not lead", ErrNotWritten)
 
-// follow compares what this member does with how its group stands.
+// follow starts or stops leading, according to the raft status of this member.
 func (s *Service) follow(now time.Time) {
 	st := s.opts.Store.Status()
 	if s.lead != nil && (!st.Serving || st.Term != s.lead.term) {
@@ -91,7 +92,8 @@ func (s *Service) follow(now time.Time) {
 	}
 }
 
-// takeOver begins to lead: it writes a new fence behind the one it finds (M1), and the cluster's identity if there is none.
+// takeOver starts leading. It replaces the fence row with the next one (meta.M1), and writes the
+// cluster's identity if there is none.
 func (s *Service) takeOver(now time.Time, term uint64) {
 	old, value, st, err := s.scan()
 	if err != nil {
@@ -142,7 +144,8 @@ func (s *Service) scan() (fence fenceRow, value []byte, st *state, err error) {
 	return fence, value, st, err
 }
 
-// claimed loads the state once the fence is durable: whatever an earlier leader had under way was decided before it.
+// claimed loads the state once the fence is durable. By then every write of an earlier leader has
+// either been applied or can no longer succeed.
 func (s *Service) claimed(c *claim, fence []byte, err error) {
 	if s.claim != c {
 		return
@@ -183,7 +186,7 @@ func (s *Service) begin(term uint64, fence []byte, st *state) {
 	s.log.Info("lead the control plane", "term", term, "tables", len(st.tables), "nodes", len(st.nodes))
 }
 
-// stopLeading drops everything; who waits is told.
+// stopLeading drops the leader's state, and fails all waiting callers.
 func (s *Service) stopLeading(why string) {
 	l := s.lead
 	if l == nil {
@@ -206,7 +209,7 @@ func (s *Service) stopLeading(why string) {
 	s.after = append(s.after, s.board.Drop())
 }
 
-// errOutcomeUnknown is what a command gets whose write was under way when leadership was lost.
+// errOutcomeUnknown fails a command whose write was in flight when leadership was lost.
 var errOutcomeUnknown = errors.New("outcome unknown: this meta member lost its leadership during the write")
 
 func (s *Service) answer(done func(error), err error) {
@@ -251,7 +254,7 @@ func (s *Service) newCluster(now time.Time) (Cluster, error) {
 	return Cluster{UUID: uuid, Name: s.opts.ClusterName, ID: s.opts.ClusterID, CreateUnix: now.Unix()}, nil
 }
 
-// do queues a command and lets it run as soon as it can. Call it with mu held.
+// do queues a command, which runs as soon as no write is in flight. The caller holds mu.
 func (s *Service) do(now time.Time, run func(*tx), done func(error)) {
 	if s.lead == nil {
 		s.answer(done, errNotLeading)
@@ -272,7 +275,7 @@ func (s *Service) pump(now time.Time) {
 	}
 }
 
-// write proposes what a tx has staged.
+// write proposes the rows that tx has staged.
 func (s *Service) write(tx *tx) {
 	if len(tx.muts) == 0 {
 		s.answer(tx.done, nil)
@@ -286,7 +289,8 @@ func (s *Service) write(tx *tx) {
 	s.settle()
 }
 
-// written makes a durable tx visible (M2), or gives up leadership: then the state is loaded anew.
+// written applies a durable tx to memory (meta.M2). After a failed write it stops leading, so that
+// the next take-over reloads the state.
 func (s *Service) written(tx *tx, err error) {
 	if err != nil && !errors.Is(err, ErrNotWritten) {
 		err = fmt.Errorf("%w: %w", errOutcomeUnknown, err)
@@ -296,7 +300,7 @@ func (s *Service) written(tx *tx, err error) {
 	}
 	l := tx.l
 	if s.lead != l {
-		return // it was answered when leadership was lost
+		return // stopLeading has answered or parked the command
 	}
 	l.flight = nil
 	if err != nil {
@@ -320,11 +324,11 @@ type tx struct {
 	now   time.Time
 	done  func(error)
 	muts  []mutation.Mutation
-	index map[string]int // of the row's mutation, since a batch holds at most one per key
+	index map[string]int // position in muts by row name: a batch has at most one mutation per key
 	apply []func(*state)
 }
 
-// state is what is durable; what the tx itself has staged is not in it.
+// state returns the durable state, without the rows that tx has staged.
 func (tx *tx) state() *state { return tx.l.state }
 
 func put(name string, value []byte) mutation.Mutation {
@@ -383,7 +387,8 @@ func (tx *tx) delete(name string, apply func(*state)) {
 	tx.stage(name, mutation.Mutation{Op: mutation.OpDelete, Key: rowKey(name)}, apply)
 }
 
-// setOperator sets the operator of a partition in a staged copy; a joining member that is not in the configuration goes with the old one.
+// setOperator replaces the operator in a staged copy of a partition, and drops the old operator's
+// joining member.
 func (p *partition) setOperator(op *placement.Operator, now time.Time) {
 	p.Operator, p.Joining, p.Since = op, nil, 0
 	if op != nil {

@@ -5,16 +5,17 @@ import (
 	"slices"
 )
 
-// Level is how much meta does on its own. The numbers are those of the client protocol.
+// Level limits what the control plane does automatically. The numbers are those of the client
+// protocol.
 type Level int32
 
 // The levels.
 const (
-	Stopped Level = 100 // nothing but answers
-	Blind   Level = 200 // as stopped
-	Freezed Level = 300 // new tables are refused, nothing is repaired
-	Steady  Level = 400 // repair, no balance
-	Lively  Level = 500 // repair and balance
+	Stopped Level = 100 // same as Freezed
+	Blind   Level = 200 // same as Freezed
+	Freezed Level = 300 // no new tables, no repair, no balancing
+	Steady  Level = 400 // repair, no balancing
+	Lively  Level = 500 // repair and balancing
 )
 
 var levelNames = []struct {
@@ -32,7 +33,7 @@ func (l Level) String() string {
 	return fmt.Sprintf("level %d", int32(l))
 }
 
-// ParseLevel reads what String wrote.
+// ParseLevel parses the output of String.
 func ParseLevel(s string) (Level, error) {
 	i := slices.IndexFunc(levelNames, func(n struct {
 		level Level
@@ -51,7 +52,8 @@ func (l Level) known() bool {
 	return err == nil
 }
 
-// level is what meta may do now: the set level, or freezed where so few nodes are alive that repair would bury the rest.
+// level returns the effective level: the stored one, or Freezed if so few nodes are alive that
+// repairs would overload them.
 func (lv *liveness) level() Level {
 	set := lv.state.settings.Level
 	if set <= Freezed || !lv.tooFewAlive() {

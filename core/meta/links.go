@@ -22,46 +22,49 @@ type link struct {
 	linkKept
 }
 
-// linkKept is what the control plane keeps of a link, whatever is applied.
+// linkKept is the link state that the control plane owns. Applying a configuration does not set it.
 type linkKept struct {
 	TableID     int32  `json:"table_id,omitempty"`
-	Paused      string `json:"paused,omitempty"` // by whom and why
+	Paused      string `json:"paused,omitempty"` // who paused it and why
 	PausedUnix  int64  `json:"paused_unix,omitempty"`
 	CreatedUnix int64  `json:"created_unix,omitempty"`
 	ChangedUnix int64  `json:"changed_unix,omitempty"`
 
-	Turn     metaapi.Turn `json:"turn,omitempty"`     // as an operator has said last, "" = as the link was applied
-	TurnWhy  string       `json:"turn_why,omitempty"` // by whom and why
+	Turn     metaapi.Turn `json:"turn,omitempty"`     // switchover state, "" = as configured
+	TurnWhy  string       `json:"turn_why,omitempty"` // who set Turn and why
 	TurnUnix int64        `json:"turn_unix,omitempty"`
-	TurnRun  string       `json:"turn_run,omitempty"` // of the switch that has it leaving
-	// GivenUp is by whom and why the other cluster was given up, "" = it was not: nothing that it sends is taken.
+	TurnRun  string       `json:"turn_run,omitempty"` // id of the switchover that is draining the table
+	// GivenUp says who fenced off the other cluster and why, "" = it is not fenced off. Nothing from
+	// a fenced-off cluster is applied, except to finish a step to a consistent point.
 	GivenUp string `json:"given_up,omitempty"`
-	// GivenUps is the number of the newest time that it was, a unix time. It grows.
+	// GivenUps is the number of this cluster's latest failover: a unix time that only grows.
 	GivenUps int64 `json:"given_ups,omitempty"`
 	// Repeats are the earlier numbers of a failover that was repeated, newest first.
 	Repeats []int64 `json:"repeats,omitempty"`
-	// Yield is the other cluster's GivenUps after which this one gave way. See metaapi.Inbound.
+	// Yield is the other cluster's GivenUps at this cluster's last failback. See metaapi.Inbound.
 	Yield int64 `json:"yield,omitempty"`
 	// Withdrawn is metaapi.Inbound.Withdrawn.
 	Withdrawn bool `json:"withdrawn,omitempty"`
-	// Reverted are the newest failovers of the other cluster that were failed back. Order cannot tell
-	// that: its numbers fall if it loses its disks after its clock was ahead.
+	// Reverted lists the other cluster's latest failovers that were failed back. Comparing with Yield
+	// is not enough: that cluster's numbers fall if it loses its disks after its clock was ahead.
 	Reverted []int64 `json:"reverted,omitempty"`
-	// Owed is the newest one that this cluster has heard of: until it has given way nothing of the other is taken, which would mix the two.
+	// Owed is the other cluster's latest known failover. Until this cluster has failed back, it
+	// applies nothing from the other, because that would mix the two histories.
 	Owed int64 `json:"owed,omitempty"`
-	// LongestRoleMS is the largest RoleMS so far: what the other cluster may still rely on.
+	// LongestRoleMS is the largest RoleMS so far: the other cluster may still hold such a lease.
 	LongestRoleMS int64 `json:"longest_role_ms,omitempty"`
-	// Seed is the number of the newest seed that what comes in needs. See metaapi.Inbound.
+	// Seed numbers the latest initial sync or resync that the link requires. See metaapi.Inbound.
 	Seed int64 `json:"seed,omitempty"`
-	// Resolution is an operator's decision. It is valid for the seed ResolutionSeed alone.
+	// Resolution is an operator's decision. It is valid only for the resync numbered ResolutionSeed.
 	Resolution     metaapi.Resolution `json:"resolution,omitempty"`
 	ResolutionSeed int64              `json:"resolution_seed,omitempty"`
 	// DecidedFor is the source history for which the newest decision to remove rows was made: a
 	// discard, a failback, or on_existing. nil = the nodes have yet to bind it.
 	DecidedFor *admin.SourceHistory `json:"decided_for,omitempty"`
 
-	// Point is what the table is brought to, or was brought to last. PointBefore is the moment of the one before it, 0 = the table was not
-	// consistent. Finished: the source was given up, and the step that was under way has ended; PointBefore is where the table is then.
+	// Point is the consistent point that the table is advancing to, or last reached. PointBefore is
+	// the time of the previous point, 0 = the table was not consistent. Finished means that the
+	// source is fenced off and the last step has ended; PointBefore is then the table's final point.
 	Point       *metaapi.LinkPoint `json:"point,omitempty"`
 	PointBefore uint64             `json:"point_before,omitempty"`
 	Finished    bool               `json:"finished,omitempty"`
@@ -73,7 +76,7 @@ type linksBody struct {
 	Links []link `json:"links"`
 }
 
-// maxRole bounds link.RoleMS: a failover waits that long.
+// maxRole bounds the write lease link.RoleMS, which a failover must wait out.
 const maxRole = time.Hour
 
 // maxLinks bounds the links of a cluster, and its remotes.
@@ -90,16 +93,16 @@ func (s *state) linksOf(table int32) (names []string) {
 	return names
 }
 
-// linkEdit is a change of links under way: what there will be, and how that differs.
+// linkEdit is a pending change of links: the resulting rows, and a description of the changes.
 type linkEdit struct {
 	tx      *tx
 	remotes map[string]*admin.Remote
 	links   map[string]*link
 	touched map[int32]bool           // tables whose links change
-	fed     map[int32]*metaapi.Table // those of them whose feeds change, with these changes
+	fed     map[int32]*metaapi.Table // tables whose feeds change, with the changes applied
 	changes []admin.LinkChange
-	last    uint32              // the highest generation given
-	removed []admin.RemovedLink // all that are remembered, if that changes
+	last    uint32              // the highest number assigned; see number
+	removed []admin.RemovedLink // the new settings.RemovedLinks, nil if unchanged
 }
 
 func (tx *tx) editLinks() *linkEdit {
@@ -114,7 +117,7 @@ func (e *linkEdit) note(kind, name, action, what string) {
 	e.changes = append(e.changes, admin.LinkChange{Kind: kind, Name: name, Action: action, What: what})
 }
 
-// applyLinks makes and changes remotes and links, all of them or none, together with what the tables are told.
+// applyLinks atomically adds or changes remotes, links and feeds, with their table descriptors.
 func (tx *tx) applyLinks(q *linksBody) (any, outcome) {
 	e := tx.editLinks()
 	for i := range q.Remotes {
@@ -163,7 +166,8 @@ func (e *linkEdit) putRemote(r *admin.Remote) outcome {
 	return done
 }
 
-// checkRemote refuses an id that is another cluster's: rows would be taken for those of the wrong one.
+// checkRemote validates a remote. Its id must be unique, or rows would be attributed to the wrong
+// cluster.
 func (e *linkEdit) checkRemote(r *admin.Remote) outcome {
 	self := e.tx.state().cluster.ID
 	switch {
@@ -237,7 +241,7 @@ func (e *linkEdit) putLink(k link) outcome {
 		if k.Inbound == nil || old.Inbound == nil || old.Remote != k.Remote || old.Inbound.Source != k.Inbound.Source {
 			k.Point, k.PointBefore, k.Resolution = nil, 0, ""
 		}
-		if k.ReadOnly != old.ReadOnly { // clients may write rows that no decision was about
+		if k.ReadOnly != old.ReadOnly { // clients may write rows that the decision did not cover
 			k.Resolution = ""
 		}
 		e.note("link", k.Name, "change", what)
@@ -248,8 +252,10 @@ func (e *linkEdit) putLink(k link) outcome {
 	return done
 }
 
-// firstSeed is the number of the seed that a link begins with. What an earlier link of its name has brought is not gone on from: that may be why
-// it was removed. One that the control plane has forgotten, since it was rebuilt, goes on; not one that stood still: its cluster may have been given up.
+// firstSeed returns the sync number that a new link starts with. Normally that is a new one: an
+// earlier link of that name may have been removed because its data was bad. A link that only a
+// rebuild of the control plane has lost resumes, unless it was paused: its source may be fenced
+// off.
 func (e *linkEdit) firstSeed(t *metaapi.Table, k *link) int64 {
 	i := slices.IndexFunc(t.Inbound, func(in metaapi.Inbound) bool { return in.Link == k.Name && in.Cluster == e.remotes[k.Remote].ID })
 	if i >= 0 && e.tx.state().links[k.Name] == nil && t.Inbound[i].Paused == "" {
@@ -258,8 +264,8 @@ func (e *linkEdit) firstSeed(t *metaapi.Table, k *link) int64 {
 	return e.number()
 }
 
-// number is above all that were given before, for seeds and for generations of streams. It follows the clock as well: a control plane that was
-// rebuilt does not know of what was removed.
+// number returns a new sync number or stream generation, above all earlier ones. It is at least the
+// unix time, because a rebuilt control plane does not know the numbers of removed links.
 func (e *linkEdit) number() int64 {
 	e.last = max(e.last+1, uint32(max(0, e.tx.now.Unix())))
 	return int64(e.last)
@@ -287,15 +293,15 @@ func (e *linkEdit) checkLink(k *link) outcome {
 	return done
 }
 
-// compact brings JSON that was decoded into the form in which it comes back from its row.
+// compact normalizes JSON to the form that it has after being stored, so that it can be compared.
 func compact(raw *json.RawMessage) {
 	var b bytes.Buffer
-	if len(*raw) > 0 && json.Compact(&b, *raw) == nil { // it was part of a body that could be read
+	if len(*raw) > 0 && json.Compact(&b, *raw) == nil { // valid, since the request body was decoded
 		*raw = b.Bytes()
 	}
 }
 
-// checkLinkName says whether a link or a remote cluster may have the name.
+// checkLinkName validates the name of a link or remote cluster.
 func checkLinkName(name string) error {
 	const chars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_"
 	if name == "" || len(name) > maxNameBytes || strings.Trim(name, chars) != "" || strings.Trim(name, ".") == "" {
@@ -304,7 +310,7 @@ func checkLinkName(name string) error {
 	return nil
 }
 
-// ways says in words which way rows go.
+// ways describes the link's direction.
 func (k *link) ways() string {
 	switch {
 	case k.Stream != nil && k.Inbound != nil:
@@ -315,7 +321,7 @@ func (k *link) ways() string {
 	return "from " + k.Remote
 }
 
-// differs says in words what changes from k to n, "" = nothing.
+// differs describes the changes from k to n, or returns "".
 func (k *link) differs(n *link) string {
 	var list []string
 	add := func(differs bool, what string) {
@@ -339,7 +345,7 @@ func (k *link) differs(n *link) string {
 	return strings.Join(list, "; ")
 }
 
-// finish works out what the tables are told, and stages everything unless it is only asked for.
+// finish derives the descriptors of the affected tables and, unless dryRun, stages all changes.
 func (e *linkEdit) finish(dryRun bool) outcome {
 	var tables []*metaapi.Table
 	for _, id := range slices.Sorted(maps.Keys(e.touched)) {
@@ -369,7 +375,7 @@ func (e *linkEdit) stage(tables []*metaapi.Table) {
 	for _, name := range sortedKeys(e.links) {
 		if k := e.links[name]; st.links[name] != k {
 			tx.putLink(k)
-			if old := st.links[name]; old == nil || old.RoleMS == 0 { // until now it needed nobody's word
+			if old := st.links[name]; old == nil || old.RoleMS == 0 { // the link needed no write lease until now
 				tx.l.leases.begin(k, tx.now)
 			}
 		}
@@ -394,8 +400,8 @@ func (e *linkEdit) stage(tables []*metaapi.Table) {
 	}
 }
 
-// derive is a table with what its links ask for. The last link that goes leaves Linked as it is: without tombstones a peer that comes back
-// would bring back what was deleted.
+// derive returns a copy of t with the fields that follow from its links. Linked stays set when the
+// last link is removed: without tombstones, a returning peer would resurrect deleted rows.
 func (e *linkEdit) derive(t *metaapi.Table) (*metaapi.Table, outcome) {
 	next := *t
 	next.Streams, next.Inbound, next.ReadOnly, next.Turn, next.NeedsRole = unlinked(t), nil, "", "", false
@@ -422,7 +428,7 @@ func (e *linkEdit) derive(t *metaapi.Table) (*metaapi.Table, outcome) {
 		if k.Inbound == nil {
 			continue
 		}
-		if other := received[k.Remote]; other != "" { // what is missing in one of its tables would be taken for deleted there
+		if other := received[k.Remote]; other != "" { // a row missing from one source table would count as deleted
 			return nil, failed(wire.ErrInvalidState, "link %q: table %q already receives a table of %s by link %q, and can receive only one from each cluster", name, t.Name, k.Remote, other)
 		}
 		received[k.Remote] = name
@@ -430,7 +436,7 @@ func (e *linkEdit) derive(t *metaapi.Table) (*metaapi.Table, outcome) {
 		in.Resolution, in.Withdrawn = k.resolution(), k.Withdrawn
 		switch {
 		case k.finishing():
-			in.Paused = "" // whoever paused it did not mean a table between two points
+			in.Paused = "" // finish the step even if paused, or the table would stay inconsistent
 		case k.GivenUp != "":
 			in.Paused = "cluster " + k.Remote + " was fenced off: " + k.GivenUp
 		case k.Owed > k.Yield:
@@ -455,8 +461,8 @@ func (e *linkEdit) derive(t *metaapi.Table) (*metaapi.Table, outcome) {
 	return &next, done
 }
 
-// stream is what a table publishes under one name for the links that share it: retained as long as any of them wants it, and paused when all
-// of them are.
+// stream merges the settings of the links that share a stream. It has their longest retention and
+// shortest cut interval, and is paused only if all of them are.
 func (e *linkEdit) stream(t *metaapi.Table, name string, users []*link) (metaapi.Stream, outcome) {
 	first := users[0]
 	s := metaapi.Stream{
@@ -479,7 +485,7 @@ func (e *linkEdit) stream(t *metaapi.Table, name string, users []*link) (metaapi
 	return s, done
 }
 
-// longest is the larger of two bounds, of which 0 is none.
+// longest returns the larger of two limits, where 0 means unlimited.
 func longest[T cmp.Ordered](a, b T) (none T) {
 	if a == none || b == none {
 		return none
@@ -487,7 +493,8 @@ func longest[T cmp.Ordered](a, b T) (none T) {
 	return max(a, b)
 }
 
-// generation is that of the stream as it was, or a new one where readers have to begin anew.
+// generation returns the stream's current generation, or a new one if the stream is new or its
+// filter has changed.
 func (e *linkEdit) generation(t *metaapi.Table, s *metaapi.Stream) uint32 {
 	i := slices.IndexFunc(t.Streams, func(o metaapi.Stream) bool { return o.Name == s.Name })
 	if i >= 0 && t.Streams[i].Carries == s.Carries {
@@ -513,7 +520,7 @@ func (s *state) linkNamed(name string) (*link, outcome) {
 	return nil, failed(wire.ErrObjectNotFound, "there is no link %q", name)
 }
 
-// pauseLink stops or starts this cluster's part of a link; by is "" to start it.
+// pauseLink pauses this cluster's part of a link, or resumes it if by is "".
 func (tx *tx) pauseLink(name, by string) outcome {
 	old, out := tx.l.state.linkNamed(name)
 	if !out.ok() || (old.Paused == "") == (by == "") {
@@ -532,13 +539,13 @@ func (tx *tx) pauseLink(name, by string) outcome {
 	return e.finish(false)
 }
 
-// turnLink says who serves the clients of the link's table.
+// turnLink changes a link's switchover state.
 func (tx *tx) turnLink(name string, q *admin.TurnQuery) outcome {
 	old, out := tx.l.state.linkNamed(name)
 	switch {
 	case !out.ok() || old.Turn == q.Turn && old.Owed >= q.Owed && (q.Turn != metaapi.TurnLeaving || old.TurnRun == q.Run):
 		return out
-	case q.Owed > 0 && old.GivenUp != "" && old.GivenUps > q.Owed: // the other cluster took over, and was lost itself since
+	case q.Owed > 0 && old.GivenUp != "" && old.GivenUps > q.Owed: // this cluster's own failover is newer
 		return done
 	case !slices.Contains(metaapi.AnyTurn, q.Turn):
 		return failed(wire.ErrInvalidParameters, "turn %q: want leaving, left, gone or serving", q.Turn)
@@ -562,14 +569,15 @@ func (tx *tx) turnLink(name string, q *admin.TurnQuery) outcome {
 	return e.change(&k, "turn", cmp.Or(string(q.Turn), "as applied")+", "+k.TurnWhy)
 }
 
-// hearAgain has a cluster take what another one sends that it had given up. Seeds that were asked for before bring nothing any more.
+// hearAgain lifts the fence on the other cluster. It requires a new resync, which supersedes any
+// requested before.
 func (e *linkEdit) hearAgain(k *link) {
 	if k.GivenUp != "" {
 		k.GivenUp, k.Repeats, k.Finished, k.Seed = "", nil, false, e.number()
 	}
 }
 
-// changeLink stores a link that differs from the one of its name in what the control plane keeps.
+// changeLink stages a link whose linkKept has changed, with its table's descriptor.
 func (tx *tx) changeLink(k *link, action, what string) outcome {
 	return tx.editLinks().change(k, action, what)
 }
@@ -581,7 +589,7 @@ func (e *linkEdit) change(k *link, action, what string) outcome {
 	return e.finish(false)
 }
 
-// seedLink has a link bring everything once more, beside what it brings anyway.
+// seedLink requests a resync of a link, in addition to its normal stream.
 func (tx *tx) seedLink(name string, q *admin.Because) outcome {
 	old, out := tx.l.state.linkNamed(name)
 	switch {
@@ -596,13 +604,13 @@ func (tx *tx) seedLink(name string, q *admin.Because) outcome {
 	return e.change(&k, "seed", attribution(q.By, q.Why))
 }
 
-// attribution says who wants something, and why.
+// attribution formats who requested a change, and why.
 func attribution(by, why string) string {
 	return strings.TrimSuffix(cmp.Or(by, "an operator")+": "+why, ": ")
 }
 
-// giveUp takes nothing more of what the other cluster sends, or hears it again. A repeated failover
-// gets a new number: on old disks, the other cluster has already failed the last one back.
+// giveUp fences off the other cluster, or lifts the fence. A repeated failover gets a new number:
+// on old disks, the other cluster has already failed the last one back.
 func (tx *tx) giveUp(name string, q *admin.GiveUp) outcome {
 	old, out := tx.l.state.linkNamed(name)
 	switch {
@@ -611,7 +619,7 @@ func (tx *tx) giveUp(name string, q *admin.GiveUp) outcome {
 	case old.GivenUp != "" && q.GivenUp:
 		k := *old
 		k.GivenUps, k.Repeats = old.nextFailover(tx.now), prepend(k.GivenUps, k.Repeats, maxRepeats)
-		k.Withdrawn = k.Yield != 0 // an earlier release may have made the first
+		k.Withdrawn = k.Yield != 0 // an earlier release may have made the first failover
 		return tx.changeLink(&k, "given up", "again, "+attribution(q.By, q.Why))
 	case old.Inbound == nil:
 		return failed(wire.ErrInvalidState, "link %q does not write to this cluster: run the command at its target", name)
@@ -621,7 +629,7 @@ func (tx *tx) giveUp(name string, q *admin.GiveUp) outcome {
 	}
 	e := tx.editLinks()
 	k := *old
-	if q.GivenUp { // what this one owed it as well: it gives way once it is back
+	if q.GivenUp { // cancels any failback owed here: the other cluster rolls back when it returns
 		k.GivenUp, k.GivenUps, k.Finished, k.Owed = attribution(q.By, q.Why), old.nextFailover(tx.now), false, 0
 		k.Withdrawn = k.Yield != 0
 	} else {
@@ -630,7 +638,8 @@ func (tx *tx) giveUp(name string, q *admin.GiveUp) outcome {
 	return e.change(&k, "given up", cmp.Or(k.GivenUp, "no more, "+attribution(q.By, q.Why)))
 }
 
-// yieldTo has this cluster give way to the other, which had given it up: what its clients wrote that the other never got is replaced.
+// yieldTo starts a failback: this cluster rolls back the writes that the other one, which had
+// fenced it off, never received.
 func (tx *tx) yieldTo(name string, q *admin.Yield) outcome {
 	old, out := tx.l.state.linkNamed(name)
 	switch {
@@ -667,7 +676,7 @@ func (tx *tx) removeLink(name string) outcome {
 	return e.finish(false)
 }
 
-// forgetRemote gives the id of a remote cluster free.
+// forgetRemote removes an unused remote cluster, which frees its id.
 func (tx *tx) forgetRemote(name string) outcome {
 	if tx.state().remotes[name] == nil {
 		return failed(wire.ErrObjectNotFound, "there is no remote cluster %q", name)
@@ -682,7 +691,7 @@ func (tx *tx) forgetRemote(name string) outcome {
 	return done
 }
 
-// unlinkTable lets a table without links delete rows for good again.
+// unlinkTable clears Linked on a table without links, so that deletes no longer leave tombstones.
 func (tx *tx) unlinkTable(name string) outcome {
 	old, out := tx.named(name)
 	if !out.ok() {

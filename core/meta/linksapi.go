@@ -12,7 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// linkRoutes adds what is about links and remote clusters.
+// linkRoutes adds the routes for links, feeds and remote clusters.
 func (s *Service) linkRoutes(mux *http.ServeMux) {
 	s.feedRoutes(mux)
 	mux.HandleFunc("GET /api/v1/remotes", s.get(func(l *leading, _ *http.Request) (any, outcome) {
@@ -135,7 +135,7 @@ func (l *leading) apiLink(k *link, detail bool) admin.Link {
 }
 
 // linkMonitor combines the nodes' reports on streams into lag, retention, consistent points
-// (points.go) and the progress of drains (drain.go). It keeps no state of its own.
+// (points.go) and the progress of drains (drain.go). Its only state is earliest.
 type linkMonitor struct {
 	*tenure
 	nodes *liveness
@@ -148,7 +148,8 @@ func newLinkMonitor(t *tenure, nodes *liveness, parts *partitionTracker) *linkMo
 	return &linkMonitor{tenure: t, nodes: nodes, parts: parts, earliest: map[string]metaapi.LinkCut{}}
 }
 
-// linkSide sums up one side. partitions is how many there must be, 0 = as the reports say.
+// linkSide summarizes the reports of one side of a link. partitions is the expected count, 0 = as
+// reported.
 func (lm *linkMonitor) linkSide(t *metaapi.Table, side metaapi.LinkSide, name string, partitions int32, detail bool) *admin.LinkSide {
 	reports := lm.linkReports(t, side, name)
 	for _, r := range reports {
@@ -174,8 +175,8 @@ func (lm *linkMonitor) linkSide(t *metaapi.Table, side metaapi.LinkSide, name st
 	return out
 }
 
-// ancestorOf returns the report of the source partition whose stream still brings the keys of one
-// of count partitions, because a split is not applied yet. It is nil if there is none.
+// ancestorOf returns the report of the source partition whose stream still carries the keys of
+// partition, one of count, because a split is not applied yet. It returns nil if there is none.
 func ancestorOf(reports map[int32]*admin.LinkReport, partition, count int32) (oldest *admin.LinkReport) {
 	for count > 1 && count%2 == 0 {
 		count /= 2
@@ -209,22 +210,23 @@ func addReport(s *admin.LinkSide, r *admin.LinkReport) {
 	}
 }
 
-// linkRank orders states by how much they hold a link back.
+// linkRank orders states by severity.
 func linkRank(state string) int {
 	switch state {
 	case metaapi.LinkRunning:
 		return 0
 	case metaapi.LinkPaused:
 		return 1
-	case admin.LinkUnreported, metaapi.LinkWaiting, metaapi.FeedBackfilling: // no fault of their own
+	case admin.LinkUnreported, metaapi.LinkWaiting, metaapi.FeedBackfilling: // waiting, not failing
 		return 2
-	case metaapi.LinkDiverged, metaapi.FeedStopped: // they never pass by themselves
+	case metaapi.LinkDiverged, metaapi.FeedStopped: // these need an operator
 		return 4
 	}
 	return 3
 }
 
-// linkReports is, of each partition of one side, what the node says that leads it, or else the one that got furthest.
+// linkReports returns one report per partition of a side: that of the partition's leader, or else
+// the most advanced one.
 func (lm *linkMonitor) linkReports(t *metaapi.Table, side metaapi.LinkSide, name string) map[int32]*admin.LinkReport {
 	out := map[int32]*admin.LinkReport{}
 	byLeader := map[int32]bool{}
@@ -268,7 +270,7 @@ func newLinkReport(r *metaapi.LinkReport, node keys.NodeID) *admin.LinkReport {
 	}
 }
 
-// retention is what is left of a stream's budgets.
+// retention returns what is left of a stream's retention limits.
 func (lm *linkMonitor) retention(t *metaapi.Table, s *metaapi.Stream, side *admin.LinkSide) *admin.Retention {
 	out := &admin.Retention{}
 	if s.RetainBytes > 0 {
@@ -281,7 +283,7 @@ func (lm *linkMonitor) retention(t *metaapi.Table, s *metaapi.Stream, side *admi
 		left := max(0, int64(s.RetainBytes)-int64(most))
 		out.BytesLeft = &left
 	}
-	if s.RetainSeconds > 0 && side.State != metaapi.LinkCatchingUp { // the log is let go then, and the lag is no measure
+	if s.RetainSeconds > 0 && side.State != metaapi.LinkCatchingUp { // while catching up the log is released, so the lag is no measure
 		left := max(0, s.RetainSeconds-side.LagMS/1000)
 		out.SecondsLeft = &left
 	}

@@ -9,12 +9,12 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
-// liveness is what this leader has heard from the nodes. It decides which nodes are alive, and
-// whether a heartbeat comes from the node it claims to (heartbeat.go).
+// liveness holds the heartbeats that this leader has received. It decides which nodes are alive,
+// and verifies the identity in each heartbeat (heartbeat.go).
 type liveness struct {
 	*tenure
-	seen  map[keys.NodeID]*nodeSeen // a known node counts as heard at the take-over
-	noted map[keys.NodeID]noted     // the Service's: it outlives a leadership
+	seen  map[keys.NodeID]*nodeSeen // a stored node counts as alive at the take-over
+	noted map[keys.NodeID]noted     // Service.noted, which outlives a leadership
 }
 
 func newLiveness(t *tenure, noted map[keys.NodeID]noted) *liveness {
@@ -25,29 +25,29 @@ func newLiveness(t *tenure, noted map[keys.NodeID]noted) *liveness {
 	return lv
 }
 
-// nodeSeen is what this leader has heard from a node.
+// nodeSeen is this leader's view of a node.
 type nodeSeen struct {
-	at      time.Time // of the last heartbeat, or of the take-over
-	heard   bool      // at least once by this leader
-	barred  bool      // it was refused for replicas that must not run
+	at      time.Time // time of the last heartbeat, or of the take-over
+	heard   bool      // this leader has received a heartbeat
+	barred  bool      // refused, because it cannot quarantine replicas that must not run
 	hb      metaapi.Heartbeat
-	list    []*metaapi.ReplicaReport // complete, as of hb: what was left out of it is from an earlier one
+	list    []*metaapi.ReplicaReport // all replicas as of hb, including those that it omitted as unchanged
 	reports map[keys.ReplicaID]*metaapi.ReplicaReport
 }
 
-// noted is the log sequence of a node in one of its lives.
+// noted is a node's log sequence in one generation.
 type noted struct {
 	generation uint32
 	sequence   uint64
 }
 
-// last returns what was last heard from a node, or nil. Callers must not change it.
+// last returns the latest view of a node, or nil. Callers must not modify it.
 func (lv *liveness) last(id keys.NodeID) *nodeSeen { return lv.seen[id] }
 
 // bar records whether a node was refused for replicas that must not run.
 func (lv *liveness) bar(id keys.NodeID, barred bool) { lv.seen[id].barred = barred }
 
-// absorb records a heartbeat and returns the node's complete list of replicas.
+// absorb records a heartbeat, and returns the updated view of its node.
 func (lv *liveness) absorb(now time.Time, hb *metaapi.Heartbeat) *nodeSeen {
 	seen := lv.seen[hb.Node]
 	if seen == nil {
@@ -78,7 +78,7 @@ func (lv *liveness) isNews(hb *metaapi.Heartbeat) bool {
 		hb.Draining != seen.hb.Draining || hb.Impaired != seen.hb.Impaired || hb.Versions != seen.hb.Versions
 }
 
-// merged is the complete list: that of a heartbeat, or the one that it is based on with the differences.
+// merged returns the full list of replicas: that of hb, applied to before if hb is incremental.
 func merged(before []*metaapi.ReplicaReport, hb *metaapi.Heartbeat) []*metaapi.ReplicaReport {
 	told := make(map[keys.ReplicaID]bool, len(hb.Replicas)+len(hb.Gone))
 	for _, id := range hb.Gone {
@@ -111,7 +111,7 @@ func (lv *liveness) completes(hb *metaapi.Heartbeat) bool {
 	return seen != nil && seen.heard && seen.hb.Number == hb.Base && seen.hb.Incarnation == hb.Incarnation && seen.hb.StartUnixMS == hb.StartUnixMS
 }
 
-// sequence is the largest log sequence that the node is known to have reached in its present life.
+// sequence returns the highest known log sequence of a node's current generation.
 func (lv *liveness) sequence(id keys.NodeID) uint64 {
 	known := lv.state.sequences[id]
 	if seen := lv.seen[id]; seen != nil && seen.heard {
@@ -123,7 +123,7 @@ func (lv *liveness) sequence(id keys.NodeID) uint64 {
 	return known
 }
 
-// report is what the member's node says about its replica, nil for nothing.
+// report returns the latest report on a member's replica, or nil.
 func (lv *liveness) report(id keys.PartitionID, m *member) *metaapi.ReplicaReport {
 	if seen := lv.seen[m.Node]; seen != nil {
 		return seen.reports[keys.ReplicaID{Partition: id, Member: m.Number}]
@@ -131,19 +131,19 @@ func (lv *liveness) report(id keys.PartitionID, m *member) *metaapi.ReplicaRepor
 	return nil
 }
 
-// alive says whether the node's heartbeats arrive.
+// alive reports whether a node has sent a heartbeat within NodeTimeout.
 func (lv *liveness) alive(id keys.NodeID) bool {
 	n, seen := lv.state.nodes[id], lv.seen[id]
 	return n != nil && !n.Removed && seen != nil && lv.opts.Now().Sub(seen.at) < lv.opts.NodeTimeout
 }
 
-// fresh reports whether a node was heard recently enough for steps to rely on it. A node that has
-// just died must get no leader, and must not be counted on when another member is removed.
+// fresh reports whether a node's last heartbeat is recent enough for steps to rely on it. A node
+// that has just died must get no leader, and must not be counted on when another member is removed.
 func (lv *liveness) fresh(id keys.NodeID) bool {
 	return lv.alive(id) && lv.seen[id].heard && !lv.seen[id].barred && lv.opts.Now().Sub(lv.seen[id].at) <= lv.opts.NodeTimeout/2
 }
 
-// gone says whether the node's replicas are to be replaced.
+// gone reports whether a node's replicas must be rebuilt elsewhere.
 func (lv *liveness) gone(id keys.NodeID) bool {
 	n, seen := lv.state.nodes[id], lv.seen[id]
 	if n == nil || n.Removed {
@@ -152,7 +152,7 @@ func (lv *liveness) gone(id keys.NodeID) bool {
 	return seen != nil && lv.opts.Now().Sub(seen.at) > max(lv.repairDelay(), lv.opts.NodeTimeout)
 }
 
-// usable says whether a member's replica exists and is heard of.
+// usable reports whether a member's replica exists, is not lost, and is on a live node.
 func (lv *liveness) usable(m *member) bool {
 	return m.Confirmed && !lv.state.lost(m) && lv.alive(m.Node)
 }

@@ -15,8 +15,8 @@ type LoadOptions struct {
 	Enabled      bool
 	MinLoad      int64         // units per second below which no node is overloaded
 	Sustain      time.Duration // how long an imbalance must last before it is relieved: 30s
-	Cooldown     time.Duration // how long a partition is left alone after a step: 5min
-	BytesPerHour int64         // that may be copied: 100 GiB
+	Cooldown     time.Duration // how long a partition is exempt from balancing after a step: 5min
+	BytesPerHour int64         // budget for copying replicas: 100 GiB
 }
 
 func (o *LoadOptions) setDefaults() {
@@ -31,7 +31,7 @@ type pacer struct {
 	opts       *LoadOptions
 	load, disk relief
 	restUntil  map[keys.PartitionID]time.Time
-	spent      float64 // bytes; falls by BytesPerHour
+	spent      float64 // bytes of the budget in use; decays at BytesPerHour
 	spentAt    time.Time
 	diskMoves  map[keys.NodeID]runningDiskMove
 	// settleUntil lets the reported free space follow a move between disks before the next is planned.
@@ -40,14 +40,14 @@ type pacer struct {
 
 // relief tracks one measure, load or disk use.
 type relief struct {
-	since time.Time // of the present imbalance, zero if there is none
+	since time.Time // start of the current imbalance, zero if there is none
 	until time.Time // steps are planned until then, also for nodes between the target and the trigger
 }
 
 type runningDiskMove struct {
 	placement.DiskMove
-	// progressed is when the move began, or last got further than copied. An attempt that only
-	// repeats a failed one is no progress.
+	// progressed is when the move began, or last exceeded copied. A retry that only repeats earlier
+	// work is no progress.
 	progressed time.Time
 	copied     uint64
 }
@@ -67,7 +67,7 @@ func (r *relief) observe(now time.Time, pressure bool, sustain time.Duration) {
 	}
 }
 
-// observe lets time pass.
+// observe records the current imbalance, refills the budget, and expires cooldowns.
 func (pc *pacer) observe(now time.Time, p placement.Pressure) {
 	pc.load.observe(now, p.Load, pc.opts.Sustain)
 	pc.disk.observe(now, p.Disk, pc.opts.Sustain)
@@ -82,14 +82,15 @@ func (pc *pacer) rules(now time.Time) placement.LoadRules {
 	}
 }
 
-// rest starts the cooldown of a partition again.
+// rest restarts the cooldown of a partition.
 func (pc *pacer) rest(now time.Time, id keys.PartitionID) {
 	pc.restUntil[id] = now.Add(pc.opts.Cooldown)
 }
 
 func (pc *pacer) resting(id keys.PartitionID) bool { return !pc.restUntil[id].IsZero() }
 
-// started accounts for an operator of a partition of this size.
+// started records a new load or disk operator: it starts the cooldown, and charges a copy of size
+// bytes to the budget.
 func (pc *pacer) started(now time.Time, op *placement.Operator, size uint64) {
 	switch op.For {
 	case placement.ForLoad:

@@ -11,7 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-// MemberRole is the place of a node in the control plane's raft group.
+// MemberRole is a node's role in the control plane's raft group.
 type MemberRole string
 
 // The roles.

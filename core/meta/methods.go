@@ -4,7 +4,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-// methods are the RPCs that meta carries out. Those that stand only in refusals belong to features that this protocol has other ways for.
+// methods are the RPCs that meta implements. An RPC that is only in refusals is not supported over
+// this protocol.
 var methods = map[string]method{
 	wire.RPCQueryCfg:  queryCfg,
 	wire.RPCCreateApp: createApp,
@@ -72,8 +73,8 @@ var methods = map[string]method{
 	}),
 }
 
-// refusals make the response that holds nothing but an error, for each RPC that has one and is not answered before it gets here: those that start
-// jobs are.
+// refusals build each RPC's error response. RPCs that start jobs are missing, because they are
+// handled before they reach the Service.
 var refusals = map[string]func(outcome) wire.Message{
 	wire.RPCQueryCfg:  func(o outcome) wire.Message { return &wire.QueryCfgResponse{Err: o.code, IsStateful: true} },
 	wire.RPCCreateApp: func(o outcome) wire.Message { return &wire.CreateAppResponse{Err: o.code, AppID: -1} },
@@ -144,7 +145,7 @@ var refusals = map[string]func(outcome) wire.Message{
 	},
 }
 
-// elsewhere says where people find what an RPC that is not carried out would have done.
+// elsewhere has hints that name the alternative to an unsupported RPC.
 var elsewhere = map[string]string{
 	wire.RPCStartRecovery: "the control plane keeps its state in its own raft group and recovers automatically; if that group is permanently lost, see `pegasus unsafe`",
 }

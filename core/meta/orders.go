@@ -10,9 +10,9 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
-// reply takes a heartbeat in and makes its answer.
+// reply records a heartbeat and builds its reply.
 func (l *leading) reply(now time.Time, hb *metaapi.Heartbeat, v verdict) *metaapi.HeartbeatReply {
-	if now.Sub(time.UnixMilli(hb.StartUnixMS)) > youngProcess { // the cluster was there all the time
+	if now.Sub(time.UnixMilli(hb.StartUnixMS)) > youngProcess { // this is no restart of the whole cluster
 		l.hear("")
 	}
 	reply := &metaapi.HeartbeatReply{ClusterUUID: l.state.cluster.UUID, ClusterID: l.state.cluster.ID, TablesVersion: l.tables}
@@ -28,7 +28,7 @@ func (l *leading) reply(now time.Time, hb *metaapi.Heartbeat, v verdict) *metaap
 	}
 	reply.ClusterVersion, reply.DiskMove = l.state.version.Finalized, l.balancer.pacer.diskMoveOf(hb.Node)
 	reply.Nodes, reply.Metas = l.state.addressBook(), l.s.memberAddrs()
-	if hb.TablesVersion != l.tables { // not "<": after the state was rebuilt the versions start anew
+	if hb.TablesVersion != l.tables { // not "<": versions restart after a rebuild
 		reply.Tables = l.tableList()
 	}
 	reply.Roles, reply.Goals = l.leases.tellRoles(now), l.links.goals()
@@ -61,7 +61,7 @@ func (l *leading) tableList() []metaapi.Table {
 	return list
 }
 
-// order adds what the node has to do (M4).
+// order adds a node's orders to reply (meta.M4).
 func (l *leading) order(id keys.NodeID, reply *metaapi.HeartbeatReply) {
 	seen := l.nodes.last(id)
 	if seen == nil {
@@ -95,7 +95,8 @@ func comparePartitions(a, b keys.PartitionID) int {
 	return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(a.Index, b.Index))
 }
 
-// orderCreate orders a replica that the node should have and has never confirmed. A replica of the same partition must be gone first.
+// orderCreate orders a node to create a replica that it has never confirmed. Any other replica of
+// the partition on that node must be removed first.
 func (l *leading) orderCreate(id keys.NodeID, p *partition, has bool, reply *metaapi.HeartbeatReply) {
 	if has {
 		return
@@ -115,7 +116,7 @@ func (l *leading) orderCreate(id keys.NodeID, p *partition, has bool, reply *met
 	}
 }
 
-// fate is what becomes of a replica that a node reports.
+// fate is the decision about a reported replica: run, quarantine or remove it.
 type fate int
 
 const (
@@ -135,14 +136,14 @@ func (pt *partitionTracker) fate(rid keys.ReplicaID, r *metaapi.ReplicaReport) f
 		}
 		return fateRun
 	}
-	if r.Epoch < p.Epoch { // it was given up; the others may not be well yet
+	if r.Epoch < p.Epoch { // discarded by a forced recovery; keep it until the partition serves
 		if pt.ledBy(p) == 0 {
 			return fateHold
 		}
 		return fateRemove
 	}
 	switch {
-	case len(p.Members) == 0: // no node that was heard had a replica when the control plane was rebuilt
+	case len(p.Members) == 0: // no reachable node had a replica when the control plane was rebuilt
 		return fateRun
 	case rid.Member >= p.NextMember:
 		pt.warn(pt.opts.Now(), "number "+rid.String(), "ignoring a replica whose member number was never assigned", "replica", rid.String())
@@ -153,14 +154,15 @@ func (pt *partitionTracker) fate(rid keys.ReplicaID, r *metaapi.ReplicaReport) f
 	return fateRemove
 }
 
-// heardOf says whether the newest configuration heard of has the member, although the stored one does not.
+// heardOf reports whether the member is in a reported configuration newer than the stored one.
 func (pt *partitionTracker) heardOf(rid keys.ReplicaID) bool {
 	seen, p := pt.seen[rid.Partition], pt.state.partitions[rid.Partition]
 	return seen != nil && seen.confIndex > p.ConfIndex &&
 		slices.ContainsFunc(seen.members, func(m metaapi.Member) bool { return m.Number == rid.Member })
 }
 
-// fateOfStray is about replicas of partitions that have no row: their table is gone for good, unless nothing was ever known of it (M6).
+// fateOfStray decides about a replica whose partition has no row. It is removed if its table has
+// expired, and left alone if the table is unknown (meta.M6).
 func (pt *partitionTracker) fateOfStray(rid keys.ReplicaID) fate {
 	table, set := rid.Partition.Table, &pt.state.settings
 	switch {
@@ -173,7 +175,7 @@ func (pt *partitionTracker) fateOfStray(rid keys.ReplicaID) fate {
 	return fateRemove
 }
 
-// warnEvery bounds how often the same thing is warned of, maxWarnings how many different things are remembered for that.
+// warnEvery is the minimum interval between warnings with one key, and maxWarnings bounds the keys.
 const (
 	warnEvery   = time.Minute
 	maxWarnings = 1000

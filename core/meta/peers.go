@@ -14,28 +14,30 @@ import (
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
-// A cluster that was away may have been given up meanwhile: the other end of a link has taken its table over. So who leads the control plane asks the
-// other clusters, and goes on asking. After a start of the whole cluster clients may not write before the answer is there, or openAnyway has
-// passed: a cluster that is alone must be able to work.
+// While a cluster was unreachable, the other end of a link may have failed over and fenced it off.
+// The meta leader therefore polls the remote clusters. After a start of the whole cluster, linked
+// tables refuse writes until the reply arrives or openAnyway passes: an isolated cluster must work.
 
 const (
 	askPeersEvery = time.Second
-	// lookAgain is the pause while there is nobody to ask: a member that begins to lead is to ask at once.
+	// lookAgain is the pause while there is no cluster to poll. It is short, so a new leader polls
+	// soon.
 	lookAgain    = 100 * time.Millisecond
 	peerPatience = 2 * time.Second
-	// openAnyway is how long a cluster that has just started waits to hear that it was not given up.
+	// openAnyway is how long a newly started cluster waits to learn that it is not fenced off.
 	openAnyway = 10 * time.Second
-	// youngProcess is the age up to which a node's process counts as just started: one that is older has served meanwhile, and waits for nobody.
+	// youngProcess is the age up to which a node's process counts as newly started. An older one
+	// shows that the cluster kept serving, and lifts the startup fence.
 	youngProcess = time.Minute
 )
 
 // GivenUp records that another cluster has fenced this one off.
 type GivenUp admin.GivenUp
 
-// PeerWord is a cluster's answer to a remote cluster. Answering grants write leases (meta.M9). It
-// repeats admin.PeerWord, because an alias would change the released type.
+// PeerWord is a cluster's reply to a remote cluster's poll. Replying grants write leases (meta.M9).
+// It duplicates admin.PeerWord, because an alias would change the released type.
 type PeerWord struct {
-	GivenUp map[string]GivenUp `json:"links"`             // links by which the asker is fenced off
+	GivenUp map[string]GivenUp `json:"links"`             // links on which the caller is fenced off
 	Roles   map[string]int64   `json:"roles,omitempty"`   // lease by link, in milliseconds from the request
 	Serving []string           `json:"serving,omitempty"` // links of Roles whose writes the answering cluster accepts
 }
@@ -47,7 +49,7 @@ func (l *leading) peerWord(cluster uint8) PeerWord {
 	return word
 }
 
-// givenUp are the links by which this cluster has given another one up.
+// givenUp returns the links on which this cluster has fenced off another.
 func (s *state) givenUp(cluster uint8) map[string]GivenUp {
 	out := map[string]GivenUp{}
 	for name, k := range s.links {
@@ -58,7 +60,8 @@ func (s *state) givenUp(cluster uint8) map[string]GivenUp {
 	return out
 }
 
-// serving says whether the table's clients may write here, as far as the link goes, and the other cluster could have taken them over.
+// serving reports whether the link publishes and allows writes here, so that the other cluster
+// could fail over.
 func (k *link) serving() bool {
 	return k.Stream != nil && (k.Turn == metaapi.TurnServing || k.Turn == "" && k.ReadOnly == "")
 }
@@ -96,13 +99,14 @@ func (l *leading) hear(name string) {
 	}
 }
 
-// held is a table as nodes are told of it: read-only while it is not known whether another cluster has taken it over.
+// held returns the descriptor to send to nodes: read-only until it is known whether another cluster
+// has taken the table over.
 func (f *startupFence) held(t *metaapi.Table) metaapi.Table {
 	for _, name := range f.state.linksOf(t.ID) {
 		if k := f.state.links[name]; k.serving() && f.unheard[k.Remote] {
 			c := *t
 			c.Inbound = slices.Clone(t.Inbound)
-			for i := range c.Inbound { // what comes meanwhile would be mixed with what is to give way
+			for i := range c.Inbound { // incoming rows would mix with those that a failback must roll back
 				c.Inbound[i].Paused = cmp.Or(c.Inbound[i].Paused, "this cluster has just started")
 			}
 			c.Turn, c.ReadOnly = metaapi.TurnLeaving, "this cluster has just started and is asking cluster "+k.Remote+" whether it has taken the table over"
@@ -112,12 +116,12 @@ func (f *startupFence) held(t *metaapi.Table) metaapi.Table {
 	return *t
 }
 
-// peer is a cluster that may have given this one up.
+// peer is a remote cluster to poll.
 type peer struct {
 	name  string
 	metas []string
-	links []string // by which it would have
-	roles []string // links for which its word is needed
+	links []string // links on which it may have fenced this cluster off
+	roles []string // links that need a write lease from it
 }
 
 func (s *Service) peers() (list []peer) {
@@ -152,7 +156,7 @@ func (s *Service) peers() (list []peer) {
 	return list
 }
 
-// watchPeers asks other clusters whether they have given this one up, until ctx ends.
+// watchPeers polls remote clusters for failovers and write leases, until ctx ends.
 func (s *Service) watchPeers(ctx context.Context) error {
 	for {
 		g, ask := errgroup.WithContext(ctx)
@@ -161,7 +165,7 @@ func (s *Service) watchPeers(ctx context.Context) error {
 			pause = askPeersEvery
 			g.Go(func() error { s.askPeer(ask, p); return nil })
 		}
-		_ = g.Wait() // nobody fails
+		_ = g.Wait() // the goroutines return no errors
 		if retry.Sleep(ctx, pause) != nil {
 			return nil
 		}
@@ -206,22 +210,23 @@ func (k *link) reverted() []int64 {
 	return k.Reverted
 }
 
-// failedBack reports whether a failback has reverted a failover. A cluster that still names it was put
-// back to older disks, and must not get the clients again.
+// failedBack reports whether a failback has reverted a failover. A cluster that still reports that
+// failover was rolled back to older disks, and must not get the clients again.
 func (k *link) failedBack(number int64) bool { return slices.Contains(k.reverted(), number) }
 
-// nextFailover numbers a failover above all that this cluster knows of. The clock orders only those
-// that two clusters made without hearing of each other.
+// nextFailover numbers a failover above all that this cluster knows of. The clock orders only
+// failovers that two clusters made without knowing of each other's.
 func (k *link) nextFailover(now time.Time) int64 {
 	return max(k.GivenUps+1, k.Owed+1, k.Yield+1, now.Unix())
 }
 
-// overrules reports whether this cluster's own failover counts rather than the remote cluster's.
+// overrules reports whether this cluster's own failover wins over the remote cluster's.
 func (s *state) overrules(k *link, number int64) bool {
 	return k.GivenUp != "" && admin.Overrules(k.GivenUps, s.cluster.ID, number, s.remotes[k.Remote].ID)
 }
 
-// giveWay closes a table to clients that another cluster has taken over, and returns when that is durable.
+// giveWay redirects a table's clients to the cluster that has failed over, and waits until that is
+// durable. It does not roll back any rows; see yieldTo.
 func (s *Service) giveWay(ctx context.Context, link, cluster string, g GivenUp) {
 	ended := make(chan outcome, 1)
 	var out outcome

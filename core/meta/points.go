@@ -15,17 +15,17 @@ import (
 // has reached it, the next one is chosen. See meta.M10. If the reports have no cut in common, as when
 // partitions were resynced hours apart, the nodes are told which cuts to skip.
 
-// pointState is how a target stands to its consistent point.
+// pointState is a target's progress towards its consistent point.
 type pointState struct {
-	reached  bool // every partition is at the point or behind it
-	exact    bool // none is behind it, as after a seed: the table is consistent
+	reached  bool // every partition is at or past the point
+	exact    bool // every partition is exactly at the point, so the table is consistent
 	torn     bool // a resync has changed a partition since the last point
 	next     *metaapi.LinkPoint
-	earliest metaapi.LinkCut // that can be the next point, if there is none yet
-	waits    string          // which partition is waited for, and why
+	earliest metaapi.LinkCut // the oldest cut that can become the next point, if next is nil
+	waits    string          // which partition the link waits for, and why
 }
 
-// pointOf compares what nodes report with the point that they were told.
+// pointOf compares the nodes' reports with the link's current point.
 func (lm *linkMonitor) pointOf(k *link) (s pointState) {
 	t := lm.state.tables[k.TableID]
 	if t == nil {
@@ -43,7 +43,7 @@ func (lm *linkMonitor) pointOf(k *link) (s pointState) {
 	case point == nil || stream.SplitsTo(int32(len(point.Places)), partitions):
 	case stream.SplitsTo(partitions, int32(len(point.Places))): // no applier has found the split yet
 		partitions = int32(len(point.Places))
-	default: // the source's table was made anew
+	default: // the source table was recreated
 		point = nil
 	}
 	s.reached, s.exact = true, point != nil
@@ -58,7 +58,7 @@ func (lm *linkMonitor) pointOf(k *link) (s pointState) {
 			}
 		case r == nil:
 			s.reached, s.exact, s.waits = false, false, fmt.Sprintf("no node reports partition %d", i)
-		case point != nil && int(i) >= len(point.Places): // a seed has skipped its split
+		case point != nil && int(i) >= len(point.Places): // a resync has skipped its split
 			cuts[i], s.exact = r.Cuts, false
 		case k.finishing() && r.State == metaapi.LinkUnseeded: // its resync needs the lost source
 			s.exact = false
@@ -85,7 +85,7 @@ func stateOf(r *admin.LinkReport) string {
 	return fmt.Sprintf("%s, %d ms behind", r.State, r.LagMS)
 }
 
-// lastCut names the partition in which the newest cut is the oldest: it holds the next point back.
+// lastCut describes the partition that delays the next point: the one whose newest cut is oldest.
 func lastCut(reports map[int32]*admin.LinkReport, partitions int32) string {
 	slowest, oldest := int32(-1), uint64(0)
 	for i := range partitions {
@@ -109,15 +109,16 @@ func lastCut(reports map[int32]*admin.LinkReport, partitions int32) string {
 	return fmt.Sprintf("partition %d has no cut after %s in its stream yet: %s", slowest, time.UnixMicro(int64(oldest)).UTC().Format("15:04:05.000"), stateOf(reports[slowest]))
 }
 
-// goesByPoints says whether the link brings its table from one consistent point to the next.
+// goesByPoints reports whether the link is in consistent mode at this target.
 func (k *link) goesByPoints() bool { return k.Inbound != nil && k.Inbound.Points }
 
-// finishing says whether the source was given up in the middle of a step.
+// finishing reports whether the source is fenced off and the last step has not ended yet.
 func (k *link) finishing() bool {
 	return k.goesByPoints() && k.Point != nil && k.GivenUp != "" && !k.Finished
 }
 
-// reconcilePoints picks the next point where a step has ended, and stops to take anything where it was the last one.
+// reconcilePoints picks the next point of each link that has reached its current one. After a
+// failover it instead marks the link as finished, which stops it from applying.
 func (lm *linkMonitor) reconcilePoints(tx *tx) {
 	clear(lm.earliest)
 	for _, name := range sortedKeys(lm.state.links) {
@@ -144,7 +145,7 @@ func (lm *linkMonitor) reconcilePoints(tx *tx) {
 	}
 }
 
-// goals are the points that nodes are to go to.
+// goals returns the points that nodes must advance to.
 func (lm *linkMonitor) goals() (list []metaapi.LinkGoal) {
 	for _, name := range sortedKeys(lm.state.links) {
 		k := lm.state.links[name]
@@ -171,7 +172,7 @@ func (lm *linkMonitor) apiPoint(k *link) *admin.Point {
 	if !k.goesByPoints() {
 		return nil
 	}
-	if k.GivenUp != "" && k.Finished { // nobody reports it any more
+	if k.GivenUp != "" && k.Finished { // nodes no longer report on the link
 		return &admin.Point{At: moment(k.PointBefore)}
 	}
 	s := lm.pointOf(k)

@@ -9,10 +9,10 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-// wish is what a person asks for about one partition: a new leader, a replica to come, a replica to go.
+// wish is an operator's request for one partition: transfer its leader, or add or remove a replica.
 type wish struct {
 	partition        keys.PartitionID
-	lead, come, goes keys.NodeID // 0 = nothing of the kind
+	lead, come, goes keys.NodeID // nodes to lead, add and remove; 0 = none
 }
 
 // propose translates a list of actions into one operator.
@@ -41,7 +41,7 @@ func (tx *tx) propose(q *wire.ProposeBalancerRequest) outcome {
 	return tx.grant(w)
 }
 
-// grant makes the operator for a wish, if nothing stands against it.
+// grant validates a wish and stages its operator.
 func (tx *tx) grant(w wish) outcome {
 	p := tx.state().partitions[w.partition]
 	if p == nil || tx.state().tables[w.partition.Table].Status != metaapi.TableAvailable {
@@ -105,7 +105,7 @@ func on(p *partition, id keys.NodeID) *member {
 	return nil
 }
 
-// diagnose lists the partitions that cannot heal by themselves: so many voters are lost or dead that the rest is no majority.
+// diagnose lists the partitions without a quorum, because too many voters are lost or dead.
 func (pt *partitionTracker) diagnose(id keys.PartitionID) *wire.DDDDiagnoseResponse {
 	resp := &wire.DDDDiagnoseResponse{Err: wire.ErrOK}
 	for _, p := range pt.state.sortedPartitions() {

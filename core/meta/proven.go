@@ -6,10 +6,11 @@ import (
 	"time"
 )
 
-// provenFor is how long it is remembered that a backup of a table could be restored: nobody rehearses that table any more.
+// provenFor is how long a successful restore test is remembered. After that the table is presumably
+// no longer tested.
 const provenFor = 100 * 24 * time.Hour
 
-// Proven takes note that a backup of a table could be restored just now.
+// Proven records that a restore test of a table's backup has just succeeded.
 func (s *Service) Proven(ctx context.Context, table string) error {
 	return s.noteProven(ctx, table, func(set *settings) *map[string]int64 { return &set.Proven })
 }
@@ -30,12 +31,13 @@ func (s *Service) noteProven(ctx context.Context, table string, in func(*setting
 	})
 }
 
-// LastProven says of tables when a backup of theirs could be restored last. It is empty on members that do not lead.
+// LastProven returns the time of each table's last successful restore test. It is empty on members
+// that do not lead.
 func (s *Service) LastProven() map[string]time.Time {
 	return s.times(func(set *settings) map[string]int64 { return set.Proven })
 }
 
-// LastProvenOthers is LastProven for what ProvenOther has noted.
+// LastProvenOthers is LastProven for the tests that ProvenOther has recorded.
 func (s *Service) LastProvenOthers() map[string]time.Time {
 	return s.times(func(set *settings) map[string]int64 { return set.ProvenOthers })
 }

@@ -26,11 +26,11 @@ type gathered struct {
 	hb *metaapi.Heartbeat
 }
 
-// maxGathered bounds the nodes whose heartbeats are kept while nobody leads.
+// maxGathered bounds the nodes whose heartbeats are kept while this member does not lead.
 const maxGathered = 10000
 
-// gather keeps a heartbeat that this member cannot take: should the control plane be lost for good, it is rebuilt from them. Only those with
-// all details are of use.
+// gather keeps a heartbeat that arrives while this member does not lead, in case the control plane
+// must be rebuilt. Only heartbeats with Detail are useful for that.
 func (s *Service) gather(now time.Time, hb *metaapi.Heartbeat) {
 	if !hb.Detail || hb.ClusterName != s.opts.ClusterName || hb.Node == 0 {
 		return
@@ -43,23 +43,24 @@ func (s *Service) gather(now time.Time, hb *metaapi.Heartbeat) {
 	}
 }
 
-// rebuilder makes rows from what nodes say.
+// rebuilder reconstructs the rows from heartbeats.
 type rebuilder struct {
 	now   time.Time
 	opts  *Options
-	hbs   []*metaapi.Heartbeat // by node
+	hbs   []*metaapi.Heartbeat // sorted by node
 	state *state
 	out   admin.Rebuild
 	found map[keys.PartitionID]bool
 }
 
-// Numbers that removed members and tables may have had are left free: nothing tells which ones were given out.
+// A rebuild skips this many member numbers and table ids, which removed members and tables may have
+// used (meta.M5).
 const (
 	spareMembers = 1000
 	spareTables  = 100
 )
 
-// rebuildFrom is the state that the heartbeats show.
+// rebuildFrom reconstructs the state from the recent heartbeats in list.
 func rebuildFrom(now time.Time, opts *Options, list map[keys.NodeID]gathered) *rebuilder {
 	r := &rebuilder{now: now, opts: opts, state: newState(), found: map[keys.PartitionID]bool{}}
 	r.out = admin.Rebuild{Node: uint32(opts.Self), Nodes: []admin.RebuiltNode{}, Tables: []admin.RebuiltTable{}, Problems: []string{}}
@@ -121,7 +122,7 @@ func (r *rebuilder) nodes() {
 	}
 }
 
-// tables takes, of each table, the description that most nodes have.
+// tables picks, for each table, the descriptor that most nodes report.
 func (r *rebuilder) tables() {
 	votes := map[int32]map[string]int{}
 	for _, hb := range r.hbs {
@@ -157,7 +158,8 @@ func (r *rebuilder) tables() {
 	}
 }
 
-// links keeps what a table publishes and receives as it is. What links were made of is in no node.
+// links keeps a table's streams and inbound links running. Nodes do not have the link definitions,
+// so it reports those as lost.
 func (r *rebuilder) links(t *metaapi.Table) {
 	for i := range t.Streams {
 		r.state.settings.LastGeneration = max(r.state.settings.LastGeneration, t.Streams[i].Generation)
@@ -170,7 +172,7 @@ func (r *rebuilder) links(t *metaapi.Table) {
 	}
 }
 
-// partitions takes, of each partition, the newest configuration that a replica has.
+// partitions picks, for each partition, the newest configuration that a replica reports.
 func (r *rebuilder) partitions() {
 	best := map[keys.PartitionID]*metaapi.ReplicaReport{}
 	highest := map[keys.PartitionID]uint64{}
@@ -203,7 +205,8 @@ func (r *rebuilder) partitions() {
 	}
 }
 
-// tableFor makes up a table that has replicas and no description: without a table they would be taken for strays, and removed.
+// tableFor invents a table for replicas that have no descriptor, which would otherwise be removed
+// as strays.
 func (r *rebuilder) tableFor(id keys.PartitionID) {
 	t := r.state.tables[id.Table]
 	if t == nil {
@@ -263,7 +266,7 @@ func (r *rebuilder) has(id keys.NodeID, rid keys.ReplicaID) bool {
 	return false
 }
 
-// rows are those of the rebuilt state, by key.
+// rows encodes the rebuilt state, sorted by key.
 func (r *rebuilder) rows() []Row {
 	st := r.state
 	named := map[string][]byte{
@@ -288,7 +291,7 @@ func (r *rebuilder) rows() []Row {
 	return rows
 }
 
-// rebuildAPI answers for this member alone, whoever leads.
+// rebuildAPI plans (GET) or runs (POST) a rebuild on this member. It never redirects to a leader.
 func (s *Service) rebuildAPI(w http.ResponseWriter, req *http.Request) {
 	s.mu.Lock()
 	r := rebuildFrom(s.opts.Now(), &s.opts, s.gathered)

@@ -11,20 +11,20 @@ import (
 	"github.com/pegasuskv/pegasus/core/placement"
 )
 
-// maxRows bounds the rows of one write of reconcile; what is left over is due at the next step.
+// maxRows bounds the rows of one reconcile write. The rest is left for the next step.
 const maxRows = 128
 
-// reconcileEvery is how often reconcile looks when nothing was heard: at what time alone changes.
+// reconcileEvery is how often reconcile runs without new reports, to notice timeouts.
 const reconcileEvery = time.Second
 
-// full says whether the write has as many rows as it may.
+// full reports whether tx has reached maxRows.
 func (tx *tx) full() bool { return len(tx.muts) >= maxRows }
 
-// staged says whether the tx changes the row already.
+// staged reports whether tx already changes a row.
 func (tx *tx) staged(name string) bool { _, ok := tx.index[name]; return ok }
 
-// reconcile compares rows with observations and writes what follows. It does nothing while a write is under way: the outcome of that one
-// is what it would look at.
+// reconcile compares the rows with the nodes' reports, and writes the resulting changes. It does
+// nothing while a write is in flight, because it needs that write's result.
 func (l *leading) reconcile(now time.Time) {
 	if l.flight != nil || len(l.queue) > 0 || !l.dirty && now.Sub(l.reconciled) < reconcileEvery {
 		return
@@ -46,10 +46,11 @@ func (l *leading) reconcile(now time.Time) {
 	l.tellWaiters()
 }
 
-// reconcilePartitions brings the rows of partitions up to what nodes report, and operators one decision further.
+// reconcilePartitions updates the partition rows from the reports, and advances each operator by
+// one decision.
 func (l *leading) reconcilePartitions(tx *tx) {
 	l.balancer.reset()
-	planner := sync.OnceValue(l.balancer.planner) // often nobody asks
+	planner := sync.OnceValue(l.balancer.planner) // lazily: most passes need none
 	for _, p := range l.state.withPrepared() {
 		if tx.full() {
 			return
@@ -60,7 +61,7 @@ func (l *leading) reconcilePartitions(tx *tx) {
 		changed = l.parts.noteBirth(c) || changed
 		changed = l.parts.recovered(c) || changed
 		changed = l.parts.noticeLost(tx.now, c) || changed
-		if !changed { // else the operator is judged once that is durable
+		if !changed { // otherwise the operator waits until the change is durable
 			changed = l.balancer.advance(tx.now, planner, c)
 		}
 		if changed {
@@ -69,7 +70,7 @@ func (l *leading) reconcilePartitions(tx *tx) {
 	}
 }
 
-// noteVacated remembers whose place is free in the next configuration.
+// noteVacated records the node of a member that next lacks, while next has fewer than want members.
 func (p *partition) noteVacated(next []member, want int) {
 	for _, m := range p.Members {
 		if !slices.ContainsFunc(next, func(n member) bool { return n.Number == m.Number }) {
@@ -81,8 +82,9 @@ func (p *partition) noteVacated(next []member, want int) {
 	}
 }
 
-// adoptMember keeps what is remembered of a member. One that nothing is remembered of is never made here (M3): its operator was given
-// up, and its replica may have been removed since.
+// adoptMember returns m with its stored state. An unknown member is marked as confirmed, so that it
+// is never created (meta.M3): its operator was aborted, and its replica may have been removed
+// since.
 func (s *state) adoptMember(p *partition, m metaapi.Member) member {
 	if known := p.member(m.Number); known != nil {
 		k := *known
@@ -93,7 +95,7 @@ func (s *state) adoptMember(p *partition, m metaapi.Member) member {
 	return member{Member: m, Generation: s.generation(m.Node), Confirmed: true}
 }
 
-// dropInitial forgets the initial configuration once nobody is to be made from it any more.
+// dropInitial clears Initial once no initial member remains to be created.
 func (p *partition) dropInitial() {
 	for _, m := range p.Members {
 		if !m.Confirmed && slices.ContainsFunc(p.Initial, func(i metaapi.Member) bool { return i.Number == m.Number }) {
@@ -103,7 +105,7 @@ func (p *partition) dropInitial() {
 	p.Initial = nil
 }
 
-// startOperator stores an operator, and gives out the number of the member that it adds (M5).
+// startOperator stages an operator, and assigns the number of the member that it adds (meta.M5).
 func (tx *tx) startOperator(old *partition, op placement.Operator) {
 	p := old.clone()
 	p.setOperator(&op, tx.now)
@@ -115,7 +117,8 @@ func (tx *tx) startOperator(old *partition, op placement.Operator) {
 	tx.putPartition(p)
 }
 
-// reconcileTables places new tables, opens those that serve, and forgets those whose hold time is over.
+// reconcileTables places new tables, marks them available once they serve, expires dropped ones,
+// and advances splits.
 func (l *leading) reconcileTables(tx *tx) {
 	for _, id := range l.state.tableIDs() {
 		t := l.state.tables[id]
@@ -146,9 +149,9 @@ func (s *state) newPartition(id keys.PartitionID, nodes []keys.NodeID) *partitio
 	return p
 }
 
-// tellWaiters answers those who created a table once all of its partitions are stored, or once it is dropped.
+// tellWaiters answers the creators of a table once all its partitions are stored, or it is dropped.
 func (l *leading) tellWaiters() {
-	for _, id := range slices.Sorted(maps.Keys(l.waiters)) { // in an order, so that a simulation can be repeated
+	for _, id := range slices.Sorted(maps.Keys(l.waiters)) { // sorted, so that simulations are deterministic
 		var err error
 		switch t := l.state.tables[id]; {
 		case t == nil || t.Status == metaapi.TableDropped:
@@ -164,9 +167,10 @@ func (l *leading) tellWaiters() {
 	}
 }
 
-// expireTable forgets a dropped table whose hold time is over; its replicas become strays, which nodes are told to remove.
+// expireTable deletes the rows of a dropped table whose retention has expired. Its replicas become
+// strays, which nodes are ordered to remove.
 func (l *leading) expireTable(tx *tx, t *metaapi.Table) {
-	if tx.now.Unix() < t.DropExpireUnix || len(tx.muts) > 0 { // one write of its own: a table goes as a whole
+	if tx.now.Unix() < t.DropExpireUnix || len(tx.muts) > 0 { // all its rows go in one write, ahead of other changes
 		return
 	}
 	l.log.Info("retention of a dropped table has expired: deleting its data", "table", t.Name, "id", t.ID)
@@ -183,7 +187,8 @@ func (l *leading) expireTable(tx *tx, t *metaapi.Table) {
 	}
 }
 
-// storeSequences keeps the nodes' log sequences, so that a later leader can tell an old disk.
+// storeSequences stores the nodes' log sequences, so that a later leader can detect a rolled-back
+// disk.
 func (l *leading) storeSequences(tx *tx) {
 	if tx.now.Sub(l.counted) < l.opts.SequenceEvery {
 		return

@@ -31,7 +31,7 @@ func apiRecoveries(l *leading, r *http.Request) (any, outcome) {
 	return admin.PartitionList[admin.Recovery]{Partitions: list}, done
 }
 
-// troubleOf is why a member cannot help its group now, "" when it can.
+// troubleOf returns why a member cannot take part in its group now, or "".
 func (lv *liveness) troubleOf(p *partition, m *member) string {
 	r := lv.report(p.ID, m)
 	switch {
@@ -47,7 +47,8 @@ func (lv *liveness) troubleOf(p *partition, m *member) string {
 	return ""
 }
 
-// hasNoQuorum says whether no leader serves p and too few of its voters are well to elect one.
+// hasNoQuorum reports whether p has no serving leader and too few healthy voters to elect one. It
+// is false during a forced recovery.
 func (pt *partitionTracker) hasNoQuorum(p *partition) bool {
 	if pt.ledBy(p) != 0 || p.Recover != 0 {
 		return false
@@ -84,13 +85,14 @@ func (pt *partitionTracker) recovery(t *metaapi.Table, p *partition) admin.Recov
 	return out
 }
 
-// copied is a member with what its node says about its replica.
+// copied is a member with the report on its replica.
 type copied struct {
 	m *member
 	r *metaapi.ReplicaReport
 }
 
-// bestCopy is the member to carry on: of those that are well the one whose log reaches furthest, else of those on hold.
+// bestCopy returns the member that should survive a forced recovery: the one with the most
+// up-to-date log. Members quarantined as lost are chosen only if there is no healthy one.
 func (lv *liveness) bestCopy(p *partition) (*member, *metaapi.ReplicaReport) {
 	var list []copied
 	for i := range p.Members {
@@ -159,7 +161,7 @@ func (pt *partitionTracker) mayRecover(id keys.PartitionID, number uint64) outco
 	return done
 }
 
-// recover gives up all members of a partition but the best copy.
+// recover stages a forced recovery, which discards all members of a partition but the best copy.
 func (tx *tx) recover(id keys.PartitionID) {
 	l, p := tx.l, tx.state().partitions[id]
 	keep, _ := l.nodes.bestCopy(p)
@@ -174,7 +176,7 @@ func (tx *tx) recover(id keys.PartitionID) {
 	l.log.Warn("recovering a partition by force; writes that the surviving replica lacks are lost", "partition", id.String(), "member", m.Number, "node", m.Node, "epoch", c.Epoch)
 }
 
-// recovered notes that a node has carried the order out.
+// recovered clears p.Recover once the node reports the new epoch, and reports whether it did.
 func (pt *partitionTracker) recovered(p *partition) bool {
 	if p.Recover == 0 {
 		return false

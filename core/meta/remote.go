@@ -47,7 +47,8 @@ func init() {
 	}
 }
 
-// Command runs a remote command; reply is called once with the text of its answer. An unknown command is a text as well.
+// Command runs a remote command, and calls reply once with its output. An unknown command is also
+// reported through reply.
 func (s *Service) Command(cmd string, args []string, reply func(string)) {
 	if c, ok := remotes[cmd]; ok {
 		c.run(s, args, reply)
@@ -62,7 +63,8 @@ func (s *Service) Command(cmd string, args []string, reply func(string)) {
 	reply(fmt.Sprintf("unknown command '%s'", cmd))
 }
 
-// Commands lists the remote commands with one line of usage each, for a process that has other roles to add its own.
+// Commands returns a usage line for each remote command, to which the process's other roles add
+// theirs.
 func Commands() []string {
 	var lines []string
 	for name, c := range remotes {
@@ -157,7 +159,8 @@ func balanceOperations(s *Service, args []string, reply func(string)) {
 	reply(fmt.Sprint(n))
 }
 
-// knobCommand follows the convention of knobs: no argument asks, one sets, and the answer is JSON.
+// knobCommand returns the remote command of a knob. Without an argument it reads the knob, and with
+// one it sets it; "clear" restores the default. The output is JSON.
 func knobCommand(k Knob) func(*Service, []string, func(string)) {
 	return func(s *Service, args []string, reply func(string)) {
 		switch len(args) {

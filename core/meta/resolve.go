@@ -9,9 +9,9 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// What the two control planes of a link do after its source has lost history.
+// This file handles a link whose source has lost history, at both of its control planes.
 
-// resolveLink requests one seed that carries out the decision.
+// resolveLink requests one resync that carries out an operator's decision.
 func (tx *tx) resolveLink(name string, q *admin.Resolve) outcome {
 	old, out := tx.l.state.linkNamed(name)
 	switch {
@@ -35,7 +35,7 @@ func (tx *tx) resolveLink(name string, q *admin.Resolve) outcome {
 	return e.change(&k, "resolve", string(q.Resolution)+", "+attribution(q.By, q.Why))
 }
 
-// resolution is the decision that the link's current seed carries out, "" = none.
+// resolution returns the decision that the link's current resync carries out, "" = none.
 func (k *link) resolution() metaapi.Resolution {
 	if k.ResolutionSeed != k.Seed {
 		return ""
@@ -43,8 +43,8 @@ func (k *link) resolution() metaapi.Resolution {
 	return k.Resolution
 }
 
-// decide stores the source history for which a link that is added or changed may replace rows. A file
-// that changes nothing decides nothing.
+// decide stores the source history for which an added or changed link may replace rows. Applying an
+// unchanged link makes no new decision.
 func (e *linkEdit) decide(name string, histories map[string]admin.SourceHistory) {
 	k := e.links[name]
 	if history, ok := histories[name]; ok && k != e.tx.state().links[name] {
@@ -54,7 +54,7 @@ func (e *linkEdit) decide(name string, histories map[string]admin.SourceHistory)
 	}
 }
 
-// bindLink completes the source history of a decision. Nodes ask for that before they remove a row.
+// bindLink completes the source history of a decision. Nodes request that before they remove a row.
 func (tx *tx) bindLink(name string, q *admin.Bind) outcome {
 	old, out := tx.l.state.linkNamed(name)
 	switch {
@@ -73,8 +73,8 @@ func (tx *tx) bindLink(name string, q *admin.Bind) outcome {
 	return done
 }
 
-// remember keeps the configuration of a link that is removed, so that applying it again can be told
-// from a new decision.
+// remember records the configuration of a removed link, so that applying it again can be
+// distinguished from a new decision.
 func (e *linkEdit) remember(k *link) {
 	if k.Inbound == nil {
 		return

@@ -16,25 +16,27 @@ import (
 //	source  requests a lease, valid until request + RoleMS; nodes count from their heartbeat
 //	target  grants it and remembers its end; at a failover it waits for that end
 
-// roleDrift is the part of a role's time by which the clocks of two clusters may run apart in it: one tenth.
+// roleDrift sets the margin for clock drift between two clusters: 1/roleDrift of a write lease.
 const roleDrift = 10
 
-// needsRole says whether clients may write here only as long as the other cluster's word is good. Who has given that one up needs it no more.
+// needsRole reports whether writes here need a lease from the other cluster. After a failover that
+// fences it off, they do not.
 func (k *link) needsRole() bool { return k.asksForRole() && k.GivenUp == "" }
 
-// asksForRole says whether the other cluster's word is kept up to date. It is so also where that one serves: after a switch it is needed at once.
+// asksForRole reports whether this cluster keeps renewing its write lease. A standby does so too,
+// because it needs the lease immediately after a switchover.
 func (k *link) asksForRole() bool { return k.RoleMS > 0 && k.Stream != nil }
 
 func (k *link) roleTime() time.Duration { return time.Duration(k.RoleMS) * time.Millisecond }
 
-// extend moves a time in m forwards.
+// extend raises m[name] to until, and never lowers it.
 func extend(m map[string]time.Time, name string, until time.Time) {
 	if until.After(m[name]) {
 		m[name] = until
 	}
 }
 
-// grantRoles gives a cluster that asks the word that it may take writes: by link, for how many milliseconds.
+// grantRoles grants write leases to a remote cluster, and returns their milliseconds by link.
 func (w *writeLeases) grantRoles(cluster uint8) map[string]int64 {
 	out := map[string]int64{}
 	now := w.opts.Now()
@@ -69,7 +71,8 @@ func newWriteLeases(t *tenure) *writeLeases {
 // begin gives a link that has needed no lease so far its first one.
 func (w *writeLeases) begin(k *link, now time.Time) { extend(w.held, k.Name, now.Add(k.roleTime())) }
 
-// grantedFor is how long the other cluster may still take writes by this one's word (M9).
+// grantedFor returns the time left on the lease granted to the other cluster, including the margin
+// for drift (meta.M9).
 func (w *writeLeases) grantedFor(k *link, now time.Time) time.Duration {
 	until, ok := w.granted[k.Name]
 	if !ok {
@@ -79,9 +82,9 @@ func (w *writeLeases) grantedFor(k *link, now time.Time) time.Duration {
 	return max(0, until.Add(drift).Sub(now))
 }
 
-// holdRoles takes in what another cluster has answered to a question that was asked at a time.
-// Both clusters are set to serve if one has forgotten a switchover with its disks. Only the one that
-// has served alone before then keeps its lease.
+// holdRoles records the leases in a remote cluster's reply to a request sent at asked. Both
+// clusters claim to serve if one has lost a switchover with its disks. Only the one that served
+// alone before then renews its lease.
 func (w *writeLeases) holdRoles(links []string, asked time.Time, word PeerWord) {
 	for _, name := range links {
 		k, granted := w.state.links[name], time.Duration(word.Roles[name])*time.Millisecond
@@ -95,10 +98,11 @@ func (w *writeLeases) holdRoles(links []string, asked time.Time, word PeerWord) 
 	}
 }
 
-// roleHearsay is how long a new leader takes it that the role holds which the last one had: nodes go by what they were told, and it has asked by then.
+// roleHearsay is how long a new leader reports the previous leader's lease as valid. Nodes keep
+// using that lease, and the new leader has requested its own by then.
 const roleHearsay = 3 * time.Second
 
-// roleUntil is the end of a link's role as far as it is known: for people, not for nodes.
+// roleUntil estimates the end of a link's lease for status and warnings. It is not sent to nodes.
 func (w *writeLeases) roleUntil(name string) time.Time {
 	if until, ok := w.held[name]; ok {
 		return until
@@ -106,14 +110,15 @@ func (w *writeLeases) roleUntil(name string) time.Time {
 	return w.since.Add(roleHearsay)
 }
 
-// tellRoles is how long nodes may take writes of the tables that need a role, in milliseconds. One that is missing takes none.
+// tellRoles returns the milliseconds left on the lease of each table that needs one. Tables without
+// a valid lease are omitted, which grants nodes nothing.
 func (w *writeLeases) tellRoles(now time.Time) map[int32]int64 {
 	var out map[int32]int64
 	for id, t := range w.state.tables {
 		if !t.NeedsRole {
 			continue
 		}
-		// Either clock ends a role, as at the nodes: the monotonic one stands still while the machine is suspended.
+		// As on the nodes, either clock can end a lease: the monotonic one stops during a suspend.
 		until := w.roleOf(now, t)
 		if left := min(until.Sub(now), until.Round(0).Sub(now)); left > 0 {
 			if out == nil {
@@ -125,8 +130,8 @@ func (w *writeLeases) tellRoles(now time.Time) map[int32]int64 {
 	return out
 }
 
-// roleOf is how long clients may write to a table: as long as every link that needs a role has it. Without any, as after the control plane was
-// rebuilt, nobody can give it.
+// roleOf returns the end of a table's write lease: the earliest over its links that need one. It is
+// zero if there is no such link, as after a rebuild of the control plane.
 func (w *writeLeases) roleOf(now time.Time, t *metaapi.Table) (until time.Time) {
 	first := true
 	for _, name := range w.state.linksOf(t.ID) {
@@ -156,13 +161,14 @@ func (w *writeLeases) apiRole(k *link) *admin.Role {
 	}
 }
 
-// Role is how long this cluster may take writes of a link's table by the word of the other one.
+// Role is the write lease that this cluster holds for a link's table.
 type Role struct {
 	Link string
-	Left time.Duration // below zero: it ended that long ago, and writes are refused
+	Left time.Duration // negative: the lease expired that long ago, and writes are refused
 }
 
-// Roles are those of the links by which this cluster serves clients under a strict fence. A member that does not lead has none.
+// Roles returns the write leases of the links that accept writes here under a strict fence. It is
+// empty on members that do not lead.
 func (s *Service) Roles() (list []Role) {
 	s.mu.Lock()
 	defer s.unlock()

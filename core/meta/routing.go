@@ -10,16 +10,17 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-// route is where a partition is, as clients are told (M7).
+// route is the routing of a partition that clients get (meta.M7).
 type route struct {
-	ballot      int64 // term of the newest leader heard of, at least 1
+	ballot      int64 // term of the newest known leader, at least 1
 	primary     keys.NodeID
 	secondaries []keys.NodeID
-	serving     bool // the primary leads and serves as far as is known
+	serving     bool // the primary is a serving leader, as far as is known
 }
 
-// routeOf says where a partition is. Clients give up on a whole table when one partition has no primary, so there always is one: the
-// leader, else the last leader heard of, else a voter that is alive, which will send them here again.
+// routeOf returns the routing of a partition. Clients fail a whole table if one partition has no
+// primary, so it names one if it can: the leader, else the last known leader, else a live voter,
+// which sends clients back to meta.
 func (pt *partitionTracker) routeOf(p *partition) route {
 	if parent := pt.standIn(p); parent != p {
 		r := pt.routeOf(parent)
@@ -51,18 +52,18 @@ func (pt *partitionTracker) routeOf(p *partition) route {
 	return r
 }
 
-// votes says whether the number is that of a voter whose data is not lost.
+// votes reports whether number is a voter whose data is not lost.
 func (s *state) votes(p *partition, number uint64) bool {
 	m := p.member(number)
 	return m != nil && m != p.Joining && !m.Learner && !s.lost(m)
 }
 
-// warmedUp says whether enough was heard since the take-over to tell clients where a table is.
+// warmedUp reports whether this leader has enough reports since its take-over to route a table.
 func (pt *partitionTracker) warmedUp(t *metaapi.Table) bool {
 	return pt.opts.Now().Sub(pt.since) > pt.opts.NodeTimeout+time.Second || pt.serves(t)
 }
 
-// queryCfg says where a table is, nil while it waits to hear that from another cluster.
+// queryCfg returns a table's routing, or nil if that must first be fetched from another cluster.
 func (l *leading) queryCfg(q *wire.QueryCfgRequest) *wire.QueryCfgResponse {
 	t := l.state.tableByName(q.AppName)
 	switch {
@@ -85,8 +86,9 @@ func (l *leading) queryCfg(q *wire.QueryCfgRequest) *wire.QueryCfgResponse {
 	return resp
 }
 
-// unopened is the answer for a table that was made and that does not serve everywhere yet: its shape, and no primaries. Whoever made
-// it asks until all primaries are there, and takes an error for the failure of the creation.
+// unopened returns the routing of a new table that does not fully serve yet: its partitions,
+// without primaries. The creating client polls until all have one, and would treat an error as a
+// failed creation.
 func unopened(t *metaapi.Table) *wire.QueryCfgResponse {
 	resp := &wire.QueryCfgResponse{Err: wire.ErrOK, AppID: t.ID, PartitionCount: t.PartitionCount, IsStateful: true}
 	for i := range t.PartitionCount {
@@ -96,7 +98,7 @@ func unopened(t *metaapi.Table) *wire.QueryCfgResponse {
 	return resp
 }
 
-// choose picks the partitions with the given indices, all of them where none fits.
+// choose returns the partitions with the given indices, or all of them if no index is valid.
 func choose(all []*partition, indices []int32) []*partition {
 	if len(indices) > len(all) {
 		return all
@@ -122,7 +124,7 @@ func (pt *partitionTracker) configuration(t *metaapi.Table, p *partition) wire.P
 	return c
 }
 
-// address is what clients are told of a node, 0 when it is not known.
+// address returns a node's advertised address, 0 if it is unknown.
 func (s *state) address(id keys.NodeID) wire.Address {
 	n := s.nodes[id]
 	if n == nil {
@@ -132,8 +134,8 @@ func (s *state) address(id keys.NodeID) wire.Address {
 	return a
 }
 
-// nodeAt finds a node by the address that clients are told. If a dead node's address was given to
-// another one, that is the one which started last.
+// nodeAt finds a node by its advertised address. If a dead node's address was reused, it returns
+// the node that started last.
 func (s *state) nodeAt(a wire.Address) (found *node) {
 	for _, id := range s.nodeIDs() {
 		n := s.nodes[id]
@@ -144,7 +146,7 @@ func (s *state) nodeAt(a wire.Address) (found *node) {
 	return found
 }
 
-// forward is the answer of a member that does not lead: who does, if that is known.
+// forward returns the response of a member that does not lead, which names the leader if known.
 func (s *Service) forward() *wire.QueryCfgResponse {
 	resp := &wire.QueryCfgResponse{Err: wire.ErrForwardToOthers, IsStateful: true}
 	if m := s.leader(); m != nil && m.Node != s.opts.Self {
@@ -155,7 +157,7 @@ func (s *Service) forward() *wire.QueryCfgResponse {
 	return resp
 }
 
-// chooseForward lets Options.Redirect choose the address in an answer of forward.
+// chooseForward lets Options.Redirect choose the address in a response from forward.
 func (s *Service) chooseForward(c *rpc.Conn, resp *wire.QueryCfgResponse) {
 	resp.Partitions = nil
 	if m := s.leader(); m != nil && m.Node != s.opts.Self {
@@ -165,12 +167,12 @@ func (s *Service) chooseForward(c *rpc.Conn, resp *wire.QueryCfgResponse) {
 	}
 }
 
-// health says how a partition does.
+// health is the condition of a partition.
 type health struct {
-	healthy    bool // as many live, caught-up voters as wanted, and a leader
+	healthy    bool // has a leader, and the wanted number of live, caught-up voters
 	writable   bool // a leader serves
-	readable   bool // likewise
-	dead       bool // without a quorum for good: it cannot heal by itself
+	readable   bool // same as writable
+	dead       bool // no leader, and too many voters are lost or dead to elect one
 	liveVoters int
 }
 
@@ -195,7 +197,7 @@ func (pt *partitionTracker) healthOf(t *metaapi.Table, p *partition) health {
 	return h
 }
 
-// quorumLost says whether so many voters are lost or dead that the rest is no majority.
+// quorumLost reports whether the voters that are neither lost nor dead are fewer than a majority.
 func (lv *liveness) quorumLost(p *partition, voters int) bool {
 	usable := 0
 	for i := range p.Members {

@@ -19,8 +19,9 @@ func (s *Service) Serve(c *rpc.Conn, req *wire.Request) {
 	})
 }
 
-// Handle answers one request of the client protocol: body is its args struct. reply is called exactly once, possibly before Handle
-// returns; the code is that of the frame, the error of a command stands in the result.
+// Handle serves one request of the client protocol; body is its encoded args struct. reply is
+// called exactly once, possibly before Handle returns. Its code is for the frame; a command's own
+// error is in the result.
 func (s *Service) Handle(name string, body []byte, reply func(wire.ErrorCode, wire.Message)) {
 	call, refuse := methods[name], refusals[name]
 	switch {
@@ -44,8 +45,8 @@ func (s *Service) Handle(name string, body []byte, reply func(wire.ErrorCode, wi
 	}
 }
 
-// method answers one RPC: with a result, or with none and an outcome that says why. An error says that the body cannot be read; then
-// reply is not called.
+// method serves one RPC. It replies with a result, or with nil and a failed outcome. It returns an
+// error, without calling reply, if it cannot decode the body.
 type method func(s *Service, body []byte, reply func(wire.Message, outcome)) error
 
 // message is a pointer to a message struct.
@@ -54,7 +55,7 @@ type message[T any] interface {
 	wire.Message
 }
 
-// query answers from memory.
+// query returns a method that answers from memory.
 func query[Q any, P message[Q]](answer func(l *leading, q P) (wire.Message, outcome)) method {
 	return func(s *Service, body []byte, reply func(wire.Message, outcome)) error {
 		q := P(new(Q))
@@ -71,7 +72,7 @@ func query[Q any, P message[Q]](answer func(l *leading, q P) (wire.Message, outc
 	}
 }
 
-// view calls f with the state under the lock, or says why this member cannot answer.
+// view calls f under the lock if this member leads, and otherwise returns notActive.
 func (s *Service) view(f func(l *leading) outcome) outcome {
 	s.mu.Lock()
 	defer s.unlock()
@@ -83,7 +84,7 @@ func (s *Service) view(f func(l *leading) outcome) outcome {
 	return f(s.lead)
 }
 
-// notActive says why this member does not answer.
+// notActive returns the reason why this member cannot serve requests.
 func (s *Service) notActive() outcome {
 	if s.opts.Store.Status().Serving {
 		return failed(wire.ErrServiceNotActive, "the meta leader is still starting: %s", s.trouble)
@@ -94,7 +95,7 @@ func (s *Service) notActive() outcome {
 	return failed(wire.ErrForwardToOthers, "no meta leader is known; an election may be in progress")
 }
 
-// write runs as a command: answer is called inside it, and what it returns is sent once the write is durable.
+// write returns a method that runs answer as a command, and replies once the write is durable.
 func write[Q any, P message[Q]](answer func(tx *tx, q P) (wire.Message, outcome)) method {
 	return func(s *Service, body []byte, reply func(wire.Message, outcome)) error {
 		q := P(new(Q))
@@ -113,7 +114,7 @@ func write[Q any, P message[Q]](answer func(tx *tx, q P) (wire.Message, outcome)
 	}
 }
 
-// command queues a change; done gets why it was not carried out, or ok.
+// command queues a change. answered gets ok once it is durable, or the reason why it may not be.
 func (s *Service) command(run func(*tx), answered func(outcome)) {
 	s.mu.Lock()
 	defer s.unlock()
@@ -128,7 +129,7 @@ func (s *Service) command(run func(*tx), answered func(outcome)) {
 	s.do(now, run, func(err error) { answered(s.outcomeOf(err)) })
 }
 
-// outcomeOf translates the end of a write.
+// outcomeOf converts the result of a write to an outcome.
 func (s *Service) outcomeOf(err error) outcome {
 	switch {
 	case err == nil:
@@ -174,7 +175,7 @@ func (s *Service) create(q *wire.CreateAppRequest, answered func(id int32, out o
 	})
 }
 
-// lateCfg answers who has waited to hear where another cluster has a table.
+// lateCfg answers a client that has waited for another cluster's routing.
 func (s *Service) lateCfg(q *wire.QueryCfgRequest) *wire.QueryCfgResponse {
 	resp := (*wire.QueryCfgResponse)(nil)
 	s.view(func(l *leading) outcome {
@@ -187,7 +188,8 @@ func (s *Service) lateCfg(q *wire.QueryCfgRequest) *wire.QueryCfgResponse {
 	return resp
 }
 
-// queryCfg is special in what a member answers that does not lead.
+// queryCfg serves routing queries. Unlike in other RPCs, a follower's response names the leader,
+// and the reply may wait for another cluster.
 func queryCfg(s *Service, body []byte, reply func(wire.Message, outcome)) error {
 	q := new(wire.QueryCfgRequest)
 	if err := wire.DecodeArgs(body, q); err != nil {

@@ -37,7 +37,7 @@ func (s *Service) scheduleRoutes(mux *http.ServeMux) {
 	}))
 }
 
-// putSchedule makes a schedule, or changes it: what it has done stays.
+// putSchedule creates or changes a schedule. A change keeps its history and its pause.
 func (tx *tx) putSchedule(c *job.Schedule) (any, outcome) {
 	runner := tx.l.opts.Jobs[c.Kind]
 	if runner == nil {
@@ -86,11 +86,11 @@ func (tx *tx) stageSchedule(c *job.Schedule) {
 	tx.stage(scheduleRow(c.Name), put(scheduleRow(c.Name), encodeRow(c)), func(st *state) { st.schedules[c.Name] = c })
 }
 
-// scheduleEvery is how often schedules are looked at.
+// scheduleEvery is how often schedules are checked.
 const scheduleEvery = time.Second
 
-// runSchedules begins the jobs that are due, and takes note of those that have ended. It runs without mu. A job is begun before that is noted: who
-// leads next finds the job by its name.
+// runSchedules starts the jobs that are due, and records those that have ended. The caller does not
+// hold mu. A job is created before the schedule records it, so a new leader finds it by its id.
 func (s *Service) runSchedules(now time.Time) {
 	s.mu.Lock()
 	var list []*job.Schedule
@@ -110,7 +110,7 @@ func (s *Service) runSchedule(c *job.Schedule, now time.Time) {
 	next := *c
 	if last, err := s.board.Get(c.LastJob); err == nil {
 		if !last.Ended() {
-			return // the next one begins after it
+			return // a schedule's jobs do not overlap
 		}
 		if last.Phase == job.Done {
 			next.GoodJob, next.GoodUnix = last.ID, last.CreateUnix
@@ -124,7 +124,7 @@ func (s *Service) runSchedule(c *job.Schedule, now time.Time) {
 					s.log.Warn("a schedule cannot start its job", "schedule", c.Name, "job", id, "error", err)
 				}
 			})
-			return // noted once it is there
+			return // a later pass records the job once it exists
 		}
 		next.LastJob, next.DoneUnix = id, at.Unix()
 	}

@@ -19,14 +19,15 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-// MetaMember is one member of the control plane, as all of them know it from their configuration.
+// MetaMember is one member of the control plane, as configured.
 type MetaMember struct {
 	Node       keys.NodeID
-	ClientAddr string // host:port of the meta listener that clients are told
+	ClientAddr string // advertised host:port of the meta listener
 	PeerAddr   string // host:port of the node-to-node listener
 }
 
-// Options of a Service. Store, ClusterName, ClusterID and Members are required; zero values take the default named behind the field.
+// Options configure a Service. Store, ClusterName, ClusterID and Members are required. A zero field
+// takes the default at the end of its comment.
 type Options struct {
 	Store       Store
 	ClusterName string
@@ -34,63 +35,67 @@ type Options struct {
 	Self        keys.NodeID
 	Members     []MetaMember
 
-	NodeTimeout    time.Duration // a node not heard for this long is dead: 5s
-	RepairDelay    time.Duration // a node dead for this long has its replicas made anew elsewhere: 5min
-	LostAfter      time.Duration // a confirmed replica missing from reports for this long is lost: 3s
+	NodeTimeout    time.Duration // silence after which a node is dead: 5s
+	RepairDelay    time.Duration // time after which a dead node's replicas are rebuilt elsewhere: 5min
+	LostAfter      time.Duration // time after which an unreported, confirmed replica is lost: 3s
 	SequenceEvery  time.Duration // how often nodes' log sequences are stored: 1s
-	PlanEvery      time.Duration // how often new operators are looked for: 1s
-	BalanceAfter   time.Duration // how long leaders must have stayed where they are before balance goes on: 10s
-	TransferPause  time.Duration // how long leaders are left alone after some were moved for balance: 5s
-	TableRest      time.Duration // how long balance leaves a new table alone: 30s
-	OperatorExpiry time.Duration // an operator without progress for this long is given up, to be planned anew: 6h
+	PlanEvery      time.Duration // how often new operators are planned: 1s
+	BalanceAfter   time.Duration // how long leaders must be stable before balancing resumes: 10s
+	TransferPause  time.Duration // pause between rounds of leader transfers for balance: 5s
+	TableRest      time.Duration // how long a new table is exempt from balancing: 30s
+	OperatorExpiry time.Duration // time without progress after which an operator is aborted and replanned: 6h
 	DropHold       time.Duration // how long a dropped table can be recalled: 7 days
 
-	Replicas      int    // of a new table that does not say: 3
-	MaxReplicas   int    // of a table: 5
-	MaxPartitions int32  // of a table: 1024
-	FullPercent   int    // a node gets no more replicas when one of its disks has less than this available, well before it refuses writes: 10
+	Replicas      int    // default replica count of a table: 3
+	MaxReplicas   int    // per table: 5
+	MaxPartitions int32  // per table: 1024
+	FullPercent   int    // free share of a disk below which its node gets no new replicas, well before it refuses writes: 10
 	RackLabel     string // "rack"
 	MaxMoves      int    // replicas moved at once for balance: 4
 	MaxTransfers  int    // leaders moved at once for balance: 8
-	// By how many leaders, and by how many percent of the average, two nodes may differ before balance moves one: 2, 10.
+	// The difference between two nodes' leader counts that balancing tolerates, in leaders and in
+	// percent of the average: 2 and 10.
 	LeaderSlack, LeaderSlackPercent int
 
 	// Load configures balancing by load and disk use.
 	Load LoadOptions
 
-	// Envs are the keys that the environment of a table may have.
+	// Envs are the allowed table settings.
 	Envs []EnvRule
 	// Jobs are the runners of durable jobs, by kind.
 	Jobs map[string]job.Runner
 	// JobVersions are the cluster versions that kinds of job need, absent = 1. A leader of an older
 	// release would neither continue nor end such a job.
 	JobVersions map[string]metaapi.ClusterVersion
-	// Split holds the objections of features to a partition split.
+	// Split has the features' preconditions for a partition split.
 	Split SplitChecks
-	// MoreCommands answers remote commands of the process that are not meta's own; ok is false for those it does not know. nil = none.
+	// MoreCommands handles the process's other remote commands; ok is false for an unknown one. It
+	// may be nil.
 	MoreCommands func(name string, args []string) (text string, ok bool)
-	// Redirect returns the address to which a follower sends the client of a connection, given the leader's ClientAddr; 0 = none.
-	// It must not block. nil = that address, if it is an IPv4 address.
+	// Redirect returns the address to which a follower sends the client of a connection, given the
+	// leader's ClientAddr; 0 = none. It must not block. nil = that address, if it is an IPv4 address.
 	Redirect func(c *rpc.Conn, leader string) wire.Address
-	// Elsewhere asks the control plane at other addresses where the partitions of its table are. Clients of a table that another cluster has taken
-	// over are told so. nil = they are told to try again.
+	// Elsewhere fetches a table's routing from the remote control plane at metas, to redirect clients
+	// after that cluster has taken the table over. nil = clients are told to retry.
 	Elsewhere func(ctx context.Context, metas []string, table string) (*wire.QueryCfgResponse, error)
-	// AskPeer asks the control plane at other addresses by which links it has given this cluster up, and by which this one may take writes. nil =
-	// nobody ever gives it up.
+	// AskPeer asks the remote control plane at metas on which links it has fenced this cluster off,
+	// and on which it grants write leases. nil = this cluster is never fenced off.
 	AskPeer func(ctx context.Context, metas []string) (PeerWord, error)
-	// PeerRefusal says why a remote cluster does not accept this one's credentials, or "". It must not
-	// call the service. nil = it does.
+	// PeerRefusal returns why a remote cluster rejects this one's credentials, or "". It must not
+	// call the service. nil = no rejections.
 	PeerRefusal func(remote string) string
 	// Membership supplies the current members and changes them. nil: Members, all of them voters.
 	Membership Membership
-	// MemberAlive says whether another member of the control plane is heard. nil: by its heartbeats as a data node.
+	// MemberAlive reports whether another control-plane member is alive. nil: decided by its
+	// heartbeats as a data node.
 	MemberAlive func(keys.NodeID) bool
 	// MemberVersions returns what a member of the control plane, this one included, last reported about
 	// the cluster version. nil: all members support and have stored the newest one.
 	MemberVersions func(keys.NodeID) (v metaapi.Versions, known bool)
-	// Rebuild makes this member's group anew, with these rows, as the first member of a group that the others join. nil = not possible.
+	// Rebuild recreates the control plane's raft group from rows, with this member as the first one,
+	// which the others join. nil = not supported.
 	Rebuild func(rows []Row) error
-	// Version and Commit describe this build to those who ask.
+	// Version and Commit identify this build in server-info.
 	Version, Commit string
 
 	Logger *slog.Logger
@@ -156,28 +161,28 @@ type Service struct {
 	log     *slog.Logger
 	start   time.Time
 	board   *job.Board
-	wake    chan struct{} // capacity 1: there is something for Step to do
-	farWake chan struct{} // capacity 1: somebody waits to hear where another cluster has a table
+	wake    chan struct{} // capacity 1: Step has work
+	farWake chan struct{} // capacity 1: a client waits for a remote table's routing
 
 	mu         sync.Mutex                       // guards all below
-	noted      map[keys.NodeID]noted            // log sequences that were heard while this member led, also before
-	gathered   map[keys.NodeID]gathered         // heartbeats that came while nobody led
+	noted      map[keys.NodeID]noted            // log sequences received in this or an earlier leadership
+	gathered   map[keys.NodeID]gathered         // heartbeats received while not leading, for a rebuild
 	lead       *leading                         // nil while this member does not lead, or has not loaded the state yet
-	claim      *claim                           // the take-over under way, nil = none
-	parked     *tx                              // the write that was under way when the lease lapsed, nil = none
-	trouble    string                           // why a serving group is not led, for people
-	far        map[int32]*wire.QueryCfgResponse // where other clusters have tables that they took over, by the id here
-	farWaiters []func()                         // clients that ask for such a table before that is known
-	scheduled  time.Time                        // when schedules were looked at last
-	after      []func()                         // answers to give once the lock is released
+	claim      *claim                           // the take-over in progress, or nil
+	parked     *tx                              // the write that was in flight when the lease lapsed, or nil
+	trouble    string                           // why the take-over failed, for error messages
+	far        map[int32]*wire.QueryCfgResponse // routing of tables that other clusters took over, by local id
+	farWaiters []func()                         // clients waiting for an entry in far
+	scheduled  time.Time                        // when schedules were last checked
+	after      []func()                         // callbacks to run after mu is released
 
 	earlyVersion metaapi.ClusterVersion // see noteEarlyNode; guarded by mu
 
-	doneMu      sync.Mutex // guards completions; taken with mu held or not
-	completions []func()   // of proposals, to be run with mu held
+	doneMu      sync.Mutex // guards completions; may be locked with or without mu
+	completions []func()   // results of proposals, to be run under mu
 }
 
-// New returns a service. It leads nothing before the first Step.
+// New returns a service, which cannot lead before the first Step.
 func New(opts Options) (*Service, error) {
 	if err := opts.validate(); err != nil {
 		return nil, err
@@ -189,7 +194,7 @@ func New(opts Options) (*Service, error) {
 	return s, nil
 }
 
-// stepInterval is how long Run waits for something to happen before it steps anyway.
+// stepInterval is the longest time between two steps of Run.
 const stepInterval = 100 * time.Millisecond
 
 // Run steps the service until ctx ends.
@@ -220,7 +225,7 @@ func (s *Service) runSteps(ctx context.Context) error {
 	}
 }
 
-// shutdown answers those who wait.
+// shutdown stops leading and fails all waiting callers.
 func (s *Service) shutdown() {
 	s.mu.Lock()
 	s.stopLeading("stopping")
@@ -228,11 +233,11 @@ func (s *Service) shutdown() {
 	s.unlock()
 }
 
-// Wake returns a channel that has an element when a Step would find something to do: for those who step the service themselves.
+// Wake returns a channel that signals when Step has work, for callers that do not use Run.
 func (s *Service) Wake() <-chan struct{} { return s.wake }
 
-// Step does what is due at now: it takes over or gives up leadership, finishes writes, and reconciles. It never blocks for I/O
-// beyond what the Store's methods do.
+// Step does the work that is due at now: it starts or stops leading, completes writes, and
+// reconciles. It does no I/O other than through the Store.
 func (s *Service) Step(now time.Time) {
 	s.mu.Lock()
 	s.settle()
@@ -249,7 +254,7 @@ func (s *Service) Step(now time.Time) {
 	}
 }
 
-// unlock releases mu and gives the answers that have collected. Answers may call the service again.
+// unlock releases mu and runs the queued callbacks, which may call the service.
 func (s *Service) unlock() {
 	after := s.after
 	s.after = nil
@@ -259,7 +264,7 @@ func (s *Service) unlock() {
 	}
 }
 
-// complete hands the outcome of a proposal over to the next holder of the lock.
+// complete queues the result of a proposal for the next settle.
 func (s *Service) complete(f func()) {
 	s.doneMu.Lock()
 	s.completions = append(s.completions, f)
@@ -275,7 +280,7 @@ func (s *Service) poke() {
 	}
 }
 
-// settle runs the outcomes of proposals.
+// settle handles the queued results of proposals. The caller holds mu.
 func (s *Service) settle() {
 	for {
 		s.doneMu.Lock()

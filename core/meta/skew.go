@@ -11,9 +11,9 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// Timestamps that a fast clock has left in the future. See metaapi.Table.ClockAcceptedMicros.
+// This file handles future timestamps left by a fast clock. See metaapi.Table.ClockAcceptedMicros.
 
-// toleratedSkew is how far ahead nodes accept timestamps in any case.
+// toleratedSkew is how far ahead of their clocks nodes always accept timestamps.
 const toleratedSkew = 2 * time.Second
 
 // acceptClock accepts the timestamps of a link.
@@ -26,7 +26,7 @@ func (tx *tx) acceptClock(name string, q *admin.AcceptClock) outcome {
 	if t == nil {
 		return failed(wire.ErrInvalidState, "link %q has no table here: apply the link again", name)
 	}
-	// A linked cluster may ask for this, and it cannot be taken back.
+	// A linked cluster can send this request, and it is irreversible.
 	if ahead := q.Seen.Sub(tx.now); q.Advance && ahead > admin.DefaultMaxAhead {
 		return failed(wire.ErrInvalidState, "that is over a day ahead, so an operator of the source must decide it: "+
 			"pegasus cluster accept-clock %s --advance --max-ahead %dh", q.Seen.Add(time.Second).UTC().Format(time.RFC3339), ahead/time.Hour+1)
@@ -43,7 +43,8 @@ func apiAcceptClock(r *http.Request) (func(*tx) (any, outcome), error) {
 	})
 }
 
-// raiseAcceptedClock raises the limit up to which nodes accept timestamps. command has asked for it.
+// raiseAcceptedClock raises the limit up to which nodes accept timestamps. command is the CLI
+// command that requests this, for messages.
 func (tx *tx) raiseAcceptedClock(tables []*metaapi.Table, q *admin.AcceptClock, command string) outcome {
 	ahead := q.Seen.Sub(tx.now)
 	unaccepted := func(t *metaapi.Table) bool { return q.Seen.After(moment(t.ClockAcceptedMicros)) }
@@ -76,7 +77,7 @@ func (tx *tx) raiseAcceptedClock(tables []*metaapi.Table, q *admin.AcceptClock, 
 	return done
 }
 
-// describeClock says how a link's timestamps stand to this cluster's clock.
+// describeClock adds to out how far a link's timestamps are ahead of this cluster's clock.
 func (lm *linkMonitor) describeClock(k *link, t *metaapi.Table, out *admin.Link) {
 	now, newest := lm.opts.Now(), uint64(0)
 	note := func(side metaapi.LinkSide, name string) {
@@ -90,7 +91,7 @@ func (lm *linkMonitor) describeClock(k *link, t *metaapi.Table, out *admin.Link)
 	if k.Inbound != nil {
 		note(metaapi.SideIn, k.Name)
 	}
-	for _, t := range lm.state.tables { // nodes have one clock for all
+	for _, t := range lm.state.tables { // a node has one clock for all tables
 		if accepted := moment(t.ClockAcceptedMicros); accepted.After(now) && accepted.After(out.ClockAccepted) {
 			out.ClockAccepted = accepted
 		}

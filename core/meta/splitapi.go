@@ -18,9 +18,9 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// How a split is checked, begun and watched. splitter.go carries it out.
+// This file checks, starts and reports on splits. splitter.go carries them out.
 
-// SplitChecks are the objections of features to a split. Both may be nil.
+// SplitChecks are the features' preconditions for a split. Both may be nil.
 type SplitChecks struct {
 	// Blocks reports whether a running job must end before the table is split. It must not block.
 	Blocks func(j *job.Job, t *metaapi.Table) bool
@@ -205,7 +205,7 @@ func (tx *tx) beginSplit(table int32, split metaapi.TableSplit) outcome {
 	return done
 }
 
-// SplitProgress is how far the split of a table has come.
+// SplitProgress is the progress of a table's split.
 type SplitProgress struct {
 	Table metaapi.Table
 	// Total partitions take part in the current phase, and Pending ones have not finished it.

@@ -8,8 +8,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
-// splitter takes a split that has begun (metaapi.Table.Split) to its end. It decides from rows and
-// reports alone, so it needs no job, and resumes after the control plane was rebuilt (M11).
+// splitter drives a started split (metaapi.Table.Split) to its end. It decides from rows and
+// reports alone, so it needs no job, and resumes after a rebuild of the control plane (meta.M11).
 type splitter struct {
 	*tenure
 	nodes *liveness
@@ -220,7 +220,7 @@ func (sp *splitter) filled(child *partition) bool {
 	})
 }
 
-// orders returns what the leaders on a node have to do. It also covers tables whose split has
+// orders returns the split orders for the leaders on a node. It also covers tables whose split has
 // ended: a forced recovery can take a parent back to before its split.
 func (sp *splitter) orders(node keys.NodeID) (list []metaapi.SplitPartition) {
 	busy := map[keys.NodeID]int{}

@@ -14,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// Cluster is the identity of the cluster, made once by the first leader.
+// Cluster is the identity of the cluster, created once by the first leader.
 type Cluster struct {
 	UUID       string `json:"uuid"`
 	Name       string `json:"name"`
@@ -22,16 +22,16 @@ type Cluster struct {
 	CreateUnix int64  `json:"create_unix"`
 }
 
-// settings is what an operator of the cluster can change, and the counters that must not go back.
+// settings is the row of cluster-wide operator settings, monotonic counters and small records.
 type settings struct {
 	Level     Level             `json:"level"`
 	NextTable int32             `json:"next_table"`
-	Knobs     map[string]string `json:"knobs,omitempty"` // that were set; see knobs
-	// LastGeneration is the highest generation that a stream was given.
+	Knobs     map[string]string `json:"knobs,omitempty"` // only those that were set; see knobs
+	// LastGeneration is the highest stream generation or sync number assigned so far.
 	LastGeneration uint32 `json:"last_generation,omitempty"`
-	// Proven says when a backup of a table could be restored last, unix seconds by the table's name.
+	// Proven is the time of the last successful restore test, in unix seconds by table name.
 	Proven map[string]int64 `json:"proven,omitempty"`
-	// ProvenOthers is the same for backups that are not of the table which has the name here.
+	// ProvenOthers is Proven for backups of another table than the one that has the name here.
 	ProvenOthers map[string]int64 `json:"proven_others,omitempty"`
 	// BackupFolders says when each folder last got a backup, in unix seconds by its URL.
 	BackupFolders map[string]int64 `json:"backup_folders,omitempty"`
@@ -39,50 +39,53 @@ type settings struct {
 	BackupFolderIDs map[string]string `json:"backup_folder_ids,omitempty"`
 	// Vacated are the standing streams of table names, kept for the next table that gets the name.
 	Vacated map[string][]metaapi.Stream `json:"vacated,omitempty"`
-	// RemovedLinks are the newest links by which tables received rows, oldest first.
+	// RemovedLinks are the most recently removed incoming links, oldest first.
 	RemovedLinks []admin.RemovedLink `json:"removed_links,omitempty"`
-	// Rebuilt is what was known of tables when the control plane was rebuilt.
+	// Rebuilt records which tables were known when the control plane was rebuilt.
 	Rebuilt knownTables `json:"rebuilt,omitzero"`
 }
 
-// knownTables are those of the ids below Before that were heard of. Nodes that were not heard may have the last copies of the others.
+// knownTables lists the table ids below Before that nodes reported at a rebuild. Unreachable nodes
+// may have the last replicas of the other ids.
 type knownTables struct {
 	Before int32   `json:"before"`
 	IDs    []int32 `json:"ids"`
 }
 
-// member is a member of a partition, with what meta remembers of its replica.
+// member is a member of a partition, with the stored state of its replica.
 type member struct {
 	metaapi.Member
-	// Generation is the life of the node that the replica was made in.
+	// Generation is the node generation in which the replica was created.
 	Generation uint32 `json:"generation,omitempty"`
-	// Confirmed: the node has reported the replica, so it is never made again (M3).
+	// Confirmed: the node has reported the replica, so it is never created again (meta.M3).
 	Confirmed bool `json:"confirmed,omitempty"`
-	// Lost: the node has reported, later, that it does not have the replica.
+	// Lost: the node has since stopped reporting the replica.
 	Lost bool `json:"lost,omitempty"`
 }
 
-// partition is the row of a partition. Rows in memory are never changed: a change is a new row.
+// partition is the row of a partition. Rows in memory are immutable: a change stages a copy.
 type partition struct {
 	ID keys.PartitionID `json:"id"`
-	// Members is the newest known configuration, made by the entry at ConfIndex; before any report: the initial members.
+	// Members is the newest known configuration, from the entry at ConfIndex. Before any report it
+	// has the initial members.
 	Members   []member `json:"members"`
 	ConfIndex uint64   `json:"conf_index,omitempty"`
-	// Initial is the configuration that the group starts from, kept until each of these members is confirmed or has left.
+	// Initial is the group's first configuration, kept until each of its members is confirmed or
+	// removed.
 	Initial    []metaapi.Member `json:"initial,omitempty"`
 	NextMember uint64           `json:"next_member"`
-	// Epoch is that of the group: it grows when an operator gives up a majority. Recover is the member that is to carry on alone then,
+	// Epoch is the group's epoch, which each forced recovery raises. Recover is the surviving member,
 	// until its node reports the new epoch; 0 = none.
 	Epoch   uint64 `json:"epoch,omitempty"`
 	Recover uint64 `json:"recover,omitempty"`
 	// Joining is the member that Operator adds, until the configuration shows it.
 	Joining  *member             `json:"joining,omitempty"`
 	Operator *placement.Operator `json:"operator,omitempty"`
-	// Since is when the operator was made, unix seconds.
+	// Since is when the operator was created, in unix seconds.
 	Since int64 `json:"since,omitempty"`
-	// Vacated is the node of a member that has left while there are fewer than the table wants.
+	// Vacated is the node of the last removed member, while the partition has too few members.
 	Vacated keys.NodeID `json:"vacated,omitempty"`
-	// Unborn: it is the child of a split, and has not had a leader yet.
+	// Unborn: the partition is the child of a split, and has not had a leader yet.
 	Unborn bool `json:"unborn,omitempty"`
 }
 
@@ -96,12 +99,12 @@ func (p *partition) clone() *partition {
 	return &c
 }
 
-// outdatedBy says whether a replica has applied a newer configuration than the stored one.
+// outdatedBy reports whether a replica has applied a newer configuration than the stored one.
 func (p *partition) outdatedBy(r *metaapi.ReplicaReport) bool {
 	return cmp.Or(cmp.Compare(r.Epoch, p.Epoch), cmp.Compare(r.ConfIndex, p.ConfIndex)) > 0
 }
 
-// member returns the member of this number, also the joining one; nil if there is none.
+// member returns the member with this number, which may be the joining one, or nil.
 func (p *partition) member(number uint64) *member {
 	for i := range p.Members {
 		if p.Members[i].Number == number {
@@ -130,24 +133,25 @@ func (p *partition) all() []*member {
 type node struct {
 	ID          keys.NodeID `json:"id"`
 	Incarnation string      `json:"incarnation"`
-	// Generation counts the node's lives: it grows when the node comes with a new disk, or with an older state of its disk.
+	// Generation grows when the node returns with a new or rolled-back disk.
 	Generation  uint32            `json:"generation"`
 	ClientAddr  string            `json:"client_addr"`
 	PeerAddr    string            `json:"peer_addr"`
 	Labels      map[string]string `json:"labels,omitempty"`
 	Version     string            `json:"version"`
 	StartUnixMS int64             `json:"start_unix_ms"`
-	// EarlierStarts are those of the node's last processes: what they sent may still arrive, and is not believed.
+	// EarlierStarts are the start times of the node's previous processes, whose delayed heartbeats
+	// are refused.
 	EarlierStarts []int64 `json:"earlier_starts,omitempty"`
 	FirstSeenUnix int64   `json:"first_seen_unix"`
 	Draining      bool    `json:"draining,omitempty"`
 	Removed       bool    `json:"removed,omitempty"`
-	// Wiped says when and why the node's last generation began, "" for the first.
+	// WipedUnix and Wiped say when and why the current generation began. They are zero in the first.
 	WipedUnix int64  `json:"wiped_unix,omitempty"`
 	Wiped     string `json:"wiped,omitempty"`
 }
 
-// state is all rows. Only leading.commit changes it.
+// state is all rows in memory. After loading, only Service.written changes it.
 type state struct {
 	cluster    Cluster
 	version    versionRow
@@ -156,7 +160,7 @@ type state struct {
 	tables     map[int32]*metaapi.Table
 	partitions map[keys.PartitionID]*partition
 	nodes      map[keys.NodeID]*node
-	sequences  map[keys.NodeID]uint64 // log sequences as they are stored
+	sequences  map[keys.NodeID]uint64 // stored log sequences
 	jobs       map[string]*job.Job
 	remotes    map[string]*admin.Remote
 	links      map[string]*link
@@ -171,7 +175,7 @@ func newState() *state {
 	}
 }
 
-// load takes one row in.
+// load decodes one row into the state.
 func (s *state) load(name string, value []byte) (err error) {
 	switch rowKind(name) {
 	case rowFence:
@@ -229,7 +233,8 @@ func (s *state) tableByName(name string) *metaapi.Table {
 func (s *state) tableIDs() []int32      { return slices.Sorted(maps.Keys(s.tables)) }
 func (s *state) nodeIDs() []keys.NodeID { return slices.Sorted(maps.Keys(s.nodes)) }
 
-// generation is the present life of a node. One that is not known, as after a rebuild, will be in its first.
+// generation returns a node's current generation. An unknown node, as after a rebuild, will start
+// at 1.
 func (s *state) generation(id keys.NodeID) uint32 {
 	if n := s.nodes[id]; n != nil {
 		return n.Generation
@@ -237,7 +242,7 @@ func (s *state) generation(id keys.NodeID) uint32 {
 	return 1
 }
 
-// lost says whether the member's data must be taken as gone (M3).
+// lost reports whether the member's data must be treated as lost (meta.M3).
 func (s *state) lost(m *member) bool {
 	n := s.nodes[m.Node]
 	return m.Lost || n != nil && n.Generation != m.Generation
@@ -254,7 +259,7 @@ func (s *state) partitionsOf(t *metaapi.Table) []*partition {
 	return list
 }
 
-// placed says whether every partition of the table has a row.
+// placed reports whether every partition of the table has a row.
 func (s *state) placed(t *metaapi.Table) bool { return len(s.partitionsOf(t)) == int(t.PartitionCount) }
 
 // sortedPartitions lists all partitions in order.

@@ -2,7 +2,7 @@ package meta
 
 import "github.com/pegasuskv/pegasus/core/meta/metaapi"
 
-// Stats are numbers to be watched. All but Leads are 0 on a member that does not lead.
+// Stats are the control plane's metrics. All are zero on a member that does not lead.
 type Stats struct {
 	Leads                 bool
 	Term                  uint64
@@ -11,8 +11,8 @@ type Stats struct {
 	Tables                []TableStats
 }
 
-// TableStats counts the partitions of an available table. Unwritable ones have no leader that serves, dead ones no quorum left either;
-// ill ones serve with fewer good replicas than wanted.
+// TableStats counts the partitions of an available table by health. Unwritable ones have no serving
+// leader, and include the Dead ones, which have no quorum. Ill ones serve but are under-replicated.
 type TableStats struct {
 	ID                             int32
 	Name                           string
@@ -21,7 +21,7 @@ type TableStats struct {
 	UnderReplicated int
 }
 
-// Stats returns the numbers as of now.
+// Stats returns the current metrics.
 func (s *Service) Stats() Stats {
 	var out Stats
 	s.view(func(l *leading) outcome {

@@ -10,34 +10,37 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
-// StoreStatus is how this member of meta's own group stands.
+// StoreStatus is this member's raft status in the control plane's group.
 type StoreStatus struct {
-	// Serving: it leads, has applied an entry of its own term, and holds a lease.
+	// Serving: the member leads, has applied an entry of its own term, and holds a lease.
 	Serving bool
 	Term    uint64
 	// Leader is the node that leads as far as this member knows, 0 = unknown.
 	Leader keys.NodeID
 }
 
-// Fence guards a write: it is made only while the row Key holds exactly Value. A nil Value asks for the row to be absent.
+// Fence is the condition of a write: the row Key must hold exactly Value, or be absent if Value is
+// nil.
 type Fence struct {
 	Key, Value []byte
 }
 
-// Store is meta's own raft group as the service needs it. Keys are encoded row keys, all of one hash key (see RouteKey); values come and
-// go without the header that rows have on disk. No method waits for the network.
+// Store is the control plane's raft group. Keys are encoded row keys, all with one hash key (see
+// RouteKey). Values exclude the header that rows have on disk. No method waits for the network.
 type Store interface {
 	Status() StoreStatus
-	// Propose writes the mutations in one atomic batch if the fence holds when the group serialises it; else ErrFenced. done is called
-	// exactly once, on any goroutine, possibly before Propose returns; after nil the batch is durable and applied here. After an
-	// error that is not ErrNotWritten the batch may or may not take effect, but not behind a later fenced write that succeeds.
+	// Propose writes the mutations atomically if the fence holds when the group serializes them, and
+	// otherwise fails with ErrFenced. done is called exactly once, on any goroutine, possibly before
+	// Propose returns. nil means that the batch is durable and applied locally. After an error other
+	// than ErrNotWritten the batch may still take effect, but not after a later fenced write
+	// succeeds.
 	Propose(fence Fence, muts []mutation.Mutation, done func(error))
-	// Scan calls fn for each row whose key has the prefix, in key order; both slices are fn's only during the call. What it sees is
-	// linearizable. It fails when this member does not serve.
+	// Scan calls fn for each row whose key has the prefix, in key order. The slices are valid only
+	// during the call. The read is linearizable, and fails unless this member is Serving.
 	Scan(prefix []byte, fn func(key, value []byte) error) error
 }
 
-// Outcomes of Store.Propose. ErrFenced is a kind of ErrNotWritten.
+// Errors of Store.Propose. ErrFenced wraps ErrNotWritten.
 var (
 	ErrNotWritten = errors.New("not written")
 	ErrFenced     = fmt.Errorf("%w: another leader has taken over", ErrNotWritten)
@@ -54,7 +57,7 @@ var rowPrefix = keys.Encode([]byte(rowHashKey), nil)
 
 func rowKey(name string) []byte { return keys.Encode([]byte(rowHashKey), []byte(name)) }
 
-// rowVersion is the newest format of row values that this build writes; it reads all from 1.
+// rowVersion is the row format that this build writes. It reads all versions from 1 up to it.
 const rowVersion = 1
 
 // versioned is the value of each row.

@@ -13,7 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// streamRoutes adds what is about streams that stand by themselves: no link asks for them.
+// streamRoutes adds the routes for standing streams, which belong to no link.
 func (s *Service) streamRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("GET /api/v1/streams", s.get(func(l *leading, r *http.Request) (any, outcome) {
 		return admin.StreamList{Streams: l.links.apiStreams(r.URL.Query().Get("all") == "true")}, done
@@ -71,7 +71,7 @@ func (lm *linkMonitor) apiStream(t *metaapi.Table, s *metaapi.Stream) admin.Stre
 	}
 }
 
-// standing are the streams of a table that no link asks for.
+// standing returns the standing streams of a table (see metaapi.Stream.Standing).
 func standing(t *metaapi.Table) (list []metaapi.Stream) {
 	for _, s := range t.Streams {
 		if s.Standing {
@@ -93,7 +93,8 @@ func withStream(t *metaapi.Table, s metaapi.Stream) *metaapi.Table {
 	return &next
 }
 
-// putStream has a table publish a stream, or changes for how long its log is kept for it. The same again changes nothing.
+// putStream adds a standing stream to a table, or changes its settings. Only a changed Config
+// starts a new generation.
 func (tx *tx) putStream(table string, q *admin.LinkStream) outcome {
 	compact(&q.Config)
 	old, out := tx.named(table)
@@ -126,7 +127,7 @@ func (tx *tx) putStream(table string, q *admin.LinkStream) outcome {
 	return done
 }
 
-// nextGeneration is the same for all streams of one change.
+// nextGeneration assigns a stream generation. All calls in one tx return the same one.
 func (tx *tx) nextGeneration() uint32 {
 	set := tx.state().settings
 	generation := set.nextGeneration(tx.now)
@@ -139,8 +140,8 @@ func (set *settings) nextGeneration(now time.Time) uint32 {
 	return set.LastGeneration
 }
 
-// removeStream ends a standing stream of a table name: for the table that has the name, for dropped
-// ones that still drain, and for future ones. One that is gone is a success.
+// removeStream removes a standing stream from a table name: from the table that has the name, from
+// dropped ones that still drain, and from future ones. It succeeds if the table has no such stream.
 func (tx *tx) removeStream(table, name string) outcome {
 	old, out := tx.named(table)
 	if out.code == wire.ErrBusyCreating {

@@ -13,7 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-// outcome is what a client's command comes to.
+// outcome is the result of a client's request.
 type outcome struct {
 	code wire.ErrorCode
 	hint string
@@ -27,17 +27,17 @@ func failed(code wire.ErrorCode, format string, args ...any) outcome {
 	return outcome{code: code, hint: fmt.Sprintf(format, args...)}
 }
 
-// appType is the only type of table there is.
+// appType is the only table type.
 const appType = "pegasus"
 
 // maxNameBytes bounds the name of a table.
 const maxNameBytes = 256
 
-// maxHoldSeconds is how long the data of a dropped table can be kept, about 300 years: the end of a longer time could be beyond what a
-// clock can say, and would then seem to be over.
+// maxHoldSeconds bounds the retention of a dropped table to about 300 years. A longer one could
+// overflow the expiry time, which would then seem to have passed.
 const maxHoldSeconds = 300 * 365 * 24 * 3600
 
-// CheckTableName says whether a table may have the name.
+// CheckTableName validates a table name.
 func CheckTableName(name string) error {
 	if name == "" || len(name) > maxNameBytes {
 		return fmt.Errorf("table name of %d characters: want 1 to %d", len(name), maxNameBytes)
@@ -50,13 +50,14 @@ func CheckTableName(name string) error {
 	return nil
 }
 
-// filling is who brings the rows of a new table: see metaapi.Table.
+// filling names the job that fills a new table; see metaapi.Table.Filling.
 type filling struct {
-	job            string // "" = nobody
+	job            string // "" = none
 	restoredMicros uint64
 }
 
-// createTable makes a table (its partitions follow), or finds the one that is there already.
+// createTable stages a new table, whose partitions reconcile places later, or finds an existing
+// one.
 func (tx *tx) createTable(name string, o wire.CreateAppOptions, by filling) (id int32, _ outcome) {
 	if o.ReplicaCount == 0 {
 		o.ReplicaCount = int32(tx.l.opts.Replicas)
@@ -113,7 +114,7 @@ func (tx *tx) checkNewTable(name string, o wire.CreateAppOptions) outcome {
 	return tx.l.state.checkEnvBytes(nil, o.Envs)
 }
 
-// frozen refuses what the meta level does not allow.
+// frozen fails if the stored meta level is Freezed or lower.
 func (s *state) frozen() outcome {
 	if level := s.settings.Level; level <= Freezed {
 		return failed(wire.ErrStateFreezed, "the meta level is %s", level)
@@ -174,7 +175,7 @@ func (s *Service) awaitPlaced(id int32, f func(error)) {
 	}
 }
 
-// named finds a table that is there and not being created.
+// named returns a table that exists and is not being created.
 func (tx *tx) named(name string) (*metaapi.Table, outcome) {
 	t := tx.state().tableByName(name)
 	switch {
@@ -221,7 +222,7 @@ func (tx *tx) dropTable(name string, o wire.DropAppOptions) outcome {
 	return done
 }
 
-// recallTable brings a dropped table back, under its id and with its data.
+// recallTable restores a dropped table, with its id and its data.
 func (tx *tx) recallTable(id int32, newName string) (*metaapi.Table, outcome) {
 	old := tx.state().tables[id]
 	switch {
@@ -242,8 +243,9 @@ func (tx *tx) recallTable(id int32, newName string) (*metaapi.Table, outcome) {
 		return nil, out
 	}
 	t.Status, t.DropUnix, t.DropExpireUnix = metaapi.TableCreating, 0, 0             // until every partition is seen to serve
-	t.Linked, t.ReadOnly, t.Turn, t.NeedsRole, t.Inbound = false, "", "", false, nil // it has missed what its peers did meanwhile
-	// An archive must not lead across the time in which the table was not there, and another one may have had its name.
+	t.Linked, t.ReadOnly, t.Turn, t.NeedsRole, t.Inbound = false, "", "", false, nil // it has missed its peers' writes meanwhile
+	// Streams restart in a new generation: an archive must not span the time in which the table was
+	// dropped, when another table may have had its name.
 	t.Streams = nil
 	set := tx.state().settings
 	set.inherit(&t, append(standing(old), set.Vacated[t.Name]...), tx.now)
@@ -292,8 +294,9 @@ func (tx *tx) renameTable(oldName, newName string) outcome {
 	return done
 }
 
-// swapTables gives a table the name and the clients of another one, which is dropped under the other name: whoever still has its id is sent to ask
-// for the name again, so that nobody goes on writing to the old rows. It can be recalled.
+// swapTables gives the table by the name, and so the clients, of the table name. The old table is
+// dropped under the name by, and can be recalled. Clients that still use its id must look up the
+// name again, so none keeps writing to the old rows.
 func (tx *tx) swapTables(name, by string) outcome {
 	old, out := tx.named(name)
 	if !out.ok() {
@@ -329,7 +332,7 @@ func (tx *tx) swapTables(name, by string) outcome {
 	return done
 }
 
-// dropped says whether a dropped table had the name.
+// dropped reports whether a dropped table has the name.
 func (tx *tx) dropped(name string) bool {
 	for _, t := range tx.state().tables {
 		if t.Name == name && t.Status == metaapi.TableDropped {
@@ -339,7 +342,7 @@ func (tx *tx) dropped(name string) bool {
 	return false
 }
 
-// updateEnvs changes the environment of a table, all of it or nothing.
+// updateEnvs changes a table's settings atomically.
 func (tx *tx) updateEnvs(q *wire.UpdateAppEnvRequest) outcome {
 	return tx.changeEnvs(q.AppName, func(envs map[string]string) outcome {
 		switch q.Op {
@@ -354,7 +357,7 @@ func (tx *tx) updateEnvs(q *wire.UpdateAppEnvRequest) outcome {
 	})
 }
 
-// editEnvs sets and unsets at once; unsetting what is not set is no error.
+// editEnvs sets and unsets table settings atomically. Unsetting an absent key is no error.
 func (tx *tx) editEnvs(table string, set map[string]string, unset []string) outcome {
 	return tx.changeEnvs(table, func(envs map[string]string) outcome {
 		for _, name := range unset {
@@ -436,7 +439,7 @@ func removeEnvs(envs map[string]string, match func(string) bool) outcome {
 	return outcome{code: wire.ErrOK, hint: "deleted keys:\n" + strings.Join(removed, "\n")}
 }
 
-// setReplicas changes how many replicas a table shall have; they come or go one by one.
+// setReplicas changes a table's replica count. Operators then add or remove replicas one by one.
 func (tx *tx) setReplicas(name string, n int32) (old int32, _ outcome) {
 	t := tx.state().tableByName(name)
 	switch {

@@ -15,7 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-// object is a JSON object that keeps the order of its fields, as these tools print them.
+// object is a JSON object that keeps its field order, for the tools of Apache Pegasus.
 type object []field
 
 type field struct {
@@ -47,7 +47,7 @@ func (o object) MarshalJSON() ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// row is a line of a table: its key stands under the title as well.
+// row builds a row of tabular output: an object under key, whose first field is title: key.
 func row(title, key string, cells ...string) field {
 	o := object{{title, key}}
 	for i := 0; i+1 < len(cells); i += 2 {
@@ -56,7 +56,8 @@ func row(title, key string, cells ...string) field {
 	return field{key, o}
 }
 
-// toolRoutes adds what the tools of the client protocol read: every value in it is a string.
+// toolRoutes adds the HTTP pages that the tools of Apache Pegasus read. All their values are
+// strings.
 func (s *Service) toolRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("/meta/cluster", s.tool(nil, func(l *leading, _ *http.Request) (object, outcome) {
 		var o object
@@ -91,7 +92,7 @@ func (s *Service) toolRoutes(mux *http.ServeMux) {
 	}))
 	mux.HandleFunc("/envs/list", s.toolEnvs)
 	mux.HandleFunc("POST /meta/app/start_compaction", s.toolCompact)
-	// What this version has none of.
+	// Stubs for features that these pages do not expose.
 	mux.HandleFunc("/meta/backup_policy", s.tool([]string{"name"}, func(*leading, *http.Request) (object, outcome) { return object{}, done }))
 	mux.HandleFunc("/meta/app/duplication", s.tool([]string{"name"}, func(l *leading, r *http.Request) (object, outcome) {
 		_, out := l.state.toolTable(r)
@@ -111,7 +112,7 @@ func (s *Service) toolRoutes(mux *http.ServeMux) {
 	}
 }
 
-// tool answers a page. Query keys that are not known are errors.
+// tool returns the handler of a page. Query parameters not in known are errors.
 func (s *Service) tool(known []string, page func(*leading, *http.Request) (object, outcome)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if err := r.ParseForm(); err != nil {
@@ -171,7 +172,7 @@ func (l *leading) toolNodes(detail bool) object {
 	}}}
 }
 
-// toolTime is a moment as these tools print it, "-" for none.
+// toolTime formats a time as those tools do, and 0 as "-".
 func toolTime(unix int64) string {
 	if unix == 0 {
 		return "-"
@@ -303,7 +304,7 @@ func (l *leading) toolHolders(t *metaapi.Table) object {
 	return append(list, line("total", sum))
 }
 
-// toolEnvs lists the keys that a table's environment may have. Any member can say that.
+// toolEnvs lists the allowed table settings. Any member can serve it.
 func (s *Service) toolEnvs(w http.ResponseWriter, _ *http.Request) {
 	list := object{}
 	for _, e := range Envs(s.opts.Envs) {

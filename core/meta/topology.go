@@ -9,7 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/placement"
 )
 
-// planner answers what operators need, for one topology.
+// planner decides the next steps of operators, for one topology.
 type planner struct {
 	*placement.Planner
 	partitions map[keys.PartitionID]*placement.Partition
@@ -26,7 +26,7 @@ func (b *balancer) planner() *planner {
 
 func (p *planner) next(id keys.PartitionID) placement.Decision { return p.Next(p.partitions[id]) }
 
-// topology is what placement looks at: durable rows, and what is heard.
+// topology builds placement's input from the stored rows and the nodes' reports.
 func (b *balancer) topology() *placement.Topology {
 	t := &placement.Topology{}
 	for _, id := range b.state.nodeIDs() {
@@ -52,8 +52,8 @@ func (b *balancer) topologyNode(n *node) placement.Node {
 	return out
 }
 
-// full says whether one of the disks has too little room for another replica: any of them may be the one that it grows on, and one that is nearly full
-// keeps the whole node from writing.
+// full reports whether any disk has too little free space for another replica. The replica might be
+// placed on any of them, and one nearly full disk stops the whole node's writes.
 func (b *balancer) full(disks []metaapi.Disk) bool {
 	return slices.ContainsFunc(disks, func(d metaapi.Disk) bool {
 		return d.AvailableBytes*100 < d.CapacityBytes*uint64(b.opts.FullPercent)
@@ -75,7 +75,8 @@ func (b *balancer) topologyPartition(p *partition) placement.Partition {
 	for i := range p.Members {
 		m := &p.Members[i]
 		r := b.nodes.report(p.ID, m)
-		// A replica without room for the snapshot it needs never catches up. Removing it frees its space.
+		// A replica without space for the snapshot it needs never catches up. Removing it frees its
+		// space.
 		useless := r != nil && (r.Quarantined != "" || r.RefusedBytes > 0 && b.parts.lagging(p, m, r))
 		out.Members = append(out.Members, placement.Member{
 			Member:  m.Member,
@@ -89,7 +90,8 @@ func (b *balancer) topologyPartition(p *partition) placement.Partition {
 	return out
 }
 
-// unmade says whether a member of a new group was not made in time, and its node cannot make it now: that may stay so for ever.
+// unmade reports whether a member is still not created after the repair delay, and its node is
+// impaired, which may be permanent.
 func (b *balancer) unmade(p *partition, m *member) bool {
 	seen := b.nodes.last(m.Node)
 	if m.Confirmed || seen == nil || seen.hb.Impaired == "" || seen.hb.Slow {
@@ -99,7 +101,7 @@ func (b *balancer) unmade(p *partition, m *member) bool {
 	return age >= int64(b.repairDelay()/time.Second)
 }
 
-// rules are what placement goes by at the present level.
+// rules returns the placement rules for the current level.
 func (b *balancer) rules() placement.Rules {
 	level := b.nodes.level()
 	rules := placement.Rules{
@@ -109,7 +111,7 @@ func (b *balancer) rules() placement.Rules {
 		LeaderSlack: b.opts.LeaderSlack, LeaderSlackPercent: b.opts.LeaderSlackPercent,
 		Frozen: map[int32]bool{}, Load: b.pacer.rules(b.opts.Now()),
 	}
-	for id, t := range b.state.tables { // placed well when it was made; its leaders shall settle before anybody moves them
+	for id, t := range b.state.tables { // a new table is already balanced; let its leaders settle first
 		if age := b.opts.Now().Unix() - t.CreateUnix; age < int64(b.opts.TableRest/time.Second) || t.Split != nil {
 			rules.Frozen[id] = true
 		}
@@ -120,7 +122,7 @@ func (b *balancer) rules() placement.Rules {
 	return rules
 }
 
-// unlimitedIncoming stands for a node that may take in any number of replicas at once.
+// unlimitedIncoming is the limit on a node's incoming replicas when flow control is off.
 const unlimitedIncoming = 1 << 20
 
 func (s *state) maxIncoming() int {

@@ -8,14 +8,14 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
-// partitionTracker is what this leader has heard about the partitions: leaders, configurations and
-// missing replicas. Routing, health and the fate of reported replicas follow from it.
+// partitionTracker holds the reported state of partitions: leaders, configurations and missing
+// replicas. Routing, health and the fate of reported replicas follow from it.
 type partitionTracker struct {
 	*tenure
 	nodes *liveness
 
 	seen    map[keys.PartitionID]*partitionSeen // terms and configurations only move forwards (meta.M7)
-	missing map[keys.ReplicaID]time.Time        // since when a confirmed replica is not reported
+	missing map[keys.ReplicaID]time.Time        // since when a confirmed replica has been missing from reports
 	version uint64                              // of the routing; grows with each change
 	unrest  time.Time                           // last change of a leader that no operator asked for
 }
@@ -27,23 +27,23 @@ func newPartitionTracker(t *tenure, nodes *liveness, version uint64) *partitionT
 	}
 }
 
-// partitionSeen is what this leader has heard about a partition.
+// partitionSeen is this leader's view of a partition.
 type partitionSeen struct {
-	leader  uint64 // member that was the last to lead, by term; 0 = none heard of
+	leader  uint64 // the leader with the highest reported term; 0 = none
 	node    keys.NodeID
 	term    uint64
 	serving bool
 	lagging []uint64
-	// members is the newest configuration heard of, made by the entry at confIndex.
+	// members is the newest reported configuration, from the entry at confIndex.
 	members   []metaapi.Member
 	confIndex uint64
 	epoch     uint64
-	applied   uint64 // the highest index that any of its replicas said to have applied
+	applied   uint64 // the highest applied index that any replica has reported
 	copy      copySeen
-	load      metaapi.Load // of the last leader that had measured it
+	load      metaapi.Load // from the last leader that measured it
 }
 
-// last returns what was last heard about a partition, or nil. Callers must not change it.
+// last returns the latest view of a partition, or nil. Callers must not modify it.
 func (pt *partitionTracker) last(id keys.PartitionID) *partitionSeen { return pt.seen[id] }
 
 func (pt *partitionTracker) forget(id keys.PartitionID)          { delete(pt.seen, id) }
@@ -102,7 +102,7 @@ func (pt *partitionTracker) newLeader(id keys.PartitionID, seen *partitionSeen, 
 	}
 }
 
-// noticeSilentLeaders finds the partitions that a node led and does not report to lead any more.
+// noticeSilentLeaders marks partitions as not serving if the node no longer reports leading them.
 func (pt *partitionTracker) noticeSilentLeaders(from keys.NodeID, node *nodeSeen) {
 	for id, seen := range pt.seen {
 		if seen.node != from || !seen.serving {
@@ -116,7 +116,7 @@ func (pt *partitionTracker) noticeSilentLeaders(from keys.NodeID, node *nodeSeen
 	}
 }
 
-// ledBy is the node whose leader of p serves, 0 = none.
+// ledBy returns the node of p's serving leader, 0 = none.
 func (pt *partitionTracker) ledBy(p *partition) keys.NodeID {
 	if seen := pt.seen[p.ID]; seen != nil && seen.serving && pt.nodes.alive(seen.node) {
 		return seen.node
@@ -135,7 +135,7 @@ func (pt *partitionTracker) leaderReport(p *partition) *metaapi.ReplicaReport {
 	return nil
 }
 
-// serves says whether every partition of the table has a leader that serves.
+// serves reports whether every partition of the table has a serving leader.
 func (pt *partitionTracker) serves(t *metaapi.Table) bool {
 	for _, p := range pt.state.partitionsOf(t) {
 		if pt.ledBy(pt.standIn(p)) == 0 {
@@ -155,7 +155,8 @@ func (pt *partitionTracker) servingLeader(p *partition) uint64 {
 	return seen.leader
 }
 
-// lagging says whether a member is not caught up: by what its leader says, and for a learner also by what it says itself.
+// lagging reports whether a member is not caught up, according to its leader or, for a learner, to
+// its own report r.
 func (pt *partitionTracker) lagging(p *partition, m *member, r *metaapi.ReplicaReport) bool {
 	if seen := pt.seen[p.ID]; seen != nil && slices.Contains(seen.lagging, m.Number) {
 		return true
@@ -163,7 +164,7 @@ func (pt *partitionTracker) lagging(p *partition, m *member, r *metaapi.ReplicaR
 	return m.Learner && (r == nil || r.Applied < p.ConfIndex)
 }
 
-// adopt takes over a newer configuration.
+// adopt copies a newer reported configuration into p, and reports whether there was one.
 func (pt *partitionTracker) adopt(p *partition) bool {
 	seen := pt.seen[p.ID]
 	if seen == nil || seen.epoch < p.Epoch || seen.epoch == p.Epoch && seen.confIndex <= p.ConfIndex {
@@ -182,7 +183,7 @@ func (pt *partitionTracker) adopt(p *partition) bool {
 	return true
 }
 
-// confirm notes which replicas their nodes have.
+// confirm marks the members whose nodes report their replicas.
 func (pt *partitionTracker) confirm(p *partition) (changed bool) {
 	for _, m := range p.all() {
 		if !m.Confirmed && !pt.state.lost(m) && pt.nodes.report(p.ID, m) != nil {
@@ -195,7 +196,8 @@ func (pt *partitionTracker) confirm(p *partition) (changed bool) {
 	return changed
 }
 
-// noticeLost notes confirmed replicas that their nodes, which are heard, have not had for a while.
+// noticeLost marks as lost the confirmed replicas that their nodes' heartbeats have omitted for
+// LostAfter.
 func (pt *partitionTracker) noticeLost(now time.Time, p *partition) (changed bool) {
 	for _, m := range p.all() {
 		seen := pt.nodes.last(m.Node)

@@ -16,7 +16,7 @@ import (
 // maxVacated bounds the names that are remembered. The one whose streams are oldest is forgotten first.
 const maxVacated = 256
 
-// vacate records that a table gives up its name.
+// vacate records that a table has released its name.
 func (set *settings) vacate(t *metaapi.Table) {
 	set.Proven, set.ProvenOthers = maps.Clone(set.Proven), maps.Clone(set.ProvenOthers)
 	delete(set.Proven, t.Name)

@@ -46,8 +46,8 @@ func ReadClusterVersion(get func(key []byte) (mutation.Value, bool, error)) (met
 	return row.Finalized.OrFirst(), err
 }
 
-// requireVersion returns nil if version v is finalized and all nodes have acknowledged it. The error
-// starts with what, such as "a partition split", and names the remedy.
+// requireVersion returns nil if version v is finalized and all nodes have acknowledged it. The
+// error starts with the argument what, such as "a partition split", and names the remedy.
 func (l *leading) requireVersion(v metaapi.ClusterVersion, what string) error {
 	row := l.state.version
 	switch {

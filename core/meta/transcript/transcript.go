@@ -1,4 +1,5 @@
-// Package transcript runs the data-driven tests of the control plane. A transcript is a text file of
+// Package transcript runs the data-driven tests of the control plane. A transcript is a text file
+// of
 //
 //	# comment
 //	verb arg key=value
@@ -6,7 +7,7 @@
 //	----
 //	expected output
 //
-// with an empty line behind each case. With the test flag -rewrite the outputs are written anew.
+// with an empty line after each case. The test flag -rewrite regenerates the expected outputs.
 package transcript
 
 import (
@@ -27,7 +28,8 @@ type Command struct {
 	Input []string          // lines between the verb and the output
 }
 
-// Walk runs each file that matches the pattern as one subtest; open makes the state of a file and returns what runs its commands.
+// Walk runs each file that matches the pattern as a subtest. open sets up a file's state, and
+// returns the function that runs its commands.
 func Walk(t *testing.T, pattern string, open func(t *testing.T) func(Command) string) {
 	files, err := filepath.Glob(pattern)
 	if err != nil || len(files) == 0 {
