@@ -13,21 +13,23 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 )
 
-// ErrStaleOrder: an order was given for another configuration than the applied one, or another change is under way. Nothing was done.
+// ErrStaleOrder: the order was made for a configuration other than the applied one, or another
+// change is in progress. Nothing was done.
 var ErrStaleOrder = errors.New("order is for another configuration")
 
-// ErrNoQuorum: the change would leave a group whose majority is not heard. Nothing was done.
+// ErrNoQuorum: the change would leave the group without an active majority. Nothing was done.
 var ErrNoQuorum = errors.New("the remaining voters would have no quorum")
 
 // ErrBehind: a learner has not caught up yet.
 var ErrBehind = errors.New("member is behind")
 
-// AddLearner proposes to add a member that does not vote. confIndex is the configuration that the order was made for.
+// AddLearner proposes to add a member that does not vote. confIndex is the configuration that the
+// order was made for.
 func (g *Group) AddLearner(m Member, confIndex uint64) error {
 	return g.changeConf(confAddLearner, m, confIndex)
 }
 
-// Promote proposes to make a learner a voter, once it holds (nearly) the whole log.
+// Promote proposes to make a learner a voter, if it has nearly the whole log.
 func (g *Group) Promote(member, confIndex uint64) error {
 	return g.changeConf(confPromote, Member{Number: member}, confIndex)
 }
@@ -37,7 +39,7 @@ func (g *Group) RemoveMember(member, confIndex uint64) error {
 	return g.changeConf(confRemove, Member{Number: member}, confIndex)
 }
 
-// promoteLag is by how many entries a learner may be behind when it is promoted.
+// promoteLag is the most entries by which a learner may lag when it is promoted.
 const promoteLag = 256
 
 func (g *Group) changeConf(kind confKind, m Member, confIndex uint64) error {
@@ -72,7 +74,7 @@ func (g *Group) checkChange(kind confKind, m *Member, confIndex uint64) error {
 		return fmt.Errorf("%w: ordered for %d, applied is %d", ErrStaleOrder, confIndex, g.conf.Index)
 	}
 	if g.rn.BasicStatus().Applied < g.conf.Index {
-		// raft would take the last change for one that is under way, and put nothing in the place of this one.
+		// Raft still considers the last change pending, and would replace this one with an empty entry.
 		return fmt.Errorf("%w: the last change, at %d, is just being applied", ErrStaleOrder, g.conf.Index)
 	}
 	old, known := g.conf.find(m.Number)
@@ -97,7 +99,8 @@ func (g *Group) checkChange(kind confKind, m *Member, confIndex uint64) error {
 	return nil
 }
 
-// quorumWithout refuses to remove a member when fewer than a majority of the voters that remain are heard: the group would stand still.
+// quorumWithout refuses to remove a member unless a majority of the remaining voters is active.
+// Otherwise the group would stall.
 func (g *Group) quorumWithout(member uint64) error {
 	voters, heard := 0, 0
 	g.rn.WithProgress(func(id uint64, typ raft.ProgressType, pr tracker.Progress) {
@@ -129,7 +132,8 @@ func (g *Group) caughtUp(member uint64) error {
 	return err
 }
 
-// TransferLeader hands the leadership to another voter. The lease is given up first and for the rest of the term (P3).
+// TransferLeader transfers leadership to another voter. It first surrenders the lease for the rest
+// of the term (replica.P3).
 func (g *Group) TransferLeader(to uint64) error {
 	defer g.host.wakeRaft(g)
 	g.mu.Lock()
@@ -150,14 +154,14 @@ func (g *Group) TransferLeader(to uint64) error {
 	return nil
 }
 
-// beginHandover gives up the lease for the rest of the term (P3). The caller holds mu.
+// beginHandover surrenders the lease for the rest of the term (replica.P3). The caller holds mu.
 func (g *Group) beginHandover(ticks int) {
 	g.lease.surrender()
 	g.handover.begin(ticks)
 	g.quiet.checked = false
 }
 
-// campaign stands for election at once. The caller holds mu.
+// campaign starts an election at once. The caller holds mu.
 func (g *Group) campaign() error {
 	g.quiet.checked = false
 	return g.rn.Campaign()
@@ -207,12 +211,12 @@ func (g *Group) Table() json.RawMessage {
 	return nil
 }
 
-// SetTable proposes a new table descriptor: it is an entry like any other, so every member and every reader of the log sees it. Once one says
-// that the table is read-only, no write of this cluster's clients follows it in the log: they fail with ErrReadOnly.
+// SetTable proposes a new table descriptor in a log entry, so every member and every reader of the
+// log sees it. After a read-only descriptor, local client writes fail with ErrReadOnly.
 func (g *Group) SetTable(table json.RawMessage, done func(error)) {
 	t, err := parseTable(table)
 	switch {
-	case err != nil: // who can't read an entry must stop
+	case err != nil: // an unreadable entry would quarantine every replica
 		err = fmt.Errorf("set table of %s: %w", g.id.Partition, err)
 	case g.closed.Load():
 		err = ErrClosed
@@ -228,7 +232,7 @@ func (g *Group) SetTable(table json.RawMessage, done func(error)) {
 	g.host.wakeRaft(g)
 }
 
-// laggingEntries is how far a member is behind before the status names it.
+// laggingEntries is the lag above which a member appears in Status.Lagging.
 const laggingEntries = 4096
 
 // Status is a snapshot of the group's state.
@@ -236,7 +240,7 @@ func (g *Group) Status() Status {
 	st := Status{ID: g.id, Applied: g.applied.Load()}
 	s := g.soft.Load()
 	st.Term, st.Leader, st.Role = s.term, s.leader, roleName(s.role)
-	if err := g.Failure(); err != nil { // known before the lease is given up, and by then it serves nothing more
+	if err := g.Failure(); err != nil { // set before the lease is revoked; the replica no longer serves
 		st.Quarantined = err.Error()
 	} else {
 		st.Serving = s.ready && g.leaseCheck() == nil
@@ -290,9 +294,9 @@ func roleName(r raft.StateType) string {
 	return "follower"
 }
 
-// maintain truncates the log up to what is certainly not needed any more.
+// maintain runs the group's periodic work, and truncates the log as far as is safe.
 func (g *Group) maintain() {
-	if g.inbox.len() > 0 { // a quiet group has no round that would take what the applier left there
+	if g.inbox.len() > 0 { // a quiet group runs no round that would drain the applier's responses
 		g.host.wakeRaft(g)
 	}
 	g.tickStreams()
@@ -326,13 +330,14 @@ func (g *Group) maintain() {
 	}
 }
 
-// durableApplied is the applied state that a crash would leave.
+// durableApplied returns the applied state that would survive a crash.
 func (g *Group) durableApplied() (engine.Applied, error) {
 	return withEngine(g, (*engine.Engine).DurableApplied)
 }
 
-// truncationIndex is the one place where it is decided what of the log may go: what is durably in the engine, not needed by a stream, nor by
-// a snapshot under way or the member that it has fed, nor by a member that is a little behind.
+// truncationIndex returns the index up to which the log may be truncated; no other code decides
+// this. The entries must be durable in the engine, and not needed by a stream, a snapshot in
+// progress, a snapshot's receiver, or a member that lags by at most LogKeepBytes.
 func (g *Group) truncationIndex(durable uint64) uint64 {
 	index := min(durable, g.streams.heldTo(durable))
 	g.mu.Lock()
@@ -347,7 +352,7 @@ func (g *Group) truncationIndex(durable uint64) uint64 {
 	known := index
 	g.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if id != g.id.Member && pr.State != tracker.StateSnapshot && g.log.BytesAfter(pr.Match) <= g.host.opts.LogKeepBytes {
-			known = min(known, pr.Match) // one that is too far behind, or gone, takes nothing from the others
+			known = min(known, pr.Match) // members that lag further neither pin the log nor affect others
 		}
 	})
 	return known
@@ -355,17 +360,17 @@ func (g *Group) truncationIndex(durable uint64) uint64 {
 
 func isNotExist(err error) bool { return errors.Is(err, os.ErrNotExist) }
 
-// Queues are what waits in a group at one moment. Each is bounded, see HostOptions.
+// Queues are the current lengths of a group's queues. Each is bounded; see HostOptions.
 type Queues struct {
 	Inbox      int // messages
 	Writes     int // not handed to raft yet
 	WriteBytes int
 	Inflight   int // entries that were handed to raft and are not applied
-	Orphans    int // entries of an earlier term whose fate is not known
-	Reads      int // that wait for a quorum, or for what they may see to be applied
+	Orphans    int // entries of an earlier term whose outcome is unknown
+	Reads      int // waiting for a quorum, or for their read index to be applied
 }
 
-// Queues looks at what waits.
+// Queues returns the current lengths of the group's queues.
 func (g *Group) Queues() Queues {
 	q := Queues{Inbox: g.inbox.len(), Reads: g.reads.len()}
 	p := g.prop

@@ -18,19 +18,19 @@ var (
 	ErrBusy = errors.New("busy")
 	// ErrClosed: the replica is closing or quarantined; nothing was done.
 	ErrClosed = errors.New("replica closed")
-	// ErrNoLease: this is the leader, but no lease is valid now. Read, which asks the quorum, may still answer.
+	// ErrNoLease: this member leads, but has no valid lease. Read may still succeed through the quorum.
 	ErrNoLease = errors.New("no lease")
-	// ErrNotReady: this is the leader, but it has not applied an entry of its own term yet. Nothing was done.
+	// ErrNotReady: this member leads, but has not applied an entry of its term yet; nothing was done.
 	ErrNotReady = errors.New("leader not ready")
 	// ErrTooLarge: the write exceeds the limit of one request; nothing was done.
 	ErrTooLarge = errors.New("write too large")
 	// ErrAborted: the write was not and will never be applied.
 	ErrAborted = errors.New("aborted by a change of leader")
-	// ErrUnknownOutcome: the write was in flight when leadership was lost; it may or may not take effect.
+	// ErrUnknownOutcome: leadership was lost with the write in flight; it may or may not take effect.
 	ErrUnknownOutcome = errors.New("outcome unknown after a change of leader")
-	// ErrDiskFull: the node refuses writes until space returns; nothing was done.
+	// ErrDiskFull: the node refuses writes until disk space is freed; nothing was done.
 	ErrDiskFull = errors.New("disk full")
-	// ErrReadOnly: the table takes no writes of clients, as of an entry of the log; nothing was done.
+	// ErrReadOnly: a log entry has made the table read-only for clients; nothing was done.
 	ErrReadOnly = errors.New("the table is read-only")
 )
 
@@ -47,9 +47,9 @@ func (e *NotLeaderError) Error() string {
 	return fmt.Sprintf("not the leader, member %d on node %d is", e.Member, e.Node)
 }
 
-// Reader reads rows. Within an evaluation it also sees what was proposed and is not applied yet.
+// Reader reads rows. Within an evaluation it also sees proposed writes that are not applied yet.
 type Reader interface {
-	// Get returns the stored row, tombstones and expired rows included. Data is the caller's to keep.
+	// Get returns the stored row, including tombstones and expired rows. The caller owns Data.
 	Get(key []byte) (v mutation.Value, found bool, err error)
 }
 
@@ -61,30 +61,35 @@ type Now struct {
 
 // Write is one write request. Exactly one of Mutations and Evaluate is set.
 type Write struct {
-	// RouteKey is the hash key of every row that the request touches, also where that is empty: a latch on it spans evaluation and append.
+	// RouteKey is the hash key, possibly empty, of every row that the request touches. Its latch is
+	// held from the evaluation to the append.
 	RouteKey []byte
-	// Mutations of a blind write: at most one per key, Op OpPut or OpDelete (or own records); timetags are stamped by the group.
-	// They are encoded before Propose returns, so their bytes may be reused then.
+	// Mutations are those of a blind write: at most one per key, each an OpPut, an OpDelete or a
+	// change of a metadata key. The group assigns the timetags. The caller may reuse their bytes
+	// once Propose returns.
 	Mutations []mutation.Mutation
-	// Evaluate resolves a write that depends on what is stored. It runs at most once, must not block except for r.Get, and may return
-	// no mutations: then the request is a read, and Done is called once what it read is applied, under the lease.
-	// An error is handed to Done as it is, at the same moment as for a read.
+	// Evaluate resolves a write that depends on stored rows. It runs at most once and must not
+	// block except in r.Get. If it returns no mutations, the request is a read: Done is called
+	// under the lease, once the rows that it read are applied. An error is passed to Done
+	// unchanged, under the same conditions.
 	Evaluate func(r Reader, now Now) ([]mutation.Mutation, error)
 	// YieldToLoads fails the mutations of Evaluate with ErrLoading between the start of a bulk load and
 	// its ingest. It is for rewrites of stored rows, which would be newer than the load's and hide them.
 	YieldToLoads bool
-	// Done is called exactly once, on any goroutine, possibly before Propose returns. It must not block and not call the group.
+	// Done is called exactly once, on any goroutine, possibly before Propose returns. It must
+	// neither block nor call the group.
 	Done func(Result)
 }
 
-// Result of a write. Index is the raft index that holds it (of the applied state, for a write that proposed nothing).
+// Result is the outcome of a write. Index is the raft index of its entry, or the applied index if
+// the write proposed nothing.
 type Result struct {
 	Index uint64
 	Err   error
 	Times Times
 }
 
-// Times are the moments of a write on the monotonic clock of the host, in ns; zero where a write did not get so far.
+// Times records when a write reached each stage, in ns on the host's monotonic clock; 0 = never.
 type Times struct {
 	Start  int64 // appended to the open entry, after its evaluation
 	Queue  int64 // handed to raft
@@ -92,7 +97,8 @@ type Times struct {
 	Apply  int64 // visible in the engine
 }
 
-// View is what a linearizable read sees. It is valid inside the callback only, unless a Snapshot is taken from it.
+// View is the state that a linearizable read sees. It is valid only inside the callback; take an
+// engine snapshot to read later.
 type View interface {
 	Reader
 	// Applied is the index of the newest applied entry that the view may show.
@@ -114,7 +120,7 @@ type Status struct {
 	Serving     bool // a leader that has applied an entry of its own term and holds a lease
 	Members     []Member
 	ConfIndex   uint64
-	Epoch       uint64        // grows when the group was recovered by force
+	Epoch       uint64        // increases with each forced recovery
 	LastTerm    uint64        // of the entry at LastIndex, 0 = unknown
 	Newest      hlc.Timestamp // of the newest applied entry
 	Lagging     []uint64
@@ -123,7 +129,7 @@ type Status struct {
 	LogBytes    uint64
 	// ReceivedBytes counts the snapshot data that has arrived since the replica was opened.
 	ReceivedBytes uint64
-	// MovedBytes is how much the running attempt to move the replica to another disk has copied.
+	// MovedBytes counts the bytes copied by the current attempt to move the replica to another disk.
 	MovedBytes uint64
 	// Timelines are Group.LiveTimelines while the replica is serving.
 	Timelines stream.Timelines
@@ -145,11 +151,11 @@ type Member struct {
 
 // Doer is the part of Group that serves clients; tests of callers fake it.
 type Doer interface {
-	// Propose starts a write. It never blocks for long: queues are bounded and answer ErrBusy.
+	// Propose starts a write. It never blocks for long: a full queue fails the write with ErrBusy.
 	Propose(w *Write)
-	// TryRead runs fn under the lease and checks the lease again afterwards; ErrNoLease, ErrNotReady, *NotLeaderError or ErrClosed if
-	// that is not possible. fn runs on the caller's goroutine, at most once.
+	// TryRead runs fn at most once, on the caller's goroutine, and checks the lease before and
+	// after. A failed check returns ErrNoLease, ErrNotReady, *NotLeaderError or ErrClosed.
 	TryRead(fn func(View) error) error
-	// Read is TryRead with a fall-back to ReadIndex; it blocks until the quorum answered or ctx ends.
+	// Read is TryRead with a fallback to ReadIndex. It blocks until a quorum responds or ctx ends.
 	Read(ctx context.Context, fn func(View) error) error
 }

@@ -12,20 +12,20 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
-// Names of the replica's own records. They are part of the on-disk format.
+// Names of the replica's metadata keys. They are part of the on-disk format.
 const (
 	ownConf    = "conf"     // configuration: JSON
 	ownTable   = "table"    // table descriptor: JSON
-	ownSweptTo = "swept-to" // u32 BE: rows that expired at or before it may have been removed by the sweep
+	ownSweptTo = "swept-to" // u32 BE: the sweep may have removed rows that expired at or before it
 )
 
-// conf is the applied configuration of a group. Configurations change by one member at a time, so there is never a joint one.
+// conf is the applied configuration of a group. Members change one at a time, so it is never joint.
 type conf struct {
 	Index   uint64   `json:"index"` // of the entry that made it
 	Members []Member `json:"members"`
-	// Epoch counts how often the continuity of the group's log was broken by force: see Host.Recover.
+	// Epoch increases with each forced recovery, which breaks the log's continuity: see Host.Recover.
 	Epoch uint64 `json:"epoch,omitempty"`
-	// Floor is the term up to which changes in the log are not ours: those of the epoch before.
+	// Floor is the last term of the previous epoch. Configuration changes up to it are dropped.
 	Floor uint64 `json:"floor,omitempty"`
 }
 
@@ -74,7 +74,8 @@ const (
 	confRemove     confKind = "remove"
 )
 
-// confChange travels as the context of raft's own change. Term is the term in which it was decided (P2).
+// confChange is the context of a raftpb.ConfChange. Term is the term in which it was decided
+// (replica.P2).
 type confChange struct {
 	Kind   confKind `json:"kind"`
 	Member Member   `json:"member"`
@@ -126,11 +127,12 @@ func readConf(e *engine.Engine) (conf, error) {
 
 func mustJSON(v any) []byte {
 	data, err := json.Marshal(v)
-	if err != nil { // only for types that cannot be marshalled, which ours can
+	if err != nil { // cannot happen for this package's types
 		panic(fmt.Sprintf("marshal %T: %v", v, err))
 	}
 	return data
 }
 
-// memberNodes remembers on which node a member was last heard of: a learner must answer a leader that is in no configuration it has.
+// memberNodes maps members to the nodes that they last sent from. A learner needs it to respond to
+// a leader that is not in its configuration.
 type memberNodes map[uint64]keys.NodeID

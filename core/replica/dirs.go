@@ -12,34 +12,36 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
-// Replicas live in the home directory, HostOptions.Dir, and in those of HostOptions.Dirs, each on a disk of its own. A disk that is not
-// mounted looks like an empty directory, so each of them holds a marker with a name that was made up when it was first used, and a file
-// beside the home directory says which name is where. What does not match is lost: nothing in it is opened, nothing is made in it.
+// Replicas live in the home directory, HostOptions.Dir, and in HostOptions.Dirs, each on its own
+// disk. An unmounted disk looks like an empty directory, so each of Dirs gets a marker file with a
+// random name at first use, and a registry beside the home directory maps paths to names. A
+// directory that does not match is lost: no replica is opened or created in it.
 
 const (
-	markerName   = "DATA_DIR"       // in a data directory: its name
-	replacedName = "REPLACED"       // in a data directory without a marker: the operator says that its disk is another one
+	markerName   = "DATA_DIR"       // in a data directory: its random name
+	replacedName = "REPLACED"       // in a directory without a marker: the operator replaced its disk
 	registryName = "data_dirs.json" // beside the home directory
 )
 
 // dataDir is a directory of replicas.
 type dataDir struct {
 	path string
-	lost string // why nothing in it is used, "" if it is; said by openDirs alone
-	// shunned: a replica could not be made in it, so new ones are made elsewhere until the node is restarted. Guarded by Host.mu.
+	lost string // why the directory is unusable, "" if it is usable; set only by openDirs
+	// shunned is set when creating a replica here fails. New replicas then go elsewhere until the
+	// node restarts. Guarded by Host.mu.
 	shunned bool
 }
 
-// takes says whether new replicas are made in the directory. The caller holds Host.mu.
+// takes reports whether the directory accepts new replicas. The caller holds Host.mu.
 func (d *dataDir) takes() bool { return d.lost == "" && !d.shunned }
 
 // registry is the content of registryName.
 type registry struct {
 	Version int               `json:"version"` // 1
-	Dirs    map[string]string `json:"dirs"`    // path -> what its marker says
+	Dirs    map[string]string `json:"dirs"`    // path -> content of its marker
 }
 
-// openDirs looks at the directories that hold replicas.
+// openDirs checks the data directories, and marks unusable ones as lost.
 func (h *Host) openDirs() error {
 	home := &dataDir{path: h.opts.Dir}
 	h.dirs = []*dataDir{home}
@@ -70,7 +72,8 @@ func (h *Host) openDirs() error {
 	return nil
 }
 
-// openDir says whether a data directory may be used, and makes it on first use. The marker is durable before the registry names it.
+// openDir checks that a data directory may be used, and initializes it on first use. The marker is
+// durable before the registry names it.
 func (h *Host) openDir(path string, reg *registry) error {
 	want, known := reg.Dirs[path]
 	got, err := h.readSmall(filepath.Join(path, markerName))
@@ -88,7 +91,8 @@ func (h *Host) openDir(path string, reg *registry) error {
 	return h.adoptDir(path, reg)
 }
 
-// adoptDir begins to use an empty directory. Its parent is not made: where a disk is not mounted, the node would fill the one below it.
+// adoptDir starts using an empty directory. It does not create the parent: with the disk unmounted,
+// the node would fill the file system underneath.
 func (h *Host) adoptDir(path string, reg *registry) error {
 	if _, err := h.fs.Stat(filepath.Dir(path)); err != nil {
 		return err
@@ -116,8 +120,8 @@ func (h *Host) adoptDir(path string, reg *registry) error {
 	return h.writeRegistry(reg)
 }
 
-// retireLost makes sure that lost directories stay lost: once the log of one of their replicas is removed, that replica has forgotten its
-// votes, and must not come back with its disk.
+// retireLost marks lost directories as permanently lost. A replica whose log is removed has
+// forgotten its votes, and must not return with its disk.
 func (h *Host) retireLost() error {
 	reg, err := h.readRegistry()
 	if err != nil {
@@ -135,7 +139,7 @@ func (h *Host) retireLost() error {
 	return h.writeRegistry(reg)
 }
 
-// retiredPrefix stands before the name of a marker that does not count any more.
+// retiredPrefix precedes a marker's name in the registry once that marker is no longer valid.
 const retiredPrefix = "retired "
 
 func (h *Host) lostDirs() (lost []*dataDir) {
@@ -147,7 +151,7 @@ func (h *Host) lostDirs() (lost []*dataDir) {
 	return lost
 }
 
-// Dirs are the directories of replicas that are in use, the home directory first.
+// Dirs returns the usable data directories, the home directory first.
 func (h *Host) Dirs() (paths []string) {
 	for _, d := range h.dirs {
 		if d.lost == "" {
@@ -172,8 +176,8 @@ func (h *Host) placeFor(spec Spec) (*dataDir, error) {
 	return h.place(spec.ID, spec.SizeBytes)
 }
 
-// place chooses where a new replica is made: where the fewest are, among the directories with room for it.
-// Reserved groups stay at home, as near to the log as they can be.
+// place chooses the directory with the fewest replicas, preferring those with enough free space.
+// Reserved groups go in the home directory, as close to the log as possible.
 func (h *Host) place(id keys.ReplicaID, sizeBytes uint64) (*dataDir, error) {
 	if h.opts.Reserved(id.Partition) {
 		return h.dirs[0], nil
@@ -200,21 +204,21 @@ func (h *Host) place(id keys.ReplicaID, sizeBytes uint64) (*dataDir, error) {
 	return best, nil
 }
 
-// HasPlace says whether there is a directory in which new replicas can be made.
+// HasPlace reports whether any directory accepts new replicas.
 func (h *Host) HasPlace() bool {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return slices.ContainsFunc(h.targets, (*dataDir).takes)
 }
 
-// TakesReplicas says whether new replicas of tables are made in one of Dirs.
+// TakesReplicas reports whether dir, one of Dirs, accepts new replicas of tables.
 func (h *Host) TakesReplicas(dir string) bool {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return slices.ContainsFunc(h.targets, func(d *dataDir) bool { return d.path == dir && d.takes() })
 }
 
-// placed notes where a replica is.
+// placed records the data directory of a replica.
 func (h *Host) placed(id keys.ReplicaID, d *dataDir) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -229,7 +233,7 @@ func (h *Host) forgetPlace(id keys.ReplicaID) {
 	h.replicas.Store(int32(len(h.where)))
 }
 
-// failedDir takes note of a directory in which no replica could be made: the next one is made elsewhere. What is there already goes on.
+// failedDir stops placing replicas in a directory where a creation failed. Those in it keep running.
 func (h *Host) failedDir(d *dataDir, err error) {
 	if d == h.dirs[0] || exhausted(err) {
 		return
@@ -266,7 +270,7 @@ func (h *Host) writeRegistry(reg *registry) error {
 	return h.writeSmall(filepath.Dir(h.opts.Dir), registryName, append(mustJSON(reg), '\n'))
 }
 
-// smallBytes bounds what is read of a file of this package.
+// smallBytes bounds the bytes that readSmall reads.
 const smallBytes = 1 << 20
 
 // dirsText lists directories for a message.

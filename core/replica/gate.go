@@ -4,15 +4,17 @@ import (
 	"errors"
 )
 
-// A replica behind the gate takes no part in its group: it sends nothing, takes in no messages, and lets no time pass. What it has
-// committed it applies. HostOptions.Gated puts replicas there that are opened from disk, Spec.Gated one that is made.
+// A gated replica takes no part in its group: it neither sends nor accepts messages, and does not
+// tick. It still applies committed entries. HostOptions.Gated gates replicas that are opened from
+// disk, and Spec.Gated a new one.
 //
-// The gate is there because raft relies on the memory of its members: a disk that was lost or set back may have forgotten a vote, or
-// entries that others count on. Only others can tell, so a replica waits until somebody who knows has said that its disk is the right one.
+// Raft relies on its members' durable state, but a lost or rolled-back disk may have forgotten a
+// vote or acknowledged entries. Only other nodes can detect that, so a replica waits until they
+// have confirmed its disk.
 const (
 	gateOpen int32 = iota
 	gateClosed
-	gateHeld // for good
+	gateHeld // permanently, see Hold
 )
 
 func gateOf(closed bool) int32 {
@@ -22,21 +24,23 @@ func gateOf(closed bool) int32 {
 	return gateOpen
 }
 
-// Admit opens the gate: the replica's memory is known to have no gaps. It changes nothing for a replica that runs, or is held.
+// Admit opens the gate, once the replica's disk is known to have lost nothing. It has no effect on
+// a replica that is running or was quarantined by Hold.
 func (g *Group) Admit() {
 	if g.gate.CompareAndSwap(gateClosed, gateOpen) {
 		g.host.wakeRaft(g)
 	}
 }
 
-// Gated says whether the replica waits for Admit.
+// Gated reports whether the replica waits for Admit.
 func (g *Group) Gated() bool { return g.gate.Load() == gateClosed }
 
-// ErrHeld is why a replica does not run that Hold was called on.
+// ErrHeld is the failure of a replica that was quarantined by Hold.
 var ErrHeld = errors.New("on hold")
 
-// Hold stops a replica until it is removed: its memory may have gaps, so it must neither vote nor acknowledge anything. Its files are
-// kept, they may be the last copy. The reason becomes its quarantine. Holding it again does nothing.
+// Hold quarantines a replica, with reason, until it is removed. The replica may have lost state, so
+// it must neither vote nor acknowledge entries. Its files are kept, because they may be the last
+// copy. A second call does nothing.
 func (g *Group) Hold(reason error) {
 	if g.gate.Swap(gateHeld) == gateHeld {
 		return
@@ -44,5 +48,5 @@ func (g *Group) Hold(reason error) {
 	g.quarantine(errors.Join(ErrHeld, reason))
 }
 
-// mute says whether nothing may leave this replica.
+// mute reports whether the replica must neither send nor accept messages.
 func (g *Group) mute() bool { return g.gate.Load() != gateOpen || g.child.waiting.Load() }

@@ -21,7 +21,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/transport"
 )
 
-// soft is the part of a group's state that readers look at without a lock.
+// soft is the part of a group's state that can be read without a lock.
 type soft struct {
 	role   raft.StateType
 	term   uint64
@@ -34,7 +34,7 @@ type soft struct {
 // It drives raft and the engine, and connects components that own the rest of the state; see the
 // package documentation. Lock order: applyMu, restoring, engMu, mu, then the components' own locks.
 type Group struct {
-	// All that an idle group touches comes first, in adjacent cache lines.
+	// The fields that an idle group touches come first, in adjacent cache lines.
 	id         keys.ReplicaID
 	host       *Host
 	raftQueued atomic.Bool
@@ -66,7 +66,7 @@ type Group struct {
 	snaps          snapshots
 	intake         intake
 	appends        appendQueue
-	readErr        error    // of the log, met by raft in this round
+	readErr        error    // log read error that raft met in this round
 	proposedConfAt uint64   // applied index when a configuration change was proposed, 0 = none in flight
 	beats          []uint64 // members whose heartbeat response was stepped in this round
 	committed      uint64   // commit index
@@ -78,7 +78,7 @@ type Group struct {
 	scratch     mutation.Entry
 	doneScratch []appliedEntry
 	answers     []inMessage
-	unreported  int    // bytes applied since raft was last woken to hear of it
+	unreported  int    // bytes applied since raft was last woken to learn of them
 	rowsAt      uint64 // index of the newest entry that may have changed a row, other than sweeping it
 
 	restoring sync.Mutex // held while the log of a snapshot is written, see held.go
@@ -96,7 +96,7 @@ type Group struct {
 	unapplied   atomic.Bool // committed > handedOut, as of the last round
 	applyQueued atomic.Bool
 	broken      atomic.Pointer[error]
-	noVoteUntil int64 // monotonic ns (P3); set before the group runs
+	noVoteUntil int64 // monotonic ns (replica.P3); set before the group runs
 	gate        atomic.Int32
 }
 
@@ -170,7 +170,7 @@ func (g *Group) learnNodes() {
 	g.nodes.Store(&nodes)
 }
 
-// heardFrom remembers where a member lives that is in no configuration this replica has applied.
+// heardFrom records the node of a member that is not in this replica's applied configuration.
 func (g *Group) heardFrom(member uint64, node keys.NodeID) {
 	old := *g.nodes.Load()
 	if old[member] == node || node == 0 {
@@ -190,11 +190,12 @@ func (g *Group) deliver(msgs ...inMessage) {
 	g.host.wakeRaft(g)
 }
 
-// process is one round of a group: what came in, time, reads, proposals, and what raft wants done. Only the host's worker calls it.
+// process runs one round of a group: incoming messages, ticks, reads, proposals, and raft's Ready.
+// Only the host's raft worker calls it.
 func (g *Group) process(out *outbox) {
 	var due []completion
 	defer func() {
-		if r := recover(); r != nil { // raft panics on a broken promise; one group must not take the process with it
+		if r := recover(); r != nil { // raft panics on a violated invariant; stop only this group
 			g.quarantine(g.raftFailure(r))
 		}
 		g.finish(due)
@@ -207,7 +208,7 @@ func (g *Group) process(out *outbox) {
 	g.readErr, g.quiet.checked = nil, false
 	g.appends.flush()
 	now := g.host.opts.Mono()
-	if !g.child.waiting.Load() { // else requests for votes wait for the birth, which is a moment away
+	if !g.child.waiting.Load() { // else vote requests stay queued until the child is filled, soon
 		g.inbox.drain(func(in *inMessage) { g.step(in, now) })
 	}
 	due = g.tick(now, due)
@@ -216,7 +217,7 @@ func (g *Group) process(out *outbox) {
 	due = g.propose(now, due)
 	for g.rn.HasReady() {
 		due = g.handleReady(g.rn.Ready(), now, out, due)
-		due = g.propose(now, due) // a commit releases the entry that waited for it, and no other round may follow
+		due = g.propose(now, due) // a commit unblocks the next entry, and no other round may follow
 	}
 	g.observeCommit()
 	g.beats = g.beats[:0]
@@ -224,7 +225,7 @@ func (g *Group) process(out *outbox) {
 	g.renewLease(g.host.opts.Lease())
 }
 
-// raftFailure says why raft gave up: it panics as well where the log cannot be read that it wants to apply.
+// raftFailure turns a raft panic into an error. Raft also panics if it cannot read entries to apply.
 func (g *Group) raftFailure(panicked any) error {
 	if err := g.readErr; err != nil {
 		return fmt.Errorf("read raft log: %w", err)
@@ -254,7 +255,7 @@ func (g *Group) step(in *inMessage, now int64) {
 		g.beats = append(g.beats, m.GetFrom())
 	}
 	if err := g.rn.Step(m); err != nil {
-		return // only of a member that is not in the configuration (any more)
+		return // the sender is not in the configuration
 	}
 	if in.stamp != 0 {
 		g.lease.observe(m, g.rn.BasicStatus(), in.stamp, g.host.promiseIn(m))
@@ -279,8 +280,8 @@ func (g *Group) report(m *raftpb.Message) {
 	g.rn.ReportSnapshot(m.GetFrom(), status)
 }
 
-// acceptable lets through what another member may send. Votes and orders to campaign are ignored while a lease that this member may
-// have granted before its restart can still be valid (P3).
+// acceptable filters messages from other members. Vote requests and MsgTimeoutNow are ignored while
+// a lease that this member granted before its restart may still be valid (replica.P3).
 func (g *Group) acceptable(m *raftpb.Message, now int64) bool {
 	if g.mute() || m.GetTo() != g.id.Member || m.GetFrom() == 0 || m.GetFrom() == g.id.Member {
 		return false
@@ -294,7 +295,7 @@ func (g *Group) acceptable(m *raftpb.Message, now int64) bool {
 		raftpb.MsgHeartbeat, raftpb.MsgHeartbeatResp:
 		return true
 	}
-	return false // among them MsgTransferLeader and MsgProp: never from the network
+	return false // includes MsgTransferLeader and MsgProp, never accepted from the network
 }
 
 func (g *Group) tick(now int64, due []completion) []completion {
@@ -302,7 +303,7 @@ func (g *Group) tick(now int64, due []completion) []completion {
 	if n == 0 {
 		return due
 	}
-	if !g.tasks.empty() { // what a follower has let accumulate
+	if !g.tasks.empty() { // a follower lets tasks accumulate until the tick
 		g.host.wakeApply(g)
 	}
 	if g.mute() {
@@ -311,7 +312,7 @@ func (g *Group) tick(now int64, due []completion) []completion {
 	if now < g.noVoteUntil && g.soft.Load().role != raft.StateLeader {
 		return due
 	}
-	// Time that passed while the process stood still counts once: a follower must not campaign on ticks that piled up.
+	// Ticks that piled up during a stall count as one, so that a follower does not campaign on them.
 	g.catchUp()
 	g.quiet.unheard++
 	g.quiet.sinceBeat++
@@ -331,11 +332,11 @@ func (g *Group) tick(now int64, due []completion) []completion {
 	return due
 }
 
-// eagerTicks is how long the first member of a new group asks to be elected without waiting for an election time-out: the other members
-// are made a moment later, by other nodes.
+// eagerTicks is how long the first member of a new group campaigns without waiting for an election
+// timeout. One attempt is not enough, because other nodes create their members slightly later.
 const eagerTicks = 100
 
-// standEarly asks for votes on every second tick until the new group has a leader.
+// standEarly campaigns on every second tick until the new group has a leader.
 func (g *Group) standEarly() {
 	if g.eager == 0 {
 		return
@@ -343,17 +344,19 @@ func (g *Group) standEarly() {
 	if g.eager--; g.soft.Load().leader != 0 || g.rn.BasicStatus().GetTerm() > firstIndex+1 {
 		g.eager = 0
 	} else if g.eager%2 == 0 && g.soft.Load().role != raft.StateLeader {
-		_ = g.rn.Campaign() // refused only where it makes no sense
+		_ = g.rn.Campaign() // raft refuses only a pointless campaign
 	}
 }
 
-// becomeReady opens a leader for evaluation once it has applied an entry of its own term (P2).
+// becomeReady lets a leader evaluate writes once it has applied an entry of its own term (replica.P2).
 func (g *Group) becomeReady(due []completion) []completion {
 	s := g.soft.Load()
 	if s.role != raft.StateLeader || s.ready || g.appliedTerm.Load() != s.term {
 		return due
 	}
-	if !g.engMu.TryRLock() { // a load is being taken in, and other groups wait for this worker: it comes back once that is applied
+	// An ingest may hold engMu, and other groups need this worker. Another round follows once the
+	// ingest is applied.
+	if !g.engMu.TryRLock() {
 		return due
 	}
 	applied := g.eng.Applied()
@@ -362,7 +365,8 @@ func (g *Group) becomeReady(due []completion) []completion {
 	g.host.clock.Push(applied.MaxTimetag.Timestamp())
 	g.prop.lead(s.term, max(applied.HLC, applied.MaxTimetag.Timestamp()))
 	g.publish(s.role, s.term, s.leader, true)
-	// It needs a lease to serve, so it does not wait for the next tick: a read index sends heartbeats at once. Nobody waits for number 0.
+	// The leader needs a lease to serve. ReadIndex sends heartbeats now instead of at the next
+	// tick. No read waits for request number 0.
 	g.rn.ReadIndex(readIndexContext(0))
 	g.renewLease(g.host.opts.Lease())
 	g.host.changed()
@@ -370,13 +374,14 @@ func (g *Group) becomeReady(due []completion) []completion {
 }
 
 func (g *Group) propose(now int64, due []completion) []completion {
-	for g.appends.empty() { // else the log is behind: what is proposed waits in its bounded queue
+	for g.appends.empty() { // else the log store is backed up: writes wait in their bounded queue
 		e := g.prop.next(now)
 		if e == nil {
 			return due
 		}
 		if err := g.rn.Propose(e.data); err != nil {
-			// raft refuses in the same term while a transfer is pending or too much is uncommitted: this entry was not appended.
+			// Raft did not append the entry: a leadership transfer is pending, or too much is
+			// uncommitted.
 			return append(due, g.prop.refuse(e, ErrBusy)...)
 		}
 	}
@@ -421,7 +426,7 @@ func (g *Group) observeSoft(rd raft.Ready, now int64, due []completion) []comple
 	if next == *old {
 		return due
 	}
-	g.quiet.missed = g.quiet.missed[:0] // they were messages of the old role and term
+	g.quiet.missed = g.quiet.missed[:0] // these messages belong to the old role and term
 	if old.role == raft.StateLeader && (next.role != raft.StateLeader || next.term != old.term) {
 		due = g.stepDown(&next, now, due)
 	}
@@ -460,7 +465,7 @@ func (g *Group) send(m *raftpb.Message, out *outbox) {
 		return
 	}
 	if g.idle(m) || g.ingest.stuck() && (m.GetType() == raftpb.MsgPreVote || m.GetType() == raftpb.MsgVote) {
-		return // who cannot go on applying must not lead
+		return // a member that cannot apply must not lead
 	}
 	if node, ok := (*g.nodes.Load())[m.GetTo()]; ok && node != 0 {
 		if m.GetType() == raftpb.MsgHeartbeat {
@@ -471,9 +476,10 @@ func (g *Group) send(m *raftpb.Message, out *outbox) {
 	}
 }
 
-// idle says that a message carries nothing but a commit index, which the member learns with the next entries or the next heartbeat as
-// well. Without these a round of a busy group costs half of the messages: a member is not in a hurry to apply. What must not be held
-// back are probes, and the empty append after a heartbeat was answered: by it a member finds out that entries were lost on their way.
+// idle reports whether a message carries only a commit index. Dropping those halves the messages of
+// a busy group; the member learns the index from the next append or heartbeat, and need not apply
+// sooner. Probes are never idle, nor is the empty append that follows a heartbeat response, by
+// which a member detects lost entries.
 func (g *Group) idle(m *raftpb.Message) bool {
 	if m.GetType() != raftpb.MsgApp || len(m.GetEntries()) > 0 || g.announcingSplit() {
 		return false
@@ -487,9 +493,10 @@ func (g *Group) idle(m *raftpb.Message) bool {
 	return idle
 }
 
-// storeAppend hands raft's writes to the log store, in order. A snapshot among them is installed by the applier first; what follows waits.
+// storeAppend passes raft's writes to the log store, in order. If a write has a snapshot, the
+// applier installs that first, and later writes wait.
 func (g *Group) storeAppend(m *raftpb.Message) {
-	// Responses also come with a write of the commit index alone. What they rely on was synced before.
+	// A write of only the commit index can have responses too. Their entries were synced earlier.
 	w := logstore.Write{Log: g.log, Entries: m.GetEntries(), Sync: len(m.GetEntries()) > 0}
 	hs := &raftpb.HardState{Term: new(m.GetTerm()), Vote: new(m.GetVote()), Commit: new(m.GetCommit())}
 	if !raft.IsEmptyHardState(hs) {
@@ -508,7 +515,7 @@ func (g *Group) storeAppend(m *raftpb.Message) {
 	g.appends.push(w)
 }
 
-// stored is called by the log store after the sync: only now may the replies leave that rely on it.
+// stored is the log store's callback after the sync. Only then may the dependent responses be sent.
 func (g *Group) stored(responses []*raftpb.Message, err error) {
 	if err != nil {
 		g.quarantine(fmt.Errorf("write raft log: %w", err))
@@ -556,7 +563,7 @@ func (g *Group) observeCommit() {
 	}
 }
 
-// finish calls what is due, without locks.
+// finish runs the completions that are due. The caller holds no locks.
 func (g *Group) finish(due []completion) {
 	for i := range due {
 		c := &due[i]
@@ -568,9 +575,10 @@ func (g *Group) finish(due []completion) {
 	}
 }
 
-// quarantine stops this replica for good, until the process restarts or it is replaced. The evidence stays on disk.
+// quarantine stops this replica until the process restarts or the replica is replaced. Its files
+// stay on disk as evidence.
 func (g *Group) quarantine(err error) {
-	if errors.Is(err, engine.ErrClosed) { // the replica is being closed, and nothing is wrong with it
+	if errors.Is(err, engine.ErrClosed) { // the replica is closing, not damaged
 		g.shut(ErrClosed)
 		return
 	}
@@ -582,7 +590,7 @@ func (g *Group) quarantine(err error) {
 	g.host.changed()
 }
 
-// Failure is why this replica is quarantined, nil while it is not.
+// Failure returns the reason why this replica is quarantined, or nil.
 func (g *Group) Failure() error {
 	if err := g.broken.Load(); err != nil {
 		return *err
@@ -590,7 +598,7 @@ func (g *Group) Failure() error {
 	return nil
 }
 
-// shut makes every later call fail and ends every waiting one.
+// shut fails all waiting and future calls.
 func (g *Group) shut(err error) {
 	g.closed.Store(true)
 	g.lease.revoke()
@@ -612,7 +620,7 @@ func (g *Group) notLeader(leader uint64) error {
 	return e
 }
 
-// refusal is why this member cannot serve as a leader now.
+// refusal returns the reason why this member cannot serve as leader now.
 func (g *Group) refusal() error {
 	if g.closed.Load() {
 		return ErrClosed

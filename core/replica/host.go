@@ -26,70 +26,74 @@ import (
 	"github.com/pegasuskv/pegasus/core/transport"
 )
 
-// Transport is what groups need of the network. Send must not block and may drop; see package transport.
+// Transport sends messages to other nodes. Send must not block and may drop; see package transport.
 type Transport interface {
 	Send(to keys.NodeID, msgs []transport.Envelope)
 	SendSnapshot(ctx context.Context, to keys.NodeID, h transport.SnapshotHeader, dir string) error
 }
 
-// HostOptions configure a Host. Zero values take the default named behind the field.
+// HostOptions configure a Host. A zero field takes the default given in its comment.
 type HostOptions struct {
-	Dir       string   // of the replicas, one sub-directory each
-	Dirs      []string // more such, each on a disk of its own, for new replicas but those that Reserved names: Dir
+	Dir       string   // home directory, with one subdirectory per replica
+	Dirs      []string // for new replicas that are not Reserved, one per disk; default: Dir
 	Node      keys.NodeID
 	Shared    *engine.Shared
 	Log       *logstore.Store
 	Transport Transport
-	FS        engine.FS // of the engines and of the pointer files; engine.OSFS
+	FS        engine.FS // for engines and CURRENT files; default: engine.OSFS
 	Logger    *slog.Logger
 
 	Wall func() time.Time // time.Now
-	Mono func() int64     // monotonic clock in ns, never 0; counted from an arbitrary moment
-	// Lease is the clock that leases are counted on (P3). Like Mono, but it also counts the time for which the machine was suspended, and may jump
-	// forwards at any time. Mono, if that is given.
+	Mono func() int64     // monotonic ns since an arbitrary origin, never 0
+	// Lease is the clock for leases (replica.P3). Unlike Mono, it includes time for which the
+	// machine was suspended, and may jump forwards at any time. It defaults to Mono if that is set.
 	Lease func() int64
 
 	TickInterval   time.Duration // 50ms
 	ElectionTicks  int           // 10
 	HeartbeatTicks int           // 2
-	// LeaseDrift bounds by how much two monotonic clocks may drift apart during one election time-out, as a share of it: 0.1
+	// LeaseDrift bounds the drift between two monotonic clocks during one election timeout, as a
+	// fraction of that timeout. Default: 0.1.
 	LeaseDrift float64
 
-	MaxWriteBytes      int // of keys and values of one request: 1 MiB
-	MaxEntryBytes      int // a raft entry is closed beyond it: 256 KiB
-	MaxInflightEntries int // of a group: 4
-	OverlapBytes       int // an entry of fewer bytes waits until none is in flight: 16 KiB
-	MaxQueuedBytes     int // of a group, waiting for raft; beyond it writes are refused as busy: 32 MiB
-	MaxQueuedWrites    int // likewise: 16384
+	MaxWriteBytes      int // keys and values of one request: 1 MiB
+	MaxEntryBytes      int // an entry takes no more writes from this size: 256 KiB
+	MaxInflightEntries int // uncommitted entries per group: 4
+	OverlapBytes       int // a smaller entry waits until earlier ones are committed: 16 KiB
+	MaxQueuedBytes     int // per group, waiting for raft; further writes get ErrBusy: 32 MiB
+	MaxQueuedWrites    int // the same limit as a count: 16384
 
-	LogKeepBytes    uint64 // of a group's log are kept for members that lag: 64 MiB
-	TruncateEntries uint64 // a log is truncated when it has so many entries that were applied: 256
-	TruncateBytes   uint64 // or is this long: 1 MiB
+	LogKeepBytes    uint64 // log retained per group for lagging members: 64 MiB
+	TruncateEntries uint64 // a log is truncated once it has this many applied entries: 256
+	TruncateBytes   uint64 // or once it has this size: 1 MiB
 
-	MemTableBytes              uint64 // of one engine: its share of the budget of Shared
+	MemTableBytes              uint64 // per engine; default: its share of the budget of Shared
 	DisableAutomaticCompaction bool
 
-	// MaxSkew is how far the timetag of a received mutation may be ahead of Wall: 2s
+	// MaxSkew is how far the timetag of a received mutation may be ahead of Wall. Default: 2s.
 	MaxSkew time.Duration
-	// Collectable is the timestamp up to which every cluster that a partition exchanges rows with has the writes of one origin: what was
-	// deleted or has expired up to there is swept. nil, or 0, is nothing. Tables that are not linked do not ask.
+	// Collectable returns the timestamp up to which all clusters linked to a partition have the
+	// writes of cluster origin. Tombstones and expired rows written up to then may be swept; with
+	// nil or a result of 0, none may. It is called only for linked tables.
 	Collectable func(p keys.PartitionID, origin uint8) hlc.Timestamp
 
-	// Timelines reports whether timelines may be stored, which needs cluster version 3: never.
+	// Timelines reports whether timelines may be stored, which needs cluster version 3. Default: never.
 	Timelines func() bool
-	// Rand returns the ids of timelines, and must not repeat after a restart: math/rand/v2.Uint64
+	// Rand returns timeline ids, and must not repeat after a restart. Default: math/rand/v2.Uint64.
 	Rand func() uint64
 
 	// Gated keeps every replica that is opened from disk out of its group until Group.Admit.
 	Gated bool
 
-	// Reserved names the groups that may write to a disk that is nearly full: little, and so that it can be helped. None.
+	// Reserved selects the groups that may write to a nearly full disk: they write little, and are
+	// needed to free space. Default: none.
 	Reserved func(keys.PartitionID) bool
 
-	SnapshotSends int // snapshots that are sent at a time, not counting those of Reserved groups: 2
-	// MoveBytesPerSecond limits the copying of a replica to another of Dirs: 64 MiB
+	SnapshotSends int // concurrent outgoing snapshots, not counting Reserved groups: 2
+	// MoveBytesPerSecond throttles the copying of a replica to another of Dirs. Default: 64 MiB.
 	MoveBytesPerSecond int64
-	// Room is how many bytes may still be written to a directory before its disk counts as full: unlimited
+	// Room returns the bytes that fit in a directory before its disk counts as full. Default:
+	// unlimited.
 	Room func(dir string) uint64
 
 	Workers  int // raft workers and appliers: a quarter of the CPUs, at least 1
@@ -158,7 +162,8 @@ func (o *HostOptions) setDefaults() {
 	}
 }
 
-// Host runs the groups of a node. Its methods are safe for concurrent use; the Step functions are for one goroutine each.
+// Host runs the groups of a node. Its methods are safe for concurrent use, except that each Step
+// function is for one goroutine at a time (per shard, if it takes one).
 type Host struct {
 	opts HostOptions
 	*disk
@@ -168,12 +173,12 @@ type Host struct {
 	startupWait    time.Duration
 	oldPromiseEnds atomic.Int64 // monotonic ns, see forgetOldPromise; 0 = nothing to forget
 
-	dirs, targets []*dataDir // the home directory first; those that new replicas are made in
+	dirs, targets []*dataDir // all directories, home first; those for new replicas
 	mover         mover
 
-	mu       sync.RWMutex // guards what follows, up to where
+	mu       sync.RWMutex // guards the fields down to the next blank line
 	groups   map[keys.PartitionID]*Group
-	sorted   []*Group                  // groups, in the order of their ids; replaced when they change, never changed in place
+	sorted   []*Group                  // groups by ascending id; copy-on-write
 	failed   map[keys.ReplicaID]string // replicas that could not be opened, with the reason
 	creating map[keys.PartitionID]bool
 	where    map[keys.ReplicaID]*dataDir // the directory that each replica is in
@@ -182,7 +187,7 @@ type Host struct {
 	cutting         *scheduler // groups with a checkpoint to finish
 	ingests         *ingests
 	out             []outbox
-	beats           outbox // of Tick
+	beats           outbox // heartbeats sent by Tick
 	jobs            chan job
 	sends           chan job     // transfers can take hours, so other jobs never queue behind them
 	births          chan job     // clients wait for these
@@ -193,7 +198,8 @@ type Host struct {
 	acceptedClock   atomic.Uint64 // see AcceptClock
 }
 
-// job is work that takes long: making or sending a snapshot, or restoring the log that came with one.
+// job is slow background work: making or sending a snapshot, restoring the log that came with one,
+// or filling the child of a split.
 type job struct {
 	group *Group
 	make  bool
@@ -202,16 +208,17 @@ type job struct {
 	node  keys.NodeID
 	out   *outgoing
 
-	feeding *feeding // by the snapshot that is sent
+	feeding *feeding // the receiver of the snapshot to send
 
 	install uint64 // number of the snapshot, see heldAppend
-	dir     string // where its log is
+	dir     string // contains the snapshot's log
 }
 
-// maxJobs bounds what waits for the snapshot goroutines; raft asks again for what did not fit.
+// maxJobs bounds each job queue. Raft requests a snapshot again if its job did not fit.
 const maxJobs = 256
 
-// OpenHost opens every replica below Dir. A replica that is damaged is quarantined, see Failed; others are not held up by it.
+// OpenHost opens all replicas in the data directories. A damaged replica is quarantined (see
+// Failed) and does not affect the others.
 func OpenHost(opts HostOptions) (*Host, error) {
 	opts.setDefaults()
 	switch {
@@ -240,8 +247,8 @@ func OpenHost(opts HostOptions) (*Host, error) {
 		h.raft = append(h.raft, newScheduler())
 		h.apply = append(h.apply, newScheduler())
 	}
-	// Its parent is synced: who finds no directory of replicas after a crash would take itself for a node that never had one, make them
-	// anew, and vote again.
+	// Sync the parent too. If a crash lost this directory, the node would assume that it never had
+	// replicas, recreate them, and vote again.
 	if err := errors.Join(h.fs.MkdirAll(opts.Dir, 0o755), h.syncDir(filepath.Dir(opts.Dir))); err != nil {
 		return nil, fmt.Errorf("open replica host: %w", err)
 	}
@@ -254,12 +261,14 @@ func OpenHost(opts HostOptions) (*Host, error) {
 	return h, nil
 }
 
-// noVoteUntil is the moment, on the monotonic clock, from which replicas opened from disk take part in elections (P3).
+// noVoteUntil returns the monotonic time from which a replica opened now may vote and campaign
+// (replica.P3).
 func (h *Host) noVoteUntil() int64 {
 	return h.opts.Mono() + int64(h.StartupWait())
 }
 
-// StartupWait is how long after OpenHost replicas that were opened from disk neither vote nor campaign (P3): readiness waits for it.
+// StartupWait returns how long replicas opened from disk neither vote nor campaign (replica.P3).
+// The node's readiness waits for it.
 func (h *Host) StartupWait() time.Duration {
 	return h.startupWait
 }
@@ -268,14 +277,14 @@ func (h *Host) orphanLife() int64 {
 	return 4 * int64(h.opts.TickInterval) * int64(h.opts.ElectionTicks)
 }
 
-// SetClusterID sets the id that own timetags carry, 1 to 127. It must be known before a group can lead.
+// SetClusterID sets the cluster id in local timetags, 1 to 127. Call it before any group leads.
 func (h *Host) SetClusterID(id uint8) { h.cluster.Store(uint32(id)) }
 
-// ClusterID is what SetClusterID set last, 0 before.
+// ClusterID returns the id last passed to SetClusterID, or 0.
 func (h *Host) ClusterID() uint8 { return uint8(h.cluster.Load()) }
 
-// SetDiskFull makes every write fail with ErrDiskFull, or accepts writes again. No snapshots are received meanwhile. The groups that
-// HostOptions.Reserved names go on.
+// SetDiskFull sets whether writes and incoming snapshots fail with ErrDiskFull. Groups selected by
+// HostOptions.Reserved are exempt.
 func (h *Host) SetDiskFull(full bool) { h.diskFull.Store(full) }
 
 // Group returns the member that this node has in a partition's group, nil if it has none.
@@ -292,7 +301,7 @@ func (h *Host) Each(fn func(*Group)) {
 	}
 }
 
-// all returns every group, in the order of their ids: what a host does depends on nothing but what it was given. It is not to be changed.
+// all returns every group, sorted by id so that the host is deterministic. Do not modify the slice.
 func (h *Host) all() []*Group {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
@@ -305,7 +314,7 @@ func (h *Host) put(g *Group) {
 	h.sort()
 }
 
-// drop takes a group out; the caller holds mu.
+// drop removes a group; the caller holds mu.
 func (h *Host) drop(p keys.PartitionID) {
 	delete(h.groups, p)
 	h.sort()
@@ -331,7 +340,7 @@ func (h *Host) Failed() map[keys.ReplicaID]string {
 
 func (h *Host) changed() { h.opts.OnChange() }
 
-// shard spreads groups over workers; a group always has the same one.
+// shard returns the worker of a group, which never changes.
 func (h *Host) shard(g *Group) int {
 	p := g.id.Partition
 	return int((uint32(p.Table)*31 + uint32(p.Index)) % uint32(len(h.raft)))
@@ -373,7 +382,7 @@ func (h *Host) countJob(j job, n int32) {
 	}
 }
 
-// StepRaft does one round for every group that has work, on one shard. It says whether there was any.
+// StepRaft runs one round for each group of a shard that has work, and reports whether any had.
 func (h *Host) StepRaft(shard int) bool {
 	groups := h.raft[shard].take()
 	out := &h.out[shard]
@@ -386,7 +395,7 @@ func (h *Host) StepRaft(shard int) bool {
 	return len(groups) > 0
 }
 
-// StepApply applies what is committed, on one shard.
+// StepApply applies the committed entries of the groups of one shard.
 func (h *Host) StepApply(shard int) bool {
 	groups := h.apply[shard].take()
 	for i, g := range groups {
@@ -399,7 +408,7 @@ func (h *Host) StepApply(shard int) bool {
 	return len(groups) > 0
 }
 
-// StepJob does one long job if there is one.
+// StepJob runs one queued job, and reports whether there was one.
 func (h *Host) StepJob(ctx context.Context) bool {
 	for _, queue := range []chan job{h.births, h.jobs, h.sends} {
 		select {
@@ -426,7 +435,7 @@ func (h *Host) do(ctx context.Context, j job) {
 	}
 }
 
-// Tick lets time pass for every group: one tick of raft, whatever the time since the last one.
+// Tick advances every group by one raft tick, regardless of the time since the last call.
 func (h *Host) Tick() {
 	now := h.opts.Lease()
 	for _, g := range h.all() {
@@ -438,7 +447,7 @@ func (h *Host) Tick() {
 	h.beats.flush(h.opts.Transport)
 }
 
-// StepMaintain truncates the logs of all groups as far as they may be. It may be called at any time.
+// StepMaintain runs each group's periodic work, such as log truncation. It may be called at any time.
 func (h *Host) StepMaintain() {
 	h.forgetOldPromise()
 	for _, g := range h.all() {
@@ -452,10 +461,10 @@ func (h *Host) Shards() int { return len(h.raft) }
 // snapshotWorkers bounds how many snapshots a node makes or installs at a time.
 const snapshotWorkers = 2
 
-// maintainEvery is the pause between two looks at what of the logs is still needed.
+// maintainEvery is the interval at which Run calls StepMaintain.
 const maintainEvery = time.Second
 
-// Run drives all groups until ctx ends. The log store's Run is the caller's business; it must outlive this one.
+// Run drives all groups until ctx ends. The caller must keep the log store running until Run returns.
 func (h *Host) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for i := range h.raft {
@@ -475,8 +484,8 @@ func (h *Host) Run(ctx context.Context) error {
 	g.Go(func() error { return h.runPurge(ctx) })
 	g.Go(func() error { return every(ctx, h.opts.TickInterval, h.Tick) })
 	g.Go(func() error { return every(ctx, maintainEvery, h.StepMaintain) })
-	// Nobody makes the checkpoints any more that were begun, and whoever flushes such an engine waits for that: they are given up until all have ended. So
-	// is what waits for room on a full disk.
+	// After ctx ends, no worker finishes pending checkpoints, and a flush of their engines would
+	// block. Keep aborting them, and all waits for disk space, until every worker has returned.
 	giveUp := func() {
 		h.opts.Shared.Interrupt()
 		h.abandonCheckpoints()
@@ -524,7 +533,8 @@ func every(ctx context.Context, d time.Duration, fn func()) error {
 	}
 }
 
-// Abort makes every group refuse what comes and answer what waits, as after a crash but for the answers. The groups stay open until Close.
+// Abort makes every group fail new and waiting requests. It resembles a crash, except that callers
+// get a response. The groups stay open until Close.
 func (h *Host) Abort() {
 	for _, g := range h.all() {
 		g.shut(ErrClosed)
@@ -586,7 +596,7 @@ func (h *Host) FinishSnapshot(from keys.NodeID, sh transport.SnapshotHeader, dir
 	h.removeDir(dir)
 }
 
-// Unreachable implements transport.Handler: raft probes the members on that node instead of sending blindly.
+// Unreachable implements transport.Handler: raft switches the members on that node to probing.
 func (h *Host) Unreachable(node keys.NodeID) {
 	for _, g := range h.all() {
 		nodes := g.nodes.Load()

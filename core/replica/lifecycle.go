@@ -23,36 +23,37 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
-// A replica's directory is in one of the data directories (dirs.go). It is named table.index.member and holds
+// Each replica has a directory TABLE.INDEX.MEMBER in one of the data directories (dirs.go):
 //
-//	CURRENT    the name of the engine's directory; what is not named here is rubbish left by a crash
-//	db-N       an engine, or a snapshot being received; with a file HELD, the log before it (held.go)
+//	CURRENT    names the engine's directory; any other engine is garbage left by a crash
+//	db-N       an engine, or a snapshot being received; a file HELD has its retained log (held.go)
 //	snap-N     a checkpoint that is sent to other members
-//	cut.ID     a checkpoint at the barrier of a cut (cut.go); it does not outlive the process
-//	loads/ID   files that a load will take in (stage.go)
+//	cut.ID     a checkpoint at the barrier of a cut (cut.go); removed at the next start
+//	loads/ID   staged files of a bulk load (stage.go)
 
 const currentName = "CURRENT"
 
-// firstIndex is the index, and the term, of the state that the members of a new group start from. A member that is added later starts
-// at 0 instead, so its leader sends a snapshot.
+// firstIndex is the index and the term of a new group's initial state. A member that is added later
+// starts at 0 instead, so that its leader sends a snapshot.
 const firstIndex = 1
 
 // Spec describes a replica to be created.
 type Spec struct {
 	ID keys.ReplicaID
-	// Initial holds all members of a group that has never run; every one of them starts from the same state. Empty for a member that
-	// is added to a running group.
+	// Initial lists all members of a new group, which start from the same state. It is empty for a
+	// member that joins a running group.
 	Initial []Member
-	Table   []byte // JSON table descriptor, kept as an own record
-	// Campaign lets this member stand for election at once; one of the initial members should.
+	Table   []byte // JSON table descriptor, stored under a metadata key
+	// Campaign makes this member campaign at once. Set it for one of the initial members.
 	Campaign bool
-	// Rows that a new group begins with; of a group with one initial member only, since every other one must begin with the same.
+	// Rows are the initial rows of a new group. They require a single initial member, because all
+	// initial members must start from the same state.
 	Rows []mutation.Mutation
-	// Epoch of a group that takes the place of one that is lost; 0 for others.
+	// Epoch is the epoch of a group that replaces a lost one; otherwise 0.
 	Epoch uint64
 	// Gated makes the replica wait for Group.Admit.
 	Gated bool
-	// SizeBytes is how large the replica will be once it has caught up, 0 = unknown. It guides the choice of a disk.
+	// SizeBytes is the expected size once caught up, 0 = unknown. It guides the choice of a disk.
 	SizeBytes uint64
 	// Parent makes the replica the child of a split, which gets its first state from this node's
 	// replica of that partition. Initial must be empty.
@@ -62,7 +63,7 @@ type Spec struct {
 // ErrExists is returned by Create if the node already has a member of that group.
 var ErrExists = errors.New("replica exists")
 
-// Create makes a replica and starts it. It is durable when Create returns; created again, with the same id, it is ErrExists.
+// Create creates a replica durably and starts it. Creating it again returns ErrExists.
 func (h *Host) Create(spec Spec) error {
 	p := spec.ID.Partition
 	if len(spec.Rows) > 0 && len(spec.Initial) != 1 {
@@ -83,7 +84,7 @@ func (h *Host) Create(spec Spec) error {
 	if err != nil {
 		return fmt.Errorf("create replica %s: %w", spec.ID, err)
 	}
-	g.noVoteUntil = 0 // it has promised nothing to anybody yet
+	g.noVoteUntil = 0 // a new replica has granted no lease
 	g.barrier.reveal()
 	g.gate.Store(gateOf(spec.Gated))
 	if spec.Campaign {
@@ -92,7 +93,7 @@ func (h *Host) Create(spec Spec) error {
 	h.mu.Lock()
 	h.put(g)
 	h.mu.Unlock()
-	if spec.Campaign && !spec.Gated { // behind the gate it stands when time begins to pass
+	if spec.Campaign && !spec.Gated { // a gated replica campaigns at its first ticks after Admit
 		g.mu.Lock()
 		err = g.campaign()
 		g.mu.Unlock()
@@ -106,7 +107,7 @@ func (h *Host) Create(spec Spec) error {
 	return err
 }
 
-// make makes the files of a replica where there is a place for it, and opens it.
+// make chooses a data directory, creates the replica's files there, and opens the replica.
 func (h *Host) make(spec Spec) (*Group, error) {
 	d, err := h.placeFor(spec)
 	if err != nil {
@@ -139,7 +140,8 @@ func (h *Host) reserve(id keys.ReplicaID) error {
 	return nil
 }
 
-// initialise writes the first state. CURRENT is written last: a crash before leaves rubbish, after it a replica.
+// initialise writes a replica's first state. CURRENT comes last: a crash before it leaves garbage,
+// and a crash after it a complete replica.
 func (h *Host) initialise(dir string, spec Spec) error {
 	table, err := parseTable(spec.Table)
 	if err != nil {
@@ -196,7 +198,7 @@ func (h *Host) initialise(dir string, spec Spec) error {
 	return h.syncDir(filepath.Dir(dir))
 }
 
-// replicaDir is where a replica is, or would be.
+// replicaDir returns the directory of a replica; that of an unknown one is in the home directory.
 func (h *Host) replicaDir(id keys.ReplicaID) string {
 	h.mu.RLock()
 	d := h.where[id]
@@ -227,7 +229,7 @@ func parseReplicaDir(name string) (keys.ReplicaID, error) {
 	return keys.ReplicaID{Partition: p, Member: member}, nil
 }
 
-// openAll opens what is on disk, several at a time.
+// openAll opens the replicas on disk, several at a time.
 func (h *Host) openAll() error {
 	var opening errgroup.Group
 	opening.SetLimit(h.opts.Openers)
@@ -254,7 +256,7 @@ func compareIDs(a, b keys.ReplicaID) int {
 	return cmp.Or(cmp.Compare(a.Partition.Table, b.Partition.Table), cmp.Compare(a.Partition.Index, b.Partition.Index), cmp.Compare(a.Member, b.Member))
 }
 
-// findReplicas looks where the replicas are.
+// findReplicas returns the data directories in which each replica appears.
 func (h *Host) findReplicas() (found map[keys.ReplicaID][]*dataDir, err error) {
 	found = map[keys.ReplicaID][]*dataDir{}
 	for _, d := range h.dirs {
@@ -277,7 +279,8 @@ func (h *Host) findReplicas() (found map[keys.ReplicaID][]*dataDir, err error) {
 	return found, nil
 }
 
-// oneOf picks the directory that a replica is in: where it was made twice, because the first attempt failed, the one that got a pointer file.
+// oneOf picks the data directory of a replica. If a failed creation left it in several, the one
+// with a CURRENT file wins.
 func (h *Host) oneOf(id keys.ReplicaID, dirs []*dataDir) *dataDir {
 	pick := dirs[0]
 	for _, d := range dirs[1:] {
@@ -298,8 +301,8 @@ func (h *Host) oneOf(id keys.ReplicaID, dirs []*dataDir) *dataDir {
 	return pick
 }
 
-// removeStrayLogs drops the logs of replicas whose directory is gone: their removal was cut short. Where a data directory is lost, they may
-// have been in there.
+// removeStrayLogs removes the logs of replicas without a directory, whose removal was interrupted.
+// If a data directory is lost, they may have been in it, and are marked as failed instead.
 func (h *Host) removeStrayLogs(known map[keys.ReplicaID]bool) error {
 	lost := h.lostDirs()
 	for _, id := range h.opts.Log.Replicas() {
@@ -316,10 +319,12 @@ func (h *Host) removeStrayLogs(known map[keys.ReplicaID]bool) error {
 	return nil
 }
 
-// openExisting opens a replica, or quarantines it. The error is one that says nothing about the replica.
+// openExisting opens a replica or quarantines it. It returns only errors that are the node's fault
+// rather than the replica's.
 func (h *Host) openExisting(id keys.ReplicaID, dir string) error {
 	if _, err := h.readCurrent(dir); errors.Is(err, errNoCurrent) && h.opts.Log.Log(id).HardState() == nil {
-		// Creation writes CURRENT before the log. With a log the file was lost, or a removal was cut short, which will be ordered again.
+		// Creation writes CURRENT before the log, so this one never finished. With a log, either
+		// CURRENT was lost or a removal was interrupted, which will be ordered again.
 		h.opts.Logger.Info("removing a replica whose creation was interrupted", "replica", id.String())
 		h.removeDir(dir)
 		h.forgetPlace(id)
@@ -343,20 +348,22 @@ func (h *Host) openExisting(id keys.ReplicaID, dir string) error {
 	return nil
 }
 
-// deniedBySystem says whether the operating system refused something for a reason that lies outside of the data. Then all replicas are
-// as good as they were, and none may be thrown away: the node must not start before an operator has seen to it.
+// deniedBySystem reports whether an operating system error is unrelated to the stored data. The
+// replicas are then intact and must not be discarded, so the node refuses to start until an
+// operator fixes the cause.
 func deniedBySystem(err error) bool {
 	return exhausted(err) ||
 		errors.Is(err, syscall.EACCES) || errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.EROFS) // the wrong user, or mounted read-only
 }
 
-// exhausted says whether something ran out that may be there again in a moment: files, memory, room on the disk.
+// exhausted reports whether err is a temporary lack of file descriptors, memory or disk space.
 func exhausted(err error) bool {
 	return space.IsFull(err) || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
 }
 
-// quarantineOlder chooses between two members of one group: a removal that failed leaves the older one behind. It returns the one that
-// is to run: one that its own configuration knows, else the one that was made later. The caller holds mu.
+// quarantineOlder chooses between two members of one group on this node, as left by a failed
+// removal. It returns the one that is in its own configuration, or else the newer one, and
+// quarantines the other. The caller holds mu.
 func (h *Host) quarantineOlder(a, b *Group) *Group {
 	_, aKnown := a.conf.find(a.id.Member)
 	_, bKnown := b.conf.find(b.id.Member)
@@ -372,7 +379,7 @@ func (h *Host) quarantineOlder(a, b *Group) *Group {
 	return a
 }
 
-// open opens a replica whose directory has a CURRENT, and brings its log to what the engine says (P4).
+// open opens a replica that has a CURRENT file, and reconciles its log with its engine (replica.P4).
 func (h *Host) open(id keys.ReplicaID, dir string) (_ *Group, err error) {
 	g := newGroup(h, id, dir)
 	current, err := h.readCurrent(dir)
@@ -402,12 +409,12 @@ func (h *Host) open(id keys.ReplicaID, dir string) (_ *Group, err error) {
 	g.rowsAt = applied.Index
 	g.appliedTerm.Store(applied.Term)
 	g.noVoteUntil = h.noVoteUntil()
-	g.barrier.hide(h.opts.Mono()) // a barrier may lie behind it that others still stand at
+	g.barrier.hide(h.opts.Mono()) // leaders may still be paused at a barrier that it has passed
 	g.gate.Store(gateOf(h.opts.Gated))
 	if err := g.newRaft(applied.Index); err != nil {
 		return nil, err
 	}
-	// Last: until here CURRENT may be wrong, and what it does not name may be the only copy.
+	// Sweep last: until now CURRENT could have been wrong, and another directory the only copy.
 	if err := h.sweepDir(dir, current); err != nil {
 		return nil, err
 	}
@@ -426,7 +433,7 @@ func (g *Group) engineOptions() engine.Options {
 	return g.host.engineOptions(func(err error) { g.quarantine(fmt.Errorf("engine: %w", err)) })
 }
 
-// openEngine opens an engine that is there: a new one in its place would only hide what is lost.
+// openEngine opens an existing engine. Creating an empty one instead would hide the data loss.
 func (g *Group) openEngine(dir string) (*engine.Engine, error) {
 	opts := g.engineOptions()
 	opts.MustExist = true
@@ -457,12 +464,13 @@ func (g *Group) loadMetadata() error {
 	}
 	s, _ := m.loads.active()
 	g.ingest.setPartial(s.Phase == load.Ingesting)
-	g.staging.markUsed() // until a sweep has looked
+	g.staging.markUsed() // until a sweep finds no staged files
 	return nil
 }
 
-// reconcile brings the log and the HardState to the applied state. The engine may be ahead after a snapshot was swapped in and the log
-// was not reset yet; it may never be so far behind that entries are missing in between.
+// reconcile makes the log and the HardState consistent with the applied state. The engine may be
+// ahead, if a snapshot was installed and the log not yet reset. It is an error if the log lacks the
+// entries that follow the applied index.
 func (h *Host) reconcile(g *Group, dir string, applied engine.Applied) error {
 	if err := g.log.Check(); err != nil {
 		return err
@@ -523,7 +531,7 @@ func (h *Host) reconcile(g *Group, dir string, applied engine.Applied) error {
 	return h.writeNow(write)
 }
 
-// writeNow writes to the log store and waits, whether or not the store is being run.
+// writeNow writes to the log store and waits for the result, whether or not Store.Run is running.
 func (h *Host) writeNow(w logstore.Write) error {
 	done := make(chan error, 1)
 	w.Done = func(err error) { done <- err }
@@ -554,12 +562,12 @@ func (h *Host) readCurrent(dir string) (string, error) {
 	return name, nil
 }
 
-// writeCurrent replaces the pointer atomically.
+// writeCurrent replaces the CURRENT file atomically.
 func (h *Host) writeCurrent(dir, name string) error {
 	return h.writeSmall(dir, currentName, []byte(name+"\n"))
 }
 
-// sweepDir removes what a crash left behind, and keeps new directory names clear of old ones.
+// sweepDir removes the leftovers of a crash, and raises dirSeq so that new names do not collide.
 func (h *Host) sweepDir(dir, current string) error {
 	names, err := h.fs.List(dir)
 	if err != nil {
@@ -578,7 +586,7 @@ func (h *Host) sweepDir(dir, current string) error {
 	return nil
 }
 
-// Remove deletes a replica and its data. Removing what is not there is no error.
+// Remove deletes a replica and its data. Removing an unknown replica is not an error.
 func (h *Host) Remove(id keys.ReplicaID) error {
 	h.mover.swapping.Lock()
 	defer h.mover.swapping.Unlock()
@@ -596,8 +604,8 @@ func (h *Host) Remove(id keys.ReplicaID) error {
 			h.opts.Logger.Warn("cannot close a replica that is being removed", "replica", id.String(), "error", err)
 		}
 	}
-	// The directory first, and durably: a log without a directory is removed at the next start, a directory without its log would be
-	// opened, and would have forgotten its votes.
+	// Remove the directory first, and durably. The next start removes a log without a directory,
+	// but would open a directory without its log, as a replica that has forgotten its votes.
 	if err := h.retireLost(); err != nil {
 		return fmt.Errorf("remove replica %s: %w", id, err)
 	}
@@ -618,7 +626,7 @@ func (h *Host) Remove(id keys.ReplicaID) error {
 	return nil
 }
 
-// removeCurrent makes a replica's directory one that is rubbish, also after a crash.
+// removeCurrent durably removes CURRENT, which turns a replica's directory into garbage.
 func (h *Host) removeCurrent(dir string) error {
 	err := h.fs.Remove(filepath.Join(dir, currentName))
 	if isNotExist(err) {
@@ -630,7 +638,8 @@ func (h *Host) removeCurrent(dir string) error {
 // close ends a group: nothing of it runs when close returns.
 func (g *Group) close() error {
 	g.shut(ErrClosed)
-	g.opened.Load().Interrupt() // who holds the locks may be waiting for room on the disk, which may come of this removal only
+	// The holders of the locks below may be waiting for disk space that only this removal can free.
+	g.opened.Load().Interrupt()
 	g.mu.Lock()
 	g.rn = nil
 	g.abortUselessTransfers()

@@ -8,7 +8,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
-// metadata is the applied state that decides what becomes of an entry, as stored in the replica's
+// metadata is the applied state that determines the effect of an entry, as stored in the replica's
 // metadata keys (docs/formats/engine.md). A published value is immutable: the applier edits a copy
 // and publishes it after the engine has committed the matching batch.
 type metadata struct {

@@ -19,19 +19,19 @@ import (
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
-// A follower moves to another data directory in two phases. While it runs, its table files are copied.
-// Then it is closed, the rest is copied, and it is opened from the copy, as after a restart. Its raft log
-// stays where it is.
+// A follower moves to another data directory in two phases. First its SSTables are copied while it
+// runs. Then it is closed, the remaining files are copied, and it is reopened from the copy, as
+// after a restart. Its raft log does not move.
 //
-// The copy is no replica until it has a CURRENT file. The original gets a file named movedName before
-// that, so that after a crash with both, the copy is used and the original removed.
+// The copy becomes a replica when it gets a CURRENT file. Before that, the original gets a file
+// named movedName, so that if a crash leaves both, the copy is used and the original removed.
 const movedName = "MOVED"
 
 const (
 	moveEvery = time.Second
 	moveRetry = time.Minute // after a failure
-	// The live copy is repeated until a round copies less than closedCopyBytes. A replica that is written
-	// faster than it is copied stays after moveRounds.
+	// The live copy is repeated until a round copies less than closedCopyBytes. The move fails
+	// after moveRounds if the replica is written faster than it is copied.
 	closedCopyBytes = 128 << 20
 	moveRounds      = 10
 	moveChunkBytes  = 1 << 20
@@ -50,7 +50,7 @@ type mover struct {
 	swapping sync.Mutex
 }
 
-// copiedOf is how much the running attempt has copied of a replica.
+// copiedOf returns the bytes of a replica that the running attempt has copied.
 func (m *mover) copiedOf(id keys.ReplicaID) uint64 {
 	if c := m.attempt.Load(); c != nil && c.g.id == id {
 		return c.copied.Load()
@@ -66,7 +66,7 @@ type moveOrder struct {
 // DirOf is the entry of Dirs that a replica is in.
 func (h *Host) DirOf(id keys.ReplicaID) string { return filepath.Dir(h.replicaDir(id)) }
 
-// WantMove has Run move a follower to an entry of Dirs, in place of the move that was wanted before. An
+// WantMove asks Run to move a follower to an entry of Dirs, and replaces any earlier request. An
 // empty dir only cancels.
 func (h *Host) WantMove(id keys.ReplicaID, dir string) {
 	if dir == "" {
@@ -90,7 +90,7 @@ func (h *Host) runMoves(ctx context.Context) error {
 	return nil
 }
 
-// move carries out an order for as long as it is wanted. After an error the replica is where it was.
+// move executes an order while wanted returns true. After an error the replica has not moved.
 func (h *Host) move(ctx context.Context, order moveOrder, wanted func() bool) error {
 	g := h.Group(order.id.Partition)
 	if g == nil || g.id != order.id || h.DirOf(g.id) == order.dir {
@@ -168,9 +168,9 @@ func (c *dirCopy) checkIdle() error {
 	return nil
 }
 
-// mirror makes the copy of the engine's directory equal to the original, and returns the bytes that it
-// copied. A table file is only appended to, and its name is not used again, so one of the same size is
-// the same. While the engine is live, other files are skipped and table files may vanish.
+// mirror makes the copy of the engine's directory equal to the original, and returns the bytes that
+// it copied. SSTables are append-only and their names are never reused, so equal size means equal
+// content. While the engine is live, other files are skipped and SSTables may vanish.
 func (c *dirCopy) mirror(ctx context.Context, live bool) (copied int64, err error) {
 	fs, from, to := c.h.fs, filepath.Join(c.g.dir, c.current), filepath.Join(c.to, c.current)
 	names, err := fs.List(from)
@@ -245,8 +245,8 @@ func (c *dirCopy) pace(ctx context.Context, bytes int64) error {
 	return retry.Sleep(ctx, time.Duration(bytes)*time.Second/time.Duration(c.h.opts.MoveBytesPerSecond))
 }
 
-// swap closes the group and opens it again: from the copy, or after an error from the original. The
-// closed group stays listed meanwhile, or the control plane would take the replica for lost.
+// swap closes the group and reopens it from the copy, or after an error from the original. The
+// closed group stays listed meanwhile, or the control plane would consider the replica lost.
 func (c *dirCopy) swap(ctx context.Context) error {
 	h, g := c.h, c.g
 	h.mover.swapping.Lock()
@@ -263,7 +263,8 @@ func (c *dirCopy) swap(ctx context.Context) error {
 		next, err = c.openCopy(ctx)
 	}
 	if err != nil {
-		// With two CURRENT files the copy wins after a restart, so the original runs only once the copy's is gone.
+		// With two CURRENT files the copy wins after a restart, so the original runs only once the
+		// copy's is gone.
 		undone := h.removeCurrent(c.to)
 		if undone == nil {
 			next, undone = h.open(g.id, g.dir)

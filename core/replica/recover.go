@@ -9,12 +9,12 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
-// Recover makes a replica the only voter of its group, without asking the others: they are lost for good, and with them whatever they had
-// acknowledged and this one has not. Everything in its log takes effect; changes of members among it do not, they were decided in the
-// group that is no more. epoch is that of the group from now on, above the old one. A replica of that epoch, or of a later one, is left
-// as it is. One on hold runs again.
+// Recover forces a replica to be the only voter of its group. The other members are abandoned, and
+// writes that only they had are lost. All entries in this replica's log take effect, except for
+// configuration changes, which the old group decided. epoch is the group's new epoch; a replica
+// already at or above it is left unchanged. A replica quarantined by Hold runs again.
 //
-// If any of the other members still runs, two groups answer for one partition: the caller makes sure that they never do.
+// The caller must ensure that no other member runs again, or two groups would serve one partition.
 func (h *Host) Recover(id keys.ReplicaID, epoch uint64) error {
 	h.mover.swapping.Lock()
 	defer h.mover.swapping.Unlock()
@@ -41,7 +41,7 @@ func (h *Host) recover(id keys.ReplicaID, epoch uint64) error {
 	if err == nil {
 		err = h.rewriteConf(g, epoch)
 	}
-	// Whatever became of it, what is on disk now is opened again.
+	// Reopen the replica from disk, whether or not the rewrite succeeded.
 	again, openErr := h.open(id, g.dir)
 	h.mu.Lock()
 	if openErr != nil {
@@ -57,7 +57,8 @@ func (h *Host) recover(id keys.ReplicaID, epoch uint64) error {
 	return errors.Join(err, openErr)
 }
 
-// takeOut removes a group from those that run, and keeps its place. It returns nil where there is nothing to do.
+// takeOut removes a group from the running ones, and reserves its partition against Create. It
+// returns nil if there is nothing to do.
 func (h *Host) takeOut(id keys.ReplicaID, epoch uint64) (*Group, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -79,7 +80,7 @@ func (h *Host) takeOut(id keys.ReplicaID, epoch uint64) (*Group, error) {
 	return g, nil
 }
 
-// rewriteConf writes the new configuration beside the applied state that it is for.
+// rewriteConf durably stores the new configuration in the engine, at its applied index.
 func (h *Host) rewriteConf(g *Group, epoch uint64) error {
 	current, err := h.readCurrent(g.dir)
 	if err != nil {

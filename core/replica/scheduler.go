@@ -8,7 +8,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/transport"
 )
 
-// scheduler is the list of groups that have work. A group stands on it at most once, so its length is bounded by the number of groups.
+// scheduler lists the groups that have work. A group appears at most once, which bounds the list.
 type scheduler struct {
 	mu     sync.Mutex // guards dirty
 	dirty  []*Group
@@ -31,7 +31,8 @@ func (s *scheduler) push(g *Group) {
 	}
 }
 
-// take returns the groups that have work. Only one goroutine takes from a scheduler; the slice is its until it takes again.
+// take returns the groups that have work. Only one goroutine may call it, and owns the slice until
+// its next call.
 func (s *scheduler) take() []*Group {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -40,7 +41,7 @@ func (s *scheduler) take() []*Group {
 	return taken
 }
 
-// each calls fn for the groups that have work, and says whether there were any.
+// each calls fn for the groups that have work, and reports whether there were any.
 func (s *scheduler) each(fn func(*Group)) bool {
 	groups := s.take()
 	for i, g := range groups {
@@ -63,7 +64,8 @@ func (s *scheduler) run(ctx context.Context, step func() bool) error {
 	}
 }
 
-// outbox collects the messages of one round by node: each node gets them with one call, in the order in which they first had one.
+// outbox batches the messages of one round into one Send per node. Nodes are served in the order of
+// their first message.
 type outbox struct {
 	at    map[keys.NodeID]int // index into boxes
 	boxes []box

@@ -7,28 +7,31 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
-// While a table publishes or receives anything, the leader of each of its partitions proposes one entry about once a second, whether or not
-// there are writes. It carries a closed timestamp (S0), by which readers tell a partition that is idle from one that is behind, and on its
-// way the progress that sinks have confirmed, or that a stream has been given up to here, or gets what is before here from a log archive.
+// While a table publishes or receives, each of its leaders proposes a tick entry about once a
+// second, even without writes. The entry carries a closed timestamp (S0), by which readers tell an
+// idle partition from a lagging one. It also records, for each stream, the progress that its sink
+// has confirmed, a gap, or that earlier entries must come from a log archive.
 
-// tickApartNanos is the least time between two such entries: maintainEvery, with room for a timer that comes early.
+// tickApartNanos is the minimum time between tick entries. It is below maintainEvery, so that an
+// early timer does not skip one.
 const tickApartNanos = int64(maintainEvery) / 2
 
 const (
-	// leastFreed is how much of the log a progress must let go to be proposed on a full disk, of which the entry takes some.
+	// leastFreed is how much log a stream's progress must release to justify an entry on a full disk.
 	leastFreed = 64 << 10
-	// fullNanos is for how long a leader's disk is full, and no stream frees any of it, before their log is let go. If another member had room it would
-	// lead by then.
+	// fullNanos is how long a leader's disk must be full, with no stream releasing log, before
+	// their retained log is discarded. By then a member with free space would have taken over.
 	fullNanos = int64(time.Minute)
 )
 
-// tickStreams proposes the entry if it is due.
+// tickStreams proposes a tick entry if one is due.
 func (g *Group) tickStreams() {
 	state := g.meta.Load()
 	if len(state.streams) == 0 && len(state.table.Inbound) == 0 {
 		return
 	}
-	// A log archive ends where a table was dropped: it would lead to later moments, at which another table may have had the name.
+	// The log archive of a dropped table must end at the drop: at later times its name may belong
+	// to another table.
 	if state.table.Status == metaapi.TableDropped {
 		return
 	}
@@ -42,17 +45,17 @@ func (g *Group) tickStreams() {
 		return
 	}
 	if err := g.prop.appendTick(term, muts, func(Result) { g.streams.endTick() }); err != nil {
-		g.streams.endTick() // the next one will do: what it is to carry is known then as well
+		g.streams.endTick() // the next tick entry will carry the same information
 		return
 	}
 	g.host.wakeRaft(g)
 }
 
-// appendTick appends an entry of its own, which closes the moment at which it is appended: whatever is appended later is stamped later, by this
-// leader or by one that has applied the entry (S0).
+// appendTick appends a tick entry, which advances the closed timestamp to its own (S0). Later
+// entries get larger timestamps, from this leader or from one that has applied the entry.
 func (p *proposer) appendTick(term uint64, muts []mutation.Mutation, done func(Result)) error {
 	return p.appendAlone(mutation.KindData, nil, done, func(e *pendingEntry) error {
-		if p.term != term { // muts may hold progress that is valid only then
+		if p.term != term { // muts may have progress that is valid only in that term
 			return ErrAborted
 		}
 		ts := p.timestamp()
