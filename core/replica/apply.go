@@ -16,7 +16,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
-// applyTask is one message to raft's apply thread, or the installation of a snapshot. Tasks of a group are carried out in order.
+// applyTask is one message to raft's apply thread, or the installation of a snapshot. A group's
+// tasks run in order.
 type applyTask struct {
 	entries   []*raftpb.Entry
 	responses []*raftpb.Message
@@ -28,8 +29,8 @@ type applyTask struct {
 	ingest bool // its one entry is an ingest, see split
 }
 
-// enqueueApply queues a task. Only a leader's clients wait for it to be carried out: a follower lets small ones gather until the next
-// tick, and applies them as one batch.
+// enqueueApply queues a task. Only a leader has clients that wait for it, so a follower lets small
+// tasks accumulate until the next tick, and applies them as one batch.
 func (g *Group) enqueueApply(t applyTask) {
 	s := g.soft.Load()
 	if waiting := g.tasks.push(t); s.role == raft.StateLeader || waiting >= lazyApplyBytes || t.snapshot != nil || t.changesConf() || t.splits() {
@@ -37,7 +38,7 @@ func (g *Group) enqueueApply(t applyTask) {
 	}
 }
 
-// lazyApplyBytes is how much a follower leaves to the next tick.
+// lazyApplyBytes is the amount of queued entries at which a follower applies before the next tick.
 const lazyApplyBytes = 64 << 10
 
 func (t *applyTask) bytes() (n int) {
@@ -56,8 +57,8 @@ func (t *applyTask) changesConf() bool {
 	return false
 }
 
-// applyTasks carries out everything that waits, up to the first ingest, unless that may be carried out as well. Only the host calls it: its applier, or its
-// ingest worker.
+// applyTasks runs the queued tasks. It stops at the first ingest unless ingest is true. Only the
+// host's applier and its ingest worker call it.
 func (g *Group) applyTasks(ingest bool) {
 	var due []completion
 	defer func() {
@@ -68,7 +69,7 @@ func (g *Group) applyTasks(ingest bool) {
 	}()
 	g.applyMu.Lock()
 	defer g.applyMu.Unlock()
-	if g.barrier.paused() { // what comes waits in tasks; who ends the hold wakes the applier
+	if g.barrier.paused() { // tasks stay queued; endBarrier wakes the applier
 		return
 	}
 	tasks := g.tasks.take()
@@ -123,10 +124,10 @@ func (g *Group) applyTasks(ingest bool) {
 	g.reads.applied(g.applied.Load())
 }
 
-// applyBatchBytes bounds what is applied as one batch, beyond the first task.
+// applyBatchBytes bounds the tasks that are applied as one batch. A single task may exceed it.
 const applyBatchBytes = 1 << 20
 
-// batchOf is how many of the first tasks are applied together.
+// batchOf returns how many leading tasks to apply as one batch.
 func batchOf(tasks []applyTask) int {
 	bytes := tasks[0].bytes()
 	for n := 1; n < len(tasks); n++ {
@@ -138,19 +139,19 @@ func batchOf(tasks []applyTask) int {
 	return len(tasks)
 }
 
-// applier builds the engine batch of one task.
+// applier builds the engine batch for a run of committed entries.
 type applier struct {
 	g       *Group
 	eng     *engine.Engine
 	batch   *engine.Batch
 	applied engine.Applied
 	changes []appliedChange
-	index   uint64     // of the entry at hand
-	term    uint64     // likewise
-	meta    *metadata  // after everything before it
-	edited  bool       // meta is a copy that is not the group's yet
+	index   uint64     // of the current entry
+	term    uint64     // of the current entry
+	meta    *metadata  // includes the effects of all earlier entries
+	edited  bool       // meta is a copy that is not published yet
 	born    bool       // a split among the entries has a child to fill
-	barrier *storedCut // that the newest entry holds, see cut.go
+	barrier *storedCut // the cut record in the last entry, if any; see cut.go
 }
 
 type appliedChange struct {
@@ -158,7 +159,7 @@ type appliedChange struct {
 	next conf
 }
 
-// applyEntries applies tasks as one batch, up to the first barrier of a cut; rest is what is behind it.
+// applyEntries applies tasks as one batch, up to the first cut record. rest is the tasks after it.
 func (g *Group) applyEntries(tasks []applyTask, due []completion) (rest []applyTask, _ []completion, err error) {
 	g.engMu.RLock()
 	defer g.engMu.RUnlock()
@@ -196,7 +197,8 @@ func (g *Group) applyEntries(tasks []applyTask, due []completion) (rest []applyT
 	return rest, due, nil
 }
 
-// splitTasks parts tasks behind the first n entries of task i. Raft is told of a task once all of it is applied.
+// splitTasks splits tasks after the first n entries of task i. That task's responses go with its
+// second part, because raft must learn of it only once it is fully applied.
 func splitTasks(tasks []applyTask, i, n int) (now, later []applyTask) {
 	t := tasks[i]
 	if n == len(t.entries) {
@@ -207,8 +209,9 @@ func splitTasks(tasks []applyTask, i, n int) (now, later []applyTask) {
 	return now, append([]applyTask{t}, tasks[i+1:]...)
 }
 
-// reportApplied tells raft. raft only counts what it has handed out, so it is told with whatever the group does next, unless much of it is
-// out, or something depends on what was applied.
+// reportApplied queues the tasks' responses for raft. Raft uses them mainly to limit unapplied
+// bytes, so they wait for the group's next round, unless many bytes are unreported, the
+// configuration changed, or a new leader waits to become ready.
 func (g *Group) reportApplied(tasks []applyTask, changed bool) {
 	responses := g.answers[:0]
 	for i := range tasks {
@@ -230,8 +233,8 @@ func (g *Group) reportApplied(tasks []applyTask, changed bool) {
 	clear(responses)
 }
 
-// unreportedBytes is how much may be applied without raft being woken for it: far less than MaxCommittedSizePerReady, at which it would stop
-// to hand out more.
+// unreportedBytes is how much may be applied before raft is woken to learn of it. It is far below
+// MaxCommittedSizePerReady, at which raft stops handing out entries.
 const unreportedBytes = 256 << 10
 
 func (g *Group) afterApply(a *applier) {
@@ -252,7 +255,7 @@ func (g *Group) afterApply(a *applier) {
 	// gofail: var crashAfterConfChange struct{}
 	// crash()
 	for _, c := range a.changes {
-		if g.rn != nil { // else the group is being closed, and waits for this
+		if g.rn != nil { // else close is waiting for this applier
 			g.rn.ApplyConfChange(c.cc)
 		}
 		g.conf, g.quiet.checked = c.next, false
@@ -263,7 +266,8 @@ func (g *Group) afterApply(a *applier) {
 	g.host.changed()
 }
 
-// entry adds one committed entry to the batch. dropped says that its effect was refused (P2); its index counts all the same.
+// entry adds one committed entry to the batch. A dropped entry has no effect (replica.P2), but
+// still advances the applied index.
 func (a *applier) entry(e *raftpb.Entry) (dropped bool, err error) {
 	if e.GetIndex() != a.applied.Index+1 {
 		return false, fmt.Errorf("broken promise: applied index is %d", a.applied.Index)
@@ -313,11 +317,11 @@ func (a *applier) mutations(e *raftpb.Entry) (dropped bool, err error) {
 	if err := mutation.Decode(e.GetData(), entry); err != nil {
 		return false, err
 	}
-	if entry.Term != e.GetTerm() { // (P2)
+	if entry.Term != e.GetTerm() { // (replica.P2)
 		a.g.logger.Warn("stale evaluation dropped", "index", e.GetIndex(), "evaluated", entry.Term, "term", e.GetTerm())
 		return true, nil
 	}
-	if entry.HLC <= a.applied.HLC { // (P1)
+	if entry.HLC <= a.applied.HLC { // (replica.P1)
 		return false, fmt.Errorf("broken promise: timestamp %d after %d", entry.HLC, a.applied.HLC)
 	}
 	a.noteTerm(entry)
@@ -374,8 +378,8 @@ func (a *applier) mutation(m *mutation.Mutation) error {
 	return nil
 }
 
-// delete removes a row. A table that exchanges rows with other clusters keeps that it was deleted, and when: it must win against what others
-// wrote before.
+// delete removes a row. A linked table stores a tombstone instead, which must win against older
+// writes of other clusters.
 func (a *applier) delete(m *mutation.Mutation) {
 	a.touch(m.Key, mutation.Value{Timetag: m.Timetag})
 	if a.meta.table.Linked {
@@ -414,7 +418,8 @@ func (a *applier) ownPut(name string, value []byte) error {
 	return nil
 }
 
-// sweep removes rows whose timetag is still the one that the sweep has seen. What is in the batch so far must be visible for that.
+// sweep removes the rows whose timetag is unchanged since the scan. It commits the pending batch
+// first, so that the comparison sees all earlier entries.
 func (a *applier) sweep(entry *mutation.Entry) error {
 	if a.batch.Len() > 0 {
 		if err := a.flushBatch(); err != nil {
@@ -452,7 +457,7 @@ func (a *applier) sweepBatch(muts []mutation.Mutation, now uint32) error {
 	return nil
 }
 
-// sweepRow removes a row while it is the one that was looked at.
+// sweepRow removes a row if it still has the timetag that the mutation names.
 func (a *applier) sweepRow(stored sweptRows, m *mutation.Mutation, now uint32) error {
 	v, ok, err := stored.get(m.Key)
 	if err != nil || !ok || v.Timetag != m.Timetag {
@@ -462,7 +467,7 @@ func (a *applier) sweepRow(stored sweptRows, m *mutation.Mutation, now uint32) e
 	if !v.Live(now) {
 		return nil
 	}
-	// A seed removes such rows, or a repair.
+	// Only a resync or a repair removes a live row.
 	a.g.rowsAt = a.index
 	if _, loading := a.meta.loads.active(); loading {
 		a.g.touched.remove(a.batch, m.Key)
@@ -470,7 +475,7 @@ func (a *applier) sweepRow(stored sweptRows, m *mutation.Mutation, now uint32) e
 	return nil
 }
 
-// flushBatch makes visible what the batch holds, as the state before the current entry.
+// flushBatch commits the batch, as the state before the current entry, and starts a new one.
 func (a *applier) flushBatch() error {
 	if err := a.commit(); err != nil {
 		return err
@@ -484,7 +489,7 @@ func (a *applier) commit() error {
 	a.g.touched.save(a.batch)
 	a.batch.SetApplied(a.applied)
 	if !a.eng.Fits(a.batch) {
-		a.g.checkpoints.finish() // it would wait for that
+		a.g.checkpoints.finish() // Commit would block until they are finished
 	}
 	if err := a.eng.Commit(a.batch); err != nil {
 		return fmt.Errorf("commit to the engine: %w", err)
@@ -499,7 +504,8 @@ func (a *applier) commit() error {
 
 func be64(b []byte) uint64 { return binary.BigEndian.Uint64(b) }
 
-// SweptTo is the expiry time up to which the sweep may have removed rows, in seconds since keys.EpochUnixSeconds.
+// SweptTo returns the expiry time up to which the sweep may have removed rows, in seconds since
+// keys.EpochUnixSeconds.
 func SweptTo(e *engine.Engine) (uint32, error) {
 	raw, ok, err := e.Own(ownSweptTo)
 	if err != nil || !ok {
@@ -511,7 +517,7 @@ func SweptTo(e *engine.Engine) (uint32, error) {
 	return binary.BigEndian.Uint32(raw), nil
 }
 
-// SweepMutations turns rows found by engine.SweepScan at now into what ProposeSweep takes.
+// SweepMutations converts the rows that engine.SweepScan found at now into input for ProposeSweep.
 func SweepMutations(rows []engine.SweepRow, now uint32) []mutation.Mutation {
 	out := make([]mutation.Mutation, 0, len(rows)+1)
 	for _, r := range rows {

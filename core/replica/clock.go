@@ -2,26 +2,28 @@ package replica
 
 import "sync/atomic"
 
-// overlookedNanos is how much suspended time a clock of leases may miss. What leases are shorter by than the election time-out covers it.
+// overlookedNanos is how much suspended time the lease clock may miss. The margin between the lease
+// and the election timeout covers it.
 const overlookedNanos = int64(20e6)
 
-// sleepless returns a clock that goes on while the machine is suspended. The monotonic clock stands still then, and a leader that wakes would find its
-// lease as long as it was; the wall clock is put forward by the time that has passed. That it has run ahead of the other one may have another reason:
-// then a lease ends early, which costs a round with the quorum. The clock never goes back. Whoever has to wait for something must not wait by it: it
-// may say too early that the time is over.
+// sleepless returns a clock that keeps running while the machine is suspended. The monotonic clock
+// stops then, so a leader would wake with its lease intact; the wall clock jumps forwards instead,
+// and sleepless adds such jumps. A jump with another cause only ends a lease early, which costs one
+// round trip to the quorum. The clock never goes back, but can run fast: do not use it to wait.
 //
-// look returns both clocks at one moment. It is called once, as a rule: every read asks for the time twice.
+// look reads both clocks at once. It is normally called once per reading, which must be cheap
+// because every client read checks the time twice.
 func sleepless(look func() (wall, mono int64)) func() int64 {
 	type gap struct {
-		ahead int64 // of the wall clock, before the monotonic one
-		slept int64 // sum of what ahead has grown by
+		ahead int64 // wall clock minus monotonic clock
+		slept int64 // sum of the increases of ahead
 	}
 	var last atomic.Pointer[gap]
 	wall, mono := look()
 	last.Store(&gap{ahead: wall - mono})
 	return func() int64 {
 		for {
-			known := last.Load() // before the look: else what another caller has just added could be added once more
+			known := last.Load() // before look, or a jump that another caller just added could count twice
 			wall, mono := look()
 			grown := wall - mono - known.ahead
 			if -overlookedNanos < grown && grown < overlookedNanos {

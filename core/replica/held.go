@@ -17,24 +17,25 @@ import (
 	"github.com/pegasuskv/pegasus/core/logstore"
 )
 
-// A snapshot is the state at an index, and the part of the log before it that streams have not published: without it a member that was fed by
-// a snapshot could not go on publishing when it leads. That part is one more file beside those of the engine, drawn in docs/formats/held.md.
-// The receiver writes it into its log store once the engine was swapped, and then removes the file: while it is there, what the log store
-// holds is not complete. Nothing else is written to the log meanwhile, so that a crash at any place only repeats the work.
+// A snapshot consists of the state at an index and the earlier log entries that streams have not
+// published. Without those, its receiver could not continue publishing as leader. They are in the file
+// HELD beside the engine's files (docs/formats/held.md). After swapping the engine, the receiver copies
+// them into its log store and removes the file; while the file exists, the log is incomplete. Nothing
+// else is written to the log meanwhile, so a crash at any point only repeats the copy.
 
 const (
 	heldName      = "HELD"
 	heldVersion   = 1
 	heldHeadBytes = 1 + 3*8
-	// heldChunkBytes is how much of a held log is in memory at a time.
+	// heldChunkBytes is how much of the retained log is in memory at a time.
 	heldChunkBytes = 1 << 20
-	// maxHeldEntryBytes bounds what a length in the file can make us allocate.
+	// maxHeldEntryBytes bounds the allocation that a length in the file can cause.
 	maxHeldEntryBytes = 128 << 20
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// heldHead says what a file holds: the entries behind base, up to and with last.
+// heldHead is the header of a HELD file, which contains the entries (base, last].
 type heldHead struct {
 	base logstore.Position
 	last uint64
@@ -92,12 +93,12 @@ func readFrame(r io.Reader) ([]byte, error) {
 	return payload, nil
 }
 
-// writeHeld puts the part of the log beside a checkpoint at applied that streams hold there. What this member does not have itself, it can't
-// pass on: then the file begins later, and whoever leads with it declares a gap.
+// writeHeld writes the entries (held, applied] to the HELD file of the checkpoint in dir. If this
+// member's log starts later, so does the file, and the receiver declares a gap when it leads.
 func (g *Group) writeHeld(dir string, held, applied uint64) error {
 	for {
 		err := g.tryHeld(dir, held, applied)
-		if !errors.Is(err, raft.ErrCompacted) { // else more was let go meanwhile
+		if !errors.Is(err, raft.ErrCompacted) { // else the log was truncated meanwhile: retry
 			return err
 		}
 		if err := g.host.fs.Remove(filepath.Join(dir, heldName)); err != nil && !isNotExist(err) {
@@ -147,7 +148,7 @@ func (g *Group) tryHeld(dir string, held, applied uint64) error {
 	return nil
 }
 
-// hasHeld says whether the log that belongs to the engine in dir is still in a file beside it.
+// hasHeld reports whether the engine in dir still has a HELD file to copy into the log store.
 func (h *Host) hasHeld(dir string) (bool, error) {
 	_, err := h.fs.Stat(filepath.Join(dir, heldName))
 	if isNotExist(err) {
@@ -156,8 +157,8 @@ func (h *Host) hasHeld(dir string) (bool, error) {
 	return err == nil, err
 }
 
-// restoreHeld brings the log to what the file in dir holds, durably, and removes the file. hs is the hard state of the replica. It may be
-// called again after a crash, and does nothing where it was done before.
+// restoreHeld durably replaces the log with the HELD file in dir, and removes the file. hs is the
+// replica's hard state. It is idempotent, so it can be repeated after a crash.
 func (g *Group) restoreHeld(dir string, hs *raftpb.HardState) error {
 	name := filepath.Join(dir, heldName)
 	f, err := g.host.fs.Open(name)
@@ -168,7 +169,7 @@ func (g *Group) restoreHeld(dir string, hs *raftpb.HardState) error {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("restore held log: %w", err)
 	}
-	// Durably, before anything is appended behind it: found again, it would take that back.
+	// Remove the file durably before any later append, which a second restore would undo.
 
 	// gofail: var crashBeforeHeldRemoved struct{}
 	// crash()
@@ -192,9 +193,9 @@ func (g *Group) copyHeld(r io.Reader, hs *raftpb.HardState) error {
 		return fmt.Errorf("%s: ends at entry %d, but the engine has applied %d", heldName, head.last, applied.Index)
 	}
 	if term, err := g.log.Term(head.last); head.last < applied.Index || err == nil && term == applied.Term {
-		return nil // only the removal of the file was cut short
+		return nil // already copied; only the removal of the file was interrupted
 	}
-	// The commit index has to lie within the log, and follows at the end.
+	// The commit index must lie within the log, so it starts at base and is raised afterwards.
 	err = g.writeLog(logstore.Write{Reset: &head.base, Sync: true, HardState: &raftpb.HardState{
 		Term: new(hs.GetTerm()), Vote: new(hs.GetVote()), Commit: new(head.base.Index),
 	}})
@@ -210,7 +211,7 @@ func (g *Group) copyHeld(r io.Reader, hs *raftpb.HardState) error {
 	return err
 }
 
-// readHeld reads the next chunk, from entry next on and up to last.
+// readHeld reads one chunk of the entries [next, last].
 func readHeld(r io.Reader, next, last uint64) (chunk []*raftpb.Entry, err error) {
 	for size := 0; next <= last && size < heldChunkBytes; next++ {
 		raw, err := readFrame(r)
@@ -230,7 +231,7 @@ func readHeld(r io.Reader, next, last uint64) (chunk []*raftpb.Entry, err error)
 	return chunk, nil
 }
 
-// writeLog is writeNow to the group's log, with patience for a queue that is full.
+// writeLog is writeNow on the group's log, but retries while the queue is full.
 func (g *Group) writeLog(w logstore.Write) error {
 	w.Log = g.log
 	for {
@@ -244,8 +245,8 @@ func (g *Group) writeLog(w logstore.Write) error {
 	}
 }
 
-// installHeld goes on with the installation of a snapshot that brought a held log. It takes as long as that is, so it is not the applier's
-// work; nothing is appended or applied meanwhile.
+// installHeld finishes installing a snapshot that has a HELD file. That can take long, so it runs
+// as a job rather than on the applier. No entry is appended or applied meanwhile.
 func (g *Group) installHeld(dir string, number uint64) {
 	g.restoring.Lock()
 	defer g.restoring.Unlock()
@@ -265,7 +266,7 @@ func (g *Group) installHeld(dir string, number uint64) {
 	g.host.wakeRaft(g)
 }
 
-// hardStateOf is the hard state that the installation of a snapshot leads to, false where a newer one has made it void.
+// hardStateOf returns the hard state that goes with a snapshot, or false if a newer one supersedes it.
 func (g *Group) hardStateOf(number uint64) (*raftpb.HardState, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -279,7 +280,7 @@ func (g *Group) hardStateOf(number uint64) (*raftpb.HardState, bool) {
 	return g.log.HardState(), true
 }
 
-// heldBy is what streams hold in the checkpoint that e is.
+// heldBy returns the index up to which the streams of checkpoint e need no log.
 func heldBy(e *engine.Engine) (uint64, error) {
 	p, err := readMetadata(e)
 	if err != nil {

@@ -12,17 +12,18 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
-// lease is a leader's right to answer reads alone (P3), and a follower's memory of whom it promised not to vote against.
-// until is read without a lock, everything else is guarded by Group.mu. All times are those of HostOptions.Lease.
+// lease is a leader's right to serve reads without a quorum (replica.P3). On a follower it stores
+// the heartbeat stamp to echo. until is read without a lock; Group.mu guards the rest. All times
+// are on the clock HostOptions.Lease.
 type lease struct {
 	until atomic.Int64 // 0 = none
 	acks  []promised
 	since int64            // when this member became leader
-	given bool             // handed over in this term: no lease any more
+	given bool             // surrendered for the rest of this term
 	echo  map[uint64]int64 // leader -> stamp of its newest heartbeat, to be sent back
 }
 
-// promised is until when a member has promised to elect no other leader.
+// promised is the time until which a member has promised to elect no other leader.
 type promised struct {
 	member uint64
 	until  int64
@@ -34,7 +35,7 @@ func (l *lease) reset(now int64) {
 	l.since, l.given = now, false
 }
 
-// observe learns from a message that raft has just accepted.
+// observe updates the lease from a message that raft has just accepted.
 func (l *lease) observe(m *raftpb.Message, st raft.BasicStatus, stamp, promise int64) {
 	if m.GetTerm() != st.GetTerm() {
 		return
@@ -67,7 +68,7 @@ func (l *lease) ack(member uint64, stamp, promise int64) {
 	l.acks = append(l.acks, promised{member, stamp + promise})
 }
 
-// stamp is what a message carries: the time of sending on a heartbeat, the leader's own stamp on the answer.
+// stamp returns the stamp for a message: a heartbeat has its send time, and a response echoes it.
 func (l *lease) stamp(m *raftpb.Message, clock func() int64) int64 {
 	switch m.GetType() {
 	case raftpb.MsgHeartbeat:
@@ -104,7 +105,7 @@ func (l *lease) renew(members []Member, self uint64, own int64) (acquired bool) 
 // revoke ends the lease until it is renewed. It needs no lock.
 func (l *lease) revoke() { l.until.Store(0) }
 
-// surrender ends the lease for the rest of the term (P3).
+// surrender ends the lease for the rest of the term (replica.P3).
 func (l *lease) surrender() {
 	l.given = true
 	l.revoke()
@@ -147,7 +148,7 @@ func (g *Group) leaseCheck() error {
 	return g.refusal()
 }
 
-// view is what a read sees.
+// view implements View.
 type view struct {
 	eng *engine.Engine
 }
@@ -167,7 +168,7 @@ func (g *Group) TryRead(fn func(View) error) error {
 	return g.leaseCheck()
 }
 
-// ReadApplied runs fn over whatever this replica has applied: not linearizable, on any member.
+// ReadApplied runs fn on this replica's applied state. It works on any member, and is not linearizable.
 func (g *Group) ReadApplied(fn func(View) error) error {
 	g.engMu.RLock()
 	defer g.engMu.RUnlock()
@@ -206,8 +207,8 @@ func (g *Group) Read(ctx context.Context, fn func(View) error) error {
 	}
 }
 
-// answerUnderLease calls done with the outcome of an evaluation that only read, once this member is known to have been the leader after
-// it read.
+// answerUnderLease calls done with the outcome of a read-only evaluation, once the lease or a
+// quorum has confirmed that this member still led after the read.
 func (g *Group) answerUnderLease(done func(Result), outcome error) {
 	result := Result{Index: g.applied.Load(), Err: outcome}
 	err := g.leaseCheck()
@@ -226,8 +227,9 @@ func (g *Group) answerUnderLease(done func(Result), outcome error) {
 	}
 }
 
-// Confirm calls done once a quorum has confirmed that this member leads and all that was committed before is applied: what ReadApplied
-// shows from then on is linearizable. done is called exactly once, on any goroutine; it must not block and not call the group.
+// Confirm calls done once a quorum has confirmed this leader and all previously committed entries
+// are applied. A ReadApplied after that is linearizable. done is called exactly once, on any
+// goroutine; it must neither block nor call the group.
 func (g *Group) Confirm(done func(error)) { g.confirm(readWaiter{done: done}) }
 
 func (g *Group) confirm(w readWaiter) {
@@ -239,7 +241,7 @@ func (g *Group) confirm(w readWaiter) {
 	g.host.wakeRaft(g)
 }
 
-// startReads asks the quorum once for all waiting reads. It runs under Group.mu.
+// startReads issues one ReadIndex request for all waiting reads. It runs under Group.mu.
 func (g *Group) startReads() {
 	s := g.soft.Load()
 	switch seq := g.reads.ask(); {

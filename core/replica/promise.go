@@ -9,9 +9,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// A follower that answers a heartbeat promises to elect no other leader for a while (P3). How long
-// depends on the follower's own timing, so it states the duration in the answer, and keeps the
-// promise across a restart with shorter timing.
+// A follower that answers a heartbeat promises to elect no other leader for a while (replica.P3).
+// How long depends on the follower's own timing, so it states the duration in the answer, and keeps
+// the promise across a restart with shorter timing.
 
 // The promise and the startup wait that follow from the default timing.
 const (
@@ -28,8 +28,8 @@ func (h *Host) statePromise(m *raftpb.Message) {
 }
 
 // promiseIn returns the nanoseconds of lease that a heartbeat response grants. An older release
-// states none. It is taken to run the default timing, unless the lease would then lapse between two
-// heartbeats: such a cluster only works if all its nodes have slow timing.
+// states none, and is assumed to use the default timing, unless the lease would then lapse between
+// two heartbeats: such a cluster only works if all its nodes have slow timing.
 func (h *Host) promiseIn(m *raftpb.Message) int64 {
 	promise := int64(m.GetCommit())
 	if promise == 0 {
@@ -46,7 +46,7 @@ type promiseRecord struct {
 	StartupWait time.Duration `json:"startup_wait_ns"`
 }
 
-// ownStartupWait outlasts the promises of this process.
+// ownStartupWait returns a startup wait that outlasts every promise made by this process.
 func (h *Host) ownStartupWait() time.Duration {
 	return max(defaultStartupWait, h.opts.TickInterval*time.Duration(h.opts.ElectionTicks+1))
 }

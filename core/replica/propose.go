@@ -12,24 +12,25 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
-// latchStripes spreads the latches of a group. Two hash keys on one stripe wait for each other needlessly, which costs little.
+// latchStripes is the number of latches per group. Hash keys that share one wait for each other
+// needlessly, which costs little.
 const latchStripes = 64
 
 func stripeOf(hashKey []byte) int { return int(keys.Hash(hashKey) % latchStripes) }
 
-// pendingEntry collects the writes of one raft entry, from the first write until it is applied or known to be lost.
+// pendingEntry collects the writes of one raft entry, and tracks them until it is applied or lost.
 type pendingEntry struct {
 	seq     uint64 // number of the entry within the proposer, ascending
 	kind    mutation.Kind
 	closed  hlc.Timestamp // closed timestamp that it carries, 0 = none
 	builder mutation.Builder
 	writes  []pendingWrite
-	data    []byte // sealed bytes
+	data    []byte // the finalized encoding
 	bytes   int
 	// index and term are set once raft has appended the entry.
 	index, term uint64
 	committed   bool
-	covers      bool  // an entry of KindSweep that stands in the overlay
+	covers      bool  // a KindSweep entry whose removals are in the overlay
 	load        bool  // a step of a bulk load
 	deadline    int64 // monotonic ns; orphans only
 	// Times on the monotonic clock in ns, for the slow-request log.
@@ -38,7 +39,7 @@ type pendingEntry struct {
 
 type pendingWrite struct {
 	done       func(Result)
-	err        error // what a read-only evaluation wants to answer
+	err        error // the error that a read-only evaluation returned
 	readOnly   bool
 	enqueuedAt int64
 }
@@ -50,8 +51,8 @@ type overlayValue struct {
 	deleted bool
 }
 
-// proposer is the leader's side of writes: latches, overlay, the open entry, and what is in flight. All but the latches is guarded by mu.
-// Lock order: Group.mu, then proposer.mu.
+// proposer is the leader's write path: latches, the overlay, the open entry and the entries in
+// flight. mu guards all but the latches. Lock order: Group.mu, then proposer.mu.
 type proposer struct {
 	g       *Group
 	latches [latchStripes]sync.Mutex
@@ -60,7 +61,8 @@ type proposer struct {
 	mu sync.Mutex
 	// term is the term in which evaluations are valid, 0 while this member may not evaluate.
 	term uint64
-	// epoch changes whenever something that was evaluated is thrown away: an evaluation that began before must not be appended.
+	// epoch changes whenever evaluated writes are discarded. An evaluation that began in an earlier
+	// epoch must not be appended.
 	epoch    uint64
 	seq      uint64
 	open     *pendingEntry   // collects writes
@@ -70,16 +72,16 @@ type proposer struct {
 	overlay  map[string]overlayValue
 	bytes    int // of open and queue
 	writes   int // in open and queue
-	// readOnly: the newest descriptor of the table in the log says that clients may not write.
+	// readOnly is set if the newest table descriptor in the log forbids client writes.
 	readOnly bool
-	hasFeed  bool // likewise, that the table has a change feed
+	hasFeed  bool // that descriptor has a change feed
 	scratch  mutation.Entry
-	stamped  hlc.Timestamp // newest one given to anything of this group, by this leader or before it
-	tagged   hlc.Timetag   // largest one of all rows that were proposed here
-	barred   bool          // an ingest is on its way: nothing may be evaluated
-	parked   []*Write      // wait for its end
+	stamped  hlc.Timestamp // the group's newest timestamp, from this leader or an earlier one
+	tagged   hlc.Timetag   // the largest timetag of all rows proposed here
+	barred   bool          // an ingest is pending: nothing may be evaluated
+	parked   []*Write      // writes that wait for that ingest
 	starts   loadStarts
-	timeline *pendingEntry // that begins the timeline of this term, nil = none is on its way yet
+	timeline *pendingEntry // begins this term's timeline; nil = not queued yet
 }
 
 func newProposer(g *Group) *proposer {
@@ -116,7 +118,7 @@ func (g *Group) Propose(w *Write) {
 	g.host.wakeRaft(g)
 }
 
-// admit refuses what can be refused without looking at state that is guarded.
+// admit runs the checks of a write that need no lock.
 func (g *Group) admit(w *Write) error {
 	if g.closed.Load() {
 		return ErrClosed
@@ -134,8 +136,8 @@ func (g *Group) admit(w *Write) error {
 	return nil
 }
 
-// evaluate runs a write's evaluation under its latch and appends the result. A nil result means that Done will be called later;
-// else the caller runs it, without locks.
+// evaluate runs a write's evaluation under its latch and appends the result. If finish is nil, Done
+// will be called later; otherwise the caller must run finish without locks.
 func (p *proposer) evaluate(w *Write) (finish func()) {
 	p.mu.Lock()
 	epoch, err := p.epoch, p.refusal()
@@ -160,7 +162,8 @@ func (p *proposer) evaluate(w *Write) (finish func()) {
 	return p.appendLocked(muts, w.Done, &epoch, own)
 }
 
-// answerRead finishes an evaluation that proposes nothing: it is a read, answered once what it read is applied, under the lease.
+// answerRead finishes an evaluation that proposes nothing. Such a read is answered under the lease,
+// once the rows that it read are applied.
 func (p *proposer) answerRead(done func(Result), outcome error, epoch uint64, hit bool) (finish func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -174,7 +177,7 @@ func (p *proposer) answerRead(done func(Result), outcome error, epoch uint64, hi
 	return func() { p.g.answerUnderLease(done, outcome) }
 }
 
-// newest is the entry appended last that is not applied yet.
+// newest returns the last appended entry that is not applied yet, or nil.
 func (p *proposer) newest() *pendingEntry {
 	switch {
 	case p.open != nil:
@@ -187,7 +190,7 @@ func (p *proposer) newest() *pendingEntry {
 	return nil
 }
 
-// origin of mutations: those of this cluster get their timetags here.
+// origin tells local mutations, which get their timetags here, from those of other clusters.
 type origin bool
 
 const (
@@ -195,8 +198,8 @@ const (
 	received origin = true
 )
 
-// append stamps mutations and adds them to the open entry: the one serialisation point of the group (P1). epoch, if not nil, is that
-// of the evaluation. A nil result means that the write is on its way.
+// append stamps mutations and adds them to the open entry. It is the group's only serialization point
+// (replica.P1). epoch, if not nil, is the evaluation's. finish is nil if the write was appended.
 func (p *proposer) append(muts []mutation.Mutation, done func(Result), epoch *uint64, from origin) (finish func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -236,13 +239,14 @@ func (p *proposer) appendLocked(muts []mutation.Mutation, done func(Result), epo
 	return nil
 }
 
-// timestamp is what the next mutations are stamped with (P1). The caller holds mu.
+// timestamp returns the timestamp for the next mutations (replica.P1). The caller holds mu.
 func (p *proposer) timestamp() hlc.Timestamp {
-	p.stamped = max(p.g.host.clock.Now(), p.stamped+1) // which may be ahead of the node's clock: see StartLoad
+	p.stamped = max(p.g.host.clock.Now(), p.stamped+1) // may be ahead of the node's clock: see StartLoad
 	return p.stamped
 }
 
-// evaluable is why what comes from elsewhere cannot be compared with what is stored now, nil if it can. The caller holds mu, and latches.
+// evaluable returns the reason why received rows cannot be compared with stored ones now, or nil.
+// The caller holds mu and the rows' latches.
 func (p *proposer) evaluable() error {
 	if p.barred {
 		return ErrBusy
@@ -252,8 +256,9 @@ func (p *proposer) evaluable() error {
 
 func isRow(m mutation.Mutation) bool { return m.Op == mutation.OpPut || m.Op == mutation.OpDelete }
 
-// appendTable appends an entry of its own with the table's descriptor. No write of this cluster's clients follows one that makes the table
-// read-only. It closes the moment of its append (S0), so that whoever reads the stream learns at once that it has everything before it.
+// appendTable appends a separate entry with the table's descriptor. No local client write follows
+// one that makes the table read-only. In a published table the entry advances the closed timestamp
+// (S0), so stream readers learn at once that they have all earlier writes.
 func (p *proposer) appendTable(raw []byte, published bool, done func(Result)) error {
 	return p.appendAlone(mutation.KindData, nil, done, func(e *pendingEntry) error {
 		ts := p.timestamp()
@@ -266,7 +271,7 @@ func (p *proposer) appendTable(raw []byte, published bool, done func(Result)) er
 	})
 }
 
-// refusal is why nothing can be evaluated now, nil if it can.
+// refusal returns the reason why writes cannot be evaluated now, or nil.
 func (p *proposer) refusal() error {
 	if p.term != 0 {
 		return nil
@@ -290,7 +295,7 @@ func (p *proposer) closeOpen() {
 	}
 }
 
-// stamp gives own mutations their timetag.
+// stamp assigns timetags to local mutations.
 func (p *proposer) stamp(muts []mutation.Mutation, ts hlc.Timestamp) {
 	cluster := p.g.host.ClusterID()
 	for i := range muts {
@@ -321,24 +326,24 @@ func (p *proposer) cover(seq uint64, m *mutation.Mutation, key, value []byte) {
 		}
 		if bytes.Equal(key, tableKey) {
 			t, err := parseTable(value)
-			p.readOnly = err == nil && t.ReadOnly != "" // SetTable has read it before
+			p.readOnly = err == nil && t.ReadOnly != "" // SetTable has already parsed it
 			p.hasFeed = err == nil && hasFeed(&t)
 		}
-	case mutation.OpSweep: // of a live row, see appendRemovals
+	case mutation.OpSweep: // the row may be live, see appendRemovals
 		p.overlay[string(key)] = overlayValue{seq: seq, deleted: true}
 	case mutation.OpOwnDelete:
 	}
 }
 
-// overlayReader reads what is proposed over what is applied.
+// overlayReader reads proposed writes first, then the applied state.
 type overlayReader struct {
 	p     *proposer
-	hit   bool // something unapplied was read
+	hit   bool // an unapplied write was read
 	moved bool // a key was read that a split has given away
 }
 
 func (r *overlayReader) Get(key []byte) (mutation.Value, bool, error) {
-	defer func() { r.moved = r.moved || r.p.g.moved(key) }() // after the read (P6)
+	defer func() { r.moved = r.moved || r.p.g.moved(key) }() // after the read (replica.P6)
 	r.p.mu.Lock()
 	v, ok := r.p.overlay[string(key)]
 	r.p.mu.Unlock()
@@ -346,14 +351,16 @@ func (r *overlayReader) Get(key []byte) (mutation.Value, bool, error) {
 		r.hit = true
 		return v.value, !v.deleted, nil
 	}
-	// An entry leaves the overlay only after the engine shows it, so nothing is missed between the two look-ups.
+	// An entry leaves the overlay only after the engine shows it, so the two lookups miss nothing.
 	return r.p.g.engineGet(key)
 }
 
-// ProposeSweep proposes the removal of expired rows and tombstones, each conditional on its timetag, as an entry of its own. Unless the table
-// has a change feed it never enters the overlay: a key that is written again meanwhile has another timetag.
-// rows belongs to the group from here on; what Sweepable would not let go
-// is left out. done is called exactly once and must not block. It may read the engine, so it must not be called inside a read.
+// ProposeSweep proposes, in a separate entry, to remove expired rows and tombstones, each only if
+// its timetag is unchanged. A concurrent write changes the timetag, so the removals need not enter
+// the overlay, unless the table has a change feed. Removals that S3 forbids are dropped.
+//
+// The group takes ownership of rows. done is called exactly once and must not block. ProposeSweep
+// may read the engine, so it must not be called inside a read.
 func (g *Group) ProposeSweep(rows []mutation.Mutation, done func(error)) {
 	if g.closed.Load() {
 		done(ErrClosed)
@@ -380,8 +387,9 @@ func (p *proposer) appendSweep(rows []mutation.Mutation, done func(error)) error
 	})
 }
 
-// appendAlone appends an entry that no other write joins; fill puts its one batch in, with mu held, or says why not. epoch, if not nil, is that
-// of the evaluation. After an error nothing was appended, and done is not called.
+// appendAlone appends an entry that no other write joins. fill runs under mu, and adds the entry's
+// one batch or returns an error. epoch, if not nil, is the evaluation's. After an error nothing was
+// appended, and done is not called.
 func (p *proposer) appendAlone(kind mutation.Kind, epoch *uint64, done func(Result), fill func(e *pendingEntry) error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -408,8 +416,8 @@ func (p *proposer) appendAlone(kind mutation.Kind, epoch *uint64, done func(Resu
 	return nil
 }
 
-// next seals the entry that raft should propose now, nil if there is none or enough are in flight. A second one may overlap with the
-// first only when it is worth a round of its own.
+// next finalizes and returns the entry to propose now, or nil if there is none or too many are in
+// flight. An entry overlaps with uncommitted ones only if it is large enough to justify a round.
 func (p *proposer) next(now int64) *pendingEntry {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -451,7 +459,7 @@ func (p *proposer) mayOverlap(e *pendingEntry) bool {
 	return e.builder.Bytes() >= p.g.host.opts.OverlapBytes
 }
 
-// refuse takes back an entry that raft did not append, and everything evaluated after it.
+// refuse fails an entry that raft did not append, and all writes evaluated after it.
 func (p *proposer) refuse(e *pendingEntry, err error) []completion {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -483,11 +491,12 @@ func (p *proposer) failQueued(out []completion, err error) []completion {
 	return out
 }
 
-// rebuildOverlay restores what the entries in flight say, after later ones were thrown away.
+// rebuildOverlay rebuilds the overlay from the entries in flight, after later ones were discarded.
 func (p *proposer) rebuildOverlay() {
 	p.resetOverlay()
 	for _, e := range p.inflight {
-		if e.kind != mutation.KindData && !e.covers || mutation.Decode(e.data, &p.scratch) != nil { // our own bytes: they do decode
+		// Decode cannot fail on bytes that this proposer encoded.
+		if e.kind != mutation.KindData && !e.covers || mutation.Decode(e.data, &p.scratch) != nil {
 			continue
 		}
 		for _, b := range p.scratch.Batches {
@@ -498,8 +507,8 @@ func (p *proposer) rebuildOverlay() {
 	}
 }
 
-// lead opens the proposer: everything before the first entry of term is applied, and newest is the largest timestamp in it. That of a group which
-// is shut stays closed: it was stopped for the last time, or will be.
+// lead opens the proposer for a term. All entries of earlier terms are applied, and newest is their
+// largest timestamp. The proposer of a closed group stays closed, because no later stop would follow.
 func (p *proposer) lead(term uint64, newest hlc.Timestamp) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -507,19 +516,20 @@ func (p *proposer) lead(term uint64, newest hlc.Timestamp) {
 		return
 	}
 	p.term, p.stamped, p.timeline = term, newest, nil
-	p.split.Store(nil) // it is applied by now, or lost
+	p.split.Store(nil) // an earlier split is applied or lost by now
 	p.epoch++
 	p.resetOverlay()
 }
 
-// resetOverlay leaves what is applied.
+// resetOverlay resets the overlay and the table's flags to the applied state.
 func (p *proposer) resetOverlay() {
 	clear(p.overlay)
 	table := &p.g.meta.Load().table
 	p.readOnly, p.hasFeed = table.ReadOnly != "", hasFeed(table)
 }
 
-// stop closes the proposer at step-down. What was not handed to raft has failed for certain; what was is kept until its fate is known.
+// stop closes the proposer at step-down. Queued writes fail definitely. Entries that raft has
+// appended become orphans until their outcome is known or the deadline passes.
 func (p *proposer) stop(err error, deadline int64) []completion {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -546,7 +556,7 @@ func (p *proposer) needsRounds() bool {
 	return p.open != nil || len(p.queue) > 0 || len(p.orphans) > 0
 }
 
-// expire gives up on orphans whose fate is still unknown at now.
+// expire fails the orphans whose deadline has passed with ErrUnknownOutcome.
 func (p *proposer) expire(now int64) []completion {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -564,8 +574,8 @@ func (p *proposer) expire(now int64) []completion {
 	return out
 }
 
-// appended learns from raft's own append which index the oldest entry without one has got. raft copies what it is given, so the entry is
-// recognised by its header: term and timestamp are unique (P1).
+// appended records the index that raft gave to the oldest entry without one. Raft copies proposals,
+// so the entry is recognized by its header, whose term and timestamp are unique (replica.P1).
 func (p *proposer) appended(data []byte, index, term uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -579,7 +589,7 @@ func (p *proposer) appended(data []byte, index, term uint64) {
 	}
 }
 
-// commit notes that entries up to index are committed: the next one may go.
+// commit marks the entries up to index as committed, which lets the next one be proposed.
 func (p *proposer) commit(index uint64, now int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -593,13 +603,13 @@ func (p *proposer) commit(index uint64, now int64) {
 	}
 }
 
-// appliedEntry is what apply did with one entry. dropped says that it refused the effect (P2).
+// appliedEntry is the outcome of applying one entry. A dropped entry had no effect (replica.P2).
 type appliedEntry struct {
 	index, term uint64
 	dropped     bool
 }
 
-// applied resolves entries that the engine shows now, and takes them out of the overlay.
+// applied completes the entries that the engine now shows, and removes them from the overlay.
 func (p *proposer) applied(entries []appliedEntry, now int64, out []completion) []completion {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -652,22 +662,22 @@ func (p *proposer) uncover(e *pendingEntry) {
 	}
 }
 
-// completion is a Done that is due, called when no lock is held.
+// completion is a pending call of Done, to be made once no lock is held.
 type completion struct {
 	done     func(Result)
 	result   Result
-	readOnly bool // needs a valid lease at this moment
+	readOnly bool // needs a valid lease when it is called
 }
 
 func (e *pendingEntry) resolve(out []completion, a appliedEntry, now int64) []completion {
 	switch {
-	case e.index != a.index: // passed over by a snapshot, which may hold it
+	case e.index != a.index: // skipped by a snapshot, which may include it
 		return e.complete(out, Result{Err: ErrUnknownOutcome})
 	case e.term != a.term || a.dropped:
 		return e.complete(out, Result{Err: ErrAborted})
 	}
 	committedAt := e.committedAt
-	if committedAt == 0 { // the member did not lead any more when it was committed: all of it was waiting for that
+	if committedAt == 0 { // committed after the step-down: count the whole wait as commit time
 		committedAt = now
 	}
 	return e.complete(out, Result{Index: a.index, Times: Times{Queue: e.proposedAt, Commit: committedAt, Apply: now}})

@@ -11,18 +11,18 @@ import (
 	"github.com/pegasuskv/pegasus/core/transport"
 )
 
-// quiet lets a group tick and exchange heartbeats without a round of raft while they carry no news
-// (P8). The messages are ordinary ones, so leases and failure detection work as in a busy group, and
-// other members cannot tell. Raft is told what it missed before that can matter: see catchUp.
-// Group.mu guards it.
+// quiet lets an idle group tick and exchange heartbeats without a raft round (replica.P8). The
+// messages are ordinary ones, so leases and failure detection work as in a busy group, and other
+// members see no difference. catchUp replays the skipped messages and ticks to raft before they can
+// matter. Group.mu guards it.
 //
-// A node looks at each group 30 times a second, so the cost is that of cache misses. quiet therefore
-// copies what it needs, once after each round.
+// A node visits each group 30 times a second, so cache misses dominate the cost. quiet therefore
+// copies the state that it needs, once after each round.
 type quiet struct {
 	checked  bool // the fields down to commit are up to date; a round clears it
 	settled  bool // nothing waits for a tick, and a leader's members have its whole log
 	leads    bool
-	applying bool // the applier has not finished what it was given
+	applying bool // the applier has entries left to apply
 	leader   uint64
 	term     uint64
 	commit   uint64
@@ -34,7 +34,7 @@ type quiet struct {
 	skipped   int // of those, the ticks that raft has not seen
 
 	missed []uint64 // members whose heartbeats or responses raft has not seen
-	memory struct { // of the slices in a group of three
+	memory struct { // backs the slices in a group of three
 		missed [2]uint64
 		peers  [2]quietPeer
 	}
@@ -49,7 +49,7 @@ type quietPeer struct {
 func (q *quiet) init() { q.missed, q.peers = q.memory.missed[:0], q.memory.peers[:0] }
 
 // lockQuiet locks the group if it is settled and no round is due. A group whose worker hangs
-// therefore falls silent.
+// therefore stops sending and answering heartbeats.
 func (g *Group) lockQuiet() bool {
 	if g.raftQueued.Load() || g.closed.Load() || !g.mu.TryLock() {
 		return false
@@ -64,8 +64,8 @@ func (g *Group) lockQuiet() bool {
 	return true
 }
 
-// checkSettled reports whether a tick would do nothing but count and send heartbeats, and fills in quiet.
-// Whatever ends that state outside a round clears quiet.checked.
+// checkSettled reports whether a tick would only advance timers and send heartbeats, and fills in
+// quiet. Code that ends this state outside a round must clear quiet.checked.
 func (g *Group) checkSettled() bool {
 	if g.rn == nil || g.mute() || g.eager > 0 || g.handover.wanted || !g.appends.empty() || !g.snaps.idle() ||
 		g.barrier.pending() || g.reads.len() > 0 || g.prop.needsRounds() || g.host.opts.Mono() < g.noVoteUntil {
@@ -140,8 +140,8 @@ func (g *Group) tickQuietly(out *outbox, now int64) bool {
 	return true
 }
 
-// beatQuietly sends the heartbeats that are due. A member whose promise has run out is left to raft,
-// which decides whether the leader still has a quorum.
+// beatQuietly sends the heartbeats that are due. If a member's promise has expired, it leaves the
+// tick to raft, which decides whether the leader still has a quorum.
 func (g *Group) beatQuietly(out *outbox, now int64) bool {
 	q := &g.quiet
 	if q.sinceBeat+1 < g.host.opts.HeartbeatTicks {
@@ -185,8 +185,8 @@ func (g *Group) receiveQuietly(from keys.NodeID, e *transport.Envelope, now int6
 	return q.peers[i].msg, true
 }
 
-// beforeStep prepares raft for a message from another member. One from the leader resets the election
-// timer anyway, and a leader needs what it missed only for its next tick.
+// beforeStep calls catchUp, if needed, before raft gets a message from another member. A message from
+// the leader resets the election timer anyway, and a leader needs to catch up only for its next tick.
 func (g *Group) beforeStep(m *raftpb.Message) {
 	s, q := g.soft.Load(), &g.quiet
 	kind := m.GetType()
@@ -199,8 +199,8 @@ func (g *Group) beforeStep(m *raftpb.Message) {
 	}
 }
 
-// catchUp tells raft of the messages and ticks that it missed. A follower's election timer then
-// stands where it would without the shortcut, so it keeps the promise in its last response (P3).
+// catchUp replays to raft the messages and ticks that bypassed it. A follower's election timer then has
+// the value that it would have had anyway, so it keeps the promise in its last response (replica.P3).
 func (g *Group) catchUp() {
 	s, q := g.soft.Load(), &g.quiet
 	kind := raftpb.MsgHeartbeat

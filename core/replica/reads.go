@@ -15,7 +15,7 @@ type readIndexes struct {
 	waiting []readWaiter
 	asked   map[uint64][]readWaiter
 	seq     uint64
-	known   []readWaiter // index is known, wait for it to be applied
+	known   []readWaiter // have their read index, and wait for it to be applied
 }
 
 type readWaiter struct {
@@ -25,7 +25,7 @@ type readWaiter struct {
 	deadline int64
 }
 
-// maxReadWaiters bounds the reads of a group that wait for a round with the quorum.
+// maxReadWaiters bounds the reads of a group that wait for the next ReadIndex request.
 const maxReadWaiters = 8192
 
 // add queues a read. closed is checked under the lock: a group sets it before its last call of fail.
@@ -67,7 +67,7 @@ func (r *readIndexes) len() int {
 	return n
 }
 
-// confirmed takes over the indexes that raft has learned.
+// confirmed records the read indexes that raft has confirmed.
 func (r *readIndexes) confirmed(states []raft.ReadState, applied func() uint64) {
 	if len(states) == 0 {
 		return
@@ -90,7 +90,7 @@ func (r *readIndexes) confirmed(states []raft.ReadState, applied func() uint64) 
 	r.applied(applied())
 }
 
-// applied answers the reads whose index is applied. Their callbacks only pass the word on.
+// applied completes the reads whose index is applied. Their callbacks only signal a waiter.
 func (r *readIndexes) applied(index uint64) {
 	r.mu.Lock()
 	if len(r.known) == 0 {
@@ -123,7 +123,7 @@ func (r *readIndexes) fail(err error) {
 	}
 }
 
-// expire gives up on reads that no quorum confirmed in time.
+// expire fails the reads whose deadline has passed with ErrNoLease.
 func (r *readIndexes) expire(now int64) {
 	r.mu.Lock()
 	var late []readWaiter

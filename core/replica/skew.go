@@ -6,15 +6,15 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 )
 
-// AcceptClock has received rows, loads and cuts pass with timestamps up to a limit, however far that
-// is ahead of the wall clock; 0 = no further than HostOptions.MaxSkew. The limit is the node's, as
-// the clock is that follows them (P1).
+// AcceptClock accepts received rows, loads and cuts with timestamps up to limit, however far that
+// is ahead of the wall clock; 0 = only HostOptions.MaxSkew applies. The limit is per node, because
+// the node's clock advances past these timestamps (replica.P1).
 func (h *Host) AcceptClock(limit hlc.Timestamp) { h.acceptedClock.Store(uint64(limit)) }
 
-// AdvanceClock makes all later timestamps of this node greater than one.
+// AdvanceClock makes all later timestamps of this node greater than floor.
 func (h *Host) AdvanceClock(floor hlc.Timestamp) { h.clock.Push(floor) }
 
-// maxSkew is how far a timestamp from elsewhere may be ahead of the wall clock now.
+// maxSkew returns how far a received timestamp may currently be ahead of the wall clock.
 func (h *Host) maxSkew() time.Duration {
 	return max(h.opts.MaxSkew, hlc.Timestamp(h.acceptedClock.Load()).Time().Sub(h.opts.Wall()))
 }

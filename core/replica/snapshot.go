@@ -22,30 +22,30 @@ import (
 type snapshots struct {
 	out             *outgoing
 	generating      bool
-	pin             uint64 // while generating: what of the log is truncated at most
+	pin             uint64 // while generating: the log may be truncated only up to this index
 	feeding         []*feeding
 	retryAt, warnAt int64 // monotonic ns, see transferFailed
 }
 
 func (s *snapshots) idle() bool { return s.out == nil && !s.generating && len(s.feeding) == 0 }
 
-// feeding is a member on its way from a snapshot to the end of the log.
+// feeding tracks a member from the start of its snapshot transfer until it has caught up.
 type feeding struct {
 	member uint64
-	index  uint64 // what is behind it is still needed: the snapshot's, then what the member has confirmed
-	moved  int64  // monotonic ns: when the snapshot had arrived, or the member was last heard; 0 while the snapshot is being sent
-	keep   int64  // bytes of the log at most
+	index  uint64 // later entries are retained: the snapshot's index, then the member's Match
+	moved  int64  // monotonic ns of the transfer's end or the member's last response; 0 while sending
+	keep   int64  // the most bytes of log to retain
 
 	term  uint64                  // in which the snapshot is sent
 	abort context.CancelCauseFunc // of the transfer, nil until it starts
-	acked int64                   // lease.acks of the member when moved was set
+	acked int64                   // lease.promisedBy(member) when moved was set
 }
 
-// feedingNanos is how long the log is kept for a member that is silent after its snapshot. One that
-// answers heartbeats may take any time to install it, and the log that came along.
+// feedingNanos is how long the log is retained for a member that is silent after its snapshot. A
+// member that responds to heartbeats may take any time to install the snapshot and its log.
 const feedingNanos = int64(120e9)
 
-// outgoing is a checkpoint that members are fed from.
+// outgoing is a checkpoint that is sent to members as a snapshot.
 type outgoing struct {
 	index, term uint64
 	state       *raftpb.ConfState
@@ -54,10 +54,11 @@ type outgoing struct {
 	madeAt      int64 // monotonic ns
 }
 
-// snapshotLifeNanos is how long an unused checkpoint is kept for the next member that asks.
+// snapshotLifeNanos is how long an unused checkpoint is kept for the next member that needs one.
 const snapshotLifeNanos = int64(10e9)
 
-// outgoingSnapshot returns what raft should send, or nil and starts making it.
+// outgoingSnapshot returns the snapshot for raft to send. If none is ready, it returns nil and may
+// start making one.
 func (g *Group) outgoingSnapshot() *raftpb.Snapshot {
 	if !g.maySend(0) {
 		return nil
@@ -67,7 +68,8 @@ func (g *Group) outgoingSnapshot() *raftpb.Snapshot {
 		return &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: new(out.index), Term: new(out.term), ConfState: out.state}}
 	}
 	if !g.snaps.generating && g.maySend(g.host.making.Load()) {
-		// What the checkpoint will need of the log: streams only move forwards, and one that starts needs what comes later.
+		// Pin the log that the checkpoint's streams will need. Streams only advance, and a new one
+		// needs only later entries.
 		g.snaps.generating, g.snaps.pin = true, min(g.meta.Load().streams.held(), g.applied.Load())
 		if !g.host.queueJob(job{group: g, make: true}) {
 			g.snaps.generating = false
@@ -76,7 +78,7 @@ func (g *Group) outgoingSnapshot() *raftpb.Snapshot {
 	return nil
 }
 
-// makeSnapshot writes a checkpoint and reads from it what it is (P4).
+// makeSnapshot writes a checkpoint, and reads the snapshot's metadata from it (replica.P4).
 func (g *Group) makeSnapshot() {
 	out, err := g.checkpoint()
 	g.mu.Lock()
@@ -121,7 +123,7 @@ func (g *Group) newDir(kind string) string {
 	return filepath.Join(g.dir, fmt.Sprintf("%s-%d", kind, g.host.dirSeq.Add(1)))
 }
 
-// send starts the transfer behind raft's MsgSnap.
+// send starts the transfer for a MsgSnap of raft.
 func (s *snapshots) send(g *Group, m *raftpb.Message) {
 	to, index := m.GetTo(), m.GetSnapshot().GetMetadata().GetIndex()
 	node := (*g.nodes.Load())[to]
@@ -129,7 +131,7 @@ func (s *snapshots) send(g *Group, m *raftpb.Message) {
 		g.reportSnapshot(to, false)
 		return
 	}
-	if !s.out.has(to) { // it was added later, and would refuse what it gets
+	if !s.out.has(to) { // the member was added after the checkpoint, and would reject it
 		s.dropOut(g.host.disk)
 		g.reportSnapshot(to, false)
 		return
@@ -139,16 +141,17 @@ func (s *snapshots) send(g *Group, m *raftpb.Message) {
 		g.reportSnapshot(to, false)
 		return
 	}
-	s.out.refs++ // before the job can count it down: that takes Group.mu
+	s.out.refs++ // the job cannot decrement it first: that needs Group.mu
 	s.feeding = append(slices.DeleteFunc(s.feeding, func(old *feeding) bool { return old.member == to && old.moved != 0 }), f)
 }
 
-// has says whether the checkpoint knows a member.
+// has reports whether a member is in the checkpoint's configuration.
 func (o *outgoing) has(member uint64) bool {
 	return slices.Contains(o.state.GetVoters(), member) || slices.Contains(o.state.GetLearners(), member)
 }
 
-// dropOut has the next member that asks get a new checkpoint. Transfers of the old one go on, and the last of them removes it.
+// dropOut retires the checkpoint, so that the next snapshot gets a new one. Running transfers
+// continue, and the last of them removes the files.
 func (s *snapshots) dropOut(d *disk) {
 	if s.out.refs == 0 {
 		d.removeDir(s.out.dir)
@@ -156,7 +159,8 @@ func (s *snapshots) dropOut(d *disk) {
 	s.out = nil
 }
 
-// fed takes note of the end of a transfer, with how much of the log is kept from then on: what was written meanwhile, and as much as the snapshot has.
+// fed records the end of a transfer. bytes is how much log to retain for the member from now on:
+// the log written during the transfer, plus the size of the snapshot.
 func (s *snapshots) fed(f *feeding, now, bytes int64, err error) {
 	f.moved, f.keep = now, bytes
 	if err != nil {
@@ -164,9 +168,11 @@ func (s *snapshots) fed(f *feeding, now, bytes int64, err error) {
 	}
 }
 
-// neededByFed is the index up to which members that are fed by snapshots need no log. Once such a member has confirmed something, and is as little behind
-// as others may be, it is one of them. Truncated behind the snapshot before, the log would make the next one necessary, and that again, for as long as
-// much is written. If the member falls behind by the size of the snapshot once it has that, another one is cheaper. It runs under Group.mu.
+// neededByFed returns the index up to which no receiver of a snapshot needs the log. Truncating
+// further would force another snapshot, again and again under heavy writes. A receiver is tracked
+// until it has acknowledged its snapshot and lags by at most LogKeepBytes, like an ordinary member.
+// It is also dropped if it lags by more than feeding.keep, when another snapshot is cheaper. It
+// runs under Group.mu.
 func (g *Group) neededByFed() uint64 {
 	now, leads := g.host.opts.Mono(), g.rn != nil && g.soft.Load().role == raft.StateLeader
 	match := map[uint64]uint64{}
@@ -246,7 +252,7 @@ func (g *Group) transfer(ctx context.Context, j job) (bytes int64, err error) {
 	return h.TotalBytes, g.host.opts.Transport.SendSnapshot(ctx, j.node, h, j.out.dir)
 }
 
-// beginReceive makes room for a snapshot, one at a time.
+// beginReceive creates the directory for an incoming snapshot. A group receives one at a time.
 func (g *Group) beginReceive(size uint64) (string, error) {
 	room, claimed := g.diskRoom()
 	g.mu.Lock()
@@ -274,7 +280,7 @@ func (g *Group) beginReceive(size uint64) (string, error) {
 	return dir, nil
 }
 
-// endReceive checks what has arrived against the message that announced it and offers it to raft.
+// endReceive verifies a received snapshot against its MsgSnap, and offers it to raft.
 func (g *Group) endReceive(from keys.NodeID, h transport.SnapshotHeader, dir string, err error) {
 	g.intake.pending.Store(0)
 	m := &raftpb.Message{}
@@ -312,9 +318,9 @@ func (g *Group) checkReceived(m *raftpb.Message, dir string) error {
 	return nil
 }
 
-// installSnapshot swaps the engine. The pointer file is the moment of truth: before it the old state counts, after it the new one, and
-// the log is brought to it, now or at the next start (P4). It runs on the applier, so nothing is being applied meanwhile. See held.go for the
-// log that may come along.
+// installSnapshot swaps the engine. Replacing CURRENT is the commit point; the log is then reset to
+// match, now or at the next start (replica.P4). It runs on the applier, so no entry is applied
+// meanwhile. See held.go for the log that a snapshot may include.
 func (g *Group) installSnapshot(t applyTask) error {
 	if t.snapshotDir == "" {
 		return fmt.Errorf("install snapshot %d: its files are gone", t.snapshot.GetIndex())
@@ -364,8 +370,8 @@ func (g *Group) swapEngine(dir string) error {
 
 // replaceEngine points CURRENT to dir, and then uses the engine that open returns for it.
 func (g *Group) replaceEngine(dir string, open func() (*engine.Engine, error)) error {
-	g.checkpoints.abandon() // who reads the engine may be waiting for them
-	g.restoring.Lock()      // of an earlier one that is void: not while it is at work, with the engine that it belongs to
+	g.checkpoints.abandon() // readers of the engine may be waiting for them
+	g.restoring.Lock()      // waits for a superseded snapshot's log restore, which uses the old engine
 	defer g.restoring.Unlock()
 	g.engMu.Lock()
 	defer g.engMu.Unlock()
@@ -392,7 +398,7 @@ func (g *Group) replaceEngine(dir string, open func() (*engine.Engine, error)) e
 	return nil
 }
 
-// expireSnapshot removes a checkpoint that nobody asked for lately. It runs under Group.mu.
+// expireSnapshot removes a checkpoint that is unused and has expired. It runs under Group.mu.
 func (g *Group) expireSnapshot(now int64) {
 	out := g.snaps.out
 	if out == nil || out.refs > 0 || now-out.madeAt < max(snapshotLifeNanos, g.host.orphanLife()) {
@@ -401,7 +407,8 @@ func (g *Group) expireSnapshot(now int64) {
 	g.snaps.dropOut(g.host.disk)
 }
 
-// inspect reads what a checkpoint says of itself, and up to which index its streams need no log.
+// inspect reads a checkpoint's applied state, its configuration, and the index up to which its
+// streams need no log.
 func (h *Host) inspect(dir string) (applied engine.Applied, c conf, held uint64, err error) {
 	e, err := engine.Open(dir, engine.Options{FS: h.fs, Shared: h.opts.Shared, Logger: h.opts.Logger, ReadOnly: true})
 	if err != nil {
@@ -415,7 +422,7 @@ func (h *Host) inspect(dir string) (applied engine.Applied, c conf, held uint64,
 	return e.Applied(), c, held, err
 }
 
-// raftLogger passes raft's own words on; most of them are for debugging only.
+// raftLogger forwards raft's log messages. Most are only useful for debugging, and are dropped.
 type raftLogger struct{ l debugLogger }
 
 type debugLogger interface {

@@ -9,8 +9,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/logstore"
 )
 
-// storage is what raft reads: the log from the log store, the configuration from the engine, snapshots from checkpoints.
-// raft calls it under the group's mu.
+// storage implements raft.Storage: the log comes from the log store, the configuration from the
+// engine, and snapshots from checkpoints. Raft calls it under Group.mu.
 type storage struct {
 	*logstore.Log
 	g *Group
@@ -18,8 +18,8 @@ type storage struct {
 
 var _ raft.Storage = (*storage)(nil)
 
-// Entries implements raft.Storage. raft panics where it cannot read what it wants to apply, with nothing but the text of the error, so
-// that is kept.
+// Entries implements raft.Storage. It saves a read error in Group.readErr, because raft panics with
+// only the error's text if it cannot read entries to apply.
 func (s *storage) Entries(lo, hi, maxBytes uint64) ([]*raftpb.Entry, error) {
 	entries, err := s.Log.Entries(lo, hi, maxBytes)
 	if err != nil && !errors.Is(err, raft.ErrCompacted) && !errors.Is(err, raft.ErrUnavailable) {
@@ -33,7 +33,8 @@ func (s *storage) InitialState() (*raftpb.HardState, *raftpb.ConfState, error) {
 	return s.Log.HardState(), s.g.conf.state(), nil
 }
 
-// Snapshot hands out the newest checkpoint, or starts one: raft asks again with the next message of the member that needs it.
+// Snapshot returns the newest checkpoint, or starts making one. Raft retries at the next message
+// from the member that needs it.
 func (s *storage) Snapshot() (*raftpb.Snapshot, error) {
 	snap := s.g.outgoingSnapshot()
 	if snap == nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/transport"
 )
 
-// A snapshot transfer can take hours. This file decides when one may start and when it is given up.
+// A snapshot transfer can take hours. This file decides when one may start and when it is aborted.
 
 const (
 	// refusalPause is how long a leader waits after a receiver has refused its snapshot.
@@ -23,8 +23,8 @@ const (
 	failureLogEvery = int64(time.Minute)
 )
 
-// maySend says whether a transfer could start now, with so many others about to. One that had to
-// queue would pin its checkpoint and the log all the while. It runs under Group.mu.
+// maySend reports whether a transfer could start now, if ahead others start first. A transfer that
+// had to queue would pin its checkpoint and the log while it waits. It runs under Group.mu.
 func (g *Group) maySend(ahead int32) bool {
 	h := g.host
 	free := h.opts.Reserved(g.id.Partition) || int(h.sending.Load()+ahead) < h.opts.SnapshotSends
@@ -44,8 +44,8 @@ func (g *Group) transferFailed(j job, err error) {
 	log("send snapshot", "member", j.send.GetTo(), "node", j.node, "index", j.out.index, "error", err)
 }
 
-// abortUselessTransfers ends transfers that the receiver would discard, and that meanwhile block the
-// one it needs, and those whose pinned log has filled the disk. It runs under Group.mu.
+// abortUselessTransfers aborts transfers that the receiver would discard, since they block the one
+// that it needs, and transfers whose pinned log has filled the disk. It runs under Group.mu.
 func (g *Group) abortUselessTransfers() {
 	for _, f := range g.snaps.feeding {
 		_, member := g.conf.find(f.member)
@@ -89,7 +89,7 @@ func (in *intake) take(index uint64) string {
 	return dir
 }
 
-// dropOffered removes the snapshots that raft did not take.
+// dropOffered removes the snapshots that raft did not accept.
 func (in *intake) dropOffered(d *disk) {
 	for index := range in.offered {
 		d.removeDir(in.take(index))
@@ -112,7 +112,7 @@ func (h *Host) SnapshotProgress(sh transport.SnapshotHeader, bytes int) {
 	}
 }
 
-// diskRoom returns the room on the replica's disk, and how much of it other transfers will take.
+// diskRoom returns the free space on the replica's disk, and how much of it running transfers need.
 func (g *Group) diskRoom() (room, claimed uint64) {
 	dir := filepath.Dir(g.dir)
 	for _, other := range g.host.all() {
@@ -129,7 +129,7 @@ func (g *Group) checkRoom(size, room, claimed uint64) error {
 	if g.host.opts.Reserved(g.id.Partition) || size+claimed <= room {
 		return nil
 	}
-	if size > room && room > 0 { // a disk that is full already says nothing about this replica
+	if size > room && room > 0 { // an already full disk is not a problem of this replica's size
 		g.intake.refused, g.intake.refusedUntil = size, g.host.opts.Mono()+refusalMemory
 	}
 	return fmt.Errorf("receive snapshot of %s: %w: it has %d bytes, %s has room for %d: free space or add a node",
