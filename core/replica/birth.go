@@ -18,7 +18,7 @@ import (
 // The child's side of a partition split. The control plane creates an empty replica of the child
 // beside each replica of the parent. Once that parent has applied the split, the child takes a
 // checkpoint of it as its own first state. Each node does so at another index of the parent, and
-// all get the same rows, because the parent no longer changes them (P7).
+// all get the same rows, because the parent no longer changes them (replica.P7).
 
 // Metadata keys of splits. They are part of the on-disk format.
 const (
@@ -76,7 +76,7 @@ type gestation struct {
 	// waiting keeps the replica out of its group while the local parent can still fill it: the
 	// leader would send a snapshot. It never becomes true again.
 	waiting atomic.Bool
-	queued  atomic.Bool // a job looks at the parent
+	queued  atomic.Bool // a job that checks the parent is queued
 	// ledBefore is set once the child has a state and a leader.
 	ledBefore atomic.Bool
 }
@@ -98,8 +98,8 @@ func (c *gestation) open(e *engine.Engine) error {
 // Unborn reports whether the replica is the child of a split and has no state yet.
 func (g *Group) Unborn() bool { return g.child.count != 0 && g.applied.Load() == 0 }
 
-// Newborn returns the table's count after the split that makes this partition, until the replica
-// has heard of a first leader or is ready to lead. Otherwise it returns 0.
+// Newborn returns the table's partition count after the split that creates this partition, until
+// the replica learns of a first leader or is ready to lead. Otherwise it returns 0.
 func (g *Group) Newborn() (count int32) {
 	if g.child.count == 0 || g.child.ledBefore.Load() {
 		return 0
@@ -175,7 +175,7 @@ func (g *Group) forkParent(parent *Group, dir string) (*engine.Engine, error) {
 		if err := e.Checkpoint(dir); err != nil {
 			return nil, err
 		}
-		return readBirth(e) // afterwards: while it is there, nothing was purged
+		return readBirth(e) // after the checkpoint: if the record still exists, no row was purged
 	})
 	if err != nil {
 		return nil, err
@@ -221,7 +221,7 @@ func (g *Group) beBorn(forked *engine.Engine, parent *Group) error {
 
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.rn == nil { // it is being closed
+	if g.rn == nil { // the group is closing
 		return nil
 	}
 	g.conf = c
@@ -229,7 +229,7 @@ func (g *Group) beBorn(forked *engine.Engine, parent *Group) error {
 		return err
 	}
 	g.child.waiting.Store(false)
-	if leads { // clients are already here
+	if leads { // clients already send the child's requests to this node
 		g.eager = eagerTicks
 		if !g.mute() && g.host.opts.Mono() >= g.noVoteUntil {
 			return g.campaign()

@@ -32,7 +32,7 @@ type cutCheckpoint struct {
 	begun   int64 // monotonic ns
 }
 
-// maxCheckpoints bounds what a replica keeps at a time: each holds files that compactions have replaced.
+// maxCheckpoints bounds a replica's checkpoints, each of which pins files that compactions replaced.
 const maxCheckpoints = 8
 
 // begin captures the engine's current state. Only the applier calls it.

@@ -19,10 +19,10 @@ import (
 )
 
 // A consistent cut is one state across partitions (C1). Each leader logs a barrier and pauses: it
-// neither applies nor publishes later entries, so reads see the state before and writes wait. Once
-// all leaders have paused, each confirms that it still is. So at one instant no client had seen
-// anything after a barrier, and nothing before a barrier can depend on it. Followers do not pause,
-// but refuse stale reads (ReadOld) until the cut is over.
+// neither applies nor publishes later entries, so writes block and reads see the state before the
+// barrier. Once all leaders have paused, each confirms that it is still paused. So at one instant
+// no client had seen a write after a barrier, and no write before a barrier can depend on one.
+// Followers do not pause, but refuse stale reads (ReadOld) until the cut is over.
 //
 // If a checkpoint is requested, every voter takes one as it applies the barrier. The entry holds a
 // single metadata key; see docs/formats/engine.md. The state is in barrier and checkpoints; this
@@ -31,30 +31,30 @@ import (
 const (
 	ownCut    = stream.CutRecord
 	cutPrefix = "cut." // of a checkpoint's directory
-	// MaxHold is the longest that a leader stands for a barrier.
+	// MaxHold is the longest that a leader pauses at a barrier.
 	MaxHold = 2 * time.Second
 )
 
 var (
-	// ErrNotStanding: this leader does not stand at the barrier that was asked for: the cut does not count.
+	// ErrNotStanding: this leader is not paused at the requested barrier, so the cut is invalid.
 	ErrNotStanding = errors.New("not paused at the barrier")
-	// ErrCutting: this leader stands, or is about to, for another cut. Nothing was done.
+	// ErrCutting: this leader is paused, or about to pause, for another cut. Nothing was done.
 	ErrCutting = errors.New("another cut is in progress")
 	// ErrNoCheckpoint: this replica has no checkpoint of that cut.
 	ErrNoCheckpoint = errors.New("no checkpoint of that cut")
 )
 
-// Barrier is what a leader is asked for.
+// Barrier is a request to a leader to pause for a cut.
 type Barrier struct {
 	Cut  string        // its id: lower-case letters and digits
-	Time hlc.Timestamp // everything behind the barrier is stamped above it
-	Hold time.Duration // after which the leader goes on by itself; at most MaxHold
-	// Checkpoint has every voter make one, and keep it until Keep from now, by the clocks of the nodes.
+	Time hlc.Timestamp // all entries after the barrier get larger timestamps
+	Hold time.Duration // the leader resumes by itself after this; at most MaxHold
+	// Checkpoint makes every voter take a checkpoint, and retain it for Keep from now by its clock.
 	Checkpoint bool
 	Keep       time.Duration
 }
 
-// Place of a barrier in the log of its partition. Everything up to Index is before it.
+// Place is the log position of a barrier. The cut includes the entries up to Index.
 type Place struct {
 	Index uint64        `json:"index"`
 	Term  uint64        `json:"term"`
@@ -64,7 +64,7 @@ type Place struct {
 	Partitions int32 `json:"partitions,omitempty"`
 }
 
-// storedCut is the JSON of the own record: the newest barrier, or that it was released.
+// storedCut is the JSON under the metadata key ownCut: the newest barrier, or its release.
 type storedCut struct {
 	stream.Cut
 	Checkpoint bool          `json:"checkpoint,omitempty"`
@@ -79,7 +79,7 @@ func (g *Group) endBarrier(cut string) (stood time.Duration) {
 	return stood
 }
 
-// Clock is a timestamp above everything that this leader has stamped.
+// Clock returns a timestamp at or above all that this leader has assigned.
 func (g *Group) Clock() (hlc.Timestamp, error) {
 	if err := g.leaseCheck(); err != nil {
 		return 0, err
@@ -107,8 +107,8 @@ func (g *Group) checkBarrier(b *Barrier) error {
 	return nil
 }
 
-// Barrier logs the barrier of a cut and stands at it. done is called exactly once, on any goroutine: when the leader stands, or with the reason
-// why it does not. It must not block.
+// Barrier logs the barrier of a cut and pauses at it. done is called exactly once, on any
+// goroutine, when the leader has paused or has failed to. It must not block.
 func (g *Group) Barrier(b Barrier, done func(Place, error)) {
 	fail := func(err error) { done(Place{}, fmt.Errorf("barrier in partition %s: %w", g.id.Partition, err)) }
 	if err := g.checkBarrier(&b); err != nil {
@@ -142,7 +142,7 @@ func (g *Group) Barrier(b Barrier, done func(Place, error)) {
 	}
 }
 
-// logCut appends an entry that holds nothing but the record.
+// logCut appends an entry that contains only the record.
 func (g *Group) logCut(record storedCut, done func(Result)) error {
 	err := g.prop.appendAlone(mutation.KindData, nil, done, func(e *pendingEntry) error {
 		e.builder.Add(&mutation.Batch{TS: g.prop.timestamp(), Mutations: []mutation.Mutation{
@@ -156,8 +156,9 @@ func (g *Group) logCut(record storedCut, done func(Result)) error {
 	return err
 }
 
-// ConfirmBarrier says whether this leader has stood at the barrier without a break up to a moment after the call, and nobody led beside it. done
-// is called exactly once, on any goroutine; it must not block.
+// ConfirmBarrier checks that this leader's pause at the barrier lasted without interruption until
+// some instant after the call began, and that no other member led meanwhile. done is called exactly
+// once, on any goroutine; it must not block.
 func (g *Group) ConfirmBarrier(cut string, done func(error)) {
 	place, err := g.barrier.at(cut)
 	if err == nil && g.SplitCount() != place.Partitions {
@@ -178,9 +179,10 @@ func (g *Group) ConfirmBarrier(cut string, done func(error)) {
 	}
 }
 
-// ReleaseBarrier has the leader go on, and logs whether the cut has counted. The checkpoints of one that has not are removed. Who leads by now
-// may be asked as well as who stands. done is called exactly once, on any goroutine, when the entry is applied, with how long the leader stood; it
-// must not block.
+// ReleaseBarrier resumes the leader, and logs whether the cut is valid (counted). The checkpoints
+// of an invalid cut are removed. It may be called on the paused leader or on its successor. done
+// gets the length of the pause once the entry is applied. It is called exactly once, on any
+// goroutine, and must not block.
 func (g *Group) ReleaseBarrier(cut string, counted bool, done func(stood time.Duration, err error)) {
 	stood := g.endBarrier(cut)
 	err := g.logCut(storedCut{Cut: stream.Cut{ID: cut, Released: true, Counted: counted}}, func(r Result) { done(stood, r.Err) })
@@ -200,7 +202,7 @@ func (a *applier) setCut(raw []byte) error {
 	return nil
 }
 
-// atCut runs when the record of a cut was applied, and nothing behind it.
+// atCut runs after a cut record is applied, and before any later entry is.
 func (g *Group) atCut(a *applier) {
 	c := a.barrier
 	if c.Released {
@@ -215,8 +217,9 @@ func (g *Group) atCut(a *applier) {
 	if owner, split := a.eng.Owner(); split {
 		place.Partitions = owner.Count
 	}
-	// Other partitions may have taken in the load that this one is about to: the cut would hold a part of it. It does not count, and is
-	// tried again. Who stands with a load that is not sealed keeps it from being decided.
+	// Other partitions may already have ingested this load, so the cut could contain only part of
+	// it. The cut is invalid and will be retried. A load that is not yet prepared (Sealed) is safe:
+	// the paused leader keeps it from being decided.
 	if s, loading := a.meta.loads.active(); loading && ingestible(s.Phase) {
 		g.barrier.reach(c.ID, place, 0, fmt.Errorf("%w: load %s is about to be ingested", ErrCutting, s.ID))
 		return
@@ -235,8 +238,9 @@ func (g *Group) atCut(a *applier) {
 	}
 }
 
-// ReadOld runs fn over whatever this replica has applied, for clients that take old rows: on any member, not linearizable. While leaders may stand
-// for a cut it fails with ErrNotReady on members that do not, since they may be ahead of their leader.
+// ReadOld serves a stale read from this replica's applied state, on any member. While leaders may
+// be paused for a cut, it fails with ErrNotReady on members that are not paused, because they may
+// be ahead of their leader.
 func (g *Group) ReadOld(fn func(View) error) error {
 	if err := g.ReadApplied(fn); err != nil {
 		return err
@@ -251,11 +255,11 @@ func (g *Group) ReadOld(fn func(View) error) error {
 type Checkpoint struct {
 	Cut   string
 	Place Place
-	Dir   string // its files, as engine.Checkpoint makes them; they may be removed at any time after Until
+	Dir   string // written by engine.Checkpoint; may be removed at any time after Until
 	Until hlc.Timestamp
-	// SweptTo is the expiry up to which rows may be missing, see the function SweptTo.
+	// SweptTo is the expiry time up to which rows may be missing; see the function SweptTo.
 	SweptTo uint32
-	// RowsAt is the index up to which rows may have changed: entries from there to Place changed none.
+	// RowsAt is the last index at which rows may have changed. Later entries up to Place changed none.
 	RowsAt uint64
 	// Timelines are those of the log up to Place.
 	Timelines stream.Timelines
@@ -274,27 +278,27 @@ func (g *Group) KeepCheckpoint(cut string, d time.Duration) {
 	g.checkpoints.keep(cut, hlc.Of(g.host.opts.Wall().Add(d)))
 }
 
-// DropCheckpoint removes the checkpoint of a cut. Removing what is not there is no error.
+// DropCheckpoint removes the checkpoint of a cut, if there is one.
 func (g *Group) DropCheckpoint(cut string) {
 	g.checkpoints.drop(func(c *cutCheckpoint) bool { return c.Cut == cut })
 }
 
-// checkpointsAtOnce is how many of its pending checkpoints a node makes at the same time. Each flushes
-// a memtable, and flushing all at once stalls every write. Very many are small, and mostly wait for
-// syncs. A replica that runs out of room for writes does not wait for its turn (applier.commit).
+// checkpointsAtOnce returns how many pending checkpoints a node writes concurrently. Each flushes a
+// memtable, and flushing all at once stalls every write. When very many are pending, they are small
+// and mostly wait for syncs. A replica whose memtables fill up skips the queue (applier.commit).
 func checkpointsAtOnce(pending int) int {
 	return min(max(runtime.GOMAXPROCS(0)/4, pending/32, 1), 8)
 }
 
-// StepCuts makes the files of all checkpoints that StepApply has begun. Until then nothing else is flushed in their engines: who steps a host calls
-// it after each StepApply.
+// StepCuts writes the files of all checkpoints that StepApply has begun. Their engines cannot flush
+// until then, so a caller that steps the host must call it after each StepApply.
 func (h *Host) StepCuts() {
 	for _, g := range h.all() {
 		g.checkpoints.finish()
 	}
 }
 
-// stepCuts makes the files of the groups whose turn it is. It says whether there were any.
+// stepCuts writes the checkpoints of the scheduled groups, and reports whether there were any.
 func (h *Host) stepCuts() bool {
 	groups := h.cutting.take()
 	var making errgroup.Group
@@ -306,6 +310,6 @@ func (h *Host) stepCuts() bool {
 		})
 		groups[i] = nil
 	}
-	_ = making.Wait() // each says itself what went wrong
+	_ = making.Wait() // finish logs and records its own errors
 	return len(groups) > 0
 }

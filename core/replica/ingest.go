@@ -17,8 +17,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
-// ingestState says why a replica is stopped at the ingest of a load, if it is. The goroutine that
-// applies writes it; any goroutine may read it.
+// ingestState records why a replica is stopped at the ingest of a load, if it is. The goroutine
+// that applies entries writes it; any goroutine may read it.
 type ingestState struct {
 	lacking atomic.Pointer[load.State] // the next entry ingests this load, whose files are missing
 	roomAt  atomic.Int64               // monotonic ns: when to retry an ingest that found the disk full; 0 = none did
@@ -79,14 +79,14 @@ func (g *Group) mayIngest(e *raftpb.Entry) (bool, error) {
 	return false, nil
 }
 
-// ingestible says whether an ingest has an effect on a load.
+// ingestible reports whether an ingest has an effect on a load in phase p.
 func ingestible(p load.Phase) bool { return p == load.Sealed || p == load.Ingesting }
 
 func isIngest(e *raftpb.Entry) bool {
 	return isNormal(e) && mutation.KindOf(e.GetData()) == mutation.KindIngest
 }
 
-// ingestOf reads the entry of an ingest.
+// ingestOf decodes an ingest entry.
 func ingestOf(e *raftpb.Entry, entry *mutation.Entry) (s load.State, err error) {
 	if err := mutation.Decode(e.GetData(), entry); err != nil {
 		return s, err
@@ -116,7 +116,7 @@ func newIngests() *ingests {
 	return &ingests{leaders: newScheduler(), followers: newScheduler(), ingested: newScheduler()}
 }
 
-// put has an ingest carried out, which is the next thing that the group has to apply.
+// put queues a group whose next task is an ingest.
 func (i *ingests) put(g *Group) {
 	g.ingest.setQueued(true)
 	if g.soft.Load().role == raft.StateLeader {
@@ -134,10 +134,11 @@ func (i *ingests) run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// settleEvery is the pause between two looks for ingests to be made durable.
+// settleEvery is the interval between checks for ingests to make durable.
 const settleEvery = 2 * time.Second
 
-// settle makes ingests durable once no more of them come: it would hold up those for which clients wait.
+// settle makes ingests durable once none has run for an interval. Earlier, the flushes would delay
+// ingests that clients wait for.
 func (i *ingests) settle() {
 	if i.taken.Swap(0) == 0 {
 		i.ingested.each((*Group).settle)
@@ -151,7 +152,7 @@ func (h *Host) StepIngests() {
 	h.ingests.ingested.each((*Group).settle)
 }
 
-// takeIn applies what waits, with an ingest at its head.
+// takeIn applies the queued tasks, the first of which is an ingest.
 func (g *Group) takeIn() {
 	g.applyTasks(true)
 	g.ingest.setQueued(false)
@@ -167,7 +168,7 @@ func (g *Group) takeIn() {
 // would rewrite all of them.
 func (g *Group) settle() {
 	g.checkpoints.finish() // a flush would wait for them
-	_ = g.flush()          // an engine that fails at it says so itself
+	_ = g.flush()          // the engine reports its own failures
 }
 
 // ingest makes the rows of the staged files visible, and puts the writes made since the load
@@ -201,7 +202,7 @@ func (a *applier) ingest(want load.State, at hlc.Timestamp) (err error) {
 			g.touched.removeTables(touched.tables) // the next attempt writes them again
 		}
 	}()
-	begun, err := a.eng.BeginIngest(files) // nothing is left to be flushed while reads wait
+	begun, err := a.eng.BeginIngest(files) // flushes now, rather than while reads are blocked
 	if err != nil {
 		return err
 	}
@@ -219,7 +220,7 @@ func (a *applier) ingest(want load.State, at hlc.Timestamp) (err error) {
 	if err := begun.Finish(); err != nil {
 		return err
 	}
-	g.ingest.setPartial(true) // until what was written since lies above it, should that fail
+	g.ingest.setPartial(true) // stays set if reapplying the concurrent writes fails
 	// gofail: var crashAmidIngest struct{}
 	// crash()
 	if err := a.putTouched(touched); err != nil {

@@ -15,30 +15,33 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
-// Loads, as package load describes them. While one is active, what is written to a row is kept under an own record as well, whole: the ingest
-// puts the files' rows above all that is stored, and these above them again.
+// The replica's side of bulk loads; see package load. While a load is active, each row that is
+// written is also copied under a metadata key. The ingest puts the files' rows above all stored
+// ones, and then reapplies these concurrent writes.
 
-// Own records of loads. They are part of the on-disk format.
+// Metadata keys of loads. They are part of the on-disk format.
 const (
 	ownLoad         = "load/"         // + id of the load: JSON of a load.State
-	ownTouched      = load.Touched    // + key of a row: its newest value since the start of the active load, as rows have it; see touched.go
-	ownTouchedBytes = "touched-bytes" // u64 BE: keys and values of all writes since then
+	ownTouched      = load.Touched    // + row key: its newest value during the active load; see touched.go
+	ownTouchedBytes = "touched-bytes" // u64 BE: size of the keys and values written during the load
 )
 
-// Load is what this replica has applied of a load, false if it does not know it.
+// Load returns the applied state of a load, or false if this replica does not know it.
 func (g *Group) Load(id string) (load.State, bool) { return g.meta.Load().loads.get(id) }
 
-// ActiveLoad is the load that is between its start and its ingest, as this replica has applied it; false if there is none.
+// ActiveLoad returns the load that is started but not ingested in the applied state, if any.
 func (g *Group) ActiveLoad() (load.State, bool) { return g.meta.Load().loads.active() }
 
-// IngestedLoad is a load that other members may still need files of, as this replica has applied it; false if there is none.
+// IngestedLoad returns a load that this replica has ingested and whose files other members may
+// still need, if any.
 func (g *Group) IngestedLoad() (load.State, bool) { return g.meta.Load().loads.firstIngested() }
 
-// TouchedBytes is how much was written to the partition since its active load has started, as this replica has applied it.
+// TouchedBytes returns the applied bytes of concurrent writes since the active load started.
 func (g *Group) TouchedBytes() int64 { return g.touched.size() }
 
-// Newer says of each of some keys, which ascend, whether what lies there is newer than the rows of a load by reference. What this replica has not applied
-// yet is kept apart (see touch), once it knows the load. Snapshots of other members are not installed meanwhile.
+// Newer reports, for each of the ascending keys, whether the stored row is newer than the rows of a
+// load by reference. The replica must know the load, so writes that it applies later are tracked as
+// concurrent writes (see touch). No snapshot is installed during the call.
 func (g *Group) Newer(id string, sorted [][]byte) (newer []bool, err error) {
 	s, known := g.Load(id)
 	if !known {
@@ -69,9 +72,10 @@ func (g *Group) Newer(id string, sorted [][]byte) (newer []bool, err error) {
 	return newer, nil
 }
 
-// StartLoad proposes that the partition takes part in a load. *load.LateError, if something was stamped at or above its timetag (L1), unless it is
-// one by reference. Started again, with the same timetag or a larger one, it goes on; one that was ingested stays that. done is called exactly once,
-// with what became of it, and must neither block nor call the group.
+// StartLoad proposes that the partition joins a load. Unless the load is by reference, it fails with
+// *load.LateError if the partition has used a timestamp at or above the load's timetag (load.L1). The
+// call may be repeated with the same or a larger timetag, and does not change an ingested load. done is
+// called exactly once, with the resulting state, and must neither block nor call the group.
 func (g *Group) StartLoad(s load.State, done func(load.State, error)) {
 	s.Phase = load.Started
 	begun := false
@@ -86,7 +90,7 @@ func (g *Group) StartLoad(s load.State, done func(load.State, error)) {
 			if limit := hlc.Of(g.host.opts.Wall().Add(g.host.maxSkew())); newest > limit {
 				return ErrClockSkew
 			}
-			g.host.clock.Push(newest) // as by a row that is received
+			g.host.clock.Push(newest) // as for a received row
 			return nil
 		}
 		if at := g.prop.stamped; s.Timetag != 0 && at >= newest {
@@ -94,7 +98,8 @@ func (g *Group) StartLoad(s load.State, done func(load.State, error)) {
 				return &load.LateError{Newest: at}
 			}
 		}
-		// What this partition stamps from now on is above the load. The clock of the node stays: others that have not started yet would be late by it.
+		// The partition's later timestamps must be above the load's. The node's clock is not
+		// advanced: that would make the load late in partitions that have not started it yet.
 		g.prop.stamped = max(g.prop.stamped, newest)
 		if begun = newest != 0; begun {
 			g.prop.starts.begin(newest)
@@ -103,7 +108,7 @@ func (g *Group) StartLoad(s load.State, done func(load.State, error)) {
 	})
 }
 
-// loadStarts are the starts of loads that are not applied yet, by this leader.
+// loadStarts tracks the load starts that this leader has proposed and not yet applied.
 type loadStarts struct {
 	count  int
 	lowest hlc.Timestamp // of their timetags
@@ -122,8 +127,9 @@ func (p *proposer) endStart() {
 	p.starts.count--
 }
 
-// closes is the moment that an entry stamped ts may close (S0). The rows of a load that has started are still to come, with its timetag: who was
-// told that everything up to it has arrived would take them for deleted. The caller holds mu.
+// closes returns the closed timestamp that an entry stamped ts may carry (S0). It stays below the
+// timetag of a started load, whose rows are not there yet: a reader would otherwise conclude that
+// they were deleted. The caller holds mu.
 func (p *proposer) closes(ts hlc.Timestamp) hlc.Timestamp {
 	if p.starts.count > 0 {
 		ts = min(ts, p.starts.lowest-1)
@@ -134,8 +140,8 @@ func (p *proposer) closes(ts hlc.Timestamp) hlc.Timestamp {
 	return ts
 }
 
-// MadeLoad proposes that these are the files of a load in this partition; none is fine. start is the load as it was when they were begun:
-// load.ErrRestarted, if it was started once more since.
+// MadeLoad proposes the list of a load's files in this partition, which may be empty. start is the
+// load's state when building them began; if the load was restarted since, done gets load.ErrRestarted.
 func (g *Group) MadeLoad(start load.State, files load.Files, done func(load.State, error)) {
 	for _, f := range files.Files {
 		if err := f.Check(); err != nil {
@@ -148,8 +154,10 @@ func (g *Group) MadeLoad(start load.State, files load.Files, done func(load.Stat
 	}, done, nil)
 }
 
-// SealLoad proposes that writes cannot make a load fail any more, which has files with this timetag. load.ErrOverrun, if they have; load.ErrRestarted, if it
-// has no such files. ErrDiskFull where the leader has little room: the ingest would have to wait for it, and may not be called off then.
+// SealLoad proposes to prepare a load whose files have timetag tag, so that concurrent writes can
+// no longer fail it. done gets load.ErrOverrun if they already have, and load.ErrRestarted if the
+// load has no such files. It gets ErrDiskFull if the leader's disk is full, because the ingest
+// would have to wait for space and could no longer be cancelled.
 func (g *Group) SealLoad(id string, tag hlc.Timetag, done func(load.State, error)) {
 	if g.host.diskFull.Load() && !g.host.opts.Reserved(g.id.Partition) {
 		done(load.State{}, fmt.Errorf("seal load %s in partition %s: %w", id, g.id.Partition, ErrDiskFull))
@@ -158,23 +166,24 @@ func (g *Group) SealLoad(id string, tag hlc.Timetag, done func(load.State, error
 	g.proposeLoad(load.State{ID: id, Phase: load.Sealed, Timetag: tag}, done, nil)
 }
 
-// CancelLoad proposes to forget a load that was not ingested, or to forgo it.
+// CancelLoad proposes to forget a load that was not ingested. One by reference becomes load.Forgone.
 func (g *Group) CancelLoad(id string, done func(load.State, error)) {
 	g.proposeLoad(load.State{ID: id, Phase: cancelled}, done, nil)
 }
 
-// EndLoad proposes that no replica needs the files of an ingested load any more.
+// EndLoad proposes to record that no replica needs the files of an ingested load any more.
 func (g *Group) EndLoad(id string, done func(load.State, error)) {
 	g.proposeLoad(load.State{ID: id, Phase: load.Ended}, done, nil)
 }
 
-// Steps that are wanted of a load, and never stored as its phase.
+// Steps that an entry can request for a load. They are never stored as its phase.
 const (
 	made      load.Phase = "made"      // its files are known
 	cancelled load.Phase = "cancelled" // it is to be forgotten
 )
 
-// proposeLoad proposes a step of a load. What becomes of it depends on all that is before it in the log; so done is told what is stored then.
+// proposeLoad proposes a step of a load. Its effect depends on all earlier entries, so done gets
+// the state that is stored once it is applied.
 func (g *Group) proposeLoad(want load.State, done func(load.State, error), check func() error) {
 	if err := load.CheckID(want.ID); err != nil {
 		done(load.State{}, err)
@@ -198,7 +207,7 @@ func (g *Group) proposeLoad(want load.State, done func(load.State, error), check
 	g.host.wakeRaft(g)
 }
 
-// loadOutcome compares a proposed step of a load with what was applied.
+// loadOutcome compares a proposed step of a load with the applied state.
 func (g *Group) loadOutcome(want *load.State) (load.State, error) {
 	s, err := g.meta.Load().loads.outcome(want)
 	if err != nil {
@@ -207,7 +216,7 @@ func (g *Group) loadOutcome(want *load.State) (load.State, error) {
 	return s, err
 }
 
-// appendLoad appends an entry that is about a load; check, if not nil, is called when nothing can come between it and the entry.
+// appendLoad appends an entry for a step of a load. check, if not nil, runs atomically with the append.
 func (p *proposer) appendLoad(kind mutation.Kind, s load.State, check func() error, done func(Result)) error {
 	record := mutation.Mutation{Op: mutation.OpOwnPut, Key: keys.Own(ownLoad + s.ID), Value: mustJSON(s)}
 	return p.appendAlone(kind, nil, done, func(e *pendingEntry) error {
@@ -247,9 +256,11 @@ func (a *applier) storeLoad(s load.State) {
 	a.batch.PutOwn(ownLoad+s.ID, mustJSON(s))
 }
 
-// IngestLoad proposes the ingest of a sealed load, which was decided at a moment: the entry is stamped above it. Until it is applied nothing is
-// evaluated: such writes wait. If it was ingested before, that is the answer. load.ErrMissing, if this replica lacks files; load.ErrLost,
-// load.ErrUnsealed or load.ErrOverrun, if the partition was set back. done is called exactly once, and must neither block nor call the group.
+// IngestLoad proposes the ingest of a prepared (Sealed) load, with a timestamp above decided.
+// Writes that need an evaluation wait until the entry is applied. A load that is already ingested
+// succeeds at once. done gets load.ErrMissing if this replica lacks files, and load.ErrLost,
+// load.ErrUnsealed or load.ErrOverrun if the partition was rolled back. It is called exactly once,
+// and must neither block nor call the group.
 func (g *Group) IngestLoad(id string, decided hlc.Timestamp, done func(load.State, error)) {
 	s, _ := g.Load(id)
 	err := error(nil)
@@ -260,18 +271,20 @@ func (g *Group) IngestLoad(id string, decided hlc.Timestamp, done func(load.Stat
 		g.answerUnderLease(func(r Result) { done(s, r.Err) }, nil)
 		return
 	case s.Phase != load.Sealed:
-		g.answerUnderLease(func(r Result) { // who leads has heard of everything
+		g.answerUnderLease(func(r Result) { // only a confirmed leader's state is conclusive
 			done(load.State{}, fmt.Errorf("ingest load %s into partition %s: %w", id, g.id.Partition, cmp.Or(r.Err, g.meta.Load().loads.unsealed(id))))
 		}, nil)
 		return
-	case !g.soft.Load().ready: // the leader's ingest would wait here behind what follows
+	case !g.soft.Load().ready: // on a follower, the work below would delay the leader's ingest
 		err = g.refusal()
 	default:
 		if err = g.staging.complete(&s); err == nil {
 			err = g.gatherTouched(&s)
 		}
 		if err == nil {
-			err = g.flush() // what is in memory has to go to the disk before the files: while writes wait, only what comes from here on
+			// The memtable must reach the disk before the files. Flushing now leaves less to flush
+			// while writes are blocked.
+			err = g.flush()
 		}
 	}
 	if err == nil {
@@ -312,7 +325,8 @@ func (p *proposer) appendIngest(s load.State, done func(Result)) error {
 	}, done)
 }
 
-// park keeps a write back while an ingest is on its way, whose rows an evaluation would miss. The caller holds the latch of the write.
+// park defers a write while an ingest is pending, because its evaluation would miss the ingested
+// rows. The caller holds the write's latch.
 func (p *proposer) park(w *Write) (parked bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -326,7 +340,7 @@ func (p *proposer) park(w *Write) (parked bool, err error) {
 	return true, nil
 }
 
-// unbar lets go what was kept back. The caller holds mu.
+// unbar allows evaluations again, and resubmits the parked writes. The caller holds mu.
 func (p *proposer) unbar(out []completion) []completion {
 	for _, w := range p.parked {
 		out = append(out, completion{done: func(Result) { p.g.Propose(w) }})
@@ -335,12 +349,12 @@ func (p *proposer) unbar(out []completion) []completion {
 	return out
 }
 
-// ingestUnderWay says whether an ingest was handed to raft and is not applied. The caller holds mu.
+// ingestUnderWay reports whether raft has an ingest that is not applied yet. The caller holds mu.
 func (p *proposer) ingestUnderWay() bool {
 	return slices.ContainsFunc(p.inflight, func(e *pendingEntry) bool { return e.kind == mutation.KindIngest })
 }
 
-// split makes a task of its own of each ingest: it may have to wait for its files, and reads stay out while it is carried out.
+// split gives each ingest a task of its own, because it may have to wait for files, and blocks reads.
 func (t applyTask) split() (tasks []applyTask) {
 	from := 0
 	for i, e := range t.entries {
@@ -366,14 +380,15 @@ func (t applyTask) split() (tasks []applyTask) {
 // LackingLoad returns the load whose ingest waits for its files on this replica, if there is one.
 func (g *Group) LackingLoad() (load.State, bool) { return g.ingest.lackingLoad() }
 
-// GiveUpLoad stops this replica for good, if it waits for files: they are nowhere any more, so it has to be made anew from its peers.
+// GiveUpLoad quarantines this replica if it waits for a load's files. Call it when they no longer
+// exist anywhere, so that the replica is rebuilt from its peers.
 func (g *Group) GiveUpLoad(reason error) {
 	if s, waits := g.LackingLoad(); waits {
 		g.quarantine(fmt.Errorf("files of load %s: %w", s.ID, reason))
 	}
 }
 
-// stepAside hands the leadership over as soon as it can be: this member cannot serve.
+// stepAside transfers leadership as soon as possible, because this member cannot serve.
 func (g *Group) stepAside() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -382,7 +397,7 @@ func (g *Group) stepAside() {
 	}
 }
 
-// flush makes durable what is applied.
+// flush makes the applied state durable.
 func (g *Group) flush() error {
 	g.engMu.RLock()
 	defer g.engMu.RUnlock()
@@ -392,9 +407,11 @@ func (g *Group) flush() error {
 	return g.eng.Flush()
 }
 
-// breakStreams declares a gap in streams: the rows of the ingest at hand are not in the log, so readers have to be seeded. Those of a link carry
-// where the rows are from instead, if that is known, and leave out what came from another cluster; those of an archive carry the files of all loads but
-// of those whose rows have timetags of their own: as stream.Cutter has it. A change feed reads the rows from the engine.
+// breakStreams declares a gap in each stream that cannot carry the load being ingested: its rows
+// are not in the log, so readers need a resync. The exceptions match stream.Cutter. A link's stream
+// carries the dataset's address if that is known, and omits loads from other clusters. An archive's
+// stream carries the files, unless their rows have their own timetags. A change feed reads the rows
+// from the engine.
 func (a *applier) breakStreams(l *load.State) {
 	for i, s := range a.meta.streams {
 		if s.ChangeFeed != nil {
@@ -412,8 +429,8 @@ func (a *applier) breakStreams(l *load.State) {
 	}
 }
 
-// AwaitsFiles says whether a log archive has not come to the ingest of a load yet, whose files it needs then. A stream that does not get on is broken off
-// once more log is held for it than its table allows for.
+// AwaitsFiles reports whether a log archive has yet to reach a load's ingest, and so still needs
+// its files. The wait is bounded: a stalled stream gets a gap once it exceeds its log retention.
 func (g *Group) AwaitsFiles(id string) bool {
 	p := g.meta.Load()
 	s, known := p.loads.get(id)

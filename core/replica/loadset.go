@@ -54,7 +54,7 @@ func (l *loadSet) forget(id string) {
 	l.activeID = ""
 }
 
-// loadEffect is what a step does to the record of its load.
+// loadEffect is the effect of a step on the stored state of its load.
 type loadEffect int
 
 const (
@@ -63,7 +63,7 @@ const (
 	forget
 )
 
-// step decides what the entry at index, which asks for want, does to a load. It changes nothing.
+// step returns the effect on a load of the entry at index, which requests want. It changes nothing.
 func (l *loadSet) step(want load.State, index uint64) (load.State, loadEffect, error) {
 	s, known := l.byID[want.ID]
 	switch want.Phase {
@@ -72,7 +72,7 @@ func (l *loadSet) step(want load.State, index uint64) (load.State, loadEffect, e
 		if other, busy := l.active(); busy && other.ID != want.ID || known && !over && (s.Phase != load.Started || s.Timetag >= want.Timetag) {
 			return s, ignore, nil
 		}
-		if known && !over { // once more, with a larger timetag: keep the concurrent writes, rebuild the files
+		if known && !over { // restarted with a larger timetag: keep concurrent writes, rebuild the files
 			s.Timetag, s.Made, s.Files, s.Rows, s.Sum, s.MaxTimetag = want.Timetag, false, nil, 0, "", 0
 		} else {
 			s = load.State{
@@ -132,7 +132,7 @@ func (l *loadSet) put(s load.State) {
 	}
 }
 
-// outcome compares what was wanted of a load with what is stored.
+// outcome compares a requested step of a load with the stored state.
 func (l *loadSet) outcome(want *load.State) (load.State, error) {
 	s, ok := l.byID[want.ID]
 	err := error(nil)
@@ -155,7 +155,7 @@ func (l *loadSet) outcome(want *load.State) (load.State, error) {
 	return s, err
 }
 
-// unsealed is why a load that is not sealed cannot be ingested.
+// unsealed returns the reason why a load that is not Sealed cannot be ingested.
 func (l *loadSet) unsealed(id string) error {
 	switch s, known := l.byID[id]; {
 	case !known:
@@ -165,5 +165,5 @@ func (l *loadSet) unsealed(id string) error {
 	case s.Phase == load.Started:
 		return load.ErrUnsealed
 	}
-	return ErrBusy // it has changed a moment ago
+	return ErrBusy // the phase has just changed
 }

@@ -10,15 +10,15 @@ import (
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
-// After a split each replica deletes its foreign rows by itself. No reader sees them, so the purge
-// needs no log entries, and leaves no trace in streams and archives.
+// After a split, each replica deletes its foreign rows, those of the other half, by itself. No
+// reader sees them, so the purge needs no log entries, and leaves no trace in streams and archives.
 
 const (
 	// purgeRows and purgeBytes bound what one step reads.
 	purgeRows  = 4096
 	purgeBytes = 4 << 20
-	// purgeRest is how many times longer than a step the purge pauses after it. That limits it to a
-	// quarter of a core and of the disk's time, at any size and on any hardware.
+	// purgeRest is the ratio of the pause after a step to the step's duration. It throttles the
+	// purge to a quarter of a core and of the disk's time, at any size and on any hardware.
 	purgeRest = 3
 )
 
@@ -48,7 +48,7 @@ func (g *Group) Purge(maxRows int) (bytes int, more bool, err error) {
 		owner.PurgeFrom, owner.Foreign = rows.Next, rows.Next != nil
 		b.SetOwner(owner)
 		b.SetApplied(e.Applied())
-		if !e.Fits(b) { // it would wait for a checkpoint
+		if !e.Fits(b) { // Commit would block on a pending checkpoint
 			return false, nil
 		}
 		// gofail: var crashInPurge struct{}
@@ -62,7 +62,7 @@ func (g *Group) Purge(maxRows int) (bytes int, more bool, err error) {
 	return rows.Bytes, more, err
 }
 
-// mayPurge enforces P7. The purge also waits while other partitions split, which need the disk.
+// mayPurge enforces replica.P7. The purge also waits while other partitions split, which need the disk.
 func (g *Group) mayPurge() bool {
 	meta := g.meta.Load()
 	return !g.closed.Load() && g.Owner().Foreign && meta.birth == nil && !meta.table.Dividing() && !g.ingest.isPartial()

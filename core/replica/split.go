@@ -38,8 +38,8 @@ func (g *Group) Owner() keys.Owner {
 }
 
 // SplitCount returns the partition count that requests are checked against, or 0 if the partition
-// has never been part of a split. It includes a split that this member has proposed (P6), so a
-// read must call it after reading.
+// has never been part of a split. It includes a split that this member has proposed (replica.P6),
+// so a read must call it after reading.
 func (g *Group) SplitCount() (count int32) {
 	if proposed := g.prop.split.Load(); proposed != nil {
 		count = proposed.count
@@ -61,7 +61,7 @@ type proposedSplit struct {
 	entry *pendingEntry
 }
 
-// owner is the ownership after everything that was proposed. The caller holds mu.
+// owner returns the key ownership including proposed splits. The caller holds mu.
 func (p *proposer) owner() keys.Owner {
 	o := p.g.Owner()
 	o.Count = max(o.Count, p.g.SplitCount())
@@ -126,7 +126,7 @@ func (p *proposer) checkSplit(count int32) error {
 }
 
 // ReleaseChild proposes that the parent may purge the rows that it gave away in the split to count.
-// The caller has seen that every voter of the child has its own state (P7).
+// The caller has seen that every voter of the child has its own state (replica.P7).
 func (g *Group) ReleaseChild(count int32, done func(error)) {
 	p := g.prop
 	err := p.appendAlone(mutation.KindData, nil, func(r Result) { done(r.Err) }, func(e *pendingEntry) error {
@@ -165,7 +165,7 @@ func (a *applier) split(entry *mutation.Entry) error {
 	if err := json.Unmarshal(entry.Batches[0].Mutations[0].Value, &order); err != nil {
 		return fmt.Errorf("read split entry: %w", err)
 	}
-	if err := a.flushBatch(); err != nil { // the child inherits from what the engine shows
+	if err := a.flushBatch(); err != nil { // the child inherits the engine's committed metadata
 		return err
 	}
 	from := order.Count / 2

@@ -13,10 +13,11 @@ import (
 	"github.com/pegasuskv/pegasus/core/load"
 )
 
-// copyBytes of a staged file are written at a time.
+// copyBytes is the buffer size for writing a staged file.
 const copyBytes = 256 << 10
 
-// StageFile stages a file whose bytes come from r; they must be what f says. A file that is staged already is not read again.
+// StageFile stages a file from r, which must match the size and hash in f. If the file is already
+// staged, r is not read.
 func (g *Group) StageFile(id string, f load.File, r io.Reader) error {
 	if err := f.Check(); err != nil {
 		return err
@@ -30,7 +31,8 @@ func (g *Group) StageFile(id string, f load.File, r io.Reader) error {
 			return load.File{}, err
 		}
 		sum := xxhash.New()
-		n, err := io.CopyBuffer(io.MultiWriter(sum, out), r, make([]byte, copyBytes)) // in this order: a file may change what it is given
+		// Hash first: a file's Write may modify the buffer.
+		n, err := io.CopyBuffer(io.MultiWriter(sum, out), r, make([]byte, copyBytes))
 		return load.File{XXH64: hex.EncodeToString(sum.Sum(nil)), Bytes: n}, errors.Join(err, out.Sync(), out.Close())
 	})
 	if err != nil {
@@ -39,7 +41,7 @@ func (g *Group) StageFile(id string, f load.File, r io.Reader) error {
 	return nil
 }
 
-// MakeFile stages a table of the rows that write adds, and returns what it is.
+// MakeFile stages an SSTable of the rows that write adds, and returns its size and hash.
 func (g *Group) MakeFile(id string, write func(w *engine.TableWriter) error) (load.File, error) {
 	f, err := g.stage(id, nil, func(path string) (load.File, error) {
 		sum := xxhash.New()
@@ -78,7 +80,7 @@ func (g *Group) Missing(id string, files []load.File) (missing []load.File, err 
 	return g.staging.missing(id, files)
 }
 
-// Notes returns what SaveNotes stored last, or nil.
+// Notes returns the notes last stored by SaveNotes, or nil.
 func (g *Group) Notes(id string) ([]byte, error) { return g.staging.notes(id) }
 
 // ReadStaged reads part of a staged file. It returns less than len(p) only at the end of the file.
@@ -86,7 +88,8 @@ func (g *Group) ReadStaged(id, xxh64 string, offset int64, p []byte) (n int, err
 	return g.staging.readAt(id, xxh64, offset, p)
 }
 
-// mayStage makes sure that a replica which starts anew knows the load, and does not take its files for rubbish.
+// mayStage checks that files may be staged for a load. It also makes the load's state durable, so
+// that a restarted replica does not remove the files as garbage.
 func (g *Group) mayStage(id string) error {
 	s, known := g.Load(id)
 	if !known || s.Phase == load.Ended || s.Phase == load.Forgone {
@@ -107,8 +110,8 @@ func (g *Group) mayStage(id string) error {
 	return g.eng.Flush()
 }
 
-// Scratch is where whoever makes the files of a load may keep others meanwhile: a directory, and the file system that it is in. It goes with the
-// staged files.
+// Scratch returns a directory, and its file system, for temporary files of the builder of a load's
+// files. It is removed with the staged files.
 func (g *Group) Scratch(id string) (fs engine.FS, dir string, err error) {
 	if err := g.mayStage(id); err != nil {
 		return nil, "", err
@@ -118,7 +121,7 @@ func (g *Group) Scratch(id string) (fs engine.FS, dir string, err error) {
 	return g.host.fs, dir, g.host.fs.MkdirAll(dir, 0o755)
 }
 
-// SaveNotes keeps what whoever makes the files of a load wants to know after a restart; it replaces what was kept before.
+// SaveNotes durably replaces the notes that the builder of a load's files needs after a restart.
 func (g *Group) SaveNotes(id string, notes []byte) error {
 	if _, _, err := g.Scratch(id); err != nil {
 		return err

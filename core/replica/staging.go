@@ -15,8 +15,8 @@ const (
 	loadsName    = "loads"
 	stagedSuffix = ".sst"
 	stagingName  = "staging-" // + a number: being written
-	notesName    = "NOTES"    // of who makes the files
-	scratchName  = "scratch"  // a directory, likewise
+	notesName    = "NOTES"    // see Group.SaveNotes
+	scratchName  = "scratch"  // a directory, see Group.Scratch
 )
 
 // staging holds the files of loads in loads/ID below the replica's directory. A file is named after
@@ -59,7 +59,7 @@ func (s *staging) complete(l *load.State) error {
 	return err
 }
 
-// put has a file written, and names it after its hash once it is complete and matches want.
+// put calls write to create a file, and names it after its hash once it is complete and matches want.
 func (s *staging) put(id string, want *load.File, write func(path string) (load.File, error)) (f load.File, err error) {
 	dir := s.loadDir(id)
 	s.markUsed()
@@ -69,7 +69,7 @@ func (s *staging) put(id string, want *load.File, write func(path string) (load.
 	path := filepath.Join(dir, fmt.Sprintf("%s%d", stagingName, s.disk.dirSeq.Add(1)))
 	defer func() {
 		if err != nil {
-			_ = s.disk.fs.Remove(path) // rubbish that goes with the directory
+			_ = s.disk.fs.Remove(path) // on failure it is removed with the directory
 		}
 	}()
 	got, err := write(path)
@@ -82,7 +82,7 @@ func (s *staging) put(id string, want *load.File, write func(path string) (load.
 	if err := s.disk.fs.Rename(path, s.path(id, got.XXH64)); err != nil {
 		return got, err
 	}
-	// Also the directories above: what is staged when it is answered must be there after a crash.
+	// Sync the parent directories too: a file reported as staged must survive a crash.
 	if err := errors.Join(s.disk.syncDir(dir), s.disk.syncDir(filepath.Dir(dir)), s.disk.syncDir(s.dir)); err != nil {
 		return got, err
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
-// touchedSet tracks the rows written while a load is active. Each write is stored a second time
-// under a metadata key, so that the ingest can put it back above the load's rows.
+// touchedSet tracks the concurrent writes of an active load, called touched rows here. Each write
+// is also stored under a metadata key, so that the ingest can reapply it above the load's rows.
 type touchedSet struct {
 	staging *staging // for rows that do not fit in memory
 
@@ -35,7 +35,7 @@ func (t *touchedSet) open(eng ownReader) error {
 		n = int64(be64(raw))
 	}
 	t.bytes.Store(n)
-	t.unsaved, t.gathered = false, nil // they belong to another engine
+	t.unsaved, t.gathered = false, nil // both refer to the previous engine
 	return nil
 }
 
@@ -105,7 +105,7 @@ func (t *touchedSet) take(eng *engine.Engine, s *load.State) (*touchedRows, erro
 
 func (t *touchedSet) removeTables(paths []string) {
 	for _, path := range paths {
-		_ = t.staging.disk.fs.Remove(path) // else it goes with the directory
+		_ = t.staging.disk.fs.Remove(path) // on failure it is removed with the directory
 	}
 }
 
@@ -125,8 +125,8 @@ func (a *applier) touch(key []byte, v mutation.Value) {
 	a.g.touched.put(a.eng, a.batch, key, v)
 }
 
-// touchedBatchBytes of touched rows are rewritten through the memtable, which does not wait for the
-// disk. More become SSTables.
+// touchedBatchBytes is the most touched rows that are reapplied through the memtable, which does
+// not wait for the disk. Larger amounts are written as SSTables.
 const touchedBatchBytes = 8 << 20
 
 // touchedRows are the touched rows that are newer than a load. The ingest puts them above the
@@ -158,11 +158,11 @@ type gathered struct {
 	load  string
 	than  hlc.Timetag
 	read  *touchedRows // nil until all are read
-	since touchedRows  // what was touched from the beginning on
+	since touchedRows  // rows written since gathering began
 	bytes int          // of since
 }
 
-// complete says whether these are all touched rows that are newer than a load.
+// complete reports whether t has all touched rows that are newer than the load s.
 func (t *gathered) complete(s *load.State) bool {
 	return t != nil && t.read != nil && t.load == s.ID && t.than == s.Timetag
 }
@@ -215,8 +215,8 @@ func (t *touchedSet) read(eng *engine.Engine, s *load.State) (rows *touchedRows,
 	})
 }
 
-// eachTouched calls fn for the touched rows that are newer than the load, in the order of their keys. A delete is a tombstone there, as in a linked
-// table; the sweep removes it.
+// eachTouched calls fn for the touched rows that are newer than the load, in key order. A delete
+// appears as a tombstone, as in a linked table; the sweep removes it later.
 func eachTouched(eng *engine.Engine, than hlc.Timetag, fn func(key []byte, v mutation.Value) error) error {
 	return eng.OwnRange(ownTouched, func(name string, raw []byte) error {
 		v, err := mutation.ParseValue(raw)
@@ -240,8 +240,9 @@ func (t *touchedSet) writeTables(eng *engine.Engine, s *load.State) (paths []str
 		defer func() { w = nil }()
 		return w.Close()
 	}
-	fs, dir, attempt := t.staging.disk.fs, t.staging.loadDir(s.ID), t.staging.disk.dirSeq.Add(1) // another one may still be at it
-	if err := fs.MkdirAll(dir, 0o755); err != nil {                                              // a load without files has none
+	// attempt keeps the file names apart from those of an attempt that is still running.
+	fs, dir, attempt := t.staging.disk.fs, t.staging.loadDir(s.ID), t.staging.disk.dirSeq.Add(1)
+	if err := fs.MkdirAll(dir, 0o755); err != nil { // a load without files has no directory yet
 		return nil, err
 	}
 	t.staging.markUsed()
