@@ -13,7 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
-// What change feeds need of a partition beyond its log.
+// This file has the operations that change feeds need beyond reading a partition's log.
 
 // newStream returns the state of a stream that a descriptor names for the first time.
 func newStream(named *metaapi.Stream, epoch uint32, index uint64) stream.State {
@@ -42,7 +42,7 @@ func resyncedFeed(named *metaapi.Stream, old *stream.State, fresh stream.State) 
 
 // Trail implements stream.TrailLog.
 func (g *Group) Trail() stream.Trail {
-	applied := g.applied.Load() // first: the metadata is stored before it
+	applied := g.applied.Load() // read first: the applier publishes the metadata before the index
 	return g.meta.Load().links.history.trail(applied)
 }
 

@@ -12,9 +12,9 @@ import (
 // ownHistory names the metadata key that holds a history as JSON. It is part of the on-disk format.
 const ownHistory = "history"
 
-// history lists the holes of the partition's own log. Every table keeps one, because a disk image
-// may be older than the table's first link. In data from a release without it, the log before the
-// upgrade counts as having no holes.
+// history lists the holes of the partition's own log (S6). Every table keeps one, because a disk
+// image may be older than the table's first link. In data from a release without it, the log before
+// the upgrade counts as having no holes.
 type history struct {
 	Term  uint64       `json:"term"` // of the newest entry with a timestamp
 	Holes stream.Holes `json:"holes"`

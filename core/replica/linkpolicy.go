@@ -14,10 +14,10 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
-// linkPolicy is the applied state of what a partition receives from other clusters. It decides which
+// linkPolicy is the applied state of a partition's incoming streams and resyncs. It decides which
 // received records and rows may be applied. It is part of metadata, so it needs no lock.
 type linkPolicy struct {
-	positions map[stream.PartitionOf]advance        // each continues from the one it replaces, unless it is set (S2)
+	positions map[stream.PartitionOf]advance        // each continues the previous one, unless it is set (S2)
 	seeds     map[stream.PartitionOf]stream.Seeding // Version never decreases
 	history   history                               // holes of the partition's own log (S6)
 }
@@ -30,8 +30,8 @@ func (p *linkPolicy) clone() linkPolicy {
 	return linkPolicy{positions: maps.Clone(p.positions), seeds: maps.Clone(p.seeds), history: p.history}
 }
 
-// advance stores the next position of a source. The leader has judged it against everything earlier
-// in the log, so a mismatch is a bug.
+// advance stores the next position of a source. The leader has checked it against all earlier
+// entries, so a mismatch is a bug.
 func (p *linkPolicy) advance(src stream.PartitionOf, next advance) error {
 	if stored := p.positions[src].to; !next.set && stored != next.from { // (S2)
 		return fmt.Errorf("broken promise: position of %s advances from %s to %s, but %s is stored", src, next.from, next.to, stored)
@@ -40,10 +40,10 @@ func (p *linkPolicy) advance(src stream.PartitionOf, next advance) error {
 	return nil
 }
 
-// overtaken reports whether a newer state of the seed is stored.
+// overtaken reports whether a newer state of the resync is stored.
 func (p *linkPolicy) overtaken(s *stream.Seeding) bool { return p.seeds[s.Source].Version > s.Version }
 
-// putSeed stores the state of a seed, unless a newer one was proposed before this one was applied.
+// putSeed stores the state of a resync, unless a newer one is stored.
 func (p *linkPolicy) putSeed(s stream.Seeding) bool {
 	if p.overtaken(&s) {
 		return false
@@ -89,19 +89,20 @@ func (p *linkPolicy) judge(r *Received, stored advance, loads *loadSet) (result 
 	return result, next, err
 }
 
-// late reports whether r has rows of a seed that has ended or was replaced. The stream may have deleted
-// them since, and their tombstones may be gone. A batch names its seed by Seeding.Begun, or not at all.
+// late reports whether r has rows of a resync that has ended or was replaced. The stream may have
+// deleted them since, and their tombstones may be gone. A batch's TS is its resync's Seeding.Begun,
+// or 0.
 func (p *linkPolicy) late(r *Received) bool {
 	return r.To == (stream.Position{}) && len(r.Batches) > 0 && p.over(stream.SeedID{Source: r.Source, Begun: r.Batches[0].TS})
 }
 
-// over reports whether a seed has ended or was replaced.
+// over reports whether a resync has ended or was replaced.
 func (p *linkPolicy) over(id stream.SeedID) bool {
 	seed := p.seeds[id.Source]
 	return id.Begun != 0 && (seed.Done || id.Begun < seed.Begun)
 }
 
-// admitRepair refuses the repair of a seed that is over, or whose source was fenced off.
+// admitRepair refuses the repair of a resync that is over, or whose source was fenced off.
 func (p *linkPolicy) admitRepair(id stream.SeedID) error {
 	switch stored := p.positions[id.Source]; {
 	case stored.refuses(p.seeds[id.Source].Number):
@@ -116,7 +117,7 @@ func (p *linkPolicy) admitRepair(id stream.SeedID) error {
 // ones to tell a repeated record from one of a source that was rolled back.
 const heldTimelines = 32
 
-// trailAfter returns the history that the partition holds of a source once r is applied.
+// trailAfter returns the source's history that the partition stores once r is applied.
 func trailAfter(r *Received, held stream.Trail) (next stream.Trail, _ error) {
 	switch {
 	case r.End:
@@ -134,8 +135,8 @@ func trailAfter(r *Received, held stream.Trail) (next stream.Trail, _ error) {
 	return next, nil
 }
 
-// outdated reports whether a seed supersedes a received mutation (S4). Rows that a seed brings are
-// checked only against finished seeds: two running seeds would each leave shared rows to the other.
+// outdated reports whether a resync supersedes a received mutation (S4). Rows from a resync are checked
+// only against finished resyncs: two running ones would each leave shared rows to the other.
 func (p *linkPolicy) outdated(r *Received, m *mutation.Mutation, self uint8) bool {
 	seeded := r.To == (stream.Position{})
 	for src := range p.seeds {
@@ -161,8 +162,8 @@ func (p *linkPolicy) inHole(m *mutation.Mutation, self uint8) bool {
 	return m.Timetag.Cluster() == self && p.history.Holes.Contain(m.Timetag.Timestamp())
 }
 
-// lacks returns the timetag of an aborted load by reference whose rows no seed of the source
-// partition has brought since, or 0.
+// lacks returns the timetag of an aborted load by reference whose rows no resync of the source
+// partition has delivered since, or 0.
 func (p *linkPolicy) lacks(src stream.PartitionOf, loads *loadSet) hlc.Timetag {
 	for l := range loads.all() {
 		if l.Phase != load.Forgone || l.Timetag.Cluster() != src.Cluster {
@@ -175,7 +176,8 @@ func (p *linkPolicy) lacks(src stream.PartitionOf, loads *loadSet) hlc.Timetag {
 	return 0
 }
 
-// follows completes what is stored of a source partition with the loads of its cluster that this partition follows (L4).
+// follows adds to s the loads by reference from its source cluster, and keeps its closed timestamp
+// below those whose rows are still missing (load.L4).
 func (p *linkPolicy) follows(s *stream.Stored, loads *loadSet) {
 	closed := s.Closed
 	if s.Lacks = p.lacks(s.Source, loads); s.Lacks != 0 {
@@ -249,7 +251,7 @@ func checkReceived(r *Received, table *metaapi.Table, id keys.PartitionID, now t
 	return muts, nil
 }
 
-// checkMutation refuses what no cluster sends: an entry that holds it could not be applied.
+// checkMutation rejects a mutation that no cluster sends, because its entry could not be applied.
 func checkMutation(m *mutation.Mutation, id keys.PartitionID, partitions int32) error {
 	if _, _, err := keys.Split(m.Key); err != nil {
 		return err
@@ -265,8 +267,8 @@ func checkMutation(m *mutation.Mutation, id keys.PartitionID, partitions int32) 
 	return nil
 }
 
-// misroutedError names the partition that a received row belongs to. Senders that have not heard of
-// a split cause it, so it counts as ErrMoved.
+// misroutedError names the partition that a received row belongs to. Senders that do not know of a
+// split yet cause it, so it wraps ErrMoved.
 type misroutedError int32
 
 func (e misroutedError) Error() string {

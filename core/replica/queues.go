@@ -10,7 +10,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/logstore"
 )
 
-// inMessage waits for the worker of a group: a message from the network, or raft's own replies after a storage write.
+// inMessage waits for the worker of a group: a message from the network, or raft's own replies
+// after a storage write.
 type inMessage struct {
 	msg   *raftpb.Message
 	stamp int64 // of the heartbeat, see lease.go

@@ -13,60 +13,66 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
-// ErrClockSkew: a received mutation is further ahead of this node's clock than HostOptions.MaxSkew. Nothing was done; it can be received once
-// the clocks agree.
+// ErrClockSkew: a received mutation is ahead of this node's clock by more than HostOptions.MaxSkew.
+// Nothing was done; retry once the clocks agree.
 var ErrClockSkew = errors.New("a received mutation is ahead of this node's clock")
 
-// ErrNotLinked: the table does not keep tombstones (yet), so what it receives could not be compared with what was deleted. Nothing was done.
+// ErrNotLinked: the table does not keep tombstones, so received rows cannot be compared with
+// deletes. Nothing was done.
 var ErrNotLinked = errors.New("the table is not linked")
 
-// ErrUnseeded: rows of the source are missing here that its stream does not bring any more, see stream.Stored.Lacks. Nothing was done.
+// ErrUnseeded: the partition lacks rows of the source that its stream will not deliver; see
+// stream.Stored.Lacks. Nothing was done.
 var ErrUnseeded = errors.New("rows are missing that only a resync can supply")
 
-// ErrGivenUp: a seed was asked for before its source was given up, see Received.Seed. Nothing was done.
+// ErrGivenUp: the resync was requested before its source was fenced off; see Received.Seed. Nothing
+// was done.
 var ErrGivenUp = errors.New("the source was fenced off after this resync was requested")
 
-// ErrOvertaken: a newer state of the seed is stored. Nothing was done.
+// ErrOvertaken: a newer state of the resync is stored. Nothing was done.
 var ErrOvertaken = errors.New("a newer state of the resync is stored")
 
-// Received is the part of a record of another cluster that belongs to this partition.
+// Received is the part of another cluster's stream record that belongs to this partition.
 type Received struct {
 	Source stream.PartitionOf
-	// From and To are the advance of the position that is stored for Source (S2). A zero To moves no position and judges nothing: rows
-	// alone, such as a seed brings.
+	// From and To advance the stored position of Source (S2). With a zero To, no position is
+	// checked or moved: the request has only rows, as in a resync.
 	From, To stream.Position
-	// Set stores To whatever is stored, as a seed does at its end.
+	// Set stores To regardless of the stored position, as at the end of a resync.
 	Set bool
-	// End stores the end of the stream, and ignores From and To: nothing more of its generation is applied, whoever brings it. Only a seed leads on.
+	// End marks the stream as ended, and ignores From and To. No further record of its generation
+	// is applied, from any sender; only a resync restarts the stream.
 	End bool
-	// Seed is for an End the number of the newest seed of Source that was asked for, see stream.Seeding. Seeds up to it bring nothing any more: they may be under
-	// way, and nodes that have not heard yet that the source was given up begin them. 0 = all seeds lead on.
+	// Seed, with End, is the number of the newest requested resync of Source; see stream.Seeding.
+	// Resyncs up to it are refused from now on: they may be running, or be started by nodes that do
+	// not know yet that the source is fenced off. 0 = none is refused.
 	Seed int64
 	// Split is the source's new partition count if To is a split record, else 0.
 	Split int32
-	// Partitions is the count of this table that the sender routes by, 0 = the original one. A
-	// position moves only if it is the partition's: see ErrMoved and ErrSplitting.
+	// Partitions is the count of this table that the sender routes by, 0 = the original one. The
+	// position moves only if it matches the partition's count: see ErrMoved and ErrSplitting.
 	Partitions int32
-	// Closed is the closed timestamp that came along, 0 = none.
+	// Closed is the record's closed timestamp, 0 = none.
 	Closed hlc.Timestamp
-	// Trail identifies the source's history from From to To, or for Set that of the seed's rows. It is
-	// zero if the source has no timelines.
+	// Trail identifies the source's history from From to To, or with Set that of the resynced rows.
+	// It is zero if the source has no timelines.
 	Trail stream.Trail
-	// Batches hold OpPut and OpDelete of rows of this partition, with the timetags of their origin. They are encoded before Receive
-	// returns. Of several mutations of one key the one with the largest timetag counts.
+	// Batches contain puts and deletes of this partition's rows, with their original timetags. They are
+	// encoded before Receive returns. Of several mutations of one key, the largest timetag wins.
 	Batches []mutation.Batch
-	// Done is called exactly once, on any goroutine, possibly before Receive returns. It must not block and not call the group.
+	// Done is called exactly once, on any goroutine, possibly before Receive returns. It must
+	// neither block nor call the group.
 	Done func(ReceivedResult)
 }
 
-// ReceivedResult is what became of a Received. Where Err is set the outcome is not known, or nothing was done: Received is to be repeated, with
-// the position that Position shows then.
+// ReceivedResult is the outcome of Receive. If Err is set, the request failed or its outcome is
+// unknown: retry it from the position that Group.Position then returns.
 type ReceivedResult struct {
 	Outcome stream.Outcome
-	// Stored is for Source, after it. Zero: a seed of Source was begun, and leads on alone once it has ended. What other streams have brought meanwhile was left
-	// to it (S4).
+	// Stored is the resulting position of Source. Zero means that a resync of Source has begun, and the
+	// stream continues only after it, because rows of other streams were dropped in its favour (S4).
 	Stored  stream.Position
-	Lost    int // mutations that were older than what is stored; they are not proposed
+	Lost    int // mutations older than the stored row; they are not proposed
 	Samples []stream.Conflict
 	Err     error
 }
@@ -74,13 +80,13 @@ type ReceivedResult struct {
 // maxSamples bounds ReceivedResult.Samples.
 const maxSamples = 8
 
-// maxReceivedBytes bounds the keys and values of a Received: those of the largest write that a node can be configured to take, and of what a seed puts
-// beside it.
+// maxReceivedBytes bounds the keys and values of a Received. It fits the largest configurable
+// write, plus the rows that a resync batches with it.
 const maxReceivedBytes = 16 << 20
 
-// Receive applies what came from another cluster, if its position follows the one that is stored (S2): rows and position in one batch. Of each
-// row the larger timetag stays. It never blocks for long: queues are bounded and answer ErrBusy. All results but one with an Err are
-// linearizable.
+// Receive applies a record from another cluster if it follows the stored position (S2). Rows and
+// position are stored in one batch, and for each row the larger timetag wins. Receive never blocks
+// for long: a full queue fails it with ErrBusy. Every result without an Err is linearizable.
 func (g *Group) Receive(r *Received) {
 	muts, err := g.admitReceived(r)
 	if err != nil {
@@ -94,8 +100,8 @@ func (g *Group) Receive(r *Received) {
 	g.underLatches(stripes, func() (finish func()) { return g.prop.receive(r, muts) })
 }
 
-// underLatches evaluates and appends under several latches, given in ascending order. What start returns is run without them; nil means that
-// something was appended, or waits for what was.
+// underLatches runs start under the given latches, which must ascend, and then finish without them.
+// A nil finish means that start appended an entry, or waits for one.
 func (g *Group) underLatches(stripes []int, start func() (finish func())) {
 	latches := &g.prop.latches
 	for _, i := range stripes {
@@ -112,7 +118,7 @@ func (g *Group) underLatches(stripes []int, start func() (finish func())) {
 	g.host.wakeRaft(g)
 }
 
-// admitReceived checks what can be checked without looking at rows, and returns at most one mutation per key.
+// admitReceived runs the checks that read no rows, and returns at most one mutation per key.
 func (g *Group) admitReceived(r *Received) ([]mutation.Mutation, error) {
 	switch {
 	case g.closed.Load():
@@ -121,12 +127,12 @@ func (g *Group) admitReceived(r *Received) ([]mutation.Mutation, error) {
 		return nil, ErrDiskFull
 	}
 	table := g.meta.Load().table
-	table.PartitionCount = g.Owner().Count // the descriptor's changes before the partition splits
+	table.PartitionCount = g.Owner().Count // the descriptor's count changes before the partition splits
 	return checkReceived(r, &table, g.id.Partition, g.host.opts.Wall(), g.host.maxSkew())
 }
 
-// stripesOf are the latches to take, in the one order in which several are ever taken: those of the rows, as clients' writes take them, and one for
-// the source.
+// stripesOf returns the latches for muts, the same that client writes take, plus one for the
+// source. They ascend, which is the lock order.
 func stripesOf(src stream.PartitionOf, muts []mutation.Mutation) []int {
 	stripes := []int{stripeOf(ownNameFrom(src))}
 	for i := range muts {
@@ -137,7 +143,7 @@ func stripesOf(src stream.PartitionOf, muts []mutation.Mutation) []int {
 	return slices.Compact(stripes)
 }
 
-// allStripes are all latches: nothing is being evaluated while they are held.
+// allStripes returns all latches. No evaluation runs while they are held.
 func allStripes() []int {
 	all := make([]int, latchStripes)
 	for i := range all {
@@ -148,8 +154,9 @@ func allStripes() []int {
 
 func ownNameFrom(src stream.PartitionOf) []byte { return []byte(ownFrom + src.String()) }
 
-// receive judges and compares over what is stored and proposed, and appends what wins. The caller holds the latches. A nil result means that
-// Done will be called later; else the caller runs it, without locks.
+// receive checks r against the stored and proposed state, and appends the mutations that win. The
+// caller holds the latches. If finish is nil, Done will be called later; otherwise the caller must
+// run finish without locks.
 func (p *proposer) receive(r *Received, muts []mutation.Mutation) (finish func()) {
 	p.mu.Lock()
 	epoch, err := p.epoch, p.evaluable()
@@ -193,7 +200,7 @@ func (p *proposer) receive(r *Received, muts []mutation.Mutation) (finish func()
 			continue
 		}
 		newest = max(newest, m.Timetag.Timestamp())
-		if m.Timetag > largest { // as a rule, where this cluster's clients write nothing
+		if m.Timetag > largest { // the usual case without local writes: no lookup is needed
 			winners = append(winners, *m)
 			continue
 		}
@@ -227,12 +234,13 @@ func (p *proposer) receive(r *Received, muts []mutation.Mutation) (finish func()
 	if len(winners) == 0 {
 		return p.answerRead(done, nil, epoch, hit)
 	}
-	// (P1) What this leader stamps from now on is above everything that the partition holds: its clients' writes are not compared.
+	// Local writes are never compared with stored rows, so their timestamps must be above all that
+	// the partition has received (replica.P1).
 	p.g.host.clock.Push(newest)
 	return p.append(winners, done, &epoch, received)
 }
 
-// position is what is stored for a source, or proposed to be. proposed says that it was the latter.
+// position returns the proposed position of a source if there is one, and otherwise the stored one.
 func (p *proposer) position(src stream.PartitionOf) (a advance, proposed bool, err error) {
 	p.mu.Lock()
 	v, ok := p.overlay[string(keys.Own(string(ownNameFrom(src))))]
@@ -241,12 +249,12 @@ func (p *proposer) position(src stream.PartitionOf) (a advance, proposed bool, e
 		a, err = parseAdvance(v.value.Data)
 		return a, true, err
 	}
-	// As of rows: an entry leaves the overlay only after what it stored can be seen.
+	// As for rows, an entry leaves the overlay only after its effect is visible.
 	return p.g.meta.Load().links.positions[src], false, nil
 }
 
-// largestTag is at or above the timetag of everything that is stored or proposed, under whichever key. The caller holds latches, and has found that
-// it may evaluate: everything that others have proposed is applied.
+// largestTag returns an upper bound of all stored and proposed timetags. The caller holds latches
+// and has checked evaluable, so all entries of earlier leaders are applied.
 func (p *proposer) largestTag() (hlc.Timetag, error) {
 	p.mu.Lock()
 	tagged := p.tagged
@@ -254,7 +262,7 @@ func (p *proposer) largestTag() (hlc.Timetag, error) {
 	return withEngine(p.g, func(e *engine.Engine) (hlc.Timetag, error) { return max(tagged, e.Applied().MaxTimetag), nil })
 }
 
-// timetag is that of the row, tombstone or expired row under a key, stored or proposed.
+// timetag returns the proposed or stored timetag of a key, including tombstones and expired rows.
 func (p *proposer) timetag(key []byte) (t hlc.Timetag, found, proposed bool, err error) {
 	p.mu.Lock()
 	v, ok := p.overlay[string(key)]
@@ -271,14 +279,14 @@ func (p *proposer) timetag(key []byte) (t hlc.Timetag, found, proposed bool, err
 	return t, found, false, err
 }
 
-// Position is what is stored for a source partition: up to where it was received, and its closed timestamp; false if nothing was.
-// It is read from what this replica has applied.
+// Position returns the applied position and closed timestamp of a source partition, or false if
+// nothing was received from it.
 func (g *Group) Position(src stream.PartitionOf) (at stream.Position, closed hlc.Timestamp, ok bool) {
 	a, ok := g.meta.Load().links.positions[src]
 	return a.to, a.closed, ok
 }
 
-// Positions are all that is stored for source partitions, ordered by cluster, table and partition.
+// Positions returns the applied state of all source partitions, by cluster, table and partition.
 func (g *Group) Positions() []stream.Stored {
 	m := g.meta.Load()
 	return m.links.stored(&m.loads)

@@ -16,20 +16,24 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
-// Own records of seeds, and of what is said about a partition's rows when they are seeded elsewhere. They are part of the on-disk format.
+// Metadata keys for seeds, which comments call resyncs and which include initial syncs. They are
+// part of the on-disk format.
 const (
 	ownSeed   = "seed/"  // + stream.PartitionOf: JSON of a stream.Seeding
-	ownClosed = "closed" // u64 BE: newest closed timestamp of the own log; one more byte, if a load has kept it back
+	ownClosed = "closed" // u64 BE: the log's newest closed timestamp; one more byte if a load held it back
 )
 
-// SeedMutation is the write that stores a seeding, for Write.Mutations.
+// SeedMutation returns the mutation that stores the state of a resync, for Write.Mutations.
 func SeedMutation(s *stream.Seeding) mutation.Mutation {
 	return mutation.Mutation{Op: mutation.OpOwnPut, Key: keys.Own(ownSeed + s.Source.String()), Value: mustJSON(s)}
 }
 
-// StoreSeed proposes the state of a seed. done is called exactly once and must neither block nor call the group. What was received over an
-// earlier state stands before the entry in the log; so once the same state was stored a second time, everything that was received without
-// regard to it is applied. The error is ErrGivenUp where the seed comes too late, and ErrOvertaken where a newer state is stored.
+// StoreSeed proposes the state of a resync. Received rows are checked against the applied state,
+// under latches that StoreSeed also takes. So once the same state has been stored twice, all rows
+// that were checked against an earlier state are applied.
+//
+// done gets ErrGivenUp if the source was fenced off, and ErrOvertaken if a newer state is stored.
+// It is called exactly once, and must neither block nor call the group.
 func (g *Group) StoreSeed(s *stream.Seeding, done func(error)) {
 	w := &Write{Mutations: []mutation.Mutation{SeedMutation(s)}, Done: func(r Result) { done(r.Err) }}
 	if s.Done && s.Lost {
@@ -44,7 +48,8 @@ func (g *Group) StoreSeed(s *stream.Seeding, done func(error)) {
 	g.underLatches(allStripes(), func() (finish func()) { return g.prop.storeSeed(s, w) })
 }
 
-// storeSeed appends the state of a seed, unless its source was given up since it was asked for. The caller holds the latches.
+// storeSeed appends the state of a resync, unless a newer one exists or the source was fenced off
+// since the resync was requested. The caller holds the latches.
 func (p *proposer) storeSeed(s *stream.Seeding, w *Write) (finish func()) {
 	p.mu.Lock()
 	epoch, err := p.epoch, p.evaluable()
@@ -89,7 +94,7 @@ func (a *applier) setSeed(name string, raw []byte) error {
 	return nil
 }
 
-// setClosed keeps the closed timestamp of an entry: seeds elsewhere go by it.
+// setClosed stores an entry's closed timestamp, which resyncs of other clusters rely on.
 func (a *applier) setClosed(e *mutation.Entry) {
 	if e.Closed == 0 {
 		return
@@ -101,23 +106,23 @@ func (a *applier) setClosed(e *mutation.Entry) {
 	a.batch.PutOwn(ownClosed, raw)
 }
 
-// Contents is what a snapshot of a partition says about streams, in both directions.
+// Contents is the state of a partition's incoming and outgoing streams in an engine snapshot.
 type Contents struct {
 	Applied engine.Applied
 	Table   metaapi.Table // its descriptor
 	Owner   keys.Owner    // Count and Original are set also if the partition has never split
-	Closed  hlc.Timestamp // newest closed timestamp of the own log, 0 = none
-	Loading bool          // a load has kept Closed below what clients had written by then
+	Closed  hlc.Timestamp // newest closed timestamp of the partition's log, 0 = none
+	Loading bool          // a load has kept Closed below the newest client writes
 	Follows bool          // a load by reference has begun, and not ended
 	Streams []stream.State
 	Inbound []stream.Stored
 	Seeds   []stream.Seeding
-	Holes   stream.Holes // of the own log
+	Holes   stream.Holes // of the partition's log
 	SweptTo uint32       // see SweptTo
-	Trail   stream.Trail // of the own log
+	Trail   stream.Trail // of the partition's log
 }
 
-// ContentsOf reads the own records of a snapshot.
+// ContentsOf reads the metadata keys of a snapshot.
 func ContentsOf(snap *engine.Snapshot) (c Contents, err error) {
 	if c.Applied, err = snap.Applied(); err != nil {
 		return c, err
@@ -152,32 +157,34 @@ func ContentsOf(snap *engine.Snapshot) (c Contents, err error) {
 	return c, nil
 }
 
-// Seeds are the seeds that the partition has got or is getting, as this replica has applied them, in no particular order.
+// Seeds returns the applied state of the partition's finished and running resyncs, in no order.
 func (g *Group) Seeds() []stream.Seeding {
 	return slices.Collect(maps.Values(g.meta.Load().links.seeds))
 }
 
-// Repair replaces a row while it is what it is said to be.
+// Repair is a compare-and-swap of one row.
 type Repair struct {
 	Key []byte
-	// Was is the number of the stored row (docs/formats/digest.md), nil = there is none. With IfTag the timetag says it, whatever else.
+	// Was is the expected digest of the stored row (docs/formats/digest.md); nil expects no row. If
+	// IfTag is set, only the timetag is compared.
 	Was   *digest.Sum
 	IfTag *hlc.Timetag
-	// Put is what to store, timetag included, whichever is larger; a timetag of a delete stores a tombstone. nil removes the row: what is
-	// removed leaves no tombstone, and no stream passes it on.
+	// Put is the value to store, even if its timetag is older than the stored one. A delete's timetag
+	// stores a tombstone. nil removes the row without a tombstone, and links do not replicate that.
 	Put *mutation.Value
-	// Seed, if set, has all repairs of the call refused once that seed may change no more rows.
+	// Seed, if set, fails all repairs of the call once that resync may no longer change rows.
 	Seed stream.SeedID
 }
 
-// RepairResult is what became of repairs. Changed were not carried out: they are not what they were said to be.
+// RepairResult is the outcome of Group.Repair. Changed counts the rows that were skipped because
+// they did not match the expectation.
 type RepairResult struct {
 	Done, Changed int
 	Err           error
 }
 
-// Repair makes rows what another cluster has. Their timetags stay as they are. done is called exactly once, possibly before Repair returns; it
-// must not block and not call the group.
+// Repair makes rows equal to those of another cluster, including their timetags. done is called
+// exactly once, possibly before Repair returns; it must neither block nor call the group.
 func (g *Group) Repair(rows []Repair, done func(RepairResult)) {
 	muts, err := g.admitReceived(repairAsReceived(rows))
 	if err != nil {
@@ -187,7 +194,7 @@ func (g *Group) Repair(rows []Repair, done func(RepairResult)) {
 	g.underLatches(stripesOf(stream.PartitionOf{}, muts), func() (finish func()) { return g.prop.repair(rows, done) })
 }
 
-// repairAsReceived has rows checked as what comes from another cluster.
+// repairAsReceived wraps repairs so that admitReceived can validate them.
 func repairAsReceived(rows []Repair) *Received {
 	b := mutation.Batch{}
 	for i := range rows {
@@ -207,7 +214,8 @@ func repairPut(r *Repair) mutation.Mutation {
 	return mutation.Mutation{Op: mutation.OpPut, Key: r.Key, ExpireTS: r.Put.ExpireTS, Timetag: r.Put.Timetag, Value: r.Put.Data}
 }
 
-// repair compares and appends; the caller holds the latches. A nil result means that done will be called later.
+// repair compares the rows and appends the changes. The caller holds the latches. If finish is nil,
+// done will be called later.
 func (p *proposer) repair(rows []Repair, done func(RepairResult)) (finish func()) {
 	p.mu.Lock()
 	epoch, err := p.epoch, p.evaluable()
@@ -244,7 +252,7 @@ func (p *proposer) repair(rows []Repair, done func(RepairResult)) (finish func()
 	return p.appendRepair(puts, removals, newest, epoch, result, done)
 }
 
-// Meets says whether what is stored is what it is said to be.
+// Meets reports whether a stored row matches the repair's expectation.
 func (r *Repair) Meets(v mutation.Value, found bool) (bool, error) {
 	switch {
 	case r.IfTag != nil:
@@ -256,7 +264,7 @@ func (r *Repair) Meets(v mutation.Value, found bool) (bool, error) {
 	return number == *r.Was, err
 }
 
-// stored is the row, tombstone or expired row under a key, stored or proposed.
+// stored returns the proposed or stored row of a key, including tombstones and expired rows.
 func (p *proposer) stored(key []byte) (mutation.Value, bool, error) {
 	p.mu.Lock()
 	v, ok := p.overlay[string(key)]
@@ -276,7 +284,7 @@ func (p *proposer) appendRepair(puts, removals []mutation.Mutation, newest hlc.T
 		done(result)
 	}
 	if len(removals) > 0 {
-		last := func(error) {} // the puts behind it are waited for
+		last := func(error) {} // done waits for the puts that follow instead
 		if len(puts) == 0 {
 			last = finished
 		}
@@ -290,12 +298,13 @@ func (p *proposer) appendRepair(puts, removals []mutation.Mutation, newest hlc.T
 	if len(puts) == 0 {
 		return func() { finished(nil) }
 	}
-	p.g.host.clock.Push(newest) // (P1)
+	p.g.host.clock.Push(newest) // (replica.P1)
 	return p.append(puts, func(r Result) { finished(r.Err) }, &epoch, received)
 }
 
-// appendRemovals appends an entry that removes rows, which no stream passes on. Other than rows that the sweep removes these may be live:
-// evaluations must not see them any more. The caller holds the latches of all rows.
+// appendRemovals appends an entry that removes rows, which links do not replicate. Unlike in an
+// ordinary sweep, the rows may be live, so the removals enter the overlay to hide them from
+// evaluations. The caller holds the latches of all rows.
 func (p *proposer) appendRemovals(rows []mutation.Mutation, done func(error), epoch uint64) error {
 	return p.appendAlone(mutation.KindSweep, &epoch, func(r Result) { done(r.Err) }, func(e *pendingEntry) error {
 		e.covers = true
@@ -306,5 +315,5 @@ func (p *proposer) appendRemovals(rows []mutation.Mutation, done func(error), ep
 	})
 }
 
-// removed says that there is nothing under the key, not even a tombstone.
+// removed reports whether the key has no value, not even a tombstone.
 func (v *overlayValue) removed() bool { return v.deleted && v.value.Timetag == 0 }

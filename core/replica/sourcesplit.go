@@ -9,9 +9,9 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
-// What splits mean to a partition that receives another cluster's rows.
+// This file handles splits in a partition that receives another cluster's rows.
 //
-// A position refers to the source's partition count in its seed record. When a source partition
+// A position refers to the source's partition count in its resync record. When a source partition
 // splits, one batch doubles that count and gives the child a copy of both records. So exactly one
 // position covers each key, and the child's exists only after its parent's stream was applied.
 
@@ -40,7 +40,7 @@ func (p *proposer) checkCount(expected int32) error {
 
 var seedPrefix = keys.Own(ownSeed)
 
-// seed returns the seed record of a source, stored or proposed. Its Partitions is 0 if there is none.
+// seed returns the proposed or stored resync record of a source. Its Partitions is 0 if there is none.
 func (p *proposer) seed(src stream.PartitionOf) (stream.Seeding, error) {
 	p.mu.Lock()
 	v, ok := p.overlay[string(seedPrefix)+src.String()]
@@ -55,7 +55,7 @@ func positionMutation(src stream.PartitionOf, a advance) mutation.Mutation {
 	return mutation.Mutation{Op: mutation.OpOwnPut, Key: keys.Own(ownFrom + src.String()), Value: appendAdvance(nil, a)}
 }
 
-// sourceRecords are the two records of one source partition.
+// sourceRecords are the resync record and the position record of one source partition.
 type sourceRecords struct {
 	seed stream.Seeding
 	at   advance
@@ -83,7 +83,7 @@ func (p *proposer) followSplit(r *Received, next advance) ([]mutation.Mutation, 
 	if err != nil {
 		return nil, err
 	}
-	if seed.Partitions == 0 { // the position was set without a seed
+	if seed.Partitions == 0 { // the position was set without a resync
 		seed = stream.Seeding{Source: r.Source, Partitions: r.Split / 2, Done: true}
 	}
 	if !seed.Done || seed.MissedSplit || 2*seed.Partitions != r.Split {
@@ -99,8 +99,8 @@ func (p *proposer) followSplit(r *Received, next advance) ([]mutation.Mutation, 
 }
 
 // SkipSplits divides the position that covers a source partition until it has that partition's
-// count, although the split records were not applied. Every part then needs a seed. done is called
-// exactly once and must not block. Repeating it changes nothing.
+// count, although the split records were not applied. Every part then needs a resync. done is
+// called exactly once and must not block. Repeating the call changes nothing.
 func (g *Group) SkipSplits(skip stream.SkippedSplits, done func(error)) {
 	if _, err := g.admitReceived(&Received{}); err != nil {
 		done(err)
@@ -147,7 +147,7 @@ func (p *proposer) skipSplits(skip stream.SkippedSplits) (muts []mutation.Mutati
 }
 
 // covering returns the records that cover a source partition under a lower count than skip.To. If
-// it has none at all they are empty ones, so that its children become known.
+// the partition has no records at all, it returns empty ones, so that its children become known.
 func (p *proposer) covering(skip stream.SkippedSplits) (r sourceRecords, found bool, err error) {
 	for count := skip.Original; count < skip.To && !found; count *= 2 {
 		ancestor := skip.Source

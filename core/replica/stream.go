@@ -18,7 +18,7 @@ import (
 // The applied state of a partition's streams: one metadata key for each outgoing stream, and one
 // for each source partition. docs/formats/engine.md describes the records.
 
-// Prefixes of the names of own records. They are part of the on-disk format.
+// Prefixes of metadata keys. They are part of the on-disk format.
 const (
 	ownStream = "stream/" // + name of the stream: JSON
 	ownFrom   = "from/"   // + stream.PartitionOf: position, see appendAdvance
@@ -31,7 +31,7 @@ func (set streamSet) find(name string) (int, bool) {
 	return slices.BinarySearchFunc(set, name, func(s stream.State, name string) int { return strings.Compare(s.Name, name) })
 }
 
-// noHold is what held returns without streams: none of the log is needed.
+// noHold is the result of held when no stream needs any of the log.
 const noHold = 1<<64 - 1
 
 // held is the index up to which no stream needs the log.
@@ -43,8 +43,8 @@ func (set streamSet) held() uint64 {
 	return index
 }
 
-// storedStream is the JSON of a stream's own record. In an entry that declares a gap, Gap holds nothing but the reason: which entry that is, and
-// with it where the stream goes on, is known when it is applied. In one that lets the log go for the stream Archived lacks UpTo, for the same reason.
+// storedStream is the JSON under a stream's metadata key. In a log entry, a new Gap has only its
+// Reason and a new Archived lacks UpTo: both depend on the entry's index, and apply fills them in.
 type storedStream struct {
 	Generation uint32          `json:"generation"`
 	Sent       place           `json:"sent"`
@@ -99,7 +99,7 @@ func encodeStream(s stream.State) []byte {
 	return mustJSON(out)
 }
 
-// decodeStream also reads the declaration of a gap, whose To is zero, and that the log is let go, whose UpTo is.
+// decodeStream also accepts the forms in log entries, where Gap.To or Archived.UpTo is zero.
 func decodeStream(name string, raw []byte) (stream.State, error) {
 	var in storedStream
 	if err := json.Unmarshal(raw, &in); err != nil {
@@ -118,16 +118,17 @@ func decodeStream(name string, raw []byte) (stream.State, error) {
 	return s, nil
 }
 
-// advance is the own record of a source partition: what is stored of it, and what the entry that stored it went on from.
+// advance is the position record of a source partition: its stored position (to), and the position
+// that the last entry advanced from.
 type advance struct {
 	from, to stream.Position
 	closed   hlc.Timestamp
-	set      bool         // from was not asked for
-	refused  int64        // seeds up to this number bring nothing, see Received.Seed; 0 = all may
+	set      bool         // to was stored without checking from
+	refused  int64        // resyncs up to this number are refused, see Received.Seed; 0 = none
 	trail    stream.Trail // of the source's history that the rows are from; zero = not known
 }
 
-// refuses says whether a seed of this number was asked for before the source was given up.
+// refuses reports whether the resync with this number was requested before the source was fenced off.
 func (a *advance) refuses(number int64) bool { return a.refused != 0 && number <= a.refused }
 
 const (
@@ -207,8 +208,8 @@ func parseFrom(name string) (stream.PartitionOf, error) {
 	return src, nil
 }
 
-// setTable applies a descriptor: streams that it names for the first time, or in a new generation, start behind this entry, and those that it
-// does not name end.
+// setTable applies a table descriptor. Streams that are new or have a new generation start after
+// this entry, and streams that the descriptor omits end.
 func (a *applier) setTable(raw []byte) error {
 	table, err := parseTable(raw)
 	if err != nil {
@@ -245,20 +246,20 @@ func (a *applier) setTable(raw []byte) error {
 	return nil
 }
 
-// startStream is a stream that has sent everything up to index, without anything having been sent.
+// startStream returns the state of a stream that starts after index.
 func startStream(name string, generation, epoch uint32, index uint64) stream.State {
 	at := stream.Position{Generation: generation, Epoch: epoch, Index: index}
 	return stream.State{Name: name, Generation: generation, Progress: stream.Progress{Sent: at, Scanned: index}}
 }
 
-// afterGap is the state of a stream whose log up to index was given up.
+// afterGap returns the state of a stream whose unsent entries up to index were discarded.
 func afterGap(s *stream.State, reason string, epoch uint32, index uint64) stream.State {
 	next := startStream(s.Name, s.Generation, epoch, index)
 	next.Gap, next.ChangeFeed = &stream.Gap{Reason: reason, From: s.Progress.Sent, To: next.Progress.Sent}, s.ChangeFeed
 	return next
 }
 
-// epoch of the partition, as streams count it, at the entry that is being applied.
+// epoch returns the partition's stream epoch at the entry that is being applied.
 func (a *applier) epoch() uint32 {
 	c := a.g.conf
 	if n := len(a.changes); n > 0 {
@@ -267,11 +268,12 @@ func (a *applier) epoch() uint32 {
 	return epochOf(c)
 }
 
-// epochOf is the epoch that records of a partition carry: from 1.
+// epochOf returns the epoch that a partition's stream records carry. It starts at 1.
 func epochOf(c conf) uint32 { return uint32(c.Epoch) + 1 }
 
-// setStream applies a progress, the declaration of a gap, or that the log is let go for the stream. It may have been proposed before the stream was ended
-// or made anew, or before its position was moved by force: then it is of no effect.
+// setStream applies a stream's progress, a gap, or a switch to the log archive. The record is
+// ignored if, since it was proposed, the stream has ended or has a new generation. Its progress is
+// also ignored if the position was forced past it.
 func (a *applier) setStream(name string, raw []byte) error {
 	want, err := decodeStream(name, raw)
 	if err != nil {
@@ -292,7 +294,7 @@ func (a *applier) setStream(name string, raw []byte) error {
 	switch {
 	case want.Gap != nil && want.Gap.To == (stream.Position{}):
 		next := afterGap(&s, want.Gap.Reason, a.epoch(), a.index)
-		if s.Gap != nil && s.Gap.To == s.Progress.Sent { // nothing was sent in between: readers stand where the first one began
+		if s.Gap != nil && s.Gap.To == s.Progress.Sent { // nothing was sent since the last gap: merge the two
 			next.Gap.From = s.Gap.From
 		}
 		a.g.logger.Warn("stream has a gap", "stream", name, "reason", next.Gap.Reason, "from", next.Gap.From.String(), "to", next.Gap.To.String())
@@ -311,14 +313,15 @@ func (a *applier) setStream(name string, raw []byte) error {
 	return nil
 }
 
-// follows says whether p is a progress from old on.
+// follows reports whether p is ahead of old, and behind it in no respect.
 func follows(p, old stream.Progress) bool {
 	return p != old && p.Sent.Compare(old.Sent) >= 0 && p.Scanned >= old.Scanned && p.Backfill.Compare(old.Backfill) >= 0
 }
 
 const recoveredByForce = "the partition was recovered by force"
 
-// breakStreams has every stream go on in the epoch of c, behind a gap: what the other members had, and sinks may have, is lost.
+// breakStreams makes every stream continue after a gap, in the epoch of c. Entries that only the
+// other members had are lost, although sinks may have received them.
 func breakStreams(e *engine.Engine, b *engine.Batch, c conf) error {
 	p, err := readMetadata(e)
 	if err != nil {
@@ -331,7 +334,7 @@ func breakStreams(e *engine.Engine, b *engine.Batch, c conf) error {
 	return nil
 }
 
-// setPosition applies an advance. It was judged at the leader over everything that is before it in the log.
+// setPosition applies a position record, which the leader has checked against all earlier entries.
 func (a *applier) setPosition(name string, raw []byte) error {
 	src, err := parseFrom(name)
 	if err != nil {
@@ -348,17 +351,18 @@ func (a *applier) setPosition(name string, raw []byte) error {
 	return nil
 }
 
-// Serving says whether this member can publish now: it leads, in term, has applied an entry of that term, and holds a lease.
+// Serving reports whether this member can publish now: it leads, has applied an entry of its term,
+// and holds a lease. It also returns that term.
 func (g *Group) Serving() (term uint64, ok bool) {
 	s := g.soft.Load()
 	return s.term, s.role == raft.StateLeader && s.ready && g.leaseCheck() == nil
 }
 
-// Streams are the outgoing streams of the partition, by name, as this replica has applied them.
+// Streams returns the applied state of the partition's outgoing streams, sorted by name.
 func (g *Group) Streams() []stream.State { return slices.Clone(g.meta.Load().streams) }
 
-// Entries returns applied entries from an index on, at least one and no more than maxBytes of data beyond the first; none when nothing more is
-// applied. It fails with stream.ErrTruncated if the log starts behind from.
+// Entries returns applied entries starting at from: up to maxBytes, but at least one, or none if
+// from is not applied yet. It fails with stream.ErrTruncated if the log starts after from.
 func (g *Group) Entries(from uint64, maxBytes int) ([]stream.LogEntry, error) {
 	if g.closed.Load() {
 		return nil, ErrClosed
@@ -385,8 +389,8 @@ func (g *Group) Entries(from uint64, maxBytes int) ([]stream.LogEntry, error) {
 	return out, nil
 }
 
-// LogBytesBehind is about how many bytes of the log lie behind an index: what is kept for a stream that has come so far. The log may reach back further, for
-// other reasons.
+// LogBytesBehind estimates the bytes of log after index, which are those retained for a stream at
+// that index. The log may retain earlier entries for other reasons.
 func (g *Group) LogBytesBehind(index uint64) uint64 { return g.log.BytesAfter(index) }
 
 // ConfirmStream records how far a sink has acknowledged a stream. The leader's next tick entry makes

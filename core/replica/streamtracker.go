@@ -14,9 +14,9 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
-// streamTracker is the volatile state of a partition's outgoing streams: what sinks have
-// acknowledged, and how much log each stream retains. It decides what the next tick entry carries
-// (tick.go); only applying that entry changes the streamSet.
+// streamTracker is the volatile state of a partition's outgoing streams: the progress that sinks
+// have acknowledged, and how much log each stream retains. It decides the content of the next tick
+// entry (tick.go); only applying that entry changes the streamSet.
 type streamTracker struct {
 	log     retainedLog
 	entries func(from uint64, maxBytes int) ([]stream.LogEntry, error) // applied entries only
@@ -34,7 +34,7 @@ type streamTracker struct {
 	idleSince int64    // monotonic ns of the newest tick entry in term, or of the first beginTick in it
 }
 
-// retainedLog is what a streamTracker needs to know of the raft log.
+// retainedLog is the part of the raft log's interface that a streamTracker uses.
 type retainedLog interface {
 	FirstIndex() (uint64, error)
 	BytesAfter(index uint64) uint64
@@ -56,10 +56,10 @@ type confirmation struct {
 
 const anyTerm = 0
 
-// givenUp says that a leader could not get an entry that a stream has to publish.
+// givenUp records that a leader could not read an entry that a stream must publish.
 type givenUp struct {
 	generation uint32
-	term       uint64 // in which it led
+	term       uint64 // the leader's term
 	index      uint64
 	reason     string
 }
@@ -115,7 +115,8 @@ func (t *streamTracker) noteFloor(applied, held uint64) {
 	t.floors.note(applied, held)
 }
 
-// heldTo is the index up to which no stream needs the log, whichever state a crash restores.
+// heldTo returns the index up to which no stream needs the log in the state at durable, which a
+// crash would restore.
 func (t *streamTracker) heldTo(durable uint64) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -166,21 +167,21 @@ func (t *streamTracker) beginTick(state *metadata, at tickTime) ([]mutation.Muta
 			muts = append(muts, mutation.Mutation{Op: mutation.OpOwnPut, Key: keys.Own(ownStream + s.Name), Value: value})
 		}
 	}
-	if at.diskFull && !freed { // which frees some of it
+	if at.diskFull && !freed { // on a full disk, only an entry that releases log is worth writing
 		return nil, false
 	}
 	t.ticking, t.tickedAt, t.idleSince = true, now, now
 	return muts, true
 }
 
-// oldestHeld remembers when the first entry was written that a stream still needs.
+// oldestHeld caches the timestamp of the first entry that a stream still needs.
 type oldestHeld struct {
 	scanned uint64
 	at      hlc.Timestamp // 0 = there is none
 }
 
-// leastRetained is the smallest share of RetainBytes. Log sizes are estimates, and records in
-// flight to the sink must not cause a gap.
+// leastRetained is the minimum share of RetainBytes per partition. Log sizes are estimates, and
+// records in flight to the sink must not cause a gap.
 const leastRetained = 1 << 20
 
 // release stops retaining the log for a stream that is over its limits. It records in s that the
@@ -202,8 +203,8 @@ func (t *streamTracker) release(s *stream.State, state *metadata, at tickTime) b
 	return true
 }
 
-// lackingSince is at most the timestamp of the first entry that a sink lacks; 0 if unknown. The
-// caller holds mu.
+// lackingSince returns a lower bound for the timestamp of the first entry that a sink lacks, or 0
+// if it is unknown. The caller holds mu.
 func (t *streamTracker) lackingSince(s *stream.State) hlc.Timestamp {
 	if s.Archived != nil {
 		return s.Archived.Since
@@ -251,13 +252,14 @@ func (t *streamTracker) overdue(s *stream.State, table *metaapi.Table, at tickTi
 	return ""
 }
 
-// oldestHeld is the stamp of the first entry after scanned, 0 if none was applied. The caller holds mu.
+// oldestHeld returns the timestamp of the first entry after scanned, or 0 if none is applied. The
+// caller holds mu.
 func (t *streamTracker) oldestHeld(name string, scanned uint64) hlc.Timestamp {
 	if known, ok := t.oldest[name]; ok && known.scanned == scanned && known.at != 0 {
 		return known.at
 	}
 	at := hlc.Timestamp(0)
-	for from := scanned + 1; at == 0; from++ { // past raft's own entries
+	for from := scanned + 1; at == 0; from++ { // skips raft's own entries, which have no timestamp
 		entries, err := t.entries(from, 0)
 		if err != nil || len(entries) == 0 {
 			return 0
@@ -265,7 +267,7 @@ func (t *streamTracker) oldestHeld(name string, scanned uint64) hlc.Timestamp {
 		if len(entries[0].Data) > 0 {
 			h, err := mutation.ParseHeader(entries[0].Data)
 			if err != nil {
-				return 0 // the publisher names it
+				return 0 // the publisher reports the error
 			}
 			at = h.HLC
 		}
@@ -282,10 +284,10 @@ type floors struct {
 
 type floor struct {
 	applied uint64 // from this index on
-	held    uint64 // no stream needs what is at or below
+	held    uint64 // no stream needs the entries up to this index
 }
 
-// maxFloors bounds the marks. With half of them the log is kept a little longer.
+// maxFloors bounds the marks. Beyond it they are merged in pairs, which retains the log a bit longer.
 const maxFloors = 1024
 
 func (f *floors) note(applied, held uint64) {
@@ -293,7 +295,8 @@ func (f *floors) note(applied, held uint64) {
 		return
 	}
 	f.marks = append(f.marks, floor{applied: applied, held: held})
-	if len(f.marks) > maxFloors { // of two neighbours the first is the lower bound, but a stream that starts lowers it
+	// A merged pair keeps the lower floor: normally the first, but a new stream can lower the second.
+	if len(f.marks) > maxFloors {
 		kept := f.marks[:1]
 		for i := 1; i+1 < len(f.marks); i += 2 {
 			m := f.marks[i]
@@ -304,7 +307,7 @@ func (f *floors) note(applied, held uint64) {
 	}
 }
 
-// at is the floor of the state at applied, and forgets those of states before.
+// at returns the floor of the state at applied, and drops the marks of earlier states.
 func (f *floors) at(applied uint64) uint64 {
 	i := 0
 	for i+1 < len(f.marks) && f.marks[i+1].applied <= applied {

@@ -8,8 +8,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
-// minWalkedRows is the size from which a sweep is read with an iterator. That is several times
-// cheaper per row than point reads, which would make removing a row cost more than writing it.
+// minWalkedRows is the number of rows from which a sweep is read with an iterator. That is several
+// times cheaper per row than point reads, which would make removing a row cost more than writing it.
 const minWalkedRows = 16
 
 // sweptRows reads the stored rows that a batch of a sweep names, in the batch's order.
@@ -50,6 +50,6 @@ func (r sweptRows) get(key []byte) (v mutation.Value, found bool, err error) {
 
 func (r sweptRows) close() {
 	if r.it != nil {
-		_ = r.it.Close() // get has returned its error
+		_ = r.it.Close() // get has already returned any error
 	}
 }

@@ -18,21 +18,22 @@ import (
 const ownTimeline = "timeline"
 
 const (
-	// keptTimelines is how many a partition remembers, beyond those that its streams still have to
-	// publish.
+	// keptTimelines is how many timelines a partition remembers, beyond those that its streams
+	// still have to publish.
 	keptTimelines = 128
-	// maxTimelines bounds them all. Records of an older one lack it, and their readers resync.
+	// maxTimelines bounds the total. Records from an older timeline carry none, and their readers
+	// resync.
 	maxTimelines = 2048
 )
 
 // Timelines implements stream.TimelineLog.
 func (g *Group) Timelines() stream.Timelines { return g.meta.Load().links.history.Timelines }
 
-// unnamedTimeline stands for the timeline of a leader that has not logged anything yet.
+// unnamedTimeline is a placeholder for the timeline of a leader that has not logged anything yet.
 const unnamedTimeline = stream.TimelineID(math.MaxUint64)
 
-// LiveTimelines is Timelines, but with a stand-in for the timeline of an idle new leader. Without it,
-// whatever an earlier leader went on to write in another history would pass for this one's.
+// LiveTimelines is Timelines plus a placeholder for the timeline of an idle new leader. Without it,
+// entries that the previous leader wrote in another history would be mistaken for part of this one.
 func (g *Group) LiveTimelines() stream.Timelines {
 	h := g.meta.Load().links.history
 	if h.Branch == 0 {
@@ -42,7 +43,7 @@ func (g *Group) LiveTimelines() stream.Timelines {
 }
 
 // usesTimelines reports whether leaders begin timelines. A log that has one always continues with
-// another, even under a node that has not heard of cluster version 3 yet.
+// another, even on a node that has not learned of cluster version 3 yet.
 func (g *Group) usesTimelines() bool {
 	return !g.Timelines().IsZero() || g.host.opts.Timelines() && !g.host.opts.Reserved(g.id.Partition)
 }

@@ -7,9 +7,10 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
-// Sweepable says which rows the sweep may remove at now, seconds since keys.EpochUnixSeconds: what has expired or was deleted. Of a linked
-// table only what HostOptions.Collectable lets go (S3): until then it is to win against what other clusters wrote before it. A table that is
-// linked no more has no use for tombstones. The function is for one goroutine and one pass: what may go is asked for once per origin.
+// Sweepable returns a filter for the expired rows and tombstones that the sweep may remove at now, in
+// seconds since keys.EpochUnixSeconds. A linked table keeps them until HostOptions.Collectable allows
+// it (S3), because they must win against older writes of other clusters. An unlinked table needs no
+// tombstones. The filter caches one bound per origin: use it for one pass, on one goroutine.
 func (g *Group) Sweepable(now uint32) func(v mutation.Value) bool {
 	gone := func(v mutation.Value) bool { return !v.Live(now) }
 	if !g.meta.Load().table.Linked {
@@ -19,8 +20,8 @@ func (g *Group) Sweepable(now uint32) func(v mutation.Value) bool {
 	return func(v mutation.Value) bool { return gone(v) && collectable(v.Timetag) }
 }
 
-// collectable says whether every cluster that the partition exchanges rows with has what was written up to a timetag. Rows without an origin
-// (timetag 0) win against nothing, so nobody has to keep them.
+// collectable returns a test of whether all linked clusters have the writes of a timetag's origin
+// up to it. Rows without an origin (timetag 0) win against nothing, so they always pass.
 func (g *Group) collectable() func(t hlc.Timetag) bool {
 	bounds := map[uint8]hlc.Timestamp{0: hlc.MaxTimestamp}
 	return func(t hlc.Timetag) bool {
@@ -33,8 +34,8 @@ func (g *Group) collectable() func(t hlc.Timetag) bool {
 	}
 }
 
-// keepUncollectable takes the removals out that must not be proposed: a table may have been linked since the rows were looked at. rows is
-// changed.
+// keepUncollectable drops, in place, the removals that S3 forbids: the table may have been linked
+// since the rows were scanned.
 func (g *Group) keepUncollectable(rows []mutation.Mutation) []mutation.Mutation {
 	if !g.meta.Load().table.Linked {
 		return rows
@@ -43,5 +44,5 @@ func (g *Group) keepUncollectable(rows []mutation.Mutation) []mutation.Mutation 
 	return slices.DeleteFunc(rows, func(m mutation.Mutation) bool { return m.Op == mutation.OpSweep && !collectable(m.Timetag) })
 }
 
-// Linked says whether deletes leave tombstones, as this replica has applied it.
+// Linked reports whether deletes leave tombstones, according to the applied descriptor.
 func (g *Group) Linked() bool { return g.meta.Load().table.Linked }
