@@ -14,21 +14,22 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine/space"
 )
 
-// freezer is the file system that Pebble works on. The first write, sync, creation or rename that fails freezes it: from then
-// on nothing reaches the disk, which therefore holds what a crash at that moment would have left (I5).
+// freezer is the file system under Pebble. The first failed write, sync, creation or rename freezes it:
+// nothing more reaches the disk, which stays as a crash at that point would have left it (logstore.I5).
 //
-// Pebble knows no such state. It retries a failed flush at once and for ever, it panics with its locks held when it can't
-// rotate its write-ahead log, and it goes on using a manifest whose sync has failed. So it is kept from noticing: files that it
-// makes after the freeze are in memory, and writes to files that it had opened before are dropped. The exception are tables,
-// which it reads back: an unfinished one reports the error, and the flush or compaction starts over with one in memory. Nobody
-// relies on what happens behind the freeze, because the store hands out the error from then on; Pebble can still be closed.
+// Pebble cannot stop like that. It retries a failed flush forever, panics with locks held if it
+// cannot rotate its write-ahead log, and keeps using a manifest whose sync failed. So the freezer
+// hides the failure: new files are created in memory, and writes to open files are dropped.
+// SSTables are the exception, because Pebble reads them back: an unfinished one returns the error,
+// and its flush or compaction restarts in memory. No caller relies on the state after the freeze,
+// because the store returns the error from then on. Pebble can still be closed.
 type freezer struct {
 	vfs.FS
 	onFreeze func(error)
 	once     sync.Once
-	after    vfs.FS // what was made after the freeze; set before cause is
+	after    vfs.FS // files created after the freeze; set before cause
 
-	space  space.Waiter // for what finds no room
+	space  space.Waiter // blocks writes while the disk is full
 	smooth smoother
 
 	reuseMu sync.Mutex // held while an obsolete write-ahead file is reused or emptied
@@ -36,8 +37,8 @@ type freezer struct {
 	compactingMu sync.Mutex     // guards compacting
 	compacting   map[string]int // names of the tables that compactions read now
 
-	// cause is why the disk is frozen, nil while it is not. A write that was dropped because of it came after it was set: whoever
-	// looks at it after a write, and finds nil, knows that the write was not dropped.
+	// cause is the error that froze the disk, or nil. It is set before any write is dropped, so a
+	// caller that finds nil after a write knows that the write was not dropped.
 	cause atomic.Pointer[error]
 }
 
@@ -45,7 +46,7 @@ func newFreezer(fs vfs.FS, onFreeze func(error)) *freezer {
 	return &freezer{FS: fs, onFreeze: onFreeze, compacting: map[string]int{}}
 }
 
-// freeze stops the disk. Only the first call counts.
+// freeze stops all writes to the disk. Only the first call has an effect.
 func (f *freezer) freeze(err error) {
 	f.once.Do(func() {
 		err = fmt.Errorf("log store stopped: %w", err)
@@ -57,7 +58,7 @@ func (f *freezer) freeze(err error) {
 	})
 }
 
-// background is told what Pebble could not do on its own.
+// background handles Pebble's background errors. All but a full disk freeze the store.
 func (f *freezer) background(err error) {
 	if !f.space.Lacks(err) {
 		f.freeze(err)
@@ -66,7 +67,7 @@ func (f *freezer) background(err error) {
 
 func (f *freezer) frozen() bool { return f.cause.Load() != nil }
 
-// err is the error of a frozen disk.
+// err returns the error that froze the disk, or nil.
 func (f *freezer) err() error {
 	if err := f.cause.Load(); err != nil {
 		return *err
@@ -74,7 +75,7 @@ func (f *freezer) err() error {
 	return nil
 }
 
-// failed freezes on an error and says whether the disk is frozen.
+// failed freezes the disk if err is not nil, and reports whether it is frozen.
 func (f *freezer) failed(err error) bool {
 	if err != nil {
 		f.freeze(err)
@@ -82,7 +83,7 @@ func (f *freezer) failed(err error) bool {
 	return f.frozen()
 }
 
-// keeps says whether name was made after the freeze.
+// keeps reports whether name was created after the freeze, and so is in memory.
 func (f *freezer) keeps(name string) bool {
 	if !f.frozen() {
 		return false
@@ -91,7 +92,7 @@ func (f *freezer) keeps(name string) bool {
 	return err == nil
 }
 
-// create makes a file on the disk, or in memory if the disk is frozen or that fails.
+// create creates a file on the disk, or in memory if the disk is frozen or the creation fails.
 func (f *freezer) create(name string, onDisk func() (vfs.File, error)) (vfs.File, error) {
 	table := damage.IsTable(name)
 	if !f.frozen() {
@@ -100,7 +101,7 @@ func (f *freezer) create(name string, onDisk func() (vfs.File, error)) (vfs.File
 			return &freezerFile{File: file, fs: f, name: name, readBack: table}, nil
 		}
 		if table && f.space.Lacks(err) {
-			return nil, err // Pebble starts over
+			return nil, err // Pebble retries the flush or compaction
 		}
 		f.freeze(err)
 	}
@@ -110,7 +111,7 @@ func (f *freezer) create(name string, onDisk func() (vfs.File, error)) (vfs.File
 	return f.after.Create(name)
 }
 
-// onDisk makes a file. A table that finds no room is Pebble's to start over, anything else waits for some.
+// onDisk creates a file. On a full disk an SSTable fails, and Pebble retries; other files wait.
 func (f *freezer) onDisk(table bool, create func() (vfs.File, error)) (file vfs.File, err error) {
 	if table {
 		f.space.Pause()
@@ -158,9 +159,10 @@ func (f *freezer) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	return damage.Watch(file, name, func(err error) { f.damaged(name, err) })
 }
 
-// damaged is told of each block of a table that cannot be read or verified. Whoever reads an entry gets the error from Pebble, and it
-// is that log's alone (I6). A compaction may hide it, at the price of the rows, so there it freezes the disk before anything that the
-// compaction writes can count. A reader that meets the block meanwhile does so a moment earlier.
+// damaged is called for each SSTable block that cannot be read or verified. A reader gets the error
+// from Pebble, and only its log fails (logstore.I6). A compaction may ignore the error and lose the
+// rows, so if one is reading the table, the disk is frozen before its output can be installed. A
+// reader that hits the block during the compaction only triggers that freeze earlier.
 func (f *freezer) damaged(name string, err error) {
 	f.compactingMu.Lock()
 	reads := f.compacting[f.PathBase(name)] > 0
@@ -170,7 +172,7 @@ func (f *freezer) damaged(name string, err error) {
 	}
 }
 
-// compaction notes that a compaction begins to read its tables (by 1), or has ended (by -1).
+// compaction records that a compaction starts (by = 1) or stops (by = -1) reading its input tables.
 func (f *freezer) compaction(info *pebble.CompactionInfo, by int) {
 	f.compactingMu.Lock()
 	defer f.compactingMu.Unlock()
@@ -201,7 +203,7 @@ func (f *freezer) Rename(oldname, newname string) error {
 	return nil
 }
 
-// Remove is only asked for files that are obsolete, so that an error is no reason to freeze.
+// Remove is called only for obsolete files, so an error does not freeze the disk.
 func (f *freezer) Remove(name string) error {
 	if !f.frozen() {
 		return f.FS.Remove(name)
@@ -212,7 +214,7 @@ func (f *freezer) Remove(name string) error {
 	return nil
 }
 
-// errNotUsed is for operations that a log store never asks Pebble for.
+// errNotUsed fails operations that Pebble never needs for a log store.
 var errNotUsed = errors.New("not used by the log store")
 
 func (f *freezer) Link(string, string) error { return errNotUsed }
@@ -223,10 +225,10 @@ type freezerFile struct {
 	vfs.File
 	fs       *freezer
 	name     string
-	readBack bool // Pebble will read it: it has to know that it is not whole
+	readBack bool // Pebble will read the file, so it must learn of failed writes
 }
 
-// outcome is what Pebble is told about a write of which err came back.
+// outcome returns the error to show Pebble for a write that returned err.
 func (f *freezerFile) outcome(err error) error {
 	if f.fs.failed(err) && f.readBack {
 		return f.fs.err()
@@ -235,7 +237,7 @@ func (f *freezerFile) outcome(err error) error {
 }
 
 func (f *freezerFile) Write(p []byte) (int, error) {
-	n := len(p) // of a write that is dropped
+	n := len(p) // a dropped write reports its full length
 	var err error
 	if f.readBack {
 		f.fs.smooth.rest(f.name, n)
@@ -244,7 +246,7 @@ func (f *freezerFile) Write(p []byte) (int, error) {
 	case f.fs.frozen():
 	case f.readBack:
 		if n, err = f.File.Write(p); f.fs.space.Lacks(err) {
-			return n, err // Pebble starts over with another table
+			return n, err // Pebble retries with a new table
 		}
 	default:
 		_, err = f.fs.space.Write(f.File, p)
@@ -277,7 +279,7 @@ func (f *freezerFile) sync(onDisk func() error) error {
 	}
 	err := onDisk()
 	if f.readBack && f.fs.space.Lacks(err) {
-		return err // Pebble starts over with another table
+		return err // Pebble retries with a new table
 	}
 	return f.outcome(err)
 }
@@ -297,5 +299,5 @@ func (f *freezerFile) Preallocate(offset, length int64) error {
 	return f.File.Preallocate(offset, length)
 }
 
-// Close always gives the descriptor back. On some file systems it is the last one to report a failed write.
+// Close always releases the descriptor. Some file systems report a failed write only here.
 func (f *freezerFile) Close() error { return f.outcome(f.File.Close()) }

@@ -11,8 +11,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
-// load reads every record once. What is wrong with the records of one log is kept with that log; what can't be told to belong
-// to one, a state record that can't be read at all, fails the store.
+// load reads every record once. Corruption in the records of one log breaks only that log. Corruption
+// that cannot be attributed to a log, such as an unreadable state record, fails the store.
 func (s *Store) load() error {
 	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{spaceState}, UpperBound: []byte{spaceEnd}})
 	if err != nil {
@@ -34,7 +34,7 @@ func (s *Store) load() error {
 	return nil
 }
 
-// check holds what was loaded against I1.
+// check verifies the loaded state against logstore.I1.
 func (n *logState) check() error {
 	switch {
 	case !n.stored:
@@ -84,7 +84,7 @@ func (l *Log) loadState(key, value []byte) (err error) {
 	return err
 }
 
-// loadEntries walks over the logs, seeking to each.
+// loadEntries loads the entries of all logs, seeking from one log to the next.
 func (s *Store) loadEntries(it *pebble.Iterator) error {
 	known := s.knownReplicas()
 	for at := []byte{spaceEntry}; ; {
@@ -105,8 +105,8 @@ func (s *Store) loadEntries(it *pebble.Iterator) error {
 	}
 }
 
-// seekLog goes to the first entry at or behind a key and returns its log; none when there is no more. A block that can't be read
-// costs the log that is sought: the first known one from there on.
+// seekLog seeks to the first entry at or after a key and returns its log, or nil at the end. An
+// unreadable block is attributed to the first known log at or after the key.
 func (s *Store) seekLog(it *pebble.Iterator, at []byte, known []*Log) (*Log, error) {
 	if it.SeekGE(at) {
 		if len(it.Key()) < replicaPrefixBytes {
@@ -125,7 +125,7 @@ func (s *Store) seekLog(it *pebble.Iterator, at []byte, known []*Log) (*Log, err
 	return known[i], err
 }
 
-// knownReplicas are the logs that have a state record, in the order of their keys.
+// knownReplicas returns the logs that have a state record, in key order.
 func (s *Store) knownReplicas() []*Log {
 	var logs []*Log
 	for _, l := range s.logs {
@@ -135,7 +135,7 @@ func (s *Store) knownReplicas() []*Log {
 	return logs
 }
 
-// loadEntries reads from where it stands until the log's entries end.
+// loadEntries reads the log's entries, starting at the iterator's position.
 func (l *Log) loadEntries(it *pebble.Iterator) error {
 	n := &l.next
 	for ok := it.Valid(); ok && string(it.Key()[:min(replicaPrefixBytes, len(it.Key()))]) == string(l.prefix[:]); ok = it.Next() {

@@ -12,31 +12,33 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
-// Log is one replica's raft log. It has the methods of raft.Storage but for InitialState and Snapshot. Readers may be on any
-// goroutine; after an overwritten or truncated range they see either what was there before or what is there now.
+// Log is one replica's raft log. It has the methods of raft.Storage except InitialState and
+// Snapshot, and any goroutine may read it. A read that races with an overwrite or truncation sees
+// either the old entries or the new ones.
 type Log struct {
 	id     keys.ReplicaID
 	store  *Store
-	prefix [replicaPrefixBytes]byte // of the keys of its entries
+	prefix [replicaPrefixBytes]byte // key prefix of its entries
 	broken atomic.Pointer[error]    // set once
 
-	// changes counts the truncations, resets, removals and overwrites that were planned, whether or not they are committed yet;
-	// ahead is where the log will start after them. A read that finds a gap is told by them whether one of them made it.
+	// changes counts the planned truncations, resets, removals and overwrites, committed or not,
+	// and ahead is the log's start after them. A read that finds a gap uses both to tell such a
+	// change from corruption.
 	changes atomic.Uint64
 	ahead   atomic.Uint64
 
 	// These belong to the goroutine that steps the store.
-	next                  logState // after everything that was planned
+	next                  logState // includes all planned changes
 	hardDirty, startDirty bool     // the record in Pebble is older than next
-	listed, touched       bool     // in the store's lists of that name
+	listed, touched       bool     // the log is in Store.dirty, and in Store.touched
 
 	mu      sync.RWMutex // guards what follows
-	now     logState     // what readers see: committed, and synced where that was asked for
-	settled uint64       // changes that now includes
+	now     logState     // visible to readers: committed, and synced if requested
+	settled uint64       // the value of changes that now reflects
 	tail    tail
 }
 
-// logState is what is known about a log without reading it.
+// logState is the in-memory summary of a log.
 type logState struct {
 	start   Position // just before the first entry
 	last    uint64   // index of the newest entry, start.Index if there is none
@@ -67,8 +69,8 @@ func (l *Log) compare(other *Log) int { return bytes.Compare(l.prefix[:], other.
 // ID of the replica.
 func (l *Log) ID() keys.ReplicaID { return l.id }
 
-// Check says what is wrong with the stored bytes of this log, nil when nothing is known to be. Open reads and checks every
-// entry; later reads may find more. A log that is broken takes no writes any more, only Remove helps.
+// Check returns the corruption found in this log so far, or nil. Open verifies every entry, and
+// later reads may find more. A broken log rejects writes, and can only be removed.
 func (l *Log) Check() error {
 	if err := l.broken.Load(); err != nil {
 		return *err
@@ -76,7 +78,7 @@ func (l *Log) Check() error {
 	return nil
 }
 
-// markBroken keeps the first reason, and returns it.
+// markBroken marks the log as corrupt. It keeps and returns the first reason.
 func (l *Log) markBroken(err error) error {
 	err = fmt.Errorf("log of %s is broken: %w", l.id, err)
 	if l.broken.CompareAndSwap(nil, &err) {
@@ -93,7 +95,7 @@ func (l *Log) state() logState {
 
 func (l *Log) hasRecords() bool { return l.state().stored || l.Check() != nil }
 
-// HardState is a copy of what was stored, nil when nothing was.
+// HardState returns a copy of the stored hard state, or nil if there is none.
 func (l *Log) HardState() *raftpb.HardState {
 	n := l.state()
 	if !n.hasHard {
@@ -114,20 +116,20 @@ func (l *Log) Bytes() uint64 {
 	return n.sizes.after(n.start.Index)
 }
 
-// BytesAfter is Bytes of the entries behind index.
+// BytesAfter is like Bytes, for the entries after index.
 func (l *Log) BytesAfter(index uint64) uint64 {
 	n := l.state()
 	return n.sizes.after(max(index, n.start.Index))
 }
 
-// FirstIndex is the index behind Truncated, whether or not there is an entry.
+// FirstIndex returns the index after Truncated, even if the log is empty.
 func (l *Log) FirstIndex() (uint64, error) { return l.state().start.Index + 1, nil }
 
-// LastIndex is the index of the newest entry, that of Truncated when there is none.
+// LastIndex returns the index of the newest entry, or that of Truncated if the log is empty.
 func (l *Log) LastIndex() (uint64, error) { return l.state().last, nil }
 
-// Term of an index, which may be the one of Truncated. It fails with raft.ErrCompacted below that and with raft.ErrUnavailable
-// above LastIndex, and never reads from disk.
+// Term returns the term of an index, which may be that of Truncated. It fails with raft.ErrCompacted
+// below that and with raft.ErrUnavailable above LastIndex. It never reads from disk.
 func (l *Log) Term(index uint64) (uint64, error) {
 	n := l.state()
 	switch {

@@ -8,10 +8,10 @@ import (
 	"github.com/cockroachdb/pebble"
 )
 
-// openPebble opens the database. Its settings follow from what a log is: written once, read back rarely, deleted by range some
-// megabytes or gigabytes later, when the engines have flushed what it says.
+// openPebble opens the database, tuned for a log: entries are written once, rarely read, and
+// deleted by range megabytes or gigabytes later, once the engines have flushed them.
 //
-// What a damaged directory makes Pebble panic with is an error of this store, not a stack trace for whoever starts a node.
+// If a damaged directory makes Pebble panic, the operator gets an error instead of a stack trace.
 func openPebble(dir string, disk *freezer, opts Options) (_ *pebble.DB, err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -31,12 +31,12 @@ func openPebble(dir string, disk *freezer, opts Options) (_ *pebble.DB, err erro
 	return db, nil
 }
 
-// tableBytes must be small beside 100 MiB. Above that, Pebble adds another flush to a compaction only
-// if it grows by less than half. With tables of 64 MiB it took one flush at a time, without the newer
-// ones that truncate it, and rewrote the whole log for each.
+// tableBytes must be well below 100 MiB. Above that size, Pebble adds another flush to a compaction
+// only if the compaction grows by less than half. With 64 MiB tables it compacts one flush at a
+// time, without the newer ones that truncate it, and rewrites the whole log for each.
 const tableBytes = 16 << 20
 
-// memTables may wait for their flush, the one that is written included, before Pebble makes writers wait.
+// memTables is how many memtables, including the active one, may exist before Pebble stalls writes.
 const memTables = 4
 
 func pebbleOptions(disk *freezer, cache *pebble.Cache, opts Options) *pebble.Options {
@@ -50,13 +50,14 @@ func pebbleOptions(disk *freezer, cache *pebble.Cache, opts Options) *pebble.Opt
 		MemTableStopWritesThreshold: memTables,
 		DisableAutomaticCompactions: opts.DisableAutomaticCompactions,
 		MaxConcurrentCompactions:    func() int { return 1 },
-		// A table of level 0 that is left alone for long enough holds nothing but entries that were truncated since, and compacting it
-		// writes nothing. So sixteen flushes gather before that begins, a GiB; reading through all of them is for members that lag far
-		// behind. Who is short of space calls Reclaim.
+		// A level 0 table that is old enough has only truncated entries, so compacting it writes
+		// nothing. Compactions therefore wait for sixteen flushes, or 1 GiB. Only members that lag
+		// far behind read through all of them. A node that is short of space calls Reclaim.
 		L0CompactionThreshold:     32,                                              // twice the number of overlapping tables
 		L0CompactionFileThreshold: 32 * max(4, int(opts.MemTableBytes/tableBytes)), // where they do not overlap
 		L0StopWritesThreshold:     64,
-		// One sorted level below is enough until a link or a member holds gigabytes: an entry is then rewritten once or never.
+		// One sorted level below suffices unless a link or a member retains gigabytes of log, so an
+		// entry is rewritten at most once.
 		LBaseMaxBytes: 4 << 30,
 		Levels:        pebbleLevels(),
 	}
@@ -70,7 +71,7 @@ func pebbleOptions(disk *freezer, cache *pebble.Cache, opts Options) *pebble.Opt
 	return o
 }
 
-// pebbleLevels spends no CPU on level 0, where entries are short-lived.
+// pebbleLevels disables compression in level 0, where entries are short-lived.
 func pebbleLevels() []pebble.LevelOptions {
 	levels := make([]pebble.LevelOptions, 7)
 	for i := range levels {
@@ -80,7 +81,7 @@ func pebbleLevels() []pebble.LevelOptions {
 	return levels
 }
 
-// pebbleLogger passes on what Pebble finds wrong.
+// pebbleLogger forwards Pebble's errors.
 type pebbleLogger struct {
 	disk *freezer
 	log  *slog.Logger
@@ -92,11 +93,11 @@ func (l pebbleLogger) Errorf(format string, args ...any) {
 	l.log.Error("log store: " + fmt.Sprintf(format, args...))
 }
 
-// Fatalf is where Pebble expects the process to end. Where it does not, the call that failed returns the error, except for a
-// commit, which looks like a success: so the disk is frozen, and commit looks at that.
+// Fatalf freezes the disk instead of ending the process, as Pebble expects. Most failed calls then
+// return their error, but a failed commit appears to succeed, so Store.commit checks for the freeze.
 func (l pebbleLogger) Fatalf(format string, args ...any) { l.disk.freeze(fmt.Errorf(format, args...)) }
 
-// named makes an error about damage that Pebble found an ErrCorrupt, and leaves others as they are.
+// named wraps Pebble's corruption errors in ErrCorrupt, and returns other errors unchanged.
 func named(err error) error {
 	if pebble.IsCorruptionError(err) && !errors.Is(err, ErrCorrupt) {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)

@@ -6,8 +6,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// plan checks an op against the state that everything planned before it leaves behind (I1), fills in what it comes to, and
-// moves the state forward. An op that does not fit changes nothing.
+// plan validates an op against the log's state after all earlier ops (logstore.I1), records its
+// effects in the op, and advances that state. A rejected op changes nothing.
 func (l *Log) plan(o *op) error {
 	if l.next.removed {
 		return ErrRemoved
@@ -71,7 +71,7 @@ func (l *Log) planWrite(o *op) error {
 	return nil
 }
 
-// takeEntries appends the op's entries, and has what is behind the last of them dropped (I4).
+// takeEntries appends the op's entries, and marks old entries after them for deletion (logstore.I4).
 func (n *logState) takeEntries(l *Log, o *op) error {
 	if len(o.Entries) == 0 {
 		return nil
@@ -125,8 +125,8 @@ func (n *logState) takeHardState(o *op) {
 	n.hard, n.hasHard = hs, true
 }
 
-// accept makes n the state of the log. Terms and sizes were pushed onto memory that earlier states share, but behind what those
-// can see, so that nothing has to be undone for an op that was refused.
+// accept makes n the log's planned state. Its terms and sizes share memory with earlier states, but
+// were appended beyond the part that those can see, so a rejected op needs no undo.
 func (l *Log) accept(o *op, n logState) {
 	o.sync = o.sync || o.Sync
 	// A commit index alone may wait for the next batch.
@@ -141,7 +141,7 @@ func (l *Log) accept(o *op, n logState) {
 	}
 }
 
-// noteChange tells readers that what they find in Pebble may be ahead of what they know.
+// noteChange tells readers that Pebble may be ahead of the published state.
 func (l *Log) noteChange() {
 	l.ahead.Store(l.next.start.Index)
 	l.changes.Add(1)

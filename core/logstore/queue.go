@@ -9,24 +9,26 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
-// Position is a place in a log.
+// Position identifies an entry of a log.
 type Position struct {
 	Index uint64
 	Term  uint64
 }
 
-// Write is one change of one log. What it points to belongs to the store from Append on: recent entries stay in memory.
+// Write is one change of one log. From Append on, the store owns the data that it points to,
+// because recent entries stay in memory.
 type Write struct {
 	Log       *Log
 	HardState *raftpb.HardState // nil = unchanged
-	Entries   []*raftpb.Entry   // contiguous; they replace what the log has from the first of them on
-	Reset     *Position         // drop every entry first: the log starts after it
-	// Sync asks for Done to mean that the write is on disk. A change of term or vote is always synced.
+	Entries   []*raftpb.Entry   // contiguous; they replace the log from their first index on
+	Reset     *Position         // first drop all entries, and restart the log after this position
+	// Sync delays Done until the write is durable. A change of term or vote is always synced.
 	Sync bool
-	// Done is called exactly once, with nil or why nothing of the write was done (after a failed sync: why it is not known). It is
-	// called on the goroutine that steps the store, in the order of Append; a write that is turned away at once (ErrBusy, ErrClosed, a
-	// stopped store) has it called before Append returns. It must not block, and of the store call nothing but Append and
-	// Truncate. It may be nil.
+	// Done, if not nil, is called exactly once. An error means that no part of the write was done,
+	// or after a failed sync that the outcome is unknown. Done runs on the goroutine that steps the
+	// store, in the order of Append, except that an immediate rejection (ErrBusy, ErrClosed, a
+	// stopped store) calls it before Append returns. It must not block, nor call any method of the
+	// store but Append and Truncate.
 	Done func(error)
 }
 
@@ -43,12 +45,12 @@ type op struct {
 	Write
 	kind  opKind
 	index uint64 // of opTruncate
-	bytes int64  // about what it takes in a batch
+	bytes int64  // approximate size in a batch
 
-	// What plan made of it.
-	err   error     // refused
+	// Set by plan.
+	err   error     // the op was rejected
 	sync  bool      // must be on disk before Done
-	batch bool      // has records of its own; else it changes only state records that may wait
+	batch bool      // needs a batch now; otherwise its state records can wait for one
 	drop  [2]uint64 // entries [from, to) are deleted
 }
 
@@ -58,7 +60,7 @@ func (o *op) done(err error) {
 	}
 }
 
-// opOverheadBytes is what an op costs in the queue, and about what its state records cost in a batch.
+// opOverheadBytes is the fixed cost of an op in the queue, and about the size of its state records.
 const opOverheadBytes = 128
 
 func (w *Write) bytes() int64 {
@@ -80,7 +82,7 @@ func (q *queue) push(o op) {
 	q.bytes += o.bytes
 }
 
-// take removes the first ops, as many as limit bytes allow and at least one, and returns them. spare is memory for the queue.
+// take removes and returns the first ops, up to limit bytes but at least one. It reuses spare.
 func (q *queue) take(spare []op, limit int64) []op {
 	if q.bytes <= limit {
 		ops := q.ops
@@ -110,8 +112,8 @@ func (s *Store) Append(w Write) {
 	}
 }
 
-// TryAppend is Append for who rather waits than gets ErrBusy: when the queue is full it says false and has done nothing, Done is not
-// called. The write must then be tried again before any later one for the same log.
+// TryAppend is like Append, but if the queue is full it returns false and does not call Done. The
+// caller must then retry the write before any later one for the same log.
 func (s *Store) TryAppend(w Write) bool {
 	o := op{Write: w}
 	err := s.enqueue(o)
@@ -124,16 +126,17 @@ func (s *Store) TryAppend(w Write) bool {
 	return true
 }
 
-// Truncate queues the removal of the entries up to and with index, but of none beyond the commit index. It is not synced: one
-// that a crash undoes is done again.
+// Truncate queues the removal of the entries up to and including index, but not beyond the commit
+// index. It is not synced: if a crash undoes it, the caller truncates again.
 func (s *Store) Truncate(log *Log, index uint64) {
-	// A store that is closed or stopped truncates nothing, and nobody waits for it.
+	// enqueue fails only if the store is closed or stopped, and no caller waits for the result.
 	_ = s.enqueue(op{Write: Write{Log: log}, kind: opTruncate, index: index})
 }
 
-// Remove deletes all records of a replica, after what was queued for it before. When it returns nil they are gone for good.
+// Remove durably deletes all records of a replica, after its queued writes.
 //
-// It steps the store itself: Done of other writes may be called on this goroutine, so it must not hold a lock that they take.
+// Remove steps the store itself, so the Done callbacks of other writes may run on this goroutine.
+// The caller must not hold a lock that they take.
 func (s *Store) Remove(id keys.ReplicaID) error {
 	s.mu.Lock()
 	l := s.logs[id]
@@ -152,7 +155,7 @@ func (s *Store) Remove(id keys.ReplicaID) error {
 	return nil
 }
 
-// stepUntil steps until done answers; another goroutine may be stepping as well.
+// stepUntil steps the store until done has a result. Another goroutine may be stepping it as well.
 func (s *Store) stepUntil(done <-chan error) error {
 	for {
 		select {

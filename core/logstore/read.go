@@ -9,18 +9,18 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// Entries returns the entries [lo, hi): at least one, and no more than maxBytes of them, in the size that raft counts. The
-// slice is the caller's, the entries must not be modified. It fails with raft.ErrCompacted for a lo that was truncated, and with
-// raft.ErrUnavailable for entries that the log does not have yet. ErrCorrupt means that the log is broken, for good (see Check); any
-// other error is one of reading, which may work another time.
+// Entries returns the entries [lo, hi): at least one, and otherwise at most maxBytes as raft counts
+// them. The caller owns the slice, but must not modify the entries. It fails with raft.ErrCompacted
+// if lo was truncated, and with raft.ErrUnavailable for entries that the log does not have yet.
+// ErrCorrupt is permanent (see Check); other read errors may be transient.
 func (l *Log) Entries(lo, hi, maxBytes uint64) ([]*raftpb.Entry, error) {
 	room := readRoom{left: maxBytes}
 	out, before, err := l.recent(lo, hi, &room)
 	if err != nil || before == lo {
 		return out, err
 	}
-	// [lo, before) is on disk only. What is in memory behind it is fetched afterwards: it may have been evicted by then, and then
-	// this answer ends early, which raft takes like any other limit.
+	// [lo, before) is only on disk. The cached entries after it are fetched afterwards. If they
+	// were evicted meanwhile, the result ends early, which raft treats like a size limit.
 	out, full, err := l.readStored(lo, before, &room)
 	if err != nil || full || before == hi {
 		return out, err
@@ -32,8 +32,8 @@ func (l *Log) Entries(lo, hi, maxBytes uint64) ([]*raftpb.Entry, error) {
 	return append(out, more...), nil
 }
 
-// recent returns the entries [lo, hi) if they are all in memory, and lo. Else it returns the index before which they are on
-// disk only.
+// recent returns the entries [lo, hi) and before = lo if all are cached. Otherwise it returns no
+// entries, and [lo, before) is only on disk.
 func (l *Log) recent(lo, hi uint64, room *readRoom) (out []*raftpb.Entry, before uint64, err error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -59,7 +59,7 @@ func (l *Log) recent(lo, hi uint64, room *readRoom) (out []*raftpb.Entry, before
 	return out, lo, nil
 }
 
-// readStored reads [lo, hi) from Pebble, up to the limit; full says that it was reached.
+// readStored reads [lo, hi) from Pebble. full reports whether the byte limit ended the read.
 func (l *Log) readStored(lo, hi uint64, room *readRoom) (out []*raftpb.Entry, full bool, err error) {
 	if err := l.Check(); err != nil {
 		return nil, false, err
@@ -68,7 +68,7 @@ func (l *Log) readStored(lo, hi uint64, room *readRoom) (out []*raftpb.Entry, fu
 	out, full, err = l.scan(lo, hi, room)
 	l.store.counts.misses.Add(uint64(len(out)))
 	if stopped := l.store.Err(); stopped != nil {
-		return nil, false, stopped // behind a freeze Pebble may show what a compaction has lost rows of
+		return nil, false, stopped // after a freeze, Pebble may show a compaction that lost rows
 	}
 	if err == nil && !full && lo+uint64(len(out)) != hi {
 		err = fmt.Errorf("%w: entry %d is missing", ErrCorrupt, lo+uint64(len(out)))
@@ -76,7 +76,7 @@ func (l *Log) readStored(lo, hi uint64, room *readRoom) (out []*raftpb.Entry, fu
 	if err == nil || errors.Is(err, ErrClosed) {
 		return out, full, err
 	}
-	// The entries may just have been truncated or overwritten: that is in Pebble before it is in the state that readers see.
+	// A truncation or overwrite reaches Pebble before it is published, and may explain the error.
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	if now := l.changes.Load(); now != changes || now != l.settled {
@@ -91,7 +91,7 @@ func (l *Log) readStored(lo, hi uint64, room *readRoom) (out []*raftpb.Entry, fu
 	return nil, false, err
 }
 
-// scan reads entries from lo on, until hi, the limit, or the first thing that is wrong.
+// scan reads entries from lo until hi, the byte limit, or the first error.
 func (l *Log) scan(lo, hi uint64, room *readRoom) (out []*raftpb.Entry, full bool, err error) {
 	l.store.dbMu.RLock()
 	defer l.store.dbMu.RUnlock()

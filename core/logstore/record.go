@@ -10,11 +10,11 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
-// formatVersion of every record below; docs/formats/logstore.md draws them.
+// formatVersion is the version of all records below; see docs/formats/logstore.md.
 const formatVersion = 1
 
-// The first byte of a key says which space it is in. State records are apart from entries so that the small, often rewritten
-// part of the store is dense, and so that listing replicas does not walk over their entries.
+// The first byte of a key selects its key space. State records are separate from entries, so that
+// the small, often rewritten part of the store is dense, and listing replicas scans no entries.
 const (
 	spaceStore = 0x00
 	spaceState = 0x01
@@ -38,7 +38,8 @@ const (
 	batchValueBytes    = checksumBytes + 8 + 8 + 1
 )
 
-// Bits of an entry's flag byte: which optional fields are set, so that a decoded entry equals the encoded one.
+// Bits of an entry's flag byte: which optional fields are set, so that a decoded entry equals the
+// encoded one.
 const (
 	flagType      = 0x80
 	flagData      = 0x40
@@ -51,7 +52,7 @@ var (
 	batchKey   = []byte{spaceStore, nameBatch}
 )
 
-// checksum binds a value to its key: a record that was flipped, or read under another key, does not match.
+// checksum covers both key and value, so it detects flipped bits and a value under the wrong key.
 func checksum(key, rest []byte) uint32 {
 	return crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, rest)
 }
@@ -81,7 +82,7 @@ func appendReplica(dst []byte, space byte, id keys.ReplicaID) []byte {
 	return binary.BigEndian.AppendUint64(dst, id.Member)
 }
 
-// replicaOf reads what appendReplica wrote. The key must be at least replicaPrefixBytes long.
+// replicaOf decodes the output of appendReplica. The key must have at least replicaPrefixBytes.
 func replicaOf(key []byte) keys.ReplicaID {
 	return keys.ReplicaID{
 		Partition: keys.PartitionID{
@@ -104,15 +105,15 @@ func entryKey(id keys.ReplicaID, index uint64) []byte {
 	return binary.BigEndian.AppendUint64(appendReplica(make([]byte, 0, entryKeyBytes), spaceEntry, id), index)
 }
 
-// batchNumbers stand first in every batch. They chain the batches: what a crash or a bad disk did to the write-ahead log is
-// told from them (see replay.go).
+// batchNumbers are the first record of every batch. They chain the batches, so that replay.go can
+// tell a torn write-ahead log from a corrupt one.
 type batchNumbers struct {
 	batch  uint64 // this is the n-th batch of the store
 	synced uint64 // synced batches so far, this one included
 	sync   bool   // this one is synced
 }
 
-// next are the numbers of the batch after n.
+// next returns the numbers of the batch after n.
 func (n batchNumbers) next(sync bool) batchNumbers {
 	n.batch++
 	n.sync = sync
@@ -122,8 +123,8 @@ func (n batchNumbers) next(sync bool) batchNumbers {
 	return n
 }
 
-// durable is how many synced batches were on disk before this one was begun: the writer begins a batch after the sync of the
-// one before it, so finding any part of a batch proves as much.
+// durable returns how many synced batches were on disk before this one began. A batch begins only
+// after the previous sync has returned, so finding any part of it proves that count.
 func (n batchNumbers) durable() uint64 {
 	if n.sync {
 		return n.synced - 1
@@ -189,7 +190,7 @@ func decodePosition(key, value []byte) (Position, error) {
 	return Position{Index: v[0], Term: v[1]}, err
 }
 
-// decodeNumbers fills into with the uvarints of a sealed record, which must hold just as many.
+// decodeNumbers decodes a checksummed record of exactly len(into) uvarints.
 func decodeNumbers(key, value []byte, into []uint64) error {
 	rest, err := unseal(key, value)
 	if err != nil {
@@ -246,7 +247,7 @@ type entryFields struct {
 	data        []byte
 }
 
-// parseEntry checks a record and takes it apart, without allocating.
+// parseEntry verifies and decodes an entry record, without allocating.
 func parseEntry(key, value []byte) (entryFields, error) {
 	if len(key) != entryKeyBytes {
 		return entryFields{}, fmt.Errorf("%w: entry key %x of %d bytes", ErrCorrupt, key, len(key))
@@ -288,7 +289,7 @@ func (f entryFields) entry() *raftpb.Entry {
 	return &s.Entry
 }
 
-// messageBytes is the size of e as raft counts it when it limits what it reads: its protobuf encoding. All tags are one byte.
+// messageBytes returns the protobuf size of e, by which raft limits reads. All tags are one byte.
 func messageBytes(e *raftpb.Entry) uint64 {
 	n := 0
 	if e.Type != nil {

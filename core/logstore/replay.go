@@ -10,9 +10,9 @@ import (
 	"github.com/cockroachdb/pebble/vfs"
 )
 
-// replayEnd predicts the numbers of the last batch that Pebble will replay in dir, or says where the write-ahead log is damaged
-// (I7). Pebble itself takes the first bad record of the newest file for the torn end of a crash, drops what is behind it without
-// a word, and flushes the rest, so this has to be asked before it opens the directory.
+// replayEnd predicts the numbers of the last batch that Pebble will replay in dir, or reports where the
+// write-ahead log is corrupt (logstore.I7). It must run before Pebble opens the directory: Pebble
+// treats the first bad record of the newest file as a torn tail, silently drops the rest, and flushes.
 func replayEnd(fs vfs.FS, dir string) (batchNumbers, error) {
 	flushed, files, err := inspect(fs, dir)
 	if err != nil {
@@ -36,7 +36,7 @@ func replayEnd(fs vfs.FS, dir string) (batchNumbers, error) {
 	return last, nil
 }
 
-// replayFile follows the chain of batches through one file. last is the newest batch before it, and is brought forward.
+// replayFile follows the chain of batches through one file, and advances last, the newest batch so far.
 func replayFile(fs vfs.FS, name string, flushed batchNumbers, last *batchNumbers) (walEnd, error) {
 	number, err := strconv.ParseUint(strings.TrimSuffix(fs.PathBase(name), ".log"), 10, 64)
 	if err != nil {
@@ -49,7 +49,7 @@ func replayFile(fs vfs.FS, name string, flushed batchNumbers, last *batchNumbers
 	defer f.Close()
 	end, err := readWAL(f, uint32(number), func(n batchNumbers) error {
 		if n.batch <= flushed.batch {
-			return nil // in a table already
+			return nil // already flushed to a table
 		}
 		if n != last.next(n.sync) {
 			return fmt.Errorf("%w: batch %d (%d synced) follows batch %d (%d synced)", ErrCorrupt, n.batch, n.synced, last.batch, last.synced)
@@ -63,11 +63,12 @@ func replayFile(fs vfs.FS, name string, flushed batchNumbers, last *batchNumbers
 	return end, nil
 }
 
-// inspect finds the newest batch that is in tables, and the files of the write-ahead log that Pebble will replay on top of it,
-// in order.
+// inspect returns the newest flushed batch, and the write-ahead files that Pebble will replay on
+// top of it, in order.
 //
-// Only the manifest knows these files, and Pebble has no call that tells: a directory also holds files that it has done with.
-// So it opens the directory read-only here, on a file system that writes down which logs it asks for and shows them empty.
+// The directory also has obsolete files. Only the manifest tells them apart, and Pebble has no API
+// for that. So inspect opens the directory read-only, on a file system that records the requested
+// logs and presents them as empty.
 func inspect(fs vfs.FS, dir string) (flushed batchNumbers, files []string, err error) {
 	logs := &logsWithheld{FS: fs}
 	db, err := pebble.Open(dir, &pebble.Options{FS: logs, ReadOnly: true, Logger: silent{}})
@@ -108,7 +109,8 @@ func (w *logsWithheld) Open(name string, opts ...vfs.OpenOption) (vfs.File, erro
 	return vfs.NewMemFile(nil), nil
 }
 
-// silent drops Pebble's messages. It must not end the process on Fatalf: the error comes back from the call as well.
+// silent drops Pebble's messages. It must not end the process on Fatalf: the error comes back from
+// the call as well.
 type silent struct{}
 
 func (silent) Infof(string, ...any)  {}

@@ -11,10 +11,10 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine/damage"
 )
 
-// Scrub reads every table from the disk and verifies it. wait is called before each read, to bound the rate. Where it finds damage it reads
-// all logs, so that those that have entries there say so (Log.Check); damage that is in none of them is the error. It ends early with an
-// error of wait, and with ErrClosed. The write-ahead log is not read: what is in there is in memory as well, and is written to a
-// table from there.
+// Scrub reads and verifies every SSTable, and calls wait before each read to throttle. If it finds
+// corruption, it reads all logs so that the affected ones report it in Log.Check; corruption that
+// affects no log is returned. Scrub ends early with wait's error or with ErrClosed. It skips the
+// write-ahead log, whose content is also in the memtable and is flushed from there.
 func (s *Store) Scrub(wait func(bytes int) error) error {
 	tables, err := s.tables()
 	if err != nil {
@@ -49,7 +49,7 @@ func (s *Store) Scrub(wait func(bytes int) error) error {
 	return nil
 }
 
-// pebbleMerger is the name of the merger that Pebble has when none is set.
+// pebbleMerger is the name of Pebble's default merger.
 const pebbleMerger = "pebble.concatenate"
 
 func (s *Store) isOpen() bool {
@@ -58,7 +58,7 @@ func (s *Store) isOpen() bool {
 	return s.dbOpen
 }
 
-// tables are those that count now, by their paths.
+// tables returns the live SSTables by path.
 func (s *Store) tables() (paths map[string]pebble.SSTableInfo, err error) {
 	s.dbMu.RLock()
 	defer s.dbMu.RUnlock()
@@ -75,10 +75,10 @@ func (s *Store) tables() (paths map[string]pebble.SSTableInfo, err error) {
 	return paths, err
 }
 
-// scrubBytes of a log are read at a time.
+// scrubBytes is how much of a log is read at a time.
 const scrubBytes = 1 << 20
 
-// findDamage reads what all logs have on disk, and says whether one of them is broken.
+// findDamage reads the stored entries of all logs, and reports whether any log is broken.
 func (s *Store) findDamage(wait func(bytes int) error) (found bool, err error) {
 	for _, id := range s.Replicas() {
 		l := s.Log(id)
@@ -106,7 +106,7 @@ func (l *Log) readThrough(wait func(bytes int) error) error {
 	return nil
 }
 
-// ignoreGone leaves out what is no error of a scrub: that entries were truncated or overwritten meanwhile.
+// ignoreGone ignores the errors for entries that were truncated or overwritten during a scrub.
 func ignoreGone(err error) error {
 	if errors.Is(err, raft.ErrCompacted) || errors.Is(err, raft.ErrUnavailable) {
 		return nil

@@ -2,17 +2,18 @@ package logstore
 
 import "sort"
 
-// markEveryBytes is how far apart two marks are. It bounds the error of an estimate, and with 16 bytes per mark the memory.
+// markEveryBytes is the distance between marks. It bounds the error of an estimate, and the memory
+// at 16 bytes per mark.
 const markEveryBytes = 64 << 10
 
-// sizes estimates how many bytes a range of a log has, from marks taken every so often. Like terms, a value may be read while
-// another one is derived from it.
+// sizes estimates the bytes in a range of a log from periodic marks. As with terms, a value may be
+// read while another one is derived from it.
 type sizes struct {
 	marks []sizeMark // ascending
 	end   sizeMark   // the newest index, and all bytes up to it since the log was last empty
 }
 
-// sizeMark says that the bytes of all entries up to and with index sum up to total.
+// sizeMark records the total bytes of the entries up to and including index.
 type sizeMark struct{ index, total uint64 }
 
 // startAt is the state of a log that is empty after index.
@@ -30,7 +31,7 @@ func (s sizes) push(index uint64, bytes int) sizes {
 	return s
 }
 
-// upTo estimates the total up to index: exact at a mark, in proportion between two.
+// upTo estimates the total up to index: exact at a mark, interpolated between marks.
 func (s sizes) upTo(index uint64) uint64 {
 	if index >= s.end.index {
 		return s.end.total
@@ -46,10 +47,10 @@ func (s sizes) upTo(index uint64) uint64 {
 	return lo.total + (hi.total-lo.total)*(index-lo.index)/(hi.index-lo.index)
 }
 
-// after estimates the bytes of the entries behind index.
+// after estimates the bytes of the entries after index.
 func (s sizes) after(index uint64) uint64 { return s.end.total - s.upTo(index) }
 
-// keepBelow forgets index, which is above the first mark, and everything behind it.
+// keepBelow drops index and all later entries. index must be above the first mark.
 func (s sizes) keepBelow(index uint64) sizes {
 	s.end = sizeMark{index: index - 1, total: s.upTo(index - 1)}
 	i := sort.Search(len(s.marks), func(i int) bool { return s.marks[i].index >= index })

@@ -7,29 +7,30 @@ import (
 	"github.com/cockroachdb/pebble"
 )
 
-// smoother writes the table that a full memtable becomes bit by bit. At the speed of the disk these tens of megabytes would be in the way of each sync
-// of the write-ahead log for as long as they take, on all nodes that hold the same partitions at one moment.
+// smoother throttles memtable flushes. At full speed their tens of megabytes would delay every sync
+// of the write-ahead log, and at the same time on all nodes that have the same partitions.
 type smoother struct {
 	on     atomic.Bool
-	hurry  atomic.Int32 // how many wait for a flush
-	logged atomic.Int64 // bytes that went to the write-ahead log
+	hurry  atomic.Int32 // callers that wait for a flush; any disables throttling
+	logged atomic.Int64 // bytes written to the write-ahead log
 	table  atomic.Pointer[smoothTable]
 }
 
-// smoothTable is what the flush at hand writes. There is one at a time.
+// smoothTable is the SSTable that the current flush writes. There is one at a time.
 type smoothTable struct {
 	path    string
 	since   time.Time
-	logged  int64 // at that time
-	written int64 // bytes; whoever flushes has it alone
+	logged  int64 // smoother.logged when the table was created
+	written int64 // bytes; only the flushing goroutine uses it
 }
 
 const (
-	// smoothAhead is by how much a table grows faster than the log, so that it is done long before the next memtable is full.
+	// smoothAhead is how many times faster than the log a table is written, so that the flush ends
+	// long before the next memtable is full.
 	smoothAhead = 4
-	// smoothBytesPerSecond is how fast it is written beside that.
+	// smoothBytesPerSecond is the base rate that is added to that.
 	smoothBytesPerSecond = 4 << 20
-	// smoothPiece is how often somebody who rests looks at the log.
+	// smoothPiece is how often a throttled flush rechecks the log's growth.
 	smoothPiece = 20 * time.Millisecond
 )
 
@@ -39,7 +40,7 @@ func (s *smoother) created(t pebble.TableCreateInfo) {
 	}
 }
 
-// rest is called before n bytes are written to a table, and waits until it is their turn.
+// rest throttles a flush: it blocks until n more bytes may be written to the table at path.
 func (s *smoother) rest(path string, n int) {
 	t := s.table.Load()
 	if t == nil || t.path != path {
@@ -55,7 +56,7 @@ func (s *smoother) rest(path string, n int) {
 	}
 }
 
-// early is how long it takes until as much may have been written as was, if nothing more is logged.
+// early returns how long the flush must wait to be within its budget, if nothing more is logged.
 func (t *smoothTable) early(logged int64, passed time.Duration) time.Duration {
 	ahead := t.written - smoothAhead*(logged-t.logged)
 	return time.Duration(float64(ahead)/smoothBytesPerSecond*float64(time.Second)) - passed

@@ -9,16 +9,16 @@ import (
 // BatchInfo describes one committed batch.
 type BatchInfo struct {
 	Synced  bool
-	Writes  int // and truncations and removals
+	Writes  int // includes truncations and removals
 	Entries int
-	Bytes   int           // as it is in the write-ahead log
+	Bytes   int           // size in the write-ahead log
 	Latency time.Duration // of the commit, sync included; 0 without Options.Monotonic
 }
 
-// Stats are counts since Open, and what is in use now.
+// Stats are counters since Open, and current usage.
 type Stats struct {
 	Batches, Syncs, Writes, Entries, Bytes uint64 // committed; Syncs are the batches that were synced
-	Busy                                   uint64 // writes turned away because the queue was full
+	Busy                                   uint64 // writes rejected because the queue was full
 	QueueWrites                            int    // waiting for Step
 	QueueBytes                             int64
 	CacheBytes                             int64  // of recent entries
@@ -30,7 +30,7 @@ type Stats struct {
 	Level0Tables                          int64
 }
 
-// counters are what Stats is made of, but for what others count themselves.
+// counters back the fields of Stats that do not come from the queue or from Pebble.
 type counters struct {
 	sequence                               atomic.Uint64
 	batches, syncs, writes, entries, bytes atomic.Uint64
@@ -51,8 +51,8 @@ func (c *counters) noteBatch(b BatchInfo) {
 
 func (c *counters) noteCache(k *cache) { c.cacheBytes.Store(k.bytes) }
 
-// Committing is how long the commit under way has taken so far: on a disk that hangs this is all there is to see. It is 0 when there is
-// none, or without Options.Monotonic.
+// Committing returns how long the current commit has taken so far, which is the only sign of a hung
+// disk. It returns 0 if none is running, or without Options.Monotonic.
 func (s *Store) Committing() time.Duration {
 	begun := s.counts.committing.Load()
 	if begun == 0 || s.opts.Monotonic == nil {
@@ -61,7 +61,7 @@ func (s *Store) Committing() time.Duration {
 	return max(0, s.now()-time.Duration(begun-1))
 }
 
-// Stats may be called at any time; after Close what Pebble counts is missing. It costs some microseconds.
+// Stats may be called at any time, and takes microseconds. After Close, Pebble's metrics are zero.
 func (s *Store) Stats() Stats {
 	c := &s.counts
 	st := Stats{
@@ -92,9 +92,9 @@ func (s *Store) notePebble(st *Stats) {
 	st.Level0Tables = m.Levels[0].NumFiles
 }
 
-// Reclaim gives the space of truncated entries and removed logs back to the file system. Compactions do so as well, but a node
-// whose disk is full must not have to write a GiB first. It reads what is stored and rewrites what stays, on the caller's
-// goroutine and beside everything else; Close waits for it.
+// Reclaim frees the disk space of truncated entries and removed logs. Automatic compactions do so
+// too, but only after 1 GiB of writes, for which a full disk has no space. Reclaim rewrites all
+// live records on the caller's goroutine, concurrently with other work. Close waits for it.
 func (s *Store) Reclaim() error {
 	if err := s.Err(); err != nil {
 		return err

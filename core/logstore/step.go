@@ -12,27 +12,28 @@ import (
 )
 
 const (
-	// maxBatchBytes is the largest batch whose memory Pebble lets a caller use again, and one that syncs at the speed of the disk.
+	// maxBatchBytes is the largest batch whose buffer Pebble reuses. Such a batch syncs at disk speed.
 	maxBatchBytes = 1 << 20
-	// takeBytes of writes go into one batch, unless a single one is larger. The rest is for state records of other logs.
+	// takeBytes bounds the writes in one batch, unless a single one is larger. The remainder is for
+	// state records of other logs.
 	takeBytes = maxBatchBytes - 64<<10
 )
 
-// Run steps the store whenever something is queued. It returns nil once ctx has ended and the queue is empty, or the error that
-// stopped the store.
+// Run steps the store whenever something is queued. It returns nil once ctx has ended and the queue
+// is empty, or the error that stopped the store.
 func (s *Store) Run(ctx context.Context) (err error) {
 	pprof.Do(ctx, pprof.Labels("loop", "logstore"), func(ctx context.Context) { err = s.run(ctx) })
 	return err
 }
 
 func (s *Store) run(ctx context.Context) error {
-	defer context.AfterFunc(ctx, s.disk.space.End)() // who stops the store does not wait for room on the disk
+	defer context.AfterFunc(ctx, s.disk.space.End)() // shutdown must not wait for disk space
 	for {
 		// Yielding lets runnable workers add their writes to this sync. With an idle CPU it takes no time.
 		for runtime.Gosched(); s.Step(); runtime.Gosched() {
 		}
 		if err := s.Err(); err != nil {
-			for s.Step() { // what was queued while the store failed gets the error
+			for s.Step() { // fails the writes that were queued meanwhile
 			}
 			return err
 		}
@@ -46,8 +47,8 @@ func (s *Store) run(ctx context.Context) error {
 	}
 }
 
-// Step commits what is queued, up to about a MiB, as one batch with at most one sync, and calls Done of each write in it. It
-// says whether anything was queued.
+// Step commits up to about 1 MiB of queued writes as one batch with at most one sync, and calls
+// their Done. It reports whether the queue had any.
 func (s *Store) Step() (worked bool) {
 	s.stepMu.Lock()
 	defer s.stepMu.Unlock()
@@ -55,7 +56,7 @@ func (s *Store) Step() (worked bool) {
 	ops := s.queue.take(s.spare, takeBytes)
 	s.mu.Unlock()
 	if len(ops) == 0 {
-		s.spare = ops // the queue has taken the other one
+		s.spare = ops // the queue now owns the previous spare
 		return false
 	}
 	err := s.Err()
@@ -75,7 +76,7 @@ func (s *Store) Step() (worked bool) {
 	return true
 }
 
-// write carries out the ops that fit their logs; the others have err set.
+// write executes the valid ops, and sets err in the others.
 func (s *Store) write(ops []op) error {
 	p := s.plan(ops)
 	if p.batch {
@@ -89,13 +90,13 @@ func (s *Store) write(ops []op) error {
 	return nil
 }
 
-// batchPlan is what plan found out about a batch.
+// batchPlan summarizes the planned ops of one step.
 type batchPlan struct {
 	batch, sync     bool
 	writes, entries int
 }
 
-// plan checks every op against the state that its log will be in by then, and moves that state forward.
+// plan validates each op against its log's planned state, and advances that state.
 func (s *Store) plan(ops []op) batchPlan {
 	s.touched = s.touched[:0]
 	var p batchPlan
@@ -156,7 +157,7 @@ func (s *Store) now() time.Duration {
 	return s.opts.Monotonic()
 }
 
-// beginBatch empties the batch and puts its numbers in front: replay.go looks for them at the start of a record.
+// beginBatch resets the batch and adds its numbers first, where replay.go expects them.
 func (s *Store) beginBatch(sync bool) {
 	s.numbers = s.numbers.next(sync)
 	s.batch.Reset()
@@ -165,8 +166,9 @@ func (s *Store) beginBatch(sync bool) {
 	putBatchNumbers(op.Value, s.numbers)
 }
 
-// encodeOps adds the records of the ops, log by log in the order of keys: Pebble's memtable looks for the place of a key from that
-// of the one before, which halves the time of a batch of a thousand logs. The ops of one log stay in their order.
+// encodeOps adds the ops' records, log by log in key order. Pebble's memtable searches from the
+// previous key, so this halves the time for a batch of a thousand logs. Each log's ops keep their
+// order.
 func (s *Store) encodeOps(ops []op) error {
 	for i := range ops {
 		if o := &ops[i]; o.err == nil && o.batch {
@@ -196,7 +198,7 @@ func (s *Store) encode(o *op) error {
 	return nil
 }
 
-// encodeDrop deletes what the op removes. It comes before the entries of the op.
+// encodeDrop adds the op's deletions. They must precede its entries.
 func (s *Store) encodeDrop(o *op) error {
 	if o.kind == opRemove {
 		return s.encodeRemove(o.Log)
@@ -210,7 +212,7 @@ func (s *Store) encodeDrop(o *op) error {
 	return op.Finish()
 }
 
-// encodeRemove deletes whatever there is under a replica's name, known or not.
+// encodeRemove deletes all keys of a replica, including unknown ones.
 func (s *Store) encodeRemove(l *Log) error {
 	for _, space := range []byte{spaceState, spaceEntry} {
 		from, to := replicaBounds(space, l.id)
@@ -221,7 +223,7 @@ func (s *Store) encodeRemove(l *Log) error {
 	return nil
 }
 
-// encodeDirty adds the state records that have changed since they were written last, each once.
+// encodeDirty adds each state record that has changed since it was last written.
 func (s *Store) encodeDirty() error {
 	slices.SortFunc(s.dirty, (*Log).compare)
 	for _, l := range s.dirty {
@@ -262,13 +264,13 @@ func (s *Store) setState(l *Log, name byte, value []byte) error {
 	return op.Finish()
 }
 
-// encodeError stops the store: a batch of which a part is missing must not be followed by another one.
+// encodeError stops the store, because no batch may follow an incomplete one.
 func (s *Store) encodeError(l *Log, err error) error {
 	s.disk.freeze(fmt.Errorf("encode batch for log of %s: %w", l.id, err))
 	return s.Err()
 }
 
-// commit writes the batch. An error has stopped the store (I5).
+// commit writes the batch. After an error the store is stopped (logstore.I5).
 func (s *Store) commit(sync bool) error {
 	mode := pebble.NoSync
 	if sync {
@@ -279,7 +281,7 @@ func (s *Store) commit(sync bool) error {
 	if err := s.db.Apply(s.batch, mode); err != nil {
 		s.disk.freeze(fmt.Errorf("commit batch %d: %w", s.numbers.batch, err))
 	}
-	// A write or sync that failed shows here, and only here.
+	// The freezer hides failed writes and syncs from Pebble, so only this check detects them.
 	if err := s.Err(); err != nil {
 		return err
 	}
@@ -289,7 +291,7 @@ func (s *Store) commit(sync bool) error {
 	return nil
 }
 
-// publish makes what was committed visible to readers, all changes of a log at once.
+// publish makes the committed changes visible to readers, atomically for each log.
 func (s *Store) publish(ops []op) {
 	for _, l := range s.touched {
 		l.mu.Lock()
@@ -323,7 +325,7 @@ func (s *Store) publishTail(o *op) {
 	s.cache.append(o.Log, o.Entries)
 }
 
-// forgetRemoved lets go of the handles of removed logs.
+// forgetRemoved drops the handles of removed logs.
 func (s *Store) forgetRemoved(ops []op) {
 	for i := range ops {
 		if o := &ops[i]; o.err == nil && o.kind == opRemove {

@@ -18,45 +18,49 @@ import (
 
 // Outcomes that a caller branches on.
 var (
-	// ErrBusy is handed to Done when the queue is full: nothing of the write was done.
+	// ErrBusy is passed to Done when the queue is full. The write had no effect.
 	ErrBusy = errors.New("log queue full")
-	// ErrClosed is handed to Done once the store is closed: nothing of the write was done.
+	// ErrClosed is passed to Done once the store is closed. The write had no effect.
 	ErrClosed = errors.New("log store closed")
-	// ErrRemoved is handed to Done for a log whose replica was removed: nothing of the write was done.
+	// ErrRemoved is passed to Done if the log's replica was removed. The write had no effect.
 	ErrRemoved = errors.New("replica removed from the log store")
-	// ErrRefused is handed to Done for a write that would break I1: nothing of it was done.
+	// ErrRefused is passed to Done for a write that would violate logstore.I1. The write had no effect.
 	ErrRefused = errors.New("write does not fit the log")
-	// ErrCorrupt is wrapped by every error about stored bytes that are not what was written.
+	// ErrCorrupt is wrapped by every error that reports corrupt stored data.
 	ErrCorrupt = errors.New("log store corrupt")
 )
 
-// Options of a store. A zero value takes the default that is named behind the field.
+// Options configure a store. A zero field takes the default given in its comment.
 type Options struct {
 	FS     vfs.FS       // vfs.Default
 	Logger *slog.Logger // none
 
-	// MemTableBytes is how much is kept in memory before it becomes a table, and about the size of one file of the write-ahead log.
-	// The more, the more entries are truncated before they ever reach a table. At most four such tables are in memory. 64 MiB.
+	// MemTableBytes is the size of a memtable, and about that of a write-ahead file. The larger it
+	// is, the more entries are truncated before they reach an SSTable. At most four memtables exist
+	// at a time. Default: 64 MiB.
 	MemTableBytes uint64
-	// EntryCacheBytes bounds the recent entries in memory, over all logs; negative keeps none. 128 MiB.
+	// EntryCacheBytes bounds the cached recent entries of all logs; negative = none. Default: 128 MiB.
 	EntryCacheBytes int64
-	// QueueBytes bounds what waits for Step. A write that would exceed it gets ErrBusy, unless nothing else waits. 256 MiB.
+	// QueueBytes bounds the writes that wait for Step. A write that would exceed it gets ErrBusy,
+	// unless the queue is empty. Default: 256 MiB.
 	QueueBytes int64
-	// BlockCacheBytes is for blocks of tables, which only catching up reads. 16 MiB.
+	// BlockCacheBytes sizes the SSTable block cache, which only catch-up reads use. Default: 16 MiB.
 	BlockCacheBytes int64
-	// ReadOnly changes no file: what the write-ahead log holds is read into memory. The store must exist, and nothing may be appended.
+	// ReadOnly changes no file, and replays the write-ahead log into memory. The store must exist,
+	// and nothing may be appended.
 	ReadOnly bool
-	// SmoothFlushes writes a full memtable to the disk bit by bit, so that syncs of the log do not wait for all of it at once.
+	// SmoothFlushes throttles memtable flushes, so that log syncs do not wait for a whole flush.
 	SmoothFlushes bool
-	// DisableAutomaticCompactions makes what happens to the files depend on the calls alone, for simulations.
+	// DisableAutomaticCompactions makes the files depend only on the calls made, for simulations.
 	DisableAutomaticCompactions bool
 
-	// OnFatal is called once, when the store has stopped (I5). It is called on the goroutine that met the error, which may be one of
-	// Pebble's and hold its locks: it must neither block nor call the store.
+	// OnFatal is called once, when the store has stopped (logstore.I5). It is called on the
+	// goroutine that met the error, which may be one of Pebble's and hold its locks: it must
+	// neither block nor call the store.
 	OnFatal func(error)
 	// OnBatch is called after every committed batch, on the goroutine that steps. It must not call the store.
 	OnBatch func(BatchInfo)
-	// Monotonic is the clock of BatchInfo.Latency; without one that is 0.
+	// Monotonic is the clock for BatchInfo.Latency, which is 0 without it.
 	Monotonic func() time.Duration
 }
 
@@ -89,22 +93,23 @@ type Store struct {
 	queue  queue
 	closed bool
 
-	// dbMu is held for reading by readers of Pebble, and for writing to close it: Pebble panics when it is read after that.
+	// dbMu is read-locked to read Pebble and write-locked to close it, because a later read panics.
 	dbMu   sync.RWMutex
 	dbOpen bool
 
 	stepMu  sync.Mutex // held by Step and Close, guards what follows; taken before mu
-	spare   []op       // the memory of the ops of the step before
+	spare   []op       // the previous step's slice, for reuse
 	batch   *pebble.Batch
 	numbers batchNumbers // of the newest batch
-	sorted  []*op        // those with records of their own, in the order of their keys
-	touched []*Log       // have a change in the batch that is being made
-	dirty   []*Log       // have state records that are not in Pebble
+	sorted  []*op        // ops that need a batch, in key order
+	touched []*Log       // logs changed in the current step
+	dirty   []*Log       // logs with state records that are not in Pebble
 	cache   cache
 }
 
-// Open opens or creates the store in dir, the parent of which is on disk. It fails where the store as a whole can't be relied on, with ErrCorrupt if bytes are
-// damaged; a log that is damaged for itself does not keep the others from opening: see Log.Check.
+// Open opens or creates the store in dir, whose parent must be durable. It fails if the store as a
+// whole is unreliable, with ErrCorrupt for corruption. Corruption confined to one log does not fail
+// Open: see Log.Check.
 func Open(dir string, opts Options) (_ *Store, err error) {
 	s := &Store{dir: dir, opts: opts.withDefaults(), logs: map[keys.ReplicaID]*Log{}, wake: make(chan struct{}, 1)}
 	s.disk = newFreezer(s.opts.FS, s.stopped)
@@ -132,7 +137,7 @@ func Open(dir string, opts Options) (_ *Store, err error) {
 	return s, nil
 }
 
-// makeDir makes sure that dir exists, and will after a crash. Its parent is the caller's.
+// makeDir creates dir durably. The caller is responsible for the durability of its parent.
 func makeDir(fs vfs.FS, dir string) error {
 	if err := fs.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -144,7 +149,7 @@ func makeDir(fs vfs.FS, dir string) error {
 	return errors.Join(parent.Sync(), parent.Close())
 }
 
-// start brings a store that Pebble has opened to where it can be stepped.
+// start verifies and loads a store that Pebble has opened, so that it can be stepped.
 func (s *Store) start(end batchNumbers) (err error) {
 	if s.numbers, err = readBatchNumbers(s.db); err != nil {
 		return err
@@ -200,11 +205,12 @@ func (s *Store) writeFormat() error {
 	return s.commit(true)
 }
 
-// Close gives ErrClosed to what is queued, writes what was left for the next batch, and closes the files. Run must have
-// returned. Reads that are under way are waited for, later ones fail. A second call is a no-op. A store that has stopped closes
-// with the error that stopped it; one that waits for room on the disk stops with that.
+// Close fails queued writes with ErrClosed, writes deferred state records, and closes the files.
+// Run must have returned. Close waits for running reads, and later ones fail. A second call is a
+// no-op. If the store has stopped, Close returns the error that stopped it. A write that waits for
+// disk space fails, and stops the store.
 func (s *Store) Close() error {
-	s.disk.space.End() // a step may be waiting for room
+	s.disk.space.End() // a step may be waiting for disk space
 	s.disk.smooth.on.Store(false)
 	s.stepMu.Lock()
 	defer s.stepMu.Unlock()
@@ -263,8 +269,8 @@ func compareReplicas(a, b keys.ReplicaID) int {
 		cmp.Compare(a.Member, b.Member))
 }
 
-// Log returns the handle of a replica's log, made on first use: the log of a replica without records is empty. The handle ends
-// with Remove; another one is made after that.
+// Log returns the handle of a replica's log, which is empty if the replica has no records. Remove
+// invalidates the handle; a later call creates a new one.
 func (s *Store) Log(id keys.ReplicaID) *Log {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -280,18 +286,18 @@ func (s *Store) logLocked(id keys.ReplicaID) *Log {
 	return l
 }
 
-// Sequence is the number of synced batches that this store ever committed. It is stored in every batch: a directory that shows
-// a smaller one than was seen before, by anybody, has lost acknowledged writes.
+// Sequence returns the number of synced batches that this store has ever committed. Every batch stores
+// it, so a directory with a smaller number than any node has seen has lost acknowledged writes.
 func (s *Store) Sequence() uint64 { return s.counts.sequence.Load() }
 
-// Err is the error that stopped the store (I5), nil while it works.
+// Err returns the error that stopped the store (logstore.I5), or nil.
 func (s *Store) Err() error { return s.disk.err() }
 
-// Starved says whether the newest write found no room on the disk. It waits for some, and with it everything that is queued; see package
-// space.
+// Starved reports whether the newest write found the disk full. That write and all queued ones wait
+// for free space; see package space.
 func (s *Store) Starved() bool { return s.disk.space.Starved() }
 
-// stopped tells of the freeze. It is called by the freezer, once.
+// stopped reports the freeze to Run and OnFatal. The freezer calls it once.
 func (s *Store) stopped(err error) {
 	s.signal()
 	if s.opened.Load() && s.opts.OnFatal != nil {

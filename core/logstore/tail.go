@@ -3,27 +3,27 @@ package logstore
 import "go.etcd.io/raft/v3/raftpb"
 
 const (
-	// chunkBytes is what is evicted at a time.
+	// chunkBytes is the unit of eviction.
 	chunkBytes = 32 << 10
-	// entryOverheadBytes is what an entry costs in memory besides its data.
+	// entryOverheadBytes is the memory that an entry takes besides its data.
 	entryOverheadBytes = 160
 )
 
-// tail holds the newest entries of one log, contiguous, in chunks of the order in which they came. Guarded by the log's mu.
+// tail caches the newest entries of one log, contiguously, in ascending chunks. Guarded by Log.mu.
 type tail struct{ chunks []*chunk }
 
-// chunk is a run of entries of one log, and a link in the node's cache.
+// chunk is a run of entries of one log, and an element of the cache's linked list.
 type chunk struct {
 	log        *Log
 	entries    []*raftpb.Entry
 	bytes      int64
-	touched    bool // appended to since the cache last looked at it
+	touched    bool // appended to since evict last examined it
 	prev, next *chunk
 }
 
 func (c *chunk) first() uint64 { return c.entries[0].GetIndex() }
 
-// first is the oldest index that is held, false when none is.
+// first returns the oldest cached index, or false if the tail is empty.
 func (t *tail) first() (uint64, bool) {
 	if len(t.chunks) == 0 {
 		return 0, false
@@ -31,8 +31,8 @@ func (t *tail) first() (uint64, bool) {
 	return t.chunks[0].first(), true
 }
 
-// appendRange appends the entries [lo, hi), all held, to dst until the next one would bring room below zero. The first entry
-// of a read is always taken. It returns false as the second value once the room is used up.
+// appendRange appends the entries [lo, hi), which must be cached, to dst. It always takes the first
+// entry of a read, and returns false if it stopped at the byte limit.
 func (t *tail) appendRange(dst []*raftpb.Entry, lo, hi uint64, room *readRoom) ([]*raftpb.Entry, bool) {
 	i := len(t.chunks) - 1
 	for i > 0 && t.chunks[i].first() > lo {
@@ -56,8 +56,8 @@ func (t *tail) appendRange(dst []*raftpb.Entry, lo, hi uint64, room *readRoom) (
 
 // cache bounds the bytes of all tails of a node. It belongs to the goroutine that steps the store.
 //
-// Chunks are evicted in the order in which they were begun, except that one which was appended to since it was last looked at
-// is spared once: a log with little traffic keeps its newest entries in one old chunk.
+// Chunks are evicted oldest first. A log's only chunk gets a second chance if it was appended to
+// since evict last examined it, because a quiet log keeps its newest entries in one old chunk.
 type cache struct {
 	limit, bytes int64
 	chunks       int
@@ -69,7 +69,7 @@ func (c *cache) init(limit int64) {
 	c.ends.next, c.ends.prev = &c.ends, &c.ends
 }
 
-// append adds entries behind the tail of l. The caller holds l.mu, and has cut the tail where the entries begin.
+// append adds entries to the tail of l. The caller holds l.mu, and has dropped any that they replace.
 func (c *cache) append(l *Log, entries []*raftpb.Entry) {
 	if len(entries) == 0 || c.limit <= 0 {
 		return
@@ -84,7 +84,7 @@ func (c *cache) append(l *Log, entries []*raftpb.Entry) {
 	}
 }
 
-// open is the chunk of l that takes the next entry.
+// open returns the chunk of l for the next entry.
 func (c *cache) open(l *Log) *chunk {
 	if n := len(l.tail.chunks); n > 0 && l.tail.chunks[n-1].bytes < chunkBytes {
 		return l.tail.chunks[n-1]
@@ -96,7 +96,7 @@ func (c *cache) open(l *Log) *chunk {
 	return k
 }
 
-// cut forgets index and all behind it. The caller holds l.mu.
+// cut drops index and all later entries. The caller holds l.mu.
 func (c *cache) cut(l *Log, index uint64) {
 	t := &l.tail
 	for n := len(t.chunks); n > 0; n-- {
@@ -133,7 +133,7 @@ func (c *cache) dropTo(l *Log, index uint64) {
 	}
 }
 
-// dropAll forgets everything of l. The caller holds l.mu.
+// dropAll drops all cached entries of l. The caller holds l.mu.
 func (c *cache) dropAll(l *Log) {
 	for len(l.tail.chunks) > 0 {
 		c.dropFirst(l)
@@ -158,8 +158,8 @@ func (c *cache) evict() {
 				continue
 			}
 		}
-		// The oldest chunk of the node is the oldest one of its log: chunks of a log are linked in order, and only one that is
-		// alone in its log was moved.
+		// The node's oldest chunk is also the oldest of its log: a log's chunks are linked in
+		// order, and a chunk is moved only while it is its log's only one.
 		k.log.mu.Lock()
 		c.dropFirst(k.log)
 		k.log.mu.Unlock()

@@ -2,16 +2,16 @@ package logstore
 
 import "sort"
 
-// terms tells the term of every index of a log without reading it: a run starts where the term changes, which is rare, so a
-// log of any length has a handful.
+// terms is the run-length encoding of a log's terms. Terms rarely change, so a log of any length
+// has only a few runs.
 //
-// A terms value may be read while another goroutine derives a longer or shorter one from it: no element that a value can
-// see is ever written again.
+// A terms value may be read while another goroutine derives a longer or shorter one from it: no
+// element that a value can see is ever written again.
 type terms []termRun
 
 type termRun struct{ from, term uint64 }
 
-// at is the term of index, which must be one that the log holds.
+// at returns the term of index, which must be in the log.
 func (t terms) at(index uint64) uint64 {
 	i := sort.Search(len(t), func(i int) bool { return t[i].from > index })
 	if i == 0 {
@@ -36,7 +36,7 @@ func (t terms) push(index, term uint64) terms {
 	return append(t, termRun{from: index, term: term})
 }
 
-// keepBelow forgets index and everything behind it. The result has no spare capacity, so that a push copies.
+// keepBelow drops index and all later entries. The result has no spare capacity, so a push copies.
 func (t terms) keepBelow(index uint64) terms {
 	i := sort.Search(len(t), func(i int) bool { return t[i].from >= index })
 	return t[:i:i]

@@ -32,7 +32,7 @@ func (s *Store) trim() error {
 	}
 	s.disk.smooth.hurry.Add(1)
 	defer s.disk.smooth.hurry.Add(-1)
-	if err := s.db.Flush(); err != nil { // it starts a new file, and makes all listed ones obsolete
+	if err := s.db.Flush(); err != nil { // starts a new file, and makes all listed ones obsolete
 		return err
 	}
 	for _, name := range names {
@@ -53,7 +53,8 @@ func (f *freezer) empty(name string) error {
 	if _, err := f.FS.Stat(name); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	// Pebble expects the file to exist, so it is replaced in one step. It removes such a name at Open.
+	// Pebble expects the file to exist, so replace it atomically. Pebble removes a leftover
+	// temporary file of this name at Open.
 	temporary := f.PathJoin(f.PathDir(name), "temporary.000000.dbtmp")
 	file, err := f.FS.Create(temporary)
 	if err != nil {

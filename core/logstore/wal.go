@@ -10,20 +10,21 @@ import (
 	"github.com/cockroachdb/pebble"
 )
 
-// Pebble's write-ahead log is a sequence of blocks. A record is one chunk or several; no chunk crosses the end of a block, and
-// less than a chunk's header is left empty there. A chunk:
+// Pebble's write-ahead log is a sequence of blocks. A record consists of one or more chunks. No
+// chunk crosses the end of a block, and a remainder too small for a header stays empty. A chunk is:
 //
 //	u32 LE checksum | u16 LE length | u8 kind | u32 LE number of the log file | payload
 //
-// The checksum covers what is behind the length. Files are used again under a new number, so whatever carries another number is
-// a leftover. A file that was closed ends with a header of the next number, length and checksum 0.
+// The checksum covers the bytes after the length. Files are reused under a new number, so a chunk
+// with another number is a leftover. A closed file ends with a header that has the next number, and
+// length and checksum 0.
 const (
 	walBlockBytes  = 32 << 10
 	walHeaderBytes = 11
-	walHeadBytes   = 128 // of a record's payload that are kept: more than the first operation of a batch takes
+	walHeadBytes   = 128 // prefix of a record that is kept; enough for a batch's first operation
 )
 
-// Kinds of chunks: where in its record a chunk stands.
+// Kinds of chunks, by their position in the record.
 const (
 	walFull   = 5
 	walFirst  = 6
@@ -31,17 +32,17 @@ const (
 	walLast   = 8
 )
 
-// walEnd says how a file ends.
+// walEnd describes how a file ends.
 type walEnd struct {
-	// closed is true if the file ends as one that was closed, and synced, in good order.
+	// closed is true if the file was closed and synced cleanly.
 	closed bool
-	// proven is how many synced batches were on disk before something was written that stands behind the end: more than those in
-	// front of it means that the end is not where writing stopped, but where the file is damaged.
+	// proven is the number of synced batches that chunks after the end prove to have been on disk.
+	// If fewer precede the end, the file is corrupt there, rather than torn.
 	proven uint64
 }
 
-// walReader reads the batch numbers out of one file of the write-ahead log. It stops where Pebble's replay stops, and then
-// looks at what is behind that place.
+// walReader reads the batch numbers from one write-ahead file. The file's end is where Pebble's
+// replay would stop; the reader searches the bytes after it for intact chunks.
 type walReader struct {
 	src   io.Reader
 	log   uint32
@@ -50,8 +51,8 @@ type walReader struct {
 	block  [walBlockBytes]byte
 	n      int
 	head   []byte // of the record that is being read
-	inside bool   // first was read, last was not
-	lost   bool   // behind the end
+	inside bool   // between the first and the last chunk of a record
+	lost   bool   // past the end
 	end    walEnd
 }
 
@@ -93,7 +94,7 @@ func (r *walReader) readBlock() error {
 	return nil
 }
 
-// lose marks the end: there is no chunk at this place.
+// lose marks the end of the file at offset at, which has no valid chunk.
 func (r *walReader) lose(at int) {
 	if r.lost {
 		return
@@ -108,7 +109,7 @@ type walChunk struct {
 	payload []byte
 }
 
-// chunkAt is the chunk at some place of the block, false if there is none, or none of this file.
+// chunkAt returns the chunk at an offset of the block, or false if this file has no valid one there.
 func (r *walReader) chunkAt(at int) (walChunk, bool) {
 	h := r.block[at : at+walHeaderBytes]
 	kind := h[6]
@@ -122,7 +123,7 @@ func (r *walReader) chunkAt(at int) (walChunk, bool) {
 	return walChunk{kind: kind, payload: r.block[at+walHeaderBytes : end]}, true
 }
 
-// maskedChecksum is the checksum of write-ahead logs: rotated, so that it does not look like one of data that holds a checksum.
+// maskedChecksum is the write-ahead log's CRC, masked so that checksums in the data cannot mimic it.
 func maskedChecksum(p []byte) uint32 {
 	sum := crc32.Checksum(p, castagnoli)
 	return (sum>>15 | sum<<17) + 0xa282ead8
@@ -149,7 +150,7 @@ func (r *walReader) take(c walChunk) error {
 	return r.visit(numbers)
 }
 
-// find looks for numbers in a chunk behind the end.
+// find looks for batch numbers in a chunk after the end.
 func (r *walReader) find(c walChunk) {
 	if c.kind != walFull && c.kind != walFirst {
 		return
@@ -159,13 +160,13 @@ func (r *walReader) find(c walChunk) {
 	}
 }
 
-// batchHead decodes the first operation of a batch, of which p may be no more than the beginning.
+// batchHead decodes the first operation of a batch. p may be only a prefix of the batch.
 func batchHead(p []byte) (batchNumbers, error) {
 	const batchHeaderBytes = 12
 	if len(p) <= batchHeaderBytes {
 		return batchNumbers{}, fmt.Errorf("%w: batch of %d bytes", ErrCorrupt, len(p))
 	}
-	// Pebble's own reader of batches panics where one is cut off within an operation.
+	// Pebble's own batch reader panics on a batch that is truncated inside an operation.
 	kind, rest := pebble.InternalKeyKind(p[batchHeaderBytes]), p[batchHeaderBytes+1:]
 	key, rest, ok := cutString(rest)
 	value, _, valueOK := cutString(rest)
@@ -175,7 +176,7 @@ func batchHead(p []byte) (batchNumbers, error) {
 	return decodeBatchNumbers(value)
 }
 
-// cutString takes a string with its length in front off p.
+// cutString splits a length-prefixed string off the front of p.
 func cutString(p []byte) (s, rest []byte, ok bool) {
 	n, w := binary.Uvarint(p)
 	if w <= 0 || n > uint64(len(p)-w) {
