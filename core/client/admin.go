@@ -9,16 +9,17 @@ import (
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
-// TableSpec is what a new table shall be like.
+// TableSpec describes a table for [Client.CreateTable].
 type TableSpec struct {
-	Partitions int               // a power of two, at least 2; the server may bound it
-	Replicas   int               // of each partition; 0 means 3
-	Envs       map[string]string // settings, see SetTableEnvs
-	// IfNotExists makes an existing table of the same shape as good as a new one.
+	Partitions int               // required: a power of two from 2 to 1,024
+	Replicas   int               // replicas per partition; 0 means 3
+	Envs       map[string]string // table settings; see Client.SetTableEnvs
+	// IfNotExists makes CreateTable succeed if the table already exists with the same Partitions,
+	// Replicas and Envs.
 	IfNotExists bool
 }
 
-// TableStatus is the state of a table.
+// TableStatus is the lifecycle state of a table.
 type TableStatus string
 
 // The states of a table.
@@ -26,9 +27,9 @@ const (
 	TableAvailable TableStatus = "available"
 	TableCreating  TableStatus = "creating"
 	TableDropping  TableStatus = "dropping"
-	TableDropped   TableStatus = "dropped" // its data is kept until TableInfo.Expires
+	TableDropped   TableStatus = "dropped" // the data is retained until TableInfo.Expires
 	TableRecalling TableStatus = "recalling"
-	TableFailed    TableStatus = "failed" // it could not be created or dropped
+	TableFailed    TableStatus = "failed" // creating or dropping the table failed
 )
 
 // TableInfo describes a table.
@@ -40,15 +41,15 @@ type TableInfo struct {
 	Replicas   int
 	Envs       map[string]string
 	Created    time.Time
-	Dropped    time.Time // zero for a table that was not dropped
-	Expires    time.Time // when the data of a dropped table goes away
+	Dropped    time.Time // zero unless the table was dropped
+	Expires    time.Time // when a dropped table's data is deleted
 }
 
-// PartitionInfo says who holds a partition, as the meta servers see it.
+// PartitionInfo describes the replicas of a partition, as known to the meta servers.
 type PartitionInfo struct {
 	Index     int
-	Ballot    int64  // grows with each change; below 0 for a partition that does not serve yet
-	Leader    string // host:port, "" when there is none
+	Ballot    int64  // increases with each change; negative until the partition serves
+	Leader    string // host:port, or empty if there is no leader
 	Followers []string
 }
 
@@ -58,7 +59,11 @@ type NodeInfo struct {
 	Alive bool
 }
 
-// CreateTable makes a table, waits until each of its partitions has a leader, and returns a handle of it.
+// CreateTable creates a table, waits until every partition has a leader, and returns its handle.
+//
+// The error matches [ErrTableExists] if the name is taken and spec.IfNotExists is not set, and
+// [ErrInvalid] if the server rejects the name or spec. If the deadline passes while waiting for
+// leaders, the error matches [ErrUnavailable], but the table exists.
 func (c *Client) CreateTable(ctx context.Context, name string, spec TableSpec) (*Table, error) {
 	ctx, cancel := context.WithDeadline(ctx, c.deadline(ctx))
 	defer cancel()
@@ -75,7 +80,7 @@ func (c *Client) CreateTable(ctx context.Context, name string, spec TableSpec) (
 		if err == nil {
 			return c.awaitTable(ctx, name, time.Now())
 		}
-		// Another client is creating it. Its shape is compared once it exists.
+		// Another client is creating the table. The server compares the specs once it exists.
 		var refusal *Error
 		creating := errors.As(err, &refusal) && refusal.Code == Code(wire.ErrBusyCreating)
 		if !creating || !spec.IfNotExists || retry.Sleep(ctx, pause(n)) != nil {
@@ -84,7 +89,7 @@ func (c *Client) CreateTable(ctx context.Context, name string, spec TableSpec) (
 	}
 }
 
-// createAnswer adds a hint, because the protocol's answer has no reason.
+// createAnswer adds a hint, because the protocol's response carries no reason.
 func createAnswer(r *wire.CreateAppResponse) (wire.ErrorCode, string) {
 	if r.Err == wire.ErrInvalidParameters {
 		return r.Err, "check the name, the envs, that Partitions is a power of two, that the cluster has as many nodes " +
@@ -93,8 +98,8 @@ func createAnswer(r *wire.CreateAppResponse) (wire.ErrorCode, string) {
 	return r.Err, ""
 }
 
-// awaitTable waits until every partition of a table that was made at some time has a leader. An older route may be that of a table which had this name
-// before, and which still takes writes for a moment.
+// awaitTable waits for a route, queried no earlier than made, in which every partition has a
+// leader. An older route may belong to a previous table of that name, which accepts writes briefly.
 func (c *Client) awaitTable(ctx context.Context, name string, made time.Time) (*Table, error) {
 	for n := 1; ; n++ {
 		t, err := c.Table(ctx, name)
@@ -116,7 +121,7 @@ func (c *Client) awaitTable(ctx context.Context, name string, made time.Time) (*
 	}
 }
 
-// led says whether every partition has a leader.
+// led reports whether every partition has a leader.
 func (t *Table) led() bool {
 	for _, n := range t.router.current.Load().leaders {
 		if n == nil {
@@ -126,15 +131,17 @@ func (t *Table) led() bool {
 	return true
 }
 
-// DropOptions of DropTable.
+// DropOptions configures [Client.DropTable].
 type DropOptions struct {
-	// KeepData is how long the data is kept, for RecallTable. 0 means the server's default, which is seven days.
+	// KeepData is how long the data is retained for [Client.RecallTable], rounded up to whole
+	// seconds. Zero selects the server's setting, by default seven days.
 	KeepData time.Duration
-	// IfExists makes a table that does not exist no error.
+	// IfExists makes DropTable succeed if the table does not exist.
 	IfExists bool
 }
 
-// DropTable drops a table. Its name is free at once.
+// DropTable drops a table and frees its name immediately. The error matches [ErrTableNotFound] if
+// the table does not exist and opts.IfExists is not set.
 func (c *Client) DropTable(ctx context.Context, name string, opts DropOptions) error {
 	args := &wire.DropAppRequest{AppName: name, Options: wire.DropAppOptions{
 		SuccessIfNotExist: opts.IfExists, ReserveSeconds: int64((opts.KeepData + time.Second - 1) / time.Second),
@@ -144,8 +151,8 @@ func (c *Client) DropTable(ctx context.Context, name string, opts DropOptions) e
 	return err
 }
 
-// RecallTable brings a dropped table back, with its data, under newName or, where that is empty, under its old one. Ids of dropped tables
-// come from Tables.
+// RecallTable undoes the drop of a table whose data is still retained. The table gets newName, or
+// its old name if newName is empty. [Client.Tables] lists the ids of dropped tables.
 func (c *Client) RecallTable(ctx context.Context, id int32, newName string) (TableInfo, error) {
 	resp, err := command(ctx, c, "recall_table", newName, wire.RPCRecallApp, &wire.RecallAppRequest{AppID: id, NewAppName: newName},
 		func(r *wire.RecallAppResponse) (wire.ErrorCode, string) { return r.Err, "" })
@@ -155,15 +162,15 @@ func (c *Client) RecallTable(ctx context.Context, id int32, newName string) (Tab
 	return tableInfo(&resp.Info), nil
 }
 
-// RenameTable gives a table another name. Handles of the old name keep using the table until they ask
-// for a route again, which may be never: see Table.FollowName.
+// RenameTable renames a table. Handles opened under the old name keep using the table until they
+// refresh their route, which may never happen; see [Table.FollowName].
 func (c *Client) RenameTable(ctx context.Context, name, newName string) error {
 	_, err := command(ctx, c, "rename_table", name, wire.RPCRenameApp, &wire.RenameAppRequest{OldAppName: name, NewAppName: newName},
 		func(r *wire.RenameAppResponse) (wire.ErrorCode, string) { return r.Err, r.HintMessage })
 	return err
 }
 
-// Tables lists all tables in the order of their ids, the dropped ones whose data is still kept included.
+// Tables lists all tables in id order, including dropped tables whose data is still retained.
 func (c *Client) Tables(ctx context.Context) ([]TableInfo, error) {
 	resp, err := ask(ctx, c, "list_tables", "", wire.RPCListApps, &wire.ListAppsRequest{},
 		func(r *wire.ListAppsResponse) (wire.ErrorCode, string) { return r.Err, r.HintMessage })
@@ -177,7 +184,8 @@ func (c *Client) Tables(ctx context.Context) ([]TableInfo, error) {
 	return infos, nil
 }
 
-// TableInfo describes the table of this name.
+// TableInfo describes the named table. The error matches [ErrTableNotFound] if the table does not
+// exist or was dropped.
 func (c *Client) TableInfo(ctx context.Context, name string) (TableInfo, error) {
 	infos, err := c.Tables(ctx)
 	if err != nil {
@@ -214,7 +222,7 @@ func tableStatus(s wire.AppStatus) TableStatus {
 	return TableFailed
 }
 
-// unix is a time in seconds; the zero time for 0.
+// unix converts Unix seconds to a time, and 0 to the zero time.
 func unix(seconds int64) time.Time {
 	if seconds <= 0 {
 		return time.Time{}
@@ -222,7 +230,8 @@ func unix(seconds int64) time.Time {
 	return time.Unix(seconds, 0)
 }
 
-// SetTableEnvs changes settings of a table; others stay. Nodes hear of it within seconds.
+// SetTableEnvs sets the given table settings, and leaves the others unchanged. Nodes apply the
+// change within seconds. docs/reference/envs.md in the repository lists the settings.
 func (c *Client) SetTableEnvs(ctx context.Context, name string, envs map[string]string) error {
 	args := &wire.UpdateAppEnvRequest{AppName: name, Op: wire.EnvSet}
 	for key, value := range envs {
@@ -231,12 +240,13 @@ func (c *Client) SetTableEnvs(ctx context.Context, name string, envs map[string]
 	return c.updateEnvs(ctx, "set_table_envs", args)
 }
 
-// DeleteTableEnvs takes settings of a table back to their defaults.
+// DeleteTableEnvs resets the given table settings to their defaults.
 func (c *Client) DeleteTableEnvs(ctx context.Context, name string, keys ...string) error {
 	return c.updateEnvs(ctx, "delete_table_envs", &wire.UpdateAppEnvRequest{AppName: name, Op: wire.EnvDel, Keys: keys})
 }
 
-// ClearTableEnvs takes all settings that begin with prefix and a dot back to their defaults; all settings where prefix is empty.
+// ClearTableEnvs resets the table settings whose names begin with prefix and a dot. An empty prefix
+// resets all settings.
 func (c *Client) ClearTableEnvs(ctx context.Context, name, prefix string) error {
 	return c.updateEnvs(ctx, "clear_table_envs", &wire.UpdateAppEnvRequest{AppName: name, Op: wire.EnvClear, ClearPrefix: &prefix})
 }
@@ -247,7 +257,7 @@ func (c *Client) updateEnvs(ctx context.Context, op string, args *wire.UpdateApp
 	return err
 }
 
-// TablePartitions lists the partitions of a table in the order of their index.
+// TablePartitions lists the partitions of a table in index order.
 func (c *Client) TablePartitions(ctx context.Context, name string) ([]PartitionInfo, error) {
 	resp, err := ask(ctx, c, "list_partitions", name, wire.RPCQueryCfg, &wire.QueryCfgRequest{AppName: name, Here: true},
 		func(r *wire.QueryCfgResponse) (wire.ErrorCode, string) { return r.Err, "" })
@@ -279,8 +289,8 @@ func (c *Client) Nodes(ctx context.Context) ([]NodeInfo, error) {
 	return infos, nil
 }
 
-// ClusterInfo returns what the leading meta server says of its cluster, by name: "cluster_name", "primary_meta_server", "meta_servers"
-// and others.
+// ClusterInfo returns the meta leader's description of the cluster. Its keys include
+// "cluster_name", "primary_meta_server" and "meta_servers".
 func (c *Client) ClusterInfo(ctx context.Context) (map[string]string, error) {
 	resp, err := ask(ctx, c, "cluster_info", "", wire.RPCClusterInfo, &wire.ClusterInfoRequest{},
 		func(r *wire.ClusterInfoResponse) (wire.ErrorCode, string) { return r.Err, "" })
@@ -302,15 +312,15 @@ type message[T any] interface {
 	wire.Message
 }
 
-// answer takes the code and the hint out of an answer.
+// answer extracts the error code and the hint from a response.
 type answer[P any] func(P) (code wire.ErrorCode, hint string)
 
-// ask gets an answer from the leading meta server to something that changes nothing.
+// ask sends a read-only request, and returns the meta leader's response.
 func ask[T any, P message[T]](ctx context.Context, c *Client, op, table, rpc string, args wire.Message, of answer[P]) (P, error) {
 	return consult(ctx, c, op, table, rpc, args, of, c.metas.ask)
 }
 
-// command has the leading meta server change something, once.
+// command sends a change to the meta leader, which applies it at most once.
 func command[T any, P message[T]](ctx context.Context, c *Client, op, table, rpc string, args wire.Message, of answer[P]) (P, error) {
 	return consult(ctx, c, op, table, rpc, args, of, c.metas.command)
 }
@@ -340,7 +350,7 @@ func consult[T any, P message[T]](ctx context.Context, c *Client, op, table, rpc
 	return resp, nil
 }
 
-// metaOutcomes are the outcomes of the codes with which the leading meta server refuses something. It has done nothing then.
+// metaOutcomes maps the meta leader's rejections to errors. A rejected request had no effect.
 var metaOutcomes = map[Code]error{
 	Code(wire.ErrAppNotExist):       ErrTableNotFound,
 	Code(wire.ErrObjectNotFound):    ErrTableNotFound,
@@ -358,7 +368,7 @@ var metaOutcomes = map[Code]error{
 	Code(wire.ErrNotImplemented):    ErrUnsupported,
 }
 
-// metaError is the error of what the leading meta server refused. cause is what it says about it, "" for nothing.
+// metaError returns the error for a rejection by the meta leader. cause is its explanation, or "".
 func metaError(op, table, addr string, code Code, cause string) error {
 	e := &Error{Op: op, Table: table, Partition: -1, Addr: addr, Attempt: 1, Code: code, Outcome: metaOutcomes[code]}
 	if e.Outcome == nil {

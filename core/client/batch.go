@@ -10,15 +10,18 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-// Bounds of one request that carries items of a batch.
+// Limits of one request within a batch.
 const (
 	batchItems = 256
 	batchBytes = 256 << 10
 )
 
-// BatchGet reads rows anywhere in the table, several requests at once. It returns their values in the order of ks, nil for rows that do not
-// exist (an empty value is not nil). Each row is as of some moment during the call, not all of the same one. When some can't be read the
-// error is a *BatchError that says which; the values of the others are there.
+// BatchGet reads rows with any hash keys, using up to [Options.BatchParallel] concurrent requests.
+// It returns the values in the order of ks: nil for a missing row, and a non-nil slice for an empty
+// value.
+//
+// BatchGet is not atomic: each row is read at some time during the call. If some reads fail, the
+// error is a [*BatchError], and the other values are still valid.
 func (t *Table) BatchGet(ctx context.Context, ks []Key) ([][]byte, error) {
 	ctx, cancel := context.WithDeadline(ctx, t.client.deadline(ctx))
 	defer cancel()
@@ -37,7 +40,8 @@ func (t *Table) BatchGet(ctx context.Context, ks []Key) ([][]byte, error) {
 	return b.values, batchError(b.errs)
 }
 
-// batchGet is one call of BatchGet. Requests under way write to different elements of values and errs.
+// batchGet is the state of one BatchGet. Concurrent requests write disjoint elements of values and
+// errs.
 type batchGet struct {
 	table  *Table
 	keys   []Key
@@ -45,9 +49,9 @@ type batchGet struct {
 	errs   []error
 }
 
-// round asks for the items of todo once, by the current route. It returns those that have to be asked for again, because the table has
-// another number of partitions now, or because an answer broke off at a limit of the server after some rows. The former happens once in a
-// long while, and the latter gets on each time: so this comes to an end.
+// round requests the items in todo once, using the current route. It returns the items to request
+// again, because the partition count changed or a server limit truncated a response. The first is
+// rare and the second always makes progress, so the rounds terminate.
 func (b *batchGet) round(ctx context.Context, todo []int) (again []int) {
 	groups := b.group(b.table.router.current.Load(), todo)
 	left := make([][]int, len(groups))
@@ -63,14 +67,14 @@ func (b *batchGet) round(ctx context.Context, todo []int) (again []int) {
 	return again
 }
 
-// group is what one request asks for: items, by their place in the batch, of one partition.
+// group is the items of one request, as indexes into the batch. All belong to one partition.
 type group struct {
 	at    fixed
 	items []int
 	bytes int
 }
 
-// group deals items out to requests by partition, in order.
+// group divides the items into requests by partition, preserving their order.
 func (b *batchGet) group(r *route, todo []int) []*group {
 	var all []*group
 	open := make([]*group, r.count())
@@ -89,7 +93,7 @@ func (b *batchGet) group(r *route, todo []int) []*group {
 	return all
 }
 
-// get carries one request out. It returns the items that have to be asked for again.
+// get sends the request for g, and returns the items to request again.
 func (b *batchGet) get(ctx context.Context, g *group) (again []int) {
 	args := &wire.BatchGetRequest{Keys: make([]wire.FullKey, len(g.items))}
 	for at, i := range g.items {
@@ -116,7 +120,7 @@ func (b *batchGet) get(ctx context.Context, g *group) (again []int) {
 
 var errForeignRow = errors.New("the response has a row that was not requested, or rows in the wrong order")
 
-// take stores the rows of an answer. It returns the items that the answer says nothing about.
+// take stores the rows of a response, and returns the items that a truncated response did not reach.
 func (b *batchGet) take(q *request, g *group, resp *wire.BatchGetResponse) (rest []int, err error) {
 	incomplete := resp.Error == wire.StatusIncomplete && len(resp.Data) > 0
 	if !incomplete {
@@ -134,8 +138,8 @@ func (b *batchGet) take(q *request, g *group, resp *wire.BatchGetResponse) (rest
 	return nil, nil
 }
 
-// match stores the rows of an answer, which come in the order in which they were asked for, those that do not exist left out. It returns
-// the place in items behind the last row.
+// match stores the rows of a response, which are in request order and omit missing rows. It returns
+// the index in items after the last row, and whether every row matched an item.
 func (b *batchGet) match(items []int, data []wire.FullData) (behind int, ok bool) {
 	next := 0
 	for at, i := range items {
@@ -148,9 +152,11 @@ func (b *batchGet) match(items []int, data []wire.FullData) (behind int, ok bool
 	return behind, next == len(data)
 }
 
-// BatchSet writes rows anywhere in the table, several requests at once. It is not atomic: when some rows can't be written the error is a
-// *BatchError that says which. Rows of one hash key that stand together in rows travel together. Which of two rows with the same key wins
-// is not defined.
+// BatchSet writes rows with any hash keys, using up to [Options.BatchParallel] concurrent requests.
+// Adjacent rows with the same hash key share requests. opts apply to all rows, and [Row.Expires] is
+// ignored. If a key appears more than once, which value wins is undefined.
+//
+// BatchSet is not atomic. If some writes fail, the error is a [*BatchError].
 func (t *Table) BatchSet(ctx context.Context, rows []Row, opts ...WriteOption) error {
 	runs := runsOf(len(rows), func(i int) ([]byte, int) { return rows[i].HashKey, len(rows[i].SortKey) + len(rows[i].Value) })
 	return t.batchWrite(ctx, len(rows), runs, func(ctx context.Context, from, to int) error {
@@ -165,8 +171,10 @@ func (t *Table) BatchSet(ctx context.Context, rows []Row, opts ...WriteOption) e
 	})
 }
 
-// BatchDelete removes rows anywhere in the table, several requests at once. It is not atomic: when some rows can't be removed the error is
-// a *BatchError that says which. Rows that do not exist are no error.
+// BatchDelete deletes rows with any hash keys, using up to [Options.BatchParallel] concurrent
+// requests, and ignores rows that do not exist.
+//
+// BatchDelete is not atomic. If some deletes fail, the error is a [*BatchError].
 func (t *Table) BatchDelete(ctx context.Context, ks []Key) error {
 	runs := runsOf(len(ks), func(i int) ([]byte, int) { return ks[i].HashKey, len(ks[i].SortKey) })
 	return t.batchWrite(ctx, len(ks), runs, func(ctx context.Context, from, to int) error {
@@ -181,11 +189,11 @@ func (t *Table) BatchDelete(ctx context.Context, ks []Key) error {
 	})
 }
 
-// run is a range [from, to) of items that travel together.
+// run is a range [from, to) of items that share a request.
 type run struct{ from, to int }
 
-// runsOf cuts n items into runs of one hash key each, within the bounds of one request. Items with an empty hash key travel alone: they
-// belong to different partitions.
+// runsOf splits n items into runs that have one hash key and fit in one request. Each item with an
+// empty hash key is its own run, because such items belong to different partitions.
 func runsOf(n int, item func(i int) (hashKey []byte, bytes int)) []run {
 	var runs []run
 	var hashKey []byte
@@ -204,7 +212,7 @@ func runsOf(n int, item func(i int) (hashKey []byte, bytes int)) []run {
 	return runs
 }
 
-// batchWrite carries out one write per run, Options.BatchParallel of them at a time.
+// batchWrite calls write for each run, at most Options.BatchParallel at a time.
 func (t *Table) batchWrite(ctx context.Context, items int, runs []run, write func(ctx context.Context, from, to int) error) error {
 	ctx, cancel := context.WithDeadline(ctx, t.client.deadline(ctx))
 	defer cancel()

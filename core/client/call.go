@@ -11,46 +11,49 @@ import (
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
-// request is one request to one partition of a table, with what its attempts have in common.
+// request is one request to one partition, with the state that its attempts share.
 type request struct {
 	op    string // for errors: "get", "multi_set"
 	rpc   string
 	class class
-	hash  uint64 // of the row, which decides the partition
-	// fixed, when it is not nil, is the partition that the request is for, instead of the one of hash.
+	hash  uint64 // routing hash of the row, which selects the partition
+	// fixed, if not nil, selects the partition instead of hash.
 	fixed *fixed
-	// only, when it is not nil, is the one node that can answer.
+	// only, if not nil, is the only node that can serve the request.
 	only         *node
 	args, result wire.Message
-	bytes        int // of args, roughly; 0 for requests that are always small
+	bytes        int // approximate size of args; 0 for requests that are always small
 
-	// What became of it.
+	// State of the attempts so far.
 	table     *Table
 	route     *route // of the last attempt
 	partition int32
-	node      *node // that was asked last, nil when there was none
+	node      *node // target of the last attempt, or nil
 	attempt   int   // number of the last attempt
-	unknown   bool  // an attempt may have been carried out
+	unknown   bool  // an attempt may have been applied
 }
 
-// maxRequestBytes is the longest request that is sent. A server closes the connection on a frame that is too long for it, and with it
-// every other request in flight there. Servers refuse writes that are far smaller.
+// maxRequestBytes is the largest request that the client sends. An oversized frame makes the server
+// close the connection, which fails every other request in flight on it. The servers' own limit for
+// a write is far lower.
 const maxRequestBytes = 8 << 20
 
-// fixed is a partition of a table with a certain number of them.
+// fixed identifies a partition by table id, index and partition count.
 type fixed struct{ table, index, count int32 }
 
-// errRerouted: the route leads elsewhere than a request with fixed or only is meant for. The last attempt was not sent.
+// errRerouted means that the current route no longer matches request.fixed or request.only. The
+// last attempt was not sent.
 var errRerouted = errors.New("the partition has moved, or the table's partition count has changed")
 
 // failure is an attempt that did not succeed.
 type failure struct {
 	code  Code
 	cause error
-	route *route // that the attempt went by
+	route *route // the route that the attempt used
 }
 
-// do sends a request until it is answered, or until the retry table or the context forbids it. Its error is an *Error, or errRerouted.
+// do sends a request, and retries it as the retry table and the deadline allow. The error is an
+// *Error or errRerouted.
 func (t *Table) do(ctx context.Context, q *request) error {
 	q.table = t
 	deadline := t.client.deadline(ctx)
@@ -61,7 +64,7 @@ func (t *Table) do(ctx context.Context, q *request) error {
 	return t.insist(ctx, deadline, q, f)
 }
 
-// insist goes on where the first attempt ended with f.
+// insist retries a request whose first attempt failed with f.
 func (t *Table) insist(ctx context.Context, deadline time.Time, q *request, f *failure) error {
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
@@ -89,10 +92,11 @@ func (t *Table) insist(ctx context.Context, deadline time.Time, q *request, f *f
 	return nil
 }
 
-// errNoMore says that no other attempt is to be made.
+// errNoMore means that the retry table allows no further attempt.
 var errNoMore = errors.New("no more attempts")
 
-// prepare sees to it that another attempt makes sense: a fresh route, a pause. Its error says why there shall be none.
+// prepare refreshes the route and backs off before the next attempt, as v requires. An error is the
+// reason to stop retrying.
 func (t *Table) prepare(ctx context.Context, q *request, f *failure, v verdict) error {
 	var flight *flight
 	if v.refresh {
@@ -118,7 +122,7 @@ func (t *Table) prepare(ctx context.Context, q *request, f *failure, v verdict) 
 	return ctx.Err()
 }
 
-// moved says whether the request goes elsewhere by the current route than by old.
+// moved reports whether the current route sends the request to a different target than old did.
 func (t *Table) moved(q *request, old *route) bool {
 	now := t.router.current.Load()
 	return now != old && (now.table != old.table || now.count() != old.count() || now.leaders[q.partition] != old.leaders[q.partition])
@@ -145,7 +149,7 @@ func (t *Table) try(ctx context.Context, deadline time.Time, q *request) *failur
 	return nil
 }
 
-// exchange is an attempt that begins now.
+// exchange returns the exchange for an attempt that starts now.
 func (t *Table) exchange(r *route, deadline time.Time, q *request) exchange {
 	now := time.Now()
 	x := exchange{args: q.args, result: q.result, end: t.client.attemptEnd(now, deadline, q)}
@@ -158,10 +162,11 @@ func (t *Table) exchange(r *route, deadline time.Time, q *request) exchange {
 	return x
 }
 
-// worry: the node may be dead without its connection being broken. This attempt waits on, and the ones after it shall know better.
+// worry refreshes the route, because a silent node may be dead although its connection is intact.
+// This attempt keeps waiting, but later ones use the new route.
 func (q *request) worry() { q.table.router.renew(q.route) }
 
-// target is the node to ask by a route.
+// target counts a new attempt, and returns the node that r selects for it.
 func (q *request) target(r *route) (*node, *failure) {
 	q.attempt++
 	q.partition = r.of(q.hash)
@@ -181,7 +186,8 @@ func (q *request) target(r *route) (*node, *failure) {
 	return q.node, nil
 }
 
-// wireHash is what the header says: the hash of the key, or the partition and the count where a whole partition is meant.
+// wireHash returns the hash for the request header: the key's hash or, for a request to a whole
+// partition, one that encodes the partition index and count.
 func (q *request) wireHash() uint64 {
 	if q.fixed != nil && q.hash == 0 {
 		return wire.ScanHash(q.fixed.index, q.fixed.count)
@@ -189,8 +195,8 @@ func (q *request) wireHash() uint64 {
 	return q.hash
 }
 
-// attemptEnd bounds one attempt that begins now. One that may be repeated when it is not answered gets a part of the time until deadline,
-// as long as that leaves room for another one.
+// attemptEnd returns the deadline of an attempt that starts now. An attempt that can be retried
+// after a timeout gets only part of the remaining time, if that leaves time for another.
 func (c *Client) attemptEnd(now, deadline time.Time, q *request) time.Time {
 	part := c.opts.AttemptTimeout << min(q.attempt-1, 10)
 	if repeatsUnanswered(q.class, c.opts.RepeatUnknown) && deadline.Sub(now) > 2*part {
@@ -199,12 +205,12 @@ func (c *Client) attemptEnd(now, deadline time.Time, q *request) time.Time {
 	return deadline
 }
 
-// timeoutMS is a time left as the server hears of it.
+// timeoutMS converts the remaining time to the request header's timeout, at least 1 ms.
 func timeoutMS(left time.Duration) int32 {
 	return int32(min(max(left.Milliseconds(), 1), math.MaxInt32))
 }
 
-// failed makes the error of a request out of its last failure and the reason why no other attempt follows.
+// failed builds a request's error from its last failure and why, the reason that retries stopped.
 func (t *Table) failed(q *request, f *failure, v verdict, why error) error {
 	e := &Error{
 		Op: q.op, Table: t.name, Partition: q.partition, Attempt: q.attempt,
@@ -217,16 +223,16 @@ func (t *Table) failed(q *request, f *failure, v verdict, why error) error {
 	case errors.Is(why, errNoMore):
 	case contextOver(why):
 		e.Cause = because(f.cause, why)
-	default: // the table is gone, or the client closed: that says more than where the last attempt ended
+	default: // table not found, client closed or access denied: more useful than the last failure
 		e.Outcome, e.Hint, e.Cause = why, "", nil
 	}
 	if errors.Is(e.Cause, context.Canceled) {
-		e.Outcome, e.Hint = nil, "" // the caller knows why
+		e.Outcome, e.Hint = nil, "" // the caller cancelled, so no outcome applies
 	}
 	return e
 }
 
-// because joins what the last attempt ended with and the end of the context, unless they are the same.
+// because joins the last attempt's error with the context's, unless the former is a context error too.
 func because(cause, end error) error {
 	if cause == nil || contextOver(cause) {
 		return end
@@ -234,8 +240,8 @@ func because(cause, end error) error {
 	return errors.Join(end, cause)
 }
 
-// status turns the status of an answer into the error of its request; nil for OK. The rows' own outcomes come without decoration: they are
-// frequent, and callers compare.
+// status converts a response status to an error, or nil for OK. ErrNotFound and ErrConditionFailed
+// are not wrapped, because they are frequent and callers compare them directly.
 func (t *Table) status(q *request, status int32) error {
 	if status == wire.StatusOK {
 		return nil

@@ -16,31 +16,39 @@ import (
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
-// Options of Open. Only Metas is required.
+// Options configures a [Client]. Only Metas is required. A zero field selects its default, and a
+// negative one is invalid.
 type Options struct {
-	// Metas are the meta servers of one cluster, as host:port. One that answers is enough; the leader among them is found.
+	// Metas lists the meta servers of one cluster as host:port. One reachable server is enough to
+	// find their leader. The client retains the slice.
 	Metas []string
-	// Timeout of an operation whose context has no deadline. Default 10 s.
+	// Timeout limits an operation whose context has no deadline. The default is 10 s.
 	Timeout time.Duration
-	// AttemptTimeout is how long the first attempt of an operation that may be repeated waits for an answer. Default 2 s. It should exceed
-	// the time that the slowest legitimate request takes; later attempts get twice as long each time.
+	// AttemptTimeout is how long the first attempt of a retryable operation waits for a response.
+	// It doubles with each attempt, and should exceed the latency of the slowest legitimate
+	// request. The default is 2 s.
 	AttemptTimeout time.Duration
-	// DialTimeout of one connection. Default 3 s.
+	// DialTimeout limits each attempt to connect. The default is 3 s.
 	DialTimeout time.Duration
-	// RepeatUnknown allows to repeat Set, Delete, MultiSet and MultiDelete after an attempt of unknown outcome: fewer errors while a leader
-	// is lost, at the price of (I2); see the package documentation. Default false.
+	// RepeatUnknown lets the client retry Set, Delete, MultiSet and MultiDelete after an attempt
+	// whose outcome is unknown. Fewer writes then fail when a leader is lost, but a write may be
+	// applied twice (see client.I2). Set it only if each row has a single writer.
 	RepeatUnknown bool
-	// BatchParallel bounds the requests that one call of BatchGet, BatchSet or BatchDelete has in flight. Default 64.
+	// BatchParallel limits the concurrent requests of one call to BatchGet, BatchSet or
+	// BatchDelete. The default is 64.
 	BatchParallel int
-	// Dial makes a connection; nil means TCP.
+	// Dial opens a connection to addr, and may be called concurrently. The default is TCP.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
-	// TLS returns the configuration of each new connection; see TLSFiles. An empty ServerName stands for
-	// the host that is dialled, which for a data node is an IP address. nil means plaintext.
+	// TLS returns the configuration for each new connection, and may be called concurrently; see
+	// [TLSFiles]. An empty ServerName defaults to the dialled host, which for a data node is an IP
+	// address. If TLS is nil, connections are plaintext.
 	TLS func() (*tls.Config, error)
-	// Token returns the token for each new connection; see TokenFile. It needs TLS. When a token or
-	// certificate expires or is revoked, the client reconnects with the current one.
+	// Token returns the token for each new connection, and may be called concurrently; see
+	// [TokenFile]. Token requires TLS. When a token or certificate expires or is revoked, the
+	// client reconnects with the current one.
 	Token func() (string, error)
-	// Logger hears of changed routes and lost metas at level Debug. Default: nobody.
+	// Logger receives debug messages about route refreshes and a missing meta leader. The default
+	// discards them.
 	Logger *slog.Logger
 }
 
@@ -84,7 +92,11 @@ func (o Options) validate() error {
 	return errors.Join(errs...)
 }
 
-// Client talks to one cluster. It is safe for concurrent use; one per process and cluster is enough.
+// Client is a connection pool and route cache for one cluster. Create one with [Open]. A Client is
+// safe for concurrent use, and one per process and cluster is enough.
+//
+// The methods that create, drop or change a table apply the change at most once. It may have taken
+// effect if the error matches [ErrOutcomeUnknown], or if its [Error.Code] is "ERR_TIMEOUT".
 type Client struct {
 	opts  Options
 	pool  *pool
@@ -99,8 +111,11 @@ type Client struct {
 	work   sync.WaitGroup
 }
 
-// Open makes a client of the cluster with these meta servers. It fails when none of them leads to the cluster's leading meta server
-// before ctx ends (or Options.Timeout has passed). The caller owns the client and must Close it.
+// Open connects to the cluster whose meta servers are listed in opts.Metas. The caller must call
+// [Client.Close] when done; ctx limits only the call to Open.
+//
+// The error matches [ErrInvalid] for invalid options, [ErrDenied] for rejected credentials, and
+// [ErrUnavailable] if the meta leader is not found before the deadline.
 func Open(ctx context.Context, opts Options) (*Client, error) {
 	if err := opts.validate(); err != nil {
 		return nil, &Error{Op: "open", Partition: -1, Outcome: ErrInvalid, Cause: err}
@@ -122,7 +137,9 @@ func newClient(opts Options) *Client {
 	return c
 }
 
-// Close ends all operations in flight with errors and closes all connections. A second call does nothing.
+// Close closes all connections and waits for the client's background work to stop. Pending and
+// later operations fail with [ErrClosed], except that a write that was already sent may fail with
+// [ErrOutcomeUnknown]. Calling Close again has no effect.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	c.closed = true
@@ -133,7 +150,8 @@ func (c *Client) Close() error {
 	return err
 }
 
-// spawn runs f on a goroutine that Close cancels and waits for. It returns false, and runs nothing, once the client is closed.
+// spawn runs f on a goroutine that Close cancels and waits for. Once the client is closed, spawn
+// runs nothing and returns false.
 func (c *Client) spawn(f func(ctx context.Context)) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -144,7 +162,7 @@ func (c *Client) spawn(f func(ctx context.Context)) bool {
 	return true
 }
 
-// deadline of an operation under ctx.
+// deadline returns the deadline of ctx, or else Options.Timeout from now.
 func (c *Client) deadline(ctx context.Context) time.Time {
 	if d, ok := ctx.Deadline(); ok {
 		return d
@@ -152,8 +170,11 @@ func (c *Client) deadline(ctx context.Context) time.Time {
 	return time.Now().Add(c.opts.Timeout)
 }
 
-// Table returns the handle of a table that must exist. The handle stays valid for the life of the client, and follows the table when
-// its partitions move or it is dropped and made anew. For renames, see Table.FollowName.
+// Table returns the handle for an existing table, or an error that matches [ErrTableNotFound].
+// Handles are cached by name, so only the first successful call contacts the cluster.
+//
+// A handle is valid until the client is closed. It follows the table when partitions move or split,
+// and when the table is dropped and recreated. For renames, see [Table.FollowName].
 func (c *Client) Table(ctx context.Context, name string) (*Table, error) {
 	t := c.table(name)
 	if t.router.current.Load() != nil {
@@ -168,7 +189,7 @@ func (c *Client) Table(ctx context.Context, name string) (*Table, error) {
 	return t, nil
 }
 
-// table returns the one handle of this name, which may have no route yet.
+// table returns the cached handle for name, creating it if needed. It may have no route yet.
 func (c *Client) table(name string) *Table {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -189,8 +210,8 @@ func (c *Client) forget(name string, t *Table) {
 	}
 }
 
-// queryRoute asks meta for the route of a table, and waits while the table is being made.
-// It tells creating why it waits.
+// queryRoute fetches a table's route from the meta leader. While the table is being created,
+// queryRoute retries, and calls creating with the reason each time.
 func (c *Client) queryRoute(ctx context.Context, name string, creating func(why error)) (*route, error) {
 	for n := 1; ; n++ {
 		resp, code, err := c.metas.queryTable(ctx, name)
@@ -215,7 +236,7 @@ func (c *Client) queryRoute(ctx context.Context, name string, creating func(why 
 	}
 }
 
-// nodesInUse are the nodes of next and of the routes of all tables.
+// nodesInUse returns the leaders in next and in the current routes of all tables.
 func (c *Client) nodesInUse(next *route) map[*node]bool {
 	used := map[*node]bool{}
 	add := func(r *route) {

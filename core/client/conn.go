@@ -10,42 +10,43 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-// conn is one pipelined connection to a server, made when it is first needed and again after it broke.
+// conn is a pipelined connection to a server. It connects on first use, and again after a failure.
 type conn interface {
-	// Call sends a request and decodes its answer into the result. It returns when the answer is there, the connection broke, ctx ended or
-	// the time is up. Nothing of the arguments is used after it returned, and nothing is written to the result.
+	// Call sends a request and decodes the response into x.result. Call returns when the response
+	// arrives, the connection breaks, ctx ends or x.end passes, and then no longer touches x.args
+	// or x.result.
 	Call(ctx context.Context, x exchange) error
 	Close() error
 }
 
-// exchange is one request, and how long it may take.
+// exchange is one request with its deadline.
 type exchange struct {
 	request wire.Request
 	args    wire.Message
-	result  wire.Message // nil: no answer is waited for
+	result  wire.Message // nil if no response is expected
 	end     time.Time
-	// worry, if it is not nil, is told once when worryAt has passed without an answer. It must not block.
+	// worry, if not nil, is called once if worryAt passes without a response. It must not block.
 	worry   worrier
 	worryAt time.Time
 }
 
 type worrier interface{ worry() }
 
-// link is the conn of a client that is open.
+// link implements conn with an rpc.Client.
 type link struct {
 	*rpc.Client
 	waiters *sync.Pool
 	secured bool
 }
 
-// Pauses between attempts to connect: short ones, since operations pause by themselves.
+// The backoff between dials is short, because operations also back off.
 const (
 	minRedial = 20 * time.Millisecond
 	maxRedial = 500 * time.Millisecond
 )
 
-// maxAnswerBytes is the longest answer that is taken; a longer one costs the connection. Servers end theirs at 64 MiB of rows, give or take
-// one row, and what stands around the rows comes on top.
+// maxAnswerBytes is the largest response that the client accepts; a larger one closes the
+// connection. Servers stop at 64 MiB of rows, give or take one row, plus encoding overhead.
 const maxAnswerBytes = 192 << 20
 
 func dial(addr string, o *Options) conn {
@@ -56,11 +57,11 @@ func dial(addr string, o *Options) conn {
 	return link{client, &sync.Pool{New: newWaiter}, o.TLS != nil}
 }
 
-// waiter is a call that somebody waits for. Waiters are used again: a context with a deadline for each call would cost as much as the rest
-// of the call.
+// waiter is a pending call and its timer. Waiters are pooled, because a context with a deadline for
+// each call would cost as much as the rest of the call.
 type waiter struct {
 	call  rpc.Call
-	done  chan struct{} // has room for the one signal
+	done  chan struct{} // capacity 1
 	timer *time.Timer
 }
 
@@ -75,7 +76,8 @@ func newWaiter() any {
 func (l link) Call(ctx context.Context, x exchange) error {
 	err := l.call(ctx, x)
 	if err != nil && l.secured && codeOf(err) == Code(wire.ErrUnauthenticated) {
-		// Nothing was done. The next connection presents the current credentials, which may be newer.
+		// The request had no effect. The next connection presents the current credentials, which
+		// may be newer.
 		return l.call(ctx, x)
 	}
 	return err
@@ -119,13 +121,13 @@ func (l link) wait(ctx context.Context, w *waiter, x *exchange) {
 	}
 }
 
-// giveUp ends a call with why, unless its answer has come meanwhile.
+// giveUp cancels a call with the error why, unless its response has already arrived.
 func (l link) giveUp(w *waiter, why error) {
 	l.Cancel(&w.call, why)
 	<-w.done
 }
 
-// codeOf says what an error of conn.Call comes to.
+// codeOf classifies an error from conn.Call.
 func codeOf(err error) Code {
 	var answered *rpc.Error
 	var lost *rpc.ConnLostError

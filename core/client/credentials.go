@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// TLSFiles returns an Options.TLS that reads PEM files for each connection, so they can be replaced
-// while the client runs. An empty caFile trusts the system's CAs. certFile and keyFile are the
-// client certificate, or both empty.
+// TLSFiles returns a function for [Options.TLS] that reads PEM files for each new connection, so
+// the files can be replaced while the client runs. An empty caFile trusts the system's CAs.
+// certFile and keyFile hold the client certificate and its key; leave both empty to present none.
 func TLSFiles(caFile, certFile, keyFile string) func() (*tls.Config, error) {
 	return func() (*tls.Config, error) {
 		config := &tls.Config{MinVersion: tls.VersionTLS12}
@@ -34,14 +34,15 @@ func TLSFiles(caFile, certFile, keyFile string) func() (*tls.Config, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read the client certificate %s and its key %s: %w", certFile, keyFile, err)
 		}
-		// Unlike Certificates, this also presents it to a server that will refuse it, and say why.
+		// Unlike Certificates, this callback presents the certificate even to a server that will
+		// reject it, so that the server reports the reason.
 		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 		return config, nil
 	}
 }
 
-// TokenFile returns an Options.Token that reads a file for each connection. White space around the
-// token is ignored.
+// TokenFile returns a function for [Options.Token] that reads the file at path for each new
+// connection. The file must contain one token; surrounding white space is ignored.
 func TokenFile(path string) func() (string, error) {
 	return func() (string, error) {
 		data, err := os.ReadFile(path)

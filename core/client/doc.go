@@ -1,91 +1,88 @@
-// Package client is the Go SDK of Pegasus.
+// Package client is the Go SDK for Pegasus, a replicated key-value store.
 //
-//	c, err := client.Open(ctx, client.Options{Metas: []string{"10.0.0.1:34601", "10.0.0.2:34601", "10.0.0.3:34601"}})
+// # Connecting
+//
+// [Open] connects to a cluster through its meta servers, and [Client.Table] returns a handle for
+// one of its tables. [Client] also has methods to create, drop and inspect tables.
+//
+//	c, err := client.Open(ctx, client.Options{Metas: []string{"10.0.0.1:34601", "10.0.0.2:34601"}})
+//	if err != nil {
+//		return err
+//	}
+//	defer c.Close()
 //	users, err := c.Table(ctx, "users")
-//	err = users.Set(ctx, []byte("alice"), []byte("email"), []byte("alice@example.org"), client.WithTTL(24*time.Hour))
-//	value, err := users.Get(ctx, []byte("alice"), []byte("email"))
-//	if errors.Is(err, client.ErrNotFound) { ... }
 //
-// A row has a hash key, a sort key and a value, all of them bytes. The hash key selects the
-// partition. Rows with the same hash key are stored in sort key order, and can be read and written
-// together atomically. A row with an empty hash key is placed by its sort key, and cannot be used
-// in such multi-row operations.
+// # Reading and writing
 //
-// # Usage
+// A row has a hash key, a sort key and a value, all byte strings, and an optional expiry. The hash
+// key selects the partition, and is at most 65,534 bytes long. Rows with the same hash key are
+// stored in sort key order, and can be read and written together atomically.
 //
-// Open one Client per process and cluster: it shares one connection per server among all goroutines
-// and tables. A Table is a lightweight handle, created once per name. Both are safe for concurrent
-// use. A context without a deadline gets Options.Timeout. Byte slices passed in are not retained,
-// and returned ones belong to the caller.
+//   - One row: [Table.Get], [Table.Set], [Table.Delete], [Table.Incr].
+//   - Rows of one hash key, atomically: [Table.MultiGet], [Table.MultiGetRange], [Table.MultiSet],
+//     [Table.MultiDelete].
+//   - Conditional writes within one hash key: [Table.CheckAndSet], [Table.CheckAndMutate].
+//   - Any rows, not atomically: [Table.BatchGet], [Table.BatchSet], [Table.BatchDelete].
+//   - Iteration: [Table.Scan] for one hash key, [Table.ScanAll] for the table.
 //
-// # Guarantees
+// A row with an empty hash key is placed by its sort key. The operations on one hash key, including
+// conditional writes, reject an empty one with [ErrInvalid].
 //
-// (client.I1) A write that fails with ErrOutcomeUnknown may have been applied, or may still be.
-// After any other error, none of its attempts was or will be applied.
+// # Errors and retries
+//
+// Test errors with [errors.Is] against [ErrNotFound], [ErrUnavailable] and the other Err variables.
+// Most errors are an [*Error], which also names the operation, the partition and the server.
+//
+// The client retries transient failures, such as a leader change or throttling, with exponential
+// backoff until the deadline. The reference page [Go SDK errors and retries] lists how each error
+// [Code] is handled.
+//
+// (client.I1) A write that fails with [ErrOutcomeUnknown] may have been applied, or may still be.
+// After any other error, none of its attempts was or will be applied. Test for ErrOutcomeUnknown
+// first, because such an error also matches another one, usually ErrUnavailable.
 //
 // (client.I2) A write is applied at most once per call. It is retried only if the previous attempt
 // certainly had no effect.
 //
-// (client.I3) A read sees every write, by any client, that was acknowledged before the read began.
-//
-// (client.I4) A scan returns each row that exists throughout the scan exactly once, even if
-// partitions move. It is not a snapshot: a row written or deleted meanwhile is returned at most
-// once.
-//
-// (client.I5) Every operation has a deadline, and stops when its context ends.
-//
 // Set, Delete, MultiSet and MultiDelete are idempotent, but retrying one after an unknown outcome
-// can overwrite another client's later write, which breaks linearizability. Options.RepeatUnknown
+// can overwrite another client's later write, which breaks linearizability. [Options.RepeatUnknown]
 // enables such retries for callers whose rows have a single writer. Incr, CheckAndSet and
 // CheckAndMutate always keep client.I2.
 //
-// # Retries
+// (client.I5) Every operation has a deadline, and stops when its context ends. If the context has
+// no deadline, [Options.Timeout] applies: to each request of a scan, a [Table.Count] or a range
+// delete, and to any other operation as a whole.
 //
-// The table shows how each result of an attempt is handled. "Refresh" asks the meta servers for the
-// partition's leader. "Yes" retries until the context ends, a number limits the retries, and an
-// asterisk requires Options.RepeatUnknown. Backoff grows from 10 ms to 1 s, half of it jitter, but
-// only to 160 ms in the first seconds of waiting for a leader. If a refresh finds a new leader, the
-// next retry is immediate.
+// # Consistency
 //
-//	code                               done?   refresh  read  set, delete  incr, check  outcome
-//	ERR_OBJECT_NOT_FOUND               no      yes      yes   yes          yes          ErrUnavailable
-//	ERR_INVALID_STATE                  no      yes      yes   yes          yes          ErrUnavailable
-//	ERR_INACTIVE_STATE                 no      yes      yes   yes          yes          ErrUnavailable
-//	ERR_PARENT_PARTITION_MISUSED       no      yes      yes   yes          yes          ErrUnavailable
-//	ERR_SPLITTING                      no      yes      yes   yes          yes          ErrUnavailable
-//	ERR_CHILD_NOT_READY                no      yes      yes   yes          yes          ErrUnavailable
-//	ERR_SERVICE_NOT_ACTIVE             no      yes      yes   yes          yes          ErrUnavailable
-//	NO_LEADER                          no      yes      yes   yes          yes          ErrUnavailable
-//	NOT_SENT                           no      yes      yes   yes          yes          ErrUnavailable
-//	ERR_NOT_ENOUGH_MEMBER              no      no       yes   yes          yes          ErrUnavailable
-//	ERR_BUSY                           no      no       yes   yes          yes          ErrBusy
-//	ERR_CAPACITY_EXCEEDED              no      no       yes   yes          yes          ErrBusy
-//	QUEUE_FULL                         no      no       yes   yes          yes          ErrBusy
-//	CONNECTION_LOST                    maybe   yes      yes   yes*         no           ErrUnavailable
-//	NO_ANSWER                          maybe   yes      yes   yes*         no           ErrUnavailable
-//	ERR_TIMEOUT                        maybe   yes      yes   yes*         no           ErrUnavailable
-//	ERR_NETWORK_FAILURE                maybe   yes      yes   yes*         no           ErrUnavailable
-//	GARBLED_ANSWER                     maybe   no       no    no           no           ErrInternal
-//	ERR_DISK_INSUFFICIENT              no      no       no    no           no           ErrDiskFull
-//	ERR_INVALID_DATA                   no      no       no    no           no           ErrTooLarge
-//	TOO_LARGE                          no      no       no    no           no           ErrTooLarge
-//	ERR_INVALID_PARAMETERS             no      no       no    no           no           ErrInvalid
-//	ERR_OPERATION_DISABLED             no      no       no    no           no           ErrDisabled
-//	ERR_HANDLER_NOT_FOUND              no      no       no    no           no           ErrUnsupported
-//	ERR_NOT_IMPLEMENTED                no      no       no    no           no           ErrUnsupported
-//	ERR_ACL_DENY                       no      no       no    no           no           ErrDenied
-//	ERR_UNAUTHENTICATED                no      no       no    no           no           ErrDenied
-//	STATUS_NOT_FOUND                   no      no       no    no           no           ErrNotFound
-//	STATUS_TRY_AGAIN                   no      no       no    no           no           ErrConditionFailed
-//	STATUS_INVALID_ARGUMENT            no      no       no    no           no           ErrInvalid
-//	STATUS_NOT_SUPPORTED               no      no       no    no           no           ErrUnsupported
-//	any other ERR_                     maybe   yes      3     3*           no           ErrInternal
-//	any other STATUS_                  maybe   no       no    no           no           ErrInternal
+// (client.I3) A read sees every write, by any client, that was acknowledged before the read began.
 //
-// Where "done?" is maybe, a write's error also matches ErrOutcomeUnknown.
+// (client.I4) A scan returns each row that exists throughout the scan exactly once, even if
+// partitions move. A scan is not a snapshot: a row written or deleted meanwhile is returned at most
+// once.
 //
-// An attempt ends with NO_ANSWER after Options.AttemptTimeout, which doubles with each attempt. If
-// no further attempt would fit, it gets all the remaining time. An operation that is not retried
-// after NO_ANSWER waits until its deadline, but refreshes the route after Options.AttemptTimeout so
-// that later operations reach the new leader.
+// These guarantees hold within one cluster. There are no transactions across hash keys.
+//
+// # Concurrency
+//
+// [Client] and [Table] are safe for concurrent use. Open one Client per process and cluster: all
+// goroutines and tables share its one connection to each server.
+//
+// Reads and writes do not retain the byte slices passed to them, and returned slices belong to the
+// caller. Scans are the exception: do not modify a scan's arguments, or the keys that it yields,
+// until the iteration ends.
+//
+// # Security
+//
+// Connections are plaintext by default. Set [Options.TLS] to encrypt them, and authenticate with a
+// client certificate or [Options.Token]. [TLSFiles] and [TokenFile] read their files for each new
+// connection, so credentials can be rotated without a restart. A request with missing or
+// insufficient credentials fails with [ErrDenied].
+//
+// # Testing with clienttest
+//
+// Package [github.com/pegasuskv/pegasus/core/client/clienttest] runs an in-memory cluster inside a
+// test, and can inject faults. The examples in this package use it.
+//
+// [Go SDK errors and retries]: https://github.com/pegasuskv/pegasus/blob/main/docs/reference/client-errors.md
 package client

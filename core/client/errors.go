@@ -7,57 +7,63 @@ import (
 	"strings"
 )
 
-// Outcomes that a caller branches on with errors.Is. Most come wrapped in an *Error that says where and why.
+// Errors to test for with [errors.Is]. Most are wrapped in an [*Error] that has the details.
 var (
-	// ErrNotFound: the row does not exist, or has expired. It is returned as it is.
+	// ErrNotFound means that the row does not exist or has expired. It is returned unwrapped.
 	ErrNotFound = errors.New("not found")
-	// ErrConditionFailed: the check of CheckAndSet or CheckAndMutate did not hold, nothing was written. It is returned as it is.
+	// ErrConditionFailed means that the check of a conditional write failed, and nothing was
+	// written. It is returned unwrapped.
 	ErrConditionFailed = errors.New("condition failed")
-	// ErrOutcomeUnknown: the write was sent and not answered, so it may have been carried out, or may still be. See (I1).
+	// ErrOutcomeUnknown means that the write may have been applied, or may still be (client.I1).
 	ErrOutcomeUnknown = errors.New("outcome unknown")
-	// ErrTableNotFound: the cluster has no table of that name, or it was dropped.
+	// ErrTableNotFound means that the table does not exist or was dropped.
 	ErrTableNotFound = errors.New("table not found")
-	// ErrTableExists: a table of that name exists already.
+	// ErrTableExists means that a table with that name already exists.
 	ErrTableExists = errors.New("table exists")
-	// ErrTableChanged: the table was dropped and made anew, or restored, while a scan of it was under way.
+	// ErrTableChanged means that the table was recreated or restored during a scan of it.
 	ErrTableChanged = errors.New("table changed during a scan")
-	// ErrInvalid: the arguments can't be carried out, by the client's or by the server's judgement. Repeating it won't help.
+	// ErrInvalid means that the client or the server rejected the arguments. Do not retry.
 	ErrInvalid = errors.New("invalid request")
-	// ErrTooLarge: the request is larger than the server takes.
+	// ErrTooLarge means that the request exceeds a size limit, by default 1 MiB for a write.
 	ErrTooLarge = errors.New("request too large")
-	// ErrBusy: refused by throttling or by a full queue, on every attempt until the context ended.
+	// ErrBusy means that throttling or a full queue rejected the request. Reads and writes are
+	// retried until the deadline before they fail with it.
 	ErrBusy = errors.New("busy")
-	// ErrUnavailable: no leader of the partition, or no leading meta server, could be reached in time.
+	// ErrUnavailable means that the partition's leader or the meta leader did not serve the request
+	// in time.
 	ErrUnavailable = errors.New("unavailable")
-	// ErrDenied: access control refused it.
+	// ErrDenied means that the credentials are missing or invalid, or lack the required role.
 	ErrDenied = errors.New("denied")
-	// ErrDisabled: the table does not take this operation now.
+	// ErrDisabled means that the table does not currently accept this operation, such as a write to
+	// the target of a one-way link.
 	ErrDisabled = errors.New("operation disabled")
-	// ErrDiskFull: a replica of the partition is short of disk space; reads still work.
+	// ErrDiskFull means that a replica of the partition is low on disk space. Reads still work.
 	ErrDiskFull = errors.New("disk full")
-	// ErrUnsupported: the server does not know this operation.
+	// ErrUnsupported means that the server does not implement the operation.
 	ErrUnsupported = errors.New("unsupported operation")
-	// ErrInternal: the server failed, or answered what can't be understood.
+	// ErrInternal means that the server failed or sent a malformed response.
 	ErrInternal = errors.New("internal error")
-	// ErrClosed: the Client was closed.
+	// ErrClosed means that [Client.Close] was called.
 	ErrClosed = errors.New("client closed")
 )
 
-// Error says where an operation failed, and why. Use errors.Is with the outcomes above to branch, and errors.As to get at the fields.
+// Error describes a failed operation. Use [errors.Is] with the package's Err variables to classify
+// it, and [errors.As] to read its fields. If the context ended the operation, the error usually
+// also matches the context's error.
 type Error struct {
 	Op        string // "get", "check_and_set", "create_table", ...
-	Table     string // "" for an operation that has none
-	Partition int32  // -1 when no partition was involved
-	Addr      string // host:port that was asked last, "" if none was
-	Attempt   int    // number of the last attempt, from 1; 0 when none was made
-	Code      Code   // of the last attempt, "" when the request was refused by the client itself
-	Hint      string // what to do about it, "" when there is nothing to say
-	Outcome   error  // one of the outcomes above
-	Unknown   bool   // an attempt may have been carried out: errors.Is(err, ErrOutcomeUnknown) holds
-	Cause     error  // what the transport, the context or the server said, may be nil
+	Table     string // empty if the operation has no table
+	Partition int32  // -1 if no partition was involved
+	Addr      string // host:port of the last server contacted, or empty
+	Attempt   int    // number of the last attempt, from 1; 0 if none was made
+	Code      Code   // result of the last attempt; empty if there is none
+	Hint      string // suggested remedy, or empty
+	Outcome   error  // one of the Err variables; may be nil if the context ended
+	Unknown   bool   // an attempt may have been applied; the error matches ErrOutcomeUnknown
+	Cause     error  // underlying error from the transport, context or server; may be nil
 }
 
-// Error is one line: operation, place, outcome, cause and hint.
+// Error returns the operation, its location, and the outcome, code, cause and hint.
 func (e *Error) Error() string {
 	var b strings.Builder
 	b.WriteString(e.Op)
@@ -100,7 +106,7 @@ func (e *Error) reasons() []string {
 	return parts
 }
 
-// Unwrap gives errors.Is the outcome, ErrOutcomeUnknown where it holds, and the cause.
+// Unwrap returns Outcome and Cause unless they are nil, and [ErrOutcomeUnknown] if Unknown is set.
 func (e *Error) Unwrap() []error {
 	var all []error
 	for _, err := range []error{e.Outcome, e.Cause} {
@@ -114,13 +120,14 @@ func (e *Error) Unwrap() []error {
 	return all
 }
 
-// BatchError is what BatchGet, BatchSet and BatchDelete return when some of their items failed; the others were carried out.
+// BatchError reports the items that failed in [Table.BatchGet], [Table.BatchSet] or
+// [Table.BatchDelete]. The other items succeeded. [errors.Is] matches the error of any item.
 type BatchError struct {
-	// Items has one element per item of the call, nil for those that were carried out.
+	// Items has one element for each item of the call, in order: its error, or nil on success.
 	Items []error
 }
 
-// Error counts the failures and quotes the first one.
+// Error returns the number of failed items and the first failure.
 func (e *BatchError) Error() string {
 	failed := e.Unwrap()
 	if len(failed) == 0 {
@@ -129,7 +136,7 @@ func (e *BatchError) Error() string {
 	return fmt.Sprintf("%d of %d items failed, the first: %v", len(failed), len(e.Items), failed[0])
 }
 
-// Unwrap lists the errors of the items that failed.
+// Unwrap returns the errors of the failed items.
 func (e *BatchError) Unwrap() []error {
 	var failed []error
 	for _, err := range e.Items {
@@ -140,7 +147,7 @@ func (e *BatchError) Unwrap() []error {
 	return failed
 }
 
-// batchError is nil when no item failed.
+// batchError returns a *BatchError, or nil if no item failed.
 func batchError(items []error) error {
 	for _, err := range items {
 		if err != nil {
@@ -150,12 +157,12 @@ func batchError(items []error) error {
 	return nil
 }
 
-// invalid is the error of arguments that are refused before anything is sent.
+// invalid returns the error for arguments that the client rejects before sending anything.
 func invalid(op, table, format string, args ...any) error {
 	return &Error{Op: op, Table: table, Partition: -1, Outcome: ErrInvalid, Cause: fmt.Errorf(format, args...)}
 }
 
-// contextOver says whether err is the end of a context rather than a failure of what ran under it.
+// contextOver reports whether err is a context's cancellation or deadline.
 func contextOver(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }

@@ -10,8 +10,9 @@ import (
 	"github.com/pegasuskv/pegasus/core/client/clienttest"
 )
 
-// The examples run against a cluster in memory, or against a real one where PEGASUS_METAS names its meta servers ("host:port,host:port").
-// They make the table "example" and drop it again.
+// exampleTable creates the table "example", and returns it with a function that drops it. It uses
+// an in-memory cluster, unless PEGASUS_METAS lists the meta servers of a real one as
+// "host:port,host:port".
 func exampleTable() (*client.Table, func()) {
 	stop := func() {}
 	metas := realMetas()
@@ -39,7 +40,7 @@ func nodes(c *client.Client) int {
 	return len(all)
 }
 
-// check ends an example; programs return their errors.
+// check panics on an error, to keep the examples short. Real programs should handle errors.
 func check(err error) {
 	if err != nil {
 		panic(err)
@@ -47,7 +48,7 @@ func check(err error) {
 }
 
 func Example() {
-	cluster, err := clienttest.Start(clienttest.Options{}) // a real program has a real one
+	cluster, err := clienttest.Start(clienttest.Options{}) // stands in for a real cluster
 	check(err)
 	defer cluster.Close()
 
@@ -69,6 +70,116 @@ func Example() {
 	// Output:
 	// alice@example.org
 	// true
+}
+
+func ExampleClient_CreateTable() {
+	cluster, err := clienttest.Start(clienttest.Options{})
+	check(err)
+	defer cluster.Close()
+	ctx := context.Background()
+	c, err := client.Open(ctx, client.Options{Metas: cluster.Metas()})
+	check(err)
+	defer c.Close()
+
+	table, err := c.CreateTable(ctx, "orders", client.TableSpec{Partitions: 8})
+	check(err)
+	fmt.Println(table.Name(), table.Partitions())
+
+	_, err = c.CreateTable(ctx, "orders", client.TableSpec{Partitions: 8})
+	fmt.Println("already exists:", errors.Is(err, client.ErrTableExists))
+	// Output:
+	// orders 8
+	// already exists: true
+}
+
+func ExampleError() {
+	table, done := exampleTable()
+	defer done()
+	ctx := context.Background()
+	check(table.Set(ctx, []byte("alice"), []byte("name"), []byte("Alice")))
+
+	_, err := table.Incr(ctx, []byte("alice"), []byte("name"), 1) // not a number
+	fmt.Println(errors.Is(err, client.ErrInvalid))
+	var detail *client.Error
+	if errors.As(err, &detail) {
+		fmt.Println(detail.Op, detail.Table, detail.Code)
+	}
+	// Output:
+	// true
+	// incr example STATUS_INVALID_ARGUMENT
+}
+
+func ExampleTable_Get() {
+	table, done := exampleTable()
+	defer done()
+	ctx := context.Background()
+	check(table.Set(ctx, []byte("alice"), []byte("email"), []byte("alice@example.org")))
+	for _, user := range []string{"alice", "bob"} {
+		value, err := table.Get(ctx, []byte(user), []byte("email"))
+		if errors.Is(err, client.ErrNotFound) {
+			fmt.Println(user, "has no email")
+			continue
+		}
+		check(err)
+		fmt.Printf("%s: %s\n", user, value)
+	}
+	// Output:
+	// alice: alice@example.org
+	// bob has no email
+}
+
+func ExampleTable_Set() {
+	table, done := exampleTable()
+	defer done()
+	ctx := context.Background()
+	user, token := []byte("alice"), []byte("token")
+
+	check(table.Set(ctx, user, token, []byte("t-1"), client.WithTTL(time.Hour)))
+	ttl, err := table.TTL(ctx, user, token)
+	check(err)
+	fmt.Println("expires in", ttl.Round(time.Minute))
+
+	check(table.Set(ctx, user, token, []byte("t-2"))) // replaces the expiry too
+	ttl, err = table.TTL(ctx, user, token)
+	check(err)
+	fmt.Println("never expires:", ttl == client.NoTTL)
+	// Output:
+	// expires in 1h0m0s
+	// never expires: true
+}
+
+func ExampleTable_Delete() {
+	table, done := exampleTable()
+	defer done()
+	ctx := context.Background()
+	check(table.Set(ctx, []byte("alice"), []byte("token"), []byte("t-1")))
+	check(table.Delete(ctx, []byte("alice"), []byte("token")))
+	exists, err := table.Exists(ctx, []byte("alice"), []byte("token"))
+	check(err)
+	fmt.Println(exists)
+	// Output:
+	// false
+}
+
+func ExampleTable_MultiGet() {
+	table, done := exampleTable()
+	defer done()
+	ctx := context.Background()
+	check(table.MultiSet(ctx, []byte("alice"), []client.KeyValue{
+		{SortKey: []byte("email"), Value: []byte("alice@example.org")},
+		{SortKey: []byte("name"), Value: []byte("Alice")},
+	}))
+	sortKeys := [][]byte{[]byte("name"), []byte("phone"), []byte("email")}
+	rows, complete, err := table.MultiGet(ctx, []byte("alice"), sortKeys, client.ReadOptions{})
+	check(err)
+	for _, row := range rows { // missing rows are omitted
+		fmt.Printf("%s=%s\n", row.SortKey, row.Value)
+	}
+	fmt.Println("complete:", complete)
+	// Output:
+	// name=Alice
+	// email=alice@example.org
+	// complete: true
 }
 
 func ExampleTable_MultiGetRange() {
@@ -169,7 +280,7 @@ func ExampleTable_Scan() {
 	for row, err := range table.Scan(ctx, []byte("log"), client.SortKeyRange{Start: []byte("0001")}, client.ScanOptions{}) {
 		check(err)
 		if string(row.SortKey) == "0004" {
-			break // ends the scan at the node too
+			break // also releases the scan on the server
 		}
 		fmt.Printf("%s\n", row.Value)
 	}
@@ -191,7 +302,7 @@ func ExampleTable_ScanAll() {
 		check(err)
 		n++
 	}
-	counted, err := table.Count(ctx, client.ScanOptions{Parallel: 4}) // the same, without moving the keys
+	counted, err := table.Count(ctx, client.ScanOptions{Parallel: 4}) // counts on the servers
 	check(err)
 	fmt.Println(n, counted)
 	// Output:

@@ -13,20 +13,21 @@ import (
 )
 
 const (
-	// metaPatience is how long one meta server is waited for before the next one is asked as well.
+	// metaPatience is how long to wait for one meta server before also querying the next.
 	metaPatience = 250 * time.Millisecond
-	// maxForwards bounds the addresses outside of Options.Metas that one round follows.
+	// maxForwards limits the redirects that one round follows, which may lead outside Options.Metas.
 	maxForwards = 4
 )
 
-// metas asks the meta servers of the cluster. Only their leader answers; the others say who that is.
+// metas sends requests to the cluster's meta servers. Only the leader serves them; the others
+// redirect to it.
 type metas struct {
 	pool  *pool
 	addrs []string
 	spawn func(func(ctx context.Context)) bool
 	log   *slog.Logger
 
-	leader atomic.Pointer[string] // address of the one that answered last, a hint
+	leader atomic.Pointer[string] // hint: address of the last server that responded as leader
 }
 
 func (m *metas) knownLeader() string {
@@ -36,24 +37,25 @@ func (m *metas) knownLeader() string {
 	return ""
 }
 
-// question is a request that any meta server may be asked. It must not change anything: several may get it.
+// question is a request to the meta servers. One that is passed to ask must be read-only, because
+// several servers may receive it.
 type question struct {
 	rpc    string
 	args   wire.Message
-	result func() wire.Message // a new one for each server
+	result func() wire.Message // allocates a result for each server
 	judge  func(result wire.Message) (code wire.ErrorCode, leader string)
 }
 
-// reply of one meta server.
+// reply is the result of a request to one meta server.
 type reply struct {
 	addr   string
 	result wire.Message
-	code   wire.ErrorCode // of the answer's body; "" without an answer
-	leader string         // where the answer says that the leader is
-	err    error          // no answer, or one with a frame error
+	code   wire.ErrorCode // from the response body; "" without a response
+	leader string         // the leader's address, if the response redirects
+	err    error          // no response, or a frame error
 }
 
-// fromLeader says whether the reply settles the question, for better or worse.
+// fromLeader reports whether the reply is final: the leader's response, or a permanent error.
 func (r *reply) fromLeader() bool {
 	if r.err != nil {
 		return ruleOf(codeOf(r.err)).retries == never
@@ -61,7 +63,8 @@ func (r *reply) fromLeader() bool {
 	return !notLeading(r.code)
 }
 
-// notLeading are the answers of servers that are not, or not yet, the leading one. They have done nothing.
+// notLeading reports whether code comes from a server that is not the leader, or not yet ready.
+// Such a request had no effect.
 func notLeading(code wire.ErrorCode) bool {
 	switch code {
 	case wire.ErrForwardToOthers, wire.ErrServiceNotActive, wire.ErrUnderRecovery:
@@ -70,7 +73,7 @@ func notLeading(code wire.ErrorCode) bool {
 	return false
 }
 
-// ask puts a question to the meta servers, round by round, until the leader answers or ctx ends.
+// ask queries the meta servers in rounds, until the leader responds or ctx ends.
 func (m *metas) ask(ctx context.Context, op string, q *question) (*reply, error) {
 	for n := 1; ; n++ {
 		r := m.round(ctx, q, time.Second<<min(n-1, 5))
@@ -88,7 +91,7 @@ func (m *metas) ask(ctx context.Context, op string, q *question) (*reply, error)
 	}
 }
 
-// failed is the error of a question after n rounds.
+// failed returns the error for a request that failed after n rounds.
 func (m *metas) failed(ctx context.Context, op string, r *reply, n int) error {
 	e := &Error{Op: op, Partition: -1, Addr: r.addr, Attempt: n, Code: Code(r.code), Cause: r.err, Outcome: ErrUnavailable}
 	if r.err != nil {
@@ -109,14 +112,15 @@ func (m *metas) failed(ctx context.Context, op string, r *reply, n int) error {
 	return e
 }
 
-// round asks one server after the other until one gives the leader's answer, and returns that, or else the last reply. The next server
-// is asked at once when one fails or does not lead, and along with it when one is silent for metaPatience. Servers that are still silent
-// after patience are given up: by then another one may lead.
+// round queries the servers in turn, and returns the first final reply, or else the last reply. It
+// moves to the next server as soon as one fails or is not the leader, and hedges when one is silent
+// for metaPatience. After patience, it abandons the silent servers, because the leader may have
+// changed by then.
 func (m *metas) round(ctx context.Context, q *question, patience time.Duration) *reply {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	p := &poll{metas: m, q: q, todo: m.order(), asked: map[string]bool{}, replies: make(chan *reply, len(m.addrs)+maxForwards+1)}
-	last := &reply{err: ErrClosed} // stays when the client is closed, so that nobody can be asked
+	last := &reply{err: ErrClosed} // returned if the client is closed and no request starts
 	p.askNext(ctx)
 	hedge := time.NewTicker(metaPatience)
 	defer hedge.Stop()
@@ -139,7 +143,7 @@ func (m *metas) round(ctx context.Context, q *question, patience time.Duration) 
 	return last
 }
 
-// order is the known leader, then the others as configured.
+// order returns the known leader, followed by the other servers in their configured order.
 func (m *metas) order() []string {
 	leader := m.knownLeader()
 	if leader == "" {
@@ -154,20 +158,20 @@ func (m *metas) order() []string {
 	return all
 }
 
-// poll is one round under way. It belongs to the goroutine of round; the goroutines that it starts only send to replies, which has room
-// for all of them.
+// poll is the state of one round, owned by the goroutine that runs round. The goroutines that it
+// starts only send to replies, which has capacity for all of them.
 type poll struct {
 	*metas
 	q        *question
 	todo     []string
 	asked    map[string]bool
-	last     string // the one asked last
+	last     string // the server queried last
 	forwards int
 	pending  int
 	replies  chan *reply
 }
 
-// askNext asks the next server that has not been asked, if there is one.
+// askNext queries the next server that this round has not queried, if any.
 func (p *poll) askNext(ctx context.Context) {
 	for len(p.todo) > 0 {
 		addr := p.todo[0]
@@ -178,7 +182,7 @@ func (p *poll) askNext(ctx context.Context) {
 	}
 }
 
-// follow asks whom r names as the leader, else the next in the list.
+// follow queries the leader that r names, or else the next server.
 func (p *poll) follow(ctx context.Context, r *reply) {
 	if r.leader != "" && p.forwards < maxForwards && p.start(ctx, r.leader) {
 		p.forwards++
@@ -187,7 +191,7 @@ func (p *poll) follow(ctx context.Context, r *reply) {
 	p.askNext(ctx)
 }
 
-// start asks addr, unless that was done in this round.
+// start queries addr, unless this round already has, and reports whether it did.
 func (p *poll) start(ctx context.Context, addr string) bool {
 	if p.asked[addr] {
 		return false
@@ -206,7 +210,8 @@ func (p *poll) start(ctx context.Context, addr string) bool {
 	return ok
 }
 
-// silent is the outcome of a round that was over before every server had answered: what one of them said tells more than that.
+// silent returns the result of a round that timed out. Any server's reply is more informative than
+// the timeout.
 func (p *poll) silent(last *reply, err error) *reply {
 	if last.addr != "" {
 		return last
@@ -214,11 +219,11 @@ func (p *poll) silent(last *reply, err error) *reply {
 	return &reply{addr: p.last, err: err}
 }
 
-// one asks one server. ctx has a deadline.
+// one sends q to one server. ctx must have a deadline.
 func (m *metas) one(ctx context.Context, addr string, q *question) *reply {
 	r := &reply{addr: addr, result: q.result()}
 	x := exchange{request: wire.Request{Name: q.rpc}, args: q.args, result: r.result}
-	x.end, _ = ctx.Deadline() // whoever asks has set one
+	x.end, _ = ctx.Deadline()
 	x.request.TimeoutMS = timeoutMS(time.Until(x.end))
 	r.err = m.pool.node(addr).Call(ctx, x)
 	if r.err == nil {
@@ -227,7 +232,7 @@ func (m *metas) one(ctx context.Context, addr string, q *question) *reply {
 	return r
 }
 
-// queryTable asks where the partitions of a table are. code is "" for a table that can be used.
+// queryTable fetches the partition locations of a table. The Code is "" if the table is usable.
 func (m *metas) queryTable(ctx context.Context, name string) (*wire.QueryCfgResponse, Code, error) {
 	r, err := m.ask(ctx, "open_table", tableQuestion(name))
 	if err != nil {
@@ -251,7 +256,8 @@ func tableQuestion(name string) *question {
 	}
 }
 
-// judgeTable: a server that does not lead may name the one that does as if it led a partition.
+// judgeTable returns the response's code and any redirect. A server that is not the leader may give
+// the leader's address as the primary of the first partition.
 func judgeTable(resp *wire.QueryCfgResponse) (code wire.ErrorCode, leader string) {
 	if resp.Err == wire.ErrForwardToOthers && len(resp.Partitions) > 0 {
 		return resp.Err, resp.Partitions[0].Primary.String()
@@ -259,8 +265,8 @@ func judgeTable(resp *wire.QueryCfgResponse) (code wire.ErrorCode, leader string
 	return resp.Err, ""
 }
 
-// findLeader returns the address of the leading meta server, by a question about a table that cannot exist: only the leader answers
-// that there is none.
+// findLeader returns the meta leader's address. It queries a table that cannot exist, which only
+// the leader reports as missing.
 func (m *metas) findLeader(ctx context.Context) (string, error) {
 	r, err := m.ask(ctx, "find_meta_leader", tableQuestion(""))
 	if err != nil {
@@ -269,7 +275,8 @@ func (m *metas) findLeader(ctx context.Context) (string, error) {
 	return r.addr, nil
 }
 
-// command gives a change to the leading meta server: to one server at a time, and again only when it is certain that nothing was done.
+// command sends a change to the meta leader. It never hedges, and retries only if the previous
+// attempt certainly had no effect.
 func (m *metas) command(ctx context.Context, op string, q *question) (*reply, error) {
 	for n := 1; ; n++ {
 		addr, err := m.findLeader(ctx)

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// node is one server. Its identity is its address: as long as routes name the same address they share the pointer.
+// node is one server. Routes that name the same address share the same *node.
 type node struct {
 	addr string
 	conn
@@ -14,7 +14,8 @@ type node struct {
 	unusedSince time.Time // zero while a route names it; guarded by pool.mu
 }
 
-// unusedGrace is how long a connection is kept that no route names any more: operations under way may still use it.
+// unusedGrace is how long a connection stays open after the last route stops naming its node.
+// Operations in flight may still use it.
 const unusedGrace = 5 * time.Minute
 
 // pool has one node per address.
@@ -28,7 +29,7 @@ type pool struct {
 
 func newPool(dial func(addr string) conn) *pool { return &pool{dial: dial, nodes: map[string]*node{}} }
 
-// node returns the node of an address. After close it is one that cannot be called.
+// node returns the node for addr. After close, calls to the returned node fail with ErrClosed.
 func (p *pool) node(addr string) *node {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -44,8 +45,8 @@ func (p *pool) node(addr string) *node {
 	return n
 }
 
-// prune closes the connections of nodes that have not been in use for unusedGrace. Meta servers are asked for by address each time, so
-// one that was closed here is dialled again.
+// prune closes the connections that have been unused for unusedGrace. Meta servers are looked up by
+// address for each request, so a pruned one is dialled again.
 func (p *pool) prune(used map[*node]bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -58,7 +59,7 @@ func (p *pool) prune(used map[*node]bool) {
 			n.unusedSince = now
 		case now.Sub(n.unusedSince) > unusedGrace:
 			delete(p.nodes, addr)
-			_ = n.Close() // nobody is left to hear of it
+			_ = n.Close() // no caller to report the error to
 		}
 	}
 }

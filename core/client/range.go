@@ -2,12 +2,14 @@ package client
 
 import "context"
 
-// deleteChunk is how many rows DeleteRange removes at once.
+// deleteChunk is the maximum number of rows that DeleteRange deletes in one request.
 const deleteChunk = 200
 
-// DeleteRange removes the rows in a range of one hash key and returns how many it found. It reads their sort keys and removes them some
-// hundred at a time: it is not atomic, rows that are written meanwhile may stay or go, and after an error some are gone. Each request gets
-// Options.Timeout when ctx has no deadline.
+// DeleteRange deletes the rows of hashKey whose sort keys are in r, and returns their number.
+//
+// DeleteRange is not atomic: it scans the sort keys and deletes up to 200 rows per request. Rows
+// written concurrently may or may not be deleted. After an error, the count covers the requests
+// that succeeded. If ctx has no deadline, [Options.Timeout] applies to each request.
 func (t *Table) DeleteRange(ctx context.Context, hashKey []byte, r SortKeyRange) (int64, error) {
 	deleted := int64(0)
 	var chunk [][]byte
@@ -39,7 +41,7 @@ func (t *Table) DeleteRange(ctx context.Context, hashKey []byte, r SortKeyRange)
 	return deleted, flush()
 }
 
-// DeleteHashKey removes all rows of a hash key, as DeleteRange does.
+// DeleteHashKey deletes all rows of hashKey. Like [Table.DeleteRange], it is not atomic.
 func (t *Table) DeleteHashKey(ctx context.Context, hashKey []byte) (int64, error) {
 	return t.DeleteRange(ctx, hashKey, SortKeyRange{})
 }

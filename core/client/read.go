@@ -9,7 +9,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-// Get returns the value of a row. The error is ErrNotFound when there is no such row.
+// Get returns the value of a row, or [ErrNotFound] if the row does not exist or has expired. An
+// empty value is returned as a non-nil slice.
 func (t *Table) Get(ctx context.Context, hashKey, sortKey []byte) ([]byte, error) {
 	key, err := t.encode("get", hashKey, sortKey)
 	if err != nil {
@@ -26,14 +27,15 @@ func (t *Table) Get(ctx context.Context, hashKey, sortKey []byte) ([]byte, error
 	return own(resp.Value), nil
 }
 
-// own copies bytes out of an answer, whose memory is shared with other answers: whoever keeps a small value must not keep all of that.
-// It is not nil for an empty value.
+// own copies b out of a response buffer, which other responses share, so that retaining a small
+// value does not pin the whole buffer. The result is never nil.
 func own(b []byte) []byte { return append(make([]byte, 0, len(b)), b...) }
 
-// NoTTL is the TTL of a row that does not expire.
+// NoTTL is the result of [Table.TTL] for a row that does not expire.
 const NoTTL time.Duration = -1
 
-// TTL returns how long a row has to live, in whole seconds, or NoTTL. The error is ErrNotFound when there is no such row.
+// TTL returns a row's remaining time to live, in whole seconds, or [NoTTL]. It returns
+// [ErrNotFound] if the row does not exist.
 func (t *Table) TTL(ctx context.Context, hashKey, sortKey []byte) (time.Duration, error) {
 	key, err := t.encode("ttl", hashKey, sortKey)
 	if err != nil {
@@ -53,7 +55,7 @@ func (t *Table) TTL(ctx context.Context, hashKey, sortKey []byte) (time.Duration
 	return time.Duration(resp.TTLSeconds) * time.Second, nil
 }
 
-// Exists says whether there is such a row, without reading its value.
+// Exists reports whether a row exists, without transferring its value.
 func (t *Table) Exists(ctx context.Context, hashKey, sortKey []byte) (bool, error) {
 	_, err := t.TTL(ctx, hashKey, sortKey)
 	if errors.Is(err, ErrNotFound) {
@@ -62,7 +64,8 @@ func (t *Table) Exists(ctx context.Context, hashKey, sortKey []byte) (bool, erro
 	return err == nil, err
 }
 
-// SortKeyCount returns how many rows a hash key has.
+// SortKeyCount returns the number of rows with hashKey. The error matches [ErrUnavailable] if the
+// server cannot count them within its time limit for one request; use [Table.Scan] then.
 func (t *Table) SortKeyCount(ctx context.Context, hashKey []byte) (int64, error) {
 	const op = "sort_key_count"
 	if err := t.checkHashKey(op, hashKey); err != nil {
@@ -84,10 +87,10 @@ func (t *Table) SortKeyCount(ctx context.Context, hashKey []byte) (int64, error)
 
 var countedTooLong = rule{outcome: ErrUnavailable, hint: "the hash key has too many rows for one request: count them with Scan"}
 
-// FilterKind says how a Filter matches.
+// FilterKind selects how a [Filter] matches its pattern.
 type FilterKind int32
 
-// The kinds of filters.
+// The filter kinds match every key, or the keys that contain, begin with or end with the pattern.
 const (
 	NoFilter FilterKind = FilterKind(wire.FilterNone)
 	Contains FilterKind = FilterKind(wire.FilterMatchAnywhere)
@@ -95,32 +98,36 @@ const (
 	Suffix   FilterKind = FilterKind(wire.FilterMatchPostfix)
 )
 
-// Filter selects keys. The zero Filter selects all.
+// Filter selects keys by a literal byte pattern. The zero value selects all keys.
 type Filter struct {
 	Kind    FilterKind
 	Pattern []byte
 }
 
-// SortKeyRange is a range of the sort keys of one hash key. The zero SortKeyRange is all of them.
+// SortKeyRange is a range of sort keys within one hash key, by default [Start, Stop). The zero
+// value includes all sort keys.
 type SortKeyRange struct {
-	Start          []byte // the first key of the range
-	Stop           []byte // the key behind the range; empty means to the end
-	StartExclusive bool   // leave Start itself out
-	StopInclusive  bool   // take Stop itself in
-	Filter         Filter // of those in the range
+	Start          []byte // lower bound; empty means from the first key
+	Stop           []byte // upper bound; empty means through the last key
+	StartExclusive bool   // exclude Start
+	StopInclusive  bool   // include Stop
+	Filter         Filter // applied to the sort keys in the range
 }
 
-// ReadOptions of MultiGet and MultiGetRange.
+// ReadOptions configures [Table.MultiGet] and [Table.MultiGetRange]. The server also limits each
+// response, by default to 3,000 rows, and to 64 MiB for MultiGet or 30 MiB for MultiGetRange.
 type ReadOptions struct {
-	MaxRows  int  // 0: as many as the server gives at once, which is 3,000 by default
-	MaxBytes int  // of sort keys and values, 0: as many as the server gives at once, which is 30 MiB by default
-	NoValues bool // sort keys alone; values come back empty
-	// Reverse makes MultiGetRange take the last rows of the range where it can't take all. They are returned in ascending order all the same.
+	MaxRows  int  // maximum number of rows; 0 means the server's limit
+	MaxBytes int  // approximate limit on sort keys and values; 0 means the server's limit
+	NoValues bool // return only sort keys, with empty values
+	// Reverse makes MultiGetRange return the last rows of the range, instead of the first, when it
+	// reaches a limit. The rows are still in ascending order.
 	Reverse bool
 }
 
-// MultiGet returns the rows of one hash key that exist among sortKeys, in the order of sortKeys, all as of one moment. complete is false
-// when the rest was left out because of a limit of opts or of the server.
+// MultiGet atomically reads the rows of hashKey with the given sort keys. It returns the rows that
+// exist, in the order of sortKeys. complete is false if a limit in opts or on the server truncated
+// the result. The error matches [ErrInvalid] if hashKey or sortKeys is empty.
 func (t *Table) MultiGet(ctx context.Context, hashKey []byte, sortKeys [][]byte, opts ReadOptions) (rows []KeyValue, complete bool, err error) {
 	if len(sortKeys) == 0 {
 		return nil, false, invalid("multi_get", t.name, "no sort keys: use MultiGetRange for all rows of a hash key")
@@ -128,8 +135,9 @@ func (t *Table) MultiGet(ctx context.Context, hashKey []byte, sortKeys [][]byte,
 	return t.multiGet(ctx, &wire.MultiGetRequest{HashKey: hashKey, SortKeys: sortKeys}, opts)
 }
 
-// MultiGetRange returns the rows in a range of one hash key, in ascending order, all as of one moment. complete is false when there may
-// be more, left out because of a limit of opts or of the server: go on behind the last row (before the first one with opts.Reverse).
+// MultiGetRange atomically reads the rows of hashKey whose sort keys are in r, in ascending order.
+// complete is false if a limit in opts or on the server may have truncated the result. To continue,
+// read after the last row, or before the first one if opts.Reverse is set.
 func (t *Table) MultiGetRange(ctx context.Context, hashKey []byte, r SortKeyRange, opts ReadOptions) (rows []KeyValue, complete bool, err error) {
 	return t.multiGet(ctx, &wire.MultiGetRequest{
 		HashKey: hashKey, StartSortKey: r.Start, StopSortKey: r.Stop, StartInclusive: !r.StartExclusive, StopInclusive: r.StopInclusive,
@@ -158,7 +166,7 @@ func (t *Table) multiGet(ctx context.Context, args *wire.MultiGetRequest, opts R
 	return ownRows(resp.KVs), true, nil
 }
 
-// ownRows copies the rows of an answer into memory of their own.
+// ownRows copies rows out of a response buffer; see own.
 func ownRows(kvs []wire.KeyValue) []KeyValue {
 	a := newArena(kvs)
 	rows := make([]KeyValue, len(kvs))
@@ -168,7 +176,7 @@ func ownRows(kvs []wire.KeyValue) []KeyValue {
 	return rows
 }
 
-// arena is memory for the rows of one answer, allocated once.
+// arena is a single allocation for the rows of one response.
 type arena []byte
 
 func newArena(kvs []wire.KeyValue) arena {
@@ -179,7 +187,7 @@ func newArena(kvs []wire.KeyValue) arena {
 	return make(arena, 0, n)
 }
 
-// copy returns a copy of b that can't be appended to in place.
+// copy returns a copy of b with no spare capacity, so that an append cannot overwrite its neighbour.
 func (a *arena) copy(b []byte) []byte {
 	at := len(*a)
 	*a = append(*a, b...)
@@ -188,7 +196,6 @@ func (a *arena) copy(b []byte) []byte {
 
 func clampInt32(n int) int32 { return int32(min(max(n, 0), 1<<31-1)) }
 
-// sameKey says whether two keys name the same row.
 func sameKey(a, b Key) bool {
 	return bytes.Equal(a.HashKey, b.HashKey) && bytes.Equal(a.SortKey, b.SortKey)
 }

@@ -8,23 +8,24 @@ import (
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
-// Code is why an attempt failed: the name of a server's answer ("ERR_BUSY"), of a status in an answer ("STATUS_IO_ERROR"), or one of
-// the codes below for what happened without an answer.
+// Code identifies why an attempt failed. It is a server's error code such as "ERR_BUSY", a response
+// status such as "STATUS_IO_ERROR", or one of the Code constants. docs/reference/client-errors.md
+// in the repository lists how each code is handled.
 type Code string
 
-// Codes of attempts that got no answer that could be used.
+// Codes that the client assigns to attempts without a usable response.
 const (
-	CodeNoLeader Code = "NO_LEADER"       // the route names no leader of the partition
-	CodeNotSent  Code = "NOT_SENT"        // no connection could be made, or it broke before the request was handed to it
-	CodeLost     Code = "CONNECTION_LOST" // the connection broke after the request had been handed to it
-	CodeNoAnswer Code = "NO_ANSWER"       // the time of the attempt was over
-	CodeGarbled  Code = "GARBLED_ANSWER"  // an answer came and can't be understood
-	CodeTooLarge Code = "TOO_LARGE"       // the request is longer than maxRequestBytes
+	CodeNoLeader Code = "NO_LEADER"       // the partition has no known leader
+	CodeNotSent  Code = "NOT_SENT"        // the connection failed before the request was sent
+	CodeLost     Code = "CONNECTION_LOST" // the connection broke after the request may have been sent
+	CodeNoAnswer Code = "NO_ANSWER"       // the attempt timed out or was cancelled
+	CodeGarbled  Code = "GARBLED_ANSWER"  // the response was malformed
+	CodeTooLarge Code = "TOO_LARGE"       // the request exceeds the client's limit of 8 MiB
 
-	CodeQueueFull Code = "QUEUE_FULL" // too many requests wait on the connection to this node
+	CodeQueueFull Code = "QUEUE_FULL" // too many requests are queued on the connection
 )
 
-// Codes of statuses in the answers to data requests.
+// Codes for the statuses in responses to data requests.
 const (
 	codeNotFound        Code = statusPrefix + "NOT_FOUND"
 	codeTryAgain        Code = statusPrefix + "TRY_AGAIN"
@@ -34,43 +35,43 @@ const (
 	statusPrefix = "STATUS_"
 )
 
-// class of an operation: what a second execution would do.
+// class groups operations by the effect of executing them twice.
 type class uint8
 
 const (
-	read       class = iota // nothing
-	idempotent              // leaves the state that the first one left: set, delete, multi_set, multi_delete
-	once                    // has an effect of its own: incr, check_and_set, check_and_mutate
+	read       class = iota // no effect
+	idempotent              // same state as after one execution: set, delete, multi_set, multi_delete
+	once                    // a second effect: incr, check_and_set, check_and_mutate
 )
 
-// fate of a failed attempt.
+// fate is whether a failed attempt may have had an effect.
 type fate uint8
 
 const (
 	notDone   fate = iota // the server did nothing, and will not
-	maybeDone             // a write may have been carried out, or may still be
+	maybeDone             // a write may have been applied, or may still be
 )
 
-// Numbers of repetitions in a rule.
+// Retry limits of a rule.
 const (
 	never   = 0
 	some    = 3       // for unknown codes, which may or may not be transient
 	forever = 1 << 30 // until the context ends
 )
 
-// rule is one row of the retry table: what follows from a code.
+// rule is one row of the retry table.
 type rule struct {
 	fate    fate
 	refresh bool // the route may be stale: ask meta for a newer one
-	retries int  // never, some or forever; a write of class once is never repeated when it may have been done
+	retries int  // never, some or forever; decide also stops writes that may have been applied
 	outcome error
 	hint    string
 }
 
-// rules is the retry table. The package documentation shows it for readers, and a test holds the two together. A code that is not in
-// it follows otherRule or otherStatusRule.
+// rules is the retry table. A test checks docs/reference/client-errors.md against it. Codes that
+// are not listed follow otherRule or otherStatusRule.
 var rules = map[Code]rule{
-	// The replica is elsewhere, or not ready. The server looked before it did anything.
+	// The replica has moved or is not ready. The server checks this before it executes anything.
 	Code(wire.ErrObjectNotFound):         {notDone, true, forever, ErrUnavailable, "the partition is being moved"},
 	Code(wire.ErrInvalidState):           {notDone, true, forever, ErrUnavailable, "the partition's leader is changing"},
 	Code(wire.ErrInactiveState):          {notDone, true, forever, ErrUnavailable, "the replica is not ready yet"},
@@ -81,21 +82,21 @@ var rules = map[Code]rule{
 	CodeNoLeader:                         {notDone, true, forever, ErrUnavailable, "the partition has no leader: are enough nodes up?"},
 	CodeNotSent:                          {notDone, true, forever, ErrUnavailable, "is the node up and reachable from here?"},
 
-	// The replica is where it should be, and can't take the request just now.
+	// The route is correct, but the replica cannot accept the request now.
 	Code(wire.ErrNotEnoughMember):  {notDone, false, forever, ErrUnavailable, "too few replicas of the partition are up"},
 	Code(wire.ErrBusy):             {notDone, false, forever, ErrBusy, "throttled by the table's settings, or the node's queues are full"},
 	Code(wire.ErrCapacityExceeded): {notDone, false, forever, ErrBusy, "the node's queues are full: reduce concurrency"},
 
 	CodeQueueFull: {notDone, false, forever, ErrBusy, "the node is overloaded: reduce concurrency"},
 
-	// Nobody knows what the server did.
+	// The server may or may not have executed the request.
 	CodeLost:                     {maybeDone, true, forever, ErrUnavailable, "the connection broke before the response arrived"},
 	CodeNoAnswer:                 {maybeDone, true, forever, ErrUnavailable, "no response arrived in time"},
 	Code(wire.ErrTimeout):        {maybeDone, true, forever, ErrUnavailable, "the leader was lost, or timed out waiting for the replicas"},
 	Code(wire.ErrNetworkFailure): {maybeDone, true, forever, ErrUnavailable, ""},
 	CodeGarbled:                  {maybeDone, false, never, ErrInternal, "check that the client and server versions are compatible"},
 
-	// Insisting does not help.
+	// Retrying does not help.
 	Code(wire.ErrDiskInsufficient):  {notDone, false, never, ErrDiskFull, "free space or add nodes"},
 	Code(wire.ErrInvalidData):       {notDone, false, never, ErrTooLarge, "split the request: the default limit of a write is 1 MiB"},
 	CodeTooLarge:                    {notDone, false, never, ErrTooLarge, "split the request"},
@@ -106,14 +107,14 @@ var rules = map[Code]rule{
 	Code(wire.ErrACLDeny):           {notDone, false, never, ErrDenied, "the caller lacks a role for this: see pegasus security whoami and the node's audit log"},
 	Code(wire.ErrUnauthenticated):   {notDone, false, never, ErrDenied, "the cluster needs TLS with a valid token or client certificate"},
 
-	// The server looked at the rows, and that is its answer.
+	// The server evaluated the request, and the status is its result.
 	codeNotFound:        {notDone, false, never, ErrNotFound, ""},
 	codeTryAgain:        {notDone, false, never, ErrConditionFailed, ""},
 	codeInvalidArgument: {notDone, false, never, ErrInvalid, ""},
 	codeNotSupported:    {notDone, false, never, ErrUnsupported, ""},
 }
 
-// What the server did about codes that the table does not name is anybody's guess.
+// An unlisted code leaves the outcome of a write unknown.
 var (
 	otherRule       = rule{maybeDone, true, some, ErrInternal, ""}
 	otherStatusRule = rule{maybeDone, false, never, ErrInternal, "see the node's log"}
@@ -132,12 +133,13 @@ func ruleOf(code Code) rule {
 // verdict is what to do after an attempt of one operation failed.
 type verdict struct {
 	rule
-	unknown bool // the write may have been done
+	unknown bool // the write may have been applied
 	again   bool // another attempt may be made
 }
 
-// decide applies the table. n counts the attempts of the operation that failed so far and are limited in number, this one included. Without
-// repeatUnknown a write of class idempotent is treated like one of class once.
+// decide looks up a failed attempt in the retry table. n counts the operation's failures whose
+// codes have limited retries, including this one. Without repeatUnknown, class idempotent is
+// treated like class once.
 func decide(code Code, c class, n int, repeatUnknown bool) verdict {
 	v := verdict{rule: ruleOf(code)}
 	v.unknown = v.fate == maybeDone && c != read
@@ -148,12 +150,12 @@ func decide(code Code, c class, n int, repeatUnknown bool) verdict {
 	return v
 }
 
-// repeatsUnanswered says whether another attempt may follow one that got no answer.
+// repeatsUnanswered reports whether an attempt that got no response may be retried.
 func repeatsUnanswered(c class, repeatUnknown bool) bool {
 	return decide(CodeNoAnswer, c, 1, repeatUnknown).again
 }
 
-// statusNames are the codes of the statuses in answers to data requests, by number.
+// statusNames maps the status numbers in data responses to codes.
 var statusNames = [...]Code{
 	wire.StatusOK:                 "",
 	wire.StatusNotFound:           codeNotFound,
@@ -171,7 +173,7 @@ var statusNames = [...]Code{
 	wire.StatusTryAgain:           codeTryAgain,
 }
 
-// statusCode is the Code of a status; "" for OK.
+// statusCode returns the Code of a status, or "" for OK.
 func statusCode(status int32) Code {
 	if status < 0 || int(status) >= len(statusNames) {
 		return statusPrefix + "UNKNOWN"
@@ -179,21 +181,21 @@ func statusCode(status int32) Code {
 	return statusNames[status]
 }
 
-// Pauses between attempts.
+// Backoff between attempts.
 const (
 	firstPause = 10 * time.Millisecond
 	maxPause   = time.Second
 
-	// An election takes about a second: for the first few seconds whoever waits for one looks often.
+	// An election takes about a second, so a client that waits for one polls often at first.
 	electionPause  = 160 * time.Millisecond
 	electionPauses = 25
 )
 
-// pause is how long to wait after the nth failed attempt: it doubles from firstPause to maxPause, and half of it is random so that
-// callers that failed together do not come back together.
+// pause returns the backoff after the nth failed attempt. It doubles from firstPause to maxPause,
+// and half of it is jitter, so that callers that failed together do not retry together.
 func pause(n int) time.Duration { return retry.Jitter(retry.Nth(n, firstPause, maxPause)) }
 
-// pauseForLeader is pause where a new leader is waited for: it grows no further than electionPause at first.
+// pauseForLeader is like pause, but capped at electionPause for the first electionPauses attempts.
 func pauseForLeader(n int) time.Duration {
 	if n > electionPauses {
 		return pause(n)

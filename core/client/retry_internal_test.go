@@ -1,8 +1,7 @@
 package client
 
 import (
-	"go/parser"
-	"go/token"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -10,28 +9,30 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-// documented reads the retry table out of the package documentation: code -> columns.
+// documented reads the retry table from its reference page: code -> columns.
 func documented(t *testing.T) map[string][]string {
 	t.Helper()
-	f, err := parser.ParseFile(token.NewFileSet(), "doc.go", nil, parser.ParseComments|parser.PackageClauseOnly)
+	page, err := os.ReadFile("../../docs/reference/client-errors.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+	markup := strings.NewReplacer("|", " ", "`", "", `\`, "")
 	rows := map[string][]string{}
 	inTable := false
-	for line := range strings.Lines(f.Doc.Text()) {
-		fields := strings.Fields(line)
-		if len(fields) > 1 && fields[0] == "code" {
+	for line := range strings.Lines(string(page)) {
+		if strings.HasPrefix(line, "| Code |") {
 			inTable = true
 			continue
 		}
-		if inTable && len(fields) < 7 {
+		if !inTable || strings.HasPrefix(line, "|---") {
+			continue
+		}
+		fields := strings.Fields(markup.Replace(line))
+		n := len(fields)
+		if n < 7 {
 			break
 		}
-		if inTable {
-			n := len(fields)
-			rows[strings.Join(fields[:n-6], " ")] = fields[n-6:]
-		}
+		rows[strings.Join(fields[:n-6], " ")] = fields[n-6:]
 	}
 	return rows
 }

@@ -14,16 +14,16 @@ import (
 )
 
 const (
-	// refreshGap is the least time between the starts of two queries for the route of one table.
+	// refreshGap is the minimum interval between the starts of two route queries for one table.
 	refreshGap = 100 * time.Millisecond
-	// refreshTimeout is the longest that one such query goes on.
+	// refreshTimeout limits one route query.
 	refreshTimeout = 5 * time.Second
-	// refreshPatience is how long an operation waits for a query before it tries the old route again: meta may be down while the
-	// data nodes work.
+	// refreshPatience is how long an operation waits for a query before it retries with the old
+	// route: the meta servers may be down while the data nodes work.
 	refreshPatience = 500 * time.Millisecond
 )
 
-// route says where the partitions of a table are. It never changes: a new one replaces it.
+// route maps a table's partitions to their leaders. It is immutable once published.
 type route struct {
 	table   int32     // id
 	leaders []*node   // by partition, nil where no leader is known
@@ -35,7 +35,7 @@ func (r *route) count() int32 { return int32(len(r.leaders)) }
 // of returns the partition of a row's hash.
 func (r *route) of(hash uint64) int32 { return keys.PartitionOf(hash, r.count()) }
 
-// newRoute makes the route of an answer; nodeAt gives the node of an address.
+// newRoute builds a route from a meta server's response. nodeAt returns the node for an address.
 func newRoute(resp *wire.QueryCfgResponse, nodeAt func(addr string) *node) (*route, error) {
 	if resp.PartitionCount < 1 || int(resp.PartitionCount) != len(resp.Partitions) {
 		return nil, fmt.Errorf("route with %d of %d partitions", len(resp.Partitions), resp.PartitionCount)
@@ -57,7 +57,7 @@ func newRoute(resp *wire.QueryCfgResponse, nodeAt func(addr string) *node) (*rou
 	return r, nil
 }
 
-// redirectUnborn sends requests for the children of a split that do not serve yet to their parents.
+// redirectUnborn routes the children of a split to their parents until the children serve.
 func (r *route) redirectUnborn(unborn []bool) {
 	half := len(r.leaders) / 2
 	for i := half; i < len(r.leaders); i++ {
@@ -67,19 +67,19 @@ func (r *route) redirectUnborn(unborn []bool) {
 	}
 }
 
-// router keeps the current route of one table and renews it: one query at a time, whoever asks.
+// router holds the current route of one table. Concurrent refreshes share one query.
 type router struct {
 	current atomic.Pointer[route]
 	query   func(ctx context.Context) (*route, error)
-	spawn   func(func(ctx context.Context)) bool // runs it on a goroutine of the client; false when the client is closed
+	spawn   func(func(ctx context.Context)) bool // see Client.spawn
 
-	// ended is when the last query ended, whatever its result. vacated is why the name no longer
-	// leads to the current route, or nil. Only Table.FollowName uses them.
+	// ended is when the last query ended, whatever its result. vacated is the reason that the name
+	// no longer resolves to the current route, or nil. Only Table.FollowName uses them.
 	ended   atomic.Pointer[time.Time]
 	vacated atomic.Pointer[error]
 
 	mu     sync.Mutex // guards flight and began
-	flight *flight    // the query under way, nil when there is none
+	flight *flight    // the query in progress, or nil
 	began  time.Time  // start of the last query
 }
 
@@ -90,7 +90,8 @@ type flight struct {
 	err     error
 }
 
-// renew starts a query for a route newer than stale, or joins the one under way. It returns nil when there is a newer one already.
+// renew starts a query for a route newer than stale, or joins the query in progress. It returns nil
+// if the current route is already newer.
 func (r *router) renew(stale *route) *flight {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -111,7 +112,7 @@ func (r *router) renew(stale *route) *flight {
 	return f
 }
 
-// fly is the life of one flight.
+// fly runs the query of f after a delay, and then completes f.
 func (r *router) fly(ctx context.Context, f *flight, wait time.Duration) {
 	_ = retry.Sleep(ctx, wait)
 	f.err = ctx.Err()
@@ -147,8 +148,8 @@ func (r *router) refresh(ctx context.Context) error {
 
 func (r *router) vacate(why error) { r.vacated.Store(&why) }
 
-// await waits for a flight within ctx, and no longer than patience. Only an error that ends the operation is returned: as long as meta
-// can't be asked, the old route is as good as any.
+// await waits until f completes, ctx ends or patience has passed. It returns only errors that end
+// the operation: while the meta servers are unreachable, the old route is the best available.
 func (f *flight) await(ctx context.Context, patience time.Duration) error {
 	if f == nil {
 		return nil

@@ -14,29 +14,33 @@ import (
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
-// ScanOptions of Scan, ScanAll, ScanSplits and Count. The zero ScanOptions takes all rows with their values.
+// ScanOptions configures the scans and [Table.Count]. The zero value returns all rows with their
+// values.
 type ScanOptions struct {
-	HashKeys Filter // ScanAll, ScanSplits and Count
-	SortKeys Filter // in addition to the filter of a SortKeyRange
-	// BatchRows is how many rows one request brings at most. Default 500, at most 1,000.
+	HashKeys Filter // selects rows by hash key, for scans across hash keys
+	SortKeys Filter // selects rows by sort key; Scan rejects it if the range also has a filter
+	// BatchRows is the maximum number of rows per request. The default is 500, and the cap 1,000.
 	BatchRows int
-	NoValues  bool // keys alone; values come back empty
-	WithTTL   bool // fill Row.Expires
-	// Parallel is how many partitions ScanAll and Count read at once. Default 1. With more, rows of different partitions come mixed.
+	NoValues  bool // return only keys, with empty values
+	WithTTL   bool // set Row.Expires
+	// Parallel is the number of partitions that ScanAll, ScanHashKeys and Count read concurrently.
+	// The default is 1. With more, the rows of different partitions are interleaved.
 	Parallel int
 }
 
 const (
 	defaultBatchRows = 500
 	maxBatchRows     = 1000
-	// maxScanRestarts bounds how often a scan begins a batch anew without getting on.
+	// maxScanRestarts limits the consecutive restarts of a scan that make no progress.
 	maxScanRestarts = 100
 )
 
-// Scan yields the rows in a range of one hash key in the order of their sort keys, reading as it goes. An error ends it: it is yielded
-// once, with a zero Row. Each request gets Options.Timeout when ctx has no deadline.
+// Scan returns an iterator over the rows of hashKey whose sort keys are in r, in ascending order.
+// The iterator fetches rows in batches as needed, and is not a snapshot (client.I4). Breaking out
+// of the loop releases the scan on the server.
 //
-//	for row, err := range table.Scan(ctx, hashKey, client.SortKeyRange{}, client.ScanOptions{}) { ... }
+// An error is yielded once, with a zero Row, and ends the iteration. If ctx has no deadline,
+// [Options.Timeout] applies to each request.
 func (t *Table) Scan(ctx context.Context, hashKey []byte, r SortKeyRange, opts ScanOptions) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
 		c, err := t.hashCursor(hashKey, r, opts)
@@ -48,14 +52,17 @@ func (t *Table) Scan(ctx context.Context, hashKey []byte, r SortKeyRange, opts S
 	}
 }
 
-// ScanAll yields the rows of the whole table, those of one partition in the order of their keys, the partitions in no order. It reads
-// opts.Parallel partitions at once. An error ends it: it is yielded once, with a zero Row.
+// ScanAll returns an iterator over all rows of the table. The rows of each hash key are in sort key
+// order; do not rely on the order of hash keys. Errors and timeouts are as for [Table.Scan]. The
+// error matches [ErrTableChanged] if the table is replaced during the scan.
 func (t *Table) ScanAll(ctx context.Context, opts ScanOptions) iter.Seq2[Row, error] {
 	return t.scanTable(ctx, wholeTable(opts))
 }
 
-// ScanHashKeys is ScanAll for the hash keys from first to last, inclusive, that have the same length
-// as those two. A partition stores such keys together, so unlike with a filter it reads no others.
+// ScanHashKeys is like [Table.ScanAll], but returns only the hash keys from first to last,
+// inclusive, that have the same length as these bounds. Partitions store such keys contiguously, so
+// unlike a filter, ScanHashKeys reads no other rows. The error matches [ErrInvalid] if the bounds
+// are empty, differ in length or are out of order.
 func (t *Table) ScanHashKeys(ctx context.Context, first, last []byte, opts ScanOptions) iter.Seq2[Row, error] {
 	const op = "scan_hash_keys"
 	err := t.checkHashKey(op, first)
@@ -84,9 +91,12 @@ func (t *Table) scanTable(ctx context.Context, opts tableScan) iter.Seq2[Row, er
 	return func(yield func(Row, error) bool) { t.scanParallel(ctx, opts, yield) }
 }
 
-// ScanSplits deals the partitions of the table out to n scans that together yield what ScanAll does, for n workers, which may be in
-// different processes: the same table gives the same splits. If its partitions may be split between two processes' calls,
-// choose a power of two for n, up to the partition count: other n then deal rows differently.
+// ScanSplits divides the table's partitions among n iterators (at least one), which together yield
+// the same rows as [Table.ScanAll]. The division is deterministic, so workers in different
+// processes can each run one iterator. opts.Parallel is ignored.
+//
+// If the table may be split while the workers start, choose a power of two for n, no larger than
+// the partition count. With any other n, a split moves rows between iterators.
 func (t *Table) ScanSplits(ctx context.Context, n int, opts ScanOptions) []iter.Seq2[Row, error] {
 	splits := make([]iter.Seq2[Row, error], max(n, 1))
 	for i := range splits {
@@ -95,7 +105,7 @@ func (t *Table) ScanSplits(ctx context.Context, n int, opts ScanOptions) []iter.
 	return splits
 }
 
-// scanPartitions yields the rows of every step-th partition from first, one partition after the other.
+// scanPartitions yields the rows of partitions first, first+step and so on, sequentially.
 func (t *Table) scanPartitions(ctx context.Context, opts tableScan, first, step int) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
 		for _, c := range t.cursors(ctx, opts, first, step) {
@@ -106,11 +116,11 @@ func (t *Table) scanPartitions(ctx context.Context, opts tableScan, first, step 
 	}
 }
 
-// stopGrace is how long the requests of a scan that is stopped may take to end by themselves. A request that is cut off leaves a context
-// at its node, which holds on to a snapshot for minutes.
+// stopGrace is how long a stopped scan lets its requests finish. A cancelled request leaves a scan
+// context on its node, which pins a snapshot for minutes.
 const stopGrace = 200 * time.Millisecond
 
-// scanParallel reads partitions on opts.Parallel goroutines, which have ended when it returns.
+// scanParallel reads partitions on opts.Parallel goroutines, and waits for them before it returns.
 func (t *Table) scanParallel(ctx context.Context, opts tableScan, yield func(Row, error) bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	p := &parallelScan{table: t, opts: opts, batches: make(chan []Row, opts.Parallel), stop: make(chan struct{})}
@@ -124,24 +134,24 @@ func (t *Table) scanParallel(ctx context.Context, opts tableScan, yield func(Row
 	}
 }
 
-// parallelScan moves batches from goroutines that read to the one that yields.
+// parallelScan passes batches from the reading goroutines to the one that yields.
 type parallelScan struct {
 	table   *Table
 	opts    tableScan
-	batches chan []Row    // closed when no more come
-	stop    chan struct{} // closed when no more are wanted
+	batches chan []Row    // closed when the readers are done
+	stop    chan struct{} // closed when the consumer is done
 	reader  errgroup.Group
 }
 
-// end stops the reading and waits until it has ended; cancel cuts it short.
+// end stops the readers and waits for them. It calls cancel if they take longer than stopGrace.
 func (p *parallelScan) end(cancel context.CancelFunc) {
 	defer cancel()
 	close(p.stop)
 	defer time.AfterFunc(stopGrace, cancel).Stop()
-	_ = p.reader.Wait() // its error was yielded, or nobody wants to hear it
+	_ = p.reader.Wait() // the error was already yielded, or the consumer has stopped
 }
 
-// yieldAll returns false when no more rows are wanted.
+// yieldAll yields every batch, and returns false if the consumer stops early.
 func (p *parallelScan) yieldAll(yield func(Row, error) bool) bool {
 	for rows := range p.batches {
 		for _, row := range rows {
@@ -153,7 +163,7 @@ func (p *parallelScan) yieldAll(yield func(Row, error) bool) bool {
 	return true
 }
 
-// read reads all partitions, until one fails or no more is wanted.
+// read reads all partitions, until one fails or the consumer stops.
 func (p *parallelScan) read(ctx context.Context) error {
 	defer close(p.batches)
 	g, ctx := errgroup.WithContext(ctx)
@@ -164,7 +174,8 @@ func (p *parallelScan) read(ctx context.Context) error {
 	return g.Wait()
 }
 
-// one reads one partition. That no more is wanted is no error: it must not cut off the requests of the others.
+// one reads one partition. A stopped consumer is not an error, which would cancel the requests for
+// the other partitions.
 func (p *parallelScan) one(ctx context.Context, c *cursor) error {
 	select {
 	case <-p.stop:
@@ -187,7 +198,9 @@ func (p *parallelScan) send(rows []Row) error {
 	}
 }
 
-// Count returns the number of rows in the table that pass the filters of opts. The nodes count; no rows travel.
+// Count returns the number of rows in the table that pass the filters in opts. The nodes scan and
+// count the rows without transferring them. As with a scan, the result is not a snapshot, and
+// [Options.Timeout] applies to each request if ctx has no deadline.
 func (t *Table) Count(ctx context.Context, opts ScanOptions) (int64, error) {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(max(opts.Parallel, 1))
@@ -204,22 +217,22 @@ func (t *Table) Count(ctx context.Context, opts ScanOptions) (int64, error) {
 	return total, err
 }
 
-// cursor reads one range of keys of one partition, batch by batch. It belongs to one goroutine at a time.
+// cursor reads one key range of one partition in batches. It is not safe for concurrent use.
 //
-// The server keeps a context between two batches, and forgets it when the partition moves or nobody asks for five minutes. The cursor
-// then begins anew behind the last key that it has seen.
+// The server keeps a scan context between batches, and drops it when the partition moves or after
+// five idle minutes. The cursor then restarts after the last key that it has seen.
 type cursor struct {
 	table *Table
 	op    string
-	at    fixed // of a scan of a partition; at.count is 0 in a hash scan, which follows its hash key
+	at    fixed // partition to scan; at.count is 0 in a scan that is routed by its hash key
 	hash  uint64
 	args  wire.GetScannerRequest
 
-	context  int64 // of the server, noContext without one
-	node     *node // that has the context
-	index    int32 // partition, when it got the context
-	restarts int   // in a row that brought no progress
-	counted  int64 // rows, of a scan that only counts
+	context  int64 // id of the server's scan context, or noContext
+	node     *node // holds the context
+	index    int32 // partition that created the context
+	restarts int   // consecutive restarts without progress
+	counted  int64 // rows so far, in a count-only scan
 	done     bool
 }
 
@@ -237,7 +250,7 @@ func (t *Table) newCursor(op string, opts ScanOptions) *cursor {
 	}}
 }
 
-// hashCursor reads a range of one hash key.
+// hashCursor returns a cursor over a range of one hash key.
 func (t *Table) hashCursor(hashKey []byte, r SortKeyRange, opts ScanOptions) (*cursor, error) {
 	const op = "scan"
 	if err := t.checkHashKey(op, hashKey); err != nil {
@@ -251,7 +264,7 @@ func (t *Table) hashCursor(hashKey []byte, r SortKeyRange, opts ScanOptions) (*c
 	}
 	c := t.newCursor(op, opts)
 	c.hash = keys.Hash(hashKey)
-	c.args.ValidatePartitionHash = new(bool) // one hash key is always where it belongs
+	c.args.ValidatePartitionHash = new(bool) // false: a hash key is routed to its own partition
 	c.args.StartKey, c.args.StartInclusive = keys.Encode(hashKey, r.Start), !r.StartExclusive
 	if len(r.Stop) == 0 {
 		_, c.args.StopKey = keys.HashKeyBounds(hashKey)
@@ -261,15 +274,15 @@ func (t *Table) hashCursor(hashKey []byte, r SortKeyRange, opts ScanOptions) (*c
 	return c, nil
 }
 
-// oldRoute is the age from which on a scan of the table asks for its route before it begins: one that has begun cannot go on in another table that
-// has the name by now.
+// oldRoute is the age at which a table scan refreshes the route before it starts. Once started, the
+// scan cannot switch to another table that has taken over the name.
 const oldRoute = 5 * time.Second
 
-// cursors read every step-th partition from first.
+// cursors returns a cursor for each of the partitions first, first+step and so on.
 func (t *Table) cursors(ctx context.Context, opts tableScan, first, step int) []*cursor {
 	r := t.router.current.Load()
 	if time.Since(r.asked) > oldRoute {
-		_ = t.router.renew(r).await(ctx, refreshPatience) // whatever is wrong, the first request will say
+		_ = t.router.renew(r).await(ctx, refreshPatience) // the first request reports any problem
 		r = t.router.current.Load()
 	}
 	var all []*cursor
@@ -282,7 +295,7 @@ func (t *Table) cursors(ctx context.Context, opts tableScan, first, step int) []
 	return all
 }
 
-// run yields all rows. It returns false when nothing more is to be yielded.
+// run yields all rows. It returns false after an error, or if the consumer stops early.
 func (c *cursor) run(ctx context.Context, yield func(Row, error) bool) bool {
 	err := c.each(ctx, func(rows []Row) error {
 		for _, row := range rows {
@@ -298,10 +311,10 @@ func (c *cursor) run(ctx context.Context, yield func(Row, error) bool) bool {
 	return err == nil
 }
 
-// errStopped: whoever takes the rows wants no more.
+// errStopped means that the consumer wants no more rows.
 var errStopped = errors.New("scan stopped")
 
-// each hands all rows to take, batch by batch. An error of take ends the scan and is returned.
+// each passes every batch of rows to take. An error from take ends the scan and is returned.
 func (c *cursor) each(ctx context.Context, take func([]Row) error) error {
 	defer c.release()
 	for !c.done {
@@ -323,15 +336,16 @@ func (c *cursor) each(ctx context.Context, take func([]Row) error) error {
 	return nil
 }
 
-// splitError: the table has count partitions now, a multiple of what it had.
+// splitError reports that the table now has count partitions, a multiple of the previous count.
 type splitError struct{ table, count int32 }
 
 func (e *splitError) Error() string { return errRerouted.Error() }
 
-// eachChild goes on in the partitions that the rows of this one are in now: those whose number leaves the same remainder.
+// eachChild continues the scan after a split, in the partitions that now hold this one's rows:
+// those whose index modulo the old count is the old index.
 func (c *cursor) eachChild(ctx context.Context, split *splitError, take func([]Row) error) error {
 	if c.args.OnlyReturnCount {
-		c.counted = 0 // the children begin at the beginning, see open
+		c.counted = 0 // the children count from the start; see open
 	}
 	for p := c.at.index; p < split.count; p += c.at.count {
 		child := *c
@@ -370,7 +384,7 @@ func (c *cursor) next(ctx context.Context) ([]Row, error) {
 	return nil, c.restart(ctx)
 }
 
-// restart pauses before the scan begins anew behind the last key, having got nothing this time.
+// restart backs off before the scan restarts after its last key, when a request made no progress.
 func (c *cursor) restart(ctx context.Context) error {
 	c.restarts++
 	if c.restarts > maxScanRestarts {
@@ -388,10 +402,10 @@ func (c *cursor) restart(ctx context.Context) error {
 	return nil
 }
 
-// open begins a scan behind the last key. It returns true when resp holds rows.
+// open starts a server-side scan after the last key. It returns true if resp holds rows.
 func (c *cursor) open(ctx context.Context, resp *wire.ScanResponse) (bool, error) {
 	if c.args.OnlyReturnCount {
-		c.counted = 0 // there is no last key: what was counted so far is counted again
+		c.counted = 0 // a count has no last key, so it starts over
 	}
 	q := c.request(wire.RPCGetScanner, &c.args, resp)
 	err := c.table.do(ctx, q)
@@ -404,11 +418,11 @@ func (c *cursor) open(ctx context.Context, resp *wire.ScanResponse) (bool, error
 	return c.took(q, resp)
 }
 
-// resume reads on in the server's context. It returns false when that is gone.
+// resume reads the next batch from the server's scan context. It returns false if that is gone.
 func (c *cursor) resume(ctx context.Context, resp *wire.ScanResponse) (bool, error) {
 	q := c.request(wire.RPCScan, &wire.ScanRequest{ContextID: c.context}, resp)
 	q.only = c.node
-	c.context = noContext // whatever comes now, this id has been used
+	c.context = noContext // an id is valid for one request, whatever the result
 	err := c.table.do(ctx, q)
 	if errors.Is(err, errRerouted) {
 		return false, nil
@@ -427,7 +441,7 @@ func (c *cursor) request(rpc string, args, resp wire.Message) *request {
 	return q
 }
 
-// rerouted says how to go on with a partition of a table that has changed.
+// rerouted returns a *splitError if the table was split, or ErrTableChanged if it was replaced.
 func (c *cursor) rerouted(q *request) error {
 	r := c.table.router.current.Load()
 	if r.table == c.at.table && r.count()%c.at.count == 0 {
@@ -436,7 +450,7 @@ func (c *cursor) rerouted(q *request) error {
 	return &Error{Op: q.op, Table: c.table.name, Partition: c.at.index, Attempt: q.attempt, Outcome: ErrTableChanged}
 }
 
-// took looks at an answer. It returns true when the answer holds rows.
+// took updates the cursor's scan context from a response. It returns true if resp holds rows.
 func (c *cursor) took(q *request, resp *wire.ScanResponse) (bool, error) {
 	c.node, c.index = q.node, q.partition
 	switch resp.Error {
@@ -444,7 +458,7 @@ func (c *cursor) took(q *request, resp *wire.ScanResponse) (bool, error) {
 		c.context = max(resp.ContextID, noContext)
 		c.done = c.context == noContext
 		return true, nil
-	case wire.StatusIncomplete: // a limit of the server: the rows are good, and the context is gone
+	case wire.StatusIncomplete: // a server limit: the rows are valid, but the context is gone
 		return true, nil
 	case wire.StatusNotFound: // the context is gone
 		return false, nil
@@ -452,7 +466,7 @@ func (c *cursor) took(q *request, resp *wire.ScanResponse) (bool, error) {
 	return false, c.table.status(q, resp.Error)
 }
 
-// rows takes the rows out of an answer and moves the cursor behind the last one.
+// rows copies the rows out of a response, and advances the cursor past the last one.
 func (c *cursor) rows(resp *wire.ScanResponse) ([]Row, error) {
 	if c.args.OnlyReturnCount {
 		c.count(resp)
@@ -481,7 +495,7 @@ func (c *cursor) count(resp *wire.ScanResponse) {
 		c.counted += int64(*resp.KVCount)
 		return
 	}
-	c.counted += int64(len(resp.KVs)) // a server that does not know this option
+	c.counted += int64(len(resp.KVs)) // the server does not support count-only scans
 }
 
 func (c *cursor) garbled(cause error) error {
@@ -492,7 +506,7 @@ func (c *cursor) garbled(cause error) error {
 	}
 }
 
-// expiresAt is the time of an expiry in seconds since keys.EpochUnixSeconds; the zero time for none.
+// expiresAt converts an expiry in seconds since keys.EpochUnixSeconds, or returns the zero time.
 func expiresAt(seconds *int32) time.Time {
 	if seconds == nil || *seconds == 0 {
 		return time.Time{}
@@ -500,7 +514,8 @@ func expiresAt(seconds *int32) time.Time {
 	return time.Unix(keys.EpochUnixSeconds+int64(uint32(*seconds)), 0)
 }
 
-// release lets the server forget its context, without waiting for it: if that fails, the server forgets by itself.
+// release asks the server to drop its scan context, and awaits no response. If the request is lost,
+// the context expires by itself.
 func (c *cursor) release() {
 	if c.context == noContext {
 		return

@@ -9,7 +9,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-// Table is a handle of one table. It is safe for concurrent use.
+// Table is a handle for reading and writing one table. Get one from [Client.Table] or
+// [Client.CreateTable]. A Table is safe for concurrent use, and does not need to be closed.
 type Table struct {
 	client *Client
 	name   string
@@ -23,7 +24,8 @@ func newTable(c *Client, name string) *Table {
 	return t
 }
 
-// load waits for the first route, as long as ctx allows: a control plane that has just got a new leader knows all routes after some seconds.
+// load waits for the first route, and retries until ctx ends: a new meta leader needs a few seconds
+// to learn all routes.
 func (t *Table) load(ctx context.Context) error {
 	for t.router.current.Load() == nil {
 		f := t.router.renew(nil)
@@ -42,20 +44,22 @@ func (t *Table) load(ctx context.Context) error {
 	return nil
 }
 
-// Name of the table.
+// Name returns the name under which the table was opened.
 func (t *Table) Name() string { return t.name }
 
-// nameLease is how long FollowName relies on an answer. It asks again after half of that.
+// nameLease is how long FollowName trusts a lookup. It starts the next one after half that time.
 const nameLease = 2 * refreshPatience
 
-// FollowName keeps the handle with the table that has its name. Requests address a table by its id,
-// which a rename does not change, so a handle otherwise stays with a renamed table until it happens
-// to need a new route. Call FollowName before each operation that must notice a rename. The error
-// matches ErrTableNotFound if no table has the name, and ErrUnavailable while one is being created.
+// FollowName points the handle at the table that currently has its name. Requests address a table
+// by id, which a rename does not change, so a handle otherwise keeps using a renamed table until
+// its next route refresh. Call FollowName before each operation that must notice a rename. The
+// error matches [ErrTableNotFound] if no table has the name, and [ErrUnavailable] while one is
+// being created.
 //
-// It notices within two seconds, if the control plane answers within half a second. If that does not
-// answer, the last answer stands, so that rows stay reachable. It asks at most twice a second, in the
-// background, and waits only after a second without calls or after an error, for up to half a second.
+// FollowName notices a change within two seconds if the meta servers respond within half a second.
+// If they do not respond, the last result remains in effect, so that rows stay reachable. Lookups
+// run in the background, normally at most twice a second. A call blocks, for up to half a second,
+// only after a second without calls or after an error.
 func (t *Table) FollowName(ctx context.Context) error {
 	r := &t.router
 	age := nameLease
@@ -64,7 +68,7 @@ func (t *Table) FollowName(ctx context.Context) error {
 	}
 	if age >= nameLease/2 {
 		if f := r.renew(r.current.Load()); f != nil && age >= nameLease {
-			_ = f.await(ctx, time.Until(f.created.Add(refreshPatience))) // vacated has its answer
+			_ = f.await(ctx, time.Until(f.created.Add(refreshPatience))) // the result is in vacated
 		}
 	}
 	if why := r.vacated.Load(); why != nil {
@@ -73,57 +77,66 @@ func (t *Table) FollowName(ctx context.Context) error {
 	return nil
 }
 
-// Partitions is the number of partitions, as far as the client knows.
+// Partitions returns the partition count in the client's cached route, which can lag a split.
 func (t *Table) Partitions() int { return int(t.router.current.Load().count()) }
 
-// KeyValue is a row below a hash key that is known.
+// KeyValue is a row in an operation on one hash key.
 type KeyValue struct {
 	SortKey []byte
 	Value   []byte
 }
 
-// Key names a row.
+// Key identifies a row.
 type Key struct {
 	HashKey []byte
 	SortKey []byte
 }
 
-// Row is a row with its whole key.
+// Row is a row with its full key.
 type Row struct {
 	HashKey []byte
 	SortKey []byte
 	Value   []byte
-	// Expires is set in scans that ask for it; the zero time means never.
+	// Expires is the row's expiry, or the zero time if it has none. Only scans with
+	// [ScanOptions.WithTTL] set it, and [Table.BatchSet] ignores it.
 	Expires time.Time
 }
 
-// WriteOption is an option of a write.
+// WriteOption sets the expiry of written rows: see [WithTTL], [WithExpiry] and [ClearTTL]. If both
+// WithTTL and WithExpiry are given, the last one applies. In a table with the setting default_ttl,
+// a row that would be written without an expiry gets that TTL instead.
 type WriteOption func(*writeOptions)
 
 type writeOptions struct {
 	ttl   time.Duration
-	at    time.Time // of the expiry, in place of ttl
+	at    time.Time // absolute expiry, used instead of ttl
 	clear bool
 }
 
-// WithTTL makes the written rows expire after d, counted in whole seconds and rounded up; d of 0 means never, unless the table has a
-// default. For Incr, 0 keeps what the counter has.
+// WithTTL makes the written rows expire after d, rounded up to whole seconds and counted from the
+// start of the current second on the client's clock. A d of 0 sets no expiry, and makes
+// [Table.Incr] keep the existing one. If d is negative or over 40 years, the write fails with
+// [ErrInvalid].
 func WithTTL(d time.Duration) WriteOption {
 	return func(o *writeOptions) { o.ttl, o.at = d, time.Time{} }
 }
 
-// WithExpiry makes the written rows expire at t, rounded up to a whole second. They never expire
-// early, whereas WithTTL counts from the start of the current second. If t has passed, the rows are
-// expired at once. The zero time, as in Row.Expires, is WithTTL(0).
+// WithExpiry makes the written rows expire at t, rounded up to a whole second. Unlike with
+// [WithTTL], the rows never expire early. If t has passed, they expire immediately; if it is over
+// 40 years away, the write fails with [ErrInvalid]. The zero time, as in [Row.Expires], is
+// equivalent to WithTTL(0).
 func WithExpiry(t time.Time) WriteOption { return func(o *writeOptions) { o.ttl, o.at = 0, t } }
 
-// ClearTTL makes Incr take the expiry off an existing counter. For other writes it changes nothing: they never keep an expiry.
+// ClearTTL makes [Table.Incr] remove the counter's expiry, and overrides the other options there.
+// Other writes ignore ClearTTL, because they always replace the expiry.
 func ClearTTL() WriteOption { return func(o *writeOptions) { o.clear = true } }
 
-// maxTTL is the longest: expiry times are seconds since 2016 in 31 bits on the wire of older servers, which is the year 2084.
+// maxTTL is the longest TTL. Older servers receive an expiry as 31 bits of seconds since 2016,
+// which overflow in 2084.
 const maxTTL = 40 * 365 * 24 * time.Hour
 
-// expiry is the expiry time of rows written now: 0 for never, in seconds since keys.EpochUnixSeconds.
+// expiry returns the expiry of rows written now, in seconds since keys.EpochUnixSeconds, or 0 for
+// none.
 func (t *Table) expiry(op string, opts []WriteOption) (int32, writeOptions, error) {
 	if len(opts) == 0 {
 		return 0, writeOptions{}, nil
@@ -146,7 +159,7 @@ func (t *Table) expiry(op string, opts []WriteOption) (int32, writeOptions, erro
 	return int32(keys.ExpiryNow(time.Now()) + seconds), o, nil
 }
 
-// expiryAt is the expiry time of rows that must live until at.
+// expiryAt returns the expiry of rows that must live until at.
 func (t *Table) expiryAt(op string, at time.Time) (int32, error) {
 	switch left := time.Until(at); {
 	case left <= 0:
@@ -157,7 +170,7 @@ func (t *Table) expiryAt(op string, at time.Time) (int32, error) {
 	return int32(keys.ExpiryNow(at.Add(time.Second - 1))), nil
 }
 
-// encode makes the key of a row.
+// encode validates and encodes the key of a row.
 func (t *Table) encode(op string, hashKey, sortKey []byte) ([]byte, error) {
 	if err := keys.CheckHashKey(hashKey); err != nil {
 		return nil, invalid(op, t.name, "%w", err)
@@ -165,7 +178,7 @@ func (t *Table) encode(op string, hashKey, sortKey []byte) ([]byte, error) {
 	return keys.Encode(hashKey, sortKey), nil
 }
 
-// checkHashKey refuses a hash key that operations on several rows can't have.
+// checkHashKey validates the hash key of a multi-row operation, which must not be empty.
 func (t *Table) checkHashKey(op string, hashKey []byte) error {
 	if len(hashKey) == 0 {
 		return invalid(op, t.name, "the hash key is empty: such rows are placed by their sort keys and cannot be accessed together")
@@ -176,7 +189,7 @@ func (t *Table) checkHashKey(op string, hashKey []byte) error {
 	return nil
 }
 
-// keyed makes the request about one row.
+// keyed returns a request that is routed by the given key.
 func keyed(op, rpc string, c class, hashKey, sortKey []byte, args, result wire.Message) *request {
 	return &request{op: op, rpc: rpc, class: c, hash: keys.Hash(keys.RouteKey(hashKey, sortKey)), args: args, result: result}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-// Set writes a row.
+// Set writes a row, replacing any existing value and expiry.
 func (t *Table) Set(ctx context.Context, hashKey, sortKey, value []byte, opts ...WriteOption) error {
 	key, err := t.encode("set", hashKey, sortKey)
 	if err != nil {
@@ -28,7 +28,7 @@ func (t *Table) Set(ctx context.Context, hashKey, sortKey, value []byte, opts ..
 	return t.status(q, resp.Error)
 }
 
-// Delete removes a row. It is no error when there is none.
+// Delete deletes a row. Deleting a row that does not exist is not an error.
 func (t *Table) Delete(ctx context.Context, hashKey, sortKey []byte) error {
 	key, err := t.encode("delete", hashKey, sortKey)
 	if err != nil {
@@ -42,7 +42,8 @@ func (t *Table) Delete(ctx context.Context, hashKey, sortKey []byte) error {
 	return t.status(q, resp.Error)
 }
 
-// MultiSet writes rows of one hash key, all or none. Of rows with the same sort key the last one is taken.
+// MultiSet atomically writes rows of one hash key. If a sort key appears more than once, its last
+// value wins. The error matches [ErrInvalid] if hashKey or rows is empty.
 func (t *Table) MultiSet(ctx context.Context, hashKey []byte, rows []KeyValue, opts ...WriteOption) error {
 	const op = "multi_set"
 	if err := t.checkHashKey(op, hashKey); err != nil {
@@ -68,7 +69,8 @@ func (t *Table) MultiSet(ctx context.Context, hashKey []byte, rows []KeyValue, o
 	return t.status(q, resp.Error)
 }
 
-// MultiDelete removes rows of one hash key, all or none. Those that do not exist are no error.
+// MultiDelete atomically deletes rows of one hash key, and ignores those that do not exist. The
+// error matches [ErrInvalid] if hashKey or sortKeys is empty.
 func (t *Table) MultiDelete(ctx context.Context, hashKey []byte, sortKeys [][]byte) error {
 	const op = "multi_delete"
 	if err := t.checkHashKey(op, hashKey); err != nil {
@@ -86,9 +88,12 @@ func (t *Table) MultiDelete(ctx context.Context, hashKey []byte, sortKeys [][]by
 	return t.status(q, resp.Error)
 }
 
-// Incr adds delta, which may be negative, to a counter and returns the new value. A row that does not exist, or is empty, counts as 0. The
-// error is ErrInvalid when the value is not a decimal number, or the sum does not fit 64 bits; the row is unchanged then. An existing
-// expiry is kept unless WithTTL or ClearTTL says otherwise.
+// Incr atomically adds delta, which may be negative, to a counter and returns the new value. A
+// counter is stored as decimal text, and a missing or empty row counts as 0. An existing expiry is
+// kept unless opts change it.
+//
+// If the value is not an integer or the sum overflows an int64, the row is unchanged and the error
+// matches [ErrInvalid].
 func (t *Table) Incr(ctx context.Context, hashKey, sortKey []byte, delta int64, opts ...WriteOption) (int64, error) {
 	key, err := t.encode("incr", hashKey, sortKey)
 	if err != nil {
@@ -118,12 +123,14 @@ func (t *Table) Incr(ctx context.Context, hashKey, sortKey []byte, delta int64, 
 	return resp.NewValue, nil
 }
 
-// CheckType is a condition on the value of a row. Rows that have expired do not exist. All but CheckAlways, CheckAbsent and
-// CheckAbsentOrEmpty fail for a row that does not exist.
+// CheckType is a condition on the value of a row. An expired row counts as absent. Only
+// [CheckAlways], [CheckAbsent] and [CheckAbsentOrEmpty] hold for an absent row.
 type CheckType int32
 
-// The conditions. Operands are compared as bytes, a prefix being less than what is longer, or as decimal numbers of 64 bits; a value or
-// operand that is not a number is ErrInvalid then.
+// The conditions have the row's value on the left and [Check.Operand] on the right: CheckIntLess
+// holds if value < operand, and CheckPrefix if the value begins with the operand. The CheckBytes
+// conditions compare lexicographically. The CheckInt conditions compare decimal 64-bit integers,
+// and fail with [ErrInvalid] if the value or the operand is not one.
 const (
 	CheckAlways              = CheckType(wire.CheckNone)
 	CheckAbsent              = CheckType(wire.CheckValueNotExist)
@@ -145,24 +152,26 @@ const (
 	CheckIntGreater          = CheckType(wire.CheckIntGreater)
 )
 
-// Check is what must hold for a conditional write: Type, of the row at SortKey, against Operand.
+// Check is the condition of a conditional write. It tests the value of the row at SortKey against
+// Operand, as Type specifies.
 type Check struct {
 	SortKey []byte
 	Type    CheckType
 	Operand []byte
-	// ReturnValue asks for the value that was checked.
+	// ReturnValue requests the tested value, which is returned in [Checked].
 	ReturnValue bool
 }
 
-// Checked is the row that was checked, as it was before the write. It is filled when Check.ReturnValue was set, also along with
-// ErrConditionFailed.
+// Checked is the state of the tested row before a conditional write. It is filled in only if
+// [Check.ReturnValue] is set, and then also accompanies [ErrConditionFailed].
 type Checked struct {
 	Exists bool
 	Value  []byte
 }
 
-// CheckAndSet writes the row at sortKey, which may be the one that is checked, if check holds. Both rows belong to hashKey. The error is
-// ErrConditionFailed when it does not hold.
+// CheckAndSet atomically tests check and, if it holds, writes the row at sortKey. The tested row
+// and the written row both belong to hashKey, and may be the same. If the check does not hold,
+// CheckAndSet returns [ErrConditionFailed].
 func (t *Table) CheckAndSet(ctx context.Context, hashKey []byte, check Check, sortKey, value []byte, opts ...WriteOption) (Checked, error) {
 	const op = "check_and_set"
 	if err := t.checkHashKey(op, hashKey); err != nil {
@@ -193,23 +202,25 @@ func checked(returned, exists bool, value []byte) Checked {
 	return Checked{Exists: true, Value: own(value)}
 }
 
-// Mutation is one of the writes of CheckAndMutate, made by PutRow or DeleteRow.
+// Mutation is one write in [Table.CheckAndMutate]. Create one with [PutRow] or [DeleteRow]. A
+// Mutation refers to the slices passed to those functions, without copying them.
 type Mutation struct {
 	sortKey, value []byte
 	delete         bool
 	opts           []WriteOption
 }
 
-// PutRow writes a row.
+// PutRow returns a [Mutation] that writes a row.
 func PutRow(sortKey, value []byte, opts ...WriteOption) Mutation {
 	return Mutation{sortKey: sortKey, value: value, opts: opts}
 }
 
-// DeleteRow removes a row.
+// DeleteRow returns a [Mutation] that deletes a row.
 func DeleteRow(sortKey []byte) Mutation { return Mutation{sortKey: sortKey, delete: true} }
 
-// CheckAndMutate carries out mutations, in their order and all or none, if check holds. All rows belong to hashKey. The error is
-// ErrConditionFailed when it does not hold.
+// CheckAndMutate atomically tests check and, if it holds, applies the mutations in order. All rows
+// belong to hashKey. If the check does not hold, CheckAndMutate returns [ErrConditionFailed]. The
+// error matches [ErrInvalid] if hashKey or mutations is empty.
 func (t *Table) CheckAndMutate(ctx context.Context, hashKey []byte, check Check, mutations []Mutation) (Checked, error) {
 	const op = "check_and_mutate"
 	if err := t.checkHashKey(op, hashKey); err != nil {

@@ -13,16 +13,18 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-// Options of Start.
+// Options configures [Start]. The zero value is ready to use.
 type Options struct {
-	Metas int // default 1; the first one leads
-	Nodes int // default 3
-	// Listen opens the port of a server: at addr, or at any where that is "". Default: TCP on 127.0.0.1. A network in memory lets a test run in
-	// a bubble of testing/synctest; the client needs its Dial.
+	Metas int // number of meta servers, by default 1; the first is the leader
+	Nodes int // number of data nodes, by default 3
+	// Listen opens a server's listener at addr, or at any free IPv4 address if addr is empty. The
+	// default is TCP on 127.0.0.1. An in-memory network lets a test run under [testing/synctest];
+	// give the client the matching Dial function.
 	Listen func(addr string) (net.Listener, error)
 }
 
-// Cluster is a running stand-in of a cluster.
+// Cluster is a running fake cluster. Its methods are safe for concurrent use. They identify servers
+// and partitions by index, from 0. Methods that act on an existing table panic if it is missing.
 type Cluster struct {
 	metas, nodes []*server
 	listen       func(addr string) (net.Listener, error)
@@ -50,7 +52,7 @@ type server struct {
 	stop  func()
 }
 
-// Start starts a cluster without tables. Close ends it.
+// Start starts a cluster with no tables. The caller must call [Cluster.Close] when done.
 func Start(opts Options) (*Cluster, error) {
 	if opts.Metas == 0 {
 		opts.Metas = 1
@@ -91,10 +93,10 @@ func (c *Cluster) Close() {
 	c.late.Wait()
 }
 
-// Metas are the addresses of the meta servers.
+// Metas returns the host:port addresses of the meta servers, in index order.
 func (c *Cluster) Metas() []string { return addrs(c.metas) }
 
-// Nodes are the addresses of the nodes.
+// Nodes returns the host:port addresses of the data nodes, in index order.
 func (c *Cluster) Nodes() []string { return addrs(c.nodes) }
 
 func addrs(servers []*server) []string {
@@ -105,34 +107,35 @@ func addrs(servers []*server) []string {
 	return all
 }
 
-// SetMetaLeader makes the meta server with this index lead; -1: none does.
+// SetMetaLeader makes the given meta server the leader. An index of -1 leaves no leader.
 func (c *Cluster) SetMetaLeader(index int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.leader = index
 }
 
-// StopNode breaks the connections of a node and closes its port. What it leads has no leader that can be reached until StartNode or
-// MoveLeader.
+// StopNode closes a node's listener and connections. The partitions that it leads are unreachable
+// until [Cluster.StartNode] or [Cluster.MoveLeader] is called. No rows are lost.
 func (c *Cluster) StopNode(index int) { c.nodes[index].halt() }
 
-// StartNode opens the port of a stopped node again.
+// StartNode restarts a stopped node at its previous address.
 func (c *Cluster) StartNode(index int) error { return c.nodes[index].start() }
 
-// StopMeta and StartMeta do the same to a meta server. A meta server that is stopped still counts as the leader until SetMetaLeader.
+// StopMeta closes a meta server's listener and connections. A stopped leader remains the leader
+// until [Cluster.SetMetaLeader] is called.
 func (c *Cluster) StopMeta(index int) { c.metas[index].halt() }
 
-// StartMeta opens the port of a stopped meta server again.
+// StartMeta restarts a stopped meta server at its previous address.
 func (c *Cluster) StartMeta(index int) error { return c.metas[index].start() }
 
-// start listens, on the same port as before where there was one.
+// start starts serving, at the server's previous address if it has one.
 func (s *server) start() error {
 	ln, err := s.cluster.listen(s.addr)
 	if err != nil {
 		return fmt.Errorf("listen on %q: %w", s.addr, err)
 	}
 	if s.addr == "" {
-		s.addr = ln.Addr().String() // never changes again: others read it without a lock
+		s.addr = ln.Addr().String() // set only once, so it can be read without a lock
 	}
 	srv := rpc.NewServer(rpc.ServerOptions{Handler: s, DrainTimeout: time.Millisecond})
 	ctx, cancel := context.WithCancel(s.cluster.life)
@@ -145,13 +148,13 @@ func (s *server) start() error {
 	return nil
 }
 
-// halt stops the server where it runs.
+// halt stops the server if it is running.
 func (s *server) halt() {
 	s.mu.Lock()
 	stop := s.stop
 	s.stop = nil
 	for _, nc := range s.conns {
-		_ = nc.Close() // the other side sees it
+		_ = nc.Close()
 	}
 	s.mu.Unlock()
 	if stop != nil {
@@ -164,7 +167,7 @@ func (s *server) cut(remote net.Addr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if nc := s.conns[remote.String()]; nc != nil {
-		_ = nc.Close() // that is what it is for
+		_ = nc.Close()
 		delete(s.conns, remote.String())
 	}
 }
@@ -186,7 +189,8 @@ func (l *listener) Accept() (net.Conn, error) {
 	return nc, nil
 }
 
-// table is one table. Its partitions are led by nodes; the rows themselves belong to the cluster, so that a leader can move at once.
+// table is one table. Its rows belong to the cluster rather than to a node, so that a leader can
+// move instantly.
 type table struct {
 	id         int32
 	name       string
@@ -196,7 +200,8 @@ type table struct {
 	partitions []*partition
 }
 
-// CreateTable makes a table whose partitions are led by the nodes in turn.
+// CreateTable creates a table, and assigns its partitions' leaders to the nodes round-robin. It
+// returns an error if the name is taken.
 func (c *Cluster) CreateTable(name string, partitions int) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -230,7 +235,8 @@ func (c *Cluster) find(name string) *table {
 	return nil
 }
 
-// MoveLeader makes a node lead a partition; -1: none does. Contexts of scans are lost, as in a real move.
+// MoveLeader makes a node the leader of a partition, or leaves no leader if node is -1. As in a
+// real cluster, the partition's scan contexts are lost.
 func (c *Cluster) MoveLeader(table string, partition, node int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -239,14 +245,14 @@ func (c *Cluster) MoveLeader(table string, partition, node int) {
 	p.forgetScans()
 }
 
-// Leader is the index of the node that leads a partition.
+// Leader returns the index of the node that leads a partition, or -1 if there is none.
 func (c *Cluster) Leader(table string, partition int) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.find(table).partitions[partition].leader
 }
 
-// ForgetScans drops the context of every scan of a table, as nodes do with those that nobody asked for in a while.
+// ForgetScans drops all scan contexts of a table, as real nodes do with idle ones.
 func (c *Cluster) ForgetScans(table string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -255,7 +261,7 @@ func (c *Cluster) ForgetScans(table string) {
 	}
 }
 
-// Scans is how many contexts of scans a table holds.
+// Scans returns the number of open scan contexts of a table.
 func (c *Cluster) Scans(table string) (n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -265,7 +271,7 @@ func (c *Cluster) Scans(table string) (n int) {
 	return n
 }
 
-// Split doubles the number of partitions of a table and moves the rows to where they belong.
+// Split doubles a table's partition count, redistributes its rows and drops its scan contexts.
 func (c *Cluster) Split(table string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -285,7 +291,7 @@ func (c *Cluster) Split(table string) {
 	}
 }
 
-// Rows is how many rows a table holds, expired ones included.
+// Rows returns the number of rows in a table, including expired ones.
 func (c *Cluster) Rows(table string) (n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

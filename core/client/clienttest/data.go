@@ -7,13 +7,14 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-// maxWriteBytes is the limit of one write request.
+// maxWriteBytes is a real node's default limit for a write. The fake applies it to all data requests.
 const maxWriteBytes = 1 << 20
 
 // maxMultiGetRows is how many rows one multi_get returns at most.
 const maxMultiGetRows = 3000
 
-// maxBatchGetBytes is how many bytes of values one batch_get returns, give or take one row. Real nodes return far more.
+// maxBatchGetBytes limits the values in one batch_get response, give or take one row. Real nodes
+// return far more.
 const maxBatchGetBytes = 1 << 20
 
 // serveData answers a data request at a node. The caller holds mu.
@@ -44,7 +45,7 @@ type message[T any] interface {
 	wire.Message
 }
 
-// data makes a handler out of a function on decoded arguments.
+// data returns a handler that decodes the arguments and calls f.
 func data[T any, P message[T]](f func(p *partition, args P) wire.Message) dataHandler {
 	return func(_ *Cluster, p *partition, req *wire.Request) (wire.ErrorCode, wire.Message) {
 		args := P(new(T))
@@ -182,7 +183,7 @@ func multiGet(p *partition, args *wire.MultiGetRequest) wire.Message {
 	return resp
 }
 
-// multiGetKeys are the encoded keys of the rows that exist among those asked for.
+// multiGetKeys returns the encoded keys of the requested rows that exist.
 func multiGetKeys(p *partition, args *wire.MultiGetRequest) []string {
 	if len(args.SortKeys) == 0 {
 		return p.pick(multiGetSpan(args))
@@ -288,7 +289,7 @@ func getScanner(c *Cluster, p *partition, req *wire.Request) (wire.ErrorCode, wi
 	return wire.ErrOK, c.batch(p, s)
 }
 
-// batch answers with the next rows of a scan, and keeps its context where there are more.
+// batch returns the next rows of a scan, and stores a new context if more remain.
 func (c *Cluster) batch(p *partition, s *scan) *wire.ScanResponse {
 	resp := &wire.ScanResponse{ContextID: wire.ScanCompleted}
 	s.batch(resp)

@@ -7,48 +7,50 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-// Request is what a Fault is told about a request.
+// Request describes an incoming request to a [Fault].
 type Request struct {
-	Meta      bool // sent to a meta server, else to a node
-	Server    int  // index of the meta server or node
-	Name      string
-	Table     int32
-	Partition int32
-	Hash      uint64
+	Meta      bool   // true for a request to a meta server, false for one to a node
+	Server    int    // index of the meta server or node
+	Name      string // RPC name, such as wire.RPCGet
+	Table     int32  // table id
+	Partition int32  // partition index
+	Hash      uint64 // routing hash
 }
 
-// Fault says what happens to a request. It is called for each one, by many goroutines at once.
+// Fault decides how the cluster handles a request. It is called for every request, concurrently.
 type Fault func(r Request) Action
 
-// Action is what happens to a request. The zero Action serves it.
+// Action specifies how the cluster handles a request. The zero value serves it normally. Garble,
+// Cut and Silent replace the response, in that order of precedence; the request is still executed
+// unless Skip is set.
 type Action struct {
-	// Delay comes first.
+	// Delay postpones the rest of the action.
 	Delay time.Duration
-	// Skip leaves the request undone.
+	// Skip prevents the request from being executed.
 	Skip bool
-	// Code, of a request that is skipped, is the frame error that answers it.
+	// Code is the frame error in the response to a skipped request.
 	Code wire.ErrorCode
-	// Status, of a request that is skipped and has no Code, is the status in its answer.
+	// Status is the status in the response to a skipped request that has no Code.
 	Status int32
-	// Garble answers with bytes that can't be understood.
+	// Garble sends a malformed response.
 	Garble bool
-	// Silent gives no answer.
+	// Silent sends no response.
 	Silent bool
-	// Cut breaks the connection instead of giving an answer.
+	// Cut closes the connection instead of responding.
 	Cut bool
 }
 
-// Actions that tests want most.
+// Common actions.
 var (
-	CutBefore = Action{Skip: true, Cut: true} // the connection breaks, and nothing was done
-	CutAfter  = Action{Cut: true}             // the connection breaks, and the request was done
-	Ignore    = Action{Skip: true, Silent: true}
+	CutBefore = Action{Skip: true, Cut: true}    // close the connection without executing
+	CutAfter  = Action{Cut: true}                // execute, then close the connection
+	Ignore    = Action{Skip: true, Silent: true} // neither execute nor respond
 )
 
-// Answer is the action of answering with a frame error and doing nothing.
+// Answer returns an [Action] that responds with a frame error, without executing the request.
 func Answer(code wire.ErrorCode) Action { return Action{Skip: true, Code: code} }
 
-// SetFault makes f decide about every request from now on; nil ends that.
+// SetFault installs f for all later requests. A nil f restores normal service.
 func (c *Cluster) SetFault(f Fault) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -85,7 +87,7 @@ func (s *server) action(req *wire.Request) Action {
 }
 
 func (s *server) act(conn *rpc.Conn, req *wire.Request, a Action) {
-	code, result := a.Code, wire.Message(&wire.UpdateResponse{Error: a.Status}) // a status stands at the same place in all answers
+	code, result := a.Code, wire.Message(&wire.UpdateResponse{Error: a.Status}) // the status is the same field in every response
 	if !a.Skip {
 		code, result = s.handle(req)
 	}
@@ -107,7 +109,7 @@ func (s *server) act(conn *rpc.Conn, req *wire.Request, a Action) {
 	}
 }
 
-// handle does what a request asks for. A nil result with ErrOK means no answer.
+// handle executes a request. A nil result with ErrOK means that no response is sent.
 func (s *server) handle(req *wire.Request) (wire.ErrorCode, wire.Message) {
 	s.cluster.mu.Lock()
 	defer s.cluster.mu.Unlock()
@@ -117,7 +119,7 @@ func (s *server) handle(req *wire.Request) (wire.ErrorCode, wire.Message) {
 	return s.cluster.serveData(s.index, req)
 }
 
-// garbage encodes as something that is no message.
+// garbage encodes as a malformed message.
 type garbage struct{}
 
 func (garbage) Encode(w *wire.Writer) { w.Reset(append(w.Bytes(), 0x0c, 0xff, 0xff, 0x0f, 0x0f, 0x7f)) }

@@ -21,10 +21,10 @@ func (c *Cluster) serveMeta(index int, req *wire.Request) (wire.ErrorCode, wire.
 	return wire.ErrOK, serve(c, index == c.leader, req.Body)
 }
 
-// metaHandler answers what a leading meta server is asked; others refuse.
+// metaHandler serves a meta request if leads is set, and otherwise rejects it.
 type metaHandler func(c *Cluster, leads bool, body []byte) wire.Message
 
-// onLeader makes a handler out of a function of the leading meta server; refuse makes the answer of the others.
+// onLeader returns a handler that calls serve on the leader. refuse builds the error responses.
 func onLeader[T any, P message[T]](serve func(c *Cluster, args P) wire.Message, refuse func(code wire.ErrorCode) wire.Message) metaHandler {
 	return func(c *Cluster, leads bool, body []byte) wire.Message {
 		args := P(new(T))

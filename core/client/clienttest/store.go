@@ -23,7 +23,7 @@ func (r row) live() bool { return !keys.Expired(r.expires, keys.ExpiryNow(time.N
 type partition struct {
 	leader int
 	rows   map[string]row
-	order  []string // the keys of rows in order, nil when it has to be made again
+	order  []string // sorted keys of rows; nil if they must be sorted again
 	scans  map[int64]*scan
 }
 
@@ -68,7 +68,7 @@ type span struct {
 	hashFilter, sortFilter        filter
 }
 
-// filter of a part of a key.
+// filter matches a hash key or a sort key.
 type filter struct {
 	kind    wire.FilterType
 	pattern []byte
@@ -113,14 +113,14 @@ func (p *partition) pick(s *span) []string {
 	return all
 }
 
-// scan is the context of a scan: what is still to be sent, as of its beginning.
+// scan is a scan context: the unsent rows, as they were when the scan began.
 type scan struct {
 	req  wire.GetScannerRequest
 	keys []string
 	rows []row
 }
 
-// batch takes the next rows of a scan.
+// batch moves the next rows of a scan into resp.
 func (s *scan) batch(resp *wire.ScanResponse) {
 	n := min(len(s.keys), int(s.req.BatchSize))
 	if s.req.OnlyReturnCount {
@@ -146,7 +146,7 @@ func (s *scan) row(i int) wire.KeyValue {
 	return kv
 }
 
-// number reads a counter; an empty one is 0.
+// number parses a counter. An empty value is 0.
 func number(value []byte) (int64, bool) {
 	if len(value) == 0 {
 		return 0, true
@@ -155,7 +155,7 @@ func number(value []byte) (int64, bool) {
 	return n, err == nil
 }
 
-// check decides a condition and returns a status.
+// check evaluates a condition and returns a status.
 func check(kind wire.CheckType, r row, exists bool, operand []byte) int32 {
 	if kind < wire.CheckNone || kind > wire.CheckIntGreater {
 		return wire.StatusInvalidArgument
@@ -210,7 +210,8 @@ func checkInt(kind wire.CheckType, value, operand []byte) int32 {
 	return wire.StatusTryAgain
 }
 
-// compares: relation counts from "less" over "equal" to "greater", as the check types do.
+// compares reports whether order satisfies relation, which runs from 0 (less) to 4 (greater) in the
+// order of the check types.
 func compares(relation wire.CheckType, order int) bool {
 	switch relation {
 	case 0:

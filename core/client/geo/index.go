@@ -13,11 +13,11 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 )
 
-// Outcomes that a caller branches on with errors.Is, in addition to those of package client.
+// Errors to test for with [errors.Is], in addition to those of package [client].
 var (
-	// ErrNoPosition: a value lacks a valid latitude or longitude.
+	// ErrNoPosition means that a value lacks a valid latitude or longitude.
 	ErrNoPosition = errors.New("the value contains no position")
-	// ErrTooManyResults: a search without a lower Limit found more than Options.MaxResults rows.
+	// ErrTooManyResults means that a search would return more than [Options.MaxResults] rows.
 	ErrTooManyResults = errors.New("too many results")
 )
 
@@ -39,33 +39,34 @@ func (p Point) check() error {
 	return nil
 }
 
-// Options of New. The defaults are those of Apache Pegasus. All users of a pair of tables must agree
-// on Level and the fields.
+// Options configures an [Index]. The default layout is that of Apache Pegasus. All users of a pair
+// of tables must agree on Level, LatField and LngField.
 type Options struct {
-	// Level is that of the S2 cells that are the index's hash keys, from 1 to 29. Default 12, at which a
-	// cell is about 2 km wide. Apache Pegasus calls it min_level.
+	// Level is the level of the S2 cells that form the index's hash keys, from 1 to 29. The default
+	// is 12, at which a cell is about 2 km wide. Apache Pegasus calls it min_level.
 	Level int
-	// LatField and LngField say which fields of a value hold the position. Fields are separated by "|"
-	// and counted from 0. If both are 0, they are 5 and 4.
+	// LatField and LngField are the fields of a value that hold the position. Fields are separated
+	// by "|" and numbered from 0 to 1,023. If both are 0, they default to 5 and 4.
 	LatField, LngField int
-	// EarthRadiusMeters scales distances. Default 6,371,010.
+	// EarthRadiusMeters is the radius used for distances. The default is 6,371,010.
 	EarthRadiusMeters float64
-	// MaxResults bounds the rows that one search returns, and so its memory. Default 100,000.
+	// MaxResults limits the rows, and so the memory, of one search. The default is 100,000.
 	MaxResults int
 }
 
 // maxField bounds LatField and LngField.
 const maxField = 1023
 
-// Index reads and writes a data table and its index. It is safe for concurrent use, also by several
-// processes. Rows must have a hash key that is not empty.
+// Index reads and writes a data table together with its index table. It is safe for concurrent use,
+// and several processes may share the tables. Rows must have a non-empty hash key.
 type Index struct {
 	data, index *client.Table
 	opts        Options
 }
 
-// New returns the index of a data table. The index table must hold nothing else, and must not have a
-// default TTL. New sends no request.
+// New returns an [Index] over two different tables. The index table must contain only index rows,
+// and must not have a default TTL. New sends no request; [Index.Sample] checks the tables'
+// contents. The error matches [client.ErrInvalid].
 func New(data, index *client.Table, opts Options) (*Index, error) {
 	opts.Level = cmp.Or(opts.Level, 12)
 	opts.EarthRadiusMeters = cmp.Or(opts.EarthRadiusMeters, 6_371_010)
@@ -90,8 +91,8 @@ func New(data, index *client.Table, opts Options) (*Index, error) {
 	return &Index{data, index, opts}, nil
 }
 
-// Position returns the position of a row. The error is client.ErrNotFound if there is no such row, and
-// matches ErrNoPosition if its value has none.
+// Position returns the position of a row. The error is [client.ErrNotFound] if the row does not
+// exist, and matches [ErrNoPosition] if its value has no position.
 func (x *Index) Position(ctx context.Context, key client.Key) (Point, error) {
 	value, err := x.data.Get(ctx, key.HashKey, key.SortKey)
 	if err != nil {
@@ -100,7 +101,7 @@ func (x *Index) Position(ctx context.Context, key client.Key) (Point, error) {
 	return x.Decode(value)
 }
 
-// Distance returns the great-circle distance in metres.
+// Distance returns the great-circle distance between a and b, in metres.
 func (x *Index) Distance(a, b Point) float64 { return x.meters(a.vector().Distance(b.vector())) }
 
 func (x *Index) meters(angle s1.Angle) float64 { return angle.Radians() * x.opts.EarthRadiusMeters }

@@ -13,7 +13,8 @@ import (
 
 var fieldSeparator = []byte("|")
 
-// Encode returns a value that holds only a position. The error matches client.ErrInvalid if p is not valid.
+// Encode returns a row value that contains only the position p. The error matches
+// [client.ErrInvalid] if p is out of range.
 func (x *Index) Encode(p Point) ([]byte, error) {
 	if err := p.check(); err != nil {
 		return nil, err
@@ -24,7 +25,7 @@ func (x *Index) Encode(p Point) ([]byte, error) {
 	return bytes.Join(fields, fieldSeparator), nil
 }
 
-// Decode returns the position in a value. The error matches ErrNoPosition.
+// Decode returns the position in a row value. The error matches [ErrNoPosition].
 func (x *Index) Decode(value []byte) (Point, error) {
 	last := max(x.opts.LatField, x.opts.LngField)
 	if fields := bytes.SplitN(value, fieldSeparator, last+2); len(fields) > last {
@@ -39,7 +40,7 @@ func (x *Index) Decode(value []byte) (Point, error) {
 		ErrNoPosition, x.opts.LatField, x.opts.LngField)
 }
 
-// entry names an index row: a row of the data table, and the leaf cell that it is filed under.
+// entry identifies an index row: a data row's key, and the leaf cell that indexes it.
 type entry struct {
 	row  client.Key
 	leaf s2.CellID

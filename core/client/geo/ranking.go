@@ -15,7 +15,7 @@ import (
 // ranking keeps the best rows of a search. It is safe for concurrent use.
 type ranking struct {
 	order Order
-	limit int // 0: all, up to most
+	limit int // 0 means all rows, up to most
 	most  int
 
 	mu   sync.Mutex        // guards what follows
@@ -53,7 +53,7 @@ func (r *ranking) add(row Result) {
 	r.rows[key] = row
 	switch {
 	case r.limit == 0 && len(r.rows) > r.most, r.order == Any && len(r.rows) == r.limit:
-		// The scans now end by themselves. Cancelling them would leave their contexts at the nodes.
+		// The scans now end by themselves. Cancelling them would leak scan contexts on the nodes.
 		r.maxMeters = math.Inf(-1)
 	case len(r.rows) == 2*r.limit:
 		r.prune()
@@ -73,7 +73,7 @@ func (r *ranking) prune() {
 	}
 }
 
-// sorted returns the rows, the best first. Ties go by key, so that results are repeatable.
+// sorted returns the rows, best first. Ties are ordered by key, so that results are repeatable.
 func (r *ranking) sorted() []Result {
 	return slices.SortedFunc(maps.Values(r.rows), func(a, b Result) int {
 		byDistance := cmp.Compare(a.DistanceMeters, b.DistanceMeters)

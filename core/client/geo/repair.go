@@ -10,31 +10,31 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 )
 
-// RepairOptions of Repair.
+// RepairOptions configures [Index.Repair].
 type RepairOptions struct {
 	// DryRun counts the wrong index rows and changes none. Writes in progress may be counted too.
 	DryRun bool
 }
 
-// Repairs counts index rows by what they need.
+// Repairs counts index rows by the repair that they needed.
 type Repairs struct {
-	Sound     int64 // agree with their data rows
+	Sound     int64 // matched their data rows
 	Added     int64 // were missing
-	Corrected int64 // had another value or expiry
-	Removed   int64 // have no data row in their cell
+	Corrected int64 // had a different value or expiry
+	Removed   int64 // had no data row in their cell
 }
 
-// Wrong returns how many index rows need a repair.
+// Wrong returns the number of index rows that needed a repair.
 func (r Repairs) Wrong() int64 { return r.Added + r.Corrected + r.Removed }
 
-// Existing returns how many rows the index had.
+// Existing returns the number of index rows that existed before the repair.
 func (r Repairs) Existing() int64 { return r.Sound + r.Corrected + r.Removed }
 
-// sampleRows of each table are read by Sample.
+// sampleRows is the number of rows that Sample reads from each table.
 const sampleRows = 16
 
-// Sample is a dry run of Repair on a few rows of each table. The error matches client.ErrInvalid if the
-// data table holds an index, or the index table anything else.
+// Sample performs a dry run of [Index.Repair] on up to 16 rows of each table. The error matches
+// [client.ErrInvalid] if it finds index rows in the data table, or other rows in the index table.
 func (x *Index) Sample(ctx context.Context) (Repairs, error) {
 	err := eachRow(ctx, x.data, client.ScanOptions{NoValues: true}, sampleRows, func(r client.Row) error {
 		if _, _, ok := parseAnyEntry(r); ok {
@@ -49,12 +49,12 @@ func (x *Index) Sample(ctx context.Context) (Repairs, error) {
 	return (&repair{Index: x, dryRun: true, limit: sampleRows}).run(ctx)
 }
 
-// Repair reads both tables, and adds, corrects or removes index rows until they agree with the data. It
-// builds the index of an existing table, and may run beside writers. It refuses the tables that Sample
-// does, and stops at a row of the index table that is not an index row.
+// Repair scans both tables, and adds, corrects or removes index rows until they match the data. It
+// can build the index of an existing table, and may run concurrently with writers. Repair fails if
+// [Index.Sample] does, and stops at any row of the index table that is not an index row.
 //
-// With the wrong data table, LatField or LngField, every index row looks stale and is removed. Where
-// that can happen, look at a dry run first.
+// With the wrong data table, LatField or LngField, every index row looks stale and is removed. If
+// that is possible, check the result of a dry run first.
 func (x *Index) Repair(ctx context.Context, opts RepairOptions) (Repairs, error) {
 	if _, err := x.Sample(ctx); err != nil {
 		return Repairs{}, err
@@ -73,7 +73,7 @@ type repair struct {
 }
 
 func (r *repair) run(ctx context.Context) (Repairs, error) {
-	// The index table is first, so that a table that is named by mistake is not written to.
+	// Check the index table first, so that a table named by mistake is not written to.
 	err := eachRow(ctx, r.index, client.ScanOptions{NoValues: true}, r.limit, func(row client.Row) error {
 		return r.checkIndexRow(ctx, row)
 	})

@@ -15,29 +15,29 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
-// Order says which rows a search with a Limit keeps, and how it sorts them.
+// Order selects how a search sorts its results, and which rows it keeps under [Query.Limit].
 type Order int
 
-// The orders.
+// The orders of a search. The default is Nearest.
 const (
 	Nearest  Order = iota // the nearest rows, nearest first
 	Farthest              // the farthest rows, farthest first
 	Any                   // the rows that are found first, nearest first; the search ends at Limit
 )
 
-// Query is a search within a circle.
+// Query describes a search within a circle.
 type Query struct {
 	Center Point
-	// RadiusMeters is inclusive. It may span the globe.
+	// RadiusMeters is the circle's radius, inclusive. The circle may cover the whole globe.
 	RadiusMeters float64
 	Order        Order
-	// Limit is the most rows to return, and 0 means all.
+	// Limit is the maximum number of rows to return, or 0 for all. [Options.MaxResults] also applies.
 	Limit int
-	// SortKey, unless it is nil, selects the rows with this sort key. It may be empty.
+	// SortKey, if not nil, selects only the rows with this sort key, which may be empty.
 	SortKey []byte
 }
 
-// Result is a row that a search has found.
+// Result is a row found by a search, with its position and its distance from [Query.Center].
 type Result struct {
 	client.Key
 	Value          []byte
@@ -48,7 +48,8 @@ type Result struct {
 const (
 	// parallelRequests bounds the scans of a search, and the rows that Repair works on.
 	parallelRequests = 16
-	// coverCells cover a circle. More fit it more closely, and each costs a scan.
+	// coverCells is the target number of cells that cover a circle. More cells fit it more closely,
+	// but each costs a scan.
 	coverCells = 12
 	// candidateBatch is how many candidates of a scan are read from the data table at a time.
 	candidateBatch = 256
@@ -56,9 +57,9 @@ const (
 	slack = s1.Angle(1.5e-7)
 )
 
-// Search returns the rows within a circle (G1, G2). It reads the index rows of the circle and of some
-// area around it. With a Limit it skips the parts that are too near or too far to matter. The error
-// matches ErrTooManyResults or client.ErrInvalid, or is that of a request.
+// Search returns the rows within the circle of q (geo.G1, geo.G2). It scans the index rows of the
+// circle and of some area around it. With a limit, it skips the cells that cannot contain a result.
+// The error matches [ErrTooManyResults] or [client.ErrInvalid], or comes from a failed request.
 func (x *Index) Search(ctx context.Context, q Query) ([]Result, error) {
 	if err := q.check(); err != nil {
 		return nil, err
@@ -95,8 +96,9 @@ type search struct {
 	found  *ranking
 }
 
-// cover returns disjoint cells that contain the circle, the most promising first. Those that are
-// larger than a hash key's cell are divided, if scanning those is cheaper than scanning every partition.
+// cover returns disjoint cells that contain the circle, the most promising first. A cell larger
+// than a hash key's cell is subdivided, if scanning its parts is cheaper than scanning every
+// partition.
 func (s *search) cover() (cells []s2.CellID) {
 	radius := min(s1.Angle(s.query.RadiusMeters/s.opts.EarthRadiusMeters)+slack, math.Pi)
 	coverer := s2.RegionCoverer{MaxLevel: s2.MaxLevel, MaxCells: coverCells}
@@ -121,8 +123,8 @@ func (s *search) cover() (cells []s2.CellID) {
 	return cells
 }
 
-// span returns bounds of the distance of any point in a cell. Cell.Distance would be tighter, but
-// rounding makes it NaN for some points at a right angle to an edge.
+// span returns bounds on the distance from the centre to any point in a cell. Cell.Distance would
+// be tighter, but rounding makes it NaN for some points at a right angle to an edge.
 func (s *search) span(id s2.CellID) (nearMeters, farMeters float64) {
 	middle, reach := id.Point(), slack
 	if !id.IsLeaf() {

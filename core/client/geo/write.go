@@ -12,17 +12,20 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
-// SetOptions of Set. The zero value writes a row that does not expire.
+// SetOptions configures [Index.Set]. The zero value writes unconditionally, and sets no TTL.
 type SetOptions struct {
-	// If is client.CheckAbsent to only add a row, or client.CheckPresent to only replace one.
+	// If is [client.CheckAbsent] to only add a row, or [client.CheckPresent] to only replace one.
 	If client.CheckType
-	// TTL is as in client.WithTTL.
+	// TTL is the row's time to live, as in [client.WithTTL].
 	TTL time.Duration
 }
 
-// Set writes a row whose value contains a position, and indexes it. It returns the value that the row
-// had, or nil. The error matches ErrNoPosition, or client.ErrConditionFailed if opts.If does not hold.
-// If it matches client.ErrOutcomeUnknown, the row may have been written; after any other, it was not.
+// Set writes a row whose value contains a position, and indexes it. It returns the row's previous
+// value, or nil if the row did not exist.
+//
+// The error matches [ErrNoPosition] if value has no position, and [client.ErrConditionFailed] if
+// opts.If does not hold. After [client.ErrOutcomeUnknown], the row may have been written; after any
+// other error, it was not.
 func (x *Index) Set(ctx context.Context, key client.Key, value []byte, opts SetOptions) (previous []byte, err error) {
 	if _, err := x.Decode(value); err != nil {
 		return nil, err
@@ -33,8 +36,8 @@ func (x *Index) Set(ctx context.Context, key client.Key, value []byte, opts SetO
 	if !slices.Contains([]client.CheckType{client.CheckAlways, client.CheckAbsent, client.CheckPresent}, opts.If) {
 		return nil, invalid("option If: want CheckAlways, CheckAbsent or CheckPresent")
 	}
-	// The index row gets its expiry only afterwards. It may be that of the current value too, which must
-	// remain indexed if the next write fails.
+	// The index row gets its expiry only afterwards: it may also index the current value, which
+	// must remain indexed if the next write fails.
 	added, _ := x.entryFor(key, value)
 	if err := x.putEntry(ctx, added, &version{value: value}); err != nil {
 		return nil, err
@@ -55,7 +58,8 @@ func (x *Index) Set(ctx context.Context, key client.Key, value []byte, opts SetO
 	return old.Value, unsettled(err)
 }
 
-// Delete removes a row and its index row, and reports whether the row existed. Its errors are as for Set.
+// Delete deletes a row and its index row, and reports whether the row existed. After
+// [client.ErrOutcomeUnknown], the row may have been deleted; after any other error, it was not.
 func (x *Index) Delete(ctx context.Context, key client.Key) (existed bool, err error) {
 	check := client.Check{SortKey: key.SortKey, Type: client.CheckPresent, ReturnValue: true}
 	old, err := x.data.CheckAndMutate(ctx, key.HashKey, check, []client.Mutation{client.DeleteRow(key.SortKey)})
@@ -71,8 +75,8 @@ func (x *Index) Delete(ctx context.Context, key client.Key) (existed bool, err e
 	return true, unsettled(err)
 }
 
-// unsettled marks an error that came after the data row was changed, since it does not mean that
-// nothing happened.
+// unsettled marks an error that occurred after the data row changed as ErrOutcomeUnknown, because
+// any other error promises that nothing was written.
 func unsettled(err error) error {
 	if err == nil {
 		return nil
@@ -80,7 +84,7 @@ func unsettled(err error) error {
 	return fmt.Errorf("%w: the row was changed, but its index was not updated: %w", client.ErrOutcomeUnknown, err)
 }
 
-// maxSettleWrites bounds settle. It needs more than one only after losing a race.
+// maxSettleWrites limits the writes of settle, which needs more than one only after losing a race.
 const maxSettleWrites = 64
 
 // settle makes an index row agree with its data row: it is a copy if the row is in its cell, and
@@ -107,7 +111,8 @@ type version struct {
 	expires time.Time
 }
 
-// compare returns what an index row should be, nil for absent, and whether it is that.
+// compare returns the correct content of an index row, or nil if it should be absent, and whether
+// the stored row agrees.
 func (x *Index) compare(ctx context.Context, e entry) (want *version, agrees bool, err error) {
 	if want, err = readVersion(ctx, x.data, e.row); err != nil {
 		return nil, false, err
