@@ -13,13 +13,15 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
-// Archive gives back what another stream of the partition has brought to a sink that leaves nothing out: whose Options have no filter, removals and
-// cuts. Streams whose part of the log was let go catch up from it.
+// Archive reads back the records of another stream of the partition. That stream must be complete:
+// no filter, and with Options.Removals and Options.Cuts. Streams whose log was released catch up
+// from it.
 type Archive struct {
-	Stream string // its name
-	// Read calls fn with the records behind the entry of after, in order, up to upTo. What fn was given before may come again. None of them is stamped
-	// before since. The generation of positions is of no matter. It fails with ErrMissing where a record is nowhere to be had; after any other error it
-	// may be called again.
+	Stream string // name of the archived stream
+	// Read calls fn with the records that follow the entry at after, in order, through upTo.
+	// Records may repeat. None of the wanted records has a timestamp before since, and the
+	// generation of positions is ignored. Read fails with ErrMissing if a record is permanently
+	// unavailable; any other error may be retried.
 	Read func(ctx context.Context, after, upTo Position, since hlc.Timestamp, fn func([]Record) error) error
 	// ReadHistory, if set, is used in place of Read. It returns only records of the history that has
 	// these timelines, although the archive may also hold others.
@@ -33,21 +35,21 @@ func (a *Archive) read(ctx context.Context, history Timelines, after, upTo Posit
 	return a.Read(ctx, after, upTo, since, fn)
 }
 
-// ErrMissing: an archive does not have what it was asked for, and never will.
+// ErrMissing means that an archive lacks a requested record, and will never have it.
 var ErrMissing = errors.New("the log archive does not have the entry")
 
-// archivePatience is how long a stream waits for an archive that cannot be read before it goes on behind a gap: a seed is dear, and remote files may be away
-// for some minutes.
+// archivePatience is how long a stream retries an unreadable archive before it declares a gap. A
+// resync is expensive, and remote storage may be down for some minutes.
 const archivePatience = 10 * time.Minute
 
-// past reads entries out of archives, beside the publisher that takes them.
+// past is a background read of entries from archives, for a publisher.
 type past struct {
 	entries chan []LogEntry // closed at the end
-	err     error           // once entries is closed
+	err     error           // valid once entries is closed
 	cancel  context.CancelFunc
 }
 
-// fromArchive returns entries that the log does not hold any more, none while they are on their way.
+// fromArchive returns entries that are no longer in the log, or none while they are being fetched.
 func (p *Publisher) fromArchive(now time.Time, truncated error) ([]LogEntry, error) {
 	next := p.cutter.Next()
 	if p.archived == nil {
@@ -71,7 +73,7 @@ func (p *Publisher) fromArchive(now time.Time, truncated error) ([]LogEntry, err
 	}
 	err := p.past.err
 	p.endPast()
-	if err == nil { // the log may go on from here, or the archive has got further meanwhile
+	if err == nil { // the log may continue from here, or the archive may have advanced
 		return nil, nil
 	}
 	if p.pastSince.IsZero() {
@@ -84,19 +86,19 @@ func (p *Publisher) fromArchive(now time.Time, truncated error) ([]LogEntry, err
 	return nil, err
 }
 
-// giveUp has the partition declare a gap, and returns why.
+// giveUp makes the partition declare a gap, and returns why.
 func (p *Publisher) giveUp(index uint64, why error) error {
 	p.opts.Log.GiveUpStream(p.opts.Name, p.opts.Generation, index, why.Error())
 	return why
 }
 
-// reachedArchive is an archive, and how far it has come.
+// reachedArchive is an archive with the progress up to which it can be read.
 type reachedArchive struct {
 	Archive
 	upTo Progress
 }
 
-// archivesOf are those that have an entry, as far as the partition knows.
+// archivesOf returns the archives that have an entry, according to the partition's stream states.
 func (p *Publisher) archivesOf(index uint64) (list []reachedArchive) {
 	if p.opts.Archives == nil {
 		return nil
@@ -111,7 +113,7 @@ func (p *Publisher) archivesOf(index uint64) (list []reachedArchive) {
 		if s.LeadsOn(epoch, index) {
 			list = append(list, reachedArchive{a, s.Progress})
 		}
-		// What lies behind UpTo is in the log: a hole there is of no matter.
+		// Entries after UpTo are still in the log, so an archive's gap there does not matter.
 		upTo, sent := p.archived.UpTo, s.Progress.Sent
 		if index <= upTo && sent.Epoch == epoch && upTo < sent.Index && (s.Gap == nil || s.Gap.From.Index >= upTo) {
 			list = append(list, reachedArchive{a, Progress{Scanned: upTo, Sent: Position{Epoch: epoch, Index: upTo}}})
@@ -120,12 +122,14 @@ func (p *Publisher) archivesOf(index uint64) (list []reachedArchive) {
 	return list
 }
 
-// LeadsOn says whether the sink of a stream has an entry or will get it, as far as the stream's state tells: it does not say where the stream began.
+// LeadsOn reports whether the stream's sink has or will get an entry, as far as s shows. A State
+// does not record where the stream began.
 func (s *State) LeadsOn(epoch uint32, index uint64) bool {
 	return s.Progress.Sent.Epoch == epoch && (s.Gap == nil || s.Gap.To.Index < index)
 }
 
-// read begins to read archives, from an entry on: the first one up to where it has come, and the next one where that fails.
+// read starts reading entries from index next. It reads the first archive up to its progress, and
+// falls back to the following one on failure.
 func (p *Publisher) read(from []reachedArchive, next uint64) *past {
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &past{entries: make(chan []LogEntry, 1), cancel: cancel}
@@ -154,7 +158,7 @@ func (p *Publisher) read(from []reachedArchive, next uint64) *past {
 				r.err = err
 				return
 			}
-			if r.err == nil || errors.Is(r.err, ErrMissing) { // what may be read later counts for more
+			if r.err == nil || errors.Is(r.err, ErrMissing) { // prefer an error that can be retried
 				r.err = err
 			}
 		}
@@ -162,7 +166,7 @@ func (p *Publisher) read(from []reachedArchive, next uint64) *past {
 	return r
 }
 
-// endPast ends the reading of an archive, if there is any.
+// endPast cancels the archive read in progress, if any.
 func (p *Publisher) endPast() {
 	if p.past != nil {
 		p.past.cancel()
@@ -170,20 +174,21 @@ func (p *Publisher) endPast() {
 	}
 }
 
-// joiner makes the entries of a log again out of the records of an Archive. It is the inverse of a Cutter, but for what no stream takes: such entries are
-// empty. A hole is an error (S1).
+// joiner rebuilds log entries from the records of an Archive. It is the inverse of a Cutter, except
+// that entries which no stream includes come back empty. A gap is an error (S1).
 type joiner struct {
-	history Trail // of the partition's log; a record of another history is as good as missing
+	history Trail // of the partition's log; a record of another history counts as missing
 	reader  Reader
 	next    uint64   // index of the entry that comes next
-	parts   []Record // of it
+	parts   []Record // received parts of that entry
 	hand    func([]LogEntry) error
 
-	entries      []LogEntry // not handed over yet
-	bytes, chunk int        // of them, and at which they are
+	entries      []LogEntry // not yet passed to hand
+	bytes, chunk int        // size of entries, and the size at which they are flushed
 }
 
-// newJoiner goes on behind the entry of after. It hands entries over, about chunk bytes at a time.
+// newJoiner returns a joiner that starts after the entry at after, and passes about chunk bytes of
+// entries at a time to hand.
 func newJoiner(after Position, chunk int, hand func([]LogEntry) error) *joiner {
 	after.Generation, after.Part = 0, math.MaxUint32
 	return &joiner{reader: NewReader(after), next: after.Index + 1, chunk: chunk, hand: hand}
@@ -223,11 +228,12 @@ func (j *joiner) add(records []Record) error {
 	if len(j.parts) > 0 {
 		return nil
 	}
-	clear(j.parts[:cap(j.parts)]) // all of this aliases one large buffer, which the caller counts as free from here on
+	clear(j.parts[:cap(j.parts)]) // the parts alias one large buffer, which the caller now counts as free
 	return j.flush()
 }
 
-// skip adds the entries before an index: no stream takes anything of them, else the archive had a record.
+// skip adds empty entries up to, but excluding, index to. No stream includes these entries, or the
+// archive would have records for them.
 func (j *joiner) skip(to uint64) {
 	for ; j.next < to; j.next++ {
 		j.entries = append(j.entries, LogEntry{Index: j.next})
@@ -243,21 +249,21 @@ func (j *joiner) flush() error {
 	return j.hand(entries)
 }
 
-// end hands over what is left, of an archive that has come so far.
+// end checks that the records reached the archive's progress, and flushes the remaining entries.
 func (j *joiner) end(upTo Progress) error {
 	at := upTo.Sent
 	if at.Generation = 0; j.reader.Last().Compare(at) < 0 {
 		return fmt.Errorf("%w: it ends at %s, want %s", ErrMissing, j.reader.Last(), at)
 	}
 	next := upTo.Scanned + 1
-	if len(j.parts) > 0 { // more than was asked for, and not all of it
+	if len(j.parts) > 0 { // an incomplete entry beyond the requested range
 		next = min(next, j.parts[0].Index)
 	}
 	j.skip(next)
 	return j.flush()
 }
 
-// join makes an entry of all of its records.
+// join rebuilds an entry from all its records.
 func join(parts []Record) (LogEntry, error) {
 	first := &parts[0]
 	out := LogEntry{Index: first.Index, Data: first.Body}
@@ -286,7 +292,7 @@ func join(parts []Record) (LogEntry, error) {
 		}
 		head = e.Header
 		for _, b := range e.Batches {
-			if n := len(batches); n > 0 && batches[n-1].TS == b.TS { // it was cut
+			if n := len(batches); n > 0 && batches[n-1].TS == b.TS { // the batch was split across parts
 				batches[n-1].Mutations = append(batches[n-1].Mutations, b.Mutations...)
 			} else {
 				batches = append(batches, b)
@@ -301,7 +307,7 @@ func join(parts []Record) (LogEntry, error) {
 	return out, nil
 }
 
-// joinLoad makes the entry of a load, of term 0, as far as a Cutter reads it.
+// joinLoad rebuilds a load's entry, with term 0 and only the fields that a Cutter reads.
 func joinLoad(r *Record) ([]byte, error) {
 	l, err := r.Load()
 	if err != nil {

@@ -21,16 +21,17 @@ const (
 
 // The states that only the publisher of a change feed has.
 const (
-	StateBackfilling = "backfilling" // it runs, and also publishes a snapshot or a bulk load
+	StateBackfilling = "backfilling" // running, and also publishing a snapshot or a bulk load
 	StateStopped     = "stopped"     // a part of its log or of its topic is lost
 )
 
 // RowLog is a Log whose stored rows can be read. A replica.Group is one.
 type RowLog interface {
 	SplitLog
-	// Rows reads about maxBytes of one applied state from a key on, and returns what b takes of it.
+	// Rows reads about maxBytes of one applied state, starting at from, and returns the rows that b
+	// selects.
 	Rows(b Backfill, from []byte, maxBytes int) (Rows, error)
-	// ConfirmFeed is ConfirmStream for a progress that is void outside a term (F6).
+	// ConfirmFeed is like ConfirmStream, but the progress is valid only in the given term (F6).
 	ConfirmFeed(term uint64, name string, generation uint32, p Progress)
 	// FeedProgress returns the newest progress of a feed: that of s, or one confirmed in term.
 	FeedProgress(term uint64, s State) Progress
@@ -42,10 +43,10 @@ type Rows struct {
 	HLC       hlc.Timestamp
 	Mutations []mutation.Mutation // puts, and deletes for tombstones
 	Next      []byte              // where the range ends; nil at the end of the partition
-	ReadBytes int                 // including the rows that were not taken
+	ReadBytes int                 // including the rows that were not selected
 }
 
-// FeedOptions make a publisher that of a change feed. Its Log must be a RowLog.
+// FeedOptions configures the publisher of a change feed, whose Log must be a RowLog.
 type FeedOptions struct {
 	// AwaitParent returns why the partition may not begin yet (F2), or "". It must not block.
 	AwaitParent func() string
@@ -63,7 +64,7 @@ type FencedSink interface {
 
 // backfiller is the state of a session's backfill.
 type backfiller struct {
-	cursor    Cursor // of what was handed to the sink
+	cursor    Cursor // after the ranges passed to the sink
 	held      *Rows  // read, and waiting for the log to reach its index
 	of        Backfill
 	notBefore time.Time // for FeedOptions.ReadLimit
@@ -132,7 +133,7 @@ func (p *Publisher) readBackfill(now time.Time) error {
 	return nil
 }
 
-// takeBackfill returns the record of the held range once the cutter stands at its index (F1). ok
+// takeBackfill returns the record of the held range once the cutter has passed its index (F1). ok
 // is also true for a range without rows, which only moves the cursor.
 func (p *Publisher) takeBackfill() (records []Record, ok bool) {
 	b := &p.backfill

@@ -5,15 +5,16 @@ import (
 	"time"
 )
 
-// Beat has publishers look at their logs at the same moments: what several partitions send then fits into one request, and is received, synced and
-// replicated together at the other end. The moments are multiples of the time between them on the wall clock, so that other nodes, whose clocks are
-// about equal, keep them as well; nothing but cost depends on it. Its methods are safe for concurrent use, and its zero value is ready.
+// Beat makes publishers poll their logs at the same times, so that the records of several
+// partitions share one request, and are synced and replicated together at the target. Ticks are
+// multiples of the interval on the wall clock, so other nodes keep roughly the same ones. Only
+// efficiency depends on this. A Beat is safe for concurrent use, and its zero value is ready.
 type Beat struct {
 	mu   sync.Mutex // guards last
-	last time.Time  // the newest moment that somebody goes at
+	last time.Time  // the latest tick that a publisher was given
 }
 
-// Wait is how long to wait for the next moment: not at all after a silence of every.
+// Wait returns the time until the next tick, or 0 if there was no tick for a whole interval.
 func (b *Beat) Wait(now time.Time, every time.Duration) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -23,7 +23,8 @@ type Backfill struct {
 	Number uint64 `json:"number"` // increases within a generation
 	// Snapshot selects all live rows: those that existed before the feed.
 	Snapshot bool `json:"snapshot,omitempty"`
-	// Loads selects the rows of these bulk loads. Without Snapshot, none selects every stored row.
+	// Loads selects the rows of these bulk loads. If it is empty and Snapshot is not set, the
+	// backfill selects every stored row.
 	Loads []hlc.Timetag `json:"loads,omitempty"`
 }
 
@@ -38,8 +39,8 @@ func (b *Backfill) Takes(tag hlc.Timetag, live bool) bool {
 	})
 }
 
-// Cursor is how far a feed's backfills have come: those with a lower number are complete, and the
-// one with this number has published the keys below Next.
+// Cursor is the progress of a feed's backfills: those with a lower number are complete, and the one
+// with this number has published the keys below Next.
 type Cursor struct {
 	Number uint64
 	Next   string
@@ -61,9 +62,10 @@ func NewChangeFeed(snapshot bool) *ChangeFeed {
 // maxBackfillLoads bounds Backfill.Loads. Beyond it, the backfill publishes all rows.
 const maxBackfillLoads = 64
 
-// WithLoad returns the state after an ingest of rows with a timetag, 0 if each has its own. at is
-// the feed's progress. The running scan is left alone, so that frequent loads cannot starve it;
-// later loads share one scan, under a new number because a publisher may have just begun it.
+// WithLoad returns the state after an ingest of rows with timetag tag, which is 0 if each row has
+// its own. at is the feed's progress. The running scan is unchanged, so that frequent loads cannot
+// starve it. Later loads share one scan, which gets a new number because a publisher may have just
+// begun it.
 func (f *ChangeFeed) WithLoad(tag hlc.Timetag, at Cursor) *ChangeFeed {
 	next, kept := Backfill{Number: at.Number, Loads: []hlc.Timetag{tag}}, f.Backfills
 	everything := tag == 0
@@ -80,7 +82,7 @@ func (f *ChangeFeed) WithLoad(tag hlc.Timetag, at Cursor) *ChangeFeed {
 	return &ChangeFeed{Begun: f.Begun, Backfills: append(slices.Clone(kept), next)}
 }
 
-// Advanced returns the state after a progress.
+// Advanced returns the state after the feed's progress has reached to.
 func (f *ChangeFeed) Advanced(to Cursor) *ChangeFeed {
 	return &ChangeFeed{Begun: true, Backfills: f.pending(to)}
 }
@@ -94,8 +96,8 @@ func (f *ChangeFeed) pending(at Cursor) []Backfill {
 	return f.Backfills[i:]
 }
 
-// Resynced returns the state of a feed in a new generation, which publishes a snapshot beside the rest
-// of its log (F8). A feed that has stopped stays so.
+// Resynced returns the state of a feed in a new generation, which publishes a snapshot alongside
+// the rest of its log (F8). A stopped feed remains stopped.
 func (s *State) Resynced(generation uint32) State {
 	next := *s
 	next.Generation, next.Progress.Sent.Generation, next.Progress.Backfill = generation, generation, Cursor{}

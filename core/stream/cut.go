@@ -9,27 +9,29 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
-// CutRecord is the own record in which a partition keeps its newest Cut, as JSON. Its entry holds nothing else.
+// CutRecord names the metadata key that stores a partition's newest Cut, as JSON. The entry that
+// writes it contains nothing else.
 const CutRecord = "cut"
 
-// Cut is what a partition's log says of a cut (C1): where its barrier is, and later that it is over.
+// Cut is a log entry of a consistent cut (C1): its barrier, or the later release.
 //
-// What is before the barrier in the log belongs to the cut, what is behind it does not. A cut is of all partitions of the table. It counts once any
-// one of them has released it as counted; barriers alone say nothing, for those of a failed cut are in the logs as well.
+// Entries before the barrier belong to the cut, and entries after it do not. A cut spans all
+// partitions of the table, and is valid once any of them has released it with Counted set. Barriers
+// alone prove nothing, because failed cuts leave them in the logs too.
 type Cut struct {
 	ID   string        `json:"id"`             // the same in all partitions, and never used again
-	Time hlc.Timestamp `json:"time,omitempty"` // of a barrier: everything behind it is stamped above
-	// Released: this is no barrier. The partition went on, and Counted says what became of the cut.
+	Time hlc.Timestamp `json:"time,omitempty"` // of a barrier: all later entries have larger timestamps
+	// Released marks a release rather than a barrier. Counted then reports whether the cut is valid.
 	Released bool `json:"released,omitempty"`
 	Counted  bool `json:"counted,omitempty"`
-	// At is the stamp of the entry. Nothing that is before it in the partition is stamped later.
+	// At is the entry's timestamp. No earlier entry of the partition has a larger one.
 	At hlc.Timestamp `json:"-"`
 }
 
 // cutKey is the key of CutRecord in a mutation.
 var cutKey = string(keys.Own(CutRecord))
 
-// isCut says whether an entry is that of a cut.
+// isCut reports whether an entry is the barrier or release of a cut.
 func isCut(e *mutation.Entry) bool {
 	if e.Kind != mutation.KindData || len(e.Batches) != 1 || len(e.Batches[0].Mutations) != 1 {
 		return false

@@ -10,44 +10,49 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
-// PartBytes is how many bytes of mutations a record holds before its entry is cut. One mutation is never cut, so a record may be larger by
-// the largest mutation. It is part of the format: whoever cuts an entry must cut it in the same places.
+// PartBytes is the size of keys and values at which an entry is split into several records. A
+// mutation is never split, so a record with one large mutation may exceed it. PartBytes is part of
+// the format: every leader must split an entry at the same points.
 const PartBytes = 512 << 10
 
-// Options of a stream: what its sink takes. They belong to a generation and never change within one, but for Cuts.
+// Options selects the contents of a stream. Except for Cuts, they are fixed within a generation.
 type Options struct {
-	// Origin, when not 0, leaves out what was not written by this cluster's clients: a topic does not pass on what was received, even if it
-	// is a row of the cluster's own that comes back.
+	// Origin, if not 0, is this cluster's id, and omits all but its own clients' writes. A topic
+	// thus never forwards received rows, even those that originated here.
 	Origin uint8
-	// Take, when set, leaves out the rows for whose hash key it returns false.
+	// Take, if not nil, omits the rows for whose hash key it returns false.
 	Take func(hashKey []byte) bool
-	// Removals takes entries of mutation.KindSweep too: rows that had expired, and those that a seed removed. Other clusters find out by
-	// themselves; who is to know the state of this one needs them.
+	// Removals includes entries of mutation.KindSweep, which remove rows after expiry or in a
+	// resync. Linked clusters derive these removals themselves, but a reader that reproduces this
+	// cluster's state needs them.
 	Removals bool
-	// Cuts adds records of KindCut. It may change within a generation: they are between the others, and nobody who does not look for them misses
-	// one.
+	// Cuts adds records of KindCut. It may change within a generation, because readers that do not
+	// use cuts are unaffected by their presence or absence.
 	Cuts bool
 }
 
-// Progress is how far a stream has come; what a leader stores, and what its successor goes on from.
+// Progress is how far a stream has been published. The leader stores it, and its successor resumes
+// from it.
 type Progress struct {
-	// Sent is the place of the last record that the sink has confirmed. It is not moved by entries that became no record: the records after
-	// it name it as their predecessor.
+	// Sent is the position of the last record that the sink has confirmed. Entries that produce no
+	// record do not advance it, so the next record names it as its predecessor.
 	Sent Position
-	// Scanned is the raft index up to which every entry is confirmed, or became no record: the log up to there is not needed any more.
+	// Scanned is the raft index up to which every entry was confirmed or produced no record. The
+	// stream no longer needs the log up to there.
 	Scanned uint64
 	// Backfill and Receipt are zero except in change feeds.
 	Backfill Cursor
 	Receipt  Receipt
 }
 
-// Cutter makes the records of one partition's stream out of its committed entries. It is not safe for concurrent use.
+// Cutter converts a partition's committed entries to stream records. It is not safe for concurrent
+// use.
 type Cutter struct {
 	source Source
 	opts   Options
-	sent   Position // confirmed when the cutter was made: parts up to here are not made again
-	prev   Position // of the last record made
-	next   uint64   // index of the entry that is wanted
+	sent   Position // confirmed before the cutter was created: parts up to here are skipped
+	prev   Position // of the last record produced
+	next   uint64   // index of the next entry
 	hlc    hlc.Timestamp
 	entry  mutation.Entry
 
@@ -57,22 +62,23 @@ type Cutter struct {
 	unresolved bool // a backfill is pending, see closed
 }
 
-// NewCutter goes on after p. The first entry that it wants is that of index p.Scanned+1.
+// NewCutter returns a cutter that resumes after p, at index p.Scanned+1.
 func NewCutter(source Source, opts Options, p Progress) *Cutter {
 	return &Cutter{source: source, opts: opts, sent: p.Sent, prev: p.Sent, next: p.Scanned + 1}
 }
 
-// Next is the index of the entry that Cut wants next.
+// Next returns the index of the entry that Cut expects next.
 func (c *Cutter) Next() uint64 { return c.next }
 
-// Progress is what a stream has come to once everything made so far is confirmed.
+// Progress returns the stream's progress once all records produced so far are confirmed.
 func (c *Cutter) Progress() Progress { return Progress{Sent: c.prev, Scanned: c.next - 1} }
 
-// HLC is the stamp of the newest entry that Cut has seen, 0 before the first.
+// HLC returns the timestamp of the newest entry that Cut has seen, or 0 before the first.
 func (c *Cutter) HLC() hlc.Timestamp { return c.hlc }
 
-// Cut returns the records of the next entry, none if the sink takes nothing of it. Term is that of the raft entry, data what it holds; empty
-// data is an entry of raft's own. Bodies are copies. An error names an entry that can't be read: the stream must stop there.
+// Cut returns the records of the next entry, or none if the stream omits all of it. term and data
+// are the raft entry's; data is empty for raft's internal entries. The bodies do not alias data. An
+// error means that the entry is unreadable or out of order, and the stream must stop there.
 func (c *Cutter) Cut(index, term uint64, data []byte) ([]Record, error) {
 	if index != c.next {
 		return nil, fmt.Errorf("stream of table %d partition %d: entry %d, want %d", c.source.Table, c.source.Partition, index, c.next)
@@ -99,7 +105,8 @@ func (c *Cutter) cut(index, term uint64, data []byte) ([]Record, error) {
 	if c.entry.Term == term && c.entry.Kind == mutation.KindIngest && !c.feed {
 		return c.ingest(Position{Generation: c.sent.Generation, Epoch: c.sent.Epoch, Index: index})
 	}
-	// P2: what was evaluated in another term has no effect. A sweep is repeated by every cluster on its own.
+	// An entry evaluated in another term has no effect (replica.P2). Every cluster runs its own
+	// sweeps.
 	if c.entry.Term != term || c.entry.Kind != mutation.KindData && (c.entry.Kind != mutation.KindSweep || !c.opts.Removals) {
 		return nil, nil
 	}
@@ -122,7 +129,7 @@ func (c *Cutter) cut(index, term uint64, data []byte) ([]Record, error) {
 		last := i == len(parts)-1
 		closed := c.closed()
 		if !last {
-			closed = 0 // S0: it holds once all parts were seen
+			closed = 0 // S0: a closed timestamp takes effect only with the last part
 		}
 		at := Position{Generation: c.sent.Generation, Epoch: c.sent.Epoch, Index: index, Part: uint32(i)}
 		body := parts[i].Seal(c.entry.Kind, c.entry.Term, c.entry.HLC, closed)
@@ -147,7 +154,7 @@ func asksForResync(e *mutation.Entry) bool {
 	})
 }
 
-// whole is the record of the entry of a cut, as it is in the log.
+// whole returns the record of a cut's entry, whose body is the unchanged entry.
 func (c *Cutter) whole(index uint64, data []byte) []Record {
 	at := Position{Generation: c.sent.Generation, Epoch: c.sent.Epoch, Index: index}
 	if at.Compare(c.sent) <= 0 {
@@ -158,11 +165,12 @@ func (c *Cutter) whole(index uint64, data []byte) []Record {
 	return []Record{r}
 }
 
-// parts distributes what the sink takes over parts. A batch that does not fit goes on in the next part under the same stamp.
+// parts divides the included mutations into parts. A batch that does not fit continues in the next
+// part, under the same timestamp.
 func (c *Cutter) parts() []mutation.Builder {
 	var parts []mutation.Builder
 	var batch mutation.Batch
-	bytes := 0 // of keys and values in the last part, the batch at hand included
+	bytes := 0 // of keys and values in the last part, including the current batch
 	open := false
 	flush := func() {
 		if len(batch.Mutations) > 0 {
@@ -200,8 +208,8 @@ func (c *Cutter) takes(b *mutation.Batch, m *mutation.Mutation) bool {
 	if m.Op != mutation.OpPut && m.Op != mutation.OpDelete && m.Op != mutation.OpSweep {
 		return false
 	}
-	// What a cluster writes itself is stamped with its batch. A row of its own that came back to it, with a seed, is not written again: its
-	// time tag may be below a closed timestamp (S0).
+	// A local write has its batch's timestamp. A row that originated here and returned in a resync
+	// does not, and is not published again: its timetag may be below a closed timestamp (S0).
 	if c.opts.Origin != 0 && m.Timetag != hlc.NewTimetag(b.TS, c.opts.Origin, m.Timetag.Deleted()) {
 		return false
 	}
@@ -212,7 +220,8 @@ func (c *Cutter) takes(b *mutation.Batch, m *mutation.Mutation) bool {
 	return err == nil && c.opts.Take(hashKey)
 }
 
-// HandOver is the first record of a new epoch: nothing was lost between the last record made and index.
+// HandOver returns the first record of a new epoch, which asserts that nothing was lost between the
+// last record and index.
 func (c *Cutter) HandOver(epoch uint32, index uint64) (Record, error) {
 	if epoch <= c.sent.Epoch || index < c.next {
 		return Record{}, fmt.Errorf("hand-over from epoch %d to %d at entry %d, entry %d was the last one", c.sent.Epoch, epoch, index, c.next-1)

@@ -25,23 +25,24 @@
 //
 // # Splits
 //
-// A split changes neither. Each record carries the partition count under which its entry was
-// written, and a record of KindSplit marks the change. The child's stream begins after ChildStart.
-// A reader must apply the parent's stream through that record before any record of the child.
+// A split changes neither epoch nor generation. Each record carries the partition count under which
+// its entry was written, and a record of KindSplit marks the change. The child's stream begins after
+// ChildStart. A reader must apply the parent's stream through the split record before any record of
+// the child.
 //
 // # Publishing
 //
 // A Publisher sends one partition's log to one Sink while its replica leads. A Manager runs one for
 // each stream and partition of a node. Progress is a State that is replicated in the log, so a new
-// leader resumes from it, and readers drop what it resends.
+// leader resumes from it, and readers drop the records that it resends.
 //
-// A publisher reads applied entries without blocking the replica. The log retains what the sink has
-// not accepted, until the partition declares it discarded. The publisher then reads it from a log
-// archive (Archived), or else readers need a resync (Gap).
+// A publisher reads applied entries without blocking the replica. The log retains the entries that
+// the sink has not confirmed, until the partition releases them. The publisher then reads them from
+// a log archive (Archived), or else readers need a resync (Gap).
 //
 // # Change feeds
 //
-// The consumers of a change feed apply what they read, so its publisher promises more:
+// The consumers of a change feed apply records as they arrive, so its publisher guarantees more:
 //
 // (stream.F1) Rows that are not in the log (a snapshot, a bulk load) are read range by range from
 // the engine. A range that was read after entry I is published after entry I and before entry I+1.
@@ -57,12 +58,12 @@
 // (stream.F5) Nothing is published after a gap.
 //
 // (stream.F6) Progress never passes records that were not sent again after a repeat began: consumers
-// would keep the repeated, older values. So what a sink confirmed counts only in the term in which it
-// was sent, and a new publisher in that term starts from it.
+// would keep the repeated, older values. So a sink's confirmation counts only in the term in which
+// its records were sent, and a new publisher in that term starts from it.
 //
 // (stream.F7) A feed continues only a topic that has its last confirmed record, and no record of a
 // history that its log lacks (Receipt). Otherwise it publishes nothing more.
 //
-// (stream.F8) A resync continues the log where the last generation stood, so no delete is dropped.
-// Only a partition that has stopped skips, and only once an operator has accepted that.
+// (stream.F8) A resync continues the log from the previous generation's progress, so no delete is
+// dropped. Only a stopped partition skips entries, and only once an operator has accepted the loss.
 package stream

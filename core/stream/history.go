@@ -18,7 +18,7 @@ type Hole struct {
 	Before hlc.Timestamp `json:"before"`
 	// Index is the raft index of the first entry after it, 0 = not known.
 	Index uint64 `json:"index,omitempty"`
-	// Merged is set if the interval stands for several holes and the entries between them.
+	// Merged is set if the interval covers several holes and the entries between them.
 	Merged bool `json:"merged,omitempty"`
 }
 
@@ -52,8 +52,8 @@ func (h Holes) Start() hlc.Timestamp {
 	return h[0].Before - 1
 }
 
-// LastBefore returns at most the timestamp of the last entry before a term, which begins at or
-// after an index. It is 0 if no hole says so.
+// LastBefore returns a lower bound on the timestamp of the last entry before the first term that
+// begins at or after index. It returns 0 if no hole shows such a term.
 func (h Holes) LastBefore(index uint64) hlc.Timestamp {
 	i := slices.IndexFunc(h, func(o Hole) bool { return o.Index >= index })
 	switch {
@@ -83,7 +83,7 @@ func (h Holes) Add(next Hole) Holes {
 	return slices.Delete(h, shortest+1, shortest+2)
 }
 
-// History is what is known about the log of one partition of some cluster.
+// History describes the log of one partition of some cluster.
 type History struct {
 	Cluster    uint8 `json:"cluster"`
 	Partition  int32 `json:"partition"`
@@ -105,33 +105,35 @@ func (hs Histories) Miss(key []byte, tag hlc.Timetag) bool {
 	})
 }
 
-// Lineage is the part of a Seeding that ties it to one history of its source. It is zero in
-// records of releases that did not track this: the next seed adopts the source that it finds,
-// unless that source's holes show a loss.
+// Lineage is the part of a Seeding that ties it to one history of its source. It is zero in records
+// of releases that did not track this: the next sync adopts the source that it finds, unless that
+// source's holes show a loss.
 type Lineage struct {
-	// Incarnation is that of the source's table, see export.Header.
+	// Incarnation identifies the source's table; see export.Header.
 	Incarnation string `json:"incarnation,omitempty"`
 	// Histories are those that the source knew, its own first.
 	Histories Histories `json:"histories,omitempty"`
-	// Held is the target's vector when the seed began. It stays valid while the seed runs.
+	// Held is the target's vector when the sync began. It stays valid while the sync runs.
 	Held []Origin `json:"held,omitempty"`
-	// Lost is set if the source has lost writes that the target holds. When such a seed ends, the
-	// clusters that read the target's streams resync from it and so get these writes.
+	// Lost is set if the source has lost writes that the target has. When such a sync ends, the
+	// clusters that read the target's streams resync from it, and so get these writes.
 	Lost bool `json:"lost,omitempty"`
 
-	// The remaining fields carry over from one seed to the next.
+	// The remaining fields carry over from one sync to the next.
 
-	// Former is what the target had received of the history that the source lost last, nil = nothing.
+	// Former describes the writes that the target received from the source's last lost history, or
+	// is nil.
 	Former *Former `json:"former,omitempty"`
 	// LostAt is when a loss was last found, 0 = never.
 	LostAt hlc.Timestamp `json:"lost_at,omitempty"`
-	// Replaced is when another table last took the source's place, 0 = never. The new table may be
-	// older than that, but has not seen what its predecessor wrote.
+	// Replaced is when another table last replaced the source, or 0. The new table may be older
+	// than that, but has not seen its predecessor's writes.
 	Replaced hlc.Timestamp `json:"replaced,omitempty"`
-	// Abandoned are the writes that the target left to earlier seeds, whose source was lost before they
-	// ended (see Seeding.Deferred), and times used twice, by a rolled-back clock or a table's successor.
+	// Abandoned covers the writes that the target deferred to earlier syncs whose source was lost
+	// before they ended (see Seeding.Deferred). It also covers timestamps that were used twice, by
+	// a rolled-back clock or a table's successor.
 	Abandoned Histories `json:"abandoned,omitempty"`
-	// Resolved is the Number of the last seed that carried out an operator's decision.
+	// Resolved is the Number of the last sync that carried out an operator's decision.
 	Resolved int64 `json:"resolved,omitempty"`
 }
 
@@ -143,8 +145,8 @@ func (l *Lineage) HeldOf(origin uint8) hlc.Timestamp {
 	return 0
 }
 
-// Deferred returns the intervals in which a target may have dropped writes of third clusters, because
-// this seed was to bring them (S4). They are holes if the seed never ends.
+// Deferred returns the intervals in which a target may have dropped writes of third clusters,
+// because this sync was to copy them (S4). They are holes if the sync never ends.
 func (s *Seeding) Deferred(target uint8) (out Histories) {
 	for _, o := range s.Vector {
 		if o.Cluster != target && o.Cluster != s.Source.Cluster {
@@ -159,10 +161,10 @@ func (s *Seeding) Deferred(target uint8) (out Histories) {
 // keeps a source that was restored from an old backup from bringing deleted rows back.
 type Former struct {
 	UpTo  hlc.Timestamp `json:"up_to"`
-	Holes Holes         `json:"holes,omitempty"` // that the lost log had itself
+	Holes Holes         `json:"holes,omitempty"` // the lost log's own holes
 }
 
-// Witnessed reports whether the target of one of these seeds had received a row before its source
+// Witnessed reports whether the target of one of these syncs had received a row before its source
 // lost it. The row's absence at that target proves a delete.
 func Witnessed(seeds []Seeding, key []byte, tag hlc.Timetag) bool {
 	for i := range seeds {

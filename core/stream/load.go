@@ -9,33 +9,33 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
-// Load is a bulk load that a partition has taken in: the body of a record of KindLoad. Its rows are not in the log; whoever reads the stream brings
-// them from where the source has them from, with the same timetag.
+// Load is the body of a record of KindLoad: a bulk load that the partition has ingested. Its rows
+// are not in the log, so readers load them from the same dataset, with the same timetag.
 type Load struct {
 	ID      string      `json:"id"`
 	Timetag hlc.Timetag `json:"timetag"`        // of all rows
-	From    string      `json:"from,omitempty"` // address of the set, "" = there is none
-	// Sum identifies the rows of the set, which may be replaced under the same address and id. It is ""
-	// in a log archive, and from an earlier release.
+	From    string      `json:"from,omitempty"` // address of the dataset, or ""
+	// Sum identifies the dataset's rows, which may be replaced under the same address and id. It is
+	// empty in a log archive, and in records of earlier releases.
 	Sum string `json:"sum,omitempty"`
 
-	// What follows is for a log archive only: the stamp of the entry, the tables that this partition has taken in, and whether another cluster had taken in
-	// the set before.
+	// Only log archives have the remaining fields: the entry's timestamp, the SSTables that this
+	// partition ingested, and whether another cluster loaded the dataset first.
 	At          hlc.Timestamp `json:"at_micros,omitempty"`
 	Files       []LoadedFile  `json:"files,omitempty"`
 	ByReference bool          `json:"by_reference,omitempty"`
 }
 
-// LoadedFile is a table of rows, known by its content.
+// LoadedFile identifies an SSTable by its content.
 type LoadedFile struct {
 	XXH64 string `json:"xxh64"` // in lower-case hex
 	Bytes int64  `json:"bytes"`
 }
 
-// loadEntry is what a stream needs to know of an ingest: fields of the record that its entry puts.
+// loadEntry has the fields that a stream needs from the metadata value that an ingest entry writes.
 type loadEntry struct {
 	Load
-	Made bool `json:"made"` // Files is all that there is
+	Made bool `json:"made"` // Files is complete
 }
 
 // parseIngest reads an entry of mutation.KindIngest.
@@ -64,9 +64,10 @@ func (r *Record) Load() (l Load, err error) {
 	return l, nil
 }
 
-// ingest returns the record of a load. It names where the set is, and for an archive also the files that the partition has taken in. Nothing stands for a
-// load whose rows this cluster has from another one, where the stream is one of its own rows. Otherwise the rows are missing: the next record names the
-// place of the ingest as its predecessor, and readers find a gap.
+// ingest returns the record of a load, which names the dataset and, for an archive, the ingested
+// files. A stream of local writes omits a load that originated at another cluster. A load that
+// cannot be described leaves its rows missing: the next record names the ingest's position as its
+// predecessor, so readers find a gap.
 func (c *Cutter) ingest(at Position) ([]Record, error) {
 	l, err := parseIngest(&c.entry)
 	switch {

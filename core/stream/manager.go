@@ -13,7 +13,8 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// Partition is one that this node has a replica of. Log is the same value as long as the replica is.
+// Partition is a partition with a replica on this node. Log keeps its identity for the replica's
+// lifetime.
 type Partition struct {
 	Source Source
 	Log    Log
@@ -23,45 +24,50 @@ type Partition struct {
 type Wanted struct {
 	Name       string
 	Generation uint32
-	Paused     string // by whom and why; "" = it is not
-	Config     []byte // the feature's own
-	Cuts       bool   // the readers look for cuts, see Options.Cuts
+	Paused     string // who paused the stream and why, or ""
+	Config     []byte // opaque to this package
+	Cuts       bool   // readers need cut records; see Options.Cuts
 }
 
-// Feed is where the records of one stream of one partition go.
+// Feed is the destination of one stream of one partition.
 type Feed struct {
 	Sink    Sink
 	Options Options
-	// RateBytes bounds what the node publishes to the stream per second. 0 = unbounded.
+	// RateBytes limits the bytes per second that this node publishes to the stream; 0 means no limit.
 	RateBytes int64
 	// Gather is PublisherOptions.Gather.
 	Gather time.Duration
 	// Archives is PublisherOptions.Archives.
 	Archives func() []Archive
-	// Run does the sink's work until ctx ends, and gives back what the sink holds. The next feed may run by then. nil = there is none to do.
+	// Run, if not nil, does the sink's background work until ctx ends, and then releases its
+	// resources. The feed's successor may already be running by then.
 	Run func(ctx context.Context) error
 	// ChangeFeed is PublisherOptions.Feed.
 	ChangeFeed *FeedOptions
 }
 
-// ManagerOptions are the ports of a Manager. All but Open must be cheap: they are called twice a second.
+// ManagerOptions configures a [Manager]. Partitions and Wanted are called twice a second, and must
+// be cheap.
 type ManagerOptions struct {
 	Partitions func() []Partition
 	Wanted     func(table int32) []Wanted
-	// Open makes a feed. It must not wait for the other side. What it fails with is in the status, and it is called again.
+	// Open creates a feed, and must not wait for the remote side. An error appears in the status,
+	// and Open is retried.
 	Open func(Wanted, Source) (Feed, error)
 	Log  *slog.Logger
-	// InFlightBytes of records may be unconfirmed in all, shared evenly: a publisher gets between 128 KiB and 4 MiB of it. Default 128 MiB.
+	// InFlightBytes is the budget for unconfirmed records, divided evenly among the publishers.
+	// Each gets between 128 KiB and 4 MiB. The default is 128 MiB.
 	InFlightBytes int
 }
 
-// Manager runs a publisher for each stream of each partition that this node leads. All methods are for any goroutine; Run is called once.
+// Manager runs a publisher for each stream of each partition that this node leads. Its methods are
+// safe for concurrent use. Call Run only once.
 type Manager struct {
 	opts ManagerOptions
 	wake chan struct{} // capacity 1
-	beat Beat          // of all publishers
+	beat Beat          // shared by all publishers
 
-	ending sync.WaitGroup // all that was started, until nothing of it runs
+	ending sync.WaitGroup // the goroutines of all publishers and sinks
 
 	mu      sync.Mutex // guards what follows
 	running map[feedKey]*feeding
@@ -79,12 +85,12 @@ type limitKey struct {
 	name  string
 }
 
-// feeding is one publisher that runs, or could not begin.
+// feeding is a publisher that is running, or failed to start.
 type feeding struct {
 	wanted    Wanted
 	source    Source
 	log       Log
-	publisher *Publisher // nil: see failed
+	publisher *Publisher // nil if Open failed
 	failed    error
 	since     time.Time // of failed
 	cancel    context.CancelFunc
@@ -117,7 +123,7 @@ func (l *listeners) remove(p *Publisher) {
 	l.all = slices.DeleteFunc(l.all, func(x *Publisher) bool { return x == p })
 }
 
-// NewManager returns a manager that runs nothing yet.
+// NewManager returns a manager. Call Run to start it.
 func NewManager(opts ManagerOptions) *Manager {
 	opts.InFlightBytes = cmp.Or(opts.InFlightBytes, 128<<20)
 	return &Manager{
@@ -128,7 +134,7 @@ func NewManager(opts ManagerOptions) *Manager {
 
 const (
 	manageEvery = 500 * time.Millisecond
-	// reopenAfter is how long a feed that could not be made is left alone.
+	// reopenAfter is the delay before a failed Open is retried.
 	reopenAfter = 5 * time.Second
 )
 
@@ -149,7 +155,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	}
 }
 
-// Wake makes Run look at what is wanted at once. It does not block.
+// Wake makes Run reconcile the publishers immediately. It does not block.
 func (m *Manager) Wake() {
 	select {
 	case m.wake <- struct{}{}:
@@ -157,7 +163,8 @@ func (m *Manager) Wake() {
 	}
 }
 
-// Status says how every stream of the partitions that this node leads is, ordered by table, partition and name.
+// Status returns the status of every stream that this node publishes, ordered by table, partition
+// and name.
 func (m *Manager) Status() []Status {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -181,7 +188,8 @@ type task struct {
 	Partition
 }
 
-// reconcile compares what should run with what does. Publishers end beside it: one whose successor is to begin has ended before.
+// reconcile stops and starts publishers to match the wanted streams. A publisher's Run returns
+// before its successor starts, but its sink and archive readers finish in the background.
 func (m *Manager) reconcile(ctx context.Context, now time.Time) {
 	if ctx.Err() != nil {
 		return
@@ -230,12 +238,13 @@ func (m *Manager) share() {
 	}
 }
 
-// same says whether a publisher does what a task wants, but for the pause.
+// same reports whether a publisher matches a task, ignoring whether it is paused.
 func same(f *feeding, t task) bool {
 	return f.wanted.Generation == t.wanted.Generation && string(f.wanted.Config) == string(t.wanted.Config) && f.wanted.Cuts == t.wanted.Cuts && f.source == t.Source && f.log == t.Log
 }
 
-// tasks are the publishers that should run: one for each stream of each partition that is led here. Logs that are gone are forgotten.
+// tasks returns the publishers that should run: one for each stream of each partition that this
+// node leads. It also drops the listeners of logs that no longer exist.
 func (m *Manager) tasks() map[feedKey]task {
 	tasks, logs := map[feedKey]task{}, map[Log]bool{}
 	for _, p := range m.opts.Partitions() {
@@ -286,7 +295,7 @@ func (m *Manager) start(ctx context.Context, now time.Time, t task) *feeding {
 				sink.Go(func() { _ = feed.Run(ctx) })
 			}
 			_ = f.publisher.Run(ctx)
-			close(f.ended) // the next ones need not wait for what is still on its way to the other side, or from an archive
+			close(f.ended) // a successor need not wait for sink requests or archive reads in flight
 			sink.Wait()
 			f.publisher.Wait()
 		})
@@ -294,7 +303,7 @@ func (m *Manager) start(ctx context.Context, now time.Time, t task) *feeding {
 	return f
 }
 
-// limit is what the partitions of a stream share.
+// limit returns the rate limiter that a stream's partitions share, or nil if bytes is 0.
 func (m *Manager) limit(t task, bytes int64) *rate.Limiter {
 	key := limitKey{t.Source.Table, t.wanted.Name}
 	m.mu.Lock()
@@ -313,7 +322,7 @@ func (m *Manager) limit(t task, bytes int64) *rate.Limiter {
 	return l
 }
 
-// listen wakes a publisher whenever entries were applied. A log is asked for it once.
+// listen wakes p whenever log applies entries. It registers only one callback with each log.
 func (m *Manager) listen(log Log, p *Publisher) {
 	m.mu.Lock()
 	l := m.applied[log]
@@ -329,7 +338,7 @@ func (m *Manager) listen(log Log, p *Publisher) {
 	}
 }
 
-// forget ends a publisher. It needs mu.
+// forget cancels a publisher. The caller holds mu.
 func (m *Manager) forget(f *feeding) {
 	f.cancel()
 	if l := m.applied[f.log]; l != nil && f.publisher != nil {

@@ -15,40 +15,45 @@ import (
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
-// Log is what a publisher needs of a partition: a replica.Group. All methods may be called from several goroutines.
+// Log is a publisher's view of a partition, implemented by replica.Group. Its methods must be safe
+// for concurrent use.
 type Log interface {
-	// Serving says whether this member may publish, and in which term.
+	// Serving reports whether this replica may publish, and in which term.
 	Serving() (term uint64, ok bool)
-	// Streams are the outgoing streams of the partition, as applied.
+	// Streams returns the applied state of the partition's outgoing streams.
 	Streams() []State
-	// Entries returns applied entries from an index on, none when nothing more is applied; ErrTruncated when the log starts behind from.
+	// Entries returns the applied entries starting at from, or none if there are no more yet. It
+	// returns ErrTruncated if the log starts after from.
 	Entries(from uint64, maxBytes int) ([]LogEntry, error)
-	// ConfirmStream says up to where the sink has what it was sent.
+	// ConfirmStream records the progress that the sink has confirmed.
 	ConfirmStream(name string, generation uint32, p Progress)
-	// GiveUpStream says that an entry that is to be published is nowhere to be had: the stream goes on behind a gap.
+	// GiveUpStream declares a gap, because the entry at index can no longer be obtained.
 	GiveUpStream(name string, generation uint32, index uint64, reason string)
-	// OnApplied has fn called after entries were applied, for as long as the log is there. It must not block.
+	// OnApplied registers fn to run after entries are applied, for the log's lifetime. fn must not
+	// block.
 	OnApplied(fn func())
 }
 
-// Sink takes the records of one stream of one partition. All methods may be called from several goroutines, and none of them waits for
-// somebody else.
+// Sink receives the records of one stream of one partition. Its methods must be safe for concurrent
+// use, and must not block.
 type Sink interface {
-	// Publish takes records, in order, and calls done once: with nil when all of them are where they belong, for good. After an error nothing
-	// that was published later is delivered, until Reset. A sink tries again by itself what may succeed later.
+	// Publish sends records in order, and calls done once: with nil when all are durably stored.
+	// After an error, no later record is delivered until Reset. The sink retries transient failures
+	// itself.
 	Publish(records []Record, done func(error))
-	// Reset gives up what was not confirmed, and makes the sink take records again.
+	// Reset discards unconfirmed records, and makes the sink accept records again.
 	Reset()
-	// Err is what keeps the sink from confirming, and since when; nil if nothing does.
+	// Err returns the error that keeps the sink from confirming, or nil, and when it began.
 	Err() (since time.Time, err error)
 }
 
-// Flusher is a Sink that gathers records before it confirms any. Flush is called when the publisher hands over nothing more until something is
-// confirmed: the sink should not wait for more. It must not block.
+// Flusher is a Sink that batches records before it confirms them. The publisher calls Flush when it
+// will send nothing more until a confirmation, so the sink should stop waiting. Flush must not
+// block.
 type Flusher interface{ Flush() }
 
-// Converter is a Sink that sends something other than the records that it gets. Status then counts
-// what Sent returns.
+// Converter is a Sink that sends the records in another form. [Status] then reports the counts from
+// Sent.
 type Converter interface {
 	Sent() (records, bytes uint64)
 }
@@ -57,7 +62,7 @@ type Converter interface {
 // called from any goroutine.
 type Throttler interface{ Throttled() bool }
 
-// PublisherOptions say what is published. Limit may be shared by several publishers; nil = unbounded. Zero values take the defaults.
+// PublisherOptions configures a [Publisher]. Zero values select the defaults.
 type PublisherOptions struct {
 	Source     Source
 	Name       string
@@ -65,16 +70,17 @@ type PublisherOptions struct {
 	Options    Options
 	Log        Log
 	Sink       Sink
-	// Archives are asked for when the log lacks what is to be published. nil = there are none.
+	// Archives, if not nil, is called when the log lacks an entry that must be published.
 	Archives func() []Archive
-	Limit    *rate.Limiter // bytes of records; its burst bounds nothing here but must be above 0
+	Limit    *rate.Limiter // record bytes per second, nil for no limit; may be shared; burst must be above 0
 
-	InFlightBytes int // of records that the sink has not confirmed. Default 4 MiB; one entry may go beyond it
-	ChunkBytes    int // of entries that are read, and of records that are handed over, at once. Default 256 KiB
-	// Gather is the time between two looks at the log while it grows: what is written meanwhile goes as one. The first entry after a
-	// while of silence goes at once, and so does what fills a chunk. Default 2 ms.
+	InFlightBytes int // limit on unconfirmed records, which one entry may exceed; default 4 MiB
+	ChunkBytes    int // size of one log read and of one Publish; default 256 KiB
+	// Gather is the interval between polls of a growing log; entries written meanwhile are sent
+	// together. The first entry after an idle period, and a full chunk, are sent immediately. The
+	// default and minimum is 2 ms.
 	Gather time.Duration
-	// Beat says when these looks are; publishers that share one look together. nil = one of its own.
+	// Beat aligns the polls of the publishers that share it. If it is nil, the publisher has its own.
 	Beat *Beat
 	// Feed is nil unless the stream is a change feed.
 	Feed *FeedOptions
@@ -84,45 +90,52 @@ type PublisherOptions struct {
 const (
 	StateRunning = "running"
 	StatePaused  = "paused"  // by an operator
-	StateWaiting = "waiting" // this replica does not lead, or has not begun the stream
-	StateFailing = "failing" // it tries again, Why says what is in the way
-	StateGap     = "gap"     // it runs, but a part of the log was given up: readers stop there and have to be seeded
-	// StateCatchingUp: it runs, and gets what the log was not kept for out of a log archive.
+	StateWaiting = "waiting" // this replica is not the leader, or has not started the stream
+	StateFailing = "failing" // retrying; Status.Why has the error
+	StateGap     = "gap"     // running, but log was discarded: readers stop there and need a resync
+	// StateCatchingUp means that the publisher reads released entries from a log archive.
 	StateCatchingUp = "catching-up"
 )
 
-// Status is what a publisher says about itself.
+// Status describes a publisher.
 type Status struct {
 	Source     Source
 	Name       string
 	Generation uint32
 	State      string
-	Why        string    // what a state other than running means here
-	Since      time.Time // of State
+	Why        string    // explanation of State
+	Since      time.Time // when State was entered
 	Confirmed  Progress
 	Read       uint64 // index of the newest entry that was read
-	// Reached is the stamp of the newest entry up to which everything is confirmed, 0 = none was since the publisher began. An idle partition
-	// writes entries too, so it goes on.
+	// Reached is the timestamp of the newest entry up to which all records are confirmed, or 0 if
+	// there is none yet. It advances on an idle partition too, which still logs entries.
 	Reached hlc.Timestamp
-	// Lag is the age of what is not confirmed, by the clock of this node; 0 when everything applied is confirmed.
+	// Lag is the age of the oldest unconfirmed entry by this node's clock, or 0 if there is none.
 	Lag            time.Duration
 	Records, Bytes uint64 // confirmed since the publisher began
 	InFlightBytes  int
 	Gap            *Gap
 	Archived       *Archived
-	// Settled is, for a change feed, the partition count at its replicated progress: the partition will
-	// never again publish keys that belong to others under that count. 0 = it has not begun, or stopped.
+	// Settled is the partition count at a change feed's replicated progress. The partition will
+	// never again publish keys that belong to other partitions under that count. Settled is 0 if
+	// the feed has not begun, or has stopped.
 	Settled int32
-	// Throttled: a quota delays the sink. That is no failure, and does not change State.
+	// Throttled is set while a quota delays the sink. That is not a failure, and does not change
+	// State.
 	Throttled bool
 }
 
-// Publisher tails the log of one partition after the progress of one stream, and brings it to a sink. Step is for one goroutine; Status,
-// Pause and Wake are for any.
+// Publisher tails one partition's log from a stream's progress, and sends the records to a sink.
+// Only one goroutine may call Run or Step; Status, Pause and Wake are safe for concurrent use.
 //
-//	(B1) Confirmed only grows within a term, and covers nothing that the sink has not confirmed, or that became no record.
-//	(B2) Records are handed over in order. When one fails, everything after the last confirmed one is handed over again, after a while.
-//	(B3) At most InFlightBytes and one entry are held, whatever the sink does; the log, not memory, is what waits.
+// (B1) Status.Confirmed only grows within a term, and covers only entries that the sink has
+// confirmed or that produced no record.
+//
+// (B2) Records are sent in order. After a failure and a backoff, all records after the last
+// confirmed one are sent again.
+//
+// (B3) At most InFlightBytes plus one entry are in memory, whatever the sink does. The backlog
+// stays in the log.
 type Publisher struct {
 	opts PublisherOptions
 	wake chan struct{} // capacity 1
@@ -133,18 +146,18 @@ type Publisher struct {
 	maxBytes int // see PublisherOptions.InFlightBytes
 	status   Status
 
-	// What follows belongs to Step.
+	// Only Step uses the remaining fields.
 	active    bool
 	session   uint64
 	term      uint64
 	cutter    *Cutter
-	window    []*span // handed over and not confirmed, in order
+	window    []*span // sent and not confirmed, in order
 	inFlight  int     // bytes of all sessions that the sink has not answered
 	confirmed Progress
 	reached   hlc.Timestamp
 	caughtUp  bool
-	full      bool      // the sink has to confirm something before more is handed over
-	notBefore time.Time // for the rate, or until the next try
+	full      bool      // the in-flight limit is reached
+	notBefore time.Time // end of the rate limit's delay, or of the backoff
 	backoff   retry.Backoff
 	failed    error // of the sink, until something is confirmed
 	logFailed error // of reading the log, until it succeeds
@@ -154,8 +167,8 @@ type Publisher struct {
 	bytes     uint64
 	gap       *Gap
 	archived  *Archived
-	past      *past     // nil: nothing is being read out of an archive
-	pastSince time.Time // when reading it began to fail, zero while it does not
+	past      *past     // the archive read in progress, or nil
+	pastSince time.Time // when archive reads began to fail, or zero
 	readers   sync.WaitGroup
 	feed      *ChangeFeed // as applied
 	settled   int32
@@ -163,7 +176,7 @@ type Publisher struct {
 	unchecked bool // a CheckedSink has not answered in this session
 }
 
-// span is what one call of Publish held, and up to where the log is done once it is confirmed.
+// span describes one call of Publish, and the progress that its confirmation establishes.
 type span struct {
 	progress Progress
 	first    hlc.Timestamp // of its first entry
@@ -182,13 +195,13 @@ type ack struct {
 const (
 	minRetry, maxRetry = 100 * time.Millisecond, 10 * time.Second
 	logRetry           = time.Second
-	// leastGather is the least time between two steps that somebody asks for.
+	// leastGather is the minimum interval between two steps that Wake triggers.
 	leastGather = 2 * time.Millisecond
-	// idleWait is how long a publisher sleeps when nobody wakes it; it then sees that it does not lead any more.
+	// idleWait is how long an idle publisher sleeps before it checks that its replica still leads.
 	idleWait = 500 * time.Millisecond
 )
 
-// NewPublisher returns a publisher that has done nothing yet.
+// NewPublisher returns a publisher. Drive it with Run or Step.
 func NewPublisher(opts PublisherOptions) *Publisher {
 	opts.InFlightBytes = cmp.Or(opts.InFlightBytes, 4<<20)
 	opts.ChunkBytes = cmp.Or(opts.ChunkBytes, 256<<10)
@@ -199,7 +212,8 @@ func NewPublisher(opts PublisherOptions) *Publisher {
 	return &Publisher{opts: opts, wake: make(chan struct{}, 1), maxBytes: opts.InFlightBytes}
 }
 
-// Run steps until ctx ends, and gives up what is not confirmed. Who has read an archive may still wait for remote files then: see Wait.
+// Run calls Step until ctx ends, and then discards unconfirmed records. Archive readers may still
+// be blocked on remote files when Run returns; see [Publisher.Wait].
 func (p *Publisher) Run(ctx context.Context) error {
 	defer func() {
 		p.endPast()
@@ -218,7 +232,7 @@ func (p *Publisher) Run(ctx context.Context) error {
 			return ctx.Err()
 		case <-timer.C:
 		case <-p.wake:
-			// Not for each of many small batches of entries.
+			// Wait briefly, so that many small batches of entries share one step.
 			timer.Reset(p.gather(began))
 			select {
 			case <-ctx.Done():
@@ -229,10 +243,10 @@ func (p *Publisher) Run(ctx context.Context) error {
 	}
 }
 
-// Wait returns when nothing of the publisher runs any more. It is for after Run.
+// Wait blocks until the publisher's background goroutines have exited. Call it after Run.
 func (p *Publisher) Wait() { p.readers.Wait() }
 
-// gather is how long to let come together what somebody wakes the publisher for, which has stepped at began.
+// gather returns how long to let entries accumulate after a Wake. The last step started at began.
 func (p *Publisher) gather(began time.Time) time.Duration {
 	now := time.Now()
 	if p.full {
@@ -241,7 +255,7 @@ func (p *Publisher) gather(began time.Time) time.Duration {
 	return p.opts.Beat.Wait(now, p.opts.Gather)
 }
 
-// Wake makes Run step: something was applied. It does not block.
+// Wake tells Run that there may be new work. It does not block.
 func (p *Publisher) Wake() {
 	select {
 	case p.wake <- struct{}{}:
@@ -249,7 +263,8 @@ func (p *Publisher) Wake() {
 	}
 }
 
-// Pause stops reading the log, with a reason; "" goes on. What the sink has is still confirmed.
+// Pause stops reading the log for the given reason, or resumes if reason is "". Records that were
+// already sent are still confirmed.
 func (p *Publisher) Pause(reason string) {
 	p.mu.Lock()
 	p.pause = reason
@@ -257,7 +272,7 @@ func (p *Publisher) Pause(reason string) {
 	p.Wake()
 }
 
-// Limit sets how many bytes may be unconfirmed from now on, in place of InFlightBytes.
+// Limit changes PublisherOptions.InFlightBytes.
 func (p *Publisher) Limit(bytes int) {
 	p.mu.Lock()
 	p.maxBytes = bytes
@@ -271,7 +286,7 @@ func (p *Publisher) Status() Status {
 	return p.status
 }
 
-// Step does what can be done now, and returns how long nothing needs to be done unless Wake is called. Its work is bounded: one chunk.
+// Step publishes at most one chunk, and returns how long the caller may sleep unless Wake is called.
 func (p *Publisher) Step(now time.Time) time.Duration {
 	p.confirm(now)
 	state, why, wait := p.step(now)
@@ -303,12 +318,12 @@ func (p *Publisher) step(now time.Time) (state, why string, wait time.Duration) 
 	}
 	if p.full = p.inFlight >= maxBytes; p.full || p.broken != nil {
 		if _, err := p.opts.Sink.Err(); err != nil || p.broken != nil {
-			p.endPast() // it would hold what it has read for as long as that lasts
+			p.endPast() // or the archive reader would pin its buffers for the whole outage
 		}
 		if f, ok := p.opts.Sink.(Flusher); ok {
 			f.Flush()
 		}
-		return p.running(idleWait) // the sink's answer wakes
+		return p.running(idleWait) // the sink's confirmation calls Wake
 	}
 	more, err := p.send(now)
 	p.logFailed = err
@@ -326,7 +341,7 @@ func (p *Publisher) step(now time.Time) (state, why string, wait time.Duration) 
 	return p.running(idleWait)
 }
 
-// running tells apart how a publisher runs that neither waits nor is paused.
+// running returns the state of a publisher that leads its stream and is not paused.
 func (p *Publisher) running(wait time.Duration) (state, why string, _ time.Duration) {
 	if _, err := p.opts.Sink.Err(); err != nil {
 		return StateFailing, err.Error(), wait
@@ -362,7 +377,7 @@ func (p *Publisher) running(wait time.Duration) (state, why string, _ time.Durat
 	return StateRunning, why, wait
 }
 
-// confirm takes what the sink has answered.
+// confirm processes the sink's acknowledgements.
 func (p *Publisher) confirm(now time.Time) {
 	p.mu.Lock()
 	acks := p.acks
@@ -397,14 +412,14 @@ func (p *Publisher) confirm(now time.Time) {
 	}
 }
 
-// fail ends the session: B2. The next one begins after a while, which grows.
+// fail ends the session (B2). The next one begins after an exponential backoff.
 func (p *Publisher) fail(now time.Time, err error) {
 	p.end()
 	p.failed = err
 	p.notBefore = now.Add(p.backoff.Next(minRetry, maxRetry))
 }
 
-// end gives up what is not confirmed.
+// end ends the session, and discards its unconfirmed records.
 func (p *Publisher) end() {
 	p.endPast()
 	if p.active {
@@ -417,8 +432,8 @@ func (p *Publisher) end() {
 	p.session++
 }
 
-// follow holds the session to what the log says: it ends when this replica does not lead, or the stream was moved. It returns why there can
-// be none.
+// follow ends the session if this replica lost its leadership, or the stream's progress jumped. It
+// returns the reason that no session can run, or "".
 func (p *Publisher) follow() (why string) {
 	term, ok := p.opts.Log.Serving()
 	if !ok {
@@ -434,7 +449,7 @@ func (p *Publisher) follow() (why string) {
 	if p.opts.Feed != nil {
 		p.feed = st.ChangeFeed
 	}
-	// Beyond what we have confirmed the state is only when it was moved: the log was given up, or broken off.
+	// The replicated progress is ahead of ours only after a jump: the log was discarded or broken off.
 	moved := st.Progress.Scanned > p.confirmed.Scanned || st.Progress.Sent.Compare(p.confirmed.Sent) > 0
 	if term == p.term && !moved {
 		return ""
@@ -458,7 +473,7 @@ func (p *Publisher) state() (State, bool) {
 	return streams[i], true
 }
 
-// begin starts a session after what is confirmed.
+// begin starts a session after the confirmed progress.
 func (p *Publisher) begin() {
 	p.opts.Sink.Reset()
 	p.active = true
@@ -477,7 +492,8 @@ func (p *Publisher) begin() {
 	}
 }
 
-// send reads a chunk of the log and hands its records over. It returns whether there is likely more: less than half a chunk is all that there was.
+// send reads a chunk of the log and passes its records to the sink. It reports whether more entries
+// are likely: a read of less than half a chunk has reached the end.
 func (p *Publisher) send(now time.Time) (more bool, err error) {
 	if err := p.readBackfill(now); err != nil {
 		return false, err
@@ -523,7 +539,7 @@ func (p *Publisher) send(now time.Time) (more bool, err error) {
 		read += len(e.Data)
 		made, err := p.cutter.Cut(e.Index, e.Term, e.Data)
 		if err != nil {
-			p.broken = err // what comes before it is published
+			p.broken = err // the entries before it are still published
 			break
 		}
 		add(made)
@@ -534,11 +550,12 @@ func (p *Publisher) send(now time.Time) (more bool, err error) {
 	return read >= p.opts.ChunkBytes/2 && p.broken == nil, nil
 }
 
-// hand gives records to the sink. Without records the progress is that of what was handed over before.
+// hand passes records to the sink. A span without records normally adds its progress to the
+// previous span, or is confirmed immediately if none is pending.
 func (p *Publisher) hand(now time.Time, records []Record, s *span) {
 	s.records = uint64(len(records))
 	switch n := len(p.window); {
-	case len(records) > 0 || n == 0 && p.feed != nil && (!p.feed.Begun || p.unchecked): // a feed needs an answer of its sink
+	case len(records) > 0 || n == 0 && p.feed != nil && (!p.feed.Begun || p.unchecked): // a feed needs a reply from its sink
 		p.window = append(p.window, s)
 		p.inFlight += s.bytes
 		p.spend(now, s.bytes)
@@ -557,7 +574,7 @@ func (p *Publisher) hand(now time.Time, records []Record, s *span) {
 	}
 }
 
-// spend takes bytes from the rate. They have gone already: the next ones wait.
+// spend charges bytes that were already sent to the rate limit, which delays the next send.
 func (p *Publisher) spend(now time.Time, bytes int) {
 	if next := reserve(p.opts.Limit, now, bytes); !next.IsZero() {
 		p.notBefore = next

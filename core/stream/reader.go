@@ -2,8 +2,9 @@ package stream
 
 import "fmt"
 
-// Reader is the reader's rule (S1) for one source partition. Its zero value takes nothing: a reader starts at the position that its seed, or
-// what it has stored, says. It is not safe for concurrent use.
+// Reader implements the reader's rule (S1) for one source partition. The zero value accepts
+// nothing: a reader starts from a stored position, or from that of its initial sync. A Reader is
+// not safe for concurrent use.
 type Reader struct {
 	last Position
 }
@@ -11,15 +12,15 @@ type Reader struct {
 // NewReader returns a reader that has seen everything up to last.
 func NewReader(last Position) Reader { return Reader{last: last} }
 
-// Last is the place up to which everything was taken.
+// Last returns the position up to which all records were accepted.
 func (r *Reader) Last() Position { return r.last }
 
-// GapError says that records are missing: the partition must stop and be seeded anew.
+// GapError reports missing records. The partition must stop and be resynced.
 type GapError struct {
 	Source
-	Last   Position // everything up to here was taken
-	At     Position // the record that does not follow
-	Prev   Position // what it follows
+	Last   Position // the last accepted position
+	At     Position // the record after the gap
+	Prev   Position // that record's predecessor
 	Reason string
 }
 
@@ -28,8 +29,9 @@ func (e *GapError) Error() string {
 		e.Cluster, e.Table, e.Partition, e.At, e.Prev, e.Last, e.Reason)
 }
 
-// Accept says whether a record is to be applied. False and no error: it was taken before, or its stream is over. A *GapError: something is
-// missing before it; the reader stays where it is. After true the reader counts the record as taken.
+// Accept reports whether a record should be applied, and if so advances the reader past it. It
+// returns false and no error for a duplicate, or a record of an earlier generation or epoch. If
+// records are missing before h, it returns a [*GapError] and does not advance.
 func (r *Reader) Accept(h *Header) (bool, error) {
 	if h.Compare(r.last) <= 0 {
 		return false, nil // S1: also everything of a lower generation or epoch

@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// How a change feed knows that its topic still has what was confirmed, and nothing else (F7).
+// Receipts let a change feed verify that its topic has the confirmed records, and no others (F7).
 
 // Receipt identifies a change feed's topic, and its last confirmed record there. It is part of the
-// replicated progress from cluster version 3 on. The zero value knows nothing.
+// replicated progress from cluster version 3 on. The zero value identifies no topic.
 type Receipt struct {
 	Cluster string `json:"cluster"`         // Kafka's cluster id
 	Topic   string `json:"topic,omitempty"` // Kafka's topic id; "" before Kafka 2.8
@@ -23,11 +23,11 @@ type Receipt struct {
 	Resynced bool `json:"resynced,omitempty"`
 }
 
-// ErrDiverged reports a feed's topic that has lost confirmed records, or has records of a history that
-// its table has lost. The feed stops for good.
+// ErrDiverged means that a feed's topic has lost confirmed records, or has records of a history
+// that its table has lost. The feed stops permanently.
 var ErrDiverged = errors.New("the topic no longer matches the table")
 
-// FeedSession is what a CheckedSink needs to know of the partition that it publishes.
+// FeedSession describes the published partition to a [CheckedSink].
 type FeedSession struct {
 	Receipt    Receipt // of the progress that the session continues
 	Source     PartitionOf
@@ -36,15 +36,15 @@ type FeedSession struct {
 	History func() (Trail, int32)
 }
 
-// CheckedSink is a FencedSink that compares its topic with a receipt before it confirms anything, also
-// no records. Err wraps ErrDiverged if they differ.
+// CheckedSink is a FencedSink that compares its topic with a receipt before it confirms any
+// Publish, even an empty one. Err wraps ErrDiverged if they differ.
 type CheckedSink interface {
 	FencedSink
 	// Continue is called before each Begin.
 	Continue(FeedSession)
 	// Receipt covers at least the records that the sink has confirmed.
 	Receipt() Receipt
-	// Caveat says what the sink cannot check, or is "".
+	// Caveat describes any check that the sink cannot perform, or returns "".
 	Caveat() string
 }
 
@@ -73,7 +73,8 @@ func (p *Publisher) continueFeed() {
 	}
 }
 
-// receipt returns what goes into the progress. A log has timelines only at cluster version 3.
+// receipt returns the receipt to store in the progress. That needs cluster version 3, from which on
+// a log has timelines.
 func (p *Publisher) receipt() Receipt {
 	if sink, ok := p.opts.Sink.(CheckedSink); ok && !p.timelines().IsZero() {
 		return sink.Receipt()
@@ -81,8 +82,8 @@ func (p *Publisher) receipt() Receipt {
 	return Receipt{}
 }
 
-// stopIfDiverged returns the sink's ErrDiverged, and has the log remember it: the evidence may not
-// outlast the topic's retention.
+// stopIfDiverged returns the sink's ErrDiverged, if any, and records it in the log as a gap,
+// because the evidence may not outlast the topic's retention.
 func (p *Publisher) stopIfDiverged() error {
 	_, err := p.opts.Sink.Err()
 	if !errors.Is(err, ErrDiverged) {

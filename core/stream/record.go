@@ -24,20 +24,20 @@ const (
 	MaxRecordBytes = HeaderBytes + mutation.MaxEntryBytes
 )
 
-// Kind says what a record is for. A reader that meets an unknown kind must stop, not skip.
+// Kind is the type of a record. A reader that meets an unknown kind must stop, not skip.
 type Kind uint8
 
 // The kinds of version 1.
 const (
-	KindEntry    Kind = 1 // an entry, or a part of one; its body is a mutation entry
-	KindHandOver Kind = 2 // the partition goes on under a new epoch, nothing was lost; no body
-	KindCut      Kind = 3 // a barrier of a cut, or its release, see Cut; its body is the mutation entry. Only streams with Options.Cuts have them
-	KindLoad     Kind = 4 // the partition has taken in a bulk load; its body is the JSON of a Load
-	KindSplit    Kind = 5 // the partition has given half of its rows to a child; its body is the JSON of a Split
+	KindEntry    Kind = 1 // an entry or a part of one; the body is a mutation entry
+	KindHandOver Kind = 2 // the partition continues under a new epoch without loss; no body
+	KindCut      Kind = 3 // a cut's barrier or release (only with Options.Cuts); the body is its entry
+	KindLoad     Kind = 4 // the partition ingested a bulk load; the body is a Load as JSON
+	KindSplit    Kind = 5 // the partition split; the body is a Split as JSON
 )
 
-// Position is the place of a record in the stream of one partition. Positions of one partition are totally ordered by Compare. The zero
-// value is before every record.
+// Position locates a record in the stream of one partition. Compare orders a partition's positions
+// totally. The zero value precedes every record.
 type Position struct {
 	Generation uint32 // of the stream, from 1
 	Epoch      uint32 // of the partition, from 1
@@ -50,12 +50,13 @@ func (p Position) Compare(q Position) int {
 	return cmp.Or(cmp.Compare(p.Generation, q.Generation), cmp.Compare(p.Epoch, q.Epoch), cmp.Compare(p.Index, q.Index), cmp.Compare(p.Part, q.Part))
 }
 
-// End is behind every record of p's generation: a target that stores it takes nothing more of what it was sent.
+// End returns the position after every record of p's generation. A target that stores it accepts no
+// more records of that generation.
 func (p Position) End() Position {
 	return Position{Generation: p.Generation, Epoch: math.MaxUint32, Index: math.MaxUint64, Part: math.MaxUint32}
 }
 
-// Ended says whether p is an End. Only a seed leads on from there.
+// Ended reports whether p is a result of End. Only a resync continues from there.
 func (p Position) Ended() bool { return p == p.End() }
 
 // String is generation.epoch/index or generation.epoch/index+part.
@@ -69,8 +70,8 @@ func (p Position) String() string {
 	return fmt.Sprintf("%d.%d/%d", p.Generation, p.Epoch, p.Index)
 }
 
-// PositionBytes is the length of a position in own records and between nodes: generation, epoch, index and part, big-endian. A record's header
-// holds them in another order.
+// PositionBytes is the length of a position in metadata keys and between nodes: generation, epoch,
+// index and part, big-endian. Record headers have their own layout.
 const PositionBytes = 4 + 4 + 8 + 4
 
 // AppendPosition encodes p at the end of dst.
@@ -81,7 +82,7 @@ func AppendPosition(dst []byte, p Position) []byte {
 	return binary.BigEndian.AppendUint32(dst, p.Part)
 }
 
-// ParsePosition decodes the first PositionBytes of b, which must be there.
+// ParsePosition decodes the first PositionBytes of b. It panics if b is shorter.
 func ParsePosition(b []byte) Position {
 	be := binary.BigEndian
 	return Position{Generation: be.Uint32(b), Epoch: be.Uint32(b[4:]), Index: be.Uint64(b[8:]), Part: be.Uint32(b[16:])}
@@ -102,7 +103,8 @@ type Header struct {
 	Last    bool // no further part of the entry follows
 	Source
 	Position
-	// Prev is the place of the record before this one, in the same generation. A stream that starts names the place that it starts after.
+	// Prev is the position of the previous record, in the same generation. In a stream's first
+	// record, it is the position after which the stream starts.
 	Prev Position
 }
 
@@ -110,8 +112,8 @@ type Header struct {
 type Record struct {
 	Header
 	Body []byte
-	// Timelines are those of the log from Prev to the record (S7), none before cluster version 3.
-	// They are not part of the encoded record: a Kafka header or a segment's index carries them.
+	// Timelines covers the log from Prev to this record (S7), and is empty before cluster version
+	// 3. It is not encoded with the record: a Kafka header or a segment's index carries it.
 	Timelines Timelines
 }
 
@@ -140,7 +142,7 @@ func Append(dst []byte, r *Record) []byte {
 	return append(dst, r.Body...)
 }
 
-// Decode reads a record. The body aliases data; it is not decoded, see Record.Entry.
+// Decode parses a record's header. The body aliases data and is not parsed; see [Record.Entry].
 func Decode(data []byte) (Record, error) {
 	var r Record
 	switch {
@@ -174,7 +176,7 @@ func Decode(data []byte) (Record, error) {
 	return r, nil
 }
 
-// check refuses what no writer makes.
+// check rejects headers that no writer produces.
 func (r *Record) check(flags byte) error {
 	switch {
 	case r.Kind < KindEntry || r.Kind > KindSplit:

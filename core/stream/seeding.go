@@ -10,66 +10,72 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
-// Seeding is the seed of one source partition at one target partition: an own record of the target partition, from the start of the seed
-// until the next one replaces it.
+// Seeding is the state of a sync (an initial sync or a resync) from one source partition to one
+// target partition. The target stores it in a metadata key until the next sync replaces it.
 //
-// (S4) What the seed's source does not have any more is gone. From the start of the seed on, a received mutation of an origin that stands in
-// the vector, at or below what stands there, is dropped if it belongs to what the seed covers: it is in the seed, or the source has seen
-// it replaced or deleted.
+// (S4) A row that the source no longer has was deleted. From the start of the sync, the target
+// drops a received mutation if the sync covers its key, and its timestamp is at or below its
+// origin's entry in Vector: either the sync copies that mutation, or the source has seen it
+// overwritten or deleted.
 type Seeding struct {
 	Source     PartitionOf `json:"source"`
 	Partitions int32       `json:"partitions"` // of the source's table; a split record doubles it
-	// Prefixes of hash keys that the seed brings, none = all.
+	// Prefixes limits the sync to hash keys with these prefixes. Empty means all keys.
 	Prefixes [][]byte `json:"prefixes,omitempty"`
-	// Begun is the target's clock when the first attempt of the seed began. Rows that were written later are never taken for what the table
-	// held before it was linked.
+	// Begun is the target's clock when the sync's first attempt began. Rows written later are never
+	// mistaken for rows that the table had before it was linked.
 	Begun hlc.Timestamp `json:"begun"`
-	// Position and Closed are those of the oldest snapshot that the rows come from: what the target holds when the seed is done.
+	// Position and Closed are those of the oldest source snapshot that the rows come from. The
+	// target stores them when the sync finishes.
 	Position Position      `json:"position"`
 	Closed   hlc.Timestamp `json:"closed"`
-	// Newest is that of the newest snapshot: up to there some rows may be ahead of Position.
+	// Newest is the position of the newest snapshot. Some rows may be ahead of Position, up to here.
 	Newest Position `json:"newest,omitzero"`
 	// Trail identifies the history of that snapshot, zero if the source has no timelines.
 	Trail Trail `json:"trail,omitzero"`
-	// Vector is, by origin, up to where the snapshot has everything.
+	// Vector has, for each origin cluster, the time up to which the snapshot has all its writes.
 	Vector []Origin `json:"vector,omitempty"`
-	// Restored: the source was set back to an older state then. It has decided about all that was written up to that moment, by whomever.
+	// Restored is when the source was restored to an older state, or 0. The source is authoritative
+	// for all writes up to that time, from any cluster.
 	Restored hlc.Timestamp `json:"restored,omitempty"`
-	// Next: the rows below are seeded.
+	// Next is the resume key: the rows below it have been synced.
 	Next []byte `json:"next,omitempty"`
-	// Done: all rows are seeded and the position is set.
+	// Done is set once all rows are synced and the position is stored.
 	Done bool `json:"done,omitempty"`
-	// Yield counts how often the target was given up while it was away, as its control plane does: rows of its own that the source never got
-	// gave way in the seed of that number.
+	// Yield is the control plane's count of the failovers that fenced off the target. The sync with
+	// that count rolls back the target's own writes that the source never received.
 	Yield int64 `json:"yield,omitempty"`
-	// Yielded is the Yield of the newest seed that had ended when this one began: up to there nothing is to give way once more.
+	// Yielded is the Yield of the newest sync that had finished when this one began. Rollbacks up
+	// to that count are not repeated.
 	Yielded int64 `json:"yielded,omitempty"`
-	// Number is that of the seed which the target's control plane has asked for, see metaapi.Inbound. Where the source was given up since, it brings nothing.
+	// Number identifies the sync that the target's control plane requested; see metaapi.Inbound. If
+	// the source has been fenced off since, the sync copies nothing.
 	Number int64 `json:"number,omitempty"`
-	// Version grows with each state that is stored, from seed to seed: one that was long on its way does not take the place of a newer one.
+	// Version increases with each stored state, across syncs, so that a delayed update cannot
+	// replace a newer one.
 	Version int64 `json:"version,omitempty"`
-	// First: no seed of this source was ever done here before.
+	// First is set if no sync from this source has finished here before.
 	First bool `json:"first,omitempty"`
-	// MissedSplit: Partitions was raised without the split record, so the position is of no use until
-	// the next seed. See SkippedSplits.
+	// MissedSplit is set if Partitions was raised without the split record, which makes the
+	// position unusable until the next sync. See SkippedSplits.
 	MissedSplit bool `json:"missed_split,omitempty"`
 
 	Lineage
 }
 
-// SeedID names the seed that a request belongs to. Begun is 0 in requests of earlier releases.
+// SeedID identifies the sync that a request belongs to. Begun is 0 in requests of earlier releases.
 type SeedID struct {
 	Source PartitionOf
 	Begun  hlc.Timestamp
 }
 
-// Origin is up to where everything of one cluster's own clients is held.
+// Origin is a vector entry: all writes of the cluster's own clients up to Closed are present.
 type Origin struct {
 	Cluster uint8         `json:"cluster"`
 	Closed  hlc.Timestamp `json:"closed"`
 }
 
-// VectorOf is a vector as a Seeding holds it, by cluster.
+// VectorOf converts a map to the form of Seeding.Vector, sorted by cluster.
 func VectorOf(v map[uint8]hlc.Timestamp) []Origin {
 	var out []Origin
 	for c, t := range v {
@@ -79,8 +85,8 @@ func VectorOf(v map[uint8]hlc.Timestamp) []Origin {
 	return out
 }
 
-// Bound is up to where the source decides about rows of an origin, 0 if it does not. Rows without an origin, as a load makes them, count as old as
-// can be.
+// Bound returns the time up to which the source is authoritative for an origin's rows, or 0. Rows
+// without an origin, as a load may create, count as arbitrarily old.
 func (s *Seeding) Bound(origin uint8) hlc.Timestamp {
 	for _, o := range s.Vector {
 		if o.Cluster == origin {
@@ -90,13 +96,13 @@ func (s *Seeding) Bound(origin uint8) hlc.Timestamp {
 	return s.Restored
 }
 
-// Covers says whether the seed decides about a row of this key and timetag (S4).
+// Covers reports whether the sync is authoritative for a row with this key and timetag (S4).
 func (s *Seeding) Covers(key []byte, tag hlc.Timetag) bool {
 	bound := s.Bound(tag.Cluster())
 	return bound != 0 && tag.Timestamp() <= bound && s.Takes(key)
 }
 
-// Takes says whether the seed brings rows of this key.
+// Takes reports whether the sync includes this key.
 func (s *Seeding) Takes(key []byte) bool {
 	hashKey, sortKey, err := keys.Split(key)
 	if err != nil || s.Partitions <= 0 || keys.PartitionOf(keys.Hash(keys.RouteKey(hashKey, sortKey)), s.Partitions) != s.Source.Partition {
@@ -108,7 +114,8 @@ func (s *Seeding) Takes(key []byte) bool {
 	return slices.ContainsFunc(s.Prefixes, func(p []byte) bool { return len(hashKey) >= len(p) && string(hashKey[:len(p)]) == string(p) })
 }
 
-// Brings says whether the seed brings all rows whose hash keys begin with one of prefixes, none = all rows.
+// Brings reports whether the sync includes all hash keys that begin with one of prefixes. Empty
+// prefixes mean all keys.
 func (s *Seeding) Brings(prefixes [][]byte) bool {
 	if len(s.Prefixes) == 0 || len(prefixes) == 0 {
 		return len(s.Prefixes) == 0
@@ -118,7 +125,7 @@ func (s *Seeding) Brings(prefixes [][]byte) bool {
 	})
 }
 
-// Check says what is wrong with a seeding that somebody sent.
+// Check validates a Seeding that was received in a request.
 func (s *Seeding) Check() error {
 	switch {
 	case s.Source.Cluster == 0 || s.Source.Cluster > hlc.MaxClusterID:
@@ -134,8 +141,8 @@ func (s *Seeding) Check() error {
 // Class returns the keys of the source partition.
 func (s *Seeding) Class() KeyClass { return KeyClass{s.Source.Partition, s.Partitions} }
 
-// versionsPerSplit exceeds the number of states that one seed can store, so a seed that began before
-// a split cannot replace the records after it.
+// versionsPerSplit exceeds the number of states that one sync can store, so a sync that began
+// before a split cannot replace the states stored after it.
 const versionsPerSplit = 1 << 32
 
 // Halves returns the records of the source partition and of its child after a split.
@@ -148,9 +155,10 @@ func (s *Seeding) Halves() (parent, child Seeding) {
 	return parent, child
 }
 
-// SkippedSplits says that a source partition is about to be seeded under the partition count To. A
-// position that covers it under a lower count will never get its split records. It is divided as
-// they would have done it, and all parts are marked with Seeding.MissedSplit.
+// SkippedSplits announces that a source partition is about to be synced under the partition count
+// To. A position that covers the partition under a lower count will never get its split records.
+// The target divides that position as the records would have, and marks all parts with
+// Seeding.MissedSplit.
 type SkippedSplits struct {
 	Source   PartitionOf `json:"source"`
 	Original int32       `json:"original"` // of the source's table
@@ -158,7 +166,7 @@ type SkippedSplits struct {
 	To       int32       `json:"to"`
 }
 
-// Check reports counts that no splits connect.
+// Check returns an error if the source is invalid, or no splits lead from Original through From to To.
 func (s *SkippedSplits) Check() error {
 	if s.Source.Cluster == 0 || s.Source.Cluster > hlc.MaxClusterID || s.Source.Table <= 0 || s.Source.Partition < 0 ||
 		s.Source.Partition >= s.From || !SplitsTo(s.Original, s.From) || !SplitsTo(s.From, s.To) {

@@ -80,7 +80,7 @@ func (c *Cutter) splitRecord(index uint64) ([]Record, error) {
 	return []Record{{Header: h, Body: body}}, err
 }
 
-// joinSplit stands in for the entry of a split. A Cutter reads only its timestamp.
+// joinSplit returns a placeholder for the entry of a split. A Cutter reads only its timestamp.
 func joinSplit(r *Record) ([]byte, error) {
 	s, err := r.Split()
 	var b mutation.Builder

@@ -11,26 +11,28 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 )
 
-// State is how far one outgoing stream of a partition has come. It is an own record of the partition: every member has the same.
+// State is the progress of one outgoing stream of a partition. It is stored in a metadata key, and
+// so replicated.
 type State struct {
 	Name       string // unique within the table
 	Generation uint32
 	Progress   Progress
-	Gap        *Gap // the newest one of this generation, nil if there was none
-	// Archived is set while the stream has to get entries out of a log archive of the table, nil while it does not.
+	Gap        *Gap // the newest gap of this generation, or nil
+	// Archived is non-nil while the stream must read entries from one of the table's log archives.
 	Archived *Archived
 	// ChangeFeed is nil for other streams.
 	ChangeFeed *ChangeFeed
 }
 
-// Archived says that a part of the log was let go before the sink had it, because a log archive of the table leads on from there.
+// Archived records that log entries were released before the sink had them, because a log archive
+// of the table can supply them.
 type Archived struct {
 	Reason string
-	UpTo   uint64        // index: what is behind it is held for the stream again
-	Since  hlc.Timestamp // nothing that the sink lacked then is stamped earlier
+	UpTo   uint64        // last released index; later entries are retained for the stream again
+	Since  hlc.Timestamp // lower bound on the timestamps of the entries that the sink lacked
 }
 
-// Released is the index up to which the log is not held for the stream.
+// Released returns the index up to which the log need not be retained for the stream.
 func (s *State) Released() uint64 {
 	if s.Stopped() {
 		return math.MaxUint64
@@ -41,20 +43,23 @@ func (s *State) Released() uint64 {
 	return max(s.Progress.Scanned, s.Archived.UpTo)
 }
 
-// Gap says that a part of the log was given up before the sink had it. Who reads the stream stops there and has to be seeded.
+// Gap records that log entries were discarded before the sink had them. Readers stop at the gap,
+// and need a resync.
 type Gap struct {
 	Reason string
-	From   Position // everything up to it was confirmed by the sink
-	To     Position // the stream goes on after it; no record has this position
+	From   Position // the sink confirmed all records up to here
+	To     Position // the stream resumes after here; no record has this position
 }
 
-// LogEntry is an applied entry of a partition's log. Data is what Cutter.Cut takes: nobody changes it, and the reader must not either.
+// LogEntry is an applied entry of a partition's log. Data is the input to [Cutter.Cut]; it is
+// shared, and must not be modified.
 type LogEntry struct {
 	Index, Term uint64
 	Data        []byte
 }
 
-// ErrTruncated: the wanted entries are not in the log any more. The stream goes on where its State says.
+// ErrTruncated means that the requested entries are no longer in the log. The stream's State
+// determines where it resumes.
 var ErrTruncated = errors.New("the log no longer has these entries")
 
 // PartitionOf names a partition of another cluster's table.
@@ -72,7 +77,7 @@ func (p PartitionOf) appendText(dst []byte) []byte {
 	return strconv.AppendInt(dst, int64(p.Partition), 10)
 }
 
-// ParsePartitionOf reads what String has written, and nothing else.
+// ParsePartitionOf parses exactly the format of [PartitionOf.String].
 func ParsePartitionOf(text string) (PartitionOf, error) {
 	var numbers [3]int64
 	rest := text
@@ -88,57 +93,61 @@ func ParsePartitionOf(text string) (PartitionOf, error) {
 	return p, nil
 }
 
-// Of is the partition that a record comes from.
+// Of returns the partition that a record comes from.
 func (s Source) Of() PartitionOf {
 	return PartitionOf{Cluster: s.Cluster, Table: s.Table, Partition: s.Partition}
 }
 
-// Stored is what a target partition has received of a source partition.
+// Stored is a target partition's record of the data received from one source partition.
 type Stored struct {
 	Source PartitionOf
 	Position
-	// Closed is the newest closed timestamp received: everything that the source's own clients wrote up to it is here, as far as it belongs
-	// to the target partition. 0 = none was received.
+	// Closed is the newest closed timestamp received, or 0. The target partition has its share of
+	// all writes that the source's own clients made up to that time.
 	Closed hlc.Timestamp
-	// Yield and Seed are the Yield and the Number of the newest seed from there, if it has ended: see Seeding.
+	// Yield and Seed are Seeding.Yield and Seeding.Number of the newest sync, if it has finished.
 	Yield, Seed int64
-	// Seeding: a seed from there was begun, and has not ended. Until one has, nothing is taken.
+	// Seeding is set while a sync from the source is unfinished. No records are accepted meanwhile.
 	Seeding bool
-	// Loads are the timetags of bulk loads of the source's cluster whose records may be passed: the partition has begun to take them in, or has.
+	// Loads are the timetags of the source cluster's bulk loads that the partition is ingesting or
+	// has ingested. The stream may proceed past their records.
 	Loads []hlc.Timetag `json:",omitempty"`
-	// Lacks is that of such a load that was given up after that, 0 = none: its rows come with a seed, and nothing is taken of the stream before.
+	// Lacks is the timetag of such a load that was later aborted, or 0. No records are accepted
+	// until a resync has copied its rows.
 	Lacks hlc.Timetag `json:",omitempty"`
-	// Newest is up to where some rows may be ahead of the position, because the last seed brought them out of later snapshots.
+	// Newest is the position of the last sync's newest snapshot. Some rows may be ahead of
+	// Position, up to here.
 	Newest Position
-	// Partitions and MissedSplit are those of the source's Seeding; 0 = there is none.
+	// Partitions and MissedSplit are copied from the source's Seeding, and zero without one.
 	Partitions  int32 `json:",omitempty"`
 	MissedSplit bool  `json:",omitempty"`
-	// Trail identifies the source's history that the rows are from, zero if that is not known.
+	// Trail identifies the source history that the rows come from, and is zero if unknown.
 	Trail Trail `json:",omitzero"`
 }
 
-// Passes says whether the partition may go on behind the record of a load: it takes part in it, or has its rows from a seed.
+// Passes reports whether the partition may proceed past the record of a load: it takes part in the
+// load, or has the rows from a sync.
 func (s *Stored) Passes(l *Load) bool {
 	return s.Closed >= l.Timetag.Timestamp() || slices.Contains(s.Loads, l.Timetag)
 }
 
-// Conflict is a received mutation that lost against what was stored.
+// Conflict is a received mutation that lost to the stored row under last-write-wins.
 type Conflict struct {
 	Key          []byte // encoded, see package keys
 	Stored, Lost hlc.Timetag
 }
 
-// Outcome is what becomes of an advance.
+// Outcome is the decision of [Judge] about a delivery.
 type Outcome int
 
 // The outcomes.
 const (
-	Apply  Outcome = iota // it follows what is stored: apply it, and store to
-	Drop                  // it has been applied
-	Refuse                // something between is missing, or its sender believes in a position that never was
+	Apply  Outcome = iota // the delivery continues the stored position: apply it, and store its end
+	Drop                  // the delivery was already applied
+	Refuse                // records are missing, or the sender assumes a position that was never stored
 )
 
-// String is for people.
+// String returns the outcome's name.
 func (o Outcome) String() string {
 	switch o {
 	case Apply:
@@ -151,8 +160,8 @@ func (o Outcome) String() string {
 	return fmt.Sprintf("outcome %d", int(o))
 }
 
-// Judge is the target's rule (S2): an advance from one position to another is applied when the stored position equals from, dropped when it
-// is at or above to, and refused otherwise.
+// Judge implements the target's rule (S2). A delivery that leads from one position to another is
+// applied if stored equals from, dropped if stored is at or after to, and refused otherwise.
 func Judge(stored, from, to Position) Outcome {
 	switch {
 	case stored.Compare(to) >= 0:

@@ -15,7 +15,7 @@ type TimelineID uint64
 // String is 16 hex digits.
 func (id TimelineID) String() string { return fmt.Sprintf("%016x", uint64(id)) }
 
-// ParseTimelineID reads what String has written.
+// ParseTimelineID parses exactly the format of [TimelineID.String], and rejects 0.
 func ParseTimelineID(text string) (TimelineID, error) {
 	id, err := strconv.ParseUint(text, 16, 64)
 	if err != nil || id == 0 || TimelineID(id).String() != text {
@@ -33,7 +33,7 @@ type Timeline struct {
 }
 
 // Timelines are consecutive timelines of one log, oldest first. The log before the first one is
-// unknown, and the zero value knows nothing. A value is immutable and comparable.
+// unknown, and the zero value is empty. A value is immutable and comparable.
 type Timelines struct {
 	packed string // the binary form
 }
@@ -180,7 +180,7 @@ func (t *Timelines) UnmarshalText(text []byte) (err error) {
 	return err
 }
 
-// Trail is what is known about one history of a log: its timelines, up to the entry at Index.
+// Trail identifies one history of a log by its timelines, up to the entry at Index.
 type Trail struct {
 	Timelines Timelines `json:"timelines"`
 	Index     uint64    `json:"index"`
@@ -215,9 +215,9 @@ func (t Trail) Shared(o Trail) uint64 {
 	return 0
 }
 
-// Admits reports whether a stretch of log may be of t's history. The stretch follows the entry at
-// prev, and has all its timelines from there on. So a stretch that knows no timeline where t knows
-// one is of another history: that of a disk image from before cluster version 3.
+// Admits reports whether a stretch of log may belong to t's history. The stretch follows the entry
+// at prev, and lists all its timelines from there on. So if it has no timeline where t has one, it
+// belongs to another history: that of a disk image from before cluster version 3.
 func (t Trail) Admits(prev uint64, stretch Trail) bool {
 	end := min(t.Index, stretch.Index)
 	if end < prev {
@@ -235,7 +235,7 @@ func (t Trail) Extend(stretch Trail) Trail {
 	return Trail{t.Timelines.Join(stretch.Timelines), stretch.Index}
 }
 
-// Trail returns what a record says about its history.
+// Trail returns the record's history.
 func (r *Record) Trail() Trail { return Trail{r.Timelines, r.Index} }
 
 // TimelineLog is a Log that knows its timelines. A replica.Group is one.
@@ -245,7 +245,7 @@ type TimelineLog interface {
 	Timelines() Timelines
 }
 
-// timelines returns those of the publisher's log, if it has any.
+// timelines returns the timelines of the publisher's log, if it has any.
 func (p *Publisher) timelines() Timelines {
 	if log, ok := p.opts.Log.(TimelineLog); ok {
 		return log.Timelines()
