@@ -17,12 +17,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta"
 	"github.com/pegasuskv/pegasus/core/node/env"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // Cluster is what the job needs of the control plane's leader.
@@ -210,7 +210,7 @@ func (r *run) summary() string {
 		least = "at least "
 	}
 	text := fmt.Sprintf("removed %s%d expired rows; the replicas went from %s to %s",
-		least, s.Removed, render.Bytes(s.BeforeBytes), render.Bytes(s.AfterBytes))
+		least, s.Removed, units.Bytes(s.BeforeBytes), units.Bytes(s.AfterBytes))
 	if r.spec.ApplyTTLSeconds > 0 {
 		text = fmt.Sprintf("gave %s%d rows a TTL of %d s; %s", least, s.Rewritten, r.spec.ApplyTTLSeconds, text)
 	}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // Clock compares this machine's clock with that of a member of the control plane. ask returns the member's time; half of the time
@@ -29,7 +29,7 @@ func clockFinding(check string, offset, uncertainty, maxSkew time.Duration) Find
 	if offset < 0 {
 		offset, direction = -offset, "behind"
 	}
-	found := fmt.Sprintf("%s %s, give or take %s", render.Latency(offset), direction, render.Latency(uncertainty))
+	found := fmt.Sprintf("%s %s, give or take %s", units.Latency(offset), direction, units.Latency(uncertainty))
 	switch {
 	case offset-uncertainty > maxSkew:
 		return finding(check, Fail, found).advise(fmt.Sprintf("the skew exceeds clock.max_skew (%s): synchronize the clocks (chrony or ntpd) before starting the node", maxSkew))

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // Bounds of the verdicts about disks.
@@ -99,7 +99,7 @@ func spaceFinding(check, dir string, free, total uint64) Finding {
 	if total > 0 {
 		percent = free * 100 / total
 	}
-	found := fmt.Sprintf("%s free of %s (%d %%) at %s", render.Bytes(free), render.Bytes(total), percent, dir)
+	found := fmt.Sprintf("%s free of %s (%d %%) at %s", units.Bytes(free), units.Bytes(total), percent, dir)
 	switch {
 	case percent < freeFailPercent:
 		return finding(check, Fail, found).advise("free disk space: a node with a full disk rejects writes")
@@ -128,7 +128,7 @@ func Fsync(dir string) Check {
 func fsyncFinding(check string, took []time.Duration) Finding {
 	slices.Sort(took)
 	median, p99 := took[len(took)/2], took[len(took)*99/100]
-	found := fmt.Sprintf("%d writes of 4 KiB: median %s, p99 %s", len(took), render.Latency(median), render.Latency(p99))
+	found := fmt.Sprintf("%d writes of 4 KiB: median %s, p99 %s", len(took), units.Latency(median), units.Latency(p99))
 	switch {
 	case p99 >= fsyncFail:
 		return finding(check, Fail, found).advise("the disk is too slow or is shared with a busy workload: use a dedicated local SSD")

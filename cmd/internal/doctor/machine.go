@@ -13,7 +13,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/ports"
-	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // Bounds of the verdicts about memory: how much of the machine's the node's budgets may be. The rest is for requests in flight,
@@ -53,7 +53,7 @@ func Memory(budgetBytes uint64) Check {
 
 func memoryFinding(check string, budget, total uint64) Finding {
 	percent := budget * 100 / total
-	found := fmt.Sprintf("%s, the node's caches and memtables take %s (%d %%)", render.Bytes(total), render.Bytes(budget), percent)
+	found := fmt.Sprintf("%s, the node's caches and memtables take %s (%d %%)", units.Bytes(total), units.Bytes(budget), percent)
 	switch {
 	case percent >= memoryFailPercent:
 		return finding(check, Fail, found).advise("lower storage.memory_bytes, storage.cache_bytes and storage.memtable_bytes, or the node will run out of memory")
@@ -80,7 +80,7 @@ const sharedMemoryCheck = "memory of all nodes"
 func sharedMemoryFinding(budget, total, nodes uint64) Finding {
 	percent := nodes * budget * 100 / total
 	found := fmt.Sprintf("%d of meta.members are on this machine; with this configuration their caches and memtables take %s (%d %%)",
-		nodes, render.Bytes(nodes*budget), percent)
+		nodes, units.Bytes(nodes*budget), percent)
 	if percent < memoryWarnPercent {
 		return finding(sharedMemoryCheck, OK, found)
 	}

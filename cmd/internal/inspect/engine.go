@@ -11,31 +11,31 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
 // Replica is the applied state of one replica.
 type Replica struct {
-	Replica    string                 `json:"replica"`
-	Applied    uint64                 `json:"applied_index"`
-	Term       uint64                 `json:"applied_term"`
-	HLC        string                 `json:"hlc"`
-	MaxTimetag string                 `json:"max_timetag"`
-	Files      int64                  `json:"files"`
-	Bytes      uint64                 `json:"bytes"`
-	Own        map[string]render.Text `json:"own_records"`
-	Damage     string                 `json:"damage,omitempty"`
+	Replica    string                `json:"replica"`
+	Applied    uint64                `json:"applied_index"`
+	Term       uint64                `json:"applied_term"`
+	HLC        string                `json:"hlc"`
+	MaxTimetag string                `json:"max_timetag"`
+	Files      int64                 `json:"files"`
+	Bytes      uint64                `json:"bytes"`
+	Own        map[string]quote.Text `json:"own_records"`
+	Damage     string                `json:"damage,omitempty"`
 }
 
 // Row is a row as it is on disk: tombstones and expired ones included.
 type Row struct {
-	Key      Key         `json:"key"`
-	ExpireTS uint32      `json:"expire_ts,omitempty"` // seconds since 2016
-	Timetag  string      `json:"timetag"`
-	Deleted  bool        `json:"deleted,omitempty"`
-	Value    render.Text `json:"value"`
+	Key      Key        `json:"key"`
+	ExpireTS uint32     `json:"expire_ts,omitempty"` // seconds since 2016
+	Timetag  string     `json:"timetag"`
+	Deleted  bool       `json:"deleted,omitempty"`
+	Value    quote.Text `json:"value"`
 }
 
 // Replicas lists the replicas of the directory.
@@ -110,7 +110,7 @@ func replicaOfDir(name string) (keys.ReplicaID, bool) {
 
 // replica describes one replica; what keeps it from being read is its damage.
 func (d *DataDir) replica(id keys.ReplicaID) Replica {
-	r := Replica{Replica: id.String(), Own: map[string]render.Text{}}
+	r := Replica{Replica: id.String(), Own: map[string]quote.Text{}}
 	err := d.withEngine(id, func(e *engine.Engine) error {
 		applied, metrics := e.Applied(), e.Metrics()
 		r.Applied, r.Term = applied.Index, applied.Term

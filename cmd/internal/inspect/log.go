@@ -6,10 +6,10 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
 // Log is the raft log of one replica.
@@ -45,11 +45,11 @@ type Batch struct {
 
 // Mutation is the effect on one key.
 type Mutation struct {
-	Op       string      `json:"op"`
-	Key      Key         `json:"key"`
-	ExpireTS uint32      `json:"expire_ts,omitempty"`
-	Timetag  string      `json:"timetag,omitempty"`
-	Value    render.Text `json:"value,omitempty"`
+	Op       string     `json:"op"`
+	Key      Key        `json:"key"`
+	ExpireTS uint32     `json:"expire_ts,omitempty"`
+	Timetag  string     `json:"timetag,omitempty"`
+	Value    quote.Text `json:"value,omitempty"`
 }
 
 // Logs lists the raft logs of the directory, without changing a file of it, and calls entries, if it is not nil, with the store to read them from. The store is
@@ -176,9 +176,9 @@ func batchOf(b mutation.Batch) Batch {
 
 // Key is a key on disk: of a row, or of one of the replica's own records.
 type Key struct {
-	Hash render.Text `json:"hash_key,omitempty"`
-	Sort render.Text `json:"sort_key,omitempty"`
-	Own  string      `json:"own_record,omitempty"`
+	Hash quote.Text `json:"hash_key,omitempty"`
+	Sort quote.Text `json:"sort_key,omitempty"`
+	Own  string     `json:"own_record,omitempty"`
 }
 
 func keyOf(raw []byte) Key {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
+	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
 func checkCommands() []*Command {
@@ -101,9 +102,9 @@ func (in *input) checkAndSet() (CheckAndSet, error) {
 
 // checkedOut is the outcome of a check.
 type checkedOut struct {
-	Set   bool        `json:"set"`
-	Exist bool        `json:"existed"`
-	Value render.Text `json:"value_before"`
+	Set   bool       `json:"set"`
+	Exist bool       `json:"existed"`
+	Value quote.Text `json:"value_before"`
 }
 
 func (c checkedOut) Table() render.Table {

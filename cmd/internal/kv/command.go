@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
 // Outcomes of commands.
@@ -214,10 +215,10 @@ func wouldDo(env *Env, what string, hash []byte, sorts ...[]byte) error {
 
 // dryRun is what is printed instead of doing it.
 type dryRun struct {
-	DryRun    bool          `json:"dry_run"`
-	What      string        `json:"what"`
-	Table     string        `json:"table"`
-	Partition int32         `json:"partition"`
-	Hash      render.Text   `json:"hash_key"`
-	Sorts     []render.Text `json:"sort_keys"`
+	DryRun    bool         `json:"dry_run"`
+	What      string       `json:"what"`
+	Table     string       `json:"table"`
+	Partition int32        `json:"partition"`
+	Hash      quote.Text   `json:"hash_key"`
+	Sorts     []quote.Text `json:"sort_keys"`
 }

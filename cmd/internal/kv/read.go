@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
+	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
 func readCommands() []*Command {
@@ -59,7 +59,7 @@ func get(ctx context.Context, env *Env, in *input) error {
 		_, err := env.Out.Out.Write(value)
 		return err
 	}
-	return env.Out.Print(word{name: "value", text: shell.Escape(value), value: render.Text(value)})
+	return env.Out.Print(word{name: "value", text: shell.Escape(value), value: quote.Text(value)})
 }
 
 func ttl(ctx context.Context, env *Env, in *input) error {

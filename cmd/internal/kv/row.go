@@ -7,10 +7,11 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
+	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
-func texts(all [][]byte) []render.Text {
-	out := make([]render.Text, len(all))
+func texts(all [][]byte) []quote.Text {
+	out := make([]quote.Text, len(all))
 	for i, one := range all {
 		out[i] = one
 	}
@@ -19,16 +20,16 @@ func texts(all [][]byte) []render.Text {
 
 // rowOut is a row as it is printed.
 type rowOut struct {
-	Hash       render.Text  `json:"hash_key"`
-	Sort       render.Text  `json:"sort_key"`
-	Value      *render.Text `json:"value,omitempty"`
-	TTLSeconds int64        `json:"ttl_seconds,omitempty"`
+	Hash       quote.Text  `json:"hash_key"`
+	Sort       quote.Text  `json:"sort_key"`
+	Value      *quote.Text `json:"value,omitempty"`
+	TTLSeconds int64       `json:"ttl_seconds,omitempty"`
 }
 
 func newRowOut(row Row, keysOnly bool) rowOut {
 	out := rowOut{Hash: row.Hash, Sort: row.Sort, TTLSeconds: int64(row.TTL / time.Second)}
 	if !keysOnly {
-		value := render.Text(row.Value)
+		value := quote.Text(row.Value)
 		out.Value = &value
 	}
 	return out

@@ -4,14 +4,14 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/shell"
+	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
 // command returns a pegasus command line that a POSIX shell splits into exactly these arguments.
 func command(args ...string) string {
 	line := "pegasus"
 	for _, arg := range args {
-		line += " " + shell.Word(arg)
+		line += " " + quote.Word(arg)
 	}
 	return line
 }

@@ -3,7 +3,8 @@ package render
 import (
 	"bytes"
 	"testing"
-	"time"
+
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 type fruit struct {
@@ -16,7 +17,7 @@ type fruits []fruit
 func (f fruits) Table() Table {
 	t := Table{Columns: []string{"NAME", "COUNT"}, Right: []int{1}, Empty: "no fruits"}
 	for _, one := range f {
-		t.Rows = append(t.Rows, []string{one.Name, Count(int64(one.Count))})
+		t.Rows = append(t.Rows, []string{one.Name, units.Count(int64(one.Count))})
 	}
 	return t
 }
@@ -65,19 +66,6 @@ func TestLine(t *testing.T) {
 		}
 		if out.String() != want {
 			t.Errorf("%s: %q, want %q", form, &out, want)
-		}
-	}
-}
-
-func TestUnits(t *testing.T) {
-	for got, want := range map[string]string{
-		Bytes(0): "0 B", Bytes(1023): "1023 B", Bytes(1500): "1.46 KiB", Bytes(1023 << 10): "1.00 MiB", Bytes(5 << 40): "5.00 TiB",
-		Count(0): "0", Count(999): "999", Count(1234567): "1 234 567", Count(-123456): "-123 456", Count(-123): "-123",
-		Age(59 * time.Second): "59s", Age(47 * time.Hour): "47h", Age(49 * time.Hour): "2d",
-		Latency(850): "850ns", Latency(12345): "12.3µs", Latency(1460 * time.Microsecond): "1.46ms", Latency(2500 * time.Millisecond): "2.50s",
-	} {
-		if got != want {
-			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

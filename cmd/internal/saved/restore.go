@@ -3,7 +3,6 @@ package saved
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -11,7 +10,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/kv"
 	"github.com/pegasuskv/pegasus/core/export"
 )
 
@@ -29,6 +27,12 @@ type Restore struct {
 	Overwrite bool
 	// Progress is called once for each row, on the goroutine of Run. It may be nil.
 	Progress func()
+}
+
+// Table is the destination of a Restore.
+type Table interface {
+	// Put writes a row, and reports whether it did. Without overwrite it skips a key that exists.
+	Put(ctx context.Context, row *Row, ttl time.Duration, overwrite bool) (bool, error)
 }
 
 // Report counts saved rows.
@@ -64,7 +68,7 @@ type file struct {
 }
 
 // Run writes the rows to a table, or only counts them if that is nil.
-func (r *Restore) Run(ctx context.Context, to kv.Store) (Report, error) {
+func (r *Restore) Run(ctx context.Context, to Table) (Report, error) {
 	report := Report{Minutes: []Minute{}}
 	files, err := r.files(ctx)
 	if err != nil {
@@ -100,7 +104,7 @@ func (r *Restore) files(ctx context.Context) (files []file, err error) {
 	return files, nil
 }
 
-func (r *Restore) restoreFile(ctx context.Context, f file, to kv.Store, report *Report) error {
+func (r *Restore) restoreFile(ctx context.Context, f file, to Table, report *Report) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(writers)
 	body, err := r.Client.OpenSaved(ctx, f.node, export.SavedQuery{Table: r.Table, File: f.started})
@@ -129,37 +133,18 @@ func (r *Restore) restoreFile(ctx context.Context, f file, to kv.Store, report *
 	return g.Wait()
 }
 
-func (r *Restore) write(ctx context.Context, to kv.Store, row *Row, report *Report) (err error) {
-	key, ttl := kv.Key{Hash: row.HashKey, Sort: row.SortKey}, time.Duration(0)
+func (r *Restore) write(ctx context.Context, to Table, row *Row, report *Report) error {
+	var ttl time.Duration
 	if !row.Expires.IsZero() {
 		ttl = max(time.Until(row.Expires).Round(time.Second), time.Second)
 	}
-	written := true
-	if r.Overwrite {
-		err = to.Set(ctx, key, row.Value, ttl)
-	} else {
-		written, err = setIfAbsent(ctx, to, key, row.Value, ttl)
-	}
-	switch {
+	switch written, err := to.Put(ctx, row, ttl, r.Overwrite); {
 	case err != nil:
-		return fmt.Errorf("write row %q %q: %w", key.Hash, key.Sort, err)
+		return fmt.Errorf("write row %q %q: %w", row.HashKey, row.SortKey, err)
 	case written:
 		atomic.AddInt64(&report.Restored, 1)
 	default:
 		atomic.AddInt64(&report.Present, 1)
 	}
 	return nil
-}
-
-func setIfAbsent(ctx context.Context, to kv.Store, key kv.Key, value []byte, ttl time.Duration) (bool, error) {
-	if len(key.Hash) == 0 { // the protocol has no conditional write for such rows
-		if _, err := to.Get(ctx, key); !errors.Is(err, kv.ErrNotFound) {
-			return false, err
-		}
-		return true, to.Set(ctx, key, value, ttl)
-	}
-	checked, err := to.CheckAndSet(ctx, kv.CheckAndSet{
-		Hash: key.Hash, Check: key.Sort, If: "not_exist", Set: key.Sort, Value: value, TTL: ttl,
-	})
-	return checked.Done, err
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
-	"github.com/pegasuskv/pegasus/cmd/internal/shell"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
 const (
@@ -136,7 +136,7 @@ func ArchiveFolder(s *admin.Stream) string { return strings.TrimPrefix(s.Name, a
 
 // BackupCommand returns the command that gives an archive its base backup.
 func BackupCommand(table, to string) string {
-	return fmt.Sprintf("pegasus backup create --tables %s --to %s", shell.Word(table), shell.Word(to))
+	return fmt.Sprintf("pegasus backup create --tables %s --to %s", quote.Word(table), quote.Word(to))
 }
 
 // NoteUnusedLog warns that a restore of the newest backup leaves out the log archived beside it. It is

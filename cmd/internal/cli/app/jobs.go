@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // JobList is what `pegasus job ls` prints.
@@ -21,7 +22,7 @@ func (l JobList) Table() render.Table {
 	t := render.Table{Columns: []string{"JOB", "KIND", "PHASE", "STATE", "PROGRESS", "AGE", "WHY"}, Right: []int{4, 5}, Empty: "no jobs"}
 	for i := range l {
 		j := &l[i]
-		t.Rows = append(t.Rows, []string{j.ID, j.Kind, j.Phase, j.State, jobProgress(j), render.Age(time.Since(time.Unix(j.CreateUnix, 0))), firstLine(j.Why)})
+		t.Rows = append(t.Rows, []string{j.ID, j.Kind, j.Phase, j.State, jobProgress(j), units.Age(time.Since(time.Unix(j.CreateUnix, 0))), firstLine(j.Why)})
 	}
 	return t
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/diagnosis"
-	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // StateText is the state of the worst partition, and how many of them are not running where only some are.
@@ -34,10 +34,10 @@ func LagText(s *admin.LinkSide, source bool) string {
 func RetentionText(r *admin.Retention) string {
 	var left []string
 	if r != nil && r.BytesLeft != nil {
-		left = append(left, render.Bytes(uint64(*r.BytesLeft)))
+		left = append(left, units.Bytes(uint64(*r.BytesLeft)))
 	}
 	if r != nil && r.SecondsLeft != nil {
-		left = append(left, render.Age(time.Duration(*r.SecondsLeft)*time.Second))
+		left = append(left, units.Age(time.Duration(*r.SecondsLeft)*time.Second))
 	}
 	if len(left) == 0 {
 		return "-"

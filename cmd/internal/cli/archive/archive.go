@@ -20,9 +20,10 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/recoverable"
 	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
-	"github.com/pegasuskv/pegasus/cmd/internal/shell"
 	"github.com/pegasuskv/pegasus/core/bytesize"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/quote"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // Command returns `pegasus archive`.
@@ -173,7 +174,7 @@ func (l archiveList) Table() render.Table {
 		}
 		notes = append(notes, s.planNotes()...)
 		t.Rows = append(t.Rows, []string{
-			table, to, state, app.LagText(&s.Out, true), reached, render.Bytes(s.Out.Bytes),
+			table, to, state, app.LagText(&s.Out, true), reached, units.Bytes(s.Out.Bytes),
 			app.RetentionText(s.Out.Retention),
 		})
 		if w := s.Out.Worst; w != nil && w.Why != "" {
@@ -207,7 +208,7 @@ func spelledAsBefore(ctx context.Context, c app.Cluster, table, url string) (str
 // newFolderCommand repeats the settings of an archive, which would otherwise return to their defaults.
 func newFolderCommand(s *admin.Stream) string {
 	command := fmt.Sprintf("pegasus archive start %s --to %s --new-folder --retain-bytes %d --cut-every %s",
-		shell.Word(s.Table), shell.Word(app.ArchiveFolder(s)), s.RetainBytes, time.Duration(s.CutEveryMS)*time.Millisecond)
+		quote.Word(s.Table), quote.Word(app.ArchiveFolder(s)), s.RetainBytes, time.Duration(s.CutEveryMS)*time.Millisecond)
 	if retain := time.Duration(s.RetainSeconds) * time.Second; retain >= time.Minute { // the flag takes no less
 		command += " --retain-time " + retain.String()
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // Command returns `pegasus backup`.
@@ -79,8 +80,8 @@ func (l backupList) Table() render.Table {
 			tables = fmt.Sprintf("%s and %d more", strings.Join(b.Tables[:3], " "), len(b.Tables)-3)
 		}
 		t.Rows = append(t.Rows, []string{
-			string(b.ID), app.Stamp(b.Cut), fmt.Sprintf("%.0fs", b.Seconds), tables, render.Count(int64(b.Rows)),
-			render.Bytes(uint64(b.Bytes)), render.Bytes(uint64(b.OwnBytes)),
+			string(b.ID), app.Stamp(b.Cut), fmt.Sprintf("%.0fs", b.Seconds), tables, units.Count(int64(b.Rows)),
+			units.Bytes(uint64(b.Bytes)), units.Bytes(uint64(b.OwnBytes)),
 		})
 	}
 	return t

@@ -17,7 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
-	"github.com/pegasuskv/pegasus/cmd/internal/shell"
+	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
 // The states of a key.
@@ -226,7 +226,7 @@ func surveyKeys(ctx context.Context, a *app.App, c app.Cluster, urls, gone []str
 	defer a.Waiting("reading the backup folders")()
 	for _, url := range slices.Compact(slices.Sorted(slices.Values(urls))) {
 		if err := a.WithBackups(ctx, url, func(s *store.Store) error { return r.readFolder(ctx, url, identities[url], s) }); err != nil {
-			r.skip("%v; if that folder is gone for good, add --gone %s", err, shell.Word(url))
+			r.skip("%v; if that folder is gone for good, add --gone %s", err, quote.Word(url))
 		} else {
 			r.Folders = append(r.Folders, url)
 		}

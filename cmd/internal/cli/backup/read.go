@@ -20,15 +20,17 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/text/quote"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // backedUpRow is a row that `pegasus backup cat` prints.
 type backedUpRow struct {
-	Hash    render.Text `json:"hash_key"`
-	Sort    render.Text `json:"sort_key"`
-	Value   render.Text `json:"value"`
-	Written time.Time   `json:"written"`
-	Expires *time.Time  `json:"expires,omitempty"`
+	Hash    quote.Text `json:"hash_key"`
+	Sort    quote.Text `json:"sort_key"`
+	Value   quote.Text `json:"value"`
+	Written time.Time  `json:"written"`
+	Expires *time.Time `json:"expires,omitempty"`
 }
 
 func newBackupCatCmd(a *app.App) *cobra.Command {
@@ -130,8 +132,8 @@ type backupDiff struct {
 
 type changedKey struct {
 	Change diff.Change `json:"change"`
-	Hash   render.Text `json:"hash_key"`
-	Sort   render.Text `json:"sort_key"`
+	Hash   quote.Text  `json:"hash_key"`
+	Sort   quote.Text  `json:"sort_key"`
 }
 
 type backupDiffs []backupDiff
@@ -144,7 +146,7 @@ func (l backupDiffs) Table() render.Table {
 			continue
 		}
 		t.Rows = append(t.Rows, []string{fmt.Sprintf("%s: %s added, %s removed, %s changed, %s unchanged", d.Name,
-			render.Count(d.Added), render.Count(d.Removed), render.Count(d.Changed), render.Count(d.Same))})
+			units.Count(d.Added), units.Count(d.Removed), units.Count(d.Changed), units.Count(d.Same))})
 		for _, k := range d.Keys {
 			t.Rows = append(t.Rows, []string{fmt.Sprintf("  %-7s  %s  %s", k.Change, shell.Quote(k.Hash), shell.Quote(k.Sort))})
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 func newBackupScheduleCmd(a *app.App) *cobra.Command {
@@ -179,7 +180,7 @@ func (l scheduleList) Table() render.Table {
 		}
 		good := "never"
 		if s.GoodUnix != 0 {
-			good = render.Age(max(time.Since(time.Unix(s.GoodUnix, 0)), 0)) + " ago"
+			good = units.Age(max(time.Since(time.Unix(s.GoodUnix, 0)), 0)) + " ago"
 		}
 		t.Rows = append(t.Rows, []string{s.Name, s.Cron, what, to, kept, next, good, s.LastJob})
 	}

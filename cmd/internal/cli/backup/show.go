@@ -20,6 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // BackupView is what `pegasus backup show` prints.
@@ -56,8 +57,8 @@ func (v BackupView) Table() render.Table {
 			envs += name + "=" + one.Envs[name] + " "
 		}
 		t.Rows = append(t.Rows, []string{
-			one.Name, strconv.Itoa(int(one.Partitions)), strconv.Itoa(int(one.Replicas)), render.Count(int64(one.Rows)),
-			render.Bytes(uint64(one.Bytes)), one.Full, cmp.Or(envs, "-"),
+			one.Name, strconv.Itoa(int(one.Partitions)), strconv.Itoa(int(one.Replicas)), units.Count(int64(one.Rows)),
+			units.Bytes(uint64(one.Bytes)), one.Full, cmp.Or(envs, "-"),
 		})
 	}
 	t.Note = fmt.Sprintf("backup %s of cluster %s (%s), as of %s", v.ID, v.Cluster.Name, v.Cluster.UUID, app.Stamp(v.Cut))
@@ -132,7 +133,7 @@ func (l backupVerdicts) Table() render.Table {
 			t.Rows = append(t.Rows, []string{string(v.ID) + ": " + fmt.Sprintf(format, args...)})
 		}
 		if len(v.Problems) == 0 {
-			say("good, %s", render.Bytes(uint64(v.Bytes)))
+			say("good, %s", units.Bytes(uint64(v.Bytes)))
 		}
 		for _, p := range v.Problems {
 			switch {

@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // Command returns `pegasus bulkload`.
@@ -48,7 +49,7 @@ func setInfoOf(url string, m *set.Manifest) SetInfo {
 func (i SetInfo) lines() [][]string {
 	return [][]string{
 		{"set", i.Set}, {"table", i.Name}, {"load id", i.LoadID}, {"partitions", fmt.Sprint(i.Partitions)},
-		{"files", fmt.Sprintf("%d, %s", i.Files, render.Bytes(uint64(i.FileBytes)))}, {"rows", render.Count(int64(i.Rows))},
+		{"files", fmt.Sprintf("%d, %s", i.Files, units.Bytes(uint64(i.FileBytes)))}, {"rows", units.Count(int64(i.Rows))},
 		{"content digest", i.Digest},
 	}
 }

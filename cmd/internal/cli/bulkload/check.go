@@ -14,10 +14,10 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/doctor"
 	"github.com/pegasuskv/pegasus/cmd/internal/remote"
-	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 func newBulkloadCheckCmd(a *app.App) *cobra.Command {
@@ -49,7 +49,7 @@ func bulkloadCheck(ctx context.Context, a *app.App, c app.Cluster, url, table st
 	if err != nil {
 		add("set", doctor.Fail, err.Error(), "")
 	} else {
-		add("set", doctor.OK, fmt.Sprintf("load %s: %s rows in %d files, %s", m.LoadID, render.Count(int64(m.Rows)), m.Files(), render.Bytes(uint64(m.FileBytes()))), "")
+		add("set", doctor.OK, fmt.Sprintf("load %s: %s rows in %d files, %s", m.LoadID, units.Count(int64(m.Rows)), m.Files(), units.Bytes(uint64(m.FileBytes()))), "")
 	}
 	t, err := app.FindTable(ctx, c, table)
 	switch {
@@ -183,10 +183,10 @@ func checkNodes(nodes []admin.Node, m *set.Manifest, t *admin.Table, add func(ch
 	var full []string
 	for i := range nodes {
 		if n := &nodes[i]; n.State == "alive" && n.DiskBytes > 0 && n.FreeBytes < need+n.DiskBytes/20 {
-			full = append(full, fmt.Sprintf("node %d has %s free", n.ID, render.Bytes(n.FreeBytes)))
+			full = append(full, fmt.Sprintf("node %d has %s free", n.ID, units.Bytes(n.FreeBytes)))
 		}
 	}
-	what := fmt.Sprintf("about %s on each node", render.Bytes(need))
+	what := fmt.Sprintf("about %s on each node", units.Bytes(need))
 	if len(full) > 0 {
 		add("space", doctor.Fail, what+", and "+strings.Join(full, ", "), "free disk space, or add nodes")
 		return

@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // balanceView shows admin.Balance.
@@ -48,7 +49,7 @@ func (b balanceView) Table() render.Table {
 func describeMove(m admin.Move) string {
 	text := fmt.Sprintf("%s of %s.%d", m.What, m.Table, m.Index)
 	if m.SizeBytes > 0 {
-		text += " (" + render.Bytes(m.SizeBytes) + ")"
+		text += " (" + units.Bytes(m.SizeBytes) + ")"
 	}
 	if m.From == m.To {
 		return text + " to another disk: " + m.Reason

@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // NodeCommand returns `pegasus node`.
@@ -34,7 +35,7 @@ func (l nodeList) Table() render.Table {
 	for _, n := range l {
 		t.Rows = append(t.Rows, []string{
 			strconv.Itoa(int(n.ID)), n.Addr, nodeState(n), strconv.Itoa(n.Leaders), strconv.Itoa(n.Replicas),
-			render.Bytes(n.FreeBytes), render.Bytes(n.DiskBytes), labelText(n.Labels), upTime(n), n.Version,
+			units.Bytes(n.FreeBytes), units.Bytes(n.DiskBytes), labelText(n.Labels), upTime(n), n.Version,
 		})
 	}
 	return t
@@ -58,7 +59,7 @@ func upTime(n admin.Node) string {
 	if n.State != "alive" || n.Started.IsZero() {
 		return "-"
 	}
-	return render.Age(time.Since(n.Started))
+	return units.Age(time.Since(n.Started))
 }
 
 func labelText(labels map[string]string) string {

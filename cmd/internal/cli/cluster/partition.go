@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // PartitionCommand returns `pegasus partition`.
@@ -38,7 +39,7 @@ func (l partitionList) Table() render.Table {
 		leader, others := holders(p.Partition)
 		t.Rows = append(t.Rows, []string{
 			p.Partition.Table, fmt.Sprintf("%d.%d", p.TableID, p.Index), p.State, leader, others,
-			render.Bytes(p.SizeBytes), render.Bytes(p.LogBytes), remarks(p),
+			units.Bytes(p.SizeBytes), units.Bytes(p.LogBytes), remarks(p),
 		})
 	}
 	return t

@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/recoverable"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // protectionView shows admin.Protection.
@@ -96,7 +97,7 @@ func ageText(c *admin.Copy) string {
 	if age < time.Minute {
 		return fmt.Sprintf("%.1fs", age.Seconds())
 	}
-	return render.Age(age)
+	return units.Age(age)
 }
 
 func newClusterProtectionCmd(a *app.App) *cobra.Command {

@@ -17,6 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // Command returns `pegasus debug`.
@@ -46,7 +47,7 @@ func (l logList) Table() render.Table {
 		Right:   []int{1, 2, 3, 4, 5, 6}, Empty: "no logs",
 	}
 	for _, one := range l {
-		t.Rows = append(t.Rows, []string{one.Replica, u(one.First), u(one.Last), u(one.Commit), u(one.Term), u(one.Vote), render.Bytes(one.Bytes), one.Damage})
+		t.Rows = append(t.Rows, []string{one.Replica, u(one.First), u(one.Last), u(one.Commit), u(one.Term), u(one.Vote), units.Bytes(one.Bytes), one.Damage})
 	}
 	return t
 }
@@ -122,7 +123,7 @@ func (l replicaList) Table() render.Table {
 	}
 	for _, r := range l {
 		own := strings.Join(slices.Sorted(maps.Keys(r.Own)), ", ")
-		t.Rows = append(t.Rows, []string{r.Replica, u(r.Applied), u(r.Term), cmp.Or(r.HLC, "-"), strconv.FormatInt(r.Files, 10), render.Bytes(r.Bytes), own, r.Damage})
+		t.Rows = append(t.Rows, []string{r.Replica, u(r.Applied), u(r.Term), cmp.Or(r.HLC, "-"), strconv.FormatInt(r.Files, 10), units.Bytes(r.Bytes), own, r.Damage})
 	}
 	return t
 }

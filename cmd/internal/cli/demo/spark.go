@@ -20,7 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/bulkload"
 	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/remote"
-	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 func newDemoSparkCmd(a *app.App) *cobra.Command {
@@ -90,7 +90,7 @@ func (d *sparkDemo) run(ctx context.Context) (err error) {
 func (d *sparkDemo) backUp(ctx context.Context) (string, error) {
 	began := time.Now()
 	t, err := d.backedUp(ctx, d.demoCluster)
-	return fmt.Sprintf("%s rows in %s", render.Count(int64(t.Rows)), time.Since(began).Round(time.Millisecond)), err
+	return fmt.Sprintf("%s rows in %s", units.Count(int64(t.Rows)), time.Since(began).Round(time.Millisecond)), err
 }
 
 // backedUp backs the table of a cluster up, and returns what the backup says of it.
@@ -139,8 +139,8 @@ func (d *sparkDemo) verifySet(ctx context.Context) (string, error) {
 		return "", err
 	}
 	err = json.Unmarshal(out, &d.set)
-	return fmt.Sprintf("%s rows for %d partitions in %d files, %s", render.Count(int64(d.set.Rows)), d.set.Partitions, d.set.Files,
-		render.Bytes(uint64(d.set.FileBytes))), err
+	return fmt.Sprintf("%s rows for %d partitions in %d files, %s", units.Count(int64(d.set.Rows)), d.set.Partitions, d.set.Files,
+		units.Bytes(uint64(d.set.FileBytes))), err
 }
 
 func (d *sparkDemo) loadSet(ctx context.Context) (string, error) {
@@ -154,5 +154,5 @@ func (d *sparkDemo) compare(ctx context.Context) (string, error) {
 	if err == nil && (t.Rows != d.set.Rows || t.Content != d.set.Digest) {
 		err = fmt.Errorf("rome has %d rows with digest %s, but Spark wrote %d with %s", t.Rows, t.Content, d.set.Rows, d.set.Digest)
 	}
-	return fmt.Sprintf("equal: %s rows, digest %s", render.Count(int64(t.Rows)), t.Content), err
+	return fmt.Sprintf("equal: %s rows, digest %s", units.Count(int64(t.Rows)), t.Content), err
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // statusList is what `pegasus link status` prints.
@@ -49,7 +50,7 @@ func (l statusList) Table() render.Table {
 				lag, retention = "-", "-"
 			}
 			t.Rows = append(t.Rows, []string{
-				k.Name, k.Table, way, state, lag, render.Bytes(s.Bytes), render.Count(int64(s.Records)), render.Count(int64(s.Conflicts)),
+				k.Name, k.Table, way, state, lag, units.Bytes(s.Bytes), units.Count(int64(s.Records)), units.Count(int64(s.Conflicts)),
 				retention,
 			})
 			for _, text := range linkRemarks(k, s) {
@@ -146,7 +147,7 @@ func reportText(r admin.LinkReport) string {
 		parts = append(parts, fmt.Sprintf("backlog of %d entries", r.BehindEntries))
 	}
 	if r.HeldBytes > 0 {
-		parts = append(parts, render.Bytes(r.HeldBytes)+" of log retained")
+		parts = append(parts, units.Bytes(r.HeldBytes)+" of log retained")
 	}
 	if r.Why != "" {
 		parts = append(parts, r.Why)

@@ -12,10 +12,12 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/config"
+	"github.com/pegasuskv/pegasus/cmd/internal/kv"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/cmd/internal/saved"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // undeleteFlags are those of `pegasus link undelete`.
@@ -70,7 +72,7 @@ type undeleteView struct {
 func (v undeleteView) Table() render.Table {
 	t := render.Table{Columns: []string{"REMOVED IN THE MINUTE OF", "ROWS"}, Right: []int{1}, Empty: "no saved rows match at this cluster (--meta)"}
 	for _, m := range v.Minutes {
-		t.Rows = append(t.Rows, []string{m.Start.UTC().Format(time.RFC3339), render.Count(m.Rows)})
+		t.Rows = append(t.Rows, []string{m.Start.UTC().Format(time.RFC3339), units.Count(m.Rows)})
 	}
 	switch {
 	case len(t.Rows) == 0:
@@ -187,5 +189,25 @@ func writeBack(ctx context.Context, a *app.App, r *saved.Restore, to undeleteTar
 	bar := a.Progress("restore rows", rows)
 	defer bar.Done()
 	r.Progress = func() { bar.Add(1) }
-	return r.Run(ctx, store)
+	return r.Run(ctx, savedTable{store})
+}
+
+// savedTable adapts a table to saved.Table.
+type savedTable struct{ kv.Store }
+
+func (t savedTable) Put(ctx context.Context, row *saved.Row, ttl time.Duration, overwrite bool) (bool, error) {
+	key := kv.Key{Hash: row.HashKey, Sort: row.SortKey}
+	if overwrite {
+		return true, t.Set(ctx, key, row.Value, ttl)
+	}
+	if len(key.Hash) == 0 { // the protocol has no conditional write for such rows
+		if _, err := t.Get(ctx, key); !errors.Is(err, kv.ErrNotFound) {
+			return false, err
+		}
+		return true, t.Set(ctx, key, row.Value, ttl)
+	}
+	checked, err := t.CheckAndSet(ctx, kv.CheckAndSet{
+		Hash: key.Hash, Check: key.Sort, If: "not_exist", Set: key.Sort, Value: row.Value, TTL: ttl,
+	})
+	return checked.Done, err
 }

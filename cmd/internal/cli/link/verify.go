@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/duplication/verify"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // verifyFlags are those of `pegasus link verify`.
@@ -215,7 +216,7 @@ func (v verifyView) Table() render.Table {
 			asOf = ", written up to " + r.AsOf.String()
 		}
 		if v[i].Behind > 0 {
-			verdict += fmt.Sprintf(", BUT BEHIND: writes of the last %s have not arrived and were not compared: see pegasus link status", render.Age(v[i].Behind))
+			verdict += fmt.Sprintf(", BUT BEHIND: writes of the last %s have not arrived and were not compared: see pegasus link status", units.Age(v[i].Behind))
 		}
 		add(v[i].Link, strings.TrimSpace(v[i].Way+" "+verdict))
 		add("", fmt.Sprintf("%d rows in %s%s; %d rechecked", r.Rows, r.Elapsed.Round(time.Millisecond), asOf, r.Suspects))

@@ -21,11 +21,11 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/envs"
 	"github.com/pegasuskv/pegasus/cmd/internal/remote"
-	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/meta"
 	"github.com/pegasuskv/pegasus/core/node/env"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // importFlags are those of `pegasus restore start` for a backup of Apache Pegasus.
@@ -79,7 +79,7 @@ func importTable(ctx context.Context, a *app.App, c app.Cluster, f *importFlags,
 		}
 		if dryRun {
 			return a.Change(true, fmt.Sprintf("convert table %s (%s) to a dataset under %s, and create table %s from it, with %d partitions and %d envs",
-				old.Name, render.Bytes(uint64(old.Bytes)), f.via, spec.Table, spec.Partitions, len(spec.Envs)), nil)
+				old.Name, units.Bytes(uint64(old.Bytes)), f.via, spec.Table, spec.Partitions, len(spec.Envs)), nil)
 		}
 		id := fmt.Sprintf("%s-%s-%.6s", restore.ImportKind, time.Now().UTC().Format("20060102T150405"), strings.ToLower(rand.Text()))
 		spec.From = strings.TrimSuffix(f.via, "/") + "/" + id

@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/recoverable"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // RestorePlan is what `pegasus restore start --dry-run` prints.
@@ -56,9 +57,9 @@ func (p RestorePlan) Table() render.Table {
 		{"needs", needs},
 		{"read back", recoverable.VerifiedText(p.VerifiedUntil, p.LastVerified)},
 		{"new table", fmt.Sprintf("%s, %d partitions with %d replicas", p.New, p.Partitions, p.Replicas)},
-		{"rows in the backup", render.Count(int64(p.Rows))},
-		{"to read", render.Bytes(uint64(p.Bytes))},
-		{"disk needed", fmt.Sprintf("%s of %s free", render.Bytes(uint64(p.Disk)), render.Bytes(p.Free))},
+		{"rows in the backup", units.Count(int64(p.Rows))},
+		{"to read", units.Bytes(uint64(p.Bytes))},
+		{"disk needed", fmt.Sprintf("%s of %s free", units.Bytes(uint64(p.Disk)), units.Bytes(p.Free))},
 		{"time", "about " + time.Duration(p.Seconds*float64(time.Second)).Round(time.Second).String()},
 	}}
 }
@@ -172,7 +173,7 @@ func checkRoom(a *app.App, spec *restore.Spec, o *restore.Outline, p *RestorePla
 		fmt.Fprintln(a.Stderr, short+"most writes in the log are to different rows")
 	default:
 		return app.Preconditionf("the nodes do not have enough free disk space for this restore: it needs %s, and they have %s",
-			render.Bytes(base), render.Bytes(p.Free))
+			units.Bytes(base), units.Bytes(p.Free))
 	}
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 	"github.com/pegasuskv/pegasus/internal/timetext"
 )
 
@@ -191,7 +192,7 @@ func (w writtenBack) Table() render.Table {
 		verb = "dry run, would write"
 	}
 	t := render.Table{Rows: [][]string{{fmt.Sprintf("%s %s rows into %s from table %s of the backup, as of %s; skipped %s existing and %s expired rows", verb,
-		render.Count(w.Rows), w.Into, w.Source, w.Moment, render.Count(w.Kept), render.Count(w.Expired))}}}
+		units.Count(w.Rows), w.Into, w.Source, w.Moment, units.Count(w.Kept), units.Count(w.Expired))}}}
 	switch {
 	case w.Written == restore.Written{}:
 		t.Note = "The backup has no matching rows. If it was made after they were lost, choose an older one: --backup ID"

@@ -17,8 +17,8 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
-	"github.com/pegasuskv/pegasus/cmd/internal/shell"
 	"github.com/pegasuskv/pegasus/internal/pki"
+	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
 // adminName is the principal of the first admin.
@@ -291,9 +291,9 @@ func (s *setup) nextSteps(r initResult, cluster string, k config.ClientKeys) str
 		fmt.Fprintf(&text, "%s:\n", start)
 	}
 	for _, file := range r.Nodes {
-		fmt.Fprintf(&text, "  pegasus server --config %s\n", shell.Word(file))
+		fmt.Fprintf(&text, "  pegasus server --config %s\n", quote.Word(file))
 	}
 	fmt.Fprintf(&text, "\nAct as the admin:\n  pegasus context set %s --meta %s --ca %s --cert %s --key %s --use",
-		cluster, shell.Word(strings.Join(k.Meta, ",")), shell.Word(k.CAFile), shell.Word(k.CertFile), shell.Word(k.KeyFile))
+		cluster, quote.Word(strings.Join(k.Meta, ",")), quote.Word(k.CAFile), quote.Word(k.CertFile), quote.Word(k.KeyFile))
 	return text.String()
 }

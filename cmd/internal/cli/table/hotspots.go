@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // hotspots is what `pegasus table hotspots` prints, the hottest first.
@@ -56,7 +57,7 @@ func (h hotspots) Table() render.Table {
 	for _, p := range h.Partitions {
 		t.Rows = append(t.Rows, []string{
 			fmt.Sprint(p.Index), fmt.Sprint(p.Node), fmt.Sprint(p.Reads), fmt.Sprint(p.Writes),
-			render.Bytes(uint64(p.ReadBytes + p.WriteBytes)), fmt.Sprintf("%.1fx mean", p.OfMean), "(all)",
+			units.Bytes(uint64(p.ReadBytes + p.WriteBytes)), fmt.Sprintf("%.1fx mean", p.OfMean), "(all)",
 		})
 	}
 	for _, k := range h.Keys {

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 func newTableSplitCmd(a *app.App) *cobra.Command {
@@ -67,7 +67,7 @@ table, and its full scans fail from the split until --scan-refusal has passed: r
 
 func describeSplit(plan *admin.SplitPlan, refusal time.Duration) string {
 	what := fmt.Sprintf("split table %s from %d into %d partitions, which cannot be undone; it needs up to %s of disk space meanwhile",
-		plan.Table, plan.From, plan.To, render.Bytes(plan.Bytes))
+		plan.Table, plan.From, plan.To, units.Bytes(plan.Bytes))
 	if len(plan.Links) > 0 {
 		what += "; duplication continues (" + strings.Join(plan.Links, ", ") + ")"
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/envs"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // Command returns `pegasus table`.
@@ -190,7 +191,7 @@ func (d tableDetail) Table() render.Table {
 	rows := [][]string{
 		{"name", d.Name}, {"id", strconv.Itoa(int(d.ID))}, {"status", d.Status},
 		{"partitions", strconv.Itoa(d.Partitions)}, {"replicas", strconv.Itoa(d.Replicas)},
-		{"created", app.Stamp(d.Created)}, {"size", render.Bytes(d.SizeBytes)},
+		{"created", app.Stamp(d.Created)}, {"size", units.Bytes(d.SizeBytes)},
 	}
 	for _, state := range []string{admin.Healthy, admin.Degraded, admin.Unavailable} {
 		rows = append(rows, []string{state + " partitions", strconv.Itoa(d.States[state])})

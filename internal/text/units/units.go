@@ -1,4 +1,5 @@
-package render
+// Package units formats sizes, counts and durations for people to read.
+package units
 
 import (
 	"fmt"
@@ -7,15 +8,15 @@ import (
 
 // Bytes is a number of bytes with three digits and a unit: 0 B, 999 B, 1.46 KiB, 12.3 MiB.
 func Bytes(n uint64) string {
-	const units = "KMGTPE"
+	const prefixes = "KMGTPE"
 	if n < 1024 {
 		return fmt.Sprintf("%d B", n)
 	}
 	value, unit := float64(n)/1024, 0
-	for value >= 1000 && unit < len(units)-1 { // 1000, so that the number never has four digits
+	for value >= 1000 && unit < len(prefixes)-1 { // 1000, so that the number never has four digits
 		value, unit = value/1024, unit+1
 	}
-	return fmt.Sprintf("%s %ciB", digits(value), units[unit])
+	return fmt.Sprintf("%s %ciB", digits(value), prefixes[unit])
 }
 
 // Count is a number with spaces between its thousands: 1 234 567.

@@ -1,4 +1,4 @@
-package render
+package quote
 
 import (
 	"encoding/base64"
@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-// Text is bytes as JSON has them: a string where they are UTF-8, else {"base64": "..."}. Nothing is lost.
+// Text is encoded as a JSON string if it is valid UTF-8, and otherwise as {"base64": "..."}.
 type Text []byte
 
 // MarshalJSON never fails.

@@ -1,4 +1,5 @@
-package shell
+// Package quote embeds users' text in shell commands and JSON without changing or losing a byte.
+package quote
 
 import "strings"
 
