@@ -89,7 +89,7 @@ test: tools check lint-python lint-shell lint-js ## install missing tools, then 
 	@# So does the first `make dist`, which leaves its packages in the build cache for test/install.
 	@# A failed stage does not stop the later ones, but fails the target even if it reported no failed test.
 	more=$$(( $$(getconf _NPROCESSORS_ONLN) + 1 )); \
-	raced=$$(go list ./... | grep -Ev '/(cmd/pegasus|cmd/internal/console|test/torture|test/overload|core/sim|duplication/linksim|spark|test/drill|test/promises|test/compat|test/manual|test/growth|test/feeds|test/security|test/install)$$'); \
+	raced=$$(go list ./... | grep -Ev '/(cmd/pegasus|internal/server/console|test/torture|test/overload|core/sim|duplication/linksim|spark|test/drill|test/promises|test/compat|test/manual|test/growth|test/feeds|test/security|test/install)$$'); \
 	{ failed=0; simulated=$$(mktemp); trap 'rm -f $$simulated' EXIT; \
 	  go test -race -p $$more $(TESTFLAGS) -skip '$(STEPPED)' $(PATIENT) $$raced || failed=1; \
 	  { GOGC=400 nice -n 19 go test $(TESTFLAGS) -timeout 60m ./core/sim ./duplication/linksim && \
@@ -99,8 +99,8 @@ test: tools check lint-python lint-shell lint-js ## install missing tools, then 
 	  go test -race -parallel $$more $(TESTFLAGS) ./cmd/pegasus || failed=1; \
 	  wait $$sims || failed=1; cat $$simulated; \
 	  go test -race -p 1 -parallel $$more $(TESTFLAGS) ./test/torture ./test/overload || failed=1; \
-	  go test -p 2 $(TESTFLAGS) ./test/feeds ./test/drill ./test/promises ./test/install ./test/security ./test/growth ./test/compat ./test/manual ./cmd/internal/console || failed=1; \
-	  go test -C deploy/compare $(TESTFLAGS) . || failed=1; \
+	  go test -p 2 $(TESTFLAGS) ./test/feeds ./test/drill ./test/promises ./test/install ./test/security ./test/growth ./test/compat ./test/manual ./internal/server/console || failed=1; \
+	  go test -C test/compare $(TESTFLAGS) . || failed=1; \
 	  exit $$failed; } | go run ./test/testreport -budget 30m
 
 .PHONY: check
@@ -113,12 +113,12 @@ format:
 .PHONY: lint
 lint: ## vet and staticcheck
 	go vet ./...
-	go vet -C deploy/compare .
+	go vet -C test/compare .
 	go tool staticcheck ./...
 
 # The folders of fixtures beside the script are named like the packages that it imports.
 PYTHON_SOURCE := bulkload/rowfile/testdata/generate.py
-PYTHON_TESTS  := test/redis/testdata/client.py cmd/internal/server/scenarios/testdata/smoke.py
+PYTHON_TESTS  := test/redis/testdata/client.py cmd/internal/cli/scenarios/testdata/smoke.py
 PYTHON_TOOLS  := .cache/python-lint
 
 .PHONY: lint-python
@@ -129,11 +129,11 @@ lint-python: tools ## ruff and mypy, in a virtual environment
 
 .PHONY: lint-shell
 lint-shell: tools ## shellcheck
-	shellcheck deploy/dev/tools deploy/dist/build deploy/dist/debian/p* cmd/internal/console/lint/lint.sh
+	shellcheck deploy/dev/tools deploy/dist/build deploy/dist/debian/p* internal/server/console/lint/lint.sh
 
 .PHONY: lint-js
 lint-js: tools ## prettier, tsc and eslint on the console
-	cmd/internal/console/lint/lint.sh
+	internal/server/console/lint/lint.sh
 
 .PHONY: layers
 layers: ## check the import rules of docs/architecture.md
@@ -161,7 +161,7 @@ bench-headline: build compare ## measure all of docs/benchmarks.md on this commi
 # A module of its own: only who measures fetches etcd.
 .PHONY: compare
 compare: ## build bin/compare, which measures, and run its tests
-	cd deploy/compare && go vet . && go test . && go build -o ../../bin/compare .
+	cd test/compare && go vet . && go test . && go build -o ../../bin/compare .
 
 .PHONY: bench-load
 bench-load: cluster-up ## put load on a three node cluster on this machine (BENCH="--clients 64")
@@ -270,4 +270,4 @@ services-down: ## stop them
 
 .PHONY: docs
 docs: ## regenerate the reference pages
-	go test ./cmd/internal/cli ./cmd/internal/config ./cmd/internal/envs ./cmd/internal/metrics ./test/openapi -run Docs -update
+	go test ./cmd/internal/cli ./internal/server/config ./internal/server/envs ./internal/server/metrics ./test/openapi -run Docs -update

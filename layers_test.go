@@ -79,30 +79,30 @@ github.com/segmentio/kafka-go/... is imported only by duplication/kafka/..., dep
 github.com/twmb/franz-go/... is imported only by duplication/kafka/embedded
 github.com/colinmarc/hdfs/... is imported only by core/blob/hdfs
 go.etcd.io/gofail/... is imported only by test/torture
-github.com/jcmturner/... is imported only by core/blob/hdfs/..., internal/kerberos, duplication/kafka
+github.com/jcmturner/... is imported only by core/blob/hdfs/..., internal/security/kerberos, duplication/kafka
 github.com/parquet-go/... is imported only by backup/export, bulkload/rowfile
 github.com/tink-crypto/... is imported only by backup/store
-github.com/tidwall/redcon is imported only by cmd/internal/gateway
+github.com/tidwall/redcon is imported only by internal/gateway
 github.com/golang/geo/... is imported only by core/client/geo
-github.com/redis/go-redis/... is imported only by deploy/compare
+github.com/redis/go-redis/... is imported only by test/compare
 github.com/chromedp/... is imported only by nothing
 github.com/spf13/cobra is imported only by cmd/...
 github.com/spf13/viper is imported only by cmd/...
 duplication/kafka/embedded is imported only by cmd/..., test/...
 deploy/... is imported only by deploy/..., test/...
 test/... is imported only by test/...
-internal/access imports only nothing
-internal/pki imports only nothing
-internal/kerberos imports only core/wire
-cmd/internal/audit imports only nothing
-cmd/internal/console imports only nothing
-cmd/internal/protection is imported only by cmd/internal/server
-cmd/internal/gateway imports only core/client/..., core/keys, core/wire, internal/access
-internal/timetext imports only nothing
-internal/yamltext imports only internal/timetext
-internal/changefeed is imported only by cmd/internal/server
+internal/security/access imports only nothing
+internal/security/pki imports only nothing
+internal/security/kerberos imports only core/wire
+internal/security/audit imports only nothing
+internal/server/console imports only nothing
+internal/protection is imported only by internal/server
+internal/gateway imports only core/client/..., core/keys, core/wire, internal/security/access
+internal/text/timetext imports only nothing
+internal/text/yamltext imports only internal/text/timetext
+internal/linker/changefeed is imported only by internal/server
 internal/retry imports only nothing
-internal/harness is imported only by test/..., deploy/compare
+internal/testenv/harness is imported only by test/..., test/compare
 github.com/cenkalti/backoff/... is imported only by internal/retry
 
 cmd/internal/cli/app itself never imports cmd/internal/cli/...
@@ -122,7 +122,7 @@ cmd/internal/cli/security is imported only by cmd/internal/cli
 cmd/internal/cli/server is imported only by cmd/internal/cli
 cmd/internal/cli/table is imported only by cmd/internal/cli
 cmd/internal/cli/clitest is imported only by nothing
-cmd/internal/jobtest is imported only by nothing
+internal/testenv/jobtest is imported only by nothing
 `
 
 func TestLayers(t *testing.T) {

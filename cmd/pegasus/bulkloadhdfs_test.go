@@ -11,10 +11,10 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
-	"github.com/pegasuskv/pegasus/cmd/internal/config"
-	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
+	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/storage/remote"
 )
 
 // Files on a real HDFS become a set there: Parquet in a folder, as Spark leaves it, and CSV.

@@ -19,7 +19,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // wipe deletes what a node that is down has on disk.

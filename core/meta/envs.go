@@ -8,7 +8,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
-	"github.com/pegasuskv/pegasus/internal/access"
+	"github.com/pegasuskv/pegasus/internal/security/access"
 )
 
 // EnvRule describes one table setting ("env"), as defined by the code that uses it.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/rpc"
-	"github.com/pegasuskv/pegasus/internal/access"
+	"github.com/pegasuskv/pegasus/internal/security/access"
 )
 
 // The routes of Security.

@@ -9,7 +9,7 @@ import (
 	"github.com/segmentio/kafka-go"
 
 	"github.com/pegasuskv/pegasus/core/client"
-	"github.com/pegasuskv/pegasus/test/internal/site"
+	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
 // The cluster that writes the fixtures.

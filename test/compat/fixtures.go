@@ -13,7 +13,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
-	"github.com/pegasuskv/pegasus/test/internal/site"
+	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
 // recorder has a release write the fixtures. After an error its steps do nothing.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pegasuskv/pegasus/internal/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // rule finds one kind of public name in the tree: the groups of name, in files that match files.
@@ -29,7 +29,7 @@ var rules = []rule{
 	{kind: "links-key", files: re(`^duplication/links/.*\.go$`), name: re(`yaml:"(\w+)`)},
 	{kind: "exit-code", files: re(`^cmd/(pegasus|internal/cli/app)/.*\.go$`), name: re(`(?m)^\s*[eE]xit([A-Z]\w+) += (\d+)`)},
 	{
-		kind: "route", files: re(`^(core|cmd/internal/(server|clock|tooljobs))/.*\.go$`),
+		kind: "route", files: re(`^(core|(cmd/)?internal/(server|clock|(jobs/)?tooljobs))/.*\.go$`),
 		name: re(`(?:Handle(?:Func)?\(|\{|[pP]ath\w*(?::| +=) +)"((?:[A-Z]+ )?/[^"]*)"`),
 	},
 	{

@@ -12,8 +12,8 @@ import (
 	"github.com/segmentio/kafka-go"
 
 	"github.com/pegasuskv/pegasus/core/client"
-	"github.com/pegasuskv/pegasus/internal/harness"
-	"github.com/pegasuskv/pegasus/test/internal/site"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
 // The fixtures of cluster version 2: a table that is split under a feed and a log archive, and a grant.

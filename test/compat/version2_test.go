@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
-	"github.com/pegasuskv/pegasus/internal/access"
-	"github.com/pegasuskv/pegasus/test/internal/site"
+	"github.com/pegasuskv/pegasus/internal/security/access"
+	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
 // The recording has the formats that it is there for.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pegasuskv/pegasus/internal/harness"
-	"github.com/pegasuskv/pegasus/test/internal/site"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
 // The steps of this file leave two histories and two keys in the folder that the restore reads.

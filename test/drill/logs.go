@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pegasuskv/pegasus/test/internal/site"
+	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
 // secrets maps texts that no log may contain to their origin.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
-	"github.com/pegasuskv/pegasus/test/internal/site"
+	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
 const (

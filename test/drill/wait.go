@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pegasuskv/pegasus/internal/harness"
 	"github.com/pegasuskv/pegasus/internal/retry"
-	"github.com/pegasuskv/pegasus/test/internal/site"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
 // status is one observation of something that the drill waits for.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/test/internal/rig"
+	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
 func TestMain(m *testing.M) { rig.Main(m) }

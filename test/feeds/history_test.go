@@ -11,7 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/test/internal/rig"
+	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
 // (stream.F7, F8) The topic must rebuild the table whenever the feed runs.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/internal/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // message is a record of a topic, as `kcat -J` prints it.

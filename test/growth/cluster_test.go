@@ -3,7 +3,7 @@ package growth
 import (
 	"testing"
 
-	"github.com/pegasuskv/pegasus/test/internal/rig"
+	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
 var must, eventually = rig.Must, rig.Eventually

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pegasuskv/pegasus/internal/harness"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // pod is the part of a Pod that decides what runs.

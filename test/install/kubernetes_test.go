@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pegasuskv/pegasus/internal/harness"
-	"github.com/pegasuskv/pegasus/internal/pki"
+	"github.com/pegasuskv/pegasus/internal/security/pki"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/test/internal/script"
 )
 

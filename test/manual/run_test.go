@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/pegasuskv/pegasus/internal/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/site"
 	"github.com/pegasuskv/pegasus/test/internal/script"
-	"github.com/pegasuskv/pegasus/test/internal/site"
 )
 
 var prebuilt = flag.String("pegasus", "", "absolute path of the binary to test (default: build one)")

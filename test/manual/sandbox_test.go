@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
+	"github.com/pegasuskv/pegasus/internal/testenv/site"
 	"github.com/pegasuskv/pegasus/test/internal/script"
-	"github.com/pegasuskv/pegasus/test/internal/site"
 )
 
 // sandbox is the machine on which a page runs: a directory, a range of ports, and its processes.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/pegasuskv/pegasus/internal/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // cluster is three nodes, each a process.

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pegasuskv/pegasus/internal/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 type options struct {

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pegasuskv/pegasus/internal/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // shiftedWall replaces the server's wall clock with one that a file shifts.
@@ -22,7 +22,7 @@ var shiftedWall []byte
 
 // build compiles the pegasus command with shiftedWall into dir. The tree itself is not touched.
 func build(ctx context.Context, dir string) (string, error) {
-	out, err := harness.Output(exec.CommandContext(ctx, "go", "list", "-f", "{{.Dir}}", "github.com/pegasuskv/pegasus/cmd/internal/server"))
+	out, err := harness.Output(exec.CommandContext(ctx, "go", "list", "-f", "{{.Dir}}", "github.com/pegasuskv/pegasus/internal/server"))
 	if err != nil {
 		return "", err
 	}

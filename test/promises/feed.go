@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // event is the value of a feed's record: a change, or a resolved timestamp.

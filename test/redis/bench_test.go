@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pegasuskv/pegasus/core/client"
-	"github.com/pegasuskv/pegasus/test/internal/rig"
+	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
 const (

@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/internal/harness"
-	"github.com/pegasuskv/pegasus/test/internal/rig"
-	"github.com/pegasuskv/pegasus/test/internal/site"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/rig"
+	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
 func TestMain(m *testing.M) { rig.Main(m) }

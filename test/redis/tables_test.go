@@ -8,9 +8,9 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/pegasuskv/pegasus/internal/harness"
-	"github.com/pegasuskv/pegasus/test/internal/rig"
-	"github.com/pegasuskv/pegasus/test/internal/site"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/rig"
+	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
 // A running gateway moves to the new table that takes its table's name (gateway.R6).

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pegasuskv/pegasus/internal/harness"
-	"github.com/pegasuskv/pegasus/test/internal/rig"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
 // kerberosSettings takes the output directory of `pegasus security init` and a keytab. Apache

@@ -13,7 +13,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/rpc"
-	"github.com/pegasuskv/pegasus/test/internal/rig"
+	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
 // load writes and reads until it is stopped, and fails the test at any error.

@@ -15,7 +15,7 @@ import (
 
 	"go.etcd.io/gofail/code"
 
-	"github.com/pegasuskv/pegasus/internal/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 const (
@@ -63,7 +63,7 @@ func writeOverlay(ctx context.Context, dir string) (file string, names []string,
 		return "", nil, err
 	}
 	root := strings.TrimSpace(string(out))
-	for _, top := range []string{"core", "bulkload", "cmd/internal/server"} {
+	for _, top := range []string{"core", "bulkload", "internal/server"} {
 		if err := filepath.WalkDir(filepath.Join(root, top), o.visit); err != nil {
 			return "", nil, err
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // The cluster that gets loads by a link.

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pegasuskv/pegasus/internal/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // node is a node of the cluster, with its fail points. It is safe for concurrent use.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pegasuskv/pegasus/internal/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // sink is a node that sends back what it gets, and a network before it.

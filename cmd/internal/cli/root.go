@@ -27,8 +27,8 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/security"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/server"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/table"
-	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/kv"
+	"github.com/pegasuskv/pegasus/internal/server/config"
 )
 
 // Groups of commands in the help.

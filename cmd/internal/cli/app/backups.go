@@ -10,7 +10,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
-	"github.com/pegasuskv/pegasus/cmd/internal/remote"
+	"github.com/pegasuskv/pegasus/internal/storage/remote"
 )
 
 // backupPreconditions are what a folder of backups may not fulfil.

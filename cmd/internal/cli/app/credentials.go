@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/links"
-	"github.com/pegasuskv/pegasus/internal/access"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/security/access"
+	"github.com/pegasuskv/pegasus/internal/server/config"
 )
 
 // KeysFor returns the client's keys for a cluster that a link names. Another cluster gets the

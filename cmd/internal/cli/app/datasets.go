@@ -10,8 +10,8 @@ import (
 	"github.com/pegasuskv/pegasus/bulkload/build"
 	"github.com/pegasuskv/pegasus/bulkload/set"
 	"github.com/pegasuskv/pegasus/cmd/internal/progress"
-	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/internal/storage/remote"
 )
 
 // WithSet runs a command's body with the folder of a set. write makes the folder if it is missing.

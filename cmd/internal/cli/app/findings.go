@@ -1,8 +1,8 @@
 package app
 
 import (
-	"github.com/pegasuskv/pegasus/cmd/internal/doctor"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/server/doctor"
 )
 
 // Findings is all that `pegasus doctor` found.

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
-	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/kv"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/server/config"
 )
 
 // Classify gives the errors of a cluster their exit codes.

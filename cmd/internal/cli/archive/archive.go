@@ -17,11 +17,11 @@ import (
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/recoverable"
-	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/bytesize"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/protection/recoverable"
+	"github.com/pegasuskv/pegasus/internal/storage/remote"
 	"github.com/pegasuskv/pegasus/internal/text/quote"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )

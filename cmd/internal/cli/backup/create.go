@@ -9,8 +9,8 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/core/bytesize"
+	"github.com/pegasuskv/pegasus/internal/storage/remote"
 )
 
 // backupFlags say what is backed up, and where to.

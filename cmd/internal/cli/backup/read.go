@@ -15,11 +15,11 @@ import (
 	stored "github.com/pegasuskv/pegasus/backup/rows"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/storage/remote"
 	"github.com/pegasuskv/pegasus/internal/text/quote"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )

@@ -15,9 +15,9 @@ import (
 
 	"github.com/pegasuskv/pegasus/bulkload/rowfile"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/config"
-	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/storage/remote"
 )
 
 // inputFiles finds and opens the files of a build: local ones, remote ones and standard input.

@@ -8,8 +8,8 @@ import (
 	"path"
 	"strings"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/internal/storage/remote"
 )
 
 type remoteFile struct {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/pegasuskv/pegasus/bulkload/intake"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/remote"
 	"github.com/pegasuskv/pegasus/core/bytesize"
+	"github.com/pegasuskv/pegasus/internal/storage/remote"
 )
 
 func newBulkloadStartCmd(a *app.App) *cobra.Command {

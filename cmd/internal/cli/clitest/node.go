@@ -12,9 +12,9 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/config"
-	"github.com/pegasuskv/pegasus/cmd/internal/server"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/server"
+	"github.com/pegasuskv/pegasus/internal/server/config"
 )
 
 // OnANode starts a cluster of one node. pegasus carries out a line there, which has to end with code and say want, and returns all that it has said.

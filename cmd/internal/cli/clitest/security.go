@@ -3,8 +3,8 @@ package clitest
 import (
 	"context"
 
-	"github.com/pegasuskv/pegasus/internal/access"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/security/access"
 )
 
 // Policy implements admin.Security.

@@ -12,9 +12,9 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
-	"github.com/pegasuskv/pegasus/cmd/internal/clock"
-	"github.com/pegasuskv/pegasus/cmd/internal/config"
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
+	"github.com/pegasuskv/pegasus/internal/server/clock"
+	"github.com/pegasuskv/pegasus/internal/server/config"
 )
 
 // Every administrative command once, over HTTP, against a node as it is shipped.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/console"
+	"github.com/pegasuskv/pegasus/internal/server/console"
 )
 
 // protect gives the table that was swapped in an archive and a tested backup of its own.

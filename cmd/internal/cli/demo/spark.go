@@ -18,8 +18,8 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/backup"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/bulkload"
-	"github.com/pegasuskv/pegasus/cmd/internal/config"
-	"github.com/pegasuskv/pegasus/cmd/internal/remote"
+	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/storage/remote"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 

@@ -9,11 +9,11 @@ import (
 	"strconv"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/gateway"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/client/geo"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/pki"
+	"github.com/pegasuskv/pegasus/internal/gateway"
+	"github.com/pegasuskv/pegasus/internal/security/pki"
 )
 
 // checkCertificate refuses a certificate that Redis clients would reject, and one that nodes would

@@ -15,10 +15,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/config"
-	"github.com/pegasuskv/pegasus/cmd/internal/gateway"
 	"github.com/pegasuskv/pegasus/core/tcp"
-	"github.com/pegasuskv/pegasus/internal/pki"
+	"github.com/pegasuskv/pegasus/internal/gateway"
+	"github.com/pegasuskv/pegasus/internal/security/pki"
+	"github.com/pegasuskv/pegasus/internal/server/config"
 )
 
 // maxPipeline bounds --pipeline.

@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/gateway"
 	"github.com/pegasuskv/pegasus/core/client/geo"
+	"github.com/pegasuskv/pegasus/internal/gateway"
 )
 
 // reindexCommand returns `pegasus redis reindex`.

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/config"
-	"github.com/pegasuskv/pegasus/cmd/internal/doctor"
-	"github.com/pegasuskv/pegasus/cmd/internal/server"
-	"github.com/pegasuskv/pegasus/internal/pki"
+	"github.com/pegasuskv/pegasus/internal/security/pki"
+	"github.com/pegasuskv/pegasus/internal/server"
+	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/server/doctor"
 )
 
 // securityChecks are doctor's checks of the listeners and certificates.

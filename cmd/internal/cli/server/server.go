@@ -16,8 +16,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/config"
-	"github.com/pegasuskv/pegasus/cmd/internal/server"
+	"github.com/pegasuskv/pegasus/internal/server"
+	"github.com/pegasuskv/pegasus/internal/server/config"
 )
 
 // Command returns `pegasus server`.

@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/config"
-	"github.com/pegasuskv/pegasus/cmd/internal/doctor"
-	"github.com/pegasuskv/pegasus/cmd/internal/server"
+	"github.com/pegasuskv/pegasus/internal/server"
+	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/server/doctor"
 )
 
 // startChecks are doctor's checks of the files that a starting node may refuse.

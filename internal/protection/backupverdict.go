@@ -1,0 +1,194 @@
+package protection
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pegasuskv/pegasus/backup/restore"
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/protection/recoverable"
+)
+
+// slack is how much older than the control plane expects a folder's contents may be. It covers
+// clock skew, and the delay of reports.
+const slack = time.Minute
+
+// startsWithin is how long after it is due a schedule's job must have started.
+const startsWithin = 15 * time.Second
+
+func (v *verdict) judgeBackups(plans []plan) {
+	for i := range v.facts.folders {
+		d := &v.facts.folders[i]
+		scheduled := v.judgeSchedules(d, plans)
+		archived := v.judgeArchive(d)
+		v.renewed = v.renewed || (scheduled || archived) && !d.Local
+		if d.State == admin.FolderOK {
+			v.countFolder(d, archived)
+			continue
+		}
+		if v.judgeAbsent(d, scheduled || archived); archived {
+			v.Recoverable = append(v.Recoverable, v.facts.recoverableIn(d, v.TableID))
+		}
+	}
+	v.Verified = v.verified()
+	v.judgeRestoreTests()
+}
+
+// judgeRestoreTests reports a failed test that no successful one has followed.
+func (v *verdict) judgeRestoreTests() {
+	since := latest(v.Verified, v.table.Created).Unix()
+	for _, j := range v.facts.jobs {
+		if j.Kind != restore.RehearsalKind || j.Phase != "failed" || j.EndUnix < since {
+			continue
+		}
+		own := func(d folder) bool { return d.URL == rehearsedFolder(&j) && d.mayHold(v.table) }
+		if j.EndUnix < v.facts.others[v.Table].Unix() && !slices.ContainsFunc(v.facts.folders, own) {
+			continue // it was of another table with this name, which has passed since
+		}
+		if why := restore.FailureOf(j.Data, v.Table); why != "" {
+			v.complain(v.facts.command("backup", "rehearse", "--tables", v.Table, "--from", rehearsedFolder(&j), "--wait"),
+				"its last restore test failed: %s (job %s); repeat it once that is cured, as by a new backup", why, j.ID)
+			return
+		}
+	}
+}
+
+func (v *verdict) backUpTo(d *folder) string {
+	return v.facts.command("backup", "create", "--tables", v.Table, "--to", d.URL)
+}
+
+// recoverableIn says what a folder can restore of a table.
+func (f *facts) recoverableIn(d *folder, table int32) admin.Recoverable {
+	switch d.State {
+	case admin.FolderOK:
+	case admin.FolderMissing:
+		return admin.Recoverable{Folder: d.URL, State: admin.RecoverableNeedsBackup, Why: d.Error}
+	default:
+		return admin.Recoverable{Folder: d.URL, State: admin.RecoverableUnknown, Why: d.Error}
+	}
+	var archived *recoverable.Archived
+	out := f.archiveIn(d, table)
+	if out != nil {
+		archived = &recoverable.Archived{Reached: out.Reached.Add(-f.now.Sub(d.Checked))}
+	}
+	r := recoverable.Of(d.URL, d.planOf(table), archived)
+	if r.State != admin.RecoverableNeedsKey {
+		r.Warnings = append(r.Warnings, d.lacking[table]...)
+	} else if f.known.KeysDiffer != "" { // a new backup would not help
+		r.Why += "; " + f.known.KeysDiffer + ": add its file to backup.decryption_key_files there, and restart the node"
+		r.Fix = f.command("backup", "keys")
+	}
+	if out != nil {
+		f.judgeClock(&r, out.Reached)
+	}
+	if doubts := d.doubts[table]; len(doubts) > 0 && r.State == admin.RecoverableOK {
+		r.State, r.Why = admin.RecoverableUnknown, strings.Join(doubts, "; ")
+	}
+	return r
+}
+
+func (v *verdict) countFolder(d *folder, archived bool) {
+	has := len(d.byID[v.TableID]) > 0
+	if !has && len(d.byName[v.Table]) > 0 {
+		v.excuse("the backups named %s in %s are of an earlier table with this name", v.Table, d.URL)
+	}
+	if !has && !archived {
+		return
+	}
+	r := v.facts.recoverableIn(d, v.TableID)
+	v.Recoverable = append(v.Recoverable, r)
+	switch {
+	case r.State == admin.RecoverableOK:
+	case r.State == admin.RecoverableNeedsKey && r.Fix == "":
+		v.complain(v.backUpTo(d), "%s; add its file to backup.decryption_key_files on every node, or make a new backup", r.Why)
+	case r.State == admin.RecoverableUnknown:
+		v.complain(v.facts.command("cluster", "health"), "it is unknown what %s can restore: %s", d.URL, r.Why)
+	default:
+		v.complain(cmp.Or(r.Fix, v.backUpTo(d)), "%s", r.Why)
+	}
+	if plan := d.planOf(v.TableID); plan.Base != nil {
+		c := admin.Copy{Kind: admin.CopyBackup, Where: d.URL, Reaches: r.Until, Local: d.Local}
+		if plan.Until > plan.Base.At() {
+			c.Kind = admin.CopyArchive
+		}
+		if !archived && c.Reaches.After(v.facts.now.Add(slack)) { // it would not age until then
+			c.Reaches = latest(v.facts.lastBackedUp(d.byID[v.TableID]), v.table.Created)
+		}
+		v.count(&v.Restorable, c)
+	}
+}
+
+// judgeAbsent deals with a folder whose contents are gone or unknown. expected says that the table
+// is meant to be in it.
+func (v *verdict) judgeAbsent(d *folder, expected bool) {
+	if !expected && !d.mayHold(v.table) {
+		return
+	}
+	v.unchecked = v.unchecked || d.State != admin.FolderMissing && !d.Local
+	switch {
+	case !expected, d.foreign: // a schedule or an archive has complained, and no backup can be made there
+		v.excuse("backup folder %s: %s", d.URL, d.Error)
+	case d.State == admin.FolderMissing:
+		v.complain(v.backUpTo(d), "backup folder %s: %s; mount it again, and back up only if it is lost for good", d.URL, d.Error)
+	default:
+		v.complain(v.facts.command("backup", "ls", d.URL), "backup folder %s: %s", d.URL, d.Error)
+	}
+}
+
+// judgeSchedules reports whether a schedule backs the table up to a folder.
+func (v *verdict) judgeSchedules(d *folder, plans []plan) (scheduled bool) {
+	for i := range plans {
+		p := &plans[i]
+		if p.spec.To != d.URL || !p.covers(v.Table) {
+			continue
+		}
+		scheduled = true
+		newest := v.facts.lastBackedUp(d.byID[v.TableID])
+		due, overdue := (&job.Schedule{Cron: p.Cron, DoneUnix: p.DoneUnix}).Due(v.facts.now.Add(-startsWithin))
+		switch {
+		case d.foreign:
+			v.complain(v.facts.moveCommand(p, plans), "schedule %s cannot write to %s, which belongs to another cluster", p.Name, d.URL)
+		case p.Paused != "":
+			v.complain(v.facts.command("backup", "schedule", "resume", p.Name),
+				"schedule %s is paused: %s", p.Name, p.Paused)
+		case p.failed != nil && newest.Unix() < p.failed.CreateUnix:
+			fix := v.backUpTo(d)
+			if strings.Contains(p.failed.Why, store.ErrNotMounted.Error()) { // jobs report errors as text
+				fix += " --new-folder"
+			}
+			v.complain(fix, "the last backup of schedule %s %s (job %s): %s", p.Name, p.failed.Phase, p.failed.ID, p.failed.Why)
+		case overdue && newest.Before(due):
+			v.complain(v.backUpTo(d), "schedule %s is overdue: its run of %s has not started%s", p.Name, stamp(due), p.holdUp())
+		case d.State != admin.FolderOK:
+		case d.replaced():
+			v.complain(v.backUpTo(d)+" --new-folder", "schedule %s cannot continue in %s, because %v: mount that again, "+
+				"and accept the new one only if it is lost for good", p.Name, d.URL, store.ErrNotMounted)
+		case newest.IsZero():
+			v.complain(v.backUpTo(d), "schedule %s has no backup of it in %s", p.Name, d.URL)
+		case newest.Before(time.Unix(p.GoodUnix, 0).Add(-slack)):
+			v.complain(v.backUpTo(d), "the last backup of schedule %s is not in %s, or lacks this table", p.Name, d.URL)
+		}
+	}
+	return scheduled
+}
+
+// judgeArchive reports whether the table's log is archived to a folder.
+func (v *verdict) judgeArchive(d *folder) (archived bool) {
+	out := v.facts.archiveIn(d, v.TableID)
+	if out == nil {
+		return false
+	}
+	if out.State != admin.LinkRunning {
+		why := ""
+		if out.Worst != nil && out.Worst.Why != "" {
+			why = ": " + out.Worst.Why
+		}
+		v.complain(v.facts.command("archive", "status", v.Table),
+			"the log archive in %s is in the state %s%s", d.URL, out.State, why)
+	}
+	return true
+}

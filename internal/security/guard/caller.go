@@ -1,0 +1,193 @@
+package guard
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pegasuskv/pegasus/internal/security/access"
+	"github.com/pegasuskv/pegasus/internal/security/audit"
+	"github.com/pegasuskv/pegasus/internal/server/config"
+)
+
+// How a caller was identified.
+const (
+	viaNone        = "none"
+	viaNode        = "node"
+	viaCertificate = "certificate"
+	viaToken       = "token"
+	viaKerberos    = "kerberos"
+)
+
+// credentials are what a connection or request has presented.
+type credentials struct {
+	from     string
+	addr     netip.Addr
+	tls      *tls.ConnectionState
+	token    string // its hash
+	tokenID  string // also of a revoked one
+	kerberos string // the verified principal
+}
+
+func credentialsOf(remote string, state *tls.ConnectionState) credentials {
+	from, _ := netip.ParseAddrPort(remote) // an invalid address is in no network
+	return credentials{from: remote, addr: from.Addr().Unmap().WithZone(""), tls: state}
+}
+
+func (c *credentials) setToken(secret string) {
+	if c.token, c.tokenID = "", ""; secret != "" {
+		c.token = access.Hash(secret)
+	}
+	if access.IsSecret(secret) { // the hash of any other text might be guessed
+		c.tokenID = access.Token{SHA256: c.token}.ID()
+	}
+}
+
+// caller is what credentials amount to in one state.
+type caller struct {
+	credentials
+	principal, via string
+	chains         [][]*x509.Certificate // of a node
+	grants         []access.Grant
+	admin          bool
+	expires        time.Time // zero = never
+	problem        error     // why the credentials are not accepted
+}
+
+// identify verifies credentials. A node's certificate comes first, because nodes also send the
+// export token. Credentials that fail never fall back to the grants of their network.
+func (s *state) identify(presented credentials, now time.Time) *caller {
+	c := &caller{credentials: presented, via: viaNone}
+	var chain []*x509.Certificate
+	if c.tls != nil {
+		chain = c.tls.PeerCertificates
+	}
+	switch {
+	case len(chain) > 0 && c.verify(chain, s.nodeCAs, now) == nil:
+		c.via, c.admin = viaNode, true
+		return c
+	case c.kerberos != "":
+		c.principal, c.via = c.kerberos, viaKerberos
+	case c.token != "":
+		c.via, c.problem = viaToken, s.checkToken(c, now)
+	case len(chain) > 0:
+		c.via, c.problem = viaCertificate, c.verify(chain, s.clientCAs, now)
+		c.chains, c.admin = nil, c.problem == nil && slices.Contains(s.cfg.Security.Admins, c.principal)
+	default:
+		for _, g := range s.networks {
+			if g.network.Contains(c.addr) {
+				c.grants = append(c.grants, g.Grant)
+			}
+		}
+	}
+	if c.via != viaNone && c.problem == nil {
+		c.grants = s.grants[c.principal]
+	}
+	c.admin = c.admin || c.has(access.Admin)
+	return c
+}
+
+// maxChain bounds the certificates of a chain that are looked at.
+const maxChain = 5
+
+// verify takes the principal and expiry from a chain that leads to one of the roots.
+func (c *caller) verify(chain []*x509.Certificate, roots *x509.CertPool, now time.Time) error {
+	leaf := chain[0]
+	if roots == nil { // which would mean the system's
+		return fmt.Errorf("%w: this node has no tls.client_ca_file, so it accepts no client certificate", errUnauthenticated)
+	}
+	opts := x509.VerifyOptions{
+		Roots: roots, Intermediates: x509.NewCertPool(), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+	}
+	// Intermediates are checked from the root down. Otherwise a stranger's chain could make the node
+	// try a hundred signatures, with keys of the stranger's choice.
+	for _, cert := range slices.Backward(chain[1:min(len(chain), maxChain)]) {
+		if _, err := cert.Verify(opts); err == nil {
+			opts.Intermediates.AddCert(cert)
+		}
+	}
+	chains, err := leaf.Verify(opts)
+	if err != nil {
+		return fmt.Errorf("%w: the certificate of %.64q is not accepted (%v): pegasus security cert issues one from this cluster's client CA",
+			errUnauthenticated, leaf.Subject.CommonName, err)
+	}
+	c.principal, c.chains = leaf.Subject.CommonName, chains
+	c.expires = slices.MinFunc(chains[0], func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }).NotAfter
+	return nil
+}
+
+func (s *state) checkToken(c *caller, now time.Time) error {
+	t, known := s.tokens[c.token]
+	switch {
+	case c.tls == nil:
+		return fmt.Errorf("%w: a token is accepted only over TLS; this one was sent in plaintext, so revoke it", errUnauthenticated)
+	case s.snapshot == nil:
+		return errNoSnapshot
+	case !known:
+		return fmt.Errorf("%w: the token is revoked, or not one of cluster %s: see pegasus security token create, and token add",
+			errUnauthenticated, s.cfg.Cluster.Name)
+	}
+	if c.principal = t.Principal; t.ExpiresUnix == 0 {
+		return nil
+	}
+	if c.expires = time.Unix(t.ExpiresUnix, 0); now.After(c.expires) {
+		return fmt.Errorf("%w: token %s of %s expired at %s: create another one",
+			errUnauthenticated, t.ID(), t.Principal, c.expires.UTC().Format(time.RFC3339))
+	}
+	return nil
+}
+
+// outdated reports whether the caller must be identified again although the state is the same.
+func (c *caller) outdated() bool {
+	return c.problem == nil && !c.expires.IsZero() && time.Until(c.expires) < 0
+}
+
+// hasRole reports whether a caller may do anything at all.
+func (s *state) hasRole(c *caller) bool {
+	return c.problem == nil && (c.admin || s.snapshot != nil && anyRole(&request{state: s, caller: c}) == nil)
+}
+
+func (c *caller) has(roles ...access.Role) bool {
+	return slices.ContainsFunc(c.grants, func(g access.Grant) bool { return slices.Contains(roles, g.Role) })
+}
+
+func (c *caller) name() string {
+	if c.via == viaNone {
+		return "the anonymous caller from " + c.addr.String()
+	}
+	return c.principal
+}
+
+// listed reports whether the caller is among a table's allowed users.
+func (c *caller) listed(users []string, realm string) bool {
+	if c.principal == "" {
+		return false
+	}
+	if name, inRealm := strings.CutSuffix(c.principal, "@"+realm); c.via == viaKerberos && inRealm && realm != "" {
+		if short, _, _ := strings.Cut(name, "/"); slices.Contains(users, short) {
+			return true
+		}
+	}
+	return slices.Contains(users, c.principal)
+}
+
+func (c *caller) entry(listener, action string) audit.Entry {
+	return audit.Entry{Listener: listener, Who: c.principal, Via: c.via, Token: c.tokenID, From: c.from, TLS: c.tls != nil, Action: action}
+}
+
+// Trusts implements rpc.Gate.
+func (g *Guard) Trusts(remote net.Addr, conn *tls.ConnectionState) bool {
+	s := g.state.Load()
+	return s.trusts(s.identify(credentialsOf(remote.String(), conn), time.Now()))
+}
+
+// trusts reports whether a connection is free of the bounds of rpc.R6. Only enforce bounds those
+// without a role, and tls.required those in plaintext.
+func (s *state) trusts(c *caller) bool {
+	return s.allowsTransport(&c.credentials) && (s.mode() != config.ModeEnforce || s.hasRole(c))
+}

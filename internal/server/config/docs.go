@@ -1,0 +1,74 @@
+package config
+
+import (
+	"fmt"
+	"strings"
+)
+
+// docsHead explains what holds for all keys.
+const docsHead = `# Configuration
+
+<!-- Generated from the struct tags in internal/server/config by "make docs". Do not edit. -->
+
+Each value comes from the first of these that sets it: a flag, the environment, the YAML file, the
+default.
+
+| source | example for node.data_dir |
+|---|---|
+| flag | --node.data_dir=/var/lib/pegasus |
+| environment | PEGASUS_NODE_DATA_DIR=/var/lib/pegasus |
+| file (--config, or the variable PEGASUS_CONFIG) | node: {data_dir: /var/lib/pegasus} |
+
+- An unknown key is an error, both in the file and in a variable that starts with PEGASUS_.
+- A *size* is a number of bytes, or a number with KiB, MiB, GiB or TiB: 64MiB.
+- A *duration* needs a unit: 250ms, 10s, 1h30m.
+- A *list* is a YAML list in the file, and comma-separated in a variable or flag.
+- *Members* are a list of {id: 1, client: "HOST:PORT", peer: "HOST:PORT"} in the file, and a
+  comma-separated list of ID@CLIENT/PEER in a variable or flag.
+
+"pegasus config print" shows each effective value and its source, "pegasus config explain KEY"
+describes a key, and "pegasus config lint FILE" validates a file.
+`
+
+// Docs is the page that documents every key, in Markdown.
+func Docs() string {
+	var page strings.Builder
+	page.WriteString(docsHead)
+	writeRole(&page, "Server", "Keys of `pegasus server`.", Fields(DefaultServer()))
+	writeRole(&page, "Client", "Keys of the commands that connect to a cluster. The file is "+
+		"`pegasus/client.yaml` in the user's configuration directory, or the one that PEGASUS_CLIENT_CONFIG names.", Fields(DefaultClient()))
+	return page.String()
+}
+
+func writeRole(page *strings.Builder, title, intro string, fields []Field) {
+	fmt.Fprintf(page, "\n## %s\n\n%s\n", title, intro)
+	section := ""
+	for _, f := range fields {
+		if name, _, _ := strings.Cut(f.Key, "."); name != section {
+			section = name
+			fmt.Fprintf(page, "\n### %s\n\n| key | kind | default | allowed | description |\n|---|---|---|---|---|\n", section)
+		}
+		fmt.Fprintf(page, "| `%s` | %s | %s | %s | %s |\n", f.Key, f.Kind, docsDefault(f), f.Allowed, docsDesc(f))
+	}
+}
+
+func docsDefault(f Field) string {
+	switch {
+	case f.Default != "":
+		return "`" + f.Default + "`"
+	case f.Required:
+		return "**must be set**"
+	}
+	return "none"
+}
+
+func docsDesc(f Field) string {
+	desc := f.Desc
+	if f.Example != "" {
+		desc += " Example: `" + f.Example + "`."
+	}
+	if f.Flag != f.Key {
+		desc += " Flag: `" + strings.TrimSuffix("--"+f.Flag+", -"+f.Short, ", -") + "`."
+	}
+	return desc
+}

@@ -1,0 +1,20 @@
+#!/bin/sh
+# Checks the console's scripts against the API's description, and lints them. Run it from the root of
+# the repository. It needs Node.js 20.19 or later, and installs its tools into .cache. With --write,
+# it formats the files instead of checking their format.
+set -eu
+here=internal/server/console/lint
+tools=.cache/console-lint
+bin=$tools/node_modules/.bin
+
+if ! cmp -s $here/package-lock.json $tools/installed.json; then
+	mkdir -p $tools
+	cp $here/package.json $here/package-lock.json $tools
+	npm ci --prefix $tools --ignore-scripts --no-audit --no-fund --loglevel error
+	cp $here/package-lock.json $tools/installed.json
+fi
+cp $here/eslint.config.js $tools # it imports packages from its own directory
+$bin/openapi-typescript docs/reference/openapi.yaml --output $tools/api.d.ts >/dev/null
+$bin/prettier --config $here/prettier.json --log-level warn "${1:---check}" 'internal/server/console/assets/*.{js,css}'
+$bin/tsc --project $here
+$bin/eslint --config $tools/eslint.config.js --max-warnings 0 internal/server/console/assets

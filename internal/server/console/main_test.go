@@ -1,0 +1,22 @@
+package console_test
+
+import (
+	"flag"
+	"testing"
+
+	"github.com/pegasuskv/pegasus/internal/testenv/rig"
+)
+
+var (
+	update = flag.Bool("update", false, "rewrite docs/console.png")
+	shots  = flag.String("screenshots", "", "directory for a screenshot of each page that a test sees")
+)
+
+func TestMain(m *testing.M) { rig.Main(m, closeBrowser) }
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

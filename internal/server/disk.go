@@ -1,0 +1,229 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/logstore"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/node"
+	"github.com/pegasuskv/pegasus/core/pace"
+	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/server/metrics"
+)
+
+// replicaDirs are node.data_dirs as the replicas see them: node.data_dir stands for the directory of replicas in it.
+func (s *Server) replicaDirs() (dirs []string) {
+	for _, dir := range s.cfg.Node.DataDirs {
+		if dir = filepath.Clean(dir); dir == filepath.Clean(s.cfg.Node.DataDir) {
+			dir = s.path("replicas")
+		}
+		dirs = append(dirs, dir)
+	}
+	return dirs
+}
+
+// dataDirs are the directories whose disks are watched: those in use, node.data_dir first.
+func (s *Server) dataDirs() []string {
+	dirs := slices.Clone(s.host.Dirs())
+	dirs[0] = s.cfg.Node.DataDir
+	return dirs
+}
+
+// diskUsage reports on one of dataDirs.
+func (s *Server) diskUsage(dir string) (metaapi.Disk, error) {
+	disk, err := node.DiskUsage(dir)
+	if dir == s.cfg.Node.DataDir {
+		dir = s.path("replicas")
+	}
+	disk.NoReplicas = !s.host.TakesReplicas(dir)
+	return disk, err
+}
+
+// engineOf is for work that takes long, or waits for room on the disk, which may come of the removal of this replica only: the engine may be closed
+// meanwhile, and says so. It is nil where the group is closed already.
+func engineOf(g *replica.Group) (eng *engine.Engine) {
+	_ = g.ReadApplied(func(v replica.View) error { eng = v.Engine(); return nil })
+	return eng
+}
+
+// reclaim makes the raft log let go of what it need not keep: once the replicas' memory is in their own files, what it says is truncated,
+// and a compaction gives that space back.
+func (s *Server) reclaim() error {
+	var errs []error
+	s.host.Each(func(g *replica.Group) {
+		if eng := engineOf(g); eng != nil {
+			if err := eng.Flush(); err != nil && !errors.Is(err, engine.ErrClosed) {
+				errs = append(errs, err)
+			}
+		}
+	})
+	s.host.StepMaintain()
+	select {
+	case s.truncated <- struct{}{}:
+	default:
+	}
+	return errors.Join(errs...)
+}
+
+// A busy raft log is compacted as it grows. An idle one would keep up to a GiB of truncated entries,
+// so it is checked every idleLogEvery.
+const (
+	idleLogEvery        = 10 * time.Second
+	idleLogWrittenBytes = 4 << 20 // at most, between two checks
+	idleLogGarbageBytes = 8 << 20 // at least
+
+	// Its spare write-ahead files are freed only when it is nearly silent, after a busy time.
+	silentLogWrittenBytes = 256 << 10
+	trimLogAfterBytes     = 16 << 20
+)
+
+// logIsWasteful reports whether most of the raft log's tables are truncated entries.
+func (s *Server) logIsWasteful(tableBytes uint64) bool {
+	var live uint64
+	s.host.Each(func(g *replica.Group) { live += g.Status().LogBytes })
+	return tableBytes > 2*live+idleLogGarbageBytes
+}
+
+// runCompact compacts the raft log after each reclaim, and when it is idle and wasteful. It ends with
+// the log store, not with the groups: only the end of the store ends its waiting for room.
+func (s *Server) runCompact(ctx context.Context) error {
+	tick := time.NewTicker(idleLogEvery)
+	defer tick.Stop()
+	var written, trimmed uint64
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-s.truncated:
+		case <-tick.C:
+			st := s.logs.Stats()
+			recent := st.Bytes - written
+			if written = st.Bytes; recent <= silentLogWrittenBytes && written-trimmed >= trimLogAfterBytes {
+				trimmed = written
+				if err := s.logs.Trim(); err != nil && ctx.Err() == nil {
+					s.log.Warn("cannot free the spare write-ahead files of the raft log", "error", err)
+				}
+			}
+			if recent > idleLogWrittenBytes || !s.logIsWasteful(st.TableBytes) {
+				continue
+			}
+			trimmed = 0 // Reclaim leaves another spare file
+		}
+		if err := s.logs.Reclaim(); err != nil && ctx.Err() == nil {
+			s.log.Warn("cannot reclaim the space of the raft log; retrying later", "error", err)
+		}
+	}
+}
+
+// starved says whether something that is written to the data directory finds no room.
+func (s *Server) starved() bool {
+	if s.logs.Starved() {
+		return true
+	}
+	found := false
+	s.host.Each(func(g *replica.Group) {
+		_ = g.ReadApplied(func(v replica.View) error { // a group that is closing writes nothing
+			found = found || v.Engine().Starved()
+			return nil
+		})
+	})
+	return found
+}
+
+// syncWatch keeps the slowest synced batch of the raft log until it is asked for. It is safe for concurrent use.
+type syncWatch struct{ worst atomic.Int64 }
+
+func (w *syncWatch) note(b logstore.BatchInfo) {
+	if b.Synced && int64(b.Latency) > w.worst.Load() {
+		w.worst.Store(int64(b.Latency)) // only the goroutine that steps the log store calls this
+	}
+}
+
+// syncLatency is the slowest write of the raft log since the last call, the one under way included.
+func (s *Server) syncLatency() time.Duration {
+	return max(time.Duration(s.syncs.worst.Swap(0)), s.logs.Committing())
+}
+
+// scrubber reads all files of the node for damage, again and again, at a bounded rate.
+type scrubber struct {
+	s       *Server
+	metrics *metrics.Scrub
+	limit   *rate.Limiter
+}
+
+// runScrub runs until ctx ends.
+func (s *Server) runScrub(ctx context.Context) error {
+	r := &scrubber{s: s, metrics: metrics.NewScrub(s.registry), limit: s.newLimiter(scrubRate)}
+	for r.enabled(ctx) {
+		r.round(ctx)
+		timer := time.NewTimer(s.cfg.Storage.ScrubPause)
+		select {
+		case <-ctx.Done():
+			timer.Stop()
+			return nil
+		case <-timer.C:
+		}
+	}
+	return nil
+}
+
+// enabled waits while the scrub rate is 0, which a reload may change. It is false once ctx ends.
+func (r *scrubber) enabled(ctx context.Context) bool {
+	for r.off() && ctx.Err() == nil {
+		_ = retry.Sleep(ctx, time.Second)
+	}
+	return ctx.Err() == nil
+}
+
+func (r *scrubber) off() bool { return r.limit.Limit() == rate.Inf }
+
+// round reads everything once. A replica that is damaged is quarantined by that; so is one whose log is.
+func (r *scrubber) round(ctx context.Context) {
+	wait := func(bytes int) error {
+		r.metrics.Read(bytes)
+		return r.wait(ctx, bytes)
+	}
+	r.s.host.Each(func(g *replica.Group) {
+		if ctx.Err() != nil {
+			return
+		}
+		if eng := engineOf(g); eng != nil {
+			r.note(eng.Scrub(wait), "replica", g.ID().String())
+		}
+	})
+	if ctx.Err() == nil {
+		r.note(r.s.logs.Scrub(wait), "store", "raft log")
+	}
+	if ctx.Err() == nil && !r.off() {
+		r.metrics.Round()
+	}
+}
+
+// note tells of what was found. It is quiet about what ends with the node, or with the replica.
+func (r *scrubber) note(err error, what, which string) {
+	switch {
+	case err == nil, errors.Is(err, context.Canceled), errors.Is(err, engine.ErrClosed), errors.Is(err, logstore.ErrClosed):
+	case errors.Is(err, engine.ErrCorrupt), errors.Is(err, logstore.ErrCorrupt):
+		r.metrics.Damaged()
+		r.s.log.Error("scrub found corrupt data", what, which, "error", err)
+	default:
+		r.s.log.Warn("scrub cannot read the files", what, which, "error", err)
+	}
+}
+
+// wait paces the scrub, and ends it when it is turned off.
+func (r *scrubber) wait(ctx context.Context, bytes int) error {
+	if ctx.Err() != nil || r.off() || pace.Wait(ctx, r.limit, bytes) != nil {
+		return context.Canceled
+	}
+	return nil
+}

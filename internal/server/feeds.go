@@ -1,0 +1,42 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/duplication/kafka"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linker/changefeed"
+)
+
+// feedStatusTimeout bounds one request for the status of a feed.
+const feedStatusTimeout = 5 * time.Second
+
+func (s *Server) newChangeFeeds(topics *kafka.Feeds) *changefeed.Feeds {
+	return changefeed.New(changefeed.Options{
+		Topics: topics, ReadBytesPerSecond: int(s.cfg.Export.BytesPerSecond),
+		Status: func(ctx context.Context, feed string) (admin.Feed, error) {
+			return s.control(feedStatusTimeout).Feed(ctx, feed)
+		},
+	})
+}
+
+func isFeed(stream string) bool { return strings.HasPrefix(stream, admin.FeedStream("")) }
+
+// openFeed opens a change feed for a partition that this node leads.
+func (l *linker) openFeed(w stream.Wanted, source stream.Source) (stream.Feed, error) {
+	t, g := l.table(source.Table), l.s.host.Group(keys.PartitionID{Table: source.Table, Index: source.Partition})
+	if t == nil || g == nil {
+		return stream.Feed{}, errors.New("the partition has just left this node")
+	}
+	return l.feeds.Open(w, changefeed.Partition{Source: source, Original: t.OriginalCount(), Begun: func() bool {
+		return slices.ContainsFunc(g.Streams(), func(s stream.State) bool {
+			return s.Name == w.Name && s.Generation == w.Generation && s.ChangeFeed != nil && s.ChangeFeed.Begun
+		})
+	}})
+}

@@ -1,0 +1,75 @@
+package server
+
+import (
+	"maps"
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus/collectors"
+
+	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/core/rpc"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/server/metrics"
+)
+
+// registerMetrics shows what the parts below the data server count; that one registers its own.
+func (s *Server) registerMetrics() {
+	s.registry.MustRegister(
+		collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+		metrics.Engines(s.shared.Metrics, s.eachEngine),
+		metrics.Groups(func(fn func(replica.Status)) { s.host.Each(func(g *replica.Group) { fn(g.Status()) }) }),
+		metrics.Peers(s.transport.Stats),
+		metrics.Listeners(s.listeners.stats),
+		metrics.Background(s.governor.Speed), metrics.BackgroundFloor(s.governor.Starved),
+	)
+	if s.meta != nil {
+		s.registry.MustRegister(
+			metrics.Schedules(s.meta.Schedules), metrics.Rehearsals(s.lastRehearsed), metrics.Roles(s.meta.Roles), metrics.Cuts(s.regular.Status),
+			metrics.Partitions(s.meta.Stats), metrics.Objectives(func() map[string]admin.Objective { return s.protection.Objectives() }),
+			metrics.Verifications(func() (list []metrics.Verified) {
+				for _, v := range s.verifier.Status() {
+					list = append(list, metrics.Verified(v))
+				}
+				return list
+			}),
+		)
+	}
+}
+
+// eachEngine calls fn for the engine of every replica that runs.
+func (s *Server) eachEngine(fn func(engine.Metrics)) {
+	s.host.Each(func(g *replica.Group) {
+		_ = g.ReadApplied(func(v replica.View) error { // a group that is closing has nothing to show
+			fn(v.Engine().Metrics())
+			return nil
+		})
+	})
+}
+
+// listeners are the servers for clients by their names.
+type listeners struct {
+	mu      sync.Mutex // guards servers
+	servers map[string]*rpc.Server
+}
+
+func (l *listeners) add(name string, srv *rpc.Server) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.servers == nil {
+		l.servers = map[string]*rpc.Server{}
+	}
+	l.servers[name] = srv
+}
+
+func (l *listeners) stats() map[string]rpc.Stats {
+	l.mu.Lock()
+	servers := maps.Clone(l.servers)
+	l.mu.Unlock()
+	stats := map[string]rpc.Stats{}
+	for name, srv := range servers {
+		stats[name] = srv.Stats()
+	}
+	return stats
+}

@@ -1,0 +1,69 @@
+package server
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/pegasuskv/pegasus/backup/restore"
+	"github.com/pegasuskv/pegasus/core/node/env"
+	"github.com/pegasuskv/pegasus/duplication/direct"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/protection"
+)
+
+const (
+	// ownTimeout bounds a question to this cluster's control plane on behalf of a caller.
+	ownTimeout = 3 * time.Second
+	// linkedTimeout bounds a question to a linked cluster on behalf of a caller.
+	linkedTimeout = 2 * time.Second
+)
+
+func (s *Server) openProtection() {
+	s.protection = protection.New(protection.Options{
+		Control: func() protection.Control { return s.control(ownTimeout) },
+		Dial:    dialLinked, Open: s.openExisting, BackupFolders: s.meta.BackupFolders, Verified: s.meta.LastProven,
+		VerifiedOthers: s.meta.LastProvenOthers, Remembered: s.rememberedFolder,
+		Scheduled: s.scheduledFolder, Known: func() restore.Known { return s.reported(s.meta.BackupKeys()) }, Key: s.backupKey,
+	})
+}
+
+// hasObjectives reports whether this member leads, and a table has a recovery point objective.
+func (s *Server) hasObjectives() bool {
+	return len(s.meta.TablesWithEnv(env.RecoveryPointObjective)) > 0
+}
+
+// protectionRoutes adds the routes that say what a loss of the site would cost.
+func (s *Server) protectionRoutes(mux *http.ServeMux) {
+	handle := func(pattern string, answer func(*http.Request) (any, error)) {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+			if !s.meta.Leading() {
+				s.meta.Forward(w, r)
+				return
+			}
+			body, err := answer(r)
+			if !s.meta.Leading() { // what only the leader knows may be missing
+				s.meta.Forward(w, r)
+				return
+			}
+			writeAnswer(w, body, err)
+		})
+	}
+	handle("GET /api/v1/cluster/protection", func(r *http.Request) (any, error) {
+		if r.URL.Query().Get("fresh") == "true" {
+			return s.protection.FreshProtection(r.Context())
+		}
+		return s.protection.Protection(r.Context())
+	})
+	handle("POST /api/v1/restores/plan", s.planRestore)
+	handle("GET /api/v1/tables/{table}/timeline", func(r *http.Request) (any, error) {
+		return s.protection.Timeline(r.Context(), r.PathValue("table"))
+	})
+}
+
+func dialLinked(remote admin.Remote) (protection.Peer, error) {
+	reach, err := direct.Reach(remote, direct.Access{})
+	if err != nil {
+		return nil, err
+	}
+	return reach.Control(linkedTimeout), nil
+}

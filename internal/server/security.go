@@ -1,0 +1,284 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/transport"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/security/access"
+	"github.com/pegasuskv/pegasus/internal/security/audit"
+	"github.com/pegasuskv/pegasus/internal/security/guard"
+	"github.com/pegasuskv/pegasus/internal/security/kerberos"
+	"github.com/pegasuskv/pegasus/internal/security/pki"
+	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/server/metrics"
+)
+
+// auditFile is the default audit log, in the data directory.
+const auditFile = "audit.jsonl"
+
+// security is what protects the meta and data listeners.
+type security struct {
+	guard     *guard.Guard
+	audit     *audit.Log
+	own       *pki.Keyring       // nil without the tls files
+	clientCAs *pki.Keyring       // nil without tls.client_ca_file
+	kerberos  *kerberos.Acceptor // nil without a keytab
+
+	peers          peerRefusals
+	plaintextPeers atomic.Bool  // tls.allow_plaintext_peers
+	confirmed      atomic.Int64 // Unix milliseconds at which the snapshot was last known to be current
+}
+
+func (s *Server) backupKeys() *metaapi.BackupKeys {
+	return &metaapi.BackupKeys{Encrypts: s.backupKey.ID(), Decrypts: s.backupKey.IDs()}
+}
+
+// openKeys reads the backup key, the keytab and certificates, so that a mistake in them stops the start.
+func (s *Server) openKeys() (err error) {
+	if _, err = store.ReadKey(s.cfg.Backup.KeyFile); err != nil {
+		return fmt.Errorf("backup.key_file: %w", err)
+	}
+	if s.backupKey, err = store.ReadKeyRing(s.cfg.Backup.KeyFile, s.cfg.Backup.DecryptionKeyFiles...); err != nil {
+		return fmt.Errorf("backup.decryption_key_files: %w", err)
+	}
+	t, sec := s.cfg.TLS, &s.security
+	sec.plaintextPeers.Store(t.AllowPlaintextPeers)
+	if path := s.cfg.Security.KerberosKeytabFile; path != "" {
+		if sec.kerberos, err = kerberos.Open(path); err != nil {
+			return fmt.Errorf("security.kerberos_keytab_file: %w", err)
+		}
+	}
+	if !t.Enabled() {
+		return nil
+	}
+	sec.own, err = pki.Open(pki.Files{CertFile: t.CertFile, KeyFile: t.KeyFile, CAFile: t.CAFile})
+	if err != nil && s.cfg.Security.Mode == config.ModeOff && t.ClientCAFile == "" {
+		if err := s.certificates().Check(); err != nil {
+			return fmt.Errorf("tls: %w", err)
+		}
+		s.log.Warn("the tls files have a problem: fix it, and restart the node before changing security.mode", "error", err)
+		return nil // a node that authenticates no clients may run with, say, an expired certificate
+	} else if err != nil {
+		return fmt.Errorf("tls: %w", err)
+	}
+	if t.ClientCAFile == "" {
+		return nil
+	}
+	if err := sec.own.VerifyOwn(); err != nil {
+		return fmt.Errorf("tls.cert_file: %w: issue one with pegasus security cert --hosts", err)
+	}
+	if err := pki.CheckDisjoint(t.CAFile, t.ClientCAFile); err != nil {
+		return fmt.Errorf("tls.client_ca_file: %w: every client could act as a node; use a CA of their own for clients", err)
+	}
+	if sec.clientCAs, err = pki.Open(pki.Files{CAFile: t.ClientCAFile}); err != nil {
+		return fmt.Errorf("tls.client_ca_file: %w", err)
+	}
+	return nil
+}
+
+// openGuard needs the data directory and the control plane.
+func (s *Server) openGuard() error {
+	cfg, sec := s.cfg.Security, &s.security
+	sec.audit = audit.New(audit.Options{
+		Path: cmp.Or(cfg.AuditFile, s.path(auditFile)), MaxBytes: int64(cfg.AuditBytes), Node: s.cfg.Node.ID, Logger: s.log,
+	})
+	if cfg.AuditFile != "" {
+		if err := sec.audit.Check(); err != nil {
+			return auditFileError(err)
+		}
+	}
+	denials := metrics.NewDenials(s.registry)
+	opts := guard.Options{Kerberos: sec.kerberos, Denied: denials.Count, Record: func(e audit.Entry) {
+		if isAudited(sec.guard.Config()) {
+			sec.audit.Record(e)
+		}
+	}}
+	if s.meta != nil {
+		opts.Control = s.meta
+		s.transport.Handle(access.SnapshotPath, transport.HandleCall(s.serveSnapshot))
+	}
+	sec.guard = guard.New(s.cfg, opts)
+	sec.guard.SetAuthorities(poolOf(sec.own), poolOf(sec.clientCAs))
+	sec.confirmed.Store(s.started.UnixMilli())
+	s.registry.MustRegister(metrics.Security(s.securityMetrics))
+	s.onReload(func(cfg config.Server) {
+		sec.plaintextPeers.Store(cfg.TLS.AllowPlaintextPeers)
+		sec.guard.SetConfig(cfg)
+		for _, exposure := range cfg.Exposures() {
+			s.log.Warn(exposure)
+		}
+	})
+	return nil
+}
+
+func auditFileError(err error) error {
+	return fmt.Errorf("security.audit_file: %w: create its directory, and let the node write there", err)
+}
+
+// poolOf returns the current CAs. The pointer changes only when they do.
+func poolOf(k *pki.Keyring) *x509.CertPool {
+	if k == nil {
+		return nil
+	}
+	return k.ClientConfig("").RootCAs
+}
+
+// listenerTLS is for the meta and data listeners, nil without a certificate. A certificate is only
+// requested: the guard verifies it, so that it can audit a refusal and tell the client why.
+func (s *Server) listenerTLS() *tls.Config {
+	if s.security.own == nil {
+		if files := s.certificates(); files != nil {
+			return transport.ServerTLS(*files, s.log)
+		}
+		return nil
+	}
+	base := s.security.own.ServerConfig()
+	base.DynamicRecordSizingDisabled = true // small first records only help browsers
+	return &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		c, err := base.GetConfigForClient(hello)
+		if err == nil && s.security.clientCAs != nil {
+			c.ClientAuth, c.ClientCAs = tls.RequestClientCert, nil
+		}
+		return c, err
+	}}
+}
+
+// checkCAsEvery is how soon a change of the CA files reaches open connections.
+const checkCAsEvery = time.Second
+
+func (s *Server) runSecurity(ctx context.Context, g *errgroup.Group) {
+	sec := &s.security
+	g.Go(func() error { return sec.audit.Run(ctx) })
+	g.Go(func() error { return s.followSnapshots(ctx) })
+	g.Go(func() error {
+		for sec.own != nil && retry.Sleep(ctx, checkCAsEvery) == nil {
+			sec.guard.SetAuthorities(poolOf(sec.own), poolOf(sec.clientCAs))
+		}
+		return nil
+	})
+}
+
+// expiries returns when the certificates in use expire, by their configuration keys.
+func (sec *security) expiries() map[string]time.Time {
+	at := map[string]time.Time{}
+	if sec.own != nil {
+		at["tls.cert_file"], at["tls.ca_file"] = sec.own.Expiry()
+	}
+	if sec.clientCAs != nil {
+		_, at["tls.client_ca_file"] = sec.clientCAs.Expiry()
+	}
+	return at
+}
+
+func (sec *security) snapshotAge() time.Duration {
+	return time.Since(time.UnixMilli(sec.confirmed.Load()))
+}
+
+func (s *Server) securityMetrics() metrics.SecurityState {
+	sec := &s.security
+	return metrics.SecurityState{
+		Mode: sec.guard.Config().Security.Mode, Expiries: sec.expiries(), PolicyAge: sec.snapshotAge(), AuditDropped: sec.audit.Dropped(),
+		PeerRefusals: sec.peers.all(),
+	}
+}
+
+// staleSnapshot is the age from which health warns that a node's grants may be outdated.
+const staleSnapshot = time.Minute
+
+func (s *Server) securityStatus() *admin.NodeSecurity {
+	sec := &s.security
+	cfg := sec.guard.Config()
+	status := &admin.NodeSecurity{Mode: cfg.Security.Mode, Admins: cfg.Security.Admins, Warnings: cfg.Exposures()}
+	warn := func(format string, args ...any) {
+		status.Warnings = append(status.Warnings, fmt.Sprintf(format, args...))
+	}
+	expiries := sec.expiries()
+	for _, key := range slices.Sorted(maps.Keys(expiries)) {
+		if at := expiries[key]; time.Until(at) < pki.RenewWithin {
+			warn("%s expires on %s: replace it as docs/security.md describes", key, at.UTC().Format(time.DateOnly))
+		}
+	}
+	for _, k := range []*pki.Keyring{sec.own, sec.clientCAs} {
+		if k != nil && k.Err() != nil {
+			warn("%v", k.Err())
+		}
+	}
+	if sec.clientCAs != nil {
+		if err := pki.CheckDisjoint(cfg.TLS.CAFile, cfg.TLS.ClientCAFile); err != nil {
+			warn("clients may be able to act as nodes: %v", err)
+		}
+	}
+	if sec.kerberos != nil && sec.kerberos.Err() != nil {
+		warn("security.kerberos_keytab_file: %v", sec.kerberos.Err())
+	}
+	if cfg.Security.Mode != config.ModeOff && sec.snapshotAge() > staleSnapshot {
+		warn("grants and tokens have not been confirmed by the control plane for over %v, so revocations may not apply", staleSnapshot)
+	}
+	for _, remote := range slices.Sorted(maps.Keys(sec.peers.all())) {
+		warn("cluster %s does not accept the credentials of its links: see pegasus link status", remote)
+	}
+	for _, folder := range s.archiveFolders() {
+		if cfg.Security.Mode != config.ModeOff && !sec.guard.Lists(folder) {
+			warn("the log archive in %s is outside security.storage_urls, so enforce stops it", folder)
+		}
+	}
+	snapshot := sec.guard.Snapshot()
+	if snapshot == nil {
+		return status
+	}
+	status.PolicyRevision = snapshot.Policy.Revision
+	for _, id := range slices.Sorted(maps.Keys(snapshot.Tables)) {
+		if t := snapshot.Tables[id]; len(t.AllowedUsers) > 0 && cfg.Security.Mode != config.ModeEnforce {
+			warn("table %s sets %s, which protects nothing unless security.mode is enforce", t.Name, access.AllowedUsersEnv)
+			break
+		}
+	}
+	return status
+}
+
+// checkReload refuses reloadable keys that depend on others which need a restart. Applied alone,
+// they would lock everyone out.
+func (s *Server) checkReload(merged config.Server) error {
+	if err := merged.CheckSecurity(); err != nil {
+		return err
+	}
+	if merged.Security.Mode != config.ModeOff && s.security.own == nil {
+		return errors.New("security.mode: the tls files had a problem when the node started")
+	}
+	return nil
+}
+
+// auditReload records changes of the keys that decide who may do what, also the one that turns the
+// audit log off.
+func (s *Server) auditReload(old, next config.Server) {
+	var changes []string
+	after := config.Fields(next)
+	for i, f := range config.Fields(old) {
+		if section, _, _ := strings.Cut(f.Key, "."); (section == "security" || section == "tls") && f.Value() != after[i].Value() {
+			changes = append(changes, fmt.Sprintf("%s: %q -> %q", f.Key, f.Value(), after[i].Value()))
+		}
+	}
+	if len(changes) > 0 && (isAudited(&old) || isAudited(&next)) {
+		s.security.audit.Record(audit.Entry{From: "SIGHUP", Action: "reload", Request: strings.Join(changes, "; "), Result: audit.OK})
+	}
+}
+
+func isAudited(cfg *config.Server) bool {
+	return cfg.Security.AuditFile != "" || cfg.Security.Mode != config.ModeOff
+}

@@ -1,0 +1,72 @@
+package server
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/pegasuskv/pegasus/core/node"
+	"github.com/pegasuskv/pegasus/core/node/metrics"
+	"github.com/pegasuskv/pegasus/internal/server/clock"
+	"github.com/pegasuskv/pegasus/internal/server/console"
+)
+
+// metaHTTP answers HTTP on the control plane's port.
+func (s *Server) metaHTTP() http.Handler { return s.withRelay(s.metaRoutes()) }
+
+func (s *Server) metaRoutes() *http.ServeMux {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /version", func(w http.ResponseWriter, _ *http.Request) {
+		writeJSON(w, map[string]string{"Version": s.build.Version, "GitCommit": s.build.Commit})
+	})
+	mux.HandleFunc("GET /recentStartTime", func(w http.ResponseWriter, _ *http.Request) {
+		writeJSON(w, map[string]string{"RecentStartTime": s.started.Format("2006-01-02 15:04:05")})
+	})
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { sayOK(w, s.logs.Err()) })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { sayOK(w, s.startedUp()) })
+	if s.cfg.HTTP.Pprof {
+		node.MountProfiles(mux)
+	}
+	mux.HandleFunc("GET "+clock.Path, clock.Serve)
+	mux.Handle("GET /metrics", metrics.Handler(promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError}), s.metaMetrics()))
+	for _, p := range node.SettingsPages(settings{&s.live}) {
+		mux.Handle("GET "+p.Path, p.Handler)
+	}
+	s.meta.Routes(mux)
+	s.protectionRoutes(mux)
+	mux.Handle("GET "+console.Path, console.Handler())
+	mux.HandleFunc("GET /{$}", serveIndex)
+	return mux
+}
+
+// serveIndex sends browsers to the console, and lists the routes for other clients.
+func serveIndex(w http.ResponseWriter, r *http.Request) {
+	w.Header().Add("Vary", "Accept")
+	if strings.Contains(r.Header.Get("Accept"), "text/html") {
+		http.Redirect(w, r, console.Path, http.StatusFound)
+		return
+	}
+	writeJSON(w, map[string]string{
+		"/": "This list.", "/version": "Version of this build.", "/recentStartTime": "Start time of this process.",
+		"/config, /configs": "Configuration of this process.", "/metrics": "Prometheus metrics; JSON with ?types, ids, metrics, detail ...",
+		"/healthz, /readyz": "Liveness and readiness of this process.", "/meta/": "cluster, nodes, apps, app?name=T, app_envs?name=T",
+		"/envs/list": "Table settings that are accepted.", "/api/v1/": "Admin API: tables, partitions, nodes, jobs, cluster.",
+		console.Path: "Web console.",
+	})
+}
+
+func sayOK(w http.ResponseWriter, err error) {
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	fmt.Fprintln(w, "ok")
+}
+
+func writeJSON(w http.ResponseWriter, v any) {
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(v) // the client may be gone
+}

@@ -1,0 +1,135 @@
+// Package rig runs a cluster of real processes for the length of a test or benchmark.
+package rig
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+)
+
+// Patience bounds every wait for a cluster. It is generous because test machines can be slow.
+const Patience = 3 * time.Minute
+
+var buildDir string
+
+// binary builds the pegasus command once.
+var binary = sync.OnceValues(func() (path string, err error) {
+	if buildDir, err = os.MkdirTemp("", "pegasus-rig"); err != nil {
+		return "", err
+	}
+	return harness.Build(context.Background(), buildDir)
+})
+
+// Main is the TestMain of a package that uses Start or Binary. It calls cleanups after the tests.
+func Main(m *testing.M, cleanups ...func()) {
+	code := m.Run()
+	for _, cleanup := range cleanups {
+		cleanup()
+	}
+	if buildDir != "" {
+		_ = os.RemoveAll(buildDir)
+	}
+	os.Exit(code)
+}
+
+// Binary returns the pegasus command, which is built once.
+func Binary(tb testing.TB) string {
+	tb.Helper()
+	path, err := binary()
+	Must(tb, err)
+	return path
+}
+
+// Must ends the test at an error.
+func Must(tb testing.TB, err error) {
+	tb.Helper()
+	if err != nil {
+		tb.Fatal(err)
+	}
+}
+
+// Eventually repeats try until it succeeds, and fails the test after Patience.
+func Eventually(tb testing.TB, what string, try func(ctx context.Context) error) {
+	tb.Helper()
+	if err := harness.Eventually(tb.Context(), Patience, try); err != nil {
+		tb.Fatalf("%s: %v", what, err)
+	}
+}
+
+// Cluster is a running cluster, which ends with its test.
+type Cluster struct {
+	*harness.Cluster
+	TB     testing.TB
+	Admin  *admin.HTTP
+	Client *client.Client
+}
+
+// Start starts nodes. settings are further top-level sections of their YAML.
+func Start(tb testing.TB, nodes int, settings string) *Cluster {
+	tb.Helper()
+	c := &Cluster{TB: tb, Cluster: &harness.Cluster{Binary: Binary(tb), Dir: tb.TempDir(), Name: "rig", Settings: settings}}
+	tb.Cleanup(func() {
+		c.Kill()
+		for _, n := range c.Nodes {
+			for _, surprise := range n.Surprises() {
+				tb.Error(surprise)
+			}
+			if tb.Failed() {
+				tb.Logf("log of node %d:\n%s", n.ID, n.Tail())
+			}
+		}
+	})
+	Must(tb, c.Launch(nodes))
+	c.Admin = &admin.HTTP{Members: c.Metas(), Timeout: Patience}
+	Eventually(tb, "open the cluster", func(ctx context.Context) (err error) {
+		c.Client, err = client.Open(ctx, client.Options{Metas: c.Metas(), Timeout: Patience})
+		return err
+	})
+	tb.Cleanup(func() { _ = c.Client.Close() })
+	for _, n := range c.Nodes {
+		Eventually(tb, fmt.Sprintf("node %d is ready", n.ID), n.AwaitReady)
+	}
+	return c
+}
+
+// Try runs a command line against the cluster, and returns its standard output.
+func (c *Cluster) Try(ctx context.Context, args ...string) (string, error) {
+	args = append([]string{"--meta", strings.Join(c.Metas(), ",")}, args...)
+	out, err := harness.Output(exec.CommandContext(ctx, c.Binary, args...))
+	return string(out), err
+}
+
+// Pegasus is Try for a command that must succeed.
+func (c *Cluster) Pegasus(args ...string) string {
+	c.TB.Helper()
+	out, err := c.Try(c.TB.Context(), args...)
+	Must(c.TB, err)
+	return out
+}
+
+// CreateTable creates a table with envs of the form NAME=VALUE, and opens it once it serves.
+func (c *Cluster) CreateTable(name string, partitions int, envs ...string) *client.Table {
+	c.TB.Helper()
+	args := []string{"table", "create", name, "--if-not-exists", "--partitions", strconv.Itoa(partitions)}
+	for _, env := range envs {
+		args = append(args, "--env", env)
+	}
+	var table *client.Table
+	Eventually(c.TB, "create table "+name, func(ctx context.Context) (err error) {
+		if _, err = c.Try(ctx, args...); err == nil {
+			table, err = c.Client.Table(ctx, name)
+		}
+		return err
+	})
+	return table
+}
