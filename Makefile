@@ -89,14 +89,14 @@ test: tools check lint-python lint-shell lint-js ## install missing tools, then 
 	@# So does the first `make dist`, which leaves its packages in the build cache for test/install.
 	@# A failed stage does not stop the later ones, but fails the target even if it reported no failed test.
 	more=$$(( $$(getconf _NPROCESSORS_ONLN) + 1 )); \
-	raced=$$(go list ./... | grep -Ev '/(cmd/pegasus|internal/server/console|test/torture|test/overload|core/sim|duplication/linksim|spark|test/drill|test/promises|test/compat|test/manual|test/growth|test/feeds|test/security|test/install)$$'); \
+	raced=$$(go list ./... | grep -Ev '/(cmd/pegasus|test/process|internal/server/console|test/torture|test/overload|core/sim|duplication/linksim|spark|test/drill|test/promises|test/compat|test/manual|test/growth|test/feeds|test/security|test/install)$$'); \
 	{ failed=0; simulated=$$(mktemp); trap 'rm -f $$simulated' EXIT; \
 	  go test -race -p $$more $(TESTFLAGS) -skip '$(STEPPED)' $(PATIENT) $$raced || failed=1; \
 	  { GOGC=400 nice -n 19 go test $(TESTFLAGS) -timeout 60m ./core/sim ./duplication/linksim && \
 	    nice -n 19 go test $(TESTFLAGS) -run '^TestChecksums' ./test/install; } >$$simulated & sims=$$!; \
 	  go test $(TESTFLAGS) ./spark || failed=1; \
 	  go test -p $$more $(TESTFLAGS) -run '$(STEPPED)' $(STEPPEDIN) || failed=1; \
-	  go test -race -parallel $$more $(TESTFLAGS) ./cmd/pegasus || failed=1; \
+	  go test -race -parallel $$more $(TESTFLAGS) ./test/process ./cmd/pegasus || failed=1; \
 	  wait $$sims || failed=1; cat $$simulated; \
 	  go test -race -p 1 -parallel $$more $(TESTFLAGS) ./test/torture ./test/overload || failed=1; \
 	  go test -p 2 $(TESTFLAGS) ./test/feeds ./test/drill ./test/promises ./test/install ./test/security ./test/growth ./test/compat ./test/manual ./internal/server/console || failed=1; \

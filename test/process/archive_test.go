@@ -1,4 +1,4 @@
-package main
+package process
 
 import (
 	"bytes"
@@ -12,8 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/restore"
 	"github.com/pegasuskv/pegasus/core/client"
 )
 
@@ -46,15 +44,15 @@ func TestArchiveWithProcesses(t *testing.T) {
 			})
 		}
 	}
-	pegasus(app.ExitOK, "archive start users --cut-every 200ms --to "+folder)
-	pegasus(app.ExitUnhealthy, "archive status") // there is no backup yet
+	pegasus(exitOK, "archive start users --cut-every 200ms --to "+folder)
+	pegasus(exitUnhealthy, "archive status") // there is no backup yet
 	typo := filepath.Join(t.TempDir(), "typo")
-	pegasus(app.ExitFailed, "restore start --table back --wait --from file://"+typo)
+	pegasus(exitFailed, "restore start --table back --wait --from file://"+typo)
 	if _, err := os.Stat(typo); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a restore has created the folder that it reads: %v", err)
 	}
 	write(0, 200, "old")
-	pegasus(app.ExitOK, "backup create --tables users --wait --to "+folder)
+	pegasus(exitOK, "backup create --tables users --wait --to "+folder)
 	write(100, 300, "new")
 	nodes[0].Kill()
 	write(300, 400, "new")
@@ -67,8 +65,8 @@ func TestArchiveWithProcesses(t *testing.T) {
 	if err := os.WriteFile(set+".csv", []byte(csv), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	pegasus(app.ExitOK, "bulkload build --table users --input "+set+".csv --to file://"+set)
-	pegasus(app.ExitOK, "bulkload start file://"+set+" --table users --wait")
+	pegasus(exitOK, "bulkload build --table users --input "+set+".csv --to file://"+set)
+	pegasus(exitOK, "bulkload start file://"+set+" --table users --wait")
 	nodes[1].Kill() // while leaders write the load's files into the archive
 	nodes[1].start()
 	written := time.Now() // the clocks of the nodes are those of one machine
@@ -77,10 +75,10 @@ func TestArchiveWithProcesses(t *testing.T) {
 		var stdout, stderr bytes.Buffer
 		at = time.Now().Add(-3 * time.Second).UTC().Format(time.RFC3339Nano)
 		line := "--meta " + strings.Join(metas, ",") + " restore start --table back --source users --dry-run -o json --from " + folder + " --at " + at
-		if code := run(t.Context(), strings.Fields(line), &stdout, &stderr); code != app.ExitOK {
+		if code := run(t.Context(), strings.Fields(line), &stdout, &stderr); code != exitOK {
 			return errors.New(stderr.String())
 		}
-		var plan restore.RestorePlan
+		var plan struct{ At time.Time }
 		if err := json.Unmarshal(stdout.Bytes(), &plan); err != nil || plan.At.Before(written) {
 			return fmt.Errorf("the newest cut is of %s, the last write of %s: %v", plan.At, written, err)
 		}
@@ -88,8 +86,8 @@ func TestArchiveWithProcesses(t *testing.T) {
 		return nil
 	})
 	for _, flag := range []string{"--at", "--exact"} {
-		var plan restore.RestorePlan
-		text := pegasus(app.ExitOK, "restore start --table back --source users --dry-run -o json --from "+folder+" "+flag+" latest")
+		var plan struct{ At time.Time }
+		text := pegasus(exitOK, "restore start --table back --source users --dry-run -o json --from "+folder+" "+flag+" latest")
 		if err := json.Unmarshal([]byte(text), &plan); err != nil || plan.At.Before(written) {
 			t.Errorf("%s latest is before the last write at %s: %s, %v", flag, written, text, err)
 		}
@@ -97,7 +95,7 @@ func TestArchiveWithProcesses(t *testing.T) {
 	write(0, 150, "")
 	write(150, 450, "wrong")
 	began := time.Now()
-	pegasus(app.ExitOK, "restore start --table back --source users --partitions 8 --wait --from "+folder+" --at "+at)
+	pegasus(exitOK, "restore start --table back --source users --partitions 8 --wait --from "+folder+" --at "+at)
 	t.Logf("report: restored after %v", time.Since(began))
 	check := func(name string) {
 		t.Helper()
@@ -120,16 +118,16 @@ func TestArchiveWithProcesses(t *testing.T) {
 		}
 	}
 	check("back")
-	pegasus(app.ExitOK, "restore rows --yes --prefix user --overwrite --into users --from "+folder+" --exact "+at)
+	pegasus(exitOK, "restore rows --yes --prefix user --overwrite --into users --from "+folder+" --exact "+at)
 	check("users")
-	pegasus(app.ExitOK, "backup gc "+folder)
-	pegasus(app.ExitOK, "backup verify "+folder)
-	if text := pegasus(app.ExitFailed, "restore start --table back2 --source users --wait --from "+folder+" --at 2100-01-01T00:00:00Z"); !strings.Contains(text, "the log archive ends at") {
+	pegasus(exitOK, "backup gc "+folder)
+	pegasus(exitOK, "backup verify "+folder)
+	if text := pegasus(exitFailed, "restore start --table back2 --source users --wait --from "+folder+" --at 2100-01-01T00:00:00Z"); !strings.Contains(text, "the log archive ends at") {
 		t.Error(text)
 	}
 	eventually(t, "the archive to run everywhere", func(context.Context) error {
 		var stdout, stderr bytes.Buffer
-		if code := run(t.Context(), []string{"--meta", strings.Join(metas, ","), "archive", "status"}, &stdout, &stderr); code != app.ExitOK {
+		if code := run(t.Context(), []string{"--meta", strings.Join(metas, ","), "archive", "status"}, &stdout, &stderr); code != exitOK {
 			return errors.New(stdout.String() + stderr.String())
 		}
 		t.Log("report:\n" + stdout.String())
@@ -144,5 +142,5 @@ func TestArchiveWithProcesses(t *testing.T) {
 		}
 		return errors.New("none has counted")
 	})
-	pegasus(app.ExitOK, "archive stop users")
+	pegasus(exitOK, "archive stop users")
 }

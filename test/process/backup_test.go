@@ -1,4 +1,4 @@
-package main
+package process
 
 import (
 	"bytes"
@@ -17,7 +17,6 @@ import (
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	backuprows "github.com/pegasuskv/pegasus/backup/rows"
 	"github.com/pegasuskv/pegasus/backup/store"
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
@@ -117,7 +116,7 @@ func TestBackupWithProcesses(t *testing.T) {
 		return code, stdout.String() + stderr.String()
 	}
 	code, out := backup("--tables", "users,orders", "--rate", "96KiB", "-o", "json") // some seconds, on any machine
-	if code != app.ExitOK {
+	if code != exitOK {
 		t.Fatalf("code %d: %s", code, out)
 	}
 	look := &admin.HTTP{Members: metas, Timeout: patience}
@@ -166,7 +165,7 @@ func TestBackupWithProcesses(t *testing.T) {
 	}
 	killed.start()
 	var said bytes.Buffer
-	if code := run(t.Context(), []string{"backup", "verify", to, "latest"}, &said, &said); code != app.ExitOK {
+	if code := run(t.Context(), []string{"backup", "verify", to, "latest"}, &said, &said); code != exitOK {
 		t.Errorf("verify: code %d: %s", code, &said)
 	}
 	files, err := remote.Open(t.Context(), to, config.HDFS{}, nil)

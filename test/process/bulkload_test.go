@@ -1,4 +1,4 @@
-package main
+package process
 
 import (
 	"bytes"
@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/bulkload/set"
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/blob/local"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -71,12 +70,12 @@ func TestBulkloadWithProcesses(t *testing.T) {
 		}
 		return stdout.String()
 	}
-	t.Log("\n" + verb(app.ExitOK, "check", url, "--table", "users"))
+	t.Log("\n" + verb(exitOK, "check", url, "--table", "users"))
 	ctx, stop := context.WithCancel(t.Context())
 	w := &overwriter{table: users, written: map[int]string{}}
 	var wg sync.WaitGroup
 	wg.Go(func() { w.run(ctx) })
-	verb(app.ExitOK, "start", url, "--table", "users")
+	verb(exitOK, "start", url, "--table", "users")
 	look := &admin.HTTP{Members: metas, Timeout: patience}
 	info, err := look.Info(t.Context())
 	if err != nil {
@@ -101,7 +100,7 @@ func TestBulkloadWithProcesses(t *testing.T) {
 	stop()
 	wg.Wait()
 	killed.start()
-	verb(app.ExitOK, "watch")
+	verb(exitOK, "watch")
 	for i := 0; i < rows; i += 97 {
 		want, touched := w.written[i]
 		if !touched {

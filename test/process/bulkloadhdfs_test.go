@@ -1,4 +1,4 @@
-package main
+package process
 
 import (
 	"bytes"
@@ -9,8 +9,6 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
 	"github.com/pegasuskv/pegasus/internal/server/config"
@@ -66,20 +64,24 @@ func TestBuildFromHDFS(t *testing.T) {
 		code int
 		out  string
 	}{
-		{"build -i ROOT/my␣exports/sort_key=New␣York/rows␣(1).csv --preview", app.ExitOK, `"files": 1`},
-		{"build -i ROOT/exports/users -i ROOT/exports/more.csv --table users -p 4 --to ROOT/loads/users", app.ExitOK, fmt.Sprint(rows + 1)},
-		{"build -i ROOT/my␣exports --table users -p 4 --to ROOT/loads/cities", app.ExitOK, `"rows": 2`},
-		{"build -i ROOT/my␣exports/*York/*.csv --preview", app.ExitOK, `"sort_key": "\"New York\""`},
-		{"build -i ROOT/exports/*.csv --preview", app.ExitOK, `"files": 1`},
-		{"build -i ROOT/exports/**/*.cs? --preview", app.ExitOK, `"files": 1`},
-		{"build -i ROOT/exports/*.tsv --preview", app.ExitPrecondition, "no file matches"},
-		{"verify ROOT/loads/users", app.ExitOK, fmt.Sprint(rows + 1)},
-		{"build -i ROOT/typo/users.csv --table users -p 4 --to ROOT/loads/none", app.ExitPrecondition, "/typo"},
-		{"build -i ROOT/typo/users.csv --table users -p 4 --to ROOT/loads/none", app.ExitPrecondition, "/typo"}, // the first one has not made it
+		{"build -i ROOT/my␣exports/sort_key=New␣York/rows␣(1).csv --preview", exitOK, `"files": 1`},
+		{"build -i ROOT/exports/users -i ROOT/exports/more.csv --table users -p 4 --to ROOT/loads/users", exitOK, fmt.Sprint(rows + 1)},
+		{"build -i ROOT/my␣exports --table users -p 4 --to ROOT/loads/cities", exitOK, `"rows": 2`},
+		{"build -i ROOT/my␣exports/*York/*.csv --preview", exitOK, `"sort_key": "\"New York\""`},
+		{"build -i ROOT/exports/*.csv --preview", exitOK, `"files": 1`},
+		{"build -i ROOT/exports/**/*.cs? --preview", exitOK, `"files": 1`},
+		{"build -i ROOT/exports/*.tsv --preview", exitPrecondition, "no file matches"},
+		{"verify ROOT/loads/users", exitOK, fmt.Sprint(rows + 1)},
+		{"build -i ROOT/typo/users.csv --table users -p 4 --to ROOT/loads/none", exitPrecondition, "/typo"},
+		{"build -i ROOT/typo/users.csv --table users -p 4 --to ROOT/loads/none", exitPrecondition, "/typo"}, // the first one has not made it
 	} {
-		got := clitest.Run(t, clitest.NewFake(), "", "bulkload "+strings.ReplaceAll(step.line, "ROOT", root)+" -o json")
-		if got.Code != step.code || !strings.Contains(got.Stdout+got.Stderr, step.out) {
-			t.Errorf("%s: code %d, want %d with %q\n%s%s", step.line, got.Code, step.code, step.out, got.Stdout, got.Stderr)
+		args := []string{"bulkload", "-o", "json"}
+		for arg := range strings.FieldsSeq(step.line) {
+			args = append(args, strings.NewReplacer("ROOT", root, "␣", " ").Replace(arg))
+		}
+		var out bytes.Buffer
+		if code := run(t.Context(), args, &out, &out); code != step.code || !strings.Contains(out.String(), step.out) {
+			t.Errorf("%s: code %d, want %d with %q\n%s", step.line, code, step.code, step.out, &out)
 		}
 	}
 }

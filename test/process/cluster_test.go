@@ -1,4 +1,4 @@
-package main
+package process
 
 import (
 	"context"
@@ -12,7 +12,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
@@ -104,7 +103,7 @@ func (f *fleet) await(line string, code int, text string) {
 
 func (f *fleet) awaitVoters(n int) {
 	f.t.Helper()
-	f.await("cluster health", app.ExitOK, fmt.Sprintf("control plane  %d of %[1]d alive", n))
+	f.await("cluster health", exitOK, fmt.Sprintf("control plane  %d of %[1]d alive", n))
 }
 
 func (f *fleet) rows() *rows {
@@ -121,11 +120,11 @@ func TestRollingRestart(t *testing.T) {
 	data := f.rows()
 	for i, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL, syscall.SIGTERM} {
 		p := f.nodes[i+1]
-		f.await(fmt.Sprint("node safe-to-stop ", p.ID), app.ExitOK, "")
+		f.await(fmt.Sprint("node safe-to-stop ", p.ID), exitOK, "")
 		p.Signal(signal)
 		<-p.Exited()
-		f.expect("cluster health", app.ExitUnhealthy, fmt.Sprintf("node %d (%s) is", p.ID, p.Data))
-		f.expect(fmt.Sprint("node safe-to-stop ", p.ID%3+1), app.ExitUnhealthy, "the control plane would keep")
+		f.expect("cluster health", exitUnhealthy, fmt.Sprintf("node %d (%s) is", p.ID, p.Data))
+		f.expect(fmt.Sprint("node safe-to-stop ", p.ID%3+1), exitUnhealthy, "the control plane would keep")
 		data.write(5)
 		p.start()
 	}
@@ -136,18 +135,18 @@ func TestRollingRestart(t *testing.T) {
 func TestControlPlaneGrowsFromOneToThree(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, 1)
-	f.expect("cluster member remove 1 --yes", app.ExitPrecondition, "last voter")
-	f.expect("cluster member add 2", app.ExitPrecondition, "node 2 does not answer")
+	f.expect("cluster member remove 1 --yes", exitPrecondition, "last voter")
+	f.expect("cluster member add 2", exitPrecondition, "node 2 does not answer")
 	f.configure(2, 1, 2, 3).start()
 	f.configure(3, 1, 2, 3).start()
-	f.await("cluster health", app.ExitUnhealthy, "pegasus cluster member add 2")
-	f.await("cluster member add 2", app.ExitOK, "")
-	f.await("cluster member add 3", app.ExitOK, "")
+	f.await("cluster health", exitUnhealthy, "pegasus cluster member add 2")
+	f.await("cluster member add 2", exitOK, "")
+	f.await("cluster member add 3", exitOK, "")
 	f.awaitVoters(3)
 	f.nodes[1].Kill()
-	f.await("table ls", app.ExitOK, "")
+	f.await("table ls", exitOK, "")
 	f.nodes[1].start() // its file still names only itself
-	f.await("cluster health", app.ExitOK, "meta.members on nodes [1] differs")
+	f.await("cluster health", exitOK, "meta.members on nodes [1] differs")
 }
 
 // Editing meta.members removes no voter, and health says so until the operator has removed them.
@@ -160,16 +159,16 @@ func TestControlPlaneShrinksFromFiveToThree(t *testing.T) {
 	for id := 1; id <= 3; id++ {
 		f.configure(id, 1, 2, 3).start()
 	}
-	f.await("cluster health", app.ExitUnhealthy, "control plane  3 of 5 alive")
-	f.expect("node safe-to-stop 1", app.ExitUnhealthy, "of 5 voters and needs 3")
-	f.expect("cluster member remove 1 --yes", app.ExitPrecondition, "no quorum")
+	f.await("cluster health", exitUnhealthy, "control plane  3 of 5 alive")
+	f.expect("node safe-to-stop 1", exitUnhealthy, "of 5 voters and needs 3")
+	f.expect("cluster member remove 1 --yes", exitPrecondition, "no quorum")
 	for _, id := range []string{"4", "5"} {
-		f.await("cluster member remove --yes "+id, app.ExitOK, "")
+		f.await("cluster member remove --yes "+id, exitOK, "")
 		f.run("node remove --yes " + id) // fails if the node was killed before its first heartbeat
 	}
 	f.awaitVoters(3)
 	f.nodes[1].Kill()
-	f.await("table ls", app.ExitOK, "")
+	f.await("table ls", exitOK, "")
 }
 
 // The procedure of docs/runbooks/node-replacement.md, applied to the leader.
@@ -185,12 +184,12 @@ func TestReplaceAMemberOfThree(t *testing.T) {
 	members := slices.DeleteFunc([]int{1, 2, 3, 4}, func(id int) bool { return id == old })
 
 	f.configure(4, members...).start()
-	f.await("cluster member add 4", app.ExitOK, "")
-	f.await(fmt.Sprint("node drain --wait ", old), app.ExitOK, "")
-	f.await(fmt.Sprint("cluster member remove --yes ", old), app.ExitOK, "")
+	f.await("cluster member add 4", exitOK, "")
+	f.await(fmt.Sprint("node drain --wait ", old), exitOK, "")
+	f.await(fmt.Sprint("cluster member remove --yes ", old), exitOK, "")
 	f.nodes[old].awaitLog("this node was removed from the control plane")
 	f.nodes[old].Kill()
-	f.await(fmt.Sprint("node remove --yes ", old), app.ExitOK, "")
+	f.await(fmt.Sprint("node remove --yes ", old), exitOK, "")
 	for _, id := range members {
 		f.configure(id, members...).Signal(syscall.SIGHUP)
 		f.nodes[id].awaitLog("configuration reloaded")
@@ -200,7 +199,7 @@ func TestReplaceAMemberOfThree(t *testing.T) {
 		t.Error(out)
 	}
 	f.nodes[members[0]].Kill()
-	f.await("table ls", app.ExitOK, "")
+	f.await("table ls", exitOK, "")
 	data.write(5)
 	data.check()
 }
@@ -213,7 +212,7 @@ func TestAnotherClusterIDIsRefused(t *testing.T) {
 	p.awaitLog("this cluster has id 1, the node is configured for 9")
 	<-p.Exited()
 	f.configure(2, 1).start() // the typo has not spoiled the data directory
-	f.await("cluster health", app.ExitOK, "2 of 2 alive")
+	f.await("cluster health", exitOK, "2 of 2 alive")
 	for id := 1; id <= 2; id++ {
 		p := f.nodes[id]
 		p.Kill()
@@ -232,7 +231,7 @@ func TestSIGHUPReloads(t *testing.T) {
 	p.editConfig("loud", "debug").Signal(syscall.SIGHUP)
 	p.awaitLog(`changed="[snapshot.bytes_per_second log.level]"`)
 	p.awaitLog(`restart the node to apply them" keys=[raft.election_ticks]`)
-	f.await("table create t --partitions 2 --replicas 1 --if-not-exists", app.ExitOK, "")
+	f.await("table create t --partitions 2 --replicas 1 --if-not-exists", exitOK, "")
 	p.awaitLog("level=DEBUG")
 	resp, err := http.Get("http://" + p.Data + "/configs")
 	if err != nil {

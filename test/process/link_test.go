@@ -1,4 +1,4 @@
-package main
+package process
 
 import (
 	"bytes"
@@ -20,8 +20,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/cli"
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
@@ -53,14 +51,14 @@ func linkSites(t *testing.T, nodes int, partitions ...int) (sites []*linkSite, f
 // linkSitesAt is linkSites for tests that say which Kafka it is: the broker HOST:PORT, or the one that is returned, where broker is empty.
 func linkSitesAt(t *testing.T, broker string, nodes int, partitions ...int) (sites []*linkSite, file string, kafka *brokerProc) {
 	t.Helper()
-	dir, binary := t.TempDir(), program(t)
+	dir := t.TempDir()
 	kafka = &brokerProc{t: t, dir: filepath.Join(dir, "kafka"), port: int(netip.MustParseAddrPort(freeAddr(t)).Port())}
 	kafka.start()
 	t.Cleanup(kafka.stop)
 	var text strings.Builder
 	text.WriteString("clusters:\n")
 	for i, n := range partitions {
-		s := startSite(t, binary, filepath.Join(dir, fmt.Sprint(i)), fmt.Sprintf("site%d", i+1), i+1, nodes)
+		s := startSite(t, filepath.Join(dir, fmt.Sprint(i)), fmt.Sprintf("site%d", i+1), i+1, nodes)
 		s.open(n)
 		sites = append(sites, s)
 		raw, _ := json.Marshal(s.metas)
@@ -103,14 +101,14 @@ func (b *brokerProc) stop() {
 	b.kafka = nil
 }
 
-func startSite(t *testing.T, binary, dir, name string, id, size int) *linkSite {
+func startSite(t *testing.T, dir, name string, id, size int) *linkSite {
 	t.Helper()
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	s := &linkSite{t: t, name: name, id: id}
 	c := newCluster(t, dir, name, "repair_delay: 10m", fmt.Sprint("replicas: ", size))
-	c.Binary, c.ID = binary, id
+	c.ID = id
 	s.nodes, s.metas = launch(t, c, size)
 	return s
 }
@@ -133,7 +131,7 @@ func (s *linkSite) open(partitions int) {
 func (s *linkSite) link(args ...string) (int, string) {
 	s.t.Helper()
 	var out bytes.Buffer
-	code := cli.New(strings.NewReader(""), &out, &out).Run(s.t.Context(), slices.Concat([]string{"link"}, args, []string{"--meta", strings.Join(s.metas, ",")}))
+	code := run(s.t.Context(), slices.Concat([]string{"link"}, args, []string{"--meta", strings.Join(s.metas, ",")}), &out, &out)
 	return code, out.String()
 }
 
@@ -141,7 +139,7 @@ func (s *linkSite) link(args ...string) (int, string) {
 func (s *linkSite) must(args ...string) string {
 	s.t.Helper()
 	code, out := s.link(args...)
-	if code != app.ExitOK {
+	if code != exitOK {
 		s.t.Fatalf("pegasus link %s at %s: code %d\n%s", strings.Join(args, " "), s.name, code, out)
 	}
 	return out
@@ -178,10 +176,10 @@ func (s *linkSite) does(args ...string) (out string) {
 	s.t.Helper()
 	eventually(s.t, "pegasus link "+strings.Join(args, " ")+" at "+s.name, func(context.Context) error {
 		code, said := s.link(args...)
-		if code != app.ExitOK && code != app.ExitPrecondition {
+		if code != exitOK && code != exitPrecondition {
 			s.t.Fatalf("pegasus link %s at %s: code %d\n%s", strings.Join(args, " "), s.name, code, said)
 		}
-		if out = said; code != app.ExitOK {
+		if out = said; code != exitOK {
 			return errors.New(said)
 		}
 		return nil
@@ -297,7 +295,7 @@ func TestLinkOneWayWithProcesses(t *testing.T) {
 	a.set(0, 50, "before") // the seed brings them
 	t.Log(a.must("plan", "-f", file, "--all"))
 	a.does("apply", "-f", file, "--all")
-	if code, out := b.link("diff", "-f", file, "--all"); code != app.ExitOK {
+	if code, out := b.link("diff", "-f", file, "--all"); code != exitOK {
 		t.Errorf("applied, and differs: %s", out)
 	}
 	a.runs("one")
@@ -603,7 +601,7 @@ func TestLinkCatchesUpWithProcesses(t *testing.T) {
 func (s *linkSite) writesTo(folder, line string) {
 	s.t.Helper()
 	var out bytes.Buffer
-	if code := run(s.t.Context(), append(strings.Fields(line), "--to", folder, "--meta", strings.Join(s.metas, ",")), &out, &out); code != app.ExitOK {
+	if code := run(s.t.Context(), append(strings.Fields(line), "--to", folder, "--meta", strings.Join(s.metas, ",")), &out, &out); code != exitOK {
 		s.t.Fatalf("%s: code %d\n%s", line, code, &out)
 	}
 }
@@ -688,7 +686,7 @@ func TestLinkMeshWithProcesses(t *testing.T) {
 	}
 	for _, s := range sites {
 		eventually(t, "all links are well at "+s.name, func(context.Context) error {
-			if code, out := s.link("status"); code != app.ExitOK {
+			if code, out := s.link("status"); code != exitOK {
 				return fmt.Errorf("code %d\n%s", code, out)
 			}
 			return nil

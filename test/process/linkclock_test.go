@@ -1,4 +1,4 @@
-package main
+package process
 
 import (
 	"bytes"
@@ -15,9 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/cli"
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/link"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/hlc"
@@ -25,6 +22,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/direct"
+	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -52,7 +50,7 @@ func (s *linkSite) jumpClock(ahead time.Duration) {
 		return err
 	})
 	succeed(s.t, control.RemoveLink(ctx, "scratch"))
-	if code, out := s.pegasus("table", "drop", "scratch", "--hold", "1s", "--yes"); code != app.ExitOK {
+	if code, out := s.pegasus("table", "drop", "scratch", "--hold", "1s", "--yes"); code != exitOK {
 		s.t.Fatal(out)
 	}
 	s.awaitLink("one", "timestamps that are refused", func(k admin.Link) bool { return k.ClockRefused && k.ClockAheadMS > (ahead-time.Minute).Milliseconds() })
@@ -60,7 +58,7 @@ func (s *linkSite) jumpClock(ahead time.Duration) {
 
 func (s *linkSite) pegasus(args ...string) (int, string) {
 	var out bytes.Buffer
-	return cli.New(strings.NewReader(""), &out, &out).Run(s.t.Context(), append(args, "--meta", strings.Join(s.metas, ","))), out.String()
+	return run(s.t.Context(), append(args, "--meta", strings.Join(s.metas, ",")), &out, &out), out.String()
 }
 
 func (s *linkSite) awaitLink(name, what string, ok func(admin.Link) bool) {
@@ -74,7 +72,7 @@ func (s *linkSite) awaitLink(name, what string, ok func(admin.Link) bool) {
 	})
 }
 
-func (s *linkSite) failover(flags ...string) (v link.FailoverView) {
+func (s *linkSite) failover(flags ...string) (v handover.FailoverReport) {
 	s.t.Helper()
 	out := s.must(slices.Concat([]string{"failover", "one", "-o", "json"}, flags)...)
 	succeed(s.t, json.Unmarshal([]byte(out[strings.Index(out, "{"):]), &v))
@@ -102,17 +100,17 @@ func TestLinkClockJumpIsCuredWithProcesses(t *testing.T) {
 	eventually(t, "a cure", func(context.Context) error {
 		code, out := b.link("why", "one")
 		found := regexp.MustCompile(`pegasus link (accept-clock .*)`).FindStringSubmatch(out)
-		if code != app.ExitUnhealthy || found == nil {
+		if code != exitUnhealthy || found == nil {
 			return fmt.Errorf("code %d:\n%s", code, out)
 		}
 		command = strings.Fields(found[1])
 		return nil
 	})
-	if code, out := b.link("accept-clock", "one", "--max-ahead", "10m"); code != app.ExitPrecondition || !strings.Contains(out, "--max-ahead 1h") {
+	if code, out := b.link("accept-clock", "one", "--max-ahead", "10m"); code != exitPrecondition || !strings.Contains(out, "--max-ahead 1h") {
 		t.Errorf("beyond --max-ahead: code %d\n%s", code, out)
 	}
 	folder := "file://" + t.TempDir()
-	if code, out := a.pegasus("archive", "start", "users", "--to", folder); code != app.ExitOK {
+	if code, out := a.pegasus("archive", "start", "users", "--to", folder); code != exitOK {
 		t.Fatal(out)
 	}
 	var own []string
@@ -124,14 +122,14 @@ func TestLinkClockJumpIsCuredWithProcesses(t *testing.T) {
 		return nil
 	})
 	for _, args := range [][]string{strings.Fields(own[1]), {"backup", "create", "--tables", "users", "--to", folder, "--wait"}} {
-		if code, out := a.pegasus(args...); code != app.ExitOK {
+		if code, out := a.pegasus(args...); code != exitOK {
 			t.Fatal(out)
 		}
 	}
 	b.must(command...)
 	equal(t, 18, a, b)
 	eventually(t, "a link that keeps up", func(context.Context) error {
-		if code, out := b.link("why", "one"); code != app.ExitOK {
+		if code, out := b.link("why", "one"); code != exitOK {
 			return fmt.Errorf("code %d:\n%s", code, out)
 		}
 		return nil
@@ -160,7 +158,7 @@ func TestLinkFailoverAfterClockJumpWithProcesses(t *testing.T) {
 	a.nodes[0].Kill()
 
 	kafka.stop()
-	if code, out := b.link("failover", "one", "--yes"); code != app.ExitPrecondition || !strings.Contains(out, "it is unknown") {
+	if code, out := b.link("failover", "one", "--yes"); code != exitPrecondition || !strings.Contains(out, "it is unknown") {
 		t.Fatalf("without Kafka: code %d\n%s", code, out)
 	}
 	kafka.start()

@@ -1,4 +1,4 @@
-package main
+package process
 
 import (
 	"context"
@@ -9,18 +9,18 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/link"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
 )
 
 // remedy waits until `link why` names a cause for link one, and returns its remedy.
 func (s *linkSite) remedy(cause string) string {
 	s.t.Helper()
-	var v link.WhyView
+	var v []admin.Diagnosis
 	eventually(s.t, "link why to name "+cause, func(context.Context) error {
 		v = nil
 		code, out := s.link("why", "one", "-o", "json")
-		if json.NewDecoder(strings.NewReader(out)).Decode(&v) != nil || code != app.ExitUnhealthy || !strings.Contains(v[0].What, cause) {
+		if json.NewDecoder(strings.NewReader(out)).Decode(&v) != nil || code != exitUnhealthy || !strings.Contains(v[0].What, cause) {
 			return fmt.Errorf("code %d: %s", code, out)
 		}
 		return nil
@@ -96,7 +96,7 @@ func TestLinkWhyCuresWithProcesses(t *testing.T) {
 	cured()
 
 	// The remaining states print one of the commands above, or one that changes nothing in a healthy link.
-	for state, c := range link.Cures {
+	for state, c := range diagnosis.Cures {
 		if strings.Contains(c.Fix, "pegasus ") && state != "unreadable" {
 			obey(t, strings.NewReplacer("{link}", "one", "{source}", a.metas[0], "{target}", b.metas[0]).Replace(c.Fix), "", file)
 		}

@@ -1,4 +1,4 @@
-package main
+package process
 
 import (
 	"bufio"
@@ -13,8 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/link"
+	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -30,7 +29,7 @@ func TestLinkFailoverWithProcesses(t *testing.T) {
 	a.runs("one")
 	b.runs("one")
 	equal(t, 50, a, b)
-	if code, out := b.link("failover", "one", "--yes"); code != app.ExitPrecondition || !strings.Contains(out, "link switch one") {
+	if code, out := b.link("failover", "one", "--yes"); code != exitPrecondition || !strings.Contains(out, "link switch one") {
 		t.Fatalf("a source that answers is given up: code %d\n%s", code, out)
 	}
 
@@ -42,7 +41,7 @@ func TestLinkFailoverWithProcesses(t *testing.T) {
 	if out := b.must("failover", "one", "--dry-run"); !strings.Contains(out, "Nothing was done") {
 		t.Error(out)
 	}
-	var v link.FailoverView
+	var v handover.FailoverReport
 	out := b.must("failover", "one", "--yes", "--why", "a test", "-o", "json")
 	if err := json.Unmarshal([]byte(out[strings.Index(out, "{"):]), &v); err != nil || len(v.Partitions) != 4 || v.Writable <= 0 {
 		t.Errorf("%v\n%s", err, out)
@@ -128,7 +127,7 @@ func TestLinkFailoverOfOneInThreeWithProcesses(t *testing.T) {
 	one.set(40, 50, "meanwhile")
 
 	lost.nodes[0].start()
-	if code, out := lost.link("failback", "l31", "--yes"); code != app.ExitPrecondition || !strings.Contains(out, "is paused at cluster site1") {
+	if code, out := lost.link("failback", "l31", "--yes"); code != exitPrecondition || !strings.Contains(out, "is paused at cluster site1") {
 		t.Errorf("code %d\n%s", code, out)
 	}
 	one.must("resume", "l31")
@@ -164,7 +163,7 @@ func TestLinkFailoverWithMoreToComeWithProcesses(t *testing.T) {
 	}
 	refused := func(why string) {
 		t.Helper()
-		if code, out := b.link("failover", "one", "--yes"); code != app.ExitPrecondition || !strings.Contains(out, why) {
+		if code, out := b.link("failover", "one", "--yes"); code != exitPrecondition || !strings.Contains(out, why) {
 			t.Fatalf("code %d, no %q in\n%s", code, why, out)
 		}
 	}
@@ -197,7 +196,7 @@ func TestLinkFailoverWithMoreToComeWithProcesses(t *testing.T) {
 func (s *linkSite) abandon(args ...string) {
 	s.t.Helper()
 	meta := "--meta=" + strings.Join(s.metas, ",")
-	cmd := exec.CommandContext(s.t.Context(), program(s.t), slices.Concat([]string{"link"}, args, []string{meta})...)
+	cmd := exec.CommandContext(s.t.Context(), binary, slices.Concat([]string{"link"}, args, []string{meta})...)
 	stderr, err := cmd.StderrPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -212,7 +211,7 @@ func (s *linkSite) abandon(args ...string) {
 	if _, err := fmt.Sscanf(line, "job %s runs", &id); err != nil {
 		s.t.Fatalf("pegasus link %s started no job: %s", args[0], line)
 	}
-	if out, err := exec.CommandContext(s.t.Context(), program(s.t), "job", "watch", id, meta).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(s.t.Context(), binary, "job", "watch", id, meta).CombinedOutput(); err != nil {
 		s.t.Fatalf("job %s: %v\n%s", id, err, out)
 	}
 }

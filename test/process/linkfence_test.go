@@ -1,4 +1,4 @@
-package main
+package process
 
 import (
 	"context"
@@ -12,9 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/link"
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
 )
 
 // road is a way to an address that can be cut off.
@@ -185,10 +184,10 @@ func TestLinkStrictFenceWithProcesses(t *testing.T) {
 	if !last.Before(first) || last.Before(cut) {
 		t.Errorf("the source took a write %s before the target did, and refuses them with %v", first.Sub(last), refusal)
 	}
-	if code, out := a.link("status"); code != app.ExitUnhealthy || !strings.Contains(out, "WRITES ARE REJECTED") {
+	if code, out := a.link("status"); code != exitUnhealthy || !strings.Contains(out, "WRITES ARE REJECTED") {
 		t.Errorf("status: code %d\n%s", code, out)
 	}
-	if code, out := a.link("why", "one"); code != app.ExitUnhealthy || !strings.Contains(out, "blocked at: "+link.StageWrite) {
+	if code, out := a.link("why", "one"); code != exitUnhealthy || !strings.Contains(out, "blocked at: "+diagnosis.StageWrite) {
 		t.Errorf("why: code %d\n%s", code, out)
 	}
 

@@ -1,4 +1,4 @@
-package main
+package process
 
 import (
 	"context"
@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/direct"
@@ -66,7 +65,7 @@ func obey(t *testing.T, message, word, file string, more ...string) {
 		}
 		var out strings.Builder
 		args := append(strings.Fields(strings.ReplaceAll(line[1], "FILE", file)), more...)
-		if code := run(t.Context(), args, &out, &out); code != app.ExitOK {
+		if code := run(t.Context(), args, &out, &out); code != exitOK {
 			t.Fatalf("%s: code %d\n%s", line[0], code, &out)
 		}
 		return
@@ -136,13 +135,13 @@ func TestDivergedLinkWithProcesses(t *testing.T) {
 	b.reaches("one", "diverged")
 	equal(t, 40, b)
 	code, status := b.link("status")
-	if code != app.ExitUnhealthy {
+	if code != exitUnhealthy {
 		t.Errorf("status exits with %d", code)
 	}
-	if code, out := a.link("resolve", "one", "--discard", "--yes"); code != app.ExitPrecondition {
+	if code, out := a.link("resolve", "one", "--discard", "--yes"); code != exitPrecondition {
 		t.Errorf("at the source: code %d, %s", code, out)
 	}
-	if code, out := b.link("resolve", "one", "--discard"); code != app.ExitPrecondition || !strings.Contains(out, "DELETE") {
+	if code, out := b.link("resolve", "one", "--discard"); code != exitPrecondition || !strings.Contains(out, "DELETE") {
 		t.Errorf("without confirmation: code %d, %s", code, out)
 	}
 	// The source that the operator is shown is lost before any resync has begun.
@@ -201,7 +200,7 @@ func TestForgottenFailoverWithProcesses(t *testing.T) {
 		b.runs("one")
 		equal(t, 10, a, b)
 		a.killOne(0, func() {
-			if code, out := b.link("resolve", "one", "--discard", "--yes"); code != app.ExitPrecondition {
+			if code, out := b.link("resolve", "one", "--discard", "--yes"); code != exitPrecondition {
 				t.Errorf("discard for a source that is down: code %d, %s", code, out)
 			}
 			b.does("failover", "one", "--yes")
@@ -216,7 +215,7 @@ func TestForgottenFailoverWithProcesses(t *testing.T) {
 	failOver()
 	obey(t, a.remedy("failed over"), "failback", file, "--yes")
 	editFile(t, file, "standby", "one-way")
-	if code, out := a.link("apply", "-f", file, "--all"); code != app.ExitPrecondition || !strings.Contains(out, "link switch") {
+	if code, out := a.link("apply", "-f", file, "--all"); code != exitPrecondition || !strings.Contains(out, "link switch") {
 		t.Errorf("one-way while the target serves: code %d, %s", code, out)
 	}
 	editFile(t, file, "one-way", "standby")

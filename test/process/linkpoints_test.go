@@ -1,4 +1,4 @@
-package main
+package process
 
 import (
 	"context"
@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/client"
 )
 
@@ -87,7 +86,7 @@ func TestLinkConsistentWithProcesses(t *testing.T) {
 		}
 		addLink(t, file, fmt.Sprintf("{name: %s, table: %s, from: site1, to: site2, kafka: k, replication_factor: 1, %s}", name, name, mode))
 	}
-	if code, out := a.link("apply", "-f", file, "--all"); code != app.ExitPrecondition || !strings.Contains(out, "at: site2") {
+	if code, out := a.link("apply", "-f", file, "--all"); code != exitPrecondition || !strings.Contains(out, "at: site2") {
 		t.Fatalf("a Kafka that may be lost with the source: code %d\n%s", code, out)
 	}
 	text, err := os.ReadFile(file)

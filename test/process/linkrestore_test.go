@@ -1,4 +1,4 @@
-package main
+package process
 
 import (
 	"bytes"
@@ -6,8 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 )
 
 // A mistake at one of two clusters that are linked both ways has come to the other one. The table is restored to before it, takes its place, and is
@@ -19,7 +17,7 @@ func TestRestoreOfALinkedTableWithProcesses(t *testing.T) {
 	pegasus := func(line string) {
 		t.Helper()
 		var out bytes.Buffer
-		if code := run(t.Context(), append([]string{"--meta", strings.Join(a.metas, ",")}, strings.Fields(line)...), &out, &out); code != app.ExitOK {
+		if code := run(t.Context(), append([]string{"--meta", strings.Join(a.metas, ",")}, strings.Fields(line)...), &out, &out); code != exitOK {
 			t.Fatalf("%s: code %d\n%s", line, code, &out)
 		}
 	}
@@ -46,7 +44,7 @@ func TestRestoreOfALinkedTableWithProcesses(t *testing.T) {
 	a.must("rm", "both", "--yes")
 	b.must("rm", "both", "--yes")
 	pegasus("table swap users back --yes")
-	if code, out := a.link("apply", "-f", file, "--all"); code != app.ExitPrecondition || !strings.Contains(out, "on_existing: restored") {
+	if code, out := a.link("apply", "-f", file, "--all"); code != exitPrecondition || !strings.Contains(out, "on_existing: restored") {
 		t.Fatalf("code %d, and nobody is asked which side is right: %s", code, out)
 	}
 	text, err := os.ReadFile(file)

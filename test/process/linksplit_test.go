@@ -1,4 +1,4 @@
-package main
+package process
 
 import (
 	"bytes"
@@ -12,8 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/cli"
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 )
@@ -22,20 +20,20 @@ import (
 func (s *linkSite) splitUsers(partitions int, flags ...string) (code int, output string) {
 	var out bytes.Buffer
 	args := []string{"table", "split", "users", "--partitions", strconv.Itoa(partitions), "--meta", strings.Join(s.metas, ",")}
-	return cli.New(strings.NewReader(""), &out, &out).Run(s.t.Context(), append(args, flags...)), out.String()
+	return run(s.t.Context(), append(args, flags...), &out, &out), out.String()
 }
 
 // split splits the site's table once its partitions are reported healthy.
 func (s *linkSite) split(partitions int) {
 	s.t.Helper()
 	eventually(s.t, "a split is possible at "+s.name, func(context.Context) error {
-		if code, out := s.splitUsers(partitions, "--dry-run"); code != app.ExitOK {
+		if code, out := s.splitUsers(partitions, "--dry-run"); code != exitOK {
 			return fmt.Errorf("code %d: %s", code, out)
 		}
 		return nil
 	})
 	began := time.Now()
-	if code, out := s.splitUsers(partitions, "--wait"); code != app.ExitOK {
+	if code, out := s.splitUsers(partitions, "--wait"); code != exitOK {
 		s.t.Fatalf("split at %s: code %d\n%s", s.name, code, out)
 	}
 	s.t.Logf("%s: %d partitions after %s", s.name, partitions, time.Since(began).Round(time.Millisecond))
@@ -83,7 +81,7 @@ func TestLinkedTablesSplitWithProcesses(t *testing.T) {
 	a.loadUsers(url)
 	succeed(t, os.RemoveAll(strings.TrimPrefix(url, "file://"))) // the rows must come from the source's nodes
 	a.delete(0, 10)
-	if code, out := b.link("diff", "-f", file, "--all"); code != app.ExitOK {
+	if code, out := b.link("diff", "-f", file, "--all"); code != exitOK {
 		t.Errorf("the plan differs after splits: %s", out)
 	}
 	b.must("resume", "both")
@@ -104,7 +102,7 @@ func TestLinkedTablesSplitWithProcesses(t *testing.T) {
 
 	b.does("switch", "both", "--to", "site1")
 	a.nodes[0].Kill()
-	if code, out := b.splitUsers(8, "--dry-run"); code == app.ExitOK || !strings.Contains(out, "cannot check that cluster site1 supports splits") {
+	if code, out := b.splitUsers(8, "--dry-run"); code == exitOK || !strings.Contains(out, "cannot check that cluster site1 supports splits") {
 		t.Errorf("a split without the other cluster: code %d\n%s", code, out)
 	}
 	b.must("failover", "both", "--yes")

@@ -1,4 +1,4 @@
-package main
+package process
 
 import (
 	"context"
@@ -10,9 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/link"
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -30,7 +29,7 @@ func TestLinkSwitchWithProcesses(t *testing.T) {
 		t.Error("the standby takes a write")
 	}
 	eventually(t, "both directions keep up", func(context.Context) error {
-		if code, out := b.link("why", "one"); code != app.ExitOK || strings.Count(out, "every stage keeps up") != 2 || !strings.Contains(out, "configured correctly") {
+		if code, out := b.link("why", "one"); code != exitOK || strings.Count(out, "every stage keeps up") != 2 || !strings.Contains(out, "configured correctly") {
 			return fmt.Errorf("code %d\n%s", code, out)
 		}
 		return nil
@@ -47,13 +46,13 @@ func TestLinkSwitchWithProcesses(t *testing.T) {
 		return err
 	})
 	a.set(3, 4, "does not arrive")
-	if code, out := a.link("trace", "one", "h003", "s"); code != app.ExitUnhealthy || !strings.Contains(out, "in transit to site2") {
+	if code, out := a.link("trace", "one", "h003", "s"); code != exitUnhealthy || !strings.Contains(out, "in transit to site2") {
 		t.Errorf("code %d\n%s", code, out)
 	}
 	b.must("resume", "one")
 	b.runs("one")
 	eventually(t, "what a switch would do", func(context.Context) error { // site2 catches up first
-		if code, out := a.link("switch", "one", "--dry-run"); code != app.ExitOK || !strings.Contains(out, "from site1 to site2") {
+		if code, out := a.link("switch", "one", "--dry-run"); code != exitOK || !strings.Contains(out, "from site1 to site2") {
 			return fmt.Errorf("code %d\n%s", code, out)
 		}
 		return nil
@@ -74,7 +73,7 @@ func TestLinkSwitchWithProcesses(t *testing.T) {
 	}
 	for _, to := range []string{"site2", "site1", "site2"} {
 		time.Sleep(300 * time.Millisecond)
-		var v link.SwitchView
+		var v handover.SwitchoverReport
 		out := b.does("switch", "one", "-o", "json")
 		if err := json.Unmarshal([]byte(out[max(0, strings.Index(out, "{")):]), &v); err != nil || v.To != to || v.Gap <= 0 {
 			t.Fatalf("%v\n%s", err, out)

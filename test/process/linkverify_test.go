@@ -1,4 +1,4 @@
-package main
+package process
 
 import (
 	"bytes"
@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/create"
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -73,7 +72,7 @@ func TestLinkVerifyWithProcesses(t *testing.T) {
 	if out := b.must("verify", "one", "--token-file", secret, "--ca-file", own.CA, "-o", "json"); !strings.Contains(out, `"different": 0`) {
 		t.Error(out)
 	}
-	if code, out := b.link("verify", "one", "--patience", "1s"); code == app.ExitOK || !strings.Contains(out, "token") {
+	if code, out := b.link("verify", "one", "--patience", "1s"); code == exitOK || !strings.Contains(out, "token") {
 		t.Errorf("without a token: code %d: %s", code, out)
 	}
 
@@ -84,7 +83,7 @@ func TestLinkVerifyWithProcesses(t *testing.T) {
 	if err := os.WriteFile(other, bytes.ReplaceAll(text, []byte("tls: {"), []byte("tls: {server_name: rome.example, ")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if code, out := a.link("verify", "-f", other); code == app.ExitOK || !strings.Contains(out, "match rome.example") {
+	if code, out := a.link("verify", "-f", other); code == exitOK || !strings.Contains(out, "match rome.example") {
 		t.Errorf("with a certificate for another name: code %d: %s", code, out)
 	}
 
@@ -116,7 +115,7 @@ func TestLinkVerifyWithProcesses(t *testing.T) {
 	if _, err := b.table.Get(t.Context(), []byte("h042"), []byte("s")); !errors.Is(err, client.ErrNotFound) {
 		t.Fatalf("the row is still there: %v", err)
 	}
-	if code, out := a.link("verify", "one", "-f", file); code != app.ExitUnhealthy || !strings.Contains(out, "DIFFERENT: 1 keys") || !strings.Contains(out, `"h042" "s"`) {
+	if code, out := a.link("verify", "one", "-f", file); code != exitUnhealthy || !strings.Contains(out, "DIFFERENT: 1 keys") || !strings.Contains(out, `"h042" "s"`) {
 		t.Errorf("code %d: %s", code, out)
 	}
 	if err := os.WriteFile(file, bytes.Replace(text, []byte("seed_from:"), []byte("verify_every: 1h, seed_from:"), 1), 0o600); err != nil {
@@ -133,10 +132,10 @@ func TestLinkVerifyWithProcesses(t *testing.T) {
 		strings.Contains(jobs[0].Why, "h042") {
 		t.Errorf("%+v %v, want one job that counts the key, and does not show it to monitors", jobs, err)
 	}
-	if code, out := a.link("verify", "one", "-f", file, "--repair", "--dry-run"); code != app.ExitUnhealthy {
+	if code, out := a.link("verify", "one", "-f", file, "--repair", "--dry-run"); code != exitUnhealthy {
 		t.Errorf("a dry run: code %d: %s", code, out)
 	}
-	if code, out := a.link("verify", "one", "-f", file, "--repair"); code != app.ExitOK || !strings.Contains(out, "1 repaired") {
+	if code, out := a.link("verify", "one", "-f", file, "--repair"); code != exitOK || !strings.Contains(out, "1 repaired") {
 		t.Errorf("repair: code %d: %s", code, out)
 	}
 	equal(t, 390, a, b)

@@ -1,12 +1,13 @@
-package main
+package process
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
-	"sync"
 	"testing"
 	"time"
 
@@ -27,43 +28,45 @@ func (p *proc) start() {
 	}
 }
 
-// TestMain has verbs wait for as long as tests do, in place of the configuration of whoever runs them, and removes what buildProgram has left.
+// binary is the pegasus command.
+var binary string
+
+// TestMain builds the command, and gives it a long timeout instead of the user's own configuration.
 func TestMain(m *testing.M) {
-	home, err := os.MkdirTemp("", "pegasus-home-")
+	dir, err := os.MkdirTemp("", "pegasus-test-")
 	if err == nil {
-		err = errors.Join(os.Setenv("XDG_CONFIG_HOME", home), os.Mkdir(filepath.Join(home, "pegasus"), 0o755),
-			os.WriteFile(filepath.Join(home, "pegasus", "client.yaml"), fmt.Appendf(nil, "client: {timeout: %s}\n", patience), 0o600))
+		binary, err = harness.Build(context.Background(), dir)
+		config := filepath.Join(dir, "home", "pegasus")
+		err = errors.Join(err, os.Setenv("XDG_CONFIG_HOME", filepath.Dir(config)), os.MkdirAll(config, 0o755),
+			os.WriteFile(filepath.Join(config, "client.yaml"), fmt.Appendf(nil, "client: {timeout: %s}\n", patience), 0o600))
 	}
-	if err != nil {
+	code := 1
+	if err == nil {
+		code = m.Run()
+	} else {
 		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
 	}
-	code := m.Run()
-	_ = os.RemoveAll(home)
-	if binaryDir != "" {
-		_ = os.RemoveAll(binaryDir)
-	}
+	_ = os.RemoveAll(dir)
 	os.Exit(code)
 }
 
-var binaryDir string
+// The exit codes of docs/reference/cli.md.
+const (
+	exitOK           = 0
+	exitFailed       = 1
+	exitPrecondition = 3
+	exitUnhealthy    = 10
+)
 
-// buildProgram makes the program once for all tests.
-var buildProgram = sync.OnceValues(func() (path string, err error) {
-	if binaryDir, err = os.MkdirTemp("", "pegasus-test-"); err != nil {
-		return "", err
+// run runs the command and returns its exit code, or -1 if it has none. The end of ctx interrupts it.
+func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	cmd := exec.CommandContext(ctx, binary, args...)
+	cmd.Stdout, cmd.Stderr = stdout, stderr
+	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, time.Minute
+	if err := cmd.Run(); cmd.ProcessState == nil {
+		fmt.Fprintln(stderr, err)
 	}
-	return harness.Build(context.Background(), binaryDir)
-})
-
-// program is the path of this program, built.
-func program(t *testing.T) string {
-	t.Helper()
-	path, err := buildProgram()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return path
+	return cmd.ProcessState.ExitCode()
 }
 
 // steadyLeaders has nodes elect another leader after 1.5 s and not after half a second: one that nobody has killed keeps its place on a busy machine, too.
@@ -83,7 +86,7 @@ func eventually(t *testing.T, what string, try func(ctx context.Context) error) 
 // newCluster returns a cluster without nodes. The end of the test kills them, and shows their logs
 // if it has failed.
 func newCluster(t *testing.T, dir, name string, metaSettings ...string) *harness.Cluster {
-	c := &harness.Cluster{Binary: program(t), Dir: dir, Name: name, Settings: steadyLeaders, MetaSettings: metaSettings}
+	c := &harness.Cluster{Binary: binary, Dir: dir, Name: name, Settings: steadyLeaders, MetaSettings: metaSettings}
 	t.Cleanup(func() {
 		c.Kill()
 		for _, n := range c.Nodes {

@@ -1,4 +1,4 @@
-package main
+package process
 
 import (
 	"bytes"
@@ -11,7 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -33,7 +32,7 @@ func TestRehearsalWithProcesses(t *testing.T) {
 	pegasus := func(line string, args ...string) string {
 		t.Helper()
 		var out bytes.Buffer
-		if code := run(t.Context(), slices.Concat([]string{"--meta", strings.Join(metas, ",")}, strings.Fields(line), args), &out, &out); code != app.ExitOK {
+		if code := run(t.Context(), slices.Concat([]string{"--meta", strings.Join(metas, ",")}, strings.Fields(line), args), &out, &out); code != exitOK {
 			t.Fatalf("%s: code %d\n%s", line, code, &out)
 		}
 		return out.String()

@@ -1,4 +1,4 @@
-package main
+package process
 
 import (
 	"bytes"
@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -40,14 +39,14 @@ func TestRestoreWithProcesses(t *testing.T) {
 		}
 		return stdout.String()
 	}
-	pegasus(app.ExitOK, "backup create --tables users --wait --to "+from)
+	pegasus(exitOK, "backup create --tables users --wait --to "+from)
 	for n := range 100 {
 		if err := users.Delete(t.Context(), fmt.Appendf(nil, "user%04d", n), []byte("s")); err != nil {
 			t.Fatal(err)
 		}
 	}
-	t.Log("report:\n" + pegasus(app.ExitOK, "restore start --table back --source users --partitions 8 --dry-run --from "+from))
-	pegasus(app.ExitOK, "restore start --table back --source users --partitions 8 --from "+from)
+	t.Log("report:\n" + pegasus(exitOK, "restore start --table back --source users --partitions 8 --dry-run --from "+from))
+	pegasus(exitOK, "restore start --table back --source users --partitions 8 --from "+from)
 	began := time.Now()
 	killLeader(t, nodes, metas)
 	look := &admin.HTTP{Members: metas, Timeout: patience}
@@ -66,7 +65,7 @@ func TestRestoreWithProcesses(t *testing.T) {
 	})
 	t.Logf("report: restored after %v", time.Since(began).Round(time.Second))
 	checkRows(t, c, "back", rows, value)
-	t.Log("report: " + pegasus(app.ExitOK, "restore rows --prefix user00 --into users --from "+from))
+	t.Log("report: " + pegasus(exitOK, "restore rows --prefix user00 --into users --from "+from))
 	checkRows(t, c, "users", rows, value)
 
 	// The restored table takes the place of the old one, under a client that has it open.
@@ -77,7 +76,7 @@ func TestRestoreWithProcesses(t *testing.T) {
 	if err := back.Set(t.Context(), []byte("only"), []byte("here"), nil); err != nil {
 		t.Fatal(err)
 	}
-	pegasus(app.ExitOK, "table swap users back --yes")
+	pegasus(exitOK, "table swap users back --yes")
 	eventually(t, "the open client to get there", func(ctx context.Context) error {
 		_, err := users.Get(ctx, []byte("only"), []byte("here"))
 		return err

@@ -1,4 +1,4 @@
-package main
+package process
 
 import (
 	"bytes"
@@ -10,7 +10,6 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/backuptest"
 	"github.com/pegasuskv/pegasus/backup/store"
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/blob/local"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
@@ -61,43 +60,43 @@ func TestRestoreFromUnwritableHDFS(t *testing.T) {
 	o := storageOperator{t, metas}
 	folder, asReader := "hdfs://"+hdfs.Address+"/b", "hdfs://reader@"+hdfs.Address+"/b"
 
-	o.must(app.ExitFailed, "permission denied to user reader. The archive was not started", "archive start users --to "+asReader)
-	o.must(app.ExitOK, "no table is archived", "archive status")
-	o.must(app.ExitOK, "", "archive start users --to "+folder)
-	o.must(app.ExitOK, "", "backup create --tables users --wait --to "+folder)
-	o.await(app.ExitOK, "", "kv set users k s last-write")
+	o.must(exitFailed, "permission denied to user reader. The archive was not started", "archive start users --to "+asReader)
+	o.must(exitOK, "no table is archived", "archive status")
+	o.must(exitOK, "", "archive start users --to "+folder)
+	o.must(exitOK, "", "backup create --tables users --wait --to "+folder)
+	o.await(exitOK, "", "kv set users k s last-write")
 	at := time.Now().UTC().Format(time.RFC3339Nano)
-	o.must(app.ExitOK, "", "table drop users --yes --hold 1s")
-	o.await(app.ExitOK, "no table", "archive status")
-	o.await(app.ExitOK, "", "restore start --dry-run --table users --exact "+at+" --from "+folder)
-	o.must(app.ExitPrecondition, "use --at ", "restore start --dry-run --table users --at 0s --from "+folder)
+	o.must(exitOK, "", "table drop users --yes --hold 1s")
+	o.await(exitOK, "no table", "archive status")
+	o.await(exitOK, "", "restore start --dry-run --table users --exact "+at+" --from "+folder)
+	o.must(exitPrecondition, "use --at ", "restore start --dry-run --table users --at 0s --from "+folder)
 
 	restoreFrom := func(url, table string) {
 		t.Helper()
-		o.must(app.ExitOK, "", "restore start --wait --source users --table "+table+" --exact "+at+" --from "+url)
-		o.await(app.ExitOK, "last-write", "kv get "+table+" k s")
-		o.must(app.ExitOK, "wrote 1 rows", "restore rows --all --overwrite --yes --source users --into "+table+" --exact "+at+" --from "+url)
-		o.must(app.ExitOK, "", "backup copy "+url+" latest file://"+t.TempDir())
-		o.must(app.ExitOK, "", "backup verify "+url)
+		o.must(exitOK, "", "restore start --wait --source users --table "+table+" --exact "+at+" --from "+url)
+		o.await(exitOK, "last-write", "kv get "+table+" k s")
+		o.must(exitOK, "wrote 1 rows", "restore rows --all --overwrite --yes --source users --into "+table+" --exact "+at+" --from "+url)
+		o.must(exitOK, "", "backup copy "+url+" latest file://"+t.TempDir())
+		o.must(exitOK, "", "backup verify "+url)
 	}
 	hadoop(dfsadmin, "-allowSnapshot /b")
 	hadoop(shell, "-createSnapshot /b s")
 	restoreFrom(folder+"/.snapshot/s", "users")
-	o.must(app.ExitFailed, "does not exist", "restore start --wait --table typo --from "+folder+"/.snapshot/typo")
-	o.await(app.ExitUnhealthy, "running, needs backup", "archive status users") // it has followed the name
-	o.await(app.ExitUnhealthy, "was ingested; run pegasus backup create", "archive status users")
-	o.must(app.ExitOK, "", "backup create --tables users --wait --to "+folder)
-	o.await(app.ExitOK, `"base_backup": "present"`, "archive status users -o json")
+	o.must(exitFailed, "does not exist", "restore start --wait --table typo --from "+folder+"/.snapshot/typo")
+	o.await(exitUnhealthy, "running, needs backup", "archive status users") // it has followed the name
+	o.await(exitUnhealthy, "was ingested; run pegasus backup create", "archive status users")
+	o.must(exitOK, "", "backup create --tables users --wait --to "+folder)
+	o.await(exitOK, `"base_backup": "present"`, "archive status users -o json")
 	restoreFrom(asReader, "as_reader")
-	o.must(app.ExitOK, "", "backup rehearse --wait --from "+asReader)
+	o.must(exitOK, "", "backup rehearse --wait --from "+asReader)
 
 	hadoop(dfsadmin, "-safemode enter")
-	o.must(app.ExitOK, "", "backup create --tables users --to "+folder+"2")
+	o.must(exitOK, "", "backup create --tables users --to "+folder+"2")
 	restoreFrom(folder, "in_safe_mode")
-	o.await(app.ExitUnhealthy, "HDFS is in safe mode", "archive status")
-	o.await(app.ExitOK, "HDFS is in safe mode", "job ls -o json")
+	o.await(exitUnhealthy, "HDFS is in safe mode", "archive status")
+	o.await(exitOK, "HDFS is in safe mode", "job ls -o json")
 	hadoop(dfsadmin, "-safemode leave")
-	o.await(app.ExitOK, "running", "archive status")
+	o.await(exitOK, "running", "archive status")
 
 	files, err := remote.Open(t.Context(), "hdfs://"+hdfs.Address+"/q", config.HDFS{}, nil)
 	succeed(t, err)
@@ -111,13 +110,13 @@ func TestRestoreFromUnwritableHDFS(t *testing.T) {
 	}
 	for i, quota := range []string{"-setSpaceQuota", "-setQuota"} { // of bytes, and then of names too
 		hadoop(dfsadmin, quota+" 1 /b /q")
-		o.must(app.ExitOK, "", "backup rm --yes "+s.String()+" "+ids[i])
-		o.must(app.ExitOK, "removed 1 objects", "backup gc "+s.String())
-		o.must(app.ExitOK, "", "backup copy "+s.String()+" latest file://"+t.TempDir())
+		o.must(exitOK, "", "backup rm --yes "+s.String()+" "+ids[i])
+		o.must(exitOK, "removed 1 objects", "backup gc "+s.String())
+		o.must(exitOK, "", "backup copy "+s.String()+" latest file://"+t.TempDir())
 	}
 	restoreFrom(folder, "over_quota")
-	o.await(app.ExitUnhealthy, "quota", "archive status")
-	o.must(app.ExitPrecondition, "--force", "archive stop users")
+	o.await(exitUnhealthy, "quota", "archive status")
+	o.must(exitPrecondition, "--force", "archive stop users")
 }
 
 // A bulk-loaded row that exceeds the limit of a write does not keep the other rows from coming back.
@@ -140,6 +139,6 @@ func TestRestoreRowsOverTheWriteLimit(t *testing.T) {
 	backuptest.Make(t, s, backuptest.Table{Name: "users", Partitions: 1, Rows: rows})
 
 	o := storageOperator{t, metas}
-	o.must(app.ExitFailed, `sort key) "a" "sort-key-of-some-size". All other rows`, "restore rows --all --timeout 1m --into users --from "+s.String())
-	o.await(app.ExitOK, "201", "kv count users")
+	o.must(exitFailed, `sort key) "a" "sort-key-of-some-size". All other rows`, "restore rows --all --timeout 1m --into users --from "+s.String())
+	o.await(exitOK, "201", "kv count users")
 }

@@ -16,12 +16,6 @@ import (
 	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
 )
 
-// StageWrite is the stage at which a source accepts its clients' writes.
-const StageWrite = diagnosis.StageWrite
-
-// Cures are the fixes that `pegasus link why` suggests, by state.
-var Cures = diagnosis.Cures
-
 // wording shows times as the other commands do.
 var wording = diagnosis.Wording{Stamp: app.Stamp, StampMillis: app.StampMillis}
 
