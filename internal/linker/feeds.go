@@ -1,4 +1,4 @@
-package server
+package linker
 
 import (
 	"context"
@@ -17,11 +17,11 @@ import (
 // feedStatusTimeout bounds one request for the status of a feed.
 const feedStatusTimeout = 5 * time.Second
 
-func (s *Server) newChangeFeeds(topics *kafka.Feeds) *changefeed.Feeds {
+func (l *Linker) newChangeFeeds(topics *kafka.Feeds) *changefeed.Feeds {
 	return changefeed.New(changefeed.Options{
-		Topics: topics, ReadBytesPerSecond: int(s.cfg.Export.BytesPerSecond),
+		Topics: topics, ReadBytesPerSecond: l.opts.FeedBytesPerSecond,
 		Status: func(ctx context.Context, feed string) (admin.Feed, error) {
-			return s.control(feedStatusTimeout).Feed(ctx, feed)
+			return l.opts.Control(feedStatusTimeout).Feed(ctx, feed)
 		},
 	})
 }
@@ -29,8 +29,8 @@ func (s *Server) newChangeFeeds(topics *kafka.Feeds) *changefeed.Feeds {
 func isFeed(stream string) bool { return strings.HasPrefix(stream, admin.FeedStream("")) }
 
 // openFeed opens a change feed for a partition that this node leads.
-func (l *linker) openFeed(w stream.Wanted, source stream.Source) (stream.Feed, error) {
-	t, g := l.table(source.Table), l.s.host.Group(keys.PartitionID{Table: source.Table, Index: source.Partition})
+func (l *Linker) openFeed(w stream.Wanted, source stream.Source) (stream.Feed, error) {
+	t, g := l.table(source.Table), l.opts.Host.Group(keys.PartitionID{Table: source.Table, Index: source.Partition})
 	if t == nil || g == nil {
 		return stream.Feed{}, errors.New("the partition has just left this node")
 	}

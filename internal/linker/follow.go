@@ -1,4 +1,4 @@
-package server
+package linker
 
 import (
 	"bytes"
@@ -26,8 +26,9 @@ import (
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
-// follow has this cluster take in the bulk loads of a job's source, each by one job, whichever partition's stream brings it first.
-func (l *linker) follow(link applier.Job) func(context.Context, *stream.Load) (bool, error) {
+// follow repeats the source's bulk loads in this cluster. Each load has one job, which is created
+// by the first partition whose stream announces it.
+func (l *Linker) follow(link applier.Job) func(context.Context, *stream.Load) (bool, error) {
 	return func(ctx context.Context, from *stream.Load) (ended bool, err error) {
 		if len(link.Config.HashKeyPrefixes) > 0 {
 			return false, fmt.Errorf("%w: the link duplicates only some rows", applier.ErrNoLoad)
@@ -36,7 +37,7 @@ func (l *linker) follow(link applier.Job) func(context.Context, *stream.Load) (b
 			return false, fmt.Errorf("%w: the link has mode: consistent, and a bulk load cannot be ingested at a consistent point", applier.ErrNoLoad)
 		}
 		followed := &intake.Followed{Link: link.Link, Load: from.ID, Timetag: from.Timetag, Content: from.Sum}
-		control := l.s.control(followTimeout) // with the credentials of the current security.mode
+		control := l.opts.Control(followTimeout) // with the credentials of the current security.mode
 		j, err := control.CreateJob(ctx, followed.JobID(link.Table), intake.FollowKind, intake.Spec{From: from.From, Table: link.TableName, Follow: followed})
 		var refused *admin.RefusedError
 		switch {
@@ -49,17 +50,17 @@ func (l *linker) follow(link applier.Job) func(context.Context, *stream.Load) (b
 	}
 }
 
-// followTimeout bounds a question to the control plane.
+// followTimeout bounds a request to the control plane.
 const followTimeout = 5 * time.Second
 
-// loading completes what an applier says of itself with a load of its source that is being taken in here: until then not everything is there of what the
-// source wrote since.
-func (l *linker) loading(r *metaapi.LinkReport) {
+// loading holds back an applier's report while a bulk load of its source is being ingested here:
+// until then, the table is complete only up to the load's timestamp.
+func (l *Linker) loading(r *metaapi.LinkReport) {
 	t := l.table(r.Partition.Table)
 	if t == nil || r.State != metaapi.LinkRunning {
 		return
 	}
-	g := l.s.host.Group(keys.PartitionID{Table: t.ID, Index: position.Shape{Sources: r.Partitions, Targets: t.PartitionCount}.Runner(r.Partition.Index)})
+	g := l.opts.Host.Group(keys.PartitionID{Table: t.ID, Index: position.Shape{Sources: r.Partitions, Targets: t.PartitionCount}.Runner(r.Partition.Index)})
 	if g == nil {
 		return
 	}
@@ -74,16 +75,14 @@ func (l *linker) loading(r *metaapi.LinkReport) {
 	r.LagMS = max(r.LagMS, time.Since(before.Time()).Milliseconds())
 }
 
-// farLoads reads the rows of a load from the nodes of the cluster that has taken it in, as seeds do.
-func (s *Server) farLoads(ctx context.Context, f *intake.Followed, want intake.Want) ([]iter.Seq2[intake.Row, error], error) {
-	if s.links == nil {
-		return nil, errors.New("this node has no data role yet")
-	}
-	c, err := s.links.inbound(want.Table, f.Link)
+// RemoteLoad is intake.MakerOptions.Far. It reads the rows of a bulk load from the nodes of the
+// cluster that ingested it, as a sync does.
+func (l *Linker) RemoteLoad(ctx context.Context, f *intake.Followed, want intake.Want) ([]iter.Seq2[intake.Row, error], error) {
+	c, err := l.inbound(want.Table, f.Link)
 	if err != nil {
 		return nil, err
 	}
-	far, table, err := s.links.seeds.Source(ctx, c)
+	far, table, err := l.seeds.Source(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -100,8 +99,8 @@ func (s *Server) farLoads(ctx context.Context, f *intake.Followed, want intake.W
 	return parts, nil
 }
 
-// inbound is how a link of a table reaches its source.
-func (l *linker) inbound(table int32, link string) (*links.InboundConfig, error) {
+// inbound returns the configuration of a table's inbound link.
+func (l *Linker) inbound(table int32, link string) (*links.InboundConfig, error) {
 	t := l.table(table)
 	if t == nil {
 		return nil, fmt.Errorf("table %d is unknown to this node", table)
@@ -113,7 +112,7 @@ func (l *linker) inbound(table int32, link string) (*links.InboundConfig, error)
 	return links.ParseInboundConfig(t.Inbound[i].Config)
 }
 
-// behind is where the keys after one begin, nil for none.
+// behind returns the smallest key above key, or nil for nil.
 func behind(key []byte) []byte {
 	if key == nil {
 		return nil
@@ -121,11 +120,11 @@ func behind(key []byte) []byte {
 	return append(bytes.Clone(key), 0)
 }
 
-// farPage is about how much is read of a partition in one go. Its node serves few readers at a time, and this one may not come back for long: the rows
-// of another partition may be next.
+// farPage is roughly the bytes read from a partition per request. Its node serves few readers at a
+// time, so a request must not stay open while the rows of another partition are consumed.
 const farPage = 1 << 20
 
-// farRows yields what a query finds of a load in one partition.
+// farRows yields a load's rows in one partition of the source.
 func farRows(ctx context.Context, far *direct.Cluster, f *intake.Followed, q export.RowsQuery) iter.Seq2[intake.Row, error] {
 	return func(yield func(intake.Row, error) bool) {
 		for {
@@ -147,8 +146,8 @@ func farRows(ctx context.Context, far *direct.Cluster, f *intake.Followed, q exp
 	}
 }
 
-// readFarPage returns rows, and where the next ones begin, nil = there are none. It waits until the partition has the load: another one there may have
-// told of it first.
+// readFarPage returns rows and the key of the next page, or nil after the last. It waits until the
+// partition has ingested the load, which another partition may have announced first.
 func readFarPage(ctx context.Context, far *direct.Cluster, f *intake.Followed, q export.RowsQuery) (page []export.Row, next []byte, err error) {
 	rows, err := far.Rows(ctx, q)
 	for ; err == nil && rows.Header().Closed < f.Timetag.Timestamp(); rows, err = far.Rows(ctx, q) {
@@ -180,5 +179,5 @@ func readFarPage(ctx context.Context, far *direct.Cluster, f *intake.Followed, q
 	return page, next, nil
 }
 
-// farLook is the pause between two looks whether a partition has a load.
+// farLook is the interval of that wait.
 const farLook = 200 * time.Millisecond

@@ -1,10 +1,11 @@
-package server
+package linker
 
 import (
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net"
 	"net/http"
@@ -25,8 +26,8 @@ const (
 	checkPeerTimeout = 5 * time.Second
 )
 
-// peerRefusals holds why linked clusters cannot be asked, by their names.
-type peerRefusals struct {
+// Refusals holds why linked clusters cannot be asked, by their names.
+type Refusals struct {
 	mu      sync.Mutex // guards reasons, which is replaced and never changed
 	reasons map[string]string
 
@@ -34,18 +35,21 @@ type peerRefusals struct {
 	answers map[string]error
 }
 
-func (p *peerRefusals) all() map[string]string {
+// All returns the reasons by cluster name. The caller must not change them.
+func (p *Refusals) All() map[string]string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.reasons
 }
 
-func (p *peerRefusals) of(remote string) string { return p.all()[remote] }
+// Of returns the reason for one cluster, or "".
+func (p *Refusals) Of(remote string) string { return p.All()[remote] }
 
-func (s *Server) checkPeers(ctx context.Context) error {
+// Watch tries the credentials of the linked clusters until ctx ends.
+func (p *Refusals) Watch(ctx context.Context, remotes func() map[string]admin.Remote, log *slog.Logger) error {
 	for retry.Sleep(ctx, checkPeersEvery) == nil {
-		if found, changed := s.security.peers.check(ctx, s.meta.LinkPerRemote()); changed && len(found) > 0 {
-			s.log.Warn("linked clusters do not accept this cluster's credentials: see pegasus link status", "reasons", found)
+		if found, changed := p.check(ctx, remotes()); changed && len(found) > 0 {
+			log.Warn("linked clusters do not accept this cluster's credentials: see pegasus link status", "reasons", found)
 		}
 	}
 	return nil
@@ -53,7 +57,7 @@ func (s *Server) checkPeers(ctx context.Context) error {
 
 // check tries the credentials of each remote cluster, which is given under the name of one of its
 // links. It returns the new reasons, and whether they differ from the last ones.
-func (p *peerRefusals) check(ctx context.Context, remotes map[string]admin.Remote) (found map[string]string, changed bool) {
+func (p *Refusals) check(ctx context.Context, remotes map[string]admin.Remote) (found map[string]string, changed bool) {
 	var mu sync.Mutex // guards found and answers
 	var checks sync.WaitGroup
 	found, answers := map[string]string{}, map[string]error{}

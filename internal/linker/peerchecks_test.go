@@ -1,4 +1,4 @@
-package server
+package linker
 
 import (
 	"context"
@@ -24,7 +24,7 @@ type linkedPeer struct {
 	*httptest.Server
 	status   atomic.Int32 // of its responses; 0 = it drops connections
 	entry    links.Cluster
-	refusals peerRefusals
+	refusals Refusals
 }
 
 func issueFiles(t *testing.T, ca *tlstest.Authority) tlstest.Files {
@@ -73,7 +73,7 @@ func (p *linkedPeer) check(t *testing.T) string {
 	ctx, cancel := context.WithTimeout(t.Context(), 150*time.Millisecond)
 	defer cancel()
 	p.refusals.check(ctx, map[string]admin.Remote{"users": {Name: p.entry.Name, Meta: p.entry.Meta, Config: config}})
-	return p.refusals.of(p.entry.Name)
+	return p.refusals.Of(p.entry.Name)
 }
 
 // await checks until the reason contains want, or is empty if want is.
@@ -154,7 +154,7 @@ func TestPeerRefusalOutlastsAnOutage(t *testing.T) {
 	outage("")
 	p.status.Store(http.StatusForbidden)
 	p.await(t, "403")
-	refusal := p.refusals.of("rome")
+	refusal := p.refusals.Of("rome")
 	outage(refusal)
 
 	p.entry.TLS.CAFile += ".gone" // a fault of this node hides the refusal only while it lasts

@@ -1,4 +1,4 @@
-package server
+package linker
 
 import (
 	"context"
@@ -12,19 +12,22 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/duplication/direct"
-	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// farRoutes asks other clusters where they have tables that they took over from this one.
-type farRoutes struct {
+// Remotes makes the control plane's requests to linked clusters.
+type Remotes struct {
+	ClusterID uint8 // of this cluster
+	// At returns the linked cluster whose control plane has these addresses.
+	At func(metas []string) (remote admin.Remote, known bool)
+
 	mu      sync.Mutex                // guards clients
 	clients map[string]*client.Client // by the addresses of the control plane and the credentials
 }
 
-// remoteAt says how the linked cluster at metas is reached.
-func (s *Server) remoteAt(metas []string) (admin.Remote, direct.Options, error) {
-	remote, known := s.meta.RemoteAt(metas)
+// reach says how the linked cluster at metas is reached.
+func (r *Remotes) reach(metas []string) (admin.Remote, direct.Options, error) {
+	remote, known := r.At(metas)
 	if !known {
 		return remote, direct.Options{}, fmt.Errorf("no linked cluster is at %v any more", metas)
 	}
@@ -32,13 +35,13 @@ func (s *Server) remoteAt(metas []string) (admin.Remote, direct.Options, error) 
 	return remote, reach, err
 }
 
-// askElsewhere is the route of a table of the cluster at metas, as its own control plane tells clients.
-func (s *Server) askElsewhere(ctx context.Context, metas []string, table string) (*wire.QueryCfgResponse, error) {
-	remote, reach, err := s.remoteAt(metas)
+// Route returns the route of a table that the cluster at metas has taken over from this one.
+func (r *Remotes) Route(ctx context.Context, metas []string, table string) (*wire.QueryCfgResponse, error) {
+	remote, reach, err := r.reach(metas)
 	if err != nil {
 		return nil, err
 	}
-	c, err := s.far.client(ctx, fmt.Sprintf("%v %s", metas, remote.Config), reach.SDK())
+	c, err := r.client(ctx, fmt.Sprintf("%v %s", metas, remote.Config), reach.SDK())
 	if err != nil {
 		return nil, err
 	}
@@ -68,32 +71,13 @@ func (s *Server) askElsewhere(ctx context.Context, metas []string, table string)
 	return resp, nil
 }
 
-// control asks the control plane of this cluster as an operator does, with a timeout for each question.
-func (s *Server) control(timeout time.Duration) *admin.HTTP {
-	own := s.self("control")()
-	own.Token = nil // the export token is for data nodes
-	return own.Control(timeout)
-}
-
-// self returns a function that says how a part of this node reaches the nodes of its own cluster.
-func (s *Server) self(part string) func() direct.Options {
-	return func() direct.Options {
-		files := s.cfg.TLS
-		return direct.Options{
-			Name: s.cfg.Cluster.Name, Metas: s.metas(), Token: s.exportOptions().Token, Logger: s.log.With("part", part),
-			TLS:     links.TLS{CAFile: files.CAFile, CertFile: files.CertFile, KeyFile: files.KeyFile, ServerName: s.cfg.TLS.ServerName},
-			Secured: s.security.guard.Config().Secured(),
-		}
-	}
-}
-
-// askPeer asks the cluster at metas what it says of this one.
-func (s *Server) askPeer(ctx context.Context, metas []string) (meta.PeerWord, error) {
-	_, reach, err := s.remoteAt(metas)
+// Word returns the view that the cluster at metas has of this one: fences and writer roles.
+func (r *Remotes) Word(ctx context.Context, metas []string) (meta.PeerWord, error) {
+	_, reach, err := r.reach(metas)
 	if err != nil {
 		return meta.PeerWord{}, err
 	}
-	word, err := reach.Control(time.Second).PeerWord(ctx, uint8(s.cfg.Cluster.ID))
+	word, err := reach.Control(time.Second).PeerWord(ctx, r.ClusterID)
 	if err != nil {
 		return meta.PeerWord{}, err
 	}
@@ -104,30 +88,31 @@ func (s *Server) askPeer(ctx context.Context, metas []string) (meta.PeerWord, er
 	return out, nil
 }
 
-func (f *farRoutes) client(ctx context.Context, key string, opts client.Options) (*client.Client, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if c := f.clients[key]; c != nil {
+func (r *Remotes) client(ctx context.Context, key string, opts client.Options) (*client.Client, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if c := r.clients[key]; c != nil {
 		return c, nil
 	}
 	c, err := client.Open(ctx, opts)
 	if err != nil {
 		return nil, err
 	}
-	if f.clients == nil {
-		f.clients = map[string]*client.Client{}
+	if r.clients == nil {
+		r.clients = map[string]*client.Client{}
 	}
-	f.clients[key] = c
+	r.clients[key] = c
 	return c, nil
 }
 
-func (f *farRoutes) close() error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+// Close closes the connections that Route has opened.
+func (r *Remotes) Close() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	var errs []error
-	for _, c := range f.clients {
+	for _, c := range r.clients {
 		errs = append(errs, c.Close())
 	}
-	f.clients = nil
+	r.clients = nil
 	return errors.Join(errs...)
 }

@@ -1,10 +1,12 @@
-package server
+package linker
 
 import (
 	"context"
 	"fmt"
 	"iter"
 	"os"
+
+	"golang.org/x/time/rate"
 
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/rows"
@@ -15,11 +17,16 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 )
 
-// seedScratch is the folder of the data directory that seeds fetch backups to.
-const seedScratch = "seeds"
+// Backups says how syncs read the backups of a link's source.
+type Backups struct {
+	Open       func(ctx context.Context, url string) (blob.Store, error)
+	Key        *store.Key    // nil if backups are not encrypted
+	Limit      *rate.Limiter // shared by all syncs
+	ScratchDir string        // for fetched files; Run removes it
+}
 
 // backupOf is seed.Options.Backup for a partition of a link's source, nil where the link names no backups.
-func (l *linker) backupOf(ctx context.Context, c *links.InboundConfig, partition int32) iter.Seq2[export.Row, error] {
+func (l *Linker) backupOf(ctx context.Context, c *links.InboundConfig, partition int32) iter.Seq2[export.Row, error] {
 	if c.SeedFrom == "" {
 		return nil
 	}
@@ -38,18 +45,19 @@ func (l *linker) backupOf(ctx context.Context, c *links.InboundConfig, partition
 	}
 }
 
-// fetchBackup brings a partition of the newest backup of the source's table here. It takes no pin: the folder is another cluster's, and a seed can do without it.
-func (l *linker) fetchBackup(ctx context.Context, c *links.InboundConfig, partition int32) (*rows.Partition, error) {
-	files, err := l.s.openSet(ctx, c.SeedFrom)
+// fetchBackup downloads a partition of the newest backup of the source's table. It takes no pin:
+// the folder belongs to another cluster, and a sync can do without the backup.
+func (l *Linker) fetchBackup(ctx context.Context, c *links.InboundConfig, partition int32) (*rows.Partition, error) {
+	files, err := l.opts.Backups.Open(ctx, c.SeedFrom)
 	if err != nil {
 		return nil, err
 	}
 	defer files.Close()
-	s, err := store.Open(ctx, blob.Metered(files, blob.Meter{ReadLimit: l.fetching}))
+	s, err := store.Open(ctx, blob.Metered(files, blob.Meter{ReadLimit: l.opts.Backups.Limit}))
 	if err != nil {
 		return nil, err
 	}
-	s = s.WithKey(l.s.backupKey)
+	s = s.WithKey(l.opts.Backups.Key)
 	id, _, err := (&restore.Spec{Source: c.SourceTable}).Choose(ctx, s, "")
 	if err != nil {
 		return nil, err
@@ -63,8 +71,8 @@ func (l *linker) fetchBackup(ctx context.Context, c *links.InboundConfig, partit
 	if t == nil || !stream.SplitsTo(t.PartitionCount, c.SourcePartitions) && !stream.SplitsTo(c.SourcePartitions, t.PartitionCount) {
 		return nil, fmt.Errorf("table %s of backup %s does not have the source's %d partitions: create a new backup there", c.SourceTable, id, c.SourcePartitions)
 	}
-	if err := os.MkdirAll(l.s.path(seedScratch), 0o755); err != nil {
+	if err := os.MkdirAll(l.opts.Backups.ScratchDir, 0o755); err != nil {
 		return nil, err
 	}
-	return rows.Fetch(ctx, s, &t.Partitions[partition%t.PartitionCount], l.s.path(seedScratch))
+	return rows.Fetch(ctx, s, &t.Partitions[partition%t.PartitionCount], l.opts.Backups.ScratchDir)
 }

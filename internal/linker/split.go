@@ -1,4 +1,4 @@
-package server
+package linker
 
 import (
 	"context"
@@ -18,12 +18,12 @@ import (
 // splitLinksTimeout bounds one request to a control plane, and the growth of one topic.
 const splitLinksTimeout = 10 * time.Second
 
-// checkSplitLinks returns the reason why the table's links do not allow a split now, or nil.
-func (s *Server) checkSplitLinks(ctx context.Context, table metaapi.Table, _ int32) error {
+// CheckSplit returns the reason why the table's links do not allow a split now, or nil.
+func CheckSplit(ctx context.Context, own func(timeout time.Duration) *admin.HTTP, table metaapi.Table) error {
 	if !table.Linked {
 		return nil
 	}
-	control := s.control(splitLinksTimeout)
+	control := own(splitLinksTimeout)
 	list, err := control.Links(ctx)
 	if err != nil {
 		return fmt.Errorf("read the links of table %s: %w", table.Name, err)
@@ -68,8 +68,8 @@ func checkLinkForSplit(ctx context.Context, k *admin.Link, remote admin.Remote) 
 	return nil
 }
 
-// growTopics gives every topic that the table publishes to at least count partitions.
-func growTopics(ctx context.Context, table metaapi.Table, count int32) (err error) {
+// GrowTopics gives every topic that the table publishes to at least count partitions.
+func GrowTopics(ctx context.Context, table metaapi.Table, count int32) (err error) {
 	for _, s := range table.Streams {
 		if !s.Standing && s.Feed == nil { // a feed keeps its partition count
 			err = errors.Join(err, growTopic(ctx, &s, int(count)))

@@ -1,4 +1,4 @@
-package server
+package linker
 
 import (
 	"fmt"
@@ -9,7 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 )
 
-// topics are the connections of this node to the topics that it reads: the partitions of one share it.
+// topics are this node's connections to the topics that it reads. Partitions share their topic's.
 type topics struct {
 	log *slog.Logger
 

@@ -16,7 +16,6 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
-	"github.com/pegasuskv/pegasus/core/metagroup"
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/transport"
@@ -38,7 +37,7 @@ func (s *Server) openData() (err error) {
 	for _, m := range s.cfg.Meta.Members {
 		metas = append(metas, m.Peer)
 	}
-	s.links = newLinker(s)
+	s.openLinker(metas)
 	n, err := node.New(node.Options{
 		Cluster: s.cfg.Cluster.Name, ClusterID: uint8(s.cfg.Cluster.ID), Node: keys.NodeID(s.cfg.Node.ID),
 		ClientAddr: client, PeerAddr: s.cfg.PeerAddr(),
@@ -51,21 +50,9 @@ func (s *Server) openData() (err error) {
 			MaxWriteBytes: int(s.cfg.Limits.WriteRequestBytes), SlowRequest: s.cfg.Log.SlowRequest, Registerer: s.registry,
 			OnAnswer: s.observeRequest,
 		},
-		Reclaim: s.reclaim, Starved: s.starved, SyncLatency: s.syncLatency, SlowSync: s.cfg.Storage.SlowSync, Ready: s.startedUp, OnTables: s.links.setTables, OnGoals: s.links.appliers.Reach, LinkReports: s.links.reports, Export: s.exportOptions(), Pprof: s.cfg.HTTP.Pprof, Rand: rand.Uint64, Logger: s.log,
+		Reclaim: s.reclaim, Starved: s.starved, SyncLatency: s.syncLatency, SlowSync: s.cfg.Storage.SlowSync, Ready: s.startedUp, OnTables: s.links.SetTables, OnGoals: s.links.Appliers().Reach, LinkReports: s.links.Reports, Export: s.exportOptions(), Pprof: s.cfg.HTTP.Pprof, Rand: rand.Uint64, Logger: s.log,
 	})
 	s.data.Store(n)
-	s.inbound = node.NewInbound(node.InboundOptions{
-		Self: keys.NodeID(s.cfg.Node.ID), Peers: s.transport, Book: s.book, Metas: metas,
-		Find: func(p keys.PartitionID) node.Receiver {
-			if g := s.host.Group(p); g != nil && p != metagroup.Partition {
-				return g
-			}
-			return nil
-		},
-	})
-	for path, h := range s.inbound.Handlers() {
-		s.transport.Handle(path, h)
-	}
 	return err
 }
 
@@ -73,7 +60,7 @@ func (s *Server) openData() (err error) {
 func (s *Server) exportOptions() node.ExportOptions {
 	o := node.ExportOptions{CertificateNames: s.cfg.Export.CertificateNames, BytesPerSecond: int(s.cfg.Export.BytesPerSecond), Parallel: s.cfg.Export.Parallel}
 	o.Saver, o.Authorized = saved.NewStore(s.path(removedDir), s.roomToSave, s.log), guard.Authorized
-	o.Backlog = s.backlog
+	o.Backlog = s.links.Backlog
 	if path := s.cfg.Export.TokenFile; path != "" {
 		o.Token = func() (string, error) {
 			data, err := os.ReadFile(path)
@@ -113,14 +100,14 @@ func (s *Server) runControl(ctx context.Context, g *errgroup.Group) {
 		g.Go(func() error { s.protection.Watch(ctx, s.hasObjectives); return nil })
 		g.Go(func() error { return s.identifyArchives(ctx) })
 		g.Go(func() error { return s.runCompactionTriggers(ctx) })
-		g.Go(func() error { return s.checkPeers(ctx) })
+		g.Go(func() error { return s.security.peers.Watch(ctx, s.meta.LinkPerRemote, s.log) })
 		g.Go(func() error { return s.followMembers(ctx) })
 	}
 	if n := s.data.Load(); n != nil {
 		g.Go(func() error { return n.Run(ctx) })
 		g.Go(func() error { return s.followAdvertised(ctx) })
 		g.Go(func() error { return s.backups.Run(ctx) })
-		s.links.run(ctx, g)
+		g.Go(func() error { return s.links.Run(ctx) })
 	}
 	s.runLoads(ctx, g)
 }

@@ -91,37 +91,6 @@ func (s *Server) identifyArchive(ctx context.Context, url string, stream *meta.S
 	return s.meta.NoteDestination(ctx, stream, folder.Identity())
 }
 
-// destination is archive.Options.Identity.
-func (l *linker) destination(table int32, name string) string {
-	return destinationOf(findStream(*l.tables.Load(), table, name), findStream(*l.firstTables.Load(), table, name))
-}
-
-// destinationOf is given a stream as it is, and as it was when this node started; either may be nil.
-// A leader of an earlier release records no destination. What it has started since may create its
-// folder, and what is older has written to one.
-func destinationOf(now, first *metaapi.Stream) string {
-	switch {
-	case now == nil:
-		return ""
-	case now.Undecided():
-		return archive.AnyFolder + now.Destination
-	case now.Destination == "" && first != nil && first.Generation == now.Generation:
-		return archive.UsedFolder
-	}
-	return now.Destination
-}
-
-func findStream(tables []metaapi.Table, table int32, name string) *metaapi.Stream {
-	for _, t := range tables {
-		for i := range t.Streams {
-			if t.ID == table && t.Streams[i].Name == name {
-				return &t.Streams[i]
-			}
-		}
-	}
-	return nil
-}
-
 // scheduledFolder is create.Worker.Expected. An address is tied to its folder while a schedule that
 // has succeeded writes there.
 func (s *Server) scheduledFolder(url string) string {

@@ -42,7 +42,7 @@ func (s *Server) openLoads() {
 
 // makers make the files of loads, by the kind of job.
 func (s *Server) makers() map[string]load.Maker {
-	sets := intake.Maker(intake.MakerOptions{Open: s.pacedSets(), Far: s.farLoads, Pace: s.paceRows(), Logger: s.log.With("part", "loads")})
+	sets := intake.Maker(intake.MakerOptions{Open: s.pacedSets(), Far: s.remoteLoad, Pace: s.paceRows(), Logger: s.log.With("part", "loads")})
 	return map[string]load.Maker{intake.Kind: sets, restore.Kind: restore.PacedMake(s.readPaced(), s.backupKey, s.restoring, s.log.With("part", "restore"))}
 }
 

@@ -90,8 +90,7 @@ func (s *Server) applyRates(cfg config.Server) {
 	s.transport.SetSnapshotRate(int64(cfg.Snapshot.BytesPerSecond))
 	if n := s.data.Load(); n != nil {
 		n.SetExportRate(int(cfg.Export.BytesPerSecond))
-		s.links.feeds.SetReadRate(int(cfg.Export.BytesPerSecond))
+		s.links.SetRates(int(cfg.Export.BytesPerSecond), int64(cfg.Limits.LinkBytesPerSecond))
 		n.SetSlowRequest(cfg.Log.SlowRequest)
-		s.links.appliers.SetRate(int64(cfg.Limits.LinkBytesPerSecond))
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/transport"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linker"
 	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/internal/security/access"
 	"github.com/pegasuskv/pegasus/internal/security/audit"
@@ -40,7 +41,7 @@ type security struct {
 	clientCAs *pki.Keyring       // nil without tls.client_ca_file
 	kerberos  *kerberos.Acceptor // nil without a keytab
 
-	peers          peerRefusals
+	peers          linker.Refusals
 	plaintextPeers atomic.Bool  // tls.allow_plaintext_peers
 	confirmed      atomic.Int64 // Unix milliseconds at which the snapshot was last known to be current
 }
@@ -194,7 +195,7 @@ func (s *Server) securityMetrics() metrics.SecurityState {
 	sec := &s.security
 	return metrics.SecurityState{
 		Mode: sec.guard.Config().Security.Mode, Expiries: sec.expiries(), PolicyAge: sec.snapshotAge(), AuditDropped: sec.audit.Dropped(),
-		PeerRefusals: sec.peers.all(),
+		PeerRefusals: sec.peers.All(),
 	}
 }
 
@@ -230,7 +231,7 @@ func (s *Server) securityStatus() *admin.NodeSecurity {
 	if cfg.Security.Mode != config.ModeOff && sec.snapshotAge() > staleSnapshot {
 		warn("grants and tokens have not been confirmed by the control plane for over %v, so revocations may not apply", staleSnapshot)
 	}
-	for _, remote := range slices.Sorted(maps.Keys(sec.peers.all())) {
+	for _, remote := range slices.Sorted(maps.Keys(sec.peers.All())) {
 		warn("cluster %s does not accept the credentials of its links: see pegasus link status", remote)
 	}
 	for _, folder := range s.archiveFolders() {

@@ -41,6 +41,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/verify"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linker"
 	"github.com/pegasuskv/pegasus/internal/protection"
 	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/server/envs"
@@ -69,9 +70,8 @@ type Server struct {
 	meta          *meta.Service
 	member        *metagroup.Member         // nil without the meta role, as meta is
 	data          atomic.Pointer[node.Node] // nil without the data role; the host calls back before it is there
-	inbound       *node.Inbound             // nil without the data role
-	far           farRoutes                 // of tables that other clusters took over
-	links         *linker                   // nil without the data role; set before data is
+	remotes       linker.Remotes
+	links         *linker.Linker // nil without the data role; set before data is
 	loads         *node.Loads
 	jobs          map[string]*job.BackgroundRunner
 	cuts          *node.Cuts
@@ -294,7 +294,7 @@ func (s *Server) openGroups() (err error) {
 			if s.links == nil {
 				return 0
 			}
-			return s.links.collectable(p, origin)
+			return s.links.Collectable(p, origin)
 		},
 	})
 	if err != nil {
@@ -309,7 +309,7 @@ func (s *Server) openGroups() (err error) {
 func (s *Server) changed() {
 	if n := s.data.Load(); n != nil {
 		n.Notify()
-		s.links.wake()
+		s.links.Wake()
 	}
 }
 
@@ -356,10 +356,11 @@ func (s *Server) openMeta() (err error) {
 		NodeTimeout: s.cfg.Meta.NodeTimeout, RepairDelay: s.cfg.Meta.RepairDelay, DropHold: s.cfg.Meta.DropHold, Replicas: s.cfg.Meta.Replicas,
 		Split: s.splitChecks(), Redirect: s.redirect,
 		MemberVersions: s.member.Versions, JobVersions: jobVersions(s.jobs), Load: s.loadOptions(),
-		MemberAlive: s.member.Alive, Rebuild: s.member.Rebuild, Envs: envs.Rules(), MoreCommands: s.metaCommand, Elsewhere: s.askElsewhere, AskPeer: s.askPeer,
-		PeerRefusal: s.security.peers.of, Jobs: runners(s.jobs), Version: s.build.Version, Commit: s.build.Commit, Logger: s.log.With("part", "meta"),
+		MemberAlive: s.member.Alive, Rebuild: s.member.Rebuild, Envs: envs.Rules(), MoreCommands: s.metaCommand, Elsewhere: s.remotes.Route, AskPeer: s.remotes.Word,
+		PeerRefusal: s.security.peers.Of, Jobs: runners(s.jobs), Version: s.build.Version, Commit: s.build.Commit, Logger: s.log.With("part", "meta"),
 	})
 	if err == nil {
+		s.remotes.ClusterID, s.remotes.At = uint8(s.cfg.Cluster.ID), s.meta.RemoteAt
 		s.openProtection()
 		s.regular = checkpoint.NewRegular(checkpoint.RegularOptions{Tables: s.meta.CutTables, Leaders: s.cuts, Logger: s.log.With("part", "cuts")})
 		s.transport.Handle(metaapi.PathHeartbeat, s.heartbeatHandler())
@@ -493,7 +494,7 @@ func (s *Server) transferAll(asked map[keys.PartitionID]time.Time) (left int) {
 
 // Close closes what Open opened, in reverse order: groups before the stores they live on.
 func (s *Server) Close() error {
-	errs := []error{s.far.close()}
+	errs := []error{s.remotes.Close()}
 	for _, ln := range []net.Listener{s.metaLn, s.hostPortsLn, s.dataLn, s.peerLn} {
 		if ln != nil {
 			if err := ln.Close(); err != nil && !errors.Is(err, net.ErrClosed) {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"encoding/json"
 
 	"github.com/pegasuskv/pegasus/bulkload/intake"
@@ -8,18 +9,21 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/jobs/splitjob"
+	"github.com/pegasuskv/pegasus/internal/linker"
 )
 
 // splitJobs is the runner of partition splits, on the control plane's leader.
 func (s *Server) splitJobs() *job.BackgroundRunner {
 	return job.Background(&splitjob.Worker{
 		Control:    func() splitjob.Control { return s.meta },
-		GrowTopics: growTopics,
+		GrowTopics: linker.GrowTopics,
 	})
 }
 
 func (s *Server) splitChecks() meta.SplitChecks {
-	return meta.SplitChecks{Blocks: loadsInto, Links: s.checkSplitLinks}
+	return meta.SplitChecks{Blocks: loadsInto, Links: func(ctx context.Context, t metaapi.Table, _ int32) error {
+		return linker.CheckSplit(ctx, s.control, t)
+	}}
 }
 
 // loadsInto reports whether a job is a bulk load into a table. Its files are built for the table's

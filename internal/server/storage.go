@@ -111,7 +111,7 @@ func (s *Server) archiveFolders() (folders []string) {
 	if s.data.Load() == nil {
 		return nil
 	}
-	for _, t := range *s.links.tables.Load() {
+	for _, t := range s.links.Tables() {
 		for _, stream := range t.Streams {
 			if folder, is := strings.CutPrefix(stream.Name, archive.StreamPrefix); is {
 				folders = append(folders, folder)

@@ -1,0 +1,109 @@
+package linker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/node"
+	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/duplication/applier"
+	"github.com/pegasuskv/pegasus/duplication/kafka"
+	"github.com/pegasuskv/pegasus/duplication/links"
+)
+
+// receive connects an applier to its topic and its table.
+func (l *Linker) receive(job applier.Job) (opts applier.Options, end func(), err error) {
+	t, err := l.topics.use(job.Config.Kafka, job.Config.Topic)
+	if err != nil {
+		return applier.Options{}, nil, err
+	}
+	to := target{in: l.opts.Inbound, table: job.Table, version: l.opts.ClusterVersion}
+	if table := l.anyTable(job.Table); table != nil && table.OriginalCount() != job.Shape.Targets {
+		to.partitions = job.Shape.Targets
+	}
+	group := links.ConsumerGroup(l.opts.Cluster, job.Link) // for Kafka's own tools
+	return applier.Options{
+		Open: func(after stream.Position) (applier.Source, error) {
+			return t.client.Source(kafka.SourceOptions{Of: job.Source, After: after, Group: group, CommitInBackground: true}), nil
+		},
+		StateOf: stateOf, Target: to, Load: l.follow(job), Head: l.seeds.SourceHead(job),
+	}, t.close, nil
+}
+
+// stateOf maps an error from reading a topic to the applier's state.
+func stateOf(err error) applier.State {
+	switch {
+	case errors.Is(err, kafka.ErrDeleted):
+		return applier.NoTopic
+	case errors.Is(err, kafka.ErrTruncated):
+		return applier.Gap
+	case errors.Is(err, kafka.ErrRecreated):
+		return applier.Recreated
+	case errors.Is(err, stream.ErrCorrupt):
+		return applier.Unreadable
+	}
+	return applier.SourceUnreachable
+}
+
+// target is a table of this cluster, wherever its partitions are led: an applier.Target.
+type target struct {
+	in    *node.Inbound
+	table int32
+	// partitions is the count that rows are routed by, 0 = the table's original one.
+	partitions int32
+	version    func() metaapi.ClusterVersion
+}
+
+// Positions implements applier.Target.
+func (t target) Positions(ctx context.Context, source stream.PartitionOf, targets []int32) (map[int32]stream.Stored, error) {
+	held := map[int32]stream.Stored{}
+	for _, q := range targets {
+		list, err := t.in.Positions(ctx, keys.PartitionID{Table: t.table, Index: q})
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range list {
+			if s.Source == source {
+				held[q] = s
+			}
+		}
+	}
+	return held, nil
+}
+
+// Apply implements applier.Target.
+func (t target) Apply(ctx context.Context, source stream.PartitionOf, q int32, advances []applier.Advance) []applier.Result {
+	list := make([]node.Delivery, len(advances))
+	timelines := t.version() >= metaapi.Version3
+	for i, a := range advances {
+		list[i] = node.Delivery{Source: source, From: a.From, To: a.To, Closed: a.Closed, Batches: a.Batches, Split: a.Split, Partitions: t.partitions}
+		if timelines {
+			list[i].Timelines = a.Timelines
+		}
+	}
+	results := make([]applier.Result, len(list))
+	for i, r := range t.in.Deliver(ctx, keys.PartitionID{Table: t.table, Index: q}, list) {
+		results[i] = applier.Result{Outcome: r.Outcome, Stored: r.Stored, Lost: r.Lost, Samples: r.Samples, Err: applierError(r.Err)}
+	}
+	return results
+}
+
+// applierError wraps a replica's error in the applier's equivalent.
+func applierError(err error) error {
+	if err == nil {
+		return nil
+	}
+	for is, as := range map[error]error{
+		replica.ErrBusy: applier.ErrBusy, replica.ErrClockSkew: applier.ErrClockSkew, replica.ErrNotLinked: applier.ErrNotLinked,
+		replica.ErrUnseeded: applier.ErrUnseeded, replica.ErrMoved: applier.ErrSplitting, replica.ErrSplitting: applier.ErrSplitting,
+	} {
+		if errors.Is(err, is) {
+			return fmt.Errorf("%w: %w", as, err)
+		}
+	}
+	return err
+}

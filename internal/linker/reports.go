@@ -1,0 +1,56 @@
+package linker
+
+import (
+	"strings"
+
+	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/stream"
+)
+
+// Reports returns the state of the node's appliers and publishers, for the control plane.
+func (l *Linker) Reports() []metaapi.LinkReport {
+	list := l.appliers.Reports()
+	for i := range list {
+		l.seeds.Report(&list[i])
+		l.loading(&list[i])
+	}
+	for _, st := range l.publishers.Status() {
+		list = append(list, l.published(&st))
+	}
+	return list
+}
+
+func (l *Linker) published(st *stream.Status) metaapi.LinkReport {
+	r := metaapi.LinkReport{
+		Side: metaapi.SideOut, Name: st.Name, Partition: keys.PartitionID{Table: st.Source.Table, Index: st.Source.Partition}, Partitions: st.Source.Partitions,
+		State: st.State, Why: st.Why, Index: st.Confirmed.Scanned, ReadIndex: st.Read, ReachedMicros: uint64(st.Reached), LagMS: st.Lag.Milliseconds(),
+		Bytes: st.Bytes, Records: st.Records, Throttled: st.Throttled,
+	}
+	if at, err := l.archive.LastError(st.Source.Table, st.Name); err != nil {
+		r.LastError, r.LastErrorUnixMS = err.Error(), at.UnixMilli()
+	}
+	if st.State == stream.StateGap { // the target has to resync
+		r.State, r.Why = metaapi.LinkRunning, ""
+		r.LastError, r.LastErrorUnixMS = st.Why, st.Since.UnixMilli()
+		if strings.HasPrefix(st.Name, archive.StreamPrefix) {
+			r.LastError = "the log has a gap: " + st.Gap.Reason + "; run pegasus backup create, unless a backup was made since"
+		}
+	}
+	if isFeed(st.Name) {
+		r.Generation, r.Settled = st.Generation, st.Settled
+	}
+	if st.State == stream.StateFailing {
+		r.LastError, r.LastErrorUnixMS = st.Why, st.Since.UnixMilli()
+	}
+	g := l.opts.Host.Group(r.Partition)
+	if g == nil || st.State == stream.StateStopped { // which retains no log
+		return r
+	}
+	if s := g.Status(); s.Applied > st.Confirmed.Scanned && st.Confirmed.Scanned > 0 {
+		held := stream.State{Progress: st.Confirmed, Archived: st.Archived}
+		r.BehindEntries, r.HeldBytes = s.Applied-st.Confirmed.Scanned, g.LogBytesBehind(held.Released())
+	}
+	return r
+}

@@ -1,0 +1,62 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"io"
+	"iter"
+
+	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/bulkload/intake"
+	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/metagroup"
+	"github.com/pegasuskv/pegasus/core/node"
+	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/linker"
+	"github.com/pegasuskv/pegasus/internal/server/metrics"
+)
+
+// seedScratch is the folder of the data directory to which syncs fetch backups.
+const seedScratch = "seeds"
+
+// openLinker connects links, feeds and log archives to this node. metas are the peer addresses of
+// the control plane.
+func (s *Server) openLinker(metas []string) {
+	inbound := node.NewInbound(node.InboundOptions{
+		Self: keys.NodeID(s.cfg.Node.ID), Peers: s.transport, Book: s.book, Metas: metas,
+		Find: func(p keys.PartitionID) node.Receiver {
+			if g := s.host.Group(p); g != nil && p != metagroup.Partition {
+				return g
+			}
+			return nil
+		},
+	})
+	for path, h := range inbound.Handlers() {
+		s.transport.Handle(path, h)
+	}
+	s.links = linker.New(linker.Options{
+		Cluster: s.cfg.Cluster.Name, ClusterID: uint8(s.cfg.Cluster.ID), ClusterVersion: s.identity.ClusterVersion,
+		Host: s.host, Inbound: inbound, Control: s.control, Self: s.self("seeds"),
+		Archive: archive.Options{
+			Open: s.lasting(s.openRemote), Reopen: s.lasting(s.reopenRemote),
+			Node: uint32(s.cfg.Node.ID), Key: s.backupKey, Logger: s.log.With("part", "archive"),
+			File: func(ctx context.Context, table, partition int32, load string, f stream.LoadedFile) (io.ReadCloser, error) {
+				return s.loads.OpenStaged(ctx, keys.PartitionID{Table: table, Index: partition}, load, f.XXH64)
+			},
+			Loads: blob.Meter{WriteLimit: s.backupLimit(), Rest: s.background.Rest},
+		},
+		Backups:            linker.Backups{Open: s.openSet, Key: s.backupKey, Limit: s.backupLimit(), ScratchDir: s.path(seedScratch)},
+		FeedBytesPerSecond: int(s.cfg.Export.BytesPerSecond), ApplyBytesPerSecond: int64(s.cfg.Limits.LinkBytesPerSecond),
+		SaveRolledBack: s.saveRolledBack, Logger: s.log,
+	})
+	s.registry.MustRegister(metrics.Links(s.links.Reports), metrics.Archives(s.links.Archive().Merges))
+}
+
+// remoteLoad reads s.links when it is called: loads are opened before the linker.
+func (s *Server) remoteLoad(ctx context.Context, f *intake.Followed, want intake.Want) ([]iter.Seq2[intake.Row, error], error) {
+	if s.links == nil {
+		return nil, errors.New("this node has no data role yet")
+	}
+	return s.links.RemoteLoad(ctx, f, want)
+}
