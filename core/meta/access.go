@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/security/access"
 )
 
@@ -18,11 +19,11 @@ import (
 // enforce them: requests are authorized before they get here.
 
 func (s *Service) accessRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("GET /api/v1/security/policy", s.get(func(l *leading, _ *http.Request) (any, outcome) {
+	mux.HandleFunc(routes.Policy.Pattern, s.get(func(l *leading, _ *http.Request) (any, outcome) {
 		policy, _ := l.state.policy.Apply(access.Change{}) // with empty lists in place of null
 		return policy, done
 	}))
-	mux.HandleFunc("POST /api/v1/security/policy", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.ChangePolicy.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, (*tx).changePolicy)
 	}))
 }

@@ -16,63 +16,64 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin/routes"
 )
 
 // Routes adds the control plane's HTTP routes to mux: /meta/..., /envs/list and /api/v1/...
 func (s *Service) Routes(mux *http.ServeMux) {
 	s.toolRoutes(mux)
-	mux.HandleFunc("GET /api/v1/cluster", s.get(func(l *leading, _ *http.Request) (any, outcome) { return l.apiCluster(), done }))
-	mux.HandleFunc("PUT /api/v1/cluster/level", s.change(apiSetLevel))
-	mux.HandleFunc("PUT /api/v1/cluster/members/{node}", s.memberAPI(s.opts.Membership.Add))
-	mux.HandleFunc("DELETE /api/v1/cluster/members/{node}", s.memberAPI(s.opts.Membership.Remove))
-	mux.HandleFunc("GET /api/v1/cluster/upgrade", s.get(func(l *leading, _ *http.Request) (any, outcome) { return l.upgradeStatus(), done }))
-	mux.HandleFunc("POST /api/v1/cluster/upgrade/finalize", s.change(apiFinalize))
-	mux.HandleFunc("POST /api/v1/cluster/accept-clock", s.change(apiAcceptClock))
-	mux.HandleFunc("GET /api/v1/cluster/balance", s.get(apiBalancePlan))
-	mux.HandleFunc("POST /api/v1/cluster/balance", s.change(apiBalance))
-	mux.HandleFunc("PUT /api/v1/knobs/{name}", s.change(apiSetKnob))
+	mux.HandleFunc(routes.Cluster.Pattern, s.get(func(l *leading, _ *http.Request) (any, outcome) { return l.apiCluster(), done }))
+	mux.HandleFunc(routes.SetLevel.Pattern, s.change(apiSetLevel))
+	mux.HandleFunc(routes.AddMember.Pattern, s.memberAPI(s.opts.Membership.Add))
+	mux.HandleFunc(routes.RemoveMember.Pattern, s.memberAPI(s.opts.Membership.Remove))
+	mux.HandleFunc(routes.Upgrade.Pattern, s.get(func(l *leading, _ *http.Request) (any, outcome) { return l.upgradeStatus(), done }))
+	mux.HandleFunc(routes.Finalize.Pattern, s.change(apiFinalize))
+	mux.HandleFunc(routes.AcceptOwnClock.Pattern, s.change(apiAcceptClock))
+	mux.HandleFunc(routes.BalancePlan.Pattern, s.get(apiBalancePlan))
+	mux.HandleFunc(routes.Balance.Pattern, s.change(apiBalance))
+	mux.HandleFunc(routes.SetKnob.Pattern, s.change(apiSetKnob))
 
-	mux.HandleFunc("GET /api/v1/tables", s.get(func(l *leading, r *http.Request) (any, outcome) {
+	mux.HandleFunc(routes.Tables.Pattern, s.get(func(l *leading, r *http.Request) (any, outcome) {
 		return admin.TableList{Tables: l.state.apiTables(r.FormValue("dropped") == "true")}, done
 	}))
-	mux.HandleFunc("POST /api/v1/tables", s.createTableAPI)
-	mux.HandleFunc("POST /api/v1/tables/recall", s.change(apiRecall))
-	mux.HandleFunc("GET /api/v1/tables/{table}", s.get(apiTableNamed))
-	mux.HandleFunc("DELETE /api/v1/tables/{table}", s.change(apiDrop))
-	mux.HandleFunc("PUT /api/v1/tables/{table}/name", s.change(apiRename))
-	mux.HandleFunc("PUT /api/v1/tables/{table}/swap", s.change(apiSwap))
-	mux.HandleFunc("PUT /api/v1/tables/{table}/replicas", s.change(apiSetReplicas))
-	mux.HandleFunc("GET /api/v1/tables/{table}/split", s.planSplitAPI)
-	mux.HandleFunc("POST /api/v1/tables/{table}/envs", s.change(apiUpdateEnvs))
+	mux.HandleFunc(routes.CreateTable.Pattern, s.createTableAPI)
+	mux.HandleFunc(routes.RecallTable.Pattern, s.change(apiRecall))
+	mux.HandleFunc(routes.Table.Pattern, s.get(apiTableNamed))
+	mux.HandleFunc(routes.DropTable.Pattern, s.change(apiDrop))
+	mux.HandleFunc(routes.RenameTable.Pattern, s.change(apiRename))
+	mux.HandleFunc(routes.SwapTable.Pattern, s.change(apiSwap))
+	mux.HandleFunc(routes.SetReplicas.Pattern, s.change(apiSetReplicas))
+	mux.HandleFunc(routes.SplitPlan.Pattern, s.planSplitAPI)
+	mux.HandleFunc(routes.EditEnvs.Pattern, s.change(apiUpdateEnvs))
 
-	mux.HandleFunc("GET /api/v1/partitions", s.get(func(l *leading, r *http.Request) (any, outcome) {
+	mux.HandleFunc(routes.Partitions.Pattern, s.get(func(l *leading, r *http.Request) (any, outcome) {
 		list, out := l.apiPartitions(r.FormValue("table"), r.FormValue("down") == "true")
 		return admin.PartitionList[admin.PartitionDetail]{Partitions: list}, out
 	}))
-	mux.HandleFunc("POST /api/v1/partitions/{partition}/operator", s.change(apiOperate))
+	mux.HandleFunc(routes.Operate.Pattern, s.change(apiOperate))
 
-	mux.HandleFunc("GET /api/v1/nodes", s.get(func(l *leading, _ *http.Request) (any, outcome) {
+	mux.HandleFunc(routes.Nodes.Pattern, s.get(func(l *leading, _ *http.Request) (any, outcome) {
 		return admin.NodeList[admin.NodeDetail]{Nodes: l.apiNodes()}, done
 	}))
-	mux.HandleFunc("PUT /api/v1/nodes/{node}/draining", s.change(apiDrain))
-	mux.HandleFunc("DELETE /api/v1/nodes/{node}", s.change(apiRemoveNode))
+	mux.HandleFunc(routes.Drain.Pattern, s.change(apiDrain))
+	mux.HandleFunc(routes.RemoveNode.Pattern, s.change(apiRemoveNode))
 
 	s.linkRoutes(mux)
 	s.streamRoutes(mux)
 	s.scheduleRoutes(mux)
 	s.accessRoutes(mux)
 
-	mux.HandleFunc("GET /api/v1/unsafe/rebuild-meta", s.rebuildAPI)
-	mux.HandleFunc("POST /api/v1/unsafe/rebuild-meta", s.rebuildAPI)
-	mux.HandleFunc("GET /api/v1/unsafe/recover", s.get(apiRecoveries))
-	mux.HandleFunc("POST /api/v1/unsafe/recover", s.change(apiRecover))
+	mux.HandleFunc(routes.RebuildPlan.Pattern, s.rebuildAPI)
+	mux.HandleFunc(routes.Rebuild.Pattern, s.rebuildAPI)
+	mux.HandleFunc(routes.Recoveries.Pattern, s.get(apiRecoveries))
+	mux.HandleFunc(routes.Recover.Pattern, s.change(apiRecover))
 
-	mux.HandleFunc("GET /api/v1/jobs", s.get(func(l *leading, _ *http.Request) (any, outcome) {
+	mux.HandleFunc(routes.Jobs.Pattern, s.get(func(l *leading, _ *http.Request) (any, outcome) {
 		return admin.JobList[*job.Job]{Jobs: l.s.board.List()}, done
 	}))
-	mux.HandleFunc("POST /api/v1/jobs", s.createJobAPI)
-	mux.HandleFunc("GET /api/v1/jobs/{job}", s.get(apiJob))
-	mux.HandleFunc("POST /api/v1/jobs/{job}/cancel", s.cancelJobAPI)
+	mux.HandleFunc(routes.CreateJob.Pattern, s.createJobAPI)
+	mux.HandleFunc(routes.Job.Pattern, s.get(apiJob))
+	mux.HandleFunc(routes.CancelJob.Pattern, s.cancelJobAPI)
 }
 
 // HTTP returns a handler that serves only Routes.

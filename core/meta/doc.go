@@ -23,7 +23,7 @@
 //	startupFence      linked tables that stay read-only after a cluster start
 //
 // To add one, create it in Service.begin, and call it from leading.reconcile if it writes rows. The
-// bodies of /api/v1 are declared in internal/admin, and its routes are described in test/openapi.
+// bodies of /api/v1 are declared in internal/admin, and its routes in internal/admin/routes.
 //
 // # Invariants
 //

@@ -13,13 +13,14 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin/routes"
 )
 
 // A change feed is stored only as a stream in its table's descriptor, so it survives a rebuild of
 // the control plane.
 
 func (s *Service) feedRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("GET /api/v1/feeds", s.get(func(l *leading, _ *http.Request) (any, outcome) {
+	mux.HandleFunc(routes.Feeds.Pattern, s.get(func(l *leading, _ *http.Request) (any, outcome) {
 		list := []admin.Feed{}
 		for _, t := range l.state.tables {
 			for _, stream := range feedsOf(t) {
@@ -29,25 +30,25 @@ func (s *Service) feedRoutes(mux *http.ServeMux) {
 		slices.SortFunc(list, func(a, b admin.Feed) int { return strings.Compare(a.Name, b.Name) })
 		return admin.FeedList{Feeds: list}, done
 	}))
-	mux.HandleFunc("GET /api/v1/feeds/{feed}", s.get(func(l *leading, r *http.Request) (any, outcome) {
+	mux.HandleFunc(routes.Feed.Pattern, s.get(func(l *leading, r *http.Request) (any, outcome) {
 		t, stream, out := l.state.feedNamed(r.PathValue("feed"))
 		if !out.ok() {
 			return nil, out
 		}
 		return l.links.apiFeed(t, &stream, true), done
 	}))
-	mux.HandleFunc("DELETE /api/v1/feeds/{feed}", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.RemoveFeed.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return func(tx *tx) (any, outcome) { return nil, tx.removeFeed(r.PathValue("feed")) }, nil
 	}))
-	mux.HandleFunc("POST /api/v1/feeds/{feed}/pause", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.PauseFeed.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *admin.Because) (any, outcome) {
 			return nil, tx.pauseFeed(r.PathValue("feed"), attribution(q.By, q.Why))
 		})
 	}))
-	mux.HandleFunc("POST /api/v1/feeds/{feed}/resume", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.ResumeFeed.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return func(tx *tx) (any, outcome) { return nil, tx.pauseFeed(r.PathValue("feed"), "") }, nil
 	}))
-	mux.HandleFunc("POST /api/v1/feeds/{feed}/resync", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.ResyncFeed.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *admin.FeedResync) (any, outcome) {
 			return nil, tx.resyncFeed(r.PathValue("feed"), q)
 		})

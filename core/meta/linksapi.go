@@ -10,49 +10,50 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin/routes"
 )
 
 // linkRoutes adds the routes for links, feeds and remote clusters.
 func (s *Service) linkRoutes(mux *http.ServeMux) {
 	s.feedRoutes(mux)
-	mux.HandleFunc("GET /api/v1/remotes", s.get(func(l *leading, _ *http.Request) (any, outcome) {
+	mux.HandleFunc(routes.Remotes.Pattern, s.get(func(l *leading, _ *http.Request) (any, outcome) {
 		list := []admin.Remote{}
 		for _, name := range sortedKeys(l.state.remotes) {
 			list = append(list, *l.state.remotes[name])
 		}
 		return admin.RemoteList{Remotes: list}, done
 	}))
-	mux.HandleFunc("DELETE /api/v1/remotes/{remote}", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.RemoveRemote.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return func(tx *tx) (any, outcome) { return nil, tx.forgetRemote(r.PathValue("remote")) }, nil
 	}))
-	mux.HandleFunc("GET /api/v1/links", s.get(func(l *leading, _ *http.Request) (any, outcome) {
+	mux.HandleFunc(routes.Links.Pattern, s.get(func(l *leading, _ *http.Request) (any, outcome) {
 		list := []admin.Link{}
 		for _, name := range sortedKeys(l.state.links) {
 			list = append(list, l.apiLink(l.state.links[name], false))
 		}
 		return admin.LinkList{Links: list, Removed: l.state.settings.RemovedLinks}, done
 	}))
-	mux.HandleFunc("GET /api/v1/given-up/{id}", s.get(func(l *leading, r *http.Request) (any, outcome) {
+	mux.HandleFunc(routes.PeerWord.Pattern, s.get(func(l *leading, r *http.Request) (any, outcome) {
 		id, err := strconv.ParseUint(r.PathValue("id"), 10, 8)
 		if err != nil {
 			return nil, failed(wire.ErrInvalidParameters, "cluster id: %v", err)
 		}
 		return l.peerWord(uint8(id)), done
 	}))
-	mux.HandleFunc("PUT /api/v1/links", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.PutLinks.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *linksBody) (any, outcome) { return tx.applyLinks(q) })
 	}))
-	mux.HandleFunc("GET /api/v1/links/{link}", s.get(func(l *leading, r *http.Request) (any, outcome) {
+	mux.HandleFunc(routes.Link.Pattern, s.get(func(l *leading, r *http.Request) (any, outcome) {
 		k, out := l.state.linkNamed(r.PathValue("link"))
 		if !out.ok() {
 			return nil, out
 		}
 		return l.apiLink(k, true), done
 	}))
-	mux.HandleFunc("DELETE /api/v1/links/{link}", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.RemoveLink.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return func(tx *tx) (any, outcome) { return nil, tx.removeLink(r.PathValue("link")) }, nil
 	}))
-	mux.HandleFunc("POST /api/v1/links/{link}/pause", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.PauseLink.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *admin.Because) (any, outcome) {
 			by := cmp.Or(q.By, "an operator")
 			if q.Why != "" {
@@ -61,34 +62,34 @@ func (s *Service) linkRoutes(mux *http.ServeMux) {
 			return nil, tx.pauseLink(r.PathValue("link"), by)
 		})
 	}))
-	mux.HandleFunc("POST /api/v1/links/{link}/resume", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.ResumeLink.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return func(tx *tx) (any, outcome) { return nil, tx.pauseLink(r.PathValue("link"), "") }, nil
 	}))
-	mux.HandleFunc("POST /api/v1/links/{link}/turn", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.TurnLink.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *admin.TurnQuery) (any, outcome) { return nil, tx.turnLink(r.PathValue("link"), q) })
 	}))
-	mux.HandleFunc("POST /api/v1/links/{link}/given-up", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.GiveUpLink.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *admin.GiveUp) (any, outcome) { return nil, tx.giveUp(r.PathValue("link"), q) })
 	}))
-	mux.HandleFunc("POST /api/v1/links/{link}/yield", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.YieldLink.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *admin.Yield) (any, outcome) { return nil, tx.yieldTo(r.PathValue("link"), q) })
 	}))
-	mux.HandleFunc("POST /api/v1/links/{link}/seed", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.SeedLink.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *admin.Because) (any, outcome) { return nil, tx.seedLink(r.PathValue("link"), q) })
 	}))
-	mux.HandleFunc("POST /api/v1/links/{link}/resolve", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.ResolveLink.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *admin.Resolve) (any, outcome) { return nil, tx.resolveLink(r.PathValue("link"), q) })
 	}))
-	mux.HandleFunc("POST /api/v1/links/{link}/bind", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.BindLink.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *admin.Bind) (any, outcome) { return nil, tx.bindLink(r.PathValue("link"), q) })
 	}))
-	mux.HandleFunc("POST /api/v1/links/{link}/renew", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.RenewLink.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *admin.Renew) (any, outcome) { return nil, tx.renewStreams(r.PathValue("link"), q) })
 	}))
-	mux.HandleFunc("POST /api/v1/links/{link}/accept-clock", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.AcceptLinkClock.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *admin.AcceptClock) (any, outcome) { return nil, tx.acceptClock(r.PathValue("link"), q) })
 	}))
-	mux.HandleFunc("DELETE /api/v1/tables/{table}/linked", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.UnlinkTable.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return func(tx *tx) (any, outcome) { return nil, tx.unlinkTable(r.PathValue("table")) }, nil
 	}))
 }

@@ -8,13 +8,14 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin/routes"
 )
 
 // maxSchedules bounds the schedules of a cluster.
 const maxSchedules = 1000
 
 func (s *Service) scheduleRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("GET /api/v1/schedules", s.get(func(l *leading, _ *http.Request) (any, outcome) {
+	mux.HandleFunc(routes.Schedules.Pattern, s.get(func(l *leading, _ *http.Request) (any, outcome) {
 		list := []admin.ScheduleDetail{}
 		for _, name := range sortedKeys(l.state.schedules) {
 			c := l.state.schedules[name]
@@ -22,17 +23,17 @@ func (s *Service) scheduleRoutes(mux *http.ServeMux) {
 		}
 		return admin.ScheduleList[admin.ScheduleDetail]{Schedules: list}, done
 	}))
-	mux.HandleFunc("PUT /api/v1/schedules/{schedule}", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.PutSchedule.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *admin.NewSchedule) (any, outcome) {
 			return tx.putSchedule(&job.Schedule{Name: r.PathValue("schedule"), Kind: q.Kind, Cron: q.Cron, Spec: q.Spec})
 		})
 	}))
-	mux.HandleFunc("PUT /api/v1/schedules/{schedule}/paused", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.PauseSchedule.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *admin.Reason) (any, outcome) {
 			return nil, tx.pauseSchedule(r.PathValue("schedule"), q.Reason)
 		})
 	}))
-	mux.HandleFunc("DELETE /api/v1/schedules/{schedule}", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.RemoveSchedule.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return func(tx *tx) (any, outcome) { return nil, tx.removeSchedule(r.PathValue("schedule")) }, nil
 	}))
 }

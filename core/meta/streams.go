@@ -11,17 +11,18 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin/routes"
 )
 
 // streamRoutes adds the routes for standing streams, which belong to no link.
 func (s *Service) streamRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("GET /api/v1/streams", s.get(func(l *leading, r *http.Request) (any, outcome) {
+	mux.HandleFunc(routes.Streams.Pattern, s.get(func(l *leading, r *http.Request) (any, outcome) {
 		return admin.StreamList{Streams: l.links.apiStreams(r.URL.Query().Get("all") == "true")}, done
 	}))
-	mux.HandleFunc("PUT /api/v1/tables/{table}/streams", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.PutStream.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *admin.LinkStream) (any, outcome) { return nil, tx.putStream(r.PathValue("table"), q) })
 	}))
-	mux.HandleFunc("DELETE /api/v1/tables/{table}/streams", s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+	mux.HandleFunc(routes.RemoveStream.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return func(tx *tx) (any, outcome) {
 			return nil, tx.removeStream(r.PathValue("table"), r.URL.Query().Get("name"))
 		}, nil

@@ -325,3 +325,8 @@ type ScheduleDetail struct {
 	*job.Schedule
 	NextUnix int64 `json:"next_unix"`
 }
+
+// Clock is the wall clock of a node.
+type Clock struct {
+	UnixMicros int64 `json:"unix_micros"`
+}

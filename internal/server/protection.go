@@ -8,6 +8,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/node/env"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/protection"
 )
 
@@ -48,14 +49,14 @@ func (s *Server) protectionRoutes(mux *http.ServeMux) {
 			writeAnswer(w, body, err)
 		})
 	}
-	handle("GET /api/v1/cluster/protection", func(r *http.Request) (any, error) {
+	handle(routes.Protection.Pattern, func(r *http.Request) (any, error) {
 		if r.URL.Query().Get("fresh") == "true" {
 			return s.protection.FreshProtection(r.Context())
 		}
 		return s.protection.Protection(r.Context())
 	})
-	handle("POST /api/v1/restores/plan", s.planRestore)
-	handle("GET /api/v1/tables/{table}/timeline", func(r *http.Request) (any, error) {
+	handle(routes.PlanRestore.Pattern, s.planRestore)
+	handle(routes.Timeline.Pattern, func(r *http.Request) (any, error) {
 		return s.protection.Timeline(r.Context(), r.PathValue("table"))
 	})
 }

@@ -6,14 +6,8 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin/routes"
 )
-
-// relayed are the routes that admin.RelayHeader applies to. The guard has authorized the caller here,
-// and the leader sees only this node, so each must be a read whose answer is the same for all callers.
-var relayed = []string{
-	"GET /api/v1/cluster", "GET /api/v1/cluster/protection", "GET /api/v1/nodes", "GET /api/v1/partitions",
-	"GET /api/v1/jobs", "GET /api/v1/schedules", "GET /api/v1/tables/{table}/timeline",
-}
 
 // relayTimeout is longer than the leader takes to give up on a folder or a linked cluster.
 const relayTimeout = 3 * ownTimeout
@@ -22,8 +16,11 @@ const relayTimeout = 3 * ownTimeout
 func (s *Server) withRelay(next http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", next)
-	for _, pattern := range relayed {
-		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+	for _, route := range routes.All() {
+		if !route.Is(routes.Relayed) {
+			continue
+		}
+		mux.HandleFunc(route.Pattern, func(w http.ResponseWriter, r *http.Request) {
 			if r.Header.Get(admin.RelayHeader) == "" || s.meta.Leading() {
 				next.ServeHTTP(w, r)
 				return

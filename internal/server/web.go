@@ -10,6 +10,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/node/metrics"
+	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/server/clock"
 	"github.com/pegasuskv/pegasus/internal/server/console"
 )
@@ -30,7 +31,7 @@ func (s *Server) metaRoutes() *http.ServeMux {
 	if s.cfg.HTTP.Pprof {
 		node.MountProfiles(mux)
 	}
-	mux.HandleFunc("GET "+clock.Path, clock.Serve)
+	mux.HandleFunc(routes.Clock.Pattern, clock.Serve)
 	mux.Handle("GET /metrics", metrics.Handler(promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError}), s.metaMetrics()))
 	for _, p := range node.SettingsPages(settings{&s.live}) {
 		mux.Handle("GET "+p.Path, p.Handler)

@@ -9,9 +9,12 @@ import (
 	"testing"
 )
 
-// moved lists JSON fields whose type is now in another package, which users cannot observe.
+// moved lists JSON fields whose type is now in another package, which users cannot observe, and a
+// route that is now declared with its method.
 var moved = strings.NewReplacer(
 	"json-field server ", "json-field saved ",
+	"json-field clock ", "json-field admin ",
+	"route /api/v1/clock", "route GET /api/v1/clock",
 	"json-field meta ", "json-field admin ",
 	"json-field pegasus behind_ns", "json-field handover behind_ns",
 	"json-field pegasus back_behind_ns", "json-field handover back_behind_ns",

@@ -1,6 +1,6 @@
-// Package openapi generates docs/reference/openapi.yaml from a table of routes and the Go types of
-// their bodies. It has only tests, which keeps the OpenAPI library out of the server. To add a
-// route, add it to routes_test.go and run make docs.
+// Package openapi generates docs/reference/openapi.yaml from internal/admin/routes and the Go types
+// of the bodies. It has only tests, which keeps the OpenAPI library out of the server. Run make docs
+// after a change of either.
 //
 // The tests of core/meta validate each of their responses against the generated file.
 package openapi

@@ -20,6 +20,7 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin/routes"
 )
 
 const (
@@ -32,8 +33,8 @@ Every member of the control plane serves this API on its meta listener, and redi
 With the header Pegasus-Relay: true, it fetches the leader's answer instead, for the requests of the
 web console: GET of cluster, cluster/protection, nodes, partitions, jobs, schedules and a timeline.
 Later releases may add fields to responses. Unknown fields in requests are rejected.
-On a secured cluster, use HTTPS with a client certificate or a bearer token. docs/security.md lists
-the roles that requests need.`
+On a secured cluster, use HTTPS with a client certificate or a bearer token. docs/security.md describes
+the roles. An admin may make every request.`
 
 var failures = map[int]string{
 	http.StatusBadRequest:         "The request is invalid. Nothing was changed.",
@@ -71,7 +72,7 @@ func generate(t *testing.T) *openapi3.T {
 	g.doc.Components.Responses[responseName(http.StatusTemporaryRedirect)] = &openapi3.ResponseRef{
 		Value: openapi3.NewResponse().WithDescription("Another member leads. Repeat the request at the URL in Location."),
 	}
-	for _, r := range routes {
+	for _, r := range routes.All() {
 		g.add(r)
 	}
 	return g.doc
@@ -84,26 +85,32 @@ var (
 	notAWord      = regexp.MustCompile(`\W+`)
 )
 
-func (r route) split() (method, path string, query []string) {
-	parts := strings.FieldsFunc(r.pattern, func(c rune) bool { return strings.ContainsRune(" ?&", c) })
-	return parts[0], parts[1], parts[2:]
+// bodyType returns the type of a route's request or response.
+func (g *generator) bodyType(body any) reflect.Type {
+	if name, ok := body.(routes.Named); ok {
+		if body = namedTypes[name]; body == nil {
+			g.t.Fatalf("type %s is not in namedTypes of types_test.go", name)
+		}
+	}
+	return reflect.TypeOf(body)
 }
 
-func (g *generator) add(r route) {
-	method, path, query := r.split()
+func (g *generator) add(r *routes.Route) {
+	method, path := r.Split()
 	short := strings.TrimPrefix(path, "/api/v1/")
 	op := &openapi3.Operation{
-		Summary: r.summary, Tags: strings.Split(short, "/")[:1], Responses: openapi3.NewResponsesWithCapacity(0),
+		Summary: r.Summary, Description: "Role on a secured cluster: " + string(r.Role) + ".",
+		Tags: strings.Split(short, "/")[:1], Responses: openapi3.NewResponsesWithCapacity(0),
 		OperationID: strings.ToLower(method) + "_" + strings.TrimSuffix(notAWord.ReplaceAllString(short, "_"), "_"),
 	}
 	for _, name := range pathParameter.FindAllString(path, -1) {
 		op.AddParameter(g.parameter(openapi3.NewPathParameter(strings.Trim(name, "{}")), name))
 	}
-	for _, name := range query {
+	for _, name := range r.Query {
 		op.AddParameter(g.parameter(openapi3.NewQueryParameter(name), "?"+name))
 	}
-	if r.request != nil {
-		body := g.object(reflect.TypeOf(r.request))
+	if r.Request != nil {
+		body := g.object(g.bodyType(r.Request))
 		body.Required = nil // the server takes zero for an absent field
 		if spec := body.Properties["spec"]; spec != nil {
 			g.describeJobs(body.Properties["kind"].Value, spec.Value)
@@ -111,14 +118,14 @@ func (g *generator) add(r route) {
 		op.RequestBody = &openapi3.RequestBodyRef{Value: openapi3.NewRequestBody().WithJSONSchema(body)}
 	}
 	success := openapi3.NewObjectSchema().NewRef()
-	if r.response != nil {
-		success = g.schema(reflect.TypeOf(r.response))
+	if r.Response != nil {
+		success = g.schema(g.bodyType(r.Response))
 	}
 	op.AddResponse(http.StatusOK, openapi3.NewResponse().WithDescription("Success.").WithJSONSchemaRef(success))
-	changes, byLeader := method != http.MethodGet, !slices.Contains(anyNode, path)
+	changes, byLeader := method != http.MethodGet, !r.Is(routes.AnyMember)
 	for status, possible := range map[int]bool{
-		http.StatusUnauthorized:       path != "/api/v1/clock",
-		http.StatusForbidden:          path != "/api/v1/clock",
+		http.StatusUnauthorized:       r.Role != routes.Public,
+		http.StatusForbidden:          r.Role != routes.Public,
 		http.StatusTemporaryRedirect:  byLeader,
 		http.StatusServiceUnavailable: byLeader,
 		http.StatusBadRequest:         changes || len(op.Parameters) > 0,
@@ -159,7 +166,7 @@ func schemaName(t reflect.Type) string {
 func (g *generator) parameter(p *openapi3.Parameter, key string) *openapi3.Parameter {
 	about, ok := parameters[key]
 	if !ok {
-		g.t.Fatalf("parameter %s is not described in routes_test.go", key)
+		g.t.Fatalf("parameter %s is not described in types_test.go", key)
 	}
 	return p.WithSchema(&openapi3.Schema{Type: &openapi3.Types{about[0]}}).WithDescription(about[1])
 }

@@ -4,14 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"flag"
-	"io/fs"
 	"os"
 	"reflect"
-	"regexp"
-	"slices"
-	"strings"
 	"testing"
-	"testing/fstest"
 
 	"github.com/getkin/kin-openapi/openapi3"
 	"github.com/goccy/go-yaml"
@@ -50,64 +45,6 @@ func TestDocs(t *testing.T) {
 	}
 	if got, err := os.ReadFile(page); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("%s is out of date (%v): run make docs", page, err)
-	}
-}
-
-// A ServeMux does not list its routes, so they are found in the source: string literals that are
-// a pattern below /api/v1. One without a method matches any.
-var servedPattern = regexp.MustCompile(`"((?:[A-Z]+ )?/api/v1/[^"]+)"`)
-
-// drift returns the routes that are served and not described, or the other way round.
-func drift(t *testing.T, tree fs.FS) (problems []string) {
-	var served, described []string
-	must(t, fs.WalkDir(tree, ".", func(file string, _ fs.DirEntry, err error) error {
-		if file == "test" || file == "deploy" || file == "internal/admin" || file == "spark" { // clients
-			return fs.SkipDir
-		}
-		if err != nil || !strings.HasSuffix(file, ".go") || strings.HasSuffix(file, "_test.go") {
-			return err
-		}
-		text, err := fs.ReadFile(tree, file)
-		for _, m := range servedPattern.FindAllSubmatch(text, -1) {
-			served = append(served, string(m[1]))
-		}
-		return err
-	}))
-	for _, r := range routes {
-		method, path, _ := r.split()
-		described = append(described, method+" "+path, path)
-		if !slices.Contains(served, method+" "+path) && !slices.Contains(served, path) {
-			problems = append(problems, method+" "+path+" is described but not served")
-		}
-	}
-	for _, pattern := range served {
-		if !slices.Contains(described, pattern) {
-			problems = append(problems, pattern+" is served but not described")
-		}
-	}
-	return problems
-}
-
-func TestEveryRouteIsDescribed(t *testing.T) {
-	for _, problem := range drift(t, os.DirFS(root)) {
-		t.Errorf("%s: edit routes_test.go, then run make docs", problem)
-	}
-}
-
-func TestPlantedRoutesAreFound(t *testing.T) {
-	problems := drift(t, fstest.MapFS{"cmd/new.go": {Data: []byte(`
-		mux.HandleFunc("GET /api/v1/tables", list)
-		mux.HandleFunc("PATCH /api/v1/tables", patch)
-		const path = "/api/v1/splits"`)}})
-	for problem, want := range map[string]bool{
-		"PATCH /api/v1/tables is served but not described": true,
-		"/api/v1/splits is served but not described":       true,
-		"POST /api/v1/tables is described but not served":  true,
-		"GET /api/v1/tables is described but not served":   false,
-	} {
-		if slices.Contains(problems, problem) != want {
-			t.Errorf("reported %q: %t, want %t", problem, !want, want)
-		}
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 
+	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/server/config"
 )
 
@@ -23,7 +24,7 @@ const updateConfigRoute = "/updateConfig"
 
 func (rt *route) checkOrigin(r *http.Request, cfg *config.Server) error {
 	probe := *r
-	if rt.rule.audited || r.Pattern == peerWordRoute { // whatever their method
+	if rt.rule.audited || r.Pattern == routes.PeerWord.Pattern { // whatever their method: PeerWord grants write leases
 		probe.Method = http.MethodPost
 	}
 	switch h := r.Header; {

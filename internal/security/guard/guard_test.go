@@ -276,7 +276,7 @@ func FuzzRules(f *testing.F) {
 				r.describe(body)
 			}
 		}
-		for pattern, r := range routeRules {
+		for pattern, r := range routeRules() {
 			try(pattern, r, request{http: &webRequest{Request: httptest.NewRequest("POST", "/", strings.NewReader(string(body)))}})
 		}
 	})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/security/access"
 	"github.com/pegasuskv/pegasus/internal/security/audit"
 	"github.com/pegasuskv/pegasus/internal/server/config"
@@ -21,7 +22,7 @@ import (
 // HTTP guards the HTTP side of a listener, and adds the route admin.WhoAmIPath.
 func (g *Guard) HTTP(listener string, next http.Handler) http.Handler {
 	mux := http.NewServeMux()
-	for pattern, r := range routeRules {
+	for pattern, r := range routeRules() {
 		mux.Handle(pattern, &route{g, listener, r, next})
 	}
 	mux.Handle("/", &route{g, listener, rule{}, next})
@@ -60,9 +61,9 @@ func (rt *route) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		rt.opts.Control.Forward(w, r)
 	case v.refused != nil:
 		refuse(w, r, v.refused)
-	case (r.Pattern == linksRoute || r.Pattern == remotesRoute) && st.mode() == config.ModeEnforce && !q.caller.admin && observer(q) != nil:
+	case (r.Pattern == routes.Links.Pattern || r.Pattern == routes.Remotes.Pattern) && st.mode() == config.ModeEnforce && !q.caller.admin && observer(q) != nil:
 		serveToPeer(w, q, rt.next)
-	case r.Pattern == whoAmIRoute:
+	case r.Pattern == routes.WhoAmI.Pattern:
 		answerWhoAmI(w, q)
 	default:
 		rt.serve(w, q, st.mode() != config.ModeOff && v.tolerated == nil)

@@ -6,15 +6,11 @@ import (
 	"slices"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin/routes"
 )
 
 // A link peer sees the links of the tables that it is linked with, and their clusters: a failover
 // reconciles all clusters of a table. It sees no others.
-
-const (
-	linksRoute   = "GET /api/v1/links"
-	remotesRoute = "GET /api/v1/remotes"
-)
 
 // sharesTable reports whether a table is linked with the caller's cluster.
 func (q *request) sharesTable(id int32) bool {
@@ -35,7 +31,7 @@ func (q *request) seesRemote(name string) bool {
 	return q.isPeer(name)
 }
 
-// serveToPeer answers linksRoute or remotesRoute with what a link peer may see.
+// serveToPeer answers routes.Links or routes.Remotes with what a link peer may see.
 func serveToPeer(w http.ResponseWriter, q *request, next http.Handler) {
 	answer := &heldWriter{ResponseWriter: w, status: http.StatusOK}
 	next.ServeHTTP(answer, q.http.Request)
@@ -43,7 +39,7 @@ func serveToPeer(w http.ResponseWriter, q *request, next http.Handler) {
 	case answer.status != http.StatusOK:
 		w.WriteHeader(answer.status)
 		_, _ = w.Write(body) // the caller may be gone
-	case q.http.Pattern == linksRoute:
+	case q.http.Pattern == routes.Links.Pattern:
 		list := decoded[admin.LinkList](body)
 		list.Links = slices.DeleteFunc(list.Links, func(k admin.Link) bool { return !q.sharesTable(k.TableID) })
 		answerJSON(w, http.StatusOK, list)

@@ -9,20 +9,15 @@ import (
 	"fmt"
 	"net/http"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin/routes"
 )
 
-// Path is where a node answers with its time.
-const Path = "/api/v1/clock"
-
-// answer is the body of a GET of Path.
-type answer struct {
-	UnixMicros int64 `json:"unix_micros"`
-}
-
-// Serve answers a GET of Path.
+// Serve answers routes.Clock.
 func Serve(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(answer{time.Now().UnixMicro()}) // a caller that went away needs no answer
+	_ = json.NewEncoder(w).Encode(admin.Clock{UnixMicros: time.Now().UnixMicro()}) // a caller that went away needs no answer
 }
 
 // patience is how long Ask waits for an answer.
@@ -32,7 +27,8 @@ const patience = 2 * time.Second
 func Ask(ctx context.Context, address string) (time.Time, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+Path, nil)
+	method, path := routes.Clock.Split()
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+address+path, nil)
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -44,7 +40,7 @@ func Ask(ctx context.Context, address string) (time.Time, error) {
 	if resp.StatusCode != http.StatusOK {
 		return time.Time{}, fmt.Errorf("%s answers %s", address, resp.Status)
 	}
-	var a answer
+	var a admin.Clock
 	if err := json.NewDecoder(resp.Body).Decode(&a); err != nil {
 		return time.Time{}, fmt.Errorf("clock of %s: %w", address, err)
 	}

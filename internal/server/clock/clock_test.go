@@ -7,11 +7,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/admin/routes"
 )
 
 func TestAsk(t *testing.T) {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET "+Path, Serve)
+	mux.HandleFunc(routes.Clock.Pattern, Serve)
 	server := httptest.NewServer(mux)
 	defer server.Close()
 	before := time.Now().Truncate(time.Microsecond)
@@ -28,7 +30,7 @@ func TestAskWhoDoesNotKnow(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	server.Close()
-	if _, err := Ask(context.Background(), address); err == nil || strings.Contains(err.Error(), Path) {
+	if _, err := Ask(context.Background(), address); err == nil || strings.Contains(err.Error(), "/api/v1/") {
 		t.Errorf("got %v", err)
 	}
 }
