@@ -7,6 +7,8 @@ import (
 	"sync"
 
 	"github.com/cockroachdb/pebble/vfs"
+
+	"github.com/pegasuskv/pegasus/internal/storage/dirsync"
 )
 
 // Checkpoint copies the engine to dir, with hard links if possible, at exactly the Applied of the
@@ -170,7 +172,7 @@ func removeEmptyLogs(fs vfs.FS, dir string) error {
 			return err
 		}
 	}
-	return syncDir(fs, dir)
+	return dirsync.With(fs.OpenDir, dir)
 }
 
 // ReadApplied returns the log position of the checkpoint in dir, without modifying it.

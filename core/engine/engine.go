@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/storage/dirsync"
 )
 
 // Engine is the applied state of one replica. It is safe for concurrent use; commits are
@@ -226,19 +227,11 @@ func makeDirSynced(fs vfs.FS, dir string) error {
 		return err
 	}
 	for _, parent := range parents {
-		if err := syncDir(fs, parent); err != nil {
+		if err := dirsync.With(fs.OpenDir, parent); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-func syncDir(fs vfs.FS, dir string) error {
-	f, err := fs.OpenDir(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }
 
 // Interrupt fails all current and future waits for a flush or compaction with ErrClosed. On a full

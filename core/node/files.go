@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/pegasuskv/pegasus/internal/storage/dirsync"
 )
 
 // Files is the few small files that a node keeps about itself.
@@ -51,7 +53,7 @@ func (d Dir) replace(name string, data []byte) (err error) {
 	if err := os.Rename(f.Name(), filepath.Join(string(d), name)); err != nil {
 		return err
 	}
-	return syncDir(string(d))
+	return dirsync.OS(string(d))
 }
 
 func ignoreNotExist(err error) error {
@@ -59,13 +61,4 @@ func ignoreNotExist(err error) error {
 		return nil
 	}
 	return err
-}
-
-// syncDir makes a rename durable.
-func syncDir(name string) error {
-	d, err := os.Open(name)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

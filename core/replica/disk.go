@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/internal/storage/dirsync"
 )
 
 // disk is the file system of a host, with the helpers that the host and its groups share.
@@ -38,13 +39,7 @@ func (d *disk) writeSmall(dir, name string, data []byte) error {
 	return d.syncDir(dir)
 }
 
-func (d *disk) syncDir(dir string) error {
-	f, err := d.fs.OpenDir(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
-}
+func (d *disk) syncDir(dir string) error { return dirsync.With(d.fs.OpenDir, dir) }
 
 func (d *disk) raiseDirSeq(n uint64) {
 	for {

@@ -7,6 +7,8 @@ import (
 	"sync"
 
 	"github.com/cockroachdb/pebble/vfs"
+
+	"github.com/pegasuskv/pegasus/internal/storage/dirsync"
 )
 
 // The directories of a node's disk.
@@ -123,13 +125,7 @@ func (d *Disk) crash() {
 	d.FS.syncs.ignore(false)
 }
 
-func (d *Disk) syncDir(name string) error {
-	f, err := d.FS.OpenDir(name)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
-}
+func (d *Disk) syncDir(name string) error { return dirsync.With(d.FS.OpenDir, name) }
 
 // Read implements node.Files.
 func (d *Disk) Read(name string) ([]byte, error) {

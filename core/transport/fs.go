@@ -1,9 +1,10 @@
 package transport
 
 import (
-	"errors"
 	"io"
 	"os"
+
+	"github.com/pegasuskv/pegasus/internal/storage/dirsync"
 )
 
 // FS is what snapshots need from a file system.
@@ -32,10 +33,4 @@ func (osFS) Create(name string) (File, error) {
 
 func (osFS) MkdirAll(dir string) error { return os.MkdirAll(dir, 0o755) }
 
-func (osFS) SyncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
+func (osFS) SyncDir(dir string) error { return dirsync.OS(dir) }

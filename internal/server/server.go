@@ -47,7 +47,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/server/envs"
 	"github.com/pegasuskv/pegasus/internal/server/governor"
 	"github.com/pegasuskv/pegasus/internal/server/metrics"
-	"github.com/pegasuskv/pegasus/internal/storage/saved"
+	"github.com/pegasuskv/pegasus/internal/storage/dirsync"
 )
 
 // Build describes the running build.
@@ -230,7 +230,7 @@ func makeDataDir(dir string) error {
 	} else if err != nil {
 		return fmt.Errorf("%w: choose a directory that the node's user can write to", err)
 	}
-	return saved.SyncDir(filepath.Dir(filepath.Clean(dir)))
+	return dirsync.OS(filepath.Dir(filepath.Clean(dir)))
 }
 
 // stopOn ends the node: a log that could not be written must not be written again as if nothing had happened.

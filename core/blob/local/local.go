@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/internal/storage/dirsync"
 )
 
 const (
@@ -149,7 +150,7 @@ func (s *Store) create(ctx context.Context, name string, content blob.Content) (
 		if err != nil {
 			return nil, err
 		}
-		return info, syncDir(filepath.Dir(final))
+		return info, dirsync.OS(filepath.Dir(final))
 	}
 }
 
@@ -225,15 +226,7 @@ func makeFolders(dir, root string) error {
 	if err := os.Mkdir(dir, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	return syncDir(filepath.Dir(dir))
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return dirsync.OS(filepath.Dir(dir))
 }
 
 // removeStale removes temporary files that dead processes have left. What cannot be removed is left to the next one.
@@ -389,7 +382,7 @@ func (s *Store) Remove(ctx context.Context, name string) error {
 	if err := os.Remove(s.path(name)); err != nil {
 		return s.failed("remove", name, err)
 	}
-	if err := syncDir(filepath.Dir(s.path(name))); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := dirsync.OS(filepath.Dir(s.path(name))); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return s.failed("remove", name, err)
 	}
 	// Only an empty folder lets itself be removed.
@@ -411,7 +404,7 @@ func (s *Store) Rename(ctx context.Context, from, to string) error {
 		err = os.Rename(s.path(from), s.path(to))
 	}
 	if err == nil {
-		err = syncDir(filepath.Dir(s.path(to)))
+		err = dirsync.OS(filepath.Dir(s.path(to)))
 	}
 	if err != nil {
 		return s.failed("rename", from, err)

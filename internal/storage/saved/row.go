@@ -15,6 +15,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/storage/dirsync"
 )
 
 // Row is one line of a file.
@@ -46,7 +47,7 @@ func Append(path string, rows []export.Row, removed time.Time) error {
 	if err := write(f, rows, removed); err != nil {
 		return errors.Join(err, f.Truncate(size), f.Close())
 	}
-	return errors.Join(f.Sync(), f.Close(), SyncDir(dir), SyncDir(filepath.Dir(dir)))
+	return errors.Join(f.Sync(), f.Close(), dirsync.OS(dir), dirsync.OS(filepath.Dir(dir)))
 }
 
 func write(w io.Writer, rows []export.Row, removed time.Time) error {
@@ -70,15 +71,6 @@ func write(w io.Writer, rows []export.Row, removed time.Time) error {
 		}
 	}
 	return out.Flush()
-}
-
-// SyncDir makes the entries of a directory durable.
-func SyncDir(path string) error {
-	d, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // Read yields the rows of a file, and ends after an error. It ignores an unterminated last line:
