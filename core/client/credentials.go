@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"os"
 	"strings"
+
+	"github.com/pegasuskv/pegasus/internal/security/pki"
 )
 
 // TLSFiles returns a function for [Options.TLS] that reads PEM files for each new connection, so
@@ -16,12 +18,9 @@ func TLSFiles(caFile, certFile, keyFile string) func() (*tls.Config, error) {
 	return func() (*tls.Config, error) {
 		config := &tls.Config{MinVersion: tls.VersionTLS12}
 		if caFile != "" {
-			pem, err := os.ReadFile(caFile)
-			if err != nil {
-				return nil, fmt.Errorf("read the CA file: %w", err)
-			}
-			if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(pem) {
-				return nil, fmt.Errorf("CA file %s contains no PEM certificate", caFile)
+			config.RootCAs = x509.NewCertPool()
+			if err := pki.AddCAs(config.RootCAs, "the CA file", caFile); err != nil {
+				return nil, err
 			}
 		}
 		if certFile == "" && keyFile == "" {
@@ -34,9 +33,7 @@ func TLSFiles(caFile, certFile, keyFile string) func() (*tls.Config, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read the client certificate %s and its key %s: %w", certFile, keyFile, err)
 		}
-		// Unlike Certificates, this callback presents the certificate even to a server that will
-		// reject it, so that the server reports the reason.
-		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
+		pki.Present(config, &pair)
 		return config, nil
 	}
 }

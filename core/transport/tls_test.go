@@ -160,11 +160,24 @@ func TestTLSFilesAreReadAgain(t *testing.T) {
 	}
 }
 
+func TestBrokenKeyDoesNotKeepARemovedAuthority(t *testing.T) {
+	a := newAuthority(t)
+	dirs := map[keys.NodeID]string{1: t.TempDir(), 2: t.TempDir()}
+	nodes := loopbackNodes(t, 2, func(o *Options) { o.TLS = a.issue(t, dirs[o.Self], int64(o.Self), inAnHour()) })
+	serverSerial(t, nodes[1])
+	writeFile(t, newAuthority(t).issue(t, dirs[2], 3, inAnHour()).KeyFile, []byte("not a key"))
+	if _, err := nodes[1].dialStream(t.Context(), 1, raftStream); !refusedForCertificate(err) {
+		t.Errorf("dial a node of the removed authority: %v", err)
+	}
+}
+
 func TestTLSFilesMustBeGoodAtStart(t *testing.T) {
 	a := newAuthority(t)
 	good := a.issue(t, t.TempDir(), 1, inAnHour())
 	for _, bad := range []TLSOptions{
 		{CertFile: good.CertFile, KeyFile: good.KeyFile, CAFile: "nowhere.pem"},
+		{CertFile: good.CertFile, KeyFile: good.KeyFile}, // the system's CAs must not vouch for nodes
+		{CAFile: good.CAFile},
 		{CertFile: good.CertFile, KeyFile: good.CertFile, CAFile: good.CAFile},
 		{CertFile: good.CertFile, KeyFile: good.KeyFile, CAFile: good.KeyFile},
 	} {

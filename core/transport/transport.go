@@ -73,7 +73,7 @@ func New(opts Options) *Transport {
 		peers:    map[keys.NodeID]*peer{}, inbound: map[keys.NodeID]inbound{},
 	}
 	if opts.TLS != nil {
-		t.certs = &certs{opts: *opts.TLS, log: opts.Logger, plaintext: opts.AllowPlaintext}
+		t.certs = newCerts(*opts.TLS, opts.Logger, opts.AllowPlaintext)
 	}
 	t.chunkBytes, t.limiter = snapshotPace(opts.SnapshotBytesPerSecond)
 	t.calls = t.newCallClient()

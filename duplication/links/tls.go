@@ -6,8 +6,9 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net"
-	"os"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/security/pki"
 )
 
 const handshakeTimeout = 10 * time.Second
@@ -72,12 +73,8 @@ func (t TLS) Roots() (roots *x509.CertPool, err error) {
 			return roots, nil
 		}
 	}
-	pem, err := os.ReadFile(t.CAFile)
-	if err != nil {
-		return nil, fmt.Errorf("read ca_file: %w", err)
-	}
-	if !roots.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("ca_file %s contains no PEM certificate", t.CAFile)
+	if err := pki.AddCAs(roots, "ca_file", t.CAFile); err != nil {
+		return nil, err
 	}
 	return roots, nil
 }

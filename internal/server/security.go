@@ -137,7 +137,8 @@ func poolOf(k *pki.Keyring) *x509.CertPool {
 	if k == nil {
 		return nil
 	}
-	return k.ClientConfig("").RootCAs
+	_, pool := k.Current()
+	return pool
 }
 
 // listenerTLS is for the meta and data listeners, nil without a certificate. A certificate is only

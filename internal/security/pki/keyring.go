@@ -2,6 +2,7 @@ package pki
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"sync"
 	"time"
@@ -20,7 +21,8 @@ type Files struct {
 // Keyring holds the current content of Files. When it is used, it checks the files for changes, at
 // most once a second. It is safe for concurrent use, starts no goroutine and needs no closing.
 type Keyring struct {
-	files Files
+	files   Files
+	lenient bool // see Lenient
 
 	mu      sync.Mutex // guards the fields below
 	state   state
@@ -46,6 +48,18 @@ func Open(files Files) (*Keyring, error) {
 	return k, nil
 }
 
+// Lenient returns a Keyring that accepts whatever crypto/tls does, including expired certificates:
+// the peer that verifies them reports that. All three files are required. They are first read by
+// Reload, and only Reload and Current may be called.
+func Lenient(files Files) *Keyring { return &Keyring{files: files, lenient: true} }
+
+// Current returns the certificate and the CAs in use. Each is nil if it has never been usable, and
+// changes only when its files do.
+func (k *Keyring) Current() (*tls.Certificate, *x509.CertPool) {
+	s := k.current()
+	return s.identity.pair, s.bundle.pool
+}
+
 // Reload reads the files now. If the certificate and key, or the CA bundle, are unusable, the
 // previous ones stay in use and the error says why. The two parts are replaced independently (I2).
 func (k *Keyring) Reload() error {
@@ -56,8 +70,8 @@ func (k *Keyring) Reload() error {
 }
 
 func (k *Keyring) reloadLocked() {
-	id, idErr := k.state.identity.reload(k.files)
-	roots, rootsErr := k.state.bundle.reload(k.files.CAFile)
+	id, idErr := k.state.identity.reload(k.files, k.lenient)
+	roots, rootsErr := k.state.bundle.reload(k.files.CAFile, k.lenient)
 	k.state, k.checked = state{id, roots, errors.Join(idErr, rootsErr)}, time.Now()
 }
 
@@ -113,10 +127,15 @@ func (k *Keyring) ServerConfig() *tls.Config {
 func (k *Keyring) ClientConfig(serverName string) *tls.Config {
 	s := k.current()
 	config := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: serverName, RootCAs: s.bundle.pool}
-	if pair := s.identity.pair; pair != nil {
-		// With Certificates, crypto/tls would withhold a certificate whose issuer the server does not
-		// list, and the client would silently be anonymous instead of being refused.
-		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return pair, nil }
+	if s.identity.pair != nil {
+		Present(config, s.identity.pair)
 	}
 	return config
+}
+
+// Present makes a client always send its certificate. With Config.Certificates, crypto/tls would
+// withhold one whose issuer the server does not list, and the client would silently be anonymous
+// instead of being refused.
+func Present(config *tls.Config, pair *tls.Certificate) {
+	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return pair, nil }
 }

@@ -16,8 +16,8 @@ type identity struct {
 }
 
 // reload returns what the files hold now, or id itself with the reason why they are unusable (I1).
-func (id identity) reload(files Files) (identity, error) {
-	if files.CertFile == "" {
+func (id identity) reload(files Files, lenient bool) (identity, error) {
+	if files.CertFile == "" && !lenient {
 		return id, nil
 	}
 	cert, err := readFile("certificate", files.CertFile)
@@ -29,9 +29,16 @@ func (id identity) reload(files Files) (identity, error) {
 		return id, err
 	}
 	if id.pair != nil && bytes.Equal(cert.data, id.certFile.data) && bytes.Equal(key.data, id.keyFile.data) {
+		if lenient {
+			return id, nil
+		}
 		return id, checkValidity(cert.name, id.pair.Leaf)
 	}
-	pair, err := parsePair(cert, key)
+	parse := parsePair
+	if lenient {
+		parse = parseAnyPair
+	}
+	pair, err := parse(cert, key)
 	if err != nil {
 		return id, err
 	}
@@ -39,6 +46,14 @@ func (id identity) reload(files Files) (identity, error) {
 		return id, fmt.Errorf("%s now names no host, so it is a client's certificate: issue it again with the node's hosts", cert.name)
 	}
 	return identity{cert, key, pair}, nil
+}
+
+func parseAnyPair(cert, key file) (*tls.Certificate, error) {
+	pair, err := tls.X509KeyPair(cert.data, key.data)
+	if err != nil {
+		return nil, fmt.Errorf("parse certificate %s and key %s: %w", cert.name, key.name, err)
+	}
+	return &pair, nil
 }
 
 // bundle is a set of trusted authorities. The zero value stands for the system roots.
@@ -50,8 +65,8 @@ type bundle struct {
 
 // reload returns what the file holds now, or b itself with the reason why it is unusable (I1).
 // Expired authorities are tolerated as long as one has not expired.
-func (b bundle) reload(name string) (bundle, error) {
-	if name == "" {
+func (b bundle) reload(name string, lenient bool) (bundle, error) {
+	if name == "" && !lenient {
 		return b, nil
 	}
 	f, err := readFile("CA bundle", name)
@@ -60,17 +75,21 @@ func (b bundle) reload(name string) (bundle, error) {
 	}
 	next := b
 	if b.pool == nil || !bytes.Equal(f.data, b.file.data) {
-		if next, err = parseBundle(f); err != nil {
+		if next, err = parseBundle(f, lenient); err != nil {
 			return b, err
 		}
 	}
-	if time.Now().After(next.latest.NotAfter) {
+	if !lenient && time.Now().After(next.latest.NotAfter) {
 		return b, checkValidity(name, next.latest)
 	}
 	return next, nil
 }
 
-func parseBundle(f file) (bundle, error) {
+func parseBundle(f file, lenient bool) (bundle, error) {
+	if lenient {
+		pool := x509.NewCertPool()
+		return bundle{file: f, pool: pool}, f.addTo(pool, "CA bundle")
+	}
 	certs, err := f.certificates()
 	if err != nil {
 		return bundle{}, err

@@ -146,3 +146,19 @@ func checkValidity(name string, cert *x509.Certificate) error {
 }
 
 func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+// AddCAs adds the certificates of a PEM file to pool. what names the file's setting in errors.
+func AddCAs(pool *x509.CertPool, what, name string) error {
+	f, err := readFile(what, name)
+	if err != nil {
+		return err
+	}
+	return f.addTo(pool, what)
+}
+
+func (f file) addTo(pool *x509.CertPool, what string) error {
+	if !pool.AppendCertsFromPEM(f.data) {
+		return fmt.Errorf("%s %s contains no PEM certificate", what, f.name)
+	}
+	return nil
+}

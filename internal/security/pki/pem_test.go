@@ -78,6 +78,6 @@ func FuzzParse(f *testing.F) {
 	f.Add(p.Cert, p.Key)
 	f.Fuzz(func(t *testing.T, cert, key []byte) {
 		_, _ = parseAuthority(file{data: cert}, file{data: key})
-		_, _ = parseBundle(file{data: cert})
+		_, _ = parseBundle(file{data: cert}, false)
 	})
 }
