@@ -57,7 +57,7 @@ func PacedReply(ctx context.Context, r Rows, q *Question, share *pace.Share) (*A
 	}
 	defer it.Close()
 	h, began, a := digest.NewHasher(digest.Options{AtSeconds: q.AtSeconds, Content: q.Content}), time.Now(), new(Answer)
-	n, pacer := 0, newPacer(share)
+	n, pass := 0, newPacer(share)
 	for ok := it.First(); ok; ok = it.Next() {
 		if n++; n%lookEvery == 0 && (ctx.Err() != nil || time.Since(began) > answerFor) {
 			a.Next = append([]byte(nil), it.Key()...)
@@ -70,7 +70,7 @@ func PacedReply(ctx context.Context, r Rows, q *Question, share *pace.Share) (*A
 		if err := h.Add(it.Key(), v); err != nil {
 			return nil, err
 		}
-		if err := pacer.did(ctx, len(it.Key())+len(v.Data)); err != nil {
+		if err := pass.Did(ctx, rowBytes+len(it.Key())+len(v.Data)); err != nil {
 			return nil, err
 		}
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/pace"
+	"github.com/pegasuskv/pegasus/internal/pacer"
 )
 
 // tableBytes is about the size of the files that are made: what is repeated after a crash. Tests make smaller ones.
@@ -351,7 +352,7 @@ func (m *maker) file(ctx context.Context, c *rows.Cursor, n *notes) (more bool, 
 		return false, err
 	}
 	h := digest.NewHasher(digest.Options{Stored: true, Content: m.want.Timetag != 0})
-	pacer := newPacer(m.share)
+	pass := newPacer(m.share)
 	f, err := m.stage.MakeFile(m.order.Load, func(w *engine.TableWriter) error {
 		for more = true; more && w.EstimatedBytes() < tableBytes; more = m.next(c) {
 			row := c.Row()
@@ -370,7 +371,7 @@ func (m *maker) file(ctx context.Context, c *rows.Cursor, n *notes) (more bool, 
 			tag = max(tag, row.Value.Timetag)
 			last = append(last[:0], row.Key...)
 			held += int64(len(row.Key) + len(row.Value.Data))
-			if err := pacer.did(ctx, len(row.Key)+len(row.Value.Data)); err != nil {
+			if err := pass.Did(ctx, rowBytes+len(row.Key)+len(row.Value.Data)); err != nil {
 				return err
 			}
 		}
@@ -385,4 +386,12 @@ func (m *maker) file(ctx context.Context, c *rows.Cursor, n *notes) (more bool, 
 	}
 	n.Made.Files, n.Made.Rows, n.Made.MaxTimetag, n.Last = append(n.Made.Files, f), n.Made.Rows+count, tag, last
 	return more, nil
+}
+
+// pieceBytes of rows are processed between two rests. A row counts rowBytes more than its size.
+const pieceBytes, rowBytes = 128 << 10, 256
+
+// newPacer keeps one pass over rows within a share of the CPU.
+func newPacer(share *pace.Share) *pacer.Pacer {
+	return pacer.New(pieceBytes, func(ctx context.Context, _ int, took time.Duration) error { return share.RestWork(ctx, took) })
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/load"
+	"github.com/pegasuskv/pegasus/internal/pacer"
 )
 
 // Open opens a folder of remote files to read what is there. The caller closes it.
@@ -199,7 +200,7 @@ func write(ctx context.Context, pace Pace, s load.Stage, o load.Order, rows iter
 	if o.ByReference {
 		next = (&comparing{next: next, stage: s, load: o.Load, notes: n}).row
 	}
-	moved, began := 0, time.Now()
+	pass := pacer.New(paceBytes, pace)
 	r, err, ok := next()
 	for ok && err == nil {
 		f, makeErr := s.MakeFile(o.Load, func(w *engine.TableWriter) error {
@@ -210,11 +211,8 @@ func write(ctx context.Context, pace Pace, s load.Stage, o load.Order, rows iter
 				}
 				n.Rows++
 				n.Last = append(n.Last[:0], r.Key...)
-				if moved += len(r.Key) + len(r.Value.Data); moved >= paceBytes {
-					if paceErr := pace(ctx, moved, time.Since(began)); paceErr != nil {
-						return paceErr
-					}
-					moved, began = 0, time.Now()
+				if paceErr := pass.Did(ctx, len(r.Key)+len(r.Value.Data)); paceErr != nil {
+					return paceErr
 				}
 			}
 			return err
