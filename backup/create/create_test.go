@@ -2,7 +2,6 @@ package create
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -28,6 +27,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/testenv/jobtest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -184,12 +184,6 @@ func (k kept) Drop(p keys.PartitionID, cut string) {
 	_ = os.RemoveAll(k.c.checkpointDir(k.node, p, cut))
 }
 
-// jobRows keeps jobs in memory.
-type jobRows struct{}
-
-func (jobRows) PutJob(_ *job.Job, done func(error))  { done(nil) }
-func (jobRows) DeleteJob(_ string, done func(error)) { done(nil) }
-
 // backup runs a job to its end. look is called while it runs.
 func (c *fakeCluster) backup(to string, look func(b *job.Board, j *job.Job)) *job.Job {
 	c.t.Helper()
@@ -198,29 +192,14 @@ func (c *fakeCluster) backup(to string, look func(b *job.Board, j *job.Job)) *jo
 	if c.adjust != nil {
 		c.adjust(w, &wanted)
 	}
-	r := job.Background(w)
-	b := job.NewBoard(job.Options{Store: jobRows{}, Runners: map[string]job.Runner{Kind: r}})
-	spec, _ := json.Marshal(wanted)
-	b.Create(time.Now(), "b", Kind, spec, func(_ *job.Job, err error) {
-		if err != nil {
-			c.t.Fatal(err)
+	b := jobtest.NewBoard(nil, jobtest.Workers{Kind: w})
+	defer b.Resign()
+	b.Submit(c.t, "b", Kind, wanted)
+	return b.Finish(c.t, "b", c.tick, c.timeout, func(j *job.Job) {
+		if look != nil {
+			look(b.Board, j)
 		}
 	})
-	defer r.Wait()
-	defer func() { b.Drop()() }()
-	for began := time.Now(); ; time.Sleep(c.tick) {
-		b.Step(time.Now())
-		j, err := b.Get("b")
-		if err != nil || time.Since(began) > c.timeout {
-			c.t.Fatalf("%+v, %v", j, err)
-		}
-		if j.Ended() {
-			return j
-		}
-		if look != nil {
-			look(b, j)
-		}
-	}
 }
 
 // check reads the newest backup.

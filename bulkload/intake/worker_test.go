@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/load"
+	"github.com/pegasuskv/pegasus/internal/testenv/jobtest"
 )
 
 const (
@@ -23,10 +24,9 @@ const (
 // cluster runs a Worker on a real job board in virtual time. It fakes the control plane, and a
 // table whose partitions have one replica each.
 type cluster struct {
-	t      *testing.T
-	url    string
-	board  *job.Board
-	runner *job.BackgroundRunner
+	t     *testing.T
+	url   string
+	board *jobtest.Board
 
 	mu        sync.Mutex // guards what follows
 	uuid      string
@@ -58,15 +58,11 @@ func inCluster(t *testing.T, name string, d dataset, body func(c *cluster)) {
 }
 
 func (c *cluster) lead() {
-	c.runner = job.Background(&Worker{Cluster: c, Nodes: c, Open: openLocal})
-	c.board = job.NewBoard(job.Options{Store: c, Runners: map[string]job.Runner{Kind: c.runner, FollowKind: c.runner}})
-	c.board.Load(c.Jobs())
+	w := &Worker{Cluster: c, Nodes: c, Open: openLocal}
+	c.board = jobtest.NewBoard(c, jobtest.Workers{Kind: w, FollowKind: w}, c.Jobs()...)
 }
 
-func (c *cluster) resign() {
-	c.board.Drop()()
-	c.runner.Wait()
-}
+func (c *cluster) resign() { c.board.Resign() }
 
 // advance runs the jobs until they have ended or are stuck.
 func (c *cluster) advance() {
@@ -88,8 +84,7 @@ func (c *cluster) create(id string, follow *Followed) {
 	if follow != nil {
 		kind = FollowKind
 	}
-	spec := encode(c.t, Spec{From: c.url, Table: "users", MaxTouchedBytes: 100, Follow: follow})
-	c.board.Create(time.Now(), id, kind, spec, func(_ *job.Job, err error) { must(c.t, err) })
+	c.board.Submit(c.t, id, kind, Spec{From: c.url, Table: "users", MaxTouchedBytes: 100, Follow: follow})
 }
 
 // stallAt starts job "a", and runs it until it is stuck at a step.

@@ -25,6 +25,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/seal"
+	"github.com/pegasuskv/pegasus/internal/testenv/jobtest"
 )
 
 func openLocal(_ context.Context, url string) (blob.Store, error) { return local.Open(url) }
@@ -40,8 +41,7 @@ type control struct {
 	swapped bool       // another table is
 	gone    bool       // another cluster has its clients
 	stored  map[string]job.Job
-	board   *job.Board
-	runner  *job.BackgroundRunner
+	board   *jobtest.Board
 	stop    func()
 }
 
@@ -118,16 +118,16 @@ func (p *control) lead() {
 		Cluster: p, Nodes: p.nodes, Open: openLocal, Logger: slog.New(slog.DiscardHandler),
 		Driver: func(d *load.Driver) { d.Pause, d.Patience = 10*time.Millisecond, 2*time.Second },
 	}
-	runner := job.Background(w)
-	board := job.NewBoard(job.Options{Store: p, Runners: map[string]job.Runner{intake.Kind: runner, intake.FollowKind: runner}, Wake: func() {}})
 	p.mu.Lock()
 	var jobs []*job.Job
 	for _, j := range p.stored {
 		jobs = append(jobs, &j)
 	}
-	p.board, p.runner = board, runner
 	p.mu.Unlock()
-	board.Load(jobs)
+	board := jobtest.NewBoard(p, jobtest.Workers{intake.Kind: w, intake.FollowKind: w}, jobs...)
+	p.mu.Lock()
+	p.board = board
+	p.mu.Unlock()
 	ctx, cancel := context.WithCancel(context.Background())
 	var stepping sync.WaitGroup
 	stepping.Go(func() {
@@ -139,16 +139,13 @@ func (p *control) lead() {
 	p.stop = func() {
 		cancel()
 		stepping.Wait()
-		board.Drop()()
-		runner.Wait()
+		board.Resign()
 	}
 }
 
 func (p *control) create(id, from string) {
 	p.c.t.Helper()
-	spec, err := json.Marshal(intake.Spec{From: from, Table: "users"})
-	must(p.c.t, err)
-	p.board.Create(time.Now(), id, intake.Kind, spec, func(_ *job.Job, err error) { must(p.c.t, err) })
+	p.board.Submit(p.c.t, id, intake.Kind, intake.Spec{From: from, Table: "users"})
 }
 
 func (p *control) look(id string) job.Job {

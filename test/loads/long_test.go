@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/internal/testenv/jobtest"
 )
 
 func TestTableIsSwappedAfterTheDecision(t *testing.T) {
@@ -127,12 +128,10 @@ func TestStagingDeadlineMeasuresProgress(t *testing.T) {
 	for advanceFor, want := range map[time.Duration]job.Phase{10 * day: job.Done, day: job.Failed} {
 		synctest.Test(t, func(t *testing.T) {
 			p := &control{c: &cluster{t: t, partitions: 1, id: 1}, stored: map[string]job.Job{}}
-			runner := job.Background(&intake.Worker{
+			p.board = jobtest.NewBoard(p, jobtest.Workers{intake.Kind: &intake.Worker{
 				Cluster: p, Nodes: slowNode{time.Now(), advanceFor}, Open: openLocal,
 				Driver: func(d *load.Driver) { d.Pause = time.Hour },
-			})
-			p.board = job.NewBoard(job.Options{Store: p, Runners: map[string]job.Runner{intake.Kind: runner}, Wake: func() {}})
-			p.board.Load(nil)
+			}})
 			p.create("j1", url)
 			for end := time.Now().Add(11 * day); time.Now().Before(end); time.Sleep(30 * time.Minute) {
 				for range 10 {

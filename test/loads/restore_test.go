@@ -2,7 +2,6 @@ package loads
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -27,6 +26,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/internal/testenv/jobtest"
 )
 
 // newTable is the control plane as far as restores need it: it has one table, which is made already.
@@ -84,20 +84,13 @@ func (k *newTable) Digest(ctx context.Context, q *restore.Question) (a *restore.
 	return a, err
 }
 
-// jobRows keeps jobs in memory.
-type jobRows struct{}
-
-func (jobRows) PutJob(_ *job.Job, done func(error))  { done(nil) }
-func (jobRows) DeleteJob(_ string, done func(error)) { done(nil) }
-
 // restoring is a folder of backups, and a cluster that restores from it.
 type restoring struct {
 	t       *testing.T
 	dir     string
 	store   *store.Store
 	control *newTable
-	board   *job.Board
-	runners []*job.BackgroundRunner
+	board   *jobtest.Board
 	proven  []string // tables that a rehearsal has restored
 	known   restore.Known
 	// hold, if it is not nil, keeps nodes from bringing rows until it is closed.
@@ -130,17 +123,12 @@ func newRestoring(t *testing.T, partitions int32) *restoring {
 	r.control = &newTable{c: c, self: backuptest.Owner}
 	w := restore.Worker{Cluster: r.control, Nodes: c.control(), Open: openLocal, Logger: slog.New(slog.DiscardHandler)}
 	w.Known = func(context.Context) (restore.Known, error) { return r.known, nil }
-	r.runners = []*job.BackgroundRunner{job.Background(&w), job.Background(&restore.Rehearser{Worker: w, Proven: func(_ context.Context, table string) error {
+	rehearser := &restore.Rehearser{Worker: w, Proven: func(_ context.Context, table string) error {
 		r.proven = append(r.proven, table)
 		return nil
-	}})}
-	r.board = job.NewBoard(job.Options{Store: jobRows{}, Runners: map[string]job.Runner{restore.Kind: r.runners[0], restore.RehearsalKind: r.runners[1]}})
-	t.Cleanup(func() {
-		r.board.Drop()()
-		for _, runner := range r.runners {
-			runner.Wait()
-		}
-	})
+	}}
+	r.board = jobtest.NewBoard(nil, jobtest.Workers{restore.Kind: &w, restore.RehearsalKind: rehearser})
+	t.Cleanup(r.board.Resign)
 	return r
 }
 
@@ -154,20 +142,8 @@ func (r *restoring) run(spec restore.Spec, meanwhile func(*job.Job)) *job.Job {
 // runJob starts a job and steps the board until it has ended.
 func (r *restoring) runJob(kind string, spec any, meanwhile func(*job.Job)) *job.Job {
 	r.t.Helper()
-	raw, err := json.Marshal(spec)
-	must(r.t, err)
-	r.board.Create(time.Now(), "r1", kind, raw, func(_ *job.Job, err error) { must(r.t, err) })
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
-		r.board.Step(time.Now())
-		j, err := r.board.Get("r1")
-		must(r.t, err)
-		if j.Ended() {
-			return j
-		}
-		meanwhile(j)
-	}
-	r.t.Fatal("the restore does not end")
-	return nil
+	r.board.Submit(r.t, "r1", kind, spec)
+	return r.board.Finish(r.t, "r1", 5*time.Millisecond, patience, meanwhile)
 }
 
 func nothing(*job.Job) {}
