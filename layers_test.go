@@ -1,4 +1,4 @@
-// Package pegasus_test holds the layers: who may import whom. docs/architecture.md shows the same rows.
+// Package pegasus_test checks the tree as a whole: the layers of docs/architecture.md, and the Makefile.
 package pegasus_test
 
 import (
@@ -7,6 +7,7 @@ import (
 	"go/build"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,115 +16,16 @@ import (
 
 const module = "github.com/pegasuskv/pegasus"
 
-// layers is the table. A row reads SUBJECT VERB OBJECTS; a name that ends in /... stands for everything below it as well.
-//
-//	A imports only B, C        of this module, A's own code imports nothing else but internal/retry (tests may)
-//	A never imports B, C       neither A's code nor its tests
-//	A itself never imports B   A's own code does not (tests may)
-//	A is imported only by B, C nobody else's code imports A (tests may)
-//
-// Standard library packages may be objects of "never imports".
-const layers = `
-core/bytesize imports only nothing
-core/keys imports only nothing
-core/hlc imports only nothing
-core/mutation imports only core/keys, core/hlc
-core/stream imports only core/keys, core/hlc, core/mutation
-core/export imports only core/keys, core/hlc, core/mutation, core/stream, core/engine/digest
-core/wire imports only core/keys
-core/rpc imports only core/keys, core/tcp, core/wire
-core/client/... imports only core/keys, core/wire, core/rpc, core/client/...
-core/engine/... imports only core/keys, core/hlc, core/mutation, core/engine/...
-core/logstore imports only core/keys, core/engine/damage, core/engine/space
-core/tcp imports only nothing
-core/transport imports only core/keys, core/tcp, core/meta/metaapi
-core/meta/metaapi imports only core/keys
-core/placement imports only core/keys, core/meta/metaapi
-core/checkpoint imports only core/keys, core/hlc
-core/job imports only nothing
-core/blob imports only core/pace
-core/seal imports only nothing
-core/pace imports only nothing
-core/blob/local imports only core/blob
-core/blob/hdfs imports only core/blob, core/blob/hdfs/sasl
-core/blob/blobtest imports only core/blob
-backup/manifest imports only core/engine/digest, core/seal
-backup/store imports only backup/manifest, core/blob, core/pace
-backup/rows imports only backup/manifest, backup/store, core/keys, core/mutation, core/pace, core/engine/...
-backup/restore imports only backup/manifest, backup/store, backup/rows, backup/archive, core/blob, core/hlc, core/keys, core/engine/..., core/job, core/load, core/pace
-backup/diff imports only backup/manifest, backup/store, backup/rows, core/mutation
-backup/export imports only backup/manifest, backup/store, backup/rows, core/blob, core/keys
-backup/archive imports only backup/manifest, backup/store, core/blob, core/engine, core/hlc, core/keys, core/load, core/mutation, core/stream
-bulkload/intake imports only bulkload/set, core/blob, core/engine, core/hlc, core/job, core/keys, core/load, core/mutation
-core/metagroup imports only core/keys, core/mutation, core/engine, core/replica, core/meta, core/meta/metaapi
-core/sim imports only core/...
-core/bench imports only core/client
-core/load imports only core/keys, core/hlc, core/engine
-core/replica/... imports only core/keys, core/hlc, core/mutation, core/stream, core/load, core/engine/..., core/logstore, core/transport, core/meta/metaapi, core/replica/...
-
-core/... never imports cmd/..., duplication/..., backup/..., bulkload/...
-core/meta/... never imports core/node/..., core/engine/..., core/logstore
-core/node/... never imports core/meta, core/placement, core/logstore
-core/client/... never imports github.com/spf13/viper, github.com/spf13/cobra
-duplication/... never imports backup/..., bulkload/..., core/replica/..., core/node/..., core/meta
-backup/... never imports duplication/..., bulkload/..., core/replica/..., core/node/..., core/meta
-bulkload/... never imports duplication/..., backup/..., core/replica/..., core/node/..., core/meta
-core/keys itself never imports os, net, net/http
-core/hlc itself never imports os, net, net/http
-core/mutation itself never imports os, net, net/http
-core/placement itself never imports os, net, net/http, sync
-
-github.com/cockroachdb/pebble/... is imported only by core/engine/..., core/logstore, core/sim
-go.etcd.io/raft/v3/... is imported only by core/replica/..., core/logstore, core/transport
-github.com/segmentio/kafka-go/... is imported only by duplication/kafka/..., deploy/dev/services, test/compat
-github.com/twmb/franz-go/... is imported only by duplication/kafka/embedded
-github.com/colinmarc/hdfs/... is imported only by core/blob/hdfs
-go.etcd.io/gofail/... is imported only by test/torture
-github.com/jcmturner/... is imported only by core/blob/hdfs/..., internal/security/kerberos, duplication/kafka
-github.com/parquet-go/... is imported only by backup/export, bulkload/rowfile
-github.com/tink-crypto/... is imported only by backup/store
-github.com/tidwall/redcon is imported only by internal/gateway
-github.com/golang/geo/... is imported only by core/client/geo
-github.com/redis/go-redis/... is imported only by test/compare
-github.com/chromedp/... is imported only by nothing
-github.com/spf13/cobra is imported only by cmd/...
-github.com/spf13/viper is imported only by cmd/...
-duplication/kafka/embedded is imported only by cmd/..., test/...
-deploy/... is imported only by deploy/..., test/...
-test/... is imported only by test/...
-internal/security/access imports only nothing
-internal/security/pki imports only nothing
-internal/security/kerberos imports only core/wire
-internal/security/audit imports only nothing
-internal/server/console imports only nothing
-internal/protection is imported only by internal/server
-internal/gateway imports only core/client/..., core/keys, core/wire, internal/security/access
-internal/text/timetext imports only nothing
-internal/text/yamltext imports only internal/text/timetext
-internal/linker/changefeed is imported only by internal/server
-internal/retry imports only nothing
-internal/testenv/harness is imported only by test/..., test/compare
-github.com/cenkalti/backoff/... is imported only by internal/retry
-
-cmd/internal/cli/app itself never imports cmd/internal/cli/...
-cmd/internal/cli/archive is imported only by cmd/internal/cli
-cmd/internal/cli/backup is imported only by cmd/internal/cli, cmd/internal/cli/demo
-cmd/internal/cli/bench is imported only by cmd/internal/cli
-cmd/internal/cli/bulkload is imported only by cmd/internal/cli, cmd/internal/cli/demo
-cmd/internal/cli/cluster is imported only by cmd/internal/cli
-cmd/internal/cli/debug is imported only by cmd/internal/cli
-cmd/internal/cli/demo is imported only by cmd/internal/cli
-cmd/internal/cli/job is imported only by cmd/internal/cli
-cmd/internal/cli/kv is imported only by cmd/internal/cli
-cmd/internal/cli/link is imported only by cmd/internal/cli, cmd/internal/cli/demo
-cmd/internal/cli/redis is imported only by cmd/internal/cli
-cmd/internal/cli/restore is imported only by cmd/internal/cli
-cmd/internal/cli/security is imported only by cmd/internal/cli
-cmd/internal/cli/server is imported only by cmd/internal/cli
-cmd/internal/cli/table is imported only by cmd/internal/cli
-cmd/internal/cli/clitest is imported only by nothing
-internal/testenv/jobtest is imported only by nothing
-`
+// block returns a fenced block of docs/architecture.md.
+func block(t *testing.T, name string) string {
+	page, err := os.ReadFile(filepath.Join("docs", "architecture.md"))
+	_, text, found := strings.Cut(string(page), "```"+name+"\n")
+	if !found {
+		t.Fatalf("docs/architecture.md has no block of %s: %v", name, err)
+	}
+	text, _, _ = strings.Cut(text, "```")
+	return text
+}
 
 func TestLayers(t *testing.T) {
 	packages, err := readPackages(".")
@@ -133,30 +35,105 @@ func TestLayers(t *testing.T) {
 	if len(packages) < 5 {
 		t.Fatalf("found %d packages: is this the root of the module?", len(packages))
 	}
-	rules, err := parseRules(layers)
+	rules, err := parseRules(block(t, "rules"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, violation := range check(rules, packages) {
-		t.Error(violation)
+	for _, violation := range slices.Concat(parseLayers(block(t, "layers")).check(packages), check(rules, packages)) {
+		t.Errorf("%s (docs/architecture.md#layers)", violation)
 	}
 }
 
-// TestLayersArePublished holds the page that readers see to the table that is enforced.
-func TestLayersArePublished(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join("docs", "architecture.md"))
-	if err != nil {
-		t.Fatal(err)
+func TestPlantedLayerViolations(t *testing.T) {
+	order := parseLayers(`
+low:  core/a core/b/inner
+mid:  core/b/... | core/c
+      core/d
+high: cmd/* | cmd/both`)
+	for _, c := range []struct{ from, to, want string }{
+		{"core/b", "core/a", ""},
+		{"core/b", "core/b/deep", ""},
+		{"core/c", "core/d", ""},
+		{"core/c", "core/b/inner", ""},
+		{"cmd/x", "core/c", ""},
+		{"core/a", "os", ""},
+		{"core/a", "core/b", "core/a (low) imports core/b (mid)"},
+		{"core/b/inner", "core/b", "core/b/inner (low) imports core/b (mid)"},
+		{"core/b/deep", "core/d", "another group"},
+		{"cmd/x", "cmd/y", "another group"},
+		{"core/new", "os", "core/new is in no layer"},
+	} {
+		found := strings.Join(order.check([]pkg{{path: c.from, code: []string{c.to}}}), "\n")
+		if !strings.Contains(found, c.want) || c.want == "" && found != "" {
+			t.Errorf("%s imports %s: got %q, want %q", c.from, c.to, found, c.want)
+		}
 	}
-	if !strings.Contains(string(page), "```"+layers+"```") {
-		t.Errorf("docs/architecture.md does not show these rows:\n%s", layers)
+}
+
+// place is where a name of the list puts its packages.
+type place struct {
+	layer     string
+	rank      int
+	group     int
+	ownFolder string // for a name that ends in /*, the package itself
+}
+
+// layers has the place of each name.
+type layers map[string]place
+
+func parseLayers(text string) layers {
+	all, at := layers{}, place{}
+	for word := range strings.FieldsSeq(text) {
+		if name, ok := strings.CutSuffix(word, ":"); ok {
+			at = place{layer: name, rank: at.rank + 1}
+		} else if word == "|" {
+			at.group++
+		} else {
+			all[word] = at
+		}
 	}
+	return all
+}
+
+func (l layers) find(name string) (place, bool) {
+	if at, ok := l[name]; ok {
+		return at, true
+	}
+	if at, ok := l[path.Dir(name)+"/*"]; ok {
+		at.ownFolder = name
+		return at, true
+	}
+	for ; name != "."; name = path.Dir(name) {
+		if at, ok := l[name+"/..."]; ok {
+			return at, true
+		}
+	}
+	return place{}, false
+}
+
+func (l layers) check(packages []pkg) (violations []string) {
+	for _, p := range packages {
+		from, ok := l.find(p.path)
+		if !ok && len(p.code) > 0 {
+			violations = append(violations, p.path+" is in no layer")
+			continue
+		}
+		for _, imported := range p.code {
+			switch to, ok := l.find(imported); {
+			case !ok || to.rank < from.rank || to == from:
+			case to.rank == from.rank:
+				violations = append(violations, fmt.Sprintf("%s imports %s, of another group of layer %s", p.path, imported, to.layer))
+			default:
+				violations = append(violations, fmt.Sprintf("%s (%s) imports %s (%s)", p.path, from.layer, imported, to.layer))
+			}
+		}
+	}
+	return violations
 }
 
 // The checker itself: each kind of row is broken once by a planted import, and must be quoted.
 func TestPlantedViolations(t *testing.T) {
 	const rows = `
-core/a imports only core/b
 core/... never imports feature/..., net
 core/d itself never imports os
 example.com/lib/... is imported only by core/b, core/c/...
@@ -169,11 +146,6 @@ example.com/lib/... is imported only by core/b, core/c/...
 		file, imports string
 		want          string // the row that is quoted, "" for none
 	}{
-		"allowed":                     {"core/a/a.go", module + "/core/b", ""},
-		"not in the list":             {"core/a/a.go", module + "/core/d", "core/a imports only core/b"},
-		"list is for own code only":   {"core/a/a_test.go", module + "/core/d", ""},
-		"standard library in list":    {"core/a/a.go", "os", ""},
-		"below the subject":           {"core/a/deep/a.go", module + "/core/d", ""},
 		"never, exactly":              {"core/d/d.go", "net", "core/... never imports feature/..., net"},
 		"never, another package":      {"core/d/d.go", "net/url", ""},
 		"never, below":                {"core/d/d.go", module + "/feature/x/y", "core/... never imports feature/..., net"},
@@ -207,7 +179,7 @@ example.com/lib/... is imported only by core/b, core/c/...
 }
 
 func TestUnreadableRows(t *testing.T) {
-	for _, row := range []string{"core/a", "core/a likes core/b", "core/a imports only"} {
+	for _, row := range []string{"core/a", "core/a likes core/b", "core/a never imports"} {
 		if _, err := parseRules(row); err == nil {
 			t.Errorf("row %q was accepted", row)
 		}
@@ -311,7 +283,6 @@ var verbs = []struct {
 	text string
 	rule func(subject string, objects []string) func(pkg) []string
 }{
-	{" imports only ", importsOnly},
 	{" itself never imports ", itselfNeverImports},
 	{" never imports ", neverImports},
 	{" is imported only by ", importedOnlyBy},
@@ -324,17 +295,6 @@ func parseRule(row string) (func(pkg) []string, error) {
 		}
 	}
 	return nil, fmt.Errorf("row %q has no verb that is known", row)
-}
-
-func importsOnly(subject string, objects []string) func(pkg) []string {
-	return func(p pkg) []string {
-		if !matches(subject, p.path) {
-			return nil
-		}
-		return slices.DeleteFunc(slices.Clone(p.code), func(path string) bool {
-			return !isOurs(path) || path == "internal/retry" || matchesAny(objects, path)
-		})
-	}
 }
 
 func neverImports(subject string, objects []string) func(pkg) []string {
@@ -363,12 +323,6 @@ func importedOnlyBy(subject string, objects []string) func(pkg) []string {
 		}
 		return slices.DeleteFunc(slices.Clone(p.code), func(path string) bool { return !matches(subject, path) })
 	}
-}
-
-// isOurs says whether a path belongs to this module: what readPackages shortened has one of its top directories in front.
-func isOurs(path string) bool {
-	top, _, _ := strings.Cut(path, "/")
-	return slices.Contains([]string{"core", "cmd", "duplication", "backup", "bulkload", "deploy", "internal", "spark", "test"}, top)
 }
 
 func matchesAny(patterns []string, path string) bool {

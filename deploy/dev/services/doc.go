@@ -1,5 +1,5 @@
 // Package services runs real Kafka, HDFS and HBase servers on free loopback ports, for tests and
-// development. The layer rules allow only deploy and test to import it.
+// development. Only tests and their tools import it.
 //
 // The servers are the released jars from Maven Central, pinned by version and SHA-256 in jars/.
 // Maven downloads them once into CacheDir, outside the source tree. PEGASUS_SERVICES_CACHE
