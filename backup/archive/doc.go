@@ -1,5 +1,7 @@
 // Package archive stores the log of tables in a backup folder, for point-in-time recovery.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // Archive is a sink of core/stream. The writes of all partitions of a table that a node leads go
 // into one file, a segment, which is closed after a few seconds or MiB and ends with an index. Only
 // then is the stream confirmed, so a new leader resumes at the old leader's confirmed position.

@@ -1,5 +1,7 @@
 // Package backuptest creates small backups for tests, without a cluster. It writes rows to an
 // engine checkpoint, and stores that as a node would.
+//
+// This package is not meant for applications, which use package core/client.
 package backuptest
 
 import (

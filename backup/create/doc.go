@@ -1,5 +1,7 @@
 // Package create backs up a running cluster: the job of kind "backup", and the nodes' part in it.
 //
+// This package is not meant for applications, which use package core/client.
+//
 //	job   take a consistent cut of all partitions, with a checkpoint on every voter (core/checkpoint)
 //	job   choose for each partition the voter whose files are most likely uploaded already
 //	node  upload new files directly to remote storage, and read all rows for the digest

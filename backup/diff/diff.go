@@ -1,4 +1,6 @@
 // Package diff compares a table in two backups, whatever their partition counts, without a cluster.
+//
+// This package is not meant for applications, which use package core/client.
 package diff
 
 import (

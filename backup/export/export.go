@@ -1,4 +1,6 @@
 // Package export writes the tables of a backup as RocksDB directories or Parquet files.
+//
+// This package is not meant for applications, which use package core/client.
 package export
 
 import (

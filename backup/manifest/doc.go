@@ -1,6 +1,8 @@
 // Package manifest has the types of the JSON files in a backup folder, which docs/formats/backup.md
 // describes.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // Input is untrusted. A decoder returns either a value that satisfies every rule of that page, or
 // an error that wraps ErrInvalid and names the file and the place. It does not panic, and its
 // allocations are bounded by the size of its input.

@@ -1,6 +1,8 @@
 // Package restore restores a table of a backup into a new table, with any name and partition count,
 // on any cluster.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // The job (Worker) runs on the control plane's leader. It pins the backup, checks that it is
 // complete, creates the new table closed to clients, and drives a load (core/load) into it. On one
 // replica of each partition a Maker fetches the partition's data, checks every byte, and writes

@@ -1,5 +1,7 @@
 // Package rows reads a partition from a local directory: a checkpoint, or a download from a backup.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // It returns what a client would have seen at a given time, without tombstones, expired rows or the
 // replica's metadata keys.
 package rows

@@ -1,5 +1,7 @@
 // Package store keeps backups in a folder of remote storage. It needs no cluster.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // Content is stored once, in objects named by their SHA-256. A backup is a manifest that lists the
 // files of a RocksDB directory for each partition. So a backup of unchanged rows writes little more
 // than a manifest, and no backup depends on another. docs/formats/backup.md describes the folder.

@@ -1,5 +1,7 @@
 // Package ancestor reads cold backups of Apache Pegasus 2.x, so that their rows can be bulk loaded.
 //
+// This package is not meant for applications, which use package core/client.
+//
 //	.../TABLE_ID/meta/app_metadata                           partition count
 //	.../TABLE_ID/PARTITION/current_checkpoint                name of the valid checkpoint folder
 //	.../TABLE_ID/PARTITION/chkpt_HOST_PORT/                  a RocksDB directory

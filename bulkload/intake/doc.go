@@ -1,5 +1,7 @@
 // Package intake ingests a bulk-load dataset into a table, all of it or nothing.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // A job of kind Kind runs on the control plane's leader; package load has the nodes' part. Its
 // states are:
 //

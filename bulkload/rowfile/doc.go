@@ -1,5 +1,7 @@
 // Package rowfile reads the rows of a bulk load from CSV, JSON Lines and Parquet files.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // It follows what a file declares or proves: its compression, a byte order mark, the separator with
 // which the header has the wanted columns, the only quoting rules under which its rows parse, the
 // unit of a Parquet duration, and the NAME=VALUE folders in its path. Where a file has two readings,

@@ -1,6 +1,8 @@
 // Package set is the format of a bulk-load dataset: a folder of remote storage with SSTables for
 // each partition, and a manifest that is written last. docs/formats/bulkload.md describes it.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // Writer creates a dataset. To ingest one, read its manifest with Read, copy a file with Fetch, and
 // iterate over its rows with ReadRows. Datasets are untrusted input. Goroutines that a call starts
 // have ended when it returns.

@@ -2,6 +2,8 @@
 // checksum type and with no, Snappy, zlib, LZ4 or Zstandard compression, and the manifest that
 // lists the tables of a database.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // Files are untrusted. Lengths are checked before memory is allocated, and a wrong one is
 // ErrCorrupt. Unsupported features (merges, range deletions, blob files, dictionaries) give
 // ErrUnsupported, never wrong rows.

@@ -2,6 +2,8 @@
 // backups, log archives and bulk-load datasets. Packages blob/hdfs and blob/local implement Store,
 // and both pass the conformance suite blob/blobtest.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // Files are immutable: they are written once, and then read, listed or removed.
 //
 // Test errors with errors.Is against fs.ErrExist, fs.ErrNotExist, fs.ErrPermission, fs.ErrInvalid

@@ -1,4 +1,6 @@
 // Package bytesize parses and formats human-readable byte sizes, as used in configuration files.
+//
+// This package is not meant for applications, which use package core/client.
 package bytesize
 
 import (

@@ -1,6 +1,8 @@
 // Package checkpoint takes consistent cuts: states of many partitions, of one or more tables, that
 // include the cause of every effect, whatever the clocks say and however clients communicate.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // The coordinator picks a timestamp above every leader's clock, and asks each leader to append a
 // barrier entry. A leader exposes nothing after its barrier until it is released. Once all barriers
 // are acknowledged, each leader confirms that it is still paused. If all do, they were paused at

@@ -1,5 +1,7 @@
 // Package engine stores the applied state of one replica in one Pebble instance.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // The raft log is the write-ahead log, so Pebble runs without its own. A batch is visible when
 // Commit returns, and durable once its memtable is flushed. Every batch sets the metadata key
 // "applied" to its log position. After a crash the log is replayed from the stored position, which

@@ -2,6 +2,8 @@
 // sync, verification and repair use this direct path between clusters. The package has the format
 // (docs/formats/export.md), the queries and the client; core/node serves them.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // An export holds the rows of one snapshot of a partition's leader, in key order, including
 // tombstones and expired rows. Its header describes the snapshot.
 //

@@ -1,5 +1,7 @@
 // Package hlc has the hybrid logical clock and the timetags derived from it.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // A Timestamp stamps raft entries. It counts microseconds since the Unix epoch, advanced as needed
 // so that it never repeats or decreases. This follows Kulkarni et al., "Logical Physical Clocks"
 // (2014), with the logical counter folded into the microseconds.

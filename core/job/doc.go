@@ -1,6 +1,8 @@
 // Package job runs durable jobs: long operations, such as a backup, restore or bulk load, that
 // survive the crash of any process, can be cancelled, and report the reason for their state.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // A job is one row of the control plane's state. Each kind of job has a Runner. On the leader, the
 // Board advances each job one step at a time:
 //

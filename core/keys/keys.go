@@ -1,5 +1,7 @@
 // Package keys identifies partitions and replicas, and encodes row keys for disk and wire.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // The keyspace of one replica:
 //
 //	u16 BE len(hashKey) | hashKey | sortKey      a row

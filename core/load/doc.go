@@ -1,6 +1,8 @@
 // Package load atomically ingests prepared files into all partitions of a table. Bulk load and
 // restore both use it.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // Each partition has a State for the load. Log entries change it, so all members agree on it:
 //
 //	Started -> Sealed -> Ingested -> Ended

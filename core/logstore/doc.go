@@ -1,6 +1,8 @@
 // Package logstore stores the raft logs and hard states of all replicas of a node in one Pebble
 // instance. DESIGN.md has the reasoning.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // Append and Truncate add changes to a bounded queue and return. Step validates the queued changes,
 // commits them as one Pebble batch with at most one sync, publishes the result to readers, and
 // calls Done in queue order. Run repeats Step. Readers (raft.Storage) get positions, terms and

@@ -2,6 +2,8 @@
 // which replica leads, and it decides what must change. It runs in every process with the meta
 // role; the raft leader decides, and the other members redirect to it.
 //
+// This package is not meant for applications, which use package core/client.
+//
 //	heartbeat -> observed state (memory)  \
 //	                                       > reconcile -> stored rows -> orders in heartbeat replies
 //	client RPC, HTTP -> command queue     /

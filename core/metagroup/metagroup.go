@@ -1,5 +1,7 @@
 // Package metagroup runs the control plane's own raft group: it implements meta.Store on an ordinary
 // replica, and manages the group's members. See DESIGN.md.
+//
+// This package is not meant for applications, which use package core/client.
 package metagroup
 
 import (

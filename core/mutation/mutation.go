@@ -1,6 +1,8 @@
 // Package mutation is the format of resolved writes, used by the raft log and everything derived
 // from it. See docs/formats/mutation.md.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // An Entry is the content of one raft log entry. It has one batch per request, with at most one
 // mutation per key in each. Its effect does not depend on when or where it is applied: expiry times
 // are absolute, and increments are plain puts.

@@ -1,6 +1,8 @@
 // Package node is the data server. It serves clients from the node's replicas, and creates and
 // removes replicas as the control plane orders.
 //
+// This package is not meant for applications, which use package core/client.
+//
 //	Handler.Serve: decode -> checks -> point read under the lease    (connection's goroutine)
 //	                                -> the same, while reads are slow (workers, Handler.Run)
 //	                                -> proposal, with a callback     (replica's goroutines)

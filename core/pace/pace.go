@@ -1,5 +1,7 @@
 // Package pace throttles background work to a share of the CPU, so that clients do not notice it.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // A byte rate does not bound cost: the same rate can saturate a small or busy machine. Instead,
 // work is split into small pieces, with pauses proportional to the time that each took. Pieces take
 // longer when the CPU or disk is contended, so the work backs off.

@@ -1,6 +1,8 @@
 // Package placement decides which node has which replica, and which replica leads. It is pure: it
 // has no clock, randomness or state, and maps a Topology and Rules to operators and steps.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // An Operator is a plan for one partition, carried out in Steps. Plan proposes operators for
 // partitions without one. Next derives an operator's next step from the current topology, so an
 // operator survives a change of the control plane's leader.

@@ -1,6 +1,8 @@
 // Package replica runs raft groups. A Group is one member of one partition's group; a Host runs all
 // groups of a node.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // # The write path
 //
 //	Propose  latch, evaluate over the overlay, stamp, append to the open entry  (caller)

@@ -1,6 +1,8 @@
 // Package rpc carries package wire over TCP. It has a server that speaks the client protocol and
 // HTTP on one port, both with or without TLS, and a pipelined client.
 //
+// This package is not meant for applications, which use package core/client.
+//
 //	socket -> frames -> Handler.Serve            on the connection's reading goroutine
 //	Conn.Reply -> buffer -> socket               on the connection's writing goroutine
 //

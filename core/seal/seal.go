@@ -1,5 +1,7 @@
 // Package seal appends a SHA-256 checksum to a JSON object, to detect modified or truncated files.
 // The checksum is the last field and covers all bytes before it, so the file remains valid JSON.
+//
+// This package is not meant for applications, which use package core/client.
 package seal
 
 import (

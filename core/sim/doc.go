@@ -2,6 +2,8 @@
 // production code of replica, meta, logstore, engine and the data server's control loop, over a
 // simulated network, simulated clocks, and disks that lose unsynced data.
 //
+// This package is not meant for applications, which use package core/client.
+//
 //	World     time, the event queue, the only source of randomness, the trace
 //	Cluster   machines (disk, clocks) and the Network between them
 //	Process   one run of a node: events call the product's step functions

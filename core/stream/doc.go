@@ -2,6 +2,8 @@
 // back. Duplication over Kafka and the log archive both use it. See docs/formats/stream.md for the
 // format.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // A stream connects a table to a sink. Each partition's leader splits its committed entries into
 // records and sends them in order. A sink may fail over, deliver a record twice, or interleave the
 // records of an old and a new leader. Two properties make that harmless:

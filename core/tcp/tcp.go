@@ -1,5 +1,7 @@
 // Package tcp creates connections that fail soon after the remote machine or the network goes
 // silent.
+//
+// This package is not meant for applications, which use package core/client.
 package tcp
 
 import (

@@ -1,6 +1,8 @@
 // Package transport carries raft messages, snapshots and control calls between the nodes of a
 // cluster. See docs/formats/transport.md for the formats, and DESIGN.md for the reasoning.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // Each node has one HTTP listener. Control calls are POSTs of JSON or opaque bytes. Raft messages
 // and snapshots use streams: a GET with an Upgrade, whose headers are the handshake, followed by
 // frames. Streams are one-way and dialled by the sender, so a pair of nodes has two raft streams.

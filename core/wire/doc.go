@@ -1,6 +1,8 @@
 // Package wire has the frames, messages and RPC names of the Apache Pegasus client protocol. It does
 // no I/O.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // A client sends request frames and receives response frames in any order, matched by sequence
 // number. A frame holds a Thrift message in TBinary; docs/formats/wire.md shows both. Six types are
 // declared as structs but have neither field headers nor a stop byte on the wire: blob, error_code,

@@ -1,5 +1,7 @@
 // Package applier applies the stream of another cluster's table to a table of this cluster.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // An Applier does so for one source partition. A Manager runs the appliers that belong on this
 // node.
 //

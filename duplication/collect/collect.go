@@ -1,5 +1,7 @@
 // Package collect decides which tombstones of a linked table can be removed.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // A tombstone must outlast any older write that may still arrive. It must also outlast copies of
 // the row in other clusters, which a resync would bring back. The collection rule (S3) in
 // docs/architecture.md covers both.

@@ -1,5 +1,7 @@
 // Package direct connects to another cluster's nodes without Kafka, for initial sync, verification
 // and repair. It finds partition leaders, and authenticates with the link's token.
+//
+// This package is not meant for applications, which use package core/client.
 package direct
 
 import (

@@ -2,6 +2,8 @@
 // failback. All three are a Job, which the control plane runs as a durable job (Worker) for the CLI
 // and the admin API, and which linksim runs on simulated time.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // A switchover loses no acknowledged write. The names are those of the stored switchover state:
 //
 //	source   serving --- leaving ------------------------ left ---------- gone   (redirects clients)

@@ -1,5 +1,7 @@
 // Package kafka writes the records of a stream to a Kafka topic, and reads them back.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // Partition p of a table goes to partition p of the topic. A message has no key, and its value is a
 // record as in docs/formats/stream.md. A Client connects to one topic. A Sink writes one partition,
 // a Source reads one, and Client.EnsureTopic creates the topic or reports what is wrong with it.

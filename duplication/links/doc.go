@@ -1,6 +1,8 @@
 // Package links parses and validates the links file, which says which tables are duplicated between
 // which clusters.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // One file describes the whole topology. It is applied unchanged at every cluster that it names, and
 // each cluster takes its part:
 //

@@ -3,6 +3,8 @@
 // appliers, resyncs, tombstone collection and the jobs of package handover. Topics deliver records
 // late and twice.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // A run creates a table in each cluster, with different partition counts, and links them. Clients
 // of all clusters write and delete the same hundred rows, some with a TTL, while nodes fail and
 // operators and Kafka disturb the links (links.go). Then the faults stop, and the run waits for

@@ -1,6 +1,8 @@
 // Package position tracks what a target has applied, which turns at-least-once delivery into
 // exactly-once application.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // If the tables' partition counts differ, one source partition feeds several target partitions.
 // Each stores its position in that source partition in the same batch as the rows, and checks
 // deliveries against it by the target's rule (S2) in docs/architecture.md.

@@ -2,6 +2,8 @@
 // the initial sync of a link, and the resync after a gap in its stream. Both sides stay online. Run
 // syncs one partition, and a Scheduler runs the syncs of a node.
 //
+// This package is not meant for applications, which use package core/client.
+//
 //	Source (its leader's snapshot) -> frames of rows ---+
 //	                                                    +-> rules (S4), by key -> put | remove | replace
 //	Target (its leaders' rows of the same range) -------+

@@ -2,6 +2,8 @@
 // names the keys that differ. Run does one comparison, and a Scheduler starts them periodically as
 // jobs.
 //
+// This package is not meant for applications, which use package core/client.
+//
 //	frontier T of both sides -> digests of the rows up to T, by range -> narrow down differing ranges
 //	                         -> suspect keys -> recheck at a later frontier -> differences
 //

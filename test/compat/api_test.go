@@ -18,13 +18,19 @@ import (
 
 const module = "github.com/pegasuskv/pegasus"
 
-// apiBreaks returns the incompatible changes from a recording to the module in dir.
-func apiBreaks(t *testing.T, recording, dir string) (breaks []string) {
+func recordedAPI(t *testing.T, recording string) []*types.Package {
 	t.Helper()
 	r, err := gzip.NewReader(bytes.NewReader(readFile(t, recording)))
 	must(t, err)
 	released, err := gcexportdata.ReadBundle(r, token.NewFileSet(), map[string]*types.Package{})
 	must(t, err)
+	return released
+}
+
+// apiBreaks returns the incompatible changes from a recording to the module in dir.
+func apiBreaks(t *testing.T, recording, dir string) (breaks []string) {
+	t.Helper()
+	released := recordedAPI(t, recording)
 	current, err := loadAPI(dir)
 	must(t, err)
 	report := apidiff.ModuleChanges(

@@ -1,4 +1,6 @@
 // Package ancestortest creates Apache Pegasus backups for tests.
+//
+// This package is not meant for applications, which use package core/client.
 package ancestortest
 
 import (

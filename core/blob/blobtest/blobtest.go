@@ -1,5 +1,7 @@
 // Package blobtest is the conformance suite for implementations of blob.Store. Each check is a
 // function of a store, so the suite itself is tested: every planted fault must fail its check.
+//
+// This package is not meant for applications, which use package core/client.
 package blobtest
 
 import (

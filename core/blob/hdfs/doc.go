@@ -1,5 +1,7 @@
 // Package hdfs implements blob.Store on an HDFS folder, using github.com/colinmarc/hdfs/v2.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // That library does no error recovery, so a failed file is removed and rewritten from the start
 // under a new temporary name. Keep files small enough for that, about 64 MiB. Other workarounds:
 //

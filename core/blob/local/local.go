@@ -1,5 +1,7 @@
 // Package local implements blob.Store on a local disk or mounted share (file://).
 //
+// This package is not meant for applications, which use package core/client.
+//
 // A file is written and synced under a temporary name, then hard-linked to its final name. Linking
 // is atomic (blob.B1) and fails if the name exists (blob.B2). The folder must therefore be on a
 // single file system that supports hard links.

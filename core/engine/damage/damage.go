@@ -1,5 +1,7 @@
 // Package damage detects corrupt SSTables.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // If a compaction in Pebble v1.1.5 cannot read or verify a table's first block, it skips the block
 // and reports success, which loses its rows. Owners of a Pebble instance therefore read tables
 // through Watch, which reports every failed read and checksum mismatch before Pebble sees the

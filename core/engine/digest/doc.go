@@ -1,6 +1,8 @@
 // Package digest defines the row digest used by everything that compares two copies of a table. See
 // docs/formats/digest.md for the format and test vectors.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // A digest is the sum, modulo 2^128, of one number per row. It is thus independent of row order and
 // partitioning, a row is added or removed with one addition, and digests of disjoint sets add up. A
 // row's number comes from a SHA-256 of its small fields and the XXH64 of its user data, which is

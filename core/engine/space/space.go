@@ -1,5 +1,7 @@
 // Package space lets a store survive a full disk.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // A write that fails for lack of space has written a known part of its data, so unlike other failed
 // writes it can be retried. Pebble treats the error as fatal in its manifest and write-ahead log,
 // so there a Waiter retries until space is free. For an SSTable, Pebble gets the error and starts

@@ -1,5 +1,7 @@
 // Package metaapi declares the messages between nodes and the control plane, sent as JSON on the
 // peer listener. Fields are only ever added, and readers ignore those that they do not know.
+//
+// This package is not meant for applications, which use package core/client.
 package metaapi
 
 import (

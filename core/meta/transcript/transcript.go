@@ -1,6 +1,8 @@
 // Package transcript runs the data-driven tests of the control plane. A transcript is a text file
 // of
 //
+// This package is not meant for applications, which use package core/client.
+//
 //	# comment
 //	verb arg key=value
 //	input line

@@ -1,6 +1,8 @@
 // Package command serves remote commands: a name and arguments from a tool, answered with text.
 // Commands are registered before serving starts, and Run is safe for concurrent use.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // (command.C1) Run never fails. Errors are part of the text, which is all that tools look at.
 package command
 

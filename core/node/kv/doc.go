@@ -1,6 +1,8 @@
 // Package kv defines the semantics of each data request. It has no sockets, goroutines or clock, and
 // knows nothing of leaders or leases: the caller decides whether a replica may answer.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // A read fills its response from one state of a partition (Rows, or a replica.Reader for single
 // rows). A write resolves to puts and deletes with an absolute expiry. The request's bytes must stay
 // unchanged until it is answered, except for scans, which copy what they keep.

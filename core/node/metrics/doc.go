@@ -1,6 +1,8 @@
 // Package metrics counts the requests to a node's replicas. It exports them by table to Prometheus,
 // and by replica in the JSON format that the tools of Apache Pegasus read.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // (metrics.M1) Counting, one call of Replica.Done per request, takes no lock and does not allocate.
 //
 // (metrics.M2) Metrics never affect how a request is served.

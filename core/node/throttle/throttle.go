@@ -1,6 +1,8 @@
 // Package throttle limits a partition's requests per second. Its types are safe for concurrent use
 // and never block: the caller does the waiting.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // (throttle.T1) A Window restarts its count at each whole second. Rejected requests do not count.
 //
 // (throttle.T2) A Bucket is charged after the response, whose size is not known before. It admits a

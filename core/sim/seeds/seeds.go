@@ -1,4 +1,6 @@
 // Package seeds runs simulations for many seeds, in one process per CPU: worlds cannot share one.
+//
+// This package is not meant for applications, which use package core/client.
 package seeds
 
 import (

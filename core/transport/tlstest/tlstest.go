@@ -1,4 +1,6 @@
 // Package tlstest makes certificates for tests.
+//
+// This package is not meant for applications, which use package core/client.
 package tlstest
 
 import (

@@ -1,6 +1,8 @@
 // Package embedded is an in-process Kafka broker for the demo and tests. Given a folder, it stores
 // each batch on disk before acknowledging it, and survives restarts.
 //
+// This package is not meant for applications, which use package core/client.
+//
 // It is not for production: nothing is replicated.
 package embedded
 

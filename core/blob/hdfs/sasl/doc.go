@@ -1,6 +1,8 @@
 // Package sasl authenticates and protects connections to a secured HDFS: GSSAPI with a NameNode
 // (RFC 4752 and 4121), and DIGEST-MD5 with a DataNode (RFC 2831, with Hadoop's switch to AES).
 //
+// This package is not meant for applications, which use package core/client.
+//
 // NameNode and DataNode each run a handshake on a fresh connection, and return a stream that carries
 // the unprotected protocol. The caller owns the connection: it sets deadlines, and closes it after
 // any error. One goroutine may read a stream while another writes it.

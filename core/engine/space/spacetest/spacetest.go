@@ -1,4 +1,6 @@
 // Package spacetest simulates a file system that runs out of space.
+//
+// This package is not meant for applications, which use package core/client.
 package spacetest
 
 import (
