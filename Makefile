@@ -3,7 +3,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 BIN       := bin/pegasus
-VERSION   := $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
+VERSION   := $(shell deploy/dist/version)
 LDFLAGS    = -X main.buildVersion=$(VERSION)
 # Where `make dist` writes, and for which architectures (empty: all).
 DIST      ?= dist
@@ -129,7 +129,7 @@ lint-python: tools ## ruff and mypy, in a virtual environment
 
 .PHONY: lint-shell
 lint-shell: tools ## shellcheck
-	shellcheck deploy/dev/tools deploy/dist/build deploy/dist/debian/p* internal/server/console/lint/lint.sh
+	shellcheck deploy/dev/tools deploy/dist/build deploy/dist/version deploy/dist/debian/p* internal/server/console/lint/lint.sh
 
 .PHONY: lint-js
 lint-js: tools ## prettier, tsc and eslint on the console
@@ -144,7 +144,7 @@ tools: ## install what the tests need beside Go
 	@deploy/dev/tools
 
 .PHONY: bench
-bench: build compare ## measure beside etcd, Redis and HBase, and write docs/benchmarks.md (ROWS=write64,read256 PAIRS=3 SECONDS=5s AGAINST=4b8daba RECORD=false)
+bench: build compare ## measure beside etcd, Redis and HBase, and write docs/benchmarks.md (ROWS=write64,read256 PAIRS=3 SECONDS=5s AGAINST=HEAD~1 RECORD=false)
 	bin/compare run --rows '$(ROWS)' --pairs $(PAIRS) --seconds $(SECONDS) --failovers $(FAILOVERS) --against '$(AGAINST)' --record=$(RECORD) $(COMPARE)
 
 # The figures carry the last commit that changed code, so that committing some of them does not prevent a resume.

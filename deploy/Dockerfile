@@ -1,8 +1,8 @@
 # At the root of the repository:
-#   docker build -f deploy/Dockerfile --build-arg VERSION=$(git describe --tags --always) -t pegasus .
+#   docker build -f deploy/Dockerfile --build-arg VERSION=$(deploy/dist/version) -t pegasus .
 
 FROM golang:1.26-bookworm AS build
-ARG VERSION=unknown
+ARG VERSION
 WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \

@@ -6,7 +6,7 @@
   <parent>
     <groupId>io.github.pegasuskv</groupId>
     <artifactId>pegasus-spark-parent</artifactId>
-    <version>0.1.0</version>
+    <version>0.3.0-dev</version>
   </parent>
   <artifactId>pegasus-feed-example</artifactId>
   <name>Pegasus: a change feed in Spark Structured Streaming</name>

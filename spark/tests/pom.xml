@@ -5,7 +5,7 @@
   <parent>
     <groupId>io.github.pegasuskv</groupId>
     <artifactId>pegasus-spark-parent</artifactId>
-    <version>0.1.0</version>
+    <version>0.3.0-dev</version>
   </parent>
   <artifactId>pegasus-spark-tests</artifactId>
   <name>Pegasus for Spark: tests on a real Spark</name>
@@ -19,7 +19,7 @@
     <dependency>
       <groupId>io.github.pegasuskv</groupId>
       <artifactId>pegasus-spark</artifactId>
-      <version>0.1.0</version>
+      <version>0.3.0-dev</version>
       <scope>test</scope>
     </dependency>
     <dependency>

@@ -21,7 +21,12 @@ const version = "v1.2.3-4-gabcdef0"
 // dist returns the one file of `make dist` that matches a pattern.
 func dist(t *testing.T, pattern string) string {
 	t.Helper()
-	dir := artifact(t, "dist", func(dir string) { run(t, "make", "dist", "DIST="+dir, "VERSION="+version) })
+	dir := artifact(t, "dist", func(dir string) {
+		for _, older := range []string{"pegasus-v1.0.0-linux-amd64.tar.gz", "pegasus_1.0.0_arm64.deb", "pegasus-spark-v1.0.0.jar"} {
+			must(t, write(filepath.Join(dir, older), "", 0o644))
+		}
+		run(t, "make", "dist", "DIST="+dir, "VERSION="+version)
+	})
 	files, _ := filepath.Glob(filepath.Join(dir, pattern))
 	if len(files) != 1 {
 		t.Fatalf("make dist wrote %q, want one %s", files, pattern)

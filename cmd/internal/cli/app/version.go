@@ -5,21 +5,21 @@ import (
 	"runtime/debug"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/release"
 )
 
 // BuildVersion is set by main before any command runs.
 var BuildVersion string
 
-// Version is that of the build, or what the Go tool knows of the module.
+// Version is the one that the linker has set, or else that of the source tree.
 func Version() string {
 	if BuildVersion != "" {
 		return BuildVersion
 	}
-	info, ok := debug.ReadBuildInfo()
-	if !ok || info.Main.Version == "" {
-		return "unknown"
+	if info, ok := debug.ReadBuildInfo(); ok {
+		return release.Version(info.Main.Version)
 	}
-	return info.Main.Version
+	return release.Version("")
 }
 
 // versionInfo is what `pegasus version` prints.
