@@ -29,7 +29,7 @@ func (f *fixture) splitSegments() (plain, split string) {
 	return plain, split
 }
 
-// Only a segment with a split stops the readers of 4b8daba.
+// Only a segment with a split stops the readers of 0.1.0.
 func TestOnlySplitsRaiseTheFormat(t *testing.T) {
 	f := newFixture(t)
 	plain, split := f.splitSegments()

@@ -101,7 +101,7 @@ func (s *Server) scheduledFolder(url string) string {
 	if !slices.ContainsFunc(s.meta.Schedules(), func(c job.Schedule) bool { return c.GoodUnix != 0 && writesThere(c.Kind, c.Spec) }) {
 		return ""
 	}
-	_, used := s.meta.BackupFolders()[url] // release 4b8daba has only its jobs to show that
+	_, used := s.meta.BackupFolders()[url] // release 0.1.0 has only its jobs to show that
 	if !used && !slices.ContainsFunc(s.meta.Jobs().List(), func(j *job.Job) bool { return j.Phase == job.Done && writesThere(j.Kind, j.Spec) }) {
 		return ""
 	}

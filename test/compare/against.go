@@ -138,7 +138,7 @@ func measureReplay(r *runner, w *row) (*Special, error) {
 	}
 	now, before := ours[w.name].medians(), theirs[w.name].medians()
 	replay, job := byKey(now, "replay"), byKey(now, "job")
-	what := "speed relative to release " + firstRelease
+	what := "speed relative to release 0.1.0"
 	got.Figures = []Figure{
 		replay, {Key: "relative", What: what, Value: quotient(replay.Value, byKey(before, "replay").Value), Unit: "x"},
 		job, {What: what, Value: quotient(byKey(before, "job").Value, job.Value), Unit: "x"},

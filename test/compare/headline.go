@@ -40,7 +40,7 @@ func summarize(f *Figures) []summaryLine {
 		s.figure("fill-backup", "speed"), s.figure("fill-backup", "relative"))
 	s.add("write p99 during a backup, relative to without one", s.figure("backup-live", "p99"))
 	s.add("restore relative to one unsynced copy / a synced copy per replica", s.figure("restore", "unsynced"), s.figure("restore", "synced"))
-	s.add("log replay: speed / relative to release "+firstRelease, s.figure("replay", "replay"), s.figure("replay", "relative"))
+	s.add("log replay: speed / relative to release 0.1.0", s.figure("replay", "replay"), s.figure("replay", "relative"))
 	s.add("linked table: peak / relative to an unlinked one", s.figure("link-peak", peakFigure), s.figure("link-peak", "relative"))
 	s.add("duplication lag at half of that peak, p50 / p99", s.figure("link-peak", "lag50"), s.figure("link-peak", "lag99"))
 	return s.lines
