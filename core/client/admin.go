@@ -371,6 +371,7 @@ var metaOutcomes = map[Code]error{
 // metaError returns the error for a rejection by the meta leader. cause is its explanation, or "".
 func metaError(op, table, addr string, code Code, cause string) error {
 	e := &Error{Op: op, Table: table, Partition: -1, Addr: addr, Attempt: 1, Code: code, Outcome: metaOutcomes[code]}
+	e.Unknown = code == Code(wire.ErrTimeout) // the leader could not tell whether its write was committed
 	if e.Outcome == nil {
 		e.Outcome = ErrInternal
 	}

@@ -96,7 +96,7 @@ func (o Options) validate() error {
 // safe for concurrent use, and one per process and cluster is enough.
 //
 // The methods that create, drop or change a table apply the change at most once. It may have taken
-// effect if the error matches [ErrOutcomeUnknown], or if its [Error.Code] is "ERR_TIMEOUT".
+// effect if the error matches [ErrOutcomeUnknown].
 type Client struct {
 	opts  Options
 	pool  *pool

@@ -69,8 +69,7 @@
 // goroutines and tables share its one connection to each server.
 //
 // Reads and writes do not retain the byte slices passed to them, and returned slices belong to the
-// caller. Scans are the exception: do not modify a scan's arguments, or the keys that it yields,
-// until the iteration ends.
+// caller. Scans are the exception: do not modify a scan's arguments until the iteration ends.
 //
 // # Security
 //

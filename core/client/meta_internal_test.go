@@ -441,3 +441,12 @@ func TestUnusedConnectionsAreClosed(t *testing.T) {
 		t.Errorf("kept: %v", p.nodes)
 	}
 }
+
+// The meta leader answers ERR_TIMEOUT if it lost its leadership during the write.
+func TestMetaTimeoutIsAnUnknownOutcome(t *testing.T) {
+	for code, unknown := range map[wire.ErrorCode]bool{wire.ErrTimeout: true, wire.ErrAppExist: false} {
+		if err := metaError("create_table", "t", "", Code(code), ""); errors.Is(err, ErrOutcomeUnknown) != unknown {
+			t.Errorf("%s: %v", code, err)
+		}
+	}
+}

@@ -38,7 +38,8 @@ func (t *Table) DeleteRange(ctx context.Context, hashKey []byte, r SortKeyRange)
 			}
 		}
 	}
-	return deleted, flush()
+	err := flush() // before deleted is read
+	return deleted, err
 }
 
 // DeleteHashKey deletes all rows of hashKey. Like [Table.DeleteRange], it is not atomic.

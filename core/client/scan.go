@@ -487,6 +487,7 @@ func (c *cursor) rows(resp *wire.ScanResponse) ([]Row, error) {
 		rows[i] = Row{HashKey: hashKey, SortKey: sortKey, Value: mem.copy(kv.Value), Expires: expiresAt(kv.ExpireTSSeconds)}
 		c.args.StartKey, c.args.StartInclusive = key, false
 	}
+	c.args.StartKey = bytes.Clone(c.args.StartKey) // the rows belong to the caller
 	return rows, nil
 }
 

@@ -367,3 +367,16 @@ func TestScanHashKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestScanKeysBelongToTheCaller(t *testing.T) {
+	tab, n := open(t), 0
+	fill(t, tab, "h", 50)
+	for row, err := range tab.Scan(t.Context(), b("h"), client.SortKeyRange{}, client.ScanOptions{BatchRows: 7}) {
+		must(t, err)
+		row.SortKey[0] = 0xff
+		n++
+	}
+	if n != 50 {
+		t.Errorf("%d rows", n)
+	}
+}
