@@ -165,7 +165,7 @@ func (s *Service) claimed(c *claim, fence []byte, err error) {
 	}
 	// gofail: var crashAfterFence struct{}
 	// crash()
-	s.trouble = ""
+	s.trouble.Store("")
 	s.begin(c.term, fence, st)
 }
 
@@ -226,10 +226,9 @@ func (s *Service) answerParked(err error) {
 }
 
 func (s *Service) complain(err error) {
-	if s.trouble != err.Error() {
+	if s.trouble.Swap(err.Error()) != err.Error() {
 		s.log.Warn("cannot lead yet", "err", err)
 	}
-	s.trouble = err.Error()
 }
 
 func (s *Service) checkIdentity(c Cluster) error {

@@ -87,7 +87,8 @@ func (s *Service) view(f func(l *leading) outcome) outcome {
 // notActive returns the reason why this member cannot serve requests.
 func (s *Service) notActive() outcome {
 	if s.opts.Store.Status().Serving {
-		return failed(wire.ErrServiceNotActive, "the meta leader is still starting: %s", s.trouble)
+		trouble, _ := s.trouble.Load().(string)
+		return failed(wire.ErrServiceNotActive, "the meta leader is still starting: %s", trouble)
 	}
 	if m := s.leader(); m != nil && m.Node != s.opts.Self {
 		return failed(wire.ErrForwardToOthers, "ask the meta leader at %s", m.ClientAddr)

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -164,13 +165,15 @@ type Service struct {
 	wake    chan struct{} // capacity 1: Step has work
 	farWake chan struct{} // capacity 1: a client waits for a remote table's routing
 
+	// trouble is a string that says why the take-over failed. Answers read it without mu.
+	trouble atomic.Value
+
 	mu         sync.Mutex                       // guards all below
 	noted      map[keys.NodeID]noted            // log sequences received in this or an earlier leadership
 	gathered   map[keys.NodeID]gathered         // heartbeats received while not leading, for a rebuild
 	lead       *leading                         // nil while this member does not lead, or has not loaded the state yet
 	claim      *claim                           // the take-over in progress, or nil
 	parked     *tx                              // the write that was in flight when the lease lapsed, or nil
-	trouble    string                           // why the take-over failed, for error messages
 	far        map[int32]*wire.QueryCfgResponse // routing of tables that other clusters took over, by local id
 	farWaiters []func()                         // clients waiting for an entry in far
 	scheduled  time.Time                        // when schedules were last checked

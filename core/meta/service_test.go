@@ -847,3 +847,20 @@ func TestLastWordsOfAnEarlierProcess(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// A failed write is answered without the lock, while the next take-over may fail under it.
+func TestFailedWriteIsAnsweredDuringATakeOver(t *testing.T) {
+	c := newFakeCluster(t, 1, 3)
+	c.step(3 * time.Second)
+	s, answer := c.leader(), make(chan outcome)
+	go func() { answer <- s.outcomeOf(ErrNotWritten) }()
+	s.mu.Lock()
+	s.complain(errors.New("the disk is slow"))
+	s.unlock()
+	if out := <-answer; out.code != wire.ErrServiceNotActive {
+		t.Errorf("%+v", out)
+	}
+	if out := s.outcomeOf(ErrNotWritten); !strings.Contains(out.hint, "the disk is slow") {
+		t.Errorf("%+v", out)
+	}
+}
