@@ -244,12 +244,15 @@ func (g *Group) step(in *inMessage, now int64) {
 		return
 	}
 	if !g.acceptable(m, now) {
+		if in.dir != "" {
+			g.host.removeDir(in.dir)
+		}
 		return
 	}
 	g.beforeStep(m)
 	g.heardFrom(m.GetFrom(), in.from)
 	if in.dir != "" {
-		g.intake.offer(m.GetSnapshot().GetMetadata().GetIndex(), in.dir)
+		g.intake.offer(g.host.disk, m.GetSnapshot().GetMetadata().GetIndex(), in.dir)
 	}
 	if m.GetType() == raftpb.MsgHeartbeatResp {
 		g.beats = append(g.beats, m.GetFrom())

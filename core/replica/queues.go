@@ -29,12 +29,13 @@ type inbox struct {
 }
 
 // maxInbox bounds the inbox. Network messages beyond it are dropped, and raft sends them again.
+// A snapshot is kept: its files are on the disk already, and only the worker removes them.
 const maxInbox = 4096
 
 func (b *inbox) add(msgs ...inMessage) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if len(b.msgs)+len(msgs) <= maxInbox || msgs[0].local {
+	if len(b.msgs)+len(msgs) <= maxInbox || msgs[0].local || msgs[0].dir != "" {
 		b.msgs = append(b.msgs, msgs...)
 	}
 }

@@ -76,7 +76,10 @@ type intake struct {
 }
 
 // offer keeps the directory of a received snapshot while raft decides whether to install it.
-func (in *intake) offer(index uint64, dir string) {
+func (in *intake) offer(d *disk, index uint64, dir string) {
+	if earlier := in.take(index); earlier != "" {
+		d.removeDir(earlier)
+	}
 	if in.offered == nil {
 		in.offered = map[uint64]string{}
 	}

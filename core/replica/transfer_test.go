@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -134,5 +135,41 @@ func TestLogIsKeptForADayWhileTheMemberAnswers(t *testing.T) {
 		if g.neededByFed() != f.index {
 			t.Fatalf("the log is released after %d minutes", minute)
 		}
+	}
+}
+
+// Each would keep a copy of the partition on the disk until the replica is reopened.
+func TestSnapshotsThatRaftNeverSeesAreRemoved(t *testing.T) {
+	c := emptyCluster(t, 1, func(*node) {})
+	c.create(1)
+	g := c.leader()
+	received := func(to uint64) inMessage {
+		dir := g.newDir("db")
+		if err := g.host.fs.MkdirAll(dir, 0o755); err != nil {
+			t.Fatal(err)
+		}
+		return inMessage{from: 2, dir: dir, msg: &raftpb.Message{Type: raftpb.MsgSnap.Enum(), From: new(uint64(2)), To: &to, Term: new(uint64(1))}}
+	}
+	for name, c := range map[string]struct {
+		before int
+		to     []uint64
+	}{"full inbox": {maxInbox, []uint64{1}}, "not acceptable": {0, []uint64{7}}, "same index twice": {0, []uint64{1, 1}}} {
+		var dirs []string
+		g.mu.Lock() // holds up the raft worker
+		for range c.before {
+			g.inbox.add(inMessage{msg: &raftpb.Message{}})
+		}
+		for _, to := range c.to {
+			in := received(to)
+			dirs = append(dirs, in.dir)
+			g.inbox.add(in)
+		}
+		g.mu.Unlock()
+		g.host.wakeRaft(g)
+		t.Run(name, func(t *testing.T) {
+			waitFor(t, "the removal", func() bool {
+				return !slices.ContainsFunc(dirs, func(dir string) bool { _, err := g.host.fs.Stat(dir); return err == nil })
+			})
+		})
 	}
 }
