@@ -6,32 +6,28 @@ info:
     With the header Pegasus-Relay: true, it fetches the leader's answer instead, for the requests of the
     web console: GET of cluster, cluster/protection, nodes, partitions, jobs, schedules and a timeline.
     Later releases may add fields to responses. Unknown fields in requests are rejected.
-    On a secured cluster, use HTTPS with a client certificate or a bearer token. docs/security.md lists
-    the roles that requests need.
+    On a secured cluster, use HTTPS with a client certificate or a bearer token. docs/security.md describes
+    the roles. An admin may make every request.
   title: Pegasus admin API
   version: v1
 paths:
   /api/v1/clock:
     get:
+      description: "Role on a secured cluster: none."
       operationId: get_clock
       responses:
         "200":
           content:
             application/json:
               schema:
-                properties:
-                  unix_micros:
-                    format: int64
-                    type: integer
-                required:
-                - unix_micros
-                type: object
+                $ref: "#/components/schemas/Clock"
           description: Success.
       summary: Read a node's wall clock
       tags:
       - clock
   /api/v1/cluster:
     get:
+      description: "Role on a secured cluster: any role."
       operationId: get_cluster
       responses:
         "200":
@@ -53,6 +49,7 @@ paths:
       - cluster
   /api/v1/cluster/accept-clock:
     post:
+      description: "Role on a secured cluster: admin."
       operationId: post_cluster_accept_clock
       requestBody:
         content:
@@ -104,6 +101,7 @@ paths:
       - cluster
   /api/v1/cluster/balance:
     get:
+      description: "Role on a secured cluster: monitor."
       operationId: get_cluster_balance
       responses:
         "200":
@@ -124,6 +122,7 @@ paths:
       tags:
       - cluster
     post:
+      description: "Role on a secured cluster: admin."
       operationId: post_cluster_balance
       responses:
         "200":
@@ -153,6 +152,7 @@ paths:
       - cluster
   /api/v1/cluster/level:
     put:
+      description: "Role on a secured cluster: admin."
       operationId: put_cluster_level
       requestBody:
         content:
@@ -192,6 +192,7 @@ paths:
       - cluster
   /api/v1/cluster/members/{node}:
     delete:
+      description: "Role on a secured cluster: admin."
       operationId: delete_cluster_members_node
       parameters:
       - description: Node id
@@ -232,6 +233,7 @@ paths:
       tags:
       - cluster
     put:
+      description: "Role on a secured cluster: admin."
       operationId: put_cluster_members_node
       parameters:
       - description: Node id
@@ -273,6 +275,7 @@ paths:
       - cluster
   /api/v1/cluster/protection:
     get:
+      description: "Role on a secured cluster: monitor or backup."
       operationId: get_cluster_protection
       parameters:
       - description: Read the backup folders anew, if they answer in time
@@ -304,6 +307,7 @@ paths:
       - cluster
   /api/v1/cluster/upgrade:
     get:
+      description: "Role on a secured cluster: monitor."
       operationId: get_cluster_upgrade
       responses:
         "200":
@@ -325,6 +329,7 @@ paths:
       - cluster
   /api/v1/cluster/upgrade/finalize:
     post:
+      description: "Role on a secured cluster: admin."
       operationId: post_cluster_upgrade_finalize
       requestBody:
         content:
@@ -365,6 +370,7 @@ paths:
       - cluster
   /api/v1/feeds:
     get:
+      description: "Role on a secured cluster: monitor or backup."
       operationId: get_feeds
       responses:
         "200":
@@ -386,6 +392,7 @@ paths:
       - feeds
   /api/v1/feeds/{feed}:
     delete:
+      description: "Role on a secured cluster: admin."
       operationId: delete_feeds_feed
       parameters:
       - description: Name of the change feed
@@ -421,6 +428,7 @@ paths:
       tags:
       - feeds
     get:
+      description: "Role on a secured cluster: monitor or backup."
       operationId: get_feeds_feed
       parameters:
       - description: Name of the change feed
@@ -453,6 +461,7 @@ paths:
       - feeds
   /api/v1/feeds/{feed}/pause:
     post:
+      description: "Role on a secured cluster: admin."
       operationId: post_feeds_feed_pause
       parameters:
       - description: Name of the change feed
@@ -500,6 +509,7 @@ paths:
       - feeds
   /api/v1/feeds/{feed}/resume:
     post:
+      description: "Role on a secured cluster: admin."
       operationId: post_feeds_feed_resume
       parameters:
       - description: Name of the change feed
@@ -536,6 +546,7 @@ paths:
       - feeds
   /api/v1/feeds/{feed}/resync:
     post:
+      description: "Role on a secured cluster: admin."
       operationId: post_feeds_feed_resync
       parameters:
       - description: Name of the change feed
@@ -587,6 +598,7 @@ paths:
       - feeds
   /api/v1/given-up/{id}:
     get:
+      description: "Role on a secured cluster: link-peer of the cluster with that id."
       operationId: get_given_up_id
       parameters:
       - description: Id of the cluster that asks
@@ -619,6 +631,7 @@ paths:
       - given-up
   /api/v1/jobs:
     get:
+      description: "Role on a secured cluster: monitor or backup."
       operationId: get_jobs
       responses:
         "200":
@@ -646,6 +659,7 @@ paths:
       tags:
       - jobs
     post:
+      description: "Role on a secured cluster: the roles that the job's kind and tables need."
       operationId: post_jobs
       requestBody:
         content:
@@ -711,6 +725,7 @@ paths:
       - jobs
   /api/v1/jobs/{job}:
     get:
+      description: "Role on a secured cluster: monitor or backup."
       operationId: get_jobs_job
       parameters:
       - description: Job id
@@ -743,6 +758,7 @@ paths:
       - jobs
   /api/v1/jobs/{job}/cancel:
     post:
+      description: "Role on a secured cluster: the roles that starting the job needs."
       operationId: post_jobs_job_cancel
       parameters:
       - description: Job id
@@ -788,6 +804,7 @@ paths:
       - jobs
   /api/v1/knobs/{name}:
     put:
+      description: "Role on a secured cluster: admin."
       operationId: put_knobs_name
       parameters:
       - description: Name of the setting, as listed under knobs by GET /api/v1/cluster
@@ -833,6 +850,7 @@ paths:
       - knobs
   /api/v1/links:
     get:
+      description: "Role on a secured cluster: monitor, backup, or link-peer for the links of shared tables."
       operationId: get_links
       responses:
         "200":
@@ -853,6 +871,7 @@ paths:
       tags:
       - links
     put:
+      description: "Role on a secured cluster: admin."
       operationId: put_links
       requestBody:
         content:
@@ -909,6 +928,7 @@ paths:
       - links
   /api/v1/links/{link}:
     delete:
+      description: "Role on a secured cluster: admin."
       operationId: delete_links_link
       parameters:
       - description: Link name
@@ -944,6 +964,7 @@ paths:
       tags:
       - links
     get:
+      description: "Role on a secured cluster: monitor, backup, or link-peer of the link's cluster."
       operationId: get_links_link
       parameters:
       - description: Link name
@@ -976,6 +997,7 @@ paths:
       - links
   /api/v1/links/{link}/accept-clock:
     post:
+      description: "Role on a secured cluster: link-peer of the link's cluster."
       operationId: post_links_link_accept_clock
       parameters:
       - description: Link name
@@ -1034,6 +1056,7 @@ paths:
       - links
   /api/v1/links/{link}/bind:
     post:
+      description: "Role on a secured cluster: admin."
       operationId: post_links_link_bind
       parameters:
       - description: Link name
@@ -1083,6 +1106,7 @@ paths:
       - links
   /api/v1/links/{link}/given-up:
     post:
+      description: "Role on a secured cluster: link-peer of the link's cluster."
       operationId: post_links_link_given_up
       parameters:
       - description: Link name
@@ -1132,6 +1156,7 @@ paths:
       - links
   /api/v1/links/{link}/pause:
     post:
+      description: "Role on a secured cluster: admin."
       operationId: post_links_link_pause
       parameters:
       - description: Link name
@@ -1179,6 +1204,7 @@ paths:
       - links
   /api/v1/links/{link}/renew:
     post:
+      description: "Role on a secured cluster: link-peer of the link's cluster."
       operationId: post_links_link_renew
       parameters:
       - description: Link name
@@ -1225,6 +1251,7 @@ paths:
       - links
   /api/v1/links/{link}/resolve:
     post:
+      description: "Role on a secured cluster: admin."
       operationId: post_links_link_resolve
       parameters:
       - description: Link name
@@ -1277,6 +1304,7 @@ paths:
       - links
   /api/v1/links/{link}/resume:
     post:
+      description: "Role on a secured cluster: admin."
       operationId: post_links_link_resume
       parameters:
       - description: Link name
@@ -1313,6 +1341,7 @@ paths:
       - links
   /api/v1/links/{link}/seed:
     post:
+      description: "Role on a secured cluster: link-peer of the link's cluster."
       operationId: post_links_link_seed
       parameters:
       - description: Link name
@@ -1360,6 +1389,7 @@ paths:
       - links
   /api/v1/links/{link}/turn:
     post:
+      description: "Role on a secured cluster: link-peer of the link's cluster."
       operationId: post_links_link_turn
       parameters:
       - description: Link name
@@ -1422,6 +1452,7 @@ paths:
       - links
   /api/v1/links/{link}/yield:
     post:
+      description: "Role on a secured cluster: link-peer of the link's cluster."
       operationId: post_links_link_yield
       parameters:
       - description: Link name
@@ -1473,6 +1504,7 @@ paths:
       - links
   /api/v1/nodes:
     get:
+      description: "Role on a secured cluster: any role."
       operationId: get_nodes
       responses:
         "200":
@@ -1501,6 +1533,7 @@ paths:
       - nodes
   /api/v1/nodes/{node}:
     delete:
+      description: "Role on a secured cluster: admin."
       operationId: delete_nodes_node
       parameters:
       - description: Node id
@@ -1542,6 +1575,7 @@ paths:
       - nodes
   /api/v1/nodes/{node}/draining:
     put:
+      description: "Role on a secured cluster: admin."
       operationId: put_nodes_node_draining
       parameters:
       - description: Node id
@@ -1587,6 +1621,7 @@ paths:
       - nodes
   /api/v1/partitions:
     get:
+      description: "Role on a secured cluster: any role."
       operationId: get_partitions
       parameters:
       - description: Only this table
@@ -1630,6 +1665,7 @@ paths:
       - partitions
   /api/v1/partitions/{partition}/operator:
     post:
+      description: "Role on a secured cluster: admin."
       operationId: post_partitions_partition_operator
       parameters:
       - description: TABLE_ID.INDEX, such as 2.0
@@ -1685,6 +1721,7 @@ paths:
       - partitions
   /api/v1/remotes:
     get:
+      description: "Role on a secured cluster: monitor, backup, or link-peer for the links of shared tables."
       operationId: get_remotes
       responses:
         "200":
@@ -1706,6 +1743,7 @@ paths:
       - remotes
   /api/v1/remotes/{remote}:
     delete:
+      description: "Role on a secured cluster: admin."
       operationId: delete_remotes_remote
       parameters:
       - description: Name of the remote cluster
@@ -1742,6 +1780,7 @@ paths:
       - remotes
   /api/v1/restores/plan:
     post:
+      description: "Role on a secured cluster: the roles that starting the restore needs."
       operationId: post_restores_plan
       requestBody:
         content:
@@ -1808,6 +1847,7 @@ paths:
       - restores
   /api/v1/schedules:
     get:
+      description: "Role on a secured cluster: monitor or backup."
       operationId: get_schedules
       responses:
         "200":
@@ -1836,6 +1876,7 @@ paths:
       - schedules
   /api/v1/schedules/{schedule}:
     delete:
+      description: "Role on a secured cluster: backup on all tables."
       operationId: delete_schedules_schedule
       parameters:
       - description: Schedule name
@@ -1871,6 +1912,7 @@ paths:
       tags:
       - schedules
     put:
+      description: "Role on a secured cluster: backup on all tables, and the roles that the job needs."
       operationId: put_schedules_schedule
       parameters:
       - description: Schedule name
@@ -1943,6 +1985,7 @@ paths:
       - schedules
   /api/v1/schedules/{schedule}/paused:
     put:
+      description: "Role on a secured cluster: backup on all tables."
       operationId: put_schedules_schedule_paused
       parameters:
       - description: Schedule name
@@ -1988,6 +2031,7 @@ paths:
       - schedules
   /api/v1/security/policy:
     get:
+      description: "Role on a secured cluster: admin."
       operationId: get_security_policy
       responses:
         "200":
@@ -2008,6 +2052,7 @@ paths:
       tags:
       - security
     post:
+      description: "Role on a secured cluster: admin."
       operationId: post_security_policy
       requestBody:
         content:
@@ -2059,6 +2104,7 @@ paths:
       - security
   /api/v1/security/whoami:
     get:
+      description: "Role on a secured cluster: none, but credentials that are presented must be valid."
       operationId: get_security_whoami
       responses:
         "200":
@@ -2076,6 +2122,7 @@ paths:
       - security
   /api/v1/streams:
     get:
+      description: "Role on a secured cluster: monitor or backup."
       operationId: get_streams
       parameters:
       - description: Include the streams of dropped tables, and those that wait for a table
@@ -2107,6 +2154,7 @@ paths:
       - streams
   /api/v1/tables:
     get:
+      description: "Role on a secured cluster: any role."
       operationId: get_tables
       parameters:
       - description: Include dropped tables that can be recalled
@@ -2137,6 +2185,7 @@ paths:
       tags:
       - tables
     post:
+      description: "Role on a secured cluster: admin."
       operationId: post_tables
       requestBody:
         content:
@@ -2191,6 +2240,7 @@ paths:
       - tables
   /api/v1/tables/recall:
     post:
+      description: "Role on a secured cluster: admin."
       operationId: post_tables_recall
       requestBody:
         content:
@@ -2233,6 +2283,7 @@ paths:
       - tables
   /api/v1/tables/{table}:
     delete:
+      description: "Role on a secured cluster: admin."
       operationId: delete_tables_table
       parameters:
       - description: Table name
@@ -2273,6 +2324,7 @@ paths:
       tags:
       - tables
     get:
+      description: "Role on a secured cluster: any role."
       operationId: get_tables_table
       parameters:
       - description: Table name
@@ -2305,6 +2357,7 @@ paths:
       - tables
   /api/v1/tables/{table}/envs:
     post:
+      description: "Role on a secured cluster: admin."
       operationId: post_tables_table_envs
       parameters:
       - description: Table name
@@ -2356,6 +2409,7 @@ paths:
       - tables
   /api/v1/tables/{table}/linked:
     delete:
+      description: "Role on a secured cluster: admin."
       operationId: delete_tables_table_linked
       parameters:
       - description: Table name
@@ -2392,6 +2446,7 @@ paths:
       - tables
   /api/v1/tables/{table}/name:
     put:
+      description: "Role on a secured cluster: admin."
       operationId: put_tables_table_name
       parameters:
       - description: Table name
@@ -2437,6 +2492,7 @@ paths:
       - tables
   /api/v1/tables/{table}/replicas:
     put:
+      description: "Role on a secured cluster: admin."
       operationId: put_tables_table_replicas
       parameters:
       - description: Table name
@@ -2483,6 +2539,7 @@ paths:
       - tables
   /api/v1/tables/{table}/split:
     get:
+      description: "Role on a secured cluster: monitor."
       operationId: get_tables_table_split
       parameters:
       - description: Table name
@@ -2520,6 +2577,7 @@ paths:
       - tables
   /api/v1/tables/{table}/streams:
     delete:
+      description: "Role on a secured cluster: backup on the table for a log archive, otherwise admin."
       operationId: delete_tables_table_streams
       parameters:
       - description: Table name
@@ -2560,6 +2618,7 @@ paths:
       tags:
       - tables
     put:
+      description: "Role on a secured cluster: backup on the table for a log archive, otherwise admin."
       operationId: put_tables_table_streams
       parameters:
       - description: Table name
@@ -2626,6 +2685,7 @@ paths:
       - tables
   /api/v1/tables/{table}/swap:
     put:
+      description: "Role on a secured cluster: admin."
       operationId: put_tables_table_swap
       parameters:
       - description: Table name
@@ -2671,6 +2731,7 @@ paths:
       - tables
   /api/v1/tables/{table}/timeline:
     get:
+      description: "Role on a secured cluster: monitor or backup."
       operationId: get_tables_table_timeline
       parameters:
       - description: Table name
@@ -2703,6 +2764,7 @@ paths:
       - tables
   /api/v1/unsafe/rebuild-meta:
     get:
+      description: "Role on a secured cluster: admin."
       operationId: get_unsafe_rebuild_meta
       responses:
         "200":
@@ -2719,6 +2781,7 @@ paths:
       tags:
       - unsafe
     post:
+      description: "Role on a secured cluster: admin."
       operationId: post_unsafe_rebuild_meta
       requestBody:
         content:
@@ -2753,6 +2816,7 @@ paths:
       - unsafe
   /api/v1/unsafe/recover:
     get:
+      description: "Role on a secured cluster: admin."
       operationId: get_unsafe_recover
       parameters:
       - description: Only this table
@@ -2790,6 +2854,7 @@ paths:
       tags:
       - unsafe
     post:
+      description: "Role on a secured cluster: admin."
       operationId: post_unsafe_recover
       requestBody:
         content:
@@ -2986,6 +3051,15 @@ components:
           type: array
       required:
       - changes
+      type: object
+    Clock:
+      description: Clock is the wall clock of a node.
+      properties:
+        unix_micros:
+          format: int64
+          type: integer
+      required:
+      - unix_micros
       type: object
     CompactSpec:
       description: CompactSpec asks to remove a table's expired rows and to compact all its replicas.

@@ -36,7 +36,7 @@ func apiBreaks(t *testing.T, recording, dir string) (breaks []string) {
 	report := apidiff.ModuleChanges(
 		&apidiff.Module{Path: module, Packages: released}, &apidiff.Module{Path: module, Packages: current})
 	for _, c := range report.Changes {
-		if !c.Compatible && !raisesVersion(c.Message) {
+		if !c.Compatible && !raisesVersion(c.Message) && !movesInternalType(c.Message) {
 			breaks = append(breaks, c.Message)
 		}
 	}
@@ -54,6 +54,24 @@ func raisesVersion(change string) bool {
 	from, _ := strconv.Atoi(m[1]) // they are digits
 	to, _ := strconv.Atoi(m[2])
 	return to > from
+}
+
+var internalFolders = regexp.MustCompile(regexp.QuoteMeta(module) + `/internal/(\w+/)*`)
+
+// movesInternalType reports whether a change is only that of the folder of an internal package. No
+// program can have named its types.
+func movesInternalType(change string) bool {
+	_, both, _ := strings.Cut(internalFolders.ReplaceAllString(change, "internal/"), ": changed from ")
+	from, to, ok := strings.Cut(both, " to ")
+	return ok && from == to && internalFolders.MatchString(change)
+}
+
+func TestOnlyMovesOfInternalTypesAreExcused(t *testing.T) {
+	for to, want := range map[string]bool{"/internal/b/a.T": true, "/internal/b/a.U": false, "/internal/b.T": false, "/core/a.T": false} {
+		if movesInternalType("p.F: changed from func() "+module+"/internal/a.T to func() "+module+to) != want {
+			t.Errorf("to %s: want %t", to, want)
+		}
+	}
 }
 
 func TestGoAPI(t *testing.T) {

@@ -26,7 +26,7 @@ var described = regexp.MustCompile(`(?s)"(pegasus_[a-z0-9_]+)",\s*(?:Help:\s*)?"
 func known(t *testing.T) map[string]string {
 	t.Helper()
 	found := map[string]string{}
-	for _, dir := range []string{"core", "cmd"} {
+	for _, dir := range []string{"core", "cmd", "internal"} {
 		err := filepath.WalkDir(filepath.Join(root, dir), func(path string, entry fs.DirEntry, err error) error {
 			if err != nil || entry.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err
