@@ -38,7 +38,9 @@ func files(t *testing.T, pattern string) map[string]string {
 	return found
 }
 
-func pages(t *testing.T) map[string]string { return files(t, `^(README|CHANGELOG|SECURITY|docs/.*)\.md$`) }
+func pages(t *testing.T) map[string]string {
+	return files(t, `^(README|CHANGELOG|SECURITY|docs/.*)\.md$`)
+}
 
 func read(t *testing.T, name string) string {
 	t.Helper()
