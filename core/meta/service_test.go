@@ -338,8 +338,8 @@ func TestOtherIdentityDoesNotLead(t *testing.T) {
 	c.step(3 * time.Second)
 	var resp wire.ClusterInfoResponse
 	c.call(wire.RPCClusterInfo, &wire.ClusterInfoRequest{}, &resp)
-	if resp.Err != wire.ErrServiceNotActive || c.store.writes != writes || !strings.Contains(s.trouble, "correct cluster.name and cluster.id") {
-		t.Errorf("%s, %d writes, trouble %q", resp.Err, c.store.writes-writes, s.trouble)
+	if resp.Err != wire.ErrServiceNotActive || c.store.writes != writes || !strings.Contains(fmt.Sprint(s.trouble.Load()), "correct cluster.name and cluster.id") {
+		t.Errorf("%s, %d writes, trouble %q", resp.Err, c.store.writes-writes, fmt.Sprint(s.trouble.Load()))
 	}
 }
 
@@ -351,8 +351,8 @@ func TestNewerRowsAreNotSkipped(t *testing.T) {
 		c.store.rows[string(rowKey(name))] = []byte(value)
 		c.store.elect(2)
 		c.step(2 * time.Second)
-		if s := c.metas[2]; s.lead != nil || !strings.Contains(s.trouble, name) {
-			t.Errorf("%s: leads %t, trouble %q", name, s.lead != nil, s.trouble)
+		if s := c.metas[2]; s.lead != nil || !strings.Contains(fmt.Sprint(s.trouble.Load()), name) {
+			t.Errorf("%s: leads %t, trouble %q", name, s.lead != nil, fmt.Sprint(s.trouble.Load()))
 		}
 	}
 }
