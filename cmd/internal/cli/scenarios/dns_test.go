@@ -3,20 +3,33 @@ package scenarios
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
 	"log"
 	"net"
 	"net/netip"
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
 )
 
 // zone maps a host name to its netip.Addr. No other name resolves in this process.
 var zone sync.Map
 
+// publish returns when the name resolves to ip. The nodes share this process's resolver, which joins
+// concurrent lookups: a node that starts sooner can get the old answer, and on loopback bind to it.
 func publish(t *testing.T, name, ip string) {
+	t.Helper()
 	zone.Store(name, netip.MustParseAddr(ip))
 	t.Cleanup(func() { zone.Delete(name) })
+	clitest.Eventually(t, name+" at "+ip, func(context.Context) error {
+		addr, err := net.ResolveTCPAddr("tcp", name+":0")
+		if err == nil && addr.IP.String() != ip {
+			err = fmt.Errorf("it is at %s", addr.IP)
+		}
+		return err
+	})
 }
 
 func TestMain(m *testing.M) {
