@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 const tableWithFeed = `{"id":1,"partition_count":1,"streams":[{"name":"feed/a","generation":1,"feed":{"name":"a","snapshot":true}}]}`
@@ -107,10 +108,10 @@ func TestLoadBecomesABackfill(t *testing.T) {
 
 	s.Progress.Backfill = stream.Cursor{Number: 1, Next: "\x00\xff"}
 	g.ConfirmStream(s.Name, s.Generation, s.Progress)
-	waitFor(t, "the cursor", func() bool { return state(t, g, "feed/a").Progress == s.Progress })
+	testenv.Await(t, "the cursor", func() bool { return state(t, g, "feed/a").Progress == s.Progress })
 	c.nodes[0].stop()
 	c.nodes[0].start()
-	waitFor(t, "the cursor after a restart", func() bool {
+	testenv.Await(t, "the cursor after a restart", func() bool {
 		got := state(t, c.leader(), "feed/a")
 		return got.Progress == s.Progress && reflect.DeepEqual(got.ChangeFeed, &stream.ChangeFeed{Begun: true, Backfills: want[1:]})
 	})
@@ -122,7 +123,7 @@ func TestSplitHandsTheBackfillToTheChild(t *testing.T) {
 	setTable(t, g, tableWithFeed)
 	progress := state(t, g, "feed/a").Progress
 	progress.Backfill.Next = "\x00\x03"
-	waitFor(t, "the cursor", func() bool {
+	testenv.Await(t, "the cursor", func() bool {
 		g = s.parent.leader()
 		g.ConfirmStream("feed/a", 1, progress)
 		return state(t, g, "feed/a").Progress == progress
@@ -145,7 +146,7 @@ func TestStoppedFeedRetainsNoLog(t *testing.T) {
 	c := newTruncating(t, 1, 1, tableWithFeed)
 	g := c.leader()
 	g.GiveUpStream("feed/a", 1, g.Status().Applied+1, "a test")
-	waitFor(t, "the gap", func() bool { s := state(t, g, "feed/a"); return s.Stopped() })
+	testenv.Await(t, "the gap", func() bool { s := state(t, g, "feed/a"); return s.Stopped() })
 	if held := g.meta.Load().streams.held(); held != noHold {
 		t.Errorf("the log is retained after entry %d", held)
 	}
@@ -161,7 +162,7 @@ func TestFeedProgressOfAnEarlierTermIsVoid(t *testing.T) {
 	before, index := state(t, g, "feed/a"), put(g, key(0), "v").Index
 	sent := stream.Progress{Sent: place1(index), Scanned: index}
 	g.ConfirmFeed(term-1, "feed/a", 1, sent)
-	waitFor(t, "two ticks", func() bool { return g.Status().Applied >= index+2 })
+	testenv.Await(t, "two ticks", func() bool { return g.Status().Applied >= index+2 })
 	if got := g.FeedProgress(term, state(t, g, "feed/a")); got != before.Progress {
 		t.Fatalf("progress %+v, want %+v", got, before.Progress)
 	}
@@ -205,7 +206,7 @@ func TestResyncContinuesTheLogOfAFeed(t *testing.T) {
 	before := state(t, g, "feed/a").Progress
 	before.Backfill, before.Receipt = stream.Cursor{Number: 1}, stream.Receipt{Cluster: "k", Topic: "t", End: 9, After: 7, Sum: 5}
 	g.ConfirmStream("feed/a", 1, before)
-	waitFor(t, "the receipt", func() bool { return state(t, g, "feed/a").Progress == before })
+	testenv.Await(t, "the receipt", func() bool { return state(t, g, "feed/a").Progress == before })
 	const stored = `"receipt":{"cluster":"k","topic":"t","end":9,"after":7,"sum":5}`
 	if text := encodeStream(state(t, g, "feed/a")); !strings.Contains(string(text), stored) {
 		t.Errorf("stored as %s, want %s in it", text, stored)
@@ -221,7 +222,7 @@ func TestResyncContinuesTheLogOfAFeed(t *testing.T) {
 		t.Errorf("a partition that has its log skipped to %+v", s.Progress)
 	}
 	g.GiveUpStream("feed/a", 3, math.MaxUint64, "a test")
-	waitFor(t, "the gap", func() bool { s := state(t, g, "feed/a"); return s.Stopped() })
+	testenv.Await(t, "the gap", func() bool { s := state(t, g, "feed/a"); return s.Stopped() })
 	if s = resync(4, "continue"); !s.Stopped() {
 		t.Error("a loss that nobody has accepted was passed")
 	}

@@ -12,16 +12,16 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/vfs"
+	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/goleak"
 	"google.golang.org/protobuf/proto"
-
-	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/transport"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -232,7 +232,7 @@ func (c *cluster) create(voters int) {
 	}
 	for i := range slices.Backward(members) { // the first one stands for election at once: the others must be there to vote
 		var err error
-		waitFor(c.t, "room in the log's queue", func() bool { // whoever has replicas made asks again where a node is busy
+		testenv.Await(c.t, "room in the log's queue", func() bool { // whoever has replicas made asks again where a node is busy
 			err = c.nodes[i].host.Create(Spec{
 				ID: keys.ReplicaID{Partition: c.p, Member: uint64(i + 1)}, Initial: members, Table: []byte(c.table), Campaign: i == 0,
 			})
@@ -247,7 +247,7 @@ func (c *cluster) create(voters int) {
 func (c *cluster) leader() *Group {
 	c.t.Helper()
 	var found *Group
-	waitFor(c.t, "a leader that serves", func() bool {
+	testenv.Await(c.t, "a leader that serves", func() bool {
 		for _, n := range c.nodes {
 			if n.stop == nil {
 				continue
@@ -273,17 +273,6 @@ func (c *cluster) nodeOf(g *Group) *node {
 
 // patience ends a test that hangs.
 const patience = 2 * time.Minute
-
-func waitFor(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(patience)
-	for !ok() {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-		time.Sleep(2 * time.Millisecond)
-	}
-}
 
 func key(i int) []byte { return keys.Encode([]byte(fmt.Sprintf("h%d", i)), []byte("s")) }
 

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pegasuskv/pegasus/core/hlc"
-
 	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func logBarrier(g *Group, b Barrier) (Place, error) {
@@ -82,7 +82,7 @@ func TestLeaderStandsAtABarrier(t *testing.T) {
 	for i := range 200 {
 		go func() { written <- put(g, key(i), "after") }()
 	}
-	waitFor(t, "writes to be committed behind the barrier", func() bool { return g.Status().Commit > place.Index })
+	testenv.Await(t, "writes to be committed behind the barrier", func() bool { return g.Status().Commit > place.Index })
 	if v, err := get(g, key(1)); v != "before" || err != nil {
 		t.Fatalf("read %q while the leader stands, error %v", v, err)
 	}
@@ -94,7 +94,7 @@ func TestLeaderStandsAtABarrier(t *testing.T) {
 	}
 	for _, n := range c.nodes {
 		m := n.host.Group(c.p)
-		waitFor(t, "the followers to pass the barrier", func() bool { return m == g || m.applied.Load() > place.Index })
+		testenv.Await(t, "the followers to pass the barrier", func() bool { return m == g || m.applied.Load() > place.Index })
 		if err := m.ReadOld(func(View) error { return nil }); (err == nil) != (m == g) {
 			t.Fatalf("node %d shows what is behind the barrier: %v", n.id, err)
 		}
@@ -112,7 +112,7 @@ func TestLeaderStandsAtABarrier(t *testing.T) {
 	}
 	for _, n := range c.nodes {
 		m := n.host.Group(c.p)
-		waitFor(t, "the checkpoint of every voter", func() bool { _, made, err := m.Checkpoint("a1"); return made && err == nil })
+		testenv.Await(t, "the checkpoint of every voter", func() bool { _, made, err := m.Checkpoint("a1"); return made && err == nil })
 		cp, _, _ := m.Checkpoint("a1")
 		if cp.Place != place {
 			t.Fatalf("node %d has it at %+v, the barrier is at %+v", n.id, cp.Place, place)
@@ -145,7 +145,7 @@ func TestBarrierThatIsNotReleasedOrDoesNotCount(t *testing.T) {
 	if err := confirmed(g, "late"); !errors.Is(err, ErrNotStanding) {
 		t.Fatalf("confirmed after it went on: %v", err)
 	}
-	waitFor(t, "the checkpoint to be removed in time", func() bool { _, _, err := g.Checkpoint("late"); return errors.Is(err, ErrNoCheckpoint) })
+	testenv.Await(t, "the checkpoint to be removed in time", func() bool { _, _, err := g.Checkpoint("late"); return errors.Is(err, ErrNoCheckpoint) })
 
 	if _, err := logBarrier(g, Barrier{Cut: "failed", Hold: MaxHold, Checkpoint: true, Keep: time.Hour}); err != nil {
 		t.Fatal(err)
@@ -154,7 +154,7 @@ func TestBarrierThatIsNotReleasedOrDoesNotCount(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, n := range c.nodes {
-		waitFor(t, "the checkpoints of a cut that does not count to be removed", func() bool {
+		testenv.Await(t, "the checkpoints of a cut that does not count to be removed", func() bool {
 			names, err := n.fs.List(n.host.Group(c.p).dir)
 			return err == nil && len(names) == 2 // CURRENT and db-N
 		})
@@ -184,7 +184,7 @@ func TestLeaderIsReplacedWhileItStands(t *testing.T) {
 			break
 		}
 	}
-	waitFor(t, "another leader", func() bool { return c.leader() != g && g.Status().Role != "leader" })
+	testenv.Await(t, "another leader", func() bool { return c.leader() != g && g.Status().Role != "leader" })
 	<-written
 	if err := confirmed(g, "a"); !errors.Is(err, ErrNotStanding) {
 		t.Fatalf("confirmed by who does not lead any more: %v", err)
@@ -210,7 +210,7 @@ func TestCheckpointsAndRestart(t *testing.T) {
 	if err := release(g, "a", true); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the checkpoint", func() bool { _, made, _ := g.Checkpoint("a"); return made })
+	testenv.Await(t, "the checkpoint", func() bool { _, made, _ := g.Checkpoint("a"); return made })
 	n := c.nodes[0]
 	n.stop()
 	n.start()

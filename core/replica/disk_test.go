@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine/space/spacetest"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/logstore"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // emptyCluster is a cluster whose nodes do not run yet, so that their disks and options can be chosen.
@@ -66,7 +67,7 @@ func TestFullLogQueueIsWaitedFor(t *testing.T) {
 			}
 		})
 	}
-	waitFor(t, "a full queue", func() bool {
+	testenv.Await(t, "a full queue", func() bool {
 		busy := uint64(0)
 		for _, n := range c.nodes {
 			busy += n.log.Stats().Busy
@@ -123,7 +124,7 @@ func TestUnreadableLogQuarantinesItsReplica(t *testing.T) {
 		broken.Store(true) // after the log store has read everything
 	}
 	n.start()
-	waitFor(t, "the replica to be quarantined", func() bool { return n.host.Group(c.p).Failure() != nil })
+	testenv.Await(t, "the replica to be quarantined", func() bool { return n.host.Group(c.p).Failure() != nil })
 	err := n.host.Group(c.p).Failure()
 	if !errors.Is(err, errorfs.ErrInjected) || strings.Contains(err.Error(), "goroutine") {
 		t.Errorf("quarantined because of: %v", err)
@@ -157,7 +158,7 @@ func TestDamagedLogQuarantinesItsReplica(t *testing.T) {
 		first, _ := g.log.FirstIndex()
 		_, _ = g.log.Entries(first, first+50, 1<<30)
 	}
-	waitFor(t, "the replica to be quarantined", func() bool { return errors.Is(g.Failure(), logstore.ErrCorrupt) })
+	testenv.Await(t, "the replica to be quarantined", func() bool { return errors.Is(g.Failure(), logstore.ErrCorrupt) })
 	if st := g.Status(); st.Quarantined == "" || st.Serving {
 		t.Errorf("reported as %+v", st)
 	}
@@ -225,7 +226,7 @@ func TestFullDisk(t *testing.T) {
 			}
 		})
 	}
-	waitFor(t, "the log store to have no room", full.log.Starved)
+	testenv.Await(t, "the log store to have no room", full.log.Starved)
 	if v, err := get(g, key(1000)); v != "before" || err != nil {
 		t.Fatalf("a read on a full disk got %q, %v", v, err)
 	}
@@ -240,7 +241,7 @@ func TestFullDisk(t *testing.T) {
 	if err := g.TransferLeader(heir); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "another leader", func() bool { l := c.leader(); return l != g })
+	testenv.Await(t, "another leader", func() bool { l := c.leader(); return l != g })
 	for i := range 50 {
 		if r := put(c.leader(), key(100+i), strings.Repeat("w", 1000)); r.Err != nil {
 			t.Fatalf("write %d to the next leader: %v", i, r.Err)
@@ -250,7 +251,7 @@ func TestFullDisk(t *testing.T) {
 	disks[full.id].SetRoom(1 << 40)
 	full.host.SetDiskFull(false)
 	want := c.leader().Status().Applied
-	waitFor(t, "the full replica to catch up", func() bool { return g.Status().Applied >= want && !full.log.Starved() })
+	testenv.Await(t, "the full replica to catch up", func() bool { return g.Status().Applied >= want && !full.log.Starved() })
 	for _, n := range c.nodes {
 		if err := errors.Join(n.host.Group(c.p).Failure(), n.log.Err()); err != nil {
 			t.Errorf("node %d: %v", n.id, err)
@@ -293,7 +294,7 @@ func TestEndOnAFullDisk(t *testing.T) {
 			for i := range 100 {
 				writes.Go(func() { put(g, key(i), strings.Repeat("v", 10_000)) })
 			}
-			waitFor(t, "writes to wait for room", func() bool { return g.eng.Starved() && g.log.Bytes() > 900_000 })
+			testenv.Await(t, "writes to wait for room", func() bool { return g.eng.Starved() && g.log.Bytes() > 900_000 })
 			ended := make(chan error, 1)
 			go func() { ended <- end(c.nodes[0], g) }()
 			select {
@@ -375,16 +376,16 @@ func TestFailedSyncOfAReplica(t *testing.T) {
 	}
 	n := c.nodes[0]
 	g := n.host.Group(c.p)
-	waitFor(t, "the write on node 1", func() bool { return g.Status().Applied >= first.Status().Applied })
+	testenv.Await(t, "the write on node 1", func() bool { return g.Status().Applied >= first.Status().Applied })
 	armed.Store(true)
 	if err := g.eng.Flush(); !errors.Is(err, errorfs.ErrInjected) {
 		t.Fatalf("the flush got %v", err)
 	}
-	waitFor(t, "the replica to be quarantined", func() bool { return errors.Is(g.Failure(), errorfs.ErrInjected) })
+	testenv.Await(t, "the replica to be quarantined", func() bool { return errors.Is(g.Failure(), errorfs.ErrInjected) })
 	if st := g.Status(); st.Quarantined == "" || st.Serving {
 		t.Errorf("reported as %+v", st)
 	}
-	waitFor(t, "another leader", func() bool { return c.leader() != g })
+	testenv.Await(t, "another leader", func() bool { return c.leader() != g })
 	if v, err := get(c.leader(), key(1)); v != "v" || err != nil {
 		t.Errorf("the group has %q, %v", v, err)
 	}
@@ -416,7 +417,7 @@ func TestFailedSyncOfTheLog(t *testing.T) {
 	armed.Store(true)
 	for i := range int32(2) {
 		c.p.Index = i
-		waitFor(t, "the replica on node 1 to stop", func() bool {
+		testenv.Await(t, "the replica on node 1 to stop", func() bool {
 			put(c.leader(), key(2), "w") // what becomes of it is not known while the leader stops
 			return errors.Is(n.host.Group(c.p).Failure(), errorfs.ErrInjected)
 		})

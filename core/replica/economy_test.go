@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // TestNoMessageForACommitIndexAlone: a member learns what is committed with the next entries or the next heartbeat. An answer to a heartbeat may
@@ -45,7 +46,7 @@ func TestNoMessageForACommitIndexAlone(t *testing.T) {
 	if f, e := full.Load(), empty.Load(); f < writes || e > 0 {
 		t.Errorf("%d writes: %d messages with entries, %d without", writes, f, e)
 	}
-	waitFor(t, "heartbeats to tell the others of the last write", func() bool {
+	testenv.Await(t, "heartbeats to tell the others of the last write", func() bool {
 		for _, n := range c.nodes { // followers apply what is left over on their own ticks
 			n.host.Tick()
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // P5: a restarted replica behind the gate says nothing, however long others ask it and although the group needs it; once confirmed it
@@ -38,7 +39,7 @@ func TestGatedReplicaIsSilent(t *testing.T) {
 	}
 	// The first node campaigns and nobody answers: several election time-outs pass.
 	first := c.nodes[0].host.Group(c.p)
-	waitFor(t, "the first node to ask for votes again and again", func() bool { return asked.Load() >= 10 })
+	testenv.Await(t, "the first node to ask for votes again and again", func() bool { return asked.Load() >= 10 })
 	if n := said.Load(); n != 0 {
 		t.Fatalf("%d messages left replicas behind the gate", n)
 	}
@@ -47,7 +48,7 @@ func TestGatedReplicaIsSilent(t *testing.T) {
 		t.Fatalf("gated %t, status %+v", second.Gated(), second.Status())
 	}
 	second.Admit()
-	waitFor(t, "two of three to serve", func() bool { return first.Status().Serving || second.Status().Serving })
+	testenv.Await(t, "two of three to serve", func() bool { return first.Status().Serving || second.Status().Serving })
 	if v, err := get(c.leader(), key(1)); v != "before" || err != nil {
 		t.Fatalf("%q %v", v, err)
 	}
@@ -70,7 +71,7 @@ func TestHeldReplicaStops(t *testing.T) {
 	if st := g.Status(); st.Serving || !strings.Contains(st.Quarantined, "set back") || strings.Contains(st.Quarantined, "again") {
 		t.Fatalf("%+v", st)
 	}
-	waitFor(t, "the others to elect", func() bool { l := c.leader(); return l != g && l.Status().Serving })
+	testenv.Await(t, "the others to elect", func() bool { l := c.leader(); return l != g && l.Status().Serving })
 	if v, err := get(c.leader(), key(1)); v != "before" || err != nil {
 		t.Fatalf("%q %v", v, err)
 	}
@@ -123,7 +124,7 @@ func TestRecover(t *testing.T) {
 	if err := g.AddLearner(Member{Number: 9, Node: 9}, g.Status().ConfIndex); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "both in the log", func() bool { st := g.Status(); return st.LastIndex >= st.Applied+2 })
+	testenv.Await(t, "both in the log", func() bool { st := g.Status(); return st.LastIndex >= st.Applied+2 })
 	for _, o := range c.nodes {
 		if o != n {
 			o.stop()
@@ -140,7 +141,7 @@ func TestRecover(t *testing.T) {
 		t.Error("a write that was under way was acknowledged")
 	}
 	alone := c.leader()
-	waitFor(t, "the tail to be applied", func() bool { v, _ := get(alone, key(20)); return v == "v" })
+	testenv.Await(t, "the tail to be applied", func() bool { v, _ := get(alone, key(20)); return v == "v" })
 	for i := range 20 {
 		if v, err := get(alone, key(i)); v != "v" || err != nil {
 			t.Fatalf("row %d: %q %v", i, v, err)
@@ -164,11 +165,11 @@ func TestRecover(t *testing.T) {
 	if err := alone.AddLearner(Member{Number: 4, Node: 4}, alone.Status().ConfIndex); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the learner to be filled and promoted", func() bool {
+	testenv.Await(t, "the learner to be filled and promoted", func() bool {
 		st := alone.Status()
 		return alone.Promote(4, st.ConfIndex) == nil
 	})
-	waitFor(t, "the new voter to know", func() bool { st := fourth.host.Group(c.p).Status(); return st.Role == "follower" && st.Epoch == 1 })
+	testenv.Await(t, "the new voter to know", func() bool { st := fourth.host.Group(c.p).Status(); return st.Role == "follower" && st.Epoch == 1 })
 	n.stop()
 	n.start()
 	if st := n.host.Group(c.p).Status(); st.Epoch != 1 || len(st.Members) != 2 {

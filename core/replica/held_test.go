@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func equalEntries(a, b []stream.LogEntry) bool {
@@ -47,12 +48,12 @@ func TestSnapshotBringsTheHeldLog(t *testing.T) {
 		t.Fatalf("the file is still there: %v", err)
 	}
 	order(t, func() error { return c.leader().TransferLeader(4) })
-	waitFor(t, "the new member to lead", func() bool { _, ok := fed.Serving(); return ok })
+	testenv.Await(t, "the new member to lead", func() bool { _, ok := fed.Serving(); return ok })
 	if s := state(t, fed, "kafka/a"); s.Gap != nil || s.Progress.Scanned != 1 {
 		t.Fatalf("%+v", s)
 	}
 	fed.ConfirmStream("kafka/a", 1, stream.Progress{Sent: place1(upTo), Scanned: upTo})
-	waitFor(t, "the log to be free everywhere", func() bool {
+	testenv.Await(t, "the log to be free everywhere", func() bool {
 		for _, n := range c.nodes {
 			f := n.host.Group(c.p)
 			flush(t, f)
@@ -202,7 +203,7 @@ func TestLogThatDoesNotReachBackIsAGap(t *testing.T) {
 		t.Fatal(r.Err)
 	}
 	c.nodes[0].log.Truncate(g.log, g.applied.Load())
-	waitFor(t, "a gap", func() bool { return state(t, g, "kafka/a").Gap != nil })
+	testenv.Await(t, "a gap", func() bool { return state(t, g, "kafka/a").Gap != nil })
 	if why := state(t, g, "kafka/a").Gap.Reason; !strings.Contains(why, "begins at entry") {
 		t.Fatal(why)
 	}
@@ -298,5 +299,5 @@ func idOf(c *cluster, member uint64) keys.ReplicaID {
 // order repeats an order to the leader until it is taken.
 func order(t *testing.T, give func() error) {
 	t.Helper()
-	waitFor(t, "an order to be taken", func() bool { return give() == nil })
+	testenv.Await(t, "an order to be taken", func() bool { return give() == nil })
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // step waits for what becomes of a step of a load.
@@ -79,7 +80,7 @@ func give(t *testing.T, from, to *Group, id string, f load.File) {
 	if n, err := from.ReadStaged(id, f.XXH64, 0, data); err != nil || n != len(data) {
 		t.Fatalf("%d bytes, %v", n, err)
 	}
-	waitFor(t, "a member to know the load", func() bool { _, ok := to.Load(id); return ok })
+	testenv.Await(t, "a member to know the load", func() bool { _, ok := to.Load(id); return ok })
 	if err := to.StageFile(id, f, bytes.NewReader(data)); err != nil {
 		t.Fatal(err)
 	}
@@ -173,7 +174,7 @@ func TestLoadTakesItsPlaceBetweenWrites(t *testing.T) {
 	c.equalDigests()
 	for _, m := range c.groups() {
 		flush(t, m)
-		waitFor(t, "the staged files to go", func() bool {
+		testenv.Await(t, "the staged files to go", func() bool {
 			return errors.Is(m.staging.complete(&load.State{ID: "l1", Files: []load.File{f}}), load.ErrMissing)
 		})
 	}
@@ -203,7 +204,7 @@ func TestMemberWithoutFilesWaits(t *testing.T) {
 	if r := put(g, key(1), "after"); r.Err != nil {
 		t.Fatal(r.Err)
 	}
-	waitFor(t, "the member to miss the files", func() bool { s, lacks := without.LackingLoad(); return lacks && slices.Contains(s.Files, f) })
+	testenv.Await(t, "the member to miss the files", func() bool { s, lacks := without.LackingLoad(); return lacks && slices.Contains(s.Files, f) })
 	c.nodeOf(g).stop()
 	next := c.leader()
 	if next == without {
@@ -212,7 +213,7 @@ func TestMemberWithoutFilesWaits(t *testing.T) {
 	c.expect(next, 0, "loaded")
 	c.expect(next, 1, "after")
 	give(t, next, without, "l1", f)
-	waitFor(t, "it to catch up", func() bool { return without.applied.Load() >= next.applied.Load() })
+	testenv.Await(t, "it to catch up", func() bool { return without.applied.Load() >= next.applied.Load() })
 	c.nodes[slices.Index(c.nodes, c.nodeOf(next))].stop()
 	for _, n := range c.nodes {
 		if n.stop == nil {
@@ -220,7 +221,7 @@ func TestMemberWithoutFilesWaits(t *testing.T) {
 			break
 		}
 	}
-	waitFor(t, "a leader", func() bool { return c.leader() != nil })
+	testenv.Await(t, "a leader", func() bool { return c.leader() != nil })
 	c.expect(c.leader(), 0, "loaded")
 }
 
@@ -428,7 +429,7 @@ func TestSnapshotCarriesALoad(t *testing.T) {
 		}
 	}
 	flush(t, g)
-	waitFor(t, "the log to be truncated", func() bool { st := g.Status(); return st.FirstIndex > 10 })
+	testenv.Await(t, "the log to be truncated", func() bool { st := g.Status(); return st.FirstIndex > 10 })
 	n := c.nodes[2]
 	if err := n.host.Create(Spec{ID: keys.ReplicaID{Partition: c.p, Member: 3}, Table: []byte(c.table)}); err != nil {
 		t.Fatal(err)
@@ -436,7 +437,7 @@ func TestSnapshotCarriesALoad(t *testing.T) {
 	if err := g.AddLearner(Member{Number: 3, Node: n.id}, g.Status().ConfIndex); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the new member to know the load", func() bool { _, ok := n.host.Group(c.p).Load("l1"); return ok })
+	testenv.Await(t, "the new member to know the load", func() bool { _, ok := n.host.Group(c.p).Load("l1"); return ok })
 	for _, m := range c.groups() {
 		give(t, g, m, "l1", f)
 	}
@@ -547,7 +548,7 @@ func TestIngestIsDurableSoon(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "it to be durable", func() bool {
+	testenv.Await(t, "it to be durable", func() bool {
 		durable, err := g.durableApplied()
 		return err == nil && durable.Index >= s.Index
 	})
@@ -718,7 +719,7 @@ func TestIngestWaitsForRoom(t *testing.T) {
 				_, err := ingest(g, "l1")
 				ingested <- err
 			}()
-			waitFor(t, "two attempts", func() bool { return refused.Load() > 1 })
+			testenv.Await(t, "two attempts", func() bool { return refused.Load() > 1 })
 			if err := g.ReadApplied(func(v View) error {
 				got, _, err := v.Get(key(1))
 				if err == nil && string(got.Data) != before {
@@ -732,7 +733,7 @@ func TestIngestWaitsForRoom(t *testing.T) {
 			if err := errors.Join(<-ingested, g.Failure()); err != nil {
 				t.Fatal(err)
 			}
-			waitFor(t, "its lease", func() bool { return g.Status().Serving }) // there is nobody else who could lead
+			testenv.Await(t, "its lease", func() bool { return g.Status().Serving }) // there is nobody else who could lead
 			expectRows(cl, g, "loaded")
 		})
 	}

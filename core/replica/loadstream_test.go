@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // (S0) While a load is under way nothing is closed at or above its timetag: a cluster that was told so would not take the loaded rows from a seed.
@@ -28,7 +29,7 @@ func TestLoadHoldsClosedTimeBack(t *testing.T) {
 	}
 	tag := startLoad(t, g, "l1")
 	from := g.Status().Applied
-	waitFor(t, "two ticks during the load", func() bool { n, _ := closedAfter(from - 1); return n >= 2 })
+	testenv.Await(t, "two ticks during the load", func() bool { n, _ := closedAfter(from - 1); return n >= 2 })
 	if _, newest := closedAfter(from - 1); newest >= tag.Timestamp() {
 		t.Errorf("%s is closed during a load of timetag %s", newest, tag)
 	}
@@ -40,7 +41,7 @@ func TestLoadHoldsClosedTimeBack(t *testing.T) {
 	if s, err := ingest(g, "l1"); err != nil || s.Phase != load.Ingested {
 		t.Fatalf("%+v %v", s, err)
 	}
-	waitFor(t, "time to be closed again", func() bool { _, newest := closedAfter(from); return newest > tag.Timestamp() })
+	testenv.Await(t, "time to be closed again", func() bool { _, newest := closedAfter(from); return newest > tag.Timestamp() })
 }
 
 // (L4) A partition that follows another cluster's load does not claim to have what that cluster wrote since, takes nothing more of its stream if the

@@ -12,6 +12,8 @@ import (
 
 	"github.com/cockroachdb/pebble/vfs"
 	"github.com/cockroachdb/pebble/vfs/errorfs"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // movable is a group of three with flushed and unflushed rows, and the node of a follower on disk1.
@@ -36,13 +38,13 @@ func movable(t *testing.T, inject func(errorfs.Op, string) error) (*cluster, *no
 }
 
 func (c *cluster) putEventually(i int) {
-	waitFor(c.t, "a write", func() bool { return put(c.leader(), key(i), fmt.Sprint(i)).Err == nil })
+	testenv.Await(c.t, "a write", func() bool { return put(c.leader(), key(i), fmt.Sprint(i)).Err == nil })
 }
 
 // awaitRows waits until a node's replica has the rows 0 to last.
 func (c *cluster) awaitRows(n *node, last int) {
 	c.t.Helper()
-	waitFor(c.t, "the rows", func() bool {
+	testenv.Await(c.t, "the rows", func() bool {
 		g := n.host.Group(c.p)
 		return g != nil && g.ReadApplied(func(v View) error {
 			for i := range last + 1 {
@@ -73,7 +75,7 @@ func TestMoveToAnotherDisk(t *testing.T) {
 	id, last := n.host.Group(c.p).id, 19
 	for _, dir := range []string{"disk2", "disk1"} {
 		n.host.WantMove(id, dir)
-		waitFor(t, "the move", func() bool {
+		testenv.Await(t, "the move", func() bool {
 			last++
 			c.putEventually(last)
 			return n.host.DirOf(id) == dir && len(in(t, n.fs, "disk1"))+len(in(t, n.fs, "disk2")) == 1

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/transport"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // idleGroup returns a group whose members have all applied a write, and tick only when told to.
@@ -24,7 +25,7 @@ func idleGroup(t *testing.T) (c *cluster, leader *Group, followers []*Group) {
 	leader = c.leader()
 	c.mustPut(leader, 0)
 	followers = []*Group{c.nodes[1].host.Group(c.p), c.nodes[2].host.Group(c.p)}
-	waitFor(t, "all members to apply the write", func() bool {
+	testenv.Await(t, "all members to apply the write", func() bool {
 		tickAll(t, c)
 		return !slices.ContainsFunc(followers, func(g *Group) bool { return g.applied.Load() < leader.applied.Load() })
 	})
@@ -43,7 +44,7 @@ func tickAll(t *testing.T, c *cluster) {
 // awaitRounds waits until no member has work.
 func awaitRounds(t *testing.T, c *cluster) {
 	t.Helper()
-	waitFor(t, "raft rounds to end", func() bool {
+	testenv.Await(t, "raft rounds to end", func() bool {
 		return !slices.ContainsFunc(c.nodes, func(n *node) bool {
 			g := n.host.Group(c.p)
 			g.mu.Lock()
@@ -109,7 +110,7 @@ func TestQuietResponseIsAPromise(t *testing.T) {
 	for range election - 1 {
 		tickInRaft(t, c, g)
 	}
-	waitFor(t, "a quiet response", func() bool { _, ok := g.receiveQuietly(1, &beat, running.now()); return ok })
+	testenv.Await(t, "a quiet response", func() bool { _, ok := g.receiveQuietly(1, &beat, running.now()); return ok })
 
 	askForVote := func() uint64 {
 		vote := message(raftpb.MsgVote, 3, 2, term+1)
@@ -142,7 +143,7 @@ func TestQuietResponsesCountForTheQuorum(t *testing.T) {
 		if leader.Status().Role != "leader" {
 			t.Fatalf("stepped down after %d ticks, although a follower answered", i)
 		}
-		waitFor(t, "a quiet response", func() bool { _, ok := leader.receiveQuietly(2, &response, running.now()); return ok })
+		testenv.Await(t, "a quiet response", func() bool { _, ok := leader.receiveQuietly(2, &response, running.now()); return ok })
 		tickInRaft(t, c, leader)
 	}
 }
@@ -151,13 +152,13 @@ func TestQuietLeaderNoticesIsolation(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create(3)
 	old := c.leader()
-	waitFor(t, "the leader to go quiet", func() bool {
+	testenv.Await(t, "the leader to go quiet", func() bool {
 		old.mu.Lock()
 		defer old.mu.Unlock()
 		return old.quiet.checked && old.quiet.settled
 	})
 	node := c.nodeOf(old).id
 	c.net.lose(func(from, to keys.NodeID, _ *raftpb.Message) bool { return from == node || to == node })
-	waitFor(t, "the leader to step down", func() bool { return old.Status().Role != "leader" })
+	testenv.Await(t, "the leader to step down", func() bool { return old.Status().Role != "leader" })
 	c.mustPut(c.leader(), 1)
 }

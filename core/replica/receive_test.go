@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 const linkedTable = `{"id":1,"partition_count":1,"linked":true}`
@@ -347,7 +348,7 @@ func TestProposedPositionIsDroppedAtStepDown(t *testing.T) {
 		}
 	}
 	c.net.lose(nil)
-	waitFor(t, "a leader that has the position", func() bool {
+	testenv.Await(t, "a leader that has the position", func() bool {
 		at, _, _ := c.leader().Position(source)
 		return at == place1(1)
 	})

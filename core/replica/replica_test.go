@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestWriteAndReadOnThreeMembers(t *testing.T) {
@@ -52,7 +53,7 @@ func TestWriteAndReadOnThreeMembers(t *testing.T) {
 func (c *cluster) equalDigests() {
 	c.t.Helper()
 	var index uint64
-	waitFor(c.t, "all members at one index", func() bool {
+	testenv.Await(c.t, "all members at one index", func() bool {
 		index = 0
 		for _, n := range c.nodes {
 			if g := n.host.Group(c.p); n.stop != nil && g != nil {
@@ -243,7 +244,7 @@ func TestLeaderLossElectsAnother(t *testing.T) {
 		t.Fatal(r.Err)
 	}
 	old.start()
-	waitFor(t, "the old member to catch up", func() bool {
+	testenv.Await(t, "the old member to catch up", func() bool {
 		return old.host.Group(c.p).applied.Load() >= g2.applied.Load()
 	})
 	c.equalDigests()
@@ -274,7 +275,7 @@ func TestLeaseEndsWithTransfer(t *testing.T) {
 		t.Fatalf("without a lease: %q %v", v, err)
 	}
 	c.net.lose(nil)
-	waitFor(t, "the hand-over", func() bool { return c.leader() != g })
+	testenv.Await(t, "the hand-over", func() bool { return c.leader() != g })
 }
 
 // TestAbortedTransferFindsAnHeir: raft forgets whom it has heard once in an election time-out. A leader that looks for an heir at such a
@@ -305,7 +306,7 @@ func TestAbortedTransferFindsAnHeir(t *testing.T) {
 	if !none {
 		t.Fatal("raft has not begun to count anew")
 	}
-	waitFor(t, "another leader that serves", func() bool { return !g.Status().Serving && c.leader() != g })
+	testenv.Await(t, "another leader that serves", func() bool { return !g.Status().Serving && c.leader() != g })
 }
 
 func other(g *Group) uint64 {
@@ -329,7 +330,7 @@ func TestLeaseEndsWithoutQuorum(t *testing.T) {
 		c.net.cut[[2]keys.NodeID{o.id, n.id}] = true
 	}
 	c.net.mu.Unlock()
-	waitFor(t, "another leader", func() bool {
+	testenv.Await(t, "another leader", func() bool {
 		for _, o := range c.nodes {
 			if og := o.host.Group(c.p); og != g && og.Status().Serving {
 				if err := g.TryRead(func(View) error { return nil }); err == nil {
@@ -397,7 +398,7 @@ func TestLearnerIsFedBySnapshotPromotedAndOthersRemoved(t *testing.T) {
 	if err := g.AddLearner(Member{Number: 4, Node: fourth.id}, g.Status().ConfIndex); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the learner to be promoted", func() bool {
+	testenv.Await(t, "the learner to be promoted", func() bool {
 		for _, m := range g.Status().Members {
 			if m.Number == 4 && !m.Learner {
 				return true
@@ -415,14 +416,14 @@ func TestLearnerIsFedBySnapshotPromotedAndOthersRemoved(t *testing.T) {
 			victim = m.Number
 		}
 	}
-	waitFor(t, "the removal to be proposed", func() bool {
+	testenv.Await(t, "the removal to be proposed", func() bool {
 		err := g.RemoveMember(victim, g.Status().ConfIndex)
 		if err != nil && !errors.Is(err, ErrStaleOrder) { // the promotion may just be being applied
 			t.Fatal(err)
 		}
 		return err == nil
 	})
-	waitFor(t, "the removal", func() bool { return len(g.Status().Members) == 3 })
+	testenv.Await(t, "the removal", func() bool { return len(g.Status().Members) == 3 })
 	gone := keys.ReplicaID{Partition: c.p, Member: victim}
 	if err := c.nodes[victim-1].host.Remove(gone); err != nil {
 		t.Fatal(err)
@@ -433,7 +434,7 @@ func TestLearnerIsFedBySnapshotPromotedAndOthersRemoved(t *testing.T) {
 	c.equalDigests()
 	fourth.stop()
 	fourth.start()
-	waitFor(t, "the new member after its restart", func() bool { return fourth.host.Group(c.p).applied.Load() >= g.applied.Load() })
+	testenv.Await(t, "the new member after its restart", func() bool { return fourth.host.Group(c.p).applied.Load() >= g.applied.Load() })
 	c.equalDigests()
 }
 
@@ -458,7 +459,7 @@ func TestMemberThatMissedTooMuchGetsASnapshot(t *testing.T) {
 			t.Fatal(r.Err)
 		}
 	}
-	waitFor(t, "the leader's log to be truncated", func() bool {
+	testenv.Await(t, "the leader's log to be truncated", func() bool {
 		if err := g.eng.Flush(); err != nil {
 			t.Fatal(err)
 		}
@@ -467,7 +468,7 @@ func TestMemberThatMissedTooMuchGetsASnapshot(t *testing.T) {
 		return g.Status().FirstIndex > 1000
 	})
 	late.start()
-	waitFor(t, "the late member to catch up", func() bool { return late.host.Group(c.p).applied.Load() >= g.applied.Load() })
+	testenv.Await(t, "the late member to catch up", func() bool { return late.host.Group(c.p).applied.Load() >= g.applied.Load() })
 	c.equalDigests()
 	if r := put(g, key(1), "after"); r.Err != nil {
 		t.Fatal(r.Err)
@@ -493,7 +494,7 @@ func TestStaleEvaluationIsDropped(t *testing.T) {
 		t.Fatal(err)
 	}
 	g.host.wakeRaft(g)
-	waitFor(t, "the entry to be applied", func() bool { return g.applied.Load() > before })
+	testenv.Await(t, "the entry to be applied", func() bool { return g.applied.Load() > before })
 	if v, err := get(g, key(1)); err != nil || v != "right" {
 		t.Fatalf("%q %v", v, err)
 	}
@@ -584,7 +585,7 @@ func TestNoMemberIsRemovedWhenTheRestHasNoMajority(t *testing.T) {
 			alive = f.id.Member
 		}
 	}
-	waitFor(t, "the leader to miss the dead one", func() bool {
+	testenv.Await(t, "the leader to miss the dead one", func() bool {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		return errors.Is(g.quorumWithout(alive), ErrNoQuorum)
@@ -592,7 +593,7 @@ func TestNoMemberIsRemovedWhenTheRestHasNoMajority(t *testing.T) {
 	if err := g.RemoveMember(alive, g.Status().ConfIndex); !errors.Is(err, ErrNoQuorum) {
 		t.Fatalf("remove the last member that is heard: %v", err)
 	}
-	waitFor(t, "the removal of the dead one", func() bool {
+	testenv.Await(t, "the removal of the dead one", func() bool {
 		err := g.RemoveMember(dead, g.Status().ConfIndex)
 		if err != nil && !errors.Is(err, ErrNoQuorum) && !errors.Is(err, ErrStaleOrder) {
 			t.Fatal(err)

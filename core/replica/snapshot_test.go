@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // The log of a snapshot is written by the engine that came with it: the next snapshot leaves that in its place until then.
@@ -63,8 +64,8 @@ func TestLogIsKeptBehindASnapshot(t *testing.T) {
 		return (m.GetType() == raftpb.MsgApp || m.GetType() == raftpb.MsgAppResp) && fed.applied.Load() > 0
 	})
 	order(t, func() error { return g.AddLearner(Member{Number: 2, Node: 2}, g.Status().ConfIndex) })
-	waitFor(t, "the snapshot to arrive", func() bool { return fed.applied.Load() > 0 })
-	waitFor(t, "the transfer to end", func() bool {
+	testenv.Await(t, "the snapshot to arrive", func() bool { return fed.applied.Load() > 0 })
+	testenv.Await(t, "the transfer to end", func() bool {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		if f := g.snaps.feeding; len(f) == 1 && f[0].moved != 0 {
@@ -86,8 +87,8 @@ func TestLogIsKeptBehindASnapshot(t *testing.T) {
 		t.Errorf("the log begins at %d, and the member that was fed ends at %d", first, last)
 	}
 	c.net.lose(nil)
-	waitFor(t, "the member to catch up", func() bool { return fed.applied.Load() >= g.applied.Load() })
-	waitFor(t, "the log to be truncated", func() bool {
+	testenv.Await(t, "the member to catch up", func() bool { return fed.applied.Load() >= g.applied.Load() })
+	testenv.Await(t, "the log to be truncated", func() bool {
 		flush(t, g)
 		first, _ := g.log.FirstIndex()
 		return first > last+1
@@ -141,7 +142,7 @@ func TestSnapshotKnowsTheMemberThatItIsFor(t *testing.T) {
 		t.Fatal(err)
 	}
 	order(t, func() error { return g.AddLearner(Member{Number: 2, Node: 2}, g.Status().ConfIndex) })
-	waitFor(t, "the new member to be fed", func() bool { return c.nodes[1].host.Group(c.p).applied.Load() >= g.applied.Load() })
+	testenv.Await(t, "the new member to be fed", func() bool { return c.nodes[1].host.Group(c.p).applied.Load() >= g.applied.Load() })
 	if _, err := g.host.fs.Stat(old.dir); !isNotExist(err) {
 		t.Errorf("the old checkpoint: %v", err)
 	}

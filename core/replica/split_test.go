@@ -9,6 +9,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 const splitRows = 200
@@ -24,7 +25,7 @@ func newSplitting(t *testing.T) splitting {
 	c.table = `{"id":1,"partition_count":1}`
 	c.create(3)
 	for i := range splitRows {
-		waitFor(t, "a write", func() bool { return put(c.leader(), key(i), fmt.Sprint(i)).Err == nil })
+		testenv.Await(t, "a write", func() bool { return put(c.leader(), key(i), fmt.Sprint(i)).Err == nil })
 	}
 	child := *c
 	child.p.Index = 1
@@ -40,7 +41,7 @@ func newSplitting(t *testing.T) splitting {
 
 // propose repeats a step on the parent's leader until it succeeds.
 func (s splitting) propose(step func(g *Group, done func(error))) {
-	waitFor(s.parent.t, "a step of the split", func() bool {
+	testenv.Await(s.parent.t, "a step of the split", func() bool {
 		done := make(chan error, 1)
 		step(s.parent.leader(), func(err error) { done <- err })
 		return <-done == nil
@@ -64,7 +65,7 @@ func staying(i int) bool { return keys.PartitionOf(keys.RouteHash(key(i)), 2) ==
 func checkRows(t *testing.T, n *node, p keys.PartitionID) {
 	t.Helper()
 	g := n.host.Group(p)
-	waitFor(t, "the split", func() bool { return g.Status().SplitCount == 2 })
+	testenv.Await(t, "the split", func() bool { return g.Status().SplitCount == 2 })
 	for i := range splitRows {
 		v, found, err := g.engineGet(key(i))
 		if err != nil || found != (staying(i) == (p.Index == 0)) || found && string(v.Data) != fmt.Sprint(i) {
@@ -103,7 +104,7 @@ func TestSplitSendsNoRowsAndPurgesAfterTheRelease(t *testing.T) {
 	for _, n := range s.parent.nodes {
 		for _, p := range []keys.PartitionID{s.parent.p, s.child.p} {
 			g := n.host.Group(p)
-			waitFor(t, "the purge", func() bool { return !g.Status().Foreign })
+			testenv.Await(t, "the purge", func() bool { return !g.Status().Foreign })
 			checkRows(t, n, p)
 			if left := storedForeign(t, g); left != 0 {
 				t.Errorf("%s still stores %d foreign rows", g.id, left)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func publishing(streams string) string {
@@ -71,7 +72,7 @@ func TestStreamsStartAndEndWithTheDescriptor(t *testing.T) {
 	}
 	want := g.Streams()
 	for _, n := range c.nodes {
-		waitFor(t, "the streams on all members", func() bool {
+		testenv.Await(t, "the streams on all members", func() bool {
 			got := n.host.Group(c.p).Streams()
 			return len(got) == 1 && got[0] == want[0]
 		})
@@ -112,7 +113,7 @@ func TestTicksCloseTimeAndCarryProgress(t *testing.T) {
 		}
 	}()
 	var last stream.Progress
-	waitFor(t, "three closed timestamps", func() bool {
+	testenv.Await(t, "three closed timestamps", func() bool {
 		n := 0
 		for _, e := range read(t, g, 2) {
 			last = stream.Progress{Sent: place1(e.Index), Scanned: e.Index}
@@ -124,7 +125,7 @@ func TestTicksCloseTimeAndCarryProgress(t *testing.T) {
 	})
 	g.ConfirmStream("kafka/a", 2, stream.Progress{Sent: last.Sent, Scanned: last.Scanned}) // of another generation
 	g.ConfirmStream("kafka/a", 1, last)
-	waitFor(t, "the progress", func() bool { return state(t, g, "kafka/a").Progress == last })
+	testenv.Await(t, "the progress", func() bool { return state(t, g, "kafka/a").Progress == last })
 	close(stop)
 	<-done
 	closed, seen := uint64(0), 0
@@ -159,7 +160,7 @@ func TestTicksCloseTimeAndCarryProgress(t *testing.T) {
 			break
 		}
 	}
-	waitFor(t, "another leader with the progress", func() bool {
+	testenv.Await(t, "another leader with the progress", func() bool {
 		next := c.leader()
 		return next != g && state(t, next, "kafka/a").Progress == last
 	})
@@ -195,7 +196,7 @@ func TestDroppedTableClosesNothing(t *testing.T) {
 	c.create(1)
 	g := c.leader()
 	first := contents(t, g).Closed
-	waitFor(t, "a closed timestamp", func() bool { return contents(t, g).Closed > first })
+	testenv.Await(t, "a closed timestamp", func() bool { return contents(t, g).Closed > first })
 	setTable(t, g, `{"id":1,"partition_count":1,"status":"dropped","streams":[`+oneStream+`]}`)
 	before := contents(t, g).Closed
 	time.Sleep(3 * maintainEvery / 2)
@@ -220,11 +221,11 @@ func TestLogIsHeldForAStream(t *testing.T) {
 	// Confirmed: but a crash would bring back the state that does not know it.
 	upTo := g.applied.Load()
 	g.ConfirmStream("kafka/a", 1, stream.Progress{Sent: place1(upTo), Scanned: upTo})
-	waitFor(t, "the progress", func() bool { return state(t, g, "kafka/a").Progress.Scanned == upTo })
+	testenv.Await(t, "the progress", func() bool { return state(t, g, "kafka/a").Progress.Scanned == upTo })
 	if got := g.streams.heldTo(upTo); got != 1 {
 		t.Fatalf("the state of %d holds the log from %d, want 1", upTo, got)
 	}
-	waitFor(t, "the log to be truncated", func() bool {
+	testenv.Await(t, "the log to be truncated", func() bool {
 		flush(t, g)
 		g.maintain()
 		first, err := g.log.FirstIndex()
@@ -245,7 +246,7 @@ func TestRetentionMakesAGap(t *testing.T) {
 					t.Fatal(r.Err)
 				}
 			}
-			waitFor(t, "a gap", func() bool { return state(t, g, "kafka/a").Gap != nil })
+			testenv.Await(t, "a gap", func() bool { return state(t, g, "kafka/a").Gap != nil })
 			s := state(t, g, "kafka/a")
 			if s.Gap.From != place1(1) || s.Gap.Reason == "" || s.Gap.To.Index < 2 || s.Progress.Sent.Compare(s.Gap.To) < 0 {
 				t.Fatalf("%+v of %+v", s.Gap, s)
@@ -272,12 +273,12 @@ func TestRetentionMakesAGap(t *testing.T) {
 			if gap == nil {
 				t.Fatal("no record after the gap")
 			}
-			waitFor(t, "the stream to hold no more than it may, whatever of the log is still there", func() bool {
+			testenv.Await(t, "the stream to hold no more than it may, whatever of the log is still there", func() bool {
 				return g.LogBytesBehind(state(t, g, "kafka/a").Progress.Scanned) <= leastRetained
 			})
 			for _, n := range c.nodes {
 				f := n.host.Group(c.p)
-				waitFor(t, "the log of every member to be free", func() bool {
+				testenv.Await(t, "the log of every member to be free", func() bool {
 					flush(t, f)
 					first, err := f.log.FirstIndex()
 					return err == nil && first > s.Gap.To.Index
@@ -299,11 +300,11 @@ func TestStreamsFreeAFullDisk(t *testing.T) {
 	g.host.SetDiskFull(true)
 	half := g.applied.Load() / 2
 	g.ConfirmStream("kafka/a", 1, stream.Progress{Sent: place1(half), Scanned: half})
-	waitFor(t, "the progress", func() bool { return state(t, g, "kafka/a").Progress.Scanned == half })
+	testenv.Await(t, "the progress", func() bool { return state(t, g, "kafka/a").Progress.Scanned == half })
 	g.streams.mu.Lock()
 	g.streams.idleSince -= fullNanos
 	g.streams.mu.Unlock()
-	waitFor(t, "a gap", func() bool { return state(t, g, "kafka/a").Gap != nil })
+	testenv.Await(t, "a gap", func() bool { return state(t, g, "kafka/a").Gap != nil })
 }
 
 // With a log archive beside it a stream has no gap: its part of the log is let go, and only that which the archive has. A leader that can't get that back
@@ -320,7 +321,7 @@ func TestRetentionWithAnArchive(t *testing.T) {
 		}
 	}
 	write()
-	waitFor(t, "the log to be let go", func() bool { return state(t, g, "kafka/a").Archived != nil })
+	testenv.Await(t, "the log to be let go", func() bool { return state(t, g, "kafka/a").Archived != nil })
 	s := state(t, g, "kafka/a")
 	entries := read(t, g, 2)
 	first, err := mutation.ParseHeader(entries[slices.IndexFunc(entries, func(e stream.LogEntry) bool { return len(e.Data) > 0 })].Data)
@@ -335,7 +336,7 @@ func TestRetentionWithAnArchive(t *testing.T) {
 	g.ConfirmStream("archive/a", 1, stream.Progress{Sent: place1(half), Scanned: half})
 	for _, n := range c.nodes {
 		f := n.host.Group(c.p)
-		waitFor(t, "the log to be kept for the archive alone", func() bool {
+		testenv.Await(t, "the log to be kept for the archive alone", func() bool {
 			flush(t, f)
 			first, err := f.log.FirstIndex()
 			return err == nil && first == half+1
@@ -343,12 +344,12 @@ func TestRetentionWithAnArchive(t *testing.T) {
 	}
 	// It goes on from where it was, under another leader too.
 	_ = g.TransferLeader(other(g))
-	waitFor(t, "another leader", func() bool { return c.leader() != g })
+	testenv.Await(t, "another leader", func() bool { return c.leader() != g })
 	g = c.leader()
 	g.ConfirmStream("kafka/a", 1, stream.Progress{Sent: place1(3), Scanned: 3})
-	waitFor(t, "the progress", func() bool { return state(t, g, "kafka/a").Progress.Scanned == 3 })
+	testenv.Await(t, "the progress", func() bool { return state(t, g, "kafka/a").Progress.Scanned == 3 })
 	write()
-	waitFor(t, "more to be let go", func() bool { return state(t, g, "kafka/a").Archived.UpTo > s.Archived.UpTo })
+	testenv.Await(t, "more to be let go", func() bool { return state(t, g, "kafka/a").Archived.UpTo > s.Archived.UpTo })
 	if got := state(t, g, "kafka/a"); got.Archived.Since != s.Archived.Since || got.Progress.Scanned != 3 || got.Gap != nil {
 		t.Errorf("%+v of %+v, before %+v", got.Archived, got, s.Archived)
 	}
@@ -366,12 +367,12 @@ func TestRetentionWithAnArchive(t *testing.T) {
 		}
 	}()
 	g.ConfirmStream("kafka/a", 1, stream.Progress{Sent: place1(4), Scanned: 4})
-	waitFor(t, "the progress of a stream whose log is let go again and again", func() bool { return state(t, g, "kafka/a").Progress.Scanned == 4 })
+	testenv.Await(t, "the progress of a stream whose log is let go again and again", func() bool { return state(t, g, "kafka/a").Progress.Scanned == 4 })
 	close(stop)
 	<-done
 	g.GiveUpStream("kafka/a", 1, 4, "late: it has been published")
 	g.GiveUpStream("kafka/a", 1, 5, "the archive lacks it")
-	waitFor(t, "the gap", func() bool { return state(t, g, "kafka/a").Gap != nil })
+	testenv.Await(t, "the gap", func() bool { return state(t, g, "kafka/a").Gap != nil })
 	if got := state(t, g, "kafka/a"); got.Gap.From != place1(4) || got.Gap.Reason != "the archive lacks it" || got.Archived != nil {
 		t.Errorf("%+v of %+v", got.Gap, got)
 	}
@@ -386,7 +387,7 @@ func TestRetentionWithAnArchiveThatHasAGap(t *testing.T) {
 			t.Fatal(r.Err)
 		}
 	}
-	waitFor(t, "a gap", func() bool { return state(t, g, "kafka/a").Gap != nil })
+	testenv.Await(t, "a gap", func() bool { return state(t, g, "kafka/a").Gap != nil })
 	if s := state(t, g, "kafka/a"); s.Archived != nil || state(t, g, "archive/a").Gap == nil {
 		t.Errorf("%+v", g.Streams())
 	}
@@ -547,7 +548,7 @@ func TestStreamGoesOnUnderOtherLeaders(t *testing.T) {
 	for round := range 6 {
 		for i := range 30 {
 			k, v := key(i), strings.Repeat("v", 1+round*100+i)
-			waitFor(t, "a write to be taken", func() bool { return put(c.leader(), k, v).Err == nil })
+			testenv.Await(t, "a write to be taken", func() bool { return put(c.leader(), k, v).Err == nil })
 			want[string(k)] = v
 			if i == 15 {
 				_ = s.publish(c.leader(), "kafka/a")
@@ -562,7 +563,7 @@ func TestStreamGoesOnUnderOtherLeaders(t *testing.T) {
 			n.stop()
 			n.start()
 		default: // the progress is applied, and the log truncated
-			waitFor(t, "a progress", func() bool {
+			testenv.Await(t, "a progress", func() bool {
 				g := c.leader()
 				return s.publish(g, "kafka/a") == nil && state(t, g, "kafka/a").Progress.Scanned > uint64(round*30)
 			})
@@ -571,7 +572,7 @@ func TestStreamGoesOnUnderOtherLeaders(t *testing.T) {
 			}
 		}
 	}
-	waitFor(t, "everything to be published", func() bool {
+	testenv.Await(t, "everything to be published", func() bool {
 		if s.publish(c.leader(), "kafka/a") != nil {
 			return false
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/transport"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // addLearner adds node 2 to the group that g leads, and returns its replica.
@@ -32,12 +33,12 @@ func TestSnapshotThatDoesNotFitIsRefused(t *testing.T) {
 	})
 	c.create(1)
 	learner := c.addLearner(c.leader())
-	waitFor(t, "the refusal", func() bool { return learner.Status().RefusedBytes > 100 })
+	testenv.Await(t, "the refusal", func() bool { return learner.Status().RefusedBytes > 100 })
 	if learner.applied.Load() > 0 {
 		t.Error("the snapshot was installed")
 	}
 	room.Store(1 << 30)
-	waitFor(t, "the snapshot", func() bool { st := learner.Status(); return st.Applied > 0 && st.RefusedBytes == 0 })
+	testenv.Await(t, "the snapshot", func() bool { st := learner.Status(); return st.Applied > 0 && st.RefusedBytes == 0 })
 }
 
 // endless is a network on which no snapshot transfer ends unless it is aborted.
@@ -87,9 +88,9 @@ func TestUselessTransferIsAborted(t *testing.T) {
 			c.create(1)
 			g := c.leader()
 			c.addLearner(g)
-			waitFor(t, "the transfer", func() bool { return net.began.Load() > 0 })
+			testenv.Await(t, "the transfer", func() bool { return net.began.Load() > 0 })
 			event(c, g)
-			waitFor(t, "the abort", func() bool { return net.cause.Load() != nil })
+			testenv.Await(t, "the abort", func() bool { return net.cause.Load() != nil })
 			if got := *net.cause.Load(); !strings.Contains(got, cause) {
 				t.Errorf("aborted because %s", got)
 			}
@@ -104,9 +105,9 @@ func TestLongTransfersBlockOnlyOtherTables(t *testing.T) {
 		c.p.Table = table
 		c.create(1)
 		g := c.nodes[0].host.Group(c.p)
-		waitFor(t, "a leader", func() bool { return g.Status().Serving })
+		testenv.Await(t, "a leader", func() bool { return g.Status().Serving })
 		learner := c.addLearner(g)
-		waitFor(t, "the transfers", func() bool { return learner.Status().Leader != 0 && net.began.Load() == transfers })
+		testenv.Await(t, "the transfers", func() bool { return learner.Status().Leader != 0 && net.began.Load() == transfers })
 		return g
 	}
 	for table := int32(1); table <= 3; table++ {
@@ -167,7 +168,7 @@ func TestSnapshotsThatRaftNeverSeesAreRemoved(t *testing.T) {
 		g.mu.Unlock()
 		g.host.wakeRaft(g)
 		t.Run(name, func(t *testing.T) {
-			waitFor(t, "the removal", func() bool {
+			testenv.Await(t, "the removal", func() bool {
 				return !slices.ContainsFunc(dirs, func(dir string) bool { _, err := g.host.fs.Stat(dir); return err == nil })
 			})
 		})

@@ -21,9 +21,9 @@ func (l *Linker) receive(job applier.Job) (opts applier.Options, end func(), err
 	if err != nil {
 		return applier.Options{}, nil, err
 	}
-	to := target{in: l.opts.Inbound, table: job.Table, version: l.opts.ClusterVersion}
+	to := Target{In: l.opts.Inbound, Table: job.Table, Version: l.opts.ClusterVersion}
 	if table := l.anyTable(job.Table); table != nil && table.OriginalCount() != job.Shape.Targets {
-		to.partitions = job.Shape.Targets
+		to.Partitions = job.Shape.Targets
 	}
 	group := links.ConsumerGroup(l.opts.Cluster, job.Link) // for Kafka's own tools
 	return applier.Options{
@@ -49,20 +49,20 @@ func stateOf(err error) applier.State {
 	return applier.SourceUnreachable
 }
 
-// target is a table of this cluster, wherever its partitions are led: an applier.Target.
-type target struct {
-	in    *node.Inbound
-	table int32
-	// partitions is the count that rows are routed by, 0 = the table's original one.
-	partitions int32
-	version    func() metaapi.ClusterVersion
+// Target is a table of this cluster, wherever its partitions are led: an applier.Target.
+type Target struct {
+	In    *node.Inbound
+	Table int32
+	// Partitions is the count that rows are routed by, 0 = the table's original one.
+	Partitions int32
+	Version    func() metaapi.ClusterVersion
 }
 
 // Positions implements applier.Target.
-func (t target) Positions(ctx context.Context, source stream.PartitionOf, targets []int32) (map[int32]stream.Stored, error) {
+func (t Target) Positions(ctx context.Context, source stream.PartitionOf, targets []int32) (map[int32]stream.Stored, error) {
 	held := map[int32]stream.Stored{}
 	for _, q := range targets {
-		list, err := t.in.Positions(ctx, keys.PartitionID{Table: t.table, Index: q})
+		list, err := t.In.Positions(ctx, keys.PartitionID{Table: t.Table, Index: q})
 		if err != nil {
 			return nil, err
 		}
@@ -76,17 +76,17 @@ func (t target) Positions(ctx context.Context, source stream.PartitionOf, target
 }
 
 // Apply implements applier.Target.
-func (t target) Apply(ctx context.Context, source stream.PartitionOf, q int32, advances []applier.Advance) []applier.Result {
+func (t Target) Apply(ctx context.Context, source stream.PartitionOf, q int32, advances []applier.Advance) []applier.Result {
 	list := make([]node.Delivery, len(advances))
-	timelines := t.version() >= metaapi.Version3
+	timelines := t.Version() >= metaapi.Version3
 	for i, a := range advances {
-		list[i] = node.Delivery{Source: source, From: a.From, To: a.To, Closed: a.Closed, Batches: a.Batches, Split: a.Split, Partitions: t.partitions}
+		list[i] = node.Delivery{Source: source, From: a.From, To: a.To, Closed: a.Closed, Batches: a.Batches, Split: a.Split, Partitions: t.Partitions}
 		if timelines {
 			list[i].Timelines = a.Timelines
 		}
 	}
 	results := make([]applier.Result, len(list))
-	for i, r := range t.in.Deliver(ctx, keys.PartitionID{Table: t.table, Index: q}, list) {
+	for i, r := range t.In.Deliver(ctx, keys.PartitionID{Table: t.Table, Index: q}, list) {
 		results[i] = applier.Result{Outcome: r.Outcome, Stored: r.Stored, Lost: r.Lost, Samples: r.Samples, Err: applierError(r.Err)}
 	}
 	return results

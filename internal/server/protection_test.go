@@ -12,7 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/server/config"
-	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // withRunningNode runs body once a node of one is ready, and then stops the node.
@@ -25,7 +25,7 @@ func withRunningNode(t *testing.T, cfg config.Server, body func(*Server) error) 
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(ctx) }()
-	err = harness.Eventually(ctx, time.Minute, func(context.Context) error { return s.data.Load().Ready() })
+	err = testenv.Retry(ctx, time.Minute, func(context.Context) error { return s.data.Load().Ready() })
 	if err == nil {
 		err = body(s)
 	}
@@ -41,14 +41,14 @@ func TestBackupFoldersAreRemembered(t *testing.T) {
 	cfg.Cluster.Name, cfg.Node.ID, cfg.Node.DataDir = "one", 1, filepath.Join(t.TempDir(), "data")
 	for _, addr := range []*string{&cfg.Listen.Meta, &cfg.Listen.Data, &cfg.Listen.Peer} {
 		var err error
-		if *addr, err = harness.FreeAddr(); err != nil {
+		if *addr, err = testenv.ReserveAddr(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	cfg.Meta.Members, cfg.Meta.Replicas = []config.Member{{ID: 1, Client: cfg.Listen.Meta, Peer: cfg.Listen.Peer}}, 1
 	ctx := t.Context()
 	remembered := func(s *Server) error {
-		return harness.Eventually(ctx, time.Minute, func(context.Context) error {
+		return testenv.Retry(ctx, time.Minute, func(context.Context) error {
 			if s.meta.BackupFolders()[folder].IsZero() {
 				return fmt.Errorf("%s is not among %v", folder, s.meta.BackupFolders())
 			}
@@ -60,7 +60,7 @@ func TestBackupFoldersAreRemembered(t *testing.T) {
 		if _, err := control.CreateTable(ctx, admin.Create{Name: "users", Partitions: 2}); err != nil {
 			return err
 		}
-		err := harness.Eventually(ctx, time.Minute, func(context.Context) error { // until it is available
+		err := testenv.Retry(ctx, time.Minute, func(context.Context) error { // until it is available
 			_, err := s.meta.Inventory([]string{"users"})
 			return err
 		})

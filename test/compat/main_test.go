@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
@@ -20,6 +21,7 @@ const (
 var binary string
 
 func TestMain(m *testing.M) {
+	testenv.SlowMain()
 	dir, err := os.MkdirTemp("", "pegasus-compat-")
 	if err != nil {
 		log.Panic(err)

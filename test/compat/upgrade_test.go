@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
@@ -103,7 +104,7 @@ func (f *fleet) expect(status int, text, line string) string {
 
 func (f *fleet) await(try func(context.Context) error) {
 	f.t.Helper()
-	must(f.t, harness.Eventually(f.t.Context(), patience, try))
+	must(f.t, testenv.Retry(f.t.Context(), patience, try))
 }
 
 // eventually repeats a command until it succeeds and prints the text.

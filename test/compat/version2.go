@@ -12,7 +12,7 @@ import (
 	"github.com/segmentio/kafka-go"
 
 	"github.com/pegasuskv/pegasus/core/client"
-	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
@@ -135,7 +135,7 @@ feeds:
 
 // awaitFeed returns the values in the feed's topic once they rebuild the rows.
 func awaitFeed(ctx context.Context, broker string, want rows) (values [][]byte, _ error) {
-	err := harness.Eventually(ctx, 2*time.Minute, func(ctx context.Context) error {
+	err := testenv.Retry(ctx, 2*time.Minute, func(ctx context.Context) error {
 		known, err := kafka.LookupPartitions(ctx, "tcp", broker, "pegasus.feed."+feedName)
 		values = nil
 		for _, p := range known {

@@ -15,8 +15,8 @@ import (
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
-	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
 var (
@@ -34,11 +34,11 @@ func (c *fed) published() (total float64) {
 		args = append(args, "-t", fmt.Sprintf("%s:%d:-1", topic, p))
 	}
 	out, err := harness.Output(exec.CommandContext(c.TB.Context(), "kcat", args...))
-	rig.Must(c.TB, err)
+	testenv.Must(c.TB, err)
 	for line := range strings.Lines(string(out)) {
 		words := strings.Fields(line)
 		n, err := strconv.ParseFloat(words[len(words)-1], 64)
-		rig.Must(c.TB, err)
+		testenv.Must(c.TB, err)
 		total += n
 	}
 	return total
@@ -68,7 +68,7 @@ func BenchmarkFeed(b *testing.B) {
 	}()
 	began := time.Now()
 	result, err := bench.Run(writing, bench.Pegasus(c.table), load)
-	rig.Must(b, err)
+	testenv.Must(b, err)
 	rate := c.published() / time.Since(began).Seconds()
 	stop()
 	lags := <-sampled
@@ -83,7 +83,7 @@ func BenchmarkFeed(b *testing.B) {
 	c.await("the feed drains", func(s *admin.LinkSide) bool { return s.Reached.After(end) })
 	rows, began := c.published(), time.Now()
 	c.Pegasus("link", "resync", "changes")
-	rig.Eventually(b, "the snapshot", func(ctx context.Context) error {
+	testenv.Eventually(b, "the snapshot", func(ctx context.Context) error {
 		if n := c.published(); n < 2*rows && retry.Sleep(ctx, 200*time.Millisecond) == nil {
 			return fmt.Errorf("%.0f of %.0f rows", n-rows, rows)
 		}

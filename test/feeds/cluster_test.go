@@ -11,6 +11,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
@@ -35,9 +36,9 @@ func start(tb testing.TB, broker string, partitions int) *fed {
 // file writes a links file whose feed has further settings.
 func (c *fed) file(settings string) string {
 	info, err := c.Admin.Info(c.TB.Context())
-	rig.Must(c.TB, err)
+	testenv.Must(c.TB, err)
 	path := filepath.Join(c.TB.TempDir(), "links.yaml")
-	rig.Must(c.TB, os.WriteFile(path, fmt.Appendf(nil, `clusters:
+	testenv.Must(c.TB, os.WriteFile(path, fmt.Appendf(nil, `clusters:
   - {name: east, id: %d, meta: [%s]}
 kafka:
   - {name: main, brokers: [%q]}
@@ -50,7 +51,7 @@ feeds:
 // await waits until the feed's status satisfies ok.
 func (c *fed) await(what string, ok func(*admin.LinkSide) bool) (status admin.LinkSide) {
 	c.TB.Helper()
-	rig.Eventually(c.TB, what, func(ctx context.Context) error {
+	testenv.Eventually(c.TB, what, func(ctx context.Context) error {
 		f, err := c.Admin.Feed(ctx, "changes")
 		if status = f.Out; err == nil && !ok(&status) {
 			err = fmt.Errorf("states %v, lag %d ms, worst %+v", status.States, status.LagMS, status.Worst)
@@ -71,7 +72,7 @@ func (c *fed) drain() (r *replay) {
 	status := c.await("the feed catches up", func(s *admin.LinkSide) bool {
 		return s.State == admin.LinkRunning && s.Reached.After(now)
 	})
-	rig.Eventually(c.TB, "resolved timestamps", func(ctx context.Context) error {
+	testenv.Eventually(c.TB, "resolved timestamps", func(ctx context.Context) error {
 		messages, err := readTopic(ctx, c.broker, topic)
 		if r = consume(messages, status.Generation); err == nil && r.resolvedTo() < now.UnixMicro() {
 			err = fmt.Errorf("resolved %v, want %d", r.resolved, now.UnixMicro())
@@ -84,7 +85,7 @@ func (c *fed) drain() (r *replay) {
 func (c *fed) scan() map[string]string {
 	rows := map[string]string{}
 	for r, err := range c.table.ScanAll(c.TB.Context(), client.ScanOptions{}) {
-		rig.Must(c.TB, err)
+		testenv.Must(c.TB, err)
 		rows[string(r.HashKey)+"/"+string(r.SortKey)] = string(r.Value)
 	}
 	return rows
@@ -96,5 +97,5 @@ func (c *fed) fill(prefix string, hashKeys int, value string, opts ...client.Wri
 	for i := range hashKeys * 10 {
 		rows = append(rows, client.Row{HashKey: fmt.Append(nil, prefix, i/10), SortKey: fmt.Append(nil, i%10), Value: []byte(value)})
 	}
-	rig.Must(c.TB, c.table.BatchSet(c.TB.Context(), rows, opts...))
+	testenv.Must(c.TB, c.table.BatchSet(c.TB.Context(), rows, opts...))
 }

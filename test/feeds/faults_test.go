@@ -24,8 +24,8 @@ import (
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
-	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
 var rounds = flag.Int("feed.rounds", 1, "how often a node and the broker are killed after the split")
@@ -49,20 +49,20 @@ func TestSparkRebuildsTheTableUnderFaults(t *testing.T) {
 	finishSpark := startSpark(t, c.broker)
 
 	// Without the broker, the parents cannot publish the load or pass their splits.
-	rig.Must(t, broker.Kill())
+	testenv.Must(t, broker.Kill())
 	c.Pegasus("link", "apply", "--no-kafka-check", "-f", c.file(settings))
 	c.bulkLoad()
 	c.split(4)
 	c.await("the children wait", func(s *admin.LinkSide) bool {
 		return s.States[stream.StateWaiting] == 2 && s.States[stream.StateFailing] == 2
 	})
-	rig.Must(t, broker.Start())
+	testenv.Must(t, broker.Start())
 	status = c.await("the feed recovers", inState(admin.LinkRunning))
 
 	for round := range *rounds {
 		// The request of a frozen leader waits in the frozen broker's socket while a successor is elected.
 		leader := c.Nodes[status.Reports[round%4].Node-1]
-		rig.Must(t, broker.Pause())
+		testenv.Must(t, broker.Pause())
 		c.await("a backlog", func(s *admin.LinkSide) bool { return s.BehindEntries > 0 && s.LagMS > 1500 })
 		leader.Pause()
 		c.await("a successor", func(s *admin.LinkSide) bool {
@@ -70,10 +70,10 @@ func TestSparkRebuildsTheTableUnderFaults(t *testing.T) {
 			return node != 0 && node != uint32(leader.ID)
 		})
 		if round%2 == 0 {
-			rig.Must(t, broker.Resume())
+			testenv.Must(t, broker.Resume())
 		} else {
-			rig.Must(t, broker.Kill())
-			rig.Must(t, broker.Start())
+			testenv.Must(t, broker.Kill())
+			testenv.Must(t, broker.Start())
 		}
 		leader.Resume()
 		status = c.await("the feed recovers", inState(admin.LinkRunning))
@@ -82,7 +82,7 @@ func TestSparkRebuildsTheTableUnderFaults(t *testing.T) {
 	}
 	acked := stopWriters()
 	var r *replay
-	rig.Eventually(t, "the deletes of the expired rows", func(context.Context) error {
+	testenv.Eventually(t, "the deletes of the expired rows", func(context.Context) error {
 		c.Pegasus("table", "compact", "users", "--wait") // removes those that expired a minute ago
 		if r = c.drain(); slices.Contains(slices.Collect(maps.Values(r.rows)), "lived") {
 			return errors.New("some have not arrived")
@@ -108,8 +108,8 @@ func TestSparkRebuildsTheTableUnderFaults(t *testing.T) {
 func (c *fed) restart(id uint32) {
 	n := c.Nodes[id-1]
 	n.Kill()
-	rig.Must(c.TB, n.Start())
-	rig.Eventually(c.TB, "a node restarts", n.AwaitReady)
+	testenv.Must(c.TB, n.Start())
+	testenv.Eventually(c.TB, "a node restarts", n.AwaitReady)
 }
 
 // bulkLoad adds rows, and replaces some that the snapshot may have published.
@@ -119,13 +119,13 @@ func (c *fed) bulkLoad() {
 		text = fmt.Appendf(text, "loaded%d,,loaded\nold%[1]d,0,loaded\n", i)
 	}
 	input, dataset := filepath.Join(dir, "rows.csv"), "file://"+filepath.Join(dir, "set")
-	rig.Must(c.TB, os.WriteFile(input, text, 0o644))
+	testenv.Must(c.TB, os.WriteFile(input, text, 0o644))
 	c.Pegasus("bulkload", "build", "--input", input, "--table", "users", "--to", dataset)
 	c.Pegasus("bulkload", "start", dataset, "--table", "users", "--wait")
 }
 
 func (c *fed) split(partitions int) {
-	rig.Eventually(c.TB, "a table that can be split", func(ctx context.Context) error {
+	testenv.Eventually(c.TB, "a table that can be split", func(ctx context.Context) error {
 		_, err := c.Admin.PlanSplit(ctx, "users", partitions)
 		return err
 	})
@@ -168,9 +168,9 @@ func startSpark(t *testing.T, broker string) (finish func() map[string]string) {
 	dir := t.TempDir()
 	_, err := harness.Output(exec.CommandContext(t.Context(), "mvn", "-q", "-B", "-ntp", "-f", project+"/pom.xml", "compile",
 		"org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath", "-Dmdep.outputFile="+dir+"/classpath"))
-	rig.Must(t, err)
+	testenv.Must(t, err)
 	jars, err := os.ReadFile(dir + "/classpath")
-	rig.Must(t, err)
+	testenv.Must(t, err)
 	job := exec.CommandContext(t.Context(), "java", "-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
 		"--add-opens=java.base/sun.nio.ch=ALL-UNNAMED", "--add-opens=java.base/java.nio=ALL-UNNAMED", "-Djava.io.tmpdir="+dir,
 		"-Dspark.master=local[2]", "-Dspark.log.level=WARN", "-Dspark.ui.enabled=false", "-Dspark.sql.shuffle.partitions=1",
@@ -178,7 +178,7 @@ func startSpark(t *testing.T, broker string) (finish func() map[string]string) {
 		"io.github.pegasuskv.examples.RebuildTable", broker, topic, dir+"/table")
 	job.Env = append(os.Environ(), "SPARK_LOCAL_IP=127.0.0.1")
 	log, err := os.Create(dir + "/log")
-	rig.Must(t, err)
+	testenv.Must(t, err)
 	defer log.Close()
 	job.Stdout, job.Stderr = log, log
 	output := func() string {
@@ -186,11 +186,11 @@ func startSpark(t *testing.T, broker string) (finish func() map[string]string) {
 		return string(text[max(0, len(text)-8000):])
 	}
 	input, err := job.StdinPipe()
-	rig.Must(t, err)
-	rig.Must(t, job.Start())
+	testenv.Must(t, err)
+	testenv.Must(t, job.Start())
 	wait := sync.OnceValue(job.Wait)
 	t.Cleanup(func() { _ = wait() }) // the test's context has killed it
-	rig.Eventually(t, "Spark follows the topic", func(context.Context) error {
+	testenv.Eventually(t, "Spark follows the topic", func(context.Context) error {
 		if text := output(); !strings.Contains(text, "following "+topic) {
 			return errors.New(text)
 		}
@@ -198,8 +198,8 @@ func startSpark(t *testing.T, broker string) (finish func() map[string]string) {
 	})
 
 	return func() map[string]string {
-		rig.Must(t, input.Close())
-		limit := time.AfterFunc(rig.Patience, func() { _ = job.Process.Kill() })
+		testenv.Must(t, input.Close())
+		limit := time.AfterFunc(testenv.Patience, func() { _ = job.Process.Kill() })
 		defer limit.Stop()
 		if err := wait(); err != nil {
 			t.Fatalf("Spark: %v\n%s", err, output())
@@ -211,14 +211,14 @@ func startSpark(t *testing.T, broker string) (finish func() map[string]string) {
 			t.Fatalf("Spark wrote %v: %v", parts, err)
 		}
 		data, err := os.ReadFile(parts[0])
-		rig.Must(t, err)
+		testenv.Must(t, err)
 		rows := map[string]string{}
 		for d := json.NewDecoder(bytes.NewReader(data)); ; {
 			var r row
 			if err := d.Decode(&r); err == io.EOF {
 				return rows
 			} else {
-				rig.Must(t, err)
+				testenv.Must(t, err)
 			}
 			rows[r.key()] = r.Value
 		}

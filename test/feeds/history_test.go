@@ -11,13 +11,13 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/testenv/rig"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // (stream.F7, F8) The topic must rebuild the table whenever the feed runs.
 func TestFeedKeepsDeletesAndNoticesARollback(t *testing.T) {
 	kafka, err := embedded.Start(embedded.Options{})
-	rig.Must(t, err)
+	testenv.Must(t, err)
 	defer kafka.Close()
 	c := start(t, kafka.Addresses[0], 2)
 	c.fill("row", 2, "first")
@@ -26,7 +26,7 @@ func TestFeedKeepsDeletesAndNoticesARollback(t *testing.T) {
 
 	c.Pegasus("link", "pause", "changes")
 	c.await("the pause", inState(admin.LinkPaused))
-	rig.Must(t, c.table.Delete(t.Context(), []byte("row0"), []byte("0")))
+	testenv.Must(t, c.table.Delete(t.Context(), []byte("row0"), []byte("0")))
 	c.expect(0, "pending changes are still published", "link", "resync", "changes")
 	r := c.drain()
 	if report(t, "after a resync", differences(r.rows, c.scan())); r.ops["d"] == 0 {
@@ -39,11 +39,11 @@ func TestFeedKeepsDeletesAndNoticesARollback(t *testing.T) {
 			n.Kill()
 		}
 		for _, n := range c.Nodes {
-			rig.Must(t, meanwhile(n.DataDir, filepath.Join(images, strconv.Itoa(n.ID))))
-			rig.Must(t, n.Start())
+			testenv.Must(t, meanwhile(n.DataDir, filepath.Join(images, strconv.Itoa(n.ID))))
+			testenv.Must(t, n.Start())
 		}
 		for _, n := range c.Nodes {
-			rig.Eventually(t, "a node restarts", n.AwaitReady)
+			testenv.Eventually(t, "a node restarts", n.AwaitReady)
 		}
 	}
 	restart(func(dir, image string) error { return os.CopyFS(image, os.DirFS(dir)) })
@@ -55,7 +55,7 @@ func TestFeedKeepsDeletesAndNoticesARollback(t *testing.T) {
 	stopped := c.await("the feed stops", inState(stream.StateStopped))
 	c.expect(10, "the cluster was put back to an earlier state", "link", "status", "changes")
 	messages, err := readTopic(t.Context(), c.broker, topic)
-	rig.Must(t, err)
+	testenv.Must(t, err)
 	for p, at := range consume(messages, stopped.Generation).resolved {
 		if at.Micros > rolledBack.UnixMicro() {
 			t.Errorf("partition %d has published a resolved timestamp after the rollback", p)
@@ -64,7 +64,7 @@ func TestFeedKeepsDeletesAndNoticesARollback(t *testing.T) {
 	c.cure()
 	report(t, "after the rollback", differences(c.drain().rows, c.scan()))
 
-	rig.Must(t, kafka.Cluster.DeleteTopic(topic))
+	testenv.Must(t, kafka.Cluster.DeleteTopic(topic))
 	c.await("the feed misses its topic", inState(stream.StateFailing))
 	c.cure()
 	report(t, "in a new topic", differences(c.drain().rows, c.scan()))

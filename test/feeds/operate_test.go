@@ -11,7 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/testenv/rig"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // expect runs a command, and checks its exit status and that it prints want.
@@ -41,7 +41,7 @@ func (c *fed) cure() {
 
 func TestFeedStopsAtAGapUntilItIsResynced(t *testing.T) {
 	kafka, err := embedded.Start(embedded.Options{})
-	rig.Must(t, err)
+	testenv.Must(t, err)
 	defer kafka.Close()
 	c := start(t, kafka.Addresses[0], 2)
 	c.fill("before", 1, "not in the feed")
@@ -84,7 +84,7 @@ func TestFeedStopsAtAGapUntilItIsResynced(t *testing.T) {
 	report(t, "order", r.faults)
 	report(t, "after the resync", differences(r.rows, c.scan()))
 	messages, err := readTopic(t.Context(), c.broker, topic)
-	rig.Must(t, err)
+	testenv.Must(t, err)
 	report(t, "the stopped generation", differences(consume(messages, stopped.Generation).rows, first.rows))
 
 	dir := t.TempDir()

@@ -3,10 +3,11 @@ package growth
 import (
 	"testing"
 
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
-var must, eventually = rig.Must, rig.Eventually
+var must, eventually = testenv.Must, testenv.Eventually
 
 func TestMain(m *testing.M) { rig.Main(m) }
 

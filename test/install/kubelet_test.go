@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
@@ -120,7 +121,7 @@ func (k *kubelet) run(ctx context.Context, p pod) error {
 	if err != nil {
 		return err
 	}
-	err = harness.Eventually(ctx, time.Minute, func(context.Context) error {
+	err = testenv.Retry(ctx, time.Minute, func(context.Context) error {
 		if log, _ := os.ReadFile(h.dir + "/log"); len(log) == 0 {
 			return fmt.Errorf("%s has logged nothing", name)
 		}

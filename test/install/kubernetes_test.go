@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/security/pki"
-	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/test/internal/script"
 )
 
@@ -60,7 +60,7 @@ func startKubernetes(t *testing.T, shell *script.Shell, dir string) *kubernetes 
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca.PEM().Cert)
 	k := &kubernetes{&http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}}}
-	must(t, harness.Eventually(t.Context(), 2*time.Minute, func(ctx context.Context) error { return k.call(ctx, "GET", "", nil, nil) }))
+	must(t, testenv.Retry(t.Context(), 2*time.Minute, func(ctx context.Context) error { return k.call(ctx, "GET", "", nil, nil) }))
 	sh(t, shell, "cd .kube; kube-controller-manager --kubeconfig config --secure-port 0 --leader-elect=false"+
 		" --controllers statefulset,disruption,serviceaccount >controllers.log 2>&1 &",
 		"kubectl label namespace default pod-security.kubernetes.io/enforce=restricted")

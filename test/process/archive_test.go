@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // The log of a table is archived while a node dies, rows are loaded, others deleted by mistake, and the table comes back as it was in the moment before: as
@@ -36,7 +37,7 @@ func TestArchiveWithProcesses(t *testing.T) {
 		t.Helper()
 		for n := from; n < to; n++ {
 			key := fmt.Appendf(nil, "user%04d", n)
-			eventually(t, "a write", func(ctx context.Context) error {
+			testenv.Eventually(t, "a write", func(ctx context.Context) error {
 				if value == "" {
 					return users.Delete(ctx, key, []byte("s"))
 				}
@@ -71,7 +72,7 @@ func TestArchiveWithProcesses(t *testing.T) {
 	nodes[1].start()
 	written := time.Now() // the clocks of the nodes are those of one machine
 	at := ""
-	eventually(t, "a cut behind the last write to get into the archive", func(context.Context) error {
+	testenv.Eventually(t, "a cut behind the last write to get into the archive", func(context.Context) error {
 		var stdout, stderr bytes.Buffer
 		at = time.Now().Add(-3 * time.Second).UTC().Format(time.RFC3339Nano)
 		line := "--meta " + strings.Join(metas, ",") + " restore start --table back --source users --dry-run -o json --from " + folder + " --at " + at
@@ -100,7 +101,7 @@ func TestArchiveWithProcesses(t *testing.T) {
 	check := func(name string) {
 		t.Helper()
 		var table *client.Table
-		eventually(t, "table "+name, func(ctx context.Context) (err error) {
+		testenv.Eventually(t, "table "+name, func(ctx context.Context) (err error) {
 			table, err = c.Table(ctx, name)
 			return err
 		})
@@ -125,7 +126,7 @@ func TestArchiveWithProcesses(t *testing.T) {
 	if text := pegasus(exitFailed, "restore start --table back2 --source users --wait --from "+folder+" --at 2100-01-01T00:00:00Z"); !strings.Contains(text, "the log archive ends at") {
 		t.Error(text)
 	}
-	eventually(t, "the archive to run everywhere", func(context.Context) error {
+	testenv.Eventually(t, "the archive to run everywhere", func(context.Context) error {
 		var stdout, stderr bytes.Buffer
 		if code := run(t.Context(), []string{"--meta", strings.Join(metas, ","), "archive", "status"}, &stdout, &stderr); code != exitOK {
 			return errors.New(stdout.String() + stderr.String())
@@ -133,7 +134,7 @@ func TestArchiveWithProcesses(t *testing.T) {
 		t.Log("report:\n" + stdout.String())
 		return nil
 	})
-	eventually(t, "periodic consistent cuts", func(ctx context.Context) error {
+	testenv.Eventually(t, "periodic consistent cuts", func(ctx context.Context) error {
 		for _, p := range nodes { // one of them leads the control plane
 			if n := metric(ctx, p.Data, `pegasus_cuts_total\{counted="true",table="\d+"\}`); n != "" && n != "0" {
 				t.Logf("report: %s cuts counted since the control plane has its leader, writes have waited %s s for them", n, metric(ctx, p.Data, `pegasus_cut_pause_seconds_total\{table="\d+"\}`))

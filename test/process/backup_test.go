@@ -23,6 +23,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // writer writes numbered rows, one after the other, and remembers how far it is.
@@ -102,7 +103,7 @@ func TestBackupWithProcesses(t *testing.T) {
 		writers = append(writers, w)
 		wg.Go(func() { w.run(ctx, t) })
 	}
-	eventually(t, "some rows", func(context.Context) error {
+	testenv.Eventually(t, "some rows", func(context.Context) error {
 		if a, b := writers[0].acked.Load(), writers[1].acked.Load(); min(a, b) < 300 {
 			return fmt.Errorf("%d and %d", a, b)
 		}
@@ -133,7 +134,7 @@ func TestBackupWithProcesses(t *testing.T) {
 			return nil
 		}
 	}
-	eventually(t, "the cut", at(func() bool { return j.State == "storing" && j.Completed > 0 }))
+	testenv.Eventually(t, "the cut", at(func() bool { return j.State == "storing" && j.Completed > 0 }))
 	after := []int64{writers[0].begun.Load(), writers[1].begun.Load()}
 	pauseMidBlock(t, hdfs)
 	succeed(t, hdfs.DataNodes[0].Kill())
@@ -154,12 +155,12 @@ func TestBackupWithProcesses(t *testing.T) {
 	pauseMidBlock(t, hdfs)
 	succeed(t, hdfs.NameNode.Kill())
 	succeed(t, hdfs.DataNodes[0].Resume())
-	if eventually(t, "the job", at(func() bool { return true })); j.Ended() {
+	if testenv.Eventually(t, "the job", at(func() bool { return true })); j.Ended() {
 		t.Fatalf("ended before the NameNode was killed: %+v", j)
 	}
 	t.Logf("the NameNode is killed at %d of %d bytes", j.Completed, j.Total)
 	succeed(t, hdfs.NameNode.Start())
-	eventually(t, "the end of the backup", at(func() bool { return false }))
+	testenv.Eventually(t, "the end of the backup", at(func() bool { return false }))
 	if j.Phase != "done" {
 		t.Fatalf("%+v", j)
 	}

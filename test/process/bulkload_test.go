@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // writeUsers makes a set of rows user-0 to user-(n-1) with the sort key s.
@@ -83,7 +84,7 @@ func TestBulkloadWithProcesses(t *testing.T) {
 	}
 	killed, began, started := nodes[max(0, slices.Index(metas, info.Leader))], time.Now(), int64(-1)
 	killed.Kill()
-	eventually(t, "the end of the load", func(ctx context.Context) error {
+	testenv.Eventually(t, "the end of the load", func(ctx context.Context) error {
 		jobs, err := look.Jobs(ctx)
 		if err != nil {
 			return err

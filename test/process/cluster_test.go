@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
@@ -63,7 +64,7 @@ func (p *proc) editConfig(old, with string) *proc {
 
 func (p *proc) awaitLog(text string) {
 	p.t.Helper()
-	eventually(p.t, "a log line", func(context.Context) error {
+	testenv.Eventually(p.t, "a log line", func(context.Context) error {
 		if !strings.Contains(p.logged(), text) {
 			return fmt.Errorf("node %d has not logged %q", p.ID, text)
 		}
@@ -98,7 +99,7 @@ func (f *fleet) expect(line string, code int, text string) {
 
 func (f *fleet) await(line string, code int, text string) {
 	f.t.Helper()
-	eventually(f.t, line, func(context.Context) error { return f.check(line, code, text) })
+	testenv.Eventually(f.t, line, func(context.Context) error { return f.check(line, code, text) })
 }
 
 func (f *fleet) awaitVoters(n int) {

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // configure adds to the configuration of a node and restarts it.
@@ -110,14 +112,14 @@ func TestDamagedFilesAreMadeAnew(t *testing.T) {
 				t.Fatal(err)
 			}
 			key := fmt.Sprintf("filler%d", i)
-			eventually(t, "write "+key, func(ctx context.Context) error { return tbl.Set(ctx, []byte(key), []byte("s"), filler) })
+			testenv.Eventually(t, "write "+key, func(ctx context.Context) error { return tbl.Set(ctx, []byte(key), []byte("s"), filler) })
 		}
 	}
 	fill()
 	healthy(t, metas)
 	p := nodes[1]
 	rotten := map[string]bool{} // directories of replicas
-	eventually(t, "tables on node 2 that can be damaged", func(context.Context) error {
+	testenv.Eventually(t, "tables on node 2 that can be damaged", func(context.Context) error {
 		tables := p.tables()
 		for _, name := range tables {
 			if before, err := os.ReadFile(name); err == nil && len(before) > 50_000 {
@@ -135,7 +137,7 @@ func TestDamagedFilesAreMadeAnew(t *testing.T) {
 	began := time.Now()
 	data.write(50)
 	data.check()
-	eventually(t, "the damaged replicas to be replaced", func(ctx context.Context) error {
+	testenv.Eventually(t, "the damaged replicas to be replaced", func(ctx context.Context) error {
 		for dir := range rotten {
 			if _, err := os.Stat(dir); err == nil {
 				return fmt.Errorf("%s is still there", dir)
@@ -186,7 +188,7 @@ func TestLostDataDirectoryIsMadeAnew(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.start()
-	eventually(t, "the lost replicas to be made anew", func(context.Context) error {
+	testenv.Eventually(t, "the lost replicas to be made anew", func(context.Context) error {
 		if n := count("a"); n != 8 {
 			return fmt.Errorf("%d are in the directory that is left", n)
 		}

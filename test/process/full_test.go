@@ -14,6 +14,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // confine starts a node anew, with nothing, on a disk of its own that has room for so many bytes: a file system in memory, which nobody but
@@ -26,7 +27,7 @@ func (p *proc) confine(roomBytes int) {
 	}
 	p.Wrap = []string{"/bin/sh", "-c", fmt.Sprintf(`mount -t tmpfs -o size=%d tmpfs "$0" && exec "$@"`, roomBytes), p.DataDir}
 	p.start()
-	eventually(p.t, "a disk of its own for a node (it takes root, or user namespaces)", func(context.Context) error {
+	testenv.Eventually(p.t, "a disk of its own for a node (it takes root, or user namespaces)", func(context.Context) error {
 		var st syscall.Statfs_t
 		if err := syscall.Statfs(p.seen(p.DataDir), &st); err != nil {
 			return err
@@ -89,7 +90,7 @@ func TestFullDisks(t *testing.T) {
 
 	began := time.Now()
 	nodes[2].fill()
-	eventually(t, "node 3 to lead nothing", func(ctx context.Context) error {
+	testenv.Eventually(t, "node 3 to lead nothing", func(ctx context.Context) error {
 		data.write(1)
 		return leadsNothing(ctx, metas, nodes[2])
 	})
@@ -100,7 +101,7 @@ func TestFullDisks(t *testing.T) {
 	for _, p := range nodes[:2] {
 		p.fill()
 	}
-	eventually(t, "writes to be refused for the full disks", func(ctx context.Context) error {
+	testenv.Eventually(t, "writes to be refused for the full disks", func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 		defer cancel()
 		err := tbl.Set(ctx, []byte("no room"), []byte("s"), []byte("v"))
@@ -138,7 +139,7 @@ func TestFullDisks(t *testing.T) {
 	}
 
 	nodes[2].fill()
-	eventually(t, "node 3 to lead nothing again", func(ctx context.Context) error {
+	testenv.Eventually(t, "node 3 to lead nothing again", func(ctx context.Context) error {
 		data.write(1)
 		return leadsNothing(ctx, metas, nodes[2])
 	})

@@ -27,6 +27,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // linkSite is a cluster of processes that is linked to others.
@@ -52,7 +53,7 @@ func linkSites(t *testing.T, nodes int, partitions ...int) (sites []*linkSite, f
 func linkSitesAt(t *testing.T, broker string, nodes int, partitions ...int) (sites []*linkSite, file string, kafka *brokerProc) {
 	t.Helper()
 	dir := t.TempDir()
-	kafka = &brokerProc{t: t, dir: filepath.Join(dir, "kafka"), port: int(netip.MustParseAddrPort(freeAddr(t)).Port())}
+	kafka = &brokerProc{t: t, dir: filepath.Join(dir, "kafka"), port: int(netip.MustParseAddrPort(testenv.FreeAddr(t)).Port())}
 	kafka.start()
 	t.Cleanup(kafka.stop)
 	var text strings.Builder
@@ -85,7 +86,7 @@ type brokerProc struct {
 
 func (b *brokerProc) start() {
 	b.t.Helper()
-	eventually(b.t, "start Kafka", func(context.Context) (err error) {
+	testenv.Eventually(b.t, "start Kafka", func(context.Context) (err error) {
 		b.kafka, err = embedded.Start(embedded.Options{Dir: b.dir, Ports: []int{b.port}})
 		return err
 	})
@@ -116,12 +117,12 @@ func startSite(t *testing.T, dir, name string, id, size int) *linkSite {
 // open makes the site's table, users.
 func (s *linkSite) open(partitions int) {
 	s.t.Helper()
-	eventually(s.t, "open the cluster", func(ctx context.Context) (err error) {
+	testenv.Eventually(s.t, "open the cluster", func(ctx context.Context) (err error) {
 		s.client, err = client.Open(ctx, client.Options{Metas: s.metas, Timeout: patience})
 		return err
 	})
 	s.t.Cleanup(func() { _ = s.client.Close() })
-	eventually(s.t, "create the table", func(ctx context.Context) (err error) {
+	testenv.Eventually(s.t, "create the table", func(ctx context.Context) (err error) {
 		s.table, err = s.client.CreateTable(ctx, "users", client.TableSpec{Partitions: partitions, Replicas: len(s.nodes), IfNotExists: true})
 		return err
 	})
@@ -174,7 +175,7 @@ func addLink(t *testing.T, file, line string) {
 // does carries out a verb that is refused, and changes nothing, as long as a link is behind or Kafka does not answer.
 func (s *linkSite) does(args ...string) (out string) {
 	s.t.Helper()
-	eventually(s.t, "pegasus link "+strings.Join(args, " ")+" at "+s.name, func(context.Context) error {
+	testenv.Eventually(s.t, "pegasus link "+strings.Join(args, " ")+" at "+s.name, func(context.Context) error {
 		code, said := s.link(args...)
 		if code != exitOK && code != exitPrecondition {
 			s.t.Fatalf("pegasus link %s at %s: code %d\n%s", strings.Join(args, " "), s.name, code, said)
@@ -197,7 +198,7 @@ func (s *linkSite) status(name string) (k admin.Link, err error) {
 // runs waits until all partitions of a link run at the site.
 func (s *linkSite) runs(name string) {
 	s.t.Helper()
-	eventually(s.t, "link "+name+" at "+s.name+" runs", func(context.Context) error {
+	testenv.Eventually(s.t, "link "+name+" at "+s.name+" runs", func(context.Context) error {
 		k, err := s.status(name)
 		if err != nil {
 			return err
@@ -215,7 +216,7 @@ func (s *linkSite) runs(name string) {
 func (s *linkSite) set(from, to int, value string) {
 	s.t.Helper()
 	for i := from; i < to; i++ {
-		eventually(s.t, "write", func(ctx context.Context) error {
+		testenv.Eventually(s.t, "write", func(ctx context.Context) error {
 			return s.table.Set(ctx, fmt.Appendf(nil, "h%03d", i), []byte("s"), []byte(value))
 		})
 	}
@@ -224,7 +225,7 @@ func (s *linkSite) set(from, to int, value string) {
 func (s *linkSite) delete(from, to int) {
 	s.t.Helper()
 	for i := from; i < to; i++ {
-		eventually(s.t, "delete", func(ctx context.Context) error { return s.table.Delete(ctx, fmt.Appendf(nil, "h%03d", i), []byte("s")) })
+		testenv.Eventually(s.t, "delete", func(ctx context.Context) error { return s.table.Delete(ctx, fmt.Appendf(nil, "h%03d", i), []byte("s")) })
 	}
 }
 
@@ -252,7 +253,7 @@ func digest(rows map[string]string) string {
 // equal waits until the sites hold the same rows, so many.
 func equal(t *testing.T, want int, sites ...*linkSite) {
 	t.Helper()
-	eventually(t, "sites hold the same rows", func(ctx context.Context) error {
+	testenv.Eventually(t, "sites hold the same rows", func(ctx context.Context) error {
 		var texts, missing []string
 		var first map[string]string
 		same := true
@@ -309,7 +310,7 @@ func TestLinkOneWayWithProcesses(t *testing.T) {
 
 	// Paused, nothing arrives; then all of it does.
 	b.must("pause", "one", "--why", "a test")
-	eventually(t, "paused", func(context.Context) error {
+	testenv.Eventually(t, "paused", func(context.Context) error {
 		k, err := b.status("one")
 		if err == nil && (k.In.States[admin.LinkPaused] != 4 || !strings.Contains(k.Paused, "a test")) {
 			err = fmt.Errorf("%+v", k.In)
@@ -329,7 +330,7 @@ func TestLinkOneWayWithProcesses(t *testing.T) {
 	equal(t, 150, a, b)
 	a.runs("one")
 	b.runs("one")
-	eventually(t, "a link that has nothing to do to have no lag", func(context.Context) error {
+	testenv.Eventually(t, "a link that has nothing to do to have no lag", func(context.Context) error {
 		k, err := b.status("one")
 		if err == nil && (k.In.LagMS > 10_000 || k.In.Reached.IsZero()) {
 			err = fmt.Errorf("%+v", k.In)
@@ -341,7 +342,7 @@ func TestLinkOneWayWithProcesses(t *testing.T) {
 
 	// Removed, the target is a table of its own again.
 	b.must("rm", "one", "--yes")
-	eventually(t, "write at what was a target", func(ctx context.Context) error {
+	testenv.Eventually(t, "write at what was a target", func(ctx context.Context) error {
 		return b.table.Set(ctx, []byte("own"), []byte("s"), []byte("v"))
 	})
 }
@@ -353,7 +354,7 @@ func evaluatedWritesArrive(t *testing.T, a, b *linkSite, rows int) {
 	ctx, hash := t.Context(), []byte("evaluated")
 	succeed(t, b.client.SetTableEnvs(ctx, "users", map[string]string{"default_ttl": "1000000"}))
 	succeed(t, a.client.SetTableEnvs(ctx, "users", map[string]string{"default_ttl": "7200"}))
-	eventually(t, "the partition knows of default_ttl", func(ctx context.Context) error {
+	testenv.Eventually(t, "the partition knows of default_ttl", func(ctx context.Context) error {
 		succeed(t, a.table.Set(ctx, hash, []byte("put"), []byte("v")))
 		ttl, err := a.table.TTL(ctx, hash, []byte("put"))
 		if err == nil && (ttl <= time.Hour || ttl > 2*time.Hour) {
@@ -384,7 +385,7 @@ func evaluatedWritesArrive(t *testing.T, a, b *linkSite, rows int) {
 	}
 
 	succeed(t, a.client.DeleteTableEnvs(ctx, "users", "default_ttl"))
-	eventually(t, "a row that lives for ever does so at the target", func(ctx context.Context) error {
+	testenv.Eventually(t, "a row that lives for ever does so at the target", func(ctx context.Context) error {
 		succeed(t, a.table.Set(ctx, hash, []byte("put"), []byte("v")))
 		ttl, err := b.table.TTL(ctx, hash, []byte("put"))
 		if err == nil && ttl != client.NoTTL {
@@ -444,7 +445,7 @@ func TestLinkBothWaysWithProcesses(t *testing.T) {
 				b.delete(i, i+1)
 			}
 			if i%4 == 1 {
-				eventually(t, "write", func(ctx context.Context) error {
+				testenv.Eventually(t, "write", func(ctx context.Context) error {
 					return a.table.Set(ctx, fmt.Appendf(nil, "h%03d", i), []byte("s"), []byte("long"), client.WithTTL(time.Hour))
 				})
 			}
@@ -466,7 +467,7 @@ func TestLinkBothWaysWithProcesses(t *testing.T) {
 	loaded := stopA() + stopB()
 	a.set(1000, 1100, "only a")
 	b.set(2000, 2100, "only b")
-	eventually(t, "what has lost to be counted", func(context.Context) error { // each time that a partition changes its leader this begins anew
+	testenv.Eventually(t, "what has lost to be counted", func(context.Context) error { // each time that a partition changes its leader this begins anew
 		a.set(1, 4, "a again")
 		b.set(1, 4, "b again")
 		conflicts := uint64(0)
@@ -511,7 +512,7 @@ func TestLinkGapWithProcesses(t *testing.T) {
 
 	kafka.stop()
 	a.set(50, 60, "Kafka is away")
-	eventually(t, "the source says what is in the way", func(context.Context) error {
+	testenv.Eventually(t, "the source says what is in the way", func(context.Context) error {
 		k, err := a.status("one")
 		if err == nil && (k.Out.State != "failing" || k.Out.Worst.Why == "") {
 			err = fmt.Errorf("%+v, worst %+v", k.Out.States, k.Out.Worst)
@@ -525,7 +526,7 @@ func TestLinkGapWithProcesses(t *testing.T) {
 	a.delete(0, 10)
 	a.set(100, 400, strings.Repeat("x", 20_000)) // 6 MB, of which the source may keep 1 MiB for each partition
 	for p := range 4 {                           // the control plane hears of it later
-		eventually(t, "the source gives its log up", func(ctx context.Context) error {
+		testenv.Eventually(t, "the source gives its log up", func(ctx context.Context) error {
 			name := fmt.Sprintf(`pegasus_link_held_bytes\{name="kafka/k/pegasus.site1.users",partition="%d",side="out",table="1"\}`, p)
 			held, err := strconv.ParseFloat(metric(ctx, a.nodes[0].Data, name), 64)
 			if err == nil && held > 1<<20 {
@@ -547,7 +548,7 @@ func TestLinkGapWithProcesses(t *testing.T) {
 
 	// What another program writes to the topic stops the link. Added anew it begins with a seed, behind that.
 	spoil(t, b)
-	eventually(t, "the target stops in front of it", func(context.Context) error {
+	testenv.Eventually(t, "the target stops in front of it", func(context.Context) error {
 		k, err := b.status("one")
 		if err == nil && k.In.States["unreadable"] != 4 {
 			err = fmt.Errorf("%+v", k.In.States)
@@ -617,7 +618,7 @@ func (s *linkSite) said(what string) int {
 // awaitReleasedLog waits until the archive in folder has let the raft log shrink to at most limit bytes.
 func (s *linkSite) awaitReleasedLog(folder string, limit float64) {
 	s.t.Helper()
-	eventually(s.t, "the source lets its log go", func(ctx context.Context) error {
+	testenv.Eventually(s.t, "the source lets its log go", func(ctx context.Context) error {
 		s.writesTo(folder, "backup create --tables users --wait") // makes durable how far the archive has come
 		held, err := strconv.ParseFloat(metric(ctx, s.nodes[0].Data, `pegasus_raft_log_bytes\{table="users"\}`), 64)
 		if err == nil && held > limit {
@@ -685,7 +686,7 @@ func TestLinkMeshWithProcesses(t *testing.T) {
 		}
 	}
 	for _, s := range sites {
-		eventually(t, "all links are well at "+s.name, func(context.Context) error {
+		testenv.Eventually(t, "all links are well at "+s.name, func(context.Context) error {
 			if code, out := s.link("status"); code != exitOK {
 				return fmt.Errorf("code %d\n%s", code, out)
 			}

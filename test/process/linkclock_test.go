@@ -24,6 +24,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // jumpClock leaves the timestamps of a one-node site ahead, as a wall clock does that was ahead for a
@@ -45,7 +46,7 @@ func (s *linkSite) jumpClock(ahead time.Duration) {
 	succeed(s.t, err)
 	row := mutation.Mutation{Op: mutation.OpPut, Key: keys.Encode([]byte("h"), nil), Timetag: hlc.NewTimetag(hlc.Of(to), 2, false)}
 	holder := export.Partition{Table: table.ID, Partition: keys.PartitionOf(keys.RouteHash(row.Key), 2)}
-	eventually(s.t, "store a row of the future", func(ctx context.Context) error {
+	testenv.Eventually(s.t, "store a row of the future", func(ctx context.Context) error {
 		_, err := nodes.Apply(ctx, holder, stream.PartitionOf{Cluster: 2, Table: 1}, &mutation.Batch{Mutations: []mutation.Mutation{row}})
 		return err
 	})
@@ -63,7 +64,7 @@ func (s *linkSite) pegasus(args ...string) (int, string) {
 
 func (s *linkSite) awaitLink(name, what string, ok func(admin.Link) bool) {
 	s.t.Helper()
-	eventually(s.t, what, func(context.Context) error {
+	testenv.Eventually(s.t, what, func(context.Context) error {
 		k, err := s.status(name)
 		if err == nil && !ok(k) {
 			err = fmt.Errorf("%+v, in: %+v, out: %+v", k, k.In, k.Out)
@@ -97,7 +98,7 @@ func TestLinkClockJumpIsCuredWithProcesses(t *testing.T) {
 	a.delete(0, 2)
 
 	var command []string
-	eventually(t, "a cure", func(context.Context) error {
+	testenv.Eventually(t, "a cure", func(context.Context) error {
 		code, out := b.link("why", "one")
 		found := regexp.MustCompile(`pegasus link (accept-clock .*)`).FindStringSubmatch(out)
 		if code != exitUnhealthy || found == nil {
@@ -114,7 +115,7 @@ func TestLinkClockJumpIsCuredWithProcesses(t *testing.T) {
 		t.Fatal(out)
 	}
 	var own []string
-	eventually(t, "a cure for backups", func(context.Context) error {
+	testenv.Eventually(t, "a cure for backups", func(context.Context) error {
 		_, out := a.pegasus("archive", "status")
 		if own = regexp.MustCompile(`pegasus (cluster accept-clock \S+)`).FindStringSubmatch(out); own == nil {
 			return errors.New(out)
@@ -128,7 +129,7 @@ func TestLinkClockJumpIsCuredWithProcesses(t *testing.T) {
 	}
 	b.must(command...)
 	equal(t, 18, a, b)
-	eventually(t, "a link that keeps up", func(context.Context) error {
+	testenv.Eventually(t, "a link that keeps up", func(context.Context) error {
 		if code, out := b.link("why", "one"); code != exitOK {
 			return fmt.Errorf("code %d:\n%s", code, out)
 		}
@@ -149,7 +150,7 @@ func TestLinkFailoverAfterClockJumpWithProcesses(t *testing.T) {
 	equal(t, 10, a, b)
 	a.jumpClock(time.Hour)
 	a.set(10, 100, "ahead")
-	eventually(t, "the rows in Kafka", func(context.Context) error {
+	testenv.Eventually(t, "the rows in Kafka", func(context.Context) error {
 		if v := b.failover("--dry-run"); v.Kafka.Rows != 90 || v.ClockAhead == 0 || !v.Oldest.IsZero() {
 			return fmt.Errorf("%+v, Kafka has %+v", v, v.Kafka)
 		}
@@ -235,7 +236,7 @@ func blockedFailback(t *testing.T) (primary, standby *linkSite) {
 	command.Go(func() {
 		run(ctx, []string{"link", "failback", "one", "--yes", "--meta", standby.metas[0]}, t.Output(), t.Output())
 	})
-	eventually(t, "the cause, and its cure", func(context.Context) error {
+	testenv.Eventually(t, "the cause, and its cure", func(context.Context) error {
 		_, jobs := standby.pegasus("job", "ls", "-o", "json")
 		_, why := standby.link("why", "one")
 		if !strings.Contains(jobs, "ahead of this node's clock") || !strings.Contains(why, "pegasus link accept-clock one") {

@@ -11,13 +11,14 @@ import (
 
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // remedy waits until `link why` names a cause for link one, and returns its remedy.
 func (s *linkSite) remedy(cause string) string {
 	s.t.Helper()
 	var v []admin.Diagnosis
-	eventually(s.t, "link why to name "+cause, func(context.Context) error {
+	testenv.Eventually(s.t, "link why to name "+cause, func(context.Context) error {
 		v = nil
 		code, out := s.link("why", "one", "-o", "json")
 		if json.NewDecoder(strings.NewReader(out)).Decode(&v) != nil || code != exitUnhealthy || !strings.Contains(v[0].What, cause) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // A source is lost with writes that were never shipped. The target takes over within seconds; the source is back and takes no writes before it has
@@ -105,7 +106,7 @@ func TestLinkFailoverOfOneInThreeWithProcesses(t *testing.T) {
 	one.runs("l31") // rows may have come by another link, before this one has seeded its own
 	two.runs("l23")
 	one.must("pause", "l31")
-	eventually(t, "paused", func(context.Context) error {
+	testenv.Eventually(t, "paused", func(context.Context) error {
 		k, err := one.status("l31")
 		if err == nil && k.In.States[admin.LinkPaused] != 2 {
 			err = fmt.Errorf("%+v", k.In)
@@ -153,7 +154,7 @@ func TestLinkFailoverWithMoreToComeWithProcesses(t *testing.T) {
 	b.runs("one")
 	until := func(s *linkSite, what string, ok func(admin.Link) bool) {
 		t.Helper()
-		eventually(t, what, func(context.Context) error {
+		testenv.Eventually(t, what, func(context.Context) error {
 			k, err := s.status("one")
 			if err == nil && !ok(k) {
 				err = fmt.Errorf("in: %+v, out: %+v", k.In, k.Out)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // road is a way to an address that can be cut off.
@@ -29,7 +30,7 @@ type road struct {
 }
 
 func newRoad(t *testing.T, to string) *road {
-	r := &road{t: t, to: to, addr: freeAddr(t)}
+	r := &road{t: t, to: to, addr: testenv.FreeAddr(t)}
 	r.open()
 	t.Cleanup(r.cut)
 	return r
@@ -150,7 +151,7 @@ func TestLinkStrictFenceWithProcesses(t *testing.T) {
 	var there, here ackedWrites
 	wg.Go(func() { there.run(ctx, a) })
 	wg.Go(func() { here.run(ctx, b) })
-	eventually(t, "the source takes writes", func(context.Context) error {
+	testenv.Eventually(t, "the source takes writes", func(context.Context) error {
 		_, last, refusal := there.seen()
 		if last.IsZero() {
 			return fmt.Errorf("none yet: %w", refusal)
@@ -165,14 +166,14 @@ func TestLinkStrictFenceWithProcesses(t *testing.T) {
 		t.Error(out)
 	}
 	out := b.must("failover", "one", "--yes", "--why", "cut off")
-	eventually(t, "the target takes writes", func(context.Context) error {
+	testenv.Eventually(t, "the target takes writes", func(context.Context) error {
 		first, _, refusal := here.seen()
 		if first.IsZero() {
 			return fmt.Errorf("none yet: %w", refusal)
 		}
 		return nil
 	})
-	eventually(t, "the source refuses writes", func(context.Context) error {
+	testenv.Eventually(t, "the source refuses writes", func(context.Context) error {
 		if _, _, refusal := there.seen(); !errors.Is(refusal, client.ErrDisabled) {
 			return fmt.Errorf("with %w", refusal)
 		}
@@ -193,7 +194,7 @@ func TestLinkStrictFenceWithProcesses(t *testing.T) {
 
 	toA.open()
 	toB.open()
-	eventually(t, "the source has heard of it", func(context.Context) error {
+	testenv.Eventually(t, "the source has heard of it", func(context.Context) error {
 		k, err := a.status("one")
 		if err == nil && k.Turn != "gone" {
 			err = fmt.Errorf("its turn is %q", k.Turn)

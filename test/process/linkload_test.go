@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/bulkload/intake"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // loadUsers loads a set into the site's table, and returns once it is there.
@@ -19,11 +20,11 @@ func (s *linkSite) loadUsers(url string) {
 	s.t.Helper()
 	control := &admin.HTTP{Members: s.metas, Timeout: patience}
 	id := fmt.Sprint("load-", time.Now().UnixNano())
-	eventually(s.t, "start a load", func(ctx context.Context) error {
+	testenv.Eventually(s.t, "start a load", func(ctx context.Context) error {
 		_, err := control.CreateJob(ctx, id, intake.Kind, intake.Spec{From: url, Table: "users"})
 		return err
 	})
-	eventually(s.t, "the end of the load", func(ctx context.Context) error {
+	testenv.Eventually(s.t, "the end of the load", func(ctx context.Context) error {
 		j, err := control.Job(ctx, id)
 		if err == nil && j.Phase != string(job.Done) {
 			err = fmt.Errorf("%s: %s: %s", j.Phase, j.State, j.Why)
@@ -69,7 +70,7 @@ func TestLinkFollowsALoadWithProcesses(t *testing.T) {
 // followed waits until the site has taken in so many loads of others. That they came by their own way, and not with a seed, is what it is about.
 func (s *linkSite) followed(loads int) {
 	s.t.Helper()
-	eventually(s.t, "the jobs that follow loads", func(ctx context.Context) error {
+	testenv.Eventually(s.t, "the jobs that follow loads", func(ctx context.Context) error {
 		control := &admin.HTTP{Members: s.metas, Timeout: patience}
 		jobs, err := control.Jobs(ctx)
 		done := slices.DeleteFunc(slices.Clone(jobs), func(j admin.Job) bool { return j.Kind != intake.FollowKind || j.Phase != string(job.Done) })

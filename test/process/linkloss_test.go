@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/seed"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func (s *linkSite) dataDir() string { return filepath.Join(filepath.Dir(s.nodes[0].Config), "data1") }
@@ -23,7 +24,7 @@ func (s *linkSite) rebuild(partitions int, before ...string) {
 	s.t.Helper()
 	s.killOne(0, func() { succeed(s.t, os.RemoveAll(s.dataDir())) })
 	for _, name := range before {
-		eventually(s.t, "create "+name, func(ctx context.Context) error {
+		testenv.Eventually(s.t, "create "+name, func(ctx context.Context) error {
 			_, err := s.client.CreateTable(ctx, name, client.TableSpec{Partitions: 2, Replicas: 1, IfNotExists: true})
 			return err
 		})
@@ -34,7 +35,7 @@ func (s *linkSite) rebuild(partitions int, before ...string) {
 // reaches waits until all partitions that the site receives by a link are in a state.
 func (s *linkSite) reaches(name, state string) {
 	s.t.Helper()
-	eventually(s.t, "link "+name+" is "+state, func(context.Context) error {
+	testenv.Eventually(s.t, "link "+name+" is "+state, func(context.Context) error {
 		k, err := s.status(name)
 		if err == nil && (k.In.Partitions == 0 || k.In.States[state] != k.In.Partitions) {
 			err = fmt.Errorf("%v, worst %+v", k.In.States, k.In.Worst)
@@ -205,7 +206,7 @@ func TestForgottenFailoverWithProcesses(t *testing.T) {
 			}
 			b.does("failover", "one", "--yes")
 		})
-		eventually(t, "the source hears of the failover", func(context.Context) error {
+		testenv.Eventually(t, "the source hears of the failover", func(context.Context) error {
 			if k, err := a.status("one"); err != nil || !k.AwaitsFailback {
 				return fmt.Errorf("%+v, %v", k, err)
 			}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // relay is two writers of a table that hand numbers to each other: each writes the next one when it is told that the one before was acknowledged.
@@ -79,7 +80,7 @@ func TestLinkConsistentWithProcesses(t *testing.T) {
 	modes := map[string]string{"whole": "mode: consistent, cut_every: 1s", "torn": "mode: fresh"}
 	for name, mode := range modes {
 		for s, partitions := range map[*linkSite]int{a: 4, b: 8} {
-			eventually(t, "create "+name, func(ctx context.Context) error {
+			testenv.Eventually(t, "create "+name, func(ctx context.Context) error {
 				_, err := s.client.CreateTable(ctx, name, client.TableSpec{Partitions: partitions, Replicas: 1, IfNotExists: true})
 				return err
 			})
@@ -114,7 +115,7 @@ func TestLinkConsistentWithProcesses(t *testing.T) {
 		relays[name] = r
 		wg.Go(func() { r.run(ctx) })
 	}
-	eventually(t, "the target gets on from point to point", func(ctx context.Context) error {
+	testenv.Eventually(t, "the target gets on from point to point", func(ctx context.Context) error {
 		k, err := b.status("whole")
 		if err != nil || k.Point == nil || k.Point.At.IsZero() {
 			return fmt.Errorf("%w, %+v", err, k.Point)
@@ -177,7 +178,7 @@ func TestLinkConsistentTakesALoadWithProcesses(t *testing.T) {
 	wg.Go(func() { numbers.run(ctx) })
 	reaches := func(what string, after time.Time) {
 		t.Helper()
-		eventually(t, what, func(context.Context) error {
+		testenv.Eventually(t, what, func(context.Context) error {
 			k, err := b.status("whole")
 			if err != nil || k.Point == nil || !k.Point.At.After(after) {
 				return fmt.Errorf("%w, %+v, %+v", err, k.Point, k.In)

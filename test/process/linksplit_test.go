@@ -14,6 +14,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/duplication/direct"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // splitUsers runs pegasus table split on the site's table, and returns what it printed.
@@ -26,7 +27,7 @@ func (s *linkSite) splitUsers(partitions int, flags ...string) (code int, output
 // split splits the site's table once its partitions are reported healthy.
 func (s *linkSite) split(partitions int) {
 	s.t.Helper()
-	eventually(s.t, "a split is possible at "+s.name, func(context.Context) error {
+	testenv.Eventually(s.t, "a split is possible at "+s.name, func(context.Context) error {
 		if code, out := s.splitUsers(partitions, "--dry-run"); code != exitOK {
 			return fmt.Errorf("code %d: %s", code, out)
 		}
@@ -136,7 +137,7 @@ func TestConsistentLinkAcrossSplitsWithProcesses(t *testing.T) {
 	reachesNow := func() {
 		t.Helper()
 		now := time.Now()
-		eventually(t, "the next consistent point", func(context.Context) error {
+		testenv.Eventually(t, "the next consistent point", func(context.Context) error {
 			k, err := b.status("whole")
 			if err != nil || k.Point == nil || !k.Point.At.After(now) {
 				return fmt.Errorf("%w, %+v, %+v", err, k.Point, k.In)

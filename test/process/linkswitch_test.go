@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // A table changes its side under load, and back: no increment is lost, and clients that only know the old side follow by themselves.
@@ -28,7 +29,7 @@ func TestLinkSwitchWithProcesses(t *testing.T) {
 	if err := b.table.Set(t.Context(), []byte("h"), []byte("s"), []byte("v")); err == nil {
 		t.Error("the standby takes a write")
 	}
-	eventually(t, "both directions keep up", func(context.Context) error {
+	testenv.Eventually(t, "both directions keep up", func(context.Context) error {
 		if code, out := b.link("why", "one"); code != exitOK || strings.Count(out, "every stage keeps up") != 2 || !strings.Contains(out, "configured correctly") {
 			return fmt.Errorf("code %d\n%s", code, out)
 		}
@@ -38,7 +39,7 @@ func TestLinkSwitchWithProcesses(t *testing.T) {
 		t.Error(out)
 	}
 	b.must("pause", "one")
-	eventually(t, "paused", func(context.Context) error {
+	testenv.Eventually(t, "paused", func(context.Context) error {
 		k, err := b.status("one")
 		if err == nil && k.In.States[admin.LinkPaused] != 4 {
 			err = fmt.Errorf("%+v", k.In)
@@ -51,7 +52,7 @@ func TestLinkSwitchWithProcesses(t *testing.T) {
 	}
 	b.must("resume", "one")
 	b.runs("one")
-	eventually(t, "what a switch would do", func(context.Context) error { // site2 catches up first
+	testenv.Eventually(t, "what a switch would do", func(context.Context) error { // site2 catches up first
 		if code, out := a.link("switch", "one", "--dry-run"); code != exitOK || !strings.Contains(out, "from site1 to site2") {
 			return fmt.Errorf("code %d\n%s", code, out)
 		}

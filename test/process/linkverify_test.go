@@ -20,6 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/verify"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // With processes and a Kafka between them: two tables that a link made equal are found equal, what is planted is named, and repaired; nobody gets at
@@ -122,7 +123,7 @@ func TestLinkVerifyWithProcesses(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.does("apply", "-f", file, "--all")
-	eventually(t, "a comparison in the background", func(ctx context.Context) error {
+	testenv.Eventually(t, "a comparison in the background", func(ctx context.Context) error {
 		if got := metric(ctx, b.nodes[0].Data, `pegasus_link_verify_different_keys\{link="one"\}`); got != "1" {
 			return fmt.Errorf("%q keys differ", got)
 		}
@@ -154,7 +155,7 @@ func (s *linkSite) job(kind string, spec any) admin.Job {
 		s.t.Fatal(err)
 	}
 	id := j.ID
-	eventually(s.t, "the end of job "+id, func(ctx context.Context) (err error) {
+	testenv.Eventually(s.t, "the end of job "+id, func(ctx context.Context) (err error) {
 		if j, err = s.control().Job(ctx, id); err == nil && !j.Ended() {
 			err = errors.New(j.Why)
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
@@ -33,6 +34,7 @@ var binary string
 
 // TestMain builds the command, and gives it a long timeout instead of the user's own configuration.
 func TestMain(m *testing.M) {
+	testenv.SlowMain()
 	dir, err := os.MkdirTemp("", "pegasus-test-")
 	if err == nil {
 		binary, err = harness.Build(context.Background(), dir)
@@ -73,15 +75,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 const steadyLeaders = "raft: {election_ticks: 30}"
 
 // patience ends a test that hangs. How fast things are is nothing that is tested here: beside others each step takes its time.
-const patience = 3 * time.Minute
-
-// eventually repeats try until it succeeds, for as long as patience lasts.
-func eventually(t *testing.T, what string, try func(ctx context.Context) error) {
-	t.Helper()
-	if err := harness.Eventually(t.Context(), patience, try); err != nil {
-		t.Fatalf("%s: %v", what, err)
-	}
-}
+const patience = testenv.Patience
 
 // newCluster returns a cluster without nodes. The end of the test kills them, and shows their logs
 // if it has failed.
@@ -125,24 +119,15 @@ func processes(t *testing.T) (nodes []*proc, metas []string) {
 	return launch(t, newCluster(t, t.TempDir(), "torture", "repair_delay: 10m"), 3)
 }
 
-func freeAddr(t *testing.T) string {
-	t.Helper()
-	addr, err := harness.FreeAddr()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return addr
-}
-
 func openTable(t *testing.T, metas []string, name string, partitions int) (*client.Client, *client.Table) {
 	t.Helper()
 	var c *client.Client
-	eventually(t, "open the cluster", func(ctx context.Context) (err error) {
+	testenv.Eventually(t, "open the cluster", func(ctx context.Context) (err error) {
 		c, err = client.Open(ctx, client.Options{Metas: metas, Timeout: patience})
 		return err
 	})
 	var tbl *client.Table
-	eventually(t, "create the table", func(ctx context.Context) (err error) {
+	testenv.Eventually(t, "create the table", func(ctx context.Context) (err error) {
 		tbl, err = c.CreateTable(ctx, name, client.TableSpec{Partitions: partitions, Replicas: 3, IfNotExists: true})
 		return err
 	})

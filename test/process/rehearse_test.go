@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // The newest backups of two tables are rehearsed while the node is killed that leads it. Both can be restored, the age of that is a metric, and no
@@ -45,7 +46,7 @@ func TestRehearsalWithProcesses(t *testing.T) {
 	pegasus("backup rehearse --from " + folder)
 	killLeader(t, nodes, metas)
 	look := &admin.HTTP{Members: metas, Timeout: patience}
-	eventually(t, "the end of the rehearsal", func(ctx context.Context) error {
+	testenv.Eventually(t, "the end of the rehearsal", func(ctx context.Context) error {
 		jobs, err := look.Jobs(ctx)
 		if err != nil {
 			return err
@@ -62,7 +63,7 @@ func TestRehearsalWithProcesses(t *testing.T) {
 	if err != nil || len(tables) != 2 {
 		t.Errorf("%+v %v", tables, err)
 	}
-	eventually(t, "the metric at the leader", func(ctx context.Context) error {
+	testenv.Eventually(t, "the metric at the leader", func(ctx context.Context) error {
 		var all strings.Builder
 		for _, p := range nodes {
 			r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.Data+"/metrics", nil)

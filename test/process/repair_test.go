@@ -19,6 +19,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
@@ -98,7 +99,7 @@ func readyz(ctx context.Context, addr string) string {
 func healthy(t *testing.T, metas []string) {
 	t.Helper()
 	control := &admin.HTTP{Members: metas, Timeout: patience}
-	eventually(t, "a healthy cluster", func(ctx context.Context) error {
+	testenv.Eventually(t, "a healthy cluster", func(ctx context.Context) error {
 		info, err := control.Info(ctx)
 		if err != nil {
 			return err
@@ -129,7 +130,7 @@ func (r *rows) write(n int) {
 	r.t.Helper()
 	for range n {
 		key := fmt.Sprintf("row%d", r.from)
-		eventually(r.t, "write "+key, func(ctx context.Context) error { return r.tbl.Set(ctx, []byte(key), []byte("s"), []byte("v"+key)) })
+		testenv.Eventually(r.t, "write "+key, func(ctx context.Context) error { return r.tbl.Set(ctx, []byte(key), []byte("s"), []byte("v"+key)) })
 		r.from++
 	}
 }
@@ -138,7 +139,7 @@ func (r *rows) check() {
 	r.t.Helper()
 	for i := range r.from {
 		key := fmt.Sprintf("row%d", i)
-		eventually(r.t, "read "+key, func(ctx context.Context) error {
+		testenv.Eventually(r.t, "read "+key, func(ctx context.Context) error {
 			v, err := r.tbl.Get(ctx, []byte(key), []byte("s"))
 			if err != nil {
 				return err
@@ -169,7 +170,7 @@ func TestWipedAndOldDisks(t *testing.T) {
 	nodes[1].start()
 	healthy(t, metas)
 	data.write(50)
-	eventually(t, "others to hear how far node 2 has come", func(context.Context) error {
+	testenv.Eventually(t, "others to hear how far node 2 has come", func(context.Context) error {
 		data.write(5)
 		for _, p := range []*proc{nodes[0], nodes[2]} {
 			if n := p.remembered(2); n <= before+50 {
@@ -191,7 +192,7 @@ func TestWipedAndOldDisks(t *testing.T) {
 		what.do()
 		logged := len(nodes[1].logged())
 		nodes[1].start()
-		eventually(t, what.name+": the reason why it waits", func(context.Context) error {
+		testenv.Eventually(t, what.name+": the reason why it waits", func(context.Context) error {
 			for line := range strings.Lines(nodes[1].logged()[logged:]) {
 				// What the leader sends may show raft that the end of an old log is missing before the others have answered.
 				if strings.Contains(line, "this member of the control plane is waiting") && (strings.Contains(line, what.says) || strings.Contains(line, "quarantined: raft: tocommit")) {
@@ -202,7 +203,7 @@ func TestWipedAndOldDisks(t *testing.T) {
 		})
 		data.write(20)
 		began := time.Now()
-		eventually(t, what.name+": ready again", func(ctx context.Context) error {
+		testenv.Eventually(t, what.name+": ready again", func(ctx context.Context) error {
 			if why := readyz(ctx, nodes[1].Data); why != "" {
 				return errors.New(why)
 			}
@@ -253,7 +254,7 @@ func TestTwoWipedMembersElectNobody(t *testing.T) {
 		nodes[i].start()
 	}
 	for i := range kept {
-		eventually(t, "the reason on /readyz", func(ctx context.Context) error {
+		testenv.Eventually(t, "the reason on /readyz", func(ctx context.Context) error {
 			if why := readyz(ctx, metas[i]); !strings.Contains(why, "missing: nodes [3]") {
 				return fmt.Errorf("node %d says %q", i+1, why)
 			}
@@ -262,7 +263,7 @@ func TestTwoWipedMembersElectNobody(t *testing.T) {
 	}
 	nodes[2].start()
 	for i := range kept {
-		eventually(t, "the reason on /readyz", func(ctx context.Context) error {
+		testenv.Eventually(t, "the reason on /readyz", func(ctx context.Context) error {
 			if why := readyz(ctx, metas[i]); !strings.Contains(why, "pegasus unsafe rebuild-meta") {
 				return fmt.Errorf("node %d says %q", i+1, why)
 			}
@@ -299,7 +300,7 @@ func dataNodes(t *testing.T, size int, repairDelay time.Duration, racks ...strin
 		c.addData(rack)
 	}
 	control := &admin.HTTP{Members: c.metas, Timeout: patience}
-	eventually(t, "all nodes to join", func(ctx context.Context) error {
+	testenv.Eventually(t, "all nodes to join", func(ctx context.Context) error {
 		nodes, err := control.Nodes(ctx)
 		if err == nil && len(nodes) < size {
 			err = fmt.Errorf("%d of %d have", len(nodes), size)
@@ -397,7 +398,7 @@ func TestUnsafeRecoverWithProcesses(t *testing.T) {
 	}
 	// Without nodes 2 and 3 the partitions that have both of them are down, the others serve.
 	var both int
-	eventually(t, "some of the partitions to be on both nodes", func(context.Context) error { // one that is slow to join gets its share later
+	testenv.Eventually(t, "some of the partitions to be on both nodes", func(context.Context) error { // one that is slow to join gets its share later
 		both = 0
 		for _, p := range c.partitions() {
 			n := 0
@@ -419,7 +420,7 @@ func TestUnsafeRecoverWithProcesses(t *testing.T) {
 		p.Kill()
 		p.wipe()
 	}
-	eventually(t, "the loss to be told", func(context.Context) error {
+	testenv.Eventually(t, "the loss to be told", func(context.Context) error {
 		if out := c.run("unsafe", "recover", "--dry-run"); strings.Count(out, "node silent") != 2*both {
 			return errors.New(out)
 		}
@@ -457,7 +458,7 @@ func TestRebuildMetaWithProcesses(t *testing.T) {
 		}
 		return out
 	}
-	eventually(t, "make the table", func(context.Context) error {
+	testenv.Eventually(t, "make the table", func(context.Context) error {
 		out, err := verb("table", "create", "rebuilt", "-p", "4", "-e", "default_ttl=86400", "--if-not-exists")
 		if err != nil {
 			return errors.New(out)
@@ -476,7 +477,7 @@ func TestRebuildMetaWithProcesses(t *testing.T) {
 	data := &rows{t: t, tbl: tbl}
 	data.write(50)
 	healthy(t, metas)
-	eventually(t, "a rebuild to be refused beside a leader", func(context.Context) error {
+	testenv.Eventually(t, "a rebuild to be refused beside a leader", func(context.Context) error {
 		out, err := verb("unsafe", "rebuild-meta", "--yes")
 		if err == nil {
 			t.Fatalf("it is done: %s", out)
@@ -495,7 +496,7 @@ func TestRebuildMetaWithProcesses(t *testing.T) {
 	for _, p := range nodes {
 		p.start()
 	}
-	eventually(t, "the nodes to be heard", func(context.Context) error {
+	testenv.Eventually(t, "the nodes to be heard", func(context.Context) error {
 		out, err := verb("unsafe", "rebuild-meta", "--dry-run")
 		if err != nil || !strings.Contains(out, "replicas of 4 of 4 partitions") || strings.Count(out, "replicas\n") != 3 {
 			return fmt.Errorf("%v %s", err, out)
@@ -504,7 +505,7 @@ func TestRebuildMetaWithProcesses(t *testing.T) {
 	})
 	t.Logf("%s", must("unsafe", "rebuild-meta", "--dry-run"))
 	must("unsafe", "rebuild-meta", "--yes")
-	eventually(t, "the lost quorums to be told", func(context.Context) error {
+	testenv.Eventually(t, "the lost quorums to be told", func(context.Context) error {
 		out, err := verb("unsafe", "recover", "--dry-run")
 		if err != nil || strings.Count(out, "(entry") != 4 {
 			return fmt.Errorf("%v %s", err, out)
@@ -522,7 +523,7 @@ func TestRebuildMetaWithProcesses(t *testing.T) {
 	nodes[2].Kill()
 	data.write(5)
 	data.check()
-	eventually(t, "the dead member to be noticed", func(context.Context) error {
+	testenv.Eventually(t, "the dead member to be noticed", func(context.Context) error {
 		if out, err := verb("cluster", "info"); err != nil || strings.Count(out, "dead") != 1 {
 			return fmt.Errorf("%v %s", err, out)
 		}
@@ -613,12 +614,12 @@ func TestRepairUnderLoad(t *testing.T) {
 		}
 		return nil
 	}
-	eventually(t, "load", enough)
+	testenv.Eventually(t, "load", enough)
 	t.Logf("report: at rest: %s", l.phase())
 
 	c.nodes[3].Kill() // node 5
 	began := time.Now()
-	eventually(t, "node 5 to be replaced", func(context.Context) error { return c.whole(racks, 5) })
+	testenv.Eventually(t, "node 5 to be replaced", func(context.Context) error { return c.whole(racks, 5) })
 	if silent := time.Since(c.heard(5)); silent < c.repairDelay {
 		t.Errorf("replaced after a silence of %v, the delay is %v", silent, c.repairDelay)
 	}
@@ -627,7 +628,7 @@ func TestRepairUnderLoad(t *testing.T) {
 
 	c.addData("c") // node 6
 	began = time.Now()
-	eventually(t, "node 6 to have its share", func(context.Context) error {
+	testenv.Eventually(t, "node 6 to have its share", func(context.Context) error {
 		n := 0
 		for _, p := range c.partitions() {
 			for _, r := range p.Replicas {
@@ -646,7 +647,7 @@ func TestRepairUnderLoad(t *testing.T) {
 	began = time.Now()
 	c.run("node", "drain", "4", "--wait")
 	t.Logf("report: node 4 drained after %v: %s", time.Since(began).Round(100*time.Millisecond), l.phase())
-	eventually(t, "all to be whole without node 4", func(context.Context) error { return c.whole(racks, 4) })
+	testenv.Eventually(t, "all to be whole without node 4", func(context.Context) error { return c.whole(racks, 4) })
 	c.nodes[2].Kill()
 	c.run("node", "remove", "4", "--yes")
 	stop()

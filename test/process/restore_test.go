@@ -12,6 +12,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // A table is backed up, a range of it is deleted, and all comes back: as a new table of another shape, while the node is killed that leads the
@@ -50,7 +51,7 @@ func TestRestoreWithProcesses(t *testing.T) {
 	began := time.Now()
 	killLeader(t, nodes, metas)
 	look := &admin.HTTP{Members: metas, Timeout: patience}
-	eventually(t, "the end of the restore", func(ctx context.Context) error {
+	testenv.Eventually(t, "the end of the restore", func(ctx context.Context) error {
 		jobs, err := look.Jobs(ctx)
 		if err != nil {
 			return err
@@ -77,7 +78,7 @@ func TestRestoreWithProcesses(t *testing.T) {
 		t.Fatal(err)
 	}
 	pegasus(exitOK, "table swap users back --yes")
-	eventually(t, "the open client to get there", func(ctx context.Context) error {
+	testenv.Eventually(t, "the open client to get there", func(ctx context.Context) error {
 		_, err := users.Get(ctx, []byte("only"), []byte("here"))
 		return err
 	})
@@ -103,7 +104,7 @@ func killLeader(t *testing.T, nodes []*proc, metas []string) {
 func checkRows(t *testing.T, c *client.Client, name string, rows int, value []byte) {
 	t.Helper()
 	var table *client.Table
-	eventually(t, "table "+name, func(ctx context.Context) (err error) {
+	testenv.Eventually(t, "table "+name, func(ctx context.Context) (err error) {
 		table, err = c.Table(ctx, name)
 		return err
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // The calls of Apache Pegasus's admin-cli back a table up, restore it under another name, and load a set into it, all by the same jobs as the verbs.
@@ -45,7 +46,7 @@ func TestToolsDriveJobs(t *testing.T) {
 	if made.Err != wire.ErrOK || made.BackupID == nil {
 		t.Fatalf("start a backup: %+v", made)
 	}
-	eventually(t, "the backup", func(context.Context) error {
+	testenv.Eventually(t, "the backup", func(context.Context) error {
 		var status wire.QueryBackupStatusResponse
 		ask(wire.RPCQueryBackupStatus, &wire.QueryBackupStatusRequest{AppID: list.Infos[0].AppID, BackupID: made.BackupID}, &status)
 		if status.Err != wire.ErrOK || len(status.BackupItems) != 1 || status.BackupItems[0].EndTimeMS == 0 {
@@ -66,7 +67,7 @@ func TestToolsDriveJobs(t *testing.T) {
 		t.Fatalf("start a restore: %+v", table)
 	}
 	var again *client.Table
-	eventually(t, "the restored table, with leaders", func(ctx context.Context) (err error) {
+	testenv.Eventually(t, "the restored table, with leaders", func(ctx context.Context) (err error) {
 		if again, err = c.Table(ctx, "again"); err == nil {
 			_, err = again.Count(ctx, client.ScanOptions{})
 		}
@@ -99,7 +100,7 @@ func TestToolsDriveJobs(t *testing.T) {
 	if started.Err != wire.ErrOK {
 		t.Fatalf("start a load: %+v", started)
 	}
-	eventually(t, "the load", func(context.Context) error {
+	testenv.Eventually(t, "the load", func(context.Context) error {
 		var status wire.QueryBulkLoadStatusResponse
 		ask(wire.RPCQueryBulkLoadStatus, &wire.QueryBulkLoadStatusRequest{AppName: "again"}, &status)
 		if len(status.PartitionsStatus) != 4 || len(status.BulkLoadStates) != 4 || len(status.BulkLoadStates[0]) != 3 || status.AppStatus != wire.BulkLoadSucceed {
@@ -119,7 +120,7 @@ func TestToolsDriveJobs(t *testing.T) {
 // leadingMeta is a connection to the member of the control plane that leads. The caller must close it.
 func leadingMeta(t *testing.T, metas []string) (lead *rpc.Client) {
 	t.Helper()
-	eventually(t, "a leader of the control plane", func(ctx context.Context) error {
+	testenv.Eventually(t, "a leader of the control plane", func(ctx context.Context) error {
 		for _, m := range metas {
 			c := rpc.NewClient(m, rpc.ClientOptions{})
 			var list wire.ListAppsResponse

@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
 	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // storageOperator runs commands against a cluster of processes.
@@ -41,7 +42,7 @@ func (o storageOperator) must(code int, want, line string) {
 
 func (o storageOperator) await(code int, want, line string) {
 	o.t.Helper()
-	eventually(o.t, line, func(context.Context) error { return o.try(code, want, line) })
+	testenv.Eventually(o.t, line, func(context.Context) error { return o.try(code, want, line) })
 }
 
 // A table is dropped just after a write, and comes back from a real HDFS that accepts no writes.

@@ -15,7 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
@@ -92,7 +92,7 @@ func (w *world) unique(prefix string) string {
 
 // eventually repeats try until it succeeds.
 func (w *world) eventually(try func(ctx context.Context) error) {
-	must(harness.Eventually(w.ctx, patience, try))
+	must(testenv.Retry(w.ctx, patience, try))
 }
 
 // run runs a command that must succeed, and decodes its output into result unless that is nil.
@@ -154,7 +154,7 @@ func (w *world) setUp(binary string) {
 	must(err)
 	w.west, err = site.New(binary, w.dir, "west", 2)
 	must(err)
-	broker, err := harness.FreeAddr()
+	broker, err := testenv.ReserveAddr()
 	must(err)
 	w.startKafka(broker)
 	w.clock.file = w.path("clock")

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
@@ -27,7 +28,7 @@ const (
 // runs each for half a second, so that other load on the machine affects both.
 func BenchmarkThroughput(b *testing.B) {
 	cluster := rig.Start(b, 3, "")
-	table, addr := cluster.CreateTable("bench", 8), freeAddr(b)
+	table, addr := cluster.CreateTable("bench", 8), testenv.FreeAddr(b)
 	gateway := exec.Command(cluster.Binary, "redis", "--table", "bench", "--listen", addr, "--meta", cluster.Metas()[0])
 	serve(b, gateway, addr)
 	toGateway := goRedis(b, goredis.Options{Addr: addr, PoolSize: 64})
@@ -37,9 +38,9 @@ func BenchmarkThroughput(b *testing.B) {
 	rows := make([]client.Row, benchKeys)
 	for i := range rows {
 		rows[i] = client.Row{HashKey: []byte(key(int64(i))), Value: value}
-		rig.Must(b, toRedis.Set(ctx, key(int64(i)), value, 0).Err())
+		testenv.Must(b, toRedis.Set(ctx, key(int64(i)), value, 0).Err())
 	}
-	rig.Must(b, table.BatchSet(ctx, rows))
+	testenv.Must(b, table.BatchSet(ctx, rows))
 
 	for _, op := range []struct {
 		name  string
@@ -105,6 +106,6 @@ func rate(b *testing.B, callers, depth int64, call func(n int64) error) float64 
 			return err
 		})
 	}
-	rig.Must(b, workers.Wait())
+	testenv.Must(b, workers.Wait())
 	return float64(done.Load()) / time.Since(began).Seconds()
 }

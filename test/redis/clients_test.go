@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
-	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
 // sameTranscript runs a client against both servers. It must print the same, including want.
@@ -29,7 +29,7 @@ func (s servers) sameTranscript(t *testing.T, want string, client func(addr stri
 func output(t *testing.T, cmd *exec.Cmd) string {
 	t.Helper()
 	out, err := harness.Output(cmd)
-	rig.Must(t, err)
+	testenv.Must(t, err)
 	return string(out)
 }
 
@@ -56,7 +56,7 @@ func (s servers) testRedisCLI(t *testing.T) {
 }
 
 func goRedis(tb testing.TB, opts goredis.Options) *goredis.Client {
-	opts.ReadTimeout, opts.DialTimeout, opts.MaxRetries = rig.Patience, rig.Patience, -1
+	opts.ReadTimeout, opts.DialTimeout, opts.MaxRetries = testenv.Patience, testenv.Patience, -1
 	c := goredis.NewClient(&opts)
 	tb.Cleanup(func() { c.Close() })
 	return c
@@ -92,12 +92,12 @@ func (s servers) testGoRedis(t *testing.T) {
 func python(t *testing.T) string {
 	const version = "8.2.1"
 	dir, err := filepath.Abs("../../.cache/redis-py-" + version)
-	rig.Must(t, err)
-	rig.Must(t, os.MkdirAll(filepath.Dir(dir), 0o755))
+	testenv.Must(t, err)
+	testenv.Must(t, os.MkdirAll(filepath.Dir(dir), 0o755))
 	lock, err := os.Create(dir + ".lock")
-	rig.Must(t, err)
+	testenv.Must(t, err)
 	defer lock.Close()
-	rig.Must(t, unix.Flock(int(lock.Fd()), unix.LOCK_EX))
+	testenv.Must(t, unix.Flock(int(lock.Fd()), unix.LOCK_EX))
 	python, complete := filepath.Join(dir, "bin", "python3"), filepath.Join(dir, "complete")
 	if _, err := os.Stat(complete); err == nil {
 		return python
@@ -110,7 +110,7 @@ func python(t *testing.T) string {
 			t.Fatalf("%v\nthe tests need PyPI, and Python with venv: sudo apt-get install python3-venv", err)
 		}
 	}
-	rig.Must(t, os.WriteFile(complete, nil, 0o644))
+	testenv.Must(t, os.WriteFile(complete, nil, 0o644))
 	return python
 }
 
@@ -144,7 +144,7 @@ func testConcurrentCounters(t *testing.T, gateways ...string) {
 			return err
 		})
 	}
-	rig.Must(t, g.Wait())
+	testenv.Must(t, g.Wait())
 	c := goRedis(t, goredis.Options{Addr: gateways[0]})
 	if n, err := c.Get(t.Context(), "hits").Int(); n != clients*rounds || c.TTL(t.Context(), "hits").Val() <= 0 {
 		t.Errorf("%d hits, want %d: %v, %v", n, clients*rounds, err, c.TTL(t.Context(), "hits"))

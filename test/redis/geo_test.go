@@ -11,7 +11,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/pegasuskv/pegasus/internal/testenv/rig"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
@@ -73,9 +73,9 @@ func (s servers) testRandomGeo(t *testing.T) {
 		q := &goredis.GeoSearchLocationQuery{WithDist: true}
 		q.Longitude, q.Latitude, q.Radius, q.RadiusUnit = lng, lat, math.Pow(10, 1+5*r.Float64()), "m"
 		got, err := gateway.GeoSearchLocation(ctx, "random", q).Result()
-		rig.Must(t, err)
+		testenv.Must(t, err)
 		want, err := redis.GeoSearchLocation(ctx, "random", q).Result()
-		rig.Must(t, err)
+		testenv.Must(t, err)
 		for _, sides := range [][2][]goredis.GeoLocation{{got, want}, {want, got}} {
 			for _, m := range sides[0] {
 				same := func(o goredis.GeoLocation) bool { return o.Name == m.Name && math.Abs(o.Dist-m.Dist) < 1 }
@@ -97,7 +97,7 @@ func testReindex(t *testing.T, s *site.Site, addr string) {
 	pegasus(t, s, "kv", "set", "cache", "pole", "poles", "id|name|||0.000000|90.000000|note")
 	for _, c := range []struct{ flags, want string }{{"--dry-run", "*0"}, {"", `*1 $"pole`}} {
 		var done struct{ What string }
-		rig.Must(t, s.Run(t.Context(), &done,
+		testenv.Must(t, s.Run(t.Context(), &done,
 			strings.Fields("redis reindex --table cache --geo-table cells "+c.flags)...))
 		if got := search(); got != c.want || done.What != "add 1, correct 0 and remove 0 rows of geo index cells" {
 			t.Errorf("after reindex %s, which says %q: found %s, want %s", c.flags, done.What, got, c.want)

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
@@ -25,12 +25,6 @@ func tool(tb testing.TB, name string) string {
 		tb.Fatalf("%s is missing, and the tests need it: sudo apt-get install redis-server redis-tools", name)
 	}
 	return path
-}
-
-func freeAddr(tb testing.TB) string {
-	addr, err := harness.FreeAddr()
-	rig.Must(tb, err)
-	return addr
 }
 
 // serve runs a server until the test ends, and returns once it listens at addr. It must then exit
@@ -49,14 +43,14 @@ func serve(tb testing.TB, cmd *exec.Cmd, addr string) {
 		started <- cmd.Start()
 		exit = cmd.Wait()
 	}()
-	rig.Must(tb, <-started)
+	testenv.Must(tb, <-started)
 	tb.Cleanup(func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		if <-running.Done(); exit != nil || bytes.Contains(output.Bytes(), []byte("pgt_")) {
 			tb.Errorf("%s failed or logged a token: %v\n%s", cmd, exit, &output)
 		}
 	})
-	rig.Must(tb, harness.Eventually(running, rig.Patience, func(context.Context) error {
+	testenv.Must(tb, testenv.Retry(running, testenv.Patience, func(context.Context) error {
 		conn, err := net.Dial("tcp", addr)
 		if err != nil {
 			return err
@@ -67,7 +61,7 @@ func serve(tb testing.TB, cmd *exec.Cmd, addr string) {
 
 // startRedis returns the address of a new, empty Redis.
 func startRedis(tb testing.TB) string {
-	addr := freeAddr(tb)
+	addr := testenv.FreeAddr(tb)
 	host, port, _ := net.SplitHostPort(addr)
 	cmd := exec.Command(tool(tb, "redis-server"), "--bind", host, "--port", port, "--save", "", "--dir", tb.TempDir())
 	serve(tb, cmd, addr)
@@ -78,28 +72,28 @@ func startRedis(tb testing.TB) string {
 func startSite(tb testing.TB, secured bool) *site.Site {
 	dir := tb.TempDir()
 	s, err := site.New(rig.Binary(tb), dir, "redis", 1)
-	rig.Must(tb, err)
+	testenv.Must(tb, err)
 	if secured {
-		rig.Must(tb, s.Secure(tb.Context(), site.Security{
+		testenv.Must(tb, s.Secure(tb.Context(), site.Security{
 			Dir: filepath.Join(dir, "secure"), Storage: "file://" + tb.TempDir(), Links: site.Secrets(tb.TempDir()),
 			ContextsFile: filepath.Join(dir, "contexts.yaml"),
 		}))
 	}
 	tb.Cleanup(s.Kill)
-	rig.Must(tb, s.Start(tb.Context()))
+	testenv.Must(tb, s.Start(tb.Context()))
 	return s
 }
 
 func pegasus(tb testing.TB, s *site.Site, args ...string) {
 	tb.Helper()
-	rig.Must(tb, s.Run(tb.Context(), nil, args...))
+	testenv.Must(tb, s.Run(tb.Context(), nil, args...))
 }
 
 // startGateway creates a table, and returns the address of a gateway that serves it.
 func startGateway(tb testing.TB, s *site.Site, table string, flags ...string) string {
 	pegasus(tb, s, "table", "create", table, "--partitions", "4", "--if-not-exists")
-	addr := freeAddr(tb)
-	args := append([]string{"redis", "--table", table, "--listen", addr, "--timeout", rig.Patience.String()}, flags...)
+	addr := testenv.FreeAddr(tb)
+	args := append([]string{"redis", "--table", table, "--listen", addr, "--timeout", testenv.Patience.String()}, flags...)
 	serve(tb, s.Command(context.Background(), args...), addr)
 	return addr
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/security/access"
 	"github.com/pegasuskv/pegasus/internal/security/pki"
-	"github.com/pegasuskv/pegasus/internal/testenv/rig"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // The gateway runs with the admin's certificate, on a network that has roles. Its clients get neither.
@@ -31,13 +31,13 @@ func TestSecuredCluster(t *testing.T) {
 		pegasus(t, s, "security", "grant", name, "--role", roles, "--table", table)
 		pegasus(t, s, "security", "token", "create", name, file)
 		secret, err := client.TokenFile(file)()
-		rig.Must(t, err)
+		testenv.Must(t, err)
 		return secret
 	}
 	shop, viewer := token("shop", "read,write", "cache"), token("viewer", "read", "cache")
 	stranger := token("hr", "read", "staff")
 	config, err := client.TLSFiles(caFile, "", "")()
-	rig.Must(t, err)
+	testenv.Must(t, err)
 	connect := func(password string) *goredis.Client {
 		return goRedis(t, goredis.Options{Addr: addr, Password: password, TLSConfig: config, PoolSize: 1})
 	}
@@ -65,7 +65,7 @@ func TestSecuredCluster(t *testing.T) {
 		t.Errorf("redis-cli changes its token: %s", got)
 	}
 	nc, err := net.Dial("tcp", addr)
-	rig.Must(t, err)
+	testenv.Must(t, err)
 	defer nc.Close()
 	fmt.Fprint(nc, "PING\r\n")
 	if got, _ := io.ReadAll(nc); !strings.Contains(string(got), "requires TLS") {
@@ -76,8 +76,8 @@ func TestSecuredCluster(t *testing.T) {
 	want("revoked, on an open connection", open.Get(ctx, "a"), "NOPERM the cluster does not accept the token")
 	want("revoked, at a new login", connect(shop).Get(ctx, "a"), "WRONGPASS")
 
-	rig.Must(t, s.SetContext(ctx, "anonymous"))
-	plain := freeAddr(t)
+	testenv.Must(t, s.SetContext(ctx, "anonymous"))
+	plain := testenv.FreeAddr(t)
 	serve(t, s.As("anonymous").Command(context.Background(), "redis", "--table", "cache", "--listen", plain), plain)
 	viaPlain := goRedis(t, goredis.Options{Addr: plain, Password: viewer})
 	want("a gateway without credentials", viaPlain.Get(ctx, "a"), ": 1")
@@ -86,12 +86,12 @@ func TestSecuredCluster(t *testing.T) {
 // gatewayCertificate returns the files of a server certificate from a CA that the cluster does not know.
 func gatewayCertificate(t *testing.T) (caFile, certFile, keyFile string) {
 	ca, err := pki.NewAuthority("gateways", time.Hour)
-	rig.Must(t, err)
+	testenv.Must(t, err)
 	pair, err := ca.Issue(pki.Request{CommonName: "gateway", Hosts: []string{"127.0.0.1"}, Server: true, Validity: time.Hour})
-	rig.Must(t, err)
+	testenv.Must(t, err)
 	write := func(content []byte) string {
 		file := filepath.Join(t.TempDir(), "file.pem")
-		rig.Must(t, os.WriteFile(file, content, 0o600))
+		testenv.Must(t, os.WriteFile(file, content, 0o600))
 		return file
 	}
 	return write(ca.PEM().Cert), write(pair.Cert), write(pair.Key)

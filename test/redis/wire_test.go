@@ -10,7 +10,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"github.com/pegasuskv/pegasus/internal/testenv/rig"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // conn speaks the protocol without a client library, which would hide the types of replies.
@@ -23,9 +23,9 @@ type conn struct {
 // dial connects with a version of the protocol.
 func dial(tb testing.TB, addr, version string) *conn {
 	nc, err := net.Dial("tcp", addr)
-	rig.Must(tb, err)
+	testenv.Must(tb, err)
 	tb.Cleanup(func() { nc.Close() })
-	rig.Must(tb, nc.SetDeadline(time.Now().Add(rig.Patience)))
+	testenv.Must(tb, nc.SetDeadline(time.Now().Add(testenv.Patience)))
 	c := &conn{nc, tb, bufio.NewReader(nc)}
 	c.do([][]string{{"HELLO", version}})
 	return c
@@ -38,7 +38,7 @@ func (c *conn) do(commands [][]string) (replies [][]string) {
 		out = redcon.AppendAny(out, args)
 	}
 	_, err := c.Write(out)
-	rig.Must(c.tb, err)
+	testenv.Must(c.tb, err)
 	for range commands {
 		replies = append(replies, c.read())
 	}
@@ -47,7 +47,7 @@ func (c *conn) do(commands [][]string) (replies [][]string) {
 
 func (c *conn) read() []string {
 	line, err := c.replies.ReadString('\n')
-	rig.Must(c.tb, err)
+	testenv.Must(c.tb, err)
 	parts := []string{line[:len(line)-2]}
 	n, _ := strconv.Atoi(parts[0][1:])
 	switch line[0] {
@@ -55,7 +55,7 @@ func (c *conn) read() []string {
 		if n >= 0 {
 			body := make([]byte, n+2)
 			_, err := io.ReadFull(c.replies, body)
-			rig.Must(c.tb, err)
+			testenv.Must(c.tb, err)
 			parts[0] = line[:1] + `"` + string(body[:n])
 		}
 	case '%':

@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
@@ -38,11 +39,11 @@ func layOut(t *testing.T, name string, nodes int, settings string) *cluster {
 	}}
 	for range nodes {
 		_, err := c.Add()
-		rig.Must(t, err)
+		testenv.Must(t, err)
 	}
 	c.Members = c.Nodes
 	for _, n := range c.Nodes {
-		rig.Must(t, c.Configure(n))
+		testenv.Must(t, c.Configure(n))
 	}
 	t.Cleanup(func() {
 		c.Kill()
@@ -71,10 +72,10 @@ func (c *cluster) initialize(flags string) {
 
 func (c *cluster) start() {
 	for _, n := range c.Nodes {
-		rig.Must(c.t, n.Start())
+		testenv.Must(c.t, n.Start())
 	}
 	for _, n := range c.Nodes {
-		rig.Must(c.t, n.AwaitReady(c.t.Context()))
+		testenv.Must(c.t, n.AwaitReady(c.t.Context()))
 	}
 }
 
@@ -146,7 +147,7 @@ func (c *cluster) certified(base string) rpc.Credentials {
 }
 
 func (c *cluster) open(who rpc.Credentials, table string) (*client.Table, error) {
-	sdk, err := client.Open(c.t.Context(), client.Options{Metas: c.Metas(), TLS: who.TLS, Token: who.Token, Timeout: rig.Patience})
+	sdk, err := client.Open(c.t.Context(), client.Options{Metas: c.Metas(), TLS: who.TLS, Token: who.Token, Timeout: testenv.Patience})
 	if err != nil {
 		return nil, err
 	}
@@ -157,7 +158,7 @@ func (c *cluster) open(who rpc.Credentials, table string) (*client.Table, error)
 func (c *cluster) table(who rpc.Credentials, name string) *client.Table {
 	c.t.Helper()
 	table, err := c.open(who, name)
-	rig.Must(c.t, err)
+	testenv.Must(c.t, err)
 	return table
 }
 
@@ -166,16 +167,16 @@ func (c *cluster) request(who rpc.Credentials, addr, request, body string, heade
 	c.t.Helper()
 	method, path, _ := strings.Cut(request, " ")
 	r, err := http.NewRequestWithContext(c.t.Context(), method, "http://"+addr+path, strings.NewReader(body))
-	rig.Must(c.t, err)
+	testenv.Must(c.t, err)
 	for _, line := range headers {
 		name, value, _ := strings.Cut(line, ": ")
 		r.Header.Set(name, value)
 	}
 	answer, err := admin.ClientFor(who).Do(r)
-	rig.Must(c.t, err)
+	testenv.Must(c.t, err)
 	defer answer.Body.Close()
 	text, err := io.ReadAll(answer.Body)
-	rig.Must(c.t, err)
+	testenv.Must(c.t, err)
 	return answer.StatusCode, string(text)
 }
 
@@ -188,11 +189,11 @@ func (c *cluster) reconfigure(oldAndNew ...string) {
 		if edited == text {
 			c.t.Fatalf("%q changes nothing in:\n%s", oldAndNew, text)
 		}
-		rig.Must(c.t, os.WriteFile(n.Config, []byte(edited), 0o600))
+		testenv.Must(c.t, os.WriteFile(n.Config, []byte(edited), 0o600))
 		reloads := func() int { return strings.Count(read(c.t, n.Log), "configuration reloaded") }
 		before := reloads()
 		n.Signal(syscall.SIGHUP)
-		rig.Eventually(c.t, "reload", func(context.Context) error {
+		testenv.Eventually(c.t, "reload", func(context.Context) error {
 			if reloads() == before {
 				return fmt.Errorf("not yet:\n%s", n.Tail())
 			}
@@ -205,7 +206,7 @@ func read(t *testing.T, file string) string {
 	t.Helper()
 	data, err := os.ReadFile(file)
 	if !errors.Is(err, os.ErrNotExist) {
-		rig.Must(t, err)
+		testenv.Must(t, err)
 	}
 	return string(data)
 }
@@ -219,7 +220,7 @@ func (c *cluster) audited(want map[string]string) (found []map[string]any) {
 			if !strings.HasSuffix(text, "\n") { // it is being written
 				continue
 			}
-			rig.Must(c.t, json.Unmarshal([]byte(text), &line))
+			testenv.Must(c.t, json.Unmarshal([]byte(text), &line))
 			for field, part := range want {
 				if !strings.Contains(fmt.Sprint(line[field]), part) {
 					continue lines
@@ -234,7 +235,7 @@ func (c *cluster) audited(want map[string]string) (found []map[string]any) {
 func (c *cluster) awaitAudit(want map[string]string) {
 	c.t.Helper()
 	want["from"] = cmp.Or(want["from"], "127.0.0.1:")
-	rig.Eventually(c.t, "the audit log", func(context.Context) error {
+	testenv.Eventually(c.t, "the audit log", func(context.Context) error {
 		if len(c.audited(want)) == 0 {
 			return fmt.Errorf("no line has %v", want)
 		}

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
@@ -97,7 +98,7 @@ func (n *kerberosNode) awaitDenial(t *testing.T, fields map[string]string) {
 		}
 		return ok
 	}
-	err := harness.Eventually(t.Context(), 10*time.Second, func(context.Context) error {
+	err := testenv.Retry(t.Context(), 10*time.Second, func(context.Context) error {
 		log, err := os.ReadFile(filepath.Join(n.DataDir, "audit.jsonl"))
 		for line := range bytes.Lines(log) {
 			if matches(line) {

@@ -10,7 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
-	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // TestKerberos runs the JDK's GSSAPI client against a real KDC and a real node.
@@ -56,7 +56,7 @@ func TestKerberos(t *testing.T) {
 	t.Run("wrong keytab", func(t *testing.T) {
 		await := func(want error) {
 			t.Helper()
-			err := harness.Eventually(t.Context(), 10*time.Second, func(context.Context) error {
+			err := testenv.Retry(t.Context(), 10*time.Second, func(context.Context) error {
 				if got := client.connect(t, node.Data, alice); !errors.Is(got, want) {
 					return fmt.Errorf("authenticate: got %v, want %v", got, want)
 				}

@@ -11,13 +11,13 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
-	"github.com/pegasuskv/pegasus/internal/testenv/rig"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // trust lets the nodes and the admin of c use other, and returns other's entry in the links file.
 func (c *cluster) trust(other *cluster) string {
 	ca, token := c.path("secure/node1/links/ca.crt"), c.path("secure/node1/links/peer.token")
-	rig.Must(c.t, os.WriteFile(ca, []byte(read(c.t, other.path("secure/admin/ca.crt"))), 0o600))
+	testenv.Must(c.t, os.WriteFile(ca, []byte(read(c.t, other.path("secure/admin/ca.crt"))), 0o600))
 	other.admin(fmt.Sprintf("security grant %s --role link-peer --cluster %[1]s", c.Name))
 	other.admin(fmt.Sprintf("security token create %s %s", c.Name, token))
 	files := other.path("secure/admin")
@@ -29,7 +29,7 @@ func (c *cluster) trust(other *cluster) string {
 
 func (c *cluster) eventually(line string) {
 	c.t.Helper()
-	rig.Eventually(c.t, line, func(context.Context) error {
+	testenv.Eventually(c.t, line, func(context.Context) error {
 		if out, err := c.try("admin", line); err != nil {
 			return fmt.Errorf("%w: %s", err, out)
 		}
@@ -41,13 +41,13 @@ func (c *cluster) eventually(line string) {
 func TestLinkedSecuredClusters(t *testing.T) {
 	t.Parallel()
 	broker, err := embedded.Start(embedded.Options{Brokers: 1})
-	rig.Must(t, err)
+	testenv.Must(t, err)
 	t.Cleanup(func() { _ = broker.Close() })
 	storage := t.TempDir()
 	east, west := layOut(t, "east", 1, ""), layOut(t, "west", 1, "")
 	for i, c := range []*cluster{east, west} {
 		c.ID = i + 1
-		rig.Must(t, c.Configure(c.Nodes[0]))
+		testenv.Must(t, c.Configure(c.Nodes[0]))
 		c.initialize("--storage file://" + storage)
 		c.start()
 		c.admin("cluster health --wait 2m")
@@ -57,7 +57,7 @@ func TestLinkedSecuredClusters(t *testing.T) {
 		c.admin("security grant shop --role read,write --table orders")
 	}
 	east.admin("kv set orders before the link")
-	rig.Must(t, os.WriteFile(east.path("links.yaml"), fmt.Appendf(nil, `clusters:
+	testenv.Must(t, os.WriteFile(east.path("links.yaml"), fmt.Appendf(nil, `clusters:
 %s%skafka: [{name: k, brokers: [%q]}]
 links:
   - {name: orders, table: orders, from: east, to: west, kafka: k, direction: standby, fence: strict, replication_factor: 1}
@@ -75,7 +75,7 @@ links:
 
 	shop := east.user("shop")
 	west.admin("security token add shop " + east.path("shop.token"))
-	rig.Must(t, os.WriteFile(east.path("both.crt"), []byte(read(t, east.path("secure/admin/ca.crt"))+read(t, west.path("secure/admin/ca.crt"))), 0o600))
+	testenv.Must(t, os.WriteFile(east.path("both.crt"), []byte(read(t, east.path("secure/admin/ca.crt"))+read(t, west.path("secure/admin/ca.crt"))), 0o600))
 	shop.TLS = client.TLSFiles(east.path("both.crt"), "", "")
 	writes := startLoad(t, east.table(shop, "orders"), "shop")
 	east.eventually("link status")
@@ -85,7 +85,7 @@ links:
 
 	denials := slices.Concat(east.audited(map[string]string{"result": "denied"}), west.audited(map[string]string{"result": "denied"}))
 	west.admin("security revoke east --role link-peer --cluster east")
-	rig.Eventually(t, "the refusal shows", func(context.Context) error {
+	testenv.Eventually(t, "the refusal shows", func(context.Context) error {
 		if out, err := east.try("admin", "link status"); err == nil || !strings.Contains(out, "CREDENTIALS ARE REFUSED by west") {
 			return fmt.Errorf("%v: %s", err, out)
 		}

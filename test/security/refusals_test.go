@@ -15,7 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
-	"github.com/pegasuskv/pegasus/internal/testenv/rig"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestSecuredCluster(t *testing.T) {
@@ -74,7 +74,7 @@ func refusesStrangers(c *cluster, _ string) {
 		for name, addr := range map[string]string{wire.RPCGetScanner: c.Nodes[1].Data, wire.RPCDropApp: c.Nodes[1].Meta} {
 			conn := rpc.NewClient(addr, rpc.ClientOptions{Credentials: who.credentials})
 			err := conn.Call(c.t.Context(), &wire.Request{Name: name, AppID: 1}, &wire.DropAppRequest{AppName: "orders"}, new(wire.ScanResponse))
-			rig.Must(c.t, conn.Close())
+			testenv.Must(c.t, conn.Close())
 			if code := codeOf(err); code != wire.ErrACLDeny && code != wire.ErrUnauthenticated {
 				c.t.Errorf("%s as %v: %v", name, who.audit, err)
 			}
@@ -97,7 +97,7 @@ func codeOf(err error) wire.ErrorCode {
 
 func isNoDeputy(c *cluster, storage string) {
 	n, root := c.Nodes[0], c.certified("secure/admin/admin")
-	rig.Must(c.t, os.Symlink(n.DataDir, filepath.Join(storage, "trap")))
+	testenv.Must(c.t, os.Symlink(n.DataDir, filepath.Join(storage, "trap")))
 	link := func(config string) string {
 		return `{"remotes": [{"name": "west", "id": 2, "meta": ["127.0.0.1:1"], "config": ` + config + `}]}`
 	}
@@ -199,9 +199,9 @@ func guardsScanners(c *cluster, _ string) {
 func followsAllowedUsers(c *cluster, _ string) {
 	listed, granted := c.user("listed"), c.table(c.user("granted", "--role read --table *"), "orders")
 	get := func(t *client.Table) error { _, err := t.Get(c.t.Context(), []byte("alice"), []byte("a")); return err }
-	rig.Must(c.t, get(granted))
+	testenv.Must(c.t, get(granted))
 	c.admin("table env set orders replica_access_controller.allowed_users=someone,listed")
-	rig.Eventually(c.t, "the list applies", func(ctx context.Context) error {
+	testenv.Eventually(c.t, "the list applies", func(ctx context.Context) error {
 		if err := get(granted); !errors.Is(err, client.ErrDenied) {
 			return fmt.Errorf("a user who is not listed: %v", err)
 		}
@@ -217,7 +217,7 @@ func followsAllowedUsers(c *cluster, _ string) {
 
 func keepsClientsFromActingAsNodes(c *cluster, _ string) {
 	config, err := c.certified("secure/admin/admin").TLS()
-	rig.Must(c.t, err)
+	testenv.Must(c.t, err)
 	peers := &http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}
 	if answer, err := peers.Post("https://"+c.Nodes[0].Peer+"/internal/v1/access", "", nil); err == nil {
 		c.t.Errorf("the peer listener answers a client's certificate: %s, %v", answer.Status, answer.Body.Close())
@@ -256,7 +256,7 @@ func scopesBackups(c *cluster, storage string) {
 		c.t.Error("a directory outside the allow-list was created")
 	}
 
-	rig.Must(c.t, os.WriteFile(c.path("rows.csv"), []byte("hash_key,sort_key,value\nbob,a,salary\n"), 0o600))
+	testenv.Must(c.t, os.WriteFile(c.path("rows.csv"), []byte("hash_key,sort_key,value\nbob,a,salary\n"), 0o600))
 	c.admin("security grant keeper --role write --table orders_2")
 	c.admin("bulkload build --input rows.csv --table payroll --partitions 2 --to file://" + storage + "/load")
 	c.refused("keeper", "bulkload start --table orders_2 file://"+storage+"/load", "--source")
@@ -285,7 +285,7 @@ func logsNoSecret(c *cluster, _ string) {
 	seen := answer + c.admin("security token ls -o json") + c.admin("job ls -o json")
 	for _, n := range c.Nodes {
 		seen += read(c.t, n.Log) + read(c.t, filepath.Join(n.DataDir, "audit.jsonl"))
-		rig.Must(c.t, filepath.WalkDir(n.DataDir, func(file string, entry os.DirEntry, err error) error {
+		testenv.Must(c.t, filepath.WalkDir(n.DataDir, func(file string, entry os.DirEntry, err error) error {
 			if err == nil && entry.Type().IsRegular() && strings.Contains(read(c.t, file), secret) {
 				c.t.Errorf("%s holds a token", file)
 			}
@@ -301,7 +301,7 @@ func logsNoSecret(c *cluster, _ string) {
 
 func stopsAnUnlistedArchive(c *cluster, storage string) {
 	says := func(command, text string) {
-		rig.Eventually(c.t, command, func(context.Context) error {
+		testenv.Eventually(c.t, command, func(context.Context) error {
 			if out, _ := c.try("admin", command); !strings.Contains(out, text) {
 				return fmt.Errorf("it lacks %q:\n%s", text, out)
 			}
@@ -319,10 +319,10 @@ func keepsItsCertificate(c *cluster, _ string) {
 	c.as("", "security cert node1 --dir secure")
 	for _, suffix := range []string{".crt", ".key"} {
 		file, right := c.path("secure/node1/node"+suffix), read(c.t, c.path("secure/node1/node"+suffix))
-		rig.Must(c.t, os.Rename(c.path("node1"+suffix), file))
-		defer func() { rig.Must(c.t, os.WriteFile(file, []byte(right), 0o600)) }()
+		testenv.Must(c.t, os.Rename(c.path("node1"+suffix), file))
+		defer func() { testenv.Must(c.t, os.WriteFile(file, []byte(right), 0o600)) }()
 	}
-	rig.Eventually(c.t, "a warning from a healthy cluster", func(context.Context) error {
+	testenv.Eventually(c.t, "a warning from a healthy cluster", func(context.Context) error {
 		if out, err := c.try("admin", "cluster health"); err != nil || !strings.Contains(out, "names no host") {
 			return fmt.Errorf("%v: %s", err, out)
 		}
@@ -352,9 +352,9 @@ func recoversAnAdmin(c *cluster, _ string) {
 		}
 	}
 	c.Nodes[0].Kill()
-	rig.Must(c.t, c.Nodes[0].Start())
+	testenv.Must(c.t, c.Nodes[0].Start())
 	c.as("", "context set rescue --ca secure/admin/ca.crt --cert rescue.crt --key rescue.key")
-	rig.Eventually(c.t, "the admin is let in", func(context.Context) error { _, err := c.try("rescue", "security whoami"); return err })
+	testenv.Eventually(c.t, "the admin is let in", func(context.Context) error { _, err := c.try("rescue", "security whoami"); return err })
 	if status, text := c.request(reader, c.Nodes[0].Meta, "GET /statusz", ""); status != http.StatusServiceUnavailable {
 		c.t.Errorf("a node without grants: %d %s", status, text)
 	}

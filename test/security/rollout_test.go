@@ -13,7 +13,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/rpc"
-	"github.com/pegasuskv/pegasus/internal/testenv/rig"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // load writes and reads until it is stopped, and fails the test at any error.
@@ -49,7 +49,7 @@ func startLoad(t *testing.T, table *client.Table, name string) *load {
 func (l *load) progresses() {
 	l.t.Helper()
 	from := l.done.Load()
-	rig.Eventually(l.t, "the load", func(context.Context) error {
+	testenv.Eventually(l.t, "the load", func(context.Context) error {
 		if l.done.Load() < from+100 && !l.t.Failed() {
 			return errors.New("stands still")
 		}
@@ -64,32 +64,32 @@ func TestSecureARunningCluster(t *testing.T) {
 	c.start()
 	c.as("", "cluster health --wait 2m")
 	c.as("", "table create orders --partitions 4")
-	sdk, err := client.Open(t.Context(), client.Options{Metas: c.Metas(), Timeout: rig.Patience, RepeatUnknown: true}) // for the restarts
-	rig.Must(t, err)
+	sdk, err := client.Open(t.Context(), client.Options{Metas: c.Metas(), Timeout: testenv.Patience, RepeatUnknown: true}) // for the restarts
+	testenv.Must(t, err)
 	defer sdk.Close()
 	table, err := sdk.Table(t.Context(), "orders")
-	rig.Must(t, err)
+	testenv.Must(t, err)
 	plain := startLoad(t, table, "plain")
 	defer plain.stop()
 
 	// Keys that need the certificates must not take effect without them.
 	first := c.Nodes[0]
 	original := read(t, first.Config)
-	rig.Must(t, os.WriteFile(first.Config, []byte(original+"tls: {cert_file: a, key_file: b, ca_file: c, required: true}\n"), 0o600))
+	testenv.Must(t, os.WriteFile(first.Config, []byte(original+"tls: {cert_file: a, key_file: b, ca_file: c, required: true}\n"), 0o600))
 	first.Signal(syscall.SIGHUP)
-	rig.Eventually(t, "a refused reload", func(context.Context) error {
+	testenv.Eventually(t, "a refused reload", func(context.Context) error {
 		if !strings.Contains(read(t, first.Log), "not reloaded: restart the node") {
 			return errors.New(first.Tail())
 		}
 		return nil
 	})
-	rig.Must(t, os.WriteFile(first.Config, []byte(original), 0o600))
+	testenv.Must(t, os.WriteFile(first.Config, []byte(original), 0o600))
 
 	c.initialize("--running")
 	for _, n := range c.Nodes {
 		<-n.Stop(syscall.SIGTERM)
-		rig.Must(t, n.Start())
-		rig.Must(t, n.AwaitReady(t.Context()))
+		testenv.Must(t, n.Start())
+		testenv.Must(t, n.AwaitReady(t.Context()))
 		c.as("", "cluster health --wait 2m")
 		plain.progresses()
 	}

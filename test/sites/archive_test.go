@@ -33,6 +33,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 var east = manifest.Cluster{UUID: "00000000-0000-4000-8000-000000000001", ID: 1, Name: "east"}
@@ -431,7 +432,7 @@ func TestARecallIsAGap(t *testing.T) {
 	a.publish(20 * time.Millisecond)
 	a.load(20, 40, func(int) string { return "new" })
 	gap := ""
-	eventually(t, func() bool {
+	testenv.Await(t, "the expected rows", func() bool {
 		_, _, err := archive.Locate(t.Context(), a.store, users, during, true)
 		if !errors.Is(err, archive.ErrOutside) {
 			t.Fatalf("the archive leads across the time without the table: %v", err)

@@ -25,6 +25,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // loader brings sets of rows into the table, as bulk loads do, and tells the oracle.
@@ -206,7 +207,7 @@ func TestLoadedFilesWaitForTheArchive(t *testing.T) {
 		t.Errorf("the load is %s, and no archive has its files", got)
 	}
 	a.publish(20 * time.Millisecond)
-	eventually(t, func() bool { return phase() == load.Ended })
+	testenv.Await(t, "the expected rows", func() bool { return phase() == load.Ended })
 	at := o.now()
 	a.archivedUpTo(at.at)
 	if got, err := a.restore(at.at, 4); err != nil || !maps.Equal(got, at.live()) {

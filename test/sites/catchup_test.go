@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/seed"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // Nothing gets to Kafka for longer than the source keeps its log. Out of the log archive the target gets everything all the same, and no seed; where a
@@ -34,7 +35,7 @@ func linkCatchesUp(t *testing.T, hole bool) {
 	equal := func() bool { return a.digest() == b.digest() }
 	during(t, func() {
 		a.load(0, 1000, func(int) string { return "before" })
-		await(t, "the first rows", equal)
+		testenv.Await(t, "the first rows", equal)
 	}, f.pubs.Run, f.apps.Run)
 
 	before, err := filepath.Glob(filepath.Join(a.folder, "archive", "*", "*", "*.log"))
@@ -45,7 +46,7 @@ func linkCatchesUp(t *testing.T, hole bool) {
 	}
 	a.load(0, 100, func(int) string { return "" })
 	for p := range a.partitions {
-		await(t, "the log to be let go", func() bool {
+		testenv.Await(t, "the log to be let go", func() bool {
 			must(t, a.group(p).ReadApplied(func(v replica.View) error { return v.Engine().Flush() }))
 			_, err := a.group(p).Entries(f.state(p).Progress.Scanned+1, 0)
 			return errors.Is(err, stream.ErrTruncated)
@@ -64,7 +65,7 @@ func linkCatchesUp(t *testing.T, hole bool) {
 
 	during(t, func() {
 		if !hole {
-			await(t, "what the log was not kept for", equal)
+			testenv.Await(t, "what the log was not kept for", equal)
 			return
 		}
 		gap := func() bool {
@@ -73,7 +74,7 @@ func linkCatchesUp(t *testing.T, hole bool) {
 				return g != nil && strings.Contains(g.Reason, stream.ErrMissing.Error())
 			})
 		}
-		await(t, "a gap", gap)
+		testenv.Await(t, "a gap", gap)
 		a.load(2100, 2200, func(int) string { return "behind the gap" })
 		f.published()
 		if equal() {
@@ -82,7 +83,7 @@ func linkCatchesUp(t *testing.T, hole bool) {
 	}, f.pubs.Run, f.apps.Run)
 	if hole {
 		seedAll(t, a.site, b, func(o *seed.Options) { o.Existing = seed.Replace }) // no seed has begun this link
-		during(t, func() { await(t, "what came after the seed", equal) }, f.pubs.Run, f.apps.Run)
+		during(t, func() { testenv.Await(t, "what came after the seed", equal) }, f.pubs.Run, f.apps.Run)
 	}
 	for p := range a.partitions {
 		if s := f.state(p); !hole && (s.Gap != nil || s.Archived != nil && s.Progress.Scanned >= s.Archived.UpTo) {

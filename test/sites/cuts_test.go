@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func (s *site) cuts() *node.Cuts {
@@ -47,7 +48,7 @@ func (a *archived) backupAtCut() *manifest.Manifest {
 	cut, err := checkpoint.Make(t.Context(), a.cuts(), checkpoint.Options{Partitions: a.all(), Checkpoint: true})
 	must(t, err)
 	return a.backupOf(func(i int32) (dir string) {
-		eventually(t, func() bool {
+		testenv.Await(t, "the expected rows", func() bool {
 			cp, made, err := a.group(i).Checkpoint(cut.ID)
 			must(t, err)
 			dir = cp.Dir
@@ -185,7 +186,7 @@ func TestRestoredMomentsAreNotTorn(t *testing.T) {
 	}
 	var times []asked
 	for i := range 12 {
-		eventually(t, func() bool { return soFar.Load() > int64(i) })
+		testenv.Await(t, "the expected rows", func() bool { return soFar.Load() > int64(i) })
 		time.Sleep(time.Duration(rand.IntN(50)) * time.Millisecond) // a cut may be under way, or not
 		switch i {
 		case 4: // another node leads

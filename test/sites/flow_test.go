@@ -25,6 +25,8 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/duplication/position"
+	"github.com/pegasuskv/pegasus/internal/linker"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 var (
@@ -94,7 +96,8 @@ func newFlow(t *testing.T, a, b *site) *flow {
 			open := func(after stream.Position) (applier.Source, error) {
 				return f.client.Source(kafka.SourceOptions{Of: j.Source, After: after, Group: "pegasus.b"}), nil
 			}
-			return applier.Options{Open: open, Target: leaders{inbound, b.table, j.Shape.Targets}}, nil, nil
+			to := linker.Target{In: inbound, Table: b.table, Partitions: j.Shape.Targets, Version: func() metaapi.ClusterVersion { return metaapi.Version3 }}
+			return applier.Options{Open: open, Target: to}, nil, nil
 		},
 	})
 	f.begin()
@@ -114,45 +117,6 @@ func (f *flow) jobs() []applier.Job {
 		g := f.b.host.Group(p)
 		return g.Seeds(), g.Status().Serving
 	})
-}
-
-// leaders is a table as appliers see it.
-type leaders struct {
-	in                *node.Inbound
-	table, partitions int32
-}
-
-// Positions implements applier.Target.
-func (l leaders) Positions(ctx context.Context, source stream.PartitionOf, targets []int32) (map[int32]stream.Stored, error) {
-	out := map[int32]stream.Stored{}
-	for _, q := range targets {
-		list, err := l.in.Positions(ctx, keys.PartitionID{Table: l.table, Index: q})
-		if err != nil {
-			return nil, err
-		}
-		for _, s := range list {
-			if s.Source == source {
-				out[q] = s
-			}
-		}
-	}
-	return out, nil
-}
-
-// Apply implements applier.Target.
-func (l leaders) Apply(ctx context.Context, source stream.PartitionOf, q int32, advances []applier.Advance) []applier.Result {
-	list := make([]node.Delivery, len(advances))
-	for i, a := range advances {
-		list[i] = node.Delivery{Source: source, From: a.From, To: a.To, Closed: a.Closed, Batches: a.Batches, Split: a.Split, Partitions: l.partitions}
-	}
-	results := make([]applier.Result, len(list))
-	for i, r := range l.in.Deliver(ctx, keys.PartitionID{Table: l.table, Index: q}, list) {
-		results[i] = applier.Result(r)
-		if errors.Is(r.Err, replica.ErrBusy) {
-			results[i].Err = errors.Join(applier.ErrBusy, r.Err)
-		}
-	}
-	return results
 }
 
 // begin gives the target the positions that the empty source begins at.
@@ -198,7 +162,7 @@ func during(t *testing.T, fn func(), services ...func(context.Context) error) {
 func (f *flow) applied(ends map[int32]uint64) {
 	f.t.Helper()
 	shape := position.Shape{Sources: f.a.partitions, Targets: f.b.partitions}
-	await(f.t, "applying", func() bool {
+	testenv.Await(f.t, "applying", func() bool {
 		for p, end := range ends {
 			for _, q := range shape.Holders(p) {
 				at, _, _ := f.b.group(q).Position(stream.PartitionOf{Cluster: f.a.cluster, Table: f.a.table, Partition: p})
@@ -211,16 +175,6 @@ func (f *flow) applied(ends map[int32]uint64) {
 	})
 }
 
-// await waits for what takes a moment.
-func await(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: not within %s", what, patience)
-		}
-	}
-}
-
 // published waits until everything that has been written so far is in the topic, and returns the ends of the logs by then.
 func (f *flow) published() (ends map[int32]uint64) {
 	f.t.Helper()
@@ -228,7 +182,7 @@ func (f *flow) published() (ends map[int32]uint64) {
 	for p := range f.a.partitions {
 		ends[p] = f.a.group(p).Status().LastIndex
 	}
-	await(f.t, "publishing", func() bool {
+	testenv.Await(f.t, "publishing", func() bool {
 		left := len(ends)
 		for _, s := range f.pubs.Status() {
 			if s.Confirmed.Scanned >= ends[s.Source.Partition] {
@@ -268,7 +222,7 @@ func TestATableGoesThroughKafka(t *testing.T) {
 		took, spent := time.Since(began), cpu()-before
 		t.Logf("%d rows with values of %d bytes applied in %v: %.0f rows/s, %.1f CPU s per million", rows, *flowValue, took.Round(time.Millisecond),
 			float64(rows)/took.Seconds(), spent.Seconds()*1e6/float64(rows))
-		await(t, "the first rows", arrived)
+		testenv.Await(t, "the first rows", arrived)
 		a.load(rows/2, rows+500, func(i int) string {
 			if i%3 == 0 {
 				return ""
@@ -277,12 +231,12 @@ func TestATableGoesThroughKafka(t *testing.T) {
 		})
 		b.put(rowKey(1), "written at the target")
 		a.put(rowKey(2), "written at the source")
-		await(t, "what came after", func() bool { return b.live(rowKey(2)) != filler && a.digest().Rows == b.digest().Rows })
+		testenv.Await(t, "what came after", func() bool { return b.live(rowKey(2)) != filler && a.digest().Rows == b.digest().Rows })
 		f.published()
 	}, f.pubs.Run, f.apps.Run)
 	if got := b.live(rowKey(1)); got != "written at the target" {
 		t.Errorf("a write of the target's own became %.20q", got)
 	}
 	a.put(rowKey(1), "") // so that both are equal again
-	during(t, func() { await(t, "the last delete", arrived) }, f.pubs.Run, f.apps.Run)
+	during(t, func() { testenv.Await(t, "the last delete", arrived) }, f.pubs.Run, f.apps.Run)
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/handover"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // turnSide is a site without a control plane: a turn is written to the partitions at once.
@@ -107,7 +108,7 @@ func TestHandoverUnderLoad(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		var r handover.Report
 		var err error
-		eventually(t, func() bool { // a link that has just begun is behind
+		testenv.Await(t, "the expected rows", func() bool { // a link that has just begun is behind
 			r, err = handover.Run(t.Context(), handover.Options{Source: sides[0], Target: sides[1]})
 			return !errors.Is(err, handover.ErrBehind)
 		})

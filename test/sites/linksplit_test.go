@@ -22,6 +22,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/seed"
 	"github.com/pegasuskv/pegasus/duplication/verify"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // double splits every partition, as the control plane would.
@@ -39,7 +40,7 @@ func (s *site) double() {
 		done := make(chan error, 1)
 		s.group(p).ProposeSplit(2*from, []replica.Member{{Number: 1, Node: 1}}, func(err error) { done <- err })
 		must(s.t, <-done)
-		await(s.t, "the child", func() bool { return s.group(p + from).Status().Serving })
+		testenv.Await(s.t, "the child", func() bool { return s.group(p + from).Status().Serving })
 		s.group(p).ReleaseChild(2*from, func(err error) { done <- err })
 		must(s.t, <-done)
 	}
@@ -84,7 +85,7 @@ func (s *site) heads() []export.Header {
 func (f *flow) caughtUp() {
 	f.t.Helper()
 	now := hlc.Of(time.Now())
-	await(f.t, "the target's vector", func() bool {
+	testenv.Await(f.t, "the target's vector", func() bool {
 		for _, j := range f.apps.Status() {
 			if j.Status.WantsSeed(time.Now()) || j.Status.State == applier.WrongShape {
 				f.t.Fatalf("applier of %s is %s: %s", j.Job.Source, j.Status.State, j.Status.Why)
@@ -100,7 +101,7 @@ func (f *flow) caughtUp() {
 // splitSource grows the topic first, as the split job does.
 func (f *flow) splitSource() {
 	f.t.Helper()
-	eventually(f.t, func() bool { return f.client.GrowTopic(f.t.Context(), int(2*f.a.partitions)) == nil })
+	testenv.Await(f.t, "the expected rows", func() bool { return f.client.GrowTopic(f.t.Context(), int(2*f.a.partitions)) == nil })
 	f.a.double()
 }
 

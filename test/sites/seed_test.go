@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/position"
 	"github.com/pegasuskv/pegasus/duplication/seed"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func value(i int) string { return fmt.Sprintf("value %d %s", i, strings.Repeat("x", 100)) }
@@ -42,17 +43,8 @@ func TestSeedBringsATable(t *testing.T) {
 			defer stop()
 			a.put(rowKey(7), "newer")
 			a.put(rowKey(8), "")
-			eventually(t, func() bool { return b.live(rowKey(7)) == "newer" && b.live(rowKey(8)) == "" })
+			testenv.Await(t, "the expected rows", func() bool { return b.live(rowKey(7)) == "newer" && b.live(rowKey(8)) == "" })
 		})
-	}
-}
-
-func eventually(t *testing.T, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("it did not come about")
-		}
 	}
 }
 
@@ -278,7 +270,7 @@ func TestSeedAfterAGap(t *testing.T) {
 	seedAll(t, b, a, func(o *seed.Options) { o.Existing = seed.Merge })
 	there, back := link(t, a, b), link(t, b, a)
 	b.load(1000, 1500, value)
-	eventually(t, func() bool { return a.digest() == b.digest() })
+	testenv.Await(t, "the expected rows", func() bool { return a.digest() == b.digest() })
 	a.closed()
 	b.closed()
 	time.Sleep(50 * time.Millisecond)
@@ -449,7 +441,7 @@ func TestSeedIsKilled(t *testing.T) {
 	defer stopLink()
 	stop()
 	n := <-written
-	eventually(t, func() bool { return a.digest() == b.digest() })
+	testenv.Await(t, "the expected rows", func() bool { return a.digest() == b.digest() })
 	t.Logf("%d kills, %d writes beside it", kills, n)
 	if kills < 4 || n < 10 {
 		t.Errorf("%d kills, %d writes: too few to show anything", kills, n)
@@ -510,7 +502,7 @@ func TestSeedsOfAMesh(t *testing.T) {
 	toA, toB := link(t, c, a), link(t, c, b)
 	c.load(600, 610, value)
 	last, _ := c.stored(rowKey(609))
-	eventually(t, func() bool {
+	testenv.Await(t, "the expected rows", func() bool {
 		_, closed, _ := b.group(0).Position(stream.PartitionOf{Cluster: c.cluster, Table: c.table})
 		return closed > last.Timetag.Timestamp() && a.digest() == c.digest()
 	})

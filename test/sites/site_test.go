@@ -35,6 +35,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/transport"
 	"github.com/pegasuskv/pegasus/duplication/position"
 	"github.com/pegasuskv/pegasus/duplication/seed"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -129,7 +130,7 @@ func (s *site) start(disk engine.FS, dir string, wall func() time.Time) {
 		s.makeTable()
 	}
 	for i := range s.partitions {
-		eventually(t, func() bool { return s.group(i).Status().Serving })
+		testenv.Await(t, "the expected rows", func() bool { return s.group(i).Status().Serving })
 	}
 	s.serve(logs.Sequence)
 }

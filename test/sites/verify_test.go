@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/duplication/seed"
 	"github.com/pegasuskv/pegasus/duplication/verify"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // verifyRows is how many rows the comparison has to find a planted difference among; `make soak` sets more.
@@ -47,7 +48,7 @@ func compare(t *testing.T, a, b *site, change func(*verify.Options)) *verify.Rep
 func settle(t *testing.T, a, b *site) {
 	t.Helper()
 	now := hlc.Of(time.Now())
-	eventually(t, func() bool {
+	testenv.Await(t, "the expected rows", func() bool {
 		for q := range b.partitions {
 			for _, at := range b.group(q).Positions() {
 				if at.Source.Cluster == a.cluster && at.Closed <= now {
@@ -164,7 +165,7 @@ func TestVerifyFindsWhatIsPlanted(t *testing.T) {
 				t.Errorf("repair: %+v", r)
 			}
 			a.put(stray, "deleted and forgotten at the source")
-			eventually(t, func() bool { x, _ := a.stored(stray); y, _ := b.stored(stray); return x.Timetag == y.Timetag })
+			testenv.Await(t, "the expected rows", func() bool { x, _ := a.stored(stray); y, _ := b.stored(stray); return x.Timetag == y.Timetag })
 			a.force(stray, nil)
 			settle(t, a, b)
 			r = compare(t, a, b, func(o *verify.Options) { o.OneWay, o.Repair = true, b.client })

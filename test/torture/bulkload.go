@@ -19,7 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
-	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // The loads that are broken.
@@ -86,7 +86,7 @@ func (c *cluster) breakLoad(ctx context.Context, table *client.Table, dir, name,
 func (c *cluster) aim(ctx context.Context, point string) error {
 	for _, n := range c.nodes {
 		n.Doom()
-		if err := harness.Eventually(ctx, loadTime, func(ctx context.Context) error { return n.set(ctx, point, "return") }); err != nil {
+		if err := testenv.Retry(ctx, loadTime, func(ctx context.Context) error { return n.set(ctx, point, "return") }); err != nil {
 			return err
 		}
 	}
@@ -99,7 +99,7 @@ func (c *cluster) load(ctx context.Context, dir, name string) error {
 	if err := writeLoad(ctx, url, name); err != nil {
 		return err
 	}
-	return harness.Eventually(ctx, loadTime, func(ctx context.Context) error {
+	return testenv.Retry(ctx, loadTime, func(ctx context.Context) error {
 		_, err := c.admin.CreateJob(ctx, name, intake.Kind, intake.Spec{From: url, Table: loadTable})
 		var refused *admin.RefusedError
 		if errors.As(err, &refused) { // it was made, and the answer lost
@@ -202,7 +202,7 @@ func compareLoad(ctx context.Context, table *client.Table, name string, written 
 			want = name
 		}
 		var got []byte
-		err := harness.Eventually(ctx, testPatience, func(ctx context.Context) (err error) {
+		err := testenv.Retry(ctx, testPatience, func(ctx context.Context) (err error) {
 			got, err = table.Get(ctx, loadRow(i), rowSort)
 			return err
 		})

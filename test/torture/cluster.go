@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
@@ -82,10 +83,10 @@ func addNode(c *harness.Cluster, o clusterOptions) (*node, error) {
 	process, err := c.Add()
 	n := &node{Node: process, id: uint32(process.ID), armed: map[string]int{}}
 	if err == nil && o.proxied {
-		n.Proxy, err = harness.FreeAddr()
+		n.Proxy, err = testenv.ReserveAddr()
 	}
 	if err == nil && o.points {
-		n.points, err = harness.FreeAddr()
+		n.points, err = testenv.ReserveAddr()
 		n.Env = []string{"GOFAIL_HTTP=" + n.points}
 	}
 	return n, err
@@ -93,7 +94,7 @@ func addNode(c *harness.Cluster, o clusterOptions) (*node, error) {
 
 // openTable makes a table, and the client that uses it. It waits until the cluster is there.
 func (c *cluster) openTable(ctx context.Context, name string, partitions int) (cl *client.Client, t *client.Table, err error) {
-	err = harness.Eventually(ctx, time.Minute, func(ctx context.Context) (err error) {
+	err = testenv.Retry(ctx, time.Minute, func(ctx context.Context) (err error) {
 		if cl == nil {
 			if cl, err = client.Open(ctx, client.Options{Metas: c.metas}); err != nil {
 				cl = nil
@@ -156,7 +157,7 @@ var errUneven = errors.New("replicas stand at different indexes")
 // compareReplicas waits until all replicas of each partition stand at the same index, and returns which of them differ there. Nobody may
 // write meanwhile. Every partition of the table must have want replicas.
 func (c *cluster) compareReplicas(ctx context.Context, table int32, want int) (compared int, problems []string, err error) {
-	err = harness.Eventually(ctx, time.Minute, func(ctx context.Context) (err error) {
+	err = testenv.Retry(ctx, time.Minute, func(ctx context.Context) (err error) {
 		compared, problems, err = c.compareOnce(ctx, table, want)
 		return err
 	})

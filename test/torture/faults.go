@@ -16,7 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
-	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // card is one fault of a deck: it is done, holds for a while, and is undone. do returns when that has happened, or soon after ctx has ended.
@@ -478,7 +478,7 @@ func drainNode(ctx context.Context, r *run, rng *rand.Rand) string {
 
 // insist repeats what must not be left undone, until the end of the run.
 func (r *run) insist(ctx context.Context, try func(ctx context.Context) error) error {
-	err := harness.Eventually(context.WithoutCancel(ctx), time.Minute, try)
+	err := testenv.Retry(context.WithoutCancel(ctx), time.Minute, try)
 	if err != nil {
 		r.complain(fmt.Sprintf("an operator's request was not taken for a minute: %v", err))
 	}
@@ -496,7 +496,7 @@ func outcome(what string, err error) string {
 func tableComesAndGoes(ctx context.Context, r *run, rng *rand.Rand) string {
 	name := fmt.Sprintf("side%d", rng.Uint64())
 	spec := client.TableSpec{Partitions: 2 << rng.IntN(3), Replicas: tortureReplicas, IfNotExists: true}
-	err := harness.Eventually(ctx, 20*time.Second, func(ctx context.Context) error {
+	err := testenv.Retry(ctx, 20*time.Second, func(ctx context.Context) error {
 		t, err := r.client.CreateTable(ctx, name, spec) // refused while too few nodes are up
 		if err != nil {
 			return err

@@ -16,7 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // The cluster that gets loads by a link.
@@ -84,7 +84,7 @@ func (f *followed) start(ctx context.Context, dir string) (err error) {
 		return err
 	}
 	for _, c := range f.clusters {
-		if err := harness.Eventually(ctx, linkTime, c.linkRuns); err != nil {
+		if err := testenv.Retry(ctx, linkTime, c.linkRuns); err != nil {
 			return err
 		}
 	}
@@ -165,7 +165,7 @@ func (f *followed) breakOne(ctx context.Context, dir, name, point string) (death
 		return deaths, fmt.Errorf("second cluster: %w", err)
 	}
 	// What was written there arrives here after a while.
-	if err := harness.Eventually(ctx, loadTime, func(ctx context.Context) error { return compareLoad(ctx, f.tables[0], name, written) }); err != nil {
+	if err := testenv.Retry(ctx, loadTime, func(ctx context.Context) error { return compareLoad(ctx, f.tables[0], name, written) }); err != nil {
 		return deaths, fmt.Errorf("first cluster: %w", err)
 	}
 	return deaths, nil

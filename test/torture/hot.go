@@ -12,7 +12,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/retry"
-	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // Of the hot rows.
@@ -155,7 +155,7 @@ func (h *hot) finish(ctx context.Context) []string {
 	ctx, cancel := context.WithTimeout(ctx, readTime)
 	defer cancel()
 	var counter, register string
-	err := harness.Eventually(ctx, readTime, func(ctx context.Context) (err error) {
+	err := testenv.Retry(ctx, readTime, func(ctx context.Context) (err error) {
 		if counter, err = get(ctx, h.tables[0], string(hotCounter)); err == nil {
 			register, err = get(ctx, h.tables[0], string(hotRegister))
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // cutting is a cluster of three whose links can be cut, with a table.
@@ -86,7 +87,7 @@ func TestLeaderThatIsCutOffRefuses(t *testing.T) {
 		if err := direct.Close(); err != nil {
 			t.Error(err)
 		}
-		soon(t, "read after the cut", func(ctx context.Context) error {
+		testenv.Eventually(t, "read after the cut", func(ctx context.Context) error {
 			v, err := get(ctx, c.table, "k")
 			if err == nil && v != next {
 				t.Errorf("after the cut the row is %q, want %q", v, next)
@@ -133,7 +134,7 @@ func TestCutsCauseNoElectionStorm(t *testing.T) {
 		"a mute node": {{nodes[0].id, nodes[1].id}, {nodes[0].id, nodes[2].id}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			soon(t, "a healthy cluster", func(ctx context.Context) error {
+			testenv.Eventually(t, "a healthy cluster", func(ctx context.Context) error {
 				parts, err := c.cluster.admin.Partitions(ctx, "cut")
 				for _, p := range parts {
 					if !p.Serving {

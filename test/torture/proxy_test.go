@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
@@ -18,7 +19,7 @@ func sink(t *testing.T) (w *network, dial func(from uint32) net.Conn) {
 	var ports [4]string
 	for i := range ports {
 		var err error
-		if ports[i], err = harness.FreeAddr(); err != nil {
+		if ports[i], err = testenv.ReserveAddr(); err != nil {
 			t.Fatal(err)
 		}
 	}

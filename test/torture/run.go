@@ -10,7 +10,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/retry"
-	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // Options of a run.
@@ -219,7 +219,7 @@ func (r *run) recover(ctx context.Context) bool {
 func (r *run) conclude(ctx context.Context) (*Report, error) {
 	r.complain(r.load.finish(ctx)...)
 	r.complain(r.hot.finish(ctx)...)
-	if err := harness.Eventually(ctx, splitTime, func(ctx context.Context) (err error) {
+	if err := testenv.Retry(ctx, splitTime, func(ctx context.Context) (err error) {
 		r.report.Partitions, err = r.cluster.splitsEnded(ctx, tortureTable)
 		return err
 	}); err != nil {
@@ -231,7 +231,7 @@ func (r *run) conclude(ctx context.Context) (*Report, error) {
 	}
 	r.report.Replicas = compared
 	r.complain(problems...)
-	if err := harness.Eventually(ctx, time.Minute, r.healthy); err != nil {
+	if err := testenv.Retry(ctx, time.Minute, r.healthy); err != nil {
 		r.complain(err.Error())
 	}
 	r.complain(r.cluster.stopAll(stopTime)...)

@@ -13,7 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
-	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // splitPoints are the crash points of a partition split, in the order in which it gets to them.
@@ -37,7 +37,7 @@ func splitTable(ctx context.Context, r *run, _ *rand.Rand) string {
 		return outcome(fmt.Sprintf("stays at %d partitions", len(parts)), err)
 	}
 	spec := admin.SplitSpec{Table: tortureTable, Partitions: 2 * len(parts)}
-	err = harness.Eventually(ctx, operatorTime, func(ctx context.Context) error {
+	err = testenv.Retry(ctx, operatorTime, func(ctx context.Context) error {
 		_, err := r.cluster.admin.PlanSplit(ctx, spec.Table, spec.Partitions)
 		return err
 	})
@@ -103,12 +103,12 @@ func (c *cluster) breakSplit(ctx context.Context, name, point string) (deaths in
 	}
 	defer func() { err = errors.Join(err, cl.Close()) }()
 	for i := range splitRows {
-		if err := harness.Eventually(ctx, splitTime, func(ctx context.Context) error { return table.Set(ctx, loadRow(i), rowSort, loadRow(i)) }); err != nil {
+		if err := testenv.Retry(ctx, splitTime, func(ctx context.Context) error { return table.Set(ctx, loadRow(i), rowSort, loadRow(i)) }); err != nil {
 			return 0, 0, err
 		}
 	}
 	var plan admin.SplitPlan
-	if err := harness.Eventually(ctx, splitTime, func(ctx context.Context) (err error) {
+	if err := testenv.Retry(ctx, splitTime, func(ctx context.Context) (err error) {
 		plan, err = c.admin.PlanSplit(ctx, name, 4)
 		return err
 	}); err != nil {

@@ -20,7 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
-	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 var (
@@ -125,7 +125,7 @@ func TestPausedLeaderAnswersNothingStale(t *testing.T) {
 			err := direct.Call(ctx, req, &wire.KeyRequest{Key: key}, &resp)
 			return string(resp.Value), err
 		}
-		soon(t, "a leader that answers", func(ctx context.Context) (err error) { // the one that the control plane names may have lost its place
+		testenv.Eventually(t, "a leader that answers", func(ctx context.Context) (err error) { // the one that the control plane names may have lost its place
 			leader = leaderOf(t, cl, "paused", int(partition), c.nodes)
 			if direct, err = rpc.Dial(ctx, leader.Data, rpc.ClientOptions{}); err != nil {
 				return err
@@ -165,20 +165,12 @@ func TestPausedLeaderAnswersNothingStale(t *testing.T) {
 // patience ends a test that hangs.
 const patience = 2 * time.Minute
 
-// soon repeats try until it succeeds, for as long as patience lasts.
-func soon(t *testing.T, what string, try func(ctx context.Context) error) {
-	t.Helper()
-	if err := harness.Eventually(t.Context(), patience, try); err != nil {
-		t.Fatalf("%s: %v", what, err)
-	}
-}
-
 // insist writes a row until that is acknowledged. The first attempts may go to a leader that cannot answer: each waits twice as long as the one before. The
 // client must not repeat one by itself, since nobody knows its outcome.
 func insist(t *testing.T, table *client.Table, key, value string) {
 	t.Helper()
 	wait := time.Second
-	soon(t, "write "+value, func(ctx context.Context) error {
+	testenv.Eventually(t, "write "+value, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, wait)
 		defer cancel()
 		wait *= 2
@@ -189,7 +181,7 @@ func insist(t *testing.T, table *client.Table, key, value string) {
 // leaderOf waits until the control plane names a leader of the partition, and returns its node.
 func leaderOf(t *testing.T, c *client.Client, table string, partition int, nodes []*node) (leader *node) {
 	t.Helper()
-	soon(t, "find the leader", func(ctx context.Context) error {
+	testenv.Eventually(t, "find the leader", func(ctx context.Context) error {
 		parts, err := c.TablePartitions(ctx, table)
 		if err != nil {
 			return err

@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // Every flag of every command refuses an empty value, unless it is a listed exception. The commands
@@ -18,7 +19,7 @@ import (
 func TestEmptyFlagValues(t *testing.T) {
 	parse := func(path []string, flag string) error {
 		cmd, _, err := cli.Root(cli.New(nil, io.Discard, io.Discard)).Find(path)
-		clitest.Succeed(t, err)
+		testenv.Must(t, err)
 		if err := cmd.ParseFlags([]string{flag + "="}); err != nil {
 			return err
 		}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // cluster is the HDFS that all tests share: a NameNode and two DataNodes.
@@ -25,7 +26,10 @@ var cluster *services.HDFS
 // encryptionKey is known to the cluster's key provider.
 const encryptionKey = "zone-key"
 
-func TestMain(m *testing.M) { os.Exit(run(m)) }
+func TestMain(m *testing.M) {
+	testenv.SlowMain()
+	os.Exit(run(m))
+}
 
 func run(m *testing.M) int {
 	keys, err := os.MkdirTemp("", "hdfs-keys-")

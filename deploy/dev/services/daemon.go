@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +14,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 const (
@@ -232,27 +232,13 @@ func poll(ctx context.Context, try func() error) error {
 // fatalError ends a poll at once.
 type fatalError struct{ error }
 
-// The range that ports are taken from. It lies below the one from which the kernel takes ports of outgoing connections: those would
-// otherwise take the port of a daemon that is down for a moment.
-const firstPort, lastPort = 20000, 32000
-
 // freePorts returns n ports of 127.0.0.1 on which nobody listens.
-func freePorts(n int) ([]int, error) {
-	var ports []int
-	for range 1000 {
-		if len(ports) == n {
-			return ports, nil
-		}
-		port := firstPort + rand.IntN(lastPort-firstPort)
-		listener, err := net.Listen("tcp", loopback(port))
-		if err != nil {
-			continue
-		}
-		// Held until all are found, so that no port comes twice.
-		defer listener.Close()
-		ports = append(ports, port)
+func freePorts(n int) (ports []int, err error) {
+	ports = make([]int, n)
+	for i := 0; i < n && err == nil; i++ {
+		ports[i], err = testenv.ReservePort()
 	}
-	return nil, fmt.Errorf("found only %d free ports of %d between %d and %d", len(ports), n, firstPort, lastPort)
+	return ports, err
 }
 
 func loopback(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }

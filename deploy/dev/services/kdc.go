@@ -11,6 +11,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // Realm is that of a KDC.
@@ -95,6 +97,7 @@ func (k *KDC) Close() error { return k.Daemon.Kill() }
 // RunKDC starts a KDC for one test; it is gone when the test ends.
 func RunKDC(tb testing.TB, principals ...string) *KDC {
 	tb.Helper()
+	testenv.Slow(tb)
 	ctx, cancel := context.WithTimeout(tb.Context(), startLimit)
 	defer cancel()
 	k, err := StartKDC(ctx, filepath.Join(tb.TempDir(), "kdc"), principals...)

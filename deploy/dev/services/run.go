@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // startLimit bounds a start within a test: a first one also fetches the jars.
@@ -15,6 +17,7 @@ const startLimit = 5 * time.Minute
 // the logs are shown.
 func RunKafka(tb testing.TB, opts KafkaOptions) *Kafka {
 	tb.Helper()
+	testenv.Slow(tb)
 	if opts.Dir == "" {
 		opts.Dir = tb.TempDir()
 	}
@@ -32,6 +35,7 @@ func RunKafka(tb testing.TB, opts KafkaOptions) *Kafka {
 // the logs are shown.
 func RunHDFS(tb testing.TB, opts HDFSOptions) *HDFS {
 	tb.Helper()
+	testenv.Slow(tb)
 	if opts.Dir == "" {
 		opts.Dir = tb.TempDir()
 	}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // patience bounds every wait. It is generous because test machines can be slow.
@@ -116,7 +116,7 @@ func (p *tab) count(selector string) int {
 
 func (p *tab) until(check func() error) {
 	p.t.Helper()
-	if err := harness.Eventually(p.t.Context(), patience, func(context.Context) error { return check() }); err != nil {
+	if err := testenv.Retry(p.t.Context(), patience, func(context.Context) error { return check() }); err != nil {
 		p.t.Fatalf("%v; the page shows:\n%s", err, p.text("body"))
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/server/console"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
@@ -64,7 +65,7 @@ func (c *cluster) run(line string, texts ...string) {
 // await repeats a line until it succeeds and prints all the given texts.
 func (c *cluster) await(line string, texts ...string) {
 	c.t.Helper()
-	must(c.t, harness.Eventually(c.t.Context(), patience, func(context.Context) error {
+	must(c.t, testenv.Retry(c.t.Context(), patience, func(context.Context) error {
 		out, err := c.shell(line)
 		for _, text := range texts {
 			if err == nil && !strings.Contains(out, text) {

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // Cluster lays out nodes and writes their configuration files. Set the fields up to Members, call
@@ -34,7 +36,7 @@ func (c *Cluster) Add() (*Node, error) {
 	c.Nodes = append(c.Nodes, n)
 	var errs [3]error
 	for i, addr := range []*string{&n.Meta, &n.Data, &n.Peer} {
-		*addr, errs[i] = FreeAddr()
+		*addr, errs[i] = testenv.ReserveAddr()
 	}
 	return n, errors.Join(errs[:]...)
 }

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // Node is a node that runs as a process. Its methods are safe for concurrent use.
@@ -176,12 +178,9 @@ func (n *Node) Surprises() []string {
 	return n.surprises
 }
 
-// readyTimeout ends the wait for a node that hangs, also on a busy machine.
-const readyTimeout = 3 * time.Minute
-
 // AwaitReady waits until the node's /readyz succeeds, or its process exits.
 func (n *Node) AwaitReady(ctx context.Context) error {
-	err := Eventually(ctx, readyTimeout, func(ctx context.Context) error {
+	err := testenv.Retry(ctx, testenv.Patience, func(ctx context.Context) error {
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.Data+"/readyz", nil)
 		if err != nil || !n.Alive() {
 			return err

@@ -10,15 +10,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
-
-// Patience bounds every wait for a cluster. It is generous because test machines can be slow.
-const Patience = 3 * time.Minute
 
 var buildDir string
 
@@ -42,28 +39,13 @@ func Main(m *testing.M, cleanups ...func()) {
 	os.Exit(code)
 }
 
-// Binary returns the pegasus command, which is built once.
+// Binary returns the pegasus command, which is built once. It keeps the test out of make quick.
 func Binary(tb testing.TB) string {
 	tb.Helper()
+	testenv.Slow(tb)
 	path, err := binary()
-	Must(tb, err)
+	testenv.Must(tb, err)
 	return path
-}
-
-// Must ends the test at an error.
-func Must(tb testing.TB, err error) {
-	tb.Helper()
-	if err != nil {
-		tb.Fatal(err)
-	}
-}
-
-// Eventually repeats try until it succeeds, and fails the test after Patience.
-func Eventually(tb testing.TB, what string, try func(ctx context.Context) error) {
-	tb.Helper()
-	if err := harness.Eventually(tb.Context(), Patience, try); err != nil {
-		tb.Fatalf("%s: %v", what, err)
-	}
 }
 
 // Cluster is a running cluster, which ends with its test.
@@ -89,15 +71,15 @@ func Start(tb testing.TB, nodes int, settings string) *Cluster {
 			}
 		}
 	})
-	Must(tb, c.Launch(nodes))
-	c.Admin = &admin.HTTP{Members: c.Metas(), Timeout: Patience}
-	Eventually(tb, "open the cluster", func(ctx context.Context) (err error) {
-		c.Client, err = client.Open(ctx, client.Options{Metas: c.Metas(), Timeout: Patience})
+	testenv.Must(tb, c.Launch(nodes))
+	c.Admin = &admin.HTTP{Members: c.Metas(), Timeout: testenv.Patience}
+	testenv.Eventually(tb, "open the cluster", func(ctx context.Context) (err error) {
+		c.Client, err = client.Open(ctx, client.Options{Metas: c.Metas(), Timeout: testenv.Patience})
 		return err
 	})
 	tb.Cleanup(func() { _ = c.Client.Close() })
 	for _, n := range c.Nodes {
-		Eventually(tb, fmt.Sprintf("node %d is ready", n.ID), n.AwaitReady)
+		testenv.Eventually(tb, fmt.Sprintf("node %d is ready", n.ID), n.AwaitReady)
 	}
 	return c
 }
@@ -113,7 +95,7 @@ func (c *Cluster) Try(ctx context.Context, args ...string) (string, error) {
 func (c *Cluster) Pegasus(args ...string) string {
 	c.TB.Helper()
 	out, err := c.Try(c.TB.Context(), args...)
-	Must(c.TB, err)
+	testenv.Must(c.TB, err)
 	return out
 }
 
@@ -125,7 +107,7 @@ func (c *Cluster) CreateTable(name string, partitions int, envs ...string) *clie
 		args = append(args, "--env", env)
 	}
 	var table *client.Table
-	Eventually(c.TB, "create table "+name, func(ctx context.Context) (err error) {
+	testenv.Eventually(c.TB, "create table "+name, func(ctx context.Context) (err error) {
 		if _, err = c.Try(ctx, args...); err == nil {
 			table, err = c.Client.Table(ctx, name)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // expectOutput runs a command on a fake cluster. It must exit with code and print all of want.
@@ -78,8 +79,8 @@ func TestArchiveStatusNamesDamage(t *testing.T) {
 	dir, first, _ := clitest.NewBackups(t)
 	at := time.Now().UTC().Add(time.Second)
 	stamp, day := at.Format("20060102T150405.000000Z"), filepath.Join(dir, "archive", "1", at.Format("20060102"))
-	clitest.Succeed(t, os.MkdirAll(day, 0o700))
-	clitest.Succeed(t, os.WriteFile(filepath.Join(day, stamp+"_"+stamp+"-n1-0123456789abcdef.log"), nil, 0o600))
+	testenv.Must(t, os.MkdirAll(day, 0o700))
+	testenv.Must(t, os.WriteFile(filepath.Join(day, stamp+"_"+stamp+"-n1-0123456789abcdef.log"), nil, 0o600))
 	f := archivedFake("file://"+dir, 1, first.ID.Time())
 	f.StreamList[0].Out.Reached = at
 	expectOutput(t, f, "archive status", app.ExitUnhealthy, "running, damaged", "it has 0 bytes", "backup create")
@@ -90,8 +91,8 @@ func TestGCRemovesTemporaries(t *testing.T) {
 	dir, _, _ := clitest.NewBackups(t)
 	for name, age := range map[string]time.Duration{"OLD": 2 * time.Hour, "YOUNG": time.Minute} {
 		file := filepath.Join(dir, ".tmp", name)
-		clitest.Succeed(t, os.WriteFile(file, nil, 0o600))
-		clitest.Succeed(t, os.Chtimes(file, time.Time{}, time.Now().Add(-age)))
+		testenv.Must(t, os.WriteFile(file, nil, 0o600))
+		testenv.Must(t, os.Chtimes(file, time.Time{}, time.Now().Add(-age)))
 	}
 	gc := "backup gc file://" + dir
 	expectOutput(t, nil, gc+" --tmp-age -1s", app.ExitUsage, "--tmp-age")

@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
 	"github.com/pegasuskv/pegasus/internal/server/clock"
 	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // Every administrative command once, over HTTP, against a node as it is shipped.
@@ -96,7 +97,7 @@ func scrape(t *testing.T, cfg config.Server) {
 // expect asks a page until its answer has the texts: after a pause a node counts as dead until it was heard again.
 func expect(t *testing.T, address, path string, texts ...string) {
 	t.Helper()
-	clitest.Eventually(t, address+path, func(context.Context) error {
+	testenv.Eventually(t, address+path, func(context.Context) error {
 		resp, err := http.Get("http://" + address + path)
 		if err != nil {
 			return err

@@ -10,12 +10,12 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/client/clienttest"
 	"github.com/pegasuskv/pegasus/core/client/geo"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/security/pki"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // fixture is a fake cluster with these tables:
@@ -33,39 +33,39 @@ type fixture struct {
 
 func start(t *testing.T) *fixture {
 	cluster, err := clienttest.Start(clienttest.Options{})
-	clitest.Succeed(t, err)
+	testenv.Must(t, err)
 	t.Cleanup(cluster.Close)
 	t.Chdir(t.TempDir())
 	t.Setenv("PEGASUS_CLIENT_CONTEXTS_FILE", filepath.Join(t.TempDir(), "contexts.yaml"))
 	sdk, err := client.Open(t.Context(), client.Options{Metas: cluster.Metas(), Timeout: time.Minute})
-	clitest.Succeed(t, err)
-	t.Cleanup(func() { clitest.Succeed(t, sdk.Close()) })
+	testenv.Must(t, err)
+	t.Cleanup(func() { testenv.Must(t, sdk.Close()) })
 	f := &fixture{cluster, t, sdk}
 	for _, name := range strings.Fields("places cells custom custom_cells fine fine_cells strings empty expiring") {
-		clitest.Succeed(t, cluster.CreateTable(name, 2))
+		testenv.Must(t, cluster.CreateTable(name, 2))
 	}
 	f.fill("places", "cells", geo.Options{})
 	f.fill("custom", "custom_cells", geo.Options{LatField: 0, LngField: 1})
 	f.fill("fine", "fine_cells", geo.Options{Level: 16})
-	clitest.Succeed(t, f.table("strings").Set(t.Context(), []byte("a"), nil, []byte("1")))
-	clitest.Succeed(t, sdk.SetTableEnvs(t.Context(), "expiring", map[string]string{"default_ttl": "60"}))
+	testenv.Must(t, f.table("strings").Set(t.Context(), []byte("a"), nil, []byte("1")))
+	testenv.Must(t, sdk.SetTableEnvs(t.Context(), "expiring", map[string]string{"default_ttl": "60"}))
 	return f
 }
 
 func (f *fixture) table(name string) *client.Table {
 	table, err := f.sdk.Table(f.t.Context(), name)
-	clitest.Succeed(f.t, err)
+	testenv.Must(f.t, err)
 	return table
 }
 
 func (f *fixture) fill(data, cells string, opts geo.Options) {
 	index, err := geo.New(f.table(data), f.table(cells), opts)
-	clitest.Succeed(f.t, err)
+	testenv.Must(f.t, err)
 	for i := range 20 {
 		value, err := index.Encode(geo.Point{Lat: float64(i), Lng: 100})
-		clitest.Succeed(f.t, err)
+		testenv.Must(f.t, err)
 		_, err = index.Set(f.t.Context(), client.Key{HashKey: fmt.Append(nil, i)}, value, geo.SetOptions{})
-		clitest.Succeed(f.t, err)
+		testenv.Must(f.t, err)
 	}
 }
 
@@ -126,10 +126,10 @@ func TestReindexAsksBeforeRemovingMuch(t *testing.T) {
 		t.Fatal("rows were removed without confirmation")
 	}
 	places := f.table("places")
-	clitest.Succeed(t, places.Delete(t.Context(), []byte("0"), nil))
+	testenv.Must(t, places.Delete(t.Context(), []byte("0"), nil))
 	for name, value := range map[string]string{"1": "||||100|1|note", "2": "||||100|2|note", "3": "||||100|3|note",
 		"new": "||||1|1", "newer": "||||2|2"} {
-		clitest.Succeed(t, places.Set(t.Context(), []byte(name), nil, []byte(value)))
+		testenv.Must(t, places.Set(t.Context(), []byte(name), nil, []byte(value)))
 	}
 	f.want("reindex --table places --geo-table cells --dry-run", app.ExitOK, "add 2, correct 3 and remove 1 rows")
 	f.want("reindex --table places --geo-table cells", app.ExitOK, "add 2, correct 3 and remove 1 rows")
@@ -151,17 +151,17 @@ func TestCertificateIsChecked(t *testing.T) {
 	f := start(t)
 	authority := func(name string) *pki.Authority {
 		ca, err := pki.NewAuthority(name, time.Hour)
-		clitest.Succeed(t, err)
-		clitest.Succeed(t, os.WriteFile(name+".crt", ca.PEM().Cert, 0o600))
+		testenv.Must(t, err)
+		testenv.Must(t, os.WriteFile(name+".crt", ca.PEM().Cert, 0o600))
 		return ca
 	}
 	issue := func(ca *pki.Authority, server, client bool) string {
 		pair, err := ca.Issue(pki.Request{
 			CommonName: "gateway", Hosts: []string{"127.0.0.1"}, Server: server, Client: client, Validity: time.Hour,
 		})
-		clitest.Succeed(t, err)
-		clitest.Succeed(t, os.WriteFile("gateway.crt", pair.Cert, 0o600))
-		clitest.Succeed(t, os.WriteFile("gateway.key", pair.Key, 0o600))
+		testenv.Must(t, err)
+		testenv.Must(t, os.WriteFile("gateway.crt", pair.Cert, 0o600))
+		testenv.Must(t, os.WriteFile("gateway.key", pair.Key, 0o600))
 		return "--dry-run --table places --tls-cert gateway.crt --tls-key gateway.key"
 	}
 	nodes, own := authority("nodes"), authority("own")

@@ -9,23 +9,23 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
 	"github.com/pegasuskv/pegasus/core/client/clienttest"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestStartIsChecked(t *testing.T) {
 	cluster, err := clienttest.Start(clienttest.Options{})
-	clitest.Succeed(t, err)
+	testenv.Must(t, err)
 	defer cluster.Close()
-	clitest.Succeed(t, cluster.CreateTable("t", 2))
+	testenv.Must(t, cluster.CreateTable("t", 2))
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	clitest.Succeed(t, err)
+	testenv.Must(t, err)
 	defer taken.Close()
 	dir := t.TempDir()
 	t.Chdir(dir)
 	t.Setenv("PEGASUS_CLIENT_CONTEXTS_FILE", filepath.Join(dir, "contexts.yaml"))
-	clitest.Succeed(t, os.WriteFile("password", []byte("sesame\n"), 0o600))
-	clitest.Succeed(t, os.WriteFile("blank", []byte("\n"), 0o600))
+	testenv.Must(t, os.WriteFile("password", []byte("sesame\n"), 0o600))
+	testenv.Must(t, os.WriteFile("blank", []byte("\n"), 0o600))
 
 	for _, c := range []struct {
 		secured bool

@@ -20,6 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob/local"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // filesBelow lists the files in a folder and below it.
@@ -89,11 +90,11 @@ func TestRestoreFromPegasus(t *testing.T) {
 
 func openRestored(t *testing.T, metas []string, name string) (c *client.Client, table *client.Table) {
 	t.Helper()
-	clitest.Eventually(t, "open the cluster", func(ctx context.Context) (err error) {
-		c, err = client.Open(ctx, client.Options{Metas: metas, Timeout: clitest.Patience})
+	testenv.Eventually(t, "open the cluster", func(ctx context.Context) (err error) {
+		c, err = client.Open(ctx, client.Options{Metas: metas, Timeout: testenv.Patience})
 		return err
 	})
-	clitest.Eventually(t, "open the table", func(ctx context.Context) (err error) {
+	testenv.Eventually(t, "open the table", func(ctx context.Context) (err error) {
 		table, err = c.Table(ctx, name)
 		return err
 	})

@@ -18,6 +18,8 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/inprocess"
 )
 
 // archived is a node whose table t has an archive and a backup.
@@ -46,7 +48,7 @@ func (a *archived) ok(line, want string) string {
 func (a *archived) backUp() { a.ok("backup create --tables t --wait --to "+a.url, "") }
 
 func (a *archived) await(what string, met func(admin.Stream) bool) {
-	clitest.Eventually(a.t, what, func(ctx context.Context) error {
+	testenv.Eventually(a.t, what, func(ctx context.Context) error {
 		streams, err := a.look.Streams(ctx)
 		if err == nil && !slices.ContainsFunc(streams, func(s admin.Stream) bool { return s.Live() && s.Table == "t" && met(s) }) {
 			err = fmt.Errorf("%+v", streams)
@@ -72,10 +74,10 @@ func (a *archived) spoil(pattern, text string) {
 	spoiled := 0
 	for _, file := range files {
 		content, err := os.ReadFile(file)
-		clitest.Succeed(a.t, err)
+		testenv.Must(a.t, err)
 		if i := bytes.Index(content, []byte(text)); i >= 0 {
 			content[i] ^= 1
-			clitest.Succeed(a.t, os.WriteFile(file, content, 0o644))
+			testenv.Must(a.t, os.WriteFile(file, content, 0o644))
 			spoiled++
 		}
 	}
@@ -125,25 +127,25 @@ func TestNamesAndFoldersAreNoIdentities(t *testing.T) {
 	a := newArchived(t)
 	a.write("a", "bad")
 	share := a.dir + ".share"
-	clitest.Succeed(t, errors.Join(os.Rename(a.dir, share), os.Mkdir(a.dir, 0o755)))
+	testenv.Must(t, errors.Join(os.Rename(a.dir, share), os.Mkdir(a.dir, 0o755)))
 	a.ok("kv set t b s unmounted", "")
 	a.await("the archive fails", func(s admin.Stream) bool { return s.Out.State != admin.LinkRunning })
 	a.pegasus("archive status", app.ExitUnhealthy, "mount it again")
 	streams, err := a.look.Streams(t.Context())
-	clitest.Succeed(t, err)
-	clitest.Succeed(t, a.look.PutStream(t.Context(), "t", streams[0].LinkStream)) // as a repeated archive start does
-	clitest.Succeed(t, errors.Join(os.Remove(a.dir), os.Rename(share, a.dir)))    // it is still empty
+	testenv.Must(t, err)
+	testenv.Must(t, a.look.PutStream(t.Context(), "t", streams[0].LinkStream)) // as a repeated archive start does
+	testenv.Must(t, errors.Join(os.Remove(a.dir), os.Rename(share, a.dir)))    // it is still empty
 	a.awaitLog()
 
 	old, err := a.look.Tables(t.Context(), false)
-	clitest.Succeed(t, err)
+	testenv.Must(t, err)
 	a.ok("table create fixed --partitions 2", "")
 	a.ok("table swap t fixed --yes", "")
 	start := "restore start --source t --from " + a.url + " --table r "
 	a.pegasus(start+"--at latest", app.ExitPrecondition, fmt.Sprint("--source-id ", old[0].ID))
 	a.ok(start+"--dry-run", "is an earlier table")
 	a.ok("backup rehearse --tables t --wait --from "+a.url, "NO TEST of the live t")
-	clitest.Eventually(t, "the folder says so without the cluster", func(ctx context.Context) error {
+	testenv.Eventually(t, "the folder says so without the cluster", func(ctx context.Context) error {
 		o := (&restore.Spec{Source: "t", Table: "r", Latest: true}).Outline(ctx, backuptest.Open(t, a.dir), restore.Known{})
 		if said, _ := json.Marshal(o); !strings.Contains(o.Refusal, "is an earlier table") {
 			return errors.New(string(said))
@@ -153,7 +155,7 @@ func TestNamesAndFoldersAreNoIdentities(t *testing.T) {
 	a.ok(fmt.Sprint(start, "--exact latest --wait --source-id ", old[0].ID), "")
 	a.ok("kv get r b s", "unmounted")
 
-	clitest.Succeed(t, os.Rename(a.dir, share))
+	testenv.Must(t, os.Rename(a.dir, share))
 	a.await("the archive fails", func(s admin.Stream) bool { return s.Out.State != admin.LinkRunning })
 	accept := "archive start t --to " + a.url + " --new-folder --retain-bytes 10737418240 --cut-every 200ms --retain-time 24h0m0s"
 	a.pegasus("archive status", app.ExitUnhealthy, accept)
@@ -169,7 +171,7 @@ func TestLogThatIsLostRightAfterItsBase(t *testing.T) {
 	a.write("lost", "v")
 	segments, _ := filepath.Glob(filepath.Join(a.dir, "archive/*/*/*.log"))
 	for _, file := range segments {
-		clitest.Succeed(t, os.Remove(file))
+		testenv.Must(t, os.Remove(file))
 	}
 	a.write("kept", "v")
 	a.pegasus("backup verify "+a.url+" latest", app.ExitUnhealthy, "lacks the writes")
@@ -190,20 +192,20 @@ func TestVerifySaysThatAllLogIsGone(t *testing.T) {
 	a := newArchived(t)
 	a.ok("backup create --tables t --wait --to "+a.url+"/", "")
 	dir := t.TempDir()
-	clitest.Succeed(t, os.CopyFS(filepath.Join(dir, "backups"), os.DirFS(filepath.Join(a.dir, "backups"))))
-	clitest.Succeed(t, os.Link(filepath.Join(a.dir, "root.json"), filepath.Join(dir, "root.json")))
+	testenv.Must(t, os.CopyFS(filepath.Join(dir, "backups"), os.DirFS(filepath.Join(a.dir, "backups"))))
+	testenv.Must(t, os.Link(filepath.Join(a.dir, "root.json"), filepath.Join(dir, "root.json")))
 	a.ok("backup verify file://"+dir+" latest", "has NO LOG")
 	a.ok("backup copy "+a.url+" latest file://"+dir, "contents were not read")
 }
 
 func TestRollbackShowsWithoutAnArchive(t *testing.T) {
 	t.Parallel()
-	cfg, image := clitest.NodeConfig(t), filepath.Join(t.TempDir(), "image")
-	a, stop := &archived{t: t, url: "file://" + t.TempDir()}, func() {}
+	cfg, image := inprocess.Configure(t, "single", "127.0.0.1")[0], filepath.Join(t.TempDir(), "image")
+	a, stop := &archived{t: t, url: "file://" + t.TempDir()}, func() error { return nil }
 	restart := func(meanwhile func() error) {
-		stop()
-		clitest.Succeed(t, meanwhile())
-		stop = clitest.RunNode(t, cfg)
+		testenv.Must(t, stop())
+		testenv.Must(t, meanwhile())
+		stop = inprocess.Start(t, cfg).Stop
 		a.pegasus, a.look = clitest.On(t, cfg.Listen.Meta)
 	}
 	want := func(state string) {
@@ -235,7 +237,7 @@ func TestRollbackShowsWithoutAnArchive(t *testing.T) {
 // protection returns the status of the cluster's only table.
 func (a *archived) protection() admin.TableProtection {
 	var p admin.Protection
-	clitest.Eventually(a.t, "the folders are read", func(ctx context.Context) (err error) {
+	testenv.Eventually(a.t, "the folders are read", func(ctx context.Context) (err error) {
 		if p, err = a.look.Protection(ctx); slices.ContainsFunc(p.Folders, func(d admin.BackupFolder) bool { return d.State == admin.FolderReading }) {
 			err = fmt.Errorf("%+v", p.Folders)
 		}
@@ -261,7 +263,7 @@ func TestOtherFoldersProveNothing(t *testing.T) {
 
 	// A backup by hand into an empty mount point hides which keys the real folder needs.
 	a.ok("backup keys", "")
-	clitest.Succeed(t, os.Rename(a.dir, a.dir+".share"))
+	testenv.Must(t, os.Rename(a.dir, a.dir+".share"))
 	a.ok("backup create --tables t --wait --to "+a.url, "mount it again")
 	a.pegasus("backup keys", app.ExitUnhealthy, "not the backup folder that was there before")
 	a.ok("backup create --tables t --wait --new-folder --to "+a.url, "")
@@ -274,7 +276,7 @@ func TestOtherFoldersProveNothing(t *testing.T) {
 
 	// Only the folder knows that the table has got another name since its backup.
 	other.ok("table rename t renamed", "")
-	clitest.Eventually(t, "the refusal has the former name", func(ctx context.Context) error {
+	testenv.Eventually(t, "the refusal has the former name", func(ctx context.Context) error {
 		o := (&restore.Spec{Source: "renamed", Table: "r", Latest: true}).Outline(ctx, backuptest.Open(t, other.dir), restore.Known{})
 		if !strings.Contains(o.Refusal, "use --source t --source-id 1") {
 			return errors.New(o.Refusal)

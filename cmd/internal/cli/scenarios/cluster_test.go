@@ -3,47 +3,32 @@ package scenarios
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/security/pki"
-	"github.com/pegasuskv/pegasus/internal/server"
 	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/inprocess"
 )
 
 // configure returns the configurations of a cluster with one node on each host.
 func configure(t *testing.T, hosts ...string) []config.Server {
 	t.Helper()
-	free, err := app.FreeAddrs(3 * len(hosts))
-	clitest.Succeed(t, err)
-	cfgs := make([]config.Server, len(hosts))
-	var members []config.Member
-	for i, host := range hosts {
-		cfg := config.DefaultServer()
-		cfg.Cluster.Name, cfg.Node.ID, cfg.Node.DataDir = "east", uint32(i+1), filepath.Join(t.TempDir(), "data")
-		cfg.Listen = config.Listen{Meta: on(host, free[3*i]), Data: on(host, free[3*i+1]), Peer: on(host, free[3*i+2])}
-		cfg.Meta.Replicas, cfg.Meta.NodeTimeout, cfg.Node.StopTimeout = len(hosts), 2*time.Second, 0
-		cfg.Storage.MemoryBytes = 256 << 20
-		members = append(members, config.Member{ID: cfg.Node.ID, Client: cfg.Listen.Meta, Peer: cfg.Listen.Peer})
-		cfgs[i] = cfg
-	}
+	cfgs := inprocess.Configure(t, "east", hosts...)
 	for i := range cfgs {
-		cfgs[i].Meta.Members = members
+		cfgs[i].Meta.NodeTimeout, cfgs[i].Node.StopTimeout, cfgs[i].Storage.MemoryBytes = 2*time.Second, 0, 256<<20
 	}
 	return cfgs
 }
@@ -58,65 +43,17 @@ func on(host, addr string) string {
 func certificates(t *testing.T, name string) config.TLS {
 	t.Helper()
 	ca, err := pki.NewAuthority("nodes", time.Hour)
-	clitest.Succeed(t, err)
+	testenv.Must(t, err)
 	pair, err := ca.Issue(pki.Request{CommonName: "node", Hosts: []string{name}, Server: true, Client: true, Validity: time.Hour})
-	clitest.Succeed(t, err)
+	testenv.Must(t, err)
 	return config.TLS{CertFile: file(t, pair.Cert), KeyFile: file(t, pair.Key), CAFile: file(t, ca.PEM().Cert)}
 }
 
 func file(t *testing.T, content []byte) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "file")
-	clitest.Succeed(t, os.WriteFile(path, content, 0o600))
+	testenv.Must(t, os.WriteFile(path, content, 0o600))
 	return path
-}
-
-// node is a server that is starting or running.
-type node struct {
-	stop func() error // returns the error of Open, Run or Close
-
-	mu  sync.Mutex // guards log
-	log bytes.Buffer
-}
-
-func (n *node) Write(p []byte) (int, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.log.Write(p)
-}
-
-func (n *node) logged() string {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.log.String()
-}
-
-// start returns at once. The node stops with the test at the latest.
-func start(t *testing.T, cfg config.Server) *node {
-	t.Helper()
-	clitest.Succeed(t, cfg.Validate())
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	n := &node{stop: sync.OnceValue(func() error { cancel(); return <-done })}
-	go func() {
-		log := slog.New(slog.NewTextHandler(n, nil))
-		srv, err := server.Open(ctx, cfg, log, server.Build{Version: "test"})
-		if err == nil {
-			err = errors.Join(srv.Run(ctx), srv.Close())
-		}
-		done <- err
-	}()
-	t.Cleanup(func() {
-		if err := n.stop(); t.Failed() {
-			t.Logf("node %d ended with %v:\n%s", cfg.Node.ID, err, n.logged())
-		}
-	})
-	return n
-}
-
-func (n *node) awaitLog(t *testing.T, text string) {
-	t.Helper()
-	clitest.Eventually(t, "log line", func(context.Context) error { return contains(n.logged(), text) })
 }
 
 func contains(text, part string) error {

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // zone maps a host name to its netip.Addr. No other name resolves in this process.
@@ -23,7 +23,7 @@ func publish(t *testing.T, name, ip string) {
 	t.Helper()
 	zone.Store(name, netip.MustParseAddr(ip))
 	t.Cleanup(func() { zone.Delete(name) })
-	clitest.Eventually(t, name+" at "+ip, func(context.Context) error {
+	testenv.Eventually(t, name+" at "+ip, func(context.Context) error {
 		addr, err := net.ResolveTCPAddr("tcp", name+":0")
 		if err == nil && addr.IP.String() != ip {
 			err = fmt.Errorf("it is at %s", addr.IP)

@@ -10,12 +10,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/inprocess"
 )
 
 // withHostPorts gives each node the second listener, on another address than its other ports.
@@ -31,15 +32,15 @@ func TestOneClusterAnswersWithAndWithoutHostPorts(t *testing.T) {
 	t.Parallel()
 	cfgs := withHostPorts(configure(t, "127.0.0.1", "127.0.0.1", "127.0.0.1"))
 	for _, cfg := range cfgs {
-		start(t, cfg)
+		inprocess.Start(t, cfg)
 	}
 	operate(t, cfgs[0], "cluster health --wait 1m")
 	operate(t, cfgs[0], "table create users --partitions 4")
 	leaders := 0
 	for _, cfg := range cfgs {
 		var plain, named wire.QueryCfgResponse
-		clitest.Succeed(t, call(t.Context(), cfg.Listen.Meta, wire.RPCQueryCfg, &wire.QueryCfgRequest{AppName: "users"}, &plain))
-		clitest.Succeed(t, call(t.Context(), cfg.Listen.HostPorts, wire.RPCQueryCfg, &wire.QueryCfgRequest{AppName: "users"}, &named))
+		testenv.Must(t, call(t.Context(), cfg.Listen.Meta, wire.RPCQueryCfg, &wire.QueryCfgRequest{AppName: "users"}, &plain))
+		testenv.Must(t, call(t.Context(), cfg.Listen.HostPorts, wire.RPCQueryCfg, &wire.QueryCfgRequest{AppName: "users"}, &named))
 		if named.Err == wire.ErrForwardToOthers {
 			if len(named.Partitions) != 0 {
 				t.Errorf("a follower sends the collector to a listener without the fields: %+v", named)
@@ -54,12 +55,12 @@ func TestOneClusterAnswersWithAndWithoutHostPorts(t *testing.T) {
 			t.Errorf("listen.host_ports: %+v", p)
 		}
 		var nodes wire.ListNodesResponse
-		clitest.Succeed(t, call(t.Context(), cfg.Listen.HostPorts, wire.RPCListNodes, &wire.ListNodesRequest{}, &nodes))
+		testenv.Must(t, call(t.Context(), cfg.Listen.HostPorts, wire.RPCListNodes, &wire.ListNodesRequest{}, &nodes))
 		if len(nodes.Infos) != 3 || nodes.Infos[0].HPNode == nil {
 			t.Errorf("nodes: %+v", nodes)
 		}
 		page, err := get(t.Context(), cfg.Listen.HostPorts, "/metrics")
-		clitest.Succeed(t, errors.Join(err, contains(page, `pegasus_frames_total{listener="host_ports"} 2`)))
+		testenv.Must(t, errors.Join(err, contains(page, `pegasus_frames_total{listener="host_ports"} 2`)))
 	}
 	if leaders == 0 {
 		t.Error("no member answered as the leader")
@@ -72,9 +73,9 @@ func TestHostPortsListenerIsSecured(t *testing.T) {
 	cfg.TLS = certificates(t, "127.0.0.2")
 	cfg.TLS.ClientCAFile, cfg.TLS.Required = certificates(t, "unused").CAFile, true
 	cfg.Security.Mode, cfg.Security.Admins = config.ModeEnforce, []string{"admin"}
-	start(t, cfg)
+	inprocess.Start(t, cfg)
 	addr := cfg.Listen.HostPorts
-	clitest.Eventually(t, "start", func(ctx context.Context) error { _, err := get(ctx, addr, "/readyz"); return err })
+	testenv.Eventually(t, "start", func(ctx context.Context) error { _, err := get(ctx, addr, "/readyz"); return err })
 
 	err := call(t.Context(), addr, wire.RPCListNodes, &wire.ListNodesRequest{}, &wire.ListNodesResponse{})
 	if refusal, ok := errors.AsType[*rpc.Error](err); !ok || refusal.Code != wire.ErrUnauthenticated {
@@ -85,19 +86,19 @@ func TestHostPortsListenerIsSecured(t *testing.T) {
 	}
 	list := func(certFile, keyFile string) error {
 		credentials := rpc.Credentials{TLS: client.TLSFiles(cfg.TLS.CAFile, certFile, keyFile)}
-		api := &admin.HTTP{Members: []string{addr}, Timeout: clitest.Patience, Credentials: credentials}
+		api := &admin.HTTP{Members: []string{addr}, Timeout: testenv.Patience, Credentials: credentials}
 		_, err := api.Tables(t.Context(), false)
 		return err
 	}
-	clitest.Succeed(t, list(cfg.TLS.CertFile, cfg.TLS.KeyFile))
+	testenv.Must(t, list(cfg.TLS.CertFile, cfg.TLS.KeyFile))
 	if err := list("", ""); err == nil || !strings.Contains(err.Error(), "not authenticated") {
 		t.Errorf("TLS without a credential: %v", err)
 	}
-	clitest.Eventually(t, "audit log", func(context.Context) error {
+	testenv.Eventually(t, "audit log", func(context.Context) error {
 		lines, err := os.ReadFile(filepath.Join(cfg.Node.DataDir, "audit.jsonl"))
 		return errors.Join(err, contains(string(lines), fmt.Sprintf("%q", config.HostPortsListener)))
 	})
 
 	cfg.Security.Mode, cfg.Listen.HostPorts = config.ModeOff, "0.0.0.0:1"
-	clitest.Succeed(t, errors.Join(cfg.Validate(), contains(strings.Join(cfg.Exposures(), ""), "listen.host_ports")))
+	testenv.Must(t, errors.Join(cfg.Validate(), contains(strings.Join(cfg.Exposures(), ""), "listen.host_ports")))
 }

@@ -6,9 +6,10 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/inprocess"
 )
 
 const waiting = "waiting for a host name"
@@ -22,11 +23,11 @@ func TestPodsWithChangingAddresses(t *testing.T) {
 	files.ServerName = "nodes.east.test"
 	third := &cfgs[2]
 	third.Advertise.Data, third.Listen.Data = on("data-3.test", third.Listen.Data), on("127.0.0.13", third.Listen.Data)
-	var nodes []*node
+	var nodes []*inprocess.Node
 	for i := range cfgs {
 		cfgs[i].TLS = files
-		nodes = append(nodes, start(t, cfgs[i]))
-		nodes[i].awaitLog(t, waiting)
+		nodes = append(nodes, inprocess.Start(t, cfgs[i]))
+		nodes[i].AwaitLog(t, waiting)
 	}
 	publish(t, "pod-1.test", "127.0.0.11")
 	publish(t, "pod-2.test", "127.0.0.12")
@@ -39,14 +40,14 @@ func TestPodsWithChangingAddresses(t *testing.T) {
 	operate(t, cfgs[0], "table create users --partitions 4")
 	operate(t, cfgs[0], "kv set users alice name Alice")
 
-	clitest.Succeed(t, nodes[1].stop())
+	testenv.Must(t, nodes[1].Stop())
 	publish(t, "pod-2.test", "127.0.0.22")
-	start(t, cfgs[1])
+	inprocess.Start(t, cfgs[1])
 	awaitAddress(t, cfgs[0], on("127.0.0.22", cfgs[1].Listen.Data))
 	operate(t, cfgs[0], "cluster health --wait 1m")
-	clitest.Succeed(t, contains(operate(t, cfgs[0], "kv get users alice name"), "Alice"))
+	testenv.Must(t, contains(operate(t, cfgs[0], "kv get users alice name"), "Alice"))
 
-	clitest.Eventually(t, "followers name the leader by address", func(ctx context.Context) error {
+	testenv.Eventually(t, "followers name the leader by address", func(ctx context.Context) error {
 		followers := 0
 		for _, m := range cfgs[0].Meta.Members {
 			var resp, next wire.QueryCfgResponse
@@ -71,7 +72,7 @@ func TestPodsWithChangingAddresses(t *testing.T) {
 // awaitAddress waits until the control plane lists a live node at addr.
 func awaitAddress(t *testing.T, cfg config.Server, addr string) {
 	t.Helper()
-	clitest.Eventually(t, "a node at "+addr, func(ctx context.Context) error {
+	testenv.Eventually(t, "a node at "+addr, func(ctx context.Context) error {
 		nodes, err := get(ctx, cfg.Listen.Meta, "/meta/nodes")
 		return errors.Join(err, contains(nodes, addr))
 	})
@@ -87,10 +88,10 @@ func TestStopWhileWaitingForAName(t *testing.T) {
 	} {
 		cfg := configure(t, "127.0.0.1")[0]
 		change(&cfg)
-		n := start(t, cfg)
-		n.awaitLog(t, waiting)
-		clitest.Succeed(t, contains(n.logged(), "key="+key))
-		if err := n.stop(); !errors.Is(err, context.Canceled) || contains(err.Error(), key) != nil {
+		n := inprocess.Start(t, cfg)
+		n.AwaitLog(t, waiting)
+		testenv.Must(t, contains(n.Log(), "key="+key))
+		if err := n.Stop(); !errors.Is(err, context.Canceled) || contains(err.Error(), key) != nil {
 			t.Errorf("%s: ended with %v", key, err)
 		}
 	}

@@ -6,7 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
+	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/inprocess"
 )
 
 const pythonClient = "pypegasus3==0.0.1.1"
@@ -15,7 +16,7 @@ const pythonClient = "pypegasus3==0.0.1.1"
 func pythonWithClient(t *testing.T) string {
 	t.Helper()
 	dir, err := filepath.Abs(filepath.Join("../../../../.cache", "python-client"))
-	clitest.Succeed(t, err)
+	testenv.Must(t, err)
 	python, complete := filepath.Join(dir, "bin", "python3"), filepath.Join(dir, pythonClient)
 	if _, err := os.Stat(complete); err == nil {
 		return python
@@ -28,7 +29,7 @@ func pythonWithClient(t *testing.T) string {
 			t.Fatalf("%q: %v: %s (it needs PyPI, and venv: sudo apt-get install python3-venv)", command, err, out)
 		}
 	}
-	clitest.Succeed(t, os.WriteFile(complete, nil, 0o644))
+	testenv.Must(t, os.WriteFile(complete, nil, 0o644))
 	return python
 }
 
@@ -38,15 +39,15 @@ func TestPythonClient(t *testing.T) {
 	t.Parallel()
 	python := pythonWithClient(t)
 	cfg := withHostPorts(configure(t, "127.0.0.1"))[0]
-	start(t, cfg).awaitLog(t, "new node")
+	inprocess.Start(t, cfg).AwaitLog(t, "new node")
 	operate(t, cfg, "cluster health --wait 1m")
 	operate(t, cfg, "table create users --partitions 4")
 	script, err := filepath.Abs("testdata/smoke.py")
-	clitest.Succeed(t, err)
+	testenv.Must(t, err)
 	smoke := exec.CommandContext(t.Context(), python, script, cfg.Listen.Meta, "users")
 	smoke.Dir = t.TempDir() // the client writes its log there
 	if out, err := smoke.CombinedOutput(); err != nil {
 		t.Fatalf("%v:\n%s", err, out)
 	}
-	clitest.Succeed(t, contains(operate(t, cfg, "kv get users python c"), "3"))
+	testenv.Must(t, contains(operate(t, cfg, "kv get users python c"), "3"))
 }

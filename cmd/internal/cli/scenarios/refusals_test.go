@@ -11,10 +11,10 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
 	"github.com/pegasuskv/pegasus/internal/server"
 	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/server/doctor"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func configFile(t *testing.T, cfg config.Server) string {
@@ -27,7 +27,7 @@ func examine(t *testing.T, cfg config.Server, verdict doctor.Verdict) (checks []
 	t.Helper()
 	_, out := pegasus(t, "doctor", "-o", "json", "--config", configFile(t, cfg))
 	var findings []doctor.Finding
-	clitest.Succeed(t, json.NewDecoder(strings.NewReader(out)).Decode(&findings))
+	testenv.Must(t, json.NewDecoder(strings.NewReader(out)).Decode(&findings))
 	for _, f := range findings {
 		if f.Verdict == verdict {
 			checks = append(checks, f.Check)
@@ -41,13 +41,13 @@ func TestLintAndDoctorFindWhatStartRefuses(t *testing.T) {
 	t.Parallel()
 	publish(t, "six.test", "::1")
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	clitest.Succeed(t, err)
+	testenv.Must(t, err)
 	defer taken.Close()
 	junk := file(t, []byte("junk"))
 	holding := func(name, content string) func(*config.Server) {
 		return func(c *config.Server) {
-			clitest.Succeed(t, os.Mkdir(c.Node.DataDir, 0o700))
-			clitest.Succeed(t, os.WriteFile(filepath.Join(c.Node.DataDir, name), []byte(content), 0o600))
+			testenv.Must(t, os.Mkdir(c.Node.DataDir, 0o700))
+			testenv.Must(t, os.WriteFile(filepath.Join(c.Node.DataDir, name), []byte(content), 0o600))
 		}
 	}
 	for _, c := range []struct {

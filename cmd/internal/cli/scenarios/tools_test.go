@@ -9,10 +9,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
 	"github.com/pegasuskv/pegasus/core/client"
 	nodeweb "github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/inprocess"
 )
 
 // These tests send the requests of admin-cli, which no package registry has.
@@ -22,14 +23,14 @@ func perfCounters(t *testing.T, addr, filter string) map[string]float64 {
 	t.Helper()
 	var resp wire.CommandResponse
 	req := &wire.CommandRequest{Cmd: "perf-counters-by-substr", Arguments: []string{filter}}
-	clitest.Succeed(t, call(t.Context(), addr, wire.RPCCommand, req, &resp))
+	testenv.Must(t, call(t.Context(), addr, wire.RPCCommand, req, &resp))
 	var answer struct {
 		Counters []struct {
 			Name  string
 			Value float64
 		}
 	}
-	clitest.Succeed(t, json.Unmarshal([]byte(resp.Text), &answer))
+	testenv.Must(t, json.Unmarshal([]byte(resp.Text), &answer))
 	sums := map[string]float64{}
 	for _, c := range answer.Counters {
 		name, _, _ := strings.Cut(c.Name, "@")
@@ -43,16 +44,16 @@ func TestTableAndNodeStatistics(t *testing.T) {
 	const rows, valueBytes = 200, 1000
 	cfg := configure(t, "127.0.0.1")[0]
 	cfg.Node.DataDirs = []string{filepath.Join(t.TempDir(), "a"), filepath.Join(t.TempDir(), "b")}
-	start(t, cfg).awaitLog(t, "new node")
+	inprocess.Start(t, cfg).AwaitLog(t, "new node")
 	operate(t, cfg, "cluster health --wait 1m")
 	operate(t, cfg, "table create users --partitions 4")
 	c, err := client.Open(t.Context(), client.Options{Metas: []string{cfg.Listen.Meta}})
-	clitest.Succeed(t, err)
+	testenv.Must(t, err)
 	defer c.Close()
 	users, err := c.Table(t.Context(), "users")
-	clitest.Succeed(t, err)
+	testenv.Must(t, err)
 	for i := range rows {
-		clitest.Succeed(t, users.Set(t.Context(), fmt.Append(nil, i), nil, bytes.Repeat([]byte("v"), valueBytes)))
+		testenv.Must(t, users.Set(t.Context(), fmt.Append(nil, i), nil, bytes.Repeat([]byte("v"), valueBytes)))
 	}
 	const keyCount, memtable = "replica*app.pegasus*rdb.estimate_num_keys", "replica*app.pegasus*rdb.memtable.memory_usage"
 	if got := perfCounters(t, cfg.Listen.Data, "@"); got[keyCount] != rows || got[memtable] < rows*valueBytes {
@@ -61,7 +62,7 @@ func TestTableAndNodeStatistics(t *testing.T) {
 
 	operate(t, cfg, "table compact users --wait")
 	_, err = users.Get(t.Context(), []byte("7"), nil)
-	clitest.Succeed(t, err)
+	testenv.Must(t, err)
 	got := perfCounters(t, cfg.Listen.Data, "replica")
 	if got[keyCount] != rows {
 		t.Errorf("after a compaction: %v rows", got[keyCount])
@@ -78,7 +79,7 @@ func TestTableAndNodeStatistics(t *testing.T) {
 	}
 
 	var disks wire.QueryDiskInfoResponse
-	clitest.Succeed(t, call(t.Context(), cfg.Listen.Data, wire.RPCQueryDiskInfo, &wire.QueryDiskInfoRequest{}, &disks))
+	testenv.Must(t, call(t.Context(), cfg.Listen.Data, wire.RPCQueryDiskInfo, &wire.QueryDiskInfoRequest{}, &disks))
 	found := 0
 	for _, d := range disks.DiskInfos {
 		for _, partitions := range d.HoldingPrimaryReplicas {
@@ -99,15 +100,15 @@ func TestServerConfig(t *testing.T) {
 	cfg := configure(t, "127.0.0.1")[0]
 	cfg.Protocol.Providers = []string{"a=hdfs://me:se,cret@nn/a", "b=hdfs://me:secret@nn/b"}
 	cfg.Security.StorageURLs = []string{"hdfs://me:secret@nn/a"}
-	start(t, cfg)
+	inprocess.Start(t, cfg)
 	for addr, section := range map[string]string{cfg.Listen.Meta: "meta_server", cfg.Listen.Data: "pegasus.server"} {
 		var page string
-		clitest.Eventually(t, "/configs", func(ctx context.Context) (err error) {
+		testenv.Eventually(t, "/configs", func(ctx context.Context) (err error) {
 			page, err = get(ctx, addr, "/configs")
 			return err
 		})
 		var all map[string]nodeweb.Setting
-		clitest.Succeed(t, json.Unmarshal([]byte(page), &all))
+		testenv.Must(t, json.Unmarshal([]byte(page), &all))
 		if s := all["log.level"]; s.Section != section || s.Tags != nodeweb.Mutable || s.Value != "info" {
 			t.Errorf("admin-cli would not list %+v", s)
 		}
@@ -115,14 +116,14 @@ func TestServerConfig(t *testing.T) {
 			t.Errorf("a key that needs a restart: %+v", s)
 		}
 		var dump wire.CommandResponse
-		clitest.Succeed(t, call(t.Context(), addr, wire.RPCCommand, &wire.CommandRequest{Cmd: "config-dump"}, &dump))
+		testenv.Must(t, call(t.Context(), addr, wire.RPCCommand, &wire.CommandRequest{Cmd: "config-dump"}, &dump))
 		for _, text := range []string{page, dump.Text} {
 			if strings.Contains(text, "cret@") || !strings.Contains(text, "a=hdfs://me@nn/a,b=hdfs://me@nn/b") {
 				t.Errorf("a password is shown, or the URLs are not:\n%s", text)
 			}
 		}
 		refusal, err := get(t.Context(), addr, "/updateConfig?security.mode=log")
-		clitest.Succeed(t, err)
-		clitest.Succeed(t, contains(refusal, "followed by SIGHUP"))
+		testenv.Must(t, err)
+		testenv.Must(t, contains(refusal, "followed by SIGHUP"))
 	}
 }

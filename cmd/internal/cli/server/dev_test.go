@@ -12,7 +12,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // expect runs a command line, which must exit with code and print want.
@@ -28,15 +28,13 @@ func expect(t *testing.T, line string, code int, want string) {
 // startDev runs `server --dev` on free ports, and does what its greeting says to reach it.
 func startDev(t *testing.T) (stop func()) {
 	t.Helper()
-	addrs, err := app.FreeAddrs(3)
-	clitest.Succeed(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	greeting, stdout := io.Pipe()
 	status := make(chan int, 1)
 	go func() {
 		defer stdout.Close()
 		status <- cli.New(strings.NewReader(""), stdout, t.Output()).Run(ctx, []string{
-			"server", "--dev", "--listen.meta", addrs[0], "--listen.data", addrs[1], "--listen.peer", addrs[2],
+			"server", "--dev", "--listen.meta", testenv.FreeAddr(t), "--listen.data", testenv.FreeAddr(t), "--listen.peer", testenv.FreeAddr(t),
 		})
 	}()
 	stop = sync.OnceFunc(func() {

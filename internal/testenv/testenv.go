@@ -1,0 +1,119 @@
+// Package testenv has what tests of every layer share: tiers, waiting and free ports. The packages
+// below it start nodes, always through the server's own wiring: inprocess in the test's process, and
+// harness as processes, which rig binds to a test.
+package testenv
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/internal/retry"
+)
+
+// Slow keeps a test out of `make quick` and `go test -short`. It is for tests that take over a
+// second, or need a program besides Go.
+func Slow(tb testing.TB) {
+	tb.Helper()
+	if testing.Short() {
+		tb.Skip("runs in make test")
+	}
+}
+
+// SlowMain is Slow for all tests of a package. TestMain calls it first.
+func SlowMain() {
+	if flag.Parse(); testing.Short() {
+		os.Exit(0)
+	}
+}
+
+// Count returns a number of repetitions: short with -short, else full.
+func Count[N any](short, full N) N {
+	if testing.Short() {
+		return short
+	}
+	return full
+}
+
+// Must ends the test at an error.
+func Must(tb testing.TB, err error) {
+	tb.Helper()
+	if err != nil {
+		tb.Fatal(err)
+	}
+}
+
+// Patience bounds every wait. It only ends a test that hangs, because test machines can be slow.
+const Patience = 3 * time.Minute
+
+// Retry repeats try until it succeeds. After limit it returns the last error.
+func Retry(ctx context.Context, limit time.Duration, try func(ctx context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for {
+		if err := try(ctx); err == nil || retry.Sleep(ctx, 50*time.Millisecond) != nil {
+			return err
+		}
+	}
+}
+
+// Eventually repeats try until it succeeds, and fails the test after Patience.
+func Eventually(tb testing.TB, what string, try func(ctx context.Context) error) {
+	tb.Helper()
+	if err := Retry(tb.Context(), Patience, try); err != nil {
+		tb.Fatalf("%s: %v", what, err)
+	}
+}
+
+// Await is Eventually for a condition that is cheap to check.
+func Await(tb testing.TB, what string, ok func() bool) {
+	tb.Helper()
+	for deadline := time.Now().Add(Patience); !ok(); time.Sleep(2 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			tb.Fatalf("%s: not within %s", what, Patience)
+		}
+	}
+}
+
+// reservations keeps the sockets of ReservePort from the garbage collector.
+var reservations sync.Map
+
+// ReservePort returns a TCP port of 127.0.0.1 that stays free while its server is down. It is below
+// the range of outgoing connections, and until this process exits, a UDP socket on the same port
+// keeps other callers away, also those in other processes.
+func ReservePort() (int, error) {
+	const first, last = 20000, 32000
+	for range 1000 {
+		port := first + rand.IntN(last-first)
+		addr := fmt.Sprint("127.0.0.1:", port)
+		reservation, err := net.ListenPacket("udp", addr)
+		if err != nil {
+			continue
+		}
+		reservations.Store(port, reservation)
+		if l, err := net.Listen("tcp", addr); err == nil {
+			return port, l.Close()
+		}
+	}
+	return 0, fmt.Errorf("no free port between %d and %d", first, last)
+}
+
+// ReserveAddr is ReservePort for an address.
+func ReserveAddr() (string, error) {
+	port, err := ReservePort()
+	return fmt.Sprint("127.0.0.1:", port), err
+}
+
+// FreeAddr is ReserveAddr for a test.
+func FreeAddr(tb testing.TB) string {
+	tb.Helper()
+	addr, err := ReserveAddr()
+	Must(tb, err)
+	return addr
+}
