@@ -77,6 +77,7 @@ func current(t *testing.T, g *Group) string {
 
 // A crash while the log is written that came with a snapshot: the next start begins again, and what was appended behind it stays.
 func TestCrashWhileTheHeldLogIsWritten(t *testing.T) {
+	testenv.Slow(t)
 	for name, crash := range map[string]func(t *testing.T, s *logstore.Store, l *logstore.Log, base logstore.Position, entries []*raftpb.Entry){
 		"before the log is set": func(t *testing.T, s *logstore.Store, l *logstore.Log, _ logstore.Position, _ []*raftpb.Entry) {
 			writeTo(t, s, logstore.Write{Log: l, Reset: &logstore.Position{}, HardState: hardState(l, 0)})
@@ -148,8 +149,8 @@ func TestHeldLogIsWrittenOnce(t *testing.T) {
 	if r := put(g, key(1), "v"); r.Err != nil {
 		t.Fatal(r.Err)
 	}
+	upTo := g.applied.Load() // before the flush, since the stream's own entries may follow it
 	flush(t, g)
-	upTo := g.applied.Load()
 	if err := g.writeHeld("", 1, upTo); err != nil {
 		t.Fatal(err)
 	}
