@@ -43,13 +43,6 @@ SIZE      ?= 1GiB
 DRILL     ?=
 # The job that `make demo-spark` shows.
 SPARKJOB  := mvn -q -B -ntp -f spark/pom.xml test -Dtest=RoundTripTest -Dsurefire.failIfNoSpecifiedTests=false -Dpegasus.from={backups} -Dpegasus.to={set}
-# Tests that take very many steps, one after the other, by name, and their packages.
-STEPPED   := ^(TestFailoverAtEveryWrite|TestRandomHistories|TestCrashAtAnyWriteOrSync|TestEachWriteAndSyncFails|TestEachWriteFindsNoRoomOnce|TestRandomChangesAgainstModel|TestCrashAtEachSync|TestCrashAtRandom|TestFaultAtEachWrite|TestNoRoomAtEachWrite|TestRandomOps|TestFaultAtReads|TestLostWritesOfTheWriteAheadLog|TestScrubFindsStaleBlocks|TestFlippedBits|TestEntriesAgainstMemoryStorage|TestSchedules|TestSchedulesFindPlantedFaults|TestVerifyFindsWhatIsPlanted|TestSeedIsKilled)$$
-STEPPEDIN := ./backup/store ./test/sites ./core/engine ./core/logstore ./core/meta
-# Packages that wait much, for services and processes. They come first, so that no one waits for them alone.
-PATIENT   := ./duplication/kafka ./core/blob/hdfs ./test/sites
-# What `check` has vetted is not vetted again.
-TESTFLAGS := -vet=off -count=1 -timeout 30m -json
 
 .PHONY: help
 help: ## list the targets
@@ -80,28 +73,18 @@ spark: ## build the Spark connector: spark/connector/target/pegasus-spark.jar
 dist: ## build archives, Debian packages, the Spark jar and checksums into dist/ (ARCHES="amd64 arm64")
 	VERSION='$(VERSION)' ARCHES='$(ARCHES)' deploy/dist/build release '$(DIST)'
 
+# Tests choose their tier themselves: see docs/testing.md.
+.PHONY: quick
+quick: format vet ## vet, layers, unit tests and a smoke test, in 3 minutes; needs only Go
+	@go run ./test/suite quick
+
 .PHONY: test
-test: tools check lint-python lint-shell lint-js ## install missing tools, then run the checks and all tests
-	@# Torture and overload run alone: they bound outages and latency, which other packages would upset.
-	@# Clusters and packages wait much: there is one more than processors.
-	@# Simulations run without the race detector: they do one thing at a time, and ten times as much of
-	@# it. They keep their own time, so they run at the lowest priority while other stages wait.
-	@# So does the first `make dist`, which leaves its packages in the build cache for test/install.
-	@# A failed stage does not stop the later ones, but fails the target even if it reported no failed test.
-	more=$$(( $$(getconf _NPROCESSORS_ONLN) + 1 )); \
-	raced=$$(go list ./... | grep -Ev '/(cmd/pegasus|test/process|internal/server/console|test/torture|test/overload|core/sim|duplication/linksim|spark|test/drill|test/promises|test/compat|test/manual|test/growth|test/feeds|test/security|test/install)$$'); \
-	{ failed=0; simulated=$$(mktemp); trap 'rm -f $$simulated' EXIT; \
-	  go test -race -p $$more $(TESTFLAGS) -skip '$(STEPPED)' $(PATIENT) $$raced || failed=1; \
-	  { GOGC=400 nice -n 19 go test $(TESTFLAGS) -timeout 60m ./core/sim ./duplication/linksim && \
-	    nice -n 19 go test $(TESTFLAGS) -run '^TestChecksums' ./test/install; } >$$simulated & sims=$$!; \
-	  go test $(TESTFLAGS) ./spark || failed=1; \
-	  go test -p $$more $(TESTFLAGS) -run '$(STEPPED)' $(STEPPEDIN) || failed=1; \
-	  go test -race -parallel $$more $(TESTFLAGS) ./test/process ./cmd/pegasus || failed=1; \
-	  wait $$sims || failed=1; cat $$simulated; \
-	  go test -race -p 1 -parallel $$more $(TESTFLAGS) ./test/torture ./test/overload || failed=1; \
-	  go test -p 2 $(TESTFLAGS) ./test/feeds ./test/drill ./test/promises ./test/install ./test/security ./test/growth ./test/compat ./test/manual ./internal/server/console || failed=1; \
-	  go test -C test/compare $(TESTFLAGS) . || failed=1; \
-	  exit $$failed; } | go run ./test/testreport -budget 30m
+test: tools check lint-python lint-shell lint-js compare ## also linters, the race detector, processes and real services, in 18 minutes
+	@go run ./test/suite test
+
+.PHONY: test-release
+test-release: release-tools ## packages, containers, upgrades and the manual, in 12 minutes; needs micromamba
+	@go run ./test/suite release
 
 .PHONY: check
 check: format lint layers ## gofmt, vet, staticcheck and the layers: seconds, before each commit
@@ -110,11 +93,14 @@ check: format lint layers ## gofmt, vet, staticcheck and the layers: seconds, be
 format:
 	@unformatted=$$(gofmt -l */ *.go); if [ -n "$$unformatted" ]; then echo "run gofmt -w on:"; echo "$$unformatted"; exit 1; fi
 
+.PHONY: vet
+vet:
+	go vet -tags release ./...
+
 .PHONY: lint
-lint: ## vet and staticcheck
-	go vet ./...
+lint: vet ## vet and staticcheck
 	go vet -C test/compare .
-	go tool staticcheck ./...
+	go tool staticcheck -tags release ./...
 
 # The folders of fixtures beside the script are named like the packages that it imports.
 PYTHON_SOURCE := bulkload/rowfile/testdata/generate.py
@@ -140,8 +126,12 @@ layers: ## check the import rules of docs/architecture.md
 	go test -count=1 -run 'Layers|Planted' .
 
 .PHONY: tools
-tools: ## install what the tests need beside Go
+tools: ## install what make test needs besides Go
 	@deploy/dev/tools
+
+.PHONY: release-tools
+release-tools: ## install what make test-release needs besides Go and micromamba
+	@deploy/dev/tools release
 
 .PHONY: bench
 bench: build compare ## measure beside etcd, Redis and HBase, and write docs/benchmarks.md (ROWS=write64,read256 PAIRS=3 SECONDS=5s AGAINST=HEAD~1 RECORD=false)
@@ -173,15 +163,15 @@ bench-go: ## run the Go benchmarks of all packages
 
 .PHONY: sim
 sim: ## simulate a cluster under faults from SEEDS seeds (default 1000), from SEED on (default 1)
-	GOGC=400 go test -count=1 -timeout 0 -v -run '^(TestSeeds|TestCutsAreNotTorn)$$' ./core/sim -sim.seeds $(SEEDS) -sim.seed $(SEED) -cut.seeds $$(($(SEEDS) / 4)) -cut.seed $(SEED)
+	go test -count=1 -timeout 0 -v -run '^(TestSeeds|TestCutsAreNotTorn)$$' ./core/sim -sim.seeds $(SEEDS) -sim.seed $(SEED) -cut.seeds $$(($(SEEDS) / 4)) -cut.seed $(SEED)
 
 .PHONY: sim-splits
 sim-splits: ## like sim, with a partition split in every seed
-	GOGC=400 go test -count=1 -timeout 0 -v -run '^TestSeeds$$' ./core/sim -sim.split -sim.seeds $(SEEDS) -sim.seed $(SEED)
+	go test -count=1 -timeout 0 -v -run '^TestSeeds$$' ./core/sim -sim.split -sim.seeds $(SEEDS) -sim.seed $(SEED)
 
 .PHONY: sim-links
 sim-links: ## simulate linked clusters from SEEDS seeds, from SEED on
-	GOGC=400 go test -count=1 -timeout 0 -v -run '^TestSeeds$$' ./duplication/linksim -sim.profile='$(PROFILE)' -sim.seeds $(SEEDS) -sim.seed $(SEED)
+	go test -count=1 -timeout 0 -v -run '^TestSeeds$$' ./duplication/linksim -sim.profile='$(PROFILE)' -sim.seeds $(SEEDS) -sim.seed $(SEED)
 
 .PHONY: torture
 torture: ## break a cluster of real processes for MINUTES (default 20) by SEED (0 = by the clock), and check what clients saw

@@ -1,4 +1,4 @@
-// Package pegasus_test checks the tree as a whole: the layers of docs/architecture.md, and the Makefile.
+// Package pegasus_test checks the tree as a whole against the layers of docs/architecture.md.
 package pegasus_test
 
 import (

@@ -1,5 +1,7 @@
 // Package spark_test runs the tests of the Spark connector, which is written in Java, on data that the Go side has made, and takes what the
 // connector has written back into an engine.
+//
+//suite:norace
 package spark_test
 
 import (
@@ -31,6 +33,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 var (
@@ -230,6 +233,7 @@ func makeData(t *testing.T, dir, remote string) expected {
 }
 
 func TestConnector(t *testing.T) {
+	testenv.Slow(t)
 	dir := t.TempDir()
 	remote := *folder
 	if remote == "" {

@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // The table is backed up just after a split to 4 partitions. Each then logs an entry a second.
@@ -153,7 +154,10 @@ func makeSplits(t *testing.T, dir string) []backupOf {
 
 func usersOf(m *manifest.Manifest) *manifest.Table { return m.Table("users") }
 
-func TestRestoreAcrossSplits(t *testing.T) { makeSplits(t, t.TempDir()) }
+func TestRestoreAcrossSplits(t *testing.T) {
+	testenv.Slow(t)
+	makeSplits(t, t.TempDir())
+}
 
 func TestAChildWithoutALogIsAGap(t *testing.T) {
 	dir := t.TempDir()

@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 var forkSeeds = flag.Int("fork.seeds", 8, "how many random forked logs are restored")
@@ -275,7 +276,10 @@ func (f *fixture) tryReplay(h *History) error {
 
 // Logs with elections, rollbacks and repeated records restore each of their histories, before and after
 // a merge, and an incremental planner agrees.
+//
+//suite:norace
 func TestRandomForks(t *testing.T) {
+	testenv.Slow(t)
 	for seed := range uint64(*forkSeeds) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			f, rng := newFixture(t), rand.New(rand.NewPCG(seed, 1))

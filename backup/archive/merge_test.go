@@ -21,6 +21,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 var (
@@ -31,6 +32,7 @@ var (
 // Whoever merges may die at any step, and again: any moment comes back as it was, also for restores that had begun before, nothing of it is retired, and
 // what was missing is missed.
 func TestMergesThatDie(t *testing.T) {
+	testenv.Slow(t)
 	for i := range *mergeSeeds {
 		seed := *mergeSeed + uint64(i)
 		t.Run(fmt.Sprint("merge.seed=", seed), func(t *testing.T) { mergeRandomly(t, rand.New(rand.NewPCG(seed, 0))) })

@@ -27,6 +27,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/jobtest"
 )
 
@@ -277,6 +278,7 @@ func TestBackupBehindOthers(t *testing.T) {
 
 // A file of the newest backup that is missing or cut is stored again, though no row has changed: else all later backups would lack it, too.
 func TestBackupAfterAFileIsLost(t *testing.T) {
+	testenv.Slow(t)
 	for name, lose := range map[string]func(path string) error{
 		"missing": os.Remove,
 		"cut":     func(path string) error { return os.Truncate(path, 1000) },
@@ -302,6 +304,7 @@ func TestBackupAfterAFileIsLost(t *testing.T) {
 
 // A node that does not answer any more leaves its partitions to others; where all have lost a checkpoint there is a new cut.
 func TestBackupWhileNodesAreLost(t *testing.T) {
+	testenv.Slow(t)
 	c, to := newFakeCluster(t), t.TempDir()
 	once := sync.OnceFunc(func() {
 		c.mu.Lock()

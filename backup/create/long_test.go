@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // inScaledTime runs a test on a fake clock, with nodes that each upload at the given rate. The table
@@ -54,7 +55,10 @@ func (c *fakeCluster) wantFirstCut(to string, j *job.Job, atLeast time.Duration)
 }
 
 // Half of the partitions are queued for 12 hours, and a single file takes as long.
+//
+//suite:norace
 func TestDayLongBackupKeepsItsCut(t *testing.T) {
+	testenv.Slow(t)
 	inScaledTime(t, 6, func(t *testing.T, c *fakeCluster, to string) {
 		c.wantFirstCut(to, c.backup(to, nil), 24*time.Hour)
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob/local"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func must(t *testing.T, err error) {
@@ -23,6 +24,7 @@ func must(t *testing.T, err error) {
 }
 
 func TestRetireKeepsWhatRestoresStartFrom(t *testing.T) {
+	testenv.Slow(t)
 	const live, lost stream.TimelineID = 1, 2
 	for _, c := range []struct {
 		name      string

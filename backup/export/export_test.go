@@ -21,6 +21,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -60,6 +61,7 @@ func backup(t *testing.T) (*store.Store, *manifest.Table, map[string]mutation.Va
 
 // RocksDB's own tool opens what is exported, and sees every row.
 func TestRocksDB(t *testing.T) {
+	testenv.Slow(t)
 	ldb, err := exec.LookPath("ldb")
 	if err != nil {
 		t.Fatal("RocksDB's ldb is missing, install it with: apt-get install rocksdb-tools")

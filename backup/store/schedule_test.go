@@ -26,6 +26,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // The test of C2. Several jobs create, remove, sweep, copy and restore in two folders at once. Each call to the remote files waits until the
@@ -563,7 +564,10 @@ func runSchedule(t *testing.T, seed uint64, dirs []string, hashes *store.Hashes,
 }
 
 // TestSchedules plays PEGASUS_BACKUP_SCHEDULES schedules, 100 by default.
+//
+//suite:norace
 func TestSchedules(t *testing.T) {
+	testenv.Slow(t)
 	count := 100
 	if text := os.Getenv("PEGASUS_BACKUP_SCHEDULES"); text != "" {
 		var err error
@@ -579,7 +583,10 @@ func TestSchedules(t *testing.T) {
 }
 
 // The checker finds a sweep that does not look at pins, and a job that does not look at marks.
+//
+//suite:norace
 func TestSchedulesFindPlantedFaults(t *testing.T) {
+	testenv.Slow(t)
 	dirs, hashes := checkpoints(t), new(store.Hashes)
 	for name, plant := range map[string]func(*remote){
 		"no pins":  func(r *remote) { r.hidePins = true },

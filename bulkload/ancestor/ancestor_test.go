@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob/hdfs"
 	"github.com/pegasuskv/pegasus/core/blob/local"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -42,7 +43,10 @@ func open(t *testing.T, dir string) blob.Store {
 }
 
 // What RocksDB finds in its databases is what is read of them, in every format: rows of several levels, overwritten, deleted and ingested.
+//
+//suite:norace
 func TestBackup(t *testing.T) {
+	testenv.Slow(t)
 	made := t.TempDir()
 	if _, err := services.RocksDB(t.Context(), "testdata/MakeBackup.java", made); err != nil {
 		t.Fatal(err)

@@ -12,6 +12,8 @@ import (
 )
 
 // With tables of a fixed 64 MiB this manifest would be full at 8 TB.
+//
+//suite:norace
 func TestManifestHolds100TB(t *testing.T) {
 	b := newBudget(MaxManifestBytes, 4096)
 	f := File{Name: "data/00000/000001.sst", SHA256: strings.Repeat("0", 64), FirstKey: make(Key, 64), LastKey: make(Key, 64)}

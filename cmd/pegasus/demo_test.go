@@ -7,10 +7,12 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // TestDemo runs the demonstration as a visitor does, with fewer rows.
 func TestDemo(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	var stdout, stderr bytes.Buffer
 	if code := cli.New(strings.NewReader(""), &stdout, &stderr).Run(t.Context(), []string{"demo", "--rows", "200"}); code != app.ExitOK {

@@ -1,3 +1,5 @@
+//go:build release
+
 package main
 
 import (
@@ -18,7 +20,8 @@ import (
 func TestDemoSpark(t *testing.T) {
 	t.Parallel()
 	h := services.RunHDFS(t, services.HDFSOptions{})
-	job := []string{"mvn", "-q", "-B", "-ntp", "-f", "../../spark/pom.xml", "test", "-Dtest=RoundTripTest", "-Dsurefire.failIfNoSpecifiedTests=false",
+	// The drill builds in the same folder.
+	job := []string{"flock", "../../spark/pom.xml", "mvn", "-q", "-B", "-ntp", "-f", "../../spark/pom.xml", "test", "-Dtest=RoundTripTest", "-Dsurefire.failIfNoSpecifiedTests=false",
 		"-Dpegasus.from={backups}", "-Dpegasus.to={set}"}
 	var stdout, stderr bytes.Buffer
 	args := append([]string{"demo", "spark", "--rows", "2000", "--remote", "hdfs://" + h.Address + "/tmp", "--"}, job...)

@@ -9,9 +9,11 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/client/clienttest"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestEveryWorkloadOnPegasus(t *testing.T) {
+	testenv.Slow(t)
 	cluster, err := clienttest.Start(clienttest.Options{})
 	if err != nil {
 		t.Fatal(err)

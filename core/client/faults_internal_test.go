@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // setUp returns a cluster in memory with the table "t" of one partition per node, and a handle of it.
@@ -165,6 +166,7 @@ func TestBusyIsRetried(t *testing.T) {
 }
 
 func TestBusyUntilTheContextEnds(t *testing.T) {
+	testenv.Slow(t)
 	cluster, tab := setUp(t, Options{})
 	f := &first{n: 1000, action: clienttest.Answer(wire.ErrBusy)}
 	cluster.SetFault(f.fault)

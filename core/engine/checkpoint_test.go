@@ -14,11 +14,13 @@ import (
 	"github.com/cockroachdb/pebble/vfs/errorfs"
 
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // TestCheckpointUnderCommits takes checkpoints while batches, some of them larger than a memtable, are committed and the shared budget
 // flushes at every chance. Each must hold exactly the state at its applied record.
 func TestCheckpointUnderCommits(t *testing.T) {
+	testenv.Slow(t)
 	mem := vfs.NewMem()
 	shared := NewShared(SharedOptions{MemTableBudgetBytes: 1})
 	defer shared.Close()

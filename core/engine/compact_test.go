@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/vfs"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // numbered is the key of row i; keys sort by i.
@@ -84,7 +86,9 @@ func TestAStepLeavesTheMemtableAlone(t *testing.T) {
 	}
 }
 
+//suite:norace
 func TestCompactRangeEndsWhileThrottled(t *testing.T) {
+	testenv.Slow(t)
 	for name, want := range map[string]error{"cancel": context.Canceled, "close": ErrClosed} {
 		t.Run(name, func(t *testing.T) {
 			var slow atomic.Bool

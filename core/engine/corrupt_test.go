@@ -87,6 +87,8 @@ func TestCorruptBlockStopsReader(t *testing.T) {
 }
 
 // TestCorruptBlockSurvivesCompaction: a compaction must not drop what it cannot read.
+//
+//suite:norace
 func TestCorruptBlockSurvivesCompaction(t *testing.T) {
 	for _, offset := range []int{0, 100, 8000} { // first block, and one in the middle
 		t.Run(fmt.Sprint("offset=", offset), func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/vfs/errorfs"
 
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // crashRun drives an engine on a file system that loses, at a crash, all that was not synced.
@@ -160,7 +161,10 @@ func (r *crashRun) stateAt(t *testing.T, index uint64) *model {
 }
 
 // TestCrashAtEachSync crashes one fixed history at its first sync, its second, and so on to its last.
+//
+//suite:norace
 func TestCrashAtEachSync(t *testing.T) {
+	testenv.Slow(t)
 	for n := int64(1); ; n++ {
 		r := newCrashRun(vfs.NewStrictMem(), rand.New(rand.NewPCG(7, 0)), n)
 		r.open(t)
@@ -181,7 +185,10 @@ func TestCrashAtEachSync(t *testing.T) {
 }
 
 // TestCrashAtRandom crashes between operations and during what Pebble does in the background, again and again.
+//
+//suite:norace
 func TestCrashAtRandom(t *testing.T) {
+	testenv.Slow(t)
 	eachSeed(t, func(t *testing.T, rnd *rand.Rand) {
 		r := newCrashRun(vfs.NewStrictMem(), rnd, -1)
 		r.open(t)

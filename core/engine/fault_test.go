@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/vfs/errorfs"
 
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // faultRun drives an engine on a disk of which one operation, or every one from a certain on, fails.
@@ -205,11 +206,10 @@ func faultRuns(t *testing.T, stride int64, sticky bool, counts func(errorfs.Op) 
 var readStride = flag.Int64("read-stride", 5, "let every n-th read fail in turn; there are many more of them than of writes")
 
 // TestFaultAtEachWrite lets each operation fail in turn that changes the disk, once and for good.
+//
+//suite:norace
 func TestFaultAtEachWrite(t *testing.T) {
-	stride := int64(1)
-	if testing.Short() {
-		stride = 7
-	}
+	stride := testenv.Count[int64](29, 1)
 	for _, sticky := range []bool{false, true} {
 		t.Run(fmt.Sprintf("sticky=%v", sticky), func(t *testing.T) {
 			faultRuns(t, stride, sticky, func(op errorfs.Op) bool { return op.OpKind() == errorfs.OpKindWrite })
@@ -218,6 +218,9 @@ func TestFaultAtEachWrite(t *testing.T) {
 }
 
 // TestFaultAtReads lets reads fail in turn, once. Pebble hides some of these faults, at the price of rows.
+//
+//suite:norace
 func TestFaultAtReads(t *testing.T) {
+	testenv.Slow(t)
 	faultRuns(t, *readStride, false, func(op errorfs.Op) bool { return op.OpKind() == errorfs.OpKindRead })
 }

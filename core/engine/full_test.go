@@ -13,14 +13,14 @@ import (
 	"github.com/cockroachdb/pebble/vfs/errorfs"
 
 	"github.com/pegasuskv/pegasus/core/engine/space/spacetest"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // TestNoRoomAtEachWrite lets each change of the disk find no room in turn, once. Only what was asked for beside the state may fail.
+//
+//suite:norace
 func TestNoRoomAtEachWrite(t *testing.T) {
-	stride := int64(1)
-	if testing.Short() {
-		stride = 9
-	}
+	stride := testenv.Count[int64](29, 1)
 	for n := int64(1); ; n += stride {
 		r := newRunWith(t, syscall.ENOSPC, n, false, func(op errorfs.Op) bool {
 			return op == errorfs.OpCreate || op == errorfs.OpFileWrite || op == errorfs.OpRename || op == errorfs.OpLink

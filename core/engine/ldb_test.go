@@ -14,11 +14,13 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // ldb runs RocksDB's own tool on a directory.
 func ldb(t *testing.T, dir string, args ...string) string {
 	t.Helper()
+	testenv.Slow(t)
 	path, err := exec.LookPath("ldb")
 	if err != nil {
 		t.Fatal("RocksDB's ldb is missing, install it with: apt-get update && apt-get install -y rocksdb-tools")

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/vfs"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // countingFS counts the bytes that are read from tables.
@@ -49,6 +51,7 @@ func readAbsent(t *testing.T, e *Engine, fs *countingFS, n, stride int) int64 {
 	return (fs.bytes.Load() - before) / int64(n)
 }
 
+//suite:norace
 func TestAbsentKeysReadNoDataBlocks(t *testing.T) {
 	fs := &countingFS{FS: vfs.NewMem()}
 	e := settledRows(t, 8000, Options{FS: fs})
@@ -65,6 +68,8 @@ func TestAbsentKeysReadNoDataBlocks(t *testing.T) {
 }
 
 // On a large node the filters do not fit in the cache, and one of them is far larger than a block.
+//
+//suite:norace
 func TestUncachedFiltersAreNotReadForEachKey(t *testing.T) {
 	fs := &countingFS{FS: vfs.NewMem()}
 	const rows = 100_000 // a filter of 125 KB
@@ -76,7 +81,9 @@ func TestUncachedFiltersAreNotReadForEachKey(t *testing.T) {
 	}
 }
 
+//suite:norace
 func TestMemTableThatIsOnlyReadIsFlushed(t *testing.T) {
+	testenv.Slow(t)
 	shared := sharedWith(t, SharedOptions{})
 	e := mustOpen(t, testDir, Options{Shared: shared, MemTableBytes: 64 << 20})
 	flushesAfter := func(reads int) bool {

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // resting is what engines share, and counts how often compactions were to rest, each time for pause. Every look at the clock takes a second.
@@ -73,7 +74,10 @@ func awaitCompaction(t *testing.T, e *Engine) {
 }
 
 // Compactions rest where they merge what was ingested, and nowhere else.
+//
+//suite:norace
 func TestMergesOfIngestsRest(t *testing.T) {
+	testenv.Slow(t)
 	for _, ingest := range []bool{true, false} {
 		fs := vfs.NewMem()
 		shared, rests := resting(t, time.Microsecond)
@@ -87,7 +91,10 @@ func TestMergesOfIngestsRest(t *testing.T) {
 }
 
 // No compaction goes on while a load is being taken in, in whichever engine. That ends when time passes, and when the clock is set back.
+//
+//suite:norace
 func TestCompactionsMakeWayForIngests(t *testing.T) {
+	testenv.Slow(t)
 	t.Run("later", func(t *testing.T) { testMakeWay(t, ingestsApart) })
 	t.Run("set back", func(t *testing.T) { testMakeWay(t, -time.Minute) })
 }

@@ -82,6 +82,8 @@ func scrubOf(t *testing.T, mem vfs.FS) error {
 }
 
 // TestScrubFindsMisplacedBlocks: blocks that are right, each by itself, at a place that is not theirs.
+//
+//suite:norace
 func TestScrubFindsMisplacedBlocks(t *testing.T) {
 	mem, table := sameShape(t, 2, false)
 	older, other := sameShape(t, 1, false)
@@ -127,6 +129,8 @@ func TestScrubFindsMisplacedBlocks(t *testing.T) {
 }
 
 // TestScrubFindsLostWrites: pieces of a table as the disk writes them, which still are what was there before.
+//
+//suite:norace
 func TestScrubFindsLostWrites(t *testing.T) {
 	mem, table := sameShape(t, 2, false)
 	older, other := sameShape(t, 1, false)

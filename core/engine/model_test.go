@@ -11,6 +11,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/engine/digest"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 var (
@@ -35,7 +36,10 @@ func randomOptions(rnd *rand.Rand, fs vfs.FS) Options {
 }
 
 // TestRandomOps holds an engine under random options to a map, across reopening with a flush before it.
+//
+//suite:norace
 func TestRandomOps(t *testing.T) {
+	testenv.Slow(t)
 	eachSeed(t, func(t *testing.T, rnd *rand.Rand) {
 		r := &modelRun{fs: vfs.NewMem(), rnd: rnd, m: newModel()}
 		r.open(t)

@@ -13,6 +13,7 @@ func putTombstone(b *Batch, i int) {
 	b.Put(numbered(i), mutation.Value{Timetag: hlc.NewTimetag(2, 1, true)})
 }
 
+//suite:norace
 func TestDeletedRowsAreCompactedAway(t *testing.T) {
 	const rows = 4000
 	for name, c := range map[string]struct {

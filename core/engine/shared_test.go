@@ -131,6 +131,8 @@ func waitFlushed(t *testing.T, e *Engine) {
 }
 
 // TestMemTablesDoNotEatTheCache: Pebble takes the whole arena of every memtable out of the shared cache; it must be given back.
+//
+//suite:norace
 func TestMemTablesDoNotEatTheCache(t *testing.T) {
 	const cacheBytes = 8 << 20
 	shared := NewShared(SharedOptions{CacheBytes: cacheBytes})

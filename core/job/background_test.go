@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -158,6 +160,7 @@ func (thorough) Thorough() {}
 
 // What a job leaves may be out of reach for hours, also for the next leader. A job that is not thorough gives up then.
 func TestWorkerCleansUpForHours(t *testing.T) {
+	testenv.Slow(t)
 	var reached atomic.Bool
 	s := script{
 		run: func(ctx context.Context, h *Handle) error { <-ctx.Done(); return ctx.Err() },

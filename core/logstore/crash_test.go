@@ -14,6 +14,8 @@ import (
 
 	"github.com/cockroachdb/pebble/vfs"
 	"github.com/cockroachdb/pebble/vfs/errorfs"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // history is the model after every batch, and which of them the store has acknowledged.
@@ -152,6 +154,8 @@ func play(t *testing.T, g *script, s *Store, changes int) *history {
 
 // TestCrashAtAnyWriteOrSync fails one write or sync of a run, looks at how the store takes it, and then at what is left on disk
 // of a process that died there, of a machine that died there, and of one whose disk had written parts of what was not synced.
+//
+//suite:norace
 func TestCrashAtAnyWriteOrSync(t *testing.T) {
 	eachSeed(t, 80, func(t *testing.T, seed uint64) {
 		rng := rand.New(rand.NewPCG(seed, 3))
@@ -332,7 +336,10 @@ func writeFile(t *testing.T, fs vfs.FS, name string, b []byte) {
 }
 
 // TestEachWriteAndSyncFails fails every single one of a short run, one after the other.
+//
+//suite:norace
 func TestEachWriteAndSyncFails(t *testing.T) {
+	testenv.Slow(t)
 	for n := int64(1); ; n++ {
 		disk := newCrashFS(n)
 		s, err := Open("log", Options{FS: disk.fs(), MemTableBytes: 64 << 10, OnFatal: disk.onFatal})

@@ -29,6 +29,8 @@ func stopped(t *testing.T, seed uint64, changes int, opts Options) (*vfs.MemFS, 
 // TestFlippedBits flips bits anywhere in any file. Whatever that is, it is found: either the store does not open, or the log says
 // that it is broken, or everything is there. The one exception is the newest synced batch: damage to that can't be told from a torn
 // end, and then the sequence number is behind.
+//
+//suite:norace
 func TestFlippedBits(t *testing.T) {
 	outcomes := map[string]int{}
 	eachSeed(t, 150, func(t *testing.T, seed uint64) {
@@ -148,6 +150,8 @@ func TestTornEndIsCutOff(t *testing.T) {
 }
 
 // TestDamageInTheMiddleIsNotATornEnd damages each record but the last two: Pebble alone would open and have lost the rest.
+//
+//suite:norace
 func TestDamageInTheMiddleIsNotATornEnd(t *testing.T) {
 	for _, dataBytes := range []int{100, 5000, 70_000} {
 		fs, name, data := chainOf(t, 10, dataBytes)

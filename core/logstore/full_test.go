@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/vfs/errorfs"
 
 	"github.com/pegasuskv/pegasus/core/engine/space/spacetest"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // until polls: what it waits for happens on other goroutines.
@@ -105,7 +106,10 @@ func TestStopOnAFullDisk(t *testing.T) {
 
 // TestEachWriteFindsNoRoomOnce: none of them costs anything but time. Only a compaction that was asked for may
 // say that there is none.
+//
+//suite:norace
 func TestEachWriteFindsNoRoomOnce(t *testing.T) {
+	testenv.Slow(t)
 	for n := int64(1); ; n++ {
 		var ops atomic.Int64
 		var armed atomic.Bool

@@ -287,6 +287,8 @@ func (g *script) misfit(l *Log, m *modelLog) {
 }
 
 // TestRandomChangesAgainstModel runs changes of many logs with flushes, compactions, evictions and clean restarts in between.
+//
+//suite:norace
 func TestRandomChangesAgainstModel(t *testing.T) {
 	eachSeed(t, 40, func(t *testing.T, seed uint64) {
 		g := newScript(seed, 1+int(seed%20))
@@ -378,6 +380,8 @@ func write(s *Store, w Write) error {
 }
 
 // TestEntriesAgainstMemoryStorage compares every answer of raft.Storage with raft's own implementation.
+//
+//suite:norace
 func TestEntriesAgainstMemoryStorage(t *testing.T) {
 	eachSeed(t, 40, func(t *testing.T, seed uint64) {
 		rng := rand.New(rand.NewPCG(seed, 2))

@@ -14,6 +14,8 @@ import (
 
 // TestLostWritesOfTheWriteAheadLog leaves pieces of the write-ahead log, as a disk writes them, as they were before: empty, or with what an
 // older file of the log had there. Whatever that is, it is found, or nobody was told of what is missing, or the sequence is behind.
+//
+//suite:norace
 func TestLostWritesOfTheWriteAheadLog(t *testing.T) {
 	fs, logs := threeFiles(t)
 	_, was, err := openLast(t, cloneFS(t, fs))
@@ -51,6 +53,8 @@ func TestLostWritesOfTheWriteAheadLog(t *testing.T) {
 }
 
 // TestScrubFindsStaleBlocks: a block of an older table of the same log, where a newer one belongs.
+//
+//suite:norace
 func TestScrubFindsStaleBlocks(t *testing.T) {
 	mem := vfs.NewMem()
 	s := mustOpen(t, Options{FS: mem, DisableAutomaticCompactions: true})

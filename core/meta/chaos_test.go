@@ -9,6 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 var (
@@ -132,7 +133,10 @@ func (c *fakeCluster) checkReplicas(l *leading) {
 }
 
 // Each write of the story in turn is hit by each fault: the leader is gone, and another one has to go on from what is durable.
+//
+//suite:norace
 func TestFailoverAtEveryWrite(t *testing.T) {
+	testenv.Slow(t)
 	c := newFakeCluster(t, 3, 4)
 	c.story()
 	c.calm(1)
@@ -172,6 +176,8 @@ func failAt(t *testing.T, at int, f fault, now bool) {
 }
 
 // Random events on nodes and metas, with writes failing at random. What must never happen is checked on the way, the end must be whole.
+//
+//suite:norace
 func TestRandomHistories(t *testing.T) {
 	n := *seeds
 	if testing.Short() {

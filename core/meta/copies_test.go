@@ -54,6 +54,8 @@ func TestRefusedSnapshotIsNotSentThereAgain(t *testing.T) {
 }
 
 // A minute stands for an hour.
+//
+//suite:norace
 func TestMoveExpiresOnlyWithoutProgress(t *testing.T) {
 	c, target := copying(t)
 	for _, s := range c.metas {

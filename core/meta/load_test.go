@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/placement"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // loaded is a cluster of three nodes at rest with a table t, whose partitions report the given reads.
@@ -78,7 +79,9 @@ func (c *loaded) balance(method string) (b admin.Balance) {
 	return b
 }
 
+//suite:norace
 func TestLoadIsBalancedOnceItLasts(t *testing.T) {
+	testenv.Slow(t)
 	c := newLoaded(t)
 	c.heat(1)
 	c.wantStill(20*time.Second, "for a short burst")
@@ -94,6 +97,7 @@ func TestLoadIsBalancedOnceItLasts(t *testing.T) {
 	c.wantStill(10*time.Minute, "under steady load")
 }
 
+//suite:norace
 func TestBalanceExplainsAndStarts(t *testing.T) {
 	c := newLoaded(t)
 	c.heat(2)
@@ -138,7 +142,9 @@ func TestOldNodeSuspendsLoadBalancing(t *testing.T) {
 	}
 }
 
+//suite:norace
 func TestMovesBetweenDisksKeepToTheBudget(t *testing.T) {
+	testenv.Slow(t)
 	c := newLoaded(t)
 	c.leader().opts.Load.BytesPerHour = 15
 	n := c.nodes[2]
@@ -171,7 +177,10 @@ func TestMovesBetweenDisksKeepToTheBudget(t *testing.T) {
 }
 
 // A minute stands for an hour.
+//
+//suite:norace
 func TestMoveBetweenDisksExpiresOnlyWithoutProgress(t *testing.T) {
+	testenv.Slow(t)
 	c := newLoaded(t)
 	c.leader().opts.OperatorExpiry /= 60
 	n, amend, copied := c.nodes[2], c.amend, uint64(0)

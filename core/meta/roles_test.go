@@ -13,6 +13,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func extendRole(m map[int32]time.Time, table int32, until time.Time) {
@@ -123,6 +124,7 @@ func (p *fencedPair) run() (before, after int, open bool) {
 
 // Under a strict fence no two clusters take writes, whoever is cut off and leads, and whatever gets lost. Without (M9) they do.
 func TestRolesDoNotOverlap(t *testing.T) {
+	testenv.Slow(t)
 	blind := true
 	for seed := range uint64(15) {
 		p := newFencedPair(t, seed)

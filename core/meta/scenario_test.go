@@ -30,6 +30,7 @@ var testEnvs = []EnvRule{
 	{Name: "replica_access_controller.ranger_policies", Type: "string"},
 }
 
+//suite:norace
 func TestScenarios(t *testing.T) {
 	transcript.Walk(t, "testdata/*.txt", func(t *testing.T) func(transcript.Command) string {
 		var c *fakeCluster

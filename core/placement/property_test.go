@@ -13,6 +13,8 @@ var seeds = flag.Uint64("seeds", 400, "random histories to run")
 
 // Random clusters are hit by random events while operators run. The model checks O2, O3 and O4 at each step; in the end, with
 // everybody calm, the topology must come to rest, whole as far as nodes and quorums allow.
+//
+//suite:norace
 func TestRandomTopologies(t *testing.T) {
 	n := *seeds
 	if testing.Short() {

@@ -92,6 +92,8 @@ func (m *model) rest(t *testing.T, seed uint64, capacity map[keys.NodeID]uint64)
 
 // Balancing by load, by disk use and by counts comes to rest together (O5), even without cooldowns, and
 // stays at rest when the measurements are off by as much as nodes leave unreported.
+//
+//suite:norace
 func TestLoadAndCountsDoNotFight(t *testing.T) {
 	relieved := 0
 	for seed := range *seeds / 2 {

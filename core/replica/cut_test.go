@@ -130,6 +130,7 @@ func TestLeaderStandsAtABarrier(t *testing.T) {
 }
 
 func TestBarrierThatIsNotReleasedOrDoesNotCount(t *testing.T) {
+	testenv.Slow(t)
 	c := newCluster(t, 3)
 	c.create(3)
 	g := c.leader()
@@ -320,6 +321,7 @@ func TestRemovalsChangeRows(t *testing.T) {
 
 // A node stops while a checkpoint that was begun waits for its files, and others wait for that to flush the same engine.
 func TestStopWhileACheckpointIsBegun(t *testing.T) {
+	testenv.Slow(t)
 	c := newCluster(t, 1)
 	c.create(1)
 	n := c.nodes[0]

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/vfs/errorfs"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // twoDisks is a node with two data directories beside the home directory, and six partitions that it holds alone.
@@ -156,6 +157,7 @@ func TestLostDataDirectory(t *testing.T) {
 // TestFailedCreationCostsNoReplica that is in the same directory, also when others are removed later. Where the directory is to blame, new replicas
 // are made in another one until the node is restarted.
 func TestFailedCreationCostsNoReplica(t *testing.T) {
+	testenv.Slow(t)
 	for _, x := range []struct {
 		code    syscall.Errno
 		shunned bool

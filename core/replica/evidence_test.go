@@ -15,10 +15,12 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/logstore"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // A replica whose pointer is wrong or lost does not run, and what it points to is kept: it may be the only copy.
 func TestDamagedPointerCostsNoData(t *testing.T) {
+	testenv.Slow(t)
 	for _, damage := range []struct {
 		name string
 		do   func(t *testing.T, fs vfs.FS, dir, engine string)
@@ -91,6 +93,7 @@ func TestDamagedPointerCostsNoData(t *testing.T) {
 
 // A removal that failed can leave a member of a group behind that this node has another one of. One of them runs, and not by chance.
 func TestOneMemberOfAGroupRuns(t *testing.T) {
+	testenv.Slow(t)
 	for range 5 { // they are opened side by side
 		c := newCluster(t, 1)
 		c.create(1)
@@ -139,6 +142,7 @@ func TestReplicaWithoutItsLogDoesNotRun(t *testing.T) {
 
 // What the operating system denies says nothing about a replica: a host that takes it for damage has all of its replicas thrown away.
 func TestReplicasAreNotBlamedForTheSystem(t *testing.T) {
+	testenv.Slow(t)
 	for _, code := range []syscall.Errno{syscall.EMFILE, syscall.EACCES, syscall.ENOSPC} {
 		c := newCluster(t, 1)
 		c.create(1)

@@ -16,6 +16,7 @@ import (
 // P5: a restarted replica behind the gate says nothing, however long others ask it and although the group needs it; once confirmed it
 // takes part, and what was acknowledged before is there.
 func TestGatedReplicaIsSilent(t *testing.T) {
+	testenv.Slow(t)
 	c := newCluster(t, 3)
 	c.create(3)
 	if r := put(c.leader(), key(1), "before"); r.Err != nil {

@@ -490,6 +490,7 @@ func TestNoCutWhileALoadIsTakenIn(t *testing.T) {
 
 // A power cut at any moment of an ingest leaves all of the load's rows, or none, and the load can be brought to its end.
 func TestPowerCutAmidIngest(t *testing.T) {
+	testenv.Slow(t)
 	c, n, fs := newStrictNode(t)
 	var writes atomic.Int64 // until the disk keeps nothing more
 	n.stop()
@@ -539,6 +540,7 @@ func TestPowerCutAmidIngest(t *testing.T) {
 
 // A replica that starts again does not take in once more what it has.
 func TestIngestIsDurableSoon(t *testing.T) {
+	testenv.Slow(t)
 	c := newCluster(t, 1)
 	c.create(1)
 	g := c.leader()
@@ -679,6 +681,7 @@ func TestLoadStartsInPartitionsOfOneNode(t *testing.T) {
 
 // An ingest that finds no room waits for it, wherever that happens. What is read meanwhile is the state before, or nothing.
 func TestIngestWaitsForRoom(t *testing.T) {
+	testenv.Slow(t)
 	for name, c := range map[string]struct {
 		lacks string // what there is no room for a link of
 		shows error

@@ -71,6 +71,7 @@ func (c *cluster) wantOnlyIn(n *node, dir string) {
 }
 
 func TestMoveToAnotherDisk(t *testing.T) {
+	testenv.Slow(t)
 	c, n := movable(t, func(errorfs.Op, string) error { return nil })
 	id, last := n.host.Group(c.p).id, 19
 	for _, dir := range []string{"disk2", "disk1"} {

@@ -482,6 +482,7 @@ var digestNow = engine.DigestOptions{AtSeconds: 1}
 
 // A power cut takes rows and position back to the same place, and the log brings both again.
 func TestPowerCutKeepsRowsAndPositionTogether(t *testing.T) {
+	testenv.Slow(t)
 	c, n, fs := newStrictNode(t)
 	setTable(t, c.leader(), linkedTable)
 	ts := hlc.Of(time.Now()) - 1e6

@@ -237,6 +237,7 @@ func TestLogIsHeldForAStream(t *testing.T) {
 }
 
 func TestRetentionMakesAGap(t *testing.T) {
+	testenv.Slow(t)
 	for name, limit := range map[string]string{"bytes": `"retain_bytes":20000`, "seconds": `"retain_seconds":1`} {
 		t.Run(name, func(t *testing.T) {
 			c := newTruncating(t, 3, 3, publishing(`{"name":"kafka/a","generation":1,`+limit+`}`))
@@ -310,6 +311,7 @@ func TestStreamsFreeAFullDisk(t *testing.T) {
 // With a log archive beside it a stream has no gap: its part of the log is let go, and only that which the archive has. A leader that can't get that back
 // declares the gap.
 func TestRetentionWithAnArchive(t *testing.T) {
+	testenv.Slow(t)
 	const archive = `{"name":"archive/a","generation":1,"standing":true}`
 	c := newTruncating(t, 3, 3, publishing(archive+`,{"name":"kafka/a","generation":1,"retain_bytes":20000}`))
 	g := c.leader()

@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 var (
@@ -25,6 +26,7 @@ var (
 // TestCutsAreNotTorn lets writers hand numbers to each other across partitions and two tables, and cuts them again and again, while leaders
 // are killed and moved between barrier and release (C1).
 func TestCutsAreNotTorn(t *testing.T) {
+	testenv.Slow(t)
 	counted, tried := 0, 0
 	worst := time.Duration(0)
 	for i := range *cutSeeds {
@@ -44,6 +46,7 @@ func TestCutsAreNotTorn(t *testing.T) {
 // TestWhatIsNoCutIsTorn shows that the test above can fail: with checkpoints that each partition makes at a moment of its own, and with cuts that
 // count without a confirmation.
 func TestWhatIsNoCutIsTorn(t *testing.T) {
+	testenv.Slow(t)
 	for _, fault := range []string{independent, unconfirmed, barriers} {
 		torn := ""
 		for seed := *cutSeed; torn == "" && seed < *cutSeed+20; seed++ {
@@ -60,6 +63,7 @@ func TestWhatIsNoCutIsTorn(t *testing.T) {
 
 // TestCutsOfStreamsAreNotTorn reads the cuts of the same clusters out of what their tables publish: barriers and releases between the rows.
 func TestCutsOfStreamsAreNotTorn(t *testing.T) {
+	testenv.Slow(t)
 	seen, failed := 0, 0
 	for i := range *cutSeeds {
 		seed := *cutSeed + uint64(i)

@@ -1,11 +1,14 @@
+//suite:norace
 package sim
 
 import (
 	"bytes"
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
 	"os"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -14,11 +17,12 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/pegasuskv/pegasus/core/sim/seeds"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 var (
 	seedFlag   = flag.Uint64("sim.seed", 1, "first seed")
-	seedsFlag  = flag.Int("sim.seeds", 100, "how many seeds")
+	seedsFlag  = flag.Int("sim.seeds", 0, "how many seeds; 0 = those of make quick or make test")
 	tailFlag   = flag.Int("sim.tail", 60, "lines of the end of the trace that are printed of a seed that failed")
 	traceFlag  = flag.Bool("sim.trace", false, "print the whole trace of each seed")
 	workerFlag = flag.Bool("sim.worker", false, "run seeds that come on standard input")
@@ -42,6 +46,7 @@ type report struct {
 
 func TestMain(m *testing.M) {
 	flag.Parse()
+	debug.SetGCPercent(400) // a simulation is little memory and much garbage
 	if *workerFlag {
 		seeds.Work(runSeed)
 		return
@@ -88,11 +93,16 @@ func again(seed uint64) string {
 	return fmt.Sprintf("make sim SEEDS=1 SEED=%d", seed)
 }
 
+// coveringSeeds is how many seeds, from 1 on, have every kind of fault between them.
+const coveringSeeds = 40
+
+func seedCount() int { return cmp.Or(*seedsFlag, testenv.Count(3, coveringSeeds)) }
+
 func TestSeeds(t *testing.T) {
 	total, ran := report{Faults: map[string]int{}}, 0
 	failed := map[uint64]report{}
 	args := []string{"-sim.worker", fmt.Sprintf("-sim.tail=%d", *tailFlag), "-sim.faults=" + *faultsFlag, fmt.Sprint("-sim.split=", *splitFlag)}
-	err := seeds.Run(t.Context(), *seedFlag, *seedsFlag, args, func(seed uint64, r report, died error) (more bool) {
+	err := seeds.Run(t.Context(), *seedFlag, seedCount(), args, func(seed uint64, r report, died error) (more bool) {
 		if died != nil {
 			r = report{Checker: CheckInvariants, Failure: fmt.Sprintf("%s: the process died: %v", CheckInvariants, died)}
 		}
@@ -117,7 +127,7 @@ func TestSeeds(t *testing.T) {
 		r := failed[seed]
 		t.Errorf("seed %d: %s\n%s\nrepeat it with: %s", seed, r.Failure, r.Tail, again(seed))
 	}
-	if *seedsFlag >= 100 && *faultsFlag == "" {
+	if (ran >= 100 || ran >= coveringSeeds && *seedFlag == 1) && *faultsFlag == "" {
 		total.mustCover(t)
 	}
 }
@@ -184,11 +194,7 @@ func (r *report) mustCover(t *testing.T) {
 
 // TestSameSeedSameTrace (V1).
 func TestSameSeedSameTrace(t *testing.T) {
-	n := uint64(12)
-	if raceEnabled {
-		n = 3
-	}
-	for seed := *seedFlag; seed < *seedFlag+n; seed++ {
+	for seed := *seedFlag; seed <= *seedFlag+uint64(seedCount()/10); seed++ {
 		first := Run(planOf(seed))
 		second := Run(planOf(seed))
 		if first.Hash != second.Hash || first.Lines != second.Lines {

@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // fedPartition is a model of a partition with a change feed: a stream.RowLog. A row's value is the
@@ -191,6 +192,7 @@ func checkFeed(f *fedPartition, records []stream.Record) error {
 }
 
 func TestBackfillsKeepTheOrderOfEachKey(t *testing.T) {
+	testenv.Slow(t)
 	caught := 0
 	for seed := range uint64(300) {
 		if err := runFeed(seed, 0); err != nil {

@@ -162,6 +162,8 @@ func progressAt(rng *rand.Rand, records []stream.Record, n, logLen int) stream.P
 }
 
 // Whoever leads, from wherever it goes on, and in whatever mixture old and new leaders' records arrive: each row arrives once, in order.
+//
+//suite:norace
 func TestEachRowArrivesOnceWhoeverLeads(t *testing.T) {
 	for seed := range uint64(150) {
 		rng := rand.New(rand.NewPCG(seed, 0))
@@ -228,6 +230,8 @@ func maxPosition(records []stream.Record) stream.Position {
 }
 
 // A record that is missing is always noticed at the next one.
+//
+//suite:norace
 func TestEveryLossIsAGap(t *testing.T) {
 	for seed := range uint64(100) {
 		rng := rand.New(rand.NewPCG(seed, 1))

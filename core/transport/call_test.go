@@ -16,6 +16,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/tcp"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 type ask struct{ Text string }
@@ -212,6 +213,7 @@ func (c *flippedConn) Read(p []byte) (int, error) {
 
 // Whichever bit of a call or its answer is flipped, what was understood is right, or it is an error on the side that did not understand.
 func TestDamagedCallsAreNotUnderstood(t *testing.T) {
+	testenv.Slow(t)
 	var now atomic.Pointer[flip]
 	want := told{Text: "ask: node 2, disk 2", From: 2}
 	nodes := callNodes(t, func(ctx context.Context, from keys.NodeID, req *ask) (*told, error) {

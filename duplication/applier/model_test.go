@@ -260,6 +260,8 @@ func TestClosedTimestampsHold(t *testing.T) {
 }
 
 // The tests above see what they should: a target without its rules, and an applier's mistakes that the rules are there for.
+//
+//suite:norace
 func TestWithoutTheRules(t *testing.T) {
 	faults := map[string]func(*model){
 		"redelivery is applied": func(m *model) {

@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/applier"
 	"github.com/pegasuskv/pegasus/duplication/position"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // chain is a source whose writers hand numbers to each other: number n is written, in some partition, once n-1 was acknowledged. Its partitions
@@ -376,7 +377,9 @@ func (c *chain) catchesUp(cut string) bool {
 	return false
 }
 
+//suite:norace
 func TestPointIsFoundInAnyBacklog(t *testing.T) {
+	testenv.Slow(t)
 	for name, b := range map[string]struct {
 		unconfirmed int
 		seeded      bool

@@ -9,6 +9,8 @@ import (
 
 // The brokers create the topics that clients ask about, spread 50 coordinators of each kind, and
 // take nine seconds to give up one that is dead. That one is the only one listed.
+//
+//suite:norace
 func TestRealKafkaAtItsDefaults(t *testing.T) {
 	k := services.RunKafka(t, services.KafkaOptions{Brokers: 3, Defaults: true})
 	listed := k.Addresses[:1]

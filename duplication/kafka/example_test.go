@@ -19,11 +19,13 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // The example in Python, which shares nothing with us but the pages of the formats, prints what a stream carries: it drops duplicates, and
 // stops at a gap.
 func TestPythonConsumer(t *testing.T) {
+	testenv.Slow(t)
 	python := pythonOfTheExample(t)
 	script := filepath.Join("..", "..", "docs", "examples", "stream-consumer", "read_stream.py")
 	k, c := fake(t, embedded.Options{})

@@ -12,11 +12,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // Whatever a broker answers that may pass, the sink goes on by itself: nothing is lost, nothing comes early. Where the request had landed and
 // its answer was lost, the broker drops the second one.
 func TestSinkOutlivesErrors(t *testing.T) {
+	testenv.Slow(t)
 	produce := []kmsg.Key{kmsg.Produce}
 	for _, c := range []struct {
 		name string

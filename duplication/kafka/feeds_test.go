@@ -10,10 +10,12 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // A feed makes its topic, and makes it again when it is gone; it takes the rows of its own cluster and prefixes.
 func TestFeeds(t *testing.T) {
+	testenv.Slow(t)
 	k, err := embedded.Start(embedded.Options{})
 	if err != nil {
 		t.Fatal(err)

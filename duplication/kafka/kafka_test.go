@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestMain(m *testing.M) {
@@ -361,6 +362,7 @@ func TestTopicOfAnEarlierTable(t *testing.T) {
 
 // A topic that was cut off in front, is gone, or was made anew is told from one that has nothing new.
 func TestTopicIsNotWhatItWas(t *testing.T) {
+	testenv.Slow(t)
 	t.Run("truncated", func(t *testing.T) {
 		k, c := fake(t, embedded.Options{})
 		ensure(t, c, spec())
@@ -426,7 +428,10 @@ func TestTopicIsNotWhatItWas(t *testing.T) {
 
 // Wherever a reader begins, in a topic where the same records stand several times, it sees no gap. This is what a change of leaders leaves:
 // the old one goes on for a while with what the new one has sent already (K1 holds for each of them).
+//
+//suite:norace
 func TestBeginsAnywhere(t *testing.T) {
+	testenv.Slow(t)
 	_, c := fake(t, embedded.Options{})
 	ensure(t, c, TopicSpec{Partitions: 64, ReplicationFactor: 1, MinInSync: 1})
 	for p := range int32(12) {

@@ -231,6 +231,8 @@ func lead4ever(ctx context.Context, c *Client, g *growingLog, seed uint64) {
 
 // One real broker, with TLS and SASL beside the plain port: logging in, ACLs, topics, what becomes of
 // them, and faults under load.
+//
+//suite:norace
 func TestRealKafka(t *testing.T) {
 	h := runHardened(t)
 	k := h.Kafka
@@ -257,6 +259,8 @@ func TestRealKafka(t *testing.T) {
 }
 
 // Three real brokers are paused and killed, one after the other: each until the others go on without it, the next one once all are in sync.
+//
+//suite:norace
 func TestRealKafkaOfThree(t *testing.T) {
 	k := services.RunKafka(t, services.KafkaOptions{Brokers: 3})
 	inSync := func(n int) step { return func(ctx context.Context) error { return k.InSync(ctx, n) } }

@@ -26,6 +26,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // serve handles connections on a loopback port until the test ends, and returns the address.
@@ -123,6 +124,7 @@ func sendBacklog(t testing.TB, c *Client, rowsPerPartition uint64) (bytes int) {
 
 // Both directions take well over the stall timeout, yet no request fails or is sent twice.
 func TestBacklogOverSlowLink(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	const rows = 60
 	k, direct := fake(t, embedded.Options{})
@@ -160,6 +162,7 @@ func BenchmarkBacklogOverSlowLink(b *testing.B) {
 }
 
 func TestMetadataSlowerThanItsRefreshInterval(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	k, c := fake(t, embedded.Options{})
 	k.Cluster.ControlKey(int16(kmsg.Metadata), func(kmsg.Request) (kmsg.Response, error, bool) {
@@ -173,6 +176,7 @@ func TestMetadataSlowerThanItsRefreshInterval(t *testing.T) {
 
 // Wherever a broker stops responding, the sink reports it and recovers on a new connection.
 func TestStalledBroker(t *testing.T) {
+	testenv.Slow(t)
 	t.Setenv("KAFKA_TEST_PASSWORD", "secret")
 	login := links.SASL{Mechanism: "PLAIN", User: "alice", Password: links.Secret{Env: "KAFKA_TEST_PASSWORD"}}
 	for _, key := range []kmsg.Key{kmsg.ApiVersions, kmsg.SASLHandshake, kmsg.SASLAuthenticate, kmsg.Metadata, kmsg.Produce} {
@@ -218,6 +222,7 @@ func TestStalledTLSHandshake(t *testing.T) {
 }
 
 func TestStalledBootstrapBrokerIsSkipped(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	k, c := fake(t, embedded.Options{})
 	c.transport.stall = 3 * time.Second

@@ -1,3 +1,4 @@
+//suite:norace
 package linksim_test
 
 import (
@@ -7,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -16,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/sim"
 	"github.com/pegasuskv/pegasus/core/sim/seeds"
 	"github.com/pegasuskv/pegasus/duplication/linksim"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 var (
@@ -30,6 +33,7 @@ var (
 
 func TestMain(m *testing.M) {
 	flag.Parse()
+	debug.SetGCPercent(400) // a simulation is little memory and much garbage
 	if *workerFlag {
 		seeds.Work(runSeed)
 		return
@@ -58,6 +62,7 @@ func runSeed(seed uint64) report {
 }
 
 func TestSeeds(t *testing.T) {
+	testenv.Slow(t)
 	ran, caught, others := 0, "", ""
 	err := seeds.Run(t.Context(), *seedFlag, *seedsFlag, []string{"-sim.worker", "-sim.profile=" + *profile, fmt.Sprintf("-sim.tail=%d", *tailFlag)}, func(seed uint64, r report, died error) (more bool) {
 		ran++
@@ -89,6 +94,7 @@ func TestSeeds(t *testing.T) {
 
 // TestOneSeed runs the seed of -sim.seed in this process, for people who look into it.
 func TestOneSeed(t *testing.T) {
+	testenv.Slow(t)
 	p := linksim.Plan{Seed: *seedFlag, Profile: linksim.Profile(*profile)}
 	if *traceFlag {
 		p.Verbose = os.Stdout
@@ -101,6 +107,7 @@ func TestOneSeed(t *testing.T) {
 
 // In this run a cluster deletes rows while it neither receives nor publishes, and then gets older writes of them with a seed.
 func TestTombstonesOutlastARemovedLink(t *testing.T) {
+	testenv.Slow(t)
 	if r := linksim.Run(linksim.Plan{Seed: 851}); r.Err != nil {
 		t.Error(r.Err)
 	}
@@ -110,6 +117,7 @@ func TestTombstonesOutlastARemovedLink(t *testing.T) {
 // 437: a seed's request arrives after the seed has ended, and after the delete of its row.
 // 592, 642: the replaced table's last timestamps are ahead of its successor's.
 func TestRareDisasters(t *testing.T) {
+	testenv.Slow(t)
 	for _, seed := range []uint64{388, 390, 437, 592, 642} {
 		if r := linksim.Run(linksim.Plan{Seed: seed}); r.Err != nil {
 			t.Errorf("seed %d: %v", seed, r.Err)
@@ -119,6 +127,7 @@ func TestRareDisasters(t *testing.T) {
 
 // A seed that runs twice does the same.
 func TestSameSeedSameRun(t *testing.T) {
+	testenv.Slow(t)
 	a, b := linksim.Run(linksim.Plan{Seed: 3}), linksim.Run(linksim.Plan{Seed: 3})
 	if a.Trace.Hash() != b.Trace.Hash() || a.Trace.Len() != b.Trace.Len() || a.Writes != b.Writes {
 		t.Errorf("%d lines and %d writes, then %d and %d", a.Trace.Len(), a.Writes, b.Trace.Len(), b.Writes)
@@ -127,6 +136,7 @@ func TestSameSeedSameRun(t *testing.T) {
 
 // A cluster that was given up writes on, and comes back; nothing that it sent meanwhile is taken, and in the end all are equal.
 func TestFailoverAndBack(t *testing.T) {
+	testenv.Slow(t)
 	for seed := uint64(1003); seed < 1200; seed += 4 {
 		r := linksim.Run(linksim.Plan{Seed: seed})
 		if r.Err != nil {

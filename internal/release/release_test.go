@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestVersion(t *testing.T) {
@@ -38,6 +40,7 @@ func TestPackagesHaveTheVersion(t *testing.T) {
 }
 
 func TestScriptNamesEveryBuild(t *testing.T) {
+	testenv.Slow(t)
 	script, err := filepath.Abs("../../deploy/dist/version")
 	if err != nil {
 		t.Fatal(err)

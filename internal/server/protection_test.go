@@ -37,6 +37,7 @@ func withRunningNode(t *testing.T, cfg config.Server, body func(*Server) error) 
 
 // The folder of a one-off backup is stored apart from its job, and the number of such folders is bounded.
 func TestBackupFoldersAreRemembered(t *testing.T) {
+	testenv.Slow(t)
 	cfg, folder := config.DefaultServer(), "file://"+t.TempDir()
 	cfg.Cluster.Name, cfg.Node.ID, cfg.Node.DataDir = "one", 1, filepath.Join(t.TempDir(), "data")
 	for _, addr := range []*string{&cfg.Listen.Meta, &cfg.Listen.Data, &cfg.Listen.Peer} {

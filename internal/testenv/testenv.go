@@ -17,8 +17,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
-// Slow keeps a test out of `make quick` and `go test -short`. It is for tests that take over a
-// second, or need a program besides Go.
+// Slow keeps a test out of `make quick` and `go test -short`. It is for tests that take over two
+// seconds, or need a program besides Go.
 func Slow(tb testing.TB) {
 	tb.Helper()
 	if testing.Short() {
@@ -52,12 +52,13 @@ func Must(tb testing.TB, err error) {
 // Patience bounds every wait. It only ends a test that hangs, because test machines can be slow.
 const Patience = 3 * time.Minute
 
-// Retry repeats try until it succeeds. After limit it returns the last error.
+// Retry repeats try until it succeeds. After limit it returns the last error. The pauses grow,
+// because a try that runs the pegasus command takes 60 ms of processor time.
 func Retry(ctx context.Context, limit time.Duration, try func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	for {
-		if err := try(ctx); err == nil || retry.Sleep(ctx, 50*time.Millisecond) != nil {
+	for pause := 50 * time.Millisecond; ; pause = min(pause*3/2, 500*time.Millisecond) {
+		if err := try(ctx); err == nil || retry.Sleep(ctx, pause) != nil {
 			return err
 		}
 	}

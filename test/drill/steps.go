@@ -236,7 +236,8 @@ func (d *drill) checkRestored(ctx context.Context) error {
 }
 
 func (d *drill) count(ctx context.Context) error {
-	cmd := exec.Command("mvn", "-q", "-B", "-ntp", "-f", d.sparkPOM, "test",
+	// Other tests build in the same folder.
+	cmd := exec.Command("flock", d.sparkPOM, "mvn", "-q", "-B", "-ntp", "-f", d.sparkPOM, "test",
 		"-Dtest=DrillTest", "-Dsurefire.failIfNoSpecifiedTests=false", "-Dspark.local.dir="+d.dir,
 		"-Dpegasus.from="+d.url(snapshotPath), "-Dpegasus.at="+d.pointInTime(), "-Dpegasus.keys="+strings.Join(d.keyFiles, ","),
 		fmt.Sprint("-Dpegasus.rows=", d.restored.rows), fmt.Sprint("-Dpegasus.checksum=", d.restored.checksum))

@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // numbers makes rows 0 to the number that its spec is, with the value "loaded".
@@ -118,6 +119,7 @@ func TestMemberThatMissedAStartMakesNoFiles(t *testing.T) {
 
 // A member that has no room for the files is waited for, and named with the reason.
 func TestMemberWithoutRoomIsNamed(t *testing.T) {
+	testenv.Slow(t)
 	makers := map[string]load.Maker{}
 	c := newCluster(t, 2, makers)
 	makers["numbers"] = c.numbers
@@ -162,6 +164,7 @@ func TestMemberWithoutRoomIsNamed(t *testing.T) {
 
 // Many small partitions are copied one behind the other, without a pause.
 func TestCopiesFollowEachOther(t *testing.T) {
+	testenv.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		makers := map[string]load.Maker{}
 		c := newCluster(t, 64, makers)
@@ -249,6 +252,7 @@ func (w *writer) end() map[int]string {
 // A node loses its power at each step of a load, while clients write and delete: all rows are loaded, and what was written during the load is
 // there, deletes too.
 func TestPowerCutAtEachStep(t *testing.T) {
+	testenv.Slow(t)
 	makers := map[string]load.Maker{}
 	c := newCluster(t, 2, makers)
 	makers["numbers"] = c.numbers

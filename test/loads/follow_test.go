@@ -28,6 +28,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/applier"
 	"github.com/pegasuskv/pegasus/duplication/position"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // newLinkedCluster has a table that publishes.
@@ -304,6 +305,7 @@ func differences(want map[string]string, a, b map[string]mutation.Value) (wrong 
 // something was written at one of the clusters since this one has started with the load, or before, by a clock that had passed the load's timetag. It does not
 // matter that the set is removed: once the first cluster has decided, or while the other one reads it.
 func TestLinkedTableFollowsALoad(t *testing.T) {
+	testenv.Slow(t)
 	const rows = 500
 	a, b := newLinkedCluster(t, 1, 3, 4), newLinkedCluster(t, 2, 1, 6)
 	var far atomic.Int32

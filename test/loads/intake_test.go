@@ -25,6 +25,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/seal"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/jobtest"
 )
 
@@ -464,6 +465,7 @@ func (c *cluster) recoverAt(step load.Step, stopped *machine) func(*control, loa
 // A partition that is recovered by force, once the load was decided, from a replica that had not heard of it: the load ends, and says so. One that
 // had heard of the start gets the rest.
 func TestPartitionIsRecoveredDuringALoad(t *testing.T) {
+	testenv.Slow(t)
 	for _, step := range []load.Step{load.Start, load.Seal} {
 		c := newTableCluster(t, 2)
 		last := c.machines[3]
@@ -496,6 +498,7 @@ func TestPartitionIsRecoveredDuringALoad(t *testing.T) {
 
 // Once a load is decided nobody reads the set any more: a member that was away meanwhile gets the files from the others.
 func TestSetGoesOnceTheLoadIsDecided(t *testing.T) {
+	testenv.Slow(t)
 	c := newTableCluster(t, 2)
 	url, _ := writeSet(t, "l1", 2, 500)
 	last := c.machines[3]
@@ -531,6 +534,7 @@ func (c *cluster) become(status metaapi.TableStatus) {
 // A table that is dropped between the decision and the ingest, or in the middle of that, and recalled later has the whole load, also where nodes
 // have lost their power meanwhile.
 func TestTableIsDroppedAndRecalledDuringALoad(t *testing.T) {
+	testenv.Slow(t)
 	c := newTableCluster(t, 2)
 	for n, asked := range []int{1, 2} { // partitions that are asked to ingest before the table is dropped
 		count, mu := 0, sync.Mutex{}
@@ -573,6 +577,7 @@ func (n *stalling) Ask(ctx context.Context, node keys.NodeID, q *load.Query) (*l
 
 // Another member of the control plane takes over at each step, and a node loses its power, while clients write.
 func TestControlPlaneFailsOverAtEachStep(t *testing.T) {
+	testenv.Slow(t)
 	c := newTableCluster(t, 2)
 	for n, step := range []load.Step{load.Start, load.Make, load.Made, load.Seal, load.Ingest} {
 		for i := range 60 {

@@ -8,10 +8,12 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // Each load gives all rows a timetag of its own. A reader sees two of them at a time only in different partitions, and not once the job is done.
 func TestReaderWatchesLoads(t *testing.T) {
+	testenv.Slow(t)
 	const loads, rows = 5, 64
 	c := newTableCluster(t, 4)
 	p := c.newControl(c.control())

@@ -26,6 +26,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/jobtest"
 )
 
@@ -247,6 +248,7 @@ func TestRestorePrefix(t *testing.T) {
 
 // What is damaged is named, with an older backup that is good, and the table is gone without having served anybody.
 func TestRestoreOfADamagedBackup(t *testing.T) {
+	testenv.Slow(t)
 	for _, damage := range []string{"flipped", "cut", "removed", "swapped", "digest"} {
 		t.Run(damage, func(t *testing.T) {
 			r := newRestoring(t, 2)

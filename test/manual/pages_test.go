@@ -1,6 +1,8 @@
 // Package manual_test checks the documentation against the product: it runs the documented commands
 // and resolves what the pages refer to. docs/testing.md describes the annotations that pages use.
 // The commands that are not run are parsed by TestCommandsInTheManual in cmd/internal/cli.
+//
+//suite:norace
 package manual_test
 
 import (

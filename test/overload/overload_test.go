@@ -4,11 +4,17 @@ import (
 	"bytes"
 	"testing"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // TestOverload runs every part for a moment, on a cluster of real processes that are built without the race detector. make overload
 // takes its time, and makes more load than a test can.
+//
+//suite:alone
+//suite:norace
 func TestOverload(t *testing.T) {
+	testenv.Slow(t)
 	var stderr bytes.Buffer
 	report, err := overload(t.Context(), options{seconds: 1500 * time.Millisecond, carried: 512, slow: 500}, &stderr)
 	t.Logf("%s", stderr.String())

@@ -1,3 +1,4 @@
+//suite:norace
 package main
 
 import (
@@ -6,10 +7,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // A short run takes only the faults that need a cure.
 func TestPromises(t *testing.T) {
+	testenv.Slow(t)
 	kinds, err := stepsNamed("rollback,damage,tail,key")
 	if err != nil {
 		t.Fatal(err)

@@ -331,6 +331,7 @@ func (a *archived) replay(m *manifest.Manifest, moment *archive.Moment, partitio
 // Any moment comes back as the clients knew it, whoever led meanwhile, whatever failed, and into any partition count, with bulk loads among the writes, some
 // of which another cluster has taken in first, and with writes that come over a link: at once, late, or too late to count. PEGASUS_MOMENTS says how many.
 func TestAnyMomentComesBack(t *testing.T) {
+	testenv.Slow(t)
 	count := 10
 	if text := os.Getenv("PEGASUS_MOMENTS"); text != "" {
 		n, err := strconv.Atoi(text)
@@ -418,6 +419,7 @@ func (a *archived) archivedUpTo(at hlc.Timestamp) {
 
 // While a table was dropped there were no rows, whatever it had before and has again: such a moment is refused, and those around it are named.
 func TestARecallIsAGap(t *testing.T) {
+	testenv.Slow(t)
 	a := newArchived(t, 2)
 	stop := a.publish(20 * time.Millisecond)
 	a.backup()

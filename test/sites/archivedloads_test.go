@@ -192,6 +192,7 @@ func (a *archived) sweep() {
 
 // Once the archive has the files of a load nobody needs them any more, and not before. One that is missing there is found, and no row is served without it.
 func TestLoadedFilesWaitForTheArchive(t *testing.T) {
+	testenv.Slow(t)
 	a := newArchived(t, 2)
 	base := a.backup()
 	o := &oracle{rows: map[string]known{}}

@@ -19,7 +19,10 @@ import (
 
 // Nothing gets to Kafka for longer than the source keeps its log. Out of the log archive the target gets everything all the same, and no seed; where a
 // segment is missing there it has a gap, and a seed brings the rest.
+//
+//suite:norace
 func TestALinkCatchesUpOutOfTheArchive(t *testing.T) {
+	testenv.Slow(t)
 	for name, hole := range map[string]bool{"whole": false, "with a hole": true} {
 		t.Run(name, func(t *testing.T) { linkCatchesUp(t, hole) })
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/seed"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func decidedFor(history *admin.SourceHistory, decision func(*seed.Options)) func(*seed.Options) {
@@ -76,6 +77,7 @@ func TestDecisionMayBeBoundDuringASeed(t *testing.T) {
 
 // Without a stored history, a discard that has begun does not continue with another source.
 func TestBegunDiscardStopsAtTheNextLoss(t *testing.T) {
+	testenv.Slow(t)
 	_, b := seededPair(t, 1)
 	second := rebuilt(t, 1)
 	second.load(0, 90, value)

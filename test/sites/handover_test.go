@@ -85,6 +85,7 @@ func count(sides []*turnSide, at int, key []byte) int {
 
 // T1: counters go on where they were, whichever side counts: not one increment is lost, and none is made on an old value.
 func TestHandoverUnderLoad(t *testing.T) {
+	testenv.Slow(t)
 	a, b := &turnSide{site: newSite(t, 1, 4)}, &turnSide{site: newSite(t, 2, 2), readOnly: true}
 	must(t, b.tell(t.Context()))
 	seedAll(t, a.site, b.site, nil)
@@ -130,6 +131,7 @@ func TestHandoverUnderLoad(t *testing.T) {
 
 // T2: a target that does not get everything leaves the source as it was; one that was told to open is opened by the next run.
 func TestHandoverFails(t *testing.T) {
+	testenv.Slow(t)
 	a, b := &turnSide{site: newSite(t, 1, 2)}, &turnSide{site: newSite(t, 2, 2), readOnly: true}
 	must(t, b.tell(t.Context()))
 	opts := handover.Options{Source: a, Target: b, Within: 200 * time.Millisecond, MostBehind: time.Minute}
@@ -161,6 +163,7 @@ func TestHandoverFails(t *testing.T) {
 
 // T1: a bulk load keeps the closed time of the source below what clients write meanwhile, so the target cannot tell that it has everything.
 func TestNoHandoverDuringALoad(t *testing.T) {
+	testenv.Slow(t)
 	a, b := &turnSide{site: newSite(t, 1, 1)}, &turnSide{site: newSite(t, 2, 1), readOnly: true}
 	must(t, b.tell(t.Context()))
 	a.closed()

@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/seed"
 	"github.com/pegasuskv/pegasus/duplication/verify"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func oneWay(o *seed.Options) { o.OneWay = true }
@@ -63,6 +64,7 @@ func (s *site) rewriteSeed(change func(*stream.Seeding)) {
 }
 
 func TestLinkOfAnOlderReleaseAdoptsItsPeer(t *testing.T) {
+	testenv.Slow(t)
 	a, b := seededPair(t, 1)
 	b.rewriteSeed(func(s *stream.Seeding) { s.Lineage = stream.Lineage{} })
 	wantDiverged(t, rebuilt(t, 1), b, oneWay)
@@ -110,6 +112,7 @@ func TestKeptRowsSurviveResyncAndRepair(t *testing.T) {
 
 // A forced recovery loses a write that came after the last closed timestamp: only the row shows it.
 func TestForcedRecoveryLosesALateWrite(t *testing.T) {
+	testenv.Slow(t)
 	a, b := seededPair(t, 1)
 	must(t, a.host.Recover(a.group(0).ID(), 1))
 	a.closed()
@@ -123,6 +126,7 @@ func TestForcedRecoveryLosesALateWrite(t *testing.T) {
 }
 
 func TestForcedRecoveryWithoutLossNeedsNoDecision(t *testing.T) {
+	testenv.Slow(t)
 	a, b := seededPair(t, 1)
 	must(t, a.host.Recover(a.group(0).ID(), 1))
 	a.closed()
@@ -134,6 +138,7 @@ func TestForcedRecoveryWithoutLossNeedsNoDecision(t *testing.T) {
 
 // The survivor resyncs from a rebuilt site before, during and after its refill.
 func TestHalfRefilledSiteDeletesNothing(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	a, b := newSite(t, 1, 1), newSite(t, 2, 2)
 	merge := func(o *seed.Options) { o.Existing = seed.Merge }
@@ -158,6 +163,7 @@ func TestHalfRefilledSiteDeletesNothing(t *testing.T) {
 
 // A rebuilt site is restored from a backup that has a row which was deleted since.
 func TestOldBackupBringsNoDeletedRowBack(t *testing.T) {
+	testenv.Slow(t)
 	a, b := seededPair(t, 1)
 	old, _ := a.stored(rowKey(7))
 	b.force(rowKey(7), nil) // its tombstone was collected

@@ -116,6 +116,7 @@ func newSeededFlow(t *testing.T, sources, targets int32) *flow {
 
 // No seed runs in this test, so the tables can only become equal through the streams.
 func TestBothEndsSplitUnderWrites(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	f := newSeededFlow(t, 2, 4)
 	during(t, func() {
@@ -134,6 +135,7 @@ func TestBothEndsSplitUnderWrites(t *testing.T) {
 
 // The target learns of both splits from the stream alone, and holds tombstones back until then.
 func TestTwoSplitsBehindAStoppedLink(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	f := newSeededFlow(t, 2, 4)
 	stop := f.a.churn(1000)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/seed"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // rolledBack returns a site that was put back to a disk image together with its clock, and its peer.
@@ -50,6 +51,7 @@ func rolledBack(t *testing.T, sync func(a, b *site)) (a, b *site) {
 
 // The holes of the source's log do not cover the lost writes, so only the timelines show the loss.
 func TestRollbackWithTheClockDiverges(t *testing.T) {
+	testenv.Slow(t)
 	a, b := rolledBack(t, func(a, b *site) { seedAll(t, a, b, oneWay) })
 	wantDiverged(t, a, b, oneWay)
 	seedAll(t, a, b, resolved(metaapi.ResolveKeep))

@@ -22,7 +22,10 @@ import (
 func value(i int) string { return fmt.Sprintf("value %d %s", i, strings.Repeat("x", 100)) }
 
 // A table with rows, tombstones and expired rows gets to a target of any other partition count, and the stream goes on from there.
+//
+//suite:norace
 func TestSeedBringsATable(t *testing.T) {
+	testenv.Slow(t)
 	for _, shape := range [][2]int32{{4, 8}, {8, 4}, {2, 2}} {
 		t.Run(fmt.Sprint(shape), func(t *testing.T) {
 			a, b := newSite(t, 1, shape[0]), newSite(t, 2, shape[1])
@@ -205,6 +208,7 @@ func (s *site) publishes(prefix string) {
 // A mistake has come to the other side before its own was restored: linked both ways again the mistake is gone from both, whichever is seeded first, and
 // what was written since is at both.
 func TestRestoredTableDecidesAtBothSides(t *testing.T) {
+	testenv.Slow(t)
 	for _, first := range []string{"restored", "other"} {
 		t.Run(first, func(t *testing.T) {
 			a, b := newSite(t, 1, 2), newSite(t, 2, 4)
@@ -308,6 +312,7 @@ func TestSeedAfterAGap(t *testing.T) {
 
 // A link both ways takes more rows than before: neither side takes those that the other never got for deleted, whichever is seeded first.
 func TestSeedAfterAWiderFilter(t *testing.T) {
+	testenv.Slow(t)
 	for _, first := range []string{"there", "back"} {
 		t.Run(first, func(t *testing.T) {
 			a, b := newSite(t, 1, 2), newSite(t, 2, 2)
@@ -340,6 +345,7 @@ func TestSeedAfterAWiderFilter(t *testing.T) {
 
 // A failover gives the old source up: what it had not shipped gives way, whatever its timetags.
 func TestSeedAfterAFailover(t *testing.T) {
+	testenv.Slow(t)
 	a, b := newSite(t, 1, 4), newSite(t, 2, 4)
 	a.load(0, 100, value)
 	a.closed()
@@ -384,7 +390,10 @@ func TestSeedAfterAFailover(t *testing.T) {
 }
 
 // A seed that is cut off anywhere is finished by the next attempt, beside live data, and goes on where it was.
+//
+//suite:norace
 func TestSeedIsKilled(t *testing.T) {
+	testenv.Slow(t)
 	a, b := newSite(t, 1, 2), newSite(t, 2, 4)
 	const rows = 60000
 	a.load(0, rows, value)
@@ -485,6 +494,7 @@ func TestSeedAfterTwoAttempts(t *testing.T) {
 // In a mesh, what a third cluster's stream brings may be left to a seed that is under way. Until that seed has ended its target does not claim
 // to have it, or a seed the other way would take it for deleted; and of two seeds under way none leaves its rows to the other.
 func TestSeedsOfAMesh(t *testing.T) {
+	testenv.Slow(t)
 	a, b, c := newSite(t, 1, 1), newSite(t, 2, 1), newSite(t, 3, 1)
 	c.load(0, 500, value)
 	c.closed()

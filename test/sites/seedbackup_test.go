@@ -9,6 +9,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/duplication/seed"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // backupOf yields rows, and then an error unless that is nil.
@@ -21,7 +22,10 @@ func backupOf(rows []export.Row, then error) iter.Seq2[export.Row, error] {
 }
 
 // (S5) Whatever a backup has, the target gets what the source has now; and the source sends no row that the backup has just so.
+//
+//suite:norace
 func TestSeedTakesOfABackupWhatTheSourceHas(t *testing.T) {
+	testenv.Slow(t)
 	const gapFrom, gapTo, end = 200, 200 + export.MaxKeys + 500, 18_000
 	a := newSite(t, 1, 1)
 	for i := 10; i < gapFrom; i++ {

@@ -62,6 +62,7 @@ func settle(t *testing.T, a, b *site) {
 
 // A link that goes one way is compared up to now, also where the source once got rows of the target by a link that is no more.
 func TestVerifyOneWayAfterBothWays(t *testing.T) {
+	testenv.Slow(t)
 	a, b := newSite(t, 1, 2), newSite(t, 2, 4)
 	a.load(0, 100, value)
 	a.closed()
@@ -84,6 +85,7 @@ func TestVerifyOneWayAfterBothWays(t *testing.T) {
 
 // (V4) What a target has of another source is no difference, and a repair leaves it alone.
 func TestVerifyOfOneOfTwoSources(t *testing.T) {
+	testenv.Slow(t)
 	a, b, c := newSite(t, 1, 2), newSite(t, 2, 1), newSite(t, 3, 1)
 	a.load(0, 20, value)
 	b.load(10, 30, func(int) string { return "of b" })
@@ -109,6 +111,7 @@ func TestVerifyOfOneOfTwoSources(t *testing.T) {
 
 // Both ways, what the seed back has yet to bring is no difference, and a repair does not remove it.
 func TestVerifyBeforeTheSeedBack(t *testing.T) {
+	testenv.Slow(t)
 	a, b := newSite(t, 1, 1), newSite(t, 2, 1)
 	b.load(0, 10, value)
 	b.closed()
@@ -121,7 +124,10 @@ func TestVerifyBeforeTheSeedBack(t *testing.T) {
 }
 
 // One byte, one row that is missing, one that is back from the dead: each is found and named, and nothing else.
+//
+//suite:norace
 func TestVerifyFindsWhatIsPlanted(t *testing.T) {
+	testenv.Slow(t)
 	rows := verifyRows(t)
 	for _, shape := range [][2]int32{{4, 8}, {8, 4}} {
 		t.Run(fmt.Sprint(shape), func(t *testing.T) {
@@ -181,6 +187,7 @@ func TestVerifyFindsWhatIsPlanted(t *testing.T) {
 
 // While both sides are written, with hot keys, deletes and rows that expire, nothing but what is planted is ever named.
 func TestVerifyUnderLoad(t *testing.T) {
+	testenv.Slow(t)
 	a, b := newSite(t, 1, 4), newSite(t, 2, 8)
 	const rows = 12_000
 	a.load(0, rows, value)

@@ -1,37 +1,82 @@
-// Testreport reads the output of `go test -json` and says what a person wants to know of it: one line per package with its count
-// and time, everything a failed test printed, what was skipped and why, the slowest tests, and the totals. Lines that a test logs
-// with "report: " in front are shown even when the test passes: figures that were measured, seeds, counts.
+// Suite runs one tier of the tests, and reports on it. Run it at the root of the repository:
 //
-// It exits with 1 when anything failed, and when nothing ran at all.
+//	go run ./test/suite quick|test|release
+//
+// The report has a line per package, all that failed tests printed, the skipped and the slowest
+// tests, and the lines that tests logged with the prefix "report: ". Suite exits with 1 if anything
+// failed, or nothing ran.
 package main
 
 import (
-	"flag"
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
-func main() { os.Exit(run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr)) }
+// tier is a set of tests.
+type tier struct {
+	budget time.Duration // on two cores, with a warm build cache
+	plan   func([]pkg) []stage
+	skips  bool // tests are expected to skip themselves
+}
 
-func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	flags := flag.NewFlagSet("testreport", flag.ContinueOnError)
-	flags.SetOutput(stderr)
-	budget := flags.Duration("budget", 0, "say so when the run took longer than this; 0 = no limit")
-	slowest := flags.Int("slowest", 5, "how many of the slowest tests to list")
-	if err := flags.Parse(args); err != nil {
-		return 2
+var tiers = map[string]tier{
+	"quick":   {budget: 3 * time.Minute, plan: planQuick, skips: true},
+	"test":    {budget: 18 * time.Minute, plan: planTest},
+	"release": {budget: 12 * time.Minute, plan: planRelease},
+}
+
+func main() {
+	t, ok := tiers[strings.Join(os.Args[1:], " ")]
+	if !ok {
+		fmt.Fprintln(os.Stderr, "usage: go run ./test/suite quick|test|release")
+		os.Exit(2)
 	}
-	start := time.Now()
-	r := newReport(stdout)
-	if err := r.read(stdin); err != nil {
-		fmt.Fprintln(stderr, "testreport:", err)
-		return 1
+	packages, err := readPackages(".")
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "suite:", err)
+		os.Exit(1)
 	}
-	r.finish(*slowest, time.Since(start), *budget)
-	if r.failed() {
-		return 1
+	if !t.run(packages, os.Stdout, goTest) {
+		os.Exit(1)
 	}
-	return 0
+}
+
+// run runs every job, also after a failure, and reports whether all passed.
+func (t tier) run(packages []pkg, out io.Writer, command func(job) *exec.Cmd) bool {
+	start, r := time.Now(), newReport(out)
+	for _, stage := range t.plan(packages) {
+		var lanes sync.WaitGroup
+		for _, l := range stage {
+			lanes.Go(func() {
+				var jobs errgroup.Group
+				jobs.SetLimit(l.width)
+				for _, j := range l.jobs {
+					jobs.Go(func() error { r.follow(command(j)); return nil })
+				}
+				_ = jobs.Wait() // the report has the failures
+			})
+		}
+		lanes.Wait()
+	}
+	if t.skips {
+		r.skipped = nil
+	}
+	r.finish(time.Since(start), t.budget)
+	return !r.failed()
+}
+
+// goTest returns the command of a job. `make check` has vetted the code already.
+func goTest(j job) *exec.Cmd {
+	cmd := exec.Command("go", slices.Concat([]string{"test", "-json", "-vet=off", "-count=1", "-timeout=40m"}, j.flags, j.packages)...)
+	// Otherwise every test binary with the race detector sleeps for a second before it exits.
+	cmd.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0 "+os.Getenv("GORACE"))
+	return cmd
 }

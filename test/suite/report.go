@@ -6,9 +6,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -34,6 +36,7 @@ type result struct {
 
 // report collects the events of a run. Subtests count as part of their test, except where one fails.
 type report struct {
+	mu      sync.Mutex // guards what follows, while commands run
 	out     io.Writer
 	output  map[name][]string // what tests that are running have printed
 	passed  map[string]int    // per package
@@ -47,24 +50,30 @@ func newReport(out io.Writer) *report {
 	return &report{out: out, output: map[name][]string{}, passed: map[string]int{}}
 }
 
-// read consumes events until the end of input. Lines that are no event are passed on: go itself says so what is wrong.
-func (r *report) read(in io.Reader) error {
-	lines := bufio.NewReader(in)
-	for {
-		line, err := lines.ReadString('\n')
-		if line != "" {
-			r.line(line)
-		}
-		if err == io.EOF {
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("read test events: %w", err)
-		}
+// follow runs a command and consumes its events. It fails the run if the command fails, also without
+// reporting a failed test, as when it runs out of memory.
+func (r *report) follow(cmd *exec.Cmd) {
+	events, w := io.Pipe()
+	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = w, w, time.Minute
+	ended := make(chan error, 1)
+	go func() { ended <- cmd.Run(); w.Close() }()
+	for lines, err := bufio.NewReader(events), error(nil); err == nil; {
+		var line string
+		line, err = lines.ReadString('\n')
+		r.line(line)
+	}
+	err := <-ended
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err != nil {
+		r.broken = append(r.broken, fmt.Sprintf("go test %s: %v", cmd.Args[len(cmd.Args)-1], err))
 	}
 }
 
+// line passes on what is no event: that is how go itself says what is wrong.
 func (r *report) line(line string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	var e event
 	if !strings.HasPrefix(line, "{") || json.Unmarshal([]byte(line), &e) != nil {
 		fmt.Fprint(r.out, line)
@@ -170,8 +179,9 @@ func reason(output []string) string {
 	return strings.TrimSpace(said[len(said)-1])
 }
 
-// finish prints what concerns the run as a whole. A budget of 0 is no limit.
-func (r *report) finish(slowest int, took, budget time.Duration) {
+// finish prints what concerns the run as a whole. Exceeding the budget is no failure.
+func (r *report) finish(took, budget time.Duration) {
+	const slowest = 5
 	r.list("reported", r.noted)
 	r.list("skipped", describe(r.skipped, func(t result) string { return t.reason }))
 	slices.SortFunc(r.tests, func(a, b result) int { return cmp.Compare(b.elapsed, a.elapsed) })
@@ -184,7 +194,7 @@ func (r *report) finish(slowest int, took, budget time.Duration) {
 	}
 	fmt.Fprintf(r.out, "\n%d passed, %d failed, %d skipped in %d packages, %s\n",
 		passed, len(r.broken), len(r.skipped), len(r.passed), round(took))
-	if budget > 0 && took > budget {
+	if took > budget {
 		fmt.Fprintf(r.out, "slower than the budget of %s: see the slowest tests above\n", budget)
 	}
 }

@@ -2,9 +2,13 @@ package main
 
 import (
 	"bytes"
+	"io"
+	"os/exec"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 )
 
 const mixed = `{"Action":"start","Package":"github.com/pegasuskv/pegasus/core/a"}
@@ -62,8 +66,8 @@ func TestReport(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			var out bytes.Buffer
-			if code := run(nil, strings.NewReader(row.input), &out, &out); code != row.code {
-				t.Errorf("exit code %d, want %d", code, row.code)
+			if passed := replay(&out, time.Hour, row.input, 0); passed != (row.code == 0) {
+				t.Errorf("passed: %t", passed)
 			}
 			for _, want := range row.want {
 				if !strings.Contains(out.String(), want) {
@@ -77,12 +81,27 @@ func TestReport(t *testing.T) {
 	}
 }
 
+// replay runs a tier whose one job prints output, and exits with a status.
+func replay(out io.Writer, budget time.Duration, output string, status int) bool {
+	return tier{budget: budget, plan: planQuick}.run(nil, out, func(job) *exec.Cmd {
+		return exec.Command("sh", "-c", `printf %s "$0"; exit $1`, output, strconv.Itoa(status))
+	})
+}
+
 func TestBudget(t *testing.T) {
 	var out bytes.Buffer
-	if code := run([]string{"-budget", "1ns"}, strings.NewReader(mixed), &out, &out); code != 0 {
-		t.Errorf("exit code %d: being slow is not a failure", code)
+	if !replay(&out, time.Nanosecond, mixed, 0) {
+		t.Error("being slow is not a failure")
 	}
 	if !strings.Contains(out.String(), "slower than the budget of 1ns") {
 		t.Errorf("no word of the budget in:\n%s", &out)
+	}
+}
+
+// A go command can die without reporting a failed test, for instance out of memory.
+func TestSilentFailureFailsTheRun(t *testing.T) {
+	var out bytes.Buffer
+	if replay(&out, time.Hour, mixed, 137) || !strings.Contains(out.String(), "exit status 137") {
+		t.Errorf("the failure does not count:\n%s", &out)
 	}
 }

@@ -51,6 +51,7 @@ func (c *cutting) others(n *node) (out []*node) {
 // A leader that is cut off refuses reads and writes with a code, while the majority elects another and takes writes: nothing stale is read
 // from it, and nothing that it took is lost.
 func TestLeaderThatIsCutOffRefuses(t *testing.T) {
+	testenv.Slow(t)
 	c := startCutting(t, 2)
 	row := keys.Encode([]byte("k"), rowSort)
 	info, err := c.client.TableInfo(t.Context(), "cut")
@@ -123,7 +124,11 @@ func stills(ctx context.Context, d time.Duration) (n int) {
 
 // Where some directions are cut and a majority still hears each other, leaders stay, or change once: nobody who cannot win makes others
 // stand again and again.
+//
+//suite:alone
+//suite:norace
 func TestCutsCauseNoElectionStorm(t *testing.T) {
+	testenv.Slow(t)
 	const partitions, cut = 8, 8 * time.Second
 	c := startCutting(t, partitions)
 	nodes := c.cluster.nodes

@@ -24,7 +24,7 @@ import (
 )
 
 var (
-	tortureTime = flag.Duration("torture", 60*time.Second, "how long the torture test breaks things")
+	tortureTime = flag.Duration("torture", 30*time.Second, "how long the torture test breaks things")
 	tortureSeed = flag.Uint64("torture-seed", 0, "seed of the torture test's choices, 0 = by the clock")
 )
 
@@ -33,7 +33,11 @@ const testBound = time.Minute
 
 // Real processes are killed, stopped, cut off and restarted under load. What clients saw must be linearizable, every acknowledged write
 // must be readable at the end, and the replicas must be equal.
+//
+//suite:alone
+//suite:norace
 func TestTorture(t *testing.T) {
+	testenv.Slow(t)
 	seed := *tortureSeed
 	if seed == 0 {
 		seed = uint64(time.Now().UnixNano())
@@ -97,6 +101,7 @@ func keepLogs(t *testing.T, dir string) {
 // A leader that is stopped for longer than its lease answers nothing stale when it wakes: it is asked directly, over a connection that was
 // open before, with requests that reach it before it has heard of its successor.
 func TestPausedLeaderAnswersNothingStale(t *testing.T) {
+	testenv.Slow(t)
 	c, err := startCluster(t.Context(), clusterOptions{dir: t.TempDir(), nodes: 3})
 	if err != nil {
 		t.Fatal(err)
@@ -364,6 +369,7 @@ func TestRecoveryIsCountedFromTheFault(t *testing.T) {
 
 // All nodes die at each stage of a partition split, under load.
 func TestSplitsAreBroken(t *testing.T) {
+	testenv.Slow(t)
 	var out strings.Builder
 	err := breakSplits(t.Context(), t.TempDir(), 1, &out)
 	t.Log("\n" + out.String())

@@ -16,6 +16,8 @@ import (
 
 // Every flag of every command refuses an empty value, unless it is a listed exception. The commands
 // are only parsed, so none runs if the check is missing.
+//
+//suite:norace
 func TestEmptyFlagValues(t *testing.T) {
 	parse := func(path []string, flag string) error {
 		cmd, _, err := cli.Root(cli.New(nil, io.Discard, io.Discard)).Find(path)

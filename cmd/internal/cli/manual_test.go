@@ -22,6 +22,8 @@ var (
 )
 
 // TestCommandsInTheManual parses every command that a page mentions. test/manual runs those of the guides.
+//
+//suite:norace
 func TestCommandsInTheManual(t *testing.T) {
 	seen := 0
 	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md"} {

@@ -22,6 +22,8 @@ import (
 )
 
 // Three secured clusters, one after the other, share a KDC.
+//
+//suite:norace
 func TestKerberos(t *testing.T) {
 	kdc := services.RunKDC(t, "backup", "stranger")
 	t.Run("login", func(t *testing.T) { testLogin(t, kdc) })

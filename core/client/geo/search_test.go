@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client/geo"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 var seedFlag = flag.Uint64("seed", 0, "seed of the random points; 0 = a new one")
@@ -124,7 +125,9 @@ func (w world) checkMany(f *fixture, r *rand.Rand, searches int) (found int, _ e
 	return found, nil
 }
 
+//suite:norace
 func TestSearchAgainstBruteForce(t *testing.T) {
+	testenv.Slow(t)
 	const rows, searches = 600, 400
 	seed := cmp.Or(*seedFlag, rand.Uint64())
 	t.Logf("report: %d searches of %d rows at each of three levels, seed %d", searches, rows, seed)

@@ -17,6 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // The model is a map of what exists, without tombstones, bytes or iterators. Random calls must give the same answers on a partition and
@@ -501,6 +502,7 @@ func history(t *testing.T, seed uint64, p partition) {
 }
 
 func TestRandomCallsAgreeWithTheModel(t *testing.T) {
+	testenv.Slow(t)
 	for seed := range uint64(100) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { history(t, seed, &memory{}) })
 	}

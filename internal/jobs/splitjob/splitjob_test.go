@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/jobtest"
 )
 
@@ -62,6 +63,7 @@ func start(t *testing.T, refuseFor time.Duration) (*control, *jobtest.Leader) {
 }
 
 func TestTheNextDoublingWaitsForALongRepair(t *testing.T) {
+	testenv.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, leader := start(t, 12*time.Hour)
 		if j := leader.Run(6 * time.Hour); j.Ended() || !strings.Contains(j.Why, "not healthy") {
@@ -75,6 +77,7 @@ func TestTheNextDoublingWaitsForALongRepair(t *testing.T) {
 }
 
 func TestADoublingThatStaysRefusedEndsTheJob(t *testing.T) {
+	testenv.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		_, leader := start(t, 1000*time.Hour)
 		if j := leader.Run(26 * time.Hour); j.Phase != job.Failed || !strings.Contains(j.Why, "stays at 4 partitions: partition 1.0 is not healthy") {

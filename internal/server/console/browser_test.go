@@ -55,6 +55,7 @@ type tab struct {
 // open loads a URL. The test fails if the page reports an error, unless it sets expectErrors.
 func open(t *testing.T, url string) *tab {
 	t.Helper()
+	testenv.Slow(t)
 	parent, err := browser()
 	must(t, err)
 	ctx, cancel := chromedp.NewContext(parent, chromedp.WithNewBrowserContext())

@@ -118,6 +118,8 @@ func TestNextJobStartsAtTheFloor(t *testing.T) {
 }
 
 // The threshold must not creep up during a long backup (V3).
+//
+//suite:norace
 func TestKeepsP99ForHours(t *testing.T) {
 	n := newNode(Writes)
 	before, _ := n.run(time.Minute)

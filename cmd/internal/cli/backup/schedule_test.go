@@ -9,9 +9,11 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestScheduleWithTwoFolders(t *testing.T) {
+	testenv.Slow(t)
 	near, far := filepath.Join(t.TempDir(), "near"), t.TempDir()
 	pegasus, look := clitest.OnANode(t)
 	one := " --cron 0␣2␣1␣1␣* --cluster --keep 1 --to file://" + near

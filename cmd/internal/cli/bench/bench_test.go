@@ -12,9 +12,11 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
 	"github.com/pegasuskv/pegasus/core/bench"
 	"github.com/pegasuskv/pegasus/core/client/clienttest"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestBenchWorkloads(t *testing.T) {
+	testenv.Slow(t)
 	cluster, err := clienttest.Start(clienttest.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -64,6 +66,7 @@ func TestBenchOptions(t *testing.T) {
 }
 
 func TestBenchOnOneNode(t *testing.T) {
+	testenv.Slow(t)
 	pegasus, _ := clitest.OnANode(t)
 	pegasus("bench --duration 200ms --warm-up 0s --partitions 2", app.ExitOK, "write")
 	pegasus("bench --table odd --partitions 3", app.ExitPrecondition, "want a power of two")

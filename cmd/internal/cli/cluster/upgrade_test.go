@@ -7,6 +7,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestFinalizeNeedsConfirmation(t *testing.T) {
@@ -33,6 +34,7 @@ func TestFinalizeNeedsConfirmation(t *testing.T) {
 
 // The control plane takes a node for alive for a few seconds after its last heartbeat.
 func TestFinalizeRefusesANodeThatHasJustStopped(t *testing.T) {
+	testenv.Slow(t)
 	f := clitest.NewFake()
 	f.NodeList[1].LastHeard = time.Now()
 	got := clitest.Run(t, f, "", "cluster upgrade finalize --yes")

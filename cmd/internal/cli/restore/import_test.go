@@ -39,6 +39,7 @@ func filesBelow(t *testing.T, dir string) (files []string) {
 
 // A backup that RocksDB has written becomes a table by one command, and nothing else is left.
 func TestRestoreFromPegasus(t *testing.T) {
+	testenv.Slow(t)
 	made, via := t.TempDir(), t.TempDir()
 	if _, err := services.RocksDB(t.Context(), "../../../../bulkload/ancestor/testdata/MakeBackup.java", made); err != nil {
 		t.Fatal(err)
@@ -103,6 +104,7 @@ func openRestored(t *testing.T, metas []string, name string) (c *client.Client, 
 
 // The job needs nobody to clean up behind it, and removes no set but its own. Rows that have expired are no difference.
 func TestImportCleansUp(t *testing.T) {
+	testenv.Slow(t)
 	pegasus, look := clitest.OnANode(t)
 	for _, row := range []struct {
 		job, load string

@@ -87,6 +87,7 @@ func (a *archived) spoil(pattern, text string) {
 }
 
 func TestStatusesFollowWhatRestoresFind(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	a := newArchived(t)
 	start := "restore start --source t --from " + a.url + " --table "
@@ -123,6 +124,7 @@ func TestStatusesFollowWhatRestoresFind(t *testing.T) {
 }
 
 func TestNamesAndFoldersAreNoIdentities(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	a := newArchived(t)
 	a.write("a", "bad")
@@ -166,6 +168,7 @@ func TestNamesAndFoldersAreNoIdentities(t *testing.T) {
 }
 
 func TestLogThatIsLostRightAfterItsBase(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	a := newArchived(t)
 	a.write("lost", "v")
@@ -188,6 +191,7 @@ func TestLogThatIsLostRightAfterItsBase(t *testing.T) {
 }
 
 func TestVerifySaysThatAllLogIsGone(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	a := newArchived(t)
 	a.ok("backup create --tables t --wait --to "+a.url+"/", "")
@@ -199,6 +203,7 @@ func TestVerifySaysThatAllLogIsGone(t *testing.T) {
 }
 
 func TestRollbackShowsWithoutAnArchive(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	cfg, image := inprocess.Configure(t, "single", "127.0.0.1")[0], filepath.Join(t.TempDir(), "image")
 	a, stop := &archived{t: t, url: "file://" + t.TempDir()}, func() error { return nil }
@@ -247,6 +252,7 @@ func (a *archived) protection() admin.TableProtection {
 }
 
 func TestOtherFoldersProveNothing(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	other := newArchived(t)
 	a := &archived{t: t, dir: filepath.Join(t.TempDir(), "backups")}

@@ -15,6 +15,7 @@ import (
 
 // The expression of the shipped rule is evaluated on what the nodes export; its `for` is not.
 func TestUnderReplicationAlert(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	rules, err := os.ReadFile("../../../../deploy/prometheus/rules.yaml")
 	testenv.Must(t, err)

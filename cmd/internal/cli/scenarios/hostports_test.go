@@ -29,6 +29,7 @@ func withHostPorts(cfgs []config.Server) []config.Server {
 
 // The collector dereferences the hp_* fields, and admin-cli cannot skip them.
 func TestOneClusterAnswersWithAndWithoutHostPorts(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	cfgs := withHostPorts(configure(t, "127.0.0.1", "127.0.0.1", "127.0.0.1"))
 	for _, cfg := range cfgs {

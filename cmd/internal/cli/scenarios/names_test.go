@@ -17,6 +17,7 @@ const waiting = "waiting for a host name"
 // Names resolve late, one of them at first to the previous pod, and a restart changes an address.
 // The certificates name no host and no address.
 func TestPodsWithChangingAddresses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	cfgs := configure(t, "pod-1.test", "pod-2.test", "pod-3.test")
 	files := certificates(t, "nodes.east.test")

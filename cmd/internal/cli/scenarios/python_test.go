@@ -15,6 +15,7 @@ const pythonClient = "pypegasus3==0.0.1.1"
 // pythonWithClient returns the interpreter of a virtual environment that is kept between runs.
 func pythonWithClient(t *testing.T) string {
 	t.Helper()
+	testenv.Slow(t)
 	dir, err := filepath.Abs(filepath.Join("../../../../.cache", "python-client"))
 	testenv.Must(t, err)
 	python, complete := filepath.Join(dir, "bin", "python3"), filepath.Join(dir, pythonClient)

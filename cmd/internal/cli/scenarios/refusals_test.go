@@ -38,6 +38,7 @@ func examine(t *testing.T, cfg config.Server, verdict doctor.Verdict) (checks []
 
 // Each mistake is shown to stop a start, and to be found by lint or else by a check of doctor.
 func TestLintAndDoctorFindWhatStartRefuses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	publish(t, "six.test", "::1")
 	taken, err := net.Listen("tcp", "127.0.0.1:0")

@@ -40,6 +40,7 @@ func perfCounters(t *testing.T, addr, filter string) map[string]float64 {
 }
 
 func TestTableAndNodeStatistics(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	const rows, valueBytes = 200, 1000
 	cfg := configure(t, "127.0.0.1")[0]

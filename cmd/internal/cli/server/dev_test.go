@@ -56,6 +56,7 @@ func startDev(t *testing.T) (stop func()) {
 }
 
 func TestDevServesAndKeepsItsData(t *testing.T) {
+	testenv.Slow(t)
 	dir := t.TempDir()
 	t.Chdir(dir)
 	folder := "file://" + dir + "/backups"

@@ -10,10 +10,12 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // Up prints addresses that answer, refuses a second start, and Down leaves nothing behind.
 func TestUpAndDown(t *testing.T) {
+	testenv.Slow(t)
 	dir := filepath.Join(t.TempDir(), "services")
 	command := func(args ...string) (int, string) {
 		var out bytes.Buffer

@@ -1,0 +1,109 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"unicode"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
+)
+
+// runs returns the jobs of make test and make test-release that run each test, by folder and name.
+func runs(packages []pkg) map[string][]job {
+	found := map[string][]job{}
+	for _, stage := range slices.Concat(planTest(packages), planRelease(packages)) {
+		for _, lane := range stage {
+			for _, j := range lane.jobs {
+				for name := range strings.SplitSeq(strings.Trim(strings.TrimPrefix(j.flags[0], "-run="), "^()$"), "|") {
+					found[j.packages[0]+" "+name] = append(found[j.packages[0]+" "+name], j)
+				}
+			}
+		}
+	}
+	return found
+}
+
+// go list, not the suite's own walk, says which test files there are.
+func TestEveryTestRunsOnce(t *testing.T) {
+	packages, err := readPackages("../..")
+	testenv.Must(t, err)
+	planned := runs(packages)
+	list := exec.Command("go", "list", "-find", "-tags", releaseTag, "-f", `{{range .TestGoFiles}}{{$.Dir}}/{{.}}
+{{end}}{{range .XTestGoFiles}}{{$.Dir}}/{{.}}
+{{end}}`, "./...")
+	list.Dir, err = filepath.Abs("../..")
+	testenv.Must(t, err)
+	files, err := list.Output()
+	testenv.Must(t, err)
+	function, tests := regexp.MustCompile(`(?m)^func (\w+)\(\w+ \*testing\.[TF]\) \{`), 0
+	for file := range strings.Lines(string(files)) {
+		if file = strings.TrimSpace(file); file == "" {
+			continue
+		}
+		code, err := os.ReadFile(file)
+		testenv.Must(t, err)
+		dir, err := filepath.Rel(list.Dir, filepath.Dir(file))
+		testenv.Must(t, err)
+		for _, m := range function.FindAllStringSubmatch(string(code), -1) {
+			if unicode.IsUpper(rune(m[1][0])) {
+				if tests++; len(planned["./"+dir+" "+m[1]]) != 1 {
+					t.Errorf("%s %s does not run exactly once", dir, m[1])
+				}
+			}
+		}
+	}
+	if tests < 1000 {
+		t.Errorf("only %d tests were found", tests)
+	}
+}
+
+func readFiles(t *testing.T, files map[string]string) ([]pkg, error) {
+	root := t.TempDir()
+	for name, text := range files {
+		testenv.Must(t, os.MkdirAll(filepath.Join(root, filepath.Dir(name)), 0o755))
+		testenv.Must(t, os.WriteFile(filepath.Join(root, name), []byte(text), 0o644))
+	}
+	return readPackages(root)
+}
+
+func TestTestsChooseHowTheyRun(t *testing.T) {
+	packages, err := readFiles(t, map[string]string{
+		"a/a_test.go":       "package a\nfunc TestPlain() {}\n// Why.\n" + noRace + "\nfunc TestStepped() {}\nfunc TestMain() {}",
+		"a/release_test.go": "//go:build release\n\npackage a\nfunc TestUpgrade() {}",
+		"b/a_test.go":       "package b\nimport _ \"x/rig\"\nfunc TestStepped() {}",
+		"b/b_test.go":       noRace + "\npackage b",
+		"c/go.mod":          "module c",
+		"c/c_test.go":       "package c\nfunc TestElsewhere() {}",
+		"d/d_test.go":       "package d\n" + alone + "\nfunc TestLatency() {}",
+	})
+	testenv.Must(t, err)
+	got := map[string]string{}
+	for name, jobs := range runs(packages) {
+		got[name] = fmt.Sprint(jobs[0].flags[1:])
+	}
+	want := map[string]string{
+		"./a TestPlain": "[-race]", "./a TestStepped": "[]", "./a TestUpgrade": "[-tags=release]",
+		"./b TestStepped": fmt.Sprintf("[-parallel=%d]", crowded), "./d TestLatency": "[-race]",
+	}
+	if !maps.Equal(got, want) {
+		t.Errorf("got %q\nwant %q", got, want)
+	}
+	if last := planTest(packages)[1]; len(last) != 1 || len(last[0].jobs) != 1 || last[0].jobs[0].packages[0] != "./d" {
+		t.Errorf("the last stage is %v, want only ./d", last)
+	}
+}
+
+func TestMisplacedDirectivesAreRefused(t *testing.T) {
+	for _, code := range []string{directive + "fast\nfunc TestA() {}", noRace + "\n\nfunc TestA() {}", noRace + "\nfunc helper() {}"} {
+		if _, err := readFiles(t, map[string]string{"a_test.go": "package a\n" + code}); err == nil || !strings.Contains(err.Error(), "a_test.go") {
+			t.Errorf("%q: got %v", code, err)
+		}
+	}
+}
