@@ -1,7 +1,6 @@
 package cli_test
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"slices"
@@ -140,9 +139,7 @@ func TestVerbs(t *testing.T) {
 	} {
 		f := clitest.NewFake()
 		f.TableList = append(f.TableList, admin.Table{ID: 5, Name: "old", Status: "dropped"})
-		if err := f.Store.Set(context.Background(), kv.Key{Hash: []byte("bob"), Sort: []byte("name")}, []byte("Bob"), 0); err != nil {
-			t.Fatal(err)
-		}
+		f.Rows = []client.Row{{HashKey: []byte("bob"), SortKey: []byte("name"), Value: []byte("Bob")}}
 		got := clitest.Run(t, f, "", row.line)
 		said := got.Stdout
 		if row.code != 0 {
@@ -265,7 +262,7 @@ func TestErrorsHaveCodes(t *testing.T) {
 		&client.Error{Outcome: client.ErrUnavailable}:   app.ExitFailed,
 		&client.Error{Outcome: client.ErrDiskFull}:      app.ExitPrecondition,
 		&kv.UsageError{Message: "x"}:                    app.ExitUsage,
-		kv.ErrNotFound:                                  app.ExitPrecondition,
+		client.ErrNotFound:                              app.ExitPrecondition,
 		errors.New("anything"):                          app.ExitFailed,
 		app.Usagef("x"):                                 app.ExitUsage,
 	} {
@@ -281,7 +278,7 @@ func TestShell(t *testing.T) {
 	if got.Code != 0 || got.Stdout != "OK\nAlice\nusers\n" {
 		t.Errorf("code %d, stdout %q, stderr %q", got.Code, got.Stdout, got.Stderr)
 	}
-	got = clitest.Run(t, f, "get alice name\nnonsense\nget alice name\n", "kv shell users")
+	got = clitest.Run(t, f, "set alice name Alice\nnonsense\nget alice name\n", "kv shell users")
 	if got.Code != app.ExitUsage || !strings.Contains(got.Stderr, "line 2: unknown command nonsense") {
 		t.Errorf("code %d, stderr %q", got.Code, got.Stderr)
 	}

@@ -1,7 +1,9 @@
 package kv
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -9,8 +11,18 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
+	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
+
+// Conditions are the names of the checks of `cas`, in the order of their values, from
+// client.CheckAbsent on.
+var Conditions = []string{
+	"not_exist", "not_exist_or_empty", "exist", "not_empty",
+	"match_anywhere", "match_prefix", "match_postfix",
+	"bytes_less", "bytes_less_or_equal", "bytes_equal", "bytes_greater_or_equal", "bytes_greater",
+	"int_less", "int_less_or_equal", "int_equal", "int_greater_or_equal", "int_greater",
+}
 
 func checkCommands() []*Command {
 	return []*Command{{
@@ -49,24 +61,24 @@ func wrapped(names []string) string {
 }
 
 func checkAndSet(ctx context.Context, env *Env, in *input) error {
-	c, err := in.checkAndSet()
+	check, err := in.check()
+	if err != nil {
+		return err
+	}
+	ttl, err := in.positiveTTL()
 	if err != nil {
 		return err
 	}
 	if in.dryRun() {
-		return wouldDo(env, "set, if "+c.If+",", c.Hash, c.Set)
+		return wouldDo(env, "set, if "+in.flag("if")+",", in.args[0], in.args[1])
 	}
-	result, err := env.Store.CheckAndSet(ctx, c)
-	if err != nil {
+	was, err := env.Table.CheckAndSet(ctx, in.args[0], check, in.args[1], in.args[2], client.WithTTL(ttl))
+	if errors.Is(err, client.ErrConditionFailed) {
+		err = ErrConditionFailed
+	} else if err != nil {
 		return err
 	}
-	if err := env.Out.Print(checkedOut{result.Done, result.Exist, result.Value}); err != nil {
-		return err
-	}
-	if !result.Done {
-		return ErrConditionFailed
-	}
-	return nil
+	return cmp.Or(env.Out.Print(checkedOut{err == nil, was.Exists, was.Value}), err)
 }
 
 // compares says whether a condition compares the value with an operand.
@@ -75,28 +87,25 @@ func compares(condition string) bool {
 	return kind == "match" || kind == "bytes" || kind == "int"
 }
 
-func (in *input) checkAndSet() (CheckAndSet, error) {
-	c := CheckAndSet{Hash: in.args[0], Check: in.args[1], Set: in.args[1], Value: in.args[2], If: in.flag("if")}
-	if c.If == "" {
+func (in *input) check() (c client.Check, err error) {
+	name := in.flag("if")
+	i := slices.Index(Conditions, name)
+	switch {
+	case name == "":
 		return c, usagef("--if is required; the conditions are: %s", strings.Join(Conditions, ", "))
+	case i < 0:
+		return c, usagef("--if %q is not one of %s", name, strings.Join(Conditions, ", "))
+	case compares(name) != in.given("operand"):
+		return c, usagef("--operand is required for the conditions match_..., bytes_... and int_..., and not allowed for others; --if is %s", name)
 	}
-	if !slices.Contains(Conditions, c.If) {
-		return c, usagef("--if %q is not one of %s", c.If, strings.Join(Conditions, ", "))
-	}
-	if compares(c.If) != in.given("operand") {
-		return c, usagef("--operand is required for the conditions match_..., bytes_... and int_..., and not allowed for others; --if is %s", c.If)
-	}
-	other, err := in.bytes("check-sort")
-	if err != nil {
+	c = client.Check{Type: client.CheckAbsent + client.CheckType(i), ReturnValue: true}
+	if c.SortKey, err = in.bytes("check-sort"); err != nil {
 		return c, err
 	}
-	if other != nil {
-		c.Check = other
+	if c.SortKey == nil {
+		c.SortKey = in.args[1]
 	}
-	if c.Operand, err = in.bytes("operand"); err != nil {
-		return c, err
-	}
-	c.TTL, err = in.positiveTTL()
+	c.Operand, err = in.bytes("operand")
 	return c, err
 }
 

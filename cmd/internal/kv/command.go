@@ -14,17 +14,13 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
+	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
-// Outcomes of commands.
-var (
-	// ErrNotFound: there is no such row.
-	ErrNotFound = errors.New("not found")
-	// ErrConditionFailed: the check did not hold, and nothing was written.
-	ErrConditionFailed = errors.New("the condition does not hold, nothing was written")
-)
+// ErrConditionFailed means that the check of `cas` did not hold.
+var ErrConditionFailed = errors.New("the condition does not hold, nothing was written")
 
 // UsageError is a mistake in how a command was called.
 type UsageError struct{ Message string }
@@ -35,7 +31,7 @@ func usagef(format string, args ...any) error { return &UsageError{fmt.Sprintf(f
 
 // Env is what commands work with.
 type Env struct {
-	Store Store
+	Table *client.Table
 	Out   render.Printer
 	In    io.Reader // the standard input, nil where the commands come from it
 }
@@ -127,9 +123,6 @@ func (in *input) checkHashKey() error {
 	return nil
 }
 
-// key is the row that the first two arguments name.
-func (in *input) key() Key { return Key{in.args[0], in.args[1]} }
-
 // flag is the text of a flag, "" when the command has none of that name.
 func (in *input) flag(name string) string {
 	if f := in.flags.Lookup(name); f != nil {
@@ -203,13 +196,13 @@ func wouldDo(env *Env, what string, hash []byte, sorts ...[]byte) error {
 	if len(sorts) > 0 {
 		sort = sorts[0]
 	}
-	partition := keys.PartitionOf(keys.Hash(keys.RouteKey(hash, sort)), env.Store.Partitions())
+	partition := keys.PartitionOf(keys.Hash(keys.RouteKey(hash, sort)), int32(env.Table.Partitions()))
 	names := make([]string, len(sorts))
 	for i, s := range sorts {
 		names[i] = shell.Quote(s)
 	}
 	rows := strings.Join(append([]string{shell.Quote(hash)}, names...), " ")
-	d := dryRun{DryRun: true, What: what, Table: env.Store.Name(), Partition: partition, Hash: hash, Sorts: texts(sorts)}
+	d := dryRun{DryRun: true, What: what, Table: env.Table.Name(), Partition: partition, Hash: hash, Sorts: texts(sorts)}
 	return env.Out.Line(d, fmt.Sprintf("would %s %s in partition %d of %s", what, rows, partition, d.Table))
 }
 

@@ -4,23 +4,33 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/kv"
-	"github.com/pegasuskv/pegasus/cmd/internal/kv/kvtest"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
+	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/core/client/clienttest"
+	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
-// session opens any table as the same store, filled by lines.
-func session(t *testing.T, form string, fill ...string) (*kv.Session, *kvtest.Store, *bytes.Buffer) {
+// session uses the table users, filled by lines.
+func session(t *testing.T, form string, fill ...string) (*kv.Session, *clienttest.Cluster, *bytes.Buffer) {
 	t.Helper()
-	store := &kvtest.Store{TableName: "users"}
+	store, err := clienttest.Start(clienttest.Options{Nodes: 1})
+	testenv.Must(t, err)
+	t.Cleanup(store.Close)
+	testenv.Must(t, store.CreateTable("users", 4))
+	c, err := client.Open(t.Context(), client.Options{Metas: store.Metas()})
+	testenv.Must(t, err)
+	t.Cleanup(func() { c.Close() })
 	var out bytes.Buffer
 	s := &kv.Session{
-		Open:   func(context.Context, string) (kv.Store, error) { return store, nil },
+		Open:   c.Table,
 		Tables: func(context.Context) ([]string, error) { return []string{"users", "orders"}, nil },
 		Out:    render.Printer{Out: &out, Form: form},
 	}
@@ -58,8 +68,8 @@ func TestLines(t *testing.T) {
 		{"mget bob name city nothing", "HASH KEY  SORT KEY  VALUE\nbob       name      Bob\nbob       city      Fes\n"},
 		{"scan bob --start city --stop raw", "bob  city  Fes\nbob  name  Bob\n"},
 		{"scan --hash-prefix al", "alice  name  \"Alice A.\"\n"},
-		{"scan --sort-contains am --keys-only", "bob  name\nalice  name\n"},
-		{"scan --limit 1", "bob  city  Fes\n"},
+		{"scan bob --sort-contains am --keys-only", "bob  name\n"},
+		{"scan bob --limit 1", "bob  city  Fes\n"},
 		{"count", "5\n"},
 		{"count bob", "4\n"},
 		{"count bob --sort-prefix na", "1\n"},
@@ -141,7 +151,7 @@ func TestMistakes(t *testing.T) {
 		if err == nil || !kv.IsUsage(err) || !strings.Contains(err.Error(), row.want) {
 			t.Errorf("%.40s: got %v, want a mistake in the call with %q", row.line, err, row.want)
 		}
-		if store.Len() != 0 {
+		if store.Rows("users") != 0 {
 			t.Errorf("%.40s: rows were written", row.line)
 		}
 	}
@@ -149,15 +159,15 @@ func TestMistakes(t *testing.T) {
 
 func TestOutcomes(t *testing.T) {
 	s, store, _ := session(t, render.FormTable, people...)
-	if err := runLine(s, "get no row"); !errors.Is(err, kv.ErrNotFound) {
+	if err := runLine(s, "get no row"); !errors.Is(err, client.ErrNotFound) {
 		t.Errorf("get of no row: %v", err)
 	}
 	if err := runLine(s, "cas alice name x --if not_exist"); !errors.Is(err, kv.ErrConditionFailed) {
 		t.Errorf("condition that fails: %v", err)
 	}
-	store.Fail = errors.New("no quorum")
+	store.SetFault(func(clienttest.Request) clienttest.Action { return clienttest.Answer(wire.ErrACLDeny) })
 	for _, line := range []string{"get a b", "ttl a b", "mget a b", "scan", "count", "count a", "set a b c", "mset a b c", "del a b", "del a b c", "del a --all", "incr a b", "cas a b c --if exist"} {
-		if err := runLine(s, line); !errors.Is(err, store.Fail) {
+		if err := runLine(s, line); !errors.Is(err, client.ErrDenied) {
 			t.Errorf("%s: %v, want the store's error", line, err)
 		}
 	}
@@ -166,7 +176,7 @@ func TestOutcomes(t *testing.T) {
 // A dry run of each command that changes rows changes none (kv.U2).
 func TestDryRuns(t *testing.T) {
 	s, store, out := session(t, render.FormTable, people...)
-	before := store.Len()
+	before := store.Rows("users")
 	for _, line := range []string{"set a b c", "mset a b c d e", "del bob name", "del bob name city", "del bob --all", "incr bob n", "cas bob name x --if exist"} {
 		out.Reset()
 		if err := runLine(s, line+" --dry-run"); err != nil {
@@ -176,9 +186,11 @@ func TestDryRuns(t *testing.T) {
 			t.Errorf("%s: said %q", line, out)
 		}
 	}
-	value, err := store.Get(context.Background(), kv.Key{Hash: []byte("bob"), Sort: []byte("name")})
-	if store.Len() != before || string(value) != "Bob" || err != nil {
-		t.Errorf("%d rows, name %q, %v", store.Len(), value, err)
+	out.Reset()
+	err := runLine(s, "get bob name")
+	value := strings.TrimSpace(out.String())
+	if store.Rows("users") != before || value != "Bob" || err != nil {
+		t.Errorf("%d rows, name %q, %v", store.Rows("users"), value, err)
 	}
 }
 
@@ -242,12 +254,26 @@ func TestWithoutTable(t *testing.T) {
 	}
 }
 
-func TestConditionsAreDistinct(t *testing.T) {
-	seen := map[string]bool{}
-	for _, c := range kv.Conditions {
-		seen[c] = true
+// Each name has the outcome that it promises for the value 15, with the operands 1, 15 and 5.
+func TestConditions(t *testing.T) {
+	want := map[string]string{
+		"not_exist": "n", "not_exist_or_empty": "n", "exist": "y", "not_empty": "y",
+		"match_anywhere": "yyy", "match_prefix": "yyn", "match_postfix": "nyy",
+		"bytes_less": "nny", "bytes_less_or_equal": "nyy", "bytes_equal": "nyn", "bytes_greater_or_equal": "yyn", "bytes_greater": "ynn",
+		"int_less": "nnn", "int_less_or_equal": "nyn", "int_equal": "nyn", "int_greater_or_equal": "yyy", "int_greater": "yny",
 	}
-	if len(seen) != len(kv.Conditions) {
-		t.Errorf("%d conditions, %d of them distinct", len(kv.Conditions), len(seen))
+	s, _, _ := session(t, render.FormTable, "set a n 15")
+	got := map[string]string{}
+	for _, name := range kv.Conditions {
+		for _, operand := range []string{"", "--operand 1", "--operand 15", "--operand 5"} {
+			if err := runLine(s, "cas a b c --check-sort n --if "+name+" "+operand); err == nil {
+				got[name] += "y"
+			} else if errors.Is(err, kv.ErrConditionFailed) {
+				got[name] += "n"
+			}
+		}
+	}
+	if !maps.Equal(got, want) {
+		t.Errorf("got %v", got)
 	}
 }

@@ -3,11 +3,14 @@ package kv
 import (
 	"context"
 	"fmt"
+	"iter"
 	"time"
 
 	"github.com/spf13/pflag"
 
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
+	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
@@ -51,7 +54,7 @@ count it.`,
 }
 
 func get(ctx context.Context, env *Env, in *input) error {
-	value, err := env.Store.Get(ctx, in.key())
+	value, err := env.Table.Get(ctx, in.args[0], in.args[1])
 	if err != nil {
 		return err
 	}
@@ -63,25 +66,36 @@ func get(ctx context.Context, env *Env, in *input) error {
 }
 
 func ttl(ctx context.Context, env *Env, in *input) error {
-	left, err := env.Store.TTL(ctx, in.key())
+	left, err := env.Table.TTL(ctx, in.args[0], in.args[1])
 	if err != nil {
 		return err
 	}
-	text := "for ever"
-	if left > 0 {
-		text = left.String()
+	return env.Out.Print(ttlOut{int64(max(left, 0) / time.Second)})
+}
+
+// ttlOut is a row's remaining time to live, 0 if it does not expire.
+type ttlOut struct {
+	Seconds int64 `json:"ttl_seconds"`
+}
+
+func (t ttlOut) Table() render.Table {
+	if t.Seconds == 0 {
+		return render.Table{Rows: [][]string{{"for ever"}}}
 	}
-	return env.Out.Print(word{name: "ttl_seconds", text: text, value: int64(left / time.Second)})
+	return render.Table{Rows: [][]string{{(time.Duration(t.Seconds) * time.Second).String()}}}
 }
 
 func multiGet(ctx context.Context, env *Env, in *input) error {
-	rows, err := env.Store.MultiGet(ctx, in.args[0], in.args[1:])
+	rows, complete, err := env.Table.MultiGet(ctx, in.args[0], in.args[1:], client.ReadOptions{})
 	if err != nil {
 		return err
 	}
+	if !complete {
+		return fmt.Errorf("%d sort keys do not fit in one response: request fewer, or use scan", len(in.args)-1)
+	}
 	out := rowsOut{}
 	for _, row := range rows {
-		out = append(out, newRowOut(row, false))
+		out = append(out, newRowOut(client.Row{HashKey: in.args[0], SortKey: row.SortKey, Value: row.Value}, false))
 	}
 	return env.Out.Print(out)
 }
@@ -101,9 +115,44 @@ func scanFlags(f *pflag.FlagSet) {
 	f.Bool("keys-only", false, "omit the values")
 }
 
+// ScanParallel is how many partitions a scan of a table reads at once.
+const ScanParallel = 4
+
+// selection is the rows of one hash key, or of the table if Hash is nil.
+type selection struct {
+	Hash []byte
+	client.SortKeyRange
+	client.ScanOptions
+}
+
+func (s *selection) rows(ctx context.Context, t *client.Table) iter.Seq2[client.Row, error] {
+	if s.Hash == nil {
+		return t.ScanAll(ctx, s.ScanOptions)
+	}
+	return t.Scan(ctx, s.Hash, s.SortKeyRange, s.ScanOptions)
+}
+
+// count lets the nodes count, but for a part of one hash key, which is read.
+func (s *selection) count(ctx context.Context, t *client.Table) (n int64, _ error) {
+	switch {
+	case s.Hash == nil:
+		return t.Count(ctx, s.ScanOptions)
+	case s.Start == nil && s.Stop == nil && s.SortKeys.Kind == client.NoFilter:
+		return t.SortKeyCount(ctx, s.Hash)
+	}
+	s.NoValues = true
+	for _, err := range s.rows(ctx, t) {
+		if err != nil {
+			return 0, fmt.Errorf("after %d rows: %w", n, err)
+		}
+		n++
+	}
+	return n, nil
+}
+
 // scanOf reads rangeFlags.
-func (in *input) scanOf() (Scan, error) {
-	var s Scan
+func (in *input) scanOf() (*selection, error) {
+	s := &selection{ScanOptions: client.ScanOptions{Parallel: ScanParallel}}
 	if len(in.args) > 0 {
 		s.Hash = in.args[0]
 	}
@@ -117,30 +166,30 @@ func (in *input) scanOf() (Scan, error) {
 		}
 		*into = raw
 	}
-	return s, in.filters(&s)
+	return s, in.filters(s)
 }
 
-func (in *input) filters(s *Scan) error {
+func (in *input) filters(s *selection) error {
 	for _, f := range []struct {
 		flag  string
-		match Match
-		into  *Filter
+		match client.FilterKind
+		into  *client.Filter
 	}{
-		{"hash-prefix", MatchPrefix, &s.HashFilter},
-		{"sort-prefix", MatchPrefix, &s.SortFilter},
-		{"sort-contains", MatchAnywhere, &s.SortFilter},
+		{"hash-prefix", client.Prefix, &s.HashKeys},
+		{"sort-prefix", client.Prefix, &s.SortKeys},
+		{"sort-contains", client.Contains, &s.SortKeys},
 	} {
 		pattern, err := in.bytes(f.flag)
 		switch {
 		case err != nil:
 			return err
 		case pattern == nil:
-		case f.into.Match != MatchNone:
+		case f.into.Kind != client.NoFilter:
 			return usagef("--sort-prefix and --sort-contains cannot be combined")
 		case f.flag == "hash-prefix" && s.Hash != nil:
 			return usagef("--hash-prefix scans the whole table: omit HASH")
 		default:
-			*f.into = Filter{f.match, pattern}
+			*f.into = client.Filter{Kind: f.match, Pattern: pattern}
 		}
 	}
 	return nil
@@ -151,7 +200,7 @@ func scan(ctx context.Context, env *Env, in *input) error {
 	if err != nil {
 		return err
 	}
-	s.KeysOnly = in.flag("keys-only") == "true"
+	s.NoValues = in.flag("keys-only") == "true"
 	limit, err := in.flags.GetInt64("limit")
 	if err != nil {
 		return err
@@ -163,11 +212,11 @@ func scan(ctx context.Context, env *Env, in *input) error {
 		s.BatchRows = int(limit)
 	}
 	var seen int64
-	for row, err := range env.Store.Scan(ctx, s) {
+	for row, err := range s.rows(ctx, env.Table) {
 		if err != nil {
 			return fmt.Errorf("after %d rows: %w", seen, err)
 		}
-		out := newRowOut(row, s.KeysOnly)
+		out := newRowOut(row, s.NoValues)
 		if err := env.Out.Line(out, out.line()); err != nil {
 			return err
 		}
@@ -183,7 +232,7 @@ func count(ctx context.Context, env *Env, in *input) error {
 	if err != nil {
 		return err
 	}
-	n, err := env.Store.Count(ctx, s)
+	n, err := s.count(ctx, env.Table)
 	if err != nil {
 		return err
 	}

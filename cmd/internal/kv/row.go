@@ -3,10 +3,10 @@ package kv
 import (
 	"encoding/json"
 	"fmt"
-	"time"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
+	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
@@ -20,14 +20,13 @@ func texts(all [][]byte) []quote.Text {
 
 // rowOut is a row as it is printed.
 type rowOut struct {
-	Hash       quote.Text  `json:"hash_key"`
-	Sort       quote.Text  `json:"sort_key"`
-	Value      *quote.Text `json:"value,omitempty"`
-	TTLSeconds int64       `json:"ttl_seconds,omitempty"`
+	Hash  quote.Text  `json:"hash_key"`
+	Sort  quote.Text  `json:"sort_key"`
+	Value *quote.Text `json:"value,omitempty"`
 }
 
-func newRowOut(row Row, keysOnly bool) rowOut {
-	out := rowOut{Hash: row.Hash, Sort: row.Sort, TTLSeconds: int64(row.TTL / time.Second)}
+func newRowOut(row client.Row, keysOnly bool) rowOut {
+	out := rowOut{Hash: row.HashKey, Sort: row.SortKey}
 	if !keysOnly {
 		value := quote.Text(row.Value)
 		out.Value = &value

@@ -15,16 +15,17 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
 	"github.com/pegasuskv/pegasus/cmd/internal/timeflag"
+	"github.com/pegasuskv/pegasus/core/client"
 )
 
 // Session is an interactive session: the table it uses, and what its lines do.
 type Session struct {
 	// Open opens a table, Tables lists their names.
-	Open   func(ctx context.Context, table string) (Store, error)
+	Open   func(ctx context.Context, table string) (*client.Table, error)
 	Tables func(ctx context.Context) ([]string, error)
 	Out    render.Printer
 
-	store Store
+	store *client.Table
 }
 
 // The words that are not Commands.
@@ -94,7 +95,7 @@ func (s *Session) execute(ctx context.Context, command *Command, args []string) 
 	if err := flags.Parse(args); err != nil {
 		return FlagError(err)
 	}
-	err := command.Execute(ctx, &Env{Store: s.store, Out: s.Out}, flags.Args(), flags)
+	err := command.Execute(ctx, &Env{Table: s.store, Out: s.Out}, flags.Args(), flags)
 	if err == nil && command.silent && !speaks(flags) {
 		err = s.Out.Line(map[string]bool{"ok": true}, "OK")
 	}

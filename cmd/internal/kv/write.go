@@ -8,6 +8,8 @@ import (
 	"strconv"
 
 	"github.com/spf13/pflag"
+
+	"github.com/pegasuskv/pegasus/core/client"
 )
 
 func writeCommands() []*Command {
@@ -61,7 +63,7 @@ func set(ctx context.Context, env *Env, in *input) error {
 	if in.dryRun() {
 		return wouldDo(env, "set", in.args[0], in.args[1])
 	}
-	return env.Store.Set(ctx, in.key(), value, ttl)
+	return env.Table.Set(ctx, in.args[0], in.args[1], value, client.WithTTL(ttl))
 }
 
 // value is what set writes: its last argument, or what a file holds.
@@ -110,16 +112,16 @@ func multiSet(ctx context.Context, env *Env, in *input) error {
 	if len(pairs)%2 != 0 {
 		return usagef("mset needs a value for each sort key, but %q has none", pairs[len(pairs)-1])
 	}
-	var rows []Row
+	var rows []client.KeyValue
 	var sorts [][]byte
 	for i := 0; i < len(pairs); i += 2 {
-		rows = append(rows, Row{Key: Key{hash, pairs[i]}, Value: pairs[i+1]})
+		rows = append(rows, client.KeyValue{SortKey: pairs[i], Value: pairs[i+1]})
 		sorts = append(sorts, pairs[i])
 	}
 	if in.dryRun() {
 		return wouldDo(env, "set", hash, sorts...)
 	}
-	return env.Store.MultiSet(ctx, hash, rows, ttl)
+	return env.Table.MultiSet(ctx, hash, rows, client.WithTTL(ttl))
 }
 
 func del(ctx context.Context, env *Env, in *input) error {
@@ -133,16 +135,16 @@ func del(ctx context.Context, env *Env, in *input) error {
 	case in.dryRun():
 		return wouldDo(env, "delete", hash, sorts...)
 	case all:
-		n, err := env.Store.DeleteAll(ctx, hash)
+		n, err := env.Table.DeleteHashKey(ctx, hash)
 		if err != nil {
 			return fmt.Errorf("after %d rows: %w", n, err)
 		}
 		return env.Out.Print(number{"rows", n})
 	}
 	if len(sorts) == 1 {
-		return env.Store.Delete(ctx, in.key())
+		return env.Table.Delete(ctx, hash, sorts[0])
 	}
-	return env.Store.MultiDelete(ctx, hash, sorts)
+	return env.Table.MultiDelete(ctx, hash, sorts)
 }
 
 func incr(ctx context.Context, env *Env, in *input) error {
@@ -159,7 +161,11 @@ func incr(ctx context.Context, env *Env, in *input) error {
 	if in.dryRun() {
 		return wouldDo(env, "add "+strconv.FormatInt(by, 10)+" to", in.args[0], in.args[1])
 	}
-	sum, err := env.Store.Incr(ctx, in.key(), by, ttl)
+	expiry := client.WithTTL(ttl)
+	if ttl < 0 {
+		expiry = client.ClearTTL()
+	}
+	sum, err := env.Table.Incr(ctx, in.args[0], in.args[1], by, expiry)
 	if err != nil {
 		return err
 	}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/kv"
+	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -23,7 +23,7 @@ type Cluster interface {
 	admin.Unsafe
 	admin.Security
 	// Open opens a table for reading and writing rows.
-	Open(ctx context.Context, table string) (kv.Store, error)
+	Open(ctx context.Context, table string) (*client.Table, error)
 	Close() error
 }
 

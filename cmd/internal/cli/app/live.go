@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"net/http"
 	"time"
 
@@ -32,7 +31,7 @@ func Classify(err error) error {
 		return WithCode(ExitPrecondition, err)
 	}
 	for _, precondition := range []error{
-		kv.ErrNotFound, kv.ErrConditionFailed, client.ErrTableNotFound, client.ErrTableExists, client.ErrDenied, client.ErrDisabled, client.ErrDiskFull,
+		client.ErrNotFound, kv.ErrConditionFailed, client.ErrTableNotFound, client.ErrTableExists, client.ErrDenied, client.ErrDisabled, client.ErrDiskFull,
 		archive.ErrOutside,
 	} {
 		if errors.Is(err, precondition) {
@@ -56,7 +55,7 @@ func connect(cfg config.ClientKeys) (Cluster, error) {
 	return &live{HTTP: Direct(cfg).Control(cfg.Timeout), options: SDK(cfg, cfg.Timeout)}, nil
 }
 
-func (l *live) Open(ctx context.Context, table string) (kv.Store, error) {
+func (l *live) Open(ctx context.Context, table string) (*client.Table, error) {
 	if l.sdk == nil {
 		c, err := OpenSDK(ctx, l.options)
 		if err != nil {
@@ -68,10 +67,7 @@ func (l *live) Open(ctx context.Context, table string) (kv.Store, error) {
 	if errors.Is(err, client.ErrTableNotFound) {
 		return nil, noTable(table)
 	}
-	if err != nil {
-		return nil, err
-	}
-	return sdkTable{t}, nil
+	return t, err
 }
 
 // OpenSDK opens a client of the SDK. Where there is no cluster a person hears of it in a second, not when the request times out.
@@ -93,144 +89,27 @@ func (l *live) Close() error {
 	return l.sdk.Close()
 }
 
-// sdkTable is a table of the SDK, as the commands on rows see it.
-type sdkTable struct{ *client.Table }
-
-func (s sdkTable) Partitions() int32 { return int32(s.Table.Partitions()) }
-
-// found turns the SDK's outcome into that of the commands.
-func found(err error) error {
-	if errors.Is(err, client.ErrNotFound) {
-		return kv.ErrNotFound
-	}
-	return err
-}
-
-func (s sdkTable) Get(ctx context.Context, key kv.Key) ([]byte, error) {
-	value, err := s.Table.Get(ctx, key.Hash, key.Sort)
-	return value, found(err)
-}
-
-func (s sdkTable) TTL(ctx context.Context, key kv.Key) (time.Duration, error) {
-	left, err := s.Table.TTL(ctx, key.Hash, key.Sort)
-	if left == client.NoTTL {
-		left = 0
-	}
-	return left, found(err)
-}
-
-// MultiGet fails rather than leave out what one request does not bring.
-func (s sdkTable) MultiGet(ctx context.Context, hash []byte, sorts [][]byte) ([]kv.Row, error) {
-	got, complete, err := s.Table.MultiGet(ctx, hash, sorts, client.ReadOptions{})
-	if err != nil {
-		return nil, err
-	}
-	if !complete {
-		return nil, fmt.Errorf("%d sort keys do not fit in one response: request fewer, or use scan", len(sorts))
-	}
-	rows := make([]kv.Row, len(got))
-	for i, row := range got {
-		rows[i] = kv.Row{Key: kv.Key{Hash: hash, Sort: row.SortKey}, Value: row.Value}
-	}
-	return rows, nil
-}
-
-// Count lets the nodes count, but for a part of one hash key, which is read.
-func (s sdkTable) Count(ctx context.Context, scan kv.Scan) (n int64, err error) {
-	switch {
-	case scan.Hash == nil:
-		return s.Table.Count(ctx, scanOptions(scan))
-	case scan.Start == nil && scan.Stop == nil && scan.SortFilter.Match == kv.MatchNone:
-		return s.Table.SortKeyCount(ctx, scan.Hash)
-	}
-	scan.KeysOnly = true
-	for _, err := range s.Scan(ctx, scan) {
-		if err != nil {
-			return 0, fmt.Errorf("after %d rows: %w", n, err)
-		}
-		n++
-	}
-	return n, nil
-}
-
-func (s sdkTable) Scan(ctx context.Context, scan kv.Scan) iter.Seq2[kv.Row, error] {
-	var rows iter.Seq2[client.Row, error]
-	if scan.Hash == nil {
-		rows = s.Table.ScanAll(ctx, scanOptions(scan))
-	} else {
-		rows = s.Table.Scan(ctx, scan.Hash, client.SortKeyRange{Start: scan.Start, Stop: scan.Stop}, scanOptions(scan))
-	}
-	return func(yield func(kv.Row, error) bool) {
-		for row, err := range rows {
-			if !yield(kv.Row{Key: kv.Key{Hash: row.HashKey, Sort: row.SortKey}, Value: row.Value}, err) {
-				return
-			}
+// PutRow writes a row, unless it exists and overwrite is false, and reports whether it did or, in a
+// dry run, would. It reads first where a conditional write is impossible, because the row has no hash
+// key or leaves no room for the condition.
+func PutRow(ctx context.Context, t *client.Table, row client.Row, ttl time.Duration, overwrite, dryRun bool) (bool, error) {
+	if !overwrite && !dryRun && len(row.HashKey) > 0 {
+		absent := client.Check{SortKey: row.SortKey, Type: client.CheckAbsent}
+		_, err := t.CheckAndSet(ctx, row.HashKey, absent, row.SortKey, row.Value, client.WithTTL(ttl))
+		if errors.Is(err, client.ErrConditionFailed) {
+			return false, nil
+		} else if !errors.Is(err, client.ErrTooLarge) {
+			return err == nil, err
 		}
 	}
-}
-
-// scanParallel is how many partitions are read at once.
-const scanParallel = 4
-
-func scanOptions(scan kv.Scan) client.ScanOptions {
-	return client.ScanOptions{
-		HashKeys: filterOf(scan.HashFilter), SortKeys: filterOf(scan.SortFilter),
-		BatchRows: scan.BatchRows, NoValues: scan.KeysOnly, Parallel: scanParallel,
+	if !overwrite {
+		if exists, err := t.Exists(ctx, row.HashKey, row.SortKey); exists || err != nil {
+			return false, err
+		}
 	}
-}
-
-func filterOf(f kv.Filter) client.Filter {
-	kinds := map[kv.Match]client.FilterKind{
-		kv.MatchNone: client.NoFilter, kv.MatchAnywhere: client.Contains, kv.MatchPrefix: client.Prefix, kv.MatchPostfix: client.Suffix,
+	if dryRun {
+		return true, nil
 	}
-	return client.Filter{Kind: kinds[f.Match], Pattern: f.Pattern}
-}
-
-func (s sdkTable) Set(ctx context.Context, key kv.Key, value []byte, ttl time.Duration) error {
-	return s.Table.Set(ctx, key.Hash, key.Sort, value, client.WithTTL(ttl))
-}
-
-func (s sdkTable) Delete(ctx context.Context, key kv.Key) error {
-	return s.Table.Delete(ctx, key.Hash, key.Sort)
-}
-
-func (s sdkTable) DeleteAll(ctx context.Context, hash []byte) (int64, error) {
-	return s.Table.DeleteHashKey(ctx, hash)
-}
-
-func (s sdkTable) MultiSet(ctx context.Context, hash []byte, rows []kv.Row, ttl time.Duration) error {
-	put := make([]client.KeyValue, len(rows))
-	for i, row := range rows {
-		put[i] = client.KeyValue{SortKey: row.Sort, Value: row.Value}
-	}
-	return s.Table.MultiSet(ctx, hash, put, client.WithTTL(ttl))
-}
-
-func (s sdkTable) Incr(ctx context.Context, key kv.Key, by int64, ttl time.Duration) (int64, error) {
-	option := client.WithTTL(ttl)
-	if ttl < 0 {
-		option = client.ClearTTL()
-	}
-	return s.Table.Incr(ctx, key.Hash, key.Sort, by, option)
-}
-
-// conditions are the checks by the names that the commands use.
-var conditions = map[string]client.CheckType{
-	"not_exist": client.CheckAbsent, "not_exist_or_empty": client.CheckAbsentOrEmpty,
-	"exist": client.CheckPresent, "not_empty": client.CheckNotEmpty,
-	"match_anywhere": client.CheckContains, "match_prefix": client.CheckPrefix, "match_postfix": client.CheckSuffix,
-	"bytes_less": client.CheckBytesLess, "bytes_less_or_equal": client.CheckBytesLessOrEqual, "bytes_equal": client.CheckBytesEqual,
-	"bytes_greater_or_equal": client.CheckBytesGreaterOrEqual, "bytes_greater": client.CheckBytesGreater,
-	"int_less": client.CheckIntLess, "int_less_or_equal": client.CheckIntLessOrEqual, "int_equal": client.CheckIntEqual,
-	"int_greater_or_equal": client.CheckIntGreaterOrEqual, "int_greater": client.CheckIntGreater,
-}
-
-func (s sdkTable) CheckAndSet(ctx context.Context, set kv.CheckAndSet) (kv.Checked, error) {
-	check := client.Check{SortKey: set.Check, Type: conditions[set.If], Operand: set.Operand, ReturnValue: true}
-	was, err := s.Table.CheckAndSet(ctx, set.Hash, check, set.Set, set.Value, client.WithTTL(set.TTL))
-	result := kv.Checked{Done: err == nil, Exist: was.Exists, Value: was.Value}
-	if errors.Is(err, client.ErrConditionFailed) {
-		err = nil
-	}
-	return result, err
+	err := t.Set(ctx, row.HashKey, row.SortKey, row.Value, client.WithTTL(ttl))
+	return err == nil, err
 }

@@ -17,9 +17,8 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/kv"
-	"github.com/pegasuskv/pegasus/cmd/internal/kv/kvtest"
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/core/client/clienttest"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/security/access"
 	"github.com/pegasuskv/pegasus/internal/server/config"
@@ -48,7 +47,9 @@ type Fake struct {
 	JobList       []admin.Job
 	StreamList    []admin.Stream
 	Access        access.Policy
-	Store         *kvtest.Store
+	Rows          []client.Row             // of table users, whenever it is opened
+	OnRequest     func(clienttest.Request) // sees the requests for rows
+	opened        []func()
 	fail          error
 	Elections     int // how many questions for a job find no leader
 	Outages       int // calls of Job that reach nobody, once the job was answered
@@ -64,7 +65,6 @@ func NewFake() *Fake {
 		Probes:      map[string]admin.NodeStatus{},
 		TableList:   []admin.Table{{ID: 2, Name: "users", Status: "available", Partitions: 4, Replicas: 3, Created: created, Envs: map[string]string{"default_ttl": "60"}}},
 		ClusterInfo: admin.Info{Name: "test", ID: 1, UUID: "u-1", Leader: "10.0.0.1:34601"},
-		Store:       &kvtest.Store{TableName: "users"},
 		JobList: []admin.Job{
 			{ID: "b1", Kind: "backup", Phase: "running", State: "upload", Why: "3 nodes write", Completed: 1, Total: 4, Unit: "MiB"},
 			{ID: "b1", Kind: "backup", Phase: "done", State: "upload", Why: "all is written"},
@@ -290,14 +290,35 @@ func (f *Fake) UnlinkTable(_ context.Context, table string) error { return f.not
 
 func (f *Fake) ForgetRemote(_ context.Context, name string) error { return f.note("forget %s", name) }
 
-func (f *Fake) Open(_ context.Context, table string) (kv.Store, error) {
-	if table != f.Store.TableName {
-		return nil, &client.Error{Op: "open_table", Table: table, Partition: -1, Outcome: client.ErrTableNotFound}
+// Open serves Rows from the SDK's fake cluster, until Close.
+func (f *Fake) Open(ctx context.Context, name string) (*client.Table, error) {
+	cluster, err := clienttest.Start(clienttest.Options{Nodes: 1})
+	if err != nil {
+		return nil, err
 	}
-	return f.Store, f.fail
+	f.opened = append(f.opened, cluster.Close)
+	c, err := client.Open(ctx, client.Options{Metas: cluster.Metas()})
+	if err = errors.Join(err, cluster.CreateTable("users", 4)); err != nil {
+		return nil, err
+	}
+	f.opened = append(f.opened, func() { _ = c.Close() })
+	table, err := c.Table(ctx, name)
+	if err == nil && len(f.Rows) > 0 {
+		err = table.BatchSet(ctx, f.Rows)
+	}
+	if f.OnRequest != nil {
+		cluster.SetFault(func(r clienttest.Request) clienttest.Action { f.OnRequest(r); return clienttest.Action{} })
+	}
+	return table, cmp.Or(err, f.fail)
 }
 
-func (f *Fake) Close() error { return nil }
+func (f *Fake) Close() error {
+	for _, end := range f.opened {
+		end()
+	}
+	f.opened = nil
+	return nil
+}
 
 // Result is what one command line came to.
 type Result struct {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
-	"github.com/pegasuskv/pegasus/cmd/internal/kv"
+	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -16,9 +16,7 @@ const apply = "apply -f FILE --no-kafka-check --all"
 func linkedWith(t *testing.T, keys string, withRows func(*clitest.Linked) []*clitest.Fake) *clitest.Linked {
 	l := clitest.NewLinked(t, strings.Replace(clitest.LinksText, "kafka: k}", "kafka: k, "+keys+"}", 1))
 	for _, f := range withRows(l) {
-		if err := f.Store.Set(t.Context(), kv.Key{Hash: []byte("a")}, []byte("b"), 0); err != nil {
-			t.Fatal(err)
-		}
+		f.Rows = []client.Row{{HashKey: []byte("a"), Value: []byte("b")}}
 	}
 	return l
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/kv"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
@@ -119,7 +120,7 @@ func (r rowSeeker) HasRows(ctx context.Context, table string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	for _, err := range store.Scan(ctx, kv.Scan{KeysOnly: true, BatchRows: 1}) {
+	for _, err := range store.ScanAll(ctx, client.ScanOptions{NoValues: true, BatchRows: 1, Parallel: kv.ScanParallel}) {
 		return err == nil, err
 	}
 	return false, nil

@@ -13,8 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
-	"github.com/pegasuskv/pegasus/cmd/internal/kv"
-	"github.com/pegasuskv/pegasus/cmd/internal/kv/kvtest"
+	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/duplication/kafka"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/duplication/links"
@@ -66,9 +65,7 @@ func TestLinkApply(t *testing.T) {
 // What stands against a plan is said, and nothing is done anywhere.
 func TestLinkPlanRefuses(t *testing.T) {
 	row := func(f *clitest.Fake) {
-		if err := f.Store.Set(context.Background(), kv.Key{Hash: []byte("a")}, []byte("b"), 0); err != nil {
-			t.Fatal(err)
-		}
+		f.Rows = []client.Row{{HashKey: []byte("a"), Value: []byte("b")}}
 	}
 	both := strings.Replace(clitest.LinksText, "kafka: k}", "kafka: k, direction: both}", 1)
 	consistent := strings.Replace(clitest.LinksText, "kafka: k}", "kafka: k, mode: consistent}", 1)
@@ -108,7 +105,6 @@ func TestLinkPlanRefuses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := clitest.NewLinked(t, c.text)
-			l.Rome.Store = &kvtest.Store{TableName: "users"}
 			c.prepare(l)
 			l.Want("paris", "apply -f FILE --no-kafka-check --all", c.code, c.want)
 			if done := len(l.Paris.Calls) + len(l.Rome.Calls); (done > 0) != (c.code == 0) {

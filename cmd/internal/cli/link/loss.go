@@ -7,6 +7,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/kv"
+	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/seed"
@@ -79,7 +80,7 @@ func countRows(ctx context.Context, c app.Cluster, table string) string {
 	store, err := c.Open(ctx, table)
 	rows := 0
 	if err == nil {
-		for _, err = range store.Scan(ctx, kv.Scan{KeysOnly: true}) {
+		for _, err = range store.ScanAll(ctx, client.ScanOptions{NoValues: true, Parallel: kv.ScanParallel}) {
 			if err != nil {
 				break
 			}

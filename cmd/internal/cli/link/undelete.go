@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/kv"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/server/config"
@@ -193,21 +193,8 @@ func writeBack(ctx context.Context, a *app.App, r *saved.Restore, to undeleteTar
 }
 
 // savedTable adapts a table to saved.Table.
-type savedTable struct{ kv.Store }
+type savedTable struct{ *client.Table }
 
 func (t savedTable) Put(ctx context.Context, row *saved.Row, ttl time.Duration, overwrite bool) (bool, error) {
-	key := kv.Key{Hash: row.HashKey, Sort: row.SortKey}
-	if overwrite {
-		return true, t.Set(ctx, key, row.Value, ttl)
-	}
-	if len(key.Hash) == 0 { // the protocol has no conditional write for such rows
-		if _, err := t.Get(ctx, key); !errors.Is(err, kv.ErrNotFound) {
-			return false, err
-		}
-		return true, t.Set(ctx, key, row.Value, ttl)
-	}
-	checked, err := t.CheckAndSet(ctx, kv.CheckAndSet{
-		Hash: key.Hash, Check: key.Sort, If: "not_exist", Set: key.Sort, Value: row.Value, TTL: ttl,
-	})
-	return checked.Done, err
+	return app.PutRow(ctx, t.Table, client.Row{HashKey: row.HashKey, SortKey: row.SortKey, Value: row.Value}, ttl, overwrite, false)
 }

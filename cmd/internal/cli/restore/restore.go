@@ -13,7 +13,6 @@ import (
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/cmd/internal/kv"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -285,29 +284,13 @@ docs/runbooks/bad-write.md.`,
 	return cmd
 }
 
-// putBack writes a row if the table lacks it. Where a conditional write is impossible, because the row
-// has no hash key or leaves no room for the condition, it reads first.
-func putBack(into kv.Store, overwrite, dryRun bool) restore.Put {
+// putBack writes a row if the table lacks it.
+func putBack(into *client.Table, overwrite, dryRun bool) restore.Put {
 	return func(ctx context.Context, r restore.Row) (bool, error) {
-		if !overwrite && !dryRun && len(r.HashKey) > 0 {
-			done, err := into.CheckAndSet(ctx, kv.CheckAndSet{Hash: r.HashKey, Check: r.SortKey, If: "not_exist", Set: r.SortKey, Value: r.Value, TTL: r.TTL})
-			if !errors.Is(err, client.ErrTooLarge) {
-				return done.Done, err
-			}
-		}
-		key := kv.Key{Hash: r.HashKey, Sort: r.SortKey}
-		if !overwrite {
-			if _, err := into.Get(ctx, key); !errors.Is(err, kv.ErrNotFound) {
-				return false, err
-			}
-		}
-		if dryRun {
-			return true, nil
-		}
-		err := into.Set(ctx, key, r.Value, r.TTL)
+		written, err := app.PutRow(ctx, into, client.Row{HashKey: r.HashKey, SortKey: r.SortKey, Value: r.Value}, r.TTL, overwrite, dryRun)
 		if errors.Is(err, client.ErrTooLarge) {
-			return false, restore.ErrTooLarge
+			err = restore.ErrTooLarge
 		}
-		return true, err
+		return written, err
 	}
 }

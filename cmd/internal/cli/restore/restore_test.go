@@ -2,7 +2,6 @@ package restore_test
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -15,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
-	"github.com/pegasuskv/pegasus/cmd/internal/kv"
+	"github.com/pegasuskv/pegasus/core/client/clienttest"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
@@ -65,27 +64,6 @@ func TestRestoreVerbs(t *testing.T) {
 	}
 }
 
-// watching is a cluster that calls put before it writes a row.
-type watching struct {
-	*clitest.Fake
-	put func()
-}
-
-type watchedStore struct {
-	kv.Store
-	put func()
-}
-
-func (w watching) Open(ctx context.Context, table string) (kv.Store, error) {
-	s, err := w.Fake.Open(ctx, table)
-	return watchedStore{s, w.put}, err
-}
-
-func (w watchedStore) CheckAndSet(ctx context.Context, set kv.CheckAndSet) (kv.Checked, error) {
-	w.put()
-	return w.Store.CheckAndSet(ctx, set)
-}
-
 // Nobody removes a backup whose rows are being written back.
 func TestRestoreRowsPinsItsBackup(t *testing.T) {
 	dir, _, second := clitest.NewBackups(t)
@@ -96,7 +74,13 @@ func TestRestoreRowsPinsItsBackup(t *testing.T) {
 			t.Errorf("removed meanwhile: code %d\n%s%s", got.Code, got.Stdout, got.Stderr)
 		}
 	})
-	a.Connect = func(config.ClientKeys) (app.Cluster, error) { return watching{clitest.NewFake(), put}, nil }
+	fake := clitest.NewFake()
+	fake.OnRequest = func(r clienttest.Request) {
+		if !r.Meta {
+			put()
+		}
+	}
+	a.Connect = func(config.ClientKeys) (app.Cluster, error) { return fake, nil }
 	code := a.Run(t.Context(), strings.Fields("restore rows --prefix user0000 --into users --from file://"+dir))
 	if code != app.ExitOK || !strings.Contains(stdout.String(), "wrote 29 rows") {
 		t.Errorf("code %d\n%s%s", code, stdout.String(), stderr.String())
