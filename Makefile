@@ -192,7 +192,7 @@ mutants: ## plant faults in a copy of the tree, and verify that the checkers cat
 
 .PHONY: bench-failover
 bench-failover: ## kill the leader under load TRIES times (default 100), and measure the write outage
-	go run ./test/torture -failover $(TRIES)
+	$(MAKE) bench ROWS=failover FAILOVERS=$(TRIES) RECORD=false
 
 .PHONY: overload
 overload: ## overload a cluster of real processes, and check its latency and memory bounds

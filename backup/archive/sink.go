@@ -143,9 +143,7 @@ type waiting struct {
 func New(opts Options) *Archive {
 	opts.Every = cmp.Or(opts.Every, 2*time.Second)
 	opts.SegmentBytes = cmp.Or(opts.SegmentBytes, 16<<20)
-	if opts.Logger == nil {
-		opts.Logger = slog.New(slog.DiscardHandler)
-	}
+	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	a := &Archive{opts: opts, wake: make(chan struct{}, 1), merging: make(chan struct{}, 1), tables: map[tableKey]*table{}, rooms: map[string]*semaphore.Weighted{}}
 	a.merges.Store(new(Merges))
 	return a

@@ -186,9 +186,7 @@ type folder struct {
 
 // NewNode returns a Node. It stores nothing before Run.
 func NewNode(opts NodeOptions) *Node {
-	if opts.Logger == nil {
-		opts.Logger = slog.New(slog.DiscardHandler)
-	}
+	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	limit := cmp.Or(opts.Limit, limiter(opts.BytesPerSecond))
 	return &Node{opts: opts, limit: limit, jobs: map[string]*folder{}, tasks: map[taskID]*task{}}
 }

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -209,9 +210,7 @@ func (s *Spec) Outline(ctx context.Context, from *store.Store, known Known) *Out
 	if o.Partitions == 0 {
 		o.Partitions = plan.Moment.PartitionsOf(t)
 	}
-	if o.Replicas == 0 {
-		o.Replicas = t.ReplicaCount
-	}
+	o.Replicas = cmp.Or(o.Replicas, t.ReplicaCount)
 	return o
 }
 

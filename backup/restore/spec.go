@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -127,9 +128,7 @@ func Describe(backup manifest.ID, m *archive.Moment) string {
 // Bytes is how much the nodes read for the new table: of each old partition all of it, for each new one that gets rows of it.
 func (s *Spec) Bytes(t *manifest.Table) (bytes int64) {
 	count := s.Partitions
-	if count == 0 {
-		count = t.PartitionCount
-	}
+	count = cmp.Or(count, t.PartitionCount)
 	for i := range count {
 		for _, p := range t.Sources(i, count) {
 			for _, f := range p.Files {

@@ -270,9 +270,7 @@ func (r *run) fill(ctx context.Context, s *store.Store) error {
 	if t.Partitions == 0 {
 		t.Partitions = r.saved.Moment.PartitionsOf(r.source)
 	}
-	if t.Replicas == 0 {
-		t.Replicas = r.source.ReplicaCount
-	}
+	t.Replicas = cmp.Or(t.Replicas, r.source.ReplicaCount)
 	if err := r.setBack(); err != nil {
 		return err
 	}

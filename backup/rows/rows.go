@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/pace"
+	"github.com/pegasuskv/pegasus/internal/pacer"
 )
 
 // checkEvery is after how many rows a long pass looks at its context.
@@ -114,19 +115,21 @@ func (p *Partition) PacedDigest(ctx context.Context, atSeconds uint32, share *pa
 // Tombstones and expired rows count as progress, although the digest excludes them.
 func (p *Partition) DigestWithProgress(ctx context.Context, atSeconds uint32, share *pace.Share, progress func(bytes int64)) (manifest.Digest, error) {
 	sums := digest.NewHasher(digest.Options{AtSeconds: atSeconds})
-	next, began := uint32(0), time.Now()
-	var seen, unreported int64
+	next, unreported := uint32(0), 0
+	pass := pacer.New(restBytes, func(ctx context.Context, _ int, took time.Duration) error {
+		progress(int64(unreported))
+		unreported = 0
+		return share.RestWork(ctx, took)
+	})
 	for row, err := range p.Rows(ctx, Range{Stored: true}) {
-		unreported += int64(len(row.Key) + len(row.Value.Data))
-		if err == nil && (seen%restRows == 0 || unreported >= restBytes) {
-			progress(unreported)
-			err = share.RestWork(ctx, time.Since(began))
-			began, unreported = time.Now(), 0
+		if size := len(row.Key) + len(row.Value.Data); err == nil {
+			unreported += size
+			err = pass.Did(ctx, max(size, restBytes/restRows))
 		}
 		if err != nil {
 			return manifest.Digest{}, err
 		}
-		if seen++; !row.Value.Live(atSeconds) {
+		if !row.Value.Live(atSeconds) {
 			continue
 		}
 		if _, err := sums.AddRow(row.Key, row.Value); err != nil {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/core/pace"
+	"github.com/pegasuskv/pegasus/internal/pacer"
 )
 
 const (
@@ -95,24 +96,8 @@ func hashAll(ctx context.Context, from io.Reader, rest Rest) (hashes, error) {
 		rest = (*pace.Share)(nil).Rest
 	}
 	sha, quick := sha256.New(), xxhash.New()
-	_, err := io.CopyBuffer(io.MultiWriter(sha, quick), &paced{from: from, ctx: ctx, rest: rest, since: time.Now()}, make([]byte, hashChunkBytes))
+	_, err := io.CopyBuffer(io.MultiWriter(sha, quick), pacer.NewReader(ctx, from, rest), make([]byte, hashChunkBytes))
 	return hashes{hex.EncodeToString(sha.Sum(nil)), hex.EncodeToString(quick.Sum(nil))}, err
-}
-
-// paced reads with a share of the processors, which whoever takes the bytes uses as well, and ends with its context.
-type paced struct {
-	from  io.Reader
-	ctx   context.Context
-	rest  Rest
-	since time.Time // the last read began
-}
-
-func (r *paced) Read(p []byte) (int, error) {
-	if err := r.rest(r.ctx, time.Since(r.since)); err != nil {
-		return 0, err
-	}
-	r.since = time.Now()
-	return r.from.Read(p)
 }
 
 // proof compares a content with what a manifest says of it.

@@ -2,6 +2,7 @@ package intake
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -56,9 +57,7 @@ func Maker(opts MakerOptions) load.Maker {
 	if opts.Pace == nil {
 		opts.Pace = func(ctx context.Context, _ int, _ time.Duration) error { return context.Cause(ctx) }
 	}
-	if opts.Logger == nil {
-		opts.Logger = slog.New(slog.DiscardHandler)
-	}
+	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	return func(ctx context.Context, s load.Stage, o load.Order, progress func(completed, total int64)) (load.Files, error) {
 		spec, err := parseSpec(o.Spec)
 		if err != nil {

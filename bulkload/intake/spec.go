@@ -1,6 +1,7 @@
 package intake
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -57,9 +58,7 @@ func parseSpec(raw json.RawMessage) (s Spec, err error) {
 	case s.Follow != nil && (load.CheckID(s.Follow.Load) != nil || s.Follow.Timetag.Cluster() == 0):
 		return s, fmt.Errorf("load %q with timetag %s is not from another cluster", s.Follow.Load, s.Follow.Timetag)
 	}
-	if s.MaxTouchedBytes == 0 {
-		s.MaxTouchedBytes = DefaultTouchedBytes
-	}
+	s.MaxTouchedBytes = cmp.Or(s.MaxTouchedBytes, DefaultTouchedBytes)
 	return s, nil
 }
 

@@ -1,6 +1,7 @@
 package sst
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -181,9 +182,7 @@ func (t *Table) ColumnFamily() string { return t.columnFamily }
 func (t *Table) SetSequence(n uint64) {
 	if t.ingested {
 		t.hasGlobal = true
-		if t.globalSequence == 0 {
-			t.globalSequence = n
-		}
+		t.globalSequence = cmp.Or(t.globalSequence, n)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/pegasuskv/pegasus/core/pace"
+	"github.com/pegasuskv/pegasus/internal/pacer"
 )
 
 // Meter says how fast bytes may move through a store, and hears of those that did. Every field may be nil. Limiters may be shared
@@ -45,7 +46,7 @@ func (s *metered) Create(ctx context.Context, name string, content Content) (Inf
 		if err != nil {
 			return nil, err
 		}
-		return &pacedReader{ctx: ctx, from: r, limit: s.meter.WriteLimit, moved: told, rest: s.meter.Rest}, nil
+		return &pacedReader{ctx: ctx, Closer: r, from: pacer.NewReader(ctx, r, s.meter.Rest), limit: s.meter.WriteLimit, moved: told}, nil
 	})
 	if err != nil {
 		told(-attempt.Load())
@@ -63,26 +64,19 @@ func (s *metered) Open(ctx context.Context, name string, offset, bytes int64) (i
 			s.meter.Read(n)
 		}
 	}
-	return &pacedReader{ctx: ctx, from: r, limit: s.meter.ReadLimit, moved: told}, nil
+	return &pacedReader{ctx: ctx, Closer: r, from: pacer.NewReader(ctx, r, nil), limit: s.meter.ReadLimit, moved: told}, nil
 }
 
 // pacedReader waits after each read until the limit allows what was read.
 type pacedReader struct {
+	io.Closer
 	ctx   context.Context
-	from  io.ReadCloser
+	from  *pacer.Reader
 	limit *rate.Limiter
 	moved func(int64)
-	rest  func(context.Context, time.Duration) error // may be nil
-	since time.Time                                  // the last read began, later by what it has waited
 }
 
 func (r *pacedReader) Read(p []byte) (int, error) {
-	if r.rest != nil && !r.since.IsZero() {
-		if err := r.rest(r.ctx, time.Since(r.since)); err != nil {
-			return 0, err
-		}
-	}
-	r.since = time.Now()
 	if r.limit != nil && len(p) > r.limit.Burst() {
 		p = p[:max(r.limit.Burst(), 1)] // bytes move before they are waited for
 	}
@@ -90,7 +84,7 @@ func (r *pacedReader) Read(p []byte) (int, error) {
 	r.moved(int64(n))
 	if r.limit != nil && n > 0 {
 		began := time.Now()
-		defer func() { r.since = r.since.Add(time.Since(began)) }()
+		defer func() { r.from.Waited(time.Since(began)) }()
 		if waitErr := pace.Wait(r.ctx, r.limit, n); waitErr != nil {
 			if r.ctx.Err() != nil {
 				waitErr = context.Cause(r.ctx)
@@ -100,5 +94,3 @@ func (r *pacedReader) Read(p []byte) (int, error) {
 	}
 	return n, err
 }
-
-func (r *pacedReader) Close() error { return r.from.Close() }

@@ -90,9 +90,7 @@ func (o *Options) setDefaults() {
 	o.Hold = cmp.Or(o.Hold, 250*time.Millisecond)
 	o.Attempts = cmp.Or(o.Attempts, 12)
 	o.Pause = cmp.Or(o.Pause, 100*time.Millisecond)
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Sleep == nil {
 		o.Sleep = retry.Sleep
 	}

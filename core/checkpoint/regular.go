@@ -78,9 +78,7 @@ const (
 // NewRegular returns a Regular that makes nothing before Run.
 func NewRegular(opts RegularOptions) *Regular {
 	opts.AtOnce = cmp.Or(opts.AtOnce, 4)
-	if opts.Logger == nil {
-		opts.Logger = slog.New(slog.DiscardHandler)
-	}
+	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	return &Regular{opts: opts, tables: map[int32]*regular{}}
 }
 

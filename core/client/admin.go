@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -68,9 +69,7 @@ func (c *Client) CreateTable(ctx context.Context, name string, spec TableSpec) (
 	ctx, cancel := context.WithDeadline(ctx, c.deadline(ctx))
 	defer cancel()
 	replicas := spec.Replicas
-	if replicas == 0 {
-		replicas = 3
-	}
+	replicas = cmp.Or(replicas, 3)
 	args := &wire.CreateAppRequest{AppName: name, Options: wire.CreateAppOptions{
 		PartitionCount: clampInt32(spec.Partitions), ReplicaCount: clampInt32(replicas), SuccessIfExist: spec.IfNotExists,
 		AppType: "pegasus", IsStateful: true, Envs: spec.Envs,

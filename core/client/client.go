@@ -58,9 +58,7 @@ func (o Options) withDefaults() Options {
 	o.AttemptTimeout = cmp.Or(o.AttemptTimeout, 2*time.Second)
 	o.DialTimeout = cmp.Or(o.DialTimeout, 3*time.Second)
 	o.BatchParallel = cmp.Or(o.BatchParallel, 64)
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	return o
 }
 

@@ -2,6 +2,7 @@ package export
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -61,15 +62,9 @@ func NewClient(opts Options) *Client {
 	if opts.HTTP == nil {
 		opts.HTTP = &http.Client{Transport: &http.Transport{DialContext: withStallTimeout(opts.Dial), MaxIdleConnsPerHost: 8, IdleConnTimeout: 30 * time.Second}}
 	}
-	if opts.Patience == 0 {
-		opts.Patience = time.Minute
-	}
-	if opts.MaxPause == 0 {
-		opts.MaxPause = 5 * time.Second
-	}
-	if opts.Logger == nil {
-		opts.Logger = slog.New(slog.DiscardHandler)
-	}
+	opts.Patience = cmp.Or(opts.Patience, time.Minute)
+	opts.MaxPause = cmp.Or(opts.MaxPause, 5*time.Second)
+	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	if opts.Clock == nil {
 		opts.Clock = time.Now
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine/digest"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/storage/cursor"
 )
 
 const (
@@ -248,23 +249,23 @@ func unexpected(err error) error {
 }
 
 func (r *Reader) parse(body []byte) (*Frame, error) {
-	d := decoder{buf: body}
-	f := &Frame{Covered: d.bytes(d.uvarint())}
+	d := cursor.Cursor{Rest: body}
+	f := &Frame{Covered: d.Bytes(d.Uvarint())}
 	if len(f.Covered) == 0 {
 		f.Covered = nil
 	}
-	count := d.uvarint()
+	count := d.Uvarint()
 	if count > uint64(len(body)/minRowBytes) {
 		return nil, fmt.Errorf("%w: a frame of %d bytes with %d rows", ErrCorrupt, len(body), count)
 	}
 	f.Rows = make([]Row, count)
 	for i := range f.Rows {
 		row := &f.Rows[i]
-		row.Key = d.bytes(d.uvarint())
-		row.ExpireTS = d.u32()
-		row.Timetag = hlc.Timetag(d.u64())
-		row.Data = d.bytes(d.uvarint())
-		if d.err != nil {
+		row.Key = d.Bytes(d.Uvarint())
+		row.ExpireTS = d.U32()
+		row.Timetag = hlc.Timetag(d.U64())
+		row.Data = d.Bytes(d.Uvarint())
+		if d.Err != nil {
 			break
 		}
 		if r.rows > 0 && bytes.Compare(row.Key, r.last) <= 0 {
@@ -279,10 +280,10 @@ func (r *Reader) parse(body []byte) (*Frame, error) {
 		}
 	}
 	switch {
-	case d.err != nil:
-		return nil, d.err
-	case len(d.buf) != 0:
-		return nil, fmt.Errorf("%w: %d bytes after the last row of a frame", ErrCorrupt, len(d.buf))
+	case d.Err != nil:
+		return nil, fmt.Errorf("%w: a frame ends within a row", ErrCorrupt)
+	case len(d.Rest) != 0:
+		return nil, fmt.Errorf("%w: %d bytes after the last row of a frame", ErrCorrupt, len(d.Rest))
 	case f.Covered != nil && r.rows > 0 && bytes.Compare(r.last, f.Covered) >= 0:
 		return nil, fmt.Errorf("%w: key %x in a frame that ends at %x", ErrCorrupt, r.last, f.Covered)
 	}
@@ -306,48 +307,3 @@ func (r *Reader) end(body []byte) error {
 
 // minRowBytes is the shortest encoded row: it bounds what a count can make us allocate.
 const minRowBytes = 1 + 2 + 4 + 8 + 1
-
-type decoder struct {
-	buf []byte
-	err error
-}
-
-func (d *decoder) bytes(n uint64) []byte {
-	if d.err != nil || n > uint64(len(d.buf)) {
-		d.fail()
-		return nil
-	}
-	out := d.buf[:n:n]
-	d.buf = d.buf[n:]
-	return out
-}
-
-func (d *decoder) uvarint() uint64 {
-	v, n := binary.Uvarint(d.buf)
-	if d.err != nil || n <= 0 {
-		d.fail()
-		return 0
-	}
-	d.buf = d.buf[n:]
-	return v
-}
-
-func (d *decoder) u32() uint32 {
-	if b := d.bytes(4); b != nil {
-		return binary.BigEndian.Uint32(b)
-	}
-	return 0
-}
-
-func (d *decoder) u64() uint64 {
-	if b := d.bytes(8); b != nil {
-		return binary.BigEndian.Uint64(b)
-	}
-	return 0
-}
-
-func (d *decoder) fail() {
-	if d.err == nil {
-		d.err = fmt.Errorf("%w: a frame ends within a row", ErrCorrupt)
-	}
-}

@@ -74,9 +74,7 @@ type cancel struct {
 
 // NewBoard returns a board without jobs.
 func NewBoard(opts Options) *Board {
-	if opts.Keep == 0 {
-		opts.Keep = 7 * 24 * time.Hour
-	}
+	opts.Keep = cmp.Or(opts.Keep, 7*24*time.Hour)
 	if opts.Wake == nil {
 		opts.Wake = func() {}
 	}

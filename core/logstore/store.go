@@ -69,9 +69,7 @@ func (o Options) withDefaults() Options {
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.MemTableBytes = cmp.Or(o.MemTableBytes, 64<<20)
 	o.EntryCacheBytes = cmp.Or(o.EntryCacheBytes, 128<<20)
 	o.QueueBytes = cmp.Or(o.QueueBytes, 256<<20)

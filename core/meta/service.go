@@ -128,9 +128,7 @@ func (o *Options) setDefaults() {
 	if o.Membership == nil {
 		o.Membership = fixedMembers(o.Members)
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Now == nil {
 		o.Now = time.Now
 	}

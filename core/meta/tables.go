@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -62,9 +63,7 @@ func (tx *tx) createTable(name string, o wire.CreateAppOptions, by filling) (id 
 	if o.ReplicaCount == 0 {
 		o.ReplicaCount = int32(tx.l.opts.Replicas)
 	}
-	if o.AppType == "" {
-		o.AppType = appType
-	}
+	o.AppType = cmp.Or(o.AppType, appType)
 	if out := tx.checkNewTable(name, o); !out.ok() {
 		return -1, out
 	}

@@ -116,9 +116,7 @@ func (o *MemberOptions) setDefaults() {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 }
 
 // Member keeps this node's membership in the control plane's group: it lets the replica take part once the other members have said that

@@ -17,6 +17,7 @@ import (
 	"slices"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/internal/storage/cursor"
 )
 
 // NewestVersion is the newest format that this build writes. It reads every version from 1. An entry
@@ -230,17 +231,17 @@ func Decode(data []byte, e *Entry) error {
 		return err
 	}
 	e.Header = h
-	d := decoder{buf: data[headerBytes : len(data)-crcBytes]}
+	d := decoder{cursor.Cursor{Rest: data[headerBytes : len(data)-crcBytes]}}
 	e.Batches = e.Batches[:0]
 	for i := uint32(0); i < h.Batches; i++ {
 		e.Batches = appendReused(e.Batches)
 		d.batch(&e.Batches[len(e.Batches)-1])
-		if d.err != nil {
-			return fmt.Errorf("%w: batch %d of %d: %w", ErrCorrupt, i+1, h.Batches, d.err)
+		if d.Err != nil {
+			return fmt.Errorf("%w: batch %d of %d: %w", ErrCorrupt, i+1, h.Batches, d.Err)
 		}
 	}
-	if len(d.buf) != 0 {
-		return fmt.Errorf("%w: %d bytes after the last batch", ErrCorrupt, len(d.buf))
+	if len(d.Rest) != 0 {
+		return fmt.Errorf("%w: %d bytes after the last batch", ErrCorrupt, len(d.Rest))
 	}
 	return nil
 }
@@ -253,84 +254,45 @@ func appendReused(s []Batch) []Batch {
 	return append(s, Batch{})
 }
 
-type decoder struct {
-	buf []byte
-	err error
-}
-
-var errShort = errors.New("ends early")
-
-func (d *decoder) bytes(n uint64) []byte {
-	if d.err != nil || n > uint64(len(d.buf)) {
-		d.err = errShort
-		return nil
-	}
-	out := d.buf[:n:n]
-	d.buf = d.buf[n:]
-	return out
-}
-
-func (d *decoder) uvarint() uint64 {
-	v, n := binary.Uvarint(d.buf)
-	if d.err != nil || n <= 0 {
-		d.err = errShort
-		return 0
-	}
-	d.buf = d.buf[n:]
-	return v
-}
-
-func (d *decoder) u64() uint64 {
-	if b := d.bytes(8); b != nil {
-		return binary.BigEndian.Uint64(b)
-	}
-	return 0
-}
-
-func (d *decoder) u32() uint32 {
-	if b := d.bytes(4); b != nil {
-		return binary.BigEndian.Uint32(b)
-	}
-	return 0
-}
+type decoder struct{ cursor.Cursor }
 
 // minMutationBytes is the shortest encoded mutation: it bounds what a count can make us allocate.
 const minMutationBytes = 1 + 4 + 8 + 1 + 1
 
 func (d *decoder) batch(b *Batch) {
-	b.TS = hlc.Timestamp(d.u64())
-	b.ClientID = d.uvarint()
-	b.ClientSeq = d.uvarint()
-	keyID := d.uvarint()
-	count := d.uvarint()
-	if d.err != nil {
+	b.TS = hlc.Timestamp(d.U64())
+	b.ClientID = d.Uvarint()
+	b.ClientSeq = d.Uvarint()
+	keyID := d.Uvarint()
+	count := d.Uvarint()
+	if d.Err != nil {
 		return
 	}
-	if keyID > math.MaxUint32 || count > uint64(len(d.buf)/minMutationBytes) {
-		d.err = errors.New("a count is larger than the entry")
+	if keyID > math.MaxUint32 || count > uint64(len(d.Rest)/minMutationBytes) {
+		d.Err = errors.New("a count is larger than the entry")
 		return
 	}
 	b.KeyID = uint32(keyID)
 	b.Mutations = b.Mutations[:0]
 	for range count {
 		b.Mutations = append(b.Mutations, d.mutation())
-		if d.err != nil {
+		if d.Err != nil {
 			return
 		}
 	}
 }
 
 func (d *decoder) mutation() (m Mutation) {
-	if b := d.bytes(1); b != nil {
+	if b := d.Bytes(1); b != nil {
 		m.Op = Op(b[0])
 	}
-	m.ExpireTS = d.u32()
-	m.Timetag = hlc.Timetag(d.u64())
-	keyLen, valueLen := d.uvarint(), d.uvarint()
-	m.Key = d.bytes(keyLen)
-	m.Value = d.bytes(valueLen)
-	if d.err == nil && (m.Op < OpPut || m.Op > OpSweep) {
-		d.err = fmt.Errorf("unknown operation %d", m.Op)
+	m.ExpireTS = d.U32()
+	m.Timetag = hlc.Timetag(d.U64())
+	keyLen, valueLen := d.Uvarint(), d.Uvarint()
+	m.Key = d.Bytes(keyLen)
+	m.Value = d.Bytes(valueLen)
+	if d.Err == nil && (m.Op < OpPut || m.Op > OpSweep) {
+		d.Err = fmt.Errorf("unknown operation %d", m.Op)
 	}
 	return m
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/internal/storage/cursor"
 )
 
 func sample() []Batch {
@@ -69,7 +70,7 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var e Entry
 		if len(data) > headerBytes+crcBytes { // most inputs fail the checksum: look at the decoder behind it as well
-			d := decoder{buf: data[headerBytes:]}
+			d := decoder{cursor.Cursor{Rest: data[headerBytes:]}}
 			var b Batch
 			d.batch(&b)
 		}

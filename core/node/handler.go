@@ -61,9 +61,7 @@ func (o *HandlerOptions) setDefaults() {
 	o.MaxDelayed = cmp.Or(o.MaxDelayed, 16384)
 	o.MaxContexts = cmp.Or(o.MaxContexts, 8192)
 	o.MaxContextBytes = cmp.Or(o.MaxContextBytes, 64<<20)
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 }
 
 // Tools answers what tools ask a node about itself: requests that are not about rows.

@@ -142,9 +142,7 @@ const (
 func NewLoads(opts LoadsOptions) *Loads {
 	opts.BytesPerSecond = cmp.Or(opts.BytesPerSecond, 64<<20)
 	opts.Parallel = cmp.Or(opts.Parallel, 2)
-	if opts.Logger == nil {
-		opts.Logger = slog.New(slog.DiscardHandler)
-	}
+	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	limit := cmp.Or(opts.Limit, rate.NewLimiter(rate.Limit(opts.BytesPerSecond), loadChunk))
 	return &Loads{
 		opts: opts, limit: limit, wake: make(chan struct{}, 1), freed: make(chan struct{}, 1),

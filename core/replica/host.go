@@ -142,9 +142,7 @@ func (o *HostOptions) setDefaults() {
 			return now.UnixNano(), int64(now.Sub(start)) + 1
 		})
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Reserved == nil {
 		o.Reserved = func(keys.PartitionID) bool { return false }
 	}

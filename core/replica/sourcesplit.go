@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -26,9 +27,7 @@ func (g *Group) CountAt(index uint64) int32 { return g.Owner().CountAt(index) }
 // Without it, a parent could advance a position past rows that were sent to its future child.
 func (p *proposer) checkCount(expected int32) error {
 	applied := p.g.Owner()
-	if expected == 0 {
-		expected = applied.Original
-	}
+	expected = cmp.Or(expected, applied.Original)
 	switch count := max(applied.Count, p.g.SplitCount()); {
 	case count > expected:
 		return fmt.Errorf("%w: the table has %d partitions, and the sender expects %d", ErrMoved, count, expected)

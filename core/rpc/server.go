@@ -72,9 +72,7 @@ func (o *ServerOptions) setDefaults() {
 	o.ReadTimeout = cmp.Or(o.ReadTimeout, 60*time.Second)
 	o.ProbationTimeout = cmp.Or(o.ProbationTimeout, 10*time.Second)
 	o.DrainTimeout = cmp.Or(o.DrainTimeout, 5*time.Second)
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 }
 
 // Server serves the client protocol and HTTP on one port. It is safe for concurrent use.

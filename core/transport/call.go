@@ -2,6 +2,7 @@ package transport
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -103,9 +104,7 @@ func (a *sealedAnswer) Write(p []byte) (int, error) {
 }
 
 func (a *sealedAnswer) send() {
-	if a.status == 0 {
-		a.status = http.StatusOK
-	}
+	a.status = cmp.Or(a.status, http.StatusOK)
 	a.Header().Set(headerChecksum, answerChecksum(a.status, a.body))
 	a.Header().Set("Content-Length", strconv.Itoa(len(a.body)))
 	a.ResponseWriter.WriteHeader(a.status)

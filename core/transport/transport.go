@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -101,9 +102,7 @@ func (o Options) withDefaults() Options {
 	if o.FS == nil {
 		o.FS = osFS{}
 	}
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	if o.Dial == nil {
 		o.Dial = tcp.Dial(o.WriteTimeout)
 	}

@@ -92,9 +92,7 @@ func NewManager(opts ManagerOptions) *Manager {
 	if opts.Clock == nil {
 		opts.Clock = time.Now
 	}
-	if opts.Logger == nil {
-		opts.Logger = slog.New(slog.DiscardHandler)
-	}
+	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	m := &Manager{opts: opts, wake: make(chan struct{}, 1), runs: map[key]*run{}}
 	m.budget = rate.NewLimiter(budgetLimit(opts.BytesPerSecond), budgetBurst)
 	return m

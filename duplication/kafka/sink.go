@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,9 +70,7 @@ type producer struct {
 
 // Sink returns what sends to one partition of the topic. Nothing is sent before Run.
 func (c *Client) Sink(partition int, opts SinkOptions) (*Sink, error) {
-	if opts.BatchBytes == 0 {
-		opts.BatchBytes = 1 << 20
-	}
+	opts.BatchBytes = cmp.Or(opts.BatchBytes, 1<<20)
 	s := &Sink{client: c, partition: partition, opts: opts, wake: make(chan struct{}, 1)}
 	if opts.Compression != "" && opts.Compression != "none" {
 		if err := s.packer.codec.UnmarshalText([]byte(opts.Compression)); err != nil {

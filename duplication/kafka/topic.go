@@ -55,9 +55,7 @@ func (t TopicSpec) owner() string {
 
 func (t TopicSpec) configs() map[string]string {
 	retention := t.Retention
-	if retention == 0 {
-		retention = 7 * 24 * time.Hour
-	}
+	retention = cmp.Or(retention, 7*24*time.Hour)
 	return map[string]string{
 		"min.insync.replicas":            strconv.Itoa(t.MinInSync),
 		"cleanup.policy":                 cmp.Or(t.Cleanup, "delete"),

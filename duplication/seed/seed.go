@@ -207,9 +207,7 @@ func newSeeder(opts Options) *seeder {
 	if opts.Clock == nil {
 		opts.Clock = time.Now
 	}
-	if opts.Logger == nil {
-		opts.Logger = slog.New(slog.DiscardHandler)
-	}
+	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	if opts.Progress == nil {
 		opts.Progress = func(Progress) {}
 	}

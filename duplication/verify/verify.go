@@ -152,9 +152,7 @@ func newVerifier(opts Options) *verifier {
 	if opts.Clock == nil {
 		opts.Clock = time.Now
 	}
-	if opts.Logger == nil {
-		opts.Logger = slog.New(slog.DiscardHandler)
-	}
+	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	if opts.Progress == nil {
 		opts.Progress = func(Progress) {}
 	}

@@ -4,6 +4,7 @@ package pacer
 
 import (
 	"context"
+	"io"
 	"time"
 )
 
@@ -29,3 +30,30 @@ func (p *Pacer) Did(ctx context.Context, bytes int) error {
 	p.bytes, p.began = 0, time.Now()
 	return err
 }
+
+// Reader rests before each read, for the time since the previous one began. That includes what the
+// caller did with the bytes.
+type Reader struct {
+	ctx   context.Context
+	from  io.Reader
+	rest  func(ctx context.Context, took time.Duration) error
+	began time.Time
+}
+
+// NewReader returns a Reader, which never rests if rest is nil.
+func NewReader(ctx context.Context, from io.Reader, rest func(context.Context, time.Duration) error) *Reader {
+	return &Reader{ctx: ctx, from: from, rest: rest}
+}
+
+func (r *Reader) Read(p []byte) (int, error) {
+	if r.rest != nil && !r.began.IsZero() {
+		if err := r.rest(r.ctx, time.Since(r.began)); err != nil {
+			return 0, err
+		}
+	}
+	r.began = time.Now()
+	return r.from.Read(p)
+}
+
+// Waited excludes d from the time of the current piece.
+func (r *Reader) Waited(d time.Duration) { r.began = r.began.Add(d) }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/pegasuskv/pegasus/bulkload/intake"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/job"
@@ -13,11 +15,16 @@ import (
 	"github.com/pegasuskv/pegasus/core/pace"
 )
 
-// pacedSets is openSet for who reads much. All that it opens share one limit.
-func (s *Server) pacedSets() intake.Open {
-	limit := s.loadLimit()
+// pacedSets is openSet for who reads much.
+func (s *Server) pacedSets() intake.Open { return limitReads(s.openSet, s.loadLimit()) }
+
+// opener opens a folder of remote files.
+type opener = func(ctx context.Context, url string) (blob.Store, error)
+
+// limitReads makes all folders that open returns share one limit.
+func limitReads(open opener, limit *rate.Limiter) opener {
 	return func(ctx context.Context, url string) (blob.Store, error) {
-		files, err := s.openSet(ctx, url)
+		files, err := open(ctx, url)
 		if err != nil {
 			return nil, err
 		}

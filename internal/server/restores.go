@@ -9,7 +9,6 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/restore"
-	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -72,16 +71,7 @@ func (s *Server) openRestores() {
 }
 
 // readPaced opens remote files for those who fetch much of them.
-func (s *Server) readPaced() restore.Open {
-	limit := s.backupLimit()
-	return func(ctx context.Context, url string) (blob.Store, error) {
-		files, err := s.openExisting(ctx, url)
-		if err != nil {
-			return nil, err
-		}
-		return blob.Metered(files, blob.Meter{ReadLimit: limit}), nil
-	}
-}
+func (s *Server) readPaced() restore.Open { return limitReads(s.openExisting, s.backupLimit()) }
 
 // digest answers out of a snapshot, so that nobody waits for the reading.
 func (s *Server) digest(ctx context.Context, q *restore.Question) (*restore.Answer, error) {

@@ -13,20 +13,18 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
-func TestParseStat(t *testing.T) {
-	line := "4242 (a) name (x) S 1 2 3 4 5 6 7 8 9 10 150 50 0 0 20 0 9 0 1 2 3"
-	if got, err := parseStat(line); err != nil || got != 2 {
-		t.Errorf("%v, %v; want 2 seconds", got, err)
+func TestProcessesAreMeasured(t *testing.T) {
+	self := []int{os.Getpid()}
+	memory, err := memoryBytes(self)
+	if peak, _ := peakMemoryBytes(self[0]); err != nil || memory < 1<<20 || peak < 1<<20 {
+		t.Errorf("%d bytes, at most %d: %v", memory, peak, err)
 	}
-	if _, err := parseStat("1 (x) S 1 2"); err == nil {
-		t.Error("a short line is no error")
+	used, err := cpuSeconds(self)
+	if machine, _ := machineNow(); err != nil || machine.busy <= used {
+		t.Errorf("%v s of %+v: %v", used, machine, err)
 	}
-}
-
-func TestParseMachine(t *testing.T) {
-	got, err := parseMachine("cpu  100 20 30 4000 500 6 7 80 0 0\ncpu0 1 2 3\n")
-	if err != nil || int(got.busy*100+0.5) != 163 || int(got.stolen*100+0.5) != 80 {
-		t.Errorf("%+v, %v", got, err)
+	if _, err := cpuSeconds([]int{-1}); err == nil {
+		t.Error("a process that does not exist is no error")
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/bench"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 var fillGroup = &group{Title: "A large table", About: `One node with default settings and one replica is filled with single puts from 256 clients. Rows have
@@ -195,7 +196,7 @@ func (l *lake) settle() (int64, error) {
 			return now, err
 		}
 		last = now
-		if err := wait(l.ctx, settledFor); err != nil {
+		if err := retry.Sleep(l.ctx, settledFor); err != nil {
 			return 0, err
 		}
 	}

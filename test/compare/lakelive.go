@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/bench"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 const (
@@ -68,7 +69,7 @@ func (l *lake) phases(all ...func() error) (seen []*Measure, err error) {
 }
 
 func (l *lake) quiet(d time.Duration) func() error {
-	return func() error { return wait(l.ctx, d) }
+	return func() error { return retry.Sleep(l.ctx, d) }
 }
 
 // backupLive is the effect on writes of a backup with default settings.
@@ -186,7 +187,7 @@ func (l *lake) lags(d time.Duration) (all []*Measure, err error) {
 			return nil, err
 		}
 		all = append(all, &Measure{Max: lag.Seconds()})
-		if err := wait(l.ctx, 300*time.Millisecond); err != nil {
+		if err := retry.Sleep(l.ctx, 300*time.Millisecond); err != nil {
 			return nil, err
 		}
 	}
@@ -217,7 +218,7 @@ func (l *lake) awaitArchived(moment time.Time) error {
 		if err != nil || reached.After(moment) {
 			return err
 		}
-		if err := wait(l.ctx, 300*time.Millisecond); err != nil {
+		if err := retry.Sleep(l.ctx, 300*time.Millisecond); err != nil {
 			return err
 		}
 	}

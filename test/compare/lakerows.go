@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/bench"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 var lakeGroup = &group{Title: "Backups and restores", About: `Three nodes and an HDFS with one NameNode and one DataNode share one machine's cores and disk. Rows
@@ -279,7 +280,7 @@ func (l *lake) awaitNoLeader(addr string) error {
 		if time.Now().After(until) {
 			return fmt.Errorf("after %s %s still leads %d partitions", lakeTimeout, addr, led)
 		}
-		if err := wait(l.ctx, 100*time.Millisecond); err != nil {
+		if err := retry.Sleep(l.ctx, 100*time.Millisecond); err != nil {
 			return err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/bench"
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 var linkGroup = &group{Title: "Linked clusters", About: `Two clusters of three nodes, with 16 partitions each, are linked through one Kafka broker on one
@@ -432,7 +433,7 @@ func (w *steady) longest(ctx context.Context) (time.Duration, error) {
 		if least >= 2 {
 			return worst, nil
 		}
-		if err := wait(ctx, time.Millisecond); err != nil {
+		if err := retry.Sleep(ctx, time.Millisecond); err != nil {
 			return 0, err
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/bench"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // linkOptions are those of the rows about links.
@@ -188,7 +189,7 @@ func (p *pair) awaitLink(ctx context.Context, s *servers) error {
 		if ctx.Err() == nil { // else the command was cut off
 			last = err
 		}
-		if wait(ctx, 200*time.Millisecond) != nil {
+		if retry.Sleep(ctx, 200*time.Millisecond) != nil {
 			return fmt.Errorf("the link does not run at the %s: %w", s.system, last)
 		}
 	}
@@ -257,7 +258,7 @@ func (p *pair) arrive(ctx context.Context, partition int) (arrival, error) {
 		case a.took > arrivalTimeout:
 			return a, fmt.Errorf("a row of partition %d did not arrive within %s", partition, arrivalTimeout)
 		}
-		if err := wait(ctx, max(arrivalStep, a.took/10)); err != nil {
+		if err := retry.Sleep(ctx, max(arrivalStep, a.took/10)); err != nil {
 			return a, err
 		}
 	}

@@ -9,42 +9,29 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/prometheus/procfs"
 )
 
-// ticksPerSecond is the unit of times in /proc: USER_HZ, which is 100 on every Linux that Go runs on.
-const ticksPerSecond = 100
-
-// cpuSeconds that the processes have used so far, user and system, together.
-func cpuSeconds(pids []int) (float64, error) {
-	var sum float64
+// sumOf adds a figure of /proc over processes.
+func sumOf[R any, N int64 | float64](read func(procfs.Proc) (R, error), figure func(R) N, pids ...int) (sum N, _ error) {
 	for _, pid := range pids {
-		raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-		if err != nil {
-			return 0, fmt.Errorf("read CPU time: %w", err)
+		var record R
+		p, err := procfs.NewProc(pid)
+		if err == nil {
+			record, err = read(p)
 		}
-		used, err := parseStat(string(raw))
 		if err != nil {
-			return 0, fmt.Errorf("read CPU time of process %d: %w", pid, err)
+			return 0, fmt.Errorf("measure process %d: %w", pid, err)
 		}
-		sum += used
+		sum += figure(record)
 	}
 	return sum, nil
 }
 
-// parseStat takes utime and stime, fields 14 and 15, out of /proc/PID/stat. The name, field 2, may hold blanks and brackets.
-func parseStat(line string) (seconds float64, err error) {
-	fields := strings.Fields(line[strings.LastIndexByte(line, ')')+1:])
-	if len(fields) < 13 {
-		return 0, fmt.Errorf("%d fields behind the name in %q", len(fields), line)
-	}
-	for _, f := range fields[11:13] {
-		n, err := strconv.ParseInt(f, 10, 64)
-		if err != nil {
-			return 0, err
-		}
-		seconds += float64(n) / ticksPerSecond
-	}
-	return seconds, nil
+// cpuSeconds that the processes have used so far, user and system, together.
+func cpuSeconds(pids []int) (float64, error) {
+	return sumOf(procfs.Proc.Stat, procfs.ProcStat.CPUTime, pids...)
 }
 
 // ownCPUSeconds of this process.
@@ -59,102 +46,36 @@ func ownCPUSeconds() float64 {
 // machineTimes are the CPU seconds of the whole machine since it started.
 type machineTimes struct{ busy, stolen float64 }
 
-// machineNow reads the first line of /proc/stat: cpu user nice system idle iowait irq softirq steal guest guest_nice.
 func machineNow() (machineTimes, error) {
-	raw, err := os.ReadFile("/proc/stat")
+	fs, err := procfs.NewDefaultFS()
 	if err != nil {
 		return machineTimes{}, err
 	}
-	return parseMachine(string(raw))
-}
-
-func parseMachine(text string) (t machineTimes, err error) {
-	line, _, _ := strings.Cut(text, "\n")
-	fields := strings.Fields(line)
-	if len(fields) < 9 || fields[0] != "cpu" {
-		return t, fmt.Errorf("unknown first line of /proc/stat: %q", line)
-	}
-	for i, f := range fields[1:9] {
-		n, err := strconv.ParseInt(f, 10, 64)
-		if err != nil {
-			return t, err
-		}
-		switch i {
-		case 3, 4: // idle, iowait
-		case 7:
-			t.stolen = float64(n) / ticksPerSecond
-		default:
-			t.busy += float64(n) / ticksPerSecond
-		}
-	}
-	return t, nil
+	stat, err := fs.Stat()
+	c := stat.CPUTotal
+	return machineTimes{busy: c.User + c.Nice + c.System + c.IRQ + c.SoftIRQ, stolen: c.Steal}, err
 }
 
 // memoryBytes is the resident memory of the processes together.
 func memoryBytes(pids []int) (int64, error) {
-	var sum int64
-	for _, pid := range pids {
-		n, err := statusBytes(pid, "VmRSS:")
-		if err != nil {
-			return 0, err
-		}
-		sum += n
-	}
-	return sum, nil
+	return sumOf(procfs.Proc.NewStatus, func(s procfs.ProcStatus) int64 { return int64(s.VmRSS) }, pids...)
 }
 
 // peakMemoryBytes is the highest resident memory that a process has had.
-func peakMemoryBytes(pid int) (int64, error) { return statusBytes(pid, "VmHWM:") }
-
-func statusBytes(pid int, name string) (int64, error) {
-	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		return 0, fmt.Errorf("read memory: %w", err)
-	}
-	n, err := parseKiB(string(raw), name)
-	if err != nil {
-		return 0, fmt.Errorf("read memory of process %d: %w", pid, err)
-	}
-	return n, nil
+func peakMemoryBytes(pid int) (int64, error) {
+	return sumOf(procfs.Proc.NewStatus, func(s procfs.ProcStatus) int64 { return int64(s.VmHWM) }, pid)
 }
 
 // writtenBytes is what a process has sent to the disk since its start.
 func writtenBytes(pid int) (int64, error) {
-	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
-	if err != nil {
-		return 0, fmt.Errorf("read bytes written: %w", err)
-	}
-	for line := range strings.Lines(string(raw)) {
-		if rest, ok := strings.CutPrefix(line, "write_bytes:"); ok {
-			return strconv.ParseInt(strings.TrimSpace(rest), 10, 64)
-		}
-	}
-	return 0, fmt.Errorf("no write_bytes in /proc/%d/io", pid)
+	return sumOf(procfs.Proc.IO, func(s procfs.ProcIO) int64 { return int64(s.WriteBytes) }, pid)
 }
 
-// parseKiB finds a line such as "VmRSS:   1234 kB" and returns bytes.
-func parseKiB(text, name string) (int64, error) {
-	for line := range strings.Lines(text) {
-		if rest, ok := strings.CutPrefix(line, name); ok {
-			kib, err := strconv.ParseInt(strings.TrimSuffix(strings.TrimSpace(rest), " kB"), 10, 64)
-			return kib << 10, err
-		}
-	}
-	return 0, fmt.Errorf("no line %s", name)
-}
-
-// load1 is the load average of the last minute.
-func load1() float64 {
-	raw, err := os.ReadFile("/proc/loadavg")
-	if err != nil {
-		return 0
-	}
-	first, _, _ := strings.Cut(string(raw), " ")
-	v, err := strconv.ParseFloat(first, 64)
-	if err != nil {
-		return 0
-	}
-	return v
+// load1 is the load average of the last minute, 0 if it is unknown.
+func load1() (load float64) {
+	raw, _ := os.ReadFile("/proc/loadavg")
+	_, _ = fmt.Sscan(string(raw), &load)
+	return load
 }
 
 // syncCounter counts the calls of fsync and fdatasync by some processes.

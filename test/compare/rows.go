@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -102,9 +103,7 @@ func (r *row) reads() bool {
 // table is the one that the row works on: rows of one shape and size of value share it.
 func (r *row) table() (name string, partitions int) {
 	n := r.parts
-	if n == 0 {
-		n = parts
-	}
+	n = cmp.Or(n, parts)
 	return fmt.Sprintf("compare_%d_%d", n, r.bench.ValueBytes), n
 }
 

@@ -437,8 +437,9 @@ func describeMachine(o *options) Machine {
 	if unix.Uname(&u) == nil {
 		m.Kernel, _, _ = strings.Cut(unix.ByteSliceToString(u.Release[:]), "-")
 	}
-	if raw, err := os.ReadFile("/proc/meminfo"); err == nil {
-		m.Memory, _ = parseKiB(string(raw), "MemTotal:")
+	var info unix.Sysinfo_t
+	if unix.Sysinfo(&info) == nil {
+		m.Memory = int64(info.Totalram) * int64(info.Unit)
 	}
 	return m
 }

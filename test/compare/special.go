@@ -10,6 +10,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/bench"
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 const (
@@ -30,7 +31,7 @@ func measureIdle(r *runner, w *row) (*Special, error) {
 	if _, err := r.load(&fill, systemPegasus, s.shapes[0], time.Second, 0, true); err != nil {
 		return nil, err
 	}
-	if err := wait(r.ctx, idleSettle); err != nil {
+	if err := retry.Sleep(r.ctx, idleSettle); err != nil {
 		return nil, err
 	}
 	got := &Special{Command: "make bench ROWS=" + w.name, Load1: load1()}
@@ -52,7 +53,7 @@ func (s *Special) idle(ctx context.Context, pids []int) error {
 		return err
 	}
 	began := time.Now()
-	if err := wait(ctx, idleSeconds); err != nil {
+	if err := retry.Sleep(ctx, idleSeconds); err != nil {
 		return err
 	}
 	after, err := takeSample(pids)
@@ -84,17 +85,6 @@ func (s *Special) restart(ctx context.Context, p *process, what string) error {
 	}
 	s.Figures = append(s.Figures, Figure{What: what, Value: time.Since(began).Seconds(), Unit: "s"})
 	return nil
-}
-
-func wait(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 const (
@@ -226,7 +216,7 @@ func (f *failover) once(ctx context.Context) (time.Duration, error) {
 	if err := victim.await(ctx); err != nil {
 		return 0, err
 	}
-	return gap, wait(ctx, failoverCalm)
+	return gap, retry.Sleep(ctx, failoverCalm)
 }
 
 // leader finds the node that leads most partitions, and which.
@@ -269,7 +259,7 @@ func (f *failover) awaitAcks(ctx context.Context, led []int, killed time.Time) (
 		if missing == 0 {
 			return time.Since(killed), nil
 		}
-		if err := wait(ctx, time.Millisecond); err != nil {
+		if err := retry.Sleep(ctx, time.Millisecond); err != nil {
 			return 0, err
 		}
 	}

@@ -45,21 +45,38 @@ func breakLoads(ctx context.Context, dir string, rounds int, out io.Writer) (err
 		return err
 	}
 	defer func() { err = errors.Join(err, cl.Close()) }()
+	return atEachPoint(loadPoints, rounds, out, func(name, point string) (int, error) {
+		return c.breakLoad(ctx, table, dir, name, point)
+	})
+}
+
+// atEachPoint runs try for each crash point, rounds times. It must reach the point.
+func atEachPoint(points []string, rounds int, out io.Writer, try func(name, point string) (deaths int, err error)) error {
 	for round := range rounds {
-		for _, point := range loadPoints {
-			name := strings.ToLower(fmt.Sprintf("%s-%d", point, round))
+		for _, point := range points {
 			began := time.Now()
-			deaths, err := c.breakLoad(ctx, table, dir, name, point)
+			deaths, err := try(strings.ToLower(fmt.Sprintf("%s_%d", point, round)), point)
+			if err == nil && deaths == 0 {
+				err = errors.New("no node got there")
+			}
 			if err != nil {
-				return fmt.Errorf("load that dies at %s: %w", point, err)
+				return fmt.Errorf("crash point %s: %w", point, err)
 			}
-			fmt.Fprintf(out, "%-28s %d deaths, %4.1f s, all rows are there\n", point, deaths, time.Since(began).Seconds())
-			if deaths == 0 {
-				return fmt.Errorf("no load gets to %s", point)
-			}
+			fmt.Fprintf(out, "%-28s %d deaths, %4.1f s, passed\n", point, deaths, time.Since(began).Seconds())
 		}
 	}
 	return nil
+}
+
+// revive starts the nodes that have died, and adds them to deaths.
+func (c *cluster) revive(deaths *int) (err error) {
+	for _, n := range c.nodes {
+		if !n.Alive() {
+			*deaths++
+			err = errors.Join(err, n.Start())
+		}
+	}
+	return err
 }
 
 // breakLoad is one load.
@@ -120,13 +137,8 @@ func (c *cluster) outlive(ctx context.Context, table *client.Table, name string,
 	defer writing.Wait()
 	started := false
 	for {
-		for _, n := range c.nodes {
-			if !n.Alive() {
-				deaths++
-				if err := n.Start(); err != nil {
-					return deaths, err
-				}
-			}
+		if err := c.revive(&deaths); err != nil {
+			return deaths, err
 		}
 		// Nobody answers while most nodes are dead, and they are started here.
 		asking, cancel := context.WithTimeout(ctx, lookTime)

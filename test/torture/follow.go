@@ -43,21 +43,7 @@ func breakFollows(ctx context.Context, dir string, rounds int, out io.Writer) (e
 	if err := f.start(ctx, dir); err != nil {
 		return err
 	}
-	for round := range rounds {
-		for _, point := range loadPoints {
-			name := strings.ToLower(fmt.Sprintf("%s-%d", point, round))
-			began := time.Now()
-			deaths, err := f.breakOne(ctx, dir, name, point)
-			if err != nil {
-				return fmt.Errorf("load by a link that dies at %s: %w", point, err)
-			}
-			fmt.Fprintf(out, "%-28s %d deaths, %4.1f s, all rows are at both clusters\n", point, deaths, time.Since(began).Seconds())
-			if deaths == 0 {
-				return fmt.Errorf("no load by a link gets to %s", point)
-			}
-		}
-	}
-	return nil
+	return atEachPoint(loadPoints, rounds, out, func(name, point string) (int, error) { return f.breakOne(ctx, dir, name, point) })
 }
 
 // start starts all, and returns once the link runs.

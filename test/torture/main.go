@@ -1,7 +1,6 @@
 // Program torture runs a cluster of real processes under load, breaks it in every way that it knows, and checks what clients saw.
 //
 //	go run ./test/torture -minutes 20 -seed 7     # faults, and a checked history
-//	go run ./test/torture -failover 100           # for how long a partition takes no writes after kill -9 of its leader
 //	go run ./test/torture -loads 5                # kill -9 of all nodes at each step of a bulk load
 //	go run ./test/torture -splits 5               # the same at each step of a partition split
 //	go run ./test/torture -follows 5              # the same to a cluster that takes in what a linked one has loaded
@@ -33,7 +32,6 @@ type plan struct {
 	seed     uint64
 	dir      string
 	bound    time.Duration
-	failover int
 	loads    int
 	follows  int
 	splits   int
@@ -61,7 +59,6 @@ func parse(args []string) (p plan, err error) {
 	flags.Uint64Var(&p.seed, "seed", 0, "of the choices, 0 = by the clock")
 	flags.StringVar(&p.dir, "dir", "", "new directory for data, logs and report; \"\" = a temporary one, removed when nothing was wrong")
 	flags.BoolVar(&p.race, "race", false, "build the server with the race detector")
-	flags.IntVar(&p.failover, "failover", 0, "measure so many failovers instead")
 	flags.IntVar(&p.loads, "loads", 0, "break bulk loads at each of their steps instead, so many times")
 	flags.IntVar(&p.splits, "splits", 0, "break partition splits at each of their steps instead, so many times")
 	flags.IntVar(&p.follows, "follows", 0, "break bulk loads in a cluster that gets them by a link instead, so many times")
@@ -69,8 +66,8 @@ func parse(args []string) (p plan, err error) {
 	if err := flags.Parse(args); err != nil {
 		return p, err
 	}
-	if p.minutes <= 0 || p.failover < 0 || p.loads < 0 || p.splits < 0 || p.follows < 0 || flags.NArg() > 0 {
-		return p, errors.New("-minutes must be above 0, -failover, -loads, -splits and -follows not below, and there are no arguments")
+	if p.minutes <= 0 || p.loads < 0 || p.splits < 0 || p.follows < 0 || flags.NArg() > 0 {
+		return p, errors.New("-minutes must be above 0, -loads, -splits and -follows not below, and there are no arguments")
 	}
 	if p.seed == 0 {
 		p.seed = uint64(time.Now().UnixNano())
@@ -99,9 +96,6 @@ func (p plan) run(ctx context.Context, out io.Writer) error {
 }
 
 func (p plan) act(ctx context.Context, out io.Writer) error {
-	if p.failover > 0 {
-		return measureFailover(ctx, p.dir, p.failover, out)
-	}
 	if p.loads > 0 {
 		return breakLoads(ctx, p.dir, p.loads, out)
 	}

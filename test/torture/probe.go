@@ -15,7 +15,6 @@ import (
 // probes write to each partition of a table all the time: how long a partition takes no write is how long it is unavailable.
 type probes struct {
 	table *client.Table
-	pause time.Duration // between two writes
 
 	mu      sync.Mutex    // guards what follows
 	ok      []probed      // by partition: the newest write that succeeded
@@ -41,7 +40,7 @@ const (
 
 // newProbes probes each partition that the table has once it is split into so many.
 func newProbes(table *client.Table, partitions int) *probes {
-	p := &probes{table: table, pause: probePause, ok: make([]probed, partitions), news: make(chan struct{})}
+	p := &probes{table: table, ok: make([]probed, partitions), news: make(chan struct{})}
 	for i := range p.ok {
 		p.ok[i] = probed{time.Now(), time.Now()}
 	}
@@ -54,7 +53,7 @@ func (p *probes) run(ctx context.Context) {
 	for i := range p.ok {
 		work.Go(func() {
 			key := keyIn(i, len(p.ok))
-			for n := 0; retry.Sleep(ctx, p.pause) == nil; n++ {
+			for n := 0; retry.Sleep(ctx, probePause) == nil; n++ {
 				p.probe(ctx, i, key, n)
 			}
 		})
@@ -78,23 +77,6 @@ func (p *probes) probe(ctx context.Context, partition int, key []byte, n int) {
 	p.ok[partition] = probed{began, now}
 	close(p.news)
 	p.news = make(chan struct{})
-}
-
-// since returns when the first write was answered that began after a moment, by partition; the zero time where there was none yet.
-func (p *probes) since(t time.Time, partitions []int) (ended []time.Time, all bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	all = true
-	for _, i := range partitions {
-		at := time.Time{}
-		if p.ok[i].began.After(t) {
-			at = p.ok[i].ended
-		} else {
-			all = false
-		}
-		ended = append(ended, at)
-	}
-	return ended, all
 }
 
 // after is how long it took from a moment until the partitions took writes that did not then: what await returned without an error counts.

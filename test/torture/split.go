@@ -78,33 +78,20 @@ func breakSplits(ctx context.Context, dir string, rounds int, out io.Writer) err
 		return err
 	}
 	defer c.stop()
-	for round := range rounds {
-		for _, point := range splitPoints {
-			began := time.Now()
-			deaths, done, err := c.breakSplit(ctx, strings.ToLower(fmt.Sprintf("%s_%d", point, round)), point)
-			if err == nil && deaths == 0 {
-				err = errors.New("no split gets there")
-			}
-			if err != nil {
-				return fmt.Errorf("split that dies at %s: %w", point, err)
-			}
-			fmt.Fprintf(out, "%-28s %d deaths, %4.1f s, %d operations are linearizable\n", point, deaths, time.Since(began).Seconds(), done)
-		}
-	}
-	return nil
+	return atEachPoint(splitPoints, rounds, out, func(name, point string) (int, error) { return c.breakSplit(ctx, name, point) })
 }
 
-func (c *cluster) breakSplit(ctx context.Context, name, point string) (deaths int, operations int64, err error) {
+func (c *cluster) breakSplit(ctx context.Context, name, point string) (deaths int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, splitTime)
 	defer cancel()
 	cl, table, err := c.openTable(ctx, name, 2)
 	if err != nil {
-		return 0, 0, err
+		return 0, err
 	}
 	defer func() { err = errors.Join(err, cl.Close()) }()
 	for i := range splitRows {
 		if err := testenv.Retry(ctx, splitTime, func(ctx context.Context) error { return table.Set(ctx, loadRow(i), rowSort, loadRow(i)) }); err != nil {
-			return 0, 0, err
+			return 0, err
 		}
 	}
 	var plan admin.SplitPlan
@@ -112,7 +99,7 @@ func (c *cluster) breakSplit(ctx context.Context, name, point string) (deaths in
 		plan, err = c.admin.PlanSplit(ctx, name, 4)
 		return err
 	}); err != nil {
-		return 0, 0, err
+		return 0, err
 	}
 
 	load := newLoad(table)
@@ -123,7 +110,7 @@ func (c *cluster) breakSplit(ctx context.Context, name, point string) (deaths in
 	stop()
 	work.Wait()
 	if err != nil {
-		return deaths, 0, err
+		return deaths, err
 	}
 	problems := load.finish(ctx)
 	compared, unequal, err := c.compareReplicas(ctx, plan.TableID, 3)
@@ -134,7 +121,7 @@ func (c *cluster) breakSplit(ctx context.Context, name, point string) (deaths in
 		err = errors.Join(err, errors.New(strings.Join(problems, "; ")))
 	}
 	err = errors.Join(err, checkSplitRows(ctx, table))
-	return deaths, load.counts.read().Done, errors.Join(err, cl.DropTable(ctx, name, client.DropOptions{KeepData: time.Second}))
+	return deaths, errors.Join(err, cl.DropTable(ctx, name, client.DropOptions{KeepData: time.Second}))
 }
 
 // outliveSplit runs a split, and starts the nodes that die.
@@ -143,13 +130,8 @@ func (c *cluster) outliveSplit(ctx context.Context, name, point string) (deaths 
 		return 0, err
 	}
 	for {
-		for _, n := range c.nodes {
-			if !n.Alive() {
-				deaths++
-				if err := n.Start(); err != nil {
-					return deaths, err
-				}
-			}
+		if err := c.revive(&deaths); err != nil {
+			return deaths, err
 		}
 		asking, cancel := context.WithTimeout(ctx, lookTime)
 		j, err := c.admin.CreateJob(asking, name, admin.SplitKind, admin.SplitSpec{Table: name, Partitions: 4}) // or the one with this id

@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -148,9 +149,7 @@ func (s *Session) help(args []string) error {
 		examples.WriteString("  " + example + "\n")
 	}
 	text := command.Long
-	if text == "" {
-		text = command.Short + "."
-	}
+	text = cmp.Or(text, command.Short+".")
 	_, err := fmt.Fprintf(s.Out.Out, "%s %s\n\n%s\n\n%s\n%s", command.Name, command.Args, text, command.newFlags().FlagUsages(), examples.String())
 	return err
 }

@@ -115,9 +115,7 @@ func (o Options) resolve() (resolved, error) {
 	r.CallTimeout = cmp.Or(r.CallTimeout, defaultCallTimeout)
 	r.RetryFor = cmp.Or(r.RetryFor, defaultRetryFor)
 	r.staleAfter = cmp.Or(r.staleAfter, defaultStaleAfter)
-	if r.Logger == nil {
-		r.Logger = slog.New(slog.DiscardHandler)
-	}
+	r.Logger = cmp.Or(r.Logger, slog.New(slog.DiscardHandler))
 	return r, errors.Join(addressErr, r.Kerberos.check(secured, r.client.KerberosServicePrincipleName), r.fileDefaults(conf),
 		r.readProtection(conf), r.check())
 }

@@ -54,12 +54,8 @@ type server struct {
 
 // Start starts a cluster with no tables. The caller must call [Cluster.Close] when done.
 func Start(opts Options) (*Cluster, error) {
-	if opts.Metas == 0 {
-		opts.Metas = 1
-	}
-	if opts.Nodes == 0 {
-		opts.Nodes = 3
-	}
+	opts.Metas = cmp.Or(opts.Metas, 1)
+	opts.Nodes = cmp.Or(opts.Nodes, 3)
 	if opts.Listen == nil {
 		opts.Listen = func(addr string) (net.Listener, error) { return net.Listen("tcp", cmp.Or(addr, "127.0.0.1:0")) }
 	}

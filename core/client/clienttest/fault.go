@@ -1,6 +1,7 @@
 package clienttest
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/rpc"
@@ -91,9 +92,7 @@ func (s *server) act(conn *rpc.Conn, req *wire.Request, a Action) {
 	if !a.Skip {
 		code, result = s.handle(req)
 	}
-	if code == "" {
-		code = wire.ErrOK
-	}
+	code = cmp.Or(code, wire.ErrOK)
 	switch {
 	case a.Garble:
 		conn.Reply(req, wire.ErrOK, garbage{})

@@ -1,6 +1,7 @@
 package clienttest
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -140,9 +141,7 @@ func (c *Cluster) recallApp(args *wire.RecallAppRequest) wire.Message {
 		return &wire.RecallAppResponse{Err: wire.ErrAppNotExist}
 	}
 	name := args.NewAppName
-	if name == "" {
-		name = t.name
-	}
+	name = cmp.Or(name, t.name)
 	if t.status == wire.AppStatusAvailable || c.find(name) != nil {
 		return &wire.RecallAppResponse{Err: wire.ErrAppExist}
 	}

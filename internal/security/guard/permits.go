@@ -80,9 +80,7 @@ var (
 // may checks a role on a table's name, which need not exist. A table's allowed users replace its
 // grants of read and write.
 func (q *request) may(role access.Role, table string) error {
-	if q.table == "" {
-		q.table = table
-	}
+	q.table = cmp.Or(q.table, table)
 	users := q.state.snapshot.Tables[q.state.tableIDs[table]].AllowedUsers
 	switch {
 	case len(users) > 0 && role != access.Backup:

@@ -77,9 +77,7 @@ func collect(section reflect.Value, prefix string, fields *[]Field) {
 
 func newField(key string, value reflect.Value, tag reflect.StructTag) Field {
 	flag := tag.Get("flag")
-	if flag == "" {
-		flag = key
-	}
+	flag = cmp.Or(flag, key)
 	desc, reloadable := tag.Get("desc"), tag.Get("reload") != ""
 	if reloadable {
 		desc += " Reloaded on SIGHUP."

@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -21,9 +22,7 @@ func Schedules(list func() []job.Schedule) prometheus.Collector {
 		collect: func(ch chan<- prometheus.Metric) {
 			for _, s := range list() {
 				since, paused := s.GoodUnix, 0
-				if since == 0 {
-					since = s.MadeUnix
-				}
+				since = cmp.Or(since, s.MadeUnix)
 				if s.Paused != "" {
 					paused = 1
 				}

@@ -27,6 +27,13 @@ type Cluster interface {
 	Close() error
 }
 
+// OnCluster returns the RunE of a command whose whole body needs a cluster.
+func (a *App) OnCluster(body func(ctx context.Context, c Cluster, args []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		return a.WithCluster(cmd, func(ctx context.Context, c Cluster) error { return body(ctx, c, args) })
+	}
+}
+
 // WithCluster runs a command's body with a connection that is closed behind it.
 func (a *App) WithCluster(cmd *cobra.Command, body func(ctx context.Context, c Cluster) error) error {
 	c, err := a.Connect(a.Client)

@@ -284,40 +284,38 @@ new backup.`,
 		Example: "  pegasus archive stop users",
 	}
 	dryRun := app.DryRunFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-			list, err := app.Archives(ctx, c, args[0])
-			if err == nil && (len(list) == 0 || args[0] == "") { // an archive can outlive its table
-				_, err = app.FindTable(ctx, c, args[0])
+	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
+		list, err := app.Archives(ctx, c, args[0])
+		if err == nil && (len(list) == 0 || args[0] == "") { // an archive can outlive its table
+			_, err = app.FindTable(ctx, c, args[0])
+		}
+		if err != nil {
+			return err
+		}
+		list = slices.DeleteFunc(list, func(s admin.Stream) bool { return to != "" && s.Name != archive.StreamPrefix+to })
+		if len(list) == 0 {
+			return app.Preconditionf("table %s has no such archive: see pegasus archive status", args[0])
+		}
+		behind, err := a.AwaitFlushed(ctx, c, list)
+		if len(behind) == 0 && err != nil {
+			return err
+		}
+		if len(behind) > 0 && !force {
+			return app.Preconditionf("the archive of table %s was not stopped, because it may lack the latest writes: %v. "+
+				"Fix that and run this again, or add --force to discard the unarchived log", args[0], err)
+		}
+		slices.SortFunc(list, func(x, y admin.Stream) int { return strings.Compare(x.Name, y.Name) })
+		for _, s := range slices.CompactFunc(list, func(x, y admin.Stream) bool { return x.Name == y.Name }) {
+			what := fmt.Sprintf("stop archiving table %s to %s", s.Table, app.ArchiveFolder(&s))
+			if reached, lost := behind[s.Name]; lost {
+				what += ", and discard its unarchived log: " + lostWrites(reached) + " cannot be restored from it"
 			}
-			if err != nil {
+			if err := a.Change(*dryRun, what, func() error { return c.RemoveStream(ctx, s.Table, s.Name) }); err != nil {
 				return err
 			}
-			list = slices.DeleteFunc(list, func(s admin.Stream) bool { return to != "" && s.Name != archive.StreamPrefix+to })
-			if len(list) == 0 {
-				return app.Preconditionf("table %s has no such archive: see pegasus archive status", args[0])
-			}
-			behind, err := a.AwaitFlushed(ctx, c, list)
-			if len(behind) == 0 && err != nil {
-				return err
-			}
-			if len(behind) > 0 && !force {
-				return app.Preconditionf("the archive of table %s was not stopped, because it may lack the latest writes: %v. "+
-					"Fix that and run this again, or add --force to discard the unarchived log", args[0], err)
-			}
-			slices.SortFunc(list, func(x, y admin.Stream) int { return strings.Compare(x.Name, y.Name) })
-			for _, s := range slices.CompactFunc(list, func(x, y admin.Stream) bool { return x.Name == y.Name }) {
-				what := fmt.Sprintf("stop archiving table %s to %s", s.Table, app.ArchiveFolder(&s))
-				if reached, lost := behind[s.Name]; lost {
-					what += ", and discard its unarchived log: " + lostWrites(reached) + " cannot be restored from it"
-				}
-				if err := a.Change(*dryRun, what, func() error { return c.RemoveStream(ctx, s.Table, s.Name) }); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-	}
+		}
+		return nil
+	})
 	cmd.Flags().StringVar(&to, "to", "", "stop only the archive in the folder at `URL`")
 	cmd.Flags().BoolVar(&force, "force", false, "stop even if the latest writes cannot be archived, and discard their log")
 	return cmd

@@ -224,21 +224,19 @@ func newScheduleLsCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "ls", Aliases: []string{"list"}, Short: "List backup schedules", Args: cobra.NoArgs,
 		Example: "  pegasus backup schedule ls",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-				all, err := c.Schedules(ctx)
-				if err != nil {
-					return err
+		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+			all, err := c.Schedules(ctx)
+			if err != nil {
+				return err
+			}
+			list := scheduleList{}
+			for _, s := range all {
+				if s.Kind == create.Kind || s.Kind == restore.RehearsalKind {
+					list = append(list, s)
 				}
-				list := scheduleList{}
-				for _, s := range all {
-					if s.Kind == create.Kind || s.Kind == restore.RehearsalKind {
-						list = append(list, s)
-					}
-				}
-				return a.Out.Print(list)
-			})
-		},
+			}
+			return a.Out.Print(list)
+		}),
 	}
 }
 

@@ -74,14 +74,12 @@ The control plane balances by itself once an imbalance has lasted for balance.su
 		Args:    cobra.NoArgs,
 	}
 	dryRun := app.DryRunFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-			b, err := c.Balance(ctx, *dryRun)
-			if err != nil {
-				return err
-			}
-			return a.Out.Print(balanceView{b, *dryRun})
-		})
-	}
+	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+		b, err := c.Balance(ctx, *dryRun)
+		if err != nil {
+			return err
+		}
+		return a.Out.Print(balanceView{b, *dryRun})
+	})
 	return cmd
 }

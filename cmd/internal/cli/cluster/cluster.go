@@ -55,15 +55,13 @@ func newClusterInfoCmd(a *app.App) *cobra.Command {
 		Short:   "Show the cluster's name, ID and control plane members",
 		Example: "  pegasus cluster info",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-				info, err := c.Info(ctx)
-				if err != nil {
-					return err
-				}
-				return a.Out.Print(infoView{info})
-			})
-		},
+		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+			info, err := c.Info(ctx)
+			if err != nil {
+				return err
+			}
+			return a.Out.Print(infoView{info})
+		}),
 	}
 }
 
@@ -113,22 +111,20 @@ replicas up and caught up. Exits with status 10 if not. With --wait, the check i
 cluster is healthy or the time is over.`,
 		Example: "  pegasus cluster health\n  pegasus cluster health --wait 30s",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-				survey, err := surveyUntil(ctx, a, c, wait, func(s *admin.Survey) bool { return s.Health().Healthy })
-				if err != nil {
-					return err
-				}
-				health := survey.Health()
-				if err := a.Out.Print(healthView{health}); err != nil {
-					return err
-				}
-				if !health.Healthy {
-					return app.ErrUnhealthy
-				}
-				return nil
-			})
-		},
+		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+			survey, err := surveyUntil(ctx, a, c, wait, func(s *admin.Survey) bool { return s.Health().Healthy })
+			if err != nil {
+				return err
+			}
+			health := survey.Health()
+			if err := a.Out.Print(healthView{health}); err != nil {
+				return err
+			}
+			if !health.Healthy {
+				return app.ErrUnhealthy
+			}
+			return nil
+		}),
 	}
 	cmd.Flags().DurationVar(&wait, "wait", 0, "wait up to this long for the cluster to become healthy")
 	return cmd

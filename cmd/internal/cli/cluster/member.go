@@ -43,15 +43,13 @@ func newMemberLsCmd(a *app.App) *cobra.Command {
 		Short:   "List the members of the control plane's raft group",
 		Example: "  pegasus cluster member ls",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-				info, err := c.Info(ctx)
-				if err != nil {
-					return err
-				}
-				return a.Out.Print(memberList(info.Metas))
-			})
-		},
+		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+			info, err := c.Info(ctx)
+			if err != nil {
+				return err
+			}
+			return a.Out.Print(memberList(info.Metas))
+		}),
 	}
 }
 

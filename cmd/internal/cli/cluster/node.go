@@ -81,15 +81,13 @@ func newNodeLsCmd(a *app.App) *cobra.Command {
 		Short:      "List nodes",
 		Example:    "  pegasus node ls -o json",
 		Args:       cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-				nodes, err := c.Nodes(ctx)
-				if err != nil {
-					return err
-				}
-				return a.Out.Print(append(nodeList{}, nodes...))
-			})
-		},
+		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+			nodes, err := c.Nodes(ctx)
+			if err != nil {
+				return err
+			}
+			return a.Out.Print(append(nodeList{}, nodes...))
+		}),
 	}
 }
 
@@ -123,19 +121,17 @@ func findNode(ctx context.Context, c app.Cluster, text string) (admin.Node, erro
 func nodeVerb(a *app.App, cmd *cobra.Command, what func(ctx context.Context, c app.Cluster, n admin.Node) (string, error), do func(ctx context.Context, c app.Cluster, n admin.Node) error) *cobra.Command {
 	cmd.Args = cobra.ExactArgs(1)
 	dryRun := app.DryRunFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-			n, err := findNode(ctx, c, args[0])
-			if err != nil {
-				return err
-			}
-			text, err := what(ctx, c, n)
-			if err != nil {
-				return err
-			}
-			return a.Change(*dryRun, text, func() error { return do(ctx, c, n) })
-		})
-	}
+	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
+		n, err := findNode(ctx, c, args[0])
+		if err != nil {
+			return err
+		}
+		text, err := what(ctx, c, n)
+		if err != nil {
+			return err
+		}
+		return a.Change(*dryRun, text, func() error { return do(ctx, c, n) })
+	})
 	return cmd
 }
 

@@ -92,15 +92,13 @@ func newPartitionLsCmd(a *app.App) *cobra.Command {
 		Short:   "List partitions, optionally only those that are down or lagging",
 		Example: "  pegasus partition ls users\n  pegasus partition ls --down        # no leader, or missing replicas\n  pegasus partition ls --slow        # a replica lags",
 		Args:    cobra.MaximumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-				partitions, err := c.Partitions(ctx, strings.Join(args, ""))
-				if err != nil {
-					return err
-				}
-				return a.Out.Print(viewsOf(partitions, down, slow))
-			})
-		},
+		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
+			partitions, err := c.Partitions(ctx, strings.Join(args, ""))
+			if err != nil {
+				return err
+			}
+			return a.Out.Print(viewsOf(partitions, down, slow))
+		}),
 	}
 	cmd.Flags().BoolVar(&down, "down", false, "only partitions that are unavailable or lack replicas")
 	cmd.Flags().BoolVar(&slow, "slow", false, "only partitions with a lagging replica")

@@ -114,22 +114,20 @@ local-only or unprotected. Exits with status 10 unless all tables are protected.
 docs/guides/console.md.`,
 		Example: "  pegasus cluster protection\n  pegasus cluster protection -o json",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-				p, err := a.AwaitProtection(ctx, c, func(string) bool { return true })
-				if errors.Is(err, admin.ErrNoLeader) {
-					return fmt.Errorf("%w\nIf a majority of its members is down, see docs/runbooks/quorum-lost.md", err)
-				} else if err != nil {
-					return err
-				}
-				if err := a.Out.Print(protectionView{p}); err != nil {
-					return err
-				}
-				if slices.ContainsFunc(p.Tables, func(t admin.TableProtection) bool { return t.Status != admin.Protected }) {
-					return app.ErrUnhealthy
-				}
-				return nil
-			})
-		},
+		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+			p, err := a.AwaitProtection(ctx, c, func(string) bool { return true })
+			if errors.Is(err, admin.ErrNoLeader) {
+				return fmt.Errorf("%w\nIf a majority of its members is down, see docs/runbooks/quorum-lost.md", err)
+			} else if err != nil {
+				return err
+			}
+			if err := a.Out.Print(protectionView{p}); err != nil {
+				return err
+			}
+			if slices.ContainsFunc(p.Tables, func(t admin.TableProtection) bool { return t.Status != admin.Protected }) {
+				return app.ErrUnhealthy
+			}
+			return nil
+		}),
 	}
 }

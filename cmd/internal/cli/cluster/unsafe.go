@@ -171,28 +171,26 @@ nodes starts alone, and the others join it automatically.`,
 		Args:    cobra.NoArgs,
 	}
 	dryRun, yes = app.DryRunFlag(cmd), app.YesFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-			plan, err := c.RebuildPlan(ctx)
-			if err != nil {
-				return err
-			}
-			if *dryRun {
-				return a.Out.Print(rebuildView{plan})
-			}
-			if err := (rebuildView{plan}).Table().Write(a.Stderr); err != nil {
-				return err
-			}
-			if plan.Refused != "" {
-				return app.Preconditionf("%s: nothing was changed", plan.Refused)
-			}
-			question := fmt.Sprintf("rebuild the control plane at node %d (%s), with %d tables and %d nodes; jobs, schedules, links and all other tables are LOST", plan.Node, plan.Addr, len(plan.Tables), len(plan.Nodes))
-			if err := a.Confirm(ctx, *yes, question, "rebuild"); err != nil {
-				return err
-			}
-			return a.Change(false, fmt.Sprintf("rebuild the control plane at node %d: the other members will join it shortly", plan.Node),
-				func() error { return c.RebuildMeta(ctx, plan) })
-		})
-	}
+	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+		plan, err := c.RebuildPlan(ctx)
+		if err != nil {
+			return err
+		}
+		if *dryRun {
+			return a.Out.Print(rebuildView{plan})
+		}
+		if err := (rebuildView{plan}).Table().Write(a.Stderr); err != nil {
+			return err
+		}
+		if plan.Refused != "" {
+			return app.Preconditionf("%s: nothing was changed", plan.Refused)
+		}
+		question := fmt.Sprintf("rebuild the control plane at node %d (%s), with %d tables and %d nodes; jobs, schedules, links and all other tables are LOST", plan.Node, plan.Addr, len(plan.Tables), len(plan.Nodes))
+		if err := a.Confirm(ctx, *yes, question, "rebuild"); err != nil {
+			return err
+		}
+		return a.Change(false, fmt.Sprintf("rebuild the control plane at node %d: the other members will join it shortly", plan.Node),
+			func() error { return c.RebuildMeta(ctx, plan) })
+	})
 	return cmd
 }

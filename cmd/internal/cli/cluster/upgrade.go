@@ -61,15 +61,13 @@ ready when it can be finalized. It is finalizing until all nodes have stored the
 then stays finalized.`,
 		Example: "  pegasus cluster upgrade status",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-				status, err := c.Upgrade(ctx)
-				if err != nil {
-					return err
-				}
-				return a.Out.Print(upgradeView{status})
-			})
-		},
+		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+			status, err := c.Upgrade(ctx)
+			if err != nil {
+				return err
+			}
+			return a.Out.Print(upgradeView{status})
+		}),
 	}
 }
 

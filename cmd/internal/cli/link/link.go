@@ -470,19 +470,17 @@ stopped, the command asks first, and consumers must discard the rows that the sn
 	}
 	dryRun, yes := app.DryRunFlag(cmd), app.YesFlag(cmd)
 	cmd.Flags().StringVar(&why, "why", "", "reason, shown in the log")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-			k, err := findLink(ctx, c, args[0])
-			switch {
-			case err != nil:
-				return err
-			case k.Feed:
-				return resyncFeed(ctx, a, c, args[0], why, *dryRun, *yes)
-			}
-			what := "resync link " + args[0] + ", which can delete rows here that its source has deleted (" + savedHint(k.Table) + ")"
-			return a.Change(*dryRun, what, func() error { return c.SeedLink(ctx, args[0], operator(), why) })
-		})
-	}
+	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
+		k, err := findLink(ctx, c, args[0])
+		switch {
+		case err != nil:
+			return err
+		case k.Feed:
+			return resyncFeed(ctx, a, c, args[0], why, *dryRun, *yes)
+		}
+		what := "resync link " + args[0] + ", which can delete rows here that its source has deleted (" + savedHint(k.Table) + ")"
+		return a.Change(*dryRun, what, func() error { return c.SeedLink(ctx, args[0], operator(), why) })
+	})
 	return cmd
 }
 
@@ -532,20 +530,18 @@ those rows.`,
 		Args:    cobra.ExactArgs(1),
 	}
 	dryRun, yes = app.DryRunFlag(cmd), app.YesFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-			table, err := app.FindTable(ctx, c, args[0])
-			if err != nil {
+	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
+		table, err := app.FindTable(ctx, c, args[0])
+		if err != nil {
+			return err
+		}
+		return a.Change(*dryRun, "unlink table "+table.Name, func() error {
+			if err := a.Confirm(ctx, *yes, "discard the tombstones of table "+table.Name+"; linking it again can resurrect deleted rows", table.Name); err != nil {
 				return err
 			}
-			return a.Change(*dryRun, "unlink table "+table.Name, func() error {
-				if err := a.Confirm(ctx, *yes, "discard the tombstones of table "+table.Name+"; linking it again can resurrect deleted rows", table.Name); err != nil {
-					return err
-				}
-				return c.UnlinkTable(ctx, table.Name)
-			})
+			return c.UnlinkTable(ctx, table.Name)
 		})
-	}
+	})
 	return cmd
 }
 
@@ -561,15 +557,13 @@ indistinguishable from those of the new one.`,
 		Args:    cobra.ExactArgs(1),
 	}
 	dryRun, yes = app.DryRunFlag(cmd), app.YesFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-			return a.Change(*dryRun, "forget cluster "+args[0], func() error {
-				if err := a.Confirm(ctx, *yes, "release the id of cluster "+args[0]+" for reuse by another cluster", args[0]); err != nil {
-					return err
-				}
-				return c.ForgetRemote(ctx, args[0])
-			})
+	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
+		return a.Change(*dryRun, "forget cluster "+args[0], func() error {
+			if err := a.Confirm(ctx, *yes, "release the id of cluster "+args[0]+" for reuse by another cluster", args[0]); err != nil {
+				return err
+			}
+			return c.ForgetRemote(ctx, args[0])
 		})
-	}
+	})
 	return cmd
 }

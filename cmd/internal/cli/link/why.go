@@ -67,23 +67,21 @@ It queries both clusters, if they are reachable, and Kafka from this machine. Ex
 if the link is blocked.`,
 		Example: "  pegasus link why users-to-rome",
 		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-				v, err := why(ctx, a, c, args[0])
-				if err != nil {
-					return err
+		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
+			v, err := why(ctx, a, c, args[0])
+			if err != nil {
+				return err
+			}
+			if err := a.Out.Print(v); err != nil {
+				return err
+			}
+			for i := range v {
+				if v[i].Stage != "" {
+					return app.ErrUnhealthy
 				}
-				if err := a.Out.Print(v); err != nil {
-					return err
-				}
-				for i := range v {
-					if v[i].Stage != "" {
-						return app.ErrUnhealthy
-					}
-				}
-				return nil
-			})
-		},
+			}
+			return nil
+		}),
 	}
 }
 

@@ -37,14 +37,12 @@ func newWhoAmICmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "whoami", Short: "Show who the cluster takes you for, and your roles", Args: cobra.NoArgs,
 		Example: "  pegasus security whoami --context east",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-				caller, err := c.WhoAmI(ctx)
-				if err != nil {
-					return err
-				}
-				return a.Out.Print(whoAmI(caller))
-			})
-		},
+		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+			caller, err := c.WhoAmI(ctx)
+			if err != nil {
+				return err
+			}
+			return a.Out.Print(whoAmI(caller))
+		}),
 	}
 }

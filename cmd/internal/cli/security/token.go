@@ -158,19 +158,17 @@ func newTokenListCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "ls", Short: "List tokens, without their secrets", Args: cobra.NoArgs,
 		Example: "  pegasus security token ls",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-				policy, err := c.Policy(ctx)
-				if err != nil {
-					return err
-				}
-				list := tokenList{}
-				for _, t := range policy.Tokens {
-					list = append(list, rowOf(t))
-				}
-				return a.Out.Print(list)
-			})
-		},
+		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+			policy, err := c.Policy(ctx)
+			if err != nil {
+				return err
+			}
+			list := tokenList{}
+			for _, t := range policy.Tokens {
+				list = append(list, rowOf(t))
+			}
+			return a.Out.Print(list)
+		}),
 	}
 }
 

@@ -37,25 +37,23 @@ func newEnvGetCmd(a *app.App) *cobra.Command {
 		Short:   "Print all or some settings of a table",
 		Example: "  pegasus table env get users\n  pegasus table env get users default_ttl",
 		Args:    cobra.MinimumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-				table, err := app.FindTable(ctx, c, args[0])
-				if err != nil {
-					return err
+		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
+			table, err := app.FindTable(ctx, c, args[0])
+			if err != nil {
+				return err
+			}
+			found := envList{}
+			maps.Copy(found, table.Envs)
+			for _, name := range args[1:] {
+				if _, set := table.Envs[name]; !set {
+					return fmt.Errorf("%s is not set on table %s", name, table.Name)
 				}
-				found := envList{}
-				maps.Copy(found, table.Envs)
-				for _, name := range args[1:] {
-					if _, set := table.Envs[name]; !set {
-						return fmt.Errorf("%s is not set on table %s", name, table.Name)
-					}
-				}
-				if len(args) > 1 {
-					maps.DeleteFunc(found, func(name, _ string) bool { return !slices.Contains(args[1:], name) })
-				}
-				return a.Out.Print(found)
-			})
-		},
+			}
+			if len(args) > 1 {
+				maps.DeleteFunc(found, func(name, _ string) bool { return !slices.Contains(args[1:], name) })
+			}
+			return a.Out.Print(found)
+		}),
 	}
 }
 
@@ -94,15 +92,13 @@ func newEnvUnsetCmd(a *app.App) *cobra.Command {
 		Args:    cobra.MinimumNArgs(2),
 	}
 	dryRun := app.DryRunFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-			table, err := app.FindTable(ctx, c, args[0])
-			if err != nil {
-				return err
-			}
-			what := fmt.Sprintf("unset %s on table %s", strings.Join(args[1:], " "), table.Name)
-			return a.Change(*dryRun, what, func() error { return c.UnsetEnvs(ctx, table.Name, args[1:]) })
-		})
-	}
+	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
+		table, err := app.FindTable(ctx, c, args[0])
+		if err != nil {
+			return err
+		}
+		what := fmt.Sprintf("unset %s on table %s", strings.Join(args[1:], " "), table.Name)
+		return a.Change(*dryRun, what, func() error { return c.UnsetEnvs(ctx, table.Name, args[1:]) })
+	})
 	return cmd
 }

@@ -2,6 +2,7 @@
 package table
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -59,15 +60,13 @@ func newTableLsCmd(a *app.App) *cobra.Command {
 		Short:   "List tables",
 		Example: "  pegasus table ls\n  pegasus table ls --all -o json      # including dropped tables that can be recalled",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-				tables, err := c.Tables(ctx, all)
-				if err != nil {
-					return err
-				}
-				return a.Out.Print(append(tableList{}, tables...))
-			})
-		},
+		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+			tables, err := c.Tables(ctx, all)
+			if err != nil {
+				return err
+			}
+			return a.Out.Print(append(tableList{}, tables...))
+		}),
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "include dropped tables whose data is still retained")
 	return cmd
@@ -218,19 +217,17 @@ func newTableDescribeCmd(a *app.App) *cobra.Command {
 		Short:   "Show a table's settings, size and partition health",
 		Example: "  pegasus table describe users",
 		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-				table, err := app.FindTable(ctx, c, args[0])
-				if err != nil {
-					return err
-				}
-				partitions, err := c.Partitions(ctx, table.Name)
-				if err != nil {
-					return err
-				}
-				return a.Out.Print(describe(table, partitions))
-			})
-		},
+		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
+			table, err := app.FindTable(ctx, c, args[0])
+			if err != nil {
+				return err
+			}
+			partitions, err := c.Partitions(ctx, table.Name)
+			if err != nil {
+				return err
+			}
+			return a.Out.Print(describe(table, partitions))
+		}),
 	}
 }
 
@@ -254,31 +251,29 @@ func newTableDropCmd(a *app.App) *cobra.Command {
 	}
 	dryRun, yes := app.DryRunFlag(cmd), app.YesFlag(cmd)
 	cmd.Flags().DurationVar(&hold, "hold", 0, "how long to retain the data before deleting it; 0s = meta.drop_hold")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-			table, err := findUnlinked(ctx, c, args[0])
-			if err != nil {
+	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
+		table, err := findUnlinked(ctx, c, args[0])
+		if err != nil {
+			return err
+		}
+		info, err := c.Info(ctx)
+		if err != nil {
+			return err
+		}
+		what := fmt.Sprintf("drop table %s (id %d, %d partitions) of cluster %s", table.Name, table.ID, table.Partitions, info.Name)
+		if !*dryRun {
+			if err := a.Confirm(ctx, *yes, what, table.Name); err != nil {
 				return err
 			}
-			info, err := c.Info(ctx)
-			if err != nil {
+		}
+		return a.Change(*dryRun, what, func() error {
+			if err := c.DropTable(ctx, table.Name, hold); err != nil {
 				return err
 			}
-			what := fmt.Sprintf("drop table %s (id %d, %d partitions) of cluster %s", table.Name, table.ID, table.Partitions, info.Name)
-			if !*dryRun {
-				if err := a.Confirm(ctx, *yes, what, table.Name); err != nil {
-					return err
-				}
-			}
-			return a.Change(*dryRun, what, func() error {
-				if err := c.DropTable(ctx, table.Name, hold); err != nil {
-					return err
-				}
-				a.AwaitDrained(ctx, c, table.ID)
-				return nil
-			})
+			a.AwaitDrained(ctx, c, table.ID)
+			return nil
 		})
-	}
+	})
 	return cmd
 }
 
@@ -295,22 +290,18 @@ made after the recall.`,
 	}
 	dryRun := app.DryRunFlag(cmd)
 	cmd.Flags().StringVar(&as, "as", "", "new name of the table (default: its old name)")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-			dropped, err := findDropped(ctx, c, args[0])
-			if err != nil {
-				return err
-			}
-			name := as
-			if name == "" {
-				name = dropped.Name
-			}
-			return a.Change(*dryRun, fmt.Sprintf("recall table %d as %s", dropped.ID, name), func() error {
-				_, err := c.RecallTable(ctx, dropped.ID, as)
-				return err
-			})
+	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
+		dropped, err := findDropped(ctx, c, args[0])
+		if err != nil {
+			return err
+		}
+		name := as
+		name = cmp.Or(name, dropped.Name)
+		return a.Change(*dryRun, fmt.Sprintf("recall table %d as %s", dropped.ID, name), func() error {
+			_, err := c.RecallTable(ctx, dropped.ID, as)
+			return err
 		})
-	}
+	})
 	return cmd
 }
 
@@ -379,23 +370,21 @@ To move running clients to another table, use pegasus table swap.`,
 		Args:    cobra.ExactArgs(2),
 	}
 	dryRun := app.DryRunFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-			if _, err := findUnlinked(ctx, c, args[0]); err != nil {
+	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
+		if _, err := findUnlinked(ctx, c, args[0]); err != nil {
+			return err
+		}
+		if err := a.NameIsFree(ctx, c, args[1]); err != nil {
+			return err
+		}
+		return a.Change(*dryRun, fmt.Sprintf("rename table %s to %s", args[0], args[1]), func() error {
+			if err := c.RenameTable(ctx, args[0], args[1]); err != nil {
 				return err
 			}
-			if err := a.NameIsFree(ctx, c, args[1]); err != nil {
-				return err
-			}
-			return a.Change(*dryRun, fmt.Sprintf("rename table %s to %s", args[0], args[1]), func() error {
-				if err := c.RenameTable(ctx, args[0], args[1]); err != nil {
-					return err
-				}
-				a.NoteArchives(ctx, c, args[1])
-				return nil
-			})
+			a.NoteArchives(ctx, c, args[1])
+			return nil
 		})
-	}
+	})
 	return cmd
 }
 
