@@ -23,6 +23,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // StreamPrefix begins the name of every stream whose sink is an archive. The folder's address follows.
@@ -331,12 +332,7 @@ func (s *sink) Err() (since time.Time, err error) {
 	return s.t.since, s.t.err
 }
 
-func (a *Archive) notify() {
-	select {
-	case a.wake <- struct{}{}:
-	default:
-	}
-}
+func (a *Archive) notify() { wake.Signal(a.wake) }
 
 // Run writes segments until ctx ends. What is not written by then is given back.
 func (a *Archive) Run(ctx context.Context) error {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/wire"
@@ -122,12 +123,7 @@ func (c *Client) awaitTable(ctx context.Context, name string, made time.Time) (*
 
 // led reports whether every partition has a leader.
 func (t *Table) led() bool {
-	for _, n := range t.router.current.Load().leaders {
-		if n == nil {
-			return false
-		}
-	}
-	return true
+	return !slices.Contains(t.router.current.Load().leaders, nil)
 }
 
 // DropOptions configures [Client.DropTable].

@@ -319,8 +319,7 @@ func (c *cursor) each(ctx context.Context, take func([]Row) error) error {
 	defer c.release()
 	for !c.done {
 		rows, err := c.next(ctx)
-		var split *splitError
-		if errors.As(err, &split) {
+		if split, ok := errors.AsType[*splitError](err); ok {
 			return c.eachChild(ctx, split, take)
 		}
 		if err != nil {

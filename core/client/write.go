@@ -113,8 +113,7 @@ func (t *Table) Incr(ctx context.Context, hashKey, sortKey []byte, delta int64, 
 		return 0, err
 	}
 	err = t.status(q, resp.Error)
-	var refused *Error
-	if errors.As(err, &refused) && refused.Code == codeInvalidArgument {
+	if refused, ok := errors.AsType[*Error](err); ok && refused.Code == codeInvalidArgument {
 		refused.Hint = "the value is not an integer, or the sum does not fit into 64 bits"
 	}
 	if err != nil {

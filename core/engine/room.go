@@ -3,6 +3,8 @@ package engine
 import (
 	"fmt"
 	"sync"
+
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // Commits stall when maxMemTables memtables' worth of batches is unflushed, or when level 0 has
@@ -80,10 +82,7 @@ func (e *Engine) await(done <-chan struct{}, what string) error {
 // signalRoom wakes a commit that waits for a flush or compaction. It must not block: Pebble's mutex is held.
 func (e *Engine) signalRoom() {
 	e.events.Add(1)
-	select {
-	case e.room <- struct{}{}:
-	default:
-	}
+	wake.Signal(e.room)
 }
 
 // gate limits commits during a checkpoint to the capacity of the new memtable, so that none of them

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble"
+
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // SharedOptions are per node. The zero value is small and usable.
@@ -145,10 +147,7 @@ func (s *Shared) account(by int64) {
 	if s.unflushedBytes.Add(by) <= s.opts.MemTableBudgetBytes || by <= 0 {
 		return
 	}
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	wake.Signal(s.wake)
 }
 
 // UnflushedBytes estimates the bytes in the memtables of all engines.

@@ -93,12 +93,7 @@ func (f *Filter) TakesKey(key []byte) bool {
 	if err != nil {
 		return false
 	}
-	for _, p := range f.Prefixes {
-		if bytes.HasPrefix(hashKey, p) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(f.Prefixes, func(p []byte) bool { return bytes.HasPrefix(hashKey, p) })
 }
 
 func (f *Filter) check() error {

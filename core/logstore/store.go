@@ -15,6 +15,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/storage/dirsync"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // Outcomes that a caller branches on.
@@ -301,9 +302,4 @@ func (s *Store) stopped(err error) {
 }
 
 // signal wakes Run.
-func (s *Store) signal() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
+func (s *Store) signal() { wake.Signal(s.wake) }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // After another cluster has taken a table over, this one answers routing queries with that
@@ -45,10 +46,7 @@ func (s *Service) awaitElsewhere(reply func()) {
 		return
 	}
 	s.farWaiters = append(s.farWaiters, reply)
-	select {
-	case s.farWake <- struct{}{}:
-	default:
-	}
+	wake.Signal(s.farWake)
 }
 
 // farTable is a table that another cluster serves, or is about to.

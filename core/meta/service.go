@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // MetaMember is one member of the control plane, as configured.
@@ -212,18 +213,11 @@ func (s *Service) Run(ctx context.Context) error {
 }
 
 func (s *Service) runSteps(ctx context.Context) error {
-	tick := time.NewTicker(stepInterval)
-	defer tick.Stop()
-	for {
-		s.Step(s.opts.Now())
-		select {
-		case <-ctx.Done():
-			s.shutdown()
-			return nil
-		case <-tick.C:
-		case <-s.wake:
-		}
-	}
+	step := func() { s.Step(s.opts.Now()) }
+	step()
+	wake.Every(ctx, stepInterval, s.wake, step)
+	s.shutdown()
+	return nil
 }
 
 // shutdown stops leading and fails all waiting callers.
@@ -274,12 +268,7 @@ func (s *Service) complete(f func()) {
 }
 
 // poke asks for a Step.
-func (s *Service) poke() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
+func (s *Service) poke() { wake.Signal(s.wake) }
 
 // settle handles the queued results of proposals. The caller holds mu.
 func (s *Service) settle() {

@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // Compacted is the state of one replica's manual compaction.
@@ -139,17 +140,9 @@ func (cs *compactions) status(id keys.PartitionID) wire.CompactionStatus {
 // run ends abandoned compactions, and all of them when ctx ends.
 func (cs *compactions) run(ctx context.Context) error {
 	defer cs.running.Wait()
-	tick := time.NewTicker(compactLease / 3)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			cs.expire(true)
-			return nil
-		case <-tick.C:
-			cs.expire(false)
-		}
-	}
+	wake.Every(ctx, compactLease/3, nil, func() { cs.expire(false) })
+	cs.expire(true)
+	return nil
 }
 
 func (cs *compactions) expire(stop bool) {

@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/transport"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // Caller makes control calls to other nodes; a *transport.Transport is one.
@@ -145,8 +146,7 @@ func (n *Node) nextMeta() string {
 
 // leaderIn is the address that a refusal names, "" when it names none.
 func leaderIn(err error) string {
-	var other *metaapi.NotLeaderError
-	if errors.As(err, &other) {
+	if other, ok := errors.AsType[*metaapi.NotLeaderError](err); ok {
 		return other.Leader
 	}
 	var call *transport.CallError
@@ -187,7 +187,7 @@ func (n *Node) setDiskFull(full bool) {
 	n.handler.SetDiskFull(full)
 	n.opts.Host.SetDiskFull(full)
 	if full {
-		signal(n.reclaim)
+		wake.Signal(n.reclaim)
 	}
 }
 
@@ -311,7 +311,7 @@ func (n *Node) take(reply *metaapi.HeartbeatReply) error {
 	n.orders = reply
 	n.mu.Unlock()
 	if orderCount(reply) > 0 {
-		signal(n.ordered)
+		wake.Signal(n.ordered)
 	}
 	return nil
 }

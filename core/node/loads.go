@@ -24,6 +24,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/pace"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/transport"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // Loader is a replica as loads need it. *replica.Group has all of it.
@@ -282,7 +283,7 @@ func (l *Loads) make(here Loader, q *load.Query) (*load.Making, error) {
 		m = &making{key: key, kind: q.Kind, spec: q.Spec, start: s}
 		l.makings[key] = m
 		l.queue = append(l.queue, m)
-		signal(l.wake)
+		wake.Signal(l.wake)
 	}
 	if m.ended && m.err != nil {
 		delete(l.makings, key)
@@ -356,7 +357,7 @@ func (l *Loads) next() *making {
 	}
 	m := l.queue[0]
 	if l.queue = l.queue[1:]; len(l.queue) > 0 {
-		signal(l.wake)
+		wake.Signal(l.wake)
 	}
 	return m
 }
@@ -441,7 +442,7 @@ func (l *Loads) look(ctx context.Context, g *errgroup.Group, slots chan struct{}
 		g.Go(func() error {
 			defer func() {
 				<-slots
-				signal(l.freed)
+				wake.Signal(l.freed)
 			}()
 			err := l.copy(ctx, here, s.ID, missing)
 			if ctx.Err() == nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/node/command"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // Options configure a Node. Zero values take the default named behind the field; what has none is required.
@@ -231,17 +232,10 @@ func (n *Node) SetClientAddr(addr string) {
 }
 
 // Notify asks for a heartbeat at once: something changed that the control plane should know. It never blocks.
-func (n *Node) Notify() { signal(n.wake) }
+func (n *Node) Notify() { wake.Signal(n.wake) }
 
 // Wake returns a channel that has an element when a heartbeat is due at once: for those who step the node themselves.
 func (n *Node) Wake() <-chan struct{} { return n.wake }
-
-func signal(ch chan struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
-}
 
 // SetDraining tells the control plane that this node wants to get rid of its leaderships.
 func (n *Node) SetDraining(draining bool) {
@@ -354,17 +348,8 @@ const reclaimEvery = 30 * time.Second
 
 // runReclaim gets space back whenever a disk is nearly full.
 func (n *Node) runReclaim(ctx context.Context) error {
-	t := time.NewTicker(reclaimEvery)
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-n.reclaim:
-		case <-t.C:
-		}
-		n.StepReclaim()
-	}
+	wake.Every(ctx, reclaimEvery, n.reclaim, n.StepReclaim)
+	return nil
 }
 
 // StepReclaim gets space back if a disk is nearly full.

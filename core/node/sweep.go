@@ -7,6 +7,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 const (
@@ -186,7 +187,7 @@ func (s *sweeper) propose(g Group, rows []engine.SweepRow, before uint32) chan e
 	s.handler.Metrics().Replica(g.ID().Partition).Swept.Add(int64(len(rows)))
 	g.ProposeSweep(replica.SweepMutations(rows, before), func(err error) {
 		done <- err
-		signal(s.settled)
+		wake.Signal(s.settled)
 	})
 	return done
 }

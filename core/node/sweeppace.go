@@ -9,6 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // The sweep keeps pace with writes by hurrying when that pays: when the engine's forecast says that
@@ -55,7 +56,7 @@ func (s *sweeper) run(ctx context.Context, perSecond int) error {
 		}
 		worked, owed := s.hurry()
 		if worked {
-			signal(s.settled) // a chunk that proposed nothing has no outcome to wait for
+			wake.Signal(s.settled) // a chunk that proposed nothing has no outcome to wait for
 		}
 		if rest += owed; rest >= sweepMinRest {
 			_ = retry.Sleep(ctx, min(rest, sweepMaxRest)) // the select sees the end of ctx

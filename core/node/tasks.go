@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // task is a request that goes on later. Each of its methods leads to an answer, and only one of them is called at a time.
@@ -192,10 +193,7 @@ func (d *delays) put(x delayed) bool {
 		return false
 	}
 	heap.Push(&d.waiting, x)
-	select {
-	case d.changed <- struct{}{}:
-	default:
-	}
+	wake.Signal(d.changed)
 	return true
 }
 

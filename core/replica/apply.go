@@ -49,12 +49,7 @@ func (t *applyTask) bytes() (n int) {
 }
 
 func (t *applyTask) changesConf() bool {
-	for _, e := range t.entries {
-		if e.GetType() != raftpb.EntryNormal {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(t.entries, func(e *raftpb.Entry) bool { return e.GetType() != raftpb.EntryNormal })
 }
 
 // applyTasks runs the queued tasks. It stops at the first ingest unless ingest is true. Only the

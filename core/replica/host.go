@@ -24,6 +24,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/transport"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // Transport sends messages to other nodes. Send must not block and may drop; see package transport.
@@ -519,16 +520,8 @@ func (h *Host) runJobs(ctx context.Context, queue <-chan job) error {
 }
 
 func every(ctx context.Context, d time.Duration, fn func()) error {
-	t := time.NewTicker(d)
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-t.C:
-			fn()
-		}
-	}
+	wake.Every(ctx, d, nil, fn)
+	return nil
 }
 
 // Abort makes every group fail new and waiting requests. It resembles a crash, except that callers

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/transport"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // scheduler lists the groups that have work. A group appears at most once, which bounds the list.
@@ -24,10 +25,7 @@ func (s *scheduler) push(g *Group) {
 	first := len(s.dirty) == 1
 	s.mu.Unlock()
 	if first {
-		select {
-		case s.signal <- struct{}{}:
-		default:
-		}
+		wake.Signal(s.signal)
 	}
 }
 

@@ -456,8 +456,7 @@ func (p *Process) handle(path string, body []byte, answer func(any, error)) {
 		must(json.Unmarshal(body, hb))
 		hb.TablesVersion -= p.c.described
 		p.meta.Heartbeat(hb, func(reply *metaapi.HeartbeatReply, err error) {
-			var not *metaapi.NotLeaderError
-			if errors.As(err, &not) {
+			if not, ok := errors.AsType[*metaapi.NotLeaderError](err); ok {
 				detail, merr := json.Marshal(not)
 				must(merr)
 				err = &transport.CallError{Status: http.StatusMisdirectedRequest, Message: err.Error(), Detail: detail}

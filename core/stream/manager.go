@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // Partition is a partition with a replica on this node. Log keeps its identity for the replica's
@@ -140,28 +142,16 @@ const (
 
 // Run starts and stops publishers until ctx ends; all of them have ended when it returns.
 func (m *Manager) Run(ctx context.Context) error {
-	tick := time.NewTicker(manageEvery)
-	defer tick.Stop()
-	for {
-		m.reconcile(ctx, time.Now())
-		select {
-		case <-ctx.Done():
-			m.stopAll()
-			m.ending.Wait()
-			return ctx.Err()
-		case <-tick.C:
-		case <-m.wake:
-		}
-	}
+	step := func() { m.reconcile(ctx, time.Now()) }
+	step()
+	wake.Every(ctx, manageEvery, m.wake, step)
+	m.stopAll()
+	m.ending.Wait()
+	return ctx.Err()
 }
 
 // Wake makes Run reconcile the publishers immediately. It does not block.
-func (m *Manager) Wake() {
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
-}
+func (m *Manager) Wake() { wake.Signal(m.wake) }
 
 // Status returns the status of every stream that this node publishes, ordered by table, partition
 // and name.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // Log is a publisher's view of a partition, implemented by replica.Group. Its methods must be safe
@@ -256,12 +257,7 @@ func (p *Publisher) gather(began time.Time) time.Duration {
 }
 
 // Wake tells Run that there may be new work. It does not block.
-func (p *Publisher) Wake() {
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
-}
+func (p *Publisher) Wake() { wake.Signal(p.wake) }
 
 // Pause stops reading the log for the given reason, or resumes if reason is "". Records that were
 // already sent are still confirmed.

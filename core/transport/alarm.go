@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // unreachableEvery is the shortest time between two Unreachable calls for a node. Each makes the handler go through all groups
@@ -38,7 +39,7 @@ func (a *alarm) raise(node keys.NodeID) {
 	a.pending[node] = true
 	a.mu.Unlock()
 	if !known {
-		signal(a.wake)
+		wake.Signal(a.wake)
 	}
 }
 
@@ -81,12 +82,4 @@ func (a *alarm) takeDue(now time.Time) (due []keys.NodeID, wait time.Duration, m
 		}
 	}
 	return due, wait, more
-}
-
-// signal wakes whoever waits on a channel of capacity 1.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

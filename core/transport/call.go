@@ -154,8 +154,7 @@ func HandleBytes(fn func(ctx context.Context, from keys.NodeID, body []byte) ([]
 }
 
 func badRequest(err error) error {
-	var tooLarge *http.MaxBytesError
-	if errors.As(err, &tooLarge) {
+	if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return &CallError{Status: http.StatusRequestEntityTooLarge, Message: fmt.Sprintf("request of more than %d bytes", tooLarge.Limit)}
 	}
 	return &CallError{Status: http.StatusBadRequest, Message: "decode request: " + err.Error()}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 const (
@@ -59,12 +60,12 @@ func newPeer(t *Transport, node keys.NodeID) *peer {
 
 // send queues what fits and drops the rest.
 func (p *peer) send(msgs []Envelope) {
-	dropped, wake, start := p.queue(msgs)
+	dropped, due, start := p.queue(msgs)
 	if start {
 		p.t.start(p)
 	}
-	if wake {
-		signal(p.wake)
+	if due {
+		wake.Signal(p.wake)
 	}
 	if dropped > 0 {
 		p.lost(dropped)
@@ -189,8 +190,7 @@ func (p *peer) dialFailed(err error) {
 // logDialFailure logs what is new: a node that is down is dialed several times a second.
 func (p *peer) logDialFailure(err error) {
 	kind, now := "unreachable", p.t.opts.Clock.Now()
-	var refusal *RefusedError
-	if errors.As(err, &refusal) {
+	if refusal, ok := errors.AsType[*RefusedError](err); ok {
 		kind = string(refusal.Reason)
 	}
 	if kind == p.logged && now.Sub(p.loggedAt) < logAgainAfter {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/tcp"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 const (
@@ -123,7 +124,7 @@ func (t *Transport) serveRaft(w http.ResponseWriter, r *http.Request) {
 	}
 	defer context.AfterFunc(r.Context(), func() { conn.Close() })()
 	p.streams.Add(1)
-	signal(p.kick)
+	wake.Signal(p.kick)
 	t.replaceInbound(h.From, inbound{conn, number})
 	err = p.receive(conn)
 	t.forgetInbound(h.From, conn)

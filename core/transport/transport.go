@@ -19,6 +19,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/tcp"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // maxPeers bounds how many nodes are kept in mind. A cluster is far smaller; only a caller that invents node numbers gets there.
@@ -257,7 +258,7 @@ func (t *Transport) start(p *peer) {
 	t.mu.Lock()
 	t.fresh = append(t.fresh, p)
 	t.mu.Unlock()
-	signal(t.newPeers)
+	wake.Signal(t.newPeers)
 }
 
 // runPeers starts the loops of peers as they appear, and waits for all of them when ctx ends.

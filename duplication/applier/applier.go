@@ -23,6 +23,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/position"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // Source is the topic partition of one source partition. Only one goroutine uses it.
@@ -272,19 +273,12 @@ func loop(ctx context.Context, wake <-chan struct{}, step func(context.Context) 
 	}
 }
 
-func signal(ch chan struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
-}
-
 // Recheck has an applier that has stopped look again at once: what it waited for is there.
 func (a *Applier) Recheck() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.recheck = true
-	signal(a.room)
+	wake.Signal(a.room)
 }
 
 // StepRead reads on in the stream if there is room: one answer of the Source. It returns after what pause it has something to do again: 0 =
@@ -310,7 +304,7 @@ func (a *Applier) StepRead(ctx context.Context) time.Duration {
 	case !placed:
 		return a.place(ctx)
 	case full && a.opts.Points:
-		signal(a.ahead)
+		wake.Signal(a.ahead)
 		return a.awaitGoal(ctx)
 	case full:
 		return Idle
@@ -631,7 +625,7 @@ func (a *Applier) enqueue(r *stream.Record, advances []position.Advance, closed 
 			}
 			a.bytes += it.bytes
 			l.items = append(l.items, it)
-			signal(l.wake)
+			wake.Signal(l.wake)
 		}
 	}
 }

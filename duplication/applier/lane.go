@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/position"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // lane is what waits for one target partition. Applier.mu guards it.
@@ -216,7 +217,7 @@ func (a *Applier) settle(l *lane, stored stream.Position) {
 		l.items = nil
 	}
 	l.stored, a.heard = stored, a.opts.Clock() // what is waited for here is no silence there
-	signal(a.room)
+	wake.Signal(a.room)
 }
 
 // failed puts off what is to be sent again.
@@ -264,5 +265,5 @@ func (a *Applier) again() {
 	for _, l := range a.lanes {
 		l.items = nil
 	}
-	signal(a.room)
+	wake.Signal(a.room)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // Misconfigured is the state of a job that cannot run as its link says.
@@ -99,7 +100,7 @@ func NewManager(opts ManagerOptions) *Manager {
 }
 
 // Notify has the manager look at once: a leader, or what a table receives, has changed. It never blocks.
-func (m *Manager) Notify() { signal(m.wake) }
+func (m *Manager) Notify() { wake.Signal(m.wake) }
 
 // Recheck has the applier of a source partition look again at once, if it has stopped.
 func (m *Manager) Recheck(table int32, link string, partition int32) {

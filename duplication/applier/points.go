@@ -8,6 +8,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // With Options.Points an applier goes from one consistent point of the source's table to the next, as all others of the link do. It reads on as far
@@ -51,10 +52,10 @@ func (a *Applier) Reach(id string, at stream.Position) {
 	a.goal = goal{id, at}
 	a.cuts = slices.DeleteFunc(a.cuts, func(c Cut) bool { return c.Place.Compare(at) <= 0 })
 	for _, l := range a.lanes {
-		signal(l.wake)
+		wake.Signal(l.wake)
 	}
-	signal(a.room)
-	signal(a.ahead)
+	wake.Signal(a.room)
+	wake.Signal(a.ahead)
 }
 
 // SkipCuts has an applier with Options.Points forget the cuts that precede the result of
@@ -63,7 +64,7 @@ func (a *Applier) SkipCuts(earliest metaapi.LinkCut) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.earliest = earliest; a.skipCuts() {
-		signal(a.ahead)
+		wake.Signal(a.ahead)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/position"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // An applier outlives splits of its source. Options.Shape has the lowest partition count under which
@@ -135,7 +136,7 @@ func (a *Applier) lookAhead(generation uint32) {
 	if start := stream.ChildStart(generation); a.round == 0 && a.read.at != start {
 		a.read.at, a.cuts, a.noted, a.status.Unread = start, nil, stream.Position{}, true
 		a.obstacle = blockage{}
-		signal(a.ahead)
+		wake.Signal(a.ahead)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/segmentio/kafka-go/protocol/metadata"
 
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // directory keeps the metadata of one topic current. Readers never wait for a refresh except the
@@ -136,10 +137,7 @@ func (d *directory) awaitTopic(ctx context.Context) {
 	defer cancel()
 	var backoff retry.Backoff
 	for ctx.Err() == nil && len(d.latest.Load().routes.Topics[d.topic].Partitions) == 0 {
-		select {
-		case d.wake <- struct{}{}:
-		default:
-		}
+		wake.Signal(d.wake)
 		_ = retry.Sleep(ctx, backoff.Next(time.Millisecond, maxPause))
 	}
 }

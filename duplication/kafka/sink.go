@@ -13,6 +13,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // SinkOptions say how records are sent. The zero value takes the defaults.
@@ -133,12 +134,7 @@ func (s *Sink) Err() (since time.Time, err error) {
 	return s.errSince, s.err
 }
 
-func (s *Sink) signal() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
+func (s *Sink) signal() { wake.Signal(s.wake) }
 
 // Run sends until ctx ends. Then every done has been called.
 func (s *Sink) Run(ctx context.Context) error {

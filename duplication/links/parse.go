@@ -77,13 +77,11 @@ func Parse(name string, data []byte) (_ *File, err error) {
 
 // syntaxError keeps place and message of an error of the YAML library.
 func syntaxError(name string, err error) error {
-	var own *Error
-	if errors.As(err, &own) {
+	if own, ok := errors.AsType[*Error](err); ok {
 		own.File = name
 		return own
 	}
-	var value *yamltext.Error
-	if errors.As(err, &value) {
+	if value, ok := errors.AsType[*yamltext.Error](err); ok {
 		return &Error{File: name, Line: value.Line, Column: value.Column, Field: value.Key, Problem: value.Problem}
 	}
 	var at yaml.Error

@@ -145,8 +145,7 @@ func Reach(ctx context.Context, members []string) error {
 
 // again says whether another member, or the same one later, may be asked after this error.
 func again(method string, err error) bool {
-	var refused *RefusedError
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*RefusedError](err); ok {
 		return refused.Status == http.StatusServiceUnavailable
 	}
 	return method == http.MethodGet || !errors.Is(err, ErrOutcomeUnknown)
@@ -181,8 +180,7 @@ func (h *HTTP) ask(ctx context.Context, method, target string, payload []byte, a
 
 // lost is the error of a call without an answer. Only a connection that was never made leaves no doubt about a change.
 func lost(method string, err error) error {
-	var wrapped *url.Error
-	if errors.As(err, &wrapped) {
+	if wrapped, ok := errors.AsType[*url.Error](err); ok {
 		err = wrapped.Err // without the URL around it
 	}
 	if method == http.MethodGet || errors.Is(err, syscall.ECONNREFUSED) || notConnected(err) {

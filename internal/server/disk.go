@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/internal/server/metrics"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // replicaDirs are node.data_dirs as the replicas see them: node.data_dir stands for the directory of replicas in it.
@@ -67,10 +68,7 @@ func (s *Server) reclaim() error {
 		}
 	})
 	s.host.StepMaintain()
-	select {
-	case s.truncated <- struct{}{}:
-	default:
-	}
+	wake.Signal(s.truncated)
 	return errors.Join(errs...)
 }
 

@@ -6,6 +6,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 const (
@@ -44,16 +46,8 @@ func (h *headroom) run(ctx context.Context) error {
 	if os.Getenv("GOGC") != "" {
 		return nil
 	}
-	t := time.NewTicker(headroomEvery)
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-t.C:
-			h.step()
-		}
-	}
+	wake.Every(ctx, headroomEvery, nil, h.step)
+	return nil
 }
 
 // step sets another percentage when the right one is far from what was set: each change stops the process for a moment.

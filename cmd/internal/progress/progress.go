@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/schollz/progressbar/v3"
+
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // patience is how long nothing is shown.
@@ -80,15 +82,6 @@ func (b *Bar) Done() {
 
 // Spin moves the bar until ctx ends, and then takes it off the terminal: for what tells nothing of how far it is.
 func (b *Bar) Spin(ctx context.Context) {
-	ticks := time.NewTicker(200 * time.Millisecond)
-	defer ticks.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			b.Done()
-			return
-		case <-ticks.C:
-			b.Add(0)
-		}
-	}
+	wake.Every(ctx, 200*time.Millisecond, nil, func() { b.Add(0) })
+	b.Done()
 }

@@ -74,8 +74,7 @@ func translate(err error) (_ error, again bool) {
 	}
 	// The library replaces some exceptions by these, and loses their text.
 	for _, meaning := range []error{fs.ErrExist, fs.ErrNotExist, fs.ErrPermission, fs.ErrInvalid} {
-		var named *fs.PathError
-		if errors.As(err, &named) && named.Err == meaning {
+		if named, ok := errors.AsType[*fs.PathError](err); ok && named.Err == meaning {
 			return meaning, false
 		}
 		if errors.Is(err, meaning) {

@@ -80,12 +80,10 @@ func (s *Store) path(name string) string { return filepath.Join(s.root, filepath
 
 // failed gives an error the operation and the file's address.
 func (s *Store) failed(op, name string, err error) error {
-	var pathErr *fs.PathError
-	if errors.As(err, &pathErr) {
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
 		err = pathErr.Err
 	}
-	var linkErr *os.LinkError
-	if errors.As(err, &linkErr) {
+	if linkErr, ok := errors.AsType[*os.LinkError](err); ok {
 		err = linkErr.Err
 	}
 	switch {

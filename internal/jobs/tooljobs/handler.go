@@ -115,8 +115,7 @@ func (h *Handler) codeOf(err error) (wire.ErrorCode, string) {
 		return wire.ErrOK, ""
 	}
 	h.opts.Logger.Info("refused a request of an Apache Pegasus tool", "err", err)
-	var r *refusal
-	if errors.As(err, &r) {
+	if r, ok := errors.AsType[*refusal](err); ok {
 		return r.code, r.hint
 	}
 	if errors.Is(err, context.DeadlineExceeded) {

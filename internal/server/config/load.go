@@ -280,12 +280,10 @@ func explain(err error, origins Origins) error {
 
 // readable replaces the decoder's words about Go types by words about values.
 func readable(err error) error {
-	var parse *mapstructure.ParseError
-	if errors.As(err, &parse) {
+	if parse, ok := errors.AsType[*mapstructure.ParseError](err); ok {
 		return fmt.Errorf("%q is not a %s", fmt.Sprint(parse.Value), kindOf(parse.Expected))
 	}
-	var convert *mapstructure.UnconvertibleTypeError
-	if errors.As(err, &convert) {
+	if convert, ok := errors.AsType[*mapstructure.UnconvertibleTypeError](err); ok {
 		return fmt.Errorf("%v is not a %s", convert.Value, kindOf(convert.Expected))
 	}
 	return err

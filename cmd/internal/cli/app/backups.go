@@ -30,8 +30,7 @@ func (a *App) WithBackups(ctx context.Context, url string, body func(s *store.St
 		}
 		err = errors.Join(err, files.Close())
 	}
-	var coded *CodeError
-	if errors.As(err, &coded) {
+	if coded, ok := errors.AsType[*CodeError](err); ok {
 		return coded
 	}
 	for _, precondition := range backupPreconditions {

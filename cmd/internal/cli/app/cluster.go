@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -32,6 +33,17 @@ func (a *App) OnCluster(body func(ctx context.Context, c Cluster, args []string)
 	return func(cmd *cobra.Command, args []string) error {
 		return a.WithCluster(cmd, func(ctx context.Context, c Cluster) error { return body(ctx, c, args) })
 	}
+}
+
+// Show is OnCluster for a command that prints what it has read.
+func (a *App) Show(read func(ctx context.Context, c Cluster, args []string) (render.Tabler, error)) func(*cobra.Command, []string) error {
+	return a.OnCluster(func(ctx context.Context, c Cluster, args []string) error {
+		result, err := read(ctx, c, args)
+		if err != nil {
+			return err
+		}
+		return a.Out.Print(result)
+	})
 }
 
 // WithCluster runs a command's body with a connection that is closed behind it.

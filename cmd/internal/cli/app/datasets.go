@@ -24,8 +24,7 @@ func (a *App) WithSet(ctx context.Context, url string, write bool, body func(fil
 	if err == nil {
 		err = errors.Join(body(files), files.Close())
 	}
-	var coded *CodeError
-	if errors.As(err, &coded) {
+	if coded, ok := errors.AsType[*CodeError](err); ok {
 		return coded
 	}
 	for _, precondition := range []error{set.ErrInvalid, ancestor.ErrBackup, fs.ErrNotExist, fs.ErrExist} {

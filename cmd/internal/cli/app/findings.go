@@ -1,6 +1,8 @@
 package app
 
 import (
+	"slices"
+
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/server/doctor"
 )
@@ -20,10 +22,5 @@ func (d Findings) Table() render.Table {
 }
 
 func (d Findings) Has(verdict doctor.Verdict) bool {
-	for _, f := range d {
-		if f.Verdict == verdict {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(d, func(f doctor.Finding) bool { return f.Verdict == verdict })
 }

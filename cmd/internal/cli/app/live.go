@@ -19,15 +19,13 @@ func Classify(err error) error {
 	if err == nil {
 		return nil
 	}
-	var coded *CodeError
-	if errors.As(err, &coded) {
+	if _, ok := errors.AsType[*CodeError](err); ok {
 		return err
 	}
 	if kv.IsUsage(err) {
 		return WithCode(ExitUsage, err)
 	}
-	var refused *admin.RefusedError
-	if errors.As(err, &refused) && refused.Status < http.StatusInternalServerError {
+	if refused, ok := errors.AsType[*admin.RefusedError](err); ok && refused.Status < http.StatusInternalServerError {
 		return WithCode(ExitPrecondition, err)
 	}
 	for _, precondition := range []error{

@@ -74,12 +74,9 @@ The control plane balances by itself once an imbalance has lasted for balance.su
 		Args:    cobra.NoArgs,
 	}
 	dryRun := app.DryRunFlag(cmd)
-	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+	cmd.RunE = a.Show(func(ctx context.Context, c app.Cluster, _ []string) (render.Tabler, error) {
 		b, err := c.Balance(ctx, *dryRun)
-		if err != nil {
-			return err
-		}
-		return a.Out.Print(balanceView{b, *dryRun})
+		return balanceView{b, *dryRun}, err
 	})
 	return cmd
 }

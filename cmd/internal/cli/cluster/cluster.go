@@ -55,12 +55,9 @@ func newClusterInfoCmd(a *app.App) *cobra.Command {
 		Short:   "Show the cluster's name, ID and control plane members",
 		Example: "  pegasus cluster info",
 		Args:    cobra.NoArgs,
-		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+		RunE: a.Show(func(ctx context.Context, c app.Cluster, _ []string) (render.Tabler, error) {
 			info, err := c.Info(ctx)
-			if err != nil {
-				return err
-			}
-			return a.Out.Print(infoView{info})
+			return infoView{info}, err
 		}),
 	}
 }

@@ -43,12 +43,9 @@ func newMemberLsCmd(a *app.App) *cobra.Command {
 		Short:   "List the members of the control plane's raft group",
 		Example: "  pegasus cluster member ls",
 		Args:    cobra.NoArgs,
-		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+		RunE: a.Show(func(ctx context.Context, c app.Cluster, _ []string) (render.Tabler, error) {
 			info, err := c.Info(ctx)
-			if err != nil {
-				return err
-			}
-			return a.Out.Print(memberList(info.Metas))
+			return memberList(info.Metas), err
 		}),
 	}
 }

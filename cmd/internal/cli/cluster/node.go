@@ -81,12 +81,9 @@ func newNodeLsCmd(a *app.App) *cobra.Command {
 		Short:      "List nodes",
 		Example:    "  pegasus node ls -o json",
 		Args:       cobra.NoArgs,
-		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+		RunE: a.Show(func(ctx context.Context, c app.Cluster, _ []string) (render.Tabler, error) {
 			nodes, err := c.Nodes(ctx)
-			if err != nil {
-				return err
-			}
-			return a.Out.Print(append(nodeList{}, nodes...))
+			return append(nodeList{}, nodes...), err
 		}),
 	}
 }

@@ -92,12 +92,9 @@ func newPartitionLsCmd(a *app.App) *cobra.Command {
 		Short:   "List partitions, optionally only those that are down or lagging",
 		Example: "  pegasus partition ls users\n  pegasus partition ls --down        # no leader, or missing replicas\n  pegasus partition ls --slow        # a replica lags",
 		Args:    cobra.MaximumNArgs(1),
-		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
+		RunE: a.Show(func(ctx context.Context, c app.Cluster, args []string) (render.Tabler, error) {
 			partitions, err := c.Partitions(ctx, strings.Join(args, ""))
-			if err != nil {
-				return err
-			}
-			return a.Out.Print(viewsOf(partitions, down, slow))
+			return viewsOf(partitions, down, slow), err
 		}),
 	}
 	cmd.Flags().BoolVar(&down, "down", false, "only partitions that are unavailable or lack replicas")

@@ -61,12 +61,9 @@ ready when it can be finalized. It is finalizing until all nodes have stored the
 then stays finalized.`,
 		Example: "  pegasus cluster upgrade status",
 		Args:    cobra.NoArgs,
-		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+		RunE: a.Show(func(ctx context.Context, c app.Cluster, _ []string) (render.Tabler, error) {
 			status, err := c.Upgrade(ctx)
-			if err != nil {
-				return err
-			}
-			return a.Out.Print(upgradeView{status})
+			return upgradeView{status}, err
 		}),
 	}
 }

@@ -228,8 +228,7 @@ func watchStatus(ctx context.Context, a *app.App, c app.Cluster, name string, ev
 			fmt.Fprintf(a.Stdout, "\n%s\n", app.Stamp(time.Now()))
 		}
 		if _, err := printStatus(ctx, a, c, name); err != nil && ctx.Err() == nil {
-			var refused *admin.RefusedError
-			if errors.As(err, &refused) {
+			if _, ok := errors.AsType[*admin.RefusedError](err); ok {
 				return err
 			}
 			fmt.Fprintf(a.Stderr, "pegasus: %s\n", app.Explained(err))

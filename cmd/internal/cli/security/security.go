@@ -37,12 +37,9 @@ func newWhoAmICmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "whoami", Short: "Show who the cluster takes you for, and your roles", Args: cobra.NoArgs,
 		Example: "  pegasus security whoami --context east",
-		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+		RunE: a.Show(func(ctx context.Context, c app.Cluster, _ []string) (render.Tabler, error) {
 			caller, err := c.WhoAmI(ctx)
-			if err != nil {
-				return err
-			}
-			return a.Out.Print(whoAmI(caller))
+			return whoAmI(caller), err
 		}),
 	}
 }

@@ -60,12 +60,9 @@ func newTableLsCmd(a *app.App) *cobra.Command {
 		Short:   "List tables",
 		Example: "  pegasus table ls\n  pegasus table ls --all -o json      # including dropped tables that can be recalled",
 		Args:    cobra.NoArgs,
-		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+		RunE: a.Show(func(ctx context.Context, c app.Cluster, _ []string) (render.Tabler, error) {
 			tables, err := c.Tables(ctx, all)
-			if err != nil {
-				return err
-			}
-			return a.Out.Print(append(tableList{}, tables...))
+			return append(tableList{}, tables...), err
 		}),
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "include dropped tables whose data is still retained")

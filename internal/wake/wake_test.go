@@ -1,0 +1,24 @@
+package wake
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestStepsOnTicksAndSignals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 2500*time.Millisecond)
+		defer cancel()
+		early, began := make(chan struct{}, 1), time.Now()
+		Signal(early)
+		Signal(early)
+		var steps []time.Duration
+		Every(ctx, time.Second, early, func() { steps = append(steps, time.Since(began)) })
+		if !slices.Equal(steps, []time.Duration{0, time.Second, 2 * time.Second}) {
+			t.Errorf("steps at %v", steps)
+		}
+	})
+}
