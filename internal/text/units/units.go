@@ -32,6 +32,14 @@ func Count(n int64) string {
 	return text
 }
 
+// Plural is a count with its noun, which must form its plural with an s: 1 row, 2 rows.
+func Plural[N ~int | ~int32 | ~int64 | ~uint32 | ~uint64](n N, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprintf("%d %s", n, noun)
+}
+
 // Age is how long ago something was, in its largest fitting unit: 12s, 5m, 3h, 2d.
 func Age(d time.Duration) string {
 	switch {
