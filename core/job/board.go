@@ -43,7 +43,7 @@ var (
 	// ErrRefused: a new job was asked for that cannot be; there is none.
 	ErrRefused = errors.New("refused")
 	// ErrDropped: this member does not lead any more; what was asked for may or may not have happened.
-	ErrDropped = errors.New("another member leads now")
+	ErrDropped = errors.New("the control plane's leader changed, so the outcome is unknown: check pegasus job ls before you retry")
 )
 
 // Options of a board. Store is required.

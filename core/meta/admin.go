@@ -185,10 +185,10 @@ func (tx *tx) removeNode(id keys.NodeID, force bool) outcome {
 		return out
 	}
 	if held := tx.l.state.holds(id); tx.l.nodes.alive(id) && held > 0 {
-		return failed(wire.ErrInvalidState, "node %d is alive and holds %d replicas: drain it first", id, held)
+		return failed(wire.ErrInvalidState, "node %d is alive and still has replicas (%d): run pegasus node drain %[1]d first", id, held)
 	}
 	if down := tx.l.parts.needing(id); down > 0 && !force {
-		return failed(wire.ErrInvalidState, "%d partitions (including those of dropped tables) have lost their quorum and have a replica on node %d: restart the node, or run pegasus unsafe recover and lose the writes that only it has; --force removes it anyway", down, id)
+		return failed(wire.ErrInvalidState, "node %d has replicas of partitions that have lost their quorum (%d, including those of dropped tables): restart the node, or run pegasus unsafe recover and lose the writes that only it has; --force removes it anyway", id, down)
 	}
 	n.Removed, n.Draining = true, false
 	tx.putNode(n)

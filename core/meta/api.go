@@ -236,7 +236,7 @@ func apiSetLevel(r *http.Request) (func(*tx) (any, outcome), error) {
 func apiSetKnob(r *http.Request) (func(*tx) (any, outcome), error) {
 	k := findKnob(r.PathValue("name"))
 	if k == nil {
-		return nil, fmt.Errorf("there is no knob %q", r.PathValue("name"))
+		return nil, fmt.Errorf("there is no knob %q: GET /api/v1/cluster lists them", r.PathValue("name"))
 	}
 	return act(r, func(tx *tx, q *admin.SetKnob) (any, outcome) {
 		if err := tx.setKnob(k, q.Value); err != nil {
@@ -296,7 +296,7 @@ func apiDrop(r *http.Request) (func(*tx) (any, outcome), error) {
 	if text := r.FormValue("hold_seconds"); text != "" {
 		n, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || n < 1 {
-			return nil, fmt.Errorf("hold_seconds %q: want a number from 1", text)
+			return nil, fmt.Errorf("hold_seconds %q: want a positive whole number", text)
 		}
 		o.ReserveSeconds = n
 	}
@@ -338,7 +338,7 @@ func apiOperate(r *http.Request) (func(*tx) (any, outcome), error) {
 func pathNode(r *http.Request) (keys.NodeID, error) {
 	id, err := strconv.ParseUint(r.PathValue("node"), 10, 32)
 	if err != nil || id == 0 {
-		return 0, fmt.Errorf("node id %q: want a number from 1", r.PathValue("node"))
+		return 0, fmt.Errorf("node id %q: want a positive whole number", r.PathValue("node"))
 	}
 	return keys.NodeID(id), nil
 }

@@ -105,9 +105,9 @@ func (b *balancer) notes(t *placement.Topology, rules placement.Rules) []string 
 	}
 	note(b.nodes.level() < Lively, "the meta level is %s: nothing is balanced below lively", b.nodes.level())
 	note(!rules.Load.Enabled, "balance.by_load is off: only counts are balanced")
-	note(rules.LeadersOnly, "a knob restricts balancing to leaders")
+	note(rules.LeadersOnly, "the knob %s or %s restricts balancing to leaders", knobOnlyPrimary, knobOnlyMovePrimary)
 	for _, n := range t.Nodes {
-		note(!n.Alive && !n.Gone, "node %d is silent: nothing is balanced until it returns or its replicas are rebuilt", n.ID)
+		note(!n.Alive && !n.Gone, "node %d sends no heartbeats: nothing is balanced until it returns or its replicas are rebuilt", n.ID)
 		note(n.Unmeasured && !n.Gone, "node %d reports no load: load is balanced once it is upgraded", n.ID)
 	}
 	for _, id := range b.state.tableIDs() {
@@ -121,10 +121,10 @@ func (b *balancer) notes(t *placement.Topology, rules placement.Rules) []string 
 	}
 	now, pc := b.opts.Now(), b.pacer
 	for _, r := range []relief{pc.load, pc.disk} {
-		note(!r.since.IsZero() && !now.Before(r.until), "an imbalance has lasted %v, and is relieved after %v",
+		note(!r.since.IsZero() && !now.Before(r.until), "an imbalance has lasted %v; balancing starts after %v (balance.sustain)",
 			now.Sub(r.since).Round(time.Second), pc.opts.Sustain)
 	}
-	note(len(pc.restUntil) > 0, "%d partitions were moved within balance.cooldown and stay", len(pc.restUntil))
+	note(len(pc.restUntil) > 0, "partitions that stay in place because they moved within balance.cooldown: %d", len(pc.restUntil))
 	note(rules.Load.Enabled && rules.Load.BudgetBytes <= 0, "balance.bytes_per_hour is used up: no replica is copied for load or disk use")
 	return notes
 }

@@ -56,7 +56,7 @@ func (b *balancer) advance(now time.Time, planner func() *planner, p *partition)
 		return true
 	}
 	if b.parts.stalledFor(now, p) > b.opts.OperatorExpiry {
-		b.log.Warn("aborting an operator that makes no progress", "operator", op.String(), "waits", b.waiting[p.ID])
+		b.log.Warn("aborting a replica or leader change that makes no progress", "operator", op.String(), "waits", b.waiting[p.ID])
 		p.setOperator(nil, now)
 		return true
 	}

@@ -202,7 +202,7 @@ func (tx *tx) setLevel(level Level) (old Level, _ outcome) {
 	case level == Level(wire.MetaLevelInvalid) || level == old:
 		return old, done
 	case !level.known():
-		return old, failed(wire.ErrInvalidParameters, "level %d: want 100, 200, 300, 400 or 500", level)
+		return old, failed(wire.ErrInvalidParameters, "level %d: want 100 (stopped), 200 (blind), 300 (freezed), 400 (steady) or 500 (lively)", level)
 	}
 	set.Level = level
 	tx.putSettings(set)

@@ -211,7 +211,7 @@ func (tx *tx) resyncFeed(name string, q *admin.FeedResync) outcome {
 	feed.Snapshot, feed.PausedUnix, feed.Recovered, feed.Resync = true, 0, nil, ""
 	switch {
 	case q.AcceptLoss != 0 && q.AcceptLoss != s.Generation:
-		return failed(wire.ErrInvalidState, "feed %q is in generation %d, and the loss was accepted for %d: see pegasus link status %[1]s",
+		return failed(wire.ErrInvalidState, "feed %q is in generation %d, but the loss was accepted for generation %d: see pegasus link status %[1]s",
 			name, s.Generation, q.AcceptLoss)
 	case q.AcceptLoss == 0 && loss != "":
 		return failed(wire.ErrInvalidState, "feed %q: %s: run pegasus link resync %[1]s --yes, or send accept_loss: %[3]d",

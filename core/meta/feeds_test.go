@@ -99,5 +99,5 @@ func TestForcedRecoveryMarksFeeds(t *testing.T) {
 	if got := c.table("u").Streams[0].Feed; got.Recovered != nil || got.Resync != metaapi.ResyncSkip {
 		t.Errorf("after a resync: %+v", got)
 	}
-	c.refused("POST", "/api/v1/feeds/f/resync", accept, 409, "the loss was accepted for")
+	c.refused("POST", "/api/v1/feeds/f/resync", accept, 409, "the loss was accepted for generation")
 }

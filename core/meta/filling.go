@@ -50,7 +50,7 @@ func (s *Service) Filled(ctx context.Context, job string, id int32) error {
 	return s.ask(ctx, fmt.Sprintf("open table %d", id), func(tx *tx) outcome {
 		old := tx.state().tables[id]
 		if old == nil || old.Filling != "" && old.Filling != job {
-			return failed(wire.ErrAppNotExist, "job %s fills no table with id %d", job, id)
+			return failed(wire.ErrAppNotExist, "job %s is not filling a table with id %d", job, id)
 		}
 		if old.Filling == "" {
 			return done

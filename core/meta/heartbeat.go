@@ -160,7 +160,7 @@ func (lv *liveness) judgeStranger(n *node, hb *metaapi.Heartbeat) verdict {
 		return v
 	}
 	if holdsReplicas(hb) {
-		return refuse("node id %d is known with incarnation %s, but this data directory has incarnation %s and holds %d replicas from it: use the right data directory, or an empty one",
+		return refuse("node id %d is known with incarnation %s, but this data directory has incarnation %s and replicas of its own (%d): use the right data directory, or an empty one",
 			n.ID, n.Incarnation, hb.Incarnation, len(hb.Replicas))
 	}
 	return verdict{store: func(tx *tx) { lv.rebirth(tx, n, hb, "it started with a new, empty disk") }}
@@ -169,11 +169,11 @@ func (lv *liveness) judgeStranger(n *node, hb *metaapi.Heartbeat) verdict {
 // judgeRestart handles a new process of a known incarnation, whose disk may have been rolled back.
 func (lv *liveness) judgeRestart(n *node, hb *metaapi.Heartbeat) verdict {
 	if slices.Contains(n.EarlierStarts, hb.StartUnixMS) {
-		return refuse("another process of node %d has started after this one", n.ID)
+		return refuse("another process of node %d has started after this one: stop one of them, or give it another node.id", n.ID)
 	}
 	if hb.StartUnixMS < n.StartUnixMS && lv.alive(n.ID) {
 		// Probably a delayed heartbeat from a process that has exited. A live one will retry.
-		v := refuse("a process of node %d that started later is alive", n.ID)
+		v := refuse("a newer process of node %d is running: stop one of them, or give it another node.id", n.ID)
 		v.forNow = true
 		return v
 	}

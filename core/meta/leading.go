@@ -227,7 +227,7 @@ func (s *Service) answerParked(err error) {
 
 func (s *Service) complain(err error) {
 	if s.trouble.Swap(err.Error()) != err.Error() {
-		s.log.Warn("cannot lead yet", "err", err)
+		s.log.Warn("this member cannot lead the control plane yet", "err", err)
 	}
 }
 

@@ -471,7 +471,7 @@ func (e *linkEdit) stream(t *metaapi.Table, name string, users []*link) (metaapi
 	}
 	for _, k := range users[1:] {
 		if k.Stream.Carries != first.Stream.Carries || !bytes.Equal(k.Stream.Config, first.Stream.Config) {
-			return s, failed(wire.ErrInvalidParameters, "links %q and %q publish table %q to %s with different settings: they share it, so apply both with the same",
+			return s, failed(wire.ErrInvalidParameters, "links %q and %q publish table %q to %s with different settings: they share that stream, so give both the same settings",
 				first.Name, k.Name, t.Name, name)
 		}
 		if k.Paused == "" {
@@ -646,7 +646,7 @@ func (tx *tx) yieldTo(name string, q *admin.Yield) outcome {
 	case !out.ok():
 		return out
 	case old.Inbound == nil || old.Turn != metaapi.TurnGone:
-		return failed(wire.ErrInvalidState, "link %q: cannot roll back: this needs a link that receives rows, and clients that the other cluster serves", name)
+		return failed(wire.ErrInvalidState, "link %q: cannot roll back: the link must write to this cluster, and this cluster must redirect its clients to the other one", name)
 	}
 	if old.failedBack(q.Number) {
 		return done

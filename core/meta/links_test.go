@@ -380,7 +380,7 @@ func TestDecisionIsBoundOnce(t *testing.T) {
 	}
 	c.ok("POST", "/api/v1/links/b/resolve", `{"resolution":"discard","decided_for":{"incarnation":"shown"}}`)
 	seed := link().Seed
-	c.refused("POST", "/api/v1/links/b/bind", bind(seed-1, "shown", 1), 409, "is at sync")
+	c.refused("POST", "/api/v1/links/b/bind", bind(seed-1, "shown", 1), 409, "is at resync number")
 	for _, body := range []string{bind(seed, "rebuilt", 2), bind(seed, "shown", 3), bind(seed, "shown", 4)} {
 		c.ok("POST", "/api/v1/links/b/bind", body)
 	}

@@ -103,7 +103,7 @@ func TestBalanceExplainsAndStarts(t *testing.T) {
 	c.heat(2)
 	c.step(2 * time.Second)
 	plan := c.balance(http.MethodGet)
-	if len(plan.Moves) != 4 || plan.Nodes[1].OfMean != 3 || !strings.Contains(strings.Join(plan.Notes, ""), "is relieved after 30s") {
+	if len(plan.Moves) != 4 || plan.Nodes[1].OfMean != 3 || !strings.Contains(strings.Join(plan.Notes, ""), "balancing starts after 30s") {
 		t.Fatalf("%+v", plan)
 	}
 	if m := plan.Moves[0]; m.What != admin.MoveLeader || m.From != 2 || m.Goal != "load" || !strings.Contains(m.Reason, "node 2 has 3.00x") {

@@ -36,8 +36,8 @@ func (l *leading) reply(now time.Time, hb *metaapi.Heartbeat, v verdict) *metaap
 	barred := len(reply.Hold) > 0 && !hb.CanHold
 	l.nodes.bar(hb.Node, barred)
 	if barred {
-		reason := fmt.Sprintf("%d replicas of node %d must not run, %s among them, because its disk was lost or rolled back (%s): they are being removed from their groups; restart the node shortly",
-			len(reply.Hold), hb.Node, reply.Hold[0], l.state.nodes[hb.Node].Wiped)
+		reason := fmt.Sprintf("replicas of node %d must not run (%d, including %s), because its disk was lost or rolled back (%s): they are being removed from their groups; restart the node shortly",
+			hb.Node, len(reply.Hold), reply.Hold[0], l.state.nodes[hb.Node].Wiped)
 		return &metaapi.HeartbeatReply{ClusterUUID: reply.ClusterUUID, ClusterID: reply.ClusterID, Refused: reason, RefusedForNow: true}
 	}
 	return reply

@@ -63,7 +63,7 @@ func (lm *linkMonitor) pointOf(k *link) (s pointState) {
 		case k.finishing() && r.State == metaapi.LinkUnseeded: // its resync needs the lost source
 			s.exact = false
 		case point != nil && r.Point != point.ID:
-			s.reached, s.exact, s.waits = false, false, fmt.Sprintf("partition %d has not reached the point: %s", i, stateOf(r))
+			s.reached, s.exact, s.waits = false, false, fmt.Sprintf("partition %d has not reached the consistent point: %s", i, stateOf(r))
 		default:
 			cuts[i], s.exact = r.Cuts, s.exact && !r.Ahead
 		}

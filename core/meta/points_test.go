@@ -83,12 +83,12 @@ func TestPoints(t *testing.T) {
 	f.stuck = true
 	f.cuts[1] = append(f.cuts[1], cutAt("c4", 39, false), cutAt("c5", 50, true))
 	f.beats()
-	if s := f.status(); s.At.UnixMicro() != 31 || s.To.UnixMicro() != 40 || !strings.Contains(s.Waits, "partition 1 has not reached the point") {
+	if s := f.status(); s.At.UnixMicro() != 31 || s.To.UnixMicro() != 40 || !strings.Contains(s.Waits, "partition 1 has not reached the consistent point") {
 		t.Errorf("on the way: %+v", s)
 	}
 	f.cuts[0] = append(f.cuts[0], cutAt("c5", 50, true))
 	f.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true,"why":"under water"}`)
-	f.refused("POST", "/api/v1/links/a/turn", `{"turn":"serving","if":[""]}`, http.StatusConflict, "partition 1 has not reached the point")
+	f.refused("POST", "/api/v1/links/a/turn", `{"turn":"serving","if":[""]}`, http.StatusConflict, "partition 1 has not reached the consistent point")
 	f.store.elect(2) // what is decided outlives the leader
 	f.step(time.Second)
 	f.beats()

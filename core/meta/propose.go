@@ -48,10 +48,10 @@ func (tx *tx) grant(w wish) outcome {
 		return failed(wire.ErrInvalidParameters, "there is no partition %s of an available table", w.partition)
 	}
 	if tx.l.nodes.level() < Steady {
-		return failed(wire.ErrStateFreezed, "the meta level is %s", tx.l.nodes.level())
+		return failed(wire.ErrStateFreezed, "the meta level is %s: nothing is moved below steady", tx.l.nodes.level())
 	}
 	if p.Operator != nil {
-		return failed(wire.ErrInvalidParameters, "partition %s has an operator already: %s", p.ID, p.Operator)
+		return failed(wire.ErrInvalidParameters, "partition %s is already being changed (%s): retry when that has finished", p.ID, p.Operator)
 	}
 	if tx.state().awaitsBirth(p) {
 		return failed(wire.ErrInvalidState, "partition %s is being split: retry when its child serves", p.ID)
@@ -71,7 +71,7 @@ func (b *balancer) operatorFor(p *partition, w wish) (*placement.Operator, error
 	op := &placement.Operator{Partition: p.ID, Kind: placement.KindManual, Why: "requested by an operator"}
 	if w.come != 0 {
 		if on(p, w.come) != nil {
-			return nil, fmt.Errorf("node %d holds a replica of %s already", w.come, p.ID)
+			return nil, fmt.Errorf("node %d already has a replica of partition %s", w.come, p.ID)
 		}
 		if !b.nodes.alive(w.come) {
 			return nil, fmt.Errorf("node %d is not alive", w.come)
@@ -81,7 +81,7 @@ func (b *balancer) operatorFor(p *partition, w wish) (*placement.Operator, error
 	if w.goes != 0 {
 		m := on(p, w.goes)
 		if m == nil {
-			return nil, fmt.Errorf("node %d holds no replica of %s", w.goes, p.ID)
+			return nil, fmt.Errorf("node %d has no replica of partition %s", w.goes, p.ID)
 		}
 		op.Remove = m.Number
 	}
@@ -90,7 +90,7 @@ func (b *balancer) operatorFor(p *partition, w wish) (*placement.Operator, error
 	}
 	m := on(p, w.lead)
 	if m == nil || m.Learner || !b.nodes.usable(m) {
-		return nil, fmt.Errorf("node %d holds no voter of %s that could lead", w.lead, p.ID)
+		return nil, fmt.Errorf("node %d has no healthy voting replica of partition %s, so it cannot lead it", w.lead, p.ID)
 	}
 	op.Transfer = m.Number
 	return op, nil

@@ -99,7 +99,7 @@ func (r *rebuilder) cluster() {
 		return
 	case 1:
 	default:
-		r.out.Refused = fmt.Sprintf("nodes belong to different clusters of this name: %v", uuids)
+		r.out.Refused = fmt.Sprintf("nodes belong to different clusters of this name (uuids %v): stop those of the other clusters, and retry", uuids)
 		return
 	}
 	for uuid := range uuids {
@@ -300,7 +300,7 @@ func (s *Service) rebuildAPI(w http.ResponseWriter, req *http.Request) {
 		r.out.Leader = uint32(m.Node)
 		r.out.Refused = fmt.Sprintf("node %d leads the control plane: there is nothing to rebuild", m.Node)
 	} else if s.opts.Rebuild == nil {
-		r.out.Refused = "this member cannot be rebuilt"
+		r.out.Refused = "this member does not support rebuilding the control plane"
 	}
 	if req.Method == http.MethodGet {
 		s.respond(w, req, r.out, done)
@@ -320,7 +320,7 @@ func (s *Service) rebuildAPI(w http.ResponseWriter, req *http.Request) {
 		s.respond(w, req, nil, failed(wire.ErrInvalidState, "the nodes now report tables %v, not %v: nothing was done; review the plan again", ids, q.Tables))
 		return
 	}
-	s.log.Warn("rebuild the control plane from the nodes", "nodes", len(r.hbs), "tables", len(r.state.tables), "problems", strings.Join(r.out.Problems, "; "))
+	s.log.Warn("rebuilding the control plane from the data nodes", "nodes", len(r.hbs), "tables", len(r.state.tables), "problems", strings.Join(r.out.Problems, "; "))
 	if err := s.opts.Rebuild(r.rows()); err != nil {
 		s.respond(w, req, nil, failed(wire.ErrInvalidState, "%v", errors.Join(errors.New("the control plane was not rebuilt"), err)))
 		return

@@ -124,7 +124,7 @@ func apiRecover(r *http.Request) (func(*tx) (any, outcome), error) {
 		return nil, err
 	}
 	if len(q.Partitions) > maxRows {
-		return nil, fmt.Errorf("%d partitions, at most %d at once", len(q.Partitions), maxRows)
+		return nil, fmt.Errorf("cannot recover %d partitions in one request: the limit is %d", len(q.Partitions), maxRows)
 	}
 	ids := make([]keys.PartitionID, len(q.Partitions))
 	for i, p := range q.Partitions {

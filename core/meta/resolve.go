@@ -63,7 +63,7 @@ func (tx *tx) bindLink(name string, q *admin.Bind) outcome {
 	case q.History.Incarnation == "" || len(q.History.Partitions) == 0:
 		return failed(wire.ErrInvalidParameters, "the history needs an incarnation and partitions")
 	case q.Seed != old.Seed:
-		return failed(wire.ErrInvalidState, "link %q is at sync %d, not %d", name, old.Seed, q.Seed)
+		return failed(wire.ErrInvalidState, "link %q is at resync number %d, but the request is for number %d", name, old.Seed, q.Seed)
 	case old.DecidedFor != nil && (len(old.DecidedFor.Partitions) > 0 || old.DecidedFor.Incarnation != q.History.Incarnation):
 		return done
 	}

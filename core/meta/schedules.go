@@ -53,7 +53,7 @@ func (tx *tx) putSchedule(c *job.Schedule) (any, outcome) {
 	st := tx.state()
 	old := st.schedules[c.Name]
 	if old == nil && len(st.schedules) >= maxSchedules {
-		return nil, failed(wire.ErrInvalidParameters, "there are %d schedules already", maxSchedules)
+		return nil, failed(wire.ErrInvalidParameters, "the cluster has reached its limit of %d schedules: remove one with pegasus backup schedule rm", maxSchedules)
 	}
 	c.DoneUnix = tx.l.opts.Now().Unix()
 	c.MadeUnix = c.DoneUnix

@@ -298,7 +298,7 @@ func TestRefusals(t *testing.T) {
 	c.step(10 * time.Second)
 	hb := c.heartbeat(c.nodes[1])
 	hb.Incarnation, hb.Replicas = "other", []metaapi.ReplicaReport{{Partition: keys.PartitionID{Table: 1}, Member: 1}}
-	if r, _ := c.metas[1].HeartbeatWait(context.Background(), hb); !strings.Contains(r.Refused, "holds 1 replicas from it") {
+	if r, _ := c.metas[1].HeartbeatWait(context.Background(), hb); !strings.Contains(r.Refused, "and replicas of its own (1)") {
 		t.Errorf("%+v", r)
 	}
 }
@@ -478,8 +478,8 @@ func TestAPI(t *testing.T) {
 		{"GET", "/api/v1/nodes", "", 200, `"peer_addr":"node1:34701","life":1},{"id":2,`},
 		{"PUT", "/api/v1/nodes/1/draining", `{"draining":true}`, 200, `{}`},
 		{"GET", "/api/v1/nodes", "", 200, `"draining":true`},
-		{"DELETE", "/api/v1/nodes/1", "", 409, `drain it first`},
-		{"DELETE", "/api/v1/nodes/x", "", 400, `want a number`},
+		{"DELETE", "/api/v1/nodes/1", "", 409, `run pegasus node drain 1 first`},
+		{"DELETE", "/api/v1/nodes/x", "", 400, `want a positive whole number`},
 		{"DELETE", "/api/v1/nodes/99", "", 404, ``},
 		{"PUT", "/api/v1/cluster/level", `{"level":"steady"}`, 200, `{}`},
 		{"PUT", "/api/v1/cluster/level", `{"level":"busy"}`, 400, `want stopped`},
@@ -487,13 +487,13 @@ func TestAPI(t *testing.T) {
 		{"PUT", "/api/v1/knobs/meta.live_percentage", `{"value":"600"}`, 400, `from 0 to 100`},
 		{"PUT", "/api/v1/knobs/none", `{"value":"1"}`, 400, `no knob`},
 		{"GET", "/api/v1/cluster", "", 200, `"level":"steady"`},
-		{"POST", "/api/v1/partitions/1.0/operator", `{"lead":77}`, 400, `holds no voter`},
+		{"POST", "/api/v1/partitions/1.0/operator", `{"lead":77}`, 400, `has no healthy voting replica`},
 		{"POST", "/api/v1/partitions/1.x/operator", `{"lead":1}`, 400, `is not a number`},
 		{"GET", "/api/v1/jobs", "", 200, `{"jobs":[]}`},
 		{"GET", "/api/v1/jobs/1", "", 404, `no such job`},
 		{"POST", "/api/v1/jobs/1/cancel", "", 404, `no such job`},
 		{"DELETE", "/api/v1/tables/u?hold_seconds=x", "", 400, `hold_seconds`},
-		{"DELETE", "/api/v1/tables/u?hold_seconds=9223372036854775807", "", 400, `at most 9460800000`},
+		{"DELETE", "/api/v1/tables/u?hold_seconds=9223372036854775807", "", 400, `the limit is 9460800000`},
 		{"DELETE", "/api/v1/tables/u?hold_seconds=30", "", 200, `{}`},
 		{"GET", "/api/v1/tables", "", 200, `{"tables":[]}`},
 		{"GET", "/api/v1/tables?dropped=true", "", 200, `"status":"dropped"`},

@@ -28,7 +28,7 @@ func (tx *tx) acceptClock(name string, q *admin.AcceptClock) outcome {
 	}
 	// A linked cluster can send this request, and it is irreversible.
 	if ahead := q.Seen.Sub(tx.now); q.Advance && ahead > admin.DefaultMaxAhead {
-		return failed(wire.ErrInvalidState, "that is over a day ahead, so an operator of the source must decide it: "+
+		return failed(wire.ErrInvalidState, "the timestamp is more than a day ahead of the source's clock, so an operator must accept it there: "+
 			"pegasus cluster accept-clock %s --advance --max-ahead %dh", q.Seen.Add(time.Second).UTC().Format(time.RFC3339), ahead/time.Hour+1)
 	}
 	return tx.raiseAcceptedClock([]*metaapi.Table{t}, q, "pegasus link accept-clock "+name)
@@ -57,8 +57,8 @@ func (tx *tx) raiseAcceptedClock(tables []*metaapi.Table, q *admin.AcceptClock, 
 	case ahead <= 0 || len(tables) == 0:
 		return done
 	case ahead > most && slices.ContainsFunc(tables, unaccepted):
-		return failed(wire.ErrInvalidState, "timestamps of %s are %s ahead of this cluster's clock, and all of its own would "+
-			"stay there until then. To accept that: %s --max-ahead %dh",
+		return failed(wire.ErrInvalidState, "timestamps of %s are %s ahead of this cluster's clock, and its own timestamps would "+
+			"stay at that time until the clock catches up. To accept that: %s --max-ahead %dh",
 			q.Seen.UTC().Format(time.RFC3339), ahead.Round(time.Second), command, ahead/time.Hour+1)
 	}
 	// Until the wall clock has caught up, timestamps advance by a microsecond each. The margin covers

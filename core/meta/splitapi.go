@@ -252,7 +252,7 @@ func (sp *splitter) blocked(t *metaapi.Table, p *partition) string {
 	case t.Split.Paused:
 		return "paused with admin-cli: continue with partition-split restart"
 	case sp.parts.hasNoQuorum(p):
-		return fmt.Sprintf("partition %s has no quorum: see pegasus cluster health", p.ID)
+		return fmt.Sprintf("partition %d of table %s has no quorum: see pegasus cluster health", p.ID.Index, t.Name)
 	case child == nil:
 		return ""
 	}

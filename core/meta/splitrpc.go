@@ -112,7 +112,7 @@ func pauseSplit(tx *tx, q *wire.ControlPartitionSplitRequest) (wire.Message, out
 	case q.ParentPIdx != -1:
 		return nil, failed(wire.ErrInvalidParameters, "a single partition cannot be paused or restarted: omit the parent's index")
 	case t.Split == nil || t.Split.Phase == metaapi.SplitPurging:
-		return nil, failed(wire.ErrInvalidState, "no partition of table %q is dividing yet: see pegasus job show %s", t.Name, j.ID)
+		return nil, failed(wire.ErrInvalidState, "the split of table %q is not in a phase that can be paused or restarted: see pegasus job show %s", t.Name, j.ID)
 	}
 	next, split := *t, *t.Split
 	split.Paused, next.Split = q.ControlType == wire.SplitControlPause, &split

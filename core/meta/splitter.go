@@ -154,7 +154,7 @@ func (sp *splitter) recoverChildren(tx *tx, t *metaapi.Table) {
 		c.Epoch = max(child.Epoch, sp.nodes.epochOf(c.ID)) + 1
 		tx.putPartition(c)
 		sp.parts.forget(c.ID)
-		sp.log.Warn("the child of a recovered partition is filled again; writes to it since the split are lost", "partition", c.ID.String())
+		sp.log.Warn("rebuilding the split child of a partition that was recovered by force; writes to the child since the split are lost", "partition", c.ID.String())
 	}
 }
 

@@ -111,7 +111,7 @@ func (tx *tx) putStream(table string, q *admin.LinkStream) outcome {
 	s.Destination = metaapi.NewDestination + strconv.FormatInt(tx.now.UnixNano(), 10)
 	i := slices.IndexFunc(old.Streams, func(o metaapi.Stream) bool { return o.Name == q.Name })
 	if i >= 0 && !old.Streams[i].Standing {
-		return failed(wire.ErrInvalidState, "table %q publishes %s for a link or a feed", table, q.Name)
+		return failed(wire.ErrInvalidState, "table %q already uses the stream %s for a link or a feed: choose another name", table, q.Name)
 	}
 	if i >= 0 && bytes.Equal(old.Streams[i].Config, q.Config) {
 		was := &old.Streams[i]

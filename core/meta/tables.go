@@ -116,7 +116,7 @@ func (tx *tx) checkNewTable(name string, o wire.CreateAppOptions) outcome {
 // frozen fails if the stored meta level is Freezed or lower.
 func (s *state) frozen() outcome {
 	if level := s.settings.Level; level <= Freezed {
-		return failed(wire.ErrStateFreezed, "the meta level is %s", level)
+		return failed(wire.ErrStateFreezed, "the meta level is %s: set it to steady or lively first, with admin-cli's meta-level or PUT /api/v1/cluster/level", level)
 	}
 	return done
 }
@@ -126,7 +126,7 @@ func (lv *liveness) checkReplicas(n int32) outcome {
 		return failed(wire.ErrInvalidParameters, "replica count %d: want 1 to %d", n, lv.opts.MaxReplicas)
 	}
 	if alive := lv.aliveNodes(); int(n) > alive {
-		return failed(wire.ErrInvalidParameters, "replica count %d: only %d nodes are alive", n, alive)
+		return failed(wire.ErrInvalidParameters, "replica count %d exceeds the number of live nodes (%d): start more nodes, or choose fewer replicas", n, alive)
 	}
 	return done
 }
@@ -194,7 +194,7 @@ func (tx *tx) dropTable(name string, o wire.DropAppOptions) outcome {
 	case !out.ok():
 		return out
 	case tx.beingFilled(old):
-		return failed(wire.ErrBusyCreating, "table %q is being filled by job %s: run pegasus job cancel first", name, old.Filling)
+		return failed(wire.ErrBusyCreating, "table %q is being filled by job %s: run pegasus job cancel %[2]s first", name, old.Filling)
 	}
 	if names := tx.state().linksOf(old.ID); len(names) > 0 {
 		return failed(wire.ErrInvalidState, "table %q is duplicated by link %s: run pegasus link rm first",
@@ -208,7 +208,7 @@ func (tx *tx) dropTable(name string, o wire.DropAppOptions) outcome {
 		hold = o.ReserveSeconds
 	}
 	if hold > maxHoldSeconds {
-		return failed(wire.ErrInvalidParameters, "table %q: its data cannot be kept for %d seconds, at most %d", name, hold, maxHoldSeconds)
+		return failed(wire.ErrInvalidParameters, "table %q: cannot retain its data for %d seconds: the limit is %d", name, hold, maxHoldSeconds)
 	}
 	t := *old
 	t.Status, t.DropUnix, t.DropExpireUnix = metaapi.TableDropped, tx.now.Unix(), tx.now.Unix()+hold
@@ -226,11 +226,11 @@ func (tx *tx) recallTable(id int32, newName string) (*metaapi.Table, outcome) {
 	old := tx.state().tables[id]
 	switch {
 	case old == nil || old.Status == metaapi.TableDropped && tx.now.Unix() >= old.DropExpireUnix:
-		return nil, failed(wire.ErrAppNotExist, "there is no dropped table with id %d, or its retention has expired", id)
+		return nil, failed(wire.ErrAppNotExist, "there is no dropped table with id %d, or its retention has expired: see pegasus table ls --all", id)
 	case old.Status == metaapi.TableCreating:
 		return nil, failed(wire.ErrBusyCreating, "table %q is being created", old.Name)
 	case old.Filling != "":
-		return nil, failed(wire.ErrInvalidState, "table %q was dropped before it had all its rows", old.Name)
+		return nil, failed(wire.ErrInvalidState, "table %q cannot be recalled: it was dropped before a job had finished filling it", old.Name)
 	case old.Status == metaapi.TableAvailable:
 		return nil, failed(wire.ErrAppExist, "table %q with id %d is not dropped", old.Name, id)
 	}
@@ -259,7 +259,7 @@ func (tx *tx) freeName(name string) outcome {
 		return failed(wire.ErrInvalidParameters, "%v", err)
 	}
 	if t := tx.state().tableByName(name); t != nil {
-		return failed(wire.ErrInvalidParameters, "the name %q is taken by the table with id %d", name, t.ID)
+		return failed(wire.ErrInvalidParameters, "the name %q is taken by the table with id %d: choose another name, or rename that table", name, t.ID)
 	}
 	return done
 }

@@ -112,7 +112,7 @@ func TestGivenUp(t *testing.T) {
 		t.Errorf("after it was: %+v", u)
 	}
 
-	c.refused("POST", "/api/v1/links/a/yield", `{"number":5}`, http.StatusConflict, "serves")
+	c.refused("POST", "/api/v1/links/a/yield", `{"number":5}`, http.StatusConflict, "must redirect its clients")
 	c.ok("POST", "/api/v1/links/a/turn", `{"turn":"gone","if":[""],"owed":5}`)
 	if in := c.table("u").Inbound[0]; !strings.Contains(in.Paused, "failback") || in.Yield != 0 {
 		t.Errorf("%+v", in)

@@ -253,7 +253,7 @@ func (m *Member) absorb(self *metaapi.RollCall, confIndex uint64, v view) (retir
 	}
 	retired = !m.confirmed && v.removes(self.Node) && !slices.Contains(v.nodes(), self.Node)
 	if retired && !m.retired {
-		m.log.Warn("this node was removed from the control plane: stop it, or drop meta from node.roles")
+		m.log.Warn("this node was removed from the control plane: stop it, or remove meta from node.roles")
 	}
 	m.retired = retired
 	return retired

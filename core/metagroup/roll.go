@@ -45,7 +45,7 @@ func readRoll(files Files) (*roll, error) {
 		return nil, fmt.Errorf("read the control plane's roll: %w", err)
 	}
 	if err := json.Unmarshal(data, r); err != nil {
-		return nil, fmt.Errorf("the control plane's roll %s is damaged (it may be deleted; then this member no longer vouches for new ones): %w", rollFile, err)
+		return nil, fmt.Errorf("the control plane's roll %s is damaged (you can delete the file; this member then cannot confirm that another member is new): %w", rollFile, err)
 	}
 	if r.Version < 1 || r.Version > rollVersion {
 		return nil, fmt.Errorf("the control plane's roll %s has format %d, this build reads up to %d: upgrade this node", rollFile, r.Version, rollVersion)

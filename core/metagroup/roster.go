@@ -76,7 +76,7 @@ func (s Store) SetRoster(ctx context.Context, next metaapi.Roster) error {
 				return nil, err
 			}
 			if stored.Revision+1 != next.Revision {
-				return nil, errors.New("another membership change came first")
+				return nil, errors.New("another membership change happened at the same time: check pegasus cluster member ls, and retry")
 			}
 			return []mutation.Mutation{{Op: mutation.OpPut, Key: rosterKey, Value: value}}, nil
 		},

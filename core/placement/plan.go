@@ -104,7 +104,7 @@ func (v *view) need(p *Partition) *Operator {
 		return v.remove(p, KindRepair, m, fmt.Sprintf("member %d has no usable data on node %d", m.Number, m.Node))
 	}
 	voters, gone := p.voters(), v.find(p, v.goneVoter)
-	count := fmt.Sprintf("%d voters, %d wanted", voters, p.Want)
+	count := fmt.Sprintf("voters: %d, wanted: %d", voters, p.Want)
 	switch {
 	case voters > p.Want:
 		return v.remove(p, KindShrink, v.leastWanted(p), count)

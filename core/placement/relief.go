@@ -95,7 +95,7 @@ func (v *view) loadMove(p *Partition) candidate {
 		})
 	if c.op != nil {
 		m := p.member(c.op.Remove)
-		c.op.Why = g.whyLoad(m.Node, c.op.Add.Node, cost(p, m)) + ", which no leader transfer can"
+		c.op.Why = g.whyLoad(m.Node, c.op.Add.Node, cost(p, m)) + ", which no leader transfer can achieve"
 	}
 	return c
 }
