@@ -133,7 +133,7 @@ func Make(ctx context.Context, leaders Leaders, opts Options) (*Cut, error) {
 			return nil, fmt.Errorf("create a consistent cut: %w", err)
 		}
 		if n == opts.Attempts {
-			return nil, fmt.Errorf("create a consistent cut of %d partitions, %d attempts: %w", len(opts.Partitions), n, err)
+			return nil, fmt.Errorf("create a consistent cut (partitions: %d, attempts: %d): %w", len(opts.Partitions), n, err)
 		}
 		if stop := opts.Sleep(ctx, retry.Nth(n, opts.Pause, maxPause)); stop != nil {
 			return nil, fmt.Errorf("create a consistent cut: %w; the last attempt failed: %w", stop, err)
@@ -189,7 +189,7 @@ func checkCounts(partitions []keys.PartitionID, places []Place) error {
 	}
 	for i, p := range partitions {
 		if split[p.Table] && places[i].Partitions != listed[p.Table] {
-			return fmt.Errorf("%w: partition %s is not one of %d", ErrSplit, p, listed[p.Table])
+			return fmt.Errorf("%w: partition %s no longer has the partition count %d", ErrSplit, p, listed[p.Table])
 		}
 	}
 	return nil

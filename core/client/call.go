@@ -132,7 +132,7 @@ func (t *Table) moved(q *request, old *route) bool {
 func (t *Table) try(ctx context.Context, deadline time.Time, q *request) *failure {
 	r := t.router.current.Load()
 	if q.bytes > maxRequestBytes {
-		return &failure{code: CodeTooLarge, cause: fmt.Errorf("%d bytes, at most %d can be sent", q.bytes, maxRequestBytes), route: r}
+		return &failure{code: CodeTooLarge, cause: fmt.Errorf("the request has %d bytes, and the limit is %d", q.bytes, maxRequestBytes), route: r}
 	}
 	n, f := q.target(r)
 	if f != nil {

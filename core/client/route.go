@@ -38,7 +38,7 @@ func (r *route) of(hash uint64) int32 { return keys.PartitionOf(hash, r.count())
 // newRoute builds a route from a meta server's response. nodeAt returns the node for an address.
 func newRoute(resp *wire.QueryCfgResponse, nodeAt func(addr string) *node) (*route, error) {
 	if resp.PartitionCount < 1 || int(resp.PartitionCount) != len(resp.Partitions) {
-		return nil, fmt.Errorf("route with %d of %d partitions", len(resp.Partitions), resp.PartitionCount)
+		return nil, fmt.Errorf("the route lists %d of the table's %d partitions", len(resp.Partitions), resp.PartitionCount)
 	}
 	r := &route{table: resp.AppID, leaders: make([]*node, resp.PartitionCount)}
 	unborn := make([]bool, resp.PartitionCount)
@@ -46,7 +46,7 @@ func newRoute(resp *wire.QueryCfgResponse, nodeAt func(addr string) *node) (*rou
 		p := &resp.Partitions[i]
 		at := p.PID.Index
 		if at < 0 || at >= r.count() {
-			return nil, fmt.Errorf("route names partition %d of %d", at, r.count())
+			return nil, fmt.Errorf("the route names partition %d, but the partition count is %d", at, r.count())
 		}
 		unborn[at] = p.Ballot < 0
 		if p.Primary != 0 {

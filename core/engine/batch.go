@@ -135,9 +135,9 @@ func (b *Batch) checkName(name string) bool {
 }
 
 var (
-	errSpent     = errors.New("batch was committed or closed before")
+	errSpent     = errors.New("batch is already committed or closed")
 	errUnset     = errors.New("batch has no applied record: SetApplied was not called")
-	errBackwards = errors.New("position would run backwards")
+	errBackwards = errors.New("applied position would move backwards")
 )
 
 // fail keeps the first error.

@@ -199,7 +199,7 @@ func (e *Engine) checkFile(path string) error {
 			return err
 		}
 		if info.Size() > closedLogBytes {
-			return fmt.Errorf("%w: %s is a write-ahead log of %d bytes, an engine has none", ErrCorrupt, path, info.Size())
+			return fmt.Errorf("%w: %s is a write-ahead log of %d bytes, but an engine writes no such log", ErrCorrupt, path, info.Size())
 		}
 	case strings.HasSuffix(path, ingestSuffix) && !e.opts.ReadOnly:
 		return fs.Remove(path)

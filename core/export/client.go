@@ -433,7 +433,7 @@ func (r *Rows) check(h *Header) error {
 		return err
 	}
 	if !h.Continues(r.header) {
-		return &RefusedError{Status: http.StatusConflict, Message: fmt.Sprintf("%v: the partition has lost history", ErrChanged)}
+		return &RefusedError{Status: http.StatusConflict, Message: fmt.Sprintf("%v: the partition was rolled back, recovered by force or recreated", ErrChanged)}
 	}
 	for _, s := range r.header.Streams {
 		if now, ok := h.Stream(s.Name); !ok || now.Generation != s.Generation || now.Epoch != s.Epoch || now.Compare(s.Position) < 0 {

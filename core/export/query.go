@@ -122,7 +122,7 @@ const MaxKeys = 16384
 // Check says what is wrong with the query.
 func (q *RowsQuery) Check() error {
 	if len(q.Keys) > MaxKeys {
-		return fmt.Errorf("%d keys, at most %d", len(q.Keys), MaxKeys)
+		return fmt.Errorf("the query has %d keys, and the limit is %d", len(q.Keys), MaxKeys)
 	}
 	for i := 1; i < len(q.Keys); i++ {
 		if bytes.Compare(q.Keys[i-1], q.Keys[i]) >= 0 {

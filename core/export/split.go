@@ -50,7 +50,7 @@ type SplitError struct {
 }
 
 func (e *SplitError) Error() string {
-	return fmt.Sprintf("partition %s is one of %d, want one of %d: its table is being split, or was meanwhile; try again",
+	return fmt.Sprintf("partition %s has the partition count %d, want %d: its table is being split, or has just been split; try again",
 		e.Partition.ID(), e.Partition.Count, e.Expected)
 }
 

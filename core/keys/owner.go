@@ -28,7 +28,7 @@ type LogSplit struct {
 // Check reports a record that no sequence of splits can have produced.
 func (o Owner) Check() error {
 	if o.Original < 1 || o.Count < o.Original || o.Count%o.Original != 0 || o.Index < 0 || o.Index >= o.Count {
-		return fmt.Errorf("partition %d of %d cannot come from a table of %d", o.Index, o.Count, o.Original)
+		return fmt.Errorf("partition %d of %d cannot result from splitting a table with the partition count %d", o.Index, o.Count, o.Original)
 	}
 	return nil
 }

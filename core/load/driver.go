@@ -93,7 +93,7 @@ func (d *Driver) atLeader(ctx context.Context, p keys.PartitionID, q Query) (*Re
 			return nil, 0, fmt.Errorf("partition %d: %w", p.Index, err)
 		}
 		if why := retry.Sleep(ctx, d.pause()); why != nil {
-			return nil, 0, fmt.Errorf("%w; %s partition %d: %w", why, q.Step, p.Index, err)
+			return nil, 0, fmt.Errorf("%w; step %s in partition %d: %w", why, q.Step, p.Index, err)
 		}
 	}
 }

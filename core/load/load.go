@@ -25,7 +25,7 @@ func (f File) Check() error {
 		return fmt.Errorf("file %q: want an XXH64 in lower-case hex", f.XXH64)
 	}
 	if f.Bytes <= 0 {
-		return fmt.Errorf("file %s: %d bytes", f.XXH64, f.Bytes)
+		return fmt.Errorf("file %s has %d bytes, want at least 1", f.XXH64, f.Bytes)
 	}
 	return nil
 }
@@ -84,11 +84,11 @@ const maxIDBytes = 64
 // CheckID refuses what cannot be the id of a load.
 func CheckID(id string) error {
 	if id == "" || len(id) > maxIDBytes || id[0] == '.' {
-		return fmt.Errorf("id %q of a load: want 1 to %d of A-Z a-z 0-9 . _ -, no dot first", id, maxIDBytes)
+		return fmt.Errorf("load id %q: want 1 to %d letters, digits, dots, dashes and underscores, not starting with a dot", id, maxIDBytes)
 	}
 	for _, c := range []byte(id) {
 		if (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && c != '.' && c != '_' && c != '-' {
-			return fmt.Errorf("id %q of a load: want 1 to %d of A-Z a-z 0-9 . _ -, no dot first", id, maxIDBytes)
+			return fmt.Errorf("load id %q: want 1 to %d letters, digits, dots, dashes and underscores, not starting with a dot", id, maxIDBytes)
 		}
 	}
 	return nil
@@ -103,7 +103,7 @@ var (
 	// ErrOverrun: more was written to the partition than the load allows for.
 	ErrOverrun = errors.New("concurrent writes to the partition exceeded the load's limit (max_touched_bytes)")
 	// ErrLost: the partition does not know a load that it has taken part in. It was recovered by force, from a replica that had not heard of it.
-	ErrLost = errors.New("the partition has lost the load, probably in a forced recovery")
+	ErrLost = errors.New("the partition no longer has a record of this load, probably because it was recovered by force")
 	// ErrUnsealed: likewise, but it knows of the start: the files may be made again, and sealed.
 	ErrUnsealed = errors.New("the load is not prepared")
 	// ErrRestarted: the load was started once more since its files were made, and has another timetag by now, or keeps other writes apart: they have to be
@@ -119,5 +119,5 @@ type LateError struct {
 }
 
 func (e *LateError) Error() string {
-	return fmt.Sprintf("the partition's clock is at %s, above the load's timetag", e.Newest)
+	return fmt.Sprintf("the partition's clock is already at %s, which is not before the load's timetag", e.Newest)
 }

@@ -29,7 +29,7 @@ func replayEnd(fs vfs.FS, dir string) (batchNumbers, error) {
 		case !newest && !end.closed:
 			return batchNumbers{}, fmt.Errorf("%w: %s is truncated after batch %d, and more files follow it", ErrCorrupt, name, last.batch)
 		case newest && end.proven > last.synced:
-			return batchNumbers{}, fmt.Errorf("%w: %s is damaged after batch %d: of %d synced batches it shows %d",
+			return batchNumbers{}, fmt.Errorf("%w: %s is damaged after batch %d: %d batches were synced, but only %d can be read",
 				ErrCorrupt, name, last.batch, end.proven, last.synced)
 		}
 	}

@@ -186,7 +186,7 @@ func (s *Store) checkFormat() error {
 		return fmt.Errorf("%w: no batch record", ErrCorrupt)
 	}
 	if version[0] != formatVersion {
-		return fmt.Errorf("format version %d is not known, this release reads and writes %d", version[0], formatVersion)
+		return fmt.Errorf("format version %d is not known, this release reads and writes %d: run the release that wrote it", version[0], formatVersion)
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ func (e *exporter) serveBacklog(w http.ResponseWriter, r *http.Request) error {
 	}
 	switch {
 	case e.opts.Backlog == nil:
-		return badQuery{errors.New("this node applies no links")}
+		return badQuery{errors.New("this node does not apply the records of links")}
 	case q.Targets <= 0 || q.WithinMS <= 0 || len(q.Held) == 0:
 		return badQuery{errors.New(`the request needs "held", and positive "targets" and "within_ms"`)}
 	}

@@ -61,7 +61,7 @@ func (n *Node) ApplyTTLFrom(ctx context.Context, id keys.PartitionID, from []byt
 	}
 	switch policy := p.policy.Load(); {
 	case seconds == 0 || policy.env.DefaultTTLSeconds != seconds:
-		return Chunk{}, fmt.Errorf("default_ttl=%d has not reached this node yet, which has %d", seconds, policy.env.DefaultTTLSeconds)
+		return Chunk{}, fmt.Errorf("default_ttl=%d has not reached this node yet, where it is still %d", seconds, policy.env.DefaultTTLSeconds)
 	case policy.table.ReadOnly != "" || policy.over(n.opts.Clock()):
 		return Chunk{}, replica.ErrReadOnly
 	}

@@ -390,7 +390,7 @@ func (n *Node) descriptors() map[int32]json.RawMessage {
 	for id, t := range n.tables {
 		raw, err := json.Marshal(t)
 		if err != nil {
-			n.log.Error("encode table descriptor", "table", t.Name, "error", err)
+			n.log.Error("cannot encode a table descriptor", "table", t.Name, "error", err)
 			continue
 		}
 		out[id] = raw

@@ -171,7 +171,7 @@ func (n *Node) detectHotkey(q *wire.DetectHotkeyRequest) wire.Message {
 	}
 	list := p.withoutMoved(summary.hottest(q.PID.Index, "", 0))
 	if len(list) == 0 {
-		return &wire.DetectHotkeyResponse{Err: wire.ErrBusy, ErrHint: "no hash key is hot here now: ask the partition's leader, or again later"}
+		return &wire.DetectHotkeyResponse{Err: wire.ErrBusy, ErrHint: "this replica has no hot hash key now: ask the partition's leader, or retry later"}
 	}
 	quoted := strconv.QuoteToASCII(string(list[0].HashKey))
 	return &wire.DetectHotkeyResponse{Err: wire.ErrOK, HotkeyResult: quoted[1 : len(quoted)-1]}

@@ -63,9 +63,9 @@ func (r *identityRecord) check(cluster string, node keys.NodeID) error {
 	case r.Incarnation == "":
 		return fmt.Errorf("node identity %s is damaged: it names no incarnation", identityFile)
 	case r.Cluster != cluster:
-		return fmt.Errorf("%w: to cluster %s, not %s", ErrForeign, r.Cluster, cluster)
+		return fmt.Errorf("%w: to cluster %s, not %s: correct cluster.name or node.data_dir", ErrForeign, r.Cluster, cluster)
 	case r.Node != node:
-		return fmt.Errorf("%w: to node %d, not %d", ErrForeign, r.Node, node)
+		return fmt.Errorf("%w: to node %d, not %d: correct node.id or node.data_dir", ErrForeign, r.Node, node)
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func (id *Identity) join(uuid string) error {
 		}
 		return nil
 	}
-	return fmt.Errorf("%w: to cluster %s, not %s, which has the same name", ErrForeign, id.rec.ClusterUUID, uuid)
+	return fmt.Errorf("%w: to cluster %s, not %s, which has the same name: correct meta.members or node.data_dir", ErrForeign, id.rec.ClusterUUID, uuid)
 }
 
 // CheckClusterID returns ErrForeign if the data directory is bound to another cluster id.

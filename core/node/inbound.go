@@ -260,7 +260,7 @@ func (in *Inbound) askMeta(ctx context.Context, table int32) (*metaapi.LeadersRe
 			break
 		}
 	}
-	return nil, fmt.Errorf("ask the control plane where table %d is led: %w", table, err)
+	return nil, fmt.Errorf("ask the control plane for the leaders of table %d: %w", table, err)
 }
 
 func (in *Inbound) call(ctx context.Context, addr, path string, req, resp any) error {

@@ -202,7 +202,7 @@ func parseResults(data []byte, want int) ([]DeliveryResult, error) {
 		return nil, fmt.Errorf("decode delivery results: %w", err)
 	}
 	if len(reply.Results) != want {
-		return nil, fmt.Errorf("%d results of %d deliveries", len(reply.Results), want)
+		return nil, fmt.Errorf("the number of delivery results is %d, want %d", len(reply.Results), want)
 	}
 	results := make([]DeliveryResult, want)
 	for i := range reply.Results {
@@ -278,7 +278,7 @@ func parseDeliveries(data []byte) (target keys.PartitionID, list []Delivery, err
 	count := be.Uint32(data[10:])
 	data = data[deliveriesHead:]
 	if int64(count)*deliveryHead > int64(len(data)) {
-		return target, nil, fmt.Errorf("deliveries: %d of them in %d bytes", count, len(data))
+		return target, nil, fmt.Errorf("deliveries: a count of %d does not fit in %d bytes", count, len(data))
 	}
 	list = make([]Delivery, count)
 	for i := range list {
@@ -295,7 +295,7 @@ func parseDeliveries(data []byte) (target keys.PartitionID, list []Delivery, err
 func (d *Delivery) parse(data []byte) (rest []byte, err error) {
 	be := binary.BigEndian
 	if len(data) < deliveryHead {
-		return nil, errors.New("ends early")
+		return nil, errors.New("the data is truncated")
 	}
 	flags := data[0]
 	if flags&^(flagSet|flagCounts|flagTimelines) != 0 {
@@ -310,7 +310,7 @@ func (d *Delivery) parse(data []byte) (rest []byte, err error) {
 	size := be.Uint32(data[deliveryHead-4:])
 	data = data[deliveryHead:]
 	if uint64(size) > uint64(len(data)) {
-		return nil, errors.New("ends early")
+		return nil, errors.New("the data is truncated")
 	}
 	var e mutation.Entry
 	if err := mutation.Decode(data[:size], &e); err != nil {
@@ -319,7 +319,7 @@ func (d *Delivery) parse(data []byte) (rest []byte, err error) {
 	d.Batches, data = e.Batches, data[size:]
 	if flags&flagCounts != 0 {
 		if len(data) < countsBytes {
-			return nil, errors.New("ends early")
+			return nil, errors.New("the data is truncated")
 		}
 		d.Split, d.Partitions, data = int32(be.Uint32(data)), int32(be.Uint32(data[4:])), data[countsBytes:]
 	}
@@ -327,7 +327,7 @@ func (d *Delivery) parse(data []byte) (rest []byte, err error) {
 		return data, nil
 	}
 	if len(data) < 4 || uint64(be.Uint32(data)) > uint64(len(data)-4) {
-		return nil, errors.New("ends early")
+		return nil, errors.New("the data is truncated")
 	}
 	end := 4 + int(be.Uint32(data))
 	d.Timelines, err = stream.DecodeTimelines(data[4:end])

@@ -264,7 +264,7 @@ func (l *Loads) make(here Loader, q *load.Query) (*load.Making, error) {
 		return nil, load.ErrUnknown
 	}
 	if !s.SameStart(&q.Load) {
-		return nil, fmt.Errorf("%w: this replica has another start of the load than the leader", load.ErrUnknown) // one of the two is behind
+		return nil, fmt.Errorf("%w: the load was restarted, and this replica and its leader are not on the same attempt yet", load.ErrUnknown) // one of the two is behind
 	}
 	key := loadKey{q.Partition, q.Load.ID}
 	l.mu.Lock()
@@ -275,7 +275,7 @@ func (l *Loads) make(here Loader, q *load.Query) (*load.Making, error) {
 			if m.cancel != nil {
 				m.cancel()
 			}
-			return nil, errors.New("the files of an earlier start are still being built")
+			return nil, errors.New("the files of an earlier attempt of the load are still being built")
 		}
 		m = nil
 	}
@@ -397,7 +397,7 @@ func (l *Loads) makeFiles(ctx context.Context, m *making) (load.Files, error) {
 		table.PartitionCount = max(table.PartitionCount, split.SplitCount())
 	}
 	if err != nil || table.PartitionCount <= m.key.partition.Index {
-		return load.Files{}, fmt.Errorf("descriptor of the table: %d partitions, %w", table.PartitionCount, err)
+		return load.Files{}, errors.Join(fmt.Errorf("the table descriptor is unreadable or lacks this partition (partition count: %d)", table.PartitionCount), err)
 	}
 	order := load.Order{
 		Load: s.ID, Partition: m.key.partition, Partitions: table.PartitionCount, Timetag: s.Timetag, ByReference: s.ByReference, Started: s.Index, Spec: m.spec,

@@ -65,7 +65,7 @@ func (n *Node) recover(r metaapi.RecoverReplica) {
 	id := keys.ReplicaID{Partition: r.Partition, Member: r.Member}
 	n.handler.Forget(r.Partition)
 	if err := n.opts.Host.Recover(id, r.Epoch); err != nil {
-		n.log.Error("replica not recovered, it will be ordered again", "replica", id.String(), "error", err)
+		n.log.Error("cannot recover a replica; the control plane will retry", "replica", id.String(), "error", err)
 	}
 }
 
@@ -94,7 +94,7 @@ func (n *Node) create(c metaapi.CreateReplica) {
 		n.log.Warn("cannot create a replica until this node's other member of the partition is removed",
 			"replica", id.String(), "error", err)
 	case err != nil:
-		n.log.Error("replica not created, it will be ordered again", "replica", id.String(), "error", err)
+		n.log.Error("cannot create a replica; the control plane will retry", "replica", id.String(), "error", err)
 	default:
 		n.log.Info("replica made", "replica", id.String(), "table", c.Table.Name)
 	}
@@ -107,7 +107,7 @@ func (n *Node) remove(r metaapi.RemoveReplica) {
 		n.handler.Forget(r.Partition)
 	}
 	if err := n.opts.Host.Remove(id); err != nil {
-		n.log.Error("replica not removed, it will be ordered again", "replica", id.String(), "error", err)
+		n.log.Error("cannot remove a replica; the control plane will retry", "replica", id.String(), "error", err)
 		return
 	}
 	n.log.Info("replica removed", "replica", id.String())

@@ -221,7 +221,7 @@ func refuseMigration(*wire.ReplicaDiskMigrateRequest) wire.Message {
 }
 
 func refuseDisk(*wire.AddNewDiskRequest) wire.Message {
-	return &wire.AddNewDiskResponse{Err: wire.ErrOperationDisabled, ErrHint: "the data directory is set in the configuration of the node, and cannot be added to while it runs"}
+	return &wire.AddNewDiskResponse{Err: wire.ErrOperationDisabled, ErrHint: "a disk cannot be added to a running node: add its directory to node.data_dirs, and restart the node"}
 }
 
 // list is the remote commands of a node.

@@ -15,7 +15,7 @@ import (
 
 // ErrStaleOrder: the order was made for a configuration other than the applied one, or another
 // change is in progress. Nothing was done.
-var ErrStaleOrder = errors.New("order is for another configuration")
+var ErrStaleOrder = errors.New("the membership change does not match the group's current configuration")
 
 // ErrNoQuorum: the change would leave the group without an active majority. Nothing was done.
 var ErrNoQuorum = errors.New("the remaining voters would have no quorum")
@@ -71,7 +71,7 @@ func (g *Group) checkChange(kind confKind, m *Member, confIndex uint64) error {
 	}
 	g.catchUp() // for RecentActive
 	if confIndex != g.conf.Index || g.proposedConfAt != 0 {
-		return fmt.Errorf("%w: ordered for %d, applied is %d", ErrStaleOrder, confIndex, g.conf.Index)
+		return fmt.Errorf("%w: it is for configuration %d, and the applied one is %d", ErrStaleOrder, confIndex, g.conf.Index)
 	}
 	if g.rn.BasicStatus().Applied < g.conf.Index {
 		// Raft still considers the last change pending, and would replace this one with an empty entry.

@@ -44,7 +44,7 @@ func (e *NotLeaderError) Error() string {
 	if e.Member == 0 {
 		return "not the leader, and no leader is known"
 	}
-	return fmt.Sprintf("not the leader, member %d on node %d is", e.Member, e.Node)
+	return fmt.Sprintf("not the leader: the leader is member %d on node %d", e.Member, e.Node)
 }
 
 // Reader reads rows. Within an evaluation it also sees proposed writes that are not applied yet.

@@ -293,11 +293,11 @@ func (a *applier) confChange(e *raftpb.Entry) (dropped bool, err error) {
 		current = a.changes[n-1].next
 	}
 	if c.Term != e.GetTerm() {
-		a.g.logger.Warn("configuration change of another term dropped", "index", e.GetIndex(), "decided", c.Term, "term", e.GetTerm())
+		a.g.logger.Warn("ignoring a configuration change that was decided in another term", "index", e.GetIndex(), "decided", c.Term, "term", e.GetTerm())
 		return true, nil
 	}
 	if e.GetTerm() <= current.Floor {
-		a.g.logger.Warn("configuration change of an earlier epoch dropped", "index", e.GetIndex(), "term", e.GetTerm(), "epoch", current.Epoch)
+		a.g.logger.Warn("ignoring a configuration change from before a forced recovery", "index", e.GetIndex(), "term", e.GetTerm(), "epoch", current.Epoch)
 		return true, nil
 	}
 	next := current.with(e.GetIndex(), c)
@@ -313,7 +313,7 @@ func (a *applier) mutations(e *raftpb.Entry) (dropped bool, err error) {
 		return false, err
 	}
 	if entry.Term != e.GetTerm() { // (replica.P2)
-		a.g.logger.Warn("stale evaluation dropped", "index", e.GetIndex(), "evaluated", entry.Term, "term", e.GetTerm())
+		a.g.logger.Warn("ignoring a write that was evaluated in another term", "index", e.GetIndex(), "evaluated", entry.Term, "term", e.GetTerm())
 		return true, nil
 	}
 	if entry.HLC <= a.applied.HLC { // (replica.P1)

@@ -39,7 +39,7 @@ const maxCheckpoints = 8
 func (s *checkpoints) begin(eng *engine.Engine, c Checkpoint, now int64) {
 	cp := &cutCheckpoint{Checkpoint: c, begun: now}
 	if cp.SweptTo, cp.err = SweptTo(eng); cp.err == nil && s.full() {
-		cp.err = fmt.Errorf("%w: this replica keeps %d checkpoints", ErrBusy, maxCheckpoints)
+		cp.err = fmt.Errorf("%w: this replica is at its limit of %d checkpoints", ErrBusy, maxCheckpoints)
 	}
 	if cp.err == nil {
 		cp.making, cp.err = eng.BeginCheckpoint(cp.Dir)

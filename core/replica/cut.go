@@ -95,7 +95,7 @@ func (g *Group) checkBarrier(b *Barrier) error {
 	limit := hlc.Of(g.host.opts.Wall().Add(g.host.maxSkew()))
 	switch {
 	case !cutID.MatchString(b.Cut):
-		return fmt.Errorf("id %q of a cut: want lower-case letters and digits", b.Cut)
+		return fmt.Errorf("cut id %q: want lower-case letters and digits", b.Cut)
 	case b.Hold <= 0 || b.Hold > MaxHold:
 		return fmt.Errorf("pause of %s: want at most %s", b.Hold, MaxHold)
 	case b.Time > limit:

@@ -52,7 +52,7 @@ func (d *disk) raiseDirSeq(n uint64) {
 
 func (d *disk) removeDir(dir string) {
 	if err := d.fs.RemoveAll(dir); err != nil {
-		d.logger.Warn("remove directory", "dir", dir, "error", err)
+		d.logger.Warn("cannot remove a directory", "dir", dir, "error", err)
 	}
 }
 

@@ -160,7 +160,7 @@ func (g *Group) MadeLoad(start load.State, files load.Files, done func(load.Stat
 // would have to wait for space and could no longer be cancelled.
 func (g *Group) SealLoad(id string, tag hlc.Timetag, done func(load.State, error)) {
 	if g.host.diskFull.Load() && !g.host.opts.Reserved(g.id.Partition) {
-		done(load.State{}, fmt.Errorf("seal load %s in partition %s: %w", id, g.id.Partition, ErrDiskFull))
+		done(load.State{}, fmt.Errorf("prepare load %s in partition %s: %w", id, g.id.Partition, ErrDiskFull))
 		return
 	}
 	g.proposeLoad(load.State{ID: id, Phase: load.Sealed, Timetag: tag}, done, nil)

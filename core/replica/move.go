@@ -98,7 +98,7 @@ func (h *Host) move(ctx context.Context, order moveOrder, wanted func() bool) er
 	}
 	i := slices.IndexFunc(h.targets, func(d *dataDir) bool { return d.path == order.dir })
 	if i < 0 || !h.TakesReplicas(order.dir) || g.Status().SizeBytes > h.opts.Room(order.dir) {
-		return errors.New("the directory takes no replicas, or has too little free space")
+		return errors.New("the directory accepts no new replicas, or has too little free space")
 	}
 	c := &dirCopy{h: h, g: g, wanted: wanted, target: h.targets[i], to: h.replicaDirIn(h.targets[i], g.id)}
 	if err := h.fs.RemoveAll(c.to); err != nil {

@@ -75,10 +75,10 @@ func (p *proposer) storeSeed(s *stream.Seeding, w *Write) (finish func()) {
 func parseSeed(name string, raw []byte) (stream.Seeding, error) {
 	var s stream.Seeding
 	if err := json.Unmarshal(raw, &s); err != nil {
-		return s, fmt.Errorf("record of seed %q: %w", name, err)
+		return s, fmt.Errorf("resync record %q: %w", name, err)
 	}
 	if s.Source.String() != name {
-		return s, fmt.Errorf("record of seed %q is of %s", name, s.Source)
+		return s, fmt.Errorf("resync record %q belongs to source %s", name, s.Source)
 	}
 	return s, nil
 }

@@ -85,7 +85,7 @@ func (g *Group) makeSnapshot() {
 	defer g.mu.Unlock()
 	g.snaps.generating = false
 	if err != nil {
-		g.logger.Warn("make snapshot", "error", err)
+		g.logger.Warn("cannot create a snapshot", "error", err)
 		return
 	}
 	if old := g.snaps.out; old != nil && old.refs == 0 {
@@ -294,7 +294,7 @@ func (g *Group) endReceive(from keys.NodeID, h transport.SnapshotHeader, dir str
 	g.intake.receiving = false
 	g.mu.Unlock()
 	if err != nil {
-		g.logger.Warn("receive snapshot", "from", from, "error", err)
+		g.logger.Warn("cannot accept a received snapshot", "from", from, "error", err)
 		g.host.removeDir(dir)
 		return
 	}
@@ -310,10 +310,10 @@ func (g *Group) checkReceived(m *raftpb.Message, dir string) error {
 	}
 	meta := m.GetSnapshot().GetMetadata()
 	if m.GetType() != raftpb.MsgSnap || applied.Index != meta.GetIndex() || applied.Term != meta.GetTerm() {
-		return fmt.Errorf("snapshot of index %d term %d holds index %d term %d", meta.GetIndex(), meta.GetTerm(), applied.Index, applied.Term)
+		return fmt.Errorf("snapshot of index %d term %d contains the state of index %d term %d", meta.GetIndex(), meta.GetTerm(), applied.Index, applied.Term)
 	}
 	if _, member := c.find(g.id.Member); !member {
-		return fmt.Errorf("snapshot of index %d does not know member %d", applied.Index, g.id.Member)
+		return fmt.Errorf("snapshot of index %d does not list member %d", applied.Index, g.id.Member)
 	}
 	return nil
 }

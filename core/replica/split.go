@@ -115,7 +115,7 @@ func (p *proposer) checkSplit(count int32) error {
 	case now >= count:
 		return errAlreadyDone
 	case 2*now != count:
-		return fmt.Errorf("its count is %d, which one split cannot raise to %d", now, count)
+		return fmt.Errorf("the partition count is %d, which one split cannot raise to %d", now, count)
 	case meta.birth != nil || now != p.g.Owner().Count:
 		return fmt.Errorf("%w: the previous split has not finished", ErrBusy)
 	case loading || len(meta.loads.ingested) > 0 || slices.ContainsFunc(p.inflight, isLoad) || slices.ContainsFunc(p.queue, isLoad):

@@ -29,7 +29,7 @@ const (
 )
 
 // errDraining ends the reading of a connection whose server stops.
-var errDraining = errors.New("server stops")
+var errDraining = errors.New("the server is stopping")
 
 // Conn is a connection of the client protocol, seen from the server. Its methods are safe for concurrent use.
 type Conn struct {

@@ -75,7 +75,7 @@ func (p *Publisher) feedBlocked(paused bool) (state, why string) {
 	switch f := p.opts.Feed; {
 	case f == nil:
 	case p.feed == nil:
-		return StateFailing, "the partition started this stream under a release without change feeds: resync the feed"
+		return StateFailing, "the partition started this stream under a release without change feeds: resync the feed with pegasus link resync"
 	case p.gap != nil && p.gap.diverged():
 		return StateStopped, p.gap.Reason
 	case p.gap != nil:

@@ -170,7 +170,7 @@ type SkippedSplits struct {
 func (s *SkippedSplits) Check() error {
 	if s.Source.Cluster == 0 || s.Source.Cluster > hlc.MaxClusterID || s.Source.Table <= 0 || s.Source.Partition < 0 ||
 		s.Source.Partition >= s.From || !SplitsTo(s.Original, s.From) || !SplitsTo(s.From, s.To) {
-		return fmt.Errorf("source partition %s: no splits lead from %d over %d to %d partitions", s.Source, s.Original, s.From, s.To)
+		return fmt.Errorf("source partition %s: no splits lead from %d through %d to %d partitions", s.Source, s.Original, s.From, s.To)
 	}
 	return nil
 }

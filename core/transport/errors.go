@@ -60,4 +60,4 @@ func (e *CallError) Error() string { return fmt.Sprintf("%s (status %d)", e.Mess
 // RemoteError is a snapshot's receiver saying why it gave up.
 type RemoteError struct{ Message string }
 
-func (e *RemoteError) Error() string { return "receiver gave up: " + e.Message }
+func (e *RemoteError) Error() string { return "the receiver aborted the snapshot: " + e.Message }

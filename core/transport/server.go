@@ -113,7 +113,7 @@ func (t *Transport) serveRaft(w http.ResponseWriter, r *http.Request) {
 	}
 	p := t.peer(h.From)
 	if p == nil {
-		writeRefusal(w, refused(ReasonBusy, "this node already knows %d others", maxPeers))
+		writeRefusal(w, refused(ReasonBusy, "this node is at its limit of %d peers", maxPeers))
 		return
 	}
 	number := t.streams.Add(1) // before the other side can know, and dial again

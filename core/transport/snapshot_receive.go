@@ -36,7 +36,7 @@ func (t *Transport) serveSnapshot(w http.ResponseWriter, r *http.Request) {
 	case slots <- struct{}{}:
 		defer func() { <-slots }()
 	default:
-		writeRefusal(w, refused(ReasonBusy, "this node is already receiving %d snapshots", cap(slots)))
+		writeRefusal(w, refused(ReasonBusy, "this node is at its limit of concurrent incoming snapshots (%d)", cap(slots)))
 		return
 	}
 	conn, err := t.upgrade(w, h, snapshotStream)

@@ -134,7 +134,7 @@ func (r *resolved) readProtection(c conf) (err error) {
 func (r *resolved) check() error {
 	var errs []error
 	if r.User == "" && !r.Kerberos.used() {
-		errs = append(errs, errors.New("no user: name one, or set HADOOP_USER_NAME"))
+		errs = append(errs, errors.New("no HDFS user is configured: name one, or set HADOOP_USER_NAME"))
 	}
 	if r.BlockBytes < 0 || r.BlockBytes%chunkBytes != 0 {
 		errs = append(errs, fmt.Errorf("%d bytes for a block: use a multiple of %d", r.BlockBytes, chunkBytes))

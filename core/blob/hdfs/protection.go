@@ -83,7 +83,7 @@ func (p protection) ofDataNode(port int, encrypted bool) (sasl.Transfer, error) 
 	case port < firstUnprivilegedPort && demand.Levels.AllowPlain():
 		return sasl.Transfer{}, nil
 	case port < firstUnprivilegedPort:
-		return demand, fmt.Errorf("%w: a server on a privileged port offers nothing, and %s is required",
+		return demand, fmt.Errorf("%w: a server on a privileged port offers no protection, and %s is required",
 			sasl.ErrTooWeak, demand.Levels)
 	}
 	// If the server insists on privacy, AES would drop the signatures that integrity asks for.

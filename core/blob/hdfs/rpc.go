@@ -109,7 +109,7 @@ func fetchEncryptionKey(n namenode) (_ sasl.Credential, expires time.Time, err e
 	}
 	key := response.ProtoReflect().Get(fieldOf(response.ProtoReflect(), "dataEncryptionKey")).Message()
 	if !key.IsValid() {
-		return sasl.Credential{}, time.Time{}, errors.New("the NameNode has none: it needs dfs.block.access.token.enable")
+		return sasl.Credential{}, time.Time{}, errors.New("the NameNode issues no encryption key: it needs dfs.block.access.token.enable")
 	}
 	get := func(name protoreflect.Name) protoreflect.Value { return key.Get(fieldOf(key, name)) }
 	credential := sasl.EncryptionKey(uint32(get("keyId").Uint()), get("blockPoolId").String(),
