@@ -141,7 +141,7 @@ func (h *Health) complain(format string, args ...any) {
 	case len(h.Problems) < maxProblems:
 		h.Problems = append(h.Problems, fmt.Sprintf(format, args...))
 	case len(h.Problems) == maxProblems:
-		h.Problems = append(h.Problems, "and more: pegasus partition ls --down")
+		h.Problems = append(h.Problems, "and more: see pegasus partition ls --down")
 	}
 }
 

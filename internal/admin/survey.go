@@ -83,7 +83,7 @@ func (s *Survey) probe(ctx context.Context, c Cluster) error {
 
 func (s *Survey) record(node uint32, status NodeStatus, err error) {
 	if err == nil && status.detailed() && (status.Node != node || status.Cluster != s.info.Name) {
-		err = fmt.Errorf("node %d of cluster %s answers at its address", status.Node, status.Cluster)
+		err = fmt.Errorf("another node answers at its address: node %d of cluster %s", status.Node, status.Cluster)
 	}
 	if err != nil {
 		s.down[node] = outage{"unreachable", err.Error()}
@@ -209,7 +209,7 @@ func (s *Survey) judgeConfigs(h *Health) {
 			"or change the members with pegasus cluster member", outdated, members)
 	}
 	if h.Metas%2 == 0 && h.Metas > 0 {
-		h.warn("the control plane has %d voters, which tolerate no more failures than %d", h.Metas, h.Metas-1)
+		h.warn("the control plane has %d voters, which tolerate no more failures than %d: add or remove one with pegasus cluster member", h.Metas, h.Metas-1)
 	}
 	if len(timeouts) > 1 {
 		h.warn("election timeouts differ between nodes (%v ms): align raft.tick and raft.election_ticks", slices.Sorted(maps.Keys(timeouts)))

@@ -55,7 +55,7 @@ func TestSurveySeesWhatHeartbeatsMiss(t *testing.T) {
 		"older release":  {func(n nodes) { n["1"] = &NodeStatus{} }, ""},
 		"stopped":        {func(n nodes) { delete(n, "3") }, "unreachable: connection refused"},
 		"stopping":       {func(n nodes) { n["3"].NotReady = "shutting down" }, "not ready: shutting down"},
-		"another node":   {func(n nodes) { n["3"].Node = 7 }, "answers at its address"},
+		"another node":   {func(n nodes) { n["3"].Node = 7 }, "another node answers at its address"},
 		"cut off":        {func(n nodes) { n["3"].Groups[1].HasLeader = false }, "follows no leader"},
 		"lagging":        {func(n nodes) { n["1"].Groups[1].Lagging = []uint32{3} }, "node 3: its replica is catching up"},
 		"lagging member": {func(n nodes) { n["1"].Groups[0].Lagging = []uint32{3} }, "member 3: its replica is catching up"},

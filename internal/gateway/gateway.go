@@ -80,7 +80,7 @@ func Open(ctx context.Context, opts Options) (_ *Gateway, err error) {
 	g.geoOutages.log = g.keyOutages.log.With("geo_table", opts.GeoTable)
 	switch {
 	case opts.Cluster.TLS != nil && opts.Password != "":
-		return nil, errors.New("a secured cluster's gateway has no password: its clients present tokens")
+		return nil, errors.New("a gateway of a secured cluster cannot have a password, because its clients present tokens: omit --password-file")
 	case opts.Cluster.TLS != nil:
 		g.logins = newLogins(opts.Cluster)
 	default:

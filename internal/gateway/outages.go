@@ -36,7 +36,7 @@ func (o *outages) observe(err error) {
 			o.succeeded()
 		}
 	case errors.Is(err, client.ErrTableNotFound):
-		o.failed("commands fail: the table is gone", ExplainMissingTable(err))
+		o.failed("commands fail: the table does not exist", ExplainMissingTable(err))
 	case errors.Is(err, client.ErrUnavailable), errors.Is(err, client.ErrOutcomeUnknown), errors.Is(err, client.ErrBusy):
 		o.failed("commands fail: the cluster is unreachable or overloaded; see pegasus cluster health", err)
 	}

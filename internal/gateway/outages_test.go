@@ -42,7 +42,7 @@ func TestMissingTableIsLogged(t *testing.T) {
 	must(t, f.sdk.DropTable(t.Context(), "t", client.DropOptions{}))
 	f.dial().want("GET a\nGET b", "-ERR table not found...", "-ERR table not found...")
 	f.stop()
-	if strings.Count(log.String(), "the table is gone") != 1 {
+	if strings.Count(log.String(), "the table does not exist") != 1 {
 		t.Errorf("want one warning:\n%s", &log)
 	}
 }

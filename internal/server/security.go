@@ -237,7 +237,7 @@ func (s *Server) securityStatus() *admin.NodeSecurity {
 	}
 	for _, folder := range s.archiveFolders() {
 		if cfg.Security.Mode != config.ModeOff && !sec.guard.Lists(folder) {
-			warn("the log archive in %s is outside security.storage_urls, so enforce stops it", folder)
+			warn("the log archive in %s is outside security.storage_urls, so security.mode: enforce stops it", folder)
 		}
 	}
 	snapshot := sec.guard.Snapshot()
@@ -261,7 +261,7 @@ func (s *Server) checkReload(merged config.Server) error {
 		return err
 	}
 	if merged.Security.Mode != config.ModeOff && s.security.own == nil {
-		return errors.New("security.mode: the tls files had a problem when the node started")
+		return errors.New("security.mode: the tls files had a problem when the node started: fix them, and restart the node")
 	}
 	return nil
 }

@@ -140,7 +140,7 @@ func (r *run) load() error {
 		return err
 	}
 	if first := oldestRunning(r.Jobs(), t.ID, t.Name); first != nil && first.ID != r.h.ID() {
-		return fmt.Errorf("job %s is already compacting table %s", first.ID, t.Name)
+		return fmt.Errorf("job %s is already compacting table %s: run pegasus job watch %[1]s", first.ID, t.Name)
 	}
 	r.id, r.saved = t.ID, saved{TableID: t.ID, Stage: StageSweep}
 	if r.spec.ApplyTTLSeconds > 0 {
@@ -160,7 +160,7 @@ func (r *run) find(is func(*meta.InventoryTable) bool) (*meta.InventoryTable, er
 		}
 	}
 	if slices.ContainsFunc(tables, func(t meta.InventoryTable) bool { return t.Name == r.spec.Table }) {
-		return nil, fmt.Errorf("table %s was replaced by another one of that name, as by a swap", r.spec.Table)
+		return nil, fmt.Errorf("table %s was replaced by another one of that name, for example by a swap: start the compaction again", r.spec.Table)
 	}
 	return nil, fmt.Errorf("there is no available table %q", r.spec.Table)
 }
@@ -190,7 +190,7 @@ func Refusal(spec admin.CompactSpec, t Table) error {
 	settings, _ := env.Parse(t.Envs) // an unreadable default_ttl counts as none
 	switch {
 	case env.ParseCompaction(t.Envs).Disabled:
-		return fmt.Errorf("manual compaction is disabled: pegasus table env unset %s %s", spec.Table, env.CompactDisabled)
+		return fmt.Errorf("manual compaction is disabled: run pegasus table env unset %s %s", spec.Table, env.CompactDisabled)
 	case spec.ApplyTTLSeconds == 0:
 	case settings.DefaultTTLSeconds != spec.ApplyTTLSeconds:
 		return fmt.Errorf("default_ttl of table %s is %d, not the %d seconds that were confirmed",
@@ -209,10 +209,10 @@ func (r *run) summary() string {
 	if s.Inexact {
 		least = "at least "
 	}
-	text := fmt.Sprintf("removed %s%d expired rows; the replicas went from %s to %s",
-		least, s.Removed, units.Bytes(s.BeforeBytes), units.Bytes(s.AfterBytes))
+	text := fmt.Sprintf("removed %s%s; the replicas went from %s to %s",
+		least, units.Plural(s.Removed, "expired row"), units.Bytes(s.BeforeBytes), units.Bytes(s.AfterBytes))
 	if r.spec.ApplyTTLSeconds > 0 {
-		text = fmt.Sprintf("gave %s%d rows a TTL of %d s; %s", least, s.Rewritten, r.spec.ApplyTTLSeconds, text)
+		text = fmt.Sprintf("gave %s%s a TTL of %d s; %s", least, units.Plural(s.Rewritten, "row"), r.spec.ApplyTTLSeconds, text)
 	}
 	return text
 }

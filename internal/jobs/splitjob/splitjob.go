@@ -193,7 +193,7 @@ func describe(p *meta.SplitProgress) string {
 	what := map[metaapi.SplitPhase]string{
 		metaapi.SplitPreparing: "%d of %d new partitions are created",
 		metaapi.SplitDividing:  "%d of %d partitions have split",
-		metaapi.SplitPurging:   "all partitions serve; %d of %d have deleted the rows that they gave away",
+		metaapi.SplitPurging:   "all partitions serve; %d of %d have deleted the rows that moved to their children",
 	}[p.Table.Split.Phase]
 	text := fmt.Sprintf(what, p.Total-len(p.Pending), p.Total)
 	if p.Blocked != "" {

@@ -160,7 +160,7 @@ func (h *Handler) table(ctx context.Context, missing wire.ErrorCode, is func(*wi
 			return &list.Infos[i], nil
 		}
 	}
-	return nil, refuse(missing, "no such table is open to clients")
+	return nil, refuse(missing, "there is no such table, or it is not available yet: see pegasus table ls")
 }
 
 func named(name string) func(*wire.AppInfo) bool {

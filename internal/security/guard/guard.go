@@ -153,7 +153,7 @@ var (
 	// These three ask the caller to retry, and are no denials.
 	errNoSnapshot   = errors.New("this node has not received its grants from the control plane yet")
 	errUnknownTable = errors.New("this node does not know the table")
-	errNotLeading   = errors.New("this member does not lead")
+	errNotLeading   = errors.New("this member does not lead the control plane")
 )
 
 func isRetry(err error) bool {

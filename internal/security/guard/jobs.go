@@ -86,7 +86,7 @@ func (q *request) mayRun(kind string, spec []byte) error {
 func (q *request) mayReadSource(table string) error {
 	err := q.mayOnAll(access.Backup, table)
 	if err != nil && table == "" {
-		return fmt.Errorf("%w; or add --source with the table that the backup or dataset is of", err)
+		return fmt.Errorf("%w; or name the source table of the backup or dataset with --source", err)
 	}
 	return err
 }

@@ -95,7 +95,7 @@ func (d *DataDir) dirOf(id keys.ReplicaID) (string, error) {
 			return filepath.Join(dir, name), err
 		}
 	}
-	return "", fmt.Errorf("there is no replica %s", id)
+	return "", fmt.Errorf("there is no replica %s in this node's data directories", id)
 }
 
 // replicaOfDir reads the name of a replica's directory: TABLE.INDEX.MEMBER.
