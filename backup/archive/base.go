@@ -164,7 +164,7 @@ func (p *Planner) usable(ctx context.Context, b Backup, q *Query) (_ *base, why,
 		}
 	}
 	if slices.Contains(q.Avoid, b.ID) || slices.Contains(p.findings, store.ManifestFinding(b.ID, b.Table)) {
-		return nil, fmt.Errorf("its rows were found %w; backup verify --rows checks them again", store.ErrDamaged), nil
+		return nil, fmt.Errorf("its rows were found %w earlier; pegasus backup verify --rows checks them again", store.ErrDamaged), nil
 	}
 	found, err := p.baseOf(ctx, b)
 	if errors.Is(err, manifest.ErrInvalid) || errors.Is(err, store.ErrNoBackup) {

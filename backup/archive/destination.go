@@ -112,5 +112,5 @@ func withRemedy(err error) error {
 	if !errors.Is(err, store.ErrNotMounted) {
 		return err
 	}
-	return fmt.Errorf("%w; mount it again, or accept a new folder there with the flag --new-folder of archive start", err)
+	return fmt.Errorf("%w; mount it again, or accept a new folder there with pegasus archive start --new-folder", err)
 }

@@ -110,7 +110,7 @@ func (a *Archive) keepLoads(ctx context.Context, t *table, seg *segment) error {
 
 func (a *Archive) keepLoad(ctx context.Context, t *table, l *loadedAt, stored *atomic.Int64) error {
 	if a.opts.File == nil {
-		return errors.New("no source is available to read them from")
+		return errors.New("this node has no access to the bulk load's files")
 	}
 	s, err := store.Open(ctx, blob.Metered(t.store.Files(), a.opts.Loads))
 	if err != nil {

@@ -147,7 +147,7 @@ func (p *Planner) lackedKey(o *objects, hasKey func(string) bool) error {
 	}
 	switch id, known := p.store.KeyOf(&o.files[0]); {
 	case !known:
-		return fmt.Errorf("%w: a bulk load needs the key that the nodes had at its time", store.ErrNoKey)
+		return fmt.Errorf("%w: an archived bulk load needs the key that the nodes used when it ran", store.ErrNoKey)
 	case id != "" && !hasKey(id):
 		return missingKey(id)
 	}

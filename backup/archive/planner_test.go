@@ -243,7 +243,7 @@ func TestArchiveRecognisesItsFolder(t *testing.T) {
 		awaitTrouble("unmounted")
 		_, err = store.Create(t.Context(), f.files, backuptest.Owner)
 		must(t, err)
-		awaitTrouble("that of another")
+		awaitTrouble("identifies another folder")
 		if _, err := os.Stat(filepath.Join(f.dir, Folder)); err == nil {
 			t.Error("a segment went into the wrong folder")
 		}

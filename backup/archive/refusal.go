@@ -72,7 +72,7 @@ func (p *Planner) withoutBase(ctx context.Context, q *Query, skipped []Skipped, 
 	case oldest == nil:
 		plan.Refusal = fmt.Errorf("%w: no backup in %s has the table", ErrOutside, p.store)
 	default:
-		plan.Refusal = fmt.Errorf("%w: %s is before the table's oldest backup, %s of %s", ErrOutside, q.At, oldest.ID, oldest.At())
+		plan.Refusal = fmt.Errorf("%w: %s is before the table's oldest backup, %s, made at %s", ErrOutside, q.At, oldest.ID, oldest.At())
 	}
 	return plan, nil
 }

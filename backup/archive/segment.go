@@ -272,7 +272,7 @@ func readWhole(ctx context.Context, s *store.Store, segment named) (wholeSegment
 func decodeIndex(files fmt.Stringer, name string, size int64, read func(from, to int64) ([]byte, error)) (*index, error) {
 	damaged := func(what string) error { return fmt.Errorf("%s/%s: %w: %s", files, name, ErrDamaged, what) }
 	if size < int64(headerBytes+trailerBytes) {
-		return nil, damaged(fmt.Sprintf("it has %d bytes", size))
+		return nil, damaged(fmt.Sprintf("it has %d bytes, too few for a segment", size))
 	}
 	tail, err := read(max(0, size-tailBytes), size)
 	if err != nil {
@@ -285,7 +285,7 @@ func decodeIndex(files fmt.Stringer, name string, size int64, read func(from, to
 	n, sum := int64(binary.BigEndian.Uint32(trailer)), binary.BigEndian.Uint32(trailer[4:])
 	end := size - int64(trailerBytes)
 	if n > maxIndexBytes || n > end-int64(headerBytes) {
-		return nil, damaged(fmt.Sprintf("its index has %d bytes", n))
+		return nil, damaged(fmt.Sprintf("its index claims an impossible size of %d bytes", n))
 	}
 	raw := tail[:len(tail)-trailerBytes]
 	if int64(len(raw)) < n {

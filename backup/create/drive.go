@@ -199,7 +199,7 @@ func (w *Worker) newest(ctx context.Context, job string, s *store.Store, tables 
 		}
 		m, err := s.Manifest(ctx, id)
 		if err == nil && slices.ContainsFunc(m.Tables, func(t manifest.Table) bool { return wanted[t.ID] > 0 }) {
-			m, err = s.Rely(ctx, job+lastPin+string(id), "the next backup is made from it", id)
+			m, err = s.Rely(ctx, job+lastPin+string(id), "a new backup reuses its files", id)
 		}
 		if errors.Is(err, store.ErrNoBackup) || errors.Is(err, manifest.ErrInvalid) { // removed just now, or damaged: verify says so
 			continue

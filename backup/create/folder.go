@@ -78,7 +78,7 @@ func checkSame(ctx context.Context, spec *Spec, s *store.Store, known func(url s
 	return err
 }
 
-const remedy = "mount it again, or accept a new folder there with the flag --new-folder of backup create"
+const remedy = "mount it again, or accept a new folder there with pegasus backup create --new-folder"
 
 func asOutage(spec *Spec, err error) error {
 	switch {

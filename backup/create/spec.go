@@ -43,9 +43,9 @@ func parseSpec(raw json.RawMessage) (s Spec, err error) {
 	case s.All == (len(s.Tables) > 0):
 		return s, errors.New("name the tables to back up, or ask for all of them")
 	case s.BytesPerSecond < 0:
-		return s, fmt.Errorf("%d bytes per second", s.BytesPerSecond)
+		return s, fmt.Errorf("the backup's rate limit is negative: %d bytes per second", s.BytesPerSecond)
 	case s.KeepLast < 0 || s.KeepSeconds < 0:
-		return s, fmt.Errorf("keep %d backups, and those of %d seconds", s.KeepLast, s.KeepSeconds)
+		return s, fmt.Errorf("retention cannot be negative: the number of backups to keep is %d, and the time %d s", s.KeepLast, s.KeepSeconds)
 	case s.Schedule != "" && s.NewFolder:
 		return s, errors.New("only a single backup can accept a new folder, not a schedule")
 	case s.Schedule == "" && s.KeepLast+int(s.KeepSeconds) > 0:

@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // Cluster is what a job needs of the cluster.
@@ -98,7 +99,7 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 		}
 	}
 	if state.Cut == nil { // the folder may be away from the first moment on
-		if err := h.Enter(ctx, "opening", cutWithin, "looking into "+spec.To, nil); err != nil {
+		if err := h.Enter(ctx, "opening", cutWithin, "opening backup folder "+spec.To, nil); err != nil {
 			return err
 		}
 	}
@@ -159,7 +160,7 @@ func (w *Worker) attempt(ctx context.Context, h *job.Handle, spec *Spec, state *
 				state.leaveOut(t.Name, "not all of its partitions could be stored")
 			}
 		}
-		return w.finish(ctx, h, spec, s, state, fmt.Sprintf("backup %s has %d tables", state.Backup, len(made.Tables)))
+		return w.finish(ctx, h, spec, s, state, fmt.Sprintf("backup %s has %s", state.Backup, units.Plural(len(made.Tables), "table")))
 	}
 	if !errors.Is(err, store.ErrNoBackup) {
 		return err
@@ -244,8 +245,8 @@ func summary(state *saved, parts []*part) string {
 	for _, p := range parts {
 		sum, rows = sum.Add(p.stored.Uploaded), rows+p.stored.Partition.Digest.Rows
 	}
-	return fmt.Sprintf("backup %s has %d rows in %d tables, %d bytes, %d of them new; its consistent cut paused writes for at most %d ms",
-		state.Backup, rows, len(state.Tables), sum.Bytes, sum.NewBytes, state.Cut.Paused.Milliseconds())
+	return fmt.Sprintf("backup %s has %s in %s, %d bytes, %d of them new; its consistent cut paused writes for at most %d ms",
+		state.Backup, units.Plural(rows, "row"), units.Plural(len(state.Tables), "table"), sum.Bytes, sum.NewBytes, state.Cut.Paused.Milliseconds())
 }
 
 // cut makes a cut with checkpoints, and remembers it.

@@ -30,7 +30,7 @@ func (r *Root) check() error {
 
 func checkCluster(uuid string, id uint8) error {
 	if uuid == "" || len(uuid) > 100 {
-		return fmt.Errorf("the cluster's UUID is %.100q", uuid)
+		return fmt.Errorf("invalid cluster UUID %.100q", uuid)
 	}
 	if id > 127 {
 		return fmt.Errorf("the cluster's id is %d, more than 127", id)
@@ -52,7 +52,7 @@ func (m *Manifest) check() error {
 		return fmt.Errorf("the cut was at %d microseconds, which differs from the time in its ID", m.CutMicros)
 	}
 	if len(m.Tables) == 0 || len(m.Tables) > maxTables {
-		return fmt.Errorf("it has %d tables", len(m.Tables))
+		return fmt.Errorf("it has %d tables, want 1 to %d", len(m.Tables), maxTables)
 	}
 	if m.Format < TimelinesFormat && m.OldestFormat() == TimelinesFormat {
 		return fmt.Errorf("it has timelines, which need format %d", TimelinesFormat)
@@ -79,7 +79,7 @@ func (t *Table) check(encrypted bool) error {
 		return errors.New("invalid table name")
 	}
 	if t.ID < 1 || t.ReplicaCount < 1 {
-		return fmt.Errorf("its id is %d and it has %d replicas", t.ID, t.ReplicaCount)
+		return fmt.Errorf("its id is %d and its replica count %d: both must be at least 1", t.ID, t.ReplicaCount)
 	}
 	if t.PartitionCount < 1 || t.PartitionCount > MaxPartitions || int(t.PartitionCount) != len(t.Partitions) {
 		return fmt.Errorf("it declares %d partitions and lists %d", t.PartitionCount, len(t.Partitions))
@@ -101,7 +101,7 @@ func (p *Partition) check(encrypted bool) error {
 		return fmt.Errorf("rows that expired up to %d were removed, but its digest is for the earlier time %d", p.SweptTo, p.Digest.AtSeconds)
 	}
 	if p.Timeline != "" && (!quickPattern.MatchString(p.Timeline) || strings.Trim(p.Timeline, "0") == "") {
-		return fmt.Errorf("its timeline is %.100q", p.Timeline)
+		return fmt.Errorf("invalid timeline %.100q", p.Timeline)
 	}
 	seen := make(map[string]bool, len(p.Files))
 	manifests := 0
@@ -132,7 +132,7 @@ func (f *File) check(encrypted bool) error {
 		return fmt.Errorf("it has a write-ahead log of %d bytes: some rows are not in the SSTables", f.Bytes)
 	}
 	if f.Bytes < 0 {
-		return fmt.Errorf("it has %d bytes", f.Bytes)
+		return fmt.Errorf("its size is negative: %d", f.Bytes)
 	}
 	if f.Object == "" {
 		return f.checkInline(encrypted)
@@ -145,7 +145,7 @@ func (f *File) check(encrypted bool) error {
 		return errors.New("it needs an object and its sha256, and no inline content")
 	}
 	if !quickPattern.MatchString(f.XXH64) {
-		return fmt.Errorf("its xxh64 is %.100q", f.XXH64)
+		return fmt.Errorf("invalid xxh64 %.100q", f.XXH64)
 	}
 	if !encrypted && hash != f.SHA256 {
 		return fmt.Errorf("its sha256 is %s, its object is %s", f.SHA256, f.Object)

@@ -54,7 +54,7 @@ func (w *Waits) check() error {
 
 func (s *Swept) check() error {
 	if s.AtUnixMs <= 0 {
-		return fmt.Errorf("its creation time is %d", s.AtUnixMs)
+		return fmt.Errorf("invalid creation time %d", s.AtUnixMs)
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ func (p *Pin) check() error {
 		return fmt.Errorf("%.100q is not a valid pin name", p.Name)
 	}
 	if p.CreatedUnixMs <= 0 || p.ExpiresUnixMs <= p.CreatedUnixMs {
-		return fmt.Errorf("it was created at %d and expires at %d", p.CreatedUnixMs, p.ExpiresUnixMs)
+		return fmt.Errorf("invalid creation time %d or expiry time %d", p.CreatedUnixMs, p.ExpiresUnixMs)
 	}
 	for _, id := range p.Backups {
 		if _, err := ParseID(string(id)); err != nil {

@@ -115,9 +115,9 @@ func (p *planning) checkName(ctx context.Context, source archive.Backup) (warnin
 	if err != nil || holder == 0 || same || p.SourceID != 0 {
 		return nil, err
 	}
-	how := fmt.Sprintf("a swap, rename or drop has replaced by table id %d", holder)
+	how := fmt.Sprintf("was replaced by table id %d in a swap, rename or drop", holder)
 	if holder == source.Table {
-		how = "a disk rollback has removed before its name and id were given out again"
+		how = "was lost in a disk rollback, after which its name and id were reused"
 	}
 	said := fmt.Sprintf("%s in backup %s is an earlier table (id %d), which %s", source.Name, source.ID, source.Table, how)
 	if _, exists := p.known.Incarnations[source.Table]; holder < source.Table && !exists {

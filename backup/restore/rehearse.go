@@ -181,7 +181,7 @@ func (w *Rehearser) all(ctx context.Context, r *run, spec *RehearsalSpec, s *sto
 			return err
 		}
 		for _, err := range damaged {
-			r.saved.Failed = append(r.saved.Failed, "the tables of a backup are unknown: "+err.Error())
+			r.saved.Failed = append(r.saved.Failed, "cannot list the tables of a backup: "+err.Error())
 		}
 	}
 	for r.rehearse(spec); r.saved.Done < len(r.saved.Rehearse); r.rehearse(spec) {

@@ -17,14 +17,14 @@ const oldCut = 15 * time.Second
 func (p *planning) warningsOf(ctx context.Context, plan *archive.Plan) (warnings []string, _ error) {
 	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
 	for _, s := range plan.Skipped {
-		warn("backup %s is passed over, so more log is replayed: %v", s.ID, s.Why)
+		warn("backup %s is skipped, so more log is replayed: %v", s.ID, s.Why)
 	}
 	switch {
 	case plan.Abandoned && !p.timed():
-		warn("backup %s is not of the live table's history, so this restores writes that the table has lost; "+
+		warn("backup %s is not in the live table's history, so this restores writes that the table has lost; "+
 			"with a log archive, --at latest follows the live history", plan.Base.ID)
 	case plan.Abandoned:
-		warn("the live table's history does not have this time, so this restores writes that the table has lost")
+		warn("this point in time is not in the live table's history, so this restores writes that the table has lost")
 	}
 	if len(p.Histories) == 0 {
 		for _, other := range plan.Others {
@@ -48,7 +48,7 @@ func (p *planning) warningsOf(ctx context.Context, plan *archive.Plan) (warnings
 	ahead, err := p.planner.Ahead(ctx, plan.Base.Table, time.Now())
 	if ahead != 0 {
 		warn("a clock was ahead: the log has timestamps up to %s, and all writes since the jump carry such a time. "+
-			"This may leave them out; --exact latest includes them", ahead)
+			"This restore may omit them; --exact latest includes them", ahead)
 	}
 	return warnings, err
 }

@@ -51,7 +51,7 @@ func TestSurprisingResultsAreWarnedOf(t *testing.T) {
 	fresh := archive.Plan{Until: after(time.Minute), Moment: &archive.Moment{At: after(55 * time.Second)}}
 	want(Spec{Latest: true}, fresh, "")
 	want(Spec{Latest: true}, archive.Plan{Until: after(50 * time.Second)}, "50s older")
-	want(Spec{}, archive.Plan{Abandoned: true}, "not of the live table's history")
+	want(Spec{}, archive.Plan{Abandoned: true}, "is not in the live table's history, so this restores writes that the table has lost; with")
 
 	future := time.Now().Add(time.Hour).UTC()
 	stamp, day := future.Format("20060102T150405.000000Z"), filepath.Join(dir, "archive", "1", future.Format("20060102"))

@@ -149,7 +149,7 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 
 // search gives the job time to find its backup: a folder may be away, and a log archive large.
 func (r *run) search(ctx context.Context) error {
-	return r.h.Enter(ctx, "looking", lookWithin, "looking into "+r.spec.From, nil)
+	return r.h.Enter(ctx, "looking", lookWithin, "searching backup folder "+r.spec.From, nil)
 }
 
 // partly says whether the new table is not what the backup says: its digest does not tell then whether the rows are right.
@@ -236,7 +236,7 @@ func (r *run) bring(ctx context.Context, s *store.Store) error {
 	err := r.fill(ctx, s)
 	for r.spec.timed() && r.spec.Backup == "" && blamesBase(err) {
 		if fallErr := r.fallBack(ctx, s); fallErr != nil {
-			return fmt.Errorf("%w; and no other base works: %w", err, fallErr)
+			return fmt.Errorf("%w; no other backup can be used instead: %w", err, fallErr)
 		}
 		err = r.fill(ctx, s)
 	}

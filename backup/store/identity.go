@@ -27,7 +27,7 @@ func Reopen(ctx context.Context, files blob.Store, identity string) (*Store, err
 	case err != nil:
 		return nil, err
 	case s.Identity() != identity:
-		return nil, fmt.Errorf("%s: %w: its %s is that of another", files, ErrNotMounted, rootName)
+		return nil, fmt.Errorf("%s: %w: its %s identifies another folder", files, ErrNotMounted, rootName)
 	}
 	return s, nil
 }

@@ -16,7 +16,7 @@ import (
 const PinFor = 7 * 24 * time.Hour
 
 // ErrNoPin: the pin has expired, or was removed.
-var ErrNoPin = errors.New("the pin is gone")
+var ErrNoPin = errors.New("the job's pin, which protects its files from removal, is gone")
 
 func pinName(name string) string { return path.Join(pinsFolder, name+jsonSuffix) }
 

@@ -81,7 +81,7 @@ func (s *Store) Pins(ctx context.Context) ([]manifest.Pin, error) {
 			return nil, err
 		}
 		if pinName(pin.Name) != info.Name {
-			return nil, fmt.Errorf("%s: %w: it is the pin %s", s.address(info.Name), manifest.ErrInvalid, pin.Name)
+			return nil, fmt.Errorf("%s: %w: it contains pin %s, which does not match its file name", s.address(info.Name), manifest.ErrInvalid, pin.Name)
 		}
 		if time.Since(time.UnixMilli(pin.ExpiresUnixMs)) < pinSlack {
 			pins = append(pins, pin)
@@ -408,7 +408,7 @@ func (w *sweep) readManifests(ctx context.Context) error {
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("%w: the files it needs are unknown, so nothing is removed: remove that backup", err)
+			return fmt.Errorf("%w: the files it needs are unknown, so nothing is removed: remove that backup with pegasus backup rm", err)
 		}
 		w.read[id] = true
 		for object := range m.Objects {

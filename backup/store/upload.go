@@ -211,7 +211,7 @@ func (w *Writer) place(ctx context.Context, f manifest.File, content blob.Conten
 			return object, nil
 		}
 	}
-	return "", fmt.Errorf("%d objects with SHA-256 %s are marked or damaged: run gc and verify", maxGenerations, f.SHA256)
+	return "", fmt.Errorf("%d objects with SHA-256 %s are marked for deletion or damaged: run pegasus backup gc, then pegasus backup verify", maxGenerations, f.SHA256)
 }
 
 // sealed encrypts a content if there is a key.

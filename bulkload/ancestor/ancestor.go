@@ -341,7 +341,7 @@ func (r *Rows) fetch(ctx context.Context, name string, f file) error {
 func dataVersion(db *sst.DB) (int, error) {
 	rows, err := db.Rows(metaFamily)
 	if err != nil {
-		return 0, fmt.Errorf("%w: a replica of a release before 2.0: %w", sst.ErrUnsupported, err)
+		return 0, fmt.Errorf("%w: the backup seems to be from Apache Pegasus before 2.0: %w", sst.ErrUnsupported, err)
 	}
 	defer rows.Close()
 	for {

@@ -54,7 +54,7 @@ func parseSpec(raw json.RawMessage) (s Spec, err error) {
 	case s.Table == "":
 		return s, errors.New("a bulk load needs a table")
 	case s.MaxTouchedBytes < 0:
-		return s, fmt.Errorf("max_touched_bytes is %d", s.MaxTouchedBytes)
+		return s, fmt.Errorf("max_touched_bytes is %d: want 0 (the default) or more", s.MaxTouchedBytes)
 	case s.Follow != nil && (load.CheckID(s.Follow.Load) != nil || s.Follow.Timetag.Cluster() == 0):
 		return s, fmt.Errorf("load %q with timetag %s is not from another cluster", s.Follow.Load, s.Follow.Timetag)
 	}

@@ -193,7 +193,7 @@ func (w *Worker) check(ctx context.Context, h *job.Handle, spec *Spec) (_ *saved
 		case old.Phase == load.Ingested || old.Phase == load.Ended:
 			ingested++
 		case old.ID != "" && busy == nil:
-			return nil, false, fmt.Errorf("partition %d is in load %s, which is %s: another job is running it, or has not cleaned up yet", i, old.ID, old.Phase)
+			return nil, false, fmt.Errorf("partition %d already has load %s, in phase %s: another job is running it, or has not cleaned up yet", i, old.ID, old.Phase)
 		}
 	}
 	switch {
@@ -429,7 +429,7 @@ func (w *Worker) ingest(ctx context.Context, h *job.Handle, spec *Spec, s *saved
 		if errors.Is(err, load.ErrRefused) || errors.Is(err, set.ErrInvalid) || errors.Is(err, load.ErrOverrun) {
 			return w.giveUp(ctx, d, err)
 		}
-		return cmp.Or(err, errors.New("staged the files again that partitions had lost in a forced recovery"))
+		return cmp.Or(err, errors.New("some partitions lost their staged files in a forced recovery; the files were staged again"))
 	case err != nil:
 		return err
 	}

@@ -127,7 +127,7 @@ func eachRow(files engine.FS, path string, fn func(key, value []byte) error) (er
 }
 
 // errRow is wrapped by every complaint about a row.
-var errRow = errors.New("a row is wrong")
+var errRow = errors.New("invalid row")
 
 // rowChecker sees the rows of a file.
 type rowChecker struct {

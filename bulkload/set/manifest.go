@@ -31,7 +31,7 @@ const (
 )
 
 // ErrInvalid: the set is not one that can be loaded, and will not become one by waiting.
-var ErrInvalid = errors.New("invalid set")
+var ErrInvalid = errors.New("invalid dataset")
 
 // Manifest says what a set holds.
 type Manifest struct {
@@ -253,7 +253,7 @@ func (m *Manifest) checkFile(partition int32, f File, last Key) error {
 	case f.Rows == 0:
 		return errors.New("it has no rows: leave it out")
 	case order > 0, order == 0 && f.Rows != 1:
-		return fmt.Errorf("%d rows cannot reach from first_key %x to last_key %x", f.Rows, clip(f.FirstKey), clip(f.LastKey))
+		return fmt.Errorf("a row count of %d contradicts first_key %x and last_key %x", f.Rows, clip(f.FirstKey), clip(f.LastKey))
 	case last != nil && bytes.Compare(f.FirstKey, last) <= 0:
 		return fmt.Errorf("it begins with key %x, which is not above %x, the last one of the file before it: files of a partition must not overlap, "+
 			"and are listed in order", clip(f.FirstKey), clip(last))

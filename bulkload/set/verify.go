@@ -47,7 +47,7 @@ func Verify(ctx context.Context, store blob.Store, m *Manifest, opts VerifyOptio
 		return err
 	}
 	if v.digest != want {
-		return invalidManifest("it gives %s for all rows, but they have %s: rebuild the dataset", want, v.digest)
+		return invalidManifest("its content digest is %s, but the rows have %s: rebuild the dataset", want, v.digest)
 	}
 	return nil
 }

@@ -238,7 +238,7 @@ func (w *Writer) commit(ctx context.Context) (*Manifest, error) {
 	}
 	data = seal.Add(data)
 	if len(data) > MaxManifestBytes {
-		return nil, fmt.Errorf("the manifest would have %d bytes, more than %d: build fewer and larger tables", len(data), MaxManifestBytes)
+		return nil, fmt.Errorf("the manifest would have %d bytes, more than %d: split the input into several datasets, or build for fewer partitions", len(data), MaxManifestBytes)
 	}
 	if err := m.check(); err != nil {
 		return nil, err

@@ -19,7 +19,7 @@ import (
 
 var (
 	// ErrCorrupt: the bytes are not what RocksDB has written.
-	ErrCorrupt = errors.New("corrupt table")
+	ErrCorrupt = errors.New("corrupt SSTable")
 	// ErrUnsupported: RocksDB can write this, and it is not read here.
 	ErrUnsupported = errors.New("not supported")
 )
@@ -80,7 +80,7 @@ func checksum(kind byte, data []byte) (uint32, error) {
 		last := len(data) - 1
 		return uint32(xxh3.Hash(data[:last])) ^ uint32(data[last])*0x6b9083d9, nil
 	}
-	return 0, corrupt("checksum of kind %d", kind)
+	return 0, corrupt("unknown checksum type %d", kind)
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -192,19 +192,19 @@ type entries struct {
 
 func newEntries(block []byte) (*entries, error) {
 	if len(block) < 4 {
-		return nil, corrupt("a block of %d bytes", len(block))
+		return nil, corrupt("a block is too short: length %d", len(block))
 	}
 	end := len(block) - 4
 	packed := u32(block[end:])
 	if packed>>31 != 0 { // there is a hash index behind the restarts
 		if end -= 2; end < 0 {
-			return nil, corrupt("a block of %d bytes", len(block))
+			return nil, corrupt("a block is too short: length %d", len(block))
 		}
 		end -= int(binary.LittleEndian.Uint16(block[end:]))
 	}
 	restarts := uint64(packed &^ (1 << 31))
 	if end < 0 || restarts > uint64(end)/4 {
-		return nil, corrupt("a block of %d bytes with %d restarts", len(block), restarts)
+		return nil, corrupt("a block of %d bytes cannot have %d restart points", len(block), restarts)
 	}
 	return &entries{rest: block[:end-int(restarts)*4]}, nil
 }

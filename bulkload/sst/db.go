@@ -29,14 +29,14 @@ func OpenDB(dir string) (*DB, error) {
 	}
 	name := strings.TrimSpace(string(current))
 	if !strings.HasPrefix(name, "MANIFEST-") || strings.ContainsAny(name, "/\\") {
-		return nil, corrupt("CURRENT names %.40q", name)
+		return nil, corrupt("CURRENT names %.40q, which is not a MANIFEST file", name)
 	}
 	info, err := os.Stat(filepath.Join(dir, name))
 	if err != nil {
 		return nil, fmt.Errorf("open database: %w", err)
 	}
 	if info.Size() > maxManifestBytes {
-		return nil, corrupt("%s has %d bytes", name, info.Size())
+		return nil, corrupt("%s is too large: %d bytes", name, info.Size())
 	}
 	manifest, err := os.ReadFile(filepath.Join(dir, name))
 	if err != nil {

@@ -145,7 +145,7 @@ func (v *version) apply(edit []byte) error {
 			}
 		default:
 			if field < ignorable {
-				return fmt.Errorf("%w: the manifest has a field %d", ErrUnsupported, field)
+				return fmt.Errorf("%w: the manifest has the unknown field %d", ErrUnsupported, field)
 			}
 			f.text()
 		}
@@ -165,7 +165,7 @@ func (f *fields) table(form uint64) Meta {
 	}
 	f.number() // bytes
 	if m.Smallest = bytes.Clone(f.text()); f.err == nil && len(m.Smallest) < 8 {
-		f.err = corrupt("a key of %d bytes", len(m.Smallest))
+		f.err = corrupt("a key is too short: length %d", len(m.Smallest))
 	}
 	m.Smallest = m.Smallest[:max(len(m.Smallest)-8, 0)]
 	f.text() // largest

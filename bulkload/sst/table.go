@@ -56,7 +56,7 @@ func Open(from io.ReaderAt, size int64) (*Table, error) {
 func (t *Table) readFooter() (meta handle, err error) {
 	foot := make([]byte, 53)
 	if t.size < int64(len(foot)) {
-		return meta, corrupt("a file of %d bytes", t.size)
+		return meta, corrupt("the file is too short: length %d", t.size)
 	}
 	if _, err := t.from.ReadAt(foot, t.size-int64(len(foot))); err != nil {
 		return meta, fmt.Errorf("read the end of the table: %w", err)
@@ -92,7 +92,7 @@ func (t *Table) footer6(foot []byte) (handle, error) {
 	if end := uint64(t.size) - uint64(len(foot)) - trailerBytes; size <= end {
 		return handle{end - size, size}, nil
 	}
-	return handle{}, corrupt("the meta block has %d bytes", size)
+	return handle{}, corrupt("the meta block of %d bytes does not fit in the file", size)
 }
 
 // readMeta finds the index and the properties.
@@ -282,7 +282,7 @@ func (it *Iter) nextBlock() error {
 func (it *Iter) entry() error {
 	n := len(it.data.key) - 8
 	if n < 0 {
-		return corrupt("a key of %d bytes", len(it.data.key))
+		return corrupt("a key is too short: length %d", len(it.data.key))
 	}
 	tail := u64(it.data.key[n:])
 	it.Key, it.Value, it.Sequence, it.Kind = it.data.key[:n], it.data.value, tail>>8, Kind(tail)

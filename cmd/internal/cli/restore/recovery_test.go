@@ -102,9 +102,9 @@ func TestStatusesFollowWhatRestoresFind(t *testing.T) {
 
 	// The newest backup has the right sizes and wrong bytes, which the job finds on its way.
 	a.spoil("objects/*/*", "")
-	a.ok(start+"around --exact latest --wait", "is passed over")
+	a.ok(start+"around --exact latest --wait", "is skipped, so more log is replayed")
 	a.ok("kv get around late s", "FIRST")
-	a.ok("archive status", "goes around backup")
+	a.ok("archive status", "a restore skips backup")
 	a.pegasus("backup rehearse --wait --from "+a.url, app.ExitFailed, "damaged")
 
 	a.backUp()
