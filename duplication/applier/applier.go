@@ -416,7 +416,7 @@ func (a *Applier) needsSeed(stored *stream.Stored) string {
 	case stored.MissedSplit:
 		return "the source has split, and its writes up to the split were not all applied here"
 	case stored.Partitions < a.opts.Shape.Sources && stream.SplitsTo(stored.Partitions, a.opts.Shape.Sources):
-		return fmt.Sprintf("its position is of %d source partitions, and the link has %d", stored.Partitions, a.opts.Shape.Sources)
+		return fmt.Sprintf("its log position dates from a source partition count of %d, and the link now has %d", stored.Partitions, a.opts.Shape.Sources)
 	case stored.Seeding:
 		return "a resync is unfinished"
 	case stored.Seed < a.opts.Seed:

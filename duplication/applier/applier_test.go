@@ -135,7 +135,7 @@ func TestStops(t *testing.T) {
 			r.script.next()
 		}},
 		"the table was made anew": {applier.Recreated, "table 8, want 7", changed(func(r *stream.Record) { r.Table = 8 })},
-		"another shape":           {applier.WrongShape, "8 partitions, but the link says 4", changed(func(r *stream.Record) { r.Partitions = 8 })},
+		"another shape":           {applier.WrongShape, "partition count is 8, but the link says 4", changed(func(r *stream.Record) { r.Partitions = 8 })},
 		"another cluster":         {applier.Unreadable, "names the right topic", changed(func(r *stream.Record) { r.Cluster = 3 })},
 		"a damaged body":          {applier.Unreadable, "checksum", changed(func(r *stream.Record) { r.Body[40] ^= 1 })},
 		"a row of elsewhere": {applier.WrongShape, "row of partition", row(func(m *mutation.Mutation) {

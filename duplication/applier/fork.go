@@ -102,7 +102,7 @@ func (a *Applier) stray(r *stream.Record, last stream.Position) trouble {
 		return trouble{}
 	}
 	return trouble{Regression, fmt.Sprintf("the source sends only records such as %s, which are long before position %s: "+
-		"it runs on older disks", r.Position, last)}
+		"its disks were rolled back to an older state", r.Position, last)}
 }
 
 // sourceForgot asks a source without timelines whether it still has what the target holds. That is

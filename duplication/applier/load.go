@@ -33,7 +33,7 @@ func (a *Applier) follow(ctx context.Context, r *stream.Record) trouble {
 		case err == nil && a.opts.Load == nil:
 			err = ErrNoLoad
 		case err == nil && ended:
-			err = fmt.Errorf("%w: a partition has lost it since", ErrNoLoad)
+			err = fmt.Errorf("%w: the load has ended here, but a partition does not have its rows", ErrNoLoad)
 		case err == nil:
 			ended, err = a.opts.Load(ctx, &l)
 		}

@@ -69,14 +69,14 @@ func (a *Applier) checkCount(r *stream.Record) trouble {
 	case r.Partitions == count:
 		return trouble{}
 	case r.Partitions < count && count > a.opts.Shape.Sources:
-		return trouble{Regression, fmt.Sprintf("record %s is from a table with %d partitions, which had split into %d: the source has lost that split", r.Position, r.Partitions, count)}
+		return trouble{Regression, fmt.Sprintf("record %s has a partition count of %d, but the table had split into %d: the source has lost that split", r.Position, r.Partitions, count)}
 	default:
 		return wrongShape(r, count)
 	}
 }
 
 func wrongShape(r *stream.Record, count int32) trouble {
-	return trouble{WrongShape, fmt.Sprintf("record %s is from a table with %d partitions, but the link says %d: apply the link again", r.Position, r.Partitions, count)}
+	return trouble{WrongShape, fmt.Sprintf("record %s is from a table whose partition count is %d, but the link says %d: apply the link again", r.Position, r.Partitions, count)}
 }
 
 // takeSplit queues a split record for every holder, and narrows the splitter to the rows that stay.

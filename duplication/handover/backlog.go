@@ -17,6 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // Measurer is implemented by Nodes that can compare a link's topic with its target; a
@@ -247,12 +248,12 @@ func (k *KafkaBacklog) String() string {
 	if k.Unknown != "" {
 		return "an unknown number of row writes"
 	}
-	text := fmt.Sprintf("%d row writes in %d log entries", k.Rows, k.Entries)
+	text := fmt.Sprintf("%s (log entries: %d)", units.Plural(k.Rows, "row write"), k.Entries)
 	if k.Loads > 0 {
-		text += fmt.Sprintf(", and the rows of %d bulk load records", k.Loads)
+		text += ", and the rows of " + units.Plural(k.Loads, "bulk load record")
 	}
 	if k.Uncounted > 0 {
-		text = fmt.Sprintf("at least %s, and %d records that were not counted", text, k.Uncounted)
+		text = fmt.Sprintf("at least %s, and %s", text, units.Plural(k.Uncounted, "uncounted record"))
 	}
 	return text
 }

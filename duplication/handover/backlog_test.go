@@ -273,7 +273,7 @@ func TestFailoverStatesItsLoss(t *testing.T) {
 			if err != nil || plan.Kafka.Rows != 90 || plan.Partitions[0].Index != 10 || plan.Kafka.Partitions[0].Last != at(100) {
 				t.Fatalf("%s: %+v, %v", state, plan, err)
 			}
-			l.expectFailover(t, "90 row writes in 90 log entries", 0)
+			l.expectFailover(t, "90 row writes (log entries: 90)", 0)
 			j := l.job(true)
 			if err := j.Run(t.Context()); err != nil || j.State.Failover.Kafka.Rows != 90 {
 				t.Errorf("%s, with --now: %+v, %v", state, j.State.Failover, err)

@@ -49,7 +49,7 @@ func (f *failover) drain(ctx context.Context) error {
 		}
 		limit, why := stallLimit, "Kafka has more writes of cluster "+f.source.Name+", which are applied first"
 		if backlog.Unknown != "" {
-			limit, why = unknownLimit, "cannot tell what Kafka has of cluster "+f.source.Name+": "+backlog.Unknown
+			limit, why = unknownLimit, "cannot count the writes of cluster "+f.source.Name+" in Kafka: "+backlog.Unknown
 		}
 		if !f.pending(backlog) {
 			if backlog.Uncounted == 0 {

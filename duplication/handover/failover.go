@@ -219,9 +219,9 @@ func (f *failover) reportBacklog(ctx context.Context, r *FailoverReport, heads [
 	switch {
 	case errors.Is(err, errors.ErrUnsupported):
 		if r.Kafka, pending = new(KafkaBacklog), f.reportsBacklog(); pending {
-			r.Kafka.Unknown = "an applier is not at the end of the topic, and the nodes are too old to count"
+			r.Kafka.Unknown = "a partition has not reached the end of the topic, and the nodes' release is too old to count the backlog"
 		} else if f.target.Link.Point != nil {
-			r.Kafka.Unknown = "the nodes are too old to count"
+			r.Kafka.Unknown = "the nodes' release is too old to count the backlog"
 		}
 	case err != nil:
 		return err

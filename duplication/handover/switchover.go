@@ -96,7 +96,7 @@ func direction(a, b *Site, to string) (source, target *Site, err error) {
 		return nil, nil, refusef("a switchover to %s is unfinished: finish it first, with --to %s", b.Name, b.Name)
 	case a.draining():
 	case to == "" && a.Link.Writable() && b.Link.Writable():
-		return nil, nil, fmt.Errorf("%w: choose the one that keeps them, with --to %s or --to %s", ErrNoDirection, a.Name, b.Name)
+		return nil, nil, fmt.Errorf("%w: choose the one that continues to, with --to %s or --to %s", ErrNoDirection, a.Name, b.Name)
 	case to == a.Name || to == "" && b.Link.Writable():
 		a, b = b, a
 	}

@@ -247,7 +247,7 @@ func (a *audit) compare(ctx context.Context, session *tenure, r stream.Receipt, 
 		case !session.leading(): // it is the successor's
 			return errDeposed
 		}
-		return a.diverge("has a change at offset %d (%s) that the table lacks: the cluster was put back to an earlier state, "+
+		return a.diverge("has a change at offset %d (%s) that the table lacks: the cluster was rolled back to an earlier state, "+
 			"or a copy of it publishes too", m.offset, o)
 	})
 }

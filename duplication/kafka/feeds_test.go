@@ -103,7 +103,7 @@ func TestJudgeTopic(t *testing.T) {
 		"short time":     {func(s *topicState) { s.configs["retention.ms"] = "3600000" }, false, "retention.ms is 3600000", "retention.ms=604800000"},
 		"few bytes":      {func(s *topicState) { s.configs["retention.bytes"] = "1000000" }, false, "retention.bytes is 1000000", "retention.bytes=-1"},
 		"recompression":  {func(s *topicState) { s.configs["compression.type"] = "gzip" }, false, "compression.type is gzip", "compression.type=producer"},
-		"no leader":      {func(s *topicState) { s.withoutLead = 2 }, false, "2 partitions have no leader", "brokers"},
+		"no leader":      {func(s *topicState) { s.withoutLead = 2 }, false, "partitions without a leader: 2", "brokers"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			have := good()

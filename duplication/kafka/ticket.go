@@ -96,7 +96,7 @@ func kerberosClient(s links.SASL) (*client.Client, error) {
 	}
 	keys := keytab.New()
 	if keys.Unmarshal(data) != nil { // its error quotes the file, keys included
-		return nil, fmt.Errorf("sasl.keytab_file %s is not a keytab, or is cut off: export it again", s.KeytabFile)
+		return nil, fmt.Errorf("sasl.keytab_file %s is not a keytab, or is truncated: export it again", s.KeytabFile)
 	}
 	// Active Directory does not answer the library's FAST negotiation.
 	return client.NewWithKeytab(user, realm, keys, config, client.DisablePAFXFAST(true)), nil

@@ -279,7 +279,7 @@ func judge(have topicState, want TopicSpec) (found []Finding) {
 		warn(set("compression.type", "producer"), "compression.type is %s: brokers recompress every batch", v)
 	}
 	if have.withoutLead > 0 {
-		warn("list the brokers", "%d partitions have no leader now", have.withoutLead)
+		warn("check that all brokers are up", "partitions without a leader: %d", have.withoutLead)
 	}
 	return found
 }

@@ -341,7 +341,7 @@ func (c *checker) references(at string, x *Link, clusters, kafkas map[string]str
 	c.known(at+".kafka", x.Kafka, "kafka", kafkas)
 	c.known(at+".reverse_kafka", x.ReverseKafka, "kafka", kafkas)
 	if _, ok := kafkas[x.Kafka]; ok && x.Mode == Consistent && c.file.kafka(x.Kafka).At != x.To {
-		c.add(at+".mode", "consistent needs a Kafka that survives the loss of %s, to finish a step that has begun: if %s is at the site of %s, say so (at: %s, in its entry); otherwise name another Kafka, or use mode: fresh",
+		c.add(at+".mode", "consistent needs a Kafka that survives the loss of %s, so that the target can reach its next consistent point: if %s is at the site of %s, say so (at: %s, in its entry); otherwise name another Kafka, or use mode: fresh",
 			x.From, x.Kafka, x.To, x.To)
 	}
 }

@@ -58,7 +58,7 @@ func (s *seeder) checkDecision(ctx context.Context) error {
 	history, err := s.opts.DecidedFor(ctx)
 	switch {
 	case err != nil:
-		return fmt.Errorf("read the source history that rows may be removed for: %w", err)
+		return fmt.Errorf("read the decision that allows this resync to remove rows: %w", err)
 	case history == nil:
 		return nil
 	case history.Incarnation == admin.Unconfirmed:

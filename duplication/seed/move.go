@@ -96,7 +96,7 @@ func (s *seeder) compare(ctx context.Context, source *export.Digests) (out []spa
 				return nil, err
 			}
 			if len(d.Ranges) != n {
-				return nil, fmt.Errorf("%d digests for %d ranges of partition %s", len(d.Ranges), n, q.ID())
+				return nil, fmt.Errorf("the response has %d digests, want %d, for the key ranges of partition %s", len(d.Ranges), n, q.ID())
 			}
 			for i := range part {
 				equal[i] = equal[i] && part[i].Of(q.Partition) == d.Ranges[i].Of(0)

@@ -447,7 +447,7 @@ func (s *seeder) refuseExisting(ctx context.Context) error {
 			rows += d.Ranges[i].Of(0).Rows
 		}
 		if rows > 0 {
-			return fmt.Errorf("%w (%d rows in partition %s)", ErrExisting, rows, q.ID())
+			return fmt.Errorf("%w (partition %s has %d)", ErrExisting, q.ID(), rows)
 		}
 	}
 	return nil

@@ -27,12 +27,12 @@ func (s *seeder) headers(ctx context.Context) (source *export.Header, heads []*e
 	split := stream.SplitsTo(original, s.opts.Sources)
 	switch {
 	case source.Cluster != s.opts.Of.Cluster || !split && count != s.opts.Sources:
-		return nil, nil, fmt.Errorf("the source cluster has id %d and its table %d partitions, but the link says %d and %d: apply the link again",
+		return nil, nil, fmt.Errorf("the source has cluster id %d and partition count %d, but the link says %d and %d: apply the link again",
 			source.Cluster, count, s.opts.Of.Cluster, s.opts.Sources)
 	case source.Splitting:
 		return nil, nil, errSplitting
 	case count < s.opts.Sources:
-		return nil, nil, fmt.Errorf("the source's table has %d partitions, but the link says %d: apply the link again", count, s.opts.Sources)
+		return nil, nil, fmt.Errorf("the source's partition count is %d, but the link says %d: apply the link again", count, s.opts.Sources)
 	case !split || count == s.opts.Sources && !holdsAncestor(heads, source):
 		return source, heads, nil
 	}
@@ -74,7 +74,7 @@ func (s *seeder) readHeaders(ctx context.Context, count int32) (*export.Header, 
 func (s *seeder) skipSplits(ctx context.Context, skip stream.SkippedSplits) error {
 	target, ok := s.opts.Target.(splitSkipper)
 	if !ok {
-		return errors.New("the source table has split, and the target lacks the method SkipSplits")
+		return errors.New("the source table has split, and this target does not support syncing across a split")
 	}
 	for _, q := range s.holders {
 		if err := target.SkipSplits(ctx, export.SkipSplitsQuery{Partition: q, Skip: skip}); err != nil {

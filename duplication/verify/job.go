@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // Kind is that of jobs that compare what a link has brought with its source, in the background.
@@ -93,7 +94,7 @@ func summary(link string, r *Report) string {
 		return fmt.Sprintf("link %s: equal for all writes up to %s; each side read %d rows, %d bytes, in %s", link, r.AsOf, r.Rows, r.Bytes, r.Elapsed.Round(time.Millisecond))
 	}
 	// It names no key, because callers who may not read the table can list jobs.
-	return fmt.Sprintf("link %s: %d keys differ: pegasus link verify %[1]s shows which, and fixes them with --repair", link, r.Different)
+	return fmt.Sprintf("link %s: the tables differ in %s: pegasus link verify %[1]s lists the differences, and fixes them with --repair", link, units.Plural(r.Different, "key"))
 }
 
 // Undo implements job.Worker.

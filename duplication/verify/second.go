@@ -134,7 +134,7 @@ func (v *verifier) look(ctx context.Context, p pair, list [][]byte) (open []unde
 		switch verdict {
 		case differ:
 			if d.Protected = v.lastCopy(s[1].header, t[0].header, l.source[1], l.target[0]); d.Protected {
-				d.Why = "the source's history does not cover the target's row of " + d.Target.Timetag.String()
+				d.Why = "the source's history does not include the target's write at " + d.Target.Timetag.String()
 			}
 			found = append(found, &d)
 		case unknown:
@@ -197,7 +197,7 @@ func (l *looked) judge() (verdict, string) {
 	switch {
 	case s != nil && t != nil && s.Timetag == t.Timetag:
 		if !stood || !identical(l.target[0], l.target[1]) {
-			return unknown, "it changes"
+			return unknown, "the row changed during the comparison"
 		}
 		return differ, "both have the same write with different contents: one of them is corrupt"
 	case s == nil || t != nil && t.Timetag > s.Timetag:
@@ -205,7 +205,7 @@ func (l *looked) judge() (verdict, string) {
 		stood = identical(l.target[0], l.target[1])
 	}
 	if !stood {
-		return unknown, "it changes"
+		return unknown, "the row changed during the comparison"
 	}
 	if lacking == l.sourceHas && !l.oneWay && lacking.Vector()[l.targetHas.Cluster] == 0 {
 		return unknown, "the source has not been synced from the target yet"

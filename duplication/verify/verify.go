@@ -456,7 +456,7 @@ func (v *verifier) differing(ctx context.Context, within *part, ours []export.Ra
 			return nil, err
 		}
 		if len(theirs.Ranges) != n {
-			return nil, fmt.Errorf("%d digests for %d ranges of partition %s", len(theirs.Ranges), n, q.ID())
+			return nil, fmt.Errorf("the response has %d digests, want %d, for the key ranges of partition %s", len(theirs.Ranges), n, q.ID())
 		}
 		for i := range chunk {
 			a, b := chunk[i].Of(class), theirs.Ranges[i].Of(0)

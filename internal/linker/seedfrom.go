@@ -69,7 +69,7 @@ func (l *Linker) fetchBackup(ctx context.Context, c *links.InboundConfig, partit
 	t := m.Table(c.SourceTable)
 	// A backup from before a split has the partition's rows in its parent, and the seed picks them out.
 	if t == nil || !stream.SplitsTo(t.PartitionCount, c.SourcePartitions) && !stream.SplitsTo(c.SourcePartitions, t.PartitionCount) {
-		return nil, fmt.Errorf("table %s of backup %s does not have the source's %d partitions: create a new backup there", c.SourceTable, id, c.SourcePartitions)
+		return nil, fmt.Errorf("table %s is missing from backup %s, or does not match the source's partition count of %d: create a new backup at the source", c.SourceTable, id, c.SourcePartitions)
 	}
 	if err := os.MkdirAll(l.opts.Backups.ScratchDir, 0o755); err != nil {
 		return nil, err

@@ -51,7 +51,7 @@ func (v *verdict) judgeRestoreTests() {
 		}
 		if why := restore.FailureOf(j.Data, v.Table); why != "" {
 			v.complain(v.facts.command("backup", "rehearse", "--tables", v.Table, "--from", rehearsedFolder(&j), "--wait"),
-				"its last restore test failed: %s (job %s); repeat it once that is cured, as by a new backup", why, j.ID)
+				"its last restore test failed: %s (job %s); fix the cause, for example with a new backup, and repeat the test", why, j.ID)
 			return
 		}
 	}
@@ -168,7 +168,7 @@ func (v *verdict) judgeSchedules(d *folder, plans []plan) (scheduled bool) {
 			v.complain(v.backUpTo(d)+" --new-folder", "schedule %s cannot continue in %s, because %v: mount that again, "+
 				"and accept the new one only if it is lost for good", p.Name, d.URL, store.ErrNotMounted)
 		case newest.IsZero():
-			v.complain(v.backUpTo(d), "schedule %s has no backup of it in %s", p.Name, d.URL)
+			v.complain(v.backUpTo(d), "schedule %s has no backup of this table in %s", p.Name, d.URL)
 		case newest.Before(time.Unix(p.GoodUnix, 0).Add(-slack)):
 			v.complain(v.backUpTo(d), "the last backup of schedule %s is not in %s, or lacks this table", p.Name, d.URL)
 		}

@@ -51,7 +51,7 @@ func (v *verdict) judgeLinks() {
 		case !f.outbound && f.target.GivenUp != "" && f.source.Err == nil && f.source.Writable():
 			v.complain(f.Fix, "link %s has failed over to this cluster, but %s accepts writes too", f.Link, f.From)
 		case !f.outbound && f.target.Stream == nil:
-			v.excuse("link %s only receives rows from %s, and does not carry what clients write here", f.Link, f.From)
+			v.excuse("link %s only receives rows from %s, and does not duplicate what clients write here", f.Link, f.From)
 		}
 	}
 }
@@ -65,7 +65,7 @@ func (v *verdict) mirrors(k admin.Link) bool {
 // judgeTarget counts what a target has applied. What is only in Kafka may be lost with the site.
 func (v *verdict) judgeTarget(f *flow) {
 	if f.source.Stream.Carries != "" {
-		v.excuse("link %s carries only some hash key prefixes to %s", f.Link, f.To)
+		v.excuse("link %s duplicates only some hash key prefixes to %s", f.Link, f.To)
 		return
 	}
 	v.renewed = true

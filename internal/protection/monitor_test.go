@@ -256,7 +256,7 @@ func TestVerdicts(t *testing.T) {
 			w.scheduled()
 			w.schedules[0].GoodUnix += 3600
 		}, admin.AtRisk, admin.CopyBackup, "is not in"},
-		{"all backups were removed", func(w *world) { w.scheduled(); w.remove("backups") }, admin.Unprotected, "", "has no backup of it"},
+		{"all backups were removed", func(w *world) { w.scheduled(); w.remove("backups") }, admin.Unprotected, "", "has no backup of this table"},
 		{"the folder was deleted", func(w *world) { w.scheduled(); w.remove("") }, admin.Unprotected, "", "does not exist"},
 		{"its data was deleted", func(w *world) { w.scheduled(); w.remove("objects") }, admin.Unprotected, "", "cannot be restored"},
 		{"it is another cluster's", func(w *world) { w.scheduled(); w.uuid = "other" }, admin.Unprotected, "", "belongs to cluster"},
@@ -274,7 +274,7 @@ func TestVerdicts(t *testing.T) {
 		}, admin.AtRisk, admin.CopyBackup, "failed: digests differ"},
 		{"the table was recreated", func(w *world) { w.backUp(); w.tables[0].ID = 2 }, admin.Unprotected, "", "earlier table"},
 		{"the table was renamed", func(w *world) { w.scheduled(); w.tables[0].Name = "people" }, admin.Protected, admin.CopyBackup, ""},
-		{"an archive without a backup", func(w *world) { w.store(); w.archive(admin.LinkRunning) }, admin.Unprotected, "", "replayed on"},
+		{"an archive without a backup", func(w *world) { w.store(); w.archive(admin.LinkRunning) }, admin.Unprotected, "", "no base backup"},
 		{"a failing archive", func(w *world) { w.backUp(); w.archive("failing") }, admin.AtRisk, admin.CopyBackup, "failing"},
 		{"the archive's log was deleted", func(w *world) {
 			w.backUp()

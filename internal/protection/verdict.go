@@ -54,7 +54,7 @@ func (v *verdict) count(slot **admin.Copy, c admin.Copy) {
 
 func (v *verdict) conclude() {
 	if v.Survivor != nil && !v.renewed {
-		v.complain(v.scheduleCommand(), "no schedule, log archive or link keeps its copy outside this site current")
+		v.complain(v.scheduleCommand(), "no schedule, log archive or link keeps its off-site copy up to date")
 	}
 	if v.Survivor == nil {
 		v.Problems = append(v.Problems, v.excuses...)

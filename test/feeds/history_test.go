@@ -53,7 +53,7 @@ func TestFeedKeepsDeletesAndNoticesARollback(t *testing.T) {
 	restart(func(dir, image string) error { return errors.Join(os.RemoveAll(dir), os.Rename(image, dir)) })
 	rolledBack := time.Now()
 	stopped := c.await("the feed stops", inState(stream.StateStopped))
-	c.expect(10, "the cluster was put back to an earlier state", "link", "status", "changes")
+	c.expect(10, "the cluster was rolled back to an earlier state", "link", "status", "changes")
 	messages, err := readTopic(t.Context(), c.broker, topic)
 	testenv.Must(t, err)
 	for p, at := range consume(messages, stopped.Generation).resolved {

@@ -53,10 +53,10 @@ func (p *Planner) decide(ctx context.Context, out *Plan, s, remote *site, part *
 	case !hasRows(s, part.Table):
 	case left:
 		history.Incarnation = admin.Unconfirmed
-		out.note(name, "on_existing: replace was applied before, and does not count for the rows that %s has now. "+stops, part.Table)
+		out.note(name, "on_existing: replace was applied before, and does not apply to the rows that %s has now. "+stops, part.Table)
 	case !hasRows(remote, part.RemoteTable):
 		history.Incarnation = admin.Unconfirmed
-		out.note(name, "the source is empty, so on_existing: replace does not count for the rows of %s. "+stops, part.Table)
+		out.note(name, "the source is empty, so on_existing: replace does not apply to the rows of %s. "+stops, part.Table)
 	}
 	if out.Set.DecidedFor == nil {
 		out.Set.DecidedFor = map[string]admin.SourceHistory{}

@@ -121,7 +121,7 @@ func HeldBack(k admin.Link, s *admin.LinkSide) string {
 	case w.State == admin.LinkRunning && s == k.In && (w.Unread || w.QueuedBytes > 0):
 		text += ": it is applying a backlog"
 	case w.State == admin.LinkRunning && s == k.In: // nothing is wrong here
-		text += ": no new records arrive; check the link at " + k.Remote + "?"
+		text += ": no new records arrive; check the link at " + k.Remote
 	}
 	return text
 }

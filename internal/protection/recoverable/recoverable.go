@@ -41,12 +41,12 @@ func Of(folder string, plan *archive.Plan, archived *Archived) admin.Recoverable
 		return r
 	}
 	for _, s := range plan.Skipped {
-		r.Warnings = append(r.Warnings, fmt.Sprintf("a restore goes around backup %s in %s: %v", s.ID, folder, s.Why))
+		r.Warnings = append(r.Warnings, fmt.Sprintf("a restore skips backup %s in %s: %v", s.ID, folder, s.Why))
 	}
 	switch {
 	case archived == nil:
 	case plan.Base == nil:
-		r.State, r.Why = admin.RecoverableNeedsBackup, fmt.Sprintf("the log archive in %s has no backup to be replayed on", folder)
+		r.State, r.Why = admin.RecoverableNeedsBackup, fmt.Sprintf("the log archive in %s has no base backup to restore from", folder)
 	case plan.Gap != nil || r.Until.Before(archived.Reached.Add(-slack)):
 		r.State = admin.RecoverableNeedsBackup
 		r.Why = fmt.Sprintf("the log archive in %s has a gap after %s: later writes need a new backup", folder, stamp(r.Until))

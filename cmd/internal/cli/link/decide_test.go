@@ -45,7 +45,7 @@ func TestReplaceCountsOnce(t *testing.T) {
 	empty.Want("paris", apply, 0, "the source is empty")
 	forgetful := linkedWith(t, "on_existing: replace", both)
 	forgetful.Rome.RemovedList = make([]admin.RemovedLink, admin.MaxRemovedLinks)
-	forgetful.Want("paris", apply, 0, "does not count")
+	forgetful.Want("paris", apply, 0, "does not apply")
 	for _, l := range []*clitest.Linked{l, empty, forgetful} {
 		if got := l.Rome.DecidedFor["u"].Incarnation; got != admin.Unconfirmed {
 			t.Errorf("decided for %q", got)
