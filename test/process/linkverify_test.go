@@ -116,7 +116,7 @@ func TestLinkVerifyWithProcesses(t *testing.T) {
 	if _, err := b.table.Get(t.Context(), []byte("h042"), []byte("s")); !errors.Is(err, client.ErrNotFound) {
 		t.Fatalf("the row is still there: %v", err)
 	}
-	if code, out := a.link("verify", "one", "-f", file); code != exitUnhealthy || !strings.Contains(out, "DIFFERENT: 1 keys") || !strings.Contains(out, `"h042" "s"`) {
+	if code, out := a.link("verify", "one", "-f", file); code != exitUnhealthy || !strings.Contains(out, "DIFFERENT: 1 key") || !strings.Contains(out, `"h042" "s"`) {
 		t.Errorf("code %d: %s", code, out)
 	}
 	if err := os.WriteFile(file, bytes.Replace(text, []byte("seed_from:"), []byte("verify_every: 1h, seed_from:"), 1), 0o600); err != nil {
@@ -129,7 +129,7 @@ func TestLinkVerifyWithProcesses(t *testing.T) {
 		}
 		return nil
 	})
-	if jobs, err := b.control().Jobs(t.Context()); err != nil || len(jobs) != 1 || jobs[0].Phase != "failed" || !strings.Contains(jobs[0].Why, "1 keys differ") ||
+	if jobs, err := b.control().Jobs(t.Context()); err != nil || len(jobs) != 1 || jobs[0].Phase != "failed" || !strings.Contains(jobs[0].Why, "differ in 1 key:") ||
 		strings.Contains(jobs[0].Why, "h042") {
 		t.Errorf("%+v %v, want one job that counts the key, and does not show it to monitors", jobs, err)
 	}

@@ -40,7 +40,7 @@ func TestRehearsalWithProcesses(t *testing.T) {
 	}
 	pegasus("backup schedule set proof --rehearse --cluster --to "+folder, "--cron", "0 6 * * 0")
 	pegasus("backup create --cluster --wait --to " + folder)
-	if out := pegasus("restore cluster --missing --schedules --dry-run --from " + folder); !strings.Contains(out, "its 1 schedules are created, paused") {
+	if out := pegasus("restore cluster --missing --schedules --dry-run --from " + folder); !strings.Contains(out, "its schedules (1) are created, paused") {
 		t.Errorf("the backup lacks the schedule: %s", out)
 	}
 	pegasus("backup rehearse --from " + folder)

@@ -76,7 +76,7 @@ func TestRestoreFromUnwritableHDFS(t *testing.T) {
 		t.Helper()
 		o.must(exitOK, "", "restore start --wait --source users --table "+table+" --exact "+at+" --from "+url)
 		o.await(exitOK, "last-write", "kv get "+table+" k s")
-		o.must(exitOK, "wrote 1 rows", "restore rows --all --overwrite --yes --source users --into "+table+" --exact "+at+" --from "+url)
+		o.must(exitOK, "wrote 1 row into", "restore rows --all --overwrite --yes --source users --into "+table+" --exact "+at+" --from "+url)
 		o.must(exitOK, "", "backup copy "+url+" latest file://"+t.TempDir())
 		o.must(exitOK, "", "backup verify "+url)
 	}
@@ -112,7 +112,7 @@ func TestRestoreFromUnwritableHDFS(t *testing.T) {
 	for i, quota := range []string{"-setSpaceQuota", "-setQuota"} { // of bytes, and then of names too
 		hadoop(dfsadmin, quota+" 1 /b /q")
 		o.must(exitOK, "", "backup rm --yes "+s.String()+" "+ids[i])
-		o.must(exitOK, "removed 1 objects", "backup gc "+s.String())
+		o.must(exitOK, "removed 1 object,", "backup gc "+s.String())
 		o.must(exitOK, "", "backup copy "+s.String()+" latest file://"+t.TempDir())
 	}
 	restoreFrom(folder, "over_quota")

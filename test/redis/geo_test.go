@@ -99,7 +99,7 @@ func testReindex(t *testing.T, s *site.Site, addr string) {
 		var done struct{ What string }
 		testenv.Must(t, s.Run(t.Context(), &done,
 			strings.Fields("redis reindex --table cache --geo-table cells "+c.flags)...))
-		if got := search(); got != c.want || done.What != "add 1, correct 0 and remove 0 rows of geo index cells" {
+		if got := search(); got != c.want || done.What != "add 1, correct 0 and remove 0 of the rows of geo index cells" {
 			t.Errorf("after reindex %s, which says %q: found %s, want %s", c.flags, done.What, got, c.want)
 		}
 	}

@@ -108,8 +108,8 @@ func TestVerbs(t *testing.T) {
 		{"partition ls --down", 0, "no matching partitions", ""},
 
 		{"node ls", 0, "alive        1         4  60.0 GiB  100 GiB  rack=r1", ""},
-		{"node drain 3", 0, "move 1 leaders and 0 replicas; 4 replicas stay until", "drain 3 true"},
-		{"node drain 3 --wait", 3, "node 3 would never be empty: 4 of its replicas", ""},
+		{"node drain 3", 0, "move 1 leader and 0 replicas; 4 replicas will stay until", "drain 3 true"},
+		{"node drain 3 --wait", 3, "node 3 would never be empty: no other node can host 4 of its replicas", ""},
 		{"node drain 3 --dry-run", 0, "would: drain node 3", ""},
 		{"node drain 9", 3, "there is no node 9", ""},
 		{"node drain three", 2, "is not a node id", ""},
@@ -156,7 +156,7 @@ func TestVerbs(t *testing.T) {
 
 func TestDrainWithANodeToSpare(t *testing.T) {
 	for _, row := range []struct{ line, out string }{
-		{"node drain 3 --dry-run", "would: drain node 3 (10.0.0.3:34801): move 1 leaders and 4 replicas\n"},
+		{"node drain 3 --dry-run", "would: drain node 3 (10.0.0.3:34801): move 1 leader and 4 replicas\n"},
 		{"node drain 3 --wait", "done: drain node 3"},
 	} {
 		f := clitest.NewFake()
@@ -324,7 +324,7 @@ func TestUnsafeRecover(t *testing.T) {
 		t.Errorf("without --yes: %+v %v", r, f.Calls)
 	}
 	if r := clitest.Run(t, f, "", "unsafe recover --yes"); r.Code != app.ExitFailed || !slices.Equal(f.Calls, []string{"recover 2.1/7"}) || !strings.Contains(r.Stdout, "1 of 2") ||
-		!strings.Contains(r.Stderr, "1 partitions have no usable replica") {
+		!strings.Contains(r.Stderr, "1 partition without a usable replica") {
 		t.Errorf("%+v %v", r, f.Calls)
 	}
 }

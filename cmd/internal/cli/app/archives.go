@@ -23,9 +23,7 @@ const (
 	archivePoll = 300 * time.Millisecond
 )
 
-var (
-	ErrFolderRefuses = errors.New("the nodes cannot write to the folder")
-)
+var ErrFolderRefuses = errors.New("the nodes cannot write to the folder")
 
 // pollArchives waits until no archive is pending, and prints the first storage error that it sees.
 func (a *App) pollArchives(ctx context.Context, c Cluster, pending func(*admin.Stream) bool) error {

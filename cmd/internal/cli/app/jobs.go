@@ -22,7 +22,7 @@ func (l JobList) Table() render.Table {
 	t := render.Table{Columns: []string{"JOB", "KIND", "PHASE", "STATE", "PROGRESS", "AGE", "WHY"}, Right: []int{4, 5}, Empty: "no jobs"}
 	for i := range l {
 		j := &l[i]
-		t.Rows = append(t.Rows, []string{j.ID, j.Kind, j.Phase, j.State, jobProgress(j), units.Age(time.Since(time.Unix(j.CreateUnix, 0))), firstLine(j.Why)})
+		t.Rows = append(t.Rows, []string{j.ID, j.Kind, j.Phase, j.State, jobProgress(j), units.Age(max(0, time.Since(time.Unix(j.CreateUnix, 0)))), firstLine(j.Why)})
 	}
 	return t
 }

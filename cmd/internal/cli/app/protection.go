@@ -17,7 +17,7 @@ func (a *App) AwaitProtection(ctx context.Context, c Cluster, matters func(url s
 	reading := func(d admin.BackupFolder) bool { return d.State == admin.FolderReading && matters(d.URL) }
 	_ = a.Await(ctx, a.Poll, folderWait, func() (string, error) { // the last answer is the result, even after a timeout
 		if p, err = c.Protection(ctx); err == nil && slices.ContainsFunc(p.Folders, reading) {
-			return "a folder has not answered", nil
+			return "a backup folder has not been read yet", nil
 		}
 		return "", nil
 	})

@@ -178,7 +178,7 @@ func (l archiveList) Table() render.Table {
 			app.RetentionText(s.Out.Retention),
 		})
 		if w := s.Out.Worst; w != nil && w.Why != "" {
-			notes = append(notes, s.Table+": blocked by partition "+strconv.Itoa(int(w.Partition))+": "+w.Why)
+			notes = append(notes, s.Table+": partition "+strconv.Itoa(int(w.Partition))+": "+w.Why)
 			if strings.Contains(w.Why, store.ErrNotMounted.Error()) {
 				notes = append(notes, s.Table+": if the folder is lost for good, continue in a new one: "+newFolderCommand(&s.Stream))
 			}

@@ -97,8 +97,8 @@ func TestGCRemovesTemporaries(t *testing.T) {
 	gc := "backup gc file://" + dir
 	expectOutput(t, nil, gc+" --tmp-age -1s", app.ExitUsage, "--tmp-age")
 	expectOutput(t, nil, gc+" --tmp-age 0 --dry-run", app.ExitOK, "; 2 temporary files")
-	expectOutput(t, nil, gc, app.ExitOK, "; 1 temporary files", ".tmp/YOUNG", "--tmp-age 0")
-	expectOutput(t, nil, gc+" --tmp-age 0", app.ExitOK, "; 1 temporary files")
+	expectOutput(t, nil, gc, app.ExitOK, "; 1 temporary file", ".tmp/YOUNG", "--tmp-age 0")
+	expectOutput(t, nil, gc+" --tmp-age 0", app.ExitOK, "; 1 temporary file")
 	expectOutput(t, nil, "backup verify file://"+dir, app.ExitOK, "good")
 }
 

@@ -131,8 +131,8 @@ func (r *keyReport) askNodes(ctx context.Context, c app.Cluster) error {
 // identity is the one that the cluster remembers, or "".
 func (r *keyReport) readFolder(ctx context.Context, url, identity string, s *store.Store) error {
 	if identity != "" && identity != s.Identity() {
-		r.skip("%s: %v: mount that again. If it is lost for good, accept this one with the flag --new-folder of "+
-			"archive start or backup create", url, store.ErrNotMounted)
+		r.skip("%s: %v: mount that again. If it is lost for good, accept this one with "+
+			"pegasus archive start --new-folder or pegasus backup create --new-folder", url, store.ErrNotMounted)
 	}
 	pins, err := s.Pins(ctx)
 	if err != nil {
@@ -162,7 +162,7 @@ func (r *keyReport) readFolder(ctx context.Context, url, identity string, s *sto
 	}
 	keys, unknown, err := p.LoadKeys(ctx)
 	if need(keys); unknown > 0 {
-		r.skip("%d files of bulk loads in %s do not name their key: pass all keys with --key-file", unknown, url)
+		r.skip("%s has bulk-load files that do not name their key (%d): pass all keys with --key-file", url, unknown)
 	}
 	return err
 }

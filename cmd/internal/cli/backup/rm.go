@@ -77,16 +77,16 @@ func (s swept) Table() render.Table {
 	if s.DryRun {
 		verb = "dry run, would remove"
 	}
-	t := render.Table{Rows: [][]string{{fmt.Sprintf("%s %s objects, %s", verb, units.Count(int64(s.Removed)), units.Bytes(uint64(s.RemovedBytes)))}}}
+	t := render.Table{Rows: [][]string{{fmt.Sprintf("%s %s, %s", verb, units.Plural(s.Removed, "object"), units.Bytes(uint64(s.RemovedBytes)))}}}
 	if s.Archive.Segments > 0 {
-		t.Rows[0][0] += fmt.Sprintf("; %s segments of log archives, %s", units.Count(s.Archive.Segments), units.Bytes(uint64(s.Archive.Bytes)))
+		t.Rows[0][0] += fmt.Sprintf("; %s of log archives, %s", units.Plural(s.Archive.Segments, "segment"), units.Bytes(uint64(s.Archive.Bytes)))
 	}
 	if s.Temporary.Removed > 0 {
-		t.Rows[0][0] += fmt.Sprintf("; %s temporary files", units.Count(int64(s.Temporary.Removed)))
+		t.Rows[0][0] += "; " + units.Plural(s.Temporary.Removed, "temporary file")
 	}
 	if s.Waiting > 0 {
-		t.Note = fmt.Sprintf("%s objects are kept because running jobs may need them: %s. Run this again when they have ended",
-			units.Count(int64(s.Waiting)), strings.Join(s.WaitingFor, ", "))
+		t.Note = fmt.Sprintf("Kept %s that running jobs may need: %s. Run this again when they have ended",
+			units.Plural(s.Waiting, "object"), strings.Join(s.WaitingFor, ", "))
 	}
 	t.Note = strings.TrimSpace(t.Note + "\n" + s.Temporary.note())
 	return t

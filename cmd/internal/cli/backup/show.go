@@ -155,7 +155,7 @@ func (l backupVerdicts) Table() render.Table {
 		if v.Good != "" {
 			older = "the newest complete older backup is " + string(v.Good)
 		}
-		say("%d files are damaged; %s", len(v.Problems), older)
+		say("%s; %s", units.Plural(len(v.Problems), "damaged file"), older)
 	}
 	return t
 }
@@ -330,5 +330,5 @@ func rowsProblem(ctx context.Context, s *store.Store, p *manifest.Partition) (wh
 	if err != nil || d == p.Digest {
 		return "", err
 	}
-	return fmt.Sprintf("the rows have digest %s (%d rows), but the manifest has %s (%d)", d.Full, d.Rows, p.Digest.Full, p.Digest.Rows), nil
+	return fmt.Sprintf("the rows have digest %s (%s), but the manifest has %s (%d)", d.Full, units.Plural(d.Rows, "row"), p.Digest.Full, p.Digest.Rows), nil
 }

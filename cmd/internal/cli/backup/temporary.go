@@ -52,6 +52,6 @@ func (s sweptTemporaries) note() string {
 	if len(s.Kept) > temporariesShown {
 		names += "\n  (-o json lists all)"
 	}
-	return fmt.Sprintf("%d recent temporary files stay, as they may be in use. On HDFS each open one holds a whole "+
+	return fmt.Sprintf("Recent temporary files (%d) are kept, as they may be in use. On HDFS each open one holds a whole "+
 		"block of quota. If their writers were killed, run this again with --tmp-age 0:\n  %s", len(s.Kept), names)
 }

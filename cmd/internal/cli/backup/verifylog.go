@@ -75,7 +75,7 @@ func (l verifiedLog) String() string {
 	if l.Segments == 0 {
 		return fmt.Sprintf("table %s was archived, but the folder has NO LOG of it after this backup: see pegasus archive status", l.Table)
 	}
-	text := fmt.Sprintf("the log of table %s leads up to %s, in %d segments", l.Table, app.Stamp(l.Until), l.Segments)
+	text := fmt.Sprintf("the log of table %s leads up to %s (segments: %d)", l.Table, app.Stamp(l.Until), l.Segments)
 	if l.Gap != "" {
 		text += "; then " + l.Gap
 	}

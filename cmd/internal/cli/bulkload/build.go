@@ -27,6 +27,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/text/timetext"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // buildFlags are those of `pegasus bulkload build`.
@@ -303,9 +304,9 @@ func tryRows(ctx context.Context, a *app.App, source *rowfile.Files, bad *badRow
 	for n := 0; ; n++ {
 		_, err := source.Next()
 		if err == io.EOF {
-			what := fmt.Sprintf("use %d rows, and skip %d bad rows", n, bad.count)
+			what := fmt.Sprintf("use %s, and skip %s", units.Plural(n, "row"), units.Plural(bad.count, "bad row"))
 			if file := bad.made(); file != "" {
-				what += ", which are in " + file
+				what += ", listed in " + file
 			}
 			return a.Out.Print(app.Done{DryRun: true, What: what})
 		}
@@ -406,7 +407,7 @@ func (b *badRows) add(row rowfile.BadRow) error {
 	}
 	b.count++
 	if b.max >= 0 && b.count > b.max {
-		return fmt.Errorf("%w\nfound %d bad rows, but --max-bad-rows allows %d; they are listed in %s", &row, b.count, b.max, b.path)
+		return fmt.Errorf("%w\nfound %s, but --max-bad-rows allows %d; see %s", &row, units.Plural(b.count, "bad row"), b.max, b.path)
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ func TestBulkloadVerbs(t *testing.T) {
 		{"build -i DIR/good.csv --table users --to file://DIR/fail --on-duplicate fail", 1, "good.csv:2 and DIR/good.csv:3"},
 		{"build -i DIR/bad.csv --table users --to file://DIR/bad --bad-rows DIR/reasons.csv", 1, "bad.csv:5"},
 		{"build -i DIR/bad.csv --table users --to file://DIR/bad --bad-rows DIR/reasons.csv --max-bad-rows 1", 0, "bad rows left out    1"},
-		{"build -i DIR/bad.csv --table users --dry-run --bad-rows DIR/reasons.csv --max-bad-rows -1", 0, "use 3 rows, and skip 1 bad rows, which are in DIR/reasons.csv"},
+		{"build -i DIR/bad.csv --table users --dry-run --bad-rows DIR/reasons.csv --max-bad-rows -1", 0, "use 3 rows, and skip 1 bad row, listed in DIR/reasons.csv"},
 		{"build -i DIR/odd.csv --table users --to file://DIR/odd --column hash_key=id --column value=text --encoding hash_key=hex", 0, "rows                 1"},
 		{"build -i DIR/odd.csv --table users --to file://DIR/odd2", 1, `no column "hash_key"`},
 		{"build -i DIR/odd.csv --table users --to file://DIR/odd2 --column id", 2, "FIELD=COLUMN"},

@@ -49,7 +49,7 @@ func bulkloadCheck(ctx context.Context, a *app.App, c app.Cluster, url, table st
 	if err != nil {
 		add("set", doctor.Fail, err.Error(), "")
 	} else {
-		add("set", doctor.OK, fmt.Sprintf("load %s: %s rows in %d files, %s", m.LoadID, units.Count(int64(m.Rows)), m.Files(), units.Bytes(uint64(m.FileBytes()))), "")
+		add("set", doctor.OK, fmt.Sprintf("load %s: %s in %s, %s", m.LoadID, units.Plural(m.Rows, "row"), units.Plural(m.Files(), "file"), units.Bytes(uint64(m.FileBytes()))), "")
 	}
 	t, err := app.FindTable(ctx, c, table)
 	switch {
@@ -58,10 +58,10 @@ func bulkloadCheck(ctx context.Context, a *app.App, c app.Cluster, url, table st
 	case t.ReadOnly != "":
 		add("table", doctor.Fail, "the table is read-only: "+t.ReadOnly, "")
 	case m != nil && int(m.Table.PartitionCount) != t.Partitions:
-		add("table", doctor.Warn, fmt.Sprintf("%d partitions, but the dataset was built for %d", t.Partitions, m.Table.PartitionCount),
+		add("table", doctor.Warn, fmt.Sprintf("%s, but the dataset was built for %d", units.Plural(t.Partitions, "partition"), m.Table.PartitionCount),
 			"the load works, but nodes read parts of the dataset more than once: rebuild it for this table")
 	default:
-		add("table", doctor.OK, fmt.Sprintf("%d partitions", t.Partitions), "")
+		add("table", doctor.OK, units.Plural(t.Partitions, "partition"), "")
 	}
 	if m != nil && m.Table.Name != "" && m.Table.Name != table {
 		add("name", doctor.Warn, fmt.Sprintf("the dataset was built for table %q, not for %q", m.Table.Name, table),
@@ -172,7 +172,7 @@ func checkNodes(nodes []admin.Node, m *set.Manifest, t *admin.Table, add func(ch
 	case len(dead) > 0:
 		add("nodes", doctor.Warn, "not alive: "+strings.Join(dead, ", "), "their replicas will have to catch up later: see pegasus node ls")
 	case len(versions) > 1:
-		add("nodes", doctor.Warn, fmt.Sprintf("%d versions", len(versions)), "complete the upgrade first")
+		add("nodes", doctor.Warn, fmt.Sprintf("the nodes run %d different versions", len(versions)), "complete the upgrade first")
 	default:
 		add("nodes", doctor.OK, fmt.Sprintf("%d alive", alive), "")
 	}

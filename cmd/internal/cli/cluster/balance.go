@@ -22,11 +22,11 @@ type balanceView struct {
 func (b balanceView) Table() render.Table {
 	var t render.Table
 	for _, n := range b.Nodes {
-		facts := fmt.Sprintf("load %d (%.2fx the mean), disks %d%% full, %d leaders", n.Load, n.OfMean, n.DiskPercent, n.Leaders)
+		facts := fmt.Sprintf("load %d (%.2fx the mean), disks %d%% full, %s", n.Load, n.OfMean, n.DiskPercent, units.Plural(n.Leaders, "leader"))
 		if n.Down {
 			facts = "down"
 		}
-		t.Rows = append(t.Rows, []string{"node " + strconv.Itoa(int(n.ID)), fmt.Sprintf("%s, %d replicas", facts, n.Replicas)})
+		t.Rows = append(t.Rows, []string{"node " + strconv.Itoa(int(n.ID)), facts + ", " + units.Plural(n.Replicas, "replica")})
 	}
 	for _, m := range b.Moves {
 		state := "started"

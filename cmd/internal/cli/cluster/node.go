@@ -146,14 +146,14 @@ if it could never become empty. Interrupting the wait does not stop the drain.`,
 		if err != nil {
 			return "", err
 		}
-		text := fmt.Sprintf("drain node %d (%s): move %d leaders and %d replicas", n.ID, n.Addr, n.Leaders, max(0, n.Replicas-stay))
+		text := fmt.Sprintf("drain node %d (%s): move %s and %s", n.ID, n.Addr, units.Plural(n.Leaders, "leader"), units.Plural(max(0, n.Replicas-stay), "replica"))
 		switch {
 		case stay == 0:
 			return text, nil
 		case wait:
-			return "", app.Preconditionf("node %d would never be empty: %d of its replicas have no other node to move to. Add a node first, or omit --wait to move its leaders and the other replicas", n.ID, stay)
+			return "", app.Preconditionf("node %d would never be empty: no other node can host %d of its replicas. Add a node first, or omit --wait to move its leaders and the other replicas", n.ID, stay)
 		}
-		return fmt.Sprintf("%s; %d replicas stay until another node is available", text, stay), nil
+		return fmt.Sprintf("%s; %s will stay until another node is available", text, units.Plural(stay, "replica")), nil
 	}, func(ctx context.Context, c app.Cluster, n admin.Node) error {
 		if err := c.Drain(ctx, n.ID, true); err != nil || !wait {
 			return err
@@ -203,7 +203,7 @@ func waitEmpty(ctx context.Context, a *app.App, c app.Cluster, n admin.Node) err
 			bar.Add(int64(left - now.Replicas))
 			left = now.Replicas
 		}
-		pending := fmt.Sprintf("node %d continues to drain its last %d replicas; follow it with: pegasus node ls", n.ID, left)
+		pending := fmt.Sprintf("node %d continues to drain its last %s; follow it with: pegasus node ls", n.ID, units.Plural(left, "replica"))
 		if errors.Is(err, admin.ErrUnreachable) {
 			return "", fmt.Errorf("%s: %w", pending, err)
 		}
@@ -256,7 +256,7 @@ discards any data that only this node had. See docs/runbooks/node-replacement.md
 		Example: "  pegasus node drain 3 --wait && pegasus node remove 3",
 	}, func(_ context.Context, _ app.Cluster, n admin.Node) (string, error) {
 		if n.State == "alive" && n.Replicas > 0 {
-			return "", app.Preconditionf("node %d is alive and has %d replicas; drain it first: pegasus node drain %d --wait", n.ID, n.Replicas, n.ID)
+			return "", app.Preconditionf("node %d is alive and has %s; drain it first: pegasus node drain %d --wait", n.ID, units.Plural(n.Replicas, "replica"), n.ID)
 		}
 		return fmt.Sprintf("remove node %d (%s, %s)", n.ID, n.Addr, n.State), nil
 	}, func(ctx context.Context, c app.Cluster, n admin.Node) error {

@@ -29,7 +29,7 @@ func TestVerbsOnANode(t *testing.T) {
 		{"cluster health --wait 2m", 0, "1 of 1 alive"},
 		{"cluster info", 0, "cluster        single"},
 		{"node ls", 0, "rack=r1"},
-		{"table create users -p 4 -e default_ttl=0", 0, "4 partitions, 1 replicas"},
+		{"table create users -p 4 -e default_ttl=0", 0, "4 partitions, 1 replica"},
 		{"table create users -p 4", 3, "users"},
 		{"table create users -p 4 -e default_ttl=0 --if-not-exists", 0, "has id 1"},
 		{"table create more -p 4 -r 3", 3, "replica"},

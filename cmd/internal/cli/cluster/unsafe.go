@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // UnsafeCommand returns `pegasus unsafe`.
@@ -100,7 +101,7 @@ func recoverPartitions(ctx context.Context, a *app.App, c app.Cluster, list []ad
 	case all == 0:
 		return app.Preconditionf("no partition has lost its quorum: nothing was changed")
 	case len(possible) == 0:
-		return app.Preconditionf("none of the %d partitions without a quorum has a usable replica: nothing was changed", all)
+		return app.Preconditionf("no partition without a quorum has a usable replica: nothing was changed")
 	}
 	if err := recoveryList(list).Table().Write(a.Stderr); err != nil {
 		return err
@@ -116,14 +117,14 @@ func recoverPartitions(ctx context.Context, a *app.App, c app.Cluster, list []ad
 	done := 0
 	for batch := range slices.Chunk(possible, recoverBatch) {
 		if err := c.Recover(ctx, batch); err != nil {
-			return fmt.Errorf("after %d partitions: %w", done, err)
+			return fmt.Errorf("stopped after recovering %s: %w", units.Plural(done, "partition"), err)
 		}
 		done += len(batch)
 	}
 	err = a.Change(false, fmt.Sprintf("recover %d of %d partitions: they will serve shortly, and get new replicas where nodes are available", done, all),
 		func() error { return nil })
 	if err == nil && done < all {
-		return fmt.Errorf("%d partitions have no usable replica and stay down: see pegasus unsafe recover --dry-run", all-done)
+		return fmt.Errorf("%s without a usable replica will stay down: see pegasus unsafe recover --dry-run", units.Plural(all-done, "partition"))
 	}
 	return err
 }
@@ -137,7 +138,7 @@ func (r rebuildView) Table() render.Table {
 	}
 	rows := [][]string{{"starts at", fmt.Sprintf("node %d (%s)", r.Node, r.Addr)}, {"cluster", r.UUID}}
 	for _, n := range r.Nodes {
-		rows = append(rows, []string{"node", fmt.Sprintf("%d (%s), %d replicas", n.ID, n.Addr, n.Replicas)})
+		rows = append(rows, []string{"node", fmt.Sprintf("%d (%s), %s", n.ID, n.Addr, units.Plural(n.Replicas, "replica"))})
 	}
 	for _, t := range r.Tables {
 		rows = append(rows, []string{"table", fmt.Sprintf("%d %s (%s), replicas of %d of %d partitions", t.ID, t.Name, t.Status, t.Found, t.Partitions)})
@@ -185,7 +186,7 @@ nodes starts alone, and the others join it automatically.`,
 		if plan.Refused != "" {
 			return app.Preconditionf("%s: nothing was changed", plan.Refused)
 		}
-		question := fmt.Sprintf("rebuild the control plane at node %d (%s), with %d tables and %d nodes; jobs, schedules, links and all other tables are LOST", plan.Node, plan.Addr, len(plan.Tables), len(plan.Nodes))
+		question := fmt.Sprintf("rebuild the control plane at node %d (%s), with %s and %s; jobs, schedules, links and all other tables are LOST", plan.Node, plan.Addr, units.Plural(len(plan.Tables), "table"), units.Plural(len(plan.Nodes), "node"))
 		if err := a.Confirm(ctx, *yes, question, "rebuild"); err != nil {
 			return err
 		}

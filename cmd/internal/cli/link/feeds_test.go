@@ -41,7 +41,7 @@ func TestThrottledFeedIsHealthy(t *testing.T) {
 		Worst: &admin.LinkReport{State: admin.LinkRunning, Throttled: true, LagMS: 60_000},
 	}}}
 	got := clitest.Run(t, f, "", "link status f")
-	if got.Code != 0 || !strings.Contains(got.Stdout, "throttled by a Kafka quota in 2 of 2") || strings.Contains(got.Stdout, "blocked") {
+	if got.Code != 0 || !strings.Contains(got.Stdout, "throttled by a Kafka quota in 2 of 2") || strings.Contains(got.Stdout, ": partition 0") {
 		t.Errorf("%+v", got)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // Command returns `pegasus link`.
@@ -79,9 +80,9 @@ type lintView struct {
 }
 
 func (v lintView) Table() render.Table {
-	text := fmt.Sprintf("%s is valid: %d clusters, %d Kafka clusters, %d links", v.File, v.Clusters, v.Kafka, v.Links)
+	text := fmt.Sprintf("%s is valid: %s, %s, %s", v.File, units.Plural(v.Clusters, "cluster"), units.Plural(v.Kafka, "Kafka cluster"), units.Plural(v.Links, "link"))
 	if v.Feeds > 0 {
-		text += fmt.Sprintf(", %d feeds", v.Feeds)
+		text += ", " + units.Plural(v.Feeds, "feed")
 	}
 	return render.Table{Rows: [][]string{{text}}}
 }
@@ -261,7 +262,7 @@ func (v plansView) errors() (n int) {
 
 // errPlan ends a command whose output says already what stands against the plan.
 func errPlan(n int) error {
-	return app.Preconditionf("the plan has %d errors, nothing was changed", n)
+	return app.Preconditionf("the plan has %s, nothing was changed", units.Plural(n, "error"))
 }
 
 func allFlag(cmd *cobra.Command) *bool {

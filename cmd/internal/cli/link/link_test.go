@@ -24,7 +24,7 @@ import (
 // A file is looked at, planned, applied at each cluster, and differs no more.
 func TestLinkApply(t *testing.T) {
 	l := clitest.NewLinked(t, clitest.LinksText)
-	l.Want("paris", "lint -f FILE", 0, "is valid: 2 clusters, 1 Kafka clusters, 1 links")
+	l.Want("paris", "lint -f FILE", 0, "is valid: 2 clusters, 1 Kafka cluster, 1 link")
 	l.Want("paris", "diff -f FILE", 10, "paris    add     link    u", "paris    add     remote  rome")
 	l.Want("paris", "apply -f FILE --no-kafka-check --dry-run", 0, "add")
 	if len(l.Paris.Calls) != 0 {
@@ -190,12 +190,12 @@ func TestLinkPlanLooksAtKafka(t *testing.T) {
 	text := strings.Replace(clitest.LinksText, `["127.0.0.1:1"]`, `["`+k.Addresses[0]+`"]`, 1)
 	l := clitest.NewLinked(t, text)
 	l.Want("paris", "plan -f FILE --all", 3, "topic pegasus.paris.users: it would be created with a replication factor of 3, but the number of brokers is 1",
-		"set the link's replication_factor to 1", "the plan has 1 errors")
+		"set the link's replication_factor to 1", "the plan has 1 error,")
 	text = strings.Replace(text, "kafka: k}", "kafka: k, replication_factor: 1}", 1)
 	l.Write(text)
 	l.Want("paris", "plan -f FILE --all", 0, "add")
 	l.Write(strings.Replace(text, "kafka: k,", "kafka: k, topic: narrow,", 1))
-	l.Want("paris", "plan -f FILE --all", 3, "topic narrow: ", "3 partitions", "the plan has 1 errors")
+	l.Want("paris", "plan -f FILE --all", 3, "topic narrow: ", "3 partitions", "the plan has 1 error,")
 	l.Write(strings.Replace(text, "brokers:", `tls: {ca_file: /no/such/file}, brokers:`, 1))
 	l.Want("paris", "plan -f FILE --all", 0, "Kafka k was not checked")
 	l.Write(clitest.LinksText)

@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/seed"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // countWithin bounds the count of a table's rows for a prompt.
@@ -89,9 +90,9 @@ func countRows(ctx context.Context, c app.Cluster, table string) string {
 	}
 	switch {
 	case err == nil:
-		return fmt.Sprint(rows, " rows")
+		return units.Plural(rows, "row")
 	case rows > 0:
-		return fmt.Sprint("more than ", rows, " rows")
+		return "more than " + units.Plural(rows, "row")
 	}
 	return "an unknown number of rows"
 }

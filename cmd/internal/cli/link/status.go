@@ -68,7 +68,7 @@ func linkRemarks(k admin.Link, s *admin.LinkSide) (list []string) {
 		list = append(list, text)
 	}
 	if text := diagnosis.HeldBack(k, s); text != "-" {
-		list = append(list, "blocked by "+text)
+		list = append(list, text)
 	}
 	if text := wording.Paused(k); text != "-" {
 		list = append(list, "paused by "+text)

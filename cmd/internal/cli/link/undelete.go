@@ -79,8 +79,8 @@ func (v undeleteView) Table() render.Table {
 	case v.DryRun:
 		t.Note = fmt.Sprintf("These rows would be written to %s; %d of them have expired. Nothing was done.", v.Into, v.Expired)
 	default:
-		t.Note = fmt.Sprintf("Restored %d rows to %s. Skipped: %d expired, %d whose key has a value (see --overwrite).",
-			v.Restored, v.Into, v.Expired, v.Present)
+		t.Note = fmt.Sprintf("Restored %s to %s. Skipped: %d expired, %d whose key has a value (see --overwrite).",
+			units.Plural(v.Restored, "row"), v.Into, v.Expired, v.Present)
 	}
 	const earlier = "Other rows were removed before --since, by the nodes' clocks: --dry-run without it lists them."
 	if v.Earlier && len(t.Rows) == 0 {
@@ -170,7 +170,7 @@ func findUndeleteTarget(ctx context.Context, a *app.App, c app.Cluster, t admin.
 
 // writeBack asks for confirmation, and restores so many rows.
 func writeBack(ctx context.Context, a *app.App, r *saved.Restore, to undeleteTarget, rows int64, yes bool) (_ saved.Report, err error) {
-	question := fmt.Sprintf("write %d saved rows to %s", rows, to.text)
+	question := fmt.Sprintf("write %s to %s", units.Plural(rows, "saved row"), to.text)
 	if r.Overwrite {
 		question += ", OVERWRITING their current values"
 	}

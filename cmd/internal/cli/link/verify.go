@@ -204,9 +204,9 @@ func (v verifyView) Table() render.Table {
 		case r.Truncated:
 			verdict = fmt.Sprintf("DIFFERENT: at least %d keys; too many to check them all", r.Different)
 		case r.Different > r.Repaired:
-			verdict = fmt.Sprintf("DIFFERENT: %d keys", r.Different-r.Repaired)
+			verdict = "DIFFERENT: " + units.Plural(r.Different-r.Repaired, "key")
 		case r.Undecided > 0:
-			verdict = fmt.Sprintf("UNDECIDED: %d keys did not arrive within --patience", r.Undecided)
+			verdict = fmt.Sprintf("UNDECIDED: %s did not arrive within --patience", units.Plural(r.Undecided, "key"))
 		}
 		if r.Repaired > 0 {
 			verdict += fmt.Sprintf(", %d repaired", r.Repaired)
@@ -219,12 +219,12 @@ func (v verifyView) Table() render.Table {
 			verdict += fmt.Sprintf(", BUT BEHIND: writes of the last %s have not arrived and were not compared: see pegasus link status", units.Age(v[i].Behind))
 		}
 		add(v[i].Link, strings.TrimSpace(v[i].Way+" "+verdict))
-		add("", fmt.Sprintf("%d rows in %s%s; %d rechecked", r.Rows, r.Elapsed.Round(time.Millisecond), asOf, r.Suspects))
+		add("", fmt.Sprintf("%s in %s%s; %d rechecked", units.Plural(r.Rows, "row"), r.Elapsed.Round(time.Millisecond), asOf, r.Suspects))
 		if r.Removable > 0 {
 			add("", fmt.Sprintf("--repair DELETES %d of these rows at the target (%s)", r.Removable, savedHint(v[i].table)))
 		}
 		if r.Protected > 0 {
-			add("", fmt.Sprintf("--repair keeps %d rows, of which the target may hold the last copy: see pegasus link resolve --help", r.Protected))
+			add("", fmt.Sprintf("--repair keeps %s, of which the target may hold the last copy: see pegasus link resolve --help", units.Plural(r.Protected, "row")))
 		}
 		for _, d := range r.Differences {
 			fixed := ""

@@ -27,11 +27,11 @@ func TestLinkVerifyNamesWhatDiffers(t *testing.T) {
 	got := strings.Join(lines, "\n")
 	want := `a|equal
 |5 rows in 1s; 0 rechecked
-b|DIFFERENT: 1 keys, 1 repaired
+b|DIFFERENT: 1 key, 1 repaired
 |5 rows in 0s; 0 rechecked
   "user" "\x01"|damaged (repaired)
   09|lost
-c|UNDECIDED: 1 keys did not arrive within --patience
+c|UNDECIDED: 1 key did not arrive within --patience
 |0 rows in 0s; 0 rechecked
   "late" ""|undecided: on its way
 d|DIFFERENT: at least 0 keys; too many to check them all

@@ -120,7 +120,7 @@ func TestReindexAsksBeforeRemovingMuch(t *testing.T) {
 	f := start(t)
 	for _, tables := range []string{"empty --geo-table cells", "strings --geo-table cells", "custom --geo-table custom_cells"} {
 		f.want("reindex --table "+tables, app.ExitPrecondition, "add --yes")
-		f.want("reindex --dry-run --table "+tables, app.ExitOK, "add 0, correct 0 and remove 20 rows")
+		f.want("reindex --dry-run --table "+tables, app.ExitOK, "add 0, correct 0 and remove 20 of the rows")
 	}
 	if f.Rows("cells") != 20 || f.Rows("custom_cells") != 20 {
 		t.Fatal("rows were removed without confirmation")
@@ -131,9 +131,9 @@ func TestReindexAsksBeforeRemovingMuch(t *testing.T) {
 		"new": "||||1|1", "newer": "||||2|2"} {
 		testenv.Must(t, places.Set(t.Context(), []byte(name), nil, []byte(value)))
 	}
-	f.want("reindex --table places --geo-table cells --dry-run", app.ExitOK, "add 2, correct 3 and remove 1 rows")
-	f.want("reindex --table places --geo-table cells", app.ExitOK, "add 2, correct 3 and remove 1 rows")
-	f.want("reindex --table empty --geo-table cells --yes", app.ExitOK, "add 0, correct 0 and remove 21 rows")
+	f.want("reindex --table places --geo-table cells --dry-run", app.ExitOK, "add 2, correct 3 and remove 1 of the rows")
+	f.want("reindex --table places --geo-table cells", app.ExitOK, "add 2, correct 3 and remove 1 of the rows")
+	f.want("reindex --table empty --geo-table cells --yes", app.ExitOK, "add 0, correct 0 and remove 21 of the rows")
 	if f.Rows("cells") != 0 {
 		t.Error("--yes did not remove the rows")
 	}

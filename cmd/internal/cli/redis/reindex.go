@@ -73,7 +73,7 @@ func reindex(ctx context.Context, a *app.App, table, geoTable string, dryRun, ye
 			return found, err
 		}
 		if found.Removed*100 > found.Existing()*unconfirmedPercent {
-			question := fmt.Sprintf("%s, which has %d; so many are stale if it is not the index of table %s, "+
+			question := fmt.Sprintf("%s, which has %d; so many stale rows suggest that it is not the index of table %s, "+
 				"or was built with another LatField or LngField", describe(found, geoTable), found.Existing(), table)
 			if err := a.Confirm(ctx, yes, question, geoTable); err != nil {
 				return none, err
@@ -84,5 +84,5 @@ func reindex(ctx context.Context, a *app.App, table, geoTable string, dryRun, ye
 }
 
 func describe(r geo.Repairs, geoTable string) string {
-	return fmt.Sprintf("add %d, correct %d and remove %d rows of geo index %s", r.Added, r.Corrected, r.Removed, geoTable)
+	return fmt.Sprintf("add %d, correct %d and remove %d of the rows of geo index %s", r.Added, r.Corrected, r.Removed, geoTable)
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/security/access"
 	"github.com/pegasuskv/pegasus/internal/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 	"github.com/pegasuskv/pegasus/internal/text/yamltext"
 )
 
@@ -95,7 +96,7 @@ if revoked since; --dry-run lists them. Tokens are not backed up: see pegasus se
 			for _, name := range names {
 				j, err := c.CreateJob(ctx, "", restore.Kind, &restore.Spec{From: from, Backup: m.ID, Source: name, Table: name, Replicas: replicas})
 				if err != nil {
-					return fmt.Errorf("restore table %s, after starting %d others: %w", name, len(jobs), err)
+					return fmt.Errorf("restore table %s, after starting %s: %w", name, units.Plural(len(jobs), "other restore"), err)
 				}
 				jobs = append(jobs, j)
 			}
@@ -138,9 +139,9 @@ func restOf(m *manifest.Manifest, linksFile string, schedules bool) (text string
 	}
 	switch n := len(m.Schedules); {
 	case n > 0 && schedules:
-		text += fmt.Sprintf("; its %d schedules are created, paused", n)
+		text += fmt.Sprintf("; its schedules (%d) are created, paused", n)
 	case n > 0:
-		text += fmt.Sprintf("; it also has %d schedules, which --schedules creates", n)
+		text += fmt.Sprintf("; it also has %s, which --schedules creates", units.Plural(n, "schedule"))
 	}
 	return text
 }
@@ -158,9 +159,9 @@ func grantsOf(m *manifest.Manifest, wanted, list bool) (grants []access.Grant, t
 	case len(grants) == 0:
 		return nil, "", nil
 	case !wanted:
-		return nil, fmt.Sprintf("; it also has %d grants, which --grants restores", len(grants)), nil
+		return nil, fmt.Sprintf("; it also has %s, which --grants restores", units.Plural(len(grants), "grant")), nil
 	}
-	text = fmt.Sprintf("; its %d grants are restored, but no tokens (pegasus security token add)", len(grants))
+	text = fmt.Sprintf("; its grants (%d) are restored, but no tokens (pegasus security token add)", len(grants))
 	for _, g := range grants {
 		if err := g.Check(); err != nil {
 			return nil, "", fmt.Errorf("grants of backup %s: %w", m.ID, err)

@@ -54,7 +54,7 @@ func TestRestoreFromPegasus(t *testing.T) {
 	}
 	pegasus(start+"back --at 10m", app.ExitUsage, "--at")
 	pegasus(start+"back --source orders", app.ExitPrecondition, "has table users, not orders")
-	pegasus(start+"back --dry-run", app.ExitOK, "2 partitions and 1 envs")
+	pegasus(start+"back --dry-run", app.ExitOK, "2 partitions and 1 env")
 	pegasus(start+"back --wait", app.ExitOK, "no.such.env is skipped")
 	pegasus(start+"back", app.ExitPrecondition, "another name")
 

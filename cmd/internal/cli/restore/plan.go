@@ -47,7 +47,7 @@ type RestorePlan struct {
 }
 
 func (p RestorePlan) Table() render.Table {
-	needs := fmt.Sprintf("%d objects, %d log segments", p.Objects, p.Segments)
+	needs := units.Plural(p.Objects, "object") + ", " + units.Plural(p.Segments, "log segment")
 	if len(p.Keys) > 0 {
 		needs += ", key " + strings.Join(p.Keys, " and ")
 	}
@@ -56,7 +56,7 @@ func (p RestorePlan) Table() render.Table {
 		{"point in time", p.Moment},
 		{"needs", needs},
 		{"read back", recoverable.VerifiedText(p.VerifiedUntil, p.LastVerified)},
-		{"new table", fmt.Sprintf("%s, %d partitions with %d replicas", p.New, p.Partitions, p.Replicas)},
+		{"new table", fmt.Sprintf("%s, %s with %s", p.New, units.Plural(p.Partitions, "partition"), units.Plural(p.Replicas, "replica"))},
 		{"rows in the backup", units.Count(int64(p.Rows))},
 		{"to read", units.Bytes(uint64(p.Bytes))},
 		{"disk needed", fmt.Sprintf("%s of %s free", units.Bytes(uint64(p.Disk)), units.Bytes(p.Free))},
@@ -220,7 +220,7 @@ func nodesFor(ctx context.Context, c app.Cluster, table string, replicas int32) 
 		}
 	}
 	if int(replicas) > len(alive) {
-		return nil, app.Preconditionf("table %s needs %d replicas, but only %d nodes are alive: start more, or specify --replicas N", table, replicas, len(alive))
+		return nil, app.Preconditionf("table %s needs %s, but the cluster has only %s: start more, or specify --replicas N", table, units.Plural(replicas, "replica"), units.Plural(len(alive), "live node"))
 	}
 	return alive, nil
 }

@@ -190,8 +190,8 @@ func (w writtenBack) Table() render.Table {
 	if w.DryRun {
 		verb = "dry run, would write"
 	}
-	t := render.Table{Rows: [][]string{{fmt.Sprintf("%s %s rows into %s from table %s of the backup, as of %s; skipped %s existing and %s expired rows", verb,
-		units.Count(w.Rows), w.Into, w.Source, w.Moment, units.Count(w.Kept), units.Count(w.Expired))}}}
+	t := render.Table{Rows: [][]string{{fmt.Sprintf("%s %s into %s from table %s of the backup, as of %s; skipped %s existing and %s", verb,
+		units.Plural(w.Rows, "row"), w.Into, w.Source, w.Moment, units.Count(w.Kept), units.Plural(w.Expired, "expired row"))}}}
 	switch {
 	case w.Written == restore.Written{}:
 		t.Note = "The backup has no matching rows. If it was made after they were lost, choose an older one: --backup ID"
@@ -266,7 +266,7 @@ docs/runbooks/bad-write.md.`,
 						"or use pegasus restore start --prefix, which has no such limit", err, written.Rows)
 				}
 				if err != nil {
-					return fmt.Errorf("stopped after %d rows; run the command again to resume: %w", written.Rows, err)
+					return fmt.Errorf("stopped after %s; run the command again to resume: %w", units.Plural(written.Rows, "row"), err)
 				}
 				return a.Out.Print(writtenBack{*dryRun, m.ID, restore.Describe(m.ID, want.Moment), want.Table.Name, spec.Table, written})
 			})

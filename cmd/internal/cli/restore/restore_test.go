@@ -43,7 +43,7 @@ func TestRestoreVerbs(t *testing.T) {
 		{"cluster --from URL --missing --dry-run", 0, "would: restore visits of", ""},
 		{"cluster --from URL --missing", 0, "restore", `"source":"visits","table":"visits"`},
 		{"cluster --from URL --missing --replicas 1", 0, "restore", `"table":"visits","replicas":1`},
-		{"cluster --from URL --missing --replicas 4", 3, "visits needs 4 replicas, but only 3 nodes are alive", ""},
+		{"cluster --from URL --missing --replicas 4", 3, "visits needs 4 replicas, but the cluster has only 3 live nodes", ""},
 		{"cluster --from URL --missing --replicas -1", 2, "--replicas -1 is not between 0 and 5", ""},
 		{"start --table back --source users --from URL --dry-run --replicas 4", 3, "specify --replicas N", ""},
 		{"rows --prefix user0000 --into users --from URL --dry-run", 0, "would write 29 rows", ""},

@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/security/access"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 type grantList []access.Grant
@@ -177,7 +178,7 @@ made useless.`,
 			if err != nil {
 				return err
 			}
-			what := fmt.Sprintf("revoke %d grants and %d tokens of %s", len(change.Revoke), len(change.RevokeTokens), args[0])
+			what := fmt.Sprintf("revoke %s and %s of %s", units.Plural(len(change.Revoke), "grant"), units.Plural(len(change.RevokeTokens), "token"), args[0])
 			return a.Change(*dryRun, what, func() error { return a.ChangePolicy(ctx, c, change) })
 		})
 	}
@@ -203,8 +204,8 @@ func revocation(policy access.Policy, principal string, named grantList) (change
 		}
 	}
 	if len(held)+len(change.RevokeTokens) == 0 {
-		return change, app.Preconditionf("%s has no grants and no tokens: see pegasus security grants. Names in a table's "+
-			"%s are removed there", principal, access.AllowedUsersEnv)
+		return change, app.Preconditionf("%s has no grants and no tokens: see pegasus security grants. If a table's "+
+			"%s lists the name, remove it with pegasus table env set", principal, access.AllowedUsersEnv)
 	}
 	return change, nil
 }

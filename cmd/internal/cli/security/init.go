@@ -98,7 +98,7 @@ type initResult struct {
 
 func (r initResult) Table() render.Table {
 	if r.DryRun {
-		return app.Done{DryRun: true, What: fmt.Sprintf("write the files of %d nodes and an admin to %s", len(r.Nodes), r.Dir)}.Table()
+		return app.Done{DryRun: true, What: fmt.Sprintf("write the files of the nodes (%d) and an admin to %s", len(r.Nodes), r.Dir)}.Table()
 	}
 	return render.Table{Empty: r.next}
 }

@@ -54,7 +54,7 @@ func TestCommands(t *testing.T) {
 		{"security token add shop alice.key", app.ExitPrecondition, "one token"},
 		{"security token add other shop.token", app.ExitFailed, "already belongs to shop"},
 		{"security token revoke 123", app.ExitPrecondition, "no token"},
-		{"security revoke shop --all", app.ExitOK, "4 grants and 1 tokens"},
+		{"security revoke shop --all", app.ExitOK, "4 grants and 1 token of"},
 		{"security grants", app.ExitOK, "no grants"},
 	} {
 		if got := clitest.Run(t, f, "", v.line); got.Code != v.code || !strings.Contains(got.Stdout+got.Stderr, v.want) ||

@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // ConfigCommand returns `pegasus config`.
@@ -211,7 +212,7 @@ func (r lintResult) MarshalJSON() ([]byte, error) { return json.Marshal(r.findin
 func (r lintResult) Table() render.Table {
 	t := render.Table{Empty: "no problems"}
 	if r.warnings > 0 {
-		t.Empty = "valid, with " + counted(r.warnings, "warning")
+		t.Empty = "valid, with " + units.Plural(r.warnings, "warning")
 	}
 	for _, one := range r.findings {
 		t.Rows = append(t.Rows, []string{one.File + ":", one.What})
@@ -241,19 +242,11 @@ if there is a problem. Valid values that are probably mistakes only get a warnin
 				return err
 			}
 			if len(all) > 0 {
-				return fmt.Errorf("%s in %s", counted(len(all), "problem"), counted(len(paths), "file"))
+				return fmt.Errorf("%s in %s", units.Plural(len(all), "problem"), units.Plural(len(paths), "file"))
 			}
 			return nil
 		},
 	}
-}
-
-// counted is "1 file" or "2 files".
-func counted(n int, what string) string {
-	if n != 1 {
-		what += "s"
-	}
-	return fmt.Sprintf("%d %s", n, what)
 }
 
 func lint(path string) (found findings, warnings []string) {

@@ -62,12 +62,12 @@ func TestDevServesAndKeepsItsData(t *testing.T) {
 	folder := "file://" + dir + "/backups"
 	stop := startDev(t)
 	for _, step := range [][2]string{
-		{"table create users", "1 replicas"},
+		{"table create users", "1 replica"},
 		{"kv set users alice name Alice", ""},
 		{"cluster health", "verdict healthy"},
 		{"bench --duration 200ms --warm-up 0s --partitions 2", "write"},
 		{"archive start users --to " + folder, ""},
-		{"backup create --tables users --wait --to " + folder, "has 1 rows"},
+		{"backup create --tables users --wait --to " + folder, "has 1 row in 1 table,"},
 		{"restore start --table copy --source users --wait --from " + folder, "done"},
 		{"table split copy --partitions 16 --wait --yes", "done"},
 		{"table compact copy --wait", "done"},

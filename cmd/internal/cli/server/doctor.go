@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/server/doctor"
 	"github.com/pegasuskv/pegasus/internal/storage/inspect"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // DoctorCommand returns `pegasus doctor`.
@@ -97,13 +98,13 @@ func configuration(cfg config.Server, complete bool) doctor.Check {
 			if f.Verdict = doctor.Warn; wrong >= 0 {
 				f.Verdict = doctor.Fail
 			}
-			f.Found = fmt.Sprintf("%s, such as %v", counted(len(complaints), "problem"), complaints[max(wrong, 0)])
+			f.Found = fmt.Sprintf("%s, such as %v", units.Plural(len(complaints), "problem"), complaints[max(wrong, 0)])
 			f.Advice = "list them all: pegasus config lint FILE"
 			return f
 		}
 		machine, _ := config.MachineMemory() // the memory check reports the error
 		if warnings := cfg.Warnings(machine); len(warnings) > 0 {
-			f.Verdict, f.Found, f.Advice = doctor.Warn, counted(len(warnings), "probable mistake"), strings.Join(warnings, "; ")
+			f.Verdict, f.Found, f.Advice = doctor.Warn, units.Plural(len(warnings), "probable mistake"), strings.Join(warnings, "; ")
 		}
 		return f
 	}

@@ -102,7 +102,7 @@ func checkName(ctx context.Context, key, host string) doctor.Finding {
 	defer cancel()
 	f := doctor.Finding{Check: "name " + key}
 	if ips, err := net.DefaultResolver.LookupHost(ctx, host); err != nil {
-		f.Verdict, f.Found, f.Advice = doctor.Warn, err.Error(), "nobody can connect to this name until it resolves"
+		f.Verdict, f.Found, f.Advice = doctor.Warn, err.Error(), "clients and other nodes cannot connect to this name until it resolves"
 	} else {
 		f.Verdict, f.Found = doctor.OK, fmt.Sprintf("%s is %s", host, ips[0])
 	}

@@ -115,7 +115,7 @@ func createTable(ctx context.Context, a *app.App, c app.Cluster, spec admin.Crea
 	if err != nil {
 		return err
 	}
-	what := fmt.Sprintf("table %s has id %d, %d partitions, %d replicas", table.Name, table.ID, table.Partitions, table.Replicas)
+	what := fmt.Sprintf("table %s has id %d, %s, %s", table.Name, table.ID, units.Plural(table.Partitions, "partition"), units.Plural(table.Replicas, "replica"))
 	if err := a.Out.Print(app.Done{What: what, Made: &table}); err != nil {
 		return err
 	}
@@ -443,7 +443,7 @@ func swapTable(ctx context.Context, a *app.App, c app.Cluster, name, by string, 
 		a.AwaitDrained(ctx, c, old.ID)
 		for i := range archived {
 			if err := a.AwaitArchive(ctx, c, name, archived[i].Name); err != nil {
-				return fmt.Errorf("table %s was swapped in, but: %w", by, err)
+				return fmt.Errorf("table %s was swapped in, but its log archive is not confirmed: %w", by, err)
 			}
 		}
 		return nil
@@ -468,7 +468,7 @@ func newTableReplicasCmd(a *app.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			what := fmt.Sprintf("change table %s from %d to %d replicas", table.Name, table.Replicas, count)
+			what := fmt.Sprintf("change table %s from %d to %s", table.Name, table.Replicas, units.Plural(count, "replica"))
 			return a.Change(*dryRun, what, func() error { return c.SetReplicas(ctx, table.Name, count) })
 		})
 	}
