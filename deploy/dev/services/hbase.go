@@ -43,11 +43,7 @@ var hbaseJVM = []string{
 // StartHBase starts an HBase and waits until its master is initialized. On failure nothing is left
 // running. The caller calls Close.
 func StartHBase(ctx context.Context, opts HBaseOptions) (*HBase, error) {
-	java, err := findJava(ctx)
-	if err != nil {
-		return nil, err
-	}
-	jars, err := hbaseJars.fetch(ctx)
+	java, jars, err := hbaseJars.withJava(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -61,23 +57,19 @@ func StartHBase(ctx context.Context, opts HBaseOptions) (*HBase, error) {
 		[]string{java, "-Xms" + heap, "-Xmx" + heap, "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=50"}, hbaseJVM,
 		[]string{"-cp", h.classPath, "org.apache.hadoop.hbase.master.HMaster", "start"},
 	)}
-	if err := h.Server.Start(); err != nil {
+	if err := launch(ctx, h.ready, h.Server); err != nil {
 		return nil, err
-	}
-	if err := poll(ctx, h.initialized); err != nil {
-		return nil, errors.Join(fmt.Errorf("wait for HBase: %w", err), h.Close())
 	}
 	return h, nil
 }
 
-func (h *HBase) initialized() error {
-	if err := h.Server.failed(); err != nil {
-		return fatalError{err}
-	}
-	if !strings.Contains(h.Server.Tail(1<<20), "Master has completed initialization") {
-		return fmt.Errorf("the master is not initialized; the end of its log:\n%s", h.Server.Tail(2000))
-	}
-	return nil
+func (h *HBase) ready(ctx context.Context) error {
+	return h.Server.process.Await(ctx, pollEvery, func() error {
+		if !strings.Contains(h.Server.Tail(1<<20), "Master has completed initialization") {
+			return errors.New("the master is not initialized")
+		}
+		return nil
+	})
 }
 
 func writeHBaseConf(conf string, opts HBaseOptions) error {

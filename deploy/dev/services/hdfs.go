@@ -1,18 +1,19 @@
 package services
 
 import (
-	"bytes"
 	"context"
 	"encoding/xml"
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // HDFSOptions say which HDFS to start.
@@ -48,7 +49,7 @@ type HDFS struct {
 }
 
 // StartHDFS starts an HDFS and waits until it takes files (Ready). On failure nothing is left running. The caller calls Close.
-func StartHDFS(ctx context.Context, opts HDFSOptions) (_ *HDFS, err error) {
+func StartHDFS(ctx context.Context, opts HDFSOptions) (*HDFS, error) {
 	opts.DataNodes = max(opts.DataNodes, 1)
 	size := smallJVM
 	if opts.Measured {
@@ -76,20 +77,10 @@ func StartHDFS(ctx context.Context, opts HDFSOptions) (_ *HDFS, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() {
-		if err != nil {
-			_ = h.Close()
-		}
-	}()
 	if err := h.format(ctx, opts.Dir, jars); err != nil {
 		return nil, err
 	}
-	for _, daemon := range h.daemons() {
-		if err := daemon.Start(); err != nil {
-			return nil, err
-		}
-	}
-	if err := h.Ready(ctx); err != nil {
+	if err := launch(ctx, h.Ready, h.daemons()...); err != nil {
 		return nil, err
 	}
 	return h, nil
@@ -100,11 +91,7 @@ var smallJVM = []string{"-Xms16m", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredSt
 
 // hadoopJVM is the command line of a JVM of some size with Hadoop's class path.
 func hadoopJVM(ctx context.Context, size []string) ([]string, fetched, error) {
-	java, err := findJava(ctx)
-	if err != nil {
-		return nil, fetched{}, err
-	}
-	jars, err := hadoopJars.fetch(ctx)
+	java, jars, err := hadoopJars.withJava(ctx)
 	if err != nil {
 		return nil, fetched{}, err
 	}
@@ -217,7 +204,7 @@ func (h *HDFS) writeConfDir(settings map[string]string) error {
 	core := map[string]string{}
 	site := map[string]string{}
 	for name, value := range settings {
-		if bytes.HasPrefix([]byte(name), []byte("dfs.")) {
+		if strings.HasPrefix(name, "dfs.") {
 			site[name] = value
 		} else {
 			core[name] = value
@@ -252,8 +239,8 @@ func (h *HDFS) daemons() []*Daemon { return append([]*Daemon{h.NameNode}, h.Data
 // as heard for 14 s, or for ten minutes with DefaultTimers.
 func (h *HDFS) Ready(ctx context.Context) error {
 	err := poll(ctx, func() error {
-		if err := h.NameNode.failed(); err != nil {
-			return fatalError{err}
+		if err := h.NameNode.process.Ended(); err != nil {
+			return harness.Abort(err)
 		}
 		want := 0
 		for _, node := range h.DataNodes {
@@ -272,7 +259,7 @@ func (h *HDFS) Ready(ctx context.Context) error {
 	})
 	if err != nil {
 		for _, node := range h.DataNodes {
-			err = errors.Join(err, node.failed())
+			err = errors.Join(err, node.process.Ended())
 		}
 		return fmt.Errorf("wait for HDFS at %s: %w", h.Address, err)
 	}
@@ -284,9 +271,6 @@ func (h *HDFS) LiveDataNodes(ctx context.Context) (int, error) {
 	_, live, err := h.state(ctx)
 	return live, err
 }
-
-// asker keeps no connection: a NameNode that was killed would leave one behind.
-var asker = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 
 func (h *HDFS) state(ctx context.Context) (state string, live int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
@@ -303,11 +287,7 @@ func (h *HDFS) state(ctx context.Context) (state string, live int, err error) {
 func (h *HDFS) Java(ctx context.Context, class string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, h.jvm[0], slices.Concat(h.jvm[1:], []string{class}, args)...)
 	cmd.Env = append(os.Environ(), h.env...)
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("%s %v: %w: %s", class, args, err, out)
-	}
-	return string(out), nil
+	return output(cmd)
 }
 
 // HadoopLogin returns the environment variables that make Hadoop's Java client log in as a principal

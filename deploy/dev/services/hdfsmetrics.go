@@ -4,11 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // MetricsPeriod is how long a daemon of HDFS may answer with cached counters.
@@ -36,16 +36,7 @@ func (h *HDFS) Syncs(ctx context.Context) (sum int, err error) {
 
 // readBean asks the web server of a daemon for the first JMX bean that matches a query.
 func readBean[T any](ctx context.Context, web, query string) (bean T, err error) {
-	ask, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+web+"/jmx?qry=Hadoop:"+query, nil)
-	if err != nil {
-		return bean, err
-	}
-	answer, err := asker.Do(ask)
-	if err != nil {
-		return bean, err
-	}
-	defer answer.Body.Close()
-	data, err := io.ReadAll(answer.Body)
+	data, err := harness.Get(ctx, "http://"+web+"/jmx?qry=Hadoop:"+query)
 	if err != nil {
 		return bean, err
 	}

@@ -1,7 +1,6 @@
 package services
 
 import (
-	"bufio"
 	"context"
 	"crypto/sha256"
 	"embed"
@@ -15,6 +14,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 //go:embed jars
@@ -68,11 +69,10 @@ func (s jarSet) list() ([]jar, error) {
 		return nil, err
 	}
 	var jars []jar
-	lines := bufio.NewScanner(strings.NewReader(string(data)))
-	for lines.Scan() {
-		sum, name, ok := strings.Cut(lines.Text(), "  ")
+	for line := range strings.Lines(string(data)) {
+		sum, name, ok := strings.Cut(strings.TrimSpace(line), "  ")
 		if !ok || len(sum) != 2*sha256.Size {
-			return nil, fmt.Errorf("jars/%s.sha256: unreadable line %q", s, lines.Text())
+			return nil, fmt.Errorf("jars/%s.sha256: unreadable line %q", s, line)
 		}
 		jars = append(jars, jar{name, sum})
 	}
@@ -121,6 +121,14 @@ func (s jarSet) fetch(ctx context.Context) (fetched, error) {
 	return set, nil
 }
 
+// withJava is fetch, and also returns the path of a JVM for the jars.
+func (s jarSet) withJava(ctx context.Context) (java string, jars fetched, err error) {
+	if java, err = findJava(ctx); err == nil {
+		jars, err = s.fetch(ctx)
+	}
+	return java, jars, err
+}
+
 func (s jarSet) download(ctx context.Context, lib string, jars []jar) error {
 	maven, err := findMaven()
 	if err != nil {
@@ -139,8 +147,8 @@ func (s jarSet) download(ctx context.Context, lib string, jars []jar) error {
 		return err
 	}
 	cmd := exec.CommandContext(ctx, maven, "-q", "-B", "-ntp", "-f", filepath.Join(work, "pom.xml"), mavenPlugin, "-DincludeScope=runtime", "-DoutputDirectory="+lib)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w: %s", strings.Join(cmd.Args, " "), err, out)
+	if _, err := harness.Output(cmd); err != nil {
+		return err
 	}
 	return verify(lib, jars)
 }

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -50,6 +51,15 @@ func javaMajor(printed string) (int, error) {
 		return 0, fmt.Errorf("no version in what `java -version` prints: %q", strings.TrimSpace(printed))
 	}
 	return strconv.Atoi(found[1])
+}
+
+// output runs a JVM and returns all that it printed. An error leaves out the class path, which takes pages.
+func output(cmd *exec.Cmd) (string, error) {
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("%v: %w: %s", cmd.Args[slices.Index(cmd.Args, "-cp")+2:], err, out)
+	}
+	return string(out), nil
 }
 
 func findMaven() (string, error) {

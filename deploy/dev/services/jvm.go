@@ -5,11 +5,7 @@ import "context"
 // KafkaJVM returns the command line of a JVM with Kafka's class path, for a caller that configures a
 // broker by itself.
 func KafkaJVM(ctx context.Context) ([]string, error) {
-	java, err := findJava(ctx)
-	if err != nil {
-		return nil, err
-	}
-	jars, err := kafkaJars.fetch(ctx)
+	java, jars, err := kafkaJars.withJava(ctx)
 	if err != nil {
 		return nil, err
 	}

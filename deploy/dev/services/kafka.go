@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/segmentio/kafka-go"
+
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // The users of a secure Kafka: one known to the mechanism PLAIN, one to SCRAM-SHA-256 and SCRAM-SHA-512.
@@ -58,7 +60,7 @@ const clusterID = "4L6g3nShT-eMCtK--X86sw"
 
 // StartKafka starts a Kafka and waits until every broker is known to the cluster and answers (Ready). On failure nothing is left
 // running. The caller calls Close.
-func StartKafka(ctx context.Context, opts KafkaOptions) (_ *Kafka, err error) {
+func StartKafka(ctx context.Context, opts KafkaOptions) (*Kafka, error) {
 	opts.Brokers = max(opts.Brokers, 1)
 	jvm, err := KafkaJVM(ctx)
 	if err != nil {
@@ -68,17 +70,7 @@ func StartKafka(ctx context.Context, opts KafkaOptions) (_ *Kafka, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() {
-		if err != nil {
-			_ = k.Close()
-		}
-	}()
-	for _, broker := range k.Brokers {
-		if err := broker.Start(); err != nil {
-			return nil, err
-		}
-	}
-	if err := k.Ready(ctx); err != nil {
+	if err := launch(ctx, k.Ready, k.Brokers...); err != nil {
 		return nil, err
 	}
 	return k, nil
@@ -192,16 +184,12 @@ func (n kafkaNode) settings(opts KafkaOptions, all []kafkaNode) map[string]strin
 		maps.Copy(settings, testSettings(len(all)))
 	}
 	if opts.Secure {
-		for name, value := range secureSettings(opts.Dir) {
-			settings[name] = value
-		}
+		maps.Copy(settings, secureSettings(opts.Dir))
 	}
 	if opts.Hardened != nil {
 		maps.Copy(settings, opts.Hardened.settings(opts.Dir))
 	}
-	for name, value := range opts.Properties {
-		settings[name] = value
-	}
+	maps.Copy(settings, opts.Properties)
 	return settings
 }
 
@@ -257,7 +245,7 @@ func (k *Kafka) Ready(ctx context.Context) error {
 			if broker.Running() {
 				want++
 			} else if broker.Pid() != 0 && want == 0 && !k.anyRunning() {
-				return fatalError{broker.failed()}
+				return harness.Abort(broker.process.Ended())
 			}
 		}
 		return ready(ctx, client, want)
@@ -268,11 +256,13 @@ func (k *Kafka) Ready(ctx context.Context) error {
 	return nil
 }
 
+func (k *Kafka) daemons() []*Daemon { return k.Brokers }
+
 func (k *Kafka) anyRunning() bool { return slices.ContainsFunc(k.Brokers, (*Daemon).Running) }
 
 func (k *Kafka) firstFailure() error {
 	for _, broker := range k.Brokers {
-		if err := broker.failed(); err != nil {
+		if err := broker.process.Ended(); err != nil {
 			return err
 		}
 	}
@@ -436,18 +426,11 @@ func dumpClasses(ctx context.Context, jvm []string, dir string) error {
 	broker := k.Brokers[0]
 	broker.command = slices.Concat(jvm, broker.command[len(plain):])
 	defer k.Close()
-	if err := broker.Start(); err != nil {
-		return err
-	}
-	if err := k.Ready(ctx); err != nil {
-		return err
-	}
-	exited, err := broker.signal(syscall.SIGTERM)
-	if err != nil {
+	if err := launch(ctx, k.Ready, broker); err != nil {
 		return err
 	}
 	select {
-	case <-exited:
+	case <-broker.process.Stop(syscall.SIGTERM):
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)

@@ -1,18 +1,15 @@
 package services
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
-
-	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // Realm is that of a KDC.
@@ -36,12 +33,8 @@ type KDC struct {
 
 // StartKDC starts a KDC that knows the principals of a secured HDFS and these ones (without realm), and waits until it answers. dir is
 // a folder of its own. The caller calls Close.
-func StartKDC(ctx context.Context, dir string, principals ...string) (_ *KDC, err error) {
-	java, err := findJava(ctx)
-	if err != nil {
-		return nil, err
-	}
-	jars, err := minikdcJars.fetch(ctx)
+func StartKDC(ctx context.Context, dir string, principals ...string) (*KDC, error) {
+	java, jars, err := minikdcJars.withJava(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -63,33 +56,27 @@ func StartKDC(ctx context.Context, dir string, principals ...string) (_ *KDC, er
 		command: slices.Concat([]string{java, "-Xmx64m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", jars.classPath(), "org.apache.hadoop.minikdc.MiniKdc",
 			dir, settings, k.Keytab, NameNodePrincipal, dataNodePrincipal, webPrincipal}, principals),
 	}
-	if err := k.Daemon.Start(); err != nil {
+	if err := launch(ctx, k.ready, k.Daemon); err != nil {
 		return nil, err
-	}
-	if err := poll(ctx, k.ready); err != nil {
-		return nil, errors.Join(fmt.Errorf("wait for the KDC at %s: %w", k.address, err), k.Close())
 	}
 	return k, nil
 }
 
 // ready waits for the banner. The keytab exists earlier, but is rewritten for each principal.
-func (k *KDC) ready() error {
-	if err := k.Daemon.failed(); err != nil {
-		return fatalError{err}
-	}
-	log, err := os.ReadFile(k.Daemon.Log)
-	if err != nil {
-		return err
-	}
-	if !bytes.Contains(log, []byte("Standalone MiniKdc Running")) {
-		return fmt.Errorf("%s is not complete yet", k.Keytab)
-	}
-	c, err := net.DialTimeout("tcp", k.address, time.Second)
-	if err != nil {
-		return err
-	}
-	return c.Close()
+func (k *KDC) ready(ctx context.Context) error {
+	return k.Daemon.process.Await(ctx, pollEvery, func() error {
+		if !strings.Contains(k.Daemon.Tail(1<<20), "Standalone MiniKdc Running") {
+			return fmt.Errorf("%s is not complete yet", k.Keytab)
+		}
+		c, err := net.DialTimeout("tcp", k.address, time.Second)
+		if err != nil {
+			return err
+		}
+		return c.Close()
+	})
 }
+
+func (k *KDC) daemons() []*Daemon { return []*Daemon{k.Daemon} }
 
 // Close kills the KDC.
 func (k *KDC) Close() error { return k.Daemon.Kill() }
@@ -97,15 +84,9 @@ func (k *KDC) Close() error { return k.Daemon.Kill() }
 // RunKDC starts a KDC for one test; it is gone when the test ends.
 func RunKDC(tb testing.TB, principals ...string) *KDC {
 	tb.Helper()
-	testenv.Slow(tb)
-	ctx, cancel := context.WithTimeout(tb.Context(), startLimit)
-	defer cancel()
-	k, err := StartKDC(ctx, filepath.Join(tb.TempDir(), "kdc"), principals...)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() { closeDaemons(tb, k.Close, []*Daemon{k.Daemon}) })
-	return k
+	return run(tb, func(ctx context.Context) (*KDC, error) {
+		return StartKDC(ctx, filepath.Join(tb.TempDir(), "kdc"), principals...)
+	})
 }
 
 // secured are the settings of an HDFS that asks for Kerberos, encrypts its calls, and authenticates who reads and writes blocks.

@@ -1,6 +1,7 @@
 package services
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"path/filepath"
@@ -17,48 +18,34 @@ const startLimit = 5 * time.Minute
 // the logs are shown.
 func RunKafka(tb testing.TB, opts KafkaOptions) *Kafka {
 	tb.Helper()
-	testenv.Slow(tb)
-	if opts.Dir == "" {
-		opts.Dir = tb.TempDir()
-	}
-	ctx, cancel := context.WithTimeout(tb.Context(), startLimit)
-	defer cancel()
-	k, err := StartKafka(ctx, opts)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() { closeDaemons(tb, k.Close, k.Brokers) })
-	return k
+	opts.Dir = cmp.Or(opts.Dir, tb.TempDir())
+	return run(tb, func(ctx context.Context) (*Kafka, error) { return StartKafka(ctx, opts) })
 }
 
 // RunHDFS starts an HDFS for one test; it is gone when the test ends. opts.Dir is chosen if empty. Of a test that fails the ends of
 // the logs are shown.
 func RunHDFS(tb testing.TB, opts HDFSOptions) *HDFS {
 	tb.Helper()
-	testenv.Slow(tb)
-	if opts.Dir == "" {
-		opts.Dir = tb.TempDir()
-	}
-	ctx, cancel := context.WithTimeout(tb.Context(), startLimit)
-	defer cancel()
-	h, err := StartHDFS(ctx, opts)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() { closeDaemons(tb, h.Close, h.daemons()) })
-	return h
+	opts.Dir = cmp.Or(opts.Dir, tb.TempDir())
+	return run(tb, func(ctx context.Context) (*HDFS, error) { return StartHDFS(ctx, opts) })
 }
 
-func closeDaemons(tb testing.TB, end func() error, daemons []*Daemon) {
-	if err := end(); err != nil {
-		tb.Error(err)
-	}
-	if !tb.Failed() {
-		return
-	}
-	for _, d := range daemons {
-		tb.Logf("end of the log of %s:\n%s", d.Name, d.Tail(3000))
-	}
+// run starts a service for the length of a test.
+func run[S interface{ daemons() []*Daemon }](tb testing.TB, start func(context.Context) (S, error)) S {
+	tb.Helper()
+	testenv.Slow(tb)
+	ctx, cancel := context.WithTimeout(tb.Context(), startLimit)
+	defer cancel()
+	service, err := start(ctx)
+	testenv.Must(tb, err)
+	tb.Cleanup(func() {
+		for _, d := range service.daemons() {
+			if d.process.Kill(); tb.Failed() {
+				tb.Logf("end of the log of %s:\n%s", d.Name, d.Tail(3000))
+			}
+		}
+	})
+	return service
 }
 
 // MainHDFS starts an HDFS that all tests of a package share, for use in TestMain: the caller calls end after the tests have run.

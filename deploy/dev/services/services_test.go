@@ -157,7 +157,7 @@ func TestDaemon(t *testing.T) {
 			t.Errorf("process %d still runs", pid)
 		}
 	}
-	if err := d.failed(); err == nil || !strings.Contains(err.Error(), "started") {
+	if err := d.process.Ended(); err == nil || !strings.Contains(err.Error(), "started") {
 		t.Errorf("the error of an ended daemon lacks its log: %v", err)
 	}
 }

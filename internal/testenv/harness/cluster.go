@@ -2,16 +2,19 @@ package harness
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
-// Cluster lays out nodes and writes their configuration files. Set the fields up to Members, call
+// Cluster lays out nodes and writes their configuration files. Set the fields up to LinkKeys, call
 // Launch, or Add, Configure and Node.Start, and Kill in the end, also after an error.
 type Cluster struct {
 	Binary, Dir string
@@ -22,23 +25,31 @@ type Cluster struct {
 	MetaSettings []string
 	// Members are the nodes of the control plane.
 	Members []*Node
+	// LinkKeys are further keys of its entry in a links file, each after a comma.
+	LinkKeys string
 
 	Nodes []*Node // all that were added
 }
 
-// Add gives a new node its addresses and file names.
+// Add adds a node with free addresses.
 func (c *Cluster) Add() (*Node, error) {
+	var addrs [3]string
+	var errs [3]error
+	for i := range addrs {
+		addrs[i], errs[i] = testenv.ReserveAddr()
+	}
+	return c.AddAt(addrs[0], addrs[1], addrs[2]), errors.Join(errs[:]...)
+}
+
+// AddAt adds a node with these addresses, and gives it its file names.
+func (c *Cluster) AddAt(meta, data, peer string) *Node {
 	id := len(c.Nodes) + 1
 	n := &Node{
-		ID: id, Binary: c.Binary, DataDir: filepath.Join(c.Dir, fmt.Sprint("data", id)),
+		ID: id, Meta: meta, Data: data, Peer: peer, Binary: c.Binary, DataDir: filepath.Join(c.Dir, fmt.Sprint("data", id)),
 		Config: filepath.Join(c.Dir, fmt.Sprintf("node%d.yaml", id)), Log: filepath.Join(c.Dir, fmt.Sprintf("node%d.log", id)),
 	}
 	c.Nodes = append(c.Nodes, n)
-	var errs [3]error
-	for i, addr := range []*string{&n.Meta, &n.Data, &n.Peer} {
-		*addr, errs[i] = testenv.ReserveAddr()
-	}
-	return n, errors.Join(errs[:]...)
+	return n
 }
 
 // Configure writes a node's configuration file.
@@ -92,6 +103,22 @@ func (c *Cluster) Metas() (addrs []string) {
 		addrs = append(addrs, m.Meta)
 	}
 	return addrs
+}
+
+// Command returns a pegasus command that addresses the cluster.
+func (c *Cluster) Command(ctx context.Context, args ...string) *exec.Cmd {
+	return exec.CommandContext(ctx, c.Binary, append([]string{"--meta", strings.Join(c.Metas(), ",")}, args...)...)
+}
+
+// WriteLinks writes a links file with clusters and one Kafka, which is called main. kafkaKeys are the
+// further keys of its entry, each after a comma, and flows the sections links and feeds.
+func WriteLinks(file, broker, kafkaKeys, flows string, clusters ...*Cluster) error {
+	text := "clusters:\n"
+	for _, c := range clusters {
+		text += fmt.Sprintf(`  - {name: %s, id: %d, meta: ["%s"]%s}`+"\n", c.Name, cmp.Or(c.ID, 1), strings.Join(c.Metas(), `", "`), c.LinkKeys)
+	}
+	text += fmt.Sprintf("kafka:\n  - {name: main, brokers: [%q]%s}\n%s\n", broker, kafkaKeys, flows)
+	return os.WriteFile(file, []byte(text), 0o644)
 }
 
 // Kill ends all nodes with SIGKILL. Their files stay.

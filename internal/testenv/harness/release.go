@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 )
 
 // FirstRelease is the commit of the oldest release that clusters can be upgraded from.
@@ -24,11 +23,10 @@ func BuildRelease(ctx context.Context, commit string) (string, error) {
 		cmd.Dir, cmd.Env, cmd.Stdin = dir, environment, bytes.NewReader(input)
 		return Output(cmd)
 	}
-	module, err := run("", nil, "go", "env", "GOMOD")
+	root, err := SourceDir(ctx)
 	if err != nil {
 		return "", err
 	}
-	root := filepath.Dir(strings.TrimSpace(string(module)))
 	binary := filepath.Join(root, ".cache", "releases", commit, "pegasus")
 	if _, err := os.Stat(binary); err == nil {
 		return binary, nil

@@ -5,9 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"strconv"
-	"strings"
 	"sync"
 	"testing"
 
@@ -86,8 +84,7 @@ func Start(tb testing.TB, nodes int, settings string) *Cluster {
 
 // Try runs a command line against the cluster, and returns its standard output.
 func (c *Cluster) Try(ctx context.Context, args ...string) (string, error) {
-	args = append([]string{"--meta", strings.Join(c.Metas(), ",")}, args...)
-	out, err := harness.Output(exec.CommandContext(ctx, c.Binary, args...))
+	out, err := harness.Output(c.Command(ctx, args...))
 	return string(out), err
 }
 

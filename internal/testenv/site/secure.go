@@ -26,8 +26,9 @@ type Security struct {
 // context with the site's name and the admin's certificate. Another call replaces all credentials.
 func (s *Site) Secure(ctx context.Context, sec Security) error {
 	s.security, s.context, s.Config = &sec, "", s.DataDir+".node.yaml"
-	s.cluster.Settings = fmt.Sprintf("security: {secret_files: [%q], audit_file: %q}\n%s", sec.Links, s.AuditLog(), sec.Settings)
-	if err := s.cluster.Configure(s.Node); err != nil {
+	s.Cluster.Settings = fmt.Sprintf("security: {secret_files: [%q], audit_file: %q}\n%s", sec.Links, s.AuditLog(), sec.Settings)
+	s.Cluster.LinkKeys = fmt.Sprintf(", secured: true, tls: {ca_file: %q}, token: {file: %q}", sec.Links.CAFile(s.Name), sec.Links.TokenFile(s.Name))
+	if err := s.Cluster.Configure(s.Node); err != nil {
 		return err
 	}
 	if err := s.Run(ctx, nil, "security", "init", sec.Dir, "--config", s.Config, "--storage", sec.Storage); err != nil {
@@ -104,16 +105,7 @@ func WriteSecuredLinks(file, table string, broker Broker, from, to *Site) error 
 	if err := dir.Trust("kafka", broker.CAFile); err != nil {
 		return err
 	}
-	kafka := fmt.Sprintf("brokers: [%q], tls: {ca_file: %q}, sasl: {mechanism: SCRAM-SHA-512, user: %s, password: {file: %q}}",
-		broker.Address, dir.CAFile("kafka"), broker.User, password)
-	return writeLinks(file, table, kafka, from, to)
-}
-
-// linkKeys are the keys that a secured site adds to its entry in a links file.
-func (s *Site) linkKeys() string {
-	if s.security == nil {
-		return ""
-	}
-	dir := s.security.Links
-	return fmt.Sprintf(", secured: true, tls: {ca_file: %q}, token: {file: %q}", dir.CAFile(s.Name), dir.TokenFile(s.Name))
+	kafka := fmt.Sprintf(", tls: {ca_file: %q}, sasl: {mechanism: SCRAM-SHA-512, user: %s, password: {file: %q}}",
+		dir.CAFile("kafka"), broker.User, password)
+	return writeLinks(file, table, broker.Address, kafka, from, to)
 }

@@ -11,16 +11,18 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // Site is a cluster of one node with one replica per partition, and otherwise default settings.
 type Site struct {
 	*harness.Node
-	Name string
-	ID   int // of the cluster
+	Name    string
+	ID      int // of the cluster
+	Cluster *harness.Cluster
 
-	cluster  *harness.Cluster
 	security *Security // nil unless it is secured
 	context  string    // of its commands; if empty, they give --meta
 }
@@ -31,14 +33,14 @@ func New(binary, dir, name string, id int) (*Site, error) {
 	n, err := c.Add()
 	n.DataDir = filepath.Join(dir, name)
 	n.Config, n.Log, c.Members = n.DataDir+".node.yaml", n.DataDir+".log", c.Nodes
-	return &Site{Node: n, Name: name, ID: id, cluster: c}, err
+	return &Site{Node: n, Name: name, ID: id, Cluster: c}, err
 }
 
 // Start starts the node and waits until the control plane sees it. The caller calls Kill, also
 // after an error.
 func (s *Site) Start(ctx context.Context, flags ...string) error {
 	if s.security == nil { // else Secure has written the configuration
-		if err := s.cluster.Configure(s.Node); err != nil {
+		if err := s.Cluster.Configure(s.Node); err != nil {
 			return err
 		}
 	}
@@ -79,20 +81,40 @@ func (s *Site) Status(ctx context.Context, result any, args ...string) error {
 	return json.Unmarshal(out, result)
 }
 
-// WriteLinks writes a links file that duplicates a table both ways through a single Kafka broker.
-func WriteLinks(file, table, broker string, from, to *Site) error {
-	return writeLinks(file, table, fmt.Sprintf("brokers: [%q]", broker), from, to)
+// WithTable opens a table of a site that is not secured, for one use.
+func (s *Site) WithTable(ctx context.Context, name string, use func(*client.Table) error) error {
+	c, err := client.Open(ctx, client.Options{Metas: []string{s.Meta}, Timeout: testenv.Patience})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	t, err := c.Table(ctx, name)
+	if err != nil {
+		return err
+	}
+	return use(t)
 }
 
-func writeLinks(file, table, kafkaKeys string, from, to *Site) error {
-	text := []byte("clusters:\n")
-	for _, s := range []*Site{from, to} {
-		text = fmt.Appendf(text, "  - {name: %s, id: %d, meta: [%q]%s}\n", s.Name, s.ID, s.Meta, s.linkKeys())
-	}
-	text = fmt.Appendf(text, `kafka:
-  - {name: main, %s}
-links:
-  - {name: %s, table: %[2]s, from: %s, to: %s, direction: both, kafka: main, replication_factor: 1}
-`, kafkaKeys, table, from.Name, to.Name)
-	return os.WriteFile(file, text, 0o644)
+// Scan is WithTable for visiting every row.
+func (s *Site) Scan(ctx context.Context, name string, opts client.ScanOptions, visit func(client.Row)) error {
+	return s.WithTable(ctx, name, func(t *client.Table) error {
+		for row, err := range t.ScanAll(ctx, opts) {
+			if err != nil {
+				return err
+			}
+			visit(row)
+		}
+		return nil
+	})
+}
+
+// WriteLinks writes a links file that duplicates a table both ways through a single Kafka broker.
+func WriteLinks(file, table, broker string, from, to *Site) error {
+	return writeLinks(file, table, broker, "", from, to)
+}
+
+func writeLinks(file, table, broker, kafkaKeys string, from, to *Site) error {
+	link := fmt.Sprintf("links: [{name: %s, table: %[1]s, from: %s, to: %s, direction: both, kafka: main, replication_factor: 1}]",
+		table, from.Name, to.Name)
+	return harness.WriteLinks(file, broker, kafkaKeys, link, from.Cluster, to.Cluster)
 }
