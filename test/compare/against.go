@@ -13,8 +13,6 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
-const firstRelease = harness.FirstRelease
-
 // earlierProgram returns the path of the program that --against names: a file, or else a commit,
 // which is built once.
 func earlierProgram(ctx context.Context, name string) (string, error) {
@@ -123,29 +121,24 @@ func (r *runner) collect(rows []row, into map[string]runs) (err error) {
 
 // measureReplay is the row restore-at, beside the first release.
 func measureReplay(r *runner, w *row) (*Special, error) {
-	release, err := earlierProgram(r.ctx, firstRelease)
+	release, err := earlierProgram(r.ctx, harness.FirstRelease)
 	if err != nil {
 		return nil, err
 	}
-	got := &Special{Command: r.lakeCommand(w), Load1: load1()}
-	began, err := usedWith(nil)
-	if err != nil {
-		return nil, err
-	}
-	ours, theirs, err := r.alternate([]row{{name: w.name, what: w.what, special: measureRestoreAt}}, release, 1)
-	if err != nil {
-		return nil, err
-	}
-	now, before := ours[w.name].medians(), theirs[w.name].medians()
-	replay, job := byKey(now, "replay"), byKey(now, "job")
-	what := "speed relative to release 0.1.0"
-	got.Figures = []Figure{
-		replay, {Key: "relative", What: what, Value: quotient(replay.Value, byKey(before, "replay").Value), Unit: "x"},
-		job, {What: what, Value: quotient(byKey(before, "job").Value, job.Value), Unit: "x"},
-	}
-	ended, err := usedWith(nil)
-	got.OthersPercent = ended.othersPercent(began)
-	return got, err
+	return watched(r.lakeCommand(w), func(got *Special) error {
+		ours, theirs, err := r.alternate([]row{{name: w.name, what: w.what, special: measureRestoreAt}}, release, 1)
+		if err != nil {
+			return err
+		}
+		now, before := ours[w.name].medians(), theirs[w.name].medians()
+		replay, job := byKey(now, "replay"), byKey(now, "job")
+		what := "speed relative to release 0.1.0"
+		got.Figures = []Figure{
+			replay, {Key: "relative", What: what, Value: quotient(replay.Value, byKey(before, "replay").Value), Unit: "x"},
+			job, {What: what, Value: quotient(byKey(before, "job").Value, job.Value), Unit: "x"},
+		}
+		return nil
+	})
 }
 
 func (r *runner) printAgainst(name string, ours, theirs runs) error {

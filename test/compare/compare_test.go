@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 func TestProcessesAreMeasured(t *testing.T) {
@@ -50,7 +51,7 @@ func TestMountOf(t *testing.T) {
 }
 
 func TestKeysOfOnePartition(t *testing.T) {
-	all := keysOf("k", 3, 16, 40)
+	all := harness.KeysOf("k", 3, 16, 40)
 	if len(all) != 40 {
 		t.Fatalf("%d keys", len(all))
 	}
@@ -145,7 +146,7 @@ func TestQuantile(t *testing.T) {
 func TestUsage(t *testing.T) {
 	for _, args := range [][]string{nil, {"x"}, {"run", "-pairs", "0"}, {"run", "-port", "40000"}, {"run", "surplus"}} {
 		var out, complaint bytes.Buffer
-		if code := run(context.Background(), args, nil, &out, &complaint); code != exitUsage || complaint.Len() == 0 {
+		if code := run(context.Background(), args, &out, &complaint); code != exitUsage || complaint.Len() == 0 {
 			t.Errorf("%v: exit %d, %q", args, code, complaint.String())
 		}
 	}

@@ -106,22 +106,10 @@ func openDataset(ctx context.Context, s *servers, table string, rows int64) (*da
 
 func (d *dataset) close() error { return d.conn.Close() }
 
-// fill writes each row once, with single puts. progress, if not nil, is called every second.
-func (d *dataset) fill(ctx context.Context, progress func(bench.Progress)) (*bench.Result, error) {
-	res, err := bench.Fill(ctx, d, bench.Options{
-		Clients: fillClients, ValueBytes: datasetValueBytes, KeySpace: d.rows, Timeout: stallTimeout, Seed: 1, Progress: progress,
-	})
-	if err != nil {
-		return nil, err
-	}
-	return res, ctx.Err()
+// filling are the options that write each row once, with single puts.
+func (d *dataset) filling() bench.Options {
+	return bench.Options{Clients: fillClients, ValueBytes: datasetValueBytes, KeySpace: d.rows, Timeout: stallTimeout, Seed: 1}
 }
 
-// fillAll is fill where a failed write spoils the measurement.
-func (d *dataset) fillAll(ctx context.Context) error {
-	res, err := d.fill(ctx, nil)
-	if err == nil && failures(res) > 0 {
-		err = fmt.Errorf("fill: writes failed: %v", res.Total.Errors)
-	}
-	return err
-}
+// fillAll fills the table where a failed write spoils the measurement.
+func (d *dataset) fillAll(ctx context.Context) error { return fill(ctx, d, d.filling()) }

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"math/bits"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/bench"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // The systems.
@@ -93,12 +96,13 @@ func (o *loadOrder) openTable(ctx context.Context, c *client.Client) (*client.Ta
 	return c.Table(ctx, o.Table)
 }
 
-func (d *pegasusDriver) Close() error {
-	var errs []error
-	for _, c := range d.clients {
-		errs = append(errs, c.Close())
+func (d *pegasusDriver) Close() error { return closeAll(d.clients) }
+
+func closeAll[C io.Closer](clients []C) (err error) {
+	for _, c := range clients {
+		err = errors.Join(err, c.Close())
 	}
-	return errors.Join(errs...)
+	return err
 }
 
 // focus replaces the hash keys of operations by as many that are all in partition 0.
@@ -109,19 +113,7 @@ type focus struct {
 
 // newFocus names the keys after the workload: a counter is no row of random bytes.
 func newFocus(d bench.Driver, o bench.Options, partitions int32) *focus {
-	return &focus{Driver: d, hashKeys: keysOf(o.Workload, 0, partitions, int(o.KeySpace))}
-}
-
-// keysOf returns n hash keys that are all in one of so many partitions.
-func keysOf(prefix string, partition, partitions int32, n int) [][]byte {
-	var all [][]byte
-	for i := 0; len(all) < n; i++ {
-		key := fmt.Appendf(nil, "%s-%09d", prefix, i)
-		if keys.PartitionOf(keys.Hash(key), partitions) == partition {
-			all = append(all, key)
-		}
-	}
-	return all
+	return &focus{Driver: d, hashKeys: harness.KeysOf(o.Workload, 0, partitions, int(o.KeySpace))}
 }
 
 func (f *focus) Do(ctx context.Context, op *bench.Op) (int, error) {
@@ -152,7 +144,7 @@ func openEtcd(ctx context.Context, o *loadOrder) (_ driver, err error) {
 		endpoints = []string{leader}
 	}
 	for range max(1, o.Shape.Connections) {
-		c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
+		c, err := dialEtcd(endpoints)
 		if err != nil {
 			return nil, err
 		}
@@ -161,9 +153,13 @@ func openEtcd(ctx context.Context, o *loadOrder) (_ driver, err error) {
 	return d, nil
 }
 
+func dialEtcd(endpoints []string) (*clientv3.Client, error) {
+	return clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
+}
+
 // etcdLeader asks the members which of them leads.
 func etcdLeader(ctx context.Context, endpoints []string) (string, error) {
-	c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
+	c, err := dialEtcd(endpoints)
 	if err != nil {
 		return "", err
 	}
@@ -226,13 +222,7 @@ func errorKind(err error) string {
 	return err.Error()
 }
 
-func (d *etcdDriver) Close() error {
-	var errs []error
-	for _, c := range d.clients {
-		errs = append(errs, c.Close())
-	}
-	return errors.Join(errs...)
-}
+func (d *etcdDriver) Close() error { return closeAll(d.clients) }
 
 // The clients of Redis.
 const (
@@ -266,11 +256,7 @@ func multiplex(connections int) int {
 	if connections <= 1 {
 		return -1
 	}
-	n := 0
-	for 1<<n < connections {
-		n++
-	}
-	return n
+	return bits.Len(uint(connections - 1))
 }
 
 type goRedisDriver struct{ c *redis.Client }

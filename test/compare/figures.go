@@ -96,8 +96,13 @@ func (f *Figures) write(path string) error {
 	if err != nil {
 		return err
 	}
+	return replaceFile(path, append(raw, '\n'))
+}
+
+// replaceFile writes a file that an interruption leaves whole.
+func replaceFile(path string, data []byte) error {
 	next := path + ".new"
-	if err := os.WriteFile(next, append(raw, '\n'), 0o644); err != nil {
+	if err := os.WriteFile(next, data, 0o644); err != nil {
 		return err
 	}
 	return os.Rename(next, path)

@@ -146,7 +146,7 @@ func (f *filled) read(d *dataset, oneIn int64, length time.Duration) (float64, e
 }
 
 func (f *filled) fillTable() error {
-	base, err := writtenBytes(f.node().pid())
+	base, err := writtenBytes(f.node().Pid())
 	if err != nil {
 		return err
 	}
@@ -154,8 +154,10 @@ func (f *filled) fillTable() error {
 	if f.runner.lake.fill < 2<<30 {
 		w.stepBytes = int64(f.runner.lake.fill) / 4
 	}
-	res, err := f.table.fill(f.ctx, w.second)
-	if err := errors.Join(err, w.err); err != nil {
+	o := f.table.filling()
+	o.Progress = w.second
+	res, err := bench.Fill(f.ctx, f.table, o)
+	if err := errors.Join(err, f.ctx.Err(), w.err); err != nil {
 		return err
 	}
 	atEnd, err := w.step(res.Seconds)
@@ -167,7 +169,7 @@ func (f *filled) fillTable() error {
 	if err != nil {
 		return err
 	}
-	peak, err := peakMemoryBytes(f.node().pid())
+	peak, err := peakMemoryBytes(f.node().Pid())
 	window := windowOf(res.Seconds)
 	user := float64(atEnd.UserBytes)
 	f.figures = []Figure{
@@ -191,7 +193,7 @@ func windowOf(seconds float64) float64 { return min(fillWindow, math.Ceil(second
 func (l *lake) settle() (int64, error) {
 	last := int64(-settledBytes)
 	for until := time.Now().Add(settleTimeout); time.Now().Before(until); {
-		now, err := writtenBytes(l.cluster.procs[0].pid())
+		now, err := writtenBytes(l.cluster.procs[0].Pid())
 		if err != nil || now-last < settledBytes {
 			return now, err
 		}
@@ -229,10 +231,10 @@ func (w *fillWatch) second(p bench.Progress) {
 
 func (w *fillWatch) step(at float64) (GrowthStep, error) {
 	now := mark{at, float64(w.table.done.Load())}
-	written, err1 := writtenBytes(w.node().pid())
-	peak, err2 := peakMemoryBytes(w.node().pid())
+	written, err1 := writtenBytes(w.node().Pid())
+	peak, err2 := peakMemoryBytes(w.node().Pid())
 	var disk int64
-	err3 := eachFile(w.node().dir, func(_ string, info fs.FileInfo) error { disk += info.Size(); return nil })
+	err3 := eachFile(w.cluster.dir, func(_ string, info fs.FileInfo) error { disk += info.Size(); return nil })
 	s := GrowthStep{
 		UserBytes: int64(now.rows) * int64(datasetRowBytes), RowsPerSecond: math.Round(quotient(now.rows-w.lastStep.rows, at-w.lastStep.at)),
 		P99: middle(w.p99s), WrittenBytes: written - w.base, DiskBytes: disk, PeakRSS: peak,
@@ -305,7 +307,7 @@ func (f *filled) backingUp() (*Special, error) {
 		return nil, err
 	}
 	files := filepath.Join(f.lake.dir, "files")
-	size, err := linkTables(f.node().dir, files)
+	size, err := linkTables(f.cluster.dir, files)
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/bench"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 //go:embed HBaseLoad.java
@@ -100,8 +101,7 @@ func (h *hbaseStore) ask(order ...any) (*Measure, error) {
 		err = h.answers.Decode(m)
 	}
 	if err != nil {
-		log, _ := os.ReadFile(h.logFile()) // only for the message
-		return nil, fmt.Errorf("HBase load %v: %w; the end of its log:\n%s", order, err, log[max(0, len(log)-3000):])
+		return nil, fmt.Errorf("HBase load %v: %w; the end of its log:\n%s", order, err, harness.Tail(h.logFile(), 3000))
 	}
 	return m, nil
 }

@@ -11,7 +11,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -20,8 +19,8 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/bytesize"
-	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // lakeOptions are those of the rows about backups, restores and bulk loads.
@@ -49,7 +48,6 @@ type lake struct {
 	dir     string
 	cluster *servers
 	hdfs    *services.HDFS
-	client  *client.Client
 	load1   float64 // before anything was started
 	began   cpuUse
 }
@@ -89,25 +87,16 @@ func (r *runner) openCluster(nodes int, settings string) (_ *lake, err error) {
 	if err := os.RemoveAll(l.dir); err != nil {
 		return nil, err
 	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, l.close())
-		}
-	}()
-	l.cluster = pegasusServers(r.options, systemPegasus, 1, filepath.Join(l.dir, systemPegasus), nodes, r.port+portPegasus)
-	for _, p := range l.cluster.procs {
-		if err := appendTo(filepath.Join(p.dir, "node.yaml"), settings); err != nil {
-			return nil, err
-		}
-	}
-	if err := l.cluster.start(r.ctx); err != nil {
+	if l.cluster, err = pegasusServers(r.options, systemPegasus, 1, filepath.Join(l.dir, systemPegasus), nodes, r.port+portPegasus, settings); err != nil {
 		return nil, err
 	}
-	if l.client, err = client.Open(r.ctx, client.Options{Metas: l.cluster.endpoints, RepeatUnknown: true}); err != nil {
-		return nil, err
+	if err = serve(r.ctx, l.cluster.procs...); err == nil {
+		l.began, err = usedWith(l.pids())
 	}
-	l.began, err = usedWith(l.pids())
-	return l, err
+	if err != nil {
+		return nil, errors.Join(err, l.close())
+	}
+	return l, nil
 }
 
 // startHDFS starts an HDFS with Hadoop's default block size, and further properties.
@@ -120,28 +109,13 @@ func (l *lake) startHDFS(more map[string]string) (err error) {
 	return err
 }
 
-func appendTo(file, text string) error {
-	f, err := os.OpenFile(file, os.O_APPEND|os.O_WRONLY, 0)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(text)
-	return errors.Join(err, f.Close())
-}
-
 // close ends all processes and deletes their data.
 func (l *lake) close() error {
-	var errs []error
-	if l.client != nil {
-		errs = append(errs, l.client.Close())
-	}
-	if l.cluster != nil {
-		errs = append(errs, l.cluster.stop())
-	}
+	err := l.cluster.stop()
 	if l.hdfs != nil {
-		errs = append(errs, l.hdfs.Close())
+		err = errors.Join(err, l.hdfs.Close())
 	}
-	return errors.Join(append(errs, os.RemoveAll(l.dir))...)
+	return errors.Join(err, os.RemoveAll(l.dir))
 }
 
 // url of a folder of the HDFS.
@@ -149,23 +123,11 @@ func (l *lake) url(folder string) string { return "hdfs://" + l.hdfs.Address + "
 
 // create makes a table of so many partitions as all have here.
 func (l *lake) create(table string) error {
-	ctx, cancel := context.WithTimeout(l.ctx, tableTimeout)
-	defer cancel()
-	_, err := l.client.CreateTable(ctx, table, client.TableSpec{Partitions: parts, IfNotExists: true})
+	_, err := l.cluster.createTable(l.ctx, table)
 	return err
 }
 
-// verb runs a command of the program that is measured, and returns what it prints.
-func (l *lake) verb(args ...string) ([]byte, error) {
-	cmd := exec.CommandContext(l.ctx, l.pegasus, append(args, "--meta", strings.Join(l.cluster.endpoints, ","))...)
-	var complaint strings.Builder
-	cmd.Stderr = &complaint
-	out, err := cmd.Output()
-	if err != nil {
-		err = fmt.Errorf("pegasus %s: %w: %s%s", strings.Join(args, " "), err, complaint.String(), out)
-	}
-	return out, err
-}
+func (l *lake) verb(args ...string) ([]byte, error) { return l.cluster.verb(l.ctx, args...) }
 
 // job runs a verb that starts a job and waits for its end. It returns what the job says, and how long all of it took.
 func (l *lake) job(args ...string) (said string, took time.Duration, err error) {
@@ -321,7 +283,7 @@ func (l *lake) fill() error {
 // logged finds all that the nodes have logged of something. The expression has groups.
 func (l *lake) logged(what *regexp.Regexp) (found [][]string, err error) {
 	for _, p := range l.cluster.procs {
-		text, err := os.ReadFile(filepath.Join(p.dir, "log"))
+		text, err := os.ReadFile(p.log)
 		if err != nil {
 			return nil, err
 		}
@@ -333,6 +295,13 @@ func (l *lake) logged(what *regexp.Regexp) (found [][]string, err error) {
 	return found, nil
 }
 
+// await repeats try until it succeeds, for at most lakeTimeout.
+func (l *lake) await(interval time.Duration, try func() error) error {
+	ctx, cancel := context.WithTimeout(l.ctx, lakeTimeout)
+	defer cancel()
+	return harness.Poll(ctx, interval, try)
+}
+
 func (l *lake) pids() []int {
 	if l.hdfs == nil {
 		return l.cluster.pids()
@@ -340,19 +309,13 @@ func (l *lake) pids() []int {
 	return append(l.cluster.pids(), l.hdfs.NameNode.Pid(), l.hdfs.DataNodes[0].Pid())
 }
 
-// special is the result of a row.
-func (l *lake) special(w *row, figures []Figure) (*Special, error) {
-	s := &Special{Command: l.lakeCommand(w), Figures: figures}
-	return s, l.disturbance(s)
-}
-
 func (r *runner) lakeCommand(w *row) string {
 	return fmt.Sprintf("make bench ROWS=%s COMPARE='--data %s'", w.name, r.lake.data)
 }
 
 // disturbance records in s how much other work the machine had since the lake was opened.
-func (l *lake) disturbance(s *Special) error {
-	now, err := usedWith(l.pids())
-	s.Load1, s.OthersPercent = l.load1, now.othersPercent(l.began)
+func (l *lake) disturbance(s *Special) (err error) {
+	s.Load1 = l.load1
+	s.OthersPercent, err = othersSince(l.began, l.pids())
 	return err
 }

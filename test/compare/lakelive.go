@@ -12,6 +12,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/bench"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 const (
@@ -99,11 +100,10 @@ func (l *lake) backupLive() ([]Figure, error) {
 	for pair := range slices.Chunk(seen, 2) {
 		without, during = append(without, pair[0]), append(during, pair[1])
 	}
-	p99 := func(m *Measure) float64 { return m.P99 }
-	base := middle(values(without, p99))
+	base := median(without, p99)
 	return []Figure{
 		{What: fmt.Sprintf("p99 of %s writes/s without a backup", number(liveRate)), Value: base, Unit: "ms"},
-		{Key: "p99", What: "p99 during a backup, relative to that", Value: quotient(middle(values(during, p99)), base), Unit: "x"},
+		{Key: "p99", What: "p99 during a backup, relative to that", Value: quotient(median(during, p99), base), Unit: "x"},
 		{What: "the same for the worst backup", Value: quotient(slices.Max(values(during, p99)), base), Unit: "x"},
 		{What: "failed writes", Value: float64(errorsOf(during)), Unit: "writes"},
 		{Key: "speed", What: "speed of a backup meanwhile", Value: middle(speeds), Unit: "MiB/s"},
@@ -155,38 +155,36 @@ func (l *lake) archive() ([]Figure, error) {
 	}
 	o := l.writes(liveRate)
 	o.KeySpace = 10_000
-	var lags []*Measure
+	var lags, pauses []float64
 	_, err := l.beside(o, table, func() (err error) { lags, err = l.lags(3 * liveSeconds); return err })
 	if err != nil {
 		return nil, err
 	}
-	var pauses []*Measure
 	_, err = l.beside(o, table, func() error {
 		for range cuts {
 			s, err := l.backUp(table, true)
 			if err != nil {
 				return err
 			}
-			pauses = append(pauses, &Measure{Max: s.paused})
+			pauses = append(pauses, s.paused)
 		}
 		return nil
 	})
-	longest := func(m *Measure) float64 { return m.Max }
 	return []Figure{
-		{What: fmt.Sprintf("lag of a log archive at %d writes/s, p99", liveRate), Value: quantile(values(lags, longest), 0.99), Unit: "s"},
-		{What: fmt.Sprintf("write pause for a cut, p50 of %d", cuts), Value: quantile(values(pauses, longest), 0.5), Unit: "ms"},
-		{What: fmt.Sprintf("write pause for a cut, p99 of %d", cuts), Value: quantile(values(pauses, longest), 0.99), Unit: "ms"},
+		{What: fmt.Sprintf("lag of a log archive at %d writes/s, p99", liveRate), Value: quantile(lags, 0.99), Unit: "s"},
+		{What: fmt.Sprintf("write pause for a cut, p50 of %d", cuts), Value: quantile(pauses, 0.5), Unit: "ms"},
+		{What: fmt.Sprintf("write pause for a cut, p99 of %d", cuts), Value: quantile(pauses, 0.99), Unit: "ms"},
 	}, err
 }
 
 // lags asks for the lag of the archive, again and again, in seconds.
-func (l *lake) lags(d time.Duration) (all []*Measure, err error) {
+func (l *lake) lags(d time.Duration) (all []float64, err error) {
 	for began := time.Now(); time.Since(began) < d; {
 		lag, _, err := l.archived()
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, &Measure{Max: lag.Seconds()})
+		all = append(all, lag.Seconds())
 		if err := retry.Sleep(l.ctx, 300*time.Millisecond); err != nil {
 			return nil, err
 		}
@@ -213,16 +211,13 @@ func (l *lake) archived() (lag time.Duration, reached time.Time, err error) {
 }
 
 func (l *lake) awaitArchived(moment time.Time) error {
-	for until := time.Now().Add(lakeTimeout); time.Now().Before(until); {
+	return l.await(300*time.Millisecond, func() error {
 		_, reached, err := l.archived()
 		if err != nil || reached.After(moment) {
-			return err
+			return harness.Abort(err)
 		}
-		if err := retry.Sleep(l.ctx, 300*time.Millisecond); err != nil {
-			return err
-		}
-	}
-	return fmt.Errorf("the archive does not reach to %s within %s", moment, lakeTimeout)
+		return fmt.Errorf("the archive does not reach to %s", moment)
+	})
 }
 
 // restoreAt brings back a table most of which is in the log archive.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/bench"
-	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 var lakeGroup = &group{Title: "Backups and restores", About: `Three nodes and an HDFS with one NameNode and one DataNode share one machine's cores and disk. Rows
@@ -52,7 +52,8 @@ func withLake(settings string, measure func(*lake) ([]Figure, error)) func(*runn
 		if err != nil {
 			return nil, err
 		}
-		return l.special(w, figures)
+		got := &Special{Command: l.lakeCommand(w), Figures: figures}
+		return got, l.disturbance(got)
 	}
 }
 
@@ -70,7 +71,7 @@ var (
 func (l *lake) build() ([]Figure, error) {
 	var figures []Figure
 	for _, sorted := range []bool{true, false} {
-		before := endedCPU()
+		before := rusageSeconds(syscall.RUSAGE_CHILDREN)
 		if _, err := l.buildSet(sorted); err != nil {
 			return nil, err
 		}
@@ -78,19 +79,10 @@ func (l *lake) build() ([]Figure, error) {
 		if !sorted {
 			f.What = "from unsorted CSV"
 		}
-		f.Value = float64(l.lake.data) / (1 << 20) / (endedCPU() - before)
+		f.Value = float64(l.lake.data) / (1 << 20) / (rusageSeconds(syscall.RUSAGE_CHILDREN) - before)
 		figures = append(figures, f)
 	}
 	return figures, nil
-}
-
-// endedCPU are the CPU seconds of all children that have ended.
-func endedCPU() float64 {
-	var u syscall.Rusage
-	if syscall.Getrusage(syscall.RUSAGE_CHILDREN, &u) != nil {
-		return 0
-	}
-	return float64(u.Utime.Nano()+u.Stime.Nano()) / 1e9
 }
 
 var (
@@ -139,21 +131,21 @@ func (l *lake) bulkload() ([]Figure, error) {
 	}, nil
 }
 
-// readsWaited is how long reads of each replica have waited for loads, in ms and in ascending order.
+// readsWaited is how long reads of each replica have waited for loads, in ms.
 func (l *lake) readsWaited() ([]float64, error) {
 	found, err := l.logged(ingested)
 	if err != nil {
 		return nil, err
 	}
-	var all []*Measure
+	var all []float64
 	for _, f := range found {
 		d, err := time.ParseDuration(f[1])
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, &Measure{Max: millis(d.Microseconds())})
+		all = append(all, millis(d.Microseconds()))
 	}
-	return values(all, func(m *Measure) float64 { return m.Max }), nil
+	return all, nil
 }
 
 // stored is what a backup says of itself.
@@ -242,12 +234,12 @@ func (l *lake) backup() ([]Figure, error) {
 
 // backUpMoved moves the leaders off one node after the other, and makes a backup each time. It returns what these have written.
 func (l *lake) backUpMoved() (bytes float64, err error) {
-	for n := range l.cluster.procs {
-		id := fmt.Sprint(n + 1)
+	for _, n := range l.cluster.Nodes {
+		id := fmt.Sprint(n.ID)
 		if _, err := l.verb("node", "drain", id); err != nil {
 			return 0, err
 		}
-		if err := l.awaitNoLeader(fmt.Sprintf("127.0.0.1:%d", l.port+portPegasus+7+n)); err != nil {
+		if err := l.awaitNoLeader(n.Data); err != nil {
 			return 0, err
 		}
 		s, err := l.backUp(lakeTable, true)
@@ -263,27 +255,13 @@ func (l *lake) backUpMoved() (bytes float64, err error) {
 }
 
 func (l *lake) awaitNoLeader(addr string) error {
-	for until := time.Now().Add(lakeTimeout); ; {
-		infos, err := l.client.TablePartitions(l.ctx, lakeTable)
-		if err != nil {
-			return err
+	return l.await(100*time.Millisecond, func() error {
+		led, err := l.cluster.led(l.ctx, lakeTable)
+		if err != nil || len(led[addr]) == 0 {
+			return harness.Abort(err)
 		}
-		led := 0
-		for _, p := range infos {
-			if p.Leader == addr {
-				led++
-			}
-		}
-		if led == 0 {
-			return nil
-		}
-		if time.Now().After(until) {
-			return fmt.Errorf("after %s %s still leads %d partitions", lakeTimeout, addr, led)
-		}
-		if err := retry.Sleep(l.ctx, 100*time.Millisecond); err != nil {
-			return err
-		}
-	}
+		return fmt.Errorf("%s still leads %d partitions", addr, len(led[addr]))
+	})
 }
 
 const updatesPerSecond = 4000

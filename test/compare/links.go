@@ -14,7 +14,6 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/bench"
 	"github.com/pegasuskv/pegasus/core/client"
-	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 var linkGroup = &group{Title: "Linked clusters", About: `Two clusters of three nodes, with 16 partitions each, are linked through one Kafka broker on one
@@ -116,7 +115,7 @@ func (p *pair) peaks() (linked, other *peak, err error) {
 				return nil, nil, err
 			}
 		}
-		tables = reversed(tables)
+		slices.Reverse(tables)
 	}
 	return peaks[linkedTable], peaks[otherTable], nil
 }
@@ -136,20 +135,19 @@ func measureLinkPeak(p *pair) ([]Figure, error) {
 	if err := errors.Join(err, watchErr); err != nil {
 		return nil, err
 	}
-	var took []*Measure
+	var took []float64
 	for _, a := range all {
 		if a.sent.After(began.Add(linkWarmUp)) && a.sent.Before(end) {
-			took = append(took, &Measure{Max: a.took.Seconds() * 1000})
+			took = append(took, a.took.Seconds()*1000)
 		}
 	}
-	sorted := values(took, func(m *Measure) float64 { return m.Max })
 	return []Figure{
 		{Key: peakFigure, What: "peak of the linked table", Value: peak, Unit: "writes/s"},
 		{What: "peak of an unlinked table", Value: other.perSecond(), Unit: "writes/s"},
 		{Key: "relative", What: "linked relative to unlinked", Value: quotient(peak, other.perSecond()), Unit: "x"},
 		{What: fmt.Sprintf("lag after %s at peak", p.links.hold/peakRounds), Value: linked.drain.Seconds() * 1000, Unit: "ms"},
-		{Key: "lag50", What: "lag at 50 % of peak, p50", Value: quantile(sorted, 0.5), Unit: "ms"},
-		{Key: "lag99", What: "the same, p99", Value: quantile(sorted, 0.99), Unit: "ms"},
+		{Key: "lag50", What: "lag at 50 % of peak, p50", Value: quantile(took, 0.5), Unit: "ms"},
+		{Key: "lag99", What: "the same, p99", Value: quantile(took, 0.99), Unit: "ms"},
 	}, nil
 }
 
@@ -175,7 +173,7 @@ func measureLinkBacklog(p *pair) ([]Figure, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := p.verb(p.ctx, p.target, "link", "pause", linkedTable); err != nil {
+	if _, err := p.target.verb(p.ctx, "link", "pause", linkedTable); err != nil {
 		return nil, err
 	}
 	m, err := p.load(linkedTable, atRate(rate, p.links.backlog))
@@ -188,10 +186,7 @@ func measureLinkBacklog(p *pair) ([]Figure, error) {
 	writing.Go(func() {
 		o := atRate(rate, arrivalTimeout)
 		o.WarmUp = 0
-		_, _ = runLoadProcess(ctx, &loadOrder{ // it is cut off once the target has caught up
-			System: systemPegasus, Endpoints: p.source.endpoints, PIDs: p.source.pids(), Table: linkedTable, Parts: parts, Replicas: pairReplicas,
-			Shape: Shape{Connections: 1}, Bench: o, CPUs: p.near,
-		}, io.Discard)
+		_, _ = runLoadProcess(ctx, p.order(linkedTable, o), io.Discard) // it is cut off once the target has caught up
 	})
 	took, err := p.catchUp()
 	cancel()
@@ -211,7 +206,7 @@ func (p *pair) catchUp() (time.Duration, error) {
 	began := time.Now()
 	arrived := make(chan error, 1)
 	go func() { arrived <- p.arriveAll() }()
-	_, err := p.verb(p.ctx, p.target, "link", "resume", linkedTable)
+	_, err := p.target.verb(p.ctx, "link", "resume", linkedTable)
 	err = errors.Join(err, <-arrived)
 	return time.Since(began), err
 }
@@ -254,11 +249,11 @@ func measureLinkCost(p *pair) ([]Figure, error) {
 
 // cost is what writes to the linked table cost the source, in CPU seconds and p99, by what they cost to the other one.
 func (p *pair) cost(rate float64) (cpu, slow float64, err error) {
-	var ratios []*Measure // of a pair: ServerCPU and P99
+	var cpus, slows []float64 // of each pair
 	for n := range p.pairs {
 		tables := []string{linkedTable, otherTable}
 		if n%2 == 1 { // who comes first alternates
-			tables = reversed(tables)
+			slices.Reverse(tables)
 		}
 		runs := map[string]*Measure{}
 		for _, table := range tables {
@@ -267,9 +262,9 @@ func (p *pair) cost(rate float64) (cpu, slow float64, err error) {
 			}
 		}
 		on, off := runs[linkedTable], runs[otherTable]
-		ratios = append(ratios, &Measure{ServerCPU: quotient(cpuPerMillion(on), cpuPerMillion(off)), P99: quotient(on.P99, off.P99)})
+		cpus, slows = append(cpus, quotient(cpuPerMillion(on), cpuPerMillion(off))), append(slows, quotient(on.P99, off.P99))
 	}
-	return median(ratios, func(m *Measure) float64 { return m.ServerCPU }), median(ratios, p99), nil
+	return middle(cpus), middle(slows), nil
 }
 
 const (
@@ -308,31 +303,26 @@ const switches = 5
 func measureLinkSwitch(p *pair) ([]Figure, error) {
 	ctx, cancel := context.WithCancel(p.ctx)
 	defer cancel()
-	writers := writeSteadily(ctx, p)
-	var told, seen []*Measure
+	writers := writeSteadily(ctx, p.from, "steady", slices.Collect(slices.Chunk(p.hashKeys, 1)))
+	var told, seen time.Duration // the longest
 	for range switches {
 		gap, silence, err := p.turn(writers)
 		if err != nil {
 			return nil, err
 		}
 		fmt.Fprintf(p.stderr, "  switch: no cluster takes writes for %.0f ms, the slowest client waits %.0f ms\n", gap.Seconds()*1000, silence.Seconds()*1000)
-		told, seen = append(told, &Measure{Max: gap.Seconds()}), append(seen, &Measure{Max: silence.Seconds()})
+		told, seen = max(told, gap), max(seen, silence)
 	}
-	for _, node := range p.target.procs { // which serves after an odd number of switches
-		node.kill()
-	}
+	p.target.Kill() // it serves after an odd number of switches
 	cancel()
 	writers.running.Wait()
 	writable, err := p.takeOver()
 	if err != nil {
 		return nil, err
 	}
-	most := func(all []*Measure) float64 {
-		return quantile(values(all, func(m *Measure) float64 { return m.Max }), 1)
-	}
 	return []Figure{
-		{What: fmt.Sprintf("switchover under load: write pause, longest of %d", switches), Value: most(told), Unit: "s"},
-		{What: "the same, at the slowest client", Value: most(seen), Unit: "s"},
+		{What: fmt.Sprintf("switchover under load: write pause, longest of %d", switches), Value: told.Seconds(), Unit: "s"},
+		{What: "the same, at the slowest client", Value: seen.Seconds(), Unit: "s"},
 		{What: "failover after kill -9 of the source: from the command to a write in every partition", Value: writable.Seconds(), Unit: "s"},
 	}, nil
 }
@@ -342,7 +332,7 @@ func (p *pair) turn(w *steady) (gap, silence time.Duration, err error) {
 	if err := w.restart(p.ctx); err != nil {
 		return 0, 0, err
 	}
-	out, err := p.verb(p.ctx, p.source, "link", "switch", linkedTable, "-o", "json")
+	out, err := p.source.verb(p.ctx, "link", "switch", linkedTable, "-o", "json")
 	if err != nil {
 		return 0, 0, err
 	}
@@ -362,7 +352,7 @@ func (p *pair) turn(w *steady) (gap, silence time.Duration, err error) {
 // takeOver has the source take writes in place of the target, which is lost. It returns how long that took, up to a write in each partition.
 func (p *pair) takeOver() (time.Duration, error) {
 	began := time.Now()
-	if _, err := p.verb(p.ctx, p.source, "link", "failover", linkedTable, "--yes"); err != nil {
+	if _, err := p.source.verb(p.ctx, "link", "failover", linkedTable, "--yes"); err != nil {
 		return 0, err
 	}
 	c, err := client.Open(p.ctx, client.Options{Metas: p.source.endpoints, RepeatUnknown: true})
@@ -380,61 +370,4 @@ func (p *pair) takeOver() (time.Duration, error) {
 		}
 	}
 	return time.Since(began), nil
-}
-
-// steady writes to each partition, one write after the other, and knows how long the longest took.
-type steady struct {
-	running sync.WaitGroup
-
-	mu    sync.Mutex // guards what follows
-	acked []int      // writes of each partition since restart
-	worst time.Duration
-}
-
-func writeSteadily(ctx context.Context, p *pair) *steady {
-	w := &steady{acked: make([]int, len(p.hashKeys))}
-	value := make([]byte, valueBytes)
-	for n, key := range p.hashKeys {
-		w.running.Go(func() {
-			for last := time.Now(); ctx.Err() == nil; {
-				if p.from.Set(ctx, key, []byte("steady"), value) != nil {
-					continue // the wait counts on
-				}
-				now := time.Now()
-				w.mu.Lock()
-				w.acked[n]++
-				w.worst = max(w.worst, now.Sub(last))
-				w.mu.Unlock()
-				last = now
-			}
-		})
-	}
-	return w
-}
-
-// restart forgets what was, once every partition takes writes.
-func (w *steady) restart(ctx context.Context) error {
-	_, err := w.longest(ctx)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.worst = 0
-	return err
-}
-
-// longest is the longest wait since restart. It waits for two writes of each partition, so that none is left out.
-func (w *steady) longest(ctx context.Context) (time.Duration, error) {
-	w.mu.Lock()
-	clear(w.acked)
-	w.mu.Unlock()
-	for {
-		w.mu.Lock()
-		least, worst := slices.Min(w.acked), w.worst
-		w.mu.Unlock()
-		if least >= 2 {
-			return worst, nil
-		}
-		if err := retry.Sleep(ctx, time.Millisecond); err != nil {
-			return 0, err
-		}
-	}
 }

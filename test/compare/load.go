@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"runtime"
+	"syscall"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/bench"
@@ -127,7 +128,7 @@ func runLoad(ctx context.Context, stdin io.Reader, stdout io.Writer) (err error)
 // fillClients write the rows that a workload reads: enough of them for any system.
 const fillClients = 256
 
-func fill(ctx context.Context, d driver, opts bench.Options) error {
+func fill(ctx context.Context, d bench.Driver, opts bench.Options) error {
 	opts.Clients = fillClients
 	res, err := bench.Fill(ctx, d, opts)
 	if err != nil {
@@ -167,7 +168,7 @@ func takeSample(pids []int) (s sample, err error) {
 	if s.servers, err = cpuSeconds(pids); err != nil {
 		return s, err
 	}
-	s.own = ownCPUSeconds()
+	s.own = rusageSeconds(syscall.RUSAGE_SELF)
 	s.machine, err = machineNow()
 	return s, err
 }
@@ -227,8 +228,5 @@ func (m *Measure) perSecond(rows bool) float64 {
 	if rows {
 		n = m.Rows
 	}
-	if m.Seconds <= 0 {
-		return 0
-	}
-	return float64(n) / m.Seconds
+	return quotient(float64(n), m.Seconds)
 }

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
-	"syscall"
+
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // Exit codes.
@@ -26,17 +26,12 @@ const usage = `compare measures Pegasus beside etcd, Redis and HBase on this mac
 Processes that run starts itself: compare load, compare etcd.
 `
 
-func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	code := run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr)
-	stop()
-	os.Exit(code)
-}
+func main() { harness.Main(run) }
 
 // errUsage is about the command line.
 var errUsage = errors.New("usage")
 
-func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if len(args) == 0 {
 		fmt.Fprint(stderr, usage)
 		return exitUsage
@@ -48,7 +43,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	case "page":
 		err = runPage(args[1:], stderr)
 	case "load":
-		err = runLoad(ctx, stdin, stdout)
+		err = runLoad(ctx, os.Stdin, stdout)
 	case "etcd":
 		err = runEtcd(ctx, args[1:], stderr)
 	case "help", "-h", "--help":

@@ -19,11 +19,7 @@ func usedWith(pids []int) (u cpuUse, err error) {
 	if u.machine, err = machineNow(); err != nil {
 		return u, err
 	}
-	var ended syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_CHILDREN, &ended); err != nil {
-		return u, err
-	}
-	u.ours = ownCPUSeconds() + float64(ended.Utime.Nano()+ended.Stime.Nano())/1e9
+	u.ours = rusageSeconds(syscall.RUSAGE_SELF) + rusageSeconds(syscall.RUSAGE_CHILDREN)
 	for _, pid := range pids {
 		if used, err := cpuSeconds([]int{pid}); err == nil {
 			u.ours += used
@@ -32,9 +28,24 @@ func usedWith(pids []int) (u cpuUse, err error) {
 	return u, nil
 }
 
-// othersPercent is what others had of all processors since before, in percent, and what the host kept to itself.
-func (u cpuUse) othersPercent(before cpuUse) float64 {
+// othersSince is what others than pids had of all processors since before, in percent, and what the host kept to itself.
+func othersSince(before cpuUse, pids []int) (float64, error) {
+	u, err := usedWith(pids)
 	all := u.at.Sub(before.at).Seconds() * float64(runtime.NumCPU())
 	others := u.machine.busy - before.machine.busy - (u.ours - before.ours) + u.machine.stolen - before.machine.stolen
-	return max(0, 100*others/all)
+	return max(0, 100*others/all), err
+}
+
+// watched runs a measurement that leaves no process behind, and adds how much other work the machine had meanwhile.
+func watched(command string, measure func(*Special) error) (*Special, error) {
+	got := &Special{Command: command, Load1: load1()}
+	began, err := usedWith(nil)
+	if err != nil {
+		return nil, err
+	}
+	if err := measure(got); err != nil {
+		return nil, err
+	}
+	got.OthersPercent, err = othersSince(began, nil)
+	return got, err
 }

@@ -6,13 +6,15 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"text/template"
 
-	"runtime/debug"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 //go:embed page.md.tmpl
@@ -25,9 +27,6 @@ func runPage(args []string, stderr io.Writer) error {
 	figures := flags.String("figures", "docs/benchmarks.json", "file of the figures")
 	page := flags.String("page", "docs/benchmarks.md", "page to write")
 	if err := flags.Parse(args); err != nil {
-		if errors.Is(err, flag.ErrHelp) {
-			return err
-		}
 		return errors.Join(errUsage, err)
 	}
 	f, err := readFigures(*figures)
@@ -64,11 +63,7 @@ func (p *page) write(name, path string) error {
 	if err := t.ExecuteTemplate(&b, name, p); err != nil {
 		return fmt.Errorf("make the page: %w", err)
 	}
-	next := path + ".new"
-	if err := os.WriteFile(next, []byte(b.String()), 0o644); err != nil {
-		return err
-	}
-	return os.Rename(next, path)
+	return replaceFile(path, []byte(b.String()))
 }
 
 // page is what the template shows.
@@ -261,15 +256,7 @@ func number(v float64) string {
 	case v < 100:
 		return fmt.Sprintf("%.1f", v)
 	}
-	digits := fmt.Sprintf("%.0f", v)
-	var b strings.Builder
-	for i, d := range digits {
-		if i > 0 && (len(digits)-i)%3 == 0 {
-			b.WriteByte(',')
-		}
-		b.WriteRune(d)
-	}
-	return b.String()
+	return strings.ReplaceAll(units.Count(int64(math.RoundToEven(v))), " ", ",")
 }
 
 // etcdVersion is that of the library in this program.

@@ -4,14 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,6 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // linkOptions are those of the rows about links.
@@ -35,7 +33,6 @@ type pair struct {
 	dir            string
 	source, target *servers
 	kafka          *services.Kafka
-	here, there    *client.Client // of source and target
 	from, to       *client.Table
 	near, far      string   // processors of the source and its load, and of the others, as taskset takes them
 	hashKeys       [][]byte // one of each partition
@@ -50,15 +47,6 @@ const (
 	pairTimeout  = 4 * time.Minute
 )
 
-const linksFile = `clusters:
-  - {name: source, id: 1, meta: ["%s"]}
-  - {name: target, id: 2, meta: ["%s"]}
-kafka:
-  - {name: here, brokers: ["%s"]}
-links:
-  - {name: linked, table: linked, from: source, to: target, kafka: here, direction: %s, replication_factor: 1, min_in_sync: 1}
-`
-
 // onPair makes a row of what is measured on two linked clusters of its own.
 func onPair(direction string, measure func(*pair) ([]Figure, error)) func(*runner, *row) (*Special, error) {
 	return func(r *runner, w *row) (_ *Special, err error) {
@@ -72,12 +60,9 @@ func onPair(direction string, measure func(*pair) ([]Figure, error)) func(*runne
 		if err != nil {
 			return nil, err
 		}
-		now, err := usedWith(p.pids())
-		if err != nil {
-			return nil, err
-		}
+		others, err := othersSince(p.began, p.pids())
 		command := fmt.Sprintf(`make bench ROWS=%s PAIRS=%d COMPARE="--link-hold %s --link-backlog %s"`, w.name, r.pairs, r.links.hold, r.links.backlog)
-		return &Special{Command: command, Load1: load, OthersPercent: now.othersPercent(p.began), Figures: figures}, nil
+		return &Special{Command: command, Load1: load, OthersPercent: others, Figures: figures}, err
 	}
 }
 
@@ -87,10 +72,12 @@ func (r *runner) openPair(direction string) (_ *pair, err error) {
 	if err := os.RemoveAll(dir); err != nil {
 		return nil, err
 	}
-	p := &pair{
-		runner: r, dir: dir,
-		source: pegasusServers(r.options, "source", 1, filepath.Join(dir, "source"), pairReplicas, r.port+portPegasus),
-		target: pegasusServers(r.options, "target", 2, filepath.Join(dir, "target"), pairReplicas, r.port+portPegasusOne),
+	p := &pair{runner: r, dir: dir}
+	if p.source, err = pegasusServers(r.options, "source", 1, filepath.Join(dir, "source"), pairReplicas, r.port+portPegasus, ""); err != nil {
+		return nil, err
+	}
+	if p.target, err = pegasusServers(r.options, "target", 2, filepath.Join(dir, "target"), pairReplicas, r.port+portPegasusOne, ""); err != nil {
+		return nil, err
 	}
 	p.near, p.far = halves(runtime.NumCPU())
 	p.source.keepTo(p.near)
@@ -109,14 +96,14 @@ func (r *runner) openPair(direction string) (_ *pair, err error) {
 			errs[0] = moveTo(p.far, p.kafka.Brokers[0].Pid())
 		}
 	})
-	starts.Go(func() { p.here, p.from, errs[1] = startWithTable(ctx, p.source) })
-	starts.Go(func() { p.there, p.to, errs[2] = startWithTable(ctx, p.target) })
+	starts.Go(func() { p.from, errs[1] = startWithTable(ctx, p.source) })
+	starts.Go(func() { p.to, errs[2] = startWithTable(ctx, p.target) })
 	starts.Wait()
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, err
 	}
 	for n := range int32(parts) {
-		p.hashKeys = append(p.hashKeys, keysOf("arrival", n, parts, 1)...)
+		p.hashKeys = append(p.hashKeys, harness.KeysOf("arrival", n, parts, 1)...)
 	}
 	if err := p.link(ctx, direction); err != nil {
 		return nil, err
@@ -142,32 +129,30 @@ func moveTo(cpus string, pid int) error {
 }
 
 // startWithTable starts a cluster, and makes the table that is linked.
-func startWithTable(ctx context.Context, s *servers) (*client.Client, *client.Table, error) {
-	if err := s.start(ctx); err != nil {
-		return nil, nil, err
+func startWithTable(ctx context.Context, s *servers) (*client.Table, error) {
+	if err := serve(ctx, s.procs...); err != nil {
+		return nil, err
 	}
-	c, err := client.Open(ctx, client.Options{Metas: s.endpoints, RepeatUnknown: true})
-	if err != nil {
-		return nil, nil, err
-	}
-	t, err := c.CreateTable(ctx, linkedTable, client.TableSpec{Partitions: parts, Replicas: pairReplicas})
-	return c, t, err
+	return s.createTable(ctx, linkedTable)
 }
 
 // link applies the file of links and waits until the link runs.
 func (p *pair) link(ctx context.Context, direction string) error {
 	file := filepath.Join(p.dir, "links.yaml")
-	metas := func(s *servers) string { return strings.Join(s.endpoints, `", "`) }
-	text := fmt.Sprintf(linksFile, metas(p.source), metas(p.target), strings.Join(p.kafka.Addresses, `", "`), direction)
-	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+	link := fmt.Sprintf("links: [{name: linked, table: linked, from: source, to: target, kafka: main, direction: %s, replication_factor: 1, min_in_sync: 1}]", direction)
+	if err := harness.WriteLinks(file, p.kafka.Addresses[0], "", link, p.source.Cluster, p.target.Cluster); err != nil {
 		return err
 	}
-	if _, err := p.verb(ctx, p.source, "link", "apply", "--all", "-f", file); err != nil {
+	if _, err := p.source.verb(ctx, "link", "apply", "--all", "-f", file); err != nil {
 		return err
 	}
 	for _, s := range []*servers{p.source, p.target} {
-		if err := p.awaitLink(ctx, s); err != nil {
+		err := harness.Poll(ctx, 200*time.Millisecond, func() error {
+			_, err := s.verb(ctx, "link", "status") // it exits with 0 once this side runs
 			return err
+		})
+		if err != nil {
+			return fmt.Errorf("the link does not run at the %s: %w", s.system, err)
 		}
 	}
 	for n := range p.hashKeys {
@@ -178,54 +163,13 @@ func (p *pair) link(ctx context.Context, direction string) error {
 	return nil
 }
 
-// awaitLink waits until a cluster's side of the link runs: its status then ends with 0.
-func (p *pair) awaitLink(ctx context.Context, s *servers) error {
-	var last error
-	for {
-		_, err := p.verb(ctx, s, "link", "status")
-		if err == nil {
-			return nil
-		}
-		if ctx.Err() == nil { // else the command was cut off
-			last = err
-		}
-		if retry.Sleep(ctx, 200*time.Millisecond) != nil {
-			return fmt.Errorf("the link does not run at the %s: %w", s.system, last)
-		}
-	}
-}
-
-// verb runs a command of the program that is measured, and returns what it prints.
-func (p *pair) verb(ctx context.Context, s *servers, args ...string) ([]byte, error) {
-	cmd := exec.CommandContext(ctx, p.pegasus, append(args, "--meta", strings.Join(s.endpoints, ","))...)
-	var complaint strings.Builder
-	cmd.Stderr = &complaint
-	out, err := cmd.Output()
-	if err != nil {
-		err = fmt.Errorf("pegasus %s: %w: %s%s", strings.Join(args, " "), err, complaint.String(), out)
-	}
-	return out, err
-}
-
 // close ends all processes and deletes their data.
 func (p *pair) close() error {
-	var errs []error
-	for _, c := range []*client.Client{p.here, p.there} {
-		if c != nil {
-			errs = append(errs, c.Close())
-		}
-	}
-	for _, s := range []*servers{p.source, p.target} {
-		for _, node := range s.procs {
-			if node.stopped != nil {
-				node.kill() // its data goes with it
-			}
-		}
-	}
+	err := errors.Join(p.source.stop(), p.target.stop())
 	if p.kafka != nil {
-		errs = append(errs, p.kafka.Close())
+		err = errors.Join(err, p.kafka.Close())
 	}
-	return errors.Join(append(errs, os.RemoveAll(p.dir))...)
+	return errors.Join(err, os.RemoveAll(p.dir))
 }
 
 // arrival is a row of the source that could be read at the target.
@@ -317,6 +261,14 @@ func lag(all []arrival, from, to time.Time) time.Duration {
 	return worst
 }
 
+// order is that of a load process beside the source.
+func (p *pair) order(table string, o bench.Options) *loadOrder {
+	return &loadOrder{
+		System: systemPegasus, Endpoints: p.source.endpoints, PIDs: p.source.pids(), Table: table, Parts: parts, Replicas: pairReplicas,
+		Shape: Shape{Connections: 1}, Bench: o, CPUs: p.near,
+	}
+}
+
 // load puts load on a table of the source, and counts what its nodes use.
 func (p *pair) load(table string, o bench.Options) (*Measure, error) {
 	defer p.profile(table, o.Duration)()
@@ -324,10 +276,7 @@ func (p *pair) load(table string, o bench.Options) (*Measure, error) {
 	if err != nil {
 		return nil, err
 	}
-	m, err := runLoadProcess(p.ctx, &loadOrder{
-		System: systemPegasus, Endpoints: p.source.endpoints, PIDs: p.source.pids(), Table: table, Parts: parts, Replicas: pairReplicas,
-		Shape: Shape{Connections: 1}, Bench: o, CPUs: p.near,
-	}, p.stderr)
+	m, err := runLoadProcess(p.ctx, p.order(table, o), p.stderr)
 	if err != nil {
 		return nil, err
 	}
@@ -362,34 +311,17 @@ func (p *pair) profile(name string, seconds time.Duration) (done func()) {
 	var all sync.WaitGroup
 	for _, s := range []*servers{p.source, p.target} {
 		all.Go(func() {
-			port := p.port + portPegasus + 7
-			if s == p.target {
-				port = p.port + portPegasusOne + 7
-			}
 			file := filepath.Join(p.links.profiles, fmt.Sprintf("%s-%s-%s.pprof", time.Now().Format("150405"), name, s.system))
-			if err := fetchTo(p.ctx, file, fmt.Sprintf("http://127.0.0.1:%d/debug/pprof/profile?seconds=%.0f", port, seconds.Seconds())); err != nil {
+			profile, err := harness.Get(p.ctx, fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%.0f", s.Nodes[0].Data, seconds.Seconds()))
+			if err == nil {
+				err = os.WriteFile(file, profile, 0o644)
+			}
+			if err != nil {
 				fmt.Fprintf(p.stderr, "  no profile: %v\n", err)
 			}
 		})
 	}
 	return all.Wait
-}
-
-func fetchTo(ctx context.Context, file, url string) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	if err == nil && resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s: %s", url, resp.Status)
-	}
-	return errors.Join(err, os.WriteFile(file, body, 0o644))
 }
 
 func (p *pair) pids() []int {

@@ -34,10 +34,10 @@ func cpuSeconds(pids []int) (float64, error) {
 	return sumOf(procfs.Proc.Stat, procfs.ProcStat.CPUTime, pids...)
 }
 
-// ownCPUSeconds of this process.
-func ownCPUSeconds() float64 {
+// rusageSeconds are the CPU seconds of this process, or of its children that have ended.
+func rusageSeconds(who int) float64 {
 	var u syscall.Rusage
-	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
+	if syscall.Getrusage(who, &u) != nil {
 		return 0
 	}
 	return float64(u.Utime.Nano()+u.Stime.Nano()) / 1e9

@@ -67,9 +67,6 @@ func parseRun(args []string, stdout, stderr io.Writer) (*options, error) {
 	o.lake.register(flags)
 	o.ycsb.register(flags)
 	if err := flags.Parse(args); err != nil {
-		if errors.Is(err, flag.ErrHelp) {
-			return nil, err
-		}
 		return nil, errors.Join(errUsage, err)
 	}
 	return o, o.validate(flags.Args())
@@ -204,11 +201,7 @@ func (r *runner) closeFilled() error {
 // only leaves the systems of a row running: another one would take CPU from them.
 func (r *runner) only(systems ...string) error {
 	for name, s := range r.running {
-		keep := false
-		for _, want := range systems {
-			keep = keep || name == want
-		}
-		if keep {
+		if slices.Contains(systems, name) {
 			continue
 		}
 		delete(r.running, name)
@@ -234,9 +227,9 @@ func (r *runner) start(system string) error {
 	}
 	r.running[system] = s
 	if s.system == systemPegasusSecure {
-		return s.startSecured(r.ctx, s.procs[0].args[0])
+		return s.startSecured(r.ctx)
 	}
-	return s.start(r.ctx)
+	return serve(r.ctx, s.procs...)
 }
 
 func (r *runner) measureRow(w *row) error {
@@ -299,7 +292,7 @@ func (r *runner) compare(w *row) (*Comparison, error) {
 			systems = append(systems, w.rival)
 		}
 		if pair%2 == 1 { // who comes first alternates, too
-			systems = reversed(systems)
+			slices.Reverse(systems)
 		}
 		for _, system := range systems {
 			m, err := r.load(w, system, shapes[system], r.seconds, r.warmUp, pair == 0)
@@ -318,14 +311,6 @@ func (r *runner) compare(w *row) (*Comparison, error) {
 		return c, r.stopAll()
 	}
 	return c, nil
-}
-
-func reversed(s []string) []string {
-	out := make([]string, 0, len(s))
-	for i := len(s) - 1; i >= 0; i-- {
-		out = append(out, s[i])
-	}
-	return out
 }
 
 // shapes decides how each system's client library is used in a row: what was best when each was tried for a moment.
@@ -390,7 +375,6 @@ func runLoadProcess(ctx context.Context, order *loadOrder, stderr io.Writer) (*M
 	if err != nil {
 		return nil, err
 	}
-	var out bytes.Buffer
 	args := []string{self, "load"}
 	if order.CPUs != "" {
 		args = slices.Concat([]string{"taskset", "-c", order.CPUs}, args)
@@ -398,12 +382,13 @@ func runLoadProcess(ctx context.Context, order *loadOrder, stderr io.Writer) (*M
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = 10 * time.Second
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(input), &out, stderr
-	if err := cmd.Run(); err != nil {
+	cmd.Stdin, cmd.Stderr = bytes.NewReader(input), stderr
+	out, err := cmd.Output()
+	if err != nil {
 		return nil, fmt.Errorf("load on %s: %w", order.System, err)
 	}
 	m := &Measure{}
-	if err := json.Unmarshal(out.Bytes(), m); err != nil {
+	if err := json.Unmarshal(out, m); err != nil {
 		return nil, fmt.Errorf("load on %s: read its figures: %w", order.System, err)
 	}
 	return m, nil

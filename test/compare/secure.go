@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/bench"
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // secureRows compare a secured cluster with a plain one. They share one table.
@@ -40,36 +40,33 @@ func (d securityDir) admin(metas []string) client.Options {
 	return client.Options{Metas: metas, TLS: client.TLSFiles(d.caFile(), cert, key)}
 }
 
-// startSecured is start for Pegasus nodes that require TLS and enforce roles. Their configuration
+// startSecured is serve for Pegasus nodes that require TLS and enforce roles. Their configuration
 // is otherwise that of the plain ones. It grants the load read and write on its table.
-func (s *servers) startSecured(ctx context.Context, pegasus string) error {
+func (s *servers) startSecured(ctx context.Context) error {
 	s.secured = securityDir(filepath.Join(s.dir, "security"))
 	var plain []string
 	for n, p := range s.procs {
 		config := &p.args[slices.Index(p.args, "--config")+1]
 		plain, *config = append(plain, *config), s.secured.file(fmt.Sprint("node", n+1), "node.yaml")
 	}
-	if err := s.security(ctx, pegasus, nil, "init", string(s.secured), "--config", strings.Join(plain, ",")); err != nil {
+	if err := s.security(ctx, nil, "init", string(s.secured), "--config", strings.Join(plain, ",")); err != nil {
 		return err
 	}
-	if err := s.start(ctx); err != nil {
+	if err := serve(ctx, s.procs...); err != nil {
 		return err
 	}
 	admin := []string{"PEGASUS_CLIENT_CONFIG=" + s.secured.file("admin", "client.yaml")}
 	table, _ := secureRows[0].table()
-	if err := s.security(ctx, pegasus, admin, "grant", loadPrincipal, "--role", "read,write", "--table", table); err != nil {
+	if err := s.security(ctx, admin, "grant", loadPrincipal, "--role", "read,write", "--table", table); err != nil {
 		return err
 	}
-	return s.security(ctx, pegasus, admin, "token", "create", loadPrincipal, s.secured.tokenFile())
+	return s.security(ctx, admin, "token", "create", loadPrincipal, s.secured.tokenFile())
 }
 
 // security runs a pegasus security command with further variables, and without the user's contexts.
-func (s *servers) security(ctx context.Context, pegasus string, env []string, args ...string) error {
-	meta := []string{"--meta", strings.Join(s.endpoints, ",")}
-	cmd := exec.CommandContext(ctx, pegasus, slices.Concat([]string{"security"}, args, meta)...)
+func (s *servers) security(ctx context.Context, env []string, args ...string) error {
+	cmd := s.Command(ctx, append([]string{"security"}, args...)...)
 	cmd.Env = slices.Concat(os.Environ(), env, []string{"PEGASUS_CLIENT_CONTEXTS_FILE=" + s.secured.file("contexts.yaml")})
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("pegasus security %s: %w\n%s", args[0], err, out)
-	}
-	return nil
+	_, err := harness.Output(cmd)
+	return err
 }

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +12,9 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // readyTimeout is how long a server may take to serve.
@@ -24,114 +25,85 @@ const stopTimeout = 30 * time.Second
 
 // process is one server that this program has started.
 type process struct {
-	name    string
-	args    []string
-	dir     string // of its data and log
-	ready   func(ctx context.Context) error
-	cmd     *exec.Cmd
-	stopped chan struct{} // closed when it has ended
+	*harness.Process
+	name, log string
+	args      []string
+	ready     func(ctx context.Context) error
 }
 
 // start runs the process. It does not wait until it serves.
 func (p *process) start() error {
-	log, err := os.OpenFile(filepath.Join(p.dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		return err
-	}
-	defer log.Close()
-	p.cmd = exec.Command(p.args[0], p.args[1:]...)
-	p.cmd.Stdout, p.cmd.Stderr = log, log
+	cmd := exec.Command(p.args[0], p.args[1:]...)
 	// An interrupt on the terminal is for this program, which ends its servers itself.
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	if err := p.cmd.Start(); err != nil {
-		return fmt.Errorf("start %s: %w", p.name, err)
-	}
-	p.stopped = make(chan struct{})
-	go func() {
-		defer close(p.stopped)
-		p.cmd.Wait()
-	}()
-	return nil
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	return p.Exec(p.name, p.log, cmd)
 }
 
-// await returns once the process serves.
+// await returns once the process serves. The row idle measures restarts with its precision.
 func (p *process) await(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := p.ready(ctx)
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-p.stopped:
-			return fmt.Errorf("%s ended; the end of its log:\n%s", p.name, p.logTail())
-		case <-ctx.Done():
-			return fmt.Errorf("%s does not serve: %w; the end of its log:\n%s", p.name, err, p.logTail())
-		case <-tick.C:
-		}
-	}
+	return p.Await(ctx, 20*time.Millisecond, func() error {
+		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		defer cancel()
+		return p.ready(ctx)
+	})
 }
 
-// logTail is what the process said last.
-func (p *process) logTail() string {
-	raw, err := os.ReadFile(filepath.Join(p.dir, "log"))
-	if err != nil {
-		return err.Error()
-	}
-	lines := strings.Split(strings.TrimSpace(string(raw)), "\n")
-	return strings.Join(lines[max(0, len(lines)-8):], "\n")
-}
-
-func (p *process) pid() int { return p.cmd.Process.Pid }
-
-// kill ends the process as a crash would.
-func (p *process) kill() {
-	p.cmd.Process.Kill()
-	<-p.stopped
-}
-
-// stop asks the process to end, and kills it when it does not.
-func (p *process) stop() {
-	if p.cmd == nil || p.cmd.Process == nil {
-		return
-	}
-	p.cmd.Process.Signal(syscall.SIGTERM)
-	select {
-	case <-p.stopped:
-	case <-time.After(stopTimeout):
-		p.kill()
-	}
-}
-
-// servers are those of one system.
-type servers struct {
-	system    string
-	dir       string
-	procs     []*process
-	endpoints []string    // for clients
-	shapes    []Shape     // ways to use the client library
-	secured   securityDir // "" unless they are secured
-}
-
-// start runs all of them and waits until they serve.
-func (s *servers) start(ctx context.Context) error {
-	for _, p := range s.procs {
-		if err := os.MkdirAll(p.dir, 0o755); err != nil {
-			return err
-		}
+// serve starts processes and waits until they serve.
+func serve(ctx context.Context, procs ...*process) error {
+	for _, p := range procs {
 		if err := p.start(); err != nil {
 			return err
 		}
 	}
-	for _, p := range s.procs {
+	for _, p := range procs {
 		if err := p.await(ctx); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// servers are those of one system.
+type servers struct {
+	system    string
+	dir       string // of their data and logs
+	procs     []*process
+	endpoints []string // for clients
+	shapes    []Shape  // ways to use the client library
+
+	// These are only for Pegasus.
+	*harness.Cluster                // its nodes are in the order of procs
+	client           *client.Client // nil until createTable
+	secured          securityDir    // "" unless they are secured
+}
+
+// verb runs a command of the program that is measured, and returns what it prints.
+func (s *servers) verb(ctx context.Context, args ...string) ([]byte, error) {
+	return harness.Output(s.Command(ctx, args...))
+}
+
+// createTable opens a table with the usual number of partitions, and creates it if it is missing.
+func (s *servers) createTable(ctx context.Context, name string) (_ *client.Table, err error) {
+	ctx, cancel := context.WithTimeout(ctx, tableTimeout)
+	defer cancel()
+	if s.client == nil {
+		if s.client, err = client.Open(ctx, client.Options{Metas: s.endpoints, RepeatUnknown: true}); err != nil {
+			return nil, err
+		}
+	}
+	return s.client.CreateTable(ctx, name, client.TableSpec{Partitions: parts, IfNotExists: true})
+}
+
+// led returns the partitions of a table from createTable by the address of their leader.
+func (s *servers) led(ctx context.Context, table string) (map[string][]int, error) {
+	infos, err := s.client.TablePartitions(ctx, table)
+	byAddr := map[string][]int{}
+	for _, p := range infos {
+		byAddr[p.Leader] = append(byAddr[p.Leader], p.Index)
+	}
+	return byAddr, err
 }
 
 // keepTo has them use these processors alone, as taskset takes them, once they are started.
@@ -144,19 +116,20 @@ func (s *servers) keepTo(cpus string) {
 func (s *servers) pids() []int {
 	all := make([]int, len(s.procs))
 	for i, p := range s.procs {
-		all[i] = p.pid()
+		all[i] = p.Pid()
 	}
 	return all
 }
 
 // stop ends them and deletes their data.
-func (s *servers) stop() error {
-	for _, p := range s.procs {
-		if p.stopped != nil {
-			p.kill() // an orderly stop would only flush what is deleted next
-		}
+func (s *servers) stop() (err error) {
+	if s.client != nil {
+		err = s.client.Close()
 	}
-	return os.RemoveAll(s.dir)
+	for _, p := range s.procs {
+		p.Kill() // an orderly stop would only flush what is deleted next
+	}
+	return errors.Join(err, os.RemoveAll(s.dir))
 }
 
 // Ports of the systems, counted from the first one. They lie below the range from which the kernel gives ports to outgoing connections.
@@ -176,7 +149,7 @@ const earlierPrefix = "earlier-"
 // portsFree checks n ports from first on. Servers that lose a port would contact its owner as their peer.
 func portsFree(first, n int) error {
 	for port := first; port < first+n; port++ {
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+		l, err := net.Listen("tcp", loopback(port))
 		if err != nil {
 			return fmt.Errorf("%w; choose %d free ports with --port", err, n)
 		}
@@ -185,9 +158,14 @@ func portsFree(first, n int) error {
 	return nil
 }
 
+// emptyDir makes a directory, without what a run that was killed has left there.
+func emptyDir(dir string) error { return errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o755)) }
+
+func loopback(port int) string { return fmt.Sprint("127.0.0.1:", port) }
+
 func newServers(system string, o *options) (*servers, error) {
 	dir := filepath.Join(o.dir, system)
-	if err := os.RemoveAll(dir); err != nil { // left by a run that was killed
+	if err := emptyDir(dir); err != nil {
 		return nil, err
 	}
 	system, earlier := strings.CutPrefix(system, earlierPrefix)
@@ -198,11 +176,11 @@ func newServers(system string, o *options) (*servers, error) {
 	}
 	switch system {
 	case systemPegasus:
-		return pegasusServers(o, system, 1, dir, 3, o.port+portPegasus), nil
+		return pegasusServers(o, system, 1, dir, 3, o.port+portPegasus, "")
 	case systemPegasusOne:
-		return pegasusServers(o, system, 1, dir, 1, o.port+portPegasusOne), nil
+		return pegasusServers(o, system, 1, dir, 1, o.port+portPegasusOne, "")
 	case systemPegasusSecure:
-		return pegasusServers(o, system, 1, dir, 3, o.port+portPegasusSecure), nil
+		return pegasusServers(o, system, 1, dir, 3, o.port+portPegasusSecure, "")
 	case systemEtcd:
 		return etcdServers(dir, o.port+portEtcd)
 	case systemRedis:
@@ -211,72 +189,35 @@ func newServers(system string, o *options) (*servers, error) {
 	return nil, fmt.Errorf("no system %q", system)
 }
 
-// pegasusNode is the configuration of a node: as deploy/local has it, with other ports.
-const pegasusNode = `cluster: {name: %[8]s, id: %[9]d}
-node:
-  id: %[1]d
-  roles: [meta, data]
-  data_dir: %[2]s/data
-  labels: [rack=r%[1]d]
-listen: {meta: "127.0.0.1:%[3]d", data: "127.0.0.1:%[4]d", peer: "127.0.0.1:%[5]d"}
-meta:
-  members: [%[6]s]
-  repair_delay: 1h
-  replicas: %[7]d
-`
-
-// pegasusServers are the nodes of a cluster that is named after the system. They take the ports from port on, up to 17 of them.
-func pegasusServers(o *options, system string, cluster int, dir string, nodes, port int) *servers {
-	s := &servers{system: system, dir: dir, shapes: []Shape{{Connections: 1}, {Connections: 2}}}
-	var members []string
-	for n := range nodes {
-		meta, peer := port+n, port+14+n
-		members = append(members, fmt.Sprintf(`{id: %d, client: "127.0.0.1:%d", peer: "127.0.0.1:%d"}`, n+1, meta, peer))
-		s.endpoints = append(s.endpoints, fmt.Sprintf("127.0.0.1:%d", meta))
+// pegasusServers configures the nodes of a cluster that is named after the system: as deploy/local has them, with further settings.
+// They take the ports from port on, up to 17 of them.
+func pegasusServers(o *options, system string, cluster int, dir string, nodes, port int, settings string) (*servers, error) {
+	c := &harness.Cluster{
+		Binary: o.pegasus, Dir: dir, Name: system, ID: cluster,
+		Settings: settings, MetaSettings: []string{"repair_delay: 1h", fmt.Sprint("replicas: ", nodes)},
 	}
 	for n := range nodes {
-		home := filepath.Join(dir, fmt.Sprintf("node%d", n+1))
-		data := port + 7 + n
-		config := fmt.Sprintf(pegasusNode, n+1, home, port+n, data, port+14+n, strings.Join(members, ", "), nodes, system, cluster)
-		file := filepath.Join(home, "node.yaml")
+		c.Members = append(c.Members, c.AddAt(loopback(port+n), loopback(port+7+n), loopback(port+14+n)))
+	}
+	s := &servers{system: system, dir: dir, Cluster: c, endpoints: c.Metas(), shapes: []Shape{{Connections: 1}, {Connections: 2}}}
+	for _, n := range c.Nodes {
+		n.Label = fmt.Sprint("rack=r", n.ID)
+		if err := errors.Join(os.MkdirAll(dir, 0o755), c.Configure(n)); err != nil {
+			return nil, err
+		}
 		s.procs = append(s.procs, &process{
-			name: fmt.Sprintf("%s node %d", system, n+1), dir: home,
-			args:  []string{o.pegasus, "server", "--config", file},
-			ready: writeThen(file, config, httpReady(fmt.Sprintf("http://127.0.0.1:%d/readyz", data))),
+			Process: &n.Process, name: fmt.Sprintf("%s node %d", system, n.ID), log: n.Log,
+			args: []string{o.pegasus, "server", "--config", n.Config}, ready: httpReady("http://" + n.Data + "/readyz"),
 		})
 	}
-	return s
-}
-
-// writeThen puts a configuration in place at once, and is the check that it was given.
-func writeThen(file, text string, ready func(context.Context) error) func(context.Context) error {
-	err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, []byte(text), 0o644))
-	return func(ctx context.Context) error {
-		if err != nil {
-			return err
-		}
-		return ready(ctx)
-	}
+	return s, nil
 }
 
 // httpReady asks a URL for the status 200.
 func httpReady(url string) func(context.Context) error {
-	client := &http.Client{Timeout: 2 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 	return func(ctx context.Context) error {
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-		if err != nil {
-			return err
-		}
-		resp, err := client.Do(req)
-		if err != nil {
-			return err
-		}
-		defer resp.Body.Close()
-		text, _ := io.ReadAll(io.LimitReader(resp.Body, 200))
-		if resp.StatusCode != http.StatusOK {
-			return fmt.Errorf("%s: %s: %s", url, resp.Status, strings.TrimSpace(string(text)))
-		}
-		return nil
+		_, err := harness.Get(ctx, url)
+		return err
 	}
 }
 
@@ -297,11 +238,11 @@ func etcdServers(dir string, port int) (*servers, error) {
 		cluster = append(cluster, fmt.Sprintf("m%d=http://127.0.0.1:%d", n+1, port+7+n))
 	}
 	for n := range members {
-		home, client := filepath.Join(dir, fmt.Sprintf("m%d", n+1)), fmt.Sprintf("127.0.0.1:%d", port+n)
+		home, client := filepath.Join(dir, fmt.Sprintf("m%d", n+1)), loopback(port+n)
 		s.endpoints = append(s.endpoints, client)
 		s.procs = append(s.procs, &process{
-			name: fmt.Sprintf("etcd member %d", n+1), dir: home,
-			args: []string{self, "etcd", "--name", fmt.Sprintf("m%d", n+1), "--dir", filepath.Join(home, "data"),
+			Process: &harness.Process{}, name: fmt.Sprintf("etcd member %d", n+1), log: home + ".log",
+			args: []string{self, "etcd", "--name", fmt.Sprintf("m%d", n+1), "--dir", home,
 				"--client", "http://" + client, "--peer", fmt.Sprintf("http://127.0.0.1:%d", port+7+n), "--cluster", strings.Join(cluster, ",")},
 			ready: httpReady("http://" + client + "/health"),
 		})
@@ -317,34 +258,22 @@ func redisServers(dir string, port int) (*servers, error) {
 	if err != nil {
 		return nil, errors.New("redis-server is missing, and the rows against Redis need it: sudo apt-get install redis-server (or leave these rows out with --rows)")
 	}
-	addr := fmt.Sprintf("127.0.0.1:%d", port)
+	addr := loopback(port)
 	return &servers{system: systemRedis, dir: dir, shapes: redisShapes, endpoints: []string{addr}, procs: []*process{{
-		name: "redis", dir: dir,
+		Process: &harness.Process{}, name: "redis", log: filepath.Join(dir, "log"),
 		args: []string{bin, "--bind", "127.0.0.1", "--port", fmt.Sprint(port), "--dir", dir,
 			"--save", "", "--appendonly", "yes", "--appendfsync", "always"},
 		ready: redisReady(addr),
 	}}}, nil
 }
 
-// redisReady asks for a PONG.
+// redisReady connects a client, which greets the server.
 func redisReady(addr string) func(context.Context) error {
 	return func(ctx context.Context) error {
-		conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", addr)
+		d, err := openRedis(ctx, &loadOrder{Endpoints: []string{addr}, Shape: Shape{Client: rueids}})
 		if err != nil {
 			return err
 		}
-		defer conn.Close()
-		conn.SetDeadline(time.Now().Add(time.Second))
-		if _, err := io.WriteString(conn, "PING\r\n"); err != nil {
-			return err
-		}
-		answer := make([]byte, 7)
-		if _, err := io.ReadFull(conn, answer); err != nil {
-			return err
-		}
-		if string(answer) != "+PONG\r\n" {
-			return fmt.Errorf("redis answers %q", answer)
-		}
-		return nil
+		return d.Close()
 	}
 }

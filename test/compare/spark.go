@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"regexp"
 	"strconv"
+
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 var sparkGroup = &group{Title: "Spark", About: `The connector runs in Spark's local mode, on a one-partition backup of 100-byte rows in local files.
@@ -20,23 +22,14 @@ var reportedRate = regexp.MustCompile(`report: (.+): (\d+) rows per second and c
 
 // measureSpark has the connector's tests measure, which know how to make a backup and to start a Spark.
 func measureSpark(r *runner, w *row) (*Special, error) {
-	got := &Special{Command: "make bench ROWS=" + w.name, Load1: load1()}
-	began, err := usedWith(nil)
-	if err != nil {
-		return nil, err
-	}
-	cmd := exec.CommandContext(r.ctx, "go", "test", "-count=1", "-v", "-run", "^TestConnector$", "./spark", "-spark.rows", strconv.Itoa(sparkTableRows))
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w: %s", cmd, err, out)
-	}
-	now, err := usedWith(nil)
-	if err != nil {
-		return nil, err
-	}
-	got.OthersPercent = now.othersPercent(began)
-	got.Figures, err = sparkFigures(string(out))
-	return got, err
+	return watched("make bench ROWS="+w.name, func(got *Special) error {
+		cmd := exec.CommandContext(r.ctx, "go", "test", "-count=1", "-v", "-run", "^TestConnector$", "./spark", "-spark.rows", strconv.Itoa(sparkTableRows))
+		out, err := harness.Output(cmd)
+		if err == nil {
+			got.Figures, err = sparkFigures(string(out))
+		}
+		return err
+	})
 }
 
 // sparkFigures reads what the tests have printed.

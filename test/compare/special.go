@@ -2,15 +2,14 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"runtime"
-	"sync"
+	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/bench"
-	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 const (
@@ -39,11 +38,11 @@ func measureIdle(r *runner, w *row) (*Special, error) {
 		return nil, err
 	}
 	p := s.procs[1]
-	p.stop()
+	p.Terminate(stopTimeout)
 	if err := got.restart(r.ctx, p, "node restart until serving, after a stop"); err != nil {
 		return nil, err
 	}
-	p.kill()
+	p.Kill()
 	return got, got.restart(r.ctx, p, "node restart until serving, after kill -9")
 }
 
@@ -65,8 +64,7 @@ func (s *Special) idle(ctx context.Context, pids []int) error {
 		return err
 	}
 	seconds := time.Since(began).Seconds()
-	var m Measure
-	m.Seconds = seconds
+	m := Measure{Seconds: seconds}
 	m.between(before, after)
 	s.OthersPercent = m.OthersPercent + m.StolenPercent
 	s.Figures = append(s.Figures,
@@ -77,10 +75,7 @@ func (s *Special) idle(ctx context.Context, pids []int) error {
 
 func (s *Special) restart(ctx context.Context, p *process, what string) error {
 	began := time.Now()
-	if err := p.start(); err != nil {
-		return err
-	}
-	if err := p.await(ctx); err != nil {
+	if err := serve(ctx, p); err != nil {
 		return err
 	}
 	s.Figures = append(s.Figures, Figure{What: what, Value: time.Since(began).Seconds(), Unit: "s"})
@@ -88,6 +83,7 @@ func (s *Special) restart(ctx context.Context, p *process, what string) error {
 }
 
 const (
+	failoverTable   = "compare_failover"
 	failoverWriters = 64
 	failoverTimeout = 20 * time.Second // by then a partition must serve again
 	failoverCalm    = 500 * time.Millisecond
@@ -101,167 +97,83 @@ func measureFailover(r *runner, w *row) (*Special, error) {
 	}
 	defer r.only()
 	s := r.running[systemPegasus]
-	f := &failover{runner: r, servers: s, table: "compare_failover"}
-	if err := f.open(); err != nil {
+	table, err := s.createTable(r.ctx, failoverTable)
+	if err != nil {
 		return nil, err
 	}
-	defer f.close()
+	var hashKeys [][][]byte
+	for p := range int32(parts) {
+		hashKeys = append(hashKeys, harness.KeysOf("failover", p, parts, failoverWriters/parts))
+	}
 	ctx, cancel := context.WithCancel(r.ctx)
 	defer cancel()
-	f.write(ctx)
+	writers := writeSteadily(ctx, table, "s", hashKeys)
 	got := &Special{Command: fmt.Sprintf("make bench ROWS=%s FAILOVERS=%d", w.name, r.failovers), Load1: load1()}
 	machine, err := machineNow()
 	if err != nil {
 		return nil, err
 	}
 	began := time.Now()
-	var worst []*Measure // of each kill: the partition that was away longest
+	var worst []float64 // of each kill: the partition that was away longest
 	for n := range r.failovers {
-		gap, err := f.once(ctx)
+		gap, err := s.failOver(ctx, writers)
 		if err != nil {
 			return nil, fmt.Errorf("kill %d: %w", n+1, err)
 		}
-		worst = append(worst, &Measure{Max: gap.Seconds()})
+		worst = append(worst, gap.Seconds())
 		fmt.Fprintf(r.stderr, "  kill %d: %.0f ms\n", n+1, gap.Seconds()*1000)
 	}
 	cancel()
-	f.writers.Wait()
+	writers.running.Wait()
 	after, err := machineNow()
 	if err != nil {
 		return nil, err
 	}
 	// Servers come and go here, so that their share can't be told from that of others; what the host took can.
 	got.OthersPercent = 100 * (after.stolen - machine.stolen) / (time.Since(began).Seconds() * float64(runtime.NumCPU()))
-	all := values(worst, func(m *Measure) float64 { return m.Max })
 	got.Figures = []Figure{
-		{What: fmt.Sprintf("unavailability, p50 of %d kills", len(all)), Value: quantile(all, 0.5), Unit: "s"},
-		{What: fmt.Sprintf("unavailability, p99 of %d kills", len(all)), Value: quantile(all, 0.99), Unit: "s"},
-		{What: "unavailability, worst", Value: all[len(all)-1], Unit: "s"},
+		{What: fmt.Sprintf("unavailability, p50 of %d kills", len(worst)), Value: quantile(worst, 0.5), Unit: "s"},
+		{What: fmt.Sprintf("unavailability, p99 of %d kills", len(worst)), Value: quantile(worst, 0.99), Unit: "s"},
+		{What: "unavailability, worst", Value: slices.Max(worst), Unit: "s"},
 	}
 	return got, nil
 }
 
-// quantile of values in ascending order: the smallest that at least the share q does not exceed.
+// quantile is the smallest value that at least the share q does not exceed.
 func quantile(all []float64, q float64) float64 {
 	i := int(q*float64(len(all))+0.999999) - 1
-	return all[min(max(i, 0), len(all)-1)]
-}
-
-type failover struct {
-	*runner
-	servers *servers
-	table   string
-	c       *client.Client
-	t       *client.Table
-	keys    [][][]byte // some hash keys of each partition
-	writers sync.WaitGroup
-
-	mu    sync.Mutex  // guards acked
-	acked []time.Time // when the newest answer of each partition came
-}
-
-func (f *failover) open() (err error) {
-	ctx, cancel := context.WithTimeout(f.ctx, tableTimeout)
-	defer cancel()
-	if f.c, err = client.Open(ctx, client.Options{Metas: f.servers.endpoints, RepeatUnknown: true}); err != nil {
-		return err
-	}
-	f.t, err = f.c.CreateTable(ctx, f.table, client.TableSpec{Partitions: parts, IfNotExists: true})
-	if err != nil {
-		return errors.Join(err, f.c.Close())
-	}
-	f.keys, f.acked = make([][][]byte, parts), make([]time.Time, parts)
-	for p := range f.keys {
-		f.keys[p] = keysOf("failover", int32(p), parts, failoverWriters/parts)
-	}
-	return nil
-}
-
-func (f *failover) close() { f.c.Close() }
-
-// write keeps load on every partition until ctx ends. Writes are idempotent, so the client repeats them by itself.
-func (f *failover) write(ctx context.Context) {
-	value := make([]byte, valueBytes)
-	for p, hashKeys := range f.keys {
-		for _, key := range hashKeys {
-			f.writers.Go(func() {
-				for ctx.Err() == nil {
-					if f.t.Set(ctx, key, []byte("s"), value) != nil {
-						continue
-					}
-					f.mu.Lock()
-					f.acked[p] = time.Now()
-					f.mu.Unlock()
-				}
-			})
-		}
-	}
-}
-
-// once kills the node that leads most partitions and returns how long the slowest of these took; then it makes the cluster whole again.
-func (f *failover) once(ctx context.Context) (time.Duration, error) {
-	victim, led, err := f.leader(ctx)
-	if err != nil {
-		return 0, err
-	}
-	killed := time.Now()
-	victim.kill()
-	gap, err := f.awaitAcks(ctx, led, killed)
-	if err != nil {
-		return 0, err
-	}
-	if err := victim.start(); err != nil {
-		return 0, err
-	}
-	if err := victim.await(ctx); err != nil {
-		return 0, err
-	}
-	return gap, retry.Sleep(ctx, failoverCalm)
-}
-
-// leader finds the node that leads most partitions, and which.
-func (f *failover) leader(ctx context.Context) (victim *process, led []int, err error) {
-	infos, err := f.c.TablePartitions(ctx, f.table)
-	if err != nil {
-		return nil, nil, err
-	}
-	byAddr := map[string][]int{}
-	for _, p := range infos {
-		byAddr[p.Leader] = append(byAddr[p.Leader], p.Index)
-	}
-	for n, p := range f.servers.procs {
-		addr := fmt.Sprintf("127.0.0.1:%d", f.port+portPegasus+7+n)
-		if len(byAddr[addr]) > len(led) {
-			victim, led = p, byAddr[addr]
-		}
-	}
-	if victim == nil {
-		return nil, nil, fmt.Errorf("no node leads a partition: %v", byAddr)
-	}
-	return victim, led, nil
+	return slices.Sorted(slices.Values(all))[min(max(i, 0), len(all)-1)]
 }
 
 // lastWords is how long after its end answers of a dead process may still be read out of the sockets.
 const lastWords = 20 * time.Millisecond
 
-// awaitAcks waits until each of the partitions has acknowledged a write again.
-func (f *failover) awaitAcks(ctx context.Context, led []int, killed time.Time) (time.Duration, error) {
-	deadline, dead := killed.Add(failoverTimeout), time.Now().Add(lastWords)
-	for time.Now().Before(deadline) {
-		missing := 0
-		f.mu.Lock()
-		for _, p := range led {
-			if !f.acked[p].After(dead) {
-				missing++
-			}
-		}
-		f.mu.Unlock()
-		if missing == 0 {
-			return time.Since(killed), nil
-		}
-		if err := retry.Sleep(ctx, time.Millisecond); err != nil {
-			return 0, err
-		}
+// failOver kills the node that leads most partitions and returns how long the slowest of these took to acknowledge a write again; then it
+// makes the cluster whole again.
+func (s *servers) failOver(ctx context.Context, w *steady) (time.Duration, error) {
+	byAddr, err := s.led(ctx, failoverTable)
+	if err != nil {
+		return 0, err
 	}
-	return 0, fmt.Errorf("after %s some of the partitions %v still take no writes", failoverTimeout, led)
+	node := slices.MaxFunc(s.Nodes, func(a, b *harness.Node) int { return len(byAddr[a.Data]) - len(byAddr[b.Data]) })
+	victim, led := s.procs[node.ID-1], byAddr[node.Data]
+	if len(led) == 0 {
+		return 0, fmt.Errorf("no node leads a partition: %v", byAddr)
+	}
+	killed := time.Now()
+	victim.Kill()
+	dead := time.Now().Add(lastWords)
+	within, cancel := context.WithDeadline(ctx, killed.Add(failoverTimeout))
+	defer cancel()
+	err = w.await(within, func() bool {
+		return !slices.ContainsFunc(led, func(p int) bool { return !w.newest[p].After(dead) })
+	})
+	gap := time.Since(killed)
+	if err != nil {
+		return 0, fmt.Errorf("after %s some of the partitions %v still take no writes: %w", gap.Round(time.Millisecond), led, err)
+	}
+	if err := serve(ctx, victim); err != nil {
+		return 0, err
+	}
+	return gap, retry.Sleep(ctx, failoverCalm)
 }

@@ -81,23 +81,18 @@ type YCSB struct {
 }
 
 func measureYCSB(r *runner, w *row) (*Special, error) {
-	got := &Special{Load1: load1(), YCSB: &YCSB{Clients: r.ycsb.clients, Cache: r.ycsb.cache}, Command: fmt.Sprintf(
-		"make bench ROWS=%s COMPARE='--ycsb %s --ycsb-warm-up %s --ycsb-cache %s --ycsb-clients %d'",
-		w.name, r.ycsb.length, r.ycsb.warmUp, r.ycsb.cache, r.ycsb.clients)}
-	began, err := usedWith(nil)
-	if err != nil {
-		return nil, err
-	}
-	if got.YCSB.HBase, err = r.runMixes("HBase", r.openHBase, r.ycsb.warmUp, nil); err != nil {
-		return nil, err
-	}
-	// Pegasus only has a cache to warm.
-	if got.YCSB.Pegasus, err = r.runMixes("Pegasus", r.openYCSBNode, r.ycsb.warmUp/4, got.YCSB.HBase); err != nil {
-		return nil, err
-	}
-	now, err := usedWith(nil)
-	got.OthersPercent, got.Figures = now.othersPercent(began), got.YCSB.figures()
-	return got, err
+	command := fmt.Sprintf("make bench ROWS=%s COMPARE='--ycsb %s --ycsb-warm-up %s --ycsb-cache %s --ycsb-clients %d'",
+		w.name, r.ycsb.length, r.ycsb.warmUp, r.ycsb.cache, r.ycsb.clients)
+	return watched(command, func(got *Special) (err error) {
+		y := &YCSB{Clients: r.ycsb.clients, Cache: r.ycsb.cache}
+		if y.HBase, err = r.runMixes("HBase", r.openHBase, r.ycsb.warmUp, nil); err != nil {
+			return err
+		}
+		// Pegasus only has a cache to warm.
+		y.Pegasus, err = r.runMixes("Pegasus", r.openYCSBNode, r.ycsb.warmUp/4, y.HBase)
+		got.YCSB, got.Figures = y, y.figures()
+		return err
+	})
 }
 
 // runMixes measures one system. Its fixed rates are those of peer, or else half of its own peaks.
@@ -219,4 +214,4 @@ func (n *ycsbNode) run(o bench.Options) (*Measure, error) {
 	return m, n.ctx.Err()
 }
 
-func (n *ycsbNode) server() int { return n.node().pid() }
+func (n *ycsbNode) server() int { return n.node().Pid() }
