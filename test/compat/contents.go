@@ -52,30 +52,9 @@ func (r rows) put(row client.Row) {
 	r[rowKey(row.HashKey, row.SortKey)] = fmt.Sprintf("%.8x expires %d", sha256.Sum256(row.Value), max(row.Expires.Unix(), 0))
 }
 
-func withTable(ctx context.Context, s *site.Site, name string, use func(*client.Table) error) error {
-	c, err := client.Open(ctx, client.Options{Metas: []string{s.Meta}, Timeout: time.Minute})
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	t, err := c.Table(ctx, name)
-	if err != nil {
-		return err
-	}
-	return use(t)
-}
-
 func scan(ctx context.Context, s *site.Site, name string) (rows, error) {
 	found := rows{}
-	return found, withTable(ctx, s, name, func(t *client.Table) error {
-		for row, err := range t.ScanAll(ctx, client.ScanOptions{WithTTL: true}) {
-			if err != nil {
-				return err
-			}
-			found.put(row)
-		}
-		return nil
-	})
+	return found, s.Scan(ctx, name, client.ScanOptions{WithTTL: true}, found.put)
 }
 
 // readTopic returns the values in a partition of a Kafka topic.

@@ -137,7 +137,7 @@ func (r *recorder) write() {
 	r.round++
 	user, next := fmt.Appendf(nil, "user%d", r.round), fmt.Appendf(nil, "user%d", r.round+20)
 	r.do(func() error {
-		return withTable(r.ctx, r.east, table, func(t *client.Table) error {
+		return r.east.WithTable(r.ctx, table, func(t *client.Table) error {
 			_, err := t.Incr(r.ctx, []byte("counter"), nil, 1)
 			return errors.Join(err,
 				t.Delete(r.ctx, user, []byte("loaded")),

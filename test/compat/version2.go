@@ -13,6 +13,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
@@ -71,7 +72,7 @@ func (r *recorder) playVersion2() {
 func (r *recorder) writeEvents() {
 	r.round++
 	r.do(func() error {
-		return withTable(r.ctx, r.east, splitTable, func(t *client.Table) (err error) {
+		return r.east.WithTable(r.ctx, splitTable, func(t *client.Table) (err error) {
 			for i := range 64 {
 				key, round := fmt.Appendf(nil, "event%d", i), fmt.Append(nil, r.round)
 				err = errors.Join(err, t.Set(r.ctx, key, round, key), t.Set(r.ctx, key, nil, round))
@@ -120,14 +121,8 @@ func backupFormat(dir string) (int, error) {
 // applyFeed publishes splitTable to a broker.
 func applyFeed(ctx context.Context, s *site.Site, dir, broker string) error {
 	file := filepath.Join(dir, "feeds.yaml")
-	text := fmt.Appendf(nil, `clusters:
-  - {name: %s, id: %d, meta: [%q]}
-kafka:
-  - {name: main, brokers: [%q]}
-feeds:
-  - {name: %s, table: %s, from: %[1]s, kafka: main, replication_factor: 1}
-`, s.Name, s.ID, s.Meta, broker, feedName, splitTable)
-	if err := os.WriteFile(file, text, 0o644); err != nil {
+	feed := fmt.Sprintf("feeds: [{name: %s, table: %s, from: %s, kafka: main, replication_factor: 1}]", feedName, splitTable, s.Name)
+	if err := harness.WriteLinks(file, broker, "", feed, s.Cluster); err != nil {
 		return err
 	}
 	return s.Run(ctx, nil, "link", "apply", "-f", file)

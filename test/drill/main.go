@@ -12,13 +12,13 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"io"
 	"os"
-	"os/signal"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/bytesize"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 type options struct {
@@ -29,7 +29,9 @@ type options struct {
 	secure                bool
 }
 
-func main() {
+func main() { harness.Main(runMain) }
+
+func runMain(ctx context.Context, _ []string, stdout, stderr io.Writer) int {
 	o := options{size: 1 << 30}
 	flag.StringVar(&o.binary, "pegasus", "bin/pegasus", "the pegasus `binary`")
 	flag.StringVar(&o.sparkPOM, "spark", "spark/pom.xml", "the Maven `project` of the Spark connector")
@@ -40,18 +42,17 @@ func main() {
 	flag.BoolVar(&o.secure, "secure", true, "secure both sites, Kafka and HDFS, and rotate credentials under load")
 	flag.Parse()
 	if flag.NArg() > 0 || o.size < valueBytes || o.stall <= 0 {
-		fmt.Fprintln(os.Stderr, "drill: want no arguments, a -size of at least 4KiB and a positive -stall")
-		os.Exit(2)
+		fmt.Fprintln(stderr, "drill: want no arguments, a -size of at least 4KiB and a positive -stall")
+		return 2
 	}
-	if err := runInTempDir(o); err != nil {
-		fmt.Fprintln(os.Stderr, "drill:", err)
-		os.Exit(1)
+	if err := runInTempDir(ctx, o, stdout); err != nil {
+		fmt.Fprintln(stderr, "drill:", err)
+		return 1
 	}
+	return 0
 }
 
-func runInTempDir(o options) error {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
+func runInTempDir(ctx context.Context, o options, out io.Writer) error {
 	parent, err := filepath.Abs(o.dir)
 	if err != nil {
 		return err
@@ -59,7 +60,7 @@ func runInTempDir(o options) error {
 	if o.dir, err = os.MkdirTemp(parent, "pegasus-drill-"); err != nil {
 		return err
 	}
-	if err := run(ctx, o, os.Stdout); err != nil {
+	if err := run(ctx, o, out); err != nil {
 		return fmt.Errorf("%w\nlogs and data are kept in %s: remove it when you are done", err, o.dir)
 	}
 	return os.RemoveAll(o.dir)

@@ -8,7 +8,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"flag"
@@ -16,18 +15,18 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
-func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
+func main() { harness.Main(run) }
 
-func run(args []string, stdout, stderr io.Writer) int {
+func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	flags := flag.NewFlagSet("mutants", flag.ContinueOnError)
 	flags.SetOutput(stderr)
 	root := flags.String("root", ".", "root of the tree")
@@ -35,8 +34,6 @@ func run(args []string, stdout, stderr io.Writer) int {
 	if err := flags.Parse(args); err != nil {
 		return 2
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
 	if err := all(ctx, *root, flags.Args(), *table, stdout); err != nil {
 		fmt.Fprintln(stderr, "mutants:", err)
 		return 1
@@ -95,10 +92,9 @@ func plant(ctx context.Context, root string, mutants []mutant, stdout io.Writer)
 
 // copyTree copies what version control knows, changed or not.
 func copyTree(ctx context.Context, root, dir string) error {
-	cmd := exec.CommandContext(ctx, "git", "-C", root, "ls-files", "-z", "--cached", "--others", "--exclude-standard")
-	out, err := cmd.Output()
+	out, err := harness.Output(exec.CommandContext(ctx, "git", "-C", root, "ls-files", "-z", "--cached", "--others", "--exclude-standard"))
 	if err != nil {
-		return fmt.Errorf("%s: %w", cmd, err)
+		return err
 	}
 	for _, name := range strings.Split(strings.TrimRight(string(out), "\x00"), "\x00") {
 		data, err := os.ReadFile(filepath.Join(root, name))
@@ -132,9 +128,8 @@ func (m *mutant) try(ctx context.Context, dir string) (verdict string, err error
 	cmd.Env = append(os.Environ(), "GOFLAGS=-trimpath") // what is built can be used again, whatever the copy is called
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = 10 * time.Second
-	var out bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &out
-	return caught(out.String, cmd.Run())
+	out, err := cmd.CombinedOutput()
+	return caught(string(out), err)
 }
 
 var (
@@ -143,7 +138,7 @@ var (
 )
 
 // command is how the checker is run, and what to make of how it ended.
-func (m *mutant) command() (args []string, caught func(out func() string, err error) (string, error)) {
+func (m *mutant) command() (args []string, caught func(text string, err error) (string, error)) {
 	if m.Torture != "" {
 		return []string{"run", "./test/torture", "-minutes", m.Torture}, m.reported
 	}
@@ -167,8 +162,7 @@ func (m *mutant) command() (args []string, caught func(out func() string, err er
 	return args, simulated
 }
 
-func simulated(out func() string, err error) (string, error) {
-	text := out()
+func simulated(text string, err error) (string, error) {
 	if line := caughtLine.FindString(text); line != "" && err == nil {
 		return line, nil
 	}
@@ -179,13 +173,11 @@ func simulated(out func() string, err error) (string, error) {
 }
 
 // reported wants the program to find a problem, in the words of the checker that must find the fault.
-func (m *mutant) reported(out func() string, err error) (string, error) {
-	text := out()
-	var exit *exec.ExitError
+func (m *mutant) reported(text string, err error) (string, error) {
 	if err == nil {
 		return "", fmt.Errorf("NOT CAUGHT by %s", m.program())
 	}
-	if !errors.As(err, &exit) {
+	if _, exited := errors.AsType[*exec.ExitError](err); !exited {
 		return "", err
 	}
 	for _, words := range m.CaughtBy {

@@ -158,9 +158,6 @@ func (e codeError) Error() string { return string(e) }
 
 // refusal makes an error of what came back.
 func refusal(err error) error {
-	if err == nil {
-		return nil
-	}
 	if answer, ok := err.(*rpc.Error); ok {
 		return codeError(string(answer.Code))
 	}
@@ -178,7 +175,7 @@ func (t *table) writes(ctx context.Context, inFlight int, key func(*rand.Rand) [
 			rnd := rand.New(rand.NewPCG(1, uint64(i)))
 			value := make([]byte, valueBytes)
 			for ctx.Err() == nil {
-				if err := t.put(context.Background(), key(rnd), value, o); err != nil {
+				if err := t.put(context.Background(), key(rnd), []byte("s"), value, o); err != nil {
 					t.follow(ctx, err)
 					_ = retry.Sleep(ctx, time.Duration(rnd.Int64N(2*int64(refusedPause))))
 				}
@@ -198,10 +195,10 @@ func (t *table) follow(ctx context.Context, err error) {
 // errMoved is the answer of a node that does not lead a partition.
 const errMoved = codeError(wire.ErrInvalidState)
 
-// insist is putRow for a single row, which follows its leader.
+// insist is put for a single row, which follows its leader.
 func (t *table) insist(ctx context.Context, hashKey, sortKey, value []byte, o *outcome) error {
 	for {
-		err := t.putRow(ctx, hashKey, sortKey, value, o)
+		err := t.put(ctx, hashKey, sortKey, value, o)
 		if !errors.Is(err, errMoved) || ctx.Err() != nil {
 			return err
 		}
@@ -211,11 +208,7 @@ func (t *table) insist(ctx context.Context, hashKey, sortKey, value []byte, o *o
 }
 
 // put writes one row, and counts what came of it.
-func (t *table) put(ctx context.Context, hashKey, value []byte, o *outcome) error {
-	return t.putRow(ctx, hashKey, []byte("s"), value, o)
-}
-
-func (t *table) putRow(ctx context.Context, hashKey, sortKey, value []byte, o *outcome) error {
+func (t *table) put(ctx context.Context, hashKey, sortKey, value []byte, o *outcome) error {
 	c, req := t.request(wire.RPCPut, hashKey)
 	var answer wire.UpdateResponse
 	began := time.Now()

@@ -4,12 +4,9 @@ import (
 	"context"
 	_ "embed"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
@@ -22,15 +19,12 @@ var shiftedWall []byte
 
 // build compiles the pegasus command with shiftedWall into dir. The tree itself is not touched.
 func build(ctx context.Context, dir string) (string, error) {
-	out, err := harness.Output(exec.CommandContext(ctx, "go", "list", "-f", "{{.Dir}}", "github.com/pegasuskv/pegasus/internal/server"))
+	root, err := harness.SourceDir(ctx)
 	if err != nil {
 		return "", err
 	}
-	source, overlay := filepath.Join(dir, "wall.go"), filepath.Join(dir, "overlay.json")
-	replace, _ := json.Marshal(map[string]any{ // of strings
-		"Replace": map[string]string{filepath.Join(strings.TrimSpace(string(out)), "wall.go"): source},
-	})
-	if err := errors.Join(os.WriteFile(source, shiftedWall, 0o600), os.WriteFile(overlay, replace, 0o600)); err != nil {
+	overlay, err := harness.Overlay(dir, map[string][]byte{filepath.Join(root, "internal/server/wall.go"): shiftedWall})
+	if err != nil {
 		return "", err
 	}
 	return harness.Build(ctx, dir, "-overlay", overlay)

@@ -49,6 +49,14 @@ func (w *world) abandon(histories map[string]*history) {
 	}
 }
 
+// putBack replaces the disk of east, which is down, and the client's knowledge with an image.
+func (w *world) putBack(image string, known map[string]*history) {
+	w.say("east is rolled back")
+	replaceDir(w.east.DataDir, image)
+	w.abandon(w.live)
+	w.live = known
+}
+
 // rollBack puts east back to an image of its disk, perhaps with its clock, and perhaps while west is down.
 func (w *world) rollBack() {
 	image := w.path(w.unique("image"))
@@ -63,10 +71,7 @@ func (w *world) rollBack() {
 	if unseen {
 		w.west.Kill()
 	}
-	w.say("east is rolled back")
-	replaceDir(w.east.DataDir, image)
-	w.abandon(w.live)
-	w.live = known
+	w.putBack(image, known)
 	if w.chance(0.4) {
 		w.say("so is its clock")
 		must(w.clock.set(-time.Since(taken)))
@@ -98,10 +103,7 @@ func (w *world) reuseID() {
 	}
 	h := fill(lost)
 	w.east.Kill()
-	w.say("east is rolled back")
-	replaceDir(w.east.DataDir, image)
-	w.abandon(w.live)
-	w.live = known
+	w.putBack(image, known)
 	w.start(w.east)
 	if other := fill(next); other.table != h.table {
 		fail(promiseSetUp, "%s has id %d, and %s had %d", next, other.table, lost, h.table)

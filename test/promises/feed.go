@@ -36,7 +36,7 @@ type resolved struct {
 func (w *world) watchFeed() *watch {
 	h, since := w.live[linked], w.clock.ceiling()
 	look := func(p *admin.Protection) verdict {
-		if _, v := flowOf(p, feedName); v != (verdict{}) {
+		if v := flowVerdict(p, feedName); v != (verdict{}) {
 			return v
 		}
 		events, err := w.readFeed()

@@ -15,7 +15,7 @@ import (
 func (w *world) watchLink() *watch {
 	h := w.live[linked]
 	look := func(p *admin.Protection) verdict {
-		if _, v := flowOf(p, linkName); v != (verdict{}) {
+		if v := flowVerdict(p, linkName); v != (verdict{}) {
 			return v
 		}
 		read := time.Now()

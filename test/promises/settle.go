@@ -133,16 +133,16 @@ func (w *world) cure(command string) {
 	}
 }
 
-// flowOf returns the link or feed of a name that leaves east. Without one, the verdict is not zero.
-func flowOf(p *admin.Protection, name string) (*admin.Flow, verdict) {
-	for i := range p.Flows {
-		switch f := &p.Flows[i]; {
+// flowVerdict judges the link or feed of a name that leaves east. Without one, the verdict is not zero.
+func flowVerdict(p *admin.Protection, name string) verdict {
+	for _, f := range p.Flows {
+		switch {
 		case f.Link != name || f.From != "east":
 		case f.Stage != "":
-			return f, verdict{red: f.What, fix: f.Fix}
+			return verdict{red: f.What, fix: f.Fix}
 		default:
-			return f, verdict{}
+			return verdict{}
 		}
 	}
-	return nil, verdict{red: fmt.Sprintf("cluster protection does not list %s", name)}
+	return verdict{red: fmt.Sprintf("cluster protection does not list %s", name)}
 }

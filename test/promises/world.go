@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
@@ -172,16 +172,11 @@ func (w *world) setUp(binary string) {
 		w.write(name)
 		w.run(w.east, nil, "archive", "start", name, "--to", w.folder(), "--cut-every", "1s")
 	}
-	must(os.WriteFile(w.path("links.yaml"), fmt.Appendf(nil, `clusters:
-  - {name: east, id: 1, meta: [%q]}
-  - {name: west, id: 2, meta: [%q]}
-kafka:
-  - {name: main, at: west, brokers: [%q]}
-links:
+	flows := fmt.Sprintf(`links:
   - {name: %s, table: %s, from: east, to: west, direction: standby, kafka: main, replication_factor: 1}
 feeds:
-  - {name: %s, table: %[5]s, from: east, kafka: main, topic: %[6]s, encoding: text, resolved: 1s, replication_factor: 1}
-`, w.east.Meta, w.west.Meta, broker, linkName, linked, feedName), 0o600))
+  - {name: %s, table: %[2]s, from: east, kafka: main, topic: %[3]s, encoding: text, resolved: 1s, replication_factor: 1}`, linkName, linked, feedName)
+	must(harness.WriteLinks(w.path("links.yaml"), broker, ", at: west", flows, w.east.Cluster, w.west.Cluster))
 	w.run(w.east, nil, "link", "apply", "-f", w.path("links.yaml"), "--all")
 	w.run(w.east, nil, "backup", "create", "--cluster", "--to", w.folder(), "--wait")
 }
@@ -223,31 +218,9 @@ func (w *world) describe(s *site.Site, name string) admin.Table {
 	return all[i]
 }
 
-// withTable opens a table for one use, because a handle would not survive what the steps do.
-func (w *world) withTable(s *site.Site, name string, use func(*client.Table) error) error {
-	c, err := client.Open(w.ctx, client.Options{Metas: []string{s.Meta}, Timeout: patience})
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	t, err := c.Table(w.ctx, name)
-	if err != nil {
-		return err
-	}
-	return use(t)
-}
-
 func (w *world) scan(s *site.Site, name string) rows {
 	got := rows{}
-	must(w.withTable(s, name, func(t *client.Table) error {
-		for row, err := range t.ScanAll(w.ctx, client.ScanOptions{}) {
-			if err != nil {
-				return err
-			}
-			got[string(row.HashKey)] = string(row.Value)
-		}
-		return nil
-	}))
+	must(s.Scan(w.ctx, name, client.ScanOptions{}, func(row client.Row) { got[string(row.HashKey)] = string(row.Value) }))
 	return got
 }
 
@@ -270,7 +243,8 @@ func (w *world) writeTo(s *site.Site, name string, h *history) {
 	count := 5 + w.rng.IntN(40)
 	w.say("%s: %d writes to %s", s.Name, count, name)
 	w.counts.Writes += count
-	must(w.withTable(s, name, func(t *client.Table) (err error) {
+	// The table is opened for each use, because a handle would not survive what the steps do.
+	must(s.WithTable(w.ctx, name, func(t *client.Table) (err error) {
 		for i := 0; i < count && err == nil; i++ {
 			key, next := w.anyKey(), write{value: w.unique("v"), earliest: w.clock.now()}
 			switch kind := w.rng.IntN(10); {

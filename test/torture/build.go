@@ -3,11 +3,9 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -19,7 +17,6 @@ import (
 )
 
 const (
-	module      = "github.com/pegasuskv/pegasus"
 	crashPrefix = "crash"            // fail points of this name end the process
 	clockShift  = "wallClockShiftMS" // fail point whose value is added to the wall clock, in ms
 )
@@ -37,53 +34,42 @@ func crash() {
 `
 
 // buildServer builds the pegasus binary into dir. With points it is a build whose fail points can be switched on, made of a copy of the
-// files that have any: the tree itself is not touched, and no other build knows them. With race it has the race detector. It returns the
-// names of the fail points.
-func buildServer(ctx context.Context, dir string, points, race bool) (binary string, names []string, err error) {
+// files that have any: the tree itself is not touched, and no other build knows them. With race it has the race detector.
+func buildServer(ctx context.Context, dir string, points, race bool) (string, error) {
 	args := []string{"-race=" + strconv.FormatBool(race)}
 	if points {
-		overlay, found, err := writeOverlay(ctx, filepath.Join(dir, "overlay"))
+		overlay, _, err := writeOverlay(ctx, dir)
 		if err != nil {
-			return "", nil, err
+			return "", err
 		}
-		args, names = append(args, "-overlay", overlay), found
+		args = append(args, "-overlay", overlay)
 	}
-	binary, err = harness.Build(ctx, dir, args...)
-	return binary, names, err
+	return harness.Build(ctx, dir, args...)
 }
 
-// writeOverlay writes what `go build -overlay` needs: the files with fail points, translated, and per package what they call.
+// writeOverlay writes what `go build -overlay` needs: the files with fail points, translated, and per package what they call. It also
+// returns the names of the fail points.
 func writeOverlay(ctx context.Context, dir string) (file string, names []string, err error) {
-	out, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", module).Output()
+	root, err := harness.SourceDir(ctx)
 	if err != nil {
-		return "", nil, fmt.Errorf("find the module: %w", err)
-	}
-	o := overlay{dir: dir, Replace: map[string]string{}, packages: map[string][]*code.Failpoint{}}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", nil, err
 	}
-	root := strings.TrimSpace(string(out))
+	o := overlay{sources: map[string][]byte{}, packages: map[string][]*code.Failpoint{}}
 	for _, top := range []string{"core", "bulkload", "internal/server"} {
 		if err := filepath.WalkDir(filepath.Join(root, top), o.visit); err != nil {
 			return "", nil, err
 		}
 	}
-	if names, err = o.writePackages(); err != nil {
+	if names, err = o.addPackages(); err != nil {
 		return "", nil, err
 	}
-	text, err := json.Marshal(&o)
-	if err != nil {
-		return "", nil, err
-	}
-	file = filepath.Join(dir, "overlay.json")
-	return file, names, os.WriteFile(file, text, 0o644)
+	file, err = harness.Overlay(dir, o.sources)
+	return file, names, err
 }
 
-// overlay is the file of that name, and what leads to it.
+// overlay collects the files of a build with fail points.
 type overlay struct {
-	Replace map[string]string
-
-	dir      string
+	sources  map[string][]byte            // by path
 	packages map[string][]*code.Failpoint // by directory
 }
 
@@ -102,34 +88,24 @@ func (o *overlay) visit(path string, entry fs.DirEntry, err error) error {
 		return fmt.Errorf("fail points of %s: %w", path, err)
 	}
 	o.packages[filepath.Dir(path)] = append(o.packages[filepath.Dir(path)], points...)
-	return o.replace(path, translated.Bytes())
+	o.sources[path] = translated.Bytes()
+	return nil
 }
 
-func (o *overlay) replace(path string, source []byte) error {
-	file := filepath.Join(o.dir, fmt.Sprintf("%d.go", len(o.Replace)))
-	o.Replace[path] = file
-	return os.WriteFile(file, source, 0o644)
-}
-
-// writePackages adds two files to each package: its fail points, and what crash points call.
-func (o *overlay) writePackages() (names []string, err error) {
+// addPackages adds two files to each package: its fail points, and what crash points call.
+func (o *overlay) addPackages() (names []string, err error) {
 	for dir, points := range o.packages {
 		name := filepath.Base(dir)
 		var binding bytes.Buffer
 		if err := code.NewBinding(name, points).Write(&binding); err != nil {
 			return nil, err
 		}
-		if err := o.replace(filepath.Join(dir, "fail.points.go"), binding.Bytes()); err != nil {
-			return nil, err
-		}
-		crashes := slices.ContainsFunc(points, func(p *code.Failpoint) bool { return strings.HasPrefix(p.Name(), crashPrefix) })
-		if crashes {
-			if err := o.replace(filepath.Join(dir, "fail.crash.go"), fmt.Appendf(nil, crashSource, name)); err != nil {
-				return nil, err
-			}
-		}
+		o.sources[filepath.Join(dir, "fail.points.go")] = binding.Bytes()
 		for _, p := range points {
 			names = append(names, p.Name())
+			if strings.HasPrefix(p.Name(), crashPrefix) {
+				o.sources[filepath.Join(dir, "fail.crash.go")] = fmt.Appendf(nil, crashSource, name)
+			}
 		}
 	}
 	slices.Sort(names)

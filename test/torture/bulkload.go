@@ -68,15 +68,34 @@ func atEachPoint(points []string, rounds int, out io.Writer, try func(name, poin
 	return nil
 }
 
-// revive starts the nodes that have died, and adds them to deaths.
-func (c *cluster) revive(deaths *int) (err error) {
-	for _, n := range c.nodes {
-		if !n.Alive() {
-			*deaths++
-			err = errors.Join(err, n.Start())
+// awaitJob starts the nodes that die until the job that look returns has ended, and counts them. look returns nil while there is no job.
+func (c *cluster) awaitJob(ctx context.Context, pause time.Duration, look func(context.Context) (*admin.Job, error)) (deaths int, _ error) {
+	for {
+		for _, n := range c.nodes {
+			if n.Alive() {
+				continue
+			}
+			deaths++
+			if err := n.Start(); err != nil {
+				return deaths, err
+			}
+		}
+		// Nobody answers while most nodes are dead, and they are started here.
+		asking, cancel := context.WithTimeout(ctx, lookTime)
+		j, err := look(asking)
+		cancel()
+		if err != nil || j == nil {
+			j = &admin.Job{State: "unknown"}
+		}
+		switch {
+		case j.Phase == "done":
+			return deaths, nil
+		case j.Ended():
+			return deaths, fmt.Errorf("%s: %s", j.Phase, j.Why)
+		case retry.Sleep(ctx, pause) != nil:
+			return deaths, fmt.Errorf("%w; the job is at: %s: %s, last error %w", context.Cause(ctx), j.State, j.Why, err)
 		}
 	}
-	return err
 }
 
 // breakLoad is one load.
@@ -130,38 +149,21 @@ func (c *cluster) load(ctx context.Context, dir, name string) error {
 	})
 }
 
-// outlive starts what dies until a job has ended, which look returns, nil while there is none. Once the partitions take part in its load rows are written, and
-// noted.
+// outlive is awaitJob for a load. Once the partitions take part in it, rows are written, and noted.
 func (c *cluster) outlive(ctx context.Context, table *client.Table, name string, written map[int]string, look func(context.Context) (*admin.Job, error)) (deaths int, err error) {
 	var writing sync.WaitGroup
-	defer writing.Wait()
 	started := false
-	for {
-		if err := c.revive(&deaths); err != nil {
-			return deaths, err
-		}
-		// Nobody answers while most nodes are dead, and they are started here.
-		asking, cancel := context.WithTimeout(ctx, lookTime)
+	deaths, err = c.awaitJob(ctx, 20*time.Millisecond, func(asking context.Context) (*admin.Job, error) {
 		j, err := look(asking)
-		cancel()
-		if err != nil || j == nil {
-			j = &admin.Job{State: "unknown"}
-		}
-		if j.Phase != "" && !started && !slices.Contains([]string{"starting", "checking", "starting load"}, j.State) {
+		if err == nil && j != nil && j.Phase != "" && !started && !slices.Contains([]string{"starting", "checking", "starting load"}, j.State) {
 			started = true
 			writing.Go(func() { overwrite(ctx, table, name, written) })
 		}
-		if j.Phase == "done" {
-			break
-		}
-		if j.Ended() {
-			return deaths, fmt.Errorf("%s: %s", j.Phase, j.Why)
-		}
-		if retry.Sleep(ctx, 20*time.Millisecond) != nil {
-			return deaths, fmt.Errorf("%w; the job is at: %s: %s, last error %w", context.Cause(ctx), j.State, j.Why, err)
-		}
+		return j, err
+	})
+	if writing.Wait(); err != nil {
+		return deaths, err
 	}
-	writing.Wait()
 	return deaths, c.mend(ctx)
 }
 

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"syscall"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
@@ -18,10 +17,9 @@ import (
 
 // cluster is a cluster of real processes on loopback addresses.
 type cluster struct {
+	*harness.Cluster
 	nodes   []*node
-	metas   []string
 	network *network // nil: the nodes reach each other directly
-	points  []string // names of the fail points of the build
 	admin   *admin.HTTP
 	stop    func()
 }
@@ -41,20 +39,19 @@ type clusterOptions struct {
 
 // startCluster builds the server and starts the nodes. The caller must call cluster.stop.
 func startCluster(ctx context.Context, o clusterOptions) (_ *cluster, err error) {
-	binary, points := o.build, []string(nil)
+	binary := o.build
 	if binary == "" {
-		if binary, points, err = buildServer(ctx, o.dir, o.points, o.race); err != nil {
+		if binary, err = buildServer(ctx, o.dir, o.points, o.race); err != nil {
 			return nil, err
 		}
 	}
 	id := max(o.id, 1)
-	processes := &harness.Cluster{
+	c := &cluster{Cluster: &harness.Cluster{
 		Binary: binary, Dir: o.dir, Name: fmt.Sprint("torture", id), ID: id,
 		Settings: "log: {slow_request: 0s}\n" + o.extra, MetaSettings: []string{"repair_delay: 10m"},
-	}
-	c := &cluster{points: points}
+	}}
 	for range o.nodes {
-		n, err := addNode(processes, o)
+		n, err := addNode(c.Cluster, o)
 		if err != nil {
 			return nil, err
 		}
@@ -67,15 +64,14 @@ func startCluster(ctx context.Context, o clusterOptions) (_ *cluster, err error)
 		}
 	}
 	c.stop = func() {
-		processes.Kill()
+		c.Kill()
 		stopNetwork()
 	}
-	if err := processes.Launch(o.nodes); err != nil {
+	if err := c.Launch(o.nodes); err != nil {
 		c.stop()
 		return nil, err
 	}
-	c.metas = processes.Metas()
-	c.admin = &admin.HTTP{Members: c.metas, Timeout: 5 * time.Second}
+	c.admin = &admin.HTTP{Members: c.Metas(), Timeout: 5 * time.Second}
 	return c, nil
 }
 
@@ -96,8 +92,7 @@ func addNode(c *harness.Cluster, o clusterOptions) (*node, error) {
 func (c *cluster) openTable(ctx context.Context, name string, partitions int) (cl *client.Client, t *client.Table, err error) {
 	err = testenv.Retry(ctx, time.Minute, func(ctx context.Context) (err error) {
 		if cl == nil {
-			if cl, err = client.Open(ctx, client.Options{Metas: c.metas}); err != nil {
-				cl = nil
+			if cl, err = client.Open(ctx, client.Options{Metas: c.Metas()}); err != nil {
 				return err
 			}
 		}
@@ -198,11 +193,8 @@ func (c *cluster) compareOnce(ctx context.Context, table int32, want int) (compa
 // stopAll ends the nodes as an operator does, and says which had to be killed.
 func (c *cluster) stopAll(limit time.Duration) (problems []string) {
 	for _, n := range c.nodes {
-		select {
-		case <-n.Stop(syscall.SIGTERM):
-		case <-time.After(limit):
+		if !n.Terminate(limit) {
 			problems = append(problems, fmt.Sprintf("node %d did not stop within %s", n.id, limit))
-			n.Kill()
 		}
 	}
 	return problems

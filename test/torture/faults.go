@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,13 +9,13 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // card is one fault of a deck: it is done, holds for a while, and is undone. do returns when that has happened, or soon after ctx has ended.
@@ -137,11 +136,8 @@ func killAll(ctx context.Context, r *run, rng *rand.Rand) string {
 func restartOne(ctx context.Context, r *run, rng *rand.Rand) string {
 	n := r.pick(rng)
 	began := time.Now()
-	select {
-	case <-n.Stop(syscall.SIGTERM):
-	case <-time.After(time.Minute): // longer than node.stop_timeout, also beside other work
+	if !n.Terminate(time.Minute) { // longer than node.stop_timeout, also beside other work
 		r.complain(fmt.Sprintf("node %d had not stopped a minute after SIGTERM", n.id))
-		n.Kill()
 	}
 	took := time.Since(began)
 	r.up(n)
@@ -259,7 +255,7 @@ func crashNewLeader(ctx context.Context, r *run, rng *rand.Rand) string {
 }
 
 func crashControl(ctx context.Context, r *run, rng *rand.Rand) string {
-	return r.crash(ctx, rng, one(rng, controlPoints), r.cluster.nodes[:len(r.cluster.metas)], func() {
+	return r.crash(ctx, rng, one(rng, controlPoints), r.cluster.nodes[:len(r.cluster.Members)], func() {
 		if n := r.leadingMeta(ctx); n != nil {
 			r.kill(n)
 		}
@@ -443,25 +439,13 @@ func (r *run) operate(ctx context.Context, p admin.Partition, body map[string]ui
 	if err != nil {
 		return err.Error()
 	}
-	for _, meta := range r.cluster.metas {
-		status, err := post(ctx, "http://"+meta+path, payload)
+	for _, meta := range r.cluster.Metas() {
+		response, _, err := harness.Request(ctx, http.MethodPost, "http://"+meta+path, payload)
 		if err == nil {
-			return what + ": " + status
+			return what + ": " + response.Status
 		}
 	}
 	return what + ": no answer"
-}
-
-func post(ctx context.Context, url string, body []byte) (string, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
-	if err != nil {
-		return "", err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return "", err
-	}
-	return resp.Status, resp.Body.Close()
 }
 
 func drainNode(ctx context.Context, r *run, rng *rand.Rand) string {

@@ -2,14 +2,11 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/bulkload/intake"
@@ -17,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // The cluster that gets loads by a link.
@@ -61,7 +59,7 @@ func (f *followed) start(ctx context.Context, dir string) (err error) {
 		if err != nil {
 			return err
 		}
-		f.clusters[i], build = c, c.nodes[0].Binary
+		f.clusters[i], build = c, c.Binary
 		if f.clients[i], f.tables[i], err = c.openTable(ctx, loadTable, partitions); err != nil {
 			return err
 		}
@@ -95,27 +93,15 @@ func (f *followed) stop() error {
 
 // link links the tables both ways.
 func (f *followed) link(ctx context.Context, dir string) error {
-	var text strings.Builder
-	text.WriteString("clusters:\n")
-	for i, c := range f.clusters {
-		metas, err := json.Marshal(c.metas)
-		if err != nil {
-			return err
-		}
-		fmt.Fprintf(&text, "  - {name: torture%d, id: %d, meta: %s}\n", i+1, i+1, metas)
-	}
-	fmt.Fprintf(&text, "kafka:\n  - {name: k, brokers: [%q]}\nlinks:\n", f.kafka.Addresses[0])
-	fmt.Fprintf(&text, "  - {name: %s, table: %s, from: torture1, to: torture2, kafka: k, direction: both, replication_factor: 1}\n", followLink, loadTable)
-	file := filepath.Join(dir, "links.yaml")
-	if err := os.WriteFile(file, []byte(text.String()), 0o600); err != nil {
+	file, first := filepath.Join(dir, "links.yaml"), f.clusters[0]
+	link := fmt.Sprintf("links: [{name: %s, table: %s, from: torture1, to: torture2, kafka: main, direction: both, replication_factor: 1}]", followLink, loadTable)
+	if err := harness.WriteLinks(file, f.kafka.Addresses[0], "", link, first.Cluster, f.clusters[1].Cluster); err != nil {
 		return err
 	}
-	apply := exec.CommandContext(ctx, f.clusters[0].nodes[0].Binary, "link", "apply", "-f", file, "--all", "--meta", strings.Join(f.clusters[0].metas, ","))
+	apply := first.Command(ctx, "link", "apply", "-f", file, "--all")
 	apply.Env = append(os.Environ(), "XDG_CONFIG_HOME="+dir)
-	if out, err := apply.CombinedOutput(); err != nil {
-		return fmt.Errorf("link the clusters: %w\n%s", err, out)
-	}
-	return nil
+	_, err := harness.Output(apply)
+	return err
 }
 
 // linkRuns says why the link does not run in all partitions, both ways.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sort"
 	"strconv"
@@ -49,11 +50,7 @@ func (i input) reads() bool { return i.op == opGet || i.op == opRead }
 // ever written.
 var rowModel = porcupine.Model{
 	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
-		var out [][]porcupine.Operation
-		for _, ops := range byKey(history) {
-			out = append(out, ops)
-		}
-		return out
+		return slices.Collect(maps.Values(byKey(history)))
 	},
 	Init: func() any { return "" },
 	Step: func(state, in, out any) (bool, any) { return step(state.(string), in.(input), out.(output)) },
@@ -109,6 +106,20 @@ type Counts struct {
 
 func (c *counts) read() Counts { return Counts{c.done.Load(), c.unknown.Load(), c.failed.Load()} }
 
+// add counts an operation, and says whether it is a write that may or may not have been done.
+func (c *counts) add(in input, err error) (doubtful bool) {
+	switch {
+	case err == nil:
+		c.done.Add(1)
+	case !in.reads() && errors.Is(err, client.ErrOutcomeUnknown):
+		c.unknown.Add(1)
+		return true
+	default:
+		c.failed.Add(1)
+	}
+	return false
+}
+
 // generation is the history of one set of keys. A long run uses several after each other, so that each can be checked and let go.
 type generation struct {
 	number int
@@ -131,15 +142,10 @@ func (g *generation) key(kind string, n int) string { return fmt.Sprintf("%s%d.%
 // record adds an operation. One that certainly had no effect is left out; one that may still take effect ends after all others.
 func (g *generation) record(who int, in input, call int64, out output, err error) {
 	op := porcupine.Operation{ClientId: who, Input: in, Call: call, Output: out, Return: g.now()}
-	switch {
-	case err == nil:
-		g.counts.done.Add(1)
-	case in.reads() || !errors.Is(err, client.ErrOutcomeUnknown):
-		g.counts.failed.Add(1)
-		return
-	default:
-		g.counts.unknown.Add(1)
+	if g.counts.add(in, err) {
 		op.Output, op.Return = output{unknown: true}, forever
+	} else if err != nil {
+		return
 	}
 	g.mu.Lock()
 	g.ops = append(g.ops, op)
@@ -196,12 +202,11 @@ func illegalPrefix(ops []porcupine.Operation) string {
 // it had been written then, and the operations that may still take effect.
 func residue(history []porcupine.Operation) (kept []porcupine.Operation) {
 	for _, ops := range byKey(history) {
-		last := slices.MaxFunc(ops, func(a, b porcupine.Operation) int {
-			return cmp.Or(cmp.Compare(boolOf(a.Input.(input).reads()), boolOf(b.Input.(input).reads())), cmp.Compare(a.Call, b.Call))
-		})
-		if !last.Input.(input).reads() {
-			continue // never read
+		reads := slices.DeleteFunc(slices.Clone(ops), func(op porcupine.Operation) bool { return !op.Input.(input).reads() })
+		if len(reads) == 0 {
+			continue
 		}
+		last := slices.MaxFunc(reads, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
 		in := last.Input.(input)
 		kept = append(kept, porcupine.Operation{
 			ClientId: last.ClientId, Input: input{op: opSet, key: in.key, new: last.Output.(output).value},
@@ -215,11 +220,4 @@ func residue(history []porcupine.Operation) (kept []porcupine.Operation) {
 		}
 	}
 	return kept
-}
-
-func boolOf(b bool) int {
-	if b {
-		return 1
-	}
-	return 0
 }

@@ -22,7 +22,7 @@ const (
 	hotOpTime  = 2 * time.Second
 )
 
-var hotCounter, hotRegister = []byte("hot counter"), []byte("hot register")
+const hotCounter, hotRegister = "hot counter", "hot register"
 
 // hot is two rows that many clients write at the same moment, again and again: a counter, and a register by check_and_set. Each client has
 // connections of its own, since a node evaluates what comes over one connection in turn: here it evaluates writes of one row on several
@@ -67,7 +67,7 @@ func openHot(ctx context.Context, metas []string, table string) (_ *hot, err err
 		}
 		h.tables = append(h.tables, t)
 	}
-	return h, h.tables[0].Set(ctx, hotRegister, rowSort, []byte("0"))
+	return h, h.tables[0].Set(ctx, []byte(hotRegister), rowSort, []byte("0"))
 }
 
 func (h *hot) close() (err error) {
@@ -89,7 +89,7 @@ func (h *hot) once() {
 	ctx, cancel := context.WithTimeout(context.Background(), hotOpTime)
 	defer cancel()
 	h.round++
-	old, err := get(ctx, h.tables[0], string(hotRegister))
+	old, err := get(ctx, h.tables[0], hotRegister)
 	var all sync.WaitGroup
 	for i, t := range h.tables {
 		switch {
@@ -103,31 +103,28 @@ func (h *hot) once() {
 }
 
 func (h *hot) increment(ctx context.Context, t *client.Table) {
-	began := time.Since(h.start)
-	count, err := t.Incr(ctx, hotCounter, rowSort, 1)
+	in, began := input{op: opIncr, key: hotCounter}, time.Since(h.start)
+	out, err := do(ctx, t, in)
 	ended := time.Since(h.start)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.outcome(err) {
+	if h.counts.add(in, err) {
 		h.doubtful++
 	}
 	if err == nil {
-		h.incrs = append(h.incrs, increment{count, began, ended})
+		h.incrs = append(h.incrs, increment{out.count, began, ended})
 	}
 }
 
 func (h *hot) replace(ctx context.Context, t *client.Table, old, value string) {
-	_, err := t.CheckAndSet(ctx, hotRegister, client.Check{SortKey: rowSort, Type: client.CheckBytesEqual, Operand: []byte(old)}, rowSort, []byte(value))
-	passed := err == nil
-	if errors.Is(err, client.ErrConditionFailed) {
-		err = nil
-	}
+	in := input{op: opCas, key: hotRegister, old: old, new: value}
+	out, err := do(ctx, t, in)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if doubtful := h.outcome(err); doubtful || passed {
+	if doubtful := h.counts.add(in, err); doubtful || out.passed {
 		h.written[value] = true
 	}
-	if !passed {
+	if !out.passed {
 		return
 	}
 	if h.replaced[old] { // each value is written at most once
@@ -136,28 +133,12 @@ func (h *hot) replace(ctx context.Context, t *client.Table, old, value string) {
 	h.replaced[old] = true
 }
 
-// outcome counts an operation, and says whether it is not known if it was done.
-func (h *hot) outcome(err error) (doubtful bool) {
-	switch {
-	case err == nil:
-		h.counts.done.Add(1)
-	case errors.Is(err, client.ErrOutcomeUnknown):
-		h.counts.unknown.Add(1)
-		return true
-	default:
-		h.counts.failed.Add(1)
-	}
-	return false
-}
-
 // finish reads the rows, and returns what is wrong.
 func (h *hot) finish(ctx context.Context) []string {
-	ctx, cancel := context.WithTimeout(ctx, readTime)
-	defer cancel()
 	var counter, register string
 	err := testenv.Retry(ctx, readTime, func(ctx context.Context) (err error) {
-		if counter, err = get(ctx, h.tables[0], string(hotCounter)); err == nil {
-			register, err = get(ctx, h.tables[0], string(hotRegister))
+		if counter, err = get(ctx, h.tables[0], hotCounter); err == nil {
+			register, err = get(ctx, h.tables[0], hotRegister)
 		}
 		return err
 	})

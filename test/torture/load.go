@@ -13,7 +13,6 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/pegasuskv/pegasus/core/client"
-	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
@@ -269,14 +268,4 @@ func (l *load) finish(ctx context.Context) []string {
 	}
 	l.problems = append(l.problems, check(append(last.ops, l.past...))...)
 	return l.problems
-}
-
-// keyIn returns a hash key in a partition.
-func keyIn(partition, count int) []byte {
-	for i := 0; ; i++ {
-		key := fmt.Appendf(nil, "probe%d", i)
-		if int(keys.PartitionOf(keys.RouteHash(keys.Encode(key, rowSort)), int32(count))) == partition {
-			return key
-		}
-	}
 }

@@ -15,30 +15,26 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
-	"syscall"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
-func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	os.Exit(runMain(ctx, os.Args[1:], os.Stdout))
-}
+func main() { harness.Main(runMain) }
 
 // plan is what the flags say.
 type plan struct {
-	minutes  float64
-	seed     uint64
-	dir      string
-	bound    time.Duration
-	loads    int
-	follows  int
-	splits   int
-	race     bool
+	minutes float64
+	seed    uint64
+	dir     string
+	bound   time.Duration
+	loads   int
+	follows int
+	splits  int
+	race    bool
 }
 
-func runMain(ctx context.Context, args []string, out io.Writer) int {
+func runMain(ctx context.Context, args []string, out, _ io.Writer) int {
 	p, err := parse(args)
 	if errors.Is(err, flag.ErrHelp) {
 		return 0

@@ -1,9 +1,7 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -26,9 +24,6 @@ type node struct {
 // switchTimeout bounds a request to the fail points of a node.
 const switchTimeout = time.Second
 
-// errNoAnswer: the node is stopped, starting or gone.
-var errNoAnswer = errors.New("its fail points do not answer")
-
 // set switches a fail point: terms is what gofail understands, "" switches it off.
 func (n *node) set(ctx context.Context, point, terms string) error {
 	ctx, cancel := context.WithTimeout(ctx, switchTimeout)
@@ -37,15 +32,10 @@ func (n *node) set(ctx context.Context, point, terms string) error {
 	if terms == "" {
 		method = http.MethodDelete
 	}
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+n.points+"/"+point, bytes.NewReader([]byte(terms)))
-	if err != nil {
-		return err
+	resp, _, err := harness.Request(ctx, method, "http://"+n.points+"/"+point, []byte(terms))
+	if err != nil { // it is stopped, starting or gone
+		return fmt.Errorf("node %d: its fail points do not answer: %w", n.id, err)
 	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return fmt.Errorf("node %d: %w: %w", n.id, errNoAnswer, err)
-	}
-	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusNoContent && terms != "" {
 		return fmt.Errorf("node %d: fail point %s: %s", n.id, point, resp.Status)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // probes write to each partition of a table all the time: how long a partition takes no write is how long it is unavailable.
@@ -52,7 +53,7 @@ func (p *probes) run(ctx context.Context) {
 	var work sync.WaitGroup
 	for i := range p.ok {
 		work.Go(func() {
-			key := keyIn(i, len(p.ok))
+			key := harness.KeysOf("probe", int32(i), int32(len(p.ok)), 1)[0]
 			for n := 0; retry.Sleep(ctx, probePause) == nil; n++ {
 				p.probe(ctx, i, key, n)
 			}

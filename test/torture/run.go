@@ -103,7 +103,7 @@ func torture(ctx context.Context, o Options) (_ *Report, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.hot, err = openHot(ctx, c.metas, tortureTable); err != nil {
+	if r.hot, err = openHot(ctx, c.Metas(), tortureTable); err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, r.hot.close()) }()

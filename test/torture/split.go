@@ -12,7 +12,6 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
@@ -129,22 +128,14 @@ func (c *cluster) outliveSplit(ctx context.Context, name, point string) (deaths 
 	if err := c.aim(ctx, point); err != nil {
 		return 0, err
 	}
-	for {
-		if err := c.revive(&deaths); err != nil {
-			return deaths, err
-		}
-		asking, cancel := context.WithTimeout(ctx, lookTime)
-		j, err := c.admin.CreateJob(asking, name, admin.SplitKind, admin.SplitSpec{Table: name, Partitions: 4}) // or the one with this id
-		cancel()
-		switch {
-		case j.Phase == "done":
-			return deaths, c.mend(ctx)
-		case j.Ended():
-			return deaths, fmt.Errorf("%s: %s", j.Phase, j.Why)
-		case retry.Sleep(ctx, 50*time.Millisecond) != nil:
-			return deaths, fmt.Errorf("%w; the job is at: %s: %s, last error %w", context.Cause(ctx), j.State, j.Why, err)
-		}
+	deaths, err = c.awaitJob(ctx, 50*time.Millisecond, func(ctx context.Context) (*admin.Job, error) {
+		j, err := c.admin.CreateJob(ctx, name, admin.SplitKind, admin.SplitSpec{Table: name, Partitions: 4}) // or the one with this id
+		return &j, err
+	})
+	if err != nil {
+		return deaths, err
 	}
+	return deaths, c.mend(ctx)
 }
 
 // checkSplitRows scans the table: each of the first rows must be there exactly once.
