@@ -14,7 +14,7 @@ func (f *Fake) Balance(_ context.Context, dryRun bool) (admin.Balance, error) {
 		Moves: []admin.Move{{Table: "users", Index: 3, What: admin.MoveLeader, From: 1, To: 2, Goal: "load", Reason: "node 1 is busy"}},
 	}
 	if dryRun {
-		return b, f.fail
+		return b, nil
 	}
 	return b, f.note("balance")
 }

@@ -50,7 +50,6 @@ type Fake struct {
 	Rows          []client.Row             // of table users, whenever it is opened
 	OnRequest     func(clienttest.Request) // sees the requests for rows
 	opened        []func()
-	fail          error
 	Elections     int // how many questions for a job find no leader
 	Outages       int // calls of Job that reach nobody, once the job was answered
 	jobAnswered   bool
@@ -90,7 +89,7 @@ func NewFake() *Fake {
 
 func (f *Fake) note(format string, args ...any) error {
 	f.Calls = append(f.Calls, fmt.Sprintf(format, args...))
-	return f.fail
+	return nil
 }
 
 func (f *Fake) Tables(_ context.Context, dropped bool) ([]admin.Table, error) {
@@ -100,7 +99,7 @@ func (f *Fake) Tables(_ context.Context, dropped bool) ([]admin.Table, error) {
 			list = append(list, t)
 		}
 	}
-	return list, f.fail
+	return list, nil
 }
 
 func (f *Fake) CreateTable(_ context.Context, spec admin.Create) (admin.Table, error) {
@@ -139,17 +138,17 @@ func (f *Fake) UnsetEnvs(_ context.Context, table string, names []string) error 
 	return f.note("unset %s %v", table, names)
 }
 
-func (f *Fake) Info(context.Context) (admin.Info, error) { return f.ClusterInfo, f.fail }
+func (f *Fake) Info(context.Context) (admin.Info, error) { return f.ClusterInfo, nil }
 
 func (f *Fake) Partitions(_ context.Context, table string) ([]admin.Partition, error) {
 	list := slices.Clone(f.PartitionList)
 	for i := range list {
 		list[i].Replicas = slices.Clone(list[i].Replicas)
 	}
-	return slices.DeleteFunc(list, func(p admin.Partition) bool { return table != "" && p.Table != table }), f.fail
+	return slices.DeleteFunc(list, func(p admin.Partition) bool { return table != "" && p.Table != table }), nil
 }
 
-func (f *Fake) Nodes(context.Context) ([]admin.Node, error) { return f.NodeList, f.fail }
+func (f *Fake) Nodes(context.Context) ([]admin.Node, error) { return f.NodeList, nil }
 
 func (f *Fake) Drain(_ context.Context, node uint32, drain bool) error {
 	for i := range f.NodeList {
@@ -165,12 +164,12 @@ func (f *Fake) Remove(_ context.Context, node uint32, force bool) error {
 }
 
 func (f *Fake) Probe(_ context.Context, addr string) (admin.NodeStatus, error) {
-	return f.Probes[addr], f.fail
+	return f.Probes[addr], nil
 }
 
 func (f *Fake) AddMember(_ context.Context, node uint32, dryRun bool) error {
 	if dryRun {
-		return f.fail
+		return nil
 	}
 	f.ClusterInfo.Metas = append(f.ClusterInfo.Metas, admin.Meta{Node: node, Role: "voter", Alive: true})
 	return f.note("add member %d", node)
@@ -178,14 +177,14 @@ func (f *Fake) AddMember(_ context.Context, node uint32, dryRun bool) error {
 
 func (f *Fake) RemoveMember(_ context.Context, node uint32, dryRun bool) error {
 	if dryRun {
-		return f.fail
+		return nil
 	}
 	f.ClusterInfo.Metas = slices.DeleteFunc(f.ClusterInfo.Metas, func(m admin.Meta) bool { return m.Node == node })
 	return f.note("remove member %d", node)
 }
 
 func (f *Fake) Recoveries(_ context.Context, table string) ([]admin.Recovery, error) {
-	return slices.DeleteFunc(slices.Clone(f.RecoveryList), func(r admin.Recovery) bool { return table != "" && r.Table != table }), f.fail
+	return slices.DeleteFunc(slices.Clone(f.RecoveryList), func(r admin.Recovery) bool { return table != "" && r.Table != table }), nil
 }
 
 func (f *Fake) Recover(_ context.Context, list []admin.Recovery) error {
@@ -196,24 +195,24 @@ func (f *Fake) Recover(_ context.Context, list []admin.Recovery) error {
 	return f.note("recover %s", strings.Join(names, " "))
 }
 
-func (f *Fake) RebuildPlan(context.Context) (admin.Rebuild, error) { return f.Rebuild, f.fail }
+func (f *Fake) RebuildPlan(context.Context) (admin.Rebuild, error) { return f.Rebuild, nil }
 
 func (f *Fake) RebuildMeta(_ context.Context, plan admin.Rebuild) error {
 	return f.note("rebuild %s", plan.Addr)
 }
 
-func (f *Fake) Links(context.Context) ([]admin.Link, error) { return f.LinkList, f.fail }
+func (f *Fake) Links(context.Context) ([]admin.Link, error) { return f.LinkList, nil }
 
 func (f *Fake) Link(_ context.Context, name string) (admin.Link, error) {
 	for _, k := range f.LinkList {
 		if k.Name == name {
-			return k, f.fail
+			return k, nil
 		}
 	}
 	return admin.Link{}, &admin.RefusedError{Message: "there is no link " + name, Status: 404}
 }
 
-func (f *Fake) Remotes(context.Context) ([]admin.Remote, error) { return f.RemoteList, f.fail }
+func (f *Fake) Remotes(context.Context) ([]admin.Remote, error) { return f.RemoteList, nil }
 
 // ApplyLinks adds what is not there and takes over what differs, without any of the control plane's checks.
 func (f *Fake) ApplyLinks(_ context.Context, set admin.LinkSet) (changes []admin.LinkChange, err error) {
@@ -244,7 +243,7 @@ func (f *Fake) ApplyLinks(_ context.Context, set admin.LinkSet) (changes []admin
 		}
 	}
 	if set.DryRun || len(changes) == 0 {
-		return changes, f.fail
+		return changes, nil
 	}
 	return changes, f.note("apply %d remotes, %d links", len(set.Remotes), len(set.Links))
 }
@@ -275,7 +274,7 @@ func (f *Fake) RemoveLink(_ context.Context, name string) error {
 }
 
 func (f *Fake) RemovedLinks(context.Context) ([]admin.RemovedLink, error) {
-	return f.RemovedList, f.fail
+	return f.RemovedList, nil
 }
 
 func (f *Fake) ResolveLink(context.Context, string, admin.Resolve) error {
@@ -309,7 +308,7 @@ func (f *Fake) Open(ctx context.Context, name string) (*client.Table, error) {
 	if f.OnRequest != nil {
 		cluster.SetFault(func(r clienttest.Request) clienttest.Action { f.OnRequest(r); return clienttest.Action{} })
 	}
-	return table, cmp.Or(err, f.fail)
+	return table, err
 }
 
 func (f *Fake) Close() error {
@@ -329,24 +328,31 @@ type Result struct {
 // Run carries out a command line against f; input is what stdin holds.
 func Run(t *testing.T, f *Fake, input, line string) Result {
 	t.Helper()
+	return run(context.Background(), input, line, func(a *app.App) {
+		a.Poll = time.Millisecond
+		a.Connect = func(config.ClientKeys) (app.Cluster, error) {
+			if f == nil {
+				return nil, errors.New("no member of the control plane answers")
+			}
+			return f, nil
+		}
+	})
+}
+
+// run carries out a command line with an App that setUp has prepared.
+func run(ctx context.Context, input, line string, setUp func(*app.App)) Result {
 	var stdout, stderr bytes.Buffer
 	a := cli.New(strings.NewReader(input), &stdout, &stderr)
-	a.Poll = time.Millisecond
-	a.Connect = func(config.ClientKeys) (app.Cluster, error) {
-		if f == nil {
-			return nil, errors.New("no member of the control plane answers")
-		}
-		return f, nil
-	}
+	setUp(a)
 	args := strings.Fields(line)
 	for i := range args {
 		args[i] = strings.NewReplacer("␣", " ", "∅", "").Replace(args[i]) // within an argument; an empty one
 	}
-	code := a.Run(context.Background(), args)
+	code := a.Run(ctx, args)
 	return Result{code, stdout.String(), stderr.String()}
 }
 
-func (f *Fake) Jobs(context.Context) ([]admin.Job, error) { return f.JobList, f.fail }
+func (f *Fake) Jobs(context.Context) ([]admin.Job, error) { return f.JobList, nil }
 
 // Job answers with the first of the jobs of that name that it has, and forgets it unless it is the last one: so a job gets on.
 func (f *Fake) Job(_ context.Context, id string) (admin.Job, error) {
@@ -364,7 +370,7 @@ func (f *Fake) Job(_ context.Context, id string) (admin.Job, error) {
 			if slices.ContainsFunc(f.JobList[i+1:], func(o admin.Job) bool { return o.ID == id }) {
 				f.JobList = slices.Delete(f.JobList, i, i+1)
 			}
-			return j, f.fail
+			return j, nil
 		}
 	}
 	return admin.Job{}, &admin.RefusedError{Message: "job " + id + ": no such job", Status: 404}
@@ -382,7 +388,7 @@ func (f *Fake) Schedules(context.Context) ([]admin.Schedule, error) {
 	return []admin.Schedule{{Name: "nightly", Kind: "backup", Cron: "0 2 * * *", Spec: json.RawMessage(`{"to":"file:///b","all":true,"keep_last":7}`)}}, nil
 }
 
-func (f *Fake) Streams(context.Context) ([]admin.Stream, error) { return f.StreamList, f.fail }
+func (f *Fake) Streams(context.Context) ([]admin.Stream, error) { return f.StreamList, nil }
 
 func (f *Fake) PutStream(_ context.Context, table string, s admin.LinkStream) error {
 	f.StreamList = []admin.Stream{{Table: table, LinkStream: s, Out: admin.LinkSide{

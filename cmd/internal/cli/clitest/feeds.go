@@ -6,12 +6,12 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-func (f *Fake) Feeds(context.Context) ([]admin.Feed, error) { return f.FeedList, f.fail }
+func (f *Fake) Feeds(context.Context) ([]admin.Feed, error) { return f.FeedList, nil }
 
 func (f *Fake) Feed(_ context.Context, name string) (admin.Feed, error) {
 	for _, feed := range f.FeedList {
 		if feed.Name == name {
-			return feed, f.fail
+			return feed, nil
 		}
 	}
 	return admin.Feed{}, &admin.RefusedError{Message: "there is no feed " + name, Status: 404}

@@ -1,7 +1,6 @@
 package clitest
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"os"
@@ -9,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/cli"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/server/config"
@@ -46,29 +44,21 @@ func (l *Linked) Write(text string) {
 	}
 }
 
-// run carries out a link command at a cluster; FILE stands for the file.
-func (l *Linked) run(at, line string) Result {
-	l.t.Helper()
-	var stdout, stderr bytes.Buffer
-	a := cli.New(strings.NewReader(""), &stdout, &stderr)
-	a.Connect = func(keys config.ClientKeys) (app.Cluster, error) {
-		switch {
-		case l.Down[keys.Meta[0]]:
-			return nil, errors.New("connection refused")
-		case keys.Meta[0] == "10.1.0.1:34601":
-			return l.Paris, nil
-		}
-		return l.Rome, nil
+func (l *Linked) connect(keys config.ClientKeys) (app.Cluster, error) {
+	switch {
+	case l.Down[keys.Meta[0]]:
+		return nil, errors.New("connection refused")
+	case keys.Meta[0] == "10.1.0.1:34601":
+		return l.Paris, nil
 	}
-	meta := map[string]string{"paris": "10.1.0.1:34601", "rome": "10.2.0.1:34601"}[at]
-	code := a.Run(context.Background(), strings.Fields("link "+strings.ReplaceAll(line, "FILE", l.File)+" --meta "+meta))
-	return Result{code, stdout.String(), stderr.String()}
+	return l.Rome, nil
 }
 
-// Want runs a command that ends with code and says all of the texts.
+// Want runs a link command at a cluster, which ends with code and says all of the texts. FILE stands for the file.
 func (l *Linked) Want(at, line string, code int, texts ...string) string {
 	l.t.Helper()
-	got := l.run(at, line)
+	meta := map[string]string{"paris": "10.1.0.1:34601", "rome": "10.2.0.1:34601"}[at]
+	got := run(context.Background(), "", "link "+strings.ReplaceAll(line, "FILE", l.File)+" --meta "+meta, func(a *app.App) { a.Connect = l.connect })
 	if got.Code != code {
 		l.t.Errorf("%s: code %d, want %d\n%s%s", line, got.Code, code, got.Stdout, got.Stderr)
 	}

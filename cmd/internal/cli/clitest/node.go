@@ -1,11 +1,10 @@
 package clitest
 
 import (
-	"bytes"
+	"fmt"
 	"strings"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/cmd/internal/cli"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/server/config"
@@ -31,15 +30,10 @@ func OneNode(t *testing.T) config.Server {
 func On(t *testing.T, meta string) (pegasus func(line string, code int, want string) string, look *admin.HTTP) {
 	pegasus = func(line string, code int, want string) string {
 		t.Helper()
-		args := []string{"--meta", meta, "--timeout", testenv.Patience.String()}
-		for arg := range strings.FieldsSeq(line) {
-			args = append(args, strings.ReplaceAll(arg, "␣", " "))
-		}
-		var stdout, stderr bytes.Buffer
-		got := cli.New(strings.NewReader(""), &stdout, &stderr).Run(t.Context(), args)
-		said := stdout.String() + stderr.String()
-		if got != code || !strings.Contains(said, want) {
-			t.Fatalf("%s: code %d, want %d with %q\n%s", line, got, code, want, said)
+		got := run(t.Context(), "", fmt.Sprintf("--meta %s --timeout %s %s", meta, testenv.Patience, line), func(*app.App) {})
+		said := got.Stdout + got.Stderr
+		if got.Code != code || !strings.Contains(said, want) {
+			t.Fatalf("%s: code %d, want %d with %q\n%s", line, got.Code, code, want, said)
 		}
 		return said
 	}

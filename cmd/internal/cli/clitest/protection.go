@@ -16,7 +16,7 @@ func (f *Fake) Protection(context.Context) (p admin.Protection, err error) {
 	if len(f.Protections) > 1 {
 		f.Protections = f.Protections[1:]
 	}
-	return p, cmp.Or(f.fail, f.PlanErr)
+	return p, f.PlanErr
 }
 
 // PlanRestore fails with PlanErr, or else like a control plane of an earlier release.

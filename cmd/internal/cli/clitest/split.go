@@ -10,10 +10,7 @@ import (
 
 // PlanSplit implements admin.Splits.
 func (f *Fake) PlanSplit(ctx context.Context, table string, partitions int) (admin.SplitPlan, error) {
-	tables, err := f.Tables(ctx, false)
-	if err != nil {
-		return admin.SplitPlan{}, err
-	}
+	tables, _ := f.Tables(ctx, false) // it never fails
 	for _, t := range tables {
 		if times := partitions / t.Partitions; t.Name == table && times > 1 && times&(times-1) == 0 && partitions%t.Partitions == 0 {
 			return admin.SplitPlan{Table: table, TableID: t.ID, From: t.Partitions, To: partitions}, nil

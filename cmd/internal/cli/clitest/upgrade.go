@@ -13,13 +13,13 @@ func (f *Fake) Upgrade(context.Context) (admin.Upgrade, error) {
 	if u.Version == u.Newest {
 		u.State = admin.UpgradeFinalized
 	}
-	return u, f.fail
+	return u, nil
 }
 
 // Finalize sets the version in ClusterInfo.
 func (f *Fake) Finalize(_ context.Context, v metaapi.ClusterVersion) error {
 	f.ClusterInfo.ClusterVersion = v
-	return f.fail
+	return nil
 }
 
 // AcceptClusterClock notes the call.

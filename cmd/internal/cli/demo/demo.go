@@ -244,10 +244,9 @@ func (c *demoCluster) start(ctx context.Context, dir string) (string, error) {
 		}
 		c.nodes = append(c.nodes, n)
 	}
-	err = keepTrying(ctx, demoLimit, func(ctx context.Context) (err error) {
+	err = keepTrying(ctx, func(ctx context.Context) (err error) {
 		if c.client == nil {
 			if c.client, err = client.Open(ctx, client.Options{Metas: c.metas, Timeout: demoLimit}); err != nil {
-				c.client = nil
 				return err
 			}
 		}
@@ -260,9 +259,9 @@ func (c *demoCluster) start(ctx context.Context, dir string) (string, error) {
 	return "ready after " + time.Since(began).Round(time.Millisecond).String(), err
 }
 
-// keepTrying repeats try until it succeeds or the limit has passed.
-func keepTrying(ctx context.Context, limit time.Duration, try func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+// keepTrying repeats try until it succeeds or demoLimit has passed.
+func keepTrying(ctx context.Context, try func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, demoLimit)
 	defer cancel()
 	for {
 		err := try(ctx)
@@ -277,7 +276,7 @@ func keepTrying(ctx context.Context, limit time.Duration, try func(context.Conte
 
 func (c *demoCluster) create(ctx context.Context) (string, error) {
 	began := time.Now()
-	err := keepTrying(ctx, demoLimit, func(ctx context.Context) (err error) {
+	err := keepTrying(ctx, func(ctx context.Context) (err error) {
 		c.table, err = c.client.CreateTable(ctx, "demo", client.TableSpec{Partitions: c.partitions, Replicas: 3, IfNotExists: true})
 		return err
 	})
@@ -450,6 +449,6 @@ func (d *demo) verify(ctx context.Context) (string, error) {
 			}
 		}
 	}
-	err := spread(ctx, 32, d.rows, func(ctx context.Context, i int) error { return d.expect(ctx, i) })
+	err := spread(ctx, 32, d.rows, d.expect)
 	return fmt.Sprintf("all %d rows are present", d.rows), err
 }

@@ -13,10 +13,10 @@ func (d *demo) protect(ctx context.Context) (string, error) {
 	if _, err := d.command(ctx, "archive", "start", "demo", "--to", d.backups()); err != nil {
 		return "", err
 	}
-	if _, err := d.job(ctx, "backup", "create", "--tables", "demo", "--to", d.backups()); err != nil {
+	if err := d.job(ctx, "backup", "create", "--tables", "demo", "--to", d.backups()); err != nil {
 		return "", err
 	}
-	_, err := d.job(ctx, "backup", "rehearse", "--from", d.backups())
+	err := d.job(ctx, "backup", "rehearse", "--from", d.backups())
 	return "restored and verified", err
 }
 

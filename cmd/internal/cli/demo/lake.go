@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -20,12 +19,8 @@ import (
 )
 
 // job runs a command line that waits for a job.
-func (c *demoCluster) job(ctx context.Context, args ...string) (j admin.Job, err error) {
-	out, err := c.command(ctx, append(args, "--wait", "-o", "json")...)
-	if err != nil {
-		return j, err
-	}
-	return j, json.Unmarshal(out, &j)
+func (c *demoCluster) job(ctx context.Context, args ...string) error {
+	return c.query(ctx, &admin.Job{}, append(args, "--wait")...)
 }
 
 func (d *demo) backups() string { return "file://" + filepath.Join(d.dir, "backups") }
@@ -38,7 +33,7 @@ func (d *demo) backup(ctx context.Context) (string, error) {
 	w := d.watchWrites(ctx)
 	defer w.stop()
 	began := time.Now()
-	if _, err := d.job(ctx, "backup", "create", "--tables", "demo", "--to", d.backups()); err != nil {
+	if err := d.job(ctx, "backup", "create", "--tables", "demo", "--to", d.backups()); err != nil {
 		return "", err
 	}
 	took := time.Since(began)
@@ -64,15 +59,11 @@ func (d *demo) restoreLost(ctx context.Context) (string, error) {
 		lost++
 	}
 	restore := []string{"restore", "start", "--table", "demo_back", "--source", "demo", "--from", d.backups(), "--exact", before}
-	err := keepTrying(ctx, demoLimit, func(ctx context.Context) error { // until the log has got there
-		_, err := d.command(ctx, append(restore, "--dry-run")...)
-		return err
-	})
-	if err != nil {
+	if err := d.awaitAllowed(ctx, restore); err != nil { // until the log has got there
 		return "", err
 	}
 	began := time.Now()
-	if _, err := d.job(ctx, restore...); err != nil {
+	if err := d.job(ctx, restore...); err != nil {
 		return "", err
 	}
 	took := time.Since(began)
@@ -94,9 +85,7 @@ func (d *demo) restoreLost(ctx context.Context) (string, error) {
 		return "", err
 	}
 	// The nodes hear of the swap with their next heartbeat, and send clients to the new table from then on.
-	err = keepTrying(ctx, demoLimit, func(ctx context.Context) error {
-		return spread(ctx, 32, d.rows, func(ctx context.Context, i int) error { return d.expect(ctx, i) })
-	})
+	err = keepTrying(ctx, func(ctx context.Context) error { return spread(ctx, 32, d.rows, d.expect) })
 	return fmt.Sprintf("%d rows were deleted; restored and compared in %s, swapped: all %d are present", lost, took.Round(time.Millisecond), d.rows), err
 }
 
@@ -141,7 +130,7 @@ func (d *demo) bulkload(ctx context.Context) (string, error) {
 	w = d.watchWrites(ctx)
 	defer w.stop()
 	began = time.Now()
-	if _, err := d.job(ctx, "bulkload", "start", set, "--table", "demo"); err != nil {
+	if err := d.job(ctx, "bulkload", "start", set, "--table", "demo"); err != nil {
 		return "", err
 	}
 	took, during := time.Since(began), w.stop()
@@ -160,13 +149,9 @@ func (d *demo) bulkload(ctx context.Context) (string, error) {
 
 // follow waits for the end of the job by which the cluster takes in another one's load.
 func (c *demoCluster) follow(ctx context.Context) error {
-	return keepTrying(ctx, demoLimit, func(ctx context.Context) error {
-		out, err := c.command(ctx, "bulkload", "status", "-o", "json")
-		if err != nil {
-			return err
-		}
+	return keepTrying(ctx, func(ctx context.Context) error {
 		var jobs []admin.Job
-		if err := json.Unmarshal(out, &jobs); err != nil {
+		if err := c.query(ctx, &jobs, "bulkload", "status"); err != nil {
 			return err
 		}
 		if !slices.ContainsFunc(jobs, func(j admin.Job) bool { return j.Kind == intake.FollowKind && j.Phase == string(job.Done) }) {

@@ -173,14 +173,27 @@ func (c *demoCluster) command(ctx context.Context, args ...string) ([]byte, erro
 	return stdout.Bytes(), nil
 }
 
+// query runs a command, and decodes what it prints as JSON into result.
+func (c *demoCluster) query(ctx context.Context, result any, args ...string) error {
+	out, err := c.command(ctx, append(args, "-o", "json")...)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(out, result)
+}
+
+// awaitAllowed repeats the dry run of a command until it passes.
+func (c *demoCluster) awaitAllowed(ctx context.Context, args []string) error {
+	return keepTrying(ctx, func(ctx context.Context) error {
+		_, err := c.command(ctx, append(args, "--dry-run")...)
+		return err
+	})
+}
+
 // switchOver has the second cluster take the writes, while a client counts that was only ever told of the first.
 func (d *demo) switchOver(ctx context.Context) (string, error) {
 	turn := []string{"link", "switch", "demo", "--to", d.second.name}
-	err := keepTrying(ctx, demoLimit, func(ctx context.Context) error { // until the other side is no more than a moment behind
-		_, err := d.command(ctx, append(turn, "--dry-run")...)
-		return err
-	})
-	if err != nil {
+	if err := d.awaitAllowed(ctx, turn); err != nil { // until the other side is no more than a moment behind
 		return "", err
 	}
 	counting, stop := context.WithCancel(ctx)
@@ -200,15 +213,12 @@ func (d *demo) switchOver(ctx context.Context) (string, error) {
 		}
 		return nil
 	})
-	out, err := d.command(ctx, append(turn, "-o", "json")...)
+	var v link.SwitchView
+	err := d.query(ctx, &v, turn...)
 	repeated := ""
 	if err != nil && strings.Contains(err.Error(), handover.ErrRestarted.Error()) { // on a busy machine; nothing has changed
 		repeated = " (repeated after an interruption)"
-		out, err = d.command(ctx, append(turn, "-o", "json")...)
-	}
-	var v link.SwitchView
-	if err == nil {
-		err = json.Unmarshal(out, &v)
+		err = d.query(ctx, &v, turn...)
 	}
 	_ = retry.Sleep(ctx, 200*time.Millisecond)
 	stop()
@@ -224,7 +234,7 @@ func (d *demo) switchOver(ctx context.Context) (string, error) {
 
 // untilEqual compares the tables row by row until they are equal, and returns how many rows they have.
 func (d *demo) untilEqual(ctx context.Context) (rows int, err error) {
-	err = keepTrying(ctx, demoLimit, func(context.Context) error { // a scan has the time it needs, also at the end
+	err = keepTrying(ctx, func(context.Context) error { // a scan has the time it needs, also at the end
 		here, err := sumOf(ctx, d.table)
 		if err != nil {
 			return err

@@ -3,7 +3,6 @@ package demo
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os/exec"
@@ -96,15 +95,11 @@ func (d *sparkDemo) backUp(ctx context.Context) (string, error) {
 // backedUp backs the table of a cluster up, and returns what the backup says of it.
 func (d *sparkDemo) backedUp(ctx context.Context, c *demoCluster) (t backup.BackupTable, err error) {
 	url := d.remote + "/" + c.name
-	if _, err := c.job(ctx, "backup", "create", "--tables", "demo", "--to", url); err != nil {
-		return t, err
-	}
-	out, err := c.command(ctx, "backup", "show", url, "latest", "-o", "json")
-	if err != nil {
+	if err := c.job(ctx, "backup", "create", "--tables", "demo", "--to", url); err != nil {
 		return t, err
 	}
 	var b backup.BackupView
-	if err := json.Unmarshal(out, &b); err != nil {
+	if err := c.query(ctx, &b, "backup", "show", url, "latest"); err != nil {
 		return t, err
 	}
 	return b.Tables[0], nil
@@ -134,18 +129,14 @@ func (d *sparkDemo) throughSpark(ctx context.Context) (string, error) {
 
 // verifySet reads all that Spark has written.
 func (d *sparkDemo) verifySet(ctx context.Context) (string, error) {
-	out, err := d.command(ctx, "bulkload", "verify", d.remote+"/set", "-o", "json")
-	if err != nil {
-		return "", err
-	}
-	err = json.Unmarshal(out, &d.set)
+	err := d.query(ctx, &d.set, "bulkload", "verify", d.remote+"/set")
 	return fmt.Sprintf("%s rows for %d partitions in %d files, %s", units.Count(int64(d.set.Rows)), d.set.Partitions, d.set.Files,
 		units.Bytes(uint64(d.set.FileBytes))), err
 }
 
 func (d *sparkDemo) loadSet(ctx context.Context) (string, error) {
 	began := time.Now()
-	_, err := d.second.job(ctx, "bulkload", "start", d.remote+"/set", "--table", "demo")
+	err := d.second.job(ctx, "bulkload", "start", d.remote+"/set", "--table", "demo")
 	return "loaded in " + time.Since(began).Round(time.Millisecond).String(), err
 }
 

@@ -42,16 +42,11 @@ func (d *demo) split(ctx context.Context) (string, error) {
 
 func (c *demoCluster) split(ctx context.Context) error {
 	split := []string{"table", "split", "demo", "--partitions", strconv.Itoa(2 * c.partitions)}
-	err := keepTrying(ctx, demoLimit, func(ctx context.Context) error { // until every replica is up to date
-		_, err := c.command(ctx, append(split, "--dry-run")...)
-		return err
-	})
-	if err != nil {
+	if err := c.awaitAllowed(ctx, split); err != nil { // until every replica is up to date
 		return err
 	}
 	c.partitions *= 2
-	_, err = c.job(ctx, split...)
-	return err
+	return c.job(ctx, split...)
 }
 
 // writeUntil writes rows of all partitions one by one until stop is closed. Any failure ends it.
