@@ -200,6 +200,7 @@ overload: ## overload a cluster of real processes, and check its latency and mem
 
 .PHONY: soak
 soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERIFYROWS, KAFKAROUNDS, ... in the Makefile)
+	go test -race -p 2 -count=1 -timeout 0 ./...
 	$(MAKE) torture MINUTES=30
 	go run ./test/torture -loads 5
 	go run ./test/torture -follows 5

@@ -27,7 +27,7 @@ var (
 func TestMain(m *testing.M) {
 	flag.Parse()
 	root, _ = filepath.Abs("../..")
-	// `make tools` installs Helm, Compose and the Kubernetes servers there; ip is in /usr/sbin.
+	// `make release-tools` installs Helm, Compose and the Kubernetes servers there; ip is in /usr/sbin.
 	os.Setenv("PATH", root+"/.cache/deploy-tools/bin:"+os.Getenv("PATH")+":/usr/sbin:/sbin")
 	if *built == "" {
 		dir, err := os.MkdirTemp("", "pegasus-install-")
@@ -53,7 +53,7 @@ func need(t *testing.T, programs ...string) {
 	t.Helper()
 	for _, program := range programs {
 		if _, err := exec.LookPath(program); err != nil {
-			t.Fatalf("%s is missing: run make tools", program)
+			t.Fatalf("%s is missing: run make release-tools", program)
 		}
 	}
 }

@@ -41,7 +41,7 @@ func files(t *testing.T, pattern string) map[string]string {
 }
 
 func pages(t *testing.T) map[string]string {
-	return files(t, `^(README|CHANGELOG|SECURITY|docs/.*)\.md$`)
+	return files(t, `^(README|CHANGELOG|CONTRIBUTING|SECURITY|docs/.*)\.md$`)
 }
 
 func read(t *testing.T, name string) string {
