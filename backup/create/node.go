@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -417,12 +418,8 @@ func (r reporter) retrying(err error) {
 
 // beyond says whether it is no use to try again.
 func beyond(err error) bool {
-	for _, is := range []error{fs.ErrPermission, errors.ErrUnsupported, blob.ErrFull, store.ErrForeign, store.ErrNoPin, store.ErrNoStore} {
-		if errors.Is(err, is) {
-			return true
-		}
-	}
-	return false
+	causes := []error{fs.ErrPermission, errors.ErrUnsupported, blob.ErrFull, store.ErrForeign, store.ErrNoPin, store.ErrNoStore}
+	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
 func (n *Node) storeCheckpoint(ctx context.Context, to *folder, c Checkpoint, q *Question, p keys.PartitionID, report reporter) (*Stored, error) {

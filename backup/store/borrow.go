@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/core/blob"
@@ -67,12 +68,8 @@ func (b *Borrowed) Explain(ctx context.Context, err error) error {
 }
 
 func refusesWrites(err error) bool {
-	for _, cause := range []error{fs.ErrPermission, errors.ErrUnsupported, blob.ErrReadOnly, blob.ErrFull, blob.ErrUnavailable} {
-		if errors.Is(err, cause) {
-			return true
-		}
-	}
-	return false
+	causes := []error{fs.ErrPermission, errors.ErrUnsupported, blob.ErrReadOnly, blob.ErrFull, blob.ErrUnavailable}
+	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
 // unlessReadOnly runs an optional write, without waiting for the storage to leave a read-only state.

@@ -161,18 +161,13 @@ func (s *Shared) Run(ctx context.Context) error {
 	var reclaiming sync.WaitGroup
 	defer reclaiming.Wait()
 	reclaiming.Go(func() { s.runReclaim(ctx) })
-	tick := time.NewTicker(stepInterval)
-	defer tick.Stop()
-	for {
+	steps := func() {
 		for ctx.Err() == nil && s.Step() {
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		case <-s.wake:
-		}
 	}
+	steps()
+	wake.Every(ctx, stepInterval, s.wake, steps)
+	return nil
 }
 
 // ingestsApart is the longest expected gap between two ingests of one load on a node.

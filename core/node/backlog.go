@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/internal/serve"
 )
 
 // serveBacklog answers what a link's topic has that a table of this cluster lacks.
@@ -20,6 +21,6 @@ func (e *exporter) serveBacklog(w http.ResponseWriter, r *http.Request) error {
 		return badQuery{errors.New(`the request needs "held", and positive "targets" and "within_ms"`)}
 	}
 	q.WithinMS = min(q.WithinMS, e.opts.MaxTime.Milliseconds())
-	answerJSON(w, e.opts.Backlog(r.Context(), q))
+	serve.JSON(w, http.StatusOK, e.opts.Backlog(r.Context(), q))
 	return nil
 }

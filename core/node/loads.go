@@ -322,30 +322,21 @@ func (l *Loads) Run(ctx context.Context) error {
 	}
 	g.Go(func() error {
 		copies := make(chan struct{}, l.opts.Parallel)
-		for {
-			l.look(ctx, g, copies)
-			select {
-			case <-ctx.Done():
-				return nil
-			case <-l.freed:
-			case <-time.After(loadsLook):
-			}
-		}
+		look := func() { l.look(ctx, g, copies) }
+		look()
+		wake.Every(ctx, loadsLook, l.freed, look)
+		return nil
 	})
 	return g.Wait()
 }
 
 func (l *Loads) runMakings(ctx context.Context) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-l.wake:
-		}
+	wake.On(ctx, l.wake, func() {
 		for m := l.next(); m != nil && ctx.Err() == nil; m = l.next() {
 			l.runMaking(ctx, m)
 		}
-	}
+	})
+	return nil
 }
 
 // next takes a making from the queue, and leaves the rest to another worker.

@@ -331,16 +331,12 @@ func (n *Node) runHeartbeats(ctx context.Context) error {
 const minHeartbeatPause = 50 * time.Millisecond
 
 func (n *Node) runOrders(ctx context.Context) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-n.ordered:
-		}
+	wake.On(ctx, n.ordered, func() {
 		for n.Obey() && ctx.Err() == nil {
 			// newer orders came meanwhile
 		}
-	}
+	})
+	return nil
 }
 
 // reclaimEvery is the pause between two attempts to get space back while a disk is nearly full.

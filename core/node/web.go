@@ -1,7 +1,6 @@
 package node
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/pprof"
@@ -17,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/node/metrics"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/serve"
 )
 
 // Setting is one value that the node runs with.
@@ -57,7 +57,7 @@ func (n *Node) HTTP(gatherer prometheus.Gatherer) http.Handler {
 		for _, p := range pages {
 			help[p.Path] = p.Help
 		}
-		answerJSON(w, help)
+		serve.JSON(w, http.StatusOK, help)
 	})
 	if n.opts.Pprof {
 		MountProfiles(mux)
@@ -88,11 +88,6 @@ func (n *Node) pages(gatherer prometheus.Gatherer) []Page {
 	}...)
 }
 
-func answerJSON(w http.ResponseWriter, v any) {
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(v) // the client may be gone; there is nobody else to tell
-}
-
 func answerText(w http.ResponseWriter, status int, text string) {
 	w.Header().Set("Content-Type", "text/plain")
 	w.WriteHeader(status)
@@ -100,11 +95,11 @@ func answerText(w http.ResponseWriter, status int, text string) {
 }
 
 func (n *Node) serveVersion(w http.ResponseWriter, _ *http.Request) {
-	answerJSON(w, map[string]string{"Version": n.opts.Version, "GitCommit": n.opts.Commit})
+	serve.JSON(w, http.StatusOK, map[string]string{"Version": n.opts.Version, "GitCommit": n.opts.Commit})
 }
 
 func (n *Node) serveStart(w http.ResponseWriter, _ *http.Request) {
-	answerJSON(w, map[string]string{"RecentStartTime": n.started.Format(time.DateTime)})
+	serve.JSON(w, http.StatusOK, map[string]string{"RecentStartTime": n.started.Format(time.DateTime)})
 }
 
 // SettingsPages are the addresses that show and change settings; nil has none.
@@ -132,13 +127,15 @@ func (p settingsPages) list() map[string]Setting {
 func (p settingsPages) serveOne(w http.ResponseWriter, r *http.Request) {
 	name := r.URL.Query().Get("name")
 	if s, ok := p.list()[name]; ok {
-		answerJSON(w, s)
+		serve.JSON(w, http.StatusOK, s)
 		return
 	}
 	answerText(w, http.StatusOK, name+" is not found")
 }
 
-func (p settingsPages) serveAll(w http.ResponseWriter, _ *http.Request) { answerJSON(w, p.list()) }
+func (p settingsPages) serveAll(w http.ResponseWriter, _ *http.Request) {
+	serve.JSON(w, http.StatusOK, p.list())
+}
 
 // serveUpdate always answers 200: what is wrong is in the answer.
 func (p settingsPages) serveUpdate(w http.ResponseWriter, r *http.Request) {
@@ -146,7 +143,7 @@ func (p settingsPages) serveUpdate(w http.ResponseWriter, r *http.Request) {
 	if err := p.update(r.URL.Query()); err != nil {
 		status = err.Error()
 	}
-	answerJSON(w, map[string]string{"update_status": status})
+	serve.JSON(w, http.StatusOK, map[string]string{"update_status": status})
 }
 
 func (p settingsPages) update(pairs map[string][]string) error {
@@ -200,13 +197,13 @@ func (n *Node) serveDataVersion(w http.ResponseWriter, r *http.Request) {
 		for _, i := range indexes {
 			out[strconv.Itoa(int(i))] = map[string]string{"data_version": "1"}
 		}
-		answerJSON(w, out)
+		serve.JSON(w, http.StatusOK, out)
 	}
 }
 
 func (n *Node) serveDuplication(w http.ResponseWriter, r *http.Request) {
 	if _, ok := n.partitionsAsked(w, r, "appid"); ok {
-		answerJSON(w, map[string]string{})
+		serve.JSON(w, http.StatusOK, map[string]string{})
 	}
 }
 
@@ -217,7 +214,7 @@ func (n *Node) serveCompaction(w http.ResponseWriter, r *http.Request) {
 		for _, i := range indexes {
 			count[n.compactions.status(keys.PartitionID{Table: int32(table), Index: i})]++
 		}
-		answerJSON(w, map[string]map[string]string{"status": {
+		serve.JSON(w, http.StatusOK, map[string]map[string]string{"status": {
 			"idle": strconv.Itoa(count[wire.CompactionIdle]), "running": strconv.Itoa(count[wire.CompactionRunning]),
 			"queuing": "0", "finished": strconv.Itoa(count[wire.CompactionFinished]),
 		}})

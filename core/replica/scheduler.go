@@ -51,15 +51,11 @@ func (s *scheduler) each(fn func(*Group)) bool {
 
 // run calls step whenever there may be work, until ctx ends.
 func (s *scheduler) run(ctx context.Context, step func() bool) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-s.signal:
-			for step() {
-			}
+	wake.On(ctx, s.signal, func() {
+		for step() {
 		}
-	}
+	})
+	return nil
 }
 
 // outbox batches the messages of one round into one Send per node. Nodes are served in the order of

@@ -17,6 +17,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/serve"
 )
 
 // Handler answers requests.
@@ -210,7 +211,7 @@ const handshakeTimeout = 10 * time.Second
 // startTLS shakes hands on a connection whose first bytes are head, and returns the first bytes
 // inside TLS.
 func (s *Server) startTLS(c *Conn, head []byte) ([]byte, error) {
-	secure := tls.Server(&replayConn{Conn: c.nc, head: head}, s.opts.TLS)
+	secure := tls.Server(&serve.Replay{Conn: c.nc, Head: head}, s.opts.TLS)
 	ctx, cancel := context.WithTimeout(c.life, min(handshakeTimeout, s.opts.ReadTimeout))
 	defer cancel()
 	if err := secure.HandshakeContext(ctx); err != nil {
@@ -231,8 +232,8 @@ func (s *Server) runHTTP(c *Conn, head []byte, web *web) bool {
 	s.conns[c.nc] = nil // no longer one that drain must end
 	s.mu.Unlock()
 	return web.ln.hand(&sniffedConn{
-		replayConn: replayConn{Conn: c.stream, head: head},
-		standing:   c.standing, writeTimeout: s.opts.WriteTimeout, closed: func() { s.forget(c) },
+		Replay:   serve.Replay{Conn: c.stream, Head: head},
+		standing: c.standing, writeTimeout: s.opts.WriteTimeout, closed: func() { s.forget(c) },
 	})
 }
 

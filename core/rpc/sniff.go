@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/serve"
 )
 
 // sniffBytes is how many bytes of a connection tell what it speaks.
@@ -52,28 +53,13 @@ func sniff(nc net.Conn, rest func(begun bool)) ([]byte, error) {
 	return head, err
 }
 
-// replayConn gives back the bytes that were read to find out the protocol.
-type replayConn struct {
-	net.Conn
-	head []byte // not given back yet
-}
-
 // sniffedConn is a connection that net/http serves. It gives up on a client that does not read (R3).
 type sniffedConn struct {
-	replayConn
+	serve.Replay
 	standing     *standing
 	writeTimeout time.Duration // for a part of an answer
 	once         sync.Once
 	closed       func() // called once, when the connection is closed
-}
-
-func (c *replayConn) Read(b []byte) (int, error) {
-	if len(c.head) == 0 {
-		return c.Conn.Read(b)
-	}
-	n := copy(b, c.head)
-	c.head = c.head[n:]
-	return n, nil
 }
 
 // Write writes piece by piece, each with its own time-out. net/http knows but one for a whole answer, and a profile may take long.

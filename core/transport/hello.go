@@ -10,6 +10,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/serve"
 )
 
 // Protocol versions that this build speaks. Both sides use the highest that both know. They
@@ -161,17 +162,11 @@ func parseProblem(text []byte) problem {
 	return p
 }
 
-func writeProblem(w http.ResponseWriter, status int, p problem) {
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(p) // the caller may be gone; there is nobody else to tell
-}
-
 // writeRefusal answers a request whose handshake is refused.
 func writeRefusal(w http.ResponseWriter, r *RefusedError) {
 	status := http.StatusForbidden
 	if r.Reason == ReasonBusy {
 		status = http.StatusServiceUnavailable
 	}
-	writeProblem(w, status, problem{Error: r.Message, Reason: r.Reason})
+	serve.JSON(w, status, problem{Error: r.Message, Reason: r.Reason})
 }

@@ -6,6 +6,8 @@ import (
 	"io"
 	"net"
 	"sync"
+
+	"github.com/pegasuskv/pegasus/internal/serve"
 )
 
 // While TLS is being turned on, a node with a certificate also talks to nodes without one.
@@ -63,7 +65,7 @@ func (l *tlsListener) sniff(raw net.Conn) (net.Conn, error) {
 	if _, err := io.ReadFull(raw, head); err != nil {
 		return nil, err
 	}
-	whole := &prefixedConn{raw, head}
+	whole := &serve.Replay{Conn: raw, Head: head}
 	if head[0] == tlsHandshakeRecord {
 		return tls.Server(whole, l.config), nil
 	}
@@ -90,19 +92,4 @@ func (c *eitherConn) Write(b []byte) (int, error) {
 		return 0, err
 	}
 	return stream.Write(b)
-}
-
-// prefixedConn gives back bytes that were already read.
-type prefixedConn struct {
-	net.Conn
-	head []byte
-}
-
-func (c *prefixedConn) Read(b []byte) (int, error) {
-	if len(c.head) == 0 {
-		return c.Conn.Read(b)
-	}
-	n := copy(b, c.head)
-	c.head = c.head[n:]
-	return n, nil
 }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/pegasuskv/pegasus/core/meta"
+	"github.com/pegasuskv/pegasus/internal/serve"
 )
 
 func (s *Server) loadOptions() meta.LoadOptions {
@@ -23,6 +24,6 @@ func (s *Server) serveHotspots(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		http.Error(w, "table_id: want the id of a table", http.StatusBadRequest)
 	default:
-		writeJSON(w, n.Hotspots(int32(table)))
+		serve.JSON(w, http.StatusOK, n.Hotspots(int32(table)))
 	}
 }

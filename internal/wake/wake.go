@@ -19,12 +19,19 @@ func Signal(c chan<- struct{}) {
 func Every(ctx context.Context, interval time.Duration, early <-chan struct{}, step func()) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
+	loop(ctx, tick.C, early, step)
+}
+
+// On calls step at each signal of c, until ctx ends.
+func On(ctx context.Context, c <-chan struct{}, step func()) { loop(ctx, nil, c, step) }
+
+func loop(ctx context.Context, ticks <-chan time.Time, signals <-chan struct{}, step func()) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
-		case <-early:
+		case <-ticks:
+		case <-signals:
 		}
 		step()
 	}

@@ -1,7 +1,6 @@
 package metrics
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
 	"net"
@@ -11,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/serve"
 )
 
 // Source is whose metrics the JSON form shows.
@@ -149,26 +150,20 @@ func Handler(text http.Handler, source Source) http.Handler {
 			return
 		}
 		if r.Method != http.MethodGet {
-			writeJSON(w, http.StatusMethodNotAllowed, map[string]string{"error_message": "only GET is supported"})
+			serve.JSON(w, http.StatusMethodNotAllowed, map[string]string{"error_message": "only GET is supported"})
 			return
 		}
 		q, err := parseQuery(values)
 		if err != nil {
-			writeJSON(w, http.StatusBadRequest, map[string]string{"error_message": err.Error()})
+			serve.JSON(w, http.StatusBadRequest, map[string]string{"error_message": err.Error()})
 			return
 		}
 		host, port := source.hostPort()
-		writeJSON(w, http.StatusOK, map[string]any{
+		serve.JSON(w, http.StatusOK, map[string]any{
 			"cluster": source.Cluster, "role": source.Role, "host": host, "port": port,
 			"timestamp_ns": source.Clock().UnixNano(), "entities": q.choose(source.Entities()),
 		})
 	})
-}
-
-func writeJSON(w http.ResponseWriter, status int, v any) {
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(v) // the client may be gone; there is nobody else to tell
 }
 
 func (s Source) hostPort() (string, int) {

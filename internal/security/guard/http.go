@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/security/access"
 	"github.com/pegasuskv/pegasus/internal/security/audit"
+	"github.com/pegasuskv/pegasus/internal/serve"
 	"github.com/pegasuskv/pegasus/internal/server/config"
 )
 
@@ -143,7 +144,7 @@ func refuse(w http.ResponseWriter, r *http.Request, refusal error) {
 	if status == http.StatusForbidden && !errors.Is(refusal, ErrNotAllowed) { // a command may send several requests
 		text += fmt.Sprintf(" (the request was %s %.256s)", r.Method, r.URL.Path)
 	}
-	answerJSON(w, status, admin.Failure{Error: text, Code: string(codeOf(refusal))})
+	serve.JSON(w, status, admin.Failure{Error: text, Code: string(codeOf(refusal))})
 }
 
 func answerWhoAmI(w http.ResponseWriter, q *request) {
@@ -156,13 +157,7 @@ func answerWhoAmI(w http.ResponseWriter, q *request) {
 		refuse(w, q.http.Request, c.problem)
 		return
 	}
-	answerJSON(w, http.StatusOK, answer)
-}
-
-func answerJSON(w http.ResponseWriter, status int, body any) {
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(body) // the caller may be gone
+	serve.JSON(w, http.StatusOK, answer)
 }
 
 // webRequest is a request whose body can be looked at before its handler reads it.
