@@ -25,7 +25,7 @@ func Place(t *Topology, rules Rules, table int32, from, to int32, replicas int) 
 		}
 	}
 	if open < replicas || working <= replicas/2 {
-		return nil, fmt.Errorf("place table %d with %d replicas: too few nodes accept replicas (%d)", table, replicas, working)
+		return nil, fmt.Errorf("place table %d with %d replicas: too few nodes accept replicas (%d) or are up (%d)", table, replicas, open, working)
 	}
 	out := make([][]keys.NodeID, 0, to-from)
 	for index := from; index < to; index++ {

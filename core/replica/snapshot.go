@@ -261,7 +261,7 @@ func (g *Group) beginReceive(size uint64) (string, error) {
 	case g.closed.Load():
 		return "", ErrClosed
 	case g.mute():
-		return "", fmt.Errorf("receive snapshot of %s: the replica's disk is not confirmed yet", g.id)
+		return "", fmt.Errorf("receive snapshot of %s: the replica has not started, as its disk or its split is not confirmed yet", g.id)
 	case g.host.diskFull.Load() && !g.host.opts.Reserved(g.id.Partition):
 		return "", fmt.Errorf("receive snapshot of %s: %w", g.id, ErrDiskFull)
 	case g.intake.receiving:

@@ -162,7 +162,7 @@ func (s *Server) admit(nc net.Conn, web *web) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.conns) >= s.opts.MaxConns || s.draining {
-		s.refuse(nc, "too many connections", "max", s.opts.MaxConns)
+		s.refuse(nc, "too many connections, or the server is stopping", "max", s.opts.MaxConns, "stopping", s.draining)
 		return
 	}
 	c := newConn(s, nc)

@@ -141,6 +141,9 @@ func measureFailover(r *runner, w *row) (*Special, error) {
 
 // quantile is the smallest value that at least the share q does not exceed.
 func quantile(all []float64, q float64) float64 {
+	if len(all) == 0 {
+		return 0
+	}
 	i := int(q*float64(len(all))+0.999999) - 1
 	return slices.Sorted(slices.Values(all))[min(max(i, 0), len(all)-1)]
 }

@@ -32,10 +32,13 @@ func Count(n int64) string {
 	return text
 }
 
-// Plural is a count with its noun, which must form its plural with an s: 1 row, 2 rows.
+// Plural is a count with its noun, which must form its plural with an s: 1 row, 2000 rows, 12 345 rows.
 func Plural[N ~int | ~int32 | ~int64 | ~uint32 | ~uint64](n N, noun string) string {
 	if n != 1 {
 		noun += "s"
+	}
+	if n >= 10_000 {
+		return Count(int64(n)) + " " + noun
 	}
 	return fmt.Sprintf("%d %s", n, noun)
 }
