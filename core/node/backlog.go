@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"github.com/pegasuskv/pegasus/core/export"
-	"github.com/pegasuskv/pegasus/internal/serve"
+	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
 // serveBacklog answers what a link's topic has that a table of this cluster lacks.
@@ -21,6 +21,6 @@ func (e *exporter) serveBacklog(w http.ResponseWriter, r *http.Request) error {
 		return badQuery{errors.New(`the request needs "held", and positive "targets" and "within_ms"`)}
 	}
 	q.WithinMS = min(q.WithinMS, e.opts.MaxTime.Milliseconds())
-	serve.JSON(w, http.StatusOK, e.opts.Backlog(r.Context(), q))
+	serving.JSON(w, http.StatusOK, e.opts.Backlog(r.Context(), q))
 	return nil
 }

@@ -25,7 +25,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/replica"
-	"github.com/pegasuskv/pegasus/internal/serve"
+	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
 // ExportOptions bound the direct path to other clusters: package export.
@@ -355,7 +355,7 @@ func (e *exporter) serveHeads(w http.ResponseWriter, r *http.Request) error {
 			answer.Heads = append(answer.Heads, s.header)
 		}
 	}
-	serve.JSON(w, http.StatusOK, answer)
+	serving.JSON(w, http.StatusOK, answer)
 	return nil
 }
 
@@ -536,7 +536,7 @@ func (e *exporter) serveDigests(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return fmt.Errorf("partition %s: %w", s.id, err)
 	}
-	serve.JSON(w, http.StatusOK, ranges.answer(s.header, next))
+	serving.JSON(w, http.StatusOK, ranges.answer(s.header, next))
 	return nil
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/replica"
-	"github.com/pegasuskv/pegasus/internal/serve"
+	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
 // RowSaver keeps rows that seeds and repairs remove or replace. It is safe for concurrent use.
@@ -90,7 +90,7 @@ func (e *exporter) serveSaved(w http.ResponseWriter, r *http.Request) error {
 	if q.File.IsZero() {
 		files, err := e.opts.Saver.List(q.Table)
 		if err == nil {
-			serve.JSON(w, http.StatusOK, export.SavedFiles{Files: files})
+			serving.JSON(w, http.StatusOK, export.SavedFiles{Files: files})
 		}
 		return err
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/stream"
-	"github.com/pegasuskv/pegasus/internal/serve"
+	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
 // What seeds and repairs write: the leader takes it in as what another cluster's stream brings, with the timetags as they are.
@@ -88,7 +88,7 @@ func (e *exporter) serveApply(w http.ResponseWriter, r *http.Request) error {
 	if err = cmp.Or(err, result.Err); err != nil {
 		return refused(err)
 	}
-	serve.JSON(w, http.StatusOK, export.Applied{Lost: result.Lost})
+	serving.JSON(w, http.StatusOK, export.Applied{Lost: result.Lost})
 	return nil
 }
 
@@ -156,7 +156,7 @@ func (e *exporter) serveSeed(w http.ResponseWriter, r *http.Request) error {
 			return refused(err)
 		}
 	}
-	serve.JSON(w, http.StatusOK, struct{}{})
+	serving.JSON(w, http.StatusOK, struct{}{})
 	return nil
 }
 
@@ -184,7 +184,7 @@ func (e *exporter) serveEnd(w http.ResponseWriter, r *http.Request) error {
 	if err := e.end(r.Context(), g, *q); err != nil {
 		return refused(err)
 	}
-	serve.JSON(w, http.StatusOK, struct{}{})
+	serving.JSON(w, http.StatusOK, struct{}{})
 	return nil
 }
 
@@ -253,7 +253,7 @@ func (e *exporter) serveSkipSplits(w http.ResponseWriter, r *http.Request) error
 	if err = cmp.Or(err, failure); err != nil {
 		return refused(err)
 	}
-	serve.JSON(w, http.StatusOK, struct{}{})
+	serving.JSON(w, http.StatusOK, struct{}{})
 	return nil
 }
 
@@ -280,7 +280,7 @@ func (e *exporter) serveRepair(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	serve.JSON(w, http.StatusOK, export.RepairAnswer{Done: result.Done, Changed: result.Changed})
+	serving.JSON(w, http.StatusOK, export.RepairAnswer{Done: result.Done, Changed: result.Changed})
 	return nil
 }
 

@@ -16,7 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/node/metrics"
 	"github.com/pegasuskv/pegasus/core/wire"
-	"github.com/pegasuskv/pegasus/internal/serve"
+	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
 // Setting is one value that the node runs with.
@@ -57,7 +57,7 @@ func (n *Node) HTTP(gatherer prometheus.Gatherer) http.Handler {
 		for _, p := range pages {
 			help[p.Path] = p.Help
 		}
-		serve.JSON(w, http.StatusOK, help)
+		serving.JSON(w, http.StatusOK, help)
 	})
 	if n.opts.Pprof {
 		MountProfiles(mux)
@@ -95,11 +95,11 @@ func answerText(w http.ResponseWriter, status int, text string) {
 }
 
 func (n *Node) serveVersion(w http.ResponseWriter, _ *http.Request) {
-	serve.JSON(w, http.StatusOK, map[string]string{"Version": n.opts.Version, "GitCommit": n.opts.Commit})
+	serving.JSON(w, http.StatusOK, map[string]string{"Version": n.opts.Version, "GitCommit": n.opts.Commit})
 }
 
 func (n *Node) serveStart(w http.ResponseWriter, _ *http.Request) {
-	serve.JSON(w, http.StatusOK, map[string]string{"RecentStartTime": n.started.Format(time.DateTime)})
+	serving.JSON(w, http.StatusOK, map[string]string{"RecentStartTime": n.started.Format(time.DateTime)})
 }
 
 // SettingsPages are the addresses that show and change settings; nil has none.
@@ -127,14 +127,14 @@ func (p settingsPages) list() map[string]Setting {
 func (p settingsPages) serveOne(w http.ResponseWriter, r *http.Request) {
 	name := r.URL.Query().Get("name")
 	if s, ok := p.list()[name]; ok {
-		serve.JSON(w, http.StatusOK, s)
+		serving.JSON(w, http.StatusOK, s)
 		return
 	}
 	answerText(w, http.StatusOK, name+" is not found")
 }
 
 func (p settingsPages) serveAll(w http.ResponseWriter, _ *http.Request) {
-	serve.JSON(w, http.StatusOK, p.list())
+	serving.JSON(w, http.StatusOK, p.list())
 }
 
 // serveUpdate always answers 200: what is wrong is in the answer.
@@ -143,7 +143,7 @@ func (p settingsPages) serveUpdate(w http.ResponseWriter, r *http.Request) {
 	if err := p.update(r.URL.Query()); err != nil {
 		status = err.Error()
 	}
-	serve.JSON(w, http.StatusOK, map[string]string{"update_status": status})
+	serving.JSON(w, http.StatusOK, map[string]string{"update_status": status})
 }
 
 func (p settingsPages) update(pairs map[string][]string) error {
@@ -197,13 +197,13 @@ func (n *Node) serveDataVersion(w http.ResponseWriter, r *http.Request) {
 		for _, i := range indexes {
 			out[strconv.Itoa(int(i))] = map[string]string{"data_version": "1"}
 		}
-		serve.JSON(w, http.StatusOK, out)
+		serving.JSON(w, http.StatusOK, out)
 	}
 }
 
 func (n *Node) serveDuplication(w http.ResponseWriter, r *http.Request) {
 	if _, ok := n.partitionsAsked(w, r, "appid"); ok {
-		serve.JSON(w, http.StatusOK, map[string]string{})
+		serving.JSON(w, http.StatusOK, map[string]string{})
 	}
 }
 
@@ -214,7 +214,7 @@ func (n *Node) serveCompaction(w http.ResponseWriter, r *http.Request) {
 		for _, i := range indexes {
 			count[n.compactions.status(keys.PartitionID{Table: int32(table), Index: i})]++
 		}
-		serve.JSON(w, http.StatusOK, map[string]map[string]string{"status": {
+		serving.JSON(w, http.StatusOK, map[string]map[string]string{"status": {
 			"idle": strconv.Itoa(count[wire.CompactionIdle]), "running": strconv.Itoa(count[wire.CompactionRunning]),
 			"queuing": "0", "finished": strconv.Itoa(count[wire.CompactionFinished]),
 		}})

@@ -17,7 +17,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/retry"
-	"github.com/pegasuskv/pegasus/internal/serve"
+	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
 // Handler answers requests.
@@ -211,7 +211,7 @@ const handshakeTimeout = 10 * time.Second
 // startTLS shakes hands on a connection whose first bytes are head, and returns the first bytes
 // inside TLS.
 func (s *Server) startTLS(c *Conn, head []byte) ([]byte, error) {
-	secure := tls.Server(&serve.Replay{Conn: c.nc, Head: head}, s.opts.TLS)
+	secure := tls.Server(&serving.Replay{Conn: c.nc, Head: head}, s.opts.TLS)
 	ctx, cancel := context.WithTimeout(c.life, min(handshakeTimeout, s.opts.ReadTimeout))
 	defer cancel()
 	if err := secure.HandshakeContext(ctx); err != nil {
@@ -232,7 +232,7 @@ func (s *Server) runHTTP(c *Conn, head []byte, web *web) bool {
 	s.conns[c.nc] = nil // no longer one that drain must end
 	s.mu.Unlock()
 	return web.ln.hand(&sniffedConn{
-		Replay:   serve.Replay{Conn: c.stream, Head: head},
+		Replay:   serving.Replay{Conn: c.stream, Head: head},
 		standing: c.standing, writeTimeout: s.opts.WriteTimeout, closed: func() { s.forget(c) },
 	})
 }

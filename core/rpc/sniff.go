@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/wire"
-	"github.com/pegasuskv/pegasus/internal/serve"
+	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
 // sniffBytes is how many bytes of a connection tell what it speaks.
@@ -55,7 +55,7 @@ func sniff(nc net.Conn, rest func(begun bool)) ([]byte, error) {
 
 // sniffedConn is a connection that net/http serves. It gives up on a client that does not read (R3).
 type sniffedConn struct {
-	serve.Replay
+	serving.Replay
 	standing     *standing
 	writeTimeout time.Duration // for a part of an answer
 	once         sync.Once

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
-	"github.com/pegasuskv/pegasus/internal/serve"
+	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
 // callWriteTimeout bounds how long a caller may take to read an answer.
@@ -182,7 +182,7 @@ func answerError(w http.ResponseWriter, err error) {
 		status = http.StatusInternalServerError
 	}
 	limitWrite(w)
-	serve.JSON(w, status, problem{Error: call.Message, Detail: call.Detail})
+	serving.JSON(w, status, problem{Error: call.Message, Detail: call.Detail})
 }
 
 func limitWrite(w http.ResponseWriter) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
-	"github.com/pegasuskv/pegasus/internal/serve"
+	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
 // Protocol versions that this build speaks. Both sides use the highest that both know. They
@@ -168,5 +168,5 @@ func writeRefusal(w http.ResponseWriter, r *RefusedError) {
 	if r.Reason == ReasonBusy {
 		status = http.StatusServiceUnavailable
 	}
-	serve.JSON(w, status, problem{Error: r.Message, Reason: r.Reason})
+	serving.JSON(w, status, problem{Error: r.Message, Reason: r.Reason})
 }

@@ -7,7 +7,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/pegasuskv/pegasus/internal/serve"
+	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
 // While TLS is being turned on, a node with a certificate also talks to nodes without one.
@@ -65,7 +65,7 @@ func (l *tlsListener) sniff(raw net.Conn) (net.Conn, error) {
 	if _, err := io.ReadFull(raw, head); err != nil {
 		return nil, err
 	}
-	whole := &serve.Replay{Conn: raw, Head: head}
+	whole := &serving.Replay{Conn: raw, Head: head}
 	if head[0] == tlsHandshakeRecord {
 		return tls.Server(whole, l.config), nil
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/tcp"
-	"github.com/pegasuskv/pegasus/internal/serve"
+	"github.com/pegasuskv/pegasus/internal/serving"
 	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
@@ -40,7 +40,7 @@ func (t *Transport) newServer(ctx context.Context) *http.Server {
 // serve is the way in of every request: it is counted, so that Serve can wait for it.
 func (t *Transport) serve(w http.ResponseWriter, r *http.Request) {
 	if !t.enter() {
-		serve.JSON(w, http.StatusServiceUnavailable, problem{Error: ErrClosed.Error()})
+		serving.JSON(w, http.StatusServiceUnavailable, problem{Error: ErrClosed.Error()})
 		return
 	}
 	defer t.handlers.Done()

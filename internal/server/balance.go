@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"github.com/pegasuskv/pegasus/core/meta"
-	"github.com/pegasuskv/pegasus/internal/serve"
+	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
 func (s *Server) loadOptions() meta.LoadOptions {
@@ -24,6 +24,6 @@ func (s *Server) serveHotspots(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		http.Error(w, "table_id: want the id of a table", http.StatusBadRequest)
 	default:
-		serve.JSON(w, http.StatusOK, n.Hotspots(int32(table)))
+		serving.JSON(w, http.StatusOK, n.Hotspots(int32(table)))
 	}
 }

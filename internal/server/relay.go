@@ -7,7 +7,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
-	"github.com/pegasuskv/pegasus/internal/serve"
+	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
 // relayTimeout is longer than the leader takes to give up on a folder or a linked cluster.
@@ -36,7 +36,7 @@ func (s *Server) withRelay(next http.Handler) http.Handler {
 // writeAnswer answers a request of the admin API with what this node got from the control plane.
 func writeAnswer(w http.ResponseWriter, body any, err error) {
 	if err == nil {
-		serve.JSON(w, http.StatusOK, body)
+		serving.JSON(w, http.StatusOK, body)
 		return
 	}
 	status := http.StatusServiceUnavailable
@@ -48,5 +48,5 @@ func writeAnswer(w http.ResponseWriter, body any, err error) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	serve.JSON(w, http.StatusOK, failure)
+	serving.JSON(w, http.StatusOK, failure)
 }

@@ -6,14 +6,14 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/serve"
+	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
 // withStatus adds the page that health checks probe to the HTTP side of a listener.
 func (s *Server) withStatus(next http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", next)
-	mux.HandleFunc("GET "+admin.StatusPath, func(w http.ResponseWriter, _ *http.Request) { serve.JSON(w, http.StatusOK, s.status()) })
+	mux.HandleFunc("GET "+admin.StatusPath, func(w http.ResponseWriter, _ *http.Request) { serving.JSON(w, http.StatusOK, s.status()) })
 	mux.HandleFunc("GET "+admin.HotspotsPath, s.serveHotspots)
 	return mux
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/node/metrics"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
-	"github.com/pegasuskv/pegasus/internal/serve"
 	"github.com/pegasuskv/pegasus/internal/server/clock"
 	"github.com/pegasuskv/pegasus/internal/server/console"
+	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
 // metaHTTP answers HTTP on the control plane's port.
@@ -21,10 +21,10 @@ func (s *Server) metaHTTP() http.Handler { return s.withRelay(s.metaRoutes()) }
 func (s *Server) metaRoutes() *http.ServeMux {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /version", func(w http.ResponseWriter, _ *http.Request) {
-		serve.JSON(w, http.StatusOK, map[string]string{"Version": s.build.Version, "GitCommit": s.build.Commit})
+		serving.JSON(w, http.StatusOK, map[string]string{"Version": s.build.Version, "GitCommit": s.build.Commit})
 	})
 	mux.HandleFunc("GET /recentStartTime", func(w http.ResponseWriter, _ *http.Request) {
-		serve.JSON(w, http.StatusOK, map[string]string{"RecentStartTime": s.started.Format("2006-01-02 15:04:05")})
+		serving.JSON(w, http.StatusOK, map[string]string{"RecentStartTime": s.started.Format("2006-01-02 15:04:05")})
 	})
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { sayOK(w, s.logs.Err()) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { sayOK(w, s.startedUp()) })
@@ -50,7 +50,7 @@ func serveIndex(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, console.Path, http.StatusFound)
 		return
 	}
-	serve.JSON(w, http.StatusOK, map[string]string{
+	serving.JSON(w, http.StatusOK, map[string]string{
 		"/": "This list.", "/version": "Version of this build.", "/recentStartTime": "Start time of this process.",
 		"/config, /configs": "Configuration of this process.", "/metrics": "Prometheus metrics; JSON with ?types, ids, metrics, detail ...",
 		"/healthz, /readyz": "Liveness and readiness of this process.", "/meta/": "cluster, nodes, apps, app?name=T, app_envs?name=T",

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pegasuskv/pegasus/internal/serve"
+	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
 // Source is whose metrics the JSON form shows.
@@ -150,16 +150,16 @@ func Handler(text http.Handler, source Source) http.Handler {
 			return
 		}
 		if r.Method != http.MethodGet {
-			serve.JSON(w, http.StatusMethodNotAllowed, map[string]string{"error_message": "only GET is supported"})
+			serving.JSON(w, http.StatusMethodNotAllowed, map[string]string{"error_message": "only GET is supported"})
 			return
 		}
 		q, err := parseQuery(values)
 		if err != nil {
-			serve.JSON(w, http.StatusBadRequest, map[string]string{"error_message": err.Error()})
+			serving.JSON(w, http.StatusBadRequest, map[string]string{"error_message": err.Error()})
 			return
 		}
 		host, port := source.hostPort()
-		serve.JSON(w, http.StatusOK, map[string]any{
+		serving.JSON(w, http.StatusOK, map[string]any{
 			"cluster": source.Cluster, "role": source.Role, "host": host, "port": port,
 			"timestamp_ns": source.Clock().UnixNano(), "entities": q.choose(source.Entities()),
 		})

@@ -16,8 +16,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/security/access"
 	"github.com/pegasuskv/pegasus/internal/security/audit"
-	"github.com/pegasuskv/pegasus/internal/serve"
 	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
 // HTTP guards the HTTP side of a listener, and adds the route admin.WhoAmIPath.
@@ -144,7 +144,7 @@ func refuse(w http.ResponseWriter, r *http.Request, refusal error) {
 	if status == http.StatusForbidden && !errors.Is(refusal, ErrNotAllowed) { // a command may send several requests
 		text += fmt.Sprintf(" (the request was %s %.256s)", r.Method, r.URL.Path)
 	}
-	serve.JSON(w, status, admin.Failure{Error: text, Code: string(codeOf(refusal))})
+	serving.JSON(w, status, admin.Failure{Error: text, Code: string(codeOf(refusal))})
 }
 
 func answerWhoAmI(w http.ResponseWriter, q *request) {
@@ -157,7 +157,7 @@ func answerWhoAmI(w http.ResponseWriter, q *request) {
 		refuse(w, q.http.Request, c.problem)
 		return
 	}
-	serve.JSON(w, http.StatusOK, answer)
+	serving.JSON(w, http.StatusOK, answer)
 }
 
 // webRequest is a request whose body can be looked at before its handler reads it.

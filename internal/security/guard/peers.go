@@ -7,7 +7,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
-	"github.com/pegasuskv/pegasus/internal/serve"
+	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
 // A link peer sees the links of the tables that it is linked with, and their clusters: a failover
@@ -43,11 +43,11 @@ func serveToPeer(w http.ResponseWriter, q *request, next http.Handler) {
 	case q.http.Pattern == routes.Links.Pattern:
 		list := decoded[admin.LinkList](body)
 		list.Links = slices.DeleteFunc(list.Links, func(k admin.Link) bool { return !q.sharesTable(k.TableID) })
-		serve.JSON(w, http.StatusOK, list)
+		serving.JSON(w, http.StatusOK, list)
 	default:
 		list := decoded[admin.RemoteList](body)
 		list.Remotes = slices.DeleteFunc(list.Remotes, func(r admin.Remote) bool { return !q.seesRemote(r.Name) })
-		serve.JSON(w, http.StatusOK, list)
+		serving.JSON(w, http.StatusOK, list)
 	}
 }
 

@@ -1,5 +1,5 @@
-// Package serve has what the listeners of a node share.
-package serve
+// Package serving has what the listeners of a node share.
+package serving
 
 import (
 	"encoding/json"
