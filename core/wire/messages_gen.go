@@ -15,7 +15,7 @@ type StartBackupAppRequest struct {
 func (m *StartBackupAppRequest) Encode(w *Writer) {
 	w.string(1, m.BackupProviderType)
 	w.i32(2, m.AppID)
-	w.optionalString(3, m.BackupPath)
+	unlessZero(w.string, 3, m.BackupPath)
 	w.stop()
 }
 
@@ -533,7 +533,7 @@ func (m *QueryBackupPolicyResponse) Encode(w *Writer) {
 			m.BackupInfos[i0][i1].Encode(w)
 		}
 	}
-	w.optionalString(4, m.HintMsg)
+	unlessZero(w.string, 4, m.HintMsg)
 	w.stop()
 }
 
@@ -588,7 +588,7 @@ func (m *StartRestoreRequest) Encode(w *Writer) {
 	w.string(6, m.NewAppName)
 	w.string(7, m.BackupProviderName)
 	w.bool(8, m.SkipBadPartition)
-	w.optionalString(9, m.RestorePath)
+	unlessZero(w.string, 9, m.RestorePath)
 	w.stop()
 }
 
@@ -867,8 +867,8 @@ func (m *QueryBulkLoadStatusResponse) Encode(w *Writer) {
 			v1.Encode(w)
 		}
 	}
-	w.optionalString(7, m.HintMsg)
-	w.optionalBool(8, m.IsBulkLoading)
+	unlessZero(w.string, 7, m.HintMsg)
+	unlessZero(w.bool, 8, m.IsBulkLoading)
 	w.stop()
 }
 
@@ -949,7 +949,7 @@ type ControlBulkLoadResponse struct {
 // Encode implements Message.
 func (m *ControlBulkLoadResponse) Encode(w *Writer) {
 	w.errorCode(1, m.Err)
-	w.optionalString(2, m.HintMsg)
+	unlessZero(w.string, 2, m.HintMsg)
 	w.stop()
 }
 
@@ -1285,7 +1285,7 @@ func (m *ProposeBalancerRequest) Encode(w *Writer) {
 	for i0 := range m.ActionList {
 		m.ActionList[i0].Encode(w)
 	}
-	w.optionalBool(3, m.Force)
+	unlessZero(w.bool, 3, m.Force)
 	if m.BalanceType != nil {
 		w.i32(4, int32(*m.BalanceType))
 	}
@@ -2691,9 +2691,9 @@ func (m *GetScannerRequest) Encode(w *Writer) {
 	if m.ValidatePartitionHash != nil {
 		w.bool(11, *m.ValidatePartitionHash)
 	}
-	w.optionalBool(12, m.ReturnExpireTS)
-	w.optionalBool(13, m.FullScan)
-	w.optionalBool(14, m.OnlyReturnCount)
+	unlessZero(w.bool, 12, m.ReturnExpireTS)
+	unlessZero(w.bool, 13, m.FullScan)
+	unlessZero(w.bool, 14, m.OnlyReturnCount)
 	w.stop()
 }
 
@@ -2833,8 +2833,8 @@ func (m *AddDuplicationRequest) Encode(w *Writer) {
 	if m.IsDuplicatingCheckpoint != nil {
 		w.bool(3, *m.IsDuplicatingCheckpoint)
 	}
-	w.optionalString(4, m.RemoteAppName)
-	w.optionalI32(5, m.RemoteReplicaCount)
+	unlessZero(w.string, 4, m.RemoteAppName)
+	unlessZero(w.i32, 5, m.RemoteReplicaCount)
 	w.stop()
 }
 
@@ -2874,9 +2874,9 @@ func (m *AddDuplicationResponse) Encode(w *Writer) {
 	w.errorCode(1, m.Err)
 	w.i32(2, m.AppID)
 	w.i32(3, m.DupID)
-	w.optionalString(4, m.Hint)
-	w.optionalString(5, m.RemoteAppName)
-	w.optionalI32(6, m.RemoteReplicaCount)
+	unlessZero(w.string, 4, m.Hint)
+	unlessZero(w.string, 5, m.RemoteAppName)
+	unlessZero(w.i32, 6, m.RemoteReplicaCount)
 	w.stop()
 }
 
@@ -2987,8 +2987,8 @@ func (m *DuplicationEntry) Encode(w *Writer) {
 	if m.FailMode != nil {
 		w.i32(7, int32(*m.FailMode))
 	}
-	w.optionalString(8, m.RemoteAppName)
-	w.optionalI32(9, m.RemoteReplicaCount)
+	unlessZero(w.string, 8, m.RemoteAppName)
+	unlessZero(w.i32, 9, m.RemoteReplicaCount)
 	if m.Mode != nil {
 		w.i32(10, int32(*m.Mode))
 	}
@@ -3589,7 +3589,7 @@ type ReplicaDiskMigrateResponse struct {
 // Encode implements Message.
 func (m *ReplicaDiskMigrateResponse) Encode(w *Writer) {
 	w.errorCode(1, m.Err)
-	w.optionalString(2, m.Hint)
+	unlessZero(w.string, 2, m.Hint)
 	w.stop()
 }
 
@@ -3641,7 +3641,7 @@ type AddNewDiskResponse struct {
 // Encode implements Message.
 func (m *AddNewDiskResponse) Encode(w *Writer) {
 	w.errorCode(1, m.Err)
-	w.optionalString(2, m.ErrHint)
+	unlessZero(w.string, 2, m.ErrHint)
 	w.stop()
 }
 
@@ -3702,8 +3702,8 @@ type DetectHotkeyResponse struct {
 // Encode implements Message.
 func (m *DetectHotkeyResponse) Encode(w *Writer) {
 	w.errorCode(1, m.Err)
-	w.optionalString(2, m.ErrHint)
-	w.optionalString(3, m.HotkeyResult)
+	unlessZero(w.string, 2, m.ErrHint)
+	unlessZero(w.string, 3, m.HotkeyResult)
 	w.stop()
 }
 
@@ -4032,7 +4032,7 @@ func (m *QueryPartitionSplitResponse) Encode(w *Writer) {
 		w.rawI32(k0)
 		w.rawI32(int32(v0))
 	}
-	w.optionalString(4, m.HintMsg)
+	unlessZero(w.string, 4, m.HintMsg)
 	w.stop()
 }
 
@@ -4109,7 +4109,7 @@ type ControlPartitionSplitResponse struct {
 // Encode implements Message.
 func (m *ControlPartitionSplitResponse) Encode(w *Writer) {
 	w.errorCode(1, m.Err)
-	w.optionalString(2, m.HintMsg)
+	unlessZero(w.string, 2, m.HintMsg)
 	w.stop()
 }
 
@@ -4147,7 +4147,7 @@ func (m *QueryCfgRequest) Encode(w *Writer) {
 			w.rawI32(m.PartitionIndices[i0])
 		}
 	}
-	w.optionalBool(100, m.Here)
+	unlessZero(w.bool, 100, m.Here)
 	w.stop()
 }
 
@@ -4341,10 +4341,10 @@ func (m *AppInfo) Encode(w *Writer) {
 	w.i64(9, m.ExpireSecond)
 	w.i64(10, m.CreateSecond)
 	w.i64(11, m.DropSecond)
-	w.optionalBool(12, m.Duplicating)
+	unlessZero(w.bool, 12, m.Duplicating)
 	w.i32(13, m.InitPartitionCount)
-	w.optionalBool(14, m.IsBulkLoading)
-	w.optionalBool(15, m.AtomicIdempotent)
+	unlessZero(w.bool, 14, m.IsBulkLoading)
+	unlessZero(w.bool, 15, m.AtomicIdempotent)
 	w.stop()
 }
 
@@ -4421,7 +4421,7 @@ func (m *CreateAppOptions) Encode(w *Writer) {
 		w.rawString(k0)
 		w.rawString(v0)
 	}
-	w.optionalBool(7, m.AtomicIdempotent)
+	unlessZero(w.bool, 7, m.AtomicIdempotent)
 	w.stop()
 }
 
@@ -4523,7 +4523,7 @@ type DropAppOptions struct {
 // Encode implements Message.
 func (m *DropAppOptions) Encode(w *Writer) {
 	w.bool(1, m.SuccessIfNotExist)
-	w.optionalI64(2, m.ReserveSeconds)
+	unlessZero(w.i64, 2, m.ReserveSeconds)
 	w.stop()
 }
 
@@ -4759,7 +4759,7 @@ func (m *ListAppsResponse) Encode(w *Writer) {
 	for i0 := range m.Infos {
 		m.Infos[i0].Encode(w)
 	}
-	w.optionalString(3, m.HintMessage)
+	unlessZero(w.string, 3, m.HintMessage)
 	w.stop()
 }
 

@@ -84,29 +84,10 @@ func (w *Writer) address(id int16, v Address) {
 	w.rawI64(int64(v))
 }
 
-// The optional methods leave out what has its default value.
-
-func (w *Writer) optionalBool(id int16, v bool) {
-	if v {
-		w.bool(id, v)
-	}
-}
-
-func (w *Writer) optionalI32(id int16, v int32) {
-	if v != 0 {
-		w.i32(id, v)
-	}
-}
-
-func (w *Writer) optionalI64(id int16, v int64) {
-	if v != 0 {
-		w.i64(id, v)
-	}
-}
-
-func (w *Writer) optionalString(id int16, v string) {
-	if v != "" {
-		w.string(id, v)
+// unlessZero writes a field with one of the methods above, unless it has its default value.
+func unlessZero[T comparable](write func(int16, T), id int16, v T) {
+	if v != *new(T) {
+		write(id, v)
 	}
 }
 

@@ -50,12 +50,11 @@ func (h *HTTP) Probe(ctx context.Context, addr string) (status NodeStatus, err e
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	err = h.ask(ctx, http.MethodGet, "http://"+addr+StatusPath, nil, &status)
-	var refused *RefusedError
-	if !errors.As(err, &refused) || refused.Status != http.StatusNotFound {
+	if !Refused(err, http.StatusNotFound) {
 		return status, err
 	}
 	err = h.ask(ctx, http.MethodGet, "http://"+addr+"/readyz", nil, nil)
-	if errors.As(err, &refused) {
+	if _, refused := errors.AsType[*RefusedError](err); refused {
 		return NodeStatus{NotReady: "see http://" + addr + "/readyz"}, nil
 	}
 	return NodeStatus{}, err

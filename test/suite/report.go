@@ -16,12 +16,11 @@ import (
 
 // event is one line of `go test -json`.
 type event struct {
-	Action     string
-	Package    string
-	ImportPath string // of build output
-	Test       string
-	Output     string
-	Elapsed    float64 // seconds
+	Action  string
+	Package string
+	Test    string
+	Output  string
+	Elapsed float64 // seconds
 }
 
 // name tells a test from those of the same name in other packages.

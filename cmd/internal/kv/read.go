@@ -236,5 +236,5 @@ func count(ctx context.Context, env *Env, in *input) error {
 	if err != nil {
 		return err
 	}
-	return env.Out.Print(number{"rows", n})
+	return env.Out.Print(number("rows", n))
 }

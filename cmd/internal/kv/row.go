@@ -58,18 +58,6 @@ func (r rowsOut) Table() render.Table {
 	return t
 }
 
-// number is a result that is one number, under its own name.
-type number struct {
-	name  string
-	value int64
-}
-
-func (n number) MarshalJSON() ([]byte, error) { return json.Marshal(map[string]int64{n.name: n.value}) }
-
-func (n number) Table() render.Table {
-	return render.Table{Rows: [][]string{{fmt.Sprint(n.value)}}}
-}
-
 // word is a result that is one word for people, and one field for scripts.
 type word struct {
 	name, text string
@@ -79,3 +67,5 @@ type word struct {
 func (w word) MarshalJSON() ([]byte, error) { return json.Marshal(map[string]any{w.name: w.value}) }
 
 func (w word) Table() render.Table { return render.Table{Rows: [][]string{{w.text}}} }
+
+func number(name string, n int64) word { return word{name, fmt.Sprint(n), n} }

@@ -139,7 +139,7 @@ func del(ctx context.Context, env *Env, in *input) error {
 		if err != nil {
 			return fmt.Errorf("after %d rows: %w", n, err)
 		}
-		return env.Out.Print(number{"rows", n})
+		return env.Out.Print(number("rows", n))
 	}
 	if len(sorts) == 1 {
 		return env.Table.Delete(ctx, hash, sorts[0])
@@ -169,5 +169,5 @@ func incr(ctx context.Context, env *Env, in *input) error {
 	if err != nil {
 		return err
 	}
-	return env.Out.Print(number{"value", sum})
+	return env.Out.Print(number("value", sum))
 }

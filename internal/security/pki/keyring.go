@@ -122,17 +122,6 @@ func (k *Keyring) ServerConfig() *tls.Config {
 	return base
 }
 
-// ClientConfig returns a new configuration for a connection to serverName, a DNS name or an IP
-// address. It holds the files as they are now, so call it for each connection.
-func (k *Keyring) ClientConfig(serverName string) *tls.Config {
-	s := k.current()
-	config := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: serverName, RootCAs: s.bundle.pool}
-	if s.identity.pair != nil {
-		Present(config, s.identity.pair)
-	}
-	return config
-}
-
 // Present makes a client always send its certificate. With Config.Certificates, crypto/tls would
 // withhold one whose issuer the server does not list, and the client would silently be anonymous
 // instead of being refused.

@@ -168,3 +168,13 @@ func TestRotationDuringHandshakes(t *testing.T) {
 	}
 	wg.Wait()
 }
+
+// ClientConfig is the client of these tests. It holds the files as they are now.
+func (k *Keyring) ClientConfig(serverName string) *tls.Config {
+	s := k.current()
+	config := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: serverName, RootCAs: s.bundle.pool}
+	if s.identity.pair != nil {
+		Present(config, s.identity.pair)
+	}
+	return config
+}

@@ -125,7 +125,7 @@ func (g *generator) writeField(f field) {
 	case f.repeats != "":
 		g.line("w.hostPort(%d, %s, m.%s)", f.id, v, f.repeats)
 	case f.omitZero:
-		g.line("w.optional%s(%d, %s)", capital(t.method), f.id, v)
+		g.line("unlessZero(w.%s, %d, %s)", t.method, f.id, v)
 	case t.method == "enum":
 		g.line("w.i32(%d, int32(%s))", f.id, v)
 	case t.method != "":
