@@ -14,8 +14,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-// serving runs a handler behind a real server, and returns a client of it.
-func serving(t *testing.T, f *fixture) *rpc.Client {
+// serveNode runs a handler behind a real server, and returns a client of it.
+func serveNode(t *testing.T, f *fixture) *rpc.Client {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -62,7 +62,7 @@ func callOn(t *testing.T, client *rpc.Client, name string, args, answer wire.Mes
 func TestCallsSideBySide(t *testing.T) {
 	f := newFixture(t)
 	f.replica.clock, f.opts.Clock = time.Now, time.Now
-	client := serving(t, f)
+	client := serveNode(t, f)
 	const workers, rounds = 8, 60
 	var wg sync.WaitGroup
 	for w := range workers {
