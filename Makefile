@@ -201,6 +201,7 @@ overload: ## overload a cluster of real processes, and check its latency and mem
 .PHONY: soak
 soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERIFYROWS, KAFKAROUNDS, ... in the Makefile)
 	go test -race -p 2 -count=1 -timeout 0 ./...
+	PEGASUS_SOAK=1 go test -p 2 -count=1 -timeout 0 ./...
 	$(MAKE) torture MINUTES=30
 	go run ./test/torture -loads 5
 	go run ./test/torture -follows 5
@@ -214,13 +215,13 @@ soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERI
 	PEGASUS_MOMENTS=100 go test -count=1 -timeout 30m -v -run '^TestAnyMomentComesBack$$' ./test/sites
 	PEGASUS_BACKUP_SCHEDULES=1000 go test -count=1 -timeout 30m -v -run '^TestSchedules$$' ./backup/store
 	go test -count=1 -timeout 30m -v -run '^TestMergesThatDie$$' ./backup/archive -merge.seeds 500
-	go test -count=1 -timeout 60m -v ./spark -spark.version 3.5.9 -spark.scala 2.12
-	go test -count=1 -timeout 60m -v ./spark -spark.version 3.5.9
-	go test -count=1 -timeout 60m -v ./spark -spark.version 4.0.2
-	go test -count=1 -timeout 60m -v ./spark -run TestConnector/cluster -spark.version 4.2.0
+	go test -count=1 -timeout 60m -v -tags release ./spark -spark.version 3.5.9 -spark.scala 2.12
+	go test -count=1 -timeout 60m -v -tags release ./spark -spark.version 3.5.9
+	go test -count=1 -timeout 60m -v -tags release ./spark -spark.version 4.0.2
+	go test -count=1 -timeout 60m -v -tags release ./spark -run TestStandaloneCluster -spark.version 4.2.0
 	go test -count=1 -timeout 120m -v -run '^TestSparkRebuilds' ./test/feeds -feed.rounds 20
 	PEGASUS_VERIFY_ROWS=$(VERIFYROWS) go test -count=1 -timeout 120m -v -run 'TestVerifyFindsWhatIsPlanted/.4_8.' ./test/sites
-	PEGASUS_KAFKA_ROUNDS=$(KAFKAROUNDS) go test -race -count=1 -timeout 120m -v -run '^TestRealKafka' ./duplication/kafka
+	PEGASUS_SOAK=1 PEGASUS_KAFKA_ROUNDS=$(KAFKAROUNDS) go test -race -count=1 -timeout 120m -v -run '^TestRealKafka' ./duplication/kafka
 
 .PHONY: fuzz
 fuzz: ## run each fuzz target for FUZZTIME (default 1m)

@@ -1,3 +1,5 @@
+//go:build release
+
 package spark_test
 
 import (
@@ -18,6 +20,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/deploy/dev/services"
 )
 
 const (
@@ -36,9 +39,11 @@ type standalone struct {
 	master string // its spark:// URL
 }
 
-// testCluster submits ClusterJob.java with the connector's jar in --jars, and kills one executor
+// TestStandaloneCluster submits ClusterJob.java with the connector's jar in --jars, and kills one executor
 // while it reads and one while it writes. The stored rows are those of the encrypted backup on HDFS.
-func testCluster(t *testing.T, dir, remote string, want expected, stored table) {
+func TestStandaloneCluster(t *testing.T) {
+	dir, remote := t.TempDir(), "hdfs://"+services.RunHDFS(t, services.HDFSOptions{}).Address+"/test"
+	want, stored := makeData(t, dir, remote), thirdRows(secondRows(firstRows()))
 	start := time.Now()
 	c := installSpark(t)
 	c.startDaemons()
@@ -98,15 +103,16 @@ func compareLines(t *testing.T, text string, stored table) {
 func installSpark(t *testing.T) *standalone {
 	c := &standalone{t: t, home: t.TempDir(), scala: "2.12"}
 	classpath := filepath.Join(c.home, "classpath")
-	args := []string{"-q", "-B", "-ntp", "-Pcluster", "-pl", "connector,cluster", "package", "-Dmdep.outputFile=" + classpath}
+	// Other tests build in the same folder.
+	args := []string{"pom.xml", "mvn", "-q", "-B", "-ntp", "-Pcluster", "-pl", "connector,cluster", "package", "-Dmdep.outputFile=" + classpath}
 	if *version != "" {
 		c.scala = cmp.Or(*scala, "2.13")
 		args = append(args, "-Dcluster.spark.version="+*version, "-Dcluster.scala.version="+c.scala)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), clusterLimit)
 	defer cancel()
-	if out, err := exec.CommandContext(ctx, "mvn", args...).CombinedOutput(); err != nil {
-		t.Fatalf("mvn %s: %v\n%s", strings.Join(args, " "), err, out)
+	if out, err := exec.CommandContext(ctx, "flock", args...).CombinedOutput(); err != nil {
+		t.Fatalf("flock %s: %v\n%s", strings.Join(args, " "), err, out)
 	}
 	must(t, os.Mkdir(filepath.Join(c.home, "jars"), 0o700))
 	for i, jar := range filepath.SplitList(strings.TrimSpace(readText(t, classpath))) {

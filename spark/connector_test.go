@@ -239,7 +239,7 @@ func TestConnector(t *testing.T) {
 	if remote == "" {
 		remote = "hdfs://" + services.RunHDFS(t, services.HDFSOptions{}).Address + "/test"
 	}
-	want := makeData(t, dir, remote)
+	makeData(t, dir, remote)
 	if *speed > 0 {
 		measureSpeed(t, dir, *speed)
 		return
@@ -251,9 +251,7 @@ func TestConnector(t *testing.T) {
 			verifySets(t, filepath.Join(dir, "sets"))
 		}
 	})
-	if *only == "" && strings.HasPrefix(remote, "hdfs:") {
-		t.Run("cluster", func(t *testing.T) { testCluster(t, dir, remote, want, thirdRows(secondRows(firstRows()))) })
-	}
+
 }
 
 // verifySets reads every set that the tests have written, whatever had befallen the tasks that did.

@@ -64,6 +64,7 @@ func TestDayLongBackupKeepsItsCut(t *testing.T) {
 	})
 }
 
+//suite:norace
 func TestLongBackupOutlivesAPauseOfEveryNode(t *testing.T) {
 	inScaledTime(t, 50, func(t *testing.T, c *fakeCluster, to string) {
 		c.voters = []keys.NodeID{1, 2, 3}

@@ -23,6 +23,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
+//suite:norace
 func TestRetireKeepsWhatRestoresStartFrom(t *testing.T) {
 	testenv.Slow(t)
 	const live, lost stream.TimelineID = 1, 2

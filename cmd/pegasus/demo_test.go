@@ -11,6 +11,8 @@ import (
 )
 
 // TestDemo runs the demonstration as a visitor does, with fewer rows.
+//
+//suite:norace
 func TestDemo(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()

@@ -203,13 +203,13 @@ func faultRuns(t *testing.T, stride int64, sticky bool, counts func(errorfs.Op) 
 	}
 }
 
-var readStride = flag.Int64("read-stride", 5, "let every n-th read fail in turn; there are many more of them than of writes")
+var readStride = flag.Int64("read-stride", testenv.Soak[int64](17, 5), "let every n-th read fail in turn; there are many more of them than of writes")
 
 // TestFaultAtEachWrite lets each operation fail in turn that changes the disk, once and for good.
 //
 //suite:norace
 func TestFaultAtEachWrite(t *testing.T) {
-	stride := testenv.Count[int64](29, 1)
+	stride := testenv.Count(29, testenv.Soak[int64](3, 1))
 	for _, sticky := range []bool{false, true} {
 		t.Run(fmt.Sprintf("sticky=%v", sticky), func(t *testing.T) {
 			faultRuns(t, stride, sticky, func(op errorfs.Op) bool { return op.OpKind() == errorfs.OpKindWrite })

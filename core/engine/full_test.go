@@ -20,7 +20,7 @@ import (
 //
 //suite:norace
 func TestNoRoomAtEachWrite(t *testing.T) {
-	stride := testenv.Count[int64](29, 1)
+	stride := testenv.Count(29, testenv.Soak[int64](3, 1))
 	for n := int64(1); ; n += stride {
 		r := newRunWith(t, syscall.ENOSPC, n, false, func(op errorfs.Op) bool {
 			return op == errorfs.OpCreate || op == errorfs.OpFileWrite || op == errorfs.OpRename || op == errorfs.OpLink

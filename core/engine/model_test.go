@@ -16,7 +16,7 @@ import (
 
 var (
 	seedFlag  = flag.Uint64("seed", 0, "run the random tests with this one seed")
-	seedsFlag = flag.Int("seeds", 20, "how many seeds the random tests run with")
+	seedsFlag = flag.Int("seeds", testenv.Soak(6, 20), "how many seeds the random tests run with")
 )
 
 // eachSeed runs a random test; a failure names its seed.

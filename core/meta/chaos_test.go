@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	seeds = flag.Uint64("seeds", 40, "random histories to run")
+	seeds = flag.Uint64("seeds", testenv.Soak[uint64](12, 40), "random histories to run")
 	every = flag.Bool("every-fault", false, "hit each write by each fault, not by two of the six ways")
 )
 

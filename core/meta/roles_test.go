@@ -123,6 +123,8 @@ func (p *fencedPair) run() (before, after int, open bool) {
 }
 
 // Under a strict fence no two clusters take writes, whoever is cut off and leads, and whatever gets lost. Without (M9) they do.
+//
+//suite:norace
 func TestRolesDoNotOverlap(t *testing.T) {
 	testenv.Slow(t)
 	blind := true

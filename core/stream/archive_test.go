@@ -91,6 +91,8 @@ func released(log []logEntry, a *fakeArchive, truncated, archived uint64) *fakeM
 
 // What is published out of an archive is what would have been out of the log, byte by byte, wherever the one ends and the other begins, and where leaders
 // change.
+//
+//suite:norace
 func TestPublishedOutOfAnArchive(t *testing.T) {
 	for seed := range uint64(150) {
 		synctest.Test(t, func(t *testing.T) {

@@ -191,6 +191,7 @@ func checkFeed(f *fedPartition, records []stream.Record) error {
 	return nil
 }
 
+//suite:norace
 func TestBackfillsKeepTheOrderOfEachKey(t *testing.T) {
 	testenv.Slow(t)
 	caught := 0

@@ -224,6 +224,8 @@ func (m *model) run() error {
 
 // Redelivery, replay from the beginning, several appliers, refusals, leaders that move, crashes between any two steps: in the end the target
 // holds what the source's log comes to, and each mutation has been taken once.
+//
+//suite:norace
 func TestConvergesWithTheModel(t *testing.T) {
 	for seed := range uint64(120) {
 		if err := newModel(t, rand.New(rand.NewPCG(seed, 1))).run(); err != nil {

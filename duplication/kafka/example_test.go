@@ -24,6 +24,8 @@ import (
 
 // The example in Python, which shares nothing with us but the pages of the formats, prints what a stream carries: it drops duplicates, and
 // stops at a gap.
+//
+//suite:norace
 func TestPythonConsumer(t *testing.T) {
 	testenv.Slow(t)
 	python := pythonOfTheExample(t)

@@ -84,6 +84,7 @@ func TestFormerLeaderIsFenced(t *testing.T) {
 	testFormerLeaderIsFenced(t, k.Addresses)
 }
 
+//suite:norace
 func TestRealKafkaFencesAFormerLeader(t *testing.T) {
 	k := services.RunKafka(t, services.KafkaOptions{Properties: map[string]string{"log.cleaner.backoff.ms": "100", "log.initial.task.delay.ms": "0"}})
 	testFormerLeaderIsFenced(t, k.Addresses)

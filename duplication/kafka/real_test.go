@@ -23,6 +23,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // growingLog is a partition's log of puts, of which ever more is applied. It keeps what publishers have confirmed.
@@ -258,14 +259,15 @@ func TestRealKafka(t *testing.T) {
 	})
 }
 
-// Three real brokers are paused and killed, one after the other: each until the others go on without it, the next one once all are in sync.
+// One of three real brokers is paused and killed, until the others go on without it. In make soak each
+// is in turn, once all are in sync again.
 //
 //suite:norace
 func TestRealKafkaOfThree(t *testing.T) {
 	k := services.RunKafka(t, services.KafkaOptions{Brokers: 3})
 	inSync := func(n int) step { return func(ctx context.Context) error { return k.InSync(ctx, n) } }
 	var faults []step
-	for _, b := range k.Brokers {
+	for _, b := range k.Brokers[:testenv.Soak(1, 3)] {
 		faults = append(faults, do(b.Pause), inSync(2), do(b.Resume), inSync(3), do(b.Kill), inSync(2), do(b.Start), inSync(3))
 	}
 	underLoad(t, links.Kafka{Name: "three", Brokers: k.Addresses}, "three", 5*time.Second, TopicSpec{Partitions: 4, ReplicationFactor: 3, MinInSync: 2}, rounds(t, faults...)...)

@@ -23,7 +23,7 @@ import (
 
 var (
 	seedFlag   = flag.Uint64("sim.seed", 1, "first seed")
-	seedsFlag  = flag.Int("sim.seeds", 4, "how many seeds")
+	seedsFlag  = flag.Int("sim.seeds", testenv.Soak(1, 4), "how many seeds")
 	tailFlag   = flag.Int("sim.tail", 60, "lines of the end of the trace that are printed of a seed that failed")
 	traceFlag  = flag.Bool("sim.trace", false, "print the whole trace of TestOneSeed")
 	workerFlag = flag.Bool("sim.worker", false, "run seeds that come on standard input")
@@ -137,12 +137,13 @@ func TestSameSeedSameRun(t *testing.T) {
 // A cluster that was given up writes on, and comes back; nothing that it sent meanwhile is taken, and in the end all are equal.
 func TestFailoverAndBack(t *testing.T) {
 	testenv.Slow(t)
-	for seed := uint64(1003); seed < 1200; seed += 4 {
+	for seed := uint64(1055); seed < 1250; seed += 4 {
 		r := linksim.Run(linksim.Plan{Seed: seed})
 		if r.Err != nil {
 			t.Fatalf("seed %d: %v", seed, r.Err)
 		}
 		if r.Back && r.Clusters == 3 {
+			t.Logf("seed %d does: start there to save time", seed)
 			return
 		}
 	}

@@ -41,6 +41,14 @@ func Count[N any](short, full N) N {
 	return full
 }
 
+// Soak returns a number of repetitions: usual, or soak if PEGASUS_SOAK is set, as `make soak` does.
+func Soak[N any](usual, soak N) N {
+	if os.Getenv("PEGASUS_SOAK") != "" {
+		return soak
+	}
+	return usual
+}
+
 // Must ends the test at an error.
 func Must(tb testing.TB, err error) {
 	tb.Helper()

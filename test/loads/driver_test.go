@@ -251,6 +251,8 @@ func (w *writer) end() map[int]string {
 
 // A node loses its power at each step of a load, while clients write and delete: all rows are loaded, and what was written during the load is
 // there, deletes too.
+//
+//suite:norace
 func TestPowerCutAtEachStep(t *testing.T) {
 	testenv.Slow(t)
 	makers := map[string]load.Maker{}

@@ -304,6 +304,8 @@ func differences(want map[string]string, a, b map[string]mutation.Value) (wrong 
 // write and delete at both, and nodes of both lose their power at each step. Of each row the largest timetag stays at both. That is the load's, but where
 // something was written at one of the clusters since this one has started with the load, or before, by a clock that had passed the load's timetag. It does not
 // matter that the set is removed: once the first cluster has decided, or while the other one reads it.
+//
+//suite:norace
 func TestLinkedTableFollowsALoad(t *testing.T) {
 	testenv.Slow(t)
 	const rows = 500

@@ -464,6 +464,8 @@ func (c *cluster) recoverAt(step load.Step, stopped *machine) func(*control, loa
 
 // A partition that is recovered by force, once the load was decided, from a replica that had not heard of it: the load ends, and says so. One that
 // had heard of the start gets the rest.
+//
+//suite:norace
 func TestPartitionIsRecoveredDuringALoad(t *testing.T) {
 	testenv.Slow(t)
 	for _, step := range []load.Step{load.Start, load.Seal} {

@@ -43,6 +43,8 @@ func TestTableIsSwappedAfterTheDecision(t *testing.T) {
 }
 
 // Clients write more than the limit during every attempt to follow another cluster's load.
+//
+//suite:norace
 func TestFollowedLoadOutgrowsSteadyWrites(t *testing.T) {
 	c := newTableCluster(t, 1)
 	url, _ := writeSet(t, "l1", 1, 50)

@@ -330,6 +330,8 @@ func (a *archived) replay(m *manifest.Manifest, moment *archive.Moment, partitio
 
 // Any moment comes back as the clients knew it, whoever led meanwhile, whatever failed, and into any partition count, with bulk loads among the writes, some
 // of which another cluster has taken in first, and with writes that come over a link: at once, late, or too late to count. PEGASUS_MOMENTS says how many.
+//
+//suite:norace
 func TestAnyMomentComesBack(t *testing.T) {
 	testenv.Slow(t)
 	count := 10

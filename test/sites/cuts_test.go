@@ -165,6 +165,8 @@ func (r *relay) torn(rows map[string]string) (last int64, torn string) {
 
 // A table comes back as it was at the newest cut that counted up to the time that was asked for, and what writers have handed to each other across its
 // partitions is never there without what it follows from.
+//
+//suite:norace
 func TestRestoredMomentsAreNotTorn(t *testing.T) {
 	testenv.Slow(t)
 	a := newArchived(t, 4)

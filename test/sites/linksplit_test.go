@@ -134,6 +134,8 @@ func TestBothEndsSplitUnderWrites(t *testing.T) {
 }
 
 // The target learns of both splits from the stream alone, and holds tombstones back until then.
+//
+//suite:norace
 func TestTwoSplitsBehindAStoppedLink(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()

@@ -186,6 +186,8 @@ func TestVerifyFindsWhatIsPlanted(t *testing.T) {
 }
 
 // While both sides are written, with hot keys, deletes and rows that expire, nothing but what is planted is ever named.
+//
+//suite:norace
 func TestVerifyUnderLoad(t *testing.T) {
 	testenv.Slow(t)
 	a, b := newSite(t, 1, 4), newSite(t, 2, 8)

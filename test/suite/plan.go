@@ -56,7 +56,7 @@ func planRelease(packages []pkg) []stage {
 			jobs = append(jobs, p.job(group))
 		}
 	}
-	return []stage{{{2, jobs}}}
+	return []stage{{{crowded, jobs}}}
 }
 
 func longestFirst(packages []pkg) []pkg {

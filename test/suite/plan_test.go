@@ -1,3 +1,4 @@
+//suite:norace
 package main
 
 import (

@@ -368,6 +368,8 @@ func TestRecoveryIsCountedFromTheFault(t *testing.T) {
 }
 
 // All nodes die at each stage of a partition split, under load.
+//
+//suite:norace
 func TestSplitsAreBroken(t *testing.T) {
 	testenv.Slow(t)
 	var out strings.Builder

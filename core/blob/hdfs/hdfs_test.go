@@ -13,9 +13,11 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -955,7 +957,7 @@ func TestSmallFiles(t *testing.T) {
 	}
 }
 
-// sockets counts those of this process.
+// sockets counts those of this process, but for the UDP sockets that reserve ports.
 func sockets(t *testing.T) int {
 	t.Helper()
 	fds, err := os.ReadDir("/proc/self/fd")
@@ -964,7 +966,8 @@ func sockets(t *testing.T) int {
 	}
 	n := 0
 	for _, fd := range fds {
-		if target, err := os.Readlink("/proc/self/fd/" + fd.Name()); err == nil && strings.HasPrefix(target, "socket:") {
+		number, _ := strconv.Atoi(fd.Name())
+		if kind, err := syscall.GetsockoptInt(number, syscall.SOL_SOCKET, syscall.SO_TYPE); err == nil && kind == syscall.SOCK_STREAM {
 			n++
 		}
 	}

@@ -94,6 +94,8 @@ func TestConcurrentWriters(t *testing.T) {
 }
 
 // The writer reaches the cluster no more from one of its requests on.
+//
+//suite:norace
 func TestWriterThatCrashes(t *testing.T) {
 	f := start(t, geo.Options{})
 	var repaired int64

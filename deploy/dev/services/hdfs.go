@@ -87,7 +87,7 @@ func StartHDFS(ctx context.Context, opts HDFSOptions) (*HDFS, error) {
 }
 
 // smallJVM are the options of a JVM that starts fast and stays small.
-var smallJVM = []string{"-Xms16m", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"}
+var smallJVM = []string{"-Xms16m", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote"}
 
 // hadoopJVM is the command line of a JVM of some size with Hadoop's class path.
 func hadoopJVM(ctx context.Context, size []string) ([]string, fetched, error) {

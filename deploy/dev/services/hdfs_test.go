@@ -1,3 +1,5 @@
+//go:build release
+
 package services
 
 import (
@@ -7,13 +9,10 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // A NameNode and two DataNodes: they hear one another, and are back after kill -9 of all of them.
 func TestHDFS(t *testing.T) {
-	testenv.Slow(t)
 	start := time.Now()
 	h := RunHDFS(t, HDFSOptions{DataNodes: 2, Properties: map[string]string{"dfs.replication": "2"}})
 	t.Logf("report: a NameNode and two DataNodes were ready after %v", time.Since(start).Round(100*time.Millisecond))

@@ -1,3 +1,5 @@
+//go:build release
+
 package services
 
 import (
@@ -14,13 +16,10 @@ import (
 	"github.com/segmentio/kafka-go/sasl"
 	"github.com/segmentio/kafka-go/sasl/plain"
 	"github.com/segmentio/kafka-go/sasl/scram"
-
-	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // One broker with TLS and SASL: it takes and gives records by every way in, refuses a wrong password, and is back after kill -9.
 func TestKafka(t *testing.T) {
-	testenv.Slow(t)
 	start := time.Now()
 	k := RunKafka(t, KafkaOptions{Secure: true})
 	t.Logf("report: one broker was ready after %v", time.Since(start).Round(100*time.Millisecond))
@@ -78,7 +77,6 @@ func TestKafka(t *testing.T) {
 
 // Three brokers: a topic with three replicas goes on without its leader.
 func TestThreeBrokers(t *testing.T) {
-	testenv.Slow(t)
 	start := time.Now()
 	k := RunKafka(t, KafkaOptions{Brokers: 3})
 	t.Logf("report: three brokers were ready after %v", time.Since(start).Round(100*time.Millisecond))

@@ -38,7 +38,7 @@ var Cures = map[string]cure{
 	"recreated":  {stageSeed, autoResync},
 	"gap":        {stageSeed, autoResync + ". If this recurs, raise retain_bytes, retain_time or the topic's retention"},
 	"seeding":    {stageSeed, "nothing: rows are being copied, within export.bytes_per_second of the source's nodes"},
-	"loading":    {stageLoad, "nothing: the target repeats a bulk load, within load.bytes_per_second. Follow it there with pegasus bulkload watch"},
+	"loading":    {stageLoad, "nothing: the target repeats a bulk load, within load.bytes_per_second. Follow it with pegasus bulkload status --meta {target}"},
 
 	metaapi.LinkDiverged:   {stageSeed, ""}, // see DivergedChoices
 	admin.LinkPeerDiverged: {stageSeed, "resolve the opposite direction of the link"},

@@ -56,7 +56,7 @@ func Overlay(dir string, sources map[string][]byte) (string, error) {
 // Build compiles the pegasus command into dir, with further flags of go build, and returns its path.
 func Build(ctx context.Context, dir string, flags ...string) (string, error) {
 	binary := filepath.Join(dir, "pegasus")
-	args := slices.Concat([]string{"build", "-o", binary}, flags, []string{"github.com/pegasuskv/pegasus/cmd/pegasus"})
+	args := slices.Concat([]string{"run", "-exec", "cp"}, flags, []string{"github.com/pegasuskv/pegasus/cmd/pegasus", binary}) // go run caches what it links, go build does not
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Env = environment
 	_, err := Output(cmd)

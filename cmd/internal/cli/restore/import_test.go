@@ -38,6 +38,8 @@ func filesBelow(t *testing.T, dir string) (files []string) {
 }
 
 // A backup that RocksDB has written becomes a table by one command, and nothing else is left.
+//
+//suite:norace
 func TestRestoreFromPegasus(t *testing.T) {
 	testenv.Slow(t)
 	made, via := t.TempDir(), t.TempDir()
@@ -103,6 +105,8 @@ func openRestored(t *testing.T, metas []string, name string) (c *client.Client, 
 }
 
 // The job needs nobody to clean up behind it, and removes no set but its own. Rows that have expired are no difference.
+//
+//suite:norace
 func TestImportCleansUp(t *testing.T) {
 	testenv.Slow(t)
 	pegasus, look := clitest.OnANode(t)

@@ -123,6 +123,7 @@ func TestStatusesFollowWhatRestoresFind(t *testing.T) {
 	a.pegasus("table env set t recovery_point_objective=soon", app.ExitPrecondition, "such as 15m")
 }
 
+//suite:norace
 func TestNamesAndFoldersAreNoIdentities(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -167,6 +168,7 @@ func TestNamesAndFoldersAreNoIdentities(t *testing.T) {
 	a.ok("archive status", "restorable up to")
 }
 
+//suite:norace
 func TestLogThatIsLostRightAfterItsBase(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -190,6 +192,7 @@ func TestLogThatIsLostRightAfterItsBase(t *testing.T) {
 	a.ok("backup rehearse --wait --from "+a.url, "")
 }
 
+//suite:norace
 func TestVerifySaysThatAllLogIsGone(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -251,6 +254,7 @@ func (a *archived) protection() admin.TableProtection {
 	return p.Tables[0]
 }
 
+//suite:norace
 func TestOtherFoldersProveNothing(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
