@@ -219,7 +219,7 @@ soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERI
 	go test -count=1 -timeout 60m -v -tags release ./spark -spark.version 3.5.9
 	go test -count=1 -timeout 60m -v -tags release ./spark -spark.version 4.0.2
 	go test -count=1 -timeout 60m -v -tags release ./spark -run TestStandaloneCluster -spark.version 4.2.0
-	go test -count=1 -timeout 120m -v -run '^TestSparkRebuilds' ./test/feeds -feed.rounds 20
+	go test -count=1 -timeout 120m -v -tags release -run '^TestSparkRebuilds' ./test/feeds -feed.rounds 20
 	PEGASUS_VERIFY_ROWS=$(VERIFYROWS) go test -count=1 -timeout 120m -v -run 'TestVerifyFindsWhatIsPlanted/.4_8.' ./test/sites
 	PEGASUS_SOAK=1 PEGASUS_KAFKA_ROUNDS=$(KAFKAROUNDS) go test -race -count=1 -timeout 120m -v -run '^TestRealKafka' ./duplication/kafka
 
