@@ -300,8 +300,7 @@ func (p *peer) write(conn net.Conn, b batch) error {
 
 // stalled names time-outs of connections by what they mean here.
 func stalled(err error) error {
-	var timeout net.Error
-	if errors.As(err, &timeout) && timeout.Timeout() {
+	if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() {
 		return fmt.Errorf("%w: %w", ErrStalled, err)
 	}
 	return err

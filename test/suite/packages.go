@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"go/ast"
@@ -31,10 +32,11 @@ const releaseTag = "release"
 
 // pkg is a package with tests.
 type pkg struct {
-	dir   string // as go test takes it
-	waits bool   // it starts processes or services, and mostly waits for them
-	size  int64  // of its test files, which stands for its duration
-	tests []test
+	dir       string // as go test takes it
+	waits     bool   // it starts processes or services, and mostly waits for them
+	size      int64  // of its test files, which stands for its duration
+	tests     []test
+	namesakes int // earlier packages of the same name, whose binaries need other folders
 }
 
 // test is a test function, a fuzz target or an example.
@@ -43,9 +45,9 @@ type test struct {
 	release, noRace, alone bool
 }
 
-// readPackages reads the tests of the module at root.
+// readPackages reads the tests of the module at root, and returns the largest packages first.
 func readPackages(root string) (packages []pkg, err error) {
-	context := build.Default
+	context, names := build.Default, map[string]int{"pegasus": 1} // the root package's name
 	context.BuildTags = []string{releaseTag}
 	err = filepath.WalkDir(root, func(dir string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.IsDir() {
@@ -63,11 +65,13 @@ func readPackages(root string) (packages []pkg, err error) {
 		}
 		p, err := readPackage(found)
 		if rel, _ := filepath.Rel(root, dir); len(p.tests) > 0 {
-			p.dir = "./" + filepath.ToSlash(rel)
+			p.dir, p.namesakes = "./"+filepath.ToSlash(rel), names[entry.Name()]
+			names[entry.Name()]++
 			packages = append(packages, p)
 		}
 		return err
 	})
+	slices.SortStableFunc(packages, func(a, b pkg) int { return cmp.Compare(b.size, a.size) })
 	return packages, err
 }
 

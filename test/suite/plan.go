@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"runtime"
 	"slices"
@@ -25,72 +24,83 @@ type stage []lane
 // crowded is how many tests that mostly wait run at once.
 var crowded = runtime.NumCPU() + 1
 
-func planQuick([]pkg) []stage {
-	return []stage{{{1, []job{{flags: []string{"-short", fmt.Sprint("-p=", crowded+1)}, packages: []string{"./..."}}}}}}
+func planQuick(packages []pkg) []stage {
+	var jobs []job
+	for _, p := range packages {
+		jobs = add(jobs, p, p.output("plain"), "-short", fmt.Sprint("-p=", crowded+1))
+	}
+	return []stage{{{2, jobs}}}
 }
 
 // planTest keeps the processors busy with tests that compute, while other tests wait for processes.
 func planTest(packages []pkg) []stage {
 	var waiting, computing, solitary []job
-	for _, p := range longestFirst(packages) {
+	width := runtime.NumCPU()/2 + 1
+	for _, p := range packages {
 		for _, group := range p.groups(false) {
-			j := p.job(group)
+			flags := []string{p.output("plain")}
+			if !group[0].noRace {
+				flags = []string{p.output("race"), "-race"}
+			}
 			switch {
 			case group[0].alone:
-				solitary = append(solitary, j)
+				solitary = append(solitary, p.job(group, flags...))
 			case p.waits:
-				waiting = append(waiting, j)
+				waiting = append(waiting, p.job(group, flags...))
+			case len(group) < len(p.tests) || group[0].noRace:
+				computing = append(computing, p.job(group, flags...))
 			default:
-				computing = append(computing, j)
+				computing = add(computing, p, append(flags, fmt.Sprint("-p=", width-1))...)
 			}
 		}
 	}
-	width := runtime.NumCPU()/2 + 1
 	return []stage{{{width, waiting}, {width, computing}}, {{1, solitary}}}
 }
 
 func planRelease(packages []pkg) []stage {
 	var jobs []job
-	for _, p := range longestFirst(packages) {
+	for _, p := range packages {
 		for _, group := range p.groups(true) {
-			jobs = append(jobs, p.job(group))
+			jobs = append(jobs, p.job(group, p.output(releaseTag), "-tags="+releaseTag))
 		}
 	}
 	return []stage{{{crowded, jobs}}}
 }
 
-func longestFirst(packages []pkg) []pkg {
-	return slices.SortedStableFunc(slices.Values(packages), func(a, b pkg) int { return cmp.Compare(b.size, a.size) })
+// add puts a whole package into the job with these flags, since each go command takes a second.
+func add(jobs []job, p pkg, flags ...string) []job {
+	i := slices.IndexFunc(jobs, func(j job) bool { return slices.Equal(j.flags, flags) })
+	if i < 0 {
+		return append(jobs, job{flags, []string{p.dir}})
+	}
+	jobs[i].packages = append(jobs[i].packages, p.dir)
+	return jobs
+}
+
+// output is the flag that keeps the test binary. Go caches none, but does not link one that is up to
+// date, which takes longer than most packages' tests.
+func (p pkg) output(build string) string {
+	return fmt.Sprintf("-o=.cache/tests/%s/%d/", build, p.namesakes)
 }
 
 // groups divides the tests of a tier into those that can run together.
 func (p pkg) groups(release bool) (groups [][]test) {
-	for _, t := range p.tests {
-		if t.release != release {
-			continue
+	for _, kind := range []test{{}, {noRace: true}, {alone: true}, {noRace: true, alone: true}} {
+		other := func(t test) bool { return t != test{t.name, release, kind.noRace, kind.alone} }
+		if group := slices.DeleteFunc(slices.Clone(p.tests), other); len(group) > 0 {
+			groups = append(groups, group)
 		}
-		i := slices.IndexFunc(groups, func(g []test) bool { return g[0].noRace == t.noRace && g[0].alone == t.alone })
-		if i < 0 {
-			i, groups = len(groups), append(groups, nil)
-		}
-		groups[i] = append(groups[i], t)
 	}
 	return groups
 }
 
-func (p pkg) job(group []test) job {
+func (p pkg) job(group []test, flags ...string) job {
 	var names []string
 	for _, t := range group {
 		names = append(names, t.name)
 	}
-	flags := []string{"-run=^(" + strings.Join(names, "|") + ")$"}
 	if p.waits {
 		flags = append(flags, fmt.Sprint("-parallel=", crowded))
 	}
-	if group[0].release {
-		flags = append(flags, "-tags="+releaseTag)
-	} else if !group[0].noRace {
-		flags = append(flags, "-race")
-	}
-	return job{flags: flags, packages: []string{p.dir}}
+	return job{append(flags, "-run=^("+strings.Join(names, "|")+")$"), []string{p.dir}}
 }

@@ -22,8 +22,15 @@ func runs(packages []pkg) map[string][]job {
 	for _, stage := range slices.Concat(planTest(packages), planRelease(packages)) {
 		for _, lane := range stage {
 			for _, j := range lane.jobs {
-				for name := range strings.SplitSeq(strings.Trim(strings.TrimPrefix(j.flags[0], "-run="), "^()$"), "|") {
-					found[j.packages[0]+" "+name] = append(found[j.packages[0]+" "+name], j)
+				pattern, limited := strings.CutPrefix(j.flags[len(j.flags)-1], "-run=")
+				names := strings.Split(strings.Trim(pattern, "^()$"), "|")
+				for _, p := range packages {
+					for _, t := range p.tests {
+						compiled := !t.release || slices.Contains(j.flags, "-tags=release")
+						if slices.Contains(j.packages, p.dir) && compiled && (!limited || slices.Contains(names, t.name)) {
+							found[p.dir+" "+t.name] = append(found[p.dir+" "+t.name], j)
+						}
+					}
 				}
 			}
 		}
@@ -87,7 +94,7 @@ func TestTestsChooseHowTheyRun(t *testing.T) {
 	testenv.Must(t, err)
 	got := map[string]string{}
 	for name, jobs := range runs(packages) {
-		got[name] = fmt.Sprint(jobs[0].flags[1:])
+		got[name] = fmt.Sprint(jobs[0].flags[1 : len(jobs[0].flags)-1])
 	}
 	want := map[string]string{
 		"./a TestPlain": "[-race]", "./a TestStepped": "[]", "./a TestUpgrade": "[-tags=release]",

@@ -83,7 +83,7 @@ func TestReport(t *testing.T) {
 
 // replay runs a tier whose one job prints output, and exits with a status.
 func replay(out io.Writer, budget time.Duration, output string, status int) bool {
-	return tier{budget: budget, plan: planQuick}.run(nil, out, func(job) *exec.Cmd {
+	return tier{budget: budget, plan: planQuick}.run([]pkg{{}}, out, func(job) *exec.Cmd {
 		return exec.Command("sh", "-c", `printf %s "$0"; exit $1`, output, strconv.Itoa(status))
 	})
 }

@@ -137,8 +137,7 @@ func (c *cluster) load(ctx context.Context, dir, name string) error {
 	}
 	return testenv.Retry(ctx, loadTime, func(ctx context.Context) error {
 		_, err := c.admin.CreateJob(ctx, name, intake.Kind, intake.Spec{From: url, Table: loadTable})
-		var refused *admin.RefusedError
-		if errors.As(err, &refused) { // it was made, and the answer lost
+		if _, refused := errors.AsType[*admin.RefusedError](err); refused { // it was made, and the answer lost
 			_, lookErr := c.admin.Job(ctx, name)
 			if lookErr == nil {
 				return nil

@@ -102,8 +102,7 @@ func sayWhatIsWanted(cmd *cobra.Command) {
 	}
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		err := check(cmd, args)
-		var coded *app.CodeError
-		if err == nil || errors.As(err, &coded) {
+		if _, coded := errors.AsType[*app.CodeError](err); err == nil || coded {
 			return err
 		}
 		name := strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")

@@ -213,6 +213,5 @@ func flagNames(c *Command) []string {
 
 // IsUsage says whether an error is about how a command was called.
 func IsUsage(err error) bool {
-	var usage *UsageError
-	return errors.As(err, &usage)
+	return errors.As(err, new(*UsageError))
 }

@@ -49,8 +49,7 @@ var texts = map[string]error{
 
 // translate gives an error of the library its meaning for the port, and says whether another attempt may help.
 func translate(err error) (_ error, again bool) {
-	var final permanentError
-	if errors.As(err, &final) {
+	if final, ok := errors.AsType[permanentError](err); ok {
 		return final.error, false
 	}
 	var remote hdfs.Error

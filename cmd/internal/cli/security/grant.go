@@ -215,14 +215,11 @@ func newGrantsCmd(a *app.App) *cobra.Command {
 		Use: "grants [PRINCIPAL]", Short: "List grants", Args: cobra.MaximumNArgs(1),
 		Long:    "List the grants of all principals, or of one. The names in the nodes' security.admins need none.",
 		Example: "  pegasus security grants shop",
-		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
+		RunE: a.Show(func(ctx context.Context, c app.Cluster, args []string) (render.Tabler, error) {
 			policy, err := c.Policy(ctx)
-			if err != nil {
-				return err
-			}
-			return a.Out.Print(grantList(slices.DeleteFunc(policy.Grants, func(g access.Grant) bool {
+			return grantList(slices.DeleteFunc(policy.Grants, func(g access.Grant) bool {
 				return len(args) > 0 && g.Principal != args[0]
-			})))
+			})), err
 		}),
 	}
 }
