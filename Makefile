@@ -79,11 +79,11 @@ quick: format vet ## vet, layers, unit tests and a smoke test, in 3 minutes; nee
 	@go run ./test/suite quick
 
 .PHONY: test
-test: tools check lint-python lint-shell lint-js compare ## also linters, the race detector, processes and real services, in 18 minutes
+test: tools check lint-python lint-shell lint-js compare ## also linters, the race detector, processes and real services
 	@go run ./test/suite test
 
 .PHONY: test-release
-test-release: release-tools ## packages, containers, upgrades and the manual, in 12 minutes; needs micromamba
+test-release: release-tools ## packages, containers, upgrades and the manual; needs micromamba
 	@go run ./test/suite release
 
 .PHONY: check
