@@ -46,7 +46,5 @@ func writeAnswer(w http.ResponseWriter, body any, err error) {
 	if ok && (refused.Status == http.StatusBadRequest || refused.Status == http.StatusNotFound) {
 		status, failure.Code = refused.Status, refused.Code
 	}
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	serving.JSON(w, http.StatusOK, failure)
+	serving.JSON(w, status, failure)
 }
