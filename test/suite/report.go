@@ -56,29 +56,30 @@ func (r *report) follow(cmd *exec.Cmd) {
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = w, w, time.Minute
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Run(); w.Close() }()
+	explained := false
 	for lines, err := bufio.NewReader(events), error(nil); err == nil; {
 		var line string
 		line, err = lines.ReadString('\n')
-		r.line(line)
+		explained = r.line(line).Action == "fail" || explained
 	}
 	err := <-ended
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if err != nil {
-		r.broken = append(r.broken, fmt.Sprintf("go test %s: %v", cmd.Args[len(cmd.Args)-1], err))
+	if err != nil && (!explained || cmd.ProcessState.ExitCode() != 1) {
+		r.broken = append(r.broken, fmt.Sprintf("go test ... %s: %v", cmd.Args[len(cmd.Args)-1], err))
 	}
 }
 
 // line passes on what is no event: that is how go itself says what is wrong.
-func (r *report) line(line string) {
+func (r *report) line(line string) (e event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var e event
 	if !strings.HasPrefix(line, "{") || json.Unmarshal([]byte(line), &e) != nil {
 		fmt.Fprint(r.out, line)
-		return
+		return event{}
 	}
 	r.event(e)
+	return e
 }
 
 func (r *report) event(e event) {
@@ -115,7 +116,7 @@ func (r *report) endTest(n name, action string, elapsed time.Duration) {
 	top := !strings.Contains(n.test, "/")
 	switch {
 	case action == "fail":
-		r.broken = append(r.broken, short(n.pkg)+" "+n.test)
+		r.fail(n)
 		fmt.Fprintf(r.out, "--- FAIL %s %s (%s)\n%s", short(n.pkg), n.test, round(elapsed), strings.Join(withRecap(r.output[n]), ""))
 	case action == "skip":
 		r.skipped = append(r.skipped, result{n, elapsed, reason(r.output[n])})
@@ -124,6 +125,17 @@ func (r *report) endTest(n name, action string, elapsed time.Duration) {
 	}
 	if top && action != "skip" {
 		r.tests = append(r.tests, result{name: n, elapsed: elapsed})
+	}
+}
+
+// fail lists the command that repeats a failure, unless a part of that test or package is listed.
+func (r *report) fail(n name) {
+	command, part := "go test ./"+short(n.pkg), " "
+	if n.test != "" {
+		command, part = command+" -run "+n.test, "/"
+	}
+	if !slices.ContainsFunc(r.broken, func(listed string) bool { return strings.HasPrefix(listed, command+part) }) {
+		r.broken = append(r.broken, command)
 	}
 }
 
@@ -147,9 +159,9 @@ func withRecap(output []string) []string {
 func (r *report) endPackage(pkg, action string, elapsed time.Duration) {
 	switch {
 	case action == "fail":
-		r.broken = append(r.broken, short(pkg))
 		fmt.Fprintf(r.out, "FAIL  %-40s %8s\n%s", short(pkg), round(elapsed), strings.Join(r.output[name{pkg, ""}], ""))
 		r.unfinished(pkg)
+		r.fail(name{pkg: pkg})
 	case r.passed[pkg] > 0:
 		fmt.Fprintf(r.out, "ok    %-40s %8s %5d tests\n", short(pkg), round(elapsed), r.passed[pkg])
 	}
@@ -159,7 +171,7 @@ func (r *report) endPackage(pkg, action string, elapsed time.Duration) {
 func (r *report) unfinished(pkg string) {
 	for n, output := range r.output {
 		if n.pkg == pkg && n.test != "" {
-			r.broken = append(r.broken, short(pkg)+" "+n.test)
+			r.fail(n)
 			fmt.Fprintf(r.out, "--- CUT SHORT %s %s\n%s", short(pkg), n.test, strings.Join(output, ""))
 			delete(r.output, n)
 		}

@@ -58,7 +58,7 @@ func TestReport(t *testing.T) {
 			"ok    core/a", "1 tests", "core/a TestGood: 31234 operations, 17 kills", "core/a TestAway: a_test.go:9: ldb is not installed",
 			"slowest:\n  core/a TestGood: 2.5s", "1 passed, 0 failed, 1 skipped in 1 packages",
 		}, "chatter"},
-		{"bad", mixed + broken, 1, []string{"got 1, want 2", "failed:\n  core/b TestBad/case", "FAIL  core/b"}, "chatter"},
+		{"bad", mixed + broken, 1, []string{"got 1, want 2", "failed:\n  go test ./core/b -run TestBad/case\n\n", "1 failed", "FAIL  core/b"}, "chatter"},
 		{"cut short", mixed + cutShort, 1, []string{"CUT SHORT core/c TestHangs", "timed out after 1s"}, ""},
 		{"nothing ran", "", 1, []string{"0 passed"}, ""},
 		{"does not build", `{"ImportPath":"x","Action":"build-output","Output":"x.go:1: undefined: y\n"}` + "\n", 1, []string{"undefined: y"}, ""},
@@ -95,6 +95,13 @@ func TestBudget(t *testing.T) {
 	}
 	if !strings.Contains(out.String(), "slower than the budget of 1ns") {
 		t.Errorf("no word of the budget in:\n%s", &out)
+	}
+}
+
+func TestOneFailureCountsOnce(t *testing.T) {
+	var out bytes.Buffer
+	if replay(&out, time.Hour, broken+mixed, 1) || !strings.Contains(out.String(), "1 passed, 1 failed") {
+		t.Errorf("got:\n%s", &out)
 	}
 }
 
