@@ -46,8 +46,11 @@ func TestMemtablesCostWhatIsUsedOfThem(t *testing.T) {
 	}
 	list := open()
 	defer closeAll(list)
-	if grown := residentMiB(t) - before; grown > 20 { // their arenas have 192 MiB
-		t.Fatalf("%d engines with nothing in their memtables take %d MiB", engines, grown)
+	const limit = 32 // they take 15 to 22 MiB, and 43 to 65 with the default threshold
+	grown := residentMiB(t) - before
+	t.Logf("%d engines with nothing in their memtables take %d MiB", engines, grown)
+	if grown > limit {
+		t.Errorf("that is over %d MiB: the allocator keeps freed arenas", limit)
 	}
 }
 
