@@ -75,7 +75,7 @@ dist: ## build archives, Debian packages, the Spark jar and checksums into dist/
 
 # Tests choose their tier themselves: see docs/testing.md.
 .PHONY: quick
-quick: format vet ## vet, layers, unit tests and a smoke test, in 3 minutes; needs only Go
+quick: format layers vet ## vet, layers, unit tests and a smoke test, in 3 minutes; needs only Go
 	@go run ./test/suite quick
 
 .PHONY: test
@@ -87,7 +87,7 @@ test-release: release-tools ## packages, containers, upgrades and the manual; ne
 	@go run ./test/suite release
 
 .PHONY: check
-check: format lint layers ## gofmt, vet, staticcheck and the layers: seconds, before each commit
+check: format layers lint ## only gofmt, the layers, vet and staticcheck
 
 .PHONY: format
 format:

@@ -40,7 +40,7 @@ func TestLayers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, violation := range slices.Concat(parseLayers(block(t, "layers")).check(packages), check(rules, packages)) {
-		t.Errorf("%s (docs/architecture.md#layers)", violation)
+		t.Errorf("%s: move what they share to an earlier layer, or pass in an interface (docs/architecture.md#layers)", violation)
 	}
 }
 

@@ -13,6 +13,8 @@ import (
 
 // A key that nothing reads would be a promise that is not kept. The commands beside the server, and the methods of
 // the configuration itself, may be who reads it.
+//
+//suite:norace
 func TestEveryKeyIsRead(t *testing.T) {
 	var source strings.Builder
 	for _, pattern := range []string{

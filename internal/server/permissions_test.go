@@ -230,7 +230,7 @@ func TestEveryRequestHasARule(t *testing.T) {
 	}
 	got, withoutRule := newProber(t).matrix(rpcs, routes)
 	for _, request := range withoutRule {
-		t.Errorf("%s has no rule in package guard", request)
+		t.Errorf("%s has no rule: give a route a role in internal/admin/routes/table.go, and an RPC a rule in package guard", request)
 	}
 	if *update {
 		if err := os.WriteFile(golden, []byte(got), 0o644); err != nil {
@@ -249,7 +249,7 @@ func TestEveryRequestHasARule(t *testing.T) {
 			t.Errorf("now allowed: %s", line)
 		}
 	}
-	t.Errorf("%s differs: if that is intended, run go test -run HasARule -update, and review the change", golden)
+	t.Errorf("%s differs: if that is intended, run go test ./internal/server -run HasARule -update, and review the change", golden)
 }
 
 func TestPlantedRequestsWithoutARuleAreFound(t *testing.T) {

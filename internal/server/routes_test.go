@@ -27,7 +27,7 @@ func drift(served []string) (problems []string) {
 
 func TestEveryRouteIsDeclared(t *testing.T) {
 	for _, problem := range drift(servedRoutes(t)) {
-		t.Errorf("%s: see internal/admin/routes", problem)
+		t.Errorf("%s: internal/admin/routes/table.go declares routes, and Service.Routes in core/meta/api.go serves most", problem)
 	}
 }
 

@@ -96,6 +96,9 @@ func (g *generator) bodyType(body any) reflect.Type {
 }
 
 func (g *generator) add(r *routes.Route) {
+	if r.Summary == "" {
+		g.t.Errorf("%s needs a summary in internal/admin/routes/table.go", r.Pattern)
+	}
 	method, path := r.Split()
 	short := strings.TrimPrefix(path, "/api/v1/")
 	op := &openapi3.Operation{
@@ -209,6 +212,9 @@ func (g *generator) object(t reflect.Type) *openapi3.Schema {
 	s.Description = g.comment(t, "")
 	for _, f := range reflect.VisibleFields(t) {
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
+		if name == "" && f.IsExported() && !f.Anonymous || name != strings.ToLower(name) {
+			g.t.Errorf("%s.%s needs a snake_case JSON tag", t, f.Name)
+		}
 		if name == "" || name == "-" {
 			continue
 		}

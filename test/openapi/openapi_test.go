@@ -43,8 +43,8 @@ func TestDocs(t *testing.T) {
 	if *update {
 		must(t, os.WriteFile(page, want, 0o644))
 	}
-	if got, err := os.ReadFile(page); err != nil || !bytes.Equal(got, want) {
-		t.Errorf("%s is out of date (%v): run make docs", page, err)
+	if got, _ := os.ReadFile(page); !bytes.Equal(got, want) {
+		t.Errorf("%s is missing or out of date: run make docs", page)
 	}
 }
 

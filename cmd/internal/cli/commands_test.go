@@ -377,7 +377,10 @@ func TestEveryVerb(t *testing.T) {
 		}
 		path := cmd.CommandPath()
 		if cmd.Short == "" || cmd.Example == "" || strings.HasSuffix(cmd.Short, ".") {
-			t.Errorf("%s: short %q, example %q", path, cmd.Short, cmd.Example)
+			t.Errorf("%s needs a Short without a final period, and an Example", path)
+		}
+		if !strings.Contains(cmd.Use, "...") && cmd.Args(cmd, make([]string, 20)) == nil {
+			t.Errorf("%s takes any number of arguments: set its Args, or show that with ... in its Use", path)
 		}
 		if cmd.Flag("output") == nil {
 			t.Errorf("%s has no -o", path)
@@ -388,7 +391,7 @@ func TestEveryVerb(t *testing.T) {
 			}
 		}
 		if cmd.Flag("dry-run") == nil && !slices.Contains(reading, cmd.Name()) {
-			t.Errorf("%s has no --dry-run, and its name is not one of those of verbs that change nothing", path)
+			t.Errorf("%s needs app.DryRunFlag; if it changes nothing, add %q to the list in this test", path, cmd.Name())
 		}
 	}
 	walk(cli.Root(cli.New(nil, nil, nil)))

@@ -167,7 +167,7 @@ func TestDocsAreUpToDate(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if page, err := os.ReadFile(path); err != nil || string(page) != want {
-		t.Errorf("%s differs from the command tree: run make docs (%v)", path, err)
+	if page, _ := os.ReadFile(path); string(page) != want {
+		t.Errorf("%s is missing, or differs from the command tree: run make docs", path)
 	}
 }
