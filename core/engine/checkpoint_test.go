@@ -30,7 +30,7 @@ func TestCheckpointUnderCommits(t *testing.T) {
 	wg.Go(func() { _ = shared.Run(ctx) })
 	history := &history{states: map[uint64]*model{0: newModel()}}
 	wg.Go(func() { history.write(t, ctx, e) })
-	for i := range 25 {
+	for i := range testenv.Soak(10, 50) {
 		dir := fmt.Sprintf("data/checkpoint-%d", i)
 		must(t, e.Checkpoint(dir))
 		c, err := Open(dir, Options{FS: mem, ReadOnly: true})

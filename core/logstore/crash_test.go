@@ -157,7 +157,7 @@ func play(t *testing.T, g *script, s *Store, changes int) *history {
 //
 //suite:norace
 func TestCrashAtAnyWriteOrSync(t *testing.T) {
-	eachSeed(t, 80, func(t *testing.T, seed uint64) {
+	eachSeed(t, testenv.Soak(40, 400), func(t *testing.T, seed uint64) {
 		rng := rand.New(rand.NewPCG(seed, 3))
 		disk := newCrashFS(1 + rng.Int64N(250))
 		opts := Options{FS: disk.fs(), MemTableBytes: 64 << 10 << (seed % 3), OnFatal: disk.onFatal}

@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // fakePartition is a partition's log, of which a part is committed. Its members see what they have applied of it.
@@ -217,7 +218,7 @@ func publisher(m stream.Log, s stream.Sink, change func(*stream.PublisherOptions
 
 // Under any mixture of lost answers, failures, late landings, pauses, and leaders that overlap, a reader takes every row once, in order.
 func TestPublishersLoseNothing(t *testing.T) {
-	for seed := range uint64(150) {
+	for seed := range testenv.Soak[uint64](50, 500) {
 		rng := rand.New(rand.NewPCG(seed, 7))
 		log, want := randomLog(rng, 1+rng.IntN(80))
 		part, topic := newPartition(log), &fakeTopic{}

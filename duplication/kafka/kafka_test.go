@@ -267,15 +267,7 @@ func TestPartitionsDiffer(t *testing.T) {
 
 func waitFor(t *testing.T, met func() bool) {
 	t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for limit := time.After(time.Minute); !met(); {
-		select {
-		case <-tick.C:
-		case <-limit:
-			t.Fatal("not within a minute")
-		}
-	}
+	testenv.Await(t, "the condition", met)
 }
 
 // raw writes records as another producer would.

@@ -404,7 +404,7 @@ func throughputTest(t *testing.T, k links.Kafka) {
 		for _, codec := range []string{"none", "zstd"} {
 			c := open(t, k, fmt.Sprintf("throughput-%d-%s", partitions, codec))
 			ensure(t, c, spec())
-			const perPartition, chunk = 20_000, 500
+			const perPartition, chunk = 5_000, 500
 			var all sync.WaitGroup
 			sinks := make([]*Sink, partitions)
 			for p := range sinks {

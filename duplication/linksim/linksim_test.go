@@ -118,7 +118,7 @@ func TestTombstonesOutlastARemovedLink(t *testing.T) {
 // 592, 642: the replaced table's last timestamps are ahead of its successor's.
 func TestRareDisasters(t *testing.T) {
 	testenv.Slow(t)
-	for _, seed := range []uint64{388, 390, 437, 592, 642} {
+	for _, seed := range testenv.Soak([]uint64{437, 592}, []uint64{388, 390, 437, 592, 642}) {
 		if r := linksim.Run(linksim.Plan{Seed: seed}); r.Err != nil {
 			t.Errorf("seed %d: %v", seed, r.Err)
 		}

@@ -46,6 +46,7 @@ func TestRefusedCommandsHaveNoEffect(t *testing.T) {
 	}
 }
 
+//suite:norace
 func TestSizeLimits(t *testing.T) {
 	p := start(t, Options{}).dial()
 	x := func(n int) string { return strings.Repeat("x", n) }

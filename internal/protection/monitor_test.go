@@ -417,6 +417,8 @@ func (w *world) commit(m *manifest.Manifest, at time.Time, change func(*manifest
 }
 
 // Many callers cost one reading of each manifest, and still notice that backups are removed.
+//
+//suite:norace
 func TestManyBackupsAreReadOnce(t *testing.T) {
 	const backups = maxLaneBackups + 5
 	w := newWorld(t)

@@ -12,7 +12,9 @@
 
   <properties>
     <spark.scala.version>2.13</spark.scala.version>
-    <jit>-XX:TieredStopAtLevel=1</jit> <!-- most of a short test is compilation -->
+    <!-- Most of a short test is loading and compiling classes. -->
+    <jit>-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=256m -XX:MetaspaceSize=512m
+      -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote</jit>
   </properties>
 
   <dependencies>
@@ -58,7 +60,7 @@
         <artifactId>maven-surefire-plugin</artifactId>
         <configuration>
           <!-- Spark reaches into the JDK. -->
-          <argLine>-Xmx1g -XX:+UseSerialGC ${jit} --add-opens=java.base/java.lang=ALL-UNNAMED --add-opens=java.base/java.nio=ALL-UNNAMED
+          <argLine>-Xms1g -Xmx1g -XX:+UseSerialGC ${jit} --add-opens=java.base/java.lang=ALL-UNNAMED --add-opens=java.base/java.nio=ALL-UNNAMED
             --add-opens=java.base/java.util=ALL-UNNAMED --add-opens=java.base/sun.nio.ch=ALL-UNNAMED
             --add-opens=java.base/sun.util.calendar=ALL-UNNAMED</argLine>
           <trimStackTrace>false</trimStackTrace>

@@ -44,9 +44,21 @@ func missingNames(t *testing.T, dir string, tree fs.FS, help helpFunc) []string 
 	})
 }
 
+var helpTexts = map[string]string{}
+
+// help asks the binary once for each command.
+func help(command []string) (text string, err error) {
+	key := strings.Join(command, " ")
+	if text = helpTexts[key]; text == "" {
+		text, err = helpOf(binary)(command)
+		helpTexts[key] = text
+	}
+	return text, err
+}
+
 func TestPublicNames(t *testing.T) {
 	eachRelease(t, func(t *testing.T, dir string) {
-		for _, name := range missingNames(t, dir, os.DirFS(root), helpOf(binary)) {
+		for _, name := range missingNames(t, dir, os.DirFS(root), help) {
 			t.Errorf("%s is gone: released names may be deprecated, but must keep working", name)
 		}
 	})
@@ -83,7 +95,7 @@ func TestPlantedRemovals(t *testing.T) {
 	}
 	edit := strings.NewReplacer(pairs...)
 	missing := missingNames(t, firstRelease, editedFS{os.DirFS(root), edit}, func(command []string) (string, error) {
-		text, err := helpOf(binary)(command)
+		text, err := help(command)
 		return edit.Replace(text), err
 	})
 	for text, name := range removals {

@@ -103,7 +103,7 @@ func TestBackupsAcrossASplit(t *testing.T) {
 	writing.Store(true)
 	defer func() { writing.Store(false); splitting.Store(false); writer.Wait(); backups.Wait() }()
 	writer.Go(func() {
-		for writing.Load() {
+		for pace := time.Tick(5 * time.Millisecond); writing.Load(); <-pace {
 			_ = r.write(t.Context()) // after an error the same number is written again
 		}
 	})

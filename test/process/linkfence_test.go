@@ -14,6 +14,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
+	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
@@ -98,7 +99,7 @@ type ackedWrites struct {
 }
 
 func (w *ackedWrites) run(ctx context.Context, s *linkSite) {
-	for i := 0; ctx.Err() == nil; i++ {
+	for i := 0; retry.Sleep(ctx, 2*time.Millisecond) == nil; i++ {
 		began := time.Now()
 		try, cancel := context.WithTimeout(ctx, time.Second)
 		err := s.table.Set(try, fmt.Appendf(nil, "%s%05d", s.name, i), []byte("s"), []byte("v"))

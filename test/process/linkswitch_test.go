@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
@@ -63,7 +64,7 @@ func TestLinkSwitchWithProcesses(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	for i := range counted {
 		wg.Go(func() { // it knows site1 alone, from beginning to end
-			for ctx.Err() == nil {
+			for retry.Sleep(ctx, 5*time.Millisecond) == nil {
 				if _, err := a.table.Incr(ctx, fmt.Appendf(nil, "counter%d", i), []byte("s"), 1); err == nil {
 					counted[i].Add(1)
 				} else if ctx.Err() == nil {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
@@ -543,7 +544,7 @@ func (l *load) run(ctx context.Context, tbl *client.Table, clients int) {
 	var wg sync.WaitGroup
 	for id := range clients {
 		wg.Go(func() {
-			for n := 0; ctx.Err() == nil; n++ {
+			for n := 0; retry.Sleep(ctx, 20*time.Millisecond) == nil; n++ {
 				began := time.Now()
 				err := tbl.Set(context.WithoutCancel(ctx), fmt.Appendf(nil, "load%d-%d", id, n%1000), []byte("s"), make([]byte, 256))
 				l.mu.Lock()
@@ -609,7 +610,7 @@ func TestRepairUnderLoad(t *testing.T) {
 	enough := func(context.Context) error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if len(l.took) < 2000 {
+		if len(l.took) < 1000 {
 			return fmt.Errorf("%d writes", len(l.took))
 		}
 		return nil

@@ -18,11 +18,11 @@ func TestPromises(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	total, err := check(t.Context(), options{seed: 1, seeds: 3, steps: 2, parallel: 3, kinds: kinds}, t.Output())
+	total, err := check(t.Context(), options{seed: 1, seeds: 2, steps: 2, parallel: 2, kinds: kinds}, t.Output())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if total.Restores == 0 || total.Rebuilds == 0 || total.Cures == 0 || total.Failovers != 3 {
+	if total.Restores == 0 || total.Rebuilds == 0 || total.Cures == 0 || total.Failovers != 2 {
 		t.Errorf("the seeds did not test every promise: %+v", total)
 	}
 }

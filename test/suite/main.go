@@ -76,7 +76,7 @@ func (t tier) run(packages []pkg, out io.Writer, command func(job) *exec.Cmd) bo
 // goTest returns the command of a job. `make check` has vetted the code already.
 func goTest(j job) *exec.Cmd {
 	cmd := exec.Command("go", slices.Concat([]string{"test", "-json", "-vet=off", "-ldflags=-s -w", "-count=1", "-timeout=40m"}, j.flags, j.packages)...)
-	// Otherwise every test binary with the race detector sleeps for a second before it exits.
-	cmd.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0 "+os.Getenv("GORACE"))
+	// Tests make much garbage on small heaps, and the race detector would sleep a second at each exit.
+	cmd.Env = append(os.Environ(), "GOGC=400", "GORACE=atexit_sleep_ms=0 "+os.Getenv("GORACE"))
 	return cmd
 }

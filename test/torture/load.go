@@ -36,6 +36,7 @@ var (
 type load struct {
 	table  *client.Table
 	start  time.Time
+	pause  time.Duration // of a client between its operations
 	counts counts
 
 	current atomic.Pointer[generation]
@@ -64,7 +65,7 @@ func (l *load) run(ctx context.Context, seed uint64) {
 	for id := range clients {
 		work.Go(func() {
 			c := worker{load: l, id: id, rng: rand.New(rand.NewPCG(seed, uint64(id)))}
-			for ctx.Err() == nil {
+			for ; ctx.Err() == nil; time.Sleep(l.pause) {
 				c.operate()
 			}
 		})

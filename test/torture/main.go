@@ -96,7 +96,7 @@ func (p plan) act(ctx context.Context, out io.Writer) error {
 		return breakLoads(ctx, p.dir, p.loads, out)
 	}
 	if p.splits > 0 {
-		return breakSplits(ctx, p.dir, p.splits, out)
+		return breakSplits(ctx, p.dir, p.splits, 0, out)
 	}
 	if p.follows > 0 {
 		return breakFollows(ctx, p.dir, p.follows, out)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -130,15 +131,21 @@ func stills(ctx context.Context, d time.Duration) (n int) {
 func TestCutsCauseNoElectionStorm(t *testing.T) {
 	testenv.Slow(t)
 	const partitions, cut = 8, 8 * time.Second
-	c := startCutting(t, partitions)
-	nodes := c.cluster.nodes
-	for name, where := range map[string][]direction{
-		"one way":     {{nodes[0].id, nodes[1].id}},
-		"a pair":      apart(nodes[:1], nodes[1:2]),
-		"a deaf node": {{nodes[1].id, nodes[0].id}, {nodes[2].id, nodes[0].id}},
-		"a mute node": {{nodes[0].id, nodes[1].id}, {nodes[0].id, nodes[2].id}},
-	} {
-		t.Run(name, func(t *testing.T) {
+	cuts := map[string][]direction{
+		"one way":     {{1, 2}},
+		"a pair":      {{1, 2}, {2, 1}},
+		"a deaf node": {{2, 1}, {3, 1}},
+		"a mute node": {{1, 2}, {1, 3}},
+	}
+	clusters := map[string]*cutting{}
+	for name := range cuts { // all start before any is cut, since starts keep the processors busy
+		clusters[name] = startCutting(t, partitions)
+	}
+	var all sync.WaitGroup
+	defer all.Wait()
+	for name, where := range cuts {
+		c := clusters[name]
+		test := func(t *testing.T) {
 			testenv.Eventually(t, "a healthy cluster", func(ctx context.Context) error {
 				parts, err := c.cluster.admin.Partitions(ctx, "cut")
 				for _, p := range parts {
@@ -153,7 +160,7 @@ func TestCutsCauseNoElectionStorm(t *testing.T) {
 			stood := stills(t.Context(), cut)
 			c.cluster.network.set(weather{})
 			ended := time.Now()
-			leads, _, err := readLogs(nodes)
+			leads, _, err := readLogs(c.cluster.nodes)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -171,6 +178,7 @@ func TestCutsCauseNoElectionStorm(t *testing.T) {
 			if most > 2+stood {
 				t.Errorf("leader changes by partition: %v, want %d at most", changes, 2+stood)
 			}
-		})
+		}
+		all.Go(func() { t.Run(name, test) })
 	}
 }

@@ -70,17 +70,17 @@ func (c *cluster) splitsEnded(ctx context.Context, table string) (partitions int
 }
 
 // breakSplits splits one table after the other under load. Each time, every node dies at another
-// crash point if it gets there.
-func breakSplits(ctx context.Context, dir string, rounds int, out io.Writer) error {
+// crash point if it gets there. Each client pauses between its operations.
+func breakSplits(ctx context.Context, dir string, rounds int, pause time.Duration, out io.Writer) error {
 	c, err := startCluster(ctx, clusterOptions{dir: dir, nodes: 3, points: true})
 	if err != nil {
 		return err
 	}
 	defer c.stop()
-	return atEachPoint(splitPoints, rounds, out, func(name, point string) (int, error) { return c.breakSplit(ctx, name, point) })
+	return atEachPoint(splitPoints, rounds, out, func(name, point string) (int, error) { return c.breakSplit(ctx, name, point, pause) })
 }
 
-func (c *cluster) breakSplit(ctx context.Context, name, point string) (deaths int, err error) {
+func (c *cluster) breakSplit(ctx context.Context, name, point string, pause time.Duration) (deaths int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, splitTime)
 	defer cancel()
 	cl, table, err := c.openTable(ctx, name, 2)
@@ -102,6 +102,7 @@ func (c *cluster) breakSplit(ctx context.Context, name, point string) (deaths in
 	}
 
 	load := newLoad(table)
+	load.pause = pause
 	loading, stop := context.WithCancel(ctx)
 	var work sync.WaitGroup
 	work.Go(func() { load.run(loading, uint64(plan.TableID)) })

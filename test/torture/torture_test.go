@@ -24,7 +24,7 @@ import (
 )
 
 var (
-	tortureTime = flag.Duration("torture", 30*time.Second, "how long the torture test breaks things")
+	tortureTime = flag.Duration("torture", testenv.Soak(20*time.Second, time.Minute), "how long the torture test breaks things")
 	tortureSeed = flag.Uint64("torture-seed", 0, "seed of the torture test's choices, 0 = by the clock")
 )
 
@@ -373,7 +373,7 @@ func TestRecoveryIsCountedFromTheFault(t *testing.T) {
 func TestSplitsAreBroken(t *testing.T) {
 	testenv.Slow(t)
 	var out strings.Builder
-	err := breakSplits(t.Context(), t.TempDir(), 1, &out)
+	err := breakSplits(t.Context(), t.TempDir(), 1, testenv.Soak(60*time.Millisecond, 0), &out)
 	t.Log("\n" + out.String())
 	if err != nil {
 		t.Fatal(err)

@@ -503,7 +503,7 @@ func history(t *testing.T, seed uint64, p partition) {
 
 func TestRandomCallsAgreeWithTheModel(t *testing.T) {
 	testenv.Slow(t)
-	for seed := range uint64(100) {
+	for seed := range testenv.Soak[uint64](40, 400) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { history(t, seed, &memory{}) })
 	}
 }

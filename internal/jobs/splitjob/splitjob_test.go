@@ -62,6 +62,7 @@ func start(t *testing.T, refuseFor time.Duration) (*control, *jobtest.Leader) {
 	return c, jobtest.Start(t, w, `{"table":"t","partitions":8}`)
 }
 
+//suite:norace
 func TestTheNextDoublingWaitsForALongRepair(t *testing.T) {
 	testenv.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -76,6 +77,7 @@ func TestTheNextDoublingWaitsForALongRepair(t *testing.T) {
 	})
 }
 
+//suite:norace
 func TestADoublingThatStaysRefusedEndsTheJob(t *testing.T) {
 	testenv.Slow(t)
 	synctest.Test(t, func(t *testing.T) {

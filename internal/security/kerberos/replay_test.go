@@ -43,6 +43,7 @@ func TestReplay(t *testing.T) {
 	})
 }
 
+//suite:norace
 func TestReplayCacheIsBounded(t *testing.T) {
 	var c replayCache
 	now := time.Now()

@@ -34,7 +34,7 @@ type Node struct {
 func (n *Node) Start(flags ...string) error {
 	args := slices.Concat(n.Wrap, []string{n.Binary, "server", "--config", n.Config}, flags)
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Env, cmd.SysProcAttr = append(os.Environ(), n.Env...), n.attributes()
+	cmd.Env, cmd.SysProcAttr = slices.Concat(os.Environ(), []string{"GOGC="}, n.Env), n.attributes() // a node tunes its own collector
 	if err := n.Exec(fmt.Sprint("node ", n.ID), n.Log, cmd); !errors.Is(err, errRunning) {
 		return err
 	}

@@ -78,7 +78,7 @@ class FormatTest {
         strings.forEach(h -> strings.subList(0, 13).forEach(s -> keys.add(Keys.encode(h, s))));
         keys.sort(Arrays::compareUnsigned);
         Random random = new Random(1);
-        for (int round = 0; round < 200; round++) {
+        for (int round = 0; round < (System.getenv("PEGASUS_SOAK") == null ? 60 : 600); round++) {
             KeySelection selection = KeySelection.ALL;
             if (random.nextBoolean()) {
                 selection = selection.withHashRange(range(random, strings));
