@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 const (
@@ -111,7 +112,7 @@ func (x *Indexes) Find(ctx context.Context, s *store.Store, table int32, partiti
 func (q search) find(ctx context.Context) (*History, error) {
 	for _, p := range q.base {
 		if q.to.Cut != "" && int(p.Index) >= len(q.to.Places) {
-			return nil, fmt.Errorf("cut %s has %d partitions, and none with number %d", q.to.Cut, len(q.to.Places), p.Index)
+			return nil, fmt.Errorf("cut %s has %s, and none with number %d", q.to.Cut, units.Plural(len(q.to.Places), "partition"), p.Index)
 		}
 	}
 	if len(q.base) == 0 {

@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // Row is a row that is written back. TTL is what is left of its time to live, 0 when it has none.
@@ -120,8 +121,8 @@ func (o *oversized) err() error {
 	if o.rows == 0 {
 		return nil
 	}
-	return fmt.Errorf("%d rows of up to %d bytes are %w and were not restored, among them (hash key, sort key) %s",
-		o.rows, o.largestBytes, ErrTooLarge, strings.Join(o.named, ", "))
+	return fmt.Errorf("skipped %s of up to %d bytes as %w, among them (hash key, sort key) %s",
+		units.Plural(o.rows, "row"), o.largestBytes, ErrTooLarge, strings.Join(o.named, ", "))
 }
 
 func (w *writing) written() Written {

@@ -35,6 +35,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // ErrBackup: what the folder holds is not a whole backup of one table.
@@ -122,7 +123,7 @@ func choose(found map[string]string, name string) (string, error) {
 	case len(named) > 1:
 		return "", fmt.Errorf("has several backups of %s, %s and %s among them: name the folder of one", name, named[0], named[1])
 	}
-	return "", fmt.Errorf("has %d tables and no %s: name the folder of one, such as %s", len(all), name, all[0])
+	return "", fmt.Errorf("has %s and no %s: name the folder of one, such as %s", units.Plural(len(all), "table"), name, all[0])
 }
 
 // read reads what describes the table.

@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // Table is a table as a load needs to know it.
@@ -348,7 +349,7 @@ func (w *Worker) stage(ctx context.Context, h *job.Handle, spec *Spec, s *saved,
 		return err
 	}
 	if rows != s.Rows {
-		return fmt.Errorf("%w: %s says %d rows, and its files have %d: rebuild the dataset", set.ErrInvalid, set.ManifestName, s.Rows, rows)
+		return fmt.Errorf("%w: %s says %s, and its files have %d: rebuild the dataset", set.ErrInvalid, set.ManifestName, units.Plural(s.Rows, "row"), rows)
 	}
 	return d.Seal(ctx)
 }
@@ -436,8 +437,8 @@ func (w *Worker) ingest(ctx context.Context, h *job.Handle, spec *Spec, s *saved
 	took := time.Since(began)
 	// gofail: var crashAfterIngestEverywhere struct{}
 	// crash()
-	h.Progress(1, 1, "loads", fmt.Sprintf("table %s has all %d rows of load %s; they became visible in all partitions within %d ms",
-		spec.Table, s.Rows, s.Load, took.Milliseconds()))
+	h.Progress(1, 1, "loads", fmt.Sprintf("table %s has %s of load %s, which became visible in all partitions within %d ms",
+		spec.Table, units.Plural(s.Rows, "row"), s.Load, took.Milliseconds()))
 	return nil
 }
 

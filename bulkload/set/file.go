@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // Fetch copies a file of a set to path on files (nil: the operating system's), replacing what is there, and compares its length and hash
@@ -163,7 +164,7 @@ func (c *rowChecker) place(key []byte, v mutation.Value) error {
 	c.rows++
 	c.last = append(c.last[:0], key...)
 	if c.rows > c.file.Rows {
-		return fmt.Errorf("%w: the file has more than the %d rows in the manifest", errRow, c.file.Rows)
+		return fmt.Errorf("%w: the file has more than the %s in the manifest", errRow, units.Plural(c.file.Rows, "row"))
 	}
 	return nil
 }
@@ -171,7 +172,7 @@ func (c *rowChecker) place(key []byte, v mutation.Value) error {
 // end holds once all rows have been seen.
 func (c *rowChecker) end() error {
 	if c.rows != c.file.Rows {
-		return invalidFile(c.file, "it has %d rows, and the manifest says %d: rebuild the dataset", c.rows, c.file.Rows)
+		return invalidFile(c.file, "it has %s, and the manifest says %d: rebuild the dataset", units.Plural(c.rows, "row"), c.file.Rows)
 	}
 	if !bytes.Equal(c.last, c.file.LastKey) {
 		return invalidFile(c.file, "its last key is %x, and the manifest says %x: rebuild the dataset", clip(c.last), clip(c.file.LastKey))

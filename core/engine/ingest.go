@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/pegasuskv/pegasus/core/engine/space"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // ingestSuffix marks an ingest's temporary links. Open removes those left by a crash.
@@ -56,7 +57,7 @@ func (i *Ingesting) Finish() error {
 
 func (i *Ingesting) failed(err error) error {
 	if err != nil {
-		err = fmt.Errorf("ingest %d files into %s: %w", len(i.links), i.e.dir, err)
+		err = fmt.Errorf("ingest %s into %s: %w", units.Plural(len(i.links), "file"), i.e.dir, err)
 	}
 	return err
 }

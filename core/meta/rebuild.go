@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // Row is a row of the control plane as its group stores it.
@@ -146,7 +147,7 @@ func (r *rebuilder) tables() {
 			continue
 		}
 		if len(texts) > 1 {
-			r.problem("nodes describe table %d in %d different ways; most say %q with %d partitions: check its settings", id, len(texts), t.Name, t.PartitionCount)
+			r.problem("nodes describe table %d in %d different ways; most say %q with %s: check its settings", id, len(texts), t.Name, units.Plural(t.PartitionCount, "partition"))
 		}
 		if other := r.state.tableByName(t.Name); other != nil && t.Status != metaapi.TableDropped {
 			r.problem("tables %d and %d are both named %q: table %d is renamed to %q", other.ID, id, t.Name, id, fmt.Sprintf("%s_%d", t.Name, id))

@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // This file checks, starts and reports on splits. splitter.go carries them out.
@@ -41,7 +42,7 @@ func (l *leading) planSplit(t *metaapi.Table, count int32, by string) (admin.Spl
 	case t.Status != metaapi.TableAvailable:
 		return plan, failed(wire.ErrInvalidState, "table %q is %s: only an available table can be split", t.Name, t.Status)
 	case count == now:
-		return plan, failed(wire.ErrInvalidParameters, "table %q already has %d partitions", t.Name, now)
+		return plan, failed(wire.ErrInvalidParameters, "table %q already has %s", t.Name, units.Plural(now, "partition"))
 	case count < now:
 		return plan, failed(wire.ErrInvalidParameters,
 			"table %q has %d partitions, and partitions cannot be merged: restore a backup into a table with %d", t.Name, now, count)
@@ -49,7 +50,7 @@ func (l *leading) planSplit(t *metaapi.Table, count int32, by string) (admin.Spl
 		return plan, failed(wire.ErrInvalidParameters, "partition count %d: a table can have at most %d", count, l.opts.MaxPartitions)
 	case count%now != 0 || bits.OnesCount32(uint32(count/now)) != 1:
 		return plan, failed(wire.ErrInvalidParameters,
-			"partition count %d: each split doubles the %d partitions of table %q, so choose %d, %d, ...", count, now, t.Name, 2*now, 4*now)
+			"partition count %d: each split doubles the %s of table %q, so choose %d, %d, ...", count, units.Plural(now, "partition"), t.Name, 2*now, 4*now)
 	}
 	if err := l.requireVersion(metaapi.Version2, "a partition split"); err != nil {
 		return plan, failed(wire.ErrInvalidState, "%v", err)

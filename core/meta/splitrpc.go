@@ -7,6 +7,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // The partition-split commands of Apache Pegasus's admin-cli. They start and watch the same job as
@@ -49,7 +50,7 @@ func (s *state) splitting(name string) (*metaapi.Table, *job.Job, outcome) {
 	if t.Split != nil && t.Split.Phase != metaapi.SplitPurging || j != nil && splitSpecOf(j).Partitions > int(t.PartitionCount) {
 		return t, j, done
 	}
-	return nil, nil, failed(wire.ErrInvalidState, "table %q is not splitting and has %d partitions: see pegasus job ls", name, t.PartitionCount)
+	return nil, nil, failed(wire.ErrInvalidState, "table %q is not splitting and has %s: see pegasus job ls", name, units.Plural(t.PartitionCount, "partition"))
 }
 
 func querySplitRPC(l *leading, q *wire.QueryPartitionSplitRequest) (wire.Message, outcome) {
@@ -88,7 +89,7 @@ func controlSplitRPC(s *Service, body []byte, reply func(wire.Message, outcome))
 		case j == nil || j.Decided:
 			return failed(wire.ErrChildRegistered, "the split of table %q has created its children and can no longer be cancelled", t.Name)
 		case q.OldPartitionCount != nil && *q.OldPartitionCount != t.PartitionCount:
-			return failed(wire.ErrInvalidParameters, "table %q has %d partitions, not %d", t.Name, t.PartitionCount, *q.OldPartitionCount)
+			return failed(wire.ErrInvalidParameters, "table %q has %s, not %d", t.Name, units.Plural(t.PartitionCount, "partition"), *q.OldPartitionCount)
 		}
 		id = j.ID
 		return done

@@ -161,7 +161,7 @@ paths:
               description: SetLevel sets how much the control plane does on its own.
               properties:
                 level:
-                  description: stopped, blind, freezed, steady or lively
+                  description: freezed, steady or lively; stopped and blind act as freezed
                   type: string
               type: object
       responses:

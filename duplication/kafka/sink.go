@@ -13,6 +13,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
@@ -244,7 +245,7 @@ func (s *Sink) send(ctx context.Context, jobs []job) error {
 func (s *Sink) sendOne(ctx context.Context, records []message) error {
 	data, err := s.packer.encode(records, time.Now())
 	if err != nil {
-		return fmt.Errorf("encode %d records: %w", len(records), err)
+		return fmt.Errorf("encode %s: %w", units.Plural(len(records), "record"), err)
 	}
 	b := batch{data: data, count: len(records)}
 	if s.keyed != nil {
@@ -319,8 +320,8 @@ func (s *Sink) request(ctx context.Context, b *batch) error {
 		return err
 	}
 	if len(partitions) < s.opts.Partitions {
-		return fmt.Errorf("topic %s at %s has %d partitions, but the table has %d: run %s",
-			s.client.topic, s.client.brokers, len(partitions), s.opts.Partitions, s.client.growCommand(s.opts.Partitions))
+		return fmt.Errorf("topic %s at %s has %s, but the table has %d: run %s",
+			s.client.topic, s.client.brokers, units.Plural(len(partitions), "partition"), s.opts.Partitions, s.client.growCommand(s.opts.Partitions))
 	}
 	if !s.producer.known || s.producer.sequence > 1<<31-1-int32(b.count) {
 		if err := s.introduce(ctx); err != nil {

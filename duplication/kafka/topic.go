@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/segmentio/kafka-go"
+
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // TopicSpec is what a stream needs of its topic.
@@ -234,13 +236,13 @@ func judge(have topicState, want TopicSpec) (found []Finding) {
 	case feed && have.partitions < want.Partitions:
 		refuse(fmt.Sprintf("add partitions if it is empty (kafka-topics.sh --alter --partitions %d); otherwise name a new topic, "+
 			"or set partitions as in the feed that wrote to it", want.Partitions),
-			"it has %d partitions, the feed writes to %d", have.partitions, want.Partitions)
+			"it has %s, the feed writes to %d", units.Plural(have.partitions, "partition"), want.Partitions)
 	case feed && have.partitions > want.Partitions:
 		warn("if an earlier feed wrote to them, name a new topic: the order of a key holds only within a partition",
 			"it has %d partitions, the feed writes to the first %d", have.partitions, want.Partitions)
 	case have.partitions < want.Partitions: // more are left by a split that is under way or was cancelled
 		refuse(fmt.Sprintf("add partitions (kafka-topics.sh --alter --partitions %d)", want.Partitions),
-			"it has %d partitions, the table has %d", have.partitions, want.Partitions)
+			"it has %s, the table has %d", units.Plural(have.partitions, "partition"), want.Partitions)
 	}
 	if p := have.configs["cleanup.policy"]; feed && p != "" && want.Cleanup == "compact" && !strings.Contains(p, "compact") {
 		warn(set("cleanup.policy", want.Cleanup)+", or change the feed's cleanup", "cleanup.policy is %s, the feed wants %s", p, want.Cleanup)

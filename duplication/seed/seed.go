@@ -24,6 +24,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/position"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // Reader reads partitions. A *export.Client is one.
@@ -126,8 +127,8 @@ type Progress struct {
 // String is for people.
 func (p Progress) String() string {
 	perSecond := float64(p.Rows) / max(p.Elapsed.Seconds(), 1e-3)
-	text := fmt.Sprintf("%d rows (%d bytes) in %s, %.0f rows/s: %d put, %d removed, %d replaced, %d already equal",
-		p.Rows, p.Bytes, p.Elapsed.Round(time.Millisecond), perSecond, p.Put, p.Removed, p.Replaced, p.Same)
+	text := fmt.Sprintf("%s (%d bytes) in %s, %.0f rows/s: %d put, %d removed, %d replaced, %d already equal",
+		units.Plural(p.Rows, "row"), p.Bytes, p.Elapsed.Round(time.Millisecond), perSecond, p.Put, p.Removed, p.Replaced, p.Same)
 	if p.Spared > 0 {
 		text += fmt.Sprintf("; %d came from a backup", p.Spared)
 	}

@@ -70,7 +70,7 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 		return err
 	}
 	r, err := k.Compare(ctx, Options{Parallel: 1, MaxNamed: namedByJob, Progress: func(p Progress) {
-		h.Progress(int64(p.Pairs), int64(p.AllPairs), "pairs", fmt.Sprintf("link %s: %d rows compared", name, p.Rows))
+		h.Progress(int64(p.Pairs), int64(p.AllPairs), "pairs", fmt.Sprintf("link %s: %s compared", name, units.Plural(p.Rows, "row")))
 	}}, false)
 	if err != nil {
 		return fmt.Errorf("link %s: %w", name, err)
@@ -91,7 +91,7 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 
 func summary(link string, r *Report) string {
 	if r.Different == 0 {
-		return fmt.Sprintf("link %s: equal for all writes up to %s; each side read %d rows, %d bytes, in %s", link, r.AsOf, r.Rows, r.Bytes, r.Elapsed.Round(time.Millisecond))
+		return fmt.Sprintf("link %s: equal for all writes up to %s; each side read %s, %d bytes, in %s", link, r.AsOf, units.Plural(r.Rows, "row"), r.Bytes, r.Elapsed.Round(time.Millisecond))
 	}
 	// It names no key, because callers who may not read the table can list jobs.
 	return fmt.Sprintf("link %s: the tables differ in %s: pegasus link verify %[1]s lists the differences, and fixes them with --repair", link, units.Plural(r.Different, "key"))

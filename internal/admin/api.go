@@ -63,7 +63,7 @@ func (m Meta) Votes() bool { return m.Role == "" || m.Role == "voter" }
 
 // SetLevel sets how much the control plane does on its own.
 type SetLevel struct {
-	Level string `json:"level"` // stopped, blind, freezed, steady or lively
+	Level string `json:"level"` // freezed, steady or lively; stopped and blind act as freezed
 }
 
 // SetKnob changes a run-time setting of the control plane.

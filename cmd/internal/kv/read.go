@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/text/quote"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 func readCommands() []*Command {
@@ -143,7 +144,7 @@ func (s *selection) count(ctx context.Context, t *client.Table) (n int64, _ erro
 	s.NoValues = true
 	for _, err := range s.rows(ctx, t) {
 		if err != nil {
-			return 0, fmt.Errorf("after %d rows: %w", n, err)
+			return 0, fmt.Errorf("after %s: %w", units.Plural(n, "row"), err)
 		}
 		n++
 	}
@@ -214,7 +215,7 @@ func scan(ctx context.Context, env *Env, in *input) error {
 	var seen int64
 	for row, err := range s.rows(ctx, env.Table) {
 		if err != nil {
-			return fmt.Errorf("after %d rows: %w", seen, err)
+			return fmt.Errorf("after %s: %w", units.Plural(seen, "row"), err)
 		}
 		out := newRowOut(row, s.NoValues)
 		if err := env.Out.Line(out, out.line()); err != nil {

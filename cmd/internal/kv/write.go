@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 func writeCommands() []*Command {
@@ -137,7 +138,7 @@ func del(ctx context.Context, env *Env, in *input) error {
 	case all:
 		n, err := env.Table.DeleteHashKey(ctx, hash)
 		if err != nil {
-			return fmt.Errorf("after %d rows: %w", n, err)
+			return fmt.Errorf("after %s: %w", units.Plural(n, "row"), err)
 		}
 		return env.Out.Print(number("rows", n))
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // Control is the control plane; see meta.Service.
@@ -153,11 +154,11 @@ func (w *Worker) follow(ctx context.Context, h *job.Handle, spec admin.SplitSpec
 			h.Progress(total, total, "steps", why)
 			return h.Enter(ctx, "done", phaseWithin, why, nil)
 		case t.Status == metaapi.TableDropped:
-			return fmt.Errorf("%w: table %s was dropped with %d partitions", job.ErrHopeless, spec.Table, t.PartitionCount)
+			return fmt.Errorf("%w: table %s was dropped with %s", job.ErrHopeless, spec.Table, units.Plural(t.PartitionCount, "partition"))
 		default:
 			err := w.begin(ctx, h.ID(), spec, t)
 			if err != nil && time.Since(progressed) > beginWithin {
-				return fmt.Errorf("%w: table %s stays at %d partitions: %w", job.ErrHopeless, t.Name, t.PartitionCount, err)
+				return fmt.Errorf("%w: table %s stays at %s: %w", job.ErrHopeless, t.Name, units.Plural(t.PartitionCount, "partition"), err)
 			}
 			h.Retrying(err)
 		}

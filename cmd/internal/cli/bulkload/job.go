@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/bytesize"
 	"github.com/pegasuskv/pegasus/internal/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 func newBulkloadStartCmd(a *app.App) *cobra.Command {
@@ -56,7 +57,7 @@ func bulkloadStart(ctx context.Context, a *app.App, c app.Cluster, spec *intake.
 		return err
 	}
 	if dryRun {
-		return a.Change(true, fmt.Sprintf("load %s into table %s (id %d, %d partitions)", spec.From, t.Name, t.ID, t.Partitions), nil)
+		return a.Change(true, fmt.Sprintf("load %s into table %s (id %d, %s)", spec.From, t.Name, t.ID, units.Plural(t.Partitions, "partition")), nil)
 	}
 	return a.RunJob(ctx, c, intake.Kind, spec, wait)
 }

@@ -39,7 +39,9 @@ func (l recoveryList) Table() render.Table {
 				keeps += " (an old copy)"
 			}
 			upTo = fmt.Sprintf("%s (entry %d)", app.StampMillis(r.Newest), r.LastIndex)
-			known = fmt.Sprintf("%d entries", r.MissingEntries)
+			if known = fmt.Sprintf("%d entries", r.MissingEntries); r.MissingEntries == 1 {
+				known = "1 entry"
+			}
 		}
 		var gone []string
 		for _, g := range r.Lost {

@@ -109,7 +109,7 @@ func createTable(ctx context.Context, a *app.App, c app.Cluster, spec admin.Crea
 		if err := a.NameIsFree(ctx, c, spec.Name); err != nil && !spec.IfNotExists {
 			return err
 		}
-		return a.Out.Print(app.Done{DryRun: true, What: fmt.Sprintf("create table %s with %d partitions", spec.Name, spec.Partitions)})
+		return a.Out.Print(app.Done{DryRun: true, What: fmt.Sprintf("create table %s with %s", spec.Name, units.Plural(spec.Partitions, "partition"))})
 	}
 	table, err := c.CreateTable(ctx, spec)
 	if err != nil {
@@ -257,7 +257,7 @@ func newTableDropCmd(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		what := fmt.Sprintf("drop table %s (id %d, %d partitions) of cluster %s", table.Name, table.ID, table.Partitions, info.Name)
+		what := fmt.Sprintf("drop table %s (id %d, %s) of cluster %s", table.Name, table.ID, units.Plural(table.Partitions, "partition"), info.Name)
 		if !*dryRun {
 			if err := a.Confirm(ctx, *yes, what, table.Name); err != nil {
 				return err
