@@ -425,7 +425,7 @@ func (r *run) compare(ctx context.Context, s *store.Store, partitions int32) (er
 	case err != nil:
 		return err
 	case r.partly() && (got.Rows != want.Rows || got.Sum != want.Sum):
-		return fmt.Errorf("the new table has %s with digest %s, but %d with %s were written: removing the table", units.Plural(got.Rows, "row"), got.Sum, want.Rows, want.Sum)
+		return fmt.Errorf("the new table has %s with digest %s, but the restore wrote %d with %s: removing the table", units.Plural(got.Rows, "row"), got.Sum, want.Rows, want.Sum)
 	case !r.partly() && got != want:
 		err = fmt.Errorf("the new table has digest %s, but the backup has %s: removing the table", got, want)
 		return errors.Join(err, s.NoteFinding(ctx, store.ManifestFinding(r.saved.Backup, r.source.ID), err.Error()))

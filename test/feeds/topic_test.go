@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
@@ -50,6 +51,7 @@ type resolved struct {
 }
 
 func needTool(tb testing.TB, name string) {
+	testenv.Slow(tb)
 	if _, err := exec.LookPath(name); err != nil {
 		tb.Fatalf("%s is missing: sudo apt-get install %[1]s", name)
 	}

@@ -433,7 +433,7 @@ func TestRestoreOfAPartFindsAWrongValue(t *testing.T) {
 	rows := map[string]mutation.Value{string(keys.Encode([]byte("alice"), nil)): {Data: []byte("right")}}
 	backuptest.Make(t, r.store, backuptest.Table{Name: "users", Partitions: 2, Rows: rows})
 	j := r.run(restore.Spec{HashPrefix: []byte("a")}, nothing)
-	if j.Phase != job.Failed || !strings.Contains(j.Why, "has 1 rows with digest") || r.control.is() != "removed" {
+	if j.Phase != job.Failed || !strings.Contains(j.Why, "has 1 row with digest") || r.control.is() != "removed" {
 		t.Errorf("%s: %s; the table is %s", j.Phase, j.Why, r.control.is())
 	}
 }
