@@ -149,13 +149,17 @@ func TestLinkFailoverAfterClockJumpWithProcesses(t *testing.T) {
 	a.runs("one")
 	equal(t, 10, a, b)
 	a.jumpClock(time.Hour)
+	awaitInKafka := func(rows int64) {
+		testenv.Eventually(t, "the rows in Kafka", func(context.Context) error {
+			if v := b.failover("--dry-run"); v.Kafka.Rows != rows || v.ClockAhead == 0 || !v.Oldest.IsZero() {
+				return fmt.Errorf("%+v, Kafka has %+v", v, v.Kafka)
+			}
+			return nil
+		})
+	}
+	awaitInKafka(0) // a closed timestamp that arrives together with a refused row is not applied
 	a.set(10, 100, "ahead")
-	testenv.Eventually(t, "the rows in Kafka", func(context.Context) error {
-		if v := b.failover("--dry-run"); v.Kafka.Rows != 90 || v.ClockAhead == 0 || !v.Oldest.IsZero() {
-			return fmt.Errorf("%+v, Kafka has %+v", v, v.Kafka)
-		}
-		return nil
-	})
+	awaitInKafka(90)
 	a.nodes[0].Kill()
 
 	kafka.stop()
