@@ -14,7 +14,6 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -24,13 +23,14 @@ import (
 type tier struct {
 	budget time.Duration // on two cores, with a warm build cache
 	plan   func([]pkg) []stage
-	skips  bool // tests are expected to skip themselves
+	flags  string // that repeat one of its tests
+	skips  bool   // tests are expected to skip themselves
 }
 
 var tiers = map[string]tier{
-	"quick":   {budget: 3 * time.Minute, plan: planQuick, skips: true},
+	"quick":   {budget: 3 * time.Minute, plan: planQuick, flags: " -short", skips: true},
 	"test":    {budget: 18 * time.Minute, plan: planTest},
-	"release": {budget: 12 * time.Minute, plan: planRelease},
+	"release": {budget: 12 * time.Minute, plan: planRelease, flags: " -tags " + releaseTag},
 }
 
 func main() {
@@ -52,19 +52,14 @@ func main() {
 // run runs every job, also after a failure, and reports whether all passed.
 func (t tier) run(packages []pkg, out io.Writer, command func(job) *exec.Cmd) bool {
 	start, r := time.Now(), newReport(out)
+	r.flags = t.flags
 	for _, stage := range t.plan(packages) {
-		var lanes sync.WaitGroup
-		for _, l := range stage {
-			lanes.Go(func() {
-				var jobs errgroup.Group
-				jobs.SetLimit(l.width)
-				for _, j := range l.jobs {
-					jobs.Go(func() error { r.follow(command(j)); return nil })
-				}
-				_ = jobs.Wait() // the report has the failures
-			})
+		var jobs errgroup.Group
+		jobs.SetLimit(stage.width)
+		for _, j := range stage.jobs {
+			jobs.Go(func() error { r.follow(command(j)); return nil })
 		}
-		lanes.Wait()
+		_ = jobs.Wait() // the report has the failures
 	}
 	if t.skips {
 		r.skipped = nil

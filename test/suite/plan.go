@@ -12,14 +12,11 @@ type job struct {
 	flags, packages []string
 }
 
-// lane runs its jobs in order, width of them at a time.
-type lane struct {
+// stage runs its jobs in order, width of them at a time. Stages run one after the other.
+type stage struct {
 	width int
 	jobs  []job
 }
-
-// stage is lanes that run side by side. Stages run one after the other.
-type stage []lane
 
 // crowded is how many tests that mostly wait run at once.
 var crowded = runtime.NumCPU() + 1
@@ -29,13 +26,13 @@ func planQuick(packages []pkg) []stage {
 	for _, p := range packages {
 		jobs = add(jobs, p, p.output("plain"), "-short", fmt.Sprint("-p=", crowded+1))
 	}
-	return []stage{{{2, jobs}}}
+	return []stage{{2, jobs}}
 }
 
-// planTest keeps the processors busy with tests that compute, while other tests wait for processes.
+// planTest starts the tests that wait for processes first, so that the processors are busy to the end.
+// The packages that need no flags of their own run beside them, in one go command.
 func planTest(packages []pkg) []stage {
-	var waiting, computing, solitary []job
-	width := runtime.NumCPU()/2 + 1
+	var whole, waiting, computing, solitary []job
 	for _, p := range packages {
 		for _, group := range p.groups(false) {
 			flags := []string{p.output("plain")}
@@ -50,11 +47,11 @@ func planTest(packages []pkg) []stage {
 			case len(group) < len(p.tests) || group[0].noRace:
 				computing = append(computing, p.job(group, flags...))
 			default:
-				computing = add(computing, p, append(flags, fmt.Sprint("-p=", width-1))...)
+				whole = add(whole, p, append(flags, fmt.Sprint("-p=", crowded/2))...)
 			}
 		}
 	}
-	return []stage{{{width, waiting}, {width, computing}}, {{1, solitary}}}
+	return []stage{{crowded + 1, slices.Concat(whole, waiting, computing)}, {1, solitary}}
 }
 
 func planRelease(packages []pkg) []stage {
@@ -64,7 +61,7 @@ func planRelease(packages []pkg) []stage {
 			jobs = append(jobs, p.job(group, p.output(releaseTag), "-tags="+releaseTag))
 		}
 	}
-	return []stage{{{crowded, jobs}}}
+	return []stage{{crowded, jobs}}
 }
 
 // add puts a whole package into the job with these flags, since each go command takes a second.

@@ -20,16 +20,14 @@ import (
 func runs(packages []pkg) map[string][]job {
 	found := map[string][]job{}
 	for _, stage := range slices.Concat(planTest(packages), planRelease(packages)) {
-		for _, lane := range stage {
-			for _, j := range lane.jobs {
-				pattern, limited := strings.CutPrefix(j.flags[len(j.flags)-1], "-run=")
-				names := strings.Split(strings.Trim(pattern, "^()$"), "|")
-				for _, p := range packages {
-					for _, t := range p.tests {
-						compiled := !t.release || slices.Contains(j.flags, "-tags=release")
-						if slices.Contains(j.packages, p.dir) && compiled && (!limited || slices.Contains(names, t.name)) {
-							found[p.dir+" "+t.name] = append(found[p.dir+" "+t.name], j)
-						}
+		for _, j := range stage.jobs {
+			pattern, limited := strings.CutPrefix(j.flags[len(j.flags)-1], "-run=")
+			names := strings.Split(strings.Trim(pattern, "^()$"), "|")
+			for _, p := range packages {
+				for _, t := range p.tests {
+					compiled := !t.release || slices.Contains(j.flags, "-tags=release")
+					if slices.Contains(j.packages, p.dir) && compiled && (!limited || slices.Contains(names, t.name)) {
+						found[p.dir+" "+t.name] = append(found[p.dir+" "+t.name], j)
 					}
 				}
 			}
@@ -103,7 +101,7 @@ func TestTestsChooseHowTheyRun(t *testing.T) {
 	if !maps.Equal(got, want) {
 		t.Errorf("got %q\nwant %q", got, want)
 	}
-	if last := planTest(packages)[1]; len(last) != 1 || len(last[0].jobs) != 1 || last[0].jobs[0].packages[0] != "./d" {
+	if last := planTest(packages)[1]; last.width != 1 || len(last.jobs) != 1 || last.jobs[0].packages[0] != "./d" {
 		t.Errorf("the last stage is %v, want only ./d", last)
 	}
 }

@@ -37,6 +37,7 @@ type result struct {
 type report struct {
 	mu      sync.Mutex // guards what follows, while commands run
 	out     io.Writer
+	flags   string            // of the commands that repeat failures
 	output  map[name][]string // what tests that are running have printed
 	passed  map[string]int    // per package
 	tests   []result
@@ -130,7 +131,7 @@ func (r *report) endTest(n name, action string, elapsed time.Duration) {
 
 // fail lists the command that repeats a failure, unless a part of that test or package is listed.
 func (r *report) fail(n name) {
-	command, part := "go test ./"+short(n.pkg), " "
+	command, part := "go test"+r.flags+" ./"+short(n.pkg), " "
 	if n.test != "" {
 		command, part = command+" -run "+n.test, "/"
 	}
