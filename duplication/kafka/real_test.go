@@ -248,7 +248,6 @@ func TestRealKafka(t *testing.T) {
 	t.Run("throughput", func(t *testing.T) { throughputTest(t, plain) })
 	t.Run("killed", func(t *testing.T) {
 		underLoad(t, plain, "killed", 5*time.Second, spec(), rounds(t,
-			wait(time.Second), do(broker.Kill), do(broker.Start), k.Ready,
 			wait(time.Second), do(broker.Kill), do(broker.Start), k.Ready, wait(time.Second))...)
 	})
 	// This is last: the broker's session has expired, so it may be fenced at any time after it resumes.

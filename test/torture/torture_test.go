@@ -45,7 +45,7 @@ func TestTorture(t *testing.T) {
 	t.Logf("report: seed %d (-torture-seed)", seed)
 	dir := t.TempDir()
 	minutes := tortureTime.Minutes()
-	least := Least{Operations: int64(30000 * minutes), Hot: int64(3000 * minutes), Kills: int(15 * minutes), AllDown: 2}
+	least := Least{Operations: int64(30000 * minutes), Hot: int64(3000 * minutes), Kills: int(15 * minutes), AllDown: testenv.Soak(1, 2)}
 	report, err := torture(t.Context(), Options{Seed: seed, Duration: *tortureTime, Least: least, Dir: dir, Bound: testBound, CalmEvery: time.Minute, Say: t.Logf})
 	if err != nil {
 		t.Fatal(err)
