@@ -8,11 +8,12 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
-	"slices"
+	"path"
 	"strings"
 	"time"
 
@@ -40,24 +41,32 @@ func main() {
 		os.Exit(2)
 	}
 	packages, err := readPackages(".")
-	if err != nil {
+	commands, toolsErr := goTools()
+	if err := errors.Join(err, toolsErr); err != nil {
 		fmt.Fprintln(os.Stderr, "suite:", err)
 		os.Exit(1)
 	}
-	if !t.run(packages, os.Stdout, goTest) {
+	if !t.run(packages, os.Stdout, commands) {
 		os.Exit(1)
 	}
 }
 
-// run runs every job, also after a failure, and reports whether all passed.
-func (t tier) run(packages []pkg, out io.Writer, command func(job) *exec.Cmd) bool {
+// run builds and runs every job, also after a failed one, and reports whether all passed.
+func (t tier) run(packages []pkg, out io.Writer, commands tools) bool {
 	start, r := time.Now(), newReport(out)
 	r.flags = t.flags
-	for _, stage := range t.plan(packages) {
+	stages := t.plan(packages)
+	for _, args := range compilations(stages) {
+		if r.follow(commands.compile(args), "compilation"); len(r.broken) > 0 {
+			stages = nil // the binaries are those of older code
+			break
+		}
+	}
+	for _, stage := range stages {
 		var jobs errgroup.Group
 		jobs.SetLimit(stage.width)
 		for _, j := range stage.jobs {
-			jobs.Go(func() error { r.follow(command(j)); return nil })
+			jobs.Go(func() error { r.follow(commands.test(j), j.pkg.dir); return nil })
 		}
 		_ = jobs.Wait() // the report has the failures
 	}
@@ -68,10 +77,27 @@ func (t tier) run(packages []pkg, out io.Writer, command func(job) *exec.Cmd) bo
 	return !r.failed()
 }
 
-// goTest returns the command of a job. `make check` has vetted the code already.
-func goTest(j job) *exec.Cmd {
-	cmd := exec.Command("go", slices.Concat([]string{"test", "-json", "-vet=off", "-ldflags=-s -w", "-count=1", "-timeout=40m"}, j.flags, j.packages)...)
-	// Tests make much garbage on small heaps, and the race detector would sleep a second at each exit.
-	cmd.Env = append(os.Environ(), "GOGC=400", "GORACE=atexit_sleep_ms=0 "+os.Getenv("GORACE"))
-	return cmd
+// tools make the commands of a run.
+type tools struct {
+	compile func(args []string) *exec.Cmd
+	test    func(job) *exec.Cmd
+}
+
+// goTools builds with the go command, and reports through test2json, as go test -json does.
+func goTools() (tools, error) {
+	test2json, err := exec.Command("go", "tool", "-n", "test2json").Output()
+	if err != nil {
+		return tools{}, fmt.Errorf("go tool -n test2json: %w", err)
+	}
+	root, err := os.Getwd()
+	return tools{func(args []string) *exec.Cmd { return exec.Command("go", args...) }, func(j job) *exec.Cmd {
+		dir := path.Clean(j.pkg.dir)
+		binary := path.Join(root, j.folder(), path.Base(path.Join(rootPackage, dir))+".test")
+		args := []string{"-t", "-p", dir, binary, "-test.v=test2json", "-test.paniconexit0", "-test.timeout=40m"}
+		cmd := exec.Command(strings.TrimSpace(string(test2json)), append(args, j.flags...)...)
+		cmd.Dir = dir
+		// Tests make much garbage on small heaps, and the race detector would sleep a second at each exit.
+		cmd.Env = append(cmd.Environ(), "GOGC=400", "GORACE=atexit_sleep_ms=0 "+os.Getenv("GORACE"))
+		return cmd
+	}}, err
 }

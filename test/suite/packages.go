@@ -30,6 +30,9 @@ const (
 // releaseTag is the build tag of the release tier.
 const releaseTag = "release"
 
+// rootPackage names the test binary of the module's root.
+const rootPackage = "pegasus"
+
 // pkg is a package with tests.
 type pkg struct {
 	dir       string // as go test takes it
@@ -47,7 +50,7 @@ type test struct {
 
 // readPackages reads the tests of the module at root, and returns the largest packages first.
 func readPackages(root string) (packages []pkg, err error) {
-	context, names := build.Default, map[string]int{"pegasus": 1} // the root package's name
+	context, names := build.Default, map[string]int{rootPackage: 1}
 	context.BuildTags = []string{releaseTag}
 	err = filepath.WalkDir(root, func(dir string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.IsDir() {

@@ -7,9 +7,20 @@ import (
 	"strings"
 )
 
-// job is one run of go test.
+// mode is a way to compile tests, as a flag of go test.
+type mode string
+
+const (
+	plain    mode = "-race=false"
+	raced    mode = "-race"
+	released mode = "-tags=" + releaseTag
+)
+
+// job is one run of a package's test binary.
 type job struct {
-	flags, packages []string
+	pkg   pkg
+	mode  mode
+	flags []string
 }
 
 // stage runs its jobs in order, width of them at a time. Stages run one after the other.
@@ -24,60 +35,66 @@ var crowded = runtime.NumCPU() + 1
 func planQuick(packages []pkg) []stage {
 	var jobs []job
 	for _, p := range packages {
-		jobs = add(jobs, p, p.output("plain"), "-short", fmt.Sprint("-p=", crowded+1))
+		if len(p.groups(false)) > 0 {
+			jobs = append(jobs, job{p, plain, []string{"-test.short"}})
+		}
 	}
-	return []stage{{2, jobs}}
+	return []stage{{crowded + 2, jobs}}
 }
 
 // planTest starts the tests that wait for processes first, so that the processors are busy to the end.
-// The packages that need no flags of their own run beside them, in one go command.
 func planTest(packages []pkg) []stage {
-	var whole, waiting, computing, solitary []job
+	var waiting, computing, solitary []job
 	for _, p := range packages {
 		for _, group := range p.groups(false) {
-			flags := []string{p.output("plain")}
-			if !group[0].noRace {
-				flags = []string{p.output("race"), "-race"}
+			j := p.job(group, raced)
+			if group[0].noRace {
+				j.mode = plain
 			}
 			switch {
 			case group[0].alone:
-				solitary = append(solitary, p.job(group, flags...))
+				solitary = append(solitary, j)
 			case p.waits:
-				waiting = append(waiting, p.job(group, flags...))
-			case len(group) < len(p.tests) || group[0].noRace:
-				computing = append(computing, p.job(group, flags...))
+				waiting = append(waiting, j)
 			default:
-				whole = add(whole, p, append(flags, fmt.Sprint("-p=", crowded/2))...)
+				computing = append(computing, j)
 			}
 		}
 	}
-	return []stage{{crowded + 1, slices.Concat(whole, waiting, computing)}, {1, solitary}}
+	return []stage{{crowded + 1, append(waiting, computing...)}, {1, solitary}}
 }
 
 func planRelease(packages []pkg) []stage {
 	var jobs []job
 	for _, p := range packages {
 		for _, group := range p.groups(true) {
-			jobs = append(jobs, p.job(group, p.output(releaseTag), "-tags="+releaseTag))
+			jobs = append(jobs, p.job(group, released))
 		}
 	}
 	return []stage{{crowded, jobs}}
 }
 
-// add puts a whole package into the job with these flags, since each go command takes a second.
-func add(jobs []job, p pkg, flags ...string) []job {
-	i := slices.IndexFunc(jobs, func(j job) bool { return slices.Equal(j.flags, flags) })
-	if i < 0 {
-		return append(jobs, job{flags, []string{p.dir}})
-	}
-	jobs[i].packages = append(jobs[i].packages, p.dir)
-	return jobs
+// folder is where a job's binary stays. Go caches none, but does not link one that is up to date,
+// which takes longer than most packages' tests.
+func (j job) folder() string {
+	name := map[mode]string{plain: "plain", raced: "race", released: releaseTag}[j.mode]
+	return fmt.Sprintf(".cache/tests/%s/%d/", name, j.pkg.namesakes)
 }
 
-// output is the flag that keeps the test binary. Go caches none, but does not link one that is up to
-// date, which takes longer than most packages' tests.
-func (p pkg) output(build string) string {
-	return fmt.Sprintf("-o=.cache/tests/%s/%d/", build, p.namesakes)
+// compilations returns the arguments of the go commands that build the binaries of all jobs. They are
+// few, since each takes a second. `make check` has vetted the code already.
+func compilations(stages []stage) (commands [][]string) {
+	for _, s := range stages {
+		for _, j := range s.jobs {
+			i := slices.IndexFunc(commands, func(args []string) bool { return slices.Contains(args, j.folder()) })
+			if i < 0 {
+				i = len(commands)
+				commands = append(commands, []string{"test", "-c", "-vet=off", "-ldflags=-s -w", string(j.mode), "-o", j.folder()})
+			}
+			commands[i] = append(commands[i], j.pkg.dir)
+		}
+	}
+	return commands
 }
 
 // groups divides the tests of a tier into those that can run together.
@@ -91,13 +108,14 @@ func (p pkg) groups(release bool) (groups [][]test) {
 	return groups
 }
 
-func (p pkg) job(group []test, flags ...string) job {
+func (p pkg) job(group []test, m mode) job {
 	var names []string
 	for _, t := range group {
 		names = append(names, t.name)
 	}
+	flags := []string{"-test.run=^(" + strings.Join(names, "|") + ")$"}
 	if p.waits {
-		flags = append(flags, fmt.Sprint("-parallel=", crowded))
+		flags = append(flags, fmt.Sprint("-test.parallel=", crowded))
 	}
-	return job{append(flags, "-run=^("+strings.Join(names, "|")+")$"), []string{p.dir}}
+	return job{p, m, flags}
 }

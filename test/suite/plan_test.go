@@ -21,15 +21,8 @@ func runs(packages []pkg) map[string][]job {
 	found := map[string][]job{}
 	for _, stage := range slices.Concat(planTest(packages), planRelease(packages)) {
 		for _, j := range stage.jobs {
-			pattern, limited := strings.CutPrefix(j.flags[len(j.flags)-1], "-run=")
-			names := strings.Split(strings.Trim(pattern, "^()$"), "|")
-			for _, p := range packages {
-				for _, t := range p.tests {
-					compiled := !t.release || slices.Contains(j.flags, "-tags=release")
-					if slices.Contains(j.packages, p.dir) && compiled && (!limited || slices.Contains(names, t.name)) {
-						found[p.dir+" "+t.name] = append(found[p.dir+" "+t.name], j)
-					}
-				}
+			for name := range strings.SplitSeq(strings.Trim(strings.TrimPrefix(j.flags[0], "-test.run="), "^()$"), "|") {
+				found[j.pkg.dir+" "+name] = append(found[j.pkg.dir+" "+name], j)
 			}
 		}
 	}
@@ -92,16 +85,16 @@ func TestTestsChooseHowTheyRun(t *testing.T) {
 	testenv.Must(t, err)
 	got := map[string]string{}
 	for name, jobs := range runs(packages) {
-		got[name] = fmt.Sprint(jobs[0].flags[1 : len(jobs[0].flags)-1])
+		got[name] = fmt.Sprint(append([]string{string(jobs[0].mode)}, jobs[0].flags[1:]...))
 	}
 	want := map[string]string{
-		"./a TestPlain": "[-race]", "./a TestStepped": "[]", "./a TestUpgrade": "[-tags=release]",
-		"./b TestStepped": fmt.Sprintf("[-parallel=%d]", crowded), "./d TestLatency": "[-race]",
+		"./a TestPlain": "[-race]", "./a TestStepped": "[-race=false]", "./a TestUpgrade": "[-tags=release]",
+		"./b TestStepped": fmt.Sprintf("[-race=false -test.parallel=%d]", crowded), "./d TestLatency": "[-race]",
 	}
 	if !maps.Equal(got, want) {
 		t.Errorf("got %q\nwant %q", got, want)
 	}
-	if last := planTest(packages)[1]; last.width != 1 || len(last.jobs) != 1 || last.jobs[0].packages[0] != "./d" {
+	if last := planTest(packages)[1]; last.width != 1 || len(last.jobs) != 1 || last.jobs[0].pkg.dir != "./d" {
 		t.Errorf("the last stage is %v, want only ./d", last)
 	}
 }

@@ -52,7 +52,7 @@ func newReport(out io.Writer) *report {
 
 // follow runs a command and consumes its events. It fails the run if the command fails, also without
 // reporting a failed test, as when it runs out of memory.
-func (r *report) follow(cmd *exec.Cmd) {
+func (r *report) follow(cmd *exec.Cmd, what string) {
 	events, w := io.Pipe()
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = w, w, time.Minute
 	ended := make(chan error, 1)
@@ -67,7 +67,7 @@ func (r *report) follow(cmd *exec.Cmd) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err != nil && (!explained || cmd.ProcessState.ExitCode() != 1) {
-		r.broken = append(r.broken, fmt.Sprintf("go test ... %s: %v", cmd.Args[len(cmd.Args)-1], err))
+		r.broken = append(r.broken, fmt.Sprintf("%s: %v", what, err))
 	}
 }
 
@@ -86,20 +86,13 @@ func (r *report) line(line string) (e event) {
 func (r *report) event(e event) {
 	n := name{e.Package, e.Test}
 	switch e.Action {
-	case "build-output":
-		fmt.Fprint(r.out, e.Output)
 	case "output":
 		r.output[n] = append(r.output[n], e.Output)
-		r.note(n, e.Output)
+		if _, text, ok := strings.Cut(e.Output, "report: "); ok {
+			r.noted = append(r.noted, fmt.Sprintf("%s %s: %s", n.pkg, n.test, strings.TrimSpace(text)))
+		}
 	case "pass", "fail", "skip":
 		r.end(n, e)
-	}
-}
-
-// note keeps a line that its test wants to be seen.
-func (r *report) note(n name, line string) {
-	if _, text, ok := strings.Cut(line, "report: "); ok {
-		r.noted = append(r.noted, fmt.Sprintf("%s %s: %s", short(n.pkg), n.test, strings.TrimSpace(text)))
 	}
 }
 
@@ -118,7 +111,7 @@ func (r *report) endTest(n name, action string, elapsed time.Duration) {
 	switch {
 	case action == "fail":
 		r.fail(n)
-		fmt.Fprintf(r.out, "--- FAIL %s %s (%s)\n%s", short(n.pkg), n.test, round(elapsed), strings.Join(withRecap(r.output[n]), ""))
+		fmt.Fprintf(r.out, "--- FAIL %s %s (%s)\n%s", n.pkg, n.test, round(elapsed), strings.Join(withRecap(r.output[n]), ""))
 	case action == "skip":
 		r.skipped = append(r.skipped, result{n, elapsed, reason(r.output[n])})
 	case top:
@@ -131,7 +124,7 @@ func (r *report) endTest(n name, action string, elapsed time.Duration) {
 
 // fail lists the command that repeats a failure, unless a part of that test or package is listed.
 func (r *report) fail(n name) {
-	command, part := "go test"+r.flags+" ./"+short(n.pkg), " "
+	command, part := "go test"+r.flags+" ./"+n.pkg, " "
 	if n.test != "" {
 		command, part = command+" -run "+n.test, "/"
 	}
@@ -160,11 +153,11 @@ func withRecap(output []string) []string {
 func (r *report) endPackage(pkg, action string, elapsed time.Duration) {
 	switch {
 	case action == "fail":
-		fmt.Fprintf(r.out, "FAIL  %-40s %8s\n%s", short(pkg), round(elapsed), strings.Join(r.output[name{pkg, ""}], ""))
+		fmt.Fprintf(r.out, "FAIL  %-40s %8s\n%s", pkg, round(elapsed), strings.Join(r.output[name{pkg, ""}], ""))
 		r.unfinished(pkg)
 		r.fail(name{pkg: pkg})
 	case r.passed[pkg] > 0:
-		fmt.Fprintf(r.out, "ok    %-40s %8s %5d tests\n", short(pkg), round(elapsed), r.passed[pkg])
+		fmt.Fprintf(r.out, "ok    %-40s %8s %5d tests\n", pkg, round(elapsed), r.passed[pkg])
 	}
 }
 
@@ -173,7 +166,7 @@ func (r *report) unfinished(pkg string) {
 	for n, output := range r.output {
 		if n.pkg == pkg && n.test != "" {
 			r.fail(n)
-			fmt.Fprintf(r.out, "--- CUT SHORT %s %s\n%s", short(pkg), n.test, strings.Join(output, ""))
+			fmt.Fprintf(r.out, "--- CUT SHORT %s %s\n%s", pkg, n.test, strings.Join(output, ""))
 			delete(r.output, n)
 		}
 	}
@@ -225,14 +218,12 @@ func (r *report) list(title string, lines []string) {
 func describe(results []result, what func(result) string) []string {
 	lines := make([]string, len(results))
 	for i, t := range results {
-		lines[i] = fmt.Sprintf("%s %s: %s", short(t.pkg), t.test, what(t))
+		lines[i] = fmt.Sprintf("%s %s: %s", t.pkg, t.test, what(t))
 	}
 	return lines
 }
 
 // failed says whether the run must not count as good: something broke, or nothing ran.
 func (r *report) failed() bool { return len(r.broken) > 0 || len(r.tests) == 0 }
-
-func short(pkg string) string { return strings.TrimPrefix(pkg, "github.com/pegasuskv/pegasus/") }
 
 func round(d time.Duration) time.Duration { return d.Round(10 * time.Millisecond) }

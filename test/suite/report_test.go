@@ -11,26 +11,26 @@ import (
 	"time"
 )
 
-const mixed = `{"Action":"start","Package":"github.com/pegasuskv/pegasus/core/a"}
-{"Action":"run","Package":"github.com/pegasuskv/pegasus/core/a","Test":"TestGood"}
-{"Action":"output","Package":"github.com/pegasuskv/pegasus/core/a","Test":"TestGood","Output":"    a_test.go:3: report: 31234 operations, 17 kills\n"}
-{"Action":"output","Package":"github.com/pegasuskv/pegasus/core/a","Test":"TestGood","Output":"    a_test.go:4: chatter\n"}
-{"Action":"pass","Package":"github.com/pegasuskv/pegasus/core/a","Test":"TestGood","Elapsed":2.5}
-{"Action":"output","Package":"github.com/pegasuskv/pegasus/core/a","Test":"TestAway","Output":"=== RUN   TestAway\n"}
-{"Action":"output","Package":"github.com/pegasuskv/pegasus/core/a","Test":"TestAway","Output":"    a_test.go:9: ldb is not installed\n"}
-{"Action":"output","Package":"github.com/pegasuskv/pegasus/core/a","Test":"TestAway","Output":"--- SKIP: TestAway (0.00s)\n"}
-{"Action":"skip","Package":"github.com/pegasuskv/pegasus/core/a","Test":"TestAway","Elapsed":0}
-{"Action":"pass","Package":"github.com/pegasuskv/pegasus/core/a","Elapsed":2.6}
+const mixed = `{"Action":"start","Package":"core/a"}
+{"Action":"run","Package":"core/a","Test":"TestGood"}
+{"Action":"output","Package":"core/a","Test":"TestGood","Output":"    a_test.go:3: report: 31234 operations, 17 kills\n"}
+{"Action":"output","Package":"core/a","Test":"TestGood","Output":"    a_test.go:4: chatter\n"}
+{"Action":"pass","Package":"core/a","Test":"TestGood","Elapsed":2.5}
+{"Action":"output","Package":"core/a","Test":"TestAway","Output":"=== RUN   TestAway\n"}
+{"Action":"output","Package":"core/a","Test":"TestAway","Output":"    a_test.go:9: ldb is not installed\n"}
+{"Action":"output","Package":"core/a","Test":"TestAway","Output":"--- SKIP: TestAway (0.00s)\n"}
+{"Action":"skip","Package":"core/a","Test":"TestAway","Elapsed":0}
+{"Action":"pass","Package":"core/a","Elapsed":2.6}
 `
 
-const broken = `{"Action":"output","Package":"github.com/pegasuskv/pegasus/core/b","Test":"TestBad/case","Output":"    b_test.go:7: got 1, want 2\n"}
-{"Action":"fail","Package":"github.com/pegasuskv/pegasus/core/b","Test":"TestBad/case","Elapsed":0.1}
-{"Action":"fail","Package":"github.com/pegasuskv/pegasus/core/b","Test":"TestBad","Elapsed":0.1}
-{"Action":"fail","Package":"github.com/pegasuskv/pegasus/core/b","Elapsed":0.2}
+const broken = `{"Action":"output","Package":"core/b","Test":"TestBad/case","Output":"    b_test.go:7: got 1, want 2\n"}
+{"Action":"fail","Package":"core/b","Test":"TestBad/case","Elapsed":0.1}
+{"Action":"fail","Package":"core/b","Test":"TestBad","Elapsed":0.1}
+{"Action":"fail","Package":"core/b","Elapsed":0.2}
 `
 
-const cutShort = `{"Action":"output","Package":"github.com/pegasuskv/pegasus/core/c","Test":"TestHangs","Output":"panic: test timed out after 1s\n"}
-{"Action":"fail","Package":"github.com/pegasuskv/pegasus/core/c","Elapsed":1}
+const cutShort = `{"Action":"output","Package":"core/c","Test":"TestHangs","Output":"panic: test timed out after 1s\n"}
+{"Action":"fail","Package":"core/c","Elapsed":1}
 `
 
 func TestLongFailureEndsWithItsMessages(t *testing.T) {
@@ -61,7 +61,6 @@ func TestReport(t *testing.T) {
 		{"bad", mixed + broken, 1, []string{"got 1, want 2", "failed:\n  go test ./core/b -run TestBad/case\n\n", "1 failed", "FAIL  core/b"}, "chatter"},
 		{"cut short", mixed + cutShort, 1, []string{"CUT SHORT core/c TestHangs", "timed out after 1s"}, ""},
 		{"nothing ran", "", 1, []string{"0 passed"}, ""},
-		{"does not build", `{"ImportPath":"x","Action":"build-output","Output":"x.go:1: undefined: y\n"}` + "\n", 1, []string{"undefined: y"}, ""},
 		{"not an event", "go: cannot find main module\n", 1, []string{"cannot find main module"}, ""},
 	} {
 		t.Run(row.name, func(t *testing.T) {
@@ -83,9 +82,24 @@ func TestReport(t *testing.T) {
 
 // replay runs a tier whose one job prints output, and exits with a status.
 func replay(out io.Writer, budget time.Duration, output string, status int) bool {
-	return tier{budget: budget, plan: planQuick}.run([]pkg{{}}, out, func(job) *exec.Cmd {
-		return exec.Command("sh", "-c", `printf %s "$0"; exit $1`, output, strconv.Itoa(status))
+	return replayAfter("true", out, budget, output, status)
+}
+
+func replayAfter(compilation string, out io.Writer, budget time.Duration, output string, status int) bool {
+	return tier{budget: budget, plan: planQuick}.run([]pkg{{tests: []test{{}}}}, out, tools{
+		compile: func([]string) *exec.Cmd { return exec.Command("sh", "-c", compilation) },
+		test: func(job) *exec.Cmd {
+			return exec.Command("sh", "-c", `printf %s "$0"; exit $1`, output, strconv.Itoa(status))
+		},
 	})
+}
+
+func TestOldBinariesDoNotRun(t *testing.T) {
+	var out bytes.Buffer
+	passed := replayAfter("echo undefined: y; exit 1", &out, time.Hour, mixed, 0)
+	if passed || !strings.Contains(out.String(), "undefined: y") || !strings.Contains(out.String(), "0 passed, 1 failed") {
+		t.Errorf("passed: %t\n%s", passed, &out)
+	}
 }
 
 func TestBudget(t *testing.T) {
