@@ -89,6 +89,12 @@ func StartHDFS(ctx context.Context, opts HDFSOptions) (*HDFS, error) {
 // smallJVM are the options of a JVM that starts fast and stays small.
 var smallJVM = []string{"-Xms16m", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote"}
 
+// HadoopJVM is the command line of a small JVM with Hadoop's class path.
+func HadoopJVM(ctx context.Context) ([]string, error) {
+	jvm, _, err := hadoopJVM(ctx, smallJVM)
+	return jvm, err
+}
+
 // hadoopJVM is the command line of a JVM of some size with Hadoop's class path.
 func hadoopJVM(ctx context.Context, size []string) ([]string, fetched, error) {
 	java, jars, err := hadoopJars.withJava(ctx)
@@ -326,7 +332,7 @@ func sortedKeys(m map[string]string) []string { return slices.Sorted(maps.Keys(m
 
 // HadoopTool runs a tool of Hadoop that needs no HDFS, and returns what it printed.
 func HadoopTool(ctx context.Context, class string, args ...string) (string, error) {
-	jvm, _, err := hadoopJVM(ctx, smallJVM)
+	jvm, err := HadoopJVM(ctx)
 	if err != nil {
 		return "", err
 	}

@@ -388,9 +388,13 @@ func (k *Kafka) CreateTopic(ctx context.Context, topic kafka.TopicConfig) error 
 // Close kills the brokers: what they stored goes with their folder.
 func (k *Kafka) Close() error { return killAll(k.Brokers...) }
 
-// kafkaJVM is the command line of a JVM with Kafka's class path, with an archive of its classes: a start takes 2 to 4 s with it
+// KafkaJVM is the command line of a JVM with Kafka's class path, with an archive of its classes: a start takes 2 to 4 s with it
 // instead of 6 to 10.
-func kafkaJVM(ctx context.Context, java string, jars fetched) ([]string, error) {
+func KafkaJVM(ctx context.Context) ([]string, error) {
+	java, jars, err := kafkaJars.withJava(ctx)
+	if err != nil {
+		return nil, err
+	}
 	version, err := exec.CommandContext(ctx, java, "-version").CombinedOutput()
 	if err != nil {
 		return nil, fmt.Errorf("ask %s for its version: %w", java, err)
