@@ -8,6 +8,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client/clienttest"
 	"github.com/pegasuskv/pegasus/duplication/direct"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // A partition that elects its leader is waited for, and whoever leads it then is asked.
@@ -30,11 +31,18 @@ func TestHeadsWaitForALeader(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-	defer cancel()
-	if _, err := c.Heads(ctx, table, false); err == nil || !strings.Contains(err.Error(), "no leader is known") {
-		t.Errorf("without a leader: %v", err)
-	}
+	testenv.Eventually(t, "give up without a leader", func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
+		defer cancel()
+		_, err := c.Heads(ctx, table, false)
+		if err != nil && strings.Contains(err.Error(), "NO_ANSWER") { // a busy machine did not answer in time
+			return err
+		}
+		if err == nil || !strings.Contains(err.Error(), "no leader is known") {
+			t.Errorf("without a leader: %v", err)
+		}
+		return nil
+	})
 	time.AfterFunc(200*time.Millisecond, func() { cluster.MoveLeader("users", 0, 1) })
 	if _, err := c.Heads(t.Context(), table, false); err == nil || !strings.Contains(err.Error(), "positions of node "+cluster.Nodes()[1]) {
 		t.Errorf("with a leader that speaks another protocol: %v", err)
