@@ -229,8 +229,6 @@ var (
 		"crashAfterSnapshotSwap", "crashBeforeLogReset", "crashInReplicaCreation", "crashInReplicaRemoval",
 	}
 	leaderPoints = []string{"crashAsNewLeader"}
-	// idlePoints are in code that no process gets to yet.
-	idlePoints = []string{"crashInHeldLog", "crashBeforeHeldRemoved"}
 	// loadPoints are in bulk loads, in the order in which one gets to them.
 	loadPoints = []string{
 		"crashWhileStaging", "crashAfterStaging", "crashBeforeDecision", "crashAfterDecision", "crashBeforeIngest", "crashAfterIngest", "crashAmidIngest",

@@ -296,6 +296,7 @@ func TestCrashPointsAreUsed(t *testing.T) {
 		t.Fatal(err)
 	}
 	known := map[string]bool{clockShift: true}
+	idlePoints := []string{"crashInHeldLog", "crashBeforeHeldRemoved"} // in code that no process gets to yet
 	for _, list := range [][]string{busyPoints, quietPoints, controlPoints, movePoints, leaderPoints, idlePoints, loadPoints, splitPoints} {
 		for _, p := range list {
 			known[p] = true

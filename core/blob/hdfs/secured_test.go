@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob/blobtest"
 	"github.com/pegasuskv/pegasus/core/blob/hdfs/sasl"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 const nameMarker, contentMarker = "marker-in-a-name", "marker-in-the-content"
@@ -136,9 +137,11 @@ func testProtection(t *testing.T, kdc *services.KDC) {
 		})
 	}
 	private := []string{rpcProtection, "privacy", transferProtection, "privacy"}
-	t.Run("conformance", func(t *testing.T) {
-		blobtest.Run(t, func(t *testing.T) blob.Store { return mustOpen(t, h.options(t, private...)) })
-	})
+	if testenv.Soak(false, true) { // a repetition of TestConformance
+		t.Run("conformance", func(t *testing.T) {
+			blobtest.Run(t, func(t *testing.T) blob.Store { return mustOpen(t, h.options(t, private...)) })
+		})
+	}
 	t.Run("blocks are synced", func(t *testing.T) { h.testSynced(t, mustOpen(t, h.options(t, private...))) })
 	t.Run("long reply", func(t *testing.T) { testLongReply(t, mustOpen(t, h.options(t, private...))) })
 	t.Run("tickets expire", func(t *testing.T) { h.testExpiry(t, h.options(t, private...)) })

@@ -37,6 +37,9 @@ class MomentTest {
             TreeMap<String, JsonNode> want = Stage.rows(MOMENTS.get(i));
             Dataset<Row> users = users().option("asOf", time(i)).option("exact", MOMENTS.get(i).get("exact").asBoolean()).load(ROOT);
             ReadTest.assertRows(want, users);
+            if (!Stage.SOAK && i % 3 != 1) { // the queries below take longer than the read
+                continue;
+            }
             assertEquals(want.size(), users.count());
             String some = want.lastKey().substring(0, want.lastKey().indexOf('/'));
             long ofKey = want.keySet().stream().filter(key -> key.startsWith(some + "/")).count();

@@ -39,6 +39,9 @@ class SplitTest {
             TreeMap<String, JsonNode> want = Stage.rows(STATES.get(i));
             Dataset<Row> users = users(i).load(ROOT);
             ReadTest.assertRows(want, users);
+            if (!Stage.SOAK && i % 3 != 1) { // the queries below take longer than the read
+                continue;
+            }
             assertEquals(want.size(), users.count());
             String some = want.lastKey().substring(0, want.lastKey().indexOf('/'));
             long ofKey = want.keySet().stream().filter(key -> key.startsWith(some + "/")).count();

@@ -26,6 +26,8 @@ final class Stage {
     static final Path DATA = Path.of(required("pegasus.data"));
     static final JsonNode EXPECTED = read(DATA.resolve("expected.json"));
     static final int CONNECT_PORT = freePort();
+    /** Whether tests repeat themselves in full, as in make soak. */
+    static final boolean SOAK = System.getenv("PEGASUS_SOAK") != null;
     static final SparkSession SPARK = SparkSession.builder().master("local[2, 2]").appName("tests")
         .config("spark.plugins", hasConnect() ? "org.apache.spark.sql.connect.SparkConnectPlugin" : "")
         .config("spark.connect.grpc.binding.address", "127.0.0.1").config("spark.connect.grpc.binding.port", String.valueOf(CONNECT_PORT))
