@@ -637,6 +637,9 @@ func spoil(t *testing.T, target *linkSite) {
 			t.Fatal(err)
 		}
 	}
+	// A reader that still searches for its offset after a sync would rightly start behind the record.
+	now := time.Now()
+	target.awaitLink("one", "a reader that has found its offset", func(k admin.Link) bool { return k.In.Reached.After(now) })
 	k, err := target.status("one")
 	must(err)
 	in, err := links.ParseInboundConfig(k.Inbound.Config)
