@@ -81,6 +81,9 @@ func (l *leading) apiNode(n *node, c counts) admin.NodeDetail {
 		ID: uint32(n.ID), Addr: n.ClientAddr, State: "alive", Draining: n.Draining, Labels: n.Labels, Leaders: c.leaders,
 		Replicas: c.total(), Version: n.Version, Started: time.UnixMilli(n.StartUnixMS).UTC(), Wiped: n.Wiped,
 	}}
+	if n.Draining { // at 0 the operator stops it
+		out.Replicas = l.state.holds(n.ID)
+	}
 	seen := l.nodes.last(n.ID)
 	if seen != nil && seen.heard {
 		out.LastHeard, out.Impaired = seen.at.UTC(), seen.hb.Impaired
@@ -207,12 +210,14 @@ func (pt *partitionTracker) needing(id keys.NodeID) int {
 	return n
 }
 
-// holds counts the members on a node, including those of dropped tables.
+// holds counts the members on a node, including joining ones and those of dropped tables. A dropped
+// table that needs more than the open nodes does not count: it can neither move nor be shrunk.
 func (s *state) holds(id keys.NodeID) int {
-	n := 0
+	n, open := 0, s.openNodes()
 	for _, p := range s.partitions {
+		t := s.tables[p.ID.Table]
 		for _, m := range p.all() {
-			if m.Node == id {
+			if m.Node == id && (t.Status != metaapi.TableDropped || t.ReplicaCount <= max(1, open)) {
 				n++
 			}
 		}

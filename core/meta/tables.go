@@ -70,8 +70,8 @@ func (tx *tx) createTable(name string, o wire.CreateAppOptions, by filling) (id 
 	if t := tx.state().tableByName(name); t != nil {
 		return tx.sameTable(t, o)
 	}
-	if out := tx.state().checkNotDraining(o.ReplicaCount); !out.ok() {
-		return -1, out
+	if tx.state().openNodes() < o.ReplicaCount { // the table would wait for an operator
+		return -1, failed(wire.ErrInvalidParameters, "replica count %d: too many nodes are draining: add a node, or run pegasus node undrain", o.ReplicaCount)
 	}
 	set := tx.state().settings
 	id = set.NextTable
@@ -131,18 +131,14 @@ func (lv *liveness) checkReplicas(n int32) outcome {
 	return done
 }
 
-// checkNotDraining refuses a new table that would wait for an operator to end a drain.
-func (s *state) checkNotDraining(replicas int32) outcome {
-	var open int32
+// openNodes counts the nodes that are neither removed nor draining.
+func (s *state) openNodes() (open int32) {
 	for _, n := range s.nodes {
 		if !n.Removed && !n.Draining {
 			open++
 		}
 	}
-	if open < replicas {
-		return failed(wire.ErrInvalidParameters, "replica count %d: too many nodes are draining: add a node, or run pegasus node undrain", replicas)
-	}
-	return done
+	return open
 }
 
 func (tx *tx) sameTable(t *metaapi.Table, o wire.CreateAppOptions) (int32, outcome) {
