@@ -248,13 +248,6 @@ func (tx *tx) stopFeeds(recovered []keys.PartitionID) {
 	}
 }
 
-// staleFeedReport reports whether r is from another generation of one of the table's feeds.
-func staleFeedReport(t *metaapi.Table, r *metaapi.LinkReport) bool {
-	return r.Generation != 0 && slices.ContainsFunc(t.Streams, func(s metaapi.Stream) bool {
-		return s.Name == r.Name && s.Generation != r.Generation
-	})
-}
-
 func (tx *tx) removeFeed(name string) outcome {
 	t, s, out := tx.state().feedNamed(name)
 	if !out.ok() {

@@ -288,6 +288,31 @@ func TestLinksStatus(t *testing.T) {
 	}
 }
 
+// Nodes learn of a resync, or of a link that is added again, a moment after the control plane.
+func TestReportsFromBeforeAResyncDoNotCount(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", set(rome, `{"name":"b","table":"v","remote":"rome","inbound":{"source":"v"}}`))
+	report := func() {
+		v := c.table("v")
+		c.nodes[1].links = []metaapi.LinkReport{{
+			Side: metaapi.SideIn, Name: "b", Partition: keys.PartitionID{Table: v.ID}, Partitions: 1, State: "running", Generation: uint32(v.Inbound[0].Seed),
+		}}
+	}
+	want := func(state string) {
+		t.Helper()
+		c.step(2 * time.Second)
+		if l := c.leader().lead; l.apiLink(l.state.links["b"], false).In.State != state {
+			t.Errorf("the link is not %s: %s", state, c.ok("GET", "/api/v1/links/b", ""))
+		}
+	}
+	report()
+	want("running")
+	c.ok("POST", "/api/v1/links/b/seed", `{}`)
+	want("unreported")
+	report()
+	want("running")
+}
+
 // What a link brings begins with a seed when the link is added, also once more, and when somebody asks for one; not when its settings change, nor
 // when a control plane that was rebuilt hears of it again.
 func TestSeedNumbers(t *testing.T) {

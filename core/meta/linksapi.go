@@ -3,6 +3,7 @@ package meta
 import (
 	"cmp"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -242,7 +243,7 @@ func (lm *linkMonitor) linkReports(t *metaapi.Table, side metaapi.LinkSide, name
 			if r.Side != side || r.Name != name || r.Partition.Table != t.ID || r.Partition.Index < 0 || r.Partition.Index >= lm.opts.MaxPartitions {
 				continue
 			}
-			if staleFeedReport(t, r) {
+			if staleReport(t, r) {
 				continue
 			}
 			here := keys.PartitionID{Table: t.ID, Index: r.Partition.Index % max(1, t.PartitionCount)}
@@ -256,6 +257,15 @@ func (lm *linkMonitor) linkReports(t *metaapi.Table, side metaapi.LinkSide, name
 		}
 	}
 	return out
+}
+
+// staleReport reports whether r is from another generation of its stream, or from before its link's
+// latest resync request. Older releases report a generation only for feeds.
+func staleReport(t *metaapi.Table, r *metaapi.LinkReport) bool {
+	if r.Side == metaapi.SideIn {
+		return r.Generation != 0 && slices.ContainsFunc(t.Inbound, func(in metaapi.Inbound) bool { return in.Link == r.Name && uint32(in.Seed) != r.Generation })
+	}
+	return r.Generation != 0 && slices.ContainsFunc(t.Streams, func(s metaapi.Stream) bool { return s.Name == r.Name && s.Generation != r.Generation })
 }
 
 // newLinkReport converts a report in a heartbeat for the API.

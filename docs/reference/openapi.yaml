@@ -3713,7 +3713,7 @@ components:
             $ref: "#/components/schemas/LinkCut"
           type: array
         generation:
-          description: of a change feed
+          description: of the stream; at the target, the number of the sync
           format: int64
           type: integer
         held_bytes:

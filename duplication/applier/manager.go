@@ -247,8 +247,8 @@ func (m *Manager) Reports() []metaapi.LinkReport {
 			Side: metaapi.SideIn, Name: j.Link, Partition: keys.PartitionID{Table: j.Table, Index: j.Job.Source.Partition},
 			Partitions: cmp.Or(s.Partitions, j.partitions, j.Shape.Sources),
 			State:      string(s.State), Why: s.Why, Index: s.Position.Index, ReadIndex: s.Read.Index, ScannedIndex: s.Scanned.Index,
-			ReachedMicros: uint64(s.Reached),
-			Point:         s.Point, Ahead: s.Ahead, Cuts: tellCuts(s.Cuts), QueuedBytes: s.QueuedBytes, Unread: s.Unread, Throttled: s.Throttled,
+			ReachedMicros: uint64(s.Reached), Generation: uint32(j.Seed),
+			Point: s.Point, Ahead: s.Ahead, Cuts: tellCuts(s.Cuts), QueuedBytes: s.QueuedBytes, Unread: s.Unread, Throttled: s.Throttled,
 			Bytes: s.Bytes, Records: s.Records, Mutations: s.Mutations, Conflicts: s.Conflicts, SinceUnixMS: s.Began.UnixMilli(), LastError: s.LastError,
 		}
 		if s.Lag > 0 {

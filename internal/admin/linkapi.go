@@ -224,7 +224,7 @@ type LinkReport struct {
 	Point           string            `json:"point,omitempty"`      // id of the newest consistent cut reached
 	Ahead           bool              `json:"ahead,omitempty"`      // it has rows from after that cut
 	Cuts            []metaapi.LinkCut `json:"cuts,omitempty"`       // some later cuts
-	Generation      uint32            `json:"generation,omitempty"` // of a change feed
+	Generation      uint32            `json:"generation,omitempty"` // of the stream; at the target, the number of the sync
 	// The partition count at a change feed's durable progress; absent before it begins and after it stops.
 	Settled int32 `json:"settled,omitempty"`
 }

@@ -26,7 +26,7 @@ func (l *Linker) published(st *stream.Status) metaapi.LinkReport {
 	r := metaapi.LinkReport{
 		Side: metaapi.SideOut, Name: st.Name, Partition: keys.PartitionID{Table: st.Source.Table, Index: st.Source.Partition}, Partitions: st.Source.Partitions,
 		State: st.State, Why: st.Why, Index: st.Confirmed.Scanned, ReadIndex: st.Read, ReachedMicros: uint64(st.Reached), LagMS: st.Lag.Milliseconds(),
-		Bytes: st.Bytes, Records: st.Records, Throttled: st.Throttled,
+		Bytes: st.Bytes, Records: st.Records, Throttled: st.Throttled, Generation: st.Generation, Settled: st.Settled,
 	}
 	if at, err := l.archive.LastError(st.Source.Table, st.Name); err != nil {
 		r.LastError, r.LastErrorUnixMS = err.Error(), at.UnixMilli()
@@ -37,9 +37,6 @@ func (l *Linker) published(st *stream.Status) metaapi.LinkReport {
 		if strings.HasPrefix(st.Name, archive.StreamPrefix) {
 			r.LastError = "the log has a gap: " + st.Gap.Reason + "; run pegasus backup create, unless a backup was made since"
 		}
-	}
-	if isFeed(st.Name) {
-		r.Generation, r.Settled = st.Generation, st.Settled
 	}
 	if st.State == stream.StateFailing {
 		r.LastError, r.LastErrorUnixMS = st.Why, st.Since.UnixMilli()

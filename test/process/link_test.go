@@ -637,7 +637,7 @@ func spoil(t *testing.T, target *linkSite) {
 			t.Fatal(err)
 		}
 	}
-	// A reader that still searches for its offset after a sync would rightly start behind the record.
+	// A sync, and the search for an offset that follows it, would rightly skip the record.
 	now := time.Now()
 	target.awaitLink("one", "a reader that has found its offset", func(k admin.Link) bool { return k.In.Reached.After(now) })
 	k, err := target.status("one")

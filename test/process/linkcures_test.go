@@ -77,6 +77,9 @@ func TestLinkWhyCuresWithProcesses(t *testing.T) {
 
 	a.must("rm", "one", "--yes")
 	b.must("seed", "one")
+	if k, err := b.status("one"); err != nil || k.In.State == admin.LinkRunning {
+		t.Errorf("a link that waits for a resync shows its earlier state: %+v, %v", k.In, err)
+	}
 	obey(t, b.remedy("does not publish"), "apply", file)
 	cured()
 

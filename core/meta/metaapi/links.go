@@ -196,7 +196,7 @@ type LinkReport struct {
 	Mutations   uint64 `json:"mutations,omitempty"`
 	Conflicts   uint64 `json:"conflicts,omitempty"`
 	SinceUnixMS int64  `json:"since_unix_ms,omitempty"`
-	// Generation and Settled (see stream.Status) are reported for change feeds.
+	// Generation is Stream.Generation, or Inbound.Seed. Settled (see stream.Status) is for change feeds.
 	Generation uint32 `json:"generation,omitempty"`
 	Settled    int32  `json:"settled,omitempty"`
 	// LastError is the latest error, even if it has cleared since; "" = none yet.
