@@ -89,7 +89,7 @@ func (k *kubelet) start() {
 	ctx, seen := k.t.Context(), map[string]bool{}
 	report := func(err error) {
 		if err != nil && ctx.Err() == nil {
-			k.t.Error(err)
+			k.t.Error(failure, err)
 		}
 	}
 	running.Go(func() {

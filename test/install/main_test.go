@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -44,9 +45,14 @@ func TestMain(m *testing.M) {
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
-		t.Fatal(err)
+		t.Fatal(failure, err)
 	}
 }
+
+// failure marks the errors that isolate repeats, with their next lines, after all the servers' logs.
+const failure = "FAILURE:"
+
+var failures = regexp.MustCompile(`\S+ ` + failure + `.*(\n {8}.*){0,8}`)
 
 // need fails the test if a program is missing.
 func need(t *testing.T, programs ...string) {
@@ -134,7 +140,7 @@ func isolate(t *testing.T) bool {
 	out, err := cmd.CombinedOutput()
 	// The bar keeps go test from reading the other process's results as this one's.
 	if t.Log("\n| " + strings.ReplaceAll(string(out), "\n", "\n| ")); err != nil {
-		t.Fatal(err)
+		t.Fatal(err, strings.Fields(strings.Join(failures.FindAllString(string(out), 3), " ")))
 	}
 	wantIn(t, string(out), "--- PASS: "+t.Name())
 	return false
