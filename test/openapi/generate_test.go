@@ -52,6 +52,7 @@ type generator struct {
 	t        *testing.T
 	doc      *openapi3.T
 	comments map[string]string // by "Type" and "Type.Field"
+	problems []string          // of the declarations
 }
 
 func generate(t *testing.T) *openapi3.T {
@@ -75,6 +76,9 @@ func generate(t *testing.T) *openapi3.T {
 	for _, r := range routes.All() {
 		g.add(r)
 	}
+	for _, problem := range g.problems {
+		t.Error(problem)
+	}
 	return g.doc
 }
 
@@ -97,7 +101,7 @@ func (g *generator) bodyType(body any) reflect.Type {
 
 func (g *generator) add(r *routes.Route) {
 	if r.Summary == "" {
-		g.t.Errorf("%s needs a summary in internal/admin/routes/table.go", r.Pattern)
+		g.problems = append(g.problems, r.Pattern+" needs a summary in internal/admin/routes/table.go")
 	}
 	method, path := r.Split()
 	short := strings.TrimPrefix(path, "/api/v1/")
@@ -213,7 +217,7 @@ func (g *generator) object(t reflect.Type) *openapi3.Schema {
 	for _, f := range reflect.VisibleFields(t) {
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 		if name == "" && f.IsExported() && !f.Anonymous || name != strings.ToLower(name) {
-			g.t.Errorf("%s.%s needs a snake_case JSON tag", t, f.Name)
+			g.problems = append(g.problems, t.String()+"."+f.Name+" needs a snake_case JSON tag")
 		}
 		if name == "" || name == "-" {
 			continue

@@ -6,6 +6,7 @@ import (
 	"flag"
 	"os"
 	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/getkin/kin-openapi/openapi3"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin/routes"
 )
 
 var update = flag.Bool("update", false, "rewrite docs/reference/openapi.yaml")
@@ -45,6 +47,19 @@ func TestDocs(t *testing.T) {
 	}
 	if got, _ := os.ReadFile(page); !bytes.Equal(got, want) {
 		t.Errorf("%s is missing or out of date: run make docs", page)
+	}
+}
+
+func TestPlantedDeclarations(t *testing.T) {
+	g := &generator{t: t, doc: generate(t)}
+	g.add(&routes.Route{Pattern: "GET /api/v1/planted", Response: struct {
+		Untagged int
+		Camel    int `json:"camelCase"`
+		Right    int `json:"snake_case"`
+	}{}})
+	if got := strings.Join(g.problems, "\n"); len(g.problems) != 3 || !strings.Contains(got, "needs a summary") ||
+		!strings.Contains(got, ".Untagged needs") || !strings.Contains(got, ".Camel needs") {
+		t.Errorf("got:\n%s", got)
 	}
 }
 

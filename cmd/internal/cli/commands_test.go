@@ -3,6 +3,7 @@ package cli_test
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -364,7 +365,20 @@ func TestWaitForHealth(t *testing.T) {
 }
 
 // Verbs that print take -o, commands that change something take --dry-run, and every command says how to use it.
-func TestEveryVerb(t *testing.T) {
+func TestEveryVerb(t *testing.T) { checkVerbs(cli.Root(cli.New(nil, nil, nil)), t.Errorf) }
+
+func TestPlantedVerb(t *testing.T) {
+	var got string
+	planted := &cobra.Command{Use: "planted", Long: strings.Repeat("x", 131), Args: cobra.ArbitraryArgs, Run: func(*cobra.Command, []string) {}}
+	checkVerbs(planted, func(format string, args ...any) { got += fmt.Sprintf(format+"\n", args...) })
+	for _, want := range []string{"needs a Short", "set its Args", "has no -o", "131 long", "needs app.DryRunFlag"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("no %q in:\n%s", want, got)
+		}
+	}
+}
+
+func checkVerbs(root *cobra.Command, errorf func(string, ...any)) {
 	reading := strings.Fields(`cat check count describe diff doctor engine explain get health hotspots info lint log ls mget plan print safe-to-stop scan shell show
 		spark status trace ttl verify version watch why grants whoami protection keys`)
 	var walk func(cmd *cobra.Command)
@@ -377,24 +391,24 @@ func TestEveryVerb(t *testing.T) {
 		}
 		path := cmd.CommandPath()
 		if cmd.Short == "" || cmd.Example == "" || strings.HasSuffix(cmd.Short, ".") {
-			t.Errorf("%s needs a Short without a final period, and an Example", path)
+			errorf("%s needs a Short without a final period, and an Example", path)
 		}
 		if !strings.Contains(cmd.Use, "...") && cmd.Args(cmd, make([]string, 20)) == nil {
-			t.Errorf("%s takes any number of arguments: set its Args, or show that with ... in its Use", path)
+			errorf("%s takes any number of arguments: set its Args, or show that with ... in its Use", path)
 		}
 		if cmd.Flag("output") == nil {
-			t.Errorf("%s has no -o", path)
+			errorf("%s has no -o", path)
 		}
 		for _, line := range strings.Split(cmd.Example+"\n"+cmd.Long, "\n") {
 			if len(line) > 130 {
-				t.Errorf("%s: a line of its help is %d long: %s", path, len(line), line)
+				errorf("%s: a line of its help is %d long: %s", path, len(line), line)
 			}
 		}
 		if cmd.Flag("dry-run") == nil && !slices.Contains(reading, cmd.Name()) {
-			t.Errorf("%s needs app.DryRunFlag; if it changes nothing, add %q to the list in this test", path, cmd.Name())
+			errorf("%s needs app.DryRunFlag; if it changes nothing, add %q to the list in this test", path, cmd.Name())
 		}
 	}
-	walk(cli.Root(cli.New(nil, nil, nil)))
+	walk(root)
 }
 
 func TestDryRunsKnowOfLinks(t *testing.T) {
