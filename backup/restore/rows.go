@@ -121,7 +121,7 @@ func (o *oversized) err() error {
 	if o.rows == 0 {
 		return nil
 	}
-	return fmt.Errorf("skipped %s of up to %d bytes as %w, among them (hash key, sort key) %s",
+	return fmt.Errorf("did not restore %s of up to %d bytes: %w; among them (hash key, sort key) %s",
 		units.Plural(o.rows, "row"), o.largestBytes, ErrTooLarge, strings.Join(o.named, ", "))
 }
 
