@@ -14,7 +14,7 @@ import (
 
 var (
 	seeds = flag.Uint64("seeds", testenv.Soak[uint64](12, 40), "random histories to run")
-	every = flag.Bool("every-fault", false, "hit each write by each fault, not by one of the six ways")
+	every = flag.Bool("every-fault", false, "hit each write by each fault, not by one or two of the six ways")
 )
 
 // story is a life of a cluster that passes through every kind of write. Client commands may fail at a fault; they are repeated.

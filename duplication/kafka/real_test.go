@@ -403,7 +403,7 @@ func throughputTest(t *testing.T, k links.Kafka) {
 		for _, codec := range []string{"none", "zstd"} {
 			c := open(t, k, fmt.Sprintf("throughput-%d-%s", partitions, codec))
 			ensure(t, c, spec())
-			const perPartition, chunk = 5_000, 500
+			perPartition, chunk := testenv.Soak[uint64](5_000, 20_000), uint64(500)
 			var all sync.WaitGroup
 			sinks := make([]*Sink, partitions)
 			for p := range sinks {
@@ -431,10 +431,10 @@ func throughputTest(t *testing.T, k links.Kafka) {
 				})
 			}
 			all.Wait()
-			t.Logf("report: sink, %d partitions, %s: %.0f records/s", partitions, codec, float64(partitions*perPartition)/time.Since(began).Seconds())
+			t.Logf("report: sink, %d partitions, %s: %.0f records/s", partitions, codec, float64(partitions)*float64(perPartition)/time.Since(began).Seconds())
 			began = time.Now()
 			take(t, c.Source(SourceOptions{Of: of(0)}), 0, perPartition)
-			t.Logf("report: source, 1 partition, %s: %.0f records/s", codec, perPartition/time.Since(began).Seconds())
+			t.Logf("report: source, 1 partition, %s: %.0f records/s", codec, float64(perPartition)/time.Since(began).Seconds())
 		}
 	}
 }

@@ -13,8 +13,8 @@
   <properties>
     <spark.scala.version>2.13</spark.scala.version>
     <!-- Most of a short test is loading and compiling classes. -->
-    <jit>-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=256m -XX:MetaspaceSize=512m
-      -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote</jit>
+    <jit>-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=256m -XX:MetaspaceSize=512m</jit>
+    <verify>-XX:+BytecodeVerificationRemote</verify>
   </properties>
 
   <dependencies>
@@ -43,6 +43,8 @@
     <profile>
       <id>connect</id>
       <activation><property><name>!spark.version</name></property></activation>
+      <!-- For speed. make soak names its releases, and so verifies their classes. -->
+      <properties><verify>-XX:-BytecodeVerificationRemote</verify></properties>
       <dependencies>
         <dependency>
           <groupId>org.apache.spark</groupId>
@@ -60,7 +62,8 @@
         <artifactId>maven-surefire-plugin</artifactId>
         <configuration>
           <!-- Spark reaches into the JDK. -->
-          <argLine>-Xms1g -Xmx1g -XX:+UseSerialGC ${jit} --add-opens=java.base/java.lang=ALL-UNNAMED --add-opens=java.base/java.nio=ALL-UNNAMED
+          <argLine>-Xms1g -Xmx1g -XX:+UseSerialGC ${jit} -XX:+UnlockDiagnosticVMOptions ${verify}
+            --add-opens=java.base/java.lang=ALL-UNNAMED --add-opens=java.base/java.nio=ALL-UNNAMED
             --add-opens=java.base/java.util=ALL-UNNAMED --add-opens=java.base/sun.nio.ch=ALL-UNNAMED
             --add-opens=java.base/sun.util.calendar=ALL-UNNAMED</argLine>
           <trimStackTrace>false</trimStackTrace>

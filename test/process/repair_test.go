@@ -610,7 +610,7 @@ func TestRepairUnderLoad(t *testing.T) {
 	enough := func(context.Context) error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if len(l.took) < 1000 {
+		if len(l.took) < testenv.Soak(1000, 2000) {
 			return fmt.Errorf("%d writes", len(l.took))
 		}
 		return nil
