@@ -79,7 +79,8 @@ quick: format layers vet ## vet, layers, unit tests and a smoke test, in 3 minut
 	@go run ./test/suite quick
 
 .PHONY: test
-test: tools check lint-python lint-shell lint-js compare ## also linters, the race detector, processes and real services
+test: tools ## also linters, the race detector, processes and real services
+	@$(MAKE) --no-print-directory --jobs 3 --output-sync check lint-python lint-shell lint-js compare
 	@go run ./test/suite test
 
 .PHONY: test-release

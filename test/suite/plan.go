@@ -42,9 +42,10 @@ func planQuick(packages []pkg) []stage {
 	return []stage{{crowded + 2, jobs}}
 }
 
-// planTest starts the tests that wait for processes first, so that the processors are busy to the end.
+// planTest starts the tests that wait for processes first, and then those of very many steps, so that
+// the processors are busy to the end.
 func planTest(packages []pkg) []stage {
-	var waiting, computing, solitary []job
+	var waiting, stepping, others, solitary []job
 	for _, p := range packages {
 		for _, group := range p.groups(false) {
 			j := p.job(group, raced)
@@ -56,12 +57,14 @@ func planTest(packages []pkg) []stage {
 				solitary = append(solitary, j)
 			case p.waits:
 				waiting = append(waiting, j)
+			case j.mode == plain:
+				stepping = append(stepping, j)
 			default:
-				computing = append(computing, j)
+				others = append(others, j)
 			}
 		}
 	}
-	return []stage{{crowded + 1, append(waiting, computing...)}, {1, solitary}}
+	return []stage{{crowded + 1, slices.Concat(waiting, stepping, others)}, {1, solitary}}
 }
 
 func planRelease(packages []pkg) []stage {
