@@ -9,11 +9,7 @@ import (
 )
 
 // serveBacklog answers what a link's topic has that a table of this cluster lacks.
-func (e *exporter) serveBacklog(w http.ResponseWriter, r *http.Request) error {
-	q := &export.BacklogQuery{}
-	if err := readQuery(r, q); err != nil {
-		return err
-	}
+func (e *exporter) serveBacklog(w http.ResponseWriter, r *http.Request, q *export.BacklogQuery) error {
 	switch {
 	case e.opts.Backlog == nil:
 		return badQuery{errors.New("this node does not apply the records of links")}

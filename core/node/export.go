@@ -99,9 +99,9 @@ func (e *exporter) pages() []Page {
 	return []Page{
 		{export.PathRows, "Rows of a partition, for other clusters (POST).", e.guard(e.lookups, e.serveRows)},
 		{export.PathDigests, "Digests over ranges of a partition, for other clusters (POST).", e.guard(e.slots, e.serveDigests)},
-		{export.PathHeads, "Log positions of the partitions of a table that this node leads, for other clusters (POST).", e.guard(e.heads, e.serveHeads)},
-		{export.PathSaved, "Rows that resyncs and repairs have removed on this node (POST).", e.guard(e.lookups, e.serveSaved)},
-		{export.PathBacklog, "What a link's topic has that its target has not applied (POST).", e.guard(e.lookups, e.serveBacklog)},
+		{export.PathHeads, "Log positions of the partitions of a table that this node leads, for other clusters (POST).", e.guard(e.heads, withQuery(e.serveHeads))},
+		{export.PathSaved, "Rows that resyncs and repairs have removed on this node (POST).", e.guard(e.lookups, withQuery(e.serveSaved))},
+		{export.PathBacklog, "What a link's topic has that its target has not applied (POST).", e.guard(e.lookups, withQuery(e.serveBacklog))},
 	}
 }
 
@@ -217,7 +217,18 @@ func (e *exporter) answerError(w http.ResponseWriter, err error) {
 
 var errNoReplica = errors.New("this node has no replica of the partition")
 
-// read decodes the body of a request.
+// withQuery passes the decoded body of a request to its handler.
+func withQuery[Q any](serve func(http.ResponseWriter, *http.Request, *Q) error) func(http.ResponseWriter, *http.Request) error {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		q := new(Q)
+		if err := readQuery(r, q); err != nil {
+			return err
+		}
+		return serve(w, r, q)
+	}
+}
+
+// readQuery decodes the body of a request.
 func readQuery(r *http.Request, into any) error {
 	d := json.NewDecoder(http.MaxBytesReader(nil, r.Body, maxQueryBytes))
 	d.DisallowUnknownFields()
@@ -329,11 +340,7 @@ func (s *source) describe(n *Node) error {
 }
 
 // serveHeads answers for the partitions that this node leads under a lease.
-func (e *exporter) serveHeads(w http.ResponseWriter, r *http.Request) error {
-	q := &export.HeadsQuery{}
-	if err := readQuery(r, q); err != nil {
-		return err
-	}
+func (e *exporter) serveHeads(w http.ResponseWriter, r *http.Request, q *export.HeadsQuery) error {
 	if q.Refresh {
 		e.n.Notify()
 	}

@@ -79,11 +79,7 @@ func (e *exporter) save(ctx context.Context, id keys.PartitionID, repairs []repl
 	return nil
 }
 
-func (e *exporter) serveSaved(w http.ResponseWriter, r *http.Request) error {
-	q := &export.SavedQuery{}
-	if err := readQuery(r, q); err != nil {
-		return err
-	}
+func (e *exporter) serveSaved(w http.ResponseWriter, r *http.Request, q *export.SavedQuery) error {
 	if e.opts.Saver == nil {
 		return badQuery{errors.New("this node does not save removed rows")}
 	}

@@ -26,10 +26,10 @@ import (
 func (e *exporter) writingPages() []Page {
 	return []Page{
 		{export.PathApply, "Rows of an initial sync or resync (POST).", e.guard(e.writes, e.serveApply)},
-		{export.PathSeed, "The state of an initial sync or resync (POST).", e.guard(e.writes, e.serveSeed)},
-		{export.PathEnd, "Fences a partition off from another cluster's stream (POST).", e.guard(e.writes, e.serveEnd)},
-		{export.PathSkipSplits, "Prepares a resync from a source that has split (POST).", e.guard(e.writes, e.serveSkipSplits)},
-		{export.PathRepair, "Replaces rows if they still have the expected content (POST).", e.guard(e.writes, e.serveRepair)},
+		{export.PathSeed, "The state of an initial sync or resync (POST).", e.guard(e.writes, withQuery(e.serveSeed))},
+		{export.PathEnd, "Fences a partition off from another cluster's stream (POST).", e.guard(e.writes, withQuery(e.serveEnd))},
+		{export.PathSkipSplits, "Prepares a resync from a source that has split (POST).", e.guard(e.writes, withQuery(e.serveSkipSplits))},
+		{export.PathRepair, "Replaces rows if they still have the expected content (POST).", e.guard(e.writes, withQuery(e.serveRepair))},
 	}
 }
 
@@ -117,11 +117,7 @@ func takeRemovals(entry *mutation.Entry, src stream.PartitionOf) (out []replica.
 	return out
 }
 
-func (e *exporter) serveSeed(w http.ResponseWriter, r *http.Request) error {
-	q := &export.SeedQuery{}
-	if err := readQuery(r, q); err != nil {
-		return err
-	}
+func (e *exporter) serveSeed(w http.ResponseWriter, r *http.Request, q *export.SeedQuery) error {
 	s := &q.Seeding
 	if err := s.Check(); err != nil {
 		return badQuery{err}
@@ -166,11 +162,7 @@ func sameSeed(known []stream.Seeding, s *stream.Seeding) bool {
 	return i >= 0 && slices.Equal(known[i].Vector, s.Vector) && known[i].Begun == s.Begun
 }
 
-func (e *exporter) serveEnd(w http.ResponseWriter, r *http.Request) error {
-	q := &export.EndQuery{}
-	if err := readQuery(r, q); err != nil {
-		return err
-	}
+func (e *exporter) serveEnd(w http.ResponseWriter, r *http.Request, q *export.EndQuery) error {
 	g, err := e.group(q.Partition)
 	if err != nil {
 		return err
@@ -233,11 +225,7 @@ func countParam(r *http.Request, name string) (int32, error) {
 	return int32(count), nil
 }
 
-func (e *exporter) serveSkipSplits(w http.ResponseWriter, r *http.Request) error {
-	q := &export.SkipSplitsQuery{}
-	if err := readQuery(r, q); err != nil {
-		return err
-	}
+func (e *exporter) serveSkipSplits(w http.ResponseWriter, r *http.Request, q *export.SkipSplitsQuery) error {
 	if err := q.Skip.Check(); err != nil {
 		return badQuery{err}
 	}
@@ -257,11 +245,7 @@ func (e *exporter) serveSkipSplits(w http.ResponseWriter, r *http.Request) error
 	return nil
 }
 
-func (e *exporter) serveRepair(w http.ResponseWriter, r *http.Request) error {
-	q := &export.RepairQuery{}
-	if err := readQuery(r, q); err != nil {
-		return err
-	}
+func (e *exporter) serveRepair(w http.ResponseWriter, r *http.Request, q *export.RepairQuery) error {
 	g, err := e.group(q.Partition)
 	if err != nil {
 		return err
