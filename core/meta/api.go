@@ -112,23 +112,14 @@ func (s *Service) change(parse func(r *http.Request) (func(tx *tx) (any, outcome
 			s.respond(w, r, nil, failed(wire.ErrInvalidParameters, "%v", err))
 			return
 		}
-		type answer struct {
-			body any
-			out  outcome
+		var body any
+		answers := make(chan outcome, 1)
+		s.decide(func(tx *tx) (out outcome) { body, out = run(tx); return out }, func(out outcome) { answers <- out })
+		if out, err := wait(r.Context(), answers); err != nil {
+			s.respond(w, r, nil, failed(wire.ErrTimeout, "%v", err))
+		} else {
+			s.respond(w, r, body, out)
 		}
-		answers := make(chan answer, 1)
-		var a answer
-		s.command(func(tx *tx) { a.body, a.out = run(tx) }, func(end outcome) {
-			if !end.ok() {
-				a = answer{out: end}
-			}
-			answers <- a
-		})
-		got, err := wait(r.Context(), answers)
-		if err != nil {
-			got.out = failed(wire.ErrTimeout, "%v", err)
-		}
-		s.respond(w, r, got.body, got.out)
 	}
 }
 

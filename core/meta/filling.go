@@ -87,13 +87,7 @@ func (tx *tx) beingFilled(t *metaapi.Table) bool {
 // ask runs a command and waits until it is durable. what prefixes the error.
 func (s *Service) ask(ctx context.Context, what string, run func(*tx) outcome) error {
 	answers := make(chan outcome, 1)
-	var out outcome
-	s.command(func(tx *tx) { out = run(tx) }, func(end outcome) {
-		if !end.ok() {
-			out = end
-		}
-		answers <- out
-	})
+	s.decide(run, func(out outcome) { answers <- out })
 	got, err := wait(ctx, answers)
 	if err == nil && !got.ok() {
 		err = fmt.Errorf("%s: %s", got.code, got.hint)

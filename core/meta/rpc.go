@@ -115,6 +115,17 @@ func write[Q any, P message[Q]](answer func(tx *tx, q P) (wire.Message, outcome)
 	}
 }
 
+// decide is command for a change that can be refused. answered also gets the refusal.
+func (s *Service) decide(run func(*tx) outcome, answered func(outcome)) {
+	var out outcome
+	s.command(func(tx *tx) { out = run(tx) }, func(end outcome) {
+		if end.ok() {
+			end = out
+		}
+		answered(end)
+	})
+}
+
 // command queues a change. answered gets ok once it is durable, or the reason why it may not be.
 func (s *Service) command(run func(*tx), answered func(outcome)) {
 	s.mu.Lock()

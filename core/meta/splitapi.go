@@ -175,11 +175,7 @@ func (s *Service) CheckSplit(ctx context.Context, job string, spec admin.SplitSp
 // BeginSplit starts to double the partitions of a table. From then on the split cannot be stopped.
 // It does nothing if the split from that count has already begun. answered is called exactly once.
 func (s *Service) BeginSplit(table int32, split metaapi.TableSplit, answered func(error)) {
-	out := done
-	s.command(func(tx *tx) { out = tx.beginSplit(table, split) }, func(end outcome) {
-		if !end.ok() {
-			out = end
-		}
+	s.decide(func(tx *tx) outcome { return tx.beginSplit(table, split) }, func(out outcome) {
 		if !out.ok() {
 			answered(errors.New(out.hint))
 			return
