@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin/routes"
 )
 
 func newAPITable(t *metaapi.Table) admin.Table {
@@ -82,7 +84,7 @@ func (l *leading) apiNode(n *node, c counts) admin.NodeDetail {
 		Replicas: c.total(), Version: n.Version, Started: time.UnixMilli(n.StartUnixMS).UTC(), Wiped: n.Wiped,
 	}}
 	if n.Draining { // at 0 the operator stops it
-		out.Replicas = l.state.holds(n.ID)
+		out.Replicas, out.DrainWaits = l.state.holds(n.ID), l.drainWaits(n.ID)
 	}
 	seen := l.nodes.last(n.ID)
 	if seen != nil && seen.heard {
@@ -179,6 +181,23 @@ func (tx *tx) drainNode(id keys.NodeID, on bool) outcome {
 	return out
 }
 
+// drainWaits says why a draining node cannot give up its replicas now, or returns "".
+func (l *leading) drainWaits(id keys.NodeID) string {
+	open := l.state.openNodes(l.nodes.alive)
+	for _, p := range l.state.sortedPartitions() {
+		switch t := l.state.tables[p.ID.Table]; {
+		case !slices.ContainsFunc(p.Members, func(m member) bool { return m.Node == id }):
+		case l.nodes.level() < Steady:
+			return fmt.Sprintf("the meta level is %s: restart the dead nodes, or raise it with %s", l.nodes.level(), routes.SetLevel.Pattern)
+		case t.ReplicaCount > open && t.Status == metaapi.TableDropped:
+			return fmt.Sprintf("no other live node can host dropped table %s: add or restart a node, or recall the table and drop it with a shorter --hold", t.Name)
+		case t.ReplicaCount > open:
+			return fmt.Sprintf("no other live node can host table %s: add or restart a node", t.Name)
+		}
+	}
+	return ""
+}
+
 // removeNode removes a dead or empty node. Its replicas are rebuilt elsewhere immediately, and it
 // is refused until it returns with an empty disk. force removes it even if partitions need it for a
 // quorum.
@@ -210,14 +229,12 @@ func (pt *partitionTracker) needing(id keys.NodeID) int {
 	return n
 }
 
-// holds counts the members on a node, including joining ones and those of dropped tables. A dropped
-// table that needs more than the open nodes does not count: it can neither move nor be shrunk.
+// holds counts the members on a node, including joining ones and those of dropped tables.
 func (s *state) holds(id keys.NodeID) int {
-	n, open := 0, s.openNodes()
+	n := 0
 	for _, p := range s.partitions {
-		t := s.tables[p.ID.Table]
 		for _, m := range p.all() {
-			if m.Node == id && (t.Status != metaapi.TableDropped || t.ReplicaCount <= max(1, open)) {
+			if m.Node == id {
 				n++
 			}
 		}

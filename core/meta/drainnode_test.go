@@ -1,10 +1,12 @@
 package meta
 
 import (
+	"slices"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
-	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/transcript"
 )
 
@@ -23,7 +25,11 @@ func TestDrainedNodeIsEmpty(t *testing.T) {
 			if c.leader().lead.state.holds(4) == 0 {
 				t.Fatal("the node has nothing to drain")
 			}
-			c.awaitDrain(4)
+			for i := 0; c.leader().lead.apiNodes()[3].Replicas > 0; i++ {
+				if c.step(time.Second); i == 120 {
+					t.Fatalf("the node does not become empty:\n%s", c.showPartitions())
+				}
+			}
 			if got := c.command(transcript.Command{Verb: "remove", Args: []string{"4"}}); got != "ERR_OK" {
 				t.Errorf("the node is listed as empty, and its removal fails: %s", got)
 			}
@@ -31,22 +37,22 @@ func TestDrainedNodeIsEmpty(t *testing.T) {
 	}
 }
 
-// Such a table has other copies, and could not be deleted any sooner to end the wait.
-func TestDrainDoesNotWaitForADroppedTableThatFitsNowhere(t *testing.T) {
-	c := newFakeCluster(t, 1, 3)
-	for _, step := range [][]string{{"step", "3"}, {"create", "t", "4", "3"}, {"step", "5"}, {"drop", "t"}, {"drain", "3", "on"}} {
-		c.command(transcript.Command{Verb: step[0], Args: step[1:]})
-	}
-	c.awaitDrain(3)
-}
-
-func (c *fakeCluster) awaitDrain(id keys.NodeID) {
-	c.t.Helper()
-	for range 120 {
-		if c.leader().lead.apiNodes()[id-1].Replicas == 0 {
-			return
+func TestDrainSaysWhyItWaits(t *testing.T) {
+	for want, steps := range map[string][][]string{
+		"host dropped table t": {{"drop", "t"}},
+		"host table t":         {{"add", "4", "a"}, {"step", "1"}, {"kill", "4"}, {"step", "30"}},
+		"level is freezed":     {{"add", "4", "a"}, {"level", strconv.Itoa(int(Freezed))}},
+	} {
+		c := newFakeCluster(t, 1, 3)
+		before, after := [][]string{{"step", "3"}, {"create", "t", "4", "3"}, {"step", "5"}}, [][]string{{"drain", "3", "on"}, {"step", "10"}}
+		for _, step := range slices.Concat(before, steps, after) {
+			c.command(transcript.Command{Verb: step[0], Args: step[1:]})
 		}
-		c.step(time.Second)
+		if n := c.leader().lead.apiNodes()[2]; n.Replicas == 0 || !strings.Contains(n.DrainWaits, want) {
+			t.Errorf("%d replicas wait for %q, want %q", n.Replicas, n.DrainWaits, want)
+		}
+		if got := c.command(transcript.Command{Verb: "remove", Args: []string{"3"}}); !strings.Contains(got, "still has replicas") {
+			t.Errorf("%s: the removal says %s", want, got)
+		}
 	}
-	c.t.Fatalf("node %d does not become empty:\n%s", id, c.showPartitions())
 }

@@ -4005,6 +4005,9 @@ components:
         disk_bytes:
           format: int64
           type: integer
+        drain_waits:
+          description: why a draining node cannot give up its replicas now
+          type: string
         draining:
           description: its replicas are being moved away
           type: boolean
@@ -4037,6 +4040,7 @@ components:
           description: why it is not alive
           type: string
         replicas:
+          description: while it drains, also joining ones and those of dropped tables
           format: int64
           type: integer
         started:

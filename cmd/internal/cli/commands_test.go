@@ -168,6 +168,18 @@ func TestDrainWithANodeToSpare(t *testing.T) {
 	}
 }
 
+func TestDrainSaysWhyItWaits(t *testing.T) {
+	f := clitest.NewFake()
+	f.NodeList = append(f.NodeList, admin.Node{ID: 4, Addr: "10.0.0.4:34801", State: "alive"})
+	f.NodeList[2].DrainWaits = "no other live node"
+	if got := clitest.Run(t, f, "", "node drain 3 --wait"); !strings.Contains(got.Stderr, "the drain of node 3 waits: no other live node") {
+		t.Errorf("code %d, stderr %q", got.Code, got.Stderr)
+	}
+	if got := clitest.Run(t, f, "", "node ls"); !strings.Contains(got.Stdout, "draining (no other live node)") {
+		t.Errorf("got:\n%s", got.Stdout)
+	}
+}
+
 func TestUnhealthy(t *testing.T) {
 	f := clitest.NewFake()
 	f.NodeList[2].State, f.NodeList[2].Reason = "dead", "not heard for 12s"

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,8 +50,8 @@ func nodeState(n admin.Node) string {
 	if n.State == "alive" && n.Impaired != "" {
 		state += ", excluded from leadership: " + n.Impaired
 	}
-	if n.Reason != "" {
-		state += " (" + n.Reason + ")"
+	if why := cmp.Or(n.Reason, n.DrainWaits); why != "" {
+		state += " (" + why + ")"
 	}
 	return state
 }
@@ -139,7 +140,8 @@ func newNodeDrainCmd(a *app.App) *cobra.Command {
 		Short: "Move all leaders and replicas off a node",
 		Long: `Move all leaders and replicas off a node, as far as other nodes can hold them, and
 assign it no new ones. With --wait the command returns when the node is empty, and refuses to start
-if it could never become empty. Interrupting the wait does not stop the drain.`,
+if a live table fits on no other node. It also waits for the replicas of dropped tables, and says
+why if nothing can move. Interrupting the wait does not stop the drain.`,
 		Example: "  pegasus node drain 3 --dry-run\n  pegasus node drain 3 --wait",
 	}, func(ctx context.Context, c app.Cluster, n admin.Node) (string, error) {
 		stay, err := homeless(ctx, c, n.ID)
@@ -193,15 +195,18 @@ func homeless(ctx context.Context, c app.Cluster, node uint32) (int, error) {
 func waitEmpty(ctx context.Context, a *app.App, c app.Cluster, n admin.Node) error {
 	bar := a.Progress("draining", int64(n.Replicas))
 	defer bar.Done()
-	left := n.Replicas
+	left, waits := n.Replicas, ""
 	return a.Await(ctx, a.Poll, 0, func() (string, error) {
 		now, err := findNode(ctx, c, strconv.Itoa(int(n.ID)))
 		if err == nil {
 			err = drainStuck(ctx, c, n.ID)
 		}
 		if err == nil {
-			bar.Add(int64(left - now.Replicas))
-			left = now.Replicas
+			if now.DrainWaits != waits && now.DrainWaits != "" {
+				fmt.Fprintf(a.Stderr, "the drain of node %d waits: %s\n", n.ID, now.DrainWaits)
+			}
+			bar.Add(int64(max(0, left-now.Replicas)))
+			left, waits = now.Replicas, now.DrainWaits
 		}
 		pending := fmt.Sprintf("node %d continues to drain its last %s; follow it with: pegasus node ls", n.ID, units.Plural(left, "replica"))
 		if errors.Is(err, admin.ErrUnreachable) {
