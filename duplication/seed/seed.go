@@ -165,7 +165,7 @@ func Run(ctx context.Context, opts Options) (Result, error) {
 	err := s.run(ctx)
 	s.progress.Elapsed = s.opts.Clock().Sub(s.began)
 	if err != nil {
-		return Result{}, fmt.Errorf("sync partition %s into table %d: %w", opts.Of, opts.Table, err)
+		return Result{}, fmt.Errorf("sync partition %d of the source table: %w", opts.Of.Partition, err)
 	}
 	return Result{Progress: s.progress, Position: s.seeding.Position, Closed: s.seeding.Closed, Resumed: s.resumed}, nil
 }

@@ -121,7 +121,7 @@ func Run(ctx context.Context, opts Options) (*Report, error) {
 	v := newVerifier(opts)
 	began := v.opts.Clock()
 	if err := v.run(ctx); err != nil {
-		return nil, fmt.Errorf("compare table %d with its copy %d: %w", opts.Source.Table, opts.Target.Table, err)
+		return nil, fmt.Errorf("compare the table with its copy: %w", err)
 	}
 	v.report.Elapsed = v.opts.Clock().Sub(began)
 	slices.SortFunc(v.report.Differences, func(a, b Difference) int { return bytes.Compare(a.Key, b.Key) })
