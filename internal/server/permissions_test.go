@@ -19,6 +19,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/security/access"
 	"github.com/pegasuskv/pegasus/internal/security/audit"
 	"github.com/pegasuskv/pegasus/internal/security/guard"
@@ -222,11 +223,24 @@ func (p *prober) matrix(rpcs, routes []string) (text string, withoutRule []strin
 	return text, withoutRule
 }
 
+// withoutHandler returns the declared routes that are not served.
+func withoutHandler(served []string) (missing []string) {
+	for _, r := range routes.All() {
+		if !slices.Contains(served, r.Pattern) && r != routes.WhoAmI { // the guard answers that itself
+			missing = append(missing, r.Pattern)
+		}
+	}
+	return missing
+}
+
 func TestEveryRequestHasARule(t *testing.T) {
 	const golden = "testdata/permissions.txt"
 	rpcs, routes := servedRPCs(t), servedRoutes(t)
 	if len(rpcs) < 60 || len(routes) < 100 {
 		t.Fatalf("found only %d RPCs and %d routes", len(rpcs), len(routes))
+	}
+	for _, pattern := range withoutHandler(routes) {
+		t.Errorf("%s has no handler: register one in Service.Routes of core/meta/api.go", pattern)
 	}
 	got, withoutRule := newProber(t).matrix(rpcs, routes)
 	for _, request := range withoutRule {
@@ -261,5 +275,8 @@ func TestPlantedRequestsWithoutARuleAreFound(t *testing.T) {
 	slices.Sort(found)
 	if want := []string{"/replica/dump", "PATCH /api/v1/tables", "RPC_NEW"}; !slices.Equal(found, want) {
 		t.Errorf("found %v, want %v", found, want)
+	}
+	if missing := withoutHandler(routesOf(mux)); !slices.Contains(missing, routes.RemoveNode.Pattern) || slices.Contains(missing, "GET /api/v1/tables") {
+		t.Errorf("without a handler: %v", missing)
 	}
 }
