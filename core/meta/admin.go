@@ -69,22 +69,22 @@ func (l *leading) apiCluster() admin.InfoDetail {
 
 func (l *leading) apiNodes() []admin.NodeDetail {
 	list := []admin.NodeDetail{}
-	byNode := l.parts.countsOf(nil)
+	byNode, held := l.parts.countsOf(nil), l.state.holdings()
 	for _, id := range l.state.nodeIDs() {
 		if n := l.state.nodes[id]; !n.Removed {
-			list = append(list, l.apiNode(n, byNode[id]))
+			list = append(list, l.apiNode(n, byNode[id].leaders, held[id]))
 		}
 	}
 	return list
 }
 
-func (l *leading) apiNode(n *node, c counts) admin.NodeDetail {
+func (l *leading) apiNode(n *node, leaders, replicas int) admin.NodeDetail {
 	out := admin.NodeDetail{PeerAddr: n.PeerAddr, Life: n.Generation, Node: admin.Node{
-		ID: uint32(n.ID), Addr: n.ClientAddr, State: "alive", Draining: n.Draining, Labels: n.Labels, Leaders: c.leaders,
-		Replicas: c.total(), Version: n.Version, Started: time.UnixMilli(n.StartUnixMS).UTC(), Wiped: n.Wiped,
+		ID: uint32(n.ID), Addr: n.ClientAddr, State: "alive", Draining: n.Draining, Labels: n.Labels, Leaders: leaders,
+		Replicas: replicas, Version: n.Version, Started: time.UnixMilli(n.StartUnixMS).UTC(), Wiped: n.Wiped,
 	}}
-	if n.Draining { // at 0 the operator stops it
-		out.Replicas, out.DrainWaits = l.state.holds(n.ID), l.drainWaits(n.ID)
+	if n.Draining {
+		out.DrainWaits = l.drainWaits(n.ID)
 	}
 	seen := l.nodes.last(n.ID)
 	if seen != nil && seen.heard {
@@ -187,10 +187,13 @@ func (l *leading) drainWaits(id keys.NodeID) string {
 	for _, p := range l.state.sortedPartitions() {
 		switch t := l.state.tables[p.ID.Table]; {
 		case !slices.ContainsFunc(p.Members, func(m member) bool { return m.Node == id }):
+		case l.state.settings.Level < Steady:
+			return fmt.Sprintf(`the meta level is %s: send {"level":"steady"} to %s`, l.state.settings.Level, routes.SetLevel.Pattern)
 		case l.nodes.level() < Steady:
-			return fmt.Sprintf("the meta level is %s: restart the dead nodes, or raise it with %s", l.nodes.level(), routes.SetLevel.Pattern)
+			return "too few nodes are alive (meta.live_percentage): restart the dead ones, or remove those that are lost"
 		case t.ReplicaCount > open && t.Status == metaapi.TableDropped:
-			return fmt.Sprintf("no other live node can host dropped table %s: add or restart a node, or recall the table and drop it with a shorter --hold", t.Name)
+			return fmt.Sprintf("no other live node can host dropped table %s: add or restart a node, or wait until its data is deleted at %s",
+				t.Name, time.Unix(t.DropExpireUnix, 0).UTC().Format(time.RFC3339))
 		case t.ReplicaCount > open:
 			return fmt.Sprintf("no other live node can host table %s: add or restart a node", t.Name)
 		}
@@ -206,7 +209,7 @@ func (tx *tx) removeNode(id keys.NodeID, force bool) outcome {
 	if !out.ok() {
 		return out
 	}
-	if held := tx.l.state.holds(id); tx.l.nodes.alive(id) && held > 0 {
+	if held := tx.l.state.holdings()[id]; tx.l.nodes.alive(id) && held > 0 {
 		return failed(wire.ErrInvalidState, "node %d is alive and still has replicas (%d): run pegasus node drain %[1]d first", id, held)
 	}
 	if down := tx.l.parts.needing(id); down > 0 && !force {
@@ -229,17 +232,15 @@ func (pt *partitionTracker) needing(id keys.NodeID) int {
 	return n
 }
 
-// holds counts the members on a node, including joining ones and those of dropped tables.
-func (s *state) holds(id keys.NodeID) int {
-	n := 0
+// holdings counts the members on each node, including joining ones and those of dropped tables.
+func (s *state) holdings() map[keys.NodeID]int {
+	byNode := map[keys.NodeID]int{}
 	for _, p := range s.partitions {
 		for _, m := range p.all() {
-			if m.Node == id {
-				n++
-			}
+			byNode[m.Node]++
 		}
 	}
-	return n
+	return byNode
 }
 
 // node returns a copy of a node's row.

@@ -22,7 +22,7 @@ func TestDrainedNodeIsEmpty(t *testing.T) {
 			for _, step := range append(steps, []string{"drain", "4", "on"}) {
 				c.command(transcript.Command{Verb: step[0], Args: step[1:]})
 			}
-			if c.leader().lead.state.holds(4) == 0 {
+			if c.leader().lead.state.holdings()[4] == 0 {
 				t.Fatal("the node has nothing to drain")
 			}
 			for i := 0; c.leader().lead.apiNodes()[3].Replicas > 0; i++ {
@@ -41,6 +41,7 @@ func TestDrainSaysWhyItWaits(t *testing.T) {
 	for want, steps := range map[string][][]string{
 		"host dropped table t": {{"drop", "t"}},
 		"host table t":         {{"add", "4", "a"}, {"step", "1"}, {"kill", "4"}, {"step", "30"}},
+		"too few nodes":        {{"kill", "1"}, {"kill", "2"}, {"step", "30"}},
 		"level is freezed":     {{"add", "4", "a"}, {"level", strconv.Itoa(int(Freezed))}},
 	} {
 		c := newFakeCluster(t, 1, 3)

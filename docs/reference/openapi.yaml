@@ -4040,7 +4040,7 @@ components:
           description: why it is not alive
           type: string
         replicas:
-          description: while it drains, also joining ones and those of dropped tables
+          description: including joining ones and those of dropped tables
           format: int64
           type: integer
         started:

@@ -79,7 +79,7 @@ type Node struct {
 	Draining   bool              `json:"draining,omitempty"` // its replicas are being moved away
 	Labels     map[string]string `json:"labels,omitempty"`
 	Leaders    int               `json:"leaders"`
-	Replicas   int               `json:"replicas"` // while it drains, also joining ones and those of dropped tables
+	Replicas   int               `json:"replicas"` // including joining ones and those of dropped tables
 	Version    string            `json:"version,omitempty"`
 	Started    time.Time         `json:"started,omitzero"`
 	LastHeard  time.Time         `json:"last_heard,omitzero"`
