@@ -27,17 +27,16 @@ const (
 	alone = directive + "alone"
 )
 
-// releaseTag is the build tag of the release tier.
-const releaseTag = "release"
-
-// rootPackage names the test binary of the module's root.
-const rootPackage = "pegasus"
+const (
+	releaseTag  = "release" // the build tag of the release tier
+	rootPackage = "pegasus" // names the test binary of the module's root
+)
 
 // pkg is a package with tests.
 type pkg struct {
 	dir       string // as go test takes it
 	waits     bool   // it starts processes or services, and mostly waits for them
-	size      int64  // of its test files, which stands for its duration
+	size      int    // of its test files, and more for slow tests; it stands for its duration
 	tests     []test
 	namesakes int // earlier packages of the same name, whose binaries need other folders
 }
@@ -85,11 +84,12 @@ func readPackage(found *build.Package) (p pkg, _ error) {
 	var all test
 	for _, name := range slices.Concat(found.TestGoFiles, found.XTestGoFiles) {
 		name = filepath.Join(found.Dir, name)
-		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.ParseComments|parser.SkipObjectResolution)
-		if err != nil {
+		text, readErr := os.ReadFile(name)
+		file, err := parser.ParseFile(token.NewFileSet(), name, text, parser.ParseComments|parser.SkipObjectResolution)
+		if err = cmp.Or(readErr, err); err != nil {
 			return p, err
 		}
-		p.size += int64(file.FileEnd - file.FileStart)
+		p.size += len(text) + 20_000*strings.Count(string(text), "testenv.Slow(")
 		places := map[*ast.CommentGroup]*test{file.Doc: &all}
 		var tests []*test
 		for _, decl := range file.Decls {
