@@ -58,8 +58,10 @@ func parsingConsole(keepPolicy bool) http.Handler {
 			w.Header().Del("Content-Security-Policy")
 		}
 		w.Header().Del("Content-Length")
+		// An unchanged span stays, because a click is lost if a redraw replaces the element under it.
 		_, _ = strings.NewReplacer(
-			"document.createTextNode(text)", "Object.assign(document.createElement('span'), {innerHTML: text})",
+			"document.createTextNode(text)",
+			"(old?.source === text ? old : Object.assign(document.createElement('span'), {innerHTML: text, source: text}))",
 		).WriteString(w, real.Body.String())
 	})
 }
