@@ -115,7 +115,7 @@ func write[Q any, P message[Q]](answer func(tx *tx, q P) (wire.Message, outcome)
 	}
 }
 
-// decide is command for a change that can be refused. answered also gets the refusal.
+// decide queues a change that may be refused. answered gets a failure to write, or else run's outcome.
 func (s *Service) decide(run func(*tx) outcome, answered func(outcome)) {
 	var out outcome
 	s.command(func(tx *tx) { out = run(tx) }, func(end outcome) {
