@@ -198,45 +198,20 @@ func (r *Reader) count(minBytes int) int {
 
 // The raw methods read a value that has no field header in front.
 
-func (r *Reader) rawByte() byte {
-	if len(r.b) < 1 {
+// rawFixed reads n bytes, which are zeros if the input is cut off.
+func (r *Reader) rawFixed(n int) (b []byte) {
+	if len(r.b) < n {
 		r.fail("cut off")
-		return 0
+		return make([]byte, n)
 	}
-	v := r.b[0]
-	r.b = r.b[1:]
-	return v
+	b, r.b = r.b[:n], r.b[n:]
+	return b
 }
 
-func (r *Reader) rawI16() int16 {
-	if len(r.b) < 2 {
-		r.fail("cut off")
-		return 0
-	}
-	v := binary.BigEndian.Uint16(r.b)
-	r.b = r.b[2:]
-	return int16(v)
-}
-
-func (r *Reader) rawI32() int32 {
-	if len(r.b) < 4 {
-		r.fail("cut off")
-		return 0
-	}
-	v := binary.BigEndian.Uint32(r.b)
-	r.b = r.b[4:]
-	return int32(v)
-}
-
-func (r *Reader) rawI64() int64 {
-	if len(r.b) < 8 {
-		r.fail("cut off")
-		return 0
-	}
-	v := binary.BigEndian.Uint64(r.b)
-	r.b = r.b[8:]
-	return int64(v)
-}
+func (r *Reader) rawByte() byte { return r.rawFixed(1)[0] }
+func (r *Reader) rawI16() int16 { return int16(binary.BigEndian.Uint16(r.rawFixed(2))) }
+func (r *Reader) rawI32() int32 { return int32(binary.BigEndian.Uint32(r.rawFixed(4))) }
+func (r *Reader) rawI64() int64 { return int64(binary.BigEndian.Uint64(r.rawFixed(8))) }
 
 // rawBytes reads a length and that many bytes. The result cannot be appended to in place.
 func (r *Reader) rawBytes() []byte { return r.rawSlice(int(r.rawI32())) }
