@@ -1,12 +1,14 @@
 package meta
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/placement"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
@@ -181,21 +183,35 @@ func (tx *tx) drainNode(id keys.NodeID, on bool) outcome {
 	return out
 }
 
-// drainWaits says why a draining node cannot give up its replicas now, or returns "".
+// drainWaits says why a draining node cannot give up its replicas now, or returns "". It asks the
+// planner what it would do if no node were busy with other copies.
 func (l *leading) drainWaits(id keys.NodeID) string {
-	open := l.state.openNodes(l.nodes.alive)
+	rules, movable := l.balancer.rules(), map[keys.PartitionID]bool{}
+	rules.Balance, rules.MaxIncoming = false, unlimitedIncoming
+	for _, op := range placement.Plan(l.balancer.topology(), rules) {
+		movable[op.Partition] = true
+	}
 	for _, p := range l.state.sortedPartitions() {
-		switch t := l.state.tables[p.ID.Table]; {
-		case !slices.ContainsFunc(p.Members, func(m member) bool { return m.Node == id }):
+		t, table, until := l.state.tables[p.ID.Table], "table", ""
+		if t.Status == metaapi.TableDropped {
+			table, until = "dropped table", ", or wait until its data is deleted at "+time.Unix(t.DropExpireUnix, 0).UTC().Format(time.RFC3339)
+		}
+		switch {
+		case movable[p.ID] || !slices.ContainsFunc(p.all(), func(m *member) bool { return m.Node == id }):
 		case l.state.settings.Level < Steady:
 			return fmt.Sprintf(`the meta level is %s: send {"level":"steady"} to %s`, l.state.settings.Level, routes.SetLevel.Pattern)
 		case l.nodes.level() < Steady:
 			return "too few nodes are alive (meta.live_percentage): restart the dead ones, or remove those that are lost"
-		case t.ReplicaCount > open && t.Status == metaapi.TableDropped:
-			return fmt.Sprintf("no other live node can host dropped table %s: add or restart a node, or wait until its data is deleted at %s",
-				t.Name, time.Unix(t.DropExpireUnix, 0).UTC().Format(time.RFC3339))
-		case t.ReplicaCount > open:
-			return fmt.Sprintf("no other live node can host table %s: add or restart a node", t.Name)
+		case l.parts.hasNoQuorum(p):
+			return fmt.Sprintf("partition %d of %s %s has lost its quorum: restart its nodes, or run pegasus unsafe recover%s", p.ID.Index, table, t.Name, until)
+		case l.state.awaitsBirth(p):
+			return fmt.Sprintf("%s %s is being split: see pegasus job ls", table, t.Name)
+		case p.Operator == nil && l.parts.servingLeader(p) != 0:
+			return fmt.Sprintf("no other node can host %s %s: add a node, or see in pegasus node ls which are dead, full or impaired, and check %s%s", table, t.Name, knobBlackList, until)
+		case l.parts.ledBy(p) == 0:
+			return fmt.Sprintf("partition %d of %s %s has no leader: see pegasus cluster health", p.ID.Index, table, t.Name)
+		case p.Operator != nil && l.parts.stalledFor(l.opts.Now(), p) > 30*time.Second:
+			return fmt.Sprintf("partition %d of %s %s does not move: %s", p.ID.Index, table, t.Name, cmp.Or(l.balancer.waitsFor(p.ID), p.Operator.String()))
 		}
 	}
 	return ""

@@ -26,6 +26,9 @@ func TestDrainedNodeIsEmpty(t *testing.T) {
 				t.Fatal("the node has nothing to drain")
 			}
 			for i := 0; c.leader().lead.apiNodes()[3].Replicas > 0; i++ {
+				if why := c.leader().lead.apiNodes()[3].DrainWaits; why != "" {
+					t.Errorf("a drain that proceeds says that it waits: %s", why)
+				}
 				if c.step(time.Second); i == 120 {
 					t.Fatalf("the node does not become empty:\n%s", c.showPartitions())
 				}
@@ -38,14 +41,27 @@ func TestDrainedNodeIsEmpty(t *testing.T) {
 }
 
 func TestDrainSaysWhyItWaits(t *testing.T) {
-	for want, steps := range map[string][][]string{
-		"host dropped table t": {{"drop", "t"}},
-		"host table t":         {{"add", "4", "a"}, {"step", "1"}, {"kill", "4"}, {"step", "30"}},
-		"too few nodes":        {{"kill", "1"}, {"kill", "2"}, {"step", "30"}},
-		"level is freezed":     {{"add", "4", "a"}, {"level", strconv.Itoa(int(Freezed))}},
+	spare := [][]string{{"add", "4", "a"}, {"step", "1"}}
+	for _, test := range []struct {
+		want  string
+		steps [][]string
+	}{
+		{"host dropped table t", [][]string{{"drop", "t"}}},
+		{"host table t", append(spare, []string{"kill", "4"}, []string{"step", "30"})},
+		{"host table t", append(spare, []string{"disks", "4", "6"})},
+		{"host table t", append(spare, []string{"impair", "4", "its", "disk", "fails"})},
+		{"host table t", append(spare, []string{"command", knobBlackList, "10.0.0.4:34801"})},
+		{"host dropped table t", append(spare, []string{"drop", "t"}, []string{"disks", "4", "6"})},
+		{"node 4 has not created its replica", append(spare, []string{"stuck", "4", "on"})},
+		{"of dropped table t has lost its quorum", [][]string{
+			{"drop", "t"}, {"add", "4", "a"}, {"add", "5", "a"}, {"add", "6", "a"}, {"add", "7", "a"}, {"kill", "1"}, {"kill", "2"}, {"step", "30"},
+		}},
+		{"too few nodes", [][]string{{"kill", "1"}, {"kill", "2"}, {"step", "30"}}},
+		{"level is freezed", append(spare, []string{"level", strconv.Itoa(int(Freezed))})},
 	} {
+		want, steps := test.want, test.steps
 		c := newFakeCluster(t, 1, 3)
-		before, after := [][]string{{"step", "3"}, {"create", "t", "4", "3"}, {"step", "5"}}, [][]string{{"drain", "3", "on"}, {"step", "10"}}
+		before, after := [][]string{{"step", "3"}, {"create", "t", "4", "3"}, {"step", "5"}}, [][]string{{"step", "2"}, {"drain", "3", "on"}, {"step", "40"}}
 		for _, step := range slices.Concat(before, steps, after) {
 			c.command(transcript.Command{Verb: step[0], Args: step[1:]})
 		}

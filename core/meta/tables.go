@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 )
@@ -71,7 +70,7 @@ func (tx *tx) createTable(name string, o wire.CreateAppOptions, by filling) (id 
 	if t := tx.state().tableByName(name); t != nil {
 		return tx.sameTable(t, o)
 	}
-	if tx.state().openNodes(func(keys.NodeID) bool { return true }) < o.ReplicaCount { // the table would wait for an operator
+	if tx.state().openNodes() < o.ReplicaCount { // the table would wait for an operator
 		return -1, failed(wire.ErrInvalidParameters, "replica count %d: too many nodes are draining: add a node, or run pegasus node undrain", o.ReplicaCount)
 	}
 	set := tx.state().settings
@@ -132,10 +131,10 @@ func (lv *liveness) checkReplicas(n int32) outcome {
 	return done
 }
 
-// openNodes counts the nodes that are neither removed nor draining, and that pass a check.
-func (s *state) openNodes(check func(keys.NodeID) bool) (open int32) {
+// openNodes counts the nodes that are neither removed nor draining.
+func (s *state) openNodes() (open int32) {
 	for _, n := range s.nodes {
-		if !n.Removed && !n.Draining && check(n.ID) {
+		if !n.Removed && !n.Draining {
 			open++
 		}
 	}
