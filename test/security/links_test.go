@@ -79,7 +79,13 @@ links:
 	shop.TLS = client.TLSFiles(east.path("both.crt"), "", "")
 	writes := startLoad(t, east.table(shop, "orders"), "shop")
 	east.eventually("link status")
-	east.admin("link switch orders --to west")
+	testenv.Eventually(t, "the target to be close enough for a switchover", func(context.Context) error {
+		out, err := east.try("admin", "link switch orders --to west")
+		if err != nil && !strings.Contains(out, "the target is behind") {
+			t.Fatalf("%v: %s", err, out)
+		}
+		return err
+	})
 	writes.progresses()
 	writes.stop()
 
