@@ -55,6 +55,28 @@ func TestNoMessageForACommitIndexAlone(t *testing.T) {
 	c.equalDigests()
 }
 
+// Members that do not know of a committed change count votes by the old configuration. If the leader
+// died before its next heartbeat, they could need its vote for ever. Time stands still here.
+func TestMembersLearnOfAConfigurationChangeAtOnce(t *testing.T) {
+	c := newCluster(t, 3)
+	for _, n := range c.nodes {
+		n.stop()
+		n.opts = func(o *HostOptions) { o.TickInterval, o.ElectionTicks = time.Hour, 10_000 }
+		n.start()
+	}
+	c.net.drop = func(from, _ keys.NodeID, m *raftpb.Message) bool {
+		return m.GetType() == raftpb.MsgHeartbeatResp && from == 3
+	}
+	c.create(3)
+	g := c.leader()
+	c.mustPut(g, 0)
+	before := g.Status().ConfIndex
+	testenv.Must(t, g.AddLearner(Member{Number: 4, Node: 4}, before))
+	testenv.Await(t, "every member to apply the change", func() bool {
+		return !slices.ContainsFunc(c.groups(), func(g *Group) bool { return g.Status().ConfIndex == before })
+	})
+}
+
 // TestLostEntriesAreNoticed: without further writes, the answer to a heartbeat makes a leader find out that entries did not arrive.
 func TestLostEntriesAreNoticed(t *testing.T) {
 	c := newCluster(t, 3)

@@ -482,9 +482,10 @@ func (g *Group) send(m *raftpb.Message, out *outbox) {
 // idle reports whether a message carries only a commit index. Dropping those halves the messages of
 // a busy group; the member learns the index from the next append or heartbeat, and need not apply
 // sooner. Probes are never idle, nor is the empty append that follows a heartbeat response, by
-// which a member detects lost entries.
+// which a member detects lost entries. Nor is the commit of a configuration change: without it the
+// members could need the vote of a leader that has died.
 func (g *Group) idle(m *raftpb.Message) bool {
-	if m.GetType() != raftpb.MsgApp || len(m.GetEntries()) > 0 || g.announcingSplit() {
+	if m.GetType() != raftpb.MsgApp || len(m.GetEntries()) > 0 || g.announcingSplit() || g.proposedConfAt != 0 {
 		return false
 	}
 	idle := false

@@ -40,6 +40,7 @@ type GroupStatus struct {
 	Serving   bool     `json:"serving,omitempty"`
 	Voters    []uint32 `json:"voters,omitempty"`
 	Lagging   []uint32 `json:"lagging,omitempty"`
+	ConfIndex *uint64  `json:"conf_index,omitempty"` // log index of the membership that it has applied
 }
 
 // probeTimeout is how long a node may take to answer before it counts as down.

@@ -143,7 +143,7 @@ func (s *Survey) correctGroup(p *Partition) {
 	for i := range p.Replicas {
 		r := &p.Replicas[i]
 		r.Alive = r.Alive && s.passed(r.Node)
-		detailed := s.statuses[r.Node].detailed()
+		detailed, applied := s.statuses[r.Node].detailed(), reports[r.Node].ConfIndex
 		serving = serving || r.Role == "leader" && r.Alive && !detailed
 		if leader.Serving {
 			r.Behind = slices.Contains(leader.Lagging, r.Node)
@@ -154,6 +154,8 @@ func (s *Survey) correctGroup(p *Partition) {
 			r.Broken = "its replica follows no leader"
 		case leader.Serving && !slices.Contains(leader.Voters, r.Node):
 			r.Broken = "its replica no longer votes"
+		case applied != nil && leader.ConfIndex != nil && *applied < *leader.ConfIndex: // it counts votes by the old one
+			r.Broken = "its replica has not applied the last membership change"
 		case r.Behind:
 			r.Broken = "its replica is catching up"
 		}

@@ -59,6 +59,7 @@ func TestSurveySeesWhatHeartbeatsMiss(t *testing.T) {
 		"cut off":        {func(n nodes) { n["3"].Groups[1].HasLeader = false }, "follows no leader"},
 		"lagging":        {func(n nodes) { n["1"].Groups[1].Lagging = []uint32{3} }, "node 3: its replica is catching up"},
 		"lagging member": {func(n nodes) { n["1"].Groups[0].Lagging = []uint32{3} }, "member 3: its replica is catching up"},
+		"old members":    {func(n nodes) { n["1"].Groups[1].ConfIndex, n["3"].Groups[1].ConfIndex = new(uint64(9)), new(uint64(8)) }, "node 3: its replica has not applied"},
 		"no lease":       {func(n nodes) { n["1"].Groups[1].Serving = false }, "no serving leader"},
 	} {
 		c := newSurveyed()

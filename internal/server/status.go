@@ -43,7 +43,7 @@ func (s *Server) status() admin.NodeStatus {
 func groupStatus(st replica.Status) admin.GroupStatus {
 	out := admin.GroupStatus{
 		GroupID: admin.GroupID{Table: st.ID.Partition.Table, Index: st.ID.Partition.Index},
-		Serving: st.Serving, HasLeader: st.Leader != 0 && st.Quarantined == "",
+		Serving: st.Serving, HasLeader: st.Leader != 0 && st.Quarantined == "", ConfIndex: &st.ConfIndex,
 	}
 	for _, m := range st.Members {
 		if !st.Serving || m.Learner {
