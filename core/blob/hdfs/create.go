@@ -190,6 +190,7 @@ func (u *unit) writeChunk(chunk []byte) error {
 // close completes the file. The library's "replicating" only says: not yet.
 func (u *unit) close(ctx context.Context) error {
 	start := time.Now()
+	defer u.store.lastBlocks.Delete(u.path)
 	for n := 1; ; n++ {
 		err := u.store.call(ctx, u.closeOnce)
 		if !errors.Is(err, errReplicating) {
@@ -211,6 +212,9 @@ func (u *unit) closeOnce() error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.closed = true
+	if block := u.block(); block != nil { // Close sets its length before it calls complete
+		u.store.lastBlocks.Store(u.path, block.Get(fieldOf(block, "b")).Message().Interface())
+	}
 	err := u.writer.Close()
 	if hdfs.IsErrReplicating(err) {
 		return errReplicating

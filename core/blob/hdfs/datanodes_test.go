@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob/blobtest"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // (H5) With two DataNodes and two replicas, the NameNode puts the dead one into every pipeline that
@@ -74,6 +75,27 @@ func TestDeadDataNodeIsAvoided(t *testing.T) {
 				t.Errorf("%d retries in all, want only the first", retries.Load())
 			}
 		})
+	}
+}
+
+// The NameNode ignores a file's last block until the one before is reported, which takes a busy
+// DataNode longer than the writing of a short last block.
+func TestFileCompletesAfterLateBlockReports(t *testing.T) {
+	slow := services.RunHDFS(t, services.HDFSOptions{DefaultTimers: true, Properties: map[string]string{
+		"dfs.blockreport.incremental.intervalMsec": "3000", "dfs.permissions.enabled": "false",
+	}})
+	opts := options(t)
+	opts.URL, opts.Replication, opts.CallTimeout = "hdfs://"+slow.Address+"/test", 1, defaultCallTimeout
+	opts.Logger = slog.New(logHandler{t, func(r slog.Record) {
+		if r.Level == slog.LevelWarn {
+			t.Errorf("an attempt failed")
+		}
+	}})
+	s, data := open(t, opts), blobtest.Pattern(7, 1<<20+7)
+	for _, name := range []string{"first", "second"} { // a DataNode's first report is not delayed
+		_, err := s.Create(t.Context(), name, blob.Bytes(data))
+		testenv.Must(t, err)
+		testenv.Must(t, blobtest.Verify(t.Context(), s, name, data))
 	}
 }
 

@@ -9,6 +9,7 @@
 //	----------------------------------------------  ----------------------------------------------
 //	Close may return nil after a failed write       the first error is final for the file
 //	Close may say "replicating" though healthy      retry for one deadline, if nothing else failed
+//	a retried Close omits the last block            add it to the call (pipeline.go)
 //	a closed file may still be wrong                get length and checksum from the DataNodes
 //	blocks are acknowledged before they are synced  a block's last packet asks to sync (sync.go)
 //	Client.Rename overwrites                        use the NameNode's exclusive rename (rpc.go)

@@ -1,7 +1,6 @@
 package hdfs
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -19,30 +18,36 @@ import (
 
 // How writes and reads keep away from the dead DataNodes that datanodes.go knows.
 
-// excludingConn is a connection to a NameNode that keeps new blocks off dead DataNodes. The library
-// has no option for that, but it sends each call in a single Write. TestDeadDataNodeIsAvoided fails
-// if a new version writes differently.
-type excludingConn struct {
+// amendingConn is a connection to a NameNode that adds fields to calls. The library has no option
+// for them, but it sends each call in a single Write. TestDeadDataNodeIsAvoided fails if a new
+// version writes differently.
+type amendingConn struct {
 	net.Conn
 	store *Store
 }
 
-func (c excludingConn) Write(p []byte) (int, error) {
-	n, err := c.Conn.Write(withExcluded(p, c.store.excluded))
+func (c amendingConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(c.store.amended(p))
 	return min(n, len(p)), err
 }
 
 const (
 	callPrefixBytes = 4 // the length of a call, which has two headers and a request, each delimited
 	excludeNodes    = 4 // field of AddBlockRequestProto
+	lastBlock       = 3 // field of CompleteRequestProto
 	opWriteBlock    = 0x50
 )
 
-// addBlockMethod is how the second header of that call begins.
-var addBlockMethod = protowire.AppendString(protowire.AppendTag(nil, 1, protowire.BytesType), "addBlock")
+// firstText returns a message's first field: the method of a header, or the path of a request.
+func firstText(message []byte) string {
+	text, _ := protowire.ConsumeString(message[min(1, len(message)):]) // after a tag of one byte
+	return text
+}
 
-// withExcluded adds DataNodes to p if that is a call of addBlock, and otherwise returns p.
-func withExcluded(p []byte, excluded func() [][]byte) []byte {
+// amended keeps a new block off dead DataNodes, and names the last block in each call of complete.
+// The library names it only in the first, which the NameNode ignores while the block before is not
+// reported. Other calls stay as they are.
+func (s *Store) amended(p []byte) []byte {
 	if len(p) < callPrefixBytes || int(binary.BigEndian.Uint32(p)) != len(p)-callPrefixBytes {
 		return p
 	}
@@ -55,12 +60,14 @@ func withExcluded(p []byte, excluded func() [][]byte) []byte {
 		}
 		parts[i], last, at = part, at, at+n
 	}
-	if !bytes.HasPrefix(parts[1], addBlockMethod) {
-		return p
-	}
 	request := slices.Clone(parts[2])
-	for _, info := range excluded() {
-		request = protowire.AppendBytes(protowire.AppendTag(request, excludeNodes, protowire.BytesType), info)
+	if method := firstText(parts[1]); method == "addBlock" {
+		for _, info := range s.excluded() {
+			request = protowire.AppendBytes(protowire.AppendTag(request, excludeNodes, protowire.BytesType), info)
+		}
+	} else if block, closing := s.lastBlocks.Load(firstText(request)); closing && method == "complete" {
+		data, _ := proto.Marshal(block.(proto.Message)) // it was decoded
+		request = protowire.AppendBytes(protowire.AppendTag(request, lastBlock, protowire.BytesType), data)
 	}
 	out := protowire.AppendBytes(slices.Clone(p[:last]), request)
 	binary.BigEndian.PutUint32(out, uint32(len(out)-callPrefixBytes))
@@ -76,13 +83,21 @@ func (s *Store) addressOf(info protoreflect.Message) string {
 	return fmt.Sprintf("%s:%d", id.Get(fieldOf(id, host)).String(), id.Get(fieldOf(id, "xferPort")).Uint())
 }
 
-// pipeline returns the DatanodeInfoProtos of the block that the unit was writing. The caller holds mu.
-func (u *unit) pipeline() (infos []protoreflect.Message) {
+// block returns the LocatedBlockProto that the unit is writing, or nil. The caller holds mu.
+func (u *unit) block() protoreflect.Message {
 	writer := unexportedField(u.writer, "blockWriter")
 	if writer.Kind() != reflect.Pointer || writer.IsNil() {
 		return nil
 	}
-	block := writer.Elem().FieldByName("Block").Interface().(proto.Message).ProtoReflect()
+	return writer.Elem().FieldByName("Block").Interface().(proto.Message).ProtoReflect()
+}
+
+// pipeline returns the DatanodeInfoProtos of that block. The caller holds mu.
+func (u *unit) pipeline() (infos []protoreflect.Message) {
+	block := u.block()
+	if block == nil {
+		return nil
+	}
 	list := block.Get(fieldOf(block, "locs")).List()
 	for i := range list.Len() {
 		infos = append(infos, list.Get(i).Message())

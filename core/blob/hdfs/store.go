@@ -38,6 +38,8 @@ type Store struct {
 	end   context.CancelCauseFunc
 	stale sync.Once
 
+	lastBlocks sync.Map // the ExtendedBlockProto of each file that is being closed, by path
+
 	mu     sync.Mutex // guards what follows
 	closed bool
 	active sync.WaitGroup // calls, and what goes on after them; grows only while not closed, or from within
@@ -251,7 +253,7 @@ func (s *Store) connect() (_ *client, err error) {
 		if err != nil {
 			return nil, err
 		}
-		return excludingConn{conn, s}, nil
+		return amendingConn{conn, s}, nil
 	}
 	options.DatanodeDialFunc = func(ctx context.Context, _, address string) (net.Conn, error) {
 		conn, err := s.dialDataNode(ctx, c, address)
