@@ -107,11 +107,8 @@ func (t *Table) readMeta(meta handle) error {
 	}
 	for {
 		ok, err := e.next()
-		if err != nil {
+		if err != nil || !ok {
 			return err
-		}
-		if !ok {
-			return nil
 		}
 		h, _, err := readHandle(e.value)
 		if err != nil {

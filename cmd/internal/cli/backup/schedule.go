@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -224,18 +225,10 @@ func newScheduleLsCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "ls", Aliases: []string{"list"}, Short: "List backup schedules", Args: cobra.NoArgs,
 		Example: "  pegasus backup schedule ls",
-		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+		RunE: a.Show(func(ctx context.Context, c app.Cluster, _ []string) (render.Tabler, error) {
 			all, err := c.Schedules(ctx)
-			if err != nil {
-				return err
-			}
-			list := scheduleList{}
-			for _, s := range all {
-				if s.Kind == create.Kind || s.Kind == restore.RehearsalKind {
-					list = append(list, s)
-				}
-			}
-			return a.Out.Print(list)
+			other := func(s admin.Schedule) bool { return s.Kind != create.Kind && s.Kind != restore.RehearsalKind }
+			return slices.DeleteFunc(append(scheduleList{}, all...), other), err
 		}),
 	}
 }

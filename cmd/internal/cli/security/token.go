@@ -158,16 +158,13 @@ func newTokenListCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "ls", Short: "List tokens, without their secrets", Args: cobra.NoArgs,
 		Example: "  pegasus security token ls",
-		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+		RunE: a.Show(func(ctx context.Context, c app.Cluster, _ []string) (render.Tabler, error) {
 			policy, err := c.Policy(ctx)
-			if err != nil {
-				return err
-			}
 			list := tokenList{}
 			for _, t := range policy.Tokens {
 				list = append(list, rowOf(t))
 			}
-			return a.Out.Print(list)
+			return list, err
 		}),
 	}
 }

@@ -214,16 +214,13 @@ func newTableDescribeCmd(a *app.App) *cobra.Command {
 		Short:   "Show a table's settings, size and partition health",
 		Example: "  pegasus table describe users",
 		Args:    cobra.ExactArgs(1),
-		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
+		RunE: a.Show(func(ctx context.Context, c app.Cluster, args []string) (render.Tabler, error) {
 			table, err := app.FindTable(ctx, c, args[0])
 			if err != nil {
-				return err
+				return nil, err
 			}
 			partitions, err := c.Partitions(ctx, table.Name)
-			if err != nil {
-				return err
-			}
-			return a.Out.Print(describe(table, partitions))
+			return describe(table, partitions), err
 		}),
 	}
 }
