@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -65,7 +66,9 @@ func TestFeedKeepsDeletesAndNoticesARollback(t *testing.T) {
 	report(t, "after the rollback", differences(c.drain().rows, c.scan()))
 
 	testenv.Must(t, kafka.Cluster.DeleteTopic(topic))
-	c.await("the feed misses its topic", inState(stream.StateFailing))
+	c.await("the feed misses its topic", func(s *admin.LinkSide) bool { // at first it has only the broker's error
+		return inState(stream.StateFailing)(s) && strings.Contains(s.Worst.Why, "link resync")
+	})
 	c.cure()
 	report(t, "in a new topic", differences(c.drain().rows, c.scan()))
 }
