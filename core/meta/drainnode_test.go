@@ -52,7 +52,7 @@ func TestDrainSaysWhyItWaits(t *testing.T) {
 		{"host table t", append(spare, []string{"impair", "4", "its", "disk", "fails"})},
 		{"host table t", append(spare, []string{"command", knobBlackList, "10.0.0.4:34801"})},
 		{"host dropped table t", append(spare, []string{"drop", "t"}, []string{"disks", "4", "6"})},
-		{"node 4 has not created its replica", append(spare, []string{"stuck", "4", "on"})},
+		{"node 4 has not created its replica", append(spare, []string{"stuck", "4", "on"}, []string{"drain", "3", "on"}, []string{"step", "30"})},
 		{"of dropped table t has lost its quorum", [][]string{
 			{"drop", "t"}, {"add", "4", "a"}, {"add", "5", "a"}, {"add", "6", "a"}, {"add", "7", "a"}, {"kill", "1"}, {"kill", "2"}, {"step", "30"},
 		}},
@@ -61,7 +61,7 @@ func TestDrainSaysWhyItWaits(t *testing.T) {
 	} {
 		want, steps := test.want, test.steps
 		c := newFakeCluster(t, 1, 3)
-		before, after := [][]string{{"step", "3"}, {"create", "t", "4", "3"}, {"step", "5"}}, [][]string{{"step", "2"}, {"drain", "3", "on"}, {"step", "40"}}
+		before, after := [][]string{{"step", "3"}, {"create", "t", "4", "3"}, {"step", "5"}}, [][]string{{"step", "2"}, {"drain", "3", "on"}, {"step", "10"}}
 		for _, step := range slices.Concat(before, steps, after) {
 			c.command(transcript.Command{Verb: step[0], Args: step[1:]})
 		}

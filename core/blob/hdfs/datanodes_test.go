@@ -92,7 +92,7 @@ func TestFileCompletesAfterLateBlockReports(t *testing.T) {
 		}
 	}})
 	s, data := open(t, opts), blobtest.Pattern(7, 1<<20+7)
-	for _, name := range []string{"first", "second"} { // a DataNode's first report is not delayed
+	for _, name := range []string{"first", "second"} { // the first may be reported without delay
 		_, err := s.Create(t.Context(), name, blob.Bytes(data))
 		testenv.Must(t, err)
 		testenv.Must(t, blobtest.Verify(t.Context(), s, name, data))
