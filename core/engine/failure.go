@@ -9,6 +9,8 @@ import (
 
 	crdb "github.com/cockroachdb/errors"
 	"github.com/cockroachdb/pebble"
+
+	"github.com/pegasuskv/pegasus/internal/text/errtext"
 )
 
 // failure records irreversibly that an engine has failed (engine.E5). It is safe for concurrent
@@ -65,7 +67,7 @@ func (l pebbleLogger) Infof(format string, args ...any) {
 }
 
 func (l pebbleLogger) Fatalf(format string, args ...any) {
-	l.fail(&fatalError{message: fmt.Sprintf(format, args...), cause: firstError(args)})
+	l.fail(errtext.Reword(fmt.Sprintf(format, args...), firstError(args)))
 }
 
 // firstError finds the error among the arguments of a message.
@@ -77,15 +79,6 @@ func firstError(args []any) error {
 	}
 	return nil
 }
-
-// fatalError is a fatal message from Pebble that wraps its cause, as %w would.
-type fatalError struct {
-	message string
-	cause   error
-}
-
-func (e *fatalError) Error() string { return e.message }
-func (e *fatalError) Unwrap() error { return e.cause }
 
 // pebbleCorruption matches, under crdb.Is, the unexported marker on Pebble's corruption errors.
 var pebbleCorruption = crdb.New("pebble: corruption")

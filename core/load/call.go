@@ -8,6 +8,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/text/errtext"
 )
 
 // Paths of the calls between nodes, on the node-to-node listener.
@@ -152,19 +153,10 @@ func (r *Reply) err() error {
 	case r.Code == lateCode:
 		return &LateError{Newest: r.Clock}
 	case is != nil:
-		return &remoteError{text: r.Error, is: is}
+		return errtext.Reword(r.Error, is)
 	}
 	return errors.New(r.Error)
 }
-
-// remoteError has the text of another node's error, and says which one it was.
-type remoteError struct {
-	text string
-	is   error
-}
-
-func (e *remoteError) Error() string { return e.text }
-func (e *remoteError) Unwrap() error { return e.is }
 
 // isFinal says whether trying again makes no sense.
 func isFinal(err error) bool {

@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/core/transport"
+	"github.com/pegasuskv/pegasus/internal/text/errtext"
 )
 
 // Paths of the calls between nodes that carry the streams of other clusters, on the node-to-node listener; see docs/formats/inbound.md.
@@ -162,19 +163,10 @@ func (r *Refusal) err() error {
 	case is != nil && r.Error == is.Error():
 		return is
 	case is != nil:
-		return &remoteError{text: r.Error, is: is}
+		return errtext.Reword(r.Error, is)
 	}
 	return errors.New(r.Error)
 }
-
-// remoteError has the text of another node's error, and says which one it was.
-type remoteError struct {
-	text string
-	is   error
-}
-
-func (e *remoteError) Error() string { return e.text }
-func (e *remoteError) Unwrap() error { return e.is }
 
 type resultsReply struct {
 	Results []resultReply `json:"results"`

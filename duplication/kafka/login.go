@@ -15,6 +15,7 @@ import (
 	"github.com/segmentio/kafka-go/protocol/saslhandshake"
 
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/text/errtext"
 )
 
 // login is a SASL mechanism with its credentials. It is safe for concurrent use.
@@ -94,17 +95,9 @@ func redact(err error, secret string) error {
 	if err == nil || !strings.Contains(err.Error(), secret) {
 		return err
 	}
-	clean := redactedError{text: strings.ReplaceAll(err.Error(), secret, "[redacted]")}
+	clean := strings.ReplaceAll(err.Error(), secret, "[redacted]")
 	if code, ok := errors.AsType[kafka.Error](err); ok {
-		clean.code = code
+		return errtext.Reword(clean, code)
 	}
-	return clean
+	return errors.New(clean)
 }
-
-type redactedError struct {
-	text string
-	code error
-}
-
-func (e redactedError) Error() string { return e.text }
-func (e redactedError) Unwrap() error { return e.code }
