@@ -55,6 +55,7 @@ func startDev(t *testing.T) (stop func()) {
 	return nil
 }
 
+//suite:norace
 func TestDevServesAndKeepsItsData(t *testing.T) {
 	testenv.Slow(t)
 	dir := t.TempDir()
