@@ -141,7 +141,7 @@ func (l *leading) apiPartition(t *metaapi.Table, p *partition) admin.PartitionDe
 	for i := range p.Members {
 		m := &p.Members[i]
 		r := l.nodes.report(p.ID, m)
-		out.Replicas = append(out.Replicas, l.apiReplica(p, m, r))
+		out.Replicas = append(out.Replicas, l.apiReplica(p, m))
 		if r != nil {
 			out.SizeBytes, out.LogBytes = max(out.SizeBytes, r.SizeBytes), max(out.LogBytes, r.LogBytes)
 		}
@@ -149,7 +149,7 @@ func (l *leading) apiPartition(t *metaapi.Table, p *partition) admin.PartitionDe
 	return out
 }
 
-func (l *leading) apiReplica(p *partition, m *member, r *metaapi.ReplicaReport) admin.ReplicaDetail {
+func (l *leading) apiReplica(p *partition, m *member) admin.ReplicaDetail {
 	out := admin.ReplicaDetail{Member: m.Number, Replica: admin.Replica{
 		Node: uint32(m.Node), Role: "follower", Alive: l.nodes.alive(m.Node), Addr: l.state.address(m.Node).String(),
 	}}
@@ -161,14 +161,7 @@ func (l *leading) apiReplica(p *partition, m *member, r *metaapi.ReplicaReport) 
 		out.Role = "leader"
 	}
 	out.Behind = seen != nil && slices.Contains(seen.lagging, m.Number)
-	switch {
-	case l.state.lost(m):
-		out.Broken = "its data is lost"
-	case !m.Confirmed:
-		out.Broken = "not created yet"
-	case r != nil:
-		out.Broken = r.Quarantined
-	}
+	out.Broken = l.parts.broken(p, m)
 	return out
 }
 

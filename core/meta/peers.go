@@ -229,18 +229,17 @@ func (s *state) overrules(k *link, number int64) bool {
 // durable. It does not roll back any rows; see yieldTo.
 func (s *Service) giveWay(ctx context.Context, link, cluster string, g GivenUp) {
 	ended := make(chan outcome, 1)
-	var out outcome
 	var ignored bool
-	s.command(func(tx *tx) {
+	s.decide(func(tx *tx) outcome {
 		k := tx.state().links[link]
 		if ignored = k == nil || k.failedBack(g.Number) || tx.state().overrules(k, g.Number); ignored {
-			return
+			return done
 		}
 		why := "it took over while this cluster was unreachable (" + g.Why + ")"
 		if k.GivenUp != "" {
 			why += ", and overruled this cluster's own failover"
 		}
-		out = tx.turnLink(link, &admin.TurnQuery{
+		return tx.turnLink(link, &admin.TurnQuery{
 			Turn: metaapi.TurnGone, If: metaapi.AnyTurn, Owed: max(g.Number, k.Yield+1), By: "cluster " + cluster, Why: why,
 		})
 	}, func(o outcome) { ended <- o })
@@ -249,8 +248,8 @@ func (s *Service) giveWay(ctx context.Context, link, cluster string, g GivenUp) 
 		if ignored {
 			return
 		}
-		if !o.ok() || !out.ok() {
-			s.log.Warn("another cluster has taken a table over, and this cluster could not stop accepting its writes yet", "link", link, "reason", o.hint+out.hint)
+		if !o.ok() {
+			s.log.Warn("another cluster has taken a table over, and this cluster could not stop accepting its writes yet", "link", link, "reason", o.hint)
 			return
 		}
 		s.log.Warn("another cluster took a table over while this one was unreachable: run pegasus link failback, which rolls back writes that were not replicated", "link", link, "cluster", cluster)

@@ -8,6 +8,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // route is the routing of a partition that clients get (meta.M7).
@@ -170,8 +171,7 @@ func (s *Service) chooseForward(c *rpc.Conn, resp *wire.QueryCfgResponse) {
 // health is the condition of a partition.
 type health struct {
 	healthy    bool // has a leader, and the wanted number of live, caught-up voters
-	writable   bool // a leader serves
-	readable   bool // same as writable
+	writable   bool // a leader serves reads and writes
 	dead       bool // no leader, and too many voters are lost or dead to elect one
 	liveVoters int
 }
@@ -179,8 +179,7 @@ type health struct {
 func (pt *partitionTracker) healthOf(t *metaapi.Table, p *partition) health {
 	p = pt.standIn(p)
 	h := health{writable: pt.ledBy(p) != 0}
-	h.readable = h.writable
-	voters := 0
+	voters, sound := 0, 0
 	seen := pt.seen[p.ID]
 	for i := range p.Members {
 		m := &p.Members[i]
@@ -189,12 +188,34 @@ func (pt *partitionTracker) healthOf(t *metaapi.Table, p *partition) health {
 		}
 		voters++
 		if pt.nodes.usable(m) && (seen == nil || !slices.Contains(seen.lagging, m.Number)) {
-			h.liveVoters++
+			switch pt.broken(p, m) {
+			case "":
+				sound++
+				h.liveVoters++
+			case admin.OldMembership: // normal for a heartbeat after each change, so no alert counts it
+				h.liveVoters++
+			}
 		}
 	}
-	h.healthy = h.writable && h.liveVoters >= int(t.ReplicaCount)
+	h.healthy = h.writable && sound >= int(t.ReplicaCount)
 	h.dead = !h.writable && pt.nodes.quorumLost(p, voters)
 	return h
+}
+
+// broken says why a member's replica could not help to replace the leader, "" if it could.
+func (pt *partitionTracker) broken(p *partition, m *member) string {
+	switch r := pt.nodes.report(p.ID, m); {
+	case pt.state.lost(m):
+		return "its data is lost"
+	case !m.Confirmed:
+		return "not created yet"
+	case r == nil:
+	case r.Quarantined != "":
+		return r.Quarantined
+	case !m.Learner && r.ConfIndex < p.ConfIndex && pt.nodes.alive(m.Node):
+		return admin.OldMembership
+	}
+	return ""
 }
 
 // quorumLost reports whether the voters that are neither lost nor dead are fewer than a majority.

@@ -65,7 +65,7 @@ func (l *leading) planSplit(t *metaapi.Table, count int32, by string) (admin.Spl
 		}
 	}
 	for _, p := range l.state.partitionsOf(t) {
-		if h := l.parts.healthOf(t, p); !h.healthy {
+		if h := l.parts.healthOf(t, p); !h.writable || h.liveVoters < int(t.ReplicaCount) {
 			return plan, failed(wire.ErrInvalidState, "partition %s of table %q is not healthy, with %d of %d replicas up to date: "+
 				"retry when pegasus cluster health reports no problem", p.ID, t.Name, h.liveVoters, t.ReplicaCount)
 		}

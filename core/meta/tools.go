@@ -240,8 +240,6 @@ func (pt *partitionTracker) tally(t *metaapi.Table) tally {
 		}
 		if !h.writable {
 			n.unwritable++
-		}
-		if !h.readable {
 			n.unreadable++
 		}
 	}

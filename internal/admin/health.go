@@ -13,6 +13,9 @@ const (
 	Unavailable = "unavailable" // no leader takes requests
 )
 
+// OldMembership is the Replica.Broken of a voter that still counts votes by an earlier membership.
+const OldMembership = "its replica has not applied the last membership change"
+
 // State judges a partition.
 func (p Partition) State() string {
 	switch {

@@ -154,8 +154,8 @@ func (s *Survey) correctGroup(p *Partition) {
 			r.Broken = "its replica follows no leader"
 		case leader.Serving && !slices.Contains(leader.Voters, r.Node):
 			r.Broken = "its replica no longer votes"
-		case applied != nil && leader.ConfIndex != nil && *applied < *leader.ConfIndex: // it counts votes by the old one
-			r.Broken = "its replica has not applied the last membership change"
+		case applied != nil && leader.ConfIndex != nil && *applied < *leader.ConfIndex:
+			r.Broken = OldMembership
 		case r.Behind:
 			r.Broken = "its replica is catching up"
 		}
