@@ -21,6 +21,7 @@ type NodeStatus struct {
 	ElectionMillis int64         `json:"election_timeout_ms"`
 	Groups         []GroupStatus `json:"groups"`
 	Security       *NodeSecurity `json:"security,omitempty"`
+	Warnings       []string      `json:"warnings,omitempty"`
 	// The ids of its keys of encrypted backups; absent if its release does not report them.
 	BackupKeys *metaapi.BackupKeys `json:"backup_keys,omitempty"`
 }

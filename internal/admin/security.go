@@ -101,6 +101,9 @@ func (s *Survey) ConfiguredAdmin(name string) (nodes []uint32) {
 func (s *Survey) judgeSecurity(h *Health) {
 	warned, modes := map[string][]uint32{}, map[string][]uint32{}
 	for _, node := range slices.Sorted(maps.Keys(s.statuses)) {
+		for _, w := range s.statuses[node].Warnings {
+			warned[w] = append(warned[w], node)
+		}
 		if sec := s.statuses[node].Security; sec != nil {
 			modes[sec.Mode] = append(modes[sec.Mode], node)
 			for _, w := range sec.Warnings {

@@ -42,6 +42,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/verify"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linker"
+	"github.com/pegasuskv/pegasus/internal/logqueue"
 	"github.com/pegasuskv/pegasus/internal/protection"
 	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/server/envs"
@@ -59,6 +60,8 @@ type Server struct {
 	live  liveConfig
 	log   *slog.Logger
 	build Build
+
+	logQueue *logqueue.Queue // nil if the log has none
 
 	lock *os.File
 	logs *logstore.Store

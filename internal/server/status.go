@@ -23,7 +23,7 @@ func (s *Server) status() admin.NodeStatus {
 	cfg := s.live.get()
 	status := admin.NodeStatus{
 		Cluster: cfg.Cluster.Name, Node: cfg.Node.ID, ElectionMillis: cfg.Raft.Tick.Milliseconds() * int64(cfg.Raft.ElectionTicks),
-		Security: s.securityStatus(), BackupKeys: s.backupKeys(),
+		Security: s.securityStatus(), BackupKeys: s.backupKeys(), Warnings: s.logWarnings(),
 	}
 	ready := s.startedUp
 	if n := s.data.Load(); n != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -17,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/tcp"
 	"github.com/pegasuskv/pegasus/internal/gateway"
+	"github.com/pegasuskv/pegasus/internal/logqueue"
 	"github.com/pegasuskv/pegasus/internal/security/pki"
 	"github.com/pegasuskv/pegasus/internal/server/config"
 )
@@ -56,6 +58,9 @@ Here --timeout defaults to 4s, so that the gateway answers before clients send a
 	}
 	dryRun := app.DryRunFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		log, queue := logqueue.Logger(a.Stderr, func(w io.Writer) slog.Handler { return slog.NewTextHandler(w, nil) })
+		defer queue.Close()
+		p.Logger, a.Stderr = log, queue
 		if err := p.complete(a, timeout(a, cmd)); err != nil {
 			return err
 		}
@@ -120,7 +125,7 @@ func (p *plan) complete(a *app.App, timeout time.Duration) (err error) {
 		}
 		p.TLS = keyring.ServerConfig()
 	}
-	p.Version, p.Logger = app.Version(), slog.New(slog.NewTextHandler(a.Stderr, nil))
+	p.Version = app.Version()
 	if p.insecure {
 		p.Logger.Warn("--insecure lets the gateway listen on a network without TLS or without authentication",
 			"listen", p.listen, "tls", p.TLS != nil, "auth", secured || p.Password != "")

@@ -11,11 +11,11 @@ import (
 	"os/signal"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/internal/logqueue"
 	"github.com/pegasuskv/pegasus/internal/server"
 	"github.com/pegasuskv/pegasus/internal/server/config"
 )
@@ -54,7 +54,7 @@ Every key in docs/reference/config.md is also a flag, such as --log.level=debug.
 			if isDev(cmd) && isLocked(cfg.Node.DataDir) { // or the errors would suggest other ports
 				return app.Preconditionf("a node is already running with the data in %s: use it, or stop it", cfg.Node.DataDir)
 			}
-			return serve(cmd, cfg, a.Stdout, a.Stderr)
+			return serve(cmd, cfg, a)
 		},
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "validate and print the configuration, without starting the node")
@@ -86,32 +86,38 @@ func logLevel(cfg config.Log) (level slog.Level) {
 }
 
 // newLogger returns the logger of a node.
-func newLogger(out io.Writer, cfg config.Log, level slog.Leveler) *slog.Logger {
+func newLogger(out io.Writer, cfg config.Log, level slog.Leveler) (*slog.Logger, *logqueue.Queue) {
 	opts := &slog.HandlerOptions{Level: level}
-	if cfg.Format == "json" {
-		return slog.New(slog.NewJSONHandler(out, opts))
-	}
-	return slog.New(slog.NewTextHandler(out, opts))
+	return logqueue.Logger(out, func(w io.Writer) slog.Handler {
+		if cfg.Format == "json" {
+			return slog.NewJSONHandler(w, opts)
+		}
+		return slog.NewTextHandler(w, opts)
+	})
 }
 
 // serve runs a node until the command's context ends.
-func serve(cmd *cobra.Command, cfg config.Server, stdout, stderr io.Writer) error {
+func serve(cmd *cobra.Command, cfg config.Server, a *app.App) error {
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP) // before the stores are opened, which can take long
 	defer signal.Stop(hangups)
 	level := new(slog.LevelVar)
 	level.Set(logLevel(cfg.Log))
-	ctx, log := cmd.Context(), newLogger(stderr, cfg.Log, level)
+	log, queue := newLogger(a.Stderr, cfg.Log, level)
+	defer queue.Close()
+	ctx := cmd.Context()
+	a.Stderr = queue // the error that ends the node must not wait for a stalled reader either
 	log.Info("starting", "cluster", cfg.Cluster.Name, "node", cfg.Node.ID, "roles", cfg.Node.Roles, "version", app.Version())
 	srv, err := server.Open(ctx, cfg, log, server.Build{Version: app.Version(), Commit: app.CurrentVersion().Revision})
 	if err != nil {
 		return err
 	}
+	srv.WatchLog(queue)
 	watching, stop := context.WithCancel(context.WithoutCancel(ctx)) // a node that is stopping waits for its disks too
 	defer stop()
 	go func() {
 		if err := srv.WatchDisks(watching); err != nil {
-			crash(log, err)
+			crash(log, queue, err)
 		}
 	}()
 	go func() {
@@ -125,7 +131,7 @@ func serve(cmd *cobra.Command, cfg config.Server, stdout, stderr io.Writer) erro
 		}
 	}()
 	if isDev(cmd) {
-		go greet(watching, stdout, cfg)
+		go greet(watching, a.Stdout, cfg)
 	}
 	err = srv.Run(ctx)
 	log.Info("stopping")
@@ -145,8 +151,8 @@ func reload(cmd *cobra.Command, srv *server.Server, level *slog.LevelVar, log *s
 }
 
 // crash ends the process and closes nothing.
-func crash(log *slog.Logger, why error) {
-	time.AfterFunc(time.Second, func() { os.Exit(app.ExitFailed) }) // the log may be on a disk that hangs
+func crash(log *slog.Logger, queue *logqueue.Queue, why error) {
+	queue.Close()
 	log.Error("exiting immediately", "error", why)
 	os.Exit(app.ExitFailed)
 }
