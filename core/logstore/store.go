@@ -43,6 +43,8 @@ type Options struct {
 	MemTableBytes uint64
 	// EntryCacheBytes bounds the cached recent entries of all logs; negative = none. Default: 128 MiB.
 	EntryCacheBytes int64
+	// MaxOpenFiles bounds the open SSTables. Default: 1,000.
+	MaxOpenFiles int
 	// QueueBytes bounds the writes that wait for Step. A write that would exceed it gets ErrBusy,
 	// unless the queue is empty. Default: 256 MiB.
 	QueueBytes int64

@@ -70,7 +70,10 @@ func (l *leading) planSplit(t *metaapi.Table, count int32, by string) (admin.Spl
 				"retry when pegasus cluster health reports no problem", p.ID, t.Name, h.liveVoters, t.ReplicaCount)
 		}
 	}
-	var out outcome
+	out := l.nodes.checkRoomForSplit(t, count)
+	if !out.ok() {
+		return plan, out
+	}
 	plan.Bytes, out = l.splits.checkSpace(t)
 	return plan, out
 }

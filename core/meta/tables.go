@@ -73,6 +73,9 @@ func (tx *tx) createTable(name string, o wire.CreateAppOptions, by filling) (id 
 	if tx.state().openNodes() < o.ReplicaCount { // the table would wait for an operator
 		return -1, failed(wire.ErrInvalidParameters, "replica count %d: too many nodes are draining: add a node, or run pegasus node undrain", o.ReplicaCount)
 	}
+	if out := tx.l.nodes.checkRoomForTable(o.PartitionCount, o.ReplicaCount); !out.ok() {
+		return -1, out
+	}
 	set := tx.state().settings
 	id = set.NextTable
 	set.NextTable++

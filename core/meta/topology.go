@@ -47,6 +47,7 @@ func (b *balancer) topologyNode(n *node) placement.Node {
 		out.Leaving, out.Unmeasured = seen.hb.Draining, seen.heard && seen.hb.Versions.Supported < metaapi.Version2
 		out.Impaired, out.Slow = seen.hb.Impaired, seen.hb.Slow
 		out.Full = b.full(seen.hb.Disks)
+		out.Closed = out.Closed || seen.hb.MaxReplicas > 0 && len(seen.list) >= seen.hb.MaxReplicas
 		out.Disks = slices.DeleteFunc(slices.Clone(seen.hb.Disks), func(d metaapi.Disk) bool { return d.NoReplicas })
 	}
 	return out

@@ -41,6 +41,11 @@ type Options struct {
 	// it. 0 = what it is when New is called.
 	StartSequence uint64
 
+	// MaxReplicas is how many replicas the node has file descriptors for, 0 = any number. ReserveReplica,
+	// if set, is asked before each is created.
+	MaxReplicas    int
+	ReserveReplica func() error
+
 	Handler HandlerOptions // Server, Find, Tools, Clock, Rand and Logger are filled in
 
 	HeartbeatInterval time.Duration // 1 s

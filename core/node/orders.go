@@ -85,6 +85,9 @@ func (n *Node) create(c metaapi.CreateReplica) {
 		c.Table.Status, c.Table.DropUnix, c.Table.DropExpireUnix = metaapi.TableCreating, 0, 0
 	}
 	table, err := json.Marshal(c.Table)
+	if err == nil && n.opts.ReserveReplica != nil {
+		err = n.opts.ReserveReplica()
+	}
 	if err == nil {
 		spec.Table = table
 		err = n.opts.Host.Create(spec)

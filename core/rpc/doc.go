@@ -34,4 +34,7 @@
 // (rpc.R6) A connection that is not trusted yet costs little. It may send frames of 64 KiB, hold
 // 16 KiB, and stay for ProbationTimeout. A tenth of MaxConns may be in this state; another one
 // closes the oldest.
+//
+// (rpc.R7) Beyond MaxConns the client protocol is refused. ReservedConns further connections are
+// accepted for HTTP, and another one closes one of them, so that operators always get in.
 package rpc

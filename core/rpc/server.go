@@ -47,8 +47,10 @@ type ServerOptions struct {
 	ProbationTimeout time.Duration
 	// MaxFrameBytes bounds a request. Default 16 MiB.
 	MaxFrameBytes int
-	// MaxConns bounds the connections, HTTP included; a connection beyond it is closed at once. Default 10,000.
+	// MaxConns bounds the connections, HTTP included (R7). Default 10,000.
 	MaxConns int
+	// ReservedConns is how many HTTP connections are served beyond MaxConns. Default: none.
+	ReservedConns int
 	// MaxOutstandingBytesPerConn bounds the requests and answers that a connection holds (R2). Default 8 MiB.
 	MaxOutstandingBytesPerConn int
 	// MaxOutstandingBytes bounds the same over all connections. Default 256 MiB.
@@ -88,8 +90,10 @@ type Server struct {
 
 	probation probation
 
-	mu       sync.Mutex         // guards conns, draining and the Adds to running
+	mu       sync.Mutex         // guards what follows, and the Adds to running
 	conns    map[net.Conn]*Conn // nil for one that net/http has
+	reserve  []net.Conn         // those of conns that came beyond maxConns, oldest first
+	maxConns int
 	draining bool
 	running  sync.WaitGroup // a goroutine per connection that speaks the client protocol or nothing yet
 }
@@ -97,12 +101,14 @@ type Server struct {
 // NewServer returns a server. Serve runs it, once.
 func NewServer(opts ServerOptions) *Server {
 	opts.setDefaults()
-	return &Server{opts: opts, large: newRoom(opts.MaxOutstandingBytes), noise: noise{limit: rate.Sometimes{Interval: time.Second}}, conns: make(map[net.Conn]*Conn)}
+	return &Server{opts: opts, maxConns: opts.MaxConns, large: newRoom(opts.MaxOutstandingBytes), noise: noise{limit: rate.Sometimes{Interval: time.Second}}, conns: make(map[net.Conn]*Conn)}
 }
 
 // Stats are the counters of a server.
 type Stats struct {
 	Conns            int   // open, HTTP included
+	MaxConns         int   // the limit in effect
+	Full             bool  // new connections of the client protocol are refused
 	Requests         int64 // of the client protocol, ever
 	RefusedConns     int64 // beyond MaxConns or not in a protocol that is spoken here, ever
 	OutstandingBytes int64 // requests not answered and answers not sent
@@ -113,7 +119,8 @@ func (s *Server) Stats() Stats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return Stats{
-		Conns: len(s.conns), Requests: s.requests.Load(), RefusedConns: s.refused.Load(), OutstandingBytes: s.held.Load(),
+		Conns: len(s.conns), MaxConns: s.maxConns, Full: s.full(),
+		Requests: s.requests.Load(), RefusedConns: s.refused.Load(), OutstandingBytes: s.held.Load(),
 	}
 }
 
@@ -161,11 +168,14 @@ func (s *Server) accept(ctx context.Context, ln net.Listener, web *web) error {
 func (s *Server) admit(nc net.Conn, web *web) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.conns) >= s.opts.MaxConns || s.draining {
-		s.refuse(nc, "too many connections, or the server is stopping", "max", s.opts.MaxConns, "stopping", s.draining)
+	if s.full() && s.opts.ReservedConns == 0 || s.draining {
+		s.refuse(nc, "too many connections, or the server is stopping", "max", s.maxConns, "stopping", s.draining)
 		return
 	}
 	c := newConn(s, nc)
+	if s.full() {
+		s.addToReserve(nc)
+	}
 	if s.opts.Gate != nil && !s.opts.Gate.Trusts(nc.RemoteAddr(), nil) {
 		c.standing = s.probation.add(nc, &s.opts)
 	}
@@ -194,6 +204,8 @@ func (s *Server) run(c *Conn, web *web) {
 	switch {
 	case err != nil:
 		c.nc.Close()
+	case proto == protocolTHFT && !s.leaveReserve(c.nc):
+		s.refuse(c.nc, "too many connections: find the client that leaks them with pegasus cluster health", "max", s.Stats().MaxConns)
 	case proto == protocolTHFT:
 		c.run(head)
 	case proto == protocolRDSN:
@@ -229,7 +241,9 @@ func (s *Server) startTLS(c *Conn, head []byte) ([]byte, error) {
 // runHTTP passes a connection to net/http. It returns false when HTTP is not served, or not any more.
 func (s *Server) runHTTP(c *Conn, head []byte, web *web) bool {
 	s.mu.Lock()
-	s.conns[c.nc] = nil // no longer one that drain must end
+	if _, open := s.conns[c.nc]; open {
+		s.conns[c.nc] = nil // no longer one that drain must end
+	}
 	s.mu.Unlock()
 	return web.ln.hand(&sniffedConn{
 		Replay:   serving.Replay{Conn: c.stream, Head: head},
@@ -241,7 +255,7 @@ func (s *Server) forget(c *Conn) {
 	c.standing.leave()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.conns, c.nc)
+	s.drop(c.nc)
 }
 
 // drain ends every connection: at first by not reading from it, then by force. It returns when their goroutines have ended.

@@ -22,8 +22,18 @@ type NodeStatus struct {
 	Groups         []GroupStatus `json:"groups"`
 	Security       *NodeSecurity `json:"security,omitempty"`
 	Warnings       []string      `json:"warnings,omitempty"`
+	// The listeners that are at their limit of connections.
+	FullListeners []FullListener `json:"full_listeners,omitempty"`
 	// The ids of its keys of encrypted backups; absent if its release does not report them.
 	BackupKeys *metaapi.BackupKeys `json:"backup_keys,omitempty"`
+}
+
+// FullListener is a listener that refuses new clients.
+type FullListener struct {
+	Name      string `json:"name"`
+	Limit     int    `json:"limit"`
+	Host      string `json:"host"` // that has the most connections
+	HostConns int    `json:"host_connections"`
 }
 
 func (s NodeStatus) detailed() bool { return s.Node != 0 }

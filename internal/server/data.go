@@ -43,7 +43,7 @@ func (s *Server) openData() (err error) {
 		ClientAddr: client, PeerAddr: s.cfg.PeerAddr(),
 		Labels: s.cfg.Labels(), Version: s.build.Version, Commit: s.build.Commit, DataDirs: s.dataDirs(), DiskUsage: s.diskUsage,
 		Host: node.ReplicaHost{Host: s.host}, Caller: s.transport, Metas: metas, Identity: s.identity, Book: s.book, LogSequence: s.logs.Sequence,
-		BackupKeys:    s.backupKeys(),
+		BackupKeys: s.backupKeys(), MaxReplicas: s.maxDataReplicas(), ReserveReplica: s.reserveReplica,
 		StartSequence: s.startSequence, Settings: dataSettings{settings{&s.live}},
 		BlockCacheBytes: func() int64 { return s.shared.Metrics().BlockCacheBytes },
 		Handler: node.HandlerOptions{
@@ -106,6 +106,7 @@ func (s *Server) runControl(ctx context.Context, g *errgroup.Group) {
 	if n := s.data.Load(); n != nil {
 		g.Go(func() error { return n.Run(ctx) })
 		g.Go(func() error { return s.followAdvertised(ctx) })
+		g.Go(func() error { return s.followReplicas(ctx) })
 		g.Go(func() error { return s.backups.Run(ctx) })
 		g.Go(func() error { return s.links.Run(ctx) })
 	}
@@ -197,7 +198,8 @@ func (s *Server) newRPC(name string, h rpc.Handler, web http.Handler) *rpc.Serve
 	g := s.security.guard
 	srv := rpc.NewServer(rpc.ServerOptions{
 		Handler: g.RPC(name, h), HTTP: g.HTTP(name, web), TLS: s.listenerTLS(), Gate: g,
-		MaxFrameBytes: int(s.cfg.Limits.FrameBytes), MaxConns: s.cfg.Limits.Connections,
+		MaxFrameBytes: int(s.cfg.Limits.FrameBytes),
+		MaxConns:      s.files.Connections(name == "data", s.replicaCount()), ReservedConns: s.files.AdminConns,
 		MaxOutstandingBytesPerConn: int(s.cfg.Limits.ConnectionQueueBytes), MaxOutstandingBytes: int64(s.cfg.Limits.ListenerQueueBytes),
 		WriteTimeout: s.cfg.Limits.ReplyTimeout, DrainTimeout: drainTimeout, Logger: s.log,
 		HostPorts: s.cfg.Protocol.HostPorts || name == config.HostPortsListener,

@@ -1,14 +1,10 @@
 package server
 
 import (
-	"maps"
-	"sync"
-
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/replica"
-	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/server/metrics"
 )
@@ -46,30 +42,4 @@ func (s *Server) eachEngine(fn func(engine.Metrics)) {
 			return nil
 		})
 	})
-}
-
-// listeners are the servers for clients by their names.
-type listeners struct {
-	mu      sync.Mutex // guards servers
-	servers map[string]*rpc.Server
-}
-
-func (l *listeners) add(name string, srv *rpc.Server) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.servers == nil {
-		l.servers = map[string]*rpc.Server{}
-	}
-	l.servers[name] = srv
-}
-
-func (l *listeners) stats() map[string]rpc.Stats {
-	l.mu.Lock()
-	servers := maps.Clone(l.servers)
-	l.mu.Unlock()
-	stats := map[string]rpc.Stats{}
-	for name, srv := range servers {
-		stats[name] = srv.Stats()
-	}
-	return stats
 }

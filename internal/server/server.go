@@ -45,6 +45,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/logqueue"
 	"github.com/pegasuskv/pegasus/internal/protection"
 	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/server/descriptors"
 	"github.com/pegasuskv/pegasus/internal/server/envs"
 	"github.com/pegasuskv/pegasus/internal/server/governor"
 	"github.com/pegasuskv/pegasus/internal/server/metrics"
@@ -60,6 +61,7 @@ type Server struct {
 	live  liveConfig
 	log   *slog.Logger
 	build Build
+	files descriptors.Budget
 
 	logQueue *logqueue.Queue // nil if the log has none
 
@@ -110,7 +112,7 @@ type Server struct {
 // holds; ctx bounds only these waits. On failure whatever was opened is closed.
 func Open(ctx context.Context, cfg config.Server, log *slog.Logger, build Build) (_ *Server, err error) {
 	s := &Server{cfg: cfg, log: log, build: build, started: time.Now(), fatal: make(chan error, 1), killed: make(chan struct{}), truncated: make(chan struct{}, 1), registry: prometheus.NewRegistry()}
-	s.live.cfg = cfg
+	s.live.cfg, s.files = cfg, descriptors.Plan(cfg, descriptors.Limit())
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.Close())
@@ -199,11 +201,13 @@ func (s *Server) openStores() (err error) {
 	s.warnOf(s.cfg)
 	s.log.Info("memory budget", "total", sizes.MemoryBytes, "cache", sizes.CacheBytes, "unflushed", sizes.MemtableBytes,
 		"log_memtable", sizes.LogMemtableBytes, "log_cache", sizes.LogCacheBytes)
+	s.log.Info("budget of open files", "limit", s.files.Limit, "data_files", s.files.DataFiles, "max_replicas", s.files.MaxReplicas(),
+		"data_connections", s.files.Connections(true, 0))
 	shared := engine.SharedOptions{
 		CompactionsAtOnce:   sizes.Compactions,
 		CacheBytes:          int64(sizes.CacheBytes),
 		MemTableBudgetBytes: int64(sizes.MemtableBytes),
-		TableCacheFiles:     s.cfg.Storage.TableCacheFiles,
+		TableCacheFiles:     s.files.DataFiles,
 	}
 	shared.MergesAtOnce, shared.Rest = s.mergePacing()
 	s.shared = engine.NewShared(shared)
@@ -212,6 +216,7 @@ func (s *Server) openStores() (err error) {
 		Logger:          s.log,
 		MemTableBytes:   uint64(sizes.LogMemtableBytes),
 		EntryCacheBytes: int64(sizes.LogCacheBytes),
+		MaxOpenFiles:    s.files.LogFiles,
 		SmoothFlushes:   true,
 		OnFatal:         s.stopOn,
 		OnBatch:         func(b logstore.BatchInfo) { counted.Batch(b); s.syncs.note(b); s.observeBatch(b) },
@@ -281,6 +286,7 @@ func (s *Server) openGroups() (err error) {
 		Self: keys.NodeID(s.cfg.Node.ID), ClusterName: s.cfg.Cluster.Name, Incarnation: s.identity.Incarnation(), Handler: handler, Resolver: resolver{s},
 		TLS: s.certificates(), QueueBytes: int(s.cfg.Limits.PeerQueueBytes), SnapshotBytesPerSecond: int64(s.cfg.Snapshot.BytesPerSecond),
 		SnapshotSends: s.cfg.Snapshot.Parallel, SnapshotReceives: s.cfg.Snapshot.Parallel, Logger: s.log,
+		MaxConns:           s.files.PeerConns,
 		AllowPlaintext:     s.security.plaintextPeers.Load,
 		ClusterVersion:     s.identity.ClusterVersion,
 		OnSnapshotProgress: func(h transport.SnapshotHeader, bytes int) { s.host.SnapshotProgress(h, bytes) },

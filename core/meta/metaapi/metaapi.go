@@ -162,6 +162,8 @@ type Heartbeat struct {
 	Versions Versions `json:"versions,omitzero"`
 	// BackupKeys are the node's keys for encrypted backups, nil if its release does not report them.
 	BackupKeys *BackupKeys `json:"backup_keys,omitempty"`
+	// MaxReplicas is how many replicas the node's limit of open files allows, 0 = unknown.
+	MaxReplicas int `json:"max_replicas,omitempty"`
 }
 
 // BackupKeys names a node's keys by their ids, which reveal nothing about them.

@@ -97,7 +97,7 @@ type Storage struct {
 	MemoryBytes      Size `key:"memory_bytes" min:"256MiB" auto:"true" desc:"Memory budget of the node, from which the cache and memtable sizes are derived unless they are set. auto: half of the machine's memory, or of the cgroup's limit if that is lower. Set it when several nodes share a machine."`
 	CacheBytes       Size `key:"cache_bytes" min:"8MiB" auto:"true" desc:"Size of the block cache that all replicas share. auto: three eighths of storage.memory_bytes."`
 	MemtableBytes    Size `key:"memtable_bytes" min:"16MiB" auto:"true" desc:"Unflushed data of all replicas. At this limit, the replica with the oldest unflushed log is flushed. Memtables occupy up to four times as much memory. auto: a sixteenth of storage.memory_bytes, and at most 256MiB per core."`
-	TableCacheFiles  int  `key:"table_cache_files" min:"100" desc:"Maximum number of open data files."`
+	TableCacheFiles  int  `key:"table_cache_files" min:"100" desc:"Maximum number of open data files. At most a quarter of the process's limit of open files is used."`
 	LogMemtableBytes Size `key:"log_memtable_bytes" min:"4MiB" max:"4095MiB" auto:"true" desc:"Memtable size of the raft log store. auto: an eighth of storage.memtable_bytes, within 64MiB to 256MiB, but at most 1/32 of storage.memory_bytes."`
 	LogCacheBytes    Size `key:"log_cache_bytes" min:"1MiB" auto:"true" desc:"Size of the cache of recent raft entries, which all replicas share for replication and apply. auto: 1/32 of storage.memory_bytes, and at most 64MiB."`
 	Compactions      int  `key:"compactions" min:"1" max:"1024" auto:"true" desc:"Compactions that run at a time on this node while they keep up with the writes. Twice as many run when they fall behind, and a replica that would soon stall never waits. auto: half of the cores."`
@@ -148,7 +148,7 @@ type Loads struct {
 type Limits struct {
 	WriteRequestBytes    Size          `key:"write_request_bytes" min:"1KiB" max:"8MiB" desc:"Maximum size of a write request. A larger one is rejected entirely."`
 	FrameBytes           Size          `key:"frame_bytes" min:"64KiB" max:"1GiB" desc:"Maximum frame size of the client protocol. A connection that announces a larger frame is closed. Must exceed limits.write_request_bytes."`
-	Connections          int           `key:"connections" min:"10" desc:"Maximum number of connections per listener. Further ones are closed at once."`
+	Connections          int           `key:"connections" min:"10" desc:"Maximum number of connections per listener, or fewer if the process's limit of open files is too low. Further clients are refused; admin requests are still served."`
 	BackgroundPercent    int           `key:"background_percent" adaptive:"true" min:"1" max:"100" desc:"Maximum share of this machine's CPU for backups and bulk loads, reduced further when other work needs it. Merging a load with older rows may use the same share again. 100: unlimited. auto: unlimited on an idle node, and otherwise 2.5 to 50 by foreground latency."`
 	LinkBytesPerSecond   Size          `key:"link_bytes_per_second" reload:"true" desc:"Rate limit for applying duplicated rows on this node, in bytes of keys and values. 0: unlimited."`
 	ConnectionQueueBytes Size          `key:"connection_queue_bytes" min:"64KiB" desc:"Maximum bytes of unanswered requests and unsent responses per connection. At this limit the node stops reading from it until the client reads."`

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/server/ports"
 )
 
@@ -79,8 +80,11 @@ func TestSharedMemory(t *testing.T) {
 }
 
 func TestOpenFiles(t *testing.T) {
-	expect(t, OpenFiles(1)(context.Background()), OK, "limit")
-	expect(t, OpenFiles(1<<62)(context.Background()), Fail, "limit")
+	cfg := config.DefaultServer()
+	expect(t, OpenFiles(cfg, 65_536, 1000)(t.Context()), OK, "1000 of at most 6656 replicas, 10000 data connections")
+	expect(t, OpenFiles(cfg, 4096, 0)(t.Context()), Warn, "1024 data files")
+	expect(t, OpenFiles(cfg, 4096, 1000)(t.Context()), Fail, "limit")
+	expect(t, OpenFiles(cfg, 256, 0)(t.Context()), Fail, "limit")
 }
 
 func TestPort(t *testing.T) {

@@ -9,9 +9,8 @@ import (
 	"strings"
 	"syscall"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/server/descriptors"
 	"github.com/pegasuskv/pegasus/internal/server/ports"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
@@ -23,17 +22,19 @@ const (
 	memoryFailPercent = 80
 )
 
-// OpenFiles looks whether a process of this user may open as many files as the node will at most.
-func OpenFiles(needed uint64) Check {
+// OpenFiles says what a limit of open files leaves to a node with so many replicas.
+func OpenFiles(cfg config.Server, limit, replicas int) Check {
 	return func(context.Context) Finding {
 		const check = "open files"
-		var limit unix.Rlimit
-		if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
-			return finding(check, Unknown, err.Error())
-		}
-		found := fmt.Sprintf("limit %d, the node needs up to %d (data files and connections)", limit.Cur, needed)
-		if limit.Cur < needed {
-			return finding(check, Fail, found).advise("raise the limit (ulimit -n, or LimitNOFILE= in the systemd unit), or lower storage.table_cache_files and limits.connections")
+		b, needed := descriptors.Plan(cfg, limit), descriptors.Needed(cfg, replicas)
+		found := fmt.Sprintf("limit %d: %d data files, %d reserved, %d of at most %d replicas, %d data connections",
+			limit, b.DataFiles, b.Reserved, replicas, b.MaxReplicas(), b.Connections(true, replicas))
+		advice := fmt.Sprintf("raise the limit to %d or more (ulimit -n, or LimitNOFILE= in the systemd unit)", max(needed, descriptors.Least))
+		switch {
+		case limit < descriptors.Least || replicas > b.MaxReplicas():
+			return finding(check, Fail, found).advise(advice)
+		case limit < needed:
+			return finding(check, Warn, found).advise(advice + ": until then storage.table_cache_files and limits.connections are not reached")
 		}
 		return finding(check, OK, found)
 	}

@@ -44,19 +44,21 @@ func collectPeer(ch chan<- prometheus.Metric, p transport.PeerStats, node string
 }
 
 var (
-	connections = gauge("pegasus_connections", "Open connections of a listener.", "listener")
-	requests    = counter("pegasus_frames_total", "Client protocol requests read by a listener.", "listener")
-	refused     = counter("pegasus_refused_connections_total", "Connections that a listener rejected, at its connection limit or for an unknown protocol.", "listener")
-	outstanding = gauge("pegasus_outstanding_bytes", "Bytes of unanswered requests and unsent responses.", "listener")
+	connections     = gauge("pegasus_connections", "Open connections of a listener.", "listener")
+	connectionLimit = gauge("pegasus_connection_limit", "Connections at which a listener refuses new clients: limits.connections, or less for lack of file descriptors.", "listener")
+	requests        = counter("pegasus_frames_total", "Client protocol requests read by a listener.", "listener")
+	refused         = counter("pegasus_refused_connections_total", "Connections that a listener rejected, at its connection limit or for an unknown protocol.", "listener")
+	outstanding     = gauge("pegasus_outstanding_bytes", "Bytes of unanswered requests and unsent responses.", "listener")
 )
 
 // Listeners shows the listeners for clients: stats has those of each by its name: meta, host_ports or data.
 func Listeners(stats func() map[string]rpc.Stats) prometheus.Collector {
 	return collector{
-		metrics: []metric{connections, requests, refused, outstanding},
+		metrics: []metric{connections, connectionLimit, requests, refused, outstanding},
 		collect: func(ch chan<- prometheus.Metric) {
 			for name, s := range stats() {
 				send(ch, connections, s.Conns, name)
+				send(ch, connectionLimit, s.MaxConns, name)
 				send(ch, requests, s.Requests, name)
 				send(ch, refused, s.RefusedConns, name)
 				send(ch, outstanding, s.OutstandingBytes, name)

@@ -21,6 +21,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/logqueue"
 	"github.com/pegasuskv/pegasus/internal/security/pki"
 	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/server/descriptors"
 )
 
 // maxPipeline bounds --pipeline.
@@ -129,6 +130,11 @@ func (p *plan) complete(a *app.App, timeout time.Duration) (err error) {
 	if p.insecure {
 		p.Logger.Warn("--insecure lets the gateway listen on a network without TLS or without authentication",
 			"listen", p.listen, "tls", p.TLS != nil, "auth", secured || p.Password != "")
+	}
+	// A quarter of the descriptors stays free for the connections to the cluster.
+	if limit := descriptors.Limit(); p.MaxConnections > limit-limit/4 {
+		p.MaxConnections = limit - limit/4
+		p.Logger.Warn("the limit of open files lowers --max-connections: raise it with ulimit -n", "limit", limit, "max_connections", p.MaxConnections)
 	}
 	anonymous := a.Client // its files may be removed while the gateway runs
 	anonymous.TLS, anonymous.CertFile, anonymous.KeyFile, anonymous.TokenFile = secured, "", "", ""

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/server/clock"
 	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/server/descriptors"
 	"github.com/pegasuskv/pegasus/internal/server/doctor"
 	"github.com/pegasuskv/pegasus/internal/storage/inspect"
 	"github.com/pegasuskv/pegasus/internal/text/units"
@@ -68,7 +71,7 @@ func checksOf(cfg config.Server, complete bool) []doctor.Check {
 		doctor.DataDir(dir),
 		doctor.Space(dir),
 		doctor.Fsync(dir),
-		doctor.OpenFiles(filesNeeded(cfg)),
+		doctor.OpenFiles(cfg, descriptors.Limit(), countReplicas(dir, cfg.Node.DataDirs)),
 		doctor.Memory(memoryNeeded(cfg)),
 	}
 	if nodes := cfg.NodesOnThisMachine(); nodes > 1 {
@@ -110,11 +113,13 @@ func configuration(cfg config.Server, complete bool) doctor.Check {
 	}
 }
 
-// filesNeeded is the most files that a node has open: data files, connections of the listeners for clients, and the rest.
-func filesNeeded(cfg config.Server) uint64 {
-	const rest = 512 // logs, manifests, raft log store, the node-to-node listener
-	listeners := max(2, len(cfg.Listeners())-1)
-	return uint64(cfg.Storage.TableCacheFiles + listeners*cfg.Limits.Connections + rest)
+// countReplicas counts the replicas' folders in the data directories.
+func countReplicas(dir string, more []string) (n int) {
+	for _, dir := range append([]string{dir}, more...) {
+		entries, _ := os.ReadDir(filepath.Join(dir, "replicas")) // other checks report a directory that cannot be read
+		n += len(slices.DeleteFunc(entries, func(e os.DirEntry) bool { return !e.IsDir() }))
+	}
+	return n
 }
 
 // memoryNeeded is what a node's bounded memories take when they are full.
