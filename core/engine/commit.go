@@ -9,20 +9,28 @@ import (
 // Commit applies the batch and returns when it is visible; it is durable once flushed. Commit waits
 // while flushes or compactions lag, and publishes Applied last (engine.E2). The batch cannot be
 // reused, even after an error.
-func (e *Engine) Commit(b *Batch) error {
+func (e *Engine) Commit(b *Batch) error { return e.lockAndCommit(b, false) }
+
+// CommitNow is Commit for a caller that has asked HasRoom. It does not wait for flushes or
+// compactions, unless Options.DisableAutomaticCompactions is set.
+func (e *Engine) CommitNow(b *Batch) error {
+	return e.lockAndCommit(b, !e.opts.DisableAutomaticCompactions)
+}
+
+func (e *Engine) lockAndCommit(b *Batch, admitted bool) error {
 	if err := e.enter(); err != nil {
 		return err
 	}
 	defer e.users.leave()
 	e.commitMu.Lock()
 	defer e.commitMu.Unlock()
-	if err := e.commit(b); err != nil {
+	if err := e.commit(b, admitted); err != nil {
 		return fmt.Errorf("commit batch at index %d: %w", b.applied.Index, err)
 	}
 	return nil
 }
 
-func (e *Engine) commit(b *Batch) error {
+func (e *Engine) commit(b *Batch, admitted bool) error {
 	if e.opts.ReadOnly {
 		return ErrReadOnly
 	}
@@ -33,7 +41,7 @@ func (e *Engine) commit(b *Batch) error {
 		return fmt.Errorf("%w from %+v to %+v", errBackwards, now, b.applied)
 	}
 	size := sizeOf(b.b.Len(), int(b.b.Count()), e.opts.MemTableBytes)
-	if err := e.awaitRoom(size); err != nil {
+	if err := e.awaitRoom(size, admitted); err != nil {
 		return err
 	}
 	if err := e.apply(b, size); err != nil {

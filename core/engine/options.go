@@ -26,6 +26,11 @@ type Options struct {
 	// OnFatal is called once, on its own goroutine, with the failure that stopped the engine
 	// (engine.E5). It may call the engine.
 	OnFatal func(error)
+	// OnRoom is called after HasRoom has said no, and at other times. It must not block.
+	OnRoom func()
+	// FinishCheckpoints is called, on a goroutine of the engine, when HasRoom has said no because of a
+	// checkpoint that was begun and not finished.
+	FinishCheckpoints func()
 	// DisableAutomaticCompactions makes the engine's behaviour depend only on calls, for simulations.
 	DisableAutomaticCompactions bool
 	// MustExist makes Open fail, without changing the directory, if that contains no engine.
@@ -46,6 +51,12 @@ const (
 func (o Options) withDefaults() Options {
 	if o.FS == nil {
 		o.FS = vfs.Default
+	}
+	if o.OnRoom == nil {
+		o.OnRoom = func() {}
+	}
+	if o.FinishCheckpoints == nil {
+		o.FinishCheckpoints = func() {}
 	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.MemTableBytes = cmp.Or(o.MemTableBytes, DefaultMemTableBytes)

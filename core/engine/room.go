@@ -14,8 +14,73 @@ const (
 	maxL0Sublevels = 24
 )
 
-// awaitRoom waits until a batch may be applied. The caller holds commitMu.
-func (e *Engine) awaitRoom(size batchSize) error {
+// slowL0Sublevels is the depth of level 0 from which Pressure rises.
+const slowL0Sublevels = maxL0Sublevels / 2
+
+// minRowBytes is less than a row takes in a log entry.
+const minRowBytes = 12
+
+// HasRoom reports, without waiting, whether CommitNow may take a batch made from so many bytes of
+// log. If not, Options.OnRoom is called when it is worth asking again.
+func (e *Engine) HasRoom(bytes int) bool {
+	if e.opts.DisableAutomaticCompactions || e.failure.tripped() { // CommitNow waits, or fails
+		return true
+	}
+	room := !e.stalled()
+	g := e.gate.Load()
+	if g != nil {
+		if room = g.fits(sizeOf(bytes, bytes/minRowBytes+1, e.opts.MemTableBytes)); room {
+			return true
+		}
+	}
+	if (!room || e.events.Load() != e.settled.Load()) && e.relieving.CompareAndSwap(false, true) {
+		go e.relieve(g)
+	}
+	return room
+}
+
+func (e *Engine) memTablesFull() bool {
+	return e.unflushed.size() >= maxMemTables*int64(e.opts.MemTableBytes)
+}
+
+func (e *Engine) stalled() bool { return e.memTablesFull() || e.l0Sublevels.Load() >= maxL0Sublevels }
+
+// relieve does the waiting for HasRoom, also that for Pebble's figures: they are locked while the
+// manifest is synced. An error ends it, and the next commit reports that.
+func (e *Engine) relieve(checkpoint *gate) {
+	defer e.opts.OnRoom()
+	defer e.relieving.Store(false)
+	if e.enter() != nil {
+		return
+	}
+	defer e.users.leave()
+	if checkpoint != nil {
+		e.opts.FinishCheckpoints()
+		_ = e.await(checkpoint.done, "checkpoint")
+	}
+	for err := e.measure(); err == nil && e.stalled() && e.gate.Load() == nil; {
+		if e.memTablesFull() {
+			err = e.Flush()
+		} else {
+			err = e.await(e.room, "compaction of level 0")
+		}
+		if err == nil {
+			err = e.measure()
+		}
+	}
+}
+
+// Pressure says how close level 0 is to stalling commits, from 0 to 1. Writers should slow down with it.
+func (e *Engine) Pressure() float64 {
+	if e.opts.DisableAutomaticCompactions {
+		return 0
+	}
+	return min(1, max(0, float64(e.l0Sublevels.Load()-slowL0Sublevels)/(maxL0Sublevels-slowL0Sublevels)))
+}
+
+// awaitRoom waits until a batch may be applied. One that HasRoom has admitted waits at most for a
+// checkpoint. The caller holds commitMu.
+func (e *Engine) awaitRoom(size batchSize, admitted bool) error {
 	for {
 		if err := e.failure.err(); err != nil {
 			return err
@@ -29,6 +94,9 @@ func (e *Engine) awaitRoom(size batchSize) error {
 			}
 			continue
 		}
+		if admitted {
+			return nil
+		}
 		if ok, err := e.makeRoom(); ok || err != nil {
 			return err
 		}
@@ -40,7 +108,7 @@ func (e *Engine) makeRoom() (bool, error) {
 	if err := e.settle(); err != nil {
 		return false, err
 	}
-	if e.unflushed.size() >= maxMemTables*int64(e.opts.MemTableBytes) {
+	if e.memTablesFull() {
 		r, err := e.rotateLocked()
 		if err != nil {
 			return false, err
@@ -58,6 +126,12 @@ func (e *Engine) settle() error {
 	if events := e.events.Load(); e.settled.Swap(events) == events {
 		return nil
 	}
+	return e.measure()
+}
+
+// measure is settle, whether or not anything has happened.
+func (e *Engine) measure() error {
+	e.settled.Store(e.events.Load())
 	e.l0Sublevels.Store(e.db.Metrics().Levels[0].Sublevels)
 	durable, err := e.durableApplied()
 	if err != nil {

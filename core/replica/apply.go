@@ -93,7 +93,11 @@ func (g *Group) applyTasks(ingest bool) {
 		if tasks[0].snapshot != nil {
 			err = g.installSnapshot(tasks[0])
 		} else if err == nil {
-			n = batchOf(tasks)
+			// Decided before the batch is built, because building it changes the group's state.
+			if n = batchOf(tasks); !g.hasRoom(tasks[:n]) {
+				g.tasks.putBack(tasks)
+				break
+			}
 			rest, due, err = g.applyEntries(tasks[:n], due)
 		}
 		if tasks[0].ingest && space.IsFull(err) {
@@ -117,6 +121,19 @@ func (g *Group) applyTasks(ingest bool) {
 		}
 	}
 	g.reads.applied(g.applied.Load())
+}
+
+// hasRoom reports whether the engine takes the tasks without a write stall, which would hold up all
+// groups of this applier. The engine wakes the applier when the stall ends. Meanwhile raft hands out
+// no more than MaxCommittedSizePerReady.
+func (g *Group) hasRoom(tasks []applyTask) bool {
+	bytes := 0
+	for i := range tasks {
+		bytes += tasks[i].bytes()
+	}
+	g.engMu.RLock()
+	defer g.engMu.RUnlock()
+	return g.eng.HasRoom(bytes)
 }
 
 // applyBatchBytes bounds the tasks that are applied as one batch. A single task may exceed it.
@@ -486,7 +503,7 @@ func (a *applier) commit() error {
 	if !a.eng.Fits(a.batch) {
 		a.g.checkpoints.finish() // Commit would block until they are finished
 	}
-	if err := a.eng.Commit(a.batch); err != nil {
+	if err := a.eng.CommitNow(a.batch); err != nil {
 		return fmt.Errorf("commit to the engine: %w", err)
 	}
 	if a.edited {

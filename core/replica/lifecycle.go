@@ -437,6 +437,7 @@ func (g *Group) engineOptions() engine.Options {
 func (g *Group) openEngine(dir string) (*engine.Engine, error) {
 	opts := g.engineOptions()
 	opts.MustExist = true
+	opts.OnRoom, opts.FinishCheckpoints = func() { g.host.wakeApply(g) }, g.checkpoints.finish
 	e, err := engine.Open(dir, opts)
 	if err == nil {
 		g.opened.Store(e)

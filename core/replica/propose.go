@@ -81,6 +81,7 @@ type proposer struct {
 	barred   bool          // an ingest is pending: nothing may be evaluated
 	parked   []*Write      // writes that wait for that ingest
 	starts   loadStarts
+	brake    brake
 	timeline *pendingEntry // begins this term's timeline; nil = not queued yet
 }
 
@@ -428,7 +429,7 @@ func (p *proposer) next(now int64) *pendingEntry {
 	if len(p.queue) > 0 {
 		e = p.queue[0]
 	}
-	if e == nil || !p.mayOverlap(e) {
+	if e == nil || !p.mayOverlap(e) || !p.brake.admits(now, e.builder.Bytes(), p.g.opened.Load().Pressure()) {
 		return nil
 	}
 	if e == p.open {
