@@ -21,7 +21,7 @@ const slowL0Sublevels = maxL0Sublevels / 2
 const minRowBytes = 12
 
 // HasRoom reports, without waiting, whether CommitNow may take a batch made from so many bytes of
-// log. If not, Options.OnRoom is called when it is worth asking again.
+// log. If not, Options.OnRoom is called when it is worth asking again, unless the engine has an error.
 func (e *Engine) HasRoom(bytes int) bool {
 	if e.opts.DisableAutomaticCompactions || e.failure.tripped() { // CommitNow waits, or fails
 		return true
@@ -34,7 +34,12 @@ func (e *Engine) HasRoom(bytes int) bool {
 		}
 	}
 	if (!room || e.events.Load() != e.settled.Load()) && e.relieving.CompareAndSwap(false, true) {
-		go e.relieve(g)
+		go func() {
+			err := e.relieve(g)
+			if e.relieving.Store(false); err == nil { // else the caller's next attempt finds the failure
+				e.opts.OnRoom()
+			}
+		}()
 	}
 	return room
 }
@@ -46,26 +51,28 @@ func (e *Engine) memTablesFull() bool {
 func (e *Engine) stalled() bool { return e.memTablesFull() || e.l0Sublevels.Load() >= maxL0Sublevels }
 
 // relieve does the waiting for HasRoom, also that for Pebble's figures: they are locked while the
-// manifest is synced. An error ends it, and the next commit reports that.
-func (e *Engine) relieve(checkpoint *gate) {
-	defer e.opts.OnRoom()
-	defer e.relieving.Store(false)
-	if e.enter() != nil {
-		return
+// manifest is synced.
+func (e *Engine) relieve(checkpoint *gate) error {
+	if err := e.enter(); err != nil {
+		return err
 	}
 	defer e.users.leave()
 	if checkpoint != nil {
 		e.opts.FinishCheckpoints()
-		_ = e.await(checkpoint.done, "checkpoint")
+		return e.await(checkpoint.done, "checkpoint")
 	}
-	for err := e.measure(); err == nil && e.stalled() && e.gate.Load() == nil; {
-		if e.memTablesFull() {
+	for {
+		err := e.measure()
+		switch {
+		case err != nil || !e.stalled() || e.gate.Load() != nil:
+			return err
+		case e.memTablesFull():
 			err = e.Flush()
-		} else {
+		default:
 			err = e.await(e.room, "compaction of level 0")
 		}
-		if err == nil {
-			err = e.measure()
+		if err != nil {
+			return err
 		}
 	}
 }

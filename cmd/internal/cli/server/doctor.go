@@ -115,8 +115,9 @@ func configuration(cfg config.Server, complete bool) doctor.Check {
 
 // countReplicas counts the replicas' folders in the data directories.
 func countReplicas(dir string, more []string) (n int) {
-	for _, dir := range append([]string{dir}, more...) {
-		entries, _ := os.ReadDir(filepath.Join(dir, "replicas")) // other checks report a directory that cannot be read
+	more = slices.DeleteFunc(slices.Clone(more), func(other string) bool { return filepath.Clean(other) == filepath.Clean(dir) })
+	for _, dir := range append(more, filepath.Join(dir, "replicas")) {
+		entries, _ := os.ReadDir(dir) // other checks report a directory that cannot be read
 		n += len(slices.DeleteFunc(entries, func(e os.DirEntry) bool { return !e.IsDir() }))
 	}
 	return n
