@@ -32,6 +32,7 @@ func (l *leading) reply(now time.Time, hb *metaapi.Heartbeat, v verdict) *metaap
 		reply.Tables = l.tableList()
 	}
 	reply.Roles, reply.Goals = l.leases.tellRoles(now), l.links.goals()
+	reply.Shares = l.nodes.shares(hb)
 	l.order(hb.Node, reply)
 	barred := len(reply.Hold) > 0 && !hb.CanHold
 	l.nodes.bar(hb.Node, barred)
@@ -41,6 +42,31 @@ func (l *leading) reply(now time.Time, hb *metaapi.Heartbeat, v verdict) *metaap
 		return &metaapi.HeartbeatReply{ClusterUUID: reply.ClusterUUID, ClusterID: reply.ClusterID, Refused: reason, RefusedForNow: true}
 	}
 	return reply
+}
+
+// shares divides the rates of tables' throttles among the live nodes, and returns those of one.
+func (lv *liveness) shares(hb *metaapi.Heartbeat) map[string]float64 {
+	if len(hb.Demands) == 0 {
+		return nil
+	}
+	others := map[string][]metaapi.Demand{}
+	for _, id := range lv.state.nodeIDs() {
+		if id != hb.Node && lv.alive(id) {
+			for name, d := range lv.seen[id].hb.Demands {
+				others[name] = append(others[name], d)
+			}
+		}
+	}
+	shares := map[string]float64{}
+	for name, own := range hb.Demands {
+		// Nodes that have not reported, such as those of older releases, use their partitions' parts.
+		silent := 1 - own.Fair
+		for _, d := range others[name] {
+			silent -= d.Fair
+		}
+		shares[name] = metaapi.Share(own, append(others[name], metaapi.Demand{Fair: silent, Wanted: max(silent, 0)}))
+	}
+	return shares
 }
 
 func (s *state) addressBook() []metaapi.NodeAddr {

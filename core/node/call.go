@@ -33,11 +33,14 @@ type call struct {
 	op      metrics.Op
 	arrived time.Time
 	began   time.Time // the work itself, after waits and queues; arrived where there were none
+	paced   time.Time // up to when a long read has paid for its work
 }
 
 func (c *call) begin(h *Handler, p *partition, conn replier, req *wire.Request, op metrics.Op, arrived time.Time) {
 	*c = call{h: h, p: p, policy: p.policy.Load(), conn: conn, req: req, op: op, arrived: arrived, began: arrived}
 }
+
+func (c *call) table() int32 { return c.p.id.Table }
 
 // unserved says why this node answers nothing of the partition, ErrOK if it does.
 func (c *call) unserved() wire.ErrorCode {
@@ -64,9 +67,8 @@ func (c *call) countMisrouted() {
 	c.p.stats.SplitRejected[kind].Add(1)
 }
 
-// throttled asks a window. It says whether the request goes on at once; else it has been put aside.
-func (c *call) throttled(t task, w *throttle.Window, units int64, class metrics.Class) bool {
-	verdict, wait := w.Take(c.arrived, units)
+// throttled carries out a throttle's verdict, and reports whether the request has been put aside.
+func (c *call) throttled(t task, class metrics.Class, verdict throttle.Verdict, wait time.Duration) bool {
 	switch verdict {
 	case throttle.Delay:
 		c.p.stats.Delayed[class].Add(1)
@@ -120,6 +122,9 @@ func (c *call) resume() { c.began = c.h.opts.Clock() }
 // reading is the circumstances of a read that walks over rows.
 func (c *call) reading() kv.Reading {
 	at := kv.Reading{Now: c.now(), Clock: c.h.opts.Clock, Limits: c.h.opts.Limits, Hidden: &c.p.stats.Hidden}
+	if !c.paced.IsZero() {
+		at.Clock = c.pacedClock
+	}
 	if limit := c.policy.env.IterationTime; limit != nil {
 		at.Limits.Time = *limit
 	}

@@ -40,4 +40,7 @@
 //
 // (node.N9) The keys of a request decide whether a partition serves it, whatever hash it carries.
 // Reads are checked after reading, because a split hides rows (replica.P6).
+//
+// (node.N10) One table's requests do not keep another's from a worker, a place in a queue, or a
+// processor.
 package node

@@ -30,7 +30,7 @@ type HandlerOptions struct {
 	MaxWriteBytes int           // of the body of a write: 1 MiB
 	SlowRequest   time.Duration // from when on a request is logged as slow; 0 logs none, except of tables with a threshold of their own
 
-	ReadWorkers     int           // reads over many rows at the same time: 8
+	ReadWorkers     int           // reads over many rows at the same time, of one table: 8
 	MaxQueuedReads  int           // 4096
 	QuorumWorkers   int           // reads that wait for a quorum at the same time: 128
 	MaxQuorumQueue  int           // 4096
@@ -84,9 +84,11 @@ type Handler struct {
 	slow       *slowLog
 	server     atomic.Pointer[string] // the address that answers name; at first HandlerOptions.Server
 
-	deny      atomic.Bool // an operator wants no client answered
-	refuseAll atomic.Bool // this node must not serve
-	diskFull  atomic.Bool
+	neighbours neighbours
+	running    atomic.Bool // Run was called
+	deny       atomic.Bool // an operator wants no client answered
+	refuseAll  atomic.Bool // this node must not serve
+	diskFull   atomic.Bool
 
 	failures *prometheus.CounterVec
 	failed   [2]atomic.Int64 // reads, writes: answered with an error of the frame
@@ -156,6 +158,7 @@ func (h *Handler) serveAt(conn replier, req *wire.Request, arrived time.Time) {
 			(&awaitingBirth{h: h, conn: conn, req: req, arrived: arrived}).wait()
 			return
 		}
+		h.neighbours.note(req.AppID, arrived)
 		op.serve(h, p, conn, req, arrived)
 	case req.Name == wire.RPCClearScanner:
 		conn.Drop(req)
@@ -266,6 +269,7 @@ func (h *Handler) Housekeep() { h.contexts.Expire() }
 // server that calls Serve.
 func (h *Handler) Run(ctx context.Context) error {
 	defer h.contexts.Close()
+	h.running.Store(true)
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return h.reads.run(ctx) })
 	g.Go(func() error { return h.waits.run(ctx) })

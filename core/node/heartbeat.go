@@ -46,6 +46,7 @@ func (n *Node) Beat(ctx context.Context) error {
 			n.leader, n.silent, n.alone = addr, false, 0
 			n.differ.Answered(hb, reply)
 			n.handler.SetRoles(sent, reply.Roles)
+			n.handler.partitions.setShares(n.opts.Clock(), reply.Shares)
 			return n.take(reply)
 		}
 		n.differ.Forget()
@@ -223,6 +224,7 @@ func (n *Node) report() *metaapi.Heartbeat {
 		n.handler.SetLearner(st.ID.Partition, st.Role == string(metaapi.RoleLearner) && !st.Unborn)
 	}
 	n.handler.keepOnly(here)
+	hb.Demands = n.handler.partitions.demands(n.opts.Clock(), hb.Replicas)
 	for id, why := range n.opts.Host.Failed() {
 		hb.Replicas = append(hb.Replicas, metaapi.ReplicaReport{
 			Partition: id.Partition, Member: id.Member, Role: metaapi.RoleFollower, Quarantined: why,

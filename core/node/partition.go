@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,7 +14,6 @@ import (
 	"github.com/pegasuskv/pegasus/core/node/env"
 	"github.com/pegasuskv/pegasus/core/node/kv"
 	"github.com/pegasuskv/pegasus/core/node/metrics"
-	"github.com/pegasuskv/pegasus/core/node/throttle"
 	"github.com/pegasuskv/pegasus/core/replica"
 )
 
@@ -49,10 +49,8 @@ type policy struct {
 	env   env.Table
 	owner kv.Owner // by the count that all partitions have reached
 
-	write, writeBytes, read, backup *throttle.Window
-	readBytes                       *throttle.Bucket
-
-	role *role // nil where the table needs none
+	shared tableShared
+	role   *role // nil where the table needs none
 }
 
 // role is until when the table's writes may be taken; see metaapi.Table.NeedsRole. The zero value is over.
@@ -76,28 +74,25 @@ func (p *policy) over(now time.Time) bool {
 }
 
 // newPolicy reads a table's settings. What cannot be read of them is logged and counts as absent.
-func newPolicy(table metaapi.Table, index int32, role *role, log *slog.Logger) *policy {
+// The caller holds mu.
+func (ps *partitions) newPolicy(table metaapi.Table, index int32) *policy {
 	settings, err := env.Parse(table.Envs)
 	if err != nil {
-		log.Warn("some settings of a table cannot be read and have no effect: correct them, or upgrade this node",
+		ps.log.Warn("some settings of a table cannot be read and have no effect: correct them, or upgrade this node",
 			"table", table.Name, "error", err)
 	}
-	n := max(1, table.PartitionCount)
+	shared, ok := ps.shared[table.ID]
+	if !ok {
+		shared.walks = newWalkShare()
+	}
+	shared.throttles = shared.throttles.Update(&settings, table.PartitionCount)
+	ps.shared[table.ID] = shared
 	settled := max(1, table.SettledCount())
-	if !table.NeedsRole {
-		role = nil
+	p := &policy{table: table, env: settings, owner: kv.Owner{Index: index % settled, Count: settled}, shared: shared}
+	if table.NeedsRole {
+		p.role = ps.roleOf(table.ID)
 	}
-	return &policy{
-		role:       role,
-		table:      table,
-		env:        settings,
-		owner:      kv.Owner{Index: index % settled, Count: settled},
-		write:      throttle.NewWindow(settings.Write, n),
-		writeBytes: throttle.NewWindow(settings.WriteBytes, n),
-		read:       throttle.NewWindow(settings.Read, n),
-		backup:     throttle.NewWindow(settings.Backup, n),
-		readBytes:  throttle.NewBucket(settings.ReadBytes, n),
-	}
+	return p
 }
 
 // misrouted says whether a request with this hash belongs to another partition, where the table wants that checked.
@@ -114,11 +109,15 @@ type partitions struct {
 	served atomic.Pointer[map[keys.PartitionID]*partition] // never changed in place
 	mu     sync.Mutex                                      // guards what follows, and the replacement of served
 	tables map[int32]metaapi.Table
+	shared map[int32]tableShared
 	roles  map[int32]*role // by table, also of those that need none now
 }
 
 func newPartitions(find func(keys.PartitionID) Replica, registry *metrics.Registry, log *slog.Logger) *partitions {
-	p := &partitions{find: find, metrics: registry, log: log, tables: map[int32]metaapi.Table{}, roles: map[int32]*role{}}
+	p := &partitions{
+		find: find, metrics: registry, log: log, tables: map[int32]metaapi.Table{}, roles: map[int32]*role{},
+		shared: map[int32]tableShared{},
+	}
 	p.served.Store(&map[keys.PartitionID]*partition{})
 	return p
 }
@@ -144,7 +143,7 @@ func (ps *partitions) learn(id keys.PartitionID) *partition {
 	}
 	p := &partition{id: id, replica: r, stats: ps.metrics.Replica(id)}
 	p.split, _ = r.(splittable)
-	p.policy.Store(newPolicy(ps.tableOf(r), id.Index, ps.roleOf(id.Table), ps.log))
+	p.policy.Store(ps.newPolicy(ps.tableOf(r), id.Index))
 	ps.replace(func(m map[keys.PartitionID]*partition) { m[id] = p })
 	return p
 }
@@ -200,9 +199,10 @@ func (ps *partitions) setTables(tables []metaapi.Table) {
 	for _, t := range tables {
 		ps.tables[t.ID] = t
 	}
+	maps.DeleteFunc(ps.shared, func(id int32, _ tableShared) bool { _, exists := ps.tables[id]; return !exists })
 	for id, p := range *ps.served.Load() {
 		if t, ok := ps.tables[id.Table]; ok && !sameTable(&p.policy.Load().table, &t) {
-			p.policy.Store(newPolicy(t, id.Index, ps.roleOf(id.Table), ps.log))
+			p.policy.Store(ps.newPolicy(t, id.Index))
 		}
 	}
 }

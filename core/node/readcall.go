@@ -95,7 +95,8 @@ func (c *readCall[Q, A, QP, AP]) check() {
 	case c.req.Backup:
 		c.checkBackup()
 	default:
-		if !c.throttled(c.task, c.policy.read, 1, metrics.Reads) {
+		verdict, wait := c.policy.shared.throttles.Read.Take(c.arrived, c.p.id.Index, 1)
+		if !c.throttled(c.task, metrics.Reads, verdict, wait) {
 			c.start()
 		}
 	}
@@ -104,7 +105,7 @@ func (c *readCall[Q, A, QP, AP]) check() {
 // checkBackup lets a request go on that any replica may answer.
 func (c *readCall[Q, A, QP, AP]) checkBackup() {
 	c.p.stats.Backup.Add(1)
-	if verdict, _ := c.policy.backup.Take(c.arrived, 1); verdict != throttle.Pass {
+	if verdict, _ := c.policy.shared.throttles.Backup.Take(c.arrived, c.p.id.Index, 1); verdict != throttle.Pass {
 		c.p.stats.Rejected[metrics.Backups].Add(1)
 		c.conn.Drop(c.req)
 		c.release()
@@ -121,7 +122,7 @@ func (c *readCall[Q, A, QP, AP]) proceed() {
 
 func (c *readCall[Q, A, QP, AP]) start() {
 	switch {
-	case !c.policy.readBytes.Open(c.began):
+	case !c.policy.shared.throttles.ReadBytes.Take(c.began, c.p.id.Index, 0):
 		c.outOfBytes()
 	case !c.h.unpacked(c.conn, c.req, QP(&c.args)):
 		c.release()
@@ -177,7 +178,7 @@ func (c *readCall[Q, A, QP, AP]) run(ctx context.Context) {
 		return
 	}
 	if c.kind.long && !c.waiting {
-		c.waiting = true
+		c.waiting, c.paced = true, c.began
 		c.try()
 		return
 	}
@@ -233,11 +234,14 @@ func (c *readCall[Q, A, QP, AP]) finish(err error) {
 	if !c.kind.long {
 		c.h.diskReads.note(read.Sub(c.began))
 	}
-	c.policy.readBytes.Pay(read, int64(bytes))
+	c.policy.shared.throttles.ReadBytes.Pay(read, c.p.id.Index, int64(bytes))
 	c.conn.Reply(c.req, wire.ErrOK, AP(&c.answer))
 	now := c.h.opts.Clock()
 	c.answered(status, now.Sub(c.arrived), bytes)
 	c.h.slow.read(&c.call, read, now, bytes)
+	if !c.paced.IsZero() { // the last rows and the reply count too
+		c.pacedClock()
+	}
 	c.release()
 }
 

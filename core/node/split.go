@@ -82,6 +82,7 @@ func (w *awaitingBirth) wait() {
 	w.h.delays.add(w, birthPoll, "")
 }
 
+func (w *awaitingBirth) table() int32        { return w.req.AppID }
 func (w *awaitingBirth) proceed()            { w.h.serveAt(w.conn, w.req, w.arrived) }
 func (w *awaitingBirth) run(context.Context) { w.proceed() }
 

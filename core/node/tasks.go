@@ -6,8 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/wake"
 )
@@ -20,128 +18,13 @@ type task interface {
 	run(ctx context.Context)
 	// fail answers with an error of the frame.
 	fail(code wire.ErrorCode)
+	// table is the id of the request's table.
+	table() int32
 }
 
-// pool runs tasks on a bounded number of goroutines, from a bounded queue.
-type pool struct {
-	workers int
-	max     int           // tasks in the queue
-	timeout time.Duration // of one task
-
-	mu     sync.Mutex // guards what follows
-	queue  []task     // head of it at index 0 after compaction, see take
-	head   int
-	closed bool
-	filled sync.Cond // queue is not empty any more, or closed was set
-}
-
-func newPool(workers, maxQueued int, timeout time.Duration) *pool {
-	p := &pool{workers: workers, max: maxQueued, timeout: timeout}
-	p.filled.L = &p.mu
-	return p
-}
-
-// submit queues a task, or answers it when the queue is full.
-func (p *pool) submit(t task) {
-	if code := p.put(t); code != wire.ErrOK {
-		t.fail(code)
-	}
-}
-
-func (p *pool) put(t task) wire.ErrorCode {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	switch {
-	case p.closed:
-		return wire.ErrInvalidState
-	case len(p.queue)-p.head >= p.max:
-		return wire.ErrBusy
-	}
-	p.queue = append(p.queue, t)
-	p.filled.Signal()
-	return wire.ErrOK
-}
-
-// take waits for a task; nil when the pool was closed.
-func (p *pool) take() task {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for len(p.queue) == p.head && !p.closed {
-		p.filled.Wait()
-	}
-	return p.pop()
-}
-
-// pop takes the oldest task, nil if there is none; the caller holds mu.
-func (p *pool) pop() task {
-	if len(p.queue) == p.head {
-		return nil
-	}
-	t := p.queue[p.head]
-	p.queue[p.head] = nil
-	p.head++
-	if p.head == len(p.queue) {
-		p.queue, p.head = p.queue[:0], 0
-	} else if p.head > 1024 && p.head > len(p.queue)/2 {
-		p.queue = append(p.queue[:0], p.queue[p.head:]...)
-		p.head = 0
-	}
-	return t
-}
-
-// Len is the number of tasks in the queue.
-func (p *pool) Len() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return len(p.queue) - p.head
-}
-
-// step runs one task, if there is one.
-func (p *pool) step(ctx context.Context) bool {
-	p.mu.Lock()
-	t := p.pop()
-	p.mu.Unlock()
-	if t == nil {
-		return false
-	}
-	p.do(ctx, t)
-	return true
-}
-
-func (p *pool) do(ctx context.Context, t task) {
-	ctx, cancel := context.WithTimeout(ctx, p.timeout)
-	defer cancel()
-	t.run(ctx)
-}
-
-// run works until ctx ends, then answers what is left.
-func (p *pool) run(ctx context.Context) error {
-	stop := context.AfterFunc(ctx, p.close)
-	defer stop()
-	var g errgroup.Group
-	for range p.workers {
-		g.Go(func() error {
-			for t := p.take(); t != nil; t = p.take() {
-				p.do(ctx, t)
-			}
-			return nil
-		})
-	}
-	return g.Wait()
-}
-
-// close lets nothing in any more. Tasks that no worker takes are answered.
-func (p *pool) close() {
-	p.mu.Lock()
-	p.closed = true
-	left := p.queue[p.head:]
-	p.queue, p.head = nil, 0
-	p.filled.Broadcast()
-	p.mu.Unlock()
-	for _, t := range left {
-		t.fail(wire.ErrInvalidState)
-	}
-}
+// admits reports whether a queue that holds so many tasks of all tables, and so many of one table,
+// takes another of that table. A table that fills the queue leaves each other one a small part.
+func admits(all, own, bound int) bool { return all < bound || own < bound/32 }
 
 // delays holds requests that a throttle makes wait.
 type delays struct {
@@ -150,6 +33,7 @@ type delays struct {
 
 	mu      sync.Mutex // guards what follows
 	waiting delayHeap
+	byTable map[int32]int // how many of them each table has
 	closed  bool
 	changed chan struct{} // of capacity 1: the head of waiting changed
 }
@@ -176,7 +60,7 @@ func (h *delayHeap) Pop() any {
 }
 
 func newDelays(clock func() time.Time, maxWaiting int) *delays {
-	return &delays{clock: clock, max: maxWaiting, changed: make(chan struct{}, 1)}
+	return &delays{clock: clock, max: maxWaiting, byTable: map[int32]int{}, changed: make(chan struct{}, 1)}
 }
 
 // add makes a request wait. When too many wait already it is answered at once.
@@ -189,9 +73,10 @@ func (d *delays) add(t task, wait time.Duration, code wire.ErrorCode) {
 func (d *delays) put(x delayed) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.closed || len(d.waiting) >= d.max {
+	if d.closed || !admits(len(d.waiting), d.byTable[x.task.table()], d.max) {
 		return false
 	}
+	d.byTable[x.task.table()]++
 	heap.Push(&d.waiting, x)
 	wake.Signal(d.changed)
 	return true
@@ -210,7 +95,11 @@ func (d *delays) step() (next time.Duration, ok bool) {
 	d.mu.Lock()
 	var due []delayed
 	for len(d.waiting) > 0 && !d.waiting[0].at.After(now) {
-		due = append(due, heap.Pop(&d.waiting).(delayed))
+		x := heap.Pop(&d.waiting).(delayed)
+		if d.byTable[x.task.table()]--; d.byTable[x.task.table()] == 0 {
+			delete(d.byTable, x.task.table())
+		}
+		due = append(due, x)
 	}
 	if len(d.waiting) > 0 {
 		next, ok = d.waiting[0].at.Sub(now), true

@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/node/kv"
 	"github.com/pegasuskv/pegasus/core/node/metrics"
+	"github.com/pegasuskv/pegasus/core/node/throttle"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/wire"
 )
@@ -105,15 +106,21 @@ func (c *writeCall[Q, A, QP, AP]) refuseFor(code wire.ErrorCode) {
 
 // throttle says whether the request was put aside, or answered by a replica that does not lead: that one comes first.
 func (c *writeCall[Q, A, QP, AP]) throttle() bool {
-	if c.policy.write == nil && c.policy.writeBytes == nil {
+	limits := c.policy.shared.throttles
+	if !limits.Write.Set() && !limits.WriteBytes.Set() {
 		return false
 	}
 	if err := c.leads(); err != nil {
 		c.fail(frameError(err))
 		return true
 	}
-	return c.throttled(c.task, c.policy.write, 1, metrics.Writes) ||
-		c.throttled(c.task, c.policy.writeBytes, int64(len(c.req.Body)), metrics.Writes)
+	verdict, wait := limits.Write.Take(c.arrived, c.p.id.Index, 1)
+	if verdict != throttle.Reject { // a delayed write counts by its size too
+		if bySize, sizeWait := limits.WriteBytes.Take(c.arrived, c.p.id.Index, int64(len(c.req.Body))); bySize > verdict {
+			verdict, wait = bySize, sizeWait
+		}
+	}
+	return c.throttled(c.task, metrics.Writes, verdict, wait)
 }
 
 func (c *writeCall[Q, A, QP, AP]) unpackAndGo() {

@@ -162,6 +162,8 @@ type Heartbeat struct {
 	Versions Versions `json:"versions,omitzero"`
 	// BackupKeys are the node's keys for encrypted backups, nil if its release does not report them.
 	BackupKeys *BackupKeys `json:"backup_keys,omitempty"`
+	// Demands has an entry for each limit of a table's throttles, under a name that all nodes use.
+	Demands map[string]Demand `json:"demands,omitempty"`
 	// MaxReplicas is how many replicas the node's limit of open files allows, 0 = unknown.
 	MaxReplicas int `json:"max_replicas,omitempty"`
 }
@@ -308,6 +310,8 @@ type HeartbeatReply struct {
 	// Roles are write leases by table id, for tables with NeedsRole, in milliseconds from when the
 	// node sent the heartbeat. An earlier lease stays valid until it expires.
 	Roles map[int32]int64 `json:"roles,omitempty"`
+	// Shares answers Heartbeat.Demands with the fraction of each rate that the node may use.
+	Shares map[string]float64 `json:"shares,omitempty"`
 	// Goals has one entry for each consistent link.
 	Goals   []LinkGoal       `json:"goals,omitempty"`
 	Nodes   []NodeAddr       `json:"nodes"`

@@ -26,7 +26,7 @@ const (
 type Table struct {
 	DefaultTTLSeconds uint32 // 0 = rows without a TTL stay without
 	Deny              Deny
-	// Throttles are of the whole table; a partition's share is Rate.PerPartition.
+	// Throttles are of the whole table.
 	Write, WriteBytes, Read, ReadBytes, Backup Throttle
 	SlowQuery                                  time.Duration // 0 = the node's own threshold
 	// IterationTime bounds walks over rows; nil = the node's own limit, 0 = no limit.

@@ -27,6 +27,8 @@ const (
 )
 
 // Window is a bound on units in each second. Its zero value lets everything pass.
+//
+// Deprecated: nodes no longer divide a throttle evenly among partitions.
 type Window struct {
 	delay, reject level
 
@@ -83,6 +85,8 @@ func CapWait(wait time.Duration, clientTimeoutMS int32) time.Duration {
 }
 
 // Bucket is filled with its rate every second, up to one second's worth.
+//
+// Deprecated: nodes no longer divide a throttle evenly among partitions.
 type Bucket struct {
 	rate float64 // units in a second
 
