@@ -185,6 +185,7 @@ type Host struct {
 	raft, apply     []*scheduler
 	cutting         *scheduler // groups with a checkpoint to finish
 	ingests         *ingests
+	windows         windows
 	out             []outbox
 	beats           outbox // heartbeats sent by Tick
 	jobs            chan job

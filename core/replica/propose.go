@@ -30,6 +30,7 @@ type pendingEntry struct {
 	// index and term are set once raft has appended the entry.
 	index, term uint64
 	committed   bool
+	turn        *turn // in its table's window, nil if it needed none
 	covers      bool  // a KindSweep entry whose removals are in the overlay
 	load        bool  // a step of a bulk load
 	deadline    int64 // monotonic ns; orphans only
@@ -82,11 +83,13 @@ type proposer struct {
 	parked   []*Write      // writes that wait for that ingest
 	starts   loadStarts
 	brake    brake
+	turn     *turn         // of the next entry
+	wake     func()        // has the group's worker call next
 	timeline *pendingEntry // begins this term's timeline; nil = not queued yet
 }
 
 func newProposer(g *Group) *proposer {
-	return &proposer{g: g, overlay: map[string]overlayValue{}}
+	return &proposer{g: g, overlay: map[string]overlayValue{}, wake: func() { g.host.wakeRaft(g) }}
 }
 
 // Propose implements Doer.
@@ -429,9 +432,10 @@ func (p *proposer) next(now int64) *pendingEntry {
 	if len(p.queue) > 0 {
 		e = p.queue[0]
 	}
-	if e == nil || !p.mayOverlap(e) || !p.brake.admits(now, e.builder.Bytes(), p.g.opened.Load().Pressure()) {
+	if e == nil || !p.mayOverlap(e) || !p.admits(e, now) {
 		return nil
 	}
+	e.turn, p.turn = p.turn, nil
 	if e == p.open {
 		p.open = nil
 	} else {
@@ -444,6 +448,15 @@ func (p *proposer) next(now int64) *pendingEntry {
 	e.term, e.proposedAt = p.term, now
 	p.inflight = append(p.inflight, e)
 	return e
+}
+
+// admits asks the table's window and the engine's brake. The control plane has no window.
+func (p *proposer) admits(e *pendingEntry, now int64) bool {
+	host, id, bytes := p.g.host, p.g.id.Partition, e.builder.Bytes()
+	if !host.opts.Reserved(id) && !host.windows.admits(&p.turn, id.Table, bytes, now, p.wake) {
+		return false
+	}
+	return p.brake.admits(now, bytes, p.g.opened.Load().Pressure())
 }
 
 func (p *proposer) mayOverlap(e *pendingEntry) bool {
@@ -488,7 +501,8 @@ func (p *proposer) failQueued(out []completion, err error) []completion {
 	for _, q := range p.queue {
 		out = q.complete(out, Result{Err: err})
 	}
-	p.queue, p.bytes, p.writes = nil, 0, 0
+	p.g.host.windows.leave(p.turn, p.g.host.opts.Mono())
+	p.queue, p.bytes, p.writes, p.turn = nil, 0, 0, nil
 	return out
 }
 
@@ -600,6 +614,7 @@ func (p *proposer) commit(index uint64, now int64) {
 		}
 		if !e.committed {
 			e.committed, e.committedAt = true, now
+			p.g.host.windows.leave(e.turn, now)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -71,5 +72,29 @@ func TestBrakeSlowsDownWithPressure(t *testing.T) {
 		if admitted < want[0] || admitted > want[1] {
 			t.Errorf("%d MiB pass at a pressure of %v, want %v", admitted, pressure, want)
 		}
+	}
+}
+
+func TestWindowBoundsATableBesideAnother(t *testing.T) {
+	var w windows
+	held, woken, now := make([]*turn, 6), []int{}, int64(1)
+	admits := func(i int, table int32, bytes int) bool {
+		return w.admits(&held[i], table, bytes, now, func() { woken = append(woken, i) })
+	}
+	if !admits(0, 1, 10*windowBytes) || !admits(0, 1, 10*windowBytes) {
+		t.Error("a table waits although it is alone")
+	}
+	if !admits(0, 2, 100) || !admits(1, 1, windowBytes) || admits(2, 1, windowBytes) || admits(3, 1, windowBytes) {
+		t.Error("beside another table, one entry must fill the window")
+	}
+	if !admits(4, 1, 100) || !admits(5, 2, windowBytes) {
+		t.Error("a small entry or another table waits")
+	}
+	w.leave(held[1], now)
+	if held[1] = nil; admits(1, 1, windowBytes) || !slices.Equal(woken, []int{2}) || !admits(2, 1, windowBytes) {
+		t.Errorf("the first that waited must be next; woken: %v", woken)
+	}
+	if now += int64(turnLasts); !admits(3, 1, windowBytes) {
+		t.Error("an entry that never commits stops its table")
 	}
 }
