@@ -36,12 +36,13 @@ type Handle struct {
 	spec json.RawMessage
 	wake func()
 
-	mu       sync.Mutex // guards what follows
-	data     json.RawMessage
-	seq      int64
-	change   *change   // not durable yet
-	progress *progress // newest that was told
-	retrying error     // see Retrying
+	mu                   sync.Mutex // guards what follows
+	data                 json.RawMessage
+	seq                  int64
+	change               *change   // not durable yet
+	progress             *progress // newest that was told
+	retrying             error     // see Retrying
+	stoppable, cancelled bool      // see Stoppable
 }
 
 type change struct {
@@ -120,6 +121,19 @@ func (h *Handle) Retrying(err error) {
 	h.retrying = err
 }
 
+// Stoppable says whether a decided job has a point ahead at which it can stop, and reports whether
+// it was cancelled. Run then returns ErrStopped at that point.
+func (h *Handle) Stoppable(ahead bool) (cancelled bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.stoppable = ahead
+	return h.cancelled
+}
+
+// ErrStopped is wrapped by Worker.Run to end a job as cancelled, without Undo. The text before it
+// says what the job has done.
+var ErrStopped = errors.New("the rest was not done")
+
 // retryingNote separates Job.Why from the error given to Retrying.
 const retryingNote = "; retrying after: "
 
@@ -127,6 +141,7 @@ const retryingNote = "; retrying after: "
 func (h *Handle) fold(j *Job, last bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	j.Stoppable, h.cancelled = h.stoppable && !last, j.Phase == Cancelling
 	if c := h.change; c != nil {
 		if j.Seq >= c.seq { // J1: the job is seen again only after its last change was written
 			if c.data != nil {
@@ -279,7 +294,7 @@ func (j *Job) cleaning() string { return "cleaning up, because " + j.reason() }
 func (b *BackgroundRunner) begin(j *Job, before *run) *run {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	r := &run{
-		h:    &Handle{id: j.ID, spec: j.Spec, data: j.Data, seq: j.Seq, wake: b.wake},
+		h:    &Handle{id: j.ID, spec: j.Spec, data: j.Data, seq: j.Seq, wake: b.wake, stoppable: j.Stoppable, cancelled: j.Phase == Cancelling},
 		undo: j.Failure != "" || j.Phase == Cancelling && !j.Decided, cancel: cancel, ended: make(chan struct{}),
 	}
 	do := b.worker.Run
@@ -325,6 +340,10 @@ func (b *BackgroundRunner) finish(j *Job, r *run) {
 	case r.err == nil && j.Failure == "":
 		delete(b.runs, j.ID)
 		j.Finish(j.Why)
+	case !r.undo && errors.Is(r.err, ErrStopped):
+		delete(b.runs, j.ID)
+		j.Cancelled()
+		j.Why += "; " + r.err.Error()
 	case !r.undo && j.Decided && errors.Is(r.err, ErrHopeless):
 		delete(b.runs, j.ID)
 		j.Fail(r.err)

@@ -47,6 +47,8 @@ type Job struct {
 	Decided      bool   `json:"decided,omitempty"`
 	Failure      string `json:"failure,omitempty"`
 	ProgressUnix int64  `json:"progress_unix,omitempty"`
+	// Stoppable says that a decided job can still be cancelled: it then keeps what it has done.
+	Stoppable bool `json:"stoppable,omitempty"`
 
 	now time.Time
 }

@@ -28,6 +28,8 @@ type Job struct {
 	Why   string `json:"why"`   // what it waits for or does now, or why it ended
 	// Decided: it is past its point of no return, and cannot be cancelled.
 	Decided bool `json:"decided,omitempty"`
+	// Stoppable: although it is decided, a cancel ends it after its current step.
+	Stoppable bool `json:"stoppable,omitempty"`
 	// Completed of Total Units; Total 0 = not known yet.
 	Completed int64  `json:"completed"`
 	Total     int64  `json:"total"`

@@ -2,7 +2,7 @@
 //
 // The control plane carries out each doubling by itself once it has begun. The job checks the
 // table, has the topics of its links grown, begins as many doublings as were asked for, and shows
-// their progress. It can be cancelled until the first one begins.
+// their progress. It can be cancelled until the last one begins, and then ends after the current one.
 package splitjob
 
 import (
@@ -119,6 +119,7 @@ func (w *Worker) prepare(ctx context.Context, h *job.Handle, spec admin.SplitSpe
 		s.From = now.Table.PartitionCount
 		err = w.GrowTopics(ctx, now.Table, int32(spec.Partitions))
 		if h.Retrying(err); err == nil {
+			h.Stoppable(true)
 			return s, h.Decide(ctx, string(metaapi.SplitPreparing), phaseWithin, "creating the new partitions", s)
 		}
 		if err := retry.Sleep(ctx, lookLatest); err != nil {
@@ -134,6 +135,11 @@ func (w *Worker) follow(ctx context.Context, h *job.Handle, spec admin.SplitSpec
 	for {
 		now, err := w.Control().SplitProgress(s.Table)
 		t := &now.Table
+		reaches := t.PartitionCount // once the doubling in progress has ended
+		if t.Split != nil {
+			reaches = 2 * t.Split.From
+		}
+		cancelled := h.Stoppable(int(reaches) < spec.Partitions)
 		switch {
 		case errors.Is(err, meta.ErrNoTable):
 			return fmt.Errorf("%w: table %s was dropped", job.ErrHopeless, spec.Table)
@@ -153,6 +159,8 @@ func (w *Worker) follow(ctx context.Context, h *job.Handle, spec admin.SplitSpec
 			why := fmt.Sprintf("table %s has %d partitions", t.Name, t.PartitionCount)
 			h.Progress(total, total, "steps", why)
 			return h.Enter(ctx, "done", phaseWithin, why, nil)
+		case cancelled:
+			return fmt.Errorf("table %s stays at %s: %w", t.Name, units.Plural(t.PartitionCount, "partition"), job.ErrStopped)
 		case t.Status == metaapi.TableDropped:
 			return fmt.Errorf("%w: table %s was dropped with %s", job.ErrHopeless, spec.Table, units.Plural(t.PartitionCount, "partition"))
 		default:

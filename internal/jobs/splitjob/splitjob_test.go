@@ -96,3 +96,18 @@ func TestALongPurgeIsPolledRarely(t *testing.T) {
 		}
 	})
 }
+
+func TestCancelEndsASplitAfterItsDoubling(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, leader := start(t, 0)
+		if j := leader.Run(10 * time.Second); !j.Decided || !j.Stoppable {
+			t.Fatalf("in the first of two doublings: %+v", j)
+		}
+		leader.Cancel()
+		leader.Run(10 * time.Second)
+		leader.Change()
+		if j := leader.Run(2 * time.Hour); j.Phase != job.Cancelled || c.count != 4 || !strings.Contains(j.Why, "stays at 4 partitions") {
+			t.Errorf("%d partitions: %+v", c.count, j)
+		}
+	})
+}

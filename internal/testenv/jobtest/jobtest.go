@@ -119,3 +119,6 @@ func (l *Leader) Run(d time.Duration) job.Job {
 	}
 	return *l.stored.job
 }
+
+// Cancel asks the job to stop.
+func (l *Leader) Cancel() { l.board.Cancel(l.stored.job.ID, "by the test", func(error) {}) }

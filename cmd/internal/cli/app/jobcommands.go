@@ -91,7 +91,7 @@ func (k JobCommands) Cancel(effect string) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if j.Decided && !j.Ended() {
+			if j.Decided && !j.Stoppable && !j.Ended() {
 				return Preconditionf("%s job %s is past its point of no return, in state %s, and continues: follow it with pegasus job watch %[2]s",
 					j.Kind, j.ID, j.State)
 			}

@@ -19,5 +19,6 @@ func Command(a *app.App) *cobra.Command {
 			Use: "show JOB", Short: "Show a job in detail", Args: cobra.ExactArgs(1),
 			Example: "  pegasus job show " + jobs.Example, RunE: jobs.Show,
 		},
-		jobs.Watch(), jobs.Cancel("A job that has passed its commit point runs to completion instead."))
+		jobs.Watch(), jobs.Cancel("A job that has passed its commit point runs to completion instead. "+
+			"A split ends after the doubling in progress."))
 }
