@@ -159,6 +159,8 @@ func TestDebianPackage(t *testing.T) {
 	wantIn(t, dpkg("--install", deb), "write /etc/pegasus/node.yaml")
 	wantIn(t, read(t, system+"/etc/passwd"), "pegasus:", ":/var/lib/pegasus:/usr/sbin/nologin")
 	wantIn(t, run(t, system+"/usr/bin/pegasus", "version"), version)
+	account := strings.Split(read(t, system+"/etc/passwd"), ":")
+	wantIn(t, run(t, "stat", "-c", "%a %u:%g", system+"/var/lib/pegasus"), "700 "+account[2]+":"+account[3]) // for pegasus doctor
 
 	// systemd looks for the programs of a unit on this machine, so the installed one is mounted there.
 	unit := system + "/lib/systemd/system/pegasus.service"
