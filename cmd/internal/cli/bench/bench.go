@@ -37,7 +37,8 @@ func Command(a *app.App) *cobra.Command {
 when the previous one completes. The workloads are ` + strings.Join(bench.Workloads(), ", ") + `.
 
 The table is created if it does not exist, and is kept afterwards: remove it with pegasus table drop.
-Read workloads first write their rows, unless you pass --fill=false.`,
+Read workloads first write their rows, unless you pass --fill=false. The command fails if no
+operation succeeds.`,
 		Example: `  pegasus bench                                   # writes, 64 clients, 30 s
   pegasus bench read --clients 256 --value-bytes 256
   pegasus bench mixed --read-percent 95 --distribution zipf -o json > run.json`,
@@ -122,7 +123,13 @@ func runBench(ctx context.Context, a *app.App, plan benchPlan) (err error) {
 	if err != nil {
 		return err
 	}
-	return printBench(a, result)
+	if err := printBench(a, result); err != nil || result.Total.Ops > 0 {
+		return err
+	}
+	if len(result.Total.Errors) == 0 {
+		return errors.New("no operation completed: use a longer --duration, and see pegasus cluster health")
+	}
+	return fmt.Errorf("no operation succeeded; errors by kind: %v: pegasus kv set or get on table %s shows the reason", result.Total.Errors, plan.table)
 }
 
 // reads says whether a workload looks for rows that must be there.
