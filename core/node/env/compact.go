@@ -34,6 +34,9 @@ func ParseCompaction(pairs map[string]string) Compaction {
 		c.Parallel = int(n)
 	}
 	if unix, err := strconv.ParseInt(pairs[CompactOnce], 10, 64); err == nil && unix > 0 {
+		for unix >= 1e11 { // no time in seconds, which would be after the year 5000: milliseconds or finer
+			unix /= 1000
+		}
 		c.Once = time.Unix(unix, 0)
 	}
 	c.Daily, _ = parseDaily(pairs[CompactDaily])

@@ -18,7 +18,7 @@ var effects = map[string]string{
 	"default_ttl":                                 "time to live, in seconds, of rows written without one; 0 = no expiry",
 	"manual_compact.disabled":                     "refuses manual compactions and stops a running one; automatic ones continue",
 	"manual_compact.max_concurrent_running_count": "replicas that a manual compaction works on at a time on each node; 0 = 1",
-	"manual_compact.once.trigger_time":            "compacts the table once, at this Unix time in seconds; a time more than a day ago is ignored",
+	"manual_compact.once.trigger_time":            "compacts the table once, at this Unix time in seconds or milliseconds; a time more than a day ago is ignored",
 	"manual_compact.periodic.trigger_time":        "compacts the table daily at these times, such as 3:00,21:00, in the control plane's local time zone",
 	"recovery_point_objective":                    "how old the table's newest copy may be before cluster protection reports it; needs cluster version 3",
 	"replica.deny_client_request":                 "denies all requests, reads or writes; timeout leaves them unanswered, and reconfig makes clients refresh their routes",
