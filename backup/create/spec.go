@@ -66,9 +66,10 @@ type Table struct {
 
 // Settings are what a cluster has beside tables: see manifest.Manifest.
 type Settings struct {
-	Links     json.RawMessage
-	Schedules []manifest.Schedule
-	Grants    json.RawMessage
+	Links               json.RawMessage
+	Schedules           []manifest.Schedule
+	Grants              json.RawMessage
+	RevokedCertificates json.RawMessage
 }
 
 // saved is what the job remembers: the cut whose checkpoints are being stored.

@@ -189,7 +189,7 @@ func (w *Worker) attempt(ctx context.Context, h *job.Handle, spec *Spec, state *
 	}
 	m := compose(stored, parts, w.Key.ID())
 	m.Schedule, m.Links, m.Schedules = spec.Schedule, settings.Links, settings.Schedules
-	m.Grants = settings.Grants
+	m.Grants, m.RevokedCertificates = settings.Grants, settings.RevokedCertificates
 	m.Format = m.OldestFormat()
 	w.awaitReports(ctx, m)
 	if err := s.WithKey(w.Key).Commit(ctx, h.ID(), m); err != nil {

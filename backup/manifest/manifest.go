@@ -34,6 +34,8 @@ type Manifest struct {
 	Schedules []Schedule      `json:"schedules,omitempty"`
 	// Grants are the cluster's roles, as a JSON array. Tokens are not backed up.
 	Grants json.RawMessage `json:"grants,omitempty"`
+	// RevokedCertificates, a JSON array too, must be restored with the grants.
+	RevokedCertificates json.RawMessage `json:"revoked_certificates,omitempty"`
 }
 
 // Schedule is one that begins jobs of a kind.
@@ -221,7 +223,7 @@ func (t Table) hasTimelines() bool {
 
 // OldestFormat returns the lowest format that can describe the backup.
 func (m *Manifest) OldestFormat() int {
-	if slices.ContainsFunc(m.Tables, Table.hasTimelines) {
+	if slices.ContainsFunc(m.Tables, Table.hasTimelines) || len(m.RevokedCertificates) > 0 {
 		return TimelinesFormat
 	}
 	if len(m.Grants) > 0 {

@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
@@ -218,6 +219,9 @@ func (t *Table) failed(q *request, f *failure, v verdict, why error) error {
 	}
 	if q.node != nil {
 		e.Addr = q.node.addr
+	}
+	if _, bare := f.cause.(*rpc.Error); f.code == Code(wire.ErrACLDeny) && f.cause != nil && !bare {
+		e.Hint = "" // the node has given its reason
 	}
 	switch {
 	case errors.Is(why, errNoMore):

@@ -18,6 +18,7 @@ import (
 	"net/url"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -51,7 +52,8 @@ type Options struct {
 
 // Client asks the leaders of one cluster's partitions. It is safe for concurrent use.
 type Client struct {
-	opts Options
+	opts     Options
+	accepted atomic.Bool // a node has accepted its credentials
 
 	mu    sync.Mutex // guards known
 	known map[keys.PartitionID]string
@@ -121,7 +123,9 @@ func (p *patience) wait(ctx context.Context, err error) error {
 	var refused *RefusedError
 	var certificate *tls.CertificateVerificationError
 	var file *fs.PathError // of a token or a certificate
-	if ctx.Err() != nil || errors.As(err, &refused) && refused.Status < 500 || errors.As(err, &certificate) || errors.As(err, &file) {
+	// Credentials that were good have expired, and their files may have been renewed, or soon will be.
+	expired := errors.As(err, &refused) && refused.Status == http.StatusUnauthorized && p.c.accepted.Load()
+	if ctx.Err() != nil || refused != nil && refused.Status < 500 && !expired || errors.As(err, &certificate) || errors.As(err, &file) {
 		return err
 	}
 	if errors.Is(err, errToken) {
@@ -213,7 +217,15 @@ func (c *Client) send(ctx context.Context, addr, path string, query url.Values, 
 			req.Header.Set("Authorization", "Bearer "+token)
 		}
 	}
-	return c.opts.HTTP.Do(req)
+	resp, err := c.opts.HTTP.Do(req)
+	switch {
+	case err != nil:
+	case resp.StatusCode == http.StatusOK:
+		c.accepted.Store(true)
+	case resp.StatusCode == http.StatusUnauthorized: // the others have the same certificate
+		c.opts.HTTP.CloseIdleConnections()
+	}
+	return resp, err
 }
 
 // Heads says where the partitions of a table stand that the node at addr leads. It is asked once.

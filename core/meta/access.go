@@ -1,9 +1,11 @@
 package meta
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -32,12 +34,18 @@ func (tx *tx) changePolicy(c *access.Change) (any, outcome) {
 	if err := tx.l.requireVersion(metaapi.Version2, "a grant or token"); err != nil {
 		return nil, failed(wire.ErrInvalidVersion, "%v", err)
 	}
+	if len(c.RevokeCertificates) > 0 { // a node of an earlier release would go on accepting them
+		if err := tx.l.requireVersion(metaapi.Version3, "revoking a certificate"); err != nil {
+			return nil, failed(wire.ErrInvalidVersion, "%v", err)
+		}
+	}
 	next, err := tx.state().policy.Apply(*c)
 	if err != nil {
 		return nil, failed(wire.ErrInvalidParameters, "%v", err)
 	}
 	next.Revision = max(next.Revision+1, tx.now.UnixMilli()) // so it also grows across a rebuild
 	tx.stage(rowAccess, put(rowAccess, encodeRow(next)), func(st *state) { st.policy = next })
+	tx.unlist(c.Unlist)
 	return admin.PolicyRevision{Revision: next.Revision}, done
 }
 
@@ -87,13 +95,21 @@ func (f *accessFeed) current(st *state) accessFeed {
 	return *f
 }
 
-func allowedUsers(t *metaapi.Table) (users []string) {
-	for user := range strings.SplitSeq(t.Envs[access.AllowedUsersEnv], ",") {
-		if user = strings.TrimSpace(user); user != "" {
-			users = append(users, user)
+func allowedUsers(t *metaapi.Table) []string {
+	return access.AllowedUsers(t.Envs[access.AllowedUsersEnv])
+}
+
+// unlist removes names from the allowed users of all tables. A dropped table may be recalled.
+func (tx *tx) unlist(names []string) {
+	for _, id := range tx.state().tableIDs() {
+		t := *tx.state().tables[id]
+		users := allowedUsers(&t)
+		if left := slices.DeleteFunc(allowedUsers(&t), func(user string) bool { return slices.Contains(names, user) }); len(left) < len(users) {
+			t.Envs = maps.Clone(t.Envs)
+			t.Envs[access.AllowedUsersEnv] = cmp.Or(strings.Join(left, ","), access.Nobody)
+			tx.putTable(&t)
 		}
 	}
-	return users
 }
 
 // AwaitAccess returns the snapshot as soon as its tag differs from the caller's. If ctx ends first,

@@ -133,6 +133,9 @@ func (l *leading) apiPartition(t *metaapi.Table, p *partition) admin.PartitionDe
 	if seen != nil {
 		out.Term = seen.term
 	}
+	if !h.writable {
+		out.DownSince = l.parts.downSince(p)
+	}
 	if p.Operator != nil {
 		out.Operator = p.Operator.String()
 	} else if why := l.balancer.lacksSpace(p.ID); why != "" {

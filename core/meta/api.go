@@ -23,9 +23,10 @@ import (
 func (s *Service) Routes(mux *http.ServeMux) {
 	s.toolRoutes(mux)
 	mux.HandleFunc(routes.Cluster.Pattern, s.get(func(l *leading, _ *http.Request) (any, outcome) { return l.apiCluster(), done }))
+	mux.HandleFunc(routes.Events.Pattern, s.get(apiEvents))
 	mux.HandleFunc(routes.SetLevel.Pattern, s.change(apiSetLevel))
-	mux.HandleFunc(routes.AddMember.Pattern, s.memberAPI(s.opts.Membership.Add))
-	mux.HandleFunc(routes.RemoveMember.Pattern, s.memberAPI(s.opts.Membership.Remove))
+	mux.HandleFunc(routes.AddMember.Pattern, s.memberAPI("added", s.opts.Membership.Add))
+	mux.HandleFunc(routes.RemoveMember.Pattern, s.memberAPI("removed", s.opts.Membership.Remove))
 	mux.HandleFunc(routes.Upgrade.Pattern, s.get(func(l *leading, _ *http.Request) (any, outcome) { return l.upgradeStatus(), done }))
 	mux.HandleFunc(routes.Finalize.Pattern, s.change(apiFinalize))
 	mux.HandleFunc(routes.AcceptOwnClock.Pattern, s.change(apiAcceptClock))
@@ -114,7 +115,7 @@ func (s *Service) change(parse func(r *http.Request) (func(tx *tx) (any, outcome
 		}
 		var body any
 		answers := make(chan outcome, 1)
-		s.decide(func(tx *tx) (out outcome) { body, out = run(tx); return out }, func(out outcome) { answers <- out })
+		s.callerOf(r).decide(func(tx *tx) (out outcome) { body, out = run(tx); return out }, func(out outcome) { answers <- out })
 		if out, err := wait(r.Context(), answers); err != nil {
 			s.respond(w, r, nil, failed(wire.ErrTimeout, "%v", err))
 		} else {
@@ -256,7 +257,7 @@ func (s *Service) createTableAPI(w http.ResponseWriter, r *http.Request) {
 		PartitionCount: count32(q.Partitions), ReplicaCount: count32(q.Replicas), SuccessIfExist: q.IfNotExists, AppType: appType, IsStateful: true, Envs: q.Envs,
 	}}
 	answers := make(chan outcome, 1)
-	s.create(req, func(_ int32, out outcome) { answers <- out })
+	s.callerOf(r).create(req, func(_ int32, out outcome) { answers <- out })
 	out, err := wait(r.Context(), answers)
 	if err != nil {
 		out = failed(wire.ErrTimeout, "%v", err)
@@ -387,7 +388,8 @@ func (s *Service) createJobAPI(w http.ResponseWriter, r *http.Request) {
 		err error
 	}
 	answers := make(chan answer, 1)
-	s.board.Create(s.opts.Now(), q.ID, q.Kind, q.Spec, func(j *job.Job, err error) { answers <- answer{j, err} })
+	forget := s.Attribute(q.ID, s.callerOf(r).by)
+	s.board.Create(s.opts.Now(), q.ID, q.Kind, q.Spec, func(j *job.Job, err error) { forget(); answers <- answer{j, err} })
 	a, waited := wait(r.Context(), answers)
 	out = jobOutcome(a.err, waited)
 	if errors.Is(a.err, job.ErrRefused) {
@@ -413,7 +415,8 @@ func (s *Service) cancelJobAPI(w http.ResponseWriter, r *http.Request) {
 	out := s.view(func(*leading) outcome { return done })
 	if out.ok() {
 		answers := make(chan error, 1)
-		s.board.Cancel(r.PathValue("job"), cmp.Or(q.Reason, "by an operator"), func(err error) { answers <- err })
+		forget := s.Attribute(r.PathValue("job"), s.callerOf(r).by)
+		s.board.Cancel(r.PathValue("job"), cmp.Or(q.Reason, "by an operator"), func(err error) { forget(); answers <- err })
 		out = jobOutcome(wait(r.Context(), answers))
 	}
 	s.respond(w, r, nil, out)

@@ -14,7 +14,7 @@ func copying(t *testing.T) (c *fakeCluster, target *fakeNode) {
 	c = newFakeCluster(t, 1, 3)
 	c.step(3 * time.Second)
 	options := wire.CreateAppOptions{PartitionCount: 2, ReplicaCount: 3, AppType: appType, IsStateful: true}
-	c.leader().create(&wire.CreateAppRequest{AppName: "t", Options: options}, func(int32, outcome) {})
+	caller{Service: c.leader()}.create(&wire.CreateAppRequest{AppName: "t", Options: options}, func(int32, outcome) {})
 	c.step(5 * time.Second)
 	return c, c.addNode(4, "c")
 }

@@ -70,6 +70,9 @@
 // child never has initial members: it would start empty and serve. Until a child has had a leader,
 // neither it nor its parent changes members, and clients are sent to the parent's leader.
 //
+// (meta.M12) A change of rows and its events are one write, so the event log has exactly the changes
+// that took effect.
+//
 // # Caller obligations
 //
 // The Store must fail a fenced write if the fence row differs. Step must run at least once a second

@@ -61,6 +61,7 @@ type leading struct {
 	waiters    map[int32][]func(error) // by table: callers waiting until all its partitions are stored
 	tables     uint64                  // version of the table list that nodes get
 	dirty      bool                    // a report or write has changed something since the last reconcile
+	announced  bool                    // the event log knows of this leadership
 	reconciled time.Time
 	counted    time.Time // when log sequences were last stored
 }
@@ -276,7 +277,8 @@ func (s *Service) pump(now time.Time) {
 
 // write proposes the rows that tx has staged.
 func (s *Service) write(tx *tx) {
-	if len(tx.muts) == 0 {
+	if tx.stageEvents(); len(tx.muts) == 0 {
+		tx.l.recordEvents(tx)
 		s.answer(tx.done, nil)
 		return
 	}
@@ -311,6 +313,7 @@ func (s *Service) written(tx *tx, err error) {
 	for _, apply := range tx.apply {
 		apply(l.state)
 	}
+	l.recordEvents(tx)
 	l.dirty = true
 	l.access.written(tx)
 	s.answer(tx.done, nil)
@@ -325,6 +328,9 @@ type tx struct {
 	muts  []mutation.Mutation
 	index map[string]int // position in muts by row name: a batch has at most one mutation per key
 	apply []func(*state)
+
+	by     string // who has asked for it, "" = the cluster itself
+	events []admin.Event
 }
 
 // state returns the durable state, without the rows that tx has staged.

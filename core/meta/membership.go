@@ -78,7 +78,7 @@ func (s *Service) memberAddrs() (addrs []metaapi.NodeAddr) {
 }
 
 // memberAPI serves a membership change on the leader.
-func (s *Service) memberAPI(change func(context.Context, keys.NodeID, bool) error) http.HandlerFunc {
+func (s *Service) memberAPI(action string, change func(context.Context, keys.NodeID, bool) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		node, err := pathNode(r)
 		if err != nil {
@@ -86,8 +86,13 @@ func (s *Service) memberAPI(change func(context.Context, keys.NodeID, bool) erro
 			return
 		}
 		out := s.view(func(*leading) outcome { return done })
-		if out.ok() {
-			err = change(r.Context(), node, r.FormValue("dry_run") == "true")
+		if dryRun := r.FormValue("dry_run") == "true"; out.ok() {
+			if err = change(r.Context(), node, dryRun); err == nil && !dryRun {
+				// The members are no row of this package, so a leader that is lost right now omits the event.
+				s.callerOf(r).command(func(tx *tx) {
+					tx.event("member", fmt.Sprint(node), action, nil, "node %d is being %s as a member of the control plane", node, action)
+				}, func(outcome) {})
+			}
 		}
 		if errors.Is(err, ErrMembershipRefused) {
 			out = failed(wire.ErrInvalidState, "%v", err)

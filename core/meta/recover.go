@@ -173,6 +173,8 @@ func (tx *tx) recover(id keys.PartitionID) {
 	c.Epoch = max(p.Epoch, l.nodes.epochOf(id)) + 1
 	tx.putPartition(c)
 	l.parts.forget(id)
+	table := tx.state().tables[id.Table].Name
+	tx.event("table", table, "recovered", []string{table}, "partition %d of table %s was recovered by force, from node %d", id.Index, table, m.Node)
 	l.log.Warn("recovering a partition by force; writes that the surviving replica lacks are lost", "partition", id.String(), "member", m.Number, "node", m.Node, "epoch", c.Epoch)
 }
 

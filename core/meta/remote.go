@@ -12,19 +12,19 @@ import (
 )
 
 // remoteCommand answers the RPC of remote commands.
-func remoteCommand(s *Service, body []byte, reply func(wire.Message, outcome)) error {
+func remoteCommand(s caller, body []byte, reply func(wire.Message, outcome)) error {
 	q := new(wire.CommandRequest)
 	if err := wire.DecodeArgs(body, q); err != nil {
 		return err
 	}
-	s.Command(q.Cmd, q.Arguments, func(text string) { reply(&wire.CommandResponse{Text: text}, done) })
+	s.remote(q.Cmd, q.Arguments, func(text string) { reply(&wire.CommandResponse{Text: text}, done) })
 	return nil
 }
 
 // remote is one remote command.
 type remote struct {
 	usage string
-	run   func(s *Service, args []string, reply func(string))
+	run   func(s caller, args []string, reply func(string))
 }
 
 var remotes map[string]remote
@@ -50,6 +50,10 @@ func init() {
 // Command runs a remote command, and calls reply once with its output. An unknown command is also
 // reported through reply.
 func (s *Service) Command(cmd string, args []string, reply func(string)) {
+	caller{Service: s}.remote(cmd, args, reply)
+}
+
+func (s caller) remote(cmd string, args []string, reply func(string)) {
 	if c, ok := remotes[cmd]; ok {
 		c.run(s, args, reply)
 		return
@@ -76,7 +80,7 @@ func Commands() []string {
 	return lines
 }
 
-func help(_ *Service, args []string, reply func(string)) {
+func help(_ caller, args []string, reply func(string)) {
 	if len(args) == 0 {
 		reply(strings.Join(Commands(), "\n") + "\n")
 		return
@@ -89,7 +93,7 @@ func help(_ *Service, args []string, reply func(string)) {
 	reply(c.usage + "\n")
 }
 
-func serverInfo(s *Service, _ []string, reply func(string)) {
+func serverInfo(s caller, _ []string, reply func(string)) {
 	reply(compactJSON(struct {
 		Version   string `json:"version"`
 		BuildType string `json:"build_type"`
@@ -98,7 +102,7 @@ func serverInfo(s *Service, _ []string, reply func(string)) {
 	}{s.opts.Version, "release", s.opts.Commit, s.start.UTC().Format("2006-01-02 15:04:05")}))
 }
 
-func serverStat(s *Service, _ []string, reply func(string)) {
+func serverStat(s caller, _ []string, reply func(string)) {
 	var text string
 	out := s.view(func(l *leading) outcome {
 		text = fmt.Sprintf("leader: term %d, level %s, %d tables, %d of %d nodes alive, %d partitions, %d operators",
@@ -121,7 +125,7 @@ func (s *state) operators() int {
 	return n
 }
 
-func dump(s *Service, _ []string, reply func(string)) {
+func dump(s caller, _ []string, reply func(string)) {
 	var text string
 	out := s.view(func(l *leading) outcome {
 		text = prettyJSON(struct {
@@ -136,7 +140,7 @@ func dump(s *Service, _ []string, reply func(string)) {
 	reply(cmp.Or(text, errorText(out.hint)))
 }
 
-func balanceOperations(s *Service, args []string, reply func(string)) {
+func balanceOperations(s caller, args []string, reply func(string)) {
 	if len(args) > 1 {
 		reply(errorText("want at most one of total, move_pri, copy_pri, copy_sec, detail"))
 		return
@@ -161,8 +165,8 @@ func balanceOperations(s *Service, args []string, reply func(string)) {
 
 // knobCommand returns the remote command of a knob. Without an argument it reads the knob, and with
 // one it sets it; "clear" restores the default. The output is JSON.
-func knobCommand(k Knob) func(*Service, []string, func(string)) {
-	return func(s *Service, args []string, reply func(string)) {
+func knobCommand(k Knob) func(caller, []string, func(string)) {
+	return func(s caller, args []string, reply func(string)) {
 		switch len(args) {
 		case 0:
 			s.askKnob(k, reply)
@@ -171,7 +175,7 @@ func knobCommand(k Knob) func(*Service, []string, func(string)) {
 			if value == "clear" {
 				value = k.Default
 			}
-			s.SetKnob(k.Name, value, func(err error) {
+			s.storeKnob(k.Name, value, func(err error) {
 				if err != nil {
 					reply(errorText(err.Error()))
 					return
@@ -205,6 +209,10 @@ func (a knobAnswer) MarshalJSON() ([]byte, error) {
 
 // SetKnob stores a knob. done gets nil once it is durable.
 func (s *Service) SetKnob(name, value string, done func(error)) {
+	caller{Service: s}.storeKnob(name, value, done)
+}
+
+func (s caller) storeKnob(name, value string, done func(error)) {
 	k := findKnob(name)
 	if k == nil {
 		done(fmt.Errorf("there is no knob %q", name))

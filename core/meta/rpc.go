@@ -2,16 +2,19 @@ package meta
 
 import (
 	"errors"
+	"net/http"
 
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
 var _ rpc.Handler = (*Service)(nil)
 
 // Serve implements rpc.Handler.
 func (s *Service) Serve(c *rpc.Conn, req *wire.Request) {
-	s.Handle(req.Name, req.Body, func(code wire.ErrorCode, result wire.Message) {
+	who := c.Identity().Value()
+	caller{s, serving.Who(who.Name, who.Host)}.handle(req.Name, req.Body, func(code wire.ErrorCode, result wire.Message) {
 		if resp, ok := result.(*wire.QueryCfgResponse); ok && resp.Err == wire.ErrForwardToOthers && s.opts.Redirect != nil {
 			s.chooseForward(c, resp)
 		}
@@ -23,6 +26,26 @@ func (s *Service) Serve(c *rpc.Conn, req *wire.Request) {
 // called exactly once, possibly before Handle returns. Its code is for the frame; a command's own
 // error is in the result.
 func (s *Service) Handle(name string, body []byte, reply func(wire.ErrorCode, wire.Message)) {
+	caller{Service: s}.handle(name, body, reply)
+}
+
+// caller is the service as one client uses it. The event log names that client.
+type caller struct {
+	*Service
+	by string
+}
+
+func (s *Service) callerOf(r *http.Request) caller { return caller{s, serving.Caller(r.Context())} }
+
+func (s caller) command(run func(*tx), answered func(outcome)) {
+	s.Service.command(func(tx *tx) { tx.by = s.by; run(tx) }, answered)
+}
+
+func (s caller) decide(run func(*tx) outcome, answered func(outcome)) {
+	s.Service.decide(func(tx *tx) outcome { tx.by = s.by; return run(tx) }, answered)
+}
+
+func (s caller) handle(name string, body []byte, reply func(wire.ErrorCode, wire.Message)) {
 	call, refuse := methods[name], refusals[name]
 	switch {
 	case call != nil:
@@ -47,7 +70,7 @@ func (s *Service) Handle(name string, body []byte, reply func(wire.ErrorCode, wi
 
 // method serves one RPC. It replies with a result, or with nil and a failed outcome. It returns an
 // error, without calling reply, if it cannot decode the body.
-type method func(s *Service, body []byte, reply func(wire.Message, outcome)) error
+type method func(s caller, body []byte, reply func(wire.Message, outcome)) error
 
 // message is a pointer to a message struct.
 type message[T any] interface {
@@ -57,7 +80,7 @@ type message[T any] interface {
 
 // query returns a method that answers from memory.
 func query[Q any, P message[Q]](answer func(l *leading, q P) (wire.Message, outcome)) method {
-	return func(s *Service, body []byte, reply func(wire.Message, outcome)) error {
+	return func(s caller, body []byte, reply func(wire.Message, outcome)) error {
 		q := P(new(Q))
 		if err := wire.DecodeArgs(body, q); err != nil {
 			return err
@@ -98,7 +121,7 @@ func (s *Service) notActive() outcome {
 
 // write returns a method that runs answer as a command, and replies once the write is durable.
 func write[Q any, P message[Q]](answer func(tx *tx, q P) (wire.Message, outcome)) method {
-	return func(s *Service, body []byte, reply func(wire.Message, outcome)) error {
+	return func(s caller, body []byte, reply func(wire.Message, outcome)) error {
 		q := P(new(Q))
 		if err := wire.DecodeArgs(body, q); err != nil {
 			return err
@@ -155,7 +178,7 @@ func (s *Service) outcomeOf(err error) outcome {
 }
 
 // createApp is a command that answers only when all partitions are stored.
-func createApp(s *Service, body []byte, reply func(wire.Message, outcome)) error {
+func createApp(s caller, body []byte, reply func(wire.Message, outcome)) error {
 	q := new(wire.CreateAppRequest)
 	if err := wire.DecodeArgs(body, q); err != nil {
 		return err
@@ -164,7 +187,7 @@ func createApp(s *Service, body []byte, reply func(wire.Message, outcome)) error
 	return nil
 }
 
-func (s *Service) create(q *wire.CreateAppRequest, answered func(id int32, out outcome)) {
+func (s caller) create(q *wire.CreateAppRequest, answered func(id int32, out outcome)) {
 	id, out := int32(-1), done
 	s.command(func(tx *tx) { id, out = tx.createTable(q.AppName, q.Options, filling{}) }, func(end outcome) {
 		if !end.ok() {
@@ -202,7 +225,7 @@ func (s *Service) lateCfg(q *wire.QueryCfgRequest) *wire.QueryCfgResponse {
 
 // queryCfg serves routing queries. Unlike in other RPCs, a follower's response names the leader,
 // and the reply may wait for another cluster.
-func queryCfg(s *Service, body []byte, reply func(wire.Message, outcome)) error {
+func queryCfg(s caller, body []byte, reply func(wire.Message, outcome)) error {
 	q := new(wire.QueryCfgRequest)
 	if err := wire.DecodeArgs(body, q); err != nil {
 		return err

@@ -120,8 +120,9 @@ func (s *Service) runSchedule(c *job.Schedule, now time.Time) {
 	if at, due := c.Due(now); due {
 		id := c.JobID(at)
 		if _, err := s.board.Get(id); errors.Is(err, job.ErrNotFound) {
+			forget := s.Attribute(id, "schedule "+c.Name)
 			s.board.Create(now, id, c.Kind, c.Spec, func(_ *job.Job, err error) {
-				if err != nil {
+				if forget(); err != nil {
 					s.log.Warn("a schedule cannot start its job", "schedule", c.Name, "job", id, "error", err)
 				}
 			})

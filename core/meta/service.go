@@ -167,6 +167,8 @@ type Service struct {
 	// trouble is a string that says why the take-over failed. Answers read it without mu.
 	trouble atomic.Value
 
+	askers sync.Map // who starts or cancels a job right now, by its id
+
 	mu         sync.Mutex                       // guards all below
 	noted      map[keys.NodeID]noted            // log sequences received in this or an earlier leadership
 	gathered   map[keys.NodeID]gathered         // heartbeats received while not leading, for a rebuild

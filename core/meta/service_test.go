@@ -128,7 +128,7 @@ func TestDropWhileCreating(t *testing.T) {
 	c.step(3 * time.Second)
 	var told outcome
 	q := &wire.CreateAppRequest{AppName: "t", Options: wire.CreateAppOptions{PartitionCount: 2, ReplicaCount: 3}}
-	c.leader().create(q, func(_ int32, out outcome) { told = out })
+	caller{Service: c.leader()}.create(q, func(_ int32, out outcome) { told = out })
 	c.step(5 * time.Second)
 	if told != (outcome{}) {
 		t.Fatalf("a table that no nodes can take was made: %+v", told)
@@ -690,7 +690,7 @@ func TestRun(t *testing.T) {
 			t.Errorf("%v %+v", err, r)
 		}
 		answers := make(chan wire.ErrorCode, 1)
-		s.create(&wire.CreateAppRequest{AppName: "t", Options: wire.CreateAppOptions{PartitionCount: 2, ReplicaCount: 1}}, func(_ int32, out outcome) { answers <- out.code })
+		caller{Service: s}.create(&wire.CreateAppRequest{AppName: "t", Options: wire.CreateAppOptions{PartitionCount: 2, ReplicaCount: 1}}, func(_ int32, out outcome) { answers <- out.code })
 		if code := <-answers; code != wire.ErrOK {
 			t.Error(code)
 		}

@@ -195,6 +195,9 @@ func (tx *tx) beginSplit(table int32, split metaapi.TableSplit) outcome {
 	case t.PartitionCount > split.From || t.Split != nil && t.Split.From == split.From:
 		return done
 	}
+	if j := tx.state().jobs[split.Job]; j != nil && j.Phase == job.Cancelling {
+		return failed(wire.ErrInvalidState, "job %s is being cancelled", j.ID)
+	}
 	if _, out := tx.l.planSplit(t, 2*split.From, split.Job); !out.ok() {
 		return out
 	}

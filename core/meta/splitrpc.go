@@ -13,7 +13,7 @@ import (
 // The partition-split commands of Apache Pegasus's admin-cli. They start and watch the same job as
 // `pegasus table split`.
 
-func startSplitRPC(s *Service, body []byte, reply func(wire.Message, outcome)) error {
+func startSplitRPC(s caller, body []byte, reply func(wire.Message, outcome)) error {
 	q := new(wire.StartPartitionSplitRequest)
 	if err := wire.DecodeArgs(body, q); err != nil {
 		return err
@@ -33,7 +33,10 @@ func startSplitRPC(s *Service, body []byte, reply func(wire.Message, outcome)) e
 	if err != nil {
 		return err
 	}
-	s.board.Create(s.opts.Now(), s.newJobID(admin.SplitKind), admin.SplitKind, spec, func(_ *job.Job, err error) {
+	id := s.newJobID(admin.SplitKind)
+	forget := s.Attribute(id, s.by)
+	s.board.Create(s.opts.Now(), id, admin.SplitKind, spec, func(_ *job.Job, err error) {
+		forget()
 		reply(nil, jobOutcome(err, nil))
 	})
 	return nil
@@ -72,7 +75,7 @@ func querySplitRPC(l *leading, q *wire.QueryPartitionSplitRequest) (wire.Message
 	return resp, done
 }
 
-func controlSplitRPC(s *Service, body []byte, reply func(wire.Message, outcome)) error {
+func controlSplitRPC(s caller, body []byte, reply func(wire.Message, outcome)) error {
 	q := new(wire.ControlPartitionSplitRequest)
 	if err := wire.DecodeArgs(body, q); err != nil {
 		return err
@@ -98,7 +101,8 @@ func controlSplitRPC(s *Service, body []byte, reply func(wire.Message, outcome))
 		reply(nil, out)
 		return nil
 	}
-	s.board.Cancel(id, "by admin-cli", func(err error) { reply(nil, jobOutcome(err, nil)) })
+	forget := s.Attribute(id, s.by)
+	s.board.Cancel(id, "by admin-cli", func(err error) { forget(); reply(nil, jobOutcome(err, nil)) })
 	return nil
 }
 

@@ -165,13 +165,14 @@ type state struct {
 	remotes    map[string]*admin.Remote
 	links      map[string]*link
 	schedules  map[string]*job.Schedule
+	events     eventLog // below cluster version 3 also those that have no row
 }
 
 func newState() *state {
 	return &state{
 		tables: map[int32]*metaapi.Table{}, partitions: map[keys.PartitionID]*partition{}, nodes: map[keys.NodeID]*node{},
 		sequences: map[keys.NodeID]uint64{}, jobs: map[string]*job.Job{}, remotes: map[string]*admin.Remote{}, links: map[string]*link{},
-		schedules: map[string]*job.Schedule{},
+		schedules: map[string]*job.Schedule{}, events: eventLog{last: map[aspect]admin.Event{}},
 	}
 }
 
@@ -203,6 +204,8 @@ func (s *state) load(name string, value []byte) (err error) {
 		err = loadInto(value, func(k *link) { s.links[k.Name] = k })
 	case rowSchedules:
 		err = loadInto(value, func(c *job.Schedule) { s.schedules[c.Name] = c })
+	case rowEvents:
+		err = loadInto(value, func(e *admin.Event) { s.events.add(*e) })
 	default:
 		return fmt.Errorf("row %q is of an unknown kind: upgrade this node", name)
 	}

@@ -98,6 +98,7 @@ const (
 	rowRemotes   = "remote/"
 	rowLinks     = "link/"
 	rowSchedules = "schedule/"
+	rowEvents    = "event/"
 
 	rowClusterVersion = "version"
 	rowAccess         = "access"
@@ -111,6 +112,7 @@ func nodeRow(id keys.NodeID) string  { return fmt.Sprintf("%s%010d", rowNodes, i
 func jobRow(id string) string        { return rowJobs + id }
 func remoteRow(name string) string   { return rowRemotes + name }
 func linkRow(name string) string     { return rowLinks + name }
+func eventRow(id int64) string       { return fmt.Sprintf("%s%019d", rowEvents, id) }
 func scheduleRow(name string) string { return rowSchedules + name }
 
 func rowKind(name string) string {

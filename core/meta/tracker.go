@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -33,6 +34,7 @@ type partitionSeen struct {
 	node    keys.NodeID
 	term    uint64
 	serving bool
+	stopped time.Time // when serving last ended
 	lagging []uint64
 	// members is the newest reported configuration, from the entry at confIndex.
 	members   []metaapi.Member
@@ -96,6 +98,9 @@ func (pt *partitionTracker) newLeader(id keys.PartitionID, seen *partitionSeen, 
 		pt.version++
 		pt.log.Debug("leader", "table", id.Table, "partition", id.Index, "node", from, "term", r.Term, "serving", r.Serving)
 	}
+	if seen.serving && !r.Serving {
+		seen.stopped = pt.opts.Now()
+	}
 	seen.leader, seen.node, seen.term, seen.serving, seen.lagging = r.Member, from, r.Term, r.Serving, r.Lagging
 	if r.Load != nil {
 		seen.load = *r.Load
@@ -110,7 +115,7 @@ func (pt *partitionTracker) noticeSilentLeaders(from keys.NodeID, node *nodeSeen
 		}
 		r := node.reports[keys.ReplicaID{Partition: id, Member: seen.leader}]
 		if r == nil || r.Role != metaapi.RoleLeader || !r.Serving {
-			seen.serving = false
+			seen.serving, seen.stopped = false, pt.opts.Now()
 			pt.version++
 		}
 	}
@@ -122,6 +127,26 @@ func (pt *partitionTracker) ledBy(p *partition) keys.NodeID {
 		return seen.node
 	}
 	return 0
+}
+
+// downSince returns when a partition without a serving leader lost it, zero if that is unknown.
+func (pt *partitionTracker) downSince(p *partition) time.Time {
+	seen := pt.seen[p.ID]
+	if seen != nil && !seen.serving && !seen.stopped.IsZero() {
+		return seen.stopped.UTC()
+	}
+	if seen != nil && seen.serving { // its leader's node has died
+		if node := pt.nodes.last(seen.node); node != nil {
+			return node.at.UTC()
+		}
+	}
+	var since time.Time // it was before this leadership, so the event log must tell
+	for _, m := range p.Members {
+		if e := pt.state.events.last[aspect{fmt.Sprint(m.Node), nodeDown}]; e.Action == nodeDown && e.Time.After(since) {
+			since = e.Time
+		}
+	}
+	return since
 }
 
 // leaderReport returns what the serving leader of p has reported, or nil.

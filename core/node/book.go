@@ -55,6 +55,13 @@ func (b *AddressBook) merged(n metaapi.NodeAddr) metaapi.NodeAddr {
 	return n
 }
 
+// Nodes lists the known nodes, in no order.
+func (b *AddressBook) Nodes() []metaapi.NodeAddr {
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	return slices.Collect(maps.Values(b.nodes))
+}
+
 // PeerAddr implements transport.Resolver.
 func (b *AddressBook) PeerAddr(node keys.NodeID) (string, bool) {
 	b.mu.RLock()

@@ -3,15 +3,19 @@ package node
 import (
 	"context"
 	"errors"
+	"net"
 	"time"
+	"unique"
 
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/node/internal/traffic"
 	"github.com/pegasuskv/pegasus/core/node/kv"
 	"github.com/pegasuskv/pegasus/core/node/metrics"
 	"github.com/pegasuskv/pegasus/core/node/throttle"
 	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
@@ -21,6 +25,8 @@ type replier interface {
 	Drop(req *wire.Request)
 	// Full says that no large answer should be made now: too many wait to be sent.
 	Full() bool
+	RemoteAddr() net.Addr
+	Identity() unique.Handle[rpc.Identity]
 }
 
 // call is a data request under way. What is specific to its kind is in readCall and writeCall, which embed it.
@@ -97,14 +103,28 @@ func (c *call) answered(status int32, took time.Duration, bytes int) {
 	if c.h.opts.OnAnswer != nil {
 		c.h.opts.OnAnswer(c.op.Write(), took)
 	}
-	if status == wire.StatusIOError || status == wire.StatusCorruption {
+	broken := status == wire.StatusIOError || status == wire.StatusCorruption
+	if c.record(broken, took, bytes); broken {
 		c.p.stats.Failed(c.op)
 	}
 }
 
+// record counts a request for pegasus top.
+func (c *call) record(failed bool, took time.Duration, bytes int) {
+	c.h.traffic.Record(traffic.Request{Partition: c.p.id, Client: c.conn.Identity(), Write: c.op.Write(), Failed: failed, Bytes: bytes, Took: took})
+}
+
+// drop ends a request without an answer.
+func (c *call) drop() {
+	c.record(true, 0, 0)
+	c.conn.Drop(c.req)
+}
+
 // failed answers with an error of the frame, and forgets a partition whose replica is gone.
 func (c *call) failed(code wire.ErrorCode) {
-	c.p.stats.Done(c.op, c.h.opts.Clock().Sub(c.arrived), 0)
+	took := c.h.opts.Clock().Sub(c.arrived)
+	c.record(true, took, 0)
+	c.p.stats.Done(c.op, took, 0)
 	c.p.stats.Failed(c.op)
 	c.h.countFailure(c.op, code)
 	if code == wire.ErrObjectNotFound {

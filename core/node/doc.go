@@ -10,7 +10,7 @@
 //	                                -> throttle delay, then as above (Handler.Run)
 //	Node: heartbeat to the control plane -> orders, tables, addresses (Node.Run)
 //
-// Subpackages define the semantics of requests (kv), table settings (env), throttles (throttle),
+// Subpackages define the semantics of requests (kv), table settings (env), throttles (internal/quota),
 // counters (metrics) and remote commands (command). Clocks and randomness are parameters, and each
 // Run is a loop around step functions that a test can call. DESIGN.md gives the reasons.
 //

@@ -6,10 +6,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+	"unique"
 
 	"github.com/cockroachdb/pebble/vfs"
 	"go.uber.org/goleak"
@@ -20,6 +22,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/core/wire"
 )
@@ -272,6 +275,11 @@ type fakeConn struct {
 	code    wire.ErrorCode
 	frame   []byte
 }
+
+var fakeClient = unique.Make(rpc.Identity{Host: "10.0.0.9", Name: "shop"})
+
+func (*fakeConn) Identity() unique.Handle[rpc.Identity] { return fakeClient }
+func (*fakeConn) RemoteAddr() net.Addr                  { return &net.TCPAddr{IP: net.IPv4(10, 0, 0, 9), Port: 4711} }
 
 func (c *fakeConn) Full() bool { return c.full.Load() }
 

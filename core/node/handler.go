@@ -13,6 +13,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/node/internal/traffic"
 	"github.com/pegasuskv/pegasus/core/node/kv"
 	"github.com/pegasuskv/pegasus/core/node/metrics"
 	"github.com/pegasuskv/pegasus/core/rpc"
@@ -82,6 +83,7 @@ type Handler struct {
 	diskReads  *diskReads
 	delays     *delays
 	slow       *slowLog
+	traffic    *traffic.Recorder
 	server     atomic.Pointer[string] // the address that answers name; at first HandlerOptions.Server
 
 	neighbours neighbours
@@ -109,6 +111,7 @@ func NewHandler(opts HandlerOptions) *Handler {
 		reads:     newPool(opts.ReadWorkers, opts.MaxQueuedReads, opts.QuorumTimeout),
 		waits:     newPool(opts.QuorumWorkers, opts.MaxQuorumQueue, opts.QuorumTimeout),
 		diskReads: newDiskReads(),
+		traffic:   traffic.New(opts.Clock()),
 		delays:    newDelays(opts.Clock, opts.MaxDelayed),
 		slow:      newSlowLog(opts.SlowRequest, opts.Clock, opts.Logger),
 		failures: prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -262,8 +265,11 @@ func (h *Handler) Step(ctx context.Context) bool {
 	return h.reads.step(ctx) || h.waits.step(ctx) || h.delays.Len() < before
 }
 
-// Housekeep ends scans whose clients do not come back. Whoever owns the handler calls it every few seconds.
-func (h *Handler) Housekeep() { h.contexts.Expire() }
+// Housekeep ends scans whose clients do not come back, and ages the traffic. Whoever owns the handler calls it every few seconds.
+func (h *Handler) Housekeep() {
+	h.contexts.Expire()
+	h.traffic.Roll(h.opts.Clock())
+}
 
 // Run answers what cannot be answered at once, until ctx ends; then it answers the rest with an error. It is to be stopped after the
 // server that calls Serve.

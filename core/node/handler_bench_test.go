@@ -2,12 +2,15 @@ package node
 
 import (
 	"math/rand/v2"
+	"net"
 	"testing"
 	"time"
+	"unique"
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
@@ -30,7 +33,9 @@ func (oneRow) Get([]byte) (mutation.Value, bool, error) {
 // encodingConn encodes into one buffer, as rpc.Conn does.
 type encodingConn struct{ w wire.Writer }
 
-func (c *encodingConn) Full() bool { return false }
+func (c *encodingConn) Full() bool                            { return false }
+func (c *encodingConn) RemoteAddr() net.Addr                  { return new(fakeConn).RemoteAddr() }
+func (c *encodingConn) Identity() unique.Handle[rpc.Identity] { return fakeClient }
 
 func (c *encodingConn) Reply(req *wire.Request, code wire.ErrorCode, result wire.Message) {
 	c.w.Reset(c.w.Bytes()[:0])

@@ -142,15 +142,6 @@ func TestChecksHaveOneOrder(t *testing.T) {
 				f.SetTables([]metaapi.Table{table})
 			}
 			f.partitions.get(testPartition).learner.Store(c.setting.learner)
-			if c.setting.envs["replica.read_throttling_by_size"] != "" {
-				p := f.partitions.get(testPartition).policy.Load()
-				p.readBytes.Pay(f.clock.Now(), 1000)
-			}
-			// One unit is always left: use it up.
-			if p := f.partitions.get(testPartition).policy.Load(); true {
-				p.read.Take(f.clock.Now(), 1)
-				p.write.Take(f.clock.Now(), 1)
-			}
 			f.replica.refusal = c.setting.refusal
 			f.deny.Store(c.setting.deny)
 			f.SetDiskFull(c.setting.disk)
@@ -293,7 +284,7 @@ func TestThrottleDelaysAndRejects(t *testing.T) {
 		f := newFixture(t)
 		f.put("g", "s", "v")
 		f.clock.Advance(time.Second)
-		mark := "3*delay*100,7*reject*200" // 1 and 2 of this partition
+		mark := "4*delay*100,8*reject*200" // 1 and 2 of this partition
 		if strings.HasSuffix(c.env, "size") {
 			body := len(packed(t, &wire.Request{Name: c.name}, c.args).Body)
 			mark = fmt.Sprintf("%d*delay*100,%d*reject*200", 4*body, 8*body)
@@ -348,7 +339,7 @@ func TestBackupRequests(t *testing.T) {
 	f := newFixture(t)
 	f.put("g", "s", "v")
 	f.replica.refusal = &replica.NotLeaderError{}
-	f.setEnvs(map[string]string{"replica.read_throttling": "0*reject*0", "replica.backup_request_throttling": "7*reject*0"})
+	f.setEnvs(map[string]string{"replica.read_throttling": "0*reject*0", "replica.backup_request_throttling": "8*reject*0"})
 	send := func(name string, args wire.Message) *fakeConn {
 		conn := f.send(&wire.Request{Version: 1, Name: name, AppID: 2, PartitionIndex: 1, Backup: true}, args)
 		f.steps()
@@ -456,7 +447,7 @@ func TestSlowRequestsNameTheirStage(t *testing.T) {
 	f.send(&wire.Request{Name: wire.RPCMultiGet, AppID: 2, PartitionIndex: 1}, &wire.MultiGetRequest{HashKey: []byte("g")})
 	f.clock.Advance(150 * time.Millisecond)
 	f.steps()
-	for _, want := range []string{"slow request", "table=temp", "partition=2.1", "op=multi_get", "took=150ms", "queue=150ms", "slowest=queue"} {
+	for _, want := range []string{"slow request", "table=temp", "partition=2.1", "op=multi_get", "took=150ms", "queue=150ms", "slowest=queue", "client=10.0.0.9:4711", "identity=shop"} {
 		if !strings.Contains(lines.String(), want) {
 			t.Errorf("no %s in %s", want, &lines)
 		}
@@ -475,7 +466,6 @@ func TestSlowRequestsNameTheirStage(t *testing.T) {
 func TestRunAnswersWhatIsLeft(t *testing.T) {
 	f := newFixture(t)
 	f.setEnvs(map[string]string{"replica.read_throttling": "0*delay*60000"})
-	f.get("g", "s")
 	delayedConn := f.send(&wire.Request{Name: wire.RPCGet, AppID: 2, PartitionIndex: 1}, &wire.KeyRequest{Key: enc("g", "s")})
 	f.setEnvs(nil)
 	queued := f.send(&wire.Request{Name: wire.RPCMultiGet, AppID: 2, PartitionIndex: 1}, &wire.MultiGetRequest{HashKey: []byte("g")})

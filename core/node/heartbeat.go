@@ -210,6 +210,7 @@ func (n *Node) report() *metaapi.Heartbeat {
 		StartUnixMS: n.started.UnixMilli(), LogSequence: sequence, ClockMicros: uint64(n.opts.Clock().UnixMicro()),
 		Disks: n.lastDisks, Draining: n.draining, Impaired: n.impaired, Slow: n.onlySlow, TablesVersion: n.tablesVersion, Replicas: []metaapi.ReplicaReport{},
 		CanHold: true, Number: n.number, ClusterID: n.opts.ClusterID, BackupKeys: n.opts.BackupKeys, MaxReplicas: n.opts.MaxReplicas,
+		Reloaded: n.reloaded,
 		Versions: metaapi.Versions{Supported: metaapi.NewestVersion, Stored: n.ClusterVersion()},
 	}
 	n.mu.Unlock()

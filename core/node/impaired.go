@@ -3,6 +3,8 @@ package node
 import (
 	"fmt"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // slowHold is for how long a disk counts as slow after its last slow write: leaderships do not come back to one that hiccups.
@@ -47,7 +49,7 @@ func (n *Node) lookAtSpeed(now time.Time) {
 func (n *Node) whyImpaired() (why string, onlySlow bool) {
 	switch {
 	case n.disks.full:
-		return "its disk is full", false
+		return admin.DiskFull, false
 	case !n.opts.Host.HasPlace():
 		return "none of its data directories can be used for new replicas: check its disks and its log, then restart it", false
 	case n.slow.slow:

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -156,6 +157,7 @@ type Node struct {
 	waits         error // why the node has not joined yet
 	refused       error
 	draining      bool
+	reloaded      string
 	orders        *metaapi.HeartbeatReply // the newest that were not carried out
 	lastDisks     []metaapi.Disk
 	impaired      string                    // why this node should lead nothing
@@ -248,6 +250,13 @@ func (n *Node) SetDraining(draining bool) {
 	n.draining = draining
 	n.mu.Unlock()
 	n.Notify()
+}
+
+// NoteReload tells the control plane's event log that the configuration has changed.
+func (n *Node) NoteReload(changed []string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.reloaded = fmt.Sprintf("at %s: %s", n.opts.Clock().UTC().Format(time.RFC3339), strings.Join(changed, ", "))
 }
 
 // Joined says whether the control plane has taken a heartbeat since the node started.

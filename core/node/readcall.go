@@ -82,7 +82,7 @@ func (c *readCall[Q, A, QP, AP]) check() {
 	case c.unserved() != wire.ErrOK:
 		c.fail(c.unserved())
 	case deny.Reads && deny.Silent:
-		c.conn.Drop(c.req)
+		c.drop()
 		c.release()
 	case deny.Reads:
 		c.fail(wire.ErrInvalidState)
@@ -107,7 +107,7 @@ func (c *readCall[Q, A, QP, AP]) checkBackup() {
 	c.p.stats.Backup.Add(1)
 	if verdict, _ := c.policy.shared.throttles.Backup.Take(c.arrived, c.p.id.Index, 1); verdict != throttle.Pass {
 		c.p.stats.Rejected[metrics.Backups].Add(1)
-		c.conn.Drop(c.req)
+		c.drop()
 		c.release()
 		return
 	}
@@ -147,6 +147,7 @@ func (c *readCall[Q, A, QP, AP]) outOfBytes() {
 	}
 	c.p.stats.Rejected[metrics.Reads].Add(1)
 	c.kind.seal(&c.call, &c.args, &c.answer)
+	c.record(true, 0, 0)
 	c.p.stats.Failed(c.op)
 	c.h.countFailure(c.op, wire.ErrBusy)
 	c.conn.Reply(c.req, wire.ErrBusy, AP(&c.answer))

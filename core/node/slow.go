@@ -83,7 +83,10 @@ func (s *slowLog) line(c *call, took time.Duration, bytes int, stages []stage) {
 		return
 	}
 	slowest := stages[0]
-	args := []any{"table", c.policy.table.Name, "partition", c.p.id.String(), "op", c.op.String(), "took", took, "bytes", bytes}
+	args := []any{"table", c.policy.table.Name, "partition", c.p.id.String(), "op", c.op.String(), "took", took, "bytes", bytes, "client", c.conn.RemoteAddr().String()}
+	if name := c.conn.Identity().Value().Name; name != "" {
+		args = append(args, "identity", name)
+	}
 	for _, st := range stages {
 		if st.took > slowest.took {
 			slowest = st

@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/node/metrics"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
@@ -80,12 +81,17 @@ func (n *Node) pages(gatherer prometheus.Gatherer) []Page {
 		{"/version", "Version of this build.", http.HandlerFunc(n.serveVersion)},
 		{"/recentStartTime", "When this node started.", http.HandlerFunc(n.serveStart)},
 		{"/metrics", "Metrics for Prometheus; as JSON with ?with_metric_fields, types, ids, attributes, metrics or detail.", metrics.Handler(text, n.metricsSource())},
+		{admin.TrafficPath, "Requests by partition and client; ?history=true adds the last hour.", http.HandlerFunc(n.serveTraffic)},
 		{"/healthz", "Liveness: whether the process runs.", http.HandlerFunc(serveHealth)},
 		{"/readyz", "Readiness: whether this node participates in the cluster.", http.HandlerFunc(n.serveReady)},
 		{"/replica/data_version", "Format of the rows of a table: ?app_id=ID.", http.HandlerFunc(n.serveDataVersion)},
 		{"/replica/duplication", "Duplication of a table's replicas: ?appid=ID.", http.HandlerFunc(n.serveDuplication)},
 		{"/replica/manual_compaction", "Manual compaction of a table's replicas: ?app_id=ID.", http.HandlerFunc(n.serveCompaction)},
 	}...)
+}
+
+func (n *Node) serveTraffic(w http.ResponseWriter, r *http.Request) {
+	serving.JSON(w, http.StatusOK, n.handler.traffic.Report(n.opts.Clock(), r.URL.Query().Get("history") == "true"))
 }
 
 func answerText(w http.ResponseWriter, status int, text string) {

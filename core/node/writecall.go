@@ -74,7 +74,7 @@ func (c *writeCall[Q, A, QP, AP]) check() {
 	case c.unserved() != wire.ErrOK:
 		c.fail(c.unserved())
 	case deny.Writes && deny.Silent:
-		c.conn.Drop(c.req)
+		c.drop()
 		c.release()
 	case deny.Writes:
 		c.fail(wire.ErrInvalidState)

@@ -8,7 +8,9 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
+	"unique"
 
 	"github.com/pegasuskv/pegasus/core/wire"
 )
@@ -42,6 +44,8 @@ type Conn struct {
 	tls      *tls.ConnectionState // nil for plaintext
 	standing *standing            // nil if it was always trusted
 
+	identity atomic.Pointer[unique.Handle[Identity]]
+
 	life context.Context // ends when nothing more is to be read
 	stop context.CancelFunc
 
@@ -67,6 +71,7 @@ type Conn struct {
 
 func newConn(s *Server, nc net.Conn) *Conn {
 	c := &Conn{server: s, nc: nc, stream: nc, room: claim{of: s.large}}
+	c.Identify("")
 	c.life, c.stop = context.WithCancel(context.Background())
 	c.out.HostPorts = s.opts.HostPorts
 	c.readable.L, c.writable.L = &c.mu, &c.mu
@@ -75,6 +80,20 @@ func newConn(s *Server, nc net.Conn) *Conn {
 
 // RemoteAddr is the address of the client.
 func (c *Conn) RemoteAddr() net.Addr { return c.nc.RemoteAddr() }
+
+// Identity is who is at the other end of a connection.
+type Identity struct {
+	Host string // its IP address
+	Name string // its verified principal, or ""
+}
+
+// Identity is cheap to compare, and equal for all connections of a client.
+func (c *Conn) Identity() unique.Handle[Identity] { return *c.identity.Load() }
+
+// Identify sets the name of the connection's Identity.
+func (c *Conn) Identify(name string) {
+	c.identity.Store(new(unique.Make(Identity{hostOf(c.RemoteAddr()), name})))
+}
 
 // HostPorts reports whether answers on the connection carry the hp_* fields.
 func (c *Conn) HostPorts() bool { return c.server.opts.HostPorts }

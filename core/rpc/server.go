@@ -90,12 +90,13 @@ type Server struct {
 
 	probation probation
 
-	mu       sync.Mutex         // guards what follows, and the Adds to running
-	conns    map[net.Conn]*Conn // nil for one that net/http has
-	reserve  []net.Conn         // those of conns that came beyond maxConns, oldest first
-	maxConns int
-	draining bool
-	running  sync.WaitGroup // a goroutine per connection that speaks the client protocol or nothing yet
+	mu        sync.Mutex         // guards what follows, and the Adds to running
+	conns     map[net.Conn]*Conn // nil for one that net/http has
+	reserve   []net.Conn         // those of conns that came beyond maxConns, oldest first
+	maxConns  int
+	fullSince time.Time // when the last free place was taken
+	draining  bool
+	running   sync.WaitGroup // a goroutine per connection that speaks the client protocol or nothing yet
 }
 
 // NewServer returns a server. Serve runs it, once.
@@ -106,9 +107,10 @@ func NewServer(opts ServerOptions) *Server {
 
 // Stats are the counters of a server.
 type Stats struct {
-	Conns            int   // open, HTTP included
-	MaxConns         int   // the limit in effect
-	Full             bool  // new connections of the client protocol are refused
+	Conns            int  // open, HTTP included
+	MaxConns         int  // the limit in effect
+	Full             bool // new connections of the client protocol are refused
+	FullSince        time.Time
 	Requests         int64 // of the client protocol, ever
 	RefusedConns     int64 // beyond MaxConns or not in a protocol that is spoken here, ever
 	OutstandingBytes int64 // requests not answered and answers not sent
@@ -119,7 +121,7 @@ func (s *Server) Stats() Stats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return Stats{
-		Conns: len(s.conns), MaxConns: s.maxConns, Full: s.full(),
+		Conns: len(s.conns), MaxConns: s.maxConns, Full: s.full(), FullSince: s.fullSince,
 		Requests: s.requests.Load(), RefusedConns: s.refused.Load(), OutstandingBytes: s.held.Load(),
 	}
 }
@@ -175,6 +177,8 @@ func (s *Server) admit(nc net.Conn, web *web) {
 	c := newConn(s, nc)
 	if s.full() {
 		s.addToReserve(nc)
+	} else {
+		s.fullSince = time.Now()
 	}
 	if s.opts.Gate != nil && !s.opts.Gate.Trusts(nc.RemoteAddr(), nil) {
 		c.standing = s.probation.add(nc, &s.opts)

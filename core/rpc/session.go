@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/text/errtext"
 )
 
 // session is the life of one connection of a Client: dialled, used, lost.
@@ -235,7 +236,11 @@ func (s *session) answer(frame []byte) error {
 		return err
 	}
 	if resp.Err != wire.ErrOK {
-		call.finish(&Error{Code: resp.Err, Name: call.Request.Name, Addr: s.client.addr})
+		var err error = &Error{Code: resp.Err, Name: call.Request.Name, Addr: s.client.addr}
+		if reason := new(wire.NegotiationMessage); resp.Err == wire.ErrACLDeny && wire.DecodeResult(resp.Body, reason) == nil && len(reason.Msg) > 0 {
+			err = errtext.Reword(string(reason.Msg), err)
+		}
+		call.finish(err)
 		return nil
 	}
 	call.finish(wire.DecodeResult(resp.Body, call.Result))

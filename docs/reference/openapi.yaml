@@ -150,6 +150,24 @@ paths:
       summary: Start the next round of balancing now
       tags:
       - cluster
+  /api/v1/cluster/health:
+    get:
+      description: "Role on a secured cluster: monitor or backup."
+      operationId: get_cluster_health
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Health"
+          description: Success.
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+      summary: Probe every node, and list outages and other problems
+      tags:
+      - cluster
   /api/v1/cluster/level:
     put:
       description: "Role on a secured cluster: admin."
@@ -305,6 +323,24 @@ paths:
       summary: Show what each table would lose if the site were lost now
       tags:
       - cluster
+  /api/v1/cluster/traffic:
+    get:
+      description: "Role on a secured cluster: monitor."
+      operationId: get_cluster_traffic
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Traffic"
+          description: Success.
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+      summary: Show the busiest tables, partitions, nodes and clients, and the load of the last hour
+      tags:
+      - cluster
   /api/v1/cluster/upgrade:
     get:
       description: "Role on a secured cluster: monitor."
@@ -368,6 +404,53 @@ paths:
       summary: Raise the cluster version, which rules out a rollback
       tags:
       - cluster
+  /api/v1/events:
+    get:
+      description: "Role on a secured cluster: monitor."
+      operationId: get_events
+      parameters:
+      - description: A time such as 2026-12-01T10:15:00Z, or an age such as 2h
+        in: query
+        name: since
+        schema:
+          type: string
+      - description: Only events with a higher id
+        in: query
+        name: after
+        schema:
+          type: integer
+      - description: Only this table
+        in: query
+        name: table
+        schema:
+          type: string
+      - description: At most this many of the newest; 0 = all
+        in: query
+        name: limit
+        schema:
+          type: integer
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/EventList"
+          description: Success.
+        "307":
+          $ref: "#/components/responses/TemporaryRedirect"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "503":
+          $ref: "#/components/responses/ServiceUnavailable"
+      summary: List what has changed in the cluster, with who and when
+      tags:
+      - events
   /api/v1/feeds:
     get:
       description: "Role on a secured cluster: monitor or backup."
@@ -2071,7 +2154,15 @@ paths:
                   items:
                     $ref: "#/components/schemas/access.Grant"
                   type: array
+                revoke_certificates:
+                  items:
+                    $ref: "#/components/schemas/access.Certificate"
+                  type: array
                 revoke_tokens:
+                  items:
+                    type: string
+                  type: array
+                unlist:
                   items:
                     type: string
                   type: array
@@ -3100,6 +3191,62 @@ components:
       - reaches
       - age_ms
       type: object
+    Event:
+      description: Event is one entry of the event log.
+      properties:
+        action:
+          description: a word for programs, such as created, set, down or failed
+          type: string
+        by:
+          description: the caller and its address; absent if the cluster acted by itself
+          type: string
+        id:
+          description: grows with each event
+          format: int64
+          type: integer
+        kind:
+          description: "What it is about: table, env, stream, link, node, member, security, setting, schedule or job."
+          type: string
+        subject:
+          description: the name or id within that kind
+          type: string
+        tables:
+          description: by their names at the time
+          items:
+            type: string
+          type: array
+        time:
+          description: by the clock of the control plane's leader
+          format: date-time
+          type: string
+        what:
+          description: for people; the wording may change
+          type: string
+      required:
+      - id
+      - time
+      - kind
+      - subject
+      - action
+      - what
+      type: object
+    EventList:
+      description: EventList has the newest events that match a query, oldest first.
+      properties:
+        events:
+          items:
+            $ref: "#/components/schemas/Event"
+          type: array
+        more:
+          description: older ones match too
+          type: boolean
+        stored:
+          description: False below cluster version 3, where events end with the leadership of the control plane.
+          type: boolean
+      required:
+      - events
+      - stored
+      type: object
     Failovers:
       description: Failovers are the numbers of a link's past failovers, which old disks may still name.
       properties:
@@ -3294,6 +3441,67 @@ components:
       - member
       - why
       type: object
+    Health:
+      description: Health is the state of a cluster in numbers, and what is wrong in words.
+      properties:
+        cluster:
+          type: string
+        dead_metas:
+          format: int64
+          type: integer
+        dead_nodes:
+          format: int64
+          type: integer
+        degraded_partitions:
+          format: int64
+          type: integer
+        healthy:
+          type: boolean
+        metas:
+          description: voters
+          format: int64
+          type: integer
+        nodes:
+          format: int64
+          type: integer
+        outages:
+          description: What clients cannot do right now, the worst first.
+          items:
+            $ref: "#/components/schemas/Outage"
+          type: array
+        partitions:
+          format: int64
+          type: integer
+        problems:
+          description: unavailable partitions first
+          items:
+            type: string
+          type: array
+        tables:
+          format: int64
+          type: integer
+        unavailable_partitions:
+          format: int64
+          type: integer
+        warnings:
+          description: Warnings need attention, but do not make the cluster unhealthy.
+          items:
+            type: string
+          type: array
+      required:
+      - cluster
+      - healthy
+      - nodes
+      - dead_nodes
+      - metas
+      - dead_metas
+      - tables
+      - partitions
+      - degraded_partitions
+      - unavailable_partitions
+      - outages
+      - problems
+      type: object
     InfoDetail:
       description: InfoDetail describes a cluster, with its settings and balance.
       properties:
@@ -3392,6 +3600,8 @@ components:
         state_unix:
           format: int64
           type: integer
+        stoppable:
+          type: boolean
         total:
           format: int64
           type: integer
@@ -4106,6 +4316,34 @@ components:
       - limit_ms
       - age_ms
       type: object
+    Outage:
+      description: Outage is something that clients cannot do now.
+      properties:
+        command:
+          description: to run next; it loses no data
+          type: string
+        fix:
+          description: advice
+          type: string
+        intended:
+          description: An operator has asked for it, so it does not make the cluster unhealthy.
+          type: boolean
+        since:
+          description: absent if that is unknown
+          format: date-time
+          type: string
+        table:
+          type: string
+        what:
+          type: string
+        why:
+          type: string
+      required:
+      - what
+      - why
+      - fix
+      - command
+      type: object
     PartitionDetail:
       description: PartitionDetail is one partition of a table, with its raft state.
       properties:
@@ -4113,6 +4351,10 @@ components:
           description: log index of its current membership
           format: int64
           type: integer
+        down_since:
+          description: Since when it has had no serving leader; absent if it has one, or that is unknown.
+          format: date-time
+          type: string
         healthy:
           description: it serves, and all its replicas are alive and caught up
           type: boolean
@@ -4897,6 +5139,118 @@ components:
       - lanes
       - folders
       type: object
+    Traffic:
+      description: Traffic is the load of a cluster in the last 5 to 10 seconds. Each list starts with the most requests.
+      properties:
+        at:
+          format: date-time
+          type: string
+        clients:
+          description: for each table
+          items:
+            $ref: "#/components/schemas/TrafficRow"
+          type: array
+        history:
+          description: of the last hour, oldest first; a node's ends with its process
+          items:
+            $ref: "#/components/schemas/TrafficPoint"
+          type: array
+        nodes:
+          items:
+            $ref: "#/components/schemas/TrafficRow"
+          type: array
+        partitions:
+          items:
+            $ref: "#/components/schemas/TrafficRow"
+          type: array
+        problems:
+          description: nodes that are left out
+          items:
+            type: string
+          type: array
+        tables:
+          items:
+            $ref: "#/components/schemas/TrafficRow"
+          type: array
+      required:
+      - at
+      - tables
+      - partitions
+      - nodes
+      - clients
+      - problems
+      type: object
+    TrafficPoint:
+      description: TrafficPoint is the load of all nodes around a time.
+      properties:
+        at:
+          format: date-time
+          type: string
+        bytes:
+          description: of keys and values, per second
+          type: number
+        errors:
+          description: requests per second that were refused, dropped or failed
+          type: number
+        p99_micros:
+          description: of the time in the node; up to a quarter too high
+          format: int64
+          type: integer
+        reads:
+          description: per second, including failed ones
+          type: number
+        writes:
+          description: per second, including failed ones
+          type: number
+      required:
+      - at
+      - reads
+      - writes
+      - bytes
+      - errors
+      - p99_micros
+      type: object
+    TrafficRow:
+      description: TrafficRow is the load of a table, partition, node or client.
+      properties:
+        bytes:
+          description: of keys and values, per second
+          type: number
+        errors:
+          description: requests per second that were refused, dropped or failed
+          type: number
+        host:
+          description: of a client; absent for those that a node had no room to tell apart
+          type: string
+        identity:
+          description: of a client that has authenticated
+          type: string
+        node:
+          description: "of a partition: the one that got most of its requests"
+          format: int64
+          type: integer
+        p99_micros:
+          description: of the time in the node; up to a quarter too high
+          format: int64
+          type: integer
+        partition:
+          format: int64
+          type: integer
+        reads:
+          description: per second, including failed ones
+          type: number
+        table:
+          type: string
+        writes:
+          description: per second, including failed ones
+          type: number
+      required:
+      - reads
+      - writes
+      - bytes
+      - errors
+      - p99_micros
+      type: object
     Trail:
       properties:
         index:
@@ -4938,6 +5292,16 @@ components:
       - nodes
       - blockers
       type: object
+    access.Certificate:
+      properties:
+        principal:
+          type: string
+        serial:
+          type: string
+      required:
+      - serial
+      - principal
+      type: object
     access.Grant:
       properties:
         cluster:
@@ -4961,6 +5325,10 @@ components:
         revision:
           format: int64
           type: integer
+        revoked_certificates:
+          items:
+            $ref: "#/components/schemas/access.Certificate"
+          type: array
         tokens:
           items:
             $ref: "#/components/schemas/access.Token"

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
 	"sync"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/rpc"
+	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
@@ -134,6 +136,9 @@ func (c *Cluster) Close() error {
 // Table looks a table up by its name. Its partitions can be asked for from then on.
 func (c *Cluster) Table(ctx context.Context, name string) (Table, error) {
 	info, err := c.sdk.TableInfo(ctx, name)
+	if c.expired(err) {
+		info, err = c.sdk.TableInfo(ctx, name)
+	}
 	if err != nil {
 		return Table{}, fmt.Errorf("table %s of cluster %s: %w", name, c.opts.Name, err)
 	}
@@ -156,7 +161,7 @@ func (c *Cluster) Heads(ctx context.Context, t Table, refresh bool) ([]export.He
 		if waits != nil && ctx.Err() != nil {
 			return nil, waits
 		}
-		if !errors.Is(err, errNoLeader) && !errors.Is(err, errSplitting) || time.Since(began) > electing {
+		if !errors.Is(err, errNoLeader) && !errors.Is(err, errSplitting) && !c.expired(err) || time.Since(began) > electing {
 			return heads, err
 		}
 		waits = err
@@ -164,6 +169,15 @@ func (c *Cluster) Heads(ctx context.Context, t Table, refresh bool) ([]export.He
 			return nil, err
 		}
 	}
+}
+
+// expired reports whether the credentials with which the cluster was opened are no longer accepted.
+// The next attempt has a new connection, and reads their files again.
+func (c *Cluster) expired(err error) bool {
+	refused, _ := errors.AsType[*export.RefusedError](err)
+	failed, _ := errors.AsType[*client.Error](err)
+	return c.opts.Secured && (refused != nil && refused.Status == http.StatusUnauthorized ||
+		failed != nil && failed.Code == client.Code(wire.ErrUnauthenticated))
 }
 
 func (c *Cluster) heads(ctx context.Context, t Table, refresh bool) ([]export.Header, error) {

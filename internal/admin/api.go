@@ -175,6 +175,8 @@ type Partition struct {
 	Operator  string    `json:"operator,omitempty"` // the membership change in progress
 	Waiting   string    `json:"waiting,omitempty"`  // what that change, or a needed one, waits for
 	NoSpace   bool      `json:"no_space,omitempty"` // no node has disk space for a missing replica
+	// Since when it has had no serving leader; absent if it has one, or that is unknown.
+	DownSince time.Time `json:"down_since,omitzero"`
 	// Its table's split is paused.
 	SplitPaused bool `json:"split_paused,omitempty"`
 }

@@ -4,101 +4,66 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
+
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
-
-// The states of a partition, from good to bad.
-const (
-	Healthy     = "healthy"
-	Degraded    = "degraded"    // serves, with fewer good replicas than wanted
-	Unavailable = "unavailable" // no leader takes requests
-)
-
-// OldMembership is the Replica.Broken of a voter that still counts votes by an earlier membership.
-const OldMembership = "its replica has not applied the last membership change"
-
-// State judges a partition.
-func (p Partition) State() string {
-	switch {
-	case !p.Serving:
-		return Unavailable
-	case len(p.Problems()) > 0:
-		return Degraded
-	}
-	return Healthy
-}
-
-// Problems says what a partition lacks, nothing when it is healthy.
-func (p Partition) Problems() []string {
-	var problems []string
-	if !p.Serving {
-		problems = append(problems, "no serving leader")
-	}
-	voters := 0
-	for _, r := range p.Replicas {
-		if r.Role != "learner" && r.Alive && r.Broken == "" {
-			voters++
-		}
-		if what := r.problem(); what != "" {
-			problems = append(problems, what)
-		}
-	}
-	if voters < p.Wanted {
-		problems = append(problems, fmt.Sprintf("%d of %d replicas", voters, p.Wanted))
-		if p.NoSpace {
-			problems = append(problems, p.Waiting)
-		}
-	}
-	return problems
-}
-
-func (r Replica) problem() string {
-	switch {
-	case r.Broken != "":
-		return fmt.Sprintf("node %d: %s", r.Node, r.Broken)
-	case !r.Alive:
-		return fmt.Sprintf("node %d is dead", r.Node)
-	case r.Role == "learner":
-		return fmt.Sprintf("node %d is catching up as a learner", r.Node)
-	}
-	return ""
-}
-
-// Slow says whether a replica of the partition lags behind its leader.
-func (p Partition) Slow() bool {
-	return slices.ContainsFunc(p.Replicas, func(r Replica) bool { return r.Behind })
-}
 
 // Health is the state of a cluster in numbers, and what is wrong in words.
 type Health struct {
-	Cluster     string   `json:"cluster"`
-	Healthy     bool     `json:"healthy"`
-	Nodes       int      `json:"nodes"`
-	DeadNodes   int      `json:"dead_nodes"`
-	Metas       int      `json:"metas"` // voters
-	DeadMetas   int      `json:"dead_metas"`
-	Tables      int      `json:"tables"`
-	Partitions  int      `json:"partitions"`
-	Degraded    int      `json:"degraded_partitions"`
-	Unavailable int      `json:"unavailable_partitions"`
-	Problems    []string `json:"problems"`
+	Cluster     string `json:"cluster"`
+	Healthy     bool   `json:"healthy"`
+	Nodes       int    `json:"nodes"`
+	DeadNodes   int    `json:"dead_nodes"`
+	Metas       int    `json:"metas"` // voters
+	DeadMetas   int    `json:"dead_metas"`
+	Tables      int    `json:"tables"`
+	Partitions  int    `json:"partitions"`
+	Degraded    int    `json:"degraded_partitions"`
+	Unavailable int    `json:"unavailable_partitions"`
+	// What clients cannot do right now, the worst first.
+	Outages  []Outage `json:"outages"`
+	Problems []string `json:"problems"` // unavailable partitions first
 	// Warnings need attention, but do not make the cluster unhealthy.
 	Warnings []string `json:"warnings,omitempty"`
+}
+
+// Outage is something that clients cannot do now.
+type Outage struct {
+	What    string    `json:"what"`
+	Table   string    `json:"table,omitempty"`
+	Since   time.Time `json:"since,omitzero"` // absent if that is unknown
+	Why     string    `json:"why"`
+	Fix     string    `json:"fix"`     // advice
+	Command string    `json:"command"` // to run next; it loses no data
+	// An operator has asked for it, so it does not make the cluster unhealthy.
+	Intended bool `json:"intended,omitempty"`
 }
 
 // maxProblems bounds the list of problems: a cluster that has more has one cause behind them.
 const maxProblems = 20
 
-// Judge sums a cluster up.
+// Judge sums a cluster up by what its control plane says.
 func Judge(info Info, nodes []Node, partitions []Partition) Health {
-	h := Health{Cluster: info.Name, Nodes: len(nodes), Partitions: len(partitions), Problems: []string{}}
+	return judge(info, nodes, partitions, nil)
+}
+
+// judge also takes the nodes that have failed a probe, although the control plane hears them.
+func judge(info Info, nodes []Node, partitions []Partition, failed map[uint32]failedProbe) Health {
+	h := Health{Cluster: info.Name, Nodes: len(nodes), Partitions: len(partitions), Outages: outagesOf(nodes, partitions), Problems: []string{}}
+	h.listUnavailable(partitions)
 	for _, m := range info.Metas {
 		if !m.Votes() {
 			h.complain("meta member %d (%s) does not vote yet (%s): see its /readyz, or run pegasus cluster member remove %[1]d", m.Node, m.Client, m.Role)
 			continue
 		}
-		h.Metas++
-		if !m.Alive {
-			h.DeadMetas++
+		if h.Metas++; m.Alive {
+			continue
+		}
+		h.DeadMetas++
+		if probe, heard := failed[m.Node]; heard { // no evidence that it is gone: the fault may be the caller's
+			h.complain("meta member %d (%s) is %s from here: %s", m.Node, m.Client, probe.state, probe.reason)
+		} else {
 			h.complain("meta member %d (%s) is dead or still starting; if it is permanently gone, run pegasus cluster member remove %[1]d", m.Node, m.Client)
 		}
 	}
@@ -120,23 +85,72 @@ func Judge(info Info, nodes []Node, partitions []Partition) Health {
 				"continue it with admin-cli's partition-split restart", p.Table)
 		}
 		tables[p.TableID] = true
-		h.judge(p)
 	}
+	h.sumUpDegraded(partitions)
 	h.Tables = len(tables)
 	h.Healthy = len(h.Problems) == 0
 	return h
 }
 
-func (h *Health) judge(p Partition) {
-	switch p.State() {
-	case Unavailable:
-		h.Unavailable++
-	case Degraded:
-		h.Degraded++
-	default:
-		return
+// listUnavailable leaves half of the problems for their causes.
+func (h *Health) listUnavailable(partitions []Partition) {
+	for _, p := range partitions {
+		if p.State() != Unavailable {
+			continue
+		}
+		if h.Unavailable++; h.Unavailable <= maxProblems/2 {
+			h.complain("partition %d of %s is unavailable: %s", p.Index, p.Table, strings.Join(p.Problems(), ", "))
+		}
 	}
-	h.complain("partition %d of %s is %s: %s", p.Index, p.Table, p.State(), strings.Join(p.Problems(), ", "))
+	if more := h.Unavailable - maxProblems/2; more > 0 {
+		h.complain("and %s: see pegasus partition ls --down", units.Plural(more, "more unavailable partition"))
+	}
+}
+
+// sumUpDegraded makes one problem of the partitions of a table that lack the same.
+func (h *Health) sumUpDegraded(partitions []Partition) {
+	for _, group := range groupBy(partitions, func(p Partition) string {
+		if p.State() != Degraded {
+			return ""
+		}
+		return strings.Join(slices.Sorted(slices.Values(p.Problems())), ", ")
+	}) {
+		p := group[0]
+		if h.Degraded += len(group); len(group) == 1 {
+			h.complain("partition %d of %s is degraded: %s", p.Index, p.Table, strings.Join(p.Problems(), ", "))
+		} else {
+			h.complain("table %s is degraded in %d partitions (%s): %s", p.Table, len(group), indexes(group), strings.Join(p.Problems(), ", "))
+		}
+	}
+}
+
+// groupBy groups the partitions of each table by a cause, and leaves out those whose cause is "".
+func groupBy(partitions []Partition, cause func(Partition) string) (groups [][]Partition) {
+	at := map[[2]string]int{}
+	for _, p := range partitions {
+		key := [2]string{p.Table, cause(p)}
+		if key[1] == "" {
+			continue
+		}
+		if _, ok := at[key]; !ok {
+			at[key], groups = len(groups), append(groups, nil)
+		}
+		groups[at[key]] = append(groups[at[key]], p)
+	}
+	return groups
+}
+
+// indexes lists the first few of some partitions.
+func indexes(group []Partition) string {
+	const most = 8
+	var list []string
+	for _, p := range group[:min(len(group), most)] {
+		list = append(list, fmt.Sprint(p.Index))
+	}
+	if len(group) > most {
+		list = append(list, "...")
+	}
+	return strings.Join(list, ", ")
 }
 
 func (h *Health) complain(format string, args ...any) {

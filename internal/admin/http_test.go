@@ -204,7 +204,7 @@ func TestImpairedNodeIsNamed(t *testing.T) {
 func TestManyProblemsAreCutShort(t *testing.T) {
 	partitions := make([]Partition, 100)
 	h := Judge(Info{Name: "c"}, nil, partitions)
-	if h.Healthy || h.Unavailable != 100 || len(h.Problems) != maxProblems+1 {
+	if h.Healthy || h.Unavailable != 100 || len(h.Problems) > maxProblems+1 || len(h.Outages) != 1 {
 		t.Errorf("%d problems of %d partitions", len(h.Problems), h.Unavailable)
 	}
 }

@@ -30,10 +30,11 @@ type NodeStatus struct {
 
 // FullListener is a listener that refuses new clients.
 type FullListener struct {
-	Name      string `json:"name"`
-	Limit     int    `json:"limit"`
-	Host      string `json:"host"` // that has the most connections
-	HostConns int    `json:"host_connections"`
+	Name      string    `json:"name"`
+	Limit     int       `json:"limit"`
+	Host      string    `json:"host"`           // that has the most connections
+	Since     time.Time `json:"since,omitzero"` // when it began to refuse
+	HostConns int       `json:"host_connections"`
 }
 
 func (s NodeStatus) detailed() bool { return s.Node != 0 }

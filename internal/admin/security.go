@@ -46,6 +46,7 @@ type NodeSecurity struct {
 	Mode           string   `json:"mode"`
 	PolicyRevision int64    `json:"policy_revision"`
 	Admins         []string `json:"admins,omitempty"` // its security.admins
+	KerberosRealm  string   `json:"kerberos_realm,omitempty"`
 	Warnings       []string `json:"warnings,omitempty"`
 }
 
@@ -91,6 +92,30 @@ func (s *Survey) Behind(revision int64) (answering, silent []uint32) {
 func (s *Survey) ConfiguredAdmin(name string) (nodes []uint32) {
 	for _, node := range slices.Sorted(maps.Keys(s.statuses)) {
 		if sec := s.statuses[node].Security; sec != nil && slices.Contains(sec.Admins, name) {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
+}
+
+// ListedAs returns the names under which a table's allowed users may admit a principal.
+func (s *Survey) ListedAs(principal string) []string {
+	names := []string{principal}
+	for _, status := range s.statuses {
+		if status.Security == nil {
+			continue
+		}
+		if short := access.ShortName(principal, status.Security.KerberosRealm); short != "" && !slices.Contains(names, short) {
+			names = append(names, short)
+		}
+	}
+	return names
+}
+
+// NotEnforcing lists the nodes that are known to serve callers without a role.
+func (s *Survey) NotEnforcing() (nodes []uint32) {
+	for _, node := range slices.Sorted(maps.Keys(s.statuses)) {
+		if sec := s.statuses[node].Security; sec != nil && sec.Mode != "enforce" {
 			nodes = append(nodes, node)
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	"sync"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // Survey is the control plane's picture of a cluster, corrected by a probe of every node. The
@@ -21,19 +23,19 @@ type Survey struct {
 	control    Partition // the control plane's own group
 
 	statuses map[uint32]NodeStatus // of the nodes that answered
-	down     map[uint32]outage
+	down     map[uint32]failedProbe
 	groups   map[GroupID]map[uint32]GroupStatus // by the node that reported
 }
 
-// outage is why a node failed its probe.
-type outage struct{ state, reason string }
+// failedProbe is why a node failed its probe.
+type failedProbe struct{ state, reason string }
 
 // probesAtOnce bounds the connections of a survey.
 const probesAtOnce = 64
 
 // TakeSurvey asks the control plane, and then every node that it believes to be alive.
 func TakeSurvey(ctx context.Context, c Cluster) (s *Survey, err error) {
-	s = &Survey{statuses: map[uint32]NodeStatus{}, down: map[uint32]outage{}, groups: map[GroupID]map[uint32]GroupStatus{}}
+	s = &Survey{statuses: map[uint32]NodeStatus{}, down: map[uint32]failedProbe{}, groups: map[GroupID]map[uint32]GroupStatus{}}
 	if s.info, err = c.Info(ctx); err != nil {
 		return nil, err
 	}
@@ -86,12 +88,12 @@ func (s *Survey) record(node uint32, status NodeStatus, err error) {
 		err = fmt.Errorf("another node answers at its address: node %d of cluster %s", status.Node, status.Cluster)
 	}
 	if err != nil {
-		s.down[node] = outage{"unreachable", err.Error()}
+		s.down[node] = failedProbe{"unreachable", err.Error()}
 		return
 	}
 	s.statuses[node] = status
 	if status.NotReady != "" {
-		s.down[node] = outage{"not ready", status.NotReady}
+		s.down[node] = failedProbe{"not ready", status.NotReady}
 	}
 	for _, g := range status.Groups {
 		if s.groups[g.GroupID] == nil {
@@ -109,13 +111,16 @@ func (s *Survey) passed(node uint32) bool {
 // correct applies the probes. They can only make the picture worse.
 func (s *Survey) correct() {
 	for i := range s.nodes {
-		if o, down := s.down[s.nodes[i].ID]; down {
+		if o, down := s.down[s.nodes[i].ID]; down && s.nodes[i].State == "alive" {
 			s.nodes[i].State, s.nodes[i].Reason = o.state, o.reason
 		}
 	}
 	s.control.Serving = true
 	for i := range s.info.Metas {
 		m := &s.info.Metas[i]
+		if !m.Alive { // the control plane's own finding counts
+			delete(s.down, m.Node)
+		}
 		m.Alive = m.Alive && s.passed(m.Node)
 		r := Replica{Node: m.Node, Role: "follower", Alive: m.Alive}
 		if m.Leader {
@@ -165,7 +170,8 @@ func (s *Survey) correctGroup(p *Partition) {
 
 // Health judges the cluster.
 func (s *Survey) Health() Health {
-	h := Judge(s.info, s.nodes, s.partitions)
+	h := judge(s.info, s.nodes, s.partitions, s.down)
+	s.judgeListeners(&h)
 	if !s.control.Serving {
 		h.complain("the control plane has no serving leader")
 	}
@@ -269,4 +275,25 @@ func (p Partition) quorumWithout(nodes []uint32) string {
 		return "has no serving leader"
 	}
 	return ""
+}
+
+// Drained judges stopping the nodes for good: they must hold nothing, and get nothing. That is true
+// of a node that was removed or has never joined.
+func (s *Survey) Drained(nodes []uint32) StopVerdict {
+	found := Health{Problems: []string{}}
+	for _, m := range s.info.Metas {
+		if slices.Contains(nodes, m.Node) {
+			found.complain("node %d is a member of the control plane: run pegasus cluster member remove %[1]d", m.Node)
+		}
+	}
+	for _, n := range s.nodes {
+		switch {
+		case !slices.Contains(nodes, n.ID):
+		case n.Replicas > 0:
+			found.complain("node %d holds %s: run pegasus node drain %[1]d --wait", n.ID, units.Plural(n.Replicas, "replica"))
+		case !n.Draining:
+			found.complain("node %d can get replicas at any time: run pegasus node drain %[1]d --wait", n.ID)
+		}
+	}
+	return StopVerdict{Nodes: nodes, Safe: len(found.Problems) == 0, Problems: found.Problems}
 }

@@ -122,6 +122,9 @@ func (b backedUp) Settings(ctx context.Context) (out create.Settings, err error)
 	if len(policy.Grants) > 0 {
 		out.Grants, _ = json.Marshal(policy.Grants) // plain fields
 	}
+	if len(policy.Revoked) > 0 {
+		out.RevokedCertificates, _ = json.Marshal(policy.Revoked)
+	}
 	info, err := own.Info(ctx)
 	if err != nil {
 		return out, err

@@ -18,7 +18,7 @@ import (
 func TestEveryKeyIsRead(t *testing.T) {
 	var source strings.Builder
 	for _, pattern := range []string{
-		"*.go", "config/server.go", "../storage/remote/remote.go", "../security/guard/*.go",
+		"*.go", "config/server.go", "descriptors/descriptors.go", "../storage/remote/remote.go", "../security/guard/*.go",
 		"../../cmd/internal/cli/server/server.go", "../../cmd/internal/cli/server/doctor.go",
 	} {
 		files, err := filepath.Glob(pattern)

@@ -49,7 +49,7 @@ func (l *listeners) full() (list []admin.FullListener) {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if stats := all[name].Stats(); stats.Full {
 			host, conns := all[name].BusiestHost()
-			list = append(list, admin.FullListener{Name: name, Limit: stats.MaxConns, Host: host, HostConns: conns})
+			list = append(list, admin.FullListener{Name: name, Limit: stats.MaxConns, Since: stats.FullSince, Host: host, HostConns: conns})
 		}
 	}
 	return list

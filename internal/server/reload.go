@@ -40,6 +40,7 @@ func (s *Server) Reload(next config.Server) {
 		s.log.Error("configuration not reloaded: restart the node to apply it", "keys", needRestart, "error", err)
 		return
 	}
+	s.keepArchives(s.live.cfg, &merged)
 	s.auditReload(s.live.cfg, merged)
 	s.live.cfg = merged
 	for _, apply := range s.live.watchers {
@@ -50,6 +51,9 @@ func (s *Server) Reload(next config.Server) {
 	}
 	if len(needRestart) > 0 {
 		s.log.Warn("some keys were not reloaded: restart the node to apply them", "keys", needRestart)
+	}
+	if n := s.data.Load(); n != nil && len(changed) > 0 {
+		n.NoteReload(changed)
 	}
 	s.warnOf(merged)
 	s.log.Info("configuration reloaded", "changed", changed)

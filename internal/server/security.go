@@ -42,8 +42,9 @@ type security struct {
 	kerberos  *kerberos.Acceptor // nil without a keytab
 
 	peers          linker.Refusals
-	plaintextPeers atomic.Bool  // tls.allow_plaintext_peers
-	confirmed      atomic.Int64 // Unix milliseconds at which the snapshot was last known to be current
+	keptFolders    atomic.Pointer[[]string] // see keepArchives
+	plaintextPeers atomic.Bool              // tls.allow_plaintext_peers
+	confirmed      atomic.Int64             // Unix milliseconds at which the snapshot was last known to be current
 }
 
 func (s *Server) backupKeys() *metaapi.BackupKeys {
@@ -206,7 +207,7 @@ const staleSnapshot = time.Minute
 func (s *Server) securityStatus() *admin.NodeSecurity {
 	sec := &s.security
 	cfg := sec.guard.Config()
-	status := &admin.NodeSecurity{Mode: cfg.Security.Mode, Admins: cfg.Security.Admins, Warnings: cfg.Exposures()}
+	status := &admin.NodeSecurity{Mode: cfg.Security.Mode, Admins: cfg.Security.Admins, KerberosRealm: cfg.Security.KerberosRealm, Warnings: cfg.Exposures()}
 	warn := func(format string, args ...any) {
 		status.Warnings = append(status.Warnings, fmt.Sprintf(format, args...))
 	}
@@ -240,6 +241,11 @@ func (s *Server) securityStatus() *admin.NodeSecurity {
 			warn("the log archive in %s is outside security.storage_urls, so security.mode: enforce stops it", folder)
 		}
 	}
+	if kept := sec.keptFolders.Load(); kept != nil {
+		for _, folder := range *kept {
+			warn("%s", keptFolderWarning(folder))
+		}
+	}
 	snapshot := sec.guard.Snapshot()
 	if snapshot == nil {
 		return status
@@ -264,6 +270,26 @@ func (s *Server) checkReload(merged config.Server) error {
 		return errors.New("security.mode: the tls files had a problem when the node started: fix them, and restart the node")
 	}
 	return nil
+}
+
+// keepArchives adds to a reloaded security.storage_urls the folders of the running log archives that
+// it has dropped. A typo would otherwise stop them, and leave a gap that no backup can fill.
+func (s *Server) keepArchives(old config.Server, next *config.Server) {
+	var kept []string
+	for _, folder := range s.archiveFolders() {
+		changed := !slices.Equal(old.Security.StorageURLs, next.Security.StorageURLs)
+		if changed && guard.Allows(&old, folder) && !guard.Allows(next, folder) {
+			kept = append(kept, folder)
+			s.log.Error(keptFolderWarning(folder))
+		}
+	}
+	next.Security.StorageURLs = slices.Concat(next.Security.StorageURLs, kept)
+	s.security.keptFolders.Store(&kept)
+}
+
+func keptFolderWarning(folder string) string {
+	return "the log archive in " + folder + " is outside security.storage_urls, and runs only until the node restarts: " +
+		"correct the list, or run pegasus archive stop, and send SIGHUP again"
 }
 
 // auditReload records changes of the keys that decide who may do what, also the one that turns the

@@ -63,7 +63,8 @@ type Server struct {
 	build Build
 	files descriptors.Budget
 
-	logQueue *logqueue.Queue // nil if the log has none
+	logQueue  *logqueue.Queue // nil if the log has none
+	recentLog recentLog
 
 	lock *os.File
 	logs *logstore.Store
@@ -111,7 +112,8 @@ type Server struct {
 // until the node's own host names resolve, and up to a minute for a port that an outgoing connection
 // holds; ctx bounds only these waits. On failure whatever was opened is closed.
 func Open(ctx context.Context, cfg config.Server, log *slog.Logger, build Build) (_ *Server, err error) {
-	s := &Server{cfg: cfg, log: log, build: build, started: time.Now(), fatal: make(chan error, 1), killed: make(chan struct{}), truncated: make(chan struct{}, 1), registry: prometheus.NewRegistry()}
+	s := &Server{cfg: cfg, build: build, started: time.Now(), fatal: make(chan error, 1), killed: make(chan struct{}), truncated: make(chan struct{}, 1), registry: prometheus.NewRegistry()}
+	s.log = s.recentLog.beside(log)
 	s.live.cfg, s.files = cfg, descriptors.Plan(cfg, descriptors.Limit())
 	defer func() {
 		if err != nil {

@@ -15,6 +15,8 @@ func (s *Server) withStatus(next http.Handler) http.Handler {
 	mux.Handle("/", next)
 	mux.HandleFunc("GET "+admin.StatusPath, func(w http.ResponseWriter, _ *http.Request) { serving.JSON(w, http.StatusOK, s.status()) })
 	mux.HandleFunc("GET "+admin.HotspotsPath, s.serveHotspots)
+	mux.HandleFunc("GET "+admin.KnownNodesPath, s.serveKnownNodes)
+	mux.Handle("GET "+admin.RecentLogPath, &s.recentLog)
 	return mux
 }
 

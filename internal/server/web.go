@@ -38,6 +38,7 @@ func (s *Server) metaRoutes() *http.ServeMux {
 	}
 	s.meta.Routes(mux)
 	s.protectionRoutes(mux)
+	s.clusterRoutes(mux)
 	mux.Handle("GET "+console.Path, console.Handler())
 	mux.HandleFunc("GET /{$}", serveIndex)
 	return mux

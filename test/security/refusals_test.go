@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -34,8 +35,10 @@ func TestSecuredCluster(t *testing.T) {
 	}{
 		{"strangers", refusesStrangers}, {"deputy", isNoDeputy}, {"browsers", refusesBrowsers},
 		{"redirects", judgesRedirectsAgain}, {"scanners", guardsScanners}, {"allowed users", followsAllowedUsers},
+		{"revocation", revokesFromEverySource}, {"stolen certificate", revokesOneCertificate}, {"bundle", bundlesNoSecret},
+		{"renewal", outlastsItsCertificate},
 		{"certificates", keepsClientsFromActingAsNodes}, {"backups", scopesBackups}, {"secrets", logsNoSecret},
-		{"allow-list", stopsAnUnlistedArchive}, {"wrong certificate", keepsItsCertificate}, {"lost admin", recoversAnAdmin},
+		{"allow-list", keepsAnUnlistedArchive}, {"wrong certificate", keepsItsCertificate}, {"lost admin", recoversAnAdmin},
 	} {
 		t.Run(step.name, func(t *testing.T) { step.run(&cluster{c.Cluster, t}, storage) })
 	}
@@ -270,6 +273,9 @@ func scopesBackups(c *cluster, storage string) {
 	if got, want := rebuilt.admin("security grants"), c.admin("security grants"); got != want || !strings.Contains(got, "keeper") {
 		c.t.Errorf("restored grants:\n%s\nwant:\n%s", got, want)
 	}
+	if revoked := regexp.MustCompile(`revoked certificates: \w+`); !revoked.MatchString(rebuilt.admin("security access carol")) {
+		c.t.Error("carol's grant was restored without the revocation of her stolen certificate")
+	}
 	rebuilt.as("", "context set keeper --ca secure/admin/ca.crt --token-file "+c.path("keeper.token"))
 	rebuilt.refused("keeper", "kv get orders alice a", "not one of cluster east")
 	rebuilt.admin("security token add keeper " + c.path("keeper.token"))
@@ -299,7 +305,7 @@ func logsNoSecret(c *cluster, _ string) {
 	}
 }
 
-func stopsAnUnlistedArchive(c *cluster, storage string) {
+func keepsAnUnlistedArchive(c *cluster, storage string) {
 	says := func(command, text string) {
 		testenv.Eventually(c.t, command, func(context.Context) error {
 			if out, _ := c.try("admin", command); !strings.Contains(out, text) {
@@ -311,8 +317,13 @@ func stopsAnUnlistedArchive(c *cluster, storage string) {
 	c.admin("archive start payroll --to file://" + storage + "/east")
 	says("archive status", "running")
 	c.reconfigure(storage, storage+"/elsewhere")
-	says("archive status", "security.storage_urls")
-	says("cluster health", "outside security.storage_urls")
+	says("cluster health", "outside security.storage_urls, and runs only until")
+	c.refused("admin", "backup create --tables payroll --to file://"+storage+"/other", "security.storage_urls")
+	c.admin("backup create --tables payroll --wait --to file://" + storage + "/east")
+	says("archive status", "running")
+	c.admin("archive stop payroll")
+	c.reconfigure(storage+"/elsewhere", storage+"/intended")
+	c.refused("admin", "archive start payroll --to file://"+storage+"/east", "security.storage_urls")
 }
 
 func keepsItsCertificate(c *cluster, _ string) {

@@ -79,7 +79,8 @@ or --wait-timeout expired. New users should start with docs/install.md.`,
 	inGroup(root, groupData,
 		table.Command(a), kvcmd.Command(a), redis.Command(a), backup.Command(a), restore.Command(a), archive.Command(a),
 		bulkload.Command(a), bench.Command(a))
-	inGroup(root, groupCluster, cluster.Command(a), cluster.NodeCommand(a), cluster.PartitionCommand(a), link.Command(a), job.Command(a),
+	inGroup(root, groupCluster, cluster.Command(a), table.TopCommand(a), cluster.EventsCommand(a),
+		cluster.NodeCommand(a), cluster.PartitionCommand(a), link.Command(a), job.Command(a),
 		security.Command(a), security.ContextCommand(a), cluster.UnsafeCommand(a))
 	inGroup(root, groupNode, server.Command(a), demo.Command(a), server.ConfigCommand(a), server.DoctorCommand(a), debug.Command(a), newVersionCmd(a))
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return kv.FlagError(err) })

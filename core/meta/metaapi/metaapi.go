@@ -164,6 +164,8 @@ type Heartbeat struct {
 	BackupKeys *BackupKeys `json:"backup_keys,omitempty"`
 	// Demands has an entry for each limit of a table's throttles, under a name that all nodes use.
 	Demands map[string]Demand `json:"demands,omitempty"`
+	// Reloaded says, for the event log, when this process last changed its configuration, and which keys.
+	Reloaded string `json:"reloaded,omitempty"`
 	// MaxReplicas is how many replicas the node's limit of open files allows, 0 = unknown.
 	MaxReplicas int `json:"max_replicas,omitempty"`
 }

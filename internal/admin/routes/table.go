@@ -12,6 +12,12 @@ var (
 		"Read a node's wall clock", AnyMember)
 	Cluster = declare("GET /api/v1/cluster", Client, nil, admin.InfoDetail{},
 		"Describe the cluster and its control plane", Relayed)
+	Health = declare("GET /api/v1/cluster/health", Observer, nil, admin.Health{},
+		"Probe every node, and list outages and other problems", AnyMember)
+	Traffic = declare("GET /api/v1/cluster/traffic", Monitor, nil, admin.Traffic{},
+		"Show the busiest tables, partitions, nodes and clients, and the load of the last hour", AnyMember)
+	Events = declare("GET /api/v1/events?since&after&table&limit", Monitor, nil, admin.EventList{},
+		"List what has changed in the cluster, with who and when", Relayed)
 	SetLevel = declare("PUT /api/v1/cluster/level", Admin, admin.SetLevel{}, nil,
 		"Set how much repair and balancing is automatic")
 	BalancePlan = declare("GET /api/v1/cluster/balance", Monitor, nil, admin.Balance{},

@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/serving"
 	"github.com/pegasuskv/pegasus/internal/storage/remote"
 )
 
@@ -22,6 +23,8 @@ type Meta interface {
 	// Handle answers a call whose args are encoded; reply is called once, from any goroutine.
 	Handle(name string, args []byte, reply func(wire.ErrorCode, wire.Message))
 	Jobs() *job.Board
+	// Attribute names who starts or cancels a job in the event log.
+	Attribute(job, by string) (forget func())
 	// CanCompact returns why no manual compaction can start, or nil.
 	CanCompact() error
 }
@@ -71,7 +74,8 @@ func (h *Handler) Serve(c *rpc.Conn, req *wire.Request) {
 		return
 	}
 	h.opts.Go(func(ctx context.Context) {
-		ctx, cancel := context.WithTimeout(ctx, answerWithin)
+		who := c.Identity().Value()
+		ctx, cancel := context.WithTimeout(serving.WithCaller(ctx, serving.Who(who.Name, who.Host)), answerWithin)
 		defer cancel()
 		result, err := answer(ctx, h, req.Body)
 		if err != nil {
@@ -200,7 +204,9 @@ func (h *Handler) start(ctx context.Context, kind string, spec any) (*job.Job, e
 	}
 	answers := make(chan answer, 1)
 	now := time.Now()
-	h.opts.Meta.Jobs().Create(now, fmt.Sprintf("%s-%s", kind, now.UTC().Format("20060102T150405.000")), kind, raw, func(j *job.Job, err error) { answers <- answer{j, err} })
+	id := fmt.Sprintf("%s-%s", kind, now.UTC().Format("20060102T150405.000"))
+	defer h.opts.Meta.Attribute(id, serving.Caller(ctx))()
+	h.opts.Meta.Jobs().Create(now, id, kind, raw, func(j *job.Job, err error) { answers <- answer{j, err} })
 	select {
 	case a := <-answers:
 		return a.j, a.err

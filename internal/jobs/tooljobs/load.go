@@ -8,6 +8,7 @@ import (
 	"github.com/pegasuskv/pegasus/bulkload/intake"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
 // startLoad loads the set that is in the folder where those tools keep the files of a table: ROOT/CLUSTER/TABLE.
@@ -133,6 +134,7 @@ func (h *Handler) controlLoad(ctx context.Context, q *wire.ControlBulkLoadReques
 		return refuse(wire.ErrInvalidState, "job %s can no longer be cancelled: the partitions are ingesting the load", j.ID)
 	}
 	answers := make(chan error, 1)
+	defer h.opts.Meta.Attribute(j.ID, serving.Caller(ctx))()
 	h.opts.Meta.Jobs().Cancel(j.ID, "by an operator", func(err error) { answers <- err })
 	select {
 	case err := <-answers:

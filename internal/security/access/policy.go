@@ -121,9 +121,10 @@ func printable(s string) bool {
 // Policy is the stored grants and tokens. A value is never changed.
 type Policy struct {
 	// Revision grows with each change.
-	Revision int64   `json:"revision"`
-	Grants   []Grant `json:"grants"`
-	Tokens   []Token `json:"tokens"`
+	Revision int64         `json:"revision"`
+	Grants   []Grant       `json:"grants"`
+	Tokens   []Token       `json:"tokens"`
+	Revoked  []Certificate `json:"revoked_certificates,omitempty"`
 }
 
 // Change is an atomic edit of a Policy. Repeating it changes nothing.
@@ -132,6 +133,10 @@ type Change struct {
 	Revoke       []Grant  `json:"revoke,omitempty"`
 	AddTokens    []Token  `json:"add_tokens,omitempty"`
 	RevokeTokens []string `json:"revoke_tokens,omitempty"` // ids
+	// Certificates that are refused from now on, for good.
+	RevokeCertificates []Certificate `json:"revoke_certificates,omitempty"`
+	// Names to remove from the allowed users of all tables, also dropped ones.
+	Unlist []string `json:"unlist,omitempty"`
 }
 
 // MaxPolicyBytes bounds the JSON of a policy, which is one row and is sent to every node.
@@ -152,6 +157,16 @@ func (p Policy) Apply(c Change) (Policy, error) {
 		} else if owner := next.Tokens[i].Principal; owner != t.Principal {
 			errs = append(errs, fmt.Errorf("token %s already belongs to %s: create another one", t.ID(), owner))
 		}
+	}
+	next.Revoked = slices.Clone(p.Revoked)
+	for _, cert := range c.RevokeCertificates {
+		errs = append(errs, cert.check())
+		if !slices.ContainsFunc(next.Revoked, func(o Certificate) bool { return o.Serial == cert.Serial }) {
+			next.Revoked = append(next.Revoked, cert)
+		}
+	}
+	if len(next.Revoked) > maxRevoked {
+		errs = append(errs, fmt.Errorf("at most %d certificates can be revoked: replace the CA of clients instead", maxRevoked))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return p, err

@@ -1,7 +1,35 @@
 package access
 
+import (
+	"strings"
+)
+
 // AllowedUsersEnv is the table setting of Apache Pegasus that lists who may read and write a table.
 const AllowedUsersEnv = "replica_access_controller.allowed_users"
+
+// Nobody stands in AllowedUsersEnv once its last name is revoked. An empty list would put the
+// table's grants back into effect.
+const Nobody = "(nobody)"
+
+// AllowedUsers parses the value of AllowedUsersEnv.
+func AllowedUsers(value string) (users []string) {
+	for user := range strings.SplitSeq(value, ",") {
+		if user = strings.TrimSpace(user); user != "" {
+			users = append(users, user)
+		}
+	}
+	return users
+}
+
+// ShortName returns the name by which a table may list a Kerberos principal of a realm, or "".
+func ShortName(principal, realm string) string {
+	name, inRealm := strings.CutSuffix(principal, "@"+realm)
+	if !inRealm || realm == "" {
+		return ""
+	}
+	short, _, _ := strings.Cut(name, "/")
+	return short
+}
 
 // Snapshot is all that a node needs for its decisions. A value is never changed.
 type Snapshot struct {

@@ -15,13 +15,14 @@ import (
 	"encoding/json"
 	"log/slog"
 	"math"
-	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"github.com/pegasuskv/pegasus/internal/text/redact"
 )
 
 // The values of Entry.Result.
@@ -42,6 +43,7 @@ type Entry struct {
 	Who      string    `json:"who,omitempty"`
 	Via      string    `json:"via,omitempty"`
 	Token    string    `json:"token_id,omitempty"`
+	Serial   string    `json:"serial,omitempty"`
 	From     string    `json:"from"` // IP:PORT, or IP in a suppressed line
 	TLS      bool      `json:"tls,omitempty"`
 	Action   string    `json:"action,omitempty"`
@@ -155,7 +157,7 @@ func (l *Log) write(batch []Entry) {
 	lines := json.NewEncoder(&text)
 	lines.SetEscapeHTML(false)
 	for _, e := range batch {
-		for _, field := range []*string{&e.Who, &e.Action, &e.Table, &e.Detail} {
+		for _, field := range []*string{&e.Who, &e.Serial, &e.Action, &e.Table, &e.Detail} {
 			*field = clean(*field, MaxFieldBytes)
 		}
 		if e.Whole {
@@ -173,11 +175,9 @@ func (l *Log) write(batch []Entry) {
 	}
 }
 
-var secrets = regexp.MustCompile(`(pgt_)[0-9A-Za-z]{16,}|(://[^/:@\s]*:)[^/@\s]*(@)`)
-
 // clean applies U3.
 func clean(text string, limit int) string {
-	if text = secrets.ReplaceAllString(text, "${1}${2}REDACTED${3}"); len(text) > limit {
+	if text = redact.Secrets(text); len(text) > limit {
 		return strings.ToValidUTF8(text[:limit], "") + "..."
 	}
 	return text

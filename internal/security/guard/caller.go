@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/security/access"
@@ -52,6 +51,7 @@ func (c *credentials) setToken(secret string) {
 type caller struct {
 	credentials
 	principal, via string
+	serial         string                // of a client certificate
 	chains         [][]*x509.Certificate // of a node
 	grants         []access.Grant
 	admin          bool
@@ -77,6 +77,9 @@ func (s *state) identify(presented credentials, now time.Time) *caller {
 		c.via, c.problem = viaToken, s.checkToken(c, now)
 	case len(chain) > 0:
 		c.via, c.problem = viaCertificate, c.verify(chain, s.clientCAs, now)
+		if c.serial = access.Serial(chain[0].SerialNumber); c.problem == nil && s.revoked[c.serial] {
+			c.problem = fmt.Errorf("%w: certificate %s of %s is revoked: pegasus security cert issues another", errUnauthenticated, c.serial, c.principal)
+		}
 		c.chains, c.admin = nil, c.problem == nil && slices.Contains(s.cfg.Security.Admins, c.principal)
 	default:
 		for _, g := range s.networks {
@@ -165,19 +168,17 @@ func (c *caller) name() string {
 
 // listed reports whether the caller is among a table's allowed users.
 func (c *caller) listed(users []string, realm string) bool {
-	if c.principal == "" {
+	if c.principal == "" || c.principal == access.Nobody {
 		return false
 	}
-	if name, inRealm := strings.CutSuffix(c.principal, "@"+realm); c.via == viaKerberos && inRealm && realm != "" {
-		if short, _, _ := strings.Cut(name, "/"); slices.Contains(users, short) {
-			return true
-		}
+	if c.via == viaKerberos && slices.Contains(users, access.ShortName(c.principal, realm)) {
+		return true
 	}
 	return slices.Contains(users, c.principal)
 }
 
 func (c *caller) entry(listener, action string) audit.Entry {
-	return audit.Entry{Listener: listener, Who: c.principal, Via: c.via, Token: c.tokenID, From: c.from, TLS: c.tls != nil, Action: action}
+	return audit.Entry{Listener: listener, Who: c.principal, Via: c.via, Token: c.tokenID, Serial: c.serial, From: c.from, TLS: c.tls != nil, Action: action}
 }
 
 // Trusts implements rpc.Gate.

@@ -7,7 +7,7 @@
 // the only source of permission.
 //
 // (guard.G2) Every request is judged by the current state, not by that at the time of its
-// connection. A revoked token or grant, an expired certificate and a removed CA take effect on open
+// connection. A revoked token, grant or certificate, an expiry and a removed CA take effect on open
 // connections and open scans.
 //
 // (guard.G3) Nothing is forwarded on a caller's behalf. A member that does not lead redirects, and
@@ -71,6 +71,7 @@ type state struct {
 	grants   map[string][]access.Grant
 	networks []networkGrant
 	tokens   map[string]access.Token // by hash
+	revoked  map[string]bool         // serial numbers of certificates
 	tableIDs map[string]int32
 }
 
@@ -126,6 +127,10 @@ func (g *Guard) SetSnapshot(snapshot *access.Snapshot) {
 		}
 		for _, t := range snapshot.Policy.Tokens {
 			s.tokens[t.SHA256] = t
+		}
+		s.revoked = map[string]bool{}
+		for _, c := range snapshot.Policy.Revoked {
+			s.revoked[c.Serial] = true
 		}
 		for id, t := range snapshot.Tables {
 			s.tableIDs[t.Name] = id

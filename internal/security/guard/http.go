@@ -85,7 +85,8 @@ func (rt *route) serve(w http.ResponseWriter, q *request, authorized bool) {
 			e.Request, e.Whole = body.String(), rt.rule.whole // white space must not push its content out of the line
 		}
 	}
-	r := q.http.WithContext(context.WithValue(q.http.Context(), authorizedKey{}, authorized))
+	ctx := serving.WithCaller(q.http.Context(), serving.Who(q.caller.principal, q.caller.addr.String()))
+	r := q.http.WithContext(context.WithValue(ctx, authorizedKey{}, authorized))
 	if q.caller.chains != nil { // for export.certificate_names
 		verified := *r.TLS
 		verified.VerifiedChains, r.TLS = q.caller.chains, &verified

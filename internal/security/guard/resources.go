@@ -112,6 +112,11 @@ func (g *Guard) Lists(folder string) bool {
 	return checkStorage(g.Config(), folder, true, false) == nil
 }
 
+// Allows reports whether a node with a configuration may write to a folder.
+func Allows(cfg *config.Server, folder string) bool {
+	return checkStorage(cfg, folder, cfg.Security.Mode == config.ModeEnforce, false) == nil
+}
+
 func (g *Guard) check(r resources) error {
 	s := g.state.Load()
 	return r.check(&s.cfg, s.mode() == config.ModeEnforce)

@@ -43,13 +43,14 @@ func (g *rpcGuard) sessionOf(c *rpc.Conn, st *state) *session {
 		c.Session = s
 	}
 	if s.state != st || s.caller.outdated() {
-		s.identify(st)
+		s.identify(c, st)
 	}
 	return s
 }
 
-func (s *session) identify(st *state) {
+func (s *session) identify(c *rpc.Conn, st *state) {
 	s.state, s.caller, s.allowed = st, st.identify(s.presented, time.Now()), map[int32]rowAccess{}
+	c.Identify(s.caller.principal)
 }
 
 // Serve implements rpc.Handler.
@@ -88,6 +89,10 @@ func (g *rpcGuard) judge(c *rpc.Conn, req *wire.Request, s *session, r rpcRule) 
 	switch {
 	case v.refused != nil && req.Name == wire.RPCClearScanner: // it has no answer
 		c.Drop(req)
+		return
+	case v.refused != nil && codeOf(v.refused) == wire.ErrACLDeny && c.TLS() != nil:
+		// Apache Pegasus's clients could not decode the reason, and have no TLS.
+		c.Reply(req, wire.ErrACLDeny, &wire.NegotiationMessage{Status: wire.NegotiationAuthFail, Msg: []byte(v.refused.Error())})
 		return
 	case v.refused != nil:
 		c.Reply(req, codeOf(v.refused), nil)
@@ -147,7 +152,7 @@ func (g *rpcGuard) authenticate(c *rpc.Conn, req *wire.Request, s *session) {
 		return
 	case req.Name == wire.RPCAuthenticate:
 		s.presented.setToken(string(in.Msg))
-		s.identify(s.state)
+		s.identify(c, s.state)
 		q.caller = s.caller
 		v = decide(q, rule{allow: anyone})
 	case !s.state.allowsTransport(&s.presented):
@@ -155,7 +160,7 @@ func (g *rpcGuard) authenticate(c *rpc.Conn, req *wire.Request, s *session) {
 	case g.opts.Kerberos == nil:
 		out.Status = wire.NegotiationAuthDisable // the client goes on without credentials
 	default:
-		out, v.refused = g.negotiate(s, in)
+		out, v.refused = g.negotiate(c, s, in)
 	}
 	g.audit(g.listener, v, func() audit.Entry { return s.caller.entry(g.listener, req.Name) })
 	if isRetry(v.refused) {
@@ -172,14 +177,14 @@ func (g *rpcGuard) authenticate(c *rpc.Conn, req *wire.Request, s *session) {
 	c.Reply(req, wire.ErrOK, &out)
 }
 
-func (g *rpcGuard) negotiate(s *session, in *wire.NegotiationMessage) (wire.NegotiationMessage, error) {
+func (g *rpcGuard) negotiate(c *rpc.Conn, s *session, in *wire.NegotiationMessage) (wire.NegotiationMessage, error) {
 	if s.negotiation == nil {
 		s.negotiation = g.opts.Kerberos.Begin()
 	}
 	out, principal, err := s.negotiation.Step(in)
 	if principal != "" {
 		s.presented.kerberos = principal
-		s.identify(s.state)
+		s.identify(c, s.state)
 	}
 	return out, err
 }

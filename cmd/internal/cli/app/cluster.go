@@ -23,6 +23,7 @@ type Cluster interface {
 	admin.Splits
 	admin.Unsafe
 	admin.Security
+	admin.Diagnostics
 	// Open opens a table for reading and writing rows.
 	Open(ctx context.Context, table string) (*client.Table, error)
 	Close() error

@@ -3,6 +3,8 @@ package cluster
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"strconv"
 	"time"
 
@@ -70,13 +72,13 @@ func (h healthView) Table() render.Table {
 	if !h.Healthy {
 		verdict = "unhealthy"
 	}
-	rows := [][]string{
+	rows := append(outageRows(h.Outages), [][]string{
 		{"cluster", h.Cluster}, {"verdict", verdict},
 		{"nodes", of(h.Nodes-h.DeadNodes, h.Nodes, "alive")},
 		{"control plane", of(h.Metas-h.DeadMetas, h.Metas, "alive")},
 		{"tables", strconv.Itoa(h.Tables)},
 		{"partitions", of(h.Partitions-h.Degraded-h.Unavailable, h.Partitions, "healthy")},
-	}
+	}...)
 	if h.Degraded > 0 {
 		rows = append(rows, []string{"degraded", strconv.Itoa(h.Degraded)})
 	}
@@ -92,6 +94,44 @@ func (h healthView) Table() render.Table {
 	return render.Table{Rows: rows}
 }
 
+// maxOutages is how many outages are explained to people.
+const maxOutages = 10
+
+func outageRows(outages []admin.Outage) (rows [][]string) {
+	for i, o := range outages {
+		kind, since := "outage", "unknown"
+		if o.Intended {
+			kind = "denied"
+		}
+		if rows = append(rows, []string{kind, o.What}); i >= maxOutages {
+			continue
+		}
+		if !o.Since.IsZero() {
+			since = app.Stamp(o.Since)
+		}
+		rows = append(rows, []string{"  since", since}, []string{"  why", o.Why}, []string{"  fix", o.Fix}, []string{"  run", o.Command}, nil)
+	}
+	return rows
+}
+
+// withoutControlPlane adds what is known when the control plane does not answer.
+func withoutControlPlane(ctx context.Context, a *app.App, c app.Cluster, err error) error {
+	if !errors.Is(err, admin.ErrNoLeader) {
+		return err
+	}
+	text := "outage: the control plane has no leader; clients that know their routes keep working, and nothing is repaired"
+	for _, addr := range a.Client.Meta {
+		state := "is up"
+		if status, err := c.Probe(ctx, addr); err != nil {
+			state = "does not answer: " + err.Error()
+		} else if status.NotReady != "" {
+			state = "is not ready: " + status.NotReady
+		}
+		text += fmt.Sprintf("\nthe member at %s %s", addr, state)
+	}
+	return fmt.Errorf("%s\nstart a majority of the members with their disks; only if those are gone, follow docs/runbooks/quorum-lost.md\n%w", text, err)
+}
+
 // of is "2 of 3 alive".
 func of(good, all int, what string) string {
 	return strconv.Itoa(good) + " of " + strconv.Itoa(all) + " " + what
@@ -104,16 +144,18 @@ func newClusterHealthCmd(a *app.App) *cobra.Command {
 		SuggestFor: []string{"status", "check"},
 		Short:      "Check the health of nodes, partitions and the control plane",
 		Long: `Probe every node, and check that every partition and the control plane have all their
-replicas up and caught up. Exits with status 10 if not. With --wait, the check is repeated until the
-cluster is healthy or the time is over.`,
+replicas up and caught up. Exits with status 10 if not. Outages come first, with their cause and the
+command to run next. A table whose envs deny requests, and a link that does not keep up, are named
+but do not change the status. With --wait, the check is repeated until the cluster is healthy or the
+time is over.`,
 		Example: "  pegasus cluster health\n  pegasus cluster health --wait 30s",
 		Args:    cobra.NoArgs,
 		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
 			survey, err := surveyUntil(ctx, a, c, wait, func(s *admin.Survey) bool { return s.Health().Healthy })
 			if err != nil {
-				return err
+				return withoutControlPlane(ctx, a, c, err)
 			}
-			health := survey.Health()
+			health := survey.Explain(ctx, c)
 			if err := a.Out.Print(healthView{health}); err != nil {
 				return err
 			}

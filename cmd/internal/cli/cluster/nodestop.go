@@ -2,8 +2,8 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -31,12 +31,15 @@ func (v stopView) Table() render.Table {
 
 func newNodeSafeToStopCmd(a *app.App) *cobra.Command {
 	var wait time.Duration
+	var forGood bool
 	cmd := &cobra.Command{
 		Use:   "safe-to-stop NODE...",
 		Short: "Check that the cluster stays available without these nodes",
 		Long: `Probe every node, and check that the control plane and each partition keep a majority
 of caught-up voters if the given nodes stop together. Exits with status 10 if not. The check
 reserves nothing: run one restart at a time.
+
+With --for-good, check instead that the nodes are drained, or no longer part of the cluster.
 
 The NODE self stands for the id in the variable ` + nodeIDVariable + `, for a hook that runs in a
 node's container.`,
@@ -49,10 +52,11 @@ node's container.`,
 					return err
 				}
 			}
-			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error { return safeToStop(ctx, a, c, nodes, wait) })
+			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error { return safeToStop(ctx, a, c, nodes, wait, forGood) })
 		},
 	}
 	cmd.Flags().DurationVar(&wait, "wait", 0, "wait up to this long for it to become safe")
+	cmd.Flags().BoolVar(&forGood, "for-good", false, "the nodes will not return, so they must hold no replica")
 	return cmd
 }
 
@@ -69,15 +73,24 @@ func nodeOrSelf(arg string) (uint32, error) {
 	return 0, app.Usagef("self needs the variable %s: set it, or give the node's id", nodeIDVariable)
 }
 
-func safeToStop(ctx context.Context, a *app.App, c app.Cluster, nodes []uint32, wait time.Duration) error {
-	survey, err := surveyUntil(ctx, a, c, wait, func(s *admin.Survey) bool { return s.SafeToStop(nodes).Safe })
+func safeToStop(ctx context.Context, a *app.App, c app.Cluster, nodes []uint32, wait time.Duration, forGood bool) error {
+	judge := (*admin.Survey).SafeToStop
+	if forGood {
+		judge = (*admin.Survey).Drained
+	}
+	survey, err := surveyUntil(ctx, a, c, wait, func(s *admin.Survey) bool { return judge(s, nodes).Safe })
 	if err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(nodes, func(node uint32) bool { return !survey.Has(node) }); i >= 0 {
-		return app.Preconditionf("there is no node %d: see pegasus node ls", nodes[i])
+	for _, node := range nodes {
+		if survey.Has(node) {
+			continue
+		} else if !forGood {
+			return app.Preconditionf("there is no node %d: see pegasus node ls", node)
+		}
+		fmt.Fprintf(a.Stderr, "pegasus: there is no node %d: it was removed, or has never joined\n", node)
 	}
-	verdict := survey.SafeToStop(nodes)
+	verdict := judge(survey, nodes)
 	if err := a.Out.Print(stopView{verdict}); err != nil || verdict.Safe {
 		return err
 	}

@@ -1,4 +1,5 @@
-// Package debug implements `pegasus debug`, which reads the files of a stopped node.
+// Package debug implements `pegasus debug`, which collects the state of a cluster, and reads the
+// files of a stopped node.
 package debug
 
 import (
@@ -22,7 +23,8 @@ import (
 
 // Command returns `pegasus debug`.
 func Command(a *app.App) *cobra.Command {
-	return app.Group("debug", "Inspect the data directory of a stopped node", newDebugLogCmd(a), newDebugEngineCmd(a))
+	return app.Group("debug", "Collect a cluster's state, or inspect the data directory of a stopped node",
+		newBundleCmd(a), newDebugLogCmd(a), newDebugEngineCmd(a))
 }
 
 // withDataDir runs a command's body with a data directory that no node uses meanwhile.

@@ -67,7 +67,7 @@ if revoked since; --dry-run lists them. Tokens are not backed up: see pegasus se
 					return err
 				}
 			}
-			roles, said, err := grantsOf(m, grants, *dryRun)
+			roles, said, err := policyOf(m, grants, *dryRun)
 			if err != nil {
 				return err
 			}
@@ -79,8 +79,8 @@ if revoked since; --dry-run lists them. Tokens are not backed up: see pegasus se
 			if err := restoreLinks(a, m, linksFile); err != nil {
 				return err
 			}
-			if len(roles) > 0 {
-				if err := a.ChangePolicy(ctx, c, access.Change{Grant: roles}); err != nil {
+			if len(roles.Grant)+len(roles.RevokeCertificates) > 0 {
+				if err := a.ChangePolicy(ctx, c, roles); err != nil {
 					return fmt.Errorf("restore the grants: %w", err)
 				}
 			}
@@ -144,6 +144,17 @@ func restOf(m *manifest.Manifest, linksFile string, schedules bool) (text string
 		text += fmt.Sprintf("; it also has %s, which --schedules creates", units.Plural(n, "schedule"))
 	}
 	return text
+}
+
+// policyOf is grantsOf with the revoked certificates, which the grants would otherwise revive.
+func policyOf(m *manifest.Manifest, wanted, list bool) (c access.Change, text string, err error) {
+	if c.Grant, text, err = grantsOf(m, wanted, list); err != nil || !wanted || len(m.RevokedCertificates) == 0 {
+		return c, text, err
+	}
+	if err := json.Unmarshal(m.RevokedCertificates, &c.RevokeCertificates); err != nil {
+		return c, "", fmt.Errorf("revoked certificates of backup %s: %w", m.ID, err)
+	}
+	return c, fmt.Sprintf("%s; its revocations of certificates (%d) are restored", text, len(c.RevokeCertificates)), nil
 }
 
 // grantsOf returns the grants to restore, and continues the text of restOf.

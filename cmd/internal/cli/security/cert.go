@@ -2,6 +2,8 @@ package security
 
 import (
 	"cmp"
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -17,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/security/access"
 	"github.com/pegasuskv/pegasus/internal/security/pki"
+	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
 // The layout of the directory that init writes.
@@ -24,6 +27,7 @@ const (
 	authoritiesDir = "ca"
 	nodeCA         = "ca"
 	clientCA       = "client-ca"
+	issuedDir      = "issued" // below authoritiesDir: a copy of each client certificate
 )
 
 const (
@@ -36,6 +40,7 @@ func newCertCmd(a *app.App) *cobra.Command {
 		Use: "cert NAME", Short: "Issue or renew a client or node certificate", Args: cobra.ExactArgs(1),
 		Long: `Issue a certificate from the CAs that pegasus security init wrote. It needs no running
 cluster. A client's certificate has NAME as its principal, and no roles until it is granted some.
+A copy stays in DIRECTORY/ca/issued, so that it can be revoked later.
 
 With --hosts it is a node's certificate, which gives full control of the cluster. List every name and
 address of the node's listeners. Nodes and clients load replaced files without a restart.`,
@@ -80,10 +85,47 @@ address of the node's listeners. Nodes and clients load replaced files without a
 			return app.Preconditionf("%s.crt is a %s certificate, and would be replaced by a %s certificate: correct --out, "+
 				"and give --hosts only for a node", base, pki.Kind(old[0]), kind)
 		}
+		block, _ := pem.Decode(pair.Cert)
+		issued, err := x509.ParseCertificate(block.Bytes)
+		if err != nil {
+			return err
+		}
 		what := fmt.Sprintf("write the %s certificate of %s to %s.crt, and its key to %[3]s.key", kind, name, base)
-		return a.Change(*dryRun, what, func() error { return write(pairAt(base, pair)...) })
+		if kind != "client" || *dryRun {
+			return a.Change(*dryRun, what, func() error { return write(pairAt(base, pair)...) })
+		}
+		serial, copies := access.Serial(issued.SerialNumber), filepath.Join(*dir, authoritiesDir, issuedDir)
+		earlier := validSerials(name, copies, base+".crt")
+		return a.Change(false, what+", with serial number "+serial, func() error {
+			if err := write(pairAt(base, pair)...); err != nil {
+				return err
+			}
+			if err := write(output{filepath.Join(copies, serial+".crt"), pair.Cert, shared}); err != nil {
+				fmt.Fprintf(a.Stderr, "warning: note the serial number, which a revocation needs: %v\n", err)
+			}
+			if len(earlier) > 0 {
+				fmt.Fprintf(a.Stderr, "warning: the earlier certificates of %s stay valid until they expire, or you run: "+
+					"pegasus security revoke %s --serial %s\n", name, quote.Word(name), strings.Join(earlier, ","))
+			}
+			return nil
+		})
 	}
 	return cmd
+}
+
+// validSerials lists the unexpired certificates of a name, among the copies and the file to be replaced.
+func validSerials(name, copies, replaced string) (serials []string) {
+	files := []string{replaced}
+	entries, _ := os.ReadDir(copies) // earlier releases kept none
+	for _, entry := range entries {
+		files = append(files, filepath.Join(copies, entry.Name()))
+	}
+	for _, file := range files {
+		if certs, err := pki.Certificates(file); err == nil && certs[0].Subject.CommonName == name && time.Now().Before(certs[0].NotAfter) {
+			serials = append(serials, access.Serial(certs[0].SerialNumber))
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(serials)))
 }
 
 func clientRequest(name string, valid time.Duration) pki.Request {

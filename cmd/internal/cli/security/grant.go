@@ -12,7 +12,6 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/security/access"
-	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 type grantList []access.Grant
@@ -143,77 +142,10 @@ func noteSurprises(ctx context.Context, a *app.App, c app.Cluster, grants grantL
 	return nil
 }
 
-func newRevokeCmd(a *app.App) *cobra.Command {
-	cmd := &cobra.Command{
-		Use: "revoke PRINCIPAL", Short: "Take roles from a principal", Args: cobra.ExactArgs(1),
-		Long: `Take roles from a principal, also on its open connections. Name them as they were
-granted, or use --all, which also revokes the principal's tokens. That is how a client certificate is
-made useless.`,
-		Example: `  pegasus security revoke shop --role write --table carts
-  pegasus security revoke mallory --all`,
-	}
-	f, dryRun := addGrantFlags(cmd), app.DryRunFlag(cmd)
-	all := cmd.Flags().Bool("all", false, "revoke all roles and tokens of the principal")
-	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		var named grantList
-		if *all && (len(f.roles)+len(f.tables) > 0 || f.cluster != "") {
-			return app.Usagef("--all excludes --role, --table and --cluster")
-		} else if err := access.CheckPrincipal(args[0]); err != nil {
-			return app.Usagef("%v", err)
-		} else if !*all {
-			if named, err = f.grants(args[0]); err != nil {
-				return err
-			}
-		}
-		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-			policy, err := c.Policy(ctx)
-			if err != nil {
-				return err
-			}
-			if survey, err := admin.TakeSurvey(ctx, c); err == nil && *all && len(survey.ConfiguredAdmin(args[0])) > 0 {
-				return app.Preconditionf("nothing was revoked: a certificate with the name %s is an admin by security.admins on nodes %v. "+
-					"Remove it there first, and send SIGHUP", args[0], survey.ConfiguredAdmin(args[0]))
-			}
-			change, err := revocation(policy, args[0], named)
-			if err != nil {
-				return err
-			}
-			what := fmt.Sprintf("revoke %s and %s of %s", units.Plural(len(change.Revoke), "grant"), units.Plural(len(change.RevokeTokens), "token"), args[0])
-			return a.Change(*dryRun, what, func() error { return a.ChangePolicy(ctx, c, change) })
-		})
-	}
-	return cmd
-}
-
-// revocation removes the named grants, or everything of the principal if there are none. What does
-// not exist is an error: a typo must not look like a revocation.
-func revocation(policy access.Policy, principal string, named grantList) (change access.Change, _ error) {
-	held := grantList(slices.DeleteFunc(policy.Grants, func(g access.Grant) bool { return g.Principal != principal }))
-	for _, g := range named {
-		if !slices.Contains(held, g) {
-			return change, app.Preconditionf("there is no grant of %s, so nothing was revoked: see pegasus security grants %s", g, principal)
-		}
-	}
-	if change.Revoke = named; len(named) > 0 {
-		return change, nil
-	}
-	change.Revoke = held
-	for _, t := range policy.Tokens {
-		if t.Principal == principal {
-			change.RevokeTokens = append(change.RevokeTokens, t.ID())
-		}
-	}
-	if len(held)+len(change.RevokeTokens) == 0 {
-		return change, app.Preconditionf("%s has no grants and no tokens: see pegasus security grants. If a table's "+
-			"%s lists the name, remove it with pegasus table env set", principal, access.AllowedUsersEnv)
-	}
-	return change, nil
-}
-
 func newGrantsCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "grants [PRINCIPAL]", Short: "List grants", Args: cobra.MaximumNArgs(1),
-		Long:    "List the grants of all principals, or of one. The names in the nodes' security.admins need none.",
+		Long:    "List the grants of all principals, or of one. pegasus security access also lists the other sources of access.",
 		Example: "  pegasus security grants shop",
 		RunE: a.Show(func(ctx context.Context, c app.Cluster, args []string) (render.Tabler, error) {
 			policy, err := c.Policy(ctx)

@@ -17,7 +17,7 @@ import (
 // Command returns `pegasus security`.
 func Command(a *app.App) *cobra.Command {
 	return app.Group("security", "Set up TLS, and manage certificates, tokens and roles",
-		newInitCmd(a), newCertCmd(a), newGrantCmd(a), newRevokeCmd(a), newGrantsCmd(a), newTokenCmd(a), newWhoAmICmd(a))
+		newInitCmd(a), newCertCmd(a), newGrantCmd(a), newRevokeCmd(a), newGrantsCmd(a), newAccessCmd(a), newTokenCmd(a), newWhoAmICmd(a))
 }
 
 type whoAmI admin.Caller

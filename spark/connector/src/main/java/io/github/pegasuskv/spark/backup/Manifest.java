@@ -35,6 +35,7 @@ public final class Manifest {
     public JsonNode links; // null: none, or not all tables were backed up
     public JsonNode schedules;
     public JsonNode grants;
+    public JsonNode revokedCertificates;
     public String sha256;
 
     /** Who made the backup. */

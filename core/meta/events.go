@@ -1,0 +1,194 @@
+package meta
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/quote"
+	"github.com/pegasuskv/pegasus/internal/text/redact"
+	"github.com/pegasuskv/pegasus/internal/text/timetext"
+)
+
+// The event log records changes in the write that makes them (meta.M12). Most events follow from the
+// staged rows; see changes.go.
+
+const (
+	// maxEventBytes bounds the text of an event, and maxEventsAtOnce the events of one write.
+	maxEventBytes   = 1024
+	maxEventsAtOnce = 32
+)
+
+// eventLog holds the newest admin.MaxEvents events.
+type eventLog struct {
+	list []admin.Event // oldest first
+	// last has the newest event of each aspect of a node, so that a new leader repeats none.
+	last map[aspect]admin.Event
+}
+
+// aspect is a part of a node's condition, named by the action that reports trouble with it.
+type aspect struct{ node, trouble string }
+
+// The actions of events about a node's condition.
+const (
+	nodeDown, nodeUp = "down", "up"
+	nodeRecovered    = "recovered"
+	nodeReloaded     = "reloaded"
+)
+
+var aspects = map[string]string{
+	nodeDown: nodeDown, nodeUp: nodeDown, admin.EventImpaired: admin.EventImpaired, nodeRecovered: admin.EventImpaired, nodeReloaded: nodeReloaded,
+}
+
+func (g *eventLog) add(e admin.Event) {
+	g.list = append(g.list, e)
+	g.list = g.list[max(0, len(g.list)-admin.MaxEvents):]
+	if trouble := aspects[e.Action]; e.Kind == admin.EventNode && trouble != "" {
+		g.last[aspect{e.Subject, trouble}] = e
+	}
+}
+
+// event notes an event, which is written with the rows of tx.
+func (tx *tx) event(kind, subject, action string, tables []string, format string, args ...any) {
+	what := quote.Printable(redact.Secrets(fmt.Sprintf(format, args...)))
+	if len(what) > maxEventBytes {
+		what = strings.ToValidUTF8(what[:maxEventBytes], "") + "..."
+	}
+	tx.events = append(tx.events, admin.Event{
+		Time: tx.now.UTC(), Kind: kind, Subject: redact.Secrets(subject), Action: action, Tables: tables, What: what, By: quote.Printable(tx.by),
+	})
+}
+
+// storesEvents reports whether all members can load the rows of events.
+func (s *state) storesEvents() bool { return s.version.Acknowledged >= metaapi.Version3 }
+
+// stageEvents numbers the events of tx, and stages their rows in place of the oldest ones.
+func (tx *tx) stageEvents() {
+	tx.noteChanges()
+	if more := len(tx.events) - maxEventsAtOnce; more > 0 {
+		tx.events = tx.events[:maxEventsAtOnce]
+		tx.events[maxEventsAtOnce-1].What += fmt.Sprintf(", and %d more changes at the same time", more)
+	}
+	kept := tx.state().events.list
+	id := tx.now.UnixMicro() // so that ids also grow where events are not stored
+	if len(kept) > 0 {
+		id = max(id, kept[len(kept)-1].ID+1)
+	}
+	for i := range tx.events {
+		e := &tx.events[i]
+		if e.ID = id + int64(i); !tx.state().storesEvents() {
+			continue
+		}
+		tx.stage(eventRow(e.ID), put(eventRow(e.ID), encodeRow(e)), func(*state) {})
+		if oldest := len(kept) + i - admin.MaxEvents; oldest >= 0 {
+			tx.delete(eventRow(kept[oldest].ID), func(*state) {})
+		}
+	}
+}
+
+// recordEvents shows the events of a tx that is durable.
+func (l *leading) recordEvents(tx *tx) {
+	for _, e := range tx.events {
+		l.state.events.add(e)
+		l.log.Info("event", "kind", e.Kind, "what", e.What, "by", e.By)
+	}
+}
+
+// reconcileEvents notes what no row shows: a new leader, and the condition of nodes.
+func (l *leading) reconcileEvents(tx *tx) {
+	if !l.announced {
+		l.announced = true
+		tx.event("member", fmt.Sprint(l.opts.Self), "elected", nil, "node %d leads the control plane, in term %d", l.opts.Self, l.term)
+	}
+	for _, id := range l.state.nodeIDs() {
+		seen := l.nodes.last(id)
+		switch {
+		case l.state.nodes[id].Removed || len(tx.events) >= maxEventsAtOnce/2: // the next pass has the rest
+		case !l.nodes.alive(id):
+			tx.nodeIsDown(id, true)
+		case seen.heard:
+			tx.nodeIsDown(id, false)
+			tx.noteCondition(id, &seen.hb)
+		}
+	}
+	if tx.now.Sub(l.since) < l.opts.NodeTimeout { // members have yet to answer
+		return
+	}
+	members, removed := l.opts.Membership.Members()
+	for _, m := range members {
+		if l.state.nodes[m.Node] == nil && m.Role == MemberVoter && !slices.Contains(removed, m.Node) {
+			tx.nodeIsDown(m.Node, m.Node != l.opts.Self && !l.nodes.memberAlive(m.Node))
+		}
+	}
+}
+
+func (tx *tx) nodeIsDown(id keys.NodeID, down bool) {
+	node := fmt.Sprint(id)
+	switch last := tx.state().events.last[aspect{node, nodeDown}]; {
+	case down && last.Action != nodeDown:
+		tx.event(admin.EventNode, node, nodeDown, nil, "node %d is down: it has not been heard for at least %s", id, tx.l.opts.NodeTimeout)
+	case !down && last.Action == nodeDown:
+		tx.event(admin.EventNode, node, nodeUp, nil, "node %d is up again, %s after it was found down", id, tx.now.Sub(last.Time).Round(time.Second))
+	}
+}
+
+func (tx *tx) noteCondition(id keys.NodeID, hb *metaapi.Heartbeat) {
+	node, last := fmt.Sprint(id), tx.state().events.last
+	news := func(action, what string) {
+		before := len(tx.events)
+		if tx.event(admin.EventNode, node, action, nil, "node %d %s", id, what); tx.events[before].What == last[aspect{node, action}].What {
+			tx.events = tx.events[:before]
+		}
+	}
+	if hb.Impaired != "" {
+		news(admin.EventImpaired, "cannot lead partitions: "+hb.Impaired)
+	} else if last[aspect{node, admin.EventImpaired}].Action == admin.EventImpaired {
+		news(nodeRecovered, "can lead partitions again")
+	}
+	if hb.Reloaded != "" {
+		news(nodeReloaded, "reloaded its configuration "+hb.Reloaded)
+	}
+}
+
+func apiEvents(l *leading, r *http.Request) (any, outcome) {
+	var since time.Time
+	if text := r.FormValue("since"); text != "" {
+		var err error
+		if since, err = timetext.Time(text, timetext.Options{Zone: time.UTC, Now: l.opts.Now()}); err != nil {
+			return nil, failed(wire.ErrInvalidParameters, "since: %v", err)
+		}
+	}
+	var after, limit int64
+	for name, into := range map[string]*int64{"after": &after, "limit": &limit} {
+		var err error
+		if *into, err = strconv.ParseInt(cmp.Or(r.FormValue(name), "0"), 10, 64); err != nil || *into < 0 {
+			return nil, failed(wire.ErrInvalidParameters, "%s %q: want a whole number, 0 or more", name, r.FormValue(name))
+		}
+	}
+	table, out := r.FormValue("table"), admin.EventList{Events: []admin.Event{}, Stored: l.state.storesEvents()}
+	for _, e := range slices.Backward(l.state.events.list) {
+		if e.ID <= after || e.Time.Before(since) || table != "" && !slices.Contains(e.Tables, table) {
+			continue
+		}
+		if out.More = limit > 0 && int64(len(out.Events)) == limit; out.More {
+			break
+		}
+		out.Events = append(out.Events, e)
+	}
+	slices.Reverse(out.Events)
+	return out, done
+}
+
+// Attribute names who starts or cancels a job in its events, until forget is called.
+func (s *Service) Attribute(job, by string) (forget func()) {
+	s.askers.Store(job, by)
+	return func() { s.askers.CompareAndDelete(job, by) }
+}

@@ -1,0 +1,55 @@
+package admin
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+)
+
+// Event is one entry of the event log.
+type Event struct {
+	ID   int64     `json:"id"`   // grows with each event
+	Time time.Time `json:"time"` // by the clock of the control plane's leader
+	// What it is about: table, env, stream, link, node, member, security, setting, schedule or job.
+	Kind    string   `json:"kind"`
+	Subject string   `json:"subject"`          // the name or id within that kind
+	Action  string   `json:"action"`           // a word for programs, such as created, set, down or failed
+	Tables  []string `json:"tables,omitempty"` // by their names at the time
+	What    string   `json:"what"`             // for people; the wording may change
+	By      string   `json:"by,omitempty"`     // the caller and its address; absent if the cluster acted by itself
+}
+
+// The kinds and actions of events that programs here look for.
+const (
+	EventEnv      = "env"
+	EventNode     = "node"
+	EventImpaired = "impaired"
+)
+
+// EventList has the newest events that match a query, oldest first.
+type EventList struct {
+	Events []Event `json:"events"`
+	More   bool    `json:"more,omitempty"` // older ones match too
+	// False below cluster version 3, where events end with the leadership of the control plane.
+	Stored bool `json:"stored"`
+}
+
+// MaxEvents is how many events the control plane keeps.
+const MaxEvents = 10_000
+
+// EventQuery selects events. Its zero value selects all.
+type EventQuery struct {
+	Since string // a time, or an age, which counts by the cluster's clock
+	After int64  // an Event.ID
+	Table string
+	Limit int
+}
+
+// Events implements Diagnostics.
+func (h *HTTP) Events(ctx context.Context, q EventQuery) (list EventList, err error) {
+	query := url.Values{"since": {q.Since}, "table": {q.Table}, "after": {strconv.FormatInt(q.After, 10)}, "limit": {strconv.Itoa(q.Limit)}}
+	err = h.call(ctx, http.MethodGet, root+"/events?"+query.Encode(), nil, &list)
+	return list, err
+}

@@ -1,0 +1,184 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// DiskFull is the Node.Impaired of a node that refuses writes.
+const DiskFull = "its disk is full"
+
+// outagesOf lists the tables with partitions that have no leader, and then those with partitions
+// whose leader cannot write.
+func outagesOf(nodes []Node, partitions []Partition) []Outage {
+	byID, counts, list := map[uint32]Node{}, map[string]int{}, []Outage{}
+	for _, n := range nodes {
+		byID[n.ID] = n
+	}
+	for _, p := range partitions {
+		counts[p.Table]++
+	}
+	where := func(group []Partition) string {
+		return fmt.Sprintf("in %d of %d partitions (%s)", len(group), counts[group[0].Table], indexes(group))
+	}
+	for _, group := range groupBy(partitions, func(p Partition) string { return map[bool]string{false: Unavailable}[p.Serving] }) {
+		o := explainUnavailable(group, byID)
+		o.What = fmt.Sprintf("table %s is unavailable %s", o.Table, where(group))
+		list = append(list, o)
+	}
+	for _, group := range groupBy(partitions, func(p Partition) string {
+		if i := slices.IndexFunc(p.Replicas, func(r Replica) bool { return r.Role == "leader" }); p.Serving && i >= 0 && byID[p.Replicas[i].Node].Impaired == DiskFull {
+			return DiskFull
+		}
+		return ""
+	}) {
+		var full []string
+		for _, n := range nodes {
+			if n.Impaired == DiskFull {
+				full = append(full, fmt.Sprintf("the disk of node %d (%s) is full", n.ID, n.Addr))
+			}
+		}
+		list = append(list, Outage{
+			What: fmt.Sprintf("table %s refuses writes %s", group[0].Table, where(group)), Table: group[0].Table, Why: strings.Join(full, "; "),
+			Fix: freeSpace, Command: "pegasus node ls",
+		})
+	}
+	return list
+}
+
+const freeSpace = "free space on that disk, or enlarge it; writes resume by themselves (docs/guides/space.md)"
+
+// explainUnavailable names a recovery only for nodes that the control plane itself finds dead.
+func explainUnavailable(group []Partition, nodes map[uint32]Node) Outage {
+	o := Outage{Table: group[0].Table, Command: "pegasus partition ls --down"}
+	causes, dead, survivors := map[uint32]string{}, map[uint32]bool{}, false
+	for _, p := range group {
+		if !p.DownSince.IsZero() && (o.Since.IsZero() || p.DownSince.Before(o.Since)) {
+			o.Since = p.DownSince
+		}
+		for _, r := range p.Replicas {
+			switch n := nodes[r.Node]; {
+			case n.State != "" && n.State != "alive":
+				causes[r.Node] = fmt.Sprintf("node %d (%s) is %s%s", n.ID, n.Addr, n.State, because(n.Reason))
+				if n.State == "dead" {
+					dead[r.Node] = true
+				}
+			case r.problem() != "":
+				causes[r.Node], survivors = r.problem(), true
+			default:
+				survivors = true
+			}
+		}
+	}
+	var why []string
+	for _, node := range slices.Sorted(maps.Keys(causes)) {
+		why = append(why, causes[node])
+	}
+	o.Why = cmp.Or(strings.Join(why, "; "), "no leader has been elected")
+	start := fmt.Sprintf("start nodes %v again with their disks, which loses nothing", slices.Sorted(maps.Keys(dead)))
+	if len(dead) == 1 {
+		start = fmt.Sprintf("start node %d again with its disk, which loses nothing", slices.Collect(maps.Keys(dead))[0])
+	}
+	switch {
+	case len(dead) > 0 && survivors:
+		o.Fix = start + "; only if the disks are gone, follow docs/runbooks/quorum-lost.md"
+		o.Command = "pegasus unsafe recover --dry-run --table " + o.Table
+	case len(dead) > 0:
+		o.Fix = start + "; there is no other replica, so without it the table must be restored (docs/guides/restore.md)"
+		o.Command = "pegasus cluster protection"
+	case o.Since.IsZero() && len(causes) > 0:
+		o.Fix = "the control plane does not confirm this yet: repeat in some seconds, and if it stays, check this machine's network and the nodes' certificates"
+	default:
+		o.Fix = "an election takes seconds; if this stays, check the network between the nodes, and their logs"
+	}
+	return o
+}
+
+// judgeListeners reports the nodes that refuse new clients.
+func (s *Survey) judgeListeners(h *Health) {
+	for _, node := range slices.Sorted(maps.Keys(s.statuses)) {
+		for _, l := range s.statuses[node].FullListeners {
+			o := Outage{
+				What: fmt.Sprintf("node %d refuses new client connections on its %s listener", node, l.Name), Since: l.Since,
+				Why:     fmt.Sprintf("it is at its limit of %d connections, of which %s has %d", l.Limit, l.Host, l.HostConns),
+				Fix:     "restart the client that leaks connections, or raise limits.connections and the limit of open files (pegasus doctor)",
+				Command: "pegasus top",
+			}
+			h.Outages = append(h.Outages, o)
+			h.complain("%s: %s", o.What, o.Why)
+		}
+	}
+}
+
+// denyEnv is the table setting that refuses clients' requests.
+const denyEnv = "replica.deny_client_request"
+
+// stalledLag is the lag from which health points at a link.
+const stalledLag = 30 * time.Second
+
+// Explain is Health, with what the envs of tables, the links and the event log add. They never
+// change the verdict.
+func (s *Survey) Explain(ctx context.Context, c Observed) Health {
+	h := s.Health()
+	tables, err := c.Tables(ctx, false)
+	if err != nil {
+		h.warn("it is unknown whether a table denies requests: %v", err)
+	}
+	for _, t := range tables {
+		if value := t.Envs[denyEnv]; value != "" {
+			h.addDenial(ctx, c, t.Name, value)
+		}
+	}
+	if slices.ContainsFunc(h.Outages, func(o Outage) bool { return o.Fix == freeSpace }) {
+		e := lastEvent(ctx, c, "", func(e Event) bool { return e.Action == EventImpaired && strings.HasSuffix(e.What, DiskFull) })
+		for i := range h.Outages {
+			if h.Outages[i].Fix == freeSpace {
+				h.Outages[i].Since = e.Time
+			}
+		}
+	}
+	links, err := c.Links(ctx)
+	if err != nil {
+		h.warn("the state of links is unknown: %v", err)
+	}
+	for _, k := range links {
+		for _, side := range []*LinkSide{k.Out, k.In} {
+			if side == nil {
+				continue
+			}
+			if lag := time.Duration(side.LagMS) * time.Millisecond; side.State != "running" || lag > stalledLag {
+				h.warn("link %s is %s, with a lag of %s: see pegasus link why %[1]s", k.Name, side.State, lag.Round(time.Second))
+				break
+			}
+		}
+	}
+	return h
+}
+
+func (h *Health) addDenial(ctx context.Context, c Observed, table, value string) {
+	_, what, _ := strings.Cut(value, "*")
+	o := Outage{
+		What:  fmt.Sprintf("table %s denies %s", table, cmp.Or(map[string]string{"read": "reads", "write": "writes"}[what], "all requests")),
+		Table: table, Why: fmt.Sprintf("its env %s is %s", denyEnv, value), Intended: true,
+		Fix: "if that is no longer wanted, unset the env", Command: fmt.Sprintf("pegasus table env unset %s %s", table, denyEnv),
+	}
+	o.Since = lastEvent(ctx, c, table, func(e Event) bool { return e.Kind == EventEnv && e.Subject == denyEnv }).Time
+	h.Outages = append(h.Outages, o)
+	h.warn("%s: %s", o.What, o.Why)
+}
+
+// lastEvent returns the newest matching event. It is zero if there is none, or the caller may not read them.
+func lastEvent(ctx context.Context, c Observed, table string, matches func(Event) bool) Event {
+	list, _ := c.Events(ctx, EventQuery{Table: table, Limit: 1000})
+	for _, e := range slices.Backward(list.Events) {
+		if matches(e) {
+			return e
+		}
+	}
+	return Event{}
+}

@@ -1,0 +1,61 @@
+package admin
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestDegradedPartitionsHideNoOutage(t *testing.T) {
+	since := time.Unix(1e9, 0)
+	nodes := []Node{{ID: 1, State: "alive"}, {ID: 2, State: "alive", Impaired: DiskFull}, {ID: 3, Addr: "c:1", State: "dead"}}
+	var partitions []Partition
+	for i := range int32(320) {
+		replicas := []Replica{{Node: 1, Alive: true, Role: "leader"}, {Node: 2, Alive: true}, {Node: 3}}
+		partitions = append(partitions, Partition{Table: fmt.Sprint("t", i/8), Index: i % 8, Wanted: 3, Serving: true, Replicas: replicas})
+	}
+	partitions = append(partitions,
+		Partition{Table: "full", Wanted: 1, Serving: true, Replicas: []Replica{{Node: 2, Alive: true, Role: "leader"}}},
+		Partition{Table: "zeta", Index: 5, Wanted: 1, DownSince: since, Replicas: []Replica{{Node: 3}}})
+	h := Judge(Info{}, nodes, partitions)
+	if len(h.Outages) != 2 || h.Degraded != 320 || !strings.HasPrefix(h.Problems[0], "partition 5 of zeta is unavailable") {
+		t.Fatalf("got %+v", h)
+	}
+	if o := h.Outages[0]; o.What != "table zeta is unavailable in 1 of 1 partitions (5)" || o.Since != since || o.Why != "node 3 (c:1) is dead" ||
+		!strings.Contains(o.Fix, "start node 3") || strings.Contains(o.Command, "unsafe") {
+		t.Errorf("a dead node with single replicas: %+v", o)
+	}
+	if o := h.Outages[1]; !strings.HasPrefix(o.What, "table full refuses writes") || !strings.Contains(o.Why, "disk of node 2") {
+		t.Errorf("a full disk: %+v", o)
+	}
+	if want := "table t0 is degraded in 8 partitions"; !strings.HasPrefix(h.Problems[3], want) {
+		t.Errorf("got %q, want %q", h.Problems[3], want)
+	}
+}
+
+// A wrong certificate or a firewall fails every probe of a sound cluster.
+func TestFailedProbesSuggestNothingDestructive(t *testing.T) {
+	c := newSurveyed()
+	clear(c.statuses)
+	s, err := TakeSurvey(t.Context(), c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	h := s.Health()
+	if text := fmt.Sprint(h); h.Healthy || len(h.Outages) == 0 || strings.Contains(text, "remove") || strings.Contains(text, "unsafe") {
+		t.Errorf("got %s", text)
+	}
+}
+
+func TestFullListenerIsAnOutage(t *testing.T) {
+	c := newSurveyed()
+	c.statuses["2"].FullListeners = []FullListener{{Name: "data", Limit: 700, Host: "10.0.0.5", HostConns: 690}}
+	s, err := TakeSurvey(t.Context(), c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if h := s.Health(); h.Healthy || len(h.Outages) != 1 || !strings.Contains(h.Outages[0].Why, "10.0.0.5 has 690") {
+		t.Errorf("got %+v", h)
+	}
+}

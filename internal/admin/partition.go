@@ -1,0 +1,68 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+)
+
+// The states of a partition, from good to bad.
+const (
+	Healthy     = "healthy"
+	Degraded    = "degraded"    // serves, with fewer good replicas than wanted
+	Unavailable = "unavailable" // no leader takes requests
+)
+
+// OldMembership is the Replica.Broken of a voter that still counts votes by an earlier membership.
+const OldMembership = "its replica has not applied the last membership change"
+
+// State judges a partition.
+func (p Partition) State() string {
+	switch {
+	case !p.Serving:
+		return Unavailable
+	case len(p.Problems()) > 0:
+		return Degraded
+	}
+	return Healthy
+}
+
+// Problems says what a partition lacks, nothing when it is healthy.
+func (p Partition) Problems() []string {
+	var problems []string
+	if !p.Serving {
+		problems = append(problems, "no serving leader")
+	}
+	voters := 0
+	for _, r := range p.Replicas {
+		if r.Role != "learner" && r.Alive && r.Broken == "" {
+			voters++
+		}
+		if what := r.problem(); what != "" {
+			problems = append(problems, what)
+		}
+	}
+	if voters < p.Wanted {
+		problems = append(problems, fmt.Sprintf("%d of %d replicas", voters, p.Wanted))
+		if p.NoSpace {
+			problems = append(problems, p.Waiting)
+		}
+	}
+	return problems
+}
+
+func (r Replica) problem() string {
+	switch {
+	case r.Broken != "":
+		return fmt.Sprintf("node %d: %s", r.Node, r.Broken)
+	case !r.Alive:
+		return fmt.Sprintf("node %d is dead", r.Node)
+	case r.Role == "learner":
+		return fmt.Sprintf("node %d is catching up as a learner", r.Node)
+	}
+	return ""
+}
+
+// Slow says whether a replica of the partition lags behind its leader.
+func (p Partition) Slow() bool {
+	return slices.ContainsFunc(p.Replicas, func(r Replica) bool { return r.Behind })
+}
