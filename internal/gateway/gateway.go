@@ -57,6 +57,7 @@ type Gateway struct {
 	logins  *logins        // nil if they do not
 	workers *workers
 	pauses  pauses
+	monitor monitor
 	warning rate.Sometimes
 
 	keyOutages, geoOutages outages
@@ -75,6 +76,7 @@ func Open(ctx context.Context, opts Options) (_ *Gateway, err error) {
 	opts.Cluster.Timeout = cmp.Or(opts.Cluster.Timeout, DefaultTimeout)
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	g := &Gateway{opts: opts, began: time.Now(), workers: newWorkers()}
+	g.openMonitor()
 	g.warning.First, g.warning.Interval = 10, time.Second
 	g.keyOutages.log = opts.Logger.With("table", opts.Table)
 	g.geoOutages.log = g.keyOutages.log.With("geo_table", opts.GeoTable)
@@ -107,7 +109,8 @@ func (g *Gateway) Serve(ctx context.Context, l net.Listener) error {
 	defer sessions.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	context.AfterFunc(ctx, func() { _ = l.Close() })
+	g.monitor.serving.Store(true)
+	context.AfterFunc(ctx, func() { g.monitor.serving.Store(false); _ = l.Close() })
 
 	var backoff retry.Backoff
 	for {

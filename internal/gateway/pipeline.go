@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
 )
@@ -40,8 +41,10 @@ func (s *session) submit(ctx context.Context, r request) {
 	case s.ended || ctx.Err() != nil:
 	case err != nil:
 		s.send(c.finish(err))
+		s.gateway.count(&c)
 	case c.command.scope == connection:
 		s.send(c.finish(c.command.run(ctx, &c)))
+		s.gateway.count(&c)
 	default:
 		s.stage = append(s.stage, c)
 		s.runStage(ctx)
@@ -53,6 +56,7 @@ func (s *session) runStage(ctx context.Context) {
 	if len(s.stage) == 0 {
 		return
 	}
+	began := time.Now()
 	// A stop does not cancel the stage: that would make the outcome of its writes unknown.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.gateway.opts.Cluster.Timeout)
 	defer cancel()
@@ -69,6 +73,7 @@ func (s *session) runStage(ctx context.Context) {
 				s.stage[i].execute(ctx, table)
 			})
 	}
+	s.gateway.observe(s.stage, began)
 	for i := range s.stage {
 		s.gateway.outagesOf(s.stage[i].command).observe(s.stage[i].err)
 		s.send(s.stage[i].buf)

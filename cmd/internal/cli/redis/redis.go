@@ -8,12 +8,14 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"net/http"
 	"os"
 	"runtime"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/net/netutil"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/tcp"
@@ -33,6 +35,7 @@ var errSameTable = app.Usagef("--geo-table must differ from --table: create a se
 type plan struct {
 	gateway.Options
 	listen       string
+	httpListen   string
 	passwordFile string
 	certificate  pki.Files
 	insecure     bool
@@ -79,6 +82,7 @@ Here --timeout defaults to 4s, so that the gateway answers before clients send a
 	flags.StringVar(&p.Table, "table", "", "table to serve (required)")
 	flags.StringVar(&p.GeoTable, "geo-table", "", "table for the index of the GEO commands, which need one")
 	flags.StringVar(&p.listen, "listen", "127.0.0.1:6379", "address to listen on, `HOST:PORT`")
+	flags.StringVar(&p.httpListen, "http-listen", "", "serve /metrics, /healthz and /readyz at `HOST:PORT`, without TLS or authentication")
 	flags.StringVar(&p.passwordFile, "password-file", "",
 		"`FILE` with the password for AUTH, if the cluster is not secured")
 	flags.StringVar(&p.certificate.CertFile, "tls-cert", "",
@@ -191,6 +195,12 @@ func readPassword(file string) (string, error) {
 	return password, nil
 }
 
+// Bounds of the listener of --http-listen.
+const (
+	webTimeout     = 10 * time.Second
+	webConnections = 64
+)
+
 // ballastBytes are allocated and never touched. The gateway's own heap is so small that the garbage
 // collector would otherwise run every few thousand commands. A higher GOGC would multiply its peaks too.
 const ballastBytes = 32 << 20
@@ -202,6 +212,15 @@ func (p *plan) serve(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, g.Close()) }()
+	if p.httpListen != "" {
+		l, err := new(net.ListenConfig).Listen(ctx, "tcp", p.httpListen)
+		if err != nil {
+			return app.Preconditionf("%w: choose another address with --http-listen", err)
+		}
+		web := &http.Server{Handler: g.Monitor(), ReadTimeout: webTimeout, WriteTimeout: webTimeout, IdleTimeout: webTimeout}
+		go web.Serve(netutil.LimitListener(l, webConnections))
+		defer web.Close()
+	}
 	l, err := (&net.ListenConfig{KeepAliveConfig: tcp.KeepAlive}).Listen(ctx, "tcp", p.listen)
 	if err != nil {
 		return app.Preconditionf("%w: choose another address with --listen", err)

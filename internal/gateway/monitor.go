@@ -1,0 +1,143 @@
+package gateway
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/pegasuskv/pegasus/core/rpc"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+const (
+	// provenFor is how long a command that the cluster has answered proves that the gateway is ready.
+	provenFor = 5 * time.Second
+	// readyWithin is below the default timeout of a Kubernetes probe.
+	readyWithin = 800 * time.Millisecond
+	// probeKeys are read at once. One answer is enough: a gateway without one partition is still of use.
+	probeKeys = 4
+)
+
+// monitor holds what the gateway shows over HTTP.
+type monitor struct {
+	registry *prometheus.Registry
+	calls    map[*command]prometheus.Counter // never changed after openMonitor
+	errors   *prometheus.CounterVec
+	stages   prometheus.Histogram
+	answered atomic.Int64 // when the cluster last answered a command, since Gateway.began
+	serving  atomic.Bool
+}
+
+func (g *Gateway) openMonitor() {
+	m, registry := &g.monitor, prometheus.NewRegistry()
+	calls := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "pegasus_redis_commands_total", Help: "Commands that the Redis gateway has run.",
+	}, []string{"command"})
+	m.errors = prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "pegasus_redis_errors_total", Help: "Commands of the Redis gateway that failed, by the first word of the reply.",
+	}, []string{"code"})
+	m.stages = prometheus.NewHistogram(prometheus.HistogramOpts{
+		Name: "pegasus_redis_duration_seconds", Help: "Time that the Redis gateway took for a command, or for the pipelined commands that ran together.",
+		Buckets: prometheus.ExponentialBuckets(125e-6, 2, 16),
+	})
+	m.calls = map[*command]prometheus.Counter{}
+	for name, c := range commands {
+		m.calls[c] = calls.WithLabelValues(name)
+	}
+	value := func(n *atomic.Int64) func() float64 { return func() float64 { return float64(n.Load()) } }
+	registry.MustRegister(calls, m.errors, m.stages, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "pegasus_redis_connections", Help: "Open client connections of the Redis gateway.",
+		}, value(&g.connections)),
+		prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "pegasus_redis_refused_connections_total", Help: "Connections that the Redis gateway refused at --max-connections.",
+		}, value(&g.rejected)))
+	m.registry = registry
+}
+
+// observe counts a stage that has run.
+func (g *Gateway) observe(stage []call, began time.Time) {
+	m, now := &g.monitor, time.Now()
+	m.stages.Observe(now.Sub(began).Seconds())
+	for i := range stage {
+		if g.count(&stage[i]); stage[i].err == nil {
+			m.answered.Store(int64(now.Sub(g.began)))
+		}
+	}
+}
+
+func (g *Gateway) count(c *call) {
+	if counter := g.monitor.calls[c.command]; counter != nil {
+		counter.Inc()
+	}
+	if c.err != nil {
+		code, _, _ := strings.Cut(errorText(c.err), " ")
+		g.monitor.errors.WithLabelValues(code).Inc()
+	}
+}
+
+// Monitor returns the handler of /metrics, /healthz and /readyz.
+func (g *Gateway) Monitor() http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("GET /metrics", promhttp.HandlerFor(g.monitor.registry, promhttp.HandlerOpts{}))
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
+		if err := g.ready(r.Context()); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprintln(w, "ok")
+	})
+	return mux
+}
+
+// ready says why commands would fail now.
+func (g *Gateway) ready(ctx context.Context) (err error) {
+	if !g.monitor.serving.Load() {
+		return errors.New("the gateway is starting or stopping")
+	}
+	if at := time.Duration(g.monitor.answered.Load()); at > 0 && time.Since(g.began)-at < provenFor {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, readyWithin)
+	defer cancel()
+	probes, probe := probeKeys, g.probeTable
+	if g.shared == nil { // it has no credentials of its own (R5)
+		probes, probe = len(g.opts.Cluster.Metas), g.probeMember
+	}
+	results := make(chan error, probes)
+	for i := range probes {
+		go func() { results <- probe(ctx, i) }()
+	}
+	for range probes {
+		if err = <-results; err == nil {
+			break
+		}
+	}
+	return ExplainMissingTable(err)
+}
+
+func (g *Gateway) probeTable(ctx context.Context, _ int) error {
+	table, err := g.shared.Table(ctx, g.opts.Table)
+	if err == nil {
+		_, err = table.Exists(ctx, []byte(rand.Text()), nil)
+	}
+	return err
+}
+
+func (g *Gateway) probeMember(ctx context.Context, i int) error {
+	addr, anonymous := g.opts.Cluster.Metas[i], admin.HTTP{Credentials: rpc.Credentials{TLS: g.opts.Cluster.TLS}}
+	if _, err := anonymous.Fetch(ctx, addr, "/readyz"); err != nil {
+		return fmt.Errorf("the control plane's member at %s: %w", addr, err)
+	}
+	return nil
+}

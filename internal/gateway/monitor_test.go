@@ -1,0 +1,49 @@
+package gateway
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+)
+
+func (f *fixture) get(path string, status int, texts ...string) {
+	f.t.Helper()
+	answer := httptest.NewRecorder()
+	f.gateway.Monitor().ServeHTTP(answer, httptest.NewRequest(http.MethodGet, path, nil))
+	if answer.Code != status {
+		f.t.Errorf("%s: status %d, want %d: %s", path, answer.Code, status, answer.Body)
+	}
+	for _, text := range texts {
+		if !strings.Contains(answer.Body.String(), text) {
+			f.t.Errorf("%s lacks %q:\n%s", path, text, answer.Body)
+		}
+	}
+}
+
+func TestMetricsCountCommandsAndErrors(t *testing.T) {
+	f := start(t, Options{})
+	p := f.dial()
+	p.want("SET a x", "+OK")
+	p.want("INCR a", "-ERR value is not an integer or out of range")
+	p.want("PING", "+PONG")
+	p.want("SET a y", "+OK")
+	f.get("/metrics", http.StatusOK, `pegasus_redis_commands_total{command="set"} 2`, `pegasus_redis_commands_total{command="ping"} 1`,
+		`pegasus_redis_errors_total{code="ERR"} 1`, "pegasus_redis_duration_seconds_count 3", "pegasus_redis_connections 1")
+}
+
+func TestReadyOnlyWhileTheClusterAnswers(t *testing.T) {
+	f := start(t, Options{})
+	p := f.dial()
+	p.want("GET a", "$-1")
+	f.get("/readyz", http.StatusOK)
+
+	f.gateway.monitor.answered.Store(0) // as if that had been long ago
+	f.Close()
+	p.want("PING", "+PONG") // proves nothing about the cluster
+	f.get("/readyz", http.StatusServiceUnavailable)
+	f.get("/healthz", http.StatusOK)
+
+	f.stop()
+	f.get("/readyz", http.StatusServiceUnavailable, "stopping")
+}
