@@ -129,8 +129,20 @@ func testOneNode(t *testing.T) {
 	c.run(p.text(".restore code")+"\npegasus kv get users_restored2 alice name", "Alice")
 	p.visit("jobs")
 	p.see("main", "Restore test", "Done")
+	p.visit("traffic")
+	p.until(func() error {
+		if c.run("pegasus kv get users alice name"); !strings.Contains(p.text("table"), "users/") {
+			return errors.New("no partition of users is listed")
+		}
+		return nil
+	})
 
+	c.run("pegasus table env set users 'replica.deny_client_request=reconfig*write'")
+	p.visit("events")
+	p.see(".event:first-child", "replica.deny_client_request", "127.0.0.1")
 	p.visit("")
+	p.see(".outage", "Table users denies writes, since")
+	c.run(p.text(".outage code"))
 	c.Nodes[0].Kill()
 	p.see(`[role="alert"]`, "does not answer")
 	must(t, c.Nodes[0].Start())
@@ -271,7 +283,7 @@ func testSecured(t *testing.T) {
 	}
 	p.fill("#token", token("ops")+"\r")
 	p.see(`[data-table="orders"]`, "Local only")
-	for _, page := range []string{"links", "backups", "nodes", "jobs"} {
+	for _, page := range []string{"traffic", "events", "links", "backups", "nodes", "jobs"} {
 		p.visit(page)
 	}
 	kept := eval[string](p, `JSON.stringify([location.href, document.cookie, localStorage, sessionStorage,

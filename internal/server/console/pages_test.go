@@ -3,6 +3,7 @@ package console_test
 import (
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -40,6 +41,30 @@ func TestHealthy(t *testing.T) {
 	p.visit("jobs")
 	p.see("main", "Storing: 25%, 12 GiB of 48 GiB", "Restore test", "took 1 h")
 	p.want(`[role="progressbar"][aria-valuenow="25"]`, 1)
+
+	p.visit("traffic")
+	p.see("main", "12,346", "42", "3 MiB", "2.6 ms", "orders/0", "10.0.0.7", "carts", "Others")
+	p.see(`[aria-label^="Requests"]`, "20,000", "10,000", "09:15:00", "10:15:00")
+	p.want(`[aria-label^="Requests"] .line[d^="M50.00 38.06L"]`, 1) // nothing is drawn before the nodes started
+	p.want(`[aria-label^="Latency"] .line`, 2)                      // nor a latency without requests
+	p.want(".notice", 0)
+
+	p.visit("events")
+	p.see(".event:first-child", "2026-12-01 10:14:00", "Node 3 is up", "The cluster")
+	p.see(".event:last-child", "Table orders was created", "ops at 10.0.0.9")
+}
+
+func TestOutagesComeFirst(t *testing.T) {
+	api := serve(t, degradedSample())
+	p := open(t, api.url)
+	p.see(".page > .outage.bad:first-child", "Table orders is unavailable in 2 of 64 partitions, since 2026-12-01 10:13:00",
+		"Node 3 is dead", "Fix: start node 3 again", "pegasus partition ls --down --meta 127.0.0.1:")
+	api.change(func() { api.sample.health.Outages = slices.Repeat(api.sample.health.Outages, 7) })
+	p.see(".outage", "2 more outages")
+	api.change(func() {
+		api.sample.health = admin.Health{Outages: []admin.Outage{}, Problems: []string{"node 3 is dead"}}
+	})
+	p.see(".page > .outage.warn:first-child", "The cluster is degraded", "Node 3 is dead")
 }
 
 func TestPickingATimeGivesTheCommand(t *testing.T) {
@@ -102,13 +127,20 @@ func TestDegraded(t *testing.T) {
 
 	p.visit("jobs")
 	p.see("main", "Failed", "1 of 3 tables cannot be restored")
+
+	p.visit("traffic")
+	p.see(".notice", "incomplete", "Node 3 is left out")
+	p.visit("events")
+	p.see(".notice", "Earlier events may be missing")
 }
 
 func TestEmpty(t *testing.T) {
 	p := open(t, serve(t, emptySample()).url)
 	p.see("main", "No tables yet", "pegasus table create users --meta 127.0.0.1:")
 	p.want(".good", 0)
-	for page, want := range map[string]string{"links": "No links", "backups": "No backups", "nodes": "0 of 0", "jobs": "No jobs"} {
+	for page, want := range map[string]string{
+		"links": "No links", "backups": "No backups", "nodes": "0 of 0", "jobs": "No jobs", "traffic": "Last hour", "events": "No events",
+	} {
 		p.visit(page)
 		p.see("main", want)
 	}

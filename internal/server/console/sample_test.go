@@ -25,6 +25,9 @@ type sample struct {
 	partitions []admin.PartitionDetail
 	jobs       []job.Job
 	schedules  []admin.ScheduleDetail
+	health     admin.Health
+	traffic    admin.Traffic
+	events     admin.EventList
 }
 
 const sampleFolder = "hdfs://namenode:8020/backups/paris"
@@ -34,6 +37,7 @@ var sampleTime = time.Date(2026, 12, 1, 10, 15, 0, 0, time.UTC)
 func ago(d time.Duration) time.Time { return sampleTime.Add(-d) }
 
 func emptySample() *sample {
+	none := []admin.TrafficRow{}
 	return &sample{
 		protection: admin.Protection{
 			Cluster: "paris", At: sampleTime,
@@ -42,6 +46,9 @@ func emptySample() *sample {
 		info:  admin.InfoDetail{Info: admin.Info{Name: "paris", Metas: []admin.Meta{}}},
 		nodes: []admin.NodeDetail{}, partitions: []admin.PartitionDetail{}, jobs: []job.Job{},
 		schedules: []admin.ScheduleDetail{},
+		health:    admin.Health{Healthy: true, Outages: []admin.Outage{}, Problems: []string{}},
+		traffic:   admin.Traffic{At: sampleTime, Tables: none, Partitions: none, Nodes: none, Clients: none, Problems: []string{}},
+		events:    admin.EventList{Events: []admin.Event{}, Stored: true},
 	}
 }
 
@@ -139,7 +146,28 @@ func healthySample() *sample {
 			EndUnix:    ago(52 * time.Hour).Unix(),
 		},
 	}
+	s.addTraffic()
+	s.events.Events = []admin.Event{
+		{Time: ago(time.Hour), Kind: "table", What: "table orders was created", By: "ops at 10.0.0.9"},
+		{Time: ago(time.Minute), Kind: "node", What: "node 3 is up"},
+	}
 	return s
+}
+
+// addTraffic adds half an hour of load, with a pause in it.
+func (s *sample) addTraffic() {
+	now := admin.Rates{Reads: 12_345.6, Writes: 42.42, Bytes: 3 << 20, Errors: 0.5, P99Micros: 2560}
+	s.traffic.Tables = []admin.TrafficRow{{Table: "orders", Rates: now}}
+	s.traffic.Partitions = []admin.TrafficRow{{Table: "orders", Partition: new(int32(0)), Node: 2, Rates: now}}
+	s.traffic.Nodes = []admin.TrafficRow{{Node: 2, Rates: now}, {Node: 1}}
+	s.traffic.Clients = []admin.TrafficRow{{Table: "orders", Host: "10.0.0.7", Identity: "carts", Rates: now}, {Table: "orders"}}
+	for step := 60; step >= 0; step-- {
+		point := admin.TrafficPoint{At: ago(time.Duration(step) * admin.HistoryStep), Rates: now}
+		if step/10 == 3 {
+			point.Rates = admin.Rates{}
+		}
+		s.traffic.History = append(s.traffic.History, point)
+	}
 }
 
 func (s *sample) addTable(name string, partitions int, duplicate, restorable *admin.Copy) *admin.TableProtection {
@@ -215,6 +243,11 @@ func degradedSample() *sample {
 		p := &s.partitions[i]
 		p.Healthy, p.Serving, p.Replicas[2].Alive = false, i > 1, false
 	}
+	s.health.Outages = []admin.Outage{{
+		What: "table orders is unavailable in 2 of 64 partitions", Since: ago(2 * time.Minute), Why: "node 3 is dead: no heartbeat",
+		Fix: "start node 3 again", Command: "pegasus partition ls --down",
+	}}
+	s.traffic.Problems, s.events.Stored = []string{"node 3 is left out: it is dead"}, false
 	lost := admin.BackupFolder{
 		URL:    "hdfs://old:8020/b",
 		State:  admin.FolderUnreadable,
@@ -283,6 +316,9 @@ func (s *sample) answer(path string) any {
 	}
 	return map[string]any{
 		"cluster/protection": s.protection,
+		"cluster/health":     s.health,
+		"cluster/traffic":    s.traffic,
+		"events":             s.events,
 		"cluster":            s.info,
 		"nodes":              admin.NodeList[admin.NodeDetail]{Nodes: s.nodes},
 		"partitions":         admin.PartitionList[admin.PartitionDetail]{Partitions: s.partitions},

@@ -7,6 +7,14 @@ const timeoutMs = 12000;
 /** An answer that is older than this is not shown as current, even if no request has failed yet. */
 const staleMs = 10000;
 
+/** @type {Partial<Record<keyof Answers, string>>} the routes that are not called as their answers are */
+const paths = {
+  protection: 'cluster/protection',
+  health: 'cluster/health',
+  traffic: 'cluster/traffic',
+  events: 'events?limit=300',
+};
+
 /**
  * @template T
  * @typedef {object} Resource
@@ -44,8 +52,7 @@ export function useToken(value) {
  * @returns {Resource<Answers[Name]>}
  */
 export function watch(name, onChange, table = '') {
-  const path =
-    {protection: 'cluster/protection', timeline: `tables/${encodeURIComponent(table)}/timeline`}[String(name)] ?? name;
+  const path = name === 'timeline' ? `tables/${encodeURIComponent(table)}/timeline` : (paths[name] ?? name);
   forgetUnwatched();
   const resource = resources.get(path) ?? {receivedAt: 0, watchedAt: 0, dueAt: 0};
   resources.set(path, resource);

@@ -1,14 +1,12 @@
 // The lag of each stream since the console was opened, and its chart.
 
 /** @import {Flow, Protection} from './types.js' */
-import {h} from './dom.js';
-import {duration, stamp} from './format.js';
+import {chart} from './chart.js';
+import {duration} from './format.js';
 
-/** @typedef {{at: number, ms: number}} Sample */
+/** @typedef {{at: number, value: number}} Sample in milliseconds */
 
 const keepMs = 15 * 60_000;
-/** Samples that are further apart are not joined: nothing is known of the time between them. */
-const joinMs = 15_000;
 
 /** @type {Map<string, Sample[]>} */
 let history = new Map();
@@ -38,7 +36,7 @@ export function recordLag(protection) {
     protection.flows.map((flow) => {
       const kept = (history.get(keyOf(flow)) ?? []).filter((s) => s.at > at - keepMs && s.at < at);
       const ms = lagOf(flow);
-      return [keyOf(flow), ms === undefined ? kept : [...kept, {at, ms}]];
+      return [keyOf(flow), ms === undefined ? kept : [...kept, {at, value: ms}]];
     }),
   );
 }
@@ -58,38 +56,7 @@ export function lagChart(flow) {
   const end = Date.parse(recordedAt);
   const start = Math.max(openedAt, end - keepMs);
   const period = start === openedAt ? 'since this tab was opened' : `in the last ${duration(keepMs)}`;
-  const top = ceiling(Math.max(0, ...samples.map((s) => s.ms)));
-  /** @type {Array<Array<{x: number, y: number}>>} */
-  const runs = [];
-  samples.forEach((s, i) => {
-    if (s.at - (samples[i - 1]?.at ?? -Infinity) > joinMs) runs.push([]);
-    runs.at(-1)?.push({x: (100 * (s.at - start)) / Math.max(1, end - start), y: 100 * (1 - s.ms / top)});
-  });
-  const newest = runs.at(-1)?.at(-1);
-  const shapes = runs.map((run) => {
-    const line = `M${run.map((p) => `${p.x.toFixed(2)} ${p.y.toFixed(2)}`).join('L')}h0`;
-    return [h('path.area', {d: `${line}V100H${run[0]?.x}z`}), h('path.line', {d: line})];
-  });
-  return h(
-    'div.chart',
-    {role: 'img', 'aria-label': `Lag of ${flow.link} from ${flow.from} ${period}`},
-    h(
-      'div.y',
-      {},
-      [top, top / 2].map((ms) => h('span', {}, duration(ms))),
-      h('span', {}, '0'),
-    ),
-    h(
-      'svg',
-      {viewBox: '0 0 100 100', preserveAspectRatio: 'none'},
-      [0, 50, 100].map((y) => h('line', {x1: 0, x2: 100, y1: y, y2: y})),
-      shapes,
-      newest && h('path.dot', {d: `M${newest.x} ${newest.y}h0`}),
-    ),
-    h(
-      'div.x',
-      {},
-      [stamp(start).slice(11), period, stamp(end).slice(11)].map((text) => h('span', {}, text)),
-    ),
-  );
+  const top = ceiling(Math.max(0, ...samples.map((s) => s.value)));
+  const title = `Lag of ${flow.link} from ${flow.from}`;
+  return chart({title, period, samples, start, end, top, joinMs: 15_000, label: duration});
 }

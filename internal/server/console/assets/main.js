@@ -6,6 +6,7 @@
 import {hasToken, isRefused, isStale, useToken, watch} from './api.js';
 import {backupsPage} from './backups.js';
 import {h, render} from './dom.js';
+import {eventsPage} from './events.js';
 import {duration, sentence} from './format.js';
 import {jobsPage} from './jobs.js';
 import {recordLag} from './lag.js';
@@ -13,6 +14,7 @@ import {linksPage} from './links.js';
 import {nodesPage} from './nodes.js';
 import {overviewPage} from './overview.js';
 import {signIn} from './signin.js';
+import {trafficPage} from './traffic.js';
 
 /**
  * @typedef {object} Page
@@ -25,10 +27,12 @@ import {signIn} from './signin.js';
 /** @type {[Page, ...Page[]]} */
 const pages = [
   {name: '', title: 'Protection', draw: overviewPage, icon: 'M12 3l8 3v6c0 4.5-3.5 8-8 9-4.5-1-8-4.5-8-9V6z'},
+  {name: 'traffic', title: 'Traffic', draw: trafficPage, icon: 'M3 12h4l3-8 4 16 3-8h4'},
   {name: 'links', title: 'Duplication', draw: linksPage, icon: 'M4 8h15l-4-4M20 16H5l4 4'},
   {name: 'backups', title: 'Backups', draw: backupsPage, icon: 'M4 12a8 8 0 1 0 3-6.2L4 9M4 4v5h5M12 8v4l3 2'},
   {name: 'nodes', title: 'Nodes', draw: nodesPage, icon: 'M4 4h16v6H4zM4 14h16v6H4zM8 7h.1M8 17h.1'},
   {name: 'jobs', title: 'Jobs', draw: jobsPage, icon: 'M9 6h11M9 12h11M9 18h11M4 6h.1M4 12h.1M4 18h.1'},
+  {name: 'events', title: 'Events', draw: eventsPage, icon: 'M5 5h14v15H5zM5 10h14M9 3v4M15 3v4'},
 ];
 
 /** How often the page is drawn without news, which also starts the polls that are due. */

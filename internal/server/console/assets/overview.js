@@ -1,8 +1,10 @@
-// The first screen: what would be lost if the site were lost now. The server has judged each table.
+// The first screen: outages, and what would be lost if the site were lost now. The server has judged
+// each table.
 
 /** @import {BackupFolder, Context, Copy, DataNode, Protection, TableProtection, Tone} from './types.js' */
 import {h} from './dom.js';
 import {count, duration, plural, sentence, stamp} from './format.js';
+import {outages} from './outages.js';
 import {badge, card, cell, empty, fix, grid, here, muted} from './widgets.js';
 
 /** @type {Record<string, [Tone, string]>} */
@@ -19,9 +21,15 @@ const kinds = {link: 'link', source: 'read-only copy', archive: 'log archive', b
 
 /** @param {Context} context */
 export function overviewPage({read}) {
-  const protection = read('protection');
-  const nodes = read('nodes')?.nodes;
-  if (!protection) return null;
+  const [health, protection, nodes] = [read('health'), read('protection'), read('nodes')?.nodes];
+  return [health && outages(health), protection && losses(protection, nodes)];
+}
+
+/**
+ * @param {Protection} protection
+ * @param {DataNode[] | undefined} nodes
+ */
+function losses(protection, nodes) {
   if (protection.tables.length === 0) {
     return [
       empty(

@@ -16,12 +16,20 @@
  * @typedef {Schemas['PartitionDetail']} Partition
  * @typedef {Schemas['Job']} Job
  * @typedef {Schemas['ScheduleDetail']} Schedule
+ * @typedef {Schemas['Health']} Health
+ * @typedef {Schemas['Traffic']} Traffic
+ * @typedef {Schemas['TrafficRow']} TrafficRow
+ * @typedef {Schemas['TrafficPoint']} TrafficPoint
+ * @typedef {Schemas['EventList']} EventList
  */
 
 /**
  * @typedef {object} Answers the bodies of the routes that the console reads
  * @property {Protection} protection
  * @property {Timeline} timeline
+ * @property {Health} health
+ * @property {Traffic} traffic
+ * @property {EventList} events
  * @property {Cluster} cluster
  * @property {{nodes: DataNode[]}} nodes
  * @property {{partitions: Partition[]}} partitions
