@@ -78,6 +78,7 @@ func TestChartInstallsUpgradesAndScales(t *testing.T) {
 	network, dir, pods := newNetwork(t), t.TempDir(), t.TempDir()
 	kubectl, _ := exec.LookPath("kubectl")
 	must(t, write(dir+"/bin/kubectl", `#!/bin/sh
+[ "$1" != logs ] || exec cat `+pods+`/$2.log
 [ "$1" = exec ] || exec `+kubectl+` "$@"
 pod=$2; shift 3; exec `+pods+`/$pod "$@"
 `, 0o755))

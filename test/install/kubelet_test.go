@@ -3,6 +3,7 @@
 package install
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,7 @@ type pod struct {
 	}
 	Spec struct {
 		Hostname, Subdomain           string
+		RestartPolicy                 string
 		TerminationGracePeriodSeconds int
 		SecurityContext               struct{ RunAsUser, RunAsGroup, FSGroup int }
 		Containers                    []podContainer
@@ -70,8 +72,8 @@ type podVolume struct {
 }
 
 // kubelet stands in for the scheduler, the kubelets and cluster DNS. As in a real cluster, each pod
-// has a new address, and its name resolves to it only after its process has started. A process that
-// exits, or a hook that fails, fails the test.
+// has a new address, and its name resolves to it only after its process has started. A node that
+// exits, or a preStop hook that fails, fails the test.
 type kubelet struct {
 	t       *testing.T
 	api     *kubernetes
@@ -119,7 +121,14 @@ func (k *kubelet) run(ctx context.Context, p pod) error {
 	if err != nil {
 		return fmt.Errorf("prepare %s: %w", name, err)
 	}
-	process, exited, err := h.start(k.t, slices.Concat([]string{enter}, k.image.Entrypoint, c.Args))
+	args := slices.Concat(k.image.Entrypoint, c.Args)
+	if p.Spec.RestartPolicy == "Never" {
+		out, err := exec.CommandContext(ctx, enter, args...).CombinedOutput()
+		phase := map[bool]string{true: "Succeeded", false: "Failed"}[err == nil]
+		return errors.Join(write(k.dir+"/"+name+".log", string(out), 0o644),
+			k.api.call(ctx, "PATCH", path+"/status", object{"status": object{"phase": phase}}, nil))
+	}
+	process, exited, err := h.start(k.t, append([]string{enter}, args...))
 	if err != nil {
 		return err
 	}
@@ -175,7 +184,7 @@ func (c podContainer) passes(h *host, p probe) bool {
 
 // prepare creates the host, environment and volumes of a pod.
 func (k *kubelet) prepare(ctx context.Context, p pod) (h *host, enter string, err error) {
-	if h, err = k.network.newHost(p.Spec.Hostname); err != nil {
+	if h, err = k.network.newHost(cmp.Or(p.Spec.Hostname, p.Metadata.Name)); err != nil {
 		return nil, "", err
 	}
 	spec, who := p.Spec.Containers[0], p.Spec.SecurityContext

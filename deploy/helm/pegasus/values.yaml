@@ -14,7 +14,7 @@ cluster:
 replicas: 3
 # How many of them, from the first, run the control plane: 1, 3 or 5. Fixed once installed.
 metaMembers: 3
-# Nodes that pegasus node drain has emptied. Lowering replicas is refused for any other.
+# Deprecated and ignored: before it lowers replicas, the chart asks the cluster.
 drainedNodes: []
 
 security:

@@ -57,3 +57,58 @@ cluster.name={{ .Values.cluster.name }} cluster.id={{ .Values.cluster.id }} meta
 {{- end }}
 {{- mergeOverwrite $config (deepCopy .Values.config) | toYaml }}
 {{- end }}
+
+{{/* What the nodes' pods share with the pod that checks a scale-down. */}}
+{{- define "pegasus.user" -}}
+runAsNonRoot: true
+{{- with .Values.user }}
+runAsUser: {{ int . }}
+runAsGroup: {{ int . }}
+fsGroup: {{ int . }}
+{{- end }}
+seccompProfile: {type: RuntimeDefault}
+{{- end }}
+
+{{- define "pegasus.placement" -}}
+imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+tolerations: {{ toJson .Values.tolerations }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
+{{- with .Values.serviceAccountName }}
+serviceAccountName: {{ quote . }}
+{{- end }}
+{{- end }}
+
+{{- define "pegasus.clientEnv" -}}
+- {name: PEGASUS_CLIENT_META, value: {{ include "pegasus.metas" . | quote }}}
+{{- if .Values.security.enabled }}
+- {name: PEGASUS_CLIENT_SERVER_NAME, value: {{ include "pegasus.serverName" . | quote }}}
+- {name: PEGASUS_CLIENT_CA_FILE, value: /etc/pegasus/tls/ca.crt}
+- {name: PEGASUS_CLIENT_CERT_FILE, value: /etc/pegasus/tls/tls.crt}
+- {name: PEGASUS_CLIENT_KEY_FILE, value: /etc/pegasus/tls/tls.key}
+{{- end }}
+{{- end }}
+
+{{- define "pegasus.container" -}}
+image: {{ quote .Values.image }}
+imagePullPolicy: {{ .Values.imagePullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}
+
+{{- define "pegasus.tlsVolume" -}}
+- name: tls
+  secret:
+    secretName: {{ quote .Values.security.secretName }}
+    defaultMode: 288 # 0440
+    items: # a missing key stops the pod with an event that names it
+      - {key: tls.crt, path: tls.crt}
+      - {key: tls.key, path: tls.key}
+      - {key: ca.crt, path: ca.crt}
+      - {key: client-ca.crt, path: client-ca.crt}
+{{- end }}

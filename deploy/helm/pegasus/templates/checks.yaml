@@ -27,9 +27,4 @@
   {{- if ne $installed (include "pegasus.identity" $) }}
     {{- fail (printf "these values cannot change once installed; keep them as: %s" $installed) }}
   {{- end }}
-  {{- range $id := untilStep (int (add1 $.Values.replicas)) (int (add1 .spec.replicas)) 1 }}
-    {{- if not (has (toString $id) (toStrings $.Values.drainedNodes)) }}
-      {{- fail (printf "lowering replicas stops node %d: first empty it with pegasus node drain %d, then list it in drainedNodes" $id $id) }}
-    {{- end }}
-  {{- end }}
 {{- end }}

@@ -30,25 +30,11 @@ spec:
       # The hook's wait, and time to transfer leaderships and close.
       terminationGracePeriodSeconds: {{ add $wait 60 }}
       securityContext:
-        runAsNonRoot: true
-        {{- with .Values.user }}
-        runAsUser: {{ int . }}
-        runAsGroup: {{ int . }}
-        fsGroup: {{ int . }}
-        {{- end }}
+        {{- include "pegasus.user" . | nindent 8 }}
         fsGroupChangePolicy: OnRootMismatch # or each start would visit every file
-        seccompProfile: {type: RuntimeDefault}
         sysctls: # the listeners' ports are in the ephemeral range
           - {name: net.ipv4.ip_local_reserved_ports, value: "34601,34701,34801"}
-      imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
-      nodeSelector: {{ toJson .Values.nodeSelector }}
-      tolerations: {{ toJson .Values.tolerations }}
-      {{- with .Values.priorityClassName }}
-      priorityClassName: {{ quote . }}
-      {{- end }}
-      {{- with .Values.serviceAccountName }}
-      serviceAccountName: {{ quote . }}
-      {{- end }}
+      {{- include "pegasus.placement" . | nindent 6 }}
       {{- $others := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "pegasus.selector" . | fromYaml)) }}
       affinity:
         {{- with .Values.nodeAffinity }}
@@ -67,8 +53,6 @@ spec:
           labelSelector: {{ toJson $others.labelSelector }}
       containers:
         - name: pegasus
-          image: {{ quote .Values.image }}
-          imagePullPolicy: {{ .Values.imagePullPolicy }}
           args: [server]
           env:
             - name: PEGASUS_NODE_ID
@@ -81,13 +65,7 @@ spec:
                 fieldRef: {fieldPath: status.podIP}
             - {name: PEGASUS_ADVERTISE_DATA, value: "$(POD_IP):34801"}
             # For the preStop hook and kubectl exec, which act as the node.
-            - {name: PEGASUS_CLIENT_META, value: {{ include "pegasus.metas" . | quote }}}
-            {{- if .Values.security.enabled }}
-            - {name: PEGASUS_CLIENT_SERVER_NAME, value: {{ include "pegasus.serverName" . | quote }}}
-            - {name: PEGASUS_CLIENT_CA_FILE, value: /etc/pegasus/tls/ca.crt}
-            - {name: PEGASUS_CLIENT_CERT_FILE, value: /etc/pegasus/tls/tls.crt}
-            - {name: PEGASUS_CLIENT_KEY_FILE, value: /etc/pegasus/tls/tls.key}
-            {{- end }}
+            {{- include "pegasus.clientEnv" . | nindent 12 }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -117,11 +95,7 @@ spec:
                 command: [pegasus, node, safe-to-stop, self, --wait, {{ $wait }}s]
           {{- end }}
           resources: {{ toJson .Values.resources }}
-          terminationMessagePolicy: FallbackToLogsOnError
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+          {{- include "pegasus.container" . | nindent 10 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/pegasus}
             - {name: tmp, mountPath: /tmp}
@@ -136,15 +110,7 @@ spec:
         - {name: tmp, emptyDir: {}}
         - {name: config, configMap: {name: {{ .Release.Name }}}}
         {{- if .Values.security.enabled }}
-        - name: tls
-          secret:
-            secretName: {{ quote .Values.security.secretName }}
-            defaultMode: 288 # 0440
-            items: # a missing key stops the pod with an event that names it
-              - {key: tls.crt, path: tls.crt}
-              - {key: tls.key, path: tls.key}
-              - {key: ca.crt, path: ca.crt}
-              - {key: client-ca.crt, path: client-ca.crt}
+        {{- include "pegasus.tlsVolume" . | nindent 8 }}
         {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
