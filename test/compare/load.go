@@ -53,7 +53,8 @@ type loadOrder struct {
 	// CountSyncs by the kernel.
 	CountSyncs bool `json:"count_syncs,omitempty"`
 	// CPUs are the processors of the load process, as taskset takes them; none = all.
-	CPUs string `json:"-"`
+	CPUs   string `json:"-"`
+	Yields bool   `json:"-"` // see row.yields
 }
 
 // Measure is what one run brought: JSON on the standard output of a load process.

@@ -19,6 +19,8 @@ type row struct {
 	bench     bench.Options
 	// parts of the table; 16 where it is 0.
 	parts int
+	// yields: its load process has the lowest priority, to stand for one on another machine.
+	yields bool
 	// onePartition: all keys are in one partition.
 	onePartition bool
 	// tune tries the rival's shapes for this row; other rows take what was best for the row named here, or the first shape.
@@ -87,6 +89,7 @@ var clusterRows = []row{
 	{name: "parts1024", what: "1,024 partitions: writes, 256 clients", us: systemPegasus, parts: 1024, bench: writes(256, valueBytes)},
 	{name: "idle", what: "1,024 partitions x 3 replicas on 3 nodes, idle", us: systemPegasus, special: measureIdle, group: idleGroup},
 	{name: "failover", what: "leader killed with kill -9 under load", us: systemPegasus, special: measureFailover, group: failoverGroup},
+	{name: "neighbours", what: "a quiet table beside a flooded one", us: systemPegasus, special: measureNeighbours, group: neighbourGroup},
 }
 
 func spread(keySpace int64) bench.Options {

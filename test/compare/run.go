@@ -361,7 +361,7 @@ func (r *runner) load(w *row, system string, shape Shape, seconds, warmUp time.D
 	order := &loadOrder{
 		System: s.system, Endpoints: s.endpoints, PIDs: s.pids(), Table: table, Parts: partitions, Replicas: len(s.procs), Shape: shape,
 		Bench: w.options(seconds, warmUp), OnePartition: w.onePartition, Fill: first && w.reads(), CountSyncs: true,
-		Secured: s.secured,
+		Secured: s.secured, Yields: w.yields,
 	}
 	return runLoadProcess(r.ctx, order, r.stderr)
 }
@@ -378,6 +378,9 @@ func runLoadProcess(ctx context.Context, order *loadOrder, stderr io.Writer) (*M
 	args := []string{self, "load"}
 	if order.CPUs != "" {
 		args = slices.Concat([]string{"taskset", "-c", order.CPUs}, args)
+	}
+	if order.Yields {
+		args = slices.Concat([]string{"nice", "-n", "19"}, args)
 	}
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
