@@ -247,6 +247,21 @@ groups:
           summary: "{{ $labels.instance }} refuses {{ $value }} requests per second"
           action: "the node's audit log names the callers"
 
+      - alert: PegasusConnectionsNearLimit
+        expr: pegasus_connections > 0.9 * pegasus_connection_limit
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "the {{ $labels.listener }} listener of {{ $labels.instance }} refuses new clients, or soon will"
+          action: "look for a client that leaks connections; at the limit, pegasus cluster health names its host"
+
+      - alert: PegasusLogLinesLost
+        expr: increase(pegasus_log_lines_dropped_total[10m]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} drops log lines"
+          action: "check what reads its standard error: journald, or the container runtime"
+
       - alert: PegasusAuditLinesLost
         expr: increase(pegasus_audit_dropped_total[10m]) > 0
         labels: {severity: ticket}

@@ -43,6 +43,7 @@ var preconditions = map[string][]action{
 	"docs/guides/console.md":            {paris, users},
 	"docs/guides/redis.md":              {paris, gatewayOnFreePorts},
 	"docs/guides/geo.md":                {paris, gatewayOnFreePorts},
+	"docs/runbooks/README.md":           {paris, users},
 	"docs/runbooks/site-lost.md":        {paris, rome, users, linked("standby")},
 	"docs/runbooks/bad-write.md":        {paris, rome, users, linked("both"), archived},
 	"docs/runbooks/node-replacement.md": {configure(4), threeNodes, users},
