@@ -225,7 +225,7 @@ func (tx *tx) nodeChanged(old, n *node) {
 	}
 	switch {
 	case old == nil:
-		note("joined", fmt.Sprintf("joined at %s, with release %s", n.ClientAddr, n.Version))
+		note(nodeJoined, fmt.Sprintf("joined at %s, with release %s", n.ClientAddr, n.Version))
 	case old.Generation != n.Generation:
 		note("wiped", "counts as wiped, and its replicas are rebuilt: "+n.Wiped)
 	case old.StartUnixMS != n.StartUnixMS:

@@ -30,28 +30,33 @@ const (
 // eventLog holds the newest admin.MaxEvents events.
 type eventLog struct {
 	list []admin.Event // oldest first
-	// last has the newest event of each aspect of a node, so that a new leader repeats none.
+	// last has the newest event of each aspect, so that a new leader repeats none.
 	last map[aspect]admin.Event
 }
 
-// aspect is a part of a node's condition, named by the action that reports trouble with it.
-type aspect struct{ node, trouble string }
+// aspect is a part of a node's or link's condition, named by the action that reports trouble with it.
+type aspect struct{ subject, trouble string }
 
-// The actions of events about a node's condition.
+// The actions of events about such conditions.
 const (
-	nodeDown, nodeUp = "down", "up"
-	nodeRecovered    = "recovered"
-	nodeReloaded     = "reloaded"
+	nodeJoined, nodeDown, nodeUp = "joined", "down", "up"
+	nodeRecovered                = "recovered"
+	nodeReloaded                 = "reloaded"
+	linkLags, linkCaughtUp       = "lagging", "caught-up"
 )
 
-var aspects = map[string]string{
-	nodeDown: nodeDown, nodeUp: nodeDown, admin.EventImpaired: admin.EventImpaired, nodeRecovered: admin.EventImpaired, nodeReloaded: nodeReloaded,
+// aspects has the trouble of each kind and action.
+var aspects = map[[2]string]string{
+	{admin.EventNode, nodeJoined}: nodeDown, {admin.EventNode, nodeDown}: nodeDown, {admin.EventNode, nodeUp}: nodeDown,
+	{admin.EventNode, admin.EventImpaired}: admin.EventImpaired, {admin.EventNode, nodeRecovered}: admin.EventImpaired,
+	{admin.EventNode, nodeReloaded}: nodeReloaded,
+	{"link", "created"}:             linkLags, {"link", linkLags}: linkLags, {"link", linkCaughtUp}: linkLags,
 }
 
 func (g *eventLog) add(e admin.Event) {
 	g.list = append(g.list, e)
 	g.list = g.list[max(0, len(g.list)-admin.MaxEvents):]
-	if trouble := aspects[e.Action]; e.Kind == admin.EventNode && trouble != "" {
+	if trouble := aspects[[2]string{e.Kind, e.Action}]; trouble != "" {
 		g.last[aspect{e.Subject, trouble}] = e
 	}
 }
@@ -102,7 +107,7 @@ func (l *leading) recordEvents(tx *tx) {
 	}
 }
 
-// reconcileEvents notes what no row shows: a new leader, and the condition of nodes.
+// reconcileEvents notes what no row shows: a new leader, and the condition of nodes and links.
 func (l *leading) reconcileEvents(tx *tx) {
 	if !l.announced {
 		l.announced = true
@@ -112,6 +117,7 @@ func (l *leading) reconcileEvents(tx *tx) {
 		seen := l.nodes.last(id)
 		switch {
 		case l.state.nodes[id].Removed || len(tx.events) >= maxEventsAtOnce/2: // the next pass has the rest
+		case seen == nil && tx.now.Sub(l.state.events.last[aspect{fmt.Sprint(id), nodeDown}].Time) < l.opts.NodeTimeout: // it has just joined
 		case !l.nodes.alive(id):
 			tx.nodeIsDown(id, true)
 		case seen.heard:
@@ -122,11 +128,42 @@ func (l *leading) reconcileEvents(tx *tx) {
 	if tx.now.Sub(l.since) < l.opts.NodeTimeout { // members have yet to answer
 		return
 	}
+	if tx.now.Sub(l.linksJudged) >= judgeLinksEvery {
+		l.linksJudged = tx.now
+		for _, name := range sortedKeys(l.state.links) {
+			if k := l.state.links[name]; k.Paused == "" && k.GivenUp == "" && len(tx.events) < maxEventsAtOnce/2 {
+				tx.noteLag(l.apiLink(k, false))
+			}
+		}
+	}
 	members, removed := l.opts.Membership.Members()
 	for _, m := range members {
 		if l.state.nodes[m.Node] == nil && m.Role == MemberVoter && !slices.Contains(removed, m.Node) {
 			tx.nodeIsDown(m.Node, m.Node != l.opts.Self && !l.nodes.memberAlive(m.Node))
 		}
+	}
+}
+
+const judgeLinksEvery = 5 * time.Second
+
+// noteLag reports a recovery only well below the lag that it reports, so that a link cannot fill the log.
+func (tx *tx) noteLag(k admin.Link) {
+	var worst admin.LinkSide
+	running := true
+	for _, side := range []*admin.LinkSide{k.Out, k.In} {
+		if side == nil {
+			continue
+		}
+		if running = running && side.State == admin.LinkRunning; side.LagMS >= worst.LagMS {
+			worst = *side
+		}
+	}
+	lag := time.Duration(worst.LagMS) * time.Millisecond
+	switch lagged := tx.state().events.last[aspect{k.Name, linkLags}].Action == linkLags; {
+	case !lagged && lag > admin.StalledLag:
+		tx.event("link", k.Name, linkLags, []string{k.Table}, "link %s is %s, and lags by %s", k.Name, worst.State, lag.Round(time.Second))
+	case lagged && running && lag < admin.StalledLag/3:
+		tx.event("link", k.Name, linkCaughtUp, []string{k.Table}, "link %s has caught up", k.Name)
 	}
 }
 
@@ -150,8 +187,9 @@ func (tx *tx) noteCondition(id keys.NodeID, hb *metaapi.Heartbeat) {
 	}
 	if hb.Impaired != "" {
 		news(admin.EventImpaired, "cannot lead partitions: "+hb.Impaired)
-	} else if last[aspect{node, admin.EventImpaired}].Action == admin.EventImpaired {
-		news(nodeRecovered, "can lead partitions again")
+	} else if before := last[aspect{node, admin.EventImpaired}]; before.Action == admin.EventImpaired {
+		_, why, _ := strings.Cut(before.What, ": ")
+		news(nodeRecovered, "can lead partitions again; before, "+why)
 	}
 	if hb.Reloaded != "" {
 		news(nodeReloaded, "reloaded its configuration "+hb.Reloaded)

@@ -121,3 +121,17 @@ func TestGoldenEventRow(t *testing.T) {
 		t.Errorf("got %+v, %v", st.events.list, err)
 	}
 }
+
+func TestLagIsReportedOnce(t *testing.T) {
+	c := newFakeCluster(t, 1, 3)
+	c.step(3 * time.Second)
+	for _, lagMS := range []int64{500, 31_000, 90_000, 29_000, 31_000, 900, 800} {
+		c.leader().command(func(tx *tx) {
+			tx.noteLag(admin.Link{LinkPart: admin.LinkPart{Name: "l", Table: "t"}, Out: &admin.LinkSide{State: admin.LinkRunning, LagMS: lagMS}})
+		}, func(outcome) {})
+		c.step(time.Second)
+	}
+	if _, got := c.events("table=t"); !slices.Equal(got, []string{"link l is running, and lags by 31s", "link l has caught up"}) {
+		t.Errorf("got %q", got)
+	}
+}

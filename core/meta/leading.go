@@ -56,14 +56,15 @@ type leading struct {
 	startup  *startupFence
 	access   accessFeed
 
-	queue      []*command
-	flight     *tx                     // the write in flight, or nil
-	waiters    map[int32][]func(error) // by table: callers waiting until all its partitions are stored
-	tables     uint64                  // version of the table list that nodes get
-	dirty      bool                    // a report or write has changed something since the last reconcile
-	announced  bool                    // the event log knows of this leadership
-	reconciled time.Time
-	counted    time.Time // when log sequences were last stored
+	queue       []*command
+	flight      *tx                     // the write in flight, or nil
+	waiters     map[int32][]func(error) // by table: callers waiting until all its partitions are stored
+	tables      uint64                  // version of the table list that nodes get
+	dirty       bool                    // a report or write has changed something since the last reconcile
+	announced   bool                    // the event log knows of this leadership
+	linksJudged time.Time               // for the event log
+	reconciled  time.Time
+	counted     time.Time // when log sequences were last stored
 }
 
 // command is a requested change. It runs when no write is in flight, so it sees durable state.

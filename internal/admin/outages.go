@@ -44,14 +44,14 @@ func outagesOf(nodes []Node, partitions []Partition) []Outage {
 			}
 		}
 		list = append(list, Outage{
-			What: fmt.Sprintf("table %s refuses writes %s", group[0].Table, where(group)), Table: group[0].Table, Why: strings.Join(full, "; "),
+			What: fmt.Sprintf("table %s refuses writes %s", group[0].Table, where(group)), Table: group[0].Table, Why: strings.Join(full, "; ") + ", and no other replica has taken over",
 			Fix: freeSpace, Command: "pegasus node ls",
 		})
 	}
 	return list
 }
 
-const freeSpace = "free space on that disk, or enlarge it; writes resume by themselves (docs/guides/space.md)"
+const freeSpace = "free space on that disk, or enlarge it; writes resume by themselves (docs/runbooks/README.md)"
 
 // explainUnavailable names a recovery only for nodes that the control plane itself finds dead.
 func explainUnavailable(group []Partition, nodes map[uint32]Node) Outage {
@@ -89,7 +89,7 @@ func explainUnavailable(group []Partition, nodes map[uint32]Node) Outage {
 		o.Fix = start + "; only if the disks are gone, follow docs/runbooks/quorum-lost.md"
 		o.Command = "pegasus unsafe recover --dry-run --table " + o.Table
 	case len(dead) > 0:
-		o.Fix = start + "; there is no other replica, so without it the table must be restored (docs/guides/restore.md)"
+		o.Fix = start + "; there is no other replica, so if the disk is gone, the table must be restored from the copy that this command shows"
 		o.Command = "pegasus cluster protection"
 	case o.Since.IsZero() && len(causes) > 0:
 		o.Fix = "the control plane does not confirm this yet: repeat in some seconds, and if it stays, check this machine's network and the nodes' certificates"
@@ -118,8 +118,8 @@ func (s *Survey) judgeListeners(h *Health) {
 // denyEnv is the table setting that refuses clients' requests.
 const denyEnv = "replica.deny_client_request"
 
-// stalledLag is the lag from which health points at a link.
-const stalledLag = 30 * time.Second
+// StalledLag is the lag from which health and the event log point at a link.
+const StalledLag = 30 * time.Second
 
 // Explain is Health, with what the envs of tables, the links and the event log add. They never
 // change the verdict.
@@ -151,8 +151,12 @@ func (s *Survey) Explain(ctx context.Context, c Observed) Health {
 			if side == nil {
 				continue
 			}
-			if lag := time.Duration(side.LagMS) * time.Millisecond; side.State != "running" || lag > stalledLag {
-				h.warn("link %s is %s, with a lag of %s: see pegasus link why %[1]s", k.Name, side.State, lag.Round(time.Second))
+			if lag := time.Duration(side.LagMS) * time.Millisecond; side.State != LinkRunning || lag > StalledLag {
+				behind := ""
+				if lag >= time.Second {
+					behind = fmt.Sprintf(", with a lag of %s", lag.Round(time.Second))
+				}
+				h.warn("link %s is %s%s: see pegasus link why %[1]s", k.Name, side.State, behind)
 				break
 			}
 		}
@@ -169,7 +173,6 @@ func (h *Health) addDenial(ctx context.Context, c Observed, table, value string)
 	}
 	o.Since = lastEvent(ctx, c, table, func(e Event) bool { return e.Kind == EventEnv && e.Subject == denyEnv }).Time
 	h.Outages = append(h.Outages, o)
-	h.warn("%s: %s", o.What, o.Why)
 }
 
 // lastEvent returns the newest matching event. It is zero if there is none, or the caller may not read them.

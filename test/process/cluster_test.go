@@ -73,7 +73,11 @@ func (p *proc) awaitLog(text string) {
 }
 
 func (f *fleet) metas() []string {
-	return []string{f.meta[1], f.meta[2], f.meta[3], f.meta[4], f.meta[5]}
+	var list []string
+	for id := range len(f.meta) {
+		list = append(list, f.meta[id+1])
+	}
+	return list
 }
 
 func (f *fleet) run(line string) (code int, output string) {

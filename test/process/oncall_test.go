@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
@@ -21,7 +22,7 @@ func TestNeighboursStopNoNode(t *testing.T) {
 	t.Parallel()
 	f := &fleet{t: t, nodes: map[int]*proc{}, cluster: newCluster(t, t.TempDir(), "fleet")}
 	p := addNode(t, f.cluster)
-	f.nodes[1], f.meta = p, map[int]string{1: p.Meta, 2: p.Meta, 3: p.Meta, 4: p.Meta, 5: p.Meta}
+	f.nodes[1], f.meta = p, map[int]string{1: p.Meta}
 	pipe := filepath.Join(t.TempDir(), "stderr")
 	testenv.Must(t, syscall.Mkfifo(pipe, 0o600))
 	reader, err := os.OpenFile(pipe, os.O_RDWR, 0)
@@ -31,7 +32,14 @@ func TestNeighboursStopNoNode(t *testing.T) {
 	p.Wrap = []string{"sh", "-c", `ulimit -n 1024; exec "$@" 2>"$0"`, pipe}
 	f.configure(1, 1).start()
 	f.await("cluster health", exitOK, "standard error is not being read")
-	data := f.rows()
+	f.expect("table create t --partitions 2 --replicas 1", exitOK, "")
+	c, err := client.Open(t.Context(), client.Options{Metas: f.metas(), Timeout: patience})
+	testenv.Must(t, err)
+	defer c.Close()
+	table, err := c.Table(t.Context(), "t")
+	testenv.Must(t, err)
+	data := &rows{t: t, tbl: table}
+	data.write(10)
 
 	var leaked []net.Conn
 	release := func() {
@@ -46,8 +54,8 @@ func TestNeighboursStopNoNode(t *testing.T) {
 		leaked = append(leaked, c)
 	}
 	f.await("cluster health", exitUnhealthy, "refuses new client connections on its data listener")
-	f.expect("table create more --partitions 8", exitOK, "") // opens files
-	f.expect("table create many --partitions 64", exitPrecondition, "file descriptors")
+	f.expect("table create more --partitions 8 --replicas 1", exitOK, "") // opens files
+	f.expect("table create many --partitions 64 --replicas 1", exitPrecondition, "file descriptors")
 	data.write(10)
 	release()
 	f.await("cluster health", exitOK, "")
@@ -70,10 +78,10 @@ func TestIncidentIsExplained(t *testing.T) {
 	}()
 	defer func() { stop(); <-ended; out.Close() }()
 
-	// A large write passes a throttle of four times its size, and one partition gets the table's rate.
-	f.expect("table env set orders replica.write_throttling_by_size=400K*reject*0", exitOK, "")
+	// A write passes although it exceeds its partition's part of the throttle.
+	f.expect("table env set orders replica.write_throttling_by_size=120K*reject*0", exitOK, "")
 	f.await("top", exitOK, "")
-	f.expect("kv set orders k s "+strings.Repeat("v", 300_000), exitOK, "")
+	f.expect("kv set orders k s "+strings.Repeat("v", 100_000), exitOK, "")
 	f.expect("top --table orders", exitOK, "sets replica.write_throttling_by_size")
 
 	f.expect("table env set orders replica.deny_client_request=reconfig*write", exitOK, "")
@@ -90,6 +98,9 @@ func TestIncidentIsExplained(t *testing.T) {
 			if n := strings.Count(string(text), want); n != 1 {
 				return fmt.Errorf("%q is there %d times:\n%s", want, n, text)
 			}
+		}
+		if n := strings.Count(string(text), " is down"); n != 1 {
+			return fmt.Errorf("%d nodes were down:\n%s", n, text)
 		}
 		return nil
 	})

@@ -322,7 +322,13 @@ func keepsAnUnlistedArchive(c *cluster, storage string) {
 	c.admin("backup create --tables payroll --wait --to file://" + storage + "/east")
 	says("archive status", "running")
 	c.admin("archive stop payroll")
-	c.reconfigure(storage+"/elsewhere", storage+"/intended")
+	testenv.Eventually(c.t, "the nodes hear of the stop, and drop the folder at a reload", func(context.Context) error {
+		c.reconfigure("/elsewhere", "/elsewhere2")
+		if out := c.admin("cluster health"); strings.Contains(out, "runs only until") {
+			return errors.New(out)
+		}
+		return nil
+	})
 	c.refused("admin", "archive start payroll --to file://"+storage+"/east", "security.storage_urls")
 }
 

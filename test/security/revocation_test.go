@@ -72,8 +72,8 @@ func revokesOneCertificate(c *cluster, _ string) {
 	c.awaitAudit(map[string]string{"serial": serial, "result": "denied"})
 }
 
-// The key and the value reach the log, the job and the events in the forms that errors use.
-func bundlesNoSecret(c *cluster, storage string) {
+// The key and the value reach the log, the tables and the events in the forms that errors use.
+func bundlesNoSecret(c *cluster, _ string) {
 	const key, value = "planted-key", "planted-value"
 	c.user("planter", "--role read,write --table orders")
 	token := strings.TrimSpace(read(c.t, c.path("planter.token")))
@@ -81,9 +81,8 @@ func bundlesNoSecret(c *cluster, storage string) {
 		c.as("planter", "kv set orders "+key+" s "+value)
 	}
 	reason := fmt.Sprintf(`row=%x,%q,%s,hdfs://me:planted-password@nn/`, "\x00\x0b"+key, value, token)
-	c.admin("backup schedule set planted --cron @yearly --tables orders --to file://" + storage + "/planted")
-	c.admin("backup schedule pause planted --reason " + reason)
-	defer c.admin("backup schedule rm planted")
+	c.admin("table env set orders business.info=" + reason)
+	defer c.admin("table env unset orders business.info")
 
 	c.admin("debug bundle bundle.zip --cpu-profile 0s")
 	archive, err := zip.OpenReader(c.path("bundle.zip"))
@@ -96,9 +95,9 @@ func bundlesNoSecret(c *cluster, storage string) {
 		content, err := io.ReadAll(r)
 		testenv.Must(c.t, err)
 		files[f.Name] = string(content)
-		logged = logged || strings.HasSuffix(f.Name, "log.txt") && strings.Contains(string(content), "schedule planted was paused")
+		logged = logged || strings.HasSuffix(f.Name, "log.txt") && strings.Contains(string(content), "business.info was set")
 	}
-	if !logged || files["missing.txt"] != "" || files["nodes/3/heap.pprof"] == "" || !strings.Contains(files["cluster/events.json"], "was paused") {
+	if !logged || files["missing.txt"] != "" || files["nodes/3/heap.pprof"] == "" || !strings.Contains(files["cluster/events.json"], "business.info was set") {
 		c.t.Errorf("the bundle is not whole; it misses %q", files["missing.txt"])
 	}
 	nodeKey, err := os.ReadFile(c.path("secure/node1/node.key"))

@@ -142,7 +142,7 @@ func testOneNode(t *testing.T) {
 	p.see(".event:first-child", "replica.deny_client_request", "127.0.0.1")
 	p.visit("")
 	p.see(".outage", "Table users denies writes, since")
-	c.run(p.text(".outage code"))
+	c.run(strings.Replace(p.text(".outage code"), "console.localhost", "127.0.0.1", 1))
 	c.Nodes[0].Kill()
 	p.see(`[role="alert"]`, "does not answer")
 	must(t, c.Nodes[0].Start())

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"slices"
 	"strconv"
@@ -122,6 +123,11 @@ func (t *top) addKeys(ctx context.Context, c app.Cluster, table string) {
 		t.Notes = append(t.Notes, fmt.Sprintf("the hot keys of table %s are not shown: %v", table, err))
 	}
 	for _, k := range spots.Keys {
+		// The key's own rate is smoothed over a longer time, and would contradict its partition's.
+		if i := slices.IndexFunc(t.Partitions, func(r admin.TrafficRow) bool { return r.Table == table && *r.Partition == k.Index }); i >= 0 {
+			rate := map[string]float64{"read": t.Partitions[i].Reads, "write": t.Partitions[i].Writes}[k.Kind]
+			k.PerSecond = int64(math.Round(k.Share * rate))
+		}
 		t.Keys = append(t.Keys, tableKey{table, k})
 	}
 }
