@@ -81,7 +81,7 @@ func TestWindowBoundsATableBesideAnother(t *testing.T) {
 	admits := func(i int, table int32, bytes int) bool {
 		return w.admits(&held[i], table, bytes, now, func() { woken = append(woken, i) })
 	}
-	if !admits(0, 1, 10*windowBytes) || !admits(0, 1, 10*windowBytes) {
+	if !admits(0, 1, 10*windowBytes) || !admits(1, 1, 10*windowBytes) {
 		t.Error("a table waits although it is alone")
 	}
 	if !admits(0, 2, 100) || !admits(1, 1, windowBytes) || admits(2, 1, windowBytes) || admits(3, 1, windowBytes) {
