@@ -41,6 +41,7 @@ type aspect struct{ subject, trouble string }
 const (
 	nodeJoined, nodeDown, nodeUp = "joined", "down", "up"
 	nodeRecovered                = "recovered"
+	elected                      = "elected"
 	nodeReloaded                 = "reloaded"
 	linkLags, linkCaughtUp       = "lagging", "caught-up"
 )
@@ -50,6 +51,7 @@ var aspects = map[[2]string]string{
 	{admin.EventNode, nodeJoined}: nodeDown, {admin.EventNode, nodeDown}: nodeDown, {admin.EventNode, nodeUp}: nodeDown,
 	{admin.EventNode, admin.EventImpaired}: admin.EventImpaired, {admin.EventNode, nodeRecovered}: admin.EventImpaired,
 	{admin.EventNode, nodeReloaded}: nodeReloaded,
+	{"member", elected}:             elected,
 	{"link", "created"}:             linkLags, {"link", linkLags}: linkLags, {"link", linkCaughtUp}: linkLags,
 }
 
@@ -109,9 +111,9 @@ func (l *leading) recordEvents(tx *tx) {
 
 // reconcileEvents notes what no row shows: a new leader, and the condition of nodes and links.
 func (l *leading) reconcileEvents(tx *tx) {
-	if !l.announced {
-		l.announced = true
-		tx.event("member", fmt.Sprint(l.opts.Self), "elected", nil, "node %d leads the control plane, in term %d", l.opts.Self, l.term)
+	self, leads := fmt.Sprint(l.opts.Self), fmt.Sprintf("node %d leads the control plane, in term %d", l.opts.Self, l.term)
+	if l.state.events.last[aspect{self, elected}].What != leads {
+		tx.event("member", self, elected, nil, "%s", leads)
 	}
 	for _, id := range l.state.nodeIDs() {
 		seen := l.nodes.last(id)

@@ -61,7 +61,6 @@ type leading struct {
 	waiters     map[int32][]func(error) // by table: callers waiting until all its partitions are stored
 	tables      uint64                  // version of the table list that nodes get
 	dirty       bool                    // a report or write has changed something since the last reconcile
-	announced   bool                    // the event log knows of this leadership
 	linksJudged time.Time               // for the event log
 	reconciled  time.Time
 	counted     time.Time // when log sequences were last stored

@@ -164,17 +164,18 @@ type EditEnvs struct {
 
 // Partition is one partition of a table.
 type Partition struct {
-	Table     string    `json:"table"`
-	TableID   int32     `json:"table_id"`
-	Index     int32     `json:"index"`
-	Wanted    int       `json:"replicas_wanted"`
-	Serving   bool      `json:"serving"` // its leader accepts requests
-	Replicas  []Replica `json:"replicas"`
-	SizeBytes uint64    `json:"size_bytes"`
-	LogBytes  uint64    `json:"log_bytes"`
-	Operator  string    `json:"operator,omitempty"` // the membership change in progress
-	Waiting   string    `json:"waiting,omitempty"`  // what that change, or a needed one, waits for
-	NoSpace   bool      `json:"no_space,omitempty"` // no node has disk space for a missing replica
+	Table      string    `json:"table"`
+	TableID    int32     `json:"table_id"`
+	Index      int32     `json:"index"`
+	Wanted     int       `json:"replicas_wanted"`
+	Serving    bool      `json:"serving"` // its leader accepts requests
+	Replicas   []Replica `json:"replicas"`
+	SizeBytes  uint64    `json:"size_bytes"`
+	LogBytes   uint64    `json:"log_bytes"`
+	Operator   string    `json:"operator,omitempty"` // the membership change in progress
+	Waiting    string    `json:"waiting,omitempty"`  // what that change, or a needed one, waits for
+	NoSpace    bool      `json:"no_space,omitempty"` // no node has disk space for a missing replica
+	unreported bool      // a Survey has found a serving leader that the control plane does not know of
 	// Since when it has had no serving leader; absent if it has one, or that is unknown.
 	DownSince time.Time `json:"down_since,omitzero"`
 	// Its table's split is paused.

@@ -21,6 +21,8 @@ type Observed interface {
 	Diagnostics
 	Tables(ctx context.Context, dropped bool) ([]Table, error)
 	Links(ctx context.Context) ([]Link, error)
+	Feeds(ctx context.Context) ([]Feed, error)
+	Streams(ctx context.Context) ([]Stream, error)
 }
 
 // Pages of every node, on its meta and data listeners. They need no control plane.

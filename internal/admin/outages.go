@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -130,8 +131,10 @@ func (s *Survey) Explain(ctx context.Context, c Observed) Health {
 		h.warn("it is unknown whether a table denies requests: %v", err)
 	}
 	for _, t := range tables {
-		if value := t.Envs[denyEnv]; value != "" {
-			h.addDenial(ctx, c, t.Name, value)
+		for _, name := range slices.Sorted(maps.Keys(t.Envs)) {
+			if what := denied(name, t.Envs[name]); what != "" {
+				h.addDenial(ctx, c, t, name, what)
+			}
 		}
 	}
 	if slices.ContainsFunc(h.Outages, func(o Outage) bool { return o.Fix == freeSpace }) {
@@ -147,32 +150,62 @@ func (s *Survey) Explain(ctx context.Context, c Observed) Health {
 		h.warn("the state of links is unknown: %v", err)
 	}
 	for _, k := range links {
-		for _, side := range []*LinkSide{k.Out, k.In} {
-			if side == nil {
-				continue
-			}
-			if lag := time.Duration(side.LagMS) * time.Millisecond; side.State != LinkRunning || lag > StalledLag {
-				behind := ""
-				if lag >= time.Second {
-					behind = fmt.Sprintf(", with a lag of %s", lag.Round(time.Second))
-				}
-				h.warn("link %s is %s%s: see pegasus link why %[1]s", k.Name, side.State, behind)
-				break
-			}
+		if trouble := cmp.Or(k.Out.trouble(), k.In.trouble()); trouble != "" {
+			h.warn("link %s is %s: see pegasus link why %[1]s", k.Name, trouble)
+		}
+	}
+	feeds, _ := c.Feeds(ctx) // it fails as Links does, or because the release has none
+	for _, f := range feeds {
+		if trouble := f.Out.trouble(); trouble != "" {
+			h.warn("change feed %s is %s: see pegasus link status %[1]s", f.Name, trouble)
+		}
+	}
+	streams, _ := c.Streams(ctx)
+	for _, s := range streams {
+		if trouble := s.Out.trouble(); trouble != "" && s.Live() && strings.HasPrefix(s.Name, "archive/") {
+			h.warn("the log archive of table %s is %s: see pegasus archive status", s.Table, trouble)
 		}
 	}
 	return h
 }
 
-func (h *Health) addDenial(ctx context.Context, c Observed, table, value string) {
-	_, what, _ := strings.Cut(value, "*")
-	o := Outage{
-		What:  fmt.Sprintf("table %s denies %s", table, cmp.Or(map[string]string{"read": "reads", "write": "writes"}[what], "all requests")),
-		Table: table, Why: fmt.Sprintf("its env %s is %s", denyEnv, value), Intended: true,
-		Fix: "if that is no longer wanted, unset the env", Command: fmt.Sprintf("pegasus table env unset %s %s", table, denyEnv),
+// trouble describes a side that does not keep up; "" for one that does, or nil.
+func (s *LinkSide) trouble() string {
+	if s == nil {
+		return ""
 	}
-	o.Since = lastEvent(ctx, c, table, func(e Event) bool { return e.Kind == EventEnv && e.Subject == denyEnv }).Time
-	h.Outages = append(h.Outages, o)
+	switch lag := time.Duration(s.LagMS) * time.Millisecond; {
+	case s.State == LinkRunning && lag <= StalledLag:
+		return ""
+	case lag < time.Second:
+		return s.State
+	default:
+		return fmt.Sprintf("%s, with a lag of %s", s.State, lag.Round(time.Second))
+	}
+}
+
+// A throttle that rejects above a rate of 0.
+var zeroRate = regexp.MustCompile(`(^|,)\s*0+[KM]?\*reject`)
+
+// denied says which requests an env refuses altogether, "" if none.
+func denied(name, value string) string {
+	_, what, _ := strings.Cut(value, "*")
+	if name != denyEnv || value == "" {
+		var throttles bool
+		if what, _, throttles = strings.Cut(strings.TrimPrefix(name, "replica."), "_throttling"); !throttles || !zeroRate.MatchString(value) {
+			return ""
+		}
+	}
+	return map[string]string{"read": "reads", "write": "writes", "all": "all requests"}[what]
+}
+
+func (h *Health) addDenial(ctx context.Context, c Observed, t Table, env, what string) {
+	h.Outages = append(h.Outages, Outage{
+		What:  fmt.Sprintf("table %s denies %s", t.Name, what),
+		Table: t.Name, Why: fmt.Sprintf("its env %s is %s", env, t.Envs[env]), Intended: true,
+		Since: lastEvent(ctx, c, t.Name, func(e Event) bool { return e.Kind == EventEnv && e.Subject == env }).Time,
+		Fix:   "if that is no longer wanted, unset the env", Command: fmt.Sprintf("pegasus table env unset %s %s", t.Name, env),
+	})
 }
 
 // lastEvent returns the newest matching event. It is zero if there is none, or the caller may not read them.

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -57,5 +58,36 @@ func TestFullListenerIsAnOutage(t *testing.T) {
 	}
 	if h := s.Health(); h.Healthy || len(h.Outages) != 1 || !strings.Contains(h.Outages[0].Why, "10.0.0.5 has 690") {
 		t.Errorf("got %+v", h)
+	}
+}
+
+// A new leader of the control plane has no reports yet.
+func TestServingPartitionIsNoOutage(t *testing.T) {
+	s, err := TakeSurvey(t.Context(), uninformed{newSurveyed()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if h := s.Health(); h.Healthy || len(h.Outages) != 0 || h.Degraded != 1 || s.SafeToStop([]uint32{3}).Safe {
+		t.Errorf("got %+v", h)
+	}
+}
+
+type uninformed struct{ surveyed }
+
+func (c uninformed) Partitions(ctx context.Context, table string) ([]Partition, error) {
+	list, err := c.surveyed.Partitions(ctx, table)
+	list[0].Serving = false
+	return list, err
+}
+
+func TestEnvsThatDeny(t *testing.T) {
+	for env, want := range map[string]string{
+		"replica.deny_client_request=timeout*all": "all requests", "replica.deny_client_request=reconfig*read": "reads",
+		"replica.write_throttling_by_size=5*delay*1,0K*reject*0": "writes", "replica.read_throttling=0*reject*0": "reads",
+		"replica.write_throttling=10*reject*0": "", "replica.write_throttling=0*delay*5": "", "business.info=x*all": "",
+	} {
+		if name, value, _ := strings.Cut(env, "="); denied(name, value) != want {
+			t.Errorf("%s denies %q, want %q", env, denied(name, value), want)
+		}
 	}
 }

@@ -31,6 +31,8 @@ func (p Partition) Problems() []string {
 	var problems []string
 	if !p.Serving {
 		problems = append(problems, "no serving leader")
+	} else if p.unreported {
+		problems = append(problems, "the control plane has not heard from its leader yet")
 	}
 	voters := 0
 	for _, r := range p.Replicas {

@@ -165,7 +165,8 @@ func (s *Survey) correctGroup(p *Partition) {
 			r.Broken = "its replica is catching up"
 		}
 	}
-	p.Serving = p.Serving && serving
+	p.unreported = !p.Serving && leader.Serving
+	p.Serving = p.Serving && serving || p.unreported
 }
 
 // Health judges the cluster.
@@ -273,6 +274,8 @@ func (p Partition) quorumWithout(nodes []uint32) string {
 		return fmt.Sprintf("would keep %d of %d voters and needs %d%s", working, voters, voters/2+1, others)
 	case affected && !p.Serving:
 		return "has no serving leader"
+	case affected && p.unreported:
+		return "has a leader that the control plane has not heard from yet"
 	}
 	return ""
 }

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -35,6 +37,7 @@ type monitor struct {
 	stages   prometheus.Histogram
 	answered atomic.Int64 // when the cluster last answered a command, since Gateway.began
 	serving  atomic.Bool
+	reader   atomic.Pointer[client.Client] // of the last read that succeeded
 }
 
 func (g *Gateway) openMonitor() {
@@ -71,6 +74,9 @@ func (g *Gateway) observe(stage []call, began time.Time) {
 	for i := range stage {
 		if g.count(&stage[i]); stage[i].err == nil {
 			m.answered.Store(int64(now.Sub(g.began)))
+			if c := &stage[i]; !c.command.writes {
+				m.reader.Store(c.session.cluster)
+			}
 		}
 	}
 }
@@ -110,24 +116,36 @@ func (g *Gateway) ready(ctx context.Context) (err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, readyWithin)
 	defer cancel()
-	probes, probe := probeKeys, g.probeTable
-	if g.shared == nil { // it has no credentials of its own (R5)
-		probes, probe = len(g.opts.Cluster.Metas), g.probeMember
+	// On a secured cluster the gateway has no credentials (R5), so it borrows those of a reader.
+	if reader := cmp.Or(g.shared, g.monitor.reader.Load()); reader != nil {
+		err = firstAnswer(probeKeys, func(int) error { return g.probeTable(ctx, reader) })
+		if g.shared != nil || !errors.Is(err, client.ErrDenied) && !errors.Is(err, client.ErrClosed) {
+			return ExplainMissingTable(err)
+		}
+		g.monitor.reader.CompareAndSwap(reader, nil)
 	}
-	results := make(chan error, probes)
-	for i := range probes {
-		go func() { results <- probe(ctx, i) }()
+	return firstAnswer(len(g.opts.Cluster.Metas), func(i int) error { return g.probeMember(ctx, i) })
+}
+
+// firstAnswer runs n probes at once, and returns nil as soon as one succeeds.
+func firstAnswer(n int, probe func(i int) error) (err error) {
+	results := make(chan error, n)
+	for i := range n {
+		go func() { results <- probe(i) }()
 	}
-	for range probes {
+	for range n {
 		if err = <-results; err == nil {
 			break
 		}
 	}
-	return ExplainMissingTable(err)
+	return err
 }
 
-func (g *Gateway) probeTable(ctx context.Context, _ int) error {
-	table, err := g.shared.Table(ctx, g.opts.Table)
+func (g *Gateway) probeTable(ctx context.Context, reader *client.Client) error {
+	table, err := reader.Table(ctx, g.opts.Table)
+	if err == nil {
+		err = table.FollowName(ctx)
+	}
 	if err == nil {
 		_, err = table.Exists(ctx, []byte(rand.Text()), nil)
 	}
@@ -136,7 +154,7 @@ func (g *Gateway) probeTable(ctx context.Context, _ int) error {
 
 func (g *Gateway) probeMember(ctx context.Context, i int) error {
 	addr, anonymous := g.opts.Cluster.Metas[i], admin.HTTP{Credentials: rpc.Credentials{TLS: g.opts.Cluster.TLS}}
-	if _, err := anonymous.Fetch(ctx, addr, "/readyz"); err != nil {
+	if _, err := anonymous.Fetch(ctx, addr, "/readyz?quorum=true"); err != nil {
 		return fmt.Errorf("the control plane's member at %s: %w", addr, err)
 	}
 	return nil

@@ -47,3 +47,15 @@ func TestReadyOnlyWhileTheClusterAnswers(t *testing.T) {
 	f.stop()
 	f.get("/readyz", http.StatusServiceUnavailable, "stopping")
 }
+
+func TestReadinessBorrowsAReader(t *testing.T) {
+	f := start(t, Options{})
+	f.dial().want("GET a", "$-1")
+	shared := f.gateway.shared
+	f.gateway.shared = nil // as on a secured cluster
+	defer func() { f.gateway.shared = shared }()
+	f.gateway.monitor.answered.Store(0)
+	f.get("/readyz", http.StatusOK) // the fake has no such page, so a read has answered
+	f.Close()
+	f.get("/readyz", http.StatusServiceUnavailable)
+}

@@ -35,12 +35,13 @@ func (s *Server) onReload(apply func(cfg config.Server)) {
 func (s *Server) Reload(next config.Server) {
 	s.live.mu.Lock()
 	defer s.live.mu.Unlock()
-	merged, changed, needRestart := s.live.cfg.Reload(next)
+	merged, _, needRestart := s.live.cfg.Reload(next)
 	if err := s.checkReload(merged); err != nil {
 		s.log.Error("configuration not reloaded: restart the node to apply it", "keys", needRestart, "error", err)
 		return
 	}
 	s.keepArchives(s.live.cfg, &merged)
+	_, changed, _ := s.live.cfg.Reload(merged)
 	s.auditReload(s.live.cfg, merged)
 	s.live.cfg = merged
 	for _, apply := range s.live.watchers {

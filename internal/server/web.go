@@ -1,12 +1,14 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/pegasuskv/pegasus/core/metagroup"
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/node/metrics"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
@@ -27,7 +29,13 @@ func (s *Server) metaRoutes() *http.ServeMux {
 		serving.JSON(w, http.StatusOK, map[string]string{"RecentStartTime": s.started.Format("2006-01-02 15:04:05")})
 	})
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { sayOK(w, s.logs.Err()) })
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { sayOK(w, s.startedUp()) })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
+		err := s.startedUp()
+		if g := s.host.Group(metagroup.Partition); err == nil && r.FormValue("quorum") == "true" && (g == nil || g.Status().Leader == 0) {
+			err = errors.New("the control plane has no leader")
+		}
+		sayOK(w, err)
+	})
 	if s.cfg.HTTP.Pprof {
 		node.MountProfiles(mux)
 	}

@@ -3,6 +3,7 @@ package process
 import (
 	"archive/zip"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // A node has 1,024 descriptors and a log that nobody reads, and a client leaks connections.
@@ -106,6 +108,12 @@ func TestIncidentIsExplained(t *testing.T) {
 	})
 
 	f.nodes[2].Kill()
+	testenv.Eventually(t, "the last member knows that it has no quorum", func(ctx context.Context) error {
+		if _, err := harness.Get(ctx, "http://"+f.meta[1]+"/readyz?quorum=true"); err == nil {
+			return errors.New("it is ready")
+		}
+		return nil
+	})
 	bundle := filepath.Join(t.TempDir(), "bundle.zip")
 	f.expect("debug bundle --cpu-profile 0s --timeout 2s "+bundle, exitOK, "nodes/2/")
 	archive, err := zip.OpenReader(bundle)

@@ -17,6 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/security/access"
 	"github.com/pegasuskv/pegasus/internal/security/pki"
 	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // The gateway runs with the admin's certificate, on a network that has roles. Its clients get neither.
@@ -77,8 +78,10 @@ func TestSecuredCluster(t *testing.T) {
 	want("revoked, at a new login", connect(shop).Get(ctx, "a"), "WRONGPASS")
 
 	testenv.Must(t, s.SetContext(ctx, "anonymous"))
-	plain := testenv.FreeAddr(t)
-	serve(t, s.As("anonymous").Command(context.Background(), "redis", "--table", "cache", "--listen", plain), plain)
+	plain, web := testenv.FreeAddr(t), testenv.FreeAddr(t)
+	serve(t, s.As("anonymous").Command(context.Background(), "redis", "--table", "cache", "--listen", plain, "--http-listen", web), plain)
+	_, err = harness.Get(ctx, "http://"+web+"/readyz")
+	testenv.Must(t, err)
 	viaPlain := goRedis(t, goredis.Options{Addr: plain, Password: viewer})
 	want("a gateway without credentials", viaPlain.Get(ctx, "a"), ": 1")
 }

@@ -36,7 +36,7 @@ func TestSecuredCluster(t *testing.T) {
 		{"strangers", refusesStrangers}, {"deputy", isNoDeputy}, {"browsers", refusesBrowsers},
 		{"redirects", judgesRedirectsAgain}, {"scanners", guardsScanners}, {"allowed users", followsAllowedUsers},
 		{"revocation", revokesFromEverySource}, {"stolen certificate", revokesOneCertificate}, {"bundle", bundlesNoSecret},
-		{"renewal", outlastsItsCertificate},
+		{"wider grants", warnsOfWiderGrants}, {"renewal", outlastsItsCertificate},
 		{"certificates", keepsClientsFromActingAsNodes}, {"backups", scopesBackups}, {"secrets", logsNoSecret},
 		{"allow-list", keepsAnUnlistedArchive}, {"wrong certificate", keepsItsCertificate}, {"lost admin", recoversAnAdmin},
 	} {

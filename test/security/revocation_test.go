@@ -48,6 +48,21 @@ func revokesFromEverySource(c *cluster, _ string) {
 	}
 }
 
+func warnsOfWiderGrants(c *cluster, _ string) {
+	c.admin("security grant dan --role read --table ord*,orders")
+	c.admin("security grant 192.0.2.0/24 --role read --table orders")
+	c.admin("security grant 192.0.2.7/32 --role read --table orders")
+	for _, step := range [][2]string{
+		{"revoke dan --role read --table orders", "dan keeps access through the grant of read on ord*"},
+		{"revoke 192.0.2.7/32 --all", "keeps access through the grant of read on orders to 192.0.2.0/24"},
+		{"access 192.0.2.7/32", "a grant to 192.0.2.0/24"},
+	} {
+		if said := c.admin("security " + step[0]); !strings.Contains(said, step[1]) {
+			c.t.Errorf("%s says: %s", step[0], said)
+		}
+	}
+}
+
 func revokesOneCertificate(c *cluster, _ string) {
 	serial := regexp.MustCompile(`serial number ([0-9a-f]+)`).FindStringSubmatch(c.as("", "security cert carol --dir secure --out stolen"))[1]
 	if said := c.as("", "security cert carol --dir secure"); !strings.Contains(said, "--serial "+serial) {

@@ -22,3 +22,9 @@ func TestRows(t *testing.T) {
 		}
 	}
 }
+
+func TestSecretsInAQuery(t *testing.T) {
+	if got := Secrets("to hdfs://nn/b?Password=x1&a=b failed"); got != "to hdfs://nn/b?Password=REDACTED&a=b failed" {
+		t.Errorf("got %q", got)
+	}
+}

@@ -119,17 +119,22 @@ func withoutControlPlane(ctx context.Context, a *app.App, c app.Cluster, err err
 	if !errors.Is(err, admin.ErrNoLeader) {
 		return err
 	}
-	text := "outage: the control plane has no leader; clients that know their routes keep working, and nothing is repaired"
+	text, answers := "", false
 	for _, addr := range a.Client.Meta {
+		status, err := c.Probe(ctx, addr)
 		state := "is up"
-		if status, err := c.Probe(ctx, addr); err != nil {
+		if answers = answers || err == nil; err != nil {
 			state = "does not answer: " + err.Error()
 		} else if status.NotReady != "" {
 			state = "is not ready: " + status.NotReady
 		}
 		text += fmt.Sprintf("\nthe member at %s %s", addr, state)
 	}
-	return fmt.Errorf("%s\nstart a majority of the members with their disks; only if those are gone, follow docs/runbooks/quorum-lost.md\n%w", text, err)
+	if !answers { // no evidence about the cluster
+		return fmt.Errorf("no member answers: check that --meta names their meta listeners, and your network and certificates%s\n%w", text, err)
+	}
+	return fmt.Errorf("outage: the control plane has no leader; clients that know their routes keep working, and nothing is repaired%s\n"+
+		"start a majority of the members with their disks; only if those are gone, follow docs/runbooks/quorum-lost.md\n%w", text, err)
 }
 
 // of is "2 of 3 alive".
@@ -145,7 +150,7 @@ func newClusterHealthCmd(a *app.App) *cobra.Command {
 		Short:      "Check the health of nodes, partitions and the control plane",
 		Long: `Probe every node, and check that every partition and the control plane have all their
 replicas up and caught up. Exits with status 10 if not. Outages come first, with their cause and the
-command to run next. A table whose envs deny requests, and a link that does not keep up, are named
+command to run next. A table whose envs deny requests, and a link, feed or archive that lags, are named
 but do not change the status. With --wait, the check is repeated until the cluster is healthy or the
 time is over.`,
 		Example: "  pegasus cluster health\n  pegasus cluster health --wait 30s",

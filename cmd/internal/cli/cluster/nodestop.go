@@ -2,8 +2,8 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -30,8 +30,7 @@ func (v stopView) Table() render.Table {
 }
 
 func newNodeSafeToStopCmd(a *app.App) *cobra.Command {
-	var wait time.Duration
-	var forGood bool
+	var q stopQuestion
 	cmd := &cobra.Command{
 		Use:   "safe-to-stop NODE...",
 		Short: "Check that the cluster stays available without these nodes",
@@ -39,7 +38,7 @@ func newNodeSafeToStopCmd(a *app.App) *cobra.Command {
 of caught-up voters if the given nodes stop together. Exits with status 10 if not. The check
 reserves nothing: run one restart at a time.
 
-With --for-good, check instead that the nodes are drained, or no longer part of the cluster.
+With --for-good, check instead that the nodes are drained.
 
 The NODE self stands for the id in the variable ` + nodeIDVariable + `, for a hook that runs in a
 node's container.`,
@@ -52,11 +51,12 @@ node's container.`,
 					return err
 				}
 			}
-			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error { return safeToStop(ctx, a, c, nodes, wait, forGood) })
+			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error { return safeToStop(ctx, a, c, nodes, q) })
 		},
 	}
-	cmd.Flags().DurationVar(&wait, "wait", 0, "wait up to this long for it to become safe")
-	cmd.Flags().BoolVar(&forGood, "for-good", false, "the nodes will not return, so they must hold no replica")
+	cmd.Flags().DurationVar(&q.wait, "wait", 0, "wait up to this long for it to become safe")
+	cmd.Flags().BoolVar(&q.forGood, "for-good", false, "the nodes will not return, so they must hold no replica")
+	cmd.Flags().BoolVar(&q.ignoreMissing, "ignore-missing", false, "accept nodes that were removed, or have never joined")
 	return cmd
 }
 
@@ -73,22 +73,22 @@ func nodeOrSelf(arg string) (uint32, error) {
 	return 0, app.Usagef("self needs the variable %s: set it, or give the node's id", nodeIDVariable)
 }
 
-func safeToStop(ctx context.Context, a *app.App, c app.Cluster, nodes []uint32, wait time.Duration, forGood bool) error {
+type stopQuestion struct {
+	wait                   time.Duration
+	forGood, ignoreMissing bool
+}
+
+func safeToStop(ctx context.Context, a *app.App, c app.Cluster, nodes []uint32, q stopQuestion) error {
 	judge := (*admin.Survey).SafeToStop
-	if forGood {
+	if q.forGood {
 		judge = (*admin.Survey).Drained
 	}
-	survey, err := surveyUntil(ctx, a, c, wait, func(s *admin.Survey) bool { return judge(s, nodes).Safe })
+	survey, err := surveyUntil(ctx, a, c, q.wait, func(s *admin.Survey) bool { return judge(s, nodes).Safe })
 	if err != nil {
 		return err
 	}
-	for _, node := range nodes {
-		if survey.Has(node) {
-			continue
-		} else if !forGood {
-			return app.Preconditionf("there is no node %d: see pegasus node ls", node)
-		}
-		fmt.Fprintf(a.Stderr, "pegasus: there is no node %d: it was removed, or has never joined\n", node)
+	if i := slices.IndexFunc(nodes, func(node uint32) bool { return !survey.Has(node) }); i >= 0 && !q.ignoreMissing {
+		return app.Preconditionf("there is no node %d: see pegasus node ls", nodes[i])
 	}
 	verdict := judge(survey, nodes)
 	if err := a.Out.Print(stopView{verdict}); err != nil || verdict.Safe {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -17,8 +18,10 @@ import (
 
 // heldAccess is all that a name may do, from every source.
 type heldAccess struct {
-	Principal    string         `json:"principal"`
-	Grants       []access.Grant `json:"grants"`
+	Principal string         `json:"principal"`
+	Grants    []access.Grant `json:"grants"`
+	// Of a network: the grants of other networks that contain some or all of its addresses.
+	Overlapping  []access.Grant `json:"overlapping_grants"`
 	ListedIn     []string       `json:"allowed_users_of"` // tables, also dropped ones
 	ExcludedFrom []string       `json:"excluded_from"`    // tables whose allowed_users override its grants
 	AdminOnNodes []uint32       `json:"admin_on_nodes"`   // by security.admins
@@ -44,8 +47,9 @@ func readAccess(ctx context.Context, c app.Cluster, name string) (*heldAccess, e
 	}
 	h := &heldAccess{
 		Principal: name, listedAs: survey.ListedAs(name), AdminOnNodes: append([]uint32{}, survey.ConfiguredAdmin(name)...),
-		Grants:   slices.DeleteFunc(policy.Grants, func(g access.Grant) bool { return g.Principal != name }),
-		ListedIn: []string{}, ExcludedFrom: []string{}, Tokens: []string{}, Revoked: []string{}, Warnings: []string{},
+		Grants:      slices.DeleteFunc(slices.Clone(policy.Grants), func(g access.Grant) bool { return g.Principal != name }),
+		Overlapping: slices.DeleteFunc(policy.Grants, func(g access.Grant) bool { return !overlap(name, g.Principal) }),
+		ListedIn:    []string{}, ExcludedFrom: []string{}, Tokens: []string{}, Revoked: []string{}, Warnings: []string{},
 	}
 	for _, t := range policy.Tokens {
 		if t.Principal == name {
@@ -77,6 +81,12 @@ func readAccess(ctx context.Context, c app.Cluster, name string) (*heldAccess, e
 	return h, nil
 }
 
+func overlap(a, b string) bool {
+	x, _ := netip.ParsePrefix(a) // one that is no network overlaps with nothing
+	y, _ := netip.ParsePrefix(b)
+	return a != b && x.Overlaps(y)
+}
+
 func (h *heldAccess) Table() render.Table {
 	t := render.Table{Columns: []string{"ROLE", "ON", "FROM"}, Empty: h.Principal + " has no role"}
 	if len(h.AdminOnNodes) > 0 {
@@ -84,6 +94,9 @@ func (h *heldAccess) Table() render.Table {
 	}
 	for _, row := range grantList(h.Grants).Table().Rows {
 		t.Rows = append(t.Rows, []string{row[1], cmp.Or(row[2], "the cluster"), "a grant"})
+	}
+	for _, row := range grantList(h.Overlapping).Table().Rows {
+		t.Rows = append(t.Rows, []string{row[1], cmp.Or(row[2], "the cluster"), "a grant to " + row[0]})
 	}
 	for _, table := range h.ListedIn {
 		t.Rows = append(t.Rows, []string{"read, write", table, "env " + access.AllowedUsersEnv})
@@ -108,7 +121,7 @@ func newAccessCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "access PRINCIPAL", Short: "List everything that a principal may do, from every source", Args: cobra.ExactArgs(1),
 		Long: `List a principal's grants, the tables whose allowed_users name it, the nodes whose security.admins do,
-its tokens, and its revoked certificates.`,
+its tokens, and its revoked certificates. For a network, also list the grants of those that overlap it.`,
 		Example: "  pegasus security access shop",
 		RunE: a.Show(func(ctx context.Context, c app.Cluster, args []string) (render.Tabler, error) {
 			if err := access.CheckPrincipal(args[0]); err != nil {

@@ -109,7 +109,7 @@ func (h *heldAccess) revoke(change *access.Change, all bool) (what string, _ err
 		if len(h.ListedIn) > 0 {
 			change.Unlist = h.listedAs
 		} else if len(h.Grants)+len(h.Tokens)+len(change.RevokeCertificates) == 0 {
-			return "", app.Preconditionf("%s has no grants and no tokens, and no table lists it: see pegasus security grants", h.Principal)
+			return "", app.Preconditionf("%s has no grants and no tokens, and no table lists it: see pegasus security access %[1]s", h.Principal)
 		}
 	}
 	var parts []string
@@ -140,10 +140,21 @@ func (h *heldAccess) remains(change *access.Change, all, bySerial bool) []string
 		warn("nodes %v accept the revoked certificate after a restart until they reach the control plane: replace %s in their security.admins",
 			h.AdminOnNodes, h.Principal)
 	}
+	for _, kept := range slices.Concat(h.Grants, h.Overlapping) {
+		if !slices.Contains(change.Revoke, kept) && (all || slices.ContainsFunc(change.Revoke, func(g access.Grant) bool { return replaces(kept, g) })) {
+			warn("%s keeps access through the grant of %s", h.Principal, kept)
+		}
+	}
 	for _, table := range h.ListedIn {
 		if !all && slices.ContainsFunc(change.Revoke, func(g access.Grant) bool { return g.Role != access.Backup && g.Covers(table) }) {
 			warn("%s can still read and write table %s, whose %s lists it: edit that env, or use --all", h.Principal, table, access.AllowedUsersEnv)
 		}
 	}
 	return warnings
+}
+
+// replaces reports whether kept allows some of what a revoked grant did.
+func replaces(kept, revoked access.Grant) bool {
+	tables := kept.Table == revoked.Table || kept.Covers(revoked.Table) || revoked.Covers(kept.Table)
+	return kept.Role == access.Admin || kept.Role == revoked.Role && kept.Cluster == revoked.Cluster && tables
 }

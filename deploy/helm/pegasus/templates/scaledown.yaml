@@ -20,7 +20,7 @@ spec:
   containers:
     - name: check
       {{- include "pegasus.container" $ | nindent 6 }}
-      args: [node, safe-to-stop, --for-good{{ range $leaving }}, "{{ . }}"{{ end }}]
+      args: [node, safe-to-stop, --for-good, --ignore-missing{{ range $leaving }}, "{{ . }}"{{ end }}]
       env: {{- include "pegasus.clientEnv" $ | nindent 8 }}
       resources:
         requests: {cpu: 100m}
