@@ -122,6 +122,14 @@ func TestGoldenEventRow(t *testing.T) {
 	}
 }
 
+func TestGoldenRevokedCertificates(t *testing.T) {
+	const row = `{"v":1,"row":{"revision":7,"grants":[],"tokens":[],"revoked_certificates":[{"serial":"1f0c","principal":"carol"}]}}`
+	st := newState()
+	if err := st.load(rowAccess, []byte(row)); err != nil || string(encodeRow(st.policy)) != row {
+		t.Errorf("got %+v, %v", st.policy, err)
+	}
+}
+
 func TestLagIsReportedOnce(t *testing.T) {
 	c := newFakeCluster(t, 1, 3)
 	c.step(3 * time.Second)

@@ -48,6 +48,10 @@ func TestLinkFailoverWithProcesses(t *testing.T) {
 		t.Errorf("%v\n%s", err, out)
 	}
 	t.Logf("takes writes after %s", v.Writable)
+	var events strings.Builder
+	if run(t.Context(), []string{"events", "--meta", strings.Join(b.metas, ",")}, &events, &events); !strings.Contains(events.String(), "link one failed over from") {
+		t.Errorf("the event log lacks the failover:\n%s", &events)
+	}
 	b.set(45, 70, "after the failover")
 
 	a.nodes[0].start()
