@@ -191,7 +191,7 @@ func (tx *tx) noteCondition(id keys.NodeID, hb *metaapi.Heartbeat) {
 		news(admin.EventImpaired, "cannot lead partitions: "+hb.Impaired)
 	} else if before := last[aspect{node, admin.EventImpaired}]; before.Action == admin.EventImpaired {
 		_, why, _ := strings.Cut(before.What, ": ")
-		news(nodeRecovered, "can lead partitions again; before, "+why)
+		news(nodeRecovered, "can lead partitions again; it had reported: "+why)
 	}
 	if hb.Reloaded != "" {
 		news(nodeReloaded, "reloaded its configuration "+hb.Reloaded)

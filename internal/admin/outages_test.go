@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -89,5 +91,39 @@ func TestEnvsThatDeny(t *testing.T) {
 		if name, value, _ := strings.Cut(env, "="); denied(name, value) != want {
 			t.Errorf("%s denies %q, want %q", env, denied(name, value), want)
 		}
+	}
+}
+
+// Node 1 is frozen, and node 2 is elected while its probe waits.
+type frozenLeader struct {
+	surveyed
+	timedOut *atomic.Bool
+	others   *sync.WaitGroup
+}
+
+func (c frozenLeader) Probe(ctx context.Context, addr string) (NodeStatus, error) {
+	status, err := c.surveyed.Probe(ctx, addr)
+	switch {
+	case addr == "1":
+		c.others.Wait()
+		c.timedOut.Store(true)
+		return NodeStatus{}, context.DeadlineExceeded
+	case !c.timedOut.Load():
+		c.others.Done()
+	case addr == "2":
+		status.Groups[0].Serving, status.Groups[1].Serving = true, true
+	}
+	return status, err
+}
+
+func TestElectionDuringAProbeIsNoOutage(t *testing.T) {
+	c := frozenLeader{newSurveyed(), new(atomic.Bool), new(sync.WaitGroup)}
+	c.others.Add(2)
+	s, err := TakeSurvey(t.Context(), c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if h := s.Health(); h.Healthy || len(h.Outages) != 0 || h.Degraded != 1 {
+		t.Errorf("got %+v", h)
 	}
 }

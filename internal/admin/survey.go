@@ -65,7 +65,23 @@ func (s *Survey) probe(ctx context.Context, c Cluster) error {
 			addrs[n.ID] = n.Addr
 		}
 	}
-	var mu sync.Mutex // guards s
+	silent, err := s.probeAt(ctx, c, addrs)
+	if err != nil || !silent {
+		return err
+	}
+	// While a probe waited for its timeout, others have taken over from that node.
+	maps.DeleteFunc(addrs, func(node uint32, _ string) bool { return !s.passed(node) })
+	for _, reports := range s.groups {
+		maps.DeleteFunc(reports, func(node uint32, _ GroupStatus) bool { return s.passed(node) })
+	}
+	maps.DeleteFunc(s.statuses, func(_ uint32, status NodeStatus) bool { return status.NotReady == "" })
+	_, err = s.probeAt(ctx, c, addrs)
+	return err
+}
+
+// probeAt also reports whether a probe has timed out.
+func (s *Survey) probeAt(ctx context.Context, c Cluster, addrs map[uint32]string) (silent bool, _ error) {
+	var mu sync.Mutex // guards s and silent
 	var probes errgroup.Group
 	probes.SetLimit(probesAtOnce)
 	for node, addr := range addrs {
@@ -77,10 +93,12 @@ func (s *Survey) probe(ctx context.Context, c Cluster) error {
 			mu.Lock()
 			defer mu.Unlock()
 			s.record(node, status, err)
+			silent = silent || errors.Is(err, context.DeadlineExceeded)
 			return nil
 		})
 	}
-	return probes.Wait() // any other failure is a result
+	err := probes.Wait() // any other failure is a result
+	return silent, err
 }
 
 func (s *Survey) record(node uint32, status NodeStatus, err error) {

@@ -38,6 +38,7 @@ type monitor struct {
 	answered atomic.Int64 // when the cluster last answered a command, since Gateway.began
 	serving  atomic.Bool
 	reader   atomic.Pointer[client.Client] // of the last read that succeeded
+	opener   atomic.Pointer[client.Client] // of the last other command that succeeded, or missed the table
 }
 
 func (g *Gateway) openMonitor() {
@@ -72,11 +73,14 @@ func (g *Gateway) observe(stage []call, began time.Time) {
 	m, now := &g.monitor, time.Now()
 	m.stages.Observe(now.Sub(began).Seconds())
 	for i := range stage {
-		if g.count(&stage[i]); stage[i].err == nil {
+		c := &stage[i]
+		if g.count(c); c.err == nil {
 			m.answered.Store(int64(now.Sub(g.began)))
-			if c := &stage[i]; !c.command.writes {
-				m.reader.Store(c.session.cluster)
-			}
+		}
+		if c.err == nil && !c.command.writes {
+			m.reader.Store(c.session.cluster)
+		} else if c.err == nil || errors.Is(c.err, client.ErrTableNotFound) {
+			m.opener.Store(c.session.cluster)
 		}
 	}
 }
@@ -119,12 +123,23 @@ func (g *Gateway) ready(ctx context.Context) (err error) {
 	// On a secured cluster the gateway has no credentials (R5), so it borrows those of a reader.
 	if reader := cmp.Or(g.shared, g.monitor.reader.Load()); reader != nil {
 		err = firstAnswer(probeKeys, func(int) error { return g.probeTable(ctx, reader) })
-		if g.shared != nil || !errors.Is(err, client.ErrDenied) && !errors.Is(err, client.ErrClosed) {
+		if g.shared != nil || !unusable(err) {
 			return ExplainMissingTable(err)
 		}
 		g.monitor.reader.CompareAndSwap(reader, nil)
 	}
+	if opener := g.monitor.opener.Load(); opener != nil { // it may lack the role read
+		if _, err = opener.TableInfo(ctx, g.opts.Table); !unusable(err) {
+			return ExplainMissingTable(err)
+		}
+		g.monitor.opener.CompareAndSwap(opener, nil)
+	}
 	return firstAnswer(len(g.opts.Cluster.Metas), func(i int) error { return g.probeMember(ctx, i) })
+}
+
+// unusable reports whether a borrowed login was revoked or evicted.
+func unusable(err error) bool {
+	return errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrClosed)
 }
 
 // firstAnswer runs n probes at once, and returns nil as soon as one succeeds.
@@ -154,7 +169,9 @@ func (g *Gateway) probeTable(ctx context.Context, reader *client.Client) error {
 
 func (g *Gateway) probeMember(ctx context.Context, i int) error {
 	addr, anonymous := g.opts.Cluster.Metas[i], admin.HTTP{Credentials: rpc.Credentials{TLS: g.opts.Cluster.TLS}}
-	if _, err := anonymous.Fetch(ctx, addr, "/readyz?quorum=true"); err != nil {
+	if _, err := anonymous.Fetch(ctx, addr, "/readyz?quorum=true"); admin.Refused(err, http.StatusServiceUnavailable) {
+		return fmt.Errorf("the control plane has no leader, or its member at %s is starting", addr)
+	} else if err != nil {
 		return fmt.Errorf("the control plane's member at %s: %w", addr, err)
 	}
 	return nil

@@ -59,3 +59,14 @@ func TestReadinessBorrowsAReader(t *testing.T) {
 	f.Close()
 	f.get("/readyz", http.StatusServiceUnavailable)
 }
+
+func TestNotReadyOnceAClientHasMissedTheTable(t *testing.T) {
+	f := start(t, Options{})
+	f.gateway.opts.Table = "typo"
+	p := f.dial()
+	p.want("SET a x", "-ERR table not found...")
+	shared := f.gateway.shared
+	f.gateway.shared = nil
+	defer func() { f.gateway.shared = shared }()
+	f.get("/readyz", http.StatusServiceUnavailable, "table not found")
+}

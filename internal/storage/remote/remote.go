@@ -41,7 +41,12 @@ func open(ctx context.Context, opts hdfs.Options, keys config.HDFS) (blob.Store,
 }
 
 // Check says whether an address is one that Open takes.
-func Check(url string) error { return blob.CheckURL(url) }
+func Check(url string) error {
+	if i := strings.IndexAny(url, "?#"); strings.HasPrefix(url, "file:") && i >= 0 && i < len(url)-1 {
+		return fmt.Errorf("storage URL %q takes no query or fragment: remove it, or write ? as %%3F and # as %%23", url[:i+1]+"...")
+	}
+	return blob.CheckURL(url)
+}
 
 // Destroy removes an open folder with everything in it. The caller closes the store.
 func Destroy(ctx context.Context, files blob.Store) error {

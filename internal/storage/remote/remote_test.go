@@ -29,3 +29,9 @@ func TestOpen(t *testing.T) {
 		}
 	}
 }
+
+func TestFileURLWithAQueryIsRefusedAtOnce(t *testing.T) {
+	if err := Check("file:///b?password=x1"); err == nil || strings.Contains(err.Error(), "x1") || Check("file:///b%3Fc") != nil {
+		t.Errorf("got %v", err)
+	}
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/errtext"
 )
 
 // Command returns `pegasus cluster`.
@@ -131,10 +132,10 @@ func withoutControlPlane(ctx context.Context, a *app.App, c app.Cluster, err err
 		text += fmt.Sprintf("\nthe member at %s %s", addr, state)
 	}
 	if !answers { // no evidence about the cluster
-		return fmt.Errorf("no member answers: check that --meta names their meta listeners, and your network and certificates%s\n%w", text, err)
+		return errtext.Reword("no member answers: check that --meta names their meta listeners, and your network and certificates"+text, err)
 	}
-	return fmt.Errorf("outage: the control plane has no leader; clients that know their routes keep working, and nothing is repaired%s\n"+
-		"start a majority of the members with their disks; only if those are gone, follow docs/runbooks/quorum-lost.md\n%w", text, err)
+	return errtext.Reword("outage: the control plane has no leader; clients that know their routes keep working, and nothing is repaired"+text+
+		"\nstart a majority of the members with their disks; only if those are gone, follow docs/runbooks/quorum-lost.md", err)
 }
 
 // of is "2 of 3 alive".
