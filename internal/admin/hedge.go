@@ -10,8 +10,9 @@ import (
 )
 
 // hedgeAfter is how long a read waits for a member before it also asks the next one. A frozen
-// member accepts connections and never answers. The wait grows with each pass over the members, so
-// that a slow answer is not requested many times.
+// member accepts connections and never answers. A single member is asked again, because it may have
+// redirected to a frozen leader. The wait grows with each pass over the members, so that a slow
+// answer is not requested many times.
 const hedgeAfter = time.Second
 
 // readRound is round for a GET. It returns once a member has settled the request, or all have failed.

@@ -102,7 +102,7 @@ func (h *HTTP) call(ctx context.Context, method, path string, body, answer any) 
 // round asks each member once, and returns the first answer that settles it, or what was wrong with each. reached is false when no
 // connection could be made to any.
 func (h *HTTP) round(ctx context.Context, method, path string, payload []byte, answer any) (reached bool, err error) {
-	if method == http.MethodGet && len(h.Members) > 1 {
+	if method == http.MethodGet && len(h.Members) > 0 {
 		return h.readRound(ctx, path, answer)
 	}
 	var errs []error

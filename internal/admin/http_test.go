@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -243,6 +244,22 @@ func TestAReadPassesAFrozenMember(t *testing.T) {
 	frozen := newMember(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	leader := newMember(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"name":"east"}`) })
 	h := &HTTP{Members: []string{frozen.addr(), leader.addr()}, Timeout: time.Minute}
+	if info, err := h.Info(t.Context()); err != nil || info.Name != "east" {
+		t.Errorf("%+v, %v", info, err)
+	}
+}
+
+func TestAReadLeavesAFrozenLeader(t *testing.T) {
+	frozen := newMember(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+	var elected atomic.Bool
+	only := newMember(t, func(w http.ResponseWriter, r *http.Request) {
+		if !elected.Swap(true) {
+			http.Redirect(w, r, "http://"+frozen.addr()+r.URL.Path, http.StatusTemporaryRedirect)
+			return
+		}
+		fmt.Fprint(w, `{"name":"east"}`)
+	})
+	h := &HTTP{Members: []string{only.addr()}, Timeout: time.Minute}
 	if info, err := h.Info(t.Context()); err != nil || info.Name != "east" {
 		t.Errorf("%+v, %v", info, err)
 	}
