@@ -62,9 +62,7 @@ Here --timeout defaults to 4s, so that the gateway answers before clients send a
 	}
 	dryRun := app.DryRunFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		log, queue := logqueue.Logger(a.Stderr, func(w io.Writer) slog.Handler { return slog.NewTextHandler(w, nil) })
-		defer queue.Close()
-		p.Logger, a.Stderr = log, queue
+		p.Logger = slog.New(slog.NewTextHandler(a.Stderr, nil))
 		if err := p.complete(a, timeout(a, cmd)); err != nil {
 			return err
 		}
@@ -76,6 +74,9 @@ Here --timeout defaults to 4s, so that the gateway answers before clients send a
 				p.Table, p.listen, p.Cluster.Timeout)
 			return a.Out.Print(app.Done{DryRun: true, What: what})
 		}
+		log, queue := logqueue.Logger(a.Stderr, func(w io.Writer) slog.Handler { return slog.NewTextHandler(w, nil) })
+		defer queue.Close()
+		p.Logger, a.Stderr = log, queue
 		return app.Classify(p.serve(cmd.Context()))
 	}
 	flags := cmd.Flags()
