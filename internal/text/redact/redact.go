@@ -9,7 +9,7 @@ import (
 // Mark stands for what was removed.
 const Mark = "REDACTED"
 
-var secrets = regexp.MustCompile(`(pgt_)[0-9A-Za-z]{16,}|(://[^/:@\s]*:)[^/@\s]*(@)|([?&](?i:password|secret|token)=)[^&\s"]*[^&\s":]`)
+var secrets = regexp.MustCompile(`(pgt_)[0-9A-Za-z]{16,}|(://[^/:@\s]*:)[^/@\s]*(@)|([?&](?i:password|secret|token)=(?:pgt_)?)[^&\s"]*[^&\s":]`)
 
 // Secrets removes tokens, and the passwords of URLs.
 func Secrets(text string) string { return secrets.ReplaceAllString(text, "${1}${2}${4}"+Mark+"${3}") }
