@@ -153,7 +153,7 @@ func TestFailoverAndBack(t *testing.T) {
 // Tables split at either end, also twice behind a paused link, and converge without a resync.
 func TestSplits(t *testing.T) {
 	splits, paused := 0, false
-	for _, seed := range []uint64{2, 3, 25} {
+	for _, seed := range []uint64{2, 3, 22} {
 		r := linksim.Run(linksim.Plan{Seed: seed, Profile: linksim.LightSplits})
 		if r.Err != nil {
 			t.Errorf("seed %d: %v", seed, r.Err)

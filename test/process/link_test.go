@@ -172,12 +172,13 @@ func addLink(t *testing.T, file, line string) {
 	}
 }
 
-// does carries out a verb that is refused, and changes nothing, as long as a link is behind or Kafka does not answer.
+// does carries out a verb that is refused, and changes nothing, as long as a link is behind, Kafka
+// does not answer, or a node that was just started does not listen yet.
 func (s *linkSite) does(args ...string) (out string) {
 	s.t.Helper()
 	testenv.Eventually(s.t, "pegasus link "+strings.Join(args, " ")+" at "+s.name, func(context.Context) error {
 		code, said := s.link(args...)
-		if code != exitOK && code != exitPrecondition {
+		if starting := strings.Contains(said, admin.ErrUnreachable.Error()); code != exitOK && code != exitPrecondition && !starting {
 			s.t.Fatalf("pegasus link %s at %s: code %d\n%s", strings.Join(args, " "), s.name, code, said)
 		}
 		if out = said; code != exitOK {
