@@ -65,6 +65,7 @@ type Cluster struct {
 	W       *World
 	Net     *Network
 	Options Options
+	ended   bool // a restart that was planned earlier must not happen
 	Stats   Stats
 
 	nodes map[keys.NodeID]*Node
@@ -227,9 +228,9 @@ func (n *Node) Up() bool { return n.Process != nil }
 // Paused says whether the process stands still.
 func (n *Node) Paused() bool { return n.paused }
 
-// Start starts a process on the node's disk.
+// Start starts a process on the node's disk, unless its cluster has ended.
 func (n *Node) Start() {
-	if n.Process != nil {
+	if n.Process != nil || n.c.ended {
 		return
 	}
 	n.c.Stats.Starts++

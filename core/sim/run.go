@@ -99,6 +99,7 @@ func run(p Plan, w *World) (res *Result) {
 
 // End stops whatever still runs.
 func (c *Cluster) End() {
+	c.ended = true
 	for _, n := range c.All() {
 		if n.Process != nil {
 			n.Disk.freeze()
