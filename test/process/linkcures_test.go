@@ -76,6 +76,7 @@ func TestLinkWhyCuresWithProcesses(t *testing.T) {
 	cured()
 
 	a.must("rm", "one", "--yes")
+	b.remedy("is silent") // until its node has heard of the removal, the source would serve the resync
 	b.must("seed", "one")
 	if k, err := b.status("one"); err != nil || k.In.State == admin.LinkRunning {
 		t.Errorf("a link that waits for a resync shows its earlier state: %+v, %v", k.In, err)
