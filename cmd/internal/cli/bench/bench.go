@@ -127,6 +127,9 @@ func runBench(ctx context.Context, a *app.App, plan benchPlan) (err error) {
 		return err
 	}
 	if len(result.Total.Errors) == 0 {
+		if plan.Duration < time.Second { // too short to tell, as when it only fills a table
+			return nil
+		}
 		return errors.New("no operation completed: use a longer --duration, and see pegasus cluster health")
 	}
 	return fmt.Errorf("no operation succeeded; errors by kind: %v: pegasus kv set or get on table %s shows the reason", result.Total.Errors, plan.table)

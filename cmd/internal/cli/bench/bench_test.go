@@ -70,6 +70,7 @@ func TestBenchOnOneNode(t *testing.T) {
 	pegasus, _ := clitest.OnANode(t)
 	pegasus("bench --duration 200ms --warm-up 0s --partitions 2", app.ExitOK, "write")
 	pegasus("bench --table odd --partitions 3", app.ExitPrecondition, "want a power of two")
+	pegasus("bench read --keys 10 --duration 1us --warm-up 0s", app.ExitOK, "") // only fills
 	pegasus("table create denied --partitions 2 --env replica.deny_client_request=reconfig*write", app.ExitOK, "")
-	pegasus("bench --table denied --duration 300ms --warm-up 0s --timeout 100ms", app.ExitFailed, "no operation")
+	pegasus("bench --table denied --duration 1s --warm-up 0s --timeout 100ms", app.ExitFailed, "no operation")
 }
