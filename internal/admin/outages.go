@@ -27,7 +27,13 @@ func outagesOf(nodes []Node, partitions []Partition) []Outage {
 	where := func(group []Partition) string {
 		return fmt.Sprintf("in %d of %d partitions (%s)", len(group), counts[group[0].Table], indexes(group))
 	}
-	for _, group := range groupBy(partitions, func(p Partition) string { return map[bool]string{false: Unavailable}[p.Serving] }) {
+	unavailable := func(p Partition) string {
+		if p.Serving {
+			return ""
+		}
+		return Unavailable
+	}
+	for _, group := range groupBy(partitions, unavailable) {
 		o := explainUnavailable(group, byID)
 		o.What = fmt.Sprintf("table %s is unavailable %s", o.Table, where(group))
 		list = append(list, o)
@@ -189,14 +195,16 @@ var zeroRate = regexp.MustCompile(`(^|,)\s*0+[KM]?\*reject`)
 
 // denied says which requests an env refuses altogether, "" if none.
 func denied(name, value string) string {
-	_, what, _ := strings.Cut(value, "*")
-	if name != denyEnv || value == "" {
-		var throttles bool
-		if what, _, throttles = strings.Cut(strings.TrimPrefix(name, "replica."), "_throttling"); !throttles || !zeroRate.MatchString(value) {
-			return ""
-		}
+	requests := map[string]string{"read": "reads", "write": "writes", "all": "all requests"}
+	if name == denyEnv {
+		_, kind, _ := strings.Cut(value, "*")
+		return requests[kind]
 	}
-	return map[string]string{"read": "reads", "write": "writes", "all": "all requests"}[what]
+	kind, _, throttles := strings.Cut(strings.TrimPrefix(name, "replica."), "_throttling")
+	if throttles && zeroRate.MatchString(value) {
+		return requests[kind]
+	}
+	return ""
 }
 
 func (h *Health) addDenial(ctx context.Context, c Observed, t Table, env, what string) {

@@ -72,16 +72,28 @@ func (g *Gateway) openMonitor() {
 func (g *Gateway) observe(stage []call, began time.Time) {
 	m, now := &g.monitor, time.Now()
 	m.stages.Observe(now.Sub(began).Seconds())
+	var succeeded, read, opened bool
 	for i := range stage {
 		c := &stage[i]
-		if g.count(c); c.err == nil {
-			m.answered.Store(int64(now.Sub(g.began)))
+		g.count(c)
+		switch {
+		case c.err == nil && c.command.writes:
+			succeeded, opened = true, true
+		case c.err == nil:
+			succeeded, read = true, true
+		case errors.Is(c.err, client.ErrTableNotFound):
+			opened = true
 		}
-		if c.err == nil && !c.command.writes {
-			m.reader.Store(c.session.cluster)
-		} else if c.err == nil || errors.Is(c.err, client.ErrTableNotFound) {
-			m.opener.Store(c.session.cluster)
-		}
+	}
+	// All connections share these words, so a pipeline writes each of them once.
+	if succeeded {
+		m.answered.Store(int64(now.Sub(g.began)))
+	}
+	if read {
+		m.reader.Store(stage[0].session.cluster)
+	}
+	if opened {
+		m.opener.Store(stage[0].session.cluster)
 	}
 }
 

@@ -276,8 +276,8 @@ func (s *Server) checkReload(merged config.Server) error {
 // it has dropped. A typo would otherwise stop them, and leave a gap that no backup can fill.
 func (s *Server) keepArchives(old config.Server, next *config.Server) {
 	var kept []string
+	changed := !slices.Equal(old.Security.StorageURLs, next.Security.StorageURLs)
 	for _, folder := range s.archiveFolders() {
-		changed := !slices.Equal(old.Security.StorageURLs, next.Security.StorageURLs)
 		if changed && guard.Allows(&old, folder) && !guard.Allows(next, folder) {
 			kept = append(kept, folder)
 			s.log.Error(keptFolderWarning(folder))
