@@ -52,9 +52,14 @@ func (t *applyTask) changesConf() bool {
 	return slices.ContainsFunc(t.entries, func(e *raftpb.Entry) bool { return e.GetType() != raftpb.EntryNormal })
 }
 
-// applyTasks runs the queued tasks. It stops at the first ingest unless ingest is true. Only the
-// host's applier and its ingest worker call it.
-func (g *Group) applyTasks(ingest bool) {
+// applyTasks runs the queued tasks, up to the first one that belongs on another worker.
+func (g *Group) applyTasks(on worker) {
+	if !g.applyMu.TryLock() {
+		if on == sharedApplier && g.host.applyAside(g) {
+			return
+		}
+		g.applyMu.Lock()
+	}
 	var due []completion
 	defer func() {
 		if r := recover(); r != nil {
@@ -62,7 +67,6 @@ func (g *Group) applyTasks(ingest bool) {
 		}
 		g.finish(due)
 	}()
-	g.applyMu.Lock()
 	defer g.applyMu.Unlock()
 	if g.barrier.paused() { // tasks stay queued; endBarrier wakes the applier
 		return
@@ -84,11 +88,17 @@ func (g *Group) applyTasks(ingest bool) {
 				g.tasks.putBack(tasks)
 				break
 			}
-			if err == nil && !ingest {
-				g.tasks.putBack(tasks)
-				g.host.ingests.put(g)
+			if err == nil && on != ingestWorker {
+				if g.tasks.putBack(tasks); on == sharedApplier {
+					g.host.ingests.put(g)
+				}
 				break
 			}
+		}
+		if on == sharedApplier && g.host.aside.open.Load() && slices.ContainsFunc(tasks[:batchOf(tasks)], waitsForDisk) {
+			g.tasks.putBack(tasks)
+			g.host.applyAside(g)
+			break
 		}
 		if tasks[0].snapshot != nil {
 			err = g.installSnapshot(tasks[0])

@@ -185,6 +185,7 @@ type Host struct {
 	raft, apply     []*scheduler
 	cutting         *scheduler // groups with a checkpoint to finish
 	ingests         *ingests
+	aside           aside
 	windows         windows
 	out             []outbox
 	beats           outbox // heartbeats sent by Tick
@@ -401,7 +402,7 @@ func (h *Host) StepApply(shard int) bool {
 	for i, g := range groups {
 		g.applyQueued.Store(false)
 		if !g.ingest.isQueued() {
-			g.applyTasks(false)
+			g.applyTasks(sharedApplier)
 		}
 		groups[i] = nil
 	}
@@ -467,6 +468,7 @@ const maintainEvery = time.Second
 // Run drives all groups until ctx ends. The caller must keep the log store running until Run returns.
 func (h *Host) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
+	h.aside.open.Store(true)
 	for i := range h.raft {
 		g.Go(func() error { return h.raft[i].run(ctx, func() bool { return h.StepRaft(i) }) })
 		g.Go(func() error { return h.apply[i].run(ctx, func() bool { return h.StepApply(i) }) })
@@ -497,6 +499,8 @@ func (h *Host) Run(ctx context.Context) error {
 		_ = every(last, 10*time.Millisecond, giveUp)
 	})
 	err := g.Wait()
+	h.aside.open.Store(false)
+	h.aside.running.Wait()
 	end()
 	abandoning.Wait()
 	giveUp()

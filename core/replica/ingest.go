@@ -23,7 +23,7 @@ type ingestState struct {
 	lacking atomic.Pointer[load.State] // the next entry ingests this load, whose files are missing
 	roomAt  atomic.Int64               // monotonic ns: when to retry an ingest that found the disk full; 0 = none did
 	partial atomic.Bool                // the engine has a load's rows without the later writes: it must not be read
-	queued  atomic.Bool                // the host's ingest worker has the group; the applier leaves it alone
+	queued  atomic.Bool                // another worker has the group; the applier leaves it alone
 }
 
 // awaitFiles notes that the files of s are missing, or with nil that none are. It reports whether
@@ -154,7 +154,7 @@ func (h *Host) StepIngests() {
 
 // takeIn applies the queued tasks, the first of which is an ingest.
 func (g *Group) takeIn() {
-	g.applyTasks(true)
+	g.applyTasks(ingestWorker)
 	g.ingest.setQueued(false)
 	g.host.wakeApply(g)
 	if g.ingest.backingOff(g.host.opts.Mono()) {

@@ -15,27 +15,72 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
-func TestStalledEngineHoldsUpNoOtherTable(t *testing.T) {
-	var hanging atomic.Pointer[string] // the directory in which flushes hang
+// hangingFlushes returns two tables on one applier. The first one's flushes hang until open is
+// called, and hung tells when one does.
+func hangingFlushes(t *testing.T) (stuck, quiet *Group, hung *atomic.Bool, open func()) {
+	var hanging atomic.Pointer[string] // the directory
 	gate := make(chan struct{})
-	open := sync.OnceFunc(func() { close(gate) })
+	hung, open = new(atomic.Bool), sync.OnceFunc(func() { close(gate) })
 	c := emptyCluster(t, 1, func(n *node) {
 		n.fs = errorfs.Wrap(n.fs, errorfs.InjectorFunc(func(op errorfs.Op, path string) error {
 			if dir := hanging.Load(); dir != nil && op == errorfs.OpCreate && strings.HasPrefix(path, *dir) && strings.HasSuffix(path, ".sst") {
+				hung.Store(true)
 				<-gate
 			}
 			return nil
 		}))
 	})
-	defer open()
+	t.Cleanup(open)
 	c.table = `{"id":1}`
 	c.create(1)
-	flooded, host := c.leader(), c.nodes[0].host
-	c.p = keys.PartitionID{Table: 1 + int32(host.Shards())} // it has the same applier
+	stuck = c.leader()
+	c.p = keys.PartitionID{Table: 1 + int32(c.nodes[0].host.Shards())}
 	c.create(1)
-	quiet := c.leader()
+	hanging.Store(new(stuck.dir + "/"))
+	return stuck, c.leader(), hung, open
+}
 
-	hanging.Store(new(flooded.dir + "/"))
+func mustWrite(t *testing.T, g *Group) {
+	t.Helper()
+	passed := make(chan error, 1)
+	go func() { passed <- put(g, key(0), "v").Err }()
+	select {
+	case err := <-passed:
+		testenv.Must(t, err)
+	case <-time.After(testenv.Patience):
+		t.Fatal("a write waits for another table's engine")
+	}
+}
+
+func TestCheckpointBehindAFlushHoldsUpNoOtherTable(t *testing.T) {
+	stuck, quiet, hung, open := hangingFlushes(t)
+	mustWrite(t, stuck)
+	go stuck.flush()
+	testenv.Await(t, "a hanging flush", hung.Load)
+	before := stuck.applied.Load()
+	stuck.Barrier(Barrier{Cut: "c", Hold: MaxHold, Checkpoint: true, Keep: time.Hour}, func(Place, error) {})
+	testenv.Await(t, "the barrier", func() bool { return stuck.applied.Load() > before })
+	mustWrite(t, quiet)
+	open()
+	testenv.Await(t, "the checkpoint", func() bool {
+		_, made, _ := stuck.Checkpoint("c")
+		return made
+	})
+}
+
+func TestLockedReplicaHoldsUpNoOtherTable(t *testing.T) {
+	stuck, quiet, _, _ := hangingFlushes(t)
+	stuck.applyMu.Lock() // as while a split fills it
+	unlock := sync.OnceFunc(stuck.applyMu.Unlock)
+	defer unlock()
+	stuck.host.wakeApply(stuck)
+	mustWrite(t, quiet)
+	unlock()
+	mustWrite(t, stuck)
+}
+
+func TestStalledEngineHoldsUpNoOtherTable(t *testing.T) {
+	flooded, quiet, _, open := hangingFlushes(t)
 	const writes = 64 // of 128 KiB: twice what the engine may leave unflushed
 	results := make(chan error, writes)
 	for i := range writes {
@@ -43,14 +88,7 @@ func TestStalledEngineHoldsUpNoOtherTable(t *testing.T) {
 		flooded.Propose(&Write{RouteKey: []byte("h"), Mutations: []mutation.Mutation{row}, Done: func(r Result) { results <- r.Err }})
 	}
 	testenv.Await(t, "a write stall", func() bool { return !flooded.opened.Load().HasRoom(1) })
-	passed := make(chan error, 1)
-	go func() { passed <- put(quiet, key(0), "v").Err }()
-	select {
-	case err := <-passed:
-		testenv.Must(t, err)
-	case <-time.After(testenv.Patience):
-		t.Fatal("a write waits for another table's engine")
-	}
+	mustWrite(t, quiet)
 	if len(results) == writes {
 		t.Error("the stalled engine has taken all writes")
 	}
