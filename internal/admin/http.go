@@ -42,6 +42,9 @@ var ErrOutcomeUnknown = errors.New("outcome unknown: check the state before you 
 // ErrUnreachable is wrapped when nobody answers at any address of the control plane.
 var ErrUnreachable = errors.New("no member of the control plane can be reached: is the cluster up, and is --meta right?")
 
+// HasLeader is the body of a successful /readyz?quorum=true. Earlier releases ignore the parameter.
+const HasLeader = "ok: the control plane has a leader"
+
 // ErrNoLeader is wrapped when members answer, and none leads until the time of the call is over. A change was not made.
 var ErrNoLeader = errors.New("the control plane has no leader")
 
@@ -94,6 +97,9 @@ func (h *HTTP) call(ctx context.Context, method, path string, body, answer any) 
 			return fmt.Errorf("%w\n%w", ErrUnreachable, err)
 		}
 		if retry.Sleep(ctx, retryPause) != nil {
+			if _, answered := errors.AsType[*RefusedError](err); !answered {
+				err = fmt.Errorf("or none of its members answers: is --meta right?\n%w", err)
+			}
 			return fmt.Errorf("%w: %w", ErrNoLeader, err)
 		}
 	}
@@ -120,7 +126,7 @@ func (h *HTTP) round(ctx context.Context, method, path string, payload []byte, a
 // notConnected says whether an error is of a connection that was never made.
 func notConnected(err error) bool {
 	var dial *net.OpError
-	return errors.As(err, &dial) && dial.Op == "dial"
+	return errors.As(err, &dial) && (dial.Op == "dial" || dial.Op == "remote error") // the latter is a TLS alert
 }
 
 // Reach fails with ErrUnreachable when no connection can be made to any of the members for about a second.

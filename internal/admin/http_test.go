@@ -174,7 +174,7 @@ func TestHealthy(t *testing.T) {
 	}{
 		"good":      {func(*Partition) {}, Healthy, ""},
 		"no leader": {func(p *Partition) { p.Serving = false }, Unavailable, "no serving leader"},
-		"dead node": {func(p *Partition) { p.Replicas[1].Alive = false }, Degraded, "node 2 is dead, 1 of 2 replicas"},
+		"dead node": {func(p *Partition) { p.Replicas[1].Alive = false }, Degraded, "node 2 is dead or unreachable, 1 of 2 replicas"},
 		"learner":   {func(p *Partition) { p.Replicas[1].Role = "learner" }, Degraded, "node 2 is catching up as a learner, 1 of 2 replicas"},
 		"broken":    {func(p *Partition) { p.Replicas[1].Broken = "checksum" }, Degraded, "node 2: checksum, 1 of 2 replicas"},
 		"too few":   {func(p *Partition) { p.Replicas = p.Replicas[:1] }, Degraded, "1 of 2 replicas"},

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -113,8 +114,8 @@ func (s *Survey) judgeListeners(h *Health) {
 			o := Outage{
 				What: fmt.Sprintf("node %d refuses new client connections on its %s listener", node, l.Name), Since: l.Since,
 				Why:     fmt.Sprintf("it is at its limit of %d connections, of which %s has %d", l.Limit, l.Host, l.HostConns),
-				Fix:     "restart the client that leaks connections, or raise limits.connections and the limit of open files (pegasus doctor)",
-				Command: "pegasus top",
+				Fix:     "restart the client that leaks connections, or raise limits.connections and the limit of open files",
+				Command: "pegasus doctor",
 			}
 			h.Outages = append(h.Outages, o)
 			h.complain("%s: %s", o.What, o.Why)
@@ -160,13 +161,19 @@ func (s *Survey) Explain(ctx context.Context, c Observed) Health {
 			h.warn("link %s is %s: see pegasus link why %[1]s", k.Name, trouble)
 		}
 	}
-	feeds, _ := c.Feeds(ctx) // it fails as Links does, or because the release has none
+	feeds, err := c.Feeds(ctx)
+	if err != nil && !Refused(err, http.StatusNotFound) { // an older release has none
+		h.warn("the state of change feeds is unknown: %v", err)
+	}
 	for _, f := range feeds {
 		if trouble := f.Out.trouble(); trouble != "" {
 			h.warn("change feed %s is %s: see pegasus link status %[1]s", f.Name, trouble)
 		}
 	}
-	streams, _ := c.Streams(ctx)
+	streams, err := c.Streams(ctx)
+	if err != nil {
+		h.warn("the state of log archives is unknown: %v", err)
+	}
 	for _, s := range streams {
 		if trouble := s.Out.trouble(); trouble != "" && s.Live() && strings.HasPrefix(s.Name, "archive/") {
 			h.warn("the log archive of table %s is %s: see pegasus archive status", s.Table, trouble)

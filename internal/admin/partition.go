@@ -57,7 +57,7 @@ func (r Replica) problem() string {
 	case r.Broken != "":
 		return fmt.Sprintf("node %d: %s", r.Node, r.Broken)
 	case !r.Alive:
-		return fmt.Sprintf("node %d is dead", r.Node)
+		return fmt.Sprintf("node %d is dead or unreachable", r.Node)
 	case r.Role == "learner":
 		return fmt.Sprintf("node %d is catching up as a learner", r.Node)
 	}

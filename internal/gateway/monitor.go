@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -141,7 +142,7 @@ func (g *Gateway) ready(ctx context.Context) (err error) {
 		g.monitor.reader.CompareAndSwap(reader, nil)
 	}
 	if opener := g.monitor.opener.Load(); opener != nil { // it may lack the role read
-		if _, err = opener.TableInfo(ctx, g.opts.Table); !unusable(err) {
+		if err = g.probeRoutes(ctx, opener); !unusable(err) {
 			return ExplainMissingTable(err)
 		}
 		g.monitor.opener.CompareAndSwap(opener, nil)
@@ -179,12 +180,34 @@ func (g *Gateway) probeTable(ctx context.Context, reader *client.Client) error {
 	return err
 }
 
+// probeRoutes asks the control plane whether any partition has a live leader and a majority.
+func (g *Gateway) probeRoutes(ctx context.Context, c *client.Client) error {
+	table, err := c.TableInfo(ctx, g.opts.Table)
+	if err != nil {
+		return err
+	}
+	partitions, err := c.TablePartitions(ctx, g.opts.Table)
+	if err != nil {
+		return err
+	}
+	nodes, err := c.Nodes(ctx)
+	if err == nil && !slices.ContainsFunc(partitions, func(p client.PartitionInfo) bool {
+		return 2*(1+len(p.Followers)) > table.Replicas && slices.Contains(nodes, client.NodeInfo{Addr: p.Leader, Alive: true})
+	}) {
+		err = fmt.Errorf("no partition of table %s has a live leader and a majority", g.opts.Table)
+	}
+	return err
+}
+
 func (g *Gateway) probeMember(ctx context.Context, i int) error {
 	addr, anonymous := g.opts.Cluster.Metas[i], admin.HTTP{Credentials: rpc.Credentials{TLS: g.opts.Cluster.TLS}}
-	if _, err := anonymous.Fetch(ctx, addr, "/readyz?quorum=true"); admin.Refused(err, http.StatusServiceUnavailable) {
+	switch body, err := anonymous.Fetch(ctx, addr, "/readyz?quorum=true"); {
+	case admin.Refused(err, http.StatusServiceUnavailable):
 		return fmt.Errorf("the control plane has no leader, or its member at %s is starting", addr)
-	} else if err != nil {
+	case err != nil:
 		return fmt.Errorf("the control plane's member at %s: %w", addr, err)
+	case strings.TrimSpace(string(body)) != admin.HasLeader:
+		return fmt.Errorf("unknown until a client has logged in: the member at %s is too old to say whether it has a leader", addr)
 	}
 	return nil
 }

@@ -1,10 +1,13 @@
 package gateway
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 func (f *fixture) get(path string, status int, texts ...string) {
@@ -69,4 +72,30 @@ func TestNotReadyOnceAClientHasMissedTheTable(t *testing.T) {
 	f.gateway.shared = nil
 	defer func() { f.gateway.shared = shared }()
 	f.get("/readyz", http.StatusServiceUnavailable, "table not found")
+}
+
+func TestWriteOnlyGatewayIsNotReadyWithoutDataNodes(t *testing.T) {
+	f := start(t, Options{})
+	f.dial().want("SET a x", "+OK")
+	shared := f.gateway.shared
+	f.gateway.shared = nil
+	defer func() { f.gateway.shared = shared }()
+	f.gateway.monitor.answered.Store(0)
+	f.get("/readyz", http.StatusOK)
+	for i := range f.Nodes() {
+		f.StopNode(i)
+	}
+	f.get("/readyz", http.StatusServiceUnavailable, "no partition")
+}
+
+func TestMemberThatIgnoresTheQuorumProvesNothing(t *testing.T) {
+	for body, ready := range map[string]bool{"ok": false, admin.HasLeader: true} {
+		member := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, body) }))
+		g := &Gateway{}
+		g.opts.Cluster.Metas = []string{member.Listener.Addr().String()}
+		if err := g.probeMember(t.Context(), 0); (err == nil) != ready {
+			t.Errorf("the answer %q gives %v", body, err)
+		}
+		member.Close()
+	}
 }

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/metagroup"
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/node/metrics"
+	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/server/clock"
 	"github.com/pegasuskv/pegasus/internal/server/console"
@@ -30,11 +30,14 @@ func (s *Server) metaRoutes() *http.ServeMux {
 	})
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { sayOK(w, s.logs.Err()) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
-		err := s.startedUp()
-		if g := s.host.Group(metagroup.Partition); err == nil && r.FormValue("quorum") == "true" && (g == nil || g.Status().Leader == 0) {
-			err = errors.New("the control plane has no leader")
+		switch err, g := s.startedUp(), s.host.Group(metagroup.Partition); {
+		case err != nil || r.FormValue("quorum") != "true":
+			sayOK(w, err)
+		case g == nil || g.Status().Leader == 0:
+			sayOK(w, admin.ErrNoLeader)
+		default:
+			fmt.Fprintln(w, admin.HasLeader)
 		}
-		sayOK(w, err)
 	})
 	if s.cfg.HTTP.Pprof {
 		node.MountProfiles(mux)

@@ -194,7 +194,7 @@ func TestUnhealthy(t *testing.T) {
 	}
 	for _, want := range []string{
 		"unhealthy", "2 of 3 alive", "0 of 4 healthy", "node 3 (10.0.0.3:34801) is dead: not heard for 12s",
-		"partition 1 of users is unavailable: no serving leader, node 3 is dead, 2 of 3 replicas",
+		"partition 1 of users is unavailable: no serving leader, node 3 is dead or unreachable, 2 of 3 replicas",
 	} {
 		if !strings.Contains(got.Stdout, want) {
 			t.Errorf("no %q in:\n%s", want, got.Stdout)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/rpc"
@@ -46,6 +47,7 @@ type server struct {
 	index   int
 	meta    bool
 	addr    string
+	halted  atomic.Bool
 
 	mu    sync.Mutex // guards conns and stop
 	conns map[string]net.Conn
@@ -139,6 +141,7 @@ func (s *server) start() error {
 	running.Go(func() { _ = srv.Serve(ctx, &listener{Listener: ln, server: s}) }) // ends with ctx, without an error
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.halted.Store(false)
 	s.conns = map[string]net.Conn{}
 	s.stop = func() { cancel(); running.Wait() }
 	return nil
@@ -146,6 +149,7 @@ func (s *server) start() error {
 
 // halt stops the server if it is running.
 func (s *server) halt() {
+	s.halted.Store(true)
 	s.mu.Lock()
 	stop := s.stop
 	s.stop = nil

@@ -207,8 +207,12 @@ func clearEnvs(envs map[string]string, prefix string) {
 
 func (c *Cluster) listNodes(*wire.ListNodesRequest) wire.Message {
 	resp := &wire.ListNodesResponse{Err: wire.ErrOK}
-	for i := range c.nodes {
-		resp.Infos = append(resp.Infos, wire.NodeInfo{Status: wire.NodeStatusAlive, Node: address(c.nodes, i)})
+	for i, n := range c.nodes {
+		status := wire.NodeStatusAlive
+		if n.halted.Load() {
+			status = wire.NodeStatusUnalive
+		}
+		resp.Infos = append(resp.Infos, wire.NodeInfo{Status: status, Node: address(c.nodes, i)})
 	}
 	return resp
 }

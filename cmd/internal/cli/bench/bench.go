@@ -38,7 +38,7 @@ when the previous one completes. The workloads are ` + strings.Join(bench.Worklo
 
 The table is created if it does not exist, and is kept afterwards: remove it with pegasus table drop.
 Read workloads first write their rows, unless you pass --fill=false. The command fails if no
-operation succeeds.`,
+operation succeeds, unless the run is shorter than a second and none has ended.`,
 		Example: `  pegasus bench                                   # writes, 64 clients, 30 s
   pegasus bench read --clients 256 --value-bytes 256
   pegasus bench mixed --read-percent 95 --distribution zipf -o json > run.json`,
