@@ -2,8 +2,10 @@ package export
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
+	"sort"
 
 	"github.com/pegasuskv/pegasus/core/engine/digest"
 	"github.com/pegasuskv/pegasus/core/hlc"
@@ -114,6 +116,15 @@ type RowsQuery struct {
 	Numbers bool `json:"numbers,omitempty"`
 	// Keys, when not empty, are the only rows that are looked at. They ascend.
 	Keys [][]byte `json:"keys,omitempty"`
+	// Within, when not empty, are the ascending bounds of the only ranges whose rows are returned: the
+	// start of one, its end, the start of the next, and so on. Releases up to 0.2.0 refuse it.
+	Within [][]byte `json:"within,omitempty"`
+}
+
+// Includes reports whether a key is in the ranges of Within.
+func (q *RowsQuery) Includes(key []byte) bool {
+	passed := sort.Search(len(q.Within), func(i int) bool { return bytes.Compare(q.Within[i], key) > 0 })
+	return len(q.Within) == 0 || passed%2 == 1
 }
 
 // MaxKeys is how many keys a query may have.
@@ -128,6 +139,9 @@ func (q *RowsQuery) Check() error {
 		if bytes.Compare(q.Keys[i-1], q.Keys[i]) >= 0 {
 			return fmt.Errorf("key %d, %x, is not greater than the previous key", i, q.Keys[i])
 		}
+	}
+	if !slices.IsSortedFunc(q.Within, bytes.Compare) {
+		return errors.New("the bounds of within do not ascend")
 	}
 	return q.Filter.check()
 }

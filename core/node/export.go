@@ -459,7 +459,12 @@ func (e *exporter) writeRows(ctx context.Context, out *exportAnswer, s *source, 
 		return e.writeKeys(ctx, out, x, s, q)
 	}
 	next, err := e.walk(ctx, s, &q.Filter,
-		func(key []byte, v mutation.Value) error { return x.Add(key, v, q.Numbers) },
+		func(key []byte, v mutation.Value) error {
+			if !q.Includes(key) {
+				return nil
+			}
+			return x.Add(key, v, q.Numbers)
+		},
 		func(covered []byte) error {
 			if x.Buffered() < export.FrameBytes && !out.idle(e.n.opts.Clock()) {
 				return nil

@@ -37,7 +37,7 @@ type Nodes interface {
 type Network interface {
 	Control(cluster admin.Remote) Control
 	Nodes(ctx context.Context, cluster admin.Remote) (Nodes, error)
-	// Answers reports whether the cluster's control plane accepts connections.
+	// Answers reports whether a member of the cluster's control plane replies to a request.
 	Answers(ctx context.Context, cluster admin.Remote) bool
 }
 
@@ -50,7 +50,9 @@ type Live struct {
 }
 
 // Control implements Network.
-func (l *Live) Control(cluster admin.Remote) Control {
+func (l *Live) Control(cluster admin.Remote) Control { return l.http(cluster) }
+
+func (l *Live) http(cluster admin.Remote) *admin.HTTP {
 	control := &admin.HTTP{Members: cluster.Meta, Timeout: l.Timeout}
 	if l.Reach == nil {
 		return control
@@ -82,7 +84,7 @@ const answerTimeout = 2 * time.Second
 func (l *Live) Answers(ctx context.Context, cluster admin.Remote) bool {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	return admin.Reach(ctx, cluster.Meta) == nil
+	return l.http(cluster).Replies(ctx)
 }
 
 // Site is one end of a job's link. It implements Side.

@@ -7,13 +7,11 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"math"
 
 	"github.com/pegasuskv/pegasus/core/engine/digest"
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
-	"github.com/pegasuskv/pegasus/core/pace"
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
@@ -31,40 +29,16 @@ func (s *seeder) move(ctx context.Context) error {
 		defer stop()
 		s.backup = &backup{next: next}
 	}
-	for _, r := range spans {
-		if err := s.moveSpan(ctx, r); err != nil {
+	for _, d := range spans {
+		keys, narrowed, err := s.narrow(ctx, d)
+		if err == nil && (!narrowed || len(keys) > 0) {
+			err = s.moveSpan(ctx, d.span, keys)
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// differing are the ranges in which the two sides do not hold the same. An empty target is not compared.
-func (s *seeder) differing(ctx context.Context) ([]span, error) {
-	all := []span{{from: s.seeding.Next}}
-	empty := true
-	for _, q := range s.holders {
-		rows, err := s.opts.Target.Rows(ctx, export.RowsQuery{Partition: q, Filter: s.targetFilter(all[0]), Numbers: true})
-		if err != nil {
-			return nil, err
-		}
-		f, err := rows.Next()
-		rows.Close()
-		if err != nil && !errors.Is(err, io.EOF) {
-			return nil, err
-		}
-		empty = empty && (err != nil || len(f.Rows) == 0)
-	}
-	if empty {
-		return all, nil
-	}
-	source, err := s.opts.Source.Digests(ctx, export.DigestsQuery{
-		Partition: s.from(), Filter: export.Filter{From: s.seeding.Next, Prefixes: s.opts.Prefixes}, Stored: true, RangeRows: rangeRows, Classes: s.opts.Targets,
-	})
-	if err != nil {
-		return nil, err
-	}
-	return s.compare(ctx, source)
 }
 
 func (s *seeder) targetFilter(r span) export.Filter {
@@ -73,54 +47,10 @@ func (s *seeder) targetFilter(r span) export.Filter {
 	return f
 }
 
-// compare asks the holders for the digests of the source's ranges, some at a time.
-func (s *seeder) compare(ctx context.Context, source *export.Digests) (out []span, err error) {
-	from := s.seeding.Next
-	for ranges := source.Ranges; len(ranges) > 0; {
-		n := min(len(ranges), export.MaxBounds)
-		part := ranges[:n]
-		ranges = ranges[n:]
-		equal := make([]bool, n)
-		for i := range equal {
-			equal[i] = true
-		}
-		for _, q := range s.holders {
-			f := s.filter()
-			f.From, f.To = from, part[n-1].To
-			query := export.DigestsQuery{Partition: q, Filter: f, Stored: true, RangeRows: math.MaxInt32}
-			for i := range part[:n-1] {
-				query.Bounds = append(query.Bounds, part[i].To)
-			}
-			d, err := s.opts.Target.Digests(ctx, query)
-			if err != nil {
-				return nil, err
-			}
-			if len(d.Ranges) != n {
-				return nil, fmt.Errorf("the response has %d digests, want %d, for the key ranges of partition %s", len(d.Ranges), n, q.ID())
-			}
-			for i := range part {
-				equal[i] = equal[i] && part[i].Of(q.Partition) == d.Ranges[i].Of(0)
-			}
-		}
-		for i := range part {
-			if equal[i] {
-				for _, sum := range part[i].Sums {
-					s.progress.Same += sum.Rows
-				}
-			} else if k := len(out); k > 0 && bytes.Equal(out[k-1].to, from) && from != nil {
-				out[k-1].to = part[i].To
-			} else {
-				out = append(out, span{from, part[i].To})
-			}
-			from = part[i].To
-		}
-	}
-	return out, nil
-}
-
-// moveSpan walks over the rows of the source and, in step, over those of the holders.
-func (s *seeder) moveSpan(ctx context.Context, r span) error {
-	source, err := s.frames(ctx, r)
+// moveSpan walks over the rows of the source and, in step, over those of the holders. Unless only is
+// nil, it looks at no other keys.
+func (s *seeder) moveSpan(ctx context.Context, r span, only [][]byte) error {
+	source, err := s.frames(ctx, r, only)
 	if err != nil {
 		return err
 	}
@@ -128,7 +58,7 @@ func (s *seeder) moveSpan(ctx context.Context, r span) error {
 	targets := make([]*export.Cursor, len(s.holders))
 	s.reading = make([]*export.Rows, len(s.holders))
 	for i, q := range s.holders {
-		rows, err := s.opts.Target.Rows(ctx, export.RowsQuery{Partition: q, Filter: s.targetFilter(r), Numbers: true})
+		rows, err := s.opts.Target.Rows(ctx, export.RowsQuery{Partition: q, Filter: s.targetFilter(r), Numbers: true, Keys: only})
 		if err != nil {
 			return err
 		}
@@ -139,9 +69,11 @@ func (s *seeder) moveSpan(ctx context.Context, r span) error {
 }
 
 // frames opens the source's rows of a span. The caller closes them.
-func (s *seeder) frames(ctx context.Context, r span) (frames, error) {
-	if s.backup == nil {
-		return s.sourceRows(ctx, s.query(r))
+func (s *seeder) frames(ctx context.Context, r span, only [][]byte) (frames, error) {
+	if s.backup == nil || only != nil {
+		q := s.query(r)
+		q.Keys = only
+		return s.sourceRows(ctx, q)
 	}
 	v := &viaBackup{ctx: ctx, seeder: s, left: r}
 	return v, v.begin()
@@ -231,8 +163,7 @@ func (s *seeder) pace(ctx context.Context, f *export.Frame) error {
 		n += rowBytes(&f.Rows[i])
 	}
 	s.progress.Rows += uint64(len(f.Rows))
-	s.progress.Bytes += uint64(n)
-	return pace.Wait(ctx, s.limit, n)
+	return s.count(ctx, n)
 }
 
 // changes of one holder.

@@ -115,8 +115,8 @@ type Options struct {
 // Progress is how far a seed has come.
 type Progress struct {
 	Rows     uint64 // of the source that were looked at
-	Bytes    uint64 // of these rows
-	Same     uint64 // rows in ranges that were found equal, and not moved
+	Bytes    uint64 // of these rows, and of the hashes that were read to find them
+	Same     uint64 // rows that were found equal, and not moved
 	Spared   uint64 // rows that came out of Options.Backup
 	Put      uint64 // were sent; those that the target had meanwhile are among them
 	Removed  uint64
@@ -197,8 +197,6 @@ const (
 	maxChanges = 8192
 	// limitBurst is what may be read at once under BytesPerSecond.
 	limitBurst = 1 << 20
-	// rangeRows is how many rows the ranges have that are compared before anything is moved.
-	rangeRows = 8192
 )
 
 func newSeeder(opts Options) *seeder {

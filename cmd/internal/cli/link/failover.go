@@ -266,7 +266,7 @@ func newLinkFailbackCmd(a *app.App) *cobra.Command {
 		Short:       "Resync a cluster that returns after a failover (rolls back its unreplicated writes)",
 		Long: `Resync a cluster that returns after a failover. This rolls back the writes that it acknowledged and
 the other cluster never received. Its nodes first save those rows as JSON Lines under lost/ in their
-data directories. Only ranges that differ are copied.
+data directories. Only rows that differ are copied.
 
 Afterwards the link runs again, and the cluster that took over still accepts the writes: move them
 back with pegasus link switch. Run the failback at either cluster. It runs as a job there, and
