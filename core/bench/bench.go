@@ -145,8 +145,9 @@ func run(ctx context.Context, d Driver, opts *Options, source func(client int) f
 	}
 	rec := newRecorder(opts.Clients)
 	var clients errgroup.Group
+	var stalled atomic.Int64
 	for i := range opts.Clients {
-		c := &looper{driver: d, timeout: opts.Timeout, next: source(i), shard: rec.shard(i)}
+		c := &looper{driver: d, timeout: opts.Timeout, next: source(i), shard: rec.shard(i), stalled: &stalled}
 		if opts.Rate > 0 {
 			c.every = time.Duration(float64(opts.Clients) / opts.Rate * float64(time.Second))
 			c.due = rec.began.Add(c.every * time.Duration(i) / time.Duration(opts.Clients))
@@ -159,7 +160,9 @@ func run(ctx context.Context, d Driver, opts *Options, source func(client int) f
 	_ = clients.Wait() // clients count their errors, they return none
 	close(ended)
 	_ = watcher.Wait()
-	return rec.result(opts)
+	result := rec.result(opts)
+	result.Stalled = stalled.Load()
+	return result
 }
 
 // looper is one client: a closed loop, or one that begins an operation every so often.
@@ -168,6 +171,7 @@ type looper struct {
 	timeout time.Duration
 	next    func() *Op
 	shard   *shard
+	stalled *atomic.Int64
 	every   time.Duration // 0 = as soon as the last one was answered
 	due     time.Time     // of the next one
 }
@@ -217,9 +221,13 @@ func (c *looper) one(ctx context.Context, op *Op, start time.Time) {
 		c.shard.ok(op, rows, took)
 	case !over(ctx):
 		c.shard.failed(op.Kind, c.driver.ErrorKind(err))
+	case took > stalledAfter: // else the end of the run has cut it off, which says nothing about the store
+		c.stalled.Add(1)
 	}
-	// An operation that the end of the run cut off says nothing about the store: it is not counted.
 }
+
+// stalledAfter is the wait from which an unfinished operation is reported.
+const stalledAfter = time.Second
 
 // over says whether the run has ended. Its deadline counts also before the timer behind ctx fires: a driver that looks at the deadline
 // itself fails at once from then on, and that is no failure of the store.

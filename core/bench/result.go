@@ -58,6 +58,8 @@ type Result struct {
 	Total   Stats          `json:"total"`
 	Kinds   map[Kind]Stats `json:"kinds"`
 	Series  []Progress     `json:"series,omitempty"`
+	// Stalled operations had waited for over a second when the run ended. They are in no other figure.
+	Stalled int64 `json:"stalled,omitempty"`
 }
 
 func progressOf(interval tallies, at, since time.Duration) Progress {
@@ -125,6 +127,9 @@ func (r *Result) WriteTable(w io.Writer) error {
 	}
 	if err := tw.Flush(); err != nil {
 		return err
+	}
+	if r.Stalled > 0 {
+		fmt.Fprintf(w, "unfinished after more than %s, and not counted above: %d\n", stalledAfter, r.Stalled)
 	}
 	return r.writeErrors(w)
 }

@@ -259,6 +259,10 @@ func (c *Client) TablePartitions(ctx context.Context, name string) ([]PartitionI
 	if err != nil {
 		return nil, err
 	}
+	return partitionInfos(resp), nil
+}
+
+func partitionInfos(resp *wire.QueryCfgResponse) []PartitionInfo {
 	infos := make([]PartitionInfo, len(resp.Partitions))
 	for i := range resp.Partitions {
 		p := &resp.Partitions[i]
@@ -267,7 +271,7 @@ func (c *Client) TablePartitions(ctx context.Context, name string) ([]PartitionI
 			infos[i].Followers = append(infos[i].Followers, a.String())
 		}
 	}
-	return infos, nil
+	return infos
 }
 
 // Nodes lists the data nodes that the meta servers know.

@@ -83,7 +83,7 @@ func (b *batchGet) group(r *route, todo []int) []*group {
 		p := r.of(keys.Hash(keys.RouteKey(k.HashKey, k.SortKey)))
 		g := open[p]
 		if g == nil || len(g.items) == batchItems || g.bytes > batchBytes {
-			g = &group{at: fixed{table: r.table, index: p, count: r.count()}}
+			g = &group{at: fixed{site: r.site, table: r.table, index: p, count: r.count()}}
 			open[p] = g
 			all = append(all, g)
 		}

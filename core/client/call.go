@@ -32,6 +32,7 @@ type request struct {
 	node      *node // target of the last attempt, or nil
 	attempt   int   // number of the last attempt
 	unknown   bool  // an attempt may have been applied
+	worried   bool  // the last attempt has refreshed the route
 }
 
 // maxRequestBytes is the largest request that the client sends. An oversized frame makes the server
@@ -39,8 +40,15 @@ type request struct {
 // a write is far lower.
 const maxRequestBytes = 8 << 20
 
-// fixed identifies a partition by table id, index and partition count.
-type fixed struct{ table, index, count int32 }
+// fixed identifies a partition by site, table id, index and partition count.
+type fixed struct {
+	site                siteID
+	table, index, count int32
+}
+
+// errSiteLeft ends a write whose outcome is unknown, and an attempt that a site does not answer, once
+// the table has moved to another site.
+var errSiteLeft = errors.New("the table has moved to another site")
 
 // errRerouted means that the current route no longer matches request.fixed or request.only. The
 // last attempt was not sent.
@@ -79,10 +87,17 @@ func (t *Table) insist(ctx context.Context, deadline time.Time, q *request, f *f
 		}
 		v := decide(f.code, q.class, limited, t.client.opts.RepeatUnknown)
 		q.unknown = q.unknown || v.unknown
+		if f.code == Code(wire.ErrOperationDisabled) && t.sites.Load() != nil { // another site may be taking over
+			v.refresh, v.again = true, true
+		}
 		if err := t.prepare(ctx, q, f, v); err != nil {
 			return t.failed(q, f, v, err)
 		}
 		next := t.try(ctx, deadline, q)
+		if next != nil && next.code == "" && errors.Is(next.cause, errSiteLeft) {
+			v.hint = "it is not repeated, because " + errSiteLeft.Error()
+			return t.failed(q, f, v, errNoMore)
+		}
 		if next != nil && v.outcome == ErrBusy && !time.Now().Before(deadline) && contextOver(next.cause) {
 			// The deadline interrupted the last retry, but overload is why the operation failed.
 			q.unknown = q.unknown || decide(next.code, q.class, limited, false).unknown
@@ -101,6 +116,7 @@ var errNoMore = errors.New("no more attempts")
 func (t *Table) prepare(ctx context.Context, q *request, f *failure, v verdict) error {
 	var flight *flight
 	if v.refresh {
+		t.hurry()
 		flight = t.router.renew(f.route)
 	}
 	if ctx.Err() != nil {
@@ -164,15 +180,29 @@ func (t *Table) exchange(r *route, deadline time.Time, q *request) exchange {
 }
 
 // worry refreshes the route, because a silent node may be dead although its connection is intact.
-// This attempt keeps waiting, but later ones use the new route.
-func (q *request) worry() { q.table.router.renew(q.route) }
+// This attempt keeps waiting, unless the table moves to another site, and later ones use the new route.
+func (q *request) worry() (giveUp bool, again time.Duration) {
+	t := q.table
+	if !q.worried {
+		q.worried = true
+		t.router.renew(q.route)
+	}
+	if t.sites.Load() == nil {
+		return false, 0
+	}
+	t.hurry()
+	return q.route.site.differs(t.router.current.Load().site), hurriedPoll
+}
 
 // target counts a new attempt, and returns the node that r selects for it.
 func (q *request) target(r *route) (*node, *failure) {
-	q.attempt++
+	if q.unknown && q.route.site.differs(r.site) { // client.I6
+		return nil, &failure{cause: errSiteLeft, route: r}
+	}
+	q.attempt, q.worried = q.attempt+1, false
 	q.partition = r.of(q.hash)
 	if q.fixed != nil {
-		if q.fixed.table != r.table || q.fixed.count != r.count() {
+		if q.fixed.site.differs(r.site) || q.fixed.table != r.table || q.fixed.count != r.count() {
 			return nil, &failure{cause: errRerouted, route: r}
 		}
 		q.partition = q.fixed.index
@@ -181,6 +211,8 @@ func (q *request) target(r *route) (*node, *failure) {
 	switch {
 	case q.only != nil && q.node != q.only:
 		return nil, &failure{cause: errRerouted, route: r}
+	case r.noWriter != nil:
+		return nil, &failure{code: CodeNoWriter, cause: r.noWriter, route: r}
 	case q.node == nil:
 		return nil, &failure{code: CodeNoLeader, route: r}
 	}

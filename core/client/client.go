@@ -11,17 +11,22 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
-// Options configures a [Client]. Only Metas is required. A zero field selects its default, and a
-// negative one is invalid.
+// Options configures a [Client]. Only Metas or Sites is required. A zero field selects its default,
+// and a negative one is invalid.
 type Options struct {
 	// Metas lists the meta servers of one cluster as host:port. One reachable server is enough to
 	// find their leader. The client retains the slice.
 	Metas []string
+	// Sites lists linked clusters in order of preference, the application's own first. It replaces
+	// Metas, TLS and Token. Each table then follows its writable site; see the package documentation.
+	Sites []Site
+	// OnMove, if not nil, is called when a table has moved to another site, before any request is sent
+	// there. It may be called concurrently for different tables, and must not block.
+	OnMove func(Move)
 	// Timeout limits an operation whose context has no deadline. The default is 10 s.
 	Timeout time.Duration
 	// AttemptTimeout is how long the first attempt of a retryable operation waits for a response.
@@ -47,8 +52,8 @@ type Options struct {
 	// [TokenFile]. Token requires TLS. When a token or certificate expires or is revoked, the
 	// client reconnects with the current one.
 	Token func() (string, error)
-	// Logger receives debug messages about route refreshes and a missing meta leader. The default
-	// discards them.
+	// Logger receives debug messages about route refreshes and a missing meta leader, and warnings
+	// about sites that cannot be used. The default discards them.
 	Logger *slog.Logger
 }
 
@@ -62,18 +67,8 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-func (o *Options) credentials() rpc.Credentials { return rpc.Credentials{TLS: o.TLS, Token: o.Token} }
-
 func (o Options) validate() error {
-	var errs []error
-	if len(o.Metas) == 0 {
-		errs = append(errs, errors.New("option Metas: at least one host:port is needed"))
-	}
-	for _, addr := range o.Metas {
-		if _, _, err := net.SplitHostPort(addr); err != nil {
-			errs = append(errs, fmt.Errorf("option Metas: %w", err))
-		}
-	}
+	errs := o.checkSites()
 	for name, d := range map[string]time.Duration{
 		"Timeout": o.Timeout, "AttemptTimeout": o.AttemptTimeout, "DialTimeout": o.DialTimeout,
 	} {
@@ -81,24 +76,22 @@ func (o Options) validate() error {
 			errs = append(errs, fmt.Errorf("option %s: %s is negative", name, d))
 		}
 	}
-	if err := o.credentials().Check(); err != nil {
-		errs = append(errs, fmt.Errorf("option Token: %w", err))
-	}
 	if o.BatchParallel < 0 {
 		errs = append(errs, fmt.Errorf("option BatchParallel: %d is negative", o.BatchParallel))
 	}
 	return errors.Join(errs...)
 }
 
-// Client is a connection pool and route cache for one cluster. Create one with [Open]. A Client is
+// Client is a connection pool and route cache for one cluster, or for several sites. Create one with [Open]. A Client is
 // safe for concurrent use, and one per process and cluster is enough.
 //
 // The methods that create, drop or change a table apply the change at most once. It may have taken
-// effect if the error matches [ErrOutcomeUnknown].
+// effect if the error matches [ErrOutcomeUnknown]. With [Options.Sites], they and the other methods
+// of Client, except for Table, address the first site.
 type Client struct {
 	opts  Options
-	pool  *pool
-	metas *metas
+	sites []*site // at least one
+	metas *metas  // of the first site
 
 	life   context.Context // ends with Close; the parent of the goroutines in work
 	cancel context.CancelFunc
@@ -113,7 +106,8 @@ type Client struct {
 // [Client.Close] when done; ctx limits only the call to Open.
 //
 // The error matches [ErrInvalid] for invalid options, [ErrDenied] for rejected credentials, and
-// [ErrUnavailable] if the meta leader is not found before the deadline.
+// [ErrUnavailable] if the meta leader is not found before the deadline. With opts.Sites, one site
+// that answers is enough.
 func Open(ctx context.Context, opts Options) (*Client, error) {
 	if err := opts.validate(); err != nil {
 		return nil, &Error{Op: "open", Partition: -1, Outcome: ErrInvalid, Cause: err}
@@ -121,7 +115,7 @@ func Open(ctx context.Context, opts Options) (*Client, error) {
 	c := newClient(opts.withDefaults())
 	ctx, cancel := context.WithDeadline(ctx, c.deadline(ctx))
 	defer cancel()
-	if _, err := c.metas.findLeader(ctx); err != nil {
+	if err := c.findAnySite(ctx); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
@@ -130,9 +124,16 @@ func Open(ctx context.Context, opts Options) (*Client, error) {
 func newClient(opts Options) *Client {
 	c := &Client{opts: opts, tables: map[string]*Table{}}
 	c.life, c.cancel = context.WithCancel(context.Background())
-	c.pool = newPool(func(addr string) conn { return dial(addr, &c.opts) })
-	c.metas = &metas{pool: c.pool, addrs: opts.Metas, spawn: c.spawn, log: opts.Logger}
+	for _, s := range opts.sites() {
+		pool := newPool(func(addr string) conn { return dial(addr, &c.opts, s.credentials()) })
+		c.sites = append(c.sites, &site{Site: s, metas: c.newMetas(pool, s.Metas)})
+	}
+	c.metas = c.sites[0].metas
 	return c
+}
+
+func (c *Client) newMetas(pool *pool, addrs []string) *metas {
+	return &metas{pool: pool, addrs: addrs, spawn: c.spawn, log: c.opts.Logger}
 }
 
 // Close closes all connections and waits for the client's background work to stop. Pending and
@@ -143,7 +144,10 @@ func (c *Client) Close() error {
 	c.closed = true
 	c.mu.Unlock()
 	c.cancel()
-	err := c.pool.close()
+	var err error
+	for _, s := range c.sites {
+		err = errors.Join(err, s.metas.pool.close())
+	}
 	c.work.Wait()
 	return err
 }
@@ -181,7 +185,9 @@ func (c *Client) Table(ctx context.Context, name string) (*Table, error) {
 	ctx, cancel := context.WithDeadline(ctx, c.deadline(ctx))
 	defer cancel()
 	if err := t.load(ctx); err != nil {
-		c.forget(name, t)
+		if f := t.sites.Load(); c.forget(name, t) && f != nil {
+			f.stopWatching()
+		}
 		return nil, err
 	}
 	return t, nil
@@ -200,33 +206,38 @@ func (c *Client) table(name string) *Table {
 }
 
 // forget drops a handle that never got a route, so that names that do not exist do not pile up.
-func (c *Client) forget(name string, t *Table) {
+func (c *Client) forget(name string, t *Table) (unused bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.tables[name] == t && t.router.current.Load() == nil {
+	if unused = t.router.current.Load() == nil; unused && c.tables[name] == t {
 		delete(c.tables, name)
 	}
+	return unused
 }
 
 // queryRoute fetches a table's route from the meta leader. While the table is being created,
 // queryRoute retries, and calls creating with the reason each time.
-func (c *Client) queryRoute(ctx context.Context, name string, creating func(why error)) (*route, error) {
+func (c *Client) queryRoute(ctx context.Context, m *metas, q *wire.QueryCfgRequest, creating func(why error)) (*route, error) {
+	name := q.AppName
 	for n := 1; ; n++ {
-		resp, code, err := c.metas.queryTable(ctx, name)
+		resp, code, err := m.queryTable(ctx, q)
 		switch {
 		case err != nil:
 			return nil, err
 		case code == "":
-			r, err := newRoute(resp, c.pool.node)
+			r, err := newRoute(resp, m.pool.node)
 			if err == nil {
 				c.opts.Logger.Debug("route refreshed", "table", name, "table_id", r.table, "partitions", r.count())
-				c.pool.prune(c.nodesInUse(r))
+				used := c.nodesInUse(r)
+				for _, s := range c.sites {
+					s.metas.pool.prune(used)
+				}
 			}
 			return r, err
 		case code != Code(wire.ErrBusyCreating):
-			return nil, metaError("open_table", name, c.metas.knownLeader(), code, "")
+			return nil, metaError("open_table", name, m.knownLeader(), code, "")
 		}
-		why := metaError("open_table", name, c.metas.knownLeader(), code, "")
+		why := metaError("open_table", name, m.knownLeader(), code, "")
 		creating(why)
 		if retry.Sleep(ctx, pause(n)) != nil {
 			return nil, why

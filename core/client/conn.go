@@ -25,12 +25,15 @@ type exchange struct {
 	args    wire.Message
 	result  wire.Message // nil if no response is expected
 	end     time.Time
-	// worry, if not nil, is called once if worryAt passes without a response. It must not block.
+	// worry, if not nil, is called if worryAt passes without a response. It must not block.
 	worry   worrier
 	worryAt time.Time
 }
 
-type worrier interface{ worry() }
+// worrier says whether to give a call up, or else when to ask again; 0 = never.
+type worrier interface {
+	worry() (giveUp bool, again time.Duration)
+}
 
 // link implements conn with an rpc.Client.
 type link struct {
@@ -49,12 +52,12 @@ const (
 // connection. Servers stop at 64 MiB of rows, give or take one row, plus encoding overhead.
 const maxAnswerBytes = 192 << 20
 
-func dial(addr string, o *Options) conn {
+func dial(addr string, o *Options, credentials rpc.Credentials) conn {
 	client := rpc.NewClient(addr, rpc.ClientOptions{
 		Dial: o.Dial, DialTimeout: o.DialTimeout, MinBackoff: minRedial, MaxBackoff: maxRedial, MaxFrameBytes: maxAnswerBytes,
-		Credentials: o.credentials(),
+		Credentials: credentials,
 	})
-	return link{client, &sync.Pool{New: newWaiter}, o.TLS != nil}
+	return link{client, &sync.Pool{New: newWaiter}, credentials.TLS != nil}
 }
 
 // waiter is a pending call and its timer. Waiters are pooled, because a context with a deadline for
@@ -114,9 +117,15 @@ func (l link) wait(ctx context.Context, w *waiter, x *exchange) {
 				l.giveUp(w, context.DeadlineExceeded)
 				return
 			}
-			x.worry.worry()
-			x.worry = nil
-			w.timer.Reset(time.Until(x.end))
+			giveUp, again := x.worry.worry()
+			if giveUp {
+				l.giveUp(w, errSiteLeft)
+				return
+			}
+			if left := time.Until(x.end); again == 0 || again >= left {
+				x.worry, again = nil, left
+			}
+			w.timer.Reset(again)
 		}
 	}
 }
@@ -143,7 +152,7 @@ func codeOf(err error) Code {
 		return CodeQueueFull
 	case errors.Is(err, ErrClosed):
 		return CodeNotSent
-	case contextOver(err):
+	case contextOver(err), errors.Is(err, errSiteLeft):
 		return CodeNoAnswer
 	}
 	return CodeGarbled

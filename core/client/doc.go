@@ -63,6 +63,20 @@
 //
 // These guarantees hold within one cluster. There are no transactions across hash keys.
 //
+// # Several sites
+//
+// With [Options.Sites], each table follows the site that accepts its writes, through switchovers,
+// failovers and failbacks. Reads go there too, and never to a standby. If several sites accept
+// writes, the client uses the first, leaves it when it has failed for three seconds, and returns
+// once it has caught up. [Options.OnMove] reports each move.
+//
+// (client.I6) A write whose outcome is unknown is never repeated at another site, even with
+// [Options.RepeatUnknown].
+//
+// client.I3 holds at each site, and across a switchover. After any other move, reads can miss the
+// last writes at the old site. A table scan that a move interrupts fails with [ErrTableChanged].
+// Package [github.com/pegasuskv/pegasus/core/client/counter] has counters that all sites can increment.
+//
 // # Concurrency
 //
 // [Client] and [Table] are safe for concurrent use. Open one Client per process and cluster: all

@@ -233,8 +233,8 @@ func (m *metas) one(ctx context.Context, addr string, q *question) *reply {
 }
 
 // queryTable fetches the partition locations of a table. The Code is "" if the table is usable.
-func (m *metas) queryTable(ctx context.Context, name string) (*wire.QueryCfgResponse, Code, error) {
-	r, err := m.ask(ctx, "open_table", tableQuestion(name))
+func (m *metas) queryTable(ctx context.Context, q *wire.QueryCfgRequest) (*wire.QueryCfgResponse, Code, error) {
+	r, err := m.ask(ctx, "open_table", tableQuestion(q))
 	if err != nil {
 		return nil, "", err
 	}
@@ -242,15 +242,15 @@ func (m *metas) queryTable(ctx context.Context, name string) (*wire.QueryCfgResp
 	case wire.ErrOK:
 		return r.result.(*wire.QueryCfgResponse), "", nil
 	case "":
-		return nil, "", metaError("open_table", name, r.addr, CodeGarbled, "the response has no error code")
+		return nil, "", metaError("open_table", q.AppName, r.addr, CodeGarbled, "the response has no error code")
 	}
 	return nil, Code(r.code), nil
 }
 
-func tableQuestion(name string) *question {
+func tableQuestion(q *wire.QueryCfgRequest) *question {
 	return &question{
 		rpc:    wire.RPCQueryCfg,
-		args:   &wire.QueryCfgRequest{AppName: name},
+		args:   q,
 		result: func() wire.Message { return new(wire.QueryCfgResponse) },
 		judge:  func(result wire.Message) (wire.ErrorCode, string) { return judgeTable(result.(*wire.QueryCfgResponse)) },
 	}
@@ -268,7 +268,7 @@ func judgeTable(resp *wire.QueryCfgResponse) (code wire.ErrorCode, leader string
 // findLeader returns the meta leader's address. It queries a table that cannot exist, which only
 // the leader reports as missing.
 func (m *metas) findLeader(ctx context.Context) (string, error) {
-	r, err := m.ask(ctx, "find_meta_leader", tableQuestion(""))
+	r, err := m.ask(ctx, "find_meta_leader", tableQuestion(&wire.QueryCfgRequest{}))
 	if err != nil {
 		return "", err
 	}

@@ -23,6 +23,7 @@ const (
 	CodeTooLarge Code = "TOO_LARGE"       // the request exceeds the client's limit of 8 MiB
 
 	CodeQueueFull Code = "QUEUE_FULL" // too many requests are queued on the connection
+	CodeNoWriter  Code = "NO_WRITER"  // none of Options.Sites is known to accept the table's writes
 )
 
 // Codes for the statuses in responses to data requests.
@@ -80,6 +81,7 @@ var rules = map[Code]rule{
 	Code(wire.ErrChildNotReady):          {notDone, true, forever, ErrUnavailable, "the partition is being split"},
 	Code(wire.ErrServiceNotActive):       {notDone, true, forever, ErrUnavailable, "the server is starting"},
 	CodeNoLeader:                         {notDone, true, forever, ErrUnavailable, "the partition has no leader: are enough nodes up?"},
+	CodeNoWriter:                         {notDone, true, forever, ErrUnavailable, "see pegasus site status"},
 	CodeNotSent:                          {notDone, true, forever, ErrUnavailable, "is the node up and reachable from here?"},
 
 	// The route is correct, but the replica cannot accept the request now.

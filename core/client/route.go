@@ -28,6 +28,12 @@ type route struct {
 	table   int32     // id
 	leaders []*node   // by partition, nil where no leader is known
 	asked   time.Time // when the query began
+
+	answer *wire.QueryCfgResponse
+	site   siteID    // whose nodes these are
+	from   *siteView // which was asked, if the table follows sites
+	// noWriter says why the route has no leaders, if no site can be used.
+	noWriter error
 }
 
 func (r *route) count() int32 { return int32(len(r.leaders)) }
@@ -40,7 +46,7 @@ func newRoute(resp *wire.QueryCfgResponse, nodeAt func(addr string) *node) (*rou
 	if resp.PartitionCount < 1 || int(resp.PartitionCount) != len(resp.Partitions) {
 		return nil, fmt.Errorf("the route lists %d of the table's %d partitions", len(resp.Partitions), resp.PartitionCount)
 	}
-	r := &route{table: resp.AppID, leaders: make([]*node, resp.PartitionCount)}
+	r := &route{table: resp.AppID, leaders: make([]*node, resp.PartitionCount), answer: resp, site: servedBy(resp.Site)}
 	unborn := make([]bool, resp.PartitionCount)
 	for i := range resp.Partitions {
 		p := &resp.Partitions[i]

@@ -54,7 +54,8 @@ func (t *Table) Scan(ctx context.Context, hashKey []byte, r SortKeyRange, opts S
 
 // ScanAll returns an iterator over all rows of the table. The rows of each hash key are in sort key
 // order; do not rely on the order of hash keys. Errors and timeouts are as for [Table.Scan]. The
-// error matches [ErrTableChanged] if the table is replaced during the scan.
+// error matches [ErrTableChanged] if the table is replaced, or moves to another site, during the
+// scan.
 func (t *Table) ScanAll(ctx context.Context, opts ScanOptions) iter.Seq2[Row, error] {
 	return t.scanTable(ctx, wholeTable(opts))
 }
@@ -288,7 +289,7 @@ func (t *Table) cursors(ctx context.Context, opts tableScan, first, step int) []
 	var all []*cursor
 	for p := first; p < len(r.leaders); p += step {
 		c := t.newCursor("scan_all", opts.ScanOptions)
-		c.at = fixed{table: r.table, index: int32(p), count: r.count()}
+		c.at = fixed{site: r.site, table: r.table, index: int32(p), count: r.count()}
 		c.args.StartKey, c.args.StopKey, c.args.FullScan = opts.start, opts.stop, true
 		all = append(all, c)
 	}
@@ -348,7 +349,7 @@ func (c *cursor) eachChild(ctx context.Context, split *splitError, take func([]R
 	}
 	for p := c.at.index; p < split.count; p += c.at.count {
 		child := *c
-		child.at = fixed{table: split.table, index: p, count: split.count}
+		child.at = fixed{site: c.at.site, table: split.table, index: p, count: split.count}
 		child.context, child.counted, child.restarts = noContext, 0, 0
 		if err := child.each(ctx, take); err != nil {
 			return err
@@ -443,7 +444,7 @@ func (c *cursor) request(rpc string, args, resp wire.Message) *request {
 // rerouted returns a *splitError if the table was split, or ErrTableChanged if it was replaced.
 func (c *cursor) rerouted(q *request) error {
 	r := c.table.router.current.Load()
-	if r.table == c.at.table && r.count()%c.at.count == 0 {
+	if !r.site.differs(c.at.site) && r.table == c.at.table && r.count()%c.at.count == 0 {
 		return &splitError{table: r.table, count: r.count()}
 	}
 	return &Error{Op: q.op, Table: c.table.name, Partition: c.at.index, Attempt: q.attempt, Outcome: ErrTableChanged}

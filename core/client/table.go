@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -15,13 +16,41 @@ type Table struct {
 	client *Client
 	name   string
 	router router
+	// sites chooses among several sites. It is nil in a client of one cluster until that redirects.
+	sites atomic.Pointer[follower]
 }
 
 func newTable(c *Client, name string) *Table {
 	t := &Table{client: c, name: name}
 	t.router.spawn = c.spawn
-	t.router.query = func(ctx context.Context) (*route, error) { return c.queryRoute(ctx, name, t.router.vacate) }
+	t.router.query = t.queryRoute
+	if len(c.opts.Sites) > 0 {
+		t.sites.Store(followSites(t))
+	}
 	return t
+}
+
+// queryRoute is the router's query.
+func (t *Table) queryRoute(ctx context.Context) (r *route, err error) {
+	c := t.client
+	if f := t.sites.Load(); f != nil {
+		r, err = f.route(ctx)
+	} else if r, err = c.queryRoute(ctx, c.metas, &wire.QueryCfgRequest{AppName: t.name, WithSite: true}, t.router.vacate); err == nil {
+		if to := redirection(r.answer.Site); to != nil {
+			t.sites.Store(followRedirection(t, r, to))
+		}
+	}
+	if old := t.router.current.Load(); err == nil && old != nil && old.site.differs(r.site) && c.opts.OnMove != nil {
+		c.opts.OnMove(moveBetween(t.name, old, r))
+	}
+	return r, err
+}
+
+// hurry makes a table that follows sites ask them often for a while, because a request has failed.
+func (t *Table) hurry() {
+	if f := t.sites.Load(); f != nil {
+		f.hurry()
+	}
 }
 
 // load waits for the first route, and retries until ctx ends: a new meta leader needs a few seconds

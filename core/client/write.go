@@ -95,31 +95,54 @@ func (t *Table) MultiDelete(ctx context.Context, hashKey []byte, sortKeys [][]by
 // If the value is not an integer or the sum overflows an int64, the row is unchanged and the error
 // matches [ErrInvalid].
 func (t *Table) Incr(ctx context.Context, hashKey, sortKey []byte, delta int64, opts ...WriteOption) (int64, error) {
-	key, err := t.encode("incr", hashKey, sortKey)
-	if err != nil {
-		return 0, err
+	resp, err := t.incr(ctx, "incr", wire.RPCIncr, hashKey, sortKey, delta, opts)
+	return resp.NewValue, err
+}
+
+// IncrShare is [Table.Incr] on a row that no other site writes: the server appends the name of its
+// share to sortKeyPrefix, and returns that name. A site gets a new name whenever it may have lost
+// writes. Applications use it through package counter.
+//
+// The error also matches [ErrInvalid] if hashKey is empty, or the table has a default_ttl and opts
+// set no expiry.
+func (t *Table) IncrShare(ctx context.Context, hashKey, sortKeyPrefix []byte, delta int64, opts ...WriteOption) (share string, err error) {
+	const op = "incr_share"
+	if err := t.checkHashKey(op, hashKey); err != nil {
+		return "", err
 	}
-	expires, o, err := t.expiry("incr", opts)
+	resp, err := t.incr(ctx, op, wire.RPCIncrShare, hashKey, sortKeyPrefix, delta, opts)
+	if refused, ok := errors.AsType[*Error](err); ok && refused.Code == codeInvalidArgument {
+		refused.Hint = "in a table with a default_ttl, give the counter an expiry; otherwise " + refused.Hint
+	}
+	return resp.Share, err
+}
+
+func (t *Table) incr(ctx context.Context, op, rpc string, hashKey, sortKey []byte, delta int64, opts []WriteOption) (none wire.IncrResponse, err error) {
+	key, err := t.encode(op, hashKey, sortKey)
 	if err != nil {
-		return 0, err
+		return none, err
+	}
+	expires, o, err := t.expiry(op, opts)
+	if err != nil {
+		return none, err
 	}
 	if o.clear {
 		expires = -1
 	}
 	var resp wire.IncrResponse
 	args := &wire.IncrRequest{Key: key, Increment: delta, ExpireTSSeconds: expires}
-	q := keyed("incr", wire.RPCIncr, once, hashKey, sortKey, args, &resp)
+	q := keyed(op, rpc, once, hashKey, sortKey, args, &resp)
 	if err := t.do(ctx, q); err != nil {
-		return 0, err
+		return none, err
 	}
 	err = t.status(q, resp.Error)
 	if refused, ok := errors.AsType[*Error](err); ok && refused.Code == codeInvalidArgument {
 		refused.Hint = "the value is not an integer, or the sum does not fit into 64 bits"
 	}
 	if err != nil {
-		return 0, err
+		return none, err
 	}
-	return resp.NewValue, nil
+	return resp, nil
 }
 
 // CheckType is a condition on the value of a row. An expired row counts as absent. Only

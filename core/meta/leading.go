@@ -42,6 +42,8 @@ type tenure struct {
 // writes, runs reconcile and assembles replies. State learned from heartbeats and from other
 // clusters belongs to its components, each of which knows only those listed before it.
 type leading struct {
+	era uint64 // see metaapi.HeartbeatReply.Era; 0 before the first heartbeat
+
 	*tenure
 	s     *Service
 	term  uint64

@@ -33,6 +33,8 @@ func (l *leading) reply(now time.Time, hb *metaapi.Heartbeat, v verdict) *metaap
 	}
 	reply.Roles, reply.Goals = l.leases.tellRoles(now), l.links.goals()
 	reply.Shares = l.nodes.shares(hb)
+	l.era = cmp.Or(max(l.era, hb.Era), uint64(now.UnixMicro()))
+	reply.Era = l.era
 	l.order(hb.Node, reply)
 	barred := len(reply.Hold) > 0 && !hb.CanHold
 	l.nodes.bar(hb.Node, barred)

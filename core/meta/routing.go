@@ -67,6 +67,14 @@ func (pt *partitionTracker) warmedUp(t *metaapi.Table) bool {
 // queryCfg returns a table's routing, or nil if that must first be fetched from another cluster.
 func (l *leading) queryCfg(q *wire.QueryCfgRequest) *wire.QueryCfgResponse {
 	t := l.state.tableByName(q.AppName)
+	resp := l.routing(t, q)
+	if q.WithSite && resp != nil && resp.Err == wire.ErrOK {
+		resp.Site = l.siteOf(t)
+	}
+	return resp
+}
+
+func (l *leading) routing(t *metaapi.Table, q *wire.QueryCfgRequest) *wire.QueryCfgResponse {
 	switch {
 	case t == nil:
 		return &wire.QueryCfgResponse{Err: wire.ErrObjectNotFound, IsStateful: true}

@@ -84,6 +84,7 @@ type Handler struct {
 	delays     *delays
 	slow       *slowLog
 	traffic    *traffic.Recorder
+	era        era
 	server     atomic.Pointer[string] // the address that answers name; at first HandlerOptions.Server
 
 	neighbours neighbours

@@ -46,6 +46,7 @@ func (n *Node) Beat(ctx context.Context) error {
 			n.leader, n.silent, n.alone = addr, false, 0
 			n.differ.Answered(hb, reply)
 			n.handler.SetRoles(sent, reply.Roles)
+			n.handler.era.hear(reply, n.opts.Clock())
 			n.handler.partitions.setShares(n.opts.Clock(), reply.Shares)
 			return n.take(reply)
 		}
@@ -210,7 +211,7 @@ func (n *Node) report() *metaapi.Heartbeat {
 		StartUnixMS: n.started.UnixMilli(), LogSequence: sequence, ClockMicros: uint64(n.opts.Clock().UnixMicro()),
 		Disks: n.lastDisks, Draining: n.draining, Impaired: n.impaired, Slow: n.onlySlow, TablesVersion: n.tablesVersion, Replicas: []metaapi.ReplicaReport{},
 		CanHold: true, Number: n.number, ClusterID: n.opts.ClusterID, BackupKeys: n.opts.BackupKeys, MaxReplicas: n.opts.MaxReplicas,
-		Reloaded: n.reloaded,
+		Reloaded: n.reloaded, Era: n.handler.era.number(),
 		Versions: metaapi.Versions{Supported: metaapi.NewestVersion, Stored: n.ClusterVersion()},
 	}
 	n.mu.Unlock()

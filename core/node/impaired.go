@@ -53,7 +53,7 @@ func (n *Node) whyImpaired() (why string, onlySlow bool) {
 	case !n.opts.Host.HasPlace():
 		return "none of its data directories can be used for new replicas: check its disks and its log, then restart it", false
 	case n.slow.slow:
-		return fmt.Sprintf("its disk is slow: a write of the raft log took more than %s", n.slow.limit), true
+		return fmt.Sprintf("its disk is slow, or its process was paused: a write of the raft log took more than %s", n.slow.limit), true
 	}
 	return "", false
 }

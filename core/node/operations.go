@@ -34,6 +34,8 @@ func operationOf(name string) operation {
 		return removeCalls
 	case wire.RPCIncr:
 		return incrCalls
+	case wire.RPCIncrShare:
+		return incrShareCalls
 	case wire.RPCTTL:
 		return ttlCalls
 	case wire.RPCGetScanner:
@@ -239,11 +241,23 @@ var incrCalls = newWrite(&writeKind[wire.IncrRequest, wire.IncrResponse, *wire.I
 	evaluate: func(w kv.Writing, dst []mutation.Mutation, r kv.Reader, args *wire.IncrRequest, answer *wire.IncrResponse) ([]mutation.Mutation, error) {
 		return w.Incr(dst, r, args, answer)
 	},
-	seal: func(c *call, decree int64, answer *wire.IncrResponse) int32 {
-		answer.AppID, answer.PartitionIndex, answer.Server, answer.Decree = c.p.id.Table, c.p.id.Index, *c.h.server.Load(), decree
-		return answer.Error
-	},
+	seal: sealIncr,
 })
+
+var incrShareCalls = newWrite(&writeKind[wire.IncrRequest, wire.IncrResponse, *wire.IncrRequest, *wire.IncrResponse]{
+	op:    metrics.Incr,
+	route: func(args *wire.IncrRequest) []byte { return kv.RouteOf(args.Key) },
+	share: true,
+	evaluate: func(w kv.Writing, dst []mutation.Mutation, r kv.Reader, args *wire.IncrRequest, answer *wire.IncrResponse) ([]mutation.Mutation, error) {
+		return w.IncrShare(dst, r, args, answer)
+	},
+	seal: sealIncr,
+})
+
+func sealIncr(c *call, decree int64, answer *wire.IncrResponse) int32 {
+	answer.AppID, answer.PartitionIndex, answer.Server, answer.Decree = c.p.id.Table, c.p.id.Index, *c.h.server.Load(), decree
+	return answer.Error
+}
 
 var checkAndSetCalls = newWrite(&writeKind[wire.CheckAndSetRequest, wire.CheckAndSetResponse, *wire.CheckAndSetRequest, *wire.CheckAndSetResponse]{
 	op:    metrics.CheckAndSet,

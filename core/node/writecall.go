@@ -20,7 +20,8 @@ import (
 
 // writeKind is one kind of write. Its calls are reused. Exactly one of resolve and evaluate is set.
 type writeKind[Q, A any, QP messageOf[Q], AP messageOf[A]] struct {
-	op metrics.Op
+	share bool // evaluate needs kv.Writing.Share
+	op    metrics.Op
 	// route is the latch of the rows that the request touches.
 	route func(args *Q) []byte
 	// resolve makes mutations of a blind write, appended to dst; none where it says in the answer what is wrong.
@@ -176,7 +177,13 @@ func (c *call) writing(now uint32) kv.Writing {
 // evaluate runs within the replica. A storage error is kept for the answer: as an error of the evaluation it would look like one of the
 // replica's own.
 func (c *writeCall[Q, A, QP, AP]) evaluate(r replica.Reader, now replica.Now) ([]mutation.Mutation, error) {
-	muts, err := c.kind.evaluate(c.writing(now.Seconds), c.one[:0], r, &c.args, &c.answer)
+	w := c.writing(now.Seconds)
+	if c.kind.share {
+		if w.Share = c.h.era.share(c.p.id.Table); w.Share == "" {
+			return nil, replica.ErrNotReady
+		}
+	}
+	muts, err := c.kind.evaluate(w, c.one[:0], r, &c.args, &c.answer)
 	c.broken = err
 	c.evaluated = c.h.opts.Clock().Sub(c.began)
 	if c.misplaced(muts) || c.everSplit() && !c.ownsHashKey(c.write.RouteKey) {

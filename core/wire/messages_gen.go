@@ -1995,6 +1995,7 @@ type IncrResponse struct {
 	PartitionIndex int32
 	Decree         int64
 	Server         string
+	Share          string // what INCR_SHARE has appended to the sort key
 }
 
 // Encode implements Message.
@@ -2005,6 +2006,7 @@ func (m *IncrResponse) Encode(w *Writer) {
 	w.i32(4, m.PartitionIndex)
 	w.i64(5, m.Decree)
 	w.string(6, m.Server)
+	unlessZero(w.string, 100, m.Share)
 	w.stop()
 }
 
@@ -2025,6 +2027,8 @@ func (m *IncrResponse) Decode(r *Reader) {
 			m.Decree = r.i64()
 		case 6:
 			m.Server = r.string()
+		case 100:
+			m.Share = r.string()
 		default:
 			r.skip()
 		}
@@ -4134,7 +4138,8 @@ type QueryCfgRequest struct {
 	PartitionIndices []int32 // nil is left out of the message; nil or empty: all
 	// Here asks for this cluster's own partitions also where another cluster serves the table's clients. Tools and other clusters set it; it is
 	// no part of the original protocol, whose servers skip it.
-	Here bool
+	Here     bool
+	WithSite bool // asks for QueryCfgResponse.Site; likewise an addition
 }
 
 // Encode implements Message.
@@ -4148,6 +4153,7 @@ func (m *QueryCfgRequest) Encode(w *Writer) {
 		}
 	}
 	unlessZero(w.bool, 100, m.Here)
+	unlessZero(w.bool, 101, m.WithSite)
 	w.stop()
 }
 
@@ -4165,6 +4171,8 @@ func (m *QueryCfgRequest) Decode(r *Reader) {
 			}
 		case 100:
 			m.Here = r.bool()
+		case 101:
+			m.WithSite = r.bool()
 		default:
 			r.skip()
 		}
@@ -4263,6 +4271,7 @@ type QueryCfgResponse struct {
 	PartitionCount int32
 	IsStateful     bool // must be true: one client ignores the answer otherwise
 	Partitions     []PartitionConfiguration
+	Site           *TableSite // only if it was asked for
 }
 
 // Encode implements Message.
@@ -4275,6 +4284,10 @@ func (m *QueryCfgResponse) Encode(w *Writer) {
 	w.rawList(typeStruct, len(m.Partitions))
 	for i0 := range m.Partitions {
 		m.Partitions[i0].Encode(w)
+	}
+	if m.Site != nil {
+		w.field(100, typeStruct)
+		m.Site.Encode(w)
 	}
 	w.stop()
 }
@@ -4297,6 +4310,121 @@ func (m *QueryCfgResponse) Decode(r *Reader) {
 			for i0 := range m.Partitions {
 				m.Partitions[i0].Decode(r)
 			}
+		case 100:
+			m.Site = new(TableSite)
+			r.structure(m.Site)
+		default:
+			r.skip()
+		}
+	}
+}
+
+// TableSite is a table's part in duplication at the cluster that answers, from which clients of
+// several sites choose one. It is no part of the original protocol.
+type TableSite struct {
+	Cluster      string
+	ClusterID    int32
+	State        string // one of the Site constants
+	Serving      bool   // every partition has a leader
+	CreateSecond int64  // of the table, unix
+	Peers        []SitePeer
+}
+
+// Encode implements Message.
+func (m *TableSite) Encode(w *Writer) {
+	w.string(1, m.Cluster)
+	w.i32(2, m.ClusterID)
+	w.string(3, m.State)
+	w.bool(4, m.Serving)
+	w.i64(5, m.CreateSecond)
+	w.field(6, typeList)
+	w.rawList(typeStruct, len(m.Peers))
+	for i0 := range m.Peers {
+		m.Peers[i0].Encode(w)
+	}
+	w.stop()
+}
+
+// Decode implements Message.
+func (m *TableSite) Decode(r *Reader) {
+	*m = TableSite{}
+	for r.next() {
+		switch r.id {
+		case 1:
+			m.Cluster = r.string()
+		case 2:
+			m.ClusterID = r.i32()
+		case 3:
+			m.State = r.string()
+		case 4:
+			m.Serving = r.bool()
+		case 5:
+			m.CreateSecond = r.i64()
+		case 6:
+			m.Peers = make([]SitePeer, r.list(typeStruct, 1))
+			for i0 := range m.Peers {
+				m.Peers[i0].Decode(r)
+			}
+		default:
+			r.skip()
+		}
+	}
+}
+
+// SitePeer is another cluster that a table is linked with.
+type SitePeer struct {
+	Cluster   string
+	ClusterID int32
+	Fence     int64 // number of the failover that has fenced it off; 0 = it is not fenced off
+	Reverted  int64 // number of its newest failover that was failed back
+	CaughtUp  bool  // its writes arrive within seconds
+	Syncing   bool  // an initial sync from it has not ended
+	// Where it serves the table, if it has taken it over.
+	Metas []string
+	Table string
+}
+
+// Encode implements Message.
+func (m *SitePeer) Encode(w *Writer) {
+	w.string(1, m.Cluster)
+	w.i32(2, m.ClusterID)
+	w.i64(3, m.Fence)
+	w.i64(4, m.Reverted)
+	w.bool(5, m.CaughtUp)
+	w.bool(6, m.Syncing)
+	w.field(7, typeList)
+	w.rawList(typeString, len(m.Metas))
+	for i0 := range m.Metas {
+		w.rawString(m.Metas[i0])
+	}
+	w.string(8, m.Table)
+	w.stop()
+}
+
+// Decode implements Message.
+func (m *SitePeer) Decode(r *Reader) {
+	*m = SitePeer{}
+	for r.next() {
+		switch r.id {
+		case 1:
+			m.Cluster = r.string()
+		case 2:
+			m.ClusterID = r.i32()
+		case 3:
+			m.Fence = r.i64()
+		case 4:
+			m.Reverted = r.i64()
+		case 5:
+			m.CaughtUp = r.bool()
+		case 6:
+			m.Syncing = r.bool()
+		case 7:
+			m.Metas = make([]string, r.list(typeString, 4))
+			for i0 := range m.Metas {
+				m.Metas[i0] = string(r.rawBytes())
+			}
+		case 8:
+			m.Table = r.string()
 		default:
 			r.skip()
 		}

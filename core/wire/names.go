@@ -20,6 +20,8 @@ const (
 	RPCGetScanner     = "RPC_RRDB_RRDB_GET_SCANNER"
 	RPCScan           = "RPC_RRDB_RRDB_SCAN"
 	RPCClearScanner   = "RPC_RRDB_RRDB_CLEAR_SCANNER"
+	// RPCIncrShare is not part of Apache Pegasus. It is RPCIncr on a row that only this site writes.
+	RPCIncrShare = "RPC_PEGASUS_INCR_SHARE"
 )
 
 // Names of the questions to meta.
@@ -89,6 +91,7 @@ var interned = intern(
 	RPCRemove,
 	RPCMultiRemove,
 	RPCIncr,
+	RPCIncrShare,
 	RPCCheckAndSet,
 	RPCCheckAndMutate,
 	RPCGet,

@@ -79,6 +79,8 @@ func (c *Client) checkPublisher(ctx context.Context, want TopicSpec, exists bool
 	}
 	if p := want.TransactionalPrefix; p != "" && c.hidden(ctx, p+"0", kafka.CoordinatorKeyTypeTransaction) {
 		found = append(found, transactionalACL(p).missing("the feed cannot publish"))
+	} else if p != "" {
+		found = append(found, c.checkTransactionLog(ctx, p+"0")...)
 	}
 	return found
 }

@@ -98,7 +98,7 @@ func (h *HTTP) call(ctx context.Context, method, path string, body, answer any) 
 		}
 		if retry.Sleep(ctx, retryPause) != nil {
 			if _, answered := errors.AsType[*RefusedError](err); !answered {
-				err = fmt.Errorf("or none of its members answers: is --meta right?\n%w", err)
+				err = fmt.Errorf("no address answers as a member does: is --meta right?\n%w", err)
 			}
 			return fmt.Errorf("%w: %w", ErrNoLeader, err)
 		}
@@ -126,6 +126,9 @@ func (h *HTTP) round(ctx context.Context, method, path string, payload []byte, a
 // notConnected says whether an error is of a connection that was never made.
 func notConnected(err error) bool {
 	var dial *net.OpError
+	if err != nil && strings.Contains(err.Error(), "malformed HTTP") { // another kind of server; net/http has no type for it
+		return true
+	}
 	return errors.As(err, &dial) && (dial.Op == "dial" || dial.Op == "remote error") // the latter is a TLS alert
 }
 
@@ -200,6 +203,9 @@ func refusal(status int, raw []byte) error {
 	var body Failure
 	if json.Unmarshal(raw, &body) != nil || body.Error == "" {
 		body.Error = fmt.Sprintf("HTTP status %d %s", status, http.StatusText(status))
+		if status == http.StatusBadRequest { // as from a peer listener
+			body.Error += ": does --meta name a listen.meta address, and does that need TLS?"
+		}
 	}
 	if status == http.StatusGatewayTimeout {
 		return fmt.Errorf("%w: %s", ErrOutcomeUnknown, body.Error)

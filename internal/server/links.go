@@ -2,9 +2,11 @@ package server
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"iter"
+	"net/http"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/bulkload/intake"
@@ -13,8 +15,10 @@ import (
 	"github.com/pegasuskv/pegasus/core/metagroup"
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linker"
 	"github.com/pegasuskv/pegasus/internal/server/metrics"
+	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
 // seedScratch is the folder of the data directory to which syncs fetch backups.
@@ -59,4 +63,16 @@ func (s *Server) remoteLoad(ctx context.Context, f *intake.Followed, want intake
 		return nil, errors.New("this node has no data role yet")
 	}
 	return s.links.RemoteLoad(ctx, f, want)
+}
+
+// maxLinkCheckBytes bounds an admin.LinkCheck.
+const maxLinkCheckBytes = 1 << 20
+
+func (s *Server) serveLinkCheck(w http.ResponseWriter, r *http.Request) {
+	var q admin.LinkCheck
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxLinkCheckBytes)).Decode(&q); err != nil {
+		serving.JSON(w, http.StatusBadRequest, admin.Failure{Error: "read the request: " + err.Error()})
+		return
+	}
+	serving.JSON(w, http.StatusOK, linker.Preflight(r.Context(), &q, s.cfg.HasRole("data")))
 }

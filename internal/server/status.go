@@ -17,6 +17,7 @@ func (s *Server) withStatus(next http.Handler) http.Handler {
 	mux.HandleFunc("GET "+admin.HotspotsPath, s.serveHotspots)
 	mux.HandleFunc("GET "+admin.KnownNodesPath, s.serveKnownNodes)
 	mux.Handle("GET "+admin.RecentLogPath, &s.recentLog)
+	mux.HandleFunc("POST "+admin.CheckLinksPath, s.serveLinkCheck)
 	return mux
 }
 

@@ -192,6 +192,7 @@ func (l *listener) Accept() (net.Conn, error) {
 // table is one table. Its rows belong to the cluster rather than to a node, so that a leader can
 // move instantly.
 type table struct {
+	site       *wire.TableSite // nil = unlinked
 	id         int32
 	name       string
 	status     wire.AppStatus

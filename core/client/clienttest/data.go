@@ -1,6 +1,8 @@
 package clienttest
 
 import (
+	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -34,7 +36,31 @@ func (c *Cluster) serveData(node int, req *wire.Request) (wire.ErrorCode, wire.M
 	if req.FrameBytes > maxWriteBytes {
 		return wire.ErrInvalidData, nil
 	}
+	if s := t.site; s != nil && slices.Contains(writes, req.Name) && !slices.Contains(writable, s.State) {
+		return wire.ErrOperationDisabled, nil
+	}
 	return serve(c, p, req)
+}
+
+var (
+	writes = []string{
+		wire.RPCPut, wire.RPCMultiPut, wire.RPCRemove, wire.RPCMultiRemove, wire.RPCIncr, wire.RPCIncrShare, wire.RPCCheckAndSet,
+		wire.RPCCheckAndMutate,
+	}
+	writable = []string{wire.SiteUnlinked, wire.SiteWriter, wire.SitePromoted}
+)
+
+func incrShare(c *Cluster, p *partition, req *wire.Request) (wire.ErrorCode, wire.Message) {
+	share := fmt.Sprintf("1.%d.0", req.AppID)
+	if s := c.tables[req.AppID].site; s != nil {
+		share = fmt.Sprintf("%d.%d.0", s.ClusterID, req.AppID)
+	}
+	return data(func(p *partition, args *wire.IncrRequest) wire.Message {
+		args.Key = append(slices.Clip(args.Key), share...)
+		resp := incr(p, args).(*wire.IncrResponse)
+		resp.Share = share
+		return resp
+	})(c, p, req)
 }
 
 type dataHandler func(c *Cluster, p *partition, req *wire.Request) (wire.ErrorCode, wire.Message)
@@ -70,6 +96,7 @@ func init() {
 		wire.RPCMultiPut:       data(multiPut),
 		wire.RPCMultiRemove:    data(multiRemove),
 		wire.RPCIncr:           data(incr),
+		wire.RPCIncrShare:      incrShare,
 		wire.RPCCheckAndSet:    data(checkAndSet),
 		wire.RPCCheckAndMutate: data(checkAndMutate),
 		wire.RPCGetScanner:     getScanner,

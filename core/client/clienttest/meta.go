@@ -91,7 +91,19 @@ func serveQueryCfg(c *Cluster, leads bool, body []byte) wire.Message {
 	if t == nil {
 		return &wire.QueryCfgResponse{Err: wire.ErrObjectNotFound, IsStateful: true}
 	}
-	return c.queryCfg(t)
+	resp := c.queryCfg(t)
+	if args.WithSite {
+		resp.Site = cmp.Or(t.site, &wire.TableSite{Cluster: "clienttest", ClusterID: 1, State: wire.SiteUnlinked, Serving: true})
+	}
+	return resp
+}
+
+// SetSite sets what the cluster tells clients of several sites about a table. A table that is
+// neither unlinked nor a writer refuses writes. The fake duplicates no rows.
+func (c *Cluster) SetSite(table string, site wire.TableSite) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.find(table).site = &site
 }
 
 func (c *Cluster) queryCfg(t *table) *wire.QueryCfgResponse {

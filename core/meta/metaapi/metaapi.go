@@ -146,6 +146,8 @@ type Heartbeat struct {
 	// CanHold means that the node obeys HeartbeatReply.Hold. Other nodes are refused while they have
 	// replicas to quarantine.
 	CanHold bool `json:"can_hold,omitempty"`
+	// Era is the highest HeartbeatReply.Era that this process has seen or chosen.
+	Era uint64 `json:"era,omitempty"`
 	// Number counts this process's heartbeats from 1, so that a reordered one is ignored. 0 =
 	// unknown.
 	Number uint64 `json:"number,omitempty"`
@@ -312,6 +314,9 @@ type HeartbeatReply struct {
 	// Roles are write leases by table id, for tables with NeedsRole, in milliseconds from when the
 	// node sent the heartbeat. An earlier lease stays valid until it expires.
 	Roles map[int32]int64 `json:"roles,omitempty"`
+	// Era names a time in which the cluster cannot have lost acknowledged writes. It is never stored:
+	// running processes pass it on, so a cluster that starts from old disks cannot have an old one.
+	Era uint64 `json:"era,omitempty"`
 	// Shares answers Heartbeat.Demands with the fraction of each rate that the node may use.
 	Shares map[string]float64 `json:"shares,omitempty"`
 	// Goals has one entry for each consistent link.

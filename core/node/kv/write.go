@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"slices"
 	"strconv"
 
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -10,6 +11,7 @@ import (
 
 // Writing is the circumstances of a write.
 type Writing struct {
+	Share             string // ends the sort keys of the rows that only this site writes
 	Now               uint32 // seconds since keys.EpochUnixSeconds
 	DefaultTTLSeconds uint32 // of the table, 0 = none
 }
@@ -157,6 +159,18 @@ func (w Writing) Incr(dst []mutation.Mutation, r Reader, req *wire.IncrRequest, 
 	}
 	resp.NewValue = sum
 	return append(dst, w.put(req.Key, strconv.AppendInt(nil, sum, 10), incrExpiry(v.ExpireTS, req.ExpireTSSeconds))), nil
+}
+
+// IncrShare resolves INCR_SHARE. It refuses a default TTL, under which the shares of one counter would
+// expire at different times.
+func (w Writing) IncrShare(dst []mutation.Mutation, r Reader, req *wire.IncrRequest, resp *wire.IncrResponse) ([]mutation.Mutation, error) {
+	if len(RouteOf(req.Key)) == 0 || req.ExpireTSSeconds <= 0 && w.DefaultTTLSeconds > 0 {
+		resp.Error = wire.StatusInvalidArgument
+		return dst, nil
+	}
+	own := *req
+	own.Key, resp.Share = append(slices.Clip(req.Key), w.Share...), w.Share
+	return w.Incr(dst, r, &own, resp)
 }
 
 // counter is the number that a counter starts from. A row that does not exist, or is empty, counts from 0.

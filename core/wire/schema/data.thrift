@@ -72,6 +72,7 @@ struct IncrResponse {
   4: i32 PartitionIndex
   5: i64 Decree
   6: string Server
+  100: string Share (omit = "zero") // what INCR_SHARE has appended to the sort key
 }
 
 // CheckAndSetRequest is the argument of CHECK_AND_SET.

@@ -7,6 +7,7 @@ struct QueryCfgRequest {
   // Here asks for this cluster's own partitions also where another cluster serves the table's clients. Tools and other clusters set it; it is
   // no part of the original protocol, whose servers skip it.
   100: bool Here (omit = "zero")
+  101: bool WithSite (omit = "zero") // asks for QueryCfgResponse.Site; likewise an addition
 }
 
 // PartitionConfiguration says who holds a partition.
@@ -32,6 +33,31 @@ struct QueryCfgResponse {
   3: i32 PartitionCount
   4: bool IsStateful // must be true: one client ignores the answer otherwise
   5: list<PartitionConfiguration> Partitions
+  100: optional TableSite Site // only if it was asked for
+}
+
+// TableSite is a table's part in duplication at the cluster that answers, from which clients of
+// several sites choose one. It is no part of the original protocol.
+struct TableSite {
+  1: string Cluster
+  2: i32 ClusterID
+  3: string State // one of the Site constants
+  4: bool Serving // every partition has a leader
+  5: i64 CreateSecond // of the table, unix
+  6: list<SitePeer> Peers
+}
+
+// SitePeer is another cluster that a table is linked with.
+struct SitePeer {
+  1: string Cluster
+  2: i32 ClusterID
+  3: i64 Fence // number of the failover that has fenced it off; 0 = it is not fenced off
+  4: i64 Reverted // number of its newest failover that was failed back
+  5: bool CaughtUp // its writes arrive within seconds
+  6: bool Syncing // an initial sync from it has not ended
+  // Where it serves the table, if it has taken it over.
+  7: list<string> Metas
+  8: string Table
 }
 
 // AppInfo describes a table.

@@ -45,6 +45,8 @@ type Options struct {
 	// CheckReader returns warnings about what a link's target may not do with its topic and consumer
 	// group. The function CheckReader does that with the brokers.
 	CheckReader func(ctx context.Context, c *links.InboundConfig, group string) (warnings []string)
+	// AskNodes has the nodes try their credentials, if a cluster's Control is a NodeChecker.
+	AskNodes bool
 }
 
 // Plan is what applying the file at one cluster comes to.
@@ -53,6 +55,8 @@ type Plan struct {
 	Changes []Change  `json:"changes"`
 	Errors  []Finding `json:"errors,omitempty"`   // what has to be put right first
 	Notes   []Finding `json:"warnings,omitempty"` // what should be looked at
+	// Blockers keep a link or feed from starting. It can be applied, and starts once they are gone.
+	Blockers []Finding `json:"blockers,omitempty"`
 	// Confirm says what an on_existing that was left in the file would overwrite.
 	Confirm []Finding     `json:"confirm,omitempty"`
 	Set     admin.LinkSet `json:"-"`
@@ -150,7 +154,13 @@ func (p *Planner) Plan(ctx context.Context, c *links.Cluster) (*Plan, error) {
 	if err := p.feeds(ctx, out, s); err != nil {
 		return nil, err
 	}
-	return out, p.compare(ctx, out, s, known)
+	if err := p.compare(ctx, out, s, known); err != nil {
+		return nil, err
+	}
+	if nodes, ok := s.control.(NodeChecker); ok && p.opts.AskNodes && len(out.Errors) == 0 {
+		askNodes(ctx, out, s, nodes)
+	}
+	return out, nil
 }
 
 func (out *Plan) fail(link, format string, args ...any) {

@@ -81,10 +81,11 @@ var pageRules = map[string]rule{
 	"/meta/app/query_bulk_load": forMonitors,
 	"/replica/data_version":     forMonitors, "/replica/duplication": forMonitors, "/replica/manual_compaction": forMonitors,
 
-	admin.TrafficPath:             forMonitors,
-	"GET " + admin.KnownNodesPath: forMonitors,
-	"GET " + admin.RecentLogPath:  adminReads,
-	"GET " + admin.StatusPath:     forBackups,
+	admin.TrafficPath:              forMonitors,
+	"GET " + admin.KnownNodesPath:  forMonitors,
+	"GET " + admin.RecentLogPath:   adminReads,
+	"POST " + admin.CheckLinksPath: {allow: adminOnly, audited: true, names: linkResources},
+	"GET " + admin.StatusPath:      forBackups,
 	"GET " + admin.HotspotsPath: {allow: func(q *request) error { // it answers with hash keys
 		id, _ := strconv.ParseInt(q.http.URL.Query().Get("table_id"), 10, 32)
 		return cmp.Or(monitor(q), q.mayOnID(int32(id), access.Read))

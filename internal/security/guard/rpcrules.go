@@ -97,7 +97,7 @@ var rpcRules = map[string]rpcRule{
 	// A scanner context belongs to one partition, so a context id is useless with another table's id.
 	wire.RPCGetScanner: reads, wire.RPCScan: reads, wire.RPCClearScanner: reads,
 	wire.RPCPut: writes, wire.RPCMultiPut: writes, wire.RPCRemove: writes, wire.RPCMultiRemove: writes,
-	wire.RPCIncr: updates, wire.RPCCheckAndSet: updates, wire.RPCCheckAndMutate: updates,
+	wire.RPCIncr: updates, wire.RPCIncrShare: updates, wire.RPCCheckAndSet: updates, wire.RPCCheckAndMutate: updates,
 
 	wire.RPCQueryCfg: query(anyRole), wire.RPCListApps: query(anyRole), wire.RPCListNodes: query(anyRole),
 	wire.RPCClusterInfo: query(anyRole), wire.RPCGetMaxReplicaCount: query(anyRole), wire.RPCGetAtomicIdempotent: query(anyRole),

@@ -127,6 +127,14 @@ func (r rowSeeker) HasRows(ctx context.Context, table string) (bool, error) {
 	return false, nil
 }
 
+// CheckLinks implements linkplan.NodeChecker.
+func (r rowSeeker) CheckLinks(ctx context.Context, addr string, q admin.LinkCheck) ([]admin.LinkProblem, error) {
+	if c, ok := r.Cluster.(linkplan.NodeChecker); ok {
+		return c.CheckLinks(ctx, addr, q)
+	}
+	return nil, nil
+}
+
 // unreachable is a cluster that no connection can be made to.
 type unreachable struct {
 	linkplan.Control
@@ -173,7 +181,8 @@ func withPlans(a *app.App, cmd *cobra.Command, path string, all, checkTopics boo
 		}
 		opts := linkplan.Options{File: f, Connect: p.connect(own)}
 		if checkTopics {
-			opts.CheckTopic, opts.CheckFeedTopic, opts.CheckReader = checkTopic, checkFeedTopic, linkplan.CheckReader
+			opts.CheckTopic, opts.CheckFeedTopic, opts.CheckReader = linkplan.CheckTopic, linkplan.CheckFeedTopic, linkplan.CheckReader
+			opts.AskNodes = true
 		}
 		planner := linkplan.New(opts)
 		var plans []*linkplan.Plan
@@ -225,6 +234,9 @@ func (v plansView) Table() render.Table {
 		}
 		for _, e := range p.Errors {
 			notes = append(notes, findingText("error", p.Cluster, e))
+		}
+		for _, b := range p.Blockers {
+			notes = append(notes, findingText("warning", p.Cluster, b))
 		}
 		for _, n := range p.Notes {
 			notes = append(notes, findingText("note", p.Cluster, n))
@@ -306,14 +318,17 @@ work: each cluster has the expected identity, the tables exist on both sides, no
 conflict with on_existing, and Kafka is reachable with valid or creatable topics. Exits with status
 3 if a check fails.
 
-Kafka is checked from this machine. If its credentials are only on the nodes, that check is skipped
-with a note.`,
+The nodes that will run a link or feed also try their own credentials: at Kafka, at the other cluster
+and at the witness. apply only warns of what they find, because a link starts once that is corrected.`,
 		Example: "  pegasus link plan -f links.yaml --all",
 		Args:    cobra.NoArgs,
 	}
 	path, all := linkFile(cmd), allFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return withPlans(a, cmd, *path, *all, true, func(_ context.Context, _ *linkplan.Planner, plans []*linkplan.Plan) error {
+			for _, p := range plans {
+				p.Errors, p.Blockers = append(p.Errors, p.Blockers...), nil
+			}
 			v := plansView(plans)
 			if err := a.Out.Print(v); err != nil {
 				return err
@@ -344,7 +359,7 @@ asks for confirmation, and with replace, the link stops as diverged.`,
 		Args:    cobra.NoArgs,
 	}
 	path, all, dryRun, yes := linkFile(cmd), allFlag(cmd), app.DryRunFlag(cmd), app.YesFlag(cmd)
-	cmd.Flags().BoolVar(&force, "no-kafka-check", false, "skip the Kafka check, for brokers that only the nodes can reach")
+	cmd.Flags().BoolVar(&force, "no-kafka-check", false, "skip the checks of Kafka and of the nodes' credentials, as for brokers that only the nodes can reach")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return withPlans(a, cmd, *path, *all, !force, func(ctx context.Context, p *linkplan.Planner, plans []*linkplan.Plan) error {
 			v := plansView(plans)

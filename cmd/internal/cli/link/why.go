@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
 	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
 )
 
@@ -145,7 +146,7 @@ func brokerFromHere(ctx context.Context, source, target admin.Link) string {
 		return ""
 	}
 	began := time.Now()
-	warnings, err := checkTopic(ctx, c, partitions)
+	warnings, err := linkplan.CheckTopic(ctx, c, partitions)
 	took := time.Since(began).Round(time.Millisecond)
 	switch {
 	case err != nil:

@@ -109,6 +109,9 @@ func (h *heldAccess) revoke(change *access.Change, all bool) (what string, _ err
 		if len(h.ListedIn) > 0 {
 			change.Unlist = h.listedAs
 		} else if len(h.Grants)+len(h.Tokens)+len(change.RevokeCertificates) == 0 {
+			if len(h.Overlapping) > 0 {
+				return "", app.Preconditionf("%s has no grant of its own, and keeps access through the grant of %s", h.Principal, h.Overlapping[0])
+			}
 			return "", app.Preconditionf("%s has no grants and no tokens, and no table lists it: see pegasus security access %[1]s", h.Principal)
 		}
 	}

@@ -167,6 +167,8 @@ func (g *generator) readField(f field) {
 		value = t.goType + "(r.i32())"
 	}
 	switch {
+	case t.method == "" && f.optional:
+		g.line("%s = new(%s)\nr.structure(%[1]s)", v, t.goType)
 	case t.method == "":
 		g.line("r.structure(&%s)", v)
 	case f.optional:
