@@ -43,7 +43,7 @@ func openWith(t *testing.T, net *memNet, metas []string) *Client {
 func refreshed(t *testing.T, c *Client) time.Duration {
 	t.Helper()
 	start := time.Now()
-	if _, err := c.queryRoute(t.Context(), "t", func(error) {}); err != nil {
+	if _, err := c.queryRoute(t.Context(), c.metas, &wire.QueryCfgRequest{AppName: "t"}, func(error) {}); err != nil {
 		t.Fatal(err)
 	}
 	return time.Since(start)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"time"
 
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
@@ -150,6 +151,9 @@ type Location struct {
 	Site       string // empty if the servers are too old to say
 	TableID    int32  // at that site
 	Partitions []PartitionInfo
+	// Serving is true if the site has said at Time that every partition has a leader.
+	Serving bool
+	Time    time.Time
 }
 
 // Locate refreshes the table's route, and returns it. If the meta servers do not respond within half
@@ -163,5 +167,7 @@ func (t *Table) Locate(ctx context.Context) (Location, error) {
 	if r.noWriter != nil {
 		return Location{}, &Error{Op: "locate", Table: t.name, Partition: -1, Code: CodeNoWriter, Outcome: ErrUnavailable, Cause: r.noWriter}
 	}
-	return Location{Site: r.site.name, TableID: r.table, Partitions: partitionInfos(r.answer)}, nil
+	site := r.answer.Site
+	serving := site != nil && site.Serving && redirection(site) == nil
+	return Location{Site: r.site.name, TableID: r.table, Partitions: partitionInfos(r.answer), Serving: serving, Time: r.asked}, nil
 }

@@ -22,6 +22,7 @@
 //	splitter          the phases of partition splits, and their orders
 //	linkMonitor       lag, retention and consistent points of links and streams
 //	writeLeases       the strict fences of links
+//	witnesses         reports to witnesses, and automatic failovers
 //	startupFence      linked tables that stay read-only after a cluster start
 //
 // To add one, create it in Service.begin, and call it from leading.reconcile if it writes rows. The
@@ -58,7 +59,7 @@
 //
 // (meta.M9) A cluster that has fenced off another accepts no writes until every write lease that it
 // granted has expired, by its own clock and with a margin for drift. A new leader assumes that a
-// lease was granted at its take-over.
+// lease was granted at its take-over. A witness adds writelease.W1.
 //
 // (meta.M10) A consistent point is durable before any node applies records after the previous one,
 // and all records up to it have been seen in a Kafka that outlives the source. So a step can always

@@ -52,7 +52,9 @@ var aspects = map[[2]string]string{
 	{admin.EventNode, admin.EventImpaired}: admin.EventImpaired, {admin.EventNode, nodeRecovered}: admin.EventImpaired,
 	{admin.EventNode, nodeReloaded}: nodeReloaded,
 	{"member", elected}:             elected,
-	{"link", "created"}:             linkLags, {"link", linkLags}: linkLags, {"link", linkCaughtUp}: linkLags,
+	{witnessEvent, admin.AutoReady}: witnessEvent, {witnessEvent, admin.AutoNotReady}: witnessEvent,
+	{witnessEvent, admin.AutoRefused}: witnessEvent, {witnessEvent, admin.AutoFailedOver}: witnessEvent,
+	{"link", "created"}: linkLags, {"link", linkLags}: linkLags, {"link", linkCaughtUp}: linkLags,
 }
 
 func (g *eventLog) add(e admin.Event) {

@@ -49,14 +49,15 @@ type leading struct {
 	term  uint64
 	fence []byte // value of the fence row
 
-	nodes    *liveness
-	parts    *partitionTracker
-	balancer *balancer
-	splits   *splitter
-	links    *linkMonitor
-	leases   *writeLeases
-	startup  *startupFence
-	access   accessFeed
+	nodes     *liveness
+	parts     *partitionTracker
+	balancer  *balancer
+	splits    *splitter
+	links     *linkMonitor
+	leases    *writeLeases
+	witnesses *witnesses
+	startup   *startupFence
+	access    accessFeed
 
 	queue       []*command
 	flight      *tx                     // the write in flight, or nil
@@ -185,6 +186,8 @@ func (s *Service) begin(term uint64, fence []byte, st *state) {
 		splits: &splitter{t, nodes, parts},
 		leases: newWriteLeases(t), startup: newStartupFence(st, s.opts.AskPeer != nil),
 	}
+	s.lead.witnesses = newWitnesses(s.lead)
+	s.wakeWitnesses()
 	s.board.Load(slices.Collect(maps.Values(st.jobs)))
 	s.log.Info("lead the control plane", "term", term, "tables", len(st.tables), "nodes", len(st.nodes))
 }

@@ -53,6 +53,8 @@ type linkKept struct {
 	Owed int64 `json:"owed,omitempty"`
 	// LongestRoleMS is the largest RoleMS so far: the other cluster may still hold such a lease.
 	LongestRoleMS int64 `json:"longest_role_ms,omitempty"`
+	// Enrolment is a new number whenever the link is given another witness; see writelease.W2.
+	Enrolment int64 `json:"enrolment,omitempty"`
 	// Seed numbers the latest initial sync or resync that the link requires. See metaapi.Inbound.
 	Seed int64 `json:"seed,omitempty"`
 	// Resolution is an operator's decision. It is valid only for the resync numbered ResolutionSeed.
@@ -206,6 +208,9 @@ func (e *linkEdit) putLink(k link) outcome {
 	if k.Inbound != nil {
 		compact(&k.Inbound.Config)
 	}
+	if k.Witness != nil {
+		compact(&k.Witness.Config)
+	}
 	if out := e.checkLink(&k); !out.ok() {
 		return out
 	}
@@ -226,6 +231,9 @@ func (e *linkEdit) putLink(k link) outcome {
 	k.TableID, k.ChangedUnix, k.LongestRoleMS = t.ID, e.tx.now.Unix(), max(k.LongestRoleMS, k.RoleMS)
 	if k.Inbound != nil && (old == nil || old.Inbound == nil) {
 		k.Seed = e.firstSeed(t, &k)
+	}
+	if k.Witness != nil && (old == nil || old.Witness == nil || old.Witness.ID != k.Witness.ID) {
+		k.Enrolment = e.number()
 	}
 	if old == nil {
 		what := fmt.Sprintf("table %s, %s", k.Table, k.ways())
@@ -290,7 +298,7 @@ func (e *linkEdit) checkLink(k *link) outcome {
 	case k.RoleMS < 0 || k.RoleMS > maxRole.Milliseconds():
 		return failed(wire.ErrInvalidParameters, "link %q: write lease of %d ms, want 0 to %d", k.Name, k.RoleMS, maxRole.Milliseconds())
 	}
-	return done
+	return e.checkWitness(k)
 }
 
 // compact normalizes JSON to the form that it has after being stored, so that it can be compared.
@@ -337,9 +345,10 @@ func (k *link) differs(n *link) string {
 		add(a.RetainBytes != b.RetainBytes || a.RetainSeconds != b.RetainSeconds, "log retention")
 		add(a.CutEveryMS != b.CutEveryMS, "interval of consistent cuts")
 	}
+	add(k.Enrolment != n.Enrolment, "enrol the witness")
 	if len(list) == 0 {
-		before, _ := json.Marshal([]any{k.Stream, k.Inbound, k.ReadOnly, k.RemoteTable, k.RoleMS, k.Spec})
-		after, _ := json.Marshal([]any{n.Stream, n.Inbound, n.ReadOnly, n.RemoteTable, n.RoleMS, n.Spec})
+		before, _ := json.Marshal([]any{k.Stream, k.Inbound, k.ReadOnly, k.RemoteTable, k.RoleMS, k.Spec, k.Group, k.Witness})
+		after, _ := json.Marshal([]any{n.Stream, n.Inbound, n.ReadOnly, n.RemoteTable, n.RoleMS, n.Spec, n.Group, n.Witness})
 		add(!bytes.Equal(before, after), "settings")
 	}
 	return strings.Join(list, "; ")
@@ -566,6 +575,9 @@ func (tx *tx) turnLink(name string, q *admin.TurnQuery) outcome {
 	if q.Owed > 0 {
 		e.hearAgain(&k)
 	}
+	if q.Turn == metaapi.TurnServing && old.Turn != metaapi.TurnLeaving { // not a switchover that is undone
+		tx.l.leases.site(name).TookOver()
+	}
 	return e.change(&k, "turn", cmp.Or(string(q.Turn), "as applied")+", "+k.TurnWhy)
 }
 
@@ -607,35 +619,6 @@ func (tx *tx) seedLink(name string, q *admin.Because) outcome {
 // attribution formats who requested a change, and why.
 func attribution(by, why string) string {
 	return strings.TrimSuffix(cmp.Or(by, "an operator")+": "+why, ": ")
-}
-
-// giveUp fences off the other cluster, or lifts the fence. A repeated failover gets a new number:
-// on old disks, the other cluster has already failed the last one back.
-func (tx *tx) giveUp(name string, q *admin.GiveUp) outcome {
-	old, out := tx.l.state.linkNamed(name)
-	switch {
-	case !out.ok() || old.GivenUp == "" && !q.GivenUp:
-		return out
-	case old.GivenUp != "" && q.GivenUp:
-		k := *old
-		k.GivenUps, k.Repeats = old.nextFailover(tx.now), prepend(k.GivenUps, k.Repeats, maxRepeats)
-		k.Withdrawn = k.Yield != 0 // an earlier release may have made the first failover
-		return tx.changeLink(&k, "given up", "again, "+attribution(q.By, q.Why))
-	case old.Inbound == nil:
-		return failed(wire.ErrInvalidState, "link %q does not write to this cluster: run the command at its target", name)
-	case q.GivenUp && old.RoleMS > 0 && old.serving():
-		return failed(wire.ErrInvalidState, "link %q has a strict fence, and this cluster accepts the table's writes: cluster %q may have been told to take over. If you know that it was not, and that it is lost, apply the link here with fence: best-effort and retry",
-			name, old.Remote)
-	}
-	e := tx.editLinks()
-	k := *old
-	if q.GivenUp { // cancels any failback owed here: the other cluster rolls back when it returns
-		k.GivenUp, k.GivenUps, k.Finished, k.Owed = attribution(q.By, q.Why), old.nextFailover(tx.now), false, 0
-		k.Withdrawn = k.Yield != 0
-	} else {
-		e.hearAgain(&k)
-	}
-	return e.change(&k, "given up", cmp.Or(k.GivenUp, "no more, "+attribution(q.By, q.Why)))
 }
 
 // yieldTo starts a failback: this cluster rolls back the writes that the other one, which had

@@ -72,6 +72,7 @@ func (s *Service) linkRoutes(mux *http.ServeMux) {
 	mux.HandleFunc(routes.GiveUpLink.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *admin.GiveUp) (any, outcome) { return nil, tx.giveUp(r.PathValue("link"), q) })
 	}))
+	mux.HandleFunc(routes.Fence.Pattern, s.serveFence)
 	mux.HandleFunc(routes.YieldLink.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *admin.Yield) (any, outcome) { return nil, tx.yieldTo(r.PathValue("link"), q) })
 	}))
@@ -133,6 +134,7 @@ func (l *leading) apiLink(k *link, detail bool) admin.Link {
 		out.In = l.links.linkSide(t, metaapi.SideIn, k.Name, 0, detail)
 		out.In.Paused = k.Paused
 	}
+	out.Automatic = l.witnesses.status(k, out.In)
 	return out
 }
 

@@ -42,6 +42,7 @@ func (l *leading) reconcile(now time.Time) {
 	l.reconcileVersion(tx)
 	l.storeSequences(tx)
 	l.balancer.plan(tx)
+	l.witnesses.reconcile(tx)
 	l.reconcileEvents(tx)
 	l.s.write(tx)
 	l.tellWaiters()

@@ -7,17 +7,16 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/writelease"
 )
 
 // With a strict fence, a cluster accepts a table's writes only while it holds a write lease ("role")
 // from the remote cluster, valid for link.RoleMS from the request. Each heartbeat reply tells a node
-// the time left, so the node stops accepting writes even if it is partitioned. See meta.M9.
+// the time left, so the node stops accepting writes even if it is partitioned. See meta.M9, and package
+// writelease for the rules.
 //
 //	source  requests a lease, valid until request + RoleMS; nodes count from their heartbeat
 //	target  grants it and remembers its end; at a failover it waits for that end
-
-// roleDrift sets the margin for clock drift between two clusters: 1/roleDrift of a write lease.
-const roleDrift = 10
 
 // needsRole reports whether writes here need a lease from the other cluster. After a failover that
 // fences it off, they do not.
@@ -29,71 +28,69 @@ func (k *link) asksForRole() bool { return k.RoleMS > 0 && k.Stream != nil }
 
 func (k *link) roleTime() time.Duration { return time.Duration(k.RoleMS) * time.Millisecond }
 
-// extend raises m[name] to until, and never lowers it.
-func extend(m map[string]time.Time, name string, until time.Time) {
-	if until.After(m[name]) {
-		m[name] = until
+// writeLeases is the state of the strict fences of all links.
+type writeLeases struct {
+	*tenure
+	sites map[string]*writelease.Site // by link
+}
+
+// newWriteLeases assumes that the previous leader has just granted every lease (meta.M9).
+func newWriteLeases(t *tenure) *writeLeases {
+	w := &writeLeases{tenure: t, sites: map[string]*writelease.Site{}}
+	for name, k := range t.state.links {
+		w.sites[name] = writelease.Resume(w.terms(k), t.since)
 	}
+	return w
+}
+
+func (w *writeLeases) site(link string) *writelease.Site {
+	if w.sites[link] == nil {
+		w.sites[link] = new(writelease.Site)
+	}
+	return w.sites[link]
+}
+
+// terms returns what of a link its leases depend on.
+func (w *writeLeases) terms(k *link) writelease.Link {
+	terms := writelease.Link{
+		Name: k.Name, Peer: admin.WitnessCluster{Name: k.Remote}, Length: k.roleTime(), Longest: time.Duration(k.LongestRoleMS) * time.Millisecond,
+		Serving: k.serving(), Fencing: k.GivenUp != "", Failover: k.GivenUps,
+	}
+	if remote := w.state.remotes[k.Remote]; remote != nil { // else it is added in the same write
+		terms.Peer.ID = remote.ID
+	}
+	if k.Witness != nil {
+		terms.Enrolment, terms.MaxLoss = k.Enrolment, time.Duration(k.Witness.MaxLossMS)*time.Millisecond
+	}
+	return terms
 }
 
 // grantRoles grants write leases to a remote cluster, and returns their milliseconds by link.
 func (w *writeLeases) grantRoles(cluster uint8) map[string]int64 {
 	out := map[string]int64{}
-	now := w.opts.Now()
 	for name, k := range w.state.links {
-		if k.RoleMS > 0 && k.GivenUp == "" && w.state.remotes[k.Remote].ID == cluster {
+		if w.state.remotes[k.Remote].ID == cluster && w.site(name).Grant(w.terms(k), w.opts.Now()) {
 			out[name] = k.RoleMS
-			extend(w.granted, name, now.Add(k.roleTime()))
 		}
 	}
 	return out
 }
 
-// writeLeases is the state of the strict fences of all links.
-type writeLeases struct {
-	*tenure
-	held    map[string]time.Time // by link: until when this cluster may accept writes; only grows
-	granted map[string]time.Time // by link: until when the remote cluster may; only grows
-	alone   map[string]bool      // by link: this cluster serves, and has seen that the remote one did not
-}
-
-// newWriteLeases assumes that the previous leader has just granted every lease (meta.M9).
-func newWriteLeases(t *tenure) *writeLeases {
-	w := &writeLeases{tenure: t, held: map[string]time.Time{}, granted: map[string]time.Time{}, alone: map[string]bool{}}
-	for name, k := range t.state.links {
-		if k.LongestRoleMS > 0 {
-			w.granted[name] = t.since.Add(time.Duration(k.LongestRoleMS) * time.Millisecond)
-		}
-	}
-	return w
-}
-
 // begin gives a link that has needed no lease so far its first one.
-func (w *writeLeases) begin(k *link, now time.Time) { extend(w.held, k.Name, now.Add(k.roleTime())) }
+func (w *writeLeases) begin(k *link, now time.Time) { w.site(k.Name).Begin(w.terms(k), now) }
 
-// grantedFor returns the time left on the lease granted to the other cluster, including the margin
-// for drift (meta.M9).
+// grantedFor returns how long the other cluster may still accept writes, including the margin for
+// drift (meta.M9). That does not run out while a witness has yet to confirm a fence.
 func (w *writeLeases) grantedFor(k *link, now time.Time) time.Duration {
-	until, ok := w.granted[k.Name]
-	if !ok {
-		return 0
-	}
-	drift := time.Duration(k.LongestRoleMS) * time.Millisecond / roleDrift
-	return max(0, until.Add(drift).Sub(now))
+	left, _ := w.site(k.Name).Outstanding(w.terms(k), now)
+	return left
 }
 
-// holdRoles records the leases in a remote cluster's reply to a request sent at asked. Both
-// clusters claim to serve if one has lost a switchover with its disks. Only the one that served
-// alone before then renews its lease.
+// holdRoles records the leases in a remote cluster's reply to a request sent at asked.
 func (w *writeLeases) holdRoles(links []string, asked time.Time, word PeerWord) {
 	for _, name := range links {
-		k, granted := w.state.links[name], time.Duration(word.Roles[name])*time.Millisecond
-		if k == nil || granted <= 0 {
-			continue
-		}
-		w.alone[name] = k.serving() && (w.alone[name] || !slices.Contains(word.Serving, name))
-		if w.alone[name] || !k.serving() { // a standby needs its lease at once after a switchover
-			extend(w.held, name, asked.Add(min(k.roleTime(), granted)))
+		if k := w.state.links[name]; k != nil {
+			w.site(name).FromPeer(w.terms(k), asked, time.Duration(word.Roles[name])*time.Millisecond, slices.Contains(word.Serving, name))
 		}
 	}
 }
@@ -104,7 +101,7 @@ const roleHearsay = 3 * time.Second
 
 // roleUntil estimates the end of a link's lease for status and warnings. It is not sent to nodes.
 func (w *writeLeases) roleUntil(name string) time.Time {
-	if until, ok := w.held[name]; ok {
+	if until := w.site(name).HeldUntil(); !until.IsZero() {
 		return until
 	}
 	return w.since.Add(roleHearsay)
@@ -135,7 +132,7 @@ func (w *writeLeases) tellRoles(now time.Time) map[int32]int64 {
 func (w *writeLeases) roleOf(now time.Time, t *metaapi.Table) (until time.Time) {
 	first := true
 	for _, name := range w.state.linksOf(t.ID) {
-		k, role := w.state.links[name], w.held[name]
+		k, role := w.state.links[name], w.site(name).HeldUntil()
 		if !k.needsRole() {
 			continue
 		}
@@ -151,7 +148,7 @@ func (w *writeLeases) roleOf(now time.Time, t *metaapi.Table) (until time.Time) 
 }
 
 func (w *writeLeases) apiRole(k *link) *admin.Role {
-	now, until := w.opts.Now(), w.held[k.Name]
+	now, until := w.opts.Now(), w.site(k.Name).HeldUntil()
 	granted := w.grantedFor(k, now)
 	if k.RoleMS == 0 && granted == 0 {
 		return nil

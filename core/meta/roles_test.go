@@ -95,7 +95,7 @@ func (p *fencedPair) takeOver() bool {
 		return false
 	}
 	if l := p.target.leader().lead; l != nil && p.forgetful {
-		clear(l.leases.granted)
+		clear(l.leases.sites)
 	}
 	status, _ := p.target.request(leader, "POST", "/api/v1/links/a/turn", `{"turn":"serving","if":[""]}`)
 	return status == http.StatusOK

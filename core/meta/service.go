@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"io"
 	"log/slog"
@@ -18,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
@@ -83,6 +85,8 @@ type Options struct {
 	// AskPeer asks the remote control plane at metas on which links it has fenced this cluster off,
 	// and on which it grants write leases. nil = this cluster is never fenced off.
 	AskPeer func(ctx context.Context, metas []string) (PeerWord, error)
+	// AskWitness sends a query to the witness that config describes. nil = no witness answers.
+	AskWitness func(ctx context.Context, config json.RawMessage, q *admin.WitnessQuery) (admin.WitnessAnswer, error)
 	// PeerRefusal returns why a remote cluster rejects this one's credentials, or "". It must not
 	// call the service. nil = no rejections.
 	PeerRefusal func(remote string) string
@@ -163,6 +167,8 @@ type Service struct {
 	board   *job.Board
 	wake    chan struct{} // capacity 1: Step has work
 	farWake chan struct{} // capacity 1: a client waits for a remote table's routing
+	// witnessWake has capacity 1: the witnesses must hear of a change.
+	witnessWake chan struct{}
 
 	// trouble is a string that says why the take-over failed. Answers read it without mu.
 	trouble atomic.Value
@@ -193,7 +199,7 @@ func New(opts Options) (*Service, error) {
 	}
 	opts.setDefaults()
 	s := &Service{opts: opts, log: opts.Logger, start: opts.Now(), noted: map[keys.NodeID]noted{}, wake: make(chan struct{}, 1), farWake: make(chan struct{}, 1)}
-	s.earlyVersion = metaapi.NewestVersion
+	s.earlyVersion, s.witnessWake = metaapi.NewestVersion, make(chan struct{}, 1)
 	s.board = job.NewBoard(job.Options{Store: jobStore{s}, Runners: opts.Jobs, Wake: s.poke})
 	return s, nil
 }
@@ -210,6 +216,9 @@ func (s *Service) Run(ctx context.Context) error {
 	}
 	if s.opts.AskPeer != nil {
 		g.Go(func() error { return s.watchPeers(ctx) })
+	}
+	if s.opts.AskWitness != nil {
+		g.Go(func() error { return s.watchWitnesses(ctx) })
 	}
 	return g.Wait()
 }

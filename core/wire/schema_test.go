@@ -60,6 +60,7 @@ IncrResponse
 	4 i32 PartitionIndex
 	5 i64 Decree
 	6 string Server
+	100 string~ Share
 CheckAndSetRequest
 	1 blob HashKey
 	2 blob CheckSortKey
@@ -181,6 +182,7 @@ QueryCfgRequest
 	1 string AppName
 	2 []i32? PartitionIndices
 	100 bool~ Here
+	101 bool~ WithSite
 PartitionConfiguration
 	1 gpid PID
 	2 i64 Ballot
@@ -199,6 +201,23 @@ QueryCfgResponse
 	3 i32 PartitionCount
 	4 bool IsStateful
 	5 []PartitionConfiguration Partitions
+	100 TableSite? Site
+TableSite
+	1 string Cluster
+	2 i32 ClusterID
+	3 string State
+	4 bool Serving
+	5 i64 CreateSecond
+	6 []SitePeer Peers
+SitePeer
+	1 string Cluster
+	2 i32 ClusterID
+	3 i64 Fence
+	4 i64 Reverted
+	5 bool CaughtUp
+	6 bool Syncing
+	7 []string Metas
+	8 string Table
 AppInfo
 	1 AppStatus Status
 	2 string AppType
@@ -665,6 +684,8 @@ var samples = []Message{
 	new(QueryCfgRequest),
 	new(PartitionConfiguration),
 	new(QueryCfgResponse),
+	new(TableSite),
+	new(SitePeer),
 	new(AppInfo),
 	new(CreateAppOptions),
 	new(CreateAppRequest),

@@ -167,6 +167,21 @@ groups:
           summary: "clients' writes to the table of link {{ $labels.link }} are refused: its fence is strict, and the other cluster does not answer"
           action: "pegasus link why {{ $labels.link }}"
 
+      - alert: PegasusFailoverRefused
+        expr: max by (link) (pegasus_link_automatic_failover{state="refused"}) == 1
+        labels: {severity: page}
+        annotations:
+          summary: "the writer of link {{ $labels.link }} is lost, and no failover is automatic"
+          action: "pegasus site status says why; pegasus site failover --dry-run shows the loss"
+
+      - alert: PegasusFailoverNotAutomatic
+        expr: max by (link) (pegasus_link_automatic_failover{state=~"not-ready|failing-over|failed-over"}) == 1
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "link {{ $labels.link }} has a witness, but the loss of a site would stop its writes"
+          action: "pegasus site status"
+
       - alert: PegasusLinkBehind
         expr: max by (side, name, table) (pegasus_link_lag_seconds{name!~"archive/.*"}) > 60
         for: 5m

@@ -41,7 +41,11 @@ func (f *failover) drain(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		backlog, err := f.measure(ctx, heads, probing)
+		effort := probing
+		if f.automatic() {
+			effort.within = automaticWithin
+		}
+		backlog, err := f.measure(ctx, heads, effort)
 		if errors.Is(err, errors.ErrUnsupported) {
 			return f.drainByReports(ctx)
 		} else if err != nil {
@@ -50,6 +54,12 @@ func (f *failover) drain(ctx context.Context) error {
 		limit, why := stallLimit, "Kafka has more writes of cluster "+f.source.Name+", which are applied first"
 		if backlog.Unknown != "" {
 			limit, why = unknownLimit, "cannot count the writes of cluster "+f.source.Name+" in Kafka: "+backlog.Unknown
+		}
+		if f.automatic() { // its loss is bounded, and applications are waiting
+			if limit = automaticStall; backlog.Unknown != "" {
+				f.left = backlog
+				return nil
+			}
 		}
 		if !f.pending(backlog) {
 			if backlog.Uncounted == 0 {

@@ -85,6 +85,8 @@ type failover struct {
 	caughtUp map[int32]bool  // see drainByReports
 }
 
+const stepFencing = "fencing"
+
 func (f *failover) steps() ([]step, func(context.Context) error) {
 	draining := "applying the backlog in Kafka (--now fails over without it)"
 	if f.Now {
@@ -92,7 +94,7 @@ func (f *failover) steps() ([]step, func(context.Context) error) {
 	}
 	return []step{
 		{name: "draining", what: draining, do: f.check},
-		{name: "fencing", what: "fencing off the source", do: f.fence, decided: true, retried: true},
+		{name: stepFencing, what: "fencing off the source", do: f.fence, decided: true, retried: true},
 		{name: "promoting", what: "opening the table for writes", do: f.promote, decided: true, retried: true},
 		{name: "reconciling", what: "reconciling the surviving clusters", do: f.reconcile, decided: true},
 	}, f.reload
@@ -142,6 +144,9 @@ func (f *failover) reload(ctx context.Context) (err error) {
 // check applies the backlog and records the recovery point. Force holds for the first attempt only
 // (handover.T4).
 func (f *failover) check(ctx context.Context) (err error) {
+	if f.automatic() {
+		return f.checkAutomatic(ctx)
+	}
 	if (!f.Force || f.resumed) && f.Network.Answers(ctx, f.source) {
 		if f.target.Link.GivenUp != "" {
 			return refusef("link %s has failed over here before, and cluster %s answers again: run pegasus link failback %s. "+
@@ -149,6 +154,10 @@ func (f *failover) check(ctx context.Context) (err error) {
 		}
 		return refusef("cluster %s answers: use pegasus link switch %s, which loses no writes. Add --force if its clients cannot reach it or it has lost its rows",
 			f.source.Name, f.Link)
+	}
+	if a := f.target.Link.Automatic; a != nil && a.Unconfirmable != "" {
+		return refusef("link %s has a witness, from which cluster %s may still get write leases, and %s. If you know that one of the two is "+
+			"stopped, apply the link here without its witness, and repeat the command", f.Link, f.source.Name, a.Unconfirmable)
 	}
 	effort := counting
 	if k := &f.target.Link; f.Now || k.GivenUp != "" || k.Paused != "" {
@@ -242,26 +251,34 @@ func (f *failover) reportBacklog(ctx context.Context, r *FailoverReport, heads [
 
 // fence stops the link from applying anything more of the source.
 func (f *failover) fence(ctx context.Context) error {
-	if k := &f.target.Link; k.GivenUp != "" && k.GivenUps != f.State.FenceBefore { // an earlier attempt has done it
-		f.State.Fence = k.GivenUps
-		return nil
-	}
-	if f.resumed { // the source may be back, or have been
-		f.ends, f.left = nil, nil
-		if err := f.check(ctx); err != nil {
+	if !f.fenced() {
+		if err := f.beforeFence(ctx); err != nil {
 			return err
 		}
-	} else if err := f.overruleSource(ctx); err != nil {
-		return err
+		if err := f.target.control.GiveUp(ctx, f.Link, true, f.By, f.Why); IsRefused(err) {
+			return &stopError{err, true}
+		} else if err != nil {
+			return err
+		}
+		if err := f.target.reload(ctx); err != nil {
+			return err
+		}
 	}
-	if err := f.target.control.GiveUp(ctx, f.Link, true, f.By, f.Why); IsRefused(err) {
-		return &stopError{err, true}
-	} else if err != nil {
-		return err
-	}
-	err := f.target.reload(ctx)
 	f.State.Fence = f.target.Link.GivenUps
-	return err
+	return nil
+}
+
+// fenced reports whether an attempt of this job has made the fence.
+func (f *failover) fenced() bool {
+	return f.target.Link.GivenUp != "" && f.target.Link.GivenUps != f.State.FenceBefore
+}
+
+func (f *failover) beforeFence(ctx context.Context) error {
+	if !f.resumed {
+		return f.overruleSource(ctx)
+	}
+	f.ends, f.left = nil, nil
+	return f.check(ctx) // the source may be back, or have been
 }
 
 // overruleSource tells the target of a failover that the source has made, so that a forced failover
@@ -326,7 +343,7 @@ func (f *failover) await(ctx context.Context, every time.Duration, pending func(
 
 // promote ends the source's streams in every partition, and opens the table for writes.
 func (f *failover) promote(ctx context.Context) error {
-	if f.resumed {
+	if f.resumed && f.Network.Answers(ctx, f.source) {
 		if peer, err := f.open(ctx, f.source); err == nil && peer.Link.GivenUp != "" &&
 			admin.Overrules(peer.Link.GivenUps, peer.ID, f.State.Fence, f.target.ID) {
 			return stopf("cluster %s has failed over from this cluster since, and keeps the writes: run pegasus link failback %s", peer.Name, f.Link)
@@ -373,6 +390,9 @@ func pendingPoint(k *admin.Link) (string, error) {
 func pendingLease(k *admin.Link) (string, error) {
 	if k.Role == nil || k.Role.GrantedMS == 0 {
 		return "", nil
+	}
+	if k.Automatic != nil && k.Automatic.Unconfirmable != "" {
+		return "waiting for the witness to confirm the fence: " + k.Automatic.Unconfirmable, nil
 	}
 	return "waiting for the write lease of cluster " + k.Remote + " to expire (fence: strict)", nil
 }

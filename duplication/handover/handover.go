@@ -35,10 +35,13 @@ type Options struct {
 	Tell func(string)
 
 	clock Clock
+	poll  time.Duration // between two looks at the partitions while clients wait: 5 ms
+	// drained is called before the source is marked as drained. An error undoes the switchover.
+	drained func(context.Context) error
 }
 
 func (o *Options) setDefaults() {
-	o.clock = orReal(o.clock)
+	o.clock, o.poll = orReal(o.clock), max(o.poll, 5*time.Millisecond)
 	o.Within = cmp.Or(o.Within, 10*time.Second)
 	o.MostBehind = cmp.Or(o.MostBehind, 5*time.Second)
 	if o.Tell == nil {
@@ -65,9 +68,6 @@ type End struct {
 
 // ErrBehind: the target does not have what it would need soon enough. Nothing was done, or it was undone.
 var ErrBehind = errors.New("the target is behind")
-
-// poll is the pause between two looks at the partitions while clients wait.
-const poll = 5 * time.Millisecond
 
 // Check says how far each side is behind the other, without changing anything. An error wraps ErrBehind if a handover would not begin.
 func Check(ctx context.Context, opts Options) (there, back time.Duration, err error) {
@@ -183,10 +183,15 @@ func drain(ctx context.Context, opts *Options, before metaapi.Turn) (r Report, e
 		if err == nil {
 			err = missing(source, target)
 		}
+		if err == nil && opts.drained != nil {
+			if err := opts.drained(ctx); err != nil {
+				return r, err
+			}
+		}
 		if err == nil {
 			return r, opts.Source.Turn(ctx, metaapi.TurnLeft, metaapi.TurnLeaving)
 		}
-		if serr := opts.clock.Sleep(ctx, poll); serr != nil {
+		if serr := opts.clock.Sleep(ctx, opts.poll); serr != nil {
 			return r, timedOut(serr, err)
 		}
 	}
@@ -202,7 +207,7 @@ func await(ctx context.Context, opts *Options, s Side, ok func(h *export.Header)
 		if err == nil {
 			return heads, nil
 		}
-		if serr := opts.clock.Sleep(ctx, poll); serr != nil {
+		if serr := opts.clock.Sleep(ctx, opts.poll); serr != nil {
 			return nil, timedOut(serr, err)
 		}
 	}

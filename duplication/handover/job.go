@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // The kinds of job. They share Spec, State and Job.
@@ -20,6 +21,8 @@ const (
 	KindSwitchover = "switchover"
 	KindFailover   = "failover"
 	KindFailback   = "failback"
+	// KindSite is one of the three for many links at once; see SiteSpec.
+	KindSite = "site"
 )
 
 // Both is the Spec.To that lets both clusters of an active-active link accept writes again.
@@ -44,6 +47,8 @@ type Spec struct {
 	Reverts int64  `json:"reverts,omitempty"`
 	By      string `json:"by,omitempty"`  // the operator, shown in the link's status
 	Why     string `json:"why,omitempty"` // the reason, shown there too
+	// Site replaces Link and Reverts in a job of KindSite.
+	Site *SiteSpec `json:"site,omitempty"`
 }
 
 // State is the data that a job stores with each step. After the last one it is the result.
@@ -60,6 +65,7 @@ type State struct {
 	Refused    bool              `json:"refused,omitempty"`
 	Switchover *SwitchoverReport `json:"switchover,omitempty"`
 	Failover   *FailoverReport   `json:"failover,omitempty"`
+	Site       *SiteState        `json:"site,omitempty"`
 }
 
 // Journal stores a job's state and shows its progress; a *job.Handle is one.
@@ -90,6 +96,8 @@ type Job struct {
 	resumed bool
 	// lastErr ended the previous attempt, if this process has made one.
 	lastErr error
+	// group is the job of KindSite that this one is a part of, or nil.
+	group *group
 }
 
 // ErrRestarted is wrapped by the error of a switchover that was restarted before it changed anything.
@@ -114,16 +122,7 @@ const (
 
 // Run carries out the job, from j.State.Step on.
 func (j *Job) Run(ctx context.Context) error {
-	var steps []step
-	var reload func(context.Context) error // reads the state that the steps work on
-	switch j.Kind {
-	case KindSwitchover:
-		steps, reload = (&switchover{Job: j}).steps()
-	case KindFailover:
-		steps, reload = (&failover{Job: j}).steps()
-	case KindFailback:
-		steps, reload = (&failback{Job: j}).steps()
-	}
+	steps, reload := j.steps()
 	if j.resumed = j.State.Step != ""; !j.resumed {
 		j.State.Began = j.now()
 	} else if i := slices.IndexFunc(steps, func(s step) bool { return s.name == j.State.Step }); i >= 0 {
@@ -139,8 +138,38 @@ func (j *Job) Run(ctx context.Context) error {
 		}
 	}
 	j.State.Step = stepDone
-	j.Journal.Progress(0, 0, "", j.Kind+" of link "+j.Link+" is complete")
+	j.Journal.Progress(0, 0, "", j.subject()+" is complete")
 	return j.Journal.Enter(ctx, stepDone, stepWithin, "complete", &j.State)
+}
+
+// steps returns the steps of the job's kind, and the function that reads the state that they work on.
+func (j *Job) steps() ([]step, func(context.Context) error) {
+	switch j.Kind {
+	case KindSwitchover:
+		return (&switchover{Job: j}).steps()
+	case KindFailover:
+		return (&failover{Job: j}).steps()
+	case KindFailback:
+		return (&failback{Job: j}).steps()
+	case KindSite:
+		return newGroup(j).steps(), func(context.Context) error { return nil }
+	}
+	return nil, nil
+}
+
+func (j *Job) subject() string {
+	if j.Site != nil {
+		return j.Site.Action + " of " + units.Plural(len(j.Site.Links), "link")
+	}
+	return j.Kind + " of link " + j.Link
+}
+
+// poll returns the pause between two requests of a kind. The jobs of many links ask less often.
+func (j *Job) poll(alone time.Duration) time.Duration {
+	if j.group == nil {
+		return alone
+	}
+	return max(alone, time.Duration(len(j.group.members))*pollPerLink)
 }
 
 func (j *Job) run(ctx context.Context, s step, reload func(context.Context) error) error {
@@ -153,6 +182,11 @@ func (j *Job) run(ctx context.Context, s step, reload func(context.Context) erro
 	if err := enter(ctx, s.name, stepWithin, s.what, &j.State); err != nil {
 		return err
 	}
+	return j.attempt(ctx, s, reload)
+}
+
+// attempt carries out a step, and repeats it if it is to be retried.
+func (j *Job) attempt(ctx context.Context, s step, reload func(context.Context) error) error {
 	defer j.Journal.Retrying(nil)
 	for backoff := (retry.Backoff{}); ; j.resumed = true {
 		err := reload(ctx)
@@ -193,7 +227,7 @@ func (j *Job) until(ctx context.Context, every time.Duration, done func() (bool,
 		if ok, err := done(); ok || err != nil {
 			return err
 		}
-		if err := orReal(j.Clock).Sleep(ctx, every); err != nil {
+		if err := orReal(j.Clock).Sleep(ctx, j.poll(every)); err != nil {
 			return err
 		}
 	}
@@ -223,17 +257,22 @@ func IsRefused(err error) bool {
 type Worker struct {
 	// New returns a job with its Kind and surroundings set, and a function that releases them.
 	New func() (j *Job, release func() error)
+	// Site is set if that Kind is KindSite.
+	Site bool
 }
 
 // Check implements job.Worker.
-func (Worker) Check(spec json.RawMessage) error {
+func (w Worker) Check(spec json.RawMessage) error {
 	var s Spec
 	d := json.NewDecoder(strings.NewReader(string(spec)))
 	d.DisallowUnknownFields() // a misspelled "to" would switch in the other direction
 	if err := d.Decode(&s); err != nil {
 		return fmt.Errorf("read the spec: %w", err)
 	}
-	if s.Link == "" || s.WithinMS < 0 {
+	if w.Site {
+		return s.checkSite()
+	}
+	if s.Link == "" || s.WithinMS < 0 || s.Site != nil {
 		return errors.New(`the spec needs a "link", and "within_ms" must not be negative`)
 	}
 	return nil

@@ -139,7 +139,12 @@ func (s *switchover) switched() bool {
 }
 
 func (s *switchover) options() Options {
+	var drained func(context.Context) error
+	if s.group != nil {
+		drained = func(ctx context.Context) error { return s.group.drains.await(ctx, s.Link) }
+	}
 	return Options{
+		drained: drained, poll: s.poll(0),
 		Source: s.source, Target: s.target, clock: s.Clock, Within: time.Duration(s.WithinMS) * time.Millisecond,
 		Tell: func(what string) { s.Journal.Progress(0, 0, "", what) },
 	}

@@ -145,6 +145,7 @@ func (c *checker) check() {
 	for i := range c.file.Feeds {
 		c.feed(fmt.Sprintf("feeds[%d]", i), &c.file.Feeds[i], names, clusters, kafkas)
 	}
+	c.witnesses()
 	if len(c.found) == 0 {
 		c.topology()
 		c.feedTopics()
@@ -173,10 +174,14 @@ func (c *checker) addresses(field string, list []string) {
 		c.add(field, "is required: at least one HOST:PORT")
 	}
 	for i, a := range list {
-		host, port, err := net.SplitHostPort(a)
-		if n, perr := strconv.Atoi(port); err != nil || perr != nil || host == "" || n < 1 || n > 65535 {
-			c.add(fmt.Sprintf("%s[%d]", field, i), "%q is not HOST:PORT", a)
-		}
+		c.address(fmt.Sprintf("%s[%d]", field, i), a)
+	}
+}
+
+func (c *checker) address(field, a string) {
+	host, port, err := net.SplitHostPort(a)
+	if n, perr := strconv.Atoi(port); err != nil || perr != nil || host == "" || n < 1 || n > 65535 {
+		c.add(field, "%q is not HOST:PORT", a)
 	}
 }
 

@@ -13,10 +13,11 @@ import (
 
 // File is a file of links. Its names are unique within their kind.
 type File struct {
-	Clusters []Cluster `yaml:"clusters"`
-	Kafka    []Kafka   `yaml:"kafka"`
-	Links    []Link    `yaml:"links"`
-	Feeds    []Feed    `yaml:"feeds"`
+	Clusters  []Cluster `yaml:"clusters"`
+	Kafka     []Kafka   `yaml:"kafka"`
+	Links     []Link    `yaml:"links"`
+	Feeds     []Feed    `yaml:"feeds"`
+	Witnesses []Witness `yaml:"witnesses,omitempty"`
 }
 
 // Cluster is one of the clusters that links connect.
@@ -73,6 +74,13 @@ type Link struct {
 	Fence      Fence      `yaml:"fence"`
 	// FenceTimeout is how long a cluster with a strict fence takes writes without having renewed its role at the other. Default 10 s.
 	FenceTimeout time.Duration `yaml:"fence_timeout"`
+
+	// Witness names the witness that makes failovers automatic, "" = there is none.
+	Witness string `yaml:"witness,omitempty"`
+	// MaxLoss is how much of the writer's last writes such a failover may lose. Default: FenceTimeout, 20 s and three CutEvery.
+	MaxLoss time.Duration `yaml:"max_loss,omitempty"`
+	// Group names links that fail over together. Those without one are a group too.
+	Group string `yaml:"group,omitempty"`
 
 	Kafka string `yaml:"kafka"`
 	// Topic defaults to pegasus.FROM.TABLE. Links of a table that name the same topic are published once.

@@ -62,9 +62,11 @@ type LinkPart struct {
 	Stream  *LinkStream     `json:"stream,omitempty"`  // what the table publishes
 	Inbound *LinkInbound    `json:"inbound,omitempty"` // what the table receives
 	// Why clients may not write. A table accepts writes if any of its links allows them.
-	ReadOnly    string `json:"read_only,omitempty"`
-	RemoteTable string `json:"remote_table,omitempty"` // name at the remote cluster, if it differs
-	RoleMS      int64  `json:"role_ms,omitempty"`      // length of the write lease; 0 = no strict fence
+	ReadOnly    string       `json:"read_only,omitempty"`
+	RemoteTable string       `json:"remote_table,omitempty"` // name at the remote cluster, if it differs
+	RoleMS      int64        `json:"role_ms,omitempty"`      // length of the write lease; 0 = no strict fence
+	Group       string       `json:"group,omitempty"`        // links of one group fail over together
+	Witness     *LinkWitness `json:"witness,omitempty"`
 }
 
 // LinkStream is a stream that a table publishes. Links that name the same stream share it.
@@ -129,6 +131,8 @@ type Link struct {
 	ClockAccepted time.Time `json:"clock_accepted,omitzero"`
 	// The source history for which a sync may remove rows; only if a single link is requested.
 	DecidedFor *SourceHistory `json:"decided_for,omitempty"`
+	// The state of automatic failover, if the link has a witness.
+	Automatic *Automatic `json:"automatic,omitempty"`
 	// Set only by pegasus link status, which lists change feeds among the links.
 	Feed bool `json:"feed,omitempty"`
 }

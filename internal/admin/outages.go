@@ -160,6 +160,9 @@ func (s *Survey) Explain(ctx context.Context, c Observed) Health {
 		if trouble := cmp.Or(k.Out.trouble(), k.In.trouble()); trouble != "" {
 			h.warn("link %s is %s: see pegasus link why %[1]s", k.Name, trouble)
 		}
+		if a := k.Automatic; a != nil && a.State != AutoReady && a.State != AutoLeased {
+			h.warn("automatic failover of link %s is %s: see pegasus site status", k.Name, a.State)
+		}
 	}
 	feeds, err := c.Feeds(ctx)
 	if err != nil && !Refused(err, http.StatusNotFound) { // an older release has none

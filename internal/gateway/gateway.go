@@ -26,7 +26,7 @@ const (
 	DefaultTimeout = 4 * time.Second
 )
 
-// Options of Open. Cluster.Metas and Table are required.
+// Options of Open. Table, and Cluster.Metas or Cluster.Sites, are required.
 type Options struct {
 	// Cluster says how the cluster is reached. Its Timeout bounds a stage. If it has TLS, clients must
 	// authenticate with tokens of the cluster, and its own token and certificate are ignored (R5).
@@ -75,15 +75,19 @@ func Open(ctx context.Context, opts Options) (_ *Gateway, err error) {
 	opts.Pipeline = cmp.Or(opts.Pipeline, DefaultPipeline)
 	opts.Cluster.Timeout = cmp.Or(opts.Cluster.Timeout, DefaultTimeout)
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
+	opts.Cluster.Logger = opts.Logger
+	opts.Cluster.OnMove = func(m client.Move) {
+		opts.Logger.Warn("the table has moved to another site", "table", m.Table, "from", m.From, "to", m.To, "all_writes_kept", m.Complete)
+	}
 	g := &Gateway{opts: opts, began: time.Now(), workers: newWorkers()}
 	g.openMonitor()
 	g.warning.First, g.warning.Interval = 10, time.Second
 	g.keyOutages.log = opts.Logger.With("table", opts.Table)
 	g.geoOutages.log = g.keyOutages.log.With("geo_table", opts.GeoTable)
 	switch {
-	case opts.Cluster.TLS != nil && opts.Password != "":
+	case Secured(&opts.Cluster) && opts.Password != "":
 		return nil, errors.New("a gateway of a secured cluster cannot have a password, because its clients present tokens: omit --password-file")
-	case opts.Cluster.TLS != nil:
+	case Secured(&opts.Cluster):
 		g.logins = newLogins(opts.Cluster)
 	default:
 		if g.shared, err = client.Open(ctx, opts.Cluster); err != nil {

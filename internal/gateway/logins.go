@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"sync"
 	"time"
@@ -39,31 +38,27 @@ type login struct {
 }
 
 func newLogins(options client.Options) *logins {
-	withCertificate := options.TLS
-	options.TLS = func() (*tls.Config, error) {
-		config, err := withCertificate()
-		if err != nil {
-			return nil, err
-		}
-		config = config.Clone()
-		config.Certificates, config.GetClientCertificate = nil, nil
-		return config, nil
-	}
 	return &logins{options: options, opening: semaphore.NewWeighted(parallelLogins), byToken: map[string]*login{}}
 }
 
 // login returns the client of a token, to be used until logout. The error matches client.ErrDenied if
 // the cluster refuses the token.
 func (l *logins) login(ctx context.Context, token string) (_ *client.Client, logout func(), err error) {
+	options, err := withTokens(l.options, token)
+	if err != nil {
+		return nil, nil, err
+	}
 	hash := access.Hash(token)
 	in := l.join(hash)
 	if in == nil {
-		if in, err = l.open(ctx, hash, token); err != nil {
+		if in, err = l.open(ctx, hash, options); err != nil {
 			return nil, nil, err
 		}
-	} else if err := recheck(ctx, in.cluster); err != nil {
-		l.leave(in)
-		return nil, nil, err
+	} else if len(options.Sites) == 0 { // of several, one may be rebuilt and lack its tokens
+		if err := recheck(ctx, in.cluster); err != nil {
+			l.leave(in)
+			return nil, nil, err
+		}
 	}
 	return in.cluster, func() { l.leave(in) }, nil
 }
@@ -95,7 +90,7 @@ func (l *logins) leave(in *login) {
 	in.sessions--
 }
 
-func (l *logins) open(ctx context.Context, hash, token string) (*login, error) {
+func (l *logins) open(ctx context.Context, hash string, options client.Options) (*login, error) {
 	if err := l.opening.Acquire(ctx, 1); err != nil {
 		return nil, redisError("UNAVAILABLE too many logins are waiting for the cluster")
 	}
@@ -103,8 +98,6 @@ func (l *logins) open(ctx context.Context, hash, token string) (*login, error) {
 	if in := l.join(hash); in != nil { // a pool of connections logs in all at once
 		return in, nil
 	}
-	options := l.options
-	options.Token = func() (string, error) { return token, nil }
 	cluster, err := client.Open(ctx, options)
 	if err != nil {
 		return nil, err

@@ -3,9 +3,12 @@ package gateway
 import (
 	"crypto/tls"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/security/access"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // test/redis logs in to a real secured cluster.
@@ -15,9 +18,25 @@ func TestLoginsDropTheGatewaysCertificate(t *testing.T) {
 		ServerName: "nodes", Certificates: make([]tls.Certificate, 1),
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return nil, nil },
 	}
-	config, err := newLogins(client.Options{TLS: func() (*tls.Config, error) { return own, nil }}).options.TLS()
-	if err != nil || config.Certificates != nil || config.GetClientCertificate != nil || config.ServerName != "nodes" {
-		t.Errorf("R5: %+v, %v", config, err)
+	read, east, west := func() (*tls.Config, error) { return own, nil }, access.NewSecret(), access.NewSecret()
+	one, err := withTokens(client.Options{TLS: read}, east)
+	testenv.Must(t, err)
+	sites := client.Options{Sites: []client.Site{{Name: "east", TLS: read}, {Name: "west", TLS: read}}}
+	both, err := withTokens(sites, "west="+west+",east="+east)
+	testenv.Must(t, err)
+	for i, site := range append(both.Sites, client.Site{TLS: one.TLS, Token: one.Token}) {
+		config, err := site.TLS()
+		if err != nil || config.Certificates != nil || config.GetClientCertificate != nil || config.ServerName != "nodes" {
+			t.Errorf("R5: %+v, %v", config, err)
+		}
+		if token, _ := site.Token(); token != []string{east, west, east}[i] {
+			t.Errorf("site %d gets another's token", i)
+		}
+	}
+	for _, password := range []string{east, "east=" + east, "east=" + east + ",west="} {
+		if _, err := withTokens(sites, password); err == nil || !strings.Contains(err.Error(), "east=TOKEN,west=TOKEN") {
+			t.Errorf("a password without a token of each site: %v", err)
+		}
 	}
 }
 

@@ -147,7 +147,10 @@ func (g *Gateway) ready(ctx context.Context) (err error) {
 		}
 		g.monitor.opener.CompareAndSwap(opener, nil)
 	}
-	return firstAnswer(len(g.opts.Cluster.Metas), func(i int) error { return g.probeMember(ctx, i) })
+	sites := sitesOf(&g.opts.Cluster)
+	return firstAnswer(len(sites), func(s int) error {
+		return firstAnswer(len(sites[s].Metas), func(i int) error { return probeMember(ctx, &sites[s], i) })
+	})
 }
 
 // unusable reports whether a borrowed login was revoked or evicted.
@@ -182,6 +185,9 @@ func (g *Gateway) probeTable(ctx context.Context, reader *client.Client) error {
 
 // probeRoutes asks the control plane whether any partition has a live leader and a majority.
 func (g *Gateway) probeRoutes(ctx context.Context, c *client.Client) error {
+	if len(g.opts.Cluster.Sites) > 0 {
+		return g.probeSite(ctx, c)
+	}
 	table, err := c.TableInfo(ctx, g.opts.Table)
 	if err != nil {
 		return err
@@ -199,8 +205,21 @@ func (g *Gateway) probeRoutes(ctx context.Context, c *client.Client) error {
 	return err
 }
 
-func (g *Gateway) probeMember(ctx context.Context, i int) error {
-	addr, anonymous := g.opts.Cluster.Metas[i], admin.HTTP{Credentials: rpc.Credentials{TLS: g.opts.Cluster.TLS}}
+// probeSite asks the table's writable site whether all partitions have a leader.
+func (g *Gateway) probeSite(ctx context.Context, c *client.Client) error {
+	table, err := c.Table(ctx, g.opts.Table)
+	if err != nil {
+		return err
+	}
+	at, err := table.Locate(ctx)
+	if err == nil && (!at.Serving || time.Since(at.Time) > provenFor) {
+		err = fmt.Errorf("site %s does not confirm that it serves table %s", at.Site, g.opts.Table)
+	}
+	return err
+}
+
+func probeMember(ctx context.Context, site *client.Site, i int) error {
+	addr, anonymous := site.Metas[i], admin.HTTP{Credentials: rpc.Credentials{TLS: site.TLS}}
 	switch body, err := anonymous.Fetch(ctx, addr, "/readyz?quorum=true"); {
 	case admin.Refused(err, http.StatusServiceUnavailable):
 		return fmt.Errorf("the control plane has no leader, or its member at %s is starting", addr)

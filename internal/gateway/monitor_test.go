@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -91,9 +92,7 @@ func TestWriteOnlyGatewayIsNotReadyWithoutDataNodes(t *testing.T) {
 func TestMemberThatIgnoresTheQuorumProvesNothing(t *testing.T) {
 	for body, ready := range map[string]bool{"ok": false, admin.HasLeader: true} {
 		member := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, body) }))
-		g := &Gateway{}
-		g.opts.Cluster.Metas = []string{member.Listener.Addr().String()}
-		if err := g.probeMember(t.Context(), 0); (err == nil) != ready {
+		if err := probeMember(t.Context(), &client.Site{Metas: []string{member.Listener.Addr().String()}}, 0); (err == nil) != ready {
 			t.Errorf("the answer %q gives %v", body, err)
 		}
 		member.Close()

@@ -26,14 +26,22 @@ const (
 	remoteCheckTimeout = 3 * time.Second
 )
 
-// Preflight tries this node's credentials for links and feeds. A node without the data role does not
-// use Kafka.
-func Preflight(ctx context.Context, q *admin.LinkCheck, data bool) []admin.LinkProblem {
+// Preflight tries this node's credentials for links and feeds. Only the data role uses Kafka, and
+// only the meta role a witness.
+func Preflight(ctx context.Context, q *admin.LinkCheck, data, meta bool) []admin.LinkProblem {
 	p := &preflight{query: q, tried: map[string]bool{}, found: []admin.LinkProblem{}}
 	p.checks.SetLimit(checksAtOnce)
 	for _, k := range q.Links {
 		about := admin.LinkProblem{Link: k.Name}
 		p.once("remote "+k.Remote+fmt.Sprint(k.Inbound != nil), about, func() ([]string, error) { return checkRemote(ctx, q, &k) })
+		if w := k.Witness; w != nil && meta {
+			p.once("witness "+w.Name, about, func() ([]string, error) {
+				if _, err := AskWitness(ctx, w.Config, &admin.WitnessQuery{Witness: w.ID}); err != nil {
+					return nil, fmt.Errorf("witness %s cannot be asked: %w", w.Name, err)
+				}
+				return nil, nil
+			})
+		}
 		if k.Stream != nil && data {
 			p.checkStream(ctx, about, &k)
 		}

@@ -2,6 +2,7 @@ package linker
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/duplication/direct"
+	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -86,6 +88,18 @@ func (r *Remotes) Word(ctx context.Context, metas []string) (meta.PeerWord, erro
 		out.GivenUp[name] = meta.GivenUp(g)
 	}
 	return out, nil
+}
+
+// witnessTimeout bounds a query to a witness.
+const witnessTimeout = 2 * time.Second
+
+// AskWitness sends a query to the witness of a stored configuration.
+func AskWitness(ctx context.Context, config json.RawMessage, q *admin.WitnessQuery) (admin.WitnessAnswer, error) {
+	var w links.Witness
+	if err := json.Unmarshal(config, &w); err != nil {
+		return admin.WitnessAnswer{}, fmt.Errorf("read the stored settings of a witness: %w", err)
+	}
+	return direct.To(w.AsCluster()).Control(witnessTimeout).Witness(ctx, q)
 }
 
 func (r *Remotes) client(ctx context.Context, key string, opts client.Options) (*client.Client, error) {

@@ -102,6 +102,7 @@ func (s *Server) runControl(ctx context.Context, g *errgroup.Group) {
 		g.Go(func() error { return s.runCompactionTriggers(ctx) })
 		g.Go(func() error { return s.security.peers.Watch(ctx, s.meta.LinkPerRemote, s.log) })
 		g.Go(func() error { return s.followMembers(ctx) })
+		g.Go(func() error { s.failOverLostSites(ctx); return nil })
 	}
 	if n := s.data.Load(); n != nil {
 		g.Go(func() error { return n.Run(ctx) })

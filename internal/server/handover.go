@@ -10,7 +10,7 @@ import (
 
 // handoverJobs runs the switchovers, failovers or failbacks of links.
 func (s *Server) handoverJobs(kind string) *job.BackgroundRunner {
-	return job.Background(handover.Worker{New: func() (*handover.Job, func() error) {
+	return job.Background(handover.Worker{Site: kind == handover.KindSite, New: func() (*handover.Job, func() error) {
 		here := admin.Remote{Name: s.cfg.Cluster.Name, ID: uint8(s.cfg.Cluster.ID), Meta: s.metas()}
 		network := &handover.Live{Timeout: settingsTimeout, Reach: func(cluster admin.Remote) (direct.Options, error) {
 			if cluster.ID == here.ID {

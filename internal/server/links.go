@@ -74,5 +74,5 @@ func (s *Server) serveLinkCheck(w http.ResponseWriter, r *http.Request) {
 		serving.JSON(w, http.StatusBadRequest, admin.Failure{Error: "read the request: " + err.Error()})
 		return
 	}
-	serving.JSON(w, http.StatusOK, linker.Preflight(r.Context(), &q, s.cfg.HasRole("data")))
+	serving.JSON(w, http.StatusOK, linker.Preflight(r.Context(), &q, s.cfg.HasRole("data"), s.cfg.HasRole("meta")))
 }

@@ -22,7 +22,8 @@ func (s *Server) registerMetrics() {
 	)
 	if s.meta != nil {
 		s.registry.MustRegister(
-			metrics.Schedules(s.meta.Schedules), metrics.Rehearsals(s.lastRehearsed), metrics.Roles(s.meta.Roles), metrics.Cuts(s.regular.Status),
+			metrics.Schedules(s.meta.Schedules), metrics.Rehearsals(s.lastRehearsed), metrics.Roles(s.meta.Roles), metrics.Automatic(s.meta.AutomaticStates),
+			metrics.Cuts(s.regular.Status),
 			metrics.Partitions(s.meta.Stats), metrics.Objectives(func() map[string]admin.Objective { return s.protection.Objectives() }),
 			metrics.Verifications(func() (list []metrics.Verified) {
 				for _, v := range s.verifier.Status() {

@@ -358,7 +358,7 @@ func (s *Server) openMeta() (err error) {
 	}
 	s.jobs[admin.SplitKind] = s.splitJobs()
 	s.jobs[admin.CompactKind] = s.compactionJobs()
-	for _, kind := range []string{handover.KindSwitchover, handover.KindFailover, handover.KindFailback} {
+	for _, kind := range []string{handover.KindSwitchover, handover.KindFailover, handover.KindFailback, handover.KindSite} {
 		s.jobs[kind] = s.handoverJobs(kind)
 	}
 	s.meta, err = meta.New(meta.Options{
@@ -368,6 +368,7 @@ func (s *Server) openMeta() (err error) {
 		Split: s.splitChecks(), Redirect: s.redirect,
 		MemberVersions: s.member.Versions, JobVersions: jobVersions(s.jobs), Load: s.loadOptions(),
 		MemberAlive: s.member.Alive, Rebuild: s.member.Rebuild, Envs: envs.Rules(), MoreCommands: s.metaCommand, Elsewhere: s.remotes.Route, AskPeer: s.remotes.Word,
+		AskWitness:  linker.AskWitness,
 		PeerRefusal: s.security.peers.Of, Jobs: runners(s.jobs), Version: s.build.Version, Commit: s.build.Commit, Logger: s.log.With("part", "meta"),
 	})
 	if err == nil {

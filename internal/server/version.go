@@ -8,6 +8,7 @@ import (
 	"github.com/pegasuskv/pegasus/bulkload/intake"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/verify"
 )
 
@@ -16,7 +17,7 @@ var firstJobKinds = []string{
 	create.Kind, intake.Kind, intake.FollowKind, restore.Kind, restore.RehearsalKind, restore.ImportKind, verify.Kind,
 }
 
-// jobVersions requires cluster version 2 for all other kinds, so that none is running at a rollback.
+// jobVersions requires cluster version 2 or 3 for all other kinds, so that none is running at a rollback.
 func jobVersions(jobs map[string]*job.BackgroundRunner) map[string]metaapi.ClusterVersion {
 	versions := map[string]metaapi.ClusterVersion{}
 	for kind := range jobs {
@@ -24,5 +25,6 @@ func jobVersions(jobs map[string]*job.BackgroundRunner) map[string]metaapi.Clust
 			versions[kind] = metaapi.Version2
 		}
 	}
+	versions[handover.KindSite] = metaapi.Version3
 	return versions
 }

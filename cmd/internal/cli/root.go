@@ -24,9 +24,11 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/link"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/redis"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/restore"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/router"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/security"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/server"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/table"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/witness"
 	"github.com/pegasuskv/pegasus/cmd/internal/kv"
 	"github.com/pegasuskv/pegasus/internal/server/config"
 )
@@ -77,12 +79,12 @@ or --wait-timeout expired. New users should start with docs/install.md.`,
 	)
 	config.AddFlags(root.PersistentFlags(), config.DefaultClient())
 	inGroup(root, groupData,
-		table.Command(a), kvcmd.Command(a), redis.Command(a), backup.Command(a), restore.Command(a), archive.Command(a),
+		table.Command(a), kvcmd.Command(a), redis.Command(a), router.Command(a), backup.Command(a), restore.Command(a), archive.Command(a),
 		bulkload.Command(a), bench.Command(a))
 	inGroup(root, groupCluster, cluster.Command(a), table.TopCommand(a), cluster.EventsCommand(a),
-		cluster.NodeCommand(a), cluster.PartitionCommand(a), link.Command(a), job.Command(a),
+		cluster.NodeCommand(a), cluster.PartitionCommand(a), link.Command(a), link.SiteCommand(a), job.Command(a),
 		security.Command(a), security.ContextCommand(a), cluster.UnsafeCommand(a))
-	inGroup(root, groupNode, server.Command(a), demo.Command(a), server.ConfigCommand(a), server.DoctorCommand(a), debug.Command(a), newVersionCmd(a))
+	inGroup(root, groupNode, server.Command(a), witness.Command(a), demo.Command(a), server.ConfigCommand(a), server.DoctorCommand(a), debug.Command(a), newVersionCmd(a))
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return kv.FlagError(err) })
 	walk(root, func(cmd *cobra.Command) {
 		makeRegular(a, cmd)

@@ -138,6 +138,8 @@ var (
 		"Fence off the remote cluster; its writes that have not arrived are not applied")
 	YieldLink = declare("POST /api/v1/links/{link}/yield", Peer, admin.Yield{}, nil,
 		"Roll back the acknowledged writes that the remote cluster never received")
+	Fence = declare("POST /api/v1/fences", Admin, admin.Fence{}, admin.Fenced{},
+		"Fence off a remote cluster on several links (one step of a site failover)")
 	PeerWord = declare("GET /api/v1/given-up/{id}", PeerByID, nil, admin.PeerWord{},
 		"Tell a remote cluster whether it is fenced off, and renew its write leases")
 )

@@ -1,6 +1,7 @@
 package linkplan
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -40,6 +41,9 @@ func FileOf(self admin.Info, known []admin.Link, remotes []admin.Remote, feeds .
 		if err := f.brokers(&k); err != nil {
 			return nil, fmt.Errorf("link %s: %w", k.Name, err)
 		}
+		if w := k.Witness; w != nil && !slices.ContainsFunc(f.Witnesses, func(o json.RawMessage) bool { return bytes.Equal(o, w.Config) }) {
+			f.Witnesses = append(f.Witnesses, w.Config)
+		}
 		f.Links = append(f.Links, k.Spec)
 	}
 	for _, feed := range feeds {
@@ -61,10 +65,11 @@ func FileOf(self admin.Info, known []admin.Link, remotes []admin.Remote, feeds .
 
 // written is a links.File in JSON.
 type written struct {
-	Clusters []links.Cluster   `json:"clusters"`
-	Kafka    []links.Kafka     `json:"kafka"`
-	Links    []json.RawMessage `json:"links"`
-	Feeds    []map[string]any  `json:"feeds,omitempty"`
+	Clusters  []links.Cluster   `json:"clusters"`
+	Kafka     []links.Kafka     `json:"kafka"`
+	Links     []json.RawMessage `json:"links"`
+	Feeds     []map[string]any  `json:"feeds,omitempty"`
+	Witnesses []json.RawMessage `json:"witnesses,omitempty"`
 }
 
 // brokers adds the Kafka clusters that a link goes through.

@@ -45,6 +45,8 @@ type Options struct {
 	// CheckReader returns warnings about what a link's target may not do with its topic and consumer
 	// group. The function CheckReader does that with the brokers.
 	CheckReader func(ctx context.Context, c *links.InboundConfig, group string) (warnings []string)
+	// WitnessID asks a witness for its ID. nil = none answers.
+	WitnessID func(ctx context.Context, w *links.Witness) (string, error)
 	// AskNodes has the nodes try their credentials, if a cluster's Control is a NodeChecker.
 	AskNodes bool
 }
@@ -77,8 +79,9 @@ type Finding struct {
 
 // Planner makes plans. It asks each cluster once, and is for one goroutine.
 type Planner struct {
-	opts  Options
-	sites map[string]*site // by the cluster's name
+	opts      Options
+	sites     map[string]*site     // by the cluster's name
+	witnesses map[string]witnessID // by the witness's name
 }
 
 // site is what was asked of a cluster.
@@ -93,7 +96,9 @@ type site struct {
 }
 
 // New returns a planner.
-func New(opts Options) *Planner { return &Planner{opts: opts, sites: map[string]*site{}} }
+func New(opts Options) *Planner {
+	return &Planner{opts: opts, sites: map[string]*site{}, witnesses: map[string]witnessID{}}
+}
 
 // site asks a cluster who it is, and whether it is the one that the file means.
 func (p *Planner) site(ctx context.Context, c *links.Cluster) *site {
@@ -205,6 +210,7 @@ func (p *Planner) part(ctx context.Context, out *Plan, s *site, part *links.Part
 	if problem := tooNew(s, part); problem != "" {
 		out.fail(name, "%s", problem)
 	}
+	add.Group, add.Witness = part.Link.Group, p.witness(ctx, out, s, remote, part, known[name])
 	if part.Publish != nil {
 		add.Stream = p.publish(ctx, out, part, table)
 	}

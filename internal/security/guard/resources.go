@@ -39,6 +39,9 @@ func linkResources(q *request) (r resources) {
 		if k.Stream != nil {
 			r.addConfig(k.Stream.Config)
 		}
+		if k.Witness != nil {
+			r.addCluster(decoded[links.Witness](k.Witness.Config).AsCluster())
+		}
 		if k.Inbound != nil {
 			r.addConfig(k.Inbound.Config)
 		}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -17,7 +18,10 @@ import (
 
 // Context is the address of a cluster and the credentials for it. It names files, and holds no secret.
 type Context struct {
-	Meta       []string `yaml:"meta" json:"meta"`
+	// Sites names the contexts of linked clusters, the preferred one first. It excludes the other fields.
+	Sites []string `yaml:"sites,omitempty" json:"sites,omitempty"`
+
+	Meta       []string `yaml:"meta,omitempty" json:"meta"`
 	TLS        bool     `yaml:"tls,omitempty" json:"tls,omitempty"`
 	CAFile     string   `yaml:"ca_file,omitempty" json:"ca_file,omitempty"`
 	CertFile   string   `yaml:"cert_file,omitempty" json:"cert_file,omitempty"`
@@ -64,13 +68,41 @@ func ReadContexts(path string) (Contexts, error) {
 // Names returns the names of the contexts, sorted.
 func (c Contexts) Names() []string { return slices.Sorted(maps.Keys(c.Contexts)) }
 
-// Named returns a context, or an error that lists those there are.
+// Named returns a context, or an error that lists those there are. For a context of several sites
+// it returns the first.
 func (c Contexts) Named(name string) (Context, error) {
 	found, ok := c.Contexts[name]
 	if !ok {
 		return found, fmt.Errorf("there is no context %q, only %v: create it with pegasus context set", name, c.Names())
 	}
+	for i, site := range found.Sites {
+		if len(c.Contexts[site].Meta) == 0 || slices.Contains(found.Sites[:i], site) {
+			return found, fmt.Errorf("context %s: its site %q is listed twice, or is no context with --meta: see pegasus context ls", name, site)
+		}
+	}
+	if len(found.Sites) > 0 {
+		return c.Contexts[found.Sites[0]], nil
+	}
 	return found, nil
+}
+
+// Site is one cluster of a context with several.
+type Site struct {
+	Name string
+	ClientKeys
+}
+
+// Sites returns the sites of the context that Resolve has applied to k, nil if it has only one.
+func (k ClientKeys) Sites(all Contexts, origins Origins) (sites []Site) {
+	names, from := all.Contexts[cmp.Or(k.Context, all.Current)].Sites, origins["client.meta"]
+	if len(names) == 0 || !slices.Equal(k.Meta, all.Contexts[names[0]].Meta) || strings.HasPrefix(from, "flag ") || k.Context == "" && from != "default" {
+		return nil
+	}
+	sites = []Site{{names[0], k}}
+	for _, name := range names[1:] {
+		sites = append(sites, Site{name, k.With(all.Contexts[name])})
+	}
+	return sites
 }
 
 // For returns the context of a cluster: the current one if it has one of its addresses, else the
@@ -79,7 +111,7 @@ func (c Contexts) For(name string, metas []string) (Context, bool) {
 	if current := c.Contexts[c.Current]; Overlap(current.Meta, metas) {
 		return current, true
 	}
-	if found, ok := c.Contexts[name]; ok {
+	if found, ok := c.Contexts[name]; ok && len(found.Sites) == 0 {
 		return found, true
 	}
 	for _, other := range c.Names() {

@@ -26,6 +26,20 @@ var (
 
 var linkRole = gauge("pegasus_link_role_seconds", "Seconds left on the write lease granted by the remote cluster (fence: strict only). Writes are rejected when it is negative. Reported by the control plane leader only.", "link")
 
+var linkAutomatic = gauge("pegasus_link_automatic_failover", "1 for the state of a link with a witness: ready, leased, not-ready, failing-over, refused or failed-over. Reported by the control plane leader only.", "link", "state")
+
+// Automatic shows the state of automatic failover, by link.
+func Automatic(states func() map[string]string) prometheus.Collector {
+	return collector{
+		metrics: []metric{linkAutomatic},
+		collect: func(ch chan<- prometheus.Metric) {
+			for link, state := range states() {
+				send(ch, linkAutomatic, 1, link, state)
+			}
+		},
+	}
+}
+
 // Roles shows how long clients may write where links have a strict fence.
 func Roles(list func() []meta.Role) prometheus.Collector {
 	return collector{

@@ -25,6 +25,8 @@ import (
 // App is what the commands of one command line share: the streams, the client's configuration, and the ways to a cluster, which
 // tests replace.
 type App struct {
+	// Sites are those of a context with several. Client is then the first.
+	Sites          []config.Site
 	Root           func(*App) *cobra.Command
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
@@ -107,7 +109,9 @@ func (a *App) begin(cmd *cobra.Command, withContext bool) error {
 	if err := cfg.Validate(); err != nil {
 		return origins.Locate(err)
 	}
-	a.Client = cfg.Client
+	if a.Client = cfg.Client; withContext {
+		a.Sites = a.Client.Sites(a.Contexts, origins)
+	}
 	a.Out = render.Printer{Out: a.Stdout, Form: cfg.Client.Output}
 	a.Began = true
 	return nil

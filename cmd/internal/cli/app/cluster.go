@@ -53,6 +53,12 @@ func (a *App) WithCluster(cmd *cobra.Command, body func(ctx context.Context, c C
 	if err != nil {
 		return err
 	}
+	if l, ok := c.(*live); ok && len(a.Sites) > 0 && cmd.Parent().Annotations[FollowsSites] != "" {
+		if err := a.CheckSites(); err != nil {
+			return err
+		}
+		l.options = a.Rows(a.Client.Timeout, nil)
+	}
 	err = body(cmd.Context(), c)
 	if closed := c.Close(); err == nil {
 		err = closed

@@ -70,8 +70,10 @@ func (l *live) Open(ctx context.Context, table string) (*client.Table, error) {
 
 // OpenSDK opens a client of the SDK. Where there is no cluster a person hears of it in a second, not when the request times out.
 func OpenSDK(ctx context.Context, opts client.Options) (*client.Client, error) {
-	if err := admin.Reach(ctx, opts.Metas); err != nil {
-		return nil, err
+	if len(opts.Sites) == 0 { // of several, one may drop packets
+		if err := admin.Reach(ctx, opts.Metas); err != nil {
+			return nil, err
+		}
 	}
 	c, err := client.Open(ctx, opts)
 	if errors.Is(err, client.ErrUnsupported) {

@@ -184,7 +184,7 @@ func openBench(ctx context.Context, a *app.App, plan benchPlan) (_ bench.Driver,
 	}()
 	var tables []*client.Table
 	for range plan.clients {
-		c, err := app.OpenSDK(ctx, app.SDK(a.Client, plan.Timeout))
+		c, err := app.OpenSDK(ctx, a.Rows(plan.Timeout, nil))
 		if err != nil {
 			return nil, nil, err
 		}

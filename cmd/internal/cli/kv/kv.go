@@ -19,6 +19,7 @@ import (
 // Command returns `pegasus kv`.
 func Command(a *app.App) *cobra.Command {
 	cmd := app.Group("kv", "Read and write rows, with single commands or in a shell", newKVShellCmd(a))
+	cmd.Annotations = map[string]string{app.FollowsSites: "rows"}
 	for _, command := range kv.Commands() {
 		cmd.AddCommand(newKVVerb(a, command))
 	}

@@ -78,6 +78,9 @@ func (h handoverCmd) run(ctx context.Context) error {
 	id, err := h.start(ctx)
 	var refused *admin.RefusedError
 	if admin.NeedsUpgrade(err) || errors.As(err, &refused) && strings.Contains(refused.Message, job.ErrUnknownKind.Error()) {
+		if h.Site != nil {
+			return app.Preconditionf("site commands need cluster version 3: finalize the upgrade, or use the link commands: %w", err)
+		}
 		fmt.Fprintf(h.a.Stderr, "cluster %s is at version 1, so the %s runs in this process: repeat the command if it is interrupted\n", h.Here.Name, h.Kind)
 		return h.Run(ctx)
 	}
@@ -108,10 +111,10 @@ func (h handoverCmd) start(ctx context.Context) (string, error) {
 	for _, j := range slices.DeleteFunc(jobs, func(j admin.Job) bool { return j.Kind != h.Kind || j.Phase != string(job.Running) }) {
 		var s handover.Spec
 		switch {
-		case json.Unmarshal(j.Spec, &s) != nil || s.Link != h.Link:
-		case s.To == h.To && s.Force == h.Force && s.Now == h.Now && s.Reverts == h.Reverts:
+		case json.Unmarshal(j.Spec, &s) != nil || s.Link != h.Link || !sameLinks(s.Site, h.Site):
+		case s.To == h.To && s.Force == h.Force && s.Now == h.Now && s.Reverts == h.Reverts, s.Site != nil && j.Decided && s.To == h.To:
 			return j.ID, nil
-		case h.Kind == handover.KindFailover:
+		case h.Kind == handover.KindFailover || h.Site != nil && h.Site.Action == handover.KindFailover:
 			if err := h.c.CancelJob(ctx, j.ID, "replaced by a failover with other options"); err != nil && !handover.IsRefused(err) {
 				return "", err
 			}
@@ -119,6 +122,13 @@ func (h handoverCmd) start(ctx context.Context) (string, error) {
 	}
 	j, err := h.c.CreateJob(ctx, "", h.Kind, h.Spec)
 	return j.ID, err
+}
+
+// sameLinks reports whether a running job does what a command wants for all its links. It may have
+// finished with others already.
+func sameLinks(running, wanted *handover.SiteSpec) bool {
+	return running == nil && wanted == nil || running != nil && wanted != nil && running.Action == wanted.Action &&
+		!slices.ContainsFunc(wanted.Links, func(name string) bool { return !slices.Contains(running.Links, name) })
 }
 
 // console is the handover.Journal of steps that run in this process. It stores nothing.

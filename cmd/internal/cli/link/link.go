@@ -179,7 +179,7 @@ func withPlans(a *app.App, cmd *cobra.Command, path string, all, checkTopics boo
 		if err != nil {
 			return err
 		}
-		opts := linkplan.Options{File: f, Connect: p.connect(own)}
+		opts := linkplan.Options{File: f, Connect: p.connect(own), WitnessID: linkplan.WitnessID}
 		if checkTopics {
 			opts.CheckTopic, opts.CheckFeedTopic, opts.CheckReader = linkplan.CheckTopic, linkplan.CheckFeedTopic, linkplan.CheckReader
 			opts.AskNodes = true

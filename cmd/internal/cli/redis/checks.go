@@ -49,9 +49,12 @@ func (p *plan) checkTables(ctx context.Context, a *app.App) error {
 	if a.Client.Secured() && a.Client.CertFile == "" && a.Client.TokenFile == "" {
 		p.Logger.Warn("cannot check the tables without a credential in the context", "table", p.Table,
 			"geo_table", p.GeoTable)
+		if len(a.Sites) > 0 {
+			return nil
+		}
 		return admin.Reach(ctx, a.Client.Meta)
 	}
-	c, err := app.OpenSDK(ctx, app.SDK(a.Client, a.Client.Timeout))
+	c, err := app.OpenSDK(ctx, a.Rows(a.Client.Timeout, nil))
 	if err != nil {
 		return err
 	}

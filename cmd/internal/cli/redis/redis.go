@@ -54,6 +54,8 @@ If the cluster is secured, each Redis client gives one of the cluster's tokens a
 has that token's roles. The gateway never lends clients its own credentials. docs/guides/redis.md
 lists the commands and the differences from Redis.
 
+With a context of several sites, the gateway follows the table's writable site.
+
 Here --timeout defaults to 4s, so that the gateway answers before clients send a command again.`,
 		Example: `  pegasus redis --table cache                     # then: redis-cli set greeting hello
   pegasus redis --table places --geo-table places_index
@@ -141,10 +143,15 @@ func (p *plan) complete(a *app.App, timeout time.Duration) (err error) {
 		p.MaxConnections = limit - limit/4
 		p.Logger.Warn("the limit of open files lowers --max-connections: raise it with ulimit -n", "limit", limit, "max_connections", p.MaxConnections)
 	}
-	anonymous := a.Client // its files may be removed while the gateway runs
-	anonymous.TLS, anonymous.CertFile, anonymous.KeyFile, anonymous.TokenFile = secured, "", "", ""
-	p.Cluster = app.SDK(anonymous, timeout)
-	return app.CheckCredentials(a.Client)
+	for _, s := range a.Sites {
+		if s.Secured() != secured {
+			return app.Preconditionf("only one of the sites %s and %s has TLS: a gateway needs it at all sites or at none", a.Sites[0].Name, s.Name)
+		}
+	}
+	p.Cluster = a.Rows(timeout, func(k *config.ClientKeys) { // its files may be removed while the gateway runs
+		k.TLS, k.CertFile, k.KeyFile, k.TokenFile = secured, "", "", ""
+	})
+	return a.CheckSites()
 }
 
 func (p *plan) checkFlags(secured bool) error {
@@ -238,7 +245,7 @@ func (p *plan) serve(ctx context.Context) (err error) {
 // authentication names what clients give to AUTH.
 func (p *plan) authentication() string {
 	switch {
-	case p.Cluster.TLS != nil:
+	case gateway.Secured(&p.Cluster):
 		return "token"
 	case p.Password != "":
 		return "password"

@@ -51,7 +51,7 @@ const unconfirmedPercent = 10
 
 // reindex counts what is wrong, and repairs it unless this is a dry run.
 func reindex(ctx context.Context, a *app.App, table, geoTable string, dryRun, yes bool) (none geo.Repairs, err error) {
-	c, err := app.OpenSDK(ctx, app.SDK(a.Client, a.Client.Timeout))
+	c, err := app.OpenSDK(ctx, a.Rows(a.Client.Timeout, nil))
 	if err != nil {
 		return none, err
 	}

@@ -52,9 +52,13 @@ func newContextSetCmd(a *app.App) *cobra.Command {
 all of an earlier context of that name. Select it with --context NAME or pegasus context use.
 
 Commands that reach both ends of a link use the context that has the other cluster's name or one of
-its addresses. One cluster's credentials are never sent to another.`,
+its addresses. One cluster's credentials are never sent to another.
+
+--sites combines the contexts of linked clusters. With it, kv, bench, redis and router follow each
+table's writable site, and all other commands address the first site.`,
 		Example: `  pegasus context set east --meta 10.0.0.1:34601 --ca ca.crt --cert admin.crt --key admin.key --use
-  pegasus context set west --meta 10.1.0.1:34601 --ca west-ca.crt --token-file west.token`,
+  pegasus context set west --meta 10.1.0.1:34601 --ca west-ca.crt --token-file west.token
+  pegasus context set shop --sites east,west`,
 	}
 	var c config.Context
 	flags := cmd.Flags()
@@ -64,11 +68,14 @@ its addresses. One cluster's credentials are never sent to another.`,
 	flags.StringVar(&c.TokenFile, "token-file", "", "`FILE` with your token, in place of a certificate")
 	flags.StringVar(&c.ServerName, "server-name", "", "`NAME` that all nodes' certificates have (default: the address that is dialled)")
 	flags.BoolVar(&c.TLS, "tls", false, "use TLS even if no file is given, with the system's CAs")
+	flags.StringSliceVar(&c.Sites, "sites", nil, "`CONTEXT,...` of linked clusters, the preferred one first, in place of --meta")
 	use := flags.Bool("use", false, "also make it the current context")
 	dryRun := app.DryRunFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		switch {
-		case !cmd.Flag("meta").Changed:
+		case len(c.Sites) > 0 && (cmd.Flag("meta").Changed || a.Client.With(c).Secured() || c.KeyFile != ""):
+			return app.Usagef("--sites excludes --meta and credentials: each site has its own context")
+		case len(c.Sites) == 0 && !cmd.Flag("meta").Changed:
 			return app.Usagef("--meta is missing: give the addresses of the cluster's control plane")
 		case args[0] == "":
 			return app.Usagef("the context's NAME is empty")
@@ -77,7 +84,9 @@ its addresses. One cluster's credentials are never sent to another.`,
 		case access.LooksLikeToken(c.TokenFile):
 			return app.Usagef("--token-file: give the file that holds the token, not the token")
 		}
-		c.Meta = a.Client.Meta
+		if len(c.Sites) == 0 {
+			c.Meta = a.Client.Meta
+		}
 		for _, file := range []*string{&c.CAFile, &c.CertFile, &c.KeyFile, &c.TokenFile} {
 			if *file != "" && err == nil {
 				*file, err = filepath.Abs(*file)
@@ -88,6 +97,9 @@ its addresses. One cluster's credentials are never sent to another.`,
 		}
 		if a.Contexts.Contexts[args[0]] = c; *use {
 			a.Contexts.Current = args[0]
+		}
+		if _, err := a.Contexts.Named(args[0]); err != nil {
+			return app.Preconditionf("%v", err)
 		}
 		return saveContexts(a, *dryRun, "set context "+args[0])
 	}
@@ -119,7 +131,7 @@ func newContextRemoveCmd(a *app.App) *cobra.Command {
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
 		if a.Contexts.Current == args[0] {
 			a.Contexts.Current = ""
-		} else if _, err := a.Contexts.Named(args[0]); err != nil {
+		} else if _, err := a.Contexts.Named(args[0]); err != nil && a.Contexts.Contexts[args[0]].Sites == nil {
 			return app.Preconditionf("%v", err)
 		}
 		delete(a.Contexts.Contexts, args[0])
@@ -142,6 +154,10 @@ func (list contextList) Table() render.Table {
 		current := ""
 		if c.Current {
 			current = "yes"
+		}
+		if len(c.Sites) > 0 {
+			t.Rows = append(t.Rows, []string{c.Name, current, "sites " + strings.Join(c.Sites, ","), "of each site"})
+			continue
 		}
 		t.Rows = append(t.Rows, []string{c.Name, current, strings.Join(c.Meta, ","), cmp.Or(c.TokenFile, c.CertFile, "none")})
 	}

@@ -1,0 +1,309 @@
+package link
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/duplication/handover"
+	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
+)
+
+// SiteCommand returns `pegasus site`.
+func SiteCommand(a *app.App) *cobra.Command {
+	cmd := app.Group("site", "Check, switch over, fail over and fail back all links between two clusters",
+		newSiteStatusCmd(a), newSiteSwitchCmd(a), newSiteFailoverCmd(a), newSiteFailbackCmd(a))
+	cmd.Long = `Act on all links between the cluster at --meta and another one, or with --group on those that the
+links file gives that group. Each change is one job on the cluster, which checks every link before it
+changes any. A command leaves out the links that it has nothing to do for, so it is safe to repeat.
+
+See docs/runbooks/site-lost.md, and docs/guides/site-failover.md for automatic failover.`
+	cmd.Example = `  pegasus site status
+  pegasus site switch --to rome --reason "maintenance in paris"
+  pegasus site failover --context rome --dry-run`
+	return cmd
+}
+
+// selection is the links that a site command is about.
+type selection struct{ peer, group string }
+
+func selectionFlags(cmd *cobra.Command) *selection {
+	s := new(selection)
+	cmd.Flags().StringVar(&s.peer, "peer", "", "the other `CLUSTER` (default: the only one that has links with this one)")
+	cmd.Flags().StringVar(&s.group, "group", "", "only the links of this `GROUP` in the links file")
+	return s
+}
+
+// links returns the other cluster, and this one's parts of the selected links.
+func (s *selection) links(ctx context.Context, c app.Cluster) (admin.Remote, []admin.Link, error) {
+	all, err := c.Links(ctx)
+	if err != nil {
+		return admin.Remote{}, nil, err
+	}
+	list := slices.DeleteFunc(slices.Clone(all), func(k admin.Link) bool {
+		return s.peer != "" && k.Remote != s.peer || s.group != "" && k.Group != s.group
+	})
+	names := func(list []admin.Link, of func(admin.Link) string) []string {
+		var names []string
+		for _, k := range list {
+			names = append(names, cmp.Or(of(k), "none"))
+		}
+		return slices.Compact(slices.Sorted(slices.Values(names)))
+	}
+	remote := func(k admin.Link) string { return k.Remote }
+	switch peers := names(list, remote); {
+	case len(all) == 0:
+		return admin.Remote{}, nil, app.Preconditionf("this cluster has no links: see pegasus link apply")
+	case len(list) == 0:
+		return admin.Remote{}, nil, app.Preconditionf("no link matches --peer and --group: the other clusters are %v, and the groups %v",
+			names(all, remote), names(all, func(k admin.Link) string { return k.Group }))
+	case len(peers) > 1:
+		return admin.Remote{}, nil, app.Usagef("this cluster has links with %s: choose one with --peer", strings.Join(peers, " and "))
+	}
+	far, err := remoteOf(ctx, c, list[0].RemoteID)
+	return far, list, err
+}
+
+// activeActive reports whether a link was applied with direction: both.
+func activeActive(k *admin.Link) bool {
+	var spec struct{ Direction links.Direction }
+	return json.Unmarshal(k.Spec, &spec) == nil && spec.Direction == links.Both
+}
+
+// siteCmd is a site command with its links.
+type siteCmd struct {
+	handoverCmd
+	peer   admin.Remote
+	links  []admin.Link
+	dryRun bool
+}
+
+// siteCommand completes a command that runs a job of KindSite.
+func siteCommand(a *app.App, cmd *cobra.Command, action, whose string, body func(context.Context, *siteCmd) error) *handover.Job {
+	j := &handover.Job{Kind: handover.KindSite}
+	cmd.Args, cmd.Annotations = cobra.NoArgs, map[string]string{app.Waits: "job"}
+	selected, dryRun, access := selectionFlags(cmd), app.DryRunFlag(cmd), accessFlags(cmd, whose)
+	cmd.Flags().StringVar(&j.Why, "why", "", "the reason, shown by link status and in the event log")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		j.Site = &handover.SiteSpec{Action: action}
+		return withHandover(a, cmd, j, access, func(ctx context.Context, h handoverCmd) (err error) {
+			s := &siteCmd{handoverCmd: h, dryRun: *dryRun}
+			if s.peer, s.links, err = selected.links(ctx, h.c); err != nil {
+				return err
+			}
+			return body(ctx, s)
+		})
+	}
+	return j
+}
+
+// choose makes the job one of the links for which needed holds, and reports whether there are any.
+func (s *siteCmd) choose(needed func(k *admin.Link) bool) bool {
+	for i := range s.links {
+		if needed(&s.links[i]) {
+			s.Site.Links = append(s.Site.Links, s.links[i].Name)
+		}
+	}
+	return len(s.Site.Links) > 0
+}
+
+func (s *siteCmd) nothing(format string, args ...any) error {
+	return s.a.Out.Print(app.Done{DryRun: s.dryRun, What: "nothing: " + fmt.Sprintf(format, args...)})
+}
+
+// farLinks returns the other cluster's parts of the links, by name.
+func (s *siteCmd) farLinks(ctx context.Context) (map[string]admin.Link, error) {
+	list, err := s.network.Control(s.peer).Links(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("cluster %s at %s must answer too: %w", s.peer.Name, strings.Join(s.peer.Meta, ", "), err)
+	}
+	return byName(list), nil
+}
+
+func byName(list []admin.Link) map[string]admin.Link {
+	out := map[string]admin.Link{}
+	for _, k := range list {
+		out[k.Name] = k
+	}
+	return out
+}
+
+func newSiteSwitchCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "switch --to CLUSTER",
+		Aliases: []string{"switchover"},
+		Short:   "Move the writes of all linked tables to one cluster, without data loss",
+		Long: `Move the writes of all linked tables to one of the two clusters. No acknowledged write is lost.
+
+All tables stop accepting writes together, and none moves before the other cluster has the writes of
+all. If that takes longer than --within, all stay. With direction: both, --to both lets both clusters
+accept writes again.`,
+		Example: "  pegasus site switch --to rome --dry-run\n  pegasus site switch --to rome --group shop",
+	}
+	var within *time.Duration
+	j := siteCommand(a, cmd, handover.KindSwitchover, bothClusters, func(ctx context.Context, s *siteCmd) error {
+		s.WithinMS = (*within + time.Millisecond - 1).Milliseconds()
+		return s.switchOver(ctx)
+	})
+	cmd.Flags().StringVar(&j.To, "to", "", "the `CLUSTER` that accepts the writes afterwards, or both (required)")
+	cmd.Flags().BoolVar(&j.Force, "force", false, "switch links with hash_key_prefixes, although the other rows stay behind")
+	within = cmd.Flags().Duration("within", 10*time.Second, "how long writes may be rejected before the switchover is undone")
+	return cmd
+}
+
+func (s *siteCmd) switchOver(ctx context.Context) error {
+	if !slices.Contains([]string{s.Here.Name, s.peer.Name, handover.Both}, s.To) {
+		return app.Usagef("--to %q: want %s, %s or both", s.To, s.Here.Name, s.peer.Name)
+	}
+	far, err := s.farLinks(ctx)
+	if err != nil {
+		return err
+	}
+	if s.To == handover.Both && !slices.ContainsFunc(s.links, func(k admin.Link) bool { return activeActive(&k) }) {
+		return app.Preconditionf("--to both needs links with direction: both")
+	}
+	if !s.choose(func(here *admin.Link) bool {
+		there := far[here.Name]
+		to, from := here, &there
+		if s.To == handover.Both {
+			return activeActive(here) && (here.Turn != "" || there.Turn != "")
+		} else if s.To == s.peer.Name {
+			to, from = from, to
+		}
+		return there.Name == "" || !to.Writable() || from.Writable() || metaapi.Turn(from.Turn).Leaves()
+	}) {
+		return s.nothing("the writes of all %s are already accepted at %s", units.Plural(len(s.links), "link"), s.To)
+	}
+	if s.To == handover.Both {
+		if _, err := s.PlanSite(ctx, false); err != nil {
+			return err
+		}
+		return s.a.Change(s.dryRun, "let both clusters of "+units.Plural(len(s.Site.Links), "link")+" accept writes", func() error { return s.run(ctx) })
+	}
+	if s.dryRun {
+		s.State.Site, err = s.PlanSite(ctx, false)
+	} else {
+		err = s.run(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return s.a.Out.Print(switchesOf(s))
+}
+
+func newSiteFailoverCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "failover",
+		Short: "Accept the writes of all linked tables after the other cluster is lost (may lose writes)",
+		Long: `Accept the writes of all linked tables at the surviving cluster (--meta). Writes that the lost
+cluster acknowledged but had not published to Kafka are lost. --dry-run shows the recovery point of
+each table, and the rows in Kafka that are not applied yet.
+
+The failover first applies what Kafka has, for every table. If one table cannot take over, it refuses,
+and none is changed. It then fences off the lost cluster for all tables at once. When that returns,
+run pegasus site failback.
+
+--force and --now are as for pegasus link failover, whose help has the details.`,
+		Example: "  pegasus site failover --context rome --dry-run\n  pegasus site failover --context rome --reason \"paris is flooded\"",
+	}
+	yes := app.YesFlag(cmd)
+	j := siteCommand(a, cmd, handover.KindFailover, "this cluster's nodes, if they require one", func(ctx context.Context, s *siteCmd) error {
+		return s.failOver(ctx, *yes)
+	})
+	cmd.Flags().BoolVar(&j.Force, "force", false, "fail over although the other cluster answers")
+	cmd.Flags().BoolVar(&j.Now, "now", false, "do not wait for the backlog, and lose it: records in Kafka or an unreachable Kafka, a paused link, a bulk load")
+	return cmd
+}
+
+func (s *siteCmd) failOver(ctx context.Context, yes bool) error {
+	for _, k := range s.links {
+		if k.Role != nil && k.Role.Serving && !k.Role.Holds {
+			fmt.Fprintf(s.a.Stderr, "link %s writes here, and its strict fence refuses writes without cluster %s: see pegasus link why %[1]s\n", k.Name, s.peer.Name)
+		}
+	}
+	if !s.choose(func(k *admin.Link) bool {
+		return k.Inbound != nil && (!k.Writable() || activeActive(k) && k.Turn == "" && k.GivenUp == "")
+	}) {
+		return s.nothing("of %s, none has writes to take over from %s", units.Plural(len(s.links), "link"), s.peer.Name)
+	}
+	if s.dryRun || !yes {
+		plan, err := s.PlanSite(ctx, !s.dryRun)
+		if err != nil {
+			return err
+		}
+		if view := failoversOf(s, plan, true); s.dryRun {
+			return s.a.Out.Print(view)
+		} else if err := s.a.Confirm(ctx, false, view.question(), s.peer.Name); err != nil {
+			return err
+		}
+	}
+	err := s.run(ctx)
+	if view := failoversOf(s, s.State.Site, false); len(view.Links) > 0 { // also if some have failed
+		err = errors.Join(s.a.Out.Print(view), err)
+	}
+	return err
+}
+
+func newSiteFailbackCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "failback",
+		Short: "Resync all tables of a cluster that returns after a failover (rolls back its unreplicated writes)",
+		Long: `Resync all linked tables of a cluster that returns after a failover. This rolls back the writes that
+it acknowledged and the other cluster never received. Its nodes first save those rows as JSON Lines
+under lost/ in their data directories, from which pegasus link undelete restores them.
+
+Afterwards the links run again, and the cluster that took over still accepts the writes: move them
+back with pegasus site switch. Run the failback at either cluster.`,
+		Example: "  pegasus site failback\n  pegasus site switch --to paris",
+	}
+	yes := app.YesFlag(cmd)
+	siteCommand(a, cmd, handover.KindFailback, bothClusters, func(ctx context.Context, s *siteCmd) error { return s.failBack(ctx, *yes) })
+	return cmd
+}
+
+func (s *siteCmd) failBack(ctx context.Context, yes bool) error {
+	far, err := s.farLinks(ctx)
+	if err != nil {
+		return err
+	}
+	if !s.choose(func(k *admin.Link) bool { return k.GivenUp != "" || far[k.Name].GivenUp != "" }) {
+		return s.nothing("of %s, none has a failover to revert", units.Plural(len(s.links), "link"))
+	}
+	plan, err := s.PlanSite(ctx, false)
+	if err != nil {
+		return err
+	}
+	s.Site.Reverts = map[string]int64{}
+	returned := map[string]int{}
+	for name, state := range plan.Links {
+		if s.Site.Reverts[name] = state.Fence; state.Serving == s.Here.ID {
+			returned[s.peer.Name]++
+		} else {
+			returned[s.Here.Name]++
+		}
+	}
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(returned)) {
+		parts = append(parts, fmt.Sprintf("%s of cluster %s", units.Plural(returned[name], "table"), name))
+	}
+	question := fmt.Sprintf("resync %s: DELETE or roll back the rows that the other cluster never received (they are saved: pegasus link undelete)",
+		strings.Join(parts, " and "))
+	return s.a.Change(s.dryRun, question, func() error {
+		if err := s.a.Confirm(ctx, yes, question, s.peer.Name); err != nil {
+			return err
+		}
+		return s.run(ctx)
+	})
+}

@@ -1,0 +1,109 @@
+package link
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/linker/readiness"
+	"github.com/pegasuskv/pegasus/internal/server/config"
+)
+
+// readinessView is what `pegasus site status` prints.
+type readinessView struct{ readiness.Report }
+
+func (v readinessView) Table() render.Table {
+	t := render.Table{Columns: []string{"LINK", "TABLE", "WRITER", "STANDBY", "CAN TAKE OVER", "LAG", "AUTOMATIC"}, Right: []int{5}}
+	var notes, order []string
+	about := map[string][]string{}
+	for _, k := range v.Links {
+		lag := "-"
+		if k.LagMS > 0 {
+			lag = (time.Duration(k.LagMS) * time.Millisecond).Round(100 * time.Millisecond).String()
+		}
+		t.Rows = append(t.Rows, []string{k.Link, k.Table, k.Writer, k.Standby, k.TakeOver, lag, cmp.Or(k.Automatic, "no witness")})
+		for _, text := range k.Problems {
+			if about[text] == nil {
+				order = append(order, text)
+			}
+			about[text] = append(about[text], k.Link)
+		}
+	}
+	for _, text := range order {
+		notes = append(notes, someNames(slices.Compact(about[text]))+": "+text)
+	}
+	for _, d := range v.Differences {
+		notes = append(notes, d.Kind+": "+d.What+"\n  fix: "+d.Fix)
+	}
+	for _, text := range v.Unknown {
+		notes = append(notes, "unknown: "+text)
+	}
+	t.Note = strings.Join(append(notes, "The standby could take over now: "+v.TakeOver), "\n")
+	return t
+}
+
+func newSiteStatusCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "status",
+		Short: "Show whether the other site could take over now",
+		Long: `Show whether the standby of each link could take over now, how far it lags, and whether that would
+be automatic. Links copy only rows, so the command also lists what applications would miss there: tables
+without a link, envs, grants, tokens, backup schedules, log archives and change feeds. Each comes with
+the command that fixes it.
+
+The verdict is yes, partly, no or unknown. It is partly if the rows are there and something else is
+missing, or if a link's witness would not fail over. Anything but yes exits with status 10. Use --ignore
+for differences that you intend. Grants are compared only if you may read them at both clusters.`,
+		Example: "  pegasus site status\n  pegasus site status --group shop --ignore schedules",
+		Args:    cobra.NoArgs,
+	}
+	selected := selectionFlags(cmd)
+	ignore := cmd.Flags().StringSlice("ignore", nil, "`KIND,...` of differences to leave out: "+strings.Join(readiness.Kinds, ", "))
+	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+		for _, kind := range *ignore {
+			if !slices.Contains(readiness.Kinds, kind) {
+				return app.Usagef("--ignore %q: want one of %s", kind, strings.Join(readiness.Kinds, ", "))
+			}
+		}
+		peer, list, err := selected.links(ctx, c)
+		if err != nil {
+			return err
+		}
+		info, err := c.Info(ctx)
+		if err != nil {
+			return err
+		}
+		far, err := a.Connect(a.KeysFor(peer.Name, peer.Meta))
+		if err != nil {
+			return fmt.Errorf("cluster %s: %w", peer.Name, err)
+		}
+		defer far.Close()
+		r := readiness.Check(ctx, readiness.Query{
+			Here:  readiness.Site{Name: info.Name, Flag: addressing(a, info.Name, a.Client.Meta), Control: c},
+			There: readiness.Site{Name: peer.Name, Flag: addressing(a, peer.Name, peer.Meta), Control: far},
+			Links: list, OnlyLinked: selected.group != "", Ignore: *ignore,
+		})
+		if err := a.Out.Print(readinessView{r}); err != nil || r.TakeOver == readiness.Yes {
+			return err
+		}
+		return app.ErrUnhealthy
+	})
+	return cmd
+}
+
+// addressing returns the flag that selects a cluster in a suggested command.
+func addressing(a *app.App, name string, metas []string) string {
+	for _, context := range append([]string{name}, a.Contexts.Names()...) {
+		if config.Overlap(a.Contexts.Contexts[context].Meta, metas) {
+			return "--context " + readiness.Word(context)
+		}
+	}
+	return "--meta " + readiness.Word(strings.Join(metas, ","))
+}

@@ -1,0 +1,62 @@
+package handover
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/hlc"
+)
+
+// An automatic failover applies the backlog as long as that makes progress. It does without the rest,
+// because the witness agrees only if the recovery point is recent enough.
+const (
+	automaticWithin = time.Second // to reach Kafka
+	automaticStall  = 2 * time.Second
+)
+
+func (f *failover) automatic() bool { return f.group != nil && f.group.Site.Automatic }
+
+// checkAutomatic is check for a source that the control plane takes for lost. It refuses whatever
+// makes the recovery point no measure of the loss.
+func (f *failover) checkAutomatic(ctx context.Context) error {
+	k := &f.target.Link
+	if k.Paused != "" || k.GivenUp != "" {
+		return refusef("the link is paused, or has failed over")
+	}
+	if err := f.drain(ctx); err != nil {
+		return err
+	}
+	r, err := f.report(ctx, effort{bytes: hurried.bytes, count: automaticWithin, within: automaticWithin})
+	if err != nil {
+		return err
+	}
+	loads, err := f.loads(ctx)
+	switch {
+	case err != nil:
+		return err
+	case r.LacksLoad() || len(loads) > 0 || r.Kafka.Loads > 0:
+		return refusef("a bulk load of %s is not ingested yet", f.source.Name)
+	case slices.ContainsFunc(r.Partitions, func(o Origin) bool { return o.Seeding }) || r.Repeated:
+		return refusef("a resync is unfinished")
+	case r.Kafka.Forked() || forked(k):
+		return refusef("cluster %s seems to have lost history", f.source.Name)
+	case r.Torn || k.Point != nil && k.Point.At.IsZero():
+		return refusef("the table is at no consistent point")
+	}
+	f.State.Failover, f.State.FenceBefore = r, k.GivenUps
+	return nil
+}
+
+// recoveryPoint returns the source's timestamp up to which the target has every write. The witness
+// compares it with another of the source, so it may be ahead of the clock here.
+func (f *failover) recoveryPoint() time.Time {
+	if p := f.target.Link.Point; p != nil {
+		return p.At // the next one may not be reached
+	}
+	oldest := hlc.MaxTimestamp
+	for _, o := range f.State.Failover.Partitions {
+		oldest = min(oldest, o.Closed)
+	}
+	return oldest.Time()
+}

@@ -1,0 +1,61 @@
+package handover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+)
+
+// errOtherLink is wrapped by the error of a switchover that is undone together with another link's.
+var errOtherLink = errors.New("another link could not be switched")
+
+// rendezvous lets the switchovers of several links wait until all are drained. A nil one waits for
+// nothing.
+type rendezvous struct {
+	over chan struct{} // closed once err is final
+
+	mu      sync.Mutex // guards what follows
+	missing map[string]bool
+	err     error
+}
+
+func newRendezvous(links []string) *rendezvous {
+	r := &rendezvous{over: make(chan struct{}), missing: map[string]bool{}}
+	for _, name := range links {
+		r.missing[name] = true
+	}
+	return r
+}
+
+// leave says that a link need not be waited for, or with an error that none may switch.
+func (r *rendezvous) leave(link string, err error) {
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.missing) == 0 {
+		return
+	}
+	if delete(r.missing, link); err != nil {
+		r.missing, r.err = nil, fmt.Errorf("%w: %s", errOtherLink, link)
+	}
+	if len(r.missing) == 0 {
+		close(r.over)
+	}
+}
+
+// await returns nil once all links are drained. All links get the same answer.
+func (r *rendezvous) await(ctx context.Context, link string) error {
+	if r == nil {
+		return nil
+	}
+	r.leave(link, nil)
+	select {
+	case <-r.over:
+	case <-ctx.Done():
+		r.leave(link, ctx.Err())
+	}
+	return r.err
+}

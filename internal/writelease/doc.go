@@ -1,0 +1,35 @@
+// Package writelease decides which cluster of a link with a strict fence may accept writes. It does
+// no I/O and reads no clock, so the control plane, the witness and linksim run the same code.
+//
+// The writer needs a lease from either its standby or the link's witness, and asks both every
+// second. So it survives the loss of one of them. Each cluster has a Site for the link, and the
+// witness has an Arbiter.
+//
+//	standby                               witness
+//	  has not heard the writer for a lease
+//	  applies what Kafka has
+//	  stops granting, and claims -------->  has not heard it either, and the loss is in bounds
+//	                             <--------  stores its promise, and stops granting
+//	  stores its fence, and reports it -->  stores the fence
+//	                             <--------  says when its last lease ends
+//	  waits for both leases, and opens
+//
+// A manual failover begins with the standby's fence. Only durations pass between the three, and the
+// loss compares two timestamps of the writer, so their clocks need not agree.
+//
+// # Invariants
+//
+// (writelease.W1) A cluster opens after a failover only when it and the witness have both durably
+// stopped granting, and their last leases have expired, with a margin for drift. Whoever starts
+// assumes that it has just granted one.
+//
+// (writelease.W2) A witness takes part in a link only after both clusters have repeated a round
+// that began after the last change of either's enrolment. So an empty or replaced witness first
+// learns of any fence. Clusters believe only the witness whose ID they have stored.
+//
+// (writelease.W3) Only the cluster that made a fence can lift it, by a report that is provably
+// newer: it has the fence's number, or repeats the round of the promise.
+//
+// (writelease.W4) The witness agrees to a claim only if the writer's clock at the end of its last
+// lease is known, and is within the configured loss of the standby's recovery point.
+package writelease

@@ -1,0 +1,221 @@
+package writelease
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+const (
+	// drift sets the margin for clocks that run at different rates: 1/drift of a lease.
+	drift = 10
+	// Every is how often a cluster renews its leases.
+	Every = time.Second
+	// hearsay is for how long a report or a verdict describes the present.
+	hearsay = 4 * Every
+)
+
+// Link is a cluster's durable state of a link.
+type Link struct {
+	Name            string
+	Peer            admin.WitnessCluster
+	Length, Longest time.Duration // of a lease: now, and the longest so far
+	Serving         bool          // it publishes, and its switchover state allows writes
+	Fencing         bool          // it has fenced off the peer
+	Failover        int64         // the number of its latest failover
+	Enrolment       int64         // see admin.WitnessReport; 0 = there is no witness
+	MaxLoss         time.Duration
+}
+
+// Site is what the leader of a control plane knows of a link's leases. The zero value is that of a
+// new link.
+type Site struct {
+	held    time.Time // until when this cluster may accept writes; only grows
+	granted time.Time // until when the peer may, by a lease from here; only grows
+	heard   time.Time // when the peer last asked for one
+	// Both clusters claim to serve if one has lost a switchover with its disks. Only the one that has
+	// served alone renews its lease; the other is contested.
+	alone, contested bool
+	claims           int // in progress; nothing is granted meanwhile
+
+	verdict   admin.WitnessVerdict // the last one
+	verdictAt time.Time
+	enrolment int64 // that it is about
+	trouble   error // of the last query
+
+	confirmed   int64     // the newest failover that the witness has stored
+	witnessEnds time.Time // when the peer's last lease from the witness has ended
+}
+
+// Resume returns the Site of a new leader, whose predecessor may have just granted a lease (W1).
+func Resume(k Link, now time.Time) *Site {
+	s := &Site{heard: now}
+	if k.Longest > 0 {
+		s.granted = now.Add(k.Longest)
+	}
+	return s
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
+
+// Begin gives a link that has needed no lease so far its first one.
+func (s *Site) Begin(k Link, now time.Time) { s.held, s.heard = later(s.held, now.Add(k.Length)), now }
+
+// HeldUntil returns the end of this cluster's lease, zero before the first.
+func (s *Site) HeldUntil() time.Time { return s.held }
+
+// Grant answers the peer's request for a lease of k.Length.
+func (s *Site) Grant(k Link, now time.Time) bool {
+	if s.heard = now; k.Length == 0 || k.Fencing || s.claims > 0 {
+		return false
+	}
+	s.granted = later(s.granted, now.Add(k.Length))
+	return true
+}
+
+// FromPeer records the peer's answer to a request that was sent at asked.
+func (s *Site) FromPeer(k Link, asked time.Time, lease time.Duration, peerServes bool) {
+	if lease <= 0 {
+		return
+	}
+	s.alone = k.Serving && (s.alone || !peerServes)
+	if s.contested = k.Serving && !s.alone; !s.contested { // a standby needs its lease at once after a switchover
+		s.held = later(s.held, asked.Add(min(k.Length, lease)))
+	}
+}
+
+// TookOver records a switchover or failover to this cluster, which has made sure that the peer has stopped.
+func (s *Site) TookOver() { s.alone, s.contested = true, false }
+
+// Outstanding returns how long the peer may still accept writes. confirmed is false while that is
+// unknown, because the witness has not answered since the fence (W1).
+func (s *Site) Outstanding(k Link, now time.Time) (left time.Duration, confirmed bool) {
+	if !s.granted.IsZero() {
+		left = max(0, s.granted.Add(k.Longest/drift).Sub(now))
+	}
+	switch {
+	case k.Enrolment == 0:
+		return left, true
+	case k.Fencing && s.confirmed != k.Failover:
+		return max(left, k.Longest), false
+	}
+	return max(left, s.witnessEnds.Sub(now)), true
+}
+
+// Report returns what to tell the witness. newest is at or after the timestamp of every write here.
+func (s *Site) Report(k Link, down string, newest time.Time) admin.WitnessReport {
+	r := admin.WitnessReport{
+		Link: k.Name, Peer: k.Peer, Enrolment: k.Enrolment, Stamp: s.verdict.Stamp,
+		LeaseMS: k.Length.Milliseconds(), LongestMS: k.Longest.Milliseconds(), Serving: k.Serving, Alone: k.Serving && s.alone,
+		Down: down, NewestMicros: newest.UnixMicro(), Failover: k.Failover, Fencing: k.Fencing, Claiming: s.claims > 0,
+	}
+	if s.enrolment == k.Enrolment {
+		r.Round = s.verdict.Round
+	}
+	return r
+}
+
+// FromWitness records the verdict on a report that was sent at asked.
+func (s *Site) FromWitness(k Link, r *admin.WitnessReport, asked, now time.Time, v admin.WitnessVerdict) {
+	if r.Enrolment != k.Enrolment {
+		return
+	}
+	s.verdict, s.verdictAt, s.enrolment, s.trouble = v, now, r.Enrolment, nil
+	if v.LeaseMS > 0 && !s.contested {
+		s.held = later(s.held, asked.Add(min(k.Length, millis(v.LeaseMS))))
+	}
+	if v.PeerLeaseMS > 0 {
+		s.witnessEnds = later(s.witnessEnds, now.Add(millis(v.PeerLeaseMS)))
+	}
+	if r.Fencing && v.Fenced == k.Peer.ID && v.Failover >= r.Failover {
+		s.confirmed = max(s.confirmed, r.Failover)
+	}
+}
+
+// WitnessFailed records why a query got no answer.
+func (s *Site) WitnessFailed(err error) { s.trouble = err }
+
+// Unconfirmable says why the witness cannot confirm a failover to this cluster, "" if it can.
+func (s *Site) Unconfirmable(k Link, now time.Time) string {
+	switch stale := now.Sub(s.verdictAt) > hearsay || s.enrolment != k.Enrolment; {
+	case stale && s.trouble != nil:
+		return fmt.Sprintf("the witness cannot be asked: %v", s.trouble)
+	case stale:
+		return "the witness has not answered yet"
+	case !s.verdict.Enrolled:
+		return fmt.Sprintf("the witness has not heard from cluster %s since it was enrolled: run pegasus link apply --all", k.Peer.Name)
+	case s.verdict.Fenced != 0 && s.verdict.Fenced != k.Peer.ID:
+		return fmt.Sprintf("the witness has fenced this cluster off for cluster %s", k.Peer.Name)
+	}
+	return ""
+}
+
+// Unleased says why the writer has no lease from the witness, "" if it has.
+func (s *Site) Unleased(k Link, now time.Time) string {
+	why := s.Unconfirmable(k, now)
+	if why == "" && (s.verdict.LeaseMS == 0 || s.contested) {
+		why = "the witness does not know this cluster as the writer"
+	}
+	return why
+}
+
+// Unheard reports whether the peer has not asked for a lease for the length of one.
+func (s *Site) Unheard(k Link, now time.Time) bool { return now.Sub(s.heard) >= k.Length }
+
+// PeerLost says why this cluster and the witness take the peer for lost, "" if they do not.
+func (s *Site) PeerLost(k Link, now time.Time) string {
+	switch {
+	case s.Unconfirmable(k, now) != "":
+		return ""
+	case s.Unheard(k, now) && silentFor(millis(s.verdict.PeerSilentMS), k.Length):
+		return fmt.Sprintf("cluster %s has not been heard for %s here, and for %s at the witness", k.Peer.Name,
+			now.Sub(s.heard).Round(time.Second), (millis(s.verdict.PeerSilentMS) + now.Sub(s.verdictAt)).Round(time.Second))
+	case s.verdict.PeerDown != "":
+		return fmt.Sprintf("cluster %s reports that %s", k.Peer.Name, s.verdict.PeerDown)
+	}
+	return ""
+}
+
+// silentFor reports whether a witness's silence confirms the standby's. The two are asked at different
+// times, and the standby has a verdict that is up to a period old.
+func silentFor(silence, lease time.Duration) bool { return silence >= lease-2*Every }
+
+// Loss estimates what Arbiter computes for a claim, and says why that is unknown or too much.
+func (s *Site) Loss(k Link, recovery, now time.Time) (loss time.Duration, why string) {
+	if s.verdict.PeerMicros == 0 {
+		return 0, unknownLoss(k.Peer.Name)
+	}
+	ago := min(now.Sub(s.heard), now.Sub(s.verdictAt)+millis(s.verdict.PeerSilentMS))
+	loss = max(0, time.UnixMicro(s.verdict.PeerMicros).Add(now.Sub(s.verdictAt)-ago+k.Length).Sub(recovery))
+	return loss, excessiveLoss(loss, k.MaxLoss)
+}
+
+func unknownLoss(peer string) string {
+	return fmt.Sprintf("the loss is unknown: the witness has not heard from cluster %s since it started", peer)
+}
+
+func excessiveLoss(loss, most time.Duration) string {
+	if loss <= most {
+		return ""
+	}
+	return fmt.Sprintf("the writes of up to %s could be lost, and max_loss is %s", cmp.Or(loss.Round(100*time.Millisecond), loss), most)
+}
+
+// Claim stops granting, and returns the evidence for the witness. The caller calls EndClaim once its
+// fence is durable, or will never be written.
+func (s *Site) Claim(k Link, recovery, now time.Time) *admin.WitnessClaim {
+	s.claims++
+	return &admin.WitnessClaim{RecoveryMicros: recovery.UnixMicro(), GrantedAgoMS: now.Sub(s.heard).Milliseconds(), MaxLossMS: k.MaxLoss.Milliseconds()}
+}
+
+// EndClaim ends a Claim.
+func (s *Site) EndClaim() { s.claims-- }
