@@ -171,7 +171,7 @@ sim-splits: ## like sim, with a partition split in every seed
 	go test -count=1 -timeout 0 -v -run '^TestSeeds$$' ./core/sim -sim.split -sim.seeds $(SEEDS) -sim.seed $(SEED)
 
 .PHONY: sim-links
-sim-links: ## simulate linked clusters from SEEDS seeds, from SEED on
+sim-links: ## simulate linked clusters from SEEDS seeds, from SEED on (PROFILE=splits or witness)
 	go test -count=1 -timeout 0 -v -run '^TestSeeds$$' ./duplication/linksim -sim.profile='$(PROFILE)' -sim.seeds $(SEEDS) -sim.seed $(SEED)
 
 .PHONY: torture
@@ -186,6 +186,11 @@ promises: tools ## hold every status to its word in SEEDS random histories (defa
 .PHONY: drill
 drill: build ## lose and rebuild a site with SIZE of data (default 1GiB), on real Kafka, HDFS and Spark
 	go run ./test/drill -pegasus $(BIN) -size $(SIZE) $(DRILL)
+
+.PHONY: site-drill
+site-drill: ROUNDS = 10
+site-drill: build ## lose the writing site ROUNDS times in each of three ways, with a witness, and time the applications' pause
+	go run ./test/sitedrill -pegasus $(BIN) -rounds $(ROUNDS) $(DRILL)
 
 .PHONY: mutants
 mutants: ## plant faults in a copy of the tree, and verify that the checkers catch them (MUTANTS="skip-the-sync")
@@ -211,6 +216,8 @@ soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERI
 	$(MAKE) sim-splits SEEDS=2000
 	$(MAKE) sim-links SEEDS=$(LINKSEEDS)
 	$(MAKE) sim-links SEEDS=$(LINKSEEDS) PROFILE=splits
+	$(MAKE) sim-links SEEDS=$(LINKSEEDS) PROFILE=witness
+	$(MAKE) site-drill
 	$(MAKE) overload
 	$(MAKE) promises SEEDS=200
 	PEGASUS_MOMENTS=100 go test -count=1 -timeout 30m -v -run '^TestAnyMomentComesBack$$' ./test/sites

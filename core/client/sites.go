@@ -150,6 +150,7 @@ func redirection(site *wire.TableSite) *wire.SitePeer {
 type Location struct {
 	Site       string // empty if the servers are too old to say
 	TableID    int32  // at that site
+	Alias      int32  // a second id, which is the same at every site; 0 if there is none
 	Partitions []PartitionInfo
 	// Serving is true if the site has said at Time that every partition has a leader.
 	Serving bool
@@ -168,6 +169,9 @@ func (t *Table) Locate(ctx context.Context) (Location, error) {
 		return Location{}, &Error{Op: "locate", Table: t.name, Partition: -1, Code: CodeNoWriter, Outcome: ErrUnavailable, Cause: r.noWriter}
 	}
 	site := r.answer.Site
-	serving := site != nil && site.Serving && redirection(site) == nil
-	return Location{Site: r.site.name, TableID: r.table, Partitions: partitionInfos(r.answer), Serving: serving, Time: r.asked}, nil
+	at := Location{Site: r.site.name, TableID: r.table, Partitions: partitionInfos(r.answer), Time: r.asked}
+	if site != nil {
+		at.Alias, at.Serving = site.Alias, site.Serving && redirection(site) == nil
+	}
+	return at, nil
 }

@@ -122,6 +122,15 @@ func TestGoldenEventRow(t *testing.T) {
 	}
 }
 
+func TestGoldenLinkWithAWitness(t *testing.T) {
+	const row = `{"v":1,"row":{"name":"l","table":"t","remote":"rome","role_ms":10000,"group":"shop",` +
+		`"witness":{"name":"oslo","cluster":"paris","id":"X","max_loss_ms":30000,"config":{"address":"w:1"}},"enrolment":7}}`
+	st := newState()
+	if err := st.load(rowLinks+"l", []byte(row)); err != nil || string(encodeRow(st.links["l"])) != row {
+		t.Errorf("got %s, %v", encodeRow(st.links["l"]), err)
+	}
+}
+
 func TestGoldenRevokedCertificates(t *testing.T) {
 	const row = `{"v":1,"row":{"revision":7,"grants":[],"tokens":[],"revoked_certificates":[{"serial":"1f0c","principal":"carol"}]}}`
 	st := newState()

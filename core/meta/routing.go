@@ -65,11 +65,24 @@ func (pt *partitionTracker) warmedUp(t *metaapi.Table) bool {
 }
 
 // queryCfg returns a table's routing, or nil if that must first be fetched from another cluster.
-func (l *leading) queryCfg(q *wire.QueryCfgRequest) *wire.QueryCfgResponse {
+func (l *leading) queryCfg(q *wire.QueryCfgRequest, aliases bool) *wire.QueryCfgResponse {
 	t := l.state.tableByName(q.AppName)
 	resp := l.routing(t, q)
-	if q.WithSite && resp != nil && resp.Err == wire.ErrOK {
+	if resp == nil || resp.Err != wire.ErrOK {
+		return resp
+	}
+	alias := int32(0)
+	if far := resp.Site; far != nil { // the route is another cluster's
+		alias, resp.Site = far.Alias, nil
+	} else if t.Linked && l.state.version.Acknowledged >= metaapi.Version3 {
+		alias = wire.TableAlias(t.Name)
+	}
+	if q.WithSite {
 		resp.Site = l.siteOf(t)
+		resp.Site.Alias = alias
+	}
+	if aliases {
+		resp.UseAlias(alias)
 	}
 	return resp
 }

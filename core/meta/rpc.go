@@ -14,7 +14,7 @@ var _ rpc.Handler = (*Service)(nil)
 // Serve implements rpc.Handler.
 func (s *Service) Serve(c *rpc.Conn, req *wire.Request) {
 	who := c.Identity().Value()
-	caller{s, serving.Who(who.Name, who.Host)}.handle(req.Name, req.Body, func(code wire.ErrorCode, result wire.Message) {
+	caller{s, serving.Who(who.Name, who.Host), req.Version == 1}.handle(req.Name, req.Body, func(code wire.ErrorCode, result wire.Message) {
 		if resp, ok := result.(*wire.QueryCfgResponse); ok && resp.Err == wire.ErrForwardToOthers && s.opts.Redirect != nil {
 			s.chooseForward(c, resp)
 		}
@@ -32,10 +32,13 @@ func (s *Service) Handle(name string, body []byte, reply func(wire.ErrorCode, wi
 // caller is the service as one client uses it. The event log names that client.
 type caller struct {
 	*Service
-	by string
+	by      string
+	aliases bool // it needs routes with wire.TableAlias
 }
 
-func (s *Service) callerOf(r *http.Request) caller { return caller{s, serving.Caller(r.Context())} }
+func (s *Service) callerOf(r *http.Request) caller {
+	return caller{Service: s, by: serving.Caller(r.Context())}
+}
 
 func (s caller) command(run func(*tx), answered func(outcome)) {
 	s.Service.command(func(tx *tx) { tx.by = s.by; run(tx) }, answered)
@@ -211,10 +214,10 @@ func (s caller) create(q *wire.CreateAppRequest, answered func(id int32, out out
 }
 
 // lateCfg answers a client that has waited for another cluster's routing.
-func (s *Service) lateCfg(q *wire.QueryCfgRequest) *wire.QueryCfgResponse {
+func (s caller) lateCfg(q *wire.QueryCfgRequest) *wire.QueryCfgResponse {
 	resp := (*wire.QueryCfgResponse)(nil)
 	s.view(func(l *leading) outcome {
-		resp = l.queryCfg(q)
+		resp = l.queryCfg(q, s.aliases)
 		return done
 	})
 	if resp == nil {
@@ -233,7 +236,7 @@ func queryCfg(s caller, body []byte, reply func(wire.Message, outcome)) error {
 	var resp *wire.QueryCfgResponse
 	waits := false
 	out := s.view(func(l *leading) outcome {
-		if resp = l.queryCfg(q); resp == nil {
+		if resp = l.queryCfg(q, s.aliases); resp == nil {
 			waits = true
 			s.awaitElsewhere(func() { reply(s.lateCfg(q), done) })
 		}

@@ -76,6 +76,7 @@ type Handler struct {
 	opts       HandlerOptions
 	log        *slog.Logger
 	partitions *partitions
+	aliases    aliases
 	registry   *metrics.Registry
 	contexts   *kv.Contexts
 	reads      *pool // long reads
@@ -213,6 +214,7 @@ func (h *Handler) countFailure(op metrics.Op, code wire.ErrorCode) {
 // SetTables puts the settings of tables into effect at once.
 func (h *Handler) SetTables(tables []metaapi.Table) {
 	h.partitions.setTables(tables)
+	h.aliases.set(tables)
 	h.registry.Keep(func(id int32) bool {
 		return slices.ContainsFunc(tables, func(t metaapi.Table) bool { return t.ID == id })
 	})

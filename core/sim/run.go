@@ -208,7 +208,7 @@ func (c *Cluster) CreateTable(t *Table) {
 	ask = func() {
 		at++
 		c.Ask(metas[at%len(metas)], wire.RPCCreateApp, &wire.CreateAppRequest{AppName: t.Name, Options: wire.CreateAppOptions{
-			PartitionCount: t.Partitions, ReplicaCount: replicas, AppType: "pegasus", IsStateful: true, SuccessIfExist: true,
+			PartitionCount: t.Partitions, ReplicaCount: min(replicas, int32(len(c.All()))), AppType: "pegasus", IsStateful: true, SuccessIfExist: true,
 		}}, func(m wire.Message) {
 			if resp, ok := m.(*wire.CreateAppResponse); ok && resp.Err == wire.ErrOK {
 				t.ID = resp.AppID

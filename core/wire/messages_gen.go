@@ -4328,6 +4328,7 @@ type TableSite struct {
 	Serving      bool   // every partition has a leader
 	CreateSecond int64  // of the table, unix
 	Peers        []SitePeer
+	Alias        int32 // TableAlias of the table that is routed to, if all its nodes accept that; else 0
 }
 
 // Encode implements Message.
@@ -4342,6 +4343,7 @@ func (m *TableSite) Encode(w *Writer) {
 	for i0 := range m.Peers {
 		m.Peers[i0].Encode(w)
 	}
+	w.i32(7, m.Alias)
 	w.stop()
 }
 
@@ -4365,6 +4367,8 @@ func (m *TableSite) Decode(r *Reader) {
 			for i0 := range m.Peers {
 				m.Peers[i0].Decode(r)
 			}
+		case 7:
+			m.Alias = r.i32()
 		default:
 			r.skip()
 		}

@@ -209,6 +209,7 @@ TableSite
 	4 bool Serving
 	5 i64 CreateSecond
 	6 []SitePeer Peers
+	7 int32 Alias
 SitePeer
 	1 string Cluster
 	2 i32 ClusterID

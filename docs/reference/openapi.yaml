@@ -679,6 +679,54 @@ paths:
       summary: Restart a change feed in a new generation, with a snapshot
       tags:
       - feeds
+  /api/v1/fences:
+    post:
+      description: "Role on a secured cluster: admin."
+      operationId: post_fences
+      requestBody:
+        content:
+          application/json:
+            schema:
+              description: Fence fences off the remote cluster of several links at once.
+              properties:
+                automatic:
+                  description: Fence only if that cluster is lost, and the witness agrees.
+                  type: boolean
+                by:
+                  type: string
+                links:
+                  items:
+                    $ref: "#/components/schemas/FencedLink"
+                  type: array
+                why:
+                  type: string
+              type: object
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Fenced"
+          description: Success.
+        "307":
+          $ref: "#/components/responses/TemporaryRedirect"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "503":
+          $ref: "#/components/responses/ServiceUnavailable"
+        "504":
+          $ref: "#/components/responses/GatewayTimeout"
+      summary: Fence off a remote cluster on several links (one step of a site failover)
+      tags:
+      - fences
   /api/v1/given-up/{id}:
     get:
       description: "Role on a secured cluster: link-peer of the cluster with that id."
@@ -3031,6 +3079,27 @@ components:
             $ref: "#/components/schemas/Failure"
       description: The request lacks TLS or valid credentials. Nothing was changed.
   schemas:
+    Automatic:
+      description: Automatic is the state of a link's automatic failover at one cluster.
+      properties:
+        loss_ms:
+          description: How much of the writer's last writes a failover now could lose; absent if that is unknown.
+          format: int64
+          type: integer
+        lost:
+          description: why the other cluster counts as lost
+          type: string
+        state:
+          description: ready, not-ready, failing-over or refused at a standby; leased or not-ready at the writer; and failed-over at both until a failback.
+          type: string
+        unconfirmable:
+          description: Why the witness cannot confirm a failover to this cluster, manual or automatic.
+          type: string
+        why:
+          type: string
+      required:
+      - state
+      type: object
     BackupFolder:
       description: BackupFolder is a folder that the cluster's backups, schedules or log archives name.
       properties:
@@ -3341,6 +3410,26 @@ components:
       - name
       - table
       - stream
+      type: object
+    Fenced:
+      description: Fenced answers a Fence.
+      properties:
+        loss_ms:
+          description: "For an automatic fence: how much of the last writes may be lost, at most."
+          format: int64
+          type: integer
+      type: object
+    FencedLink:
+      description: FencedLink is one link of a Fence.
+      properties:
+        name:
+          type: string
+        recovery_point:
+          description: Up to which time of the remote cluster this one has all its writes. An automatic fence needs it.
+          format: date-time
+          type: string
+      required:
+      - name
       type: object
     Flow:
       description: Flow is one direction of a link, or a change feed, as its two ends report it.
@@ -3697,6 +3786,8 @@ components:
     Link:
       description: Link is the status of this cluster's part of a link.
       properties:
+        automatic:
+          $ref: "#/components/schemas/Automatic"
         awaits_failback:
           description: The remote cluster took over, and its writes are not applied here until a failback.
           type: boolean
@@ -3734,6 +3825,9 @@ components:
           description: number of the newest such failover; it grows
           format: int64
           type: integer
+        group:
+          description: links of one group fail over together
+          type: string
         in:
           $ref: "#/components/schemas/LinkSide"
         inbound:
@@ -3791,6 +3885,8 @@ components:
         turned_at:
           format: date-time
           type: string
+        witness:
+          $ref: "#/components/schemas/LinkWitness"
         yield:
           description: newest failover that this cluster rolled back for
           format: int64
@@ -3873,6 +3969,9 @@ components:
     LinkPart:
       description: LinkPart is one cluster's part of a link.
       properties:
+        group:
+          description: links of one group fail over together
+          type: string
         inbound:
           $ref: "#/components/schemas/LinkInbound"
         name:
@@ -3897,6 +3996,8 @@ components:
           $ref: "#/components/schemas/LinkStream"
         table:
           type: string
+        witness:
+          $ref: "#/components/schemas/LinkWitness"
       required:
       - name
       - table
@@ -4112,6 +4213,30 @@ components:
           type: integer
       required:
       - name
+      type: object
+    LinkWitness:
+      description: LinkWitness is the witness of a link. It is part of the control plane's stored rows.
+      properties:
+        cluster:
+          description: Cluster is this cluster's name in the links file, by which its peer knows it.
+          type: string
+        config:
+          description: how it is reached; stored for the duplication feature
+          nullable: true
+        id:
+          description: ID is that of the witness's data directory. No other witness is believed.
+          type: string
+        max_loss_ms:
+          description: MaxLossMS is how much of the writer's last writes an automatic failover may lose.
+          format: int64
+          type: integer
+        name:
+          type: string
+      required:
+      - name
+      - cluster
+      - id
+      - max_loss_ms
       type: object
     Meta:
       description: Meta is a member of the control plane.
@@ -5413,6 +5538,25 @@ components:
         to:
           type: string
       type: object
+    handover.SiteSpec:
+      properties:
+        action:
+          type: string
+        automatic:
+          type: boolean
+        links:
+          items:
+            type: string
+          type: array
+        reverts:
+          additionalProperties:
+            format: int64
+            type: integer
+          type: object
+      required:
+      - action
+      - links
+      type: object
     handover.Spec:
       description: Spec is the request for a switchover, failover or failback. Send a failover to the link's target, and the others to either cluster.
       properties:
@@ -5432,6 +5576,8 @@ components:
           description: "Reverts is the failover that a failback reverts: the link's \"given_ups\" at the cluster that took over. 0 = the latest one when the job starts."
           format: int64
           type: integer
+        site:
+          $ref: "#/components/schemas/handover.SiteSpec"
         to:
           description: To is the cluster that accepts the writes after a switchover, or "both" to return an active-active link to two writers. "" = the cluster that is read-only now.
           type: string

@@ -127,6 +127,11 @@ func (s *switchover) check(ctx context.Context) (err error) {
 		return refusef("link %s duplicates only some rows (hash_key_prefixes): clients at %s would miss the others that were written "+
 			"at %s. --force switches anyway, for example back after a failover", s.Link, s.target.Name, s.source.Name)
 	}
+	for _, end := range []*Site{s.source, s.target} { // its lag may still be small, and all other tables would wait for it
+		if end.Link.Paused != "" && s.group != nil && !s.source.draining() {
+			return refusef("the link is paused at %s: run pegasus link resume %s there", end.Name, s.Link)
+		}
+	}
 	r.Behind, r.BackBehind, err = Check(ctx, s.options())
 	if s.source.draining() { // clients are waiting: Run finishes or undoes the earlier switchover
 		return nil

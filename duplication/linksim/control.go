@@ -33,6 +33,9 @@ func (n network) Nodes(_ context.Context, r admin.Remote) (handover.Nodes, error
 }
 
 func (n network) Answers(_ context.Context, r admin.Remote) bool {
+	if s := n.cluster(r).site; s.guard != nil {
+		return s == n.job.at || s.guard.reachedFrom(n.job.at.guard)
+	}
 	return n.cluster(r).site != n.x.lost || n.x.returned
 }
 
@@ -45,6 +48,8 @@ func (s *site) turned(x *world) {
 	s.readOnly = ""
 	if slices.ContainsFunc(x.ways, func(w *way) bool { return w.to == s && (w.turn == admin.TurnGone || metaapi.Turn(w.turn).Leaves()) }) {
 		s.readOnly = "another cluster took over"
+	} else if s.guard != nil && !s.guard.serving() {
+		s.readOnly = "it is a standby"
 	}
 	s.Described()
 }
@@ -87,13 +92,17 @@ func (c cluster) change(ctx context.Context, name string, fn func(w *way)) error
 func (w *way) link() admin.Link {
 	config := w.config()
 	config.Source.ID = w.from.id
-	return admin.Link{
+	k := admin.Link{
 		LinkPart: admin.LinkPart{
 			Name: linkName(w.from, w.to), Table: w.to.table.Name, Remote: w.from.remote().Name,
 			Inbound: &admin.LinkInbound{Config: links.Encode(&config)},
 		},
 		TableID: w.to.table.ID, RemoteID: w.from.id, Paused: w.paused, Turn: w.turn, GivenUp: w.givenUp, GivenUps: w.givenUps, Seed: w.seed,
 	}
+	if g := w.to.guard; g != nil {
+		g.describe(&k)
+	}
+	return k
 }
 
 func (c cluster) Link(ctx context.Context, name string) (k admin.Link, err error) {
@@ -117,6 +126,10 @@ func (c cluster) TurnLink(ctx context.Context, name string, q admin.TurnQuery) e
 		otherRun := w.turn == admin.TurnLeaving && q.Turn != admin.TurnLeaving && q.Run != "" && q.Run != w.run
 		if otherRun || q.Turn != w.turn && !slices.Contains(q.If, w.turn) {
 			refused = &admin.RefusedError{Status: http.StatusConflict, Message: "the switchover state has changed"}
+			return
+		}
+		if g := w.to.guard; g != nil && !g.turn(q.Turn) {
+			refused = &admin.RefusedError{Status: http.StatusConflict, Message: "the other cluster has a write lease"}
 			return
 		}
 		if q.Turn == admin.TurnLeft { // handover.T1

@@ -105,6 +105,8 @@ type runner struct {
 	kind string
 	spec handover.Spec
 	done func()
+	// failed, unless nil, is called in place of repeating a job that has failed.
+	failed func()
 
 	stored []byte
 	ends   []int           // of the lost cluster's topics when a failover began
@@ -134,7 +136,12 @@ func (r *runner) start() {
 		r.task = t
 		err = j.Run(context.Background())
 	}, func() {
-		if ended = true; err != nil {
+		if ended = true; err != nil && r.failed != nil {
+			x.Trace.Printf("cluster %d: %s: %v", r.at.id, r.kind, err)
+			x.pending--
+			r.failed()
+			return
+		} else if err != nil {
 			r.Retrying(err)
 			r.stored = nil
 			// Only the lost cluster could resync a target that has a gap, so the operator accepts the loss.

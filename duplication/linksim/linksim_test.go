@@ -27,7 +27,7 @@ var (
 	tailFlag   = flag.Int("sim.tail", 60, "lines of the end of the trace that are printed of a seed that failed")
 	traceFlag  = flag.Bool("sim.trace", false, "print the whole trace of TestOneSeed")
 	workerFlag = flag.Bool("sim.worker", false, "run seeds that come on standard input")
-	profile    = flag.String("sim.profile", "", "splits, or the cheaper light-splits; empty = runs without splits")
+	profile    = flag.String("sim.profile", "", "witness, splits, or the cheaper light-splits; empty = runs without splits")
 	wantFlag   = flag.String("sim.want", "", "stop at the first failure that one of these checkers finds; without one the test fails (used for planted faults)")
 )
 
@@ -162,5 +162,22 @@ func TestSplits(t *testing.T) {
 	}
 	if splits < 3 || !paused {
 		t.Errorf("%d splits, behind a paused link: %t; choose other seeds", splits, paused)
+	}
+}
+
+func TestWitness(t *testing.T) {
+	testenv.Slow(t)
+	failovers := 0
+	for seed := range uint64(testenv.Soak(12, 200)) {
+		r := linksim.Run(linksim.Plan{Seed: seed + 1, Profile: linksim.Witnessed})
+		if r.Err != nil {
+			t.Errorf("seed %d: %v", seed+1, r.Err)
+		}
+		if r.Back {
+			failovers++
+		}
+	}
+	if failovers < 3 {
+		t.Errorf("only %d seeds failed over and back", failovers)
 	}
 }

@@ -26,6 +26,8 @@ const (
 	CheckStream    = "stream"
 	CheckKept      = "kept"
 	CheckDrained   = "drained"
+	CheckWriters   = "writers"
+	CheckLoss      = "loss"
 )
 
 // Plan is one run.
@@ -89,6 +91,8 @@ type site struct {
 
 	linkedAt  int32 // its table's partition count when the links were applied
 	splitting bool
+
+	guard *guard // nil unless the profile is Witnessed
 }
 
 type world struct {
@@ -116,6 +120,8 @@ type world struct {
 	returned bool        // the lost cluster answers again
 	jobs     []*sim.Task // all attempts of switchovers, failovers and failbacks
 
+	witness *witness // nil unless the profile is Witnessed
+
 	pending int    // things that have to come to their end
 	missing string // what the last one waits for
 }
@@ -129,7 +135,12 @@ func Run(p Plan) *Result {
 		x.switchover = p.Seed%16 == 11
 		x.disaster = x.disaster && p.Profile != LightSplits
 		defer x.end()
-		x.run()
+		if p.Profile == Witnessed {
+			x.disaster, x.failover, x.switchover = false, false, false
+			x.runWitnessed()
+		} else {
+			x.run()
+		}
 		res.Err = w.Err()
 	})
 	return res
@@ -212,7 +223,7 @@ var faults = []string{
 
 func (x *world) open() {
 	clusters := 2 + x.Rand.IntN(3)/2
-	if x.profile == LightSplits {
+	if x.profile == LightSplits || x.profile == Witnessed {
 		clusters = 2
 	}
 	x.res.Clusters, x.direction = clusters, links.Both
@@ -224,6 +235,8 @@ func (x *world) open() {
 		counts[i] = []int32{2, 4, 8}[x.Rand.IntN(3)]
 		if x.profile == LightSplits {
 			counts[i] = 2 << (x.Rand.IntN(8) / 7)
+		} else if x.profile == Witnessed {
+			counts[i] = 2
 		} else if x.profile == Splits {
 			counts[i] = max(2, counts[i]/2)
 		}
@@ -231,7 +244,11 @@ func (x *world) open() {
 	for i := range clusters {
 		o := sim.RandomOptions(x.World)
 		o.Name, o.ID, o.Nodes = fmt.Sprintf("site %d", i+1), uint8(i+1), 3
-		o.ClockOffset = x.Between(-maxOffset, maxOffset)
+		if o.ClockOffset = x.Between(-maxOffset, maxOffset); x.profile == Witnessed {
+			// The faults are between the sites. Targets wait for a source whose clock is ahead.
+			o.Nodes, o.Metas, o.ClockOffset, o.ClockDrift = 1, 1, o.ClockOffset/20, 0.0002
+			o.Tick = 100 * time.Millisecond
+		}
 		s := &site{id: o.ID, table: &sim.Table{Name: "t", Partitions: counts[i]}, out: outgoing{generation: 1}, has: map[uint8]collect.Target{}}
 		x.Trace.Printf("cluster %d: %+v, %d partitions", s.id, o, counts[i])
 		x.boot(s, o)
@@ -406,14 +423,18 @@ func (x *world) write(s *site) {
 	if x.done {
 		return
 	}
-	x.After(x.Between(2*time.Millisecond, 40*time.Millisecond), func() { x.write(s) })
+	pause := x.Between(2*time.Millisecond, 40*time.Millisecond)
+	if s.guard != nil {
+		pause *= 8
+	}
+	x.After(pause, func() { x.write(s) })
 	hashKey := fmt.Appendf(nil, "hot%d", x.Rand.IntN(hotKeys))
 	if x.disaster && x.Chance(0.2) { // most of these are written once: nothing excuses their loss
 		hashKey = fmt.Appendf(nil, "cold%d", x.Rand.IntN(10*hotKeys))
 	}
 	m := mutation.Mutation{Op: mutation.OpPut, Key: keys.Encode(hashKey, []byte("s")), Value: fmt.Appendf(nil, "%d.%d", s.id, x.res.Writes)}
 	g, proc := s.leaderFor(s.table, m.Key)
-	if g == nil || s.unlinked || x.disaster && s.readOnly != "" {
+	if g == nil || s.unlinked || x.disaster && s.readOnly != "" || s.guard != nil && !s.guard.mayWrite() {
 		return
 	}
 	switch x.Rand.IntN(10) {
@@ -425,7 +446,7 @@ func (x *world) write(s *site) {
 	x.model.begin(&m)
 	proc.Do(func() {
 		g.Propose(&sim.Write{RouteKey: hashKey, Mutations: []mutation.Mutation{m}, Done: func(r sim.WriteResult) {
-			if r.Err == nil {
+			if r.Err == nil && (s.guard == nil || s.guard.acknowledges(proc)) {
 				x.res.Writes++
 				x.After(0, func() { proc.Do(func() { x.model.note(s, g, &m) }) })
 			}

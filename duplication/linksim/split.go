@@ -20,6 +20,8 @@ const (
 	Splits Profile = "splits"
 	// LightSplits has two small clusters, no disaster, and ends soon after its splits.
 	LightSplits Profile = "light-splits"
+	// Witnessed has two small clusters, a standby link with a strict fence, and a witness (witness.go).
+	Witnessed Profile = "witness"
 )
 
 // maxPartitions bounds a table's count, and with it the cost of a run.

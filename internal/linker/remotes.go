@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/links"
@@ -23,6 +24,7 @@ type Remotes struct {
 	// At returns the linked cluster whose control plane has these addresses.
 	At func(metas []string) (remote admin.Remote, known bool)
 
+	aliases sync.Map                  // the ids of the clusters whose nodes accept wire.TableAlias
 	mu      sync.Mutex                // guards clients
 	clients map[string]*client.Client // by the addresses of the control plane and the credentials
 }
@@ -70,6 +72,15 @@ func (r *Remotes) Route(ctx context.Context, metas []string, table string) (*wir
 		}
 		resp.Partitions = append(resp.Partitions, c)
 	}
+	resp.Site = new(wire.TableSite)
+	if _, known := r.aliases.Load(remote.ID); !known {
+		cluster, err := reach.Control(remoteCheckTimeout).Info(ctx)
+		if err != nil || cluster.ClusterVersion < metaapi.Version3 {
+			return resp, err
+		}
+		r.aliases.Store(remote.ID, true)
+	}
+	resp.Site.Alias = wire.TableAlias(table)
 	return resp, nil
 }
 

@@ -52,7 +52,7 @@ func (r *router) Serve(conn *rpc.Conn, req *wire.Request) {
 	case r.slots <- struct{}{}:
 		r.queries.Go(func() {
 			defer func() { <-r.slots }()
-			conn.Reply(req, wire.ErrOK, r.route(q.AppName))
+			conn.Reply(req, wire.ErrOK, r.route(q.AppName, req.Version == 1))
 		})
 	default:
 		conn.Reply(req, wire.ErrOK, refusal(wire.ErrServiceNotActive))
@@ -63,7 +63,7 @@ func refusal(code wire.ErrorCode) *wire.QueryCfgResponse {
 	return &wire.QueryCfgResponse{Err: code, IsStateful: true}
 }
 
-func (r *router) route(name string) *wire.QueryCfgResponse {
+func (r *router) route(name string, aliases bool) *wire.QueryCfgResponse {
 	if name == "" { // that is how a client looks for the leader
 		return refusal(wire.ErrObjectNotFound)
 	}
@@ -82,7 +82,11 @@ func (r *router) route(name string) *wire.QueryCfgResponse {
 	case err != nil:
 		return refusal(wire.ErrServiceNotActive)
 	}
-	return response(&at)
+	resp := response(&at)
+	if aliases {
+		resp.UseAlias(at.Alias)
+	}
+	return resp
 }
 
 // response gives each partition the time of the route as its ballot. Clients ignore a ballot that is

@@ -197,8 +197,12 @@ func misdirected(err error) error {
 
 func (s *Server) newRPC(name string, h rpc.Handler, web http.Handler) *rpc.Server {
 	g := s.security.guard
+	guarded := g.RPC(name, h)
+	if rows, ok := h.(*node.Handler); ok {
+		guarded = rows.Unalias(guarded)
+	}
 	srv := rpc.NewServer(rpc.ServerOptions{
-		Handler: g.RPC(name, h), HTTP: g.HTTP(name, web), TLS: s.listenerTLS(), Gate: g,
+		Handler: guarded, HTTP: g.HTTP(name, web), TLS: s.listenerTLS(), Gate: g,
 		MaxFrameBytes: int(s.cfg.Limits.FrameBytes),
 		MaxConns:      s.files.Connections(name == "data", s.replicaCount()), ReservedConns: s.files.AdminConns,
 		MaxOutstandingBytesPerConn: int(s.cfg.Limits.ConnectionQueueBytes), MaxOutstandingBytes: int64(s.cfg.Limits.ListenerQueueBytes),

@@ -166,7 +166,8 @@ func TestDebianPackage(t *testing.T) {
 	unit := system + "/lib/systemd/system/pegasus.service"
 	verify := func() (string, error) {
 		return try("unshare", "--mount", "sh", "-ec", `cp "$(command -v systemd-analyze)" /bin/kill "$0/usr/bin"
-			mount --bind "$0/usr/bin" /usr/bin; exec /usr/bin/systemd-analyze verify --man=no "$1" 2>&1`, system, unit)
+			mount --bind "$0/usr/bin" /usr/bin; exec /usr/bin/systemd-analyze verify --man=no "$@" 2>&1`,
+			system, unit, system+"/lib/systemd/system/pegasus-witness.service")
 	}
 	if out, err := verify(); err != nil || strings.Contains(out, "pegasus") {
 		t.Errorf("systemd-analyze: %v: %s", err, out)

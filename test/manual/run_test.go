@@ -31,6 +31,7 @@ var preconditions = map[string][]action{
 	"docs/guides/tables.md":             {paris},
 	"docs/guides/clients.md":            {paris, users},
 	"docs/guides/duplication.md":        {paris, rome},
+	"docs/guides/site-failover.md":      {paris, rome, users, linked("standby"), gatewayOnFreePorts, witnessOnAFreePort},
 	"docs/guides/change-feeds.md":       {paris, users},
 	"docs/guides/backup.md":             {paris, users},
 	"docs/guides/restore.md":            {paris, rome, users, archived},
@@ -148,6 +149,13 @@ func initOnFreePorts(s *sandbox) {
 func gatewayOnFreePorts(s *sandbox) {
 	s.replace[":6379"], s.replace["-p 6379"] = ":34610", "-p 34610"
 	s.replace["0.0.0.0:6380"], s.replace["gateway.example.com -p 6380"] = "127.0.0.1:34611", "127.0.0.1 -p 34611"
+}
+
+// witnessOnAFreePort moves the witness and the router to loopback ports of the sandbox.
+func witnessOnAFreePort(s *sandbox) {
+	s.replace["DNS:witness.oslo"], s.replace["witness.oslo:34900"] = "IP:127.0.0.1", "127.0.0.1:34711"
+	s.replace["--listen :34900"], s.replace["--listen :34600"] = "--listen 127.0.0.1:34711", "--listen 127.0.0.1:34600"
+	s.replace["--data-dir /var/lib/pegasus-witness"] = "--data-dir witness"
 }
 
 // replaceBySecured starts a secured cluster in place of paris.

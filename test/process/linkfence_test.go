@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"os"
 	"strings"
 	"sync"
@@ -16,78 +14,14 @@ import (
 	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
 	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
-// road is a way to an address that can be cut off.
-type road struct {
-	t    *testing.T
-	to   string
-	addr string
-
-	mu    sync.Mutex // guards what follows
-	l     net.Listener
-	conns []net.Conn
-	wg    sync.WaitGroup
-}
-
-func newRoad(t *testing.T, to string) *road {
-	r := &road{t: t, to: to, addr: testenv.FreeAddr(t)}
-	r.open()
-	t.Cleanup(r.cut)
-	return r
-}
-
-func (r *road) open() {
-	l, err := net.Listen("tcp", r.addr)
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	r.mu.Lock()
-	r.l = l
-	r.mu.Unlock()
-	r.wg.Go(func() {
-		for {
-			near, err := l.Accept()
-			if err != nil {
-				return
-			}
-			far, err := net.Dial("tcp", r.to)
-			if err != nil {
-				_ = near.Close()
-				continue
-			}
-			r.join(near, far)
-		}
-	})
-}
-
-func (r *road) join(a, b net.Conn) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.l == nil {
-		_ = errors.Join(a.Close(), b.Close())
-		return
-	}
-	r.conns = append(r.conns, a, b)
-	for _, way := range [][2]net.Conn{{a, b}, {b, a}} {
-		r.wg.Go(func() {
-			_, _ = io.Copy(way[0], way[1])
-			_ = errors.Join(a.Close(), b.Close()) // both end with either
-		})
-	}
-}
-
-func (r *road) cut() {
-	r.mu.Lock()
-	if r.l != nil {
-		_ = r.l.Close()
-	}
-	for _, c := range r.conns {
-		_ = c.Close()
-	}
-	r.l, r.conns = nil, nil
-	r.mu.Unlock()
-	r.wg.Wait()
+func newProxy(t *testing.T, to string) *harness.Proxy {
+	p, err := harness.NewProxy(to)
+	testenv.Must(t, err)
+	t.Cleanup(p.Close)
+	return p
 }
 
 // ackedWrites records which writes a site acknowledges, and the last refusal.
@@ -129,12 +63,12 @@ func TestLinkStrictFenceWithProcesses(t *testing.T) {
 	t.Parallel()
 	sites, file := linkSites(t, 1, 4, 8)
 	a, b := sites[0], sites[1]
-	toA, toB := newRoad(t, a.metas[0]), newRoad(t, b.metas[0])
+	toA, toB := newProxy(t, a.metas[0]), newProxy(t, b.metas[0])
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	roads := strings.NewReplacer(a.metas[0], toA.addr, b.metas[0], toB.addr).Replace(string(text))
+	roads := strings.NewReplacer(a.metas[0], toA.Addr, b.metas[0], toB.Addr).Replace(string(text))
 	if err := os.WriteFile(file, []byte(roads), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -160,8 +94,8 @@ func TestLinkStrictFenceWithProcesses(t *testing.T) {
 		return nil
 	})
 
-	toA.cut()
-	toB.cut()
+	toA.Set(harness.PassNothing)
+	toB.Set(harness.PassNothing)
 	cut := time.Now()
 	if out := b.must("failover", "one", "--dry-run"); !strings.Contains(out, "the fence is strict") {
 		t.Error(out)
@@ -193,8 +127,8 @@ func TestLinkStrictFenceWithProcesses(t *testing.T) {
 		t.Errorf("why: code %d\n%s", code, out)
 	}
 
-	toA.open()
-	toB.open()
+	toA.Set(harness.PassAll)
+	toB.Set(harness.PassAll)
 	testenv.Eventually(t, "the source has heard of it", func(context.Context) error {
 		k, err := a.status("one")
 		if err == nil && k.Turn != "gone" {

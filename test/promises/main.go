@@ -40,7 +40,7 @@ var steps = []step{
 	{"backup", (*world).backUp}, {"gc", (*world).collect}, {"key", (*world).changeKey}, {"resync", (*world).resync},
 	{"restart", (*world).restart}, {"rollback", (*world).rollBack}, {"clone", (*world).clone}, {"clock", (*world).jumpClock},
 	{"unmount", (*world).unmount}, {"damage", (*world).damage}, {"tail", (*world).loseTail}, {"quota", (*world).underQuota},
-	{"reuse", (*world).reuseID},
+	{"reuse", (*world).reuseID}, {"witness", (*world).witness},
 }
 
 type options struct {

@@ -65,6 +65,7 @@ const (
 	promiseFailover = "failover"
 	promiseFeed     = "feed"
 	promiseCure     = "cure"
+	promiseWitness  = "witness"
 	promiseSetUp    = "set-up"
 )
 

@@ -45,6 +45,7 @@ struct TableSite {
   4: bool Serving // every partition has a leader
   5: i64 CreateSecond // of the table, unix
   6: list<SitePeer> Peers
+  7: i32 Alias // TableAlias of the table that is routed to, if all its nodes accept that; else 0
 }
 
 // SitePeer is another cluster that a table is linked with.

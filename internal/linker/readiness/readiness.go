@@ -167,6 +167,9 @@ func (d *direction) judge(name, table string) Link {
 	case !applied || k.In == nil:
 		problem(No, "cluster %s does not receive the link: pegasus link apply -f FILE --all", d.standby.Name)
 		return out
+	case k.GivenUp != "" && k.Automatic != nil && k.Automatic.Unconfirmable != "":
+		problem(No, "a failover to %s waits for the witness, and %s", d.standby.Name, k.Automatic.Unconfirmable)
+		return out
 	case k.GivenUp != "":
 		problem(Unknown, "a failover to %s is unfinished: see pegasus job ls %s, or repeat pegasus site failover", d.standby.Name, d.standby.Flag)
 		return out

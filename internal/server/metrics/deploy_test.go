@@ -148,6 +148,7 @@ Every node serves ` + "`GET /metrics`" + ` in the Prometheus text format, on its
 it has no data role). A request with a query parameter of Apache Pegasus's JSON format gets that format.
 The standard Go runtime and process metrics are exported too. Alerts are in
 ` + "`deploy/prometheus/rules.yaml`" + `, and a dashboard is in ` + "`deploy/grafana/pegasus.json`" + `.
+A witness serves the metrics that are named after it.
 
 | metric | description |
 |---|---|

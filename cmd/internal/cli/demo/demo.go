@@ -38,8 +38,8 @@ It starts a three-node cluster, writes, reads and scans rows, and kills a leader
 measure the downtime. It backs up the table, deletes rows, and recovers them with a point-in-time
 restore. Then it starts a second cluster and an embedded Kafka, sets up active-active duplication,
 writes conflicting rows, interrupts Kafka, splits both tables under load, bulk-loads a CSV file and
-compares both clusters. Finally it switches over to the second cluster under a client that only
-knows the first.
+compares both clusters. It switches over to the second cluster under a client that only knows the
+first. Finally it starts a witness and kills the whole first cluster, and an application keeps writing.
 
 Everything is stopped and removed at the end. With --keep, both clusters run on until you press
 Ctrl-C, and the addresses of their web consoles are printed.`,
@@ -72,6 +72,7 @@ type demo struct {
 	*demoCluster // the first one: what is not about links happens there
 	second       *demoCluster
 	kafka        *embedded.Kafka
+	stopWitness  func() error // nil unless it was started
 	seen         []demoResult
 }
 
@@ -121,7 +122,7 @@ func (d *demo) run(ctx context.Context) error {
 		{"scan the whole table", d.scan},
 		{"check-and-set: 10 clients compete for a lock", d.checkAndSet},
 		{"increment a counter to 100 from 10 clients", d.count},
-		{"kill the leader of partition 0 under load", d.kill},
+		{"kill the leader of partition 0 under load", d.killLeader},
 		{"restart the node, read back every acknowledged write", d.verify},
 		{"pegasus backup create, under load", d.backup},
 		{"delete rows by mistake, point-in-time restore, table swap", d.restoreLost},
@@ -133,6 +134,9 @@ func (d *demo) run(ctx context.Context) error {
 		{"pegasus table split: double both linked tables under load", d.split},
 		{"pegasus bulkload build and start: load a CSV file", d.bulkload},
 		{"pegasus link switch: switchover to rome under a client", d.switchOver},
+		{"pegasus witness: automatic failover for a second table", d.startWitness},
+		{"kill all of paris under an application that knows both sites", d.loseSite},
+		{"restart paris, pegasus site failback", d.failBack},
 	}
 	if d.keep {
 		steps = append(steps, demoStep{"archive, back up and test a restore, for the web console", d.protect})
@@ -179,6 +183,9 @@ func (d *demo) cleanUp() error {
 	errs := []error{d.demoCluster.end(), d.second.end()}
 	if d.kafka != nil {
 		errs = append(errs, d.kafka.Close())
+	}
+	if d.stopWitness != nil {
+		errs = append(errs, d.stopWitness())
 	}
 	return errors.Join(append(errs, os.RemoveAll(d.dir))...)
 }
@@ -385,8 +392,8 @@ func (d *demo) count(ctx context.Context) (string, error) {
 	return "the counter is 100", err
 }
 
-// kill stops the node that leads partition 0 while clients write to it, and measures the longest pause between two acknowledged writes.
-func (d *demo) kill(ctx context.Context) (string, error) {
+// killLeader stops the node that leads partition 0 while clients write to it, and measures the longest pause between two acknowledged writes.
+func (d *demo) killLeader(ctx context.Context) (string, error) {
 	victim, err := d.leaderOf(ctx, 0)
 	if err != nil {
 		return "", err
@@ -441,13 +448,21 @@ func (d *demo) leaderOf(ctx context.Context, partition int) (*demoNode, error) {
 	return nil, fmt.Errorf("partition %d has no leader", partition)
 }
 
-func (d *demo) verify(ctx context.Context) (string, error) {
-	for _, n := range d.nodes {
+// restart starts the nodes that have ended.
+func (c *demoCluster) restart(ctx context.Context) error {
+	for _, n := range c.nodes {
 		if n.srv == nil {
 			if err := n.start(ctx); err != nil {
-				return "", err
+				return err
 			}
 		}
+	}
+	return nil
+}
+
+func (d *demo) verify(ctx context.Context) (string, error) {
+	if err := d.restart(ctx); err != nil {
+		return "", err
 	}
 	err := spread(ctx, 32, d.rows, d.expect)
 	return fmt.Sprintf("all %d rows are present", d.rows), err

@@ -45,8 +45,8 @@ func (d *demo) startRome(ctx context.Context) (string, error) {
 	return d.second.create(ctx)
 }
 
-// link links the two tables as an operator does: by a file, and the command that applies it.
-func (d *demo) link(ctx context.Context) (string, error) {
+// apply applies a links file with the two clusters, Kafka, and the given further keys.
+func (d *demo) apply(ctx context.Context, keys string) error {
 	file := filepath.Join(d.dir, "links.yaml")
 	quoted := func(list []string) string { return `"` + strings.Join(list, `", "`) + `"` }
 	text := fmt.Sprintf(`clusters:
@@ -54,21 +54,20 @@ func (d *demo) link(ctx context.Context) (string, error) {
   - {name: %s, id: %d, meta: [%s]}
 kafka:
   - {name: between, brokers: [%s]}
-links:
-  - name: demo
-    table: demo
-    from: %[1]s
-    to: %[4]s
-    direction: both
-    kafka: between
-    replication_factor: 1
-    min_in_sync: 1
 `, d.name, d.id, quoted(d.metas), d.second.name, d.second.id, quoted(d.second.metas), quoted(d.kafka.Addresses))
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		return "", err
+	if err := os.WriteFile(file, []byte(text+keys), 0o600); err != nil {
+		return err
 	}
+	_, err := d.command(ctx, "link", "apply", "-f", file, "--all")
+	return err
+}
+
+// link links the two tables as an operator does: by a file, and the command that applies it.
+func (d *demo) link(ctx context.Context) (string, error) {
 	began := time.Now()
-	if _, err := d.command(ctx, "link", "apply", "-f", file, "--all"); err != nil {
+	if err := d.apply(ctx, fmt.Sprintf(`links:
+  - {name: demo, table: demo, from: %s, to: %s, direction: both, kafka: between, replication_factor: 1}
+`, d.name, d.second.name)); err != nil {
 		return "", err
 	}
 	n, err := d.untilEqual(ctx)

@@ -42,6 +42,13 @@ func TestCommands(t *testing.T) {
 		{"context set east --meta 127.0.0.1:1 --use" + credentials, app.ExitOK, ""},
 		{"context use west", app.ExitPrecondition, "only [east]"},
 		{"table ls --context west", app.ExitUsage, "only [east]"},
+		{"context set shop --sites east,west", app.ExitPrecondition, `its site "west"`},
+		{"context set shop --sites east --meta 127.0.0.1:1", app.ExitUsage, "--sites excludes"},
+		{"context set north --meta 127.0.0.1:2", app.ExitOK, ""},
+		{"context set shop --sites east,north", app.ExitOK, ""},
+		{"context ls", app.ExitOK, "sites east,north"},
+		{"router --context east --dry-run", app.ExitUsage, "a context of several sites"},
+		{"router --context shop --dry-run", app.ExitOK, "to 2 sites"},
 		{"context ls", app.ExitOK, "admin.crt"},
 
 		{"security grant shop --role read", app.ExitUsage, "needs a table"},

@@ -41,6 +41,18 @@ class DocsTest {
         assertEquals(List.of(0L, 10L, 1L, 1L, 1L, 2L, 3L, 1L, 1L), rows, "the rows of each statement");
     }
 
+    /** A reset has seen 4 of one site's 10 increments, and 9 of the other's, of which only 5 have arrived. */
+    @Test
+    void counters() throws Exception {
+        Stage.SPARK.sql("CREATE OR REPLACE TEMPORARY VIEW stats AS SELECT hash_key, sort_key, cast(value AS binary) AS value FROM VALUES"
+            + " ('a', 'counter/0/+1.3.x', '10'), ('a', 'counter/0/+2.7.y', '5'), ('a', 'counter/0/-2.7.y', '2'),"
+            + " ('a', 'counter/0/=1.3.x', '{\"+1.3.x\":4,\"+2.7.y\":9}'), ('a', 'counter/0/=2.7.y', '{\"+1.3.x\":1}'),"
+            + " ('a', 'counter/1800000000/+1.3.x', '7'), ('a', 'name', 'text'), ('b', 'counter/0/-1.3.x', '1')"
+            + " AS t(hash_key, sort_key, value)");
+        String query = Files.readString(Path.of("../../docs/formats/counter.md")).split("```sql\n")[1].split(";\n```")[0];
+        assertEquals("[[a,0,4], [a,1800000000,7], [b,0,-1]]", Stage.SPARK.sql(query).orderBy("hash_key", "expiry").collectAsList().toString());
+    }
+
     /** Python speaks to this process, as it would to a cluster. */
     @Test
     @Tag("connect")

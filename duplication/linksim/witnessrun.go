@@ -1,0 +1,292 @@
+package linksim
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/core/sim"
+	"github.com/pegasuskv/pegasus/duplication/handover"
+)
+
+// runWitnessed is run for the profile Witnessed. Only the first cluster is ever lost.
+func (x *world) runWitnessed() {
+	x.open()
+	if !x.await("tables", settleLimit, x.made) {
+		return
+	}
+	x.quiet = true
+	x.link()
+	a, b := x.guardSites()
+	if !x.await("tables that are linked", convergeLimit, x.linked) || !x.await("an enrolled witness", settleLimit, x.enrolled) {
+		return
+	}
+	x.watch()
+	x.watchRows()
+	x.watchWriters()
+	x.writeAll()
+	if b.applied && !x.switchTo(a) {
+		return
+	}
+	x.quiet = false
+	if x.Run(x.Now()+x.planFaults(a, b)) != nil {
+		return
+	}
+	x.quiet = true
+	if !x.await("the end of all faults and jobs", convergeLimit, x.idle) {
+		return
+	}
+	if b.in.givenUp != "" && !(x.checkLoss(a, b) && x.failBack(a, b) && x.switchTo(a)) {
+		return
+	}
+	if x.await("a writer with a lease from the witness", settleLimit, x.enrolled) {
+		x.settle()
+	}
+}
+
+func (x *world) guardSites() (a, b *guard) {
+	x.witness = &witness{party: x.newParty("witness")}
+	x.witness.start()
+	first, maxLoss := x.Rand.IntN(4)/3, x.Between(leaseLength+5*time.Second, 30*time.Second)
+	for i, s := range x.sites {
+		in := x.ways[slices.IndexFunc(x.ways, func(w *way) bool { return w.to == s })]
+		s.guard = &guard{party: x.newParty(fmt.Sprint(s.id)), site: s, in: in, applied: i == first, maxLoss: maxLoss}
+	}
+	a, b = x.sites[0].guard, x.sites[1].guard
+	a.peer, b.peer = b, a
+	for _, s := range x.sites {
+		s.guard.enrol()
+		s.guard.elect()
+		s.turned(x)
+		x.attach(s)
+		x.After(x.Between(0, time.Second), s.guard.tick)
+	}
+	return a, b
+}
+
+// enrolled reports whether the witness would grant the writer's lease, and let the standby take over.
+func (x *world) enrolled() (string, bool) {
+	for _, s := range x.sites {
+		g := s.guard
+		why := g.leases.Unconfirmable(g.terms(), g.now())
+		if g.serving() {
+			why = g.leases.Unleased(g.terms(), g.now())
+		} else if loss, unknown := g.leases.Loss(g.terms(), time.Time{}, g.now()); loss == 0 {
+			why = unknown
+		}
+		if why != "" {
+			return why, false
+		}
+	}
+	return "", true
+}
+
+func (x *world) idle() (string, bool) { return x.missing, x.pending == 0 }
+
+func (x *world) operateSite(at *guard, action string, spec handover.Spec) bool {
+	if spec.Site = (&handover.SiteSpec{Action: action, Links: []string{"1-2"}}); action == handover.KindFailback {
+		spec.Site.Reverts = map[string]int64{"1-2": at.in.givenUps}
+	}
+	x.operate(at.site, handover.KindSite, spec, func() {})
+	return x.await("a "+action, convergeLimit, x.idle)
+}
+
+func (x *world) switchTo(g *guard) bool {
+	x.res.Switched = true
+	return x.operateSite(g, handover.KindSwitchover, handover.Spec{To: g.name})
+}
+
+func (x *world) failBack(a, b *guard) bool {
+	a.site.mayLose, a.in.upset, b.in.upset = true, true, true
+	ok := x.operateSite(b, handover.KindFailback, handover.Spec{})
+	x.lost, x.res.Back, a.site.mayLose = nil, true, false
+	return ok
+}
+
+// watchWriters is the checker "writers".
+func (x *world) watchWriters() {
+	if x.sites[0].guard.mayWrite() && x.sites[1].guard.mayWrite() {
+		x.Fail(CheckWriters, "both clusters accept writes")
+	}
+	x.After(10*time.Millisecond, x.watchWriters)
+}
+
+// checkLoss is the checker "loss": it holds an automatic failover to the witness's bound.
+func (x *world) checkLoss(lost, survivor *guard) bool {
+	if survivor.claim == nil {
+		return true
+	}
+	recovery := survivor.claim.Links[0].RecoveryPoint
+	stated := time.Duration(survivor.lossMS) * time.Millisecond
+	// The bound is for clocks whose rates NTP keeps. These drift far more, in the lease and before it.
+	slack := time.Duration(2 * rateError * float64(stated))
+	if actual := lost.lastWrite.Time().Sub(recovery); actual > stated+slack || stated > survivor.maxLoss+time.Millisecond {
+		x.Fail(CheckLoss, "the writes of %s were lost; the witness has stated %s, and max_loss is %s", actual, stated, survivor.maxLoss)
+	}
+	var rows map[string]sim.Row
+	if !x.await("the survivor's rows", settleLimit, func() (_ string, ok bool) {
+		var err error
+		rows, err = survivor.site.Rows(survivor.site.table)
+		return fmt.Sprint(err), err == nil
+	}) {
+		return false
+	}
+	acknowledged := x.model.rows[lost.site.id]
+	maps.DeleteFunc(acknowledged, func(_ string, v mutation.Value) bool { return v.Timetag.Timestamp() > hlc.Of(recovery) })
+	x.checkAcknowledged(CheckLoss, lost.site, survivor.site, rows)
+	return x.Err() == nil
+}
+
+// planFaults schedules the faults of a run, and returns for how long it goes on. One in four runs
+// loses a single party, and must keep a writer.
+func (x *world) planFaults(a, b *guard) time.Duration {
+	w, f := x.witness, &siteFaults{x}
+	if x.Chance(0.25) {
+		return f.loseOne(a, b)
+	}
+	const busy = 25 * time.Second
+	long := func() time.Duration { return x.Between(leaseLength, busy) }
+	turn := x.Between(2*time.Second, 12*time.Second) // the time around which things happen
+	near := func(after time.Duration) time.Duration {
+		return max(0, turn+after+x.Between(-2*time.Second, 2*time.Second))
+	}
+	switch x.Rand.IntN(4) {
+	case 0: // the writer lives on the witness's leases, and an operator does not wait
+		f.cut(0, busy, a.party, b.party)
+		x.later(turn, func() { f.force(b) })
+		f.cut(near(0), long(), a.party, w.party)
+		f.restartWitness(near(0), x.Chance(0.3))
+	case 1: // the writer returns to a witness that knows nothing of its failover
+		f.cut(0, 2*busy, a.party, b.party)
+		f.cut(0, near(2*leaseLength), a.party, w.party)
+		f.cut(near(2*leaseLength), long(), b.party, w.party)
+		f.restartWitness(near(2*leaseLength), x.Chance(0.6))
+	case 2: // reports from before a failover arrive after it
+		f.cut(0, 2*busy, a.party, b.party)
+		f.delay(0, x.Between(time.Second, 2*leaseLength), b.party, w.party)
+		x.later(near(0), func() { f.force(b) })
+	}
+	for range x.Rand.IntN(6) {
+		f.any(a, b, x.Between(0, busy/2), x.Between(0, busy/2))
+	}
+	return busy
+}
+
+// siteFaults schedules faults. Each takes the time at which it begins, and its length.
+type siteFaults struct{ x *world }
+
+func (f *siteFaults) during(name string, at, length time.Duration, begin, end func()) {
+	x := f.x
+	x.res.Upset += name + ", "
+	x.later(at, func() {
+		x.Trace.Printf("for %s: %s", length, name)
+		begin()
+		x.later(length, end)
+	})
+}
+
+// cut partitions two parties, in one direction or in both.
+func (f *siteFaults) cut(at, length time.Duration, p, q *party) {
+	for i, way := range [][2]*party{{p, q}, {q, p}} {
+		if i == 0 || f.x.Chance(0.6) {
+			f.drop(at, length, way[0], way[1])
+		}
+	}
+}
+
+func (f *siteFaults) drop(at, length time.Duration, from, to *party) {
+	f.during("drop "+from.name+" to "+to.name, at, length, func() { to.deaf[from]++ }, func() { to.deaf[from]-- })
+}
+
+func (f *siteFaults) delay(at, length time.Duration, from, to *party) {
+	f.during("delay "+from.name+" to "+to.name, at, length, func() { to.late[from]++ }, func() { to.late[from]-- })
+}
+
+// restartWitness may lose its disk too. The operator then applies the links at each cluster.
+func (f *siteFaults) restartWitness(at time.Duration, wipe bool) {
+	x, w := f.x, f.x.witness
+	f.during(fmt.Sprint("restart the witness, empty: ", wipe), at, x.Between(0, time.Second), func() { w.down++ }, func() {
+		if w.down--; wipe {
+			w.disk = nil
+		}
+		w.start()
+		for _, s := range x.sites {
+			x.later(x.Between(0, 3*time.Second), s.guard.enrol)
+		}
+	})
+}
+
+// force is an operator's failover, although the writer may be up.
+func (f *siteFaults) force(g *guard) {
+	if !f.x.quiet && !g.failing && g.in.givenUp == "" {
+		g.failOver(handover.Spec{Force: true, Now: true}, false)
+	}
+}
+
+func (f *siteFaults) stopControl(at, length time.Duration, g *guard) {
+	f.during("stop the control plane of "+g.name, at, length, func() { g.down++ }, func() { g.down--; g.elect() })
+}
+
+func (f *siteFaults) stopNodes(at, length time.Duration, g *guard) {
+	n := g.site.All()[0]
+	f.during("stop the nodes of "+g.name, at, length, n.Crash, n.Start)
+}
+
+func (f *siteFaults) any(a, b *guard, at, length time.Duration) {
+	x := f.x
+	parties := []*party{a.party, b.party, x.witness.party}
+	x.Rand.Shuffle(len(parties), func(i, j int) { parties[i], parties[j] = parties[j], parties[i] })
+	p, q := parties[0], parties[1]
+	switch x.Rand.IntN(9) {
+	case 0:
+		f.cut(at, length, p, q)
+	case 1:
+		f.delay(at, length, p, q)
+	case 2:
+		f.during("pause "+p.name, at, length, func() { p.paused++ }, func() { p.paused-- })
+	case 3:
+		f.restartWitness(at, x.Chance(0.5))
+	case 4:
+		f.stopControl(at, length/2, x.sites[x.Rand.IntN(2)].guard)
+	case 5:
+		f.stopNodes(at, length, a)
+	case 6: // the standby falls behind, perhaps by more than max_loss
+		publish := func(paused string) func() { return func() { a.site.out.paused = paused; a.site.Described() } }
+		f.during("stop publishing", at/4, 3*length, publish("Kafka is away"), publish(""))
+	default:
+		f.cut(at, length+leaseLength, a.party, b.party)
+		f.cut(at, length+leaseLength, a.party, x.witness.party)
+	}
+}
+
+// loseOne loses the writer, the standby or the witness. Only the first may interrupt writes, and only
+// until the failover.
+func (f *siteFaults) loseOne(a, b *guard) time.Duration {
+	x := f.x
+	const at, length = 2 * time.Second, 5 * leaseLength
+	writer, from := a, time.Duration(0)
+	switch x.Rand.IntN(4) {
+	case 0:
+		f.stopControl(at, length, b)
+	case 1:
+		f.during("stop the witness", at, length, func() { x.witness.down++ }, func() { x.witness.down--; x.witness.start() })
+	case 2:
+		f.stopControl(at, length, a)
+		fallthrough
+	default:
+		f.stopNodes(at, length, a)
+		writer, from = b, length-time.Second
+		a.maxLoss, b.maxLoss = time.Minute, time.Minute
+	}
+	for t := from; t < length; t += 100 * time.Millisecond {
+		x.After(at+t, func() {
+			if !writer.mayWrite() {
+				x.Fail(sim.CheckServing, "cluster %d does not accept writes, after the loss of only one party", writer.site.id)
+			}
+		})
+	}
+	return at + length
+}

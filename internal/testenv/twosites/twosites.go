@@ -1,0 +1,249 @@
+// Package twosites runs two linked clusters and a witness as real processes, for drills and checkers.
+package twosites
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/duplication/handover"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+)
+
+// Options of Start. Binary, Dir, Broker, Nodes and Tables are required.
+type Options struct {
+	Binary, Dir, Broker string
+	Nodes, Tables       int
+	// Topics begins the names of the links' topics.
+	Topics string
+	// Replicas is that of each table, by default Nodes.
+	Replicas int
+	// OtherIDs creates the tables of the second site in the opposite order.
+	OtherIDs bool
+	// Direction is that of each link, by default standby.
+	Direction string
+	// LinkKeys are further keys of each link, each after a comma. NAME stands for the link's name.
+	LinkKeys string
+	// Manual leaves out the witness and the strict fence.
+	Manual bool
+	// Settings are further sections of each node's YAML, and Env the environment of each site's nodes.
+	Settings string
+	Env      [2][]string
+}
+
+// Names are those of the two clusters and of their contexts. The context Both has both, in that order.
+var Names = [2]string{"east", "west"}
+
+// Both is the context of both sites.
+const Both = "both"
+
+// Sites are two clusters with standby links from the first to the second, and a witness. Each reaches
+// the other's control plane and the witness through proxies. Clients and Kafka are reached directly.
+type Sites struct {
+	Options
+	Clusters [2]*harness.Cluster
+	Witness  harness.Process
+
+	witnessAddr string
+	toPeer      [2][]*harness.Proxy
+	toWitness   [2]*harness.Proxy
+}
+
+// Table names the ith table, and its link.
+func Table(i int) string { return fmt.Sprintf("t%d", i) }
+
+// Start returns once the standby could take over. The caller calls Close, also after an error.
+func Start(ctx context.Context, opts Options) (*Sites, error) {
+	s := &Sites{Options: opts}
+	for _, step := range []func(context.Context) error{s.launch, s.createTables, s.Apply} {
+		if err := step(ctx); err != nil {
+			return s, err
+		}
+	}
+	return s, s.AwaitReady(ctx, 1)
+}
+
+func (s *Sites) launch(ctx context.Context) (err error) {
+	if s.witnessAddr, err = testenv.ReserveAddr(); err != nil {
+		return err
+	}
+	for i, name := range Names {
+		c := &harness.Cluster{
+			Binary: s.Binary, Dir: filepath.Join(s.Dir, name), Name: name, ID: i + 1, Settings: s.Settings,
+			MetaSettings: []string{fmt.Sprint("replicas: ", s.Nodes)},
+		}
+		s.Clusters[i] = c
+		if err := os.MkdirAll(c.Dir, 0o700); err != nil {
+			return err
+		}
+		for range s.Nodes {
+			n, err := c.Add()
+			if err != nil {
+				return err
+			}
+			n.Env = s.Env[i]
+			p, err := harness.NewProxy(n.Meta)
+			if err != nil {
+				return err
+			}
+			s.toPeer[1-i] = append(s.toPeer[1-i], p)
+		}
+		if s.toWitness[i], err = harness.NewProxy(s.witnessAddr); err != nil {
+			return err
+		}
+		if err := cmp.Or(c.Launch(s.Nodes), s.Run(ctx, i, nil, "context", "set", name)); err != nil {
+			return err
+		}
+	}
+	_, err = harness.Output(s.Command(ctx, "context", "set", Both, "--sites", strings.Join(Names[:], ",")))
+	if err != nil || s.Manual {
+		return err
+	}
+	return s.StartWitness(ctx)
+}
+
+// StartWitness starts the witness on its data directory, and waits until it answers.
+func (s *Sites) StartWitness(ctx context.Context) error {
+	cmd := s.Command(context.WithoutCancel(ctx), "witness", "--data-dir", s.WitnessDir(), "--listen", s.witnessAddr)
+	if err := s.Witness.Exec("the witness", filepath.Join(s.Dir, "witness.log"), cmd); err != nil {
+		return err
+	}
+	return s.Witness.Await(ctx, 20*time.Millisecond, func() error {
+		_, err := harness.Get(ctx, "http://"+s.witnessAddr+"/healthz")
+		return err
+	})
+}
+
+// WitnessDir is the witness's data directory.
+func (s *Sites) WitnessDir() string { return filepath.Join(s.Dir, "witness") }
+
+func (s *Sites) createTables(ctx context.Context) error {
+	for site := range Names {
+		for i := range s.Tables {
+			if s.OtherIDs && site == 1 {
+				i = s.Tables - 1 - i
+			}
+			if err := testenv.Retry(ctx, testenv.Patience, func(ctx context.Context) error {
+				_, err := s.Control(site).CreateTable(ctx, admin.Create{Name: Table(i), Partitions: 2, Replicas: cmp.Or(s.Replicas, s.Nodes), IfNotExists: true})
+				return err
+			}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Apply applies the links at both sites.
+func (s *Sites) Apply(ctx context.Context) error { return cmp.Or(s.ApplyAt(ctx, 0), s.ApplyAt(ctx, 1)) }
+
+// ApplyAt applies the links at one site, with the addresses of its proxies.
+func (s *Sites) ApplyAt(ctx context.Context, site int) error {
+	flows, keys := "links:\n", s.LinkKeys
+	if !s.Manual {
+		flows, keys = fmt.Sprintf("witnesses: [{name: third, address: %q}]\n", s.toWitness[site].Addr)+flows, keys+", fence: strict, witness: third"
+	}
+	for i := range s.Tables {
+		flows += fmt.Sprintf("  - {name: %s, table: %[1]s, from: east, to: west, direction: %[4]s, kafka: main, replication_factor: 1, "+
+			"topic: %[2]seast.%[1]s, reverse_topic: %[2]swest.%[1]s%[3]s}\n", Table(i), s.Topics, strings.ReplaceAll(keys, "NAME", Table(i)), cmp.Or(s.Direction, "standby"))
+	}
+	peer := &harness.Cluster{Name: Names[1-site], ID: 2 - site}
+	for _, p := range s.toPeer[site] {
+		peer.Members = append(peer.Members, &harness.Node{Meta: p.Addr})
+	}
+	file := filepath.Join(s.Dir, Names[site]+".yaml")
+	if err := harness.WriteLinks(file, s.Broker, "", flows, s.Clusters[site], peer); err != nil {
+		return err
+	}
+	return testenv.Retry(ctx, testenv.Patience, func(ctx context.Context) error { return s.Run(ctx, site, nil, "link", "apply", "-f", file) })
+}
+
+// Command returns a pegasus command that knows the contexts.
+func (s *Sites) Command(ctx context.Context, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, s.Binary, args...)
+	cmd.Env = append(os.Environ(), "PEGASUS_CLIENT_CONTEXTS_FILE="+filepath.Join(s.Dir, "contexts.yaml"))
+	return cmd
+}
+
+// Run runs a command at a site, and decodes its output into result unless that is nil, also if it fails.
+func (s *Sites) Run(ctx context.Context, site int, result any, args ...string) error {
+	out, err := harness.Output(s.Command(ctx, slices.Concat(args, []string{"-o", "json", "--meta", strings.Join(s.Clusters[site].Metas(), ",")})...))
+	if result != nil && (err == nil || len(out) > 0) {
+		err = cmp.Or(json.Unmarshal(out, result), err)
+	}
+	if err != nil {
+		return fmt.Errorf("%w\n%s", err, out)
+	}
+	return nil
+}
+
+// Control returns a site's admin API.
+func (s *Sites) Control(site int) *admin.HTTP {
+	return &admin.HTTP{Members: s.Clusters[site].Metas(), Timeout: testenv.Patience}
+}
+
+// AwaitReady waits until pegasus site status, run at the standby, says yes.
+func (s *Sites) AwaitReady(ctx context.Context, standby int) error {
+	return s.Await(ctx, func() error { return s.Run(ctx, standby, nil, "site", "status") })
+}
+
+// Await repeats try until it succeeds, and rarely enough to leave the processors to the sites.
+func (s *Sites) Await(ctx context.Context, try func() error) error {
+	ctx, cancel := context.WithTimeout(ctx, testenv.Patience)
+	defer cancel()
+	return harness.Poll(ctx, 500*time.Millisecond, try)
+}
+
+// Connect sets what passes from a site to its peer, and to the witness.
+func (s *Sites) Connect(site int, peer, witness harness.Passing) {
+	for _, p := range s.toPeer[site] {
+		p.Set(peer)
+	}
+	s.toWitness[site].Set(witness)
+}
+
+// Failovers returns the states of a site's automatic failovers that are done, the newest first.
+func (s *Sites) Failovers(ctx context.Context, site int) (done []handover.SiteState, err error) {
+	jobs, err := s.Control(site).Jobs(ctx)
+	for _, j := range jobs {
+		var state handover.State
+		if j.Kind == handover.KindSite && j.Phase == string(job.Done) && json.Unmarshal(j.Data, &state) == nil && state.Site != nil && state.Site.MaxLoss > 0 {
+			done = append(done, *state.Site)
+		}
+	}
+	return done, err
+}
+
+// Close kills all processes, and reports those that had ended by themselves.
+func (s *Sites) Close() (err error) {
+	s.Witness.Kill()
+	surprises := s.Witness.Surprises()
+	for i, c := range s.Clusters {
+		for _, p := range append(s.toPeer[i], s.toWitness[i]) {
+			if p != nil {
+				p.Close()
+			}
+		}
+		if c != nil {
+			c.Kill()
+			for _, n := range c.Nodes {
+				surprises = append(surprises, n.Surprises()...)
+			}
+		}
+	}
+	if len(surprises) > 0 {
+		return errors.New(strings.Join(surprises, "\n"))
+	}
+	return nil
+}

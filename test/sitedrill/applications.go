@@ -1,0 +1,180 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/duplication/handover"
+	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/twosites"
+)
+
+const writeEvery = 50 * time.Millisecond
+
+// applications are one writer on the SDK for each table, and one on a Redis client. All have default
+// settings, and none is ever restarted.
+type applications struct {
+	sites   *twosites.Sites
+	sdk     *client.Client
+	gateway harness.Process
+	redis   *redis.Client
+	writers []*writer
+	stop    context.CancelFunc
+	running sync.WaitGroup
+}
+
+// writer writes one new row after the other.
+type writer struct {
+	name, table string
+	set         func(ctx context.Context, key string) error
+
+	mu     sync.Mutex // guards writes
+	writes []write    // that were acknowledged, and not found lost
+}
+
+type write struct {
+	key          string
+	began, ended time.Time
+	checked      bool // it has survived a round
+}
+
+// startApplications returns a value to close also after an error.
+func startApplications(ctx context.Context, s *twosites.Sites) (a *applications, err error) {
+	a = &applications{sites: s}
+	ctx, a.stop = context.WithCancel(ctx)
+	var opts client.Options
+	for _, c := range s.Clusters {
+		opts.Sites = append(opts.Sites, client.Site{Metas: c.Metas()})
+	}
+	if a.sdk, err = client.Open(ctx, opts); err != nil {
+		return a, err
+	}
+	for i := range s.Tables {
+		table, err := a.sdk.Table(ctx, twosites.Table(i))
+		if err != nil {
+			return a, err
+		}
+		a.writers = append(a.writers, &writer{name: "sdk", table: table.Name(), set: func(ctx context.Context, key string) error {
+			return table.Set(ctx, []byte(key), nil, []byte(key))
+		}})
+	}
+	addr, err := testenv.ReserveAddr()
+	if err != nil {
+		return a, err
+	}
+	cmd := s.Command(context.WithoutCancel(ctx), "redis", "--context", twosites.Both, "--table", twosites.Table(0), "--listen", addr)
+	if err := a.gateway.Exec("the gateway", filepath.Join(s.Dir, "gateway.log"), cmd); err != nil {
+		return a, err
+	}
+	a.redis = redis.NewClient(&redis.Options{Addr: addr})
+	a.writers = append(a.writers, &writer{name: "redis", table: twosites.Table(0), set: func(ctx context.Context, key string) error {
+		return a.redis.Set(ctx, key, key, 0).Err()
+	}})
+	for _, w := range a.writers {
+		a.running.Go(func() { w.run(ctx) })
+	}
+	return a, nil
+}
+
+func (w *writer) run(ctx context.Context) {
+	for n := 0; retry.Sleep(ctx, writeEvery) == nil; n++ {
+		if next := (write{key: fmt.Sprint(w.name, n), began: time.Now()}); w.set(ctx, next.key) == nil {
+			next.ended = time.Now()
+			w.mu.Lock()
+			w.writes = append(w.writes, next)
+			w.mu.Unlock()
+		}
+	}
+}
+
+// resume waits until every application has written after a time, and returns when the last one did.
+func (a *applications) resume(ctx context.Context, after time.Time) (last time.Time, err error) {
+	err = a.sites.Await(ctx, func() error {
+		for _, w := range a.writers {
+			w.mu.Lock()
+			i := slices.IndexFunc(w.writes, func(x write) bool { return x.ended.After(after) })
+			if i >= 0 && w.writes[i].ended.After(last) {
+				last = w.writes[i].ended
+			}
+			w.mu.Unlock()
+			if i < 0 {
+				return fmt.Errorf("the %s application of table %s does not write", w.name, w.table)
+			}
+		}
+		return nil
+	})
+	return last, err
+}
+
+// check reads all tables, and holds the failover to what it has stated.
+func (a *applications) check(ctx context.Context, failover *handover.SiteState) (lost, written int, err error) {
+	for _, w := range a.writers {
+		table, err := a.sdk.Table(ctx, w.table)
+		if err != nil {
+			return 0, 0, err
+		}
+		read, rows := time.Now(), map[string]bool{}
+		for row, err := range table.ScanAll(ctx, client.ScanOptions{NoValues: true}) {
+			if err != nil {
+				return 0, 0, err
+			}
+			rows[string(row.HashKey)] = true
+		}
+		w.mu.Lock()
+		l, n, err := w.judge(rows, read, failover.Links[w.table].Failover.Oldest, failover.MaxLoss)
+		w.mu.Unlock()
+		if lost, written = lost+l, written+n; err != nil {
+			return 0, 0, err
+		}
+	}
+	return lost, written, nil
+}
+
+// judge accepts only the loss of writes that were made within bound after the recovery point. It
+// forgets them, and counts the writes since the last call. The caller holds mu.
+func (w *writer) judge(rows map[string]bool, read, recovery time.Time, bound time.Duration) (lost, written int, err error) {
+	var kept []write
+	for _, x := range w.writes {
+		if x.ended.After(read) {
+			kept = append(kept, x)
+			continue
+		}
+		if !x.checked {
+			written++
+		}
+		switch {
+		case rows[x.key]:
+			x.checked = true
+			kept = append(kept, x)
+		case x.checked || x.ended.Before(recovery) || x.began.After(recovery.Add(bound)):
+			return 0, 0, fmt.Errorf("LOST: row %s of table %s, written at %s; the failover has stated a loss from %s, of %s",
+				x.key, w.table, x.ended.UTC().Format(time.StampMilli), recovery.UTC().Format(time.StampMilli), bound)
+		default:
+			lost++
+		}
+	}
+	w.writes = kept
+	return lost, written, nil
+}
+
+func (a *applications) close() (err error) {
+	a.stop()
+	if a.gateway.Kill(); a.redis != nil {
+		err = a.redis.Close()
+	}
+	a.running.Wait()
+	if a.sdk != nil {
+		err = errors.Join(err, a.sdk.Close())
+	}
+	return err
+}

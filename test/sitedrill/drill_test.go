@@ -1,0 +1,38 @@
+//suite:norace
+package main
+
+import (
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/rig"
+	"github.com/pegasuskv/pegasus/internal/testenv/twosites"
+)
+
+func TestMain(m *testing.M) { rig.Main(m) }
+
+// The time to recover is measured by make site-drill, on a machine that does nothing else.
+func TestOneRoundOfEachFault(t *testing.T) {
+	testenv.Must(t, withKafka(t.Context(), rig.Binary(t), t.TempDir(), func(opts twosites.Options) error {
+		opts.LinkKeys, opts.Settings = ", max_loss: 10m", opts.Settings+"\nraft: {election_ticks: 30}"
+		_, err := runDrill(t.Context(), opts, 1, t.Output())
+		return err
+	}))
+}
+
+func TestOraclesFindPlantedFaults(t *testing.T) {
+	at := func(second int) time.Time { return time.Unix(1e9+int64(second), 0) }
+	for second, excused := range map[int]bool{5: false, 15: true, 25: false} {
+		w := &writer{writes: []write{{key: "kept"}, {key: "lost", began: at(second), ended: at(second + 1)}}}
+		if lost, _, err := w.judge(map[string]bool{"kept": true}, at(100), at(10), 10*time.Second); (err == nil && lost == 1) != excused {
+			t.Errorf("the loss of a write at second %d: %d, %v", second, lost, err)
+		}
+	}
+	for second, overlaps := range map[int]bool{1: false, 3: true} {
+		acks := []twosites.Ack{{Site: 1, Began: at(1), Ended: at(2)}, {Site: 0, Began: at(second), Ended: at(4)}}
+		if err := twosites.SecondWriter(map[string][]twosites.Ack{"t": acks}, 0); (err != nil) != overlaps {
+			t.Errorf("a write at the former writer at second %d: %v", second, err)
+		}
+	}
+}

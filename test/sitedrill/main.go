@@ -1,0 +1,87 @@
+// Command sitedrill loses the writing one of two sites again and again, while applications on the
+// SDK and on a Redis client write. A witness fails over, and the drill fails back.
+//
+//	make site-drill ROUNDS=10
+//
+// It fails if both sites accept writes, if more is lost than the failover has stated, or if an
+// application pauses for more than 15 seconds. See docs/testing.md.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/deploy/dev/services"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/twosites"
+)
+
+func main() { harness.Main(run) }
+
+// goal is how soon applications must write again.
+const goal = 15 * time.Second
+
+func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	flags := flag.NewFlagSet("sitedrill", flag.ContinueOnError)
+	flags.SetOutput(stderr)
+	binary := flags.String("pegasus", "bin/pegasus", "the command to test")
+	rounds := flags.Int("rounds", 10, "how often each fault strikes")
+	scale := flags.Int("scale", 0, "instead, time a switchover and a failover of one table and of this many")
+	if flags.Parse(args) != nil || flags.NArg() > 0 || *rounds < 1 || *scale < 0 {
+		fmt.Fprintln(stderr, "sitedrill: want only flags, and positive counts")
+		return 2
+	}
+	dir, err := os.MkdirTemp("", "sitedrill-")
+	if err == nil {
+		err = withKafka(ctx, *binary, dir, func(opts twosites.Options) error {
+			if *scale > 0 {
+				return timeCommands(ctx, opts, *scale, stdout)
+			}
+			pauses, err := runDrill(ctx, opts, *rounds, stdout)
+			return errors.Join(err, report(pauses, stdout))
+		})
+	}
+	if err != nil {
+		fmt.Fprintf(stderr, "sitedrill: %v\nthe logs are in %s\n", err, dir)
+		return 1
+	}
+	_ = os.RemoveAll(dir)
+	return 0
+}
+
+// withKafka gives use the options of two three-node sites with a real broker.
+func withKafka(ctx context.Context, binary, dir string, use func(twosites.Options) error) (err error) {
+	if binary, err = filepath.Abs(binary); err != nil {
+		return err
+	}
+	kafka, err := services.StartKafka(ctx, services.KafkaOptions{Dir: filepath.Join(dir, "kafka")})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, kafka.Close()) }()
+	return use(twosites.Options{
+		Binary: binary, Dir: dir, Broker: kafka.Addresses[0], Nodes: 3, Tables: 10, Settings: "storage: {memory_bytes: 256MiB}",
+	})
+}
+
+// report prints the median and the worst of each fault, and fails if the goal was missed.
+func report(pauses map[string][]time.Duration, out io.Writer) (err error) {
+	for _, f := range faults {
+		if list := slices.Sorted(slices.Values(pauses[f.name])); len(list) > 0 {
+			worst := list[len(list)-1]
+			fmt.Fprintf(out, "%-8s %d rounds: all applications wrote again after %.1f s at the median, and %.1f s at worst\n",
+				f.name, len(list), list[len(list)/2].Seconds(), worst.Seconds())
+			if worst > goal {
+				err = fmt.Errorf("applications paused for more than %s", goal)
+			}
+		}
+	}
+	return err
+}
