@@ -103,7 +103,7 @@ var rules = map[Code]rule{
 	Code(wire.ErrInvalidData):       {notDone, false, never, ErrTooLarge, "split the request: the default limit of a write is 1 MiB"},
 	CodeTooLarge:                    {notDone, false, never, ErrTooLarge, "split the request"},
 	Code(wire.ErrInvalidParameters): {notDone, false, never, ErrInvalid, ""},
-	Code(wire.ErrOperationDisabled): {notDone, false, never, ErrDisabled, "is the table the target of a link, or being loaded?"},
+	Code(wire.ErrOperationDisabled): {notDone, false, never, ErrDisabled, "is the table the target of a link, being loaded, or without its write lease? see pegasus cluster health"},
 	Code(wire.ErrHandlerNotFound):   {notDone, false, never, ErrUnsupported, "the server is older than this client"},
 	Code(wire.ErrNotImplemented):    {notDone, false, never, ErrUnsupported, ""},
 	Code(wire.ErrACLDeny):           {notDone, false, never, ErrDenied, "the caller lacks a role for this: see pegasus security whoami and the node's audit log"},

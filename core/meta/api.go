@@ -10,6 +10,7 @@ import (
 	"io"
 	"math"
 	"net/http"
+	"slices"
 	"strconv"
 
 	"github.com/pegasuskv/pegasus/core/job"
@@ -115,7 +116,11 @@ func (s *Service) change(parse func(r *http.Request) (func(tx *tx) (any, outcome
 		}
 		var body any
 		answers := make(chan outcome, 1)
-		s.callerOf(r).decide(func(tx *tx) (out outcome) { body, out = run(tx); return out }, func(out outcome) { answers <- out })
+		c := s.callerOf(r)
+		if slices.Contains([]string{routes.TurnLink.Pattern, routes.GiveUpLink.Pattern, routes.YieldLink.Pattern}, r.Pattern) {
+			c.link = r.PathValue("link")
+		}
+		c.decide(func(tx *tx) (out outcome) { body, out = run(tx); return out }, func(out outcome) { answers <- out })
 		if out, err := wait(r.Context(), answers); err != nil {
 			s.respond(w, r, nil, failed(wire.ErrTimeout, "%v", err))
 		} else {

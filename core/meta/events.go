@@ -82,9 +82,10 @@ func (s *state) storesEvents() bool { return s.version.Acknowledged >= metaapi.V
 // stageEvents numbers the events of tx, and stages their rows in place of the oldest ones.
 func (tx *tx) stageEvents() {
 	tx.noteChanges()
-	if more := len(tx.events) - maxEventsAtOnce; more > 0 {
-		tx.events = tx.events[:maxEventsAtOnce]
-		tx.events[maxEventsAtOnce-1].What += fmt.Sprintf(", and %d more changes at the same time", more)
+	if most := maxEventsAtOnce * (1 + tx.joined); len(tx.events) > most {
+		more := len(tx.events) - most
+		tx.events = tx.events[:most]
+		tx.events[most-1].What += fmt.Sprintf(", and %d more changes at the same time", more)
 	}
 	kept := tx.state().events.list
 	id := tx.now.UnixMicro() // so that ids also grow where events are not stored

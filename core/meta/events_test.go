@@ -124,7 +124,8 @@ func TestGoldenEventRow(t *testing.T) {
 
 func TestGoldenLinkWithAWitness(t *testing.T) {
 	const row = `{"v":1,"row":{"name":"l","table":"t","remote":"rome","role_ms":10000,"group":"shop",` +
-		`"witness":{"name":"oslo","cluster":"paris","id":"X","max_loss_ms":30000,"config":{"address":"w:1"}},"enrolment":7}}`
+		`"witness":{"name":"oslo","cluster":"paris","id":"X","max_loss_ms":30000,"config":{"address":"w:1"}},"enrolment":7,` +
+		`"peer_terms":{"lease_ms":10000,"witness":"X"}}}`
 	st := newState()
 	if err := st.load(rowLinks+"l", []byte(row)); err != nil || string(encodeRow(st.links["l"])) != row {
 		t.Errorf("got %s, %v", encodeRow(st.links["l"]), err)

@@ -65,9 +65,6 @@ func (tx *tx) fence(links []admin.FencedLink, why string) outcome {
 	return e.finish(false)
 }
 
-// fencesAtOnce bounds the links of one write. A job that finds only some of them fenced fences the rest.
-const fencesAtOnce = 100
-
 func (s *Service) serveFence(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxBodyBytes)
 	var q admin.Fence
@@ -109,7 +106,7 @@ func (s caller) fence(ctx context.Context, q *admin.Fence) (answer admin.Fenced,
 	}
 	defer s.wakeWitnesses()
 	first := true
-	for links := range slices.Chunk(q.Links, fencesAtOnce) {
+	for links := range slices.Chunk(q.Links, linksPerWrite) { // a job that finds only some of them fenced fences the rest
 		ended := make(chan outcome, 1)
 		s.decide(func(tx *tx) outcome {
 			if c != nil && tx.l != c.call.lead { // the witness may have been told that the claim has ended

@@ -73,6 +73,8 @@ type leading struct {
 type command struct {
 	run  func(tx *tx)
 	done func(err error) // called once the staged rows are durable, or with the error
+	// link is set if the command reads and changes only that link and its table, for the caller by.
+	link, by string
 }
 
 // errNotLeading fails the commands of a member that does not lead, or stops leading before they
@@ -261,11 +263,15 @@ func (s *Service) newCluster(now time.Time) (Cluster, error) {
 
 // do queues a command, which runs as soon as no write is in flight. The caller holds mu.
 func (s *Service) do(now time.Time, run func(*tx), done func(error)) {
+	s.queue(now, &command{run: run, done: done})
+}
+
+func (s *Service) queue(now time.Time, c *command) {
 	if s.lead == nil {
-		s.answer(done, errNotLeading)
+		s.answer(c.done, errNotLeading)
 		return
 	}
-	s.lead.queue = append(s.lead.queue, &command{run: run, done: done})
+	s.lead.queue = append(s.lead.queue, c)
 	s.pump(now)
 }
 
@@ -275,10 +281,38 @@ func (s *Service) pump(now time.Time) {
 		c := l.queue[0]
 		l.queue = l.queue[1:]
 		tx := &tx{l: l, now: now, done: c.done, index: map[string]int{}}
-		c.run(tx)
+		if c.run(tx); c.link != "" {
+			l.joinLinkCommands(tx, c)
+		}
 		s.write(tx)
 	}
 }
+
+// joinLinkCommands adds the queued commands on links of other tables to the write of first. A job for a
+// whole site sends one for each link, and clients wait until all are durable.
+func (l *leading) joinLinkCommands(tx *tx, first *command) {
+	tables := map[int32]bool{}
+	joins := func(c *command) bool {
+		k := l.state.links[c.link]
+		if k == nil || c.by != first.by || tables[k.TableID] || len(tables) == linksPerWrite {
+			return false
+		}
+		tables[k.TableID] = true
+		return true
+	}
+	if !joins(first) {
+		return
+	}
+	for len(l.queue) > 0 && joins(l.queue[0]) {
+		c, earlier := l.queue[0], tx.done
+		l.queue, tx.done = l.queue[1:], func(err error) { earlier(err); c.done(err) }
+		tx.joined++
+		c.run(tx)
+	}
+}
+
+// linksPerWrite bounds the links that one write changes, other than by applying them.
+const linksPerWrite = 100
 
 // write proposes the rows that tx has staged.
 func (s *Service) write(tx *tx) {
@@ -336,6 +370,9 @@ type tx struct {
 
 	by     string // who has asked for it, "" = the cluster itself
 	events []admin.Event
+
+	joined         int    // further commands that share the write
+	lastGeneration uint32 // the highest that an edit of links has staged
 }
 
 // state returns the durable state, without the rows that tx has staged.

@@ -55,6 +55,8 @@ type linkKept struct {
 	LongestRoleMS int64 `json:"longest_role_ms,omitempty"`
 	// Enrolment is a new number whenever the link is given another witness; see writelease.W2.
 	Enrolment int64 `json:"enrolment,omitempty"`
+	// PeerTerms is what the other cluster last said of a link with a witness; see writelease.W5.
+	PeerTerms *admin.LeaseTerms `json:"peer_terms,omitempty"`
 	// Seed numbers the latest initial sync or resync that the link requires. See metaapi.Inbound.
 	Seed int64 `json:"seed,omitempty"`
 	// Resolution is an operator's decision. It is valid only for the resync numbered ResolutionSeed.
@@ -111,7 +113,7 @@ func (tx *tx) editLinks() *linkEdit {
 	st := tx.state()
 	return &linkEdit{
 		tx: tx, remotes: maps.Clone(st.remotes), links: maps.Clone(st.links), touched: map[int32]bool{}, changes: []admin.LinkChange{},
-		fed: map[int32]*metaapi.Table{}, last: st.settings.LastGeneration,
+		fed: map[int32]*metaapi.Table{}, last: max(st.settings.LastGeneration, tx.lastGeneration),
 	}
 }
 
@@ -403,6 +405,7 @@ func (e *linkEdit) stage(tables []*metaapi.Table) {
 			set.RemovedLinks = e.removed
 		}
 		tx.putSettings(set)
+		tx.lastGeneration = e.last
 	}
 	for _, c := range e.changes {
 		tx.l.log.Info("links: "+c.Action+" "+c.Kind, "name", c.Name, "what", c.What)

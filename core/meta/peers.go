@@ -3,6 +3,7 @@ package meta
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -40,12 +41,15 @@ type PeerWord struct {
 	GivenUp map[string]GivenUp `json:"links"`             // links on which the caller is fenced off
 	Roles   map[string]int64   `json:"roles,omitempty"`   // lease by link, in milliseconds from the request
 	Serving []string           `json:"serving,omitempty"` // links of Roles whose writes the answering cluster accepts
+	// Terms has the links with a strict fence. It is absent if the caller is unknown, as after a rebuild.
+	Terms map[string]admin.LeaseTerms `json:"terms,omitzero"`
 }
 
 // peerWord answers a remote cluster.
 func (l *leading) peerWord(cluster uint8) PeerWord {
 	word := PeerWord{GivenUp: l.state.givenUp(cluster), Roles: l.leases.grantRoles(cluster)}
 	word.Serving = slices.DeleteFunc(sortedKeys(word.Roles), func(name string) bool { return !l.state.links[name].serving() })
+	word.Terms = l.state.leaseTerms(cluster)
 	return word
 }
 
@@ -139,7 +143,7 @@ func (s *Service) peers() (list []peer) {
 	}
 	for _, name := range sortedKeys(l.state.links) {
 		k := l.state.links[name]
-		if !k.serving() && !k.Turn.Leaves() && !k.asksForRole() {
+		if !k.serving() && !k.Turn.Leaves() && !k.asksForRole() && k.Witness == nil {
 			continue
 		}
 		i := slices.IndexFunc(list, func(p peer) bool { return p.name == k.Remote })
@@ -181,11 +185,16 @@ func (s *Service) askPeer(ctx context.Context, p peer) {
 		s.log.Debug("cannot ask a remote cluster whether it has fenced this one off", "cluster", p.name, "error", err)
 		return
 	}
+	var givingWay errgroup.Group
 	for _, name := range p.links {
 		if g, is := word.GivenUp[name]; is {
-			s.giveWay(ctx, name, p.name, g)
+			givingWay.Go(func() error { return s.giveWay(ctx, name, p.name, g) })
 		}
 	}
+	if givingWay.Wait() != nil { // the startup fence stays
+		return
+	}
+	s.notePeerTerms(p.name, word.Terms)
 	s.mu.Lock()
 	defer s.unlock()
 	if s.lead != nil {
@@ -227,10 +236,10 @@ func (s *state) overrules(k *link, number int64) bool {
 
 // giveWay redirects a table's clients to the cluster that has failed over, and waits until that is
 // durable. It does not roll back any rows; see yieldTo.
-func (s *Service) giveWay(ctx context.Context, link, cluster string, g GivenUp) {
+func (s *Service) giveWay(ctx context.Context, link, cluster string, g GivenUp) error {
 	ended := make(chan outcome, 1)
 	var ignored bool
-	s.decide(func(tx *tx) outcome {
+	caller{Service: s, link: link}.decide(func(tx *tx) outcome {
 		k := tx.state().links[link]
 		if ignored = k == nil || k.failedBack(g.Number) || tx.state().overrules(k, g.Number); ignored {
 			return done
@@ -246,13 +255,15 @@ func (s *Service) giveWay(ctx context.Context, link, cluster string, g GivenUp) 
 	select {
 	case o := <-ended:
 		if ignored {
-			return
+			return nil
 		}
 		if !o.ok() {
 			s.log.Warn("another cluster has taken a table over, and this cluster could not stop accepting its writes yet", "link", link, "reason", o.hint)
-			return
+			return errors.New(o.hint)
 		}
 		s.log.Warn("another cluster took a table over while this one was unreachable: run pegasus link failback, which rolls back writes that were not replicated", "link", link, "cluster", cluster)
+		return nil
 	case <-ctx.Done():
+		return ctx.Err()
 	}
 }

@@ -61,6 +61,7 @@ func (w *writeLeases) terms(k *link) writelease.Link {
 	}
 	if k.Witness != nil {
 		terms.Enrolment, terms.MaxLoss = k.Enrolment, time.Duration(k.Witness.MaxLossMS)*time.Millisecond
+		terms.Differs = k.PeerTerms != nil && *k.PeerTerms != k.LeaseTerms()
 	}
 	return terms
 }

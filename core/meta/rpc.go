@@ -14,7 +14,7 @@ var _ rpc.Handler = (*Service)(nil)
 // Serve implements rpc.Handler.
 func (s *Service) Serve(c *rpc.Conn, req *wire.Request) {
 	who := c.Identity().Value()
-	caller{s, serving.Who(who.Name, who.Host), req.Version == 1}.handle(req.Name, req.Body, func(code wire.ErrorCode, result wire.Message) {
+	caller{Service: s, by: serving.Who(who.Name, who.Host), aliases: req.Version == 1}.handle(req.Name, req.Body, func(code wire.ErrorCode, result wire.Message) {
 		if resp, ok := result.(*wire.QueryCfgResponse); ok && resp.Err == wire.ErrForwardToOthers && s.opts.Redirect != nil {
 			s.chooseForward(c, resp)
 		}
@@ -33,7 +33,8 @@ func (s *Service) Handle(name string, body []byte, reply func(wire.ErrorCode, wi
 type caller struct {
 	*Service
 	by      string
-	aliases bool // it needs routes with wire.TableAlias
+	aliases bool   // it needs routes with wire.TableAlias
+	link    string // see command.link
 }
 
 func (s *Service) callerOf(r *http.Request) caller {
@@ -41,11 +42,17 @@ func (s *Service) callerOf(r *http.Request) caller {
 }
 
 func (s caller) command(run func(*tx), answered func(outcome)) {
-	s.Service.command(func(tx *tx) { tx.by = s.by; run(tx) }, answered)
+	s.submit(command{run: func(tx *tx) { tx.by = s.by; run(tx) }, link: s.link, by: s.by}, answered)
 }
 
 func (s caller) decide(run func(*tx) outcome, answered func(outcome)) {
-	s.Service.decide(func(tx *tx) outcome { tx.by = s.by; return run(tx) }, answered)
+	var out outcome
+	s.command(func(tx *tx) { out = run(tx) }, func(end outcome) {
+		if end.ok() {
+			end = out
+		}
+		answered(end)
+	})
 }
 
 func (s caller) handle(name string, body []byte, reply func(wire.ErrorCode, wire.Message)) {
@@ -143,17 +150,15 @@ func write[Q any, P message[Q]](answer func(tx *tx, q P) (wire.Message, outcome)
 
 // decide queues a change that may be refused. answered gets a failure to write, or else run's outcome.
 func (s *Service) decide(run func(*tx) outcome, answered func(outcome)) {
-	var out outcome
-	s.command(func(tx *tx) { out = run(tx) }, func(end outcome) {
-		if end.ok() {
-			end = out
-		}
-		answered(end)
-	})
+	caller{Service: s}.decide(run, answered)
 }
 
 // command queues a change. answered gets ok once it is durable, or the reason why it may not be.
 func (s *Service) command(run func(*tx), answered func(outcome)) {
+	s.submit(command{run: run}, answered)
+}
+
+func (s *Service) submit(c command, answered func(outcome)) {
 	s.mu.Lock()
 	defer s.unlock()
 	s.settle()
@@ -164,7 +169,8 @@ func (s *Service) command(run func(*tx), answered func(outcome)) {
 		s.after = append(s.after, func() { answered(out) })
 		return
 	}
-	s.do(now, run, func(err error) { answered(s.outcomeOf(err)) })
+	c.done = func(err error) { answered(s.outcomeOf(err)) }
+	s.queue(now, &c)
 }
 
 // outcomeOf converts the result of a write to an outcome.

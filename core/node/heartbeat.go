@@ -382,6 +382,7 @@ func (n *Node) pushDescriptors() {
 			}
 		})
 		if pushed++; pushed == maxPushes {
+			n.Notify() // a switchover of many tables waits for the rest
 			return
 		}
 	}

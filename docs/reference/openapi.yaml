@@ -3783,6 +3783,18 @@ components:
       - rows
       - bytes
       type: object
+    LeaseTerms:
+      description: LeaseTerms is what both clusters of a link must agree on. It is zero without a strict fence.
+      properties:
+        lease_ms:
+          format: int64
+          type: integer
+        witness:
+          description: LinkWitness.ID
+          type: string
+      required:
+      - lease_ms
+      type: object
     Link:
       description: Link is the status of this cluster's part of a link.
       properties:
@@ -4571,6 +4583,11 @@ components:
           items:
             type: string
           type: array
+        terms:
+          additionalProperties:
+            $ref: "#/components/schemas/LeaseTerms"
+          description: Terms has the links with a strict fence. It is absent if the caller is unknown, as after a rebuild.
+          type: object
       required:
       - links
       type: object

@@ -57,15 +57,13 @@ type Fencer interface {
 	Fence(ctx context.Context, q admin.Fence) (admin.Fenced, error)
 }
 
-// pollPerLink is the least pause between two polls, for each link of a group.
-const pollPerLink = 2 * time.Millisecond
-
 // group runs the jobs of several links step by step. Its own Job stores their states.
 type group struct {
 	*Job
 	members []*member
 	drains  *rendezvous
-	mu      sync.Mutex // guards the members' last texts, and State.Site.Failed
+	pollers chan struct{} // see pacer
+	mu      sync.Mutex    // guards the members' last texts, and State.Site.Failed
 }
 
 // member is the job of one link. It implements its Journal, and stores nothing.
@@ -78,7 +76,7 @@ type member struct {
 }
 
 func newGroup(j *Job) *group {
-	g := &group{Job: j}
+	g := &group{Job: j, pollers: make(chan struct{}, pollersAtOnce)}
 	if j.State.Site == nil {
 		j.State.Site = &SiteState{Links: map[string]*State{}}
 	}

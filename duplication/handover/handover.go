@@ -35,13 +35,18 @@ type Options struct {
 	Tell func(string)
 
 	clock Clock
-	poll  time.Duration // between two looks at the partitions while clients wait: 5 ms
+	pacer func() *pacer // that of a single link
 	// drained is called before the source is marked as drained. An error undoes the switchover.
 	drained func(context.Context) error
 }
 
+// headsPoll is the pause between two looks at the partitions while clients wait.
+const headsPoll = 5 * time.Millisecond
+
 func (o *Options) setDefaults() {
-	o.clock, o.poll = orReal(o.clock), max(o.poll, 5*time.Millisecond)
+	if o.clock = orReal(o.clock); o.pacer == nil {
+		o.pacer = func() *pacer { return &pacer{clock: o.clock} }
+	}
 	o.Within = cmp.Or(o.Within, 10*time.Second)
 	o.MostBehind = cmp.Or(o.MostBehind, 5*time.Second)
 	if o.Tell == nil {
@@ -178,12 +183,15 @@ func drain(ctx context.Context, opts *Options, before metaapi.Turn) (r Report, e
 		r.Partitions = append(r.Partitions, End{source[i].Partition, source[i].Applied, source[i].Closed})
 	}
 	opts.Tell("waiting for the target to catch up")
+	pace := opts.pacer()
+	defer pace.done()
 	for {
 		target, err := opts.Target.Heads(ctx, false)
 		if err == nil {
 			err = missing(source, target)
 		}
 		if err == nil && opts.drained != nil {
+			pace.done()
 			if err := opts.drained(ctx); err != nil {
 				return r, err
 			}
@@ -191,7 +199,7 @@ func drain(ctx context.Context, opts *Options, before metaapi.Turn) (r Report, e
 		if err == nil {
 			return r, opts.Source.Turn(ctx, metaapi.TurnLeft, metaapi.TurnLeaving)
 		}
-		if serr := opts.clock.Sleep(ctx, opts.poll); serr != nil {
+		if serr := pace.pause(ctx, headsPoll); serr != nil {
 			return r, timedOut(serr, err)
 		}
 	}
@@ -199,6 +207,8 @@ func drain(ctx context.Context, opts *Options, before metaapi.Turn) (r Report, e
 
 // await asks a side until ok has no complaint about any partition.
 func await(ctx context.Context, opts *Options, s Side, ok func(h *export.Header) error) ([]export.Header, error) {
+	pace := opts.pacer()
+	defer pace.done()
 	for refresh := true; ; refresh = !refresh { // an answer may have been on its way when the control plane was told
 		heads, err := s.Heads(ctx, refresh)
 		for i := range heads {
@@ -207,7 +217,7 @@ func await(ctx context.Context, opts *Options, s Side, ok func(h *export.Header)
 		if err == nil {
 			return heads, nil
 		}
-		if serr := opts.clock.Sleep(ctx, opts.poll); serr != nil {
+		if serr := pace.pause(ctx, headsPoll); serr != nil {
 			return nil, timedOut(serr, err)
 		}
 	}

@@ -164,14 +164,6 @@ func (j *Job) subject() string {
 	return j.Kind + " of link " + j.Link
 }
 
-// poll returns the pause between two requests of a kind. The jobs of many links ask less often.
-func (j *Job) poll(alone time.Duration) time.Duration {
-	if j.group == nil {
-		return alone
-	}
-	return max(alone, time.Duration(len(j.group.members))*pollPerLink)
-}
-
 func (j *Job) run(ctx context.Context, s step, reload func(context.Context) error) error {
 	enter := j.Journal.Enter
 	if s.decided {
@@ -223,11 +215,13 @@ func (j *Job) since(t time.Time) time.Duration { return j.now().Sub(t) }
 
 // until polls until done reports true or fails.
 func (j *Job) until(ctx context.Context, every time.Duration, done func() (bool, error)) error {
+	pace := j.pacer()
+	defer pace.done()
 	for {
 		if ok, err := done(); ok || err != nil {
 			return err
 		}
-		if err := orReal(j.Clock).Sleep(ctx, j.poll(every)); err != nil {
+		if err := pace.pause(ctx, every); err != nil {
 			return err
 		}
 	}

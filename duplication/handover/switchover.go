@@ -149,7 +149,7 @@ func (s *switchover) options() Options {
 		drained = func(ctx context.Context) error { return s.group.drains.await(ctx, s.Link) }
 	}
 	return Options{
-		drained: drained, poll: s.poll(0),
+		drained: drained, pacer: s.pacer,
 		Source: s.source, Target: s.target, clock: s.Clock, Within: time.Duration(s.WithinMS) * time.Millisecond,
 		Tell: func(what string) { s.Journal.Progress(0, 0, "", what) },
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // Scheduler runs the syncs that a node's appliers wait for: the initial sync of a link, and a resync
@@ -75,18 +76,16 @@ const (
 // Run starts and stops syncs until ctx ends.
 func (s *Scheduler) Run(ctx context.Context) error {
 	var running sync.WaitGroup
-	for {
-		s.step(ctx, &running)
-		if retry.Sleep(ctx, scheduleEvery) != nil {
-			running.Wait()
-			_ = s.clusters.Close() // no write is pending
-			return nil
-		}
-	}
+	freed := make(chan struct{}, 1) // a sync has ended, and the next need not wait
+	wake.Signal(freed)
+	wake.Every(ctx, scheduleEvery, freed, func() { s.step(ctx, &running, freed) })
+	running.Wait()
+	_ = s.clusters.Close() // no write is pending
+	return nil
 }
 
 // step stops the syncs that no applier needs any more, and starts the ones that are due.
-func (s *Scheduler) step(ctx context.Context, running *sync.WaitGroup) {
+func (s *Scheduler) step(ctx context.Context, running *sync.WaitGroup, freed chan<- struct{}) {
 	now := time.Now()
 	wanted := map[taskKey]applier.JobStatus{}
 	for _, j := range s.Appliers.Status() {
@@ -128,7 +127,7 @@ func (s *Scheduler) step(ctx context.Context, running *sync.WaitGroup) {
 			busy++
 			ctx, cancel := context.WithCancel(ctx)
 			t.cancel, t.number, t.began, t.progress = cancel, j.Seed, now, Progress{}
-			running.Go(func() { s.attempt(ctx, t, &j) })
+			running.Go(func() { s.attempt(ctx, t, &j); wake.Signal(freed) })
 		}
 		if t.done && now.Sub(t.ended) >= resumeWithin { // the applier needs another one
 			t.done = false

@@ -293,6 +293,8 @@ type PeerWord struct {
 	GivenUp map[string]GivenUp `json:"links"`             // links by which it is fenced off
 	Roles   map[string]int64   `json:"roles,omitempty"`   // lease by link, in milliseconds from the request
 	Serving []string           `json:"serving,omitempty"` // links of Roles whose writes the answering cluster accepts
+	// Terms has the links with a strict fence. It is absent if the caller is unknown, as after a rebuild.
+	Terms map[string]LeaseTerms `json:"terms,omitzero"`
 }
 
 // GivenUp records that a cluster was fenced off.

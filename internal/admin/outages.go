@@ -129,8 +129,8 @@ const denyEnv = "replica.deny_client_request"
 // StalledLag is the lag from which health and the event log point at a link.
 const StalledLag = 30 * time.Second
 
-// Explain is Health, with what the envs of tables, the links and the event log add. They never
-// change the verdict.
+// Explain is Health, with what the envs of tables, the links and the event log add. Only a
+// table without its write lease changes the verdict.
 func (s *Survey) Explain(ctx context.Context, c Observed) Health {
 	h := s.Health()
 	tables, err := c.Tables(ctx, false)
@@ -160,6 +160,9 @@ func (s *Survey) Explain(ctx context.Context, c Observed) Health {
 		if trouble := cmp.Or(k.Out.trouble(), k.In.trouble()); trouble != "" {
 			h.warn("link %s is %s: see pegasus link why %[1]s", k.Name, trouble)
 		}
+		if k.Role != nil && k.Role.Serving && !k.Role.Holds {
+			h.addLapsedLease(&k)
+		}
 		if a := k.Automatic; a != nil && a.State != AutoReady && a.State != AutoLeased {
 			h.warn("automatic failover of link %s is %s: see pegasus site status", k.Name, a.State)
 		}
@@ -183,6 +186,20 @@ func (s *Survey) Explain(ctx context.Context, c Observed) Health {
 		}
 	}
 	return h
+}
+
+func (h *Health) addLapsedLease(k *Link) {
+	o := Outage{
+		What: fmt.Sprintf("table %s refuses writes", k.Table), Table: k.Table, Since: k.Role.Until,
+		Why:     fmt.Sprintf("link %s has a strict fence, and no write lease from cluster %s", k.Name, k.Remote),
+		Fix:     "restore the way to that cluster, and apply the same links file at both; if it is lost, follow docs/runbooks/site-lost.md",
+		Command: "pegasus site status --peer " + k.Remote,
+	}
+	if k.Witness != nil {
+		o.Why += " or witness " + k.Witness.Name
+	}
+	h.Outages, h.Healthy = append(h.Outages, o), false
+	h.complain("%s: %s", o.What, o.Why)
 }
 
 // trouble describes a side that does not keep up; "" for one that does, or nil.

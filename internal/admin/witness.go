@@ -164,3 +164,18 @@ func (h *HTTP) Witness(ctx context.Context, q *WitnessQuery) (answer WitnessAnsw
 	}
 	return answer, err
 }
+
+// LeaseTerms is what both clusters of a link must agree on. It is zero without a strict fence.
+type LeaseTerms struct {
+	LeaseMS int64  `json:"lease_ms"`
+	Witness string `json:"witness,omitempty"` // LinkWitness.ID
+}
+
+// LeaseTerms returns those of a cluster's part of a link.
+func (k *LinkPart) LeaseTerms() LeaseTerms {
+	terms := LeaseTerms{LeaseMS: k.RoleMS}
+	if k.Witness != nil {
+		terms.Witness = k.Witness.ID
+	}
+	return terms
+}

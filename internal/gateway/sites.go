@@ -41,7 +41,7 @@ func withTokens(o client.Options, password string) (client.Options, error) {
 		sites[i].TLS, sites[i].Token = withoutCertificate(s.TLS), constant(tokens[s.Name])
 	}
 	if slices.ContainsFunc(sites, func(s client.Site) bool { return !access.IsSecret(tokens[s.Name]) }) {
-		return o, redisError("WRONGPASS the password must have a token of each site: " + strings.Join(form, ","))
+		return o, redisError("WRONGPASS the password must have a complete token for each of these contexts: " + strings.Join(form, ","))
 	}
 	o.Sites = sites
 	return o, nil

@@ -32,4 +32,7 @@
 //
 // (writelease.W4) The witness agrees to a claim only if the writer's clock at the end of its last
 // lease is known, and is within the configured loss of the standby's recovery point.
+//
+// (writelease.W5) A cluster that has heard of other terms at its peer takes no lease from the witness,
+// and makes no claim: the peer may write without a lease, or fail over without the witness.
 package writelease

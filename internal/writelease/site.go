@@ -27,6 +27,15 @@ type Link struct {
 	Failover        int64         // the number of its latest failover
 	Enrolment       int64         // see admin.WitnessReport; 0 = there is no witness
 	MaxLoss         time.Duration
+	Differs         bool // the peer has removed the link, or has another fence, lease or witness (W5)
+}
+
+// Disagreement says why the witness can neither keep the writer going nor replace it, "" if it can.
+func (k Link) Disagreement() string {
+	if !k.Differs {
+		return ""
+	}
+	return fmt.Sprintf("cluster %s lacks the link, or has another fence, fence_timeout or witness: run pegasus link apply --all", k.Peer.Name)
 }
 
 // Site is what the leader of a control plane knows of a link's leases. The zero value is that of a
@@ -130,7 +139,7 @@ func (s *Site) FromWitness(k Link, r *admin.WitnessReport, asked, now time.Time,
 		return
 	}
 	s.verdict, s.verdictAt, s.enrolment, s.trouble = v, now, r.Enrolment, nil
-	if v.LeaseMS > 0 && !s.contested {
+	if v.LeaseMS > 0 && !s.contested && !k.Differs {
 		s.held = later(s.held, asked.Add(min(k.Length, millis(v.LeaseMS))))
 	}
 	if v.PeerLeaseMS > 0 {
@@ -161,7 +170,7 @@ func (s *Site) Unconfirmable(k Link, now time.Time) string {
 
 // Unleased says why the writer has no lease from the witness, "" if it has.
 func (s *Site) Unleased(k Link, now time.Time) string {
-	why := s.Unconfirmable(k, now)
+	why := cmp.Or(k.Disagreement(), s.Unconfirmable(k, now))
 	if why == "" && (s.verdict.LeaseMS == 0 || s.contested) {
 		why = "the witness does not know this cluster as the writer"
 	}

@@ -210,6 +210,32 @@ func TestWitnessRefusesALossOverItsBound(t *testing.T) {
 	p.want(twosites.Both, "kv set t0 k s decided", exitOK)
 }
 
+// A change at one site must not leave the other one relying on the witness (writelease.W5).
+func TestWitnessNeedsTheSameTermsAtBothSites(t *testing.T) {
+	t.Parallel()
+	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, LinkKeys: ", fence_timeout: 5s, max_loss: 10m"})
+	witnessed := p.Options
+	p.Manual, p.LinkKeys = true, "" // the writer needs no lease any more
+	testenv.Must(t, p.ApplyAt(t.Context(), east))
+	p.await("west", "site status", exitUnhealthy, "would not be automatic: cluster east lacks the link, or has another fence")
+	p.Connect(east, harness.PassNothing, harness.PassAll)
+	p.Connect(west, harness.PassNothing, harness.PassAll)
+	p.node(west).Kill() // it remembers
+	testenv.Must(t, p.node(west).Start())
+	p.await("west", "events", exitOK, "no automatic failover, although cluster east has not been heard")
+	p.untouched(west)
+
+	p.Options = witnessed
+	p.Connect(east, harness.PassAll, harness.PassAll)
+	p.Connect(west, harness.PassAll, harness.PassAll)
+	testenv.Must(t, p.Apply(t.Context()))
+	testenv.Must(t, p.AwaitReady(t.Context(), west))
+	p.want("west", "link rm t0 --yes", exitOK) // which makes it writable
+	p.await("east", "cluster health", exitUnhealthy, "table t0 refuses writes", "no write lease")
+	p.want("east", "site status", exitUnhealthy, "east REJECTS WRITES")
+	p.await("east", "kv set t0 k s v --timeout 1s", exitPrecondition, "write lease")
+}
+
 func TestSiteWithoutAPartitionIsLost(t *testing.T) {
 	t.Parallel()
 	p := startPair(t, twosites.Options{Nodes: 3, Replicas: 1, Tables: 1, LinkKeys: ", fence_timeout: 5s, max_loss: 10m"})

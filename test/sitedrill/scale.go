@@ -17,7 +17,7 @@ const scaleRounds = 3
 
 // timeCommands compares the site commands for one table with those for many, on the same idle sites.
 func timeCommands(ctx context.Context, opts twosites.Options, tables int, out io.Writer) error {
-	opts.Manual = true
+	opts.Manual, opts.Nodes, opts.Settings = true, 1, "" // with three nodes each, 100 idle tables alone keep two cores busy
 	var medians [2]map[string]time.Duration
 	for i, count := range []int{1, tables} {
 		o := opts

@@ -403,7 +403,7 @@ func KafkaJVM(ctx context.Context) ([]string, error) {
 	sum := sha256.Sum256(version)
 	archive := filepath.Join(jars.dir, "classes-"+hex.EncodeToString(sum[:6])+".jsa")
 	jvm := func(flag string) []string {
-		return []string{java, "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", flag, "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", jars.classPath()}
+		return []string{java, "-Xms256m", "-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", flag, "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", jars.classPath()}
 	}
 	err = once(ctx, archive, func(temporary string) error {
 		return dumpClasses(ctx, jvm("-XX:ArchiveClassesAtExit="+temporary), jars.dir)

@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/applier"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
 	"github.com/pegasuskv/pegasus/internal/security/access"
 )
 
@@ -72,7 +73,7 @@ type Link struct {
 	Standby  string `json:"standby"`
 	TakeOver string `json:"take_over"`
 	LagMS    int64  `json:"lag_ms,omitempty"`
-	// Automatic is the standby's admin.Automatic.State; absent without a witness.
+	// Automatic is the admin.Automatic.State of the standby, or else of the writer; absent without a witness.
 	Automatic string   `json:"automatic,omitempty"`
 	Problems  []string `json:"problems,omitempty"`
 }
@@ -156,7 +157,16 @@ func (d *direction) judge(name, table string) Link {
 		out.TakeOver, out.Problems = worse(out.TakeOver, verdict), append(out.Problems, fmt.Sprintf(format, args...))
 	}
 	k, applied := d.standby.links[name]
-	source := d.writer.links[name]
+	source, known := d.writer.links[name]
+	if a := cmp.Or(k.Automatic, source.Automatic); a != nil {
+		out.Automatic = a.State
+	}
+	if diagnosis.WritesRefused(source) {
+		problem(Partly, "%s REJECTS WRITES, because it has no write lease: see docs/runbooks/site-lost.md", d.writer.Name)
+	}
+	if applied && d.writer.err == nil && (!known || source.LeaseTerms() != k.LeaseTerms()) && source.RoleMS+k.RoleMS > 0 {
+		problem(Partly, "the clusters differ in fence, fence_timeout or witness: pegasus link apply -f FILE --all")
+	}
 	switch {
 	case source.GivenUp != "" || k.AwaitsFailback:
 		problem(No, "cluster %s has taken over, and %s must be resynced: pegasus site failback", d.writer.Name, d.standby.Name)
@@ -170,11 +180,17 @@ func (d *direction) judge(name, table string) Link {
 	case k.GivenUp != "" && k.Automatic != nil && k.Automatic.Unconfirmable != "":
 		problem(No, "a failover to %s waits for the witness, and %s", d.standby.Name, k.Automatic.Unconfirmable)
 		return out
+	case k.GivenUp != "" && k.Role != nil && k.Role.GrantedMS > 0:
+		problem(Partly, "a failover to %s waits for the write lease of %s, which ends within %s", d.standby.Name, d.writer.Name,
+			(time.Duration(k.Role.GrantedMS)*time.Millisecond + time.Second - 1).Truncate(time.Second))
+		return out
 	case k.GivenUp != "":
 		problem(Unknown, "a failover to %s is unfinished: see pegasus job ls %s, or repeat pegasus site failover", d.standby.Name, d.standby.Flag)
 		return out
 	case k.Paused != "":
 		problem(No, "the link is paused at %s: pegasus link resume %s %s", d.standby.Name, Word(name), d.standby.Flag)
+	case source.Paused != "":
+		problem(Partly, "the link is paused at %s, so a failover loses the writes since: pegasus link resume %s %s", d.writer.Name, Word(name), d.writer.Flag)
 	}
 	out.LagMS = k.In.LagMS
 	if d.standby.down[k.Table] {
@@ -185,7 +201,7 @@ func (d *direction) judge(name, table string) Link {
 		problem(Partly, "a switchover or failback would fail, because credentials are refused: %s", refused)
 	}
 	if a := k.Automatic; a != nil {
-		switch out.Automatic = a.State; {
+		switch {
 		case a.Unconfirmable != "":
 			problem(No, "a failover needs the witness, and %s", a.Unconfirmable)
 		case a.State == admin.AutoFailingOver:

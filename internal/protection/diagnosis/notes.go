@@ -56,15 +56,19 @@ func WritesRefused(k admin.Link) bool { return k.Role != nil && k.Role.Serving &
 
 // roleText says what a strict fence does to clients' writes.
 func (w Wording) roleText(k admin.Link) string {
+	grantor, remedy := k.Remote, ""
+	if k.Witness != nil {
+		grantor, remedy = k.Remote+" or witness "+k.Witness.Name, ": see pegasus site status"
+	}
 	switch {
 	case k.Role == nil || !k.Role.Serving:
 		return ""
 	case k.Role.Holds:
-		return "the fence is strict: " + k.Remote + " has granted the write lease until " + w.Stamp(k.Role.Until) + ", renewed every second"
+		return "the fence is strict: " + grantor + " has granted the write lease until " + w.Stamp(k.Role.Until) + ", renewed every second"
 	case k.Role.Until.IsZero():
-		return "CLIENT WRITES ARE REJECTED: the fence is strict, and " + k.Remote + " has not granted the write lease"
+		return "CLIENT WRITES ARE REJECTED: the fence is strict, and " + grantor + " has not granted the write lease" + remedy
 	}
-	return "CLIENT WRITES ARE REJECTED since " + w.Stamp(k.Role.Until) + ": the fence is strict, and " + k.Remote + " has not granted the write lease"
+	return "CLIENT WRITES ARE REJECTED since " + w.Stamp(k.Role.Until) + ": the fence is strict, and " + grantor + " has not granted the write lease" + remedy
 }
 
 // credentialsText says that the other cluster does not let this one's nodes in.
@@ -122,6 +126,8 @@ func HeldBack(k admin.Link, s *admin.LinkSide) string {
 		text += ": it is applying a backlog"
 	case w.State == admin.LinkRunning && s == k.In: // nothing is wrong here
 		text += ": no new records arrive; check the link at " + k.Remote
+	case w.State == admin.LinkRunning:
+		text += ": Kafka has not confirmed its records yet"
 	}
 	return text
 }

@@ -2,6 +2,8 @@ package app
 
 import (
 	"context"
+	"errors"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -62,6 +64,9 @@ func (a *App) WithCluster(cmd *cobra.Command, body func(ctx context.Context, c C
 	err = body(cmd.Context(), c)
 	if closed := c.Close(); err == nil {
 		err = closed
+	}
+	if len(a.Sites) > 1 && errors.Is(err, admin.ErrUnreachable) {
+		err = fmt.Errorf("%w\nthis command addresses only the context's first site, %s: for another, use --context %s", err, a.Sites[0].Name, a.Sites[1].Name)
 	}
 	return Classify(err)
 }

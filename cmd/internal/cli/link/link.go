@@ -509,6 +509,7 @@ func newLinkRmCmd(a *app.App) *cobra.Command {
 		Long: `Remove a link from the cluster at --meta. The cluster stops publishing or receiving
 for it, and releases the log that it retained: writes that were not duplicated yet no longer reach
 the target. Existing rows are kept. A target accepts client writes once its last link is removed.
+A source with a strict fence stops writing when it learns of that; with a witness, not before.
 
 If the link is added again, it starts with a resync. The table keeps the tombstones of deleted rows
 so that the resync cannot resurrect them; pegasus link unlink ends that.

@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
@@ -229,14 +230,16 @@ run pegasus site failback.
 
 func (s *siteCmd) failOver(ctx context.Context, yes bool) error {
 	for _, k := range s.links {
-		if k.Role != nil && k.Role.Serving && !k.Role.Holds {
+		if diagnosis.WritesRefused(k) {
 			fmt.Fprintf(s.a.Stderr, "link %s writes here, and its strict fence refuses writes without cluster %s: see pegasus link why %[1]s\n", k.Name, s.peer.Name)
+		} else if a := k.Automatic; a != nil && a.Unconfirmable != "" && s.dryRun && !k.Writable() {
+			fmt.Fprintf(s.a.Stderr, "the failover of link %s would be REFUSED: it needs the witness, and %s\n", k.Name, a.Unconfirmable)
 		}
 	}
 	if !s.choose(func(k *admin.Link) bool {
 		return k.Inbound != nil && (!k.Writable() || activeActive(k) && k.Turn == "" && k.GivenUp == "")
 	}) {
-		return s.nothing("of %s, none has writes to take over from %s", units.Plural(len(s.links), "link"), s.peer.Name)
+		return s.nothing("of %s, none has writes to take over from %s; a failover to %[2]s is run there", units.Plural(len(s.links), "link"), s.peer.Name)
 	}
 	if s.dryRun || !yes {
 		plan, err := s.PlanSite(ctx, !s.dryRun)
@@ -300,7 +303,11 @@ func (s *siteCmd) failBack(ctx context.Context, yes bool) error {
 	}
 	question := fmt.Sprintf("resync %s: DELETE or roll back the rows that the other cluster never received (they are saved: pegasus link undelete)",
 		strings.Join(parts, " and "))
-	return s.a.Change(s.dryRun, question, func() error {
+	if s.dryRun {
+		return s.a.Out.Print(app.Done{DryRun: true, What: question})
+	}
+	what := fmt.Sprintf("resynced %s. Writes that were rolled back are saved there: pegasus link undelete TABLE --dry-run counts them", strings.Join(parts, " and "))
+	return s.a.Change(false, what, func() error {
 		if err := s.a.Confirm(ctx, yes, question, s.peer.Name); err != nil {
 			return err
 		}

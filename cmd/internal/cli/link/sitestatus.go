@@ -37,7 +37,8 @@ func (v readinessView) Table() render.Table {
 		}
 	}
 	for _, text := range order {
-		notes = append(notes, someNames(slices.Compact(about[text]))+": "+text)
+		names := slices.Compact(about[text])
+		notes = append(notes, someNames(names)+": "+strings.Replace(text, "link why LINK", "link why "+readiness.Word(names[0]), 1))
 	}
 	for _, d := range v.Differences {
 		notes = append(notes, d.Kind+": "+d.What+"\n  fix: "+d.Fix)

@@ -1,0 +1,62 @@
+package meta
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// twoLinks returns a cluster whose writes end only at stepMetas.
+func twoLinks(t *testing.T) linkCluster {
+	c := newLinkCluster(t)
+	link := func(table string) string {
+		return `{"name":"` + table + `","table":"` + table + `","remote":"rome","stream":{"name":"kafka/k/` + table + `"},"inbound":{"source":"` + table + `"}}`
+	}
+	c.ok("PUT", "/api/v1/links", set(rome, link("u"), link("v")))
+	c.store.now = false
+	return c
+}
+
+func TestCommandsOnLinksOfOtherTablesShareAWrite(t *testing.T) {
+	c := twoLinks(t)
+	s, txs, ends := c.leader(), []*tx{}, []bool{}
+	for _, command := range []struct {
+		link  string
+		fence bool
+	}{{"u", true}, {"v", true}, {"v", false}, {"u", false}, {"absent", true}} {
+		caller{Service: s, link: command.link}.decide(func(tx *tx) outcome {
+			txs = append(txs, tx)
+			return tx.giveUp(command.link, &admin.GiveUp{GivenUp: command.fence})
+		}, func(o outcome) { ends = append(ends, o.ok()) })
+	}
+	for range 5 {
+		c.stepMetas()
+	}
+	if !slices.Equal(ends, []bool{true, true, true, true, false}) || txs[1] == txs[2] || txs[2] != txs[3] {
+		t.Fatalf("outcomes %v, writes %p", ends, txs)
+	}
+	st := s.lead.state
+	if u, v := st.links["u"], st.links["v"]; u.GivenUp+v.GivenUp != "" || u.Seed <= v.Seed || int64(st.settings.LastGeneration) != u.Seed {
+		t.Errorf("%+v, %+v, and the last number is %d", u, v, st.settings.LastGeneration)
+	}
+}
+
+func TestStartupFenceStaysUntilAFailoverIsStored(t *testing.T) {
+	c := twoLinks(t)
+	s := c.leader()
+	s.lead.startup.unheard["rome"] = true
+	ctx, timeOut := context.WithCancel(t.Context())
+	s.opts.AskPeer = func(context.Context, []string) (PeerWord, error) {
+		timeOut()
+		return PeerWord{GivenUp: map[string]GivenUp{"u": {Number: 7}, "v": {Number: 7}}}, nil
+	}
+	s.askPeer(ctx, peer{name: "rome", links: []string{"u", "v"}})
+	for _, name := range []string{"u", "v"} {
+		if held := s.lead.startup.held(new(c.table(name))); held.ReadOnly == "" && held.Turn != metaapi.TurnGone {
+			t.Errorf("table %s accepts writes", name)
+		}
+	}
+}

@@ -1,0 +1,49 @@
+package handover
+
+import (
+	"context"
+	"time"
+)
+
+// A job for many links ends only when the last one does, so its links need not all poll at once. That
+// would take the processors from the work that they wait for.
+const (
+	// pollersAtOnce poll as often as the job of a single link.
+	pollersAtOnce = 4
+	// pollPerLink times the number of links is the pause of the others, in case those are stuck.
+	pollPerLink = 20 * time.Millisecond
+)
+
+// pacer makes the pauses of one wait. The caller calls done when that is over.
+type pacer struct {
+	clock Clock
+	group *group // nil if the job waits alone
+	polls bool   // it is one of the pollersAtOnce
+}
+
+func (j *Job) pacer() *pacer {
+	if j.Clock != nil { // the links of a group run in turn
+		return &pacer{clock: j.Clock}
+	}
+	return &pacer{clock: orReal(nil), group: j.group}
+}
+
+func (p *pacer) pause(ctx context.Context, every time.Duration) error {
+	if p.group == nil || p.polls {
+		return p.clock.Sleep(ctx, every)
+	}
+	select {
+	case p.group.pollers <- struct{}{}:
+		p.polls = true
+	case <-time.After(max(every, time.Duration(len(p.group.members))*pollPerLink)):
+	case <-ctx.Done():
+	}
+	return context.Cause(ctx)
+}
+
+func (p *pacer) done() {
+	if p.polls {
+		<-p.group.pollers
+		p.polls = false
+	}
+}
