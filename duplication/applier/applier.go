@@ -606,6 +606,9 @@ func check(m *mutation.Mutation) error {
 func (a *Applier) enqueue(r *stream.Record, advances []position.Advance, closed hlc.Timestamp, along []position.Advance) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if !a.placed { // the lanes were emptied while the record was read, so it does not follow what they hold (A3)
+		return
+	}
 	a.status.Records++
 	before := a.read.clock
 	a.read.at = r.Position

@@ -452,6 +452,34 @@ func TestCommits(t *testing.T) {
 	}
 }
 
+// A resync refuses a record, and ends at the same position, while the reader waits for the next one.
+func TestRecordThatArrivesAfterARefusalSkipsNothing(t *testing.T) {
+	r := seeded(t, position.Shape{Sources: 4, Targets: 4}, nil)
+	r.steps()
+	write := func(n int) {
+		r.script.next(r.script.put(r.script.key("k", n), "v"))
+		r.publish()
+	}
+	write(0)
+	r.Applier.StepRead(t.Context())
+	reached := r.Applier.Status().Reached
+	r.topic.during = func() {
+		r.table.before = func(int32, int) (int, bool, error) { return 0, false, applier.ErrUnseeded }
+		r.Applier.StepSend(t.Context(), 0)
+		r.table.before, r.topic.during = nil, nil
+		write(1)
+	}
+	r.Applier.StepRead(t.Context())
+	if s := r.Applier.Status(); s.Reached > reached {
+		t.Errorf("it claims to have reached %s, after %s", s.Reached, reached)
+	}
+	r.Applier.StepSend(t.Context(), 0)
+	r.steps()
+	if err := r.table.check(r.shape, r.script); err != nil {
+		t.Error(err)
+	}
+}
+
 // A target partition that was set back gets again what it has lost.
 func TestTargetSetBack(t *testing.T) {
 	r := seeded(t, position.Shape{Sources: 4, Targets: 8}, nil)

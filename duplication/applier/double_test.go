@@ -126,6 +126,7 @@ type topic struct {
 	fail    error // of Next
 	begin   func(after stream.Position) int
 	chunk   func() int
+	during  func() // is called while Next waits
 	opened  int
 	commits []int64
 }
@@ -159,6 +160,9 @@ type reading struct {
 }
 
 func (s *reading) Next(ctx context.Context) ([]stream.Record, error) {
+	if s.topic.during != nil {
+		s.topic.during()
+	}
 	s.topic.mu.Lock()
 	defer s.topic.mu.Unlock()
 	if s.topic.fail != nil {

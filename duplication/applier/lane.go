@@ -263,6 +263,9 @@ func (a *Applier) again() {
 	a.round++
 	a.placed, a.bytes = false, 0
 	for _, l := range a.lanes {
+		if len(l.items) > 0 {
+			a.read.clock = min(a.read.clock, l.items[0].before)
+		}
 		l.items = nil
 	}
 	wake.Signal(a.room)
