@@ -211,6 +211,9 @@ func (p *Planner) part(ctx context.Context, out *Plan, s *site, part *links.Part
 		out.fail(name, "%s", problem)
 	}
 	add.Group, add.Witness = part.Link.Group, p.witness(ctx, out, s, remote, part, known[name])
+	if old, applied := known[name]; applied && old.LeaseTerms() != add.LeaseTerms() && add.RoleMS > 0 {
+		out.note(name, "its fence or witness changes: until cluster %s has the same file, the writer may reject writes", remote.cluster.Name)
+	}
 	if part.Publish != nil {
 		add.Stream = p.publish(ctx, out, part, table)
 	}

@@ -521,6 +521,9 @@ Removing a change feed leaves its topic as it is.`,
 	dryRun, yes = app.DryRunFlag(cmd), app.YesFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return linkVerb(a, cmd, args[0], *dryRun, action{"remove link " + args[0] + " here", func(ctx context.Context, c app.Cluster) error {
+			if k, err := c.Link(ctx, args[0]); err == nil && k.RoleMS > 0 && !k.Writable() {
+				fmt.Fprintf(a.Stderr, "link %s has a strict fence: cluster %s will REJECT WRITES until you remove the link there too\n", k.Name, k.Remote)
+			}
 			if err := a.Confirm(ctx, *yes, "remove link "+args[0]+" here: writes that were not duplicated yet will not be, and adding it again starts a resync, which can delete rows at its target", args[0]); err != nil {
 				return err
 			}
