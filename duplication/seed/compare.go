@@ -24,6 +24,8 @@ const (
 	// rangeRows and smallRangeRows are the rows of a large and of a small range.
 	rangeRows      = 8192
 	smallRangeRows = 32
+	// growthRows is how many rows a sparse range may gain, and be moved without another comparison.
+	growthRows = 512
 	// smallRowBytes is the row size below which the numbers of a whole large range cost too much.
 	smallRowBytes = 2048
 )
@@ -36,7 +38,10 @@ type difference struct {
 }
 
 // similar reports whether comparing single rows may save anything.
-func (d *difference) similar() bool { return d.held > d.rows/2 && d.held <= 2*d.rows }
+func (d *difference) similar() bool { return d.held > d.rows/2 && !d.sparse() }
+
+// sparse reports whether the source had far fewer rows than the target.
+func (d *difference) sparse() bool { return d.held > 2*d.rows }
 
 // differing returns the large ranges that differ. An empty target is not compared.
 func (s *seeder) differing(ctx context.Context) ([]difference, error) {
@@ -52,8 +57,9 @@ func (s *seeder) differing(ctx context.Context) ([]difference, error) {
 	s.progress.Same += same
 	var out []difference
 	for _, d := range found {
-		if last := len(out) - 1; last >= 0 && bytes.Equal(out[last].to, d.from) && !out[last].similar() && !d.similar() {
-			out[last] = difference{span: span{out[last].from, d.to}} // one request moves both
+		if last := len(out) - 1; last >= 0 && bytes.Equal(out[last].to, d.from) && !out[last].similar() && !d.similar() && out[last].sparse() == d.sparse() {
+			both := &out[last] // one request moves them
+			both.to, both.rows, both.bytes, both.held = d.to, both.rows+d.rows, both.bytes+d.bytes, both.held+d.held
 		} else {
 			out = append(out, d)
 		}
@@ -115,6 +121,23 @@ func (s *seeder) compare(ctx context.Context, from []byte, ranges []export.Range
 		}
 	}
 	return out, same, nil
+}
+
+// regrown compares the rows that the source has gained in a sparse range, as one does that is being
+// refilled from the target. It returns their differences, and the rest of the range unless there is no
+// such gain. The rest is not compared: at the target it may be most of the table.
+func (s *seeder) regrown(ctx context.Context, d difference) (found []difference, rest *difference, err error) {
+	source, err := s.sourceDigests(ctx, d.span, growthRows)
+	if err != nil {
+		return nil, nil, err
+	}
+	n := len(source.Ranges)
+	if n < 2 || uint64(n-1)*growthRows <= d.rows {
+		return nil, nil, nil
+	}
+	found, same, err := s.compare(ctx, d.from, source.Ranges[:n-1])
+	s.progress.Same += same
+	return found, &difference{span: span{source.Ranges[n-2].To, d.to}, held: d.held}, err
 }
 
 // narrow returns the keys of a range whose rows differ, or false if all its rows are to be moved.

@@ -30,6 +30,27 @@ func (s *seeder) move(ctx context.Context) error {
 		s.backup = &backup{next: next}
 	}
 	for _, d := range spans {
+		for d.sparse() {
+			found, rest, err := s.regrown(ctx, d)
+			if err != nil {
+				return err
+			} else if rest == nil {
+				break
+			}
+			if err := s.moveDifferences(ctx, found...); err != nil {
+				return err
+			}
+			d = *rest
+		}
+		if err := s.moveDifferences(ctx, d); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *seeder) moveDifferences(ctx context.Context, list ...difference) error {
+	for _, d := range list {
 		keys, narrowed, err := s.narrow(ctx, d)
 		if err == nil && (!narrowed || len(keys) > 0) {
 			err = s.moveSpan(ctx, d.span, keys)

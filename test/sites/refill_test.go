@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/pegasuskv/pegasus/core/export"
@@ -55,5 +56,38 @@ func TestResyncSendsOnlyTheRowsThatDiffer(t *testing.T) {
 				t.Errorf("equal: %t; of %d bytes: %s", a.digest() == b.digest(), whole, got)
 			}
 		})
+	}
+}
+
+// filling is a source that gets its rows after its first digests were taken.
+type filling struct {
+	seed.Reader
+	fill func()
+}
+
+func (s filling) Digests(ctx context.Context, q export.DigestsQuery) (*export.Digests, error) {
+	defer s.fill()
+	return s.Reader.Digests(ctx, q)
+}
+
+// The two sites of a rebuilt pair sync from each other at the same time.
+//
+//suite:norace
+func TestResyncFromASourceThatIsBeingRefilled(t *testing.T) {
+	testenv.Slow(t)
+	const rows = 20000
+	rebuilt, survivor := newSite(t, 1, 1), newSite(t, 2, 1)
+	survivor.load(0, rows, value)
+	survivor.closed()
+	rebuilt.put(rowKey(rows), "its own")
+	rebuilt.closed()
+	got := seedAll(t, rebuilt, survivor, func(o *seed.Options) {
+		o.Existing = seed.Merge
+		o.Source = filling{o.Source, sync.OnceFunc(func() {
+			seedAll(t, survivor, rebuilt, func(o *seed.Options) { o.Existing = seed.Merge })
+		})}
+	})
+	if rebuilt.digest() != survivor.digest() || got.Rows > rows/10 {
+		t.Errorf("equal: %t; %s", rebuilt.digest() == survivor.digest(), got)
 	}
 }
