@@ -43,6 +43,7 @@ type Conn struct {
 	stream   net.Conn             // nc, or TLS over it
 	tls      *tls.ConnectionState // nil for plaintext
 	standing *standing            // nil if it was always trusted
+	spoke    bool                 // it has begun a request; Server.mu guards it
 
 	identity atomic.Pointer[unique.Handle[Identity]]
 

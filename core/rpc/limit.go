@@ -37,6 +37,9 @@ func (s *Server) addToReserve(nc net.Conn) {
 func (s *Server) leaveReserve(nc net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if c := s.conns[nc]; c != nil {
+		c.spoke = true
+	}
 	i := slices.Index(s.reserve, nc)
 	if i >= 0 && !s.full() {
 		s.reserve = slices.Delete(s.reserve, i, i+1)
@@ -46,7 +49,7 @@ func (s *Server) leaveReserve(nc net.Conn) bool {
 }
 
 // SetMaxConns replaces ServerOptions.MaxConns. It closes the connections beyond the new limit, first
-// those of the host that has the most.
+// those of the host that has the most, and of those the ones that have sent no request.
 func (s *Server) SetMaxConns(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -56,6 +59,15 @@ func (s *Server) SetMaxConns(n int) {
 		return
 	}
 	hosts := slices.Collect(maps.Values(s.byHost()))
+	used := func(nc net.Conn) int {
+		if c := s.conns[nc]; c != nil && !c.spoke {
+			return 0
+		}
+		return 1
+	}
+	for _, list := range hosts {
+		slices.SortFunc(list, func(a, b net.Conn) int { return used(a) - used(b) })
+	}
 	for range excess {
 		most := 0
 		for i := range hosts {

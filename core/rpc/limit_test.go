@@ -48,12 +48,19 @@ func TestFullServerStillAnswersHTTP(t *testing.T) {
 
 func TestLowerLimitClosesConnections(t *testing.T) {
 	inBubble(t, ServerOptions{Handler: &echo{}}, func(b *bubble) {
-		for range 5 {
+		working := b.connect()
+		call := func() {
+			go working.Write(request(wire.RPCGet, 1, &wire.KeyRequest{}))
+			response(b.t, working)
+		}
+		call()
+		for range 100 {
 			b.connect()
 		}
 		synctest.Wait()
 		b.server.SetMaxConns(3)
 		synctest.Wait()
+		call()
 		if _, conns := b.server.BusiestHost(); conns != 3 || !b.server.Stats().Full {
 			b.t.Errorf("%d connections are left", conns)
 		}
