@@ -317,3 +317,27 @@ func TestFailoverWithdrawsOnlyTheRollbackBeforeIt(t *testing.T) {
 		}
 	}
 }
+
+// A writer that is given a strict fence begins with a lease that nobody has granted (writelease.W5).
+func TestSilenceUnderOtherTermsDoesNotCount(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", set(rome, `{"name":"a","table":"u","remote":"rome","inbound":{"source":"u"},"read_only":"target",`+
+		`"role_ms":10000,"witness":{"name":"third","cluster":"here","id":"w","max_loss_ms":5000}}`))
+	s := c.leader()
+	hear := func(terms admin.LeaseTerms) (unheard bool, lease time.Duration) {
+		s.notePeerTerms("rome", map[string]admin.LeaseTerms{"a": terms})
+		c.step(time.Second)
+		k := s.lead.state.links["a"]
+		return s.lead.leases.site("a").Unheard(s.lead.leases.terms(k), c.now), s.lead.leases.grantedFor(k, c.now)
+	}
+	hear(admin.LeaseTerms{})
+	c.step(time.Minute)
+	same := admin.LeaseTerms{LeaseMS: 10_000, Witness: "w"}
+	if unheard, lease := hear(same); unheard || lease < 9*time.Second {
+		t.Errorf("when the terms agree again: unheard %t, and the writer's lease ends in %s", unheard, lease)
+	}
+	c.step(time.Minute)
+	if unheard, lease := hear(same); !unheard || lease > 0 {
+		t.Errorf("an answer without a change is no request for a lease: unheard %t, lease %s", unheard, lease)
+	}
+}

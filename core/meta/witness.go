@@ -99,6 +99,7 @@ func (s *Service) notePeerTerms(remote string, terms map[string]admin.LeaseTerms
 				k, theirs := *old, terms[old.Name]
 				k.PeerTerms = &theirs
 				tx.putLink(&k)
+				tx.l.leases.site(k.Name).PeerChanged(tx.l.leases.terms(&k), tx.now)
 			}
 			return done
 		}, func(outcome) {})

@@ -34,5 +34,6 @@
 // lease is known, and is within the configured loss of the standby's recovery point.
 //
 // (writelease.W5) A cluster that has heard of other terms at its peer takes no lease from the witness,
-// and makes no claim: the peer may write without a lease, or fail over without the witness.
+// and makes no claim: the peer may write without a lease, or fail over without the witness. When
+// the terms agree again, the peer counts as having just been granted a lease.
 package writelease

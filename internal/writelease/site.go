@@ -79,6 +79,12 @@ func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecon
 // Begin gives a link that has needed no lease so far its first one.
 func (s *Site) Begin(k Link, now time.Time) { s.held, s.heard = later(s.held, now.Add(k.Length)), now }
 
+// PeerChanged records that the peer has new terms. It may have written without a lease until now, and
+// has then given itself a first one, so its earlier silence says nothing (W5).
+func (s *Site) PeerChanged(k Link, now time.Time) {
+	s.granted, s.heard = later(s.granted, now.Add(k.Longest)), now
+}
+
 // HeldUntil returns the end of this cluster's lease, zero before the first.
 func (s *Site) HeldUntil() time.Time { return s.held }
 
