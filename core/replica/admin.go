@@ -164,6 +164,7 @@ func (g *Group) beginHandover(ticks int) {
 // campaign starts an election at once. The caller holds mu.
 func (g *Group) campaign() error {
 	g.quiet.checked = false
+	g.forgetSeats()
 	return g.rn.Campaign()
 }
 

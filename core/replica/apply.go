@@ -30,16 +30,34 @@ type applyTask struct {
 }
 
 // enqueueApply queues a task. Only a leader has clients that wait for it, so a follower lets small
-// tasks accumulate until the next tick, and applies them as one batch.
+// tasks accumulate, and applies them as one batch; see tickApply.
 func (g *Group) enqueueApply(t applyTask) {
 	s := g.soft.Load()
-	if waiting := g.tasks.push(t); s.role == raft.StateLeader || waiting >= lazyApplyBytes || t.snapshot != nil || t.changesConf() || t.splits() {
+	if waiting := g.tasks.push(t); s.role == raft.StateLeader || waiting >= lazyApplyBytes || t.snapshot != nil || t.changesConf() || t.splits() || waitsForDisk(t) {
 		g.host.wakeApply(g)
 	}
 }
 
-// lazyApplyBytes is the amount of queued entries at which a follower applies before the next tick.
+// lazyApplyBytes is the amount of queued entries at which a follower applies at once.
 const lazyApplyBytes = 64 << 10
+
+// tickApply wakes the applier for the tasks that are due, and reports whether any wait. Those of a
+// follower are due after an election timeout, or once a heartbeat has their index: the writes have
+// paused then, or are so many that they fill a batch. The caller holds mu.
+func (g *Group) tickApply() (waiting bool) {
+	q, s, applied := &g.quiet, g.soft.Load(), g.applied.Load()
+	if applied >= g.handedOut && g.tasks.empty() {
+		q.unapplied = 0
+		return false
+	}
+	if q.unapplied++; q.unapplied >= g.host.opts.ElectionTicks || s.role != raft.StateFollower {
+		q.unapplied, q.applyTo = 0, g.handedOut
+	}
+	if applied < q.applyTo || applied >= g.handedOut { // the latter is a snapshot
+		g.host.wakeApply(g)
+	}
+	return true
+}
 
 func (t *applyTask) bytes() (n int) {
 	for _, e := range t.entries {
@@ -282,6 +300,9 @@ func (g *Group) afterApply(a *applier) {
 		}
 		g.conf, g.quiet.checked = c.next, false
 		g.proposedConfAt = 0
+	}
+	if g.soft.Load().role == raft.StateLeader {
+		g.forgetSeats()
 	}
 	g.learnNodes()
 	g.mu.Unlock()

@@ -32,6 +32,7 @@
 //	birth, gestation         the child of a split: its first state in the parent, and its wait for it
 //	lease, readIndexes       linearizable reads
 //	quiet                    heartbeats of an idle group, without raft
+//	seating                  its place in the heartbeats that nodes share
 //	handover                 retries of a leadership transfer
 //	inbox, applyQueue, appendQueue
 //
@@ -79,6 +80,12 @@
 //
 // (replica.P8) Ticks and heartbeats that would change nothing but raft's timers bypass raft. Before
 // raft decides anything by those timers, it is given the messages and ticks that it missed.
+//
+// (replica.P9) A shared heartbeat stands for an ordinary one of each group that has a seat in its set.
+// The answer is a promise of every follower that it does not list as having given up its seat. A
+// seated follower's election timer stands still, and resumes from its last promise. A member leaves
+// when its role, term or leader changes, when it is closed, and when its worker hangs; a leader also
+// when the members change. Without a seat, a member uses ordinary heartbeats.
 //
 // For C1 of docs/architecture.md, a paused leader applies and shows nothing after the barrier until
 // it is released, times out or loses leadership. It confirms the barrier only if the pause was

@@ -39,7 +39,8 @@ type Group struct {
 	host       *Host
 	raftQueued atomic.Bool
 	closed     atomic.Bool
-	mu         sync.Mutex // guards quiet, lease and the fields from rn down to the next blank line
+	awake      atomic.Bool // it is in Host.ticking
+	mu         sync.Mutex  // guards quiet, lease and the fields from rn down to the next blank line
 	quiet      quiet
 	lease      lease
 
@@ -150,6 +151,9 @@ func (g *Group) newRaft(applied uint64) (err error) {
 		return fmt.Errorf("start raft of %s: %w", g.id, err)
 	}
 	g.rn, g.quiet.checked = rn, false
+	if g.lease.seating.Load() != nil {
+		g.forgetSeats()
+	}
 	g.publish(raft.StateFollower, rn.BasicStatus().GetTerm(), 0, false)
 	g.learnNodes()
 	return nil
@@ -207,6 +211,7 @@ func (g *Group) process(out *outbox) {
 	}
 	g.readErr, g.quiet.checked = nil, false
 	g.appends.flush()
+	g.seated() // sets the election timer, if a seat has ended
 	now := g.host.opts.Mono()
 	if !g.child.waiting.Load() { // else vote requests stay queued until the child is filled, soon
 		g.inbox.drain(func(in *inMessage) { g.step(in, now) })
@@ -306,9 +311,7 @@ func (g *Group) tick(now int64, due []completion) []completion {
 	if n == 0 {
 		return due
 	}
-	if !g.tasks.empty() { // a follower lets tasks accumulate until the tick
-		g.host.wakeApply(g)
-	}
+	g.tickApply()
 	if g.mute() {
 		return due
 	}
@@ -316,10 +319,12 @@ func (g *Group) tick(now int64, due []completion) []completion {
 		return due
 	}
 	// Ticks that piled up during a stall count as one, so that a follower does not campaign on them.
-	g.catchUp()
-	g.quiet.unheard++
-	g.quiet.sinceBeat++
-	g.rn.Tick()
+	if !g.skipsTick() {
+		g.catchUp()
+		g.quiet.unheard++
+		g.quiet.sinceBeat++
+		g.rn.Tick()
+	}
 	g.standEarly()
 	g.reads.expire(now)
 	due = append(due, g.prop.expire(now)...)
@@ -430,6 +435,7 @@ func (g *Group) observeSoft(rd raft.Ready, now int64, due []completion) []comple
 		return due
 	}
 	g.quiet.missed = g.quiet.missed[:0] // these messages belong to the old role and term
+	g.forgetSeats()
 	if old.role == raft.StateLeader && (next.role != raft.StateLeader || next.term != old.term) {
 		due = g.stepDown(&next, now, due)
 	}
@@ -606,6 +612,7 @@ func (g *Group) Failure() error {
 func (g *Group) shut(err error) {
 	g.closed.Store(true)
 	g.lease.revoke()
+	g.leaveSeats()
 	g.endBarrier("")
 	due := g.prop.stop(err, 0)
 	due = append(due, g.prop.expire(1)...)

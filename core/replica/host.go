@@ -80,7 +80,7 @@ type HostOptions struct {
 
 	// Timelines reports whether timelines may be stored, which needs cluster version 3. Default: never.
 	Timelines func() bool
-	// Rand returns timeline ids, and must not repeat after a restart. Default: math/rand/v2.Uint64.
+	// Rand returns the ids of timelines and heartbeat sets, and must not repeat after a restart. Default: math/rand/v2.Uint64.
 	Rand func() uint64
 
 	// Gated keeps every replica that is opened from disk out of its group until Group.Admit.
@@ -189,6 +189,8 @@ type Host struct {
 	windows         windows
 	out             []outbox
 	beats           outbox // heartbeats sent by Tick
+	sets            beatSets
+	ticking         ticking
 	jobs            chan job
 	sends           chan job     // transfers can take hours, so other jobs never queue behind them
 	births          chan job     // clients wait for these
@@ -242,6 +244,8 @@ func OpenHost(opts HostOptions) (*Host, error) {
 		out:      make([]outbox, opts.Workers),
 		cutting:  newScheduler(), ingests: newIngests(),
 	}
+	h.sets.host = h
+	h.sets.ticks.Store(1)
 	election := int64(opts.TickInterval) * int64(opts.ElectionTicks)
 	h.leaseNanos = election - int64(opts.TickInterval) - int64(float64(election)*opts.LeaseDrift)
 	for range opts.Workers {
@@ -313,6 +317,7 @@ func (h *Host) all() []*Group {
 func (h *Host) put(g *Group) {
 	h.groups[g.id.Partition] = g
 	h.sort()
+	g.rouse()
 }
 
 // drop removes a group; the caller holds mu.
@@ -350,6 +355,7 @@ func (h *Host) shard(g *Group) int {
 func (h *Host) wakeRaft(g *Group) {
 	if g.raftQueued.CompareAndSwap(false, true) {
 		h.raft[h.shard(g)].push(g)
+		g.rouse()
 	}
 }
 
@@ -434,18 +440,6 @@ func (h *Host) do(ctx context.Context, j job) {
 	default:
 		j.group.sendSnapshot(ctx, j)
 	}
-}
-
-// Tick advances every group by one raft tick, regardless of the time since the last call.
-func (h *Host) Tick() {
-	now := h.opts.Lease()
-	for _, g := range h.all() {
-		if !g.tickQuietly(&h.beats, now) {
-			g.ticks.Add(1)
-			h.wakeRaft(g)
-		}
-	}
-	h.beats.flush(h.opts.Transport)
 }
 
 // StepMaintain runs each group's periodic work, such as log truncation. It may be called at any time.
@@ -556,13 +550,7 @@ func (h *Host) HandleRaft(from keys.NodeID, msgs []transport.Envelope) {
 	now := h.opts.Lease()
 	for i := range msgs {
 		e := &msgs[i]
-		g := h.Group(e.Group)
-		if g == nil || e.Msg.GetType() == raftpb.MsgSnap {
-			continue
-		}
-		if reply, ok := g.receiveQuietly(from, e, now); !ok {
-			g.deliver(inMessage{msg: e.Msg, stamp: e.Stamp, from: from})
-		} else if reply != nil {
+		if reply := h.receive(from, e, now); reply != nil {
 			if replies == nil {
 				replies = make([]transport.Envelope, 0, len(msgs)-i)
 			}
@@ -572,6 +560,22 @@ func (h *Host) HandleRaft(from keys.NodeID, msgs []transport.Envelope) {
 	if len(replies) > 0 {
 		h.opts.Transport.Send(from, replies)
 	}
+}
+
+// receive returns the reply to a message, if that needs no round.
+func (h *Host) receive(from keys.NodeID, e *transport.Envelope, now int64) *raftpb.Message {
+	if e.Group == setsGroup {
+		return h.sets.receive(from, e)
+	}
+	g := h.Group(e.Group)
+	if g == nil || e.Msg.GetType() == raftpb.MsgSnap {
+		return nil
+	}
+	reply, ok := g.receiveQuietly(from, e, now)
+	if !ok {
+		g.deliver(inMessage{msg: e.Msg, stamp: e.Stamp, from: from})
+	}
+	return reply
 }
 
 // BeginSnapshot implements transport.Handler.

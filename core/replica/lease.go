@@ -13,20 +13,23 @@ import (
 )
 
 // lease is a leader's right to serve reads without a quorum (replica.P3). On a follower it stores
-// the heartbeat stamp to echo. until is read without a lock; Group.mu guards the rest. All times
-// are on the clock HostOptions.Lease.
+// the heartbeat stamp to echo. until and seating are read without a lock; Group.mu guards the
+// rest. All times are on the clock HostOptions.Lease.
 type lease struct {
 	until atomic.Int64 // 0 = none
-	acks  []promised
-	since int64            // when this member became leader
-	given bool             // surrendered for the rest of this term
-	echo  map[uint64]int64 // leader -> stamp of its newest heartbeat, to be sent back
+	// seating extends until, unless that is 0, without a visit to the group.
+	seating atomic.Pointer[seating]
+	acks    []promised
+	since   int64            // when this member became leader
+	given   bool             // surrendered for the rest of this term
+	echo    map[uint64]int64 // leader -> stamp of its newest heartbeat, to be sent back
 }
 
 // promised is the time until which a member has promised to elect no other leader.
 type promised struct {
 	member uint64
 	until  int64
+	stamp  int64 // of the newest ordinary heartbeat that it has answered
 }
 
 func (l *lease) reset(now int64) {
@@ -59,13 +62,27 @@ func (l *lease) ack(member uint64, stamp, promise int64) {
 	if stamp < l.since {
 		return
 	}
-	for i := range l.acks {
-		if a := &l.acks[i]; a.member == member {
-			a.until = max(a.until, stamp+promise)
-			return
+	a := l.promise(member)
+	a.until, a.stamp = max(a.until, stamp+promise), max(a.stamp, stamp)
+}
+
+// promise returns a member's element of acks.
+func (l *lease) promise(member uint64) *promised {
+	i := slices.IndexFunc(l.acks, func(a promised) bool { return a.member == member })
+	if i < 0 {
+		i, l.acks = len(l.acks), append(l.acks, promised{member: member})
+	}
+	return &l.acks[i]
+}
+
+// setSeating replaces the seats, and keeps what the old ones have promised.
+func (l *lease) setSeating(next *seating) {
+	if old := l.seating.Swap(next); old != nil && old.leads {
+		for _, st := range old.seats {
+			a := l.promise(st.member)
+			a.until = max(a.until, st.mark())
 		}
 	}
-	l.acks = append(l.acks, promised{member, stamp + promise})
 }
 
 // stamp returns the stamp for a message: a heartbeat has its send time, and a response echoes it.
@@ -114,16 +131,19 @@ func (l *lease) surrender() {
 // valid needs no lock.
 func (l *lease) valid(clock func() int64) bool {
 	until := l.until.Load()
-	return until != 0 && clock() < until
+	if until == 0 {
+		return false
+	}
+	now := clock()
+	return now < until || l.seating.Load().promises(now)
 }
 
 func (l *lease) promisedBy(member uint64) int64 {
-	for _, a := range l.acks {
-		if a.member == member {
-			return a.until
-		}
+	until := l.promise(member).until
+	if st := l.seating.Load().of(member); st != nil {
+		return max(until, st.mark())
 	}
-	return 0
+	return until
 }
 
 func (g *Group) renewLease(now int64) {

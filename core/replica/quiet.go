@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"slices"
 
 	"go.etcd.io/raft/v3"
@@ -16,22 +17,32 @@ import (
 // members see no difference. catchUp replays the skipped messages and ticks to raft before they can
 // matter. Group.mu guards it.
 //
-// A node visits each group 30 times a second, so cache misses dominate the cost. quiet therefore
-// copies the state that it needs, once after each round.
+// While its heartbeats are shared (beatset.go), a group sends ordinary ones only to announce a commit
+// index, and then sleeps. quiet copies the state that it needs, once after each round.
 type quiet struct {
-	checked  bool // the fields down to commit are up to date; a round clears it
-	settled  bool // nothing waits for a tick, and a leader's members have its whole log
-	leads    bool
-	applying bool // the applier has entries left to apply
-	leader   uint64
-	term     uint64
-	commit   uint64
+	checked bool // the fields down to commit are up to date; a round clears it
+	settled bool // nothing waits for a tick, and a leader's members have its whole log
+	leads   bool
+	leader  uint64
+	term    uint64
+	commit  uint64
 
 	peers []quietPeer // of a settled leader: all other members; of a settled follower: the leader
 
-	sinceBeat int // of a leader: ticks since heartbeats were last sent
-	unheard   int // of a follower: ticks since the leader's last message
-	skipped   int // of those, the ticks that raft has not seen
+	sinceBeat int   // of a leader: ticks since heartbeats were last sent
+	unheard   int   // of a follower: ticks since the leader's last message
+	skipped   int   // of those, the ticks that raft has not seen
+	heardAt   int64 // of a follower: the host's tick during which that message came
+
+	// Of a leader whose heartbeats are shared.
+	busy    int   // ticks since it was last found settled
+	untold  int   // ticks for which commit has not changed
+	toldAt  int64 // when commit was first announced, on the lease clock; 0 = not yet
+	offerIn int   // ticks until it offers the missing seats again
+
+	// Of a follower.
+	unapplied int    // ticks for which entries have waited for the applier
+	applyTo   uint64 // index up to which they may wait no longer
 
 	missed []uint64 // members whose heartbeats or responses raft has not seen
 	memory struct { // backs the slices in a group of three
@@ -47,6 +58,19 @@ type quietPeer struct {
 }
 
 func (q *quiet) init() { q.missed, q.peers = q.memory.missed[:0], q.memory.peers[:0] }
+
+// miss notes a heartbeat or response that raft has not seen.
+func (q *quiet) miss(member uint64) {
+	if !slices.Contains(q.missed, member) {
+		q.missed = append(q.missed, member)
+	}
+}
+
+// heardLeader restarts a follower's count of ticks.
+func (g *Group) heardLeader() {
+	q := &g.quiet
+	q.unheard, q.skipped, q.heardAt = 0, 0, g.host.sets.ticks.Load()
+}
 
 // lockQuiet locks the group if it is settled and no round is due. A group whose worker hangs
 // therefore stops sending and answering heartbeats.
@@ -65,7 +89,7 @@ func (g *Group) lockQuiet() bool {
 }
 
 // checkSettled reports whether a tick would only advance timers and send heartbeats, and fills in
-// quiet. Code that ends this state outside a round must clear quiet.checked.
+// quiet. Code that ends this state outside a round must clear quiet.checked, and rouse the group.
 func (g *Group) checkSettled() bool {
 	if g.rn == nil || g.mute() || g.eager > 0 || g.handover.wanted || !g.appends.empty() || !g.snaps.idle() ||
 		g.barrier.pending() || g.reads.len() > 0 || g.prop.needsRounds() || g.host.opts.Mono() < g.noVoteUntil {
@@ -75,7 +99,9 @@ func (g *Group) checkSettled() bool {
 	if q.leader != st.Lead || q.term != st.GetTerm() {
 		q.peers = q.peers[:0]
 	}
-	q.leads, q.applying = st.RaftState == raft.StateLeader, true
+	if q.leads = st.RaftState == raft.StateLeader; q.commit != st.GetCommit() {
+		q.untold, q.toldAt = 0, 0
+	}
 	q.leader, q.term, q.commit = st.Lead, st.GetTerm(), st.GetCommit()
 	switch {
 	case q.leads:
@@ -118,26 +144,74 @@ func message(kind raftpb.MessageType, from, to, term uint64) *raftpb.Message {
 	return m
 }
 
-// tickQuietly handles a tick without a round, and reports whether it could. now is lease time.
-func (g *Group) tickQuietly(out *outbox, now int64) bool {
+// tickResult is what has become of a tick outside a round.
+type tickResult int
+
+const (
+	needsRound tickResult = iota
+	ticked
+	asleep // the group needs no more until it is roused
+)
+
+// tickQuietly handles a tick without a round, if it can. now is lease time.
+func (g *Group) tickQuietly(out *outbox, now int64) tickResult {
 	if !g.lockQuiet() {
-		return false
+		return needsRound
 	}
 	defer g.mu.Unlock()
 	q := &g.quiet
-	if q.applying = q.applying && g.applied.Load() < g.handedOut; q.applying {
-		g.host.wakeApply(g)
+	applying, done := g.tickApply(), false
+	switch {
+	case q.leads && g.seatFollowers():
+		done = g.announceCommit(out, now)
+	case q.leads:
+		if !g.beatQuietly(out, now) {
+			return needsRound
+		}
+	case g.seated():
+		done = true
+	case q.unheard >= 2*g.host.opts.HeartbeatTicks: // at most two thirds of an election timeout
+		return needsRound
+	default:
+		q.unheard++
+		q.skipped++
 	}
-	if q.leads {
-		return g.beatQuietly(out, now)
+	if !done || applying {
+		return ticked
 	}
-	// Two missed heartbeats are at most two thirds of an election timeout.
-	if q.unheard >= 2*g.host.opts.HeartbeatTicks {
-		return false
+	g.sleep()
+	return asleep
+}
+
+// announceCommit is the tick of a settled leader whose heartbeats are shared. It reports whether all
+// members know the commit index. It first waits for a further entry, which would tell them.
+func (g *Group) announceCommit(out *outbox, now int64) (known bool) {
+	q, every := &g.quiet, g.host.opts.HeartbeatTicks
+	q.busy = 0
+	g.extendLease(now)
+	if !slices.ContainsFunc(q.peers, func(p quietPeer) bool { return q.toldAt == 0 || g.lease.promise(p.member).stamp < q.toldAt }) {
+		return true
 	}
-	q.unheard++
-	q.skipped++
-	return true
+	if q.untold++; q.untold >= 2*every && q.untold%every == 0 {
+		now = g.host.opts.Lease() // a heartbeat with an older index may have been sent during this tick
+		q.toldAt = cmp.Or(q.toldAt, now)
+		g.sendBeats(out, now)
+	}
+	return false
+}
+
+// skipsTick reports whether raft can do without the tick of a round. A leader's entries in flight need
+// no heartbeat, unless they stay there: one may have been lost.
+func (g *Group) skipsTick() bool {
+	if g.soft.Load().role != raft.StateLeader {
+		return g.seated()
+	}
+	q := &g.quiet
+	if q.busy++; g.seatFollowers() && q.busy <= g.host.opts.HeartbeatTicks {
+		return true
+	}
+	q.toldAt = 0 // raft may now forget which members are active, so they answer once more
+	return false
 }
 
 // beatQuietly sends the heartbeats that are due. If a member's promise has expired, it leaves the
@@ -151,12 +225,16 @@ func (g *Group) beatQuietly(out *outbox, now int64) bool {
 	if slices.ContainsFunc(q.peers, func(p quietPeer) bool { return p.node == 0 || g.lease.promisedBy(p.member) <= now }) {
 		return false
 	}
-	for _, p := range q.peers {
-		out.add(p.node, transport.Envelope{Group: g.id.Partition, Msg: p.msg, Stamp: now})
-	}
-	q.sinceBeat = 0
+	g.sendBeats(out, now)
 	g.extendLease(now)
 	return true
+}
+
+func (g *Group) sendBeats(out *outbox, now int64) {
+	for _, p := range g.quiet.peers {
+		out.add(p.node, transport.Envelope{Group: g.id.Partition, Msg: p.msg, Stamp: now})
+	}
+	g.quiet.sinceBeat = 0
 }
 
 // receiveQuietly handles a heartbeat or its response without a round, and reports whether it could.
@@ -173,15 +251,13 @@ func (g *Group) receiveQuietly(from keys.NodeID, e *transport.Envelope, now int6
 	if i < 0 || m.GetTerm() != q.term || response != q.leads || !response && m.GetCommit() > q.commit {
 		return nil, false
 	}
-	if !slices.Contains(q.missed, member) {
-		q.missed = append(q.missed, member)
-	}
-	if response {
+	if q.miss(member); response {
 		g.lease.ack(member, e.Stamp, g.host.promiseIn(m))
 		g.extendLease(now)
 		return nil, true
 	}
-	q.unheard, q.skipped = 0, 0
+	g.heardLeader()
+	q.applyTo = max(q.applyTo, m.GetCommit())
 	return q.peers[i].msg, true
 }
 
@@ -193,7 +269,10 @@ func (g *Group) beforeStep(m *raftpb.Message) {
 	switch current := m.GetTerm() == s.term; {
 	case current && s.role == raft.StateLeader:
 	case current && (kind == raftpb.MsgApp || kind == raftpb.MsgHeartbeat):
-		q.missed, q.unheard, q.skipped = q.missed[:0], 0, 0
+		g.heardLeader()
+		if q.missed = q.missed[:0]; kind == raftpb.MsgHeartbeat {
+			q.applyTo = max(q.applyTo, m.GetCommit())
+		}
 	default:
 		g.catchUp()
 	}

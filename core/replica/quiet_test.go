@@ -13,9 +13,11 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
-// idleGroup returns a group whose members have all applied a write, and tick only when told to.
+// idleGroup returns a group whose members have all applied a write, and tick only when told to. They
+// use ordinary heartbeats.
 func idleGroup(t *testing.T) (c *cluster, leader *Group, followers []*Group) {
 	c = newCluster(t, 3)
+	c.net.lose(func(_, _ keys.NodeID, m *raftpb.Message) bool { return isShared(m) })
 	for _, n := range c.nodes {
 		n.stop()
 		n.opts = func(o *HostOptions) { o.TickInterval = time.Hour }
@@ -65,6 +67,9 @@ func TestIdleGroupKeepsItsLeaseWithoutRounds(t *testing.T) {
 	c, leader, _ := idleGroup(t)
 	var beats, responses atomic.Int64
 	c.net.lose(func(_, _ keys.NodeID, m *raftpb.Message) bool {
+		if isShared(m) {
+			return true
+		}
 		if m.GetType() == raftpb.MsgHeartbeat {
 			beats.Add(1)
 		} else {

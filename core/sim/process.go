@@ -29,6 +29,8 @@ import (
 
 // Process is one run of a node, from its start to its crash or stop: the production code, driven by events.
 type Process struct {
+	stalled bool // its raft worker does no rounds
+
 	c    *Cluster
 	node *Node
 
@@ -250,11 +252,11 @@ func (p *Process) step() {
 	again, applied := true, false
 	switch p.c.W.Rand.IntN(4) {
 	case 0:
-		p.host.StepRaft(0)
+		p.stepRaft()
 	case 1:
 		applied = p.host.StepApply(0)
 	default:
-		raft := p.host.StepRaft(0)
+		raft := p.stepRaft()
 		applied = p.host.StepApply(0)
 		again = raft || applied
 	}

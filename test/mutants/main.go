@@ -135,6 +135,7 @@ func (m *mutant) try(ctx context.Context, dir string) (verdict string, err error
 var (
 	caughtLine = regexp.MustCompile(`(?m)(CAUGHT after .*)$`)
 	missedLine = regexp.MustCompile(`(?m)(NOT CAUGHT .*)$`)
+	failedTest = regexp.MustCompile(`(?m)^--- FAIL: (\w+)`)
 )
 
 // command is how the checker is run, and what to make of how it ended.
@@ -144,6 +145,9 @@ func (m *mutant) command() (args []string, caught func(text string, err error) (
 	}
 	if m.Promises {
 		return []string{"run", "./test/promises", "-fail-fast", "-steps=2", fmt.Sprint("-seeds=", m.Seeds), "-kinds=" + m.Faults}, m.reported
+	}
+	if m.Package != "" {
+		return []string{"test", "-count=1", m.Package, "-run", "^(" + strings.Join(m.CaughtBy, "|") + ")$"}, tested
 	}
 	dir := "./core/sim"
 	if m.Links {
@@ -170,6 +174,13 @@ func simulated(text string, err error) (string, error) {
 		return "", errors.New(line)
 	}
 	return "", fmt.Errorf("the simulation said neither yes nor no: %w\n%s", err, tail(text))
+}
+
+func tested(text string, _ error) (string, error) {
+	if failed := failedTest.FindStringSubmatch(text); failed != nil {
+		return "CAUGHT by " + failed[1], nil
+	}
+	return "", fmt.Errorf("NOT CAUGHT by a test:\n%s", tail(text))
 }
 
 // reported wants the program to find a problem, in the words of the checker that must find the fault.

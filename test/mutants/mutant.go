@@ -14,7 +14,7 @@ import (
 //	what: the log store answers without a sync
 //	caught by: invariants, durable
 //	with: sim 300                                 seeds of the simulation; or links 20, of that of linked clusters; or torture 2, in minutes;
-//	                                              or promises 6, seeds of that checker
+//	                                              or promises 6, seeds of that checker; or test ./core/replica, a package
 //	faults: crash of all, restart                 of the simulation or of promises, where not the seed shall choose them
 //	profile: light-splits                         of the simulation of linked clusters, if any
 //	@@ file core/logstore/step.go
@@ -24,7 +24,7 @@ import (
 //	lines that take their place
 //	@@ end
 //
-// with more edits behind. "caught by" names checkers of the simulation, or words of a problem that torture or promises reports.
+// with more edits behind. "caught by" names checkers of the simulation, tests, or words of a problem that torture or promises reports.
 const mutantsDir = "test/mutants/testdata"
 
 // mutant is a fault to be planted.
@@ -38,6 +38,7 @@ type mutant struct {
 	Faults   string // its faults, with commas between them, "" = as the seeds choose
 	Profile  string // of that of linked clusters
 	Torture  string // minutes, "" = the simulation must catch it
+	Package  string // whose tests must catch it instead
 	Edits    []edit
 }
 
@@ -110,8 +111,10 @@ func (m *mutant) head(line string) (err error) {
 			m.Links, m.Promises = how == "links", how == "promises"
 		case "torture":
 			m.Torture = much
+		case "test":
+			m.Package = much
 		default:
-			err = fmt.Errorf("with %q: want sim SEEDS, links SEEDS, promises SEEDS or torture MINUTES", value)
+			err = fmt.Errorf("with %q: want sim SEEDS, links SEEDS, promises SEEDS, torture MINUTES or test PACKAGE", value)
 		}
 	default:
 		err = fmt.Errorf("%q: want what, caught by, with, faults, profile, or an edit", line)
@@ -123,7 +126,7 @@ func (m *mutant) check() error {
 	if m.Links && m.Faults != "" {
 		return errors.New("linked clusters meet the faults that their seeds choose")
 	}
-	if m.What == "" || len(m.CaughtBy) == 0 || m.Seeds == 0 && m.Torture == "" || len(m.Edits) == 0 {
+	if m.What == "" || len(m.CaughtBy) == 0 || m.Seeds == 0 && m.Torture == "" && m.Package == "" || len(m.Edits) == 0 {
 		return errors.New("want what, caught by, with and at least one edit")
 	}
 	for _, e := range m.Edits {
@@ -195,6 +198,9 @@ func tableOf(mutants []mutant) string {
 		by := "simulation: `" + strings.Join(m.CaughtBy, "` or `") + "`"
 		if m.Links {
 			by = "simulation of linked clusters: `" + strings.Join(m.CaughtBy, "` or `") + "`"
+		}
+		if m.Package != "" {
+			by = "`" + strings.Join(m.CaughtBy, "` or `") + "`"
 		}
 		if program := m.program(); program != "" {
 			by = program + ": \"" + strings.Join(m.CaughtBy, "\" or \"") + "\""
