@@ -11,6 +11,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // Table is one that is cut again and again.
@@ -86,12 +87,11 @@ func NewRegular(opts RegularOptions) *Regular {
 func (r *Regular) Run(ctx context.Context) error {
 	var g errgroup.Group
 	g.SetLimit(r.opts.AtOnce)
-	for ctx.Err() == nil {
+	wake.Every(ctx, lookEvery, nil, func() {
 		for _, t := range r.turns(time.Now()) {
 			g.Go(func() error { r.cut(ctx, t); return nil }) // waits while as many as may are under way
 		}
-		_ = retry.Sleep(ctx, lookEvery)
-	}
+	})
 	_ = g.Wait()
 	return ctx.Err()
 }

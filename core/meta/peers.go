@@ -12,7 +12,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // While a cluster was unreachable, the other end of a link may have failed over and fenced it off.
@@ -170,7 +170,7 @@ func (s *Service) watchPeers(ctx context.Context) error {
 			g.Go(func() error { s.askPeer(ask, p); return nil })
 		}
 		_ = g.Wait() // the goroutines return no errors
-		if retry.Sleep(ctx, pause) != nil {
+		if wake.Pause(ctx, pause) != nil {
 			return nil
 		}
 	}

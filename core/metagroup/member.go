@@ -18,7 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/replica"
-	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // Caller makes control calls to other nodes; a *transport.Transport is one.
@@ -199,7 +199,7 @@ func (m *Member) Run(ctx context.Context) error {
 		if m.Step(ctx) && !m.unsettled {
 			pause = callInterval
 		}
-		if retry.Sleep(ctx, pause) != nil {
+		if wake.Pause(ctx, pause) != nil {
 			return nil
 		}
 	}

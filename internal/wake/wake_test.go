@@ -22,3 +22,10 @@ func TestStepsOnTicksAndSignals(t *testing.T) {
 		}
 	})
 }
+
+func TestLoopsShareTheirInstants(t *testing.T) {
+	a, b := onGrid(phase.Add(1010*time.Millisecond), time.Second), onGrid(phase.Add(990*time.Millisecond), 2*grid)
+	if own := phase.Add(time.Millisecond); !a.Equal(b) || !onGrid(own, 20*time.Millisecond).Equal(own) {
+		t.Errorf("loops wake %v and %v after the start", a.Sub(phase), b.Sub(phase))
+	}
+}

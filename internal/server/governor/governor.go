@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // Governor drives limiters by foreground latency. It is safe for concurrent use.
@@ -75,14 +77,7 @@ func (r Rate) at(speed float64) rate.Limit {
 func (g *Governor) Run(ctx context.Context) error {
 	c, r := newController(), new(reading)
 	last, lastCPU := time.Now(), g.cpuSeconds()
-	timer := time.NewTimer(Window)
-	defer timer.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-timer.C:
-		}
+	wake.Every(ctx, Window, nil, func() {
 		now, cpu := time.Now(), g.cpuSeconds()
 		r.elapsed, r.limited = now.Sub(last), g.limited()
 		r.cpu = (cpu - lastCPU) / r.elapsed.Seconds()
@@ -92,8 +87,8 @@ func (g *Governor) Run(ctx context.Context) error {
 		c.step(r)
 		g.follow(c)
 		last, lastCPU = now, cpu
-		timer.Reset(Window)
-	}
+	})
+	return nil
 }
 
 // limited reports whether work has drained any limiter.
