@@ -144,7 +144,8 @@ func apiBalance(*http.Request) (func(*tx) (any, outcome), error) {
 		t := b.topology()
 		rules := b.eagerRules(t)
 		out := b.explain(t, rules)
-		b.start(tx, t, rules, false)
+		b.start(tx, placement.Plan(t, rules), false)
+		b.planDisks(tx, t, rules)
 		return out, done
 	}, nil
 }

@@ -20,7 +20,10 @@ type balancer struct {
 	waiting  map[keys.PartitionID]string // why an operator waits; rebuilt by each reconcile
 	tooLarge map[keys.PartitionID]string // why a partition waits for disk space; rebuilt by each plan
 	planned  time.Time
+	round    *round    // of a large cluster, until its operators have started
 	moved    time.Time // when leaders were last moved for balance
+
+	counted *placement.Planner // of the last round, in a large cluster
 }
 
 func newBalancer(t *tenure, nodes *liveness, parts *partitionTracker) *balancer {
@@ -110,51 +113,6 @@ func (b *balancer) offer(p *partition, step metaapi.Step) {
 	}
 	step.ConfIndex = p.ConfIndex
 	b.steps[p.ID] = offer{step: step, leader: b.parts.last(p.ID).leader}
-}
-
-// plan starts new operators, at most once per PlanEvery.
-func (b *balancer) plan(tx *tx) {
-	if tx.now.Sub(b.planned) < b.opts.PlanEvery || tx.full() {
-		return
-	}
-	b.planned = tx.now
-	topology, rules := b.topology(), b.rules()
-	rules.Balance = rules.Balance && b.parts.calmFor(tx.now) >= b.opts.BalanceAfter
-	b.noteTooLarge(tx.now, topology, rules)
-	b.pacer.observe(tx.now, placement.Pressures(topology, rules))
-	rules.Load = b.pacer.rules(tx.now)
-	b.start(tx, topology, rules, tx.now.Sub(b.moved) < b.opts.TransferPause)
-}
-
-// start begins one round of operators. With pause it leaves out transfers for balance.
-func (b *balancer) start(tx *tx, topology *placement.Topology, rules placement.Rules, pause bool) {
-	for _, op := range placement.Plan(topology, rules) {
-		if tx.full() {
-			return
-		}
-		if op.Kind == placement.KindTransfer {
-			if pause {
-				continue
-			}
-			b.moved = tx.now
-		}
-		if !tx.staged(partitionRow(op.Partition)) {
-			p := b.state.partitions[op.Partition]
-			tx.startOperator(p, op)
-			b.pacer.started(tx.now, &op, b.parts.sizeOf(p))
-		}
-	}
-	b.planDisks(tx, topology, rules)
-}
-
-// noteTooLarge records, for status output, which partitions wait for disk space.
-func (b *balancer) noteTooLarge(now time.Time, t *placement.Topology, rules placement.Rules) {
-	b.tooLarge = map[keys.PartitionID]string{}
-	for _, p := range placement.TooLarge(t, rules) {
-		why := fmt.Sprintf("no node has disk space for another replica of %d MiB: free space or add a node", (p.SizeBytes-1)>>20+1)
-		b.tooLarge[p.ID] = why
-		b.warn(now, "too large", "a partition cannot get the replica it needs", "partition", p.ID.String(), "reason", why)
-	}
 }
 
 // placeTable assigns members to as many partitions of a new table as fit in tx.

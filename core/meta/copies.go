@@ -17,7 +17,7 @@ const refusalMemory = time.Hour
 
 // sizeOf is the disk space that a new replica of p needs.
 func (pt *partitionTracker) sizeOf(p *partition) (size uint64) {
-	if seen := pt.seen[p.ID]; seen != nil && pt.opts.Now().Sub(seen.copy.refused) < refusalMemory {
+	if seen := pt.seen[p.ID]; seen != nil && seen.copy.refusedBytes > 0 && pt.opts.Now().Sub(seen.copy.refused) < refusalMemory {
 		size = seen.copy.refusedBytes
 	}
 	for i := range p.Members {

@@ -74,6 +74,9 @@
 // (meta.M12) A change of rows and its events are one write, so the event log has exactly the changes
 // that took effect.
 //
+// (meta.M13) A partition that is not on the agenda needs neither a write nor an order: its row has
+// nothing under way, no newer configuration was reported, and no replica of it is missing.
+//
 // # Caller obligations
 //
 // The Store must fail a fenced write if the fence row differs. Step must run at least once a second

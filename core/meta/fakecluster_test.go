@@ -330,6 +330,7 @@ func (c *fakeCluster) checkList(hb *metaapi.Heartbeat, reply *metaapi.HeartbeatR
 	if l == nil || reply.Taken == 0 {
 		return
 	}
+	c.checkAgenda(l)
 	want := map[keys.ReplicaID]*metaapi.ReplicaReport{}
 	for i := range hb.Replicas {
 		want[hb.Replicas[i].ID()] = &hb.Replicas[i]

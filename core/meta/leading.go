@@ -402,12 +402,16 @@ func (tx *tx) putTable(t *metaapi.Table) {
 func (tx *tx) putPartition(p *partition) {
 	tx.stage(partitionRow(p.ID), put(partitionRow(p.ID), encodeRow(p)), func(st *state) {
 		st.partitions[p.ID] = p
+		tx.l.parts.agenda.add(p.ID)
 		tx.l.parts.changed()
 	})
 }
 
 func (tx *tx) putNode(n *node) {
-	tx.stage(nodeRow(n.ID), put(nodeRow(n.ID), encodeRow(n)), func(st *state) { st.nodes[n.ID] = n })
+	tx.stage(nodeRow(n.ID), put(nodeRow(n.ID), encodeRow(n)), func(st *state) {
+		st.nodes[n.ID] = n
+		tx.l.parts.rows++
+	})
 }
 
 func (tx *tx) putSettings(v settings) {

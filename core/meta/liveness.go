@@ -27,12 +27,15 @@ func newLiveness(t *tenure, noted map[keys.NodeID]noted) *liveness {
 
 // nodeSeen is this leader's view of a node.
 type nodeSeen struct {
-	at      time.Time // time of the last heartbeat, or of the take-over
-	heard   bool      // this leader has received a heartbeat
-	barred  bool      // refused, because it cannot quarantine replicas that must not run
-	hb      metaapi.Heartbeat
-	list    []*metaapi.ReplicaReport // all replicas as of hb, including those that it omitted as unchanged
+	at     time.Time // time of the last heartbeat, or of the take-over
+	heard  bool      // this leader has received a heartbeat
+	barred bool      // refused, because it cannot quarantine replicas that must not run
+	hb     metaapi.Heartbeat
+	// reports has all replicas as of hb, including those that it omitted as unchanged.
 	reports map[keys.ReplicaID]*metaapi.ReplicaReport
+	// judged is partitionTracker.rows when all reports were last evaluated and found to need no order.
+	judged uint64
+	news   []*metaapi.ReplicaReport // those of hb that may decide something
 }
 
 // noted is a node's log sequence in one generation.
@@ -56,49 +59,43 @@ func (lv *liveness) absorb(now time.Time, hb *metaapi.Heartbeat) *nodeSeen {
 	}
 	lv.noted[hb.Node] = noted{lv.state.generation(hb.Node), max(lv.sequence(hb.Node), hb.LogSequence)}
 	seen.at, seen.heard, seen.hb = now, true, *hb
-	if sameReplicas(hb) {
-		return seen
+	if hb.Base == 0 {
+		seen.reports, seen.judged = make(map[keys.ReplicaID]*metaapi.ReplicaReport, len(hb.Replicas)), 0
 	}
-	seen.list = merged(seen.list, hb)
-	seen.reports = make(map[keys.ReplicaID]*metaapi.ReplicaReport, len(seen.list))
-	for _, r := range seen.list {
-		seen.reports[r.ID()] = r
+	for _, id := range hb.Gone {
+		delete(seen.reports, id)
+	}
+	seen.news = seen.news[:0]
+	for i := range hb.Replicas {
+		r := &hb.Replicas[i]
+		kept := seen.reports[r.ID()]
+		if kept == nil {
+			kept = new(metaapi.ReplicaReport)
+			seen.reports[r.ID()] = kept
+		}
+		if !onlyFollows(kept, r) {
+			seen.news = append(seen.news, kept)
+		}
+		*kept = *r
 	}
 	return seen
+}
+
+// onlyFollows reports whether a follower has done nothing between two reports but follow its leader.
+func onlyFollows(before, r *metaapi.ReplicaReport) bool {
+	return before.Role == metaapi.RoleFollower && r.Role == before.Role && r.Epoch == before.Epoch && r.ConfIndex == before.ConfIndex &&
+		len(r.Members) == 0 && r.RefusedBytes == 0 && r.Quarantined == before.Quarantined
 }
 
 func sameReplicas(hb *metaapi.Heartbeat) bool {
 	return hb.Base != 0 && len(hb.Replicas) == 0 && len(hb.Gone) == 0
 }
 
-// isNews reports whether hb deserves a pass over all partitions before the next periodic one.
+// isNews reports whether hb deserves a reconcile before the next periodic one.
 func (lv *liveness) isNews(hb *metaapi.Heartbeat) bool {
 	seen := lv.seen[hb.Node]
 	return seen == nil || !sameReplicas(hb) || len(hb.Links) > 0 ||
 		hb.Draining != seen.hb.Draining || hb.Impaired != seen.hb.Impaired || hb.Versions != seen.hb.Versions
-}
-
-// merged returns the full list of replicas: that of hb, applied to before if hb is incremental.
-func merged(before []*metaapi.ReplicaReport, hb *metaapi.Heartbeat) []*metaapi.ReplicaReport {
-	told := make(map[keys.ReplicaID]bool, len(hb.Replicas)+len(hb.Gone))
-	for _, id := range hb.Gone {
-		told[id] = true
-	}
-	for i := range hb.Replicas {
-		told[hb.Replicas[i].ID()] = true
-	}
-	var list []*metaapi.ReplicaReport
-	if hb.Base != 0 {
-		for _, r := range before {
-			if !told[r.ID()] {
-				list = append(list, r)
-			}
-		}
-	}
-	for i := range hb.Replicas {
-		list = append(list, &hb.Replicas[i])
-	}
-	return list
 }
 
 // completes reports whether hb is a full heartbeat, or is based on the last one accepted from the

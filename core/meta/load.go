@@ -137,7 +137,7 @@ func (b *balancer) planDisks(tx *tx, t *placement.Topology, rules placement.Rule
 				pc.diskMoves[node] = move
 			}
 			stalled := tx.now.Sub(move.progressed) > b.opts.OperatorExpiry
-			if p := pl.partitions[id]; p == nil || !pl.Continues(p, move.DiskMove.DiskMove) || stalled {
+			if p := pl.partition(id); p == nil || !pl.Continues(p, move.DiskMove.DiskMove) || stalled {
 				b.log.Info("move between disks ends", "replica", move.Replica.String(), "node", node)
 				delete(pc.diskMoves, node)
 				pc.settleUntil = tx.now.Add(pc.opts.Sustain)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -35,7 +36,7 @@ func (l *leading) reply(now time.Time, hb *metaapi.Heartbeat, v verdict) *metaap
 	reply.Shares = l.nodes.shares(hb)
 	l.era = cmp.Or(max(l.era, hb.Era), uint64(now.UnixMicro()))
 	reply.Era = l.era
-	l.order(hb.Node, reply)
+	l.order(hb.Node, v.overtaken, reply)
 	barred := len(reply.Hold) > 0 && !hb.CanHold
 	l.nodes.bar(hb.Node, barred)
 	if barred {
@@ -89,27 +90,35 @@ func (l *leading) tableList() []metaapi.Table {
 	return list
 }
 
-// order adds a node's orders to reply (meta.M4).
-func (l *leading) order(id keys.NodeID, reply *metaapi.HeartbeatReply) {
+// order adds a node's orders to reply (meta.M4). overtaken says that its reports were not absorbed again.
+func (l *leading) order(id keys.NodeID, overtaken bool, reply *metaapi.HeartbeatReply) {
 	seen := l.nodes.last(id)
 	if seen == nil {
 		return
 	}
-	has := map[keys.PartitionID]bool{}
-	for rid := range seen.reports {
-		has[rid.Partition] = true
-		switch l.parts.fate(rid, seen.reports[rid]) {
+	for r := range l.parts.toJudge(seen) {
+		switch rid := r.ID(); l.parts.fate(rid, r) {
 		case fateRemove:
 			reply.Remove = append(reply.Remove, metaapi.RemoveReplica{Partition: rid.Partition, Member: rid.Member})
 		case fateHold:
 			reply.Hold = append(reply.Hold, rid)
 		}
 	}
+	if seen.judged = 0; len(reply.Remove)+len(reply.Hold) == 0 && !overtaken {
+		seen.judged = l.parts.rows
+	}
 	slices.SortFunc(reply.Remove, func(a, b metaapi.RemoveReplica) int { return comparePartitions(a.Partition, b.Partition) })
 	slices.SortFunc(reply.Hold, func(a, b keys.ReplicaID) int { return comparePartitions(a.Partition, b.Partition) })
 	reply.Splits = l.splits.orders(id)
-	for _, p := range l.state.withPrepared() {
-		l.orderCreate(id, p, has[p.ID], reply)
+	has := sync.OnceValue(func() map[keys.PartitionID]bool {
+		all := make(map[keys.PartitionID]bool, len(seen.reports))
+		for rid := range seen.reports {
+			all[rid.Partition] = true
+		}
+		return all
+	})
+	for _, p := range l.parts.agenda.list() {
+		l.orderCreate(id, p, has, reply)
 		if m := p.member(p.Recover); p.Recover != 0 && m != nil && m.Node == id {
 			reply.Recover = append(reply.Recover, metaapi.RecoverReplica{Partition: p.ID, Member: p.Recover, Epoch: p.Epoch})
 		}
@@ -125,12 +134,9 @@ func comparePartitions(a, b keys.PartitionID) int {
 
 // orderCreate orders a node to create a replica that it has never confirmed. Any other replica of
 // the partition on that node must be removed first.
-func (l *leading) orderCreate(id keys.NodeID, p *partition, has bool, reply *metaapi.HeartbeatReply) {
-	if has {
-		return
-	}
+func (l *leading) orderCreate(id keys.NodeID, p *partition, has func() map[keys.PartitionID]bool, reply *metaapi.HeartbeatReply) {
 	for _, m := range p.all() {
-		if m.Node != id || m.Confirmed || l.state.lost(m) {
+		if m.Node != id || m.Confirmed || l.state.lost(m) || has()[p.ID] {
 			continue
 		}
 		c := metaapi.CreateReplica{Partition: p.ID, Member: m.Number, Table: *l.state.tables[p.ID.Table], SizeBytes: l.parts.sizeOf(p)}

@@ -53,7 +53,7 @@ func (l *leading) reconcile(now time.Time) {
 func (l *leading) reconcilePartitions(tx *tx) {
 	l.balancer.reset()
 	planner := sync.OnceValue(l.balancer.planner) // lazily: most passes need none
-	for _, p := range l.state.withPrepared() {
+	for _, p := range l.parts.agenda.list() {
 		if tx.full() {
 			return
 		}
@@ -68,6 +68,8 @@ func (l *leading) reconcilePartitions(tx *tx) {
 		}
 		if changed {
 			tx.putPartition(c)
+		} else if l.parts.settled(p) {
+			l.parts.agenda.remove(p.ID)
 		}
 	}
 }

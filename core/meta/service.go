@@ -257,6 +257,7 @@ func (s *Service) Step(now time.Time) {
 	if leads {
 		s.runSchedules(now)
 		s.board.Step(now)
+		s.computeRound()
 	}
 }
 

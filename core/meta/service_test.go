@@ -788,6 +788,7 @@ func TestPlantedFaults(t *testing.T) {
 				p.Members[i].Confirmed = false
 			}
 			p.Initial = []metaapi.Member{{Number: 1, Node: p.Members[0].Node}}
+			c.leader().lead.parts.agenda.add(p.ID)
 		}
 		clear(c.nodes[1].disk.replicas)
 		clear(c.leader().lead.nodes.seen[1].reports)
@@ -798,6 +799,7 @@ func TestPlantedFaults(t *testing.T) {
 	if !found(func(c *fakeCluster) { // take a member for a stray
 		for _, p := range c.leader().lead.state.partitions {
 			p.Members = p.Members[:2]
+			c.leader().lead.parts.changed()
 		}
 		c.step(5 * time.Second)
 	}) {

@@ -50,15 +50,6 @@ func (s *state) preparedChildren(t *metaapi.Table) (list []*partition) {
 	return list
 }
 
-// withPrepared lists all partitions, and after them all prepared children.
-func (s *state) withPrepared() []*partition {
-	list := s.sortedPartitions()
-	for _, id := range s.tableIDs() {
-		list = append(list, s.preparedChildren(s.tables[id])...)
-	}
-	return list
-}
-
 // awaitsBirth reports whether p is an unborn child or its parent. Neither may change its members,
 // because each replica of the child gets its rows from the parent's on the same node.
 func (s *state) awaitsBirth(p *partition) bool {
@@ -223,10 +214,13 @@ func (sp *splitter) filled(child *partition) bool {
 // orders returns the split orders for the leaders on a node. It also covers tables whose split has
 // ended: a forced recovery can take a parent back to before its split.
 func (sp *splitter) orders(node keys.NodeID) (list []metaapi.SplitPartition) {
-	busy := map[keys.NodeID]int{}
+	busy, tables := map[keys.NodeID]int{}, map[int32]bool{}
+	for id := range sp.parts.unsplit {
+		tables[id.Table] = true
+	}
 	for _, id := range sp.state.tableIDs() {
 		t := sp.state.tables[id]
-		if t.OriginalPartitionCount == 0 {
+		if t.OriginalPartitionCount == 0 || t.Split == nil && !tables[id] {
 			continue
 		}
 		for _, p := range sp.state.partitionsOf(t) {

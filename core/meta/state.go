@@ -262,8 +262,10 @@ func (s *state) partitionsOf(t *metaapi.Table) []*partition {
 	return list
 }
 
-// placed reports whether every partition of the table has a row.
-func (s *state) placed(t *metaapi.Table) bool { return len(s.partitionsOf(t)) == int(t.PartitionCount) }
+// placed reports whether every partition of the table has a row. They get theirs in order.
+func (s *state) placed(t *metaapi.Table) bool {
+	return s.partitions[keys.PartitionID{Table: t.ID, Index: t.PartitionCount - 1}] != nil
+}
 
 // sortedPartitions lists all partitions in order.
 func (s *state) sortedPartitions() []*partition {

@@ -9,33 +9,46 @@ import (
 	"github.com/pegasuskv/pegasus/core/placement"
 )
 
-// planner decides the next steps of operators, for one topology.
+// planner decides the next steps of operators.
 type planner struct {
 	*placement.Planner
-	partitions map[keys.PartitionID]*placement.Partition
+	b *balancer
 }
 
+// planner sees the present nodes, rules and partitions. In a large cluster its counts of replicas and
+// leaders, which only choose among safe steps, are those of the last round of planning.
 func (b *balancer) planner() *planner {
-	t := b.topology()
-	p := &planner{Planner: placement.NewPlanner(t, b.rules()), partitions: make(map[keys.PartitionID]*placement.Partition, len(t.Partitions))}
-	for i := range t.Partitions {
-		p.partitions[t.Partitions[i].ID] = &t.Partitions[i]
+	if b.counted == nil {
+		return &planner{placement.NewPlanner(b.topology(), b.rules()), b}
 	}
-	return p
+	b.counted.Refresh(b.topologyNodes(), b.rules())
+	return &planner{b.counted, b}
 }
 
-func (p *planner) next(id keys.PartitionID) placement.Decision { return p.Next(p.partitions[id]) }
+// partition returns nil if there is no such partition.
+func (p *planner) partition(id keys.PartitionID) *placement.Partition {
+	if row := p.b.state.partitions[id]; row != nil {
+		return new(p.b.topologyPartition(row))
+	}
+	return nil
+}
+
+func (p *planner) next(id keys.PartitionID) placement.Decision { return p.Next(p.partition(id)) }
 
 // topology builds placement's input from the stored rows and the nodes' reports.
 func (b *balancer) topology() *placement.Topology {
-	t := &placement.Topology{}
-	for _, id := range b.state.nodeIDs() {
-		t.Nodes = append(t.Nodes, b.topologyNode(b.state.nodes[id]))
-	}
+	t := &placement.Topology{Nodes: b.topologyNodes(), Partitions: make([]placement.Partition, 0, len(b.state.partitions))}
 	for _, p := range b.state.sortedPartitions() {
 		t.Partitions = append(t.Partitions, b.topologyPartition(p))
 	}
 	return t
+}
+
+func (b *balancer) topologyNodes() (nodes []placement.Node) {
+	for _, id := range b.state.nodeIDs() {
+		nodes = append(nodes, b.topologyNode(b.state.nodes[id]))
+	}
+	return nodes
 }
 
 func (b *balancer) topologyNode(n *node) placement.Node {
@@ -47,7 +60,7 @@ func (b *balancer) topologyNode(n *node) placement.Node {
 		out.Leaving, out.Unmeasured = seen.hb.Draining, seen.heard && seen.hb.Versions.Supported < metaapi.Version2
 		out.Impaired, out.Slow = seen.hb.Impaired, seen.hb.Slow
 		out.Full = b.full(seen.hb.Disks)
-		out.Closed = out.Closed || seen.hb.MaxReplicas > 0 && len(seen.list) >= seen.hb.MaxReplicas
+		out.Closed = out.Closed || seen.hb.MaxReplicas > 0 && len(seen.reports) >= seen.hb.MaxReplicas
 		out.Disks = slices.DeleteFunc(slices.Clone(seen.hb.Disks), func(d metaapi.Disk) bool { return d.NoReplicas })
 	}
 	return out
@@ -65,7 +78,7 @@ func (b *balancer) topologyPartition(p *partition) placement.Partition {
 	out := placement.Partition{
 		ID: p.ID, Want: int(b.state.tables[p.ID.Table].ReplicaCount),
 		Leader: b.parts.servingLeader(p), NextMember: p.NextMember, Operator: p.Operator, Vacated: p.Vacated, SizeBytes: b.parts.sizeOf(p),
-		Resting: b.pacer.resting(p.ID),
+		Resting: b.pacer.resting(p.ID), Members: make([]placement.Member, 0, len(p.Members)),
 	}
 	if seen := b.parts.last(p.ID); seen != nil {
 		out.Load = seen.load
@@ -94,8 +107,10 @@ func (b *balancer) topologyPartition(p *partition) placement.Partition {
 // unmade reports whether a member is still not created after the repair delay, and its node is
 // impaired, which may be permanent.
 func (b *balancer) unmade(p *partition, m *member) bool {
-	seen := b.nodes.last(m.Node)
-	if m.Confirmed || seen == nil || seen.hb.Impaired == "" || seen.hb.Slow {
+	if m.Confirmed {
+		return false
+	}
+	if seen := b.nodes.last(m.Node); seen == nil || seen.hb.Impaired == "" || seen.hb.Slow {
 		return false
 	}
 	age := b.opts.Now().Unix() - b.state.tables[p.ID.Table].CreateUnix

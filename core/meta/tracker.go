@@ -1,7 +1,10 @@
 package meta
 
 import (
+	"cmp"
 	"fmt"
+	"iter"
+	"maps"
 	"slices"
 	"time"
 
@@ -13,17 +16,22 @@ import (
 // replicas. Routing, health and the fate of reported replicas follow from it.
 type partitionTracker struct {
 	*tenure
-	nodes *liveness
+	nodes  *liveness
+	agenda *agenda
 
-	seen    map[keys.PartitionID]*partitionSeen // terms and configurations only move forwards (meta.M7)
-	missing map[keys.ReplicaID]time.Time        // since when a confirmed replica has been missing from reports
-	version uint64                              // of the routing; grows with each change
-	unrest  time.Time                           // last change of a leader that no operator asked for
+	seen    map[keys.PartitionID]*partitionSeen       // terms and configurations only move forwards (meta.M7)
+	missing map[keys.ReplicaID]time.Time              // since when a confirmed replica has been missing from reports
+	version uint64                                    // of the routing; grows with each change
+	rows    uint64                                    // grows with each change of a row that the meaning of reports depends on
+	led     map[keys.NodeID]map[keys.PartitionID]bool // by node: at least the partitions that it is seen to serve
+	unsplit map[keys.PartitionID]bool                 // partitions whose leader has a step of a split left
+	unrest  time.Time                                 // last change of a leader that no operator asked for
 }
 
 func newPartitionTracker(t *tenure, nodes *liveness, version uint64) *partitionTracker {
 	return &partitionTracker{
-		tenure: t, nodes: nodes, version: version, unrest: t.since,
+		tenure: t, nodes: nodes, version: version, unrest: t.since, agenda: newAgenda(t.state), rows: 1,
+		led: map[keys.NodeID]map[keys.PartitionID]bool{}, unsplit: map[keys.PartitionID]bool{},
 		seen: map[keys.PartitionID]*partitionSeen{}, missing: map[keys.ReplicaID]time.Time{},
 	}
 }
@@ -48,18 +56,50 @@ type partitionSeen struct {
 // last returns the latest view of a partition, or nil. Callers must not modify it.
 func (pt *partitionTracker) last(id keys.PartitionID) *partitionSeen { return pt.seen[id] }
 
-func (pt *partitionTracker) forget(id keys.PartitionID)          { delete(pt.seen, id) }
-func (pt *partitionTracker) changed()                            { pt.version++ }
+func (pt *partitionTracker) forget(id keys.PartitionID) {
+	delete(pt.seen, id)
+	delete(pt.unsplit, id)
+	pt.rows++
+}
+
+func (pt *partitionTracker) changed()                            { pt.version, pt.rows = pt.version+1, pt.rows+1 }
 func (pt *partitionTracker) routingVersion() uint64              { return pt.version }
 func (pt *partitionTracker) calmFor(now time.Time) time.Duration { return now.Sub(pt.unrest) }
 
-// absorbNode evaluates all reports of a node, including unchanged ones: their meaning also depends
-// on the stored rows.
+// absorbNode evaluates the reports of a node's last heartbeat.
 func (pt *partitionTracker) absorbNode(id keys.NodeID, node *nodeSeen) {
-	for _, r := range node.list {
+	for r := range pt.toJudge(node) {
 		pt.absorbReport(id, r)
 	}
-	pt.noticeSilentLeaders(id, node)
+	for _, gone := range node.hb.Gone {
+		pt.agenda.add(gone.Partition)
+	}
+	if node.hb.Base == 0 {
+		pt.noticeOmitted(id, node)
+	}
+	if !sameReplicas(&node.hb) {
+		pt.noticeSilentLeaders(id, node)
+	}
+}
+
+// toJudge yields the reports of a node that may mean something new: those that have changed, or all if
+// the rows have.
+func (pt *partitionTracker) toJudge(node *nodeSeen) iter.Seq[*metaapi.ReplicaReport] {
+	if node.judged != pt.rows {
+		return maps.Values(node.reports)
+	}
+	return slices.Values(node.news)
+}
+
+// noticeOmitted puts the partitions on the agenda whose replica a complete heartbeat lacks.
+func (pt *partitionTracker) noticeOmitted(from keys.NodeID, node *nodeSeen) {
+	for id, p := range pt.state.partitions {
+		for i := range p.Members {
+			if m := &p.Members[i]; m.Node == from && node.reports[keys.ReplicaID{Partition: id, Member: m.Number}] == nil {
+				pt.agenda.add(id)
+			}
+		}
+	}
 }
 
 // absorbReport records the report of a replica. Lost members are ignored. A member that is not
@@ -84,6 +124,7 @@ func (pt *partitionTracker) absorbReport(from keys.NodeID, r *metaapi.ReplicaRep
 	}
 	if len(r.Members) > 0 && (r.Epoch > seen.epoch || r.Epoch == seen.epoch && r.ConfIndex > seen.confIndex) {
 		seen.members, seen.confIndex, seen.epoch = r.Members, r.ConfIndex, r.Epoch
+		pt.agenda.add(p.ID)
 	}
 	if r.Role == metaapi.RoleLeader && r.Term >= seen.term {
 		pt.newLeader(p.ID, seen, from, r)
@@ -105,12 +146,23 @@ func (pt *partitionTracker) newLeader(id keys.PartitionID, seen *partitionSeen, 
 	if r.Load != nil {
 		seen.load = *r.Load
 	}
+	if pt.led[from] == nil {
+		pt.led[from] = map[keys.PartitionID]bool{}
+	}
+	pt.led[from][id] = true
+	if t := pt.state.tables[id.Table]; r.Split.HoldsChild || cmp.Or(r.Split.Count, t.OriginalCount()) < t.PartitionCount {
+		pt.unsplit[id] = true
+	} else {
+		delete(pt.unsplit, id)
+	}
 }
 
 // noticeSilentLeaders marks partitions as not serving if the node no longer reports leading them.
 func (pt *partitionTracker) noticeSilentLeaders(from keys.NodeID, node *nodeSeen) {
-	for id, seen := range pt.seen {
-		if seen.node != from || !seen.serving {
+	for id := range pt.led[from] {
+		seen := pt.seen[id]
+		if seen == nil || seen.node != from || !seen.serving {
+			delete(pt.led[from], id)
 			continue
 		}
 		r := node.reports[keys.ReplicaID{Partition: id, Member: seen.leader}]
@@ -219,6 +271,14 @@ func (pt *partitionTracker) confirm(p *partition) (changed bool) {
 		p.dropInitial()
 	}
 	return changed
+}
+
+// settled reports whether a partition that a reconcile has left unchanged can leave the agenda.
+func (pt *partitionTracker) settled(p *partition) bool {
+	return !p.underWay() && !slices.ContainsFunc(p.Members, func(m member) bool {
+		_, missing := pt.missing[keys.ReplicaID{Partition: p.ID, Member: m.Number}]
+		return missing
+	})
 }
 
 // noticeLost marks as lost the confirmed replicas that their nodes' heartbeats have omitted for

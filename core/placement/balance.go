@@ -98,13 +98,14 @@ func (v *view) fill(t *Topology, n int, best func(*Partition) candidate) []Opera
 	for len(ops) < n {
 		var top candidate
 		var of *Partition
+		v.round = newSearch(v)
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
 			if !v.movable(p) || p.Resting || taken[p.ID] {
 				continue
 			}
 			if c := best(p); c.op != nil && (top.op == nil || c.gain.better(top.gain)) {
-				top, of = c, p
+				top, of, v.round.toBeat = c, p, c.gain
 			}
 		}
 		if top.op == nil {
@@ -141,6 +142,9 @@ func (v *view) harmless(from, to keys.NodeID, load int64, size uint64) bool {
 // bestMove is the move of one replica of p that gains the most. A leader stays where another replica can go.
 func (v *view) bestMove(p *Partition) candidate {
 	var best candidate
+	if !v.round.moveCouldWin(p) {
+		return best
+	}
 	racks := v.racks(p, 0)
 	for i := range p.Members {
 		m := &p.Members[i]
@@ -200,11 +204,7 @@ func (v *view) catchingUp(m *Member) bool { return m.Lagging && !m.Lost && v.ali
 
 // beyondSlack says whether the leaders of two nodes differ by so much that moving one is worth the interruption.
 func (v *view) beyondSlack(table int32, from, to keys.NodeID) bool {
-	inTable, inAll := 0, 0
-	for _, id := range v.order {
-		inTable += v.load.tableLeaders[tableNode{table, id}]
-		inAll += v.load.leaders[id]
-	}
+	inTable, inAll := v.round.of(table).leaders, v.round.leaders
 	return v.load.tableLeaders[tableNode{table, from}]-v.load.tableLeaders[tableNode{table, to}] > v.slack(inTable) ||
 		v.load.leaders[from]-v.load.leaders[to] > v.slack(inAll)
 }

@@ -104,6 +104,12 @@ type Planner struct {
 // NewPlanner indexes a topology, whose slices must not change while the planner is used.
 func NewPlanner(t *Topology, rules Rules) *Planner { return &Planner{v: newView(t, rules), t: t} }
 
+// Refresh replaces the nodes and the rules, and keeps the counts of replicas and leaders.
+func (pl *Planner) Refresh(nodes []Node, rules Rules) {
+	pl.v.rules = rules
+	pl.v.setNodes(nodes)
+}
+
 // Next says what the operator of p needs now.
 func (pl *Planner) Next(p *Partition) Decision {
 	op := p.Operator

@@ -58,21 +58,25 @@ func (v *view) serve(p *Partition) (op *Operator, later bool) {
 
 // byNeed lists the partitions with the fewest healthy voters first.
 func byNeed(t *Topology, v *view) []*Partition {
-	list := make([]*Partition, 0, len(t.Partitions))
-	healthy := make(map[keys.PartitionID]int, len(t.Partitions))
+	var byHealthy [][]*Partition
 	for i := range t.Partitions {
-		p := &t.Partitions[i]
-		list = append(list, p)
+		p, healthy := &t.Partitions[i], 0
 		for j := range p.Members {
 			if m := &p.Members[j]; !m.Learner && v.healthy(m) {
-				healthy[p.ID]++
+				healthy++
 			}
 		}
+		for len(byHealthy) <= healthy {
+			byHealthy = append(byHealthy, nil)
+		}
+		byHealthy[healthy] = append(byHealthy[healthy], p)
 	}
-	slices.SortStableFunc(list, func(a, b *Partition) int {
-		return cmp.Or(cmp.Compare(healthy[a.ID], healthy[b.ID]), cmp.Compare(a.ID.Table, b.ID.Table), cmp.Compare(a.ID.Index, b.ID.Index))
-	})
-	return list
+	for _, list := range byHealthy {
+		slices.SortStableFunc(list, func(a, b *Partition) int {
+			return cmp.Or(cmp.Compare(a.ID.Table, b.ID.Table), cmp.Compare(a.ID.Index, b.ID.Index))
+		})
+	}
+	return slices.Concat(byHealthy...)
 }
 
 // take counts an operator that was just planned, so that the next one sees its load.
@@ -104,14 +108,14 @@ func (v *view) need(p *Partition) *Operator {
 		return v.remove(p, KindRepair, m, fmt.Sprintf("member %d has no usable data on node %d", m.Number, m.Node))
 	}
 	voters, gone := p.voters(), v.find(p, v.goneVoter)
-	count := fmt.Sprintf("voters: %d, wanted: %d", voters, p.Want)
+	count := func() string { return fmt.Sprintf("voters: %d, wanted: %d", voters, p.Want) }
 	switch {
 	case voters > p.Want:
-		return v.remove(p, KindShrink, v.leastWanted(p), count)
+		return v.remove(p, KindShrink, v.leastWanted(p), count())
 	case gone != nil:
 		return v.replace(p, KindRepair, gone, fmt.Sprintf("node %d of member %d is gone", gone.Node, gone.Number))
 	case voters < p.Want:
-		return v.add(p, KindGrow, count)
+		return v.add(p, KindGrow, count())
 	}
 	if m := v.find(p, v.drainingVoter); m != nil {
 		return v.drain(p, m)

@@ -167,6 +167,8 @@ type view struct {
 	empty bool
 	// gauge is set while load and disk use are considered.
 	gauge *gauge
+	// round is set while fill looks for one candidate.
+	round *search
 }
 
 // load counts replicas and leaders, per node and per (table, node).
@@ -198,17 +200,21 @@ func (l load) addLeader(table int32, node keys.NodeID, n int) {
 }
 
 func newView(t *Topology, rules Rules) *view {
-	v := &view{rules: rules, nodes: make(map[keys.NodeID]*Node, len(t.Nodes)), load: newLoad(), incoming: map[keys.NodeID]int{}}
-	v.incomingBytes = map[keys.NodeID]uint64{}
-	for i := range t.Nodes {
-		v.nodes[t.Nodes[i].ID] = &t.Nodes[i]
-		v.order = append(v.order, t.Nodes[i].ID)
-	}
-	slices.Sort(v.order)
+	v := &view{rules: rules, load: newLoad(), incoming: map[keys.NodeID]int{}, incomingBytes: map[keys.NodeID]uint64{}}
+	v.setNodes(t.Nodes)
 	for i := range t.Partitions {
 		v.count(&t.Partitions[i])
 	}
 	return v
+}
+
+func (v *view) setNodes(nodes []Node) {
+	v.nodes, v.order = make(map[keys.NodeID]*Node, len(nodes)), nil
+	for i := range nodes {
+		v.nodes[nodes[i].ID] = &nodes[i]
+		v.order = append(v.order, nodes[i].ID)
+	}
+	slices.Sort(v.order)
 }
 
 // count adds a partition to the load as it will be once its operator is done.

@@ -1,0 +1,143 @@
+package meta
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/placement"
+)
+
+// A round of planning looks at every partition. In a large cluster it therefore runs less often, and
+// on a copy while Service.mu is free.
+const (
+	largePartitions  = 4096
+	planPerPartition = 60 * time.Microsecond // between two rounds; several times what one takes
+)
+
+func (b *balancer) large() bool { return len(b.state.partitions) > largePartitions }
+
+func (b *balancer) planEvery() time.Duration {
+	return max(b.opts.PlanEvery, time.Duration(len(b.state.partitions))*planPerPartition)
+}
+
+// round is a round of planning. compute uses nothing else.
+type round struct {
+	topology *placement.Topology
+	rules    placement.Rules
+
+	tooLarge  []*placement.Partition
+	pressure  placement.Pressure
+	operators []placement.Operator
+	planner   *placement.Planner
+
+	taken, computed bool // guarded by Service.mu
+}
+
+func (r *round) compute() {
+	r.tooLarge, r.pressure = placement.TooLarge(r.topology, r.rules), placement.Pressures(r.topology, r.rules)
+	r.operators = placement.Plan(r.topology, r.rules)
+	if len(r.topology.Partitions) > largePartitions {
+		r.planner = placement.NewPlanner(r.topology, r.rules)
+	}
+}
+
+// plan starts the operators of a round, or begins a round if one is due.
+func (b *balancer) plan(tx *tx) {
+	if tx.full() {
+		return
+	}
+	if b.round == nil && tx.now.Sub(b.planned) >= b.planEvery() {
+		b.planned, b.round = tx.now, &round{topology: b.topology(), rules: b.rules()}
+		r := b.round
+		r.rules.Balance = r.rules.Balance && b.parts.calmFor(tx.now) >= b.opts.BalanceAfter
+		if !b.large() {
+			r.compute()
+			r.taken, r.computed = true, true
+		}
+	}
+	r := b.round
+	if r == nil || !r.computed {
+		return
+	}
+	b.round, b.counted = nil, r.planner
+	b.noteTooLarge(tx.now, r.tooLarge)
+	b.pacer.observe(tx.now, r.pressure)
+	b.start(tx, slices.DeleteFunc(r.operators, func(op placement.Operator) bool { return !b.stillFits(r, &op) }),
+		tx.now.Sub(b.moved) < b.opts.TransferPause)
+	b.planDisks(tx, r.topology, r.rules)
+}
+
+// computeRound computes the round of a large cluster, if one waits. The caller does not hold mu.
+func (s *Service) computeRound() {
+	var l *leading
+	var r *round
+	s.locked(func() {
+		if l = s.lead; l != nil && l.balancer.round != nil && !l.balancer.round.taken {
+			r = l.balancer.round
+			r.taken = true
+		}
+	})
+	if r != nil {
+		r.compute()
+		s.locked(func() { r.computed, l.dirty = true, true })
+		s.poke()
+	}
+}
+
+// stillFits reports whether an operator's partition, the node that it adds, and the level are as the
+// round saw them. Sizes and loads may have changed.
+func (b *balancer) stillFits(r *round, op *placement.Operator) bool {
+	row, rules := b.state.partitions[op.Partition], b.rules()
+	i, _ := slices.BinarySearchFunc(r.topology.Partitions, op.Partition, func(p placement.Partition, id keys.PartitionID) int {
+		return comparePartitions(p.ID, id)
+	})
+	if row == nil || rules.Repair != r.rules.Repair || r.rules.Balance && !rules.Balance || rules.Frozen[op.Partition.Table] && !r.rules.Frozen[op.Partition.Table] {
+		return false
+	}
+	then, now := r.topology.Partitions[i], b.topologyPartition(row)
+	now.SizeBytes, now.Load, now.Resting = then.SizeBytes, then.Load, then.Resting
+	if !reflect.DeepEqual(then, now) {
+		return false
+	}
+	return op.Add == nil || slices.ContainsFunc(r.topology.Nodes, func(then placement.Node) bool {
+		if then.ID != op.Add.Node {
+			return false
+		}
+		now := b.topologyNode(b.state.nodes[then.ID])
+		now.Disks = then.Disks
+		return reflect.DeepEqual(then, now)
+	})
+}
+
+// start begins operators. With pause it leaves out transfers for balance.
+func (b *balancer) start(tx *tx, operators []placement.Operator, pause bool) {
+	for _, op := range operators {
+		if tx.full() {
+			return
+		}
+		if op.Kind == placement.KindTransfer {
+			if pause {
+				continue
+			}
+			b.moved = tx.now
+		}
+		if !tx.staged(partitionRow(op.Partition)) {
+			p := b.state.partitions[op.Partition]
+			tx.startOperator(p, op)
+			b.pacer.started(tx.now, &op, b.parts.sizeOf(p))
+		}
+	}
+}
+
+// noteTooLarge records, for status output, which partitions wait for disk space.
+func (b *balancer) noteTooLarge(now time.Time, list []*placement.Partition) {
+	b.tooLarge = map[keys.PartitionID]string{}
+	for _, p := range list {
+		why := fmt.Sprintf("no node has disk space for another replica of %d MiB: free space or add a node", (p.SizeBytes-1)>>20+1)
+		b.tooLarge[p.ID] = why
+		b.warn(now, "too large", "a partition cannot get the replica it needs", "partition", p.ID.String(), "reason", why)
+	}
+}
