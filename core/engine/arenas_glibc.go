@@ -13,6 +13,12 @@ static int fix_mmap_threshold(int bytes) {
 	return 1;
 #endif
 }
+
+static void trim(void) {
+#ifdef __GLIBC__
+	malloc_trim(0);
+#endif
+}
 */
 import "C"
 
@@ -33,3 +39,6 @@ var mapArenas = sync.OnceFunc(func() {
 		C.fix_mmap_threshold(mapBytes)
 	}
 })
+
+// ReleaseFreeMemory returns the memory of evicted blocks to the operating system.
+func ReleaseFreeMemory() { C.trim() }

@@ -4,3 +4,6 @@ package engine
 
 // mapArenas is needed only with glibc.
 func mapArenas() {}
+
+// ReleaseFreeMemory is needed only with glibc.
+func ReleaseFreeMemory() {}

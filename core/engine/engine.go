@@ -58,6 +58,7 @@ type Engine struct {
 	settled     atomic.Uint64 // value of events at the last settle
 	l0Sublevels atomic.Int32  // as of the last settle
 	relieving   atomic.Bool   // the goroutine of relieve runs
+	arena       arena         // guarded by Shared.mu
 	tableBytes  atomic.Pointer[tablesSize]
 	room        chan struct{} // holds one token when a flush or compaction has ended
 	stepping    chan struct{} // holds one token while a step of a manual compaction runs

@@ -122,3 +122,6 @@ func (s *Shared) Metrics() SharedMetrics {
 		QueuedCompactions:  int64(s.compactions.queued()),
 	}
 }
+
+// Reshapes counts the flushes, compactions and ingests that have ended.
+func (e *Engine) Reshapes() uint64 { return e.events.Load() }

@@ -29,6 +29,8 @@ type SharedOptions struct {
 	// CompactionsAtOnce limits the other automatic compactions of all engines while they keep up with
 	// the writes. 0 means no limit and no throttling.
 	CompactionsAtOnce int
+	// GrowWithTables uses only as much of MemTableBudgetBytes as the size of the tables calls for.
+	GrowWithTables bool
 }
 
 func (o SharedOptions) withDefaults() SharedOptions {
@@ -64,6 +66,7 @@ type Shared struct {
 	tables *pebble.TableCache
 
 	unflushedBytes atomic.Int64  // in the memtables of all engines
+	budget         atomic.Int64  // for them, at present
 	rested         atomic.Int64  // ns, see SharedOptions.Rest
 	reclaimed      atomic.Uint64 // bytes, see StepReclaim
 	held           atomic.Int64  // when HoldCompactions was last called, ns since 1970
@@ -73,8 +76,9 @@ type Shared struct {
 	compactions    compactions
 
 	mu       sync.Mutex // guards all below
-	engines  []*Engine  // in the order opened
+	engines  []*Engine  // in the order opened; only appended to in place
 	reserved reservation
+	restore  func() // ends WithholdCache
 }
 
 // NewShared creates the shared state. The caller closes it after the last engine.
@@ -82,16 +86,42 @@ func NewShared(opts SharedOptions) *Shared {
 	mapArenas()
 	opts = opts.withDefaults()
 	cache := pebble.NewCache(opts.CacheBytes)
-	return &Shared{
+	s := &Shared{
 		opts:     opts,
 		cache:    cache,
 		tables:   pebble.NewTableCache(cache, runtime.GOMAXPROCS(0), opts.TableCacheFiles),
 		wake:     make(chan struct{}, 1),
-		reserved: reservation{cache: cache, arenas: make(map[*Engine]arena)},
+		reserved: reservation{cache: cache},
 		turns:    turns{most: opts.MergesAtOnce},
 
 		compactions: compactions{slots: opts.CompactionsAtOnce},
 	}
+	s.resize()
+	return s
+}
+
+// resize applies what reserved has read from the engines. The caller holds mu.
+//
+// Large memtables save compactions, which cost little while the tables are small. Each flush has a
+// fixed cost as well, so the budget also grows with the number of engines.
+func (s *Shared) resize() {
+	const least, perEngine, smallTables = 8 << 20, 512 << 10, 64 << 20
+	s.reserved.apply()
+	budget := s.opts.MemTableBudgetBytes
+	if s.opts.GrowWithTables {
+		budget = min(budget, max(least, perEngine*int64(len(s.engines)), (s.reserved.tableBytes-smallTables)/2))
+	}
+	s.budget.Store(budget)
+}
+
+// WithholdCache keeps the block cache so many bytes below its size, until the next call.
+func (s *Shared) WithholdCache(bytes int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.restore != nil {
+		s.restore()
+	}
+	s.restore = s.cache.Reserve(int(bytes))
 }
 
 // MemTableBytes returns the memtable size for a node with the given number of engines. Flushed in
@@ -116,7 +146,7 @@ func (s *Shared) register(e *Engine) {
 	defer s.mu.Unlock()
 	s.engines = append(s.engines, e)
 	s.reserved.update(e)
-	s.reserved.apply()
+	s.resize()
 }
 
 // unregister removes an engine that has no users left, and its unflushed bytes from the total.
@@ -127,9 +157,9 @@ func (s *Shared) unregister(e *Engine) {
 	if i < 0 {
 		return // never registered: read-only, or Open failed
 	}
-	s.engines = slices.Delete(s.engines, i, i+1)
+	s.engines = slices.Concat(s.engines[:i], s.engines[i+1:])
 	s.reserved.remove(e)
-	s.reserved.apply()
+	s.resize()
 	s.account(-e.unflushed.size())
 }
 
@@ -144,7 +174,7 @@ func (s *Shared) Interrupt() {
 
 // account adjusts the total of unflushed bytes, and wakes Run if it grows beyond the budget.
 func (s *Shared) account(by int64) {
-	if s.unflushedBytes.Add(by) <= s.opts.MemTableBudgetBytes || by <= 0 {
+	if s.unflushedBytes.Add(by) <= s.budget.Load() || by <= 0 {
 		return
 	}
 	wake.Signal(s.wake)
@@ -217,28 +247,28 @@ func (s *Shared) toFlush() *Engine {
 			onlyRead = e
 		}
 	}
-	if pick == nil || (s.unflushedBytes.Load() <= s.opts.MemTableBudgetBytes && s.opts.Now().Sub(since) <= s.opts.MaxUnflushed) {
+	if pick == nil || (s.unflushedBytes.Load() <= s.budget.Load() && s.opts.Now().Sub(since) <= s.opts.MaxUnflushed) {
 		return onlyRead
 	}
 	return pick
 }
 
-// list updates the reservations and returns the engines. It returns a copy, so that callers can use
-// them, which may wait for the disk, without the lock.
+// list updates the reservations and returns the engines. Callers use them without the lock, since
+// they may wait for the disk, and must not modify the slice.
 func (s *Shared) list() []*Engine {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range s.engines {
 		s.reserved.update(e)
 	}
-	s.reserved.apply()
-	return slices.Clone(s.engines)
+	s.resize()
+	return s.engines
 }
 
 // pending returns the time of the engine's oldest unflushed write. ok is false if there is none, or
 // if the engine is closed or has failed.
 func (e *Engine) pending() (since time.Time, ok bool) {
-	if e.enter() != nil {
+	if e.unflushed.size() == 0 && e.events.Load() == e.settled.Load() || e.enter() != nil {
 		return time.Time{}, false
 	}
 	defer e.users.leave()
@@ -252,38 +282,43 @@ func (e *Engine) pending() (since time.Time, ok bool) {
 // reserves each whole arena, and a spare per engine, although only the used part occupies memory. A
 // thousand engines would leave no cache.
 type reservation struct {
-	cache   *pebble.Cache
-	arenas  map[*Engine]arena
-	bytes   int64 // sum over arenas
-	applied int64 // bytes as of the last apply
-	release func()
+	cache      *pebble.Cache
+	bytes      int64 // sum over the engines' arenas
+	tableBytes int64 // likewise
+	applied    int64 // bytes as of the last apply
+	release    func()
 }
 
 // arena is the reservation of one engine's memtables.
 type arena struct {
-	bytes  int64
-	events uint64 // Engine.events when bytes was read
-	again  bool   // bytes was reread at the same events: Pebble reports a flush before it frees the memtable
+	known      bool
+	bytes      int64
+	tableBytes int64  // of the engine's tables, which the same events change
+	events     uint64 // Engine.events when bytes was read
+	again      bool   // bytes was reread at the same events: Pebble reports a flush before it frees the memtable
 }
 
 // update rereads an engine's reservation if it may have changed.
 func (r *reservation) update(e *Engine) {
-	old, known := r.arenas[e]
+	old := e.arena
 	events := e.events.Load()
-	same := known && old.events == events
+	same := old.known && old.events == events
 	if (same && old.again) || e.enter() != nil {
 		return
 	}
 	defer e.users.leave()
-	m := e.db.Metrics().MemTable
-	now := arena{bytes: int64(m.Size + m.ZombieSize), events: events, again: same}
-	r.arenas[e] = now
-	r.bytes += now.bytes - old.bytes
+	m := e.db.Metrics()
+	r.remove(e)
+	e.arena = arena{known: true, bytes: int64(m.MemTable.Size + m.MemTable.ZombieSize), events: events, again: same}
+	for i := range m.Levels {
+		e.arena.tableBytes += m.Levels[i].Size
+	}
+	r.bytes, r.tableBytes = r.bytes+e.arena.bytes, r.tableBytes+e.arena.tableBytes
 }
 
 func (r *reservation) remove(e *Engine) {
-	r.bytes -= r.arenas[e].bytes
-	delete(r.arenas, e)
+	r.bytes, r.tableBytes = r.bytes-e.arena.bytes, r.tableBytes-e.arena.tableBytes
+	e.arena = arena{}
 }
 
 // apply offsets the total with a negative reservation.

@@ -171,3 +171,26 @@ func TestSharedReservationsEndWithTheirEngines(t *testing.T) {
 		t.Fatalf("%+v", m)
 	}
 }
+
+func TestBudgetGrowsWithTables(t *testing.T) {
+	shared := sharedWith(t, SharedOptions{MemTableBudgetBytes: 512 << 20, GrowWithTables: true})
+	e := mustOpen(t, testDir, Options{Shared: shared, MemTableBytes: 64 << 20})
+	for i := range uint64(9) {
+		if shared.Step() {
+			t.Fatalf("flushed at %d MB", i)
+		}
+		put(t, e, i+1, row("h", fmt.Sprint(i)), value(1, strings.Repeat("v", 1_000_000)))
+	}
+	if !shared.Step() {
+		t.Fatal("a small table keeps more than 8 MiB unflushed")
+	}
+	if shared.list(); uint64(shared.reserved.tableBytes) != e.Metrics().TableBytes {
+		t.Fatalf("%d bytes of tables are counted, want %d", shared.reserved.tableBytes, e.Metrics().TableBytes)
+	}
+	for tableMiB, want := range map[int64]int64{320: 128, 1 << 20: 512} {
+		shared.reserved.tableBytes = tableMiB << 20
+		if shared.resize(); shared.budget.Load() != want<<20 {
+			t.Errorf("%d MiB of tables: a budget of %d MiB, want %d", tableMiB, shared.budget.Load()>>20, want)
+		}
+	}
+}

@@ -33,8 +33,9 @@ func (e *Engine) Sweep(from []byte, maxRows, maxTouched int, due func(mutation.V
 	return e.sweep(from, maxRows, maxTouched, due)
 }
 
-// sweepBytes limits the bytes that one call reads, however large the rows are.
-const sweepBytes = 8 << 20
+// sweepBytes limits the bytes that one call reads, however large the rows are. Every replica reads them
+// again to remove rows, while writes wait for its applier.
+const sweepBytes = 1 << 20
 
 func (e *Engine) sweep(from []byte, maxRows, maxTouched int, due func(mutation.Value) bool) (rows []SweepRow, next []byte, err error) {
 	it, err := e.NewIter(IterOptions{Lower: from})

@@ -16,6 +16,8 @@ func (l *Log) plan(o *op) error {
 	case opRemove:
 		l.planRemove(o)
 		return nil
+	case opEvict:
+		return nil
 	case opTruncate:
 		return l.planTruncate(o)
 	}

@@ -38,13 +38,14 @@ const (
 	opWrite opKind = iota
 	opTruncate
 	opRemove
+	opEvict
 )
 
 // op is a queued change.
 type op struct {
 	Write
 	kind  opKind
-	index uint64 // of opTruncate
+	index uint64 // of opTruncate and opEvict
 	bytes int64  // approximate size in a batch
 
 	// Set by plan.
@@ -131,6 +132,11 @@ func (s *Store) TryAppend(w Write) bool {
 func (s *Store) Truncate(log *Log, index uint64) {
 	// enqueue fails only if the store is closed or stopped, and no caller waits for the result.
 	_ = s.enqueue(op{Write: Write{Log: log}, kind: opTruncate, index: index})
+}
+
+// Evict queues the removal from memory of the entries up to and including index. They stay readable.
+func (s *Store) Evict(log *Log, index uint64) {
+	_ = s.enqueue(op{Write: Write{Log: log}, kind: opEvict, index: index}) // as in Truncate
 }
 
 // Remove durably deletes all records of a replica, after its queued writes.

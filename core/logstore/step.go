@@ -108,7 +108,9 @@ func (s *Store) plan(ops []op) batchPlan {
 		s.touch(o.Log)
 		p.batch = p.batch || o.batch
 		p.sync = p.sync || o.sync
-		p.writes++
+		if o.kind != opEvict {
+			p.writes++
+		}
 		p.entries += len(o.Entries)
 	}
 	return p
@@ -147,7 +149,32 @@ func (s *Store) writeBatch(ops []op, p batchPlan) error {
 	if s.opts.OnBatch != nil {
 		s.opts.OnBatch(info)
 	}
-	return nil
+	return s.flushEarly(info)
+}
+
+// flushEarly flushes a memtable at a quarter of the size of all logs, so that its other pages stay
+// untouched. A compaction, which follows sixteen flushes, then still finds most entries truncated.
+func (s *Store) flushEarly(b BatchInfo) error {
+	const leastBytes, recordBytes = 8 << 20, 64 // the latter besides the data of an entry or a hard state
+	s.unflushed += uint64(b.Bytes + recordBytes*(b.Entries+b.Writes))
+	if !s.opts.GrowWithLogs || s.unflushed < max(s.flushAt, leastBytes) {
+		return nil
+	}
+	if s.flushAt < s.opts.MemTableBytes { // else Pebble has flushed by itself
+		if _, err := s.db.AsyncFlush(); err != nil {
+			s.disk.freeze(fmt.Errorf("flush: %w", err))
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.unflushed, s.flushAt = 0, 0
+	for _, l := range s.logs {
+		s.flushAt += l.Bytes() / 4
+	}
+	if s.flushAt = max(s.flushAt, leastBytes); s.flushAt > s.opts.MemTableBytes/2 {
+		s.flushAt = s.opts.MemTableBytes
+	}
+	return s.Err()
 }
 
 func (s *Store) now() time.Duration {
@@ -317,6 +344,8 @@ func (s *Store) publishTail(o *op) {
 		// gofail: var crashAfterTruncation struct{}
 		// crash()
 		s.cache.dropTo(o.Log, o.Log.next.start.Index)
+	case o.kind == opEvict:
+		s.cache.dropTo(o.Log, o.index)
 	case o.kind == opRemove, o.Reset != nil:
 		s.cache.dropAll(o.Log)
 	case len(o.Entries) > 0:

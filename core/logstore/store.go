@@ -55,6 +55,8 @@ type Options struct {
 	ReadOnly bool
 	// SmoothFlushes throttles memtable flushes, so that log syncs do not wait for a whole flush.
 	SmoothFlushes bool
+	// GrowWithLogs flushes memtables before they are full while the logs are short.
+	GrowWithLogs bool
 	// DisableAutomaticCompactions makes the files depend only on the calls made, for simulations.
 	DisableAutomaticCompactions bool
 
@@ -107,6 +109,8 @@ type Store struct {
 	touched []*Log       // logs changed in the current step
 	dirty   []*Log       // logs with state records that are not in Pebble
 	cache   cache
+
+	unflushed, flushAt uint64 // bytes, see flushEarly; guarded by stepMu
 }
 
 // Open opens or creates the store in dir, whose parent must be durable. It fails if the store as a
