@@ -193,10 +193,6 @@ func (n *Node) setDiskFull(full bool) {
 	}
 }
 
-// reportedTimelines is how many of its newest timelines a leader reports. They tell its history from
-// the abandoned ones in backups and log archives.
-const reportedTimelines = 16
-
 // report says how the node is.
 func (n *Node) report() *metaapi.Heartbeat {
 	sequence := n.opts.LogSequence()
@@ -209,23 +205,13 @@ func (n *Node) report() *metaapi.Heartbeat {
 		ClusterName: n.opts.Cluster, ClusterUUID: n.opts.Identity.ClusterUUID(), Node: n.opts.Node, Incarnation: n.opts.Identity.Incarnation(),
 		ClientAddr: n.clientAddr, PeerAddr: n.opts.PeerAddr, Labels: n.opts.Labels, Version: n.opts.Version,
 		StartUnixMS: n.started.UnixMilli(), LogSequence: sequence, ClockMicros: uint64(n.opts.Clock().UnixMicro()),
-		Disks: n.lastDisks, Draining: n.draining, Impaired: n.impaired, Slow: n.onlySlow, TablesVersion: n.tablesVersion, Replicas: []metaapi.ReplicaReport{},
+		Disks: n.lastDisks, Draining: n.draining, Impaired: n.impaired, Slow: n.onlySlow, TablesVersion: n.tablesVersion,
 		CanHold: true, Number: n.number, ClusterID: n.opts.ClusterID, BackupKeys: n.opts.BackupKeys, MaxReplicas: n.opts.MaxReplicas,
 		Reloaded: n.reloaded, Era: n.handler.era.number(),
 		Versions: metaapi.Versions{Supported: metaapi.NewestVersion, Stored: n.ClusterVersion()},
 	}
 	n.mu.Unlock()
-	here := map[keys.PartitionID]bool{}
-	for _, g := range n.opts.Host.All() {
-		st := g.Status()
-		here[st.ID.Partition] = true
-		n.forgetReplaced(g)
-		r := reportOf(&st)
-		r.Load, r.Dir = n.measure(&r), n.diskOf(st.ID)
-		hb.Replicas = append(hb.Replicas, r)
-		n.handler.SetLearner(st.ID.Partition, st.Role == string(metaapi.RoleLearner) && !st.Unborn)
-	}
-	n.handler.keepOnly(here)
+	hb.Replicas = n.reportReplicas()
 	hb.Demands = n.handler.partitions.demands(n.opts.Clock(), hb.Replicas)
 	for id, why := range n.opts.Host.Failed() {
 		hb.Replicas = append(hb.Replicas, metaapi.ReplicaReport{
@@ -239,26 +225,6 @@ func (n *Node) report() *metaapi.Heartbeat {
 		n.detail(hb)
 	}
 	return hb
-}
-
-func reportOf(st *replica.Status) metaapi.ReplicaReport {
-	r := metaapi.ReplicaReport{
-		Partition: st.ID.Partition, Member: st.ID.Member, Role: metaapi.Role(st.Role), Term: st.Term, Leader: st.Leader, Applied: st.Applied,
-		Serving: st.Serving, ConfIndex: st.ConfIndex, Epoch: st.Epoch, Lagging: st.Lagging, Quarantined: st.Quarantined,
-		SizeBytes: st.SizeBytes, LogBytes: st.LogBytes, ReceivedBytes: st.ReceivedBytes, RefusedBytes: st.RefusedBytes,
-		MovedBytes: st.MovedBytes,
-		Split:      metaapi.SplitReport{Count: st.SplitCount, Unborn: st.Unborn, HoldsChild: st.HoldsChild, Foreign: st.Foreign},
-	}
-	if !st.Timelines.IsZero() {
-		r.Timelines = st.Timelines.Newest(reportedTimelines).Bytes()
-	}
-	if r.Role == metaapi.RoleLeader || st.Leader == 0 {
-		r.Members = reportedMembers(st)
-	}
-	if r.Role != metaapi.RoleLeader && st.Leader == 0 || st.Quarantined != "" {
-		r.LastIndex, r.LastTerm, r.NewestMicros = st.LastIndex, st.LastTerm, uint64(st.Newest)
-	}
-	return r
 }
 
 // refuse remembers why the node must not go on.

@@ -58,7 +58,7 @@ type Loader interface {
 type LoadsOptions struct {
 	Self  keys.NodeID
 	Find  func(keys.PartitionID) Loader // the replica that this node has of a partition, nil (not a nil pointer in the interface) if none
-	Each  func(func(Loader))            // every replica of a table that this node has
+	Each  func(func(Loader))            // at least every replica here that has a load
 	Peers Peers
 	Book  Addresses
 	// Leaders are the nodes that lead the partitions of a table. Only who drives loads needs it.

@@ -140,14 +140,15 @@ type Node struct {
 	reclaim chan struct{} // of capacity 1: a disk is nearly full
 
 	// Of the goroutine that sends heartbeats.
-	leader string // node-to-node address of who answered last, or was named; "" = unknown
-	asked  int    // of Metas
-	rolled time.Time
-	number uint64 // of heartbeats
-	silent bool   // nobody took the last one
-	alone  int    // heartbeats in a row that nobody took
-	warnAt time.Time
-	differ metaapi.Differ
+	leader  string // node-to-node address of who answered last, or was named; "" = unknown
+	asked   int    // of Metas
+	rolled  time.Time
+	number  uint64 // of heartbeats
+	silent  bool   // nobody took the last one
+	alone   int    // heartbeats in a row that nobody took
+	warnAt  time.Time
+	differ  metaapi.Differ
+	reports []lastReport // in the order of Host.All
 
 	mu            sync.Mutex // guards what follows
 	clientAddr    string

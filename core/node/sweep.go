@@ -1,6 +1,7 @@
 package node
 
 import (
+	"maps"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/engine"
@@ -33,6 +34,7 @@ type sweeper struct {
 	idle   time.Time          // when a whole round found nothing due; zero while there is something
 
 	selective bool               // passes start only where the forecast expects something
+	assessed  int                // calls of assess
 	hurried   []keys.PartitionID // partitions that are swept without waiting for their turn
 	settled   chan struct{}      // of capacity 1: a proposal has ended
 }
@@ -48,6 +50,7 @@ type pass struct {
 	done  chan error // holds the outcome of the chunk that was proposed, nil when there is none
 
 	engine     *engine.Engine // that is led and whose forecast the passes keep up; nil if none
+	idle       bool           // its group slept when it was last assessed
 	wanted     bool           // there may be something to remove
 	urgent     bool           // much has expired: the rest of this pass is hurried
 	yield      float64        // share of the last chunk's bytes that was removed
@@ -74,7 +77,7 @@ func (s *sweeper) step() (touched int) {
 	for len(s.turn) > 0 {
 		id := s.turn[0]
 		s.turn = s.turn[1:]
-		if g := s.host.Find(id); g != nil && s.due(id) && s.chunk(g, s.passes[id]) {
+		if s.due(id) && s.chunkOf(id) {
 			return sweepChunkTouched
 		}
 		if p := s.passes[id]; p != nil && p.done != nil { // there is more where that chunk came from
@@ -87,16 +90,22 @@ func (s *sweeper) step() (touched int) {
 	return 0
 }
 
+func (s *sweeper) chunkOf(id keys.PartitionID) bool {
+	g := s.host.Find(id)
+	return g != nil && s.chunk(g, s.passes[id])
+}
+
 // startRound lists the partitions, and forgets those that left.
 func (s *sweeper) startRound() {
-	before := s.passes
-	s.passes = map[keys.PartitionID]*pass{}
 	for _, g := range s.host.All() {
 		id := g.ID().Partition
-		if s.passes[id] = before[id]; s.passes[id] == nil {
+		if s.passes[id] == nil {
 			s.passes[id] = &pass{}
 		}
 		s.turn = append(s.turn, id)
+	}
+	if len(s.passes) > len(s.turn) {
+		maps.DeleteFunc(s.passes, func(id keys.PartitionID, _ *pass) bool { return s.host.Find(id) == nil })
 	}
 }
 

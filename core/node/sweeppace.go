@@ -25,7 +25,11 @@ const (
 	sweepHurryRows    = 8 * sweepChunkRows
 	sweepHurryTouched = 4 * sweepChunkTouched
 
+	// sweepCostFactor is the cost of a chunk relative to finding it: three replicas read its rows again.
+	sweepCostFactor = 4
+
 	sweepAssessEvery = time.Second
+	sweepAssessIdle  = 4               // times as long for a partition that was idle
 	sweepHurryPause  = 5 * time.Second // between the starts of two hurried passes
 	sweepKeptPause   = time.Minute     // after a pass that had to leave much
 	sweepMinRest     = 2 * time.Millisecond
@@ -68,14 +72,21 @@ func (s *sweeper) run(ctx context.Context, perSecond int) error {
 // assess decides which partitions need a pass, and which a hurried one.
 func (s *sweeper) assess() {
 	s.hurried = s.hurried[:0]
+	s.assessed++
 	for id, p := range s.passes {
+		if p.idle && !p.hurries() && (s.assessed+int(id.Index))%sweepAssessIdle != 0 {
+			continue
+		}
 		g := s.host.Find(id)
 		if g == nil {
 			continue
 		}
+		if sleeper, ok := g.(idler); ok {
+			_, p.idle = sleeper.Idle()
+		}
 		err := g.TryRead(func(v replica.View) error { s.forecast(p, v); return nil })
 		if notLeader := (*replica.NotLeaderError)(nil); errors.As(err, &notLeader) {
-			*p = pass{} // another node sweeps, so the forecast here goes stale
+			*p = pass{idle: p.idle} // another node sweeps, so the forecast here goes stale
 		}
 		if err == nil && p.hurries() {
 			s.hurried = append(s.hurried, id)
@@ -115,12 +126,12 @@ func (s *sweeper) hurry() (worked bool, rest time.Duration) {
 		return s.passes[id] == nil || !s.passes[id].hurries()
 	})
 	for i, id := range s.hurried {
-		g, p, began := s.host.Find(id), s.passes[id], s.clock()
-		if g == nil || !s.due(id) || !s.chunk(g, p) {
+		p, began := s.passes[id], s.clock()
+		if !s.due(id) || !s.chunkOf(id) {
 			continue
 		}
 		s.hurried = append(slices.Delete(s.hurried, i, i+1), id)
-		return true, time.Duration(float64(max(s.clock().Sub(began), 0)) * max(0, 3-6*p.yield))
+		return true, time.Duration(float64(max(s.clock().Sub(began), 0)) * sweepCostFactor * max(0, 3-6*p.yield))
 	}
 	return false, 0
 }

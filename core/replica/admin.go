@@ -311,6 +311,7 @@ func (g *Group) maintain() {
 	if err := g.sweepLoads(); err != nil {
 		g.logger.Warn("cannot clean up staged files", "error", err)
 	}
+	g.evictEntries()
 	truncated, _ := g.log.Truncated()
 	o := &g.host.opts
 	if applied := g.applied.Load(); g.closed.Load() || (applied < truncated+o.TruncateEntries && g.log.Bytes() < o.TruncateBytes) {
@@ -328,6 +329,16 @@ func (g *Group) maintain() {
 		// gofail: var crashBeforeTruncation struct{}
 		// crash()
 		g.host.opts.Log.Truncate(g.log, index)
+		g.rouse() // its status changes
+	}
+}
+
+// evictEntries drops from memory the entries that only a recovery will read again.
+func (g *Group) evictEntries() {
+	if applied := g.applied.Load(); applied > g.evicted.Load() {
+		if index := g.unneededByMembers(min(applied, g.meta.Load().streams.held())); g.evicted.Swap(index) < index {
+			g.host.opts.Log.Evict(g.log, index)
+		}
 	}
 }
 
@@ -340,7 +351,11 @@ func (g *Group) durableApplied() (engine.Applied, error) {
 // this. The entries must be durable in the engine, and not needed by a stream, a snapshot in
 // progress, a snapshot's receiver, or a member that lags by at most LogKeepBytes.
 func (g *Group) truncationIndex(durable uint64) uint64 {
-	index := min(durable, g.streams.heldTo(durable))
+	return g.unneededByMembers(min(durable, g.streams.heldTo(durable)))
+}
+
+// unneededByMembers lowers index to what snapshots and lagging members still need.
+func (g *Group) unneededByMembers(index uint64) uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.snaps.generating {

@@ -539,6 +539,7 @@ func (a *applier) commit() error {
 	}
 	if a.edited {
 		a.g.meta.Store(a.meta)
+		a.g.watchLoads()
 		a.g.streams.noteFloor(a.applied.Index, a.meta.streams.held())
 		a.edited = false
 	}

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
 // worker is the kind of goroutine that applies a group's tasks.
@@ -39,9 +41,14 @@ func (h *Host) applyAside(g *Group) bool {
 	return true
 }
 
-// waitsForDisk reports whether a task may wait for a flush, which on a full disk need not end.
+// waitsForDisk reports whether a task may wait for a flush, which on a full disk need not end, or
+// reads many rows.
 func waitsForDisk(t applyTask) bool {
-	return t.snapshot != nil || slices.ContainsFunc(t.entries, asksForCheckpoint)
+	return t.snapshot != nil || slices.ContainsFunc(t.entries, asksForCheckpoint) || slices.ContainsFunc(t.entries, isSweep)
+}
+
+func isSweep(e *raftpb.Entry) bool {
+	return isNormal(e) && mutation.KindOf(e.GetData()) == mutation.KindSweep
 }
 
 // asksForCheckpoint finds a storedCut with Checkpoint without decoding the entry. A row that looks

@@ -217,6 +217,7 @@ func (g *Group) beBorn(forked *engine.Engine, parent *Group) error {
 	g.rowsAt = applied.Index
 	g.appliedTerm.Store(applied.Term)
 	g.applied.Store(applied.Index)
+	g.watchLoads()
 	_, leads := parent.Serving()
 
 	g.mu.Lock()

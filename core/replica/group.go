@@ -39,8 +39,10 @@ type Group struct {
 	host       *Host
 	raftQueued atomic.Bool
 	closed     atomic.Bool
-	awake      atomic.Bool // it is in Host.ticking
-	mu         sync.Mutex  // guards quiet, lease and the fields from rn down to the next blank line
+	awake      atomic.Bool   // it is in Host.ticking
+	naps       atomic.Uint64 // times that it has gone to sleep
+	inLoading  atomic.Bool   // it is in Host.loading
+	mu         sync.Mutex    // guards quiet, lease and the fields from rn down to the next blank line
 	quiet      quiet
 	lease      lease
 
@@ -92,6 +94,7 @@ type Group struct {
 	nodes       atomic.Pointer[memberNodes]
 	applied     atomic.Uint64
 	appliedTerm atomic.Uint64
+	evicted     atomic.Uint64          // index up to which the log store need not cache entries
 	table       atomic.Pointer[[]byte] // JSON of the table descriptor
 	ticks       atomic.Int32
 	unapplied   atomic.Bool // committed > handedOut, as of the last round

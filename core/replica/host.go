@@ -184,6 +184,7 @@ type Host struct {
 
 	raft, apply     []*scheduler
 	cutting         *scheduler // groups with a checkpoint to finish
+	loading         *scheduler // groups that may have a load, see EachLoading
 	ingests         *ingests
 	aside           aside
 	windows         windows
@@ -242,7 +243,7 @@ func OpenHost(opts HostOptions) (*Host, error) {
 		sends:    make(chan job, maxJobs),
 		births:   make(chan job, maxJobs),
 		out:      make([]outbox, opts.Workers),
-		cutting:  newScheduler(), ingests: newIngests(),
+		cutting:  newScheduler(), loading: newScheduler(), ingests: newIngests(),
 	}
 	h.sets.host = h
 	h.sets.ticks.Store(1)
@@ -318,6 +319,7 @@ func (h *Host) put(g *Group) {
 	h.groups[g.id.Partition] = g
 	h.sort()
 	g.rouse()
+	g.watchLoads()
 }
 
 // drop removes a group; the caller holds mu.

@@ -74,6 +74,7 @@ func (g *Group) mayIngest(e *raftpb.Entry) (bool, error) {
 	}
 	if g.ingest.awaitFiles(&s) {
 		g.logger.Warn("files of a load are missing: the replica stops applying until they are staged", "load", s.ID, "index", e.GetIndex())
+		g.watchLoads()
 		g.stepAside()
 	}
 	return false, nil

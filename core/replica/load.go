@@ -36,6 +36,31 @@ func (g *Group) ActiveLoad() (load.State, bool) { return g.meta.Load().loads.act
 // still need, if any.
 func (g *Group) IngestedLoad() (load.State, bool) { return g.meta.Load().loads.firstIngested() }
 
+// hasLoad reports whether a load is active or ingested.
+func (g *Group) hasLoad() bool {
+	_, active := g.ActiveLoad()
+	_, ingested := g.IngestedLoad()
+	_, lacking := g.LackingLoad()
+	return active || ingested || lacking
+}
+
+// watchLoads lists the group for EachLoading, if it has a load.
+func (g *Group) watchLoads() {
+	if !g.closed.Load() && g.hasLoad() && g.inLoading.CompareAndSwap(false, true) {
+		g.host.loading.push(g)
+	}
+}
+
+// EachLoading calls fn for every group that has a load. It is for one goroutine.
+func (h *Host) EachLoading(fn func(*Group)) {
+	h.loading.each(func(g *Group) {
+		g.inLoading.Store(false)
+		if g.watchLoads(); g.inLoading.Load() {
+			fn(g)
+		}
+	})
+}
+
 // TouchedBytes returns the applied bytes of concurrent writes since the active load started.
 func (g *Group) TouchedBytes() int64 { return g.touched.size() }
 

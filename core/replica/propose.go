@@ -117,9 +117,17 @@ func (g *Group) Propose(w *Write) {
 	latch.Unlock()
 	if finish != nil {
 		finish()
-		return
+	} else if !p.awaitsCommit() {
+		g.host.wakeRaft(g)
 	}
-	g.host.wakeRaft(g)
+}
+
+// awaitsCommit reports whether the next entry cannot be proposed before an earlier one is committed.
+// The round that learns of that proposes it.
+func (p *proposer) awaitsCommit() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.open != nil && len(p.queue) == 0 && !p.mayOverlap(p.open)
 }
 
 // admit runs the checks of a write that need no lock.

@@ -57,6 +57,7 @@ func (g *Group) Purge(maxRows int) (bytes int, more bool, err error) {
 	})
 	if err == nil && !g.Owner().Foreign {
 		g.logger.Info("rows of other partitions purged")
+		g.rouse()
 		g.host.changed()
 	}
 	return rows.Bytes, more, err

@@ -344,6 +344,7 @@ func (g *Group) installSnapshot(t applyTask) error {
 	if err := g.loadMetadata(); err != nil {
 		return err
 	}
+	g.watchLoads()
 	held, err := g.host.hasHeld(t.snapshotDir)
 	if err != nil {
 		return err

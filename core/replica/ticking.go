@@ -3,6 +3,8 @@ package replica
 import (
 	"slices"
 	"sync"
+
+	"go.etcd.io/raft/v3"
 )
 
 // ticking lists the groups that need ticks. An idle group whose heartbeats are shared needs none, so
@@ -27,10 +29,20 @@ func (g *Group) rouse() {
 
 // sleep ends the ticks of a settled group. The caller is Host.Tick, and holds mu.
 func (g *Group) sleep() {
+	g.naps.Add(1)
 	g.awake.Store(false)
 	if g.raftQueued.Load() || !g.lease.seating.Load().covers() { // its rouse has found it awake
 		g.rouse()
 	}
+}
+
+// Idle reports whether the group sleeps. While it does so with the same revision, its Status changes
+// at most in byte counts.
+func (g *Group) Idle() (revision uint64, idle bool) {
+	if g.awake.Load() || g.soft.Load().role == raft.StateLeader && g.leaseCheck() != nil {
+		return 0, false
+	}
+	return g.naps.Load() + g.opened.Load().Reshapes() + g.intake.received.Load() + g.host.mover.copiedOf(g.id), true
 }
 
 // Tick advances every group by one raft tick, regardless of the time since the last call.

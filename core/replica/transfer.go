@@ -134,6 +134,7 @@ func (g *Group) checkRoom(size, room, claimed uint64) error {
 	}
 	if size > room && room > 0 { // an already full disk is not a problem of this replica's size
 		g.intake.refused, g.intake.refusedUntil = size, g.host.opts.Mono()+refusalMemory
+		g.rouse() // its status changes
 	}
 	return fmt.Errorf("receive snapshot of %s: %w: it has %d bytes, %s has room for %d: free space or add a node",
 		g.id, ErrDiskFull, size, filepath.Dir(g.dir), room-min(room, claimed))

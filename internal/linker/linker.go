@@ -21,7 +21,6 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
-	"github.com/pegasuskv/pegasus/core/metagroup"
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/stream"
@@ -60,6 +59,8 @@ type Options struct {
 // Linker publishes the streams and applies the links of the partitions that its node leads. It
 // learns about tables from the replies to the node's heartbeats.
 type Linker struct {
+	streamed map[int32]int32 // partition counts by table; belongs to the publishers' manager
+
 	opts        Options
 	tables      atomic.Pointer[[]metaapi.Table]
 	firstTables atomic.Pointer[[]metaapi.Table] // the first list that this process received
@@ -207,14 +208,20 @@ func (l *Linker) led(p keys.PartitionID) ([]stream.Seeding, bool) {
 
 // partitions lists the node's replicas, whose logs may be published.
 func (l *Linker) partitions() (list []stream.Partition) {
-	l.opts.Host.Each(func(g *replica.Group) {
-		id := g.ID().Partition
-		if id == metagroup.Partition {
-			return
+	counts := map[int32]int32{}
+	for _, t := range l.Tables() {
+		// A table stays listed after its last stream, so that its logs keep their one listener.
+		if len(t.Streams) > 0 || l.streamed[t.ID] != 0 {
+			counts[t.ID] = t.PartitionCount
 		}
-		if t := l.anyTable(id.Table); t != nil && id.Index < t.PartitionCount {
+	}
+	if l.streamed = counts; len(counts) == 0 {
+		return nil
+	}
+	l.opts.Host.Each(func(g *replica.Group) {
+		if id := g.ID().Partition; id.Index < counts[id.Table] {
 			list = append(list, stream.Partition{
-				Source: stream.Source{Cluster: l.opts.ClusterID, Table: id.Table, Partition: id.Index, Partitions: t.PartitionCount}, Log: g,
+				Source: stream.Source{Cluster: l.opts.ClusterID, Table: id.Table, Partition: id.Index, Partitions: counts[id.Table]}, Log: g,
 			})
 		}
 	})

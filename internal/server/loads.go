@@ -27,13 +27,7 @@ func (s *Server) openLoads() {
 			}
 			return nil
 		},
-		Each: func(fn func(node.Loader)) {
-			s.host.Each(func(g *replica.Group) {
-				if g.ID().Partition != metagroup.Partition {
-					fn(g)
-				}
-			})
-		},
+		Each: func(fn func(node.Loader)) { s.host.EachLoading(func(g *replica.Group) { fn(g) }) },
 	})
 	for path, h := range s.loads.Handlers() {
 		s.transport.Handle(path, h)
