@@ -105,6 +105,8 @@ type Options struct {
 	CommitEvery    time.Duration // between two offsets that are committed: 5 s
 	Clock          func() time.Time
 	Logger         *slog.Logger // discards
+
+	seedsDue chan struct{} // see Manager.SeedsDue
 }
 
 func (o *Options) setDefaults() {
@@ -176,6 +178,9 @@ type Applier struct {
 	splits   []splitAhead    // that were seen since the lanes were placed
 	obstacle blockage        // that has stopped the scout
 	scouted  time.Time       // when the scout last took a record
+
+	awaited   State // see recheckIn
+	awaitedAt time.Time
 
 	arrivals arrivals
 }
@@ -333,7 +338,7 @@ func (a *Applier) StepRead(ctx context.Context) time.Duration {
 	a.backoff = retry.Backoff{}
 	a.mu.Lock()
 	a.status.Unread = hasMore(a.source, records)
-	a.history.atEnd = !a.status.Unread
+	a.history.atEnd, a.awaited = !a.status.Unread, ""
 	if a.stop = t; len(records) > 0 {
 		a.heard = a.opts.Clock()
 	}
@@ -475,8 +480,23 @@ func (a *Applier) halt(t trouble) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.halted, a.status.blocked = true, a.blocked != nil
-	return a.wait(t, a.opts.RecheckEvery)
+	return a.wait(t, a.recheckIn(t))
 }
+
+// recheckIn returns the pause before an applier looks again at what has stopped it. Nothing announces a
+// new topic, or a sync by another node, so the pause for those grows with the wait. The caller holds mu.
+func (a *Applier) recheckIn(t trouble) time.Duration {
+	if t.state != NoTopic && t.state != Unseeded {
+		return a.opts.RecheckEvery
+	}
+	now := a.opts.Clock()
+	if a.awaited != t.state {
+		a.awaited, a.awaitedAt = t.state, now
+	}
+	return min(now.Sub(a.awaitedAt)/4+firstRecheck, a.opts.RecheckEvery)
+}
+
+const firstRecheck = 100 * time.Millisecond
 
 // wait puts the reading side off; the caller holds mu.
 func (a *Applier) wait(t trouble, pause time.Duration) time.Duration {
@@ -695,6 +715,9 @@ func (a *Applier) refresh() {
 	}
 	from := a.status.State
 	a.status.State, a.status.Since = now.state, a.opts.Clock()
+	if a.status.WantsSeed(a.status.Since) {
+		wake.Signal(a.opts.seedsDue)
+	}
 	a.opts.Logger.Info("applier changed state", "source", a.opts.Source.String(), "state", string(now.state), "was", string(from), "why", now.why)
 }
 

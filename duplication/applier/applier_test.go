@@ -229,7 +229,7 @@ func TestBeginsBeforeItsTopic(t *testing.T) {
 	r.topic.fail = nil
 	r.script.close()
 	r.publish()
-	r.clock.advance(time.Minute)
+	r.clock.advance(100 * time.Millisecond) // it has only just begun to wait
 	r.steps()
 	if s := r.want(applier.Running); s.LastError != "" {
 		t.Errorf("that is called an error: %s", s.LastError)

@@ -47,6 +47,7 @@ type Manager struct {
 	opts   ManagerOptions
 	budget *rate.Limiter
 	wake   chan struct{} // of capacity 1
+	due    chan struct{} // see SeedsDue
 	share  atomic.Int64  // of what all appliers may hold, bytes for each
 
 	mu    sync.Mutex // guards what follows
@@ -94,13 +95,16 @@ func NewManager(opts ManagerOptions) *Manager {
 		opts.Clock = time.Now
 	}
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
-	m := &Manager{opts: opts, wake: make(chan struct{}, 1), runs: map[key]*run{}}
+	m := &Manager{opts: opts, wake: make(chan struct{}, 1), due: make(chan struct{}, 1), runs: map[key]*run{}}
 	m.budget = rate.NewLimiter(budgetLimit(opts.BytesPerSecond), budgetBurst)
 	return m
 }
 
 // Notify has the manager look at once: a leader, or what a table receives, has changed. It never blocks.
 func (m *Manager) Notify() { wake.Signal(m.wake) }
+
+// SeedsDue returns a channel of capacity 1 that is signalled when an applier begins to want a seed.
+func (m *Manager) SeedsDue() chan struct{} { return m.due }
 
 // Recheck has the applier of a source partition look again at once, if it has stopped.
 func (m *Manager) Recheck(table int32, link string, partition int32) {
@@ -185,6 +189,7 @@ func (m *Manager) start(ctx context.Context, g *errgroup.Group, r *run, now time
 	opts.Points = r.job.Config.Mode == links.Consistent
 	opts.Room = func() int { return int(m.share.Load()) }
 	opts.Logger = m.opts.Logger.With("link", r.job.Link, "table", r.job.TableName)
+	opts.seedsDue = m.due
 	a := New(opts)
 	ctx, stop := context.WithCancel(ctx)
 	r.applier, r.stop = a, stop

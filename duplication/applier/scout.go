@@ -50,7 +50,7 @@ func (a *Applier) StepScout(ctx context.Context) time.Duration {
 	if t != (trouble{}) {
 		a.obstacle, s.source = blockage{t, last}, nil
 		a.status.Unread = a.status.Unread && t.state == SourceUnreachable
-		return a.opts.RecheckEvery
+		return a.recheckIn(t)
 	}
 	if a.obstacle.state == SourceUnreachable || last.Compare(a.obstacle.after) > 0 {
 		a.obstacle = blockage{}

@@ -76,7 +76,7 @@ const (
 // Run starts and stops syncs until ctx ends.
 func (s *Scheduler) Run(ctx context.Context) error {
 	var running sync.WaitGroup
-	freed := make(chan struct{}, 1) // a sync has ended, and the next need not wait
+	freed := s.Appliers.SeedsDue() // also when a sync has ended, so that the next need not wait
 	wake.Signal(freed)
 	wake.Every(ctx, scheduleEvery, freed, func() { s.step(ctx, &running, freed) })
 	running.Wait()
