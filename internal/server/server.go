@@ -63,6 +63,8 @@ type Server struct {
 	build Build
 	files descriptors.Budget
 
+	ownsProcess bool
+
 	logQueue  *logqueue.Queue // nil if the log has none
 	recentLog recentLog
 
@@ -210,6 +212,7 @@ func (s *Server) openStores() (err error) {
 		CacheBytes:          int64(sizes.CacheBytes),
 		MemTableBudgetBytes: int64(sizes.MemtableBytes),
 		TableCacheFiles:     s.files.DataFiles,
+		GrowWithTables:      true,
 	}
 	shared.MergesAtOnce, shared.Rest = s.mergePacing()
 	s.shared = engine.NewShared(shared)
@@ -220,6 +223,7 @@ func (s *Server) openStores() (err error) {
 		EntryCacheBytes: int64(sizes.LogCacheBytes),
 		MaxOpenFiles:    s.files.LogFiles,
 		SmoothFlushes:   true,
+		GrowWithLogs:    true,
 		OnFatal:         s.stopOn,
 		OnBatch:         func(b logstore.BatchInfo) { counted.Batch(b); s.syncs.note(b); s.observeBatch(b) },
 		Monotonic:       func() time.Duration { return time.Since(s.started) },
@@ -407,7 +411,7 @@ func (s *Server) Run(ctx context.Context) error {
 		g.Go(func() error { return s.host.Run(ctx) })
 		g.Go(func() error { return s.shared.Run(ctx) })
 		g.Go(func() error { return s.runScrub(ctx) })
-		g.Go(func() error { return newHeadroom(uint64(s.cfg.Storage.Sized().MemoryBytes)).run(ctx) })
+		g.Go(func() error { s.runMemory(ctx); return nil })
 		g.Go(func() error { return s.governor.Run(ctx) })
 		g.Go(func() error { return s.transport.Serve(ctx, s.peerLn) })
 		s.runSecurity(ctx, g)

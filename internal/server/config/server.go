@@ -94,9 +94,9 @@ type Clock struct {
 
 // Storage holds the budgets of memory and files. They are per node, whatever the number of replicas.
 type Storage struct {
-	MemoryBytes      Size `key:"memory_bytes" min:"256MiB" auto:"true" desc:"Memory budget of the node, from which the cache and memtable sizes are derived unless they are set. auto: half of the machine's memory, or of the cgroup's limit if that is lower. Set it when several nodes share a machine."`
+	MemoryBytes      Size `key:"memory_bytes" min:"256MiB" auto:"true" desc:"Memory budget of the node's process. The cache and memtable sizes are derived from it unless they are set. auto: half of the machine's memory, or of the cgroup's limit if that is lower. Set it when several nodes share a machine."`
 	CacheBytes       Size `key:"cache_bytes" min:"8MiB" auto:"true" desc:"Size of the block cache that all replicas share. auto: three eighths of storage.memory_bytes."`
-	MemtableBytes    Size `key:"memtable_bytes" min:"16MiB" auto:"true" desc:"Unflushed data of all replicas. At this limit, the replica with the oldest unflushed log is flushed. Memtables occupy up to four times as much memory. auto: a sixteenth of storage.memory_bytes, and at most 256MiB per core."`
+	MemtableBytes    Size `key:"memtable_bytes" min:"16MiB" auto:"true" desc:"Most unflushed data of all replicas; small tables use less. At the limit, the replica with the oldest unflushed log is flushed. Memtables occupy up to four times as much memory. auto: a sixteenth of storage.memory_bytes, and at most 256MiB per core."`
 	TableCacheFiles  int  `key:"table_cache_files" min:"100" desc:"Maximum number of open data files. At most a quarter of the process's limit of open files is used."`
 	LogMemtableBytes Size `key:"log_memtable_bytes" min:"4MiB" max:"4095MiB" auto:"true" desc:"Memtable size of the raft log store. auto: an eighth of storage.memtable_bytes, within 64MiB to 256MiB, but at most 1/32 of storage.memory_bytes."`
 	LogCacheBytes    Size `key:"log_cache_bytes" min:"1MiB" auto:"true" desc:"Size of the cache of recent raft entries, which all replicas share for replication and apply. auto: 1/32 of storage.memory_bytes, and at most 64MiB."`
@@ -152,7 +152,7 @@ type Limits struct {
 	BackgroundPercent    int           `key:"background_percent" adaptive:"true" min:"1" max:"100" desc:"Maximum share of this machine's CPU for backups and bulk loads, reduced further when other work needs it. Merging a load with older rows may use the same share again. 100: unlimited. auto: unlimited on an idle node, and otherwise 2.5 to 50 by foreground latency."`
 	LinkBytesPerSecond   Size          `key:"link_bytes_per_second" reload:"true" desc:"Rate limit for applying duplicated rows on this node, in bytes of keys and values. 0: unlimited."`
 	ConnectionQueueBytes Size          `key:"connection_queue_bytes" min:"64KiB" desc:"Maximum bytes of unanswered requests and unsent responses per connection. At this limit the node stops reading from it until the client reads."`
-	ListenerQueueBytes   Size          `key:"listener_queue_bytes" min:"1MiB" desc:"Maximum bytes of unanswered requests and unsent responses per listener."`
+	ListenerQueueBytes   Size          `key:"listener_queue_bytes" min:"1MiB" auto:"true" desc:"Maximum bytes of unanswered requests and unsent responses per listener. auto: 1/16 of storage.memory_bytes, at most 256MiB."`
 	PartitionQueueBytes  Size          `key:"partition_queue_bytes" min:"1MiB" desc:"Limit on the writes that are queued for one partition's raft group. Further ones are rejected as busy."`
 	ReplyTimeout         time.Duration `key:"reply_timeout" min:"1s" desc:"A connection whose peer reads nothing for this long is closed."`
 	PeerQueueBytes       Size          `key:"peer_queue_bytes" min:"1MiB" desc:"Limit on the raft messages that are queued for one node. Further ones are dropped, and raft retransmits them."`
@@ -217,7 +217,7 @@ func DefaultServer() Server {
 		Load:     Loads{BytesPerSecond: Auto, Parallel: 1},
 		Limits: Limits{
 			WriteRequestBytes: 1 << 20, FrameBytes: 32 << 20, Connections: 10000, ConnectionQueueBytes: 8 << 20,
-			ListenerQueueBytes: 256 << 20, PartitionQueueBytes: 32 << 20, ReplyTimeout: 10 * time.Second, PeerQueueBytes: 64 << 20, BackgroundPercent: Auto,
+			PartitionQueueBytes: 32 << 20, ReplyTimeout: 10 * time.Second, PeerQueueBytes: 64 << 20, BackgroundPercent: Auto,
 		},
 		Security: Security{Mode: ModeOff, AuditBytes: 64 << 20},
 		HTTP:     HTTP{Pprof: true},

@@ -113,6 +113,7 @@ func serve(cmd *cobra.Command, cfg config.Server, a *app.App) error {
 		return err
 	}
 	srv.WatchLog(queue)
+	srv.OwnProcess()
 	watching, stop := context.WithCancel(context.WithoutCancel(ctx)) // a node that is stopping waits for its disks too
 	defer stop()
 	go func() {
