@@ -229,7 +229,7 @@ func TestOlderReleaseGetsOrdinaryHeartbeats(t *testing.T) {
 		return slices.ContainsFunc(s.groups, func(g *Group) bool { return g.Status().Serving })
 	})
 	slices.SortFunc(s.groups, func(a, b *Group) int { return int(b.soft.Load().role) - int(a.soft.Load().role) })
-	if s.tick(2); !s.leaseLasts() || !s.leaseLasts() {
+	if s.tick(s.nodes[0].host.opts.ElectionTicks); !s.leaseLasts() {
 		t.Error("the lease lapses")
 	}
 }
