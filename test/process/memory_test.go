@@ -35,7 +35,9 @@ func limitedGroup(t *testing.T, bytes int) string {
 		if err != nil {
 			continue
 		}
-		t.Cleanup(func() { testenv.Eventually(t, "the cgroup is empty", func(context.Context) error { return os.Remove(dir) }) })
+		t.Cleanup(func() {
+			testenv.Eventually(t, "the cgroup is empty", func(context.Context) error { return os.Remove(dir) })
+		})
 		if os.WriteFile(filepath.Join(dir, v.limit), fmt.Append(nil, bytes), 0o600) == nil {
 			return filepath.Join(dir, "cgroup.procs")
 		}
