@@ -205,7 +205,7 @@ func (s *Server) newRPC(name string, h rpc.Handler, web http.Handler) *rpc.Serve
 		Handler: guarded, HTTP: g.HTTP(name, web), TLS: s.listenerTLS(), Gate: g,
 		MaxFrameBytes: int(s.cfg.Limits.FrameBytes),
 		MaxConns:      s.files.Connections(name == "data", s.replicaCount()), ReservedConns: s.files.AdminConns,
-		MaxOutstandingBytesPerConn: int(s.cfg.Limits.ConnectionQueueBytes), MaxOutstandingBytes: int64(s.cfg.ListenerQueueBytes()),
+		MaxOutstandingBytesPerConn: int(s.cfg.Limits.ConnectionQueueBytes), MaxOutstandingBytes: s.listenerQueueBytes(),
 		WriteTimeout: s.cfg.Limits.ReplyTimeout, DrainTimeout: drainTimeout, Logger: s.log,
 		HostPorts: s.cfg.Protocol.HostPorts || name == config.HostPortsListener,
 	})

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"runtime"
 
@@ -22,4 +23,10 @@ func (s *Server) runMemory(ctx context.Context) {
 		}
 	}
 	memory.New(opts).Run(ctx)
+}
+
+// listenerQueueBytes returns limits.listener_queue_bytes, or its share of the budget. A write in flight
+// takes about three times its size.
+func (s *Server) listenerQueueBytes() int64 {
+	return int64(cmp.Or(s.cfg.Limits.ListenerQueueBytes, min(s.cfg.Storage.Sized().MemoryBytes/16, 256<<20)))
 }

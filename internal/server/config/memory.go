@@ -49,12 +49,6 @@ func (s Storage) sized(machine Size, cores int) Storage {
 	return s
 }
 
-// ListenerQueueBytes returns limits.listener_queue_bytes, or its share of the budget. A write in flight
-// takes about three times its size.
-func (s Server) ListenerQueueBytes() Size {
-	return cmp.Or(s.Limits.ListenerQueueBytes, min(s.Storage.Sized().MemoryBytes/16, 256<<20))
-}
-
 // ResidentBytes estimates the memory that the caches and memtables of a sized s occupy when full. An
 // engine keeps a spare memtable, and flushes at twice the average fill; so does the raft log store.
 func (s Storage) ResidentBytes() Size {
