@@ -4,6 +4,8 @@ package wake
 import (
 	"context"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Signal wakes the receiver of c, which must have a capacity of one. It never blocks, and signals
@@ -36,13 +38,7 @@ func Every(ctx context.Context, interval time.Duration, early <-chan struct{}, s
 
 // Pause sleeps between two steps of a loop, for d give or take half of the grid. It fails if ctx ends.
 func Pause(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(time.Until(onGrid(time.Now().Add(d), d)))
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
-	}
-	return ctx.Err()
+	return retry.Sleep(ctx, time.Until(onGrid(time.Now().Add(d), d)))
 }
 
 // grid is the period of the raft tick. Loops whose interval is a multiple of it run at the same
